@@ -72,6 +72,10 @@ func saveReplay(ctx context.Context, ui *console, dir string, f replay.Files) er
 	if failed != nil {
 		return errors.Join(ui.write(b.String()), fmt.Errorf("the test does not pass as it is written: %w", failed))
 	}
+	if !f.ChecksFailure() {
+		b.WriteString("The test checks no failure: this node has recorded none in that time, or no answer after it. Choose another time, or ask another node.\n")
+		return ui.write(b.String())
+	}
 	fmt.Fprintf(&b, "The test passes. To try another configuration: rota test --config FILE %s\n", text.ShellWord(test))
 	return ui.write(b.String())
 }

@@ -47,3 +47,11 @@ type Proof struct {
 	Within    time.Duration // after this it is an alarm
 	Every     time.Duration // between looks at a zone in which nothing changes
 }
+
+// Primaries returns the name servers to which a publisher sends dynamic updates, as host:port. Other publishers have none.
+func (p *Publisher) Primaries() []string {
+	if s, ok := p.Settings.(settings.Updater); ok {
+		return s.Primaries()
+	}
+	return nil
+}

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -407,4 +408,25 @@ const day = 24 * time.Hour
 // Format returns a configuration in the layout of `rota fmt`. name is what errors call the text.
 func Format(name string, text []byte) ([]byte, error) {
 	return newInput(Options{}).newParser(syntax.Options{}).Format(name, text)
+}
+
+// AddressesOf returns the addresses that the static records give a name.
+func (z *Zone) AddressesOf(n rota.Name) (out []netip.Addr) {
+	first, _ := slices.BinarySearchFunc(z.Records, n, func(s rota.RRset, n rota.Name) int { return cmp.Compare(s.Name, n) })
+	for _, s := range z.Records[first:] {
+		if s.Name != n {
+			break
+		}
+		for _, data := range s.Data {
+			if a, err := netip.ParseAddr(data); err == nil && (s.Type == rota.TypeA || s.Type == rota.TypeAAAA) {
+				out = append(out, a)
+			}
+		}
+	}
+	return out
+}
+
+// IsSecondary reports whether an address is one that the zone notifies.
+func (z *Zone) IsSecondary(a netip.Addr) bool {
+	return z.Transfer != nil && slices.ContainsFunc(z.Transfer.Notify, func(s netip.AddrPort) bool { return s.Addr() == a })
 }

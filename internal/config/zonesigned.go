@@ -115,12 +115,12 @@ func (x *crossChecker) transferred(z *zone) {
 			"zone %s: its SOA has expire %d, so a secondary that cannot reach rota would give expired signatures", z.Name.Short(), expire)
 	}
 	check := func(at syntax.Place, what string, v *rota.Service) {
-		if lost := lostAtSecondaries(v); lost != nil {
+		if lost := LostAtSecondaries(v); lost != nil {
 			x.Warn(at, "move it to a zone without transfer, if it needs that",
 				"%s: the secondaries of zone %s give all clients the same addresses, without %s", what, z.Name.Short(), strings.Join(lost, ", "))
 		}
 	}
-	for v := range x.c.Services.Like(func(v *rota.Service) bool { return answeredIn(v, z.Name) && lostAtSecondaries(v) != nil }) {
+	for v := range x.c.Services.Like(func(v *rota.Service) bool { return answeredIn(v, z.Name) && LostAtSecondaries(v) != nil }) {
 		at, _ := x.placeOf(v.Name)
 		check(at, fmt.Sprintf("service %q", v.Name.Short()), v)
 	}
@@ -129,28 +129,6 @@ func (x *crossChecker) transferred(z *zone) {
 			check(transfer, fmt.Sprintf("discover %q", name), v)
 		}
 	}
-}
-
-// lostAtSecondaries returns the settings of a service that need a choice for each query.
-func lostAtSecondaries(v *rota.Service) (lost []string) {
-	add := func(setting string, has bool) {
-		if has {
-			lost = append(lost, setting)
-		}
-	}
-	weights, differ := map[uint16]uint32{}, false // by priority
-	for _, e := range slices.Concat(v.Endpoints, v.ByName) {
-		if e.Weight > 0 {
-			differ = differ || weights[e.Priority] != 0 && weights[e.Priority] != e.Weight
-			weights[e.Priority] = e.Weight
-		}
-	}
-	add("weights", differ && v.Policy.Pick != rota.PickRotate)
-	add("policy.place", hasPlace(v))
-	add("policy.pick: sticky", v.Policy.Pick == rota.PickSticky)
-	add("policy.balance", v.Policy.Balance != "")
-	add("policy.slow_start", v.Policy.SlowStart > 0)
-	return lost
 }
 
 // packZones returns the zones for the state. Signed and transferred ones get their room first, because all nodes must have the same records.

@@ -20,7 +20,11 @@ type Client struct {
 	Publisher string // whose DNS it asks, or rota.Embedded
 	Place     rota.Place
 	Node      string // with rota.Embedded: the node that it asks; empty: the one with the newest state
+	Secondary bool   // with rota.Embedded: it asks a secondary, not a node
 }
+
+// AsksNode reports whether the client gets its answers from a node. All others get only what a leader decides.
+func (c Client) AsksNode() bool { return c.Publisher == rota.Embedded && !c.Secondary }
 
 // Answer is what the name servers have for a client. Resolvers keep it for its TTL.
 type Answer struct {
@@ -85,6 +89,9 @@ func (o *Outage) Clients(n rota.Name) (out []Client) {
 			out = append(out, Client{Publisher: publisher, Place: sites.OfPublisher(publisher)})
 			continue
 		}
+		if hasSecondaries(o.env.zones, v) {
+			out = append(out, Client{Publisher: publisher, Secondary: true})
+		}
 		newest := o.stateAt("")
 		for p := range sites.Places() {
 			if p != rota.DefaultPlace && v.Policy.Place == "" {
@@ -96,7 +103,7 @@ func (o *Outage) Clients(n rota.Name) (out []Client) {
 			out = append(out, Client{Publisher: publisher, Place: p})
 			for _, node := range o.vantages {
 				if o.env.answersQueries(node) && node.answered() != newest {
-					out = append(out, Client{publisher, p, node.Name})
+					out = append(out, Client{Publisher: publisher, Place: p, Node: node.Name})
 				}
 			}
 		}
@@ -120,7 +127,7 @@ func (o *Outage) stateAt(node string) (st *state.State) {
 
 // StateFor returns the state that decides what a client gets.
 func (o *Outage) StateFor(c Client) *state.State {
-	if c.Publisher == rota.Embedded {
+	if c.AsksNode() {
 		return cmp.Or(o.stateAt(c.Node), o.state)
 	}
 	return o.state
@@ -148,7 +155,7 @@ func (o *Outage) followFallbacks(via []rota.Name, c Client, records []Record) {
 		}
 		if v := o.state.Service(rota.Name(r.Data)); v != nil {
 			records[i].Dead = slices.Contains(via, v.Name) || slices.ContainsFunc(v.Publish, func(publisher string) bool {
-				return o.answerVia(via, v.Name, Client{publisher, c.Place, c.Node}).Lost() > 0
+				return o.answerVia(via, v.Name, Client{Publisher: publisher, Place: c.Place, Node: c.Node, Secondary: c.Secondary && hasSecondaries(o.env.zones, v)}).Lost() > 0
 			})
 		}
 	}
@@ -160,6 +167,7 @@ func (o *Outage) answerOfAny(n rota.Name, c Client) Answer {
 	if !a.NoServer || c.Node != "" || o.state.Service(n) == nil {
 		return a
 	}
+	c.Secondary = o.stateAt("") == nil && hasSecondaries(o.env.zones, o.state.Service(n))
 	for _, c.Publisher = range o.state.Service(n).Publish {
 		if p := o.publisher(c.Publisher); a.NoServer && (p == nil || !p.DryRun) {
 			a = o.answerOf(n, c)
@@ -169,21 +177,34 @@ func (o *Outage) answerOfAny(n rota.Name, c Client) Answer {
 }
 
 func (o *Outage) answerOf(n rota.Name, c Client) (a Answer) {
-	if c.Publisher == rota.Embedded {
+	if c.AsksNode() {
 		return o.ownAnswer(n, c)
+	}
+	if c.Publisher == rota.Embedded {
+		_, apex := o.env.zones[n]
+		for _, set := range o.state.FixedRecords(n, apex) {
+			o.addEqualShares(&a, c, rota.RRset{Name: n, Type: set.Type, TTL: set.TTL, Data: set.Data()})
+		}
+		return a
 	}
 	if o.publisher(c.Publisher) == nil || o.env.publisherFaults[c.Publisher] == Down {
 		return Answer{NoServer: true}
 	}
 	for _, t := range answerTypes {
 		set := o.Published(c.Publisher, rota.Key{Name: n, Type: t})
-		for _, data := range set.Data {
-			a.TTL = max(a.TTL, set.TTL)
-			share := 1 / float64(len(set.Data))
-			a.Records = append(a.Records, o.withTruth(n, c.Place, Record{Type: t, Data: data, Share: share, Shuffled: share}))
-		}
+		set.Name, set.Type = n, t
+		o.addEqualShares(&a, c, set)
 	}
 	return a
+}
+
+// addEqualShares adds the records of a DNS that gives all of them to each client.
+func (o *Outage) addEqualShares(a *Answer, c Client, set rota.RRset) {
+	for _, data := range set.Data {
+		a.TTL = max(a.TTL, set.TTL)
+		share := 1 / float64(len(set.Data))
+		a.Records = append(a.Records, o.withTruth(set.Name, c.Place, Record{Type: set.Type, Data: data, Share: share, Shuffled: share}))
+	}
 }
 
 func (o *Outage) ownAnswer(n rota.Name, c Client) (a Answer) {
@@ -280,10 +301,13 @@ func (o *Outage) Obstacles(n rota.Name, c Client) (out []string) {
 			out = append(out, fmt.Sprintf(format, args...))
 		}
 	}
-	alone := c.Publisher == rota.Embedded && o.FailsOverLocally(n)
+	alone := c.AsksNode() && o.FailsOverLocally(n)
 	add(o.term == nil && !alone, "no node leads, so nothing is decided")
 	have, need := o.Votes()
 	add(o.term != nil && have < need, "a verdict needs %d votes, and the leader gets %d", need, have)
+	if c.Secondary {
+		return out
+	}
 	p := o.publisher(c.Publisher)
 	if p == nil {
 		st := o.stateAt(c.Node)
@@ -297,6 +321,7 @@ func (o *Outage) Obstacles(n rota.Name, c Client) (out []string) {
 	add(o.env.publisherFaults[p.Name] == Refuse, "the DNS of publisher %s refuses writes", p.Name)
 	add(o.env.pathFaults[path{o.Leader(), p.Name}] == Refuse, "the DNS of publisher %s refuses the writes of the leader", p.Name)
 	add(o.env.isolated[o.Leader()] || o.env.pathFaults[path{o.Leader(), p.Name}] == Down, "the leader does not reach the DNS of publisher %s", p.Name)
+	add(o.LacksPrimary(p.Name), "the primary of publisher %s is down", p.Name)
 	add(p.DryRun, "publisher %s has dry_run, so it writes nothing", p.Name)
 	add(p.backoff > 0 && o.o.Accepts(p.Name), "publisher %s waits after a write that failed", p.Name)
 	for _, h := range p.held {

@@ -92,7 +92,7 @@ func (o *Outage) Effects(ctx context.Context, limit time.Duration, do func() err
 			}
 		}
 	}
-	slices.SortFunc(out, func(a, b Effect) int {
+	slices.SortStableFunc(out, func(a, b Effect) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Client.Publisher, b.Client.Publisher), cmp.Compare(a.Client.Place, b.Client.Place), cmp.Compare(a.Client.Node, b.Client.Node))
 	})
 	return out, nil

@@ -19,10 +19,13 @@ type fault struct {
 	service rota.Name // empty: all that have the address, also later ones
 	vantage string    // empty: all, and the clients
 	named   bool      // the step names this host, not a group
+
+	onlyServices bool // the machine still runs, with a node or a primary
 }
 
+// appliesTo takes an empty service for the machine.
 func (f fault) appliesTo(service rota.Name, vantage string) bool {
-	return (f.service == "" || f.service == service) && (f.vantage == "" || f.vantage == vantage)
+	return (service != "" || !f.onlyServices) && (f.service == "" || f.service == service) && (f.vantage == "" || f.vantage == vantage)
 }
 
 // affected is what the targets of a step stand for.
@@ -58,10 +61,11 @@ func (env *environment) setFault(s Step) error {
 	}
 	networkChanged := env.setIsolation(s.Verb, x)
 	env.setVantageFault(s.Verb, x.vantages)
+	nodesChanged := env.followMachines()
 	for _, p := range env.run.publishers {
 		p.retryIfAccepted()
 	}
-	env.allChanged = env.allChanged || networkChanged || len(x.vantages)+len(x.publishers) > 0
+	env.allChanged = env.allChanged || networkChanged || nodesChanged || len(x.vantages)+len(x.publishers) > 0
 	if networkChanged {
 		targets = env.run.state.Targets()
 	}
@@ -94,7 +98,7 @@ func (env *environment) addAffected(x *affected, s Step, target string) error {
 			x.sites = append(x.sites, site)
 		}
 	}
-	if kind == takesVantages && (!isSite || s.Verb != Isolate) {
+	if kind == takesVantages && (!isSite || !s.Verb.cutsNetwork()) {
 		if len(vantages) == 0 {
 			return env.unknownVantage(target)
 		}
@@ -104,17 +108,18 @@ func (env *environment) addAffected(x *affected, s Step, target string) error {
 	if err != nil && len(vantages) == 0 {
 		return err
 	}
-	if s.Verb == Isolate {
+	if s.Verb.cutsNetwork() {
 		return nil
 	}
 	seen := map[rota.EndpointID]bool{}
 	for _, id := range ids {
 		isGroup := !strings.Contains(target, "/") && (strings.ContainsAny(target, ":*?[") || strings.EqualFold(strings.TrimSuffix(target, "."), id.Service.Short()))
-		if isSite || target == "*" {
+		if isHost := !isGroup && !strings.Contains(target, "/"); isHost || isSite || target == "*" {
 			id.Service = ""
 		}
 		if !seen[id] {
-			seen[id], x.faults = true, append(x.faults, fault{verb: s.Verb, address: id.Address, service: id.Service, named: !isGroup})
+			f := fault{verb: s.Verb, address: id.Address, service: id.Service, named: !isGroup, onlyServices: target == "*" && s.Verb != Up}
+			seen[id], x.faults = true, append(x.faults, f)
 		}
 	}
 	return nil
@@ -158,8 +163,8 @@ func (env *environment) setSiteFaults(s Step) {
 func (env *environment) setIsolation(verb Verb, x affected) (changed bool) {
 	set := func(isolated map[string]bool, names []string) {
 		for _, name := range names {
-			if verb == Isolate || verb == Up && isolated[name] {
-				isolated[name], changed = verb == Isolate, true
+			if verb.cutsNetwork() || verb == Up && isolated[name] {
+				isolated[name], changed = verb != Up, true
 			}
 		}
 	}
@@ -188,6 +193,7 @@ func (env *environment) setVantageFault(verb Verb, names []string) {
 		case verb == Up && v.process == nil:
 			env.run.Restart(name)
 		case verb == Down:
+			delete(env.startsWithMachine, name)
 			env.run.Stop(name)
 			env.run.after(env.lease, func() {
 				if env.hasReplica(v) {

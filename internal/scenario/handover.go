@@ -31,7 +31,7 @@ func (env *environment) setPublisherFault(verb Verb, publisher, node string) {
 // unreachableFrom is Options.Unreachable.
 func (env *environment) unreachableFrom(node string) (publishers []string) {
 	for _, p := range env.run.publishers {
-		if env.isolated[node] || env.publisherFaults[p.Name] == Down || env.pathFaults[path{node, p.Name}] == Down {
+		if env.isolated[node] || env.publisherFaults[p.Name] == Down || env.pathFaults[path{node, p.Name}] == Down || env.lacksPrimary(p, node) {
 			publishers = append(publishers, p.Name)
 		}
 	}

@@ -24,9 +24,10 @@ const (
 
 // Facts are what a configuration does not say. All are optional.
 type Facts struct {
-	Nodes []Node
-	Hosts []rota.ResolvedName
-	Start time.Time // without it there is no planned maintenance
+	Nodes     []Node
+	Addresses map[string][]netip.Addr // of the nodes' machines, by node
+	Hosts     []rota.ResolvedName
+	Start     time.Time // without it there is no planned maintenance
 }
 
 // Installation is all that an outage needs to know about rota.
@@ -34,27 +35,39 @@ type Installation struct {
 	Facts
 	Spec       rota.Spec // with services and vantages
 	Publishers []Publisher
-	Uplink     bool          // the nodes have uplink checks
-	Lease      time.Duration // after this time another replica replaces the only node; 0: there is none
-	Assumed    []string      // what was guessed or left out, as sentences
+	Zones      map[rota.Name]bool // of rota's own name server; true: it has secondaries
+	Uplink     bool               // the nodes have uplink checks
+	Lease      time.Duration      // after this time another replica replaces the only node; 0: there is none
+	Assumed    []string           // what was guessed or left out, as sentences
 }
 
 // FromConfig describes the installation that runs with a configuration.
 func FromConfig(c *config.Config, f Facts) Installation {
 	in := Installation{Facts: f, Spec: *state.SpecWith(c.Spec, c.Services), Uplink: c.Uplink != nil, Lease: c.Cluster.Lease.Duration}
-	if len(in.Nodes) == 0 {
+	guessed := len(in.Nodes) == 0
+	if in.Nodes = slices.Clone(in.Nodes); guessed {
 		in.guessNodes(c)
+	}
+	in.guessHosts()
+	locations := in.locations()
+	if in.Addresses == nil {
+		in.placeNodes(c, locations, guessed)
+	}
+	if guessed {
+		in.assumeNodes(c)
 	}
 	in.Spec.Vantages = slices.DeleteFunc(slices.Clone(c.Spec.Vantages), func(v rota.Vantage) bool { return !v.Agent })
 	if c.NodesVote {
-		for _, n := range in.Nodes {
-			in.Spec.Vantages = append(in.Spec.Vantages, rota.Vantage{Name: n.Name, Site: cmp.Or(n.Site, n.Name)})
-		}
+		in.AddNodesAsVantages()
 	}
-	slices.SortFunc(in.Spec.Vantages, func(a, b rota.Vantage) int { return cmp.Compare(a.Name, b.Name) })
-	in.guessHosts()
 	for _, p := range c.Publishers {
-		in.addPublisher(p)
+		in.addPublisher(p, locations)
+	}
+	if c.DNS != nil {
+		in.Zones = map[rota.Name]bool{}
+		for _, z := range c.DNS.Zones {
+			in.Zones[z.Name] = z.Transfer != nil
+		}
 	}
 	if c.FindsServices() {
 		in.assume("What `discover` finds is left out; `rota explain --if` knows it.")
@@ -75,9 +88,9 @@ func (in *Installation) assume(format string, args ...any) {
 	in.Assumed = append(in.Assumed, fmt.Sprintf(format, args...))
 }
 
-func (in *Installation) addPublisher(p config.Publisher) {
+func (in *Installation) addPublisher(p config.Publisher, l locations) {
 	out := Publisher{Name: p.Name, Zones: p.Zones, WriteTime: otherWriteTime, MinGap: p.MinGap, ReadEvery: p.ReadEvery, MinTTL: p.MinTTL, DryRun: p.DryRun}
-	if p.Type == "rfc2136" {
+	if out.Primaries = primariesOf(&p, l); p.Type == "rfc2136" {
 		out.WriteTime = updateTime
 	}
 	if s, ok := p.Settings.(settings.Routing); ok && s.Routes() {
@@ -92,7 +105,7 @@ func (in *Installation) guessNodes(c *config.Config) {
 		in.Nodes = []Node{{Name: c.Node.Name, Site: c.Node.Site}}
 		return
 	}
-	var sites, told []string
+	var sites []string
 	if c.Node.Site != c.Node.Name {
 		sites = []string{c.Node.Site}
 	}
@@ -107,12 +120,49 @@ func (in *Installation) guessNodes(c *config.Config) {
 		n := Node{Name: name, Site: name}
 		if len(sites) > 0 {
 			n.Site = sites[i%len(sites)]
-			name += " at " + n.Site
 		}
-		in.Nodes, told = append(in.Nodes, n), append(told, name)
+		in.Nodes = append(in.Nodes, n)
 	}
-	in.assume("The nodes are %s.", humanize.Names(told, 7))
 }
+
+// assumeNodes says what was guessed about the nodes.
+func (in *Installation) assumeNodes(c *config.Config) {
+	var told []string
+	for _, n := range in.Nodes {
+		if n.Site != n.Name {
+			n.Name += " at " + n.Site
+		}
+		told = append(told, n.Name)
+	}
+	if c.Cluster.Election == config.Raft {
+		in.assume("The nodes are %s.", humanize.Names(told, 7))
+	} else if in.Nodes[0].Site != c.Node.Site {
+		in.assume("The node is %s, like the endpoints of its network.", told[0])
+	}
+}
+
+// AddNodesAsVantages gives each node a vote.
+func (in *Installation) AddNodesAsVantages() {
+	for _, n := range in.Nodes {
+		in.Spec.Vantages = append(in.Spec.Vantages, rota.Vantage{Name: n.Name, Site: cmp.Or(n.Site, n.Name)})
+	}
+	slices.SortFunc(in.Spec.Vantages, func(a, b rota.Vantage) int { return cmp.Compare(a.Name, b.Name) })
+}
+
+// HasSecondaries reports whether secondaries of rota's own name server answer for a service.
+func (in *Installation) HasSecondaries(v *rota.Service) bool { return hasSecondaries(in.Zones, v) }
+
+func hasSecondaries(zones map[rota.Name]bool, v *rota.Service) bool {
+	for n := v.Name; slices.Contains(v.Publish, rota.Embedded); n = n.Parent() {
+		if transferred, isZone := zones[n]; isZone || n == "." {
+			return transferred
+		}
+	}
+	return false
+}
+
+// Sites returns the sites of the endpoints.
+func (in *Installation) Sites() []string { return in.appendSites(nil) }
 
 // appendSites appends the sites of the endpoints that a list does not have yet.
 func (in *Installation) appendSites(sites []string) []string {
@@ -129,7 +179,7 @@ func (in *Installation) appendSites(sites []string) []string {
 // NodesElsewhere returns a sentence for each node whose site has no endpoint. That is right for a third site. But with a mistyped site, a node survives
 // the failure of its real one.
 func (in *Installation) NodesElsewhere() (out []string) {
-	sites := in.appendSites(nil)
+	sites := in.Sites()
 	for _, n := range in.Nodes {
 		if len(sites) > 0 && n.Site != "" && n.Site != n.Name && !slices.Contains(sites, n.Site) {
 			out = append(out, fmt.Sprintf("Node %s is at %s, which has no endpoint, so it survives the loss of %s.", n.Name, n.Site, humanize.Names(sites, 5)))
@@ -138,7 +188,10 @@ func (in *Installation) NodesElsewhere() (out []string) {
 	return out
 }
 
-// guessHosts gives one address to each host name that has none. It is from the range for benchmarks (RFC 2544), and the same after an edit.
+// guessedAddresses is the range for benchmarks (RFC 2544).
+var guessedAddresses = netip.MustParsePrefix("198.18.0.0/15")
+
+// guessHosts gives one address to each host name that has none. It is the same after an edit.
 func (in *Installation) guessHosts() {
 	missing, used := map[rota.Name]bool{}, map[netip.Addr]bool{}
 	for _, v := range in.Spec.Services {
@@ -160,6 +213,6 @@ func (in *Installation) guessHosts() {
 		used[a], in.Hosts = true, append(in.Hosts, rota.ResolvedName{Name: name, Addresses: []netip.Addr{a}})
 	}
 	if len(missing) > 0 {
-		in.assume("Host names are not looked up: each gets one address from 198.18.0.0/15.")
+		in.assume("Host names are not looked up: each gets one address from %s.", guessedAddresses)
 	}
 }

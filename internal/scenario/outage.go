@@ -98,7 +98,7 @@ func (o *Outage) Reload(in Installation) error {
 		}
 		o.publisher(p.Name).planAgain()
 	}
-	o.env.uplink, o.env.allChanged = in.Uplink, true
+	o.env.uplink, o.env.zones, o.env.allChanged = in.Uplink, in.Zones, true
 	o.env.connect()
 	return o.resolve(in.Hosts)
 }

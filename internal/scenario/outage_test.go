@@ -169,6 +169,24 @@ func TestSteps(t *testing.T) {
 	}
 }
 
+func TestNodeOnAnEndpoint(t *testing.T) {
+	text := strings.Replace(threeSites, "dns: {", "dns: {listen: '192.0.2.1:53', ", 1)
+	for story, runs := range map[string]bool{
+		"down 192.0.2.1":                             false,
+		"down 192.0.2.1; up 192.0.2.1":               true,
+		"down 192.0.2.1; up *":                       true,
+		"down *":                                     true,
+		"down 192.0.2.1; down *":                     false,
+		"down node:n1; down 192.0.2.1; up 192.0.2.1": false,
+		"down 192.0.2.1; down node:n1; up 192.0.2.1": false,
+	} {
+		o := begin(t, text, Facts{Nodes: []Node{{Name: "n1"}}}, Latest)
+		if err := play(o, story+"; 1m"); err != nil || (o.Leader() != "") != runs {
+			t.Errorf("%s: the leader is %q, %v", story, o.Leader(), err)
+		}
+	}
+}
+
 func TestWrongSteps(t *testing.T) {
 	for story, want := range map[string]string{
 		"kill site:ams":                "want one of down,",

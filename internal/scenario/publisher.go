@@ -21,6 +21,7 @@ type Publisher struct {
 	ReadEvery time.Duration // limits the pause after a refusal
 	MinTTL    uint32        // seconds
 	DryRun    bool
+	Primaries []Primary // none: it sends no dynamic updates
 }
 
 // ZoneOf returns the zone of a service that has no configured one.

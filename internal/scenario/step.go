@@ -25,6 +25,7 @@ const (
 	FailCheck   Verb = "fail-check"
 	Partition   Verb = "partition"
 	Isolate     Verb = "isolate"
+	LoseUplink  Verb = "lose-uplink"
 	Restart     Verb = "restart"
 	Up          Verb = "up"
 	Drain            = Verb(rota.ActionDrain)
@@ -65,6 +66,7 @@ var verbs = []syntax{
 	{FailCheck, "192.0.2.10", takesEndpoints | takesFrom},
 	{Partition, "node:n1", takesVantages},
 	{Isolate, "node:n1", takesVantages},
+	{LoseUplink, "site:ams", takesVantages},
 	{Restart, "node:n1", takesVantages},
 	{Up, "site:ams", takesEndpoints | takesVantages | takesPublishers | takesFrom},
 	{Drain, "192.0.2.10", takesEndpoints | takesFor},
@@ -86,6 +88,14 @@ func (v Verb) syntax() syntax {
 	}
 	return syntax{}
 }
+
+// IsFault reports whether something stops working, as opposed to a repair or a command.
+func (v Verb) IsFault() bool {
+	return slices.Contains([]Verb{Down, Refuse, Error, FailCheck, Partition, Isolate, LoseUplink, Restart}, v)
+}
+
+// cutsNetwork reports whether the targets reach no endpoints elsewhere afterwards, and no clients reach them.
+func (v Verb) cutsNetwork() bool { return v == Isolate || v == LoseUplink }
 
 // Step is something that happens at one moment.
 type Step struct {
@@ -240,10 +250,10 @@ func (o *Outage) Do(s Step) error {
 	if err := s.check(); err != nil {
 		return err
 	}
-	switch s.Verb {
-	case Down, Refuse, Error, FailCheck, Partition, Isolate, Restart, Up:
+	switch {
+	case s.Verb.IsFault(), s.Verb == Up:
 		return o.env.setFault(s)
-	case Reload:
+	case s.Verb == Reload:
 		return errors.New("`reload` is only possible in a test file")
 	}
 	return o.command(s)

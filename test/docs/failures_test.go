@@ -1,6 +1,8 @@
 package docs_test
 
 import (
+	"encoding/json"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -24,6 +26,37 @@ func TestShownFailures(t *testing.T) {
 		out, _ := rota(t, "test", "--config", path) // findings have an exit code
 		if shown := steps(block{text: first(page, "text", typed)})[0]; !shown.pattern().MatchString(strings.ReplaceAll(out, path, "rota.yaml")) {
 			t.Errorf("%s does not show this:\n%s", page, out)
+		}
+	}
+}
+
+// A recipe has no finding that its section does not name.
+func TestFindingsOfRecipes(t *testing.T) {
+	const page = "docs/guides/recipes.md"
+	text, err := os.ReadFile(filepath.Join("../..", page))
+	if err != nil {
+		t.Fatal(err)
+	}
+	sections := strings.Split(string(text), "\n## ")
+	for _, b := range blocks(t, page) {
+		if b.lang != "yaml" {
+			continue
+		}
+		path := filepath.Join(t.TempDir(), "rota.yaml")
+		write(t, path, b.text)
+		out, _ := rota(t, "test", "--config", path, "-o", "json") // findings have an exit code
+		var report struct {
+			Findings []struct{ Kind, Text string }
+			Cases    []any
+		}
+		if err := json.NewDecoder(strings.NewReader(out)).Decode(&report); err != nil || len(report.Cases) == 0 {
+			t.Fatalf("%v: %s", err, out)
+		}
+		section := sections[slices.IndexFunc(sections, func(s string) bool { return strings.Contains(s, b.text) })]
+		for _, f := range report.Findings {
+			if !strings.Contains(sections[0]+section, "`"+f.Kind+"`") {
+				t.Errorf("%q does not explain %s: %s", section[:strings.Index(section, "\n")], f.Kind, f.Text)
+			}
 		}
 	}
 }

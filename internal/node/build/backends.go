@@ -16,7 +16,6 @@ import (
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/provider/all"
-	"github.com/rota-dns/rota/internal/provider/rfc2136"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/status"
@@ -183,15 +182,4 @@ func notifyRunner(user string) notify.Run {
 		c.Argv, c.User, c.Timeout = argv, user, notifyCommandTimeout
 		return r.Run(ctx, c)
 	}
-}
-
-// Origins returns the name servers that a publisher writes to by DNS.
-func Origins(p config.Publisher) []string {
-	switch s := p.Settings.(type) {
-	case *rfc2136.Options:
-		return s.Servers
-	case *rfc2136.NSUpdateOptions:
-		return s.Servers.Servers
-	}
-	return nil
 }

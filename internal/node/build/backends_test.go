@@ -121,7 +121,7 @@ func TestBackendsPage(t *testing.T) {
 			if !hasRow(string(page), row) {
 				t.Errorf("the table lacks\n%s", row)
 			}
-			if len(p.Zones) > 0 && len(Origins(p)) == 0 { // these ask the DNS for others
+			if len(p.Zones) > 0 && len(p.Primaries()) == 0 { // these ask the DNS for others
 				for name, want := range map[rota.Name]bool{"www." + p.Zones[0]: true, "www.example.net.": false} {
 					if z, err := b.Zone(t.Context(), name); (err == nil && z == p.Zones[0]) != want {
 						t.Errorf("%s: zone of %s: %v, %v", p.Type, name, z, err)

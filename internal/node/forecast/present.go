@@ -2,6 +2,7 @@ package forecast
 
 import (
 	"cmp"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -32,7 +33,7 @@ type Present struct {
 // resume begins the outage, with the faults that there are already.
 func (s *simulation) resume(p Present) error {
 	st := s.question.State
-	s.facts = scenario.Facts{Nodes: p.nodes(), Hosts: st.Resolved()}
+	s.facts = scenario.Facts{Nodes: p.nodes(), Addresses: p.addresses(), Hosts: st.Resolved()}
 	in := scenario.FromConfig(&config.Config{Cluster: p.Config.Cluster, Uplink: p.Config.Uplink, Publishers: p.Config.Publishers}, s.facts) // the rest is in the state
 	s.notes = in.Assumed
 	live := scenario.Live{State: st, Now: p.Now, Past: p.Writes, Records: map[string][]rota.RRset{}}
@@ -87,6 +88,17 @@ func (p Present) nodes() (out []scenario.Node) {
 			m.Name, m.Site = p.Config.Node.Name, p.Config.Node.Site
 		}
 		out = append(out, scenario.Node{Name: m.Label(), Site: m.Site, Nonvoter: !m.Voter})
+	}
+	return out
+}
+
+// addresses returns the addresses of the nodes' machines.
+func (p Present) addresses() map[string][]netip.Addr {
+	out := map[string][]netip.Addr{}
+	for i, n := range p.nodes() {
+		if a, ok := scenario.MachineAddress(p.Members[i].Address); ok {
+			out[n.Name] = []netip.Addr{a}
+		}
 	}
 	return out
 }

@@ -222,3 +222,6 @@ func (b *NSUpdate) outcome(m *dns.Msg, r *serverConn, c process.Command, out pro
 	why.InDoubt = unverified || rcode == dns.RcodeNotAuth // such an answer may be unsigned
 	return why
 }
+
+// Primaries returns the servers that take the updates.
+func (o *NSUpdateOptions) Primaries() []string { return o.Servers.Servers }

@@ -190,3 +190,6 @@ func (b *Backend) Zone(ctx context.Context, name rota.Name) (rota.Name, error) {
 	}
 	return "", none
 }
+
+// Primaries returns the servers that take the updates.
+func (o *Options) Primaries() []string { return o.Servers }

@@ -58,3 +58,9 @@ type PublisherKeys interface {
 	// the function of Check.
 	NoProof()
 }
+
+// Updater has the settings of a publisher that sends dynamic updates.
+type Updater interface {
+	// Primaries returns the name servers that take them, as host:port.
+	Primaries() []string
+}

@@ -53,30 +53,42 @@ func (s *survey) tryBatch(ctx context.Context, b batch) (out []result, err error
 	}
 	start := s.whole
 	if b.names != nil {
-		if start, err = scenario.Begin(s.smallInstallation(b.names), scenario.Latest); err != nil {
+		if start, err = scenario.Begin(s.smallInstallation(b.names, stricterLimit), scenario.Latest); err != nil {
 			return nil, err
 		}
 	}
 	for _, f := range b.failures {
-		t, err := s.try(ctx, start, f)
-		if err == nil && start != s.whole && slices.ContainsFunc(t.effects, func(e scenario.Effect) bool { return e.Held }) {
-			t, err = s.try(ctx, s.whole, f)
+		var all result
+		for i, fault := range f.faults() {
+			if fault == scenario.LoseUplink && slices.ContainsFunc(all.findings, func(f Finding) bool { return f.Kind == NoMajority }) {
+				continue // it would say the same
+			}
+			t, err := s.try(ctx, start, f, fault)
+			if err == nil && start != s.whole && slices.ContainsFunc(t.effects, func(e scenario.Effect) bool { return e.Held }) {
+				t, err = s.try(ctx, s.whole, f, fault)
+			}
+			if err != nil {
+				return nil, err
+			}
+			r := t.result()
+			if all.findings = append(all.findings, r.findings...); i == 0 || r.worst.worseThan(all.worst) {
+				all.worst = r.worst
+			}
 		}
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, t.result())
+		out = append(out, all)
 	}
 	return out, nil
 }
 
-func (s *survey) smallInstallation(names []rota.Name) scenario.Installation {
+// stricterLimit is needed because a small zone would have no limit.
+func stricterLimit(c *rota.MaxChange) { c.MinRecords = 0 }
+
+func (s *survey) smallInstallation(names []rota.Name, limit func(*rota.MaxChange)) scenario.Installation {
 	in, all, hosts := s.in, s.in.Spec.Services, map[rota.Name]bool{}
 	in.Spec.Services, in.Hosts = nil, nil
 	for _, n := range names {
-		i, _ := slices.BinarySearchFunc(all, n, func(v rota.Service, n rota.Name) int { return cmp.Compare(v.Name, n) })
-		v := all[i]
-		v.Safety.MaxChange.MinRecords = 0 // a small zone would have no limit
+		v := *serviceIn(all, n)
+		limit(&v.Safety.MaxChange)
 		in.Spec.Services = append(in.Spec.Services, v)
 		for _, e := range v.ByName {
 			hosts[e.Name] = true
@@ -88,4 +100,10 @@ func (s *survey) smallInstallation(names []rota.Name) scenario.Installation {
 		}
 	}
 	return in
+}
+
+// serviceIn returns a service of a sorted list that has it.
+func serviceIn(all []rota.Service, n rota.Name) *rota.Service {
+	i, _ := slices.BinarySearchFunc(all, n, func(v rota.Service, n rota.Name) int { return cmp.Compare(v.Name, n) })
+	return &all[i]
 }

@@ -6,5 +6,6 @@
 //   - What is tried: parts.go, pairs.go
 //   - Trying it: failures.go, batches.go, trial.go
 //   - Judging it: findings.go, shares.go
+//   - What helps: cures.go, curetrial.go
 //   - The result, and its text: report.go, text.go
 package failures

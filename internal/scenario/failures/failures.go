@@ -52,25 +52,31 @@ func Try(ctx context.Context, c *config.Config, o Options) (*Report, error) {
 	pairs := s.pairs(o.Pairs)
 	batches := s.batches(pairs)
 	results := make([][]result, len(batches))
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(min(runtime.GOMAXPROCS(0), 8)) // each may need the memory of a whole state
+	g, within := errgroup.WithContext(ctx)
+	g.SetLimit(parallelTrials())
 	for i, b := range batches {
 		g.Go(func() (err error) {
-			results[i], err = s.tryBatch(ctx, b)
+			results[i], err = s.tryBatch(within, b)
 			return err
 		})
 	}
 	if err := g.Wait(); err != nil {
 		return nil, err
 	}
-	r := newReport(slices.Concat(results...), o.Ignore)
+	r := newReport(slices.Concat(results...), s.unsupported(c), o.Ignore)
+	if err := s.tryCures(ctx, r.Findings); err != nil {
+		return nil, err
+	}
 	r.PairsLeftOut, r.Assumed = s.countPairs()-int64(len(pairs)), append(r.Assumed, s.in.Assumed...)
 	return r, nil
 }
 
+// parallelTrials is limited, because each trial may need the memory of a whole state.
+func parallelTrials() int { return min(runtime.GOMAXPROCS(0), 8) }
+
 func newSurvey(c *config.Config, nodes []scenario.Node) (_ *survey, err error) {
 	s := &survey{
-		in: scenario.FromConfig(c, scenario.Facts{Nodes: nodes}), positions: c.Positions, services: map[rota.Name]*rota.Service{},
+		in: scenario.FromConfig(c, scenario.Facts{Nodes: nodes}), positions: c.Positions,
 		nodesGuessed: len(nodes) == 0 && c.Cluster.Election == config.Raft,
 	}
 	for i, p := range s.in.Publishers {
@@ -79,35 +85,48 @@ func newSurvey(c *config.Config, nodes []scenario.Node) (_ *survey, err error) {
 			s.assume("Publishers write in spite of `dry_run`.")
 		}
 	}
-	if s.whole, err = scenario.Begin(s.in, scenario.Latest); err != nil {
+	if err = s.begin(); err != nil {
 		return nil, err
 	}
 	if have, need := s.whole.Votes(); have < need {
 		return nil, fmt.Errorf("%s: a verdict needs %d votes, and there are only %d: lower the quorum, or name all nodes with --nodes", c.Positions.Of("vantage"), need, have)
 	}
-	s.inventory, s.limit = newInventory(s.whole.State(), s.in.Nodes), slowestFailover(s.in, s.whole.State())+settleTime
-	for v := range s.whole.State().ServiceList().All() {
-		if s.services[v.Name] = v; v.Policy.Place != "" {
-			s.assume("A site's own clients are in proportion to the weights of its endpoints.")
-		}
+	if slices.ContainsFunc(s.in.Spec.Services, func(v rota.Service) bool { return v.IsPlaced() }) {
+		s.assume("A site's own clients are in proportion to the weights of its endpoints.")
 	}
 	if slices.ContainsFunc(s.parts, (*part).leftOut) {
 		s.assume(fmt.Sprintf("Of a name with more than %d endpoints, only the first ones are tried.", manyEndpoints))
 	}
-	s.in.Assumed = append(s.in.Assumed, s.in.NodesElsewhere()...)
+	s.in.Assumed = append(s.in.Assumed, slices.Concat(s.in.NodesElsewhere(), s.in.SharedMachines())...)
+	if unsited := slices.DeleteFunc(slices.Clone(s.parts), func(p *part) bool { return p.class != Endpoint || len(p.sites) > 0 }); len(unsited) > 2 {
+		s.assume("Endpoints without a `site` do not fail together.")
+	}
 	hasSites := slices.ContainsFunc(s.parts, func(p *part) bool { return p.class == Site })
 	nodeInSite := slices.ContainsFunc(s.parts, func(p *part) bool { return p.class == Node && len(p.sites) > 0 })
 	if hasSites && !nodeInSite {
 		s.assume("rota runs in none of the sites; otherwise use --nodes.")
-	} else if hasSites && s.nodesGuessed {
-		s.assume("--nodes puts the nodes elsewhere.")
+	} else if s.nodesGuessed {
+		s.assume("--nodes says how many nodes there are, and where.")
 	}
 	for _, n := range nodes {
-		if !slices.ContainsFunc(s.parts, func(p *part) bool { return p.target == "site:"+n.Site }) {
+		if s.in.Addresses[n.Name] == nil && !slices.ContainsFunc(s.parts, func(p *part) bool { return p.target == "site:"+n.Site }) {
 			s.assume(fmt.Sprintf("Node %s is alone at site %q.", n.Name, n.Site))
 		}
 	}
 	return s, nil
+}
+
+// begin starts the installation, and finds its parts.
+func (s *survey) begin() (err error) {
+	if s.whole, err = scenario.Begin(s.in, scenario.Latest); err != nil {
+		return err
+	}
+	st := s.whole.State()
+	s.inventory, s.limit, s.services = newInventory(st, s.in.Nodes), slowestFailover(s.in, st)+settleTime, map[rota.Name]*rota.Service{}
+	for v := range st.ServiceList().All() {
+		s.services[v.Name] = v
+	}
+	return nil
 }
 
 func (s *survey) assume(sentence string) { s.in.Assumed = appendNew(s.in.Assumed, sentence) }

@@ -40,6 +40,11 @@ func run(t testing.TB, text string, o Options) *Report {
 	return r
 }
 
+// ownFindings leaves out the notes that do not depend on a service's endpoints: about a single name server, and what a DNS cannot do.
+func ownFindings(r *Report) []Finding {
+	return slices.DeleteFunc(slices.Clone(r.Findings), func(f Finding) bool { return f.Kind == NoServer || f.Kind == Unsupported })
+}
+
 func screen(r *Report) string { return strings.Join(r.Lines(false), "\n") }
 
 // www returns a configuration with top in line 1, the name of a service in line 3, its endpoints in line 4, keys in line 6, and publishers in line 7.
@@ -65,6 +70,13 @@ func many(n, hosts int, keys string) string {
 
 func edit(text string, oldNew ...string) string { return strings.NewReplacer(oldNew...).Replace(text) }
 
+// standby gives the endpoints of site b the second priority.
+func standby(text string) string { return edit(text, "site: b", "site: b, priority: 2") }
+
+func withSecondary(text string) string {
+	return edit(text, "ns: [ns.example.org]", "ns: [ns.example.org], transfer: {key: xfr, notify: 192.0.2.99}") + "keys: {xfr: {file: missing}}\n"
+}
+
 func nodesAt(sites string) (out []scenario.Node) {
 	for i, site := range sites {
 		out = append(out, scenario.Node{Name: fmt.Sprint("n", i+1), Site: string(site)})
@@ -76,6 +88,7 @@ func nodesAt(sites string) (out []scenario.Node) {
 func TestFindingsAndTheirCures(t *testing.T) {
 	const (
 		raft     = "cluster: {election: raft}"
+		uplink   = raft + "\nvantage: {uplink: {checks: ['icmp://192.0.2.254']}}"
 		places   = "sites: {a: {serves: [default]}, b: {serves: [asia], next: [a]}}"
 		near     = "policy: {place: nearest}"
 		stay     = "policy: {place: nearest, stay: true}"
@@ -99,9 +112,9 @@ func TestFindingsAndTheirCures(t *testing.T) {
 		{want: "no-majority 1 down site:a", cure: "--nodes", wrong: www(raft, "ab", bind), cured: www(raft, "ab", bind), curedNodes: "abc"},
 		{want: "no-majority 1 down site:x", cure: "three sites", wrong: www(raft, "ab", bind), nodes: "xxb", cured: www(raft, "ab", bind), curedNodes: "xyb"},
 		{want: "no-majority 1 down node:n1", cure: "three nodes", wrong: www(raft, "..", bind), nodes: "ab", cured: www(raft, "..", bind), curedNodes: "abc"},
-		{want: "no-majority 1 down site:a", cure: "delegate", wrong: www(raft, "ab", bind), cured: www(raft, "ab", "")},
-		{want: "no-majority 1 down site:a", cure: "without_leader: failover", wrong: www(raft, "ab", "policy: {without_leader: keep}"), cured: www(raft, "ab", "policy: {without_leader: failover}")},
-		{want: "no-majority 1 down site:a", cure: "remove `vantage.quorum`", wrong: www(raft+"\nvantage: {quorum: majority}", "ab", ""), cured: www(raft, "ab", "")},
+		{want: "no-majority 1 down site:a", cure: "delegate", wrong: www(raft, "ab", bind), cured: www(uplink, "ab", "")},
+		{want: "no-majority 1 down site:a", cure: "without_leader: failover", wrong: www(raft, "ab", "policy: {without_leader: keep}"), cured: www(uplink, "ab", "policy: {without_leader: failover}")},
+		{want: "no-majority 1 down site:a", cure: "remove `vantage.quorum`", wrong: www(raft+"\nvantage: {quorum: majority}", "ab", ""), cured: www(uplink, "ab", "")},
 		{want: "no-majority 1 down site:a", cure: "three nodes", wrong: www("node: {site: a}", "ab", bind), cured: www(raft, "ab", bind), curedNodes: "abc"},
 		{want: "no-majority 1 down site:a", cure: "three nodes", wrong: www("cluster: {election: kubernetes}", "ab", bind), nodes: "a", cured: www(raft, "ab", bind), curedNodes: "abc"},
 		{want: "no-majority 2 down node:n1", cure: "default quorum", wrong: www(raft+"\nvantage: {quorum: all}", "..", ""), cured: www(raft, "..", "")},
@@ -122,23 +135,63 @@ func TestFindingsAndTheirCures(t *testing.T) {
 		{want: "note held 1 down 10.0.0.1 10.0.0.2", cure: "raise `max_sites`", wrong: www("safety: {max_sites: 1}", "abcd", bind), cured: www("safety: {max_sites: 2}", "abcd", bind), pairs: -1},
 		{want: "overload 4 down site:a", cure: "more endpoints", wrong: www("", "aab", bind), cured: www("", "aabb", bind)},
 		{want: "overload 4 down site:a", cure: "`weight`", wrong: www(places, "aab", near), cured: edit(www(places, "aab", near), "site: b", "site: b, weight: 2")},
+		{want: "overload 4 down site:a", cure: "more endpoints", wrong: standby(www("", "aaab", "")), cured: standby(www("", "aaabb", ""))},
+		{want: "unnoticed 3 refuse 10.0.0.1", cure: "https", wrong: edit(www("", "..", ""), "type: https", "type: icmp"), cured: www("", "..", "")},
+		{want: "unnoticed 3 error 10.0.0.1", cure: "reads an answer", wrong: edit(www("", "..", ""), "https", "tcp, port: 25"), cured: edit(www("", "..", ""), "https", "tcp, port: 25, expect: ^220")},
+		{want: "note disabled 6 down 10.0.0.1", cure: "`disabled`", wrong: www("", "..", "disabled: true"), cured: www("", "..", "")},
+		{want: "no-primary 7 down 10.0.0.2", cure: "of its own, outside the sites of the endpoints; or delegate", wrong: edit(www("", "..", bind), "192.0.2.53", "10.0.0.2"), cured: www("", "..", bind)},
+		{want: "no-primary 7 down b.example.org", cure: "the primary", wrong: edit(edit(www("", "..", bind), "192.0.2.53", "b.example.org"), "10.0.0.2", "b.example.org"), cured: www("", "..", bind)},
+		{want: "no-primary 7 down site:b", cure: "the primary", wrong: edit(www("", "ab", bind), "10.0.0.2", "192.0.2.2"), cured: www("", "ab", bind)},
+		{want: "no-majority 9 down 10.0.0.2", cure: "a machine of its own", wrong: edit(www("", "..", ""), "dns: {", "dns: {listen: '10.0.0.2:53', "), cured: www("", "..", "")},
+		{want: "no-majority 1 down 10.0.0.1", cure: "three nodes", wrong: edit(www("", "..", ""), "[ns.example.org]", "[ns.test], records: ns A 10.0.0.1")[1:] + "\n", cured: www("", "..", "")},
+		{want: "no-majority 1 down site:a", cure: "without `transfer`", wrong: withSecondary(www(raft, "ab", "")), cured: www(uplink, "ab", "")},
+		{want: "no-uplink 1 lose-uplink site:a", cure: "`vantage.uplink`", wrong: www(raft, "ab", ""), cured: www(uplink, "ab", "")},
 		{want: "long-ttl 1 down 10.0.0.1", cure: "ttl: 60s", wrong: www("defaults: {ttl: 5m}", "..", ""), cured: www("defaults: {ttl: 60s}", "..", "")},
 		{want: "long-ttl 7 down 10.0.0.1", cure: "min_ttl", wrong: www("", "..", "publish: slow"), cured: edit(www("", "..", "publish: slow"), "desec", "desec, min_ttl: 60s")},
 	} {
 		t.Run(c.want, func(t *testing.T) {
 			r := run(t, c.wrong, Options{Nodes: nodesAt(c.nodes), Pairs: c.pairs})
-			if len(r.Findings) != 1 {
+			if len(ownFindings(r)) != 1 {
 				t.Fatalf("want one finding:\n%s", screen(r))
 			}
-			f := r.Findings[0]
+			f := ownFindings(r)[0]
 			want, note := strings.CutPrefix(c.want, "note ")
 			if fmt.Sprintf("%s %d %s", f.Kind, f.Line, f.Steps[0]) != want || f.Note != note || !strings.Contains(f.Cure, c.cure) {
 				t.Errorf("want the cure %q:\n%s", c.cure, screen(r))
 			}
-			if r = run(t, c.cured, Options{Nodes: nodesAt(c.curedNodes), Pairs: c.pairs}); len(r.Findings) > 0 {
+			if r = run(t, c.cured, Options{Nodes: nodesAt(c.curedNodes), Pairs: c.pairs}); len(ownFindings(r)) > 0 {
 				t.Errorf("after the cure:\n%s", screen(r))
 			}
 		})
+	}
+}
+
+func TestNotes(t *testing.T) {
+	for text, want := range map[string]string{
+		www("", "..", ""):                                                                     "after `down node:host`, no name server answers (no-server)\n  run three nodes in three sites; or give the zone a secondary",
+		withSecondary(www("", "..", "")):                                                      "no findings",
+		withSecondary(www("", "..", "policy: {answers: 1}")):                                  "a secondary answers www.test without the rotation of policy.answers (unsupported)",
+		edit(www("", "..", "publish: bind"), ".0.2}", ".0.2, weight: 2}"):                     "publisher bind answers www.test without weights (unsupported)",
+		www("", "..", "publish: bind"):                                                        "otherwise name that in --nodes. The primary of bind shares no machine or site",
+		www("cluster: {election: raft, join: ['10.0.0.2:3648', '10.0.0.3:3648']}", "...", ""): "Node n1 runs on 10.0.0.2. Node n2 runs on 10.0.0.3.",
+	} {
+		if r := run(t, text, Options{}); r.Faults() > 0 || !strings.Contains(strings.ReplaceAll(screen(r), "\n  T", " T"), want) {
+			t.Errorf("want %q:\n%s", want, screen(r))
+		}
+	}
+}
+
+// Advice that does not help is not given.
+func TestCuresAreTried(t *testing.T) {
+	for _, c := range []struct{ text, not string }{
+		{www("", "aab", "publish: bind"), "weight"},
+		{www("cluster: {election: raft}", "abc", "safety: {fail_open_below: 90%}"), noCure},
+		{www("cluster: {election: raft}\nvantage: {quorum: majority}", "ab", "publish: bind"), "quorum"},
+		{www("defaults: {ttl: 1h}", "..", "publish: slow"), "min_ttl"},
+	} {
+		if r := run(t, c.text, Options{}); r.Faults() == 0 || strings.Contains(r.Findings[0].Cure, c.not) {
+			t.Errorf("want a finding whose cure has no %q:\n%s", c.not, screen(r))
+		}
 	}
 }
 
@@ -150,13 +203,12 @@ func TestSoundConfigurations(t *testing.T) {
 		"fallback":      www("", ".", "safety: {on_all_down: fallback, fallback: {cname: sorry.example.net}}"),
 		"database":      www("", "abc", "policy: {expect_up: 1}"),
 		"aliases":       edit(www("", "..", ""), "address: 10.0.0.", "alias: cdn.example.n"),
-		"disabled":      www("", "..", "disabled: true"),
 		"slow checks":   www("defaults: {interval: 10m, ttl: 10m}", "..", ""),
 		"lease":         www("cluster: {election: kubernetes}", "..", "publish: bind"),
 		"dry run":       www("", "..", "publish: dry"),
 	} {
 		r := run(t, text, Options{Pairs: -1})
-		if len(r.Findings) > 0 || r.PairsLeftOut != 0 {
+		if len(ownFindings(r)) > 0 || r.PairsLeftOut != 0 {
 			t.Errorf("%s:\n%s", name, screen(r))
 		}
 		s, _ := newSurvey(load(t, text), nil)
@@ -217,6 +269,9 @@ func TestOneScreen(t *testing.T) {
 		publishers += fmt.Sprintf("p%d: {type: desec, token: {file: missing%[1]d}}, ", i)
 	}
 	r := run(t, edit(text, "publish: {", "publish: {"+publishers), Options{Ignore: []string{"long-ttl:S29.test", "panic"}})
+	for i := range r.Findings {
+		r.Findings[i].Cure += fmt.Sprint(" ", i/2) // findings with the same cure are shown once
+	}
 	all := strings.Join(r.Lines(true), "\n")
 	if got := screen(r); len(r.Lines(false)) > screenLines || !strings.Contains(got, "(long-ttl, 2 times)") || !strings.HasSuffix(got, "29 findings, 1 ignored.") || strings.Count(all, "(long-ttl)") != 29 {
 		t.Errorf("%s\n\n%s", got, all)
@@ -232,7 +287,7 @@ func TestVeryLargeName(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n := len(s.batches(nil)); n != 800+1 || len(s.in.Assumed) != 1 {
+	if n := len(s.batches(nil)); n != 800+1 || !strings.Contains(s.in.Assumed[0], "only the first ones") {
 		t.Errorf("%d failures, want 800 endpoints and the node; assumed: %q", n, s.in.Assumed)
 	}
 }
@@ -262,5 +317,40 @@ func BenchmarkSingleFailures(b *testing.B) {
 				}
 			}
 		}
+	}
+}
+
+// BenchmarkSites has one name with two endpoints in each site. The time for one failure should hardly grow.
+func BenchmarkSites(b *testing.B) {
+	for _, n := range []int{20, 80} {
+		b.Run(fmt.Sprint(n), func(b *testing.B) {
+			var sites, endpoints []string
+			for i := range n {
+				sites = append(sites, fmt.Sprintf("s%d: {serves: [10.%[1]d.0.0/16], next: [s%d, s%d]}", i, (i+1)%n, (i+2)%n))
+				endpoints = append(endpoints, fmt.Sprintf("{address: 10.%d.0.1, site: s%[1]d}, {address: 10.%[1]d.0.2, site: s%[1]d}", i))
+			}
+			text := fmt.Sprintf("sites: {%s}\nservices: {www.test: {endpoints: [%s], check: web, policy: {place: nearest}}}%s",
+				strings.Replace(strings.Join(sites, ", "), "serves: [", "serves: [default, ", 1), strings.Join(endpoints, ", "), common)
+			cases := 0
+			for b.Loop() {
+				cases += len(run(b, text, Options{Pairs: -1}).Cases)
+			}
+			b.ReportMetric(float64(b.Elapsed().Microseconds())/float64(cases), "µs/failure")
+		})
+	}
+}
+
+func TestNodeOnAnEndpoint(t *testing.T) {
+	got := screen(run(t, www("", "..", "publish: bind"), Options{Nodes: []scenario.Node{{Name: "n1", Site: "10.0.0.2"}}}))
+	if !strings.Contains(got, "after `down 10.0.0.2`, no node is left") || !strings.Contains(got, "Node n1 runs on 10.0.0.2.") {
+		t.Error(got)
+	}
+}
+
+// With rota's own name server, the clients of a node beside the primary would get no answer at all.
+func TestCureThatLosesMoreClients(t *testing.T) {
+	got := screen(run(t, strings.Replace(www("node: {site: a}", "ab", "publish: bind"), "10.0.0.1", "192.0.2.1", 1), Options{}))
+	if !strings.Contains(got, "(no-primary)") || strings.Contains(got, "delegate") {
+		t.Error(got)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/scenario"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // Kind says what goes wrong.
@@ -15,33 +16,37 @@ type Kind string
 
 // The kinds of findings.
 const (
-	NoMajority Kind = "no-majority" // of the nodes, or of the votes
-	NoSpare    Kind = "no-spare"
-	Unnoticed  Kind = "unnoticed"
-	Panic      Kind = "panic"
-	Held       Kind = "held"
-	Overload   Kind = "overload"
-	LongTTL    Kind = "long-ttl"
+	NoMajority  Kind = "no-majority" // of the nodes, or of the votes
+	NoPrimary   Kind = "no-primary"
+	NoUplink    Kind = "no-uplink"
+	NoSpare     Kind = "no-spare"
+	Unnoticed   Kind = "unnoticed"
+	Panic       Kind = "panic"
+	Held        Kind = "held"
+	Overload    Kind = "overload"
+	LongTTL     Kind = "long-ttl"
+	NoServer    Kind = "no-server"
+	Disabled    Kind = "disabled"
+	Unsupported Kind = "unsupported"
 )
 
-// These prevent a failover, too, but are no mistake in the configuration.
+// These prevent a failover, too, but only if an endpoint fails as well.
 const (
-	noServer   Kind = "no-server"
 	noNode     Kind = "rota-is-down" // the only node
 	notWritten Kind = "not-written"
-	disabled   Kind = "disabled"
 )
 
 // Kinds has the kinds of findings, the worst first.
-var Kinds = []Kind{NoMajority, NoSpare, Unnoticed, Panic, Held, Overload, LongTTL}
+var Kinds = []Kind{NoMajority, NoPrimary, NoUplink, NoSpare, Unnoticed, Panic, Held, Overload, LongTTL, NoServer, Disabled, Unsupported}
 
-// A TTL is too long if it exceeds usualTTL, in seconds, and is ttlFactor times the time of the failover.
+// A TTL is too long if it exceeds usualTTL and the failover, and is ttlFactor times the failover or usualFailover. Times are in seconds.
 const (
-	usualTTL  = 60
-	ttlFactor = 10
+	usualTTL      = 60
+	ttlFactor     = 10
+	usualFailover = 30
 )
 
-// lostMajority finds a failure after which rota decides nothing, although there is something left to decide. Who runs one node knows that it can fail.
+// lostMajority finds a failure after which rota decides nothing, although there is something left to decide.
 func (t *trial) lostMajority() *Finding {
 	if t.decides() || t.failure.class() == Node && len(t.in.Nodes) == 1 ||
 		!slices.ContainsFunc(t.parts, func(p *part) bool { return p.class == Endpoint && !t.failure.includes(p) }) {
@@ -49,16 +54,16 @@ func (t *trial) lostMajority() *Finding {
 	}
 	at := t.positions.Of
 	f := &Finding{
-		Kind: NoMajority, Position: cmp.Or(at("cluster", "nodes"), at("cluster", "election"), at("node", "site"), at()),
-		Text: "too few nodes are left to elect a leader", Cure: "run three nodes in three sites",
+		Kind: NoMajority, Position: cmp.Or(at("cluster", "nodes"), at("cluster", "election"), at("node", "site"), at("dns", "listen"), at()),
+		Text: "too few nodes are left to elect a leader", cures: []*cure{threeNodes},
 	}
-	if t.nodesGuessed {
-		f.Cure += "; if you do, name them with --nodes"
+	if len(t.in.Nodes) == 1 {
+		f.Text, f.cures = "no node is left", []*cure{threeNodes, moveNode}
 	}
 	if t.after.Leader() != "" {
 		have, need := t.after.Votes()
 		f.Position = cmp.Or(at("vantage", "quorum"), at("vantage"), f.Position)
-		f.Text, f.Cure = fmt.Sprintf("a verdict needs %d votes and gets only %d", need, have), "use the default quorum, with less than half of the vantages in each site"
+		f.Text, f.cures = fmt.Sprintf("a verdict needs %d votes and gets only %d", need, have), []*cure{spreadVotes}
 		return f
 	}
 	return t.withoutLeader(f)
@@ -66,22 +71,21 @@ func (t *trial) lostMajority() *Finding {
 
 // withoutLeader adds to a finding what keeps the remaining nodes from deciding alone. It returns nil if nothing does.
 func (t *trial) withoutLeader(f *Finding) *Finding {
-	published, waits := false, false
+	published, transferred, waits := false, false, false
 	for _, v := range t.services {
-		published = published || slices.ContainsFunc(v.Publish, func(p string) bool { return p != rota.Embedded })
+		published, transferred = published || v.PublishesElsewhere(), transferred || t.in.HasSecondaries(v)
 		waits = waits || !v.Policy.FailsOverLocally()
 	}
 	switch {
 	case !t.after.DecidesLocally():
-		if !t.in.Spec.Quorum.Dynamic && !published && len(t.in.Nodes) > 1 {
-			f.Cure += "; or remove `vantage.quorum`, so that a node can decide alone"
-		}
+		f.cures = append(f.cures, defaultQuorum)
 	case published:
-		f.Text += ", and only a leader writes to another DNS"
-		f.Cure += "; or delegate the names to rota's own name server"
+		f.Text, f.cures = f.Text+", and only a leader writes to another DNS", append(f.cures, ownNameServer)
+	case transferred:
+		f.Text, f.cures = f.Text+", and secondaries get only what a leader decides", append(f.cures, noSecondaries)
 	case waits:
 		f.Text += ", so services with `failback: manual` or `without_leader: keep` wait for `rota failover NAME --here`"
-		f.Cure += "; or write `policy: {without_leader: failover}`, if they may run at two sites and return without a person"
+		f.cures = append(f.cures, failOverWithoutLeader)
 	default:
 		return nil
 	}
@@ -90,41 +94,69 @@ func (t *trial) withoutLeader(f *Finding) *Finding {
 
 // finding returns what is to be changed about an effect with this cause, or nil.
 func (t *trial) finding(e scenario.Effect, cause Kind, family rota.Type) *Finding {
+	at := t.positions.Of
+	f := &Finding{Kind: cause, Note: len(t.failure) > 1, shown: circumstances{name: e.Name, client: e.Client, family: family}}
+	switch publisher := e.Client.Publisher; {
+	case cause == NoPrimary:
+		f.Position = cmp.Or(at("publish", publisher), t.positions.OfService(e.Name, "publish"), at())
+		f.Text, f.cures = "publisher "+publisher+" has no primary left, so nobody can remove the dead address", []*cure{movePrimary, ownNameServer}
+	case cause == NoUplink:
+		f.Position = cmp.Or(at("vantage"), at("cluster", "election"), at())
+		f.Text, f.cures = "the vantages of that site still vote for its endpoints, which no client reaches", []*cure{checkUplink, spreadVotes}
+	case cause == NoServer && t.failure.class() == Node: // otherwise it is a lost majority
+		f.Note, f.Position = true, cmp.Or(at("dns"), at())
+		f.Text, f.cures = "no name server answers", []*cure{threeNodes, addSecondary}
+	case t.fault == scenario.LoseUplink: // the other causes are those of a site that is down
+		return nil
+	default:
+		return t.serviceFinding(f, e)
+	}
+	return f
+}
+
+// serviceFinding completes a finding about one service, or returns nil if there is none.
+func (t *trial) serviceFinding(f *Finding, e scenario.Effect) *Finding {
 	v := t.services[e.Name]
-	f := &Finding{Kind: cause, Name: v.Name, Note: len(t.failure) > 1}
 	var keys []string
-	switch cause {
+	switch f.Kind {
 	case NoSpare:
-		keys = t.describeNoSpare(f, e, family)
+		keys = t.describeNoSpare(f, e)
 	case Unnoticed:
-		f.Text, f.Cure = "keeps a dead address that no check finds", "give each endpoint a required check that connects to it, such as `check: https://{}/`"
+		f.Text, f.cures = "keeps a dead address that no check finds"+unnoticedBecause[t.fault], []*cure{addCheck}
 	case Panic:
 		f.Text = "panics and keeps dead addresses"
-		keys, f.Cure = t.panicCure(v, e, family)
+		keys, f.cures = t.panicCures(v, e, f.shown.family)
 	case Held:
 		f.Text = "has its change held by publisher " + e.Client.Publisher
-		keys, f.Cure = t.heldCure(v)
+		keys, f.cures = t.heldCures(v)
+	case Disabled:
+		f.Text, f.Note, f.cures, keys = "is disabled, so it keeps a dead address", true, []*cure{enable}, []string{"disabled"}
 	case "":
-		if ttl := e.Before.TTL; ttl <= usualTTL || int(ttl)/ttlFactor < secondsOf(e) {
+		if ttl := e.Before.TTL; int(ttl) <= max(usualTTL, secondsOf(e)) || int(ttl)/ttlFactor < min(secondsOf(e), usualFailover) {
 			return nil
 		}
 		keys = t.describeLongTTL(f, e)
 	default:
 		return nil
 	}
-	f.Text, f.Position = v.Name.Short()+" "+f.Text, cmp.Or(f.Position, t.positions.OfService(v.Name, keys...), t.positions.OfService(v.Name))
+	f.Name, f.Text, f.Position = v.Name, v.Name.Short()+" "+f.Text, cmp.Or(f.Position, t.positions.OfService(v.Name, keys...), t.positions.OfService(v.Name))
 	return f
 }
 
-// describeNoSpare sets text and cure, and returns the key of the service that is to be changed.
-func (t *trial) describeNoSpare(f *Finding, e scenario.Effect, family rota.Type) (keys []string) {
-	v := t.services[e.Name]
-	f.Text, f.Cure = "has no endpoint left", "add an endpoint in another place; with `priority: 2` it is a standby"
+var unnoticedBecause = map[scenario.Verb]string{
+	scenario.Refuse: ": its checks pass as long as the machine runs",
+	scenario.Error:  ": its checks pass as long as the port is open",
+}
+
+// describeNoSpare sets text and cures, and returns the key of the service that is to be changed.
+func (t *trial) describeNoSpare(f *Finding, e scenario.Effect) (keys []string) {
+	v, family := t.services[e.Name], f.shown.family
+	f.Text, f.cures = "has no endpoint left", []*cure{addStandby}
 	if slices.ContainsFunc(t.after.State().Selection(v.Name).Family(family).Candidates, t.survives) {
 		sites := t.after.State().Catalog().SiteMap()
-		f.Text, f.Cure = f.Text+" for the clients of "+sites.Name(e.Client.Place), "name another site in `next` of their site"
-		if own := sites.SitesOf(e.Client.Place); len(own) > 0 {
-			f.Position = t.positions.Of("sites", own[0])
+		f.Text, f.cures = f.Text+" for the clients of "+sites.Name(e.Client.Place), []*cure{addNextSite}
+		if f.shown.sites = sites.SitesOf(e.Client.Place); len(f.shown.sites) > 0 {
+			f.Position = t.positions.Of("sites", f.shown.sites[0])
 		}
 	} else if slices.ContainsFunc(e.After.Records, func(r scenario.Record) bool { return !r.Dead }) {
 		f.Text += " for " + map[rota.Type]string{rota.TypeA: "IPv4", rota.TypeAAAA: "IPv6"}[family]
@@ -136,7 +168,7 @@ func (t *trial) describeNoSpare(f *Finding, e scenario.Effect, family rota.Type)
 	return []string{"endpoints"}
 }
 
-func (t *trial) panicCure(v *rota.Service, e scenario.Effect, family rota.Type) (keys []string, cure string) {
+func (t *trial) panicCures(v *rota.Service, e scenario.Effect, family rota.Type) (keys []string, cures []*cure) {
 	left, misjudged := 0, false
 	for _, m := range t.after.StateFor(e.Client).SelectionFor(v.Name, e.Client.Place).Family(family).Candidates {
 		if t.survives(m) {
@@ -146,41 +178,60 @@ func (t *trial) panicCure(v *rota.Service, e scenario.Effect, family rota.Type) 
 	keys = []string{"safety", "fail_open_below"}
 	switch {
 	case misjudged:
-		return []string{"endpoints"}, "give each endpoint a `monitor` of its own"
+		return []string{"endpoints"}, []*cure{ownMonitors}
 	case left < v.Safety.MinPublished:
-		return []string{"safety", "min_published"}, "remove `min_published`, or add endpoints"
+		return []string{"safety", "min_published"}, []*cure{defaultMinPublished, addEndpoints}
 	case len(t.failure) > 1:
-		return keys, "add endpoints, or write `safety: {fail_open_below: 0%}` if the rest can take all clients"
+		return keys, []*cure{addEndpoints, neverFailOpen}
 	case !v.Safety.ExceptsLostSites():
-		return keys, "remove `fail_open_below`: by default half of the endpoints or a whole site may fail"
+		return keys, []*cure{defaultFailOpen, addEndpoints}
 	}
-	return []string{"endpoints"}, "give each endpoint its `site`"
+	return []string{"endpoints"}, []*cure{nameSites, neverFailOpen}
 }
 
-func (t *trial) heldCure(v *rota.Service) (keys []string, cure string) {
+func (t *trial) heldCures(v *rota.Service) (keys []string, cures []*cure) {
 	keys = []string{"safety", "max_change"}
 	switch {
 	case v.Safety.MaxSites > 0 && v.Safety.MaxSites < len(t.failure):
-		return []string{"safety", "max_sites"}, "raise `max_sites`"
+		return []string{"safety", "max_sites"}, []*cure{raiseMaxSites}
 	case !v.Safety.CountsCauses():
-		return keys, "remove `max_change`: by default one host or site may leave"
+		return keys, []*cure{defaultMaxChange, noMaxChange}
 	}
-	return keys, "add endpoints in another place, or write `safety: {max_change: {records: 100%}}`"
+	return keys, []*cure{addEndpoints, noMaxChange}
 }
 
 // describeLongTTL is like describeNoSpare.
 func (t *trial) describeLongTTL(f *Finding, e scenario.Effect) (keys []string) {
-	f.Kind, f.Cure = LongTTL, "write `ttl: 60s` or less"
+	f.Kind, f.cures = LongTTL, []*cure{lowerTTL}
 	f.Text = fmt.Sprintf("changes in %s, but resolvers keep the dead address for %s", span(secondsOf(e)), span(e.Before.TTL))
 	for _, p := range t.in.Publishers {
 		if p.Name == e.Client.Publisher && p.MinTTL == e.Before.TTL {
-			f.Position = t.minTTLPosition(p.Name)
-			f.Cure = "publisher " + p.Name + " takes no less: ask the provider for a lower `min_ttl`, or use rota's own name server"
+			f.Position = cmp.Or(t.positions.Of("publish", p.Name, "min_ttl"), t.positions.Of("publish", p.Name))
+			f.Text, f.cures = f.Text+": publisher "+p.Name+" takes no less", []*cure{lowerMinTTL, ownNameServer}
 		}
 	}
 	return []string{"ttl"}
 }
 
-func (s *survey) minTTLPosition(publisher string) config.Position {
-	return cmp.Or(s.positions.Of("publish", publisher, "min_ttl"), s.positions.Of("publish", publisher))
+// unsupported returns a note for each service with settings that have no effect in one of its name servers.
+func (s *survey) unsupported(c *config.Config) (out []Finding) {
+	for v := range s.whole.State().ServiceList().All() {
+		add := func(where string, lost []string, cure *cure) {
+			if len(lost) > 0 {
+				out = append(out, Finding{
+					Kind: Unsupported, Note: true, Name: v.Name, Position: s.positions.OfService(v.Name), Steps: []string{}, Cure: cure.text,
+					Text: fmt.Sprintf("%s answers %s without %s", where, v.Name.Short(), humanize.Names(lost, len(lost))),
+				})
+			}
+		}
+		if s.in.HasSecondaries(v) {
+			add("a secondary", config.LostAtSecondaries(v), noSecondaries)
+		}
+		for i := range c.Publishers {
+			if p := &c.Publishers[i]; slices.Contains(v.Publish, p.Name) {
+				add("publisher "+p.Name, p.Lost(v), ownNameServer)
+			}
+		}
+	}
+	return out
 }

@@ -32,12 +32,16 @@ const manyEndpoints = 1000
 // part is something that can fail.
 type part struct {
 	class    Class
-	target   string      // in a step
-	sites    []*part     // it fails with each of them
-	names    []rota.Name // of an endpoint: the services that have it
-	vantages int         // nodes and agents that fail with it
-	early    bool        // of an endpoint: a name has it among those that are tried
+	target   string          // in a step
+	sites    []*part         // it fails with each of them
+	names    []rota.Name     // of an endpoint: the services that have it
+	vantages int             // nodes and agents that fail with it
+	faults   []scenario.Verb // that are tried besides the first one
+	early    bool            // of an endpoint: a name has it among those that are tried
 }
+
+// applicationFaults are the ways in which a service fails on a machine that runs.
+var applicationFaults = []scenario.Verb{scenario.Refuse, scenario.Error}
 
 func (p *part) leftOut() bool { return p.class == Endpoint && !p.early }
 
@@ -78,6 +82,7 @@ func newInventory(st *state.State, nodes []scenario.Node) *inventory {
 			if hasMore := len(bySite[site]) > 1 || named["site:"+site] != nil; hasMore && site != "" {
 				p.sites = []*part{find(Site, site)}
 				p.sites[0].vantages++
+				p.sites[0].faults = appendNew(slices.Clip(p.sites[0].faults), scenario.LoseUplink)
 			}
 		}
 	}
@@ -101,6 +106,12 @@ func (x *inventory) addService(v *rota.Service, find func(Class, string) *part) 
 		if e.Site != "" {
 			site := find(Site, e.Site)
 			p.sites, others = appendNew(p.sites, site), appendNew(others, site)
+			site.faults = applicationFaults
+		}
+		for _, fault := range applicationFaults { // one that a check finds has the same result as silence, only sooner
+			if !slices.ContainsFunc(e.Checks, func(u rota.Use) bool { return !u.Observe && fault.Fails(u.Check) }) {
+				p.faults = appendNew(p.faults, fault)
+			}
 		}
 	}
 	for _, name := range v.Publish {
@@ -118,6 +129,14 @@ func appendNew[T comparable](list []T, x T) []T {
 	return append(list, x)
 }
 
+// part returns the part with the target of one from another inventory, or nil.
+func (x *inventory) part(like *part) *part {
+	if i := slices.IndexFunc(x.parts, func(p *part) bool { return p.target == like.target }); i >= 0 {
+		return x.parts[i]
+	}
+	return nil
+}
+
 // failure is one part, or two that fail at the same time.
 type failure []*part
 
@@ -133,8 +152,17 @@ func (f failure) includes(p *part) bool {
 	return slices.ContainsFunc(f, func(q *part) bool { return q == p || slices.Contains(p.sites, q) })
 }
 
-func (f failure) steps() []scenario.Step {
-	down, refuse := scenario.Step{Verb: scenario.Down}, scenario.Step{Verb: scenario.Refuse}
+// faults returns the ways in which the failure is tried.
+func (f failure) faults() []scenario.Verb {
+	if len(f) > 1 {
+		return []scenario.Verb{scenario.Down}
+	}
+	return append([]scenario.Verb{scenario.Down}, f[0].faults...)
+}
+
+// steps returns the steps for one of its faults. A publisher always refuses.
+func (f failure) steps(fault scenario.Verb) []scenario.Step {
+	down, refuse := scenario.Step{Verb: fault}, scenario.Step{Verb: scenario.Refuse}
 	for _, p := range f {
 		if p.class == Publisher {
 			refuse.Targets = append(refuse.Targets, p.target)

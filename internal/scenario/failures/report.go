@@ -54,9 +54,12 @@ type Finding struct {
 	Note bool `json:"note,omitempty"` // a sound configuration can have it, for example because it takes two failures
 	config.Position
 	Name  rota.Name `json:"name,omitempty"` // empty: it concerns all
-	Steps []string  `json:"steps"`          // of the first failure that shows it
+	Steps []string  `json:"steps"`          // of the first failure that shows it; none: it needs no failure
 	Text  string    `json:"text"`
-	Cure  string    `json:"cure"`
+	Cure  string    `json:"cure"` // each of its changes was tried
+
+	cures []*cure // that may help
+	shown circumstances
 }
 
 // findingKey is the same for findings that one edit ends.
@@ -88,9 +91,8 @@ func CheckIgnore(text string) error {
 	return nil
 }
 
-func newReport(results []result, ignore []string) *Report {
+func newReport(results []result, all []Finding, ignore []string) *Report {
 	r := &Report{Findings: []Finding{}, Assumed: []string{}}
-	var all []Finding
 	for _, x := range results {
 		r.Cases, all = append(r.Cases, x.worst), append(all, x.findings...)
 	}

@@ -135,7 +135,10 @@ func (g group) lines() []string {
 	if g.size > 1 {
 		more = fmt.Sprintf(", %d times", g.size)
 	}
-	return []string{fmt.Sprintf("%s: %safter `%s`, %s (%s%s)", g.Position, note, strings.Join(g.Steps, "; "), g.Text, g.Kind, more), "  " + g.Cure}
+	if len(g.Steps) > 0 {
+		note += "after `" + strings.Join(g.Steps, "; ") + "`, "
+	}
+	return []string{fmt.Sprintf("%s: %s%s (%s%s)", g.Position, note, g.Text, g.Kind, more), "  " + g.Cure}
 }
 
 func wrap(assumed []string) (lines []string) {
@@ -163,15 +166,18 @@ func (r *Report) summary() string {
 			tried = append(tried, humanize.Count(count[class], string(class)))
 		}
 	}
-	found := "no findings"
+	var found []string
 	if n := r.Faults(); n > 0 {
-		found = humanize.Count(n, "finding")
+		found = append(found, humanize.Count(n, "finding"))
 	}
 	if n := len(r.Findings) - r.Faults(); n > 0 {
-		found += ", " + humanize.Count(n, "note")
+		found = append(found, humanize.Count(n, "note"))
+	}
+	if len(found) == 0 {
+		found = []string{"no findings"}
 	}
 	if r.Ignored > 0 {
-		found += fmt.Sprintf(", %d ignored", r.Ignored)
+		found = append(found, fmt.Sprint(r.Ignored, " ignored"))
 	}
-	return fmt.Sprintf("Tried %s: %s.", humanize.Names(tried, len(tried)), found)
+	return fmt.Sprintf("Tried %s: %s.", humanize.Names(tried, len(tried)), strings.Join(found, ", "))
 }

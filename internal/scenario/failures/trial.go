@@ -18,6 +18,7 @@ var families = []rota.Type{rota.TypeA, rota.TypeAAAA}
 type trial struct {
 	*survey
 	failure    failure
+	fault      scenario.Verb
 	promotions map[rota.Name][]scenario.Step
 	after      *scenario.Outage
 	effects    []scenario.Effect
@@ -29,9 +30,9 @@ type result struct {
 	findings []Finding
 }
 
-func (s *survey) try(ctx context.Context, start *scenario.Outage, f failure) (t *trial, err error) {
-	t = &trial{survey: s, failure: f, after: start.Fork(), promotions: map[rota.Name][]scenario.Step{}}
-	steps := f.steps()
+func (s *survey) try(ctx context.Context, start *scenario.Outage, f failure, fault scenario.Verb) (t *trial, err error) {
+	t = &trial{survey: s, failure: f, fault: fault, after: start.Fork(), promotions: map[rota.Name][]scenario.Step{}}
+	steps := f.steps(fault)
 	for v := range start.State().ServiceList().Like(func(v *rota.Service) bool { return v.Policy.ExpectUp > 0 }) {
 		t.promotions[v.Name] = t.promote(start.State().Selection(v.Name))
 		steps = append(steps, t.promotions[v.Name]...)
@@ -44,12 +45,23 @@ func (t *trial) survives(m selection.Candidate) bool {
 	return !t.failure.includes(t.byAddress[m.Address])
 }
 
+func (t *trial) isWronglyUp(m selection.Candidate) bool { return m.Health == rota.Up && !t.survives(m) }
+
+// lastingLosses returns for each name the largest share of some clients that get nothing that works in the end.
+func (t *trial) lastingLosses() map[rota.Name]float64 {
+	out := map[rota.Name]float64{}
+	for _, e := range t.effects {
+		out[e.Name] = max(out[e.Name], e.After.Lost())
+	}
+	return out
+}
+
 // promote returns the steps by which replicas replace the primaries that fail. That is the job of the database, and is taken to work.
 func (t *trial) promote(before *selection.Selection) (steps []scenario.Step) {
 	for _, family := range families {
 		all, missing := before.Family(family).Candidates, 0
 		for _, m := range all {
-			if m.Health == rota.Up && !t.survives(m) {
+			if t.isWronglyUp(m) {
 				missing++
 			}
 		}
@@ -65,22 +77,24 @@ func (t *trial) promote(before *selection.Selection) (steps []scenario.Step) {
 
 func (t *trial) result() result {
 	r := result{worst: Case{Class: t.failure.class(), Steps: t.stepsFor("")}}
+	losses := t.lastingLosses()
 	add := func(f *Finding) {
 		if f != nil && (len(r.findings) == 0 || r.findings[len(r.findings)-1].key() != f.key()) {
-			f.Steps = t.stepsFor(f.Name)
+			f.Steps, f.shown.failure, f.shown.fault, f.shown.lost = t.stepsFor(f.Name), t.failure, t.fault, losses[f.shown.name]
 			r.findings = append(r.findings, *f)
 		}
 	}
 	single := len(t.failure) == 1
-	if single {
+	if single && t.fault == scenario.Down {
 		add(t.lostMajority())
 	}
+	judged := map[source]bool{}
 	for _, e := range t.effects {
 		if e.Lost <= e.Before.Lost() {
 			continue
 		}
 		cause, family := t.cause(e)
-		if !single && (cause == NoSpare || cause == noServer) { // that nothing works if all fails is no news
+		if !single && (cause == NoSpare || cause == NoServer) { // that nothing works if all fails is no news
 			continue
 		}
 		if c := t.newCase(e, cause); c.worseThan(r.worst) {
@@ -89,16 +103,21 @@ func (t *trial) result() result {
 		if single || cause == Panic || cause == Held {
 			add(t.finding(e, cause, family))
 		}
-		if single && cause == "" {
-			add(t.overload(e.Name, e.Client.Publisher))
+		if from := (source{e.Name, e.Client.Publisher, e.Client.Secondary}); single && cause == "" && !judged[from] {
+			judged[from] = true
+			add(t.overload(from))
 		}
 	}
 	return r
 }
 
 // stepsFor returns the steps that matter for one name.
-func (t *trial) stepsFor(n rota.Name) (out []string) {
-	for _, s := range append(t.failure.steps(), t.promotions[n]...) {
+func (t *trial) stepsFor(n rota.Name) []string {
+	return stepTexts(append(t.failure.steps(t.fault), t.promotions[n]...))
+}
+
+func stepTexts(steps []scenario.Step) (out []string) {
+	for _, s := range steps {
 		out = append(out, s.String())
 	}
 	return out
@@ -116,14 +135,18 @@ func (t *trial) cause(e scenario.Effect) (Kind, rota.Type) {
 	family := lostFamily(e.After, selection)
 	switch pick := selection.Family(family); {
 	case t.services[e.Name].Disabled:
-		return disabled, family
+		return Disabled, family
 	case !slices.ContainsFunc(pick.Candidates, t.survives):
 		return NoSpare, family
+	case t.after.LacksPrimary(e.Client.Publisher):
+		return NoPrimary, family
+	case t.fault == scenario.LoseUplink && slices.ContainsFunc(pick.Candidates, t.isWronglyUp):
+		return NoUplink, family
 	case e.After.NoServer:
-		return noServer, family
+		return NoServer, family
 	case len(t.in.Nodes) == 1 && t.after.Leader() == "":
 		return noNode, family
-	case !t.decidesFor(e.Name, e.Client.Publisher):
+	case !t.decidesFor(e.Name, e.Client):
 		return NoMajority, family
 	case slices.ContainsFunc(t.failure, func(p *part) bool { return p.target == "publisher:"+e.Client.Publisher }):
 		return notWritten, family
@@ -154,8 +177,8 @@ func (t *trial) decides() bool {
 }
 
 // decidesFor reports whether verdicts can still change what one DNS answers for a service.
-func (t *trial) decidesFor(n rota.Name, publisher string) bool {
-	return t.decides() || t.after.Leader() == "" && publisher == rota.Embedded && t.after.FailsOverLocally(n)
+func (t *trial) decidesFor(n rota.Name, c scenario.Client) bool {
+	return t.decides() || t.after.Leader() == "" && c.AsksNode() && t.after.FailsOverLocally(n)
 }
 
 func (t *trial) newCase(e scenario.Effect, cause Kind) Case {

@@ -208,6 +208,14 @@ func TestVerifyMarksWhatTheHistoryCannotExplain(t *testing.T) {
 	wantResult(t, f.Test, f.Config, true)
 }
 
+func TestChecksFailure(t *testing.T) {
+	for story, want := range map[string]bool{"1m; down 192.0.2.1; 5m": true, "5m": false, "1m; drain 192.0.2.1; 5m": false} {
+		if f := newNight(t, shop, scenario.Facts{}).play(story).write(0, false); f.ChecksFailure() != want {
+			t.Errorf("%s: want %t:\n%s", story, want, f.Test)
+		}
+	}
+}
+
 func TestShortenedEventAfterTheEnd(t *testing.T) {
 	n := newNight(t, shop, scenario.Facts{}).play("5m; drain 192.0.2.1")
 	last := &n.Records[len(n.Records)-1]

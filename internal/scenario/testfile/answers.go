@@ -62,7 +62,7 @@ func (v *service) read(o *scenario.Outage, in *configuration) {
 	v.now = snapshot{in: in}
 	for _, c := range o.Clients(v.name) {
 		v.now.answers = append(v.now.answers, answer{c, o.Answer(v.name, c)})
-		if c.Publisher == rota.Embedded && c.Node == "" {
+		if c.AsksNode() && c.Node == "" {
 			for _, c.Node = range v.nodes {
 				v.now.ofNodes = append(v.now.ofNodes, answer{c, o.Answer(v.name, c)})
 			}
@@ -89,8 +89,8 @@ func (s snapshot) askedBy(x *config.Expectation) []answer {
 	}
 	places, _ := s.in.placesOf(x.From) // the plan has reported the error
 	var out []answer
-	for _, embedded := range []bool{true, false} {
-		some := filter(all, func(a answer) bool { return (a.Publisher == rota.Embedded) == embedded })
+	for _, ofNodes := range []bool{true, false} {
+		some := filter(all, func(a answer) bool { return a.AsksNode() == ofNodes })
 		own := filter(some, func(a answer) bool { return slices.Contains(places, a.Place) })
 		if len(own) == 0 { // this DNS does not tell the client from others
 			own = filter(some, func(a answer) bool { return a.Place == rota.DefaultPlace })
@@ -117,6 +117,9 @@ func (s snapshot) describeClient(c scenario.Client) string {
 	}
 	if slices.ContainsFunc(s.answers, func(a answer) bool { return a.Publisher != c.Publisher }) {
 		parts = append(parts, "publisher "+c.Publisher)
+	}
+	if c.Secondary {
+		parts = append(parts, "secondaries")
 	}
 	if c.Node != "" {
 		parts = append(parts, "node "+c.Node)

@@ -64,7 +64,7 @@ func Run(ctx context.Context, tests *config.TestFile, o Options) (*Result, error
 	if len(tests.Nodes) > 1 && f.first.config.Cluster.Election != config.Raft {
 		f.report(tests.NodesAt.Problem("several nodes need `cluster: {election: raft}` in " + f.Config))
 	}
-	f.facts.Nodes = f.first.Nodes // a reload does not change them
+	f.facts.Nodes, f.facts.Addresses = f.first.Nodes, f.first.Addresses // a reload does not change them
 	f.assume(f.first.NodesElsewhere()...)
 	var plans []*plan
 	for _, t := range tests.Tests {
@@ -123,7 +123,7 @@ func resultOf(p *plan, runs []*run) Test {
 			}
 		}
 	}
-	t := Test{Name: p.name.Text, Line: p.name.Line(), Passed: len(worst) == 0, Timeline: runs[0].timeline}
+	t := Test{Name: p.name.Text, Line: p.name.Line(), Passed: len(worst) == 0, Warning: p.warning(), Timeline: runs[0].timeline}
 	byTime := func(a, b *step) int { return cmp.Or(cmp.Compare(worst[a].At, worst[b].At), a.number-b.number) }
 	for i, s := range slices.SortedFunc(maps.Keys(worst), byTime) {
 		f := worst[s]

@@ -45,6 +45,9 @@ func JUnit(results []*Result) []byte {
 		}
 		for _, t := range r.Tests {
 			c := junitCase{Name: t.Name, Class: r.File, File: r.File, Line: t.Line, Output: t.timelineText()}
+			if t.Warning != "" {
+				c.Output += "warning: " + t.Warning + "\n"
+			}
 			if !t.Passed {
 				f := t.Failures[0]
 				c.Failure = &junitMessage{fmt.Sprintf("%s: want %s; got %s", f.title(), f.Want, f.Got), t.failuresText(r.File)}

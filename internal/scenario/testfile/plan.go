@@ -212,3 +212,20 @@ func (f *file) checkOpen(p *plan) {
 		}
 	}
 }
+
+// warning says that the result of the last action is not checked. It is empty if it is.
+func (p *plan) warning() string {
+	var lastExpected *event
+	for i, e := range slices.Backward(p.events) {
+		if e.kind != acts {
+			lastExpected = cmp.Or(lastExpected, &p.events[i])
+			continue
+		}
+		// Checks need time to find a fault.
+		if e.step.Refused || lastExpected != nil && (lastExpected.at > e.at || !e.step.action.Verb.IsFault()) {
+			break
+		}
+		return fmt.Sprintf("nothing is expected after `%s` in line %d, so the test does not check what it does", e.step.action, e.step.Action.Line())
+	}
+	return ""
+}

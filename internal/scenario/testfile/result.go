@@ -27,6 +27,7 @@ type Test struct {
 	Name     string    `json:"name"`
 	Line     int       `json:"line"`
 	Passed   bool      `json:"passed"`
+	Warning  string    `json:"warning,omitempty"`
 	Failures []Failure `json:"failures,omitempty"` // one for each step that failed, the earliest first
 	Timeline []Entry   `json:"timeline,omitempty"` // in the phase of the first failure, or else the slowest
 }
@@ -98,6 +99,9 @@ func (r *Result) String() string {
 			status = "ok"
 		}
 		fmt.Fprintf(&b, "%-4s  %s\n%s%s", status, t.Name, t.timelineText(), t.failuresText(r.File))
+		if t.Warning != "" {
+			fmt.Fprintf(&b, "  warning: %s\n", t.Warning)
+		}
 	}
 	for _, s := range r.Assumed {
 		fmt.Fprintf(&b, "note: %s\n", s)
@@ -106,7 +110,11 @@ func (r *Result) String() string {
 	if failed := r.Failed(); failed > 0 {
 		summary = fmt.Sprintf("%d of %s failed", failed, humanize.Count(len(r.Tests), "test"))
 	}
-	fmt.Fprintf(&b, "%s: %s with %s\n", r.File, summary, r.Config)
+	summary += " with " + r.Config
+	if n := len(filter(r.Tests, func(t Test) bool { return t.Warning != "" })); n > 0 {
+		summary += "; " + humanize.Count(n, "warning")
+	}
+	fmt.Fprintf(&b, "%s: %s\n", r.File, summary)
 	return b.String()
 }
 

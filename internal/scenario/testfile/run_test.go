@@ -177,3 +177,18 @@ func TestJUnit(t *testing.T) {
 		t.Errorf("%v\n%s", err, text)
 	}
 }
+
+func TestNothingIsChecked(t *testing.T) {
+	writeConfigurations(t)
+	for steps, want := range map[string]string{
+		"0s: {WWW, max_lost: 0%}; 0s: down site:ams":          "warning: nothing is expected after `down site:ams` in line 8",
+		"1m: down site:ams; 1m: {WWW, answer: site:ams}":      "warning: nothing is expected after `down site:ams` in line 7",
+		"0s: {WWW, max_lost: 0%, for: 1m}; 2m: down site:ams": "1 test passed with rota.yaml; 1 warning",
+		"0s: down 192.0.2.10; 1m: {WWW, max_lost: 0%}":        "",
+	} {
+		r, err := runSteps(t, steps)
+		if err != nil || r.Failed() > 0 || !strings.Contains(r.String(), want) || strings.Contains(string(JUnit([]*Result{r})), "warning") != (want != "") {
+			t.Errorf("%s\ngot %v%v\nwant %s", steps, r, err, want)
+		}
+	}
+}
