@@ -87,6 +87,10 @@ type Options struct {
 	Proof func() status.Proof
 	// Agreement returns how many name servers have the wanted answer for a name, as far as they were asked; nil: not known.
 	Agreement func(rota.Name) witness.Agreement
+
+	// As in status.Sources; nil: not known.
+	LastSeen func(publisher string, name rota.Name) []witness.LastAnswer
+	Unstable func() map[rota.TargetID]int
 	// Propagation queries every server for a name. If gone is set, it also checks that this address is no longer
 	// answered. It wraps ErrUnseen.
 	Propagation func(ctx context.Context, name rota.Name, gone string) ([]witness.Propagation, error)

@@ -17,6 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/witness"
 )
 
 // CollectorOptions configure a Collector. Source is required.
@@ -26,6 +27,11 @@ type CollectorOptions struct {
 	Reports      func() []*rota.Report                          // as in Options
 	Cluster      func() status.ClusterStatus                    // as in Options
 	VantageStats func() []cluster.VantageStats                  // as in Options
+	Publishers   func() []status.PublisherStatus                // as in Options
+	Proof        func() status.Proof                            // as in Options
+	LastSeen     func(string, rota.Name) []witness.LastAnswer   // as in Options
+	Frozen       func() *rota.Freeze                            // as in Options
+	Answered     func() *state.State                            // as in Options
 	Node         string                                         // this node's name
 	Version      string
 	NoEndpoints  bool             // no metrics with one series per endpoint; also without it above MaxEndpointMetrics
@@ -153,7 +159,10 @@ func (c *Collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect computes all metrics from the same state.
 func (c *Collector) Collect(out chan<- prometheus.Metric) {
-	v := (&status.Sources{Node: c.o.Node, Now: c.o.Now, State: c.o.Source.State, Reports: c.o.Reports, Cluster: c.o.Cluster}).View()
+	v := (&status.Sources{
+		Node: c.o.Node, Now: c.o.Now, State: c.o.Source.State, Reports: c.o.Reports, Cluster: c.o.Cluster,
+		Publishers: c.o.Publishers, Proof: c.o.Proof, LastSeen: c.o.LastSeen, Frozen: c.o.Frozen, Answered: c.o.Answered,
+	}).View()
 	s := v.State
 	w := MetricWriter{out}
 	w.Gauge("rota_build_info", "The build of this process.", 1, "version", c.o.Version, "goversion", runtime.Version())
@@ -360,6 +369,7 @@ func (c *Collector) service(v *status.View, svc *rota.Service, disputed bool, un
 	if v.HasAllReports {
 		w.Gauge("rota_service_split_endpoints", "Endpoints on which vantages disagree, some up and some down, without those of which a person has spoken.", float64(split), "service", name)
 	}
+	w.Gauge("rota_service_dead_addresses", "Addresses that clients get although they fail their checks.", float64(len(v.DeadAddresses(svc))), "service", name)
 	w.Bool("rota_service_panic", "1 while health is not believed.", sel.HasPanicMode(), "service", name)
 }
 

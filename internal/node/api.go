@@ -34,6 +34,8 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 		Plan:         n.publishing.plan,
 		Proof:        n.dnsWatch.proof,
 		Agreement:    n.dnsWatch.Agreement,
+		LastSeen:     n.dnsWatch.LastSeen,
+		Unstable:     n.prober.Unstable,
 		Propagation:  n.dnsWatch.propagation,
 		ParentDS:     n.dnsWatch.parentDSForPerson,
 		Cluster:      n.clusterStatus,

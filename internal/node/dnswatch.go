@@ -15,7 +15,6 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/nameserver"
-	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/dnssec"
@@ -157,7 +156,7 @@ func (f *dnsExpectations) subjects(st *state.State, now *activeConfig) []witness
 				continue
 			}
 			out = append(out, witness.Subject{
-				Publisher: p.Name, Zone: zone, Servers: p.Proof.Servers, Origins: build.Origins(p), Resolvers: p.Proof.Resolvers,
+				Publisher: p.Name, Zone: zone, Servers: p.Proof.Servers, Origins: p.Primaries(), Resolvers: p.Proof.Resolvers,
 				Within: p.Proof.Within, Every: p.Proof.Every, Expects: byZone[zone],
 			})
 		}

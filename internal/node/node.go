@@ -269,7 +269,11 @@ func (n *Node) open(built *build.Built) (err error) {
 	if err := errors.Join(n.openHealthd(cfg), n.openRaftadmin(cfg.Cluster.RaftAdmin)); err != nil {
 		return err
 	}
-	n.collector = api.NewCollector(api.CollectorOptions{Source: n.local, Records: n.raft.Records, Reports: n.reporting.knownReports, Cluster: n.clusterStatus, VantageStats: n.reporting.vantageStats, Node: n.name, Version: build.Version(), Now: n.raft.Now})
+	n.collector = api.NewCollector(api.CollectorOptions{
+		Source: n.local, Records: n.raft.Records, Reports: n.reporting.knownReports, Cluster: n.clusterStatus, VantageStats: n.reporting.vantageStats,
+		Publishers: n.publishing.status, Proof: n.dnsWatch.proof, LastSeen: n.dnsWatch.LastSeen, Frozen: n.freeze.current, Answered: n.freeze.answeredState,
+		Node: n.name, Version: build.Version(), Now: n.raft.Now,
+	})
 	if cfg.API.AutoTLS {
 		_ = n.apiCertificate.RenewIfDue(lifecycle.Ended) // do not ask other nodes before this one runs
 	}

@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -32,12 +33,6 @@ func (f *dnsExpectations) embedded(st *state.State, cfg *config.Config) []witnes
 	}
 	services := f.own.update(st, zones)
 	expect := func(k rota.Key) witness.Expect { return ownAnswer(st, k) }
-	var others []string
-	for _, x := range st.Members().Nodes() {
-		if x.Name != cfg.Node.Name {
-			others = append(others, "the name server of node "+x.Name)
-		}
-	}
 	listens := f.watch.dns.Addrs()
 	reachable := f.watch.reachable()
 	// A delegation always leads to port 53. Another program may forward queries to this port, which cannot be seen from
@@ -47,19 +42,60 @@ func (f *dnsExpectations) embedded(st *state.State, cfg *config.Config) []witnes
 	var out []witness.Subject
 	for i, zone := range zones {
 		s := witness.Subject{
-			Publisher: rota.Embedded, Zone: zone, Servers: servers, Others: others, Within: proof.Within, Every: proof.Every,
+			Publisher: rota.Embedded, Zone: zone, Servers: servers, Nodes: otherNodesOf(st, zone, cfg.Node.Name), Within: proof.Within, Every: proof.Every,
 			Expects: hosts[zone], Keys: services[zone], Expect: expect,
 			Own: reachable && toBeDelegated(cfg, zone), Private: private || neverDelegated(zone),
 		}
+		if len(s.Nodes) > 0 && reachable && !private {
+			s.NS = nameServersOf(&cfg.DNS.Zones[i], cfg.DNS.Zones)
+		}
 		if t := cfg.DNS.Zones[i].Transfer; t != nil {
 			if s.Secondaries = t.Notify; len(t.Allow) > 0 {
-				s.Others = append(slices.Clip(others), "a secondary that is only in transfer.allow")
+				s.Others = []string{"a secondary that is only in transfer.allow"}
 			}
 		}
 		if s.Signed = st.Revision().Signed().Zone(zone); s.Signed != nil {
 			s.DS = f.watch.dsSource(cfg, zone)
 		}
 		out = append(out, s)
+	}
+	return out
+}
+
+// otherNodesOf describes the name servers of the other nodes that may answer for a zone.
+func otherNodesOf(st *state.State, zone rota.Name, self string) (out []string) {
+	shared := st.Revision().Zones()
+	first, _ := slices.BinarySearchFunc(shared, zone, func(z state.SharedZone, n rota.Name) int { return cmp.Compare(z.Name, n) })
+	var ids []string // none: an older node may not have told its zones
+	for i := first; i < len(shared) && shared[i].Name == zone; i++ {
+		ids = append(ids, shared[i].Nodes...)
+	}
+	for _, x := range st.Members().Nodes() {
+		if x.Name != self && (ids == nil || slices.Contains(ids, x.ID)) {
+			out = append(out, "the name server of node "+x.Name)
+		}
+	}
+	return out
+}
+
+// nameServersOf returns the NS records of a zone as host:port, without its secondaries: the name server watches those. A host is an address if one of the
+// zones has it.
+func nameServersOf(z *config.Zone, zones []config.Zone) (out []string) {
+	for _, name := range z.NS {
+		var addresses []netip.Addr
+		for n := name; n != "." && addresses == nil; n = n.Parent() {
+			if i, ok := slices.BinarySearchFunc(zones, n, func(z config.Zone, n rota.Name) int { return cmp.Compare(z.Name, n) }); ok {
+				addresses = zones[i].AddressesOf(name)
+			}
+		}
+		if addresses == nil {
+			out = append(out, net.JoinHostPort(name.Short(), "53"))
+		}
+		for _, a := range addresses {
+			if !z.IsSecondary(a) {
+				out = append(out, netip.AddrPortFrom(a, 53).String())
+			}
+		}
 	}
 	return out
 }

@@ -408,7 +408,9 @@ func (r *replica) standbyAPI(ctx context.Context) (*api.Server, error) {
 	notLeading := func() error { return r.notLeading(errors.New("the log says why")) }
 	admission, _ := build.AdmissionOf(cfg.API) // build.After has checked it
 	status := r.status
-	collector := api.NewCollector(api.CollectorOptions{Source: r, Cluster: status, Node: cfg.Node.Name, Version: build.Version()})
+	collector := api.NewCollector(api.CollectorOptions{
+		Source: r, Cluster: status, Frozen: r.freeze.current, Answered: r.answeredState, Node: cfg.Node.Name, Version: build.Version(),
+	})
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collector)
 	o := api.Options{

@@ -1,7 +1,9 @@
 package node
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
@@ -27,25 +29,32 @@ func transferMetrics(m api.MetricWriter, t *nameserver.Transfers) {
 	}
 }
 
+// secondariesOf returns what the name server knows of the secondaries that answer for a name.
+func (w *dnsWatch) secondariesOf(name rota.Name) (out []nameserver.SecondaryStatus) {
+	cfg := w.current.config()
+	if w.dns == nil || cfg.DNS == nil {
+		return nil
+	}
+	for n := name; n != "."; n = n.Parent() {
+		i, ok := slices.BinarySearchFunc(cfg.DNS.Zones, n, func(z config.Zone, n rota.Name) int { return cmp.Compare(z.Name, n) })
+		if !ok {
+			continue
+		}
+		if t := cfg.DNS.Zones[i].Transfer; t != nil && w.raft.State().Catalog().Publishes(name, rota.Embedded) {
+			for _, addr := range t.Notify {
+				out = append(out, w.dns.Transfers.Secondary(n, addr))
+			}
+		}
+		break
+	}
+	return out
+}
+
 // Agreement adds the secondaries to the servers that the witness has asked. Their serial stands for all names of the zone.
 func (w *dnsWatch) Agreement(name rota.Name) witness.Agreement {
-	sum, cfg := w.Witness.Agreement(name), w.current.config()
-	if w.dns == nil || cfg.DNS == nil {
-		return sum
-	}
-	var zone rota.Name
-	var transfer *config.Transfer
-	zones := cfg.DNS.Zones
-	for i := range zones {
-		if z := &zones[i]; len(z.Name) > len(zone) && name.In(z.Name) {
-			zone, transfer = z.Name, z.Transfer
-		}
-	}
-	if transfer == nil || !w.raft.State().Catalog().Publishes(name, rota.Embedded) {
-		return sum
-	}
-	for _, addr := range transfer.Notify {
-		switch s := w.dns.Transfers.Secondary(zone, addr); {
+	sum := w.Witness.Agreement(name)
+	for _, s := range w.secondariesOf(name) {
+		switch {
 		case !s.Since.IsZero():
 			sum.Servers++
 		case s.Serial != 0:
@@ -54,6 +63,19 @@ func (w *dnsWatch) Agreement(name rota.Name) witness.Agreement {
 		}
 	}
 	return sum
+}
+
+// LastSeen adds the secondaries that answer with an old serial. One that is silent gives clients nothing.
+func (w *dnsWatch) LastSeen(publisher string, name rota.Name) []witness.LastAnswer {
+	out := w.Witness.LastSeen(publisher, name)
+	if publisher == rota.Embedded {
+		for _, s := range w.secondariesOf(name) {
+			if s.Problem != "" && s.Serial != 0 {
+				out = append(out, witness.LastAnswer{Server: s.Addr.String(), Unknown: true, Stuck: true, Since: s.Since})
+			}
+		}
+	}
+	return out
 }
 
 // Ask adds the findings about secondaries to the result of the witness.

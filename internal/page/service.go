@@ -211,7 +211,7 @@ func (d *serviceData) heading() heading {
 	}
 	if len(d.summary.Incidents) == 0 && h.Text == "" { // else they say it
 		h.Text = clientsGet(x)
-		if doubts := slices.Concat(x.Unprobed, x.Unsaid, x.Undecided); x.Obstacle != "" {
+		if doubts := slices.Concat(x.Unprobed, x.Unsaid, x.Undecided, x.Unstable); x.Obstacle != "" {
 			h.Text = x.Obstacle + "."
 		} else if len(doubts) > 0 {
 			h.Text += " " + doubts[0] + "."

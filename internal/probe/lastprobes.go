@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"maps"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -45,4 +46,29 @@ func (p *Prober) LastProbes(id rota.TargetID) (LastProbes, bool) {
 		last.Class, last.Reason = e.opinion.Class, e.opinion.Reason
 	}
 	return out, e.lastObserved != 0
+}
+
+// A target is unstable if it stays up although unstableFailures probes have failed within unstableIntervals of its check.
+const (
+	unstableFailures  = 5
+	unstableIntervals = 60
+)
+
+// Unstable returns the unstable targets, and how many of their probes have failed in that time, at most maxFailures. It needs the traces of the
+// failures, so it may miss some while thousands of targets fail.
+func (p *Prober) Unstable() map[rota.TargetID]int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now, out := time.Now(), map[rota.TargetID]int{}
+	for _, r := range p.history.failures.records {
+		if r.trace == nil {
+			continue
+		}
+		e, o := r.target.entry, r.trace.Observation
+		if o.Status == rota.Down && e.opinion.Status == rota.Up && o.At.After(e.opinion.Since) && now.Sub(o.At) < unstableIntervals*e.plan.check.Interval {
+			out[e.id()]++
+		}
+	}
+	maps.DeleteFunc(out, func(_ rota.TargetID, failures int) bool { return failures < unstableFailures })
+	return out
 }

@@ -48,3 +48,25 @@ func TestLastProbesWithoutTraces(t *testing.T) {
 		}
 	})
 }
+
+// Failures that are too few in a row to change the opinion are not forgotten at once. Those of an outage that is over do not count.
+func TestUnstable(t *testing.T) {
+	inBubble(t, Options{}, func(p *Prober, w *fakeNetwork) {
+		ts := targets(3)
+		w.answer = func(id rota.TargetID, n int) finding {
+			if id == ts[0].ID && n%8 == 7 && n < 80 || id == ts[1].ID && n > 5 && n < 15 || n == 20 {
+				return down(rota.ClassRefused, "connect: refused")
+			}
+			return up("fine")
+		}
+		p.Set(ts)
+		time.Sleep(55 * ts[0].Check.Interval)
+		if got := p.Unstable(); len(got) != 1 || got[ts[0].ID] < unstableFailures {
+			t.Errorf("got %v, want only %s", got, ts[0].ID)
+		}
+		time.Sleep(100 * ts[0].Check.Interval)
+		if got := p.Unstable(); len(got) > 0 {
+			t.Errorf("long after the last failure: %v", got)
+		}
+	})
+}

@@ -17,7 +17,14 @@ var blockedOrder = []string{"failing", "held", "frozen", "released", "dry-run", 
 
 // setClients sets what clients of a service get, and what prevents that they get the answer. With several publishers it names the worst obstacle.
 func (v *View) setClients(svc *rota.Service, out *ServiceView) {
+	var seen []string // at name servers that may differ from what rota has read or answers itself
 	for _, publisher := range svc.Publish {
+		z := v.Publishers.zoneOf(publisher, svc)
+		if v.HasAllReports && z != nil && z.isUnreadable() {
+			seen = append(seen, dataOf(v.lastSeen(publisher, svc.Name))...)
+		} else {
+			seen = append(seen, dataOf(v.stuckServers(publisher, svc.Name))...)
+		}
 		if publisher == rota.Embedded {
 			own := out.Answer
 			if v.nodeFreeze != nil {
@@ -29,7 +36,6 @@ func (v *View) setClients(svc *rota.Service, out *ServiceView) {
 			out.Clients = append(out.Clients, own...)
 			continue
 		}
-		z := v.Publishers.zoneOf(publisher, svc)
 		have := z.recordsOf(svc.Name)
 		if v.State.DecidedLocally(svc.Name) && !v.HasAllReports {
 			have = nil
@@ -49,7 +55,10 @@ func (v *View) setClients(svc *rota.Service, out *ServiceView) {
 			}
 		}
 	}
-	if len(svc.Publish) > 1 {
+	for _, d := range seen {
+		out.Clients = append(out.Clients, strings.TrimSuffix(d, "."))
+	}
+	if len(svc.Publish) > 1 || len(seen) > 0 {
 		out.Clients = humanize.Distinct(out.Clients)
 	}
 }
@@ -150,7 +159,7 @@ func (v *View) obstacle(publisher string, z *PublishedZone, svc *rota.Service, h
 		return "standby", "no node leads, so none writes to " + publisher
 	case z == nil:
 		return v.Publishers.withoutZone(publisher)
-	case z.Read.IsZero() && len(z.Records) == 0 && z.State == "failing":
+	case z.isUnreadable():
 		return z.State, cannotWrite(publisher, z)
 	case z.State == "unread":
 		return z.State, publisher + " has not been read yet"

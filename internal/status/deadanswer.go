@@ -95,7 +95,11 @@ func (v *View) deadAnswer(svc *rota.Service, sel *selection.Selection) *deadAnsw
 		if m == nil || !m.Serves() && aliasServes(sel, m.Alias) {
 			continue
 		}
-		at := slices.IndexFunc(outlets, func(o outlet) bool { return o.gives(m) })
+		downSince := func() time.Time {
+			verdict, _, _ := v.State.DecidingVerdict(svc.Name, e)
+			return verdict.Since
+		}
+		at := slices.IndexFunc(outlets, func(o outlet) bool { return o.gives(m, downSince) })
 		if at < 0 {
 			continue
 		}
@@ -109,7 +113,9 @@ func (v *View) deadAnswer(svc *rota.Service, sel *selection.Selection) *deadAnsw
 		if m.Serves() {
 			k, passing = v.keeperInSelection(svc, sel, &panicked, m, f)
 		} else {
-			k, passing = v.keeperInDNS(svc, &outlets[at])
+			if k, passing = v.keeperInDNS(svc, &outlets[at]); outlets[at].stale {
+				k.advice = "rota has not seen the records there, so it takes them to be the old ones. " + k.advice
+			}
 		}
 		if passing && v.Now.Sub(laterOf(f.since, sel.At)) < passingFor {
 			continue
@@ -140,60 +146,14 @@ func (v *View) deadAnswer(svc *rota.Service, sel *selection.Selection) *deadAnsw
 	return d
 }
 
-// outlet is a DNS in which a service is published.
-type outlet struct {
-	publisher string
-	zone      *PublishedZone // nil: rota's own name server, or it is not known
-	has       map[string]bool
-	known     bool   // has is what clients get; otherwise they get the answer
-	lags      string // why it lacks what this node has decided alone, after "because"
-}
-
-func (v *View) outlets(svc *rota.Service) []outlet {
-	out := make([]outlet, len(svc.Publish))
-	for i, publisher := range svc.Publish {
-		if publisher != rota.Embedded && v.State.DecidedLocally(svc.Name) {
-			out[i] = v.committedOutlet(svc, publisher, "only a leader writes to "+publisher)
-			continue
+// DeadAddresses returns the addresses and aliases that clients of a service get although they fail their checks.
+func (v *View) DeadAddresses(svc *rota.Service) []string {
+	if sel := v.State.Selection(svc.Name); sel != nil {
+		if d := v.deadAnswer(svc, sel); d != nil {
+			return d.addresses()
 		}
-		o := outlet{publisher: publisher}
-		var data []string
-		if publisher != rota.Embedded {
-			o.zone = v.Publishers.zoneOf(publisher, svc)
-			o.known = v.HasAllReports && o.zone != nil && (!o.zone.Read.IsZero() || len(o.zone.Records) > 0)
-			for _, s := range o.zone.recordsOf(svc.Name) {
-				data = append(data, s.Data...)
-			}
-		} else if o.known = v.nodeFreeze != nil || v.State.Selection(svc.Name).WarmingUp(); o.known {
-			state := v.State
-			if v.nodeFreeze != nil {
-				state = v.answered
-			}
-			for _, set := range state.Records(svc.Name) {
-				data = append(data, set.Data()...)
-			}
-		}
-		if len(data) > 0 {
-			o.has = make(map[string]bool, len(data))
-		}
-		for _, d := range data {
-			o.has[d] = true
-		}
-		out[i] = o
 	}
-	if v.State.DecidedLocally(svc.Name) && isTransferred(v.State, svc) {
-		out = append(out, v.committedOutlet(svc, rota.Embedded, "secondaries get only what a leader decides"))
-	}
-	return out
-}
-
-// gives reports whether clients of this DNS get an endpoint. Another DNS is not expected to have one that was never up.
-func (o *outlet) gives(m *selection.Candidate) bool {
-	if o.known {
-		_, data := recordOf(m)
-		return o.has[data]
-	}
-	return m.Serves() && (o.publisher == rota.Embedded || !m.New && m.Health != rota.Unknown)
+	return nil
 }
 
 // keeperInSelection says why rota wants a failed endpoint in the answer. passing means that this normally ends within seconds.
@@ -236,6 +196,9 @@ func (v *View) keeperInDNS(svc *rota.Service, o *outlet) (k keeper, passing bool
 	z := o.zone
 	if v.nodeFreeze != nil {
 		return keeper{why: cmp.Or(v.nodeFreeze.Actor, "somebody") + " froze this node", next: "rota thaw", ends: true}, false
+	}
+	if o.server != "" {
+		return keeper{why: "the name server " + o.server + " does not follow the changes", advice: "Repair it, or take it out of the NS records.", next: "rota get zones"}, false
 	}
 	if o.lags != "" {
 		return keeper{why: o.lags, advice: "Unless another node leads, the record stays there until the cluster decides again.", next: "rota cluster status"}, false

@@ -79,7 +79,7 @@ func (v *View) health(n rota.Name, e *rota.Endpoint, out *EndpointView) {
 		out.Failures, out.Successes = p.Streak.Failures, p.Streak.Successes
 		out.Last, out.Class, out.Took = p.Streak.Last.Status, p.Streak.Last.Class, p.Streak.Last.Took
 	}
-	out.Passed = v.passed(e)
+	out.Passed, out.Unstable = v.passed(e), out.Verdict == rota.Up && v.failedProbes(e) > 0
 }
 
 // passed returns when this node's last probes of an endpoint began if all were up, else the zero time.

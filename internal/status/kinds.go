@@ -80,7 +80,7 @@ var kinds = []Kind{
 	},
 	{
 		Name: problemUnreachable, Level: LevelWarning, Scope: ScopeServices, On: []string{"service_down", "service_degraded"},
-		Title: "a region cannot reach a site", Is: "is unreachable", Was: "was unreachable",
+		Title: "some vantages cannot reach an endpoint", Is: "is unreachable", Was: "was unreachable",
 	},
 	{
 		Name: problemDegraded, Level: LevelWarning, Scope: ScopeServices, Rank: 1, On: []string{"service_degraded"},

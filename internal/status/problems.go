@@ -18,7 +18,7 @@ import (
 
 // Problem is something that is wrong, in words for people.
 type Problem struct {
-	Kind      string    `json:"kind" enum:"outdated,undecided,frozen,down,panic,dead,unexpected,failing,differs,unreachable,degraded,held,failback,silent,node,warmup,removed" doc:"outdated: the state of this node may be old; undecided: nothing can be decided now; frozen: somebody stopped all automatic changes; panic: too few endpoints of a service are up, so health is ignored; down: no endpoint of a service, or of one of its address families, is up, or it has none; dead: clients get an address that fails its checks, for another reason than these two; unexpected: more endpoints are up than expect_up; failing: a publisher cannot write; differs: name servers do not answer what is wanted; unreachable: a site is up, but the vantages of another one cannot reach it; degraded: some endpoints are down; held: a safety limit delays a change, or removed addresses serve because no new one is up; failback: a better priority or a nearer site is up again, and waits for a person; silent: a vantage does not vote; node: anything else that is wrong with a node, its GeoIP database, or the vantages of a site; warmup: there is no verdict yet; removed: a service was removed from the configuration, and its records stay in another DNS."`
+	Kind      string    `json:"kind" enum:"outdated,undecided,frozen,down,panic,dead,unexpected,failing,differs,unreachable,degraded,held,failback,silent,node,warmup,removed" doc:"outdated: the state of this node may be old; undecided: nothing can be decided now; frozen: somebody stopped all automatic changes; panic: too few endpoints of a service are up, so health is ignored; down: no endpoint of a service, or of one of its address families, is up, or it has none; dead: clients get an address that fails its checks, for another reason than these two; unexpected: more endpoints are up than expect_up; failing: a publisher cannot write; differs: name servers do not answer what is wanted; unreachable: a site is up, but the vantages of another one cannot reach it, or an endpoint stays up because the votes are tied; degraded: some endpoints are down; held: a safety limit delays a change, or removed addresses serve because no new one is up; failback: a better priority or a nearer site is up again, and waits for a person; silent: a vantage does not vote; node: anything else that is wrong with a node, its GeoIP database, or the vantages of a site; warmup: there is no verdict yet; removed: a service was removed from the configuration, and its records stay in another DNS."`
 	Subject   string    `json:"subject" doc:"What it is about, such as www.example.org, or bind example.org."`
 	Text      string    `json:"text" doc:"What happens, who sees it and what clients get meanwhile, in a few short sentences."`
 	Next      string    `json:"next,omitempty" doc:"A command that says more, or helps."`
@@ -144,13 +144,36 @@ type situation struct {
 // Finding is a problem whose texts may be missing. They cost much more than finding it, so Complete writes only those that are shown.
 type Finding struct {
 	Problem
-	About    []string // each thing that it is about, where the subject names only some
-	LostSite bool     // it is of the kind degraded, because a whole site is down
+	About []string // each thing that it is about, where the subject names only some
 
+	failedOver bool           // a whole site is down, or a standby serves
+	incident   func() int     // nil: not known
+	state      *state.State   // nil: not known
 	write      func(*Problem) // nil: the texts are complete
 	group      *troubleGroup  // nil: it is not about the endpoints of services
 	writeError string         // why a publisher fails, as the heading of an incident
 	inDNS      bool           // another DNS keeps a dead address that rota does not want there
+}
+
+// Urgent reports whether people must know of it at once, although most problems of its kind can wait.
+func (f *Finding) Urgent() bool { return f.failedOver || f.Escalated() }
+
+// Incident returns a number that the findings of one moment have in common if they have the same cause. It is negative if that is not known.
+func (f *Finding) Incident() int {
+	if f.incident == nil {
+		return -1
+	}
+	return f.incident()
+}
+
+// Labels returns the labels of one of About, if that is a service.
+func (f *Finding) Labels(about string) map[string]string {
+	if f.state != nil {
+		if svc := f.state.Service(rota.Name(about + ".")); svc != nil {
+			return svc.Labels
+		}
+	}
+	return nil
 }
 
 // Complete returns the problem with its texts.
@@ -185,9 +208,20 @@ func (v *View) ProblemsOf(svc *rota.Service) []Problem {
 
 // Findings returns all that is wrong, the worst first, for notifications.
 func (v *View) Findings() []Finding {
-	found := v.situation().problems(v.Unusual())
+	in := v.situation()
+	found := in.problems(v.Unusual())
+	incidents := sync.OnceValue(func() map[*Finding]int { // it looks at each failing endpoint, and is only needed for a message
+		out := map[*Finding]int{}
+		for i, symptoms := range in.byCause(found) {
+			for _, s := range symptoms {
+				out[s.Finding] = i
+			}
+		}
+		return out
+	})
 	for i := range found {
 		f := &found[i]
+		f.state, f.incident = v.State, func() int { return incidents()[f] }
 		switch {
 		case f.Kind == problemNode: // a node may have several at the same time
 			f.About = []string{f.Subject + ": " + f.Text}
@@ -208,16 +242,14 @@ func (v *View) situation() *situation {
 	if v.sources.Cluster != nil {
 		in.cluster = new(v.sources.Cluster())
 	}
-	if v.sources.Proof != nil {
-		in.proof = new(v.sources.Proof())
-	}
+	in.proof = v.proof()
 	in.faults = findDNSFaults(in.state, in.proof)
 	return &in
 }
 
 // ownProblems returns the problems that are found by a look at each service.
 func (in *situation) ownProblems(services iter.Seq[*rota.Service]) []Finding {
-	return withDefaults(in.serviceProblems(services), in.policyProblems(services), in.pathProblems(services))
+	return withDefaults(in.serviceProblems(services), in.policyProblems(services), in.pathProblems(services), in.tieProblems(services))
 }
 
 // sharedProblems returns all other problems.

@@ -246,8 +246,8 @@ func (in *situation) freezeProblems() []Finding {
 	return out
 }
 
-// LeaderTrouble returns what only the leader can know and the other nodes must not deny: that too few vantages vote, and that another DNS keeps a
-// dead address. The texts are for ClusterHealth.Others of those nodes. It is cheap while nothing is wrong.
+// LeaderTrouble returns what only the leader can know and the other nodes must not deny: that too few vantages vote, that votes are tied, and that another DNS
+// keeps a dead address. The texts are for ClusterHealth.Others of those nodes. It is cheap while nothing is wrong.
 func (v *View) LeaderTrouble() []string {
 	if !v.HasAllReports {
 		return nil
@@ -256,6 +256,11 @@ func (v *View) LeaderTrouble() []string {
 	in := v.situation()
 	if found := in.vantageProblems(); len(found) > 0 && found[0].Kind == problemUndecided {
 		out = append(out, fmt.Sprintf("%s, %d of the %d that are needed", rota.TroubleNoQuorum, in.vantages.Voting, in.vantages.Need))
+	}
+	if v.anyVoteAgainstUp() {
+		if ties := in.tieProblems(ServicesAmong(v.State, v.Unusual())); len(ties) > 0 {
+			out = append(out, strings.TrimSuffix(ties[0].Complete().Cause, "."))
+		}
 	}
 	stopped := func(p PublisherStatus) bool {
 		return slices.ContainsFunc(p.Zones, func(z PublishedZone) bool { return z.Drift+len(z.Held) > 0 || z.State == "failing" })

@@ -58,6 +58,20 @@ func (t *serviceTrouble) onlySitesLost() bool {
 	})
 }
 
+// failedOver reports whether services work only because they have left a whole site, or moved to a standby.
+func (g *troubleGroup) failedOver() bool {
+	return g.lostSite || g.kind == problemDegraded && slices.ContainsFunc(g.services, func(t serviceTrouble) bool { return t.standbyServes() })
+}
+
+// standbyServes reports whether an endpoint serves whose priority is worse than that of a failing one.
+func (t *serviceTrouble) standbyServes() bool {
+	if len(t.failing) == 0 {
+		return false
+	}
+	best := slices.MinFunc(t.failing, func(a, b *rota.Endpoint) int { return cmp.Compare(a.Priority, b.Priority) }).Priority
+	return slices.ContainsFunc(t.Endpoints, func(e rota.Endpoint) bool { return e.Priority > best && t.serves(&e) })
+}
+
 // deadAddresses returns the first addresses that clients of the services get although they fail their checks.
 func (g *troubleGroup) deadAddresses() []string {
 	all := g.distinct((*serviceTrouble).deadAddresses)
@@ -133,7 +147,7 @@ func (in *situation) groupProblem(g *troubleGroup) Finding {
 	if p.Dead = g.deadAddresses(); first.dead != nil && (first.dead.ends || first.dead.next != "") {
 		p.Next, p.Ends = first.dead.command("*"), first.dead.ends
 	}
-	return Finding{Problem: p, group: g, About: p.Services, LostSite: g.lostSite, inDNS: first.dead != nil && first.dead.inDNS, write: func(p *Problem) { in.writeGroup(p, g) }}
+	return Finding{Problem: p, group: g, About: p.Services, failedOver: g.failedOver(), inDNS: first.dead != nil && first.dead.inDNS, write: func(p *Problem) { in.writeGroup(p, g) }}
 }
 
 // writeGroup puts the trouble of several services into words. It takes the details from the first one.
@@ -150,7 +164,7 @@ func (in *situation) writeGroup(p *Problem, g *troubleGroup) {
 		p.addSights(in.view.deadSights(first.dead))
 	case g.lostSite:
 		p.addCause(fmt.Sprintf("Outage of %s: %s down, and %s.", p.Subject,
-			areCount(len(g.distinct((*serviceTrouble).failingAddresses))), cmp.Or(in.moves(g.services...), "clients get the other endpoints")))
+			areCount(len(g.distinct((*serviceTrouble).failingAddresses))), cmp.Or(in.moves(g.services...), g.othersText())))
 		p.addSights(in.view.sights(first.Name, first.failing))
 	case len(first.failing) == 0:
 		last := lastTaken(first.taken)
@@ -215,7 +229,19 @@ func (in *situation) groupOutcome(g *troubleGroup) string {
 	if len(old) > 0 {
 		return they + " should leave the answers, but " + humanize.Names(old, maxNamed) + " still has old records."
 	}
-	return they + " left the answers, and clients get the other endpoints."
+	return they + " left the answers, and " + g.othersText() + "."
+}
+
+// othersText says who has taken over from the failing endpoints.
+func (g *troubleGroup) othersText() string {
+	switch n := len(where(g.services, func(t serviceTrouble) bool { return t.standbyServes() })); n {
+	case 0:
+		return "clients get the other endpoints"
+	case len(g.services):
+		return "clients get the standby"
+	default:
+		return fmt.Sprintf("clients of %d of the services get the standby", n)
+	}
 }
 
 // answers says what clients of services without a good endpoint get.

@@ -34,14 +34,12 @@ func (i Impact) Harms() bool { return i <= ImpactMaybeDead }
 // dnsFaults is what the propagation check has found that can reach clients.
 type dnsFaults struct {
 	stale    []rota.Name     // zones
-	stuck    []rota.Name     // zones with a secondary that takes no changes
-	wrong    map[string]bool // names with a finding
 	disputed map[string]bool // services whose publishers disagree
 }
 
 // findDNSFaults reads the findings themselves: a problem stands for all zones of a name server, and names only some.
 func findDNSFaults(st *state.State, p *Proof) dnsFaults {
-	out := dnsFaults{wrong: map[string]bool{}, disputed: map[string]bool{}}
+	out := dnsFaults{disputed: map[string]bool{}}
 	if p == nil {
 		return out
 	}
@@ -51,11 +49,6 @@ func findDNSFaults(st *state.State, p *Proof) dnsFaults {
 			return f.Code == "stuck-secondary" || st.Service(rota.Name(f.Name+".")) != nil
 		}) {
 			out.stale = append(out.stale, rota.Name(z.Zone+"."))
-		}
-		for _, f := range z.Findings {
-			if out.wrong[f.Name] = true; f.Code == "stuck-secondary" {
-				out.stuck = append(out.stuck, rota.Name(z.Zone+"."))
-			}
 		}
 	}
 	for _, d := range p.Disagreements {
@@ -67,12 +60,6 @@ func findDNSFaults(st *state.State, p *Proof) dnsFaults {
 // isStale reports whether a name server of a service has wrong records of it, or of other names in its zone.
 func (f dnsFaults) isStale(svc *rota.Service) bool {
 	return f.disputed[svc.Name.Short()] || slices.ContainsFunc(f.stale, svc.Name.In)
-}
-
-// missesChanges reports whether a name server is known not to follow the changes of this service. A server that is
-// silent, or that has other data at another name, proves nothing about it.
-func (f dnsFaults) missesChanges(svc *rota.Service) bool {
-	return f.disputed[svc.Name.Short()] || f.wrong[svc.Name.Short()] || slices.ContainsFunc(f.stuck, svc.Name.In)
 }
 
 // unresolvable reports whether a finding with this code leaves resolvers without an answer from a zone. If only some of

@@ -50,7 +50,7 @@ func (in *situation) serviceProblems(services iter.Seq[*rota.Service]) []Finding
 		if kind == "" {
 			continue
 		}
-		t.level = in.level(&t, kind)
+		t.level = t.levelOf(kind)
 		cause := t.cause(kind)
 		if cause != "" {
 			cause += string(t.level)
@@ -87,7 +87,7 @@ func (in *situation) troubleProblem(g *troubleGroup) Finding {
 	if t.dead != nil {
 		p.Dead, p.Next, p.Ends = g.deadAddresses(), t.dead.command(name), t.dead.ends
 	}
-	return Finding{Problem: p, group: g, About: []string{name}, inDNS: t.dead != nil && t.dead.inDNS, write: func(p *Problem) { in.writeService(p, t) }}
+	return Finding{Problem: p, group: g, About: []string{name}, failedOver: g.failedOver(), inDNS: t.dead != nil && t.dead.inDNS, write: func(p *Problem) { in.writeService(p, t) }}
 }
 
 // serviceTrouble counts the endpoints of a service.
@@ -175,8 +175,8 @@ func (t *serviceTrouble) judge() (kind string, since time.Time) {
 	return "", time.Time{}
 }
 
-// level returns the level of a service's problem.
-func (in *situation) level(t *serviceTrouble, kind string) Level {
+// levelOf returns the level of the service's problem.
+func (t *serviceTrouble) levelOf(kind string) Level {
 	switch {
 	case t.dead != nil:
 		return LevelOutage
@@ -184,10 +184,6 @@ func (in *situation) level(t *serviceTrouble, kind string) Level {
 		return LevelWarning
 	case kind == problemWarmup && (t.up > 0 || t.failsOnTrial):
 		return LevelWarning
-	case kind == problemDegraded && in.faults.missesChanges(t.Service) && in.view.sources.Agreement != nil:
-		if a := in.view.sources.Agreement(t.Name); a.Agreeing < a.Servers { // a name server has missed the failover
-			return LevelOutage
-		}
 	}
 	return KindOf(kind).Level
 }

@@ -75,28 +75,6 @@ func (v *evidence) voteReason(d *rota.Verdict) string {
 	return ""
 }
 
-// undecidedReason returns which vantage finds an endpoint down if there are not enough votes for down nor for up. It
-// returns "" if there are enough, or if this node does not have all reports: the votes of the verdict are too old for
-// this.
-func (v *evidence) undecidedReason(votes []checkVotes) string {
-	if !v.HasAllReports {
-		return ""
-	}
-	for _, b := range votes {
-		i := slices.IndexFunc(b.votes, func(x rota.Vote) bool { return x.Status == rota.Down })
-		if i < 0 {
-			continue
-		}
-		d := v.State.Verdict(b.target)
-		c := leader.Recount(v.State.Catalog(), b.target, b.votes)
-		need, err := c.Needed(c.Voices)
-		if down := c.Agreeing(c.Votes, rota.Down); err == nil && d.Status != rota.Down && down < need && c.CountVotes(c.Votes, rota.Up) < need {
-			return text.CleanReason("down for %s, which is %d of %d votes needed, so it stays %v: %s", b.votes[i].Vantage, down, need, d.Status, b.votes[i].Reason)
-		}
-	}
-	return ""
-}
-
 // ObservedReason returns why the endpoint is down by a check with the role observe, which does not affect the answer,
 // or "".
 func (v *evidence) ObservedReason(e *rota.Endpoint) string {
@@ -107,6 +85,26 @@ func (v *evidence) ObservedReason(e *rota.Endpoint) string {
 		if d := v.State.Verdict(e.Target(u).ID); d.Status == rota.Down {
 			return text.CleanReason("%s, which decides nothing, says down: %s", u.Check.Name, v.voteReason(&d))
 		}
+	}
+	return ""
+}
+
+// failedProbes returns how many probes of an endpoint have failed lately on this node, if they are many and the check has stayed up.
+func (v *evidence) failedProbes(e *rota.Endpoint) (most int) {
+	if unstable := v.unstable(); len(unstable) > 0 {
+		for _, u := range e.Checks {
+			if id := e.Target(u).ID; !u.Observe && v.State.Verdict(id).Status == rota.Up {
+				most = max(most, unstable[id])
+			}
+		}
+	}
+	return most
+}
+
+// unstableReason is failedProbes in words, or "".
+func (v *evidence) unstableReason(e *rota.Endpoint) string {
+	if n := v.failedProbes(e); n > 0 {
+		return fmt.Sprintf("unstable: at least %d recent probes of this node failed, but too few in a row to take it out", n)
 	}
 	return ""
 }

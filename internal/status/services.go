@@ -65,7 +65,7 @@ func (v *View) describe(svc *rota.Service) ServiceView {
 	setPolicy(v.State, svc, sel, health, &out)
 	expected := selection.ExpectationOf(svc, sel)
 	out.Status, out.Disabled, out.Trials = selection.ServiceStatus(sel, health, out.Held), sel.DisabledSince, checksOnTrial(v.State, svc)
-	var unprobed, unsaid, undecided, observed, failing endpointNotes
+	var unprobed, unsaid, undecided, observed, unstable, failing endpointNotes
 	trouble := out.Down+out.Draining+len(out.Trials) > 0 || slices.ContainsFunc(sel.Candidates(), waits)
 	for i := range svc.Endpoints {
 		e := &svc.Endpoints[i]
@@ -74,6 +74,7 @@ func (v *View) describe(svc *rota.Service) ServiceView {
 		unsaid.add(e, v.noReportReason(votes))
 		undecided.add(e, v.undecidedReason(votes))
 		observed.add(e, v.ObservedReason(e))
+		unstable.add(e, v.unstableReason(e))
 		switch m := sel.Candidate(e.Address); {
 		case !trouble, expected.Down(m):
 		case m != nil && waits(*m):
@@ -83,6 +84,7 @@ func (v *View) describe(svc *rota.Service) ServiceView {
 		}
 	}
 	out.Unprobed, out.Unsaid, out.Undecided, out.Observed, out.Failing = unprobed.list(), unsaid.list(), undecided.list(), observed.list(), failing.list()
+	out.Unstable = unstable.list()
 	return out
 }
 

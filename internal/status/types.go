@@ -26,7 +26,7 @@ type ServiceView struct {
 	Agreeing  int               `json:"agreeing,omitempty" doc:"Of these, those whose last answer was the wanted one."`
 	Held      int               `json:"overridden" doc:"Endpoints under an override."`
 	Answer    []string          `json:"answer" nullable:"false" doc:"Addresses, and names of aliases or the fallback, that may be answered now; with place, to any client."`
-	Clients   []string          `json:"clients" nullable:"false" doc:"Addresses or names that clients get: the answer of rota's own name server, and what the DNS of each publisher had when rota read it last. Empty: nothing, or blocked says that it is not known."`
+	Clients   []string          `json:"clients" nullable:"false" doc:"Addresses or names that clients get: the answer of rota's own name server, and what the DNS of each publisher had when rota read it last, and what name servers that lag were last seen to answer. Empty: nothing, or blocked says that it is not known."`
 	Blocked   string            `json:"blocked,omitempty" enum:"pending,held,failing,unread,standby,frozen,dry-run,released" doc:"Why clients may get something else than the answer: the state of the publisher. Absent: they get the answer."`
 	Obstacle  string            `json:"obstacle,omitempty" doc:"The same in words for people."`
 	Dead      []string          `json:"dead,omitempty" doc:"Addresses or aliases that clients get although they fail their checks. The first of the notes says why."`
@@ -45,6 +45,7 @@ type ServiceView struct {
 	Unsaid    []string          `json:"unsaid,omitempty" doc:"Endpoints with a check of type agent of which nobody says how they are; only who leads knows."`
 	Undecided []string          `json:"undecided,omitempty" doc:"Endpoints that some vantages find down, while neither down nor up has enough votes for a verdict, so that the last one stands; and why."`
 	Observed  []string          `json:"observed,omitempty" doc:"Endpoints that a check with role observe finds down, and why: it decides nothing."`
+	Unstable  []string          `json:"unstable,omitempty" doc:"Endpoints that stay up although many probes of this node fail."`
 	Trials    []string          `json:"on_trial,omitempty" doc:"Checks that no endpoint has passed since they are new or ask something else: that they say down does not count."`
 	Disabled  time.Time         `json:"disabled,omitzero" doc:"While it is disabled: since when."`
 	Changed   time.Time         `json:"changed,omitzero" doc:"When the answer last changed."`
@@ -95,6 +96,7 @@ type EndpointView struct {
 	Verdict   rota.Status       `json:"verdict" enum:"up,down,draining,unknown" doc:"What the quorum holds: the worst of the required checks."`
 	Trial     bool              `json:"on_trial,omitempty" doc:"No endpoint has passed the check that is down yet, so that this does not count."`
 	Expected  bool              `json:"expected_down,omitempty" doc:"It is down as expected: as many others are up as expect_up says."`
+	Unstable  bool              `json:"unstable,omitempty" doc:"It stays up although many probes of this node fail."`
 	Votes     VotesView         `json:"votes"`
 	Since     time.Time         `json:"since,omitzero" doc:"Since when the verdict holds."`
 	Failures  int               `json:"failures,omitempty" doc:"Failures this node counts and has not forgiven."`

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -16,10 +17,11 @@ import (
 
 // evidence is what this node knows of the health of endpoints at one moment: the verdicts, and the votes of the vantages.
 type evidence struct {
-	State   *state.State
-	Now     time.Time
-	reports []*rota.Report
-	node    string // name of this node
+	State    *state.State
+	Now      time.Time
+	reports  []*rota.Report
+	node     string                       // name of this node
+	unstable func() map[rota.TargetID]int // as in Sources
 
 	HasAllReports bool   // this node receives the reports of all vantages
 	leader        string // the node that does, if it is another one; empty: there is no leader
@@ -43,6 +45,8 @@ type Sources struct {
 	NameServer func() NameServer
 	Proof      func() Proof
 	Agreement  func(rota.Name) witness.Agreement
+	LastSeen   func(publisher string, name rota.Name) []witness.LastAnswer
+	Unstable   func() map[rota.TargetID]int // targets that are up, and of which this node has seen many probes fail lately
 	Probes     func(rota.TargetID) (TargetProbes, bool)
 
 	Frozen   func() *rota.Freeze // the freeze of this node alone, or nil
@@ -57,6 +61,9 @@ type View struct {
 	sources    *Sources
 	Publishers publishers
 
+	proof      func() *Proof // nil: this node does not query the name servers
+	anyFinding func() bool   // in it
+
 	nodeFreeze *rota.Freeze // of this node alone
 	answered   *state.State // with nodeFreeze: the state from which its name server answers
 
@@ -66,6 +73,18 @@ type View struct {
 // View returns the view of this moment.
 func (s *Sources) View() *View {
 	v := &View{evidence: evidence{State: s.State(), Now: s.Now(), node: s.Node}, sources: s}
+	if v.unstable = func() map[rota.TargetID]int { return nil }; s.Unstable != nil {
+		v.unstable = sync.OnceValue(s.Unstable)
+	}
+	v.proof = sync.OnceValue(func() *Proof {
+		if s.Proof == nil {
+			return nil
+		}
+		return new(s.Proof())
+	})
+	v.anyFinding = sync.OnceValue(func() bool {
+		return v.proof() != nil && slices.ContainsFunc(v.proof().Zones, func(z witness.ProofZone) bool { return len(z.Findings) > 0 })
+	})
 	if s.Reports != nil {
 		v.reports = s.Reports()
 	}
@@ -91,6 +110,21 @@ func (v *View) probes(id rota.TargetID) (TargetProbes, bool) {
 		return TargetProbes{}, false
 	}
 	return v.sources.Probes(id)
+}
+
+func (v *View) lastSeen(publisher string, name rota.Name) []witness.LastAnswer {
+	if v.sources.LastSeen == nil {
+		return nil
+	}
+	return v.sources.LastSeen(publisher, name)
+}
+
+// stuckServers is lastSeen for the servers that do not follow the changes.
+func (v *View) stuckServers(publisher string, name rota.Name) []witness.LastAnswer {
+	if !v.anyFinding() { // it is asked for each service
+		return nil
+	}
+	return slices.DeleteFunc(v.lastSeen(publisher, name), func(a witness.LastAnswer) bool { return !a.Stuck })
 }
 
 func (v *View) history() []explain.Record {
@@ -180,10 +214,15 @@ func (v *evidence) votes(id rota.TargetID) []rota.Vote {
 	return out
 }
 
-// Unusual returns the services that may have a problem: State.UnusualServices, and those of which a vantage finds an endpoint down or draining, or cannot
+// Unusual returns the services that may have a problem: State.UnusualServices, and those of which a vantage finds an endpoint down or draining, or unstable, or cannot
 // read an exporter. It may also have names of removed services.
 func (v *evidence) Unusual() map[rota.Name]bool {
 	out := v.State.UnusualServices()
+	for id := range v.unstable() {
+		for _, n := range v.State.Catalog().ServicesWith(id) {
+			out[n] = true
+		}
+	}
 	for _, r := range v.reports {
 		if r == nil {
 			continue

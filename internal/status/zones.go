@@ -78,6 +78,15 @@ func (pubs publishers) zoneOf(publisher string, svc *rota.Service) (best *Publis
 	return best
 }
 
+// failedSearch returns why a publisher cannot find the zones of some names, or nil.
+func (pubs publishers) failedSearch(publisher string) *PublishedZone {
+	zones := pubs.zonesOf(publisher)
+	if i := slices.IndexFunc(zones, func(z PublishedZone) bool { return z.Zone == "" && z.State == "failing" }); i >= 0 {
+		return &zones[i]
+	}
+	return nil
+}
+
 // withoutZone returns the obstacle of a publisher that has not found the zone of a service.
 func (pubs publishers) withoutZone(publisher string) (state, why string) {
 	for _, z := range pubs.zonesOf(publisher) {

@@ -345,7 +345,7 @@ func (z *zone) publicServers() []*serverState {
 
 // unknownServers returns servers of the zone that are not watched, or not known.
 func (z *zone) unknownServers() []string {
-	out := slices.Clone(z.subject.Others)
+	out := z.notAsked()
 	for _, a := range z.subject.Secondaries {
 		out = append(out, a.String())
 	}
@@ -353,6 +353,14 @@ func (z *zone) unknownServers() []string {
 		out = append(out, unknownServer)
 	}
 	return out
+}
+
+// notAsked describes the servers of the zone that this machine cannot ask.
+func (z *zone) notAsked() []string {
+	if z.delegation.Machines > len(z.subject.Nodes) {
+		return slices.Clone(z.subject.Others)
+	}
+	return slices.Concat(z.subject.Nodes, z.subject.Others)
 }
 
 // unknownServer stands in texts for servers that were not found.

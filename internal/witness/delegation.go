@@ -1,6 +1,7 @@
 package witness
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +25,7 @@ type Server struct {
 	Name   string // from the delegation or the configuration, without trailing dot; empty: known only by its address
 	Addr   netip.AddrPort
 	Origin bool // the publisher writes there, but clients are not sent there
+	OwnNS  bool // it is from Subject.NS
 }
 
 func (s Server) String() string {
@@ -42,6 +44,7 @@ type Delegation struct {
 	Signed         bool      // the parent has DS records
 	DS             []*dns.DS
 	WithoutAddress []string // names of servers without an address, canonical
+	Machines       int      // in Subject.NS: the addresses of the family that has more
 	Partial        bool     // there may be other servers that were not found
 	Blind          []string // what could not be found out, for people
 }
@@ -110,7 +113,7 @@ func (w *Witness) findServers(ctx context.Context, subject Subject) ([]Server, D
 	s := w.newSearch(subject.Resolvers)
 	var out []Server
 	if len(subject.Servers) > 0 {
-		out = s.configured(ctx, subject.Servers, false)
+		out = append(s.configured(ctx, subject.Servers, false), s.ownNS(ctx, subject.NS, subject.Secondaries)...)
 	} else {
 		s.askDelegation(ctx, subject.Zone)
 		names := s.found.NS
@@ -132,6 +135,25 @@ func (w *Witness) findServers(ctx context.Context, subject Subject) ([]Server, D
 		return nil, s.found, fmt.Errorf("no server of %s was found: %s", subject.Zone.Short(), strings.Join(s.found.Blind, "; "))
 	}
 	return out, s.found, nil
+}
+
+// ownNS returns the servers in the NS records of a zone of rota's own name server, without its secondaries: the name server watches those.
+func (s *search) ownNS(ctx context.Context, ns []string, secondaries []netip.AddrPort) []Server {
+	all, isSecondary, inFamily := unique(s.configured(ctx, ns, false)), map[string]bool{}, map[bool]int{}
+	for _, x := range all { // with all its addresses
+		if slices.ContainsFunc(secondaries, func(a netip.AddrPort) bool { return a.Addr() == x.Addr.Addr() }) {
+			isSecondary[cmp.Or(x.Name, x.String())] = true
+		}
+	}
+	out := slices.DeleteFunc(all, func(x Server) bool { return isSecondary[cmp.Or(x.Name, x.String())] })
+	for i := range out {
+		out[i].OwnNS = true
+		inFamily[out[i].Addr.Addr().Is4()]++
+	}
+	if len(ns) > 0 {
+		s.found.Machines, s.found.WithoutAddress = max(inFamily[true], inFamily[false]), nil // the check of the parent reports those
+	}
+	return out
 }
 
 // unique removes repeated addresses. A public server comes before an origin with the same address, so it stays.

@@ -209,7 +209,7 @@ func (v *view) newest() (best *serverState, top uint32) {
 // no problem of the server.
 func (v *view) checkReachable(s *serverState) {
 	udp, tcp := s.replies[UDP], s.replies[TCP]
-	if udp.At.IsZero() || tcp.At.IsZero() {
+	if udp.At.IsZero() || tcp.At.IsZero() || s.mayBeOutOfReach() {
 		return
 	}
 	here := problem{addr: s.Addr}

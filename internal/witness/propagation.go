@@ -134,8 +134,8 @@ func (z *zone) ask(ctx context.Context, name rota.Name, keys []rota.Key, gone st
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	out.Blind = append(out.Blind, z.parent.unseen...)
-	out.Everywhere = len(out.Views) > 0 && len(z.subject.Others) == 0 && !z.delegation.Partial && !z.answeredElsewhere(keys)
-	for _, o := range z.subject.Others {
+	out.Everywhere = len(out.Views) > 0 && len(z.notAsked()) == 0 && !z.delegation.Partial && !z.answeredElsewhere(keys)
+	for _, o := range z.notAsked() {
 		out.Blind = append(out.Blind, o+" is not asked by this node")
 	}
 	for i, asked := range servers {

@@ -55,6 +55,9 @@ func (z *zone) status() ZoneStatus {
 		quiet := func(x *Reply) bool { return x.Trouble == Silent || x.Trouble == Blind }
 		switch {
 		case udp.At.IsZero():
+		case s.mayBeOutOfReach():
+			x.State = "blind"
+			out.Blind = append(out.Blind, fmt.Sprintf("%s has never answered this node for the zone, so its state is unknown", s))
 		case quiet(udp) && quiet(tcp) && (s.othersSilent || udp.Trouble == Blind && tcp.Trouble == Blind) && !z.foundSilent(s):
 			x.State = "blind"
 			out.Blind = append(out.Blind, fmt.Sprintf("no server answers over %s from here, so the state of %s is unknown", addressClasses[addressClass(s.Addr.Addr())], s))

@@ -32,6 +32,9 @@ type Subject struct {
 	Resolvers []string
 	// Others describes further servers of the zone that this machine cannot ask. Nothing is proven for them.
 	Others []string
+	// Nodes describes the name servers of rota's other nodes, and NS has the zone's NS records, as host:port. These are asked, too. Nothing is proven for
+	// Nodes unless NS has an address for each node: several may be behind one.
+	Nodes, NS []string
 	// Secondaries of rota's own name server are only queried by Ask: the name server watches their serials.
 	Secondaries []netip.AddrPort
 

@@ -53,6 +53,7 @@ type serverState struct {
 	round         uint64        // rounds completed
 	highestSerial uint32        // ever seen
 	hasHighest    bool          // highestSerial is valid
+	hadZone       bool          // it has ever answered for the zone
 	othersSilent  bool          // no other server answered in the last round either, so the problem may be on this machine
 	replies       map[Transport]*Reply
 	agreed        map[rota.Key]uint64 // hash of the expected data that the last answer had; 0: it had other data
@@ -97,7 +98,7 @@ func newZone(w *Witness, s Subject) *zone {
 func (z *zone) setSubject(s Subject) (moved bool) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	if old := z.subject; old.Zone != "" && !(slices.Equal(old.Servers, s.Servers) && slices.Equal(old.Origins, s.Origins) && slices.Equal(old.Resolvers, s.Resolvers)) {
+	if old := z.subject; old.Zone != "" && !(slices.Equal(old.Servers, s.Servers) && slices.Equal(old.NS, s.NS) && slices.Equal(old.Origins, s.Origins) && slices.Equal(old.Resolvers, s.Resolvers)) {
 		signal(z.serversChanged)
 		moved = true
 	}
@@ -193,7 +194,7 @@ func (z *zone) run(ctx context.Context) {
 			return
 		}
 		wait := jittered(subject.Every)
-		if err != nil || len(delegation.Blind) > 0 && len(subject.Servers) == 0 {
+		if err != nil || len(delegation.Blind) > 0 && (len(subject.Servers) == 0 || len(subject.NS) > 0) {
 			wait, again = min(jittered(again), wait), min(again*2, subject.Every)
 		} else {
 			again = searchRetry
@@ -229,7 +230,7 @@ func (z *zone) run(ctx context.Context) {
 
 // search finds the servers. Only some zones search at the same time; with thousands the queries would time out.
 func (z *zone) search(ctx context.Context, subject Subject) ([]Server, Delegation, error) {
-	if len(subject.Servers) == 0 {
+	if len(subject.Servers) == 0 || len(subject.NS) > 0 {
 		select {
 		case z.w.searches <- struct{}{}:
 			defer func() { <-z.w.searches }()
@@ -414,7 +415,7 @@ func (z *zone) update(s *serverState, t Transport, reply Reply, sets map[rota.Ke
 			reply.Keys, reply.Asked = have.Keys, have.Asked
 		}
 		reply.Sets = have.Sets
-		*have = reply
+		*have, s.hadZone = reply, s.hadZone || reply.Zone
 		if reply.Zone && (!s.hasHighest || newerSerial(reply.Serial, s.highestSerial)) {
 			s.highestSerial, s.hasHighest = reply.Serial, true
 		}
@@ -459,6 +460,10 @@ func (z *zone) dropOldAnswers(s *Reply) {
 		}
 	}
 }
+
+// mayBeOutOfReach reports whether the server may be one that works, and that only this machine cannot ask: many routers do not let a machine reach its own
+// public address, or answer for it themselves.
+func (s *serverState) mayBeOutOfReach() bool { return s.OwnNS && !s.hadZone }
 
 // hasNoAnswer reports whether the server was asked and did not answer for the zone over any transport.
 func (s *serverState) hasNoAnswer() bool {

@@ -2,6 +2,7 @@
 package levels_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -78,7 +79,7 @@ var cases = []testCase{
 	{name: "all drain", kind: "panic", level: outage, says: "draining", do: verdicts(rota.Draining, a, b, c, d)},
 	{name: "all are taken out", kind: "panic", level: warning, says: "took out the last", do: override(rota.ActionMaintenance, a, b, c, d)},
 	{name: "disabled, and down", kind: "dead", level: outage, says: "the service is disabled", do: all(edit(func(s *rota.Service) { s.Disabled = true }), fail(a))},
-	{name: "a publisher keeps a dead address", kind: "dead", level: outage, says: "REFUSED", do: all(inBind(refused), fail(a))},
+	{name: "a publisher keeps a dead address", kind: "dead", level: outage, says: "REFUSED", alerts: "RotaDeadAddress", do: all(inBind(refused), fail(a))},
 	{name: "the leader knows of a dead address", kind: "dead", level: outage, service: warning, says: "REFUSED", do: func(x *cluster) {
 		all(inBind(refused), fail(a))(x)
 		said := x.Sources.View().LeaderTrouble()
@@ -101,9 +102,20 @@ var cases = []testCase{
 		name: "one name server is lame", kind: "differs", level: warning, says: "lame", do: found("lame", "in-step", "silent"),
 		alerts: "RotaNameServerFinding RotaNotVisible RotaPublishersDisagree",
 	},
-	{name: "a secondary misses a failover", kind: "degraded", level: outage, says: "stuck-secondary", newer: true, do: func(x *cluster) {
-		all(found("stuck-secondary", "in-step", "behind"), fail(a))(x)
-		x.Sources.Agreement = func(rota.Name) witness.Agreement { return witness.Agreement{Servers: 2, Agreeing: 1} }
+	{name: "a secondary misses a failover", kind: "dead", level: outage, says: "ns2 does not follow", do: func(x *cluster) {
+		all(found("stuck-secondary", "in-step", "behind"), fail(a), seen(witness.LastAnswer{Server: "ns2", Data: []string{a, b}, Stuck: true}))(x)
+	}},
+	{name: "a stuck secondary has no dead address", kind: "differs", level: warning, says: "refused", do: func(x *cluster) {
+		all(found("stuck-secondary", "in-step", "behind"), fail(a), seen(witness.LastAnswer{Server: "ns2", Data: []string{b}, Stuck: true}))(x)
+	}},
+	{name: "a secondary has an old serial", kind: "dead", level: outage, says: "ns2 does not follow", do: lagsSince(time.Minute)},
+	{name: "but it lags only since long after the failover", kind: "differs", level: warning, says: "refused", do: lagsSince(3 * time.Minute)},
+	{name: "a new leader cannot read the zone", kind: "dead", level: outage, says: "REFUSED", do: all(inBind(refused), neverRead, fail(a))},
+	{name: "and a secondary has the dead address", kind: "dead", level: outage, says: "REFUSED", do: func(x *cluster) {
+		all(inBind(refused), neverRead, fail(a), seen(witness.LastAnswer{Data: []string{a}}))(x)
+	}},
+	{name: "and no secondary has it", kind: "failing", level: warning, says: "REFUSED", do: func(x *cluster) {
+		all(inBind(refused), neverRead, fail(a), seen(witness.LastAnswer{Data: []string{b}}))(x)
 	}},
 	{name: "a silent server, and foreign data at another name", kind: "differs", level: warning, says: "refused", do: func(x *cluster) {
 		all(found("foreign-data", "in-step", "silent"), fail(a))(x)
@@ -124,6 +136,13 @@ var cases = []testCase{
 		name: "a region reaches no site", kind: "unreachable", level: outage, says: "cannot reach site lon", newer: true,
 		start: withSites, do: cutFromLondon(statustest.AtLon, statustest.AtFra, statustest.AtNYC),
 	},
+
+	{name: "the votes are tied", kind: "unreachable", level: warning, says: "too few for a verdict", do: tie},
+	{name: "the leader knows of a tie", kind: "node", level: warning, service: ok, says: "too few for a verdict", newer: true, do: func(x *cluster) {
+		tie(x)
+		follow(rota.ParseTrouble("fra", x.Sources.View().LeaderTrouble()[0]))(x)
+	}},
+	{name: "one vantage is outvoted", level: ok, says: "4 of 4 endpoints up", do: func(x *cluster) { x.Fail(0, a, statustest.Refused, "ams") }},
 
 	{name: "one is down", kind: "degraded", level: warning, says: "refused", alerts: "RotaEndpointDown RotaServiceDegraded", do: fail(a)},
 	{name: "one is down, one forced up", kind: "degraded", level: warning, says: "refused", do: all(override(rota.ActionForceUp, b), fail(a))},
@@ -259,4 +278,29 @@ func cutFromLondon(addresses ...string) func(*cluster) {
 			x.Must(x.T, state.Event{At: statustest.Start.Add(time.Minute), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{v}})
 		}
 	}
+}
+
+// seen says what the name servers of each publisher have answered.
+func seen(answers ...witness.LastAnswer) func(*cluster) {
+	return func(x *cluster) {
+		x.Sources.LastSeen = func(string, rota.Name) []witness.LastAnswer { return slices.Clone(answers) }
+	}
+}
+
+// neverRead lets the leader know nothing of the records at its publisher.
+func neverRead(x *cluster) {
+	all := x.Sources.Publishers()
+	all[0].Zones[0].Read, all[0].Zones[0].Records = time.Time{}, nil
+	x.Sources.Publishers = func() []status.PublisherStatus { return all }
+}
+
+// lagsSince lets an endpoint fail after a minute, and a secondary keep its serial from some time on.
+func lagsSince(d time.Duration) func(*cluster) {
+	return all(found("stuck-secondary", "in-step", "behind"), fail(a), seen(witness.LastAnswer{Server: "ns2", Unknown: true, Stuck: true, Since: statustest.Start.Add(d)}))
+}
+
+// tie lets two vantages vote, of which one finds an endpoint down.
+func tie(x *cluster) {
+	x.Edit(0, func(_ *rota.Service, all *rota.Spec) { all.Vantages = all.Vantages[:2] })
+	x.Fail(0, a, statustest.Refused, "ams")
 }

@@ -19,6 +19,11 @@ groups:
     for: 1m
     labels: {severity: critical}
     annotations: {summary: "{{ or $labels.exported_service $labels.service }}: too few endpoints are up, so rota ignores the checks"}
+  - alert: RotaDeadAddress # in a panic it is one of the two above
+    expr: rota_service_dead_addresses > 0 unless rota_service_panic == 1
+    for: 1m
+    labels: {severity: critical}
+    annotations: {summary: "{{ or $labels.exported_service $labels.service }}: clients get an address that fails its checks, and rota status says why"}
   - alert: RotaEndpointDown
     expr: rota_endpoint_verdict{verdict="down"} == 1 unless ignoring (verdict) rota_endpoint_verdict_counts == 0
     for: 5m

@@ -222,7 +222,7 @@ func (o *Overview) writeServices(b *strings.Builder, items []status.ServiceView,
 		if text := panicText(&s); text != "" {
 			t.Note(text)
 		}
-		for _, reasons := range [][]string{otherNotes(&s), s.Failing, s.Undecided, s.Observed, overrides[s.Service]} {
+		for _, reasons := range [][]string{otherNotes(&s), s.Failing, s.Undecided, s.Unstable, s.Observed, overrides[s.Service]} {
 			for i, r := range reasons {
 				if i == maxFailing {
 					t.Note(fmt.Sprintf("%s: see `%s`", humanize.Count(len(reasons)-i, "more reason"), hints.Command("rota explain "+s.Service)))

@@ -104,6 +104,8 @@ func ServiceStatusText(s status.ServiceView) string {
 		return text + " (no " + s.Lost + ", fallback)"
 	case s.Lost != "":
 		return text + " (no " + s.Lost + ")"
+	case s.Status == "up" && len(s.Unstable) > 0:
+		return text + " (unstable)"
 	}
 	var modes []string
 	for _, m := range []selection.Mode{s.ModeA, s.ModeAAAA} {
@@ -160,6 +162,9 @@ func EndpointStatusText(e *status.EndpointView) string {
 func EndpointVerdictText(e *status.EndpointView) string {
 	if e.Expected {
 		return "down (expected)"
+	}
+	if e.Unstable {
+		return "up (unstable)"
 	}
 	text := humanize.Emphasized(e.Verdict.String())
 	if e.Trial {

@@ -1,0 +1,69 @@
+package witness
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestLastSeen(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		a, b := pair(w, before()...)
+		wit, _, end := watchIn(t, w, subject(expect(set("www.example.test", 300, "192.0.2.1", "192.0.2.2"))))
+		defer end()
+		check := func(after time.Duration, want string) {
+			t.Helper()
+			time.Sleep(after)
+			if got := strings.ReplaceAll(fmt.Sprint(wit.LastSeen("bind", "www.example.test.")), " "+time.Time{}.String(), ""); got != want {
+				t.Errorf("got %s, want %s", got, want)
+			}
+		}
+		time.Sleep(time.Minute)
+		w.change(func() { a.records, a.serial = after(), 2 })
+		wit.Follow([]Change{moved(7, time.Now())})
+		check(time.Minute, "[{"+ns1+" [192.0.2.1] false false} {"+ns2+" [192.0.2.1 192.0.2.2] false false}]")
+		check(DefaultWithin, "[{"+ns1+" [192.0.2.1] false false} {"+ns2+" [192.0.2.1 192.0.2.2] false true}]")
+		time.Sleep(DefaultEvery)
+		if got := wit.LastSeen("bind", "never-asked.example.test."); got[0].Stuck || !got[1].Stuck || !got[1].Unknown || got[1].Since.IsZero() {
+			t.Errorf("an old serial does not stand for all names: %v", got)
+		}
+		w.change(func() { b.dead = true })
+		check(2*DefaultEvery, "[{"+ns1+" [192.0.2.1] false false}]")
+	})
+}
+
+// rota's other nodes are asked at the addresses of the NS records.
+func TestOwnZoneAtEachNS(t *testing.T) {
+	const hidden = "192.0.2.99:53" // as the public address of a router
+	for _, c := range []struct {
+		ns, nodes []string
+		proven    bool
+	}{
+		{[]string{ns1, ns2}, []string{"n2"}, true},
+		{[]string{ns2}, []string{"n2"}, false},
+		{[]string{hidden, ns2}, []string{"n2"}, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			_, b := pair(w, after()...)
+			s := subject(expect(set("www.example.test", 30, "192.0.2.1")))
+			s.Servers, s.NS, s.Nodes = []string{ns1}, c.ns, c.nodes
+			wit, _, end := watchIn(t, w, s)
+			defer end()
+			time.Sleep(time.Minute)
+			p, err := wit.Ask(t.Context(), "www.example.test.", "192.0.2.2")
+			if err != nil || p[0].Leaving[0].Proven != c.proven || len(codes(wit)) > 0 {
+				t.Errorf("%+v: %+v, %v", c, p, err)
+			}
+			w.change(func() { b.rcode = 5 })
+			time.Sleep(2 * DefaultEvery)
+			if got := wit.Status()[0].Findings; !slices.ContainsFunc(got, func(f ProofFinding) bool { return f.Code == CodeLame && f.Server == ns2 }) || len(got) != 1 {
+				t.Errorf("%+v: a node refuses queries, and the findings are %+v", c, got)
+			}
+		})
+	}
+}
