@@ -5,9 +5,13 @@ import (
 	"context"
 	"fmt"
 	"hash/fnv"
+	"maps"
+	"regexp"
+	"slices"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // Alertmanager resolves an alert at its endsAt. That is far ahead, because a problem is not over when rota has no leader or cannot reach Alertmanager.
@@ -33,16 +37,8 @@ func (*Alertmanager) renewEvery() time.Duration { return time.Minute }
 
 // Send sends all alerts of a message in one request.
 func (s *Alertmanager) Send(ctx context.Context, m Message) (string, error) {
-	alerts := firingAlerts(m)
-	for i := range alerts {
-		alerts[i].EndsAt = m.At.Add(alertLasts)
-	}
-	alerts = append(alerts, resolvedAlerts(m)...)
-	if m.Event == EventTest {
-		alerts = append(alerts, testAlert(m, testAlertLasts))
-	}
 	body := []map[string]any{}
-	for _, a := range alerts {
+	for _, a := range allAlerts(m) {
 		a.Labels["rota_cluster"] = m.Cluster
 		if m.own {
 			a.Labels["node"] = m.Node
@@ -55,7 +51,29 @@ func (s *Alertmanager) Send(ctx context.Context, m Message) (string, error) {
 	return "", s.post(ctx, request{path: "/api/v2/alerts", body: encode(body)})
 }
 
-// alert is a problem as Alertmanager describes it. All problems have their own alert, with the same labels as long as they last.
+// allAlerts returns the alerts that fire, and those that end.
+func allAlerts(m Message) []alert {
+	alerts := firingAlerts(m)
+	for i := range alerts {
+		alerts[i].EndsAt = m.At.Add(alertLasts)
+	}
+	for _, o := range m.Open {
+		for _, former := range o.replaced {
+			alerts = append(alerts, resolvedAlert(Past{ID: o.ID, Name: o.Name, Kind: cmp.Or(former.Kind, o.Kind), Since: o.Since, Until: m.At}, former))
+		}
+	}
+	for _, p := range m.Over {
+		for _, sent := range p.alerts {
+			alerts = append(alerts, resolvedAlert(p, sent))
+		}
+	}
+	if m.Event == EventTest {
+		alerts = append(alerts, testAlert(m, testAlertLasts))
+	}
+	return alerts
+}
+
+// alert is a problem as Alertmanager describes it. All problems have their own alert, because each may need another route.
 type alert struct {
 	Status       string            `json:"status"`
 	Labels       map[string]string `json:"labels"`
@@ -66,13 +84,24 @@ type alert struct {
 	Fingerprint  string            `json:"fingerprint"`
 }
 
-func newAlert(id string) alert {
+// alertSeverities are those of config/alerts.yaml.
+var alertSeverities = map[status.Level]string{
+	status.LevelOutage: "critical", status.LevelWarning: "warning", status.LevelUnknown: "warning", status.LevelNote: "info",
+}
+
+var notInLabelName = regexp.MustCompile(`[^a-zA-Z0-9_]`)
+
+func newAlert(id string, of Alert) alert {
 	h := fnv.New64a()
 	h.Write([]byte(id))
-	return alert{
-		Status: "firing", Labels: map[string]string{"alertname": "RotaProblem", "problem": id}, Annotations: map[string]string{},
-		Fingerprint: fmt.Sprintf("%016x", h.Sum64()),
+	labels := map[string]string{"alertname": "RotaProblem", "problem": id}
+	if of.Incident != "" {
+		labels["incident"], labels["kind"], labels["level"], labels["severity"] = of.Incident, of.Kind, string(of.Level), alertSeverities[of.Level]
 	}
+	for _, name := range slices.Sorted(maps.Keys(of.Labels)) { // of two names that become equal, always the same one wins
+		labels["label_"+notInLabelName.ReplaceAllString(name, "_")] = of.Labels[name]
+	}
+	return alert{Status: "firing", Labels: labels, Annotations: map[string]string{}, Fingerprint: fmt.Sprintf("%016x", h.Sum64())}
 }
 
 // firingAlerts returns an alert for each of m.Open, in that order.
@@ -85,7 +114,7 @@ func firingAlerts(m Message) []alert {
 		}
 	}
 	for _, o := range m.Open {
-		a := newAlert(o.ID)
+		a := newAlert(o.ID, o.alert)
 		a.StartsAt, a.Annotations["summary"] = o.Since, phrase(o.Name, o.Kind)
 		if p, ok := listed[o.ID]; ok {
 			a.StartsAt = cmp.Or(p.Since, o.Since)
@@ -98,18 +127,15 @@ func firingAlerts(m Message) []alert {
 	return alerts
 }
 
-func resolvedAlerts(m Message) (alerts []alert) {
-	for _, p := range m.Over {
-		a := newAlert(p.ID)
-		a.Status, a.StartsAt, a.EndsAt = "resolved", p.Since, p.Until
-		a.Annotations["summary"] = p.phrase()
-		alerts = append(alerts, a)
-	}
-	return alerts
+func resolvedAlert(p Past, sent Alert) alert {
+	a := newAlert(p.ID, sent)
+	a.Status, a.StartsAt, a.EndsAt = "resolved", p.Since, p.Until
+	a.Annotations["summary"] = p.phrase()
+	return a
 }
 
 func testAlert(m Message, lasts time.Duration) alert {
-	a := newAlert("test")
+	a := newAlert("test", Alert{})
 	a.StartsAt, a.EndsAt = m.At, m.At.Add(lasts)
 	a.Status, a.Annotations["summary"] = "resolved", m.Title
 	return a

@@ -57,18 +57,22 @@ type Memory struct {
 
 // Entry is a problem that a receiver was told, or that it may be told soon.
 type Entry struct {
-	ID        string       `json:"id"` // the same as long as it is the same problem
-	Name      string       `json:"name"`
-	Told      string       `json:"kind,omitempty"`   // kind in the last message that the receiver took; empty: none, or its end
-	Tried     string       `json:"tried,omitempty"`  // kind in a later message, of the problem or of its end, which may have arrived or not
-	Since     time.Time    `json:"since,omitzero"`   // when the problem began
-	Times     int          `json:"times,omitempty"`  // how often the receiver was told that it began
-	Now       string       `json:"-"`                // present kind; empty: it is away
-	Changed   time.Time    `json:"changed,omitzero"` // when Now became worse or better than Told, or the node took over
-	held      bool         // the service has no verdicts, or the problem is muted, so Now is as it was before
-	level     status.Level // when it was last seen; empty: not by this node
-	toldLevel status.Level // in the last message; after a takeover, the first one that this node has seen
-	ended     string       // kind whose end this node has told
+	ID          string       `json:"id"` // the same as long as it is the same problem
+	Name        string       `json:"name"`
+	Told        string       `json:"kind,omitempty"`   // kind in the last message that the receiver took; empty: none, or its end
+	Tried       string       `json:"tried,omitempty"`  // kind in a later message, of the problem or of its end, which may have arrived or not
+	Since       time.Time    `json:"since,omitzero"`   // when the problem began
+	Times       int          `json:"times,omitempty"`  // how often the receiver was told that it began
+	Now         string       `json:"-"`                // present kind; empty: it is away
+	Changed     time.Time    `json:"changed,omitzero"` // when Now became worse or better than Told, or the node took over
+	Alerts      []Alert      `json:"alerts,omitempty"` // that the receiver may have, the newest last
+	held        bool         // the service has no verdicts, or the problem is muted, so Now is as it was before
+	level       status.Level // when it was last seen; empty: not by this node
+	toldLevel   status.Level // in the last message; if an older release has sent that, the first one that this node has seen
+	urgent      bool         // like level
+	toldUrgent  bool         // like toldLevel
+	ended       string       // kind whose end this node has told
+	endedAlerts []Alert      // with that
 }
 
 // open returns the kind of problem that the receiver may believe to last, or "".
@@ -77,8 +81,10 @@ func (e *Entry) open() string { return cmp.Or(e.Tried, e.Told) }
 // present reports whether the problem was seen at the last look.
 func (e *Entry) present() bool { return e.Now != "" && !e.held }
 
-// worsened reports whether the problem has a worse level than the receiver knows. Its kind may be the same.
-func (e *Entry) worsened() bool { return e.Told != "" && e.level.Compare(e.toldLevel) < 0 }
+// worsened reports whether the problem has a worse level than the receiver knows, or has become urgent. Its kind may be the same.
+func (e *Entry) worsened() bool {
+	return e.Told != "" && cmp.Or(e.level.Compare(e.toldLevel), count(e.toldUrgent)-count(e.urgent)) < 0
+}
 
 // anyOpen reports whether the receiver may believe that some problem lasts.
 func (m Memory) anyOpen() bool {
@@ -97,6 +103,9 @@ func (m Memory) Resume(now time.Time) Memory {
 		e := &m.Entries[i]
 		if e.Now = e.open(); e.Now != "" {
 			e.Changed = now
+		}
+		if len(e.Alerts) > 0 {
+			e.toldLevel, e.toldUrgent = e.Alerts[0].Level, e.Alerts[0].Urgent
 		}
 	}
 	return m
@@ -127,6 +136,7 @@ func (m Memory) Look(now time.Time, found []Notice) Memory {
 	type state struct {
 		name, kind, muted string
 		level             status.Level
+		urgent            bool
 	}
 	seen := map[string]state{}
 	var order []string
@@ -145,7 +155,7 @@ func (m Memory) Look(now time.Time, found []Notice) Memory {
 				order = append(order, id)
 				fallthrough
 			case rank(p.Kind) > rank(x.kind):
-				x.name, x.kind, x.level = cut(p.About[j], maxName), p.Kind, p.Level
+				x.name, x.kind, x.level, x.urgent = cut(p.About[j], maxName), p.Kind, p.Level, p.Urgent()
 			}
 			seen[id] = x
 		}
@@ -158,8 +168,12 @@ func (m Memory) Look(now time.Time, found []Notice) Memory {
 			x.kind = cmp.Or(e.Now, open)
 		}
 		wasWorse := e.worsened()
-		e.level = cmp.Or(x.level, e.level)
-		e.toldLevel = cmp.Or(e.toldLevel, e.level)
+		if x.level != "" {
+			e.level, e.urgent = x.level, x.urgent
+		}
+		if e.toldLevel == "" {
+			e.toldLevel, e.toldUrgent = e.level, e.urgent
+		}
 		if x.kind == e.Now && e.Now == e.Told && e.worsened() && !wasWorse {
 			e.Changed = now
 		}
@@ -182,7 +196,7 @@ func (m Memory) Look(now time.Time, found []Notice) Memory {
 	}
 	for _, id := range order {
 		if x := seen[id]; len(entries) < maxEntries+reserve*weight(x.kind) {
-			entries = append(entries, Entry{ID: id, Name: x.name, Since: now, Now: x.kind, Changed: now, level: x.level})
+			entries = append(entries, Entry{ID: id, Name: x.name, Since: now, Now: x.kind, Changed: now, level: x.level, urgent: x.urgent})
 		}
 	}
 	m.Entries = entries
@@ -227,9 +241,14 @@ type Open struct {
 	Kind  string    `json:"kind"`
 	Since time.Time `json:"since,omitzero"`
 
-	level   status.Level // empty: not known
-	away    bool         // it is not seen now
-	changed bool         // the receiver may not know it as it is
+	Level    status.Level      `json:"level,omitempty"`    // empty: not known
+	Incident string            `json:"incident,omitempty"` // as in Alert
+	Labels   map[string]string `json:"labels,omitempty"`   // likewise
+
+	alert    Alert
+	replaced []Alert // by that one
+	away     bool    // it is not seen now
+	changed  bool    // the receiver may not know it as it is
 }
 
 // Past is a problem that is over.
@@ -239,6 +258,8 @@ type Past struct {
 	Kind  string    `json:"kind"`
 	Since time.Time `json:"since,omitzero"`
 	Until time.Time `json:"until"`
+
+	alerts []Alert // the newest last
 }
 
 // Timing says how long to wait for further problems before a message, and after which time lasting problems are told again; 0: never.
@@ -254,14 +275,6 @@ func (m Memory) Next(now time.Time, found []Notice, timing Timing) *News {
 		return nil
 	}
 	out := &News{told: map[string]string{}, Better: true}
-	urgent := map[string]bool{} // the patience of their kind is for harmless problems
-	for _, p := range found {
-		if p.Escalated() {
-			for _, id := range p.IDs() {
-				urgent[id] = true
-			}
-		}
-	}
 	due := false
 	isNew := map[string]bool{} // has all that are present
 	for i := range m.Entries {
@@ -273,7 +286,7 @@ func (m Memory) Next(now time.Time, found []Notice, timing Timing) *News {
 			case e.Tried != "":
 				due = true
 			case rank(e.Now) > rank(e.Told):
-				due = due || age >= patience[e.Now]+timing.Wait || urgent[e.ID] && age >= timing.Wait
+				due = due || age >= patience[e.Now]+timing.Wait || e.urgent && age >= timing.Wait // patience is for harmless problems
 			case e.worsened():
 				due = due || age >= timing.Wait
 			case e.Now != e.Told:
@@ -287,13 +300,13 @@ func (m Memory) Next(now time.Time, found []Notice, timing Timing) *News {
 				}
 				out.Times, out.Better = max(out.Times, times), out.Better && rank(e.Now) < rank(e.Told) && !e.worsened()
 			}
-			out.Open = append(out.Open, Open{e.ID, e.Name, e.Now, e.Since, e.level, false, isNew[e.ID]})
+			out.Open = append(out.Open, Open{ID: e.ID, Name: e.Name, Kind: e.Now, Since: e.Since, Level: e.level, changed: isNew[e.ID]})
 		case open == "":
 		case !e.held && age >= e.quiet() && !now.Before(m.noEnds):
-			out.Over = append(out.Over, Past{e.ID, e.Name, open, e.Since, e.Changed})
+			out.Over = append(out.Over, Past{ID: e.ID, Name: e.Name, Kind: open, Since: e.Since, Until: e.Changed})
 			due = due || age >= e.quiet()+timing.Wait
 		default:
-			out.Open = append(out.Open, Open{e.ID, e.Name, open, e.Since, e.level, true, e.Tried != ""})
+			out.Open = append(out.Open, Open{ID: e.ID, Name: e.Name, Kind: open, Since: e.Since, Level: e.level, away: true, changed: e.Tried != ""})
 		}
 	}
 	if !due {
@@ -315,13 +328,23 @@ func (m Memory) Next(now time.Time, found []Notice, timing Timing) *News {
 	}
 	if out.More > 0 && len(out.Open) == 0 { // one end is left for a later message, which can say that nothing is wrong any more
 		p := out.Over[0]
-		out.Open, out.Over = []Open{{p.ID, p.Name, p.Kind, p.Since, "", true, true}}, out.Over[1:]
+		out.Open, out.Over = []Open{{ID: p.ID, Name: p.Name, Kind: p.Kind, Since: p.Since, away: true, changed: true}}, out.Over[1:]
 	}
 	for _, p := range out.Open {
 		out.told[p.ID] = p.Kind
 	}
 	for _, p := range out.Over {
 		out.told[p.ID] = ""
+	}
+	m.setAlerts(now, out, found)
+	return out
+}
+
+// openByID returns the open problems by their ids.
+func (n *News) openByID() map[string]*Open {
+	out := make(map[string]*Open, len(n.Open))
+	for i := range n.Open {
+		out[n.Open[i].ID] = &n.Open[i]
 	}
 	return out
 }
@@ -330,8 +353,13 @@ func (m Memory) Next(now time.Time, found []Notice, timing Timing) *News {
 // before it knows. So what the message changes is told again, as it is then, until a receiver has taken it.
 func (m Memory) Before(n *News) (_ Memory, changed bool) {
 	m.Entries = slices.Clone(m.Entries)
+	open := n.openByID()
 	for i := range m.Entries {
 		e := &m.Entries[i]
+		if o := open[e.ID]; o != nil {
+			changed = changed || !slices.ContainsFunc(e.alerts(), o.alert.same)
+			e.Alerts = append(slices.Clip(o.replaced), o.alert)
+		}
 		if kind, ok := n.told[e.ID]; ok && kind != e.open() {
 			changed = changed || e.Tried == ""
 			e.Tried = cmp.Or(kind, e.open())
@@ -346,10 +374,7 @@ func (m Memory) After(now time.Time, n *News) Memory {
 		m.Burst = 0
 	}
 	m.Told, m.Entries = now, slices.Clone(m.Entries)
-	levels := map[string]status.Level{}
-	for _, o := range n.Open {
-		levels[o.ID] = o.level
-	}
+	open := n.openByID()
 	for i := range m.Entries {
 		e := &m.Entries[i]
 		kind, ok := n.told[e.ID]
@@ -359,10 +384,12 @@ func (m Memory) After(now time.Time, n *News) Memory {
 		if e.Told == "" {
 			e.Times++
 		}
-		if kind == "" {
-			e.ended = e.open()
+		if o := open[e.ID]; o != nil {
+			e.toldLevel, e.toldUrgent, e.Alerts = o.Level, o.alert.Urgent || o.alert.Incident == "" && e.urgent, []Alert{o.alert}
+		} else {
+			e.ended, e.endedAlerts, e.toldLevel, e.Alerts = e.open(), e.alerts(), "", nil
 		}
-		e.Told, e.Tried, e.toldLevel = kind, "", levels[e.ID]
+		e.Told, e.Tried = kind, ""
 	}
 	return m
 }

@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -278,18 +279,6 @@ func TestStoredForm(t *testing.T) {
 	}
 }
 
-// By default a receiver is not told of single hosts. A whole site is as important as a service.
-func TestLostSiteIsToldAsDown(t *testing.T) {
-	found := []Notice{problem("degraded a"), problem("degraded b")}
-	found[1].LostSite = true
-	topic := Topic{Problems: func() []Notice { return found }}
-	for kind, told := range map[string]bool{"down": true, "frozen": false} {
-		if got := (&Receiver{Kinds: []string{kind}}).notices(&View{}, &topic); !got[0].Muted || got[1].Muted == told {
-			t.Errorf("a receiver of %s: %+v", kind, got)
-		}
-	}
-}
-
 func TestBogusZoneIsToldAtOnce(t *testing.T) {
 	for _, bogus := range []bool{false, true} {
 		found := []Notice{problem("differs example.org")}
@@ -314,12 +303,12 @@ func TestWorseLevelIsTold(t *testing.T) {
 		m = m.Look(at, found)
 		if n := m.Next(at, found, timing); n != nil {
 			for _, e := range pagerEvents(compose(at, n, found, false)) {
-				got = append(got, fmt.Sprint(now, " ", e.Action, " ", e.Payload.Severity))
+				got = append(got, fmt.Sprint(now, " ", e.Action, " ", cmp.Or(e.Payload, &pagerPayload{}).Severity))
 			}
 			m = m.After(at, n)
 		}
 	}
-	if want := []string{"1m15s trigger error", "20m15s trigger critical"}; !slices.Equal(got, want) {
+	if want := []string{"1m15s trigger error", "20m15s trigger critical", "20m15s resolve "}; !slices.Equal(got, want) {
 		t.Errorf("PagerDuty got %q, want %q", got, want)
 	}
 }

@@ -18,10 +18,10 @@ type Listed struct {
 	New bool     `json:"new"` // the receiver may not know it as it is now
 }
 
-// newListed returns a problem with the fields that version 1 of a message has.
+// newListed returns a problem with the fields that a message has.
 func newListed(f *status.Finding, ids []string, isNew bool) Listed {
 	p := f.Complete()
-	p.Level, p.Scope, p.Zones, p.Cause, p.Effect, p.Advice = "", "", nil, "", "", ""
+	p.Scope, p.Zones, p.Cause, p.Effect, p.Advice = "", nil, "", "", ""
 	return Listed{p, ids, isNew}
 }
 

@@ -6,17 +6,20 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"net/http"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
 const maxSummary = 1024
 
-// PagerDuty triggers and resolves an alert for each problem, by the Events API v2.
+// PagerDuty triggers and resolves an alert for each incident, by the Events API v2.
 type PagerDuty struct {
 	HTTP
 	Key text.Secret // of the integration
@@ -98,15 +101,59 @@ func pagerEvents(m Message) (out []pagerEvent) {
 		add("trigger", "test", m.At, &pagerPayload{m.Title, m.Node, "info", map[string]string{"description": m.Text}})
 		add("resolve", "test", m.At, nil)
 	}
-	for i, a := range firingAlerts(m) {
-		o := m.Open[i]
-		severity := pagerSeverities[cmp.Or(o.level, status.KindOf(o.Kind).Level)]
-		if o.changed || m.Event == EventReminder && !o.away {
-			add("trigger", o.ID, o.Since, &pagerPayload{cut(phrase(o.Name, o.Kind), maxSummary), m.Node, severity, a.Annotations})
+	var order []string
+	members := map[string][]int{} // of m.Open, by key; none: it is over
+	for i, o := range m.Open {
+		key := cmp.Or(o.alert.Incident, o.ID)
+		order, members[key] = append(order, key), append(members[key], i)
+	}
+	alerts := firingAlerts(m)
+	for _, key := range humanize.Distinct(order) {
+		if slices.ContainsFunc(members[key], func(i int) bool { return m.Open[i].changed || m.Event == EventReminder && !m.Open[i].away }) {
+			add("trigger", key, m.Open[members[key][0]].Since, incidentPayload(m, members[key], alerts))
 		}
 	}
+	resolve := func(id string, since time.Time, sent []Alert) {
+		for _, a := range sent {
+			key := cmp.Or(a.Incident, id)
+			if _, done := members[key]; !done {
+				members[key] = nil
+				add("resolve", key, since, nil)
+			}
+		}
+	}
+	for _, o := range m.Open {
+		resolve(o.ID, o.Since, o.replaced)
+	}
 	for _, p := range m.Over {
-		add("resolve", p.ID, p.Since, nil)
+		resolve(p.ID, p.Since, p.alerts)
 	}
 	return out
+}
+
+// incidentPayload describes an incident by its worst problem, with the labels that all its services have. members are positions in m.Open and alerts.
+func incidentPayload(m Message, members []int, alerts []alert) *pagerPayload {
+	worst := members[0]
+	var names []string
+	for _, i := range members {
+		if names = append(names, m.Open[i].Name); m.Open[i].alert.worseThan(m.Open[worst].alert) {
+			worst = i
+		}
+	}
+	o, details := m.Open[worst], alerts[worst].Annotations
+	level := cmp.Or(o.Level, o.alert.Level, status.KindOf(o.Kind).Level)
+	details["level"], details["kind"] = string(level), o.Kind
+	for name, value := range alerts[worst].Labels {
+		if strings.HasPrefix(name, "label_") && !slices.ContainsFunc(members, func(i int) bool { return alerts[i].Labels[name] != value }) {
+			details[name] = value
+		}
+	}
+	summary := phrase(o.Name, o.Kind)
+	if len(members) > 1 {
+		summary, details["affected"] = summary+andMore(len(members)-1, "other problem")+" with the same cause", humanize.Names(names, maxNames)
+		if !slices.ContainsFunc(members, func(i int) bool { return alerts[i].Annotations["summary"] != details["summary"] }) {
+			summary = details["summary"] // it names the cause
+		}
+	}
+	return &pagerPayload{cut(summary, maxSummary), m.Node, pagerSeverities[level], details}
 }

@@ -21,9 +21,11 @@ func (m Memory) renewal(now time.Time, found []Notice) Message {
 	for _, e := range m.Entries {
 		if kind := e.open(); kind != "" {
 			told[e.ID] = kind
-			out.Open = append(out.Open, Open{ID: e.ID, Name: e.Name, Kind: kind, Since: e.Since, away: !e.present()})
+			sent := e.alerts()
+			last := len(sent) - 1
+			out.Open = append(out.Open, Open{ID: e.ID, Name: e.Name, Kind: kind, Since: e.Since, alert: sent[last], replaced: sent[:last], away: !e.present()})
 		} else if e.ended != "" && e.Now == "" && now.Sub(e.Changed) < e.quiet()+renewEndsFor {
-			out.Over = append(out.Over, Past{e.ID, e.Name, e.ended, e.Since, e.Changed})
+			out.Over = append(out.Over, Past{ID: e.ID, Name: e.Name, Kind: e.ended, Since: e.Since, Until: e.Changed, alerts: e.endedAlerts})
 		}
 	}
 	for i := 0; i < len(found) && len(out.Problems) < min(maxListed, len(told)); i++ {

@@ -111,7 +111,10 @@ func chatText(m Message, most int) string {
 
 // alertmanagerBody returns the body of a message. Receivers keep an incident for each alert, or one for each groupKey, which the status "resolved" ends.
 func alertmanagerBody(m Message) map[string]any {
-	alerts, status := append(firingAlerts(m), resolvedAlerts(m)...), "resolved"
+	alerts, status := firingAlerts(m), "resolved"
+	for _, p := range m.Over { // all alerts of a problem have the same fingerprint
+		alerts = append(alerts, resolvedAlert(p, p.alerts[len(p.alerts)-1]))
+	}
 	if len(m.Open) > 0 {
 		status = "firing"
 	}

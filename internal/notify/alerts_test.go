@@ -1,0 +1,241 @@
+package notify
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/statustest"
+)
+
+// pagers keeps alerts as PagerDuty and Alertmanager do, and counts those that call somebody.
+type pagers struct {
+	memory    Memory
+	now       time.Time
+	incidents map[string]*pagerPayload     // by key
+	alerts    map[string]map[string]string // labels, by their text
+	calls     int                          // by PagerDuty
+	newAlerts int                          // in Alertmanager
+}
+
+func newPagers() *pagers {
+	return &pagers{now: t0, incidents: map[string]*pagerPayload{}, alerts: map[string]map[string]string{}}
+}
+
+// tell lets the problems last for some time, and sends the message that is due then. It may arrive without a confirmation, or not at all.
+func (p *pagers) tell(found []Notice, lasts time.Duration, arrives, confirmed bool) {
+	p.memory, p.now = p.memory.Look(p.now, found), p.now.Add(lasts)
+	news := p.memory.Next(p.now, found, Timing{Wait: timing.Wait})
+	if news == nil {
+		return
+	}
+	p.memory, _ = p.memory.Before(news)
+	if arrives {
+		p.receive(compose(p.now, news, found, false))
+	}
+	if arrives && confirmed {
+		p.memory = p.memory.After(p.now, news)
+	}
+}
+
+func (p *pagers) receive(m Message) {
+	for _, e := range pagerEvents(m) {
+		if e.Action == "resolve" {
+			delete(p.incidents, e.Key)
+		} else if p.incidents[e.Key] == nil {
+			p.incidents[e.Key] = e.Payload
+			p.calls++
+		}
+	}
+	for _, a := range allAlerts(m) {
+		if key := fmt.Sprint(a.Labels); a.Status == "resolved" {
+			delete(p.alerts, key)
+		} else if p.alerts[key] == nil {
+			p.alerts[key] = a.Labels
+			p.newAlerts++
+		}
+	}
+}
+
+// takeOver continues with what is stored.
+func (p *pagers) takeOver(t *testing.T) {
+	stored := encode(p.memory)
+	p.memory = Memory{}
+	if err := json.Unmarshal(stored, &p.memory); err != nil {
+		t.Fatal(err)
+	}
+	p.memory = p.memory.Resume(p.now)
+}
+
+// defaultNotices returns the problems of a cluster for a receiver without `on`.
+func defaultNotices(x *statustest.Cluster) []Notice {
+	return noticesOn(x, "service_down", "service_panic")
+}
+
+func noticesOn(x *statustest.Cluster, on ...string) []Notice {
+	var all []Notice
+	found := x.Sources.View().Findings()
+	for i := range found {
+		all = append(all, Notice{Finding: &found[i]})
+	}
+	to := Receiver{Kinds: status.KindsOn(on)}
+	return to.notices(&View{}, &Topic{Problems: func() []Notice { return all }})
+}
+
+// clusterWith returns a cluster in which all endpoints of these services are up.
+func clusterWith(t *testing.T, services ...rota.Service) *statustest.Cluster {
+	x := statustest.Newest(t)
+	x.Edit(0, func(_ *rota.Service, all *rota.Spec) { all.Services = services })
+	var up []rota.Verdict
+	for _, t := range x.State().Targets() {
+		up = append(up, statustest.Verdict(t.Address.String(), rota.Up, ""))
+	}
+	x.Must(t, state.Event{At: statustest.Start, Kind: state.EventVerdicts, Verdicts: up})
+	return x
+}
+
+// By default a receiver is not told of single hosts. But after these failures nothing may be left to fail over to.
+func TestFailoverIsToldAtOnce(t *testing.T) {
+	for name, second := range map[string]func(*rota.Endpoint){
+		"a host":      func(*rota.Endpoint) {},
+		"the standby": func(e *rota.Endpoint) { e.Priority += 2 },
+		"a site":      func(e *rota.Endpoint) { e.Site = "fra" },
+	} {
+		v := statustest.Service("www.lb.example.org", "192.0.2.1", "192.0.2.2", "192.0.2.3", "192.0.2.4")
+		second(&v.Endpoints[2])
+		second(&v.Endpoints[3])
+		if name == "a site" {
+			v.Endpoints[0].Site, v.Endpoints[1].Site = "ams", "ams"
+		}
+		x, p := clusterWith(t, v), newPagers()
+		x.FailAll(time.Minute, "192.0.2.1", "192.0.2.2")
+		if p.tell(defaultNotices(x), timing.Wait, true, true); (p.calls == 1) != (name != "a host") {
+			t.Errorf("%s: %d calls for\n%s", name, p.calls, x.List())
+		}
+	}
+}
+
+func TestOneCauseIsOneIncident(t *testing.T) {
+	var services []rota.Service
+	for i := range 40 {
+		v := statustest.Service(fmt.Sprintf("s%02d.lb.example.org", i), "192.0.2.1")
+		v.Labels = map[string]string{"team": "web", "app.example/name": fmt.Sprint("app", i)}
+		services = append(services, v)
+	}
+	x, p := clusterWith(t, append(services, statustest.Service("shop.lb.example.org", "192.0.2.2"))...), newPagers()
+	expect := func(when string, calls, incidents, alerts int) {
+		t.Helper()
+		if p.tell(defaultNotices(x), time.Hour, true, true); p.calls != calls || len(p.incidents) != incidents || len(p.alerts) != alerts {
+			t.Fatalf("%s: %d calls, %d incidents and %d alerts; want %d, %d and %d", when, p.calls, len(p.incidents), len(p.alerts), calls, incidents, alerts)
+		}
+	}
+	x.FailAll(time.Minute, "192.0.2.1")
+	expect("a host with 40 names fails", 1, 1, 40)
+	incident := slices.Collect(maps.Values(p.incidents))[0]
+	if d := incident.Details; !strings.Contains(incident.Summary, "192.0.2.1 in 40 services") || d["label_team"] != "web" || d["label_app_example_name"] != "" || d["level"] != "outage" {
+		t.Errorf("%+v", incident)
+	}
+	for _, labels := range p.alerts {
+		if labels["severity"] != "critical" || labels["label_team"] != "web" || labels["label_app_example_name"] == "" || labels["alertname"] != "RotaProblem" {
+			t.Fatal(labels)
+		}
+	}
+	x.FailAll(5*time.Minute, "192.0.2.2")
+	expect("another host fails later", 2, 2, 41)
+	p.takeOver(t)
+	x.Recover(6*time.Minute, "192.0.2.1")
+	expect("the first one works under the next leader", 2, 1, 1)
+}
+
+func TestPagersHearWhenItGetsWorse(t *testing.T) {
+	p := newPagers()
+	p.memory.Entries = []Entry{{ID: "service a", Name: "a", Told: "degraded"}} // as an older release has told it
+	p.memory = p.memory.Resume(t0)
+	p.receive(Message{Open: []Open{{ID: "service a", Kind: "degraded", changed: true}}})
+	for _, c := range []struct {
+		problems         string
+		calls, newAlerts int
+	}{{"degraded a,silent b", 2, 2}, {"panic a", 3, 3}, {"down a", 4, 4}, {"degraded a", 4, 5}, {"down a", 5, 6}} {
+		var found []Notice
+		for text := range strings.SplitSeq(c.problems, ",") {
+			found = append(found, problem(text))
+		}
+		if p.tell(found, time.Hour, true, true); p.calls != c.calls || p.newAlerts != c.newAlerts || len(p.incidents) != len(found) || len(p.alerts) != len(found) {
+			t.Fatalf("%+v: %+v", c, p)
+		}
+	}
+}
+
+// Whatever messages are lost and whoever leads, each problem has one alert in the end, and none is left when all is over.
+func TestNoAlertIsLeftBehind(t *testing.T) {
+	for seed := range uint64(200) {
+		r, p := rand.New(rand.NewPCG(seed, 0)), newPagers()
+		var found []Notice
+		for range 20 {
+			found = nil
+			for _, name := range []string{"a", "b", "c"} {
+				if kind := []string{"", "degraded", "dead", "panic", "down"}[r.IntN(5)]; kind != "" {
+					found = append(found, problem(kind+" "+name))
+				}
+			}
+			if p.tell(found, time.Duration(r.IntN(20))*time.Minute, r.IntN(4) > 0, r.IntN(3) > 0); r.IntN(5) == 0 {
+				p.takeOver(t)
+			}
+		}
+		for _, found := range [][]Notice{found, nil} {
+			p.tell(found, 2*time.Hour, true, true)
+			if len(p.incidents) != len(found) || len(p.alerts) != len(found) {
+				t.Fatalf("seed %d: %d problems have the incidents %v and the alerts %v", seed, len(found), p.incidents, p.alerts)
+			}
+		}
+	}
+}
+
+// The second failure calls somebody, although the first one has an incident with the same host.
+func TestSecondFailureCallsAgain(t *testing.T) {
+	withStandby := statustest.Service("b.lb.example.org", "192.0.2.1", "192.0.2.2", "192.0.2.3", "192.0.2.4")
+	withStandby.Endpoints[2].Priority, withStandby.Endpoints[3].Priority = 3, 3
+	for name, services := range map[string][]rota.Service{
+		"another name goes down": {statustest.Service("a.lb.example.org", "192.0.2.1"), statustest.Service("b.lb.example.org", "192.0.2.1", "192.0.2.2")},
+		"the standby serves":     {withStandby},
+	} {
+		x, p := clusterWith(t, services...), newPagers()
+		for i, address := range []string{"192.0.2.1", "192.0.2.2"} {
+			x.FailAll(time.Minute, address)
+			for range 2 {
+				if p.tell(noticesOn(x, "service_down", "service_degraded"), time.Hour, true, true); p.calls != i+1 {
+					t.Fatalf("%s: %d calls after\n%s", name, p.calls, x.List())
+				}
+				p.takeOver(t)
+			}
+		}
+	}
+}
+
+func TestMemoryHoldsTwoAlertsOfEachService(t *testing.T) {
+	var services []rota.Service
+	for i := range 700 {
+		v := statustest.Service(fmt.Sprintf("s%03d.lb.example.org", i), "192.0.2.1", "192.0.2.2")
+		v.Labels = map[string]string{}
+		for j := range 30 {
+			v.Labels[fmt.Sprint("label", j)] = strings.Repeat("x", 20)
+		}
+		services = append(services, v)
+	}
+	x, p := clusterWith(t, services...), newPagers()
+	for i, address := range []string{"192.0.2.1", "192.0.2.2"} {
+		x.FailAll(time.Minute, address)
+		p.tell(noticesOn(x, "service_down", "service_degraded"), time.Hour, true, i == 0)
+	}
+	if size := len(encode(p.memory)); size > state.MaxToldMemory || len(p.memory.Entries[0].Alerts) != 2 {
+		t.Errorf("%d bytes, with entries such as %+v", size, p.memory.Entries[0])
+	}
+}
