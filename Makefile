@@ -1,6 +1,6 @@
 # What one does here. `make` alone lists it.
 .DEFAULT_GOAL := help
-.PHONY: help run demo build test test-all nightly race bench bench-publish bench-dns bench-probe bench-size bench-outage bench-kubernetes chart-operations two-clusters soak outages forecasts fuzz sim screenshots lint fmt generate package image release install clean
+.PHONY: help run demo build test test-all nightly race bench bench-publish bench-dns bench-probe bench-size bench-outage bench-warnings bench-kubernetes chart-operations two-clusters soak outages forecasts fuzz sim screenshots lint fmt generate package image release install clean
 
 TOOL    := go tool -modfile=tools/go.mod
 # The time limit only ends a hang, so a busy machine must not reach it.
@@ -62,11 +62,14 @@ bench-size: ## start, memory and single changes with SERVICES=1000,10000,100000,
 bench-outage: ## what clients lose in 17 outages, beside gdnsd and behind Unbound; fails if it is more than allowed (as root, 3 to 8 minutes)
 	$(TEST) ./test/bench/outage -run='^$$' -bench=Outages -benchtime=1x -full
 
+bench-warnings: ## in those and 50 random outages: if clients stay lost, `rota test` and `rota status` must have said so (as root, 10 minutes)
+	$(TEST) ./test/bench/outage -run='^$$' -bench=Warnings -benchtime=1x -full
+
 bench-kubernetes: ## a node of 200 dies under 5,000 Services, with a real API server (as root, 4 minutes)
 	$(TEST) ./test/e2e -run='^$$' -bench=LargeKubernetes -benchtime=1x
 
-chart-operations: ## lost queries during upgrades, a rollback, a drain and an outage of the API server, in each mode of the chart (as root, 15 minutes)
-	$(TEST) ./test/e2e -run=TestChartOperations -operations -v
+chart-operations: ## lost queries during upgrades, a rollback, a drain and an outage of the API server, in each mode of the chart (as root, 20 minutes)
+	$(TEST) ./test/e2e -run=TestChartOperations -operations -v -parallel=2
 
 two-clusters: ## failures and an ordinary day of one name over two real clusters (as root, 15 minutes; `make test-all` has the first failover)
 	$(TEST) ./test/e2e -run=TestTwoClusters -all-failures -v

@@ -38,7 +38,7 @@ func BenchmarkOutages(b *testing.B) {
 		for i, t := range tables {
 			for _, o := range t.outages {
 				if chosen(o) {
-					byTable[i] = append(byTable[i], newLab(b, binary, &o, t.check, resolvers))
+					byTable[i] = append(byTable[i], newLab(b, binary, &o, t.check).startPeers(resolvers))
 				}
 			}
 		}

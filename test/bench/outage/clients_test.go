@@ -1,6 +1,7 @@
 package outage
 
 import (
+	"cmp"
 	"net"
 	"net/netip"
 	"slices"
@@ -26,7 +27,18 @@ type server struct {
 
 // newServer gives a server its address, and connects the clients to it.
 func (l *lab) newServer(program, site string) *server {
-	a := l.newAddress(site, false)
+	return l.serverAt(program, site, l.newAddress(site, false))
+}
+
+// serverOn is newServer, or with onHost a server on the first host.
+func (l *lab) serverOn(program, site string, onHost bool) *server {
+	if h := l.pools[0].hosts[0]; onHost {
+		return l.serverAt(program, cmp.Or(h.site, ams), h.address)
+	}
+	return l.newServer(program, site)
+}
+
+func (l *lab) serverAt(program, site string, a netip.Addr) *server {
 	c, err := l.dial("udp", netip.AddrPortFrom(a, 53), 0)
 	if err != nil {
 		l.b.Fatal(err)

@@ -63,8 +63,8 @@ func (l *lab) serves(h host) bool {
 	return l.reached(h.site) && (h.fate == lives || h.fate == failsCheck)
 }
 
-// newLab starts all servers.
-func newLab(b *testing.B, binary string, o *outage, check string, resolvers int) *lab {
+// newLab starts the hosts and rota.
+func newLab(b *testing.B, binary string, o *outage, check string) *lab {
 	l := &lab{outage: o, network: newNetwork(b, o.ipv6), b: b, binary: binary, check: check, failed: make(chan struct{})}
 	for i, s := range o.services {
 		var p pool
@@ -82,7 +82,12 @@ func newLab(b *testing.B, binary string, o *outage, check string, resolvers int)
 		l.pools = append(l.pools, p)
 	}
 	l.startRota()
-	for _, site := range o.nodes {
+	return l
+}
+
+// startPeers starts gdnsd, and so many resolvers for it and for rota.
+func (l *lab) startPeers(resolvers int) *lab {
+	for _, site := range l.nodes {
 		l.startGdnsd(site)
 	}
 	for range resolvers {
@@ -117,6 +122,9 @@ func (l *lab) startHost(g group, ipv6 bool) host {
 		case g.fate == dies, g.fate == failsCheck && port == checkPort:
 			l.faults = append(l.faults, stop)
 		}
+	}
+	if g.fate == losesPower {
+		l.faults = slices.Insert(l.faults, 0, func() { l.silence(site, h.address) })
 	}
 	return h
 }

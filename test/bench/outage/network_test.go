@@ -85,3 +85,12 @@ func (n *network) lose(what loss) {
 }
 `, except, ams), "nft", "-f", "-")
 }
+
+// silence drops the packets of an IPv4 address in a site.
+func (n *network) silence(site string, a netip.Addr) {
+	n.places[site].Run(n.b, fmt.Sprintf(`table ip host {
+	chain arriving { type filter hook input priority 0; ip daddr %v drop; }
+	chain leaving { type filter hook output priority 0; ip saddr %[1]v drop; }
+}
+`, a), "nft", "-f", "-")
+}

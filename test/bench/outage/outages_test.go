@@ -26,6 +26,13 @@ type outage struct {
 	ipv6     bool     // hosts have both kinds of addresses, and clients use IPv6, which lon does not have
 	fullDisk bool     // of the first node
 	loss     loss
+
+	bindAt        string // the site of BIND; empty: lon
+	bindOnHost    bool   // it runs on the first host
+	nodeOnHost    bool   // the first node does
+	nodeStops     bool   // the first node
+	noUplinkCheck bool
+
 	services []service
 	allowed  float64 // seconds: the share of clients that the outage hits at first, times 19 s, or 25 s if the nodes lose their leader or disk
 }
@@ -63,6 +70,7 @@ const (
 	dies            // it refuses all connections
 	failsCheck      // it refuses the connections of the check, and serves clients on another port
 	answers503
+	losesPower // it is silent, with all that runs on it
 )
 
 // ofHosts are outages in which the nodes stay well.
@@ -123,4 +131,9 @@ func (o *outage) onlyChecksFail() bool {
 	return slices.ContainsFunc(o.services, func(s service) bool {
 		return slices.ContainsFunc(s.groups, func(g group) bool { return g.fate == failsCheck })
 	})
+}
+
+// losesFirstNode reports whether the first node ends by itself, or with its host.
+func (o *outage) losesFirstNode() bool {
+	return o.nodeStops || o.nodeOnHost && o.services[0].groups[0].fate == losesPower
 }

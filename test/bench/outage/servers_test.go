@@ -1,6 +1,7 @@
 package outage
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -56,8 +57,8 @@ func (l *lab) write(dir, name, text string) {
 	}
 }
 
-// start starts a server in a site and a directory, with its output in the file "log" there.
-func (l *lab) start(site, dir, program string, args ...string) {
+// start starts a server in a site and a directory, with its output in the file "log" there. It returns what ends it.
+func (l *lab) start(site, dir, program string, args ...string) (kill func()) {
 	log, err := os.Create(filepath.Join(dir, "log"))
 	if err != nil {
 		l.b.Fatal(err)
@@ -68,7 +69,7 @@ func (l *lab) start(site, dir, program string, args ...string) {
 	if l.places[site].Within(func() { err = c.Start() }); err != nil {
 		l.b.Fatal(err)
 	}
-	kill := func() { _ = c.Process.Kill() } // an error means that it has ended
+	kill = func() { _ = c.Process.Kill() } // an error means that it has ended
 	l.b.Cleanup(func() {
 		kill()
 		_ = c.Wait()
@@ -76,6 +77,7 @@ func (l *lab) start(site, dir, program string, args ...string) {
 	if !l.reached(site) && l.loss != uplink {
 		l.faults = append(l.faults, kill)
 	}
+	return kill
 }
 
 // logged returns the logs of rota's nodes.
@@ -97,7 +99,7 @@ func (l *lab) command(node int, args ...string) (string, error) {
 	var err error
 	l.places[l.nodes[node]].Within(func() { out, err = c.Output() })
 	if err != nil {
-		return "", fmt.Errorf("rota %s: %w: %s", strings.Join(args, " "), err, said.String())
+		return string(out), fmt.Errorf("rota %s: %w: %s", strings.Join(args, " "), err, said.String())
 	}
 	return string(out), nil
 }
@@ -128,15 +130,19 @@ func (l *lab) lists(what, key, value string, want int) error {
 func (l *lab) startRota() {
 	publish := ""
 	if l.bind {
-		s := l.newServer("BIND", lon)
-		server := peers.Start(l.b, peers.BIND, peers.Config{At: peers.Place{Address: s.address.String(), Within: l.places[lon].Within}, Zones: []peers.Zone{{Name: zone}}})
+		s := l.serverOn("BIND", cmp.Or(l.bindAt, lon), l.bindOnHost)
+		server := peers.Start(l.b, peers.BIND, peers.Config{At: peers.Place{Address: s.address.String(), Within: l.places[s.site].Within}, Zones: []peers.Zone{{Name: zone}}})
 		l.rota.servers = append(l.rota.servers, s)
 		publish = fmt.Sprintf("    publish: rfc2136://%s/%s?key=file:%s\n", server.Addr(), strings.TrimSuffix(zone, "."), peers.KeyFile(l.b))
+	}
+	check := fmt.Sprintf("{type: %s, port: %d}", l.check, checkPort)
+	if l.check == "icmp" {
+		check = "{type: icmp}"
 	}
 	var services strings.Builder
 	for _, p := range l.pools {
 		for _, name := range p.names {
-			fmt.Fprintf(&services, "  %s:\n%s    check: {type: %s, port: %d}\n    endpoints:\n", strings.TrimSuffix(name, "."), publish, l.check, checkPort)
+			fmt.Fprintf(&services, "  %s:\n%s    check: %s\n    endpoints:\n", strings.TrimSuffix(name, "."), publish, check)
 			for _, h := range p.hosts {
 				fmt.Fprintf(&services, "      - address: %q\n", h.address)
 				if h.site != "" {
@@ -155,7 +161,7 @@ func (l *lab) startRota() {
 		dir := l.dir()
 		l.nodeDirs = append(l.nodeDirs, dir)
 		config := fmt.Sprintf("node: {name: n%d, data_dir: data}\napi: {listen: \"\"}\n", i)
-		s := l.newServer("rota", site)
+		s := l.serverOn("rota", site, i == 0 && l.nodeOnHost)
 		if !l.bind {
 			l.rota.servers = append(l.rota.servers, s)
 			config += fmt.Sprintf("dns: {listen: %q, zones: {%s: {ns: [ns1.example.org], delegated: false}}}\n", netip.AddrPortFrom(s.address, 53), zone)
@@ -163,7 +169,7 @@ func (l *lab) startRota() {
 		if len(l.nodes) > 1 {
 			config += fmt.Sprintf("cluster: {election: raft, listen: %q}\n", netip.AddrPortFrom(s.address, clusterPort))
 		}
-		if l.loss == uplink {
+		if l.loss == uplink && !l.noUplinkCheck {
 			config += fmt.Sprintf("vantage: {uplink: {checks: [\"icmp://%s\"]}}\n", l.places[site].gateway())
 		}
 		if l.fullDisk && i == 0 {
@@ -173,7 +179,9 @@ func (l *lab) startRota() {
 		if len(l.nodes) > 1 {
 			l.joinCluster(i)
 		}
-		l.start(site, dir, l.binary, "run", "--config", "rota.yaml")
+		if kill := l.start(site, dir, l.binary, "run", "--config", "rota.yaml"); i == 0 && l.losesFirstNode() {
+			l.faults = append(l.faults, kill)
+		}
 	}
 }
 
