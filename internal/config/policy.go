@@ -149,8 +149,8 @@ func (x *crossChecker) unbalanced(v *rota.Service, others []string) {
 	if v.Policy.Balance == "" || hasSRV(v) {
 		return
 	}
-	if len(others) > 0 {
-		x.Warn(at, advice, "service %q: policy.balance has no effect in %s: a DNS record has no weight", v.Name.Short(), publisherList(others))
+	if len(others) > 0 && v.Policy.Answers == 0 {
+		x.Warn(at, "add answers: N to the policy, or "+advice, "service %q: policy.balance has no effect in %s: a DNS record has no weight", v.Name.Short(), publisherList(others))
 	}
 	if v.Policy.Answers == 0 && v.Policy.Pick != rota.PickSticky && slices.Contains(v.Publish, rota.Embedded) {
 		x.Warn(at, "add answers: 1 to the policy",

@@ -148,7 +148,7 @@ func (b *siteBuilder) servesAll(v *rota.Service, at syntax.Place, what string) {
 		return
 	}
 	const named = "endpoint" // a host name or an alias may have both families
-	served := map[string]*big.Int{}
+	served, sites := map[string]*big.Int{}, map[string]bool{}
 	for _, e := range slices.Concat(v.Endpoints, v.ByName) {
 		kind := named
 		switch {
@@ -161,7 +161,7 @@ func (b *siteBuilder) servesAll(v *rota.Service, at syntax.Place, what string) {
 		case e.Address.Is6():
 			kind = "IPv6 endpoint"
 		}
-		if served[kind] == nil {
+		if sites[e.Site] = true; served[kind] == nil {
 			served[kind] = new(big.Int)
 		}
 		served[kind].Or(served[kind], b.placesOf(siteUse{e.Site, v.Policy.Stay}))
@@ -181,6 +181,24 @@ func (b *siteBuilder) servesAll(v *rota.Service, at syntax.Place, what string) {
 				}
 				b.unserved(p, v.Policy.Stay, at, what+" has no "+kind)
 			}
+		}
+	}
+	if !v.Policy.Stay && len(sites) > 1 {
+		b.wantsSecondSite(sites)
+	}
+}
+
+// wantsSecondSite warns if some clients may use only one of the sites of a service. The warning is the same for each service, so that it is shown once.
+func (b *siteBuilder) wantsSecondSite(sites map[string]bool) {
+	once, twice := new(big.Int), new(big.Int)
+	for site := range sites {
+		places := b.placesOf(siteUse{site: site})
+		twice.Or(twice, new(big.Int).And(once, places))
+		once.Or(once, places)
+	}
+	for p := range b.siteMap.Places() {
+		if own := b.siteMap.SitesOf(p); len(own) > 0 && once.Bit(int(p)) == 1 && twice.Bit(int(p)) == 0 {
+			b.Warn(b.defined[own[0]].At, "add another site to its next", "site %q: its clients have no second site, because a site that serves only networks takes other clients only through next", own[0])
 		}
 	}
 }

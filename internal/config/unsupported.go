@@ -23,7 +23,7 @@ func needsChoice(v *rota.Service, weights, place bool) (lost []string) {
 	add("weights", !weights && differ && v.Policy.Pick != rota.PickRotate)
 	add("policy.place", !place && hasPlace(v))
 	add("policy.pick: sticky", v.Policy.Pick == rota.PickSticky)
-	add("policy.balance", !weights && v.Policy.Balance != "")
+	add("policy.balance", !weights && v.Policy.Balance != "" && (v.Policy.Answers == 0 || !v.PublishesElsewhere()))
 	add("policy.slow_start", !weights && v.Policy.SlowStart > 0)
 	return lost
 }

@@ -163,21 +163,16 @@ func (c *client) records(st nameData, s *rota.Service, places *clients.Map) (rec
 	if placed(s) {
 		place := c.place(places)
 		records = st.RecordsFor(s.Name, place)
-		if percent, to := st.SpillFor(s.Name, place); percent > 0 && selection.Spills(s.Name, c.network(), percent) {
-			records = to
+		if spills := st.SpillsFor(s.Name, place); len(spills) > 0 {
+			if i := selection.SpilledClient(s.Name, c.network(), spills); i >= 0 {
+				records = spills[i].Records
+			}
 		}
 	} else {
 		records = st.Records(s.Name)
 	}
 	if sticky(s) {
-		network := c.network()
-		for i := range records {
-			for _, rrs := range []*[]selection.RR{&records[i].RRs, &records[i].Replaced} {
-				if len(*rrs) > 1 {
-					*rrs = []selection.RR{selection.StickyRR(s.Name, network, *rrs)}
-				}
-			}
-		}
+		selection.Stick(s.Name, c.network(), records)
 	}
 	return records
 }

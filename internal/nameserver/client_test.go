@@ -2,6 +2,7 @@ package nameserver
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -413,11 +414,34 @@ func TestSticky(t *testing.T) {
 	}
 }
 
+func TestStickyFamiliesAtOneSite(t *testing.T) {
+	www := withPick(service("www.example.org", "192.0.2.1", "192.0.2.2", "192.0.2.3", "2001:db8::1", "2001:db8::2"), rota.PickSticky)
+	before := answersOfNetworks(t, serverOf(t, steering(t, "", www)))
+	www.Endpoints = slices.Clone(www.Endpoints)
+	for i, site := range []string{"a", "b", "c", "a", "b"} {
+		www.Endpoints[i].Site = site
+	}
+	s := serverOf(t, steering(t, "", www))
+	diff(t, "IPv4", answersOfNetworks(t, s), before)
+	for _, s := range []*Server{s, restartedFrom(t, written(t, journalOf(t, s)))} {
+		pairs := map[string]bool{}
+		for i := range 100 {
+			subnet := fmt.Sprintf("11.0.%d.0/24", i)
+			pairs[answerFor(t, s, "www A", subnet)+" "+answerFor(t, s, "www AAAA", subnet)] = true
+		}
+		diff(t, "pairs", slices.Sorted(maps.Keys(pairs)), []string{
+			"192.0.2.1 /24 2001:db8::1 /24", "192.0.2.2 /24 2001:db8::2 /24", "192.0.2.3 /24 2001:db8::1 /24", "192.0.2.3 /24 2001:db8::2 /24",
+		})
+	}
+}
+
 // TestSpill: only the place that spills has narrow scopes, and its clients follow the health of the other site.
 func TestSpill(t *testing.T) {
 	www := nearest("www.example.org")
 	www.Policy.Balance, www.Policy.SpillAbove = "cpu", 0.8
-	st := configure(t, &state.State{}, exampleSites(), www)
+	sites := exampleSites()
+	sites[2].Next = []string{"a", "b"}
+	st := configure(t, &state.State{}, sites, www)
 	s := serverOf(t, Options{ECS: true, Zones: []Zone{exampleZone()}, State: func() *state.State { return st }})
 	journal := journalOf(t, s)
 	for _, percent := range []int{30, 60} {
@@ -428,13 +452,19 @@ func TestSpill(t *testing.T) {
 			checkShares(t, answersOfNetworks(t, s), map[string]int{"192.0.2.1 /24": percent, "192.0.2.3 /24": 100 - percent})
 		}
 	}
+	spills := []rota.Spill{{Place: "c", From: []string{"c"}, To: []string{"a"}, Percent: 30}, {Place: "c", From: []string{"c"}, To: []string{"b"}, Percent: 50}}
+	st = apply(t, st, state.Event{Index: st.Index() + 1, At: st.At(), Kind: state.EventLoad, Balances: []rota.Balance{{Service: www.Name, By: "cpu", Spills: spills}}})
+	s.Refresh()
+	for _, s := range []*Server{s, restartedFrom(t, written(t, journal))} {
+		checkShares(t, answersOfNetworks(t, s), map[string]int{"192.0.2.1 /24": 30, "192.0.2.2 /24": 20, "192.0.2.3 /24": 50})
+	}
 	for i := range 50 {
 		diff(t, "prepared", sameAnswers(t, s.source.Load(), questionFor(t, "www A", withSubnet(fmt.Sprintf("2a00:%d::/48", i))), true, 1), true)
 	}
 	diff(t, "another place", answerFor(t, s, "www A", "1.2.8.0/24"), "192.0.2.1 /21")
-	st = judge(t, st, "192.0.2.1")
+	st = judge(t, st, "192.0.2.1", "192.0.2.2")
 	s.Refresh()
-	diff(t, "the other site is down", answerFor(t, s, "www A", "9.9.9.0/24"), "192.0.2.3 /7")
+	diff(t, "the other sites are down", answerFor(t, s, "www A", "9.9.9.0/24"), "192.0.2.3 /7")
 }
 
 func TestAliasesByWeight(t *testing.T) {

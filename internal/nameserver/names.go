@@ -12,7 +12,7 @@ type nameData interface {
 	Service(n rota.Name) *rota.Service
 	Records(n rota.Name) selection.Records
 	RecordsFor(n rota.Name, p rota.Place) selection.Records
-	SpillFor(n rota.Name, p rota.Place) (percent int, to selection.Records)
+	SpillsFor(n rota.Name, p rota.Place) []selection.Spilled
 
 	exists(v *view, n rota.Name, service *rota.Service) bool // as in zoneIndex
 	claimsAt(n rota.Name) *node
@@ -44,8 +44,8 @@ func (l liveNames) RecordsFor(n rota.Name, p rota.Place) selection.Records {
 	return l.state.RecordsFor(n, p)
 }
 
-func (l liveNames) SpillFor(n rota.Name, p rota.Place) (int, selection.Records) {
-	return l.state.SpillFor(n, p)
+func (l liveNames) SpillsFor(n rota.Name, p rota.Place) []selection.Spilled {
+	return l.state.SpillsFor(n, p)
 }
 
 func (l liveNames) claimsAt(n rota.Name) *node         { return l.claims.Value(n) }
@@ -67,8 +67,8 @@ func (l liveNames) answersOf(s *rota.Service) (all []selection.Records) {
 	}
 	for p := range l.state.Catalog().SiteMap().Places() {
 		all = append(all, l.RecordsFor(s.Name, p))
-		if percent, to := l.SpillFor(s.Name, p); percent > 0 {
-			all = append(all, to)
+		for _, to := range l.SpillsFor(s.Name, p) {
+			all = append(all, to.Records)
 		}
 	}
 	return all

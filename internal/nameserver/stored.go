@@ -39,7 +39,12 @@ type storedService struct {
 
 // storedPlace has indexes of storedService.Answers.
 type storedPlace struct {
-	Answer  int `json:"answer,omitzero"`
+	Answer int `json:"answer,omitzero"`
+	storedSpill
+	Further []storedSpill `json:"further,omitzero"`
+}
+
+type storedSpill struct {
 	SpillTo int `json:"spill_to,omitzero"`
 	Percent int `json:"percent,omitzero"`
 }
@@ -52,6 +57,7 @@ type storedRR struct {
 	Weight   uint64     `json:"w,omitzero"`
 	Last     bool       `json:"last,omitzero"`
 	Replaced bool       `json:"replaced,omitzero"` // see selection.RecordSet
+	Site     uint16     `json:"s,omitzero"`
 }
 
 // store returns what has to be stored for a name, or nil if it does not exist.
@@ -97,8 +103,12 @@ func (l liveNames) storeService(s *rota.Service) *storedService {
 	}
 	for p := range l.state.Catalog().SiteMap().Places() {
 		place := storedPlace{Answer: out.add(l.RecordsFor(s.Name, p))}
-		if percent, to := l.SpillFor(s.Name, p); percent > 0 {
-			place.Percent, place.SpillTo = percent, out.add(to)
+		for i, to := range l.SpillsFor(s.Name, p) {
+			if x := (storedSpill{out.add(to.Records), to.Percent}); i == 0 {
+				place.storedSpill = x
+			} else {
+				place.Further = append(place.Further, x)
+			}
 		}
 		out.Places = append(out.Places, place)
 	}
@@ -110,7 +120,7 @@ func (s *storedService) add(records selection.Records) int {
 	var all []storedRR
 	for _, set := range records {
 		for i, rr := range slices.Concat(set.RRs, set.Replaced) {
-			all = append(all, storedRR{uint16(set.Type), rr.Address, rr.Target, rr.Weight, rr.Last, i >= len(set.RRs)})
+			all = append(all, storedRR{uint16(set.Type), rr.Address, rr.Target, rr.Weight, rr.Last, i >= len(set.RRs), rr.Site})
 		}
 	}
 	if i := slices.IndexFunc(s.Answers, func(known []storedRR) bool { return slices.Equal(known, all) }); i >= 0 {
@@ -126,7 +136,7 @@ func (s *storedService) records(index int) (out selection.Records) {
 		if t := rota.Type(x.Type); len(out) == 0 || out[len(out)-1].Type != t {
 			out = append(out, selection.RecordSet{Key: rota.Key{Type: t}})
 		}
-		set, rr := &out[len(out)-1], selection.RR{Address: x.Address, Target: x.Target, Weight: x.Weight, Last: x.Last}
+		set, rr := &out[len(out)-1], selection.RR{Address: x.Address, Target: x.Target, Weight: x.Weight, Last: x.Last, Site: x.Site}
 		if x.Replaced {
 			set.Replaced = append(set.Replaced, rr)
 		} else {
@@ -180,9 +190,14 @@ func (s *storedNames) RecordsFor(n rota.Name, p rota.Place) selection.Records {
 	return x.records(x.Places[p].Answer)
 }
 
-func (s *storedNames) SpillFor(n rota.Name, p rota.Place) (percent int, to selection.Records) {
+func (s *storedNames) SpillsFor(n rota.Name, p rota.Place) (out []selection.Spilled) {
 	x := s.get(n).Service
-	return x.Places[p].Percent, x.records(x.Places[p].SpillTo)
+	if place := x.Places[p]; place.Percent > 0 {
+		for _, to := range append([]storedSpill{place.storedSpill}, place.Further...) {
+			out = append(out, selection.Spilled{Percent: to.Percent, Records: x.records(to.SpillTo)})
+		}
+	}
+	return out
 }
 
 func (s *storedNames) exists(v *view, n rota.Name, _ *rota.Service) bool {

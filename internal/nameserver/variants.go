@@ -14,9 +14,9 @@ import (
 // packedVariants has the prepared answers of a service that is steered or answers with a CNAME record. Its parts, with numbers in little-endian order:
 //
 //   - its size (2 octets), flags, the StickyID of the service (8 octets)
-//   - for each place, or once without flagPlaced: the offset of its variant (2 octets); with flagSpills also a percentage, and the offset of the variant for
-//     the clients that spill
-//   - the variants; places with the same answers share one
+//   - for each place, or once without flagPlaced: the offset of its variant (2 octets); with flagSpills also the percentage that spills, and the offset
+//     of its spills. Each of those has a percentage and the offset of a variant
+//   - the spills and the variants; places with the same answers share one
 //
 // A variant has a packedChoice for CNAME. If that is empty, a packedSet for A and one for AAAA follow (with flagSticky two packedChoices), and with
 // flagHTTPS a packedChoice for HTTPS, which is empty if lookup has to answer.
@@ -32,13 +32,16 @@ const (
 	flagRRSIG  = 1 << 4
 )
 
-// packedChoice has records of which an answer has one: their size together (2 octets), and for each its weight and StickyID (8 octets each), the size of
-// its data (2 octets), and the data. With flagRRSIG the data begins with its signatures, as packedRecords.
+// packedChoice has records of which an answer has one: their size together (2 octets), and for each its weight and StickyID (8 octets each), its site and
+// the size of its data (2 octets each), and the data. With flagRRSIG the data begins with its signatures, as packedRecords.
 type packedChoice []byte
 
 const (
+	spillSize = 3
+
 	choiceStart = 2  // offset of the first record
-	choiceData  = 18 // offset of the data in a record
+	choiceSite  = 16 // offset of the site in a record
+	choiceData  = 20 // offset of the data in a record
 
 	recordHeader = 12 // octets of a record in an answer before its data, if its name is compressed
 )
@@ -71,9 +74,14 @@ func (s *source) prepareVariants(v *view, service *rota.Service, g *signing) pac
 		if !b.has(flagSpills) {
 			continue
 		}
-		percent, to := s.state.SpillFor(service.Name, place)
-		if b[at+2] = byte(percent); percent > 0 && !add(at+3, to) {
-			return nil
+		spills, list := s.state.SpillsFor(service.Name, place), len(b)
+		binary.LittleEndian.PutUint16(b[at+3:], uint16(list))
+		b = append(b, make([]byte, spillSize*len(spills))...)
+		for i, to := range spills {
+			b[at+2], b[list+spillSize*i] = byte(to.Percent), byte(to.Percent)
+			if !add(list+spillSize*i+1, to.Records) {
+				return nil
+			}
 		}
 	}
 	binary.LittleEndian.PutUint16(b, uint16(len(b)))
@@ -130,6 +138,7 @@ func appendChoice(b []byte, rrs []selection.RR, dataOf func(selection.RR) []byte
 		data := dataOf(rr)
 		b = binary.LittleEndian.AppendUint64(b, rr.Weight)
 		b = binary.LittleEndian.AppendUint64(b, uint64(rr.StickyID()))
+		b = binary.LittleEndian.AppendUint16(b, rr.Site)
 		b = append(binary.LittleEndian.AppendUint16(b, uint16(len(data))), data...)
 	}
 	binary.LittleEndian.PutUint16(b[start:], uint16(len(b)-start-choiceStart))
@@ -159,7 +168,11 @@ func (v packedVariants) variant(c *client, places *clients.Map) []byte {
 	}
 	if v.has(flagSpills) && v[at+2] > 0 {
 		if r := v.rendezvous(c); r.Spills(int(v[at+2])) {
-			at += 3
+			spill := int(binary.LittleEndian.Uint16(v[at+3:]))
+			for !r.Spills(int(v[spill])) {
+				spill += spillSize
+			}
+			at = spill + 1
 		}
 	}
 	return v[binary.LittleEndian.Uint16(v[at:]):]
@@ -178,14 +191,19 @@ func (v packedVariants) after(variant []byte, families int) []byte {
 	return rest
 }
 
-// choose returns the data of the record that a client gets.
-func (v packedVariants) choose(from packedChoice, c *client, p *picker) []byte {
+// choose returns the offset of the record that a client gets. It prefers those of a site, unless that is 0.
+func (v packedVariants) choose(from packedChoice, site uint16, c *client, p *picker) int {
 	p.rest = p.rest[:0]
 	for at := choiceStart; at < from.size(); at += choiceData + len(from.data(at)) {
-		p.rest = append(p.rest, share{at, binary.LittleEndian.Uint64(from[at:])})
+		if site == 0 || from.site(at) == site {
+			p.rest = append(p.rest, share{at, binary.LittleEndian.Uint64(from[at:])})
+		}
 	}
-	if !v.has(flagSticky) {
-		return from.data(p.rest[drawOne(p.rest, p.draw)].index)
+	switch {
+	case len(p.rest) == 0:
+		return v.choose(from, 0, c, p)
+	case !v.has(flagSticky):
+		return p.rest[drawOne(p.rest, p.draw)].index
 	}
 	r, best := v.rendezvous(c), 0
 	for _, s := range p.rest {
@@ -193,11 +211,13 @@ func (v packedVariants) choose(from packedChoice, c *client, p *picker) []byte {
 			best = s.index
 		}
 	}
-	return from.data(best)
+	return best
 }
 
 func (c packedChoice) size() int   { return choiceStart + int(binary.LittleEndian.Uint16(c)) }
 func (c packedChoice) empty() bool { return c.size() == choiceStart }
+
+func (c packedChoice) site(at int) uint16 { return binary.LittleEndian.Uint16(c[at+choiceSite:]) }
 
 // data returns that of the record at an offset.
 func (c packedChoice) data(at int) []byte {
@@ -211,7 +231,7 @@ func (t *preparedTable) writeVariant(b []byte, q *preparedQuery, found packedNam
 		c = newClient(q.from, &q.subnet)
 	}
 	variant := v.variant(&c, t.clients.places)
-	choice, rtype := packedChoice(variant), q.qtype
+	choice, rtype, site := packedChoice(variant), q.qtype, uint16(0)
 	switch {
 	case !choice.empty():
 		rtype = dns.TypeCNAME
@@ -225,6 +245,9 @@ func (t *preparedTable) writeVariant(b []byte, q *preparedQuery, found packedNam
 		if choice = v.after(variant, q.family()); choice.empty() {
 			return 0, false
 		}
+		if ipv4 := packedChoice(v.after(variant, 0)); rtype == dns.TypeAAAA && !ipv4.empty() { // as in selection.Stick
+			site = ipv4.site(v.choose(ipv4, 0, &c, p))
+		}
 	default:
 		set := packedSet(v.after(variant, q.family()))
 		if set.count() == 0 {
@@ -233,7 +256,7 @@ func (t *preparedTable) writeVariant(b []byte, q *preparedQuery, found packedNam
 		q.subnet.setScope(c.scope)
 		return set.write(b, q, found, p), true
 	}
-	data, rrsigs := v.choose(choice, &c, p), noRecords
+	data, rrsigs := choice.data(v.choose(choice, site, &c, p)), noRecords
 	if v.has(flagRRSIG) {
 		rrsigs = data
 		data = data[rrsigs.size():]

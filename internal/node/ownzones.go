@@ -105,8 +105,8 @@ func ownAnswer(st *state.State, k rota.Key) witness.Expect {
 	v, all := st.Service(k.Name), []selection.Records{st.Records(k.Name)}
 	if v != nil && v.Policy.SpillAbove > 0 {
 		for p := range st.Catalog().SiteMap().Places() {
-			if percent, to := st.SpillFor(k.Name, p); percent > 0 {
-				all = append(all, to)
+			for _, to := range st.SpillsFor(k.Name, p) {
+				all = append(all, to.Records)
 			}
 		}
 	}

@@ -21,7 +21,8 @@ type LoadShare struct {
 	Load     float64    `json:"load"`     // smoothed, when the share was calculated; only for people
 }
 
-// Spill says that some clients of a place go to other sites than those that serve it.
+// Spill says that some clients of a place go to other sites than those that serve it. Of several with the same Place and From, each has the networks
+// between the Percent of the one before and its own.
 type Spill struct {
 	Place   string   `json:"place"`   // as in SiteMap.Name
 	From    []string `json:"from"`    // sorted; it counts only while these sites serve the place
@@ -50,14 +51,16 @@ func (b *Balance) Share(a netip.Addr) (x LoadShare, calculated bool) {
 // Percent returns the share, rounded.
 func (x LoadShare) Percent() uint8 { return uint8((x.Permille + 5) / 10) }
 
-// Spill returns the spill of a place, or the zero value. b may be nil.
-func (b *Balance) Spill(place string) Spill {
+// SpillsOf returns the spills of a place. b may be nil.
+func (b *Balance) SpillsOf(place string) (out []Spill) {
 	if b != nil {
-		if i := slices.IndexFunc(b.Spills, func(x Spill) bool { return x.Place == place }); i >= 0 {
-			return b.Spills[i]
+		for _, x := range b.Spills {
+			if x.Place == place {
+				out = append(out, x)
+			}
 		}
 	}
-	return Spill{}
+	return out
 }
 
 // Validate returns an error if a share or a spill is out of range, or the shares are not sorted.

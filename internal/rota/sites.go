@@ -52,6 +52,7 @@ type SiteMap struct {
 	areas      map[Area]Place
 	networks   []placedNetwork // sorted
 	publishers map[string]Place
+	wider      [][]Place // for each place, those of the next wider entries
 }
 
 type placedNetwork struct {
@@ -108,7 +109,65 @@ func NewSiteMap(sites []Site) (*SiteMap, error) {
 	}
 	slices.SortFunc(m.networks, func(a, b placedNetwork) int { return a.network.Compare(b.network) })
 	m.networks = slices.Compact(m.networks)
+	m.findWider()
 	return m, nil
+}
+
+func (m *SiteMap) findWider() {
+	m.wider = make([][]Place, len(m.places))
+	add := func(p, wider Place) {
+		if !slices.Contains(m.wider[p], wider) {
+			m.wider[p] = append(m.wider[p], wider)
+		}
+	}
+	for a, p := range m.areas {
+		wider := DefaultPlace
+		for _, around := range []Area{a.Continent(), a[:min(2, len(a))]} {
+			if q, ok := m.areas[around]; ok && around != a && a.Continent() != "" {
+				wider = q
+			}
+		}
+		add(p, wider)
+	}
+	var around []placedNetwork
+	for _, n := range m.networks {
+		around = slices.DeleteFunc(around, func(x placedNetwork) bool { return !x.network.Contains(n.network.Addr()) })
+		if around = append(around, n); len(around) == 1 {
+			add(n.place, DefaultPlace)
+		} else {
+			add(n.place, around[len(around)-2].place)
+		}
+	}
+}
+
+// PlaceIn returns the place whose order of sites the clients of p have in a service. It is p, unless the service has neither a site of p nor one of their Next.
+// Then it is that of the next wider entries with one, if they all lead to the same.
+func (m *SiteMap) PlaceIn(v *Service, p Place) Place {
+	isServed := func(p Place) bool {
+		return slices.ContainsFunc(m.places[p], func(name string) bool {
+			at := func(e Endpoint) bool { return e.Site == name || slices.Contains(m.byName[name].Next, e.Site) }
+			return slices.ContainsFunc(v.Endpoints, at) || slices.ContainsFunc(v.ByName, at)
+		})
+	}
+	if p == DefaultPlace || v.Policy.Stay || isServed(p) {
+		return p
+	}
+	var found []Place
+	for seen, i := []Place{p}, 0; i < len(seen); i++ {
+		if seen[i] == DefaultPlace || isServed(seen[i]) {
+			found = append(found, seen[i])
+			continue
+		}
+		for _, q := range m.wider[seen[i]] {
+			if !slices.Contains(seen, q) {
+				seen = append(seen, q)
+			}
+		}
+	}
+	if len(found) != 1 {
+		return p
+	}
+	return found[0]
 }
 
 func placeName(sites []string) string {

@@ -138,13 +138,14 @@ func (c *clientAnswer) follow(r *RouteView) {
 }
 
 func (c *clientAnswer) spill() {
-	percent, to := c.state.SpillFor(c.service.Name, c.place)
-	if percent == 0 {
+	spills := c.state.SpillsFor(c.service.Name, c.place)
+	if len(spills) == 0 {
 		return
 	}
-	if c.Spills = selection.Spills(c.service.Name, c.subnet.Addr(), percent); c.Spills {
-		c.records = to
-		c.say("spill", "%s is among these %d %%, so it goes to %s", c.narrowScope(), percent, SitesText(sitesIn(c.service, to)))
+	percent, at := spills[len(spills)-1].Percent, selection.SpilledClient(c.service.Name, c.subnet.Addr(), spills)
+	if c.Spills = at >= 0; c.Spills {
+		c.records = spills[at].Records
+		c.say("spill", "%s is among these %d %%, so it goes to %s", c.narrowScope(), percent, SitesText(sitesIn(c.service, c.records)))
 	} else {
 		c.say("spill", "%s is not among these %d %%, so it stays", c.narrowScope(), percent)
 	}
@@ -153,11 +154,7 @@ func (c *clientAnswer) spill() {
 func (c *clientAnswer) stick() {
 	c.say("sticky", "the hash of %s chooses among %s", c.narrowScope(), cmp.Or(humanize.Names(answerOf(c.records), maxNamed), "no address"))
 	c.records = slices.Clone(c.records)
-	for i := range c.records {
-		if set := &c.records[i]; len(set.RRs) > 1 {
-			set.RRs = []selection.RR{selection.StickyRR(c.service.Name, c.subnet.Addr(), set.RRs)}
-		}
-	}
+	selection.Stick(c.service.Name, c.subnet.Addr(), c.records)
 }
 
 // narrowScope limits the scope to the network by which the client is hashed, and returns that network.

@@ -61,8 +61,9 @@ func routeViews(st *state.State, svc *rota.Service) []RouteView {
 		if len(v4) > 0 && len(v6) > 0 && !slices.Equal(v4, v6) {
 			notes = append(notes, fmt.Sprintf("IPv4 from %s, IPv6 from %s", SitesText(v4), SitesText(v6)))
 		}
-		if percent, to := st.SpillFor(svc.Name, r.Place); percent > 0 {
-			x.Spill, notes = percent, append(notes, fmt.Sprintf("%d %% of their networks go to %s because of load", percent, SitesText(sitesIn(svc, to))))
+		for _, to := range st.SpillsFor(svc.Name, r.Place) {
+			notes = append(notes, fmt.Sprintf("%d %% of their networks go to %s because of load", to.Percent-x.Spill, SitesText(sitesIn(svc, to.Records))))
+			x.Spill = to.Percent
 		}
 		x.Note = strings.Join(notes, "; ")
 		out[i] = x

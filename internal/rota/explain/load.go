@@ -15,8 +15,9 @@ import (
 func Balance(b rota.Balance) string {
 	const most = 4
 	var parts []string
+	var before rota.Spill
 	for _, x := range b.Spills {
-		parts = append(parts, describeSpill(x))
+		parts, before = append(parts, describeSpill(x, before)), x
 	}
 	for _, x := range slices.SortedStableFunc(slices.Values(b.Shares), func(x, y rota.LoadShare) int { return x.Permille - y.Permille }) {
 		parts = append(parts, fmt.Sprintf("%v gets %d %% at load %s", x.Address, x.Percent(), rota.Gauge{}.Show(x.Load)))
@@ -30,7 +31,10 @@ func Balance(b rota.Balance) string {
 	return b.Service.Short() + ": " + strings.Join(parts, ", ")
 }
 
-func describeSpill(x rota.Spill) string {
+func describeSpill(x, before rota.Spill) string {
+	if x.Place == before.Place && slices.Equal(x.From, before.From) {
+		x.Percent -= before.Percent
+	}
 	return fmt.Sprintf("%d %% of the client networks of %s spill to %s", x.Percent, x.Place, sitesText(x.To))
 }
 
@@ -62,9 +66,11 @@ func (v *explainedService) describeBalance() string {
 		if v.place != nil && *v.place != p {
 			continue
 		}
-		if x, to := v.state.SpillInForce(v.Name, p); to != nil {
+		var before rota.Spill
+		for _, x := range v.state.SpillsInForce(v.Name, p) {
 			g := v.gauge()
-			text += fmt.Sprintf("; %s (set at a load of %s in %s; spill_above is %s)", describeSpill(x), g.Show(x.Load), sitesText(x.From), g.Show(v.Policy.SpillAbove))
+			text += fmt.Sprintf("; %s (set at a load of %s in %s; spill_above is %s)", describeSpill(x.Spill, before), g.Show(x.Load), sitesText(x.From), g.Show(v.Policy.SpillAbove))
+			before = x.Spill
 		}
 	}
 	return text

@@ -38,9 +38,11 @@ func (v *explainedService) placeNote(*selection.FamilyPick) string {
 		return "each client gets only the endpoints of its nearest site that is up"
 	}
 	var orders [][]string
+	sites := v.state.Catalog().SiteMap()
+	place := selection.OrderingPlace(sites, v.Service, *v.place, v.state.Format())
 	for i := range v.Endpoints {
 		site := v.Endpoints[i].Site
-		if order, allowed := v.state.Catalog().SiteMap().Order(*v.place, site, v.Policy.Stay); allowed {
+		if order, allowed := sites.Order(place, site, v.Policy.Stay); allowed {
 			orders = append(orders, make([][]string, max(0, order+1-len(orders)))...)
 			orders[order] = append(orders[order], siteText(site))
 		}
@@ -53,6 +55,9 @@ func (v *explainedService) placeNote(*selection.FamilyPick) string {
 	}
 	if len(parts) == 0 {
 		return "no site of these clients has an endpoint, so they use the other sites"
+	}
+	if place != *v.place {
+		return "the service lacks the site of these clients, so like those of " + sites.Name(place) + " they use " + strings.Join(parts, ", then ")
 	}
 	return "these clients use " + strings.Join(parts, ", then ")
 }

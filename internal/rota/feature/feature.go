@@ -89,5 +89,9 @@ const (
 	FailingNames        Feature = 8 // ResolvedName.Failing
 	SitesLostByErrors   Feature = 8 // a site that answers with errors can be lost
 	DrainedAgainstPanic Feature = 8 // a drained endpoint that is up counts against a panic
+	HoldForBothFamilies Feature = 8 // a manual failback also holds the endpoints of a family that has no standby
+	SeveralSpills       Feature = 8 // a place can spill to several sites
+	LeastLoaded         Feature = 8 // load chooses the addresses for a DNS without weights
+	WiderPlaces         Feature = 8 // clients whose sites a service lacks belong to the next wider entry
 	EarlierLossesStay   Feature = 8 // endpoints that were unreachable before the others failed stay out when none is up
 )

@@ -37,6 +37,7 @@ type serviceLoad struct {
 	gauges  []state.EndpointGauge
 	loads   map[rota.TargetID]measuredLoad // without those that have no measurement now
 	stepped time.Time                      // at first, when the leader found the service: the one before may just have moved its shares
+	full    map[string][]string            // by place: its sites, if they were above Policy.SpillAbove at the last step
 }
 
 // measuredLoad is a moving average, and the last measurement in it.
@@ -153,7 +154,7 @@ func (v *serviceLoad) balance(s *state.State) (next rota.Balance, moved bool) {
 	next = rota.Balance{Service: n, By: like.Policy.Balance}
 	endpoints := v.endpoints(sel, last)
 	if like.HasSpill() {
-		next.Spills, moved = nextSpills(s.Routing(n), s.Catalog().SiteMap(), like.Policy.SpillAbove, last, endpoints)
+		next.Spills, moved = v.nextSpills(s, endpoints)
 	}
 	type tier struct {
 		site     string

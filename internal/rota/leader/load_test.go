@@ -39,6 +39,8 @@ type loadRun struct {
 	now    time.Time
 	last   *rota.Report
 	moves  []state.Event
+
+	mayChangeRecords bool // of other name servers, by load
 }
 
 // newLoadRun has an endpoint for each word of sites. Site a serves DefaultPlace and has b as next.
@@ -67,7 +69,7 @@ func (r *loadRun) apply(e state.Event) {
 		if n := len(r.moves); n > 0 && e.At.Sub(r.moves[n-1].At) < time.Duration(next.Service(balanced).TTL)*time.Second {
 			r.Fatal("two events within a TTL")
 		}
-		if next.Serial() != r.state.Serial() || len(explain.Transitions(r.state, next)) > 0 || !slices.Contains(slices.Collect(state.ChangedServices(r.state, next)), balanced) {
+		if !r.mayChangeRecords && (next.Serial() != r.state.Serial() || len(explain.Transitions(r.state, next)) > 0) || !slices.Contains(slices.Collect(state.ChangedServices(r.state, next)), balanced) {
 			r.Fatalf("%v must change the service, but not its zone", e.Balances)
 		}
 		r.moves = append(r.moves, e)
@@ -109,6 +111,15 @@ func (r *loadRun) hold(d time.Duration, loads ...float64) {
 	}
 }
 
+// spill returns how many percent of the clients of DefaultPlace spill, and what the first of them get.
+func (r *loadRun) spill() (percent int, to selection.Records) {
+	all := r.state.SpillsFor(balanced, rota.DefaultPlace)
+	if len(all) == 0 {
+		return 0, nil
+	}
+	return all[len(all)-1].Percent, all[0].Records
+}
+
 func (r *loadRun) weights() (out []uint64) {
 	for _, rr := range r.state.Records(balanced).Of(rota.TypeA).RRs {
 		out = append(out, rr.Weight)
@@ -147,6 +158,7 @@ type cachedDemand struct {
 type resolverPopulation struct {
 	rng    *rand.Rand
 	caches []cachedDemand
+	place  rota.Place
 }
 
 func newResolverPopulation(seed uint64) *resolverPopulation {
@@ -164,14 +176,13 @@ func newResolverPopulation(seed uint64) *resolverPopulation {
 
 // demand renews the answers that have expired, and returns the demand on each endpoint.
 func (p *resolverPopulation) demand(s *state.State) (out [4]float64) {
-	percent, to := s.SpillFor(balanced, rota.DefaultPlace)
-	own, spilled := s.RecordsFor(balanced, rota.DefaultPlace).Of(rota.TypeA).RRs, to.Of(rota.TypeA).RRs
+	own, spills := s.RecordsFor(balanced, p.place).Of(rota.TypeA).RRs, s.SpillsFor(balanced, p.place)
 	for i := range p.caches {
 		c := &p.caches[i]
 		if c.left--; c.left <= 0 {
 			rrs, sum := own, uint64(0)
-			if percent > 0 && selection.Spills(balanced, c.network, percent) {
-				rrs = spilled
+			if i := selection.SpilledClient(balanced, c.network, spills); i >= 0 {
+				rrs = spills[i].Records.Of(rota.TypeA).RRs
 			}
 			for _, rr := range rrs {
 				if sum += rr.Weight; p.rng.Uint64N(sum) < rr.Weight {
@@ -232,7 +243,7 @@ func TestSpillSettlesAndComesBack(t *testing.T) {
 					d := clients.demand(r.state)
 					a, b = demand*d[0], c.other+demand*d[1]/c.size
 					r.report(a+2*clients.rng.NormFloat64(), b+2*clients.rng.NormFloat64())
-					percent, _ := r.state.SpillFor(balanced, rota.DefaultPlace)
+					percent, _ := r.spill()
 					percents, peak = append(percents, percent), max(peak, b)
 				}
 				return percents
@@ -246,6 +257,100 @@ func TestSpillSettlesAndComesBack(t *testing.T) {
 				t.Errorf("the clients do not come back: %v", slices.Compact(percents))
 			}
 		})
+	}
+}
+
+// Four sites have their own clients. The first one dies, and its clients go to b. A check fails after half a minute above 130 %, and passes after a minute below 100 %.
+func TestSpillAfterASiteDies(t *testing.T) {
+	const limit = 80
+	for name, c := range map[string]struct{ demand, size [4]float64 }{
+		"the neighbor is overloaded":   {[4]float64{55, 55, 20, 20}, [4]float64{1, 1, 1, 1}},
+		"and the next site is small":   {[4]float64{55, 60, 15, 30}, [4]float64{1, 1, 0.3, 2}},
+		"and the next site is full":    {[4]float64{55, 60, 70, 10}, [4]float64{1, 1, 1, 1}},
+		"the neighbor fails under it":  {[4]float64{75, 75, 40, 40}, [4]float64{1, 1, 2, 2}},
+		"a small neighbor fails under": {[4]float64{70, 25, 40, 40}, [4]float64{1, 0.5, 2, 2}},
+	} {
+		for seed := range uint64(3) {
+			r := newLoadRun(t, rota.Policy{Place: rota.PlaceNearest, SpillAbove: limit}, "a b c d")
+			spec := r.state.Spec()
+			spec.Sites = append(slices.Clone(spec.Sites), rota.Site{Name: "d", Areas: []rota.Area{"JP"}})
+			spec.Sites[0].Next, spec.Sites[1].Next = []string{"b", "c", "d"}, []string{"c", "d"}
+			r.apply(state.Event{Kind: state.EventSpec, Spec: &spec})
+			var clients [4]*resolverPopulation
+			for i := range clients {
+				clients[i] = newResolverPopulation(4*seed + uint64(i))
+				clients[i].place = rota.Place(i)
+			}
+			var above, against [4]int // reports in a row
+			var down [4]bool
+			longest, failures, lateMoves := 0, 0, 0
+			for now := -60; now < 360; now++ {
+				loads := make([]float64, 4)
+				for i, p := range clients {
+					for site, d := range p.demand(r.state) {
+						loads[site] += c.demand[i] * d / c.size[site]
+					}
+				}
+				down[0] = now >= 0
+				for i := 1; i < len(loads) && now >= 0; i++ {
+					above[i] = (above[i] + 1) * rota.OneIf(loads[i] > limit+2) // the measurements are that noisy
+					against[i] = (against[i] + 1) * rota.OneIf(!down[i] && loads[i] > 130 || down[i] && loads[i] < 100)
+					if longest = max(longest, above[i]); against[i] == 3+3*rota.OneIf(down[i]) {
+						down[i], against[i], failures = !down[i], 0, failures+rota.OneIf(!down[i])
+					}
+				}
+				for i := range loads {
+					if loads[i] += clients[0].rng.NormFloat64(); down[i] {
+						loads[i] = isDown
+					}
+				}
+				moves := len(r.moves)
+				if r.report(loads...); now >= 150 {
+					lateMoves += len(r.moves) - moves
+				}
+			}
+			over := time.Duration(longest) * rota.ReportInterval
+			t.Logf("%s: above the limit for %v, %d failures by load, %d steps after 25 minutes; %s", name, over, failures, lateMoves, explain.Balance(*r.state.Balance(balanced)))
+			if over > 5*time.Minute || failures > 1 || lateMoves > 4 {
+				t.Errorf("%s, seed %d: too slow, or it swings", name, seed)
+			}
+		}
+	}
+}
+
+func TestSpillPassesAFullSite(t *testing.T) {
+	for format, want := range map[int]int{7: 1, 8: 2} {
+		r := newLoadRun(t, rota.Policy{Place: rota.PlaceNearest, SpillAbove: 80}, "a b c")
+		r.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "n1", Term: 2, Format: format}})
+		r.hold(time.Minute, 90, 20, 10)
+		first, _ := r.spill()
+		r.hold(time.Minute, 90, 79, 10)
+		if all := r.state.SpillsFor(balanced, rota.DefaultPlace); len(all) != want || all[0].Percent != first {
+			t.Errorf("format %d: %+v", format, all)
+		}
+		if r.report(90, isDown, 10); want == 2 {
+			if _, to := r.spill(); !slices.Equal(to.Of(rota.TypeA).Data(), []string{"192.0.2.2"}) {
+				t.Errorf("after b has failed, its clients get %v", to.Addresses())
+			}
+		}
+	}
+}
+
+func TestLessLoadedHostsAtAPublisher(t *testing.T) {
+	r := newLoadRun(t, rota.Policy{}, "a a a")
+	r.edit(func(v *rota.Service) { v.Publish, v.Policy.Answers = []string{"bind"}, 2 })
+	out := func() int {
+		return slices.IndexFunc(r.state.Selection(balanced).V4.Candidates, func(m selection.Candidate) bool { return m.Step == selection.StepLimit })
+	}
+	r.hold(time.Minute, 50, 50, 50)
+	first, serial, loads := out(), r.state.Serial(), []float64{50, 50, 50}
+	loads[first], loads[(first+1)%3] = 5, 95
+	if r.hold(time.Minute, loads...); out() != first {
+		t.Error("a short peak has changed the answer")
+	}
+	r.mayChangeRecords = true
+	if r.hold(5*time.Minute, loads...); out() != (first+1)%3 || r.state.Serial() == serial {
+		t.Errorf("with the loads %v, endpoint %d is left out; serial %d, then %d", loads, out(), serial, r.state.Serial())
 	}
 }
 
@@ -269,7 +374,7 @@ func TestWhereClientsSpill(t *testing.T) {
 		r := newLoadRun(t, rota.Policy{Place: rota.PlaceNearest, SpillAbove: 80, Stay: c.stay}, "a b c")
 		r.hold(time.Minute, c.loads...)
 		r.restart()
-		if percent, to := r.state.SpillFor(balanced, rota.DefaultPlace); strings.Join(to.Of(rota.TypeA).Data(), " ") != c.want || (percent == 0) != (c.want == "") {
+		if percent, to := r.spill(); strings.Join(to.Of(rota.TypeA).Data(), " ") != c.want || (percent == 0) != (c.want == "") {
 			t.Errorf("%s: %d %% go to %v, want %q", c.name, percent, to.Addresses(), c.want)
 		}
 	}
@@ -277,17 +382,17 @@ func TestWhereClientsSpill(t *testing.T) {
 
 func TestSpillEndsAtOnce(t *testing.T) {
 	for name, end := range map[string]func(*loadRun){
-		"its site fails":     func(r *loadRun) { r.report(isDown, 20, 20) },
-		"the next one fails": func(r *loadRun) { r.report(95, isDown, 20) },
+		"its site fails":     func(r *loadRun) { r.report(isDown, 20, 85) },
+		"the next one fails": func(r *loadRun) { r.report(95, isDown, 85) },
 		"the key is removed": func(r *loadRun) { r.edit(func(v *rota.Service) { v.Policy.SpillAbove = 0 }) },
 	} {
 		r := newLoadRun(t, rota.Policy{Place: rota.PlaceNearest, SpillAbove: 80}, "a b c")
-		r.hold(time.Minute, 95, 20, 20)
+		r.hold(time.Minute, 95, 20, 85)
 		if x, _ := explain.AnswerFor(r.state, balanced, rota.TypeA, rota.DefaultPlace); !strings.Contains(x.Summary, "% of the client networks of a spill to b (set at a load of 95 % in a; spill_above is 80 %)") {
 			t.Fatal(x.Summary)
 		}
 		end(r)
-		if percent, to := r.state.SpillFor(balanced, rota.DefaultPlace); percent != 0 {
+		if percent, to := r.spill(); percent != 0 {
 			t.Errorf("%s: %d %% still go to %v", name, percent, to.Addresses())
 		}
 	}
@@ -299,7 +404,7 @@ func TestSpillKeepsBothFamilies(t *testing.T) {
 		v.Endpoints[2].Address, v.Safety.OnAllDown = netip.MustParseAddr("2001:db8::1"), rota.OnAllDownNone
 	})
 	r.hold(time.Minute, 95, 20, 95)
-	if _, to := r.state.SpillFor(balanced, rota.DefaultPlace); !slices.Equal(text.Strings(to.Addresses()), []string{"192.0.2.1", "2001:db8::1"}) {
+	if _, to := r.spill(); !slices.Equal(text.Strings(to.Addresses()), []string{"192.0.2.1", "2001:db8::1"}) {
 		t.Errorf("spilled clients get %v", to.Addresses())
 	}
 }

@@ -5,7 +5,9 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 const (
@@ -14,44 +16,50 @@ const (
 
 	// firstSpill is added to a percentage before it is multiplied, so that it can grow from 0.
 	firstSpill = 10
+
+	// Limits of one step, as parts of what a site has.
+	mostGiven = 0.25
+	mostTaken = 0.5
 )
 
+// spillStep is one step of the spills of a service. In it, Spill.Percent has only the networks of that spill, without those of the ones before.
+type spillStep struct {
+	limit    float64
+	several  bool // a place may have more than one spill
+	loads    siteLoads
+	spilling map[string]bool // sites
+	resting  map[string]bool // sites that have endpoints, of which none serves
+}
+
 // nextSpills returns the spills after one step, and whether they have moved. It marks the endpoints that serve spilled clients.
-func nextSpills(r *selection.Routing, sites *rota.SiteMap, limit float64, last *rota.Balance, endpoints []*loadedEndpoint) (next []rota.Spill, moved bool) {
-	places, current, spilling := make([]selection.SpillingPlace, sites.Places()), make([]rota.Spill, sites.Places()), map[string]bool{}
+func (v *serviceLoad) nextSpills(s *state.State, endpoints []*loadedEndpoint) (next []rota.Spill, moved bool) {
+	n, sites := v.service.Name(), s.Catalog().SiteMap()
+	routing, last := s.Routing(n), s.Balance(n)
+	step := spillStep{limit: v.service.Settings().Policy.SpillAbove, several: feature.SeveralSpills.In(s.Format()), spilling: map[string]bool{}, resting: restingSites(endpoints)}
+	places, current := make([]selection.SpillingPlace, sites.Places()), make([][]rota.Spill, sites.Places())
 	for p := range sites.Places() {
-		var sel *selection.Selection
-		places[p] = r.Spilling(p)
-		if current[p], sel = places[p].InForce(last); sel == nil {
-			continue
-		}
-		for _, site := range current[p].From {
-			spilling[site] = true
-		}
-		index := (&selection.FamilyPick{Candidates: slices.Concat(sel.V4.Candidates, sel.V6.Candidates)}).Index()
-		for _, e := range endpoints {
-			m := index.Find(e.Address)
-			e.serves = e.serves || m != nil && m.Serves()
-		}
-	}
-	loads := loadsOfSites(endpoints)
-	for p, place := range places {
-		x := current[p]
-		own := loads.highest(place.From).load
-		if x.Percent == 0 && own > limit { // the sites stay the same until all clients are back, or they would all move at once
-			x = rota.Spill{Place: sites.Name(rota.Place(p)), From: place.From}
-			x.To, _ = place.Among(func(site string) bool { return loads.highest([]string{site}).hasRoom(limit) && !spilling[site] })
-		}
-		if percent := nextSpill(x.Percent, own, loads.highest(x.To), limit); percent != x.Percent {
-			if x.Percent = percent; !math.IsNaN(own) {
-				x.Load = rota.RoundLoad(own)
+		places[p] = routing.Spilling(p)
+		for _, x := range places[p].InForce(last) {
+			current[p] = append(current[p], x.Spill)
+			for _, site := range x.From {
+				step.spilling[site] = true
 			}
-		}
-		if x.Percent > 0 {
-			next = append(next, x)
+			markServing(endpoints, x.Selection)
 		}
 	}
-	if last == nil {
+	step.loads = loadsOfSites(endpoints)
+	full := map[string][]string{}
+	for p, place := range places {
+		name := sites.Name(rota.Place(p))
+		if step.loads.highest(place.From).latest > step.limit {
+			full[name] = place.From
+		}
+		next = append(next, accumulated(step.move(name, place, separated(current[p])))...)
+		if step.several {
+			next = append(next, step.kept(last.SpillsOf(name), rota.Spill{Place: name, From: v.full[name], To: place.From})...)
+		}
+	}
+	if v.full = full; last == nil {
 		return next, len(next) > 0
 	}
 	return next, !slices.EqualFunc(next, last.Spills, func(a, b rota.Spill) bool {
@@ -59,23 +67,133 @@ func nextSpills(r *selection.Routing, sites *rota.SiteMap, limit float64, last *
 	})
 }
 
-// nextSpill returns a percentage after one step. own is the load of the sites that spill, and other that of those that get the clients; NaN: unknown.
-// Each side has a step in proportion to the clients that it has, because the two may differ much in size.
-func nextSpill(percent int, own float64, other measuredLoad, limit float64) int {
-	aim := limit * (1 + spillRoom) / 2
-	gives := float64(100-percent) * (1 - limitStep(damped(aim, own)))
-	takes := float64(percent+firstSpill) * (min(damped(aim, max(other.load, other.latest)), 1.5) - 1)
-	step := 0.0
-	if own > limit && other.hasRoom(limit) {
-		step = max(min(gives, takes), 1)
+func markServing(endpoints []*loadedEndpoint, sel *selection.Selection) {
+	index := (&selection.FamilyPick{Candidates: slices.Concat(sel.V4.Candidates, sel.V6.Candidates)}).Index()
+	for _, e := range endpoints {
+		m := index.Find(e.Address)
+		e.serves = e.serves || m != nil && m.Serves()
 	}
-	if own < spillRoom*limit {
-		step = min(gives, -1)
+}
+
+func restingSites(endpoints []*loadedEndpoint) map[string]bool {
+	out := map[string]bool{}
+	for _, e := range endpoints {
+		rests, known := out[e.site]
+		out[e.site] = (rests || !known) && !e.serves
 	}
-	if other.load > limit {
-		step = min(step, takes, -1)
+	return out
+}
+
+// separated returns spills of one place with the percentages of a spillStep.
+func separated(spills []rota.Spill) []rota.Spill {
+	out := slices.Clone(spills)
+	for i := 1; i < len(out); i++ {
+		out[i].Percent -= spills[i-1].Percent
 	}
-	return min(max(percent+int(math.Round(step)), 0), rota.MaxSpill)
+	return out
+}
+
+// accumulated is the reverse of separated. It leaves out spills without clients.
+func accumulated(spills []rota.Spill) (out []rota.Spill) {
+	sum := 0
+	for _, x := range spills {
+		if x.Percent = min(sum+x.Percent, rota.MaxSpill); x.Percent > sum {
+			out, sum = append(out, x), x.Percent
+		}
+	}
+	return out
+}
+
+// move returns the spills of a place after the step. Each side has a step in proportion to the clients that it has, because they may differ much in size.
+func (s *spillStep) move(name string, place selection.SpillingPlace, spills []rota.Spill) []rota.Spill {
+	own, stay, used := s.loads.highest(place.From), 100, map[string]bool{}
+	change := func(x *rota.Spill, by int) int {
+		if by = max(by, -x.Percent); by != 0 && !math.IsNaN(own.load) {
+			x.Load = rota.RoundLoad(own.load)
+		}
+		x.Percent += by
+		return by
+	}
+	sentBack := 0
+	for i := range spills {
+		x := &spills[i]
+		stay -= x.Percent
+		if other := s.loads.highest(x.To); min(other.load, other.latest) > s.limit {
+			sentBack -= change(x, min(s.taken(x, other), -1))
+		}
+		for _, site := range x.To {
+			used[site] = true
+		}
+	}
+	// The average lags behind, and a single measurement is noisy. So only what both say counts.
+	leave := 0
+	switch low, high := min(own.load, own.latest), max(own.load, own.latest); {
+	case low > s.limit:
+		leave = max(int(math.Round(-float64(stay)*max(s.factor(low)-1, -mostGiven))), 1) + sentBack
+	case high < spillRoom*s.limit:
+		back := max(int(math.Round(float64(stay)*min(s.factor(high)-1, maxLoadStep))), 1) - sentBack
+		for i := len(spills) - 1; i >= 0 && back > 0; i-- {
+			back += change(&spills[i], -back)
+		}
+	default:
+		leave = sentBack
+	}
+	// A farther site gets clients only if the nearer ones take less than half. A spill keeps its sites, or all its clients would move at once.
+	for i, rest := 0, leave; 2*rest > leave; i++ {
+		if i == len(spills) {
+			to, _ := place.Among(func(site string) bool {
+				return s.loads.highest([]string{site}).hasRoom(s.limit) && !s.spilling[site] && !used[site]
+			})
+			if to == nil || i > 0 && !s.several {
+				break
+			}
+			for _, site := range to {
+				used[site] = true
+			}
+			spills = append(spills, rota.Spill{Place: name, From: place.From, To: to})
+		}
+		if other := s.loads.highest(spills[i].To); other.hasRoom(s.limit) {
+			rest -= change(&spills[i], min(rest, max(s.taken(&spills[i], other), 1)))
+		}
+	}
+	return spills
+}
+
+// factor returns by how much the clients of a site with a load should change in one step. It goes half of the way, because clients follow only as their caches expire.
+func (s *spillStep) factor(load float64) float64 {
+	return math.Sqrt(s.limit * (1 + spillRoom) / 2 / load)
+}
+
+// taken returns how many more percent the sites of a spill can take in one step.
+func (s *spillStep) taken(x *rota.Spill, other measuredLoad) int {
+	return int(math.Round(float64(x.Percent+firstSpill) * min(s.factor(max(other.load, other.latest))-1, mostTaken)))
+}
+
+// kept returns the spills of a place from sites that do not serve now. They count again when these return, or the same clients would overload them again.
+// If sites have failed since they were full at the last step, half of the clients that they had will stay where they are now. failed says so, without a percentage.
+func (s *spillStep) kept(stored []rota.Spill, failed rota.Spill) []rota.Spill {
+	rest := func(sites []string) bool {
+		return len(sites) > 0 && !slices.ContainsFunc(sites, func(site string) bool { return !s.resting[site] })
+	}
+	out := slices.DeleteFunc(stored, func(x rota.Spill) bool { return !rest(x.From) })
+	if !rest(failed.From) || len(failed.To) == 0 {
+		return out
+	}
+	var own []rota.Spill
+	out = slices.DeleteFunc(out, func(x rota.Spill) bool {
+		if slices.Equal(x.From, failed.From) {
+			own, failed.Percent = append(own, x), x.Percent
+			return true
+		}
+		return false
+	})
+	own, failed.Percent, failed.Load = separated(own), (100-failed.Percent)/2, s.limit
+	if i := slices.IndexFunc(own, func(x rota.Spill) bool { return slices.Equal(x.To, failed.To) }); i >= 0 {
+		own[i].Percent += failed.Percent
+	} else {
+		own = append(own, failed)
+	}
+	return append(out, accumulated(own)...)
 }
 
 // hasRoom reports whether a site can take clients of another. A small site is full long before its average says so.

@@ -45,9 +45,20 @@ func LimitedPick(service rota.Name, p *FamilyPick) *FamilyPick {
 // when endpoints come and go. In a panic it prefers endpoints that are up, then those that drain, so that a small answer does not hold only
 // dead ones.
 func dropByHash(v rota.Name, members []*Candidate, n int) {
-	if len(members) <= n {
-		return
+	if len(members) > n {
+		sortByHash(v, members)
+		dropAsOverLimit(members[n:])
 	}
+}
+
+func dropAsOverLimit(members []*Candidate) {
+	for _, m := range members {
+		m.Step, m.Cause = StepLimit, CauseOverLimit
+	}
+}
+
+// sortByHash sorts candidates, the preferred ones first.
+func sortByHash(v rota.Name, members []*Candidate) {
 	type scored struct {
 		m            *Candidate
 		life         int
@@ -61,8 +72,8 @@ func dropByHash(v rota.Name, members []*Candidate, n int) {
 	slices.SortFunc(in, func(a, b scored) int {
 		return cmp.Or(cmp.Compare(b.life, a.life), compareCosts(a.cost, a.weight, b.cost, b.weight), a.m.Address.Compare(b.m.Address))
 	})
-	for _, s := range in[n:] {
-		s.m.Step, s.m.Cause = StepLimit, CauseOverLimit
+	for i, s := range in {
+		members[i] = s.m
 	}
 }
 

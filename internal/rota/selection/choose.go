@@ -44,8 +44,10 @@ func choose(v *rota.Service, endpoints []EndpointState, prev *Selection, d Decis
 	}
 	f4.assess()
 	f6.assess()
+	// With places or aliases, all clients must get the same types of records.
+	sharesHold := feature.HoldForBothFamilies.In(d.Format) && !v.IsPlaced() && !v.HasAliases()
 	if v.Policy.Families == rota.FamiliesTogether && len(f4.candidates) > 0 && len(f6.candidates) > 0 {
-		if c, ok := choosePriority(max(f4.failedOverTo, f6.failedOverTo), f4.priorities, f6.priorities); ok {
+		if c, ok := choosePriority(max(f4.failedOverTo, f6.failedOverTo), f4.priorities, f6.priorities); ok && !(sharesHold && !prev.Fallback() && (f4.staysBehind(c) || f6.staysBehind(c))) {
 			f4.common, f6.common = &c, &c
 		}
 	}
@@ -62,6 +64,10 @@ func choose(v *rota.Service, endpoints []EndpointState, prev *Selection, d Decis
 	if f4.common != nil {
 		to := max(next.V4.FailedOverTo, next.V6.FailedOverTo)
 		next.V4.FailedOverTo, next.V6.FailedOverTo = to, to
+	}
+	if sharesHold && !next.Fallback() {
+		f4.shareHold(&next.V4, &next.V6)
+		f6.shareHold(&next.V6, &next.V4)
 	}
 	next.LastFallback = prev.LastFallback
 	if next.Fallback() {
@@ -104,6 +110,7 @@ type family struct {
 	safety   rota.Safety
 	policy   rota.Policy
 	disabled bool
+	byLoad   bool            // load chooses the endpoints within Policy.Answers
 	all      []rota.Endpoint // of both families, without their addresses
 
 	shared       bool
@@ -144,7 +151,7 @@ func newFamily(v *rota.Service, prev *FamilyPick, d Decision) *family {
 	f := &family{
 		Decision: d, name: v.Name, safety: v.Safety, policy: v.Policy, disabled: v.Disabled, all: v.Endpoints, prev: prev, before: prev.Index(),
 		candidates: make([]Candidate, 0, len(prev.Candidates)), endpoints: make([]*EndpointState, 0, len(prev.Candidates)),
-		shared: v.Shared, removalDelay: v.RemovalDelay,
+		shared: v.Shared, removalDelay: v.RemovalDelay, byLoad: feature.LeastLoaded.In(d.Format) && v.IsBalanced() && v.PublishesElsewhere(),
 	}
 	f.noneWasUp = prev.Mode.Panic() && !slices.ContainsFunc(prev.Candidates, func(m Candidate) bool { return m.Health == rota.Up })
 	if !feature.ManualFailback.In(d.Format) {

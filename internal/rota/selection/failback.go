@@ -2,6 +2,7 @@ package selection
 
 import (
 	"slices"
+	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -43,6 +44,56 @@ func (f *family) noteFailover() {
 		if failed && served && m.Priority < serving {
 			f.failedOverTo = serving
 		}
+	}
+}
+
+// staysBehind reports whether a hold keeps the family at a worse priority than a choice.
+func (f *family) staysBehind(c priorityChoice) bool {
+	return f.failedOverTo > c.priority && findPriority(f.priorities, f.failedOverTo).enough
+}
+
+// shareHold keeps failed endpoints out of the result p of this family while the other family stays at a standby, although this one has none.
+// Otherwise clients would return to the main site over one family without a person.
+func (f *family) shareHold(p, other *FamilyPick) {
+	hold := other.FailedOverTo
+	isBetter := func(m Candidate) bool { return m.Priority < hold }
+	servesBetter := func(m Candidate) bool { return m.Serves() && isBetter(m) }
+	atStandby := func(p *FamilyPick) bool {
+		return p.Mode == ModeNormal && slices.ContainsFunc(p.Candidates, Candidate.Serves) && !slices.ContainsFunc(p.Candidates, servesBetter)
+	}
+	if hold == 0 || !atStandby(other) || atStandby(p) || p.hasNoAnswerYet() {
+		return
+	}
+	// A node that decides alone takes no family out of the answer.
+	fails := !f.Local && p.Mode.Panic() && slices.ContainsFunc(p.Candidates, func(m Candidate) bool { return isBetter(m) && m.EffectiveHealth() == rota.Down })
+	if !fails && f.prev.FailedOverTo == 0 || f.Failback {
+		return
+	}
+	p.FailedOverTo = hold
+	for i := range p.Candidates {
+		m := &p.Candidates[i]
+		if !isBetter(*m) || f.takenOut(i) {
+			continue
+		}
+		switch m.Share, m.Back = 0, (time.Time{}); m.EffectiveHealth() {
+		case rota.Up:
+			m.Step, m.Cause = StepPriority, CauseAwaitsFailback
+		case rota.Down:
+			m.Step, m.Cause = StepEligible, CauseDown
+		case rota.Draining:
+			m.Step, m.Cause = StepEligible, CauseAnnounced
+		default:
+			m.Step, m.Cause = StepEligible, CauseWaiting
+		}
+	}
+	if slices.ContainsFunc(p.Candidates, Candidate.Serves) {
+		return
+	}
+	if p.Mode, p.Since = ModeNone, f.Now; p.has(CauseAwaitsFailback) {
+		p.Mode = ModeNormal // it is no panic
+	}
+	if p.Mode == f.prev.Mode {
+		p.Since = f.prev.Since
 	}
 }
 

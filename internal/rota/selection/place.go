@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // A service with PlaceNearest has a selection for each place. It is made by the same steps as any other, from endpoints whose priority is their rank
@@ -128,10 +129,19 @@ func (c *placeChooser) choose(v *rota.Service, p rota.Place, prev *Selection) *S
 	return next
 }
 
+// OrderingPlace returns the place whose order of sites the clients of p have in a service.
+func OrderingPlace(sites *rota.SiteMap, v *rota.Service, p rota.Place, format int) rota.Place {
+	if !feature.WiderPlaces.In(format) {
+		return p
+	}
+	return sites.PlaceIn(v, p)
+}
+
 // usable returns the endpoints that the clients of a place may use. If that leaves them without any, or with the addresses of only one family, they also get the
 // nearest others: all clients must have the same types of records. A configuration file with such a service is refused, but a source can make one.
 func (c *placeChooser) usable(p rota.Place) []EndpointState {
 	out := slices.Clone(c.endpoints)
+	p = OrderingPlace(c.sites, c.service, p, c.Format)
 	farthest, nearestAlias := 0, math.MaxInt
 	nearest := map[rota.Type]int{rota.TypeA: math.MaxInt, rota.TypeAAAA: math.MaxInt}
 	for i := range out {

@@ -32,6 +32,7 @@ type RR struct {
 	Target  rota.Name
 	Weight  uint64 // Candidate.Counts
 	Last    bool   // it comes after the others, because its checks fail and only a panic keeps it
+	Site    uint16 // only with PickSticky: a number that the addresses of one site share; 0: none
 
 	overLimit bool // it only takes turns in rota's own name server
 }
@@ -126,7 +127,9 @@ func (s *Selection) RecordsOf(v *rota.Service, format int, limited bool) Records
 			pick = LimitedPick(n, pick)
 		}
 		set := sel.addressSet(rota.Key{Name: n, Type: t}, v, pick)
-		set.Basis = basis
+		if set.Basis = basis; v.Policy.Pick == rota.PickSticky {
+			numberSites(v, set.RRs)
+		}
 		out = append(out, set)
 	}
 	alias := RecordSet{Key: rota.Key{Name: n, Type: rota.TypeCNAME}, TTL: v.TTL}
@@ -172,7 +175,7 @@ func (s *Selection) addressSet(k rota.Key, v *rota.Service, p *FamilyPick) Recor
 		}
 	}
 	slices.Sort(set.Former)
-	if p.Mode == ModeWithdrawn || p.Mode == ModeFallback || p.Mode == ModeNone {
+	if p.Mode == ModeWithdrawn || p.Mode == ModeFallback || p.Mode == ModeNone || p.FailedOverTo != 0 && len(set.RRs) == 0 {
 		set.Empty = s.whyEmpty(v)
 	}
 	return set

@@ -88,8 +88,8 @@ func (f *family) handBack() {
 	}
 }
 
-// applyLoadShares reduces the shares of the endpoints that serve. It comes after all steps, so load does not choose the addresses of a DNS without weights,
-// where a moved share would move all clients at once.
+// applyLoadShares reduces the shares of the endpoints that serve. It comes after all steps: with dropByHash, each moved share could move all clients of a DNS
+// without weights.
 func (f *family) applyLoadShares() {
 	for i, s := range f.endpoints {
 		if m := &f.candidates[i]; s.LoadShare != 0 && m.Serves() {

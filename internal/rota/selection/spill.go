@@ -2,26 +2,29 @@ package selection
 
 import (
 	"math"
+	"net/netip"
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // SpillingPlace finds other sites for the clients of a place.
 type SpillingPlace struct {
 	*placeChooser
-	place rota.Place
-	own   *Selection
-	From  []string // the nearest sites that serve it; farther ones only add an address family, or hand back
-	order int      // of these
+	place    rota.Place
+	ordering rota.Place // see OrderingPlace
+	own      *Selection
+	From     []string // the nearest sites that serve it; farther ones only add an address family, or hand back
+	order    int      // of these
 }
 
 // Spilling returns where the clients of a place could go.
 func (r *Routing) Spilling(p rota.Place) SpillingPlace {
 	c := r.chooser
-	x := SpillingPlace{placeChooser: c, place: p, own: r.current.OfPlace(p), order: math.MaxInt}
+	x := SpillingPlace{placeChooser: c, place: p, ordering: OrderingPlace(c.sites, c.service, p, c.Format), own: r.current.OfPlace(p), order: math.MaxInt}
 	for _, site := range c.servingSites(x.own) {
-		switch order, _ := c.sites.Order(p, site, c.service.Policy.Stay); {
+		switch order, _ := c.sites.Order(x.ordering, site, c.service.Policy.Stay); {
 		case order < x.order:
 			x.From, x.order = []string{site}, order
 		case order == x.order:
@@ -36,7 +39,7 @@ func (x SpillingPlace) Among(such func(site string) bool) (to []string, sel *Sel
 	var others []string
 	for i := range x.endpoints {
 		site := x.endpoints[i].Endpoint.Site
-		if order, allowed := x.sites.Order(x.place, site, x.service.Policy.Stay); (!allowed || order <= x.order || !such(site)) && !slices.Contains(others, site) {
+		if order, allowed := x.sites.Order(x.ordering, site, x.service.Policy.Stay); (!allowed || order <= x.order || !such(site)) && !slices.Contains(others, site) {
 			others = append(others, site)
 		}
 	}
@@ -52,14 +55,38 @@ func (x SpillingPlace) Among(such func(site string) bool) (to []string, sel *Sel
 	return to, sel
 }
 
-// InForce returns the spill of the place and what its clients get, or nil. Health counts at once: a spill ends with the
-// failure of its sites, without the leader's next step.
-func (x SpillingPlace) InForce(b *rota.Balance) (spill rota.Spill, sel *Selection) {
-	if stored := b.Spill(x.sites.Name(x.place)); stored.Percent > 0 && slices.Equal(stored.From, x.From) {
-		spill = stored
-		if spill.To, sel = x.Among(func(site string) bool { return slices.Contains(stored.To, site) }); sel != nil {
-			return spill, sel
+// SpillInForce is a spill with what its clients get.
+type SpillInForce struct {
+	rota.Spill
+	Selection *Selection
+}
+
+// InForce returns the spills of the place. Health counts at once: a spill ends with the failure of its sites, without the leader's next step. Its clients then
+// belong to the next spill, or stay.
+func (x SpillingPlace) InForce(b *rota.Balance) (out []SpillInForce) {
+	all := b.SpillsOf(x.sites.Name(x.place))
+	if !feature.SeveralSpills.In(x.Format) {
+		all = all[:min(len(all), 1)]
+	}
+	for _, stored := range all {
+		if !slices.Equal(stored.From, x.From) {
+			continue
+		}
+		if to, sel := x.Among(func(site string) bool { return slices.Contains(stored.To, site) }); sel != nil {
+			stored.To = to
+			out = append(out, SpillInForce{stored, sel})
 		}
 	}
-	return rota.Spill{}, nil
+	return out
+}
+
+// Spilled is what some of the client networks of a place get because of load.
+type Spilled struct {
+	Percent int // as in rota.Spill
+	Records Records
+}
+
+// SpilledClient returns the position of the spill to which a client belongs, or -1.
+func SpilledClient(service rota.Name, client netip.Addr, spills []Spilled) int {
+	return slices.IndexFunc(spills, func(x Spilled) bool { return Spills(service, client, x.Percent) })
 }

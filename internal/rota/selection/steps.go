@@ -220,5 +220,31 @@ func (f *family) dropOverLimit() {
 	}
 	var in []*Candidate
 	f.eachKept(func(m *Candidate) { in = append(in, m) })
-	dropByHash(f.name, in, n)
+	if f.byLoad && f.priorityKnown && len(in) > n {
+		f.dropByLoad(in, n)
+	} else {
+		dropByHash(f.name, in, n)
+	}
+}
+
+// swapFactor is how many times the load share of an endpoint in the answer another one needs to replace it. All clients of an address move with it, so that must be rare.
+const swapFactor = 2
+
+// dropByLoad keeps n candidates: those of the last answer, then those with the highest load share. It replaces at most one of the former by load.
+func (f *family) dropByLoad(in []*Candidate, n int) {
+	shares, answered := map[*Candidate]uint64{}, map[*Candidate]int{}
+	for i := range f.candidates {
+		m := &f.candidates[i]
+		old := f.before.FindAt(i, m.Address)
+		shares[m], answered[m] = Percent(f.endpoints[i].LoadShare), rota.OneIf(old != nil && old.Step == StepKept)
+	}
+	byShare := func(a, b *Candidate) int { return cmp.Compare(shares[b], shares[a]) }
+	sortByHash(f.name, in)
+	slices.SortStableFunc(in, func(a, b *Candidate) int { return cmp.Or(answered[b]-answered[a], byShare(a, b)) })
+	slices.SortStableFunc(in[:n], byShare)
+	slices.SortStableFunc(in[n:], byShare)
+	if shares[in[n]] >= swapFactor*shares[in[n-1]] {
+		in[n], in[n-1] = in[n-1], in[n]
+	}
+	dropAsOverLimit(in[n:])
 }

@@ -6,6 +6,7 @@ import (
 	"hash/fnv"
 	"math/bits"
 	"net/netip"
+	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/clients"
@@ -93,6 +94,45 @@ func StickyRR(service rota.Name, client netip.Addr, rrs []RR) (best RR) {
 		}
 	}
 	return best
+}
+
+// Stick reduces each RRset of a service with PickSticky to the record that a client gets. Its IPv6 address is at the site of its IPv4 address, if that has any,
+// because a client uses now one, now the other (RFC 8305).
+func Stick(service rota.Name, client netip.Addr, records Records) {
+	var site uint16
+	for i := range records {
+		set := &records[i]
+		if len(set.RRs) > 1 {
+			rrs := PreferredRRs(set.RRs)
+			if there := slices.DeleteFunc(slices.Clone(rrs), func(rr RR) bool { return rr.Site != site }); site != 0 && len(there) > 0 {
+				rrs = there
+			}
+			set.RRs = []RR{StickyRR(service, client, rrs)}
+		}
+		if len(set.Replaced) > 1 {
+			set.Replaced = []RR{StickyRR(service, client, set.Replaced)}
+		}
+		if set.Type == rota.TypeA && len(set.RRs) > 0 {
+			site = set.RRs[0].Site
+		}
+	}
+}
+
+// numberSites sets RR.Site.
+func numberSites(v *rota.Service, rrs []RR) {
+	numbers, of := map[string]uint16{"": 0}, map[netip.Addr]uint16{}
+	for i := range v.Endpoints {
+		e := &v.Endpoints[i]
+		if _, known := numbers[e.Site]; !known {
+			numbers[e.Site] = uint16(len(numbers))
+		}
+		if e.Site != "" {
+			of[e.Address] = numbers[e.Site]
+		}
+	}
+	for i := range rrs {
+		rrs[i].Site = of[rrs[i].Address]
+	}
 }
 
 // Spills reports whether a client is among so many percent of the networks that use a service.

@@ -32,7 +32,7 @@ func (s *State) RecordsFor(n rota.Name, p rota.Place) selection.Records {
 	return sel.OfPlace(p).RecordsOf(v, s.Format(), false)
 }
 
-// decidedService returns a service, without its name and addresses, and its selection; or nil if there is no such service.
+// decidedService returns a service, mostly without its name and addresses, and its selection; or nil if there is no such service.
 func (s *State) decidedService(n rota.Name) (*rota.Service, *selection.Selection) {
 	p := serviceNamed(s.Catalog().services, n)
 	if p == nil {
@@ -47,6 +47,9 @@ func (s *State) decidedService(n rota.Name) (*rota.Service, *selection.Selection
 				family.Candidates = append(family.Candidates, selection.Candidate{Address: a, Weight: e.Weight, Priority: e.Priority})
 			}
 		}
+	}
+	if p.kind.like.Policy.Pick == rota.PickSticky { // its records have the sites of their addresses
+		return s.Service(n), sel
 	}
 	return &p.kind.like, sel
 }
@@ -130,20 +133,19 @@ func (s *State) Routes(n rota.Name) []selection.Route {
 	return s.Routing(n).Routes()
 }
 
-// SpillFor returns how many percent of the client networks of a place get other records than those of RecordsFor, and these. They have the same types.
-func (s *State) SpillFor(n rota.Name, p rota.Place) (percent int, to selection.Records) {
-	x, sel := s.SpillInForce(n, p)
-	if sel == nil {
-		return 0, nil
+// SpillsFor returns which client networks of a place get other records than those of RecordsFor, and these. They have the same types.
+func (s *State) SpillsFor(n rota.Name, p rota.Place) (out []selection.Spilled) {
+	for _, x := range s.SpillsInForce(n, p) {
+		out = append(out, selection.Spilled{Percent: x.Percent, Records: x.Selection.RecordsOf(s.Service(n), s.Format(), false)})
 	}
-	return x.Percent, sel.RecordsOf(s.Service(n), s.Format(), false)
+	return out
 }
 
-// SpillInForce returns the spill of a place and what its clients get, or nil.
-func (s *State) SpillInForce(n rota.Name, p rota.Place) (rota.Spill, *selection.Selection) {
+// SpillsInForce returns the spills of a place.
+func (s *State) SpillsInForce(n rota.Name, p rota.Place) []selection.SpillInForce {
 	b, sites := s.Balance(n), s.Catalog().SiteMap()
-	if b == nil || p >= sites.Places() || b.Spill(sites.Name(p)).Percent == 0 || s.Selection(n) == nil {
-		return rota.Spill{}, nil
+	if p >= sites.Places() || b.SpillsOf(sites.Name(p)) == nil || s.Selection(n) == nil {
+		return nil
 	}
 	return s.Routing(n).Spilling(p).InForce(b)
 }
