@@ -93,6 +93,7 @@ func (c Capabilities) Takes(t rota.Type) bool { return c.Types == nil || slices.
 type Reading struct {
 	Sets    []rota.RRset
 	Blocked map[rota.Name]*Reason // names that cannot be written, such as names below a delegation
+	NoAlias map[rota.Name]*Reason // names whose CNAME was asked for, and that could not get one; as far as is known
 	AnyTTL  map[rota.Key]bool     // RRsets for which the DNS chooses the TTL
 	Listed  time.Time             // when the records were listed, if zones share their lists (rest.SharedList); otherwise zero
 	Pending bool                  // Sets may show a write that the DNS undoes later

@@ -130,6 +130,14 @@ func Delegated(name, at rota.Name, server string) *Reason {
 	}
 }
 
+// CNAMEBeside returns the reason for a name that cannot get a CNAME because of its other records.
+func CNAMEBeside(zone, name rota.Name, other rota.Type) *Reason {
+	return &Reason{
+		Code: CodeOther, Zone: zone, Name: name, Text: fmt.Sprintf("a CNAME cannot stand beside the %s records there (RFC 1034 §3.6.2)", other),
+		Advice: "remove those records, or use no alias and no fallback for this name",
+	}
+}
+
 // InDoubt returns the Reason of an error that happened after something was written.
 func InDoubt(err error) *Reason {
 	r := *ReasonOf(err)
@@ -146,8 +154,11 @@ func (r *Reason) Disallowed() bool {
 // MayBeAboutNames reports whether the fault may be in single names and not in the whole zone.
 func (r *Reason) MayBeAboutNames() bool {
 	switch r.Code {
-	case CodeServfail, CodeRefused, CodeNotAuth, CodeBadKey, CodeFormerr, CodeRcode, CodeTooLarge, CodeOther, CodeNotZone, CodeUnsupported, CodeQuota, CodeScript:
+	case CodeServfail, CodeRefused, CodeNotAuth, CodeBadKey, CodeFormerr, CodeRcode, CodeTooLarge, CodeOther, CodeNotZone, CodeUnsupported, CodeQuota, CodeScript, CodeDenied:
 		return true
 	}
 	return false
 }
+
+// RefusesName reports whether the DNS refuses one name for now, and may take others.
+func (r *Reason) RefusesName() bool { return r.Name != "" && !r.Transient && r.MayBeAboutNames() }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 )
 
 // nextRelease returns when max_change may allow more removals, if nothing else changes; zero: never.
@@ -22,9 +23,10 @@ func (l *limiter) nextRelease() time.Time {
 
 // budget counts the removals for one MaxChange.
 type budget struct {
-	out   int // records that were removed within MaxChange.Per and have not come back, as far as they count
-	base  int // records that the DNS had within MaxChange.Per
-	allow int // maximum of out; -1: no limit
+	out       int // records that were removed within MaxChange.Per and have not come back, as far as they count
+	ofDeleted int // those of out whose service is gone
+	base      int // records that the DNS had within MaxChange.Per
+	allow     int // maximum of out; -1: no limit
 
 	next time.Time // when the oldest of these removals stops to count; zero: there is none
 }
@@ -41,6 +43,7 @@ func (l *limiter) budget(m rota.MaxChange) *budget {
 		b.base++
 		if l.counts(r) {
 			b.out++
+			b.ofDeleted += rota.OneIf(l.isDeleted(r.key.Name))
 			if next := at.Add(m.Per); b.next.IsZero() || next.Before(b.next) {
 				b.next = next
 			}
@@ -69,10 +72,24 @@ func (l *limiter) countRemoved(c rota.Change) (n int) {
 	return n
 }
 
-// fits reports whether so many more records may be removed.
-func (l *limiter) fits(b *budget, more int) bool {
-	return b.allow < 0 || b.out+l.removed+more <= b.allow
+func (l *limiter) isDeleted(n rota.Name) bool { return l.state.Service(n) == nil }
+
+// spend counts records of a name that this plan removes.
+func (l *limiter) spend(n rota.Name, records int) {
+	l.removed += records
+	l.removedOfDeleted += records * rota.OneIf(l.isDeleted(n))
 }
+
+// fits reports whether so many more records may be removed. For dead ones, deleted services do not count: whoever may delete some must not stop the failover of others.
+func (l *limiter) fits(b *budget, more int, dead bool) bool {
+	used := b.out + l.removed
+	if dead {
+		used -= b.ofDeleted + l.removedOfDeleted
+	}
+	return b.allow < 0 || used+more <= b.allow
+}
+
+func isDown(m *selection.Candidate) bool { return m != nil && m.Health == rota.Down }
 
 func (l *limiter) whyBudget(m rota.MaxChange) string {
 	b := l.budget(m)

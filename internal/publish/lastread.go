@@ -75,6 +75,10 @@ func (l *lastRead) add(keys []rota.Key, r provider.Reading) {
 	maps.Copy(next.Blocked, l.have.Blocked)
 	maps.DeleteFunc(next.Blocked, func(n rota.Name, _ *provider.Reason) bool { return names[n] })
 	maps.Copy(next.Blocked, r.Blocked)
+	next.NoAlias = map[rota.Name]*provider.Reason{}
+	maps.Copy(next.NoAlias, l.have.NoAlias)
+	maps.DeleteFunc(next.NoAlias, func(n rota.Name, _ *provider.Reason) bool { return asked[rota.Key{Name: n, Type: rota.TypeCNAME}] })
+	maps.Copy(next.NoAlias, r.NoAlias)
 	maps.Copy(next.AnyTTL, l.have.AnyTTL)
 	maps.Copy(next.AnyTTL, r.AnyTTL)
 	l.have = next

@@ -74,15 +74,16 @@ func affectedData(w selection.Want, s rota.RRset) []string {
 // limiter applies the safety limits to one plan.
 type limiter struct {
 	desire
-	have           index
-	recentRemovals removals
-	now            time.Time
-	total          int // records of rota in the DNS
-	removed        int // records that this plan removes
-	budgets        map[rota.MaxChange]*budget
-	names          map[rota.Name]*nameInLimit // as far as needed
-	explained      map[record]bool            // removals with so few causes that max_change does not count them
-	sites          map[string]int             // rank by site; health may remove endpoints only at sites with a rank below max_sites; -1: some are removed already
+	have             index
+	recentRemovals   removals
+	now              time.Time
+	total            int // records of rota in the DNS
+	removed          int // records that this plan removes
+	removedOfDeleted int // those whose service is gone
+	budgets          map[rota.MaxChange]*budget
+	names            map[rota.Name]*nameInLimit // as far as needed
+	explained        map[record]bool            // removals with so few causes that max_change does not count them
+	sites            map[string]int             // rank by site; health may remove endpoints only at sites with a rank below max_sites; -1: some are removed already
 }
 
 // rank orders names: first those that an operator has released, because they are removed in any case, then those that
@@ -119,7 +120,7 @@ func (l *limiter) limitName(changes []rota.Change, p *ZonePlan) {
 		switch {
 		case !countsForLimit(c.Key().Type):
 		case released || takeover:
-			l.removed += l.countRemoved(c)
+			l.spend(name, l.countRemoved(c))
 		default:
 			keep, why = l.recordsToKeep(c)
 		}
@@ -150,19 +151,19 @@ func newDataThatFits(c rota.Change, held int) []string {
 // takeover returns why a CNAME may not replace the addresses now, or an empty text.
 func (l *limiter) takeover(changes []rota.Change) string {
 	s := l.safety(changes[0].Key().Name)
-	n := 0
+	n, dead := 0, false
 	for _, c := range changes {
 		if c.Key().Type == rota.TypeCNAME {
 			continue
 		}
 		n += l.countRemoved(c)
 		for _, x := range c.Removed() {
-			if !l.siteAllows(record{c.Key(), x}, s) {
+			if dead = dead || isDown(l.member(record{c.Key(), x})); !l.siteAllows(record{c.Key(), x}, s) {
 				return l.whySites(s)
 			}
 		}
 	}
-	if n > 0 && !l.fits(l.budget(s.MaxChange), n) {
+	if n > 0 && !l.fits(l.budget(s.MaxChange), n, dead) {
 		return l.whyBudget(s.MaxChange)
 	}
 	return ""
@@ -202,11 +203,11 @@ func (l *limiter) recordsToKeep(c rota.Change) (keep []string, why string) {
 			held(x, fmt.Sprintf("min_published is %d, and only %d would be left; rota apply --force releases it", s.MinPublished, len(c.New.Data)))
 		case !l.siteAllows(r, s):
 			held(x, l.whySites(s))
-		case !l.explained[r] && !l.fits(b, 1):
+		case !l.explained[r] && !l.fits(b, 1, isDown(l.member(r))):
 			held(x, l.whyBudget(s.MaxChange))
 		default:
 			if !l.explained[r] {
-				l.removed++
+				l.spend(r.key.Name, 1)
 			}
 			if configured {
 				spare--

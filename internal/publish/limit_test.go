@@ -172,6 +172,26 @@ func TestLimitOfDeletedServices(t *testing.T) {
 	}
 }
 
+func TestDeletedServicesHoldNoFallback(t *testing.T) {
+	www := publishtest.Service("www.example.test", "192.0.2.9")
+	www.Safety.OnAllDown, www.Safety.Fallback = rota.OnAllDownFallback, "sorry.example.net."
+	w := publishtest.NewSource(t, www)
+	order := func(a state.Added) {
+		w.Apply(state.Event{Kind: state.EventService, Added: []state.AddedChange{w.State().Revision().ChangeTo(&a)}})
+	}
+	previews := fleet(15, nil, "192.0.2.1")
+	for _, v := range previews {
+		order(state.Added{Service: v, Definition: state.Definition{Settings: "{}", Endpoints: []state.AddedEndpoint{{Key: "192.0.2.1"}}}})
+	}
+	have := publishtest.Wanted(w.Up("192.0.2.1", "192.0.2.9"))
+	for _, v := range previews {
+		order(state.Added{Service: rota.Service{Name: v.Name}})
+	}
+	if p := planned(w.Down("192.0.2.9"), have, removals{}); gone(p.Changes) != 5 || heldOf(p) != 11 {
+		t.Errorf("%d records leave and %d are held, want 4 and that of www, and 11", gone(p.Changes), heldOf(p))
+	}
+}
+
 // Delayed records stay beside the new ones. Endpoints that are down are removed first.
 func TestHeldKeepsTheLiving(t *testing.T) {
 	old := publishtest.Service("www.example.test", "192.0.2.1", "192.0.2.2", "192.0.2.3", "192.0.2.4")

@@ -138,13 +138,26 @@ func (z *zone) plan(d desire, have provider.Reading) ZonePlan {
 		}
 	}
 	z.status.Drift, z.status.Held = plan.drift(), plan.Held
-	if notes := notesOn(plan.strangers); !slices.Equal(notes, z.status.Notes) {
+	if notes := append(notesOn(plan.strangers), notesOnAliases(have.NoAlias)...); !slices.Equal(notes, z.status.Notes) {
 		for _, text := range notes {
 			z.o.Log.Info(text, "publisher", z.o.Name, "zone", z.name.Short())
 		}
 		z.status.Notes = notes
 	}
 	return plan
+}
+
+// notesOnAliases says which names would not get their fallback or alias in an outage.
+func notesOnAliases(refusals map[rota.Name]*provider.Reason) []string {
+	if len(refusals) == 0 {
+		return nil
+	}
+	names := slices.Sorted(maps.Keys(refusals))
+	text := "a fallback or an alias cannot be written when it is needed: " + refusals[names[0]].Error()
+	if len(names) > 1 {
+		text += fmt.Sprintf("; the same at %d more names", len(names)-1)
+	}
+	return []string{text}
 }
 
 // updateRecords replaces the records of these keys in the status. before has the records of other keys.
@@ -227,6 +240,22 @@ func (g registry) portions(changes []rota.Change, limit int) [][]rota.Change {
 	return append(out, changes)
 }
 
+// deadFirst returns changes in the order in which they are written: first the names that lose an endpoint which is down.
+func (d desire) deadFirst(changes []rota.Change) []rota.Change {
+	removesDead := func(c rota.Change) bool {
+		return slices.ContainsFunc(c.Removed(), func(data string) bool { return isDown(memberOf(d.selection(c.Key().Name), record{c.Key(), data})) })
+	}
+	var first, rest []rota.Change
+	for name := range d.registry.bySubject(changes) {
+		if slices.ContainsFunc(name, removesDead) {
+			first = append(first, name...)
+		} else {
+			rest = append(rest, name...)
+		}
+	}
+	return append(first, rest...)
+}
+
 // searchLimit limits the messages of a round that find out which names the server refuses.
 const searchLimit = 40
 
@@ -243,7 +272,7 @@ func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start
 	}
 	var todo [][]rota.Change
 	if len(changes) > 0 {
-		todo = g.portions(changes, caps.Batch)
+		todo = g.portions(d.deadFirst(changes), caps.Batch)
 	}
 	budget, searching := searchLimit, false
 	fresh := time.Now()
@@ -256,7 +285,16 @@ func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start
 		}
 		part := todo[0]
 		todo = todo[1:]
+		before := z.fence.Seq
 		n, err := z.transact(ctx, part, start)
+		if err != nil && z.fence.Seq != before && provider.ReasonOf(err).RefusesName() { // the backend has written the other names
+			r := z.reasonOf(err)
+			r.Name = g.subject(rota.Key{Name: r.Name, Type: rota.TypeTXT})
+			if own := slices.DeleteFunc(slices.Clone(part), func(c rota.Change) bool { return g.subject(c.Key()) != r.Name }); len(own) > 0 {
+				z.refuse(g.unitOf(own[0]), own, r, z.o.MaxBackoff/2)
+				names, err = append(names, r), nil
+			}
+		}
 		switch {
 		case err == nil:
 			if n < len(part) {

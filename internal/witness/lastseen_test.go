@@ -2,11 +2,14 @@ package witness
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
 )
 
 func TestLastSeen(t *testing.T) {
@@ -65,5 +68,30 @@ func TestOwnZoneAtEachNS(t *testing.T) {
 				t.Errorf("%+v: a node refuses queries, and the findings are %+v", c, got)
 			}
 		})
+	}
+}
+
+func TestProxiedAnswers(t *testing.T) {
+	const own, dead, proxy, foreign = "192.0.2.1", "192.0.2.2", "104.16.0.1", "203.0.113.1"
+	for _, c := range []struct {
+		want, got []string
+		proxies   bool
+		matches   bool
+	}{
+		{[]string{own}, []string{proxy}, true, true},
+		{[]string{own}, []string{proxy}, false, false},
+		{[]string{own}, []string{foreign}, true, false},
+		{[]string{own}, []string{own, dead}, true, false},
+		{[]string{own}, nil, true, false},
+		{nil, []string{foreign}, true, true}, // a fallback at the apex
+		{nil, []string{dead}, true, false},
+	} {
+		e := Expect{Key: rota.Key{Type: rota.TypeA}, Data: c.want, Known: []string{own, dead}}
+		if c.proxies {
+			e.Proxies = []netip.Prefix{netip.MustParsePrefix("104.16.0.0/13")}
+		}
+		if e.matches(Answer{Data: c.got}) != c.matches {
+			t.Errorf("%+v", c)
+		}
 	}
 }

@@ -211,6 +211,8 @@ func (e *Expect) matches(a Answer) bool {
 		return false
 	}
 	switch {
+	case e.isProxied(a):
+		return true
 	case len(e.Data) == 0 && len(e.Drop) > 0:
 		return !slices.ContainsFunc(e.Drop, func(d string) bool { return slices.Contains(a.Data, d) })
 	case e.OrOther && len(e.Data) > 0 && len(a.Data) == 0:
@@ -219,6 +221,21 @@ func (e *Expect) matches(a Answer) bool {
 		return len(a.Data) > 0 && !slices.ContainsFunc(a.Data, func(d string) bool { return !slices.Contains(e.Data, d) })
 	}
 	return slices.Equal(a.Data, e.Data)
+}
+
+// isProxied reports whether an answer comes from the provider's proxy, or from a CNAME that it has replaced by addresses. Then it does not show the records.
+func (e *Expect) isProxied(a Answer) bool {
+	if e.Proxies == nil || a.Rcode != dns.RcodeSuccess {
+		return false
+	}
+	if e.Type == rota.TypeCNAME || len(a.Data) == 0 {
+		return e.Type == rota.TypeCNAME && len(a.Data) == 0 // the addresses of the name show whether it was written
+	}
+	return !slices.ContainsFunc(a.Data, func(d string) bool {
+		address, err := netip.ParseAddr(d)
+		isProxy := slices.ContainsFunc(e.Proxies, func(p netip.Prefix) bool { return p.Contains(address) })
+		return err != nil || slices.Contains(e.Known, d) || len(e.Data) > 0 && !isProxy
+	})
 }
 
 // unexpected returns data in an answer that is neither wanted nor known.

@@ -54,6 +54,8 @@ type Subject struct {
 	// needed: there may be very many, and few are asked for. The list is never changed, so the next subject may have it again.
 	Keys   []rota.Key
 	Expect func(rota.Key) Expect
+
+	Proxies []netip.Prefix // for the Expect of each Change
 }
 
 // Defaults of Subject.
@@ -74,6 +76,8 @@ type Expect struct {
 	// Known is data that rota may have published before: the addresses of all endpoints. Other data was written by
 	// somebody else.
 	Known []string
+	// Proxies has the addresses with which the provider answers for names that it proxies.
+	Proxies []netip.Prefix
 }
 
 // Change is a changed RRset.

@@ -314,7 +314,7 @@ const azureReplaces = "rota_replaces"
 // shortETag keeps that list short. If two ETags get the same text, this costs one request that changes nothing.
 func shortETag(etag string) string { return fmt.Sprintf("%08x", crc32.ChecksumIEEE([]byte(etag))) }
 
-// Commit writes the fence, and then name by name. In between it gives new ETags to the sets that the previous writer has
+// Commit writes the fence, and then the names. In between it gives new ETags to the sets that the previous writer has
 // announced and not written, so that Azure refuses its requests if they still arrive.
 func (a *driver) Commit(ctx context.Context, b provider.Batch, held []rest.Record) error {
 	w := azureWrite{a, b.Zone, map[rota.Key]rest.Record{}}
@@ -345,13 +345,15 @@ func (a *driver) Commit(ctx context.Context, b provider.Batch, held []rest.Recor
 			_ = w.send(ctx, k, w.listed(k)) // a set that nobody may write, such as a locked one, must not stop the others
 		}
 	}
-	for changes := range provider.ByName(b.Changes) {
-		if err := w.name(ctx, changes); err != nil {
-			return provider.InDoubt(err)
-		}
+	refused, failed := rest.EachName(azureNamesAtOnce, slices.Collect(provider.ByName(b.Changes)), nil, func(changes []rota.Change) error { return w.name(ctx, changes) })
+	if err := cmp.Or(failed, refused); err != nil {
+		return provider.InDoubt(err)
 	}
 	return nil
 }
+
+// azureNamesAtOnce uses up the limit of writes, although each takes more than a second.
+const azureNamesAtOnce = 9
 
 // azureWrite is one batch that is being written.
 type azureWrite struct {
@@ -377,7 +379,7 @@ func (w azureWrite) name(ctx context.Context, changes []rota.Change) error {
 	if len(stay) == 0 || !slices.ContainsFunc(changes, func(c rota.Change) bool { return c.Key().Type == rota.TypeCNAME }) {
 		return write(ctx, stay, leave)
 	}
-	if err := cmp.Or(ctx.Err(), w.CheckLimit(ctx, w.zone, len(changes)+len(leave))); err != nil {
+	if err := cmp.Or(ctx.Err(), w.CheckLimit(ctx, w.zone, azureNamesAtOnce*(len(changes)+len(leave)))); err != nil { // other names write meanwhile
 		return err
 	}
 	replacing, cancel := context.WithTimeout(context.WithoutCancel(ctx), rest.ReplaceCNAMEWithin)

@@ -303,6 +303,7 @@ func TestAzureSecretNeedsEncryption(t *testing.T) {
 
 func TestRequestsOfAnAccount(t *testing.T) {
 	providertest.RequestLimits(t, providertest.Account{
+		WriteTime: 1400 * time.Millisecond, Failover: 78 * time.Second, // 1.3 times a minute
 		Kind: Kind, PerChange: 5,
 		Start: func(t testing.TB) (providertest.API, func(http.RoundTripper) (provider.Backend, error)) {
 			f := newFakeAzure(t, providertest.Foreign...)

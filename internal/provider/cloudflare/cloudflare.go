@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"slices"
 	"strconv"
@@ -27,7 +28,7 @@ import (
 
 // Kind describes publishers of the type cloudflare.
 var Kind = settings.PublisherKind{
-	Type: "cloudflare", MinTTL: cloudflareMinTTL, MaxTTL: 86400, ReadEvery: provider.APIReadEvery, ApexCNAME: true,
+	Type: "cloudflare", MinTTL: cloudflareMinTTL, MaxTTL: 86400, ReadEvery: provider.APIReadEvery, ApexCNAME: true, Proxies: cloudflareProxies,
 	New: func() settings.Publisher { return &Options{URL: cloudflareURL, Proxied: ProxiedKeep} },
 }
 
@@ -35,6 +36,16 @@ const (
 	cloudflareURL    = "https://api.cloudflare.com/client/v4"
 	cloudflareMinTTL = 60 // which every plan allows
 )
+
+// cloudflareProxies are the networks of https://www.cloudflare.com/ips/.
+var cloudflareProxies = func() (out []netip.Prefix) {
+	for text := range strings.FieldsSeq(`103.21.244.0/22 103.22.200.0/22 103.31.4.0/22 104.16.0.0/13 104.24.0.0/14 108.162.192.0/18 131.0.72.0/22 141.101.64.0/18
+		162.158.0.0/15 172.64.0.0/13 173.245.48.0/20 188.114.96.0/20 190.93.240.0/20 197.234.240.0/22 198.41.128.0/17
+		2400:cb00::/32 2405:8100::/32 2405:b500::/32 2606:4700::/32 2803:f800::/32 2a06:98c0::/29 2c0f:f248::/32`) {
+		out = append(out, netip.MustParsePrefix(text))
+	}
+	return out
+}()
 
 // Options configure the API of Cloudflare. URL and Token are required.
 type Options struct {
@@ -318,6 +329,7 @@ func (d *driver) List(ctx context.Context, zone rota.Name, _ []rota.Name) ([]res
 		}
 		e := rest.NewRecord(n, r.Type, r.TTL, r.text())
 		e.ID, e.AnyTTL = r.ID, r.extras().Proxied
+		e.AllowsCNAME = n == zone && !isAddressOrAlias(e.Key.Type) // there Cloudflare answers with the addresses of the target
 		if r.TTL == cloudflareAuto {
 			e.TTL = autoSeconds
 		}

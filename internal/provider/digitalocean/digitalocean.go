@@ -75,6 +75,8 @@ func New(o Options) (provider.Backend, error) {
 	return rest.NewBackend(&driver{rest: r}, rest.DefaultSettle), nil
 }
 
+func (*driver) NamesAtOnce() int { return rest.UsualNamesAtOnce }
+
 func (d *driver) Capabilities() provider.Capabilities {
 	return provider.Capabilities{
 		Fence: provider.FenceCompare, Batch: 25, MinTTL: digitalOceanMinTTL,

@@ -282,6 +282,7 @@ func TestConformance(t *testing.T) {
 
 func TestRequestsOfAnAccount(t *testing.T) {
 	providertest.RequestLimits(t, providertest.Account{
+		WriteTime: 300 * time.Millisecond, Failover: 78 * time.Second, // 1.3 times a minute
 		Kind: Kind, PerChange: 7,
 		Start: func(t testing.TB) (providertest.API, func(http.RoundTripper) (provider.Backend, error)) {
 			f := newFakeDigitalOcean(t, providertest.Foreign...)

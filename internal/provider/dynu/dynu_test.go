@@ -397,6 +397,7 @@ func TestConformance(t *testing.T) {
 
 func TestRequestsOfAnAccount(t *testing.T) {
 	providertest.RequestLimits(t, providertest.Account{
+		WriteTime: 300 * time.Millisecond, Failover: 104 * time.Second, // 1.3 times 400 requests
 		Kind: Kind, PerChange: 7,
 		Start: func(t testing.TB) (providertest.API, func(http.RoundTripper) (provider.Backend, error)) {
 			f := newFakeDynu(t, providertest.Foreign...)

@@ -88,6 +88,8 @@ func New(o Options) (provider.Backend, error) {
 	return rest.NewBackend(&driver{rest: r, running: map[rota.Name][]string{}}, rest.DefaultSettle), nil
 }
 
+func (*driver) NamesAtOnce() int { return rest.UsualNamesAtOnce }
+
 func (h *driver) Capabilities() provider.Capabilities {
 	return provider.Capabilities{
 		Fence: provider.FenceCompare, Batch: 25, MinTTL: hetznerMinTTL,
@@ -208,10 +210,15 @@ func (h *driver) CheckLimit(ctx context.Context, zone rota.Name, n int) error {
 }
 
 func (h *driver) Commit(ctx context.Context, b provider.Batch, held []rest.Record) error {
-	w := hetznerWrite{h, map[rota.Key]uint32{}, map[rota.Key]int{}}
+	w := hetznerWrite{h, map[rota.Key]*hetznerSet{b.Fence.Key(): {}}}
+	for _, c := range b.Changes {
+		w.sets[c.Key()] = &hetznerSet{}
+	}
 	for _, e := range held {
-		w.ttl[e.Key] = e.TTL
-		w.records[e.Key]++
+		if set := w.sets[e.Key]; set != nil {
+			set.ttl = e.TTL
+			set.records++
+		}
 	}
 	return rest.Stepwise(ctx, w, rest.DefaultSettle, b, held)
 }
@@ -219,8 +226,12 @@ func (h *driver) Commit(ctx context.Context, b provider.Batch, held []rest.Recor
 // hetznerWrite is the rest.RecordEditor of one batch. It follows the RRsets, because each has one TTL, and refuses a record with another one.
 type hetznerWrite struct {
 	*driver
-	ttl     map[rota.Key]uint32
-	records map[rota.Key]int // an RRset exists while it has some
+	sets map[rota.Key]*hetznerSet // all of the batch; the map never changes, so names can be written at the same time
+}
+
+type hetznerSet struct {
+	ttl     uint32
+	records int // an RRset exists while it has some
 }
 
 func (w hetznerWrite) Create(ctx context.Context, zone rota.Name, e rest.Record) error {
@@ -230,17 +241,17 @@ func (w hetznerWrite) Create(ctx context.Context, zone rota.Name, e rest.Record)
 	if err := w.act(ctx, zone, e.Key, "add_records", hetznerChange{e.TTL, []hetznerValue{{e.Data}}}); err != nil {
 		return err
 	}
-	w.records[e.Key]++
+	w.sets[e.Key].records++
 	return nil
 }
 
 func (w hetznerWrite) Retime(ctx context.Context, zone rota.Name, e rest.Record, ttl uint32) error {
-	if w.records[e.Key] > 0 && w.ttl[e.Key] != ttl {
+	if w.sets[e.Key].records > 0 && w.sets[e.Key].ttl != ttl {
 		if err := w.act(ctx, zone, e.Key, "change_ttl", hetznerChange{TTL: ttl}); err != nil {
 			return err
 		}
 	}
-	w.ttl[e.Key] = ttl
+	w.sets[e.Key].ttl = ttl
 	return nil
 }
 
@@ -249,7 +260,7 @@ func (w hetznerWrite) Remove(ctx context.Context, zone rota.Name, e rest.Record)
 	if err != nil && provider.ReasonOf(err).Code != provider.CodeNoZone {
 		return err
 	}
-	w.records[e.Key]--
+	w.sets[e.Key].records--
 	return nil
 }
 

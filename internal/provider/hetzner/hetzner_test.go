@@ -244,6 +244,7 @@ func TestHetznerActionFailsLater(t *testing.T) {
 
 func TestRequestsOfAnAccount(t *testing.T) {
 	providertest.RequestLimits(t, providertest.Account{
+		WriteTime: 150 * time.Millisecond, Failover: 30 * time.Second, // the limit allows all at once
 		Kind: Kind, PerChange: 7,
 		Start: func(t testing.TB) (providertest.API, func(http.RoundTripper) (provider.Backend, error)) {
 			f := newFakeHetzner(t, providertest.Foreign...)

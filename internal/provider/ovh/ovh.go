@@ -107,6 +107,8 @@ func (o *Options) sign(req *http.Request, at int64) {
 	req.Header.Set("X-Ovh-Signature", fmt.Sprintf("$1$%x", sum))
 }
 
+func (*driver) NamesAtOnce() int { return rest.UsualNamesAtOnce }
+
 func (d *driver) Capabilities() provider.Capabilities {
 	return provider.Capabilities{
 		Fence: provider.FenceCompare, Batch: 25, MinTTL: ovhMinTTL,

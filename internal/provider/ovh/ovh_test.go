@@ -180,6 +180,7 @@ func TestOVHRefresh(t *testing.T) {
 
 func TestRequestsOfAnAccount(t *testing.T) {
 	providertest.RequestLimits(t, providertest.Account{
+		WriteTime: 100 * time.Millisecond, Failover: 26 * time.Second, // 1.3 times 400 requests
 		Kind: Kind, PerChange: 8,
 		Start: func(t testing.TB) (providertest.API, func(http.RoundTripper) (provider.Backend, error)) {
 			f := newFakeOVH(t, providertest.Foreign...)

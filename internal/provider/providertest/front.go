@@ -68,13 +68,15 @@ type Front struct {
 	Changes func(r *http.Request, body []byte) bool // whether a request would change something
 	After   func()                                  // called after a request that may have changed records; may be nil
 
-	mu      sync.Mutex // guards what follows
-	fault   Fault
-	left    int
-	holds   *HeldRequest
-	taken   []captured
-	written int
-	sent    int
+	mu        sync.Mutex // guards what follows
+	fault     Fault
+	left      int
+	holds     *HeldRequest
+	protected string // see Protect
+	writeTime time.Duration
+	taken     []captured
+	written   int
+	sent      int
 }
 
 // captured is a request that changed something.
@@ -89,6 +91,20 @@ func (f *Front) Fail(fault Fault, n int) bool {
 	defer f.mu.Unlock()
 	f.fault, f.left = fault, n
 	return true
+}
+
+// Protect refuses all further requests that would change something and have this text.
+func (f *Front) Protect(text string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.protected = text
+}
+
+// SlowWrites lets each further request that changes something take so long.
+func (f *Front) SlowWrites(d time.Duration) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.writeTime = d
 }
 
 // Playing returns the fault that a provider has to play by itself, if it is one of those.
@@ -178,7 +194,11 @@ func (f *Front) RoundTrip(r *http.Request) (*http.Response, error) {
 		f.left--
 	}
 	var held *HeldRequest
+	var takes time.Duration
 	if writes {
+		if takes = f.writeTime; f.protected != "" && strings.Contains(r.URL.Path+string(body), f.protected) {
+			fault = Fault403
+		}
 		f.written++
 		held, f.holds = f.holds, nil
 		if held == nil {
@@ -186,6 +206,7 @@ func (f *Front) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 	}
 	f.mu.Unlock()
+	time.Sleep(takes)
 	if held != nil {
 		close(held.Caught)
 		go func() {

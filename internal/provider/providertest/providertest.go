@@ -4,7 +4,7 @@
 //
 // # Files
 //
-//   - The shared tests: acceptance.go, target.go, conformance.go, store.go, account.go
+//   - The shared tests: acceptance.go, target.go, conformance.go, store.go, account.go, manynames.go
 //   - Parts of a fake: fake.go, front.go, zone.go, cloud.go
 //   - Helpers: providertest.go, publisher.go, records.go
 package providertest

@@ -145,6 +145,7 @@ func (l *Backend) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (pr
 		return provider.Reading{}, err
 	}
 	have := reading(zone, keys, entries)
+	have.NoAlias = RefusedAliases(zone, keys, entries)
 	if d, ok := l.Driver.(RoutingDriver); ok {
 		d.AddVariants(have.Sets, entries)
 	}
@@ -235,6 +236,22 @@ func reading(zone rota.Name, keys []rota.Key, entries []Record) provider.Reading
 				out.Sets = append(out.Sets, *s)
 				delete(sets, at)
 			}
+		}
+	}
+	return out
+}
+
+func (e *Record) excludesCNAME() bool { return e.Key.Type != rota.TypeCNAME && !e.AllowsCNAME }
+
+// RefusedAliases returns Reading.NoAlias. Records with one of the keys do not count, because rota would remove them.
+func RefusedAliases(zone rota.Name, keys []rota.Key, entries []Record) map[rota.Name]*provider.Reason {
+	asked, out := make(map[rota.Key]bool, len(keys)), map[rota.Name]*provider.Reason{}
+	for _, k := range keys {
+		asked[k] = true
+	}
+	for i := range entries {
+		if e := &entries[i]; e.excludesCNAME() && !asked[e.Key] && asked[rota.Key{Name: e.Key.Name, Type: rota.TypeCNAME}] && out[e.Key.Name] == nil {
+			out[e.Key.Name] = provider.CNAMEBeside(zone, e.Key.Name, e.Key.Type)
 		}
 	}
 	return out
@@ -364,7 +381,7 @@ func CheckUnchanged(b provider.Batch, entries []Record) error {
 		goes[c.Key()] = len(c.New.Data) == 0
 	}
 	for _, e := range entries {
-		if t := e.Key.Type; t != rota.TypeCNAME && !goes[e.Key] {
+		if t := e.Key.Type; e.excludesCNAME() && !goes[e.Key] {
 			other[e.Key.Name] = t
 		}
 	}
@@ -375,10 +392,7 @@ func CheckUnchanged(b provider.Batch, entries []Record) error {
 			return provider.ErrChanged
 		}
 		if t, beside := other[c.Key().Name]; beside && c.Key().Type == rota.TypeCNAME && len(c.New.Data) > 0 {
-			return &provider.Reason{
-				Code: provider.CodeOther, Zone: b.Zone, Name: c.Key().Name, Text: fmt.Sprintf("a CNAME cannot stand beside the %s records there (RFC 1034 §3.6.2)", t),
-				Advice: "remove those records, or use no alias and no fallback for this name",
-			}
+			return provider.CNAMEBeside(b.Zone, c.Key().Name, t)
 		}
 	}
 	return nil

@@ -82,6 +82,7 @@ func NewClient(o Options) (*Client, error) {
 			return nil, err
 		}
 		t.MaxResponseHeaderBytes = 64 << 10
+		t.MaxIdleConnsPerHost = 2 * UsualNamesAtOnce
 		o.Transport = t
 	}
 	return &Client{o: o, Server: u.Host, account: &Account{}, http: &http.Client{

@@ -15,6 +15,8 @@ import (
 
 // Record is a record as a provider has it.
 type Record struct {
+	AllowsCNAME bool // the provider takes a CNAME beside it
+
 	Key    rota.Key
 	TTL    uint32
 	Data   string // in the format of rota.RRset

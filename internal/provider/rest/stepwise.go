@@ -1,8 +1,10 @@
 package rest
 
 import (
+	"cmp"
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/rota-dns/rota/internal/provider"
@@ -21,7 +23,7 @@ type RecordEditor interface {
 	Remove(ctx context.Context, zone rota.Name, e Record) error
 }
 
-// Stepwise writes a batch record by record: first the fence, then name by name. For each name it adds the new records
+// Stepwise writes a batch record by record: first the fence, then the names, also those after one that is refused. For each name it adds the new records
 // before it removes the old ones, so the name always has records. A CNAME cannot be beside addresses, so there it
 // removes first (see replaceCNAME). An error after the fence was written is in doubt. settle is how long a list may lag
 // behind a request.
@@ -33,30 +35,47 @@ func Stepwise(ctx context.Context, d RecordEditor, settle time.Duration, b provi
 	if err := s.fence(b.Fence); err != nil {
 		return err
 	}
+	var mu sync.Mutex // guards these
 	var replaced, emptied [][]rota.Change
-	for changes := range provider.ByName(b.Changes) {
-		err := s.checkFences(b.Fence)
+	err := s.eachName(b.Fence, slices.Collect(provider.ByName(b.Changes)), func(changes []rota.Change) (err error) {
+		list := &replaced
 		switch {
-		case err != nil:
 		case slices.ContainsFunc(changes, func(c rota.Change) bool { return c.Key().Type == rota.TypeCNAME }):
-			if err = s.replaceCNAME(b.Fence, changes); replacesAll(changes) {
-				emptied = append(emptied, changes)
-			}
+			list, err = &emptied, s.replaceCNAME(b.Fence, changes)
 		case replacesAll(changes):
-			replaced, err = append(replaced, changes), DoEach(changes, s.add)
+			err = DoEach(changes, s.add)
 		default:
-			err = DoEach(changes, s.add, s.drop)
+			return DoEach(changes, s.add, s.drop)
 		}
-		if err != nil {
-			return err
+		mu.Lock()
+		defer mu.Unlock()
+		if err == nil && replacesAll(changes) {
+			*list = append(*list, changes)
 		}
+		return err
+	})
+	if err != nil {
+		return err
 	}
 	if err := s.dropReplaced(b.Fence, replaced); err != nil {
 		return err
 	}
-	s.awaitLastStep(b)
+	if s.refused == nil {
+		s.awaitLastStep(b)
+	}
 	s.restoreEmptied(b.Fence, emptied)
-	return nil
+	return s.refused
+}
+
+// eachName is EachName while the fence is ours. It notes a refused name, and returns only other errors.
+func (s *steps) eachName(fence rota.Change, names [][]rota.Change, write func([]rota.Change) error) error {
+	atOnce := 1
+	if d, ok := s.d.(ConcurrentEditor); ok {
+		atOnce = d.NamesAtOnce()
+	}
+	refused, failed := EachName(atOnce, names, func() error { return s.checkFences(fence) }, write)
+	s.refused = cmp.Or(s.refused, refused)
+	return failed
 }
 
 // restoreEmptied restores the names that replaceCNAME has left without records, because the provider reported success after an error.
@@ -120,6 +139,8 @@ type steps struct {
 	zone   rota.Name
 	held   map[rota.Key][]Record
 	looked time.Time // when the zone last had no fence of another writer
+
+	refused error // of the first name that the provider refuses
 }
 
 // checkFencesEvery limits how long a former leader continues to write after another writer has taken the zone.
@@ -206,18 +227,16 @@ func (s *steps) dropReplaced(fence rota.Change, waiting [][]rota.Change) error {
 		if err != nil {
 			return false, err
 		}
-		var late [][]rota.Change
+		var shown, late [][]rota.Change
 		for _, changes := range waiting {
-			if !hasNewRecord(now, changes) {
+			if hasNewRecord(now, changes) {
+				shown = append(shown, changes)
+			} else {
 				late = append(late, changes)
-				continue
 			}
-			if err := s.checkFences(fence); err != nil {
-				return false, err
-			}
-			if err := DoEach(changes, s.drop); err != nil {
-				return false, err
-			}
+		}
+		if err := s.eachName(fence, shown, func(changes []rota.Change) error { return DoEach(changes, s.drop) }); err != nil {
+			return false, err
 		}
 		waiting = late
 		return len(waiting) == 0, nil
@@ -261,6 +280,9 @@ func (s *steps) replaceCNAME(fence rota.Change, changes []rota.Change) error {
 		for _, c := range changes {
 			n += 2*len(s.held[c.Key()]) + len(c.New.Data)
 		}
+		if d, ok := s.d.(ConcurrentEditor); ok { // other names may use them meanwhile
+			n *= d.NamesAtOnce()
+		}
 		if err := d.CheckLimit(s.ctx, s.zone, n); err != nil {
 			return provider.InDoubt(err)
 		}
@@ -269,7 +291,7 @@ func (s *steps) replaceCNAME(fence rota.Change, changes []rota.Change) error {
 	if err := DoEach(https, s.drop); err != nil { // while the name still has its addresses
 		return err
 	}
-	now := *s
+	now := steps{d: s.d, zone: s.zone, held: s.held}
 	var cancel context.CancelFunc
 	now.ctx, cancel = context.WithTimeout(context.WithoutCancel(s.ctx), ReplaceCNAMEWithin)
 	err := DoEach(others, now.drop, now.add)

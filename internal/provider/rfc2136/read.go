@@ -32,6 +32,9 @@ func (b *Backend) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (pr
 	bounded, cancel := context.WithDeadline(ctx, end)
 	defer cancel()
 	out, err := b.readAll(bounded, zone, keys)
+	if err == nil {
+		out.NoAlias = b.refusedAliases(ctx, zone, keys)
+	}
 	if err != nil && ctx.Err() == nil && !time.Now().Before(end) {
 		return provider.Reading{}, &provider.Reason{
 			Code: provider.CodeUnreachable, Transient: true, Zone: zone, Text: fmt.Sprintf("%d RRsets could not be read within %v", len(keys), total),

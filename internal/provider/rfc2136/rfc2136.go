@@ -4,7 +4,7 @@
 // # Files
 //
 //   - The backends: rfc2136.go, nsupdate.go, servers.go
-//   - Reading: read.go, transfer.go
+//   - Reading: read.go, transfer.go, aliases.go
 //   - Writing: write.go, swap.go, updateright.go
 //   - The connection to one server: serverconn.go, exchange.go, serverclock.go
 package rfc2136
@@ -92,6 +92,8 @@ type Backend struct {
 	background sync.WaitGroup
 	transfers  transfers
 	readLimit  func(keys int) time.Duration // time limit of one Read
+
+	noAlias sync.Map // *provider.Reason by rota.Name; see refusedAliases
 }
 
 // New checks the options. It opens no connection.

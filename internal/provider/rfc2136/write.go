@@ -2,7 +2,6 @@ package rfc2136
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/miekg/dns"
@@ -130,9 +129,12 @@ func update(batch provider.Batch) (*dns.Msg, int, error) {
 // CheckNewCNAMEs returns an error if a name with a new CNAME would keep other records. Servers would accept the
 // UPDATE, remove the addresses and silently ignore the CNAME (RFC 2136 §3.4.2.2).
 func (b *Backend) CheckNewCNAMEs(ctx context.Context, zone rota.Name, changes []rota.Change) error {
+	goes := func(k rota.Key) bool {
+		return slices.ContainsFunc(changes, func(c rota.Change) bool { return c.Key() == k && len(c.New.Data) == 0 })
+	}
 	for _, c := range changes {
 		if c.Key().Type == rota.TypeCNAME && len(c.New.Data) > 0 && len(c.Old.Data) == 0 {
-			if err := b.checkNewCNAME(ctx, zone, c.Key().Name, changes); err != nil {
+			if err := b.checkNewCNAME(ctx, zone, c.Key().Name, typesBesideCNAME, goes); err != nil {
 				return err
 			}
 		}
@@ -140,21 +142,16 @@ func (b *Backend) CheckNewCNAMEs(ctx context.Context, zone rota.Name, changes []
 	return nil
 }
 
-// checkNewCNAME asks for the other records of a name. BIND, Knot and PowerDNS return all of them for ANY over TCP.
+// typesBesideCNAME finds the other records of a name. BIND, Knot and PowerDNS return all of them for ANY over TCP.
 // Other servers return only some (RFC 8482), so the usual types are asked for one by one.
-func (b *Backend) checkNewCNAME(ctx context.Context, zone, name rota.Name, changes []rota.Change) error {
-	reason := func(t rota.Type) error {
-		return &provider.Reason{
-			Code: provider.CodeOther, Zone: zone, Name: name, Text: fmt.Sprintf("a CNAME cannot stand beside the %s records there (RFC 1034 §3.6.2)", t),
-			Advice: "remove those records, or use no alias and no fallback for this name",
-		}
-	}
+var typesBesideCNAME = []rota.Type{
+	rota.Type(dns.TypeANY), rota.TypeTXT, rota.TypeMX, rota.TypeSRV, rota.TypePTR, rota.TypeA, rota.TypeAAAA, rota.TypeHTTPS, rota.Type(dns.TypeCAA),
+}
+
+// checkNewCNAME returns an error if a name has records of these types that stay.
+func (b *Backend) checkNewCNAME(ctx context.Context, zone, name rota.Name, types []rota.Type, goes func(rota.Key) bool) error {
 	if name == zone {
-		return reason(rota.TypeSOA)
-	}
-	const typeHTTPS, typeCAA = rota.Type(dns.TypeHTTPS), rota.Type(dns.TypeCAA)
-	types := []rota.Type{
-		rota.Type(dns.TypeANY), rota.TypeTXT, rota.TypeMX, rota.TypeSRV, rota.TypePTR, rota.TypeA, rota.TypeAAAA, typeHTTPS, typeCAA,
+		return provider.CNAMEBeside(zone, name, rota.TypeSOA)
 	}
 	for _, t := range types {
 		q := query(name, t)
@@ -172,11 +169,8 @@ func (b *Backend) checkNewCNAME(ctx context.Context, zone, name rota.Name, chang
 			case dns.TypeRRSIG, dns.TypeNSEC, dns.TypeCNAME, dns.TypeHINFO:
 				continue // allowed beside a CNAME, or the answer to ANY by RFC 8482
 			}
-			goes := slices.ContainsFunc(changes, func(c rota.Change) bool {
-				return c.Key() == rota.Key{Name: name, Type: at} && len(c.New.Data) == 0
-			})
-			if !goes {
-				return reason(at)
+			if !goes(rota.Key{Name: name, Type: at}) {
+				return provider.CNAMEBeside(zone, name, at)
 			}
 		}
 	}
