@@ -75,8 +75,10 @@ func (g *gdnsdFile) convert(root *tree) error {
 	if listen != nil {
 		dns.add("listen", listen, "")
 	}
+	first := map[string]int{} // zones by their text: parked domains often share one file
 	for _, z := range zones {
-		out.add(z.name, object{{"ttl", span(time.Duration(z.ttl) * time.Second), ""}, {"records", block(z.static), ""}}, "")
+		text := fmt.Sprintln(z.ttl, strings.Join(z.static, "\n"))
+		out.addOnce(first, text, "zone", field{z.name, object{{"ttl", span(time.Duration(z.ttl) * time.Second), ""}, {"records", block(z.static), ""}}, ""})
 		for _, name := range z.foreign {
 			g.doc.loseOne(name, "the records of names outside their zone are left out, because resolvers ask another zone for them")
 		}

@@ -8,6 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -108,5 +109,27 @@ func TestGeoipWithTooManyOrders(t *testing.T) {
 	}
 	if len(got.Sites) > rota.MaxPlaces || served != 2001 || !strings.Contains(strings.Join(r.Notes, ""), "first 3 sites") {
 		t.Errorf("%d sites serve %d entries: %q", len(got.Sites), served, r.Notes)
+	}
+}
+
+func TestEqualZonesAreWrittenOnce(t *testing.T) {
+	zone := "@ SOA ns1.example.net. hostmaster.example.net. 1 2h 30m 3d 15m\n@ NS ns1.example.net.\nwww DYNA multifo!web\n"
+	for i := range 100 {
+		zone += fmt.Sprintf("t%d TXT \"%s\"\n", i, strings.Repeat("x", 240))
+	}
+	in := gdnsdInput("plugins={multifo={web={a=192.0.2.1 b=192.0.2.2}}}", zone)
+	in.Files = func(folder string) (files []string, _ error) {
+		for i := range 740 {
+			files = append(files, fmt.Sprintf("%s/parked%d.org", folder, i))
+		}
+		return files, nil
+	}
+	r, err := Convert("gdnsd", in)
+	if err != nil || len(r.Config) > 200<<10 {
+		t.Fatalf("%d bytes, %v", len(r.Config), err)
+	}
+	c, err := config.Parse("rota.yaml", r.Config, config.Options{NoSecrets: true})
+	if err != nil || len(c.DNS.Zones) != 740 || c.Services.Len() != 740 {
+		t.Fatal(err)
 	}
 }

@@ -50,15 +50,9 @@ func (g *gdnsdFile) services(zones []*gdnsdZone, answers map[string]*gdnsdAnswer
 				z.static = append(z.static, fmt.Sprintf("%s. %d %s %s", plainZoneText(r.name), r.most, h.recordType(), plainZoneText(h.address)))
 				continue
 			}
-			var service value = g.service(a, r)
+			service := g.service(a, r)
 			text, _ := flow(service)
-			if i, again := first[text]; again {
-				name := "service" + strconv.Itoa(i+1)
-				out[i].value, service = anchored{name, service}, scalar("*"+name)
-			} else {
-				first[text] = len(out)
-			}
-			out.add(r.name, service, r.kind+" "+r.source())
+			out.addOnce(first, text, "service", field{r.name, service, r.kind + " " + r.source()})
 		}
 	}
 	return out

@@ -54,6 +54,17 @@ func (o *object) add(key string, v value, comment string) {
 	*o = append(*o, field{key, v, comment})
 }
 
+// addOnce adds a field. If an earlier one has the same text, it gets an anchor that begins with kind, and this one repeats it. first has the positions of the texts.
+func (o *object) addOnce(first map[string]int, text, kind string, f field) {
+	if i, again := first[text]; again {
+		name := kind + strconv.Itoa(i+1)
+		(*o)[i].value, f.value = anchored{name, f.value}, scalar("*"+name)
+	} else {
+		first[text] = len(*o)
+	}
+	*o = append(*o, f)
+}
+
 // arguments returns the input as it is typed in a shell.
 func (s *source) arguments() string {
 	names := slices.Clone(s.inputs)
