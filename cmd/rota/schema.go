@@ -32,7 +32,7 @@ func newOpenapiCommand(ui *console, version string) *cobra.Command {
 	return &cobra.Command{
 		Use: "openapi", Short: "Print the API's OpenAPI 3.1 document", Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			b, err := api.OpenAPI(version)
+			b, err := api.OpenAPI(version, build.DefinitionSchemas)
 			if err != nil {
 				return err
 			}

@@ -80,6 +80,9 @@ type Options struct {
 	// Definition returns an endpoint, or with "" the service, as requests have written it, without secrets.
 	Definition func(a *state.Added, endpoint string) json.RawMessage
 
+	// DefinitionSchemas is config.DefinitionSchemas. Nil: the OpenAPI document allows any object.
+	DefinitionSchemas func(prefix string) map[string]any
+
 	// Locations returns the GeoIP database of this node; nil, or a nil result: it has none.
 	Locations func() *clients.Locations
 
@@ -227,9 +230,9 @@ func newServer(o Options) (*Server, error) {
 	return s, nil
 }
 
-// OpenAPI returns the OpenAPI 3.1 document of the API as JSON, for a version of rota.
-func OpenAPI(version string) ([]byte, error) {
-	s, err := newServer(Options{Version: version})
+// OpenAPI returns the OpenAPI 3.1 document of the API as JSON, for a version of rota. schemas is Options.DefinitionSchemas.
+func OpenAPI(version string, schemas func(prefix string) map[string]any) ([]byte, error) {
+	s, err := newServer(Options{Version: version, DefinitionSchemas: schemas})
 	if err != nil {
 		return nil, err
 	}

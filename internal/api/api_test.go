@@ -706,7 +706,7 @@ func TestHealth(t *testing.T) {
 }
 
 func TestOpenAPI(t *testing.T) {
-	b, err := OpenAPI("v1")
+	b, err := OpenAPI("v1", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -726,7 +726,7 @@ func TestOpenAPI(t *testing.T) {
 			t.Errorf("schema %s is named and not there", m[1])
 		}
 	}
-	if again, _ := OpenAPI("v1"); string(again) != string(b) {
+	if again, _ := OpenAPI("v1", nil); string(again) != string(b) {
 		t.Error("two runs give two documents")
 	}
 }

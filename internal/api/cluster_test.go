@@ -274,7 +274,7 @@ func TestSnapshots(t *testing.T) {
 		}
 	}
 	<-s.admin.costly
-	if b, err := OpenAPI("v1"); err != nil || strings.Count(string(b), `"`+octetStream+`": {`) != 2 {
+	if b, err := OpenAPI("v1", nil); err != nil || strings.Count(string(b), `"`+octetStream+`": {`) != 2 {
 		t.Errorf("the document does not say that a snapshot is octets: %v", err)
 	}
 	if v := decode[ClusterVerification](t, get(s, "/api/v1/cluster/verify")); v.OK || len(v.Problems) != 1 || len(v.Members) != 1 {

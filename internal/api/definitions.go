@@ -92,7 +92,7 @@ type changeOutput struct {
 func (s *Server) definitionRoutes(a huma.API) {
 	d := &definitions{s.o.Source, s.Writer.takesOrders, s.o.ChangeService, s.o.Definition}
 	register(s, a, route{http.MethodGet, DefinitionsPath, "list-definitions", auth.AccessKnown, "What the API has added, and who did", nil}, d.list)
-	text := &huma.Schema{Type: huma.TypeString}
+	text, bodyOf := &huma.Schema{Type: huma.TypeString}, s.addDefinitionSchemas(a.OpenAPI().Components.Schemas.Map())
 	for _, x := range []struct {
 		path, what, body string
 		params           []*huma.Param
@@ -120,7 +120,7 @@ func (s *Server) definitionRoutes(a huma.API) {
 		// Only now, so that huma does not read the body.
 		described := &huma.RequestBody{Description: x.body, Required: x.params == nil, Content: map[string]*huma.MediaType{}}
 		for _, t := range definitionTypes {
-			described.Content[t] = &huma.MediaType{Schema: &huma.Schema{Type: huma.TypeObject, AdditionalProperties: true}}
+			described.Content[t] = &huma.MediaType{Schema: bodyOf(x.what)}
 		}
 		path := a.OpenAPI().Paths[put.Path]
 		path.Put = new(*path.Put)
@@ -128,6 +128,21 @@ func (s *Server) definitionRoutes(a huma.API) {
 		put.Responses["201"] = &huma.Response{Description: "Created", Content: put.Responses["200"].Content}
 		get.Responses["304"] = &huma.Response{Description: "Not Modified"}
 	}
+}
+
+// addDefinitionSchemas adds the schemas of the configuration to those of the API, and returns a function that refers to one.
+func (s *Server) addDefinitionSchemas(all map[string]*huma.Schema) func(name string) *huma.Schema {
+	const group, prefix = "config.", "#/components/schemas/config."
+	if s.o.DefinitionSchemas == nil {
+		return func(string) *huma.Schema { return &huma.Schema{Type: huma.TypeObject, AdditionalProperties: true} }
+	}
+	for name, schema := range s.o.DefinitionSchemas(prefix) {
+		var keys map[string]any
+		text, _ := json.Marshal(schema) // a test reads the result
+		_ = json.Unmarshal(text, &keys)
+		all[group+name] = &huma.Schema{Extensions: keys}
+	}
+	return func(name string) *huma.Schema { return &huma.Schema{Ref: prefix + name} }
 }
 
 // parse returns what a request is about, if its caller may use that name.

@@ -2,6 +2,7 @@ package config
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -19,9 +20,20 @@ func Schema(o Options) []byte {
 	return w.document(grammar(w.checks, o.Publishers, o.Receivers), "rota", "Configuration of rota, DNS load balancing and failover.")
 }
 
+// DefinitionSchemas returns the schemas of what requests to the API write, by the names "service" and "endpoint", and those that they refer to. A reference is
+// prefix and a name.
+func DefinitionSchemas(o Options, prefix string) map[string]any {
+	w := &schemaWriter{checks: newCheckFormat(o.Checks), defs: map[string]*jsonschema.Schema{}, prefix: prefix, literal: true}
+	out := map[string]any{"service": w.object(serviceKeys), "endpoint": w.object(endpointKeys)}
+	for name, s := range w.defs {
+		out[name] = cmp.Or[any](out[name], s)
+	}
+	return out
+}
+
 // document writes the schema of a whole file.
 func (w *schemaWriter) document(format object, name, description string) []byte {
-	w.defs = map[string]*jsonschema.Schema{}
+	w.defs, w.prefix = map[string]*jsonschema.Schema{}, "#/$defs/"
 	root := w.object(format.fields)
 	root.Schema = "https://json-schema.org/draft/2020-12/schema"
 	root.ID = schemaBase + name + ".schema.json"
@@ -42,7 +54,8 @@ func (w *schemaWriter) document(format object, name, description string) []byte 
 type schemaWriter struct {
 	checks  *checkFormat
 	defs    map[string]*jsonschema.Schema
-	literal bool // the format has no variables
+	prefix  string // of references
+	literal bool   // the format has no variables
 }
 
 func (w *schemaWriter) of(s shape) *jsonschema.Schema {
@@ -101,7 +114,7 @@ func (w *schemaWriter) named(name string, write func() *jsonschema.Schema) *json
 		w.defs[name] = &jsonschema.Schema{}
 		*w.defs[name] = *write()
 	}
-	return &jsonschema.Schema{Ref: "#/$defs/" + name}
+	return &jsonschema.Schema{Ref: w.prefix + name}
 }
 
 func (w *schemaWriter) object(fields []field) *jsonschema.Schema {

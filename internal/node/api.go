@@ -58,7 +58,7 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 		Backups:       backups{n.requests, n.dir},
 		WhatIf:        n.whatIf,
 		ChangeService: n.requests.change,
-		Definition:    config.DefinitionOf,
+		Definition:    config.DefinitionOf, DefinitionSchemas: build.DefinitionSchemas,
 		Ready:         n.ready,
 		Frozen:        n.freeze.current,
 		Answered:      n.freeze.answeredState,

@@ -420,7 +420,7 @@ func (r *replica) standbyAPI(ctx context.Context) (*api.Server, error) {
 		Frozen:   r.freeze.current, Answered: r.answeredState, Freeze: r.freeze.freeze, Thaw: r.freeze.thaw,
 		Say:        func(context.Context, state.EndpointReport) error { return notLeading() },
 		Config:     func() []byte { return r.current.config().WithAdded(r.State()).Effective() },
-		Definition: config.DefinitionOf,
+		Definition: config.DefinitionOf, DefinitionSchemas: build.DefinitionSchemas,
 		ChangeService: func(context.Context, state.ServiceRequest) (state.ServiceResult, error) {
 			return state.ServiceResult{}, notLeading()
 		},

@@ -137,3 +137,8 @@ func Commit() string {
 	}
 	return ""
 }
+
+// DefinitionSchemas is config.DefinitionSchemas with all kinds of checks.
+func DefinitionSchemas(prefix string) map[string]any {
+	return config.DefinitionSchemas(WithKinds(config.Options{}), prefix)
+}
