@@ -120,7 +120,7 @@ func (s *Server) definitionRoutes(a huma.API) {
 		// Only now, so that huma does not read the body.
 		described := &huma.RequestBody{Description: x.body, Required: x.params == nil, Content: map[string]*huma.MediaType{}}
 		for _, t := range definitionTypes {
-			described.Content[t] = &huma.MediaType{Schema: bodyOf(x.what)}
+			described.Content[t] = &huma.MediaType{Schema: bodyOf("request." + x.what)}
 		}
 		path := a.OpenAPI().Paths[put.Path]
 		path.Put = new(*path.Put)

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"net/netip"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -21,9 +20,8 @@ type Publisher struct {
 	MinTTL     uint32        // seconds; what is wanted with less is published with this
 	Zones      []rota.Name   // that it keeps, sorted; empty: found by asking
 	Proof      Proof
-	Proxies    []netip.Prefix // as in settings.PublisherKind
-	User       string         // who its programs run as; empty: who rota runs as
-	Keys       []Key          // TSIG: the one that signs, and an older one for servers that do not know it yet; empty: unsigned
+	User       string // who its programs run as; empty: who rota runs as
+	Keys       []Key  // TSIG: the one that signs, and an older one for servers that do not know it yet; empty: unsigned
 
 	Settings settings.Publisher // that only publishers of this type have; internal/provider/all makes a backend of them
 }

@@ -91,8 +91,7 @@ func (b *publisherBuilder) reader(p *publisher, n *syntax.Node, at syntax.Place)
 // newPublisher returns a publisher with the defaults of its kind.
 func newPublisher(k settings.PublisherKind) *publisher {
 	return &publisher{kind: k, Publisher: Publisher{
-		Proxies: k.Proxies,
-		Type:    k.Type, MinGap: cmp.Or(k.MinGap, defaultMinGap), ReadEvery: cmp.Or(k.ReadEvery, defaultReadEvery),
+		Type: k.Type, MinGap: cmp.Or(k.MinGap, defaultMinGap), ReadEvery: cmp.Or(k.ReadEvery, defaultReadEvery),
 		MaxRecords: cmp.Or(k.MaxRecords, defaultMaxRecords), MinTTL: k.MinTTL, Proof: DefaultProof(), Settings: k.New(),
 	}}
 }

@@ -2,7 +2,6 @@ package config
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -20,13 +19,17 @@ func Schema(o Options) []byte {
 	return w.document(grammar(w.checks, o.Publishers, o.Receivers), "rota", "Configuration of rota, DNS load balancing and failover.")
 }
 
-// DefinitionSchemas returns the schemas of what requests to the API write, by the names "service" and "endpoint", and those that they refer to. A reference is
+// DefinitionSchemas returns the schemas of what requests to the API write, by the names "request.service" and "request.endpoint", and those that they refer to. A reference is
 // prefix and a name.
 func DefinitionSchemas(o Options, prefix string) map[string]any {
 	w := &schemaWriter{checks: newCheckFormat(o.Checks), defs: map[string]*jsonschema.Schema{}, prefix: prefix, literal: true}
-	out := map[string]any{"service": w.object(serviceKeys), "endpoint": w.object(endpointKeys)}
+	whole, one := w.object(service().fields), w.object(endpointKeys)
+	for _, s := range []*jsonschema.Schema{whole, one} { // a service may keep its endpoints, and the path has the address
+		s.Required, s.AnyOf, s.OneOf = nil, nil, nil
+	}
+	out := map[string]any{"request.service": whole, "request.endpoint": one}
 	for name, s := range w.defs {
-		out[name] = cmp.Or[any](out[name], s)
+		out[name] = s
 	}
 	return out
 }

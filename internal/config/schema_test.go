@@ -2,6 +2,7 @@ package config
 
 import (
 	"encoding/json"
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -269,3 +270,30 @@ services:
     ttl: 1h
     publish: [keys, ns, kns, pdns, autodns, dynu, do, cf, r53, keyed, desec, hook, script, simple, edns, file, mock, mocked]
 `
+
+func TestDefinitionSchemas(t *testing.T) {
+	all := DefinitionSchemas(options(nil), "#/$defs/")
+	for _, c := range []struct {
+		what, body string
+		valid      bool
+	}{
+		{"service", `{"endpoints": ["192.0.2.10", {"address": "192.0.2.11", "weight": 2}], "check": "https://{}/health", "interval": "5s"}`, true},
+		{"service", `{"ttl": "30s"}`, true},
+		{"service", `{"tll": "30s"}`, false},
+		{"endpoint", `{"weight": 2}`, true},
+	} {
+		var schema jsonschema.Schema
+		var body any
+		text, _ := json.Marshal(map[string]any{"$ref": "#/$defs/request." + c.what, "$defs": all})
+		if err := errors.Join(json.Unmarshal(text, &schema), json.Unmarshal([]byte(c.body), &body)); err != nil {
+			t.Fatal(err)
+		}
+		resolved, err := schema.Resolve(nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := resolved.Validate(body); (err == nil) != c.valid {
+			t.Errorf("%s: %v", c.body, err)
+		}
+	}
+}

@@ -184,12 +184,12 @@ func (b *siteBuilder) servesAll(v *rota.Service, at syntax.Place, what string) {
 		}
 	}
 	if !v.Policy.Stay && len(sites) > 1 {
-		b.wantsSecondSite(sites)
+		b.wantsSecondSite(v, sites, at, what)
 	}
 }
 
-// wantsSecondSite warns if some clients may use only one of the sites of a service. The warning is the same for each service, so that it is shown once.
-func (b *siteBuilder) wantsSecondSite(sites map[string]bool) {
+// wantsSecondSite warns if some clients may use only one of the sites of a service.
+func (b *siteBuilder) wantsSecondSite(v *rota.Service, sites map[string]bool, at syntax.Place, what string) {
 	once, twice := new(big.Int), new(big.Int)
 	for site := range sites {
 		places := b.placesOf(siteUse{site: site})
@@ -197,8 +197,9 @@ func (b *siteBuilder) wantsSecondSite(sites map[string]bool) {
 		once.Or(once, places)
 	}
 	for p := range b.siteMap.Places() {
-		if own := b.siteMap.SitesOf(p); len(own) > 0 && once.Bit(int(p)) == 1 && twice.Bit(int(p)) == 0 {
-			b.Warn(b.defined[own[0]].At, "add another site to its next", "site %q: its clients have no second site, because a site that serves only networks takes other clients only through next", own[0])
+		if own := b.siteMap.SitesOf(p); len(own) > 0 && once.Bit(int(p)) == 1 && twice.Bit(int(p)) == 0 && b.siteMap.PlaceIn(v, p) == p {
+			b.Warn(at, "add one of its other sites to sites."+own[0]+".next", "%s has no second site for the clients of %s: its other sites serve only networks", what, b.siteMap.Name(p))
+			return
 		}
 	}
 }

@@ -216,11 +216,11 @@ func TestSteeringWarnings(t *testing.T) {
 		{"", staticRecord, staticRecord + `\n@ MX 1 mail\n@ MX 2 www\n@ MX 3 .`, "cdn.example.org", "'*.example.org'"},
 		{"", staticRecord, "load HTTPS 1 . alpn=h2"},
 		{"", staticRecord, "mail HTTPS 1 . ipv4hint=192.0.2.4"},
-		{"", "records: {https: {alpn", "x-records: {https: {alpn"},                                           // weights count within a site
-		{"", "[{address: 192.0.2.1", "[{address: '2001:db8::1', site: lon}, {address: h.example.net"},        // a host name may have IPv6
-		{"", "nodes: false, ", "", "[west, east]", "[west, node2]"},                                          // a file does not know all nodes
-		{"", "geoip: country.mmdb", "geoip: {}", "europe, NO, us-ca, ", "", "GB, ", "", "{https: {}}", "{}"}, // networks need no database
-		{"", "ecs: true, geoip: country.mmdb, ", "", "[dns, other]", "other", "load.example.org", "x-load"},  // nor do publishers
+		{"", "records: {https: {alpn", "x-records: {https: {alpn"},                                                                                    // weights count within a site
+		{"", "[{address: 192.0.2.1", "[{address: '2001:db8::1', site: lon}, {address: h.example.net"},                                                 // a host name may have IPv6
+		{"", "nodes: false, ", "", "[west, east]", "[west, node2]"},                                                                                   // a file does not know all nodes
+		{"has no second site for the clients of fra", "geoip: country.mmdb", "geoip: {}", "europe, NO, us-ca, ", "", "GB, ", "", "{https: {}}", "{}"}, // networks need no database
+		{"", "ecs: true, geoip: country.mmdb, ", "", "[dns, other]", "other", "load.example.org", "x-load"},                                           // nor do publishers
 	} {
 		t.Run(c[0], func(t *testing.T) {
 			if got := parse(t, edited(t, c[1:]...), steeredFiles()).Warnings; len(got) != min(len(c[0]), 1) || !strings.Contains(said(got), c[0]) {
@@ -254,7 +254,7 @@ func TestSteeringAtOtherPublishers(t *testing.T) {
 	for _, c := range [][]string{
 		{"both site and routing"},
 		{"cannot answer by client: pick: sticky", ", site: lon", "", "stay: true", "pick: sticky"},
-		{"policy.balance has no effect", ", site: lon", "", ", pick: sticky}", "}\n    publish: other"},
+		{"policy.balance has no effect", ", site: lon", "", ", pick: sticky}", "}\n    publish: other", "answers: 1, ", ""},
 		{`publisher "other" does not get the HTTPS record`, ", site: lon", ""},
 		{`site "lab": publisher "other" cannot answer by 10.0.0.0/8`, ", site: lon", "", "cdn.example.org:", "example.com:\n    zone: example.com\n    publish: other"},
 		{"sites name 100 regions", ", site: lon", "", "europe, NO, us-ca", strings.Join(regions, ", ")},

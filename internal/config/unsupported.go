@@ -1,9 +1,11 @@
 package config
 
 import (
+	"net/netip"
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
 // needsChoice returns the settings of a service that need a choice for each query. weights and place say what the DNS in question can choose by.
@@ -53,6 +55,14 @@ func takesTurns(v *rota.Service) bool {
 		}
 	}
 	return false
+}
+
+// Proxies returns the addresses with which the DNS of the publisher answers for names that it proxies, or nil.
+func (p *Publisher) Proxies() []netip.Prefix {
+	if s, ok := p.Settings.(settings.Proxying); ok {
+		return s.Proxies()
+	}
+	return nil
 }
 
 // Lost returns the settings of a service that have no effect in the DNS of the publisher.

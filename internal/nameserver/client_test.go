@@ -421,7 +421,10 @@ func TestStickyFamiliesAtOneSite(t *testing.T) {
 	for i, site := range []string{"a", "b", "c", "a", "b"} {
 		www.Endpoints[i].Site = site
 	}
-	s := serverOf(t, steering(t, "", www))
+	o := steering(t, "", www)
+	st := o.State()
+	o.State = fixed(apply(t, st, state.Event{Index: st.Index() + 1, At: st.At(), Kind: state.EventLead, Lead: &state.Lead{Node: "n1", Term: 1, Format: rota.NewestFormat}}))
+	s := serverOf(t, o)
 	diff(t, "IPv4", answersOfNetworks(t, s), before)
 	for _, s := range []*Server{s, restartedFrom(t, written(t, journalOf(t, s)))} {
 		pairs := map[string]bool{}
@@ -452,6 +455,7 @@ func TestSpill(t *testing.T) {
 			checkShares(t, answersOfNetworks(t, s), map[string]int{"192.0.2.1 /24": percent, "192.0.2.3 /24": 100 - percent})
 		}
 	}
+	st = apply(t, st, state.Event{Index: st.Index() + 1, At: st.At(), Kind: state.EventLead, Lead: &state.Lead{Node: "n1", Term: 1, Format: rota.NewestFormat}})
 	spills := []rota.Spill{{Place: "c", From: []string{"c"}, To: []string{"a"}, Percent: 30}, {Place: "c", From: []string{"c"}, To: []string{"b"}, Percent: 50}}
 	st = apply(t, st, state.Event{Index: st.Index() + 1, At: st.At(), Kind: state.EventLoad, Balances: []rota.Balance{{Service: www.Name, By: "cpu", Spills: spills}}})
 	s.Refresh()

@@ -146,7 +146,8 @@ func (f *dnsExpectations) subjects(st *state.State, now *activeConfig) []witness
 			}
 			if ok && !w.Unproven { // an endpoint that was never up need not be in the answers
 				byZone[zone] = append(byZone[zone], witness.Expect{
-					Key: w.Set.Key(), TTL: w.Set.TTL, Data: w.Set.Data, Drop: w.Drop, Some: w.Set.Variants != nil, Proxies: p.Proxies,
+					Key: w.Set.Key(), TTL: w.Set.TTL, Data: w.Set.Data, Drop: w.Drop, Some: w.Set.Variants != nil,
+					Proxies: p.Proxies(), AtApex: w.Set.Name == zone,
 					Known: slices.Concat(possibleAnswers(st.Service(w.Service)), f.last[publishedKey{p.Name, w.Set.Key()}].Data),
 				})
 			}
@@ -157,7 +158,7 @@ func (f *dnsExpectations) subjects(st *state.State, now *activeConfig) []witness
 			}
 			out = append(out, witness.Subject{
 				Publisher: p.Name, Zone: zone, Servers: p.Proof.Servers, Origins: p.Primaries(), Resolvers: p.Proof.Resolvers,
-				Within: p.Proof.Within, Every: p.Proof.Every, Expects: byZone[zone], Proxies: p.Proxies,
+				Within: p.Proof.Within, Every: p.Proof.Every, Expects: byZone[zone], Proxies: p.Proxies(),
 			})
 		}
 	}

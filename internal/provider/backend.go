@@ -106,6 +106,33 @@ type Batch struct {
 	Zone    rota.Name
 	Fence   rota.Change // of FenceKey(Zone); New has no data if the zone is released
 	Changes []rota.Change
+
+	// Subject returns the name that a change belongs to: a record of ownership belongs to that of its RRset. Nil: each belongs to its own.
+	Subject func(rota.Key) rota.Name `json:"-"`
+}
+
+// BySubject returns the changes in groups that do not depend on each other.
+func (b Batch) BySubject() [][]rota.Change {
+	if b.Subject == nil {
+		return slices.Collect(ByName(b.Changes))
+	}
+	return slices.Collect(GroupNeighbors(b.Changes, func(c rota.Change) rota.Name { return b.Subject(c.Key()) }))
+}
+
+// SplitRefused returns the changes that were written although some names were refused, and the group of each refusal.
+func (b Batch) SplitRefused(refusals []*Reason) (written []rota.Change, refused map[*Reason][]rota.Change) {
+	refused = map[*Reason][]rota.Change{}
+	for _, group := range b.BySubject() {
+		i := slices.IndexFunc(refusals, func(r *Reason) bool {
+			return slices.ContainsFunc(group, func(c rota.Change) bool { return c.Key().Name == r.Name })
+		})
+		if i >= 0 {
+			refused[refusals[i]] = group
+		} else {
+			written = append(written, group...)
+		}
+	}
+	return written, refused
 }
 
 // ErrChanged means that the fence or an RRset has changed since it was read. Nothing was written.

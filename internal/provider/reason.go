@@ -162,3 +162,19 @@ func (r *Reason) MayBeAboutNames() bool {
 
 // RefusesName reports whether the DNS refuses one name for now, and may take others.
 func (r *Reason) RefusesName() bool { return r.Name != "" && !r.Transient && r.MayBeAboutNames() }
+
+// NamesRefused is the error of a Write without a transaction that has written all other names.
+type NamesRefused []*Reason
+
+func (e NamesRefused) Error() string { return e[0].Error() }
+
+// Unwrap lets ReasonOf find the first one.
+func (e NamesRefused) Unwrap() error { return e[0] }
+
+// OrNil returns nil if no name was refused.
+func (e NamesRefused) OrNil() error {
+	if len(e) == 0 {
+		return nil
+	}
+	return e
+}

@@ -27,6 +27,8 @@ func (l *limiter) explainRemovals(planned []rota.Change) {
 		case r.key.Type != rota.TypeA && r.key.Type != rota.TypeAAAA, !l.safety(r.key.Name).CountsCauses(), !l.name(r.key.Name).served:
 		case l.name(r.key.Name).byAlias && (m == nil || m.Cause == selection.CauseRemoved || m.Alias != ""):
 			l.explained[r] = true
+		case m != nil && m.Step == selection.StepLimit && l.state.Service(r.key.Name).IsBalanced(): // a less loaded one has its place
+			l.explained[r] = true
 		case m == nil, m.Cause == selection.CauseRemoved:
 			byConfiguration, removedAddresses[r.data] = append(byConfiguration, r), true
 		case m.Cause.Origin() == selection.ByHealth, m.Cause.Origin() == selection.ByPreference:

@@ -285,15 +285,18 @@ func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start
 		}
 		part := todo[0]
 		todo = todo[1:]
-		before := z.fence.Seq
 		n, err := z.transact(ctx, part, start)
-		if err != nil && z.fence.Seq != before && provider.ReasonOf(err).RefusesName() { // the backend has written the other names
-			r := z.reasonOf(err)
-			r.Name = g.subject(rota.Key{Name: r.Name, Type: rota.TypeTXT})
-			if own := slices.DeleteFunc(slices.Clone(part), func(c rota.Change) bool { return g.subject(c.Key()) != r.Name }); len(own) > 0 {
-				z.refuse(g.unitOf(own[0]), own, r, z.o.MaxBackoff/2)
-				names, err = append(names, r), nil
+		if refusals, ok := errors.AsType[provider.NamesRefused](err); ok {
+			_, refused := provider.Batch{Changes: part[:n], Subject: g.subject}.SplitRefused(refusals)
+			for _, given := range refusals {
+				if own := refused[given]; own != nil {
+					r := *z.reasonOf(given)
+					r.Name, r.InDoubt = g.subject(own[0].Key()), false
+					names = append(names, &r)
+					z.refuse(g.unitOf(own[0]), own, &r, z.o.MaxBackoff/2)
+				}
 			}
+			err = nil
 		}
 		switch {
 		case err == nil:
@@ -367,6 +370,7 @@ func (z *zone) transact(ctx context.Context, changes []rota.Change, start time.T
 	next := z.fence.Next()
 	n, err := z.send(ctx, provider.Batch{
 		Zone: z.name, Fence: rota.Change{Old: z.fenceRecord(z.fence), New: z.fenceRecord(next)}, Changes: changes,
+		Subject: z.o.registry(z.name).subject,
 	})
 	if err == nil {
 		z.markWritten(changes[:n], next, start)
@@ -397,6 +401,9 @@ func (z *zone) transact(ctx context.Context, changes []rota.Change, start time.T
 		}
 		z.lateWritesSince = time.Now()
 		z.inDoubt = z.inDoubt || z.o.Backend.Capabilities().Fence == provider.FenceServer // then the next change of the fence ends the later steps
+		if refusals, ok := errors.AsType[provider.NamesRefused](err); ok {
+			return n, refusals
+		}
 		r := *provider.ReasonOf(err)
 		r.InDoubt = false
 		return n, &r
@@ -410,7 +417,7 @@ func (z *zone) transact(ctx context.Context, changes []rota.Change, start time.T
 		return n, provider.ErrChanged
 	}
 	z.markInDoubt(changes[:n], start)
-	return n, err
+	return n, provider.ReasonOf(err)
 }
 
 // markWritten stores changes that the server has accepted.

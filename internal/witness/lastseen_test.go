@@ -86,7 +86,7 @@ func TestProxiedAnswers(t *testing.T) {
 		{nil, []string{foreign}, true, true}, // a fallback at the apex
 		{nil, []string{dead}, true, false},
 	} {
-		e := Expect{Key: rota.Key{Type: rota.TypeA}, Data: c.want, Known: []string{own, dead}}
+		e := Expect{Key: rota.Key{Type: rota.TypeA}, Data: c.want, Known: []string{own}, Drop: []string{dead}, AtApex: true}
 		if c.proxies {
 			e.Proxies = []netip.Prefix{netip.MustParsePrefix("104.16.0.0/13")}
 		}

@@ -234,7 +234,7 @@ func (e *Expect) isProxied(a Answer) bool {
 	return !slices.ContainsFunc(a.Data, func(d string) bool {
 		address, err := netip.ParseAddr(d)
 		isProxy := slices.ContainsFunc(e.Proxies, func(p netip.Prefix) bool { return p.Contains(address) })
-		return err != nil || slices.Contains(e.Known, d) || len(e.Data) > 0 && !isProxy
+		return err != nil || slices.Contains(e.Known, d) || slices.Contains(e.Drop, d) || !isProxy && (len(e.Data) > 0 || !e.AtApex)
 	})
 }
 

@@ -78,6 +78,7 @@ type Expect struct {
 	Known []string
 	// Proxies has the addresses with which the provider answers for names that it proxies.
 	Proxies []netip.Prefix
+	AtApex  bool // with Proxies: the provider answers for a CNAME there with the addresses of its target
 }
 
 // Change is a changed RRset.

@@ -345,11 +345,11 @@ func (a *driver) Commit(ctx context.Context, b provider.Batch, held []rest.Recor
 			_ = w.send(ctx, k, w.listed(k)) // a set that nobody may write, such as a locked one, must not stop the others
 		}
 	}
-	refused, failed := rest.EachName(azureNamesAtOnce, slices.Collect(provider.ByName(b.Changes)), nil, func(changes []rota.Change) error { return w.name(ctx, changes) })
-	if err := cmp.Or(failed, refused); err != nil {
-		return provider.InDoubt(err)
+	refused, failed := rest.EachName(azureNamesAtOnce, b.BySubject(), nil, func(changes []rota.Change) error { return w.name(ctx, changes) })
+	if failed != nil {
+		return provider.InDoubt(failed)
 	}
-	return nil
+	return refused.OrNil()
 }
 
 // azureNamesAtOnce uses up the limit of writes, although each takes more than a second.

@@ -28,7 +28,7 @@ import (
 
 // Kind describes publishers of the type cloudflare.
 var Kind = settings.PublisherKind{
-	Type: "cloudflare", MinTTL: cloudflareMinTTL, MaxTTL: 86400, ReadEvery: provider.APIReadEvery, ApexCNAME: true, Proxies: cloudflareProxies,
+	Type: "cloudflare", MinTTL: cloudflareMinTTL, MaxTTL: 86400, ReadEvery: provider.APIReadEvery, ApexCNAME: true,
 	New: func() settings.Publisher { return &Options{URL: cloudflareURL, Proxied: ProxiedKeep} },
 }
 
@@ -73,6 +73,9 @@ func (o *Options) Keys(k settings.PublisherKeys) {
 		}
 	})
 }
+
+// Proxies implements settings.Proxying.
+func (*Options) Proxies() []netip.Prefix { return cloudflareProxies }
 
 // Open returns the backend with these options.
 func (o *Options) Open(provider.Common) (provider.Backend, error) { return New(*o) }

@@ -241,7 +241,7 @@ func (c *fakeClusterClient) do(ctx context.Context, method, path string, in any)
 }
 
 // A status has no TTLs, no CNAMEs, no names below others, and no name for the zone itself. The fake has only three Services.
-var notInAStatus = []string{"lifecycle", "names in the way", "a protected name", "dead addresses first"}
+var notInAStatus = []string{"lifecycle", "names in the way", "a protected name", "a refused record of ownership", "dead addresses first"}
 
 func TestConformance(t *testing.T) {
 	t.Parallel()

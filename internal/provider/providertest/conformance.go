@@ -42,6 +42,7 @@ func Conformance(t *testing.T, virtual bool, start func(testing.TB) API, without
 		{"given up", apiGivenUp},
 		{"names in the way", apiInTheWay},
 		{"a protected name", apiProtectedName},
+		{"a refused record of ownership", apiRefusedOwner},
 		{"dead addresses first", apiDeadFirst},
 		{"types and TTLs", apiTypesAndTTLs},
 		{"1,000 names", apiManyNames},

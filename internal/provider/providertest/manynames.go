@@ -2,11 +2,13 @@ package providertest
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/publish/publishtest"
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -67,18 +69,29 @@ func startOnMainHost(t *testing.T, api API, b provider.Backend, services []rota.
 
 func apiProtectedName(t *testing.T, x *apiTarget) {
 	f := frontOf(t, x.API)
-	w, p := startOnMainHost(t, x.API, x.Backend(t), withStandby("host%02dx.example.test", 60))
-	f.Protect("host01x")
+	w, p := startOnMainHost(t, x.API, x.Backend(t), slices.Concat(withStandby("a%d-locked.example.test", 2), withStandby("host%02d.example.test", 60)))
+	f.Protect("-locked")
 	w.Down(mainHost)
-	if took := timeUntil(t, "the others", func() bool { return countAddress(x, mainHost) == 1 }); took > time.Minute {
+	if took := timeUntil(t, "the others", func() bool { return countAddress(x, mainHost) == 2 }); took > time.Minute {
 		t.Errorf("the others took %v", took)
 	}
 	timeUntil(t, "a reason", func() bool { return ReasonCode(p.Publisher) != "" })
-	if all := p.Status().Zones[0].Reasons; len(all) != 1 || all[0].Name != "host01x.example.test." {
+	if all := p.Status().Zones[0].Reasons; len(all) != 2 || slices.ContainsFunc(all, func(r *provider.Reason) bool { return !strings.Contains(r.Name.Short(), "-locked") }) {
 		t.Errorf("the reasons are %v", all)
 	}
 	f.Protect("")
-	timeUntil(t, "the last one", func() bool { return countAddress(x, mainHost) == 0 && ReasonCode(p.Publisher) == "" })
+	timeUntil(t, "the last ones", func() bool { return countAddress(x, mainHost) == 0 && ReasonCode(p.Publisher) == "" })
+}
+
+// A name whose record of ownership is refused gets no address, because rota could not change that later.
+func apiRefusedOwner(t *testing.T, x *apiTarget) {
+	frontOf(t, x.API).Protect("a-s0")
+	o := DefaultOptions(publishtest.NewSource(t, withStandby("s%d.example.test", 3)...).Up(mainHost, standbyHost), x.Backend(t))
+	o.Registry = &publish.Registry{}
+	Run(t, o, 1)
+	if time.Sleep(5 * time.Minute); countAddress(x, mainHost) != 2 || len(x.data("s0.example.test.", "A")) > 0 {
+		t.Errorf("the zone has %q", x.ours())
+	}
 }
 
 func apiDeadFirst(t *testing.T, x *apiTarget) {

@@ -302,11 +302,14 @@ func (l *Backend) Write(ctx context.Context, b provider.Batch) (int, error) {
 	if ctx.Err() != nil {
 		return n, &provider.Reason{Code: provider.CodeUnreachable, Transient: true, Zone: b.Zone, Text: "reading took too long, so nothing was written"}
 	}
-	if err := l.Driver.Commit(ctx, b, entries); err != nil {
+	err = l.Driver.Commit(ctx, b, entries)
+	if refused, some := errors.AsType[provider.NamesRefused](err); some {
+		b.Changes, _ = b.SplitRefused(refused)
+	} else if err != nil {
 		return n, err
 	}
 	l.remember(b)
-	return n, nil
+	return n, err
 }
 
 // NotingDriver is a driver that has notes about a zone for the operator.

@@ -16,9 +16,10 @@ type ConcurrentEditor interface {
 // UsualNamesAtOnce is enough to use up the request limit of an API that answers within a second.
 const UsualNamesAtOnce = 5
 
-// EachName calls write for the changes of each name, for so many at the same time. before, which may be nil, is called between the starts.
-// refused is the first error that is only about its name. Any other error is failed, and no further name begins after it.
-func EachName(atOnce int, names [][]rota.Change, before func() error, write func([]rota.Change) error) (refused, failed error) {
+// EachName calls write for the changes of each name in some groups, as from Batch.BySubject: for so many groups at the same time, and within one in order, until
+// an error. before, which may be nil, is called between the starts. refused has the errors that are only about their names. Any other one is failed, and no
+// further group begins after it.
+func EachName(atOnce int, groups [][]rota.Change, before func() error, write func([]rota.Change) error) (refused provider.NamesRefused, failed error) {
 	var mu sync.Mutex // guards the results
 	note := func(err error) (goesOn bool) {
 		mu.Lock()
@@ -26,7 +27,7 @@ func EachName(atOnce int, names [][]rota.Change, before func() error, write func
 		switch {
 		case err == nil:
 		case provider.ReasonOf(err).RefusesName():
-			refused = cmp.Or(refused, err)
+			refused = append(refused, provider.ReasonOf(err))
 		default:
 			failed = cmp.Or(failed, err)
 		}
@@ -34,13 +35,18 @@ func EachName(atOnce int, names [][]rota.Change, before func() error, write func
 	}
 	var running sync.WaitGroup
 	turns := make(chan struct{}, atOnce)
-	for _, changes := range names {
+	for _, changes := range groups {
 		if turns <- struct{}{}; !note(nil) || before != nil && !note(before()) {
 			break
 		}
 		running.Go(func() {
-			note(write(changes))
-			<-turns
+			defer func() { <-turns }()
+			for name := range provider.ByName(changes) {
+				if err := write(name); err != nil {
+					note(err)
+					return
+				}
+			}
 		})
 	}
 	running.Wait()

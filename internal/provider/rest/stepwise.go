@@ -1,7 +1,6 @@
 package rest
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -37,10 +36,10 @@ func Stepwise(ctx context.Context, d RecordEditor, settle time.Duration, b provi
 	}
 	var mu sync.Mutex // guards these
 	var replaced, emptied [][]rota.Change
-	err := s.eachName(b.Fence, slices.Collect(provider.ByName(b.Changes)), func(changes []rota.Change) (err error) {
+	err := s.eachName(b.Fence, b.BySubject(), func(changes []rota.Change) (err error) {
 		list := &replaced
 		switch {
-		case slices.ContainsFunc(changes, func(c rota.Change) bool { return c.Key().Type == rota.TypeCNAME }):
+		case hasCNAME(changes):
 			list, err = &emptied, s.replaceCNAME(b.Fence, changes)
 		case replacesAll(changes):
 			err = DoEach(changes, s.add)
@@ -60,22 +59,34 @@ func Stepwise(ctx context.Context, d RecordEditor, settle time.Duration, b provi
 	if err := s.dropReplaced(b.Fence, replaced); err != nil {
 		return err
 	}
-	if s.refused == nil {
-		s.awaitLastStep(b)
-	}
+	b.Changes, _ = b.SplitRefused(s.refused)
+	s.awaitLastStep(b)
 	s.restoreEmptied(b.Fence, emptied)
-	return s.refused
+	return s.refused.OrNil()
 }
 
-// eachName is EachName while the fence is ours. It notes a refused name, and returns only other errors.
-func (s *steps) eachName(fence rota.Change, names [][]rota.Change, write func([]rota.Change) error) error {
+func hasCNAME(changes []rota.Change) bool {
+	return slices.ContainsFunc(changes, func(c rota.Change) bool { return c.Key().Type == rota.TypeCNAME })
+}
+
+// eachName is EachName while the fence is ours. It notes refused names, and returns only other errors. A name with a CNAME is written alone: it has no records
+// for a moment, in which another one could use up the last request or the last record of a quota.
+func (s *steps) eachName(fence rota.Change, groups [][]rota.Change, write func([]rota.Change) error) error {
 	atOnce := 1
 	if d, ok := s.d.(ConcurrentEditor); ok {
 		atOnce = d.NamesAtOnce()
 	}
-	refused, failed := EachName(atOnce, names, func() error { return s.checkFences(fence) }, write)
-	s.refused = cmp.Or(s.refused, refused)
-	return failed
+	for len(groups) > 0 {
+		n := 1
+		for !hasCNAME(groups[0]) && n < len(groups) && !hasCNAME(groups[n]) {
+			n++
+		}
+		refused, failed := EachName(atOnce, groups[:n], func() error { return s.checkFences(fence) }, write)
+		if s.refused, groups = append(s.refused, refused...), groups[n:]; failed != nil {
+			return failed
+		}
+	}
+	return nil
 }
 
 // restoreEmptied restores the names that replaceCNAME has left without records, because the provider reported success after an error.
@@ -140,7 +151,7 @@ type steps struct {
 	held   map[rota.Key][]Record
 	looked time.Time // when the zone last had no fence of another writer
 
-	refused error // of the first name that the provider refuses
+	refused provider.NamesRefused
 }
 
 // checkFencesEvery limits how long a former leader continues to write after another writer has taken the zone.
@@ -280,9 +291,6 @@ func (s *steps) replaceCNAME(fence rota.Change, changes []rota.Change) error {
 		for _, c := range changes {
 			n += 2*len(s.held[c.Key()]) + len(c.New.Data)
 		}
-		if d, ok := s.d.(ConcurrentEditor); ok { // other names may use them meanwhile
-			n *= d.NamesAtOnce()
-		}
 		if err := d.CheckLimit(s.ctx, s.zone, n); err != nil {
 			return provider.InDoubt(err)
 		}
@@ -291,7 +299,7 @@ func (s *steps) replaceCNAME(fence rota.Change, changes []rota.Change) error {
 	if err := DoEach(https, s.drop); err != nil { // while the name still has its addresses
 		return err
 	}
-	now := steps{d: s.d, zone: s.zone, held: s.held}
+	now := *s
 	var cancel context.CancelFunc
 	now.ctx, cancel = context.WithTimeout(context.WithoutCancel(s.ctx), ReplaceCNAMEWithin)
 	err := DoEach(others, now.drop, now.add)

@@ -92,6 +92,7 @@ const (
 	HoldForBothFamilies Feature = 8 // a manual failback also holds the endpoints of a family that has no standby
 	SeveralSpills       Feature = 8 // a place can spill to several sites
 	LeastLoaded         Feature = 8 // load chooses the addresses for a DNS without weights
+	StickySites         Feature = 8 // a sticky client gets both families at one site
 	WiderPlaces         Feature = 8 // clients whose sites a service lacks belong to the next wider entry
 	EarlierLossesStay   Feature = 8 // endpoints that were unreachable before the others failed stay out when none is up
 )

@@ -138,7 +138,7 @@ func (s *spillStep) move(name string, place selection.SpillingPlace, spills []ro
 	default:
 		leave = sentBack
 	}
-	// A farther site gets clients only if the nearer ones take less than half. A spill keeps its sites, or all its clients would move at once.
+	// A farther site gets clients only if the nearer ones are filling up, and take less than half. A spill keeps its sites, or all its clients would move at once.
 	for i, rest := 0, leave; 2*rest > leave; i++ {
 		if i == len(spills) {
 			to, _ := place.Among(func(site string) bool {
@@ -154,6 +154,9 @@ func (s *spillStep) move(name string, place selection.SpillingPlace, spills []ro
 		}
 		if other := s.loads.highest(spills[i].To); other.hasRoom(s.limit) {
 			rest -= change(&spills[i], min(rest, max(s.taken(&spills[i], other), 1)))
+			if max(other.load, other.latest) < s.limit/2 {
+				break // it takes more in the next steps
+			}
 		}
 	}
 	return spills

@@ -47,7 +47,7 @@ func choose(v *rota.Service, endpoints []EndpointState, prev *Selection, d Decis
 	// With places or aliases, all clients must get the same types of records.
 	sharesHold := feature.HoldForBothFamilies.In(d.Format) && !v.IsPlaced() && !v.HasAliases()
 	if v.Policy.Families == rota.FamiliesTogether && len(f4.candidates) > 0 && len(f6.candidates) > 0 {
-		if c, ok := choosePriority(max(f4.failedOverTo, f6.failedOverTo), f4.priorities, f6.priorities); ok && !(sharesHold && !prev.Fallback() && (f4.staysBehind(c) || f6.staysBehind(c))) {
+		if c, ok := choosePriority(max(f4.failedOverTo, f6.failedOverTo), f4.priorities, f6.priorities); ok && !(sharesHold && !prev.Fallback() && (f4.staysBehind(c, f6) || f6.staysBehind(c, f4))) {
 			f4.common, f6.common = &c, &c
 		}
 	}

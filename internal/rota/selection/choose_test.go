@@ -109,25 +109,26 @@ func TestLimitSpreadsByWeight(t *testing.T) {
 // epoch is the time at which every scenario begins.
 var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// The main site has both families, and the standby only IPv4.
+// The main site has both families, and the standby only IPv4 unless a step has four letters.
 func TestHoldOfAFamilyWithoutStandby(t *testing.T) {
 	type step struct {
-		health   string // of 4.1, 6.1 and the standby 4.2
+		health   string // of 4.1, 6.1 and the standby 4.2, 6.2
 		failback bool
 		want     string
 	}
 	for name, steps := range map[string][]step{
-		"the main site returns":      {{"ddu", false, "4.2"}, {"uuu", false, "4.2"}, {"uuu", false, "4.2"}, {"uuu", true, "4.1 6.1"}},
-		"then the standby fails":     {{"ddu", false, "4.2"}, {"uuu", false, "4.2"}, {"uud", false, "4.1 6.1"}},
-		"only IPv4 of it has failed": {{"duu", false, "4.2 6.1"}, {"uuu", false, "4.2 6.1"}, {"uuu", true, "4.1 6.1"}},
-		"only IPv6 of it has failed": {{"udu", false, "4.1 6.1"}, {"uuu", false, "4.1 6.1"}},
+		"the main site returns":                {{"ddu", false, "4.2"}, {"uuu", false, "4.2"}, {"uuu", false, "4.2"}, {"uuu", true, "4.1 6.1"}},
+		"then the standby fails":               {{"ddu", false, "4.2"}, {"uuu", false, "4.2"}, {"uud", false, "4.1 6.1"}},
+		"only IPv4 of it has failed":           {{"duu", false, "4.2 6.1"}, {"uuu", false, "4.2 6.1"}, {"uuu", true, "4.1 6.1"}},
+		"only IPv6 of it has failed":           {{"udu", false, "4.1 6.1"}, {"uuu", false, "4.1 6.1"}},
+		"the standby has both, and loses IPv4": {{"dduu", false, "4.2 6.2"}, {"uuuu", false, "4.2 6.2"}, {"uudu", false, "4.1 BOTH"}},
 	} {
 		for _, families := range []rota.Families{rota.FamiliesSeparate, rota.FamiliesTogether} {
 			v := &rota.Service{Name: "www.example.org.", Safety: rota.DefaultSafety(), Policy: rota.Policy{Families: families, Failback: rota.FailbackManual}}
 			var sel *Selection
-			for i, s := range append([]step{{"uuu", false, "4.1 6.1"}}, steps...) {
+			for i, s := range append([]step{{"uuuu", false, "4.1 6.1"}}, steps...) {
 				var all []EndpointState
-				for j, text := range []string{"192.0.2.1", "2001:db8::1", "192.0.2.2"} {
+				for j, text := range []string{"192.0.2.1", "2001:db8::1", "192.0.2.2", "2001:db8::2"}[:len(steps[0].health)] {
 					e := &rota.Endpoint{Address: netip.MustParseAddr(text), Weight: 1, Priority: uint16(1 + j/2)}
 					health := map[byte]rota.Status{'u': rota.Up, 'd': rota.Down}[s.health[j]]
 					all = append(all, EndpointState{Family: rota.AddressType(e.Address), Endpoint: e, Address: e.Address, Priority: e.Priority, Health: health})
@@ -135,6 +136,7 @@ func TestHoldOfAFamilyWithoutStandby(t *testing.T) {
 				sel = choose(v, all, sel, Decision{Now: epoch.Add(time.Duration(i) * time.Hour), Format: rota.NewestFormat, Failback: s.failback})
 				records := sel.RecordsOf(v, rota.NewestFormat, false)
 				got := strings.NewReplacer("192.0.2.", "4.", "2001:db8::", "6.").Replace(strings.Join(text.Strings(records.Addresses()), " "))
+				s.want = strings.Replace(s.want, "BOTH", map[rota.Families]string{rota.FamiliesSeparate: "6.2", rota.FamiliesTogether: "6.1"}[families], 1)
 				if v6 := records.Of(rota.TypeAAAA); got != s.want || (len(v6.RRs) == 0) != (v6.Empty == EmptyReplaced) {
 					t.Errorf("%s, families %q, step %d: %s, want %s; %+v", name, families, i, got, s.want, v6)
 				}

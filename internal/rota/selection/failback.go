@@ -47,49 +47,42 @@ func (f *family) noteFailover() {
 	}
 }
 
-// staysBehind reports whether a hold keeps the family at a worse priority than a choice.
-func (f *family) staysBehind(c priorityChoice) bool {
-	return f.failedOverTo > c.priority && findPriority(f.priorities, f.failedOverTo).enough
+// staysBehind reports whether a hold keeps the family at a worse priority than a choice for both, at which the other family has no standby.
+func (f *family) staysBehind(c priorityChoice, other *family) bool {
+	return f.failedOverTo > c.priority && findPriority(f.priorities, f.failedOverTo).enough && other.lacksStandby(f.failedOverTo)
+}
+
+func (f *family) lacksStandby(priority uint16) bool {
+	return !slices.ContainsFunc(f.candidates, func(m Candidate) bool { return m.Priority >= priority })
 }
 
 // shareHold keeps failed endpoints out of the result p of this family while the other family stays at a standby, although this one has none.
 // Otherwise clients would return to the main site over one family without a person.
 func (f *family) shareHold(p, other *FamilyPick) {
 	hold := other.FailedOverTo
-	isBetter := func(m Candidate) bool { return m.Priority < hold }
-	servesBetter := func(m Candidate) bool { return m.Serves() && isBetter(m) }
-	atStandby := func(p *FamilyPick) bool {
-		return p.Mode == ModeNormal && slices.ContainsFunc(p.Candidates, Candidate.Serves) && !slices.ContainsFunc(p.Candidates, servesBetter)
-	}
-	if hold == 0 || !atStandby(other) || atStandby(p) || p.hasNoAnswerYet() {
+	servesAtHold := func(m Candidate) bool { return m.Serves() && m.Priority == hold }
+	if hold == 0 || f.Failback || p.hasNoAnswerYet() || len(f.replaced) > 0 || !f.lacksStandby(hold) || other.Mode != ModeNormal || !slices.ContainsFunc(other.Candidates, servesAtHold) {
 		return
 	}
 	// A node that decides alone takes no family out of the answer.
-	fails := !f.Local && p.Mode.Panic() && slices.ContainsFunc(p.Candidates, func(m Candidate) bool { return isBetter(m) && m.EffectiveHealth() == rota.Down })
-	if !fails && f.prev.FailedOverTo == 0 || f.Failback {
+	if fails := !f.Local && p.Mode.Panic() && f.down > 0; !fails && f.prev.FailedOverTo == 0 {
 		return
 	}
-	p.FailedOverTo = hold
 	for i := range p.Candidates {
 		m := &p.Candidates[i]
-		if !isBetter(*m) || f.takenOut(i) {
-			continue
-		}
-		switch m.Share, m.Back = 0, (time.Time{}); m.EffectiveHealth() {
-		case rota.Up:
+		switch m.Step, m.Share, m.Back = StepEligible, 0, (time.Time{}); {
+		case f.takenOut(i):
+		case m.EffectiveHealth() == rota.Up:
 			m.Step, m.Cause = StepPriority, CauseAwaitsFailback
-		case rota.Down:
-			m.Step, m.Cause = StepEligible, CauseDown
-		case rota.Draining:
-			m.Step, m.Cause = StepEligible, CauseAnnounced
+		case m.EffectiveHealth() == rota.Down:
+			m.Cause = CauseDown
+		case m.EffectiveHealth() == rota.Draining:
+			m.Cause = CauseAnnounced
 		default:
-			m.Step, m.Cause = StepEligible, CauseWaiting
+			m.Cause = CauseWaiting
 		}
 	}
-	if slices.ContainsFunc(p.Candidates, Candidate.Serves) {
-		return
-	}
-	if p.Mode, p.Since = ModeNone, f.Now; p.has(CauseAwaitsFailback) {
+	if p.FailedOverTo, p.Mode, p.Since = hold, ModeNone, f.Now; p.has(CauseAwaitsFailback) {
 		p.Mode = ModeNormal // it is no panic
 	}
 	if p.Mode == f.prev.Mode {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // Records are the RRsets of a service's name, in the order A, AAAA, CNAME. A type that rota has nothing to say about is missing.
@@ -127,7 +128,7 @@ func (s *Selection) RecordsOf(v *rota.Service, format int, limited bool) Records
 			pick = LimitedPick(n, pick)
 		}
 		set := sel.addressSet(rota.Key{Name: n, Type: t}, v, pick)
-		if set.Basis = basis; v.Policy.Pick == rota.PickSticky {
+		if set.Basis = basis; v.Policy.Pick == rota.PickSticky && feature.StickySites.In(format) {
 			numberSites(v, set.RRs)
 		}
 		out = append(out, set)

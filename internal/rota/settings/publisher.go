@@ -13,16 +13,15 @@ type PublisherKind struct {
 	Type string           // value of the key type
 	New  func() Publisher // returns the default settings; nil: not supported yet
 
-	MinTTL     uint32         // seconds; smaller TTLs are replaced by this one
-	MaxTTL     uint32         // seconds; larger TTLs are refused; 0: none is
-	MaxRecords int            // default of max_records; 0: 1000
-	ReadEvery  time.Duration  // default of read_every; 0: one minute
-	MinGap     time.Duration  // default of min_gap; 0: one second
-	URLKeys    []string       // keys that are allowed in TYPE://SERVER/ZONE?KEY=WORD; nil: there is no such URL
-	Proxies    []netip.Prefix // its name servers answer with these addresses for names that it proxies
-	ApexCNAME  bool           // allows a CNAME at the zone's own name, and answers with addresses
-	Unseen     bool           // no name server answers with its records, so they cannot be checked there
-	Lacks      []rota.Type    // types of DerivedRecords that it cannot write; it gets the other records of such a service
+	MinTTL     uint32        // seconds; smaller TTLs are replaced by this one
+	MaxTTL     uint32        // seconds; larger TTLs are refused; 0: none is
+	MaxRecords int           // default of max_records; 0: 1000
+	ReadEvery  time.Duration // default of read_every; 0: one minute
+	MinGap     time.Duration // default of min_gap; 0: one second
+	URLKeys    []string      // keys that are allowed in TYPE://SERVER/ZONE?KEY=WORD; nil: there is no such URL
+	ApexCNAME  bool          // allows a CNAME at the zone's own name, and answers with addresses
+	Unseen     bool          // no name server answers with its records, so they cannot be checked there
+	Lacks      []rota.Type   // types of DerivedRecords that it cannot write; it gets the other records of such a service
 }
 
 // Routing is implemented by the settings of a publisher whose DNS can answer by the client's area and by weight.
@@ -65,4 +64,9 @@ type PublisherKeys interface {
 type Updater interface {
 	// Primaries returns the name servers that take them, as host:port.
 	Primaries() []string
+}
+
+// Proxying is a Publisher whose name servers answer with its own addresses for names that it proxies.
+type Proxying interface {
+	Proxies() []netip.Prefix
 }
