@@ -133,6 +133,8 @@ func (o *initOptions) run(ctx context.Context) error {
 		case o.delegate && name == found.Zone:
 			return fmt.Errorf("%s is the zone's own name, which cannot be delegated alone: choose a name below it, such as www.%s", name.Short(), name.Short())
 		case o.delegate:
+		case found.Zone == "":
+			return fmt.Errorf("the resolver knows no SOA record for the zone of %s, so nothing takes updates for it: if it is a local entry of the resolver, use --delegate", name.Short())
 		case found.Alias != "":
 			return fmt.Errorf("%s is an alias (CNAME) of %s: use `rota init %s`, or replace the alias by addresses first", name.Short(), found.Alias.Short(), found.Alias.Short())
 		default:

@@ -41,7 +41,7 @@ func newValidateCommand(ui *console, g *globals) *cobra.Command {
 		path := g.fileOrConfig(args)
 		o := config.Options{NoSecrets: noSecrets}
 		if !noSecrets {
-			o.Program, o.User = build.FindProgram, build.UserExists
+			o.Program, o.User, o.UnitReads = build.FindProgram, build.UserExists, direct.UnitReads(cmp.Or(as, path))
 		}
 		var cfg *config.Config
 		var err error

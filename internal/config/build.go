@@ -356,6 +356,8 @@ func readAPI(in *input, n, cluster *syntax.Node) API {
 	in.readMap(apiKeys, n, &a)
 	if n.Get("dashboard").Get("anonymous") == nil {
 		a.AnonymousLocal = isLoopback(a.Listen)
+	} else if a.AnonymousRead && isLoopback(a.Listen) {
+		in.Warn(n.Get("dashboard").Get("anonymous").At, "write anonymous: local, unless you want that", "api: with anonymous: read, everybody who reaches a proxy on this machine may read, although rota listens on loopback")
 	}
 	if a.TokensInClear() && n.Get("tls") == nil {
 		hint := "add tls: auto, and rota makes a certificate"

@@ -311,21 +311,22 @@ type Guessed struct {
 
 // Options are what a configuration is read with. The zero value is right for the command.
 type Options struct {
-	Checks     []rota.CheckKind            // the kinds of checks that there are; none: no check can be configured
-	Publishers []settings.PublisherKind    // the types of publishers that there are; none: no publisher can be configured
-	Receivers  []settings.ReceiverKind     // the same for receivers of notifications
-	Env        func(string) (string, bool) // default os.LookupEnv
-	HostName   string                      // default os.Hostname
-	NoSecrets  bool                        // leave secrets unread: to judge a file on a machine that does not have them
-	KeyNames   bool                        // with NoSecrets: name and algorithm of a TSIG key are read all the same where they can be
-	Program    func(name string) error     // why a program that a check runs cannot be run here, which is warned of; nil: that is not looked at
-	User       func(name string) error     // why programs cannot be run here as a user, which is warned of; nil: that is not looked at
-	Selector   func(text string) error     // why a text is no label selector of Kubernetes; nil: that is not looked at
-	Runs       bool                        // a node runs with it: certificates that cannot be used are warned of, since it answers without them, and warnings do not have the lines of the file, which no log shows
-	Positions  bool                        // fill Config.Positions
-	Now        func() time.Time            // default time.Now
-	filesystem source.FS                   // default: the machine's
-	perPart    uint32                      // services in a part, on average; default 64
+	Checks     []rota.CheckKind                          // the kinds of checks that there are; none: no check can be configured
+	Publishers []settings.PublisherKind                  // the types of publishers that there are; none: no publisher can be configured
+	Receivers  []settings.ReceiverKind                   // the same for receivers of notifications
+	Env        func(string) (string, bool)               // default os.LookupEnv
+	HostName   string                                    // default os.Hostname
+	NoSecrets  bool                                      // leave secrets unread: to judge a file on a machine that does not have them
+	KeyNames   bool                                      // with NoSecrets: name and algorithm of a TSIG key are read all the same where they can be
+	Program    func(name string) error                   // why a program that a check runs cannot be run here, which is warned of; nil: that is not looked at
+	User       func(name string) error                   // why programs cannot be run here as a user, which is warned of; nil: that is not looked at
+	UnitReads  func(path string, asCredential bool) bool // whether the systemd unit that will run with it can read a secret that not everybody may; nil: that is not looked at
+	Selector   func(text string) error                   // why a text is no label selector of Kubernetes; nil: that is not looked at
+	Runs       bool                                      // a node runs with it: certificates that cannot be used are warned of, since it answers without them, and warnings do not have the lines of the file, which no log shows
+	Positions  bool                                      // fill Config.Positions
+	Now        func() time.Time                          // default time.Now
+	filesystem source.FS                                 // default: the machine's
+	perPart    uint32                                    // services in a part, on average; default 64
 }
 
 func (o Options) withDefaults() Options {

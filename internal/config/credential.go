@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"path/filepath"
 	"strings"
+
+	"github.com/rota-dns/rota/internal/config/syntax"
 )
 
 // unitFolder has the secrets that config/rota.service passes to its user, who may not read root's files: the file NAME as the credential NAME.
@@ -45,4 +47,17 @@ func (o *Options) credentialHint(path, form string, err error) string {
 	}
 	name := filepath.Base(path)
 	return fmt.Sprintf("add LoadCredential=%s:%s with `systemctl edit rota`, write %s, and restart rota", name, path, fmt.Sprintf(form, name))
+}
+
+// checkUnitReads refuses a secret that root has read, and with which the systemd unit would not start.
+func (in *input) checkUnitReads(at syntax.Place, path string, others fs.FileMode, asCredential bool) {
+	if in.o.UnitReads == nil || others&forAll != 0 && !asCredential || in.o.UnitReads(path, asCredential) {
+		return
+	}
+	name := filepath.Base(path)
+	hint := fmt.Sprintf("run `systemctl edit rota`, and add LoadCredential=%s:%s below [Service]", name, filepath.Join(unitFolder, name))
+	if filepath.Dir(path) != unitFolder {
+		hint = "move it to " + unitFolder + ", " + hint
+	}
+	in.Fail(at, hint, "rota could not start: the systemd unit does not pass %s to its user", path)
 }

@@ -28,8 +28,8 @@ type Offer struct {
 
 var offerKeys = []field{
 	{
-		key: "publish", doc: "Publishers that requests may name. Default: only rota's own name server.",
-		shape: list{of: scalar{want: "a name", json: "string", parse: checkName}, single: true}, bind: byHand(func(o *Offer) any { return o.Publish }),
+		key: "publish", doc: "Publishers that requests may name, as in a service. A single one needs no naming. Default: only rota's own name server.",
+		shape: publishUse, bind: byHand(func(o *Offer) any { return o.Publish }),
 	},
 	{
 		key: "checks", doc: "Named checks that requests may use although they run a program, read a file or send something that may be secret. Needs networks.",
@@ -59,8 +59,11 @@ func (b *serviceBuilder) offer(root *syntax.Node, c *Config) {
 		}
 		o := &Offer{Networks: networksOf(n.Get("networks"))}
 		for _, p := range elements(n.Get("publish")) {
-			if p.Text != rota.Embedded && b.publishers.use(p) != nil {
-				o.Publish = append(o.Publish, p.Text)
+			if p.Text == rota.Embedded {
+				continue
+			}
+			if used := b.publishers.use(p); used != nil {
+				o.Publish = append(o.Publish, used.Name)
 			}
 		}
 		for _, name := range elements(n.Get("checks")) {

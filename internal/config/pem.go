@@ -55,6 +55,9 @@ func checkKeyPair(in *input, cert, key *syntax.Node, private bool) {
 	if err2 != nil {
 		unusableCertificate(in, key.At, in.o.credentialHint(keyFile, `"${CREDENTIALS_DIRECTORY}/%s"`, err2), "private key %s: %v", keyFile, err2)
 	}
+	if err2 == nil {
+		in.checkUnitReads(key.At, keyFile, others, false)
+	}
 	if err1 != nil || err2 != nil {
 		return
 	}

@@ -49,12 +49,20 @@ func (c *Config) Change(in *state.Catalog, q state.ServiceRequest) (next *state.
 			body.AddMissing([]syntax.Entry{{Key: "endpoints", Value: n.Get("endpoints")}})
 		}
 		n = body
+		r.defaultPublisher(n)
 	}
 	next, err = r.define(n)
 	if err == nil && was != nil && q.Endpoint == "" {
 		r.warnRemoved(was, next)
 	}
 	return next, sentences(r.Warnings()), err
+}
+
+// defaultPublisher gives a service outside rota's own zones the only publisher that is offered. It is stored, so a further offer does not change it.
+func (r *request) defaultPublisher(service *syntax.Node) {
+	if _, inside := r.b.zones.holding(r.name); !inside && len(r.c.Offer.Publish) == 1 && service.Kind == syntax.Map {
+		service.AddMissing([]syntax.Entry{{Key: "publish", Value: &syntax.Node{Kind: syntax.Scalar, Text: r.c.Offer.Publish[0], Quoted: true}}})
+	}
 }
 
 // warnRemoved names the endpoints that a new definition lacks, because somebody else may have added them.

@@ -153,6 +153,7 @@ func (in *input) readSource(at syntax.Place, what, form, name string, limit int)
 		return c, false
 	}
 	c.others = others
+	in.checkUnitReads(at, c.path, others, form == "credential")
 	if c.whole, err = wholeText([]byte(raw)); err != nil {
 		in.Fail(at, "", "%s %s %v", what, c.path, err)
 		return c, false

@@ -16,7 +16,7 @@ type Service struct {
 	Name      rota.Name
 	Addresses []netip.Addr
 	Check     string      // a URL with {} for the address
-	Zone      rota.Name   // that has the name now
+	Zone      rota.Name   // that has the name now; empty: it is a local entry of a resolver
 	Server    string      // accepts updates of Zone, HOST or HOST:PORT; empty: rota's own name server answers for the name
 	Key       string      // signs the updates: file:PATH or credential:NAME; empty: none
 	TTL       uint32      // in seconds; 0: not written
@@ -38,7 +38,11 @@ func Configuration(services []Service) string {
 		b.WriteString(delegation(own))
 		b.WriteString("dns:\n  listen: \":53\"\n  zones:\n")
 		for _, s := range own {
-			fmt.Fprintf(&b, "    %s: {ns: [%s]}\n", scalar(s.Name.Short()), scalar(nameServer(s.Zone)))
+			if s.Zone == "" {
+				fmt.Fprintf(&b, "    %s: {ns: [%s], delegated: false}\n", scalar(s.Name.Short()), scalar(nameServer(s.Name.Parent())))
+			} else {
+				fmt.Fprintf(&b, "    %s: {ns: [%s]}\n", scalar(s.Name.Short()), scalar(nameServer(s.Zone)))
+			}
 		}
 	}
 	b.WriteString("services:\n")
@@ -94,6 +98,10 @@ func delegation(own []Service) string {
 	b.WriteString("# Clients use it after you have delegated the names. ADDRESS is the public address of the machine:\n")
 	zones := map[rota.Name]bool{}
 	for _, s := range own {
+		if s.Zone == "" {
+			fmt.Fprintf(&b, "#   in your resolver, remove the entries of %s, and forward that name to ADDRESS (docs/guides/resolvers.md)\n", s.Name.Short())
+			continue
+		}
 		if !zones[s.Zone] {
 			zones[s.Zone] = true
 			fmt.Fprintf(&b, "#   in the zone %s, add     %s. A ADDRESS\n", s.Zone.Short(), nameServer(s.Zone))

@@ -3,6 +3,7 @@ package firststeps
 import (
 	"errors"
 	"io/fs"
+	"os"
 	"strings"
 	"syscall"
 	"testing"
@@ -50,6 +51,29 @@ func TestFindings(t *testing.T) {
 		part, _, _ = strings.Cut(part, "…")
 		if len(c.findings) != 1 || c.want == "" || !strings.HasPrefix(c.findings[0].String(), begin) || !strings.Contains(c.findings[0].String(), part) {
 			t.Errorf("got %v, want %q", c.findings, c.want)
+		}
+	}
+}
+
+func TestUnitPasses(t *testing.T) {
+	unit, err := os.ReadFile("../../config/rota.service")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		dropIn, path string
+		want         bool
+	}{
+		{"", "/etc/rota/tsig.key", true},
+		{"", "/etc/bind/tsig.key", false},
+		{"", "/etc/rota/ops.token", false},
+		{"# LoadCredential=ops.token:/etc/rota/ops.token", "/etc/rota/ops.token", false},
+		{"LoadCredential=ops.token:/etc/rota/ops.token", "/etc/rota/ops.token", true},
+		{"SupplementaryGroups=bind", "/etc/bind/tsig.key", true},
+		{"DynamicUser=no", "/etc/rota/ops.token", true},
+	} {
+		if UnitPasses(string(unit)+c.dropIn, c.path, false) != c.want {
+			t.Errorf("%+v", c)
 		}
 	}
 }

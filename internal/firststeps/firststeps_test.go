@@ -137,3 +137,10 @@ func TestUnitReads(t *testing.T) {
 		t.Error("judged wrongly")
 	}
 }
+
+func TestNameOfAHomeResolver(t *testing.T) {
+	got := Configuration([]Service{{Name: "app.home.lan.", Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.1")}, Check: "tcp://{}:80"}})
+	if !strings.Contains(got, "app.home.lan: {ns: [rota1.home.lan], delegated: false}") || !strings.Contains(got, "forward that name") {
+		t.Error(got)
+	}
+}

@@ -52,6 +52,26 @@ func UnitWrites(paths []string, dropIns string) []Finding {
 	return out
 }
 
+// UnitPasses reports whether rota can read a secret under a unit, although not everybody may read its file. unit is the text of the unit with its drop-ins. With
+// asCredential the configuration names only the credential. If somebody has chosen the user, or credentials by a pattern, it is taken to work.
+func UnitPasses(unit, path string, asCredential bool) bool {
+	ownUser := false
+	for line := range strings.Lines(unit) {
+		key, value, _ := strings.Cut(line, "=")
+		switch name, _, _ := strings.Cut(strings.TrimSpace(value), ":"); strings.TrimSpace(key) {
+		case "DynamicUser":
+			ownUser = name == "yes"
+		case "User", "Group", "SupplementaryGroups", "ImportCredential":
+			return true
+		case "LoadCredential", "LoadCredentialEncrypted", "SetCredential", "SetCredentialEncrypted":
+			if name == filepath.Base(path) && (asCredential || filepath.Dir(path) == filepath.Dir(UnitConfig)) {
+				return true
+			}
+		}
+	}
+	return !ownUser
+}
+
 // UnitReads judges whether the unit rota.service, as it is installed, lets rota read a file with this absolute path and mode.
 func UnitReads(path string, mode fs.FileMode) []Finding {
 	f := Finding{About: path, Text: "rota may be unable to read this file under the systemd unit"}

@@ -5,7 +5,6 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/rota"
@@ -44,7 +43,7 @@ func (f *dnsExpectations) embedded(st *state.State, cfg *config.Config) []witnes
 		s := witness.Subject{
 			Publisher: rota.Embedded, Zone: zone, Servers: servers, Nodes: otherNodesOf(st, zone, cfg.Node.Name), Within: proof.Within, Every: proof.Every,
 			Expects: hosts[zone], Keys: services[zone], Expect: expect,
-			Own: reachable && toBeDelegated(cfg, zone), Private: private || neverDelegated(zone),
+			Own: reachable && toBeDelegated(cfg, zone), Private: private || witness.NeverDelegated(zone),
 		}
 		if len(s.Nodes) > 0 && reachable && !private {
 			s.NS = nameServersOf(&cfg.DNS.Zones[i], cfg.DNS.Zones)
@@ -164,21 +163,6 @@ func toBeDelegated(cfg *config.Config, zone rota.Name) bool {
 	return zone != "." && !slices.ContainsFunc(cfg.DNS.Zones, func(z config.Zone) bool {
 		return z.Name == zone && z.Undelegated || z.Name != zone && zone.In(z.Name)
 	})
-}
-
-// neverDelegated reports whether a zone is under a name that is reserved for private networks: RFC 6761, RFC 6762
-// appendix G, RFC 7686, RFC 8375, RFC 9476, the reverse zones of private addresses (RFC 6303), and names that ICANN
-// reserved.
-func neverDelegated(zone rota.Name) bool {
-	private := []string{
-		"alt", "corp", "example", "home", "home.arpa", "internal", "intranet", "invalid", "lan", "local", "localhost", "mail", "onion", "private", "test",
-		"10.in-addr.arpa", "127.in-addr.arpa", "168.192.in-addr.arpa", "254.169.in-addr.arpa", "c.f.ip6.arpa", "d.f.ip6.arpa", "8.e.f.ip6.arpa", "9.e.f.ip6.arpa", "a.e.f.ip6.arpa", "b.e.f.ip6.arpa",
-	}
-	if n, ok := strings.CutSuffix(zone.Short(), ".172.in-addr.arpa"); ok {
-		last := n[strings.LastIndexByte(n, '.')+1:]
-		return len(last) == 2 && last >= "16" && last <= "31"
-	}
-	return slices.ContainsFunc(private, func(n string) bool { return zone.In(rota.Name(n + ".")) })
 }
 
 // ownKeys are the RRsets of services that this node's own name server answers. For the next state it looks only at the services that have changed.

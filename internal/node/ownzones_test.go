@@ -25,17 +25,6 @@ func TestToBeDelegated(t *testing.T) {
 	}
 }
 
-func TestNeverDelegated(t *testing.T) {
-	for zone, want := range map[rota.Name]bool{
-		"demo.test.": true, "corp.": true, "x.alt.": true, "1.0.0.127.in-addr.arpa.": true, "lb.home.arpa.": true, "2.0.10.in-addr.arpa.": true, "16.172.in-addr.arpa.": true, "9.31.172.in-addr.arpa.": true,
-		"d.f.ip6.arpa.": true, "example.org.": false, "mytest.": false, "15.172.in-addr.arpa.": false, "32.172.in-addr.arpa.": false, "2.0.192.in-addr.arpa.": false,
-	} {
-		if got := neverDelegated(zone); got != want {
-			t.Errorf("%s: %v", zone, got)
-		}
-	}
-}
-
 // A service that can lose all its records is reported if resolvers keep for long that its name does not exist.
 func TestNegativeTTLWarning(t *testing.T) {
 	services := []rota.Service{

@@ -51,6 +51,7 @@ type link struct {
 type endpointRow struct {
 	Look          look
 	Address, Site string
+	Balancing     string // its site, priority and weight, as far as endpoints differ in them
 	Alias         string // that has the address
 	Note          string // whether clients get it
 	Expected      bool   // it is down as expected
@@ -90,6 +91,8 @@ type serviceData struct {
 
 	checksOf map[netip.Addr][]*status.CheckView
 	strips   map[stripKey]api.Strip
+
+	prioritiesDiffer, weightsDiffer bool // among the endpoints
 }
 
 type stripKey struct {
@@ -159,6 +162,10 @@ func (p *service) fill(d *serviceData) {
 	p.Name = x.Service
 	p.Problems = newProblemList(d.summary)
 	p.Decide = decideText(d.vantages)
+	for _, e := range d.detail.Members {
+		first := &d.detail.Members[0]
+		d.prioritiesDiffer, d.weightsDiffer = d.prioritiesDiffer || e.Priority != first.Priority, d.weightsDiffer || e.Weight != first.Weight
+	}
 	for i := range d.detail.Members {
 		p.Endpoints = append(p.Endpoints, d.endpointRow(&d.detail.Members[i]))
 	}
@@ -321,7 +328,7 @@ func (d *serviceData) asked() string {
 }
 
 func (d *serviceData) endpointRow(e *status.EndpointView) endpointRow {
-	out := endpointRow{Look: healthLook(e.Verdict), Address: e.Endpoint.String(), Site: e.Site, Past: newStrip(d.past(e.Endpoint, ""), "min")}
+	out := endpointRow{Look: healthLook(e.Verdict), Address: e.Endpoint.String(), Site: e.Site, Balancing: d.balancing(e), Past: newStrip(d.past(e.Endpoint, ""), "min")}
 	if out.Expected = e.Expected; e.Expected {
 		out.Look = lookUnknown.as("down, as expected")
 	}
@@ -340,6 +347,12 @@ func (d *serviceData) endpointRow(e *status.EndpointView) endpointRow {
 		out.Note = "not in the answer until min_hold is over"
 	case e.Cause == selection.CauseAwaitsFailback:
 		out.Note = "not in the answer until a failback"
+	case !e.InAnswer && e.Verdict == rota.Up && e.Step == selection.StepPriority:
+		out.Note = "not in the answer: another priority serves"
+	case !e.InAnswer && e.Verdict == rota.Up && e.Step == selection.StepPlace:
+		out.Note = "not in the answer: its clients get other sites"
+	case !e.InAnswer && e.Step == selection.StepWeight:
+		out.Note = "not in the answer: its weight is 0"
 	case !e.InAnswer:
 		out.Note = "not in the answer"
 	}
@@ -355,6 +368,21 @@ func (d *serviceData) endpointRow(e *status.EndpointView) endpointRow {
 		out.Votes = append(out.Votes, row)
 	}
 	return out
+}
+
+// balancing says what decides the clients of an endpoint.
+func (d *serviceData) balancing(e *status.EndpointView) string {
+	var parts []string
+	add := func(shown bool, format string, value any) {
+		if shown {
+			parts = append(parts, fmt.Sprintf(format, value))
+		}
+	}
+	add(e.Site != "", "%s", e.Site)
+	add(d.prioritiesDiffer, "priority %d", e.Priority)
+	add(d.weightsDiffer || e.Share != 0, "weight %d", e.Weight)
+	add(e.Share != 0, "%d %% of it now", e.Share)
+	return strings.Join(parts, ", ")
 }
 
 // votes returns the worst vote of each vantage on the checks of an endpoint, sorted by vantage.

@@ -446,3 +446,18 @@ func nsOf(answer *dns.Msg, zone rota.Name) []string {
 	a := readRRset(answer, rota.Key{Name: zone, Type: rota.TypeNS})
 	return a.Data[:min(len(a.Data), maxHosts)]
 }
+
+// NeverDelegated reports whether a zone is under a name that is reserved for private networks: RFC 6761, RFC 6762
+// appendix G, RFC 7686, RFC 8375, RFC 9476, the reverse zones of private addresses (RFC 6303), and names that ICANN
+// reserved.
+func NeverDelegated(zone rota.Name) bool {
+	private := []string{
+		"alt", "corp", "example", "home", "home.arpa", "internal", "intranet", "invalid", "lan", "local", "localhost", "mail", "onion", "private", "test",
+		"10.in-addr.arpa", "127.in-addr.arpa", "168.192.in-addr.arpa", "254.169.in-addr.arpa", "c.f.ip6.arpa", "d.f.ip6.arpa", "8.e.f.ip6.arpa", "9.e.f.ip6.arpa", "a.e.f.ip6.arpa", "b.e.f.ip6.arpa",
+	}
+	if n, ok := strings.CutSuffix(zone.Short(), ".172.in-addr.arpa"); ok {
+		last := n[strings.LastIndexByte(n, '.')+1:]
+		return len(last) == 2 && last >= "16" && last <= "31"
+	}
+	return slices.ContainsFunc(private, func(n string) bool { return zone.In(rota.Name(n + ".")) })
+}

@@ -95,3 +95,14 @@ func TestProxiedAnswers(t *testing.T) {
 		}
 	}
 }
+
+func TestNeverDelegated(t *testing.T) {
+	for zone, want := range map[rota.Name]bool{
+		"demo.test.": true, "corp.": true, "x.alt.": true, "1.0.0.127.in-addr.arpa.": true, "lb.home.arpa.": true, "2.0.10.in-addr.arpa.": true, "16.172.in-addr.arpa.": true, "9.31.172.in-addr.arpa.": true,
+		"d.f.ip6.arpa.": true, "example.org.": false, "mytest.": false, "15.172.in-addr.arpa.": false, "32.172.in-addr.arpa.": false, "2.0.192.in-addr.arpa.": false,
+	} {
+		if got := NeverDelegated(zone); got != want {
+			t.Errorf("%s: %v", zone, got)
+		}
+	}
+}

@@ -28,6 +28,7 @@ var ranByGo = map[string]string{
 	"doctor":               "cmd.TestDoctor",
 	"drain --timeout":      "cmd.TestDrainWaits",
 	"events -f":            "cmd.TestDrainWaits",
+	"failover --back":      "cmd.TestServiceAndFailoverCommands",
 	"init --systemd":       "cmd.TestInitChoices",
 	"migrate dnslb":        "cmd.TestMigrate",
 	"report":               "cmd.TestReportCommand",

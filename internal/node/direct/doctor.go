@@ -24,7 +24,6 @@ import (
 	"github.com/rota-dns/rota/internal/node/zonekeys"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/provider"
-	"github.com/rota-dns/rota/internal/provider/zonefile"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/dnssec"
@@ -65,7 +64,7 @@ func Doctor(ctx context.Context, cfg *config.Config, resolver *ResolverClient, w
 	}
 	if cfg.DNS != nil {
 		for _, z := range cfg.DNS.Zones {
-			if !z.Undelegated {
+			if !z.Undelegated && !witness.NeverDelegated(z.Name) {
 				servers, err := resolver.nameServers(ctx, z.Name)
 				out = append(out, firststeps.Delegation(z.Name, servers, z.NS, err)...)
 				out = append(out, dsFindings(ctx, cfg, z, resolver)...)
@@ -144,8 +143,8 @@ func portFindings(cfg *config.Config) []firststeps.Finding {
 }
 
 // portHolder returns the program that has a port of this machine. Its name is empty if it cannot be found, as on systems without /proc, or for programs of
-// other users.
-func portHolder(network, host, port string) firststeps.Process {
+// other users. Of several it is rota, because systemd keeps a copy of its sockets.
+func portHolder(network, host, port string) (holder firststeps.Process) {
 	inodes := map[string]bool{}
 	for _, table := range []string{network, network + "6"} {
 		text, _ := os.ReadFile("/proc/net/" + table)
@@ -169,10 +168,15 @@ func portHolder(network, host, port string) firststeps.Process {
 		dir := filepath.Dir(filepath.Dir(d))
 		name, _ := os.ReadFile(filepath.Join(dir, "comm"))
 		p := firststeps.Process{Name: strings.TrimSpace(string(name))}
+		if own, _ := os.ReadFile("/proc/self/comm"); len(own) > 0 && string(own) == string(name) && dir != "/proc/"+strconv.Itoa(os.Getpid()) {
+			p.Name = "rota" // under another file name
+		}
 		_, _ = fmt.Sscan(filepath.Base(dir), &p.PID)
-		return p
+		if holder.Name == "" || p.Name == "rota" {
+			holder = p
+		}
 	}
-	return firststeps.Process{}
+	return holder
 }
 
 // overlaps reports whether listening on host needs an address of /proc/net, which has 32-bit words in the byte order of the machine.
@@ -205,41 +209,6 @@ func checkWritable(dir string) error {
 		}
 		return err
 	}
-}
-
-func unitInstalled() bool {
-	units, _ := filepath.Glob("/*/systemd/system/rota.service")
-	more, _ := filepath.Glob("/usr/*/systemd/system/rota.service")
-	return len(units)+len(more) > 0
-}
-
-// UnitUnconfigured reports whether the systemd unit is installed, and still has the empty configuration of the package.
-func UnitUnconfigured() bool {
-	text, err := os.ReadFile(firststeps.UnitConfig)
-	return err == nil && firststeps.Unconfigured(string(text)) && unitInstalled()
-}
-
-// unitFindings looks at the drop-ins of the systemd unit, if it is installed.
-func unitFindings(cfg *config.Config) []firststeps.Finding {
-	if !unitInstalled() {
-		return nil
-	}
-	var written []string
-	if cfg.Log.File != "" {
-		written = append(written, cfg.Log.File)
-	}
-	for _, p := range cfg.Publishers {
-		if z, ok := p.Settings.(*zonefile.Options); ok && !p.DryRun {
-			written = append(written, z.Path)
-		}
-	}
-	dropIns, _ := filepath.Glob("/etc/systemd/system/rota.service.d/*.conf")
-	var text strings.Builder
-	for _, path := range dropIns {
-		t, _ := os.ReadFile(path)
-		text.Write(append(t, '\n'))
-	}
-	return firststeps.UnitWrites(written, text.String())
 }
 
 // secretFindings looks at the permissions of files with keys and tokens.

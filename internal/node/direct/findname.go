@@ -82,8 +82,8 @@ type NameInDNS struct {
 	Addresses []netip.Addr // sorted
 	TTL       uint32       // of the addresses, as far as the resolver knows
 	Alias     rota.Name    // target of a CNAME record; empty: none
-	Zone      rota.Name
-	Servers   []string // name servers of Zone, the primary first
+	Zone      rota.Name    // empty: it has no SOA record, so the name is a local entry of the resolver
+	Servers   []string     // name servers of Zone, the primary first
 }
 
 // Find returns what the DNS has for a name. It is an error if the name has no address.
@@ -167,7 +167,7 @@ func (r *ResolverClient) findZone(ctx context.Context, name rota.Name, out *Name
 		}
 		return nil
 	}
-	return fmt.Errorf("the resolver knows no SOA record for the zone of %s", name.Short())
+	return nil
 }
 
 // UpdateRight is what a name server says about updates.

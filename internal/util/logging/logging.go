@@ -19,6 +19,7 @@ import (
 	"os"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -232,6 +233,9 @@ func (h *journalHandler) Handle(ctx context.Context, r slog.Record) error {
 	})
 	vars := make(map[string]string, len(fields)+1)
 	vars["SYSLOG_IDENTIFIER"] = "rota"
+	if at := r.Source(); at != nil {
+		vars["CODE_FILE"], vars["CODE_LINE"], vars["CODE_FUNC"] = at.File, strconv.Itoa(at.Line), at.Function
+	}
 	var line strings.Builder
 	line.WriteString(r.Message)
 	for _, f := range fields {

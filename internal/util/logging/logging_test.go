@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -226,6 +227,11 @@ func TestLogJournal(t *testing.T) {
 			"ROTA_DNS__PID": "1", "ROTA_DNS_MESSAGE": "x", "ROTA_DNS_ZONE_NAME": "example.org", "ROTA_DNS_WHY": "wrong key",
 		},
 	}}
+	got := (*sent)[0].vars
+	if !strings.HasSuffix(got["CODE_FILE"], "/logging_test.go") || got["CODE_LINE"] == "" {
+		t.Errorf("the source is missing in %v", got)
+	}
+	maps.DeleteFunc(got, func(name, _ string) bool { return strings.HasPrefix(name, "CODE_") })
 	if d := cmp.Diff(want, *sent, cmp.AllowUnexported(jotted{})); d != "" {
 		t.Error(d)
 	}

@@ -1,0 +1,71 @@
+package direct
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/firststeps"
+	"github.com/rota-dns/rota/internal/provider/zonefile"
+)
+
+func unitInstalled() bool {
+	units, _ := filepath.Glob("/*/systemd/system/rota.service")
+	more, _ := filepath.Glob("/usr/*/systemd/system/rota.service")
+	return len(units)+len(more) > 0
+}
+
+// UnitUnconfigured reports whether the systemd unit is installed, and still has the empty configuration of the package.
+func UnitUnconfigured() bool {
+	text, err := os.ReadFile(firststeps.UnitConfig)
+	return err == nil && firststeps.Unconfigured(string(text)) && unitInstalled()
+}
+
+// unitFindings looks at the drop-ins of the systemd unit, if it is installed.
+func unitFindings(cfg *config.Config) []firststeps.Finding {
+	if !unitInstalled() {
+		return nil
+	}
+	var written []string
+	if cfg.Log.File != "" {
+		written = append(written, cfg.Log.File)
+	}
+	for _, p := range cfg.Publishers {
+		if z, ok := p.Settings.(*zonefile.Options); ok && !p.DryRun {
+			written = append(written, z.Path)
+		}
+	}
+	return firststeps.UnitWrites(written, readAll("/etc/systemd/system/rota.service.d/*.conf"))
+}
+
+// UnitReads returns config.Options.UnitReads for a configuration file. It is nil unless a systemd unit that runs or is enabled reads that file.
+func UnitReads(configFile string) func(path string, asCredential bool) bool {
+	enabled, _ := filepath.Glob("/etc/systemd/system/*.wants/rota.service")
+	_, err := os.Lstat("/run/systemd/units/invocation:rota.service")
+	if path, _ := filepath.Abs(configFile); path != firststeps.UnitConfig || err != nil && len(enabled) == 0 {
+		return nil
+	}
+	unit := cmp.Or(readAll("/etc/systemd/system/rota.service"), readAll("/usr/lib/systemd/system/rota.service"), readAll("/lib/systemd/system/rota.service"))
+	for _, root := range []string{"/usr/lib", "/run", "/etc"} {
+		unit += readAll(root + "/systemd/system/rota.service.d/*.conf")
+	}
+	return func(path string, asCredential bool) bool {
+		isOwn := func(dir string) bool { return strings.HasPrefix(path, dir) }
+		return slices.ContainsFunc([]string{"/var/lib/rota/", "/var/lib/private/rota/", "/run/rota/", "/run/credentials/"}, isOwn) || firststeps.UnitPasses(unit, path, asCredential)
+	}
+}
+
+// readAll returns the text of the files that match a pattern, as far as they can be read.
+func readAll(pattern string) string {
+	paths, _ := filepath.Glob(pattern)
+	var all strings.Builder
+	for _, path := range paths {
+		if text, err := os.ReadFile(path); err == nil {
+			all.Write(append(text, '\n'))
+		}
+	}
+	return all.String()
+}
