@@ -135,7 +135,7 @@ func (s *source) prepareAgain(names []rota.Name) {
 
 func prepareZone(v *view) *preparedZone {
 	apex := len(wireName(v.name))
-	z := &preparedZone{apex: apex, pointers: []namePointer{{}}, counts: v.counts}
+	z := &preparedZone{apex: apex, pointers: []namePointer{{}}, soaTTL: v.soa.Hdr.Ttl, counts: v.counts}
 	soa := negativeSOA(v)
 	b := []byte{0xc0, 0, 0, byte(dns.TypeSOA), 0, byte(dns.ClassINET)}
 	b = binary.BigEndian.AppendUint32(b, soa.Hdr.Ttl)

@@ -67,6 +67,7 @@ type preparedZone struct {
 	apex     int           // octets of its name
 	soa      string        // without its serial and pointers
 	pointers []namePointer // in soa
+	soaTTL   uint32        // as an answer
 	counts   *zoneCounts
 }
 
@@ -191,7 +192,15 @@ func (t *preparedTable) write(b []byte, q *preparedQuery, found packedName, p *p
 		return t.writeSigned(b, q, m, p), m.rcode, zone
 	}
 	if m.rcode == dns.RcodeSuccess {
-		if size, noData := t.writeData(b, q, m.name, p); !noData {
+		size, noData := t.writeData(b, q, m.name, p)
+		switch {
+		case size > 0 || noData || !m.exact:
+		case q.qtype == dns.TypeSOA && m.name.has(flagApex) && m.name.has(flagOthers):
+			size = t.writeSOA(b, q, zone)
+		default:
+			size = t.writeFollowed(b, q, m.name, zone, nil, p)
+		}
+		if !noData {
 			return size, m.rcode, zone
 		}
 	}
@@ -358,6 +367,16 @@ func (t *preparedTable) writeNegative(b []byte, q *preparedQuery, z *preparedZon
 	}
 	binary.BigEndian.PutUint32(b[end-serialFromEnd:], t.serials.get(int(z.index)))
 	return writeRest(b, q, end, rcode, 1<<16)
+}
+
+// writeSOA writes the SOA record as the answer.
+func (t *preparedTable) writeSOA(b []byte, q *preparedQuery, z *preparedZone) int {
+	size := t.writeNegative(b, q, z, dns.RcodeSuccess)
+	if size > 0 {
+		b[7], b[9] = 1, 0 // the numbers of answers and of authority records
+		binary.BigEndian.PutUint32(b[q.end+6:], z.soaTTL)
+	}
+	return size
 }
 
 // optSize returns the size of the OPT record of the answer.

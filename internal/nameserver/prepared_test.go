@@ -272,6 +272,29 @@ func TestPreparedWildcards(t *testing.T) {
 	}
 }
 
+// TestPreparedFollowed: a CNAME to a service and the SOA record, which resolvers often ask for, are prepared and need no memory.
+func TestPreparedFollowed(t *testing.T) {
+	st := stateOf(t, []rota.Service{service("web.example.org", "192.0.2.1", "192.0.2.2"), service("example.org", "192.0.2.3"), service("web.example.net", "192.0.2.4")})
+	s := sourceOf(t, st, zoneOf("example.org.", "www CNAME web\nweb TXT x\ntop CNAME @\nfar CNAME web.example.net.\n"), zoneOf("example.net.", ""))
+	for _, question := range []string{"www. A", "WwW. A", "www. AAAA", "www. HTTPS", "top. A", "far. A", " SOA"} {
+		name, qtype, _ := strings.Cut(question, " ")
+		query := packed(t, name+"eXample.org.", dns.StringToType[qtype], withEDNS(1232))
+		if !sameAnswers(t, s, query, true, 1) {
+			t.Errorf("%s is not prepared", question)
+		}
+		b, p := make([]byte, udpRoomForTest), &picker{draw: first}
+		diff(t, question+": allocations", testing.AllocsPerRun(10, func() {
+			q := readPrepared(b, copy(b, query), true)
+			s.prepared.write(b, &q, s.find(b, &q), p)
+		}), 0.0)
+	}
+	for _, name := range []string{"www", "top", "far"} {
+		for _, query := range queries(t, name+".example.org.") {
+			sameAnswers(t, s, query, true, 1)
+		}
+	}
+}
+
 // TestPreparedAliases: many aliases of one name take no longer than as many aliases of different names.
 func TestPreparedAliases(t *testing.T) {
 	const aliases = 50_000

@@ -51,6 +51,8 @@ func (t *preparedTable) writeSigned(b []byte, q *preparedQuery, m preparedMatch,
 		}
 		q.limit = limit - asked.size(b, q, zone)
 		switch size, noData := t.writeData(b, q, part.answers(), p); {
+		case size == 0 && !noData && m.exact:
+			return t.writeFollowed(b, q, part.answers(), zone, z, p)
 		case !noData:
 			return asked.insert(b, size, q, zone)
 		case (q.qtype == dns.TypeA || q.qtype == dns.TypeAAAA) && part.lists(q.family()):
