@@ -31,6 +31,7 @@ var notifyOn = []struct {
 	{"service_panic", true},
 	{"service_degraded", false},
 	{"too_many_up", true},
+	{"failover", true},
 	{"failback_waits", true},
 	{"publish_failed", true},
 	{"change_held", true},

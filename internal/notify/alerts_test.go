@@ -77,7 +77,7 @@ func (p *pagers) takeOver(t *testing.T) {
 
 // defaultNotices returns the problems of a cluster for a receiver without `on`.
 func defaultNotices(x *statustest.Cluster) []Notice {
-	return noticesOn(x, "service_down", "service_panic")
+	return noticesOn(x, "service_down", "service_panic", "failover")
 }
 
 func noticesOn(x *statustest.Cluster, on ...string) []Notice {
@@ -119,6 +119,10 @@ func TestFailoverIsToldAtOnce(t *testing.T) {
 		x.FailAll(time.Minute, "192.0.2.1", "192.0.2.2")
 		if p.tell(defaultNotices(x), timing.Wait, true, true); (p.calls == 1) != (name != "a host") {
 			t.Errorf("%s: %d calls for\n%s", name, p.calls, x.List())
+		}
+		p = newPagers()
+		if p.tell(noticesOn(x, "service_down"), time.Hour, true, true); (p.calls == 1) != (name == "a site") {
+			t.Errorf("%s: %d calls with only service_down", name, p.calls)
 		}
 	}
 }

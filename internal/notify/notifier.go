@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -282,7 +283,8 @@ func (to *Receiver) notices(v *View, topic *Topic) []Notice {
 	for i := range out {
 		p := &out[i]
 		matches := services == nil || slices.ContainsFunc(p.Named(), func(s string) bool { return services[s] })
-		wanted := slices.Contains(to.Kinds, p.Kind) || p.Urgent() && slices.Contains(to.Kinds, "down")
+		wanted := slices.Contains(to.Kinds, p.Kind) || p.FailedOver && slices.Contains(to.Kinds, status.OnFailover) ||
+			(p.LostSite || p.Escalated()) && slices.Contains(to.Kinds, "down")
 		p.Muted = p.Muted || topic.Muted || p.Kind != warmup && !wanted || !matches || p.isAboutReceiver(to.Name)
 	}
 	return out

@@ -123,9 +123,12 @@ func KindOf(name string) Kind {
 	return Kind{Name: name, Level: LevelWarning, Scope: ScopeCluster}
 }
 
-// KindsOn returns the names of the kinds that some words of notify.on select.
+// OnFailover is the word of notify.on for problems with Finding.FailedOver, whatever their kind is.
+const OnFailover = "failover"
+
+// KindsOn returns the names of the kinds that some words of notify.on select, and OnFailover if it is among the words.
 func KindsOn(words []string) []string {
-	var out []string
+	out := where(words, func(w string) bool { return w == OnFailover })
 	for _, k := range kinds {
 		if slices.ContainsFunc(k.On, func(w string) bool { return slices.Contains(words, w) }) {
 			out = append(out, k.Name)

@@ -146,7 +146,9 @@ type Finding struct {
 	Problem
 	About []string // each thing that it is about, where the subject names only some
 
-	failedOver bool           // a whole site is down, or a standby serves
+	LostSite   bool // a whole site is down
+	FailedOver bool // that, or a standby serves
+
 	incident   func() int     // nil: not known
 	state      *state.State   // nil: not known
 	write      func(*Problem) // nil: the texts are complete
@@ -156,7 +158,7 @@ type Finding struct {
 }
 
 // Urgent reports whether people must know of it at once, although most problems of its kind can wait.
-func (f *Finding) Urgent() bool { return f.failedOver || f.Escalated() }
+func (f *Finding) Urgent() bool { return f.FailedOver || f.Escalated() }
 
 // Incident returns a number that the findings of one moment have in common if they have the same cause. It is negative if that is not known.
 func (f *Finding) Incident() int {

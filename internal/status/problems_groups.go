@@ -147,7 +147,7 @@ func (in *situation) groupProblem(g *troubleGroup) Finding {
 	if p.Dead = g.deadAddresses(); first.dead != nil && (first.dead.ends || first.dead.next != "") {
 		p.Next, p.Ends = first.dead.command("*"), first.dead.ends
 	}
-	return Finding{Problem: p, group: g, About: p.Services, failedOver: g.failedOver(), inDNS: first.dead != nil && first.dead.inDNS, write: func(p *Problem) { in.writeGroup(p, g) }}
+	return Finding{Problem: p, group: g, About: p.Services, LostSite: g.lostSite, FailedOver: g.failedOver(), inDNS: first.dead != nil && first.dead.inDNS, write: func(p *Problem) { in.writeGroup(p, g) }}
 }
 
 // writeGroup puts the trouble of several services into words. It takes the details from the first one.

@@ -87,7 +87,7 @@ func (in *situation) troubleProblem(g *troubleGroup) Finding {
 	if t.dead != nil {
 		p.Dead, p.Next, p.Ends = g.deadAddresses(), t.dead.command(name), t.dead.ends
 	}
-	return Finding{Problem: p, group: g, About: []string{name}, failedOver: g.failedOver(), inDNS: t.dead != nil && t.dead.inDNS, write: func(p *Problem) { in.writeService(p, t) }}
+	return Finding{Problem: p, group: g, About: []string{name}, LostSite: g.lostSite, FailedOver: g.failedOver(), inDNS: t.dead != nil && t.dead.inDNS, write: func(p *Problem) { in.writeService(p, t) }}
 }
 
 // serviceTrouble counts the endpoints of a service.
