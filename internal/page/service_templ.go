@@ -5,10 +5,8 @@ package page
 
 //lint:file-ignore SA4006 This context is only used if a nested component is present.
 
-import (
-	"github.com/a-h/templ"
-	templruntime "github.com/a-h/templ/runtime"
-)
+import "github.com/a-h/templ"
+import templruntime "github.com/a-h/templ/runtime"
 
 import "github.com/rota-dns/rota/internal/util/text"
 
@@ -76,7 +74,7 @@ func servicePage(f *frame, p *service) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			for _, c := range p.Chain {
-				templ_7745c5c3_Var3 := []any{templ.KV("cut", c.Cut)}
+				var templ_7745c5c3_Var3 = []any{templ.KV("cut", c.Cut)}
 				templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var3...)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
@@ -269,7 +267,7 @@ func endpoints(f *frame, p *service) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Var9 := []any{"s", e.Look.Class}
+			var templ_7745c5c3_Var9 = []any{"s", e.Look.Class}
 			templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var9...)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -356,7 +354,7 @@ func endpoints(f *frame, p *service) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Var14 := []any{"s", e.Look.Class}
+			var templ_7745c5c3_Var14 = []any{"s", e.Look.Class}
 			templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var14...)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -485,7 +483,7 @@ func endpoints(f *frame, p *service) templ.Component {
 						}
 					}
 				} else {
-					templ_7745c5c3_Var22 := []any{"s", v.Look.Class}
+					var templ_7745c5c3_Var22 = []any{"s", v.Look.Class}
 					templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var22...)
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err
