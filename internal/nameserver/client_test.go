@@ -211,7 +211,7 @@ func TestScopes(t *testing.T) {
 		{"tow A", "1.2.4.0/24", "x.w /0" + byLookup},
 		{"tos SRV", "1.2.4.0/24", "_sip._tcp.www /0" + byLookup},
 		{"x.old A", "1.2.4.0/24", "w x.w /0" + byLookup},
-		{"top A", "1.2.4.0/24", "plain 192.0.2.9 /0" + byLookup},
+		{"top A", "1.2.4.0/24", "plain 192.0.2.9 /0"},
 		{"mx MX", "1.2.4.0/24", "1 www 2 one /0"},
 		{"www MX", "1.2.4.0/24", "1 www /0"},
 

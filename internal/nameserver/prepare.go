@@ -213,6 +213,9 @@ func (s *source) prepare(v *view, n rota.Name, service *rota.Service, g *signing
 		types = map[uint16]bool{dns.TypeA: true, dns.TypeAAAA: true, dns.TypeCNAME: true}
 	}
 	p.others = !types[dns.TypeCNAME]
+	if serves(service) || s.index.claims.Value(n) != nil || s.index.derived.Value(n) != nil {
+		delete(types, dns.TypeCNAME) // their records come before a static one, which writeFollowed would follow
+	}
 	for t := range types {
 		p.fixed = append(p.fixed, s.prepareAnswer(n, t, g))
 	}
