@@ -87,7 +87,7 @@ func faults() []fault {
 		}, func(c *quickCluster) {
 			heal(c)
 			c.setStatus(rota.Up, "192.0.2.10")
-		}, "RotaDrift", "RotaEndpointDown", "RotaPublishFailing", "RotaPublishersDisagree"),
+		}, "RotaDeadAddress", "RotaDrift", "RotaEndpointDown", "RotaPublishFailing", "RotaPublishersDisagree"),
 		of("a change is not seen outside", 15*time.Minute, func(c *quickCluster) {
 			s := c.servers["bind"]
 			www := rota.RRset{Name: "www.example.test.", Type: rota.TypeA, TTL: 30, Data: []string{"192.0.2.10", "192.0.2.11", "192.0.2.12"}}
@@ -96,7 +96,7 @@ func faults() []fault {
 		}, func(c *quickCluster) {
 			heal(c)
 			c.setStatus(rota.Up, "192.0.2.10")
-		}, "RotaEndpointDown", "RotaNameServerFinding", "RotaNotVisible"),
+		}, "RotaDeadAddress", "RotaEndpointDown", "RotaNameServerFinding", "RotaNotVisible"),
 		of("foreign addresses are seen outside", 15*time.Minute, func(c *quickCluster) {
 			s := c.servers["bind"]
 			s.set(func() {
@@ -129,7 +129,7 @@ func faults() []fault {
 		}, func(c *quickCluster) {
 			c.setStatus(rota.Up, "192.0.2.10", "192.0.2.20")
 			c.edit("safety: {max_change: {records: 1%, min_records: 1}}\n", "")
-		}, "RotaChangeHeld", "RotaEndpointDown", "RotaPublishersDisagree"),
+		}, "RotaDeadAddress", "RotaChangeHeld", "RotaEndpointDown", "RotaPublishersDisagree"),
 		of("another installation takes a zone", 10*time.Minute, func(c *quickCluster) {
 			c.changeRecord("bind", provider.FenceKey("example.test."), fmt.Sprintf("%q", provider.Fence{Owner: "others", ID: "others", Epoch: 1000, Seq: 1, By: "x"}))
 		}, func(c *quickCluster) {

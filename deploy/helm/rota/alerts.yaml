@@ -19,9 +19,9 @@ groups:
     for: 1m
     labels: {severity: critical}
     annotations: {summary: "{{ or $labels.exported_service $labels.service }}: too few endpoints are up, so rota ignores the checks"}
-  - alert: RotaDeadAddress # in a panic it is one of the two above
-    expr: rota_service_dead_addresses > 0 unless rota_service_panic == 1
-    for: 1m
+  - alert: RotaDeadAddress # a panic and a check on trial have their own; a host may restart during a freeze
+    expr: rota_service_dead_addresses > 0 unless rota_service_panic == 1 unless rota_service_disabled == 1 unless rota_service_checks_on_trial > 0
+    for: 5m
     labels: {severity: critical}
     annotations: {summary: "{{ or $labels.exported_service $labels.service }}: clients get an address that fails its checks, and rota status says why"}
   - alert: RotaEndpointDown
