@@ -64,11 +64,14 @@ func Doctor(ctx context.Context, cfg *config.Config, resolver *ResolverClient, w
 	}
 	if cfg.DNS != nil {
 		for _, z := range cfg.DNS.Zones {
-			if !z.Undelegated && !witness.NeverDelegated(z.Name) {
+			if z.Undelegated {
+				continue
+			}
+			if !witness.NeverDelegated(z.Name) {
 				servers, err := resolver.nameServers(ctx, z.Name)
 				out = append(out, firststeps.Delegation(z.Name, servers, z.NS, err)...)
-				out = append(out, dsFindings(ctx, cfg, z, resolver)...)
 			}
+			out = append(out, dsFindings(ctx, cfg, z, resolver)...)
 		}
 	}
 	return out, nil
