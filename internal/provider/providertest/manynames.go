@@ -98,15 +98,17 @@ func apiDeadFirst(t *testing.T, x *apiTarget) {
 	if frontOf(t, x.API).SlowWrites(time.Second); x.atomic || x.Backend(t).Capabilities().Unordered {
 		t.Skip("one request has all changes")
 	}
-	w, _ := startOnMainHost(t, x.API, x.Backend(t), withStandby("z%d.example.test", 1))
+	w, p := startOnMainHost(t, x.API, x.Backend(t), withStandby("z%d.example.test", 1))
+	p.Stop() // so that one round has all changes
 	w.ChangeSpec(func(s *rota.Spec) {
 		for i := range 100 {
 			s.Services = append(s.Services, Service(fmt.Sprintf("a%02d.example.test", i), "192.0.2.3"))
 		}
 	})
 	w.Up("192.0.2.3").Down(mainHost)
-	if timeUntil(t, "the failover", func() bool { return countAddress(x, mainHost) == 0 }); countAddress(x, "192.0.2.3") == 100 {
-		t.Error("all new names came before it")
+	Run(t, DefaultOptions(w, x.Backend(t)), 2)
+	if timeUntil(t, "the failover", func() bool { return countAddress(x, mainHost) == 0 }); countAddress(x, "192.0.2.3") > 50 {
+		t.Error("most new names came before it")
 	}
 }
 
