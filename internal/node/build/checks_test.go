@@ -107,6 +107,7 @@ func TestExecChecks(t *testing.T) {
 	dir := t.TempDir()
 	exec := ExecRunner(anyCommand, sameUser)
 	const patient, hasty = 30 * time.Second, 400 * time.Millisecond
+	const copyTimeout = 10 * time.Minute // a busy machine needs more than 30 s to copy a gigabyte
 	for _, c := range []struct {
 		name, script string
 		args         []string
@@ -125,8 +126,8 @@ func TestExecChecks(t *testing.T) {
 		{"late", "echo waiting; sleep 1000", nil, hasty, "down timeout: command: not done within 400ms: waiting"},
 		{"late and deaf", "trap '' TERM; echo deaf; while :; do sleep 0.05; done", nil, hasty, "down timeout: command: not done within 400ms: deaf"},
 		{"late in another group", "echo waiting; timeout 3 sleep 3", nil, hasty, "down timeout: command: not done within 400ms: waiting"},
-		{"more output than a pipe holds", "head -c 4M /dev/zero; exit 2", nil, patient, "down exit: exit 2: " + strings.Repeat("?", text.MaxReason-len("exit 2: "))},
-		{"more errors than a pipe holds", "head -c 4M /dev/zero >&2; echo x; exit 2", nil, patient, "down exit: exit 2: x"},
+		{"a gigabyte", "head -c 1073741824 /dev/zero; exit 2", nil, copyTimeout, "down exit: exit 2: " + strings.Repeat("?", text.MaxReason-len("exit 2: "))},
+		{"a gigabyte of errors", "head -c 1073741824 /dev/zero >&2; echo x; exit 2", nil, copyTimeout, "down exit: exit 2: x"},
 		{"for ever", "yes", nil, hasty, "down timeout: command: not done within 400ms: y"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
