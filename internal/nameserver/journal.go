@@ -166,11 +166,11 @@ func (j *Journal) appendChanges(now liveNames, index uint64) error {
 func (j *Journal) writeNames(w io.Writer, now liveNames, names []rota.Name, index uint64) error {
 	buffer := bufio.NewWriterSize(w, 32<<10) // Flush returns the errors of all writes
 	out := io.MultiWriter(j.sum, buffer)
-	encoder := json.NewEncoder(out)
+	encoder, steered := json.NewEncoder(out), map[state.Steering]*storedService{}
 	slices.Sort(names)
 	for _, n := range slices.Compact(names) {
 		_, _ = io.WriteString(out, string(n)+"\t")
-		if stored := now.store(n); stored == nil {
+		if stored := now.store(n, steered); stored == nil {
 			_, _ = io.WriteString(out, "\n")
 		} else if err := encoder.Encode(stored); err != nil {
 			return err

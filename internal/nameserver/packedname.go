@@ -106,6 +106,8 @@ func (n packedName) below() belowName   { return belowName(n[1] & flagsBelow) }
 func (n packedName) zone() uint32       { return binary.LittleEndian.Uint32(n[2:]) }
 func (n packedName) name() []byte       { return n[packedNameStart:][:n.size()] }
 
+func (n packedName) isWildcard() bool { return n[packedNameStart] == 1 && n[packedNameStart+1] == '*' }
+
 // hash returns the hash of the name.
 func (n packedName) hash() uint64 { return hashName(n[packedNameStart:cap(n)], n.size()) }
 

@@ -2,6 +2,7 @@ package nameserver
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/miekg/dns"
 
@@ -38,6 +39,8 @@ func (u *users) take(used []rota.Name) (all []rota.Name) {
 
 // prepareAll prepares the answers for all names.
 func (s *source) prepareAll() {
+	s.variants = map[variantsKey]packedVariants{}
+	defer clear(s.variants)
 	var zones []*preparedZone
 	for _, v := range s.index.views {
 		if v.name == "." {
@@ -115,6 +118,8 @@ func (s *source) prepareSerial(v *view) {
 
 // prepareAgain prepares the answers for some names in a clone of the table.
 func (s *source) prepareAgain(names []rota.Name) {
+	s.variants = map[variantsKey]packedVariants{}
+	defer clear(s.variants)
 	s.prepared = s.prepared.clone()
 	s.prepared.clients = s.index.clients
 	s.prepared.version++
@@ -233,7 +238,7 @@ func (s *source) prepareService(p *preparedName, v *view, service *rota.Service,
 		records = s.state.Records(service.Name)
 	}
 	if steered(service) || hasHTTPS(service) || records.Alias() != "" {
-		p.variants = s.prepareVariants(v, service, g)
+		p.variants = s.sharedVariants(v, service, g)
 		return p.variants != nil
 	}
 	for family, t := range addressTypes {
@@ -282,9 +287,11 @@ func (s *source) prepareAnswer(n rota.Name, t uint16, g *signing) preparedAnswer
 	if drawn || a.steered || a.varies || a.rcode != dns.RcodeSuccess || !a.aa || len(a.answer) == 0 || len(a.authority) > 0 {
 		return none
 	}
+	if isWildcard(n) && (len(a.additional) > 0 || slices.ContainsFunc(a.answer, func(rr dns.RR) bool { return rr.Header().Name != n.String() })) {
+		return none // other names would need compression pointers, which depend on the question
+	}
 	if g != nil {
-		// The proof for a wildcard would belong between the records.
-		if isWildcard(n) || !g.allows(1+len(a.uses)) {
+		if !g.allows(1 + len(a.uses)) {
 			return none
 		}
 		a = ask(true)
@@ -296,6 +303,11 @@ func (s *source) prepareAnswer(n rota.Name, t uint16, g *signing) preparedAnswer
 	if err != nil || len(p) > ednsSize-optSize {
 		return none
 	}
-	question := headerSize + len(wireName(n)) + questionSize
-	return preparedAnswer{qtype: t, answer: uint16(len(a.answer)), additional: uint16(len(a.additional)), records: p[question:]}
+	records := p[headerSize+len(wireName(n))+questionSize:]
+	if isWildcard(n) {
+		if records = appendRecords(nil, a.answer)[recordsStart:]; len(records) > ednsSize {
+			return none
+		}
+	}
+	return preparedAnswer{qtype: t, answer: uint16(len(a.answer)), additional: uint16(len(a.additional)), records: records}
 }

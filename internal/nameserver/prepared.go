@@ -111,6 +111,11 @@ func (q *preparedQuery) family() int {
 	return 0
 }
 
+// asksForSOA reports whether the question for a name gets the SOA record of its zone.
+func (q *preparedQuery) asksForSOA(n packedName) bool {
+	return q.qtype == dns.TypeSOA && n.has(flagApex) && n.has(flagOthers)
+}
+
 // readPrepared reads the query in the first n octets of p. p must have wordSize more.
 func readPrepared(p []byte, n int, udp bool) (q preparedQuery) {
 	// A query with one question of opcode QUERY, no other records than OPT, and no flag but RD in the first octet of flags.
@@ -194,8 +199,8 @@ func (t *preparedTable) write(b []byte, q *preparedQuery, found packedName, p *p
 	if m.rcode == dns.RcodeSuccess {
 		size, noData := t.writeData(b, q, m.name, p)
 		switch {
-		case size > 0 || noData || !m.exact:
-		case q.qtype == dns.TypeSOA && m.name.has(flagApex) && m.name.has(flagOthers):
+		case size > 0 || noData:
+		case q.asksForSOA(m.name):
 			size = t.writeSOA(b, q, zone)
 		default:
 			size = t.writeFollowed(b, q, m.name, zone, nil, p)
@@ -240,8 +245,8 @@ func (t *preparedTable) writeData(b []byte, q *preparedQuery, found packedName, 
 	}
 	for a := range found.fixed {
 		if a.qtype == q.qtype {
-			if q.name != found.size() {
-				return 0, false // the compression pointers are for the name of the wildcard itself
+			if q.name != found.size() && !found.isWildcard() {
+				return 0, false // the compression pointers are for a question with this name
 			}
 			return a.write(b, q), false
 		}

@@ -272,11 +272,14 @@ func TestPreparedWildcards(t *testing.T) {
 	}
 }
 
-// TestPreparedFollowed: a CNAME to a service and the SOA record, which resolvers often ask for, are prepared and need no memory.
+// TestPreparedFollowed: a CNAME to a service, static wildcards and the SOA record, which resolvers often ask for, are prepared and need no memory.
 func TestPreparedFollowed(t *testing.T) {
-	st := stateOf(t, []rota.Service{service("web.example.org", "192.0.2.1", "192.0.2.2"), service("example.org", "192.0.2.3"), service("web.example.net", "192.0.2.4")})
-	s := sourceOf(t, st, zoneOf("example.org.", "www CNAME web\nweb TXT x\ntop CNAME @\nfar CNAME web.example.net.\n"), zoneOf("example.net.", ""))
-	for _, question := range []string{"www. A", "WwW. A", "www. AAAA", "www. HTTPS", "top. A", "far. A", " SOA"} {
+	st := stateOf(t, []rota.Service{
+		service("web.example.org", "192.0.2.1", "192.0.2.2"), service("example.org", "192.0.2.3"), service("web.example.net", "192.0.2.4"),
+		withRecords(service("h3.example.org", "192.0.2.5")),
+	})
+	s := sourceOf(t, st, zoneOf("example.org.", "www CNAME web\nweb TXT x\ntop CNAME @\nfar CNAME web.example.net.\nnew CNAME h3\n*.to CNAME web\n*.w A 192.0.2.6\n*.w MX 1 mail.example.com.\n"), zoneOf("example.net.", ""))
+	for _, question := range []string{"www. A", "WwW. A", "www. AAAA", "www. HTTPS", "top. A", "far. A", " SOA", "new. A", "new. HTTPS", "new. TXT", "any.to. A", "any.w. A", "a.b.w. MX"} {
 		name, qtype, _ := strings.Cut(question, " ")
 		query := packed(t, name+"eXample.org.", dns.StringToType[qtype], withEDNS(1232))
 		if !sameAnswers(t, s, query, true, 1) {
@@ -288,7 +291,7 @@ func TestPreparedFollowed(t *testing.T) {
 			s.prepared.write(b, &q, s.find(b, &q), p)
 		}), 0.0)
 	}
-	for _, name := range []string{"www", "top", "far"} {
+	for _, name := range []string{"www", "top", "far", "new", "any.to", "any.w"} {
 		for _, query := range queries(t, name+".example.org.") {
 			sameAnswers(t, s, query, true, 1)
 		}
@@ -509,6 +512,29 @@ func TestLowerWord(t *testing.T) {
 			if got[i] != x {
 				t.Errorf("octet %#x becomes %#x", b[i], got[i])
 			}
+		}
+	}
+}
+
+// TestPreparedSteeredAlike: services that share their prepared variants still choose by their own names.
+func TestPreparedSteeredAlike(t *testing.T) {
+	var all []rota.Service
+	for _, label := range strings.Split("abcdefghij", "") {
+		v := withPick(nearest(label+".example.org"), rota.PickSticky)
+		for i := range v.Endpoints {
+			v.Endpoints[i].Site = v.Endpoints[0].Site
+		}
+		all = append(all, v)
+	}
+	st := configure(t, &state.State{}, exampleSites(), all...)
+	first, _ := st.Steering(all[0].Name)
+	if second, ok := st.Steering(all[1].Name); !ok || first != second {
+		t.Fatal("the services are not steered alike")
+	}
+	s := sourceOf(t, st, exampleZone())
+	for _, v := range all {
+		if !sameAnswers(t, s, packed(t, v.Name.String(), dns.TypeA), true, 1) {
+			t.Fatalf("%s is not prepared", v.Name)
 		}
 	}
 }

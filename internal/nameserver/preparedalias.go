@@ -16,7 +16,7 @@ func (t *preparedTable) writeFollowed(b []byte, q *preparedQuery, alias packedNa
 			cname = a
 		}
 	}
-	if cname.answer == 0 || q.name != alias.size() || !ordinaryType(q.qtype) || q.qtype == dns.TypeCNAME || q.qtype == dns.TypeDS || signingType(q.qtype) {
+	if cname.answer == 0 || !ordinaryType(q.qtype) || q.qtype == dns.TypeCNAME || q.qtype == dns.TypeDS || signingType(q.qtype) {
 		return 0
 	}
 	var buf [maxName + wordSize]byte
@@ -26,28 +26,30 @@ func (t *preparedTable) writeFollowed(b []byte, q *preparedQuery, alias packedNa
 	if target == nil || q.qtype == dns.TypeSOA || q.name+recordHeader+length > maxName {
 		return 0
 	}
-	sameZone := target.zone() == zone.index
+	sameZone, answers := target.zone() == zone.index, target
 	if q.do && (z != nil || target.has(flagSigned)) {
 		if z == nil || !sameZone || !target.has(flagSigned) || !z.accepts(target.signed()) {
 			return 0
 		}
-		target = target.signed().answers()
+		answers = target.signed().answers()
 	}
-	if !target.has(flagService) {
+	if !answers.has(flagService) && (!answers.has(flagVariants) || answers.variants().has(flagPlaced|flagSticky)) {
 		return 0
 	}
 	after := *q
 	after.end += len(cname.records)
-	size := 0
-	if isAddress := q.qtype == dns.TypeA || q.qtype == dns.TypeAAAA; isAddress && target.set(q.family()).count() > 0 {
-		if set := target.set(q.family()); !set.has(flagFills) {
-			size = set.write(b, &after, target, p)
-		}
-		for at := after.end; at < size-q.optSize(); at += recordHeader + int(binary.BigEndian.Uint16(b[at+recordHeader-2:])) {
-			binary.BigEndian.PutUint16(b[at:], owner)
-		}
-	} else if z == nil && sameZone && target.has(flagOthers) && !target.hasFixed(q.qtype) {
+	ofTarget := after
+	ofTarget.name = 0 // this leaves out the answers that fit only a question with the name of the target
+	size, noData := t.writeData(b, &ofTarget, answers, p)
+	for at := after.end; at < size-q.optSize(); at = nextRecord(b, at) {
+		binary.BigEndian.PutUint16(b[at:], owner)
+	}
+	switch {
+	case !noData || !sameZone:
+	case z == nil:
 		size = t.writeNegative(b, &after, zone, dns.RcodeSuccess)
+	default:
+		size = t.writeDenial(b, &after, zone, z, dns.RcodeSuccess, t.noData(z, zone, target, q), proof{})
 	}
 	if size > 0 {
 		copy(b[q.end:], cname.records)
@@ -71,13 +73,4 @@ func targetOf(name, record, b []byte, q *preparedQuery) (length int, pointer uin
 		pointer = rest
 	}
 	return copy(name, data[:length]) + copy(name[length:], b[rest&^0xc000:headerSize+q.name]), pointer
-}
-
-func (n packedName) hasFixed(qtype uint16) bool {
-	for a := range n.fixed {
-		if a.qtype == qtype {
-			return true
-		}
-	}
-	return false
 }

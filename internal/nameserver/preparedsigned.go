@@ -51,18 +51,35 @@ func (t *preparedTable) writeSigned(b []byte, q *preparedQuery, m preparedMatch,
 		}
 		q.limit = limit - asked.size(b, q, zone)
 		switch size, noData := t.writeData(b, q, part.answers(), p); {
+		case size == 0 && q.asksForSOA(m.name):
+			return t.writeSignedSOA(b, q, zone, z, m.name)
 		case size == 0 && !noData && m.exact:
 			return t.writeFollowed(b, q, part.answers(), zone, z, p)
 		case !noData:
 			return asked.insert(b, size, q, zone)
-		case (q.qtype == dns.TypeA || q.qtype == dns.TypeAAAA) && part.lists(q.family()):
-			return 0 // clients in other places get such addresses, so this one needs another NSEC record
-		case part.nsec().count() == 0:
-			source = t.covering(z, zone, m.name.name())
-		default:
-			source = proof{m.name.name(), part.nsec()}
+		}
+		source = t.noData(z, zone, m.name, q)
+	}
+	q.limit = limit
+	return t.writeDenial(b, q, zone, z, m.rcode, source, asked)
+}
+
+// writeSignedSOA is writeSOA with signatures.
+func (t *preparedTable) writeSignedSOA(b []byte, q *preparedQuery, zone *preparedZone, z *preparedSigner, apex packedName) int {
+	rrsigs := proof{apex.name(), z.soa()}
+	q.limit -= rrsigs.size(b, q, zone)
+	size := rrsigs.insert(b, t.writeSOA(b, q, zone), q, zone)
+	if size > 0 {
+		b[7], b[9] = b[7]+b[9], 0 // the numbers of answers and of authority records
+		for at := q.end; at < size-q.optSize(); at = nextRecord(b, at) {
+			binary.BigEndian.PutUint32(b[at+6:], zone.soaTTL)
 		}
 	}
+	return size
+}
+
+// writeDenial is writeNegative with signatures and proofs. asked may be the zero value.
+func (t *preparedTable) writeDenial(b []byte, q *preparedQuery, zone *preparedZone, z *preparedSigner, rcode int, source, asked proof) int {
 	if source.owner == nil {
 		return 0
 	}
@@ -70,15 +87,31 @@ func (t *preparedTable) writeSigned(b []byte, q *preparedQuery, m preparedMatch,
 		asked = proof{}
 	}
 	proofs := [...]proof{{source.owner[len(source.owner)-zone.apex:], z.soa()}, source, asked}
-	q.limit = limit
 	for i := range proofs {
 		q.limit -= proofs[i].size(b, q, zone)
 	}
-	size := t.writeNegative(b, q, zone, m.rcode)
+	size := t.writeNegative(b, q, zone, rcode)
 	for i := range proofs {
 		size = proofs[i].insert(b, size, q, zone)
 	}
 	return size
+}
+
+// noData returns the proof that a name has no records of the type of the question, if that is prepared.
+func (t *preparedTable) noData(z *preparedSigner, zone *preparedZone, n packedName, q *preparedQuery) proof {
+	switch part := n.signed(); {
+	case (q.qtype == dns.TypeA || q.qtype == dns.TypeAAAA) && part.lists(q.family()):
+		return proof{} // clients in other places get such addresses, so this one needs another NSEC record
+	case part.nsec().count() == 0:
+		return t.covering(z, zone, n.name())
+	default:
+		return proof{n.name(), part.nsec()}
+	}
+}
+
+// nextRecord returns the offset of the record after the one at an offset, whose name is a compression pointer.
+func nextRecord(b []byte, at int) int {
+	return at + recordHeader + int(binary.BigEndian.Uint16(b[at+recordHeader-2:]))
 }
 
 // noWildcard is covering for the wildcard below a name. Usually the name's own NSEC record proves it, which saves a search.
@@ -133,7 +166,7 @@ func (p *proof) insert(b []byte, size int, q *preparedQuery, z *preparedZone) in
 	end := start + len(labels) + len(records)
 	size = end + copy(b[end:], b[start:size])
 	at := start + copy(b[start:], labels)
-	for copy(b[at:], records); at < end; at += recordHeader + int(binary.BigEndian.Uint16(b[at+recordHeader-2:])) {
+	for copy(b[at:], records); at < end; at = nextRecord(b, at) {
 		binary.BigEndian.PutUint16(b[at:], 0xc000|uint16(pointer))
 		if len(labels) > 0 {
 			pointer = start

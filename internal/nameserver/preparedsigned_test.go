@@ -39,7 +39,7 @@ func TestPreparedSigned(t *testing.T) {
 		withEndpoints("all.example.org", 4, 1, 0), withEndpoints("rotate.example.org", 20, 1, 3), withEndpoints("weights.example.org", 20, 5, 3),
 		withEndpoints("full.example.org", 45, 1, 0), withEndpoints("*.w.example.org", 3, 2, 2), withEndpoints("huge.example.org", signedInName+1, 1, 3),
 		withRecords(nearest("near.example.org")), withPick(withAlias(nearest("sticky.example.org"), "cdn.example.net.", "a", 1), rota.PickSticky))
-	st = withSignedZones(t, st, edKey, false, zoneOf("example.org.", "@ MX 1 a.empty\na.empty A 192.0.2.9\nto CNAME a.empty\nto-all CNAME all\nto-rotate CNAME rotate\nall TXT x\nsub NS ns\nm.w TXT x\n\\001.near TXT before-the-wildcard\n"))
+	st = withSignedZones(t, st, edKey, false, zoneOf("example.org.", "@ MX 1 a.empty\na.empty A 192.0.2.9\nto CNAME a.empty\nto-all CNAME all\nto-rotate CNAME rotate\nall TXT x\nsub NS ns\n*.static A 192.0.2.8\nm.w TXT x\n\\001.near TXT before-the-wildcard\n"))
 	s := signingServer(t, &st)
 	for range 2 {
 		s.signAll(t.Context())
@@ -48,11 +48,12 @@ func TestPreparedSigned(t *testing.T) {
 		for _, question := range []string{
 			"all A", "all TXT", "ALL HTTPS", "rotate A", "weights A", "weights AAAA", "full AAAA", "near A", "near AAAA", "near HTTPS", "sticky A",
 			"to A", "To-All A", "to-rotate A", "empty A", "x.w A", "a.w TXT", "x.y.w TXT", "a A", "Nope A", "x.all A", "x.near A", "x.empty A", "sub2 A", "huge2 A",
+			"@ SOA", "@ NS", "to-all HTTPS", "any.static A",
 		} {
 			name, qtype, _ := strings.Cut(question, " ")
 			var query []byte
 			for seed := range uint64(40) {
-				query = queryWithDO(name+".example.org.", dns.StringToType[qtype], withSubnet(fmt.Sprintf("1.2.%d.0/24", seed)))
+				query = queryWithDO(strings.TrimPrefix(name+".example.org.", "@."), dns.StringToType[qtype], withSubnet(fmt.Sprintf("1.2.%d.0/24", seed)))
 				if !sameAnswers(t, now, query, true, seed) {
 					t.Fatalf("%s is not prepared", question)
 				}

@@ -157,8 +157,9 @@ type source struct {
 
 	// Only for who holds Server.rebuild.
 	users    *users
-	maySign  int  // RRsets that the present change may still wait for
-	unsigned bool // it has left some for signInBackground
+	variants map[variantsKey]packedVariants // of the present change, without signatures
+	maySign  int                            // RRsets that the present change may still wait for
+	unsigned bool                           // it has left some for signInBackground
 }
 
 // SetZones replaces the zones of the file. They count only while the State has none for this node; then a zone with other static records gets a higher serial.
@@ -215,7 +216,7 @@ func (s *Server) build(st *state.State, zones []Zone, ofState bool, clients clie
 	s.signLater()
 }
 
-// Refresh answers from the present State from now on. Call it after each change of the State. Queries do not wait for it, and are answered from the State before
+// Refresh answers from the present State from now on. Call it after each change of the State. Queries do not wait for it, and may be answered from the State before
 // until it returns.
 func (s *Server) Refresh() {
 	s.rebuild.Lock()
@@ -228,6 +229,9 @@ func (s *Server) Refresh() {
 }
 
 func sameZones(a, b *state.State) bool { return sameList(a.Revision().Zones(), b.Revision().Zones()) }
+
+// manyNewNames is the number from which lookup answers while they are prepared, as at a first start. That takes seconds for 100,000.
+const manyNewNames = 10_000
 
 // refreshNames answers from a State with the same static records. The caller holds rebuild.
 func (s *Server) refreshNames(st *state.State) {
@@ -247,6 +251,9 @@ func (s *Server) refreshNames(st *state.State) {
 	next.index, changed, selected = before.index.update(before.state, st)
 	next.index.signed = signed
 	neighbors := next.index.followNames(before.index, st, slices.Concat(changed, selected))
+	if len(changed) > manyNewNames+before.prepared.names {
+		s.source.Store(&source{index: next.index, state: st, prepared: newPreparedTable(nil)})
+	}
 	changed = slices.Concat(changed, selected, neighbors, renewed, next.users.take(changed))
 	slices.Sort(changed)
 	changed = slices.Compact(changed)

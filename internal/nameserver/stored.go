@@ -14,6 +14,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // storedName has the results of nameData for a name that exists. Other versions read it: fields may be added, but must keep their meaning.
@@ -60,8 +61,11 @@ type storedRR struct {
 	Site     uint16     `json:"s,omitzero"`
 }
 
-// store returns what has to be stored for a name, or nil if it does not exist.
-func (l liveNames) store(n rota.Name) *storedName {
+// maxSteerings limits the memory for services that are steered alike, if few are.
+const maxSteerings = 1000
+
+// store returns what has to be stored for a name, or nil if it does not exist. steered keeps what services share that are steered alike.
+func (l liveNames) store(n rota.Name, steered map[state.Steering]*storedService) *storedName {
 	v, s := l.view(n), l.Service(n)
 	if v == nil || !l.exists(v, n, s) {
 		return nil
@@ -71,7 +75,13 @@ func (l liveNames) store(n rota.Name) *storedName {
 		out.Serial = l.serialOf(v)
 	}
 	if out.Like = l.updated.like[n]; serves(s) {
-		out.Service = l.storeService(s)
+		steering, shares := l.state.Steering(s.Name)
+		if out.Service = steered[steering]; out.Service == nil {
+			out.Service = l.storeService(s)
+		}
+		if shares && len(steered) < maxSteerings {
+			steered[steering] = out.Service
+		}
 	}
 	if claims := l.claimsAt(n); claims != nil {
 		for _, set := range claims.sets {

@@ -3,12 +3,14 @@ package nameserver
 import (
 	"encoding/binary"
 	"math"
+	"slices"
 
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/clients"
 	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // packedVariants has the prepared answers of a service that is steered or answers with a CNAME record. Its parts, with numbers in little-endian order:
@@ -45,6 +47,31 @@ const (
 
 	recordHeader = 12 // octets of a record in an answer before its data, if its name is compressed
 )
+
+// variantsKey is equal for services whose packedVariants differ only in the StickyID.
+type variantsKey struct {
+	steering state.Steering
+	zone     *view
+	size     int // of the name, which leaves room for more or fewer addresses
+}
+
+// sharedVariants is prepareVariants, but does the work for each place only once for services that are steered alike.
+func (s *source) sharedVariants(v *view, service *rota.Service, g *signing) packedVariants {
+	steering, shares := s.state.Steering(service.Name)
+	if !shares || g != nil || service.Name == v.name {
+		return s.prepareVariants(v, service, g)
+	}
+	key := variantsKey{steering, v, len(wireName(service.Name))}
+	if own := slices.Clone(s.variants[key]); own != nil {
+		binary.LittleEndian.PutUint64(own[3:], uint64(selection.StickyIDOf(service.Name)))
+		return own
+	}
+	own := s.prepareVariants(v, service, nil)
+	if len(s.variants) < maxSteerings {
+		s.variants[key] = own
+	}
+	return own
+}
 
 // prepareVariants returns nil if lookup has to answer for the service.
 func (s *source) prepareVariants(v *view, service *rota.Service, g *signing) packedVariants {

@@ -2,6 +2,7 @@ package selection
 
 import (
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -35,7 +36,7 @@ type Decision struct {
 	Failback bool // a person lets the service return to its best priority
 }
 
-// EndpointState is what is known of an endpoint when the selection begins.
+// EndpointState is what is known of an endpoint when the selection begins. SelectsLike compares its fields.
 type EndpointState struct {
 	Endpoint     *rota.Endpoint // without its address
 	Address      netip.Addr
@@ -70,4 +71,13 @@ func (s *EndpointState) fillHealth(m, old *Candidate) {
 		m.Health = rota.Up
 	}
 	m.New = (m.Health == rota.Down || m.Health == rota.Draining) && (old == nil || old.Health == rota.Unknown || old.New)
+}
+
+// SelectsLike reports whether Select cannot tell two endpoints apart, although they belong to different services.
+func (s EndpointState) SelectsLike(o EndpointState) bool {
+	a, b := s.Override, o.Override
+	return (a == b || a != nil && b != nil && a.Action == b.Action && a.IsFailover() == b.IsFailover()) &&
+		s.Endpoint == o.Endpoint && s.Address == o.Address && s.Priority == o.Priority && s.Health == o.Health && s.Since.Equal(o.Since) &&
+		s.Unreachable == o.Unreachable && s.Recovered == o.Recovered && s.Weight == o.Weight && s.LoadShare == o.LoadShare && s.Trial == o.Trial &&
+		s.ServesAsLast == o.ServesAsLast && slices.Equal(s.UnreachableFrom, o.UnreachableFrom)
 }

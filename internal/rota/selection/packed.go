@@ -72,6 +72,18 @@ func (p Packed) unpack(of rota.Name) *Selection {
 	return s
 }
 
+// AppendDown appends the addresses of the candidates that are down.
+func (p Packed) AppendDown(to []netip.Addr) []netip.Addr {
+	for candidates, addresses := p.like.candidates, p.addresses; candidates != ""; {
+		var m Candidate
+		candidates = candidates.next(&m)
+		if m.Address, addresses = addresses.Next(m.Address); m.Health == rota.Down {
+			to = append(to, m.Address)
+		}
+	}
+	return to
+}
+
 // Next returns Selection.Next.
 func (p Packed) Next() time.Time { return p.like.next }
 
@@ -88,7 +100,8 @@ var kindSeed = maphash.MakeSeed()
 // Packer packs selections. Those that differ only in services and addresses share memory.
 type Packer struct {
 	kinds                 immutable.Alike[uint64, selectionKind] // by their hashes
-	candidates, addresses []byte                                 // reused
+	places                immutable.Alike[uint64, []Packed]
+	candidates, addresses []byte // reused
 }
 
 // Pack packs a selection. known has addresses that are probably the same, those of the service's endpoints.
@@ -121,7 +134,7 @@ func (b *Packer) Pack(s *Selection, known addrlist.Packed) Packed {
 		for i, p := range s.Places {
 			places[i] = b.Pack(p.selection(), out.addresses)
 		}
-		out.places = &places
+		out.places = b.shared(places)
 	}
 	if n >= ManyEndpoints {
 		out.whole = out.unpack(s.Service)
@@ -131,6 +144,17 @@ func (b *Packer) Pack(s *Selection, known addrlist.Packed) Packed {
 				out.whole.byAddress[(*list)[i].Address] = &(*list)[i]
 			}
 		}
+	}
+	return out
+}
+
+// shared returns the same pointer for equal places, so that the selections of services that are steered alike are equal.
+func (b *Packer) shared(places []Packed) *[]Packed {
+	hash := func() uint64 { return maphash.Comparable(kindSeed, places[0]) }
+	out := b.places.Find(hash, func(o *[]Packed) bool { return slices.Equal(*o, places) })
+	if out == nil {
+		out = &places
+		b.places.Add(hash(), out)
 	}
 	return out
 }

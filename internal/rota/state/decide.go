@@ -17,6 +17,7 @@ import (
 func (t *transaction) decideServices() {
 	var selected []immutable.Entry[rota.Name, selection.Packed]
 	var waiting []immutable.Entry[rota.Name, time.Time]
+	decided := map[decisionKey]decision{}
 	for _, n := range slices.Sorted(maps.Keys(t.undecided)) { // in the order of the catalog, which is faster
 		service := serviceNamed(t.state.Catalog().services, n)
 		if service == nil {
@@ -25,36 +26,80 @@ func (t *transaction) decideServices() {
 		v := new(service.kind.like)
 		v.Name = n
 		prev := t.state.Selection(n)
-		was := service
-		if t.before != t.state.Catalog() {
-			was = serviceNamed(t.before.services, n)
-		}
 		endpoints, decides := t.endpointsToDecide(v, service, prev)
 		if !decides {
 			t.state.waiting = t.state.waiting.Without(n)
 			continue
 		}
-		next := t.input(v, endpoints).Select(prev, t.before.sitesOf(&cmp.Or(was, service).kind.like))
-		next.At = t.now
-		lasts := was != nil && t.keepsRecords(&was.kind.like, v)
-		// Shares move all day, and would hide when and why the addresses last changed.
-		if lasts && (next.SameAnswer(prev) || t.onlyShares && next.SameRecords(prev)) {
-			next.At, next.Index = prev.At, prev.Index
-			if next.Equal(prev) {
-				continue
-			}
+		d := t.decideOnce(decided, v, service, prev, endpoints)
+		if d.unchanged {
+			continue
 		}
-		if !lasts || !next.SameRecords(prev) || v.Records.HasSRV() { // these also have weights and standbys
+		if d.changesRecords {
 			t.advanceOf(v)
 		}
-		if next.Next.IsZero() {
+		if next := d.selection.Next(); next.IsZero() {
 			t.state.waiting = t.state.waiting.Without(n)
 		} else {
-			waiting = append(waiting, immutable.Entry[rota.Name, time.Time]{Key: service.name, Value: next.Next})
+			waiting = append(waiting, immutable.Entry[rota.Name, time.Time]{Key: service.name, Value: next})
 		}
-		selected = append(selected, immutable.Entry[rota.Name, selection.Packed]{Key: service.name, Value: t.selectionPacker.Pack(next, service.addresses)})
+		selected = append(selected, immutable.Entry[rota.Name, selection.Packed]{Key: service.name, Value: d.selection})
 	}
 	t.state.selections, t.state.waiting = t.state.selections.WithAll(selected), t.state.waiting.WithAll(waiting)
+}
+
+// decision is what an event means for the selection of a service.
+type decision struct {
+	endpoints                 []selection.EndpointState // from which it was made
+	selection                 selection.Packed
+	unchanged, changesRecords bool
+}
+
+// decisionKey has all that decide reads of a service, except its endpoints and its name.
+type decisionKey struct {
+	Steering
+	was                             *serviceKind
+	failback, released, respecified bool
+}
+
+// decideOnce is decide. Services that are steered alike share the result, because each costs a selection for every place.
+func (t *transaction) decideOnce(decided map[decisionKey]decision, v *rota.Service, service *packedService, prev *selection.Selection, endpoints []selection.EndpointState) decision {
+	was := service
+	if t.before != t.state.Catalog() {
+		was = serviceNamed(t.before.services, v.Name)
+	}
+	steering, shares := t.state.steeringOf(service)
+	if !shares || v.Policy.Answers > 0 { // then a hash of the name chooses
+		return t.decide(v, service, was, prev, endpoints)
+	}
+	key := decisionKey{Steering: steering, failback: t.failingBack[v.Name], released: t.releasing[v.Name], respecified: t.respecified[v.Name]}
+	if was != nil {
+		key.was = was.kind
+	}
+	d, known := decided[key]
+	if !known || !slices.EqualFunc(d.endpoints, endpoints, selection.EndpointState.SelectsLike) {
+		d = t.decide(v, service, was, prev, endpoints)
+		decided[key] = d
+	}
+	return d
+}
+
+// decide chooses the answer of a service. was is the service before the event, or nil.
+func (t *transaction) decide(v *rota.Service, service, was *packedService, prev *selection.Selection, endpoints []selection.EndpointState) decision {
+	next := t.input(v, endpoints).Select(prev, t.before.sitesOf(&cmp.Or(was, service).kind.like))
+	next.At = t.now
+	lasts := was != nil && t.keepsRecords(&was.kind.like, v)
+	// Shares move all day, and would hide when and why the addresses last changed.
+	if lasts && (next.SameAnswer(prev) || t.onlyShares && next.SameRecords(prev)) {
+		next.At, next.Index = prev.At, prev.Index
+		if next.Equal(prev) {
+			return decision{endpoints: endpoints, unchanged: true}
+		}
+	}
+	return decision{
+		endpoints: endpoints, selection: t.selectionPacker.Pack(next, service.addresses),
+		changesRecords: !lasts || !next.SameRecords(prev) || v.Records.HasSRV(), // these also have weights and standbys
+	}
 }
 
 // keepsRecords reports whether clients get the same records from the same selection as before the event.

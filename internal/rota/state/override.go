@@ -262,7 +262,7 @@ func (r OverrideRules) servicesLosing(overrides []rota.Override, author string, 
 		set[o.Endpoint] = o
 	}
 	var out []rota.Name
-	seen := map[rota.Name]bool{}
+	seen, substitutes := map[rota.Name]bool{}, map[packedService][][]netip.Addr{} // the key has no name, so similar services share the groups
 	for _, o := range overrides {
 		v := r.catalog.service(o.Endpoint.Service)
 		if v == nil || seen[v.Name] {
@@ -280,7 +280,11 @@ func (r OverrideRules) servicesLosing(overrides []rota.Override, author string, 
 			o := r.overrides.strictest.Value(id)
 			return !o.Counts(r.lasting, now) || !o.TakesOut()
 		}
-		if slices.ContainsFunc(r.catalog.substitutes(v), func(group []netip.Addr) bool { return slices.ContainsFunc(group, concerned) && lost(v.Name, group, in) }) {
+		key := *serviceNamed(r.catalog.services, v.Name)
+		if key.name = ""; substitutes[key] == nil {
+			substitutes[key] = r.catalog.substitutes(v)
+		}
+		if slices.ContainsFunc(substitutes[key], func(group []netip.Addr) bool { return slices.ContainsFunc(group, concerned) && lost(v.Name, group, in) }) {
 			out = append(out, v.Name)
 		}
 	}

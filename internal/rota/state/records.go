@@ -7,6 +7,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/util/addrlist"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
@@ -30,6 +31,26 @@ func (s *State) RecordsFor(n rota.Name, p rota.Place) selection.Records {
 		return nil
 	}
 	return sel.OfPlace(p).RecordsOf(v, s.Format(), false)
+}
+
+// Steering is equal for services that differ only in their names, and whose places have the same selections. So they have the same RecordsFor, except for the name.
+type Steering struct {
+	kind      *serviceKind
+	addresses addrlist.Packed
+	selection selection.Packed
+}
+
+// Steering returns that of a service, so that work for each of its places can be done once for many services. ok is false if the service has no places, or
+// if its answers also follow its own load.
+func (s *State) Steering(n rota.Name) (_ Steering, ok bool) {
+	return s.steeringOf(serviceNamed(s.Catalog().services, n))
+}
+
+func (s *State) steeringOf(p *packedService) (Steering, bool) {
+	if p == nil || !p.kind.like.IsPlaced() || p.whole != nil || s.Balance(p.name) != nil {
+		return Steering{}, false
+	}
+	return Steering{p.kind, p.addresses, s.selections.Value(p.name)}, true
 }
 
 // decidedService returns a service, mostly without its name and addresses, and its selection; or nil if there is no such service.

@@ -1,0 +1,71 @@
+package state_test
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/randomstate"
+)
+
+// Two copies of a service get the same events. One may share its decisions with the original; the other has a label, so it is decided alone.
+func TestSharedDecisionsAreThoseOfTheServiceAlone(t *testing.T) {
+	const original, copied, alone rota.Name = "s0.example.org.", "t0.example.org.", "u0.example.org."
+	shared := 0
+	rapid.Check(t, func(t *rapid.T) {
+		now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+		s, _ := new(state.State).Apply(state.Event{Index: 1, At: now, Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}})
+		for range 30 {
+			now = now.Add(rapid.SampledFrom([]time.Duration{time.Second, 20 * time.Second, 5 * time.Minute}).Draw(t, "later"))
+			e := randomstate.Event(t, s, false)
+			randomstate.Steer(t, &e)
+			switch {
+			case e.Spec != nil:
+				if i := slices.IndexFunc(e.Spec.Services, func(v rota.Service) bool { return v.Name == original }); i >= 0 {
+					a, b := e.Spec.Services[i], e.Spec.Services[i]
+					a.Name, b.Name, b.Labels = copied, alone, map[string]string{"decided": "alone"}
+					e.Spec.Services = append(e.Spec.Services, a, b)
+				}
+			case e.Kind == state.EventOverride:
+				o := e.Overrides[0]
+				o.Set, o.Expires, e.Overrides = now, now.Add(time.Minute), nil
+				for _, n := range rapid.SampledFrom([][]rota.Name{{original}, {copied, alone}, {original, copied, alone}}).Draw(t, "overridden") {
+					o.Endpoint.Service = n
+					e.Overrides = append(e.Overrides, o)
+				}
+			case e.Kind == state.EventFailback:
+				e.Failback = []rota.Name{copied, alone}
+			case e.Kind != state.EventVerdicts && e.Kind != state.EventResolve && e.Kind != state.EventFreeze && e.Kind != state.EventThaw:
+				e = state.Event{Kind: state.EventTick}
+			}
+			e.Index, e.At = s.Index()+1, now
+			s, _ = s.Apply(e) // a refused event leaves the state as it is
+			if v := s.Service(copied); v == nil || v.Policy.Answers > 0 { // its name chooses the answers, and later selections remember them
+				if v != nil {
+					return
+				}
+				continue
+			}
+			stored := func(n rota.Name) string {
+				text, _ := json.Marshal(s.Selection(n).ToStore())
+				return strings.ReplaceAll(string(text), n.Short(), "")
+			}
+			if got, want := stored(copied), stored(alone); got != want {
+				t.Fatalf("after %s:\n got %s\nwant %s", e.Kind, got, want)
+			}
+			a, _ := s.Steering(original)
+			if b, ok := s.Steering(copied); ok && a == b {
+				shared++
+			}
+		}
+	})
+	if shared == 0 {
+		t.Error("no decision was shared")
+	}
+}
