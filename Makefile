@@ -47,17 +47,18 @@ bench: ## every benchmark, COUNT=1 times, with allocations
 bench-publish: ## a site of 10,000 services dies, and one verdict: until BIND, Knot and PowerDNS have it
 	$(TEST) ./internal/publish -run='^$$' -bench='Change10000|OnWire' -benchmem -benchtime=5x -count=$(COUNT)
 
-bench-dns: ## answers a second beside gdnsd, Knot, NSD, CoreDNS and a program that only returns packets, on one and two processors, by place, and signed (as root, 15 minutes)
+bench-dns: ## answers a second beside gdnsd, Knot, NSD, CoreDNS and a program that only returns packets, on one and two processors, by place, signed, and for each kind of question (as root, 15 minutes)
 	$(TEST) ./test/bench/answers -run='^$$' -bench=Beside -benchtime=1x -full -priority
 	$(TEST) ./test/bench/answers -run='^$$' -bench=Beside -benchtime=1x -full -priority -threads=2 -only=rota,gdnsd,Knot -names=100 -tcp=false
 	$(TEST) ./test/bench/answers -run='^$$' -bench=Place -benchtime=1x -full -priority -names=100000 -tcp=false -rounds=61 -measure=400ms
 	$(TEST) ./test/bench/answers -run='^$$' -bench=Signed -benchtime=1x -full -priority -names=100000 -rounds=21 -measure=500ms
+	$(TEST) ./test/bench/answers -run='^$$' -bench=Questions -benchtime=1x -full -priority -names=5000 -rounds=11 -measure=300ms
 
 bench-probe: ## probes a second, memory a target and 100,000 targets beside HAProxy, gdnsd, blackbox_exporter and others (as root, 9 minutes)
 	$(TEST) ./test/bench/probing -run='^$$' -bench=Beside -benchtime=1x -full
 
 bench-size: ## start, memory and single changes with SERVICES=1000,10000,100000, three nodes and BIND (half an hour)
-	$(TEST) ./test/bench/size -run='^$$' -bench=Size -benchtime=1x -services=$(SERVICES) -cluster=10000 -bind=10000
+	$(TEST) ./test/bench/size -run='^$$' -bench='Size|Steered' -benchtime=1x -services=$(SERVICES) -cluster=10000 -bind=10000
 
 bench-outage: ## what clients lose in 17 outages, beside gdnsd and behind Unbound; fails if it is more than allowed (as root, 3 to 8 minutes)
 	$(TEST) ./test/bench/outage -run='^$$' -bench=Outages -benchtime=1x -full

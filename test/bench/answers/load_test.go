@@ -34,6 +34,8 @@ type job struct {
 	DO       bool   // the queries ask for signatures
 	Signed   bool   // right answers have them
 	Negative string // noData or noName; empty: the questions are for addresses
+
+	Questions []int // positions in questions, to ask these instead, as resolvers do
 }
 
 // Values of job.Negative.
@@ -55,10 +57,34 @@ func (j *job) query(name string) *dns.Msg {
 	return m
 }
 
+// queries returns the queries for all names, for each kind of question. Those of one kind have the same size.
+func (j *job) queries() (byKind [][][]byte, err error) {
+	query := func(_, name int) *dns.Msg { return j.query(nameOf(name)) }
+	if j.Questions != nil {
+		cookie, err := learnCookie(j.Address)
+		if err != nil {
+			return nil, err
+		}
+		query = func(kind, name int) *dns.Msg { return questions[j.Questions[kind]].asResolver(name, j.DO, cookie) }
+	}
+	byKind = make([][][]byte, max(len(j.Questions), 1))
+	for kind := range byKind {
+		byKind[kind] = make([][]byte, j.Names)
+		for name := range j.Names {
+			if byKind[kind][name], err = query(kind, name).Pack(); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return byKind, nil
+}
+
 // right reports whether an answer has the right code and numbers of records.
 func (j *job) right(p []byte) bool {
 	rcode, answers, authority := p[3]&0xf, int(p[7]), p[9]
 	switch {
+	case j.Questions != nil:
+		return j.rightForResolver(p)
 	case j.Negative == noData:
 		return rcode == dns.RcodeSuccess && answers == 0 && (authority == 4) == j.Signed
 	case j.Negative == noName:
@@ -122,23 +148,20 @@ type client struct {
 	sent     [1 << 16]time.Time // by the id of the query; zero: answered
 	next     uint16
 	waiting  int
+	segment  int // size of the last queries
 }
 
 func load(j job) (outcome, error) {
-	queries := make([][]byte, j.Names)
-	for i := range queries {
-		p, err := j.query(nameOf(i)).Pack()
-		if err != nil {
-			return outcome{}, err
-		}
-		queries[i] = p
+	queries, err := j.queries()
+	if err != nil {
+		return outcome{}, err
 	}
 	if j.Transport != "" {
-		return loadTCP(j, queries)
+		return loadTCP(j, queries[0])
 	}
 	clients := make([]*client, sockets)
 	for i := range clients {
-		c, err := newClient(j.Address, len(queries[0]))
+		c, err := newClient(j.Address)
 		if err != nil {
 			return outcome{}, err
 		}
@@ -154,7 +177,7 @@ func load(j job) (outcome, error) {
 				n = min(batch, int(float64(j.Rate)*now.Sub(begin).Seconds())-sent)
 			}
 			if n > 0 {
-				n = c.ask(queries, n, now)
+				n = c.ask(queries[rand.IntN(len(queries))], n, now)
 				sent += n
 			}
 			took = c.receive(&out, took)
@@ -181,7 +204,7 @@ func load(j job) (outcome, error) {
 	return out, nil
 }
 
-func newClient(address string, querySize int) (*client, error) {
+func newClient(address string) (*client, error) {
 	a, err := net.ResolveUDPAddr("udp4", address)
 	if err != nil {
 		return nil, err
@@ -191,9 +214,6 @@ func newClient(address string, querySize int) (*client, error) {
 		return nil, err
 	}
 	_ = unix.SetsockoptInt(c.fd, unix.SOL_SOCKET, unix.SO_RCVBUF, 4<<20)
-	if err := unix.SetsockoptInt(c.fd, unix.IPPROTO_UDP, unix.UDP_SEGMENT, querySize); err != nil {
-		return nil, err
-	}
 	if err := unix.Connect(c.fd, &unix.SockaddrInet4{Port: a.Port, Addr: [4]byte(a.IP.To4())}); err != nil {
 		return nil, err
 	}
@@ -208,6 +228,12 @@ func newClient(address string, querySize int) (*client, error) {
 
 func (c *client) ask(queries [][]byte, n int, now time.Time) int {
 	// The kernel cuts one buffer into queries of the same size (UDP_SEGMENT, udp(7)). With a datagram for each, the generator would be as slow as the fastest server.
+	if size := len(queries[0]); size != c.segment {
+		if err := unix.SetsockoptInt(c.fd, unix.IPPROTO_UDP, unix.UDP_SEGMENT, size); err != nil {
+			panic(err)
+		}
+		c.segment = size
+	}
 	all := c.queries[:0]
 	for i := range n {
 		all = c.job.appendQuery(all, queries)

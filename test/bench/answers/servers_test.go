@@ -45,7 +45,7 @@ type setup struct {
 
 	// As in machine.
 	Database, Report string
-	Signed           bool
+	Signed, AllTypes bool
 }
 
 // runRota is a process with only rota's name server. Its garbage collector has the same settings as in rota.
@@ -71,6 +71,12 @@ func runRota() {
 			}
 			s.Endpoints = append(s.Endpoints, e)
 		}
+		if c.AllTypes {
+			s.Records = &rota.DerivedRecords{HTTPS: &rota.HTTPSRecord{ALPN: []string{"h2"}}}
+			for _, a := range []string{"2001:db8::1", "2001:db8::2"} {
+				s.Endpoints = append(s.Endpoints, rota.Endpoint{Address: netip.MustParseAddr(a), Weight: 1})
+			}
+		}
 		services[i] = s
 	}
 	if spec.Services = services; byPlace {
@@ -85,6 +91,12 @@ func runRota() {
 	ns := &dns.NS{Hdr: dns.RR_Header{Name: "example.org.", Rrtype: dns.TypeNS, Class: dns.ClassINET, Ttl: 60}, Ns: "ns.example.org."}
 	var keys nameserver.PrivateKeys
 	zone := nameserver.Zone{Name: "example.org.", SOA: soa, Records: []dns.RR{ns}, Hash: "1"}
+	if c.AllTypes {
+		parser := dns.NewZoneParser(strings.NewReader("ns.example.org. 60 A 192.0.2.53\n"+staticRecords(c.Names)), "", "")
+		for rr, ok := parser.Next(); ok; rr, ok = parser.Next() {
+			zone.Records = append(zone.Records, rr)
+		}
+	}
 	if c.Signed {
 		st, keys = withKey(st, zone)
 	}
@@ -132,7 +144,7 @@ var kinds = []kind{
 	{"rota", (*machine).rota},
 	{"gdnsd", func(m *machine, port, names, threads int) *exec.Cmd {
 		dir := m.dir()
-		zone, plugins := zoneFile, ""
+		zone, plugins := m.zoneFile, ""
 		if m.byPlace() {
 			zone, plugins = gdnsdPlaceZone, fmt.Sprintf(gdnsdPlaces, m.database)
 		}
@@ -143,7 +155,7 @@ var kinds = []kind{
 	{"Knot", (*machine).knot},
 	{"NSD", func(m *machine, port, names, threads int) *exec.Cmd {
 		dir := m.dir()
-		m.write(dir, "example.org.zone", zoneFile(names))
+		m.write(dir, "example.org.zone", m.zoneFile(names))
 		m.write(dir, "nsd.conf", fmt.Sprintf(`server:
   ip-address: 127.0.0.1@%d
   server-count: %d
@@ -164,7 +176,7 @@ zone:
 	}},
 	{"CoreDNS", func(m *machine, port, names, threads int) *exec.Cmd {
 		dir := m.dir()
-		m.write(dir, "example.org.zone", zoneFile(names))
+		m.write(dir, "example.org.zone", m.zoneFile(names))
 		m.write(dir, "Corefile", fmt.Sprintf("example.org:%d {\n bind 127.0.0.1\n file %s/example.org.zone\n}\n", port, dir))
 		c := exec.Command("coredns", "-conf", filepath.Join(dir, "Corefile"))
 		c.Env = append(os.Environ(), fmt.Sprintf("GOMAXPROCS=%d", threads))
@@ -184,12 +196,16 @@ zone:
 }
 
 func (m *machine) rota(port, names, threads int) *exec.Cmd {
-	return m.own("rota", setup{Port: port, Names: names, Threads: threads, Verdicts: m.verdicts, Database: m.database, Signed: m.signed, Report: m.report})
+	return m.own("rota", setup{Port: port, Names: names, Threads: threads, Verdicts: m.verdicts, Database: m.database, Signed: m.signed, AllTypes: m.allTypes, Report: m.report})
 }
 
 func (m *machine) knot(port, names, threads int) *exec.Cmd {
 	dir := m.dir()
-	m.write(dir, "example.org.zone", zoneFile(names))
+	m.write(dir, "example.org.zone", m.zoneFile(names))
+	cookies := ""
+	if m.allTypes {
+		cookies = "template:\n  - id: default\n    global-module: mod-cookies\n"
+	}
 	m.write(dir, "knot.conf", fmt.Sprintf(`server:
   listen: 127.0.0.1@%d
   udp-workers: %d
@@ -206,17 +222,20 @@ zone:
     zonefile-sync: -1
     journal-content: none
     dnssec-signing: %[4]t
-`, port, threads, dir, m.signed))
+%[5]s`, port, threads, dir, m.signed, cookies))
 	return exec.Command("knotd", "-c", filepath.Join(dir, "knot.conf"))
 }
 
-func zoneFile(names int) string {
+func (m *machine) zoneFile(names int) string {
 	var b strings.Builder
 	b.WriteString("$TTL 30\n@ 60 SOA ns root 1 7200 1800 1209600 5\n@ 60 NS ns\nns 60 A 192.0.2.53\n")
 	for i := range names {
 		for a := range 4 {
 			fmt.Fprintf(&b, "%s 30 A 192.0.2.%d\n", nameOf(i), 1+a)
 		}
+	}
+	if m.allTypes {
+		b.WriteString(serviceRecords(names) + staticRecords(names))
 	}
 	return b.String()
 }
@@ -227,6 +246,7 @@ type machine struct {
 	verdicts int
 	database string // path of the one by which names are answered by place; empty: they are not
 	signed   bool   // the zones of rota and Knot are
+	allTypes bool   // the zones have records for all questions
 	report   string // path of the file for rota's startReport; empty: none
 }
 

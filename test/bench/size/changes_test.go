@@ -1,6 +1,7 @@
 package size
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"net"
@@ -48,7 +49,7 @@ func (n *node) command(args []string) *exec.Cmd {
 func (n *node) run(args []string) (wall, processor time.Duration) {
 	n.b.Helper()
 	c, begun := n.command(args), time.Now()
-	if out, err := c.CombinedOutput(); err != nil {
+	if out, err := c.CombinedOutput(); err != nil && !bytes.HasPrefix(out, []byte("WARNING: ")) { // that of a plugin for Nagios
 		n.b.Fatalf("rota %s: %v\n%.500s", args, err, out)
 	}
 	return time.Since(begun), c.ProcessState.UserTime() + c.ProcessState.SystemTime()

@@ -69,6 +69,8 @@ var measurements = []measurement{
 	{"reload, all services edited", (*node).reloadAll},
 	{"a site fails, until it has left the answers", (*node).loseSite},
 	{"status during this outage", cost(func(*node) []string { return []string{"status"} })},
+	{"status --nagios, likewise", cost(func(*node) []string { return []string{"status", "--nagios"} })},
+	{"the overview page, likewise", func(n *node) string { return n.get("/") }},
 	{"restart, until an answer", (*node).restart},
 	{"the same, until the API answers", (*node).waitForAPI},
 }
