@@ -70,7 +70,9 @@ services:
 			says("explain www.example.test --client "+client, "A answers "+addresses[i]+" (ttl")
 		}
 	}
-	testhelp.Until(t, "all services are up", func() bool { return n.State().ServiceList().Len() == 3 && len(n.State().UnusualServices()) == 0 })
+	testhelp.Until(t, "all services are up", func() bool {
+		return n.State().ServiceList().Len() == 3 && len(slices.Collect(n.State().UnusualServices())) == 0
+	})
 	clientsGet(lon, fra, nyc, office)
 	says("dig www.example.test --subnet 81.2.69.160", "scope /16: resolvers may give this answer to all clients in 81.2.0.0/16")
 	says("explain www.example.test", "SITE SERVED BY IF THAT FAILS CLIENTS nyc nyc none all others", "lon lon fra 81.2.0.0/16")

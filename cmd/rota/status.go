@@ -15,6 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/client/await"
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/nagios"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
@@ -130,7 +131,7 @@ func pluginStatus(ctx context.Context, ui *console, g *globals, name string) err
 		return &exitcode.Error{Code: plugin(ui, code, s.Service+": "+text, fmt.Sprintf("up=%d;;;0;%d answered=%d;;;0", s.Up, s.Endpoints, len(s.Answer)))}
 	}
 	code, text, good := nagios.All(services, problems)
-	return &exitcode.Error{Code: plugin(ui, code, text, fmt.Sprintf("ok=%d;;;0;%d", good, len(services)))}
+	return &exitcode.Error{Code: plugin(ui, code, text, fmt.Sprintf("ok=%d;;;0;%d", good, status.CountServices(services)))}
 }
 
 // duringOutage adds to the error that no rota runs here what clients get meanwhile.

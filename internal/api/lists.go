@@ -28,7 +28,8 @@ func page[T any](st *state.State, items []T, next string) *List[T] {
 
 type servicesInput struct {
 	PageInput
-	Brief bool `query:"brief" doc:"Of similar services that are wholly up, list only the first 20, and count the others in similar. Not with other parameters."`
+	Brief   bool `query:"brief" doc:"Of similar services that are wholly up, list only the first 20, and count the others in similar. Not with match, label, limit or after."`
+	Grouped bool `query:"grouped" doc:"As brief, but services that have the same problem are similar, too."`
 }
 
 func (s *Reader) listServices(ctx context.Context, in *servicesInput) (*List[status.ServiceView], error) {
@@ -36,11 +37,11 @@ func (s *Reader) listServices(ctx context.Context, in *servicesInput) (*List[sta
 	if err := auth.CallerOf(ctx).CheckMatch(v.State, in.Match); err != nil {
 		return nil, err
 	}
-	if in.Brief {
+	if in.Brief || in.Grouped {
 		if !in.all() || in.Limit > 0 || in.After != "" {
 			return nil, problem(http.StatusUnprocessableEntity, "brief is about all services: leave out match, label, limit and after")
 		}
-		return list(v.State, v.BriefServices()), nil
+		return list(v.State, v.BriefServices(in.Grouped)), nil
 	}
 	services, keep, err := filterServices(v.State, &in.FilterInput)
 	if err != nil {

@@ -2,10 +2,12 @@ package api
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
@@ -17,6 +19,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rota-dns/rota/internal/api/auth"
+	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
@@ -41,9 +44,7 @@ func ordinary(tb testing.TB, services, deadHosts int, zoneState string) *Server 
 	for i, site := range []string{"ams", "fra", "gru", "hkg", "iad", "jnb", "kix"}[:*benchSites] {
 		spec.Sites = append(spec.Sites, rota.Site{Name: site, Areas: []rota.Area{rota.AreaDefault, "DE", "BR", "HK", "US", "ZA", "JP"}[i : i+1]})
 	}
-	if len(spec.Sites) > 0 {
-		apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "ams", Term: 1, Format: rota.NewestFormat}})
-	}
+	apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "ams", Term: 1, Format: rota.NewestFormat}})
 	for i := range services {
 		svc, host := statustest.Service(fmt.Sprintf("s%d.example.org", i)), i%(services/20)
 		svc.Labels = map[string]string{"customer": fmt.Sprint("c", i)}
@@ -120,11 +121,11 @@ func BenchmarkOrdinary(b *testing.B) {
 	for _, c := range []struct {
 		name, zone string
 		dead       int
-	}{{"up", "in-step", 0}, {"dead host", "in-step", 1}, {"held", "held", 500}} {
+	}{{"up", "in-step", 0}, {"dead host", "in-step", 1}, {"dead site", "in-step", *benchServices}, {"held", "held", 500}} {
 		b.Run(c.name, func(b *testing.B) {
 			s := ordinary(b, *benchServices, c.dead, c.zone)
 			for _, requests := range [][]string{
-				{"status", "services?limit=1", "services?brief=true", "vantages", "publishers?brief=true", "overrides", "freeze", "problems", "maintenance"},
+				{"status", "services?limit=1", "services?grouped=true", "vantages", "publishers?brief=true", "overrides", "freeze", "problems", "maintenance"},
 				{"first pages", "services?limit=100", "endpoints?limit=100", "checks?limit=100"},
 				{"one name", "services/" + name, "endpoints?match=" + name, "explain?name=" + name, "problems?service=" + name},
 				{"metrics", "../../metrics"},
@@ -142,6 +143,14 @@ func BenchmarkOrdinary(b *testing.B) {
 					s.Reader.View().Findings()
 				}
 			})
+			b.Run("notification", func(b *testing.B) {
+				if c.name != "dead site" {
+					b.Skip("only a dead site is told at once")
+				}
+				for b.Loop() {
+					notifyOnce(b, s.Reader.View())
+				}
+			})
 			b.Run("summary", func(b *testing.B) {
 				for b.Loop() {
 					if _, err := s.Reader.Summary(""); err != nil {
@@ -150,6 +159,38 @@ func BenchmarkOrdinary(b *testing.B) {
 				}
 			})
 		})
+	}
+}
+
+// cancelSender ends a notifier at its first message.
+type cancelSender context.CancelFunc
+
+func (cancel cancelSender) Send(_ context.Context, m notify.Message) (string, error) {
+	cancel()
+	_, err := json.Marshal(m)
+	return "", err
+}
+
+// notifyOnce finds the problems, and makes a message of them.
+func notifyOnce(b *testing.B, v *status.View) {
+	ctx, cancel := context.WithCancel(b.Context())
+	defer cancel()
+	problems := func() (out []notify.Notice) {
+		found := v.Findings()
+		for i := range found {
+			out = append(out, notify.Notice{Finding: &found[i]})
+		}
+		return out
+	}
+	view := notify.View{
+		Now: v.Now, Receivers: []notify.Receiver{{Name: "pager", Kinds: []string{"down"}, Sender: cancelSender(cancel)}},
+		All: notify.Topic{
+			Keeper: "term 1", Problems: problems, Memory: func(string) string { return "" },
+			Store: func(context.Context, string, string, string) error { return nil },
+		},
+	}
+	if err := notify.New(func() notify.View { return view }, slog.New(slog.DiscardHandler)).Run(ctx); err != nil {
+		b.Fatal(err)
 	}
 }
 

@@ -25,12 +25,12 @@ func (c *Client) Problems(ctx context.Context, service string, services []status
 	return list, nil
 }
 
-// Status returns one service, or all if name is empty, and the problems that may affect them.
+// Status returns one service, or a brief list of all if name is empty, and the problems that may affect them.
 func (c *Client) Status(ctx context.Context, name string) ([]status.ServiceView, []status.Problem, error) {
 	var services api.List[status.ServiceView]
 	var err error
 	if name == "" {
-		err = c.Get(ctx, "/api/v1/services", nil, &services)
+		err = c.GetShort(ctx, "/api/v1/services", url.Values{"grouped": {"true"}}, &services)
 	} else { // not the list, which may have 100,000 services
 		var one status.ServiceDetail
 		err = c.Get(ctx, "/api/v1/services/"+url.PathEscape(name), nil, &one)

@@ -38,21 +38,24 @@ func All(services []status.ServiceView, problems []status.Problem) (code Code, l
 		return Warning, "no service is configured", 0
 	}
 	describe := describer(problems)
-	texts, names := map[Code][]string{}, map[Code][]string{}
+	texts, described := map[Code][]string{}, map[Code][]*status.ServiceView{}
 	for i := range services {
 		s := &services[i]
 		if c := codes[s.Level]; c == OK {
-			good++
+			good += 1 + s.Similar
 		} else {
-			texts[c], names[c] = append(texts[c], describe(s)), append(names[c], s.Service)
+			texts[c], described[c] = append(texts[c], describe(s)), append(described[c], s)
 		}
 	}
-	out := []string{fmt.Sprintf("%d of %s OK", good, humanize.Count(len(services), "service"))}
+	out := []string{fmt.Sprintf("%d of %s OK", good, humanize.Count(status.CountServices(services), "service"))}
 	for _, c := range []Code{Critical, Warning, Unknown} {
 		for _, same := range humanize.ByCause(len(texts[c]), func(i int) string { return texts[c][i] }) {
-			who := names[c][same[0]]
-			if n := len(same) - 1; n > 0 {
-				who += fmt.Sprintf(" and %d more", n)
+			who, more := described[c][same[0]].Service, len(same)-1
+			for _, i := range same {
+				more += described[c][i].Similar
+			}
+			if more > 0 {
+				who += fmt.Sprintf(" and %d more", more)
 			}
 			out = append(out, fmt.Sprintf("%v for %s: %s", c, who, texts[c][same[0]]))
 		}

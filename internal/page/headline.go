@@ -101,9 +101,12 @@ func troubleHeadings(s *status.Summary) []heading {
 
 func impactHeading(impact status.Impact, services []*status.ServiceView) heading {
 	p := impactPhrases[impact]
-	title := services[0].Service + " " + p.one
-	if len(services) > 1 {
-		title = humanize.Count(len(services), "name") + " " + p.many
+	title, names := services[0].Service+" "+p.one, 0
+	for _, x := range services {
+		names += 1 + x.Similar
+	}
+	if names > 1 {
+		title = humanize.Count(names, "name") + " " + p.many
 	}
 	if family := services[0].Lost; impact == status.ImpactFamilyDown {
 		if slices.ContainsFunc(services, func(x *status.ServiceView) bool { return x.Lost != family }) {
@@ -116,7 +119,7 @@ func impactHeading(impact status.Impact, services []*status.ServiceView) heading
 		level = level.Worse(x.Level)
 	}
 	h := levelHeading(level, title)
-	h.Named = len(services) == 1
+	h.Named = names == 1
 	return h
 }
 
@@ -129,7 +132,7 @@ func workingHeading(s *status.Summary) heading {
 			unchecked++
 		}
 		if len(x.Publish) == 0 {
-			unpublished++
+			unpublished += 1 + x.Similar
 		}
 		overridden, draining, follows = overridden+x.Held, draining+x.Draining, follows || x.Blocked == "standby"
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -88,39 +89,19 @@ func of(n, all int) string { return fmt.Sprintf("%d of %d", n, all) }
 
 // addServices adds the rows of the services that the filter selects: the worst first, then by name.
 func (s *Site) addServices(ctx context.Context, p *overview, summary *status.Summary, after int) {
-	all, impacts := summary.Services, summary.Impacts
-	f, err := parseFilter(p.Query)
+	all, err := s.filtered(ctx, p.Query, summary)
 	if err != nil {
 		p.FilterError = err.Error()
 		return
 	}
-	if f.site != "" || len(f.labels) > 0 {
-		some, err := s.api.Reader.Services(ctx, f.input())
-		if err != nil {
-			p.FilterError = err.Error()
-			return
-		}
-		all = some.Items
-	}
-	s.findAddresses(ctx, &f)
-	var rows []*status.ServiceView
-	for i := range all {
-		if f.matches(&all[i]) {
-			rows = append(rows, &all[i])
-		}
-	}
-	rank := func(x *status.ServiceView) status.Impact { return min(impacts[x.Service], status.ImpactUpdating) } // the others need no attention
-	slices.SortStableFunc(rows, func(a, b *status.ServiceView) int {
-		return cmp.Or(a.Level.Compare(b.Level), cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Severity(), b.Severity()), cmp.Compare(a.Service, b.Service))
-	})
-	total := len(rows)
+	total := len(all)
 	if after >= total { // there were more when the address was made
 		after = 0
 	}
-	rows = rows[after:]
-	rows = rows[:min(rowsOnPage, len(rows))]
-	for _, x := range rows {
-		p.Rows = append(p.Rows, s.serviceRow(x, impacts[x.Service]))
+	rows := all[after:min(after+rowsOnPage, total)]
+	for _, n := range rows {
+		x, impact := summary.Describe(n)
+		p.Rows = append(p.Rows, s.serviceRow(&x, impact))
 	}
 	if total == 0 {
 		p.Nothing = "No service matches."
@@ -132,6 +113,45 @@ func (s *Site) addServices(ctx context.Context, p *overview, summary *status.Sum
 		}
 		p.Rest, p.RestLink = fmt.Sprintf("%s more", humanize.Count(total-end, "service")), "/?"+next.Encode()+"#sv"
 	}
+}
+
+// filtered returns the services that a filter selects: the worst first, then by name.
+func (s *Site) filtered(ctx context.Context, query string, summary *status.Summary) ([]rota.Name, error) {
+	f, err := parseFilter(query)
+	if err != nil {
+		return nil, err
+	}
+	var selected map[string]bool // nil: all
+	if query != "" {
+		some, err := s.api.Reader.Services(ctx, f.input())
+		if err != nil {
+			return nil, err
+		}
+		s.findAddresses(ctx, &f)
+		selected = map[string]bool{}
+		for i := range some.Items {
+			selected[some.Items[i].Service] = f.matches(&some.Items[i])
+		}
+	}
+	type rank struct {
+		level    status.Level
+		impact   status.Impact
+		severity int
+	}
+	names := map[rank][]rota.Name{}
+	for i := range summary.Services {
+		x := &summary.Services[i]
+		r := rank{x.Level, min(summary.Impacts[x.Service], status.ImpactUpdating), x.Severity()} // the other impacts need no attention
+		names[r] = append(append(names[r], rota.Name(x.Service+".")), summary.Unlisted[x.Service]...)
+	}
+	var out []rota.Name
+	for _, r := range slices.SortedFunc(maps.Keys(names), func(a, b rank) int {
+		return cmp.Or(a.level.Compare(b.level), cmp.Compare(a.impact, b.impact), cmp.Compare(a.severity, b.severity))
+	}) {
+		slices.SortFunc(names[r], func(a, b rota.Name) int { return cmp.Compare(a.Short(), b.Short()) })
+		out = append(out, names[r]...)
+	}
+	return slices.DeleteFunc(out, func(n rota.Name) bool { return selected != nil && !selected[n.Short()] }), nil
 }
 
 // findAddresses finds the services of the addresses in a filter. An address that is down is in no answer, but people search for it.

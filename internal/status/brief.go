@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -10,48 +11,101 @@ import (
 // BriefListed is how many similar services a brief list has.
 const BriefListed = 20
 
-// BriefServices returns the services that are unusual or that a problem names, and the first of each group of similar ones.
-func (v *View) BriefServices() []ServiceView {
-	in, unusual := v.situation(), v.Unusual()
-	problems, viewOf := limited(in.problems(unusual)), in.serviceViews(unusual)
-	named := map[string]bool{}
-	var zones []rota.Name
-	for _, p := range problems {
-		for _, name := range p.Named() {
-			named[name] = true
-		}
-		for _, z := range p.Zones {
-			zones = append(zones, rota.Name(z+"."))
-		}
-	}
-	slices.SortFunc(zones, func(a, b rota.Name) int { return len(b) - len(a) }) // the closest one first
-	type group struct {
-		endpoints, zone       int
-		publish, blocked      string
-		getAnswer, getNothing bool
+// BriefServices returns the services that are unusual or that a problem names, and the first of each group of similar ones. With grouped, services
+// that have the same problem are similar, too.
+func (v *View) BriefServices(grouped bool) []ServiceView {
+	in := v.situation()
+	cohorts := in.cohorts()
+	var found []Finding
+	if grouped {
+		found = in.problems(cohorts)
 	}
 	var out []ServiceView
-	listed := map[group][]int{} // positions in out
-	compare := v.nodeFreeze != nil || v.HasAllReports && !v.Publishers.inStep()
-	for svc := range v.State.ServiceList().All() {
-		if !unusual[svc.Name] && !named[svc.Name.Short()] {
-			g := group{endpoints: len(svc.Endpoints), zone: slices.IndexFunc(zones, svc.Name.In), publish: strings.Join(svc.Publish, " ")}
-			if compare {
-				x := ServiceView{Answer: answerOf(v.State.Records(svc.Name))}
-				v.setClients(svc, &x)
-				slices.Sort(x.Answer)
-				slices.Sort(x.Clients)
-				g.blocked, g.getAnswer, g.getNothing = x.Blocked, slices.Equal(x.Clients, x.Answer), len(x.Clients) == 0
-			}
-			if at := listed[g]; len(at) == BriefListed {
-				out[at[BriefListed-1]].Similar++
-				continue
-			}
-			listed[g] = append(listed[g], len(out))
-		}
-		out = append(out, viewOf(svc))
+	viewOf := in.serviceViews()
+	for _, l := range in.list(cohorts, found, func(_ *rota.Service, unusual bool) bool { return unusual && !grouped }) {
+		x := viewOf(l.Service)
+		x.Similar = len(l.unlisted)
+		out = append(out, x)
 	}
 	return out
+}
+
+// listed is a service in a brief list.
+type listed struct {
+	*rota.Service
+	unlisted []rota.Name // similar ones, sorted
+}
+
+// similarity is equal for the services of one group in a brief list.
+type similarity struct {
+	pattern     // of unusual services
+	problem int // position from 1 among those that are returned
+
+	endpoints             int // this and the rest: of the other services
+	publish, blocked      string
+	getAnswer, getNothing bool
+}
+
+// list returns the first services of each group of similar ones, and those that are always listed. found has the problems of the cohorts.
+func (in *situation) list(cohorts []*cohort, found []Finding, alwaysListed func(svc *rota.Service, unusual bool) bool) []listed {
+	problemOf := map[*cohort]int{}
+	for i := range found[:min(len(found), maxProblems)] {
+		for _, t := range cmp.Or(found[i].group, &troubleGroup{}).services {
+			problemOf[t.cohort] = i + 1
+		}
+	}
+	size := len(cohorts)
+	for _, c := range cohorts {
+		size += len(c.others)
+	}
+	cohortWith := make(map[rota.Name]*cohort, size)
+	for _, c := range cohorts {
+		cohortWith[c.Name] = c
+		for _, n := range c.others {
+			cohortWith[n] = c
+		}
+	}
+	var out []listed
+	groups := map[similarity][]int{} // positions in out
+	compare := in.view.mayDifferInDNS()
+	for svc := range in.state.ServiceList().All() {
+		var s similarity
+		switch c := cohortWith[svc.Name]; {
+		case alwaysListed(svc, c != nil), c != nil && c.pattern.ofState == 0, in.shared().named[svc.Name.Short()]:
+			out = append(out, listed{Service: svc})
+			continue
+		case c != nil:
+			s = similarity{pattern: c.pattern, problem: problemOf[c]}
+		default:
+			s = in.usualSimilarity(svc, compare)
+		}
+		if at := groups[s]; len(at) == BriefListed {
+			last := &out[at[BriefListed-1]]
+			last.unlisted = append(last.unlisted, svc.Name)
+		} else {
+			groups[s], out = append(at, len(out)), append(out, listed{Service: svc})
+		}
+	}
+	return out
+}
+
+// usualSimilarity returns that of a service that is wholly up. With compare it looks at what clients get.
+func (in *situation) usualSimilarity(svc *rota.Service, compare bool) similarity {
+	s := similarity{endpoints: len(svc.Endpoints), publish: strings.Join(svc.Publish, " ")}
+	s.zone = in.shared().closestZone(svc.Name)
+	if compare {
+		x := ServiceView{Answer: answerOf(in.state.Records(svc.Name))}
+		in.view.setClients(svc, &x)
+		slices.Sort(x.Answer)
+		slices.Sort(x.Clients)
+		s.blocked, s.getAnswer, s.getNothing = x.Blocked, slices.Equal(x.Clients, x.Answer), len(x.Clients) == 0
+	}
+	return s
+}
+
+// mayDifferInDNS reports whether clients of some service may get something else than its answer.
+func (v *View) mayDifferInDNS() bool {
+	return v.nodeFreeze != nil || v.HasAllReports && !v.Publishers.inStep()
 }
 
 // CountServices counts services, with those that a brief list leaves out.

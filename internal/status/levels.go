@@ -119,16 +119,12 @@ func CompareServices(a, b ServiceView) int {
 	return cmp.Or(a.Level.Compare(b.Level), cmp.Compare(a.Severity(), b.Severity()))
 }
 
-// serviceViews returns a function that describes a service, with its level. It looks for the own problems only of the
-// examined services, and only when it is asked for one.
-func (in *situation) serviceViews(examined map[rota.Name]bool) func(*rota.Service) ServiceView {
-	shared := ServiceLevels(problemsIn(in.sharedProblems()))
+// serviceViews returns a function that describes a service, with its level.
+func (in *situation) serviceViews() func(*rota.Service) ServiceView {
+	shared := ServiceLevels(problemsIn(in.shared().found))
 	return func(svc *rota.Service) ServiceView {
 		s := in.view.describe(svc)
-		s.Level = shared(&s)
-		if examined[svc.Name] {
-			s.Level = s.Level.Worse(WorstLevel(nil, problemsIn(in.ownProblems(slices.Values([]*rota.Service{svc})))))
-		}
+		s.Level = shared(&s).Worse(WorstLevel(nil, problemsIn(in.ownProblems(cohortOf(svc)))))
 		return s
 	}
 }

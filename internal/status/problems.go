@@ -3,7 +3,6 @@ package status
 import (
 	"cmp"
 	"fmt"
-	"iter"
 	"slices"
 	"strings"
 	"sync"
@@ -137,6 +136,7 @@ type situation struct {
 	faults     dnsFaults
 	history    func() []explain.Record
 	overridden func() map[rota.EndpointID]*rota.Override // see lastOverrides
+	shared     func() *sharedFindings
 
 	hasNameServer bool
 }
@@ -201,17 +201,20 @@ func problemsIn(found []Finding) []Problem {
 }
 
 // Problems returns the worst problems with their texts. If there are more, the last one counts them.
-func (v *View) Problems() []Problem { return limited(v.situation().problems(v.Unusual())) }
+func (v *View) Problems() []Problem {
+	in := v.situation()
+	return limited(in.problems(in.cohorts()))
+}
 
 // ProblemsOf is problems without those that only concern other services.
 func (v *View) ProblemsOf(svc *rota.Service) []Problem {
-	return limited(v.situation().problems(map[rota.Name]bool{svc.Name: true}))
+	return limited(v.situation().problems(cohortOf(svc)))
 }
 
 // Findings returns all that is wrong, the worst first, for notifications.
 func (v *View) Findings() []Finding {
 	in := v.situation()
-	found := in.problems(v.Unusual())
+	found := in.problems(in.cohorts())
 	incidents := sync.OnceValue(func() map[*Finding]int { // it looks at each failing endpoint, and is only needed for a message
 		out := map[*Finding]int{}
 		for i, symptoms := range in.byCause(found) {
@@ -244,23 +247,45 @@ func (v *View) situation() *situation {
 	if v.sources.Cluster != nil {
 		in.cluster = new(v.sources.Cluster())
 	}
+	in.shared = sync.OnceValue(in.sharedProblems)
 	in.proof = v.proof()
 	in.faults = findDNSFaults(in.state, in.proof)
 	return &in
 }
 
 // ownProblems returns the problems that are found by a look at each service.
-func (in *situation) ownProblems(services iter.Seq[*rota.Service]) []Finding {
-	return withDefaults(in.serviceProblems(services), in.policyProblems(services), in.pathProblems(services), in.tieProblems(services))
+func (in *situation) ownProblems(of []*cohort) []Finding {
+	services := firstOfEach(of) // one with a problem of the other kinds has no others in its cohort
+	return withDefaults(in.serviceProblems(of), in.policyProblems(services), in.pathProblems(services), in.tieProblems(services))
 }
 
-// sharedProblems returns all other problems.
-func (in *situation) sharedProblems() []Finding {
-	return withDefaults(
+// sharedFindings has all other problems.
+type sharedFindings struct {
+	found []Finding
+	named map[string]bool // services
+	zones []rota.Name     // of their scopes, the longest first
+}
+
+// closestZone returns a number that is equal for services that are in the same scopes by their names.
+func (s *sharedFindings) closestZone(n rota.Name) int { return slices.IndexFunc(s.zones, n.In) }
+
+func (in *situation) sharedProblems() *sharedFindings {
+	out := &sharedFindings{named: map[string]bool{}}
+	out.found = withDefaults(
 		in.clusterProblems(), in.geoIPProblems(), in.siteVantageProblems(), in.freezeProblems(),
 		in.publisherProblems(), in.nameServerProblems(), maintenanceProblems(in.state, in.now), in.removedProblems(),
 		signatureProblems(in.state.Revision().Signed(), in.now),
 	)
+	for i := range out.found {
+		for _, name := range out.found[i].Named() {
+			out.named[name] = true
+		}
+		for _, z := range out.found[i].Zones {
+			out.zones = append(out.zones, rota.Name(z+"."))
+		}
+	}
+	slices.SortFunc(out.zones, func(a, b rota.Name) int { return len(b) - len(a) })
+	return out
 }
 
 func withDefaults(lists ...[]Finding) []Finding {
@@ -273,8 +298,8 @@ func withDefaults(lists ...[]Finding) []Finding {
 
 // problems returns what is wrong, the worst first: by level, then those that make clients fail, then by kind, and of one
 // kind the newest first. Of the problems that only concern services, it has those of the given ones.
-func (in *situation) problems(of map[rota.Name]bool) []Finding {
-	found := append(in.ownProblems(ServicesAmong(in.state, of)), in.sharedProblems()...)
+func (in *situation) problems(of []*cohort) []Finding {
+	found := append(in.ownProblems(of), in.shared().found...)
 	harmless := func(f *Finding) int {
 		if f.ClientsFail() || f.ZonesFail() {
 			return 0

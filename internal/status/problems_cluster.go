@@ -258,7 +258,7 @@ func (v *View) LeaderTrouble() []string {
 		out = append(out, fmt.Sprintf("%s, %d of the %d that are needed", rota.TroubleNoQuorum, in.vantages.Voting, in.vantages.Need))
 	}
 	if v.anyVoteAgainstUp() {
-		if ties := in.tieProblems(ServicesAmong(v.State, v.Unusual())); len(ties) > 0 {
+		if ties := in.tieProblems(ServicesAmong(v.State, v.disputedServices())); len(ties) > 0 {
 			out = append(out, strings.TrimSuffix(ties[0].Complete().Cause, "."))
 		}
 	}
@@ -268,7 +268,7 @@ func (v *View) LeaderTrouble() []string {
 	if !slices.ContainsFunc(v.Publishers, stopped) {
 		return out
 	}
-	for _, f := range in.serviceProblems(ServicesAmong(v.State, v.Unusual())) {
+	for _, f := range in.serviceProblems(in.cohorts()) {
 		if f.inDNS {
 			p := f.Complete()
 			return append(out, fmt.Sprintf("%s: %s: %s; on this node, %s", rota.TroubleDead, p.Subject, strings.TrimSuffix(p.Effect, "."), NextText(p.Next, p.Ends)))

@@ -22,6 +22,28 @@ type troubleGroup struct {
 	services []serviceTrouble // at least one
 }
 
+// count returns how many of the services have a trouble that is wanted.
+func (g *troubleGroup) count(wanted func(*serviceTrouble) bool) (n int) {
+	for i := range g.services {
+		if t := &g.services[i]; wanted(t) {
+			n += 1 + len(t.others)
+		}
+	}
+	return n
+}
+
+func (g *troubleGroup) size() int { return g.count(func(*serviceTrouble) bool { return true }) }
+
+// names returns those of all services, sorted.
+func (g *troubleGroup) names() []string {
+	all := make([]rota.Name, 0, g.size())
+	for i := range g.services {
+		all = append(append(all, g.services[i].Name), g.services[i].others...)
+	}
+	slices.Sort(all)
+	return ShortNames(all)
+}
+
 // cause returns a text that services have in common if one cause explains their trouble, or "" if the trouble is the service's own.
 func (t *serviceTrouble) cause(kind string) string {
 	switch {
@@ -80,7 +102,7 @@ func (g *troubleGroup) deadAddresses() []string {
 
 // deadText is deadAnswer.given for all services.
 func (g *troubleGroup) deadText() string {
-	if len(g.services) == 1 {
+	if g.size() == 1 {
 		return g.services[0].dead.given()
 	}
 	text := failingText(g.distinct((*serviceTrouble).deadAddresses))
@@ -124,12 +146,9 @@ func downReason(votes []rota.Vote) string {
 
 // groupProblem returns one problem for services that have the same trouble.
 func (in *situation) groupProblem(g *troubleGroup) Finding {
-	p := Problem{Kind: g.kind, Level: g.services[0].level, Since: g.since}
-	for i := range g.services {
-		p.Services = append(p.Services, g.services[i].Name.Short())
-	}
+	p := Problem{Kind: g.kind, Level: g.services[0].level, Since: g.since, Services: g.names()}
 	first := &g.services[0]
-	many := humanize.Count(len(g.services), "service")
+	many := humanize.Count(g.size(), "service")
 	switch {
 	case g.kind == problemWarmup:
 		p.Subject, p.Next = many, "rota get endpoints"
@@ -234,10 +253,10 @@ func (in *situation) groupOutcome(g *troubleGroup) string {
 
 // othersText says who has taken over from the failing endpoints.
 func (g *troubleGroup) othersText() string {
-	switch n := len(where(g.services, func(t serviceTrouble) bool { return t.standbyServes() })); n {
+	switch n := g.count((*serviceTrouble).standbyServes); n {
 	case 0:
 		return "clients get the other endpoints"
-	case len(g.services):
+	case g.size():
 		return "clients get the standby"
 	default:
 		return fmt.Sprintf("clients of %d of the services get the standby", n)
@@ -246,19 +265,17 @@ func (g *troubleGroup) othersText() string {
 
 // answers says what clients of services without a good endpoint get.
 func (g *troubleGroup) answers(st *state.State) string {
-	empty := 0
-	for i := range g.services {
-		if records := st.Records(g.services[i].Name); records.Alias() == "" && len(records.Addresses()) == 0 {
-			empty++
-		}
-	}
+	empty := g.count(func(t *serviceTrouble) bool {
+		records := st.Records(t.Name)
+		return records.Alias() == "" && len(records.Addresses()) == 0
+	})
 	if !slices.ContainsFunc(g.services, func(t serviceTrouble) bool { return !t.sel.Fallback() }) {
 		return "Clients get the fallback."
 	}
 	switch empty {
 	case 0:
 		return "Clients get what on_all_down says, by default the last good answers."
-	case len(g.services):
+	case g.size():
 		return "Clients get no address."
 	}
 	return fmt.Sprintf("Clients of %d of them get no address.", empty)

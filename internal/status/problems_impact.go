@@ -58,8 +58,8 @@ func findDNSFaults(st *state.State, p *Proof) dnsFaults {
 }
 
 // isStale reports whether a name server of a service has wrong records of it, or of other names in its zone.
-func (f dnsFaults) isStale(svc *rota.Service) bool {
-	return f.disputed[svc.Name.Short()] || slices.ContainsFunc(f.stale, svc.Name.In)
+func (f dnsFaults) isStale(n rota.Name) bool {
+	return f.disputed[n.Short()] || slices.ContainsFunc(f.stale, n.In)
 }
 
 // unresolvable reports whether a finding with this code leaves resolvers without an answer from a zone. If only some of
@@ -79,7 +79,7 @@ func unresolvable(z *witness.ProofZone, code string) bool {
 
 // impact returns the impact on a service, of which s is the view.
 func (v *View) impact(svc *rota.Service, s *ServiceView, faults dnsFaults) Impact {
-	out := impactOf(s, v.checked(svc), faults.isStale(svc))
+	out := impactOf(s, v.checked(svc), faults.isStale(svc.Name))
 	unwritten := s.Blocked == "failing" && slices.ContainsFunc(v.outlets(svc), func(o outlet) bool { return o.known && len(o.has) == 0 })
 	unreachable := len(s.Unreachable) > 0 && slices.ContainsFunc(v.brokenPaths(svc), func(b brokenPath) bool { return b.inUse })
 	if unwritten || unreachable {
@@ -145,6 +145,34 @@ func (v *evidence) checked(svc *rota.Service) Impact {
 				return ImpactUnknown
 			}
 			out = ImpactNone
+		}
+	}
+	return out
+}
+
+// unvotedServices returns those with a target on which no vantage with a report here votes.
+func (in *situation) unvotedServices() map[rota.Name]bool {
+	var lists [][]*rota.Opinion
+	for _, x := range in.vantages.Items {
+		if x.State == "voting" {
+			lists = append(lists, in.view.reportOf(x.Vantage).Opinions)
+		}
+	}
+	out := map[rota.Name]bool{}
+	for id := range in.state.TargetSet().IDs() { // sorted, as the opinions are
+		voted := false
+		for i := 0; i < len(lists) && !voted; i++ {
+			for len(lists[i]) > 0 && lists[i][0].Target < id {
+				lists[i] = lists[i][1:]
+			}
+			if len(lists[i]) > 0 && lists[i][0].Target == id {
+				voted, lists[i] = lists[i][0].Status != rota.Unknown, lists[i][1:]
+			}
+		}
+		if !voted {
+			for _, n := range in.state.Catalog().ServicesWith(id) {
+				out[n] = true
+			}
 		}
 	}
 	return out

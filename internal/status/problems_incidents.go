@@ -205,7 +205,7 @@ func (t *serviceTrouble) outcomeKey(kind string) string {
 // effect says what clients of some services get. withPublisher means that another effect says why a publisher does not write.
 func (in *situation) effect(g *troubleGroup, withPublisher bool) Problem {
 	slices.SortFunc(g.services, func(a, b serviceTrouble) int { return cmp.Compare(a.Name, b.Name) })
-	t, single := &g.services[0], len(g.services) == 1
+	t, single := &g.services[0], g.size() == 1
 	out := in.troubleProblem(g).Problem
 	switch {
 	case t.dead != nil && t.dead.publisher != "" && withPublisher:

@@ -231,7 +231,7 @@ func (in *situation) moves(services ...serviceTrouble) string {
 	for _, to := range humanize.Distinct(targets) {
 		parts = append(parts, clientsOf(sites, moved[to])+" now go to "+to)
 	}
-	if len(parts) > 0 && len(services) > 1 {
+	if len(parts) > 0 && len(services)+len(t.others) > 1 {
 		parts[0] = "for " + t.Name.Short() + " " + parts[0]
 	}
 	return humanize.Few(parts, "; ")

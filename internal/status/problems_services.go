@@ -3,7 +3,6 @@ package status
 import (
 	"cmp"
 	"fmt"
-	"iter"
 	"slices"
 	"strings"
 	"time"
@@ -18,7 +17,7 @@ import (
 
 // serviceTrouble is what is wrong with a service, before it is put into words.
 type serviceTrouble struct {
-	*rota.Service
+	*cohort
 	sel      *selection.Selection
 	dead     *deadAnswer // nil: clients get no endpoint that fails its checks
 	panicked placePanic
@@ -38,13 +37,14 @@ type serviceTrouble struct {
 
 // serviceProblems returns at most one problem for each service, and one for all services with the same cause. What a person wanted is none, unless
 // nothing is left to answer.
-func (in *situation) serviceProblems(services iter.Seq[*rota.Service]) []Finding {
+func (in *situation) serviceProblems(cohorts []*cohort) []Finding {
+	var out []Finding
 	var groups []*troubleGroup
 	byCause := map[string]*troubleGroup{}
-	for svc := range services {
-		t := in.serviceTrouble(svc)
+	for _, c := range cohorts {
+		t := in.serviceTrouble(c)
 		if t.sel != nil {
-			t.dead = in.view.deadAnswer(svc, t.sel)
+			t.dead = in.view.deadAnswer(c.Service, t.sel)
 		}
 		kind, since := t.judge()
 		if kind == "" {
@@ -54,6 +54,9 @@ func (in *situation) serviceProblems(services iter.Seq[*rota.Service]) []Finding
 		cause := t.cause(kind)
 		if cause != "" {
 			cause += string(t.level)
+		} else if len(c.others) > 0 {
+			out = append(out, in.serviceProblems(c.split(in.state))...)
+			continue
 		}
 		g := byCause[cause]
 		if g == nil {
@@ -66,7 +69,6 @@ func (in *situation) serviceProblems(services iter.Seq[*rota.Service]) []Finding
 		g.since = laterOf(g.since, since)
 		g.services = append(g.services, t)
 	}
-	out := make([]Finding, 0, len(groups))
 	for _, g := range groups {
 		out = append(out, in.troubleProblem(g))
 	}
@@ -75,7 +77,7 @@ func (in *situation) serviceProblems(services iter.Seq[*rota.Service]) []Finding
 
 // troubleProblem returns the problem of one service or of several.
 func (in *situation) troubleProblem(g *troubleGroup) Finding {
-	if len(g.services) > 1 || g.lostSite {
+	if g.size() > 1 || g.lostSite {
 		return in.groupProblem(g)
 	}
 	t := &g.services[0]
@@ -91,8 +93,9 @@ func (in *situation) troubleProblem(g *troubleGroup) Finding {
 }
 
 // serviceTrouble counts the endpoints of a service.
-func (in *situation) serviceTrouble(svc *rota.Service) serviceTrouble {
-	t := serviceTrouble{Service: svc, sel: in.state.Selection(svc.Name)}
+func (in *situation) serviceTrouble(c *cohort) serviceTrouble {
+	svc := c.Service
+	t := serviceTrouble{cohort: c, sel: in.state.Selection(svc.Name), since: c.othersSince}
 	t.panicked = panicOf(in.state, svc, t.sel)
 	if t.sel == nil || !t.sel.DisabledSince.IsZero() {
 		return t

@@ -11,13 +11,16 @@ import (
 
 // Summary is what clients notice and why. All of it is from one state, so that the parts of a page do not contradict each other.
 type Summary struct {
-	Level     Level // of the one service, or of the whole installation
-	Services  []ServiceView
-	Impacts   map[string]Impact // by service
+	Level     Level             // of the one service, or of the whole installation
+	Services  []ServiceView     // a brief list
+	Impacts   map[string]Impact // of these, by service
 	Problems  []Problem         // all, the worst first; their texts may be missing
 	Incidents []Incident        // the worst ones
 	Omitted   int               // number of the other incidents
 	HostsDown int               // different addresses that fail their checks and have no override
+
+	Unlisted map[string][]rota.Name // sorted, by the service that counts them as similar. They have its level, impact and status
+	Describe func(rota.Name) (ServiceView, Impact)
 }
 
 // maxIncidents limits the incidents of a summary.
@@ -25,19 +28,24 @@ const maxIncidents = 20
 
 // Summary returns the summary of a service, or of all if svc is nil.
 func (v *View) Summary(svc *rota.Service) *Summary {
-	in, services, examined := v.situation(), v.State.ServiceList().All(), map[rota.Name]bool{}
+	in, cohorts := v.situation(), cohortOf(svc)
 	if svc == nil {
-		examined = v.Unusual()
-	} else {
-		services, examined[svc.Name] = slices.Values([]*rota.Service{svc}), true
+		cohorts = in.cohorts()
 	}
-	out, viewOf := &Summary{Impacts: map[string]Impact{}}, in.serviceViews(examined)
-	for svc := range services {
-		x := viewOf(svc)
-		out.Services = append(out.Services, x)
-		out.Impacts[x.Service] = v.impact(svc, &x, in.faults)
+	found, services := in.problems(cohorts), []listed{{Service: svc}}
+	if svc == nil {
+		services = in.list(cohorts, found, in.hasOwnImpact())
 	}
-	found := in.problems(examined)
+	describe := in.impactViews()
+	out := &Summary{Impacts: map[string]Impact{}, Unlisted: map[string][]rota.Name{}}
+	out.Describe = func(n rota.Name) (ServiceView, Impact) { return describe(v.State.Service(n)) }
+	for _, l := range services {
+		x, impact := describe(l.Service)
+		if x.Similar = len(l.unlisted); x.Similar > 0 {
+			out.Unlisted[x.Service] = l.unlisted
+		}
+		out.Services, out.Impacts[x.Service] = append(out.Services, x), impact
+	}
 	if svc == nil {
 		out.Level = WorstLevel(out.Services, problemsIn(found))
 	} else {
@@ -45,14 +53,6 @@ func (v *View) Summary(svc *rota.Service) *Summary {
 		found = slices.DeleteFunc(found, func(f Finding) bool { return !f.Affects()(&out.Services[0]) })
 	}
 	out.Problems = problemsIn(found)
-	for _, p := range where(out.Problems, func(p Problem) bool { return p.ZonesFail() }) {
-		affects := p.Affects()
-		for i := range out.Services {
-			if x := &out.Services[i]; affects(x) {
-				out.Impacts[x.Service] = ImpactDown
-			}
-		}
-	}
 	hosts := map[string]bool{}
 	for i := range found {
 		if g := found[i].group; g != nil {
@@ -69,6 +69,33 @@ func (v *View) Summary(svc *rota.Service) *Summary {
 	return out
 }
 
+// impactViews returns a function that describes a service, with its level and its impact.
+func (in *situation) impactViews() func(*rota.Service) (ServiceView, Impact) {
+	viewOf := in.serviceViews()
+	failingZones := ServiceLevels(where(problemsIn(in.shared().found), func(p Problem) bool { return p.ZonesFail() }))
+	return func(svc *rota.Service) (ServiceView, Impact) {
+		x := viewOf(svc)
+		if failingZones(&x) == LevelOutage {
+			return x, ImpactDown
+		}
+		return x, in.view.impact(svc, &x, in.faults)
+	}
+}
+
+// hasOwnImpact returns a function that reports whether the impact on a service may differ from that on similar ones.
+func (in *situation) hasOwnImpact() func(*rota.Service, bool) bool {
+	unvoted := in.unvotedServices()
+	return func(svc *rota.Service, _ bool) bool {
+		unchecked := func(e rota.Endpoint) bool {
+			return !slices.ContainsFunc(e.Checks, func(u rota.Use) bool { return !u.Observe })
+		}
+		inNoZone := func(publisher string) bool {
+			return publisher != rota.Embedded && in.view.HasAllReports && in.publishers.zoneOf(publisher, svc) == nil
+		}
+		return unvoted[svc.Name] || in.faults.isStale(svc.Name) || slices.ContainsFunc(svc.Endpoints, unchecked) || slices.ContainsFunc(svc.Publish, inNoZone)
+	}
+}
+
 // Total counts things by their state.
 type Total struct {
 	Of     string // such as "6 services"
@@ -82,7 +109,7 @@ func Totals(all []ServiceView) (services, endpoints Total) {
 	for i := range all {
 		s, n := &all[i], 1+all[i].Similar
 		count[s.Status] += n
-		total, up, down, expected, overridden = total+n*s.Endpoints, up+n*s.Up, down+s.Down, expected+s.ExpectedDown, overridden+s.Held
+		total, up, down, expected, overridden = total+n*s.Endpoints, up+n*s.Up, down+n*s.Down, expected+n*s.ExpectedDown, overridden+n*s.Held
 	}
 	type state struct {
 		n    int

@@ -94,10 +94,4 @@ func (t *tie) finding(svc *rota.Service, e *rota.Endpoint) Finding {
 }
 
 // anyVoteAgainstUp reports whether some vantage finds a target down whose verdict is up.
-func (v *evidence) anyVoteAgainstUp() bool {
-	return v.HasAllReports && slices.ContainsFunc(v.reports, func(r *rota.Report) bool {
-		return r != nil && slices.ContainsFunc(r.Opinions, func(o *rota.Opinion) bool {
-			return o.Status == rota.Down && v.State.Verdict(o.Target).Status == rota.Up
-		})
-	})
-}
+func (v *evidence) anyVoteAgainstUp() bool { return v.HasAllReports && v.findDissent().againstUp }

@@ -20,21 +20,17 @@ func (v *View) Detail(svc *rota.Service) *ServiceDetail {
 
 // Services returns the states of these services. It looks at no others.
 func (v *View) Services(services ...*rota.Service) []ServiceView {
-	names := map[rota.Name]bool{}
-	for _, svc := range services {
-		names[svc.Name] = true
-	}
-	viewOf, out := v.situation().serviceViews(names), make([]ServiceView, len(services))
+	viewOf, out := v.situation().serviceViews(), make([]ServiceView, len(services))
 	for i, svc := range services {
 		out[i] = viewOf(svc)
 	}
 	return out
 }
 
-// Service returns the state of a service in a long list. The first call looks at all services, which makes the others fast.
+// Service returns the state of a service in a long list. Only the first call looks for the problems that services share.
 func (v *View) Service(svc *rota.Service) ServiceView {
 	if v.serviceView == nil {
-		v.serviceView = v.situation().serviceViews(v.Unusual())
+		v.serviceView = v.situation().serviceViews()
 	}
 	return v.serviceView(svc)
 }

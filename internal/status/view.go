@@ -2,8 +2,6 @@ package status
 
 import (
 	"fmt"
-	"iter"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -22,6 +20,7 @@ type evidence struct {
 	reports  []*rota.Report
 	node     string                       // name of this node
 	unstable func() map[rota.TargetID]int // as in Sources
+	dissent  *dissent                     // nil: not needed yet
 
 	HasAllReports bool   // this node receives the reports of all vantages
 	leader        string // the node that does, if it is another one; empty: there is no leader
@@ -101,7 +100,7 @@ func (s *Sources) View() *View {
 // WithState returns the view as it would be with another state.
 func (v *View) WithState(st *state.State) *View {
 	next := *v
-	next.State, next.serviceView = st, nil
+	next.State, next.serviceView, next.dissent = st, nil, nil
 	return &next
 }
 
@@ -212,41 +211,6 @@ func (v *evidence) votes(id rota.TargetID) []rota.Vote {
 		out[i] = rota.Vote{Vantage: out[i].Vantage, Site: out[i].Site, Reason: v.unknownReason()}
 	}
 	return out
-}
-
-// Unusual returns the services that may have a problem: State.UnusualServices, and those of which a vantage finds an endpoint down or draining, or unstable, or cannot
-// read an exporter. It may also have names of removed services.
-func (v *evidence) Unusual() map[rota.Name]bool {
-	out := v.State.UnusualServices()
-	for id := range v.unstable() {
-		for _, n := range v.State.Catalog().ServicesWith(id) {
-			out[n] = true
-		}
-	}
-	for _, r := range v.reports {
-		if r == nil {
-			continue
-		}
-		for _, o := range r.Opinions {
-			if o.Status == rota.Down || o.Status == rota.Draining || o.Status == rota.Unknown && o.Class == rota.ClassExporter {
-				for _, n := range v.State.Catalog().ServicesWith(o.Target) {
-					out[n] = true
-				}
-			}
-		}
-	}
-	return out
-}
-
-// ServicesAmong yields the services with these names, sorted.
-func ServicesAmong(st *state.State, names map[rota.Name]bool) iter.Seq[*rota.Service] {
-	return func(yield func(*rota.Service) bool) {
-		for _, n := range slices.Sorted(maps.Keys(names)) {
-			if svc := st.Service(n); svc != nil && !yield(svc) {
-				return
-			}
-		}
-	}
 }
 
 func stringsOf[T fmt.Stringer](in []T) []string {

@@ -68,10 +68,14 @@ func (pubs publishers) zonesOf(name string) []PublishedZone {
 }
 
 // zoneOf returns the zone in which a publisher writes the records of a service, or nil if it is not known yet.
-func (pubs publishers) zoneOf(publisher string, svc *rota.Service) (best *PublishedZone) {
+func (pubs publishers) zoneOf(publisher string, svc *rota.Service) *PublishedZone {
+	return pubs.zoneOfName(publisher, svc.Name)
+}
+
+func (pubs publishers) zoneOfName(publisher string, n rota.Name) (best *PublishedZone) {
 	zones := pubs.zonesOf(publisher)
 	for i := range zones {
-		if z := &zones[i]; z.Zone != "" && svc.Name.In(z.Zone) && (best == nil || z.Zone.Labels() > best.Zone.Labels()) {
+		if z := &zones[i]; z.Zone != "" && n.In(z.Zone) && (best == nil || z.Zone.Labels() > best.Zone.Labels()) {
 			best = z
 		}
 	}

@@ -37,7 +37,7 @@ func ReadHeadline(ctx context.Context, cl *client.Client, name, shown string) He
 			return h
 		}
 		services.Items = []status.ServiceView{one.Service}
-	} else if cl.GetShort(ctx, "/api/v1/services", url.Values{"brief": {"true"}}, &services) != nil {
+	} else if cl.GetShort(ctx, "/api/v1/services", url.Values{"grouped": {"true"}}, &services) != nil {
 		return h
 	}
 	if cl.Get(ctx, "/api/v1/overrides", nil, &overrides) != nil {

@@ -35,16 +35,16 @@ type Overview struct {
 
 // ReadOverview reads the status of a node and of all services. brief leaves out what Write and Bad do not need.
 func ReadOverview(ctx context.Context, c *client.Client, brief bool) (*Overview, error) {
-	var short url.Values
+	var grouped, short url.Values
 	if brief {
-		short = url.Values{"brief": {"true"}}
+		grouped, short = url.Values{"grouped": {"true"}}, url.Values{"brief": {"true"}}
 	}
 	var o Overview
 	for _, x := range []struct {
 		path  string
 		query url.Values
 		into  any
-	}{{"services", short, &o.Services}, {"vantages", nil, &o.Vantages}, {"publishers", short, &o.Publishers}, {"overrides", nil, &o.Overrides}, {"freeze", nil, &o.Freeze}} {
+	}{{"services", grouped, &o.Services}, {"vantages", nil, &o.Vantages}, {"publishers", short, &o.Publishers}, {"overrides", nil, &o.Overrides}, {"freeze", nil, &o.Freeze}} {
 		if err := c.GetShort(ctx, "/api/v1/"+x.path, x.query, x.into); err != nil {
 			return nil, err
 		}
@@ -198,7 +198,7 @@ func TotalsText(all []status.ServiceView) string {
 	text := fmt.Sprintf("%s: %s; %s: %s", services.Of, services.States, endpoints.Of, endpoints.States)
 	dead := 0
 	for i := range all {
-		dead += len(all[i].Dead)
+		dead += (1 + all[i].Similar) * len(all[i].Dead)
 	}
 	if dead > 0 {
 		text += fmt.Sprintf("; %d answered in spite of failing checks", dead)

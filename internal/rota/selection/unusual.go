@@ -134,29 +134,6 @@ func LostSitesOf(v *rota.Service, s *Selection) []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(LostSites(v, &s.V4), LostSites(v, &s.V6)))))
 }
 
-// AllUpCache answers AllUp once for all selections that differ only in services and addresses. The zero value is ready.
-type AllUpCache struct{ known map[*selectionKind]bool }
-
-// AllUp reports whether there are endpoints, all are up, and only places, priorities, weights and limits choose among them.
-func (c *AllUpCache) AllUp(p Packed) bool {
-	up, known := c.known[p.like]
-	if !known {
-		if c.known == nil {
-			c.known = map[*selectionKind]bool{}
-		}
-		up = p.unpack("").allUp()
-		c.known[p.like] = up
-	}
-	return up
-}
-
-func (s *Selection) allUp() bool {
-	all := s.Candidates()
-	return len(all) > 0 && s.DisabledSince.IsZero() && !s.WarmingUp() && !s.HasPanicMode() && s.FailedOverTo() == 0 && !slices.ContainsFunc(all, func(m Candidate) bool {
-		return m.Health != rota.Up || !slices.Contains([]Cause{CauseNone, CauseLowerPriority, CauseNoWeight, CauseOverLimit, CauseFartherSite, CauseNoClients}, m.Cause)
-	})
-}
-
 // ServiceStatus returns the status of a service in one word, the worst that applies. endpoints counts its endpoints by health, overridden
 // those with an override.
 func ServiceStatus(s *Selection, endpoints rota.StatusCounts, overridden int) string {

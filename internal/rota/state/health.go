@@ -148,3 +148,11 @@ func setHealth(s *selection.EndpointState, c *Catalog, asked []askedTarget, tria
 		}
 	}
 }
+
+// CountDown returns how many targets have the verdict down.
+func (h *Health) CountDown() (n int) {
+	for _, v := range h.verdicts.All() {
+		n += rota.OneIf(v.Status == rota.Down)
+	}
+	return n
+}

@@ -28,6 +28,8 @@ type serviceKind struct {
 	like   rota.Service    // without a name; its endpoints have only addresses that do not fit into addrlist.Packed
 	checks [][]*keyedCheck // for each endpoint, also those that only observe
 	keys   []string        // of the required checks, sorted
+
+	observes bool // some check has the role observe
 }
 
 // keyedCheck is a check with its key. It never changes.
@@ -221,7 +223,7 @@ func (b *servicePacker) kindOf(v *rota.Service) *serviceKind {
 		for _, u := range e.Checks {
 			c := b.keyed(u.Check)
 			k.checks[i] = append(k.checks[i], c)
-			if !u.Observe {
+			if k.observes = k.observes || u.Observe; !u.Observe {
 				k.keys = append(k.keys, c.key)
 			}
 		}

@@ -1,24 +1,64 @@
 package state
 
 import (
+	"encoding/binary"
+	"iter"
+	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
-// UnusualServices returns the services on which there may be more to say than that all their endpoints are up. The others have only verdicts that are
-// up, and no override, trial or expect_up. It copies no service, so it takes milliseconds for 100,000.
-func (s *State) UnusualServices() map[rota.Name]bool {
-	out, allUp := map[rota.Name]bool{}, selection.AllUpCache{}
-	for n, p := range s.selections.All() {
-		if !allUp.AllUp(p) {
-			out[n] = true
+// UnusualService is a service on which there may be more to say than that all its endpoints are up.
+type UnusualService struct {
+	Name    rota.Name
+	Publish []string
+
+	// Services with the same Pattern differ only in names, addresses, labels, weights, times and what their checks ask. 0: it is like no other, and the
+	// fields below are not set.
+	Pattern  int
+	Failures []byte       // equal for those of them in which the same addresses are down for the same reasons
+	Down     []netip.Addr // these addresses
+	Since    time.Time    // of the newest of their verdicts
+}
+
+// UnusualServices yields the unusual services, sorted. The others have only verdicts that are up, and no override, trial or expect_up. It copies no
+// service, and reuses the value that it yields.
+func (s *State) UnusualServices() iter.Seq[*UnusualService] {
+	return func(yield func(*UnusualService) bool) {
+		special, find := s.specialServices(), patternFinder{verdicts: s.health.verdicts, known: map[pattern]int{}}
+		var out UnusualService
+		for p := range s.Catalog().services.All() {
+			v, sel := &p.kind.like, s.selections.Value(p.name)
+			outline := find.outlines.Of(sel)
+			isSpecial := special[p.name] || v.Policy.ExpectUp > 0 || s.health.freeze != nil && slices.ContainsFunc(v.Endpoints, hasConditions)
+			if !isSpecial && outline.AllUp && !(p.kind.observes && find.anyDown(p)) {
+				continue
+			}
+			out = UnusualService{Name: p.name, Publish: v.Publish, Failures: out.Failures[:0], Down: out.Down[:0]}
+			if !isSpecial && outline.ByVerdicts && p.whole == nil && v.Policy.Failback != rota.FailbackManual {
+				out.Pattern = find.pattern(p, sel, &out)
+			}
+			if !yield(&out) {
+				return
+			}
 		}
 	}
-	for id, v := range s.health.verdicts.All() { // a freeze, or the role observe, keeps a verdict out of the selection
-		if v.Status != rota.Up || len(v.UnreachableFrom) > 0 {
+}
+
+func hasConditions(e rota.Endpoint) bool {
+	return e.Conditions.Unready || e.Conditions.Draining || e.Conditions.NameFails
+}
+
+// specialServices returns those with an override, with a trial, or with a verdict that their selection may not show.
+func (s *State) specialServices() map[rota.Name]bool {
+	out := map[rota.Name]bool{}
+	showsDown := s.health.freeze == nil && !s.IsLocal()
+	for id, v := range s.health.verdicts.All() {
+		if len(v.UnreachableFrom) > 0 || v.Status != rota.Up && (v.Status != rota.Down || !showsDown) {
 			for _, n := range s.Catalog().ServicesWith(id) {
 				out[n] = true
 			}
@@ -30,17 +70,85 @@ func (s *State) UnusualServices() map[rota.Name]bool {
 	for n := range s.health.trials.All() {
 		out[n] = true
 	}
-	services := s.Catalog().services
-	incomplete := s.selections.Len() < services.Len()
-	hasConditions := func(e rota.Endpoint) bool {
-		return e.Conditions.Unready || e.Conditions.Draining || e.Conditions.NameFails
+	return out
+}
+
+// patternFinder numbers the patterns of UnusualService.
+type patternFinder struct {
+	verdicts immutable.Map[rota.TargetID, *rota.Verdict]
+	outlines selection.Outlines
+	known    map[pattern]int
+	last     pattern // the next service often has it, too
+	lastID   int
+	text     []byte // reused
+}
+
+type pattern struct {
+	policy rota.Policy
+	safety rota.Safety
+	zone   rota.Name
+	text   string // all that has a variable size
+}
+
+func (f *patternFinder) anyDown(p *packedService) (down bool) {
+	p.targets(func(_ int, id rota.TargetID, _ *keyedCheck) {
+		down = down || verdictOn(f.verdicts, id).Status == rota.Down
+	})
+	return down
+}
+
+// pattern returns the pattern of a service, and sets its failures in out.
+func (f *patternFinder) pattern(p *packedService, sel selection.Packed, out *UnusualService) int {
+	v := &p.kind.like
+	out.Down = sel.AppendDown(out.Down)
+	b := f.outlines.AppendPlaces(binary.AppendUvarint(f.text[:0], uint64(f.outlines.Of(sel).ID)), sel)
+	for _, name := range v.Publish {
+		b = append(append(b, 0), name...)
 	}
-	for p := range services.All() {
-		if v := &p.kind.like; incomplete || v.Policy.ExpectUp > 0 || s.health.freeze != nil && slices.ContainsFunc(v.Endpoints, hasConditions) {
-			out[p.name] = true
+	for i, a := range p.endpoints() {
+		e := &v.Endpoints[i]
+		if e.Alias || e.Conditions != (rota.Conditions{}) {
+			return 0
+		}
+		b = append(append(b, 0), e.Site...)
+		b = append(binary.BigEndian.AppendUint16(append(b, 0), e.Priority), byte(a.BitLen()))
+		if !p.kind.observes && !slices.Contains(out.Down, a) { // its verdicts are up, and looking them up would take most of the time
+			b = append(b, byte(len(e.Checks)))
+			continue
+		}
+		failed := false // the first check that fails decides
+		for j, c := range p.kind.checks[i] {
+			d := f.verdicts.Value(p.kind.target(i, a, c))
+			if d == nil {
+				return 0
+			}
+			b = append(b, byte(d.Status), byte(rota.OneIf(e.Checks[j].Observe)))
+			if d.Status == rota.Down && !e.Checks[j].Observe && !failed {
+				out.addFailure(a, e.Monitor, d)
+				failed = true
+			}
 		}
 	}
-	return out
+	if f.text = b; f.last.text != string(b) || f.last.policy != v.Policy || f.last.safety != v.Safety || f.last.zone != v.Zone {
+		f.last = pattern{v.Policy, v.Safety, v.Zone, string(b)}
+		if f.lastID = f.known[f.last]; f.lastID == 0 {
+			f.lastID = len(f.known) + 1
+			f.known[f.last] = f.lastID
+		}
+	}
+	return f.lastID
+}
+
+func (u *UnusualService) addFailure(a, monitor netip.Addr, d *rota.Verdict) {
+	if d.Since.After(u.Since) {
+		u.Since = d.Since
+	}
+	u.Failures = append(monitor.AppendTo(append(a.AppendTo(u.Failures), 0)), 0)
+	for i := range d.Votes {
+		if v := &d.Votes[i]; v.Status != rota.Up {
+			u.Failures = append(append(append(u.Failures, byte(v.Status)), v.Reason...), 0)
+		}
+	}
 }
 
 // CountEndpoints counts the endpoints of a service by their health, and those with an override that is active at a time.

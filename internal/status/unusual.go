@@ -1,0 +1,171 @@
+package status
+
+import (
+	"cmp"
+	"iter"
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+)
+
+// A dead host or site hits thousands of services in the same way. Only the first of them is examined, and the result counts for the others.
+
+// cohort is a service that may have a problem, with those that have the same problem because of the same addresses.
+type cohort struct {
+	*rota.Service
+	others      []rota.Name // sorted, and all after the first one
+	othersSince time.Time   // of the newest verdict on a failing endpoint of the others
+	pattern     pattern     // the zero value: it is like no other service
+}
+
+// pattern is equal for services of which the same can be said, except for names and addresses.
+type pattern struct {
+	ofState int    // as in state.UnusualService
+	zone    int    // as closestZone returns it
+	inDNS   string // as appendInDNS writes it
+}
+
+func cohortOf(svc *rota.Service) []*cohort { return []*cohort{{Service: svc}} }
+
+// split returns a cohort for each service.
+func (c *cohort) split(st *state.State) []*cohort {
+	out := cohortOf(c.Service)
+	for _, n := range c.others {
+		out = append(out, &cohort{Service: st.Service(n)})
+	}
+	return out
+}
+
+func firstOfEach(all []*cohort) iter.Seq[*rota.Service] {
+	return func(yield func(*rota.Service) bool) {
+		for _, c := range all {
+			if !yield(c.Service) {
+				return
+			}
+		}
+	}
+}
+
+// cohorts returns all unusual services, sorted by the first name of each cohort.
+func (in *situation) cohorts() []*cohort {
+	type key struct {
+		pattern
+		failures string
+	}
+	var out []*cohort
+	var inDNS []byte
+	v, disputed, byKey := in.view, in.view.disputedServices(), map[key]*cohort{}
+	differ := v.mayDifferInDNS()
+	for u := range in.state.UnusualServices() {
+		onlyOwn := len(u.Publish) == 1 && u.Publish[0] == rota.Embedded
+		if u.Pattern == 0 || disputed[u.Name] || in.shared().named[u.Name.Short()] || in.faults.isStale(u.Name) || differ && (!onlyOwn || v.nodeFreeze != nil) {
+			out = append(out, &cohort{Service: in.state.Service(u.Name)})
+			delete(disputed, u.Name)
+			continue
+		}
+		inDNS = v.appendInDNS(inDNS[:0], u)
+		p := pattern{u.Pattern, in.shared().closestZone(u.Name), string(inDNS)}
+		if c := byKey[key{p, string(u.Failures)}]; c != nil {
+			c.others, c.othersSince = append(c.others, u.Name), laterOf(c.othersSince, u.Since)
+			continue
+		}
+		c := &cohort{Service: in.state.Service(u.Name), pattern: p}
+		out, byKey[key{p, string(u.Failures)}] = append(out, c), c
+	}
+	for svc := range ServicesAmong(in.state, disputed) {
+		out = append(out, &cohort{Service: svc})
+	}
+	slices.SortFunc(out, func(a, b *cohort) int { return cmp.Compare(a.Name, b.Name) })
+	return out
+}
+
+// appendInDNS appends for each other DNS of a service whether rota knows its zone, and which of the addresses that are down it has.
+func (v *View) appendInDNS(b []byte, u *state.UnusualService) []byte {
+	for _, publisher := range u.Publish {
+		z := v.Publishers.zoneOfName(publisher, u.Name)
+		if b = append(b, byte(rota.OneIf(z != nil))); z == nil {
+			continue
+		}
+		sets := z.recordsOf(u.Name)
+		for _, a := range u.Down {
+			isIt := func(data string) bool { other, _ := netip.ParseAddr(data); return other == a }
+			b = append(b, byte(rota.OneIf(slices.ContainsFunc(sets, func(s rota.RRset) bool { return slices.ContainsFunc(s.Data, isIt) }))))
+		}
+	}
+	return b
+}
+
+// Unusual returns the services that may have a problem: State.UnusualServices and disputedServices. It may also have names of removed services.
+func (v *evidence) Unusual() map[rota.Name]bool {
+	out := v.disputedServices()
+	for u := range v.State.UnusualServices() {
+		out[u.Name] = true
+	}
+	return out
+}
+
+// disputedServices returns those with dissent, or with an endpoint that is unstable.
+func (v *evidence) disputedServices() map[rota.Name]bool {
+	out := map[rota.Name]bool{}
+	for _, id := range slices.AppendSeq(slices.Clip(v.findDissent().targets), maps.Keys(v.unstable())) {
+		for _, n := range v.State.Catalog().ServicesWith(id) {
+			out[n] = true
+		}
+	}
+	return out
+}
+
+// dissent is what vantages say beyond the verdicts.
+type dissent struct {
+	targets   []rota.TargetID // a vantage contradicts the verdict, finds it draining, or cannot read its exporter
+	againstUp bool            // one of them is up, and down for a vantage
+}
+
+// findDissent reads all reports at its first call.
+func (v *evidence) findDissent() *dissent {
+	if v.dissent != nil {
+		return v.dissent
+	}
+	d, down := &dissent{}, v.State.Health().CountDown()
+	for _, r := range v.reports {
+		if r == nil {
+			continue
+		}
+		confirmed := 0
+		for _, o := range r.Opinions {
+			switch {
+			case o.Status == rota.Down:
+				verdict := v.State.Verdict(o.Target).Status
+				if verdict == rota.Down {
+					confirmed++
+					continue
+				}
+				d.targets, d.againstUp = append(d.targets, o.Target), d.againstUp || verdict == rota.Up
+			case o.Status == rota.Draining, o.Status == rota.Unknown && o.Class == rota.ClassExporter:
+				d.targets = append(d.targets, o.Target)
+			}
+		}
+		for i := 0; confirmed < down && i < len(r.Opinions); i++ {
+			if o := r.Opinions[i]; o.Status == rota.Up && v.State.Verdict(o.Target).Status == rota.Down {
+				d.targets = append(d.targets, o.Target)
+			}
+		}
+	}
+	v.dissent = d
+	return d
+}
+
+// ServicesAmong yields the services with these names, sorted.
+func ServicesAmong(st *state.State, names map[rota.Name]bool) iter.Seq[*rota.Service] {
+	return func(yield func(*rota.Service) bool) {
+		for _, n := range slices.Sorted(maps.Keys(names)) {
+			if svc := st.Service(n); svc != nil && !yield(svc) {
+				return
+			}
+		}
+	}
+}
