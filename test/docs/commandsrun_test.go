@@ -59,17 +59,13 @@ func TestCommandsAreRun(t *testing.T) {
 			}
 		}
 	}
-	for _, p := range files(t, labs, twoSitesPage, startPages) {
-		for _, b := range blocks(t, p) {
-			if b.lang != "console" {
-				continue
-			}
-			for line := range strings.Lines(b.text) {
-				if typed, ok := strings.CutPrefix(line, "$ "); ok {
-					for _, c := range commands(typed) {
-						note(ran, c)
-					}
-				}
+	for _, b := range followed(t) {
+		if b.lang != "console" {
+			continue
+		}
+		for _, st := range steps(b) {
+			for _, c := range commands(st.command) {
+				note(ran, c)
 			}
 		}
 	}

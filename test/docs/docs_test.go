@@ -3,9 +3,11 @@
 //	sh        parsed by bash; every rota command, make target and script in it must exist, with its flags
 //	console   run: all console blocks of a page are one session. A line that begins with "$ " is a command, the lines below it
 //	          are its whole output. … stands for any text, or alone on a line for any lines. A command that changes nothing is
-//	          repeated until its output is right, for a minute. Only docs/start and the labs in sessions/ have such blocks.
+//	          repeated until its output is right, for three minutes. The labs in sessions/ have such blocks, and the pages that
+//	          TestSessions and TestStart follow.
 //	yaml      a whole configuration, checked by `rota validate`. With a file name (```yaml rota.yaml) it is also written in
-//	          the session, like every other block with a file name. With a name like rota_test.yaml it has tests, which must pass
+//	          the session, like every other block with a file name; in TestStart, >>FILE adds it to the file. With a name like
+//	          rota_test.yaml it has tests, which must pass with the block rota.yaml of its page
 //	text      pictures and excerpts; not checked
 package docs_test
 
@@ -45,6 +47,8 @@ type block struct {
 	lang string
 	file string // its name in the folder of the session; empty: not written
 	text string
+
+	anchor string // of the last heading before it
 }
 
 func (b block) at() string { return fmt.Sprintf("%s:%d", b.page, b.line) }
@@ -83,6 +87,7 @@ func blocks(t *testing.T, page string) []block {
 	t.Helper()
 	var out []block
 	var in *block
+	var anchor string
 	for i, line := range strings.Split(read(t, page), "\n") {
 		fence, isFence := strings.CutPrefix(line, "```")
 		switch {
@@ -91,12 +96,14 @@ func blocks(t *testing.T, page string) []block {
 			if !slices.Contains(known, lang) {
 				t.Errorf("%s:%d: a fence of %q; the test knows %v", page, i+1, lang, known)
 			}
-			in = &block{page: page, line: i + 1, lang: lang, file: file}
+			in = &block{page: page, line: i + 1, lang: lang, file: file, anchor: anchor}
 		case isFence:
 			out = append(out, *in)
 			in = nil
 		case in != nil:
 			in.text += line + "\n"
+		case heading.MatchString(line):
+			anchor = anchors(line)[0]
 		}
 	}
 	if in != nil {
@@ -232,32 +239,28 @@ const tsigKey = `key "rota" {
 };
 `
 
-// twoSites is the configuration for the test files in the manual.
-const twoSites = `cluster: {election: raft}
-dns: {zones: {example.org: {ns: ns.example.net}}}
-services:
-  www.example.org:
-    check: https://{}/health
-    endpoints: [{address: 192.0.2.10, site: ams}, {address: 192.0.2.20, site: fra, priority: 2}]
-`
-
 func TestConfigurations(t *testing.T) {
 	each(t, "yaml", func(t *testing.T, b block) {
 		dir := t.TempDir()
 		if strings.HasSuffix(b.file, "_test.yaml") {
-			write(t, filepath.Join(dir, "rota.yaml"), twoSites)
+			for _, before := range blocks(t, b.page) {
+				if before.file == "rota.yaml" && before.line < b.line {
+					write(t, filepath.Join(dir, before.file), before.text)
+				}
+			}
 			write(t, filepath.Join(dir, b.file), b.text)
 			if out, err := rota(t, "test", "--config", filepath.Join(dir, "rota.yaml"), filepath.Join(dir, b.file)); err != nil {
 				t.Errorf("%v\n%s", err, out)
 			}
 			return
 		}
-		for _, name := range []string{"tsig.key", "pdns.key"} {
+		for _, name := range []string{"tsig.key", "pdns.key", "acme.key", "xfr.key"} {
 			write(t, filepath.Join(dir, name), tsigKey)
 		}
-		for _, name := range []string{"ops.token", "provider.token", "probe.pw", "mail.pw"} {
+		for _, name := range []string{"ops.token", "provider.token", "probe.pw", "mail.pw", "deploy.token"} {
 			write(t, filepath.Join(dir, name), "0123456789abcdef0123456789abcdef\n")
 		}
+		write(t, filepath.Join(dir, "chat.url"), "https://chat.example.org/hooks/x\n")
 		write(t, filepath.Join(dir, "probe.path"), "/health?token=0123456789abcdef\n")
 		write(t, filepath.Join(dir, "login.json"), `{"user": "probe", "password": "0123456789abcdef"}`)
 		write(t, filepath.Join(dir, "google.json"), `{"type": "authorized_user", "project_id": "p"}`)
@@ -272,7 +275,7 @@ func TestConfigurations(t *testing.T) {
 		write(t, filepath.Join(dir, "probe.crt"), cert)
 		write(t, filepath.Join(dir, "probe.key"), key)
 		path := filepath.Join(dir, "rota.yaml")
-		write(t, path, strings.ReplaceAll(b.text, "/etc/rota/", dir+"/"))
+		write(t, path, strings.NewReplacer("/etc/rota/", dir+"/", "key=credential:", "key=file:").Replace(b.text))
 		if out, err := rota(t, "validate", "--config", path); err != nil {
 			t.Errorf("%v\n%s", err, out)
 		}

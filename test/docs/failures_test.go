@@ -9,24 +9,22 @@ import (
 	"testing"
 )
 
-// A page shows what `rota test` prints for the first configuration of a page.
+// The README shows what `rota test` prints for its configuration.
 func TestShownFailures(t *testing.T) {
-	const typed = "$ rota test\n"
-	for page, configured := range map[string]string{"README.md": "README.md", "docs/guides/testing.md": "docs/guides/recipes.md"} {
-		first := func(page, lang, prefix string) string {
-			all := blocks(t, page)
-			i := slices.IndexFunc(all, func(b block) bool { return b.lang == lang && strings.HasPrefix(b.text, prefix) })
-			if i < 0 {
-				t.Fatalf("%s has no %s block that begins with %q", page, lang, prefix)
-			}
-			return all[i].text
+	const page = "README.md"
+	all := blocks(t, page)
+	first := func(lang, prefix string) string {
+		i := slices.IndexFunc(all, func(b block) bool { return b.lang == lang && strings.HasPrefix(b.text, prefix) })
+		if i < 0 {
+			t.Fatalf("%s has no %s block that begins with %q", page, lang, prefix)
 		}
-		path := filepath.Join(t.TempDir(), "rota.yaml")
-		write(t, path, first(configured, "yaml", ""))
-		out, _ := rota(t, "test", "--config", path) // findings have an exit code
-		if shown := steps(block{text: first(page, "text", typed)})[0]; !shown.pattern().MatchString(strings.ReplaceAll(out, path, "rota.yaml")) {
-			t.Errorf("%s does not show this:\n%s", page, out)
-		}
+		return all[i].text
+	}
+	path := filepath.Join(t.TempDir(), "rota.yaml")
+	write(t, path, first("yaml", ""))
+	out, _ := rota(t, "test", "--config", path) // findings have an exit code
+	if shown := steps(block{text: first("text", "$ rota test\n")})[0]; !shown.pattern().MatchString(strings.ReplaceAll(out, path, "rota.yaml")) {
+		t.Errorf("%s does not show this:\n%s", page, out)
 	}
 }
 

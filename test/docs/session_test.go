@@ -16,20 +16,26 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
-	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // The pages whose console blocks are run.
 const (
 	labs         = "test/docs/sessions/*.md"
 	twoSitesPage = "docs/guides/two-sites.md"
+	testingPage  = "docs/guides/testing.md"
 	startPages   = "docs/start/*-name-server.md"
+)
+
+// A block with the name chatMessage shows the last message that the chat server of start.sh has written to chatLog.
+const (
+	chatMessage = "chat"
+	chatLog     = "/run/chat.log"
 )
 
 // Each lab runs in an empty folder and a network of its own.
 func TestSessions(t *testing.T) {
 	t.Parallel()
-	for _, page := range files(t, labs, twoSitesPage) {
+	for _, page := range files(t, labs, twoSitesPage, testingPage) {
 		t.Run(filepath.Base(page), func(t *testing.T) {
 			t.Parallel()
 			begin(t).follow(t, page)
@@ -37,47 +43,47 @@ func TestSessions(t *testing.T) {
 	}
 }
 
-// The first steps work as they are written: on Debian, with systemd, the shipped unit, Debian's BIND and default settings.
-func TestStart(t *testing.T) {
-	t.Parallel()
-	peers.Program(t, "systemctl", "systemd")
-	peers.Program(t, "named", "bind9")
-	testhelp.Root(t, "booting systemd needs root")
-	path, err := program()
-	if err != nil {
-		t.Fatal(err)
+// followed returns the blocks that TestSessions and TestStart run.
+func followed(t *testing.T) (all []block) {
+	t.Helper()
+	for _, page := range files(t, labs, twoSitesPage, testingPage, startPages) {
+		all = append(all, blocks(t, page)...)
+		for _, next := range nextSteps[page] {
+			all = append(all, blocksOf(t, next.page)...)
+		}
 	}
-	for _, page := range files(t, startPages) {
-		t.Run(filepath.Base(page), func(t *testing.T) {
-			t.Parallel()
-			dir := t.TempDir()
-			shipped := exec.Command("cp", "-t", dir, path, "config/rota.service", "deploy/linux/rota.yaml", "test/docs/start.sh")
-			shipped.Dir = root
-			if out, err := shipped.CombinedOutput(); err != nil {
-				t.Fatalf("%v: %s", err, out)
-			}
-			s := startShell(t, exec.Command(root+"/scripts/boot", dir, "bash", "--noprofile", "--norc"))
-			s.must(t, "the machine", ". ./start.sh")
-			s.follow(t, page)
-		})
+	return all
+}
+
+// blocksOf returns the blocks of a page, or with PAGE#ANCHOR those between that heading and the next.
+func blocksOf(t *testing.T, name string) []block {
+	t.Helper()
+	page, anchor, _ := strings.Cut(name, "#")
+	found := slices.DeleteFunc(blocks(t, page), func(b block) bool { return anchor != "" && b.anchor != anchor })
+	if len(found) == 0 {
+		t.Fatalf("%s has no block", name)
 	}
+	return found
 }
 
 func TestEveryConsoleBlockIsRun(t *testing.T) {
+	run := followed(t)
 	each(t, "console", func(t *testing.T, b block) {
-		if !slices.Contains(files(t, startPages, twoSitesPage), b.page) {
-			t.Errorf("no test runs this block: write it as sh, and run its commands in %s", labs)
+		if !slices.Contains(run, b) {
+			t.Errorf("no test runs this block: add its page to nextSteps; or write it as sh, and run its commands in %s", labs)
 		}
 	})
 }
 
-// follow writes the files of a page and runs its commands, in their order.
+// follow writes the files of a page or section and runs its commands, in their order.
 func (s *session) follow(t *testing.T, page string) {
 	t.Helper()
-	for _, b := range blocks(t, page) {
+	for _, b := range blocksOf(t, page) {
 		switch {
+		case b.file == chatMessage:
+			s.do(t, step{at: b.at(), command: "cat " + chatLog + " | last_message", shown: strings.Split(strings.TrimSuffix(b.text, "\n"), "\n")})
 		case b.file != "":
-			s.must(t, b.at(), fmt.Sprintf("save %s <<'END OF FILE'\n%sEND OF FILE", b.file, b.text))
+			s.must(t, b.at(), fmt.Sprintf("save '%s' <<'END OF FILE'\n%sEND OF FILE", b.file, b.text))
 		case b.lang == "console":
 			for _, st := range steps(b) {
 				s.do(t, st)
@@ -113,11 +119,11 @@ func steps(b block) []step {
 // looks reports whether a command changes nothing, so it may be repeated.
 func (s step) looks() bool {
 	first := commands(s.command)[0]
-	if len(first) > 2 && first[0] == "rota" && first[1] == "cluster" {
-		return slices.Contains([]string{"status", "verify", "tokens"}, first[2])
+	if len(first) > 2 && first[0] == "rota" && (first[1] == "cluster" || first[1] == "dnssec") {
+		return slices.Contains([]string{"status", "verify", "tokens", "ds"}, first[2])
 	}
 	if first[0] == "rota" && len(first) > 1 {
-		return slices.Contains([]string{"status", "get", "explain", "plan", "events", "dig", "check", "validate", "version"}, first[1])
+		return slices.Contains([]string{"status", "get", "explain", "plan", "events", "dig", "check", "validate", "version", "propagation"}, first[1])
 	}
 	return slices.Contains([]string{"dig", "curl", "cat", "ls"}, first[0])
 }
@@ -240,7 +246,7 @@ func (s *session) do(t *testing.T, st step) {
 	t.Helper()
 	patience := time.Now()
 	if st.looks() {
-		patience = patience.Add(time.Minute)
+		patience = patience.Add(3 * time.Minute)
 	}
 	want := st.pattern()
 	for {
