@@ -282,7 +282,8 @@ type Zone struct {
 
 	Serial uint32 // of an SOA among the records: rota uses higher ones; 0: none
 
-	ApexTTLs map[rota.Type]uint32 // of SOA and NS, if they are written with another TTL than that
+	ApexTTLs  map[rota.Type]uint32 // of SOA and NS, if they are written with another TTL than that
+	SOATTLKey bool                 // the TTL of the SOA record is that of the key soa.ttl
 
 	Records []rota.RRset // static records without the apex' SOA and NS, sorted by name and type, data in canonical form
 	Parsed  []dns.RR     // the same records, ready to be answered

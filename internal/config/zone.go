@@ -238,8 +238,8 @@ func (z Zone) header(t uint16) dns.RR_Header {
 
 // standsInRecords reports whether the zone's SOA or NS records have a TTL or a serial that the keys of a zone cannot say.
 func (z Zone) standsInRecords(t uint16) bool {
-	ttl, ok := z.ApexTTLs[rota.Type(t)]
-	return ok && (t != dns.TypeSOA || ttl != z.TTL) || t == dns.TypeSOA && z.Serial != 0
+	_, ok := z.ApexTTLs[rota.Type(t)]
+	return ok && (t != dns.TypeSOA || !z.SOATTLKey) || t == dns.TypeSOA && z.Serial != 0
 }
 
 // apexText returns the zone's SOA and NS records as a zone file has them, if keys cannot say them.
@@ -268,9 +268,13 @@ func (z Zone) RecordText() string {
 
 // Fingerprint tells the zones of one configuration from those of another. It is a part of their serials and is stored, so the names that it is made of,
 // and its empty fields, stay as they are. So it lacks ApexTTLs: with them, an upgraded node would take its file for another one than that in force.
+// For the same reason soa.ttl stands in place of the zone's TTL.
 func (d *DNS) Fingerprint() string {
 	sum := sha256.New()
 	for _, z := range d.Zones {
+		if z.SOATTLKey {
+			z.TTL = z.SOA().Hdr.Ttl
+		}
 		fmt.Fprintf(sum, "{Name:%s NS:%v MName:%s RName:%s Refresh:%d Retry:%d Expire:%d Minimum:%d TTL:%d Serial:0 Records:%s File:zone %s Line:0}\n",
 			z.Name, z.NS, z.MName, z.RName, z.Refresh, z.Retry, z.Expire, z.Minimum, z.TTL, z.RecordText(), z.Name.Short())
 	}

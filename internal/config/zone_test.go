@@ -169,7 +169,7 @@ func TestZoneItself(t *testing.T) {
 		".: {ns: a.root}":                        ". 3600 IN SOA a.root. hostmaster. 0 7200 1800 1209600 5\n. 3600 IN NS a.root.\n",
 		"a.test: {records: {file: z}}":           "a.test. 9 IN SOA x.a.test. y.a.test. 0 6 7 8 9\na.test. 9 IN NS n.a.test.\n",
 		"a.test: {ns: n.b, ttl: 0, soa: {refresh: 0, retry: 0, expire: 0, minimum: 0}}":                                       "a.test. 3600 IN SOA n.b. hostmaster.a.test. 0 3600 600 1209600 0\na.test. 3600 IN NS n.b.\n",
-		"a.test: {ns: n.b, ttl: 60, soa: {mname: m.b, rname: r@b.test, refresh: 1, retry: 2, expire: 3, minimum: 4, ttl: 5}}": "a.test. 5 IN SOA m.b. r.b.test. 0 1 2 3 4\na.test. 5 IN NS n.b.\n",
+		"a.test: {ns: n.b, ttl: 60, soa: {mname: m.b, rname: r@b.test, refresh: 1, retry: 2, expire: 3, minimum: 4, ttl: 5}}": "a.test. 5 IN SOA m.b. r.b.test. 0 1 2 3 4\na.test. 60 IN NS n.b.\n",
 	} {
 		z := parse(t, "dns: {zones: {"+in+"}}\nservices: {}\n", tree{"/etc/rota/z": "@ SOA x y 5 6 7 8 9\n@ NS n\nn A 192.0.2.1\n"}).DNS.Zones[0]
 		soa := z.SOA()

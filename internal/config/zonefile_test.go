@@ -90,6 +90,9 @@ func TestApexTTLs(t *testing.T) {
 		{"soa: {ttl: 60}", "@ 900 NS a.example.net.\n@ 0 NS b.example.net.\n@ 700 NS c.example.net.", 60, 0},
 		{"delegated: true", "@ 0 " + soa + "\n@ 900 NS ns.example.net.", 0, 900},
 		{"ns: ns.example.net", "@ 300 " + soa, 300, 300},
+		{"ns: ns.example.net, soa: {ttl: 60}", "w A 192.0.2.1", 60, 3600},
+		{"ns: ns.example.net, ttl: 2d, soa: {ttl: 0}", "w A 192.0.2.1", 0, 172800},
+		{"ns: ns.example.net, ttl: 60, soa: {ttl: 60}", "w A 192.0.2.1", 60, 60},
 	} {
 		c := parse(t, "dns: {zones: {example.org: {records: {file: z}, "+tt.keys+"}}}\nservices: {}\n", tree{"/etc/rota/z": tt.file})
 		z := c.DNS.Zones[0]
@@ -99,6 +102,18 @@ func TestApexTTLs(t *testing.T) {
 		text := c.Effective()
 		if d := cmp.Diff(z, parse(t, string(text)).DNS.Zones[0]); d != "" {
 			t.Errorf("the effective configuration says something else:\n%s\n%s", text, d)
+		}
+	}
+}
+
+// An upgraded node must not take its file for an edited one. Released versions read soa.ttl as the zone's ttl.
+func TestSOATTLKeepsTheFingerprint(t *testing.T) {
+	of := func(keys string) string {
+		return parse(t, "dns: {zones: {example.org: {ns: ns.example.net, "+keys+"}}}\nservices: {}\n").DNS.Fingerprint()
+	}
+	for _, ttl := range []string{"0", "60", "1h"} {
+		if of("ttl: 2d, soa: {ttl: "+ttl+"}") != of("ttl: "+ttl) {
+			t.Errorf("soa.ttl %s has another fingerprint than in released versions", ttl)
 		}
 	}
 }

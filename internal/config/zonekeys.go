@@ -149,13 +149,13 @@ var soaKeys = []field{
 		bind: to(func(z *Zone) any { return &z.Minimum }),
 	},
 	{
-		key: "ttl", doc: "Default: the zone's.", shape: ttl, zero: true,
+		key: "ttl", doc: "Of the SOA record alone. Default: the zone's.", shape: ttl, zero: true,
 		bind: by(func(_ *scope, n *syntax.Node, z *Zone) {
-			z.TTL = ttlOr(n, z.TTL)
-			z.ApexTTLs[rota.TypeSOA] = z.TTL
+			z.ApexTTLs[rota.TypeSOA] = ttlOr(n, z.TTL)
+			z.SOATTLKey = z.ApexTTLs[rota.TypeSOA] != z.TTL || z.TTL == 0
 		}, func(z *Zone) any {
-			if ttl, ok := z.ApexTTLs[rota.TypeSOA]; ok {
-				return ttl // 0, which as the zone's ttl means the default
+			if z.SOATTLKey {
+				return z.SOA().Hdr.Ttl
 			}
 			return nil // Effective writes it as the zone's
 		}),
