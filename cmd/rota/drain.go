@@ -18,6 +18,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/exitcode"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // waitFlags are the flags with which drain and ready wait for their effect.
@@ -93,7 +94,8 @@ func newReadyCommand(ui *console, g *globals) *cobra.Command {
 		Use: "ready MATCH", Short: "End a drain or maintenance, so that the checks decide again", Args: cobra.ExactArgs(1), SuggestFor: []string{"undo", "resume", "enable"},
 		Long: "End your override (drain, maint or force), or else a planned maintenance.\n\n" +
 			"If you drained an endpoint during your own maintenance, only the drain ends; a second call ends the maintenance.\n\n" +
-			"Overrides of other authors stay. Give scripts their own --author: then they never end yours." + matchHelp,
+			"Overrides of other authors stay. Give scripts their own --author: then they never end yours.\n\n" +
+			"If an endpoint stays out of the answers, the first line begins with STILL OUT. The exit code is still 0." + matchHelp,
 	}
 	c.Flags().StringVar(&by, "author", "", authorHelp)
 	c.Flags().BoolVar(&here, "here", false, hereHelp)
@@ -181,6 +183,43 @@ func endOverrides(ctx context.Context, ui *console, g *globals, f format, q url.
 		}
 	}
 	return ui.show(f, reply, func(b *strings.Builder) {
+		writeStillOut(b, reply, after, q.Has("dry_run"))
 		writeOverrides(b, reply, after, q.Has("dry_run"))
 	})
+}
+
+// writeStillOut names, in one line, the endpoints that stay out of the answers although an override of them has ended. A standby is not among them.
+func writeStillOut(b *strings.Builder, reply api.OverrideReply, after map[rota.EndpointID]status.EndpointView, dryRun bool) {
+	var addresses, causes []string
+	for _, id := range reply.Lifted {
+		e, cause := after[id], ""
+		standing := func(is func(rota.Action) bool) bool {
+			return slices.ContainsFunc(reply.Standing, func(o rota.Override) bool { return o.Endpoint == id && is(o.Action) })
+		}
+		switch {
+		case slices.Contains(reply.StillAnswered, id), e.InAnswer && !dryRun:
+			continue
+		case standing(func(a rota.Action) bool { return a != rota.ActionForceUp }):
+			cause = "another override remains"
+		case standing(func(a rota.Action) bool { return a == rota.ActionForceUp }):
+			continue
+		case e.Verdict == rota.Down:
+			cause = "a check fails"
+		case e.Verdict == rota.Draining, drainingText(e) != "":
+			cause = "it is draining"
+		default:
+			continue
+		}
+		addresses, causes = append(addresses, id.Address.String()), append(causes, cause)
+	}
+	if len(addresses) == 0 {
+		return
+	}
+	slices.Sort(addresses)
+	slices.Sort(causes)
+	verb := "STILL OUT"
+	if dryRun {
+		verb = "WOULD STAY OUT"
+	}
+	fmt.Fprintf(b, "%s: %s (%s)\n", verb, humanize.Few(slices.Compact(addresses), " "), strings.Join(slices.Compact(causes), ", or "))
 }

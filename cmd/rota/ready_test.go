@@ -2,6 +2,7 @@ package main
 
 import (
 	"net/http"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -49,7 +50,9 @@ services: {www.example.test: {endpoints: [{address: 192.0.2.1, site: ams}, {addr
 		{"ready 192.0.2.1 --everyone --wait", 0, "www.example.test/192.0.2.1: READY"},
 		{"maint 192.0.2.1 --reason disk", 0, "is MAINT until"},
 		{"drain 192.0.2.1 --reason deploy", 0, "is MAINT until"},
-		{"ready 192.0.2.1", 0, "answers 192.0.2.2 192.0.2.3"},
+		{"ready 192.0.2.1 --dry-run", 0, "WOULD STAY OUT: 192.0.2.1 (another override remains)\nNothing was changed"},
+		{"ready 192.0.2.1", 0, "STILL OUT: 192.0.2.1 (another override remains)\nwww.example.test/192.0.2.1 is MAINT"},
+		{"status", 0, "192.0.2.2 192.0.2.3"},
 		{"ready 192.0.2.1", 0, "this ends MAINT by"},
 		{"drain site:ams --reason move", 0, "answers 192.0.2.3"},
 		{"status", 0, " ready site:ams`"},
@@ -88,5 +91,31 @@ func TestReadyOfNodeThatKubernetesDrains(t *testing.T) {
 	writeNothingToEnd(&b, "worker1", []status.EndpointView{{Cause: selection.CauseAnnounced, Why: "draining: its node is drained by an annotation"}})
 	if text := b.String(); !strings.Contains(text, "but is still draining: its node") || strings.Contains(text, "checks decide") {
 		t.Error(text)
+	}
+}
+
+func TestReadySaysWhatStaysOut(t *testing.T) {
+	id := rota.EndpointID{Service: "www.example.test.", Address: netip.MustParseAddr("192.0.2.1")}
+	for name, c := range map[string]struct {
+		after    status.EndpointView
+		standing rota.Action
+		want     string
+	}{
+		"back":            {after: status.EndpointView{Verdict: rota.Up, InAnswer: true}},
+		"standby":         {after: status.EndpointView{Verdict: rota.Up}},
+		"down, fail open": {after: status.EndpointView{Verdict: rota.Down, InAnswer: true}},
+		"forced up":       {after: status.EndpointView{Verdict: rota.Down}, standing: rota.ActionForceUp},
+		"down":            {after: status.EndpointView{Verdict: rota.Down}, want: "STILL OUT: 192.0.2.1 (a check fails)\n"},
+		"Kubernetes":      {after: status.EndpointView{Cause: selection.CauseAnnounced}, want: "STILL OUT: 192.0.2.1 (it is draining)\n"},
+		"maintenance":     {standing: rota.ActionMaintenance, want: "STILL OUT: 192.0.2.1 (another override remains)\n"},
+	} {
+		reply := api.OverrideReply{Lifted: []rota.EndpointID{id}}
+		if c.standing != "" {
+			reply.Standing = []rota.Override{{Endpoint: id, Action: c.standing}}
+		}
+		var b strings.Builder
+		if writeStillOut(&b, reply, map[rota.EndpointID]status.EndpointView{id: c.after}, false); b.String() != c.want {
+			t.Errorf("%s: %q, want %q", name, b.String(), c.want)
+		}
 	}
 }
