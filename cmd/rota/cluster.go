@@ -256,7 +256,7 @@ func (g *globals) clusterConfig(c *cobra.Command) (*config.Config, error) {
 		return nil, err
 	}
 	if cfg.Cluster.Election != config.Raft {
-		return nil, exitcode.Usagef("%s: this node is not configured for a cluster: add `cluster: {election: raft}`", g.ConfigPath())
+		return nil, exitcode.Usagef("%s: this node is not configured for a cluster: add `cluster: {election: raft}`, or use --systemd for the service", g.ConfigPath())
 	}
 	return cfg, nil
 }

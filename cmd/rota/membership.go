@@ -15,24 +15,36 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node"
 	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/node/unit"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
 func newBootstrapCommand(ui *console, g *globals) *cobra.Command {
-	anew := false
+	var o unit.BootstrapOptions
+	systemd, output, uses := false, "", 0
 	c := &cobra.Command{
 		Use:   "bootstrap",
 		Short: "Create a cluster with this node, and print a join token for the next node",
 		Long: "Make this node the first member of a new cluster, and print a join token for the next one.\n\n" +
 			"The cluster's id, its CA and the node's certificate go into the data directory. The node keeps its state. On a\n" +
-			"member of a cluster nothing changes.",
-		Args: cobra.NoArgs,
+			"member of a cluster nothing changes.\n\n" +
+			"With --systemd the command works on the service. It moves the node's own keys from /etc/rota/rota.yaml to node.yaml,\n" +
+			"restarts the service, and writes a join file: a token, the configuration and its secrets. On a member it only writes a\n" +
+			"new join file.",
+		Example: "  rota cluster bootstrap --systemd --advertise 192.0.2.1 --uses 2",
+		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
+			if err := checkSystemdFlags(c, g, systemd, "advertise", "join-file", "uses"); err != nil {
+				return err
+			}
+			if systemd {
+				return bootstrapService(c.Context(), ui, g, o, output, uses)
+			}
 			cfg, err := g.clusterConfig(c)
 			if err != nil {
 				return err
 			}
-			if !anew {
+			if !o.Anew {
 				if err := checkEarlierCluster(c.Context(), ui, g, cfg); err != nil {
 					return err
 				}
@@ -73,7 +85,11 @@ func newBootstrapCommand(ui *console, g *globals) *cobra.Command {
 			return nil
 		},
 	}
-	c.Flags().BoolVar(&anew, "anew", false, "create a new cluster even if the DNS or other nodes know an earlier one")
+	c.Flags().BoolVar(&o.Anew, "anew", false, "create a new cluster even if the DNS or other nodes know an earlier one")
+	c.Flags().BoolVar(&systemd, "systemd", false, "configure and restart the systemd service; needs root")
+	c.Flags().StringVar(&o.Advertise, "advertise", "", advertiseHelp)
+	c.Flags().StringVar(&output, "join-file", defaultJoinFile, "with --systemd: the join `FILE` to write; - is the standard output")
+	c.Flags().IntVar(&uses, "uses", 1, "with --systemd: how many nodes can join with the file")
 	return c
 }
 
@@ -100,28 +116,39 @@ func (g *globals) withSecrets(cfg *config.Config) *config.Config {
 }
 
 func newJoinCommand(ui *console, g *globals) *cobra.Command {
-	nonvoter := false
+	var o unit.JoinOptions
+	systemd := false
 	c := &cobra.Command{
 		Use:   "join [TOKEN]",
 		Short: "Let this node join a cluster",
 		Long: "Get this node's certificate with a token of `rota cluster token`; `rota run` then joins the cluster. Pass the token\n" +
 			"as @FILE or in ROTA_JOIN_TOKEN, because other users can read arguments.\n\n" +
-			"The node becomes a voter when it has caught up.",
-		Args: cobra.MaximumNArgs(1),
+			"The node becomes a voter when it has caught up.\n\n" +
+			"With --systemd the command works on the service, and FILE is the join file of `rota cluster bootstrap --systemd`; @- is\n" +
+			"the standard input. It installs the configuration, restarts the service with a new data directory, and waits until the\n" +
+			"node is a voter. If the machine has a configuration for a cluster, that stays, and a token is enough.",
+		Example: "  rota cluster join --systemd @rota.join",
+		Args:    cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			cfg, err := g.clusterConfig(c)
-			if err != nil {
+			if err := checkSystemdFlags(c, g, systemd, "name", "advertise", "listen"); err != nil {
 				return err
 			}
 			text := g.Getenv(membership.JoinTokenEnv)
 			if len(args) > 0 {
 				text = args[0]
 			}
+			if systemd {
+				return joinService(c.Context(), ui, g, o, text)
+			}
+			cfg, err := g.clusterConfig(c)
+			if err != nil {
+				return err
+			}
 			if text == "" {
 				return exitcode.Usagef("no join token was given: `rota cluster token` on a node of the cluster prints one")
 			}
 			member := membership.CountKnownNodes(cfg.Node.DataDir) > 0
-			id, joined, err := membership.Join(c.Context(), cfg, text, nonvoter)
+			id, joined, err := membership.Join(c.Context(), cfg, text, o.Nonvoter)
 			if err != nil {
 				return err
 			}
@@ -143,7 +170,11 @@ func newJoinCommand(ui *console, g *globals) *cobra.Command {
 			return nil
 		},
 	}
-	c.Flags().BoolVar(&nonvoter, "nonvoter", false, "join as a nonvoter, until \"rota cluster promote\"")
+	c.Flags().BoolVar(&o.Nonvoter, "nonvoter", false, "join as a nonvoter, until \"rota cluster promote\"")
+	c.Flags().BoolVar(&systemd, "systemd", false, "configure and restart the systemd service; needs root")
+	c.Flags().StringVar(&o.Name, "name", "", "with --systemd: `NAME` of this node (default: the host name)")
+	c.Flags().StringVar(&o.Advertise, "advertise", "", advertiseHelp)
+	c.Flags().StringSliceVar(&o.Listen, "listen", nil, "with --systemd: `ADDRESS` of this node's name server, also with :PORT; may be repeated (default: like the first node, with this machine's address)")
 	return c
 }
 

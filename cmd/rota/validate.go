@@ -17,6 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/direct"
+	"github.com/rota-dns/rota/internal/node/unit"
 	"github.com/rota-dns/rota/internal/provider/zonefile"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -43,6 +44,9 @@ func newValidateCommand(ui *console, g *globals) *cobra.Command {
 		if !noSecrets {
 			o.Program, o.User, o.UnitReads = build.FindProgram, build.UserExists, direct.UnitReads(cmp.Or(as, path))
 		}
+		if o.UnitReads != nil {
+			o.Env = direct.UnitEnv
+		}
 		var cfg *config.Config
 		var err error
 		if c.Flags().Changed("as") {
@@ -68,6 +72,9 @@ func newValidateCommand(ui *console, g *globals) *cobra.Command {
 			return fmt.Errorf("%s has %s", path, humanize.Count(len(cfg.Warnings), "warning"))
 		}
 		if !noSecrets {
+			if err := unit.CheckStart(path, cfg); err != nil {
+				return fmt.Errorf("%s: %w", path, err)
+			}
 			if err := validateGeoIP(ui, cfg, strict); err != nil {
 				return fmt.Errorf("%s: dns.geoip: %w", path, err)
 			}

@@ -12,8 +12,8 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// defaultClusterListen is where nodes listen for each other when the configuration does not say.
-const defaultClusterListen = ":3648"
+// DefaultClusterListen is where nodes listen for each other when the configuration does not say.
+const DefaultClusterListen = ":3648"
 
 // defaultClusterID is the id of a cluster whose certificates are made elsewhere and carry none.
 const defaultClusterID = "rota"
@@ -47,7 +47,7 @@ func parseKubernetesName(most int) func(string) error {
 // readCluster reads how nodes agree. What only one kind of election has is judged in any case, and kept with that one only.
 func readCluster(in *input, root *syntax.Node, name string) Cluster {
 	n := root.Get("cluster")
-	c := Cluster{Election: Singleton, Listen: defaultClusterListen, Lease: Lease{Name: "rota", LeaseTiming: rota.DefaultLeaseTiming()}}
+	c := Cluster{Election: Singleton, Listen: DefaultClusterListen, Lease: Lease{Name: "rota", LeaseTiming: rota.DefaultLeaseTiming()}}
 	in.readMap(clusterKeys, n, &c)
 	known := n.Get("election") != nil || !n.Has("election")
 	for _, f := range clusterKeys {

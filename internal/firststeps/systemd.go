@@ -72,6 +72,17 @@ func UnitPasses(unit, path string, asCredential bool) bool {
 	return !ownUser
 }
 
+// UnitMembership reports whether a unit, with its drop-ins, may give rota a join token, or lets it create a cluster.
+func UnitMembership(unit string) (joins, bootstraps bool) {
+	for line := range strings.Lines(unit) {
+		if line = strings.TrimSpace(line); !strings.HasPrefix(line, "#") && !strings.HasPrefix(line, ";") {
+			joins = joins || strings.Contains(line, "--join") || strings.Contains(line, "ROTA_JOIN_TOKEN") || strings.Contains(line, "cluster join") || strings.HasPrefix(line, "EnvironmentFile")
+			bootstraps = bootstraps || strings.Contains(line, "--bootstrap") || strings.Contains(line, "cluster bootstrap")
+		}
+	}
+	return joins, bootstraps
+}
+
 // UnitReads judges whether the unit rota.service, as it is installed, lets rota read a file with this absolute path and mode.
 func UnitReads(path string, mode fs.FileMode) []Finding {
 	f := Finding{About: path, Text: "rota may be unable to read this file under the systemd unit"}

@@ -42,7 +42,7 @@ var LibDNSProviders map[string]provider.LibDNSMaker
 func commonOf(p config.Publisher, services provider.ServiceStatuses) provider.Common {
 	c := provider.Common{
 		Kubernetes: services,
-		Publisher:  p.Name, Zones: p.Zones, Run: commandRunner(p.User), Find: commandOf, LibDNS: LibDNSProviders,
+		Publisher:  p.Name, Zones: p.Zones, Run: commandRunner(p.User), Find: CommandOf, LibDNS: LibDNSProviders,
 	}
 	for _, k := range p.Keys {
 		// The configuration refuses weak algorithms, unless they are chosen explicitly.
@@ -69,8 +69,8 @@ func commandRunner(user string) provider.Run {
 // programDirs are the directories in which a program without a path is searched. They are also the PATH of commands.
 var programDirs = []string{"/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"}
 
-// commandOf returns argv with the full path of the program.
-func commandOf(argv []string) ([]string, error) {
+// CommandOf returns argv with the full path of the program.
+func CommandOf(argv []string) ([]string, error) {
 	if len(argv) == 0 || filepath.IsAbs(argv[0]) {
 		return argv, nil
 	}
@@ -86,7 +86,7 @@ func commandOf(argv []string) ([]string, error) {
 // FindProgram returns an error if a program cannot be run on this machine.
 func FindProgram(name string) error {
 	if !filepath.IsAbs(name) {
-		_, err := commandOf([]string{name})
+		_, err := CommandOf([]string{name})
 		return err
 	}
 	info, err := os.Stat(name)
@@ -175,7 +175,7 @@ func ReceiversOf(cfg *config.Config, newSender func(settings.Receiver, notify.Ru
 func notifyRunner(user string) notify.Run {
 	r := process.New(notifyCommandsAtOnce, commandGrace)
 	return func(ctx context.Context, c process.Command) (process.Output, error) {
-		argv, err := commandOf(c.Argv)
+		argv, err := CommandOf(c.Argv)
 		if err != nil {
 			return process.Output{Code: -1}, err
 		}

@@ -175,17 +175,17 @@ func TestHangingCommandsOfOnePublisher(t *testing.T) {
 }
 
 func TestPrograms(t *testing.T) {
-	sh, err := commandOf([]string{"sh", "-c", "true"})
+	sh, err := CommandOf([]string{"sh", "-c", "true"})
 	if err != nil || !filepath.IsAbs(sh[0]) || !slices.Equal(sh[1:], []string{"-c", "true"}) {
 		t.Errorf("%v, %v", sh, err)
 	}
-	if same, err := commandOf([]string{"/no/such", "x"}); err != nil || same[0] != "/no/such" {
+	if same, err := CommandOf([]string{"/no/such", "x"}); err != nil || same[0] != "/no/such" {
 		t.Errorf("%v, %v", same, err)
 	}
-	if none, err := commandOf(nil); err != nil || len(none) > 0 {
+	if none, err := CommandOf(nil); err != nil || len(none) > 0 {
 		t.Errorf("%v, %v", none, err)
 	}
-	if _, err := commandOf([]string{"no-such-program"}); err == nil || !strings.Contains(err.Error(), "there is no program no-such-program in /usr/local/sbin") {
+	if _, err := CommandOf([]string{"no-such-program"}); err == nil || !strings.Contains(err.Error(), "there is no program no-such-program in /usr/local/sbin") {
 		t.Errorf("%v", err)
 	}
 }

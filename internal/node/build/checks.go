@@ -74,7 +74,7 @@ func nodeCommands(cfg func() *config.Config) func([]string) (string, error) {
 		if !slices.ContainsFunc(cfg().Commands, func(own []string) bool { return slices.Equal(own, argv) }) {
 			return "", fmt.Errorf("this node may not run %s: its own configuration file must have a check with exactly this command", argv[0])
 		}
-		found, err := commandOf(argv)
+		found, err := CommandOf(argv)
 		if err != nil {
 			return "", err
 		}

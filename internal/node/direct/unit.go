@@ -41,16 +41,36 @@ func unitFindings(cfg *config.Config) []firststeps.Finding {
 	return firststeps.UnitWrites(written, readAll("/etc/systemd/system/rota.service.d/*.conf"))
 }
 
-// UnitReads returns config.Options.UnitReads for a configuration file. It is nil unless a systemd unit that runs or is enabled reads that file.
-func UnitReads(configFile string) func(path string, asCredential bool) bool {
+// UnitDataDir is the data directory that the systemd unit gives to rota.
+const UnitDataDir = "/var/lib/rota"
+
+// UnitEnv is os.LookupEnv with the data directory of the systemd unit.
+func UnitEnv(name string) (string, bool) {
+	if name == "STATE_DIRECTORY" {
+		return UnitDataDir, true
+	}
+	return os.LookupEnv(name)
+}
+
+// UnitText returns the systemd unit with its drop-ins, if it runs or is enabled, and reads this configuration file.
+func UnitText(configFile string) (unit string, reads bool) {
 	enabled, _ := filepath.Glob("/etc/systemd/system/*.wants/rota.service")
 	_, err := os.Lstat("/run/systemd/units/invocation:rota.service")
 	if path, _ := filepath.Abs(configFile); path != firststeps.UnitConfig || err != nil && len(enabled) == 0 {
-		return nil
+		return "", false
 	}
-	unit := cmp.Or(readAll("/etc/systemd/system/rota.service"), readAll("/usr/lib/systemd/system/rota.service"), readAll("/lib/systemd/system/rota.service"))
+	unit = cmp.Or(readAll("/etc/systemd/system/rota.service"), readAll("/usr/lib/systemd/system/rota.service"), readAll("/lib/systemd/system/rota.service"))
 	for _, root := range []string{"/usr/lib", "/run", "/etc"} {
 		unit += readAll(root + "/systemd/system/rota.service.d/*.conf")
+	}
+	return unit, true
+}
+
+// UnitReads returns config.Options.UnitReads for a configuration file. It is nil unless a systemd unit that runs or is enabled reads that file.
+func UnitReads(configFile string) func(path string, asCredential bool) bool {
+	unit, reads := UnitText(configFile)
+	if !reads {
+		return nil
 	}
 	return func(path string, asCredential bool) bool {
 		isOwn := func(dir string) bool { return strings.HasPrefix(path, dir) }

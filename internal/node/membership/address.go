@@ -16,9 +16,9 @@ import (
 	"github.com/rota-dns/rota/internal/util/resolve"
 )
 
-// advertised returns the address at which others reach a new node: the configured one, the one it listens on, or this
+// Advertised returns the address at which others reach a new node: the configured one, the one it listens on, or this
 // machine's only address. If the machine has several, it returns the one from which this machine reaches the others.
-func advertised(c config.Cluster, others ...string) (string, error) {
+func Advertised(c config.Cluster, others ...string) (string, error) {
 	fixed, port, err := build.ConfiguredAddress(c)
 	if fixed != "" || err != nil {
 		return fixed, err
@@ -40,7 +40,7 @@ func advertised(c config.Cluster, others ...string) (string, error) {
 // firstAddress returns the address at which others reach this node, before its data is read. It is empty if only the
 // cluster's state can tell.
 func firstAddress(cfg *config.Config, others []string) (string, error) {
-	at, err := advertised(cfg.Cluster, others...)
+	at, err := Advertised(cfg.Cluster, others...)
 	if err == nil {
 		return at, nil
 	}

@@ -17,7 +17,7 @@ func TestAdvertised(t *testing.T) {
 		{":3648", "192.0.2.1:1", "192.0.2.1:1", ""},
 		{"nonsense", "", "", "host:port"},
 	} {
-		got, err := advertised(config.Cluster{Listen: c.listen, Advertise: c.advertise})
+		got, err := Advertised(config.Cluster{Listen: c.listen, Advertise: c.advertise})
 		if got != c.want || (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(), c.err) {
 			t.Errorf("%+v: %q, %v", c, got, err)
 		}

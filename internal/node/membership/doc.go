@@ -4,7 +4,7 @@
 // # Files
 //
 //   - The cluster port: network.go, requests.go, raftcallers.go
-//   - Becoming a member: join.go, membershiprequest.go, tokens.go
+//   - Becoming a member: join.go, bootstraprequest.go, membershiprequest.go, tokens.go
 //   - Commands of operators: members.go, raftadmin.go
 //   - Addresses: address.go, movednodes.go
 //   - Other nodes and clusters: nodehealth.go, otherclusters.go, versions.go

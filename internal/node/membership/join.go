@@ -52,7 +52,7 @@ func Bootstrap(ctx context.Context, cfg *config.Config, log *slog.Logger) (bool,
 			return false, nil
 		}
 	}
-	address, aerr := advertised(cfg.Cluster, cfg.Cluster.Join...)
+	address, aerr := Advertised(cfg.Cluster, cfg.Cluster.Join...)
 	if aerr != nil {
 		return false, aerr
 	}
@@ -242,7 +242,7 @@ func Join(ctx context.Context, cfg *config.Config, text string, nonvoter bool) (
 	if token.Role != link.Node {
 		return id, false, exitcode.Usagef("this token is for an agent: use it with `rota agent`")
 	}
-	address, err := advertised(cfg.Cluster, token.Addresses...)
+	address, err := Advertised(cfg.Cluster, token.Addresses...)
 	if err != nil {
 		return id, false, err
 	}
@@ -335,7 +335,7 @@ func Recover(ctx context.Context, cfg *config.Config, id cluster.Identity) (clus
 // FirstToken makes the join token for the second node of a new cluster. It returns the address of this node too, which
 // is in the token.
 func FirstToken(ctx context.Context, cfg *config.Config, id cluster.Identity) (t link.Token, address string, err error) {
-	if address, err = advertised(cfg.Cluster, cfg.Cluster.Join...); err != nil {
+	if address, err = Advertised(cfg.Cluster, cfg.Cluster.Join...); err != nil {
 		return t, "", err
 	}
 	ca, err := link.LoadCA(CertificateFiles(cfg.Node.DataDir))
@@ -358,6 +358,16 @@ type BecomeMemberOptions struct {
 
 // BecomeMember begins or joins a cluster if the node is in none yet.
 func BecomeMember(ctx context.Context, cfg *config.Config, log *slog.Logger, how BecomeMemberOptions) error {
+	if dir := cfg.Node.DataDir; cfg.Cluster.Election == config.Raft && BootstrapRequested(dir) {
+		if err := becomeMember(ctx, cfg, log, BecomeMemberOptions{Bootstrap: true, Anew: has(dir, anewFile)}); err != nil {
+			return err
+		}
+		return CancelBootstrap(dir)
+	}
+	return becomeMember(ctx, cfg, log, how)
+}
+
+func becomeMember(ctx context.Context, cfg *config.Config, log *slog.Logger, how BecomeMemberOptions) error {
 	if err := how.Check(cfg); err != nil || !how.Bootstrap && how.Token == "" {
 		return err
 	}
@@ -447,7 +457,7 @@ func checkEarlierCluster(ctx context.Context, cfg *config.Config, log *slog.Logg
 	if _, err := IdentityOf(cfg); !errors.Is(err, fs.ErrNotExist) {
 		return nil // the node has data, or Bootstrap reports the error
 	}
-	own, _ := advertised(cfg.Cluster, cfg.Cluster.Join...)
+	own, _ := Advertised(cfg.Cluster, cfg.Cluster.Join...)
 	if err := checkJoinAddresses(ctx, cfg, own); err != nil {
 		return err
 	}

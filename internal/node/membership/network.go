@@ -205,12 +205,22 @@ func moveAway(dir string) string {
 	if abs, err := filepath.Abs(dir); err == nil {
 		dir = abs
 	}
-	to := dir + ".old"
+	if info, err := os.Lstat(dir); err == nil && info.Mode()&os.ModeSymlink != 0 { // systemd would only make the link again
+		if target, err := filepath.EvalSymlinks(dir); err == nil {
+			dir = target
+		}
+	}
+	return fmt.Sprintf("`mv %s %s`", dir, OldName(dir))
+}
+
+// OldName returns an unused name under which a file or directory can be kept.
+func OldName(path string) string {
+	to := path + ".old"
 	for i := 2; ; i++ {
 		if _, err := os.Lstat(to); err != nil {
-			return fmt.Sprintf("`mv %s %s`", dir, to)
+			return to
 		}
-		to = fmt.Sprintf("%s.old%d", dir, i)
+		to = fmt.Sprintf("%s.old%d", path, i)
 	}
 }
 
