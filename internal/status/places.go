@@ -71,6 +71,9 @@ func routeViews(st *state.State, svc *rota.Service) []RouteView {
 	return out
 }
 
+// onlyPublishers describes a place that has no clients in rota's own name server.
+const onlyPublishers = "those of its publishers"
+
 // describePlaces says for each place who its clients are.
 func describePlaces(m *rota.SiteMap) []string {
 	areas, networks, counts := make([][]string, m.Places()), make([][]string, m.Places()), make([]int, m.Places())
@@ -100,7 +103,7 @@ func describePlaces(m *rota.SiteMap) []string {
 		if words = append(words, networks[p]...); p == rota.DefaultPlace {
 			words = append(words, "all others")
 		}
-		out[p] = cmp.Or(strings.Join(words, ", "), "those of its publishers")
+		out[p] = cmp.Or(strings.Join(words, ", "), onlyPublishers)
 	}
 	return out
 }

@@ -14,7 +14,7 @@ import (
 func (v *View) Detail(svc *rota.Service) *ServiceDetail {
 	return &ServiceDetail{
 		Index: v.State.Index(), At: v.State.At(), Service: v.Services(svc)[0], Members: v.Endpoints(svc, func(*rota.Endpoint) bool { return true }),
-		Routes: routeViews(v.State, svc), Derived: derivedRecords(v.State, svc, rota.DefaultPlace),
+		Routes: routeViews(v.State, svc), Derived: derivedRecords(v.State, svc, rota.DefaultPlace), Balancing: v.balancing(svc),
 	}
 }
 

@@ -79,6 +79,8 @@ type ServiceDetail struct {
 	Members []EndpointView `json:"endpoints" nullable:"false"`
 	Routes  []RouteView    `json:"routes,omitempty" doc:"With policy.place: which site serves whom."`
 	Derived []rota.RRset   `json:"derived,omitempty" doc:"Its HTTPS and SRV records, and the targets of SRV; with policy.place, those of the first route."`
+
+	Balancing *Balancing `json:"balancing,omitempty" doc:"Which endpoint has how many of the answers, and why. Older nodes leave it out."`
 }
 
 // VotesView is the votes on an endpoint.
