@@ -219,7 +219,7 @@ func newServer(o Options) (*Server, error) {
 		view: s.Reader.View, history: o.Records, makePlans: o.Plan, queryServers: o.Propagation, askParent: o.ParentDS, probeOnce: o.ProbeOnce, testReceivers: o.TestReceivers,
 		planning: make(chan struct{}, 1), asking: make(chan struct{}, 1), probing: make(chan struct{}, maxProbingNow), telling: make(chan struct{}, 1),
 	}
-	s.Forecaster = &Forecaster{reader: s.Reader, override: s.Writer.requestedOverride, simulate: o.WhatIf, running: make(chan struct{}, 1)}
+	s.Forecaster = &Forecaster{reader: s.Reader, order: s.Writer.requestedOrder, simulate: o.WhatIf, running: make(chan struct{}, 1)}
 	s.Streams = &Streams{source: o.Source, records: o.Records, now: o.Now, log: o.Log, auth: s.Auth, open: clientlimit.NewCounter(maxStreams), closing: make(chan struct{})}
 	s.admin = &clusterAdmin{operator: o.Operator, downgrader: o.Downgrade, backups: o.Backups, source: o.Source, now: o.Now, log: o.Log, auth: s.Auth, costly: make(chan struct{}, 1)}
 	a := s.newAPI()

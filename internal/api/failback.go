@@ -32,25 +32,13 @@ type FailbackReply struct {
 
 // Failback lets services return to their best priority, in the name of the request's caller.
 func (s *Writer) Failback(ctx context.Context, in FailbackRequest) (*FailbackReply, error) {
-	if err := cmp.Or(checkLengths(in), s.takesOrders()); err != nil {
-		return nil, err
-	}
-	c, v := auth.CallerOf(ctx), s.view()
-	for _, p := range slices.Compact(slices.Sorted(slices.Values(in.Services))) {
-		if err := c.CheckMatch(v.State, p); err != nil {
-			return nil, err
-		}
-	}
-	names, err := servicesMatching(v.State, in.Services)
+	v := s.view()
+	e, names, err := s.requestedFailback(auth.CallerOf(ctx), v, in)
 	if err != nil {
 		return nil, err
 	}
 	out, after := &FailbackReply{}, v
-	// The event is also for services that do not wait here: the state of this node may be old, and then the order must count or be refused.
-	if manual := keep(names, func(n rota.Name) bool { return v.State.Service(n).Policy.Failback == rota.FailbackManual }); len(manual) > 0 {
-		names = manual
-		reason := cmp.Or(text.CleanReason("%s", strings.TrimSpace(in.Reason)), "ordered by "+c.Author(in.Author))
-		e := state.Event{At: v.Now.UTC().Round(0), Kind: state.EventFailback, Actor: c.Actor, Reason: reason, Failback: names}
+	if len(e.Failback) > 0 {
 		if after, err = viewAfter(v, e); err == nil && !in.DryRun {
 			e, out.Local, err = s.order(ctx, e, in.Here)
 			out.Event = e.Index
@@ -63,6 +51,28 @@ func (s *Writer) Failback(ctx context.Context, in FailbackRequest) (*FailbackRep
 		out.Services = append(out.Services, v.FailedBack(after, n))
 	}
 	return out, nil
+}
+
+// requestedFailback returns the event for a request, and the services of the reply. If none has manual failback, the event names none, and is not appended.
+func (s *Writer) requestedFailback(c auth.Caller, v *status.View, in FailbackRequest) (e state.Event, names []rota.Name, err error) {
+	if err := cmp.Or(checkLengths(in), s.takesOrders()); err != nil {
+		return e, nil, err
+	}
+	for _, p := range slices.Compact(slices.Sorted(slices.Values(in.Services))) {
+		if err := c.CheckMatch(v.State, p); err != nil {
+			return e, nil, err
+		}
+	}
+	if names, err = servicesMatching(v.State, in.Services); err != nil {
+		return e, nil, err
+	}
+	// The event is also for services that do not wait here: the state of this node may be old, and then the order must count or be refused.
+	manual := keep(names, func(n rota.Name) bool { return v.State.Service(n).Policy.Failback == rota.FailbackManual })
+	if len(manual) == 0 {
+		return e, names, nil
+	}
+	reason := cmp.Or(text.CleanReason("%s", strings.TrimSpace(in.Reason)), "ordered by "+c.Author(in.Author))
+	return state.Event{At: v.Now.UTC().Round(0), Kind: state.EventFailback, Actor: c.Actor, Reason: reason, Failback: manual}, manual, nil
 }
 
 // servicesMatching returns the services that patterns name, sorted. Each pattern must name one at least.

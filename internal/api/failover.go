@@ -30,7 +30,8 @@ type FailoverRequest struct {
 	Here    bool   `json:"here,omitempty" doc:"If nothing can be committed: act on the name server of this node, and give the order to the next leader."`
 }
 
-type endFailoverInput struct {
+// EndFailoverRequest ends a failover.
+type EndFailoverRequest struct {
 	Match  string `query:"match" required:"true" minLength:"1" maxLength:"300" doc:"SERVICE or site:NAME."`
 	Reason string `query:"reason" maxLength:"200"`
 	Author string `query:"author" maxLength:"64"`
@@ -56,40 +57,53 @@ func (s *Writer) failoverMatch(c auth.Caller, st *state.State, match string, mor
 	return slices.Compact(ids), nil
 }
 
-func (s *Writer) failover(ctx context.Context, in FailoverRequest) (*OverrideReply, error) {
-	c, v := auth.CallerOf(ctx), s.view()
-	ids, err := s.failoverMatch(c, v.State, in.Match)
-	if err == nil && !strings.HasPrefix(in.Match, "site:") {
-		ids, err = bestPriority(v.State, ids)
-	}
+// Failover drains the best priority of services, or a site, in the name of the request's caller.
+func (s *Writer) Failover(ctx context.Context, in FailoverRequest) (*OverrideReply, error) {
+	v := s.view()
+	e, lacking, err := s.requestedFailover(auth.CallerOf(ctx), v, in)
 	if err != nil {
 		return nil, err
-	}
-	o, err := OverrideRequest{Action: string(rota.ActionDrain), For: cmp.Or(in.For, "365d"), Reason: in.Reason, DryRun: in.DryRun}.parse(v.Now)
-	if err != nil {
-		return nil, err
-	}
-	o.Author, o.Match, o.Reason = rota.FailoverAuthor, in.Match, text.CleanReason("%s: %s", c.Author(in.Author), o.Reason)
-	e := overrideEvent(v.State, c, o, ids)
-	after, err := viewAfter(v, e)
-	if err != nil {
-		return nil, appendProblem(err)
-	}
-	rules := v.State.OverrideRules()
-	lacking := slices.Concat(rules.AllTakenOut(e.Overrides, e.Author, e.At), rules.OnlyDownLeft(e.Overrides, e.Author, e.At), withoutStandby(after.State, ids))
-	lacking = slices.Compact(slices.Sorted(slices.Values(lacking)))
-	e.Guarded, e.Overrides = true, keep(e.Overrides, func(o rota.Override) bool {
-		_, lacks := slices.BinarySearch(lacking, o.Endpoint.Service)
-		return !lacks
-	})
-	if others := len(e.Overrides) > 0; !others || len(lacking) > 0 && !in.Partial {
-		return nil, noStandby(lacking, others)
 	}
 	out, err := s.setOverrides(ctx, v, e, in.DryRun, in.Here)
 	if err == nil {
 		out.Skipped = status.ShortNames(lacking)
 	}
 	return out, err
+}
+
+// requestedFailover returns the event for a request and the services that it skips, or why the request is refused.
+func (s *Writer) requestedFailover(c auth.Caller, v *status.View, in FailoverRequest) (e state.Event, lacking []rota.Name, err error) {
+	if err := checkLengths(in); err != nil {
+		return e, nil, err
+	}
+	ids, err := s.failoverMatch(c, v.State, in.Match)
+	if err == nil && !strings.HasPrefix(in.Match, "site:") {
+		ids, err = bestPriority(v.State, ids)
+	}
+	if err != nil {
+		return e, nil, err
+	}
+	o, err := OverrideRequest{Action: string(rota.ActionDrain), For: cmp.Or(in.For, "365d"), Reason: in.Reason, DryRun: in.DryRun}.parse(v.Now)
+	if err != nil {
+		return e, nil, err
+	}
+	o.Author, o.Match, o.Reason = rota.FailoverAuthor, in.Match, text.CleanReason("%s: %s", c.Author(in.Author), o.Reason)
+	e = overrideEvent(v.State, c, o, ids)
+	after, err := viewAfter(v, e)
+	if err != nil {
+		return e, nil, appendProblem(err)
+	}
+	rules := v.State.OverrideRules()
+	lacking = slices.Concat(rules.AllTakenOut(e.Overrides, e.Author, e.At), rules.OnlyDownLeft(e.Overrides, e.Author, e.At), withoutStandby(after.State, ids))
+	lacking = slices.Compact(slices.Sorted(slices.Values(lacking)))
+	e.Guarded, e.Overrides = true, keep(e.Overrides, func(o rota.Override) bool {
+		_, lacks := slices.BinarySearch(lacking, o.Endpoint.Service)
+		return !lacks
+	})
+	if others := len(e.Overrides) > 0; !others || len(lacking) > 0 && !in.Partial {
+		return e, nil, noStandby(lacking, others)
+	}
+	return e, lacking, nil
 }
 
 // noStandby refuses a failover because of these services. others says that it names more, which could move.
@@ -144,9 +158,25 @@ func withoutStandby(st *state.State, ids []rota.EndpointID) (out []rota.Name) {
 	return out
 }
 
-// endFailover ends only the drains. It appends its event even if it finds none, because the state of this node may be old.
-func (s *Writer) endFailover(ctx context.Context, in *endFailoverInput) (*OverrideReply, error) {
-	c, v := auth.CallerOf(ctx), s.view()
+// EndFailover ends only the drains. It appends its event even if it finds none, because the state of this node may be old.
+func (s *Writer) EndFailover(ctx context.Context, in EndFailoverRequest) (*OverrideReply, error) {
+	v := s.view()
+	e, err := s.requestedEndOfFailover(auth.CallerOf(ctx), v, in)
+	if err != nil {
+		return nil, err
+	}
+	out, err := s.lift(ctx, v, e, in.DryRun, in.Here)
+	if err == nil {
+		out.Lifted = overriddenBy(v.State, e.Lift, rota.FailoverAuthor)
+	}
+	return out, err
+}
+
+// requestedEndOfFailover returns the event for a request, or why the request is refused.
+func (s *Writer) requestedEndOfFailover(c auth.Caller, v *status.View, in EndFailoverRequest) (e state.Event, err error) {
+	if err := checkLengths(in); err != nil {
+		return e, err
+	}
 	var drained []rota.EndpointID       // also deleted ones, which would drain the next endpoints
 	name, _ := rota.ParseName(in.Match) // other patterns equal no service
 	for _, o := range v.State.Overrides() {
@@ -156,12 +186,8 @@ func (s *Writer) endFailover(ctx context.Context, in *endFailoverInput) (*Overri
 	}
 	ids, err := s.failoverMatch(c, v.State, in.Match, drained...)
 	if err != nil {
-		return nil, err
+		return e, err
 	}
 	reason := text.CleanReason("%s: %s", c.Author(in.Author), cmp.Or(strings.TrimSpace(in.Reason), "end of the failover"))
-	out, err := s.lift(ctx, v, state.Event{Actor: c.Actor, Reason: reason, Lift: ids, Author: rota.FailoverAuthor}, in.DryRun, in.Here)
-	if err == nil {
-		out.Lifted = overriddenBy(v.State, ids, rota.FailoverAuthor)
-	}
-	return out, err
+	return state.Event{At: v.Now.UTC().Round(0), Kind: state.EventLift, Actor: c.Actor, Reason: reason, Lift: ids, Author: rota.FailoverAuthor}, nil
 }

@@ -124,11 +124,11 @@ func (a ForecastAnswer) Lines() (out [][2]string) {
 	}
 	switch {
 	case a.Remaining > 0:
-		line("clients", "%s FAIL", shareText(a.Remaining))
+		line("clients", "%s FAIL", ShareText(a.Remaining))
 	case a.KeepsDead():
 		line("clients", "some may FAIL: the dead addresses come last, but resolvers change the order")
 	case a.Failing > 0:
-		line("clients", "%s fail for %s, and with the TTL for up to %s", shareText(a.Failing), wholeSeconds(a.Recovered), wholeSeconds(a.FailsFor()))
+		line("clients", "%s fail for %s, and with the TTL for up to %s", ShareText(a.Failing), wholeSeconds(a.Recovered), wholeSeconds(a.FailsFor()))
 	case a.Changes() && len(a.Before) > 0:
 		line("clients", "none fails; caches keep the old answer for up to %ds more", a.TTL)
 	}
@@ -144,7 +144,7 @@ func forecastRecords(records []ForecastRecord) string {
 	for i, r := range records {
 		about := r.Site
 		if slices.ContainsFunc(records, func(o ForecastRecord) bool { return o.Type == r.Type && o.Share != r.Share }) {
-			about = strings.TrimPrefix(about+", "+shareText(r.Share), ", ")
+			about = strings.TrimPrefix(about+", "+ShareText(r.Share), ", ")
 		}
 		if texts[i] = r.Data + humanize.InBrackets(about); r.Dead {
 			texts[i] += " DEAD"
@@ -153,7 +153,8 @@ func forecastRecords(records []ForecastRecord) string {
 	return cmp.Or(humanize.Few(texts, ", "), "nothing")
 }
 
-func shareText(share float64) string {
+// ShareText writes a share from 0 to 1 in percent.
+func ShareText(share float64) string {
 	if share > 0 && share < 0.01 {
 		return "under 1 %"
 	}

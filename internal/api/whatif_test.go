@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http/httptest"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -37,6 +38,16 @@ func TestWhoMayAskWhatIf(t *testing.T) {
 		{"", `"if":["down *"]`, 401},
 		{viewerToken, `"if":["down *"]`, 200},
 		{viewerToken, drain, 403},
+		{viewerToken, `"failover":{"match":"api.example.org"}`, 403},
+		{viewerToken, `"end_failover":"api.example.org"`, 403},
+		{viewerToken, `"failback":{"services":["api.example.org"]}`, 403},
+		{limited, `"failover":{"match":"api.example.org"}`, 200},
+		{limited, `"end_failover":"api.example.org"`, 200},
+		{limited, `"failback":{"services":["api.example.org"]}`, 200},
+		{limited, `"failover":{"match":"site:ams"}`, 403},
+		{limited, `"end_failover":"*"`, 403},
+		{limited, `"failback":{"services":["*"]}`, 403},
+		{adminToken, drain + `,"end_failover":"api.example.org"`, 422},
 		{viewerToken, `"reload":true`, 403},
 		{adminToken, `"reload":true`, 200},
 		{limited, drain, 200},
@@ -63,17 +74,30 @@ func TestWhoMayAskWhatIf(t *testing.T) {
 }
 
 func TestWhatIfHasTheEventOfTheCommand(t *testing.T) {
-	const drain = `{"match":"192.0.2.20","action":"drain","reason":"x","for":"1h"}`
-	x := statustest.WithPolicy(t, rota.Policy{})
-	o := optionsOf(x)
-	var asked, ordered state.Event
-	o.WhatIf = func(_ context.Context, q Question) (*Forecast, error) { asked = *q.Event; return &Forecast{}, nil }
-	o.Append = func(_ context.Context, e state.Event) (state.Event, error) { ordered = e; return e, nil }
-	s := server(t, o)
-	decode[Forecast](t, post(s, "/api/v1/what-if", `{"override":`+drain+`}`))
-	decode[OverrideReply](t, post(s, "/api/v1/overrides", drain))
-	if !reflect.DeepEqual(asked, ordered) {
-		t.Errorf("simulated %+v, ordered %+v", asked, ordered)
+	const (
+		drain    = `{"match":"192.0.2.20","action":"drain","reason":"x","for":"1h"}`
+		failover = `{"match":"api.example.org","reason":"x"}`
+		failback = `{"services":["api.example.org"]}`
+	)
+	for _, c := range []struct{ question, method, path, body string }{
+		{`"override":` + drain, "POST", "overrides", drain},
+		{`"failover":` + failover, "POST", "failover", failover},
+		{`"end_failover":"api.example.org"`, "DELETE", "failover?match=api.example.org", ""},
+		{`"failback":` + failback, "POST", "failback", failback},
+	} {
+		o := optionsOf(statustest.WithPolicy(t, rota.Policy{Failback: rota.FailbackManual}))
+		var asked Question
+		var ordered state.Event
+		o.WhatIf = func(_ context.Context, q Question) (*Forecast, error) { asked = q; return &Forecast{}, nil }
+		o.Append = func(_ context.Context, e state.Event) (state.Event, error) { ordered = e; return e, nil }
+		s := server(t, o)
+		decode[Forecast](t, post(s, "/api/v1/what-if", "{"+c.question+"}"))
+		r := httptest.NewRequest(c.method, "/api/v1/"+c.path, strings.NewReader(c.body))
+		r.Header.Set("Content-Type", "application/json")
+		call(s, asUnix(r))
+		if !reflect.DeepEqual(*asked.Event, ordered) || !slices.Contains(asked.Names, "api.example.org.") {
+			t.Errorf("%s: simulated %+v for %v, ordered %+v", c.question, *asked.Event, asked.Names, ordered)
+		}
 	}
 }
 

@@ -102,7 +102,7 @@ func timeFor(q api.Question, steps []scenario.Step) time.Duration {
 	for _, step := range steps {
 		d = min(d, cmp.Or(step.For, rota.DefaultOverride)-time.Second)
 	}
-	if e := q.Event; e != nil {
+	if e := q.Event; e != nil && len(e.Overrides) > 0 {
 		d = min(d, e.Overrides[0].Expires.Sub(e.At)-time.Second)
 	}
 	return max(d, 0)
@@ -117,7 +117,7 @@ func (s *simulation) do(ctx context.Context, p Present, steps []scenario.Step) e
 	}
 	if e := s.question.Event; e != nil {
 		if err := s.outage.Order(*e); err != nil {
-			return fmt.Errorf("the override would be refused: %w", err)
+			return fmt.Errorf("the command would be refused: %w", err)
 		}
 	}
 	for _, step := range steps {
