@@ -39,12 +39,17 @@ func (o order) command(service string) string {
 	return strings.Join([]string{"rota", verb, text.ShellWord(service + "/" + o.Endpoint), "--for", text.ShellWord(o.For), "--reason", reason}, " ")
 }
 
+// field is a field of a form.
+type field struct{ Name, Value string }
+
 // outcome is what would follow from an order.
 type outcome struct {
+	Title   string // the order in words
 	Text    string
 	Command string
 	Button  string
-	Refused bool // it needs force
+	Fields  []field // of the form that gives the order
+	Consent field   // a checkbox with its label, without which the order is refused; zero: there is none
 
 	Forecast *api.Forecast // may be nil
 }
@@ -59,35 +64,41 @@ func (s *Site) changeService(w http.ResponseWriter, r *http.Request) {
 	p.Asked = order{r.PostFormValue("endpoint"), r.PostFormValue("action"), r.PostFormValue("for"), strings.TrimSpace(r.PostFormValue("reason"))}
 	match := name + "/" + p.Asked.Endpoint
 	request := api.OverrideRequest{Match: match, Action: p.Asked.Action, For: p.Asked.For, Reason: p.Asked.Reason, Force: r.PostFormValue("force") == "1"}
+	p.AskedFailover = api.FailoverRequest{Match: r.PostFormValue("match"), Reason: strings.TrimSpace(r.PostFormValue("why")), Partial: r.PostFormValue("partial") == "1"}
 	var err error
 	switch r.PostFormValue("do") {
 	case "preview":
 		p.Preview, err = s.preview(r, name, p.Asked, request)
 	case "order":
-		if _, err = s.api.Writer.SetOverride(r.Context(), request); err == nil {
-			placeOf(r).redirect(w, servicePath(name))
-			return
-		}
+		_, err = s.api.Writer.SetOverride(r.Context(), request)
 	case "ready":
-		if _, err = s.api.Writer.LiftOverride(r.Context(), api.LiftRequest{Match: match, Everyone: true}); err == nil {
-			placeOf(r).redirect(w, servicePath(name))
-			return
-		}
+		_, err = s.api.Writer.LiftOverride(r.Context(), api.LiftRequest{Match: match, Everyone: true})
+	case "preview-failover":
+		p.Preview, err = s.previewFailover(r, p.AskedFailover)
+	case "failover":
+		_, err = s.api.Writer.Failover(r.Context(), p.AskedFailover)
+	case "preview-end-failover":
+		p.Preview, err = s.previewEndOfFailover(r, p.AskedFailover.Match)
+	case "end-failover":
+		_, err = s.api.Writer.EndFailover(r.Context(), api.EndFailoverRequest{Match: p.AskedFailover.Match})
+	case "preview-failback":
+		p.Preview, err = s.previewFailback(r, name)
 	case "failback":
-		if _, err = s.api.Writer.Failback(r.Context(), api.FailbackRequest{Services: []string{name}, Reason: p.Asked.Reason}); err == nil {
-			placeOf(r).redirect(w, servicePath(name))
-			return
-		}
+		_, err = s.api.Writer.Failback(r.Context(), api.FailbackRequest{Services: []string{name}, Reason: p.Asked.Reason})
 	case "probe":
 		p.Notice = s.probeNow(r, name)
 	default:
 		p.Notice = &notice{Bad: true, Text: "This page does not know what to do. Load it again."}
 	}
-	status := http.StatusOK
-	if err != nil {
-		p.Notice, status = &notice{Bad: true, Text: err.Error()}, statusOf(err)
+	switch {
+	case err != nil:
+		p.Notice = &notice{Bad: true, Text: err.Error()}
+		s.showService(w, r, p, statusOf(err))
+	case p.Preview != nil || p.Notice != nil:
+		s.showService(w, r, p, http.StatusOK)
+	default: // the order was given
+		placeOf(r).redirect(w, servicePath(name))
 	}
-	s.showService(w, r, p, status)
 }
 
 // previewWithin limits the simulation of an order, which may be urgent.
@@ -95,9 +106,10 @@ const previewWithin = 2 * time.Second
 
 // preview returns what would follow from an order. An order that is refused can be given by force.
 func (s *Site) preview(r *http.Request, name string, o order, request api.OverrideRequest) (*outcome, error) {
-	out := &outcome{Command: o.command(name), Button: "Do it"}
+	out := &outcome{Command: o.command(name), Button: "Do it", Title: "Change " + o.Endpoint}
+	out.Fields = []field{{"do", "order"}, {"endpoint", o.Endpoint}, {"action", o.Action}, {"for", o.For}, {"reason", o.Reason}}
 	if i := slices.IndexFunc(orders, func(x struct{ Action, Text, Button string }) bool { return x.Action == o.Action }); i >= 0 {
-		out.Button = orders[i].Button
+		out.Button, out.Title = orders[i].Button, strings.Replace(orders[i].Button, " it", " "+o.Endpoint, 1)
 	}
 	request.DryRun = true
 	reply, err := s.api.Writer.SetOverride(r.Context(), request)
@@ -107,19 +119,35 @@ func (s *Site) preview(r *http.Request, name string, o order, request api.Overri
 		if reply, err = s.api.Writer.SetOverride(r.Context(), request); err != nil {
 			return nil, err
 		}
-		out.Refused, out.Command = true, out.Command+" --force"
+		out.Consent, out.Command = field{"force", "Do it all the same"}, out.Command+" --force"
 		out.Text = strings.ToUpper(refused[:1]) + refused[1:] + ". "
 	}
 	if err != nil {
 		return nil, err
 	}
-	for _, x := range reply.Answers {
-		out.Text += "Clients then get " + cmp.Or(humanize.Few(x.Answer, ", "), "no address") + " for " + x.Service + status.ByPlace(x.Place, x.Answer) + ". "
+	out.Text += answersText(reply.Answers)
+	out.Forecast = s.simulate(r, api.WhatIfRequest{Override: &request})
+	return out, nil
+}
+
+// answersText says what the clients of the first services get after an order.
+func answersText(services []status.ServiceView) (out string) {
+	const most = 5
+	for _, x := range services[:min(len(services), most)] {
+		out += "Clients then get " + cmp.Or(humanize.Few(x.Answer, ", "), "no address") + " for " + x.Service + status.ByPlace(x.Place, x.Answer) + ". "
 	}
+	if more := len(services) - most; more > 0 {
+		out += "It also concerns " + humanize.Count(more, "more service") + ". "
+	}
+	return out
+}
+
+// simulate returns the forecast for an order, or nil: the order must be possible without it.
+func (s *Site) simulate(r *http.Request, in api.WhatIfRequest) *api.Forecast {
 	ctx, cancel := context.WithTimeout(r.Context(), previewWithin)
 	defer cancel()
-	out.Forecast, _ = s.api.Forecaster.WhatIf(ctx, api.WhatIfRequest{Override: &request}) // the order must be possible without it
-	return out, nil
+	forecast, _ := s.api.Forecaster.WhatIf(ctx, in)
+	return forecast
 }
 
 // probeNow probes the endpoints of a service from this node. The results are only shown: they change no verdict.

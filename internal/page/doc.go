@@ -4,8 +4,8 @@
 // # Files
 //
 //   - Routes, and what all pages have: site.go, frame.go, links.go, live.go
-//   - Pages: overview.go, filter.go, service.go, routes.go, whatif.go, cluster.go, events.go, badge.go
-//   - Forms: actions.go, login.go, demo.go
+//   - Pages: overview.go, filter.go, service.go, balancing.go, routes.go, whatif.go, cluster.go, events.go, badge.go
+//   - Forms: actions.go, failover.go, login.go, demo.go
 //   - Words: headline.go, problems.go, states.go, text.go, times.go
 //   - Pictures: icons.go, pictures.go, strip.go
 package page

@@ -24,6 +24,8 @@ type service struct {
 	Chain     []link
 	Problems  problemList
 	Decide    string // how many votes a verdict needs
+	Balancing balancing
+	Failover  failover
 	Routes    []status.RouteView
 	Client    *clientForm // nil: all clients get the same
 	Derived   []string
@@ -32,12 +34,12 @@ type service struct {
 	Servers   []serverRow
 	Days      days
 	Overrides []overrideRow
-	Failback  string // what the button for a failback does; empty: there is none
 	Changes   []status.LatestChange
 	Command   string // an example of what the form does, for a shell
 
-	Asked   order    // what the form has
-	Preview *outcome // what would follow from it; nil: nothing was asked
+	Asked         order               // what the form has
+	AskedFailover api.FailoverRequest // the same of the form for a failover
+	Preview       *outcome            // what would follow from it; nil: nothing was asked
 }
 
 // link is a step on the way from a check to the answers of the name servers.
@@ -51,7 +53,6 @@ type link struct {
 type endpointRow struct {
 	Look          look
 	Address, Site string
-	Balancing     string // its site, priority and weight, as far as endpoints differ in them
 	Alias         string // that has the address
 	Note          string // whether clients get it
 	Expected      bool   // it is down as expected
@@ -80,19 +81,18 @@ type overrideRow struct {
 
 // serviceData is what the API knows of a service.
 type serviceData struct {
-	now      time.Time
-	detail   *status.ServiceDetail
-	summary  *status.Summary
-	checks   []status.CheckView
-	vantages *status.VantageList
-	proof    *status.Proof
-	changes  []status.LatestChange
-	days     []api.Day
+	now       time.Time
+	detail    *status.ServiceDetail
+	summary   *status.Summary
+	checks    []status.CheckView
+	vantages  *status.VantageList
+	proof     *status.Proof
+	changes   []status.LatestChange
+	days      []api.Day
+	overrides []rota.Override // of all services
 
 	checksOf map[netip.Addr][]*status.CheckView
 	strips   map[stripKey]api.Strip
-
-	prioritiesDiffer, weightsDiffer bool // among the endpoints
 }
 
 type stripKey struct {
@@ -143,6 +143,11 @@ func (s *Site) serviceData(r *http.Request) (*serviceData, error) {
 	for i, c := range d.checks {
 		d.checksOf[c.Address] = append(d.checksOf[c.Address], &d.checks[i])
 	}
+	overrides, err := s.api.Reader.Overrides(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
+	d.overrides = overrides.Items
 	d.vantages = s.api.Reader.Voters()
 	if d.proof, err = s.api.Reader.Proof(ctx, nil); err != nil {
 		d.proof = &status.Proof{} // this node does not watch name servers
@@ -162,10 +167,7 @@ func (p *service) fill(d *serviceData) {
 	p.Name = x.Service
 	p.Problems = newProblemList(d.summary)
 	p.Decide = decideText(d.vantages)
-	for _, e := range d.detail.Members {
-		first := &d.detail.Members[0]
-		d.prioritiesDiffer, d.weightsDiffer = d.prioritiesDiffer || e.Priority != first.Priority, d.weightsDiffer || e.Weight != first.Weight
-	}
+	p.Balancing, p.Failover = newBalancing(d.detail), newFailover(d.detail, d.overrides)
 	for i := range d.detail.Members {
 		p.Endpoints = append(p.Endpoints, d.endpointRow(&d.detail.Members[i]))
 	}
@@ -179,24 +181,17 @@ func (p *service) fill(d *serviceData) {
 	p.Servers = d.servers()
 	p.Chain = d.chain(p)
 	p.Heading = d.heading()
+	for _, o := range p.Failover.ByHand {
+		p.Heading.Text = strings.TrimSpace(p.Heading.Text + " A person has failed over from " + failoverSubject(o.Match) + ".")
+	}
 	p.Days = newDays(d.days)
 	p.Changes = d.changes
 	for i := range d.detail.Members {
-		if o := d.detail.Members[i].Override; o != nil {
+		if o := d.detail.Members[i].Override; o != nil && o.Author != rota.FailoverAuthor {
 			p.Overrides = append(p.Overrides, overrideRow{actionLook(o.Action), d.detail.Members[i].AnsweredAs(), o.Reason, o.Author, o.Set, o.Expires})
 		}
 	}
 	p.Overrides = slices.Compact(p.Overrides) // of the addresses of an alias
-	switch better, standby := x.Failover().Words(); {
-	case x.AwaitsFailback && len(x.FailedOverSites) > 0:
-		p.Failback = fmt.Sprintf("A nearer site is up again. After a failback its clients return from %s.", standby)
-	case len(x.FailedOverSites) > 0:
-		p.Failback = fmt.Sprintf("Clients that have failed over stay at %s. After a failback they return as soon as %s is up.", standby, better)
-	case x.AwaitsFailback:
-		p.Failback = fmt.Sprintf("A better priority is up again. After a failback it gets the clients of priority %d.", x.FailedOverTo)
-	case x.FailedOverTo != 0:
-		p.Failback = fmt.Sprintf("The service stays at priority %d. After a failback it returns as soon as a better one is up.", x.FailedOverTo)
-	}
 	example := order{Endpoint: "ADDRESS", Action: string(rota.ActionDrain), For: "2h", Reason: "…"}
 	if len(p.Endpoints) > 0 {
 		example.Endpoint = p.Choices[0]
@@ -328,13 +323,7 @@ func (d *serviceData) asked() string {
 }
 
 func (d *serviceData) endpointRow(e *status.EndpointView) endpointRow {
-	out := endpointRow{Look: healthLook(e.Verdict), Address: e.Endpoint.String(), Site: e.Site, Balancing: d.balancing(e), Past: newStrip(d.past(e.Endpoint, ""), "min")}
-	if out.Expected = e.Expected; e.Expected {
-		out.Look = lookUnknown.as("down, as expected")
-	}
-	if e.Override != nil {
-		out.Look = actionLook(e.Override.Action)
-	}
+	out := endpointRow{Look: endpointLook(e), Address: e.Endpoint.String(), Site: e.Site, Expected: e.Expected, Past: newStrip(d.past(e.Endpoint, ""), "min")}
 	if e.Alias {
 		out.Alias = e.Name
 	}
@@ -343,16 +332,8 @@ func (d *serviceData) endpointRow(e *status.EndpointView) endpointRow {
 		out.Note = "its alias is still in the answer"
 	case e.InAnswer && e.Verdict == rota.Down:
 		out.Note = "still in the answer"
-	case e.Cause == selection.CauseHeld:
-		out.Note = "not in the answer until min_hold is over"
-	case e.Cause == selection.CauseAwaitsFailback:
-		out.Note = "not in the answer until a failback"
-	case !e.InAnswer && e.Verdict == rota.Up && e.Step == selection.StepPriority:
-		out.Note = "not in the answer: another priority serves"
-	case !e.InAnswer && e.Verdict == rota.Up && e.Step == selection.StepPlace:
-		out.Note = "not in the answer: its clients get other sites"
-	case !e.InAnswer && e.Step == selection.StepWeight:
-		out.Note = "not in the answer: its weight is 0"
+	case !e.InAnswer && getsSpill(d.detail.Balancing, e):
+		out.Note = "only for clients that spill"
 	case !e.InAnswer:
 		out.Note = "not in the answer"
 	}
@@ -370,19 +351,15 @@ func (d *serviceData) endpointRow(e *status.EndpointView) endpointRow {
 	return out
 }
 
-// balancing says what decides the clients of an endpoint.
-func (d *serviceData) balancing(e *status.EndpointView) string {
-	var parts []string
-	add := func(shown bool, format string, value any) {
-		if shown {
-			parts = append(parts, fmt.Sprintf(format, value))
-		}
+// endpointLook shows what a person has said of an endpoint, or else its verdict.
+func endpointLook(e *status.EndpointView) look {
+	switch {
+	case e.Override != nil:
+		return actionLook(e.Override.Action)
+	case e.Expected:
+		return lookUnknown.as("down, as expected")
 	}
-	add(e.Site != "", "%s", e.Site)
-	add(d.prioritiesDiffer, "priority %d", e.Priority)
-	add(d.weightsDiffer || e.Share != 0, "weight %d", e.Weight)
-	add(e.Share != 0, "%d %% of it now", e.Share)
-	return strings.Join(parts, ", ")
+	return healthLook(e.Verdict)
 }
 
 // votes returns the worst vote of each vantage on the checks of an endpoint, sorted by vantage.

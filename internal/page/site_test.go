@@ -402,36 +402,3 @@ func TestPagesHideSecrets(t *testing.T) {
 		}
 	}
 }
-
-// A service that waits for a failback says so, and has a button that ends it.
-func TestFailbackByButton(t *testing.T) {
-	src, h := siteWith(t, 2)
-	const path, name = "/services/s00001.example.org", "s00001.example.org."
-	spec := src.State().Spec()
-	v := &spec.Services[1]
-	v.Policy.Failback, v.Safety.MinHold = rota.FailbackManual, 0
-	v.Endpoints[0].Priority, v.Endpoints[1].Priority = 1, 2
-	events := []state.Event{{Kind: state.EventLead, Lead: &state.Lead{Node: "ams", Term: 1, Format: rota.NewestFormat}}, {Kind: state.EventSpec, Spec: &spec}}
-	for _, status := range []rota.Status{rota.Down, rota.Up} {
-		events = append(events, state.Event{Kind: state.EventVerdicts, Verdicts: []rota.Verdict{{Target: rota.NewTarget(v.Endpoints[0].Address, check()).ID, Status: status, Since: start, Need: 1}}})
-	}
-	for _, e := range events {
-		e.At = start
-		if _, err := src.Append(t.Context(), e); err != nil {
-			t.Fatal(err)
-		}
-	}
-	page := ask(h, http.MethodGet, path, nil).Body.String()
-	if !strings.Contains(page, "a failback is waiting") || !strings.Contains(page, "<button>Fail back</button>") {
-		t.Fatalf("the page does not offer the failback:\n%s", page)
-	}
-	if w := ask(h, http.MethodPost, path, url.Values{"form": formToken.FindStringSubmatch(page)[1:], "do": {"failback"}}); w.Code != http.StatusSeeOther {
-		t.Fatalf("%d\n%s", w.Code, w.Body)
-	}
-	if got := src.State().Records(name).Addresses(); len(got) != 1 || got[0] != v.Endpoints[0].Address {
-		t.Errorf("clients get %v", got)
-	}
-	if strings.Contains(ask(h, http.MethodGet, path, nil).Body.String(), "Fail back") {
-		t.Error("the button stays")
-	}
-}

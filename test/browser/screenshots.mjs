@@ -11,7 +11,7 @@ await page.locator("#problems").getByText(address).first().waitFor();
 await ask("wait until all is quiet");
 await page.reload();
 await page.screenshot({path: process.env.DIR + "/overview.png"});
-await page.setViewportSize({width: 1280, height: 990});
+await page.setViewportSize({width: 1280, height: 1240});
 await page.goto(process.env.NODE + "/services/www.example.org");
 await page.screenshot({path: process.env.DIR + "/service.png"});
 await browser.close();

@@ -4,11 +4,16 @@ import (
 	"bufio"
 	"fmt"
 	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 )
 
@@ -107,6 +112,45 @@ func TestPages(t *testing.T) {
 			}
 		case "kill the leader":
 			c.kill(c.leader())
+		default:
+			t.Errorf("the script asks for %q", what)
+		}
+		return "done"
+	})
+}
+
+// TestPageGuide follows the example of the manual in Chromium: the shares, a failover by hand and its end. Then the main site fails, and gets a failback.
+func TestPageGuide(t *testing.T) {
+	t.Parallel()
+	needBrowser(t)
+	host := newTestNetwork(t).machine("host")
+	var mainFails atomic.Bool
+	for address, main := range map[string]bool{"127.0.0.21": true, "127.0.0.22": true, "127.0.0.23": false} {
+		web := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			if main && mainFails.Load() {
+				w.WriteHeader(http.StatusServiceUnavailable)
+			}
+		}))
+		web.Listener.Close()
+		var err error
+		if host.within(func() { web.Listener, err = net.Listen("tcp", address+":8011") }); err != nil {
+			t.Fatal(err)
+		}
+		web.Start()
+		defer web.Close()
+	}
+	n := newNode(t, "node: {data_dir: DATA}\ndefaults: {interval: 2s, timeout: 2s}\n"+snippet(t, "yaml"))
+	n.machine = host
+	n.start()
+	login := regexp.MustCompile(`http://\S+`).FindString(n.rota("login"))
+	runBrowser(t, host, "failover.mjs", []string{"LOGIN=" + login, "TABLE=" + snippet(t, "text")}, func(what string) string {
+		switch address, answer := strings.CutPrefix(what, "answer "); {
+		case answer:
+			eventually(t, what, func() bool {
+				return strings.TrimSpace(host.run(t, "", "dig", "@127.0.0.1", "-p", "5354", "www.lb.example.org", "+short")) == address
+			})
+		case what == "fail the main site", what == "repair the main site":
+			mainFails.Store(what == "fail the main site")
 		default:
 			t.Errorf("the script asks for %q", what)
 		}

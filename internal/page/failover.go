@@ -1,0 +1,139 @@
+package page
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
+)
+
+// failover is the part of a service's page that moves clients to a standby, and back. Two things can keep them there, and each has its own end.
+type failover struct {
+	ByHand  []rota.Override // one drain of each failover by hand; `rota failover --back` ends it
+	Held    string          // how manual failback holds the clients, until `rota failback`; empty: it does not
+	Targets []failoverTarget
+}
+
+// failoverTarget is what a failover can drain.
+type failoverTarget struct{ Match, Text string }
+
+func (f *failover) isEmpty() bool { return len(f.ByHand) == 0 && f.Held == "" && len(f.Targets) == 0 }
+
+func newFailover(d *status.ServiceDetail, overrides []rota.Override) failover {
+	x, out := &d.Service, failover{Held: heldText(&d.Service)}
+	begun := func(match string) bool {
+		return slices.ContainsFunc(out.ByHand, func(o rota.Override) bool { return o.Match == match })
+	}
+	for _, o := range overrides {
+		if o.Author != rota.FailoverAuthor || o.Endpoint.Service.Short() != x.Service {
+			continue
+		}
+		if o.Match = cmp.Or(o.Match, x.Service); !begun(o.Match) {
+			out.ByHand = append(out.ByHand, o)
+		}
+	}
+	var priorities []uint16
+	var sites []string
+	for _, e := range d.Members {
+		priorities, sites = append(priorities, e.Priority), append(sites, e.Site)
+	}
+	if priorities = slices.Compact(slices.Sorted(slices.Values(priorities))); len(priorities) > 1 && !begun(x.Service) {
+		out.Targets = append(out.Targets, failoverTarget{x.Service, fmt.Sprintf("Priority %d of this service", priorities[0])})
+	}
+	sites = slices.Compact(slices.Sorted(slices.Values(sites)))
+	for _, site := range sites {
+		if len(sites) > 1 && site != "" && !begun("site:"+site) {
+			out.Targets = append(out.Targets, failoverTarget{"site:" + site, "Site " + site + ", in all services"})
+		}
+	}
+	return out
+}
+
+func heldText(x *status.ServiceView) string {
+	switch better, standby := x.Failover().Words(); {
+	case x.AwaitsFailback:
+		return fmt.Sprintf("rota has failed over to %s by itself. Now %s is up again, and gets its clients back after a failback.", standby, better)
+	case x.FailedOverTo != 0:
+		return fmt.Sprintf("rota has failed over to %s by itself. After a failback, clients return as soon as %s is up.", standby, better)
+	}
+	return ""
+}
+
+// failoverSubject names what a failover has drained.
+func failoverSubject(match string) string {
+	if site, ok := strings.CutPrefix(match, "site:"); ok {
+		return "site " + site
+	}
+	return "the best priority of " + match
+}
+
+func failbackCommand(service string) string { return "rota failback " + text.ShellWord(service) }
+
+// previewFailover returns what would follow from a failover. If only some of its services have a standby, it offers to move those.
+func (s *Site) previewFailover(r *http.Request, request api.FailoverRequest) (*outcome, error) {
+	out := &outcome{
+		Title: "Fail over from " + failoverSubject(request.Match), Button: "Fail over",
+		Command: "rota failover " + text.ShellWord(request.Match) + " --reason " + text.ShellWord(request.Reason),
+		Fields:  []field{{"do", "failover"}, {"match", request.Match}, {"why", request.Reason}},
+	}
+	request.DryRun, request.Partial = true, true
+	reply, err := s.api.Writer.Failover(r.Context(), request)
+	if err != nil {
+		return nil, err
+	}
+	if request.Partial = len(reply.Skipped) > 0; request.Partial {
+		out.Command, out.Consent = out.Command+" --partial", field{"partial", "Move only the other services"}
+		out.Text = "No standby is up for all clients of " + humanize.Names(reply.Skipped, 3) + ", so they are not moved. "
+	}
+	out.Text += answersText(reply.Answers) + "This lasts until you end the failover, at most a year."
+	out.Forecast = s.simulate(r, api.WhatIfRequest{Failover: &request})
+	return out, nil
+}
+
+// previewEndOfFailover returns what would follow from the end of a failover by hand.
+func (s *Site) previewEndOfFailover(r *http.Request, match string) (*outcome, error) {
+	reply, err := s.api.Writer.EndFailover(r.Context(), api.EndFailoverRequest{Match: match, DryRun: true})
+	if err != nil {
+		return nil, err
+	}
+	out := &outcome{
+		Title: "End the failover from " + failoverSubject(match), Button: "End the failover", Text: answersText(reply.Answers),
+		Command: status.EndCommand(&rota.Override{Author: rota.FailoverAuthor, Match: match}), Fields: []field{{"do", "end-failover"}, {"match", match}},
+	}
+	if len(reply.Lifted) == 0 {
+		out.Text = "There is no such failover any more. " + out.Text
+	}
+	var held []string
+	for _, x := range reply.Answers {
+		if x.FailedOverTo != 0 {
+			held = append(held, x.Service)
+		}
+	}
+	if len(held) > 0 {
+		out.Text += "rota had also failed over by itself, so the clients of " + humanize.Names(held, 3) + " return only after a failback."
+	}
+	out.Forecast = s.simulate(r, api.WhatIfRequest{EndFailover: match})
+	return out, nil
+}
+
+// previewFailback returns what would follow from a failback.
+func (s *Site) previewFailback(r *http.Request, name string) (*outcome, error) {
+	request := api.FailbackRequest{Services: []string{name}, DryRun: true}
+	reply, err := s.api.Writer.Failback(r.Context(), request)
+	if err != nil {
+		return nil, err
+	}
+	out := &outcome{Title: "Fail back " + name, Button: "Fail back", Command: failbackCommand(name), Fields: []field{{"do", "failback"}}}
+	for _, x := range reply.Services {
+		out.Text += x.Service + ": " + x.Text + ". "
+	}
+	out.Forecast = s.simulate(r, api.WhatIfRequest{Failback: &request})
+	return out, nil
+}

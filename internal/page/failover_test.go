@@ -1,0 +1,174 @@
+package page
+
+import (
+	"context"
+	"fmt"
+	"html"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/auth"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status/statustest"
+)
+
+const (
+	standbyPath     = "/services/s00001.example.org"
+	active, standby = "192.0.2.3", "192.0.2.4"
+)
+
+// siteWithStandby returns pages on which both services have an endpoint at the site words and a standby, with manual failback. That of the first
+// service is down. The active endpoint of the second has had these verdicts.
+func siteWithStandby(t *testing.T, verdicts []rota.Status, change ...func(*api.Options)) (*source, http.Handler) {
+	t.Helper()
+	src, h := siteWith(t, 2, append(change, func(o *api.Options) {
+		o.WhatIf = func(_ context.Context, q api.Question) (*api.Forecast, error) {
+			return &api.Forecast{Notes: []string{fmt.Sprint("simulated: ", q.Event.Kind)}}, nil
+		}
+	})...)
+	spec := src.State().Spec()
+	for i := range spec.Services {
+		v := &spec.Services[i]
+		v.Policy.Failback, v.Safety.MinHold = rota.FailbackManual, 0
+		v.Endpoints[0].Priority, v.Endpoints[1].Priority, v.Endpoints[1].Site = 1, 2, "fra"
+	}
+	events := []state.Event{{Kind: state.EventLead, Lead: &state.Lead{Node: "ams", Term: 1, Format: rota.NewestFormat}}, {Kind: state.EventSpec, Spec: &spec}}
+	for _, status := range verdicts {
+		target := rota.NewTarget(spec.Services[1].Endpoints[0].Address, check()).ID
+		events = append(events, state.Event{Kind: state.EventVerdicts, Verdicts: []rota.Verdict{{Target: target, Status: status, Since: start, Need: 1}}})
+	}
+	for _, e := range events {
+		e.At = start
+		if _, err := src.Append(t.Context(), e); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return src, h
+}
+
+var (
+	markup      = regexp.MustCompile(`<[^>]*>`)
+	hiddenField = regexp.MustCompile(`<input type="hidden" name="([^"]+)" value="([^"]*)"`)
+)
+
+func textOf(page string) string { return html.UnescapeString(markup.ReplaceAllString(page, "")) }
+
+// formWith returns the hidden fields of the form that has a button.
+func formWith(t *testing.T, page, button string) url.Values {
+	t.Helper()
+	before, _, found := strings.Cut(page, ">"+button+"</button>")
+	if !found || strings.Contains(page, "<img") {
+		t.Fatalf("want the button %q, and no markup of the user:\n%s", button, page)
+	}
+	form := url.Values{}
+	for _, m := range hiddenField.FindAllStringSubmatch(before[strings.LastIndex(before, "<form"):], -1) {
+		form.Set(m[1], html.UnescapeString(m[2]))
+	}
+	return form
+}
+
+// Each order has a preview that changes nothing, needs the token of the form, and ends only what it names.
+func TestFailoverAndFailbackByForm(t *testing.T) {
+	type step struct {
+		preview, match, button string
+		previewSays            []string
+		answer                 string
+		pageSays               []string
+	}
+	const byHand, waits = "Failed over by hand", "Waits for a failback"
+	simulated := func(k state.EventKind) string { return fmt.Sprint("simulated: ", k) }
+	failover := step{
+		"Preview the failover", "s00001.example.org", "Fail over",
+		[]string{"Clients then get " + standby, "rota failover s00001.example.org --reason", simulated(state.EventOverride)},
+		standby,
+		[]string{byHand, "A person has failed over from the best priority", "Not in the answer: drained by rota failover", "!Bring it back"},
+	}
+	end := func(answer string, previewSays string, pageSays ...string) step {
+		return step{"Preview the end of the failover", "", "End the failover", []string{previewSays, "--back", simulated(state.EventLift)}, answer, append(pageSays, "!"+byHand)}
+	}
+	failback := func(answer string, previewSays string, pageSays ...string) step {
+		return step{"Preview the failback", "", "Fail back", []string{previewSays, "rota failback s00001.example.org", simulated(state.EventFailback)}, answer, pageSays}
+	}
+	recovered := []rota.Status{rota.Down, rota.Up}
+	for _, c := range []struct {
+		what     string
+		verdicts []rota.Status
+		steps    []step
+	}{
+		{"there and back", nil, []step{failover, end(active, "Clients then get "+active, "!"+waits)}},
+		{"a failback", recovered, []step{failback(active, "fails back now", "!"+waits)}},
+		{"a failback before the repair", []rota.Status{rota.Down}, []step{failback(standby, "as soon as a better priority is up")}},
+		{"a failback does not end a failover", recovered, []step{failover, failback(standby, "a failover by hand lasts", byHand), end(active, "!only after a failback")}},
+		{"the end of a failover is no failback", recovered, []step{failover, end(standby, "only after a failback", waits), failback(active, "fails back now")}},
+		{"a site of which one service has no standby", nil, []step{
+			{"Preview the failover", "site:" + words, "Fail over", []string{"No standby is up for all clients of s00000.example.org", "--partial"}, standby, []string{byHand}},
+			end(active, "rota failover 'site:"),
+		}},
+	} {
+		t.Run(c.what, func(t *testing.T) {
+			src, h := siteWithStandby(t, c.verdicts)
+			for _, s := range c.steps {
+				form, before := formWith(t, ask(h, http.MethodGet, standbyPath, nil).Body.String(), s.preview), src.State()
+				if s.match != "" {
+					form.Set("match", s.match)
+					form.Set("why", words)
+				}
+				preview := ask(h, http.MethodPost, standbyPath, form).Body.String()
+				statustest.Mentions(t, textOf(preview), s.previewSays...)
+				form = formWith(t, preview, s.button)
+				if strings.Contains(preview, `name="partial"`) {
+					if w := ask(h, http.MethodPost, standbyPath, form); w.Code != http.StatusConflict {
+						t.Errorf("%s without the checkbox: %d", s.button, w.Code)
+					}
+					form.Set("partial", "1")
+				}
+				token := form.Get("form")
+				form.Set("form", "x")
+				if w := ask(h, http.MethodPost, standbyPath, form); w.Code != http.StatusForbidden || src.State() != before {
+					t.Fatalf("%s without the token of the form: %d; the state has changed: %v", s.button, w.Code, src.State() != before)
+				}
+				form.Set("form", token)
+				w := ask(h, http.MethodPost, standbyPath, form)
+				if got := fmt.Sprint(src.State().Records("s00001.example.org.").Addresses()); w.Code != http.StatusSeeOther || got != "["+s.answer+"]" {
+					t.Fatalf("%s: %d; clients get %s, want %s", s.button, w.Code, got, s.answer)
+				}
+				statustest.Mentions(t, textOf(ask(h, http.MethodGet, standbyPath, nil).Body.String()), s.pageSays...)
+			}
+		})
+	}
+}
+
+func TestRefusedFailover(t *testing.T) {
+	src, h := siteWithStandby(t, nil)
+	token, before := formToken.FindStringSubmatch(ask(h, http.MethodGet, standbyPath, nil).Body.String())[1:], src.State()
+	for _, c := range []struct{ do, match, why, want string }{
+		{"preview-failover", "s00000.example.org", "x", "no standby is up"},
+		{"failover", "s00000.example.org", "x", "no standby is up"},
+		{"failover", "s00001.example.org", " ", "say why"},
+		{"failover", "s00001.example.org", strings.Repeat("x", 201), "reason is too long"},
+		{"failover", "", "x", ""},
+		{"end-failover", strings.Repeat("x", 301), "", "match is too long"},
+	} {
+		w := ask(h, http.MethodPost, standbyPath, url.Values{"form": token, "do": {c.do}, "match": {c.match}, "why": {c.why}})
+		if w.Code/100 != 4 || !strings.Contains(w.Body.String(), c.want) || src.State() != before {
+			t.Errorf("%s of %.20q: %d, want a refusal with %q", c.do, c.match, w.Code, c.want)
+		}
+	}
+}
+
+// Who may only read sees what holds the clients, and the command that ends it.
+func TestFailoverForReaders(t *testing.T) {
+	src, h := siteWithStandby(t, []rota.Status{rota.Down, rota.Up}, func(o *api.Options) { o.Admission = auth.Admission{AnonymousRead: true} })
+	before, page := src.State(), ask(h, http.MethodGet, standbyPath, nil).Body.String()
+	statustest.Mentions(t, textOf(page), "a failback is waiting", "Waits for a failback", "Not in the answer: priority 1 can serve again", "!Preview the")
+	for _, do := range []string{"preview-failover", "failover", "preview-end-failover", "end-failover", "preview-failback", "failback"} {
+		if w := ask(h, http.MethodPost, standbyPath, url.Values{"do": {do}, "match": {"s00001.example.org"}, "why": {"x"}}); w.Code != http.StatusUnauthorized || src.State() != before {
+			t.Errorf("%s without a token: %d", do, w.Code)
+		}
+	}
+}
