@@ -164,7 +164,7 @@ func shareNotes(d *status.ServiceDetail) (out []string) {
 			out = append(out, note)
 		}
 	}
-	add(spills, "Spill: these clients go to another site because the load of their own is above `spill_above`.")
+	add(spills, "Spill: these clients go to another site because of the load at their own site (`spill_above`).")
 	add(types[rota.TypeA] && types[rota.TypeAAAA], "IPv4 and IPv6 have 100 % each.")
 	add(d.Service.Sticky, "Answers are sticky, so at rota's name server a share is a part of the client networks.")
 	add(byOrder, "An answer has several addresses, and the share says how often one comes first. Some resolvers change the order, which makes the shares more equal. `answers: 1` prevents that.")

@@ -72,8 +72,8 @@ func formWith(t *testing.T, page, button string) url.Values {
 	return form
 }
 
-// Each order has a preview that changes nothing, needs the token of the form, and ends only what it names.
-func TestFailoverAndFailbackByForm(t *testing.T) {
+// A failback, a failover and its end: each has a preview that changes nothing, needs the token of the form, and ends only what it names.
+func TestFailbackByButton(t *testing.T) {
 	type step struct {
 		preview, match, button string
 		previewSays            []string

@@ -34,6 +34,7 @@ func TestScreenshots(t *testing.T) {
 	for _, n := range c.nodes {
 		text := strings.ReplaceAll(c.configOf(n, strings.TrimSuffix(n.name, "1")), "lb.test", "example.org")
 		text = strings.Replace(text, `api: {listen: ""}`, fmt.Sprintf("api: {listen: \"%s:8080\", dashboard: {anonymous: read}}", n.machine.addr), 1)
+		text = strings.Replace(text, "IN A 127.0.0.1", "IN A "+c.nodes[0].machine.addr, 1) // a name server that answers
 		for name, endpoints := range services {
 			text += fmt.Sprintf("  %s.example.org: {endpoints: [%s], check: \"http://{}:80/\"}\n", name, strings.Join(endpoints, ", "))
 		}
