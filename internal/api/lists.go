@@ -28,8 +28,7 @@ func page[T any](st *state.State, items []T, next string) *List[T] {
 
 type servicesInput struct {
 	PageInput
-	Brief   bool `query:"brief" doc:"Of similar services that are wholly up, list only the first 20, and count the others in similar. Not with match, label, limit or after."`
-	Grouped bool `query:"grouped" doc:"As brief, but services that have the same problem are similar, too."`
+	Brief bool `query:"brief" doc:"Of similar services that are wholly up, list only the first 20, and count the others in similar. Not with other parameters."`
 }
 
 func (s *Reader) listServices(ctx context.Context, in *servicesInput) (*List[status.ServiceView], error) {
@@ -37,11 +36,11 @@ func (s *Reader) listServices(ctx context.Context, in *servicesInput) (*List[sta
 	if err := auth.CallerOf(ctx).CheckMatch(v.State, in.Match); err != nil {
 		return nil, err
 	}
-	if in.Brief || in.Grouped {
+	if in.Brief {
 		if !in.all() || in.Limit > 0 || in.After != "" {
 			return nil, problem(http.StatusUnprocessableEntity, "brief is about all services: leave out match, label, limit and after")
 		}
-		return list(v.State, v.BriefServices(in.Grouped)), nil
+		return list(v.State, v.BriefServices()), nil
 	}
 	services, keep, err := filterServices(v.State, &in.FilterInput)
 	if err != nil {
@@ -61,6 +60,18 @@ func (s *Reader) listServices(ctx context.Context, in *servicesInput) (*List[sta
 		out = append(out, v.Service(svc))
 	}
 	return list(v.State, out), nil
+}
+
+// Overview is what `rota status` begins with. It is short also if an outage hits very many services.
+type Overview struct {
+	Services List[status.ServiceView] `json:"services" doc:"Of similar services only the first 20; similar counts the others."`
+	Problems List[status.Problem]     `json:"problems"`
+}
+
+func (s *Reader) overview(context.Context, *noInput) (*Overview, error) {
+	v := s.View()
+	services, problems := v.Overview()
+	return &Overview{*list(v.State, services), *list(v.State, problems)}, nil
 }
 
 // listEndpoints returns all endpoints of a service on the same page, so a page may have some more than the limit.

@@ -151,6 +151,7 @@ func (s *Server) routes(a huma.API) {
 	register(s, a, get("propagation", "propagation", auth.AccessKnown, "What every server says of a name now, and until when caches may hold what left; asks them", 404, 503), s.Diagnostics.propagation)
 	register(s, a, get("dnssec", "list-signed-zones", auth.AccessKnown, "Signed zones, their public keys, and the DS records at their parents", 404, 503), s.Diagnostics.signedZones)
 	register(s, a, get("problems", "list-problems", auth.AccessRead, "What is wrong, the worst first"), s.Reader.listProblems)
+	register(s, a, get("overview", "get-overview", auth.AccessRead, "What is wrong, and a short list of all services"), s.Reader.overview)
 	register(s, a, get("maintenance", "list-maintenance", auth.AccessRead, "Planned maintenance, as configured"), s.Reader.Maintenance)
 	register(s, a, get("history", "get-history", auth.AccessRead, "The past states of a service, its endpoints and the votes on them", 404), s.Reader.getHistory)
 	register(s, a, get("replay", "get-replay", auth.AccessKnown, "The history of a time as a test file, with a configuration", 404, 422, 503), s.Diagnostics.replay)

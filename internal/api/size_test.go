@@ -125,7 +125,7 @@ func BenchmarkOrdinary(b *testing.B) {
 		b.Run(c.name, func(b *testing.B) {
 			s := ordinary(b, *benchServices, c.dead, c.zone)
 			for _, requests := range [][]string{
-				{"status", "services?limit=1", "services?grouped=true", "vantages", "publishers?brief=true", "overrides", "freeze", "problems", "maintenance"},
+				{"status", "services?limit=1", "overview", "vantages", "publishers?brief=true", "overrides", "freeze", "maintenance"},
 				{"first pages", "services?limit=100", "endpoints?limit=100", "checks?limit=100"},
 				{"one name", "services/" + name, "endpoints?match=" + name, "explain?name=" + name, "problems?service=" + name},
 				{"metrics", "../../metrics"},

@@ -25,21 +25,37 @@ func (c *Client) Problems(ctx context.Context, service string, services []status
 	return list, nil
 }
 
+// Services returns all services and Problems. With brief, similar services may be left out: see ServiceView.Similar.
+func (c *Client) Services(ctx context.Context, brief bool) (services api.List[status.ServiceView], problems *api.List[status.Problem], err error) {
+	var query url.Values
+	if brief {
+		o, err := Optional[api.Overview](ctx, c, "/api/v1/overview", nil)
+		if err != nil {
+			return services, nil, err
+		}
+		if o != nil {
+			return o.Services, &o.Problems, nil
+		}
+		query = url.Values{"brief": {"true"}} // for a node of an earlier version
+	}
+	if err = c.GetShort(ctx, "/api/v1/services", query, &services); err == nil {
+		problems, err = c.Problems(ctx, "", services.Items)
+	}
+	return services, problems, err
+}
+
 // Status returns one service, or a brief list of all if name is empty, and the problems that may affect them.
 func (c *Client) Status(ctx context.Context, name string) ([]status.ServiceView, []status.Problem, error) {
 	var services api.List[status.ServiceView]
+	var problems *api.List[status.Problem]
+	var one status.ServiceDetail
 	var err error
 	if name == "" {
-		err = c.GetShort(ctx, "/api/v1/services", url.Values{"grouped": {"true"}}, &services)
-	} else { // not the list, which may have 100,000 services
-		var one status.ServiceDetail
-		err = c.Get(ctx, "/api/v1/services/"+url.PathEscape(name), nil, &one)
+		services, problems, err = c.Services(ctx, true)
+	} else if err = c.Get(ctx, "/api/v1/services/"+url.PathEscape(name), nil, &one); err == nil {
 		services.Items = []status.ServiceView{one.Service}
+		problems, err = c.Problems(ctx, name, services.Items)
 	}
-	if err != nil {
-		return nil, nil, err
-	}
-	problems, err := c.Problems(ctx, name, services.Items)
 	if problems == nil {
 		return services.Items, nil, err
 	}

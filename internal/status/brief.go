@@ -11,21 +11,25 @@ import (
 // BriefListed is how many similar services a brief list has.
 const BriefListed = 20
 
-// BriefServices returns the services that are unusual or that a problem names, and the first of each group of similar ones. With grouped, services
-// that have the same problem are similar, too.
-func (v *View) BriefServices(grouped bool) []ServiceView {
+// BriefServices returns the services that are unusual or that a problem names, and the first of each group of similar ones.
+func (v *View) BriefServices() []ServiceView {
+	in := v.situation()
+	return in.describeListed(in.list(in.cohorts(), nil, func(_ *rota.Service, unusual bool) bool { return unusual }))
+}
+
+// Overview returns Problems, and a brief list in which services with the same problem are similar, too.
+func (v *View) Overview() ([]ServiceView, []Problem) {
 	in := v.situation()
 	cohorts := in.cohorts()
-	var found []Finding
-	if grouped {
-		found = in.problems(cohorts)
-	}
-	var out []ServiceView
-	viewOf := in.serviceViews()
-	for _, l := range in.list(cohorts, found, func(_ *rota.Service, unusual bool) bool { return unusual && !grouped }) {
-		x := viewOf(l.Service)
-		x.Similar = len(l.unlisted)
-		out = append(out, x)
+	found := in.problems(cohorts)
+	return in.describeListed(in.list(cohorts, found, func(*rota.Service, bool) bool { return false })), limited(found)
+}
+
+func (in *situation) describeListed(all []listed) []ServiceView {
+	out, viewOf := make([]ServiceView, len(all)), in.serviceViews()
+	for i, l := range all {
+		out[i] = viewOf(l.Service)
+		out[i].Similar = len(l.unlisted)
 	}
 	return out
 }
@@ -54,15 +58,12 @@ func (in *situation) list(cohorts []*cohort, found []Finding, alwaysListed func(
 			problemOf[t.cohort] = i + 1
 		}
 	}
-	size := len(cohorts)
+	var members []member
+	cohortAt := make([]*cohort, in.state.ServiceList().Len())
 	for _, c := range cohorts {
-		size += len(c.others)
-	}
-	cohortWith := make(map[rota.Name]*cohort, size)
-	for _, c := range cohorts {
-		cohortWith[c.Name] = c
-		for _, n := range c.others {
-			cohortWith[n] = c
+		members = c.appendMembers(members[:0], in.state)
+		for _, m := range members {
+			cohortAt[m.position] = c
 		}
 	}
 	var out []listed
@@ -70,7 +71,8 @@ func (in *situation) list(cohorts []*cohort, found []Finding, alwaysListed func(
 	compare := in.view.mayDifferInDNS()
 	for svc := range in.state.ServiceList().All() {
 		var s similarity
-		switch c := cohortWith[svc.Name]; {
+		c := cohortAt[0]
+		switch cohortAt = cohortAt[1:]; {
 		case alwaysListed(svc, c != nil), c != nil && c.pattern.ofState == 0, in.shared().named[svc.Name.Short()]:
 			out = append(out, listed{Service: svc})
 			continue

@@ -5,7 +5,6 @@
 // # Files
 //
 //   - The view of one moment: view.go, types.go, local.go
-//   - What clients get: clients.go, outlets.go, deadanswer.go, explain*.go
 //   - Services: services.go, unusual.go, brief.go, endpoints.go, checks.go, reasons.go, aliases.go, places.go, failback.go
 //   - What clients get: clients.go, balancing.go, outlets.go, deadanswer.go, explain*.go
 //   - The rest of the cluster: vantages.go, zones.go, maintenance.go, removed.go

@@ -35,13 +35,17 @@ func (g *troubleGroup) count(wanted func(*serviceTrouble) bool) (n int) {
 func (g *troubleGroup) size() int { return g.count(func(*serviceTrouble) bool { return true }) }
 
 // names returns those of all services, sorted.
-func (g *troubleGroup) names() []string {
-	all := make([]rota.Name, 0, g.size())
+func (g *troubleGroup) names(st *state.State) []string {
+	all := make([]member, 0, g.size())
 	for i := range g.services {
-		all = append(append(all, g.services[i].Name), g.services[i].others...)
+		all = g.services[i].appendMembers(all, st)
 	}
-	slices.Sort(all)
-	return ShortNames(all)
+	slices.SortFunc(all, func(a, b member) int { return a.position - b.position })
+	out := make([]string, len(all))
+	for i, m := range all {
+		out[i] = m.name.Short()
+	}
+	return out
 }
 
 // cause returns a text that services have in common if one cause explains their trouble, or "" if the trouble is the service's own.
@@ -146,7 +150,7 @@ func downReason(votes []rota.Vote) string {
 
 // groupProblem returns one problem for services that have the same trouble.
 func (in *situation) groupProblem(g *troubleGroup) Finding {
-	p := Problem{Kind: g.kind, Level: g.services[0].level, Since: g.since, Services: g.names()}
+	p := Problem{Kind: g.kind, Level: g.services[0].level, Since: g.since, Services: g.names(in.state)}
 	first := &g.services[0]
 	many := humanize.Count(g.size(), "service")
 	switch {

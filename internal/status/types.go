@@ -50,7 +50,7 @@ type ServiceView struct {
 	Disabled  time.Time         `json:"disabled,omitzero" doc:"While it is disabled: since when."`
 	Changed   time.Time         `json:"changed,omitzero" doc:"When the answer last changed."`
 	Event     uint64            `json:"event,omitempty" doc:"Index of the event that last changed the answer."`
-	Similar   int               `json:"similar,omitempty" doc:"With brief: so many more services are not listed. They are wholly up, with as many endpoints and the same publishers; or with grouped, they have the same problem and the same counts."`
+	Similar   int               `json:"similar,omitempty" doc:"With brief, and in the overview: so many more services are not listed. They are wholly up, with as many endpoints and the same publishers; in the overview they may also have the same problem and the same counts."`
 
 	FailedOverTo   uint16   `json:"failed_over_to,omitempty" doc:"With manual failback: the priority at which it stays until a failback."`
 	AwaitsFailback bool     `json:"awaits_failback,omitempty" doc:"A better priority is up again, and would serve at once after a failback."`

@@ -17,9 +17,21 @@ import (
 // cohort is a service that may have a problem, with those that have the same problem because of the same addresses.
 type cohort struct {
 	*rota.Service
-	others      []rota.Name // sorted, and all after the first one
-	othersSince time.Time   // of the newest verdict on a failing endpoint of the others
-	pattern     pattern     // the zero value: it is like no other service
+	others      []member  // sorted, and all after the first one
+	othersSince time.Time // of the newest verdict on a failing endpoint of the others
+	pattern     pattern   // the zero value: it is like no other service
+}
+
+// member is a service with its position in the ServiceList, by which many are sorted and found faster than by name.
+type member struct {
+	name     rota.Name
+	position int
+}
+
+// appendMembers appends all services of the cohort.
+func (c *cohort) appendMembers(to []member, st *state.State) []member {
+	position, _ := st.ServiceList().Position(c.Name)
+	return append(append(to, member{c.Name, position}), c.others...)
 }
 
 // pattern is equal for services of which the same can be said, except for names and addresses.
@@ -34,8 +46,8 @@ func cohortOf(svc *rota.Service) []*cohort { return []*cohort{{Service: svc}} }
 // split returns a cohort for each service.
 func (c *cohort) split(st *state.State) []*cohort {
 	out := cohortOf(c.Service)
-	for _, n := range c.others {
-		out = append(out, &cohort{Service: st.Service(n)})
+	for _, m := range c.others {
+		out = append(out, &cohort{Service: st.Service(m.name)})
 	}
 	return out
 }
@@ -70,7 +82,7 @@ func (in *situation) cohorts() []*cohort {
 		inDNS = v.appendInDNS(inDNS[:0], u)
 		p := pattern{u.Pattern, in.shared().closestZone(u.Name), string(inDNS)}
 		if c := byKey[key{p, string(u.Failures)}]; c != nil {
-			c.others, c.othersSince = append(c.others, u.Name), laterOf(c.othersSince, u.Since)
+			c.others, c.othersSince = append(c.others, member{u.Name, u.Position}), laterOf(c.othersSince, u.Since)
 			continue
 		}
 		c := &cohort{Service: in.state.Service(u.Name), pattern: p}

@@ -117,10 +117,11 @@ func TestSimilarServicesAreToldAsIfEachWasExamined(t *testing.T) {
 			for _, c := range in.cohorts() {
 				examinedOnce += len(c.others)
 			}
-			if diff := cmp.Diff(limited(in.problems(each)), v.Problems()); diff != "" {
+			brief, problems := v.Overview()
+			if diff := cmp.Diff(limited(in.problems(each)), problems); diff != "" {
 				t.Fatalf("problems: %s", diff)
 			}
-			if got, want := fmt.Sprint(Totals(v.BriefServices(true))), fmt.Sprint(Totals(all)); got != want {
+			if got, want := fmt.Sprint(Totals(brief)), fmt.Sprint(Totals(all)); got != want {
 				t.Fatalf("totals: %s, want %s", got, want)
 			}
 			summary := v.Summary(nil)

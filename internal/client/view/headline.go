@@ -3,7 +3,6 @@ package view
 import (
 	"context"
 	"fmt"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -29,25 +28,12 @@ type Headline struct {
 // its own error, or what it can.
 func ReadHeadline(ctx context.Context, cl *client.Client, name, shown string) Headline {
 	h := Headline{shown: shown}
-	var services api.List[status.ServiceView]
 	var overrides api.List[rota.Override]
-	if name != "" { // not the list, which may have 100,000 services
-		var one status.ServiceDetail
-		if cl.Get(ctx, "/api/v1/services/"+url.PathEscape(name), nil, &one) != nil {
-			return h
-		}
-		services.Items = []status.ServiceView{one.Service}
-	} else if cl.GetShort(ctx, "/api/v1/services", url.Values{"grouped": {"true"}}, &services) != nil {
+	services, problems, err := cl.Status(ctx, name)
+	if err != nil || problems == nil || cl.Get(ctx, "/api/v1/overrides", nil, &overrides) != nil {
 		return h
 	}
-	if cl.Get(ctx, "/api/v1/overrides", nil, &overrides) != nil {
-		return h
-	}
-	problems, err := cl.Problems(ctx, name, services.Items)
-	if err != nil || problems == nil {
-		return h
-	}
-	h.services, h.overrides, h.problems = services.Items, overrides.Items, problems.Items
+	h.services, h.overrides, h.problems = services, overrides.Items, problems
 	if name == "" {
 		return h
 	}

@@ -35,23 +35,23 @@ type Overview struct {
 
 // ReadOverview reads the status of a node and of all services. brief leaves out what Write and Bad do not need.
 func ReadOverview(ctx context.Context, c *client.Client, brief bool) (*Overview, error) {
-	var grouped, short url.Values
+	var short url.Values
 	if brief {
-		grouped, short = url.Values{"grouped": {"true"}}, url.Values{"brief": {"true"}}
+		short = url.Values{"brief": {"true"}}
 	}
 	var o Overview
+	var err error
+	if o.Services, o.Problems, err = c.Services(ctx, brief); err != nil {
+		return nil, err
+	}
 	for _, x := range []struct {
 		path  string
 		query url.Values
 		into  any
-	}{{"services", grouped, &o.Services}, {"vantages", nil, &o.Vantages}, {"publishers", short, &o.Publishers}, {"overrides", nil, &o.Overrides}, {"freeze", nil, &o.Freeze}} {
+	}{{"vantages", nil, &o.Vantages}, {"publishers", short, &o.Publishers}, {"overrides", nil, &o.Overrides}, {"freeze", nil, &o.Freeze}} {
 		if err := c.GetShort(ctx, "/api/v1/"+x.path, x.query, x.into); err != nil {
 			return nil, err
 		}
-	}
-	var err error
-	if o.Problems, err = c.Problems(ctx, "", o.Services.Items); err != nil {
-		return nil, err
 	}
 	if o.Cluster, err = c.Cluster(ctx); err != nil {
 		return nil, err

@@ -14,8 +14,9 @@ import (
 
 // UnusualService is a service on which there may be more to say than that all its endpoints are up.
 type UnusualService struct {
-	Name    rota.Name
-	Publish []string
+	Name     rota.Name
+	Position int // in the ServiceList
+	Publish  []string
 
 	// Services with the same Pattern differ only in names, addresses, labels, weights, times and what their checks ask. 0: it is like no other, and the
 	// fields below are not set.
@@ -31,14 +32,16 @@ func (s *State) UnusualServices() iter.Seq[*UnusualService] {
 	return func(yield func(*UnusualService) bool) {
 		special, find := s.specialServices(), patternFinder{verdicts: s.health.verdicts, known: map[pattern]int{}}
 		var out UnusualService
+		position := -1
 		for p := range s.Catalog().services.All() {
+			position++
 			v, sel := &p.kind.like, s.selections.Value(p.name)
 			outline := find.outlines.Of(sel)
 			isSpecial := special[p.name] || v.Policy.ExpectUp > 0 || s.health.freeze != nil && slices.ContainsFunc(v.Endpoints, hasConditions)
 			if !isSpecial && outline.AllUp && !(p.kind.observes && find.anyDown(p)) {
 				continue
 			}
-			out = UnusualService{Name: p.name, Publish: v.Publish, Failures: out.Failures[:0], Down: out.Down[:0]}
+			out = UnusualService{Name: p.name, Position: position, Publish: v.Publish, Failures: out.Failures[:0], Down: out.Down[:0]}
 			if !isSpecial && outline.ByVerdicts && p.whole == nil && v.Policy.Failback != rota.FailbackManual {
 				out.Pattern = find.pattern(p, sel, &out)
 			}
