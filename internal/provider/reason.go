@@ -160,8 +160,9 @@ func (r *Reason) MayBeAboutNames() bool {
 	return false
 }
 
-// RefusesName reports whether the DNS refuses one name for now, and may take others.
-func (r *Reason) RefusesName() bool { return r.Name != "" && !r.Transient && r.MayBeAboutNames() }
+// RefusesName reports whether the DNS refuses one name for now, and may take others. A transient fault counts, too: the errors of scripts and of
+// libdns modules do not say whether they will last.
+func (r *Reason) RefusesName() bool { return r.Name != "" && r.MayBeAboutNames() }
 
 // NamesRefused is the error of a Write without a transaction that has written all other names.
 type NamesRefused []*Reason

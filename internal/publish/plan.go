@@ -240,13 +240,17 @@ func isReplaced(w selection.Want) bool { return w.Empty == selection.EmptyReplac
 func (d desire) unsupportedType(wants []selection.Want) *provider.Reason {
 	for _, w := range wants {
 		if len(w.Set.Data) > 0 && !d.caps.Takes(w.Set.Type) {
-			return &provider.Reason{
-				Code: provider.CodeUnsupported, Name: w.Service, Text: fmt.Sprintf("this DNS does not take %s records", w.Set.Type),
-				Advice: "remove them from the service, or use another publisher",
-			}
+			return typeNotTaken(w)
 		}
 	}
 	return nil
+}
+
+func typeNotTaken(w selection.Want) *provider.Reason {
+	return &provider.Reason{
+		Code: provider.CodeUnsupported, Name: w.Service, Text: fmt.Sprintf("this DNS does not take %s records", w.Set.Type),
+		Advice: "remove them from the service, or use another publisher",
+	}
 }
 
 // byService yields the wants of each service together.

@@ -138,13 +138,27 @@ func (z *zone) plan(d desire, have provider.Reading) ZonePlan {
 		}
 	}
 	z.status.Drift, z.status.Held = plan.drift(), plan.Held
-	if notes := append(notesOn(plan.strangers), notesOnAliases(have.NoAlias)...); !slices.Equal(notes, z.status.Notes) {
+	if notes := append(notesOn(plan.strangers), notesOnAliases(d.refusedAliases(have))...); !slices.Equal(notes, z.status.Notes) {
 		for _, text := range notes {
 			z.o.Log.Info(text, "publisher", z.o.Name, "zone", z.name.Short())
 		}
 		z.status.Notes = notes
 	}
 	return plan
+}
+
+// refusedAliases returns the names that could not get a CNAME. If the DNS takes none, these are all that may need one.
+func (d desire) refusedAliases(have provider.Reading) map[rota.Name]*provider.Reason {
+	if d.caps.Takes(rota.TypeCNAME) {
+		return have.NoAlias
+	}
+	out := map[rota.Name]*provider.Reason{}
+	for _, w := range d.wants {
+		if w.Set.Type == rota.TypeCNAME {
+			out[w.Service] = typeNotTaken(w)
+		}
+	}
+	return out
 }
 
 // notesOnAliases says which names would not get their fallback or alias in an outage.
@@ -260,7 +274,7 @@ func (d desire) deadFirst(changes []rota.Change) []rota.Change {
 const searchLimit = 40
 
 // write writes the changes in as few transactions as the backend allows. Between two of them it stops with
-// errNewerDesire if other records are wanted now. If the server refuses a transaction, but accepts a change of the
+// errNewerDesire if other records are wanted now. If a transaction fails, but the server accepts a change of the
 // fence alone, the fault is in single names. write finds them by halving the changes, and writes the others. Derived
 // records are written last after a refusal or without transactions, so that they cannot delay addresses.
 func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start time.Time) (whole *provider.Reason, names []*provider.Reason, err error) {
@@ -293,7 +307,9 @@ func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start
 					r := *z.reasonOf(given)
 					r.Name, r.InDoubt = g.subject(own[0].Key()), false
 					names = append(names, &r)
-					z.refuse(g.unitOf(own[0]), own, &r, z.o.MaxBackoff/2)
+					if !r.Transient { // otherwise the next round tries again, which delays no other name
+						z.refuse(g.unitOf(own[0]), own, &r, z.o.MaxBackoff/2)
+					}
 				}
 			}
 			err = nil
@@ -316,7 +332,7 @@ func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start
 			}
 			continue
 		}
-		if r.InDoubt && !r.Disallowed() || !r.MayBeAboutNames() {
+		if !r.MayBeAboutNames() {
 			return r, names, nil
 		}
 		if !searching {
@@ -335,7 +351,9 @@ func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start
 			}
 			r.Name = g.subject(part[0].Key())
 			names = append(names, r)
-			z.refuse(g.unitOf(part[0]), part, r, z.o.MaxBackoff/2)
+			if !r.Transient || budget < searchLimit { // one transient fault does not show that it is about this name
+				z.refuse(g.unitOf(part[0]), part, r, z.o.MaxBackoff/2)
+			}
 			continue
 		}
 		if budget--; budget <= 0 {
@@ -346,7 +364,7 @@ func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start
 	if whole, names, err = z.writeDerived(ctx, d, later, names, start); whole != nil || err != nil {
 		return whole, names, err
 	}
-	if z.inDoubt { // after a refusal without a signature
+	if z.inDoubt { // after a failure in doubt, such as a refusal without a signature
 		whole, err = z.moveFence(ctx)
 	}
 	return whole, names, err

@@ -749,3 +749,25 @@ func FuzzTXT(f *testing.F) {
 		}
 	})
 }
+
+// If a CNAME cannot be added because of a transient fault, the next name keeps its addresses all the time.
+func TestStepwiseStopsAfterAnEmptiedName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		first := provider.Fence{}.Take("test", 1)
+		b := provider.Batch{Zone: memoryZone, Fence: rota.Change{Old: first.RRset(memoryZone), New: first.Next().RRset(memoryZone)}}
+		held := on(b.Fence.Old)
+		for _, name := range []rota.Name{"a.example.test.", "b.example.test."} {
+			four, alias := rota.Key{Name: name, Type: rota.TypeA}, rota.Key{Name: name, Type: rota.TypeCNAME}
+			held = append(held, on(at(four, "192.0.2.1"))...)
+			b.Changes = append(b.Changes, rota.Change{Old: at(four, "192.0.2.1"), New: at(four)}, rota.Change{Old: at(alias), New: at(alias, "sorry.example.test.")})
+		}
+		s, tries := newMemoryDriver(held...), 0
+		d := cnameDriver{s, func(context.Context, func()) error {
+			tries++
+			return &provider.Reason{Code: provider.CodeServfail, Transient: true}
+		}}
+		if err := Stepwise(t.Context(), d, 0, b, slices.Clone(s.entries)); err == nil || tries != 1 {
+			t.Errorf("%d names lost their addresses: %v", tries, err)
+		}
+	})
+}

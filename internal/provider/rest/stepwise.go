@@ -2,6 +2,7 @@ package rest
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -302,7 +303,13 @@ func (s *steps) replaceCNAME(fence rota.Change, changes []rota.Change) error {
 	now := *s
 	var cancel context.CancelFunc
 	now.ctx, cancel = context.WithTimeout(context.WithoutCancel(s.ctx), ReplaceCNAMEWithin)
-	err := DoEach(others, now.drop, now.add)
+	err := DoEach(others, now.drop)
+	if err == nil {
+		err = DoEach(others, now.add)
+		if r, ok := errors.AsType[*provider.Reason](err); ok && r.Transient && r.RefusesName() {
+			r.Name = "" // ends the write: if no record can be added now, the next name would be left empty, too
+		}
+	}
 	cancel()
 	if err != nil {
 		now.ctx, cancel = context.WithTimeout(context.WithoutCancel(s.ctx), ReplaceCNAMEWithin)
