@@ -158,11 +158,16 @@ func (x *driver) List(ctx context.Context, zone rota.Name, _ []rota.Name) ([]res
 		for _, target := range e.Targets {
 			r := rest.NewRecord(k.Name, e.Type, uint32(min(max(e.TTL, 0), 1<<31-1)), target)
 			r.ID = string(raw)
-			r.AnyTTL = e.TTL == 0 || ok && r.TTL == forced
+			r.AnyTTL = ok && r.TTL == forced
 			if locked != "" {
 				r.Locked = locked
 			}
 			out = append(out, r)
+		}
+	}
+	if !slices.ContainsFunc(out, func(r rest.Record) bool { return rest.ShowsStoredTTL(zone, r) }) {
+		for i := range out {
+			out[i].AnyTTL = out[i].AnyTTL || out[i].TTL == 0
 		}
 	}
 	return out, nil
@@ -326,7 +331,7 @@ func (x *driver) adjust(ctx context.Context, wanted []externalDNSEndpoint) ([]js
 		}
 		out[i] = raw
 		x.mu.Lock()
-		if e.TTL != wanted[i].TTL && e.TTL > 0 && e.TTL < 1<<31 {
+		if e.TTL != wanted[i].TTL && e.TTL >= 0 && e.TTL < 1<<31 {
 			x.forced[k] = uint32(e.TTL)
 		} else {
 			delete(x.forced, k)

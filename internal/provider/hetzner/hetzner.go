@@ -205,6 +205,16 @@ func (h *driver) List(ctx context.Context, zone rota.Name, _ []rota.Name) (out [
 	return out, err
 }
 
+func (h *driver) DefaultTTL(ctx context.Context, zone rota.Name) (uint32, error) {
+	var out struct {
+		Zone struct {
+			TTL uint32 `json:"ttl"`
+		} `json:"zone"`
+	}
+	err := h.rest.Get(ctx, "/zones/"+url.PathEscape(zone.Short()), nil, &out)
+	return out.Zone.TTL, err
+}
+
 func (h *driver) CheckLimit(ctx context.Context, zone rota.Name, n int) error {
 	return h.rest.CheckLimit(ctx, http.MethodPost, hetznerPath(zone), n)
 }

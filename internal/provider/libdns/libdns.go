@@ -291,9 +291,12 @@ func (l *driver) all(ctx context.Context, zone rota.Name) ([]libDNSRecord, error
 			}
 		}
 		e := rest.NewRecord(name, rr.Type, ttl, text)
-		e.AnyTTL = ttl == 0 || l.keepsTTLs.Load() != nil // 0: it says none
 		r.Record = e
 		out = append(out, r)
+	}
+	stores := slices.ContainsFunc(out, func(r libDNSRecord) bool { return rest.ShowsStoredTTL(zone, r.Record) })
+	for i := range out {
+		out[i].AnyTTL = out[i].TTL == 0 && !stores || l.keepsTTLs.Load() != nil
 	}
 	return out, nil
 }

@@ -219,6 +219,15 @@ func (d *driver) List(ctx context.Context, zone rota.Name, _ []rota.Name) (out [
 	return out, err
 }
 
+// DefaultTTL reads the TTL of the SOA, which the control panel shows as the default.
+func (d *driver) DefaultTTL(ctx context.Context, zone rota.Name) (uint32, error) {
+	var soa struct {
+		TTL uint32 `json:"ttl"`
+	}
+	err := d.rest.Get(ctx, ovhPath(zone)+"/soa", nil, &soa)
+	return soa.TTL, err
+}
+
 // Commit refreshes the zone also after an error, because other names may be written. Then another refresh is owed, because the failed request may still
 // be applied.
 func (d *driver) Commit(ctx context.Context, b provider.Batch, held []rest.Record) error {

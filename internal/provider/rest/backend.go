@@ -42,6 +42,8 @@ type Backend struct {
 	until      time.Time        // how long refused is returned without asking again
 	written    map[rota.Name]map[rota.Key]written
 	emptyLists map[rota.Name]emptyLists
+
+	defaultTTLs sync.Map // of defaultTTL, by zone
 }
 
 // Times for lists.
@@ -146,6 +148,7 @@ func (l *Backend) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (pr
 	}
 	have := reading(zone, keys, entries)
 	have.NoAlias = RefusedAliases(zone, keys, entries)
+	l.fillDefaultTTLs(ctx, zone, have.Sets)
 	if d, ok := l.Driver.(RoutingDriver); ok {
 		d.AddVariants(have.Sets, entries)
 	}
