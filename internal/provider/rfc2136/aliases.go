@@ -31,7 +31,7 @@ func (b *Backend) refusedAliases(ctx context.Context, zone rota.Name, keys []rot
 		first := rand.IntN(len(names))
 		for i := 0; i < min(len(names), aliasesPerRead) && ctx.Err() == nil; i++ {
 			name := names[(first+i)%len(names)]
-			if err := b.checkNewCNAME(ctx, zone, name, typesBesideCNAME[:1], isOurs); err == nil {
+			if err := b.checkNewCNAME(ctx, zone, name, isOurs); err == nil {
 				b.noAlias.Delete(name)
 			} else if r := provider.ReasonOf(err); r.Code == provider.CodeOther {
 				b.noAlias.Store(name, r)

@@ -1,8 +1,10 @@
 package rfc2136
 
 import (
+	"cmp"
 	"context"
 	"slices"
+	"sync"
 
 	"github.com/miekg/dns"
 
@@ -134,7 +136,7 @@ func (b *Backend) CheckNewCNAMEs(ctx context.Context, zone rota.Name, changes []
 	}
 	for _, c := range changes {
 		if c.Key().Type == rota.TypeCNAME && len(c.New.Data) > 0 && len(c.Old.Data) == 0 {
-			if err := b.checkNewCNAME(ctx, zone, c.Key().Name, typesBesideCNAME, goes); err != nil {
+			if err := b.checkNewCNAME(ctx, zone, c.Key().Name, goes); err != nil {
 				return err
 			}
 		}
@@ -142,36 +144,44 @@ func (b *Backend) CheckNewCNAMEs(ctx context.Context, zone rota.Name, changes []
 	return nil
 }
 
-// typesBesideCNAME finds the other records of a name. BIND, Knot and PowerDNS return all of them for ANY over TCP.
-// Other servers return only some (RFC 8482), so the usual types are asked for one by one.
+// typesBesideCNAME finds the other records of a name. BIND and PowerDNS return all of them for ANY over TCP.
+// Knot and others return only some (RFC 8482), so the usual types are asked for, too.
 var typesBesideCNAME = []rota.Type{
 	rota.Type(dns.TypeANY), rota.TypeTXT, rota.TypeMX, rota.TypeSRV, rota.TypePTR, rota.TypeA, rota.TypeAAAA, rota.TypeHTTPS, rota.Type(dns.TypeCAA),
 }
 
-// checkNewCNAME returns an error if a name has records of these types that stay.
-func (b *Backend) checkNewCNAME(ctx context.Context, zone, name rota.Name, types []rota.Type, goes func(rota.Key) bool) error {
+// checkNewCNAME returns an error if a name has records that stay. It sends its queries at the same time, because a failover may be waiting.
+func (b *Backend) checkNewCNAME(ctx context.Context, zone, name rota.Name, goes func(rota.Key) bool) error {
 	if name == zone {
 		return provider.CNAMEBeside(zone, name, rota.TypeSOA)
 	}
-	for _, t := range types {
-		q := query(name, t)
-		answer, _, err := b.askTCP(ctx, q, t == rota.Type(dns.TypeANY))
-		if err != nil {
-			return err
+	errs := make([]error, len(typesBesideCNAME))
+	var wg sync.WaitGroup
+	for i, t := range typesBesideCNAME {
+		wg.Go(func() { errs[i] = b.checkTypeBesideCNAME(ctx, zone, name, t, goes) })
+	}
+	wg.Wait()
+	return cmp.Or(errs...)
+}
+
+// checkTypeBesideCNAME is checkNewCNAME with one query.
+func (b *Backend) checkTypeBesideCNAME(ctx context.Context, zone, name rota.Name, t rota.Type, goes func(rota.Key) bool) error {
+	answer, _, err := b.askTCP(ctx, query(name, t), t == rota.Type(dns.TypeANY))
+	if err != nil {
+		return err
+	}
+	for _, rr := range answer.Answer {
+		owner, err := rota.ParseName(rr.Header().Name)
+		if err != nil || owner != name {
+			continue
 		}
-		for _, rr := range answer.Answer {
-			owner, err := rota.ParseName(rr.Header().Name)
-			if err != nil || owner != name {
-				continue
-			}
-			at := rota.Type(rr.Header().Rrtype)
-			switch uint16(at) {
-			case dns.TypeRRSIG, dns.TypeNSEC, dns.TypeCNAME, dns.TypeHINFO:
-				continue // allowed beside a CNAME, or the answer to ANY by RFC 8482
-			}
-			if !goes(rota.Key{Name: name, Type: at}) {
-				return provider.CNAMEBeside(zone, name, at)
-			}
+		at := rota.Type(rr.Header().Rrtype)
+		switch uint16(at) {
+		case dns.TypeRRSIG, dns.TypeNSEC, dns.TypeCNAME, dns.TypeHINFO:
+			continue // allowed beside a CNAME, or the answer to ANY by RFC 8482
+		}
+		if !goes(rota.Key{Name: name, Type: at}) {
+			return provider.CNAMEBeside(zone, name, at)
 		}
 	}
 	return nil
