@@ -454,6 +454,7 @@ func TestAutoDNSPages(t *testing.T) {
 
 func TestRequestsOfAnAccount(t *testing.T) {
 	providertest.RequestLimits(t, providertest.Account{
+		WriteTime: time.Second, Failover: 5 * time.Second, // the time is assumed; a few requests have all names
 		Kind: Kind, PerChange: 4,
 		Start: func(t testing.TB) (providertest.API, func(http.RoundTripper) (provider.Backend, error)) {
 			f := newFakeAutoDNS(t, providertest.Foreign...)
@@ -463,6 +464,10 @@ func TestRequestsOfAnAccount(t *testing.T) {
 		},
 		Limits: providertest.PerAccount(providertest.Limit{Most: 3, Per: time.Second}),
 	})
+}
+
+func (f *fakeAutoDNS) AddWithoutTTL(name, address string) {
+	f.Edit("", []string{name + " 86400 IN A " + address}, nil) // the TTL of the zone, which lists leave out
 }
 
 func TestAcceptance(t *testing.T) {

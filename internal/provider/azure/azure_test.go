@@ -303,8 +303,9 @@ func TestAzureSecretNeedsEncryption(t *testing.T) {
 
 func TestRequestsOfAnAccount(t *testing.T) {
 	providertest.RequestLimits(t, providertest.Account{
-		WriteTime: 1400 * time.Millisecond, Failover: 78 * time.Second, // 1.3 times a minute
-		Kind: Kind, PerChange: 5,
+		WriteTime: 1400 * time.Millisecond, // as in the recordings of dns-lexicon
+		Failover:  78 * time.Second,        // 1.3 times a minute
+		Kind:      Kind, PerChange: 5,
 		Start: func(t testing.TB) (providertest.API, func(http.RoundTripper) (provider.Backend, error)) {
 			f := newFakeAzure(t, providertest.Foreign...)
 			return f, func(c http.RoundTripper) (provider.Backend, error) { return New(f.options(c)) }
@@ -319,5 +320,5 @@ func TestRequestsOfAnAccount(t *testing.T) {
 }
 
 func TestAcceptance(t *testing.T) {
-	providertest.Acceptance(t, providertest.Target{Kind: Kind, Start: providertest.OnAPI(providertest.WithForeign(newFakeAzure))})
+	providertest.Acceptance(t, providertest.Target{Kind: Kind, Start: providertest.OnAPI(providertest.WithForeign(newFakeAzure)), Without: providertest.EachHasTTL()})
 }

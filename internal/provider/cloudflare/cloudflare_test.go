@@ -89,7 +89,10 @@ func (f *fakeCloudflare) Secret() string { return "hush-this-is-the-cf-token" }
 
 // line is a record as a name server says it.
 func (r cfRecord) line() string {
-	content := r.Content
+	content, ttl := r.Content, r.TTL
+	if ttl == 1 {
+		ttl = 300 // "Auto"
+	}
 	switch r.Type {
 	case "CNAME", "NS", "PTR":
 		content += "."
@@ -98,7 +101,22 @@ func (r cfRecord) line() string {
 	case "SRV":
 		content = fmt.Sprintf("%v %s.", r.Data["priority"], strings.TrimSuffix(content, "."))
 	}
-	return fmt.Sprintf("%s. %d IN %s %s", r.Name, r.TTL, r.Type, content)
+	return fmt.Sprintf("%s. %d IN %s %s", r.Name, ttl, r.Type, content)
+}
+
+func (f *fakeCloudflare) AddWithoutTTL(name, address string) {
+	f.Edit("", []string{name + " 1 IN A " + address}, nil)
+}
+
+func (f *fakeCloudflare) IDsOf(text string) (out []string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for id, r := range f.stored {
+		if strings.Contains(r.Name, text) {
+			out = append(out, id)
+		}
+	}
+	return out
 }
 
 func (f *fakeCloudflare) Records(string) []string {
@@ -546,7 +564,9 @@ func TestCloudflareDoesNotProxySRVTargets(t *testing.T) {
 
 func TestRequestsOfAnAccount(t *testing.T) {
 	providertest.RequestLimits(t, providertest.Account{
-		Kind: Kind, PerChange: 4,
+		WriteTime: 530 * time.Millisecond, // between two creations of single records in the recordings of dns-lexicon; they have no batch
+		Failover:  5 * time.Second,        // a few requests have all names
+		Kind:      Kind, PerChange: 4,
 		Start: func(t testing.TB) (providertest.API, func(http.RoundTripper) (provider.Backend, error)) {
 			f := newFakeCloudflare(t).(*fakeCloudflare)
 			f.whole = true

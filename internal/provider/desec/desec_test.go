@@ -260,6 +260,7 @@ func TestConformance(t *testing.T) { providertest.Conformance(t, true, newFakeDe
 
 func TestRequestsOfAnAccount(t *testing.T) {
 	providertest.RequestLimits(t, providertest.Account{
+		WriteTime: time.Second, Failover: 5 * time.Second, // the time is assumed; a few requests have all names
 		Kind: Kind, Idle: 24 * time.Hour, PerChange: 4,
 		Start: func(t testing.TB) (providertest.API, func(http.RoundTripper) (provider.Backend, error)) {
 			f := newFakeDeSEC(t).(*fakeDeSEC)
@@ -282,7 +283,7 @@ func TestRequestsOfAnAccount(t *testing.T) {
 }
 
 func TestAcceptance(t *testing.T) {
-	providertest.Acceptance(t, providertest.Target{Kind: Kind, Start: providertest.OnAPI(newUnpacedDeSEC)})
+	providertest.Acceptance(t, providertest.Target{Kind: Kind, Start: providertest.OnAPI(newUnpacedDeSEC), Without: providertest.EachHasTTL()})
 }
 
 // Routine requests leave a part of each limit, and too many writes to one domain do not stop the others.

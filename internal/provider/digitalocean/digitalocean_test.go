@@ -282,8 +282,9 @@ func TestConformance(t *testing.T) {
 
 func TestRequestsOfAnAccount(t *testing.T) {
 	providertest.RequestLimits(t, providertest.Account{
-		WriteTime: 300 * time.Millisecond, Failover: 78 * time.Second, // 1.3 times a minute
-		Kind: Kind, PerChange: 7,
+		WriteTime: 300 * time.Millisecond, // the server needs 0.14 s to 0.19 s in the recordings of dns-lexicon; the rest, for the network, is assumed
+		Failover:  78 * time.Second,       // 1.3 times a minute
+		Kind:      Kind, PerChange: 7,
 		Start: func(t testing.TB) (providertest.API, func(http.RoundTripper) (provider.Backend, error)) {
 			f := newFakeDigitalOcean(t, providertest.Foreign...)
 			return f, func(c http.RoundTripper) (provider.Backend, error) {
@@ -295,7 +296,7 @@ func TestRequestsOfAnAccount(t *testing.T) {
 }
 
 func TestAcceptance(t *testing.T) {
-	providertest.Acceptance(t, providertest.Target{Kind: Kind, Start: providertest.OnAPI(providertest.WithForeign(newFakeDigitalOcean))})
+	providertest.Acceptance(t, providertest.Target{Kind: Kind, Start: providertest.OnAPI(providertest.WithForeign(newFakeDigitalOcean)), Without: providertest.EachHasTTL()})
 }
 
 // delayingTransport sends requests, but delays the first one that removes take until it is released.

@@ -80,7 +80,8 @@ func New(o Options) (provider.Backend, error) {
 	return rest.NewBackend(&driver{rest: r, ids: map[rota.Name]int64{}}, rest.DefaultSettle), nil
 }
 
-func (*driver) NamesAtOnce() int { return rest.UsualNamesAtOnce }
+// NamesAtOnce uses up the limit of requests, although a write takes about two seconds.
+func (*driver) NamesAtOnce() int { return 13 }
 
 func (d *driver) Capabilities() provider.Capabilities {
 	return provider.Capabilities{

@@ -397,8 +397,9 @@ func TestConformance(t *testing.T) {
 
 func TestRequestsOfAnAccount(t *testing.T) {
 	providertest.RequestLimits(t, providertest.Account{
-		WriteTime: 300 * time.Millisecond, Failover: 104 * time.Second, // 1.3 times 400 requests
-		Kind: Kind, PerChange: 7,
+		WriteTime: 2 * time.Second,   // 1.8 s and 2.4 s between two creations in the recordings of dns-lexicon
+		Failover:  150 * time.Second, // 80 s for 400 requests, and in each of eight batches four writes that wait for each other
+		Kind:      Kind, PerChange: 7,
 		Start: func(t testing.TB) (providertest.API, func(http.RoundTripper) (provider.Backend, error)) {
 			f := newFakeDynu(t, providertest.Foreign...)
 			return f, func(c http.RoundTripper) (provider.Backend, error) {
@@ -410,7 +411,7 @@ func TestRequestsOfAnAccount(t *testing.T) {
 }
 
 func TestAcceptance(t *testing.T) {
-	providertest.Acceptance(t, providertest.Target{Kind: Kind, Start: providertest.OnAPI(providertest.WithForeign(newFakeDynu))})
+	providertest.Acceptance(t, providertest.Target{Kind: Kind, Start: providertest.OnAPI(providertest.WithForeign(newFakeDynu)), Without: providertest.EachHasTTL()})
 }
 
 // ignoresAddresses reports success for new addresses, and does not add them.

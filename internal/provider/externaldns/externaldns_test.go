@@ -210,12 +210,17 @@ func (f *fakeWebhook) apply(w http.ResponseWriter, body []byte) {
 func (f *fakeWebhook) applyToRecords(create, old, next, deleted []webhookEndpoint, is func(webhookEndpoint) func(providertest.Record) bool) {
 	remove := func(endpoints []webhookEndpoint, byValue bool) {
 		for _, e := range endpoints {
-			f.Rows = slices.DeleteFunc(f.Rows, func(r providertest.Record) bool { return is(e)(r) && (!byValue || slices.Contains(e.Targets, r.Data)) })
+			f.Rows = slices.DeleteFunc(f.Rows, func(r providertest.Record) bool {
+				return is(e)(r) && (!byValue || r.Type == "CNAME" || slices.Contains(e.Targets, r.Data))
+			})
 		}
 	}
 	remove(old, f.eachRecord == byValueOfUpdateOld)
 	for _, e := range slices.Concat(create, next) {
 		for _, target := range e.Targets {
+			if e.RecordType == "CNAME" {
+				target += "."
+			}
 			f.Put(providertest.Record{Name: e.DNSName + ".", TTL: e.RecordTTL, Type: e.RecordType, Data: target})
 		}
 	}
@@ -360,12 +365,14 @@ func TestConformance(t *testing.T) {
 	providertest.Conformance(t, true, func(t testing.TB) providertest.API { return newFakeWebhook(t, providertest.Foreign...) })
 }
 
+var notInTheProtocol = map[string]string{providertest.DefaultTTL: "the protocol has no request for the default TTL of a provider"}
+
 // Case 5: providers of external-dns that list an endpoint for each record pass all cases, however they delete.
 func TestAcceptanceOfEachRecord(t *testing.T) {
 	t.Parallel()
 	for _, deletes := range []webhookDeletion{byNameAndType, byValueAfterUpdates, byValueOfUpdateOld} {
 		t.Run(string(deletes), func(t *testing.T) {
-			providertest.Acceptance(t, providertest.Target{Kind: Kind, Start: providertest.OnAPI(func(t testing.TB) providertest.API {
+			providertest.Acceptance(t, providertest.Target{Kind: Kind, Without: notInTheProtocol, Start: providertest.OnAPI(func(t testing.TB) providertest.API {
 				f := newFakeWebhook(t, providertest.Foreign...)
 				f.eachRecord = deletes
 				return f
@@ -405,6 +412,10 @@ func TestAcceptanceOfTenZones(t *testing.T) {
 	})
 }
 
+func (f *fakeWebhook) AddWithoutTTL(name, address string) {
+	f.Edit("", []string{name + " 0 IN A " + address}, nil)
+}
+
 func TestAcceptance(t *testing.T) {
-	providertest.Acceptance(t, providertest.Target{Kind: Kind, Start: providertest.OnAPI(providertest.WithForeign(newFakeWebhook))})
+	providertest.Acceptance(t, providertest.Target{Kind: Kind, Without: notInTheProtocol, Start: providertest.OnAPI(providertest.WithForeign(newFakeWebhook))})
 }

@@ -246,6 +246,7 @@ func TestGoogleUnusableCredentials(t *testing.T) {
 
 func TestRequestsOfAnAccount(t *testing.T) {
 	providertest.RequestLimits(t, providertest.Account{
+		WriteTime: time.Second, Failover: 5 * time.Second, // the time is assumed; a few requests have all names
 		Kind: Kind, PerChange: 4,
 		Start: func(t testing.TB) (providertest.API, func(http.RoundTripper) (provider.Backend, error)) {
 			f := newFakeGoogle(t, providertest.Foreign...)
@@ -256,5 +257,5 @@ func TestRequestsOfAnAccount(t *testing.T) {
 }
 
 func TestAcceptance(t *testing.T) {
-	providertest.Acceptance(t, providertest.Target{Kind: Kind, Start: providertest.OnAPI(providertest.WithForeign(newFakeGoogle))})
+	providertest.Acceptance(t, providertest.Target{Kind: Kind, Start: providertest.OnAPI(providertest.WithForeign(newFakeGoogle)), Without: providertest.EachHasTTL()})
 }

@@ -70,6 +70,8 @@ func (f *fakeHetzner) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch parts := strings.Split(rest, "/"); {
 	case r.URL.Path == "/v1/zones":
 		f.list(w, r, "zones", 50, []map[string]any{{"name": "example.test"}})
+	case r.URL.Path == "/v1/zones/example.test":
+		fmt.Fprintf(w, `{"zone": {"name": "example.test", "ttl": %d}}`, providertest.ZoneTTL)
 	case r.URL.Path == "/v1/actions":
 		fmt.Fprintf(w, `{"actions": [{"id": %s, "status": %q, "error": {"message": "Action failed"}}]}`, r.FormValue("id"), cmp.Or(f.status.Load(), "success"))
 	case known && rest == "":
@@ -244,14 +246,19 @@ func TestHetznerActionFailsLater(t *testing.T) {
 
 func TestRequestsOfAnAccount(t *testing.T) {
 	providertest.RequestLimits(t, providertest.Account{
-		WriteTime: 150 * time.Millisecond, Failover: 30 * time.Second, // the limit allows all at once
-		Kind: Kind, PerChange: 7,
+		WriteTime: 150 * time.Millisecond, // a write and a list take 0.18 s in the recordings of dns-lexicon
+		Failover:  30 * time.Second,       // the limit allows all at once
+		Kind:      Kind, PerChange: 7,
 		Start: func(t testing.TB) (providertest.API, func(http.RoundTripper) (provider.Backend, error)) {
 			f := newFakeHetzner(t, providertest.Foreign...)
 			return f, f.connect
 		},
 		Limits: providertest.PerAccount(providertest.Limit{Most: 3600, Per: time.Hour}),
 	})
+}
+
+func (f *fakeHetzner) AddWithoutTTL(name, address string) {
+	f.Edit("", []string{name + " 0 IN A " + address}, nil)
 }
 
 func TestAcceptance(t *testing.T) {

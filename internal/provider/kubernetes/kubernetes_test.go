@@ -34,6 +34,7 @@ type fakeCluster struct {
 	version  int
 	services map[rota.Name]provider.KubernetesStatus
 	fence    string
+	denied   string // text in the names of the Services that an admission policy protects
 }
 
 const clusterToken = "the token of a service account"
@@ -72,6 +73,12 @@ func (f *fakeCluster) remove(name rota.Name) {
 	delete(f.services, name)
 }
 
+func (f *fakeCluster) denies(name rota.Name) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.denied != "" && strings.Contains(string(name), f.denied)
+}
+
 // clusterFence is a request for a new fence.
 type clusterFence struct{ Old, Next string }
 
@@ -94,7 +101,7 @@ func (f *fakeCluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			refuse(http.StatusConflict)
 		case slices.Contains(next.Addresses, "192.0.2.99"):
 			refuse(http.StatusUnprocessableEntity)
-		case slices.Contains(next.Addresses, "192.0.2.98"):
+		case slices.Contains(next.Addresses, "192.0.2.98"), f.denies(name):
 			refuse(http.StatusForbidden)
 		default:
 			if now.Writer != next.Writer || !slices.Equal(now.Addresses, next.Addresses) {
@@ -240,8 +247,8 @@ func (c *fakeClusterClient) do(ctx context.Context, method, path string, in any)
 	return err
 }
 
-// A status has no TTLs, no CNAMEs, no names below others, and no name for the zone itself. The fake has only three Services.
-var notInAStatus = []string{"lifecycle", "names in the way", "a protected name", "a refused record of ownership", "dead addresses first"}
+// A status has no TTLs, no CNAMEs, no names below others, and no name for the zone itself.
+var notInAStatus = []string{"lifecycle", "names in the way"}
 
 func TestConformance(t *testing.T) {
 	t.Parallel()
@@ -435,12 +442,20 @@ func FuzzServiceFence(f *testing.F) {
 
 func TestAcceptance(t *testing.T) {
 	start := func(t *testing.T) *providertest.DNS {
-		d := providertest.OnAPI(func(testing.TB) providertest.API { return newFakeCluster() })(t)
+		f := newFakeCluster()
+		d := providertest.OnAPI(func(testing.TB) providertest.API { return f })(t)
+		d.Refuse = func(text string, _ []string) {
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			f.denied = text
+		}
 		d.AddUnknown = nil // a status has only addresses
 		return d
 	}
 	providertest.Acceptance(t, providertest.Target{Kind: Kind, Start: start, Without: map[string]string{
 		"4 a lower TTL": "a status has no TTL", "4 a raised TTL": "a status has no TTL",
 		"7 the zone stays as it is": "the fence is no record, and the API server answers a write with the stored object",
+		providertest.ReportedTTL:    "a status has no TTL", providertest.DefaultTTL: "a status has no TTL", providertest.ReplacedTTL: "a status has no TTL",
+		providertest.RefusedOwner: "a status has no TXT records", providertest.FallbackAtApex: "no Service has the name of its source",
 	}})
 }

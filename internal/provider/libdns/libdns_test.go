@@ -1,6 +1,7 @@
 package libdns
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,13 +34,14 @@ func at(k rota.Key, data ...string) rota.RRset {
 type memDNS struct {
 	*providertest.Zone
 
-	state   providertest.Fault // like the fields below, guarded by the lock of the zone
-	left    int
-	holding *providertest.HeldRequest
-	taken   []func() error
-	calls   int
-	mutated int
-	after   func() // called after a call that may have changed records; may be nil
+	state     providertest.Fault // like the fields below, guarded by the lock of the zone
+	left      int
+	holding   *providertest.HeldRequest
+	taken     []func() error
+	calls     int
+	mutated   int
+	protected []string // texts in the names that it refuses
+	after     func()   // called after a call that may have changed records; may be nil
 }
 
 const libDNSSecret = "libdns-s3cret"
@@ -61,6 +63,20 @@ func (m *memDNS) Records(string) []string { return m.Zone.Records() }
 func (m *memDNS) Edit(_ string, add, remove []string) { m.Zone.Edit(add, remove) }
 
 func (m *memDNS) Watch(look func()) { m.after = look }
+
+func (m *memDNS) Protect(texts ...string) {
+	m.Mu.Lock()
+	defer m.Mu.Unlock()
+	m.protected = texts
+}
+
+// refusal returns the error for a protected record. As with real modules, it is only a text.
+func (m *memDNS) refusal(r providertest.Record) error {
+	if slices.ContainsFunc(m.protected, func(text string) bool { return strings.Contains(r.Name, text) }) {
+		return errors.New("HTTP 403: this record is protected")
+	}
+	return nil
+}
 
 func (m *memDNS) Secret() string { return libDNSSecret }
 
@@ -237,7 +253,7 @@ func (m *memDNS) add(r providertest.Record) error {
 	if slices.ContainsFunc(m.Rows, func(o providertest.Record) bool { return o.Name == r.Name && o.Type == r.Type && o.Data == r.Data }) {
 		return fmt.Errorf("already there: %s", r.Line())
 	}
-	if err := m.Conflict(r); err != nil {
+	if err := cmp.Or(m.refusal(r), m.Conflict(r)); err != nil {
 		return err
 	}
 	m.Put(r)
@@ -265,6 +281,9 @@ func (m *memDNS) DeleteRecords(ctx context.Context, _ string, recs []libdns.Reco
 		gone = nil
 		for _, rec := range recs {
 			want := m.row(rec)
+			if err := m.refusal(want); err != nil {
+				return err
+			}
 			m.Rows = slices.DeleteFunc(m.Rows, func(o providertest.Record) bool {
 				same := o.Name == want.Name && (want.Type == "" || o.Type == want.Type) && (want.TTL == 0 || o.TTL == want.TTL) &&
 					(rec.RR().Data == "" || o.Data == want.Data)
@@ -409,6 +428,12 @@ func TestConformance(t *testing.T) {
 	providertest.Conformance(t, true, func(t testing.TB) providertest.API { return newMemDNS(t, providertest.Foreign...) })
 }
 
+func (m *memDNS) AddWithoutTTL(name, address string) {
+	m.Edit("", []string{name + " 0 IN A " + address}, nil)
+}
+
 func TestAcceptance(t *testing.T) {
-	providertest.Acceptance(t, providertest.Target{Kind: Kind, Start: providertest.OnAPI(providertest.WithForeign(newMemDNS))})
+	providertest.Acceptance(t, providertest.Target{Kind: Kind, Start: providertest.OnAPI(providertest.WithForeign(newMemDNS)), Without: map[string]string{
+		providertest.DefaultTTL: "libdns has no call for the default TTL of a provider",
+	}})
 }

@@ -166,9 +166,14 @@ func TestMockZones(t *testing.T) {
 
 func TestAcceptance(t *testing.T) {
 	t.Parallel()
+	const allowsAll = "it is rota's own memory, which has no rights or policies"
+	without := map[string]string{
+		providertest.RefusedName: allowsAll, providertest.RefusedOwner: allowsAll, providertest.RefusedDeletion: allowsAll,
+		providertest.DefaultTTL: "it has no default TTL", providertest.ReplacedTTL: "it has no default TTL",
+	}
 	for name, target := range map[string]providertest.Target{
-		"mock":     {Kind: Kind, Start: providertest.OnStore(providertest.WritesInOneStep(mockStoreWithoutState))},
-		"mockjson": {Kind: JSONKind, Start: providertest.OnStore(providertest.WritesInOneStep(mockStore))},
+		"mock":     {Kind: Kind, Start: providertest.OnStore(providertest.WritesInOneStep(mockStoreWithoutState)), Without: without},
+		"mockjson": {Kind: JSONKind, Start: providertest.OnStore(providertest.WritesInOneStep(mockStore)), Without: without},
 	} {
 		t.Run(name, func(t *testing.T) { providertest.Acceptance(t, target) })
 	}

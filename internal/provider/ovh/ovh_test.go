@@ -81,6 +81,8 @@ func (f *fakeOVH) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, `{"errorCode": "QUERY_TIME_OUT", "message": "Query out of time"}`, http.StatusBadRequest)
 	case call == "GET /1.0/domain/zone":
 		fmt.Fprint(w, `["example.test"]`)
+	case call == "GET /soa":
+		fmt.Fprintf(w, `{"ttl": %d, "nxDomainTtl": 60}`, providertest.ZoneTTL)
 	case call == "GET /record":
 		f.list(w, r)
 	case call == "POST /refresh" && f.noRefresh.Load():
@@ -180,14 +182,19 @@ func TestOVHRefresh(t *testing.T) {
 
 func TestRequestsOfAnAccount(t *testing.T) {
 	providertest.RequestLimits(t, providertest.Account{
-		WriteTime: 100 * time.Millisecond, Failover: 26 * time.Second, // 1.3 times 400 requests
-		Kind: Kind, PerChange: 8,
+		WriteTime: 100 * time.Millisecond, // eleven requests, four of them writes, have the same second in the recordings of dns-lexicon
+		Failover:  26 * time.Second,       // 1.3 times 400 requests
+		Kind:      Kind, PerChange: 8,
 		Start: func(t testing.TB) (providertest.API, func(http.RoundTripper) (provider.Backend, error)) {
 			f := newFakeOVH(t, providertest.Foreign...)
 			return f, f.connect
 		},
 		Limits: providertest.PerAccount(providertest.Limit{Most: 20, Per: time.Second}),
 	})
+}
+
+func (f *fakeOVH) AddWithoutTTL(name, address string) {
+	f.Edit("", []string{name + " 0 IN A " + address}, nil)
 }
 
 func TestAcceptance(t *testing.T) {

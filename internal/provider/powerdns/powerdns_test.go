@@ -399,8 +399,8 @@ func TestPowerDNSID(t *testing.T) {
 func TestAcceptance(t *testing.T) {
 	t.Parallel()
 	for name, target := range map[string]providertest.Target{
-		"fake":   {Kind: Kind, Start: providertest.OnAPI(newFakePowerDNS)},
-		"server": {Kind: Kind, Real: true, Start: onRealPowerDNS},
+		"fake":   {Kind: Kind, Start: providertest.OnAPI(newFakePowerDNS), Without: providertest.EachHasTTL()},
+		"server": {Kind: Kind, Real: true, Start: onRealPowerDNS, Without: providertest.EachHasTTL()},
 	} {
 		t.Run(name, func(t *testing.T) { providertest.Acceptance(t, target) })
 	}

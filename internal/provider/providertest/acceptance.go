@@ -17,6 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/publish/publishtest"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -42,7 +43,29 @@ var acceptanceCases = []acceptanceCase{
 	{"7 the name stays as it is", acceptIgnoredName},
 	{"7 the name keeps one address", acceptOneAddress},
 	{"8 a large zone", acceptLargeZone},
+	{RefusedName, acceptRefusedName},
+	{RefusedOwner, acceptRefusedOwner},
+	{RefusedDeletion, func(x *acceptance) { acceptDeletions(x, true) }},
+	{"10 deletions beside a fallback", func(x *acceptance) { acceptDeletions(x, false) }},
+	{"11 dead addresses first", acceptDeadFirst},
+	{"11 many names fail over", acceptManyNames},
+	{ReportedTTL, acceptReportedTTL},
+	{DefaultTTL, func(x *acceptance) { x.addWithoutTTL(); x.reportsFormerTTL() }},
+	{ReplacedTTL, func(x *acceptance) { x.addWithoutTTL(); x.replacesTTL() }},
+	{"13 a fallback beside other records", acceptFallbackBeside},
+	{FallbackAtApex, acceptFallbackAtApex},
 }
+
+// Names of cases, for Target.Without.
+const (
+	RefusedName     = "10 a refused name"
+	RefusedOwner    = "10 a refused record of ownership"
+	RefusedDeletion = "10 refused deletions beside a fallback"
+	ReportedTTL     = "12 a TTL is reported"
+	DefaultTTL      = "12 a default TTL is reported"
+	ReplacedTTL     = "12 a default TTL is replaced"
+	FallbackAtApex  = "13 a fallback at the apex"
+)
 
 // Acceptance has the tests that every backend has to pass. They look at the zone after each single request.
 func Acceptance(t *testing.T, target Target) {
@@ -74,10 +97,11 @@ func Acceptance(t *testing.T, target Target) {
 // Addresses of endpoints.
 const Addr1, Addr2, Addr3, addr4 = "192.0.2.1", "192.0.2.2", "192.0.2.3", "192.0.2.4"
 
-// acceptance is one case with one backend. rota writes the addresses of one name.
+// acceptance is one case with one backend. rota writes the addresses of one name, or the names that end in manySuffix.
 type acceptance struct {
 	*DNS
 	t       *testing.T
+	kind    settings.PublisherKind
 	virtual bool
 	name    string
 	ttl     uint32 // that the service wants
@@ -94,10 +118,12 @@ type acceptance struct {
 	fault  func(now []string)
 	writes []time.Time // ends of the calls of Backend.Write that sent a request
 	sent   bool        // a request was sent since the last of these
+
+	requests int // that may have changed records
 }
 
 func newAcceptance(t *testing.T, target Target) *acceptance {
-	x := &acceptance{DNS: target.Start(t), t: t, virtual: !target.Real, name: "www.example.test."}
+	x := &acceptance{DNS: target.Start(t), t: t, kind: target.Kind, virtual: !target.Real, name: "www.example.test."}
 	x.Watch(x.look)
 	b := afterWrite{x.Backend(), x.countWrite}
 	x.ttl = max(300, b.Capabilities().MinTTL)
@@ -108,6 +134,9 @@ func newAcceptance(t *testing.T, target Target) *acceptance {
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("log:\n%s", x.log.String())
+		}
+		if t.Failed() && x.p != nil {
+			t.Logf("reasons: %v; notes: %q", x.status().Reasons, x.status().Notes)
 		}
 	})
 	return x
@@ -121,13 +150,13 @@ func (x *acceptance) lines(ttl uint32, addrs ...string) (out []string) {
 	return out
 }
 
-// split divides a zone into the name's address records, rota's own records, and all others.
+// split divides a zone into the name's addresses or CNAME, rota's other records, and all others.
 func (x *acceptance) split(zone []string) (name, own, others []string) {
 	for _, line := range zone {
 		switch f := strings.Fields(line); {
-		case f[0] == x.name && f[3] == "A":
+		case f[0] == x.name && (f[3] == "A" || f[3] == "CNAME"):
 			name = append(name, line)
-		case strings.HasSuffix(f[0], "_rota.example.test."):
+		case strings.HasSuffix(f[0], "_rota.example.test."), strings.HasSuffix(f[0], manySuffix):
 			own = append(own, line)
 		default:
 			others = append(others, line)
@@ -155,13 +184,24 @@ func (x *acceptance) start(ttl uint32, addrs ...string) {
 	x.t.Helper()
 	x.Edit([]string{"www2.example.test. 3600 IN A " + Addr1, "www2.example.test. 3600 IN A " + Addr2}, nil)
 	x.Edit(x.lines(ttl, addrs...), nil)
-	x.set(func() { _, _, x.others = x.split(x.Records()); x.stay = addrs })
+	x.publish(x.service(addrs...))
+	x.becomes(addrs...)
+}
+
+// service returns the service of the name.
+func (x *acceptance) service(addrs ...string) rota.Service {
 	v := publishtest.Service(x.name, addrs...)
 	v.TTL = x.ttl
+	return v
+}
+
+// publish starts rota with a service whose endpoints are the present addresses of the name.
+func (x *acceptance) publish(v rota.Service) {
+	addrs := x.addresses()
+	x.set(func() { _, _, x.others = x.split(x.Records()); x.stay = addrs })
 	x.w = publishtest.NewSource(x.t, v).Up(addrs...)
 	x.options.Source, x.options.Record = x.w, x.w.Record
 	x.lead(1)
-	x.becomes(addrs...)
 }
 
 func (x *acceptance) lead(term uint64) {
@@ -179,6 +219,7 @@ func (x *acceptance) look() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.sent = true
+	x.requests++
 	now := x.Records()
 	name, own, others := x.split(now)
 	if !slices.Equal(x.others, others) {
@@ -318,6 +359,7 @@ func acceptTTL(x *acceptance, raises bool) {
 	if name, _, _ := x.split(x.Records()); !slices.Equal(name, x.lines(ttl, all...)) {
 		x.t.Errorf("the name has %q, want the TTL %d", name, ttl)
 	}
+	x.reportsTTL()
 	if x.virtual {
 		time.Sleep(3 * time.Minute)
 	}

@@ -74,7 +74,7 @@ type Account struct {
 	PerChange int           // most requests for one change
 
 	WriteTime time.Duration // of a request that changes something
-	Failover  time.Duration // most time until 200 names have their standby; 0: it is not tested
+	Failover  time.Duration // most time until 200 names have their standby
 }
 
 // Limit allows at most this number of requests in each period of this length.
@@ -92,9 +92,7 @@ func PerAccount(limits ...Limit) func(*http.Request) map[string][]Limit {
 // endpoint fails. The provider never refuses a request, and the change is written at once.
 func RequestLimits(t *testing.T, x Account) {
 	synctest.Test(t, func(t *testing.T) {
-		if x.Failover > 0 { // with the same clock, because a process counts the requests of an account together
-			x.failoverTime(t)
-		}
+		x.failoverTime(t) // with the same clock, because a process counts the requests of an account together
 		idle := cmp.Or(x.Idle, time.Hour)
 		api := &strictAPI{counted: x.Limits, taken: map[string][]time.Time{}, by: map[int]int{}}
 		var worlds []*publishtest.Source

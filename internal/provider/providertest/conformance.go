@@ -41,9 +41,6 @@ func Conformance(t *testing.T, virtual bool, start func(testing.TB) API, without
 		{"copies of one installation", apiCopies},
 		{"given up", apiGivenUp},
 		{"names in the way", apiInTheWay},
-		{"a protected name", apiProtectedName},
-		{"a refused record of ownership", apiRefusedOwner},
-		{"dead addresses first", apiDeadFirst},
 		{"types and TTLs", apiTypesAndTTLs},
 		{"1,000 names", apiManyNames},
 		{"trouble", apiTrouble},
@@ -477,9 +474,6 @@ func apiInTheWay(t *testing.T, x *apiTarget) {
 	}
 	want := map[rota.Name]provider.Code{"odd.example.test.": provider.CodeCNAME, "host.sub.example.test.": provider.CodeDelegated}
 	testhelp.Until(t, "reasons", func() bool { return cmp.Equal(codes(), want) })
-	if notes := p.Status().Zones[0].Notes; len(notes) != 1 || !strings.Contains(notes[0], "www.example.test: a CNAME cannot stand beside the TXT") {
-		t.Errorf("before the fallback is needed, the notes are %q", notes)
-	}
 	w.Down("192.0.2.3") // its fallback cannot stand beside the TXT at www
 	want["www.example.test."] = provider.CodeOther
 	testhelp.Until(t, "a reason for the fallback", func() bool { return cmp.Equal(codes(), want) })

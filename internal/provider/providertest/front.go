@@ -72,7 +72,7 @@ type Front struct {
 	fault     Fault
 	left      int
 	holds     *HeldRequest
-	protected string // see Protect
+	protected []string // see Protect
 	writeTime time.Duration
 	taken     []captured
 	written   int
@@ -93,11 +93,11 @@ func (f *Front) Fail(fault Fault, n int) bool {
 	return true
 }
 
-// Protect refuses all further requests that would change something and have this text.
-func (f *Front) Protect(text string) {
+// Protect refuses all further requests that would change something and have one of these texts.
+func (f *Front) Protect(texts ...string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.protected = text
+	f.protected = texts
 }
 
 // SlowWrites lets each further request that changes something take so long.
@@ -196,7 +196,8 @@ func (f *Front) RoundTrip(r *http.Request) (*http.Response, error) {
 	var held *HeldRequest
 	var takes time.Duration
 	if writes {
-		if takes = f.writeTime; f.protected != "" && strings.Contains(r.URL.Path+string(body), f.protected) {
+		takes = f.writeTime
+		if slices.ContainsFunc(f.protected, func(text string) bool { return strings.Contains(r.URL.Path+string(body), text) }) {
 			fault = Fault403
 		}
 		f.written++

@@ -1,6 +1,7 @@
 package providertest
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,123 +12,305 @@ import (
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/publish/publishtest"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
-// Tests in which many names fail over at once.
+// The cases of Acceptance in which many names change at once.
 
-const mainHost, standbyHost = "192.0.2.1", "192.0.2.2"
+const (
+	mainHost, standbyHost = Addr1, Addr2
+	manySuffix            = "-many.example.test." // of all names in these cases, also of their records of ownership
+	locked                = "-locked"             // in the names that the DNS refuses
+	removed               = "-removed"            // in the names that lose all their records
+)
 
-// withStandby returns services that move from mainHost to standbyHost.
+// withStandby returns services that move from mainHost to standbyHost. format makes the first label from a number.
 func withStandby(format string, n int) (out []rota.Service) {
 	for i := range n {
-		v := Service(fmt.Sprintf(format, i), mainHost, standbyHost)
+		v := Service(fmt.Sprintf(format, i)+manySuffix, mainHost, standbyHost)
 		v.Endpoints[1].Priority = v.Endpoints[0].Priority + 1
 		out = append(out, v)
 	}
 	return out
 }
 
-// countAddress returns how many names have an address.
-func countAddress(api API, address string) (n int) {
-	for _, line := range api.Records("example.test.") {
-		n += rota.OneIf(strings.HasSuffix(line, " A "+address))
+// onHosts returns services that have these addresses.
+func onHosts(format string, n int, addrs ...string) (out []rota.Service) {
+	for i := range n {
+		out = append(out, Service(fmt.Sprintf(format, i)+manySuffix, addrs...))
 	}
-	return n
+	return out
 }
 
-// frontOf returns the Front of a fake in virtual time, or skips the test.
-func frontOf(t *testing.T, api API) *Front {
-	f, ok := api.(interface{ front() *Front })
-	if !ok || !apiVirtual(t) {
-		t.Skip("it needs a fake that gets HTTP requests")
-	}
-	return f.front()
-}
-
-// timeUntil returns how long it takes until something is true.
-func timeUntil(t *testing.T, what string, done func() bool) time.Duration {
-	t.Helper()
-	start := time.Now()
-	for !done() {
-		if time.Sleep(500 * time.Millisecond); time.Since(start) > time.Hour {
-			t.Fatalf("never came true: %s", what)
+// namesWith returns the names of these cases whose records have this type and data, such as "A 192.0.2.1".
+func namesWith(zone []string, record string) (out []string) {
+	for _, line := range zone {
+		if name, _, _ := strings.Cut(line, " "); strings.HasSuffix(name, manySuffix) && strings.HasSuffix(line, " IN "+record) {
+			out = append(out, name)
 		}
 	}
-	return time.Since(start)
+	return out
 }
 
-// startOnMainHost publishes services, and waits until the request limits are free again.
-func startOnMainHost(t *testing.T, api API, b provider.Backend, services []rota.Service) (*publishtest.Source, *Running) {
-	w := publishtest.NewSource(t, services...).Up(mainHost, standbyHost)
-	o := DefaultOptions(w, b)
-	o.ReadEvery = time.Hour
-	p := Run(t, o, 1)
-	timeUntil(t, "the first records", func() bool { return countAddress(api, mainHost) == len(services) })
-	time.Sleep(90 * time.Minute)
-	return w, p
+func namesOf(services []rota.Service) (out []string) {
+	for _, v := range services {
+		out = append(out, string(v.Name))
+	}
+	slices.Sort(out)
+	return out
 }
 
-func apiProtectedName(t *testing.T, x *apiTarget) {
-	f := frontOf(t, x.API)
-	w, p := startOnMainHost(t, x.API, x.Backend(t), slices.Concat(withStandby("a%d-locked.example.test", 2), withStandby("host%02d.example.test", 60)))
-	f.Protect("-locked")
-	w.Down(mainHost)
-	if took := timeUntil(t, "the others", func() bool { return countAddress(x, mainHost) == 2 }); took > time.Minute {
-		t.Errorf("the others took %v", took)
+// prepare gives each service its first address in the DNS, and makes the source, in which all endpoints are up.
+func (x *acceptance) prepare(services ...[]rota.Service) {
+	all := slices.Concat(services...)
+	var lines []string
+	for _, v := range all {
+		lines = append(lines, fmt.Sprintf("%s %d IN A %s", v.Name, v.TTL, v.Endpoints[0].Address))
 	}
-	timeUntil(t, "a reason", func() bool { return ReasonCode(p.Publisher) != "" })
-	if all := p.Status().Zones[0].Reasons; len(all) != 2 || slices.ContainsFunc(all, func(r *provider.Reason) bool { return !strings.Contains(r.Name.Short(), "-locked") }) {
-		t.Errorf("the reasons are %v", all)
-	}
-	f.Protect("")
-	timeUntil(t, "the last ones", func() bool { return countAddress(x, mainHost) == 0 && ReasonCode(p.Publisher) == "" })
+	x.Edit(lines, nil)
+	x.useSource(all)
 }
 
-// A name whose record of ownership is refused gets no address, because rota could not change that later.
-func apiRefusedOwner(t *testing.T, x *apiTarget) {
-	frontOf(t, x.API).Protect("a-s0")
-	o := DefaultOptions(publishtest.NewSource(t, withStandby("s%d.example.test", 3)...).Up(mainHost, standbyHost), x.Backend(t))
-	o.Registry = &publish.Registry{}
-	Run(t, o, 1)
-	if time.Sleep(5 * time.Minute); countAddress(x, mainHost) != 2 || len(x.data("s0.example.test.", "A")) > 0 {
-		t.Errorf("the zone has %q", x.ours())
+func (x *acceptance) useSource(services []rota.Service) {
+	x.set(func() { _, _, x.others = x.split(x.Records()) })
+	x.w = publishtest.NewestState(x.t, services...)
+	var addrs []string
+	for _, v := range services {
+		for _, e := range v.Endpoints {
+			addrs = append(addrs, e.Address.String())
+		}
+	}
+	x.w.Up(slices.Compact(slices.Sorted(slices.Values(addrs)))...)
+	x.options.Source = x.w
+	x.options.Record = func(_ context.Context, p state.Published) error {
+		x.w.Apply(state.Event{Kind: state.EventPublished, Published: &p})
+		return nil
+	}
+	// A name that has to wait for another try is then too late on any machine.
+	x.options.MinBackoff, x.options.MaxBackoff = time.Hour, time.Hour
+}
+
+// leadUntilSettled starts rota, and waits until it finds nothing to change.
+func (x *acceptance) leadUntilSettled() {
+	x.t.Helper()
+	start := time.Now()
+	x.lead(1)
+	testhelp.Until(x.t, "the first round", func() bool { return Settled(x.p.Publisher, start) })
+}
+
+// refuse makes the DNS refuse the names that have a text. The empty text ends that.
+func (x *acceptance) refuse(text string) {
+	x.t.Helper()
+	if x.Refuse == nil {
+		x.t.Fatal("the DNS of the target needs Refuse; if it cannot refuse a single name, say why in Target.Without")
+	}
+	var others []string
+	for _, name := range namesOf(x.w.Spec.Services) {
+		others = append(others, name, "_rota.a-"+name)
+	}
+	others = slices.DeleteFunc(others, func(name string) bool { return text != "" && strings.Contains(name, text) })
+	x.set(func() { x.Refuse(text, append(others, "_rota.example.test.")) })
+}
+
+// blames waits until the status has reasons for exactly these names, and none for the whole zone.
+func (x *acceptance) blames(names []string) {
+	x.t.Helper()
+	testhelp.Until(x.t, fmt.Sprint("the reasons are those of ", names), func() bool {
+		var have []string
+		for _, r := range x.status().Reasons {
+			have = append(have, string(r.Name))
+		}
+		return slices.Equal(slices.Sorted(slices.Values(have)), names)
+	})
+	if d := x.status().Damage; d != nil {
+		x.t.Errorf("a false alarm: %v", d)
 	}
 }
 
-func apiDeadFirst(t *testing.T, x *apiTarget) {
-	if frontOf(t, x.API).SlowWrites(time.Second); x.atomic || x.Backend(t).Capabilities().Unordered {
-		t.Skip("one request has all changes")
+// has waits until exactly these names have a record.
+func (x *acceptance) has(record string, names []string) {
+	x.t.Helper()
+	testhelp.Until(x.t, fmt.Sprint(record, " is at ", names), func() bool { return slices.Equal(namesWith(x.Records(), record), names) })
+}
+
+// acceptAgain ends the refusal, and waits until rota has no reason left.
+func (x *acceptance) acceptAgain() {
+	x.t.Helper()
+	if x.refuse(""); x.virtual {
+		time.Sleep(2 * x.options.MaxBackoff)
+	} else {
+		x.w.Order(state.Instruction{Verb: state.VerbApply})
 	}
-	w, p := startOnMainHost(t, x.API, x.Backend(t), withStandby("z%d.example.test", 1))
-	p.Stop() // so that one round has all changes
-	w.ChangeSpec(func(s *rota.Spec) {
-		for i := range 100 {
-			s.Services = append(s.Services, Service(fmt.Sprintf("a%02d.example.test", i), "192.0.2.3"))
+	x.blames(nil)
+}
+
+// acceptRefusedName has refused names before, between and after the others.
+func acceptRefusedName(x *acceptance) {
+	n, more := 1, 0
+	if x.virtual {
+		n, more = 30, 1 // more than one write has
+	}
+	free := slices.Concat(withStandby("b%02d", n), withStandby("n%02d", n))
+	refused := slices.Concat(withStandby("a%d"+locked, 1+more), withStandby("m%d"+locked, 1), withStandby("z%d"+locked, more))
+	x.prepare(free, refused)
+	x.refuse(locked)
+	x.leadUntilSettled()
+	x.w.Down(mainHost)
+	x.has("A "+mainHost, namesOf(refused))
+	x.has("A "+standbyHost, namesOf(free))
+	x.blames(namesOf(refused))
+	x.acceptAgain()
+	x.has("A "+mainHost, nil)
+}
+
+// acceptRefusedOwner has a name whose record of ownership is refused. It gets no address, because rota could not change that later.
+func acceptRefusedOwner(x *acceptance) {
+	all := withStandby("s%d", 3)
+	names := namesOf(all)
+	x.useSource(all)
+	x.options.Registry = &publish.Registry{}
+	x.refuse("a-s0")
+	x.lead(1)
+	x.blames(names[:1])
+	x.has("A "+mainHost, names[1:])
+	x.w.Down(mainHost)
+	x.has("A "+mainHost, nil)
+	x.blames(names[:1])
+	x.has("A "+standbyHost, names[1:])
+	x.acceptAgain()
+	x.has("A "+standbyHost, names)
+}
+
+// acceptDeletions removes most services of the zone, more than max_change allows. Then a host fails. If refuses is set, the DNS refuses to delete
+// one of the services, and the address of one name that needs its fallback.
+func acceptDeletions(x *acceptance, refuses bool) {
+	deleted, kept := onHosts("d%d"+removed, 4, Addr3), onHosts("a%d"+locked+removed, 1, Addr3)
+	standby := withStandby("s%d", 1)
+	var fallback, stuck []rota.Service
+	if x.options.Backend.Capabilities().Takes(rota.TypeCNAME) {
+		fallback = []rota.Service{publishtest.WithFallback(onHosts("w%d", 1, mainHost)[0])}
+		stuck = []rota.Service{publishtest.WithFallback(onHosts("f%d"+locked, 1, mainHost)[0])}
+	}
+	stay := slices.Concat(standby, fallback, stuck)
+	for i := range stay {
+		stay[i].Safety.MaxChange = rota.MaxChange{Share: 0.5, Per: time.Hour}
+	}
+	x.prepare(stay, kept, deleted)
+	if refuses {
+		x.refuse(locked)
+	} else {
+		deleted, fallback, kept, stuck = slices.Concat(deleted, kept), slices.Concat(fallback, stuck), nil, nil
+	}
+	x.leadUntilSettled()
+	x.w.ChangeSpec(func(s *rota.Spec) { s.Services = stay })
+	remove := state.Instruction{Verb: state.VerbRemove}
+	for _, v := range slices.Concat(kept, deleted) {
+		remove.Names = append(remove.Names, v.Name)
+	}
+	x.w.Apply(state.Event{Kind: state.EventInstruct, Actor: "ann", Reason: "test", Instruction: &remove})
+	x.has("A "+Addr3, namesOf(kept))
+	x.blames(namesOf(kept))
+	x.w.Down(mainHost)
+	x.has("CNAME sorry.example.net.", namesOf(fallback))
+	x.has("A "+mainHost, namesOf(stuck))
+	x.has("A "+standbyHost, namesOf(standby))
+	x.blames(namesOf(slices.Concat(kept, stuck)))
+}
+
+// smallBatches is a Backend that takes few changes in one write, so that few names need several writes.
+type smallBatches struct{ provider.Backend }
+
+const smallBatch = 3
+
+func (b smallBatches) Capabilities() provider.Capabilities {
+	c := b.Backend.Capabilities()
+	c.Batch = smallBatch
+	return c
+}
+
+// acceptDeadFirst has one round with a failover, whose name is the last one, and with other changes. The first write has the failover.
+func acceptDeadFirst(x *acceptance) {
+	growing := onHosts("a%d", 2*smallBatch, Addr3, addr4)
+	x.prepare(growing, withStandby("z%d", 1))
+	x.w.Down(mainHost)
+	x.options.Backend = smallBatches{x.options.Backend}
+	before := -1 // other changes, up to the request that removes the dead address
+	x.breakDNS(func(now []string) {
+		if before < 0 && len(namesWith(now, "A "+mainHost)) == 0 {
+			before = len(namesWith(now, "A "+addr4))
 		}
 	})
-	w.Up("192.0.2.3").Down(mainHost)
-	Run(t, DefaultOptions(w, x.Backend(t)), 2)
-	if timeUntil(t, "the failover", func() bool { return countAddress(x, mainHost) == 0 }); countAddress(x, "192.0.2.3") > 50 {
-		t.Error("most new names came before it")
-	}
+	x.leadUntilSettled()
+	x.has("A "+addr4, namesOf(growing))
+	x.set(func() {
+		if before < 0 || before >= smallBatch {
+			x.t.Errorf("the dead address was removed after %d other changes, with %d changes in a write", before, smallBatch)
+		}
+	})
 }
 
-// failoverTime checks how long 200 names need to move to their standby.
+// acceptManyNames moves many names to their standby without a pause. It counts requests, because times depend on the machine; RequestLimits has
+// the times of the providers that limit requests.
+func acceptManyNames(x *acceptance) {
+	caps := x.options.Backend.Capabilities()
+	names, most := 200, 4
+	if !caps.Atomic && !x.virtual {
+		names = 8 // these are scripts, which need processes for each record
+	}
+	if !caps.Atomic && !caps.Unordered {
+		most = 2*names + 2*(names/caps.Batch+1) // one to add and one to remove, for each name and each fence
+	}
+	all := withStandby("s%03d", names)
+	x.prepare(all)
+	x.leadUntilSettled()
+	x.set(func() { x.requests = 0 })
+	start := time.Now()
+	x.w.Down(mainHost)
+	x.has("A "+mainHost, nil)
+	took := time.Since(start)
+	testhelp.Until(x.t, "the end of the round", func() bool { return Settled(x.p.Publisher, start) })
+	x.has("A "+standbyHost, namesOf(all))
+	x.set(func() {
+		if x.t.Logf("%d names: %v and %d requests that write", names, took.Round(time.Millisecond), x.requests); x.requests > most {
+			x.t.Errorf("want at most %d requests", most)
+		}
+	})
+}
+
+// failoverTime checks how long 200 names need to move to their standby, with the limits and the write time of the provider.
 func (x Account) failoverTime(t *testing.T) {
+	if x.WriteTime <= 0 || x.Failover <= 0 {
+		t.Fatal("the account needs WriteTime and Failover")
+	}
 	api, connect := x.Start(t)
+	front := api.(interface{ front() *Front }).front()
 	strict := &strictAPI{counted: x.Limits, taken: map[string][]time.Time{}, by: map[int]int{}}
-	b, err := connect(strict.transport(0, frontOf(t, api)))
+	b, err := connect(strict.transport(0, front))
 	if err != nil {
 		t.Fatal(err)
 	}
-	w, p := startOnMainHost(t, api, b, withStandby("s%03d.example.test", 200))
-	defer time.Sleep(2 * time.Hour)
-	defer p.Stop()
-	frontOf(t, api).SlowWrites(x.WriteTime)
+	until := func(onMain int) time.Duration {
+		start := time.Now()
+		for len(namesWith(api.Records("example.test."), "A "+mainHost)) != onMain {
+			if time.Sleep(500 * time.Millisecond); time.Since(start) > time.Hour {
+				t.Fatalf("waited in vain until %d names have the main host", onMain)
+			}
+		}
+		return time.Since(start)
+	}
+	w := publishtest.NewSource(t, withStandby("s%03d", 200)...).Up(mainHost, standbyHost)
+	o := DefaultOptions(w, b)
+	o.ReadEvery = time.Hour
+	defer time.Sleep(max(x.Idle, 2*time.Hour)) // until the limits are free for the next test
+	defer Run(t, o, 1).Stop()
+	until(200)
+	time.Sleep(90 * time.Minute) // until the limits are free again
+	front.SlowWrites(x.WriteTime)
 	before := api.Requests()
 	w.Down(mainHost)
-	took := timeUntil(t, "the failover", func() bool { return countAddress(api, mainHost) == 0 })
-	t.Logf("200 names: %v and %d requests", took, api.Requests()-before)
+	took := until(0)
+	t.Logf("200 names, %v for a write: %v and %d requests", x.WriteTime, took, api.Requests()-before)
 	if _, _, refused := strict.seen(0); took > x.Failover || refused > 0 {
 		t.Errorf("want at most %v; %d requests were refused", x.Failover, refused)
 	}

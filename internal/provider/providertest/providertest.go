@@ -4,8 +4,8 @@
 //
 // # Files
 //
-//   - The shared tests: acceptance.go, target.go, conformance.go, store.go, account.go, manynames.go
-//   - Parts of a fake: fake.go, front.go, zone.go, cloud.go
+//   - The shared tests: acceptance.go, target.go, conformance.go, store.go, account.go, manynames.go, reported.go
+//   - Parts of a fake: fake.go, front.go, zone.go, cloud.go, nameserver.go
 //   - Helpers: providertest.go, publisher.go, records.go
 package providertest
 

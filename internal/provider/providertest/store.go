@@ -29,6 +29,8 @@ type Store struct {
 	after   func()                     // called after each request that may have changed records; may be nil
 
 	OnlyKnownTypes bool
+	Refuse         func(text string, others []string) // as in DNS
+	AddWithoutTTL  func(name, address string)         // as in DNS
 }
 
 // Changed tells the test that a request may have changed records.

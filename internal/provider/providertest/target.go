@@ -29,6 +29,17 @@ type DNS struct {
 	Watch func(func())
 	// AddUnknown gives the zone records of types that rota does not know. Nil: it has only known ones.
 	AddUnknown func()
+	// Refuse makes the DNS refuse all changes of the names that have a text, in the way that the real one does. The empty text ends that. others are
+	// the names that the case writes besides, for a DNS that lists what it allows.
+	Refuse func(text string, others []string)
+	// AddWithoutTTL adds an address for which the DNS chooses the TTL. Records shows the TTL that resolvers get.
+	AddWithoutTTL func(name, address string)
+}
+
+// EachHasTTL is the Target.Without of a DNS that has no default TTL, or that lists each record with the TTL that it has chosen.
+func EachHasTTL() map[string]string {
+	const why = "it lists each record with its TTL, and has no automatic one"
+	return map[string]string{DefaultTTL: why, ReplacedTTL: why}
 }
 
 // UnknownRecord has a type for private use (RFC 6895 §3.1).
@@ -37,7 +48,7 @@ const UnknownRecord = `private.example.test. 300 IN TYPE65280 \# 2 abcd`
 // RareRecord stands in for UnknownRecord at PowerDNS, which refuses an update with that.
 const RareRecord = `private.example.test. 300 IN SSHFP 1 1 123456789abcdef67890123456789abcdef67890`
 
-// OnAPI returns the Target.Start for a fake API.
+// OnAPI returns the Target.Start for a fake API. The fake may have the methods Protect, IDsOf and AddWithoutTTL, for DNS.Refuse and DNS.AddWithoutTTL.
 func OnAPI(start func(testing.TB) API) func(*testing.T) *DNS {
 	return func(t *testing.T) *DNS {
 		f := start(t)
@@ -52,6 +63,21 @@ func OnAPI(start func(testing.TB) API) func(*testing.T) *DNS {
 				t.Fatalf("the fake cannot play %q", FaultAlien)
 			}
 		}
+		if p, ok := f.(interface{ Protect(...string) }); ok {
+			d.Refuse = func(text string, _ []string) {
+				var texts []string
+				if text != "" {
+					texts = []string{text}
+					if z, ok := f.(interface{ IDsOf(string) []string }); ok { // a deletion by id does not have the name
+						texts = append(texts, z.IDsOf(text)...)
+					}
+				}
+				p.Protect(texts...)
+			}
+		}
+		if z, ok := f.(interface{ AddWithoutTTL(name, address string) }); ok {
+			d.AddWithoutTTL = z.AddWithoutTTL
+		}
 		return d
 	}
 }
@@ -62,7 +88,7 @@ func OnStore(start func(*testing.T) *Store) func(*testing.T) *DNS {
 		s := start(t)
 		d := &DNS{
 			Backend: s.Backend, Records: s.Records, Edit: func(add, remove []string) { s.Edit(remove, add) },
-			Watch: func(look func()) { s.after = look },
+			Watch: func(look func()) { s.after = look }, Refuse: s.Refuse, AddWithoutTTL: s.AddWithoutTTL,
 		}
 		if !s.OnlyKnownTypes {
 			d.AddUnknown = func() { s.Edit(nil, []string{UnknownRecord}) }

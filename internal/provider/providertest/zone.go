@@ -1,6 +1,7 @@
 package providertest
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -13,15 +14,20 @@ import (
 type Record struct {
 	ID   int
 	Name string // whole, in lower case
-	TTL  int
+	TTL  int    // 0: ZoneTTL
 	Type string
 	Data string
 	Off  bool // kept and not answered
 	Note string
 }
 
-// Line returns the record as a line of a zone file.
-func (r Record) Line() string { return fmt.Sprintf("%s %d IN %s %s", r.Name, r.TTL, r.Type, r.Data) }
+// ZoneTTL is the default TTL of a Zone.
+const ZoneTTL = 86400
+
+// Line returns the record as a name server answers it.
+func (r Record) Line() string {
+	return fmt.Sprintf("%s %d IN %s %s", r.Name, cmp.Or(r.TTL, ZoneTTL), r.Type, r.Data)
+}
 
 // Zone has the records of one zone at a fake provider. The fakes convert them into the format of their API.
 type Zone struct {
@@ -145,7 +151,7 @@ func (b *Zone) Change(f func() error) error {
 	}
 	for _, r := range was {
 		same := func(o Record) bool { return o.Name == r.Name && o.Type == r.Type }
-		if AddressLike(r.Type) && !strings.HasSuffix(r.Name, "._rota."+b.Name) && !slices.ContainsFunc(b.Rows, same) {
+		if AddressLike(r.Type) && !strings.HasSuffix(r.Name, "._rota."+b.Name) && !strings.HasSuffix(r.Name, removed+manySuffix) && !slices.ContainsFunc(b.Rows, same) {
 			b.emptied[r.Name] = true
 		}
 	}
@@ -160,6 +166,18 @@ func (b *Zone) Conflict(r Record) error {
 		}
 	}
 	return nil
+}
+
+// IDsOf returns the ids of the records whose name has a text, each as the end of a path.
+func (b *Zone) IDsOf(text string) (out []string) {
+	b.Mu.Lock()
+	defer b.Mu.Unlock()
+	for _, r := range b.Rows {
+		if strings.Contains(r.Name, text) {
+			out = append(out, fmt.Sprint("/", r.ID))
+		}
+	}
+	return out
 }
 
 // Find returns the index of a record in Rows, or -1.

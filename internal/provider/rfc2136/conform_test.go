@@ -793,6 +793,7 @@ func TestAcceptance(t *testing.T) {
 		"nsupdate":    {Kind: NSUpdateKind, Real: true, Start: onServer(peers.BIND, "nsupdate")},
 		"knsupdate":   {Kind: KNSUpdateKind, Real: true, Start: onServer(peers.Knot, "knsupdate")},
 	} {
+		target.Without = providertest.EachHasTTL()
 		t.Run(name, func(t *testing.T) { providertest.Acceptance(t, target) })
 	}
 }
@@ -807,7 +808,14 @@ func onServer(kind peers.Kind, command string) func(*testing.T) *providertest.DN
 		}
 		// By TCP, because a message that UDP repeats would be applied again after a case has undone it.
 		servers := Options{Servers: []string{x.proxy.Addr()}, Key: ours(peers.DefaultKey()), Timeout: time.Minute, Transport: TransportTCP}
+		refuse := providertest.RefuseByPolicy(x.server)
+		var refused atomic.Pointer[string]
+		if kind == peers.PowerDNS {
+			// Its rights are for whole zones. It refuses a wrong signature, so the proxy spoils that of each UPDATE with such a name.
+			refuse = func(text string, _ []string) { refused.Store(&text) }
+		}
 		return &providertest.DNS{
+			Refuse: refuse,
 			Backend: func() provider.Backend {
 				var b provider.Backend
 				b, err := New(servers)
@@ -829,6 +837,10 @@ func onServer(kind peers.Kind, command string) func(*testing.T) *providertest.DN
 				x.proxy.Set(func(p peers.Packet) [][]byte {
 					if !p.Query && p.Update() {
 						look()
+					}
+					if text := refused.Load(); p.Query && p.Update() && text != nil && *text != "" && bytes.Contains(p.Wire, []byte(*text)) {
+						p.Wire = slices.Clone(p.Wire)
+						p.Wire[len(p.Wire)-7]++ // the last byte of the MAC
 					}
 					return [][]byte{p.Wire}
 				})

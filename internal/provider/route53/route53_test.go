@@ -594,7 +594,9 @@ func FuzzOctets(f *testing.F) {
 
 func TestRequestsOfAnAccount(t *testing.T) {
 	providertest.RequestLimits(t, providertest.Account{
-		Kind: Kind, PerChange: 5,
+		WriteTime: time.Second,     // at most, for a single record, in the recordings of dns-lexicon
+		Failover:  5 * time.Second, // one request has all names
+		Kind:      Kind, PerChange: 5,
 		Start: func(t testing.TB) (providertest.API, func(http.RoundTripper) (provider.Backend, error)) {
 			f := newFakeRoute53(t).(*fakeRoute53)
 			f.key, f.whole = "AKIATEN", true
@@ -606,8 +608,16 @@ func TestRequestsOfAnAccount(t *testing.T) {
 	})
 }
 
+// Protect also gives the lists pages of the real size. With the small ones, each step of the search for refused names would take seconds.
+func (f *fakeRoute53) Protect(texts ...string) {
+	f.mu.Lock()
+	f.whole = true
+	f.mu.Unlock()
+	f.Front.Protect(texts...)
+}
+
 func TestAcceptance(t *testing.T) {
-	providertest.Acceptance(t, providertest.Target{Kind: Kind, Start: providertest.OnAPI(newFakeRoute53)})
+	providertest.Acceptance(t, providertest.Target{Kind: Kind, Start: providertest.OnAPI(newFakeRoute53), Without: providertest.EachHasTTL()})
 }
 
 // endless is a body without an end.

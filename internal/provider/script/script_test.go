@@ -394,6 +394,7 @@ func TestAcceptance(t *testing.T) {
 		"exec":        {Kind: ExecKind, Real: true, Start: providertest.OnStore(execStore)},
 		"exec simple": {Kind: ExecKind, Real: true, Start: providertest.OnStore(simpleStore)},
 	} {
+		target.Without = providertest.EachHasTTL()
 		t.Run(name, func(t *testing.T) { providertest.Acceptance(t, target) })
 	}
 }

@@ -1,6 +1,7 @@
 package script
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -115,9 +117,17 @@ func execStore(t *testing.T) (s *providertest.Store) {
 		}
 	}
 	save(newJSONZone(t))
+	var refused atomic.Pointer[string]
+	run := func(ctx context.Context, c process.Command) (process.Output, error) {
+		if text := refused.Load(); text != nil && *text != "" && slices.Contains(c.Env, "ROTA_ACTION=write") && bytes.Contains(c.Stdin, []byte(*text)) {
+			c.Argv = []string{"/bin/sh", "-c", "echo this name is protected >&2; exit 1"} // as a script that has no reply for errors
+		}
+		return s.Run(ctx, c)
+	}
 	return &providertest.Store{
+		Refuse: func(text string, _ []string) { refused.Store(&text) },
 		Backend: func() provider.Backend {
-			b, err := NewExec(ExecOptions{Name: "script", Command: []string{example(t, "publish-json"), file}, Run: s.Run})
+			b, err := NewExec(ExecOptions{Name: "script", Command: []string{example(t, "publish-json"), file}, Run: run})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -166,7 +176,8 @@ func simpleStore(t *testing.T) (st *providertest.Store) {
 		Records: func() []string {
 			return slices.DeleteFunc(s.Dump("example.test."), func(r string) bool { return strings.Contains(r, " SOA ") })
 		},
-		Edit: func(remove, add []string) { s.Update("example.test.", remove, add) },
+		Edit:   func(remove, add []string) { s.Update("example.test.", remove, add) },
+		Refuse: providertest.RefuseByPolicy(s),
 	}
 }
 
@@ -196,9 +207,10 @@ type receiver struct {
 	secret string
 	signs  bool
 
-	mu   sync.Mutex // guards what follows
-	zone jsonZone
-	done map[string]bool
+	mu      sync.Mutex // guards what follows
+	zone    jsonZone
+	done    map[string]bool
+	refused string // text in the names that it does not change
 }
 
 func (r *receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
@@ -233,6 +245,9 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	case "write":
 		changes := append([]scriptChange{*q.Fence}, q.Changes...)
 		for _, c := range changes {
+			if r.refused != "" && strings.Contains(c.Old.Name, r.refused) {
+				reply.Error, status = &scriptError{Code: provider.CodeDenied, Text: "this name is protected"}, http.StatusForbidden
+			}
 			now := []string{}
 			for _, s := range r.zone.RRsets {
 				if s.Name == c.Old.Name && s.Type == c.Old.Type {
@@ -289,6 +304,11 @@ func webhookStoreBehind(t *testing.T, serve func(*receiver, *providertest.Store)
 	s = new(providertest.Store)
 	url, client := serve(r, s)
 	*s = providertest.Store{
+		Refuse: func(text string, _ []string) {
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			r.refused = text
+		},
 		Backend: func() provider.Backend {
 			b, err := NewWebhook(WebhookOptions{Name: "hook", URL: url + "/dns", Secret: providertest.Secret(webhookSecret), Signed: true, Client: client})
 			if err != nil {

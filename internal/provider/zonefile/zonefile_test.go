@@ -642,7 +642,15 @@ zone:
 }
 
 func TestAcceptance(t *testing.T) {
-	providertest.Acceptance(t, providertest.Target{Kind: Kind, Start: providertest.OnStore(providertest.WritesInOneStep(zoneFileStore))})
+	const oneFile = "rota replaces the file in one step, and the server loads all of it or nothing"
+	start := func(t *testing.T) *providertest.Store {
+		s := zoneFileStore(t)
+		s.AddWithoutTTL = func(name, address string) { s.Edit(nil, []string{name + " IN A " + address}) }
+		return s
+	}
+	providertest.Acceptance(t, providertest.Target{Kind: Kind, Start: providertest.OnStore(providertest.WritesInOneStep(start)), Without: map[string]string{
+		providertest.RefusedName: oneFile, providertest.RefusedOwner: oneFile, providertest.RefusedDeletion: oneFile,
+	}})
 }
 
 func TestConformance(t *testing.T) { providertest.StoreConformance(t, zoneFileStore) }
