@@ -24,7 +24,7 @@ type unverifiedChange struct {
 }
 
 // refusal is a name that the server refuses to change. It is left out for some time, so that the others can be
-// written.
+// written. After that it is tried behind the others, until it is written or needs no change.
 type refusal struct {
 	reason  *provider.Reason
 	changes string
@@ -205,14 +205,12 @@ func (z *zone) withoutRefused(plan ZonePlan, g registry) (todo []rota.Change, na
 		return plan.Changes, plan.Reasons
 	}
 	names, todo = plan.Reasons, make([]rota.Change, 0, len(plan.Changes))
-	maps.DeleteFunc(z.refused, func(_ unit, r *refusal) bool { return !time.Now().Before(r.until) })
-	waits := map[unit]bool{}
+	now, waits := time.Now(), map[unit]bool{} // for each unit of the plan
 	for changes := range g.bySubject(plan.Changes) {
 		for u, some := range g.byUnit(changes) {
-			if r := z.refused[u]; r != nil && r.changes == fmt.Sprint(some) {
-				names, waits[u] = append(names, r.reason), true
-			} else {
-				delete(z.refused, u)
+			r := z.refused[u]
+			if waits[u] = r != nil && now.Before(r.until) && r.changes == fmt.Sprint(some); waits[u] {
+				names = append(names, r.reason)
 			}
 		}
 		for _, c := range changes {
@@ -221,7 +219,30 @@ func (z *zone) withoutRefused(plan ZonePlan, g registry) (todo []rota.Change, na
 			}
 		}
 	}
+	maps.DeleteFunc(z.refused, func(u unit, r *refusal) bool {
+		_, planned := waits[u]
+		return !planned && !now.Before(r.until)
+	})
 	return todo, names
+}
+
+// refusalOf returns the last refusal of the service that a change belongs to, or nil.
+func (z *zone) refusalOf(g registry, c rota.Change) *refusal {
+	return z.refused[unit{service: g.unitOf(c).service}]
+}
+
+// writeOrder divides changes into writes. Names that were refused before come last and apart from the others, the oldest refusal first, so that
+// each of them has its turn within searchLimit.
+func (z *zone) writeOrder(d desire, changes []rota.Change, limit int) (todo [][]rota.Change) {
+	g := d.registry
+	changes, again := partition(changes, func(c rota.Change) bool { return z.refusalOf(g, c) != nil })
+	slices.SortStableFunc(again, func(a, b rota.Change) int { return z.refusalOf(g, a).until.Compare(z.refusalOf(g, b).until) })
+	for _, some := range [][]rota.Change{d.deadFirst(changes), again} {
+		if len(some) > 0 {
+			todo = append(todo, g.portions(some, limit)...)
+		}
+	}
+	return todo
 }
 
 // halve divides changes into two halves of about the same size. The changes of a name stay together; if there is only
@@ -270,7 +291,8 @@ func (d desire) deadFirst(changes []rota.Change) []rota.Change {
 	return append(first, rest...)
 }
 
-// searchLimit limits the messages of a round that find out which names the server refuses.
+// searchLimit limits the messages of a round that find out which of the refused names the server accepts now. There is no limit for other names,
+// or many refused ones would stop all behind them.
 const searchLimit = 40
 
 // write writes the changes in as few transactions as the backend allows. Between two of them it stops with
@@ -284,11 +306,8 @@ func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start
 	if !caps.Atomic { // a refused write may be applied in part, so it could not be repeated without them
 		changes, later = partition(changes, isDerived)
 	}
-	var todo [][]rota.Change
-	if len(changes) > 0 {
-		todo = g.portions(d.deadFirst(changes), caps.Batch)
-	}
-	budget, searching := searchLimit, false
+	todo := z.writeOrder(d, changes, caps.Batch)
+	budget, searching, halved := searchLimit, false, false
 	fresh := time.Now()
 	for len(todo) > 0 {
 		if time.Since(fresh) >= freshEvery {
@@ -300,8 +319,14 @@ func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start
 		part := todo[0]
 		todo = todo[1:]
 		n, err := z.transact(ctx, part, start)
-		if refusals, ok := errors.AsType[provider.NamesRefused](err); ok {
-			_, refused := provider.Batch{Changes: part[:n], Subject: g.subject}.SplitRefused(refusals)
+		if refusals, some := errors.AsType[provider.NamesRefused](err); some || err == nil {
+			written, refused := part[:n], map[*provider.Reason][]rota.Change(nil)
+			if some {
+				written, refused = provider.Batch{Changes: written, Subject: g.subject}.SplitRefused(refusals)
+			}
+			for _, c := range written {
+				delete(z.refused, g.unitOf(c))
+			}
 			for _, given := range refusals {
 				if own := refused[given]; own != nil {
 					r := *z.reasonOf(given)
@@ -351,15 +376,20 @@ func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start
 			}
 			r.Name = g.subject(part[0].Key())
 			names = append(names, r)
-			if !r.Transient || budget < searchLimit { // one transient fault does not show that it is about this name
+			if !r.Transient || halved { // one transient fault does not show that it is about this name
 				z.refuse(g.unitOf(part[0]), part, r, z.o.MaxBackoff/2)
 			}
 			continue
 		}
-		if budget--; budget <= 0 {
-			return r, names, nil
+		todo, halved = slices.Insert(todo, 0, a, b), true
+		if budget -= rota.OneIf(z.refusalOf(g, part[0]) != nil); budget <= 0 {
+			for rest := range g.bySubject(slices.Concat(todo...)) {
+				if last := z.refusalOf(g, rest[0]); last != nil {
+					names = append(names, last.reason)
+				}
+			}
+			break
 		}
-		todo = slices.Insert(todo, 0, a, b)
 	}
 	if whole, names, err = z.writeDerived(ctx, d, later, names, start); whole != nil || err != nil {
 		return whole, names, err
