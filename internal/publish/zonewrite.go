@@ -24,7 +24,7 @@ type unverifiedChange struct {
 }
 
 // refusal is a name that the server refuses to change. It is left out for some time, so that the others can be
-// written.
+// written. After that it is tried behind the others, until it is written or needs no change.
 type refusal struct {
 	reason  *provider.Reason
 	changes string
@@ -138,13 +138,27 @@ func (z *zone) plan(d desire, have provider.Reading) ZonePlan {
 		}
 	}
 	z.status.Drift, z.status.Held = plan.drift(), plan.Held
-	if notes := append(notesOn(plan.strangers), notesOnAliases(have.NoAlias)...); !slices.Equal(notes, z.status.Notes) {
+	if notes := append(notesOn(plan.strangers), notesOnAliases(d.refusedAliases(have))...); !slices.Equal(notes, z.status.Notes) {
 		for _, text := range notes {
 			z.o.Log.Info(text, "publisher", z.o.Name, "zone", z.name.Short())
 		}
 		z.status.Notes = notes
 	}
 	return plan
+}
+
+// refusedAliases returns the names that could not get a CNAME. If the DNS takes none, these are all that may need one.
+func (d desire) refusedAliases(have provider.Reading) map[rota.Name]*provider.Reason {
+	if d.caps.Takes(rota.TypeCNAME) {
+		return have.NoAlias
+	}
+	out := map[rota.Name]*provider.Reason{}
+	for _, w := range d.wants {
+		if w.Set.Type == rota.TypeCNAME {
+			out[w.Service] = typeNotTaken(w)
+		}
+	}
+	return out
 }
 
 // notesOnAliases says which names would not get their fallback or alias in an outage.
@@ -191,14 +205,12 @@ func (z *zone) withoutRefused(plan ZonePlan, g registry) (todo []rota.Change, na
 		return plan.Changes, plan.Reasons
 	}
 	names, todo = plan.Reasons, make([]rota.Change, 0, len(plan.Changes))
-	maps.DeleteFunc(z.refused, func(_ unit, r *refusal) bool { return !time.Now().Before(r.until) })
-	waits := map[unit]bool{}
+	now, waits := time.Now(), map[unit]bool{} // for each unit of the plan
 	for changes := range g.bySubject(plan.Changes) {
 		for u, some := range g.byUnit(changes) {
-			if r := z.refused[u]; r != nil && r.changes == fmt.Sprint(some) {
-				names, waits[u] = append(names, r.reason), true
-			} else {
-				delete(z.refused, u)
+			r := z.refused[u]
+			if waits[u] = r != nil && now.Before(r.until) && r.changes == fmt.Sprint(some); waits[u] {
+				names = append(names, r.reason)
 			}
 		}
 		for _, c := range changes {
@@ -207,7 +219,30 @@ func (z *zone) withoutRefused(plan ZonePlan, g registry) (todo []rota.Change, na
 			}
 		}
 	}
+	maps.DeleteFunc(z.refused, func(u unit, r *refusal) bool {
+		_, planned := waits[u]
+		return !planned && !now.Before(r.until)
+	})
 	return todo, names
+}
+
+// refusalOf returns the last refusal of the service that a change belongs to, or nil.
+func (z *zone) refusalOf(g registry, c rota.Change) *refusal {
+	return z.refused[unit{service: g.unitOf(c).service}]
+}
+
+// writeOrder divides changes into writes. Names that were refused before come last and apart from the others, the oldest refusal first, so that
+// each of them has its turn within searchLimit.
+func (z *zone) writeOrder(d desire, changes []rota.Change, limit int) (todo [][]rota.Change) {
+	g := d.registry
+	changes, again := partition(changes, func(c rota.Change) bool { return z.refusalOf(g, c) != nil })
+	slices.SortStableFunc(again, func(a, b rota.Change) int { return z.refusalOf(g, a).until.Compare(z.refusalOf(g, b).until) })
+	for _, some := range [][]rota.Change{d.deadFirst(changes), again} {
+		if len(some) > 0 {
+			todo = append(todo, g.portions(some, limit)...)
+		}
+	}
+	return todo
 }
 
 // halve divides changes into two halves of about the same size. The changes of a name stay together; if there is only
@@ -256,11 +291,12 @@ func (d desire) deadFirst(changes []rota.Change) []rota.Change {
 	return append(first, rest...)
 }
 
-// searchLimit limits the messages of a round that find out which names the server refuses.
+// searchLimit limits the messages of a round that find out which of the refused names the server accepts now. There is no limit for other names,
+// or many refused ones would stop all behind them.
 const searchLimit = 40
 
 // write writes the changes in as few transactions as the backend allows. Between two of them it stops with
-// errNewerDesire if other records are wanted now. If the server refuses a transaction, but accepts a change of the
+// errNewerDesire if other records are wanted now. If a transaction fails, but the server accepts a change of the
 // fence alone, the fault is in single names. write finds them by halving the changes, and writes the others. Derived
 // records are written last after a refusal or without transactions, so that they cannot delay addresses.
 func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start time.Time) (whole *provider.Reason, names []*provider.Reason, err error) {
@@ -270,11 +306,8 @@ func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start
 	if !caps.Atomic { // a refused write may be applied in part, so it could not be repeated without them
 		changes, later = partition(changes, isDerived)
 	}
-	var todo [][]rota.Change
-	if len(changes) > 0 {
-		todo = g.portions(d.deadFirst(changes), caps.Batch)
-	}
-	budget, searching := searchLimit, false
+	todo := z.writeOrder(d, changes, caps.Batch)
+	budget, searching, halved := searchLimit, false, false
 	fresh := time.Now()
 	for len(todo) > 0 {
 		if time.Since(fresh) >= freshEvery {
@@ -286,14 +319,22 @@ func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start
 		part := todo[0]
 		todo = todo[1:]
 		n, err := z.transact(ctx, part, start)
-		if refusals, ok := errors.AsType[provider.NamesRefused](err); ok {
-			_, refused := provider.Batch{Changes: part[:n], Subject: g.subject}.SplitRefused(refusals)
+		if refusals, some := errors.AsType[provider.NamesRefused](err); some || err == nil {
+			written, refused := part[:n], map[*provider.Reason][]rota.Change(nil)
+			if some {
+				written, refused = provider.Batch{Changes: written, Subject: g.subject}.SplitRefused(refusals)
+			}
+			for _, c := range written {
+				delete(z.refused, g.unitOf(c))
+			}
 			for _, given := range refusals {
 				if own := refused[given]; own != nil {
 					r := *z.reasonOf(given)
 					r.Name, r.InDoubt = g.subject(own[0].Key()), false
 					names = append(names, &r)
-					z.refuse(g.unitOf(own[0]), own, &r, z.o.MaxBackoff/2)
+					if !r.Transient { // otherwise the next round tries again, which delays no other name
+						z.refuse(g.unitOf(own[0]), own, &r, z.o.MaxBackoff/2)
+					}
 				}
 			}
 			err = nil
@@ -316,7 +357,7 @@ func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start
 			}
 			continue
 		}
-		if r.InDoubt && !r.Disallowed() || !r.MayBeAboutNames() {
+		if !r.MayBeAboutNames() {
 			return r, names, nil
 		}
 		if !searching {
@@ -335,18 +376,25 @@ func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start
 			}
 			r.Name = g.subject(part[0].Key())
 			names = append(names, r)
-			z.refuse(g.unitOf(part[0]), part, r, z.o.MaxBackoff/2)
+			if !r.Transient || halved { // one transient fault does not show that it is about this name
+				z.refuse(g.unitOf(part[0]), part, r, z.o.MaxBackoff/2)
+			}
 			continue
 		}
-		if budget--; budget <= 0 {
-			return r, names, nil
+		todo, halved = slices.Insert(todo, 0, a, b), true
+		if budget -= rota.OneIf(z.refusalOf(g, part[0]) != nil); budget <= 0 {
+			for rest := range g.bySubject(slices.Concat(todo...)) {
+				if last := z.refusalOf(g, rest[0]); last != nil {
+					names = append(names, last.reason)
+				}
+			}
+			break
 		}
-		todo = slices.Insert(todo, 0, a, b)
 	}
 	if whole, names, err = z.writeDerived(ctx, d, later, names, start); whole != nil || err != nil {
 		return whole, names, err
 	}
-	if z.inDoubt { // after a refusal without a signature
+	if z.inDoubt { // after a failure in doubt, such as a refusal without a signature
 		whole, err = z.moveFence(ctx)
 	}
 	return whole, names, err
