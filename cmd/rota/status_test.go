@@ -203,7 +203,7 @@ func TestStatusOfOlderNode(t *testing.T) {
 	}
 	old := false
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if old && r.URL.Path == "/api/v1/problems" {
+		if old && (r.URL.Path == "/api/v1/problems" || r.URL.Path == "/api/v1/overview") {
 			r.URL.Path = "/api/v1/unknown"
 		}
 		s.Handler().ServeHTTP(w, r)
@@ -304,6 +304,7 @@ func TestStatusOfManyServices(t *testing.T) {
 		web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if older.Load() {
 				r.URL.RawQuery = strings.ReplaceAll(r.URL.RawQuery, "brief", "unknown")
+				r.URL.Path = strings.ReplaceAll(r.URL.Path, "overview", "unknown")
 			}
 			if r.RequestURI == "/api/v1/services" {
 				askedForAll.Store(true)

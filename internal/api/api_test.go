@@ -509,7 +509,7 @@ func TestAccess(t *testing.T) {
 		"GET /api/v1/publishers": auth.AccessRead, "GET /api/v1/changes": auth.AccessRead, "GET /api/v1/overrides": auth.AccessRead,
 		"GET /api/v1/cluster": auth.AccessRead, "GET /api/v1/nameserver": auth.AccessRead, "GET /api/v1/explain": auth.AccessRead, "GET /api/v1/history": auth.AccessRead, "GET /api/v1/replay": auth.AccessKnown,
 		"GET /api/v1/events": auth.AccessRead, "GET /metrics": auth.AccessRead,
-		"GET /api/v1/problems": auth.AccessRead, "GET /api/v1/proof": auth.AccessRead, "GET /api/v1/propagation": auth.AccessKnown,
+		"GET /api/v1/problems": auth.AccessRead, "GET /api/v1/overview": auth.AccessRead, "GET /api/v1/proof": auth.AccessRead, "GET /api/v1/propagation": auth.AccessKnown,
 		"GET /api/v1/freeze": auth.AccessRead, "GET /api/v1/instructions": auth.AccessRead,
 		"GET /api/v1/maintenance": auth.AccessRead, "POST /api/v1/failback": auth.AccessOperator,
 		"GET /api/v1/dnssec": auth.AccessKnown, "POST /api/v1/dnssec/roll": auth.AccessAdmin, "POST /api/v1/dnssec/start": auth.AccessAdmin, "POST /api/v1/dnssec/confirm": auth.AccessAdmin,

@@ -20,10 +20,9 @@ import (
 
 // The pages whose console blocks are run.
 const (
-	labs         = "test/docs/sessions/*.md"
-	twoSitesPage = "docs/guides/two-sites.md"
-	testingPage  = "docs/guides/testing.md"
-	startPages   = "docs/start/*-name-server.md"
+	labs        = "test/docs/sessions/*.md"
+	testingPage = "docs/guides/testing.md"
+	startPages  = "docs/start/*-name-server.md"
 )
 
 // A block with the name chatMessage shows the last message that the chat server of start.sh has written to chatLog.
@@ -35,7 +34,7 @@ const (
 // Each lab runs in an empty folder and a network of its own.
 func TestSessions(t *testing.T) {
 	t.Parallel()
-	for _, page := range files(t, labs, twoSitesPage, testingPage) {
+	for _, page := range files(t, labs, testingPage) {
 		t.Run(filepath.Base(page), func(t *testing.T) {
 			t.Parallel()
 			begin(t).follow(t, page)
@@ -46,7 +45,7 @@ func TestSessions(t *testing.T) {
 // followed returns the blocks that TestSessions and TestStart run.
 func followed(t *testing.T) (all []block) {
 	t.Helper()
-	for _, page := range files(t, labs, twoSitesPage, testingPage, startPages) {
+	for _, page := range files(t, labs, testingPage, startPages) {
 		all = append(all, blocks(t, page)...)
 		for _, next := range nextSteps[page] {
 			all = append(all, blocksOf(t, next.page)...)

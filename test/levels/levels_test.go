@@ -221,7 +221,7 @@ func fetch(t *testing.T, url string) (int, []byte) {
 // withoutLevels returns the URL of a node that answers like one of the releases without levels.
 func withoutLevels(t *testing.T, node string) string {
 	return listen(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		code, body := fetch(t, node+r.URL.RequestURI())
+		code, body := fetch(t, node+strings.Replace(r.URL.RequestURI(), "/overview", "/unknown", 1))
 		var answer map[string]any
 		if json.Unmarshal(body, &answer) == nil {
 			items, _ := answer["items"].([]any)
