@@ -2,6 +2,7 @@ package nameserver
 
 import (
 	"cmp"
+	"net/netip"
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -31,7 +32,41 @@ func Shares(s *rota.Service, records selection.Records, t rota.Type) []RecordSha
 			rrs[i].Weight = c.weight
 		}
 	}
-	return sharesOf(rrs, min(s.Policy.MaxInAnswer(), len(rrs)))
+	switch {
+	case !sticky(s):
+		return sharesOf(rrs, min(s.Policy.MaxInAnswer(), len(rrs)))
+	case t == rota.TypeAAAA:
+		return followIPv4(sharesOf(rrs, 1), Shares(s, records, rota.TypeA), records)
+	}
+	return sharesOf(rrs, 1)
+}
+
+// followIPv4 corrects the shares of sticky IPv6 addresses: selection.Stick chooses among those at the site of the client's IPv4 address, if it has any.
+func followIPv4(v6, v4 []RecordShare, records selection.Records) []RecordShare {
+	siteOf := map[netip.Addr]uint16{}
+	for _, rr := range slices.Concat(records.Of(rota.TypeA).RRs, records.Of(rota.TypeAAAA).RRs) {
+		siteOf[rr.Address] = rr.Site
+	}
+	weights, clients, anySite := map[uint16]float64{}, map[uint16]float64{}, 1.0
+	for _, s := range v6 {
+		weights[siteOf[s.Address]] += s.First
+	}
+	for _, s := range v4 {
+		if site := siteOf[s.Address]; site != 0 && weights[site] > 0 {
+			clients[site] += s.First
+			anySite -= s.First
+		}
+	}
+	const rounding = 1e-9
+	if anySite < rounding {
+		anySite = 0
+	}
+	for i, s := range v6 {
+		site := siteOf[s.Address]
+		v6[i].First = s.First * (anySite + clients[site]/cmp.Or(weights[site], 1))
+		v6[i].Shuffled = v6[i].First
+	}
+	return slices.DeleteFunc(v6, func(s RecordShare) bool { return s.First == 0 })
 }
 
 // sharesOf returns the shares in answers with k records, which are drawn as in drawMembers.

@@ -1,7 +1,6 @@
 package status
 
 import (
-	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
@@ -141,45 +140,11 @@ func placeShares(st *state.State, svc *rota.Service, p rota.Place) []RecordShare
 func sharesOf(svc *rota.Service, records selection.Records) []RecordShare {
 	out := []RecordShare{}
 	for _, t := range recordTypes {
-		shares := nameserver.Shares(svc, records, t)
-		if t == rota.TypeAAAA && svc.Policy.Pick == rota.PickSticky {
-			shares = followIPv4(shares, nameserver.Shares(svc, records, rota.TypeA), records)
-		}
-		for _, s := range shares {
-			if svc.Policy.Pick == rota.PickSticky { // the answer has one record, and so no order
-				s.Shuffled = s.First
-			}
+		for _, s := range nameserver.Shares(svc, records, t) {
 			out = append(out, RecordShare{Type: t, Data: strings.TrimSuffix(s.String(), "."), Share: s.First, Shuffled: s.Shuffled})
 		}
 	}
 	return out
-}
-
-// followIPv4 corrects the shares of sticky IPv6 addresses: selection.Stick chooses among those at the site of the client's IPv4 address, if it has any.
-func followIPv4(v6, v4 []nameserver.RecordShare, records selection.Records) []nameserver.RecordShare {
-	siteOf := map[netip.Addr]uint16{}
-	for _, rr := range slices.Concat(records.Of(rota.TypeA).RRs, records.Of(rota.TypeAAAA).RRs) {
-		siteOf[rr.Address] = rr.Site
-	}
-	weights, clients, anySite := map[uint16]float64{}, map[uint16]float64{}, 1.0
-	for _, s := range v6 {
-		weights[siteOf[s.Address]] += s.First
-	}
-	for _, s := range v4 {
-		if site := siteOf[s.Address]; site != 0 && weights[site] > 0 {
-			clients[site] += s.First
-			anySite -= s.First
-		}
-	}
-	const rounding = 1e-9
-	if anySite < rounding {
-		anySite = 0
-	}
-	for i, s := range v6 {
-		site := siteOf[s.Address]
-		v6[i].First = s.First * (anySite + clients[site]/cmp.Or(weights[site], 1))
-	}
-	return slices.DeleteFunc(v6, func(s nameserver.RecordShare) bool { return s.First == 0 })
 }
 
 // addPublishedShares adds the records that rota has last read from a publisher, or else those that it wants there.
