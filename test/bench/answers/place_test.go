@@ -84,7 +84,7 @@ func (m *machine) generateDatabase(networks int) string {
 
 func gdnsdPlaceZone(names int) string {
 	var b strings.Builder
-	b.WriteString(zoneFile(0))
+	b.WriteString(new(machine).zoneFile(0))
 	for i := range names {
 		fmt.Fprintf(&b, "%s 30 DYNA geoip!www\n", nameOf(i))
 	}
