@@ -76,6 +76,7 @@ type Server struct {
 
 	// From signLater to signInBackground.
 	signWanted   wakeup
+	unprepared   wakeup        // lookup has begun to answer for manyNewNames
 	signRequests atomic.Uint64 // 0: all is signed
 
 	// Changed only while guarding is locked, read by each query.
@@ -115,7 +116,7 @@ func (o Options) withDefaults() Options {
 // newServer returns a server without anything to answer from.
 func newServer(o Options) *Server {
 	s := &Server{opts: o, log: o.Log, logLimit: rate.NewLimiter(rate.Every(10*time.Second), 5), cookies: newCookieKey(), counters: new(counters)}
-	s.signWanted = make(wakeup, 1)
+	s.signWanted, s.unprepared = make(wakeup, 1), make(wakeup, 1)
 	s.streams.New = func() any {
 		return &stream{worker: worker{server: s, picker: picker{draw: o.Draw}}, in: make([]byte, tcpRoom), out: make([]byte, 0, tcpRoom)}
 	}
@@ -228,6 +229,25 @@ func (s *Server) Refresh() {
 	}
 }
 
+// RefreshForStart is Refresh, but with manyNewNames it returns before their answers are prepared.
+func (s *Server) RefreshForStart() {
+	wanted, done := s.state().Index(), make(chan struct{})
+	go func() {
+		defer close(done)
+		s.Refresh()
+	}()
+	for {
+		select {
+		case <-done:
+			return
+		case <-s.unprepared:
+			if s.source.Load().state.Index() >= wanted {
+				return
+			}
+		}
+	}
+}
+
 func sameZones(a, b *state.State) bool { return sameList(a.Revision().Zones(), b.Revision().Zones()) }
 
 // manyNewNames is the number from which lookup answers while they are prepared, as at a first start. That takes seconds for 100,000.
@@ -253,6 +273,7 @@ func (s *Server) refreshNames(st *state.State) {
 	neighbors := next.index.followNames(before.index, st, slices.Concat(changed, selected))
 	if len(changed) > manyNewNames+before.prepared.names {
 		s.source.Store(&source{index: next.index, state: st, prepared: newPreparedTable(nil)})
+		s.unprepared.signal()
 	}
 	changed = slices.Concat(changed, selected, neighbors, renewed, next.users.take(changed))
 	slices.Sort(changed)

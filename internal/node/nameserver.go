@@ -156,7 +156,7 @@ func (a *answerer) run(ctx context.Context) error {
 			late = true
 		}
 	}
-	a.dns.Refresh()
+	a.dns.RefreshForStart()
 	if ctx.Err() != nil {
 		return a.dns.Run(ctx) // closes the sockets
 	}

@@ -45,7 +45,7 @@ func TestSharedDecisionsAreThoseOfTheServiceAlone(t *testing.T) {
 				e = state.Event{Kind: state.EventTick}
 			}
 			e.Index, e.At = s.Index()+1, now
-			s, _ = s.Apply(e) // a refused event leaves the state as it is
+			s, _ = s.Apply(e)                                             // a refused event leaves the state as it is
 			if v := s.Service(copied); v == nil || v.Policy.Answers > 0 { // its name chooses the answers, and later selections remember them
 				if v != nil {
 					return
