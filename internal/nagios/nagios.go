@@ -87,6 +87,10 @@ func describer(problems []status.Problem) func(*status.ServiceView) string {
 	}
 	return func(s *status.ServiceView) string {
 		var why []string
+		if s.Similar > 0 { // they have the same problem, but perhaps other addresses
+			s = new(*s)
+			s.Failing, s.Notes = nil, nil
+		}
 		if len(s.Dead) > 0 && len(s.Notes) > 0 {
 			why = append(why, s.Notes[0])
 		}

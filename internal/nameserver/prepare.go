@@ -3,6 +3,7 @@ package nameserver
 import (
 	"encoding/binary"
 	"slices"
+	"strings"
 
 	"github.com/miekg/dns"
 
@@ -287,8 +288,8 @@ func (s *source) prepareAnswer(n rota.Name, t uint16, g *signing) preparedAnswer
 	if drawn || a.steered || a.varies || a.rcode != dns.RcodeSuccess || !a.aa || len(a.answer) == 0 || len(a.authority) > 0 {
 		return none
 	}
-	if isWildcard(n) && (len(a.additional) > 0 || slices.ContainsFunc(a.answer, func(rr dns.RR) bool { return rr.Header().Name != n.String() })) {
-		return none // other names would need compression pointers, which depend on the question
+	if isWildcard(n) && (len(a.additional) > 0 || slices.ContainsFunc(a.answer, func(rr dns.RR) bool { return leadsBeyond(rr, n) })) {
+		return none // further owners would need compression pointers, which depend on the question
 	}
 	if g != nil {
 		if !g.allows(1 + len(a.uses)) {
@@ -310,4 +311,10 @@ func (s *source) prepareAnswer(n rota.Name, t uint16, g *signing) preparedAnswer
 		}
 	}
 	return preparedAnswer{qtype: t, answer: uint16(len(a.answer)), additional: uint16(len(a.additional)), records: records}
+}
+
+// leadsBeyond reports whether a record in the answer of a wildcard gives it another owner than the name of the question.
+func leadsBeyond(rr dns.RR, wildcard rota.Name) bool {
+	cname, isCNAME := rr.(*dns.CNAME)
+	return rr.Header().Name != wildcard.String() || isCNAME && strings.EqualFold(cname.Target, wildcard.String())
 }

@@ -278,7 +278,7 @@ func TestPreparedFollowed(t *testing.T) {
 		service("web.example.org", "192.0.2.1", "192.0.2.2"), service("example.org", "192.0.2.3"), service("web.example.net", "192.0.2.4"),
 		withRecords(service("h3.example.org", "192.0.2.5")),
 	})
-	s := sourceOf(t, st, zoneOf("example.org.", "www CNAME web\nweb TXT x\ntop CNAME @\nfar CNAME web.example.net.\nnew CNAME h3\n*.to CNAME web\n*.w A 192.0.2.6\n*.w MX 1 mail.example.com.\n"), zoneOf("example.net.", ""))
+	s := sourceOf(t, st, zoneOf("example.org.", "www CNAME web\nweb TXT x\ntop CNAME @\nfar CNAME web.example.net.\nnew CNAME h3\n*.to CNAME web\n*.loop CNAME *.loop\n*.w A 192.0.2.6\n*.w MX 1 mail.example.com.\n"), zoneOf("example.net.", ""))
 	for _, question := range []string{"www. A", "WwW. A", "www. AAAA", "www. HTTPS", "top. A", "far. A", " SOA", "new. A", "new. HTTPS", "new. TXT", "any.to. A", "any.w. A", "a.b.w. MX"} {
 		name, qtype, _ := strings.Cut(question, " ")
 		query := packed(t, name+"eXample.org.", dns.StringToType[qtype], withEDNS(1232))
@@ -291,7 +291,7 @@ func TestPreparedFollowed(t *testing.T) {
 			s.prepared.write(b, &q, s.find(b, &q), p)
 		}), 0.0)
 	}
-	for _, name := range []string{"www", "top", "far", "new", "any.to", "any.w"} {
+	for _, name := range []string{"www", "top", "far", "new", "any.to", "any.w", "any.loop"} {
 		for _, query := range queries(t, name+".example.org.") {
 			sameAnswers(t, s, query, true, 1)
 		}

@@ -250,7 +250,7 @@ func (s *Server) RefreshForStart() {
 
 func sameZones(a, b *state.State) bool { return sameList(a.Revision().Zones(), b.Revision().Zones()) }
 
-// manyNewNames is the number from which lookup answers while they are prepared, as at a first start. That takes seconds for 100,000.
+// If a change has manyNewNames more than are prepared, as at a first start, lookup answers until they are. That takes seconds for 100,000.
 const manyNewNames = 10_000
 
 // refreshNames answers from a State with the same static records. The caller holds rebuild.

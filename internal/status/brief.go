@@ -14,15 +14,15 @@ const BriefListed = 20
 // BriefServices returns the services that are unusual or that a problem names, and the first of each group of similar ones.
 func (v *View) BriefServices() []ServiceView {
 	in := v.situation()
-	return in.describeListed(in.list(in.cohorts(), nil, func(_ *rota.Service, unusual bool) bool { return unusual }))
+	return in.describeListed(in.list(in.classes(), nil, func(_ *rota.Service, unusual bool) bool { return unusual }))
 }
 
 // Overview returns Problems, and a brief list in which services with the same problem are similar, too.
 func (v *View) Overview() ([]ServiceView, []Problem) {
 	in := v.situation()
-	cohorts := in.cohorts()
-	found := in.problems(cohorts)
-	return in.describeListed(in.list(cohorts, found, func(*rota.Service, bool) bool { return false })), limited(found)
+	classes := in.classes()
+	found := in.problems(classes)
+	return in.describeListed(in.list(classes, found, func(*rota.Service, bool) bool { return false })), limited(found)
 }
 
 func (in *situation) describeListed(all []listed) []ServiceView {
@@ -50,20 +50,20 @@ type similarity struct {
 	getAnswer, getNothing bool
 }
 
-// list returns the first services of each group of similar ones, and those that are always listed. found has the problems of the cohorts.
-func (in *situation) list(cohorts []*cohort, found []Finding, alwaysListed func(svc *rota.Service, unusual bool) bool) []listed {
-	problemOf := map[*cohort]int{}
+// list returns the first services of each group of similar ones, and those that are always listed. found has the problems of the classes.
+func (in *situation) list(classes []*serviceClass, found []Finding, alwaysListed func(svc *rota.Service, unusual bool) bool) []listed {
+	problemOf := map[*serviceClass]int{}
 	for i := range found[:min(len(found), maxProblems)] {
 		for _, t := range cmp.Or(found[i].group, &troubleGroup{}).services {
-			problemOf[t.cohort] = i + 1
+			problemOf[t.serviceClass] = i + 1
 		}
 	}
 	var members []member
-	cohortAt := make([]*cohort, in.state.ServiceList().Len())
-	for _, c := range cohorts {
+	classAt := make([]*serviceClass, in.state.ServiceList().Len())
+	for _, c := range classes {
 		members = c.appendMembers(members[:0], in.state)
 		for _, m := range members {
-			cohortAt[m.position] = c
+			classAt[m.position] = c
 		}
 	}
 	var out []listed
@@ -71,8 +71,8 @@ func (in *situation) list(cohorts []*cohort, found []Finding, alwaysListed func(
 	compare := in.view.mayDifferInDNS()
 	for svc := range in.state.ServiceList().All() {
 		var s similarity
-		c := cohortAt[0]
-		switch cohortAt = cohortAt[1:]; {
+		c := classAt[0]
+		switch classAt = classAt[1:]; {
 		case alwaysListed(svc, c != nil), c != nil && c.pattern.ofState == 0, in.shared().named[svc.Name.Short()]:
 			out = append(out, listed{Service: svc})
 			continue
@@ -91,7 +91,7 @@ func (in *situation) list(cohorts []*cohort, found []Finding, alwaysListed func(
 	return out
 }
 
-// usualSimilarity returns that of a service that is wholly up. With compare it looks at what clients get.
+// usualSimilarity returns the similarity of a service that is wholly up. With compare it looks at what clients get.
 func (in *situation) usualSimilarity(svc *rota.Service, compare bool) similarity {
 	s := similarity{endpoints: len(svc.Endpoints), publish: strings.Join(svc.Publish, " ")}
 	s.zone = in.shared().closestZone(svc.Name)

@@ -124,7 +124,7 @@ func (in *situation) serviceViews() func(*rota.Service) ServiceView {
 	shared := ServiceLevels(problemsIn(in.shared().found))
 	return func(svc *rota.Service) ServiceView {
 		s := in.view.describe(svc)
-		s.Level = shared(&s).Worse(WorstLevel(nil, problemsIn(in.ownProblems(cohortOf(svc)))))
+		s.Level = shared(&s).Worse(WorstLevel(nil, problemsIn(in.ownProblems(classOf(svc)))))
 		return s
 	}
 }

@@ -203,18 +203,18 @@ func problemsIn(found []Finding) []Problem {
 // Problems returns the worst problems with their texts. If there are more, the last one counts them.
 func (v *View) Problems() []Problem {
 	in := v.situation()
-	return limited(in.problems(in.cohorts()))
+	return limited(in.problems(in.classes()))
 }
 
 // ProblemsOf is problems without those that only concern other services.
 func (v *View) ProblemsOf(svc *rota.Service) []Problem {
-	return limited(v.situation().problems(cohortOf(svc)))
+	return limited(v.situation().problems(classOf(svc)))
 }
 
 // Findings returns all that is wrong, the worst first, for notifications.
 func (v *View) Findings() []Finding {
 	in := v.situation()
-	found := in.problems(in.cohorts())
+	found := in.problems(in.classes())
 	incidents := sync.OnceValue(func() map[*Finding]int { // it looks at each failing endpoint, and is only needed for a message
 		out := map[*Finding]int{}
 		for i, symptoms := range in.byCause(found) {
@@ -254,12 +254,12 @@ func (v *View) situation() *situation {
 }
 
 // ownProblems returns the problems that are found by a look at each service.
-func (in *situation) ownProblems(of []*cohort) []Finding {
-	services := firstOfEach(of) // one with a problem of the other kinds has no others in its cohort
+func (in *situation) ownProblems(of []*serviceClass) []Finding {
+	services := firstOfEach(of) // one with a problem of the other kinds has no others in its class
 	return withDefaults(in.serviceProblems(of), in.policyProblems(services), in.pathProblems(services), in.tieProblems(services))
 }
 
-// sharedFindings has all other problems.
+// sharedFindings has the problems that are not found by a look at one service.
 type sharedFindings struct {
 	found []Finding
 	named map[string]bool // services
@@ -298,7 +298,7 @@ func withDefaults(lists ...[]Finding) []Finding {
 
 // problems returns what is wrong, the worst first: by level, then those that make clients fail, then by kind, and of one
 // kind the newest first. Of the problems that only concern services, it has those of the given ones.
-func (in *situation) problems(of []*cohort) []Finding {
+func (in *situation) problems(of []*serviceClass) []Finding {
 	found := append(in.ownProblems(of), in.shared().found...)
 	harmless := func(f *Finding) int {
 		if f.ClientsFail() || f.ZonesFail() {

@@ -268,7 +268,7 @@ func (v *View) LeaderTrouble() []string {
 	if !slices.ContainsFunc(v.Publishers, stopped) {
 		return out
 	}
-	for _, f := range in.serviceProblems(in.cohorts()) {
+	for _, f := range in.serviceProblems(in.classes()) {
 		if f.inDNS {
 			p := f.Complete()
 			return append(out, fmt.Sprintf("%s: %s: %s; on this node, %s", rota.TroubleDead, p.Subject, strings.TrimSuffix(p.Effect, "."), NextText(p.Next, p.Ends)))

@@ -17,7 +17,7 @@ import (
 
 // serviceTrouble is what is wrong with a service, before it is put into words.
 type serviceTrouble struct {
-	*cohort
+	*serviceClass
 	sel      *selection.Selection
 	dead     *deadAnswer // nil: clients get no endpoint that fails its checks
 	panicked placePanic
@@ -37,11 +37,11 @@ type serviceTrouble struct {
 
 // serviceProblems returns at most one problem for each service, and one for all services with the same cause. What a person wanted is none, unless
 // nothing is left to answer.
-func (in *situation) serviceProblems(cohorts []*cohort) []Finding {
+func (in *situation) serviceProblems(classes []*serviceClass) []Finding {
 	var out []Finding
 	var groups []*troubleGroup
 	byCause := map[string]*troubleGroup{}
-	for _, c := range cohorts {
+	for _, c := range classes {
 		t := in.serviceTrouble(c)
 		if t.sel != nil {
 			t.dead = in.view.deadAnswer(c.Service, t.sel)
@@ -93,9 +93,9 @@ func (in *situation) troubleProblem(g *troubleGroup) Finding {
 }
 
 // serviceTrouble counts the endpoints of a service.
-func (in *situation) serviceTrouble(c *cohort) serviceTrouble {
+func (in *situation) serviceTrouble(c *serviceClass) serviceTrouble {
 	svc := c.Service
-	t := serviceTrouble{cohort: c, sel: in.state.Selection(svc.Name), since: c.othersSince}
+	t := serviceTrouble{serviceClass: c, sel: in.state.Selection(svc.Name), since: c.othersSince}
 	t.panicked = panicOf(in.state, svc, t.sel)
 	if t.sel == nil || !t.sel.DisabledSince.IsZero() {
 		return t

@@ -28,13 +28,13 @@ const maxIncidents = 20
 
 // Summary returns the summary of a service, or of all if svc is nil.
 func (v *View) Summary(svc *rota.Service) *Summary {
-	in, cohorts := v.situation(), cohortOf(svc)
+	in, classes := v.situation(), classOf(svc)
 	if svc == nil {
-		cohorts = in.cohorts()
+		classes = in.classes()
 	}
-	found, services := in.problems(cohorts), []listed{{Service: svc}}
+	found, services := in.problems(classes), []listed{{Service: svc}}
 	if svc == nil {
-		services = in.list(cohorts, found, in.hasOwnImpact())
+		services = in.list(classes, found, in.hasOwnImpact())
 	}
 	describe := in.impactViews()
 	out := &Summary{Impacts: map[string]Impact{}, Unlisted: map[string][]rota.Name{}}

@@ -14,8 +14,8 @@ import (
 
 // A dead host or site hits thousands of services in the same way. Only the first of them is examined, and the result counts for the others.
 
-// cohort is a service that may have a problem, with those that have the same problem because of the same addresses.
-type cohort struct {
+// serviceClass is a group of services that may have a problem: the same one, because of the same addresses. Service is its first member.
+type serviceClass struct {
 	*rota.Service
 	others      []member  // sorted, and all after the first one
 	othersSince time.Time // of the newest verdict on a failing endpoint of the others
@@ -28,8 +28,8 @@ type member struct {
 	position int
 }
 
-// appendMembers appends all services of the cohort.
-func (c *cohort) appendMembers(to []member, st *state.State) []member {
+// appendMembers appends all services of the class.
+func (c *serviceClass) appendMembers(to []member, st *state.State) []member {
 	position, _ := st.ServiceList().Position(c.Name)
 	return append(append(to, member{c.Name, position}), c.others...)
 }
@@ -41,18 +41,18 @@ type pattern struct {
 	inDNS   string // as appendInDNS writes it
 }
 
-func cohortOf(svc *rota.Service) []*cohort { return []*cohort{{Service: svc}} }
+func classOf(svc *rota.Service) []*serviceClass { return []*serviceClass{{Service: svc}} }
 
-// split returns a cohort for each service.
-func (c *cohort) split(st *state.State) []*cohort {
-	out := cohortOf(c.Service)
+// split returns a class for each service.
+func (c *serviceClass) split(st *state.State) []*serviceClass {
+	out := classOf(c.Service)
 	for _, m := range c.others {
-		out = append(out, &cohort{Service: st.Service(m.name)})
+		out = append(out, &serviceClass{Service: st.Service(m.name)})
 	}
 	return out
 }
 
-func firstOfEach(all []*cohort) iter.Seq[*rota.Service] {
+func firstOfEach(all []*serviceClass) iter.Seq[*rota.Service] {
 	return func(yield func(*rota.Service) bool) {
 		for _, c := range all {
 			if !yield(c.Service) {
@@ -62,20 +62,20 @@ func firstOfEach(all []*cohort) iter.Seq[*rota.Service] {
 	}
 }
 
-// cohorts returns all unusual services, sorted by the first name of each cohort.
-func (in *situation) cohorts() []*cohort {
+// classes returns all unusual services, sorted by the first name of each class.
+func (in *situation) classes() []*serviceClass {
 	type key struct {
 		pattern
 		failures string
 	}
-	var out []*cohort
+	var out []*serviceClass
 	var inDNS []byte
-	v, disputed, byKey := in.view, in.view.disputedServices(), map[key]*cohort{}
+	v, disputed, byKey := in.view, in.view.disputedServices(), map[key]*serviceClass{}
 	differ := v.mayDifferInDNS()
 	for u := range in.state.UnusualServices() {
 		onlyOwn := len(u.Publish) == 1 && u.Publish[0] == rota.Embedded
 		if u.Pattern == 0 || disputed[u.Name] || in.shared().named[u.Name.Short()] || in.faults.isStale(u.Name) || differ && (!onlyOwn || v.nodeFreeze != nil) {
-			out = append(out, &cohort{Service: in.state.Service(u.Name)})
+			out = append(out, &serviceClass{Service: in.state.Service(u.Name)})
 			delete(disputed, u.Name)
 			continue
 		}
@@ -85,13 +85,13 @@ func (in *situation) cohorts() []*cohort {
 			c.others, c.othersSince = append(c.others, member{u.Name, u.Position}), laterOf(c.othersSince, u.Since)
 			continue
 		}
-		c := &cohort{Service: in.state.Service(u.Name), pattern: p}
+		c := &serviceClass{Service: in.state.Service(u.Name), pattern: p}
 		out, byKey[key{p, string(u.Failures)}] = append(out, c), c
 	}
 	for svc := range ServicesAmong(in.state, disputed) {
-		out = append(out, &cohort{Service: svc})
+		out = append(out, &serviceClass{Service: svc})
 	}
-	slices.SortFunc(out, func(a, b *cohort) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(out, func(a, b *serviceClass) int { return cmp.Compare(a.Name, b.Name) })
 	return out
 }
 

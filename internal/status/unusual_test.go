@@ -109,12 +109,12 @@ func TestSimilarServicesAreToldAsIfEachWasExamined(t *testing.T) {
 				Reports: func() []*rota.Report { return reports }, Publishers: func() []PublisherStatus { return publishers },
 			}).View()
 			in := v.situation()
-			var each []*cohort
+			var each []*serviceClass
 			var all []ServiceView
 			for svc := range st.ServiceList().All() {
-				each, all = append(each, &cohort{Service: svc}), append(all, v.Services(svc)...)
+				each, all = append(each, &serviceClass{Service: svc}), append(all, v.Services(svc)...)
 			}
-			for _, c := range in.cohorts() {
+			for _, c := range in.classes() {
 				examinedOnce += len(c.others)
 			}
 			brief, problems := v.Overview()

@@ -19,12 +19,12 @@ func TestUsualServicesHaveNoProblem(t *testing.T) {
 		walk(t, func(st *state.State) {
 			v := (&Sources{State: func() *state.State { return st }, Now: st.At}).View()
 			in, unusual := v.situation(), v.Unusual()
-			limited(in.problems(in.cohorts())) // no state may make the texts panic
+			limited(in.problems(in.classes())) // no state may make the texts panic
 			for svc := range st.ServiceList().All() {
 				if unusual[svc.Name] {
 					continue
 				}
-				x, found := v.Service(svc), in.ownProblems(cohortOf(svc))
+				x, found := v.Service(svc), in.ownProblems(classOf(svc))
 				if len(found)+len(x.Dead)+len(x.Failing) > 0 || x.Status != "up" || x.Up != len(svc.Endpoints) || v.NeedsAllMetrics(svc, st.Selection(svc.Name), nil) {
 					t.Fatalf("%+v has the problems %+v", x, found)
 				}

@@ -84,6 +84,9 @@ func (p Packed) AppendDown(to []netip.Addr) []netip.Addr {
 	return to
 }
 
+// HasName reports whether the value has the name of its service, as with ManyEndpoints candidates. Then no other service may use it.
+func (p Packed) HasName() bool { return p.whole != nil }
+
 // Next returns Selection.Next.
 func (p Packed) Next() time.Time { return p.like.next }
 

@@ -78,8 +78,9 @@ func (t *transaction) decideOnce(decided map[decisionKey]decision, v *rota.Servi
 	}
 	d, known := decided[key]
 	if !known || !slices.EqualFunc(d.endpoints, endpoints, selection.EndpointState.SelectsLike) {
-		d = t.decide(v, service, was, prev, endpoints)
-		decided[key] = d
+		if d = t.decide(v, service, was, prev, endpoints); !d.selection.HasName() {
+			decided[key] = d
+		}
 	}
 	return d
 }

@@ -40,14 +40,14 @@ type Steering struct {
 	selection selection.Packed
 }
 
-// Steering returns that of a service, so that work for each of its places can be done once for many services. ok is false if the service has no places, or
+// Steering returns the Steering of a service, so that work for each of its places can be done once for many services. ok is false if the service has no places, or
 // if its answers also follow its own load.
 func (s *State) Steering(n rota.Name) (_ Steering, ok bool) {
 	return s.steeringOf(serviceNamed(s.Catalog().services, n))
 }
 
 func (s *State) steeringOf(p *packedService) (Steering, bool) {
-	if p == nil || !p.kind.like.IsPlaced() || p.whole != nil || s.Balance(p.name) != nil {
+	if p == nil || !p.kind.like.IsPlaced() || s.Balance(p.name) != nil {
 		return Steering{}, false
 	}
 	return Steering{p.kind, p.addresses, s.selections.Value(p.name)}, true

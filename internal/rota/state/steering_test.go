@@ -2,6 +2,7 @@ package state_test
 
 import (
 	"encoding/json"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
 )
@@ -67,5 +69,37 @@ func TestSharedDecisionsAreThoseOfTheServiceAlone(t *testing.T) {
 	})
 	if shared == 0 {
 		t.Error("no decision was shared")
+	}
+}
+
+// Replaced addresses are candidates too, so a selection can have many of them, and then its name, although the service has few endpoints.
+func TestLargeSelectionsAreNotShared(t *testing.T) {
+	s, _ := new(state.State).Apply(state.Event{Index: 1, Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}})
+	apply := func(e state.Event) {
+		var err error
+		e.Index, e.At = s.Index()+1, time.Date(2026, 1, 1, 0, int(s.Index()), 0, 0, time.UTC)
+		if s, err = s.Apply(e); err != nil {
+			t.Fatal(err)
+		}
+	}
+	configure := func(network byte) {
+		a := rota.Service{Name: "a.example.org.", TTL: 30, Publish: []string{rota.Embedded}, Safety: rota.DefaultSafety(), Policy: rota.Policy{Place: rota.PlaceNearest}}
+		checks := []rota.Use{{Check: &rota.Check{Kind: rota.KindTCP, Port: 80, Timing: rota.DefaultTiming()}}}
+		for host := range byte(selection.ManyEndpoints / 2) {
+			a.Endpoints = append(a.Endpoints, rota.Endpoint{Address: netip.AddrFrom4([4]byte{10, 0, network, host}), Weight: 1, Site: "ams", Checks: checks})
+		}
+		b := a
+		b.Name = "b.example.org."
+		apply(state.Event{Kind: state.EventSpec, Spec: &rota.Spec{Services: []rota.Service{a, b}, Sites: []rota.Site{{Name: "ams", Areas: []rota.Area{rota.AreaDefault}}}}})
+	}
+	configure(1)
+	up := state.Event{Kind: state.EventVerdicts}
+	for _, id := range s.TargetIDs() {
+		up.Verdicts = append(up.Verdicts, rota.Verdict{Target: id, Status: rota.Up})
+	}
+	apply(up)
+	configure(2)
+	if sel := s.Selection("b.example.org."); sel.Service != "b.example.org." || len(sel.Candidates()) < selection.ManyEndpoints {
+		t.Errorf("the selection is that of %s, with %d candidates", sel.Service, len(sel.Candidates()))
 	}
 }
