@@ -66,6 +66,9 @@ func (z *zone) writeDerived(ctx context.Context, d desire, changes []rota.Change
 		if z.hasNewerDesire(d) {
 			return nil, nil, errNewerDesire
 		}
+		if whole, err := z.endDoubt(ctx); whole != nil || err != nil {
+			return whole, names, err
+		}
 		n, err := z.transact(ctx, part, start)
 		if err == nil {
 			todo = slices.Insert(todo, 0, part[n:])

@@ -42,6 +42,7 @@ type zone struct {
 	created         time.Time
 	unverified      []unverifiedChange      // written, but not read again; or in doubt
 	refused         map[unit]*refusal       // what the server refuses
+	failedSearches  int                     // rounds in a row that failed as a whole, although the fault may be in single names
 	repairs         map[rota.Key]rota.RRset // records that were written again at once, and are still not in the DNS
 	refreshed       uint64                  // newest refresh whose new records were added
 	longStops       uint64                  // CountLongStops when the leadership was last confirmed
@@ -211,11 +212,8 @@ func (z *zone) attempt(ctx context.Context, d desire) (*provider.Reason, []*prov
 		return withUnwritten(stopped, plan.Changes), plan.Reasons, nil
 	}
 	todo, names := z.withoutRefused(plan, d.registry)
-	if z.inDoubt {
-		// The server refuses late messages once the fence has changed.
-		if whole, err := z.moveFence(ctx); whole != nil || err != nil {
-			return whole, names, err
-		}
+	if whole, err := z.endDoubt(ctx); whole != nil || err != nil {
+		return whole, names, err
 	}
 	if add, newest := d.refreshAdditions(todo, z.refreshed); newest > 0 {
 		whole, bad, err := z.writeAndReadBack(ctx, d, add, start)

@@ -189,6 +189,15 @@ func (z *zone) moveFence(ctx context.Context) (*provider.Reason, error) {
 	return z.reasonOf(err), nil
 }
 
+// endDoubt moves the fence if a message may still arrive. This must come before the next write: both would have the same new fence, so the
+// fence could not show which of them was applied.
+func (z *zone) endDoubt(ctx context.Context) (*provider.Reason, error) {
+	if !z.inDoubt {
+		return nil, nil
+	}
+	return z.moveFence(ctx)
+}
+
 // fenceRecord returns the record of the fence with a TTL that the DNS accepts.
 func (z *zone) fenceRecord(f provider.Fence) rota.RRset {
 	s := f.RRset(z.name)

@@ -66,6 +66,7 @@ func (d desire) refreshAdditions(todo []rota.Change, done uint64) (add []rota.Ch
 
 func (z *zone) writeAndReadBack(ctx context.Context, d desire, changes []rota.Change, start time.Time) (whole *provider.Reason, names []*provider.Reason, err error) {
 	if len(changes) == 0 {
+		z.failedSearches = 0
 		return nil, nil, nil
 	}
 	z.unverified = slices.Grow(z.unverified, len(changes))
@@ -291,13 +292,9 @@ func (d desire) deadFirst(changes []rota.Change) []rota.Change {
 	return append(first, rest...)
 }
 
-// searchLimit limits the messages of a round that find out which of the refused names the server accepts now. There is no limit for other names,
-// or many refused ones would stop all behind them.
-const searchLimit = 40
-
 // write writes the changes in as few transactions as the backend allows. Between two of them it stops with
 // errNewerDesire if other records are wanted now. If a transaction fails, but the server accepts a change of the
-// fence alone, the fault is in single names. write finds them by halving the changes, and writes the others. Derived
+// fence alone, the fault is in single names. write finds them by halving the changes (nameSearch), and writes the others. Derived
 // records are written last after a refusal or without transactions, so that they cannot delay addresses.
 func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start time.Time) (whole *provider.Reason, names []*provider.Reason, err error) {
 	g := d.registry
@@ -307,7 +304,10 @@ func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start
 		changes, later = partition(changes, isDerived)
 	}
 	todo := z.writeOrder(d, changes, caps.Batch)
-	budget, searching, halved := searchLimit, false, false
+	search := newNameSearch(z.failedSearches)
+	if z.failedSearches > 0 && !search.mayHalve && len(todo) > 0 {
+		todo = search.withProbe(g, todo)
+	}
 	fresh := time.Now()
 	for len(todo) > 0 {
 		if time.Since(fresh) >= freshEvery {
@@ -341,6 +341,7 @@ func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start
 		}
 		switch {
 		case err == nil:
+			search.mayHalve, search.probing = search.mayHalve || search.probing, false
 			if n < len(part) {
 				todo = slices.Insert(todo, 0, part[n:])
 			}
@@ -355,13 +356,23 @@ func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start
 			if later = append(later, derived...); len(own) > 0 {
 				todo = slices.Insert(todo, 0, own)
 			}
+			if whole, err := z.endDoubt(ctx); whole != nil || err != nil {
+				return whole, names, err
+			}
 			continue
 		}
 		if !r.MayBeAboutNames() {
 			return r, names, nil
 		}
-		if !searching {
-			searching = true
+		a, b := g.halve(part)
+		known := z.refusalOf(g, part[0]) != nil
+		needsProbe := mayBeOutage(r) && !known && !search.mayHalve && (len(b) > 0 || search.probing)
+		if needsProbe && (search.probes == 0 || r.After > 0) {
+			z.failedSearches++
+			return r, names, nil
+		}
+		if !search.started || z.inDoubt { // see endDoubt
+			search.started = true
 			if whole, err := z.moveFence(ctx); err != nil || whole != nil {
 				if whole != nil {
 					whole = r // the first error explains more
@@ -369,34 +380,47 @@ func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start
 				return whole, names, err
 			}
 		}
-		a, b := g.halve(part)
+		if needsProbe { // a probe that has failed goes behind the names from which the next one is taken
+			todo = search.withProbe(g, slices.Insert(todo, min(rota.OneIf(search.probing), len(todo)), part))
+			continue
+		}
+		search.probing = false
 		if len(b) == 0 {
 			if r.Disallowed() {
 				refuseOnlyName(r)
 			}
 			r.Name = g.subject(part[0].Key())
 			names = append(names, r)
-			if !r.Transient || halved { // one transient fault does not show that it is about this name
+			switch {
+			case mayBeOutage(r) && !known: // the next round tries again, behind the other names
+				if search.mayHalve {
+					z.refuse(g.unitOf(part[0]), part, r, 0)
+				}
+			case !r.Transient || search.halved: // one transient fault does not show that it is about this name
 				z.refuse(g.unitOf(part[0]), part, r, z.o.MaxBackoff/2)
 			}
 			continue
 		}
-		todo, halved = slices.Insert(todo, 0, a, b), true
-		if budget -= rota.OneIf(z.refusalOf(g, part[0]) != nil); budget <= 0 {
-			for rest := range g.bySubject(slices.Concat(todo...)) {
-				if last := z.refusalOf(g, rest[0]); last != nil {
-					names = append(names, last.reason)
-				}
-			}
-			break
+		todo, search.halved = slices.Insert(todo, 0, a, b), true
+		if search.budget -= rota.OneIf(known || r.Transient); search.budget > 0 {
+			continue
 		}
+		if !known {
+			z.failedSearches++
+			return r, names, nil
+		}
+		for rest := range g.bySubject(slices.Concat(todo...)) {
+			if last := z.refusalOf(g, rest[0]); last != nil {
+				names = append(names, last.reason)
+			}
+		}
+		break
 	}
+	z.failedSearches = 0
 	if whole, names, err = z.writeDerived(ctx, d, later, names, start); whole != nil || err != nil {
 		return whole, names, err
 	}
-	if z.inDoubt { // after a failure in doubt, such as a refusal without a signature
-		whole, err = z.moveFence(ctx)
-	}
+	whole, err = z.endDoubt(ctx)
 	return whole, names, err
 }
 

@@ -91,3 +91,114 @@ func TestManyRefusedNames(t *testing.T) {
 		}
 	})
 }
+
+// failsInDoubt is a Backend that gives some writes the result of an HTTP 5xx. It always accepts a change of the fence alone.
+type failsInDoubt struct {
+	provider.Backend
+	fails  atomic.Pointer[func(provider.Batch) bool]
+	writes atomic.Int32
+}
+
+func (f *failsInDoubt) Write(ctx context.Context, b provider.Batch) (int, error) {
+	f.writes.Add(1)
+	if fails := f.fails.Load(); fails != nil && len(b.Changes) > 0 && (*fails)(b) {
+		return len(b.Changes), &provider.Reason{Code: provider.CodeServfail, Transient: true, InDoubt: true}
+	}
+	return f.Backend.Write(ctx, b)
+}
+
+const deadAddress = "192.0.2.1"
+
+// failOver publishes the names a000, a001 and so on with the default pauses. Then an address of all fails, and so do some writes.
+func failOver(t *testing.T, f *fake, names int, fails func(b provider.Batch, since time.Duration) bool) (*failsInDoubt, *Publisher) {
+	var all []rota.Service
+	for i := range names {
+		all = append(all, publishtest.Service(fmt.Sprintf("a%03d.example.test", i), deadAddress, "192.0.2.2"))
+	}
+	b, w := &failsInDoubt{Backend: f}, publishtest.NewSource(t, all...).Up(deadAddress, "192.0.2.2")
+	o := defaultOptions(w, b)
+	o.MinBackoff, o.MaxBackoff = 0, 0
+	p := run(t, o, 1)
+	time.Sleep(10 * time.Second)
+	start := time.Now()
+	b.writes.Store(0)
+	b.fails.Store(new(func(b provider.Batch) bool { return fails(b, time.Since(start)) }))
+	w.Down(deadAddress)
+	return b, p.Publisher
+}
+
+// untilDeadAt returns the time until only so many names have the dead address.
+func untilDeadAt(f *fake, names int) time.Duration {
+	start := time.Now()
+	for strings.Count(f.dump(), deadAddress) > names && time.Since(start) < time.Hour {
+		time.Sleep(100 * time.Millisecond)
+	}
+	return time.Since(start)
+}
+
+// A fault of the whole provider costs only the pauses between the rounds, and two writes in each round. The bounds allow for the longest
+// and the shortest random pauses.
+func TestShortFaultInDoubt(t *testing.T) {
+	for _, c := range []struct {
+		names, failures int
+		lasts, within   time.Duration
+		writes          int32
+	}{
+		{names: 2, failures: 2, within: time.Second, writes: 6},
+		{names: 200, lasts: 3 * time.Second, within: 9500 * time.Millisecond, writes: 14},
+		{names: 200, lasts: time.Minute, within: 106 * time.Second, writes: 26},
+		{names: 2, lasts: time.Minute, within: 106 * time.Second, writes: 26},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f, left := newFake(t), c.failures
+			b, _ := failOver(t, f, c.names, func(_ provider.Batch, since time.Duration) bool { left--; return left >= 0 || since < c.lasts })
+			took := untilDeadAt(f, 0)
+			if t.Logf("%d names, %d failures, %v: %v and %d writes", c.names, c.failures, c.lasts, took, b.writes.Load()); took > c.within || b.writes.Load() > c.writes {
+				t.Errorf("want at most %v and %d writes", c.within, c.writes)
+			}
+		})
+	}
+}
+
+// One name that always fails in doubt delays no other, wherever it is. If nearly all fail, the others are still written.
+func TestNamesThatFailInDoubt(t *testing.T) {
+	for _, c := range []struct {
+		names, from, to int // the names from one number to the other fail
+		within          time.Duration
+	}{
+		{2, 0, 0, 0}, {2, 1, 1, 0}, {200, 0, 0, 0}, {200, 76, 76, 0}, {200, 199, 199, 0}, {200, 1, 199, 10 * time.Minute}, {200, 0, 198, 10 * time.Minute},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f, from, to := newFake(t), rota.Name(fmt.Sprintf("a%03d", c.from)), rota.Name(fmt.Sprintf("a%03d", c.to))
+			_, p := failOver(t, f, c.names, func(b provider.Batch, _ time.Duration) bool {
+				return slices.ContainsFunc(b.Changes, func(c rota.Change) bool { return from <= c.Key().Name[:4] && c.Key().Name[:4] <= to })
+			})
+			if took := untilDeadAt(f, c.to-c.from+1); took > c.within+100*time.Millisecond {
+				t.Errorf("%+v: the other names took %v", c, took)
+			}
+			time.Sleep(10 * time.Minute)
+			if reasons := p.Status().Zones[0].Reasons; len(reasons) == 0 || slices.ContainsFunc(reasons, func(r *provider.Reason) bool { return r.Name == "" }) {
+				t.Errorf("%+v: the reasons are %v", c, reasons)
+			}
+		})
+	}
+}
+
+// The write of a000 alone arrives late, just before the next write. If both had the same fence, a001 would count as written.
+func TestLateWriteDuringSearch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake(t)
+		_, p := failOver(t, f, 4, func(b provider.Batch, _ time.Duration) bool {
+			f.release()
+			fails := b.Changes[0].Key().Name == "a000.example.test."
+			if fails && len(b.Changes) == 1 {
+				f.set(func() { f.delayed = append(f.delayed, b) })
+			}
+			return fails
+		})
+		time.Sleep(10 * time.Second)
+		if got := f.data("a001.example.test.", rota.TypeA); slices.Contains(got, deadAddress) {
+			t.Errorf("a001 has %v, and the reasons are %v", got, p.Status().Zones[0].Reasons)
+		}
+	})
+}
