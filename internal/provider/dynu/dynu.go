@@ -80,12 +80,36 @@ func New(o Options) (provider.Backend, error) {
 	return rest.NewBackend(&driver{rest: r, ids: map[rota.Name]int64{}}, rest.DefaultSettle), nil
 }
 
-// NamesAtOnce uses up the limit of requests, although a write takes about two seconds.
+// NamesAtOnce uses up the limit of requests: with 5 a second and up to 2.4 s for a write, 12 are open at a time. One more is for the lists.
 func (*driver) NamesAtOnce() int { return 13 }
+
+// A batch has two writes of the fence, during which nothing else is sent. So batches are large, but must end within provider.WriteWithin.
+const (
+	dynuRequests = 200 // in one batch: 40 s at the limit
+	dynuAlone    = 12  // a request for a name with a CNAME counts as so many, because no other is sent meanwhile
+)
+
+// Pack returns how many changes fit into dynuRequests.
+func (*driver) Pack(changes []rota.Change) int {
+	alone := map[rota.Name]bool{}
+	for _, c := range changes {
+		alone[c.Key().Name] = alone[c.Key().Name] || c.Key().Type == rota.TypeCNAME
+	}
+	return rest.Fitting(changes, dynuRequests, func(c rota.Change) int {
+		n := len(c.Added()) + len(c.Removed())
+		if c.Old.TTL != c.New.TTL {
+			n += 2 * (len(c.Old.Data) - len(c.Removed())) // Retime reads and writes
+		}
+		if alone[c.Key().Name] {
+			n *= dynuAlone
+		}
+		return max(n, 2) // so that no more changes fit than Capabilities says
+	})
+}
 
 func (d *driver) Capabilities() provider.Capabilities {
 	return provider.Capabilities{
-		Fence: provider.FenceCompare, Batch: 25, MinTTL: dynuMinTTL,
+		Fence: provider.FenceCompare, Batch: dynuRequests / 2, MinTTL: dynuMinTTL,
 		Types: []rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME, rota.TypeTXT, rota.TypeSRV, rota.TypeHTTPS},
 	}
 }

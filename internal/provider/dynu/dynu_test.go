@@ -398,7 +398,7 @@ func TestConformance(t *testing.T) {
 func TestRequestsOfAnAccount(t *testing.T) {
 	providertest.RequestLimits(t, providertest.Account{
 		WriteTime: 2 * time.Second,   // 1.8 s and 2.4 s between two creations in the recordings of dns-lexicon
-		Failover:  150 * time.Second, // 80 s for 400 requests, and in each of eight batches four writes that wait for each other
+		Failover:  104 * time.Second, // 1.3 times the 80 s for 400 requests
 		Kind:      Kind, PerChange: 7,
 		Start: func(t testing.TB) (providertest.API, func(http.RoundTripper) (provider.Backend, error)) {
 			f := newFakeDynu(t, providertest.Foreign...)
@@ -412,6 +412,34 @@ func TestRequestsOfAnAccount(t *testing.T) {
 
 func TestAcceptance(t *testing.T) {
 	providertest.Acceptance(t, providertest.Target{Kind: Kind, Start: providertest.OnAPI(providertest.WithForeign(newFakeDynu)), Without: providertest.EachHasTTL()})
+}
+
+// Large batches need no more of the account's quota than small ones, and end in time also if their names are written one after the other.
+func TestDynuLargeBatch(t *testing.T) {
+	for typ, data := range map[rota.Type]string{rota.TypeA: providertest.Addr2, rota.TypeCNAME: "sorry.example.net."} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFakeDynu(t)
+			var changes []rota.Change
+			for i := range 100 {
+				name := fmt.Sprintf("s%03d.example.test.", i)
+				f.Edit("", []string{name + " 60 IN A " + providertest.Addr1}, nil)
+				move := providertest.AddressChange(rota.Name(name), 60, []string{providertest.Addr1}, []string{data})
+				if typ == rota.TypeCNAME {
+					move.New.Data = nil
+					changes = append(changes, rota.Change{Old: providertest.RRset(name, typ, 60), New: providertest.RRset(name, typ, 60, data)})
+				}
+				changes = append(changes, move)
+			}
+			f.quota = len(f.Rows) + 1 + 25 // with the fence
+			f.SlowWrites(2400 * time.Millisecond)
+			n, err := f.Backend(t).Write(t.Context(), providertest.FirstBatch(changes...))
+			names := len(slices.Collect(provider.ByName(changes[:n])))
+			zone := strings.Join(f.Records(""), "\n")
+			if err != nil || typ == rota.TypeA && names != 100 || strings.Count(zone, data) != names || strings.Count(zone, providertest.Addr1) != 100-names {
+				t.Errorf("%s: %d names, %v; the zone is\n%s", typ, names, err, zone)
+			}
+		})
+	}
 }
 
 // ignoresAddresses reports success for new addresses, and does not add them.
@@ -449,6 +477,48 @@ func TestStepwiseLeavesNoNameWithOnlyHTTPS(t *testing.T) {
 			err = rest.Stepwise(t.Context(), ignoresAddresses{d}, rest.DefaultSettle, provider.Batch{Zone: zone, Fence: changes[0], Changes: changes[1:]}, held)
 			if err != nil || !slices.Contains(f.Records(zone), old) {
 				t.Errorf("%v: the zone has %q, want %q to stay", err, f.Records(zone), old)
+			}
+		})
+	}
+}
+
+// keepsRecords refuses to remove the records of one name.
+type keepsRecords struct {
+	rest.RecordEditor
+	name rota.Name
+}
+
+func (d keepsRecords) Remove(ctx context.Context, zone rota.Name, e rest.Record) error {
+	if e.Key.Name == d.name {
+		return &provider.Reason{Code: provider.CodeDenied}
+	}
+	return d.RecordEditor.Remove(ctx, zone, e)
+}
+
+// Also a large batch removes no address before a list has shown the new one, and a refused removal stops no other name.
+func TestStepwiseWithManyReplacements(t *testing.T) {
+	const names, first = 60, "s00.example.test."
+	for _, ignores := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFakeDynu(t)
+			var changes []rota.Change
+			for i := range names {
+				name := fmt.Sprintf("s%02d.example.test.", i)
+				f.Edit("", []string{name + " 60 IN A " + providertest.Addr1}, nil)
+				changes = append(changes, providertest.AddressChange(rota.Name(name), 60, []string{providertest.Addr1}, []string{providertest.Addr2}))
+			}
+			d := f.Backend(t).(*rest.Backend).Driver.(rest.RecordEditor)
+			held, err := d.List(t.Context(), "example.test.", nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			editor, stay := rest.RecordEditor(keepsRecords{d, first}), 1
+			if ignores {
+				editor, stay = ignoresAddresses{d}, names
+			}
+			err = rest.Stepwise(t.Context(), editor, rest.DefaultSettle, providertest.FirstBatch(changes...), held)
+			if n := strings.Count(fmt.Sprint(f.Records("")), providertest.Addr1); n != stay || !ignores && provider.ReasonOf(err).Name != first {
+				t.Errorf("%d names have their old address, want %d: %v", n, stay, err)
 			}
 		})
 	}

@@ -4,6 +4,6 @@
 // # Files
 //
 //   - From a driver to a backend: backend.go, record.go, listlag.go, sharedlist.go, eachname.go, defaultttl.go
-//   - Fences for APIs without conditions: stepwise.go, versionbits.go
+//   - Fences for APIs without conditions: stepwise.go, replacements.go, versionbits.go
 //   - HTTP: client.go, pages.go, proxy.go, requestlimit.go, accesstoken.go
 package rest

@@ -35,29 +35,29 @@ func Stepwise(ctx context.Context, d RecordEditor, settle time.Duration, b provi
 	if err := s.fence(b.Fence); err != nil {
 		return err
 	}
-	var mu sync.Mutex // guards these
-	var replaced, emptied [][]rota.Change
+	var mu sync.Mutex // guards emptied
+	var emptied [][]rota.Change
+	replaced := newReplacements(&s)
 	err := s.eachName(b.Fence, b.BySubject(), func(changes []rota.Change) (err error) {
-		list := &replaced
 		switch {
 		case hasCNAME(changes):
-			list, err = &emptied, s.replaceCNAME(b.Fence, changes)
+			err = s.replaceCNAME(b.Fence, changes)
 		case replacesAll(changes):
-			err = DoEach(changes, s.add)
+			return replaced.add(changes)
 		default:
 			return DoEach(changes, s.add, s.drop)
 		}
 		mu.Lock()
 		defer mu.Unlock()
 		if err == nil && replacesAll(changes) {
-			*list = append(*list, changes)
+			emptied = append(emptied, changes)
 		}
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	if err := s.dropReplaced(b.Fence, replaced); err != nil {
+	if err := s.dropReplaced(b.Fence, replaced.waiting()); err != nil {
 		return err
 	}
 	b.Changes, _ = b.SplitRefused(s.refused)
@@ -239,14 +239,7 @@ func (s *steps) dropReplaced(fence rota.Change, waiting [][]rota.Change) error {
 		if err != nil {
 			return false, err
 		}
-		var shown, late [][]rota.Change
-		for _, changes := range waiting {
-			if hasNewRecord(now, changes) {
-				shown = append(shown, changes)
-			} else {
-				late = append(late, changes)
-			}
-		}
+		shown, late := splitShown(now, waiting)
 		if err := s.eachName(fence, shown, func(changes []rota.Change) error { return DoEach(changes, s.drop) }); err != nil {
 			return false, err
 		}
@@ -257,6 +250,18 @@ func (s *steps) dropReplaced(fence rota.Change, waiting [][]rota.Change) error {
 		return provider.InDoubt(err)
 	}
 	return nil
+}
+
+// splitShown separates the names of which a list has a new record from the others.
+func splitShown(list []Record, byName [][]rota.Change) (shown, late [][]rota.Change) {
+	for _, changes := range byName {
+		if hasNewRecord(list, changes) {
+			shown = append(shown, changes)
+		} else {
+			late = append(late, changes)
+		}
+	}
+	return shown, late
 }
 
 // splitHTTPS separates the change of the HTTPS record from the others of a name, if there are others. Clients cannot use a name that has only
