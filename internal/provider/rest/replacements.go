@@ -13,9 +13,9 @@ const mostReplacing = 25
 // replacements are the names of a batch that keep none of their records. Their old records stay until a list has shown a new one (see
 // dropReplaced). After mostReplacing names, the old records of an earlier name are removed before each further one is added.
 type replacements struct {
-	s *steps
+	s     *steps
+	fence rota.Change
 
-	lock   chan struct{}   // guards what follows; a channel, because it is held during a request
 	begun  int             // names that were given to add
 	added  [][]rota.Change // no list has shown their new records yet
 	shown  [][]rota.Change
@@ -23,15 +23,11 @@ type replacements struct {
 	late   bool            // a list has shown none of added; then all wait together for dropReplaced
 }
 
-func newReplacements(s *steps) *replacements {
-	return &replacements{s: s, lock: make(chan struct{}, 1)}
-}
-
 // add adds the new records of a name. It may be called for several names at the same time.
 func (r *replacements) add(changes []rota.Change) error {
 	earlier, err := r.nextToDrop()
 	if err != nil {
-		return provider.InDoubt(err)
+		return err
 	}
 	if err := DoEach(earlier, r.s.drop); err != nil {
 		if !provider.ReasonOf(err).RefusesName() {
@@ -47,20 +43,20 @@ func (r *replacements) add(changes []rota.Change) error {
 }
 
 func (r *replacements) note(list *[][]rota.Change, changes []rota.Change) {
-	r.lock <- struct{}{}
+	r.s.lock <- struct{}{}
 	*list = append(*list, changes)
-	<-r.lock
+	<-r.s.lock
 }
 
 // nextToDrop returns the name whose old records have to be removed before another name is added, or nil.
 func (r *replacements) nextToDrop() (changes []rota.Change, _ error) {
-	r.lock <- struct{}{}
-	defer func() { <-r.lock }()
+	r.s.lock <- struct{}{}
+	defer func() { <-r.s.lock }()
 	if r.begun++; r.begun <= mostReplacing {
 		return nil, nil
 	}
 	if len(r.shown) == 0 && len(r.added) > 0 && !r.late {
-		now, err := r.s.d.List(r.s.ctx, r.s.zone, namesOf(r.added))
+		now, err := r.s.listIfOurs(r.fence, namesOf(r.added))
 		if err != nil {
 			return nil, err
 		}

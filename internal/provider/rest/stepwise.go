@@ -28,7 +28,7 @@ type RecordEditor interface {
 // removes first (see replaceCNAME). An error after the fence was written is in doubt. settle is how long a list may lag
 // behind a request.
 func Stepwise(ctx context.Context, d RecordEditor, settle time.Duration, b provider.Batch, held []Record) error {
-	s := steps{ctx: ctx, d: d, settle: settle, zone: b.Zone, held: map[rota.Key][]Record{}}
+	s := steps{ctx: ctx, d: d, settle: settle, zone: b.Zone, held: map[rota.Key][]Record{}, lock: make(chan struct{}, 1)}
 	for _, e := range held {
 		s.held[e.Key] = append(s.held[e.Key], e)
 	}
@@ -37,7 +37,7 @@ func Stepwise(ctx context.Context, d RecordEditor, settle time.Duration, b provi
 	}
 	var mu sync.Mutex // guards emptied
 	var emptied [][]rota.Change
-	replaced := newReplacements(&s)
+	replaced := replacements{s: &s, fence: b.Fence}
 	err := s.eachName(b.Fence, b.BySubject(), func(changes []rota.Change) (err error) {
 		switch {
 		case hasCNAME(changes):
@@ -150,7 +150,9 @@ type steps struct {
 	lag    time.Duration // until a list showed the new fence; 0: the first one did
 	zone   rota.Name
 	held   map[rota.Key][]Record
-	looked time.Time // when the zone last had no fence of another writer
+
+	lock   chan struct{} // guards looked and the replacements while names are written; a channel, because it is held during a request
+	looked time.Time     // when the zone last had no fence of another writer
 
 	refused provider.NamesRefused
 }
@@ -172,7 +174,7 @@ func (s *steps) fence(c rota.Change) error {
 		if !s.looked.IsZero() {
 			s.lag = time.Since(added)
 		}
-		third, mine, err = s.readFences(c)
+		third, mine, _, err = s.readFences(c, nil)
 		return third || len(mine) > 0 || len(c.New.Data) == 0, err
 	})
 	if err != nil {
@@ -196,9 +198,9 @@ func (s *steps) fence(c rota.Change) error {
 }
 
 // readFences reports whether there is a third fence besides the old and the new one of c, and returns the records of
-// the new one.
-func (s *steps) readFences(c rota.Change) (third bool, mine []Record, _ error) {
-	now, err := s.d.List(s.ctx, s.zone, []rota.Name{c.Key().Name})
+// the new one. now is the whole list, which also has the records of names.
+func (s *steps) readFences(c rota.Change, names []rota.Name) (third bool, mine, now []Record, err error) {
+	now, err = s.d.List(s.ctx, s.zone, append(names, c.Key().Name))
 	for _, e := range now {
 		switch {
 		case e.Key != c.Key():
@@ -209,22 +211,30 @@ func (s *steps) readFences(c rota.Change) (third bool, mine []Record, _ error) {
 		}
 	}
 	s.looked = time.Now()
-	return third, mine, err
+	return third, mine, now, err
 }
 
 // checkFences returns an error if another writer has taken the zone. It sends a request only every few seconds.
 func (s *steps) checkFences(c rota.Change) error {
+	s.lock <- struct{}{}
+	defer func() { <-s.lock }()
 	if time.Since(s.looked) < checkFencesEvery {
 		return nil
 	}
-	third, _, err := s.readFences(c)
+	_, err := s.listIfOurs(c, nil)
+	return err
+}
+
+// listIfOurs lists the records of names, or returns an error if another writer has taken the zone.
+func (s *steps) listIfOurs(fence rota.Change, names []rota.Name) ([]Record, error) {
+	third, _, now, err := s.readFences(fence, names)
 	if err == nil && third {
 		err = &provider.Reason{Code: provider.CodeMoving, Transient: true, Zone: s.zone, Text: "another writer took the zone while records were written"}
 	}
 	if err != nil {
-		return provider.InDoubt(err)
+		return nil, provider.InDoubt(err)
 	}
-	return nil
+	return now, nil
 }
 
 // dropReplaced removes the old records of names that keep none of them. A list has to show a new record of the name
