@@ -247,7 +247,8 @@ type DNS struct {
 	Listen []string // host:port, for UDP and TCP each
 	Zones  []Zone   // sorted by name
 
-	Packed []rota.StaticZone // the same zones, for the state
+	Packed  []rota.StaticZone             // the same zones, for the state
+	Earlier map[rota.Name]rota.StaticZone // those of Packed for which the releases up to format 7 have other records, as they pack them
 
 	DoT, DoH *Encrypted // nil: none
 

@@ -150,6 +150,7 @@ func (x *crossChecker) crossZones(zones []*zone) {
 	}
 	if len(zones) > 0 {
 		x.c.DNS.Packed = x.packZones(zones, maxPackedZones)
+		x.c.DNS.Earlier = packEarlier(zones, x.c.DNS.Packed)
 	}
 	x.aliasTargets(zones, records)
 }

@@ -167,7 +167,9 @@ func (b *zoneBuilder) zone(name rota.Name, e syntax.Entry) *zone {
 	z.Refresh, z.Retry, z.Expire = cmp.Or(z.Refresh, defaultRefresh), cmp.Or(z.Retry, defaultRetry), cmp.Or(z.Expire, defaultExpire)
 	z.minimum = n.Get("soa").Get("minimum")
 	b.readMap(soaKeys, n.Get("soa"), &z.Zone)
-	maps.DeleteFunc(z.ApexTTLs, func(_ rota.Type, ttl uint32) bool { return ttl == cmp.Or(z.TTL, defaultZoneTTL) })
+	maps.DeleteFunc(z.ApexTTLs, func(_ rota.Type, ttl uint32) bool {
+		return ttl == cmp.Or(z.TTL, defaultZoneTTL) && ttl == cmp.Or(z.asEarlier().TTL, defaultZoneTTL)
+	})
 	if len(z.ApexTTLs) == 0 {
 		z.ApexTTLs = nil
 	}
@@ -228,6 +230,36 @@ func (z Zone) pack() rota.StaticZone {
 	return out
 }
 
+// asEarlier returns the zone as the releases up to format 7 read it: soa.ttl replaced the zone's ttl, and so was the TTL of NS records, too.
+func (z Zone) asEarlier() Zone {
+	if z.SOATTLKey {
+		z.TTL = z.SOA().Hdr.Ttl
+	}
+	return z
+}
+
+// packEarlier returns DNS.Earlier.
+func packEarlier(zones []*zone, packed []rota.StaticZone) map[rota.Name]rota.StaticZone {
+	var out map[rota.Name]rota.StaticZone
+	for i, z := range zones {
+		if !z.SOATTLKey {
+			continue
+		}
+		earlier := z.asEarlier().pack()
+		if earlier.Hash == packed[i].Hash {
+			continue
+		}
+		if packed[i].Records == nil { // too large for the state
+			earlier.Records = nil
+		}
+		if out == nil {
+			out = map[rota.Name]rota.StaticZone{}
+		}
+		out[z.Name] = earlier
+	}
+	return out
+}
+
 func (z Zone) header(t uint16) dns.RR_Header {
 	ttl, ok := z.ApexTTLs[rota.Type(t)]
 	if !ok {
@@ -268,13 +300,10 @@ func (z Zone) RecordText() string {
 
 // Fingerprint tells the zones of one configuration from those of another. It is a part of their serials and is stored, so the names that it is made of,
 // and its empty fields, stay as they are. So it lacks ApexTTLs: with them, an upgraded node would take its file for another one than that in force.
-// For the same reason soa.ttl stands in place of the zone's TTL.
 func (d *DNS) Fingerprint() string {
 	sum := sha256.New()
 	for _, z := range d.Zones {
-		if z.SOATTLKey {
-			z.TTL = z.SOA().Hdr.Ttl
-		}
+		z = z.asEarlier()
 		fmt.Fprintf(sum, "{Name:%s NS:%v MName:%s RName:%s Refresh:%d Retry:%d Expire:%d Minimum:%d TTL:%d Serial:0 Records:%s File:zone %s Line:0}\n",
 			z.Name, z.NS, z.MName, z.RName, z.Refresh, z.Retry, z.Expire, z.Minimum, z.TTL, z.RecordText(), z.Name.Short())
 	}

@@ -335,7 +335,7 @@ func TestThreeNodes(t *testing.T) {
 		writes(m.index, of(4))
 		m.start()
 		agreed(4)
-		if had, err := m.file.recorded(); err != nil || had == (state.ConfigHashes{}) {
+		if had, err := m.file.recorded(); err != nil || had == (fileMark{}) {
 			t.Error(had, err)
 		}
 	})

@@ -44,7 +44,7 @@ type discovery struct {
 	clustered        bool // the node has a cluster port
 	leads            func() bool
 	decisionsChanged *lifecycle.Signal
-	configMark       func(*config.Config) (state.ConfigHashes, error)
+	configMark       func(*config.Config) (fileMark, error)
 
 	hostNames     *discover.Names
 	fileTroubles  fileTroubles

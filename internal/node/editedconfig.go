@@ -46,10 +46,21 @@ type configFile struct {
 	configDifference atomic.Pointer[configDifference]
 }
 
+// fileMark is what a node stores about its file.
+type fileMark struct {
+	state.ConfigHashes
+	Records string `json:"records,omitempty"` // see zonesHashes; empty: from a version without it, or there are no zones
+}
+
+// editedSince is state.ConfigHashes.EditedSince, also for an edit that only this version sees.
+func (m fileMark) editedSince(had fileMark) bool {
+	return m.EditedSince(had.ConfigHashes) || had.Records != "" && m.Records != had.Records
+}
+
 // markedConfig is a configuration with its hashes. It is never changed.
 type markedConfig struct {
 	cfg      *config.Config
-	mark     state.ConfigHashes
+	mark     fileMark
 	services state.ListHash
 }
 
@@ -69,7 +80,7 @@ func earlierMeaning(cfg *config.Config) (string, error) {
 }
 
 // configMark returns the hashes of a configuration. Those of the last one are kept: the first hash of 100,000 services takes a second.
-func (c *configFile) configMark(cfg *config.Config) (state.ConfigHashes, error) {
+func (c *configFile) configMark(cfg *config.Config) (fileMark, error) {
 	last := cmp.Or(c.marked.Load(), &markedConfig{})
 	if last.cfg == cfg {
 		return last.mark, nil
@@ -77,7 +88,7 @@ func (c *configFile) configMark(cfg *config.Config) (state.ConfigHashes, error) 
 	rest, list := specOf(cfg)
 	services, err := last.services.Of(list)
 	if err != nil {
-		return state.ConfigHashes{}, err
+		return fileMark{}, err
 	}
 	rest.Vantages = nil
 	b, err := json.Marshal(struct {
@@ -87,15 +98,17 @@ func (c *configFile) configMark(cfg *config.Config) (state.ConfigHashes, error) 
 		Nodes    bool
 	}{state.UnmarkedSpec(rest), services.Sum[:], cfg.Agents, cfg.NodesVote})
 	if err != nil {
-		return state.ConfigHashes{}, err
+		return fileMark{}, err
 	}
 	templates, err := json.Marshal(rest.Registers)
 	if err != nil {
-		return state.ConfigHashes{}, err
+		return fileMark{}, err
 	}
 	sum, marks := sha256.Sum256(b), sha256.Sum256(append(templates, services.Marks[:]...))
-	mark := state.ConfigHashes{Meaning: meaningPrefix + hex.EncodeToString(sum[:]), Files: cfg.Sources.Fingerprint(), Marks: hex.EncodeToString(marks[:])}
-	mark.Zones, mark.Quorum = zonesHash(cfg.DNS), fmt.Sprintf("written=%t", rest.Quorum.Written)
+	var mark fileMark
+	mark.ConfigHashes = state.ConfigHashes{Meaning: meaningPrefix + hex.EncodeToString(sum[:]), Files: cfg.Sources.Fingerprint(), Marks: hex.EncodeToString(marks[:])}
+	mark.Zones, mark.Records = zonesHashes(cfg.DNS)
+	mark.Quorum = fmt.Sprintf("written=%t", rest.Quorum.Written)
 	c.marked.Store(&markedConfig{cfg, mark, services})
 	return mark, nil
 }
@@ -119,7 +132,7 @@ func (c *configFile) record(cfg *config.Config) {
 }
 
 // recorded returns what record wrote last.
-func (c *configFile) recorded() (f state.ConfigHashes, err error) {
+func (c *configFile) recorded() (f fileMark, err error) {
 	path := filepath.Join(c.dir, membership.ConfigMarkFile)
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -145,7 +158,7 @@ func (c *configFile) wasEdited(cfg *config.Config) (bool, error) {
 	if err == nil && now.Files != had.Files && !strings.HasPrefix(had.Meaning, meaningPrefix) {
 		now.Meaning, err = earlierMeaning(cfg)
 	}
-	return now.EditedSince(had), err
+	return now.editedSince(had), err
 }
 
 // shouldApply reports whether the file is put in force when it is read again. If it is not known whether it was edited,

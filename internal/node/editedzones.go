@@ -6,11 +6,13 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"slices"
 
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
@@ -26,6 +28,9 @@ func zonesID(raft *cluster.Node, clustered bool) string {
 // zones returns the zones of a file, for an event.
 func (c *configFile) zones(cfg *config.Config, edited bool) state.NodeZones {
 	out := c.keys.Zones(zonesID(c.raft, c.clustered), cfg.DNS)
+	if st := c.raft.State(); c.clustered && cfg.DNS != nil {
+		out.Zones = zonesForCluster(cfg.DNS, st.Revision().Zones(), st.Format(), edited)
+	}
 	for _, z := range cmp.Or(cfg.DNS, new(config.DNS)).Zones {
 		if z.Serial != 0 {
 			out.Serials = append(out.Serials, state.ZoneSerial{Zone: z.Name, Serial: z.Serial})
@@ -35,16 +40,61 @@ func (c *configFile) zones(cfg *config.Config, edited bool) state.NodeZones {
 	return out
 }
 
-// zonesHash returns state.ConfigHashes.Zones.
-func zonesHash(d *config.DNS) string {
+// zonesHashes returns state.ConfigHashes.Zones and fileMark.Records. The first is that of the zones as earlier releases read them, because those
+// compare it, too: neither an upgrade nor a downgrade is an edit.
+func zonesHashes(d *config.DNS) (earlier, present string) {
 	if d == nil {
-		return ""
+		return "", ""
 	}
-	sum := sha256.New()
+	was, is := sha256.New(), sha256.New()
 	for _, z := range d.Packed {
-		sum.Write([]byte(z.Hash))
+		was.Write([]byte(cmp.Or(d.Earlier[z.Name].Hash, z.Hash)))
+		is.Write([]byte(z.Hash))
 	}
-	return hex.EncodeToString(sum.Sum(nil)[:16])
+	return hex.EncodeToString(was.Sum(nil)[:16]), hex.EncodeToString(is.Sum(nil)[:16])
+}
+
+// presentZonesSince is the first format whose nodes all read soa.ttl as the TTL of the SOA record alone.
+const presentZonesSince = 8
+
+// awaitsUpgrade reports whether the state has a zone as earlier releases read it, and never had it as this one does.
+func awaitsUpgrade(all state.SharedZones, earlier, present rota.StaticZone) bool {
+	return slices.ContainsFunc(all, func(z state.SharedZone) bool {
+		return z.Hash == earlier.Hash && !slices.Contains(z.Former, present.Hash)
+	})
+}
+
+// zonesForCluster returns the zones of a file, each as the cluster reads it at present. So the same file never gives a zone a second view.
+func zonesForCluster(d *config.DNS, all state.SharedZones, format int, edited bool) []rota.StaticZone {
+	out := slices.Clone(d.Packed)
+	for i, z := range out {
+		if earlier, differs := d.Earlier[z.Name]; differs && (format < presentZonesSince || !edited && awaitsUpgrade(all, earlier, z)) {
+			out[i] = earlier
+		}
+	}
+	return out
+}
+
+// upgradedZones returns the zones that a node has in the state, after those that earlier releases read from the same file were read again. It returns nil if
+// there are none. All other zones stay as they are in force, because the file may be outdated.
+func upgradedZones(d *config.DNS, all state.SharedZones, format int, node string) []rota.StaticZone {
+	if d == nil || len(d.Earlier) == 0 || format < presentZonesSince {
+		return nil
+	}
+	own, found := all.Of(node), false
+	for _, z := range d.Packed {
+		earlier, differs := d.Earlier[z.Name]
+		if !differs || !awaitsUpgrade(all, earlier, z) {
+			continue
+		}
+		if i := slices.IndexFunc(own, func(in rota.StaticZone) bool { return in.Hash == earlier.Hash }); i >= 0 {
+			own[i], found = z, true
+		}
+	}
+	if !found {
+		return nil
+	}
+	return own
 }
 
 // zonesChange returns what an event needs of a file's zones, or nil.
@@ -97,10 +147,15 @@ func (c *configFile) zonesUntilEvent(old, next *config.DNS) []nameserver.Zone {
 }
 
 // keepZonesInState adds the zones of this node to a state that has none of them, until ctx ends: after it has joined, and when the last older node is upgraded.
-// That is no edit, so no other node gets other records.
+// That is no edit, so no other node gets other records. On the leader it also puts upgradedZones in force, with a new serial.
 func (n *Node) keepZonesInState(ctx context.Context) {
 	missing := func(st *state.State) *state.NodeZones {
-		if zones := zonesChange(st, n.file.zones(n.current.config(), false)); st.CheckZones(zones) == nil {
+		cfg := n.current.config()
+		file := n.file.zones(cfg, false)
+		if upgraded := upgradedZones(cfg.DNS, st.Revision().Zones(), st.Format(), file.Node); upgraded != nil && zonesChange(st, file) == nil {
+			file.Zones, file.Edited = upgraded, true
+		}
+		if zones := zonesChange(st, file); st.CheckZones(zones) == nil {
 			return zones
 		}
 		return nil // zonesTrouble reports it
@@ -108,7 +163,7 @@ func (n *Node) keepZonesInState(ctx context.Context) {
 	for lifecycle.AwaitState(ctx, n.raft, func(st *state.State) bool { return missing(st) != nil }) {
 		var err error
 		n.reloading.Lock()
-		if zones := missing(n.raft.State()); zones != nil {
+		if zones := missing(n.raft.State()); zones != nil && (!zones.Edited || n.Leads()) { // another node may lack the last edits
 			_, err = n.raft.Append(ctx, state.Event{Kind: state.EventSpec, Reason: "configuration", Zones: zones})
 		}
 		n.reloading.Unlock()

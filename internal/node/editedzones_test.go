@@ -138,3 +138,31 @@ func TestLeaderWithoutServicesAnswersFromItsState(t *testing.T) {
 		t.Error("the leader answers from the state of the last one")
 	}
 }
+
+// Earlier releases gave soa.ttl to the NS records, too.
+func TestSOATTLAfterAnUpgrade(t *testing.T) {
+	const text = "dns: {zones: {a.test: {ns: n.b, soa: {ttl: 60}%s}, b.test: {ns: n.b}}}\nservices: {}\n"
+	cfg := parsed(t, text, "")
+	d := cfg.DNS
+	earlier, present, editedElsewhere := d.Earlier["a.test."], d.Packed[0], rota.StaticZone{Name: "b.test.", Hash: "edited"}
+	all := stateWithZones(t, 7, earlier, editedElsewhere).Revision().Zones()
+
+	if zonesForCluster(d, nil, 7, true)[0].Hash != earlier.Hash || upgradedZones(d, all, 7, "x") != nil {
+		t.Error("the zone changes while a node is older")
+	}
+	if zonesForCluster(d, all, 8, false)[0].Hash != earlier.Hash || zonesForCluster(d, all, 8, true)[0].Hash != present.Hash {
+		t.Error("want the zone in force for a node that joins, and the new one for an edit")
+	}
+	if got := upgradedZones(d, all, 8, "x"); len(got) != 2 || got[0].Hash != present.Hash || got[1].Hash != editedElsewhere.Hash {
+		t.Errorf("after the last upgrade: %v", got)
+	}
+	if all[0].Former = []string{present.Hash}; upgradedZones(d, all, 8, "x") != nil {
+		t.Error("an edit that has brought back the earlier TTL is undone")
+	}
+
+	var file configFile
+	had, _ := file.configMark(cfg)
+	if now, err := file.configMark(parsed(t, text, ", ttl: 60")); err != nil || !now.editedSince(had) {
+		t.Errorf("another TTL of the NS records is no edit: %v", err)
+	}
+}

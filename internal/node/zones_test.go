@@ -56,8 +56,15 @@ func TestStaticFingerprint(t *testing.T) {
 			t.Errorf("%s\ngot %s, want %s", in, got.Static, want)
 		}
 	}
-	if got, want := zonesHash(parsed(t, "%s", all+"services: {}\n").DNS), "7c96b45312aa1fa4773d05305dfa964e"; got != want {
-		t.Errorf("the hash of the packed zones is %s, want %s", got, want)
+	// As the release d2cfa608 stores them.
+	for in, want := range map[string]string{
+		all: "7c96b45312aa1fa4773d05305dfa964e",
+		`dns: {zones: {a.test: {ns: ns.example.org, soa: {ttl: 60}, records: "w A 192.0.2.1"}, b.test: {soa: {ttl: 60}, records: "@ NS ns.example.org."},
+  c.test: {ns: ns.example.org, ttl: 2d, soa: {ttl: 0}}, d.test: {ns: ns.example.org}}}`: "e48db788c4df328de6488271da25c4c8",
+	} {
+		if got, _ := zonesHashes(parsed(t, "%s", in+"\nservices: {}\n").DNS); got != want {
+			t.Errorf("%s\nthe hash of the packed zones is %s, want %s", in, got, want)
+		}
 	}
 }
 
