@@ -18,6 +18,7 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/firststeps"
+	"github.com/rota-dns/rota/internal/node/direct"
 	"github.com/rota-dns/rota/internal/node/unit"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
@@ -147,6 +148,7 @@ func readJoinFile(path string) ([]byte, error) {
 
 // awaitMember waits until the node of this machine has a leader, and is a member that satisfies done. With an error it returns what it saw last.
 func awaitMember(ctx context.Context, g *globals, done func(cluster.Member) bool) (s *status.ClusterStatus, me cluster.Member, err error) {
+	g.ServiceDir = config.DefaultDataDir(direct.UnitEnv()) // a drop-in may have changed it
 	cl, err := g.client()
 	if err != nil {
 		return nil, me, err

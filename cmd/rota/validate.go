@@ -45,7 +45,7 @@ func newValidateCommand(ui *console, g *globals) *cobra.Command {
 			o.Program, o.User, o.UnitReads = build.FindProgram, build.UserExists, direct.UnitReads(cmp.Or(as, path))
 		}
 		if o.UnitReads != nil {
-			o.Env = direct.UnitEnv
+			o.Env = direct.UnitEnv()
 		}
 		var cfg *config.Config
 		var err error

@@ -91,8 +91,11 @@ func byHandError(path, key string, err error) error {
 		path, key, err, NodeFile)
 }
 
-// ownAddress stands for the address of a machine in the result of ForOthers.
-const ownAddress = "{}"
+// These stand for addresses of a machine in the result of ForOthers.
+const (
+	ownAddress   = "{}"
+	otherAddress = "{other}" // of the other address family
+)
 
 // ForOthers returns what other nodes take over: the ports, but not the name or the addresses of this node.
 func (k NodeKeys) ForOthers() NodeKeys {
@@ -104,36 +107,46 @@ func (k NodeKeys) ForOthers() NodeKeys {
 		if !strings.HasSuffix(key, ".listen") {
 			continue
 		}
+		var first netip.Addr
 		for _, at := range values {
 			host, port, _ := splitHostPort(at)
 			switch a, err := netip.ParseAddr(host); {
 			case err != nil || a.IsUnspecified() || a.IsLoopback():
 			case key == keyAPIListen: // this address may be in a private network, and that of the other machine a public one
 				at = net.JoinHostPort("127.0.0.1", port)
+			case first.IsValid() && first.Is4() != a.Is4():
+				at = net.JoinHostPort(otherAddress, port)
 			default:
-				at = net.JoinHostPort(ownAddress, port)
+				first, at = a, net.JoinHostPort(ownAddress, port)
 			}
-			if !slices.Contains(out[key], at) {
-				out[key] = append(out[key], at)
-			}
+			out[key] = append(out[key], at)
 		}
 	}
 	return out
 }
 
-// At completes the result of ForOthers for a machine. address is called only if a key needs it.
-func (k NodeKeys) At(address func() (netip.Addr, error)) (NodeKeys, error) {
+// At completes the result of ForOthers for a machine. addresses returns its address, and the one of the other family if that is known; it is called only if a
+// key needs it. A key gets fewer values than it had if these addresses are not enough.
+func (k NodeKeys) At(addresses func() (own, other netip.Addr, err error)) (NodeKeys, error) {
 	out := NodeKeys{}
 	for key, values := range k {
 		for _, at := range values {
-			if port, open := strings.CutPrefix(at, ownAddress+":"); open {
-				a, err := address()
+			if host, port, _ := strings.Cut(at, ":"); host == ownAddress || host == otherAddress {
+				a, other, err := addresses()
 				if err != nil {
 					return nil, err
 				}
+				if host == otherAddress {
+					a = other
+				}
+				if !a.IsValid() {
+					continue
+				}
 				at = net.JoinHostPort(a.String(), port)
 			}
-			out[key] = append(out[key], at)
+			if !slices.Contains(out[key], at) {
+				out[key] = append(out[key], at)
+			}
 		}
 	}
 	return out, nil
@@ -168,28 +181,42 @@ func (k NodeKeys) Text() []byte {
 	return b.Bytes()
 }
 
-// SharedFiles returns the files that a configuration needs on every node: not NodeFile, and not what only that file names. own are its keys.
+// SharedFiles returns the files that a configuration needs on every node, and the folders that it searches: not NodeFile, and not what only that file names.
+// own are its keys; it need not exist.
 func SharedFiles(path string, text []byte, own NodeKeys, o Options) ([]string, error) {
 	o = o.withDefaults()
 	nodeFile := filepath.Join(filepath.Dir(path), NodeFile)
-	o.filesystem = replacedFile{o.filesystem, nodeFile, string(own.Text())}
+	disk := &otherNodeFS{FS: o.filesystem, path: nodeFile, text: string(own.Text())}
+	o.filesystem = disk
 	c, err := Parse(path, text, o)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("other nodes need more of %s than its listen addresses: move these keys to %s", nodeFile, path), err)
 	}
-	return slices.DeleteFunc(c.Files, func(f string) bool { return f == nodeFile }), nil
+	return slices.DeleteFunc(append(c.Files, disk.searched...), func(f string) bool { return f == nodeFile }), nil
 }
 
-// replacedFile is a file system in which one existing file has another text.
-type replacedFile struct {
+// otherNodeFS is a file system in which NodeFile has another text. It notes the folders that patterns search.
+type otherNodeFS struct {
 	source.FS
 	path, text string
+	searched   []string
 }
 
 // Read returns the other text for the file.
-func (r replacedFile) Read(path string, limit int) (string, fs.FileMode, error) {
+func (r *otherNodeFS) Read(path string, limit int) (string, fs.FileMode, error) {
 	if path == r.path {
 		return r.text, 0, nil
 	}
 	return r.FS.Read(path, limit)
+}
+
+// Glob finds the file, also if it does not exist.
+func (r *otherNodeFS) Glob(pattern string) ([]string, error) {
+	if pattern == r.path {
+		return []string{r.path}, nil
+	}
+	if i := strings.IndexAny(pattern, "*?["); i >= 0 {
+		r.searched = append(r.searched, filepath.Dir(pattern[:i]))
+	}
+	return r.FS.Glob(pattern)
 }

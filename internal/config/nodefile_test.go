@@ -75,17 +75,23 @@ func TestNodeKeysForOthers(t *testing.T) {
 		KeyName: {"ams"}, "node.site": {"eu"}, "node.data_dir": {"/d"}, KeyElection: {Raft}, KeyAdvertise: {"192.0.2.1:7000"}, KeyClusterListen: {":7000"},
 		KeyDNSListen: {"192.0.2.1:53", "[2001:db8::1]:53", "127.0.0.1:5353"}, keyAPIListen: {"10.0.0.1:8080"},
 	}.ForOthers()
-	own, err := others.At(func() (netip.Addr, error) { return netip.MustParseAddr("2001:db8::2"), nil })
+	own, err := others.At(func() (_, _ netip.Addr, _ error) {
+		return netip.MustParseAddr("2001:db8::2"), netip.MustParseAddr("192.0.2.2"), nil
+	})
 	const want = `cluster:
   election: "raft"
   listen: ":7000"
 dns:
-  listen: ["[2001:db8::2]:53", "127.0.0.1:5353"]
+  listen: ["[2001:db8::2]:53", "192.0.2.2:53", "127.0.0.1:5353"]
 api:
   listen: "127.0.0.1:8080"
 `
 	if _, got, _ := strings.Cut(string(own.Text()), "\n"); err != nil || got != want {
 		t.Errorf("%v\n%s", err, got)
+	}
+	own, err = others.At(func() (_, none netip.Addr, _ error) { return netip.MustParseAddr("192.0.2.2"), none, nil })
+	if got := own[KeyDNSListen]; err != nil || !slices.Equal(got, []string{"192.0.2.2:53", "127.0.0.1:5353"}) {
+		t.Errorf("with one family: %v, %v", got, err)
 	}
 }
 
@@ -97,6 +103,13 @@ func TestSharedFiles(t *testing.T) {
 	files := tree{"/etc/rota/node.yaml": token("own"), "/etc/rota/own": strings.Repeat("a", 32), "/etc/rota/all": strings.Repeat("b", 32)}
 	got, err := SharedFiles(splitPath, []byte("include: node.yaml\nservices: {}\n"+token("all")), NodeKeys{KeyElection: {Raft}}, Options{filesystem: files, HostName: "ams"})
 	if err != nil || !slices.Equal(got, []string{splitPath, "/etc/rota/all"}) {
+		t.Errorf("%v, %v", got, err)
+	}
+}
+
+func TestSharedFilesHaveEmptyFoldersAndNeedNoNodeFile(t *testing.T) {
+	got, err := SharedFiles(splitPath, []byte("include: [conf.d/*.yaml, node.yaml]\nservices: {}\n"), NodeKeys{KeyElection: {Raft}}, Options{filesystem: tree{}, HostName: "ams"})
+	if err != nil || !slices.Equal(got, []string{splitPath, "/etc/rota/conf.d"}) {
 		t.Errorf("%v, %v", got, err)
 	}
 }

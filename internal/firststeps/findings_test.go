@@ -3,6 +3,7 @@ package firststeps
 import (
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"strings"
 	"syscall"
@@ -74,6 +75,26 @@ func TestUnitPasses(t *testing.T) {
 	} {
 		if UnitPasses(string(unit)+c.dropIn, c.path, false) != c.want {
 			t.Errorf("%+v", c)
+		}
+	}
+}
+
+func environmentFiles(pattern string) (string, bool) {
+	return map[string]string{"/vars": "# A=no\nB = \"from file\"\n", "/token": "ROTA_JOIN_TOKEN=x\n", "/flags": "FLAGS=--join @x\n"}[pattern], pattern != "/private"
+}
+
+func TestUnitEnvironment(t *testing.T) {
+	const unit = "StateDirectory=rota\nEnvironment=GONE=1\nEnvironmentFile=-/vars\nStateDirectory=\nStateDirectory=rota.x\nEnvironment=\nEnvironment=\"A=a b\" B=unit \\\n C='5%%'\n"
+	env, all := UnitEnvironment(unit, environmentFiles)
+	if want := map[string]string{"STATE_DIRECTORY": "/var/lib/rota.x", "A": "a b", "B": "from file", "C": "5%"}; !all || !maps.Equal(env, want) {
+		t.Errorf("%q, %t", env, all)
+	}
+}
+
+func TestUnitMembership(t *testing.T) {
+	for file, want := range map[string]bool{"-/absent": false, "/vars": false, "/token": true, "/flags": true, "/private": true} {
+		if joins, _ := UnitMembership("EnvironmentFile="+file+"\n", environmentFiles); joins != want {
+			t.Errorf("%s: joins is %t", file, joins)
 		}
 	}
 }

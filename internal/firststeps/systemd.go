@@ -3,7 +3,9 @@ package firststeps
 import (
 	"fmt"
 	"io/fs"
+	"maps"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -72,11 +74,80 @@ func UnitPasses(unit, path string, asCredential bool) bool {
 	return !ownUser
 }
 
-// UnitMembership reports whether a unit, with its drop-ins, may give rota a join token, or lets it create a cluster.
-func UnitMembership(unit string) (joins, bootstraps bool) {
-	for line := range strings.Lines(unit) {
+// UnitSetting returns the values of a setting that may be repeated. unit is the text of a unit with its drop-ins; an empty value removes those before it.
+func UnitSetting(unit, key string) (values []string) {
+	for line := range strings.Lines(strings.ReplaceAll(unit, "\\\n", " ")) {
+		switch name, value, _ := strings.Cut(line, "="); {
+		case strings.TrimSpace(name) != key:
+		case strings.TrimSpace(value) == "":
+			values = nil
+		default:
+			values = append(values, strings.TrimSpace(value))
+		}
+	}
+	return values
+}
+
+// unitWord is a word of a setting, in which quotes may enclose spaces; unitQuoted is such a part.
+var (
+	unitQuoted = regexp.MustCompile(`"((?:[^"\\]|\\.)*)"|'([^']*)'`)
+	unitWord   = regexp.MustCompile(`(?:` + unitQuoted.String() + `|\S)+`)
+	unitEscape = strings.NewReplacer(`\\`, `\`, `\"`, `"`)
+)
+
+func unquote(s string) string { return unitEscape.Replace(unitQuoted.ReplaceAllString(s, "$1$2")) }
+
+// UnitWords is UnitSetting for a setting whose values are lists of words.
+func UnitWords(unit, key string) []string {
+	words := unitWord.FindAllString(strings.Join(UnitSetting(unit, key), " "), -1)
+	for i, w := range words {
+		words[i] = unquote(w)
+	}
+	return words
+}
+
+// UnitEnvironment returns the variables that a unit gives to rota, and whether these are all. read returns the text of the files that match a pattern,
+// and false if it could not read them.
+func UnitEnvironment(unit string, read func(pattern string) (string, bool)) (env map[string]string, all bool) {
+	env, all = map[string]string{}, true
+	for _, d := range []struct{ key, variable, below string }{
+		{"StateDirectory", "STATE_DIRECTORY", "/var/lib"},
+		{"LogsDirectory", "LOGS_DIRECTORY", "/var/log"},
+		{"RuntimeDirectory", "RUNTIME_DIRECTORY", "/run"},
+		{"ConfigurationDirectory", "CONFIGURATION_DIRECTORY", "/etc"},
+	} {
+		var paths []string
+		for _, word := range UnitWords(unit, d.key) {
+			name, _, _ := strings.Cut(word, ":")
+			paths = append(paths, filepath.Join(d.below, name))
+		}
+		if paths != nil {
+			env[d.variable] = strings.Join(paths, ":")
+		}
+	}
+	for _, word := range UnitWords(unit, "Environment") {
+		name, value, _ := strings.Cut(word, "=")
+		env[name] = strings.ReplaceAll(value, "%%", "%")
+	}
+	for _, pattern := range UnitSetting(unit, "EnvironmentFile") {
+		text, ok := read(strings.TrimPrefix(pattern, "-"))
+		all = all && ok && !strings.Contains(pattern, "%") // only systemd knows its specifiers
+		for line := range strings.Lines(text) {
+			if name, value, ok := strings.Cut(strings.TrimSpace(line), "="); ok && !strings.ContainsAny(name, "#;") {
+				env[strings.TrimSpace(name)] = unquote(strings.TrimSpace(value))
+			}
+		}
+	}
+	return env, all
+}
+
+// UnitMembership reports whether a unit, with its drop-ins, may give rota a join token, or lets it create a cluster. read is as for UnitEnvironment.
+func UnitMembership(unit string, read func(pattern string) (string, bool)) (joins, bootstraps bool) {
+	env, all := UnitEnvironment(unit, read)
+	joins = !all || env["ROTA_JOIN_TOKEN"] != ""
+	for _, line := range slices.AppendSeq(strings.Split(unit, "\n"), maps.Values(env)) { // a command may take its flags from a variable
 		if line = strings.TrimSpace(line); !strings.HasPrefix(line, "#") && !strings.HasPrefix(line, ";") {
-			joins = joins || strings.Contains(line, "--join") || strings.Contains(line, "ROTA_JOIN_TOKEN") || strings.Contains(line, "cluster join") || strings.HasPrefix(line, "EnvironmentFile")
+			joins = joins || strings.Contains(line, "--join") || strings.Contains(line, "ROTA_JOIN_TOKEN") || strings.Contains(line, "cluster join")
 			bootstraps = bootstraps || strings.Contains(line, "--bootstrap") || strings.Contains(line, "cluster bootstrap")
 		}
 	}

@@ -46,6 +46,7 @@ func bootMachines(t *testing.T, firstSteps string, others ...string) machines {
 		return strings.TrimSpace(string(out))
 	}
 	router := boot("ams", "start.sh")
+	m["ams"].must(t, "the name of the node", "systemctl stop rota && hostname ams && install_rota") // start.sh sets another one
 	m["ams"].follow(t, firstSteps)
 	// The kernel's settings are read-only inside.
 	if out, err := exec.Command("nsenter", "--net", "--target", router, "sh", "-c", "echo 1 >/proc/sys/net/ipv4/ip_forward").CombinedOutput(); err != nil {
@@ -139,5 +140,10 @@ func TestSeveralMachines(t *testing.T) {
 		t.Parallel()
 		m := bootMachines(t, "docs/start/own-name-server.md", "fra")
 		m.follow(t, "test/docs/machines/mistakes.md")
+	})
+	t.Run("secrets", func(t *testing.T) {
+		t.Parallel()
+		m := bootMachines(t, "docs/start/own-name-server.md", "fra")
+		m.follow(t, "test/docs/machines/secrets.md")
 	})
 }

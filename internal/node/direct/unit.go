@@ -2,6 +2,7 @@ package direct
 
 import (
 	"cmp"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -41,15 +42,22 @@ func unitFindings(cfg *config.Config) []firststeps.Finding {
 	return firststeps.UnitWrites(written, readAll("/etc/systemd/system/rota.service.d/*.conf"))
 }
 
-// UnitDataDir is the data directory that the systemd unit gives to rota.
-const UnitDataDir = "/var/lib/rota"
+// UnitEnvironment returns the variables that the systemd unit gives to rota, as far as this user can read them.
+func UnitEnvironment() map[string]string {
+	unit, _ := UnitText(firststeps.UnitConfig)
+	env, _ := firststeps.UnitEnvironment(unit, ReadAll)
+	return env
+}
 
-// UnitEnv is os.LookupEnv with the data directory of the systemd unit.
-func UnitEnv(name string) (string, bool) {
-	if name == "STATE_DIRECTORY" {
-		return UnitDataDir, true
+// UnitEnv returns os.LookupEnv with the variables of the systemd unit in place of those of this process.
+func UnitEnv() func(name string) (string, bool) {
+	env := UnitEnvironment()
+	return func(name string) (string, bool) {
+		if value, ok := env[name]; ok {
+			return value, true
+		}
+		return os.LookupEnv(name)
 	}
-	return os.LookupEnv(name)
 }
 
 // UnitText returns the systemd unit with its drop-ins, if it runs or is enabled, and reads this configuration file.
@@ -78,14 +86,23 @@ func UnitReads(configFile string) func(path string, asCredential bool) bool {
 	}
 }
 
-// readAll returns the text of the files that match a pattern, as far as they can be read.
-func readAll(pattern string) string {
+// ReadAll returns the text of the files that match a pattern, as far as they can be read, and whether it could read all.
+func ReadAll(pattern string) (string, bool) {
 	paths, _ := filepath.Glob(pattern)
+	_, err := os.Stat(pattern) // Glob does not report a folder that it may not read
+	complete := !errors.Is(err, os.ErrPermission)
 	var all strings.Builder
 	for _, path := range paths {
 		if text, err := os.ReadFile(path); err == nil {
 			all.Write(append(text, '\n'))
+		} else {
+			complete = false
 		}
 	}
-	return all.String()
+	return all.String(), complete
+}
+
+func readAll(pattern string) string {
+	text, _ := ReadAll(pattern)
+	return text
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/firststeps"
@@ -21,8 +20,8 @@ type BootstrapOptions struct {
 	Anew      bool
 }
 
-// Bootstrap makes the service the first node of a cluster, unless it is a member of one. It returns a join file without a token. After an error the
-// configuration is as before, unless the node has become a member.
+// Bootstrap makes the service the first node of a cluster, unless it is a member of one. It returns a join file without a token. On a member it
+// changes no file. After an error the configuration is as before, unless the node has become a member.
 func Bootstrap(ctx context.Context, o BootstrapOptions, say Say) (j *JoinFile, err error) {
 	if err := checkMachine(); err != nil {
 		return nil, err
@@ -54,12 +53,16 @@ func Bootstrap(ctx context.Context, o BootstrapOptions, say Say) (j *JoinFile, e
 	if err != nil {
 		return nil, err
 	}
-	split, advertise := !bytes.Equal(shared, text), advertiseOf(o.Advertise, own)
+	ownKeysIn := nodeFile
+	if !bytes.Equal(shared, text) && member {
+		ownKeysIn = firststeps.UnitConfig
+	}
+	split, advertise := !bytes.Equal(shared, text) && !member, advertiseOf(o.Advertise, own)
 	if split {
 		if advertise != "" {
 			own[config.KeyAdvertise] = []string{advertise}
 		}
-		if err := c.create(nodeFile, 0o644, own.Text()); err != nil {
+		if err := c.create(nodeFile, public(0o644), own.Text()); err != nil {
 			return nil, err
 		}
 		if cfg, err = parse(shared); err != nil {
@@ -67,9 +70,9 @@ func Bootstrap(ctx context.Context, o BootstrapOptions, say Say) (j *JoinFile, e
 		}
 	}
 	if cfg.Cluster.Election != config.Raft {
-		return nil, exitcode.Usagef("add `cluster: {election: raft}` to %s, and repeat the command", nodeFile)
+		return nil, exitcode.Usagef("add `cluster: {election: raft}` to %s, and repeat the command", ownKeysIn)
 	}
-	if err := checkFlag("--advertise", advertise, cfg.Cluster.Advertise); err != nil {
+	if err := checkFlag("--advertise", advertise, cfg.Cluster.Advertise, ownKeysIn); err != nil {
 		return nil, err
 	}
 	if !member {
@@ -80,14 +83,18 @@ func Bootstrap(ctx context.Context, o BootstrapOptions, say Say) (j *JoinFile, e
 			return nil, fmt.Errorf("%w: stop it, or write another port into cluster.listen", err)
 		}
 	}
-	j, outside, err := newJoinFile(shared, own)
+	j, byHand, err := newJoinFile(shared, own)
 	if err != nil {
 		return nil, err
 	}
 
 	kept := ""
 	if split {
-		if kept, err = c.replace(firststeps.UnitConfig, shared); err != nil {
+		a, err := accessOf(firststeps.UnitConfig)
+		if err != nil {
+			return nil, err
+		}
+		if kept, err = c.replace(firststeps.UnitConfig, a, shared); err != nil {
 			return nil, err
 		}
 	}
@@ -98,11 +105,11 @@ func Bootstrap(ctx context.Context, o BootstrapOptions, say Say) (j *JoinFile, e
 		c.undo = append(c.undo, func() error { return membership.CancelBootstrap(dir) })
 	}
 	verb := "start"
-	if split || !member {
+	if !member {
 		verb = "restart"
 	}
-	if err = systemctl(ctx, verb); err != nil && !membership.IsMember(dir) {
-		err = errors.Join(fmt.Errorf("%w. The configuration is as before", err), c.revert(), systemctl(context.WithoutCancel(ctx), "restart"))
+	if err = systemctl(ctx, verb, "rota"); err != nil && !membership.IsMember(dir) {
+		err = errors.Join(fmt.Errorf("%w. The configuration is as before", err), c.revert(), systemctl(context.WithoutCancel(ctx), "restart", "rota"))
 	}
 	c.undo = nil // a member cannot start with the old file
 	if err != nil {
@@ -111,8 +118,11 @@ func Bootstrap(ctx context.Context, o BootstrapOptions, say Say) (j *JoinFile, e
 	if split {
 		say("The keys of this node are now in %s. The old configuration is %s.", nodeFile, kept)
 	}
-	if len(outside) > 0 {
-		say("Copy these files to each new machine yourself, because they are not in %s: %s", configDir, strings.Join(outside, ", "))
+	if ownKeysIn != nodeFile {
+		say("This node has its own keys in %s, and a new node gets them in %s. So do not copy %[1]s between the two.", mainFile, config.NodeFile)
+	}
+	for _, sentence := range byHand {
+		say("%s", sentence)
 	}
 	return j, nil
 }
@@ -128,7 +138,7 @@ func CheckStart(path string, cfg *config.Config) error {
 	if _, err := os.ReadDir(dir); errors.Is(err, os.ErrPermission) {
 		return nil // only root can know
 	}
-	switch joins, bootstraps := firststeps.UnitMembership(text); {
+	switch joins, bootstraps := firststeps.UnitMembership(text, direct.ReadAll); {
 	case cfg.Cluster.Election == config.Singleton && membership.CountKnownNodes(dir) > 1:
 		return fmt.Errorf("rota could not start: this node is a member of a cluster, but cluster.election is not raft. If you replaced the file, add `include: %s` again", config.NodeFile)
 	case cfg.Cluster.Election != config.Raft, membership.IsMember(dir), joins: // a token names other nodes, and the route to them gives the address

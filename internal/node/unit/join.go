@@ -12,6 +12,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/rota-dns/rota/internal/cluster"
@@ -52,10 +53,10 @@ func Join(ctx context.Context, j *JoinFile, o JoinOptions, say Say) (_ *config.C
 	if err != nil {
 		return nil, false, err
 	}
-	if cfg.Node.DataDir != direct.UnitDataDir {
-		return nil, false, exitcode.Usagef("--systemd needs the data directory of the unit, %s: remove node.data_dir", direct.UnitDataDir)
+	if want := config.DefaultDataDir(options().Env); cfg.Node.DataDir != want {
+		return nil, false, exitcode.Usagef("--systemd needs the data directory of the unit, %s: remove node.data_dir", want)
 	}
-	dir := realDataDir()
+	dir := realDataDir(cfg.Node.DataDir)
 	if membership.IsMember(dir) {
 		id, err := cluster.ReadIdentity(dir)
 		again := fmt.Sprintf("run `systemctl stop rota` and `mv %s %s`, and repeat the command", dir, membership.OldName(dir))
@@ -63,7 +64,7 @@ func Join(ctx context.Context, j *JoinFile, o JoinOptions, say Say) (_ *config.C
 			return nil, false, errors.Join(fmt.Errorf("%s has the data of a node of cluster %s. To join cluster %s as a new node, %s", dir, cmp.Or(id.Cluster, "?"), token.Cluster, again), err)
 		}
 		say("Node %s is already a member of cluster %s; nothing was changed. If it was removed from the cluster, %s.", id.Name, id.Cluster, again)
-		return cfg, false, systemctl(ctx, "start")
+		return cfg, false, systemctl(ctx, "start", "rota")
 	}
 
 	// The service runs on until the node has its certificate. The directory has a fixed name, so that an interrupted command needs no new token.
@@ -78,13 +79,23 @@ func Join(ctx context.Context, j *JoinFile, o JoinOptions, say Say) (_ *config.C
 		return nil, false, fmt.Errorf("%w\nNothing was changed.%s", err, joinAdvice(err))
 	}
 	if install {
-		if _, err := c.replace(firststeps.UnitConfig, j.main()); err != nil {
+		a, err := j.main().access()
+		if err != nil {
+			return nil, false, err
+		}
+		if _, err := c.replace(firststeps.UnitConfig, a, j.main().Content); err != nil {
 			return nil, false, err
 		}
 		say("Installed in %s: %s. The keys of this node are in %s.", configDir, strings.Join(j.Names(), ", "), nodeFile)
+		if _, err := os.Stat(dropInFile); err == nil {
+			say("%s lets the service read these files.", dropInFile)
+		}
 	}
 	c.undo = nil
-	if err := systemctl(ctx, "stop"); err != nil {
+	if err := systemctl(ctx, "daemon-reload"); err != nil {
+		return nil, false, err
+	}
+	if err := systemctl(ctx, "stop", "rota"); err != nil {
 		return nil, false, err
 	}
 	if err := os.Rename(dir, membership.OldName(dir)); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -93,7 +104,7 @@ func Join(ctx context.Context, j *JoinFile, o JoinOptions, say Say) (_ *config.C
 	if err := errors.Join(os.Rename(joining.Node.DataDir, dir), files.SyncDir(filepath.Dir(dir))); err != nil {
 		return nil, false, err
 	}
-	if err := systemctl(ctx, "start"); err != nil {
+	if err := systemctl(ctx, "start", "rota"); err != nil {
 		return nil, false, fmt.Errorf("%w. The node has its certificate: correct the cause, and run `systemctl restart rota`", err)
 	}
 	return cfg, true, nil
@@ -115,15 +126,15 @@ func joinAdvice(err error) string {
 }
 
 // realDataDir returns the data directory of the service. For a dynamic user, systemd makes the usual path a link.
-func realDataDir() string {
-	to, err := os.Readlink(direct.UnitDataDir)
+func realDataDir(dir string) string {
+	to, err := os.Readlink(dir)
 	switch {
 	case err != nil:
-		return direct.UnitDataDir
+		return dir
 	case filepath.IsAbs(to):
 		return to
 	}
-	return filepath.Join(filepath.Dir(direct.UnitDataDir), to)
+	return filepath.Join(filepath.Dir(dir), to)
 }
 
 // configuration returns the configuration of the node: the one that the machine has for a cluster, or else that of the join file. For the latter it creates
@@ -134,12 +145,12 @@ func (o JoinOptions) configuration(c *changes, j *JoinFile, token link.Token) (c
 		return nil, false, err
 	}
 	_, noNodeFile := os.Lstat(nodeFile)
-	copied := noNodeFile != nil && bytes.Equal(text, j.main()) // by hand
-	if install = j.main() != nil && (copied || firststeps.Unconfigured(string(text))); install {
+	copied := noNodeFile != nil && bytes.Equal(text, j.main().Content) // by hand
+	if install = j.main().Content != nil && (copied || firststeps.Unconfigured(string(text))); install {
 		if err := o.createFiles(c, j, token); err != nil {
 			return nil, false, err
 		}
-		text = j.main()
+		text = j.main().Content
 	}
 	cfg, err = parse(text)
 	switch {
@@ -148,7 +159,7 @@ func (o JoinOptions) configuration(c *changes, j *JoinFile, token link.Token) (c
 	case err != nil:
 		return nil, false, err
 	case cfg.Cluster.Election == config.Raft:
-	case j.main() == nil:
+	case j.main().Content == nil:
 		return nil, false, exitcode.Usagef("this is only a token, and this machine has no configuration for a cluster: use the join file of `rota cluster bootstrap --systemd`")
 	case install:
 		return nil, false, exitcode.Usagef("add `cluster: {election: raft}` to %s, or remove that file", nodeFile)
@@ -161,9 +172,9 @@ func (o JoinOptions) configuration(c *changes, j *JoinFile, token link.Token) (c
 		listen = cfg.DNS.Listen
 	}
 	if err := cmp.Or(
-		checkFlag("--name", o.Name, cfg.Node.Name),
-		checkFlag("--advertise", advertiseOf(o.Advertise, config.NodeKeys{config.KeyClusterListen: {cfg.Cluster.Listen}}), cfg.Cluster.Advertise),
-		checkFlag("--listen", strings.Join(o.listen(), ","), strings.Join(listen, ",")),
+		checkFlag("--name", o.Name, cfg.Node.Name, nodeFile),
+		checkFlag("--advertise", advertiseOf(o.Advertise, config.NodeKeys{config.KeyClusterListen: {cfg.Cluster.Listen}}), cfg.Cluster.Advertise, nodeFile),
+		checkFlag("--listen", strings.Join(o.listen(), ","), strings.Join(listen, ","), nodeFile),
 	); err != nil || !install {
 		return cfg, false, err
 	}
@@ -186,19 +197,20 @@ func (o JoinOptions) listen() (out []string) {
 	return out
 }
 
-// createFiles creates the files that the main one names. A file with the keys of this node stays, if the operator has written one.
+// createFiles creates the files that the main one names, and the drop-in for them. A file with the keys of this node stays, if the operator has written one.
 func (o JoinOptions) createFiles(c *changes, j *JoinFile, token link.Token) error {
-	for _, f := range j.Files {
-		mode := fs.FileMode(0o644)
-		if f.Private {
-			mode = 0o600
-		}
-		if f.Name == mainFile {
-			continue
-		}
-		if err := c.create(filepath.Join(configDir, f.Name), mode, f.Content); err != nil {
+	if err := j.install(c, configDir); err != nil {
+		return err
+	}
+	unit, _ := direct.UnitText(firststeps.UnitConfig)
+	if text := j.dropIn(unit); text != nil {
+		if err := c.create(dropInFile, public(0o644), text); err != nil {
 			return err
 		}
+	}
+	reads := direct.UnitReads(firststeps.UnitConfig)
+	if path := firststeps.UnitConfig; j.main().Mode&0o004 == 0 && !reads(path, false) { // parse checks this only for secrets
+		return fmt.Errorf("the service could not read %s, which belongs to %s:%s: give it the user of the first node with `systemctl edit rota`, and repeat the command", path, j.main().Owner, j.main().Group)
 	}
 	if _, err := os.Lstat(nodeFile); err == nil {
 		return nil
@@ -211,11 +223,44 @@ func (o JoinOptions) createFiles(c *changes, j *JoinFile, token link.Token) erro
 			own[key] = given
 		}
 	}
-	own, err := own.At(func() (netip.Addr, error) { return localAddress(advertise, token.Addresses) })
+	here, err := own.At(func() (a, other netip.Addr, err error) {
+		a, err = localAddress(advertise, token.Addresses)
+		return a, otherFamily(a, addressesBeside(a)), err
+	})
 	if err != nil {
 		return err
 	}
-	return c.create(nodeFile, 0o644, own.Text())
+	if want, got := own[config.KeyDNSListen], here[config.KeyDNSListen]; len(got) < len(want) && len(o.Listen) == 0 {
+		return exitcode.Usagef("the name server of the first node listens on %d addresses, but here rota can only choose %s: name each address with --listen ADDRESS", len(want), strings.Join(got, ", "))
+	}
+	return c.create(nodeFile, public(0o644), here.Text())
+}
+
+// addressesBeside returns the addresses of the network interface that has this one.
+func addressesBeside(a netip.Addr) []netip.Addr {
+	interfaces, _ := net.Interfaces() // without them, the operator is asked for the addresses
+	for _, i := range interfaces {
+		var all []netip.Addr
+		addresses, _ := i.Addrs()
+		for _, at := range addresses {
+			if p, err := netip.ParsePrefix(at.String()); err == nil {
+				all = append(all, p.Addr())
+			}
+		}
+		if slices.Contains(all, a) {
+			return all
+		}
+	}
+	return nil
+}
+
+// otherFamily returns the only global address that is not of the family of a, or the zero value.
+func otherFamily(a netip.Addr, all []netip.Addr) netip.Addr {
+	all = slices.DeleteFunc(all, func(b netip.Addr) bool { return b.Is4() == a.Is4() || !b.IsGlobalUnicast() })
+	if len(all) != 1 {
+		return netip.Addr{}
+	}
+	return all[0]
 }
 
 // localAddress returns the address of this machine to listen on. Behind a NAT, that is not the advertised one.

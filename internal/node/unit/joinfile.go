@@ -9,9 +9,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/firststeps"
+	"github.com/rota-dns/rota/internal/node/direct"
 	"github.com/rota-dns/rota/internal/util/files"
 )
 
@@ -20,14 +22,18 @@ type JoinFile struct {
 	Format int             `json:"rota_join_file"`
 	Token  string          `json:"token"`
 	Node   config.NodeKeys `json:"node"`
-	Files  []File          `json:"files"` // none: there is only a token
+	Files  []File          `json:"files"`          // a directory is before its content; none: there is only a token
+	Unit   []string        `json:"unit,omitempty"` // see unitLines
 }
 
-// File is a file of the configuration.
+// File is a file or directory of the configuration.
 type File struct {
-	Name    string `json:"name"` // below /etc/rota
-	Private bool   `json:"private,omitempty"`
-	Content []byte `json:"content"`
+	Name    string      `json:"name"` // below /etc/rota
+	Dir     bool        `json:"dir,omitempty"`
+	Mode    fs.FileMode `json:"mode"`
+	Owner   string      `json:"owner"` // a name, because the numbers differ between machines
+	Group   string      `json:"group"`
+	Content []byte      `json:"content,omitempty"`
 }
 
 const joinFileFormat = 1
@@ -47,25 +53,27 @@ func ParseJoinFile(text []byte) (*JoinFile, error) {
 	if j.Format > joinFileFormat {
 		return nil, errors.New("the join file was made by a newer version of rota: install that version here")
 	}
-	if j.main() == nil || slices.ContainsFunc(j.Files, func(f File) bool { return !filepath.IsLocal(f.Name) }) {
+	if j.main().Content == nil || slices.ContainsFunc(j.Files, func(f File) bool { return !filepath.IsLocal(f.Name) }) {
 		return nil, damaged
 	}
 	return &j, nil
 }
 
-func (j *JoinFile) main() []byte {
+func (j *JoinFile) main() File {
 	for _, f := range j.Files {
 		if f.Name == mainFile {
-			return f.Content
+			return f
 		}
 	}
-	return nil
+	return File{}
 }
 
 // Names returns the names of the files.
 func (j *JoinFile) Names() (names []string) {
 	for _, f := range j.Files {
-		names = append(names, f.Name)
+		if !f.Dir {
+			names = append(names, f.Name)
+		}
 	}
 	return names
 }
@@ -89,31 +97,72 @@ func CheckOutput(path string) error {
 	return nil
 }
 
-// newJoinFile packs the configuration with this main file. It returns the paths that it leaves out, because they are not below /etc/rota.
-func newJoinFile(text []byte, own config.NodeKeys) (j *JoinFile, outside []string, err error) {
-	paths, err := config.SharedFiles(firststeps.UnitConfig, text, own, options())
+// newJoinFile packs the configuration with this main file. It returns what the operator must bring to each new machine, as sentences.
+func newJoinFile(text []byte, own config.NodeKeys) (j *JoinFile, byHand []string, err error) {
+	o := options()
+	var variables []string
+	env := o.Env
+	o.Env = func(name string) (string, bool) {
+		value, ok := env(name)
+		if ok && !strings.HasSuffix(name, "_DIRECTORY") && !slices.Contains(variables, name) { // systemd sets those
+			variables = append(variables, name)
+		}
+		return value, ok
+	}
+	paths, err := config.SharedFiles(firststeps.UnitConfig, text, own, o)
 	if err != nil {
 		return nil, nil, err
 	}
-	j = &JoinFile{Format: joinFileFormat, Node: own.ForOthers(), Files: []File{{Name: mainFile, Content: text}}}
+	j = &JoinFile{Format: joinFileFormat, Node: own.ForOthers()}
+	var outside []string
 	for _, path := range paths {
-		name, err := filepath.Rel(configDir, path)
-		if err != nil || !filepath.IsLocal(name) {
+		if name, err := filepath.Rel(configDir, path); err != nil || !filepath.IsLocal(name) {
 			outside = append(outside, path)
-			continue
-		}
-		if name == mainFile {
-			continue
-		}
-		info, err := os.Stat(path)
-		if err != nil {
+		} else if err := j.add(configDir, name); err != nil {
 			return nil, nil, err
 		}
-		content, err := os.ReadFile(path)
-		if err != nil {
-			return nil, nil, err
-		}
-		j.Files = append(j.Files, File{Name: name, Private: info.Mode()&0o004 == 0, Content: content})
 	}
-	return j, outside, nil
+	j.Files[slices.IndexFunc(j.Files, func(f File) bool { return f.Name == mainFile })].Content = text
+	unit, _ := direct.UnitText(firststeps.UnitConfig)
+	j.Unit = j.unitLines(unit)
+	if len(outside) > 0 {
+		byHand = append(byHand, fmt.Sprintf("Copy these files to each new machine yourself, because they are not in %s: %s", configDir, strings.Join(outside, ", ")))
+	}
+	if len(variables) > 0 {
+		byHand = append(byHand, "Set these variables in the unit of each new machine yourself, with `systemctl edit rota`: "+strings.Join(variables, ", "))
+	}
+	return j, byHand, nil
+}
+
+// add packs the file or directory with this name below dir, after the directories that lead to it.
+func (j *JoinFile) add(dir, name string) error {
+	if slices.ContainsFunc(j.Files, func(f File) bool { return f.Name == name }) {
+		return nil
+	}
+	if name != "." {
+		if err := j.add(dir, filepath.Dir(name)); err != nil {
+			return err
+		}
+	}
+	f, err := packFile(dir, name)
+	j.Files = append(j.Files, f)
+	return err
+}
+
+// install creates the directories and files below dir, except the main file.
+func (j *JoinFile) install(c *changes, dir string) error {
+	for _, f := range j.Files {
+		a, err := f.access()
+		switch path := filepath.Join(dir, f.Name); {
+		case err != nil:
+		case f.Dir:
+			err = c.createDir(path, a)
+		case f.Name != mainFile:
+			err = c.create(path, a, f.Content)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -20,7 +20,6 @@ import (
 	"github.com/rota-dns/rota/internal/node/direct"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/util/exitcode"
-	"github.com/rota-dns/rota/internal/util/files"
 	"github.com/rota-dns/rota/internal/util/process"
 )
 
@@ -28,6 +27,8 @@ var (
 	configDir = filepath.Dir(firststeps.UnitConfig)
 	nodeFile  = filepath.Join(configDir, config.NodeFile)
 )
+
+const dropInFile = "/etc/systemd/system/rota.service.d/join.conf"
 
 // Say tells the operator of a step.
 type Say func(format string, args ...any)
@@ -45,16 +46,28 @@ func checkMachine() error {
 	return nil
 }
 
-// options reads a configuration as the service would.
+// options reads a configuration as the service would. So the variables of root's shell do not count.
 func options() config.Options {
-	return build.WithKinds(config.Options{UnitReads: direct.UnitReads(firststeps.UnitConfig), Env: direct.UnitEnv})
+	env := direct.UnitEnvironment()
+	return build.WithKinds(config.Options{UnitReads: direct.UnitReads(firststeps.UnitConfig), Env: func(name string) (string, bool) {
+		value, ok := env[name]
+		return value, ok
+	}})
+}
+
+// variablesAdvice says where a variable must be set, if an error is about one.
+func variablesAdvice(err error) error {
+	if !strings.Contains(err.Error(), "variable") {
+		return err
+	}
+	return fmt.Errorf("%w\nThe service has only the variables of its unit: set them with `systemctl edit rota`, as Environment= or EnvironmentFile= below [Service]", err)
 }
 
 func parse(text []byte) (*config.Config, error) {
 	cfg, err := config.Parse(firststeps.UnitConfig, text, options())
 	switch {
 	case err != nil:
-		return nil, err
+		return nil, variablesAdvice(err)
 	case cfg.Cluster.CertFile != "":
 		return nil, exitcode.Usagef("--systemd needs rota's own certificates, and %s has cluster.tls: see docs/guides/cluster.md", firststeps.UnitConfig)
 	case cfg.Cluster.Election == config.Kubernetes:
@@ -63,8 +76,8 @@ func parse(text []byte) (*config.Config, error) {
 	return cfg, nil
 }
 
-func systemctl(ctx context.Context, verb string) error {
-	argv, err := build.CommandOf([]string{"systemctl", verb, "rota"})
+func systemctl(ctx context.Context, args ...string) error {
+	argv, err := build.CommandOf(append([]string{"systemctl"}, args...))
 	if err != nil {
 		return err
 	}
@@ -76,7 +89,7 @@ func systemctl(ctx context.Context, verb string) error {
 		line, _, _ := strings.Cut(string(out.Stderr), "\n")
 		err = errors.New(strings.TrimSuffix(line, "."))
 	}
-	return fmt.Errorf("systemctl %s rota: %w; `journalctl -u rota` says why", verb, err)
+	return fmt.Errorf("systemctl %s: %w; `journalctl -u rota` says why", strings.Join(args, " "), err)
 }
 
 // withPort adds a port to an address or host name that has none.
@@ -135,39 +148,49 @@ func (c *changes) revert() (err error) {
 }
 
 // create writes a new file. One that exists must have the same content.
-func (c *changes) create(path string, mode fs.FileMode, content []byte) error {
+func (c *changes) create(path string, a access, content []byte) error {
 	if _, err := os.Lstat(path); err == nil {
 		if have, err := os.ReadFile(path); err != nil || !bytes.Equal(have, content) {
 			return fmt.Errorf("%s exists with other content: move it away, and repeat the command", path)
 		}
-		return nil
+		return c.permit(path, a)
 	}
-	if err := c.createDir(filepath.Dir(path)); err != nil {
-		return err
+	if _, err := os.Stat(filepath.Dir(path)); err != nil {
+		if err := c.createDir(filepath.Dir(path), public(0o755)); err != nil {
+			return err
+		}
 	}
 	c.undo = append(c.undo, func() error { return os.RemoveAll(path) })
-	return files.WriteBytes(path, mode, content)
+	return a.write(path, content)
 }
 
-func (c *changes) createDir(dir string) error {
-	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	if err := c.createDir(filepath.Dir(dir)); err != nil {
-		return err
-	}
-	if err := os.Mkdir(dir, 0o755); err != nil {
+// createDir makes a directory, or changes the access to the one that exists.
+func (c *changes) createDir(dir string, a access) error {
+	switch err := os.Mkdir(dir, 0o700); {
+	case errors.Is(err, fs.ErrExist):
+		return c.permit(dir, a)
+	case err != nil:
 		return err
 	}
 	c.undo = append(c.undo, func() error { return os.Remove(dir) })
-	return os.Chmod(dir, 0o755) // for the unit's user, whatever the umask is
+	return a.set(dir)
+}
+
+// permit changes the access to a file or directory.
+func (c *changes) permit(path string, a access) error {
+	old, err := accessOf(path)
+	if err != nil || old == a {
+		return err
+	}
+	c.undo = append(c.undo, func() error { return old.set(path) })
+	return a.set(path)
 }
 
 // replace writes a file, and returns where it has kept the old text. That is empty if there was no file.
-func (c *changes) replace(path string, content []byte) (kept string, err error) {
-	info, err := os.Stat(path)
+func (c *changes) replace(path string, a access, content []byte) (kept string, err error) {
+	was, err := accessOf(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return "", c.create(path, 0o644, content)
+		return "", c.create(path, a, content)
 	}
 	if err != nil {
 		return "", err
@@ -177,27 +200,20 @@ func (c *changes) replace(path string, content []byte) (kept string, err error) 
 		return "", err
 	}
 	kept = membership.OldName(path)
-	if err := c.create(kept, info.Mode().Perm(), old); err != nil {
+	if err := c.create(kept, was, old); err != nil {
 		return "", err
 	}
-	write := func(text []byte) error {
-		if err := files.Replace(path, text); err != nil {
-			return err
-		}
-		owner := info.Sys().(*syscall.Stat_t) // the service may read the file by its group
-		return os.Chown(path, int(owner.Uid), int(owner.Gid))
-	}
-	if err := write(content); err != nil {
+	if path, err = filepath.EvalSymlinks(path); err != nil {
 		return "", err
 	}
-	c.undo = append(c.undo, func() error { return write(old) })
-	return kept, nil
+	c.undo = append(c.undo, func() error { return was.write(path, old) })
+	return kept, a.write(path, content)
 }
 
 // checkFlag returns an error if a flag was given that an existing configuration contradicts.
-func checkFlag(flag, given, configured string) error {
+func checkFlag(flag, given, configured, file string) error {
 	if given == "" || given == configured {
 		return nil
 	}
-	return exitcode.Usagef("%s %s differs from the configuration that this node has: leave the flag out, or edit %s and restart rota", flag, given, nodeFile)
+	return exitcode.Usagef("%s %s differs from the configuration that this node has: leave the flag out, or edit %s and restart rota", flag, given, file)
 }
