@@ -103,7 +103,7 @@ func (n *Node) Trouble(s cluster.Status) []string {
 	case errors.As(err, new(*missingIncludeError)):
 		out = append(out, "the newest configuration file is not in force, and a restart would take the services of that folder out: "+firstError(err))
 	default:
-		out = append(out, "the newest configuration file is not in force, and with it this node would not start: "+firstError(err))
+		out = append(out, "the newest configuration file is not in force, and with it this node may not start: "+firstError(err))
 	}
 	return slices.DeleteFunc(out, func(text string) bool { return text == "" })
 }
