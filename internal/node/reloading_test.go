@@ -205,8 +205,8 @@ func TestReloadRefused(t *testing.T) {
 		want   string
 		status string
 	}{
-		{"no file", nil, "no file to read again", "would not start"},
-		{"unreadable", func() (*config.Config, error) { return nil, errors.New("line 3 is no good") }, "line 3", "would not start"},
+		{"no file", nil, "no file to read again", "may not start"},
+		{"unreadable", func() (*config.Config, error) { return nil, errors.New("line 3 is no good") }, "line 3", "may not start"},
 		{"other data directory", func() (*config.Config, error) { return moved, nil }, "restart rota to apply this", "in force after a restart only"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

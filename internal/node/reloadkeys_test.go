@@ -15,7 +15,7 @@ import (
 var reloaded = map[string]string{
 	"appendSpec":            "Spec Services NodesVote Agents",
 	"applyAccessRules":      "API.CertFile API.KeyFile API.AutoTLS API.ACME.Email API.ACME.Names API.ACME.Directory API.ACME.CAFile API.AnonymousRead API.AnonymousLocal API.Tokens Healthagent.CertFile Healthagent.KeyFile Healthagent.ClientCAFile",
-	"reconfigureNameServer": "DNS.Zones DNS.Packed DNS.Keys DNS.RateLimit.PerSecond DNS.RateLimit.Slip DNS.ExemptClients DNS.NoCookies DNS.ECS DNS.GeoIP",
+	"reconfigureNameServer": "DNS.Zones DNS.Packed DNS.Earlier DNS.Keys DNS.RateLimit.PerSecond DNS.RateLimit.Slip DNS.ExemptClients DNS.NoCookies DNS.ECS DNS.GeoIP",
 	"a new activeConfig":    "Publishers Keys Ownership.Owner Ownership.Registry Ownership.Prefix Kubernetes TargetFiles Receivers",
 	"read at each use":      "Node.ProgramUser Uplink.Checks Uplink.Need Places Commands Offer.Publish Offer.Checks Offer.Networks",
 	"no key that acts":      "DNS.KeyNames Idle IdleChecks Files Warnings Notes API.AnonymousActs",

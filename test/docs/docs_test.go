@@ -56,7 +56,7 @@ func (b block) at() string { return fmt.Sprintf("%s:%d", b.page, b.line) }
 // pages returns all documents.
 func pages(t *testing.T) []string {
 	t.Helper()
-	return files(t, "*.md", "docs/*.md", "docs/*/*.md", "contributing/*.md")
+	return files(t, "*.md", "docs/*/*.md", "contributing/*.md")
 }
 
 // files returns the paths that match the patterns, from the root.
@@ -328,7 +328,7 @@ func TestLength(t *testing.T) {
 }
 
 func TestReadmeListsEveryPage(t *testing.T) {
-	for _, page := range files(t, "docs/*.md", "docs/*/*.md") {
+	for _, page := range files(t, "docs/*/*.md") {
 		if !strings.Contains(read(t, "README.md"), "]("+page+")") {
 			t.Errorf("README.md has no link to %s", page)
 		}

@@ -91,6 +91,9 @@ func dsFindings(ctx context.Context, cfg *config.Config, z config.Zone, resolver
 	if err != nil {
 		return []firststeps.Finding{{About: "zone " + z.Name.Short(), Text: "its DS record was not checked: " + err.Error()}}
 	}
+	if dir := UnitEnvironment()["STATE_DIRECTORY"]; dir != "" && len(keys) == 0 && z.DNSSEC != nil {
+		keys, _ = zonekeys.Stored(dir, z.Name) // only root can read them; DS says what to do without them
+	}
 	if z.DNSSEC != nil {
 		if key, ok := dnssec.ConfiguredKey(z.DNSSEC.DNSSECPolicy); ok {
 			keys = append(keys, key)
