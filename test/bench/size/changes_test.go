@@ -140,9 +140,17 @@ func (n *node) reloadAll() string {
 	n.ttl++
 	n.writeConfig()
 	n.forgetPeak()
-	before := n.used()
-	wall, processor := n.run([]string{"reload"})
-	return fmt.Sprintf("%s, at most %s", took(wall, n.used()-before+processor), n.memory("VmHWM"))
+	before, begun, c := n.used(), time.Now(), n.command([]string{"reload"})
+	failure := ""
+	if out, err := c.CombinedOutput(); err != nil { // on a slow machine the command gives up before the node is done
+		failure = fmt.Sprintf("; the command failed after %s: %.200q", round(time.Since(begun)), out)
+		n.await("the new TTL", 100*time.Millisecond, func() bool {
+			r, err := dns.Exchange(new(dns.Msg).SetQuestion(name(0)+".", dns.TypeA), n.dns)
+			return err == nil && len(r.Answer) > 0 && r.Answer[0].Header().Ttl == uint32(n.ttl)
+		})
+	}
+	processor := n.used() - before + c.ProcessState.UserTime() + c.ProcessState.SystemTime()
+	return fmt.Sprintf("%s, at most %s%s", took(time.Since(begun), processor), n.memory("VmHWM"), failure)
 }
 
 func (n *node) get(path string) string {
