@@ -1,6 +1,7 @@
 package nameserver
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 	"testing"
@@ -141,4 +142,26 @@ func withoutSerial(t *rapid.T, p []byte) string {
 		}
 	}
 	return m.String()
+}
+
+// TestFirstStartAnswersUnprepared: with many new names, lookup answers for them while they are prepared.
+func TestFirstStartAnswersUnprepared(t *testing.T) {
+	all := make([]rota.Service, manyNewNames+100)
+	for i := range all {
+		all[i] = service(fmt.Sprintf("s%d.example.org", i), "192.0.2.1")
+	}
+	configured := stateOf(t, all)
+	for _, atStart := range []bool{false, true} {
+		st := &state.State{}
+		s := serverOf(t, Options{Zones: []Zone{exampleZone()}, State: func() *state.State { return st }, Draw: seeded(1)})
+		if st = configured; atStart {
+			s.RefreshForStart()
+		} else if s.Refresh(); len(s.unprepared) == 0 {
+			t.Error("no name was answered before all were prepared")
+		}
+		if m := askWithDO(t, s, viaUDP, all[len(all)-1].Name.String(), dns.TypeA); len(m.Answer) != 1 {
+			t.Errorf("at a start: %t: %v", atStart, m)
+		}
+		s.Refresh() // waits for the preparation
+	}
 }
