@@ -80,9 +80,9 @@ type Network struct {
 }
 
 // Timing is the timing of raft. The zero value suits nodes on several continents: a new leader is elected in less than
-// five seconds.
+// five seconds, unless the vote is tied.
 type Timing struct {
-	Heartbeat time.Duration // a follower without a message from the leader for one to two times this long stands for election; 0: 1.5 s
+	Heartbeat time.Duration // a follower without a message from the leader for one to three times this long stands for election; 0: 1.5 s
 	Election  time.Duration // an election is repeated after one to two times this long; 0: Heartbeat
 	Lease     time.Duration // a leader that does not reach a majority for this long stops leading; 0: 4/5 of Heartbeat
 	Commit    time.Duration // followers learn what is committed about this often; 0: 50 ms

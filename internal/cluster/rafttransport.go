@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -48,13 +47,14 @@ type raftTransport struct {
 
 	mu             sync.Mutex // guards the fields below
 	contacts       map[raft.ServerID]contact
-	answeredCalls  map[raft.ServerID]uint64 // number of the newest call that was answered, with or without success
-	failedTransfer failedTransfer           // the last transfer that failed
-	leaderCommit   uint64                   // the highest index that a leader said is committed
-	upToDateAt     time.Time                // when this node last had applied everything that was committed
-	pendingCommit  commitSeen               // when this index is applied, upToDateAt becomes its time
-	calls          uint64                   // number of calls of this node as leader
-	leader         leaderContact            // the last message of a leader, in the newest term
+	answeredCalls  map[raft.ServerID]uint64  // number of the newest call that was answered, with or without success
+	preVotes       map[raft.ServerID]preVote // the last request of each node
+	failedTransfer failedTransfer            // the last transfer that failed
+	leaderCommit   uint64                    // the highest index that a leader said is committed
+	upToDateAt     time.Time                 // when this node last had applied everything that was committed
+	pendingCommit  commitSeen                // when this index is applied, upToDateAt becomes its time
+	calls          uint64                    // number of calls of this node as leader
+	leader         leaderContact             // the last message of a leader, in the newest term
 }
 
 // failedTransfer is the term of a failed transfer and the last log index at that time.
@@ -84,7 +84,7 @@ func newRaftTransport(t raft.Transport, c *consensus, clocks *clocks, d *disk) *
 	return &raftTransport{
 		Transport: t, local: c.local, fsm: c.fsm, consensus: c, clocks: clocks, disk: d,
 		consumer: make(chan raft.RPC), closed: make(chan struct{}),
-		contacts: map[raft.ServerID]contact{}, answeredCalls: map[raft.ServerID]uint64{},
+		contacts: map[raft.ServerID]contact{}, answeredCalls: map[raft.ServerID]uint64{}, preVotes: map[raft.ServerID]preVote{},
 	}
 }
 
@@ -188,6 +188,8 @@ func (g *raftTransport) check(rpc raft.RPC) error {
 			g.upToDateAt, g.pendingCommit = g.pendingCommit.at, commitSeen{g.leaderCommit, time.Now()}
 		}
 		g.mu.Unlock()
+	case *raft.RequestPreVoteRequest:
+		g.notePreVote(raft.ServerID(h.ID), c)
 	case *raft.InstallSnapshotRequest:
 		if c.SnapshotVersion < 1 {
 			return errors.New("a snapshot of an unknown version")
@@ -422,27 +424,4 @@ func (g *raftTransport) waitForAnswer(id raft.ServerID, term, call uint64) {
 			return
 		}
 	}
-}
-
-// RequestPreVote counts as refused while this node should not stand for election. A node that a leader transfers to
-// stands without a pre-vote.
-func (g *raftTransport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, a *raft.RequestPreVoteRequest, r *raft.RequestPreVoteResponse) error {
-	if !g.standsForElection() {
-		r.Term = a.Term
-		return nil
-	}
-	if t, ok := g.Transport.(raft.WithPreVote); ok {
-		err := t.RequestPreVote(id, to, a, r)
-		if err != nil && (g.net.IsRefusal != nil && g.net.IsRefusal(err) || strings.Contains(err.Error(), state.ErrRemoved.Error())) { // the error of check
-			g.noteRejection(err)
-		}
-		return err
-	}
-	return errors.New("the transport does not support pre-votes")
-}
-
-// standsForElection reports whether this node may stand for election: not while its clock is far from those of a
-// majority or its disk accepts no log entries, unless there was no leader for maxLeaderless.
-func (g *raftTransport) standsForElection() bool {
-	return !g.clocks.comparison.Load().find(g.id.Node).FarOff && !g.trouble.has(troubleLog) || time.Since(g.startedAt)-time.Duration(g.consensus.leaderSeen.Load()) > maxLeaderless
 }
