@@ -2,9 +2,12 @@ package nameserver
 
 import (
 	"fmt"
+	"io"
+	"log/slog"
 	"net/netip"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/miekg/dns"
@@ -144,24 +147,29 @@ func withoutSerial(t *rapid.T, p []byte) string {
 	return m.String()
 }
 
-// TestFirstStartAnswersUnprepared: with many new names, lookup answers for them while they are prepared.
+// TestFirstStartAnswersUnprepared: with many new names, lookup answers for them while they are prepared. The preparation ends with a warning about the
+// static record, and cannot end while the log blocks.
 func TestFirstStartAnswersUnprepared(t *testing.T) {
 	all := make([]rota.Service, manyNewNames+100)
 	for i := range all {
 		all[i] = service(fmt.Sprintf("s%d.example.org", i), "192.0.2.1")
 	}
 	configured := stateOf(t, all)
-	for _, atStart := range []bool{false, true} {
+	synctest.Test(t, func(t *testing.T) {
 		st := &state.State{}
-		s := serverOf(t, Options{Zones: []Zone{exampleZone()}, State: func() *state.State { return st }, Draw: seeded(1)})
-		if st = configured; atStart {
-			s.RefreshForStart()
-		} else if s.Refresh(); len(s.unprepared) == 0 {
-			t.Error("no name was answered before all were prepared")
-		}
+		unread, log := io.Pipe()
+		s := serverOf(t, Options{
+			Zones: []Zone{zoneOf("example.org.", "s0 A 192.0.2.9\n")}, State: func() *state.State { return st }, Draw: seeded(1), Log: slog.New(slog.NewTextHandler(log, nil)),
+		})
+		st = configured
+		s.RefreshForStart()
 		if m := askWithDO(t, s, viaUDP, all[len(all)-1].Name.String(), dns.TypeA); len(m.Answer) != 1 {
-			t.Errorf("at a start: %t: %v", atStart, m)
+			t.Errorf("no address before all names are prepared: %v", m)
 		}
+		if s.rebuild.TryLock() {
+			t.Fatal("the preparation did not wait for the log")
+		}
+		unread.Close()
 		s.Refresh() // waits for the preparation
-	}
+	})
 }
