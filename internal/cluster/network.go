@@ -80,7 +80,7 @@ type Network struct {
 }
 
 // Timing is the timing of raft. The zero value suits nodes on several continents: a new leader is elected in less than
-// five seconds, unless the vote is tied.
+// five seconds, with the exceptions in DESIGN.md.
 type Timing struct {
 	Heartbeat time.Duration // a follower without a message from the leader for one to three times this long stands for election; 0: 1.5 s
 	Election  time.Duration // an election is repeated after one to two times this long; 0: Heartbeat
