@@ -14,6 +14,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -371,8 +372,8 @@ func compareParent(zone rota.Name, own *ownZone, parent *Delegation, glue map[st
 	case len(none) > 0 && len(quiet) == 0:
 		add(CodeMissingZone, "", advice, "%s delegates it to servers that do not have it: %s", above, strings.Join(none, ", "))
 	case len(none)+len(quiet) > 0:
-		out.notes = append(out.notes, text.CleanReason("%s delegates it to servers that do not answer for it here: %s; if they do not answer elsewhere either, nobody can resolve the zone",
-			above, strings.Join(slices.Concat(none, quiet), ", ")))
+		out.notes = append(out.notes, text.Clean(fmt.Sprintf("%s delegates it to servers that do not answer for it here: %s; if they do not answer elsewhere either, nobody can resolve the zone",
+			above, humanize.Few(slices.Concat(none, quiet), ", "))))
 	}
 	if len(parent.NS) > 0 && !slices.Equal(parent.NS, own.ns) && (len(here) > 0 || len(other)+len(none) == 0) { // else this was reported above
 		add(CodeDelegation, "", fmt.Sprintf("make both the same: change the delegation at %s, or ns of the zone in the configuration", above),

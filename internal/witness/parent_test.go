@@ -75,6 +75,10 @@ func TestOwnZoneAtItsParent(t *testing.T) {
 			w.add("127.0.0.1:53", w.servers[parsedAt(ns1)])
 			delete(w.servers, parsedAt(ns1))
 		}, text: "note: test delegates it to servers that do not answer for it here"},
+		{name: "many servers do not answer", parent: refers(append([]string{"ns1.example.test. 300 IN A 192.0.2.77", "ns1.example.test. 300 IN A 192.0.2.78"}, glue...), "ns1.example.test"), with: func(w *fakeNetwork) {
+			w.add("127.0.0.1:53", w.servers[parsedAt(ns1)])
+			delete(w.servers, parsedAt(ns1))
+		}, want: []string{"delegation-mismatch ns1.example.test"}, text: "nobody can resolve the zone"},
 		{name: "the parent's server has an old copy", parent: reply(dns.RcodeSuccess, []string{"example.test. 300 IN NS ns1.example.test."}, nil, nil), with: func(w *fakeNetwork) {
 			parent(w).special["example.test. SOA"] = reply(dns.RcodeSuccess, []string{"example.test. 300 IN SOA old.test. h.test. 7 1 1 1 1"}, nil, nil)
 			resolver(w).records = append(resolver(w).records, glue[0])
