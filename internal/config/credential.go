@@ -46,6 +46,9 @@ func (o *Options) credentialHint(path, form string, err error) string {
 		return ""
 	}
 	name := filepath.Base(path)
+	if filepath.Dir(path) == unitFolder {
+		return fmt.Sprintf("restart rota; if the unit lacks LoadCredential=%s:%s, first add it with `systemctl edit rota`", name, path)
+	}
 	return fmt.Sprintf("add LoadCredential=%s:%s with `systemctl edit rota`, write %s, and restart rota", name, path, fmt.Sprintf(form, name))
 }
 
