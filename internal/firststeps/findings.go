@@ -170,6 +170,18 @@ func Delegation(zone rota.Name, servers []string, own []rota.Name, err error) []
 	return []Finding{f}
 }
 
+// LameServers reports name servers of an own zone that do not answer for it. That is only a note: rota may not run yet, and many routers do not let a machine
+// reach its own public address.
+func LameServers(zone rota.Name, lame []string) []Finding {
+	if len(lame) == 0 {
+		return nil
+	}
+	return []Finding{{
+		About: "zone " + zone.Short(), Text: "resolvers are sent to servers that do not answer from this machine: " + strings.Join(lame, ", "),
+		Cure: "start rota there, or correct the delegation and the addresses in the zone above",
+	}}
+}
+
 // DS judges the DS records of a zone of rota's own name server. keys are those on this machine, and signed says that the zone has dnssec.
 func DS(zone rota.Name, records []dnssec.DS, keys []dnssec.PublicKey, signed bool) []Finding {
 	if len(records) == 0 || slices.ContainsFunc(keys, func(k dnssec.PublicKey) bool { return k.In(zone, records) }) {

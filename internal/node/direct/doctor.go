@@ -63,6 +63,7 @@ func Doctor(ctx context.Context, cfg *config.Config, resolver *ResolverClient, w
 		}
 	}
 	if cfg.DNS != nil {
+		delegated := newDelegatedServers(resolver, 53)
 		for _, z := range cfg.DNS.Zones {
 			if z.Undelegated {
 				continue
@@ -70,6 +71,7 @@ func Doctor(ctx context.Context, cfg *config.Config, resolver *ResolverClient, w
 			if !witness.NeverDelegated(z.Name) {
 				servers, err := resolver.nameServers(ctx, z.Name)
 				out = append(out, firststeps.Delegation(z.Name, servers, z.NS, err)...)
+				out = append(out, firststeps.LameServers(z.Name, delegated.lame(ctx, z.Name, servers))...)
 			}
 			out = append(out, dsFindings(ctx, cfg, z, resolver)...)
 		}
@@ -409,19 +411,4 @@ func scratchFindings(ctx context.Context, u updater, zone rota.Name) []firststep
 		return []firststeps.Finding{f}
 	}
 	return nil
-}
-
-// nameServers returns the name servers of a zone, as resolvers find them.
-func (r *ResolverClient) nameServers(ctx context.Context, zone rota.Name) ([]string, error) {
-	answer, err := r.ask(ctx, zone, dns.TypeNS)
-	if err != nil {
-		return nil, err
-	}
-	var out []string
-	for _, rr := range slices.Concat(answer.Answer, answer.Ns) { // the server of the zone above answers with a referral
-		if ns, ok := rr.(*dns.NS); ok && strings.EqualFold(ns.Hdr.Name, zone.String()) {
-			out = append(out, strings.TrimSuffix(ns.Ns, "."))
-		}
-	}
-	return out, nil
 }
