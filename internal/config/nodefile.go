@@ -154,7 +154,7 @@ func (k NodeKeys) At(addresses func() (own, other netip.Addr, err error)) (NodeK
 
 // Text returns the content of NodeFile.
 func (k NodeKeys) Text() []byte {
-	b := bytes.NewBufferString("# The keys of this node alone. Do not copy this file to other nodes.\n")
+	b := bytes.NewBufferString("# The settings of this node alone. Do not copy this file to other nodes.\n")
 	var open []string
 	for _, key := range nodeFileKeys {
 		if len(k[key]) == 0 {

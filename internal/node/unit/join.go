@@ -86,7 +86,7 @@ func Join(ctx context.Context, j *JoinFile, o JoinOptions, say Say) (_ *config.C
 		if _, err := c.replace(firststeps.UnitConfig, a, j.main().Content); err != nil {
 			return nil, false, err
 		}
-		say("Installed in %s: %s. The keys of this node are in %s.", configDir, strings.Join(j.Names(), ", "), nodeFile)
+		say("Installed in %s: %s. The settings of this node are in %s.", configDir, strings.Join(j.Names(), ", "), nodeFile)
 		if _, err := os.Stat(dropInFile); err == nil {
 			say("%s lets the service read these files.", dropInFile)
 		}
@@ -197,7 +197,7 @@ func (o JoinOptions) listen() (out []string) {
 	return out
 }
 
-// createFiles creates the files that the main one names, and the drop-in for them. A file with the keys of this node stays, if the operator has written one.
+// createFiles creates the files that the main one names, and the drop-in for them. A file with the settings of this node stays, if the operator has written one.
 func (o JoinOptions) createFiles(c *changes, j *JoinFile, token link.Token) error {
 	if err := j.install(c, configDir); err != nil {
 		return err
