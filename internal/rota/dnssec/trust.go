@@ -101,7 +101,8 @@ func (z *SignedZone) stepAdvice(p ParentView) string {
 	case due && !p.sawAll():
 		return change + "; when you have seen that at all its servers, " + confirm + "TTL`"
 	case z.awaitsServers() && len(z.Lacking)+len(without) == 0 && len(unseen) > 0:
-		return fmt.Sprintf("when you have seen key %d at %s, %sTTL`, with the TTL of former NS records or 1s; take a server that is gone out of the delegation", z.newest().Tag(), strings.Join(unseen, ", "), confirm)
+		return fmt.Sprintf("correct the delegation if a server has moved or is gone; otherwise, when you have seen key %d at %s, %sTTL`, with the TTL of former NS records or 1s",
+			z.newest().Tag(), strings.Join(unseen, ", "), confirm)
 	}
 	return ""
 }
