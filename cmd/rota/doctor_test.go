@@ -20,7 +20,7 @@ import (
 func TestDoctor(t *testing.T) {
 	t.Parallel()
 	b := peers.Start(t, peers.BIND, peers.Config{Zones: []peers.Zone{
-		{Name: "example.org.", Text: "www 3600 A 127.0.0.2\nlb NS ns.example.net.\n"},
+		{Name: "example.org.", Text: "www 3600 A 127.0.0.2\nlb NS ns.example.net.\nmoved NS gone\ngone A 127.0.0.77\n"},
 		{Name: "only.test.", Text: "www A 127.0.0.2\n", Only: []string{"www.only.test.", "_rota.only.test."}},
 		{Name: "short.test.", Text: "www A 127.0.0.2\n", Only: []string{"www.short.test."}},
 		{Name: "closed.test.", Text: "www A 127.0.0.2\n", Closed: true},
@@ -60,6 +60,7 @@ func TestDoctor(t *testing.T) {
 		{published("www.example.org", "example.org", open), "", exitcode.Found, "chmod 600 " + open},
 		{"api: {listen: \"" + taken.Addr().String() + "\"}\n", "", exitcode.Found, fmt.Sprintf("(process %d) has this port", os.Getpid())},
 		{fmt.Sprintf(own, "lb.example.org"), "", 0, "no problems found"},
+		{fmt.Sprintf(own, "moved.example.org"), "", 0, "do not answer from this machine: gone.example.org 127.0.0.77"},
 		{fmt.Sprintf(own, "other.example.org"), "", exitcode.Found, "add `other.example.org. NS ns.example.net.` to the zone above"},
 		{"api: {listen: \"\"}\n", "", 0, "it publishes no name"},
 		{"nodes: 1\n", "", exitcode.Failed, "unknown key"},
