@@ -1,6 +1,7 @@
 package internal_test
 
 import (
+	"go/ast"
 	"go/doc/comment"
 	"maps"
 	"path"
@@ -33,6 +34,22 @@ func TestUnsafeIsOnlyForSystemCalls(t *testing.T) {
 	}
 	if !slices.Equal(found, withUnsafe) {
 		t.Errorf("unsafe is only for system calls and packets, but it is imported by\n%v, want\n%v", found, withUnsafe)
+	}
+}
+
+// Goroutines share records without a lock, and dns.PackRR writes the length into the record. The race detector seldom sees that.
+func TestPackingDoesNotChangeRecords(t *testing.T) {
+	files, fset := source(t)
+	for _, f := range files {
+		if f.test {
+			continue
+		}
+		ast.Inspect(f.ast, func(n ast.Node) bool {
+			if s, ok := n.(*ast.SelectorExpr); ok && s.Sel.Name == "PackRR" {
+				t.Errorf("%v: dns.PackRR changes the record; pack a dns.Msg", fset.Position(s.Pos()))
+			}
+			return true
+		})
 	}
 }
 

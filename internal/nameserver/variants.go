@@ -150,12 +150,12 @@ func recordData(rr dns.RR) []byte {
 	if rr == nil {
 		return nil
 	}
-	b := make([]byte, dns.Len(rr))
-	end, err := dns.PackRR(rr, b, 0, nil, false)
+	message, err := (&dns.Msg{Answer: []dns.RR{rr}}).Pack() // dns.PackRR would write to a record that queries read
 	if err != nil {
 		return nil
 	}
-	return b[end-int(rr.Header().Rdlength) : end]
+	_, r, _ := skipRecord(message, headerSize)
+	return r.data
 }
 
 func appendChoice(b []byte, rrs []selection.RR, dataOf func(selection.RR) []byte) []byte {
