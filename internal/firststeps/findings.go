@@ -178,7 +178,7 @@ func LameServers(zone rota.Name, lame []string) []Finding {
 	}
 	return []Finding{{
 		About: "zone " + zone.Short(), Text: "resolvers are sent to servers that do not answer from this machine: " + strings.Join(lame, ", "),
-		Cure: "if no server answers from outside either, clients get no answer: correct the delegation and its addresses in the zone above, or start rota there",
+		Cure: "if no server answers from outside either, clients get no answer: correct the delegation and its addresses in the zone above, or start rota on these servers",
 	}}
 }
 

@@ -267,22 +267,58 @@ func soaOf(answer *dns.Msg, zone rota.Name) *dns.SOA {
 	return nil
 }
 
+// delegatedHosts returns the names of the zone's servers: those at the parent, if it has shown them.
+func (s *search) delegatedHosts() []string {
+	if len(s.found.NS) > 0 {
+		return s.found.NS
+	}
+	return s.own[:min(len(s.own), maxHosts)]
+}
+
+// LameServers describes the servers in the delegation of a zone that answer for it at none of their addresses. One address is enough, because this machine
+// may lack IPv6. The servers in atResolver are asked if the parent does not show the delegation.
+func (w *Witness) LameServers(ctx context.Context, zone rota.Name, resolvers, atResolver []string) (out []string) {
+	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
+	defer cancel()
+	s := w.newSearch(resolvers)
+	if s.askDelegation(ctx, zone); len(s.delegatedHosts()) == 0 {
+		for _, n := range atResolver {
+			s.own = append(s.own, canonical(n))
+		}
+	}
+	all := s.askDelegated(ctx, zone)
+	for _, host := range s.delegatedHosts() {
+		addresses := s.delegatedAddresses(ctx, zone, host)
+		of := slices.DeleteFunc(slices.Clone(all), func(x delegatedServer) bool { return !slices.Contains(addresses, x.at.Addr()) })
+		if len(of) == 0 {
+			out = append(out, rota.Name(host).Short()+" (no address was found)")
+		}
+		if !slices.ContainsFunc(of, func(x delegatedServer) bool { return x.soa != nil }) {
+			for _, x := range of {
+				x.host = host // several names may have one address
+				out = append(out, fmt.Sprintf("%s (%s)", x, x.failure))
+			}
+		}
+	}
+	return out
+}
+
+// delegatedAddresses returns the addresses to which clients are sent for a server of a zone. For a name inside the zone, those are the glue records.
+func (s *search) delegatedAddresses(ctx context.Context, zone rota.Name, host string) []netip.Addr {
+	if rota.Name(host).In(zone) && len(s.found.NS) > 0 {
+		return s.glue[host]
+	}
+	return s.addresses(ctx, host)
+}
+
 // askDelegated asks every address in the delegation for the SOA record.
 func (s *search) askDelegated(ctx context.Context, zone rota.Name) []delegatedServer {
 	var out []delegatedServer
-	hosts := s.found.NS
-	if len(hosts) == 0 {
-		hosts = s.own
-	}
 	for _, at := range s.holders { // they answer for the zone, whatever servers its NS records have
 		out = append(out, delegatedServer{host: canonical(at.Name), at: at.Addr})
 	}
-	for _, n := range hosts[:min(len(hosts), maxHosts)] {
-		addresses := s.glue[n]
-		if !rota.Name(n).In(zone) || len(s.found.NS) == 0 {
-			addresses = s.addresses(ctx, n)
-		}
-		for _, a := range addresses {
+	for _, n := range s.delegatedHosts() {
+		for _, a := range s.delegatedAddresses(ctx, zone, n) {
 			if at := netip.AddrPortFrom(a, s.w.o.Port); !slices.ContainsFunc(out, func(o delegatedServer) bool { return o.at == at }) {
 				out = append(out, delegatedServer{host: n, at: at})
 			}
@@ -299,6 +335,9 @@ func (s *search) askDelegated(ctx context.Context, zone rota.Name) []delegatedSe
 			}
 			// A router that is asked for its own public address from inside may answer as a resolver.
 			x.soa, x.failure, x.unclear = soaOf(answer, zone), dns.RcodeToString[answer.Rcode], !answer.Authoritative && answer.RecursionAvailable
+			if answer.Rcode == dns.RcodeSuccess {
+				x.failure = "no authoritative SOA record"
+			}
 		})
 	}
 	wg.Wait()
@@ -365,7 +404,7 @@ func compareParent(zone rota.Name, own *ownZone, parent *Delegation, glue map[st
 			}
 		}
 		if len(quiet) > 0 {
-			out.unseen = append(out.unseen, text.CleanReason("%s also sends clients to %s, which does not answer here", above, strings.Join(quiet, ", ")))
+			out.unseen = append(out.unseen, text.Clean(fmt.Sprintf("%s also sends clients to %s, which does not answer here", above, humanize.Few(quiet, ", "))))
 		}
 	case len(other) > 0:
 		add(CodeDelegation, "", advice, "%s delegates it to other servers, which have another version of it: %s", above, strings.Join(slices.Concat(other, none), ", "))

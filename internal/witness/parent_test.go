@@ -176,3 +176,47 @@ func TestParentsOfManyZones(t *testing.T) {
 		}
 	})
 }
+
+// The resolver knows nothing inside the zone, as when no server of the zone answers.
+func TestLameServers(t *testing.T) {
+	const inside, outside = "ns1.example.test", "ns.other.test"
+	serving := func() *fakeServer { return &fakeServer{zone: testZone.String(), serial: 1} }
+	answering := func(record string) *fakeServer {
+		return &fakeServer{special: map[string]func() *dns.Msg{"example.test. SOA": reply(dns.RcodeSuccess, []string{record}, nil, nil)}}
+	}
+	for _, c := range []struct {
+		name       string
+		atParent   string // empty: the parent does not answer
+		atResolver string
+		server     *fakeServer // at 192.0.2.77, the first address of both names
+		want       string
+	}{
+		{"one of two addresses answers", outside, "", serving(), ""},
+		{"two names have one address", inside + " " + outside, "", serving(), ""},
+		{"dead, with a name inside the zone", inside, "", &fakeServer{dead: true}, "ns1.example.test 192.0.2.77:53 (no answer)"},
+		{"only the parent still names it", outside + " gone.test", outside, serving(), "gone.test (no address was found)"},
+		{"it lacks its keys", inside, "", &fakeServer{rcode: dns.RcodeServerFailure}, "ns1.example.test 192.0.2.77:53 (SERVFAIL)"},
+		{"it has an alias", inside, "", answering("example.test. 300 IN CNAME parked.test."), "ns1.example.test 192.0.2.77:53 (no authoritative SOA record)"},
+		{"the parent cannot be asked", "", "gone.test", serving(), "gone.test (no address was found)"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var referral []string
+			for _, n := range strings.Fields(c.atParent) {
+				referral = append(referral, "example.test. 300 IN NS "+n+".")
+			}
+			w := newWorld(t)
+			w.add("192.0.2.77:53", c.server)
+			w.add("192.0.2.1:53", &fakeServer{zone: "test.", serial: 1, dead: c.atParent == "", special: map[string]func() *dns.Msg{
+				"example.test. NS": reply(dns.RcodeSuccess, nil, referral, []string{inside + ". 300 IN A 192.0.2.77"}),
+			}})
+			w.add("192.0.2.99:53", &fakeServer{
+				zone: "test.", records: []string{"ns.test. 300 IN A 192.0.2.1", outside + ". 300 IN A 192.0.2.77", outside + ". 300 IN AAAA 2001:db8::77"},
+				special: map[string]func() *dns.Msg{"test. NS": reply(dns.RcodeSuccess, []string{"test. 300 IN NS ns.test."}, nil, nil)},
+			})
+			lame := New(Options{Exchange: w.exchange}).LameServers(t.Context(), testZone, []string{"192.0.2.99:53"}, strings.Fields(c.atResolver))
+			if got := strings.Join(lame, ", "); got != c.want {
+				t.Errorf("%s: %q, want %q", c.name, got, c.want)
+			}
+		})
+	}
+}

@@ -2,15 +2,19 @@ package direct
 
 import (
 	"context"
-	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/miekg/dns"
+	"golang.org/x/sync/errgroup"
 
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/firststeps"
+	"github.com/rota-dns/rota/internal/node/zonekeys"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/util/files"
+	"github.com/rota-dns/rota/internal/witness"
 )
 
 // nameServers returns the name servers of a zone, as resolvers find them.
@@ -28,52 +32,50 @@ func (r *ResolverClient) nameServers(ctx context.Context, zone rota.Name) ([]str
 	return out, nil
 }
 
-// delegatedServers asks the name servers of zones directly. A resolver may still have their NS records in its cache when none of them answers.
-type delegatedServers struct {
-	resolver    *ResolverClient
-	port        uint16
-	unreachable map[netip.Addr]error // not asked again, so that many zones wait for one timeout
-}
-
-func newDelegatedServers(resolver *ResolverClient, port uint16) *delegatedServers {
-	return &delegatedServers{resolver, port, map[netip.Addr]error{}}
-}
-
-// lame describes the servers that answer for the zone at none of their addresses. One address is enough, because this machine may lack IPv6.
-func (d *delegatedServers) lame(ctx context.Context, zone rota.Name, servers []string) (out []string) {
-	for _, server := range servers {
-		if failures := d.failures(ctx, zone, server); len(failures) > 0 {
-			out = append(out, server+" "+strings.Join(failures, ", "))
+// ownZoneFindings checks the delegations and DS records of the zones of rota's own name server.
+func ownZoneFindings(ctx context.Context, cfg *config.Config, resolver *ResolverClient) []firststeps.Finding {
+	const zonesAtOnce = 32 // each may wait for servers that do not answer
+	w, found := witness.New(witness.Options{}), make([][]firststeps.Finding, len(cfg.DNS.Zones))
+	var group errgroup.Group
+	group.SetLimit(zonesAtOnce)
+	for i, z := range cfg.DNS.Zones {
+		if z.Undelegated {
+			continue
 		}
-	}
-	return out
-}
-
-// failures returns why each address of a server does not answer for the zone. It returns nothing if one answers, or if the addresses are not known.
-func (d *delegatedServers) failures(ctx context.Context, zone rota.Name, server string) (out []string) {
-	name, err := rota.ParseName(server)
-	if err != nil {
-		return nil
-	}
-	found, err := d.resolver.Find(ctx, name)
-	if err != nil {
-		return nil
-	}
-	for _, a := range found.Addresses {
-		if d.unreachable[a] == nil {
-			query := new(dns.Msg).SetQuestion(zone.String(), dns.TypeSOA)
-			query.RecursionDesired = false
-			answer, _, err := dnsClient.Query(ctx, "udp", netip.AddrPortFrom(a, d.port).String(), query)
-			if err == nil && answer.Authoritative && len(answer.Answer) > 0 {
-				return nil
+		group.Go(func() error {
+			if !witness.NeverDelegated(z.Name) {
+				servers, err := resolver.nameServers(ctx, z.Name)
+				found[i] = slices.Concat(firststeps.Delegation(z.Name, servers, z.NS, err), firststeps.LameServers(z.Name, w.LameServers(ctx, z.Name, resolver.servers, servers)))
 			}
-			d.unreachable[a] = err
-		}
-		why := "does not have the zone"
-		if err := d.unreachable[a]; err != nil {
-			why = humanize.NetworkError(err)
-		}
-		out = append(out, fmt.Sprintf("%s (%s)", a, why))
+			found[i] = append(found[i], dsFindings(ctx, cfg, z, resolver)...)
+			return nil
+		})
 	}
-	return out
+	_ = group.Wait() // they return no error
+	return slices.Concat(found...)
+}
+
+// dsFindings compares the DS records of an own zone with the keys on this machine.
+func dsFindings(ctx context.Context, cfg *config.Config, z config.Zone, resolver *ResolverClient) []firststeps.Finding {
+	answer, err := resolver.ask(ctx, z.Name, dns.TypeDS)
+	if err != nil {
+		return nil // the check of the delegation reports the resolver
+	}
+	records, _ := witness.DSRecords(answer, z.Name)
+	if len(records) == 0 {
+		return nil
+	}
+	keys, err := zonekeys.Stored(files.DataDir(cfg.Node.DataDir), z.Name)
+	if err != nil {
+		return []firststeps.Finding{{About: "zone " + z.Name.Short(), Text: "its DS record was not checked: " + err.Error()}}
+	}
+	if dir := UnitEnvironment()["STATE_DIRECTORY"]; dir != "" && len(keys) == 0 && z.DNSSEC != nil {
+		keys, _ = zonekeys.Stored(dir, z.Name) // only root can read them; DS says what to do without them
+	}
+	if z.DNSSEC != nil {
+		if key, ok := dnssec.ConfiguredKey(z.DNSSEC.DNSSECPolicy); ok {
+			keys = append(keys, key)
+		}
+	}
+	return firststeps.DS(z.Name, records, keys, z.DNSSEC != nil)
 }

@@ -16,20 +16,15 @@ import (
 	"strings"
 	"time"
 
-	"github.com/miekg/dns"
-
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/firststeps"
 	"github.com/rota-dns/rota/internal/node/build"
-	"github.com/rota-dns/rota/internal/node/zonekeys"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/dnssec"
 	"github.com/rota-dns/rota/internal/util/files"
 	"github.com/rota-dns/rota/internal/util/text"
-	"github.com/rota-dns/rota/internal/witness"
 )
 
 // Doctor finds what would keep a configuration from working on this machine. With write it also writes a record into each zone and removes it at once.
@@ -63,45 +58,9 @@ func Doctor(ctx context.Context, cfg *config.Config, resolver *ResolverClient, w
 		}
 	}
 	if cfg.DNS != nil {
-		delegated := newDelegatedServers(resolver, 53)
-		for _, z := range cfg.DNS.Zones {
-			if z.Undelegated {
-				continue
-			}
-			if !witness.NeverDelegated(z.Name) {
-				servers, err := resolver.nameServers(ctx, z.Name)
-				out = append(out, firststeps.Delegation(z.Name, servers, z.NS, err)...)
-				out = append(out, firststeps.LameServers(z.Name, delegated.lame(ctx, z.Name, servers))...)
-			}
-			out = append(out, dsFindings(ctx, cfg, z, resolver)...)
-		}
+		out = append(out, ownZoneFindings(ctx, cfg, resolver)...)
 	}
 	return out, nil
-}
-
-// dsFindings compares the DS records of an own zone with the keys on this machine.
-func dsFindings(ctx context.Context, cfg *config.Config, z config.Zone, resolver *ResolverClient) []firststeps.Finding {
-	answer, err := resolver.ask(ctx, z.Name, dns.TypeDS)
-	if err != nil {
-		return nil // the check of the delegation reports the resolver
-	}
-	records, _ := witness.DSRecords(answer, z.Name)
-	if len(records) == 0 {
-		return nil
-	}
-	keys, err := zonekeys.Stored(files.DataDir(cfg.Node.DataDir), z.Name)
-	if err != nil {
-		return []firststeps.Finding{{About: "zone " + z.Name.Short(), Text: "its DS record was not checked: " + err.Error()}}
-	}
-	if dir := UnitEnvironment()["STATE_DIRECTORY"]; dir != "" && len(keys) == 0 && z.DNSSEC != nil {
-		keys, _ = zonekeys.Stored(dir, z.Name) // only root can read them; DS says what to do without them
-	}
-	if z.DNSSEC != nil {
-		if key, ok := dnssec.ConfiguredKey(z.DNSSEC.DNSSECPolicy); ok {
-			keys = append(keys, key)
-		}
-	}
-	return firststeps.DS(z.Name, records, keys, z.DNSSEC != nil)
 }
 
 // portFindings tries to listen on all configured addresses.
