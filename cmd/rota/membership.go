@@ -28,7 +28,7 @@ func newBootstrapCommand(ui *console, g *globals) *cobra.Command {
 		Long: "Make this node the first member of a new cluster, and print a join token for the next one.\n\n" +
 			"The cluster's id, its CA and the node's certificate go into the data directory. The node keeps its state. On a\n" +
 			"member of a cluster nothing changes.\n\n" +
-			"With --systemd the command works on the service. It moves the node's own keys from /etc/rota/rota.yaml to node.yaml,\n" +
+			"With --systemd the command works on the service. It moves the node's own settings from /etc/rota/rota.yaml to node.yaml,\n" +
 			"restarts the service, and writes a join file: a token, the configuration and its secrets. On a member it only writes a\n" +
 			"new join file.",
 		Example: "  rota cluster bootstrap --systemd --advertise 192.0.2.1 --uses 2",

@@ -20,9 +20,9 @@ type preVote struct {
 // RequestPreVote counts as refused while this node should not stand for election. A node that a leader transfers to
 // stands without a pre-vote.
 //
-// A node refuses until it has noticed that the leader is gone, and then stands for election itself. If its log is
-// older, this node refuses in turn, and raft would wait for the next election. So that node is asked again. Others are
-// not: they can win, and a second candidate could tie the vote.
+// A follower refuses until it notices that the leader is gone. Then it stands for election. If its log is older than
+// ours, we refuse, and both would wait for the next election. So we ask it again. We do not ask again if its log is not
+// older: it can win, and a second candidate could tie the vote.
 func (g *raftTransport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, a *raft.RequestPreVoteRequest, r *raft.RequestPreVoteResponse) error {
 	if !g.standsForElection() {
 		r.Term = a.Term

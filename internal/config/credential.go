@@ -47,7 +47,7 @@ func (o *Options) credentialHint(path, form string, err error) string {
 	}
 	name := filepath.Base(path)
 	if filepath.Dir(path) == unitFolder {
-		return fmt.Sprintf("restart rota; if the unit lacks LoadCredential=%s:%s, first add it with `systemctl edit rota`", name, path)
+		return fmt.Sprintf("if the unit lacks LoadCredential=%s:%s, add it with `systemctl edit rota`; in any case, restart rota afterwards", name, path)
 	}
 	return fmt.Sprintf("add LoadCredential=%s:%s with `systemctl edit rota`, write %s, and restart rota", name, path, fmt.Sprintf(form, name))
 }

@@ -119,7 +119,7 @@ func Bootstrap(ctx context.Context, o BootstrapOptions, say Say) (j *JoinFile, e
 		say("The settings of this node are now in %s. The old configuration is %s.", nodeFile, kept)
 	}
 	if ownKeysIn != nodeFile {
-		say("This node has its own keys in %s, and a new node gets them in %s. So do not copy %[1]s between the two.", mainFile, config.NodeFile)
+		say("This node has its own settings in %s, and a new node gets them in %s. So do not copy %[1]s between the two.", mainFile, config.NodeFile)
 	}
 	for _, sentence := range byHand {
 		say("%s", sentence)
