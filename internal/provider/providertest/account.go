@@ -88,10 +88,16 @@ func PerAccount(limits ...Limit) func(*http.Request) map[string][]Limit {
 	return func(*http.Request) map[string][]Limit { return map[string][]Limit{"requests": limits} }
 }
 
+// limitsFreeAt is the virtual time at which the limits are free after the last run of RequestLimits. With `go test -count`, the clock begins again, but the process still counts the
+// requests of the earlier runs.
+var limitsFreeAt time.Time
+
 // RequestLimits lets ten publishers write ten zones of one account for longer than its limits last. Then an
 // endpoint fails. The provider never refuses a request, and the change is written at once.
 func RequestLimits(t *testing.T, x Account) {
 	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(limitsFreeAt))
+		defer func() { limitsFreeAt = time.Now().Add(max(x.Idle, 2*time.Hour)) }()
 		x.failoverTime(t) // with the same clock, because a process counts the requests of an account together
 		idle := cmp.Or(x.Idle, time.Hour)
 		api := &strictAPI{counted: x.Limits, taken: map[string][]time.Time{}, by: map[int]int{}}
