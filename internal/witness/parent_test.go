@@ -79,6 +79,11 @@ func TestOwnZoneAtItsParent(t *testing.T) {
 			w.add("127.0.0.1:53", w.servers[parsedAt(ns1)])
 			delete(w.servers, parsedAt(ns1))
 		}, want: []string{"delegation-mismatch ns1.example.test"}, text: "nobody can resolve the zone"},
+		{name: "one server answers, and many do not", parent: refers(glue, "ns1.example.test", "ns.old.test"), with: func(w *fakeNetwork) {
+			for _, a := range []string{"61", "62", "63", "64"} {
+				resolver(w).records = append(resolver(w).records, "ns.old.test. 300 IN A 192.0.2."+a)
+			}
+		}, want: []string{"delegation-mismatch"}, text: "which does not answer here"},
 		{name: "the parent's server has an old copy", parent: reply(dns.RcodeSuccess, []string{"example.test. 300 IN NS ns1.example.test."}, nil, nil), with: func(w *fakeNetwork) {
 			parent(w).special["example.test. SOA"] = reply(dns.RcodeSuccess, []string{"example.test. 300 IN SOA old.test. h.test. 7 1 1 1 1"}, nil, nil)
 			resolver(w).records = append(resolver(w).records, glue[0])
@@ -197,6 +202,9 @@ func TestLameServers(t *testing.T) {
 		{"only the parent still names it", outside + " gone.test", outside, serving(), "gone.test (no address was found)"},
 		{"it lacks its keys", inside, "", &fakeServer{rcode: dns.RcodeServerFailure}, "ns1.example.test 192.0.2.77:53 (SERVFAIL)"},
 		{"it has an alias", inside, "", answering("example.test. 300 IN CNAME parked.test."), "ns1.example.test 192.0.2.77:53 (no authoritative SOA record)"},
+		{"it sends a referral", inside, "", &fakeServer{special: map[string]func() *dns.Msg{
+			"example.test. SOA": reply(dns.RcodeSuccess, nil, []string{"example.test. 300 IN NS " + inside + "."}, nil),
+		}}, "ns1.example.test 192.0.2.77:53 (no authoritative SOA record)"},
 		{"the parent cannot be asked", "", "gone.test", serving(), "gone.test (no address was found)"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
