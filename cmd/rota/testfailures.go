@@ -18,7 +18,7 @@ import (
 // failureFlags adds the flags of `rota test` without a file, and returns what runs it.
 func failureFlags(c *cobra.Command, ui *console, g *globals) func(context.Context, format) error {
 	var o failures.Options
-	nodes := c.Flags().StringSlice("nodes", nil, "where the nodes are: a list of `[NAME=]SITE`; an endpoint may stand for SITE, and the default names are n1, n2 and so on")
+	nodes := c.Flags().StringSlice("nodes", nil, "where the nodes are: a list of `[NAME=]SITE`; an endpoint may stand for SITE; nodes without NAME are called n1, n2 and so on")
 	all := c.Flags().Bool("all", false, "show all findings, and all failures that lose clients")
 	c.Flags().IntVar(&o.Pairs, "pairs", 0, "try at most `N` pairs (default: 20 to 2000, by size)")
 	c.Flags().StringSliceVar(&o.Ignore, "ignore", nil, "accept the findings of `KIND[:NAME]`")

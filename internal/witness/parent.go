@@ -275,8 +275,8 @@ func (s *search) delegatedHosts() []string {
 	return s.own[:min(len(s.own), maxHosts)]
 }
 
-// LameServers describes the servers in the delegation of a zone that answer for it at none of their addresses. One address is enough, because this machine
-// may lack IPv6. The servers in atResolver are asked if the parent does not show the delegation.
+// LameServers describes the delegated servers of a zone that do not answer for it. An answer at one address is enough, because this machine may lack
+// IPv6. atResolver has the names of servers that the resolver knows; they are asked if the parent does not show the delegation.
 func (w *Witness) LameServers(ctx context.Context, zone rota.Name, resolvers, atResolver []string) (out []string) {
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
@@ -289,12 +289,12 @@ func (w *Witness) LameServers(ctx context.Context, zone rota.Name, resolvers, at
 	all := s.askDelegated(ctx, zone)
 	for _, host := range s.delegatedHosts() {
 		addresses := s.delegatedAddresses(ctx, zone, host)
-		of := slices.DeleteFunc(slices.Clone(all), func(x delegatedServer) bool { return !slices.Contains(addresses, x.at.Addr()) })
-		if len(of) == 0 {
+		results := slices.DeleteFunc(slices.Clone(all), func(x delegatedServer) bool { return !slices.Contains(addresses, x.at.Addr()) })
+		if len(results) == 0 {
 			out = append(out, rota.Name(host).Short()+" (no address was found)")
 		}
-		if !slices.ContainsFunc(of, func(x delegatedServer) bool { return x.soa != nil }) {
-			for _, x := range of {
+		if !slices.ContainsFunc(results, func(x delegatedServer) bool { return x.soa != nil }) {
+			for _, x := range results {
 				x.host = host // several names may have one address
 				out = append(out, fmt.Sprintf("%s (%s)", x, x.failure))
 			}

@@ -88,8 +88,8 @@ func PerAccount(limits ...Limit) func(*http.Request) map[string][]Limit {
 	return func(*http.Request) map[string][]Limit { return map[string][]Limit{"requests": limits} }
 }
 
-// limitsFreeAt is the virtual time at which the limits are free after the last run of RequestLimits. With `go test -count`, the clock begins again, but the process still counts the
-// requests of the earlier runs.
+// limitsFreeAt is the virtual time at which the limits are free after the last run of RequestLimits.
+// With `go test -count`, the clock begins again, but the process still counts the requests of the earlier runs.
 var limitsFreeAt time.Time
 
 // RequestLimits lets ten publishers write ten zones of one account for longer than its limits last. Then an
