@@ -89,9 +89,10 @@ func TestDeadAnswers(t *testing.T) {
 		"no quorum, says the leader": {func(x *statustest.Cluster) {
 			x.Silence(time.Minute, "fra", "nyc")
 			x.Fail(2*time.Minute, "192.0.2.20", statustest.Refused, "ams")
-			said := x.Sources.View().LeaderTrouble()
+			said := x.Sources.View().LeaderTroubles()
+			said[0].Node = "fra"
 			x.ChangeStatus(func(c *status.ClusterStatus) {
-				c.Leader, c.Leading, c.Troubles = "fra", false, []rota.Trouble{rota.ParseTrouble("fra", said[0])}
+				c.Leader, c.Leading, c.Troubles = "fra", false, said[:1]
 			})
 		}, "too few vantages vote", drain, true},
 		"no leader": {func(x *statustest.Cluster) {

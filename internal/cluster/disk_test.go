@@ -131,7 +131,7 @@ func TestFullDiskDoesNotLead(t *testing.T) {
 			if took := time.Since(full); took > 8*time.Second {
 				t.Errorf("nobody could decide for %v", took)
 			}
-			if s := a.Status(); len(s.Trouble) != 1 || !strings.HasPrefix(s.Trouble[0], troubleLog) {
+			if s := a.Status(); len(s.Trouble) != 1 || !strings.HasPrefix(s.Trouble[0], troubleLog.text) {
 				t.Errorf("its disk is full, and it says %+v", s)
 			}
 			f.full.Store(false)

@@ -55,7 +55,7 @@ func (a *appender) checkFormat(format int) error {
 		return nil
 	}
 	if st.Lead().Downgrade {
-		return fmt.Errorf("%w: %s: %s", ErrOlderNodes, troubleDowngrade, downgradeAdvice)
+		return fmt.Errorf("%w: %s: %s", ErrOlderNodes, troubleDowngrade.text, downgradeAdvice)
 	}
 	var older []string
 	for _, m := range a.consensus.members() {

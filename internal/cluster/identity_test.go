@@ -108,7 +108,7 @@ func TestReadOnlyDisk(t *testing.T) {
 				if got := n.State(); got.Index() < want.Index() || len(got.ServiceList().Services()) != len(want.ServiceList().Services()) {
 					t.Errorf("at event %d, was at %d", got.Index(), want.Index())
 				}
-				if said := strings.Join(n.Status().Trouble, "\n"); !strings.Contains(said, troubleReadOnly) || !strings.Contains(said, "restart rota") {
+				if said := strings.Join(n.Status().Trouble, "\n"); !strings.Contains(said, troubleReadOnly.text) || !strings.Contains(said, "restart rota") {
 					t.Errorf("it says %q", said)
 				}
 				mustClose(t, n)

@@ -72,7 +72,7 @@ func TestChangesOfMembers(t *testing.T) {
 		if !l.State().Members().WasRemoved(f.id.Node) {
 			t.Errorf("removed are %v", l.State().Members().Removed())
 		}
-		if said := strings.Join(l.Status().Trouble, " "); strings.Contains(said, troubleDuplicateID) {
+		if said := strings.Join(l.Status().Trouble, " "); strings.Contains(said, troubleDuplicateID.text) {
 			t.Errorf("a removed node is still said to have a copy: %s", said)
 		}
 		is(l.Membership.AddNonvoter(ctx, Member{ID: f.id.Node, Name: f.name, Address: f.name}), state.ErrRemoved)

@@ -62,7 +62,7 @@ func TestFormatFallsOnlyWithConsent(t *testing.T) {
 			t.Fatal("more is lost than was seen")
 		}
 		must(a.Downgrade(t.Context(), 7, a.FormatLosses(7), "ann"))
-		want(7, identityFormat, troubleDowngrade)
+		want(7, identityFormat, troubleDowngrade.text)
 		if _, err := a.Append(t.Context(), newer(1)); !errors.Is(err, ErrOlderNodes) {
 			t.Fatalf("a newer event during the downgrade: %v", err)
 		}

@@ -12,7 +12,7 @@ import (
 )
 
 // troubleReadOnly means that a node answers from its disk, but cannot change anything.
-const troubleReadOnly = "the data directory cannot be written, so this node answers from its last state"
+var troubleReadOnly = troubleKind{"read_only", "the data directory cannot be written, so this node answers from its last state"}
 
 // lockReadOnly locks a data directory on a read-only disk, if it contains a raft log. A disk becomes read-only after
 // errors or by mistake; its content is still the best answer. why is the error of the normal lock.

@@ -40,7 +40,7 @@ type SelfReports struct {
 
 	refused     map[string]uint64 // by reason
 	duplicateAt time.Time         // when two processes last used one name
-	trouble     string            // text about twice
+	trouble     rota.Trouble      // about that
 }
 
 // targetState is the last self-report of a target.
@@ -106,7 +106,8 @@ func (k *SelfReports) Receive(x state.EndpointReport) (rota.Target, error) {
 	if err := s.checkOrder(x, now); err != nil {
 		kind := "before"
 		if errors.Is(err, ErrDuplicateSelfReporter) {
-			kind, k.duplicateAt, k.trouble = "twice", now, fmt.Sprintf("two processes report as %s about %s: stop one of them", x.By, t.ID)
+			kind, k.duplicateAt = "twice", now
+			k.trouble = rota.Trouble{Kind: "duplicate_reporter", Cause: fmt.Sprintf("two processes report as %s about %s", x.By, t.ID), Advice: "stop one of them"}
 		}
 		k.refused[kind]++
 		k.node.log.Warn("a report about an endpoint was refused", "target", t.ID, "by", x.By, "err", err)
@@ -130,17 +131,24 @@ func (k *SelfReports) Receive(x state.EndpointReport) (rota.Target, error) {
 	return t, nil
 }
 
-// duplicateShownFor is how long Stats returns the trouble of a duplicate name.
+// duplicateShownFor is how long Troubles reports a duplicate name.
 const duplicateShownFor = 5 * time.Minute
 
-// Stats returns the number of refused reports by reason, and a trouble for the operator or an empty text.
-func (k *SelfReports) Stats() (refused map[string]uint64, trouble string) {
+// Troubles says whether two processes report under one name.
+func (k *SelfReports) Troubles() []rota.Trouble {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if !k.duplicateAt.IsZero() && k.node.clock().Sub(k.duplicateAt) < duplicateShownFor {
-		trouble = k.trouble
+	if k.duplicateAt.IsZero() || k.node.clock().Sub(k.duplicateAt) >= duplicateShownFor {
+		return nil
 	}
-	return maps.Clone(k.refused), trouble
+	return []rota.Trouble{k.trouble}
+}
+
+// Stats returns the number of refused reports by reason.
+func (k *SelfReports) Stats() map[string]uint64 {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return maps.Clone(k.refused)
 }
 
 // checkOrder returns an error unless the report is newer than the last one of the same reporter.

@@ -177,12 +177,12 @@ func TestP15_ReplaysAndDuplicateReporters(t *testing.T) {
 				t.Errorf("%d: %v, want %v", i, err, c.want)
 			}
 		}
-		refused, trouble := k.Stats()
+		refused, trouble := k.Stats(), fmt.Sprint(k.Troubles())
 		if refused["before"] != 4 || refused["twice"] != 1 || !strings.Contains(trouble, "two processes report as token:host0 about agent://10.0.0.0") {
 			t.Errorf("%v, %q", refused, trouble)
 		}
 		time.Sleep(duplicateShownFor)
-		if _, trouble := k.Stats(); trouble != "" {
+		if trouble := k.Troubles(); trouble != nil {
 			t.Errorf("still %q", trouble)
 		}
 		// Each reporter has its own numbers, and the number of reporters is limited.

@@ -16,7 +16,7 @@ type Status struct {
 	Stuck     bool     `json:"stuck,omitempty"`     // this node leads, but none of its events is committed
 	Unwritten bool     `json:"unwritten,omitempty"` // the log accepts no new entries, so this node does not count for a majority
 	Healthy   bool     `json:"healthy"`             // the state is current, there is a leader and no trouble
-	Trouble   []string `json:"trouble,omitempty"`   // problems that the operator should solve
+	Trouble   []string `json:"trouble,omitempty"`   // the texts of Node.Troubles
 }
 
 // Status returns how the node is now.
@@ -27,8 +27,7 @@ func (n *Node) Status() Status {
 		state = raft.Follower
 	}
 	r, _ := n.role.leadership.load()
-	n.consensus.transport.clearDuplicate()
-	s := Status{Trouble: n.trouble.list()}
+	s := Status{Trouble: rota.TroubleTexts(n.Troubles())}
 	s.NodeStatus = rota.NodeStatus{
 		Cluster: n.id.Cluster, NodeID: n.id.Node, Node: n.name,
 		Term: k.CurrentTerm(), Leading: r != nil,
@@ -67,9 +66,6 @@ func (n *Node) Status() Status {
 		n.staleness(&s, k)
 	} else if r == nil { // older events may not be in the state yet
 		s.StaleSince = cmp.Or(k.LastContact(), n.State().At(), n.startedAt)
-	}
-	if r != nil && n.State().Lead().Downgrade {
-		s.Trouble = append(s.Trouble, troubleDowngrade+", so newer features are off: "+downgradeAdvice)
 	}
 	s.Unwritten = n.trouble.has(troubleLog)
 	s.Stuck = state == raft.Leader && (n.data.disk.hangingSince.Load() != nil || n.trouble.has(troubleOrder))

@@ -1,77 +1,85 @@
 package cluster
 
 import (
+	"cmp"
 	"log/slog"
-	"maps"
 	"slices"
 	"sync"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// Problems with which a node continues to answer queries.
-const (
-	troubleLog         = "the event log cannot be written, so this node stores no new events"
-	troubleOrder       = TroubleOrder
-	troubleState       = "the state file cannot be written, so a restart takes longer"
-	troubleDuplicateID = "two nodes have the same id, so one of them is ignored"
-	troubleMember      = "the cluster has outdated data about this node"
-	troubleIdentity    = "the identity file cannot be written, so after a restart this node would not answer from its state"
-	troubleSnapshot    = "no snapshot can be taken, so the event log grows"
-	troubleClock       = TroubleClock
-	troubleTooOld      = "a node may not lead or change anything, and its answers may differ"
-	troubleDowngrade   = "a downgrade is prepared"
-	troubleUnfit       = "this node leads but is not fit to, and no other node is"
-)
+// troubleKind is the name of a kind of rota.Trouble, and the beginning of its cause.
+type troubleKind struct{ name, text string }
 
-// Two problems that other packages recognize by the start of their text in Status.Trouble.
-const (
-	TroubleClock = rota.TroubleClock
-	TroubleOrder = rota.TroubleUndecided
+// Problems with which a node continues to answer queries.
+var (
+	troubleLog         = troubleKind{"event_log", "the event log cannot be written, so this node stores no new events"}
+	troubleOrder       = troubleKind{rota.TroubleUndecided, rota.UndecidedPrefix}
+	troubleState       = troubleKind{"state_file", "the state file cannot be written, so a restart takes longer"}
+	troubleDuplicateID = troubleKind{"duplicate_id", "two nodes have the same id, so one of them is ignored"}
+	troubleMember      = troubleKind{"member_data", "the cluster has outdated data about this node"}
+	troubleIdentity    = troubleKind{"identity_file", "the identity file cannot be written, so after a restart this node would not answer from its state"}
+	troubleSnapshot    = troubleKind{"snapshot", "no snapshot can be taken, so the event log grows"}
+	troubleClock       = troubleKind{rota.TroubleClock, rota.ClockPrefix}
+	troubleTooOld      = troubleKind{"older_node", "a node may not lead or change anything, and its answers may differ"}
+	troubleDowngrade   = troubleKind{"downgrade", "a downgrade is prepared"}
+	troubleUnfit       = troubleKind{"unfit_leader", "this node leads but is not fit to, and no other node is"}
 )
 
 // trouble contains the current problems. It logs when one begins, changes or ends.
 type trouble struct {
-	mu   sync.Mutex       // guards errs
-	errs map[string]error // by problem
+	mu   sync.Mutex            // guards errs
+	errs map[troubleKind]error // by problem
 }
 
-func (t *trouble) set(log *slog.Logger, what string, err error) {
+func (t *trouble) set(log *slog.Logger, what troubleKind, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if old := t.errs[what]; old != nil && old.Error() == err.Error() {
 		return
 	}
 	if t.errs == nil {
-		t.errs = map[string]error{}
+		t.errs = map[troubleKind]error{}
 	}
 	t.errs[what] = err
-	log.Error(what, "err", err)
+	log.Error(what.text, "err", err)
 }
 
 // has reports whether a problem exists.
-func (t *trouble) has(what string) bool {
+func (t *trouble) has(what troubleKind) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.errs[what] != nil
 }
 
-func (t *trouble) clear(log *slog.Logger, what string) {
+func (t *trouble) clear(log *slog.Logger, what troubleKind) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.errs[what] != nil {
 		delete(t.errs, what)
-		log.Info("over: " + what)
+		log.Info("over: " + what.text)
 	}
 }
 
 // list returns the problems and their errors, sorted.
-func (t *trouble) list() []string {
+func (t *trouble) list() []rota.Trouble {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	var out []string
-	for _, what := range slices.Sorted(maps.Keys(t.errs)) {
-		out = append(out, what+": "+t.errs[what].Error())
+	var out []rota.Trouble
+	for what, err := range t.errs {
+		out = append(out, rota.Troublef(what.name, "%s: %v", what.text, err))
+	}
+	slices.SortFunc(out, func(a, b rota.Trouble) int { return cmp.Compare(a.Cause, b.Cause) })
+	return out
+}
+
+// Troubles returns the problems that the operator should solve.
+func (n *Node) Troubles() []rota.Trouble {
+	n.consensus.transport.clearDuplicate()
+	out := n.trouble.list()
+	if r, _ := n.role.leadership.load(); r != nil && n.State().Lead().Downgrade {
+		out = append(out, rota.Trouble{Kind: troubleDowngrade.name, Cause: troubleDowngrade.text + ", so newer features are off", Advice: downgradeAdvice})
 	}
 	return out
 }

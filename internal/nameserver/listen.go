@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"syscall"
+
+	"github.com/rota-dns/rota/internal/rota"
 )
 
 // portTries limits the search for a port that is free for UDP and TCP, if port 0 is configured.
@@ -210,6 +212,17 @@ func listenTCP(a netip.AddrPort) (*net.TCPListener, error) {
 func (s *Server) Local() []netip.AddrPort {
 	here, _ := s.splitAddrs()
 	return here
+}
+
+// Troubles names the addresses that are absent.
+func (s *Server) Troubles() (out []rota.Trouble) {
+	for _, a := range s.Absent() {
+		out = append(out, rota.Trouble{
+			Kind: "dns_address_absent", Subject: a.Addr().String(),
+			Cause: fmt.Sprintf("this machine has no address %s, on which dns.listen wants answers: they begin when it comes (see ip address)", a.Addr()),
+		})
+	}
+	return out
 }
 
 // Absent returns the listening addresses that the machine does not have now.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -91,15 +90,15 @@ func acmeRequest(cfg *config.Config) acme.Request {
 	return r
 }
 
-// trouble returns the last failure, or "".
-func (c *acmeCertificate) trouble() string {
+// troubles returns the last failure.
+func (c *acmeCertificate) troubles() []rota.Trouble {
 	switch err, cert := c.Failure(), c.Certificate(); {
 	case err == nil || c.current.config().API.ACME == nil:
-		return ""
+		return nil
 	case cert == nil:
-		return fmt.Sprintf("api.tls.acme has no certificate yet: %v", err)
+		return []rota.Trouble{rota.Troublef("acme_no_certificate", "api.tls.acme has no certificate yet: %v", err)}
 	default:
-		return fmt.Sprintf("api.tls.acme cannot replace the certificate that is valid until %s: %v", cert.Leaf.NotAfter.UTC().Format(time.DateOnly), err)
+		return []rota.Trouble{rota.Troublef("acme_renewal", "api.tls.acme cannot replace the certificate that is valid until %s: %v", cert.Leaf.NotAfter.UTC().Format(time.DateOnly), err)}
 	}
 }
 

@@ -142,8 +142,8 @@ func (ds *discovery) orderAddresses(ctx context.Context, found []rota.ResolvedNa
 // maxTroubles is how many host names or files a message lists.
 const maxTroubles = 3
 
-// hostNameTrouble says which host names of endpoints the leader cannot look up.
-func (ds *discovery) hostNameTrouble() []string {
+// hostNameTroubles says which host names of endpoints the leader cannot look up.
+func (ds *discovery) hostNameTroubles() []rota.Trouble {
 	var down, failed, refused []string
 	for _, t := range ds.hostNames.Troubles() {
 		text := t.Name.Short() + ": " + t.Text
@@ -156,15 +156,15 @@ func (ds *discovery) hostNameTrouble() []string {
 			refused = append(refused, text)
 		}
 	}
-	var out []string
+	var out []rota.Trouble
 	if len(down) > 0 {
-		out = append(out, fmt.Sprintf("%s cannot be looked up while others can, so these aliases are down: %s", humanize.Count(len(down), "host name"), listed(down)))
+		out = append(out, rota.Troublef("aliases_down", "%s cannot be looked up while others can, so these aliases are down: %s", humanize.Count(len(down), "host name"), listed(down)))
 	}
 	if len(failed) > 0 {
-		out = append(out, fmt.Sprintf("%s cannot be looked up, so the known addresses stay: %s", humanize.Count(len(failed), "host name"), listed(failed)))
+		out = append(out, rota.Troublef("lookup_failed", "%s cannot be looked up, so the known addresses stay: %s", humanize.Count(len(failed), "host name"), listed(failed)))
 	}
 	if len(refused) > 0 {
-		out = append(out, fmt.Sprintf("%s with addresses that cannot be used: %s", humanize.Count(len(refused), "host name"), listed(refused)))
+		out = append(out, rota.Troublef("unusable_addresses", "%s with addresses that cannot be used: %s", humanize.Count(len(refused), "host name"), listed(refused)))
 	}
 	return out
 }
@@ -208,14 +208,14 @@ func (f *fileTroubles) set(source, text string) (changed bool) {
 	return changed
 }
 
-// all returns the texts, sorted by source.
-func (f *fileTroubles) all() []string {
+// all returns the troubles, sorted by source.
+func (f *fileTroubles) all() []rota.Trouble {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	var out []string
+	var out []rota.Trouble
 	for _, source := range slices.Sorted(maps.Keys(f.text)) {
 		if text := f.text[source]; text != "" {
-			out = append(out, fmt.Sprintf("discover %q: %s", source, text))
+			out = append(out, rota.Trouble{Kind: "target_files", Subject: source, Cause: fmt.Sprintf("discover %q: %s", source, text)})
 		}
 	}
 	return out
@@ -300,14 +300,14 @@ func awaitFiles(ctx context.Context, sources source.Files) {
 	_ = source.Watch(looking, readFilesEvery, source.Disk{}, func() (source.Files, bool) { return sources, false }, changed) // only the error of looking
 }
 
-// fileTrouble says what is wrong with the files that the leader reads.
-func (ds *discovery) fileTrouble() []string {
+// targetTroubles says what is wrong with the files that the leader reads.
+func (ds *discovery) targetTroubles() []rota.Trouble {
 	if !ds.leads() {
 		return nil
 	}
 	out := ds.fileTroubles.all()
 	if unused := build.UnusedTargets(ds.raft.State(), ds.current.config().TargetFiles); len(unused) > 0 {
-		out = append(out, "discovered endpoints are not used: "+listed(unused))
+		out = append(out, rota.Troublef("unused_targets", "discovered endpoints are not used: %s", listed(unused)))
 	}
 	return out
 }
@@ -334,12 +334,16 @@ func (ds *discovery) wasRead() bool {
 	return ds.firstReadDone.Load()
 }
 
-// kubernetesTrouble says which clusters the leader cannot read, and which names they do not get.
-func kubernetesTrouble(k *build.Kubernetes, state *state.State) []string {
-	var out, taken []string
+// kubernetesTroubles says which clusters the leader cannot read, and which names they do not get.
+func kubernetesTroubles(k *build.Kubernetes, state *state.State) []rota.Trouble {
+	var out []rota.Trouble
+	var taken []string
 	for _, s := range k.All() {
 		if st := s.Status(); !st.Connected && st.Error != "" {
-			out = append(out, fmt.Sprintf("the Kubernetes cluster %q cannot be read, so the services concerned stay as they were: %s", st.Source, st.Error))
+			out = append(out, rota.Trouble{
+				Kind: "kubernetes_unreadable", Subject: st.Source,
+				Cause: fmt.Sprintf("the Kubernetes cluster %q cannot be read, so the services concerned stay as they were: %s", st.Source, st.Error),
+			})
 		}
 		source := s.Status().Source
 		for name, owner := range state.Catalog().TakenNames(source) {
@@ -347,7 +351,10 @@ func kubernetesTrouble(k *build.Kubernetes, state *state.State) []string {
 		}
 	}
 	if slices.Sort(taken); len(taken) > 0 {
-		out = append(out, "Kubernetes objects do not get their names: "+listed(taken)+"; rename them, or use shared: true and namespaces of the same name")
+		out = append(out, rota.Trouble{
+			Kind: "kubernetes_names_taken", Cause: "Kubernetes objects do not get their names: " + listed(taken) + ";",
+			Advice: "rename them, or use shared: true and namespaces of the same name",
+		})
 	}
 	return out
 }

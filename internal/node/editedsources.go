@@ -205,11 +205,11 @@ func (ds *discovery) watchSourceEdits(ctx context.Context) error {
 const differsAfter = 5 * readFilesEvery
 
 // sourceDifferences says which blocks and files of this node are not those in force.
-func (ds *discovery) sourceDifferences() []string {
+func (ds *discovery) sourceDifferences() []rota.Trouble {
 	st, s := ds.raft.State(), &ds.editedSources
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var out []string
+	var out []rota.Trouble
 	differs := map[rota.SourceInput]time.Time{}
 	for _, block := range st.SourceInputs() {
 		if block.File != "" || s.blocks == nil {
@@ -233,7 +233,7 @@ func (ds *discovery) sourceDifferences() []string {
 			}
 		}
 		if len(texts) > 0 {
-			out = append(out, fmt.Sprintf("discover %q: %s", block.Source, listed(texts)))
+			out = append(out, rota.Trouble{Kind: "source_differs", Subject: block.Source, Cause: fmt.Sprintf("discover %q: %s", block.Source, listed(texts))})
 		}
 	}
 	s.differs = differs

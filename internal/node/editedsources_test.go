@@ -71,7 +71,7 @@ func TestNewLeaderBringsBackNothingOlder(t *testing.T) {
 			}
 			for i, m := range cluster.nodes {
 				n := m.running.Load()
-				if text := strings.Join(n.Trouble(n.raft.Status()), "\n"); !strings.Contains(text, says[i]) || says[i] == "" && strings.Contains(text, "discover") {
+				if text := strings.Join(rota.TroubleTexts(n.Troubles()), "\n"); !strings.Contains(text, says[i]) || says[i] == "" && strings.Contains(text, "discover") {
 					t.Errorf("%s: node %s says %q, want %q", when, m.name, text, says[i])
 				}
 			}

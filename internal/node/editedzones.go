@@ -116,25 +116,38 @@ func (c *configFile) checkZones(cfg *config.Config) error {
 	return st.CheckZones(zonesChange(st, c.zones(cfg, c.shouldApply(cfg))))
 }
 
-// zonesTrouble says why a zone of the file is not in force, or returns "". whyDiffers does not see dnssec and transfer.
-func zonesTrouble(st *state.State, file state.NodeZones) string {
+// zoneTroubles says why a zone of the file is not in force. whyDiffers does not see dnssec and transfer.
+func zoneTroubles(st *state.State, file state.NodeZones) []rota.Trouble {
 	if err := st.CheckZones(zonesChange(st, file)); err != nil {
-		return err.Error()
+		return rota.TroublesOf("zones_refused", err)
 	}
 	for _, z := range file.Zones {
 		switch in, known := st.Revision().Zones().Zone(z.Name); {
 		case z.HasOneView() && st.Lead().Term > 0 && !st.Revision().KnowsZones():
-			return fmt.Sprintf("zone %s: transfers and changes of DNSSEC keys begin when all nodes are upgraded", z.Name.Short())
+			return []rota.Trouble{{
+				Kind: "zone_awaits_upgrade", Subject: z.Name.Short(),
+				Cause: fmt.Sprintf("zone %s: transfers and changes of DNSSEC keys begin when all nodes are upgraded", z.Name.Short()),
+			}}
 		case known && in.Hash != z.Hash && (z.HasOneView() || in.HasOneView()):
-			return fmt.Sprintf("zone %s in the file of this node differs from the one in force: copy the file that was edited last to this node, or edit this file to put it in force", z.Name.Short())
+			return []rota.Trouble{{
+				Kind: "zone_differs", Subject: z.Name.Short(),
+				Cause:  fmt.Sprintf("zone %s in the file of this node differs from the one in force", z.Name.Short()),
+				Advice: "copy the file that was edited last to this node, or edit this file to put it in force",
+			}}
 		}
 	}
-	return ""
+	return nil
 }
 
-// trouble says why the file is not in force, or returns "".
-func (c *configFile) trouble() string {
-	return cmp.Or(zonesTrouble(c.raft.State(), c.zones(c.current.config(), true)), c.whyDiffers())
+// troubles says why the file is not in force.
+func (c *configFile) troubles() []rota.Trouble {
+	if found := zoneTroubles(c.raft.State(), c.zones(c.current.config(), true)); found != nil {
+		return found
+	}
+	if why := c.whyDiffers(); why != "" {
+		return []rota.Trouble{{Kind: "config_differs", Cause: why}}
+	}
+	return nil
 }
 
 // zonesUntilEvent returns the name server's file during a reload. If it answers from its file, it needs the records of both configurations, so that a name that
@@ -158,7 +171,7 @@ func (n *Node) keepZonesInState(ctx context.Context) {
 		if zones := zonesChange(st, file); st.CheckZones(zones) == nil {
 			return zones
 		}
-		return nil // zonesTrouble reports it
+		return nil // zoneTroubles reports it
 	}
 	for lifecycle.AwaitState(ctx, n.raft, func(st *state.State) bool { return missing(st) != nil }) {
 		var err error

@@ -117,7 +117,7 @@ func TestZonesThatAreNotInForceAreReported(t *testing.T) {
 		{stateWithZones(t, 7, transferred), "y", ""},
 		{new(state.State), "x", ""},
 	} {
-		got := zonesTrouble(tt.st, state.NodeZones{Node: tt.node, Edited: true, Zones: []rota.StaticZone{transferred}})
+		got := strings.Join(rota.TroubleTexts(zoneTroubles(tt.st, state.NodeZones{Node: tt.node, Edited: true, Zones: []rota.StaticZone{transferred}})), "")
 		if !strings.Contains(got, tt.want) || tt.want == "" && got != "" {
 			t.Errorf("got %q, want %q", got, tt.want)
 		}

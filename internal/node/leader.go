@@ -78,14 +78,14 @@ func (n *Node) orderActiveConfig(ctx context.Context) error {
 // leaderTroubleEvery is how often the leader looks for what it has to tell the other nodes.
 const leaderTroubleEvery = 3 * time.Second
 
-// watchLeaderTrouble keeps what api.Server.LeaderTrouble returns, for the health of this node. Other nodes ask for that together with its clock, so
+// watchLeaderTrouble keeps what status.View.LeaderTroubles returns, for the health of this node. Other nodes ask for that together with its clock, so
 // the answer must not wait for a look at all services.
 func (n *Node) watchLeaderTrouble(ctx context.Context) error {
 	for wait := leaderTroubleEvery; clock.Pause(ctx, wait, nil) == nil; {
-		var found []string
+		var found []rota.Trouble
 		began := time.Now()
 		if n.Leads() && n.net != nil {
-			found = n.api.Reader.View().LeaderTrouble()
+			found = n.api.Reader.View().LeaderTroubles()
 		}
 		n.leaderTrouble.Store(&found)
 		wait = max(leaderTroubleEvery, 20*time.Since(began)) // with very many services, it takes a small part of the time
@@ -93,8 +93,8 @@ func (n *Node) watchLeaderTrouble(ctx context.Context) error {
 	return nil
 }
 
-// LeaderTrouble returns what is wrong that only the leader can know, if this node leads.
-func (n *Node) LeaderTrouble() []string {
+// LeaderTroubles returns what is wrong that only the leader can know, if this node leads.
+func (n *Node) LeaderTroubles() []rota.Trouble {
 	if found := n.leaderTrouble.Load(); found != nil && n.Leads() {
 		return *found
 	}

@@ -240,15 +240,15 @@ func (u *underLease) recentWrites(raft *cluster.Node) []state.Event {
 	return slices.DeleteFunc(u.writes(raft), func(e state.Event) bool { return !e.At.After(since) })
 }
 
-// trouble returns what the next leader would not know.
-func (u *underLease) trouble() []string {
+// troubles returns what the next leader would not know.
+func (u *underLease) troubles() []rota.Trouble {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	switch {
 	case u.err != nil:
-		return []string{"the state cannot be stored for the next leader, which would not know new overrides: " + u.err.Error()}
+		return []rota.Trouble{rota.Troublef("state_not_stored", "the state cannot be stored for the next leader, which would not know new overrides: %v", u.err)}
 	case u.detail > cluster.DetailAll:
-		return []string{fmt.Sprintf("the state is too large for the ConfigMap %s: the next leader will know %s", u.object.Name(), u.detail)}
+		return []rota.Trouble{rota.Troublef("state_too_large", "the state is too large for the ConfigMap %s: the next leader will know %s", u.object.Name(), u.detail)}
 	}
 	return nil
 }

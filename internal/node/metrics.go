@@ -194,7 +194,7 @@ func nameserverMetrics(m api.MetricWriter, s nameserver.Stats) {
 }
 
 func (r nodeMetrics) cluster(m api.MetricWriter) {
-	said, _ := r.n.reporting.selfReports.Stats()
+	said := r.n.reporting.selfReports.Stats()
 	for _, kind := range cluster.SelfReportRefusals {
 		m.Counter("rota_said_refused_total", "What was said of endpoints and refused, by kind.", said[kind], "result", kind)
 	}

@@ -94,9 +94,9 @@ type Node struct {
 	Process
 
 	current          currentConfig
-	decisionsChanged lifecycle.Signal         // fired when the state, the leader or the confirmed verdicts may have changed
-	leaderTrouble    atomic.Pointer[[]string] // see watchLeaderTrouble
-	leadingTerm      atomic.Uint64            // the term in which this node leads; 0: it does not
+	decisionsChanged lifecycle.Signal               // fired when the state, the leader or the confirmed verdicts may have changed
+	leaderTrouble    atomic.Pointer[[]rota.Trouble] // see watchLeaderTrouble
+	leadingTerm      atomic.Uint64                  // the term in which this node leads; 0: it does not
 
 	reloading sync.Mutex // held while a configuration is ordered, by a reload or at the beginning of a term
 }

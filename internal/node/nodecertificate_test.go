@@ -1,6 +1,7 @@
 package node
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -42,7 +43,7 @@ func TestLostCredentials(t *testing.T) {
 		id := b.raft.Status().NodeID
 		b.start()
 		f.await(name+": it answers", func() bool { return len(b.raft.State().ServiceList().Services()) == 1 && b.ready() == nil })
-		if text := b.net.Trouble(); strings.Contains(text, "\n") {
+		if text := fmt.Sprint(b.net.Troubles()); strings.Contains(text, "\n") {
 			t.Errorf("%s: several lines: %q", name, text)
 		}
 		if c.command {
@@ -58,7 +59,7 @@ func TestLostCredentials(t *testing.T) {
 			}
 		}
 		f.await(name+": it is whole", func() bool {
-			return checkOwnFiles(files(b)) == nil && b.net.Trouble() == "" && b.raft.Status().Voter && b.raft.Status().Leader != ""
+			return checkOwnFiles(files(b)) == nil && b.net.Troubles() == nil && b.raft.Status().Voter && b.raft.Status().Leader != ""
 		})
 		if _, joined, err := membership.Join(t.Context(), b.config(), "no token at all", false); err != nil || joined {
 			t.Errorf("%s: a node that lacks nothing asks for more: %v, %v", name, joined, err)
@@ -84,7 +85,7 @@ func TestLostCredentialsOfTheOnlyNode(t *testing.T) {
 				t.Fatalf("%s: %v, %v", lost, begun, err)
 			}
 		}
-		f.await(lost+": it is whole", func() bool { return m.net.Trouble() == "" && m.leadingTerm.Load() != 0 })
+		f.await(lost+": it is whole", func() bool { return m.net.Troubles() == nil && m.leadingTerm.Load() != 0 })
 	}
 	f.grow() // other nodes can join
 }

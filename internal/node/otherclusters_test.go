@@ -12,6 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -48,7 +49,7 @@ func TestTwoClustersWithOneID(t *testing.T) {
 	f.await("the younger yields", func() bool {
 		return young.members.Others.WhyYields() != "" && young.publishing.whyFrozen() != "" && young.ready() != nil
 	})
-	f.await("the older knows", func() bool { return old.members.Others.Trouble() != "" })
+	f.await("the older knows", func() bool { return old.members.Others.Troubles() != nil })
 	if old.members.Others.WhyYields() != "" || old.publishing.whyFrozen() != "" || old.members.WritesAlone() {
 		t.Errorf("the older one says %q", old.members.Others.WhyYields())
 	}
@@ -57,9 +58,9 @@ func TestTwoClustersWithOneID(t *testing.T) {
 		t.Error("the younger writes again as soon as the older does not answer")
 	}
 	old.start()
-	said := regexp.MustCompile("`mv (\\S+) (\\S+)`").FindStringSubmatch(strings.Join(young.Trouble(young.raft.Status()), " "))
+	said := regexp.MustCompile("`mv (\\S+) (\\S+)`").FindStringSubmatch(strings.Join(rota.TroubleTexts(young.Troubles()), " "))
 	if said == nil {
-		t.Fatalf("it names no command: %v", young.Trouble(young.raft.Status()))
+		t.Fatalf("it names no command: %v", rota.TroubleTexts(young.Troubles()))
 	}
 	again := func(lose func() error) {
 		t.Helper()
@@ -77,7 +78,7 @@ func TestTwoClustersWithOneID(t *testing.T) {
 	}
 	again(func() error { return os.Rename(said[1], said[2]) })
 	t.Cleanup(func() { _ = os.RemoveAll(said[2]) })
-	f.await("it is of the older cluster, and has a vote", func() bool { return young.raft.Status().Voter && old.members.Others.Trouble() == "" })
+	f.await("it is of the older cluster, and has a vote", func() bool { return young.raft.Status().Voter && old.members.Others.Troubles() == nil })
 
 	// With two voters nothing can be ordered without the other, so it loses its vote before its disk is removed.
 	if _, err := old.members.Change(t.Context(), api.ClusterChange{Op: api.OpDemote, Node: "n1"}); err != nil {
@@ -85,7 +86,7 @@ func TestTwoClustersWithOneID(t *testing.T) {
 	}
 	again(func() error { return os.RemoveAll(young.dir) })
 	f.await("it says that its disk is missing", func() bool {
-		return strings.Contains(strings.Join(young.Trouble(young.raft.Status()), " "), "`rota cluster remove n1`")
+		return strings.Contains(strings.Join(rota.TroubleTexts(young.Troubles()), " "), "`rota cluster remove n1`")
 	})
 	if young.raft.State().Index() != 0 {
 		t.Error("it was fed what was meant for the one before")
@@ -94,7 +95,7 @@ func TestTwoClustersWithOneID(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.await("it says which certificate is to be replaced", func() bool {
-		return strings.Contains(strings.Join(young.Trouble(young.raft.Status()), " "), filepath.Join(certs, "n1.crt"))
+		return strings.Contains(strings.Join(rota.TroubleTexts(young.Troubles()), " "), filepath.Join(certs, "n1.crt"))
 	})
 	replaceCertificate(t, certs, "n1")
 	f.await("it is taken in anew", func() bool { return young.raft.Status().Voter })

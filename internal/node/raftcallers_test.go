@@ -136,7 +136,7 @@ func TestRemovedNodeCannotSendRaft(t *testing.T) {
 			}
 			gone.start()
 			f.await("it says which files to replace", func() bool {
-				return strings.Contains(gone.members.JoinTrouble(), who.Name+".crt")
+				return strings.Contains(fmt.Sprint(gone.members.Troubles()), who.Name+".crt")
 			})
 			gone.end()
 			anew := replaceCertificate(t, certificates, who.Name)

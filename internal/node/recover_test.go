@@ -102,7 +102,7 @@ func TestOldNodesAfterRecovery(t *testing.T) {
 	}
 	kept.start()
 	f.await("they are one cluster", func() bool {
-		return kept.raft.Status().Voter && old.members.Others.Trouble() == "" && kept.members.Others.Trouble() == ""
+		return kept.raft.Status().Voter && old.members.Others.Troubles() == nil && kept.members.Others.Troubles() == nil
 	})
 }
 

@@ -212,8 +212,8 @@ func (n *Node) tryReload(ctx context.Context) error {
 	}
 	// The event must be stored or refused even if the client disconnects. Otherwise only a part of the configuration could be in force.
 	if !n.file.shouldApply(next) {
-		if text := n.file.trouble(); text != "" {
-			n.log.Warn("the configuration file was read again, but not applied, because it was not edited", "trouble", text)
+		if found := n.file.troubles(); found != nil {
+			n.log.Warn("the configuration file was read again, but not applied, because it was not edited", "trouble", found[0].Text())
 		}
 	} else if err := n.appendSpec(context.WithoutCancel(ctx), next, true); err != nil {
 		if n.dns != nil {

@@ -457,21 +457,21 @@ func (r *replica) status() status.ClusterStatus {
 	s.Members = []cluster.Member{}
 	if f := r.followed.Load(); f != nil && f.err != nil {
 		s.StaleSince = f.since
-		s.Trouble = append(s.Trouble, "this replica may answer with old addresses: "+f.err.Error())
+		s.Troubles = append(s.Troubles, rota.Troublef("state_unreadable", "this replica may answer with old addresses: %v", f.err))
 	}
 	if err := r.election.Err(); err != nil {
-		s.Trouble = append(s.Trouble, fmt.Sprintf("this replica cannot lead: the Lease %s cannot be read: %v", r.election.Lease(), err))
+		s.Troubles = append(s.Troubles, rota.Troublef("lease_unreadable", "this replica cannot lead: the Lease %s cannot be read: %v", r.election.Lease(), err))
 	}
 	if err := r.problem.Load(); err != nil {
-		s.Trouble = append(s.Trouble, "this replica could not lead: "+(*err).Error())
+		s.Troubles = append(s.Troubles, rota.Troublef("lead_failed", "this replica could not lead: %v", *err))
 	}
 	if err := r.environment.access.missing(st, r.current.config()); err != nil {
-		s.Trouble = append(s.Trouble, err.Error())
+		s.Troubles = append(s.Troubles, rota.TroublesOf("kubernetes_unread", err)...)
 	}
 	if r.dns != nil {
-		s.Trouble = append(s.Trouble, r.environment.keys.Trouble(st)...)
+		s.Troubles = append(s.Troubles, r.environment.keys.Troubles(st)...)
 	}
-	s.Troubles = ownTroubles(s.Trouble)
+	s.SetTroubles(s.Troubles, nil)
 	s.Decides = s.Leader != ""
 	s.Healthy = s.Decides && len(s.Trouble) == 0
 	return s

@@ -239,11 +239,11 @@ func (r *requests) rebuildAll(ctx context.Context, cfg *config.Config, st *state
 	return failed
 }
 
-// trouble says what the configuration hides or does not allow, or returns "".
-func (r *requests) trouble() string {
+// troubles says what the configuration hides or does not allow.
+func (r *requests) troubles() []rota.Trouble {
 	misfits, in := r.misfits.Load(), r.raft.State().Catalog()
 	if misfits == nil {
-		return ""
+		return nil
 	}
 	var out []string
 	for n, m := range *misfits {
@@ -254,7 +254,7 @@ func (r *requests) trouble() string {
 		}
 	}
 	if slices.Sort(out); out == nil {
-		return ""
+		return nil
 	}
-	return "what the API has added does not fit the configuration file; change or delete it by the API: " + listed(out)
+	return []rota.Trouble{rota.Troublef("added_misfits", "what the API has added does not fit the configuration file; change or delete it by the API: %s", listed(out))}
 }

@@ -7,11 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/node/membership"
-	"github.com/rota-dns/rota/internal/node/selfcheck"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -24,88 +22,77 @@ const electedWithin = 15 * time.Second
 func (n *Node) clusterStatus() status.ClusterStatus {
 	s := n.raft.Status()
 	s.GeoIP = n.GeoIP()
-	trouble := ownTroubles(n.Trouble(s))
-	if w := n.selfCheck.Abstention(); w.Cause != "" {
-		trouble = append(trouble, rota.Trouble{Kind: rota.TroubleAbstains, Text: rota.TroubleAbstains + ", so its votes do not count: " + w.Text})
-	}
+	trouble := n.Troubles()
 	others, undecided := n.members.OtherNodesTrouble(trouble), n.members.WhyUndecided(s)
 	lost := s.Leader == "" && s.Voters > 1 && !s.Removed && !s.StaleSince.IsZero() && time.Since(s.StaleSince) > electedWithin
 	if undecided != "" && (s.Leader != "" || lost) && !slices.ContainsFunc(slices.Concat(trouble, others), rota.Trouble.Undecided) {
-		others = slices.Insert(others, 0, rota.Trouble{Kind: rota.TroubleUndecided, Text: rota.TroubleUndecided + ": " + undecided})
+		others = slices.Insert(others, 0, rota.Trouble{Kind: rota.TroubleUndecided, Cause: rota.UndecidedPrefix + ": " + undecided})
 	}
 	out := status.ClusterStatus{NodeStatus: s.NodeStatus, ClusterHealth: status.ClusterHealth{
 		Healthy: s.Healthy, Advice: advice(n.current.config()), Decides: undecided == "", Members: n.members.List(), AloneSince: n.local.aloneSince(),
-		TwoClusters: n.members.Others.Trouble() != "", YieldsTo: n.members.Others.YieldsTo(),
+		TwoClusters: n.members.Others.Troubles() != nil, YieldsTo: n.members.Others.YieldsTo(),
 	}}
 	out.SetTroubles(trouble, others)
 	return out
 }
 
-// ownTroubles returns the troubles of this node as other nodes get them from its texts.
-func ownTroubles(texts []string) (out []rota.Trouble) {
-	for _, text := range texts {
-		out = append(out, rota.ParseTrouble("", text))
+// Troubles returns what is wrong although the node works.
+func (n *Node) Troubles() []rota.Trouble {
+	out, now, st := n.raft.Troubles(), n.current.Load(), n.raft.State()
+	add := func(lists ...[]rota.Trouble) { out = append(out, slices.Concat(lists...)...) }
+	if n.net != nil {
+		add(n.file.troubles())
 	}
+	add(n.members.Troubles())
+	if n.Leads() {
+		add(kubernetesTroubles(now.kubernetes, st))
+	} else {
+		add(rota.TroublesOf("kubernetes_unread", n.environment.access.missing(st, now.cfg)))
+	}
+	add(n.discovery.hostNameTroubles(), n.requests.troubles(), n.discovery.targetTroubles(), n.discovery.sourceDifferences())
+	if u := n.environment.lease; u != nil {
+		add(u.troubles())
+	}
+	add(rota.TroublesOf("healthd", n.healthdError), n.reporting.selfReports.Troubles(), n.keys.Troubles(st), n.notifier.Troubles())
+	add(n.logTroubles(), n.selfCheck.Troubles())
+	if n.dns != nil {
+		add(n.dns.Troubles())
+	}
+	if n.api != nil {
+		add(n.acme.troubles(), rota.TroublesOf("api_listen", n.api.Missing()))
+		if now.cfg.API.AutoTLS {
+			add(rota.TroublesOf("api_certificate", n.apiCertificate.RenewalError()))
+		}
+	}
+	add(n.current.troubles())
 	return out
 }
 
-// Trouble returns what is wrong although the node works.
-func (n *Node) Trouble(s cluster.Status) []string {
-	out := slices.Clone(s.Trouble)
-	if n.net != nil {
-		out = append(out, n.file.trouble(), n.members.MissingEvents(s), n.net.Trouble(), n.members.CA.Trouble())
-	}
-	if now := n.current.Load(); n.Leads() {
-		out = append(out, kubernetesTrouble(now.kubernetes, n.raft.State())...)
-	} else if err := n.environment.access.missing(n.raft.State(), now.cfg); err != nil {
-		out = append(out, err.Error())
-	}
-	out = append(out, n.discovery.hostNameTrouble()...)
-	out = append(out, n.requests.trouble())
-	out = append(out, n.discovery.fileTrouble()...)
-	out = append(out, n.discovery.sourceDifferences()...)
-	if u := n.environment.lease; u != nil {
-		out = append(out, u.trouble()...)
-	}
-	if n.healthdError != nil {
-		out = append(out, n.healthdError.Error())
-	}
-	_, selfReports := n.reporting.selfReports.Stats()
-	out = append(out, n.members.Others.Trouble(), n.members.JoinTrouble(), selfReports)
-	out = append(out, n.keys.Trouble(n.raft.State())...)
-	out = append(out, n.notifier.Trouble()...)
-	if n.LogTrouble != nil {
-		out = append(out, n.LogTrouble())
-	}
-	if c := n.selfCheck.ClockState(); c.Ignored {
-		out = append(out, selfcheck.DescribeClock(c.WallClock))
-	}
-	if n.dns != nil {
-		for _, a := range n.dns.Absent() {
-			out = append(out, fmt.Sprintf("this machine has no address %s, on which dns.listen wants answers: they begin when it comes (see ip address)", a.Addr()))
+// logTroubles says why the log file is not written.
+func (p *Process) logTroubles() []rota.Trouble {
+	if p.LogTrouble != nil {
+		if why := p.LogTrouble(); why != "" {
+			return []rota.Trouble{{Kind: "log_file", Cause: why}}
 		}
 	}
-	if n.api != nil {
-		out = append(out, n.acme.trouble())
-		if err := n.api.Missing(); err != nil {
-			out = append(out, err.Error())
-		}
-		if err := n.apiCertificate.RenewalError(); err != nil && n.current.config().API.AutoTLS {
-			out = append(out, err.Error())
-		}
-	}
-	switch err := n.current.Load().failed; {
+	return nil
+}
+
+// troubles says why the last reload has failed.
+func (c *currentConfig) troubles() []rota.Trouble {
+	err := c.Load().failed
+	kind, what := "config_refused", "the newest configuration file is not in force, and with it this node may not start"
+	switch {
 	case err == nil:
+		return nil
 	case errors.As(err, new(*partialError)):
-		out = append(out, "a part of the newest configuration file is not in force: "+firstError(err))
+		kind, what = "config_partial", "a part of the newest configuration file is not in force"
 	case errors.As(err, new(*restartError)):
-		out = append(out, "the newest configuration file is in force after a restart only: "+firstError(err))
+		kind, what = "config_needs_restart", "the newest configuration file is in force after a restart only"
 	case errors.As(err, new(*missingIncludeError)):
-		out = append(out, "the newest configuration file is not in force, and a restart would take the services of that folder out: "+firstError(err))
-	default:
-		out = append(out, "the newest configuration file is not in force, and with it this node may not start: "+firstError(err))
+		kind, what = "config_include_missing", "the newest configuration file is not in force, and a restart would take the services of that folder out"
 	}
-	return slices.DeleteFunc(out, func(text string) bool { return text == "" })
+	return []rota.Trouble{{Kind: kind, Cause: what + ": " + firstError(err)}}
 }
 
 // FailingPublishers returns the zones that cannot be written, if this node leads.

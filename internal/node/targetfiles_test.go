@@ -48,7 +48,7 @@ func TestTargetFilesInACluster(t *testing.T) {
 						t.Errorf("%s: endpoint %s is from %q", when, e.Address, e.File)
 					}
 				}
-				text := strings.Join(n.discovery.fileTrouble(), "\n")
+				text := strings.Join(rota.TroubleTexts(n.discovery.targetTroubles()), "\n")
 				if m != c.leader() && text != "" || m == c.leader() && (!strings.Contains(text, trouble) || trouble == "" && text != "") {
 					t.Errorf("%s: node %s reports %q, want %q of the leader", when, m.name, text, trouble)
 				}
@@ -103,7 +103,7 @@ func TestSRVInACluster(t *testing.T) {
 			synctest.Wait()
 			n := c.leader().running.Load()
 			x, _ := explain.Answer(n.raft.State(), "www.example.test.", rota.TypeA)
-			if got, text := strings.Join(x.Answer, " "), strings.Join(n.discovery.fileTrouble(), ""); got != want || text != trouble {
+			if got, text := strings.Join(x.Answer, " "), strings.Join(rota.TroubleTexts(n.discovery.targetTroubles()), ""); got != want || text != trouble {
 				t.Errorf("targets %q: answers %q and reports %q, want %q and %q", targets, got, text, want, trouble)
 			}
 			return n.raft.State().Index()

@@ -26,6 +26,7 @@ import (
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/zonekeys"
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/dnssec"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
@@ -155,7 +156,7 @@ func TestLostKeyComesBackFromExport(t *testing.T) {
 		t.Errorf("the damaged file is kept as %q", kept)
 	}
 	f.await("SERVFAIL", func() bool { return m.Leads() && signedAnswer(m.dns).Rcode == dns.RcodeServerFailure })
-	if err := m.ready(); err == nil || !slices.Contains(m.Trouble(m.raft.Status()), err.Error()) {
+	if err := m.ready(); err == nil || !slices.Contains(rota.TroubleTexts(m.Troubles()), err.Error()) {
 		t.Errorf("readiness: %v", err)
 	}
 	value.Store("{key: {file: " + path + "}}")

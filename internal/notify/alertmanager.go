@@ -39,10 +39,6 @@ func (*Alertmanager) renewEvery() time.Duration { return time.Minute }
 func (s *Alertmanager) Send(ctx context.Context, m Message) (string, error) {
 	body := []map[string]any{}
 	for _, a := range allAlerts(m) {
-		a.Labels["rota_cluster"] = m.Cluster
-		if m.own {
-			a.Labels["node"] = m.Node
-		}
 		if a.StartsAt.After(a.EndsAt) { // by the clocks of two leaders; Alertmanager would refuse it
 			a.StartsAt = a.EndsAt
 		}
@@ -69,6 +65,12 @@ func allAlerts(m Message) []alert {
 	}
 	if m.Event == EventTest {
 		alerts = append(alerts, testAlert(m, testAlertLasts))
+	}
+	for _, a := range alerts {
+		a.Labels["rota_cluster"] = m.Cluster
+		if m.own {
+			a.Labels["node"] = m.owner()
+		}
 	}
 	return alerts
 }

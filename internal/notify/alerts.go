@@ -90,6 +90,9 @@ func (m Memory) setAlerts(now time.Time, n *News, found []Notice) {
 		if !known && p != nil {
 			a.Labels = firstLabels(p.Labels(o.Name), maxName-(len(o.ID)+len(o.Name))/2) // a replaced alert is stored, too
 		}
+		if !known && m.Shared { // nodes find problems in different orders, so they would not group them alike
+			a.Incident, o.changed = newIncident(sharedNode+" "+string(a.Level), map[string]bool{}), true
+		}
 		switch o.alert = a; {
 		case !known && a.Incident == "":
 			needIncident = append(needIncident, o)

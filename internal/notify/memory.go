@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/status"
-	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // Notice is a problem as one receiver is to hear of it.
 type Notice struct {
 	*status.Finding
 	Muted bool // the receiver is not told of it. But what it was told before is not over while this lasts
+
+	idFromText bool // see keepOlderIDs
 }
 
 // rank compares the kinds that one Entry can have. The empty kind has the lowest.
@@ -51,6 +52,7 @@ type Memory struct {
 	Told    time.Time `json:"told,omitzero"`   // time of the last message
 	Burst   int       `json:"burst,omitempty"` // messages that followed each other
 	Entries []Entry   `json:"entries,omitempty"`
+	Shared  bool      `json:"shared,omitempty"` // Topic.Shared when the open alerts were sent
 
 	noEnds time.Time // until when no end is told
 }
@@ -111,26 +113,6 @@ func (m Memory) Resume(now time.Time) Memory {
 	return m
 }
 
-// IDs returns an id for each thing that the problem is about. All problems of one service have the same id.
-func (p *Notice) IDs() []string {
-	out := make([]string, len(p.About))
-	for i, name := range p.About {
-		switch {
-		case isOfService(p.Kind):
-			out[i] = "service " + name
-		case p.Kind == "node": // its text may have numbers that change
-			cause, _ := humanize.CauseOf(strings.TrimPrefix(name, p.Subject), true)
-			out[i] = "node " + p.Subject + cause
-		default:
-			out[i] = p.Kind + " " + name
-		}
-		out[i] = cut(out[i], maxName)
-	}
-	return out
-}
-
-func isOfService(kind string) bool { return kind == warmup || status.KindOf(kind).Rank > 0 }
-
 // Look returns the memory after a look at all problems. Those that are muted, or of the kind warmup, only keep what is known.
 func (m Memory) Look(now time.Time, found []Notice) Memory {
 	type state struct {
@@ -166,6 +148,9 @@ func (m Memory) Look(now time.Time, found []Notice) Memory {
 		delete(seen, e.ID)
 		if e.held = x.kind == "" && (x.muted == warmup || open != "" && rank(x.muted) >= rank(open)); e.held {
 			x.kind = cmp.Or(e.Now, open)
+		}
+		if open == "" { // a trouble may have another text by now
+			e.Name = cmp.Or(x.name, e.Name)
 		}
 		wasWorse := e.worsened()
 		if x.level != "" {

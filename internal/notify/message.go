@@ -49,6 +49,7 @@ type Message struct {
 	AllClear bool      `json:"all_clear"` // nothing is wrong that the receiver wants to know
 
 	own       bool     // it is about the node's own lack of a leader, and says nothing about other problems
+	shared    bool     // as in Topic
 	untracked int      // problems that Open does not have
 	only      []string // the recipients that do not have it yet; nil: all
 }
@@ -129,11 +130,22 @@ func compose(now time.Time, n *News, found []Notice, own bool) Message {
 func (m *Message) group() string {
 	switch {
 	case m.own:
-		return "rota:" + m.Cluster + ":node:" + m.Node
+		return "rota:" + m.Cluster + ":node:" + m.owner()
 	case m.Event == EventTest:
 		return "rota:" + m.Cluster + ":test"
 	}
 	return "rota:" + m.Cluster
+}
+
+// sharedNode stands for the name of the node in the keys and labels of a shared topic.
+const sharedNode = "*"
+
+// owner returns whose alerts a message about View.Own has.
+func (m *Message) owner() string {
+	if m.shared {
+		return sharedNode
+	}
+	return m.Node
 }
 
 // away names the problems that are not seen now, and not over.

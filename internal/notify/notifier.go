@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -42,7 +43,7 @@ type View struct {
 	Own Topic // that this node has no leader
 }
 
-// Topic is a set of problems that one node at a time tells. A message is about one topic, and says nothing about the other.
+// Topic is a set of problems that are told together. A message is about one topic, and says nothing about the other.
 type Topic struct {
 	// Keeper says who tells it and keeps its memories, such as a term of the leader; empty: another node. When it changes, they are read again.
 	Keeper string
@@ -50,6 +51,9 @@ type Topic struct {
 	Problems func() []Notice
 	// Muted is true if all its problems are: only their ends are told.
 	Muted bool
+	// Shared is for View.Own, if many nodes tell the same at once, as replicas do that have lost the API server. Pagers then get the same keys from all
+	// nodes of the cluster, and one incident for each level.
+	Shared bool
 	// Memory returns what was stored for a receiver.
 	Memory func(receiver string) string
 	// Store stores what a receiver knows. title says what it is told. It may take long, and is tried again after an error.
@@ -233,9 +237,16 @@ func (n *Notifier) next(v *View, topic *Topic, to Receiver, r *receiver, t *talk
 	if t == nil {
 		return nil
 	}
+	if !t.memory.anyOpen() { // an alert must be ended with the keys that it was sent with
+		t.memory.Shared = topic.Shared
+	}
 	var found []Notice
 	if !topic.Muted || t.memory.anyOpen() {
 		found = to.notices(v, topic)
+		t.memory.keepOlderIDs(found)
+		if t.memory.Shared {
+			shareIDs(found)
+		}
 	}
 	t.memory = t.memory.Look(v.Now, found)
 	if r.busy {
@@ -250,7 +261,7 @@ func (n *Notifier) next(v *View, topic *Topic, to Receiver, r *receiver, t *talk
 	}
 	if news := t.memory.Next(v.Now, found, to.Timing); news != nil {
 		m := compose(v.Now.UTC().Round(0), news, found, topic == &v.Own)
-		m.Cluster, m.Node = v.Cluster, v.Node
+		m.Cluster, m.Node, m.shared = v.Cluster, v.Node, t.memory.Shared
 		t.renewed = now
 		before, changed := t.memory.Before(news)
 		t.memory, t.owed = before, nil // the new message has all that is open, but not the ends that an older one owes
@@ -267,7 +278,7 @@ func (n *Notifier) next(v *View, topic *Topic, to Receiver, r *receiver, t *talk
 	}
 	if s, ok := to.Sender.(renewer); ok && now.Sub(t.renewed) >= s.renewEvery() {
 		m := t.memory.renewal(v.Now, found)
-		m.Cluster, m.Node, m.own, t.renewed = v.Cluster, v.Node, topic == &v.Own, now
+		m.Cluster, m.Node, m.own, m.shared, t.renewed = v.Cluster, v.Node, topic == &v.Own, t.memory.Shared, now
 		return n.renew(to, r, t, m)
 	}
 	return nil
@@ -373,15 +384,18 @@ func (r *receiver) count(err error, now time.Time) time.Duration {
 	return pause
 }
 
-// troubleBegins is how Trouble begins its text about a receiver.
-func troubleBegins(name string) string { return fmt.Sprintf("receiver %q of notifications", name) }
+// troubleReceiver is the kind of trouble of a receiver that cannot be told.
+const troubleReceiver = "receiver"
 
-// Trouble says which receivers cannot be told. A single failure is none.
-func (n *Notifier) Trouble() []string {
-	var out []string
+// Troubles says which receivers cannot be told. A single failure is none.
+func (n *Notifier) Troubles() []rota.Trouble {
+	var out []rota.Trouble
 	for _, r := range n.Status() {
 		if r.Failures > 1 {
-			out = append(out, fmt.Sprintf("%s has not been notified since %s: %s", troubleBegins(r.Name), r.Since.UTC().Format("15:04 UTC"), r.Error))
+			out = append(out, rota.Trouble{
+				Kind: troubleReceiver, Subject: r.Name,
+				Cause: fmt.Sprintf("receiver %q of notifications has not been notified since %s: %s", r.Name, r.Since.UTC().Format("15:04 UTC"), r.Error),
+			})
 		}
 	}
 	return out
@@ -389,7 +403,10 @@ func (n *Notifier) Trouble() []string {
 
 // isAboutReceiver reports whether the problem is that a receiver cannot be told. When it can, that is over, so it is told nothing about it.
 func (p *Notice) isAboutReceiver(name string) bool {
-	return p.Kind == "node" && slices.ContainsFunc(p.About, func(s string) bool { return strings.Contains(s, troubleBegins(name)[1:]) })
+	if p.Kind == "node" && p.TroubleKind == "" { // from an older node
+		return strings.HasPrefix(p.Text, fmt.Sprintf("Receiver %q of notifications", name))
+	}
+	return p.TroubleKind == troubleReceiver && p.TroubleSubject == name
 }
 
 // TestResult is what came of a test message.

@@ -12,12 +12,15 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
 )
 
 // world is a node with one receiver, in virtual time.
 type world struct {
 	mu       sync.Mutex // guards the fields below
 	problems []string
+	notices  []Notice // further problems
 	keeper   string
 	stored   string // memory in the state
 	noStore  bool
@@ -38,7 +41,7 @@ func (w *world) set(do func()) {
 func (w *world) view() View {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	var found []Notice
+	found := slices.Clone(w.notices)
 	for _, p := range w.problems {
 		found = append(found, problem(p))
 	}
@@ -160,16 +163,17 @@ func TestFailingReceiver(t *testing.T) {
 			time.Sleep(time.Minute)
 			w.set(func() {
 				w.fail = &retryLater{errors.New("HTTP 429"), 10 * time.Minute}
-				trouble := n.Trouble()
-				if len(trouble) != 1 || !strings.Contains(trouble[0], `receiver "ops" of notifications has not been notified since`) {
+				trouble := n.Troubles()
+				if len(trouble) != 1 || !strings.Contains(trouble[0].Cause, `receiver "ops" of notifications has not been notified since`) {
 					t.Errorf("trouble: %q", trouble)
 				}
-				w.problems = []string{"down b", "node ams: R" + trouble[0][1:]}
+				older := rota.Trouble{Node: "fra", Cause: trouble[0].Cause}
+				w.problems, w.notices = []string{"down b"}, troubleNotices(t, trouble[0], older)
 			})
 			time.Sleep(time.Minute)
 			w.set(func() { w.fail = nil })
 			time.Sleep(15 * time.Minute)
-			if s := n.Status(); len(n.Trouble()) != 0 || s[0].Failed != 4 || s[0].Sent != 1 || s[0].Failures != 0 {
+			if s := n.Status(); len(n.Troubles()) != 0 || s[0].Failed != 4 || s[0].Sent != 1 || s[0].Failures != 0 {
 				t.Errorf("%+v", s)
 			}
 		})
@@ -233,8 +237,8 @@ func TestDeferredRecipient(t *testing.T) {
 			time.Sleep(100 * time.Second)
 			w.set(func() { w.problems = []string{"down a", "down b"} })
 			time.Sleep(time.Minute)
-			if r := n.Test(t.Context(), "", ""); len(n.Trouble()) != 1 || r[0].Error != "" || r[0].Warning != later.Error() {
-				t.Errorf("trouble %q, test %+v", n.Trouble(), r)
+			if r := n.Test(t.Context(), "", ""); len(n.Troubles()) != 1 || r[0].Error != "" || r[0].Warning != later.Error() {
+				t.Errorf("trouble %q, test %+v", n.Troubles(), r)
 			}
 			w.set(func() { w.fail = nil })
 			time.Sleep(10 * time.Minute)

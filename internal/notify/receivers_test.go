@@ -231,8 +231,8 @@ func TestRenewal(t *testing.T) {
 			expect(2*time.Minute, open, open)
 			w.set(func() { w.keeper, w.fail = "term 2", errors.New("it restarts") })
 			expect(2*time.Minute, open+" FAILED", open+" FAILED")
-			if len(n.Trouble()) != 1 || w.view().All.Memory("") != stored {
-				t.Errorf("the trouble is %q, and the memory %s", n.Trouble(), w.view().All.Memory(""))
+			if len(n.Troubles()) != 1 || w.view().All.Memory("") != stored {
+				t.Errorf("the trouble is %q, and the memory %s", n.Troubles(), w.view().All.Memory(""))
 			}
 			w.set(func() { w.problems, w.fail = nil, nil })
 			expect(time.Hour, open, open, "over: 0 open, 1 over", over, over, over, over)

@@ -1,54 +1,6 @@
 package rota
 
-import (
-	"strings"
-	"time"
-)
-
-// Kinds of Trouble on which something depends. Each is also the beginning of the text, by which nodes of all releases know it.
-const (
-	TroubleUndecided   = "nothing new can be decided"
-	TroubleNoQuorum    = TroubleUndecided + ": too few vantages vote"
-	TroubleDead        = "clients get a dead address"
-	TroubleAbstains    = "this node abstains"
-	TroubleTwoClusters = "there are two clusters with the same id"
-	TroubleClock       = "the clocks of nodes differ"
-
-	// A node notices these of another one. Their texts continue its name.
-	TroubleSilent = "does not answer"
-	TroubleStale  = "has received no new events"
-)
-
-// Trouble is something that is wrong with a node although it works.
-type Trouble struct {
-	Kind string // may be empty
-	Node string // empty: this node, or the whole cluster
-	Text string // for people, without the node
-}
-
-// ParseTrouble returns the trouble of which a node has sent the text. Nodes send only texts, because older ones refuse unknown keys.
-func ParseTrouble(node, text string) Trouble {
-	for _, kind := range []string{TroubleNoQuorum, TroubleUndecided, TroubleDead, TroubleAbstains, TroubleTwoClusters, TroubleClock} {
-		if strings.HasPrefix(text, kind) {
-			return Trouble{kind, node, text}
-		}
-	}
-	return Trouble{Node: node, Text: text}
-}
-
-// Undecided reports whether the trouble says why nothing can be decided.
-func (t Trouble) Undecided() bool { return t.Kind == TroubleUndecided || t.Kind == TroubleNoQuorum }
-
-// String returns the text with the node.
-func (t Trouble) String() string {
-	switch {
-	case t.Node == "":
-		return t.Text
-	case t.Kind == TroubleSilent, t.Kind == TroubleStale:
-		return t.Node + " " + t.Text
-	}
-	return t.Node + ": " + t.Text
-}
+import "time"
 
 // NodeStatus is what a node knows of its cluster, and how far it has followed the log.
 type NodeStatus struct {

@@ -15,8 +15,22 @@ func TestParseTrouble(t *testing.T) {
 		"the clocks of nodes differ: by 5s":                                             TroubleClock,
 		"the log file cannot be written":                                                "",
 	} {
-		if got := ParseTrouble("fra", text); got.Kind != kind || got.String() != "fra: "+text {
+		if got := ParseTrouble(text); got.Kind != kind || got.String() != text {
 			t.Errorf("%q: got %#v, want the kind %q", text, got, kind)
+		}
+	}
+}
+
+func TestTroubleString(t *testing.T) {
+	for want, trouble := range map[string]Trouble{
+		"it is full":                {Cause: "it is full"},
+		"fra: it is full: empty it": {Node: "fra", Cause: "it is full", Advice: "empty it"},
+		"it is full; empty it":      {Cause: "it is full;", Advice: "empty it"},
+		"it is full. Empty it":      {Cause: "it is full.", Advice: "Empty it"},
+		"fra does not answer":       {Kind: TroubleSilent, Node: "fra", Cause: "does not answer"},
+	} {
+		if got := trouble.String(); got != want {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

@@ -16,14 +16,15 @@ import (
 func TestFollowerKnowsOfDeadAddress(t *testing.T) {
 	x := statustest.Newest(t)
 	x.InBind(status.PublishedZone{State: "failing", Error: "denied"})
-	if said := x.Sources.View().LeaderTrouble(); len(said) > 0 {
+	if said := x.Sources.View().LeaderTroubles(); len(said) > 0 {
 		t.Fatal(said)
 	}
 	x.FailAll(time.Minute, "192.0.2.20")
-	said := x.Sources.View().LeaderTrouble()
+	said := x.Sources.View().LeaderTroubles()
+	said[0].Node = "fra"
 	x.Sources.Publishers = nil
 	x.ChangeStatus(func(c *status.ClusterStatus) {
-		c.Leader, c.Leading, c.Troubles = "fra", false, []rota.Trouble{rota.ParseTrouble("fra", said[0])}
+		c.Leader, c.Leading, c.Troubles = "fra", false, said[:1]
 	})
 	want := "dead the leader fra: api.example.org: Clients get 192.0.2.21, 192.0.2.22 and 192.0.2.23 (up), but also 192.0.2.20, which fails its checks, because rota cannot write to bind: denied; on fra, next: `rota get publishers`."
 	if got := x.List(); !strings.HasPrefix(got, want) {

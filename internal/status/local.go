@@ -16,12 +16,12 @@ import (
 const EventLocal state.EventKind = "local"
 
 // aloneProblem says that this node decides alone, and why.
-func aloneProblem(c *ClusterStatus, silent []cluster.Member) *Problem {
-	p := &Problem{Kind: problemUndecided, Subject: c.Node, Node: c.Node, Since: c.AloneSince, Alone: true, Next: "rota cluster status"}
+func aloneProblem(c *ClusterStatus, silent []cluster.Member) *Finding {
+	p := &Finding{Problem: Problem{Kind: problemUndecided, Subject: c.Node, Node: c.Node, Since: c.AloneSince, Alone: true, Next: "rota cluster status"}}
 	var why string
 	switch {
 	case c.Decides && c.StaleSince.IsZero():
-		p.Kind, p.Scope = problemNode, ScopeAll
+		p.Kind, p.Scope, p.TroubleKind = problemNode, ScopeAll, "still_alone"
 		p.addCause(c.Node + " still decides alone for its own name server, until the leader has its orders and current votes.")
 		return p
 	case c.Voters == 1 && c.Voter, c.Leader != "" && !c.Decides:

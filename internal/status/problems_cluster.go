@@ -19,13 +19,12 @@ const electionTime = 15 * time.Second
 // clusterProblems returns what is wrong with this node, the other nodes and the vantages.
 func (in *situation) clusterProblems() []Finding {
 	var out []Finding
-	add := func(p Problem) { out = append(out, Finding{Problem: p}) }
 	vantages := in.vantageProblems()
 	if c := in.cluster; c != nil {
 		silent := silentNodes(c)
 		state, _ := nodeState(c, silent, in.now)
 		if state != nil {
-			add(*state)
+			out = append(out, *state)
 		}
 		for _, m := range silent {
 			i := slices.IndexFunc(vantages, func(p Problem) bool { return p.Kind == problemSilent && p.Vantage == m.Name })
@@ -36,15 +35,13 @@ func (in *situation) clusterProblems() []Finding {
 			case state == nil || c.Leader != "": // else its silence is the reason why there is no leader
 				p := Problem{Kind: problemNode, Subject: m.Label(), Node: m.Label(), Since: m.SilentSince, Next: "rota cluster status"}
 				p.addSilence()
-				add(p)
+				out = append(out, Finding{Problem: p, TroubleKind: rota.TroubleSilent})
 			}
 		}
-		for _, p := range nodeTrouble(c, silent) {
-			add(p)
-		}
+		out = append(out, nodeTrouble(c, silent)...)
 	}
 	for _, p := range vantages {
-		add(p)
+		out = append(out, Finding{Problem: p})
 	}
 	return out
 }
@@ -75,28 +72,28 @@ func labels(members []cluster.Member) []string {
 }
 
 // nodeTrouble returns what nodes report of themselves, without what other problems tell.
-func nodeTrouble(c *ClusterStatus, silent []cluster.Member) []Problem {
-	var out []Problem
+func nodeTrouble(c *ClusterStatus, silent []cluster.Member) []Finding {
+	var out []Finding
 	next := "rota cluster status"
 	if len(c.Members) < 2 {
 		next = "" // it would say the same
 	}
 	for _, t := range c.Troubles {
-		node, text := cmp.Or(t.Node, c.Node), strings.TrimSuffix(t.Text, ".")
+		node, text := cmp.Or(t.Node, c.Node), strings.TrimSuffix(t.Text(), ".")
 		if t.Kind == rota.TroubleStale {
 			text = "it " + text
 		}
 		switch {
 		case t.Undecided(), t.Kind == rota.TroubleTwoClusters, t.Kind == rota.TroubleAbstains, slices.Contains(labels(silent), t.Node):
 		case t.Kind == rota.TroubleDead:
-			out = append(out, deadAtLeader(node, text))
+			out = append(out, Finding{Problem: deadAtLeader(node, text)})
 		default:
 			p := Problem{Kind: problemNode, Subject: cmp.Or(node, "the cluster"), Node: node, Next: next}
 			if node == c.Node { // it answers and probes for all services
 				p.Scope = ScopeAll
 			}
 			p.addCause(sentence(text))
-			out = append(out, p)
+			out = append(out, Finding{Problem: p, TroubleKind: t.Kind, TroubleSubject: t.Subject})
 		}
 	}
 	return out
@@ -114,8 +111,8 @@ func firstTrouble(c *ClusterStatus, wanted func(rota.Trouble) bool) (kind, text 
 
 // nodeState returns the problem if this node's state may be old, or if nothing can be decided. Both often have one cause.
 // noQuorum means that only votes are missing.
-func nodeState(c *ClusterStatus, silent []cluster.Member, now time.Time) (_ *Problem, noQuorum bool) {
-	p := Problem{Subject: c.Node, Node: c.Node, Since: c.StaleSince, Next: "rota cluster status"}
+func nodeState(c *ClusterStatus, silent []cluster.Member, now time.Time) (_ *Finding, noQuorum bool) {
+	p := Finding{Problem: Problem{Subject: c.Node, Node: c.Node, Since: c.StaleSince, Next: "rota cluster status"}}
 	kind, undecided := firstTrouble(c, rota.Trouble.Undecided)
 	_, twoClusters := firstTrouble(c, func(t rota.Trouble) bool { return t.Kind == rota.TroubleTwoClusters && t.Node == "" })
 	const old = "What it shows and answers may be old."
@@ -134,7 +131,7 @@ func nodeState(c *ClusterStatus, silent []cluster.Member, now time.Time) (_ *Pro
 			p.addAdvice("Use " + humanize.Names(c.YieldsTo, maxNamed) + ".")
 		}
 	case c.TwoClusters:
-		p.Kind, p.Scope, p.Subject = problemNode, ScopeAll, "the cluster"
+		p.Kind, p.Scope, p.Subject, p.TroubleKind = problemNode, ScopeAll, "the cluster", rota.TroubleTwoClusters
 		p.addCause(cmp.Or(twoClusters, "There are two clusters with the same id."))
 	case !c.AloneSince.IsZero():
 		return aloneProblem(c, silent), false
@@ -246,20 +243,20 @@ func (in *situation) freezeProblems() []Finding {
 	return out
 }
 
-// LeaderTrouble returns what only the leader can know and the other nodes must not deny: that too few vantages vote, that votes are tied, and that another DNS
-// keeps a dead address. The texts are for ClusterHealth.Others of those nodes. It is cheap while nothing is wrong.
-func (v *View) LeaderTrouble() []string {
+// LeaderTroubles returns what only the leader can know and the other nodes must not deny: that too few vantages vote, that votes are tied, and that another DNS
+// keeps a dead address. They are for ClusterHealth.Others of those nodes. It is cheap while nothing is wrong.
+func (v *View) LeaderTroubles() []rota.Trouble {
 	if !v.HasAllReports {
 		return nil
 	}
-	var out []string
+	var out []rota.Trouble
 	in := v.situation()
 	if found := in.vantageProblems(); len(found) > 0 && found[0].Kind == problemUndecided {
-		out = append(out, fmt.Sprintf("%s, %d of the %d that are needed", rota.TroubleNoQuorum, in.vantages.Voting, in.vantages.Need))
+		out = append(out, rota.Troublef(rota.TroubleNoQuorum, "%s, %d of the %d that are needed", rota.NoQuorumPrefix, in.vantages.Voting, in.vantages.Need))
 	}
 	if v.anyVoteAgainstUp() {
 		if ties := in.tieProblems(ServicesAmong(v.State, v.disputedServices())); len(ties) > 0 {
-			out = append(out, strings.TrimSuffix(ties[0].Complete().Cause, "."))
+			out = append(out, rota.Trouble{Kind: "tied_votes", Cause: strings.TrimSuffix(ties[0].Complete().Cause, ".")})
 		}
 	}
 	stopped := func(p PublisherStatus) bool {
@@ -271,15 +268,19 @@ func (v *View) LeaderTrouble() []string {
 	for _, f := range in.serviceProblems(in.classes()) {
 		if f.inDNS {
 			p := f.Complete()
-			return append(out, fmt.Sprintf("%s: %s: %s; on this node, %s", rota.TroubleDead, p.Subject, strings.TrimSuffix(p.Effect, "."), NextText(p.Next, p.Ends)))
+			return append(out, rota.Trouble{
+				Kind:   rota.TroubleDead,
+				Cause:  fmt.Sprintf("%s: %s: %s;", rota.DeadPrefix, p.Subject, strings.TrimSuffix(p.Effect, ".")),
+				Advice: "on this node, " + NextText(p.Next, p.Ends),
+			})
 		}
 	}
 	return out
 }
 
-// deadAtLeader returns the problem for a text of LeaderTrouble about a dead address, in words for another node.
+// deadAtLeader returns the problem for a text of LeaderTroubles about a dead address, in words for another node.
 func deadAtLeader(leader, text string) Problem {
-	text = strings.Replace(strings.TrimPrefix(text, rota.TroubleDead+": "), "; on this node", "; on "+leader, 1)
+	text = strings.Replace(strings.TrimPrefix(text, rota.DeadPrefix+": "), "; on this node", "; on "+leader, 1)
 	p := Problem{Kind: problemDead, Subject: "the leader " + leader, Node: leader}
 	p.addEffect(text + ".")
 	return p

@@ -336,5 +336,5 @@ func signatureProblems(signed dnssec.SignedZones, now time.Time) []Finding {
 	p := Problem{Kind: problemNode, Scope: ScopeZones, Subject: "the cluster", Zones: zones, Since: first.Add(-signatureWarning), Next: "rota cluster status"}
 	p.addCause("The signatures of " + humanize.Names(zones, maxNamed) + " are not renewed: there is no leader, or a clock is wrong.")
 	p.addEffect("Each node renews its own, but those at secondaries are valid only until " + first.Format(time.DateOnly) + ".")
-	return []Finding{{Problem: p}}
+	return []Finding{{Problem: p, TroubleKind: "signatures"}}
 }

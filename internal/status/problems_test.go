@@ -162,7 +162,7 @@ failing cf example.org and example.net, for 5m0s: It cannot write: access denied
 				x.ChangeStatus(func(c *status.ClusterStatus) {
 					c.Members[1].SilentSince = statustest.Start.Add(6 * time.Minute)
 					c.Troubles = []rota.Trouble{
-						{Kind: rota.TroubleSilent, Node: "fra", Text: "does not answer (since 02:20:00Z): if it still runs, its name server may answer with old addresses"},
+						{Kind: rota.TroubleSilent, Node: "fra", Cause: "does not answer (since 02:20:00Z): if it still runs, its name server may answer with old addresses"},
 					}
 				})
 			},
@@ -172,7 +172,7 @@ failing cf example.org and example.net, for 5m0s: It cannot write: access denied
 		"another node has a full disk": {
 			func(x *statustest.Cluster) {
 				x.ChangeStatus(func(c *status.ClusterStatus) {
-					c.Troubles = []rota.Trouble{{Node: "nyc", Text: "the event log cannot be written: no space left on device"}}
+					c.Troubles = []rota.Trouble{{Node: "nyc", Cause: "the event log cannot be written: no space left on device"}}
 				})
 			},
 			`node nyc: The event log cannot be written: no space left on device. [rota cluster status]
@@ -189,9 +189,9 @@ failing cf example.org and example.net, for 5m0s: It cannot write: access denied
 					c.Leader, c.Leading, c.Decides, c.StaleSince = "", false, false, statustest.Start.Add(8*time.Minute)
 					c.Members[1].SilentSince, c.Members[2].SilentSince = statustest.Start.Add(8*time.Minute), statustest.Start.Add(8*time.Minute)
 					c.Troubles = []rota.Trouble{
-						{Kind: rota.TroubleUndecided, Text: rota.TroubleUndecided + ": there is no leader"},
-						{Kind: rota.TroubleSilent, Node: "fra", Text: "does not answer (since 02:22:00Z): it may run"},
-						{Kind: rota.TroubleSilent, Node: "nyc", Text: "does not answer (since 02:22:00Z): it may run"},
+						{Kind: rota.TroubleUndecided, Cause: rota.UndecidedPrefix + ": there is no leader"},
+						{Kind: rota.TroubleSilent, Node: "fra", Cause: "does not answer (since 02:22:00Z): it may run"},
+						{Kind: rota.TroubleSilent, Node: "nyc", Cause: "does not answer (since 02:22:00Z): it may run"},
 					}
 				})
 			},

@@ -82,9 +82,9 @@ var cases = []testCase{
 	{name: "a publisher keeps a dead address", kind: "dead", level: outage, says: "REFUSED", alerts: "RotaDeadAddress", do: all(inBind(refused), fail(a))},
 	{name: "the leader knows of a dead address", kind: "dead", level: outage, service: warning, says: "REFUSED", do: func(x *cluster) {
 		all(inBind(refused), fail(a))(x)
-		said := x.Sources.View().LeaderTrouble()
+		said := x.Sources.View().LeaderTroubles()
 		x.Sources.Publishers = nil
-		follow(rota.ParseTrouble("fra", said[0]))(x)
+		follow(ofLeader(said[0]))(x)
 	}},
 	{
 		name: "two primaries", kind: "unexpected", level: outage, says: "More endpoints are up", alerts: "RotaTooManyUp",
@@ -140,7 +140,7 @@ var cases = []testCase{
 	{name: "the votes are tied", kind: "unreachable", level: warning, says: "too few for a verdict", do: tie},
 	{name: "the leader knows of a tie", kind: "node", level: warning, service: ok, says: "too few for a verdict", newer: true, do: func(x *cluster) {
 		tie(x)
-		follow(rota.ParseTrouble("fra", x.Sources.View().LeaderTrouble()[0]))(x)
+		follow(ofLeader(x.Sources.View().LeaderTroubles()[0]))(x)
 	}},
 	{name: "one vantage is outvoted", level: ok, says: "4 of 4 endpoints up", do: func(x *cluster) { x.Fail(0, a, statustest.Refused, "ams") }},
 
@@ -240,6 +240,12 @@ func held(names ...string) func(*cluster) {
 	return inBind(z)
 }
 
+// ofLeader returns a trouble as a follower has it.
+func ofLeader(t rota.Trouble) rota.Trouble {
+	t.Node = "fra"
+	return t
+}
+
 // follow makes fra the leader, with what it reports.
 func follow(troubles ...rota.Trouble) func(*cluster) {
 	return func(x *cluster) {
@@ -255,7 +261,9 @@ func stale(leader string) func(*cluster) {
 
 func trouble(node string) func(*cluster) {
 	return func(x *cluster) {
-		x.ChangeStatus(func(s *status.ClusterStatus) { s.Troubles = []rota.Trouble{{Node: node, Text: "the disk is full"}} })
+		x.ChangeStatus(func(s *status.ClusterStatus) {
+			s.Troubles = []rota.Trouble{{Kind: "disk", Node: node, Cause: "the disk is full"}}
+		})
 	}
 }
 

@@ -31,9 +31,10 @@ func TestMain(m *testing.M) {
 
 // fleet is a cluster in this process whose nodes have only raft and this package. They use real ports on loopback addresses.
 type fleet struct {
-	t       testing.TB
-	members []*member
-	more    func(i int) string // more configuration for each node
+	t        testing.TB
+	members  []*member
+	more     func(i int) string // more configuration for each node
+	troubles []rota.Trouble     // that each node has
 }
 
 // member is one node of a fleet. It stays the same over restarts.
@@ -47,12 +48,12 @@ type member struct {
 	leading atomic.Bool
 }
 
-func (m *member) Leads() bool                     { return m.leading.Load() }
-func (*member) Trouble(s cluster.Status) []string { return s.Trouble }
-func (*member) LeaderTrouble() []string           { return nil }
-func (*member) GeoIP() *rota.GeoIPStatus          { return nil }
-func (*member) FailingPublishers() []string       { return nil }
-func (*member) Frozen() *rota.Freeze              { return nil }
+func (m *member) Leads() bool                  { return m.leading.Load() }
+func (m *member) Troubles() []rota.Trouble     { return append(m.raft.Troubles(), m.fleet.troubles...) }
+func (*member) LeaderTroubles() []rota.Trouble { return nil }
+func (*member) GeoIP() *rota.GeoIPStatus       { return nil }
+func (*member) FailingPublishers() []string    { return nil }
+func (*member) Frozen() *rota.Freeze           { return nil }
 
 var quiet = slog.New(slog.DiscardHandler)
 

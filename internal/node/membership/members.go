@@ -22,12 +22,12 @@ import (
 
 // Node is what this package needs of a running node. Its methods may be called from any goroutine.
 type Node interface {
-	Leads() bool                     // the tasks of the leader run
-	Trouble(cluster.Status) []string // what is wrong although the node works
-	LeaderTrouble() []string         // the same for what only a leader knows; it must not wait
-	FailingPublishers() []string     // zones that cannot be written
-	Frozen() *rota.Freeze            // of this node alone; nil: none
-	GeoIP() *rota.GeoIPStatus        // nil: no database is configured
+	Leads() bool                    // the tasks of the leader run
+	Troubles() []rota.Trouble       // what is wrong although the node works
+	LeaderTroubles() []rota.Trouble // the same for what only a leader knows; it must not wait
+	FailingPublishers() []string    // zones that cannot be written
+	Frozen() *rota.Freeze           // of this node alone; nil: none
+	GeoIP() *rota.GeoIPStatus       // nil: no database is configured
 }
 
 // Options say for which node New is called.
@@ -53,8 +53,8 @@ type Members struct {
 
 	CA          *Authority
 	Others      *ClusterWatch
-	joinProblem atomic.Pointer[string] // why this node is not yet a member, or not yet a voter; nil or empty: no problem is known
-	newcomers   pendingNewcomers       // not yet vantages
+	joinProblem atomic.Pointer[rota.Trouble] // why this node is not yet a member, or not yet a voter; nil: no problem is known
+	newcomers   pendingNewcomers             // not yet vantages
 }
 
 // New returns the members of a node's cluster. Nothing runs yet, see Serve and Parts.

@@ -1,7 +1,6 @@
 package membership
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -51,25 +50,27 @@ func (ms *Members) requestMembership(ctx context.Context) error {
 				ms.log.Warn("it could not be stored that this node waits for a vote", "err", err)
 			}
 		}
-		text := ms.requestMembershipOnce(ctx, me, h)
-		ms.joinProblem.Store(&text)
+		ms.joinProblem.Store(ms.requestMembershipOnce(ctx, me, h))
 		if err := clock.Pause(ctx, wait, nil); err != nil {
 			return nil
 		}
 	}
 }
 
-// requestMembershipOnce asks one node after the other. It returns why the node is not yet what it should be, or "".
-func (ms *Members) requestMembershipOnce(ctx context.Context, me cluster.Status, h pendingJoin) string {
+// requestMembershipOnce asks one node after the other. It returns why the node is not yet what it should be, or nil.
+func (ms *Members) requestMembershipOnce(ctx context.Context, me cluster.Status, h pendingJoin) *rota.Trouble {
 	w, ask := ms.net, h.Addresses
 	if leader, ok := ms.raft.Leader(); ok {
 		ask = append([]string{leader.ID}, ask...)
 	}
 	if len(ask) == 0 {
-		if ms.JoinTrouble() == "" {
+		if ms.joinProblem.Load() == nil {
 			ms.log.Info("this node waits until it is added to a cluster", "address", w.Address)
 		}
-		return "this node is not in a cluster yet, and does not know the address of another node: run `rota cluster add` on another node, with the address " + w.Address + ", or set cluster.join here"
+		return &rota.Trouble{
+			Kind: "not_added", Cause: "this node is not in a cluster yet, and does not know the address of another node",
+			Advice: "run `rota cluster add` on another node, with the address " + w.Address + ", or set cluster.join here",
+		}
 	}
 	if !w.membershipConfirmed.Load() {
 		var confirming sync.WaitGroup
@@ -86,16 +87,16 @@ func (ms *Members) requestMembershipOnce(ctx context.Context, me cluster.Status,
 		}, &done)
 		if err == nil {
 			ms.log.Info("this node has joined the cluster", "by", at, "voter", done.Member.Voter)
-			return done.Waits
+			if done.Waits == "" {
+				return nil
+			}
+			return &rota.Trouble{Kind: "awaits_vote", Cause: done.Waits}
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", at, err))
 	}
 	ms.log.Warn("this node could not join the cluster yet; it tries again", "err", errors.Join(errs...))
-	return "this node could not join the cluster yet; it tries again: " + text.Clean(strings.ReplaceAll(errors.Join(errs...).Error(), "\n", "; "))
+	return &rota.Trouble{Kind: "join_failed", Cause: "this node could not join the cluster yet; it tries again: " + text.Clean(strings.ReplaceAll(errors.Join(errs...).Error(), "\n", "; "))}
 }
-
-// JoinTrouble returns why this node is not yet a member, or not yet a voter, or "".
-func (ms *Members) JoinTrouble() string { return *cmp.Or(ms.joinProblem.Load(), new(string)) }
 
 // confirmEvery is how often other nodes are asked whether this one is a member, while a request to add it runs.
 const confirmEvery = 200 * time.Millisecond

@@ -12,6 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/link"
+	"github.com/rota-dns/rota/internal/rota"
 )
 
 // knownIdentity returns the identity of a node from its data directory, if it was ever in a cluster. With it the node
@@ -100,11 +101,11 @@ func (w *Network) renew(ctx context.Context, csr []byte) (link.Grant, error) {
 	return link.Grant{}, err
 }
 
-// Trouble returns what is wrong with this node's certificate or CA and what repairs it, or "".
-func (w *Network) Trouble() string {
-	err, lost := w.Credentials.CertificateError(), "other nodes refuse connections of this node"
+// Troubles returns what is wrong with this node's certificate or CA and what repairs it.
+func (w *Network) Troubles() []rota.Trouble {
+	kind, err, lost := "node_certificate", w.Credentials.CertificateError(), "other nodes refuse connections of this node"
 	if err == nil {
-		err = w.Credentials.ReloadError()
+		kind, err = "certificate_files", w.Credentials.ReloadError()
 		lost = fmt.Sprintf("the newest certificate files cannot be used. The certificate in use expires at %s; after a restart other nodes would refuse this node",
 			w.Credentials.Expires().UTC().Format("2006-01-02 15:04Z"))
 	}
@@ -112,22 +113,22 @@ func (w *Network) Trouble() string {
 		if e := w.caError.Load(); e != nil {
 			err = *e
 		}
-		lost = "no node or agent can join at this node"
+		kind, lost = "ca_files", "no node or agent can join at this node"
 	}
 	if err == nil {
-		return ""
+		return nil
 	}
 	do := w.newFilesAdvice(len(w.members()))
 	switch {
 	case errors.Is(err, errCAChanged):
-		lost = "other nodes refuse connections of this node"
+		kind, lost = "ca_replaced", "other nodes refuse connections of this node"
 	case !w.ownCA || w.Credentials.CertificateError() != nil || w.Credentials.ReloadError() != nil:
 	case len(w.members()) > 1:
 		do = "This node asks the other voters for the key again. If none of them has it, run `rota cluster rotate-ca` for a new CA"
 	default:
 		do = "To create a new CA, run `rota cluster rotate-ca`; or run `rota cluster bootstrap` here, and then all agents must join again"
 	}
-	return fmt.Sprintf("%s: %s. %s", lost, strings.ReplaceAll(err.Error(), "\n", "; "), do)
+	return []rota.Trouble{{Kind: kind, Cause: fmt.Sprintf("%s: %s.", lost, strings.ReplaceAll(err.Error(), "\n", "; ")), Advice: do}}
 }
 
 // newFilesAdvice returns how this node gets its certificate and CA files again. nodes is the size of its cluster.

@@ -23,25 +23,69 @@ import (
 
 // health is what a node tells others about itself.
 type health struct {
-	Leader    string         `json:"leader,omitempty"`    // name of the leader that it knows; empty: none
-	Stale     time.Duration  `json:"stale_ns,omitempty"`  // how long its state may have been older than the cluster's; 0: it is current
-	Stuck     bool           `json:"stuck,omitempty"`     // it leads, and its orders are not stored
-	Unwritten bool           `json:"unwritten,omitempty"` // its event log cannot store anything new
-	Event     uint64         `json:"event,omitempty"`     // index of the newest event in its state
-	Trouble   []string       `json:"trouble,omitempty"`   // what is wrong although the node works
-	LeftTo    []otherCluster `json:"left_to,omitempty"`   // nodes of another cluster that may write to the DNS instead of this one
+	Leader    string         `json:"leader,omitempty"`        // name of the leader that it knows; empty: none
+	Stale     time.Duration  `json:"stale_ns,omitempty"`      // how long its state may have been older than the cluster's; 0: it is current
+	Stuck     bool           `json:"stuck,omitempty"`         // it leads, and its orders are not stored
+	Unwritten bool           `json:"unwritten,omitempty"`     // its event log cannot store anything new
+	Event     uint64         `json:"event,omitempty"`         // index of the newest event in its state
+	Trouble   []string       `json:"trouble,omitempty"`       // what is wrong although the node works
+	Kinds     []troubleKind  `json:"trouble_kinds,omitempty"` // of each of these
+	LeftTo    []otherCluster `json:"left_to,omitempty"`       // nodes of another cluster that may write to the DNS instead of this one
 }
 
 // health returns the health of this node.
 func (ms *Members) health() *health {
 	s := ms.raft.Status()
-	h := health{Leader: s.Leader, Stuck: s.Stuck, Unwritten: s.Unwritten, Event: s.Applied, Trouble: ms.node.Trouble(s)}
-	h.Trouble = append(h.Trouble, ms.node.LeaderTrouble()...)
+	h := health{Leader: s.Leader, Stuck: s.Stuck, Unwritten: s.Unwritten, Event: s.Applied}
+	h.Trouble, h.Kinds = troublesToSend(slices.Concat(ms.node.Troubles(), ms.node.LeaderTroubles()))
 	if !s.StaleSince.IsZero() {
 		h.Stale = max(time.Since(s.StaleSince), 1)
 	}
 	h.LeftTo = slices.DeleteFunc(slices.Clone(ms.net.otherClusters.all()), func(r otherCluster) bool { return !r.Yields })
 	return &h
+}
+
+// Troubles returns what is wrong with the membership and the certificates of this node.
+func (ms *Members) Troubles() []rota.Trouble {
+	var out []rota.Trouble
+	if ms.net != nil {
+		out = slices.Concat(ms.missingEvents(ms.raft.Status()), ms.net.Troubles(), ms.CA.troubles())
+	}
+	out = append(out, ms.Others.Troubles()...)
+	if t := ms.joinProblem.Load(); t != nil {
+		out = append(out, *t)
+	}
+	return out
+}
+
+// troubleKind is sent beside the text of a trouble. It does not repeat the text, because the health must also pass a network that loses large packets.
+type troubleKind struct {
+	Kind    string `json:"kind"`
+	Subject string `json:"subject,omitempty"`
+}
+
+// troublesToSend returns troubles as a reply has them. That a node abstains is left out, because its reports say so.
+func troublesToSend(all []rota.Trouble) (texts []string, kinds []troubleKind) {
+	for _, t := range all {
+		if t.Kind != rota.TroubleAbstains {
+			texts, kinds = append(texts, t.Text()), append(kinds, troubleKind{t.Kind, t.Subject})
+		}
+	}
+	return texts, kinds
+}
+
+// receivedTroubles returns the troubles in a reply of a node. An older node sends no kinds.
+func receivedTroubles(node string, texts []string, kinds []troubleKind) []rota.Trouble {
+	out := make([]rota.Trouble, len(texts))
+	for i, text := range texts {
+		if len(kinds) == len(texts) {
+			out[i] = rota.Trouble{Kind: kinds[i].Kind, Subject: kinds[i].Subject, Cause: text}
+		} else {
+			out[i] = rota.ParseTrouble(text)
+		}
+		out[i].Node = node
+	}
+	return out
 }
 
 // How long a node may be silent or have an old state before it is reported. At each start this is normal.
@@ -156,14 +200,14 @@ func (o *otherNodes) trouble(members []cluster.Member, own []rota.Trouble) []rot
 		case !x.silentSince.IsZero():
 			if time.Since(x.silentSince) > silentAfter {
 				text := fmt.Sprintf("does not answer (since %s): if it still runs, its name server may answer with old addresses", clockTime(x.silentSince))
-				out = append(out, rota.Trouble{Kind: rota.TroubleSilent, Node: m.Label(), Text: text})
+				out = append(out, rota.Trouble{Kind: rota.TroubleSilent, Node: m.Label(), Cause: text})
 			}
 		default:
 			if !x.staleSince.IsZero() && !x.health.Unwritten && time.Since(x.staleSince) > staleAfter {
-				out = append(out, rota.Trouble{Kind: rota.TroubleStale, Node: m.Label(), Text: describeOldAnswers(x.oldSince)})
+				out = append(out, staleTrouble(m.Label(), x.oldSince))
 			}
-			for _, text := range x.health.Trouble {
-				if t := rota.ParseTrouble(m.Label(), text); !clocks || t.Kind != rota.TroubleClock {
+			for _, t := range receivedTroubles(m.Label(), x.health.Trouble, x.health.Kinds) {
+				if !clocks || t.Kind != rota.TroubleClock {
 					out = append(out, t)
 				}
 			}
@@ -172,9 +216,13 @@ func (o *otherNodes) trouble(members []cluster.Member, own []rota.Trouble) []rot
 	return out
 }
 
-// describeOldAnswers says that a node does not get new events and may give old answers.
-func describeOldAnswers(since time.Time) string {
-	return fmt.Sprintf("has received no new events since %s, so its name server may answer with old addresses: check its network to the leader, and its disk", clockTime(since))
+// staleTrouble says that a node does not get new events and may give old answers.
+func staleTrouble(node string, since time.Time) rota.Trouble {
+	return rota.Trouble{
+		Kind: rota.TroubleStale, Node: node,
+		Cause:  fmt.Sprintf("has received no new events since %s, so its name server may answer with old addresses", clockTime(since)),
+		Advice: "check its network to the leader, and its disk",
+	}
 }
 
 func clockTime(t time.Time) string { return t.UTC().Format("15:04:05Z") }
@@ -248,36 +296,38 @@ func (ms *Members) WhyOrderFails() string {
 	return ""
 }
 
-// MissingEvents returns a text if other nodes have had newer events for a while although this node hears the leader, or
-// "". This happens if only small packets pass the network.
-func (ms *Members) MissingEvents(s cluster.Status) string {
+// missingEvents says whether other nodes have had newer events for a while although this node hears the leader.
+// This happens if only small packets pass the network.
+func (ms *Members) missingEvents(s cluster.Status) []rota.Trouble {
 	if ms.net == nil {
-		return ""
+		return nil
 	}
 	return ms.net.otherNodes.missingEvents(s, ms.raft.Members())
 }
 
-func (o *otherNodes) missingEvents(than cluster.Status, members []cluster.Member) string {
+func (o *otherNodes) missingEvents(than cluster.Status, members []cluster.Member) []rota.Trouble {
 	if !than.StaleSince.IsZero() || than.Removed {
-		return ""
+		return nil
 	}
 	for _, m := range members {
 		if x := o.get(m.ID); !m.Self && x.silentSince.IsZero() && x.earlierEvent > than.Applied {
-			why := "check its network to the leader, also with large packets"
+			t := rota.Troublef("missing_events", "this node lacks events that %s has, so its name server may answer with old addresses", m.Label())
 			if than.Unwritten {
-				why = "its event log cannot be written"
+				t.Cause += ": its event log cannot be written"
+			} else {
+				t.Advice = "check its network to the leader, also with large packets"
 			}
-			return fmt.Sprintf("this node lacks events that %s has, so its name server may answer with old addresses: %s", m.Label(), why)
+			return []rota.Trouble{t}
 		}
 	}
-	return ""
+	return nil
 }
 
 // WhyBehind returns an error if this node's state is old while another node has a leader and a current state.
 func (ms *Members) WhyBehind() error {
 	s := ms.raft.Status()
-	if text := ms.MissingEvents(s); text != "" {
-		return errors.New(text)
+	if missing := ms.missingEvents(s); missing != nil {
+		return errors.New(missing[0].Text())
 	}
 	if ms.net == nil || s.StaleSince.IsZero() || time.Since(s.StaleSince) < staleAfter || ms.WhyUndecided(s) != "" && s.Leader != "" {
 		return nil
@@ -405,14 +455,14 @@ func (ms *Members) Verify(ctx context.Context) (api.ClusterVerification, error) 
 			problem("the clock of %s differs by %v from this node's, and no majority agrees on the time: correct the wrong clock with NTP", m.Label(), off.Round(time.Millisecond))
 		}
 		if !d.Status.StaleSince.IsZero() && !d.Status.Removed && !d.Status.Unwritten {
-			problem("%s %s", m.Label(), describeOldAnswers(d.Status.StaleSince.Add(-x.Offset)))
+			problem("%s", staleTrouble(m.Label(), d.Status.StaleSince.Add(-x.Offset)))
 		}
 		if text := d.certificateEnds(time.Now()); text != "" {
 			problem("%s", text)
 		}
-		for _, t := range d.Status.Trouble {
-			undecided = undecided || rota.ParseTrouble("", t).Undecided()
-			problem("%s: %s", m.Label(), t)
+		for _, t := range receivedTroubles(m.Label(), d.Status.Trouble, d.Kinds) {
+			undecided = undecided || t.Undecided()
+			problem("%s", t)
 		}
 		for _, t := range d.Failing {
 			problem("%s", t)
@@ -423,7 +473,7 @@ func (ms *Members) Verify(ctx context.Context) (api.ClusterVerification, error) 
 		v.Members = append(v.Members, x)
 	}
 	if why := ms.WhyUndecided(ms.raft.Status()); why != "" && !undecided {
-		problem("%s: %s", rota.TroubleUndecided, why)
+		problem("%s: %s", rota.UndecidedPrefix, why)
 	}
 	switch len(leaders) {
 	case 0:

@@ -1,8 +1,10 @@
 package membership
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -32,11 +34,39 @@ func TestNodeThatLacksEvents(t *testing.T) {
 			{cluster.Status{NodeStatus: rota.NodeStatus{Applied: 15}, Unwritten: true}, "its event log cannot be written"},
 			{cluster.Status{NodeStatus: rota.NodeStatus{Applied: 20}}, ""},
 		} {
-			if text := o.missingEvents(c.s, members); !strings.Contains(text, c.want) || c.want == "" && text != "" {
+			if text := strings.Join(rota.TroubleTexts(o.missingEvents(c.s, members)), ""); !strings.Contains(text, c.want) || c.want == "" && text != "" {
 				t.Errorf("at event %d, unwritten: %v: %q, want %q", c.s.Applied, c.s.Unwritten, text, c.want)
 			}
 		}
 	})
+}
+
+func TestKindsOfTroublesReachOtherNodes(t *testing.T) {
+	f := &fleet{t: t, more: func(int) string { return oneService }, troubles: []rota.Trouble{
+		{Kind: rota.TroubleAbstains, Cause: "it has no route"},
+		{Kind: rota.TroubleUndecided, Cause: "in other words"},
+		{Kind: "fan", Subject: "left", Cause: rota.DeadPrefix, Advice: "replace it"},
+	}}
+	reply, err := json.Marshal(f.grow().health())
+	if err != nil {
+		t.Fatal(err)
+	}
+	const fan = rota.DeadPrefix + ": replace it"
+	for reply, want := range map[string][]rota.Trouble{
+		string(reply): {{Kind: rota.TroubleUndecided, Node: "ams", Cause: "in other words"}, {Kind: "fan", Node: "ams", Subject: "left", Cause: fan}},
+		// from an older node
+		`{"trouble":["in other words","` + fan + `"]}`: {{Node: "ams", Cause: "in other words"}, {Kind: rota.TroubleDead, Node: "ams", Cause: fan}},
+	} {
+		var said health
+		if err := json.Unmarshal([]byte(reply), &said); err != nil {
+			t.Fatal(err)
+		}
+		var o otherNodes
+		o.record(t.Context(), "a", &said, nil)
+		if got := o.trouble([]cluster.Member{{ID: "a", Name: "ams"}}, nil); !slices.Equal(got, want) {
+			t.Errorf("%s\ngives %#v", reply, got)
+		}
+	}
 }
 
 // A node that refuses this one still answers.

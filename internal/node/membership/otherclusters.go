@@ -62,30 +62,37 @@ type ClusterWatch struct {
 	otherCluster atomic.Pointer[otherCluster] // the most important one; nil: none was found
 }
 
-// otherClusterText says which clusters there are, which one writes to the DNS, and how to make them one.
-func (w *ClusterWatch) otherClusterText(r otherCluster) string {
-	nodes := len(w.raft.Members())
-	if r.Of != "" && nodes > 1 { // the size of the other cluster cannot be proven, so nobody is told to give up several nodes
-		return fmt.Sprintf("cluster.join has the address %[2]s, but the node there is in another cluster, %[1]s. This cluster has %[3]d nodes. To keep this cluster: "+
-			"`rota cluster token` here; then on each node of the other cluster stop rota, move its data directory away, `rota cluster join TOKEN`, and start it", r.Of, r.At, nodes)
-	}
+// troubleWith says which clusters there are, which one writes to the DNS, and how to make them one.
+func (w *ClusterWatch) troubleWith(r otherCluster) rota.Trouble {
 	if r.Of != "" {
-		return fmt.Sprintf("cluster.join has the address %[2]s, but the node there is in another cluster, %[1]s. To join that cluster: %[3]s", r.Of, r.At, w.joinText())
+		t := rota.Troublef("foreign_cluster", "cluster.join has the address %s, but the node there is in another cluster, %s.", r.At, r.Of)
+		t.Advice = "To join that cluster: " + w.joinText()
+		if nodes := len(w.raft.Members()); nodes > 1 { // the size of the other cluster cannot be proven, so nobody is told to give up several nodes
+			t.Cause += fmt.Sprintf(" This cluster has %d nodes.", nodes)
+			t.Advice = "To keep this cluster: `rota cluster token` here; then on each node of the other cluster stop rota, move its data directory away, `rota cluster join TOKEN`, and start it"
+		}
+		return t
 	}
 	if !r.Yields {
 		theirs := "on each of its nodes stop rota, move its data directory away, and start it without --bootstrap"
 		if w.net.ownCA {
 			theirs = "`rota cluster token` here; on each of its nodes stop rota, move its data directory away, `rota cluster join TOKEN`, and start it"
 		}
-		return fmt.Sprintf(rota.TroubleTwoClusters+": %v is in the other one. Only this cluster writes to the DNS. "+
-			"To merge them: %s", r, theirs)
+		return rota.Trouble{
+			Kind:   rota.TroubleTwoClusters,
+			Cause:  fmt.Sprintf(rota.TwoClustersPrefix+": %v is in the other one. Only this cluster writes to the DNS.", r),
+			Advice: "To merge them: " + theirs,
+		}
 	}
 	why := "is larger or older"
 	if r.Recoveries > w.raft.State().Members().Recoveries() {
 		why = "was recovered without this node (`rota cluster recover`)"
 	}
-	return fmt.Sprintf(rota.TroubleTwoClusters+": %v is in the other one, which %s. Only the other cluster writes to the DNS. "+
-		"To join it: %s. If the other cluster was stopped permanently: stop this node, `rota cluster recover`, and start it", r, why, w.joinText())
+	return rota.Trouble{
+		Kind:   rota.TroubleTwoClusters,
+		Cause:  fmt.Sprintf(rota.TwoClustersPrefix+": %v is in the other one, which %s. Only the other cluster writes to the DNS.", r, why),
+		Advice: "To join it: " + w.joinText() + ". If the other cluster was stopped permanently: stop this node, `rota cluster recover`, and start it",
+	}
 }
 
 // joinText returns the steps for this node to join another cluster with the same id.
@@ -193,7 +200,7 @@ func (w *ClusterWatch) setOtherCluster(r *otherCluster) {
 	before := w.otherCluster.Swap(r)
 	switch {
 	case r != nil && (before == nil || *before != *r):
-		w.log.Error("there are two clusters", "what", w.otherClusterText(*r))
+		w.log.Error("there are two clusters", "what", w.troubleWith(*r).Text())
 	case r == nil && before != nil:
 		w.log.Info("there is no other cluster any more", "was_at", before.At)
 	default:
@@ -321,12 +328,12 @@ func yields(me, other *clusterRank) bool {
 	) > 0
 }
 
-// Trouble returns a text if there is another cluster, or "".
-func (w *ClusterWatch) Trouble() string {
+// Troubles says whether there is another cluster.
+func (w *ClusterWatch) Troubles() []rota.Trouble {
 	if r := w.otherCluster.Load(); r != nil {
-		return w.otherClusterText(*r)
+		return []rota.Trouble{w.troubleWith(*r)}
 	}
-	return ""
+	return nil
 }
 
 // WhyNoWrites is a shorter WhyYields for publishers.
@@ -340,7 +347,7 @@ func (w *ClusterWatch) WhyNoWrites() string {
 // WhyYields returns why this node may not write to the DNS nor add new nodes, or "".
 func (w *ClusterWatch) WhyYields() string {
 	if r := w.otherCluster.Load(); r != nil && r.Yields {
-		return w.otherClusterText(*r)
+		return w.troubleWith(*r).Text()
 	}
 	return ""
 }

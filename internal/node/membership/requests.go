@@ -419,22 +419,28 @@ type description struct {
 	Index    uint64         `json:"index"`          // of the state with this Digest
 	Digest   string         `json:"digest"`
 	Status   cluster.Status `json:"status"`
-	Failing  []string       `json:"failing,omitempty"`  // publishers, if the node leads
-	Standing *clusterRank   `json:"standing,omitempty"` // of its cluster
-	Offset   time.Duration  `json:"-"`                  // of its clock; set by whoever asked
+	Kinds    []troubleKind  `json:"trouble_kinds,omitempty"` // of Status.Trouble
+	Failing  []string       `json:"failing,omitempty"`       // publishers, if the node leads
+	Standing *clusterRank   `json:"standing,omitempty"`      // of its cluster
+	Offset   time.Duration  `json:"-"`                       // of its clock; set by whoever asked
 }
 
 func (ms *Members) describe(ctx context.Context, _ link.Identity, _ struct{}) (description, error) {
 	id := ms.net.Credentials.Identity()
 	st := ms.raft.Status()
-	st.Trouble, st.GeoIP = ms.node.Trouble(st), ms.node.GeoIP()
+	troubles := ms.node.Troubles()
 	if f := ms.node.Frozen(); f != nil {
-		st.Trouble = append(st.Trouble, "FROZEN: it writes to no DNS, and the answers of its name server do not change, "+f.String()+"; `rota thaw` on this node ends the freeze")
+		troubles = append(troubles, rota.Trouble{
+			Kind: "frozen", Cause: "FROZEN: it writes to no DNS, and the answers of its name server do not change, " + f.String() + ";",
+			Advice: "`rota thaw` on this node ends the freeze",
+		})
 	}
+	st.GeoIP = ms.node.GeoIP()
 	from, until := ms.net.Credentials.Validity()
 	d := description{
 		ID: st.NodeID, Name: st.Node, Site: ms.net.site, Version: build.Version(), Format: rota.NewestFormat, Now: time.Now(), Expires: until, Valid: from, Status: st,
 	}
+	d.Status.Trouble, d.Kinds = troublesToSend(troubles)
 	if st.Leading {
 		d.Failing = ms.node.FailingPublishers()
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -168,16 +169,19 @@ func (au *Authority) followers(ctx context.Context, a *state.Authority) []state.
 	return out
 }
 
-// Trouble returns a text while the old CA is still trusted, or "". Only the leader reports it.
-func (au *Authority) Trouble() string {
+// troubles says whether the old CA is still trusted. Only the leader reports it.
+func (au *Authority) troubles() []rota.Trouble {
 	a := au.raft.State().Members().Authority()
 	switch {
 	case !au.leads():
-		return ""
+		return nil
 	case a == nil && len(au.net.Credentials.Roots()) > 1: // a node of an older version joined during the change, and older versions know no changes
-		return "a node with an older version joined during a change of the CA, so the old CA is still trusted. Upgrade all nodes, then run `rota cluster rotate-ca`"
+		return []rota.Trouble{{
+			Kind: "ca_change_interrupted", Cause: "a node with an older version joined during a change of the CA, so the old CA is still trusted.",
+			Advice: "Upgrade all nodes, then run `rota cluster rotate-ca`",
+		}}
 	case !a.Changing():
-		return ""
+		return nil
 	}
 	au.net.caState.mu.Lock()
 	defer au.net.caState.mu.Unlock()
@@ -189,7 +193,7 @@ func (au *Authority) Trouble() string {
 	if len(who) > 0 {
 		text += "; this waits for " + humanize.Few(who, ", ")
 	}
-	return text + ": `rota cluster rotate-ca` shows the progress"
+	return []rota.Trouble{{Kind: "ca_change", Cause: text, Advice: "`rota cluster rotate-ca` shows the progress"}}
 }
 
 // RotateCA changes the cluster's CA, or continues the current change.

@@ -76,7 +76,7 @@ func (d *Check) readClocks(now time.Time) {
 	d.lastClock = d.Clocks()
 	if s := d.lastClock.Step; s != 0 {
 		d.steps++
-		d.Log.Warn("the wall clock was set", "by", s, "what_follows", DescribeClock(d.lastClock))
+		d.Log.Warn("the wall clock was set", "by", s, "what_follows", describeClock(d.lastClock))
 		if a, long := rota.AfterClockStep(s); d.lastClock.Ignored && long > 0 {
 			d.afterStep, d.afterStepUntil = a, now.Add(long)
 		}
@@ -158,11 +158,29 @@ func (d *Check) ClockState() ClockState {
 	return ClockState{d.lastClock, d.stops, d.steps}
 }
 
-// DescribeClock returns what a step of the wall clock means for decisions.
-func DescribeClock(s clock.WallClock) string {
+// Troubles says whether decisions ignore the wall clock, and whether the vantage abstains.
+func (d *Check) Troubles() (out []rota.Trouble) {
+	if c := d.ClockState(); c.Ignored {
+		out = append(out, ignoredClock(c.WallClock))
+	}
+	if w := d.Abstention(); w.Cause != "" {
+		out = append(out, rota.Troublef(rota.TroubleAbstains, "this node abstains, so its votes do not count: %s", w.Text))
+	}
+	return out
+}
+
+func ignoredClock(s clock.WallClock) rota.Trouble {
+	return rota.Trouble{
+		Kind:   "wall_clock",
+		Cause:  fmt.Sprintf("the wall clock differs by %v from the clock for decisions, which does not follow it", s.Ahead.Round(time.Second)),
+		Advice: "correct the wall clock, or restart rota if the wall clock is right now",
+	}
+}
+
+// describeClock returns what a step of the wall clock means for decisions.
+func describeClock(s clock.WallClock) string {
 	if !s.Ignored {
 		return "the clock for decisions follows slowly"
 	}
-	return fmt.Sprintf("the wall clock differs by %v from the clock for decisions, which does not follow it: correct the wall clock, "+
-		"or restart rota if the wall clock is right now", s.Ahead.Round(time.Second))
+	return ignoredClock(s).Text()
 }

@@ -2,6 +2,7 @@ package selfcheck
 
 import (
 	"bytes"
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -119,7 +120,7 @@ func TestP21_ClockSteps(t *testing.T) {
 		if got := s.ClockState(); got.Steps != 5 || !got.Ignored {
 			t.Errorf("%+v", got)
 		}
-		if text := DescribeClock(s.ClockState().WallClock); !strings.Contains(text, "differs by 10m0s") || !strings.Contains(text, "restart rota") {
+		if text := fmt.Sprint(s.Troubles()); !strings.Contains(text, "differs by 10m0s") || !strings.Contains(text, "restart rota") {
 			t.Error(text)
 		}
 		if n := strings.Count(s.log.String(), "the wall clock was set"); n != 5 {

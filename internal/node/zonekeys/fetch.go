@@ -82,7 +82,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 	for before := k.signed(); ctx.Err() == nil; {
 		now := k.Source.State().Revision()
 		lacking := k.fetch(ctx, now.Signed())
-		err := k.save(before, now.Signed(), now.Zones()) // Trouble reports it
+		err := k.save(before, now.Signed(), now.Zones()) // Troubles reports it
 		if err == nil {
 			before = now.Signed()
 		}

@@ -258,25 +258,27 @@ func (s *Store) Missing(st *state.State) error {
 // usualHold is no trouble: each new zone is held until its parent has answered.
 const usualHold = 10 * time.Second
 
-// Trouble returns what is wrong with the keys for a state.
-func (s *Store) Trouble(st *state.State) (out []string) {
-	if err := s.Missing(st); err != nil {
-		out = append(out, err.Error())
-	}
+// Troubles returns what is wrong with the keys for a state.
+func (s *Store) Troubles(st *state.State) []rota.Trouble {
+	out := rota.TroublesOf("dnssec_key_missing", s.Missing(st))
 	for _, z := range st.Revision().Signed() {
 		if static, _ := st.Revision().Zones().Zone(z.Name); static.Transferred && z.HoldsTransfers() && (z.DSTTL > 0 || time.Since(z.At) > usualHold) {
-			out = append(out, fmt.Sprintf("the secondaries of zone %s get no changes, because resolvers may expect a DNSSEC key that rota lacks: see `rota dnssec status`", z.Name.Short()))
+			out = append(out, rota.Trouble{
+				Kind: "transfers_held", Subject: z.Name.Short(),
+				Cause:  fmt.Sprintf("the secondaries of zone %s get no changes, because resolvers may expect a DNSSEC key that rota lacks", z.Name.Short()),
+				Advice: "see `rota dnssec status`",
+			})
 		}
 	}
 	if st.Index() > 0 && !st.Revision().KnowsZones() && len(s.onDisk()) > 0 {
-		text := "a node has an older version and cannot sign, so resolvers that know a DS record refuse its answers: upgrade or remove it"
+		cause, advice := "a node has an older version and cannot sign, so resolvers that know a DS record refuse its answers", "upgrade or remove it"
 		if st.Lead().Downgrade {
-			text = "the older version cannot sign, so resolvers that know a DS record will refuse its answers: cancel the downgrade, and stop signing first"
+			cause, advice = "the older version cannot sign, so resolvers that know a DS record will refuse its answers", "cancel the downgrade, and stop signing first"
 		}
-		out = append(out, text)
+		out = append(out, rota.Trouble{Kind: "older_node_cannot_sign", Cause: cause, Advice: advice})
 	}
 	if err := s.failed.Load(); err != nil {
-		out = append(out, (*err).Error())
+		out = append(out, rota.TroublesOf("dnssec_key_file", *err)...)
 	}
 	return out
 }

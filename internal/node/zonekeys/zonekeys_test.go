@@ -200,7 +200,7 @@ func TestSameKeyAfterDowngrade(t *testing.T) {
 		keys := c.zone().Signing()
 		c.setFormat(6)
 		c.lead(0, time.Minute)
-		if c.nodes[0].Trouble(c.State()) == nil {
+		if c.nodes[0].Troubles(c.State()) == nil {
 			t.Error("nobody is told that a node cannot sign")
 		}
 		c.setFormat(rota.NewestFormat)
@@ -219,7 +219,7 @@ func TestKeyThatIsNotStoredIsNotUsed(t *testing.T) {
 		must(0, os.Mkdir(broken.path, 0o700))
 		c.lead(1, 5*time.Second)
 		c.lead(0, 5*time.Second, dnssec.KeyNew)
-		if broken.Trouble(c.State()) == nil {
+		if broken.Troubles(c.State()) == nil {
 			t.Error("no trouble")
 		}
 		must(0, os.Remove(broken.path))
@@ -261,7 +261,7 @@ func TestHoldWithoutAnAnswerIsReported(t *testing.T) {
 		zones := []rota.StaticZone{{Name: zone, Hash: "1", DNSSEC: p256, Transferred: true}}
 		must(c.append(t.Context(), state.Event{Kind: state.EventSpec, Zones: &state.NodeZones{Edited: true, Zones: zones}}))
 		for want := range 2 {
-			if got := s.Trouble(c.State()); len(got) != want {
+			if got := s.Troubles(c.State()); len(got) != want {
 				t.Errorf("want %d: %q", want, got)
 			}
 			time.Sleep(2 * usualHold)

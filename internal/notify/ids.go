@@ -1,0 +1,53 @@
+package notify
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/humanize"
+)
+
+// IDs returns an id for each thing that the problem is about. All problems of one service have the same id.
+func (p *Notice) IDs() []string {
+	out := make([]string, len(p.About))
+	for i, name := range p.About {
+		switch {
+		case isOfService(p.Kind):
+			out[i] = "service " + name
+		case p.Kind != "node":
+			out[i] = p.Kind + " " + name
+		case p.TroubleKind == "" || p.idFromText: // the text may have numbers that change
+			cause, _ := humanize.CauseOf(strings.TrimPrefix(name, p.Subject), true)
+			out[i] = "node " + p.Subject + cause
+		default:
+			out[i] = strings.TrimSpace("node " + p.Subject + " " + p.TroubleKind + " " + p.TroubleSubject)
+		}
+		out[i] = cut(out[i], maxName)
+	}
+	return out
+}
+
+func isOfService(kind string) bool { return kind == warmup || status.KindOf(kind).Rank > 0 }
+
+// keepOlderIDs lets a trouble keep the id that an older release has made from its text, until its end is told. Otherwise an upgrade would resolve its
+// alert, and call somebody with a new one.
+func (m Memory) keepOlderIDs(found []Notice) {
+	isOpen := func(p Notice) bool {
+		ids := p.IDs()
+		return slices.ContainsFunc(m.Entries, func(e Entry) bool { return e.open() != "" && slices.Contains(ids, e.ID) })
+	}
+	for i, p := range found {
+		found[i].idFromText = p.TroubleKind != "" && !isOpen(p) && isOpen(Notice{Finding: p.Finding, idFromText: true})
+	}
+}
+
+// shareIDs gives the problem that a node cannot decide the same id and kind on all nodes. Its texts still name the node.
+func shareIDs(found []Notice) {
+	for i := range found {
+		if p := &found[i]; p.StopsVerdicts() {
+			p.Finding = new(*p.Finding) // other receivers have the same one
+			p.Kind, p.About = "undecided", []string{"the cluster"}
+		}
+	}
+}

@@ -1,0 +1,101 @@
+package rota
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Trouble is something that is wrong with a node although it works. Kind, Node and Subject identify it, also in alerts, so a released kind keeps its name.
+// It has no level: internal/status decides that.
+type Trouble struct {
+	Kind    string // such as "log_file"; empty only if an older node has sent it
+	Node    string // empty: this node, or the whole cluster
+	Subject string // such as a zone, if a node can have several troubles of this kind
+	Cause   string // what is wrong and what follows from it, without the node
+	Advice  string // what helps, unless Cause has it: that may quote an error, or be the whole text of another node
+}
+
+// The kinds that several packages know. Any other kind is named only by the code that finds it, and is a warning.
+const (
+	TroubleUndecided   = "undecided"
+	TroubleNoQuorum    = "no_quorum"
+	TroubleDead        = "dead"
+	TroubleAbstains    = "abstains"
+	TroubleTwoClusters = "two_clusters"
+	TroubleClock       = "clocks_differ"
+
+	// A node notices these of another one. Their causes continue its name.
+	TroubleSilent = "silent"
+	TroubleStale  = "stale"
+)
+
+// Older nodes send and read no kinds. They know these by the first words of the text.
+const (
+	UndecidedPrefix   = "nothing new can be decided"
+	NoQuorumPrefix    = UndecidedPrefix + ": too few vantages vote"
+	DeadPrefix        = "clients get a dead address"
+	TwoClustersPrefix = "there are two clusters with the same id"
+	ClockPrefix       = "the clocks of nodes differ"
+)
+
+// ParseTrouble returns the trouble of which an older node has sent only the text.
+func ParseTrouble(text string) Trouble {
+	for _, x := range []struct{ prefix, kind string }{
+		{NoQuorumPrefix, TroubleNoQuorum},
+		{UndecidedPrefix, TroubleUndecided},
+		{DeadPrefix, TroubleDead},
+		{TwoClustersPrefix, TroubleTwoClusters},
+		{ClockPrefix, TroubleClock},
+	} {
+		if strings.HasPrefix(text, x.prefix) {
+			return Trouble{Kind: x.kind, Cause: text}
+		}
+	}
+	return Trouble{Cause: text}
+}
+
+// Troublef returns a trouble with a formatted cause.
+func Troublef(kind, format string, args ...any) Trouble {
+	return Trouble{Kind: kind, Cause: fmt.Sprintf(format, args...)}
+}
+
+// TroublesOf returns one trouble whose cause is the error, or none for nil.
+func TroublesOf(kind string, err error) []Trouble {
+	if err == nil {
+		return nil
+	}
+	return []Trouble{{Kind: kind, Cause: err.Error()}}
+}
+
+// Undecided reports whether the trouble says why nothing can be decided.
+func (t Trouble) Undecided() bool { return t.Kind == TroubleUndecided || t.Kind == TroubleNoQuorum }
+
+// Text returns the cause and the advice. A colon is between them, unless the cause ends with a full stop or a semicolon.
+func (t Trouble) Text() string {
+	switch {
+	case t.Advice == "":
+		return t.Cause
+	case strings.HasSuffix(t.Cause, "."), strings.HasSuffix(t.Cause, ";"):
+		return t.Cause + " " + t.Advice
+	}
+	return t.Cause + ": " + t.Advice
+}
+
+// String returns the text with the node.
+func (t Trouble) String() string {
+	switch {
+	case t.Node == "":
+		return t.Text()
+	case t.Kind == TroubleSilent, t.Kind == TroubleStale:
+		return t.Node + " " + t.Text()
+	}
+	return t.Node + ": " + t.Text()
+}
+
+// TroubleTexts returns the String of each trouble.
+func TroubleTexts(all []Trouble) (out []string) {
+	for _, t := range all {
+		out = append(out, t.String())
+	}
+	return out
+}
