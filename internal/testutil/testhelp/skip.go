@@ -6,8 +6,11 @@ import (
 	"testing"
 )
 
-// Required reports whether all tests must run, as in test/all.
-func Required() bool { return os.Getenv("ROTA_TESTS") == "all" }
+// Required reports whether a test fails if it lacks something, as in both runs of test/all.
+func Required() bool {
+	run := os.Getenv("ROTA_TESTS")
+	return run == "short" || run == "all"
+}
 
 // Quick reports whether long tests and those with real servers are skipped. A TestMain must call flag.Parse first.
 func Quick() bool {

@@ -1,10 +1,12 @@
 // Package testhelp waits for conditions, collects output, and decides which tests are skipped. A plain `go test` skips long tests and those that
 // run other programs. With -run or -bench they run, unless a program or a right is missing. With ROTA_TESTS=all they run, and what is missing is a failure.
+// ROTA_TESTS=short is the same without the tests that are marked [Full].
 //
 // # Files
 //
 //   - Waiting and collecting: testhelp.go
 //   - Skipping: skip.go
+//   - The two runs of test/all, and the race detector: runs.go
 package testhelp
 
 import (

@@ -1,0 +1,76 @@
+package testhelp
+
+import (
+	"os"
+	"strings"
+	"testing"
+)
+
+// A Pass is a way in which test/run runs tests. A test that needs another one is skipped and names it, and test/run starts it again there.
+type Pass string
+
+// The passes.
+const (
+	PassPlain Pass = "plain" // without the race detector
+	PassRace  Pass = "race"  // under the race detector
+	PassAlone Pass = "alone" // without the race detector, when all other tests have ended
+)
+
+// PassVariable is the environment variable in which test/run names the current pass.
+const PassVariable = "ROTA_TESTS_PASS"
+
+// The attributes by which a skipped test tells test/run the reason.
+const (
+	AttrPass = "pass" // the pass that it needs
+	AttrFull = "full" // it belongs to the full run
+)
+
+// FullRun reports whether the tests of `test/all --full` run. They do with ROTA_TESTS=all, and if they are selected by hand.
+func FullRun() bool { return !Quick() && os.Getenv("ROTA_TESTS") != "short" }
+
+// Full marks a test or subtest that `test/all` leaves to `test/all --full`. It comes before the other marks.
+func Full(t testing.TB) {
+	t.Helper()
+	if !FullRun() {
+		t.Attr(AttrFull, "true")
+		t.Skip("it belongs to test/all --full: select it with -run")
+	}
+}
+
+// Size chooses a number of seeds, a size or a list of cases: full where [Full] tests run, and short elsewhere.
+func Size[T any](short, full T) T {
+	if FullRun() {
+		return full
+	}
+	return short
+}
+
+// Race marks a test that needs the race detector in the short run, too. The full run uses the detector without a mark.
+func Race(t *testing.T) {
+	t.Helper()
+	needPass(t, PassRace)
+}
+
+// NoRace marks a test that test/all never runs under the race detector, which makes computing ten times slower. The same code should have a smaller
+// test.
+func NoRace(t *testing.T) {
+	t.Helper()
+	needPass(t, PassPlain)
+}
+
+// Alone marks a test that other tests would disturb, such as one that compares two durations. It includes [NoRace].
+func Alone(t *testing.T) {
+	t.Helper()
+	needPass(t, PassAlone)
+}
+
+func needPass(t *testing.T, need Pass) {
+	t.Helper()
+	if strings.Contains(t.Name(), "/") {
+		t.Fatal("Race, NoRace and Alone are for whole tests, not for subtests")
+	}
+	if current := Pass(os.Getenv(PassVariable)); current != "" && current != need {
+		t.Attr(AttrPass, string(need))
+		t.Skipf("it runs in the pass %q", need)
+	}
+}
