@@ -96,6 +96,10 @@ var forbidden = map[string]struct {
 	"html/template":                         {"it calls methods by name, so the linker would keep all methods of all types", nil},
 }
 
+// forbiddenInTests lists the keys of forbidden that also hold for tests. All kinds of objects of Kubernetes take long to compile and to link;
+// internal/kube/kubetest has a fake of kube.API.
+var forbiddenInTests = []string{"github.com/stretchr/testify", "k8s.io/client-go/kubernetes", "k8s.io/client-go/informers", "k8s.io/client-go/tools/leaderelection"}
+
 // withFewModules lists folders that import only these other modules, with the reason.
 var withFewModules = map[string]struct {
 	reason  string
@@ -190,7 +194,7 @@ func TestImportRules(t *testing.T) {
 func violation(f file, imp string) string {
 	for prefix, rule := range forbidden {
 		matches := imp == prefix || strings.Contains(prefix, ".") && strings.HasPrefix(imp, prefix+"/")
-		if matches && !within(f.dir, rule.but) && (!f.test && !isForTests(f.dir) || prefix == "github.com/stretchr/testify") {
+		if matches && !within(f.dir, rule.but) && (!f.test && !isForTests(f.dir) || slices.Contains(forbiddenInTests, prefix)) {
 			return rule.reason
 		}
 	}
@@ -485,6 +489,8 @@ func TestImportRulesAreEffective(t *testing.T) {
 		{"cmd/rota/backends.go", "github.com/aws/aws-sdk-go-v2/config"},
 		{"internal/node/node.go", "k8s.io/client-go/rest"},
 		{"internal/kube/kube.go", "k8s.io/client-go/kubernetes"},
+		{"internal/kube/lease_test.go", "k8s.io/client-go/kubernetes/fake"},
+		{"test/deploy/deploy_test.go", "k8s.io/client-go/kubernetes/scheme"},
 		{"internal/publish/plan.go", module + "/internal/kube"},
 		{"internal/kube/kube.go", module + "/internal/config"},
 	} {

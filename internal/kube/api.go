@@ -21,7 +21,7 @@ import (
 )
 
 // API reads and writes the kinds of objects that rota needs. client-go's Clientset does this too, but has all kinds, which doubles the size of the
-// program. Tests make an API of a fake Clientset.
+// program. Package kubetest has a fake.
 type API interface {
 	ConfigMaps(namespace string) Objects[*corev1.ConfigMap, *corev1.ConfigMapList]
 	Events(namespace string) Objects[*corev1.Event, *corev1.EventList]
@@ -36,7 +36,8 @@ type API interface {
 }
 
 // Objects reads and writes objects of one kind in one namespace, or in all of them. L is a list of T.
-type Objects[T, L any] interface {
+// It is an alias, so that kubetest can implement API without importing this package.
+type Objects[T, L any] = interface {
 	Get(ctx context.Context, name string, o metav1.GetOptions) (T, error)
 	List(context.Context, metav1.ListOptions) (L, error)
 	Watch(context.Context, metav1.ListOptions) (watch.Interface, error)

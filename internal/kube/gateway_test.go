@@ -22,9 +22,9 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/watch"
 	dynamicfake "k8s.io/client-go/dynamic/fake"
-	"k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
 
+	"github.com/rota-dns/rota/internal/kube/kubetest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
@@ -238,13 +238,12 @@ type gatewayServer struct {
 func (g *gatewayServer) follow(t *testing.T, h *hub, test func(*Source, *lockedLog, *dynamicfake.FakeDynamicClient)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		client := fake.NewClientset(service("envoy", 443), n1, pods("envoy", "n1"))
-		client.Resources = []*metav1.APIResourceList{{GroupVersion: gatewayAPI.String(), APIResources: []metav1.APIResource{{Name: "gateways"}, {Name: "httproutes"}}}}
-		client.PrependReactor("get", "resource", func(clienttesting.Action) (bool, runtime.Object, error) {
-			if !g.installed.Load() {
-				return true, nil, apierrors.NewNotFound(schema.GroupResource{}, "")
+		client := kubetest.NewServer(service("envoy", 443), n1, pods("envoy", "n1")).Client()
+		client.Intercept(func(r kubetest.Request) error {
+			if r.Verb == "discover" && !(g.installed.Load() && (r.Resource == gatewayResource.Resource || r.Resource == routeResource.Resource)) {
+				return apierrors.NewNotFound(schema.GroupResource{}, "")
 			}
-			return false, nil, nil
+			return nil
 		})
 		custom := dynamicfake.NewSimpleDynamicClientWithCustomListKinds(runtime.NewScheme(), map[schema.GroupVersionResource]string{gatewayResource: "GatewayList", routeResource: "HTTPRouteList"})
 		for r, o := range map[schema.GroupVersionResource]*unstructured.Unstructured{gatewayResource: gatewayAt("main", "10.0.0.1", anyHost), routeResource: route("True", "www.shop.test")} {
@@ -273,7 +272,7 @@ func (g *gatewayServer) follow(t *testing.T, h *hub, test func(*Source, *lockedL
 		source := testSource()
 		source.Resync, source.Hostnames, source.Service.Publish = 5*time.Minute, []rota.NameGrant{{Domains: []rota.Name{"shop.test."}}}, []string{"bind"}
 		log := &lockedLog{}
-		s, err := New(Options{Source: source, Client: fakeServer{client}, Dynamic: custom, Before: h.before, Apply: h.apply, ParseCheck: parseCheck})
+		s, err := New(Options{Source: source, Client: client, Dynamic: custom, Before: h.before, Apply: h.apply, ParseCheck: parseCheck})
 		if err != nil {
 			t.Fatal(err)
 		}

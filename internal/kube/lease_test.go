@@ -3,74 +3,25 @@ package kube
 import (
 	"context"
 	"errors"
-	"strconv"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/watch"
-	"k8s.io/client-go/kubernetes/fake"
-	ktesting "k8s.io/client-go/testing"
 
+	"github.com/rota-dns/rota/internal/kube/kubetest"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// replicas are processes with the same Lease. Each has its own client, so that it can be cut off.
-type replicas struct {
-	t       *testing.T
-	tracker ktesting.ObjectTracker
-	version atomic.Int64
-}
-
-// client is that of one process. cutOff makes its requests fail, or lets them through again.
-type client struct {
-	*fake.Clientset
-	cutOff func(bool)
-}
-
-func (r *replicas) client() client {
-	c := &fake.Clientset{}
-	off := make(chan bool, 1)
-	off <- false
-	c.AddReactor("*", "*", func(a ktesting.Action) (bool, runtime.Object, error) {
-		is := <-off
-		off <- is
-		if is {
-			return true, nil, errors.New("connection refused")
-		}
-		if w, ok := a.(ktesting.UpdateAction); ok { // also when it creates; the fake server knows no versions
-			next := w.GetObject().(metav1.Object)
-			if is, err := r.tracker.Get(a.GetResource(), a.GetNamespace(), next.GetName()); err == nil && a.GetVerb() == "update" &&
-				next.GetResourceVersion() != is.(metav1.Object).GetResourceVersion() {
-				return true, nil, apierrors.NewConflict(a.GetResource().GroupResource(), next.GetName(), errors.New("it has changed"))
-			}
-			next.SetResourceVersion(strconv.FormatInt(r.version.Add(1), 10))
-		}
-		return ktesting.ObjectReaction(r.tracker)(a)
-	})
-	c.AddWatchReactor("*", func(a ktesting.Action) (bool, watch.Interface, error) {
-		w, err := r.tracker.Watch(a.GetResource(), a.GetNamespace())
-		return true, w, err
-	})
-	return client{c, func(is bool) { <-off; off <- is }}
-}
-
-func (r *replicas) election(node string, c client) *Election {
-	r.t.Helper()
-	e, err := NewElection(ElectionOptions{Client: fakeServer{c}, Namespace: "dns", Name: "rota", Node: node})
+// election returns that of one process. Each has its own client, so that it can be cut off.
+func election(t *testing.T, node string, c API) *Election {
+	t.Helper()
+	e, err := NewElection(ElectionOptions{Client: c, Namespace: "dns", Name: "rota", Node: node})
 	if err != nil {
-		r.t.Fatal(err)
+		t.Fatal(err)
 	}
 	return e
-}
-
-func newReplicas(t *testing.T) *replicas {
-	return &replicas{t: t, tracker: fake.NewSimpleClientset().Tracker()}
 }
 
 func mustWait(t *testing.T, e *Election) *Leadership {
@@ -87,15 +38,15 @@ func mustWait(t *testing.T, e *Election) *Leadership {
 // When the leader is cut off from the API server, it stops before another one leads, and the next leads within 15 seconds.
 func TestLeaderCutOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newReplicas(t)
-		ca := r.client()
-		a, b := r.election("pod-a", ca), r.election("pod-b", r.client())
+		s := kubetest.NewServer()
+		ca := s.Client()
+		a, b := election(t, "pod-a", ca), election(t, "pod-b", s.Client())
 		first := mustWait(t, a)
 		time.Sleep(time.Minute)
 		if err := errors.Join(first.Held(), first.Confirm(t.Context())); err != nil {
 			t.Fatalf("after a minute: %v", err)
 		}
-		ca.cutOff(true)
+		ca.SetConnection(kubetest.Refused)
 		cut := time.Now()
 		stopped := make(chan time.Duration, 1)
 		go func() {
@@ -118,7 +69,7 @@ func TestLeaderCutOff(t *testing.T) {
 			t.Errorf("errors %v, %v; leader %q", a.Err(), b.Err(), b.Leader())
 		}
 		first.Release()
-		ca.cutOff(false)
+		ca.SetConnection(kubetest.Connected)
 		if err := second.Confirm(t.Context()); err != nil {
 			t.Errorf("the release of the first leader ended the second: %v", err)
 		}
@@ -129,8 +80,8 @@ func TestLeaderCutOff(t *testing.T) {
 // After a normal stop the next leader does not wait for the Lease to run out.
 func TestLeaseReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newReplicas(t)
-		a, b := r.election("pod-a", r.client()), r.election("pod-b", r.client())
+		s := kubetest.NewServer()
+		a, b := election(t, "pod-a", s.Client()), election(t, "pod-b", s.Client())
 		first := mustWait(t, a)
 		waiting := make(chan *Leadership)
 		go func() { waiting <- mustWait(t, b) }()
@@ -159,19 +110,19 @@ func TestLeaseReleased(t *testing.T) {
 // If somebody deletes the Lease, the leader makes it again. No other replica leads meanwhile.
 func TestLeaseDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newReplicas(t)
-		ca := r.client()
-		first := mustWait(t, r.election("pod-a", ca))
+		s := kubetest.NewServer()
+		ca := s.Client()
+		first := mustWait(t, election(t, "pod-a", ca))
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error)
 		go func() {
-			_, err := r.election("pod-b", r.client()).Wait(ctx)
+			_, err := election(t, "pod-b", s.Client()).Wait(ctx)
 			ended <- err
 		}()
 		for range 10 {
 			time.Sleep(10 * time.Second)
-			if err := ca.CoordinationV1().Leases("dns").Delete(t.Context(), "rota", metav1.DeleteOptions{}); err != nil {
-				t.Fatal(err)
+			if !s.Delete("leases", "dns", "rota") {
+				t.Fatal("there is no Lease")
 			}
 		}
 		time.Sleep(10 * time.Second)
@@ -189,12 +140,12 @@ func TestLeaseDeleted(t *testing.T) {
 // A process that was stopped must not go on as the leader if another one has led meanwhile, even if the Lease is free again.
 func TestRenewalDoesNotTakeTheLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newReplicas(t)
-		a := &leaseLock{election: r.election("pod-a", r.client()), renewed: func(time.Time) {}}
+		s := kubetest.NewServer()
+		a := &leaseLock{election: election(t, "pod-a", s.Client()), renewed: func(time.Time) {}}
 		if !a.take(t.Context()) {
 			t.Fatal("a free Lease was not taken")
 		}
-		second := mustWait(t, r.election("pod-b", r.client()))
+		second := mustWait(t, election(t, "pod-b", s.Client()))
 		second.Release()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
@@ -225,9 +176,9 @@ func TestHeldWithoutTimer(t *testing.T) {
 // A deposed leader cannot replace what the next one has read or written.
 func TestStateObject(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newReplicas(t)
-		ca := r.client()
-		a, b := r.election("pod-a", ca), r.election("pod-b", r.client())
+		s := kubetest.NewServer()
+		ca := s.Client()
+		a, b := election(t, "pod-a", ca), election(t, "pod-b", s.Client())
 		first := mustWait(t, a)
 		old, next := a.StateObject(), b.StateObject()
 		if data, err := old.Claim(first); err != nil || data != nil {
@@ -240,9 +191,8 @@ func TestStateObject(t *testing.T) {
 			t.Fatal(err)
 		}
 		// Others may change labels or delete the object meanwhile.
-		maps := ca.CoreV1().ConfigMaps("dns")
-		if err := maps.Delete(t.Context(), "rota-state", metav1.DeleteOptions{}); err != nil {
-			t.Fatal(err)
+		if !s.Delete("configmaps", "dns", "rota-state") {
+			t.Fatal("there is no ConfigMap")
 		}
 		if err := write(old, "3"); err != nil {
 			t.Fatalf("after it was deleted: %v", err)
@@ -256,23 +206,26 @@ func TestStateObject(t *testing.T) {
 			t.Errorf("followed %q", text)
 		}
 
-		ca.cutOff(true)
+		ca.SetConnection(kubetest.Refused)
 		second := mustWait(t, b)
-		ca.cutOff(false)
+		ca.SetConnection(kubetest.Connected)
 		if data, err := next.Claim(second); err != nil || string(data["state"]) != "3" {
 			t.Fatalf("second claim: %q, %v", data, err)
 		}
 		if err := write(old, "stale"); !errors.Is(err, ErrNotLeader) || !strings.Contains(err.Error(), "pod-b") {
 			t.Errorf("write of a deposed leader: %v", err)
 		}
-		if _, err := old.Claim(first); !errors.Is(err, ErrNotLeader) {
-			t.Errorf("claim of a deposed leader: %v", err)
+		if _, err := old.Claim(first); err == nil {
+			t.Error("a deposed leader has claimed the object")
+		}
+		if _, err := old.claim(t.Context(), first); !errors.Is(err, ErrNotLeader) {
+			t.Errorf("claim of a leader that is deposed while it reads: %v", err)
 		}
 		if err := write(next, "4"); err != nil {
 			t.Error(err)
 		}
 		synctest.Wait()
-		is, err := maps.Get(t.Context(), "rota-state", metav1.GetOptions{})
+		is, err := ca.ConfigMaps("dns").Get(t.Context(), "rota-state", metav1.GetOptions{})
 		if err != nil || string(is.BinaryData["state"]) != "4" {
 			t.Errorf("%v, %v", is, err)
 		}
@@ -284,20 +237,18 @@ func TestStateObject(t *testing.T) {
 // With its defaults client-go goes on leading if each answer takes 5 seconds, or none comes for 10.
 func TestSlowAPIServerKeepsLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newReplicas(t)
-		c := r.client()
-		var delay atomic.Int64
-		c.PrependReactor("*", "*", func(ktesting.Action) (bool, runtime.Object, error) {
-			time.Sleep(time.Duration(delay.Load()))
-			return false, nil, nil
-		})
-		l := mustWait(t, r.election("pod-a", c))
+		s := kubetest.NewServer()
+		c := s.Client()
+		l := mustWait(t, election(t, "pod-a", c))
 		defer l.Release()
-		c.cutOff(true)
+		c.SetConnection(kubetest.Refused)
 		time.Sleep(10 * time.Second)
-		c.cutOff(false)
+		c.SetConnection(kubetest.Connected)
 		time.Sleep(time.Minute)
-		delay.Store(int64(5 * time.Second))
+		c.Intercept(func(kubetest.Request) error {
+			time.Sleep(5 * time.Second)
+			return nil
+		})
 		if time.Sleep(time.Minute); l.Held() != nil {
 			t.Error("the Lease is lost")
 		}

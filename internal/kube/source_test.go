@@ -14,12 +14,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
-	"k8s.io/apimachinery/pkg/watch"
-	"k8s.io/client-go/kubernetes/fake"
-	clienttesting "k8s.io/client-go/testing"
 
+	"github.com/rota-dns/rota/internal/kube/kubetest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
@@ -87,16 +84,16 @@ func (h *hub) want(t *testing.T, when, addresses string, applied int) {
 }
 
 // follow runs a source in virtual time, with a Service that has pods on n1 and n2.
-func follow(t *testing.T, h *hub, prepare func(*fake.Clientset), test func(*fake.Clientset, *Source)) {
+func follow(t *testing.T, h *hub, prepare func(*kubetest.Client), test func(*kubetest.Client, *Source)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		client := fake.NewClientset(service("web", 8000), n1, n2, n3, pods("web", "n1", "n2"))
+		client := kubetest.NewServer(service("web", 8000), n1, n2, n3, pods("web", "n1", "n2")).Client()
 		if prepare != nil {
 			prepare(client)
 		}
 		source := testSource()
 		source.Resync, source.Namespaces = 5*time.Minute, h.namespaces
-		s, err := New(Options{Source: source, Client: fakeServer{client}, Before: h.before, Apply: h.apply, ParseCheck: parseCheck})
+		s, err := New(Options{Source: source, Client: client, Before: h.before, Apply: h.apply, ParseCheck: parseCheck})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -114,63 +111,38 @@ func follow(t *testing.T, h *hub, prepare func(*fake.Clientset), test func(*fake
 	})
 }
 
-func update(t *testing.T, c *fake.Clientset, o any) {
-	t.Helper()
-	var err error
-	switch o := o.(type) {
-	case *corev1.Service:
-		_, err = c.CoreV1().Services(o.Namespace).Update(t.Context(), o, metav1.UpdateOptions{})
-	case *corev1.Node:
-		_, err = c.CoreV1().Nodes().Update(t.Context(), o, metav1.UpdateOptions{})
-	default:
-		t.Fatalf("%T", o)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func updatePods(t *testing.T, c *fake.Clientset, all ...string) {
-	t.Helper()
-	if _, err := c.DiscoveryV1().EndpointSlices("default").Update(t.Context(), pods("web", all...), metav1.UpdateOptions{}); err != nil {
-		t.Fatal(err)
-	}
-}
-
 func TestFollowsChanges(t *testing.T) {
 	h := &hub{}
-	follow(t, h, nil, func(c *fake.Clientset, s *Source) {
+	follow(t, h, nil, func(c *kubetest.Client, s *Source) {
 		time.Sleep(time.Second)
 		h.want(t, "at the start", "10.0.0.1 10.0.0.2", 1)
 		if got := s.Status(); !got.Connected || got.Services != 1 || got.Nodes != 3 || got.Error != "" {
 			t.Errorf("status: %+v", got)
 		}
-		updatePods(t, c, "n2", "n3")
+		c.Server.Put(pods("web", "n2", "n3"))
 		time.Sleep(time.Second)
 		h.want(t, "a pod moved", "10.0.0.2 10.0.0.3", 2)
 		beat := n1.DeepCopy()
 		beat.Status.Conditions[0].LastHeartbeatTime = metav1.NewTime(start)
-		update(t, c, beat)
-		time.Sleep(10 * time.Minute)
+		c.Server.Put(beat)
+		time.Sleep(12 * time.Minute) // between two resyncs, so that a watch sees the deletion
 		h.want(t, "without a change", "10.0.0.2 10.0.0.3", 2)
-		if err := c.CoreV1().Services("default").Delete(t.Context(), "web", metav1.DeleteOptions{}); err != nil {
-			t.Fatal(err)
-		}
+		c.Server.Delete("services", "default", "web")
 		time.Sleep(time.Second)
 		h.want(t, "deleted", "no service", 3)
 	})
 	h = &hub{}
-	follow(t, h, nil, func(*fake.Clientset, *Source) { time.Sleep(time.Second) })
+	follow(t, h, nil, func(*kubetest.Client, *Source) { time.Sleep(time.Second) })
 	h.services = stored(t, h.services)
-	follow(t, h, nil, func(*fake.Clientset, *Source) { time.Sleep(time.Second) })
+	follow(t, h, nil, func(*kubetest.Client, *Source) { time.Sleep(time.Second) })
 	h.want(t, "by the next leader", "10.0.0.1 10.0.0.2", 1)
 }
 
 func TestRepeatsWhatWasRefused(t *testing.T) {
 	h := &hub{refuse: state.ErrFrozen}
-	follow(t, h, nil, func(c *fake.Clientset, _ *Source) {
+	follow(t, h, nil, func(c *kubetest.Client, _ *Source) {
 		time.Sleep(10 * time.Minute)
-		updatePods(t, c, "n2")
+		c.Server.Put(pods("web", "n2"))
 		time.Sleep(time.Second)
 		h.set(nil)
 		time.Sleep(lastRetry + time.Second)
@@ -178,11 +150,13 @@ func TestRepeatsWhatWasRefused(t *testing.T) {
 	})
 }
 
-// answers makes requests for a kind of object fail while it returns an error.
-func answers(c *fake.Clientset, verb, resource string, err func() error) {
-	c.PrependReactor(verb, resource, func(clienttesting.Action) (bool, runtime.Object, error) {
-		e := err()
-		return e != nil, nil, e
+// failRequests makes some requests fail with an error.
+func failRequests(c *kubetest.Client, err error, fails func(kubetest.Request) bool) {
+	c.Intercept(func(r kubetest.Request) error {
+		if fails(r) {
+			return err
+		}
+		return nil
 	})
 }
 
@@ -196,15 +170,12 @@ func TestWaitsUntilAllIsRead(t *testing.T) {
 		} {
 			h := &hub{services: []rota.Service{{Name: web}, {Name: "old.default.kubernetes."}}}
 			var until time.Time
-			follow(t, h, func(c *fake.Clientset) {
+			follow(t, h, func(c *kubetest.Client) {
 				until = time.Now().Add(time.Hour)
-				answers(c, "list", broken, func() error {
-					if time.Now().Before(until) {
-						return e
-					}
-					return nil
+				failRequests(c, e, func(r kubetest.Request) bool {
+					return r.Verb == "list" && r.Resource == broken && time.Now().Before(until)
 				})
-			}, func(_ *fake.Clientset, s *Source) {
+			}, func(_ *kubetest.Client, s *Source) {
 				time.Sleep(time.Hour - time.Second)
 				h.want(t, broken+" "+e.Error(), "", 0)
 				if got := s.Status(); got.Connected || !strings.Contains(got.Error, e.Error()) || got.Errors == 0 {
@@ -224,17 +195,14 @@ func TestWaitsUntilAllIsRead(t *testing.T) {
 func TestReconnectsSoon(t *testing.T) {
 	h := &hub{}
 	var until time.Time
-	away := func(clienttesting.Action) (bool, watch.Interface, error) {
-		return time.Now().Before(until), nil, errors.New("connection refused")
-	}
-	follow(t, h, func(c *fake.Clientset) {
+	follow(t, h, func(c *kubetest.Client) {
 		until = time.Now().Add(10 * time.Minute)
-		c.PrependWatchReactor("*", away)
-	}, func(c *fake.Clientset, _ *Source) {
+		failRequests(c, errors.New("connection refused"), func(r kubetest.Request) bool { return r.Verb == "watch" && time.Now().Before(until) })
+	}, func(c *kubetest.Client, _ *Source) {
 		time.Sleep(time.Until(until) - time.Second)
 		h.want(t, "without watches", "10.0.0.1 10.0.0.2", 1)
 		time.Sleep(time.Second + reconnectTime)
-		updatePods(t, c, "n3")
+		c.Server.Put(pods("web", "n3"))
 		time.Sleep(time.Second)
 		h.want(t, "after the restart", "10.0.0.3", 2)
 	})
@@ -243,21 +211,13 @@ func TestReconnectsSoon(t *testing.T) {
 // An API server that has lost its data, or has not read them yet, takes no service away at once.
 func TestShortListIsNotBelievedAtOnce(t *testing.T) {
 	h := &hub{}
-	var empty, broken sync.Map // used as flags
-	follow(t, h, func(c *fake.Clientset) {
-		c.PrependReactor("list", "services", func(clienttesting.Action) (bool, runtime.Object, error) {
-			_, yes := empty.Load("")
-			return yes, &corev1.ServiceList{}, nil
-		})
-		c.PrependWatchReactor("services", func(clienttesting.Action) (bool, watch.Interface, error) {
-			_, yes := broken.Load("")
-			return yes, nil, apierrors.NewResourceExpired("compacted")
-		})
-	}, func(_ *fake.Clientset, s *Source) {
+	follow(t, h, nil, func(c *kubetest.Client, s *Source) {
 		time.Sleep(time.Second)
-		empty.Store("", true)
-		broken.Store("", true)
-		time.Sleep(watchTime + watchOver + 40*time.Second) // the watch ends, and lists are empty
+		c.SetConnection(kubetest.Refused)
+		c.Server.Delete("services", "default", "web")
+		c.Server.Compact() // no watch sees the deletion
+		c.SetConnection(kubetest.Connected)
+		time.Sleep(40 * time.Second)
 		h.want(t, "empty lists", "10.0.0.1 10.0.0.2", 1)
 		if got := s.Status(); got.Connected || !strings.Contains(got.Error, "lists 0 Services") {
 			t.Errorf("status: %+v", got)
@@ -270,13 +230,11 @@ func TestShortListIsNotBelievedAtOnce(t *testing.T) {
 // A watch that says nothing, while things change, is noticed.
 func TestSilentWatch(t *testing.T) {
 	h := &hub{}
-	follow(t, h, func(c *fake.Clientset) {
-		c.PrependWatchReactor("endpointslices", func(clienttesting.Action) (bool, watch.Interface, error) {
-			return true, watch.NewRaceFreeFake(), nil
-		})
-	}, func(c *fake.Clientset, _ *Source) {
+	follow(t, h, func(c *kubetest.Client) {
+		c.SetConnection(kubetest.SilentWatches)
+	}, func(c *kubetest.Client, _ *Source) {
 		time.Sleep(time.Second)
-		updatePods(t, c, "n3")
+		c.Server.Put(pods("web", "n3"))
 		time.Sleep(5*time.Minute + watchTime + watchOver + 10*time.Second)
 		h.want(t, "after everything was listed again", "10.0.0.3", 2)
 	})
@@ -284,15 +242,15 @@ func TestSilentWatch(t *testing.T) {
 
 func TestEvents(t *testing.T) {
 	h := &hub{}
-	follow(t, h, nil, func(c *fake.Clientset, s *Source) {
+	follow(t, h, nil, func(c *kubetest.Client, s *Source) {
 		time.Sleep(time.Second)
 		bad := n1.DeepCopy()
 		bad.Annotations["rota-dns.org/address"] = "not-an-ip"
-		update(t, c, bad)
+		c.Server.Put(bad)
 		s.Event(web, "ChangeHeld", "a change waits")
 		s.Event("www.example.org.", "ChangeHeld", "of nobody")
 		time.Sleep(20 * time.Minute)
-		all, err := c.CoreV1().Events("").List(t.Context(), metav1.ListOptions{})
+		all, err := c.Events("").List(t.Context(), metav1.ListOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -311,13 +269,13 @@ func TestEvents(t *testing.T) {
 // An answer for one namespace does not hide that another cannot be read.
 func TestOneNamespaceCannotBeRead(t *testing.T) {
 	h := &hub{namespaces: []string{"default", "shop"}}
-	follow(t, h, func(c *fake.Clientset) {
+	follow(t, h, func(c *kubetest.Client) {
 		from := time.Now().Add(time.Second)
-		fails := func(a clienttesting.Action) bool { return a.GetNamespace() == "shop" && time.Now().After(from) }
 		e := apierrors.NewForbidden(schema.GroupResource{Resource: "services"}, "", errors.New("no rights"))
-		c.PrependReactor("list", "services", func(a clienttesting.Action) (bool, runtime.Object, error) { return fails(a), nil, e })
-		c.PrependWatchReactor("services", func(a clienttesting.Action) (bool, watch.Interface, error) { return fails(a), nil, e })
-	}, func(_ *fake.Clientset, s *Source) {
+		failRequests(c, e, func(r kubetest.Request) bool {
+			return r.Resource == "services" && r.Namespace == "shop" && time.Now().After(from)
+		})
+	}, func(_ *kubetest.Client, s *Source) {
 		time.Sleep(time.Second)
 		if got := s.Status(); !got.Connected {
 			t.Fatalf("status: %+v", got)
@@ -335,11 +293,9 @@ func TestOneNamespaceCannotBeRead(t *testing.T) {
 // Without the right to write Events, everything else works, and the status says so.
 func TestForbiddenEvents(t *testing.T) {
 	h := &hub{}
-	follow(t, h, func(c *fake.Clientset) {
-		answers(c, "create", "events", func() error {
-			return apierrors.NewForbidden(schema.GroupResource{Resource: "events"}, "", errors.New("no rights"))
-		})
-	}, func(_ *fake.Clientset, s *Source) {
+	follow(t, h, func(c *kubetest.Client) {
+		c.Intercept(kubetest.ForbidWrites("events"))
+	}, func(_ *kubetest.Client, s *Source) {
 		time.Sleep(time.Second)
 		s.Event(web, "ChangeHeld", "a change waits")
 		time.Sleep(time.Second)
@@ -353,12 +309,10 @@ func TestForbiddenEvents(t *testing.T) {
 // kube-proxy's mode decides which port clients use.
 func TestIPVS(t *testing.T) {
 	h := &hub{}
-	follow(t, h, func(c *fake.Clientset) {
+	follow(t, h, func(c *kubetest.Client) {
 		m := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: "kube-proxy"}, Data: map[string]string{"config.conf": "kind: X\nmode: \"ipvs\"\n"}}
-		if err := c.Tracker().Add(m); err != nil {
-			t.Fatal(err)
-		}
-	}, func(_ *fake.Clientset, s *Source) {
+		c.Server.Put(m)
+	}, func(_ *kubetest.Client, s *Source) {
 		time.Sleep(time.Second)
 		if got := s.IPMode(); got != rota.IPModeProxy || h.before()[0].Endpoints[0].Checks[0].Check.Port != 30080 {
 			t.Errorf("mode %s, %+v", got, h.before())
@@ -370,11 +324,10 @@ func TestIPVS(t *testing.T) {
 func TestStartWithoutOneNamespace(t *testing.T) {
 	const kept rota.Name = "web.shop.kubernetes."
 	h := &hub{namespaces: []string{"default", "shop"}, services: []rota.Service{{Name: kept}}}
-	follow(t, h, func(c *fake.Clientset) {
-		c.PrependReactor("list", "*", func(a clienttesting.Action) (bool, runtime.Object, error) {
-			return a.GetNamespace() == "shop", nil, apierrors.NewForbidden(a.GetResource().GroupResource(), "", errors.New("no rights"))
-		})
-	}, func(_ *fake.Clientset, s *Source) {
+	follow(t, h, func(c *kubetest.Client) {
+		e := apierrors.NewForbidden(schema.GroupResource{Resource: "services"}, "", errors.New("no rights"))
+		failRequests(c, e, func(r kubetest.Request) bool { return r.Verb == "list" && r.Namespace == "shop" })
+	}, func(_ *kubetest.Client, s *Source) {
 		time.Sleep(time.Second)
 		h.want(t, "at the start", "10.0.0.1 10.0.0.2", 1)
 		if got, _ := h.addresses(kept); got == "no service" || s.CheckAccess(context.Background()) != nil || !strings.Contains(s.Status().Error, "namespace shop") {

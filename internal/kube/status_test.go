@@ -186,6 +186,7 @@ func TestStatusesWithAPIServer(t *testing.T) {
 	k := peers.StartKubernetesAPI(t, peers.Place{})
 	config := k.User("rota", leastRights...)
 	t.Run("fence", func(t *testing.T) { fenceWithAPIServer(t, k, config) }) // an API server takes long to start, so there is one for all
+	t.Run("fake", func(t *testing.T) { fakeWithAPIServer(t, k) })
 	t.Run("gateways", func(t *testing.T) { gatewaysWithAPIServer(t, k) })
 	t.Run("source", func(t *testing.T) { sourceWithAPIServer(t, k, config) })
 	k.Kubectl(twoServices, "apply", "-f", "-")

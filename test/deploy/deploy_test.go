@@ -17,9 +17,12 @@ import (
 
 	"go.yaml.in/yaml/v4"
 	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	policyv1 "k8s.io/api/policy/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/serializer/json"
-	"k8s.io/client-go/kubernetes/scheme"
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/notify"
@@ -211,19 +214,30 @@ spec:
     spec: {containers: [{name: dnslb, image: loadworks/dnslb}]}
 `
 
-// strict decodes objects of Kubernetes and refuses fields that they do not have.
-var strict = json.NewSerializerWithOptions(json.DefaultMetaFactory, scheme.Scheme, scheme.Scheme, json.SerializerOptions{Yaml: true, Strict: true})
+// strictDecoder returns a decoder for the chart's kinds of objects, which refuses fields that they do not have.
+func strictDecoder(t *testing.T) runtime.Decoder {
+	t.Helper()
+	scheme := runtime.NewScheme()
+	groups := runtime.NewSchemeBuilder(appsv1.AddToScheme, corev1.AddToScheme, networkingv1.AddToScheme, policyv1.AddToScheme, rbacv1.AddToScheme)
+	if err := groups.AddToScheme(scheme); err != nil {
+		t.Fatal(err)
+	}
+	return json.NewSerializerWithOptions(json.DefaultMetaFactory, scheme, scheme, json.SerializerOptions{Yaml: true, Strict: true})
+}
+
+// customGroups have custom resources, whose types the decoder does not know.
+var customGroups = []string{"cert-manager.io", "monitoring.coreos.com"}
 
 // checkObjects checks what needs no API server: names are unique, and all fields exist.
 func checkObjects(t *testing.T, all []object) {
 	t.Helper()
-	seen := map[string]bool{}
+	strict, seen := strictDecoder(t), map[string]bool{}
 	for _, o := range all {
 		if seen[o.String()] {
 			t.Errorf("%v is there twice", o)
 		}
 		seen[o.String()] = true
-		if _, _, err := strict.Decode([]byte(o.text), nil, nil); err != nil && !runtime.IsNotRegisteredError(err) {
+		if _, kind, err := strict.Decode([]byte(o.text), nil, nil); err != nil && !(runtime.IsNotRegisteredError(err) && slices.Contains(customGroups, kind.Group)) {
 			t.Errorf("%v: %v\n%s", o, err, o.text)
 		}
 	}
@@ -279,7 +293,7 @@ func TestRolloutStartsTheNewPodFirst(t *testing.T) {
 		all := objects(t, template(t, values))
 		var set appsv1.DaemonSet
 		text := all[slices.IndexFunc(all, func(o object) bool { return o.Kind == "DaemonSet" })].text
-		if _, _, err := strict.Decode([]byte(text), nil, &set); err != nil {
+		if _, _, err := strictDecoder(t).Decode([]byte(text), nil, &set); err != nil {
 			t.Fatal(err)
 		}
 		surges, waits := set.Spec.UpdateStrategy.RollingUpdate.MaxUnavailable.String() == "0", strings.Contains(text, "ROTA_SHUTDOWN_DELAY")
