@@ -1,0 +1,116 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"regexp"
+	"strings"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
+)
+
+// event is a line of `go test -json`; see `go doc test2json`.
+type event struct {
+	Action, Package, Test string
+	Output                string
+	Key, Value            string
+	Elapsed               float64
+}
+
+// result is what became of a test or subtest.
+type result struct {
+	action   string // pass, fail or skip; empty if it did not end
+	seconds  float64
+	lastLog  string        // of a skipped test, the reason
+	needs    testhelp.Pass // if it was skipped for another pass
+	onlyFull bool          // it was skipped for the full run
+	printed  bool          // it has output that is not its log
+}
+
+// binaryRun collects the events of one test binary.
+type binaryRun struct {
+	results map[string]result
+	output  []event
+}
+
+var (
+	progressLine = regexp.MustCompile(`^(=== [A-Z]+| *--- (PASS|SKIP):) `)
+	logPrefix    = regexp.MustCompile(`^ +\S+\.go:\d+: `)
+)
+
+// readEvents prints what `go test` prints without -json, and calls ended with the results of each package.
+func readEvents(from io.Reader, ended func(pkg string, results map[string]result)) error {
+	running := map[string]*binaryRun{}
+	for decoder := json.NewDecoder(from); ; {
+		var e event
+		if err := decoder.Decode(&e); err == io.EOF {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		if e.Package == "" { // from the compiler
+			fmt.Print(e.Output)
+			continue
+		}
+		b := running[e.Package]
+		if b == nil {
+			b = &binaryRun{results: map[string]result{}}
+			running[e.Package] = b
+		}
+		b.add(e)
+		if e.Test == "" && e.isEnd() {
+			fmt.Print(b.text(e.Action == "fail"))
+			ended(e.Package, b.results)
+			delete(running, e.Package)
+		}
+	}
+}
+
+func (e event) isEnd() bool { return e.Action == "pass" || e.Action == "fail" || e.Action == "skip" }
+
+func (b *binaryRun) add(e event) {
+	r := b.results[e.Test]
+	switch {
+	case e.isEnd():
+		r.action, r.seconds = e.Action, e.Elapsed
+	case e.Key == testhelp.AttrPass:
+		r.needs = testhelp.Pass(e.Value)
+	case e.Key == testhelp.AttrFull:
+		r.onlyFull = true
+	case e.Action == "output" && !progressLine.MatchString(e.Output):
+		if last := len(b.output) - 1; last >= 0 && b.output[last].Test == e.Test && !strings.HasSuffix(b.output[last].Output, "\n") {
+			b.output[last].Output += e.Output // long lines come in pieces
+			return
+		}
+		b.output = append(b.output, e)
+		r.printed = r.printed || !strings.HasPrefix(e.Output, "    ")
+		if prefix := logPrefix.FindString(e.Output); prefix != "" {
+			r.lastLog = strings.TrimSpace(e.Output[len(prefix):])
+		}
+	}
+	if e.Test != "" {
+		b.results[e.Test] = r
+	}
+}
+
+// text returns the last line of a package that passed, and all but the logs of good tests if it failed. Go may attribute a panic or a data race
+// to a test that passed, so a test with other output than its log is shown, too.
+func (b *binaryRun) text(failed bool) string {
+	if !failed {
+		return b.output[len(b.output)-1].Output
+	}
+	var text strings.Builder
+	previous := ""
+	for _, e := range b.output {
+		if r := b.results[e.Test]; (r.action == "pass" || r.action == "skip") && !r.printed {
+			continue
+		}
+		if e.Test != previous && e.Test != "" {
+			fmt.Fprintln(&text, "=== NAME ", e.Test)
+		}
+		previous = e.Test
+		text.WriteString(e.Output)
+	}
+	return text.String()
+}

@@ -1,0 +1,174 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
+)
+
+// How many packages are tested at once. Most tests wait much, so these are more than a small machine has processors.
+const (
+	shortPackages     = 5
+	fullRacePackages  = 3
+	fullPlainPackages = 2
+	secondPackages    = 2
+)
+
+// runner starts `go test` for each pass, and collects the results.
+type runner struct {
+	full        bool
+	wrapper     string // for go test -exec
+	running     sync.WaitGroup
+	secondSlots chan struct{}
+
+	mu        sync.Mutex                   // guards what follows
+	results   map[string]map[string]result // by package and test; a second pass replaces the result of the first
+	alone     []secondPass
+	processor time.Duration // of all go commands with their tests
+	errs      []error
+}
+
+// secondPass has the tests of a package that have asked for the same other pass.
+type secondPass struct {
+	pass  testhelp.Pass
+	pkg   string
+	tests []string
+}
+
+func runTests(patterns []string, full bool) error {
+	packages, err := listPackages(patterns)
+	if err != nil {
+		return err
+	}
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	times, err := os.CreateTemp("", "rota-test-times-")
+	if err != nil {
+		return err
+	}
+	times.Close()
+	defer os.Remove(times.Name())
+
+	r := &runner{
+		full:        full,
+		wrapper:     fmt.Sprintf("'%s' -measure '%s'", self, times.Name()),
+		secondSlots: make(chan struct{}, secondPackages),
+		results:     map[string]map[string]result{},
+	}
+	r.runPasses(packages)
+	used, err := readUsage(times.Name())
+	printSlowest(packages, r.results)
+	printUsage(packages, used, r.processor)
+	printLeftOut(packages, r.results)
+	return errors.Join(append(r.errs, err)...)
+}
+
+func (r *runner) runPasses(packages []testPackage) {
+	var plain, race []string
+	for _, p := range packages {
+		if r.full && !p.noRace {
+			race = append(race, p.path)
+		} else {
+			plain = append(plain, p.path)
+		}
+	}
+	if r.full {
+		r.startFirst(testhelp.PassRace, race, fullRacePackages)
+		r.startFirst(testhelp.PassPlain, plain, fullPlainPackages)
+	} else {
+		r.startFirst(testhelp.PassPlain, plain, shortPackages)
+	}
+	r.running.Wait()
+	for _, s := range r.alone {
+		r.runSecond(s)
+	}
+}
+
+func (r *runner) startFirst(pass testhelp.Pass, packages []string, atOnce int) {
+	if len(packages) > 0 {
+		r.running.Go(func() { r.goTest(pass, append([]string{fmt.Sprint("-p=", atOnce)}, packages...), r.firstEnded) })
+	}
+}
+
+// firstEnded stores the results of a package's first pass, and schedules the tests that have asked for another.
+func (r *runner) firstEnded(pkg string, results map[string]result) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.results[pkg] = results
+	asked := map[testhelp.Pass][]string{}
+	for test, result := range results {
+		if result.needs != "" {
+			asked[result.needs] = append(asked[result.needs], test)
+		}
+	}
+	for pass, tests := range asked {
+		s := secondPass{pass, pkg, tests}
+		if pass == testhelp.PassAlone {
+			r.alone = append(r.alone, s)
+		} else {
+			r.running.Go(func() { r.runSecond(s) })
+		}
+	}
+}
+
+func (r *runner) runSecond(s secondPass) {
+	r.secondSlots <- struct{}{}
+	defer func() { <-r.secondSlots }()
+	r.goTest(s.pass, []string{"-run=^(" + strings.Join(s.tests, "|") + ")$", s.pkg}, func(_ string, results map[string]result) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		maps.Copy(r.results[s.pkg], results)
+		for _, test := range s.tests {
+			if r.results[s.pkg][test].needs != "" {
+				r.errs = append(r.errs, fmt.Errorf("%s: %s asked for the pass %q, but did not run there", s.pkg, test, s.pass))
+			}
+		}
+	})
+}
+
+func (r *runner) goTest(pass testhelp.Pass, args []string, ended func(pkg string, results map[string]result)) {
+	cmd := r.command(pass, args)
+	events, err := cmd.StdoutPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err == nil {
+		err = readEvents(events, ended)
+		events.Close() // after an error, the command must not wait for a reader
+		err = errors.Join(err, cmd.Wait())
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if cmd.ProcessState != nil {
+		r.processor += processorTime(cmd.ProcessState)
+	}
+	if err != nil {
+		r.errs = append(r.errs, fmt.Errorf("go test failed in the pass %q: %w", pass, err))
+	}
+}
+
+func (r *runner) command(pass testhelp.Pass, args []string) *exec.Cmd {
+	// scripts/lint runs vet. The time limit only ends a hang: on a busy machine a package takes many times as long as usual.
+	cmd := exec.Command("go", "test", "-json", "-count=1", "-vet=off", "-timeout=4h", "-exec", r.wrapper)
+	cmd.Stderr = os.Stderr
+	run := "short"
+	if r.full {
+		run = "all"
+	}
+	cmd.Env = append(os.Environ(), "ROTA_TESTS="+run, testhelp.PassVariable+"="+string(pass))
+	if pass == testhelp.PassRace {
+		cmd.Args = append(cmd.Args, "-race")
+		cmd.Env = append(cmd.Env, "CGO_ENABLED=1")
+	}
+	cmd.Args = append(cmd.Args, args...)
+	return cmd
+}

@@ -1,0 +1,76 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
+)
+
+//rota:norace the tests run the command as a process
+
+// run runs the command, and returns its output and the sample tests in the order in which they ran.
+func run(t *testing.T, args ...string) (output string, ran []string, err error) {
+	t.Helper()
+	testhelp.Uses(t, "the compiler")
+	record := filepath.Join(t.TempDir(), "record")
+	cmd := exec.Command("go", append([]string{"run", "."}, args...)...)
+	cmd.Env = append(os.Environ(), "RECORD="+record)
+	out, err := cmd.CombinedOutput()
+	names, _ := os.ReadFile(record) // missing if none ran
+	return string(out), strings.Fields(string(names)), err
+}
+
+func wantTexts(t *testing.T, output string, texts ...string) {
+	t.Helper()
+	for _, text := range texts {
+		if !strings.Contains(output, text) {
+			t.Errorf("%q is missing in:\n%s", text, output)
+		}
+	}
+}
+
+func TestEachTestRunsOnceOrIsNamed(t *testing.T) {
+	const marks = "test/run/testdata/marks"
+	for _, c := range []struct{ flag, want, leftOut string }{
+		{"-full=false", "TestAlone TestDirective TestNoRace TestRace+race TestSize/few TestUnmarked", "only with --full\n\t" + marks + ": TestFull TestLarge\n"},
+		{"-full=true", "TestAlone TestDirective TestFull+race TestLarge TestNoRace TestRace+race TestSize/many+race TestUnmarked+race", ""},
+	} {
+		t.Run(c.flag, func(t *testing.T) {
+			output, ran, err := run(t, c.flag, "./testdata/marks", "./testdata/norace")
+			if err != nil {
+				t.Fatalf("%v:\n%s", err, output)
+			}
+			if strings.Join(slices.Sorted(slices.Values(ran)), " ") != c.want || ran[len(ran)-1] != "TestAlone" {
+				t.Errorf("ran %v, want %s, and TestAlone last", ran, c.want)
+			}
+			wantTexts(t, output,
+				"ok  \tgithub.com/rota-dns/rota/"+marks,
+				"s  "+marks+" TestRace\n",
+				"s  "+marks+"\n",
+				marks+": TestExcluded\n"+c.leftOut+"skipped: a file is missing\n\t"+marks+": TestSkipped\n")
+		})
+	}
+}
+
+func TestFailuresAreShown(t *testing.T) {
+	for sample, want := range map[string][]string{
+		"failing":  {"--- FAIL: TestBad", "wrong answer", "FAIL\tgithub.com/"},
+		"crashing": {"panic: in a goroutine", "FAIL\tgithub.com/"},
+		"broken":   {"undefined: unknownName", "[build failed]"},
+		"lost":     {`TestTwoMarks asked for the pass "alone", but did not run there`},
+		"record":   {"there are no tests"},
+	} {
+		t.Run(sample, func(t *testing.T) {
+			output, _, err := run(t, "./testdata/"+sample)
+			if err == nil || strings.Contains(output, "log of a good test") {
+				t.Errorf("want a failure without the logs of good tests, got %v:\n%s", err, output)
+			}
+			wantTexts(t, output, want...)
+		})
+	}
+}

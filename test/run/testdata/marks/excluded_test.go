@@ -1,0 +1,7 @@
+//go:build never
+
+package marks
+
+import "testing"
+
+func TestExcluded(*testing.T) {}
