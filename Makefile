@@ -1,6 +1,6 @@
 # What one does here. `make` alone lists it.
 .DEFAULT_GOAL := help
-.PHONY: help run demo build test test-all nightly race bench bench-publish bench-dns bench-probe bench-size bench-outage bench-warnings bench-kubernetes chart-operations two-clusters soak outages forecasts fuzz sim screenshots lint fmt generate package image release install clean
+.PHONY: help run demo build test test-all test-full nightly race bench bench-publish bench-dns bench-probe bench-size bench-outage bench-warnings bench-kubernetes chart-operations two-clusters soak outages forecasts fuzz sim screenshots lint fmt generate package image release install clean
 
 TOOL    := go tool -modfile=tools/go.mod
 # The time limit only ends a hang, so a busy machine must not reach it.
@@ -32,14 +32,17 @@ build: ## build ./bin/rota
 test: ## the quick tests, and a list of those that were skipped
 	./scripts/quick
 
-test-all: ## everything that CI runs: lint, all tests, packages (as root on Debian)
+test-all: ## what each change needs: lint, most tests, the Debian package (as root on Debian)
 	./test/all
+
+test-full: ## all tests, with the race detector, and all packages and the image
+	./test/all --full
 
 nightly: ## the same, and vet for ARM, every fuzz target and a trial of every benchmark
 	./test/all --nightly
 
 race: ## all tests, under the race detector where there are goroutines (as root)
-	./scripts/race
+	go run ./test/run -full
 
 bench: ## every benchmark, COUNT=1 times, with allocations
 	./scripts/bench $(COUNT)
@@ -72,22 +75,22 @@ bench-kubernetes: ## a node of 200 dies under 5,000 Services, with a real API se
 chart-operations: ## lost queries during upgrades, a rollback, a drain and an outage of the API server, in each mode of the chart (as root, 20 minutes)
 	$(TEST) ./test/e2e -run=TestChartOperations -operations -v -parallel=2
 
-two-clusters: ## failures and an ordinary day of one name over two real clusters (as root, 15 minutes; `make test-all` has the first failover)
+two-clusters: ## failures and an ordinary day of one name over two real clusters (as root, 15 minutes; `make test-full` has the first failover)
 	$(TEST) ./test/e2e -run=TestTwoClusters -all-failures -v
 
-soak: ## 24 virtual hours of 10,000 targets every 10 s with all kinds of faults, half an hour (`make test-all` has a shorter one)
+soak: ## 24 virtual hours of 10,000 targets every 10 s with all kinds of faults, half an hour (`make test-full` has a shorter one)
 	$(TEST) ./internal/probe -run=TestSoak -soak=10s -v
 
-outages: ## what clients lose in all simulated outages with 2,000 addresses too, and in 10,000 random ones, half an hour (`make test-all` has a part)
+outages: ## what clients lose in all simulated outages with 2,000 addresses too, and in 10,000 random ones, half an hour (`make test-full` has a part)
 	$(TEST) ./internal/scenario -run=. -full
 
-forecasts: ## 50 random configurations and outages: real processes must answer as `rota test` has foretold (as root, 9 minutes; `make test-all` has two, without times)
+forecasts: ## 50 random configurations and outages: real processes must answer as `rota test` has foretold (as root, 9 minutes; `make test-full` has two, without times)
 	$(TEST) ./test/e2e -run=TestForecastTimes -forecasts=50 -v
 
 fuzz: ## every fuzz target for SECONDS=10
 	./scripts/fuzz $(SECONDS)
 
-sim: ## simulated nights of a cluster with all kinds of faults, NIGHTS=400 of them (`make test-all` has 30)
+sim: ## simulated nights of a cluster with all kinds of faults, NIGHTS=400 of them (`make test-full` has 30)
 	$(TEST) ./internal/testutil/sim -run=. -seeds $(NIGHTS)
 
 screenshots: ## take the pictures of the documentation (as root, with chromium and `npm ci` in test/browser)

@@ -10,6 +10,8 @@ import (
 	"testing"
 )
 
+//rota:norace the tests only read source files
+
 // A layer lists folders below internal. Each includes its subfolders, unless they are listed themselves.
 // "provider/*" stands for each of the other folders in provider.
 type layer struct {

@@ -289,12 +289,16 @@ func TestMigrateCommandLine(t *testing.T) {
 	}
 }
 
-// ../shared/migrate has configurations of real users, each with the rota.yaml that does the same job.
+// ROTA_MIGRATE_USERS names a directory with configurations of real users, which are not part of this repository. PROGRAM-NAME/old has each, and
+// PROGRAM-NAME/rota.yaml does the same job.
 func TestMigrateUsers(t *testing.T) {
-	const dir = "../../../shared/migrate"
+	dir := os.Getenv("ROTA_MIGRATE_USERS")
+	if dir == "" {
+		t.Skip("ROTA_MIGRATE_USERS names no directory with configurations of real users")
+	}
 	users, err := os.ReadDir(dir)
 	if err != nil {
-		t.Skip(err)
+		t.Fatal(err)
 	}
 	programs := map[string]string{"loadworks": "dnslb", "nect": "nectgmbh"}
 	// Where those files say more or less than the old program did: pairs of a text and its replacement.

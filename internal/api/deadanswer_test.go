@@ -11,10 +11,12 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/statustest"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // Whatever keeps a failed endpoint in an answer, the first problem says so, with the reason. If it names a drain, that ends it.
 func TestDeadAnswers(t *testing.T) {
+	testhelp.NoRace(t)
 	const drain = "rota drain dead:api.example.org --reason down"
 	held := func(why string) status.PublishedZone {
 		return status.PublishedZone{State: "held", Held: []rota.HeldChange{{Why: why, Forceable: strings.Contains(why, "--force"), Change: rota.Change{Old: statustest.Addresses(statustest.API, "192.0.2.20"), New: statustest.Addresses(statustest.API)}}}}

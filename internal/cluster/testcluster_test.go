@@ -16,6 +16,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/sim"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // testCluster is a cluster in a synctest bubble.
@@ -94,7 +95,7 @@ func (m *testCluster) options(name string) Options {
 }
 
 func (m *testCluster) log(name string) *slog.Logger {
-	if !testing.Verbose() {
+	if !testhelp.Verbose() {
 		return nil
 	}
 	return slog.New(slog.NewTextHandler(m.Output(), &slog.HandlerOptions{Level: slog.LevelInfo})).With("on", name)

@@ -246,6 +246,7 @@ func TestHowErrorsLook(t *testing.T) {
 }
 
 func TestLargeConfigurations(t *testing.T) {
+	testhelp.NoRace(t)
 	testhelp.Long(t)
 	var b strings.Builder
 	b.WriteString("dns: {zones: {example.org: {ns: [a.b]}}}\ndefaults: {ttl: 5s}\nservices:\n")
@@ -273,6 +274,7 @@ func TestLargeConfigurations(t *testing.T) {
 
 // The time to read addresses to listen on grows with their number, not with its square. Ten times as many would then take a hundred times as long.
 func TestManyListeners(t *testing.T) {
+	testhelp.Alone(t)
 	testhelp.Long(t)
 	read := func(n int) time.Duration {
 		var b strings.Builder

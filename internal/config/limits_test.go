@@ -23,6 +23,7 @@ func numberedTexts(n int, format, separator string) string {
 
 // Each of these would take minutes or gigabytes.
 func TestLimitsOfInput(t *testing.T) {
+	testhelp.NoRace(t)
 	testhelp.Long(t)
 	const zone = "dns: {zones: {example.org: {ns: [a.b], records: {file: z0}}}}\n"
 	includes := tree{"/etc/rota/z7": "a 60 A 192.0.2.1\n"}

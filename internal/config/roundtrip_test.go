@@ -161,6 +161,7 @@ func TestEffectiveOfExamples(t *testing.T) {
 
 // Configurations with keys left out and values changed at random.
 func TestEffectiveOfVariations(t *testing.T) {
+	testhelp.NoRace(t)
 	testhelp.Long(t)
 	read := 0
 	for seed := range uint64(150) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // recordUp records that services with two endpoints are up, and the votes of one vantage on them. first is the number of the first service. Its probes
@@ -32,6 +33,7 @@ func recordUp(s *testStore, vote State, longest rota.ProbeTime, first int, names
 
 // A service that seldom changes needs little more than its place in a map, also after a restart and after a failure of all.
 func TestMemoryOfCompactServices(t *testing.T) {
+	testhelp.NoRace(t)
 	const services = 100_000
 	names := make([]rota.Name, services) // the state has them, too
 	for i := range names {

@@ -14,6 +14,8 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
+//rota:norace the package has no goroutines
+
 // testdata has a configuration of each program, and the whole output for it. UPDATE_GOLDEN=1 writes the output again.
 func TestOutput(t *testing.T) {
 	for _, p := range Programs() {

@@ -63,6 +63,7 @@ func sameAfterRestart(t rapid.TB, before, after *Server, query []byte, seed uint
 
 // TestStoredAnswers: all answers are the same after they were stored.
 func TestStoredAnswers(t *testing.T) {
+	testhelp.NoRace(t)
 	testhelp.Long(t)
 	forTestData(t, func(t *testing.T, s *Server, _ string, names []string) {
 		after := restartedFrom(t, storedBy(t, s))
@@ -92,6 +93,7 @@ func TestStoredNamesWithAnyOctet(t *testing.T) {
 
 // TestJournalFollowsEvents: after any events, the appended changes give the answers of the server.
 func TestJournalFollowsEvents(t *testing.T) {
+	testhelp.NoRace(t)
 	subnets, path := []string{"", "203.0.113.0/24", "10.1.0.0/16", "9.9.9.0/24", "2001:db8::/56"}, journalOf(t, nil).Path
 	rapid.Check(t, func(rt *rapid.T) {
 		st, names, rnd := &state.State{}, []rota.Name{"example.org."}, seeded(rapid.Uint64().Draw(rt, "seed"))

@@ -20,6 +20,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // sourceOf returns what a server answers from.
@@ -175,6 +176,7 @@ func forTestData(t *testing.T, check func(t *testing.T, s *Server, file string, 
 
 // TestPreparedAnswers: prepared answers are those of lookup.
 func TestPreparedAnswers(t *testing.T) {
+	testhelp.NoRace(t)
 	forTestData(t, func(t *testing.T, s *Server, file string, names []string) {
 		prepared, all := 0, 0
 		for _, n := range names {
@@ -194,6 +196,7 @@ func TestPreparedAnswers(t *testing.T) {
 
 // TestPreparedChanges: after any events, prepared answers are still those of lookup, also if only what changed was prepared again.
 func TestPreparedChanges(t *testing.T) {
+	testhelp.NoRace(t)
 	rapid.Check(t, func(t *rapid.T) {
 		names := []string{"example.org", "www.example.org", "*.example.org", "a.b.example.org", "*.b.example.org", "mail.example.org"}
 		services := func(label string) []rota.Service {
@@ -300,6 +303,7 @@ func TestPreparedFollowed(t *testing.T) {
 
 // TestPreparedAliases: many aliases of one name take no longer than as many aliases of different names.
 func TestPreparedAliases(t *testing.T) {
+	testhelp.NoRace(t)
 	const aliases = 50_000
 	processor := func() time.Duration { // not the time that passes, because the machine may be busy
 		var u syscall.Rusage

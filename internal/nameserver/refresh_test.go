@@ -15,10 +15,12 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // TestRefreshIsAsNew: after any events and reloads, a server answers as one that has just started, in prepared answers as well.
 func TestRefreshIsAsNew(t *testing.T) {
+	testhelp.NoRace(t)
 	const parent = "@ MX 1 www\nwww TXT text\nmx MX 1 h1\nalias CNAME h2\nh2 CNAME www\n*.w A 192.0.2.99\nsub NS ns.sub\nns.sub A 192.0.2.98\nmoved DNAME child\n"
 	zones := [][]Zone{
 		{zoneOf("example.org.", parent), zoneOf("2.0.192.in-addr.arpa.", "1 PTR mail.example.org.\n2 PTR h9.example.org.\n")},

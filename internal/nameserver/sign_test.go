@@ -19,6 +19,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/dnssec"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 var signedTypes = []uint16{
@@ -55,6 +56,7 @@ func checkSigned(t rapid.TB, s, restarted *Server, rnd draw, name func() string)
 
 // TestSignedAnswersOfRandomStates has health, places, aliases, sticky answers, SRV and HTTPS.
 func TestSignedAnswersOfRandomStates(t *testing.T) {
+	testhelp.NoRace(t)
 	zone := zoneOf("example.org.", "@ MX 1 s0\ns1 TXT x\nto CNAME s2\n")
 	rapid.Check(t, func(rt *rapid.T) {
 		st, rnd := &state.State{}, seeded(rapid.Uint64().Draw(rt, "seed"))

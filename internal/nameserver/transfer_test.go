@@ -25,6 +25,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 const primaryZone = "example.org."
@@ -196,6 +197,7 @@ func (p *primary) randomEvent(t *rapid.T) {
 
 // An earlier zone with the IXFR since then is the AXFR. For the same serial the IXFR is empty, so other records need a higher one.
 func TestOldZoneWithIXFRIsAXFR(t *testing.T) {
+	testhelp.NoRace(t)
 	rapid.Check(t, func(t *rapid.T) {
 		p := newPrimary(t, rapid.Bool().Draw(t, "signed"))
 		var serials []uint32

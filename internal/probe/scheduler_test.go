@@ -379,6 +379,7 @@ func TestScheduleSetWhileInFlight(t *testing.T) {
 
 // Timeouts of some targets do not delay probes of others.
 func TestScheduleSilentTargetsDelayNobody(t *testing.T) {
+	testhelp.NoRace(t)
 	testhelp.Long(t)
 	starts := func(dark bool) map[rota.TargetID]int {
 		out := map[rota.TargetID]int{}
@@ -428,6 +429,7 @@ func TestScheduleSilentTargetsDelayNobody(t *testing.T) {
 
 // If all targets time out, the number of sockets stays limited.
 func TestScheduleAllSilent(t *testing.T) {
+	testhelp.NoRace(t)
 	testhelp.Long(t)
 	inBubble(t, Options{Concurrency: 500}, func(p *Prober, w *fakeNetwork) {
 		ts := targets(3000)

@@ -17,6 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // With a fallback, a dead address family leaves the name, and the other one still fails over.
@@ -88,6 +89,7 @@ func TestFamilyThatWasNeverUpKeepsItsRecords(t *testing.T) {
 // A zone follows random states. The guard never has to refuse a plan, a name loses its last record only if that is configured, and what is written
 // is what State.Records has, from which rota's own name server answers.
 func TestPlansOfRandomStates(t *testing.T) {
+	testhelp.NoRace(t)
 	t.Run("plain", func(t *testing.T) { checkRandomPlans(t, randomstate.Walk, provider.Capabilities{}) })
 	t.Run("steered", func(t *testing.T) { checkRandomPlans(t, randomstate.WalkSteered, provider.Capabilities{}) })
 	t.Run("routed", func(t *testing.T) {

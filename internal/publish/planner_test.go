@@ -12,10 +12,12 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // A planner compares only some services, and a publisher all.
 func TestPlannerAgreesWithWholePlans(t *testing.T) {
+	testhelp.NoRace(t)
 	rapid.Check(t, func(t *rapid.T) {
 		p := Planner{Publisher: randomstate.Publisher, ZoneOf: func(rota.Name) rota.Name { return "example.org." }}
 		p.Load(nil, nil)

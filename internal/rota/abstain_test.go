@@ -5,6 +5,8 @@ import (
 	"time"
 )
 
+//rota:norace the package has no goroutines
+
 func TestCutOff(t *testing.T) {
 	for _, c := range []struct {
 		down, checks, need int

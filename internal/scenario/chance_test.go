@@ -6,6 +6,8 @@ import (
 	"testing"
 )
 
+//rota:norace the package has no goroutines
+
 func TestVariants(t *testing.T) {
 	onePriority := strings.NewReplacer(", priority: 2", "", "site: fra", "site: ams", "site: sto", "site: ams").Replace(threeSites)
 	needsAgent := threeSites + "vantage: {quorum: all, agents: {accept: [a]}}"

@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/statustest"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // large returns 10,000 services with 4 endpoints each. In the first ones an endpoint is down.
@@ -71,6 +72,7 @@ func BenchmarkProblems(b *testing.B) {
 
 // In a large outage only some problems are returned, and the last one counts the others.
 func TestProblemsAreLimited(t *testing.T) {
+	testhelp.NoRace(t)
 	all := largeSources(t, 1000).View().Problems()
 	if len(all) != 200 {
 		t.Fatalf("%d problems", len(all))

@@ -30,6 +30,8 @@ import (
 	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
+//rota:norace the tests run Helm as a process
+
 const (
 	root  = "../.."
 	chart = root + "/deploy/helm/rota"

@@ -38,6 +38,8 @@ import (
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
+//rota:norace the tests run rota as a process
+
 const root = "../.."
 
 // block is a fenced block of a page.

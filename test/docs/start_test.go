@@ -69,6 +69,9 @@ func TestStart(t *testing.T) {
 			s := startShell(t, exec.Command(root+"/scripts/boot", dir, "bash", "--noprofile", "--norc"))
 			s.must(t, "the machine", ". ./start.sh")
 			s.follow(t, page)
+			if len(nextSteps[page]) > 0 && !testhelp.Continues(t, "the guides") {
+				return
+			}
 			s.must(t, "the end of the first steps", "keep_first_steps")
 			for _, next := range nextSteps[page] {
 				s.must(t, "before "+next.page, next.before)

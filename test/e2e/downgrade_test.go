@@ -99,7 +99,7 @@ func TestOlderNodeErasesNothing(t *testing.T) {
 	joiner.start()
 }
 
-// The last release cannot apply a restore, although it can have the restored state.
+// The release of format 7 cannot apply a restore, although it can have the restored state.
 func TestOlderNodeGetsARestoredState(t *testing.T) {
 	t.Parallel()
 	old := buildReleased(t, releaseOfFormat7)
@@ -148,7 +148,7 @@ func TestOlderNodeGetsARestoredState(t *testing.T) {
 	}
 }
 
-// The last release does not start with a state of which it would lose something.
+// The release of format 7 does not start with a state of which it would lose something.
 func TestDowngradeOfASingleNode(t *testing.T) {
 	t.Parallel()
 	old := buildReleased(t, releaseOfFormat7)

@@ -25,6 +25,8 @@ import (
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
+//rota:norace the tests run rota as a process; clusterOptions.race chooses a program with the detector
+
 // binary is the command under test.
 var binary string
 
@@ -49,7 +51,7 @@ func TestMain(m *testing.M) {
 			return 1
 		}
 		defer os.RemoveAll(programs.dir)
-		if binary, err = program("", `CGO_ENABLED=0 go build -o "$0" ../../cmd/rota`); err != nil { // without cgo, as releases are
+		if binary, err = program(programs.dir, "", `CGO_ENABLED=0 go build -o "$0" ../../cmd/rota`); err != nil { // without cgo, as releases are
 			fmt.Fprintln(os.Stderr, err)
 			return 1
 		}

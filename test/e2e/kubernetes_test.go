@@ -15,6 +15,7 @@ import (
 	policyv1 "k8s.io/api/policy/v1"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // These tests install the chart and the manifests as they are shipped, by the commands of docs/guides/kubernetes.md. A cluster takes long to start, so each
@@ -219,6 +220,9 @@ func TestKubernetesChart(t *testing.T) {
 	m := newManual(t, 2)
 	steps := m.commands("Five minutes")
 	m.follow("lb.example.org", steps)
+	if !testhelp.Continues(t, "the days after the installation") {
+		return
+	}
 
 	load := m.startQueries(name)
 	m.mistakeInTheValues()

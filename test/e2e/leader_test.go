@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 var threeSites = []string{"ams", "fra", "nyc"}
@@ -259,6 +260,7 @@ var wan = flag.Duration("wan", 40*time.Second, "how long TestSlowAndLossy goes o
 // This process delays the packets. If it stands still, all connections are cut at once, and the leader is right to step down. So the test does not run beside
 // others, and a run in which the delay was doubled is repeated if the leader has changed.
 func TestSlowAndLossy(t *testing.T) {
+	testhelp.Alone(t)
 	const delay = 150 * time.Millisecond
 	c := startCluster(t, clusterOptions{sites: threeSites, endpoints: 2, bind: true})
 	for i, a := range c.nodes {

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -17,15 +18,15 @@ var programs struct {
 	mu sync.Mutex // held during a build: two at the same time would both compile what they have in common
 }
 
-// program returns the path of a variant of rota. A shell script builds it at the first call, as the file $0, unless the
+// program returns the path of a variant of rota below dir. If it is missing, a shell script builds it as the file $0, unless the
 // environment variable ROTA_E2E_BINARY_<variant> names it. For the empty variant that is ROTA_E2E_BINARY.
-func program(variant, script string, args ...string) (string, error) {
+func program(dir, variant, script string, args ...string) (string, error) {
 	if built := os.Getenv(strings.TrimSuffix("ROTA_E2E_BINARY_"+variant, "_")); built != "" {
 		return built, nil
 	}
 	programs.mu.Lock()
 	defer programs.mu.Unlock()
-	path := filepath.Join(programs.dir, variant, "rota")
+	path := filepath.Join(dir, variant, "rota")
 	if _, err := os.Stat(path); err == nil {
 		return path, nil
 	}
@@ -38,8 +39,30 @@ func program(variant, script string, args ...string) (string, error) {
 // buildWithRaceDetector returns the command under test, built with the race detector.
 func buildWithRaceDetector(t testing.TB) string {
 	t.Helper()
-	path, err := program("RACE", `CGO_ENABLED=1 go build -race -o "$0" ../../cmd/rota`)
+	path, err := program(programs.dir, "RACE", `CGO_ENABLED=1 go build -race -o "$0" ../../cmd/rota`)
 	if err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// buildReleased returns the program of a commit from the history of this repository. It stays in the user's cache, because a commit never changes.
+func buildReleased(t *testing.T, commit string) string {
+	t.Helper()
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		t.Fatal(err)
+	}
+	// With -trimpath, Go can use the packages that it has compiled in another folder. The program gets its name when it is complete: a build may be
+	// interrupted, and other runs use the same cache.
+	const script = `git -C ../.. archive "$1" | tar -x -C "$2"
+		CGO_ENABLED=0 go build -C "$2" -trimpath -ldflags='-s -w' -o "$0.$$" ./cmd/rota
+		mv "$0.$$" "$0"`
+	path, err := program(filepath.Join(cache, "rota-tests", "releases", runtime.GOARCH), commit, script, commit, t.TempDir())
+	if err != nil {
+		if exec.Command("git", "cat-file", "-e", commit+"^{commit}").Run() != nil {
+			t.Skipf("this checkout lacks the released commit %s", commit)
+		}
 		t.Fatal(err)
 	}
 	return path

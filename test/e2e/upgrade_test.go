@@ -1,9 +1,10 @@
 package e2e
 
 import (
-	"os/exec"
 	"slices"
 	"testing"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // The commits of the releases. Every later version must work with their configuration, their data and their nodes.
@@ -11,28 +12,25 @@ const (
 	releaseOfFormat1 = "7923747"
 	releaseOfFormat6 = "1118d54d"
 	releaseOfFormat7 = "d2cfa608"
+	lastRelease      = "583a5539"
 )
 
-// buildReleased returns the program of a commit from the history of this repository.
-func buildReleased(t *testing.T, released string) string {
-	t.Helper()
-	// Without the paths of this folder, Go can use its cache.
-	const script = `git -C ../.. archive "$1" | tar -x -C "$2" && CGO_ENABLED=0 go build -C "$2" -trimpath -o "$0" ./cmd/rota`
-	path, err := program(released, script, released, t.TempDir())
-	if err != nil {
-		if out, err := exec.Command("git", "cat-file", "-e", released+"^{commit}").CombinedOutput(); err != nil {
-			t.Skipf("this checkout has no history of the released version: %v %s", err, out)
-		}
-		t.Fatal(err)
-	}
-	return path
-}
-
-// A cluster of the first release is upgraded node by node and then downgraded again, while endpoints die, return and are drained. No answer is
+// A cluster of a release is upgraded node by node and then downgraded again, while endpoints die, return and are drained. No answer is
 // wrong, and after each direction all nodes have the same state.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
-	old := buildReleased(t, releaseOfFormat1)
+	t.Run("from the last release", func(t *testing.T) {
+		t.Parallel()
+		upgradeAndGoBack(t, buildReleased(t, lastRelease))
+	})
+	t.Run("from the first release", func(t *testing.T) {
+		testhelp.Full(t)
+		t.Parallel()
+		upgradeAndGoBack(t, buildReleased(t, releaseOfFormat1))
+	})
+}
+
+func upgradeAndGoBack(t *testing.T, old string) {
 	c := newCluster(t, clusterOptions{sites: threeSites, endpoints: 4, bind: true})
 	for _, n := range c.nodes {
 		n.command = old

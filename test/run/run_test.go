@@ -37,8 +37,8 @@ func wantTexts(t *testing.T, output string, texts ...string) {
 func TestEachTestRunsOnceOrIsNamed(t *testing.T) {
 	const marks = "test/run/testdata/marks"
 	for _, c := range []struct{ flag, want, leftOut string }{
-		{"-full=false", "TestAlone TestDirective TestNoRace TestRace+race TestSize/few TestUnmarked", "only with --full\n\t" + marks + ": TestFull TestLarge\n"},
-		{"-full=true", "TestAlone TestDirective TestFull+race TestLarge TestNoRace TestRace+race TestSize/many+race TestUnmarked+race", ""},
+		{"-full=false", "TestAlone TestDirective TestNoRace TestRace+race TestSize/few TestUnmarked", "only with --full\n\t" + marks + ": TestFull TestLarge TestSteps/later\n"},
+		{"-full=true", "TestAlone TestDirective TestFull+race TestLarge TestNoRace TestRace+race TestSize/many+race TestSteps+race TestUnmarked+race", ""},
 	} {
 		t.Run(c.flag, func(t *testing.T) {
 			output, ran, err := run(t, c.flag, "./testdata/marks", "./testdata/norace")

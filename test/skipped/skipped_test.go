@@ -21,5 +21,5 @@ func TestMain(*testing.M) {
 	if terminal, err := os.OpenFile("/dev/tty", os.O_WRONLY, 0); err == nil && !testing.Verbose() {
 		out = terminal
 	}
-	fmt.Fprintln(out, "Skipped: long tests, tests with real servers, and test/e2e. `make test` lists them, and ./test/all runs them.")
+	fmt.Fprintln(out, "Skipped: long tests, tests with real servers, and test/e2e. `make test` lists them, and `./test/all --full` runs them.")
 }

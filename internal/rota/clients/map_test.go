@@ -12,6 +12,8 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
+//rota:norace the package has no goroutines
+
 func TestPrivateBlock(t *testing.T) {
 	for address, want := range map[string]string{
 		"10.1.2.0": "10.0.0.0/8", "100.127.0.1": "100.64.0.0/10", "172.31.0.1": "172.16.0.0/12", "192.168.0.1": "192.168.0.0/16", "127.0.0.1": "127.0.0.0/8",

@@ -7,6 +7,8 @@ import (
 	"time"
 )
 
+//rota:norace the package has no goroutines
+
 func TestTrustAndAdvice(t *testing.T) {
 	const name = "example.org."
 	a, b := PublicKey{13, "b2xk"}, PublicKey{13, "bmV3"}

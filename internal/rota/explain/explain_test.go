@@ -12,6 +12,8 @@ import (
 	"github.com/rota-dns/rota/internal/testutil/statetest"
 )
 
+//rota:norace the package has no goroutines
+
 func explainedAlone(v *rota.Service) *explainedService {
 	return &explainedService{IndexedService: v.Indexed(), state: &state.State{}}
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/rota-dns/rota/internal/testutil/statetest"
 )
 
+//rota:norace the package has no goroutines
+
 func TestQuorumDecides(t *testing.T) {
 	votes := func(s string) []rota.Vote { // "ams:up", "ams:up/50"
 		var out []rota.Vote

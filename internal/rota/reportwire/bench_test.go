@@ -9,6 +9,8 @@ import (
 	"github.com/rota-dns/rota/internal/testutil/statetest"
 )
 
+//rota:norace the package has no goroutines
+
 // Encodes a report. Goal: at most 64 KiB for 100,000 targets that are up.
 func BenchmarkPack(b *testing.B) {
 	for _, n := range []int{1_000, 100_000} {

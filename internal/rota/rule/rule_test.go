@@ -8,6 +8,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
+//rota:norace the package has no goroutines
+
 func TestParseRule(t *testing.T) {
 	for _, c := range []struct {
 		name, want string

@@ -10,6 +10,8 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
+//rota:norace the package has no goroutines
+
 func TestEnums(t *testing.T) {
 	type word interface {
 		fmt.Stringer

@@ -16,6 +16,8 @@ import (
 	"github.com/rota-dns/rota/internal/testutil/statetest"
 )
 
+//rota:norace the package has no goroutines
+
 // allUp returns the state of a service with n endpoints, all up.
 func allUp(t *testing.T, n int, change func(*rota.Service)) *state.State {
 	t.Helper()

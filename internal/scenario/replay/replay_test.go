@@ -19,6 +19,8 @@ import (
 	"github.com/rota-dns/rota/internal/scenario"
 )
 
+//rota:norace the package has no goroutines
+
 var kinds = config.Options{Checks: probe.Kinds(), Publishers: all.Kinds(), NoSecrets: true, HostName: "n1"}
 
 // shop ends in a service, so that a test can add keys to it.

@@ -13,6 +13,8 @@ import (
 	"github.com/rota-dns/rota/internal/testutil/mmdb"
 )
 
+//rota:norace the package has no goroutines
+
 const installation = `cluster: {election: raft}
 dns: {geoip: geo.mmdb, zones: {example.org: {ns: ns.example.net}}}
 publish: {bind: {type: rfc2136, servers: 192.0.2.53}}

@@ -37,6 +37,17 @@ func Full(t testing.TB) {
 	}
 }
 
+// Continues reports whether a test goes on with steps that belong to the full run and build on the earlier ones. If not, they are listed as a skipped
+// subtest.
+func Continues(t *testing.T, steps string) bool {
+	t.Helper()
+	if FullRun() {
+		return true
+	}
+	t.Run(steps, func(t *testing.T) { Full(t) })
+	return false
+}
+
 // Size chooses a number of seeds, a size or a list of cases: full where [Full] tests run, and short elsewhere.
 func Size[T any](short, full T) T {
 	if FullRun() {
@@ -63,6 +74,9 @@ func Alone(t *testing.T) {
 	t.Helper()
 	needPass(t, PassAlone)
 }
+
+// Verbose reports whether a person has asked for -v. [testing.Verbose] is also true in test/run, which uses -json.
+func Verbose() bool { return testing.Verbose() && os.Getenv(PassVariable) == "" }
 
 func needPass(t *testing.T, need Pass) {
 	t.Helper()

@@ -7,6 +7,8 @@ import (
 	"pgregory.net/rapid"
 )
 
+//rota:norace the package has no goroutines
+
 // TestPmap compares the persistent map with a Go map, and checks that earlier versions never change.
 func TestPmap(t *testing.T) { checkPmap(t) }
 

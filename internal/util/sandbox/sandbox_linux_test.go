@@ -128,6 +128,7 @@ func program(t *testing.T) string {
 
 // With cgo, rota keeps its rights.
 func TestEnterWithCgo(t *testing.T) {
+	testhelp.Race(t) // the only pass with cgo
 	if !withCgo {
 		t.Skip("built without cgo")
 	}

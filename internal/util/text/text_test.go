@@ -6,6 +6,8 @@ import (
 	"unicode/utf8"
 )
 
+//rota:norace the package has no goroutines
+
 func TestCleanReason(t *testing.T) {
 	for in, want := range map[string]string{
 		"plain":                  "plain",
