@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -141,9 +142,10 @@ func (f file) imports() []string {
 	return out
 }
 
-func source(t *testing.T) ([]file, *token.FileSet) {
-	t.Helper()
-	fset := token.NewFileSet()
+var sourcePositions = token.NewFileSet()
+
+// parseSource parses the module once for all tests.
+var parseSource = sync.OnceValues(func() ([]file, error) {
 	var files []file
 	err := filepath.WalkDir("..", func(p string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -159,20 +161,26 @@ func source(t *testing.T) ([]file, *token.FileSet) {
 		if path.Ext(name) != ".go" {
 			return nil
 		}
-		parsed, err := parser.ParseFile(fset, p, nil, parser.ParseComments|parser.SkipObjectResolution)
+		parsed, err := parser.ParseFile(sourcePositions, p, nil, parser.ParseComments|parser.SkipObjectResolution)
 		if err != nil {
 			return err
 		}
 		files = append(files, file{name: name, dir: path.Dir(name), test: strings.HasSuffix(name, "_test.go"), ast: parsed})
 		return nil
 	})
+	return files, err
+})
+
+func source(t *testing.T) ([]file, *token.FileSet) {
+	t.Helper()
+	files, err := parseSource()
 	if err != nil {
 		t.Fatal(err)
 	}
 	if len(files) < 10 {
 		t.Fatalf("found only %d Go files: is this the module's root?", len(files))
 	}
-	return files, fset
+	return files, sourcePositions
 }
 
 func within(dir string, of []string) bool {
