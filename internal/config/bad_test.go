@@ -246,8 +246,8 @@ func TestHowErrorsLook(t *testing.T) {
 }
 
 func TestLargeConfigurations(t *testing.T) {
+	testhelp.Full(t)
 	testhelp.NoRace(t)
-	testhelp.Long(t)
 	var b strings.Builder
 	b.WriteString("dns: {zones: {example.org: {ns: [a.b]}}}\ndefaults: {ttl: 5s}\nservices:\n")
 	for i := range 100_000 {
@@ -274,8 +274,8 @@ func TestLargeConfigurations(t *testing.T) {
 
 // The time to read addresses to listen on grows with their number, not with its square. Ten times as many would then take a hundred times as long.
 func TestManyListeners(t *testing.T) {
+	testhelp.Full(t)
 	testhelp.Alone(t)
-	testhelp.Long(t)
 	read := func(n int) time.Duration {
 		var b strings.Builder
 		for i := range n {

@@ -13,8 +13,8 @@ import (
 // If very many targets are probed at the fast interval, at the start or after a failure of all, the rate stays near the
 // normal one. No probe is late, and the rate is even soon afterwards.
 func TestPacerWithManyTargets(t *testing.T) {
+	testhelp.Full(t)
 	testhelp.NoRace(t)
-	testhelp.Long(t)
 	inBubble(t, Options{}, func(p *Prober, w *fakeNetwork) {
 		const n, interval = 15_000, 5 * time.Second // 3,000 a second normally, and 4,500 fast ones
 		const fall = 20 * time.Second

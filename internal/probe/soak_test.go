@@ -123,8 +123,8 @@ func (w *stopwatch) elapsed() time.Duration { return time.Duration(w.gone.Load()
 // a quarter of them is replaced. In the last two of each eight hours everything is up: then the rate must be as even,
 // and the memory as small, as the first time.
 func TestSoak(t *testing.T) {
+	testhelp.Full(t)
 	testhelp.NoRace(t)
-	testhelp.Long(t)
 	const (
 		count   = 10_000
 		replace = count / 4

@@ -554,7 +554,7 @@ func settings(o outage) (all []setting) {
 	for _, vantages := range [][2]int{{1, 0}, {2, 0}, {3, 0}, {5, 0}, {1, 2}} {
 		for _, size := range []int{20, 2, 2000} {
 			for _, silent := range []bool{false, true} {
-				if o.fixedSize && size != 20 || size == 2000 && !*full && (vantages[0] != 3 || silent || !strings.HasSuffix(o.name, " fails")) {
+				if o.fixedSize && size != 20 || size == 2000 && !*full && (!testhelp.FullRun() || vantages[0] != 3 || silent || !strings.HasSuffix(o.name, " fails")) {
 					continue
 				}
 				all = append(all, setting{nodes: vantages[0], agents: vantages[1], size: size, silent: silent, seed: uint64(7*len(all) + len(o.name))})

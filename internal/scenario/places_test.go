@@ -72,7 +72,7 @@ var outagesOfPlaces = []outage{
 }
 
 func TestOutagesByPlace(t *testing.T) {
-	testhelp.Long(t)
+	testhelp.Full(t)
 	for _, o := range append(allOutages(), outagesOfPlaces...) {
 		t.Run(o.name, func(t *testing.T) {
 			t.Parallel()

@@ -172,7 +172,7 @@ func (o *randomOutage) play() {
 func TestRandomOutages(t *testing.T) {
 	testhelp.Long(t)
 	const parts = 4
-	first, count := uint64(1), uint64(400)
+	first, count := uint64(1), testhelp.Size[uint64](80, 400)
 	if *full {
 		count = 10_000
 	}

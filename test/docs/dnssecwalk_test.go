@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // rota is the hidden primary of Knot. advised gives the parent what rota prints, until one key is left.
@@ -46,6 +47,7 @@ var walkActs = []string{
 
 // The acts of zonekeys.TestOperatorNeverMakesZoneBogus with real programs, in an order that a seed chooses. Unbound refuses no answer.
 func TestOperatorWalkWithUnbound(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	peers.Program(t, "unbound", "unbound")
 	peers.Program(t, "knotd", "knot")

@@ -125,6 +125,7 @@ func (m machines) copy(t *testing.T, from, file, network, dir string) {
 
 // The guides about clusters work as they are written, from the state that the first steps leave. A mistake on the way damages nothing.
 func TestSeveralMachines(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	t.Run("two-sites.md", func(t *testing.T) {
 		t.Parallel()

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // The pages whose console blocks are run.
@@ -33,6 +34,7 @@ const (
 
 // Each lab runs in an empty folder and a network of its own.
 func TestSessions(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	for _, page := range files(t, labs, testingPage) {
 		t.Run(filepath.Base(page), func(t *testing.T) {

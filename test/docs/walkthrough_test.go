@@ -38,6 +38,7 @@ var walkthroughs = []struct {
 
 // The examples work as they are written, under the systemd unit, on the machine that the first steps leave.
 func TestWalkthroughs(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	peers.Program(t, "systemctl", "systemd")
 	peers.Program(t, "named", "bind9")

@@ -4,6 +4,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // failureCase simulates a row of the table "What to type" in a cluster of three nodes, a, b and c.
@@ -148,6 +150,7 @@ type row struct {
 
 // Every command in the table "What to type" solves the problem in its row.
 func TestWhatToType(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	_, table, ok := strings.Cut(read(t, "docs/repair/recovery.md"), "\n| what happened |")
 	if !ok {

@@ -198,6 +198,7 @@ func TestAgents(t *testing.T) {
 
 // rota's own agents at three nodes: if the node that they report to dies, they use the next one, whichever node leads.
 func TestAgentsOfThreeNodes(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	duties, e := startHealthEndpoints(t, 3)
 	all := instances(t, agentsConfig(45*time.Second, "agent-ams, agent-fra, agent-gru", e), "n1", "n2", "n3")

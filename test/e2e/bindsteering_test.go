@@ -7,10 +7,12 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // With manual failback BIND keeps the standby when the primary has returned, also after a restart, until a person says so. The hints follow.
 func TestBindManualFailback(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	port := peers.FreePort(t, three...)
 	servers := startThree(t, port)

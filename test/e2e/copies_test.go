@@ -8,12 +8,14 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // Two machines have the same configuration and different data directories, and a release without ids wrote their zone. One of them publishes.
 // The other names the owner and the time, ends `rota status` with 3, and takes the zone after the command that it prints. Then its host is
 // renamed, and it continues.
 func TestTwoCopiesOfOneConfiguration(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	port := peers.FreePort(t, three...)
 	servers := startThree(t, port)

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // dnslbConfig is the configuration for NectGmbH's three instances: certificates of their own CA, and the port for raftadmin.
@@ -44,6 +46,7 @@ var indexOf = regexp.MustCompile(`index: (\d+)`)
 // NectGmbH's instructions for a dnslb cluster of three (identifier_1 to identifier_3) work with every command of the standard raftadmin, and
 // with the command lines of old clusters. Members answer DNS queries all the time.
 func TestRecipe(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	ca := newAuthority(t, "our own CA")
 	_, endpoints := startHealthEndpoints(t, 3)
@@ -227,6 +230,7 @@ func TestRecipe(t *testing.T) {
 
 // A node that lost its disk and starts with --bootstrap creates no second cluster, because its configuration has the addresses of the first.
 func TestRecipeSecondBootstrap(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	ca := newAuthority(t, "our own CA")
 	_, endpoints := startHealthEndpoints(t, 2)

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/miekg/dns"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 const addedName = "added.lb.test"
@@ -31,6 +33,7 @@ func (n *node) awaitStatus(text string) {
 
 // A release that knows no services from the API can neither join nor lead until a person gives them up.
 func TestOlderNodeErasesNothing(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	old := buildReleased(t, releaseOfFormat6)
 	c := newCluster(t, clusterOptions{sites: []string{"a", "a", "a", "a"}, endpoints: 1})
@@ -101,6 +104,7 @@ func TestOlderNodeErasesNothing(t *testing.T) {
 
 // The release of format 7 cannot apply a restore, although it can have the restored state.
 func TestOlderNodeGetsARestoredState(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	old := buildReleased(t, releaseOfFormat7)
 	for _, how := range []string{"joins", "returns"} {
@@ -150,6 +154,7 @@ func TestOlderNodeGetsARestoredState(t *testing.T) {
 
 // The release of format 7 does not start with a state of which it would lose something.
 func TestDowngradeOfASingleNode(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	old := buildReleased(t, releaseOfFormat7)
 	const config = `

@@ -15,6 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/scenario"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 var (
@@ -29,6 +30,7 @@ const (
 
 // After each step of a random outage, real processes come to the verdicts and answers that `rota test` has foretold.
 func TestForecastAnswers(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	// With these seeds no two hosts change together, so the order of verdicts is certain.
 	for seed, steps := range map[uint64]string{

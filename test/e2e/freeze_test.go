@@ -3,11 +3,14 @@ package e2e
 import (
 	"strings"
 	"testing"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // A freeze stops all automatic changes in the whole cluster, survives the loss of the leader, and allows overrides. A node without contact to
 // others can freeze itself.
 func TestFreeze(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	c := startCluster(t, clusterOptions{sites: threeSites, endpoints: 3, bind: true})
 	e := c.endpoints

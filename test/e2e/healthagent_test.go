@@ -165,6 +165,7 @@ services:
 // The behaviour from NectGmbH's own tests with three agents: the list of monitors, how many agents must report an endpoint as up, and how old
 // or incomplete reports count.
 func TestHealthagents(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	ca := newAuthority(t, "our agents' CA")
 	var e []string // there are no servers: only the reports of the agents count
@@ -299,6 +300,7 @@ func TestHealthagents(t *testing.T) {
 // the agents are rota's in healthagent mode. If any instance is lost, the others continue. The same command lines work for the first start,
 // for later ones and for a larger cluster.
 func TestThreeInstances(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	ca := newAuthority(t, "our agents' CA")
 	duties, e := startHealthEndpoints(t, 4)

@@ -336,6 +336,7 @@ func (m *manual) aloneThenRaft(install string) {
 
 // "Five minutes" with rota.yaml, and then the other manifests.
 func TestKubernetesManifests(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	const name = "web.lb.example.net"
 	m := newManual(t, 2)

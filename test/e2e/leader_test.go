@@ -82,6 +82,7 @@ func TestLeaderLost(t *testing.T) {
 
 // No accepted write is lost if a node receives nothing, or if nodes are restarted one after the other.
 func TestWritesGoOn(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	c := startCluster(t, clusterOptions{sites: threeSites, endpoints: 2, bind: true})
 	e := c.endpoints
@@ -164,6 +165,7 @@ func TestMajorityLost(t *testing.T) {
 
 // L5: partitions begin and end during writes. All nodes have every accepted write in the same order.
 func TestPartitions(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	c := startCluster(t, clusterOptions{sites: threeSites, endpoints: 2, bind: true})
 	w := c.write(c.endpoints[1])
@@ -185,6 +187,7 @@ func TestPartitions(t *testing.T) {
 
 // rrdnsd's second scenario: one node is dead, and the leader cannot reach the DNS. The third node takes over.
 func TestLeaderCannotReachDNS(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	c := startCluster(t, clusterOptions{sites: threeSites, endpoints: 2, bind: true})
 	old := c.leader()
@@ -206,6 +209,7 @@ func TestLeaderCannotReachDNS(t *testing.T) {
 // L6: a leader is stopped while one of its writes is delayed. Another node leads and writes. Then the delayed write arrives, and the old
 // leader continues. The DNS server refuses both.
 func TestStaleWriter(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	c := startCluster(t, clusterOptions{sites: threeSites, endpoints: 3, bind: true, road: true})
 	e := c.endpoints
@@ -260,6 +264,7 @@ var wan = flag.Duration("wan", 40*time.Second, "how long TestSlowAndLossy goes o
 // This process delays the packets. If it stands still, all connections are cut at once, and the leader is right to step down. So the test does not run beside
 // others, and a run in which the delay was doubled is repeated if the leader has changed.
 func TestSlowAndLossy(t *testing.T) {
+	testhelp.Full(t)
 	testhelp.Alone(t)
 	const delay = 150 * time.Millisecond
 	c := startCluster(t, clusterOptions{sites: threeSites, endpoints: 2, bind: true})

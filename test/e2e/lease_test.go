@@ -20,6 +20,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // cutter passes connections on to the API server, until it is told to cut them off.
@@ -324,6 +325,7 @@ services:
 
 // An ACME client and an operator have one address, and the leader moves.
 func TestStandbyPassesRequestsOn(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	k := peers.StartKubernetesAPI(t, peers.Place{})
 	k.Kubectl("", "apply", "-f", repository+"/deploy/kubernetes/addresses-only.yaml")

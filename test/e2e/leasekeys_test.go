@@ -9,10 +9,12 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // Replicas without a disk begin a rollover, and find the old key beside the configured one.
 func TestKeysUnderLease(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	k := peers.StartKubernetesAPI(t, peers.Place{})
 	k.Kubectl("", "apply", "-f", repository+"/deploy/kubernetes/addresses-only.yaml")

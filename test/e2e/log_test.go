@@ -12,11 +12,14 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // Nobody reads the log of the leader while endpoints die and return, hosts are drained and the leader changes. No name server and no other
 // node is affected. ROTA_E2E_UNREAD sets how long the log is not read. One line then counts what was dropped.
 func TestUnreadLog(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	unread, _ := time.ParseDuration(os.Getenv("ROTA_E2E_UNREAD"))
 	c := newCluster(t, clusterOptions{sites: threeSites, endpoints: 3, bind: true})

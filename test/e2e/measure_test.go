@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // BenchmarkFailover measures, for several sizes of clusters, how long it takes until the BIND and the nodes answer without an endpoint that
@@ -61,6 +63,7 @@ func BenchmarkFailover(b *testing.B) {
 
 // Without changes nothing is written to raft's log.
 func TestIdleClusterWritesNothing(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	c := startCluster(t, clusterOptions{sites: threeSites, endpoints: 3, bind: true})
 	time.Sleep(several) // wait for the last events of the start

@@ -7,10 +7,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // NectGmbH's three instances on one machine run with their converted flags, and with the same command lines of raftadmin.
 func TestMigratedRecipe(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	dir, host := t.TempDir(), loopback(t)
 	write := func(name, text string) string {

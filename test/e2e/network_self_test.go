@@ -17,6 +17,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // echo sends back every packet that arrives at a machine until the test ends, and counts them.
@@ -82,6 +83,7 @@ func ping(t *testing.T, from, to *machine, count int, wait time.Duration) (back 
 
 // The simulated faults work: a cut in one or both directions, delays and loss for packets and connections; and heal ends all of them.
 func TestNetworkFaults(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	w := newTestNetwork(t)
 	a, b, c := w.machine("a"), w.machine("b"), w.machine("c")
@@ -160,6 +162,7 @@ func TestNetworkFaults(t *testing.T) {
 
 // A real BIND and an endpoint run on simulated machines. The watcher sees BIND's answers, and reports when there are none.
 func TestNetworkWithBind(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	w := newTestNetwork(t)
 	e := w.endpoint("e1")
@@ -199,6 +202,7 @@ const networkChild = "ROTA_TEST_WORLD_CHILD"
 
 // Nothing survives the process of a test, even if it is killed: no process and no network.
 func TestNetworkEndsWithTheTest(t *testing.T) {
+	testhelp.Full(t)
 	if os.Getenv(networkChild) != "" {
 		x := launch(t, newTestNetwork(t).machine("a"), exec.Command("sleep", "600"))
 		fmt.Printf("CHILD %d\n", x.cmd.Process.Pid)

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // browserScript runs a script of test/browser on the machine of the client. answer does what the script asks for.
@@ -77,6 +79,7 @@ func runBrowser(t testing.TB, on *machine, name string, env []string, answer fun
 // TestPages uses the web pages in Chromium: an endpoint fails, another is drained and brought back, with a mouse and by the keyboard without script,
 // and the leader dies.
 func TestPages(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	needBrowser(t) // watchers that end before their first answer would fail the test
 	const token = "0123456789abcdef0123456789abcdef"

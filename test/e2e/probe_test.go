@@ -12,6 +12,8 @@ import (
 
 	"github.com/miekg/dns"
 	"golang.org/x/sys/unix"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // singleNode returns the options for a cluster with one node.
@@ -63,6 +65,7 @@ func (c *cluster) applied() uint64 {
 
 // P2: an endpoint whose host does not answer at all is removed after its timeouts, without an effect on others, and returns.
 func TestDark(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	c := startCluster(t, singleNode(clusterOptions{endpoints: 3, bind: true}))
 	e := c.endpoints[1]
@@ -81,6 +84,7 @@ func TestDark(t *testing.T) {
 // P5: an endpoint that fails again during its hold stays out, of rota's own name server and of BIND, and its hold begins again. One that
 // fails now and then is never removed, and the log says that its failures were damped.
 func TestFlapping(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	const hold = 10 * time.Second
 	c := startCluster(t, singleNode(clusterOptions{endpoints: 3, bind: true, hold: hold.String()}))
@@ -127,6 +131,7 @@ func TestFlapping(t *testing.T) {
 // P6: one of three vantages loses 30 % of its packets in both directions, to the endpoints and to the other nodes. It reports endpoints as
 // down, which is shown, but no verdict changes. Its own answers may change only while it decides alone: at this loss TCP can stall for many seconds.
 func TestLoss(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	c := startCluster(t, clusterOptions{sites: threeSites, endpoints: 4, pace: "interval: 500ms, timeout: 500ms, fast_interval: 250ms, fall: 2, rise: 2, ok: 2"})
 	noisy := c.others(c.leader())[0]
@@ -173,6 +178,7 @@ func TestLoss(t *testing.T) {
 // P6: for a single vantage, an endpoint with 30 % loss becomes down although two of three probes succeed, because failures add up. Default
 // thresholds.
 func TestLossIsSeen(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	c := startCluster(t, singleNode(clusterOptions{endpoints: 3, check: "icmp://{}", pace: "interval: 500ms, timeout: 400ms, fast_interval: 250ms"}))
 	e := c.endpoints[2]
@@ -184,6 +190,7 @@ func TestLossIsSeen(t *testing.T) {
 
 // P7: an answer before the timeout is a success, a later one a failure. If the latency alternates, the DNS does not.
 func TestLatency(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	const hold, short = 15 * time.Second, 10 * time.Second
 	c := startCluster(t, singleNode(clusterOptions{
@@ -220,6 +227,7 @@ func TestLatency(t *testing.T) {
 // P17, V5: 5,000 targets stop answering at once. The number of sockets stays limited, no name loses its answer, and everything recovers when
 // they are back.
 func TestAllDarkAtOnce(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	const services, each = 1250, 4
 	w := newTestNetwork(t)
@@ -297,6 +305,7 @@ func up(n *node, service string) int {
 // P19: the process has no file descriptors left, so it cannot probe. It reports this, changes nothing, and recovers when there are descriptors
 // again.
 func TestNoDescriptors(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	c := startCluster(t, singleNode(clusterOptions{endpoints: 4}))
 	n := c.nodes[0]
@@ -325,6 +334,7 @@ func TestNoDescriptors(t *testing.T) {
 // P20: the process is stopped for longer than every timeout while probes run. Their answers are lost, and one failure is enough for a verdict.
 // Nothing changes when the process continues.
 func TestPaused(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	c := startCluster(t, singleNode(clusterOptions{endpoints: 3, bind: true, pace: "interval: 4s, timeout: 4s, fast_interval: 2s, fall: 1, rise: 1, ok: 1"}))
 	n := c.nodes[0]

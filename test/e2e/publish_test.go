@@ -13,6 +13,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // sites is the number of services. Each has one endpoint at each of two sites.
@@ -83,6 +84,7 @@ func startTwoSites(t *testing.T, more string) (n *node, servers []*peers.Nginx, 
 
 // A site fails, and with it half of the records. That is one cause, so by default all of them are removed, and no person is needed.
 func TestSiteDies(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	n, servers, both := startTwoSites(t, "")
 	servers[0].Kill()
@@ -101,6 +103,7 @@ func TestSiteDies(t *testing.T) {
 // A max_change that somebody wrote also limits the loss of a site. As many records are removed as it allows, in two DNS servers alike. The others
 // are held, shown with the reason, and removed after a person releases them.
 func TestSiteDiesWithinTheBudget(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	n, servers, both := startTwoSites(t, "safety: {max_change: {records: 30%}}\n")
 	w := watch(t, both[0].Addr(), "s00.example.org", three[:2]...)
@@ -181,6 +184,7 @@ func TestOneOfTwoIsDead(t *testing.T) {
 
 // During a freeze there are no automatic changes, also after restarts. If no rota runs, a file is enough.
 func TestFreezeByHand(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	port := peers.FreePort(t, three...)
 	servers := startThree(t, port)
@@ -301,6 +305,7 @@ func TestDryRun(t *testing.T) {
 // A zone is handed over from one installation to another in two steps. The second one cannot take it before it is offered, the answers never
 // change, and the two never write at the same time.
 func TestZoneChangesHands(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	port := peers.FreePort(t, three...)
 	servers := startThree(t, port)
@@ -345,6 +350,7 @@ func TestZoneChangesHands(t *testing.T) {
 // With a registry, TXT records like those of external-dns say who owns an RRset. Those of others stay, and rota's own are adopted by an
 // import.
 func TestRegistry(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	port := peers.FreePort(t, three...)
 	servers := startThree(t, port)

@@ -14,6 +14,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 var nightSeed = flag.Uint64("night", 1, "the seed of TestRandomFaults")
@@ -137,6 +139,7 @@ func (n *node) edit(from, to string) {
 // A seed decides which faults happen, one after the other, and to which node. During each fault an endpoint dies. The other nodes remove its
 // address; the affected one does too, or reports that it is outdated. After the repair everything must be right.
 func TestRandomFaults(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	c := newCluster(t, clusterOptions{sites: threeSites, endpoints: 3, race: true})
 	for _, n := range c.nodes {

@@ -10,10 +10,12 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // curl creates a service, changes its endpoints while the leader is killed, and deletes it. BIND has each step, and nothing else changes.
 func TestServiceByCurl(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	const token = "deploy-0123456789abcdef"
 	port, k := peers.FreePort(t, three...), peers.DefaultKey()

@@ -13,6 +13,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 const signedParent, signedChild = "example.test.", "lb.example.test."
@@ -20,6 +21,7 @@ const signedParent, signedChild = "example.test.", "lb.example.test."
 // Both keys sign until every server of the parent has the new DS. The leader is killed at each step, and Unbound, which trusts only the parent's key, finds
 // every answer secure.
 func TestRolloverStaysSecure(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	above := peers.Config{Zones: []peers.Zone{{Name: signedParent, Signed: true, Text: "lb NS ns1"}}}
 	parent, slowParent := peers.Start(t, peers.Knot, above), peers.Start(t, peers.Knot, above)

@@ -12,11 +12,13 @@ import (
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/scenario"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // Large outages are tested in internal/scenario, which replaces the waiting parts of a node by a model. Those tests count only if real nodes
 // order the same verdicts, and give the same answers, as the model.
 func TestScenarioAgreesWithNodes(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	c := newCluster(t, clusterOptions{
 		sites: threeSites, endpoints: 6,

@@ -10,6 +10,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // as runs a command over TCP with a token.
@@ -26,6 +27,7 @@ func (n *node) as(t *testing.T, port int, token string, args ...string) (string,
 
 // P15, P16: hosts report their own status, each with its own token. If one stops reporting, nothing changes, and none can report for another.
 func TestSelfReports(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	const web1, web2 = "web1-0123456789abcdef", "web2-0123456789abcdef"
 	port := peers.FreePort(t)

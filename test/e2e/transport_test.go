@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // nameServerOn starts rota with its name server on port 53 of a machine. keys are more keys of dns. www.lb.test has more endpoints than an answer holds.
@@ -82,6 +84,7 @@ func truncatedAnswers(t *testing.T, from *machine, server string, queries int) (
 // The largest answer arrives behind a link with a small MTU: in fragments if a router has that link, and truncated if rota's machine has it. With IPv6 it fits into
 // every link.
 func TestAnswersOverNarrowPath(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	w := newTestNetwork(t)
 	p := w.machine("n1")
@@ -113,6 +116,7 @@ func TestAnswersOverNarrowPath(t *testing.T) {
 
 // Clients on rota's machine have no rate limit, whichever of its addresses they ask. Others have none after a reload has made them exempt.
 func TestClientsWithoutRateLimit(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	const limit, queries = "rrl: {responses_per_second: 1, slip: 1}", 30
 	w := newTestNetwork(t)
@@ -158,6 +162,7 @@ func metricsOf(n *node) string {
 
 // Each answer that the kernel does not take is counted with its reason, and the log has one line for all of them.
 func TestUnsentAnswers(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	w := newTestNetwork(t)
 	p := w.machine("n1")

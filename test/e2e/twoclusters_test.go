@@ -36,6 +36,7 @@ const shopName = "shop.example.org"
 
 // TestTwoClusters runs the commands of docs/guides/two-clusters.md. It does not run beside other tests, because two clusters keep two processors busy.
 func TestTwoClusters(t *testing.T) {
+	testhelp.Full(t)
 	testhelp.Alone(t)
 	c := startTwoClusters(t)
 	for _, command := range c.commands("Set up") {

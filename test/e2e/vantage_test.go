@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // several is long enough for several rounds of checks and a change of a verdict. What has not changed by then stays.
@@ -52,6 +54,7 @@ func (c *cluster) seenDown(e *endpoint, by ...string) {
 // One vantage alone does not change a verdict, a majority does. rrdnsd's first scenario is the second step: one endpoint cannot be reached by
 // two of three nodes, the other one by one.
 func TestVantages(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	c := startCluster(t, clusterOptions{sites: []string{"ams", "fra", "nyc"}, endpoints: 3, bind: true})
 	n, e := c.nodes, c.endpoints
@@ -124,6 +127,7 @@ func TestVantages(t *testing.T) {
 // V6: all nodes lose the network of the endpoints at once. With uplink checks they abstain. Without them no endpoint passes, so the checks tell
 // nothing. In both cases clients get all endpoints.
 func TestNetworkLost(t *testing.T) {
+	testhelp.Full(t)
 	for name, uplink := range map[string]bool{"with-uplink-checks": true, "without": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -178,6 +182,7 @@ func (c *cluster) vantages(among ...*node) map[string]string {
 
 // V4, V10: who has a vote, and when half of the votes is not enough.
 func TestVotesNeeded(t *testing.T) {
+	testhelp.Full(t)
 	for _, x := range []struct {
 		name  string
 		of    string
@@ -209,6 +214,7 @@ func TestVotesNeeded(t *testing.T) {
 
 // An override can be set on any node, counts on all, and survives the loss of the leader.
 func TestOverrideEverywhere(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	c := startCluster(t, clusterOptions{sites: []string{"ams", "fra", "nyc"}, endpoints: 2})
 	e := c.endpoints[1]
