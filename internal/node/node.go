@@ -28,11 +28,9 @@ import (
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/page"
 	"github.com/rota-dns/rota/internal/probe"
-	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/raftadmin"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/clients"
-	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
@@ -116,23 +114,6 @@ type Process struct {
 
 	Limits *sandbox.Limits // what the process can no longer do; nil: it has all rights of its user
 }
-
-// environment connects a node with the world outside. Tests in virtual time replace it, since real connections would
-// not follow their clock.
-type environment struct {
-	nodes    func(*membership.Network) *cluster.Network                                 // connects to other nodes
-	backend  func(config.Publisher, provider.ServiceStatuses) (provider.Backend, error) // connects to the DNS of a publisher
-	lookup   discover.Lookup                                                            // finds the addresses of host names
-	exchange witness.Exchange                                                           // asks name servers as any client does; nil: over the network
-	sender   func(settings.Receiver, notify.Run) notify.Sender                          // connects to a receiver of notifications
-	disk     func(cluster.Store) cluster.Store                                          // see cluster.Options.Disk
-	lease    *underLease                                                                // nil: the node does not lead under a Lease
-	access   *kubernetesAccess                                                          // of the replica; nil: the node makes its own
-	keys     *zonekeys.Store                                                            // of the replica; nil: the node opens its own
-	restart  *Restart                                                                   // nil: the node takes over nothing, and cannot be replaced
-}
-
-var realEnvironment = environment{nodes: (*membership.Network).Options, backend: build.BackendOf, sender: notify.NewSender, lookup: new(discover.Resolver).Lookup}
 
 // New opens the data directory and binds the sockets, so that everything that can fail does so before anything runs.
 func New(cfg *config.Config, log *slog.Logger) (*Node, error) {

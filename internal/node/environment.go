@@ -1,0 +1,31 @@
+package node
+
+import (
+	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/discover"
+	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/node/zonekeys"
+	"github.com/rota-dns/rota/internal/notify"
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/witness"
+)
+
+// environment connects a node with the world outside. Tests in virtual time replace it, since real connections would
+// not follow their clock.
+type environment struct {
+	nodes    func(*membership.Network) *cluster.Network                                 // connects to other nodes
+	backend  func(config.Publisher, provider.ServiceStatuses) (provider.Backend, error) // connects to the DNS of a publisher
+	lookup   discover.Lookup                                                            // finds the addresses of host names
+	exchange witness.Exchange                                                           // asks name servers as any client does; nil: over the network
+	sender   func(settings.Receiver, notify.Run) notify.Sender                          // connects to a receiver of notifications
+	disk     func(cluster.Store) cluster.Store                                          // see cluster.Options.Disk
+	lease    *underLease                                                                // nil: the node does not lead under a Lease
+	access   *kubernetesAccess                                                          // of the replica; nil: the node makes its own
+	keys     *zonekeys.Store                                                            // of the replica; nil: the node opens its own
+	restart  *Restart                                                                   // nil: the node takes over nothing, and cannot be replaced
+}
+
+var realEnvironment = environment{nodes: (*membership.Network).Options, backend: build.BackendOf, sender: notify.NewSender, lookup: new(discover.Resolver).Lookup}
