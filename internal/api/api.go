@@ -24,6 +24,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clientlimit"
+	"github.com/rota-dns/rota/internal/util/sockets"
 	"github.com/rota-dns/rota/internal/util/text"
 	"github.com/rota-dns/rota/internal/witness"
 )
@@ -124,8 +125,9 @@ type Options struct {
 	Registry    prometheus.Gatherer // nil: no metrics
 	MetricsPath string              // default /metrics
 
-	Socket string // path of the unix socket; empty: none
-	Listen string // host:port; empty: none
+	Socket  string          // path of the unix socket; empty: none
+	Listen  string          // host:port; empty: none
+	Network sockets.Network // nil: that of the operating system
 	auth.Admission
 
 	Node    string // this node's name

@@ -20,6 +20,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/util/clientlimit"
+	"github.com/rota-dns/rota/internal/util/sockets"
 )
 
 // SocketName is the file name of the unix socket in a data directory.
@@ -90,7 +91,7 @@ func (s *Server) listenTCP(ctx context.Context) (net.Listener, error) {
 	if _, err := s.Auth.Certificate(); err != nil {
 		return nil, err
 	}
-	l, err := new(net.ListenConfig).Listen(ctx, "tcp", s.o.Listen)
+	l, err := sockets.Listen(ctx, s.o.Network, s.o.Listen)
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return nil, fmt.Errorf("api.listen %s: %w: another program, or another rota, uses it: stop that one, or choose another port", s.o.Listen, syscall.EADDRINUSE)
@@ -300,9 +301,12 @@ func keepPeer(ctx context.Context, c net.Conn) context.Context {
 	if bounded, ok := c.(interface{ NetConn() net.Conn }); ok {
 		c = bounded.NetConn()
 	}
-	u, ok := c.(*net.UnixConn)
-	if !ok {
+	if _, ok := c.LocalAddr().(*net.UnixAddr); !ok {
 		return ctx
+	}
+	u, ok := c.(*net.UnixConn)
+	if !ok { // of Options.Network
+		return auth.WithUnixPeer(ctx, 0, false)
 	}
 	uid, err := peerUID(u)
 	return auth.WithUnixPeer(ctx, uid, err == nil)

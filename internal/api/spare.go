@@ -46,6 +46,9 @@ func exists(path string) bool {
 // listenLocal listens on the unix socket, or else on the spare one. If neither works, the node still answers DNS
 // queries, and the error is logged.
 func (s *Server) listenLocal(ctx context.Context) (net.Listener, error) {
+	if s.o.Network != nil {
+		return s.o.Network.Listen(ctx, "unix", s.o.Socket)
+	}
 	l, err := listenUnix(ctx, s.o.Socket)
 	spare := spareSocket(s.o.Socket)
 	if !files.IsReadOnly(err) {

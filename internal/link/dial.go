@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/util/resolve"
+	"github.com/rota-dns/rota/internal/util/sockets"
 )
 
 // The protocols of the cluster port (ALPN). Each connection uses one of them.
@@ -54,7 +55,8 @@ type DialerOptions struct {
 	// Timeout is the time for a request of Client, including the answer; 0: 60 s.
 	Timeout time.Duration
 
-	Log *slog.Logger
+	Network sockets.Network // nil: that of the operating system
+	Log     *slog.Logger
 }
 
 // Limits of outgoing connections and requests.
@@ -96,6 +98,7 @@ func NewDialer(o DialerOptions) (*Dialer, error) {
 		o.Timeout = defaultTimeout
 	}
 	d := &Dialer{o: o, refusals: newRefusalCounter(o.Log), conns: map[*Conn]struct{}{}}
+	d.hosts.Network = o.Network
 	d.lastAddresses = lastAddresses{path: o.LastAddressesFile, log: o.Log}
 	for host, at := range d.lastAddresses.load() {
 		d.hosts.Learn(host, at)

@@ -27,6 +27,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/util/clientlimit"
 	"github.com/rota-dns/rota/internal/util/resolve"
+	"github.com/rota-dns/rota/internal/util/sockets"
 )
 
 // JoinReason is why a join was refused.
@@ -304,7 +305,8 @@ type JoinOptions struct {
 	Token   Token
 	ID      string // of a node; for an agent it is Name
 	Name    string
-	Address string // of a node's cluster port: cluster.advertise
+	Address string          // of a node's cluster port: cluster.advertise
+	Network sockets.Network // nil: that of the operating system
 	Log     *slog.Logger
 }
 
@@ -364,7 +366,7 @@ func Join(ctx context.Context, o JoinOptions) (*Joined, error) {
 	addresses := slices.Clone(o.Token.Addresses)
 	var errs []error
 	for i := 0; i < len(addresses) && i < len(o.Token.Addresses)+maxExtraAddresses; i++ {
-		a, err := joinAt(ctx, addresses[i], o.Token, body)
+		a, err := joinAt(ctx, o.Network, addresses[i], o.Token, body)
 		if err == nil {
 			j, err := checkAnswer(a, who, key, seal)
 			if err != nil {
@@ -392,12 +394,14 @@ func Join(ctx context.Context, o JoinOptions) (*Joined, error) {
 	return nil, fmt.Errorf("join: %w", errors.Join(errs...))
 }
 
-func joinAt(ctx context.Context, address string, k Token, body []byte) (*joinAnswer, error) {
+func joinAt(ctx context.Context, network sockets.Network, address string, k Token, body []byte) (*joinAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	var connected atomic.Bool
 	t := &http.Transport{
-		DialTLSContext:    func(ctx context.Context, _, _ string) (net.Conn, error) { return dialJoin(ctx, address, k, &connected) },
+		DialTLSContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return dialJoin(ctx, network, address, k, &connected)
+		},
 		DisableKeepAlives: true, DisableCompression: true, MaxResponseHeaderBytes: 16 << 10,
 	}
 	defer t.CloseIdleConnections()
@@ -461,7 +465,7 @@ func connectionError(address string, connected bool, err error) error {
 
 // dialJoin connects to a node and verifies it with the CA in the token. connected is set when the TCP connection is
 // open.
-func dialJoin(ctx context.Context, address string, k Token, connected *atomic.Bool) (net.Conn, error) {
+func dialJoin(ctx context.Context, network sockets.Network, address string, k Token, connected *atomic.Bool) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	conf := &tls.Config{
@@ -474,7 +478,7 @@ func dialJoin(ctx context.Context, address string, k Token, connected *atomic.Bo
 			return k.checkChain(address, cs.PeerCertificates)
 		},
 	}
-	return resolve.DialVerified(ctx, new(resolve.Hosts), address, nextAddressDelay, func(ctx context.Context, raw net.Conn) (net.Conn, error) {
+	return resolve.DialVerified(ctx, &resolve.Hosts{Network: network}, address, nextAddressDelay, func(ctx context.Context, raw net.Conn) (net.Conn, error) {
 		connected.Store(true)
 		c := tls.Client(raw, conf)
 		if err := c.HandshakeContext(ctx); err != nil {

@@ -130,7 +130,7 @@ func TestJoinBesideReleasedVersions(t *testing.T) {
 	body := must(json.Marshal(map[string]any{
 		"cluster": k.Cluster, "token": k.ID, "secret": k.secret[:], "role": Node, "id": "id-b", "name": "b", "address": "192.0.2.7:3648", "csr": csr, "seal": o.Public(),
 	}))(t)
-	said := must(joinAt(t.Context(), a.addr, k, body))(t)
+	said := must(joinAt(t.Context(), nil, a.addr, k, body))(t)
 	j := must(checkAnswer(said, Identity{Cluster: k.Cluster, Role: Node, ID: "id-b", Name: "b"}, key, o.key))(t)
 	files := FilesIn(t.TempDir())
 	if err := j.Save(files); err != nil {
@@ -560,12 +560,12 @@ func TestJoinWithSmallMTU(t *testing.T) {
 	defer l.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	_, err = joinAt(ctx, l.Addr().String(), Token{}, nil)
+	_, err = joinAt(ctx, nil, l.Addr().String(), Token{}, nil)
 	if err == nil || !strings.Contains(err.Error(), "path MTU") || !strings.Contains(err.Error(), "`ping -c 3 -M do -s 1472 127.0.0.1`") {
 		t.Errorf("%v", err)
 	}
 	l.Close()
-	if _, err = joinAt(t.Context(), l.Addr().String(), Token{}, nil); err == nil || strings.Contains(err.Error(), "MTU") {
+	if _, err = joinAt(t.Context(), nil, l.Addr().String(), Token{}, nil); err == nil || strings.Contains(err.Error(), "MTU") {
 		t.Errorf("where nobody listens: %v", err)
 	}
 }

@@ -17,6 +17,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/rota-dns/rota/internal/util/sockets"
 )
 
 // PortOptions are the settings of a Port.
@@ -118,7 +120,7 @@ func (p *Port) Listen(ctx context.Context) error {
 	if p.socket != nil {
 		return nil
 	}
-	l, err := new(net.ListenConfig).Listen(ctx, "tcp", p.o.Listen)
+	l, err := sockets.Listen(ctx, p.o.Network, p.o.Listen)
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return fmt.Errorf("cluster.listen %s: address in use: another program, or another rota, uses it: stop that one, or choose another port", p.o.Listen)

@@ -34,8 +34,12 @@ const (
 )
 
 // accept serves TCP connections until ctx ends, and then waits for their end.
-func (s *Server) accept(ctx context.Context, l *net.TCPListener) error {
-	f, err := l.File() // the listener itself does not let others wait for connections
+func (s *Server) accept(ctx context.Context, l net.Listener) error {
+	tcp, ok := l.(*net.TCPListener)
+	if !ok {
+		return s.acceptEach(ctx, l, nil)
+	}
+	f, err := tcp.File() // the listener itself does not let others wait for connections
 	if err != nil {
 		return err
 	}
@@ -160,7 +164,7 @@ func (a *acceptor) serveOn(ctx context.Context, c answeredConn, left unfinished,
 	if err != nil {
 		return // no memory or no descriptors; the client asks again
 	}
-	a.server.serveLonger(ctx, conn.(*net.TCPConn), c.from, left, open)
+	a.server.serveLonger(ctx, conn, c.from, left, open)
 }
 
 func (a *acceptor) closeAnswered() {

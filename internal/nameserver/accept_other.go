@@ -8,6 +8,6 @@ import (
 )
 
 // accept serves TCP connections until ctx ends, and then waits for their end.
-func (s *Server) accept(ctx context.Context, l *net.TCPListener) error {
+func (s *Server) accept(ctx context.Context, l net.Listener) error {
 	return s.acceptEach(ctx, l, nil)
 }

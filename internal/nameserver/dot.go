@@ -97,7 +97,7 @@ func (e Encrypted) certificate(s *Server) func() (*tls.Certificate, error) {
 
 // serveTLS is serveConn after a handshake.
 func (s *Server) serveTLS(ctx context.Context, conn *tcpConn, from netip.AddrPort, config *tls.Config) {
-	secure := tls.Server(conn.TCPConn, config)
+	secure := tls.Server(conn.Conn, config)
 	s.conns.beforeRead(conn, s.opts.IOTimeout, true) // as idle, so that slow handshakes keep no other clients out
 	s.conns.beforeWrite(conn, s.opts.IOTimeout)
 	if secure.HandshakeContext(context.WithoutCancel(ctx)) != nil {

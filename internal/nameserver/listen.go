@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/sockets"
 )
 
 // portTries limits the search for a port that is free for UDP and TCP, if port 0 is configured.
@@ -30,7 +31,7 @@ func (s *Server) Listen() error {
 // listeners are the sockets of a Server.
 type listeners struct {
 	udp       []*udpSocket
-	tcp       []*net.TCPListener
+	tcp       []sockets.Listener
 	encrypted []tlsListener
 }
 
@@ -48,7 +49,7 @@ func (s *Server) bindAll() error {
 }
 
 // streamListeners returns the sockets for TCP, with and without TLS.
-func (s *listeners) streamListeners() []*net.TCPListener {
+func (s *listeners) streamListeners() []sockets.Listener {
 	all := slices.Clone(s.tcp)
 	for _, l := range s.encrypted {
 		all = append(all, l.TCPListener)
@@ -56,7 +57,7 @@ func (s *listeners) streamListeners() []*net.TCPListener {
 	return all
 }
 
-func addrOf(l *net.TCPListener) netip.AddrPort {
+func addrOf(l net.Listener) netip.AddrPort {
 	a := l.Addr().(*net.TCPAddr).AddrPort()
 	return netip.AddrPortFrom(a.Addr().Unmap(), a.Port())
 }
@@ -119,6 +120,14 @@ func (s *Server) bindOne(listen string, listenOn func(netip.AddrPort) (uint16, e
 
 // listenOn adds the sockets for one address, and returns their port. If they are inherited, it uses all, because the kernel gives queries to each.
 func (s *Server) listenOn(a netip.AddrPort) (uint16, error) {
+	if s.opts.Network != nil {
+		l, err := s.opts.Network.Listen(context.Background(), "tcp", a.String())
+		if err != nil {
+			return 0, listenError("dns", a, "tcp", err)
+		}
+		s.tcp = append(s.tcp, l)
+		return addrOf(l).Port(), nil
+	}
 	conns, l, err := s.opts.Sockets.getOrBind(a, s.bindPair)
 	if l == nil {
 		return 0, err

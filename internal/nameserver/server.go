@@ -20,6 +20,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/sockets"
 )
 
 // Options configure a Server.
@@ -40,6 +41,7 @@ type Options struct {
 	Guards      Guards
 	Interim     *Interim            // answers until Run; nil: nobody does
 	Sockets     *Sockets            // nil: the sockets end with the server
+	Network     sockets.Network     // for Listen, which then has only TCP; nil: that of the operating system
 	Draw        func(uint64) uint64 // random number from 0 to n-1; called by several goroutines; nil: from math/rand/v2
 
 	ownAddresses func() []netip.Prefix // nil: those of this machine
@@ -372,7 +374,7 @@ func network(a netip.Addr) string {
 
 // Run serves until ctx ends, and then returns nil. If Listen was not called, Run calls it.
 func (s *Server) Run(ctx context.Context) error {
-	if len(s.udp) == 0 {
+	if len(s.tcp) == 0 {
 		if err := s.Listen(); err != nil {
 			return err
 		}

@@ -20,11 +20,11 @@ import (
 type connGroup = sync.WaitGroup
 
 // acceptEach is accept with a goroutine for each connection. config is nil without TLS.
-func (s *Server) acceptEach(ctx context.Context, l *net.TCPListener, config *tls.Config) error {
+func (s *Server) acceptEach(ctx context.Context, l net.Listener, config *tls.Config) error {
 	var open connGroup
 	defer open.Wait()
 	for wait := time.Duration(0); ; {
-		switch c, err := l.AcceptTCP(); {
+		switch c, err := l.Accept(); {
 		case err == nil:
 			wait = 0
 			s.serveLonger(ctx, c, c.RemoteAddr().(*net.TCPAddr).AddrPort(), unfinished{handshake: config}, &open)
@@ -37,7 +37,7 @@ func (s *Server) acceptEach(ctx context.Context, l *net.TCPListener, config *tls
 }
 
 // acceptLater reports that no connection could be accepted, waits, and returns how long. Usually there are no free file descriptors or no memory.
-func (s *Server) acceptLater(ctx context.Context, l *net.TCPListener, err error, before time.Duration) time.Duration {
+func (s *Server) acceptLater(ctx context.Context, l net.Listener, err error, before time.Duration) time.Duration {
 	wait := min(max(2*before, 5*time.Millisecond), time.Second)
 	s.log.Warn("cannot accept a TCP connection", "listen", l.Addr().String(), "err", err, "again_in", wait)
 	sleep(ctx, wait, nil)
@@ -53,12 +53,12 @@ type unfinished struct {
 }
 
 // serveLonger serves a connection in a goroutine, if the limits allow it.
-func (s *Server) serveLonger(ctx context.Context, c *net.TCPConn, from netip.AddrPort, left unfinished, open *connGroup) {
+func (s *Server) serveLonger(ctx context.Context, c net.Conn, from netip.AddrPort, left unfinished, open *connGroup) {
 	mostClient := s.opts.MaxClient
 	if s.guards.Load().exempt.has(numberOf(from.Addr())) {
 		mostClient = math.MaxInt
 	}
-	conn := &tcpConn{TCPConn: c, stream: c, client: clientPrefix(from.Addr()), opening: left.handshake != nil}
+	conn := &tcpConn{Conn: c, stream: c, client: clientPrefix(from.Addr()), opening: left.handshake != nil}
 	added, closed := s.conns.add(conn, s.opts.MaxTCP, mostClient)
 	s.counters.tcpClosed.Add(uint64(closed))
 	if !added {
@@ -185,7 +185,7 @@ func clientPrefix(a netip.Addr) netip.Prefix {
 
 // tcpConn is one open connection.
 type tcpConn struct {
-	*net.TCPConn
+	net.Conn
 	stream io.ReadWriter // the connection itself, or TLS over it
 	via    transport
 	client netip.Prefix

@@ -3,7 +3,7 @@
 //
 // # Files
 //
-//   - Start, stop, and the tasks of the leader: node.go, leader.go
+//   - Start, stop, and the tasks of the leader: node.go, environment.go, leader.go
 //   - Restarts and backups: restart.go, storedzones.go, backup.go
 //   - The configuration in force: reload.go, editedconfig.go, editedzones.go
 //   - Services from files, Kubernetes, host names and the API: discovery.go, requests.go, editedsources.go

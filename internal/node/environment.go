@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/discover"
@@ -10,12 +11,16 @@ import (
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/util/process"
+	"github.com/rota-dns/rota/internal/util/sockets"
 	"github.com/rota-dns/rota/internal/witness"
 )
 
 // environment connects a node with the world outside. Tests in virtual time replace it, since real connections would
 // not follow their clock.
 type environment struct {
+	network  sockets.Network                                                            // for the cluster port, the API, the name server and probes; nil: that of the operating system
+	reap     func(context.Context) error                                                // reaps orphaned processes, for which it waits for signals
 	nodes    func(*membership.Network) *cluster.Network                                 // connects to other nodes
 	backend  func(config.Publisher, provider.ServiceStatuses) (provider.Backend, error) // connects to the DNS of a publisher
 	lookup   discover.Lookup                                                            // finds the addresses of host names
@@ -28,4 +33,6 @@ type environment struct {
 	restart  *Restart                                                                   // nil: the node takes over nothing, and cannot be replaced
 }
 
-var realEnvironment = environment{nodes: (*membership.Network).Options, backend: build.BackendOf, sender: notify.NewSender, lookup: new(discover.Resolver).Lookup}
+var realEnvironment = environment{
+	reap: process.ReapOrphans, nodes: (*membership.Network).Options, backend: build.BackendOf, sender: notify.NewSender, lookup: new(discover.Resolver).Lookup,
+}

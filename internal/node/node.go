@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -35,7 +34,6 @@ import (
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/files"
-	"github.com/rota-dns/rota/internal/util/process"
 	"github.com/rota-dns/rota/internal/util/sandbox"
 	"github.com/rota-dns/rota/internal/util/statsd"
 	"github.com/rota-dns/rota/internal/witness"
@@ -96,7 +94,7 @@ type Node struct {
 	leaderTrouble    atomic.Pointer[[]rota.Trouble] // see watchLeaderTrouble
 	leadingTerm      atomic.Uint64                  // the term in which this node leads; 0: it does not
 
-	reloading sync.Mutex // held while a configuration is ordered, by a reload or at the beginning of a term
+	reloading clock.Mutex // held while a configuration is ordered, by a reload or at the beginning of a term
 }
 
 // Process connects a node with the process that runs it.
@@ -140,14 +138,14 @@ func newNodeIn(around environment, cfg *config.Config, log *slog.Logger) (*Node,
 		log: log, name: cfg.Node.Name, dir: cfg.Node.DataDir,
 		clock: clock.New(), environment: around,
 	}
-	n.prober = build.NewProber(probe.Options{Vantage: n.name, Log: log.With("component", "probe"), SeenFile: filepath.Join(n.dir, probe.SeenFile)}, n.current.config)
+	n.prober = build.NewProber(probe.Options{Vantage: n.name, Network: around.network, Log: log.With("component", "probe"), SeenFile: filepath.Join(n.dir, probe.SeenFile)}, n.current.config)
 	n.selfCheck = &selfcheck.Check{
 		Clocks: n.clock.FollowWallClock, Log: log.With("component", "vantage"), Targets: func() []rota.Target { return n.raft.State().Targets() },
 		Prober: n.prober,
 	}
 	o := cluster.Options{Dir: n.dir, Node: n.name, Log: log.With("component", "cluster"), Clock: n.clock.Now, Services: cfg.Services, Disk: around.disk}
 	if cfg.Cluster.Election == config.Raft {
-		if n.net, err = membership.NewNetwork(cfg, log); err != nil {
+		if n.net, err = membership.NewNetwork(cfg, around.network, log); err != nil {
 			return nil, err
 		}
 		o.Network = around.nodes(n.net)
@@ -230,7 +228,7 @@ func (n *Node) open(built *build.Built) (err error) {
 		if r != nil && !lifecycle.CaughtUp(n.raft) { // this node has just joined a cluster: its last answers are those of another one
 			r.interim.Stop()
 		}
-		if n.dns, err = openNameServer(cfg.DNS, zonesID(n.raft, n.net != nil), n.freeze.answeredState, n.environment.keys, r, n.log); err != nil {
+		if n.dns, err = openNameServer(cfg.DNS, zonesID(n.raft, n.net != nil), n.freeze.answeredState, n.environment.keys, r, n.environment.network, n.log); err != nil {
 			return err
 		}
 		n.geoIP = openGeoIP(cfg, n.log, func(l *clients.Locations) {
@@ -284,7 +282,7 @@ func (n *Node) makeParts() {
 
 	n.vantages = &vantageList{name: n.name, raft: raft, members: n.members, current: current, decisionsChanged: changed}
 	n.reporting = &reporting{
-		log: log, name: n.name, raft: raft, net: n.net, members: n.members, current: current, clock: n.clock, prober: n.prober, selfCheck: n.selfCheck,
+		log: log, name: n.name, raft: raft, net: n.net, members: n.members, current: current, clock: n.clock, network: n.environment.network, prober: n.prober, selfCheck: n.selfCheck,
 		leadingTerm: &n.leadingTerm, decisionsChanged: changed, sites: &n.vantages.sites, inbox: cluster.NewInbox(raft, nil), selfReports: cluster.NewSelfReports(raft),
 	}
 
@@ -380,7 +378,7 @@ func (n *Node) Run(ctx context.Context) error {
 		parts = append(parts, n.members.Parts()...) // closing raft with a large state takes seconds, and the name server answers until then
 	}
 	parts.Add("history", n.history.run) // writing its file may take seconds, so most other parts stop before
-	parts.Add("ended processes", process.ReapOrphans)
+	parts.Add("ended processes", n.environment.reap)
 	parts.Add("zone keys", n.keepKeys)
 	parts.Add("freeze", n.freeze.watchFile)
 	parts.Add("api", n.api.Run)

@@ -103,7 +103,7 @@ func newReplica(around environment, cfg *config.Config, log *slog.Logger, p Proc
 	}
 	r.environment.keys.Configure(cfg.DNS)
 	if cfg.DNS != nil {
-		if r.dns, err = openNameServer(cfg.DNS, "", r.answeredState, r.environment.keys, nil, log); err != nil {
+		if r.dns, err = openNameServer(cfg.DNS, "", r.answeredState, r.environment.keys, nil, r.environment.network, log); err != nil {
 			return nil, err
 		}
 		r.dns.Updates.Use(replicaUpdates{r})

@@ -29,6 +29,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/reportwire"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
+	"github.com/rota-dns/rota/internal/util/sockets"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -42,6 +43,7 @@ type reporting struct {
 	current          *currentConfig
 	clock            *clock.Clock
 	prober           *probe.Prober
+	network          sockets.Network // for the checks of the uplink
 	selfCheck        *selfcheck.Check
 	leadingTerm      *atomic.Uint64
 	decisionsChanged *lifecycle.Signal

@@ -153,7 +153,7 @@ func (s *sites) set(agent, site string) {
 // While it abstains its report says why, and the log has the begin and the end.
 func (rp *reporting) runSelfCheck(ctx context.Context) error {
 	seen := filepath.Join(rp.current.config().Node.DataDir, probe.SeenFile+"-uplink")
-	uplink := probe.New(probe.Options{Vantage: rp.name, Log: rp.log.With("component", "uplink"), Uplink: true, SeenFile: seen})
+	uplink := probe.New(probe.Options{Vantage: rp.name, Network: rp.network, Log: rp.log.With("component", "uplink"), Uplink: true, SeenFile: seen})
 	var probing sync.WaitGroup
 	defer probing.Wait()
 	probing.Go(func() { _ = uplink.Run(ctx) }) // returns only when ctx ends

@@ -186,7 +186,7 @@ func TestNodeSignsFromItsFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := openNameServer(m.current.config().DNS, m.raft.ID(), func() *state.State { return older }, m.keys.Store, nil, m.log)
+	s, err := openNameServer(m.current.config().DNS, m.raft.ID(), func() *state.State { return older }, m.keys.Store, nil, nil, m.log)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -74,7 +74,10 @@ func localEnd(c net.Conn) netip.AddrPort {
 func (r *run) target() netip.AddrPort { return netip.AddrPortFrom(r.addr, r.plan.check.Port) }
 
 // dialTCP connects on the caller's goroutine.
-func (r *run) dialTCP(ctx context.Context, delayAck bool) (*net.TCPConn, error) {
+func (r *run) dialTCP(ctx context.Context, delayAck bool) (net.Conn, error) {
+	if r.p.network != nil {
+		return r.p.network.DialContext(ctx, "tcp", r.target().String())
+	}
 	d := net.Dialer{KeepAlive: -1}
 	d.Control = func(network, address string, c syscall.RawConn) error {
 		if delayAck {
@@ -87,9 +90,9 @@ func (r *run) dialTCP(ctx context.Context, delayAck bool) (*net.TCPConn, error) 
 
 // dialOneOf opens a connection, and if there is no answer soon, n-1 more at the same time. It returns the first that succeeds: a load balancer behind
 // the port may still pass others to a server that has just died.
-func (r *run) dialOneOf(ctx context.Context, n int) (*net.TCPConn, error) {
+func (r *run) dialOneOf(ctx context.Context, n int) (net.Conn, error) {
 	type result struct {
-		conn *net.TCPConn
+		conn net.Conn
 		err  error
 	}
 	all := oneOf(ctx, n, r.plan.check.Timeout/4, func(ctx context.Context) (result, bool) {
@@ -98,7 +101,9 @@ func (r *run) dialOneOf(ctx context.Context, n int) (*net.TCPConn, error) {
 	})
 	for _, spare := range all[1:] {
 		if spare.err == nil {
-			_ = spare.conn.SetLinger(0)
+			if c, ok := spare.conn.(lingerSetter); ok {
+				_ = c.SetLinger(0)
+			}
 			_ = spare.conn.Close()
 		}
 	}

@@ -316,8 +316,8 @@ func testKeptConnsAreBounded(t *testing.T) {
 	}
 }
 
-// sockets returns the sockets and epoll descriptors of this process.
-func sockets(t *testing.T) map[string]bool {
+// openSockets returns the sockets and epoll descriptors of this process.
+func openSockets(t *testing.T) map[string]bool {
 	t.Helper()
 	fds, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
@@ -342,7 +342,7 @@ func testDescriptorsReturn(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer listen.Close()
-	before := sockets(t)
+	before := openSockets(t)
 	t.Run("run", func(t *testing.T) { // ends its servers
 		k := &keepaliveServer{}
 		at := serveOn(t, "0.0.0.0:0", k.serve)
@@ -370,7 +370,7 @@ func testDescriptorsReturn(t *testing.T) {
 		cancel()
 		wg.Wait()
 	})
-	for fd := range sockets(t) {
+	for fd := range openSockets(t) {
 		if !before[fd] {
 			t.Errorf("%s is open after Run", fd)
 		}

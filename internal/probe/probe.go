@@ -15,18 +15,20 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/process"
+	"github.com/rota-dns/rota/internal/util/sockets"
 )
 
 // Options configure a Prober. The zero value works.
 type Options struct {
-	Vantage     string         // name of this vantage in the report
-	Log         *slog.Logger   // must not block: it is used by the goroutine that probes all targets; nil: nothing is logged
-	Concurrency int            // maximum of probes in flight; 0: DefaultConcurrency, or half of the allowed descriptors if that is less
-	Roots       *x509.CertPool // trusted certificate authorities; nil: the system's
-	UserAgent   string         // in HTTP requests; empty: "rota"
-	History     int            // maximum of traces kept for all targets; 0: DefaultHistory
-	SeenFile    string         // tells the next process which targets this machine could probe; empty: nothing is stored
-	Uplink      bool           // the targets test the network of this machine, so they also fail if it has lost all routes
+	Vantage     string          // name of this vantage in the report
+	Log         *slog.Logger    // must not block: it is used by the goroutine that probes all targets; nil: nothing is logged
+	Concurrency int             // maximum of probes in flight; 0: DefaultConcurrency, or half of the allowed descriptors if that is less
+	Roots       *x509.CertPool  // trusted certificate authorities; nil: the system's
+	UserAgent   string          // in HTTP requests; empty: "rota"
+	History     int             // maximum of traces kept for all targets; 0: DefaultHistory
+	SeenFile    string          // tells the next process which targets this machine could probe; empty: nothing is stored
+	Uplink      bool            // the targets test the network of this machine, so they also fail if it has lost all routes
+	Network     sockets.Network // for the checks that use TCP; nil: that of the operating system
 
 	// Secret reads the secret at a place. It must refuse places that the configuration of this machine does not name.
 	// Nil: no secrets are read.
@@ -58,6 +60,7 @@ type Prober struct {
 	userAgent   string
 	seenFile    string
 	uplink      bool
+	network     sockets.Network
 	secret      func(rota.SecretSource) ([]byte, error)
 	exec        Exec
 	probe       func(context.Context, job, *pinger) *Trace // replaces observe in tests; else nil
@@ -98,7 +101,7 @@ func New(o Options) *Prober {
 		o.History = DefaultHistory
 	}
 	p := &Prober{
-		vantage: o.Vantage, log: o.Log, concurrency: o.Concurrency, roots: o.Roots,
+		vantage: o.Vantage, log: o.Log, concurrency: o.Concurrency, roots: o.Roots, network: o.Network,
 		userAgent: cmp.Or(o.UserAgent, "rota"), secret: newSecretCache(o.Secret).get, exec: o.Exec,
 		changed: make(chan struct{}), uplink: o.Uplink, seenFile: o.SeenFile, seenOutdated: make(chan struct{}, 1),
 		history: newHistory(o.History), stats: newCounters(), list: &targetList{},

@@ -106,7 +106,7 @@ func (s *scheduler) run(ctx context.Context) {
 
 // newEngine returns the event loop, or a plainEngine if there is none or in tests.
 func (s *scheduler) newEngine() engine {
-	if s.p.probe == nil {
+	if s.p.probe == nil && s.p.network == nil {
 		l, err := newEventLoop(s.p, s.ping, s.base)
 		if err == nil {
 			return l

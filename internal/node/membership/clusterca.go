@@ -23,6 +23,7 @@ import (
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -51,7 +52,7 @@ type Authority struct {
 
 // caState is what a node knows about the cluster's CA, apart from its files.
 type caState struct {
-	changing sync.Mutex // held while this node, as the leader, changes the CA
+	changing clock.Mutex // held while this node, as the leader, changes the CA
 
 	mu           sync.Mutex                  // guards the fields below
 	requests     map[string]int              // by requestHash: how many requests this node has open that others may call back about

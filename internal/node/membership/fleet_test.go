@@ -134,7 +134,7 @@ func (m *member) config() *config.Config {
 func (m *member) start() {
 	t, cfg := m.fleet.t, m.config()
 	t.Helper()
-	network, err := NewNetwork(cfg, quiet)
+	network, err := NewNetwork(cfg, nil, quiet)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/direct"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/util/exitcode"
+	"github.com/rota-dns/rota/internal/util/sockets"
 )
 
 // JoinTokenEnv is the environment variable for a join token. Everybody on the machine can read arguments.
@@ -206,6 +207,11 @@ func WarnTokenInArguments(log *slog.Logger, token string) {
 
 // Join gets a certificate for a node with a join token. It returns false if the node has all it needs already.
 func Join(ctx context.Context, cfg *config.Config, text string, nonvoter bool) (id cluster.Identity, joined bool, err error) {
+	return JoinOver(ctx, nil, cfg, text, nonvoter)
+}
+
+// JoinOver is Join over a given network.
+func JoinOver(ctx context.Context, network sockets.Network, cfg *config.Config, text string, nonvoter bool) (id cluster.Identity, joined bool, err error) {
 	dir := cfg.Node.DataDir
 	if cfg.Cluster.CertFile != "" {
 		return id, false, exitcode.Usagef("join tokens cannot be used with cluster.tls, because rota does not issue the certificates: remove cluster.tls, or start the node with `rota run` and an address in cluster.join")
@@ -253,7 +259,7 @@ func Join(ctx context.Context, cfg *config.Config, text string, nonvoter bool) (
 		id = cluster.Identity{Cluster: token.Cluster, Node: cluster.NewID()}
 	}
 	id.Name = cfg.Node.Name
-	got, err := link.Join(ctx, link.JoinOptions{Token: token, ID: id.Node, Name: id.Name, Address: address})
+	got, err := link.Join(ctx, link.JoinOptions{Token: token, ID: id.Node, Name: id.Name, Address: address, Network: network})
 	if err != nil && again {
 		err = addRejoinAdvice(err, dir)
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/exitcode"
+	"github.com/rota-dns/rota/internal/util/sockets"
 )
 
 // linkDir is the directory, below the data directory, for certificates that rota made.
@@ -65,8 +66,8 @@ func CertificateFiles(dir string) link.Files { return link.FilesIn(filepath.Join
 // AddressFile is the file with the last addresses of nodes that are known by host name.
 func AddressFile(dir string) string { return filepath.Join(dir, linkDir, "addresses.json") }
 
-// NewNetwork reads the certificate and opens the cluster port.
-func NewNetwork(cfg *config.Config, log *slog.Logger) (*Network, error) {
+// NewNetwork reads the certificate and opens the cluster port. over may be nil.
+func NewNetwork(cfg *config.Config, over sockets.Network, log *slog.Logger) (*Network, error) {
 	w := &Network{log: log.With("component", "link"), cfg: cfg.Cluster, dir: cfg.Node.DataDir, site: cfg.Node.Site, ownCA: cfg.Cluster.CertFile == ""}
 	w.moveAway = moveAway(w.dir)
 	w.SetNodeNames(cfg.Cluster.Nodes)
@@ -88,7 +89,7 @@ func NewNetwork(cfg *config.Config, log *slog.Logger) (*Network, error) {
 	o := link.PortOptions{
 		DialerOptions: link.DialerOptions{
 			Credentials: w.Credentials, Members: w.members, Allowed: w.Allowed, CheckRaftMember: w.mayCallRaft, LastAddressesFile: AddressFile(w.dir), Log: w.log,
-			Format: rota.NewestFormat,
+			Format: rota.NewestFormat, Network: over,
 		},
 		Listen: cfg.Cluster.Listen, Advertise: w.Address, MaxBody: maxCompressed, Peer: w,
 	}

@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"github.com/rota-dns/rota/internal/util/sockets"
 )
 
 // DialContext connects to host:port, at the first of its addresses that accepts the connection. It can be used in
@@ -20,7 +22,7 @@ func (h *Hosts) DialContext(ctx context.Context, network, address string) (net.C
 	if err != nil {
 		return nil, err
 	}
-	conn, at, err := Race(ctx, addrs, AttemptDelay, connect(network, port), func(c net.Conn) { c.Close() })
+	conn, at, err := Race(ctx, addrs, AttemptDelay, h.connect(network, port), func(c net.Conn) { c.Close() })
 	if err == nil {
 		h.SetPreferred(host, at)
 	}
@@ -31,10 +33,11 @@ func (h *Hosts) DialContext(ctx context.Context, network, address string) (net.C
 // http.Transport has ended.
 const dialTimeout = 30 * time.Second
 
-func connect(network, port string) func(context.Context, netip.Addr) (net.Conn, error) {
+func (h *Hosts) connect(network, port string) func(context.Context, netip.Addr) (net.Conn, error) {
 	return func(ctx context.Context, a netip.Addr) (net.Conn, error) {
-		d := net.Dialer{Timeout: dialTimeout}
-		return d.DialContext(ctx, network, net.JoinHostPort(a.String(), port))
+		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+		defer cancel()
+		return sockets.Dial(ctx, h.Network, network, net.JoinHostPort(a.String(), port))
 	}
 }
 
@@ -55,7 +58,7 @@ func DialVerified[T any](
 	if err != nil {
 		return out, err
 	}
-	dial := connect("tcp", port)
+	dial := h.connect("tcp", port)
 	return dialVerified(ctx, h, host, delay, func(ctx context.Context, a netip.Addr) (out T, err error) {
 		conn, err := dial(ctx, a)
 		if err != nil {

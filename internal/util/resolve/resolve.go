@@ -18,6 +18,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/rota-dns/rota/internal/util/sockets"
 )
 
 const (
@@ -36,6 +38,8 @@ type Hosts struct {
 	// Lookup returns the addresses of a name; network is ip4 or ip6. A name with a dot at the end is absolute. Nil: the
 	// system's resolver.
 	Lookup func(ctx context.Context, network, name string) ([]netip.Addr, error)
+
+	Network sockets.Network // nil: that of the operating system
 
 	mu    sync.Mutex // guards what follows
 	hosts map[string]*host
