@@ -37,6 +37,9 @@ type Network struct {
 	paused    map[string]time.Time // stopped addresses, and until when
 	delay     time.Duration        // maximum additional delay in each direction
 	loss      float64              // probability of losing a message in each direction
+	listeners map[socketName]*listener
+	ports     int        // how many ephemeral ones were used
+	packets   *rand.Rand // for the delays and losses of connections
 }
 
 // goodDelay is the maximum delay in each direction without faults.
@@ -46,6 +49,7 @@ const goodDelay = time.Millisecond
 func NewNetwork(seed uint64) *Network {
 	return &Network{
 		Timeout: time.Second, seed: seed, ends: map[string]*Transport{}, cut: map[[2]string]bool{}, noLookups: map[string]bool{}, paused: map[string]time.Time{},
+		listeners: map[socketName]*listener{}, packets: rand.New(rand.NewPCG(seed, 1)),
 	}
 }
 
