@@ -67,7 +67,7 @@ func TestInterruptedJoin(t *testing.T) {
 			if err != nil || begun != (gone != nil) {
 				t.Fatalf("without %v: %v, %v", gone, begun, err)
 			}
-			w, err := membership.NewNetwork(m.config(), quiet)
+			w, err := membership.NewNetwork(m.config(), nil, quiet)
 			if err != nil {
 				t.Fatalf("without %v: %v", gone, err)
 			}
