@@ -11,84 +11,70 @@ import (
 
 // A vantage without an uplink abstains: its reports say so, and its opinions do not count until the uplink is back.
 func TestAbstention(t *testing.T) {
-	t.Parallel()
-	beacon := func(at string) net.Listener {
-		l, err := net.Listen("tcp", at)
-		if err != nil {
-			t.Fatal(err)
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		up := f.listen("127.0.0.1:0")
+		target := f.listen("127.0.0.1:0")
+		f.begin(1, func(int) string {
+			return fmt.Sprintf("vantage: {quorum: any, uplink: {checks: [\"tcp://%s\"]}}\ndefaults: {interval: 1s, timeout: 500ms, fall: 1, rise: 1}\n"+
+				"services: {www.example.test: {endpoints: [127.0.0.1], check: \"tcp://{}:%d\"}}\n", up.Addr(), target.Addr().(*net.TCPAddr).Port)
+		})
+		m := f.members[0]
+		id := m.raft.State().Targets()[0].ID
+		is := func(s rota.Status) func() bool { return func() bool { return m.raft.State().Verdict(id).Status == s } }
+		heard := func() string {
+			for _, r := range m.raft.Reports() {
+				return r.Abstain
+			}
+			return "silent"
 		}
-		return l
-	}
-	up := beacon("127.0.0.1:0")
-	target := beacon("127.0.0.1:0")
-	defer func() { _ = target.Close() }()
-	f := newFleet(t, 1, func(int) string {
-		return fmt.Sprintf("vantage: {quorum: any, uplink: {checks: [\"tcp://%s\"]}}\ndefaults: {interval: 1s, timeout: 500ms, fall: 1, rise: 1}\n"+
-			"services: {www.example.test: {endpoints: [127.0.0.1], check: \"tcp://{}:%d\"}}\n", up.Addr(), target.Addr().(*net.TCPAddr).Port)
-	})
-	m := f.members[0]
-	id := m.raft.State().Targets()[0].ID
-	is := func(s rota.Status) func() bool { return func() bool { return m.raft.State().Verdict(id).Status == s } }
-	heard := func() string {
-		for _, r := range m.raft.Reports() {
-			return r.Abstain
+		f.await("the target is up", is(rota.Up))
+		_ = up.Close()
+		f.await("it abstains", func() bool {
+			return strings.HasPrefix(heard(), "cut off: 1 of its 1 uplink checks fail, and 1 must succeed: tcp://127.")
+		})
+		_ = target.Close()
+		f.await("it sees the target down", func() bool { o := m.reporting.ownReport().Opinion(id); return o != nil && o.Status == rota.Down })
+		f.await("it has said so", func() bool {
+			for _, r := range m.raft.Reports() {
+				return r.Abstain != "" && r.Opinion(id).Status == rota.Down
+			}
+			return false
+		})
+		index := m.raft.State().Index()
+		if !is(rota.Up)() {
+			t.Error("an opinion of who abstains counts")
 		}
-		return "silent"
-	}
-	f.await("the target is up", is(rota.Up))
-	_ = up.Close()
-	f.await("it abstains", func() bool {
-		return strings.HasPrefix(heard(), "cut off: 1 of its 1 uplink checks fail, and 1 must succeed: tcp://127.")
-	})
-	_ = target.Close()
-	f.await("it sees the target down", func() bool { o := m.reporting.ownReport().Opinion(id); return o != nil && o.Status == rota.Down })
-	f.await("it has said so", func() bool {
-		for _, r := range m.raft.Reports() {
-			return r.Abstain != "" && r.Opinion(id).Status == rota.Down
+		f.listen(up.Addr().String())
+		f.await("it no longer abstains, and counts", func() bool { return heard() == "" && is(rota.Down)() })
+		if m.raft.State().Index() == index {
+			t.Error("no event says so")
 		}
-		return false
 	})
-	index := m.raft.State().Index()
-	if !is(rota.Up)() {
-		t.Error("an opinion of who abstains counts")
-	}
-	up = beacon(up.Addr().String())
-	defer func() { _ = up.Close() }()
-	f.await("it no longer abstains, and counts", func() bool { return heard() == "" && is(rota.Down)() })
-	if m.raft.State().Index() == index {
-		t.Error("no event says so")
-	}
 }
 
 // Targets that failed while the vantage had no uplink are up again only after new probes. Until then it abstains.
 func TestCutOffAndBack(t *testing.T) {
-	t.Parallel()
-	listen := func(at string) net.Listener {
-		l, err := net.Listen("tcp", at)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return l
-	}
-	up, target := listen("127.0.0.1:0"), listen("127.0.0.1:0")
-	f := newFleet(t, 1, func(int) string {
-		return fmt.Sprintf("vantage: {quorum: any, uplink: {checks: [\"tcp://%s\"]}}\ndefaults: {interval: 6s, timeout: 500ms, fall: 1, rise: 1}\n"+
-			"services: {www.example.test: {endpoints: [127.0.0.1], check: \"tcp://{}:%d\"}}\n", up.Addr(), target.Addr().(*net.TCPAddr).Port)
-	})
-	m := f.members[0]
-	id := m.raft.State().Targets()[0].ID
-	sees := func(s rota.Status) bool { o := m.reporting.ownReport().Opinion(id); return o != nil && o.Status == s }
-	f.await("the target is up", func() bool { return m.raft.State().Verdict(id).Status == rota.Up })
-	_ = up.Close()
-	f.await("it abstains", func() bool { return m.reporting.ownReport().Abstain != "" })
-	_ = target.Close()
-	f.await("it sees the target down", func() bool { return sees(rota.Down) })
-	up, target = listen(up.Addr().String()), listen(target.Addr().String())
-	defer func() { _, _ = up.Close(), target.Close() }()
-	f.await("it sees the target up and has a vote", func() bool {
-		if v := m.raft.State().Verdict(id); v.Status != rota.Up {
-			t.Fatalf("the target is %v by votes that are left over: %+v", v.Status, v.Votes)
-		}
-		return sees(rota.Up) && m.reporting.ownReport().Abstain == ""
+	inVirtualAndRealTime(t, func(t *testing.T, f *fleet) {
+		up, target := f.listen("127.0.0.1:0"), f.listen("127.0.0.1:0")
+		f.begin(1, func(int) string {
+			return fmt.Sprintf("vantage: {quorum: any, uplink: {checks: [\"tcp://%s\"]}}\ndefaults: {interval: 6s, timeout: 500ms, fall: 1, rise: 1}\n"+
+				"services: {www.example.test: {endpoints: [127.0.0.1], check: \"tcp://{}:%d\"}}\n", up.Addr(), target.Addr().(*net.TCPAddr).Port)
+		})
+		m := f.members[0]
+		id := m.raft.State().Targets()[0].ID
+		sees := func(s rota.Status) bool { o := m.reporting.ownReport().Opinion(id); return o != nil && o.Status == s }
+		f.await("the target is up", func() bool { return m.raft.State().Verdict(id).Status == rota.Up })
+		_ = up.Close()
+		f.await("it abstains", func() bool { return m.reporting.ownReport().Abstain != "" })
+		_ = target.Close()
+		f.await("it sees the target down", func() bool { return sees(rota.Down) })
+		f.listen(up.Addr().String())
+		f.listen(target.Addr().String())
+		f.await("it sees the target up and has a vote", func() bool {
+			if v := m.raft.State().Verdict(id); v.Status != rota.Up {
+				t.Fatalf("the target is %v by votes that are left over: %+v", v.Status, v.Votes)
+			}
+			return sees(rota.Up) && m.reporting.ownReport().Abstain == ""
+		})
 	})
 }

@@ -23,7 +23,7 @@ func agentJoins(t *testing.T, by *member, name string) link.Files {
 	if err != nil {
 		t.Fatal(err)
 	}
-	joined, err := link.Join(t.Context(), link.JoinOptions{Token: token, Name: name})
+	joined, err := link.Join(t.Context(), link.JoinOptions{Token: token, Name: name, Network: by.fleet.network})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func agentJoins(t *testing.T, by *member, name string) link.Files {
 // renews renews a certificate at a node.
 func renews(t *testing.T, files link.Files, by *member) error {
 	t.Helper()
-	d := dialerAs(t, link.CredentialOptions{Files: files})
+	d := by.fleet.dialerAs(t, link.CredentialOptions{Files: files})
 	defer func() { _ = d.Run(lifecycle.Ended) }()
 	keeps, err := link.LoadCredentials(link.CredentialOptions{Files: files, Renew: func(ctx context.Context, csr []byte) (link.Grant, error) {
 		return link.RequestRenewal(ctx, d.Client(), "https://"+by.net.Address+membership.RenewPath, csr)
@@ -51,84 +51,78 @@ func renews(t *testing.T, files link.Files, by *member) error {
 // After an agent has joined again under its name, its old certificate is refused by every node, for all requests, with
 // every leader and after a restart.
 func TestStolenCertificateOfAgent(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, 2, func(int) string { return "vantage: {agents: {accept: [far, near]}}\n" + oneService })
-	f.await("every voter has the key", func() bool { _, err := link.LoadCA(f.members[1].net.Files); return err == nil })
-	before := issueCertificate(t, f.members[0], link.Agent, "near", "near") // by a version that does not record joins
-	stolen := agentJoins(t, f.members[0], "far")
-	works := func(files link.Files, who string) {
-		t.Helper()
-		for _, m := range f.members {
-			if err := renews(t, files, m); err != nil {
-				t.Errorf("%s cannot renew at %s: %v", who, m.name, err)
-			}
-			if err := dialPort(t, link.CredentialOptions{Files: files}, link.ProtocolPeer, m); err != nil {
-				t.Errorf("%s is refused by %s: %v", who, m.name, err)
+	inVirtualAndRealTime(t, func(t *testing.T, f *fleet) {
+		f.begin(2, func(int) string { return "vantage: {agents: {accept: [far, near]}}\n" + oneService })
+		f.await("every voter has the key", func() bool { _, err := link.LoadCA(f.members[1].net.Files); return err == nil })
+		before := issueCertificate(t, f.members[0], link.Agent, "near", "near") // by a version that does not record joins
+		stolen := agentJoins(t, f.members[0], "far")
+		works := func(files link.Files, who string) {
+			t.Helper()
+			for _, m := range f.members {
+				if err := renews(t, files, m); err != nil {
+					t.Errorf("%s cannot renew at %s: %v", who, m.name, err)
+				}
+				if err := dialPort(t, link.CredentialOptions{Files: files}, link.ProtocolPeer, m); err != nil {
+					t.Errorf("%s is refused by %s: %v", who, m.name, err)
+				}
 			}
 		}
-	}
-	works(before, "who joined before")
-	works(stolen, "the agent")
+		works(before, "who joined before")
+		works(stolen, "the agent")
 
-	creds, err := link.LoadCredentials(link.CredentialOptions{Files: stolen})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var open []*link.Conn
-	for _, m := range f.members {
-		d, err := link.NewDialer(link.DialerOptions{Credentials: creds})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer func() { _ = d.Run(lifecycle.Ended) }()
-		c, err := d.Dial(t.Context(), link.ProtocolPeer, m.net.Address)
-		if err != nil {
-			t.Fatal(err)
-		}
-		// The body never comes, and the node waits a minute for it.
-		if _, err := c.Write([]byte("POST " + membership.RenewPath + " HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n")); err != nil {
-			t.Fatal(err)
-		}
-		open = append(open, c)
-	}
-	anew := agentJoins(t, f.members[1], "far")
-	for i, c := range open {
-		if n, err := c.Read(make([]byte, 1)); err == nil {
-			t.Errorf("%s sends %d bytes to who was replaced", f.members[i].name, n)
-		}
-	}
-	refused := func() {
-		t.Helper()
+		var open []*link.Conn
 		for _, m := range f.members {
-			f.await(m.name+" refuses the stolen certificate", func() bool {
-				err := dialPort(t, link.CredentialOptions{Files: stolen}, link.ProtocolPeer, m)
-				no, ok := errors.AsType[*link.Refusal](err)
-				return ok && no.Reason == link.NotAllowed && membership.IsReplaced(no) && strings.Contains(err.Error(), "agent far joined anew on")
-			})
-			if err := renews(t, stolen, m); err == nil {
-				t.Errorf("%s renews the stolen certificate", m.name)
+			d := f.dialerAs(t, link.CredentialOptions{Files: stolen})
+			defer func() { _ = d.Run(lifecycle.Ended) }()
+			c, err := d.Dial(t.Context(), link.ProtocolPeer, m.net.Address)
+			if err != nil {
+				t.Fatal(err)
+			}
+			// The body never comes, and the node waits a minute for it.
+			if _, err := c.Write([]byte("POST " + membership.RenewPath + " HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n")); err != nil {
+				t.Fatal(err)
+			}
+			open = append(open, c)
+		}
+		anew := agentJoins(t, f.members[1], "far")
+		for i, c := range open {
+			if n, err := c.Read(make([]byte, 1)); err == nil {
+				t.Errorf("%s sends %d bytes to who was replaced", f.members[i].name, n)
 			}
 		}
-		works(anew, "the agent that was installed anew")
-		works(before, "another agent")
-	}
-	refused()
-	next := f.follower()
-	if err := f.leader().raft.Transfer(t.Context(), next.raft.Status().NodeID); err != nil {
-		t.Fatal(err)
-	}
-	f.await("another leads", func() bool { return f.leader() == next })
-	refused()
-	for _, m := range f.members {
-		m.end()
-	}
-	for _, m := range f.members {
-		m.start()
-	}
-	f.leader()
-	refused()
-	agentJoins(t, f.members[0], "near")
-	f.await("a new join ends a certificate that says none", func() bool {
-		return dialPort(t, link.CredentialOptions{Files: before}, link.ProtocolPeer, f.members[0]) != nil
+		refused := func() {
+			t.Helper()
+			for _, m := range f.members {
+				f.await(m.name+" refuses the stolen certificate", func() bool {
+					err := dialPort(t, link.CredentialOptions{Files: stolen}, link.ProtocolPeer, m)
+					no, ok := errors.AsType[*link.Refusal](err)
+					return ok && no.Reason == link.NotAllowed && membership.IsReplaced(no) && strings.Contains(err.Error(), "agent far joined anew on")
+				})
+				if err := renews(t, stolen, m); err == nil {
+					t.Errorf("%s renews the stolen certificate", m.name)
+				}
+			}
+			works(anew, "the agent that was installed anew")
+			works(before, "another agent")
+		}
+		refused()
+		next := f.follower()
+		if err := f.leader().raft.Transfer(t.Context(), next.raft.Status().NodeID); err != nil {
+			t.Fatal(err)
+		}
+		f.await("another leads", func() bool { return f.leader() == next })
+		refused()
+		for _, m := range f.members {
+			m.end()
+		}
+		for _, m := range f.members {
+			m.start()
+		}
+		f.leader()
+		refused()
+		agentJoins(t, f.members[0], "near")
+		f.await("a new join ends a certificate that says none", func() bool {
+			return dialPort(t, link.CredentialOptions{Files: before}, link.ProtocolPeer, f.members[0]) != nil
+		})
 	})
 }

@@ -104,30 +104,31 @@ services: {www.example.test: {endpoints: [192.0.2.1, 192.0.2.2], publish: [bind,
 
 // Of an event that changes the answers of very many services, only some are followed. The witness knows the expected answers of the others, too.
 func TestChangesOfManyAnswers(t *testing.T) {
-	t.Parallel()
-	const services = maxFollowedAnswers + 100
-	f := newFleet(t, 1, func(int) string {
-		text := "services:\n"
-		for i := range services {
-			text += fmt.Sprintf("  s%04d.example.test: {endpoints: [192.0.2.1]}\n", i)
-		}
-		return text
-	})
-	n := f.members[0].Node
-	e := &dnsExpectations{watch: n.dnsWatch, last: map[publishedKey]rota.RRset{}, zones: map[string][]rota.Name{}}
-	followed := 0
-	for _, r := range n.raft.Records(0, 0) {
-		if len(r.Transitions) == services {
-			followed = len(e.changes(r.Event, r.Transitions))
-		}
-	}
-	if followed != maxFollowedAnswers || !e.someNotFollowed {
-		t.Errorf("%d of %d changes are followed, want %d", followed, services, maxFollowedAnswers)
-	}
-	for _, name := range []rota.Name{"s0000.example.test.", "s1099.example.test."} {
-		f.await(string(name)+" has the expected answer", func() bool {
-			all, err := n.dnsWatch.Ask(t.Context(), name, "")
-			return err == nil && len(all) == 1 && len(all[0].Want) == 1 && slices.Equal(all[0].Want[0].Data, []string{"192.0.2.1"})
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		const services = maxFollowedAnswers + 100
+		f.begin(1, func(int) string {
+			text := "services:\n"
+			for i := range services {
+				text += fmt.Sprintf("  s%04d.example.test: {endpoints: [192.0.2.1]}\n", i)
+			}
+			return text
 		})
-	}
+		n := f.members[0].Node
+		e := &dnsExpectations{watch: n.dnsWatch, last: map[publishedKey]rota.RRset{}, zones: map[string][]rota.Name{}}
+		followed := 0
+		for _, r := range n.raft.Records(0, 0) {
+			if len(r.Transitions) == services {
+				followed = len(e.changes(r.Event, r.Transitions))
+			}
+		}
+		if followed != maxFollowedAnswers || !e.someNotFollowed {
+			t.Errorf("%d of %d changes are followed, want %d", followed, services, maxFollowedAnswers)
+		}
+		for _, name := range []rota.Name{"s0000.example.test.", "s1099.example.test."} {
+			f.await(string(name)+" has the expected answer", func() bool {
+				all, err := n.dnsWatch.Ask(t.Context(), name, "")
+				return err == nil && len(all) == 1 && len(all[0].Want) == 1 && slices.Equal(all[0].Want[0].Data, []string{"192.0.2.1"})
+			})
+		}
+	})
 }

@@ -17,8 +17,8 @@ import (
 )
 
 // servedField returns a field of a record at the apex of example.test, or "" without an answer.
-func servedField(n *Node, qtype uint16, field int) string {
-	in, err := dns.Exchange(new(dns.Msg).SetQuestion("example.test.", qtype), n.dns.Addrs()[0].String())
+func servedField(m *member, qtype uint16, field int) string {
+	in, err := m.query(new(dns.Msg).SetQuestion("example.test.", qtype))
 	if err != nil || len(in.Answer) == 0 {
 		return ""
 	}
@@ -27,41 +27,42 @@ func servedField(n *Node, qtype uint16, field int) string {
 
 // A record that is edited on one node is answered by all under one serial, which neither a restart nor a copy of the file changes.
 func TestOneSerialOneZone(t *testing.T) {
-	t.Parallel()
-	var notes sync.Map // by node
-	f := newFleet(t, 2, func(i int) string {
-		note, _ := notes.LoadOrStore(i, "old")
-		return oneService + fmt.Sprintf("publish: {}\ndns: {listen: '127.0.0.1:0', zones: {example.test: {ns: ns.example.net, records: '@ TXT %s'}}}", note)
-	})
-	first, second := f.members[0], f.members[1]
-	inState := func() string { return fmt.Sprint(first.State().ZoneSerial("example.test.")) }
-	agree := func(note string) string {
-		t.Helper()
-		testhelp.Until(t, "all answer "+note+" with the serial of the state", func() bool {
-			return !slices.ContainsFunc(f.members, func(m *member) bool {
-				return first.State().Revision().Zones().Of(m.raft.ID()) == nil ||
-					servedField(m.Node, dns.TypeTXT, 1) != note || servedField(m.Node, dns.TypeSOA, 3) != inState()
-			})
+	inVirtualAndRealTime(t, func(t *testing.T, f *fleet) {
+		var notes sync.Map // by node
+		f.begin(2, func(i int) string {
+			note, _ := notes.LoadOrStore(i, "old")
+			return oneService + fmt.Sprintf("publish: {}\ndns: {listen: '127.0.0.1:0', zones: {example.test: {ns: ns.example.net, records: '@ TXT %s'}}}", note)
 		})
-		return inState()
-	}
-	edit := func(m *member) {
-		t.Helper()
-		notes.Store(m.index, "new")
-		if err := m.reload(t.Context(), "a test"); err != nil {
-			t.Fatal(err)
+		first, second := f.members[0], f.members[1]
+		inState := func() string { return fmt.Sprint(first.State().ZoneSerial("example.test.")) }
+		agree := func(note string) string {
+			t.Helper()
+			testhelp.Until(t, "all answer "+note+" with the serial of the state", func() bool {
+				return !slices.ContainsFunc(f.members, func(m *member) bool {
+					return first.State().Revision().Zones().Of(m.raft.ID()) == nil ||
+						servedField(m, dns.TypeTXT, 1) != note || servedField(m, dns.TypeSOA, 3) != inState()
+				})
+			})
+			return inState()
 		}
-	}
-	before := agree("old")
-	edit(first)
-	edited := agree("new")
-	second.end()
-	second.start()
-	restarted := agree("new")
-	edit(second)
-	if copied := agree("new"); edited <= before || restarted != edited || copied != edited {
-		t.Errorf("serial %s, after the edit %s, after the restart %s, after the copy %s", before, edited, restarted, copied)
-	}
+		edit := func(m *member) {
+			t.Helper()
+			notes.Store(m.index, "new")
+			if err := m.reload(t.Context(), "a test"); err != nil {
+				t.Fatal(err)
+			}
+		}
+		before := agree("old")
+		edit(first)
+		edited := agree("new")
+		second.end()
+		second.start()
+		restarted := agree("new")
+		edit(second)
+		if copied := agree("new"); edited <= before || restarted != edited || copied != edited {
+			t.Errorf("serial %s, after the edit %s, after the restart %s, after the copy %s", before, edited, restarted, copied)
+		}
+	})
 }
 
 // Neither the ConfigMap of a Lease nor the list of events gets large by static records.

@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,12 +17,17 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/discover"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
@@ -29,14 +35,19 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/sim"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/util/sockets"
 )
 
-// fleet is a cluster of nodes in this process. They use real ports on loopback addresses.
+// fleet is a cluster of nodes in this process. They use ports on loopback addresses: real ones, or in virtual time those of one simulated machine.
+// For faults of the network, and for publishers, there is quickCluster.
 type fleet struct {
 	t       testing.TB
 	members []*member
 	more    func(i int) string // more configuration for each node
+	network sockets.Network    // nil: real time and real sockets
+	ports   int                // how many simulated ones were given out
 }
 
 // member is one node of a fleet. It stays the same over restarts.
@@ -46,22 +57,81 @@ type member struct {
 	index int
 	dir   string
 	port  int
-	stop  func() // nil: it is stopped
-	cut   func() // closes its port, if a benchmark started it
+	text  atomic.Pointer[string] // in place of fleet.more; see write
+	stop  func()                 // nil: it is stopped
+	cut   func()                 // closes its port, if a benchmark started it
 }
 
 var quiet = slog.New(slog.DiscardHandler)
 
-// newFleet begins a cluster with this many nodes, and waits until all are vantages.
+// inVirtualTime runs a parallel test with a fleet that has no nodes yet.
+func inVirtualTime(t *testing.T, test func(*testing.T, *fleet)) {
+	testhelp.Long(t)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(time.Minute) }) // until the last operations of raft have ended
+		test(t, &fleet{t: t, network: sim.NewNetwork(1).Process("192.0.2.100")})
+	})
+}
+
+// inVirtualAndRealTime is inVirtualTime for a promise that has no other test with real sockets. The full run repeats the test with these.
+func inVirtualAndRealTime(t *testing.T, test func(*testing.T, *fleet)) {
+	t.Parallel()
+	t.Run("virtual", func(t *testing.T) { inVirtualTime(t, test) })
+	t.Run("real", func(t *testing.T) {
+		testhelp.Full(t)
+		t.Parallel()
+		test(t, &fleet{t: t})
+	})
+}
+
+// newFleet begins a cluster in real time. That is for tests that need UDP, other programs, or commands that open their own sockets.
 func newFleet(t testing.TB, size int, more func(i int) string) *fleet {
 	t.Helper()
 	testhelp.Long(t)
-	f := &fleet{t: t, more: more}
+	f := &fleet{t: t}
+	f.begin(size, more)
+	return f
+}
+
+// begin begins a cluster with this many nodes, and waits until all are vantages.
+func (f *fleet) begin(size int, more func(i int) string) {
+	f.t.Helper()
+	f.more = more
 	for range size {
 		f.grow()
 	}
-	f.await("all nodes vote", func() bool { return len(f.members[0].raft.State().Spec().Vantages) >= size })
-	return f
+	f.awaitAll("all nodes vote", func(m *member) bool {
+		return len(slices.DeleteFunc(slices.Clone(m.State().Spec().Vantages), func(v rota.Vantage) bool { return v.Agent })) == size
+	})
+}
+
+// simulatedEnvironment lets a node reach nothing but a simulated network.
+func simulatedEnvironment(network sockets.Network) environment {
+	e := realEnvironment
+	e.network = network
+	e.reap = func(ctx context.Context) error { <-ctx.Done(); return nil }
+	e.lookup = func(context.Context, string, string) (discover.Answer, error) {
+		return discover.Answer{}, errors.New("no resolver")
+	}
+	e.exchange = func(ctx context.Context, _ string, server netip.AddrPort, q *dns.Msg) (*dns.Msg, error) {
+		return exchangeOver(ctx, network, server, q)
+	}
+	return e
+}
+
+// queryTimeout is longer than a name server lets a query wait for a new service.
+const queryTimeout = newServiceWait + 10*time.Second
+
+// exchangeOver sends a query by TCP, because a simulated network has no UDP.
+func exchangeOver(ctx context.Context, network sockets.Network, server netip.AddrPort, q *dns.Msg) (*dns.Msg, error) {
+	c, err := network.DialContext(ctx, "tcp", server.String())
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	in, _, err := (&dns.Client{Timeout: queryTimeout}).ExchangeWithConnContext(ctx, q, &dns.Conn{Conn: c})
+	return in, err
 }
 
 // add makes a node and does not start it.
@@ -70,7 +140,7 @@ func (f *fleet) add() *member {
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	m := &member{fleet: f, index: len(f.members), dir: dir, port: peers.FreePort(f.t)}
+	m := &member{fleet: f, index: len(f.members), dir: dir, port: f.freePort()}
 	f.t.Cleanup(func() {
 		m.end()
 		_ = os.RemoveAll(dir)
@@ -79,10 +149,17 @@ func (f *fleet) add() *member {
 	return m
 }
 
-// grow adds a node. The first begins the cluster, the others join with a token.
+// grow adds a node and starts it.
 func (f *fleet) grow() *member {
 	f.t.Helper()
 	m := f.add()
+	f.admit(m)
+	return m
+}
+
+// admit starts a new node. The first begins the cluster, the others join with a token.
+func (f *fleet) admit(m *member) {
+	f.t.Helper()
 	if m.index == 0 {
 		if begun, err := membership.Bootstrap(f.t.Context(), m.config(), quiet); err != nil || !begun {
 			f.t.Fatal(begun, err)
@@ -92,18 +169,18 @@ func (f *fleet) grow() *member {
 		if err != nil {
 			f.t.Fatal(err)
 		}
-		if _, joined, err := membership.Join(f.t.Context(), m.config(), token.Token, false); err != nil || !joined {
+		if _, joined, err := m.join(token.Token, false); err != nil || !joined {
 			f.t.Fatal(joined, err)
 		}
 	}
 	m.start()
 	f.await(m.name+" has a vote", func() bool { return m.raft.Status().Voter && len(m.raft.State().ServiceList().Services()) > 0 })
-	return m
 }
 
 func (m *member) config() *config.Config {
 	m.fleet.t.Helper()
-	text := fmt.Sprintf("node: {name: n%d, site: s%d, data_dir: %q}\n%s", m.index, m.index, m.dir, m.fleet.more(m.index))
+	more := *cmp.Or(m.text.Load(), new(m.fleet.more(m.index)))
+	text := fmt.Sprintf("node: {name: n%d, site: s%d, data_dir: %q}\n%s", m.index, m.index, m.dir, more)
 	if !strings.Contains(text, "api:") {
 		text += "\napi: {listen: \"\"}\n"
 	}
@@ -120,9 +197,55 @@ func (m *member) config() *config.Config {
 	return c
 }
 
+// write edits the configuration file of this node alone.
+func (m *member) write(text string) { m.text.Store(&text) }
+
+// join does what `rota cluster join` does.
+func (m *member) join(token string, nonvoter bool) (cluster.Identity, bool, error) {
+	return membership.JoinOver(m.fleet.t.Context(), m.fleet.network, m.config(), token, nonvoter)
+}
+
+// open makes the node from its files, and does not run it.
+func (m *member) open() (*Node, error) {
+	if m.fleet.network == nil {
+		return New(m.config(), quiet)
+	}
+	return newNodeIn(simulatedEnvironment(m.fleet.network), m.config(), quiet)
+}
+
+// query asks the name server of the node.
+func (m *member) query(q *dns.Msg) (*dns.Msg, error) { return m.fleet.query(m.dns.Addrs()[0], q) }
+
+func (f *fleet) query(server netip.AddrPort, q *dns.Msg) (*dns.Msg, error) {
+	if f.network == nil {
+		in, _, err := (&dns.Client{Timeout: queryTimeout}).Exchange(q, server.String())
+		return in, err
+	}
+	return exchangeOver(f.t.Context(), f.network, server, q)
+}
+
+// listen opens a port for checks of the type tcp, at most until the test ends.
+func (f *fleet) listen(address string) net.Listener {
+	f.t.Helper()
+	l, err := sockets.Listen(f.t.Context(), f.network, address)
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	f.t.Cleanup(func() { _ = l.Close() })
+	return l
+}
+
+func (f *fleet) freePort() int {
+	if f.network == nil {
+		return peers.FreePort(f.t)
+	}
+	f.ports++
+	return 10000 + f.ports
+}
+
 func (m *member) start() {
 	m.fleet.t.Helper()
-	n, err := New(m.config(), quiet)
+	n, err := m.open()
 	if err != nil {
 		m.fleet.t.Fatal(err)
 	}
@@ -154,6 +277,14 @@ func (f *fleet) await(what string, ok func() bool) {
 			f.t.Fatalf("in vain: %s", what)
 		}
 	}
+}
+
+// awaitAll waits until ok is true for all running nodes.
+func (f *fleet) awaitAll(what string, ok func(*member) bool) {
+	f.t.Helper()
+	f.await(what, func() bool {
+		return !slices.ContainsFunc(f.members, func(m *member) bool { return m.stop != nil && !ok(m) })
+	})
 }
 
 // leader waits until all nodes know the same leader, and returns it.
@@ -200,13 +331,13 @@ func vantagesIn(n *Node) string {
 const oneService = "services: {www.example.test: {endpoints: [192.0.2.1, 192.0.2.2]}}\n"
 
 // dialerAs connects to nodes with these credentials.
-func dialerAs(t *testing.T, o link.CredentialOptions) *link.Dialer {
+func (f *fleet) dialerAs(t *testing.T, o link.CredentialOptions) *link.Dialer {
 	t.Helper()
 	creds, err := link.LoadCredentials(o)
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, err := link.NewDialer(link.DialerOptions{Credentials: creds})
+	d, err := link.NewDialer(link.DialerOptions{Credentials: creds, Network: f.network})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -216,7 +347,7 @@ func dialerAs(t *testing.T, o link.CredentialOptions) *link.Dialer {
 // rawCall sends a request to a node with these credentials.
 func rawCall(t *testing.T, files link.Files, m *member, method, path string, header http.Header, body []byte) (int, string) {
 	t.Helper()
-	d := dialerAs(t, link.CredentialOptions{Files: files})
+	d := m.fleet.dialerAs(t, link.CredentialOptions{Files: files})
 	ended, end := context.WithCancel(context.Background())
 	end()
 	defer func() { _ = d.Run(ended) }()
@@ -278,19 +409,13 @@ services: {www.example.test: {endpoints: [192.0.2.1, 192.0.2.2]}}
 `, name, t.TempDir(), l.Addr())
 }
 
-// startFirstNode begins a cluster with one node.
-func startFirstNode(t *testing.T) *Node {
-	t.Helper()
-	cfg := clusterConfig(t, "a")
-	if made, err := membership.Bootstrap(t.Context(), cfg, slog.New(slog.DiscardHandler)); err != nil || !made {
-		t.Fatal(made, err)
-	}
-	n := startNode(t, cfg)
-	testhelp.Until(t, "it leads, and knows itself and the agents", func() bool {
-		st := n.raft.State()
-		return n.leadingTerm.Load() != 0 && len(st.Members().Nodes()) == 1 && len(st.Spec().Vantages) == 3
-	})
-	return n
+// startFirstNode begins a cluster with one node, which accepts the agents far and near.
+func (f *fleet) startFirstNode() *member {
+	f.t.Helper()
+	f.begin(1, func(int) string { return "vantage: {agents: {accept: [far, near]}}\n" + oneService })
+	m := f.leader()
+	f.await("it knows itself and the agents", func() bool { return len(m.State().Members().Nodes()) == 1 && len(m.State().Spec().Vantages) == 3 })
+	return m
 }
 
 // startNode runs a node until the test ends.
@@ -310,20 +435,6 @@ func startNode(t *testing.T, cfg *config.Config) *Node {
 		}
 	})
 	return n
-}
-
-// joinNode joins a node with a token and does not start it.
-func joinNode(t *testing.T, first *Node, name string) *config.Config {
-	t.Helper()
-	token, err := first.members.Token(t.Context(), api.TokenRequest{Role: "node"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	cfg := clusterConfig(t, name)
-	if _, joined, err := membership.Join(t.Context(), cfg, token.Token, false); err != nil || !joined {
-		t.Fatal(joined, err)
-	}
-	return cfg
 }
 
 // postAs gives a request to the node as if it came from a peer, and returns the text of a refusal.

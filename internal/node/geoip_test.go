@@ -34,10 +34,10 @@ func writeGeoIP(t *testing.T, path, british string) {
 }
 
 // answerForSubnet returns ADDRESS/SCOPE for 81.2.69.0/24.
-func answerForSubnet(n *Node) string {
+func answerForSubnet(n *member) string {
 	q := new(dns.Msg).SetQuestion("www.example.test.", dns.TypeA).SetEdns0(1232, false)
 	q.IsEdns0().Option = []dns.EDNS0{&dns.EDNS0_SUBNET{Code: dns.EDNS0SUBNET, Family: 1, SourceNetmask: 24, Address: []byte{81, 2, 69, 0}}}
-	m, _, err := (&dns.Client{Timeout: time.Minute}).Exchange(q, n.dns.Addrs()[0].String())
+	m, err := n.query(q)
 	if err != nil || len(m.Answer) != 1 {
 		return fmt.Sprint(m, err)
 	}
@@ -51,72 +51,74 @@ func answerForSubnet(n *Node) string {
 }
 
 func TestAnswersOutlastGeoIPFile(t *testing.T) {
-	t.Parallel()
-	path, text := filepath.Join(t.TempDir(), "country.mmdb"), placedService("ecs: false", "10.0.0.0/8")
-	f := newFleet(t, 1, func(int) string { return text })
-	m := f.leader()
-	f.await("both sites are up", func() bool { return m.Settled("www.example.test.") && answerForSubnet(m.Node) == "127.0.0.2" })
-	reload := func() {
-		if err := m.reload(t.Context(), "a test"); err != nil {
-			t.Fatal(err)
-		}
-	}
-	const want = "127.0.0.3/16"
-	writeGeoIP(t, path, "81.2.0.0/16")
-	text = placedService(fmt.Sprintf("ecs: true, geoip: %q", path), "GB, US-CA")
-	reload()
-	f.await("the database is in use", func() bool { return answerForSubnet(m.Node) == want })
-	if warning, err := direct.CheckGeoIP(m.config()); err != nil || !strings.Contains(warning, "sites serve US-CA, but") {
-		t.Errorf("validate says %q, %v", warning, err)
-	}
-
-	var asking sync.WaitGroup
-	defer asking.Wait()
-	ctx, end := context.WithCancel(t.Context())
-	defer end()
-	asking.Go(func() {
-		for tick := time.Tick(5 * time.Millisecond); ctx.Err() == nil; <-tick { // below the rate limit
-			if got := answerForSubnet(m.Node); got != want {
-				t.Errorf("got %s, want %s", got, want)
-				return
+	inVirtualAndRealTime(t, func(t *testing.T, f *fleet) {
+		path, text := filepath.Join(t.TempDir(), "country.mmdb"), placedService("ecs: false", "10.0.0.0/8")
+		f.begin(1, func(int) string { return text })
+		m := f.leader()
+		f.await("both sites are up", func() bool { return m.Settled("www.example.test.") && answerForSubnet(m) == "127.0.0.2" })
+		reload := func() {
+			if err := m.reload(t.Context(), "a test"); err != nil {
+				t.Fatal(err)
 			}
 		}
-	})
-	reported := func(err error, problem string) {
-		if err != nil {
-			t.Fatal(err)
+		const want = "127.0.0.3/16"
+		writeGeoIP(t, path, "81.2.0.0/16")
+		text = placedService(fmt.Sprintf("ecs: true, geoip: %q", path), "GB, US-CA")
+		reload()
+		f.await("the database is in use", func() bool { return answerForSubnet(m) == want })
+		if warning, err := direct.CheckGeoIP(m.config()); err != nil || !strings.Contains(warning, "sites serve US-CA, but") {
+			t.Errorf("validate says %q, %v", warning, err)
 		}
-		f.await("the status says: "+problem, func() bool { return strings.Contains(m.clusterStatus().GeoIP.Error, problem) })
-	}
-	writeGeoIP(t, path, "81.2.0.0/16")
-	reload()
-	reported(os.Truncate(path, 200), "incomplete")
-	reported(os.Remove(path), "no such file")
-	end()
-	asking.Wait()
 
-	m.end()
-	m.start()
-	if got := answerForSubnet(m.Node); got != want {
-		t.Errorf("the first answer after a start without the file is %s", got)
-	}
+		var asking sync.WaitGroup
+		defer asking.Wait()
+		ctx, end := context.WithCancel(t.Context())
+		defer end()
+		asking.Go(func() {
+			for tick := time.Tick(5 * time.Millisecond); ctx.Err() == nil; <-tick { // below the rate limit
+				if got := answerForSubnet(m); got != want {
+					t.Errorf("got %s, want %s", got, want)
+					return
+				}
+			}
+		})
+		reported := func(err error, problem string) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			f.await("the status says: "+problem, func() bool { return strings.Contains(m.clusterStatus().GeoIP.Error, problem) })
+		}
+		writeGeoIP(t, path, "81.2.0.0/16")
+		reload()
+		reported(os.Truncate(path, 200), "incomplete")
+		reported(os.Remove(path), "no such file")
+		end()
+		asking.Wait()
+
+		m.end()
+		m.start()
+		if got := answerForSubnet(m); got != want {
+			t.Errorf("the first answer after a start without the file is %s", got)
+		}
+	})
 }
 
 func TestVerifyComparesGeoIP(t *testing.T) {
-	t.Parallel()
-	paths := []string{filepath.Join(t.TempDir(), "a.mmdb"), filepath.Join(t.TempDir(), "b.mmdb")}
-	writeGeoIP(t, paths[0], "81.2.0.0/16")
-	f := newFleet(t, 2, func(i int) string { return placedService(fmt.Sprintf("geoip: %q", paths[i]), "GB") })
-	verifySays := func(text string) func() bool {
-		f.members[1].geoIP.Use(paths[1])
-		return func() bool {
-			v, _ := f.members[0].members.Verify(t.Context())
-			return v.OK == (text == "") && strings.Contains(strings.Join(v.Problems, "\n"), text)
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		paths := []string{filepath.Join(t.TempDir(), "a.mmdb"), filepath.Join(t.TempDir(), "b.mmdb")}
+		writeGeoIP(t, paths[0], "81.2.0.0/16")
+		f.begin(2, func(i int) string { return placedService(fmt.Sprintf("geoip: %q", paths[i]), "GB") })
+		verifySays := func(text string) func() bool {
+			f.members[1].geoIP.Use(paths[1])
+			return func() bool {
+				v, _ := f.members[0].members.Verify(t.Context())
+				return v.OK == (text == "") && strings.Contains(strings.Join(v.Problems, "\n"), text)
+			}
 		}
-	}
-	f.await("the missing file is reported", verifySays("n1: dns.geoip: open "+paths[1]))
-	writeGeoIP(t, paths[1], "81.0.0.0/8")
-	f.await("the difference is reported", verifySays("different GeoIP databases"))
-	paths[1] = paths[0]
-	f.await("all is well", verifySays(""))
+		f.await("the missing file is reported", verifySays("n1: dns.geoip: open "+paths[1]))
+		writeGeoIP(t, paths[1], "81.0.0.0/8")
+		f.await("the difference is reported", verifySays("different GeoIP databases"))
+		paths[1] = paths[0]
+		f.await("all is well", verifySays(""))
+	})
 }

@@ -262,31 +262,29 @@ func TestMemoryOfIncompleteServices(t *testing.T) {
 
 // An endpoint that fails is in the history, and still is after a restart.
 func TestHistoryOfFailedEndpoint(t *testing.T) {
-	t.Parallel()
-	target, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	f := newFleet(t, 1, func(int) string {
-		return fmt.Sprintf("defaults: {interval: 1s, timeout: 500ms, fall: 1, rise: 1}\n"+
-			"services: {www.example.test: {endpoints: [127.0.0.1], check: \"tcp://{}:%d\"}}\n", target.Addr().(*net.TCPAddr).Port)
-	})
-	m := f.members[0]
-	past := func(state string) func() bool { // the service, its endpoint and the vote all had this state
-		return func() bool {
-			all := pastStates{m.history.Store}.Strips("www.example.test.", true, time.Now().Add(-59*time.Minute), time.Hour, 1)
-			return len(all) == 3 && all[0].States[0] == state && all[1].States[0] == state && all[2].Vantage == "n0" && all[2].States[0] == state
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		target := f.listen("127.0.0.1:0")
+		f.begin(1, func(int) string {
+			return fmt.Sprintf("defaults: {interval: 1s, timeout: 500ms, fall: 1, rise: 1}\n"+
+				"services: {www.example.test: {endpoints: [127.0.0.1], check: \"tcp://{}:%d\"}}\n", target.Addr().(*net.TCPAddr).Port)
+		})
+		m := f.members[0]
+		past := func(state string) func() bool { // the service, its endpoint and the vote all had this state
+			return func() bool {
+				all := pastStates{m.history.Store}.Strips("www.example.test.", true, time.Now().Add(-59*time.Minute), time.Hour, 1)
+				return len(all) == 3 && all[0].States[0] == state && all[1].States[0] == state && all[2].Vantage == "n0" && all[2].States[0] == state
+			}
 		}
-	}
-	f.await("it is up", func() bool { return m.raft.State().Verdict(m.raft.State().Targets()[0].ID).Status == rota.Up })
-	_ = target.Close()
-	f.await("the failure is recorded", past("down"))
-	m.end()
-	m.start()
-	f.await("the file was read", past("down"))
-	if d := (pastStates{m.history.Store}).Days("www.example.test."); len(d) != history.KeptDays {
-		t.Errorf("%d days", len(d))
-	}
+		f.await("it is up", func() bool { return m.raft.State().Verdict(m.raft.State().Targets()[0].ID).Status == rota.Up })
+		_ = target.Close()
+		f.await("the failure is recorded", past("down"))
+		m.end()
+		m.start()
+		f.await("the file was read", past("down"))
+		if d := (pastStates{m.history.Store}).Days("www.example.test."); len(d) != history.KeptDays {
+			t.Errorf("%d days", len(d))
+		}
+	})
 }
 
 // Clients of a service without endpoints get no address, so it is down, and not unknown. That it is disabled is a wish.

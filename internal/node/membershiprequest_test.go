@@ -1,14 +1,11 @@
 package node
 
 import (
-	"context"
 	"encoding/json"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/miekg/dns"
 
@@ -21,142 +18,124 @@ import (
 
 // A node with a certificate asks until it is a member, even if the others start later. Then it stops asking.
 func TestRequestMembership(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, 1, func(int) string { return oneService })
-	first := f.members[0]
-	token, err := first.members.Token(t.Context(), api.TokenRequest{Role: "node"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	m := f.add()
-	if _, joined, err := membership.Join(t.Context(), m.config(), token.Token, true); err != nil || !joined {
-		t.Fatal(joined, err)
-	}
-	first.end()
-	m.start()
-	b := backups{m.requests, m.dir}
-	if saved := new(strings.Builder); b.Save(t.Context(), saved) == nil || saved.Len() > 0 {
-		t.Error("a node without a state has made a backup")
-	}
-	if _, err := b.Restore(t.Context(), strings.NewReader("nonsense"), false, "me"); err == nil {
-		t.Error("nonsense was restored")
-	}
-	first.start()
-	f.await("it is taken in", func() bool { return len(m.raft.Members()) == 2 })
-	for _, x := range m.raft.Members() {
-		if x.Name == "n1" && x.Voter {
-			t.Error("it should not have got a vote")
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		f.begin(1, func(int) string { return oneService })
+		first := f.members[0]
+		token, err := first.members.Token(t.Context(), api.TokenRequest{Role: "node"})
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	f.await("it probes", func() bool {
-		return strings.Contains(vantagesIn(first.Node), "n1@s1") && m.reporting.isVantage(m.raft.State())
+		m := f.add()
+		if _, joined, err := m.join(token.Token, true); err != nil || !joined {
+			t.Fatal(joined, err)
+		}
+		first.end()
+		m.start()
+		b := backups{m.requests, m.dir}
+		if saved := new(strings.Builder); b.Save(t.Context(), saved) == nil || saved.Len() > 0 {
+			t.Error("a node without a state has made a backup")
+		}
+		if _, err := b.Restore(t.Context(), strings.NewReader("nonsense"), false, "me"); err == nil {
+			t.Error("nonsense was restored")
+		}
+		first.start()
+		f.await("it is taken in", func() bool { return len(m.raft.Members()) == 2 })
+		for _, x := range m.raft.Members() {
+			if x.Name == "n1" && x.Voter {
+				t.Error("it should not have got a vote")
+			}
+		}
+		f.await("it probes", func() bool {
+			return strings.Contains(vantagesIn(first.Node), "n1@s1") && m.reporting.isVantage(m.raft.State())
+		})
+		if _, joined, err := m.join(token.Token, true); err != nil || joined {
+			t.Errorf("joined again: %v, %v", joined, err)
+		}
+		if begun, err := membership.Bootstrap(t.Context(), m.config(), quiet); err != nil || begun {
+			t.Errorf("it began a cluster: %v, %v", begun, err)
+		}
 	})
-	if _, joined, err := membership.Join(t.Context(), m.config(), token.Token, true); err != nil || joined {
-		t.Errorf("joined again: %v, %v", joined, err)
-	}
-	if begun, err := membership.Bootstrap(t.Context(), m.config(), quiet); err != nil || begun {
-		t.Errorf("it began a cluster: %v, %v", begun, err)
-	}
 }
 
 // A node that was stopped before it had all events of its cluster gives no answers until it has the rest: the first
 // ones are outdated.
 func TestQueriesWaitAfterJoin(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, 2, func(int) string { return oneService })
-	first, m := f.members[0], f.members[1]
-	m.end()
-	first.end()
-	path := filepath.Join(m.dir, "identity.json")
-	var id map[string]any
-	b, err := os.ReadFile(path)
-	if err == nil {
-		err = json.Unmarshal(b, &id)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	id["waiting"] = true
-	if b, err = json.Marshal(id); err == nil {
-		err = os.WriteFile(path, b, 0o600)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	m.start()
-	asks := func(patience time.Duration) error {
-		q := new(dns.Msg).SetQuestion("www.example.test.", dns.TypeA)
-		in, _, err := (&dns.Client{Timeout: patience}).ExchangeContext(t.Context(), q, m.dns.Addrs()[0].String())
-		if err == nil && len(in.Answer) == 0 {
-			t.Errorf("answered %v", in)
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		f.begin(2, func(int) string { return oneService })
+		first, m := f.members[0], f.members[1]
+		m.end()
+		first.end()
+		path := filepath.Join(m.dir, "identity.json")
+		var id map[string]any
+		b, err := os.ReadFile(path)
+		if err == nil {
+			err = json.Unmarshal(b, &id)
 		}
-		return err
-	}
-	if len(m.raft.State().ServiceList().Services()) == 0 || m.ready() == nil {
-		t.Errorf("%d services, ready: %v", len(m.raft.State().ServiceList().Services()), m.ready())
-	}
-	if asks(newServiceWait+time.Second) == nil {
-		t.Error("it answers from a state that was true once")
-	}
-	first.start()
-	f.await("it is ready", func() bool { return m.ready() == nil })
-	if err := asks(10 * time.Second); err != nil {
-		t.Error(err)
-	}
+		if err != nil {
+			t.Fatal(err)
+		}
+		id["waiting"] = true
+		if b, err = json.Marshal(id); err == nil {
+			err = os.WriteFile(path, b, 0o600)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		m.start()
+		asks := func() error {
+			q := new(dns.Msg).SetQuestion("www.example.test.", dns.TypeA)
+			in, err := m.query(q)
+			if err == nil && len(in.Answer) == 0 {
+				t.Errorf("answered %v", in)
+			}
+			return err
+		}
+		if len(m.raft.State().ServiceList().Services()) == 0 || m.ready() == nil {
+			t.Errorf("%d services, ready: %v", len(m.raft.State().ServiceList().Services()), m.ready())
+		}
+		if asks() == nil {
+			t.Error("it answers from a state that was true once")
+		}
+		first.start()
+		f.await("it is ready", func() bool { return m.ready() == nil })
+		if err := asks(); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // A node that was first refused, and then added without a vote, keeps asking for one.
 func TestVoteAfterRefusals(t *testing.T) {
-	a := startFirstNode(t)
-	cfg := joinNode(t, a, "b")
-	path := filepath.Join(cfg.Node.DataDir, linkDir, joinFile)
-	right, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := lifecycle.WriteJSON(path, map[string][]string{"addresses": {"127.0.0.1:1"}}); err != nil {
-		t.Fatal(err)
-	}
-	said := make(chan string, 100)
-	b, err := New(cfg, slog.New(slog.NewTextHandler(lineWriter(said), nil)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- b.Run(ctx) }()
-	defer func() {
-		cancel()
-		if err := <-done; err != nil {
-			t.Error(err)
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		a, b := f.startFirstNode(), f.add()
+		token, err := a.members.Token(t.Context(), api.TokenRequest{Role: "node"})
+		if err != nil {
+			t.Fatal(err)
 		}
-	}()
-	for line := range said {
-		if strings.Contains(line, "this node could not join the cluster yet") {
-			break
+		if _, joined, err := b.join(token.Token, false); err != nil || !joined {
+			t.Fatal(joined, err)
 		}
-	}
-	me := b.raft.Status()
-	if err := a.raft.Membership.AddNonvoter(t.Context(), cluster.Member{ID: me.NodeID, Name: "b", Address: b.net.Address}); err != nil {
-		t.Fatal(err)
-	}
-	testhelp.Until(t, "it is in", func() bool { return len(b.raft.Members()) == 2 })
-	if b.raft.Status().Voter {
-		t.Fatal("it has its vote already")
-	}
-	if err := os.WriteFile(path, right, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	testhelp.Until(t, "it has its vote", func() bool { return b.raft.Status().Voter })
-}
-
-// lineWriter is a log that sends each line to a channel, if somebody reads it.
-type lineWriter chan<- string
-
-func (l lineWriter) Write(b []byte) (int, error) {
-	select {
-	case l <- string(b):
-	default:
-	}
-	return len(b), nil
+		path := filepath.Join(b.dir, linkDir, joinFile)
+		right, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := lifecycle.WriteJSON(path, map[string][]string{"addresses": {"127.0.0.1:1"}}); err != nil {
+			t.Fatal(err)
+		}
+		b.start()
+		f.await("it is refused", func() bool { return strings.Contains(b.allTrouble(), "this node could not join the cluster yet") })
+		me := b.raft.Status()
+		if err := a.raft.Membership.AddNonvoter(t.Context(), cluster.Member{ID: me.NodeID, Name: me.Node, Address: b.net.Address}); err != nil {
+			t.Fatal(err)
+		}
+		testhelp.Until(t, "it is in", func() bool { return len(b.raft.Members()) == 2 })
+		if b.raft.Status().Voter {
+			t.Fatal("it has its vote already")
+		}
+		if err := os.WriteFile(path, right, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		testhelp.Until(t, "it has its vote", func() bool { return b.raft.Status().Voter })
+	})
 }

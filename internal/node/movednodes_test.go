@@ -85,23 +85,24 @@ func testAllNodesMove(t *testing.T, host string) {
 
 // Without cluster.join an operator tells one node where another is, although there is no leader to order the change.
 func TestReportMove(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, 3, func(int) string { return oneService })
-	f.leader()
-	for _, m := range f.members {
-		m.end()
-	}
-	for _, m := range f.members {
-		m.port = peers.FreePort(t)
-	}
-	first, second := f.members[0], f.members[1]
-	first.start()
-	second.start()
-	f.await("it says what to type", func() bool {
-		return strings.Contains(strings.Join(first.raft.Status().Trouble, " "), fmt.Sprintf("`rota cluster add n0 127.0.0.1:%d`", first.port))
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		f.begin(3, func(int) string { return oneService })
+		f.leader()
+		for _, m := range f.members {
+			m.end()
+		}
+		for _, m := range f.members {
+			m.port = f.freePort()
+		}
+		first, second := f.members[0], f.members[1]
+		first.start()
+		second.start()
+		f.await("it says what to type", func() bool {
+			return strings.Contains(strings.Join(first.raft.Status().Trouble, " "), fmt.Sprintf("`rota cluster add n0 127.0.0.1:%d`", first.port))
+		})
+		if _, err := second.members.Change(t.Context(), api.ClusterChange{Op: api.OpAdd, Node: "n0", Address: fmt.Sprint("127.0.0.1:", first.port), Voter: true}); err != nil {
+			t.Fatal(err)
+		}
+		f.leader()
 	})
-	if _, err := second.members.Change(t.Context(), api.ClusterChange{Op: api.OpAdd, Node: "n0", Address: fmt.Sprint("127.0.0.1:", first.port), Voter: true}); err != nil {
-		t.Fatal(err)
-	}
-	f.leader()
 }

@@ -18,146 +18,150 @@ func (m *member) allTrouble() string { return strings.Join(m.clusterStatus().Tro
 // A node that lost any of its certificate files starts with its last state. It reports what is missing and which
 // command repairs it, and that command works. Some files come back without a command.
 func TestLostCredentials(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, 2, func(int) string { return oneService })
-	a, b := f.members[0], f.members[1]
-	files := func(m *member) link.Files { return membership.CertificateFiles(m.dir) }
-	f.await("both have the authority's key", func() bool { return checkOwnFiles(files(a)) == nil && checkOwnFiles(files(b)) == nil })
-	for name, c := range map[string]struct {
-		lost    func(f link.Files) []string
-		command bool // whether a command is needed
-	}{
-		"certificate":                   {func(f link.Files) []string { return []string{f.Cert} }, false},
-		"key":                           {func(f link.Files) []string { return []string{f.Key} }, false},
-		"key of the CA":                 {func(f link.Files) []string { return []string{f.CAKey} }, false},
-		"CA":                            {func(f link.Files) []string { return []string{f.CA} }, true},
-		"certificate and key of the CA": {func(f link.Files) []string { return []string{f.Cert, f.CAKey} }, true},
-		"all":                           {func(f link.Files) []string { return []string{filepath.Dir(f.Cert)} }, true},
-	} {
-		b.end()
-		for _, path := range c.lost(files(b)) {
-			if err := os.RemoveAll(path); err != nil {
-				t.Fatal(err)
+	inVirtualAndRealTime(t, func(t *testing.T, f *fleet) {
+		f.begin(2, func(int) string { return oneService })
+		a, b := f.members[0], f.members[1]
+		files := func(m *member) link.Files { return membership.CertificateFiles(m.dir) }
+		f.await("both have the authority's key", func() bool { return checkOwnFiles(files(a)) == nil && checkOwnFiles(files(b)) == nil })
+		for name, c := range map[string]struct {
+			lost    func(f link.Files) []string
+			command bool // whether a command is needed
+		}{
+			"certificate":                   {func(f link.Files) []string { return []string{f.Cert} }, false},
+			"key":                           {func(f link.Files) []string { return []string{f.Key} }, false},
+			"key of the CA":                 {func(f link.Files) []string { return []string{f.CAKey} }, false},
+			"CA":                            {func(f link.Files) []string { return []string{f.CA} }, true},
+			"certificate and key of the CA": {func(f link.Files) []string { return []string{f.Cert, f.CAKey} }, true},
+			"all":                           {func(f link.Files) []string { return []string{filepath.Dir(f.Cert)} }, true},
+		} {
+			b.end()
+			for _, path := range c.lost(files(b)) {
+				if err := os.RemoveAll(path); err != nil {
+					t.Fatal(err)
+				}
 			}
-		}
-		id := b.raft.Status().NodeID
-		b.start()
-		f.await(name+": it answers", func() bool { return len(b.raft.State().ServiceList().Services()) == 1 && b.ready() == nil })
-		if text := fmt.Sprint(b.net.Troubles()); strings.Contains(text, "\n") {
-			t.Errorf("%s: several lines: %q", name, text)
-		}
-		if c.command {
-			f.await(name+": the command is named", func() bool {
-				return strings.Contains(b.allTrouble(), "`rota cluster token` on another node, then `rota cluster join TOKEN` here")
+			id := b.raft.Status().NodeID
+			b.start()
+			f.await(name+": it answers", func() bool { return len(b.raft.State().ServiceList().Services()) == 1 && b.ready() == nil })
+			if text := fmt.Sprint(b.net.Troubles()); strings.Contains(text, "\n") {
+				t.Errorf("%s: several lines: %q", name, text)
+			}
+			if c.command {
+				f.await(name+": the command is named", func() bool {
+					return strings.Contains(b.allTrouble(), "`rota cluster token` on another node, then `rota cluster join TOKEN` here")
+				})
+				token, err := a.members.Token(t.Context(), api.TokenRequest{Role: "node", Author: "test"})
+				if err != nil {
+					t.Fatal(err)
+				}
+				if got, joined, err := b.join(token.Token, false); err != nil || !joined || got.Node != id {
+					t.Fatalf("%s: %+v, %v, %v; it was %s", name, got, joined, err, id)
+				}
+			}
+			f.await(name+": it is whole", func() bool {
+				return checkOwnFiles(files(b)) == nil && b.net.Troubles() == nil && b.raft.Status().Voter && b.raft.Status().Leader != ""
 			})
-			token, err := a.members.Token(t.Context(), api.TokenRequest{Role: "node", Author: "test"})
-			if err != nil {
-				t.Fatal(err)
-			}
-			if got, joined, err := membership.Join(t.Context(), b.config(), token.Token, false); err != nil || !joined || got.Node != id {
-				t.Fatalf("%s: %+v, %v, %v; it was %s", name, got, joined, err, id)
+			if _, joined, err := b.join("no token at all", false); err != nil || joined {
+				t.Errorf("%s: a node that lacks nothing asks for more: %v, %v", name, joined, err)
 			}
 		}
-		f.await(name+": it is whole", func() bool {
-			return checkOwnFiles(files(b)) == nil && b.net.Troubles() == nil && b.raft.Status().Voter && b.raft.Status().Leader != ""
-		})
-		if _, joined, err := membership.Join(t.Context(), b.config(), "no token at all", false); err != nil || joined {
-			t.Errorf("%s: a node that lacks nothing asks for more: %v, %v", name, joined, err)
-		}
-	}
+	})
 }
 
 // The only node of a cluster gets a new CA with the command that its status names.
 func TestLostCredentialsOfTheOnlyNode(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, 1, func(int) string { return oneService })
-	m := f.members[0]
-	f.rotated(m, api.AuthorityRequest{}) // an earlier CA does not matter
-	for _, lost := range []string{"link/ca.key", "link/ca.crt", "link/node.crt", "link"} {
-		m.end()
-		if err := os.RemoveAll(filepath.Join(m.dir, lost)); err != nil {
-			t.Fatal(err)
-		}
-		m.start()
-		if lost != "link/node.crt" {
-			f.await(lost+": the command is named", func() bool { return strings.Contains(m.allTrouble(), "`rota cluster bootstrap` here") })
-			if begun, err := membership.Bootstrap(t.Context(), m.config(), quiet); err != nil || !begun {
-				t.Fatalf("%s: %v, %v", lost, begun, err)
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		f.begin(1, func(int) string { return oneService })
+		m := f.members[0]
+		f.rotated(m, api.AuthorityRequest{}) // an earlier CA does not matter
+		for _, lost := range []string{"link/ca.key", "link/ca.crt", "link/node.crt", "link"} {
+			m.end()
+			if err := os.RemoveAll(filepath.Join(m.dir, lost)); err != nil {
+				t.Fatal(err)
 			}
+			m.start()
+			if lost != "link/node.crt" {
+				f.await(lost+": the command is named", func() bool { return strings.Contains(m.allTrouble(), "`rota cluster bootstrap` here") })
+				if begun, err := membership.Bootstrap(t.Context(), m.config(), quiet); err != nil || !begun {
+					t.Fatalf("%s: %v, %v", lost, begun, err)
+				}
+			}
+			f.await(lost+": it is whole", func() bool { return m.net.Troubles() == nil && m.leadingTerm.Load() != 0 })
 		}
-		f.await(lost+": it is whole", func() bool { return m.net.Troubles() == nil && m.leadingTerm.Load() != 0 })
-	}
-	f.grow() // other nodes can join
+		f.grow() // other nodes can join
+	})
 }
 
 // A node that lost its raft log does not start, since it no longer knows its votes. With the steps in the error it
 // joins as a new node.
 func TestLostLog(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, 3, func(int) string { return oneService })
-	m := f.members[2]
-	for _, lost := range [][]string{{"raft"}, {"raft", "identity.json"}} {
-		id := m.raft.Status().NodeID
-		m.end()
-		for _, name := range lost {
-			if err := os.RemoveAll(filepath.Join(m.dir, name)); err != nil {
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		f.begin(3, func(int) string { return oneService })
+		m := f.members[2]
+		for _, lost := range [][]string{{"raft"}, {"raft", "identity.json"}} {
+			id := m.raft.Status().NodeID
+			m.end()
+			for _, name := range lost {
+				if err := os.RemoveAll(filepath.Join(m.dir, name)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			_, err := m.open()
+			if err == nil || !strings.Contains(err.Error(), "rota cluster remove "+id) {
+				t.Fatalf("without %v: %v", lost, err)
+			}
+			if _, err := f.leader().members.Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: id, Author: "test"}); err != nil {
 				t.Fatal(err)
 			}
+			if err := os.RemoveAll(m.dir); err != nil {
+				t.Fatal(err)
+			}
+			token, err := f.members[0].members.Token(t.Context(), api.TokenRequest{Role: "node", Author: "test"})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, joined, err := m.join(token.Token, false); err != nil || !joined {
+				t.Fatal(joined, err)
+			}
+			m.start()
+			f.await("it has a vote again", func() bool { return m.raft.Status().Voter && m.raft.Status().NodeID != id })
 		}
-		_, err := New(m.config(), quiet)
-		if err == nil || !strings.Contains(err.Error(), "rota cluster remove "+id) {
-			t.Fatalf("without %v: %v", lost, err)
-		}
-		if _, err := f.leader().members.Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: id, Author: "test"}); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.RemoveAll(m.dir); err != nil {
-			t.Fatal(err)
-		}
-		token, err := f.members[0].members.Token(t.Context(), api.TokenRequest{Role: "node", Author: "test"})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, joined, err := membership.Join(t.Context(), m.config(), token.Token, false); err != nil || !joined {
-			t.Fatal(joined, err)
-		}
-		m.start()
-		f.await("it has a vote again", func() bool { return m.raft.Status().Voter && m.raft.Status().NodeID != id })
-	}
+	})
 }
 
 // If identity.json and the state are lost, the certificate identifies the node. If only the certificate is left, the
 // node does not start, since it no longer knows its votes.
 func TestLostIdentityAndState(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, 2, func(int) string { return oneService })
-	m := f.members[1]
-	id := m.raft.Status().NodeID
-	lose := func(names ...string) {
-		t.Helper()
-		m.end()
-		for _, name := range names {
-			if err := os.RemoveAll(filepath.Join(m.dir, name)); err != nil {
-				t.Fatal(err)
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		f.begin(2, func(int) string { return oneService })
+		m := f.members[1]
+		id := m.raft.Status().NodeID
+		lose := func(names ...string) {
+			t.Helper()
+			m.end()
+			for _, name := range names {
+				if err := os.RemoveAll(filepath.Join(m.dir, name)); err != nil {
+					t.Fatal(err)
+				}
 			}
 		}
-	}
-	for _, first := range []string{"rota run", "rota cluster join"} {
-		lose("identity.json", "state.json", "state.json.prev")
-		if first == "rota cluster join" {
-			if got, joined, err := membership.Join(t.Context(), m.config(), "no token at all", false); err != nil || joined || got.Node != id {
-				t.Fatalf("%+v, %v, %v", got, joined, err)
+		for _, first := range []string{"rota run", "rota cluster join"} {
+			lose("identity.json", "state.json", "state.json.prev")
+			if first == "rota cluster join" {
+				if got, joined, err := m.join("no token at all", false); err != nil || joined || got.Node != id {
+					t.Fatalf("%+v, %v, %v", got, joined, err)
+				}
+			}
+			m.start()
+			f.await(first+": it is who it was", func() bool { s := m.raft.Status(); return s.Voter && s.NodeID == id && s.Leader != "" })
+		}
+		lose("identity.json", "state.json", "state.json.prev", "raft")
+		_, run := m.open()
+		_, _, again := m.join("no token at all", false)
+		for what, err := range map[string]error{"rota run": run, "rota cluster join": again} {
+			if err == nil || !strings.Contains(err.Error(), "`rota cluster remove "+id+"`") {
+				t.Errorf("%s: %v", what, err)
 			}
 		}
-		m.start()
-		f.await(first+": it is who it was", func() bool { s := m.raft.Status(); return s.Voter && s.NodeID == id && s.Leader != "" })
-	}
-	lose("identity.json", "state.json", "state.json.prev", "raft")
-	_, run := New(m.config(), quiet)
-	_, _, again := membership.Join(t.Context(), m.config(), "no token at all", false)
-	for what, err := range map[string]error{"rota run": run, "rota cluster join": again} {
-		if err == nil || !strings.Contains(err.Error(), "`rota cluster remove "+id+"`") {
-			t.Errorf("%s: %v", what, err)
-		}
-	}
+	})
 }

@@ -19,85 +19,91 @@ import (
 
 // An accepted agent can report only for agents. Under the name of a node its reports are refused.
 func TestAgentWithTheNameOfANode(t *testing.T) {
-	a := startFirstNode(t)
-	packed := a.raft.Table().Pack(&rota.Report{Vantage: "a", Incarnation: 1, Seq: 1}, reportwire.Compact)
-	for name, want := range map[string]bool{"a": false, "nobody": false, "far": true} {
-		b := slices.Clone(packed)
-		if name == "far" {
-			b = a.raft.Table().Pack(&rota.Report{Vantage: "far", Incarnation: 1, Seq: 1}, reportwire.Compact)
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		a := f.startFirstNode()
+		packed := a.raft.Table().Pack(&rota.Report{Vantage: "n0", Incarnation: 1, Seq: 1}, reportwire.Compact)
+		for name, want := range map[string]bool{"n0": false, "nobody": false, "far": true} {
+			b := slices.Clone(packed)
+			if name == "far" {
+				b = a.raft.Table().Pack(&rota.Report{Vantage: "far", Incarnation: 1, Seq: 1}, reportwire.Compact)
+			}
+			r := httptest.NewRequest("POST", agent.ReportPath, strings.NewReader(string(b)))
+			r.Header.Set("Content-Type", agent.ReportType)
+			r = r.WithContext(link.WithPeer(r.Context(), link.Identity{Role: link.Agent, ID: name, Name: name}))
+			rw := httptest.NewRecorder()
+			a.net.ServeHTTP(rw, r)
+			if ok := rw.Code == 204; ok != want {
+				t.Errorf("%s: %d %s", name, rw.Code, rw.Body)
+			}
 		}
-		r := httptest.NewRequest("POST", agent.ReportPath, strings.NewReader(string(b)))
-		r.Header.Set("Content-Type", agent.ReportType)
-		r = r.WithContext(link.WithPeer(r.Context(), link.Identity{Role: link.Agent, ID: name, Name: name}))
-		rw := httptest.NewRecorder()
-		a.net.ServeHTTP(rw, r)
-		if ok := rw.Code == 204; ok != want {
-			t.Errorf("%s: %d %s", name, rw.Code, rw.Body)
+		if _, err := a.members.Change(t.Context(), api.ClusterChange{Op: api.OpAdd, Address: "127.0.0.1:1", Node: "x"}); err == nil {
+			t.Error("who does not answer was added")
 		}
-	}
-	if _, err := a.members.Change(t.Context(), api.ClusterChange{Op: api.OpAdd, Address: "127.0.0.1:1", Node: "x"}); err == nil {
-		t.Error("who does not answer was added")
-	}
-	err := a.raft.Membership.AddNonvoter(t.Context(), cluster.Member{ID: "x", Name: "far", Address: "127.0.0.1:1"})
-	if err == nil || len(a.raft.Members()) != 1 {
-		t.Errorf("a node with an agent's name: %v, %v", err, a.raft.Members())
-	}
+		err := a.raft.Membership.AddNonvoter(t.Context(), cluster.Member{ID: "x", Name: "far", Address: "127.0.0.1:1"})
+		if err == nil || len(a.raft.Members()) != 1 {
+			t.Errorf("a node with an agent's name: %v, %v", err, a.raft.Members())
+		}
+	})
 }
 
 // Agents that wait for changes are woken by a change of the state, not by reports of others.
 func TestAgentsSleepWhileOthersReport(t *testing.T) {
-	a := startFirstNode(t)
-	for seq := uint64(1); ; seq++ {
-		st, told := a.raft.State(), a.reporting.agentsChanged.Wait()
-		heard := a.raft.ReportsChanged()
-		r := &rota.Report{Vantage: "far", Incarnation: 1, Seq: seq}
-		if err := a.reporting.inbox.Receive("far", "", 0, reportwire.TableOfSet(st.TargetSet(), nil).Pack(r, reportwire.Compact)); err != nil {
-			t.Fatal(err)
-		}
-		<-heard
-		news := a.decisionsChanged.Wait()
-		a.selfCheck.Changed.Fire() // followState runs again
-		<-news
-		select {
-		case <-told:
-			if a.raft.State() == st && seq > 10 {
-				t.Fatal("a report woke them")
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		a := f.startFirstNode()
+		for seq := uint64(1); ; seq++ {
+			st, told := a.raft.State(), a.reporting.agentsChanged.Wait()
+			heard := a.raft.ReportsChanged()
+			r := &rota.Report{Vantage: "far", Incarnation: 1, Seq: seq}
+			if err := a.reporting.inbox.Receive("far", "", 0, reportwire.TableOfSet(st.TargetSet(), nil).Pack(r, reportwire.Compact)); err != nil {
+				t.Fatal(err)
 			}
-			continue // for an earlier change
-		default:
+			<-heard
+			news := a.decisionsChanged.Wait()
+			a.selfCheck.Changed.Fire() // followState runs again
+			<-news
+			select {
+			case <-told:
+				if a.raft.State() == st && seq > 10 {
+					t.Fatal("a report woke them")
+				}
+				continue // for an earlier change
+			default:
+			}
+			if _, err := a.raft.Append(t.Context(), state.Event{Kind: state.EventTick}); err != nil {
+				t.Fatal(err)
+			}
+			<-told
+			return
 		}
-		if _, err := a.raft.Append(t.Context(), state.Event{Kind: state.EventTick}); err != nil {
-			t.Fatal(err)
-		}
-		<-told
-		return
-	}
+	})
 }
 
 // A join token for an agent works only for the agent that it names, and the list of tokens shows the name.
 func TestTokenIsForOneAgent(t *testing.T) {
-	a := startFirstNode(t)
-	o := a.members
-	if _, err := o.Token(t.Context(), api.TokenRequest{Role: "agent", Name: "stranger"}); !errors.Is(err, api.ErrConflict) {
-		t.Errorf("a token for nobody: %v", err)
-	}
-	made, err := o.Token(t.Context(), api.TokenRequest{Role: "agent", Name: "far", Author: "me"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	list, err := o.Tokens(t.Context())
-	if err != nil || len(list) != 1 || fmt.Sprint(list[0].ID, list[0].Name, list[0].Note) != fmt.Sprint(made.ID, "far", "me") {
-		t.Errorf("%+v, %v", list, err)
-	}
-	token, err := link.ParseToken(made.Token)
-	if err != nil {
-		t.Fatal(err)
-	}
-	refused := &link.JoinError{}
-	if _, err := link.Join(t.Context(), link.JoinOptions{Token: token, Name: "near"}); !errors.As(err, &refused) || refused.Reason != link.JoinNotAdmitted {
-		t.Errorf("another agent: %v", err)
-	}
-	if _, err := link.Join(t.Context(), link.JoinOptions{Token: token, Name: "far"}); err != nil {
-		t.Error(err)
-	}
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		a := f.startFirstNode()
+		o := a.members
+		if _, err := o.Token(t.Context(), api.TokenRequest{Role: "agent", Name: "stranger"}); !errors.Is(err, api.ErrConflict) {
+			t.Errorf("a token for nobody: %v", err)
+		}
+		made, err := o.Token(t.Context(), api.TokenRequest{Role: "agent", Name: "far", Author: "me"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		list, err := o.Tokens(t.Context())
+		if err != nil || len(list) != 1 || fmt.Sprint(list[0].ID, list[0].Name, list[0].Note) != fmt.Sprint(made.ID, "far", "me") {
+			t.Errorf("%+v, %v", list, err)
+		}
+		token, err := link.ParseToken(made.Token)
+		if err != nil {
+			t.Fatal(err)
+		}
+		refused := &link.JoinError{}
+		if _, err := link.Join(t.Context(), link.JoinOptions{Network: f.network, Token: token, Name: "near"}); !errors.As(err, &refused) || refused.Reason != link.JoinNotAdmitted {
+			t.Errorf("another agent: %v", err)
+		}
+		if _, err := link.Join(t.Context(), link.JoinOptions{Network: f.network, Token: token, Name: "far"}); err != nil {
+			t.Error(err)
+		}
+	})
 }

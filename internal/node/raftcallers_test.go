@@ -62,7 +62,7 @@ func replaceCertificate(t *testing.T, dir, name string) link.CredentialOptions {
 // dialPort connects to a node with these credentials.
 func dialPort(t *testing.T, o link.CredentialOptions, protocol string, to *member) error {
 	t.Helper()
-	d := dialerAs(t, o)
+	d := to.fleet.dialerAs(t, o)
 	defer func() { _ = d.Run(lifecycle.Ended) }()
 	c, err := d.Dial(t.Context(), protocol, to.net.Address)
 	if err == nil {
@@ -92,7 +92,7 @@ func TestRemovedNodeCannotSendRaft(t *testing.T) {
 					return !slices.ContainsFunc(f.members, func(m *member) bool { return len(m.raft.State().Snapshot().Keys) < 3 })
 				})
 			}
-			caller := dialerAs(t, credentials)
+			caller := f.dialerAs(t, credentials)
 			defer func() { _ = caller.Run(lifecycle.Ended) }()
 			var connections []net.Conn
 			for _, m := range rest {
@@ -155,28 +155,28 @@ func TestRemovedNodeCannotSendRaft(t *testing.T) {
 
 // A node that was offline until all others were replaced trusts a node at an address in cluster.join.
 func TestAllOthersWereReplaced(t *testing.T) {
-	t.Parallel()
-	var f *fleet
-	f = &fleet{t: t, more: func(i int) string {
-		if i != 1 || len(f.members) < 3 {
-			return oneService
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		f.more = func(i int) string {
+			if i != 1 || len(f.members) < 3 {
+				return oneService
+			}
+			return oneService + fmt.Sprintf("cluster: {election: raft, listen: \"127.0.0.1:%d\", join: [\"127.0.0.1:%d\"]}\n", f.members[1].port, f.members[2].port)
 		}
-		return oneService + fmt.Sprintf("cluster: {election: raft, listen: \"127.0.0.1:%d\", join: [\"127.0.0.1:%d\"]}\n", f.members[1].port, f.members[2].port)
-	}}
-	first, away := f.grow(), f.grow()
-	change := func(on *member, op api.ClusterOp, name string) {
-		t.Helper()
-		f.await(fmt.Sprint(op, " ", name), func() bool { // a new leader does not have answers of all nodes yet
-			_, err := on.members.Change(t.Context(), api.ClusterChange{Op: op, Node: name})
-			return err == nil
-		})
-	}
-	change(first, api.OpDemote, away.name) // so that there is a majority without it
-	away.end()
-	named, next := f.grow(), f.grow()
-	change(named, api.OpTransfer, next.name)
-	change(next, api.OpRemove, first.name)
-	first.end()
-	away.start()
-	f.await("it follows who leads", func() bool { return f.leader() == next && len(away.raft.Members()) == 3 })
+		first, away := f.grow(), f.grow()
+		change := func(on *member, op api.ClusterOp, name string) {
+			t.Helper()
+			f.await(fmt.Sprint(op, " ", name), func() bool { // a new leader does not have answers of all nodes yet
+				_, err := on.members.Change(t.Context(), api.ClusterChange{Op: op, Node: name})
+				return err == nil
+			})
+		}
+		change(first, api.OpDemote, away.name) // so that there is a majority without it
+		away.end()
+		named, next := f.grow(), f.grow()
+		change(named, api.OpTransfer, next.name)
+		change(next, api.OpRemove, first.name)
+		first.end()
+		away.start()
+		f.await("it follows who leads", func() bool { return f.leader() == next && len(away.raft.Members()) == 3 })
+	})
 }

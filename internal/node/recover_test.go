@@ -97,7 +97,7 @@ func TestOldNodesAfterRecovery(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(said[2]) })
-	if _, joined, err := membership.Join(t.Context(), kept.config(), token.Token, false); err != nil || !joined {
+	if _, joined, err := kept.join(token.Token, false); err != nil || !joined {
 		t.Fatal(joined, err)
 	}
 	kept.start()

@@ -22,156 +22,168 @@ import (
 
 const requested rota.Name = "new.example.test."
 
-// newOfferingFleet has an added service with the named check own, which sends no probes. file sets the rest of the configuration.
-func newOfferingFleet(t *testing.T, size int) (f *fleet, file *atomic.Value) {
-	t.Parallel()
+// beginWithAddedService begins a cluster that has an added service with the named check own, which sends no probes. file sets the rest of the configuration.
+func (f *fleet) beginWithAddedService(size int) (file *atomic.Value) {
+	t := f.t
 	file = new(atomic.Value)
 	file.Store("checks: {own: {type: agent}}")
 	zones := filepath.Join(t.TempDir(), "zones")
 	if err := os.WriteFile(zones, []byte("- Name: example.test\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	f = newFleet(t, size, func(int) string {
+	f.begin(size, func(int) string {
 		return fmt.Sprint("publish: {m: {type: mock, zones: ", zones, "}}\nservices: {www.example.test: {endpoints: [192.0.2.1], publish: m}}\ndiscover: [{type: api, publish: m}]\n", file.Load())
 	})
 	out, err := f.leader().requests.change(t.Context(), state.ServiceRequest{Service: requested, Body: []byte("{endpoints: [192.0.2.1], check: own, publish: m}"), Author: "deploy"})
 	if err != nil || !out.Created || out.Added.Stamp != f.leader().added().Stamp {
 		t.Fatalf("%+v, %v", out, err)
 	}
-	return f, file
+	return file
 }
 
 func (m *member) added() *state.Added { return m.raft.State().Catalog().Added().Named(requested) }
 
 func TestRequestsOnAllNodesAtOnce(t *testing.T) {
-	f, _ := newOfferingFleet(t, 3)
-	var done atomic.Int32
-	onAll := func(request func(i int) state.ServiceRequest) {
-		var all sync.WaitGroup
-		for i, m := range f.members {
-			all.Go(func() {
-				if _, err := m.requests.change(t.Context(), request(i)); err == nil {
-					done.Add(1)
-				} else if !errors.Is(err, state.ErrPrecondition) {
-					t.Error(err)
-				}
-			})
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		f.beginWithAddedService(3)
+		var done atomic.Int32
+		onAll := func(request func(i int) state.ServiceRequest) {
+			var all sync.WaitGroup
+			for i, m := range f.members {
+				all.Go(func() {
+					if _, err := m.requests.change(t.Context(), request(i)); err == nil {
+						done.Add(1)
+					} else if !errors.Is(err, state.ErrPrecondition) {
+						t.Error(err)
+					}
+				})
+			}
+			all.Wait()
 		}
-		all.Wait()
-	}
-	first := f.leader().added().Version
-	onAll(func(i int) state.ServiceRequest {
-		return state.ServiceRequest{Service: requested, Body: fmt.Append(nil, "publish: m\nttl: ", 10+i), If: func(v uint64) bool { return v == first }}
+		first := f.leader().added().Version
+		onAll(func(i int) state.ServiceRequest {
+			return state.ServiceRequest{Service: requested, Body: fmt.Append(nil, "publish: m\nttl: ", 10+i), If: func(v uint64) bool { return v == first }}
+		})
+		if done.Load() != 1 {
+			t.Errorf("%d requests replaced the same version", done.Load())
+		}
+		onAll(func(i int) state.ServiceRequest {
+			return state.ServiceRequest{Service: requested, Endpoint: fmt.Sprint("192.0.2.", 10+i)}
+		})
+		f.leader().end()
+		f.await("the next leader has all endpoints", func() bool { return len(f.leader().added().Endpoints) == 4 })
 	})
-	if done.Load() != 1 {
-		t.Errorf("%d requests replaced the same version", done.Load())
-	}
-	onAll(func(i int) state.ServiceRequest {
-		return state.ServiceRequest{Service: requested, Endpoint: fmt.Sprint("192.0.2.", 10+i)}
-	})
-	f.leader().end()
-	f.await("the next leader has all endpoints", func() bool { return len(f.leader().added().Endpoints) == 4 })
 }
 
 // SRV records have their own names, where records of somebody else may be.
 func TestLimitedRequestWithSRVRecords(t *testing.T) {
-	f, _ := newOfferingFleet(t, 1)
-	const plain, withSRV = "{publish: m}", "{publish: m, records: {srv: {name: _sip._tcp, port: 5060}}}"
-	own, alsoBelow := auth.NameLimit{requested, "_sip._tcp." + requested}, auth.NameLimit{requested, "*." + requested}
-	for _, c := range []struct {
-		what  string
-		names auth.NameLimit
-		q     state.ServiceRequest
-		want  error
-	}{
-		{"an edit without SRV records", own, state.ServiceRequest{Body: []byte(plain)}, nil},
-		{"adding them", own, state.ServiceRequest{Body: []byte(withSRV)}, state.ErrOtherNames},
-		{"adding them with the names below", alsoBelow, state.ServiceRequest{Body: []byte(withSRV)}, nil},
-		{"adding a target", own, state.ServiceRequest{Endpoint: "192.0.2.9"}, state.ErrOtherNames},
-		{"removing them", own, state.ServiceRequest{Body: []byte(plain)}, state.ErrOtherNames},
-		{"deleting the service", own, state.ServiceRequest{Delete: true}, state.ErrOtherNames},
-		{"deleting it without a limit", nil, state.ServiceRequest{Delete: true}, nil},
-	} {
-		c.q.Service, c.q.Allows = requested, c.names.Allows
-		if out, err := f.leader().requests.change(t.Context(), c.q); !errors.Is(err, c.want) || out.Changed != (c.want == nil) {
-			t.Errorf("%s: changed %v, %v; want %v", c.what, out.Changed, err, c.want)
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		f.beginWithAddedService(1)
+		const plain, withSRV = "{publish: m}", "{publish: m, records: {srv: {name: _sip._tcp, port: 5060}}}"
+		own, alsoBelow := auth.NameLimit{requested, "_sip._tcp." + requested}, auth.NameLimit{requested, "*." + requested}
+		for _, c := range []struct {
+			what  string
+			names auth.NameLimit
+			q     state.ServiceRequest
+			want  error
+		}{
+			{"an edit without SRV records", own, state.ServiceRequest{Body: []byte(plain)}, nil},
+			{"adding them", own, state.ServiceRequest{Body: []byte(withSRV)}, state.ErrOtherNames},
+			{"adding them with the names below", alsoBelow, state.ServiceRequest{Body: []byte(withSRV)}, nil},
+			{"adding a target", own, state.ServiceRequest{Endpoint: "192.0.2.9"}, state.ErrOtherNames},
+			{"removing them", own, state.ServiceRequest{Body: []byte(plain)}, state.ErrOtherNames},
+			{"deleting the service", own, state.ServiceRequest{Delete: true}, state.ErrOtherNames},
+			{"deleting it without a limit", nil, state.ServiceRequest{Delete: true}, nil},
+		} {
+			c.q.Service, c.q.Allows = requested, c.names.Allows
+			if out, err := f.leader().requests.change(t.Context(), c.q); !errors.Is(err, c.want) || out.Changed != (c.want == nil) {
+				t.Errorf("%s: changed %v, %v; want %v", c.what, out.Changed, err, c.want)
+			}
 		}
-	}
+	})
 }
 
 func TestAddedServiceFollowsTheFile(t *testing.T) {
-	f, file := newOfferingFleet(t, 1)
-	m := f.leader()
-	stamp := m.added().Stamp
-	file.Store("checks: {own: {type: agent}}\ndefaults: {ttl: 7}")
-	if err := m.reload(t.Context(), "test"); err != nil {
-		t.Fatal(err)
-	}
-	f.await("the new default counts", func() bool { return m.raft.State().Service(requested).TTL == 7 })
-	file.Store("")
-	if err := m.reload(t.Context(), "test"); err == nil || !strings.Contains(err.Error(), `unknown check "own"`) {
-		t.Errorf("a reload without the check: %v", err)
-	}
-	m.end()
-	m.start()
-	f.await("the status names it", func() bool { return strings.Contains(m.allTrouble(), "new.example.test stays as it was") })
-	if m.added().Stamp != stamp || m.raft.State().Service(requested).TTL != 7 {
-		t.Errorf("%+v", m.added())
-	}
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		file := f.beginWithAddedService(1)
+		m := f.leader()
+		stamp := m.added().Stamp
+		file.Store("checks: {own: {type: agent}}\ndefaults: {ttl: 7}")
+		if err := m.reload(t.Context(), "test"); err != nil {
+			t.Fatal(err)
+		}
+		f.await("the new default counts", func() bool { return m.raft.State().Service(requested).TTL == 7 })
+		file.Store("")
+		if err := m.reload(t.Context(), "test"); err == nil || !strings.Contains(err.Error(), `unknown check "own"`) {
+			t.Errorf("a reload without the check: %v", err)
+		}
+		m.end()
+		m.start()
+		f.await("the status names it", func() bool { return strings.Contains(m.allTrouble(), "new.example.test stays as it was") })
+		if m.added().Stamp != stamp || m.raft.State().Service(requested).TTL != 7 {
+			t.Errorf("%+v", m.added())
+		}
+	})
 }
 
 func TestAddedServiceIsInBackupAndLease(t *testing.T) {
-	f, _ := newOfferingFleet(t, 1)
-	m, path := f.leader(), filepath.Join(t.TempDir(), "backup")
-	var backup, least bytes.Buffer
-	if err := errors.Join(m.raft.WriteBackup(&backup), os.WriteFile(path, backup.Bytes(), 0o600), m.raft.WriteState(&least, cluster.DetailOrders)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := m.requests.change(t.Context(), state.ServiceRequest{Service: requested, Delete: true}); err != nil || m.added() != nil {
-		t.Fatal("not deleted: ", err)
-	}
-	if _, err := m.raft.RestoreBackup(t.Context(), path, false, "admin", m.raft.Append); err != nil || m.raft.State().Selection(requested) == nil || m.added().Author != "deploy" {
-		t.Error("not restored: ", err)
-	}
-	st, err := cluster.ReadState(&least)
-	if err == nil {
-		st, err = stateAfter(st, state.Event{Kind: state.EventSpec, Spec: new(m.raft.State().Spec())})
-	}
-	if err != nil || st.Selection(requested) == nil {
-		t.Error("the next holder of the Lease has no answer: ", err)
-	}
-	if err := (&underLease{size: kube.MaxStateObject * 3 / 4}).checkRoom(1); !errors.Is(err, state.ErrAddedLimit) {
-		t.Error("a full ConfigMap: ", err)
-	}
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		f.beginWithAddedService(1)
+		m, path := f.leader(), filepath.Join(t.TempDir(), "backup")
+		var backup, least bytes.Buffer
+		if err := errors.Join(m.raft.WriteBackup(&backup), os.WriteFile(path, backup.Bytes(), 0o600), m.raft.WriteState(&least, cluster.DetailOrders)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := m.requests.change(t.Context(), state.ServiceRequest{Service: requested, Delete: true}); err != nil || m.added() != nil {
+			t.Fatal("not deleted: ", err)
+		}
+		if _, err := m.raft.RestoreBackup(t.Context(), path, false, "admin", m.raft.Append); err != nil || m.raft.State().Selection(requested) == nil || m.added().Author != "deploy" {
+			t.Error("not restored: ", err)
+		}
+		st, err := cluster.ReadState(&least)
+		if err == nil {
+			st, err = stateAfter(st, state.Event{Kind: state.EventSpec, Spec: new(m.raft.State().Spec())})
+		}
+		if err != nil || st.Selection(requested) == nil {
+			t.Error("the next holder of the Lease has no answer: ", err)
+		}
+		if err := (&underLease{size: kube.MaxStateObject * 3 / 4}).checkRoom(1); !errors.Is(err, state.ErrAddedLimit) {
+			t.Error("a full ConfigMap: ", err)
+		}
+	})
 }
 
 func TestRequestsThatMustBeRepeated(t *testing.T) {
-	f, _ := newOfferingFleet(t, 1)
-	m, q := f.leader().requests, state.ServiceRequest{Service: requested, Delete: true}
-	if _, _, err := m.plan(new(state.State), q); !errors.Is(err, api.ErrNoLeader) {
-		t.Error("at the first start: ", err)
-	}
-	if _, err := m.change(t.Context(), q); err != nil {
-		t.Fatal(err)
-	}
-	lost, end := context.WithCancel(t.Context())
-	end()
-	r := &requests{raft: m.raft, current: m.current, turn: m.turn, lease: &underLease{leadership: &kube.Leadership{Context: lost}}}
-	if _, err := r.change(t.Context(), q); !errors.Is(err, api.ErrNotStored) {
-		t.Error("a deletion that the next holder of the Lease does not know: ", err)
-	}
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		f.beginWithAddedService(1)
+		m, q := f.leader().requests, state.ServiceRequest{Service: requested, Delete: true}
+		if _, _, err := m.plan(new(state.State), q); !errors.Is(err, api.ErrNoLeader) {
+			t.Error("at the first start: ", err)
+		}
+		if _, err := m.change(t.Context(), q); err != nil {
+			t.Fatal(err)
+		}
+		lost, end := context.WithCancel(t.Context())
+		end()
+		r := &requests{raft: m.raft, current: m.current, turn: m.turn, lease: &underLease{leadership: &kube.Leadership{Context: lost}}}
+		if _, err := r.change(t.Context(), q); !errors.Is(err, api.ErrNotStored) {
+			t.Error("a deletion that the next holder of the Lease does not know: ", err)
+		}
+	})
 }
 
 // A node that is cut off may lack confirmed changes.
 func TestBackupNeedsALeader(t *testing.T) {
-	f := newFleet(t, 2, func(int) string { return oneService })
-	saves := func(i int) bool {
-		m, saved := f.members[i], new(bytes.Buffer)
-		return backups{m.requests, m.dir}.Save(t.Context(), saved) == nil || saved.Len() > 0
-	}
-	f.await("both nodes save", func() bool { return saves(0) && saves(1) })
-	f.members[0].end()
-	if saves(1) {
-		t.Error("a node without a majority has made a backup")
-	}
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		f.begin(2, func(int) string { return oneService })
+		saves := func(i int) bool {
+			m, saved := f.members[i], new(bytes.Buffer)
+			return backups{m.requests, m.dir}.Save(t.Context(), saved) == nil || saved.Len() > 0
+		}
+		f.await("both nodes save", func() bool { return saves(0) && saves(1) })
+		f.members[0].end()
+		if saves(1) {
+			t.Error("a node without a majority has made a backup")
+		}
+	})
 }

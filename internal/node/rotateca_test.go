@@ -166,7 +166,7 @@ func TestRotateCA(t *testing.T) {
 			f.refusesRaft(files, m)
 		}
 	}
-	if _, _, err := membership.Join(t.Context(), f.add().config(), old.Token, false); err == nil || !strings.Contains(err.Error(), "create another one with `rota cluster token`") {
+	if _, _, err := f.add().join(old.Token, false); err == nil || !strings.Contains(err.Error(), "create another one with `rota cluster token`") {
 		t.Errorf("a token of before: %v", err)
 	}
 	f.members = f.members[:3]
@@ -227,116 +227,118 @@ func (f *fleet) refusesRaft(files link.Files, m *member) {
 // Only voters have the CA's key. A node without a vote lets new nodes join through a voter, and follows a change of the
 // CA.
 func TestOnlyVotersHaveCAKey(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, 2, func(int) string { return "vantage: {agents: {accept: [rome]}}\n" + oneService })
-	a, b := f.members[0], f.members[1]
-	hasKey := func(m *member) bool { _, err := os.Stat(m.net.Files.CAKey); return err == nil }
-	change := func(op api.ClusterOp, who *member) {
-		t.Helper()
-		if _, err := a.members.Change(t.Context(), api.ClusterChange{Op: op, Node: who.name}); err != nil {
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		f.begin(2, func(int) string { return "vantage: {agents: {accept: [rome]}}\n" + oneService })
+		a, b := f.members[0], f.members[1]
+		hasKey := func(m *member) bool { _, err := os.Stat(m.net.Files.CAKey); return err == nil }
+		change := func(op api.ClusterOp, who *member) {
+			t.Helper()
+			if _, err := a.members.Change(t.Context(), api.ClusterChange{Op: op, Node: who.name}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		f.await("both voters have it", func() bool { return hasKey(a) && hasKey(b) })
+		f.await("the newcomer asks for a vote no more", func() bool { return !b.awaitsVote() })
+		change(api.OpDemote, b)
+		f.await("who lost the vote has it no more", func() bool { return !hasKey(b) })
+
+		token, err := b.members.Token(t.Context(), api.TokenRequest{Role: "node"})
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	f.await("both voters have it", func() bool { return hasKey(a) && hasKey(b) })
-	f.await("the newcomer asks for a vote no more", func() bool { return !b.awaitsVote() })
-	change(api.OpDemote, b)
-	f.await("who lost the vote has it no more", func() bool { return !hasKey(b) })
-
-	token, err := b.members.Token(t.Context(), api.TokenRequest{Role: "node"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := f.add()
-	if _, joined, err := membership.Join(t.Context(), c.config(), token.Token, true); err != nil || !joined {
-		t.Fatal(joined, err)
-	}
-	c.start()
-	f.await("it is in, without a vote", func() bool { return len(c.raft.State().ServiceList().Services()) > 0 && len(a.raft.Members()) == 3 })
-	if err := c.net.Credentials.Renew(t.Context()); err != nil {
-		t.Error("a voter renews it: ", err)
-	}
-	said := func(step api.AuthorityStep, command string) func() bool { // the agent never ran
-		return func() bool {
-			v, err := c.members.Authority(t.Context())
-			return err == nil && v.Step == step && len(v.Waits) == 1 && v.Waits[0].Name == "rome" && v.Waits[0].Agent && strings.Contains(v.Waits[0].Do, command)
+		c := f.add()
+		if _, joined, err := c.join(token.Token, true); err != nil || !joined {
+			t.Fatal(joined, err)
 		}
-	}
-	if _, err := c.members.RotateCA(t.Context(), api.AuthorityRequest{}); err != nil {
-		t.Fatal(err)
-	}
-	f.await("an agent that is away is waited for", said(api.AuthorityTrust, "`rota cluster rotate-ca --without-agents`"))
-	f.rotated(c, api.AuthorityRequest{WithoutAgents: true})
-	f.await("who is left behind is named", said(api.AuthorityDone, "`rota cluster token --agent rome`"))
-	if err := c.net.Credentials.Renew(t.Context()); err != nil || c.net.Credentials.Pin() != a.net.Credentials.Pin() {
-		t.Error("and by the new authority: ", err)
-	}
-	if hasKey(b) || hasKey(c) || b.allTrouble() != "" {
-		t.Errorf("nodes without a vote have a key (%v, %v), or miss it: %q", hasKey(b), hasKey(c), b.allTrouble())
-	}
-	change(api.OpPromote, c)
-	f.await("who gets a vote gets it", func() bool { _, err := link.LoadCA(c.net.Files); return err == nil })
+		c.start()
+		f.await("it is in, without a vote", func() bool { return len(c.raft.State().ServiceList().Services()) > 0 && len(a.raft.Members()) == 3 })
+		if err := c.net.Credentials.Renew(t.Context()); err != nil {
+			t.Error("a voter renews it: ", err)
+		}
+		said := func(step api.AuthorityStep, command string) func() bool { // the agent never ran
+			return func() bool {
+				v, err := c.members.Authority(t.Context())
+				return err == nil && v.Step == step && len(v.Waits) == 1 && v.Waits[0].Name == "rome" && v.Waits[0].Agent && strings.Contains(v.Waits[0].Do, command)
+			}
+		}
+		if _, err := c.members.RotateCA(t.Context(), api.AuthorityRequest{}); err != nil {
+			t.Fatal(err)
+		}
+		f.await("an agent that is away is waited for", said(api.AuthorityTrust, "`rota cluster rotate-ca --without-agents`"))
+		f.rotated(c, api.AuthorityRequest{WithoutAgents: true})
+		f.await("who is left behind is named", said(api.AuthorityDone, "`rota cluster token --agent rome`"))
+		if err := c.net.Credentials.Renew(t.Context()); err != nil || c.net.Credentials.Pin() != a.net.Credentials.Pin() {
+			t.Error("and by the new authority: ", err)
+		}
+		if hasKey(b) || hasKey(c) || b.allTrouble() != "" {
+			t.Errorf("nodes without a vote have a key (%v, %v), or miss it: %q", hasKey(b), hasKey(c), b.allTrouble())
+		}
+		change(api.OpPromote, c)
+		f.await("who gets a vote gets it", func() bool { _, err := link.LoadCA(c.net.Files); return err == nil })
+	})
 }
 
 // If the key of the next CA is lost with the node that made it, another CA is made. A node that missed a complete
 // change, because its files come from a backup, shows the steps to repair it, and they work.
 func TestRotateCAAfterLosses(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, 2, func(int) string { return oneService })
-	a, b := f.members[0], f.members[1]
-	backup := t.TempDir()
-	f.await("both have the key", func() bool { return checkOwnFiles(a.net.Files) == nil && checkOwnFiles(b.net.Files) == nil })
-	for _, path := range []string{b.net.Files.CA, b.net.Files.CAKey, b.net.Files.Cert, b.net.Files.Key} {
-		content, err := os.ReadFile(path)
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		f.begin(2, func(int) string { return oneService })
+		a, b := f.members[0], f.members[1]
+		backup := t.TempDir()
+		f.await("both have the key", func() bool { return checkOwnFiles(a.net.Files) == nil && checkOwnFiles(b.net.Files) == nil })
+		for _, path := range []string{b.net.Files.CA, b.net.Files.CAKey, b.net.Files.Cert, b.net.Files.Key} {
+			content, err := os.ReadFile(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := os.WriteFile(filepath.Join(backup, filepath.Base(path)), content, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		lost, err := link.NewCA(a.raft.Cluster())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := os.WriteFile(filepath.Join(backup, filepath.Base(path)), content, 0o600); err != nil {
-			t.Fatal(err)
+		rootOf := func(cert []byte) state.Root { return state.Root{ID: link.PinOf(cert).String(), Cert: cert} }
+		var was []state.Root
+		for _, r := range a.net.Credentials.Roots() {
+			was = append(was, rootOf(r))
 		}
-	}
-	lost, err := link.NewCA(a.raft.Cluster())
-	if err != nil {
-		t.Fatal(err)
-	}
-	rootOf := func(cert []byte) state.Root { return state.Root{ID: link.PinOf(cert).String(), Cert: cert} }
-	var was []state.Root
-	for _, r := range a.net.Credentials.Roots() {
-		was = append(was, rootOf(r))
-	}
-	x := (*state.Authority)(nil).Begin(was, a.net.Credentials.Pin().String(), rootOf(lost.Certificate()))
-	f.await("the event is ordered", func() bool {
-		_, err := f.leader().raft.AppendLocal(t.Context(), state.Event{Kind: state.EventAuthority, Actor: "test", Authority: &x})
-		return err == nil
-	})
-	f.awaitStep(a, api.AuthorityDone)
-	if a.net.Credentials.Pin() == lost.Pin() || a.net.Credentials.Pin().String() == x.Signs {
-		t.Error("it is none that was made anew")
-	}
+		x := (*state.Authority)(nil).Begin(was, a.net.Credentials.Pin().String(), rootOf(lost.Certificate()))
+		f.await("the event is ordered", func() bool {
+			_, err := f.leader().raft.AppendLocal(t.Context(), state.Event{Kind: state.EventAuthority, Actor: "test", Authority: &x})
+			return err == nil
+		})
+		f.awaitStep(a, api.AuthorityDone)
+		if a.net.Credentials.Pin() == lost.Pin() || a.net.Credentials.Pin().String() == x.Signs {
+			t.Error("it is none that was made anew")
+		}
 
-	b.end()
-	if err := os.RemoveAll(filepath.Join(b.dir, linkDir)); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.CopyFS(filepath.Join(b.dir, linkDir), os.DirFS(backup)); err != nil {
-		t.Fatal(err)
-	}
-	for _, name := range []string{"ca.key", "node.key"} {
-		if err := os.Chmod(filepath.Join(b.dir, linkDir, name), 0o600); err != nil {
+		b.end()
+		if err := os.RemoveAll(filepath.Join(b.dir, linkDir)); err != nil {
 			t.Fatal(err)
 		}
-	}
-	b.start()
-	f.await("it answers, and names the command", func() bool {
-		return len(b.raft.State().ServiceList().Services()) == 1 && strings.Contains(b.allTrouble(), "was replaced while this node was stopped. To restore the files, run `rota cluster token` on another node, then `rota cluster join TOKEN` here")
-	})
-	token, err := a.members.Token(t.Context(), api.TokenRequest{Role: "node"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, joined, err := membership.Join(t.Context(), b.config(), token.Token, false); err != nil || !joined {
-		t.Fatal(joined, err)
-	}
-	f.await("it is whole again", func() bool {
-		return b.allTrouble() == "" && b.raft.Status().Leader != "" && checkOwnFiles(b.net.Files) == nil
+		if err := os.CopyFS(filepath.Join(b.dir, linkDir), os.DirFS(backup)); err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range []string{"ca.key", "node.key"} {
+			if err := os.Chmod(filepath.Join(b.dir, linkDir, name), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		b.start()
+		f.await("it answers, and names the command", func() bool {
+			return len(b.raft.State().ServiceList().Services()) == 1 && strings.Contains(b.allTrouble(), "was replaced while this node was stopped. To restore the files, run `rota cluster token` on another node, then `rota cluster join TOKEN` here")
+		})
+		token, err := a.members.Token(t.Context(), api.TokenRequest{Role: "node"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, joined, err := b.join(token.Token, false); err != nil || !joined {
+			t.Fatal(joined, err)
+		}
+		f.await("it is whole again", func() bool {
+			return b.allTrouble() == "" && b.raft.Status().Leader != "" && checkOwnFiles(b.net.Files) == nil
+		})
 	})
 }

@@ -35,7 +35,7 @@ dns:
 func (f *fleet) signedPrimaries() peers.Stub {
 	out := peers.Stub{Zone: transferredZone}
 	for _, m := range f.members {
-		f.await("the zone is signed", func() bool { return servedField(m.Node, dns.TypeDNSKEY, 1) != "" })
+		f.await("the zone is signed", func() bool { return servedField(m, dns.TypeDNSKEY, 1) != "" })
 		out.Servers = append(out.Servers, m.dns.Addrs()[0].String())
 	}
 	return out

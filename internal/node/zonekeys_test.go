@@ -2,13 +2,10 @@ package node
 
 import (
 	"bytes"
-	"context"
 	"encoding/base64"
 	"encoding/hex"
 	"errors"
-	"io"
 	"io/fs"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -41,8 +38,8 @@ func (m *member) signingKeys() []dnssec.PublicKey {
 }
 
 // signedAnswer asks for a service with the DO bit. It returns an empty message if there is no answer.
-func signedAnswer(s *nameserver.Server) *dns.Msg {
-	in, err := dns.Exchange(new(dns.Msg).SetQuestion("www.example.test.", dns.TypeA).SetEdns0(1232, true), s.Addrs()[0].String())
+func (f *fleet) signedAnswer(s *nameserver.Server) *dns.Msg {
+	in, err := f.query(s.Addrs()[0], new(dns.Msg).SetQuestion("www.example.test.", dns.TypeA).SetEdns0(1232, true))
 	if err != nil {
 		return new(dns.Msg)
 	}
@@ -51,7 +48,7 @@ func signedAnswer(s *nameserver.Server) *dns.Msg {
 
 // signsWith reports whether the node is ready, and its answer has a valid signature of a key.
 func (m *member) signsWith(k dnssec.PublicKey) bool {
-	return m.ready() == nil && hasSignature(signedAnswer(m.dns), k)
+	return m.ready() == nil && hasSignature(m.fleet.signedAnswer(m.dns), k)
 }
 
 func hasSignature(in *dns.Msg, k dnssec.PublicKey) bool {
@@ -76,122 +73,118 @@ func (m *member) firstKey() (dnssec.PublicKey, string) {
 
 // A node that joins later gets the key, and nobody else does.
 func TestPrivateKeyStaysWithNodes(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, 1, func(int) string { return withDNSSEC("true") })
-	first := f.members[0]
-	key, private := first.firstKey()
-	second := f.grow()
-	f.await("both sign", func() bool { return first.signsWith(key) && second.signsWith(key) })
+	inVirtualAndRealTime(t, func(t *testing.T, f *fleet) {
+		f.begin(1, func(int) string { return withDNSSEC("true") })
+		first := f.members[0]
+		key, private := first.firstKey()
+		second := f.grow()
+		f.await("both sign", func() bool { return first.signsWith(key) && second.signsWith(key) })
 
-	for _, who := range []link.Files{agentJoins(t, first, "berlin"), issueCertificate(t, first, link.Node, cluster.NewID(), "not-joined")} {
-		if status, _ := rawCall(t, who, first, http.MethodPost, zonekeys.Path, nil, []byte(`{"zones":["example.test."],"private":true}`)); status != http.StatusForbidden {
-			t.Errorf("%s gets status %d", who.Cert, status)
+		for _, who := range []link.Files{agentJoins(t, first, "berlin"), issueCertificate(t, first, link.Node, cluster.NewID(), "not-joined")} {
+			if status, _ := rawCall(t, who, first, http.MethodPost, zonekeys.Path, nil, []byte(`{"zones":["example.test."],"private":true}`)); status != http.StatusForbidden {
+				t.Errorf("%s gets status %d", who.Cert, status)
+			}
 		}
-	}
 
-	var stored map[string][]string
-	_, encoded, _ := strings.Cut(strings.TrimSpace(private), "PrivateKey: ")
-	raw, err := base64.StdEncoding.DecodeString(encoded)
-	var backup bytes.Buffer
-	if err := errors.Join(err, lifecycle.ReadJSON(filepath.Join(first.dir, zonekeys.KeysFile), &stored), first.raft.WriteBackup(&backup)); err != nil {
-		t.Fatal(err)
-	}
-	hasKey := func(text []byte) bool {
-		return slices.ContainsFunc([]string{string(raw), encoded, hex.EncodeToString(raw), stored["example.test."][0]}, func(form string) bool {
-			return bytes.Contains(text, []byte(form))
-		})
-	}
-	if hasKey(backup.Bytes()) || !strings.Contains(backup.String(), key.Key) {
-		t.Error("want only the public key in a backup")
-	}
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", first.Socket())
-	}}}
-	for _, path := range []string{"/api/v1/config", "/api/v1/events", "/api/v1/dnssec", "/metrics"} {
-		resp, err := client.Get("http://rota" + path)
-		if err != nil {
+		var stored map[string][]string
+		_, encoded, _ := strings.Cut(strings.TrimSpace(private), "PrivateKey: ")
+		raw, err := base64.StdEncoding.DecodeString(encoded)
+		var backup bytes.Buffer
+		if err := errors.Join(err, lifecycle.ReadJSON(filepath.Join(first.dir, zonekeys.KeysFile), &stored), first.raft.WriteBackup(&backup)); err != nil {
 			t.Fatal(err)
 		}
-		text, err := io.ReadAll(resp.Body)
-		if err := errors.Join(err, resp.Body.Close()); err != nil || resp.StatusCode != http.StatusOK || hasKey(text) {
-			t.Errorf("%s: %s, has the key: %t, %v", path, resp.Status, hasKey(text), err)
+		hasKey := func(text []byte) bool {
+			return slices.ContainsFunc([]string{string(raw), encoded, hex.EncodeToString(raw), stored["example.test."][0]}, func(form string) bool {
+				return bytes.Contains(text, []byte(form))
+			})
 		}
-	}
-	for _, m := range f.members {
-		m.end()
-		if err := filepath.Walk(m.dir, func(path string, info fs.FileInfo, err error) error {
-			if err != nil || !info.Mode().IsRegular() {
+		if hasKey(backup.Bytes()) || !strings.Contains(backup.String(), key.Key) {
+			t.Error("want only the public key in a backup")
+		}
+		for _, path := range []string{"/api/v1/config", "/api/v1/events", "/api/v1/dnssec", "/metrics"} {
+			if code, text := first.ask(http.MethodGet, path, nil); code != http.StatusOK || hasKey([]byte(text)) {
+				t.Errorf("%s: status %d, has the key: %t", path, code, hasKey([]byte(text)))
+			}
+		}
+		for _, m := range f.members {
+			m.end()
+			if err := filepath.Walk(m.dir, func(path string, info fs.FileInfo, err error) error {
+				if err != nil || !info.Mode().IsRegular() {
+					return err
+				}
+				text, err := os.ReadFile(path)
+				if has := hasKey(text); has != (info.Name() == zonekeys.KeysFile) || has && info.Mode() != 0o600 {
+					t.Errorf("%s with mode %v has the key: %t", path, info.Mode(), has)
+				}
 				return err
+			}); err != nil {
+				t.Error(err)
 			}
-			text, err := os.ReadFile(path)
-			if has := hasKey(text); has != (info.Name() == zonekeys.KeysFile) || has && info.Mode() != 0o600 {
-				t.Errorf("%s with mode %v has the key: %t", path, info.Mode(), has)
-			}
-			return err
-		}); err != nil {
-			t.Error(err)
 		}
-	}
+	})
 }
 
 func TestLostKeyComesBackFromExport(t *testing.T) {
-	t.Parallel()
-	var value atomic.Value
-	value.Store("true")
-	f := newFleet(t, 1, func(int) string { return withDNSSEC(value.Load().(string)) })
-	m, path := f.members[0], filepath.Join(t.TempDir(), "key")
-	key, private := m.firstKey()
-	f.await("the key may be a trust anchor", func() bool {
-		z := m.State().Revision().Signed()[0]
-		z.Keys, z.Wait = []dnssec.ZoneKey{{PublicKey: key, Step: dnssec.KeyActive}}, 0
-		_, err := m.raft.Append(t.Context(), state.Event{Kind: state.EventDNSSEC, Signed: dnssec.SignedZones{z}})
-		return err == nil
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		var value atomic.Value
+		value.Store("true")
+		f.begin(1, func(int) string { return withDNSSEC(value.Load().(string)) })
+		m, path := f.members[0], filepath.Join(t.TempDir(), "key")
+		key, private := m.firstKey()
+		f.await("the key may be a trust anchor", func() bool {
+			z := m.State().Revision().Signed()[0]
+			z.Keys, z.Wait = []dnssec.ZoneKey{{PublicKey: key, Step: dnssec.KeyActive}}, 0
+			_, err := m.raft.Append(t.Context(), state.Event{Kind: state.EventDNSSEC, Signed: dnssec.SignedZones{z}})
+			return err == nil
+		})
+		m.end()
+		if err := errors.Join(os.Truncate(filepath.Join(m.dir, zonekeys.KeysFile), 40), os.WriteFile(path, []byte(private), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		m.start()
+		if kept, _ := filepath.Glob(filepath.Join(m.dir, zonekeys.KeysFile+".damaged-*")); len(kept) != 1 {
+			t.Errorf("the damaged file is kept as %q", kept)
+		}
+		f.await("SERVFAIL", func() bool { return m.Leads() && f.signedAnswer(m.dns).Rcode == dns.RcodeServerFailure })
+		if err := m.ready(); err == nil || !slices.Contains(rota.TroubleTexts(m.Troubles()), err.Error()) {
+			t.Errorf("readiness: %v", err)
+		}
+		value.Store("{key: {file: " + path + "}}")
+		if err := m.reload(t.Context(), "a test"); err != nil {
+			t.Fatal(err)
+		}
+		f.await("the key signs again", func() bool { return m.signsWith(key) })
 	})
-	m.end()
-	if err := errors.Join(os.Truncate(filepath.Join(m.dir, zonekeys.KeysFile), 40), os.WriteFile(path, []byte(private), 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	m.start()
-	if kept, _ := filepath.Glob(filepath.Join(m.dir, zonekeys.KeysFile+".damaged-*")); len(kept) != 1 {
-		t.Errorf("the damaged file is kept as %q", kept)
-	}
-	f.await("SERVFAIL", func() bool { return m.Leads() && signedAnswer(m.dns).Rcode == dns.RcodeServerFailure })
-	if err := m.ready(); err == nil || !slices.Contains(rota.TroubleTexts(m.Troubles()), err.Error()) {
-		t.Errorf("readiness: %v", err)
-	}
-	value.Store("{key: {file: " + path + "}}")
-	if err := m.reload(t.Context(), "a test"); err != nil {
-		t.Fatal(err)
-	}
-	f.await("the key signs again", func() bool { return m.signsWith(key) })
 }
 
 // Only the file of the other node says whom to ask for the DS record.
 func TestLeaderWithoutTheZoneMakesItsKey(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, 2, func(i int) string {
-		return strings.Replace(withDNSSEC("false"), "zones: {", "zones: {"+strings.Repeat("other.test: {ns: ns.example.net, delegated: false, dnssec: true}, ", i), 1)
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		f.begin(2, func(i int) string {
+			return strings.Replace(withDNSSEC("false"), "zones: {", "zones: {"+strings.Repeat("other.test: {ns: ns.example.net, delegated: false, dnssec: true}, ", i), 1)
+		})
+		f.await("a key signs", func() bool { return f.members[1].State().Revision().Signed().Zone("other.test.").Signing() != nil })
 	})
-	f.await("a key signs", func() bool { return f.members[1].State().Revision().Signed().Zone("other.test.").Signing() != nil })
 }
 
 // Beside an older node, the state has neither zones nor keys.
 func TestNodeSignsFromItsFile(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, 1, func(int) string { return withDNSSEC("true") })
-	m := f.members[0]
-	key, _ := m.firstKey()
-	st := m.State()
-	older, err := st.Apply(state.Event{Index: st.Index() + 1, At: st.At(), Kind: state.EventLead, Lead: &state.Lead{Node: "old", Term: st.Lead().Term + 1, Format: 6}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s, err := openNameServer(m.current.config().DNS, m.raft.ID(), func() *state.State { return older }, m.keys.Store, nil, nil, m.log)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var running sync.WaitGroup
-	t.Cleanup(running.Wait)
-	running.Go(func() { _ = s.Run(t.Context()) })
-	f.await("the key signs", func() bool { return hasSignature(signedAnswer(s), key) })
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		f.begin(1, func(int) string { return withDNSSEC("true") })
+		m := f.members[0]
+		key, _ := m.firstKey()
+		st := m.State()
+		older, err := st.Apply(state.Event{Index: st.Index() + 1, At: st.At(), Kind: state.EventLead, Lead: &state.Lead{Node: "old", Term: st.Lead().Term + 1, Format: 6}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		s, err := openNameServer(m.current.config().DNS, m.raft.ID(), func() *state.State { return older }, m.keys.Store, nil, f.network, quiet)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var running sync.WaitGroup
+		t.Cleanup(running.Wait)
+		running.Go(func() { _ = s.Run(t.Context()) })
+		f.await("the key signs", func() bool { return hasSignature(f.signedAnswer(s), key) })
+	})
 }
