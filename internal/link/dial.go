@@ -12,7 +12,6 @@ import (
 	"net"
 	"net/http"
 	"slices"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -105,13 +104,9 @@ func NewDialer(o DialerOptions) (*Dialer, error) {
 	}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	d.pool = &http.Transport{
-		DialTLSContext: func(ctx context.Context, _, address string) (net.Conn, error) {
-			if host := strings.TrimSuffix(address, ":443"); host != address {
-				if _, ok := d.find(host); ok { // an id or a name; net/http has added the port
-					address = host
-				}
-			}
-			return d.Dial(ctx, ProtocolPeer, address)
+		DialTLSContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			to, _ := ctx.Value(urlHostKey{}).(string)
+			return d.Dial(ctx, ProtocolPeer, to)
 		},
 		DialContext: func(context.Context, string, string) (net.Conn, error) {
 			return nil, errors.New("peers are called over https only")
@@ -120,10 +115,20 @@ func NewDialer(o DialerOptions) (*Dialer, error) {
 		IdleConnTimeout: idlePooled, ResponseHeaderTimeout: headerWait, MaxResponseHeaderBytes: 32 << 10,
 	}
 	d.client = &http.Client{
-		Transport: d.pool, Timeout: o.Timeout,
+		Transport: peerTransport{d.pool}, Timeout: o.Timeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	return d, nil
+}
+
+// peerTransport passes the host of a URL on to the dialer as it is written. net/http adds port 443 to an id, so that of a node which has just been
+// removed would be looked up as a host name.
+type peerTransport struct{ *http.Transport }
+
+type urlHostKey struct{}
+
+func (t peerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	return t.Transport.RoundTrip(r.WithContext(context.WithValue(r.Context(), urlHostKey{}, r.URL.Host)))
 }
 
 // Client returns an HTTP client for rota-peer/1. The host of a URL is the id or the name of a member, or an address

@@ -240,6 +240,9 @@ func (h *Hosts) find(ctx context.Context, name, found string, old []netip.Addr) 
 func (h *Hosts) lookupBoth(ctx context.Context, name string, old []netip.Addr) ([]netip.Addr, error) {
 	lookup := h.Lookup
 	if lookup == nil {
+		if h.Network != nil { // the system's resolver would use real sockets
+			return nil, &net.DNSError{Err: "the network has no resolver", Name: name}
+		}
 		lookup = net.DefaultResolver.LookupNetIP
 	}
 	networks := [2]string{"ip4", "ip6"}
