@@ -99,11 +99,8 @@ func (k *Keeper) Run(ctx context.Context) error {
 func (k *Keeper) fetch(ctx context.Context, zones dnssec.SignedZones) bool {
 	var lacking []rota.Name
 	for _, z := range zones {
-		for _, public := range z.PublicKeys() {
-			if k.lacks(public) {
-				k.readBeside(z.Name, public.DS(z.Name))
-				lacking = append(lacking, z.Name)
-			}
+		if k.readMissing(z) {
+			lacking = append(lacking, z.Name)
 		}
 	}
 	if len(zones) > 0 {
@@ -112,7 +109,7 @@ func (k *Keeper) fetch(ctx context.Context, zones dnssec.SignedZones) bool {
 	if len(lacking) == 0 {
 		return false
 	}
-	ask(ctx, k.Peers(), Request{slices.Compact(lacking), true}, func(_ int, r Reply) {
+	ask(ctx, k.Peers(), Request{lacking, true}, func(_ int, r Reply) {
 		for _, z := range r {
 			for _, private := range z.Private {
 				k.learn(private)

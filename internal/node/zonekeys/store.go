@@ -34,6 +34,7 @@ const RetiredFile = "dnssec-keys-retired.json"
 type Store struct {
 	path       string
 	known      sync.Map                   // key by dnssec.PublicKey.Key; retired ones stay, since a frozen node still signs with them
+	sources    sync.Map                   // as in Sources
 	configured atomic.Pointer[config.DNS] // nil: none
 	failed     atomic.Pointer[error]      // of the last write; nil: none
 
@@ -119,9 +120,21 @@ func (s *Store) Configure(d *config.DNS) {
 			continue
 		}
 		if k, err := keyOf(z.DNSSEC.Signer()); err == nil {
-			s.learn(k)
+			s.learnFrom(z.DNSSEC.Key.Source(), k)
 		}
 	}
+}
+
+// readMissing looks on this machine for the keys of a zone that the node lacks, and reports whether it lacked any.
+func (s *Store) readMissing(z dnssec.SignedZone) (lacked bool) {
+	for _, public := range z.PublicKeys() {
+		if !s.knows(public) {
+			s.readSource(public.Key)
+			s.readBeside(z.Name, public.DS(z.Name))
+			lacked = true
+		}
+	}
+	return lacked
 }
 
 // readBeside looks for the key of a DS record in the directory of the configured one. A rollover needs two, and replicas under a Lease cannot ask each other.
@@ -137,10 +150,7 @@ func (s *Store) readBeside(zone rota.Name, ds dnssec.DS) (found []dnssec.PublicK
 	}
 	name := fileName(zone, ds) + ".private"
 	for _, name := range []string{name, strings.ReplaceAll(name, "+", "_")} { // a Secret of Kubernetes has no names with "+"
-		text, _ := os.ReadFile(filepath.Join(filepath.Dir(path), name)) // Missing reports the key
-		read, _ := config.ParseSigningKey(string(text))
-		if k, err := keyOf(read.Signer); err == nil {
-			s.learn(k)
+		if k, ok := s.read("file:" + filepath.Join(filepath.Dir(path), name)); ok {
 			found = append(found, k.public)
 		}
 	}
