@@ -36,6 +36,9 @@ type LocalInput struct {
 	Report       *rota.Report // its own, with Vantage and At
 	StalledSince time.Time    // since when it cannot commit, or gets no commits; zero: it does
 
+	// Replica is this node if it is a replica under a Lease. Only the holder is a vantage in the committed state, and in its copy a replica takes that place.
+	Replica *state.Node
+
 	// Confirmed says that the leader has confirmed (Ballot.Confirmed) its verdicts on all of Local.Disputed, and that
 	// Committed is not older than the state that the leader had then.
 	Confirmed bool
@@ -85,6 +88,11 @@ func (l *Local) Disputed() (out []rota.TargetID) {
 	return out
 }
 
+// NeedsConfirmation reports whether LocalInput.Confirmed may end the copy at a time.
+func (l *Local) NeedsConfirmation(at time.Time) bool {
+	return !l.probedBy.IsZero() && !at.Before(l.probedBy) && len(l.Disputed()) > 0
+}
+
 // Next begins, continues or ends the local copy. Call it again when its input has changed, and at wake unless that is zero.
 func (l *Local) Next(in LocalInput) (wake time.Time) {
 	stalled := !in.StalledSince.IsZero()
@@ -124,7 +132,7 @@ func (l *Local) follow(in LocalInput) {
 	judge := func(s *state.State) []rota.Verdict {
 		return NewBallot(s, []*rota.Report{in.Report}, in.Now).Judge(rota.ChangedOpinions(nil, in.Report))
 	}
-	l.state = in.Committed.LocalCopy(in.EventTime, l.Decisions().Verdicts, judge, l.state)
+	l.state = in.Committed.LocalCopy(in.EventTime, in.Replica, l.Decisions().Verdicts, judge, l.state)
 	l.resumed, l.outdated, l.leader = nil, false, Leader{}
 	l.orders = slices.DeleteFunc(l.orders, func(e state.Event) bool {
 		_, applied := in.Committed.AppliedAt(e.ID)

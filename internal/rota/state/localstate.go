@@ -43,10 +43,14 @@ func (s *State) LocalServices() (out []rota.Name) {
 }
 
 // LocalCopy copies a committed state. The verdicts that judge finds for the copy count first, then the node's earlier
-// ones, then the committed ones. old is the copy that it replaces, or nil.
-func (s *State) LocalCopy(at time.Time, earlier []rota.Verdict, judge func(*State) []rota.Verdict, old *State) *State {
+// ones, then the committed ones. old is the copy that it replaces, or nil. onlyNode, unless it is nil, votes in place of all nodes.
+func (s *State) LocalCopy(at time.Time, onlyNode *Node, earlier []rota.Verdict, judge func(*State) []rota.Verdict, old *State) *State {
 	local := new(*s)
 	local.local.committed, local.at = s, at.Round(0).UTC()
+	if onlyNode != nil {
+		local.spec = new(*s.Catalog())
+		local.spec.spec = (&Members{nodes: []Node{*onlyNode}}).withNodesVoting(local.spec.spec)
+	}
 	t := &transaction{state: local, before: s.Catalog(), now: local.at}
 	t.applyVerdicts(earlier)
 	t.applyVerdicts(judge(local))
