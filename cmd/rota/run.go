@@ -98,7 +98,6 @@ func runNode(ctx context.Context, path string, replace bool, stderr io.Writer, o
 		if process.ShutdownDelay, err = time.ParseDuration(cmp.Or(os.Getenv(shutdownDelayEnv), "0s")); err != nil {
 			return exitcode.Usagef("%s must be a time such as 10s: %v", shutdownDelayEnv, err)
 		}
-		return node.RunReplica(ctx, cfg, log, process)
 	}
 	n, err := node.NewAfter(restart, cfg, log)
 	if err != nil {

@@ -264,7 +264,10 @@ func BenchmarkRead(b *testing.B) {
 		b.ReportMetric((with-liveHeap())/1e6, "kept-MB")
 	}
 	b.Run("state", func(b *testing.B) {
-		measure(b, func() (any, error) { return ReadState(bytes.NewReader(state.Bytes())) })
+		measure(b, func() (any, error) {
+			st, _, err := ReadState(bytes.NewReader(state.Bytes()), Options{}.Services)
+			return st, err
+		})
 	})
 	b.Run("event", func(b *testing.B) {
 		measure(b, func() (any, error) {

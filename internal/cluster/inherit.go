@@ -66,13 +66,13 @@ func (n *Node) WriteState(w io.Writer, d Detail) error {
 	return writeSnapshot(w, header{Cluster: n.id.Cluster, Node: n.id.Node, Term: v.term}, snap, state.LongLists{}, nil)
 }
 
-// ReadState reads what WriteState wrote.
-func ReadState(r io.Reader) (*state.State, error) {
-	s, err := readSaved(r, state.ServiceList{})
+// ReadState reads what WriteState wrote. The state uses the memory of known for equal services.
+func ReadState(r io.Reader, known state.ServiceList) (_ *state.State, cluster string, _ error) {
+	s, err := readSaved(r, known)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
-	return s.state, nil
+	return s.state, s.header.Cluster, nil
 }
 
 // Inherit makes a data directory continue from a state that WriteState wrote on another node that leads no more. The directory keeps nothing of

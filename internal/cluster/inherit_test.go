@@ -67,7 +67,7 @@ func TestInherit(t *testing.T) {
 		t.Error("a state that was cut off is accepted")
 	}
 	mustClose(t, mustOpen(t, dir))
-	if _, err := ReadState(bytes.NewReader(written[DetailAll])); err != nil {
+	if _, _, err := ReadState(bytes.NewReader(written[DetailAll]), state.ServiceList{}); err != nil {
 		t.Error(err)
 	}
 }

@@ -194,7 +194,7 @@ type Cluster struct {
 const (
 	Singleton  = "singleton" // this node alone
 	Raft       = "raft"
-	Kubernetes = "kubernetes" // a Lease; only the leader runs a node, as if it were alone
+	Kubernetes = "kubernetes" // a Lease; its holder leads as if it were alone
 )
 
 // Lease names the Lease by which replicas in Kubernetes elect their leader.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
@@ -40,6 +41,16 @@ func (o *StateObject) SetContact(at netip.AddrPort, fingerprint string) {
 	o.contact = o.election.identity + " " + at.String() + " " + fingerprint
 }
 
+// contactOf returns what the present leader has given to SetContact, or zero values.
+func contactOf(m *corev1.ConfigMap) (_ netip.AddrPort, fingerprint string) {
+	contact, isCurrent := strings.CutPrefix(m.Annotations[annotationContact], m.Annotations[annotationLeader]+" ")
+	address, fingerprint, _ := strings.Cut(contact, " ")
+	if at, err := netip.ParseAddrPort(address); err == nil && isCurrent {
+		return at, fingerprint
+	}
+	return netip.AddrPort{}, ""
+}
+
 // These two ask the API server, because after its outage Follow may be up to a minute behind.
 
 // HasStandby reports whether a standby has added a fingerprint.
@@ -56,9 +67,7 @@ func (o *StateObject) AddStandby(ctx context.Context, fingerprint string) (leade
 		if err != nil {
 			return leader, "", o.wrap("read", err)
 		}
-		contact, isCurrent := strings.CutPrefix(is.Annotations[annotationContact], is.Annotations[annotationLeader]+" ")
-		address, ofLeader, _ := strings.Cut(contact, " ")
-		if leader, err = netip.ParseAddrPort(address); err != nil || !isCurrent {
+		if leader, ofLeader = contactOf(is); !leader.IsValid() {
 			return leader, "", errors.New("it has not written its address into the ConfigMap " + o.Name() + ": it has just begun to lead, or has an older version")
 		}
 		all := strings.Fields(is.Annotations[annotationStandbys])

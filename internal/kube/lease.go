@@ -32,6 +32,7 @@ type ElectionOptions struct {
 	Name      string           // of the Lease
 	Node      string           // name of this process, for people
 	Timing    rota.LeaseTiming // the zero value: the default
+	Index     func() uint64    // returns Renewal.Index while this process holds the Lease; nil: it tells none
 	Log       *slog.Logger
 }
 
@@ -41,11 +42,13 @@ type Election struct {
 	namespace, name string
 	identity        string // differs at each start of the process
 	timing          rota.LeaseTiming
+	index           func() uint64
 	log             *slog.Logger
 
-	mu     sync.Mutex // guards the fields below
-	holder string     // identity of the leader; empty: none, or not known yet
-	err    error      // of the last request
+	mu        sync.Mutex // guards the fields below
+	renewal   Renewal
+	renewTime *metav1.MicroTime // of renewal, by the clock of the holder
+	err       error             // of the last request
 }
 
 // NewElection returns an election in which this process does not take part yet.
@@ -63,7 +66,7 @@ func NewElection(o ElectionOptions) (*Election, error) {
 		}
 	}
 	return &Election{
-		client: o.Client, namespace: o.Namespace, name: o.Name, identity: o.Node + "_" + strings.ToLower(cryptorand.Text()[:10]),
+		client: o.Client, namespace: o.Namespace, name: o.Name, index: o.Index, identity: o.Node + "_" + strings.ToLower(cryptorand.Text()[:10]),
 		timing: cmp.Or(o.Timing, rota.DefaultLeaseTiming()), log: cmp.Or(o.Log, slog.New(slog.DiscardHandler)), err: errors.New("it was not read yet"),
 	}, nil
 }
@@ -74,12 +77,12 @@ func (e *Election) requestTimeout() time.Duration { return e.timing.RenewDeadlin
 // Lease returns NAMESPACE/NAME of the Lease.
 func (e *Election) Lease() string { return e.namespace + "/" + e.name }
 
-// Leader returns the name of the process that holds the Lease, or "".
+// Leader returns the name of the process that holds the Lease, or "" if none was seen to renew it in time.
 func (e *Election) Leader() string {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	i := max(strings.LastIndexByte(e.holder, '_'), 0)
-	return e.holder[:i]
+	if r := e.LastRenewal(); time.Since(r.Seen) <= e.timing.Duration {
+		return r.Holder
+	}
+	return ""
 }
 
 // Err returns why the last request for the Lease failed; nil: it did not.
@@ -102,9 +105,7 @@ func (e *Election) note(ctx context.Context, holder string, err error) {
 	case err == nil && e.err != nil:
 		e.log.Info("the Lease can be read", "lease", e.Lease(), "holder", holder)
 	}
-	if e.err = err; err == nil {
-		e.holder = holder
-	}
+	e.err = err
 }
 
 // Leadership is the time in which this process holds the Lease. Everything that only the leader may do runs with its context.
@@ -184,7 +185,7 @@ func (l *Leadership) Confirm(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("the Lease %s cannot be read: %w", e.Lease(), err)
 	}
-	if h := lease.Spec.HolderIdentity; h == nil || *h != e.identity {
+	if holderOf(lease) != e.identity {
 		l.end()
 		return ErrNotLeader
 	}
@@ -222,14 +223,7 @@ type leaseLock struct {
 }
 
 // mine reports whether this process is the holder.
-func (l *leaseLock) mine() bool { return l.holder() == l.election.identity }
-
-func (l *leaseLock) holder() string {
-	if l.lease == nil || l.lease.Spec.HolderIdentity == nil {
-		return ""
-	}
-	return *l.lease.Spec.HolderIdentity
-}
+func (l *leaseLock) mine() bool { return holderOf(l.lease) == l.election.identity }
 
 // take tries to become the holder. It returns whether that has worked.
 func (l *leaseLock) take(ctx context.Context) bool {
@@ -240,7 +234,7 @@ func (l *leaseLock) take(ctx context.Context) bool {
 	switch {
 	case l.lease == nil: // if somebody has deleted it, the leader makes it again
 		valid = l.election.timing.Duration
-	case l.holder() != "" && !l.mine():
+	case holderOf(l.lease) != "" && !l.mine():
 		valid = l.election.timing.Duration
 		if d := l.lease.Spec.LeaseDurationSeconds; d != nil {
 			valid = time.Duration(*d) * time.Second
@@ -307,7 +301,8 @@ func (l *leaseLock) read(ctx context.Context) error {
 		l.changed = time.Now()
 	}
 	l.lease = is
-	l.election.note(ctx, l.holder(), nil)
+	l.election.noteRenewal(is)
+	l.election.note(ctx, holderOf(l.lease), nil)
 	return nil
 }
 
@@ -316,14 +311,14 @@ func (l *leaseLock) write(ctx context.Context, next coordinationv1.LeaseSpec) er
 	within, cancel := context.WithTimeout(ctx, l.election.requestTimeout())
 	defer cancel()
 	asked, leases := time.Now(), l.election.client.Leases(l.election.namespace)
-	var is *coordinationv1.Lease
+	is := cmp.Or(l.lease.DeepCopy(), &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Namespace: l.election.namespace, Name: l.election.name}})
+	is.Spec = next
+	l.election.announceIndex(is)
 	var err error
 	if l.lease == nil {
-		is, err = leases.Create(within, &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Namespace: l.election.namespace, Name: l.election.name}, Spec: next}, metav1.CreateOptions{})
+		is, err = leases.Create(within, is, metav1.CreateOptions{})
 	} else {
-		changed := l.lease.DeepCopy()
-		changed.Spec = next
-		is, err = leases.Update(within, changed, metav1.UpdateOptions{})
+		is, err = leases.Update(within, is, metav1.UpdateOptions{})
 	}
 	if !apierrors.IsConflict(err) && !apierrors.IsAlreadyExists(err) { // another process was faster
 		l.election.note(ctx, *next.HolderIdentity, err)
@@ -331,6 +326,7 @@ func (l *leaseLock) write(ctx context.Context, next coordinationv1.LeaseSpec) er
 	if err != nil {
 		return err
 	}
+	l.election.noteRenewal(is)
 	if l.lease, l.changed = is, time.Now(); l.mine() {
 		l.renewed(asked)
 	}

@@ -201,7 +201,7 @@ func TestStateObject(t *testing.T) {
 		seen := make(chan string, 10)
 		following, end := context.WithCancel(t.Context())
 		defer end()
-		go next.Follow(following, func(d map[string][]byte) { seen <- string(d["state"]) }, func(err error) { t.Errorf("follow: %v", err) })
+		go next.Follow(following, func(s Stored) { seen <- string(s.Data["state"]) }, func(err error) { t.Errorf("follow: %v", err) })
 		if text := <-seen; text != "3" {
 			t.Errorf("followed %q", text)
 		}

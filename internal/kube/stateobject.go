@@ -125,9 +125,19 @@ func (o *StateObject) wrap(done string, err error) error {
 	return fmt.Errorf("the ConfigMap %s cannot be %s: %w", o.Name(), done, err)
 }
 
-// Follow calls changed with the data when the object was read and after each change, until ctx ends; with nil if there is no object yet. It calls
+// Stored is the content of a StateObject.
+type Stored struct {
+	Data map[string][]byte
+	Own  bool // this process has claimed the object last
+
+	// What the process that has claimed it has given to SetContact; zero: nothing.
+	Leader      netip.AddrPort
+	Fingerprint string
+}
+
+// Follow calls changed when the object was read and after each change, until ctx ends; with the zero value if there is no object yet. It calls
 // failed with each error of reading it.
-func (o *StateObject) Follow(ctx context.Context, changed func(map[string][]byte), failed func(error)) error {
+func (o *StateObject) Follow(ctx context.Context, changed func(Stored), failed func(error)) error {
 	maps, only := o.election.client.ConfigMaps(o.election.namespace), fields.OneTermEqualSelector(metav1.ObjectNameField, o.name).String()
 	informer := cache.NewSharedIndexInformer(cache.ToListWatcherWithWatchListSemantics(&cache.ListWatch{
 		ListWithContextFunc: func(ctx context.Context, l metav1.ListOptions) (runtime.Object, error) {
@@ -148,7 +158,8 @@ func (o *StateObject) Follow(ctx context.Context, changed func(map[string][]byte
 	}
 	read := func(x any) {
 		if m, ok := x.(*corev1.ConfigMap); ok && m.Name == o.name {
-			changed(m.BinaryData)
+			leader, fingerprint := contactOf(m)
+			changed(Stored{Data: m.BinaryData, Own: m.Annotations[annotationLeader] == o.election.identity, Leader: leader, Fingerprint: fingerprint})
 		}
 	}
 	handler, err := informer.AddEventHandler(cache.ResourceEventHandlerFuncs{AddFunc: read, UpdateFunc: func(_, x any) { read(x) }})
@@ -161,7 +172,7 @@ func (o *StateObject) Follow(ctx context.Context, changed func(map[string][]byte
 		informer.RunWithContext(klog.NewContext(ctx, klog.Logger{})) // client-go logs nothing: failed is told
 	}()
 	if cache.WaitForCacheSync(ctx.Done(), handler.HasSynced) && len(informer.GetStore().ListKeys()) == 0 {
-		changed(nil)
+		changed(Stored{})
 	}
 	<-done
 	return nil

@@ -19,10 +19,10 @@ func TestAbstention(t *testing.T) {
 				"services: {www.example.test: {endpoints: [127.0.0.1], check: \"tcp://{}:%d\"}}\n", up.Addr(), target.Addr().(*net.TCPAddr).Port)
 		})
 		m := f.members[0]
-		id := m.raft.State().Targets()[0].ID
-		is := func(s rota.Status) func() bool { return func() bool { return m.raft.State().Verdict(id).Status == s } }
+		id := m.State().Targets()[0].ID
+		is := func(s rota.Status) func() bool { return func() bool { return m.State().Verdict(id).Status == s } }
 		heard := func() string {
-			for _, r := range m.raft.Reports() {
+			for _, r := range m.own.Load().raft.Reports() {
 				return r.Abstain
 			}
 			return "silent"
@@ -33,20 +33,20 @@ func TestAbstention(t *testing.T) {
 			return strings.HasPrefix(heard(), "cut off: 1 of its 1 uplink checks fail, and 1 must succeed: tcp://127.")
 		})
 		_ = target.Close()
-		f.await("it sees the target down", func() bool { o := m.reporting.ownReport().Opinion(id); return o != nil && o.Status == rota.Down })
+		f.await("it sees the target down", func() bool { o := m.probing.ownReport().Opinion(id); return o != nil && o.Status == rota.Down })
 		f.await("it has said so", func() bool {
-			for _, r := range m.raft.Reports() {
+			for _, r := range m.own.Load().raft.Reports() {
 				return r.Abstain != "" && r.Opinion(id).Status == rota.Down
 			}
 			return false
 		})
-		index := m.raft.State().Index()
+		index := m.State().Index()
 		if !is(rota.Up)() {
 			t.Error("an opinion of who abstains counts")
 		}
 		f.listen(up.Addr().String())
 		f.await("it no longer abstains, and counts", func() bool { return heard() == "" && is(rota.Down)() })
-		if m.raft.State().Index() == index {
+		if m.State().Index() == index {
 			t.Error("no event says so")
 		}
 	})
@@ -61,20 +61,20 @@ func TestCutOffAndBack(t *testing.T) {
 				"services: {www.example.test: {endpoints: [127.0.0.1], check: \"tcp://{}:%d\"}}\n", up.Addr(), target.Addr().(*net.TCPAddr).Port)
 		})
 		m := f.members[0]
-		id := m.raft.State().Targets()[0].ID
-		sees := func(s rota.Status) bool { o := m.reporting.ownReport().Opinion(id); return o != nil && o.Status == s }
-		f.await("the target is up", func() bool { return m.raft.State().Verdict(id).Status == rota.Up })
+		id := m.State().Targets()[0].ID
+		sees := func(s rota.Status) bool { o := m.probing.ownReport().Opinion(id); return o != nil && o.Status == s }
+		f.await("the target is up", func() bool { return m.State().Verdict(id).Status == rota.Up })
 		_ = up.Close()
-		f.await("it abstains", func() bool { return m.reporting.ownReport().Abstain != "" })
+		f.await("it abstains", func() bool { return m.probing.ownReport().Abstain != "" })
 		_ = target.Close()
 		f.await("it sees the target down", func() bool { return sees(rota.Down) })
 		f.listen(up.Addr().String())
 		f.listen(target.Addr().String())
 		f.await("it sees the target up and has a vote", func() bool {
-			if v := m.raft.State().Verdict(id); v.Status != rota.Up {
+			if v := m.State().Verdict(id); v.Status != rota.Up {
 				t.Fatalf("the target is %v by votes that are left over: %+v", v.Status, v.Votes)
 			}
-			return sees(rota.Up) && m.reporting.ownReport().Abstain == ""
+			return sees(rota.Up) && m.probing.ownReport().Abstain == ""
 		})
 	})
 }

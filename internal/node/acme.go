@@ -46,7 +46,7 @@ func newACMECertificate(n *Node) *acmeCertificate {
 	return &acmeCertificate{
 		Keeper:   acme.Open(acme.Options{Dir: filepath.Join(n.dir, acmeDir), UserAgent: "rota/" + build.Version(), SetTXT: setTXT, Log: n.log.With("component", "acme")}),
 		current:  &n.current,
-		canProve: func() bool { _, ok := n.raft.Leader(); return ok && n.ready() == nil },
+		canProve: func() bool { return n.mode.Status().Leader != "" && n.ready() == nil },
 	}
 }
 

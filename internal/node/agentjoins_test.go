@@ -15,7 +15,7 @@ import (
 // agentJoins joins an agent with a new token of a node, and returns its files.
 func agentJoins(t *testing.T, by *member, name string) link.Files {
 	t.Helper()
-	made, err := by.members.Token(t.Context(), api.TokenRequest{Role: "agent", Name: name})
+	made, err := by.own.Load().members.Token(t.Context(), api.TokenRequest{Role: "agent", Name: name})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,7 +40,7 @@ func renews(t *testing.T, files link.Files, by *member) error {
 	d := by.fleet.dialerAs(t, link.CredentialOptions{Files: files})
 	defer func() { _ = d.Run(lifecycle.Ended) }()
 	keeps, err := link.LoadCredentials(link.CredentialOptions{Files: files, Renew: func(ctx context.Context, csr []byte) (link.Grant, error) {
-		return link.RequestRenewal(ctx, d.Client(), "https://"+by.net.Address+membership.RenewPath, csr)
+		return link.RequestRenewal(ctx, d.Client(), "https://"+by.own.Load().net.Address+membership.RenewPath, csr)
 	}})
 	if err != nil {
 		t.Fatal(err)
@@ -53,7 +53,7 @@ func renews(t *testing.T, files link.Files, by *member) error {
 func TestStolenCertificateOfAgent(t *testing.T) {
 	inVirtualAndRealTime(t, func(t *testing.T, f *fleet) {
 		f.begin(2, func(int) string { return "vantage: {agents: {accept: [far, near]}}\n" + oneService })
-		f.await("every voter has the key", func() bool { _, err := link.LoadCA(f.members[1].net.Files); return err == nil })
+		f.await("every voter has the key", func() bool { _, err := link.LoadCA(f.members[1].own.Load().net.Files); return err == nil })
 		before := issueCertificate(t, f.members[0], link.Agent, "near", "near") // by a version that does not record joins
 		stolen := agentJoins(t, f.members[0], "far")
 		works := func(files link.Files, who string) {
@@ -74,7 +74,7 @@ func TestStolenCertificateOfAgent(t *testing.T) {
 		for _, m := range f.members {
 			d := f.dialerAs(t, link.CredentialOptions{Files: stolen})
 			defer func() { _ = d.Run(lifecycle.Ended) }()
-			c, err := d.Dial(t.Context(), link.ProtocolPeer, m.net.Address)
+			c, err := d.Dial(t.Context(), link.ProtocolPeer, m.own.Load().net.Address)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -107,7 +107,7 @@ func TestStolenCertificateOfAgent(t *testing.T) {
 		}
 		refused()
 		next := f.follower()
-		if err := f.leader().raft.Transfer(t.Context(), next.raft.Status().NodeID); err != nil {
+		if err := f.leader().own.Load().raft.Transfer(t.Context(), next.mode.Status().NodeID); err != nil {
 			t.Fatal(err)
 		}
 		f.await("another leads", func() bool { return f.leader() == next })

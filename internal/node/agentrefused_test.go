@@ -24,7 +24,7 @@ func TestWhoRefusesAgents(t *testing.T) {
 				t.Errorf("%s answers an agent with %d %s", m.name, code, text)
 			}
 		}
-		if _, err := stays.members.Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: gone.name}); err != nil {
+		if _, err := stays.own.Load().members.Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: gone.name}); err != nil {
 			t.Fatal(err)
 		}
 		f.await("the removed node refuses agents", func() bool {
@@ -32,7 +32,7 @@ func TestWhoRefusesAgents(t *testing.T) {
 			return code == http.StatusForbidden && strings.Contains(text, "removed from the cluster: use another node")
 		})
 		f.await("a node that leaves the DNS to another cluster refuses agents", func() bool {
-			stays.members.Others.NoteOwner(stays.raft.Cluster() + ".r1")
+			stays.own.Load().members.Others.NoteOwner(stays.mode.Cluster() + ".r1")
 			code, text := asks(stays)
 			return code == http.StatusForbidden && strings.Contains(text, "there are two clusters")
 		})

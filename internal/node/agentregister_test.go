@@ -30,7 +30,7 @@ discover:
 	})
 	m := f.members[0]
 	token := func(name string) string {
-		x, err := m.members.Token(t.Context(), api.TokenRequest{Role: "agent", Name: name, Author: "test"})
+		x, err := m.own.Load().members.Token(t.Context(), api.TokenRequest{Role: "agent", Name: name, Author: "test"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -40,14 +40,14 @@ discover:
 		Join: token("cyberdyne-web-sfo"), Name: "cyberdyne-web-sfo", DataDir: t.TempDir(), Register: true, Host: direct.RegisterOptions{Addresses: []string{"13.37.0.1"}},
 	})
 	f.await("the agent's host is registered: "+log.String(), func() bool {
-		r, ok := m.raft.State().Hosts().Registration("register", "cyberdyne-web-sfo")
+		r, ok := m.State().Hosts().Registration("register", "cyberdyne-web-sfo")
 		return ok && r.Actor == "agent:cyberdyne-web-sfo" && r.Service == "web.example.test." && !r.Expires.IsZero()
 	})
-	if got := m.raft.State().Service("web.example.test."); got == nil || got.Endpoints[0].Address != netip.MustParseAddr("13.37.0.1") {
+	if got := m.State().Service("web.example.test."); got == nil || got.Endpoints[0].Address != netip.MustParseAddr("13.37.0.1") {
 		t.Errorf("its service: %+v", got)
 	}
 	_ = stop()
-	if _, ok := m.raft.State().Hosts().Registration("register", "cyberdyne-web-sfo"); !ok {
+	if _, ok := m.State().Hosts().Registration("register", "cyberdyne-web-sfo"); !ok {
 		t.Error("an agent that stops takes its host out")
 	}
 	// Another agent cannot register that host.

@@ -140,7 +140,7 @@ func faults() []fault {
 			leader, s := c.leader().name, c.servers["bind"]
 			s.set(func() { s.unread[leader] = errMadeUp })
 		}, func(c *quickCluster) {
-			if err := c.leader().running.Load().raft.Transfer(c.t.Context(), ""); err != nil {
+			if err := c.leader().running.Load().own.Load().raft.Transfer(c.t.Context(), ""); err != nil {
 				c.t.Error(err)
 			}
 		}, "RotaPublishFailing"),

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"time"
 
@@ -14,38 +13,82 @@ import (
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/page"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
+// openAPI makes the API and the web pages, and binds their sockets.
+func (n *Node) openAPI(cfg *config.Config) error {
+	n.collector = api.NewCollector(api.CollectorOptions{
+		Source: decidedSource{&n.states}, Records: n.mode.Records, Reports: n.knownReports, Cluster: n.clusterStatus, VantageStats: n.vantageStats,
+		Publishers: n.current.publisherStatus, Proof: n.dnsWatch.proof, LastSeen: n.dnsWatch.LastSeen, Frozen: n.freeze.current, Answered: n.states.answered,
+		Node: n.name, Version: build.Version(), Now: n.mode.Now,
+	})
+	if cfg.API.AutoTLS {
+		_ = n.apiCertificate.RenewIfDue(lifecycle.Ended) // do not ask other nodes before this one runs
+	}
+	options, err := n.apiOptions(cfg)
+	if err != nil {
+		return err
+	}
+	if n.api, err = api.New(options); err != nil {
+		return err
+	}
+	n.Pages = page.Add(page.Options{API: n.api, History: options.History, Node: n.name, Version: build.Version(), Now: n.mode.Now})
+	return n.api.Listen(context.Background())
+}
+
+// withOwnLog returns an operation that needs the node's own log. A standby gets here only if it could not pass the request on.
+func withOwnLog[In, Out any](m mode, do func(context.Context, *ownLog, In) (Out, error)) func(context.Context, In) (Out, error) {
+	return func(ctx context.Context, in In) (out Out, _ error) {
+		own, err := m.needOwnLog()
+		if err != nil {
+			return out, err
+		}
+		return do(ctx, own, in)
+	}
+}
+
+// order is leaderAccess.order.
+func (n *Node) order(ctx context.Context, e state.Event) (state.Event, error) {
+	return n.mode.leader().order(ctx, e)
+}
+
 // apiOptions connects the API with the node.
 func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 	o := api.Options{
-		Source:       n.raft,
+		Source:       n.mode,
 		Append:       n.order,
-		Records:      n.raft.Records,
-		Reports:      n.reporting.knownReports,
-		Now:          n.raft.Now,
-		Say:          n.reporting.sendSelfReport,
-		VantageStats: n.reporting.vantageStats,
-		Publishers:   n.publishing.status,
-		Plan:         n.publishing.plan,
-		Proof:        n.dnsWatch.proof,
-		Agreement:    n.dnsWatch.Agreement,
-		LastSeen:     n.dnsWatch.LastSeen,
-		Unstable:     n.prober.Unstable,
-		Propagation:  n.dnsWatch.propagation,
-		ParentDS:     n.dnsWatch.parentDSForPerson,
-		Cluster:      n.clusterStatus,
-		Locations:    n.geoIP.Locations,
-		Probes:       n.probes,
-		ProbeOnce:    func(ctx context.Context, t rota.Target) status.Probe { return build.APIProbe(n.prober.Once(ctx, t)) },
-		Replay:       n.replay,
-		History:      pastStates{n.history.Store},
-		Config:       func() []byte { return n.current.config().WithAdded(n.raft.State()).Effective() },
+		ToLeader:     func(w http.ResponseWriter, r *http.Request) bool { return n.mode.leader().passOn(w, r) },
+		Records:      n.mode.Records,
+		Reports:      n.knownReports,
+		Now:          n.mode.Now,
+		Say:          n.sendSelfReport,
+		VantageStats: n.vantageStats,
+		Publishers:   n.current.publisherStatus,
+		Plan: withOwnLog(n.mode, func(ctx context.Context, own *ownLog, publisher string) ([]api.Plan, error) {
+			return own.publishing.plan(ctx, publisher)
+		}),
+		Proof:       n.dnsWatch.proof,
+		Agreement:   n.dnsWatch.Agreement,
+		LastSeen:    n.dnsWatch.LastSeen,
+		Unstable:    n.prober.Unstable,
+		Propagation: n.dnsWatch.propagation,
+		ParentDS:    n.dnsWatch.parentDSForPerson,
+		Cluster:     n.clusterStatus,
+		Locations:   n.geoIP.Locations,
+		Probes:      n.probes,
+		ProbeOnce:   func(ctx context.Context, t rota.Target) status.Probe { return build.APIProbe(n.prober.Once(ctx, t)) },
+		Replay:      n.replay,
+		History:     pastStates{n.history.Store},
+		Config:      func() []byte { return n.current.config().WithAdded(n.mode.State()).Effective() },
 		Reload: func(ctx context.Context) error {
+			if _, err := n.mode.needOwnLog(); err != nil { // the services of a standby's file are not in force
+				return err
+			}
 			done := make(chan error, 1)
 			go func() { done <- n.reload(ctx, "requested over the API") }() // continues until its event is ordered or refused, even if the client is gone
 			select {
@@ -55,15 +98,19 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 				return context.DeadlineExceeded
 			}
 		},
-		Backups:       backups{n.requests, n.dir},
-		WhatIf:        n.whatIf,
-		ChangeService: n.requests.change,
-		Definition:    config.DefinitionOf, DefinitionSchemas: build.DefinitionSchemas,
-		Ready:         n.ready,
-		Frozen:        n.freeze.current,
-		Answered:      n.freeze.answeredState,
-		Freeze:        n.freeze.freeze,
-		Downgrade:     n.members.Downgrade,
+		Backups: backups{n.mode, n.dir},
+		WhatIf:  n.whatIf,
+		ChangeService: withOwnLog(n.mode, func(ctx context.Context, own *ownLog, q state.ServiceRequest) (state.ServiceResult, error) {
+			return own.requests.change(ctx, q)
+		}),
+		Definition: config.DefinitionOf, DefinitionSchemas: build.DefinitionSchemas,
+		Ready:    n.ready,
+		Frozen:   n.freeze.current,
+		Answered: n.states.answered,
+		Freeze:   n.freeze.freeze,
+		Downgrade: withOwnLog(n.mode, func(ctx context.Context, own *ownLog, r api.DowngradeRequest) (api.DowngradeReply, error) {
+			return own.members.Downgrade(ctx, r)
+		}),
 		Thaw:          n.freeze.thaw,
 		Registry:      n.registry(),
 		TestReceivers: n.notifier.testReceivers,
@@ -77,11 +124,11 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 	}
 	var err error
 	o.Admission, err = n.admissionOf(cfg.API)
-	if n.net != nil {
-		o.Operator = n.members
+	if own := n.own.Load(); own != nil && own.net != nil {
+		o.Operator = own.members
 	}
 	if n.dns != nil {
-		o.LocalState, o.LocalRecords, o.AppendHere = n.local.State, n.local.Records, n.orderHere
+		o.LocalState, o.LocalRecords, o.AppendHere = n.states.decided, n.local.Records, n.orderHere
 		o.NameServer = func() status.NameServer {
 			d := n.current.config().DNS
 			ns := status.NameServer{Zones: zoneNames(d), ECS: d.ECS}
@@ -125,36 +172,6 @@ const (
 	reloadTimeout = 25 * time.Second
 )
 
-// order appends an event for a client that waits. It returns an error as soon as it is known that no majority can store
-// the event.
-func (n *Node) order(ctx context.Context, e state.Event) (state.Event, error) {
-	if why := n.members.WhyOrderFails(); why != "" {
-		return e, fmt.Errorf("%w: %s", api.ErrNoLeader, why)
-	}
-	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
-	defer cancel()
-	go func() { // ends with ctx
-		for n.members.WhyOrderFails() == "" && clock.Pause(ctx, time.Second, nil) == nil {
-		}
-		cancel()
-	}()
-	e, err := n.raft.Append(ctx, e)
-	if err == nil {
-		applying, end := context.WithTimeout(ctx, applyTimeout)
-		defer end()
-		lifecycle.AwaitState(applying, n.raft, func(st *state.State) bool { return st.Index() >= e.Index })
-		if n.dns != nil {
-			n.dns.Refresh() // so that who asks next gets the answer that was ordered
-		}
-		if membership.IsPersonsOrder(e.Kind) {
-			if err := n.environment.lease.awaitStored(ctx, n.raft.State().Index()); err != nil {
-				return e, fmt.Errorf("%w: %v", api.ErrNotStored, err) //nolint:errorlint // the API would say that nothing was done
-			}
-		}
-	}
-	return e, membership.APIError(err)
-}
-
 // How often the certificate of the API is checked, when it is tried again after an error, and how long other nodes may
 // take to sign.
 const (
@@ -165,12 +182,13 @@ const (
 
 // keepAPICertificate renews the certificate of the API until ctx ends. It reloads the configuration if that waits for
 // the first certificate.
-func (n *Node) keepAPICertificate(ctx context.Context) error {
+func (own *ownLog) keepAPICertificate(ctx context.Context) error {
+	n := own.node
 	said := ""
 	for {
 		var trusts <-chan struct{} // closed when the trusted CAs may have changed
-		if n.net != nil {
-			trusts = n.net.Credentials.Changed()
+		if own.net != nil {
+			trusts = own.net.Credentials.Changed()
 		}
 		wait := apiCertificateAgain
 		if due := n.certificateDue.Load(); due || n.current.config().API.AutoTLS {
@@ -200,9 +218,9 @@ func (n *Node) keepAPICertificate(ctx context.Context) error {
 }
 
 // serveRegister registers the host of an agent, under the agent's name.
-func (n *Node) serveRegister(rw http.ResponseWriter, r *http.Request) {
+func (own *ownLog) serveRegister(rw http.ResponseWriter, r *http.Request) {
 	from, ok := link.PeerOf(r.Context())
-	if !ok || from.Role != link.Agent || !membership.IsAcceptedAgent(n.raft.State(), from.Name) {
+	if !ok || from.Role != link.Agent || !membership.IsAcceptedAgent(own.raft.State(), from.Name) {
 		membership.WriteAnswer(rw, http.StatusForbidden, nil, errors.New("only accepted agents (vantage.agents.accept) can register their hosts here"))
 		return
 	}
@@ -211,7 +229,7 @@ func (n *Node) serveRegister(rw http.ResponseWriter, r *http.Request) {
 		membership.WriteAnswer(rw, status, nil, err)
 		return
 	}
-	out, err := n.api.Hosts.Register(r.Context(), api.Registrant{Actor: "agent:" + from.Name, Host: from.Name, From: auth.From(r)}, req)
+	out, err := own.node.api.Hosts.Register(r.Context(), api.Registrant{Actor: "agent:" + from.Name, Host: from.Name, From: auth.From(r)}, req)
 	membership.WriteAnswer(rw, http.StatusUnprocessableEntity, out, err)
 }
 
@@ -226,4 +244,12 @@ func (n *Node) probes(id rota.TargetID) (status.TargetProbes, bool) {
 		out.Recent = append(out.Recent, build.APIProbe(t))
 	}
 	return out, true
+}
+
+func (n *Node) apiTroubles() []rota.Trouble {
+	out := rota.TroublesOf("api_listen", n.api.Missing())
+	if n.current.config().API.AutoTLS {
+		out = append(out, rota.TroublesOf("api_certificate", n.apiCertificate.RenewalError())...)
+	}
+	return out
 }

@@ -74,7 +74,7 @@ func TestAPICertificateOfANodeAlone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := n.raft.Close(); err != nil {
+	if err := n.own.Load().raft.Close(); err != nil {
 		t.Fatal(err)
 	}
 	if begun, err := membership.Bootstrap(ctx, parsed(t, `{node: {name: a, data_dir: %q}, cluster: {election: raft, advertise: "127.0.0.1:1"}}`, dir), quiet); err != nil || !begun {
@@ -105,10 +105,10 @@ func TestAPICertificateIsSignedElsewhere(t *testing.T) {
 	f := newFleet(t, 2, func(int) string { return oneService })
 	a, b := f.members[0], f.members[1]
 	f.await("the newcomer asks for a vote no more", func() bool { return !b.awaitsVote() })
-	if _, err := a.members.Change(t.Context(), api.ClusterChange{Op: api.OpDemote, Node: b.name}); err != nil {
+	if _, err := a.own.Load().members.Change(t.Context(), api.ClusterChange{Op: api.OpDemote, Node: b.name}); err != nil {
 		t.Fatal(err)
 	}
-	f.await("without a vote it has no key", func() bool { _, err := os.Stat(b.net.Files.CAKey); return err != nil })
+	f.await("without a vote it has no key", func() bool { _, err := os.Stat(b.own.Load().net.Files.CAKey); return err != nil })
 	cert, err := b.apiCertificate.Sign(t.Context(), request(t), []string{"www.example.org"})
 	if err != nil {
 		t.Fatal(err)
@@ -134,7 +134,7 @@ func TestTokensInClear(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer n.raft.Close()
+	defer n.own.Load().raft.Close()
 	for of, want := range map[string]bool{
 		`listen: ":8080"` + tokens:            true,
 		`listen: ":8080", tls: auto` + tokens: false,
@@ -171,7 +171,7 @@ func TestAPICertificateIsWaitedFor(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer n.raft.Close()
+	defer n.own.Load().raft.Close()
 	signs := false
 	n.apiCertificate.ServerCertificate = link.NewServerCertificate(link.ServerCertificateOptions{
 		File: filepath.Join(n.dir, "api.pem"), Roots: filepath.Join(n.dir, linkDir, "ca.crt"), Hosts: func() []string { return []string{"127.0.0.1"} },
@@ -187,7 +187,7 @@ func TestAPICertificateIsWaitedFor(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	led := make(chan error, 1)
-	go func() { led <- n.lead(ctx) }()
+	go func() { led <- n.own.Load().lead(ctx) }()
 	defer func() { cancel(); <-led }()
 	testhelp.Until(t, "it leads", func() bool { return n.leadingTerm.Load() != 0 })
 	if err := n.reload(ctx, "a test"); !errors.Is(err, auth.ErrNoCertificate) || !strings.Contains(err.Error(), "nobody signs") || n.current.Load().cfg.API.AutoTLS {
@@ -195,7 +195,7 @@ func TestAPICertificateIsWaitedFor(t *testing.T) {
 	}
 	signs = true
 	kept := make(chan error, 1)
-	go func() { kept <- n.keepAPICertificate(ctx) }()
+	go func() { kept <- n.own.Load().keepAPICertificate(ctx) }()
 	defer func() { cancel(); <-kept }()
 	testhelp.Until(t, "it is in force", func() bool { return n.current.Load().cfg.API.AutoTLS && n.current.Load().failed == nil })
 }
@@ -213,7 +213,7 @@ func TestAPICertificateFollowsTheAuthority(t *testing.T) {
 			return false
 		}
 		roots := x509.NewCertPool()
-		for _, r := range m.net.Credentials.Roots() {
+		for _, r := range m.own.Load().net.Credentials.Roots() {
 			root, err := x509.ParseCertificate(r)
 			if err != nil {
 				t.Fatal(err)

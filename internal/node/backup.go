@@ -14,18 +14,22 @@ import (
 // restoreFiles matches uploaded backups in the data directory, while they are restored.
 const restoreFiles = "restore-*.tmp"
 
-// backups saves and restores the state, with or without other nodes.
+// backups saves and restores the state, with or without other nodes. A standby does neither: it may have only a part of the state.
 type backups struct {
-	requests *requests
-	dir      string // the data directory
+	mode mode
+	dir  string // the data directory
 }
 
 // Save writes a backup that has all changes that were confirmed before. It takes the state from the log, which never has local decisions.
 func (b backups) Save(ctx context.Context, w io.Writer) error {
-	raft := b.requests.raft
+	own, err := b.mode.needOwnLog()
+	if err != nil {
+		return err
+	}
+	raft := own.raft
 	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
 	defer cancel()
-	err := b.requests.awaitConfirmed(ctx)
+	err = own.requests.awaitConfirmed(ctx)
 	if s := raft.Status(); beforeRequests(raft.State()) && s.StaleSince.IsZero() && s.Behind == 0 {
 		err = nil // such an old leader cannot be asked, but its heartbeats tell the same
 	}
@@ -40,6 +44,10 @@ func (b backups) Save(ctx context.Context, w io.Writer) error {
 
 // Restore puts a backup in force.
 func (b backups) Restore(ctx context.Context, r io.Reader, foreign bool, author string) (index uint64, err error) {
+	own, err := b.mode.needOwnLog()
+	if err != nil {
+		return 0, err
+	}
 	f, err := os.CreateTemp(b.dir, restoreFiles)
 	if err != nil {
 		return 0, err
@@ -49,23 +57,12 @@ func (b backups) Restore(ctx context.Context, r io.Reader, foreign bool, author 
 	if err = errors.Join(err, f.Close()); err != nil {
 		return 0, err
 	}
-	if b.requests.raft.State().IsEmpty() { // the node's file would replace the backup
+	if own.raft.State().IsEmpty() { // the node's file would replace the backup
 		return 0, fmt.Errorf("%w: no configuration is in force yet", api.ErrNoLeader)
 	}
-	e, err := b.requests.raft.RestoreBackup(ctx, f.Name(), foreign, author, b.requests.order)
+	e, err := own.raft.RestoreBackup(ctx, f.Name(), foreign, author, own.order)
 	if errors.Is(err, cluster.ErrOtherCluster) {
 		return 0, fmt.Errorf("%w: %v: use --foreign to restore it anyway", api.ErrConflict, err)
 	}
 	return e.Index, err
-}
-
-// standbyBackups refuses both on a replica without the Lease: it may have only a part of the state.
-type standbyBackups struct{ why func() error }
-
-// Save says which replica to ask.
-func (b standbyBackups) Save(context.Context, io.Writer) error { return b.why() }
-
-// Restore says which replica to ask.
-func (b standbyBackups) Restore(context.Context, io.Reader, bool, string) (uint64, error) {
-	return 0, b.why()
 }

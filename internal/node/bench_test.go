@@ -45,9 +45,9 @@ func probed(b *testing.B, size int) (f *fleet, set func(up bool), is func(m *mem
 			l.Addr().(*net.TCPAddr).Port)
 	})
 	is = func(m *member, s rota.Status) bool {
-		for _, t := range m.raft.State().Targets() {
+		for _, t := range m.State().Targets() {
 			if t.Address.IsLoopback() {
-				return m.raft.State().Verdict(t.ID).Status == s
+				return m.State().Verdict(t.ID).Status == s
 			}
 		}
 		return false
@@ -82,9 +82,9 @@ func BenchmarkEndpointDeath(b *testing.B) {
 				set(true)
 				f.await("it is up", func() bool { return is(f.leader(), rota.Up) })
 			}
-			before := f.leader().raft.Status()
+			before := f.leader().mode.Status()
 			time.Sleep(rest)
-			after := f.leader().raft.Status()
+			after := f.leader().mode.Status()
 			b.ReportMetric(float64(after.Applied-before.Applied), fmt.Sprintf("events/%v-at-rest", rest))
 			b.ReportMetric(float64(after.Last-before.Last), fmt.Sprintf("entries/%v-at-rest", rest))
 			took.report(b)
@@ -103,16 +103,16 @@ func (m *member) startLoose(b *testing.B) {
 	port, cut := context.WithCancel(context.Background())
 	m.cut = cut
 	var before, after sync.WaitGroup
-	after.Go(func() { _ = n.net.Run(port) })
+	after.Go(func() { _ = n.own.Load().net.Run(port) })
 	for _, run := range []func(context.Context) error{
-		n.answerer.run, n.api.Run, n.applyEditedFile, n.prober.Run, n.reporting.followState, n.reporting.runSelfCheck, n.reporting.sendReports, n.lead,
+		n.answerer.run, n.api.Run, n.own.Load().applyEditedFile, n.prober.Run, n.probing.followState, n.own.Load().reporting.followState, n.probing.runSelfCheck, n.own.Load().reporting.sendReports, n.own.Load().lead,
 	} {
 		before.Go(func() { _ = run(ctx) })
 	}
 	m.stop = func() {
 		cancel()
 		before.Wait()
-		_ = n.raft.Close()
+		_ = n.own.Load().raft.Close()
 		cut()
 		after.Wait()
 	}
@@ -138,7 +138,7 @@ func BenchmarkLeaderLoss(b *testing.B) {
 				begun := time.Now()
 				leader.cut()
 				for {
-					if _, err := other.raft.Append(b.Context(), e); err == nil {
+					if _, err := other.own.Load().raft.Append(b.Context(), e); err == nil {
 						break
 					}
 				}

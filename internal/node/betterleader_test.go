@@ -34,16 +34,18 @@ func TestBetterLeaderTakesOver(t *testing.T) {
 		return fmt.Sprintf("keys: {rota: {file: %q}}\npublish: {%s, %s}\nservices: {www.example.test: {endpoints: [192.0.2.1], publish: [one]}, w2.example.test: {endpoints: [192.0.2.1], publish: [dead]}}\n",
 			key, publisher("one", server), publisher("dead", "127.0.0.1:1"))
 	})
-	f.await("only one DNS is out of reach", func() bool { return slices.Equal(f.leader().handover.unreachablePublishers(), []string{"dead"}) })
+	f.await("only one DNS is out of reach", func() bool {
+		return slices.Equal(f.leader().own.Load().handover.unreachablePublishers(), []string{"dead"})
+	})
 	leader := f.leader()
-	said, err := f.follower().handover.tryDNS(t.Context(), link.Identity{}, struct{}{})
+	said, err := f.follower().own.Load().handover.tryDNS(t.Context(), link.Identity{}, struct{}{})
 	if err != nil || !slices.Equal(said.Unreachable, []string{"dead"}) {
 		t.Errorf("%+v, %v", said, err)
 	}
-	if ms := leader.handover.findBetterLeaders(t.Context(), []string{"dead"}); len(ms) != 0 {
+	if ms := leader.own.Load().handover.findBetterLeaders(t.Context(), []string{"dead"}); len(ms) != 0 {
 		t.Errorf("%v reach what nobody reaches", ms)
 	}
-	if ms := leader.handover.findBetterLeaders(t.Context(), []string{"dead", "one"}); len(ms) != 2 {
+	if ms := leader.own.Load().handover.findBetterLeaders(t.Context(), []string{"dead", "one"}); len(ms) != 2 {
 		t.Errorf("%v reach more", ms)
 	}
 	setCutOff := func(m *member, cut bool) {
@@ -58,7 +60,7 @@ func TestBetterLeaderTakesOver(t *testing.T) {
 		term = leader.leadingTerm.Load()
 		setCutOff(leader, true)
 		f.await("another leads", func() bool { return f.leader() != leader })
-		if leader.handover.betterLeaders.Load() != nil {
+		if leader.own.Load().handover.betterLeaders.Load() != nil {
 			break
 		}
 		if try == 4 {
@@ -68,10 +70,10 @@ func TestBetterLeaderTakesOver(t *testing.T) {
 		setCutOff(leader, false)
 	}
 	next := f.leader()
-	if slices.Contains(next.handover.unreachablePublishers(), "one") {
+	if slices.Contains(next.own.Load().handover.unreachablePublishers(), "one") {
 		t.Error("the next leader does not reach the DNS either")
 	}
-	if leader.raft.MayTransfer() {
+	if leader.own.Load().raft.MayTransfer() {
 		t.Error("the node may hand over again at once")
 	}
 	if next.leadingTerm.Load() <= term {

@@ -167,7 +167,7 @@ func TestValidatedConfigurationsStart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer running.raft.Close()
+	defer running.own.Load().raft.Close()
 	r := rand.New(rand.NewPCG(16, 0))
 	accepted := 0
 	for i := range 700 {
@@ -188,7 +188,7 @@ func TestValidatedConfigurationsStart(t *testing.T) {
 			t.Errorf("%s: %v is accepted, and a start says: %v", strings.Join(l.path, "."), value, err)
 			continue
 		}
-		if err := errors.Join(n.raft.Close(), n.closeSockets()); err != nil {
+		if err := errors.Join(n.close()); err != nil {
 			t.Error(err)
 		}
 		running.Load = func() (*config.Config, error) { return try(filepath.Join(dir, "running")) }

@@ -34,7 +34,7 @@ func (f *fleet) beginThree() {
 // transferTo makes a follower the leader.
 func (f *fleet) transferTo(m *member) {
 	f.t.Helper()
-	if _, err := f.leader().members.Change(f.t.Context(), api.ClusterChange{Op: api.OpTransfer, Node: m.name}); err != nil {
+	if _, err := f.leader().own.Load().members.Change(f.t.Context(), api.ClusterChange{Op: api.OpTransfer, Node: m.name}); err != nil {
 		f.t.Fatal(err)
 	}
 	f.await(m.name+" leads", func() bool { return f.leader() == m })
@@ -45,7 +45,7 @@ func TestClusterCommandsFromAnyNode(t *testing.T) {
 		f.beginThree()
 		leader := f.leader()
 		for _, m := range f.members {
-			o := m.members
+			o := m.own.Load().members
 			victim := f.members[(leader.index+1)%3].name
 			for _, op := range []api.ClusterOp{api.OpDemote, api.OpPromote} {
 				var done api.ClusterChanged
@@ -63,10 +63,10 @@ func TestClusterCommandsFromAnyNode(t *testing.T) {
 			}
 			// A wrong address adds no node, and the error says so.
 			_, err := o.Change(t.Context(), api.ClusterChange{Op: api.OpAdd, Address: "127.0.0.1:1", Voter: true})
-			if !errors.Is(err, api.ErrBusy) || errors.Is(err, context.DeadlineExceeded) || len(m.raft.Members()) != 3 {
+			if !errors.Is(err, api.ErrBusy) || errors.Is(err, context.DeadlineExceeded) || len(m.own.Load().raft.Members()) != 3 {
 				t.Errorf("%s: %v", m.name, err)
 			}
-			_, err = o.Change(t.Context(), api.ClusterChange{Op: api.OpAdd, Node: "stranger", Address: f.members[(leader.index+1)%3].net.Address})
+			_, err = o.Change(t.Context(), api.ClusterChange{Op: api.OpAdd, Node: "stranger", Address: f.members[(leader.index+1)%3].own.Load().net.Address})
 			if !errors.Is(err, api.ErrConflict) {
 				t.Errorf("%s: %v", m.name, err)
 			}
@@ -80,7 +80,7 @@ func TestVerifyHealthyCluster(t *testing.T) {
 		var v api.ClusterVerification
 		f.await("all are well and the same", func() bool {
 			var err error
-			v, err = f.follower().members.Verify(t.Context())
+			v, err = f.follower().own.Load().members.Verify(t.Context())
 			return err == nil && v.OK && !slices.ContainsFunc(v.Members, func(m api.MemberVerification) bool { return !m.Same })
 		})
 		for _, m := range v.Members {
@@ -96,11 +96,11 @@ func TestVerifyFindsSilentNode(t *testing.T) {
 		f.beginThree()
 		leader := f.leader()
 		f.follower().end()
-		v, err := leader.members.Verify(t.Context())
+		v, err := leader.own.Load().members.Verify(t.Context())
 		if err != nil || v.OK || !slices.ContainsFunc(v.Problems, func(p string) bool { return strings.Contains(p, "does not answer") }) {
 			t.Errorf("%+v, %v", v, err)
 		}
-		if leader.members.IsAlone() {
+		if leader.own.Load().members.IsAlone() {
 			t.Error("it counts as alone")
 		}
 	})
@@ -111,7 +111,7 @@ func TestNodesCompareClocks(t *testing.T) {
 		f.beginThree()
 		f.await("every node knows that all clocks are alike", func() bool {
 			return !slices.ContainsFunc(f.members, func(m *member) bool {
-				all := m.raft.Clocks()
+				all := m.own.Load().raft.Clocks()
 				return len(all) != 3 || slices.ContainsFunc(all, func(x cluster.NodeClock) bool { return x.Wrong || x.Name == "" })
 			})
 		})
@@ -123,23 +123,23 @@ func TestRemovedNodeStaysOut(t *testing.T) {
 		f.beginThree()
 		gone, leader := f.grow(), f.leader()
 		f.awaitAll("it votes", func(m *member) bool { return strings.Contains(vantagesIn(m.Node), "n3@s3") })
-		who := gone.net.Credentials.Identity()
-		if err := leader.net.Allowed(who); err != nil {
+		who := gone.own.Load().net.Credentials.Identity()
+		if err := leader.own.Load().net.Allowed(who); err != nil {
 			t.Error(err)
 		}
-		if _, err := f.members[1].members.Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: "n3"}); err != nil {
+		if _, err := f.members[1].own.Load().members.Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: "n3"}); err != nil {
 			t.Fatal(err)
 		}
 		f.await("everybody knows, and its vote is gone", func() bool {
 			return !slices.ContainsFunc(f.members[:3], func(m *member) bool {
-				return m.net.Allowed(who) == nil || strings.Contains(vantagesIn(m.Node), "n3")
+				return m.own.Load().net.Allowed(who) == nil || strings.Contains(vantagesIn(m.Node), "n3")
 			})
 		})
-		if code, text := rawCall(t, gone.net.Files, leader, "GET", nodePath, nil, nil); code != 0 || !strings.Contains(text, "was removed") {
+		if code, text := rawCall(t, gone.own.Load().net.Files, leader, "GET", nodePath, nil, nil); code != 0 || !strings.Contains(text, "was removed") {
 			t.Error(code, text)
 		}
 		newcomer := func(role link.Role, id, name, at string) error {
-			return leader.net.Admit(t.Context(), link.Newcomer{
+			return leader.own.Load().net.Admit(t.Context(), link.Newcomer{
 				Identity: link.Identity{Cluster: who.Cluster, Role: role, ID: id, Name: name}, Address: at,
 			})
 		}
@@ -151,14 +151,14 @@ func TestRemovedNodeStaysOut(t *testing.T) {
 			{newcomer(link.Node, who.ID, "n3", "127.0.0.1:1"), "was removed"},
 			{newcomer(link.Node, "new", "n3", "127.0.0.1:1"), ""},
 			{newcomer(link.Node, "new", "n1", "127.0.0.1:1"), "the cluster already has a node named n1"},
-			{newcomer(link.Node, "new", "other", n1.net.Address), "the address of node n1 is also " + n1.net.Address},
-			{newcomer(link.Node, n1.raft.Status().NodeID, "n1", n1.net.Address), ""},
+			{newcomer(link.Node, "new", "other", n1.own.Load().net.Address), "the address of node n1 is also " + n1.own.Load().net.Address},
+			{newcomer(link.Node, n1.mode.Status().NodeID, "n1", n1.own.Load().net.Address), ""},
 			{newcomer(link.Agent, "berlin", "berlin", ""), ""},
 			{newcomer(link.Agent, "n1", "n1", ""), "not accepted"},
 			{newcomer(link.Agent, "paris", "paris", ""), "not accepted"},
-			{leader.net.Allowed(link.Identity{Role: link.Node, ID: "waits", Name: "waits"}), ""},
-			{leader.net.Allowed(link.Identity{Role: link.Agent, ID: "paris", Name: "paris"}), "not accepted"},
-			{leader.net.Allowed(link.Identity{Role: link.Agent, ID: "rome", Name: "rome"}), ""},
+			{leader.own.Load().net.Allowed(link.Identity{Role: link.Node, ID: "waits", Name: "waits"}), ""},
+			{leader.own.Load().net.Allowed(link.Identity{Role: link.Agent, ID: "paris", Name: "paris"}), "not accepted"},
+			{leader.own.Load().net.Allowed(link.Identity{Role: link.Agent, ID: "rome", Name: "rome"}), ""},
 		} {
 			if (c.err == nil) != (c.want == "") || c.err != nil && !strings.Contains(c.err.Error(), c.want) {
 				t.Errorf("%v, want %q", c.err, c.want)
@@ -173,7 +173,7 @@ func TestOneNode(t *testing.T) {
 		text := oneService
 		f.begin(1, func(int) string { return text })
 		m := f.members[0]
-		if !m.members.IsAlone() {
+		if !m.own.Load().members.IsAlone() {
 			t.Error("it is not alone")
 		}
 		testhelp.Until(t, "its file is noted", func() bool { _, err := m.file.recorded(); return err == nil })
@@ -232,14 +232,14 @@ func TestOneNode(t *testing.T) {
 		f.await("it leads", func() bool { return m.leadingTerm.Load() != 0 })
 		// The only voter cannot leave or be removed.
 		for _, op := range []api.ClusterOp{api.OpLeave, api.OpRemove, api.OpDemote} {
-			if _, err := m.members.Change(t.Context(), api.ClusterChange{Op: op, Node: "n0"}); !errors.Is(err, api.ErrConflict) {
+			if _, err := m.own.Load().members.Change(t.Context(), api.ClusterChange{Op: op, Node: "n0"}); !errors.Is(err, api.ErrConflict) {
 				t.Errorf("%s: %v", op, err)
 			}
 		}
-		if m.raft.State().Members().WasRemoved(m.raft.Status().NodeID) {
+		if m.State().Members().WasRemoved(m.mode.Status().NodeID) {
 			t.Error("it counts as removed")
 		}
-		v, err := m.members.Verify(t.Context())
+		v, err := m.own.Load().members.Verify(t.Context())
 		if err != nil || !v.OK || v.Members[0].Same {
 			t.Errorf("%+v, %v", v, err)
 		}

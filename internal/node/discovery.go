@@ -178,7 +178,10 @@ func listed(texts []string) string {
 	return out
 }
 
-func (ds *discovery) hostNameMetrics(m api.MetricWriter) {
+func (ds *discovery) metrics(m api.MetricWriter) {
+	for _, s := range ds.current.Load().kubernetes.All() {
+		kubernetesMetrics(m, s.Status())
+	}
 	failed := 0
 	for _, t := range ds.hostNames.Troubles() {
 		if t.Failed {
@@ -434,4 +437,11 @@ func addHeld(out map[rota.Name]string, zones []publish.ZoneStatus, ofSource func
 			}
 		}
 	}
+}
+
+func (ds *discovery) troubles() (out []rota.Trouble) {
+	if ds.leads() {
+		out = kubernetesTroubles(ds.current.Load().kubernetes, ds.raft.State())
+	}
+	return slices.Concat(out, ds.hostNameTroubles(), ds.targetTroubles(), ds.sourceDifferences())
 }

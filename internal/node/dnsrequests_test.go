@@ -84,7 +84,7 @@ func TestNodeAtRest(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				now.publishers = n.publishing.newPublishers(built)
+				now.publishers = n.own.Load().publishing.newPublishers(built)
 				n.current.Store(&now)
 
 				ctx, cancel := context.WithCancel(t.Context())
@@ -92,29 +92,29 @@ func TestNodeAtRest(t *testing.T) {
 				defer func() {
 					cancel()
 					parts.Wait()
-					n.raft.Close()
+					n.own.Load().raft.Close()
 				}()
-				parts.Go(func() { _ = n.reporting.followState(ctx) })
-				parts.Go(func() { _ = n.lead(ctx) })
+				parts.Go(func() { _ = n.own.Load().reporting.followState(ctx) })
+				parts.Go(func() { _ = n.own.Load().lead(ctx) })
 				time.Sleep(5 * time.Second)
 				var all []rota.Vantage
 				for _, v := range vantages {
 					all = append(all, rota.Vantage{Name: v, Site: v, Agent: v != "a"})
 				}
-				if _, err := n.raft.Append(ctx, state.Event{Kind: state.EventVantages, Vantages: all}); err != nil {
+				if _, err := n.own.Load().raft.Append(ctx, state.Event{Kind: state.EventVantages, Vantages: all}); err != nil {
 					t.Fatal(err)
 				}
 				seen := &sharedResults{n: n, changed: make(chan struct{})}
 				for _, v := range vantages {
 					parts.Go(func() {
 						_ = (&cluster.Outbox{
-							Vantage: v, Report: seen.report, ReportChanged: seen.change, Table: n.raft.Table, TableChanged: n.raft.Changed,
-							Format: n.reporting.reportFormat, Send: func(_ context.Context, b []byte) error { return n.reporting.inbox.Receive(v, "", 0, b) },
+							Vantage: v, Report: seen.report, ReportChanged: seen.change, Table: n.own.Load().raft.Table, TableChanged: n.mode.Changed,
+							Format: n.own.Load().reporting.reportFormat, Send: func(_ context.Context, b []byte) error { return n.own.Load().reporting.inbox.Receive(v, "", 0, b) },
 						}).Run(ctx)
 					})
 				}
 				time.Sleep(5 * time.Minute)
-				if got := len(n.raft.State().Spec().Vantages); got != len(vantages) {
+				if got := len(n.State().Spec().Vantages); got != len(vantages) {
 					t.Fatalf("%d vantages", got)
 				}
 				dns.begin()
@@ -156,7 +156,7 @@ func (x *sharedResults) report() *rota.Report {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	r := &rota.Report{}
-	for _, t := range x.n.raft.State().Targets() {
+	for _, t := range x.n.State().Targets() {
 		o := &rota.Opinion{Target: t.ID, Status: rota.Up}
 		if t.Address.String() == x.dead {
 			o.Status = rota.Down

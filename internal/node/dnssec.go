@@ -27,10 +27,14 @@ func refreshed(s *nameserver.Server, current func() *state.State) func() *state.
 
 // keyPeers returns the other nodes, also those without a vote: they answer queries, too.
 func (n *Node) keyPeers() (out []zonekeys.Peer) {
-	for _, m := range n.raft.Members() {
-		if !m.Self && n.net != nil {
+	own := n.own.Load()
+	if own == nil || own.net == nil {
+		return nil
+	}
+	for _, m := range own.raft.Members() {
+		if !m.Self {
 			out = append(out, zonekeys.Peer{Name: m.Label(), Ask: func(ctx context.Context, r zonekeys.Request) (reply zonekeys.Reply, err error) {
-				err = n.net.Call(ctx, m.ID, http.MethodPost, zonekeys.Path, r, &reply)
+				err = own.net.Call(ctx, m.ID, http.MethodPost, zonekeys.Path, r, &reply)
 				return reply, err
 			}})
 		}
@@ -49,16 +53,19 @@ func serveKeys(members *membership.Members, k *zonekeys.Keeper) http.HandlerFunc
 func (n *Node) keepKeys(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
-	case <-n.raft.CaughtUp():
+	case <-n.mode.CaughtUp():
 	}
 	return n.keys.Run(ctx)
 }
 
+func (n *Node) keyTroubles() []rota.Trouble { return n.keys.Troubles(n.State()) }
+
 // leadKeys renews signatures and changes keys while this node leads.
-func (n *Node) leadKeys(ctx context.Context) error {
+func (own *ownLog) leadKeys(ctx context.Context) error {
+	n := own.node
 	l := zonekeys.Leader{
-		Keeper: n.keys, Name: n.name, Log: n.log.With("component", "dnssec"), Append: n.raft.Append,
-		Parent: n.parentForLeader, Lagging: n.dnsWatch.lagging,
+		Keeper: n.keys, Name: n.name, Log: n.log.With("component", "dnssec"), Append: own.raft.Append,
+		Parent: own.parentForLeader, Lagging: n.dnsWatch.lagging,
 		Frozen: func() bool { return n.freeze.current() != nil },
 	}
 	return l.Run(ctx)
@@ -70,7 +77,7 @@ func (w *dnsWatch) lagging(zone rota.Name, serial uint32) []string {
 		return nil
 	}
 	seen := slices.DeleteFunc(w.dns.Transfers.Secondaries(), func(s nameserver.SecondaryStatus) bool { return s.Zone != zone })
-	return withoutSerial(transferRules(w.current.config().DNS)[zone].Notify, seen, serial, w.raft.State().ZoneSerial(zone))
+	return withoutSerial(transferRules(w.current.config().DNS)[zone].Notify, seen, serial, w.committed().ZoneSerial(zone))
 }
 
 // withoutSerial returns the secondaries that were not seen with a serial from first to last. A higher one is from an earlier primary. One that never shows its

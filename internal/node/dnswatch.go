@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
-	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
@@ -28,9 +27,8 @@ import (
 // dnsWatch compares what the authoritative servers answer with what was decided.
 type dnsWatch struct {
 	*witness.Witness
-	log     *slog.Logger
-	raft    *cluster.Node
-	local   *localDecider
+	log *slog.Logger
+	*states
 	dns     *nameserver.Server // nil: none
 	current *currentConfig
 	leads   func() bool
@@ -54,8 +52,10 @@ const maxFollowedAnswers = 1000
 // expect tells the witness which answers to expect, and compares the publishers, until ctx ends.
 func (w *dnsWatch) expect(ctx context.Context) error {
 	f := &dnsExpectations{watch: w, last: map[publishedKey]rota.RRset{}, zones: map[string][]rota.Name{}, began: time.Now()}
+	defer w.Set(nil) // the witness may run on, on a standby
+	defer w.differing.Store(nil)
 	index := uint64(0)
-	for _, r := range w.raft.Records(0, 0) {
+	for _, r := range w.events.Records(0, 0) {
 		index = r.Event.Index
 		f.changes(r.Event, nil) // events from before this process: it is not known how long these changes took
 	}
@@ -66,8 +66,8 @@ func (w *dnsWatch) expect(ctx context.Context) error {
 	var at time.Time
 	var took time.Duration
 	for {
-		changed, decided, now := w.raft.Changed(), w.local.changed.Wait(), w.current.Load()
-		st := w.local.State()
+		changed, decided, now := w.events.Changed(), w.local.changed.Wait(), w.current.Load()
+		st := w.decided()
 		var later <-chan time.Time
 		wait := expectShare*took - time.Since(at)
 		if last != nil && st.SameServices(last) && !st.IsLocal() && !last.IsLocal() { // no event has the changes of a local copy
@@ -82,13 +82,13 @@ func (w *dnsWatch) expect(ctx context.Context) error {
 			later = time.After(wait)
 		}
 		var fresh []witness.Change
-		for _, r := range w.raft.Records(index, 0) {
+		for _, r := range w.events.Records(index, 0) {
 			index = r.Event.Index
 			fresh = append(fresh, f.changes(r.Event, r.Transitions)...)
 			f.someNotFollowed = f.someNotFollowed || r.Omitted.Transitions > 0
 		}
 		// Changes that are not followed only matter if the services are others: then correct answers would seem to be wrong.
-		if newest := w.local.State(); f.zonesAdded || f.someNotFollowed && !newest.SameServices(last) {
+		if newest := w.decided(); f.zonesAdded || f.someNotFollowed && !newest.SameServices(last) {
 			w.Set(f.subjects(newest, now))
 			last = newest
 		}
@@ -205,7 +205,7 @@ func possibleAnswers(v *rota.Service) []string {
 // changes returns the changes that an event makes in the DNS: what a publisher wrote and read back, and what this
 // node's own name server answers from now on.
 func (f *dnsExpectations) changes(e state.Event, moved []explain.Transition) []witness.Change {
-	st, cfg := f.watch.raft.State(), f.watch.current.config()
+	st, cfg := f.watch.committed(), f.watch.current.config()
 	var out []witness.Change
 	if p := e.Published; p != nil {
 		f.addZone(p.Publisher, p.Zone)
@@ -273,7 +273,7 @@ func (f *dnsExpectations) changes(e state.Event, moved []explain.Transition) []w
 func (w *dnsWatch) comparePublishers() {
 	var found []witness.Disagreement
 	if w.leads() {
-		found = w.comparison.Compare(publishedRecords(w.raft.State(), w.current.Load()), time.Now(), equalPatience)
+		found = w.comparison.Compare(publishedRecords(w.committed(), w.current.Load()), time.Now(), equalPatience)
 	}
 	was := w.disagreements()
 	w.differing.Store(&found)
@@ -343,7 +343,7 @@ func wasRead(s publish.Status, name rota.Name) bool {
 // proof returns what the witness found, for the API.
 func (w *dnsWatch) proof() status.Proof {
 	out := status.Proof{Disagreements: w.disagreements()}
-	mayEmpty := sync.OnceValue(func() []*rota.Service { return slices.Collect(w.raft.State().ServiceList().Like(mayBeEmptied)) })
+	mayEmpty := sync.OnceValue(func() []*rota.Service { return slices.Collect(w.committed().ServiceList().Like(mayBeEmptied)) })
 	for _, z := range w.Status() {
 		if keepsDenialLong(z) {
 			z.Notes = append(z.Notes, negativeTTLWarning(mayEmpty(), z)...)
@@ -361,6 +361,8 @@ func (w *dnsWatch) propagation(ctx context.Context, name rota.Name, gone string)
 	}
 	return out, err
 }
+
+func (w *dnsWatch) metrics(m api.MetricWriter) { dnsWatchMetrics(m, w.Status(), w.disagreements()) }
 
 func dnsWatchMetrics(m api.MetricWriter, zones []witness.ZoneStatus, differ []witness.Disagreement) {
 	for _, z := range zones {

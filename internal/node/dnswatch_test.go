@@ -44,7 +44,7 @@ services: {www.example.test: {endpoints: [192.0.2.1, 192.0.2.2], publish: [bind,
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { n.raft.Close() })
+	t.Cleanup(func() { n.own.Load().raft.Close() })
 	spec := cfg.Spec
 	spec.Services = cfg.Services.Services()
 	spec.Registers = []rota.RegisterTemplate{{
@@ -116,7 +116,7 @@ func TestChangesOfManyAnswers(t *testing.T) {
 		n := f.members[0].Node
 		e := &dnsExpectations{watch: n.dnsWatch, last: map[publishedKey]rota.RRset{}, zones: map[string][]rota.Name{}}
 		followed := 0
-		for _, r := range n.raft.Records(0, 0) {
+		for _, r := range n.mode.Records(0, 0) {
 			if len(r.Transitions) == services {
 				followed = len(e.changes(r.Event, r.Transitions))
 			}

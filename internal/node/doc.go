@@ -3,14 +3,15 @@
 //
 // # Files
 //
-//   - Start, stop, and the tasks of the leader: node.go, environment.go, leader.go
+//   - Start, stop, and the tasks of the leader: node.go, environment.go, parts.go, leader.go
+//   - Where events come from, and which state counts: mode.go, ownlog.go, states.go
 //   - Restarts and backups: restart.go, storedzones.go, backup.go
 //   - The configuration in force: reload.go, editedconfig.go, editedzones.go
 //   - Services from files, Kubernetes, host names and the API: discovery.go, requests.go, editedsources.go
 //   - Keys of signed zones: dnssec.go
-//   - Votes: reports.go, vantages.go
+//   - Votes: probing.go, reports.go, vantages.go
 //   - Answers: publishers.go, betterleader.go, nameserver.go, updates.go, transfers.go, freeze.go, local*.go
 //   - What name servers really answer: dnswatch.go, ownzones.go, parentds.go
 //   - What people see: api.go, whatif.go, acme.go, status.go, readiness.go, metrics.go, history.go, replay.go, notify.go
-//   - Election by a Lease: replica.go, replicacopy.go, lease.go, standbyrequests.go
+//   - Election by a Lease: lease*.go, standbyrequests.go
 package node

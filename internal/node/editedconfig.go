@@ -17,7 +17,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
@@ -36,10 +35,11 @@ import (
 type configFile struct {
 	log       *slog.Logger
 	dir       string // the data directory
-	raft      *cluster.Node
+	events    eventLog
 	current   *currentConfig
 	keys      *zonekeys.Store
-	clustered bool // the node has a cluster port
+	clustered bool   // the node has a cluster port
+	zonesID   string // state.NodeZones.Node
 	alone     func() bool
 
 	marked           atomic.Pointer[markedConfig]
@@ -189,7 +189,7 @@ func isConfigured(st *state.State) bool {
 
 // whyDiffers returns a text if this node's file differs from the configuration in force, or "".
 func (c *configFile) whyDiffers() string {
-	cfg, st := c.current.config(), c.raft.State()
+	cfg, st := c.current.config(), c.events.State()
 	in := st.SpecWithoutServices()
 	if !c.clustered || !isConfigured(st) {
 		return ""
@@ -212,7 +212,8 @@ func (c *configFile) whyDiffers() string {
 const applyAgainAfter = 2 * time.Second
 
 // applyEditedFile puts the file in force if it was edited while the node was stopped. Then it runs keepZonesInState.
-func (n *Node) applyEditedFile(ctx context.Context) error {
+func (own *ownLog) applyEditedFile(ctx context.Context) error {
+	n := own.node
 	n.reloading.Lock()
 	cfg := n.packActiveConfig()
 	edited, err := n.file.wasEdited(cfg)
@@ -229,7 +230,7 @@ func (n *Node) applyEditedFile(ctx context.Context) error {
 	for edited {
 		n.reloading.Lock()
 		now := n.current.config()
-		err := n.appendSpec(ctx, now, true)
+		err := own.appendSpec(ctx, now, true)
 		if err == nil {
 			n.file.record(n.packActiveConfig())
 		}
@@ -243,7 +244,7 @@ func (n *Node) applyEditedFile(ctx context.Context) error {
 			return nil
 		}
 	}
-	n.keepZonesInState(ctx)
+	own.keepZonesInState(ctx)
 	return nil
 }
 
@@ -261,27 +262,28 @@ const followersMarkAfter = 3 * time.Second
 
 // markWrittenKeys tells the cluster which keys a person wrote in this node's file, as soon as all nodes know such marks. It does so only if the file is the
 // configuration in force, and not after a later edit: that may have removed a key.
-func (n *Node) markWrittenKeys(ctx context.Context) error {
+func (own *ownLog) markWrittenKeys(ctx context.Context) error {
 	due := func(st *state.State) bool { return st.Revision().LacksMarks() && st.Frozen() == nil }
-	for lifecycle.AwaitState(ctx, n.raft, due) {
-		if !n.Leads() && clock.Pause(ctx, followersMarkAfter, nil) != nil {
+	for lifecycle.AwaitState(ctx, own.raft, due) {
+		if !own.node.Leads() && clock.Pause(ctx, followersMarkAfter, nil) != nil {
 			break
 		}
-		index, format := n.raft.State().Revision().Index(), n.raft.State().Format()
-		if err := n.appendMarks(ctx); err != nil && ctx.Err() == nil {
-			n.log.Warn("quorum, fail_open_below or max_change of the configuration file could not be put in force as written yet", "again_in", applyAgainAfter, "err", err)
+		index, format := own.raft.State().Revision().Index(), own.raft.State().Format()
+		if err := own.appendMarks(ctx); err != nil && ctx.Err() == nil {
+			own.node.log.Warn("quorum, fail_open_below or max_change of the configuration file could not be put in force as written yet", "again_in", applyAgainAfter, "err", err)
 			_ = clock.Pause(ctx, applyAgainAfter, nil) // lifecycle.AwaitState sees the end of ctx
 			continue
 		}
-		lifecycle.AwaitState(ctx, n.raft, func(st *state.State) bool { return !due(st) || st.Revision().Index() != index || st.Format() != format })
+		lifecycle.AwaitState(ctx, own.raft, func(st *state.State) bool { return !due(st) || st.Revision().Index() != index || st.Format() != format })
 	}
 	return nil
 }
 
-func (n *Node) appendMarks(ctx context.Context) error {
+func (own *ownLog) appendMarks(ctx context.Context) error {
+	n := own.node
 	n.reloading.Lock()
 	defer n.reloading.Unlock()
-	st := n.raft.State()
+	st := own.raft.State()
 	rest, services := specOf(n.current.config())
 	rest.Vantages = st.SpecWithoutServices().Vantages
 	e, err := st.Revision().EventForMarks(rest, services)
@@ -289,7 +291,7 @@ func (n *Node) appendMarks(ctx context.Context) error {
 		return err
 	}
 	e.Reason = "all nodes are upgraded, so all keys count as they are written"
-	if _, err := n.raft.Append(ctx, *e); err != nil {
+	if _, err := own.raft.Append(ctx, *e); err != nil {
 		return err
 	}
 	n.packActiveConfig()

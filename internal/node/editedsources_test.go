@@ -39,7 +39,7 @@ func TestNewLeaderBringsBackNothingOlder(t *testing.T) {
 			t.Helper()
 			time.Sleep(20 * time.Second)
 			if now := cluster.leader(); now != m {
-				if err := now.running.Load().raft.Transfer(t.Context(), m.running.Load().raft.Status().NodeID); err != nil {
+				if err := now.running.Load().own.Load().raft.Transfer(t.Context(), m.running.Load().mode.Status().NodeID); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -59,7 +59,7 @@ func TestNewLeaderBringsBackNothingOlder(t *testing.T) {
 			for range 2 { // as other nodes ask again and again
 				time.Sleep(15 * time.Second)
 				for _, m := range cluster.nodes {
-					m.running.Load().discovery.sourceDifferences()
+					m.running.Load().own.Load().discovery.sourceDifferences()
 				}
 			}
 			var got []string
@@ -123,7 +123,7 @@ func TestFormerLeaderForgetsTheZone(t *testing.T) {
 		c.advance(time.Minute)
 		n := c.leader().running.Load()
 		records := func() (out []rota.RRset) {
-			for _, p := range n.publishing.status() {
+			for _, p := range n.current.publisherStatus() {
 				for _, z := range p.Zones {
 					out = append(out, z.Records...)
 				}
@@ -133,7 +133,7 @@ func TestFormerLeaderForgetsTheZone(t *testing.T) {
 		if len(records()) == 0 {
 			t.Fatal("the leader has read nothing")
 		}
-		if err := n.raft.Transfer(t.Context(), ""); err != nil {
+		if err := n.own.Load().raft.Transfer(t.Context(), ""); err != nil {
 			t.Fatal(err)
 		}
 		c.advance(time.Minute)

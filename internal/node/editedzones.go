@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
@@ -17,18 +16,10 @@ import (
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
-// zonesID returns state.NodeZones.Node.
-func zonesID(raft *cluster.Node, clustered bool) string {
-	if !clustered {
-		return ""
-	}
-	return raft.ID()
-}
-
 // zones returns the zones of a file, for an event.
 func (c *configFile) zones(cfg *config.Config, edited bool) state.NodeZones {
-	out := c.keys.Zones(zonesID(c.raft, c.clustered), cfg.DNS)
-	if st := c.raft.State(); c.clustered && cfg.DNS != nil {
+	out := c.keys.Zones(c.zonesID, cfg.DNS)
+	if st := c.events.State(); c.clustered && cfg.DNS != nil {
 		out.Zones = zonesForCluster(cfg.DNS, st.Revision().Zones(), st.Format(), edited)
 	}
 	for _, z := range cmp.Or(cfg.DNS, new(config.DNS)).Zones {
@@ -36,7 +27,7 @@ func (c *configFile) zones(cfg *config.Config, edited bool) state.NodeZones {
 			out.Serials = append(out.Serials, state.ZoneSerial{Zone: z.Name, Serial: z.Serial})
 		}
 	}
-	out.Edited, out.Serials = edited, c.raft.State().SerialsAhead(out.Serials)
+	out.Edited, out.Serials = edited, c.events.State().SerialsAhead(out.Serials)
 	return out
 }
 
@@ -112,7 +103,7 @@ func (c *configFile) hasZonesIn(st *state.State) bool {
 
 // checkZones returns why the cluster would refuse the zones of a file at a reload.
 func (c *configFile) checkZones(cfg *config.Config) error {
-	st := c.raft.State()
+	st := c.events.State()
 	return st.CheckZones(zonesChange(st, c.zones(cfg, c.shouldApply(cfg))))
 }
 
@@ -141,7 +132,7 @@ func zoneTroubles(st *state.State, file state.NodeZones) []rota.Trouble {
 
 // troubles says why the file is not in force.
 func (c *configFile) troubles() []rota.Trouble {
-	if found := zoneTroubles(c.raft.State(), c.zones(c.current.config(), true)); found != nil {
+	if found := zoneTroubles(c.events.State(), c.zones(c.current.config(), true)); found != nil {
 		return found
 	}
 	if why := c.whyDiffers(); why != "" {
@@ -153,7 +144,7 @@ func (c *configFile) troubles() []rota.Trouble {
 // zonesUntilEvent returns the name server's file during a reload. If it answers from its file, it needs the records of both configurations, so that a name that
 // moves between static records and services always exists.
 func (c *configFile) zonesUntilEvent(old, next *config.DNS) []nameserver.Zone {
-	if len(c.raft.State().Revision().Zones().Of(zonesID(c.raft, c.clustered))) > 0 {
+	if len(c.events.State().Revision().Zones().Of(c.zonesID)) > 0 {
 		return nameserverZones(next)
 	}
 	return mergeZones(nameserverZones(old), nameserverZones(next))
@@ -161,7 +152,8 @@ func (c *configFile) zonesUntilEvent(old, next *config.DNS) []nameserver.Zone {
 
 // keepZonesInState adds the zones of this node to a state that has none of them, until ctx ends: after it has joined, and when the last older node is upgraded.
 // That is no edit, so no other node gets other records. On the leader it also puts upgradedZones in force, with a new serial.
-func (n *Node) keepZonesInState(ctx context.Context) {
+func (own *ownLog) keepZonesInState(ctx context.Context) {
+	n := own.node
 	missing := func(st *state.State) *state.NodeZones {
 		cfg := n.current.config()
 		file := n.file.zones(cfg, false)
@@ -173,11 +165,11 @@ func (n *Node) keepZonesInState(ctx context.Context) {
 		}
 		return nil // zoneTroubles reports it
 	}
-	for lifecycle.AwaitState(ctx, n.raft, func(st *state.State) bool { return missing(st) != nil }) {
+	for lifecycle.AwaitState(ctx, own.raft, func(st *state.State) bool { return missing(st) != nil }) {
 		var err error
 		n.reloading.Lock()
-		if zones := missing(n.raft.State()); zones != nil && (!zones.Edited || n.Leads()) { // another node may lack the last edits
-			_, err = n.raft.Append(ctx, state.Event{Kind: state.EventSpec, Reason: "configuration", Zones: zones})
+		if zones := missing(own.raft.State()); zones != nil && (!zones.Edited || n.Leads()) { // another node may lack the last edits
+			_, err = own.raft.Append(ctx, state.Event{Kind: state.EventSpec, Reason: "configuration", Zones: zones})
 		}
 		n.reloading.Unlock()
 		if err != nil && ctx.Err() == nil {
@@ -190,9 +182,9 @@ func (n *Node) keepZonesInState(ctx context.Context) {
 }
 
 // keepZonesAfterDowngrade is keepZonesInState for a single node. That stores its zones at each start, so only a downgrade removes them.
-func (n *Node) keepZonesAfterDowngrade(ctx context.Context) error {
-	if lifecycle.AwaitState(ctx, n.raft, func(st *state.State) bool { return st.Lead().Downgrade }) {
-		n.keepZonesInState(ctx)
+func (own *ownLog) keepZonesAfterDowngrade(ctx context.Context) error {
+	if lifecycle.AwaitState(ctx, own.raft, func(st *state.State) bool { return st.Lead().Downgrade }) {
+		own.keepZonesInState(ctx)
 	}
 	return nil
 }

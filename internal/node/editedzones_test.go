@@ -39,7 +39,7 @@ func TestOneSerialOneZone(t *testing.T) {
 			t.Helper()
 			testhelp.Until(t, "all answer "+note+" with the serial of the state", func() bool {
 				return !slices.ContainsFunc(f.members, func(m *member) bool {
-					return first.State().Revision().Zones().Of(m.raft.ID()) == nil ||
+					return first.State().Revision().Zones().Of(m.own.Load().raft.ID()) == nil ||
 						servedField(m, dns.TypeTXT, 1) != note || servedField(m, dns.TypeSOA, 3) != inState()
 				})
 			})
@@ -85,7 +85,7 @@ func TestLargeZonesAreLeftOut(t *testing.T) {
 	if err := raft.WriteState(&b, cluster.DetailAll); err != nil {
 		t.Fatal(err)
 	}
-	st, err := cluster.ReadState(&b)
+	st, _, err := cluster.ReadState(&b, state.ServiceList{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,21 +122,6 @@ func TestZonesThatAreNotInForceAreReported(t *testing.T) {
 		if !strings.Contains(got, tt.want) || tt.want == "" && got != "" {
 			t.Errorf("got %q, want %q", got, tt.want)
 		}
-	}
-}
-
-// Otherwise no edit of a zone would count under a Lease until there is a service.
-func TestLeaderWithoutServicesAnswersFromItsState(t *testing.T) {
-	raft, err := cluster.Open(cluster.Options{Dir: t.TempDir(), Node: "a"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer raft.Close()
-	r, stored := new(replica), stateWithZones(t, 7, rota.StaticZone{Name: "a.test.", Hash: "1"})
-	r.followed.Store(&followed{state: stored})
-	r.leading.Store(&Node{freeze: &freezer{state: raft.State}})
-	if r.State() == stored {
-		t.Error("the leader answers from the state of the last one")
 	}
 }
 

@@ -89,7 +89,7 @@ func TestExternalCertificates(t *testing.T) {
 		t.Fatalf("a node that waits is taken for a cluster: %v, %v", begun, err)
 	}
 	a.start()
-	f.await("both vote", func() bool { return b.raft.Status().Voter && vantagesIn(a.Node) == "n0@s0 n1@s1" })
+	f.await("both vote", func() bool { return b.mode.Status().Voter && vantagesIn(a.Node) == "n0@s0 n1@s1" })
 	for _, m := range f.members {
 		if begun, err := membership.Bootstrap(t.Context(), m.config(), quiet); err != nil || begun {
 			t.Errorf("it is one of a cluster: %v, %v", begun, err)
@@ -104,7 +104,7 @@ func TestExternalCertificates(t *testing.T) {
 	}
 	// No node can join in place of another.
 	waits := link.Identity{Role: link.Node, Name: "n1"}
-	me := a.raft.Status().NodeID
+	me := a.mode.Status().NodeID
 	for _, c := range [][2]string{{me, "n0"}, {me, "n1"}, {"new", "n0"}} {
 		if err := a.postAs(waits, joinPath, map[string]string{"id": c[0], "name": c[1], "address": "127.0.0.1:1"}); err == nil || !strings.Contains(err.Error(), "may not add another") {
 			t.Errorf("%+v: %v", c, err)

@@ -165,7 +165,7 @@ func (f *fleet) admit(m *member) {
 			f.t.Fatal(begun, err)
 		}
 	} else {
-		token, err := f.members[0].members.Token(f.t.Context(), api.TokenRequest{Role: "node", Author: "test"})
+		token, err := f.members[0].own.Load().members.Token(f.t.Context(), api.TokenRequest{Role: "node", Author: "test"})
 		if err != nil {
 			f.t.Fatal(err)
 		}
@@ -174,7 +174,7 @@ func (f *fleet) admit(m *member) {
 		}
 	}
 	m.start()
-	f.await(m.name+" has a vote", func() bool { return m.raft.Status().Voter && len(m.raft.State().ServiceList().Services()) > 0 })
+	f.await(m.name+" has a vote", func() bool { return m.mode.Status().Voter && len(m.State().ServiceList().Services()) > 0 })
 }
 
 func (m *member) config() *config.Config {
@@ -301,7 +301,7 @@ func (f *fleet) leader() *member {
 		return leader != nil && !slices.ContainsFunc(f.members, func(m *member) bool {
 			l, ok := cluster.Member{}, true
 			if m.stop != nil {
-				l, ok = m.raft.Leader()
+				l, ok = m.own.Load().raft.Leader()
 			}
 			return m.stop != nil && (!ok || l.Name != leader.name)
 		})
@@ -318,7 +318,7 @@ func (f *fleet) follower() *member {
 
 func vantagesIn(n *Node) string {
 	var out []string
-	for _, v := range n.raft.State().Spec().Vantages {
+	for _, v := range n.State().Spec().Vantages {
 		s := v.Name + "@" + v.Site
 		if v.Agent {
 			s += "!"
@@ -373,11 +373,11 @@ func issueCertificate(t *testing.T, m *member, role link.Role, id, name string) 
 	var ca *link.CA
 	testhelp.Until(t, "the node has the CA's key", func() bool {
 		var err error
-		ca, err = link.LoadCA(m.net.Files)
+		ca, err = link.LoadCA(m.own.Load().net.Files)
 		return err == nil
 	})
 	files := link.FilesIn(t.TempDir())
-	if err := ca.Issue(files, link.Identity{Cluster: m.net.Credentials.Identity().Cluster, Role: role, ID: id, Name: name}); err != nil {
+	if err := ca.Issue(files, link.Identity{Cluster: m.own.Load().net.Credentials.Identity().Cluster, Role: role, ID: id, Name: name}); err != nil {
 		t.Fatal(err)
 	}
 	return files
@@ -444,7 +444,7 @@ func (m *member) postAs(from link.Identity, path string, in any) error {
 		return err
 	}
 	rw := httptest.NewRecorder()
-	m.net.ServeHTTP(rw, httptest.NewRequestWithContext(link.WithPeer(m.fleet.t.Context(), from), http.MethodPost, path, bytes.NewReader(body)))
+	m.own.Load().net.ServeHTTP(rw, httptest.NewRequestWithContext(link.WithPeer(m.fleet.t.Context(), from), http.MethodPost, path, bytes.NewReader(body)))
 	if rw.Code == http.StatusOK {
 		return nil
 	}

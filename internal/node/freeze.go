@@ -119,10 +119,9 @@ func RemoveFreeze(dir string) error {
 // freezer follows the file that freezes a node.
 type freezer struct {
 	log     *slog.Logger
-	dir     string // the data directory
-	source  api.Source
-	state   func() *state.State // that the name server answers from without a freeze
-	changed func()              // called after each change
+	dir     string     // the data directory
+	source  api.Source // that the name server answers from without a freeze
+	changed func()     // called after each change
 
 	freezing sync.Mutex // held while the file is read
 	frozen   atomic.Pointer[frozenNode]
@@ -133,7 +132,7 @@ func (z *freezer) readFile() {
 	z.freezing.Lock()
 	defer z.freezing.Unlock()
 	was, now := z.frozen.Load(), ReadFreeze(z.dir)
-	st := z.state()
+	st := z.source.State()
 	if now != nil && !now.Here && st.Frozen() != nil {
 		if err := RemoveFreeze(z.dir); err != nil {
 			z.log.Error("the cluster is frozen, and the file that freezes only this node cannot be removed", "file", filepath.Join(z.dir, FreezeFile), "err", err)
@@ -172,15 +171,6 @@ func (z *freezer) watchFile(ctx context.Context) error {
 		case <-changed:
 		}
 	}
-}
-
-// answeredState returns the state that the name server answers from. A node that was frozen before it had any services
-// uses the current state: otherwise it would say that names do not exist, and resolvers would keep that.
-func (z *freezer) answeredState() *state.State {
-	if f := z.frozen.Load(); f != nil && f.answers.ServiceList().Len() > 0 {
-		return f.answers
-	}
-	return z.state()
 }
 
 // freeze, thaw and current are for the API: they freeze this node alone.

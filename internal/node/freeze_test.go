@@ -104,21 +104,21 @@ func TestFrozenNode(t *testing.T) {
 	drain := func(i int) {
 		t.Helper()
 		now := time.Now()
-		e := n.raft.State().ServiceList().Services()[0].Endpoints[i]
-		id := rota.EndpointID{Service: n.raft.State().ServiceList().Services()[0].Name, Address: e.Address}
-		if _, err := n.raft.Append(t.Context(), state.Event{Kind: state.EventOverride, Overrides: []rota.Override{{
+		e := n.State().ServiceList().Services()[0].Endpoints[i]
+		id := rota.EndpointID{Service: n.State().ServiceList().Services()[0].Name, Address: e.Address}
+		if _, err := n.own.Load().raft.Append(t.Context(), state.Event{Kind: state.EventOverride, Overrides: []rota.Override{{
 			Endpoint: id, Action: rota.ActionDrain, Author: "x", Reason: "x", Set: now, Expires: now.Add(time.Hour),
 		}}}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if got := query(); got != 3 || n.publishing.whyFrozen() != "" {
+	if got := query(); got != 3 || n.own.Load().publishing.whyFrozen() != "" {
 		t.Fatalf("%d answers before anything", got)
 	}
 	if err := os.WriteFile(filepath.Join(n.dir, FreezeFile), []byte("stop"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	testhelp.Until(t, "the node is frozen", func() bool { return n.publishing.whyFrozen() != "" })
+	testhelp.Until(t, "the node is frozen", func() bool { return n.own.Load().publishing.whyFrozen() != "" })
 	drain(0)
 	if got := query(); got != 3 {
 		t.Errorf("%d answers although frozen", got)
@@ -134,7 +134,7 @@ func TestFrozenNode(t *testing.T) {
 		if err := n.freeze.freeze(rota.Freeze{At: time.Now(), Actor: "alice", Reason: "why not"}, here); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := n.raft.Append(t.Context(), state.Event{Kind: state.EventFreeze, Actor: "alice", Reason: "why not"}); err != nil {
+		if _, err := n.own.Load().raft.Append(t.Context(), state.Event{Kind: state.EventFreeze, Actor: "alice", Reason: "why not"}); err != nil {
 			t.Fatal(err)
 		}
 		n.freeze.readFile()
@@ -150,21 +150,21 @@ func TestFrozenNode(t *testing.T) {
 		t.Errorf("frozen: %v", f)
 	}
 	if v := publishedZone(publish.Status{Leading: true}, publish.ZoneStatus{Reasons: []*provider.Reason{
-		{Code: provider.CodeFrozen, Text: n.publishing.whyFrozen()}, {Code: provider.CodeUnreachable, Text: "no way there"},
+		{Code: provider.CodeFrozen, Text: n.own.Load().publishing.whyFrozen()}, {Code: provider.CodeUnreachable, Text: "no way there"},
 	}}); v.State != "failing" || v.Error != "no way there" {
 		t.Errorf("what fails is hidden by a freeze: %+v", v)
 	}
 	cancel()
 	wg.Wait()
-	if err := errors.Join(n.api.Run(ctx), n.raft.Close()); err != nil {
+	if err := errors.Join(n.api.Run(ctx), n.own.Load().raft.Close()); err != nil {
 		t.Fatal(err)
 	}
 	again, err := New(n.current.Load().cfg, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer again.raft.Close()
-	if again.freeze.current() == nil || again.raft.State().Frozen() == nil || again.freeze.answeredState() != again.freeze.frozen.Load().answers {
+	defer again.own.Load().raft.Close()
+	if again.freeze.current() == nil || again.State().Frozen() == nil || again.states.answered() != again.freeze.frozen.Load().answers {
 		t.Error("thawed by a restart")
 	}
 }

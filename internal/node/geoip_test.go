@@ -111,7 +111,7 @@ func TestVerifyComparesGeoIP(t *testing.T) {
 		verifySays := func(text string) func() bool {
 			f.members[1].geoIP.Use(paths[1])
 			return func() bool {
-				v, _ := f.members[0].members.Verify(t.Context())
+				v, _ := f.members[0].own.Load().members.Verify(t.Context())
 				return v.OK == (text == "") && strings.Contains(strings.Join(v.Problems, "\n"), text)
 			}
 		}

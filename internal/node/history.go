@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
-	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/history"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
@@ -38,11 +37,10 @@ const (
 // historyKeeper fills the history of a node, and keeps it in its file.
 type historyKeeper struct {
 	*history.Store
-	log              *slog.Logger
-	name             string // of the node
-	dir              string // the data directory
-	raft             *cluster.Node
-	local            *localDecider
+	log  *slog.Logger
+	name string // of the node
+	dir  string // the data directory
+	*states
 	leads            func() bool
 	decisionsChanged *lifecycle.Signal
 	reports          func() []*rota.Report
@@ -96,15 +94,20 @@ type historyRecorder struct {
 func (k *historyKeeper) record(ctx context.Context) {
 	r := &historyRecorder{node: k.name, store: k.Store, state: &state.State{}, reports: map[string]*rota.Report{}}
 	defer k.Pause()
+	select {
+	case <-ctx.Done():
+		return
+	case <-k.events.CaughtUp():
+	}
 	for _, name := range k.Services() { // those that were removed while rota did not run
-		if !k.raft.State().ServiceList().Has(name) {
+		if !k.committed().ServiceList().Has(name) {
 			k.SetService(name, history.None, false, nil)
 		}
 	}
 	var looked time.Time
 	for {
 		changed, began := k.decisionsChanged.Wait(), time.Now()
-		r.record(k.local.State(), k.reports(), k.leads(), k.raft.Now())
+		r.record(k.decided(), k.reports(), k.leads(), k.events.Now())
 		if time.Since(looked) >= historyLookEvery {
 			looked = time.Now()
 			k.pauseIfOutdated()
@@ -118,7 +121,7 @@ func (k *historyKeeper) record(ctx context.Context) {
 
 // pauseIfOutdated stops recording while this node's state may be outdated.
 func (k *historyKeeper) pauseIfOutdated() {
-	if since := k.raft.Status().StaleSince; !since.IsZero() && time.Since(since) > historyOutdated && k.local.aloneSince().IsZero() {
+	if since := k.events.Status().StaleSince; !since.IsZero() && time.Since(since) > historyOutdated && k.local.aloneSince().IsZero() {
 		k.Pause()
 	} else {
 		k.Resume()
@@ -324,12 +327,12 @@ func (p pastStates) Days(service rota.Name) []api.Day {
 const maxLoggedAnswers = 100
 
 // logAnswers logs the changes of answers, with the reasons.
-func (n *Node) logAnswers(ctx context.Context) error {
-	seen := n.raft.State().Index()
-	lifecycle.FollowState(ctx, n.raft, func() {
-		for _, r := range n.raft.Records(seen, 0) {
+func (own *ownLog) logAnswers(ctx context.Context) error {
+	seen := own.raft.State().Index()
+	lifecycle.FollowState(ctx, own.raft, func() {
+		for _, r := range own.raft.Records(seen, 0) {
 			seen = r.Event.Index
-			logAnswersOf(ctx, n.log, r)
+			logAnswersOf(ctx, own.node.log, r)
 		}
 	})
 	return nil

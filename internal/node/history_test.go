@@ -275,7 +275,7 @@ func TestHistoryOfFailedEndpoint(t *testing.T) {
 				return len(all) == 3 && all[0].States[0] == state && all[1].States[0] == state && all[2].Vantage == "n0" && all[2].States[0] == state
 			}
 		}
-		f.await("it is up", func() bool { return m.raft.State().Verdict(m.raft.State().Targets()[0].ID).Status == rota.Up })
+		f.await("it is up", func() bool { return m.State().Verdict(m.State().Targets()[0].ID).Status == rota.Up })
 		_ = target.Close()
 		f.await("the failure is recorded", past("down"))
 		m.end()

@@ -21,7 +21,7 @@ func TestInterruptedJoin(t *testing.T) {
 	f := newFleet(t, 1, func(int) string { return oneService })
 	first := f.members[0]
 	issue := func() string {
-		token, err := first.members.Token(t.Context(), api.TokenRequest{Role: "node"})
+		token, err := first.own.Load().members.Token(t.Context(), api.TokenRequest{Role: "node"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -93,11 +93,11 @@ func TestInterruptedJoin(t *testing.T) {
 			if i == 0 {
 				return oneService
 			}
-			return oneService + fmt.Sprintf("cluster: {election: raft, listen: \"127.0.0.1:%d\", join: [\"127.0.0.1:1\", %q]}\n", f.members[i].port, first.net.Address)
+			return oneService + fmt.Sprintf("cluster: {election: raft, listen: \"127.0.0.1:%d\", join: [\"127.0.0.1:1\", %q]}\n", f.members[i].port, first.own.Load().net.Address)
 		}
 		m := f.add()
 		_, err := membership.Bootstrap(t.Context(), m.config(), quiet)
-		if err == nil || !strings.Contains(err.Error(), first.net.Credentials.Identity().Cluster) {
+		if err == nil || !strings.Contains(err.Error(), first.own.Load().net.Credentials.Identity().Cluster) {
 			t.Errorf("a second cluster began: %v", err)
 		}
 		if _, err := cluster.ReadIdentity(m.dir); err == nil {

@@ -16,57 +16,55 @@ import (
 )
 
 // lead runs the tasks of the leader, while this node leads.
-func (n *Node) lead(ctx context.Context) error {
-	if u := n.environment.lease; u != nil {
-		var end context.CancelFunc
-		ctx, end = context.WithCancel(ctx)
-		defer end()
-		defer context.AfterFunc(u.leadership, end)()
-	}
-	return n.raft.Lead(ctx, func(ctx context.Context, term uint64) error {
-		n.publishing.confirmations.reset()
+func (own *ownLog) lead(ctx context.Context) error {
+	n := own.node
+	ctx, end := own.storage.whileHeld(ctx)
+	defer end()
+	return own.raft.Lead(ctx, func(ctx context.Context, term uint64) error {
+		own.publishing.confirmations.reset()
 		n.leadingTerm.Store(term)
 		n.decisionsChanged.Fire()
-		n.reporting.agentsChanged.Fire()
+		own.reporting.agentsChanged.Fire()
 		defer func() {
 			n.leadingTerm.Store(0)
 			n.decisionsChanged.Fire()
-			n.reporting.agentsChanged.Fire()
+			own.reporting.agentsChanged.Fire()
 		}()
-		if err := n.orderActiveConfig(ctx); err != nil {
+		if err := own.orderActiveConfig(ctx); err != nil {
 			return err
 		}
-		if err := n.environment.lease.awaitStored(ctx, n.raft.State().Index()); err != nil { // the next leader has to use a higher term than this one
+		if err := own.storage.awaitStored(ctx, own.raft.State().Index()); err != nil { // the next leader has to use a higher term than this one
 			return err
 		}
 		g, ctx := errgroup.WithContext(ctx)
-		g.Go(func() error { return n.raft.Judge(ctx) })
-		g.Go(func() error { n.reporting.selfReports.Run(ctx); return nil })
-		g.Go(func() error { return n.publishing.run(ctx, term) })
-		g.Go(func() error { return n.discovery.run(ctx) })
-		g.Go(func() error { n.discovery.hostNames.Run(ctx); return nil })
-		g.Go(func() error { return n.requests.follow(ctx) })
-		g.Go(func() error { return n.vantages.keep(ctx) })
-		g.Go(func() error { return n.leadKeys(ctx) })
-		g.Go(func() error { return n.runMaintenance(ctx) })
-		g.Go(func() error { return n.handover.watchDNSReach(ctx) })
-		g.Go(func() error { return lifecycle.RunDetached(ctx, func() { n.members.CA.RunChange(ctx) }) })
+		g.Go(func() error { return own.raft.Judge(ctx) })
+		g.Go(func() error { own.reporting.selfReports.Run(ctx); return nil })
+		g.Go(func() error { return own.publishing.run(ctx, term) })
+		g.Go(func() error { return own.discovery.run(ctx) })
+		g.Go(func() error { own.discovery.hostNames.Run(ctx); return nil })
+		g.Go(func() error { return own.requests.follow(ctx) })
+		g.Go(func() error { return own.vantages.keep(ctx) })
+		g.Go(func() error { return own.leadKeys(ctx) })
+		g.Go(func() error { return own.runMaintenance(ctx) })
+		g.Go(func() error { return own.handover.watchDNSReach(ctx) })
+		g.Go(func() error { return lifecycle.RunDetached(ctx, func() { own.members.CA.RunChange(ctx) }) })
 		return g.Wait()
 	})
 }
 
 // orderActiveConfig orders the configuration in force at the beginning of a term. It does so only if there are no other
 // nodes or no services yet. It waits for a running reload, since it would undo its change.
-func (n *Node) orderActiveConfig(ctx context.Context) error {
+func (own *ownLog) orderActiveConfig(ctx context.Context) error {
+	n := own.node
 	n.reloading.Lock()
 	defer n.reloading.Unlock()
-	if !n.members.IsAlone() && isConfigured(n.raft.State()) {
+	if !own.members.IsAlone() && isConfigured(own.raft.State()) {
 		return nil
 	}
-	switch err := n.appendSpec(ctx, n.current.config(), n.file.shouldApply(n.current.config())); {
+	switch err := own.appendSpec(ctx, n.current.config(), n.file.shouldApply(n.current.config())); {
 	case errors.Is(err, state.ErrSeveralViews): // the node can lead with the configuration of the others
 		return nil
-	case errors.Is(err, cluster.ErrOlderNodes) && n.raft.State().Lead().Downgrade: // the file still has newer keys, and failovers must go on
+	case errors.Is(err, cluster.ErrOlderNodes) && own.raft.State().Lead().Downgrade: // the file still has newer keys, and failovers must go on
 		return nil
 	case err != nil:
 		return err
@@ -84,7 +82,7 @@ func (n *Node) watchLeaderTrouble(ctx context.Context) error {
 	for wait := leaderTroubleEvery; clock.Pause(ctx, wait, nil) == nil; {
 		var found []rota.Trouble
 		began := time.Now()
-		if n.Leads() && n.net != nil {
+		if n.Leads() {
 			found = n.api.Reader.View().LeaderTroubles()
 		}
 		n.leaderTrouble.Store(&found)
@@ -105,11 +103,12 @@ func (n *Node) LeaderTroubles() []rota.Trouble {
 const maintenanceAgainAfter = 2 * time.Second
 
 // runMaintenance orders the overrides of planned maintenance while this node leads.
-func (n *Node) runMaintenance(ctx context.Context) error {
+func (own *ownLog) runMaintenance(ctx context.Context) error {
+	n := own.node
 	var held []rota.Name
 	for {
-		changed := n.raft.Changed() // before reading, so that no change is missed
-		st, now := n.raft.State(), n.raft.Now()
+		changed := own.raft.Changed() // before reading, so that no change is missed
+		st, now := own.raft.State(), own.raft.Now()
 		if n.freeze.current() != nil { // the file of a freeze can go without a change of the state
 			if err := clock.Pause(ctx, maintenanceAgainAfter, nil); err != nil {
 				return nil
@@ -128,7 +127,7 @@ func (n *Node) runMaintenance(ctx context.Context) error {
 			wait = min(wait, plan.Next.Sub(now))
 		}
 		if len(plan.Set)+len(plan.Lift) > 0 {
-			if err := n.orderMaintenance(ctx, &plan); err != nil {
+			if err := own.orderMaintenance(ctx, &plan); err != nil {
 				if ctx.Err() != nil {
 					return nil
 				}
@@ -143,10 +142,10 @@ func (n *Node) runMaintenance(ctx context.Context) error {
 }
 
 // orderMaintenance appends the events of a plan.
-func (n *Node) orderMaintenance(ctx context.Context, plan *state.PlannedChange) error {
+func (own *ownLog) orderMaintenance(ctx context.Context, plan *state.PlannedChange) error {
 	var errs []error
-	for _, e := range plan.Events(n.name) {
-		_, err := n.raft.Append(ctx, e)
+	for _, e := range plan.Events(own.node.name) {
+		_, err := own.raft.Append(ctx, e)
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)

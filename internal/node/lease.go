@@ -1,295 +1,284 @@
 package node
 
 import (
-	"bytes"
-	"cmp"
-	"compress/gzip"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
-	"net"
-	"net/http"
 	"slices"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rota-dns/rota/internal/cluster"
-	"github.com/rota-dns/rota/internal/geo"
+	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/kube"
-	"github.com/rota-dns/rota/internal/nameserver"
+	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/standby"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/node/zonekeys"
+	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
+	"github.com/rota-dns/rota/internal/util/files"
 )
 
-// underLease is what a node has that leads under a Lease: it runs as if it were alone, and stores its state for the next leader.
-type underLease struct {
-	log        *slog.Logger
-	leadership *kube.Leadership
-	object     *kube.StateObject  // claimed
-	dns        *nameserver.Server // of the replica; nil: none
-	geoIP      *geo.File          // with dns
-	earlier    []state.Event      // what earlier leaders published lately
-	incomplete bool               // the inherited state was
-	link       *standby.Link
-	standbys   net.Listener // nil: it could not be opened
+// leaseMode is the mode of a replica: one of several processes of which the holder of a Lease leads. The holder opens a log with the state that the last
+// one has stored, and stores its own. The standbys follow the stored state, and pass orders on to the holder.
+type leaseMode struct {
+	node     *Node
+	log      *slog.Logger
+	election *kube.Election
+	object   *kube.StateObject
+	link     *standby.Link
+	follower *follower
 
-	urgent   chan struct{}    // has a token while somebody waits for the state to be stored
-	progress lifecycle.Signal // fired after each try
+	term          atomic.Pointer[leaseTerm] // nil: this replica is a standby
+	leaderChanged lifecycle.Signal          // fired when term was replaced
+	failure       atomic.Pointer[leadFailure]
+	started       atomic.Bool // whyNotStarted has returned nil
+	stopServing   func()      // closes the port for standbys; only for campaign
 
-	mu     sync.Mutex     // guards the fields below
-	stored uint64         // index of the newest event that is stored
-	detail cluster.Detail // of what is stored
-	size   int            // its bytes
-	err    error          // why the last try failed; nil: it did not
+	holderNotifies atomic.Bool // see askWhoNotifies
 }
 
-// The keys of the stored object.
-const (
-	storedState  = "state.gz"    // as cluster.Node.WriteState writes it
-	storedWrites = "writes.gz"   // rota.Events of publishers, for the limits on changes
-	onlyOrders   = "only-orders" // there if the state has no services because they were too large
-	incomplete   = "incomplete"  // there until the first leader has read Kubernetes: replicas would deny the names that the state lacks
-)
+// leaseTerm is what a replica has while it holds the Lease.
+type leaseTerm struct {
+	own   *ownLog
+	store *leaseStorage
+	parts lifecycle.Parts
 
-// Limits of the stored object.
-const (
-	maxStoredWrites = 64 << 10  // bytes, compressed
-	maxUnpacked     = 512 << 20 // bytes of a decompressed part
-	storePerSecond  = 128 << 10 // bytes that are written in a second on average, since the API server keeps old versions for a while
-	storeInterval   = time.Second
-	storeTimeout    = 10 * time.Second // for an order of a person, and for the begin of a term
-	storeRetry      = 5 * time.Second  // longest pause after a failure, so that the next try is within storeTimeout
-)
+	complete atomic.Bool // the log has the services, so the replica answers from it
+}
 
-// serveStandbys answers their requests until ctx ends. The leader goes on without that after an error.
-func (u *underLease) serveStandbys(ctx context.Context, h http.Handler) error {
-	if u.standbys != nil {
-		if err := u.link.Serve(ctx, u.standbys, h, u.log); err != nil {
-			u.log.Error("standbys cannot pass requests on to this leader any more", "err", err)
-		}
+// leadFailure says why a replica could not lead in its last term.
+type leadFailure struct {
+	err error
+	at  time.Time
+}
+
+// leadAgainAfter is how long a replica that could not lead leaves it to others.
+const leadAgainAfter = 15 * time.Second
+
+func newLeaseMode(n *Node, cfg *config.Config) (_ mode, err error) {
+	m := &leaseMode{node: n, log: n.log.With("component", "lease"), stopServing: func() {}}
+	lease := cfg.Cluster.Lease
+	if m.election, err = kube.NewElection(kube.ElectionOptions{
+		Client: n.environment.kubernetes, Namespace: lease.Namespace, Name: lease.Name, Timing: lease.LeaseTiming, Node: n.name, Index: m.indexForStandbys, Log: m.log,
+	}); err != nil {
+		return nil, err
 	}
+	m.object = m.election.StateObject()
+	if m.link, err = standby.New(m.object, n.environment.network); err != nil {
+		return nil, err
+	}
+	m.follower = newFollower(m.log, lease.LeaseTiming, m.election.LastRenewal, func(s zonekeys.Sources) { n.keys.AddSources(s) })
+	return m, files.MakeDataDir(n.dir)
+}
+
+func (m *leaseMode) open(*build.Built) (first, last lifecycle.Parts, _ error) {
+	first.Add("stored state", func(ctx context.Context) error { return m.follower.run(ctx, m.object) })
+	if m.node.dns != nil {
+		first.Add("copy of the stored state", func(ctx context.Context) error { return m.follower.keepCopy(ctx, m.node.dir) })
+		first.Add("shutdown delay", m.delayShutdown)
+	}
+	last.Add("Lease", m.campaign).Troubles(m.troubles).Metrics(m.metrics)
+	last.Add("who notifies", m.askWhoNotifies)
+	return first, last, nil
+}
+
+func (m *leaseMode) close() error { return nil }
+
+// delayShutdown keeps the name server running after the Lease was released and /readyz has gone. kube-proxy sends a resolver's queries from a port that
+// it has seen before to the same pod, until that pod is not ready.
+func (m *leaseMode) delayShutdown(ctx context.Context) error {
 	<-ctx.Done()
+	if delay := m.node.ShutdownDelay; delay > 0 {
+		m.log.Info("this replica answers queries until it stops", "in", delay)
+		time.Sleep(delay)
+	}
 	return nil
 }
 
-// unpack decompresses a part of the stored object.
-func unpack(b []byte) (io.Reader, error) {
-	z, err := gzip.NewReader(bytes.NewReader(b))
+// campaign waits for the Lease, leads as long as this replica holds it, and so on, until ctx ends.
+func (m *leaseMode) campaign(ctx context.Context) error {
+	m.log.Info("rota waits for its Lease", "lease", m.election.Lease())
+	defer func() { m.stopServing() }()
+	for {
+		l, err := m.election.Wait(ctx)
+		if err != nil {
+			return nil //nolint:nilerr // ctx has ended
+		}
+		err = m.lead(ctx, l)
+		if l.Err() != nil {
+			m.log.Warn("this replica has lost the Lease and leads no more", "lease", m.election.Lease(), "err", errors.Join(m.election.Err(), err))
+			err = nil
+		}
+		l.Release()
+		if ctx.Err() != nil {
+			return err
+		}
+		m.failure.Store(nil)
+		if err != nil {
+			m.failure.Store(&leadFailure{err, time.Now()})
+			m.log.Error("this replica holds the Lease, but cannot lead: others may", "err", err, "again_in", leadAgainAfter)
+			pause, end := context.WithTimeout(ctx, leadAgainAfter)
+			m.election.Observe(pause)
+			end()
+		}
+	}
+}
+
+// lead runs a term, until this replica loses the Lease or ctx ends.
+func (m *leaseMode) lead(ctx context.Context, l *kube.Leadership) error {
+	begun := time.Now()
+	data, err := m.object.Claim(l)
+	if err != nil {
+		return claimError{err}
+	}
+	m.follower.pause(data)
+	defer m.follower.resume()
+	t, err := m.openTerm(l, data)
+	if err != nil {
+		return err
+	}
+	m.term.Store(t)
+	m.leaderChanged.Fire()
+	m.serveStandbys()
+	m.log.Info("this replica leads", "lease", m.election.Lease(), "took_over_in", time.Since(begun).Round(time.Millisecond))
+	ctx, end := t.store.whileHeld(ctx)
+	defer end()
+	err = lifecycle.Run(ctx, m.log, t.parts)
+	if st := t.store.stored.Load(); st != nil && st.Index() > m.follower.current.Load().state.Index() && t.complete.Load() {
+		m.follower.use(st, t.own.raft.Cluster()) // no other replica will ever have the events after it
+	}
+	if l.Err() != nil && m.node.dns != nil { // the local copy finds the verdicts of those events again, before the probes end
+		m.follower.lostLease.Store(new(time.Now()))
+		m.node.local.decide(nil)
+	}
+	m.term.Store(nil)
+	t.own.detach()
+	m.leaderChanged.Fire()
+	return err
+}
+
+// claimError is a failure of the API server, or of rights that all replicas share. It says nothing about this replica once another one leads.
+type claimError struct{ error }
+
+// openTerm opens a log with the stored state.
+func (m *leaseMode) openTerm(l *kube.Leadership, data map[string][]byte) (*leaseTerm, error) {
+	n := m.node
+	if b := data[storedState]; len(b) > 0 {
+		in, err := unpack(b)
+		if err == nil {
+			err = cluster.Inherit(n.dir, in)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("the ConfigMap %s has a state that cannot be used: if a newer version of rota wrote it, run that version; to begin without overrides and answers, delete it: %w", m.object.Name(), err)
+		}
+	}
+	earlier, err := unpackWrites(data[storedWrites])
+	if err != nil {
+		m.log.Warn("it is unknown what earlier leaders changed in the DNS: the limits on changes count anew", "err", err)
+	}
+	t := &leaseTerm{store: &leaseStorage{
+		Leadership: l, log: m.log, object: m.object, keys: n.keys.Store, earlier: inheritance{earlier, data[incomplete] != nil}, urgent: make(chan struct{}, 1),
+	}}
+	n.reloading.Lock()
+	defer n.reloading.Unlock()
+	built, err := build.After(m.State(), n.current.config(), n.environment.backend)
 	if err != nil {
 		return nil, err
 	}
-	return io.LimitReader(z, maxUnpacked), nil
+	if t.own, err = openOwnLog(n, built.Config, t.store); err != nil {
+		return nil, err
+	}
+	first, last, err := t.own.attach(built)
+	if err != nil {
+		return nil, errors.Join(err, t.own.close())
+	}
+	first.Add("state of the log", func(ctx context.Context) error { return m.followOwnLog(ctx, t) })
+	first.Add("storing", func(ctx context.Context) error { return t.store.keepStored(ctx, t.own.raft, t.own.discovery.wasRead) }).Troubles(t.store.troubles)
+	t.parts = append(first, last...)
+	return t, nil
 }
 
-func pack(write func(io.Writer) error) ([]byte, error) {
-	var out bytes.Buffer
-	z := gzip.NewWriter(&out)
-	err := errors.Join(write(z), z.Close())
-	return out.Bytes(), err
-}
-
-// unpackWrites reads what earlier leaders published. Without it, only the limits on changes count anew.
-func unpackWrites(b []byte) (events []state.Event, err error) {
-	if len(b) == 0 {
-		return nil, nil
-	}
-	r, err := unpack(b)
-	if err == nil {
-		err = json.NewDecoder(r).Decode(&events)
-	}
-	return slices.DeleteFunc(events, func(e state.Event) bool { return e.Published == nil }), err
-}
-
-// packWrites drops the oldest events if they are too large.
-func packWrites(events []state.Event) ([]byte, error) {
-	for {
-		b, err := pack(func(w io.Writer) error { return json.NewEncoder(w).Encode(events) })
-		if err != nil || len(b) <= maxStoredWrites {
-			return b, err
-		}
-		events = events[(len(events)+1)/2:]
-	}
-}
-
-// writes returns what this node and, under a Lease, earlier leaders published, oldest first.
-func (u *underLease) writes(raft *cluster.Node) []state.Event {
-	var out []state.Event
-	if u != nil {
-		out = slices.Clone(u.earlier)
-	}
-	for _, r := range raft.Records(0, 0) {
-		if r.Event.Published != nil && r.Refused == "" {
-			out = append(out, r.Event)
-		}
-	}
-	return out
-}
-
-// keepStored stores the state after changes, until ctx ends, and then once more. It returns an error if another replica has taken over.
-func (u *underLease) keepStored(ctx context.Context, raft *cluster.Node, isComplete func() bool) error {
-	for storedComplete := false; ; {
-		changed, complete := raft.Changed(), isComplete()
-		if raft.State().Index() == u.storedIndex() && complete == storedComplete {
-			var again <-chan time.Time
-			if !complete {
-				again = time.After(storeInterval) // a cluster without Services changes no state
-			}
-			select {
-			case <-changed:
-			case <-again:
-			case <-u.urgent:
-				u.progress.Fire()
-			case <-ctx.Done():
-				return nil
-			}
-			continue
-		}
-		begun := time.Now()
-		size, err := u.store(context.WithoutCancel(ctx), raft, complete)
-		if err == nil {
-			storedComplete = complete
-		}
-		if errors.Is(err, kube.ErrNotLeader) || ctx.Err() != nil {
-			return err
-		}
-		u.pause(ctx, max(storeInterval, 10*time.Since(begun), time.Duration(size)*time.Second/storePerSecond), err != nil)
-	}
-}
-
-// pause waits until the state may be stored again. That is at once if somebody waits for it, but not after a failure: who waits then asks again after
-// each one.
-func (u *underLease) pause(ctx context.Context, wait time.Duration, failed bool) {
-	urgent := u.urgent
-	if failed {
-		urgent, wait = nil, min(wait, storeRetry)
-	}
-	_ = clock.Pause(ctx, wait, urgent) // the caller sees the end of ctx
-}
-
-func (u *underLease) storedIndex() uint64 {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	return u.stored
-}
-
-// store writes the state once, with as much detail as fits, and returns its size.
-func (u *underLease) store(ctx context.Context, raft *cluster.Node, complete bool) (size int, err error) {
-	if err := u.leadership.Held(); err != nil {
-		return 0, err
-	}
-	u.mu.Lock()
-	detail := u.detail
-	u.mu.Unlock()
-	was, index := detail, raft.State().Index()
-	data := map[string][]byte{}
-	if !complete {
-		data[incomplete] = []byte("yes")
-	}
-	if data[storedWrites], err = packWrites(u.recentWrites(raft)); err != nil {
-		return 0, err
-	}
-	for ; ; detail++ {
-		if data[storedState], err = pack(func(w io.Writer) error { return raft.WriteState(w, detail) }); err != nil {
-			return 0, err
-		}
-		size = len(data[storedState]) + len(data[storedWrites])
-		if size <= kube.MaxStateObject || detail == cluster.DetailOrders {
+// followOwnLog makes the state of a term that of the replica, as soon as it has the services. A leader that has inherited none must not deny their names.
+func (m *leaseMode) followOwnLog(ctx context.Context, t *leaseTerm) error {
+	for raft := t.own.raft; ; {
+		changed := raft.Changed()
+		if m.hasServices(t.own) {
 			break
 		}
-	}
-	if detail == cluster.DetailOrders {
-		data[onlyOrders] = []byte("yes")
-	}
-	if size > kube.MaxStateObject {
-		err = fmt.Errorf("overrides, freezes, instructions and registered hosts take %d bytes, and the ConfigMap %s can have %d", size, u.object.Name(), kube.MaxStateObject)
-	} else {
-		err = u.object.Write(ctx, data)
-	}
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	defer u.progress.Fire()
-	if err != nil {
-		if u.err == nil {
-			u.log.Error("the state cannot be stored for the next leader", "err", err)
-		}
-		u.err = err
-		return size, err
-	}
-	if u.err != nil {
-		u.log.Info("the state is stored for the next leader again")
-	}
-	u.err, u.stored, u.detail, u.size = nil, index, detail, size
-	if detail > was {
-		u.log.Warn("the state is too large to be stored completely for the next leader", "object", u.object.Name(), "limit", kube.MaxStateObject, "stored", detail)
-	}
-	if detail > cluster.DetailAll && size < kube.MaxStateObject/4 {
-		u.detail-- // there may be space again
-	}
-	return size, nil
-}
-
-// recentWrites returns what was published in the longest time that a limit on changes can have.
-func (u *underLease) recentWrites(raft *cluster.Node) []state.Event {
-	since := raft.Now().Add(-rota.MaxChangePer)
-	return slices.DeleteFunc(u.writes(raft), func(e state.Event) bool { return !e.At.After(since) })
-}
-
-// troubles returns what the next leader would not know.
-func (u *underLease) troubles() []rota.Trouble {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	switch {
-	case u.err != nil:
-		return []rota.Trouble{rota.Troublef("state_not_stored", "the state cannot be stored for the next leader, which would not know new overrides: %v", u.err)}
-	case u.detail > cluster.DetailAll:
-		return []rota.Trouble{rota.Troublef("state_too_large", "the state is too large for the ConfigMap %s: the next leader will know %s", u.object.Name(), u.detail)}
-	}
-	return nil
-}
-
-// checkRoom refuses so many more bytes of added services if verdicts and overrides might not fit beside them.
-func (u *underLease) checkRoom(more int) error {
-	if u == nil {
-		return nil
-	}
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.size+more > kube.MaxStateObject*3/4 || u.detail > cluster.DetailVotes {
-		return fmt.Errorf("%w: under a Lease the state must fit into a ConfigMap, which would be over 3/4 full: write the service into the configuration file", state.ErrAddedLimit)
-	}
-	return nil
-}
-
-// awaitStored waits until the next leader would know the events up to an index. Without a Lease the data directory has them.
-func (u *underLease) awaitStored(ctx context.Context, index uint64) error {
-	if u == nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
-	defer cancel()
-	for {
-		progress := u.progress.Wait()
-		if u.storedIndex() >= index {
+		if clock.Pause(ctx, 100*time.Millisecond, changed) != nil { // a cluster without Services changes no state
 			return nil
 		}
-		select {
-		case u.urgent <- struct{}{}:
-		default:
-		}
-		select {
-		case <-progress:
-		case <-u.leadership.Done():
-			return kube.ErrNotLeader
-		case <-ctx.Done():
-			u.mu.Lock()
-			defer u.mu.Unlock()
-			return cmp.Or(u.err, ctx.Err())
-		}
 	}
+	t.complete.Store(true)
+	m.follower.use(t.own.raft.State(), t.own.raft.Cluster())
+	lifecycle.FollowState(ctx, t.own.raft, m.follower.changed.Fire)
+	return nil
+}
+
+// hasServices reports whether a log has services, or it is known that there are none.
+func (m *leaseMode) hasServices(own *ownLog) bool {
+	now, st := m.node.current.Load(), own.raft.State()
+	if st.ServiceList().Len() > 0 {
+		return own.discovery.wasRead()
+	}
+	hadNone := m.State().ServiceList().Len() == 0
+	allRead := !slices.ContainsFunc(now.kubernetes.All(), func(s *kube.Source) bool { return !s.Status().Connected })
+	return !st.IsEmpty() && own.discovery.wasRead() && now.cfg.Services.Len() == 0 && (hadNone || allRead && len(now.cfg.TargetFiles) == 0)
+}
+
+// indexForStandbys is kube.ElectionOptions.Index.
+func (m *leaseMode) indexForStandbys() uint64 {
+	if t := m.term.Load(); t != nil && t.own.stalledSince().IsZero() {
+		return t.store.tried.Load()
+	}
+	return 0
+}
+
+func (m *leaseMode) State() *state.State {
+	if t := m.term.Load(); t != nil && t.complete.Load() {
+		return t.own.raft.State()
+	}
+	return m.follower.current.Load().state
+}
+
+func (m *leaseMode) Records(after uint64, limit int) []explain.Record {
+	if t := m.term.Load(); t != nil {
+		return t.own.raft.Records(after, limit)
+	}
+	return nil
+}
+
+func (m *leaseMode) Now() time.Time {
+	if t := m.term.Load(); t != nil {
+		return t.own.raft.Now()
+	}
+	now := m.node.clock.Now()
+	return now.Add(max(0, m.State().At().Sub(now.Round(0))))
+}
+
+func (m *leaseMode) Changed() <-chan struct{}       { return m.follower.changed.Wait() }
+func (m *leaseMode) CaughtUp() <-chan struct{}      { return m.follower.caughtUp }
+func (m *leaseMode) Cluster() string                { return m.follower.current.Load().cluster }
+func (m *leaseMode) LeaderChanged() <-chan struct{} { return m.leaderChanged.Wait() }
+
+func (m *leaseMode) leader() leaderAccess {
+	if t := m.term.Load(); t != nil {
+		return t.own
+	}
+	return leaderClient{m}
+}
+
+func (m *leaseMode) needOwnLog() (*ownLog, error) {
+	if t := m.term.Load(); t != nil {
+		return t.own, nil
+	}
+	return nil, m.notLeading(errors.New("the log says why"))
+}
+
+func (m *leaseMode) checkEdit(next *config.Config) error {
+	return m.node.keys.CheckWithoutDisk(m.State(), next.DNS)
 }

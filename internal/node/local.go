@@ -8,13 +8,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/clock"
 )
 
 // localEvery is how often a node looks whether it can commit, and asks a leader while it has a copy.
@@ -25,9 +25,11 @@ const maxLocalRecords = 100
 // localDecider drives leader.Local: it decides for the name server of this node while nothing can be committed. It waits for no disk and no other node;
 // localFile and localSync do that.
 type localDecider struct {
-	log         *slog.Logger
-	raft        *cluster.Node
-	leaderStuck func() bool
+	log          *slog.Logger
+	events       eventLog
+	clock        *clock.Clock
+	stalledSince func() time.Time
+	replica      *state.Node // as in leader.LocalInput
 
 	current atomic.Pointer[localCopy]        // nil: there is none
 	records atomic.Pointer[[]explain.Record] // see Records
@@ -35,7 +37,7 @@ type localDecider struct {
 
 	mu           sync.Mutex // guards the fields below
 	local        leader.Local
-	watch        cluster.StallWatch
+	resumedIn    string // the cluster in which the last process has made local; empty: this one has
 	stalled      bool
 	report       *rota.Report
 	confirmation confirmation
@@ -53,22 +55,6 @@ func newLocalCopy(st *state.State, since time.Time) *localCopy {
 	need, _ := spec.Quorum.Needed(spec.Quorum.VotesOf(spec.Vantages))
 	return &localCopy{st, since, spec.Quorum.Dynamic || need == 1 || len(st.LocalServices()) > 0}
 }
-
-// State returns the copy, or else the committed state. It has all events that raft's state had before the call.
-func (l *localDecider) State() *state.State {
-	committed, c := l.raft.State(), l.current.Load()
-	if c != nil && c.state.Committed() != committed {
-		l.decide(nil)
-		committed, c = l.raft.State(), l.current.Load()
-	}
-	if c == nil {
-		return committed
-	}
-	return c.state
-}
-
-// Changed is that of raft. With State it makes an api.Source, whose users wait only for events.
-func (l *localDecider) Changed() <-chan struct{} { return l.raft.Changed() }
 
 // aloneSince returns since when this node decides alone, or zero. A copy does not count while a written quorum keeps it from changing.
 func (l *localDecider) aloneSince() time.Time {
@@ -92,13 +78,13 @@ func (l *localDecider) run(ctx context.Context, report func() *rota.Report, repo
 	for ctx.Err() == nil {
 		input := reported()
 		r := report()
-		r.At = l.raft.Clock()
+		r.At = l.clock.Now()
 		wait := localEvery
 		if wake := l.decide(func() { l.report = r }); !wake.IsZero() {
-			wait = min(wait, wake.Sub(l.raft.Clock()))
+			wait = min(wait, wake.Sub(l.clock.Now()))
 		}
 		if l.current.Load() == nil {
-			input = l.raft.LeaderChanged()
+			input = l.events.LeaderChanged()
 		}
 		select {
 		case <-ctx.Done():
@@ -116,11 +102,15 @@ func (l *localDecider) decide(change func()) (wake time.Time) {
 	if change != nil {
 		change()
 	}
-	if !lifecycle.CaughtUp(l.raft) { // it has old events, and answers no queries
+	if !lifecycle.CaughtUp(l.events) { // it has old events, and answers no queries
 		return time.Time{}
 	}
-	since := l.watch.Check(l.raft, l.leaderStuck())
-	in := leader.LocalInput{Committed: l.raft.State(), Report: l.report, Now: l.raft.Clock(), EventTime: l.raft.Now()}
+	if l.resumedIn != "" && l.resumedIn != l.events.Cluster() {
+		l.local = leader.Local{}
+	}
+	l.resumedIn = ""
+	since := l.stalledSince()
+	in := leader.LocalInput{Committed: l.events.State(), Report: l.report, Replica: l.replica, Now: l.clock.Now(), EventTime: l.events.Now()}
 	if l.stalled = !since.IsZero(); l.stalled {
 		in.StalledSince, l.confirmation = in.Now.Add(-time.Since(since)), confirmation{}
 	} else {

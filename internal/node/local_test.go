@@ -66,10 +66,14 @@ func (d smallDisk) StoreLogs(logs []*raft.Log) error {
 }
 
 func (m *quickNode) startLocalParts(ctx context.Context, n *Node) {
-	n.localSync.ask = func(ctx context.Context, leader cluster.Member, targets []rota.TargetID) (confirmation, error) {
+	ask := func(ctx context.Context, targets []rota.TargetID) (confirmation, error) {
+		leader, ok := n.own.Load().raft.Leader()
+		if !ok || leader.Self {
+			return n.mode.leader().confirm(ctx, targets)
+		}
 		answer := make(chan confirmation, 1)
 		if err := m.call(ctx, leader.Address, func(ctx context.Context, to *Node) error {
-			c, err := to.localSync.serveConfirm(ctx, link.Identity{}, targets)
+			c, err := to.own.Load().serveConfirm(ctx, link.Identity{}, targets)
 			answer <- c
 			return err
 		}); err != nil {
@@ -77,10 +81,20 @@ func (m *quickNode) startLocalParts(ctx context.Context, n *Node) {
 		}
 		return <-answer, nil
 	}
+	n.localSync.leader = func() leaderAccess { return simulatedLeader{n.mode.leader(), ask} }
 	report := func() *rota.Report { return &rota.Report{Vantage: m.name, Opinions: m.probeResults(n).Opinions} }
 	m.parts.Go(func() { _ = n.local.run(ctx, report, m.c.looked.Wait) })
 	m.parts.Go(func() { _ = n.localFile.run(ctx) })
 	m.parts.Go(func() { _ = n.localSync.run(ctx) })
+}
+
+type simulatedLeader struct {
+	leaderAccess
+	ask func(context.Context, []rota.TargetID) (confirmation, error)
+}
+
+func (l simulatedLeader) confirm(ctx context.Context, targets []rota.TargetID) (confirmation, error) {
+	return l.ask(ctx, targets)
 }
 
 // inTwoSites runs a test with so many nodes. last is the one at the standby site.
@@ -100,7 +114,7 @@ func inTwoSites(t *testing.T, nodes int, test func(t *testing.T, c *quickCluster
 func (m *quickNode) answers(service, want string, lasting time.Duration) {
 	m.c.t.Helper()
 	for begun := time.Now(); ; time.Sleep(20 * time.Millisecond) {
-		if got := m.running.Load().freeze.answeredState().Records(rota.Name(service + ".lb.test.")).Addresses(); fmt.Sprint(got) != "["+want+"]" {
+		if got := m.running.Load().states.answered().Records(rota.Name(service + ".lb.test.")).Addresses(); fmt.Sprint(got) != "["+want+"]" {
 			m.c.t.Fatalf("after %v, %s answers %v for %s, want %s", time.Since(begun), m.name, got, service, want)
 		}
 		if time.Since(begun) >= lasting {
@@ -114,7 +128,7 @@ func (c *quickCluster) agree(service, want string) {
 	c.t.Helper()
 	for _, m := range c.nodes {
 		m.answers(service, want, 0)
-		if _, err := os.Stat(filepath.Join(m.dir, localFileName)); err == nil || m.running.Load().local.State().IsLocal() {
+		if _, err := os.Stat(filepath.Join(m.dir, localFileName)); err == nil || m.running.Load().states.decided().IsLocal() {
 			c.t.Fatalf("%s still decides alone; its file: %v", m.name, err)
 		}
 	}
@@ -311,9 +325,8 @@ services: {www.example.test: {check: "tcp://{}:%d", endpoints: [127.0.0.1, 127.0
 	f.signedPrimaries()
 	last := f.follower()
 	f.await("the leader confirms its verdicts", func() bool {
-		leader, _ := last.raft.Leader()
 		targets := last.State().Targets()
-		c, err := last.localSync.ask(t.Context(), leader, []rota.TargetID{targets[0].ID, targets[1].ID})
+		c, err := last.mode.leader().confirm(t.Context(), []rota.TargetID{targets[0].ID, targets[1].ID})
 		return err == nil && c.covers(nil, last.State())
 	})
 	f.members[1-last.index].end()

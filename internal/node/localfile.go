@@ -29,7 +29,7 @@ type storedDecisions struct {
 // localFile keeps the decisions of a localDecider for the next process.
 type localFile struct {
 	log     *slog.Logger
-	path    string // empty under a Lease
+	path    string
 	decider *localDecider
 
 	turn   chan struct{}         // has a token during a write
@@ -45,17 +45,15 @@ func (f *localFile) resume() {
 		f.log.Warn("what this node had decided alone cannot be read: remove the file, and repeat orders with --here", "file", f.path, "err", err)
 	default:
 		f.stored = d.LocalDecisions
-		if l := f.decider; d.Cluster == l.raft.Cluster() && lifecycle.CaughtUp(l.raft) {
-			d.Orders = slices.Clone(d.Orders)
-			l.decide(func() { l.local = leader.ResumeLocal(d.LocalDecisions) })
-		}
+		d.Orders = slices.Clone(d.Orders)
+		f.decider.decide(func() { f.decider.local, f.decider.resumedIn = leader.ResumeLocal(d.LocalDecisions), d.Cluster })
 	}
 }
 
 // run stores each change until ctx ends. A stop does not wait for a disk that hangs.
 func (f *localFile) run(ctx context.Context) error {
 	return lifecycle.RunDetached(ctx, func() {
-		for last, failed := f.path == "", false; !last; {
+		for last, failed := false, false; !last; {
 			changed := f.decider.changed.Wait()
 			last = ctx.Err() != nil
 			f.turn <- struct{}{}
@@ -74,9 +72,6 @@ func (f *localFile) run(ctx context.Context) error {
 
 // store writes the present decisions for somebody who waits.
 func (f *localFile) store() error {
-	if f.path == "" {
-		return errors.New("under a Lease each leader starts with the state of the last one")
-	}
 	timeout, done := time.After(applyTimeout), make(chan error, 1)
 	for turn := f.turn; ; turn = nil {
 		select {
@@ -100,7 +95,7 @@ func (f *localFile) write() (err error) {
 	case len(d.Verdicts)+len(d.Orders) == 0:
 		err = cmp.Or(os.RemoveAll(f.path), files.SyncDir(filepath.Dir(f.path)))
 	default:
-		err = lifecycle.WriteJSON(f.path, storedDecisions{f.decider.raft.Cluster(), d})
+		err = lifecycle.WriteJSON(f.path, storedDecisions{f.decider.events.Cluster(), d})
 	}
 	if err == nil {
 		f.stored = d

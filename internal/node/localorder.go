@@ -15,7 +15,7 @@ import (
 
 // orderHere is api.Options.AppendHere. The event has one id for all tries, so it counts once even if a leader has stored it without an answer.
 func (n *Node) orderHere(ctx context.Context, e state.Event) (state.Event, *api.LocalOrder, error) {
-	if !lifecycle.CaughtUp(n.raft) {
+	if !lifecycle.CaughtUp(n.mode) {
 		return e, nil, fmt.Errorf("%w: %w", api.ErrNoLeader, membership.ErrStateIncomplete)
 	}
 	e.ID = cluster.NewID()
@@ -24,7 +24,7 @@ func (n *Node) orderHere(ctx context.Context, e state.Event) (state.Event, *api.
 		defer cancel()
 		done, err := n.order(within, e)
 		unconfirmed := errors.Is(err, api.ErrNoLeader) || errors.Is(err, context.DeadlineExceeded)
-		if err == nil || ctx.Err() != nil || !unconfirmed && !n.local.takesOrders() {
+		if err == nil || ctx.Err() != nil || errors.Is(err, api.ErrNotStored) || !unconfirmed && !n.local.takesOrders() {
 			return done, nil, err
 		}
 	}
@@ -50,8 +50,8 @@ func (l *localDecider) takesOrders() bool {
 // order applies an event to the copy.
 func (l *localDecider) order(e state.Event) (err error) {
 	l.decide(func() {
-		e.At = l.raft.Now().UTC().Round(0)
-		if err = l.local.Order(l.raft.State(), e); errors.Is(err, state.ErrDuplicate) {
+		e.At = l.events.Now().UTC().Round(0)
+		if err = l.local.Order(l.events.State(), e); errors.Is(err, state.ErrDuplicate) {
 			err = nil
 		}
 	})

@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"slices"
 	"time"
 
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/link"
+	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/leader"
@@ -39,18 +41,15 @@ func (c confirmation) covers(disputed []rota.TargetID, committed *state.State) b
 
 // localSync leads a node that has decided alone back to the committed state: it proposes the orders, and asks the leader about the verdicts.
 type localSync struct {
-	log     *slog.Logger
-	raft    *cluster.Node
-	decider *localDecider
-	leads   func() bool
-	order   func(context.Context, state.Event) (state.Event, error)
-	ask     func(context.Context, cluster.Member, []rota.TargetID) (confirmation, error) // calls serveConfirm on another node
+	log *slog.Logger
+	*states
+	leader func() leaderAccess
 }
 
 func (s *localSync) run(ctx context.Context) error {
 	for {
-		changed, wait := s.decider.changed.Wait(), time.Hour
-		if s.decider.current.Load() != nil {
+		changed, wait := s.local.changed.Wait(), time.Hour
+		if s.local.current.Load() != nil {
 			changed, wait = nil, localEvery
 			for s.propose(ctx) {
 			}
@@ -64,9 +63,9 @@ func (s *localSync) run(ctx context.Context) error {
 
 // propose gives the oldest order to the leader, and reports whether that has ended it.
 func (s *localSync) propose(ctx context.Context) bool {
-	l, st := s.decider, s.decider.State().Committed()
+	l, st := s.local, s.decided().Committed()
 	l.mu.Lock()
-	e, ok := l.local.Proposal(st, s.raft.Now())
+	e, ok := l.local.Proposal(st, s.events.Now())
 	ok = ok && !l.stalled
 	l.mu.Unlock()
 	if !ok {
@@ -83,48 +82,52 @@ func (s *localSync) propose(ctx context.Context) bool {
 		l.decide(func() { l.local.Forget(e.ID) })
 		return true
 	}
-	e, err := s.order(ctx, e)
+	e, err := s.leader().order(ctx, e)
 	if err != nil {
 		log.Warn("the leader has not taken an order that was given with --here", "err", err)
 		return false
 	}
 	log.Info("an order that was given with --here now counts on all nodes", "event", e.Index)
-	return s.raft.State().Index() >= e.Index
+	return s.committed().Index() >= e.Index
 }
 
-// confirm asks the leader about the disputed targets.
+// confirm asks the leader about the disputed targets, from shortly before its answer can end the copy.
 func (s *localSync) confirm(ctx context.Context) {
-	d, stalled := s.decider.decisions()
-	leader, ok := s.raft.Leader()
-	if stalled || !ok {
+	l := s.local
+	l.mu.Lock()
+	needed, targets := l.local.NeedsConfirmation(l.clock.Now().Add(2*localEvery)), l.local.Disputed()
+	l.mu.Unlock()
+	if !needed {
 		return
-	}
-	targets := make([]rota.TargetID, len(d.Verdicts))
-	for i := range d.Verdicts {
-		targets[i] = d.Verdicts[i].Target
 	}
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
-	var c confirmation
-	var err error
-	if leader.Self {
-		c, err = s.serveConfirm(ctx, link.Identity{}, targets)
-	} else {
-		c, err = s.ask(ctx, leader, targets)
-	}
+	c, err := s.leader().confirm(ctx, targets)
 	if err != nil {
-		c = confirmation{Confirmed: !feature.LeaderConfirms.In(s.raft.State().Format())} // an older leader does not know the request, and the copy must end
+		c = confirmation{Confirmed: !feature.LeaderConfirms.In(s.committed().Format())} // an older leader does not know the request, and the copy must end
 	}
 	c.targets = targets
-	s.decider.decide(func() { s.decider.confirmation = c })
+	l.decide(func() { l.confirmation = c })
 }
 
-func (s *localSync) serveConfirm(_ context.Context, _ link.Identity, targets []rota.TargetID) (confirmation, error) {
-	st := s.raft.State()
-	confirmed := leader.NewBallot(st, s.raft.Reports(), s.raft.Clock()).Confirmed()
+func (own *ownLog) confirm(ctx context.Context, targets []rota.TargetID) (c confirmation, err error) {
+	switch leader, ok := own.raft.Leader(); {
+	case !ok:
+		err = cluster.ErrNoLeader
+	case leader.Self:
+		c, err = own.serveConfirm(ctx, link.Identity{}, targets)
+	default:
+		err = own.net.Call(ctx, leader.ID, http.MethodPost, membership.ConfirmPath, targets, &c)
+	}
+	return c, err
+}
+
+func (own *ownLog) serveConfirm(_ context.Context, _ link.Identity, targets []rota.TargetID) (confirmation, error) {
+	st := own.raft.State()
+	confirmed := leader.NewBallot(st, own.raft.Reports(), own.raft.Clock()).Confirmed()
 	open := func(id rota.TargetID) bool {
 		_, known := st.Target(id)
 		return known && !confirmed(id)
 	}
-	return confirmation{Confirmed: s.leads() && !slices.ContainsFunc(targets, open), Index: st.Index()}, nil
+	return confirmation{Confirmed: own.node.Leads() && !slices.ContainsFunc(targets, open), Index: st.Index()}, nil
 }

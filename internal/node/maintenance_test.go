@@ -18,7 +18,7 @@ func TestLeaderOrdersPlannedMaintenance(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		if err := n.runMaintenance(ctx); err != nil {
+		if err := n.own.Load().runMaintenance(ctx); err != nil {
 			t.Error(err)
 		}
 	})
@@ -26,18 +26,18 @@ func TestLeaderOrdersPlannedMaintenance(t *testing.T) {
 	defer cancel()
 	plan := func(windows ...rota.Window) {
 		t.Helper()
-		spec := n.raft.State().Spec()
+		spec := n.State().Spec()
 		spec.Maintenance = windows
-		if _, err := n.raft.Append(t.Context(), state.Event{Kind: state.EventSpec, Spec: &spec}); err != nil {
+		if _, err := n.own.Load().raft.Append(t.Context(), state.Event{Kind: state.EventSpec, Spec: &spec}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	address := n.raft.State().ServiceList().Services()[0].Endpoints[0].Address.String()
-	plan(rota.Window{Match: []string{address}, From: n.raft.Now().Add(-time.Minute), For: time.Hour, Action: rota.ActionDrain, Reason: "rack move"})
+	address := n.State().ServiceList().Services()[0].Endpoints[0].Address.String()
+	plan(rota.Window{Match: []string{address}, From: n.mode.Now().Add(-time.Minute), For: time.Hour, Action: rota.ActionDrain, Reason: "rack move"})
 	testhelp.Until(t, "the endpoint is drained", func() bool {
-		all := n.raft.State().Overrides()
+		all := n.State().Overrides()
 		return len(all) == 1 && all[0].Author == rota.PlannedAuthor && all[0].Reason == "rack move"
 	})
 	plan()
-	testhelp.Until(t, "the endpoint is back", func() bool { return len(n.raft.State().Overrides()) == 0 })
+	testhelp.Until(t, "the endpoint is back", func() bool { return len(n.State().Overrides()) == 0 })
 }

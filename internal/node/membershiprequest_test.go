@@ -21,7 +21,7 @@ func TestRequestMembership(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		f.begin(1, func(int) string { return oneService })
 		first := f.members[0]
-		token, err := first.members.Token(t.Context(), api.TokenRequest{Role: "node"})
+		token, err := first.own.Load().members.Token(t.Context(), api.TokenRequest{Role: "node"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -31,7 +31,7 @@ func TestRequestMembership(t *testing.T) {
 		}
 		first.end()
 		m.start()
-		b := backups{m.requests, m.dir}
+		b := backups{m.mode, m.dir}
 		if saved := new(strings.Builder); b.Save(t.Context(), saved) == nil || saved.Len() > 0 {
 			t.Error("a node without a state has made a backup")
 		}
@@ -39,14 +39,14 @@ func TestRequestMembership(t *testing.T) {
 			t.Error("nonsense was restored")
 		}
 		first.start()
-		f.await("it is taken in", func() bool { return len(m.raft.Members()) == 2 })
-		for _, x := range m.raft.Members() {
+		f.await("it is taken in", func() bool { return len(m.own.Load().raft.Members()) == 2 })
+		for _, x := range m.own.Load().raft.Members() {
 			if x.Name == "n1" && x.Voter {
 				t.Error("it should not have got a vote")
 			}
 		}
 		f.await("it probes", func() bool {
-			return strings.Contains(vantagesIn(first.Node), "n1@s1") && m.reporting.isVantage(m.raft.State())
+			return strings.Contains(vantagesIn(first.Node), "n1@s1") && m.own.Load().reporting.isVantage(m.State())
 		})
 		if _, joined, err := m.join(token.Token, true); err != nil || joined {
 			t.Errorf("joined again: %v, %v", joined, err)
@@ -90,8 +90,8 @@ func TestQueriesWaitAfterJoin(t *testing.T) {
 			}
 			return err
 		}
-		if len(m.raft.State().ServiceList().Services()) == 0 || m.ready() == nil {
-			t.Errorf("%d services, ready: %v", len(m.raft.State().ServiceList().Services()), m.ready())
+		if len(m.State().ServiceList().Services()) == 0 || m.ready() == nil {
+			t.Errorf("%d services, ready: %v", len(m.State().ServiceList().Services()), m.ready())
 		}
 		if asks() == nil {
 			t.Error("it answers from a state that was true once")
@@ -108,7 +108,7 @@ func TestQueriesWaitAfterJoin(t *testing.T) {
 func TestVoteAfterRefusals(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		a, b := f.startFirstNode(), f.add()
-		token, err := a.members.Token(t.Context(), api.TokenRequest{Role: "node"})
+		token, err := a.own.Load().members.Token(t.Context(), api.TokenRequest{Role: "node"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -125,17 +125,17 @@ func TestVoteAfterRefusals(t *testing.T) {
 		}
 		b.start()
 		f.await("it is refused", func() bool { return strings.Contains(b.allTrouble(), "this node could not join the cluster yet") })
-		me := b.raft.Status()
-		if err := a.raft.Membership.AddNonvoter(t.Context(), cluster.Member{ID: me.NodeID, Name: me.Node, Address: b.net.Address}); err != nil {
+		me := b.mode.Status()
+		if err := a.own.Load().raft.Membership.AddNonvoter(t.Context(), cluster.Member{ID: me.NodeID, Name: me.Node, Address: b.own.Load().net.Address}); err != nil {
 			t.Fatal(err)
 		}
-		testhelp.Until(t, "it is in", func() bool { return len(b.raft.Members()) == 2 })
-		if b.raft.Status().Voter {
+		testhelp.Until(t, "it is in", func() bool { return len(b.own.Load().raft.Members()) == 2 })
+		if b.mode.Status().Voter {
 			t.Fatal("it has its vote already")
 		}
 		if err := os.WriteFile(path, right, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		testhelp.Until(t, "it has its vote", func() bool { return b.raft.Status().Voter })
+		testhelp.Until(t, "it has its vote", func() bool { return b.mode.Status().Voter })
 	})
 }

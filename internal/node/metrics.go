@@ -35,40 +35,47 @@ func (r nodeMetrics) Describe(chan<- *prometheus.Desc) {}
 
 // Collect sends the current values.
 func (r nodeMetrics) Collect(out chan<- prometheus.Metric) {
-	m := api.MetricWriter{Out: out}
-	r.probes(m, r.n.prober.Stats())
-	now := r.n.current.Load()
-	for _, p := range now.publishers {
-		publisherMetrics(m, p.Status(), publisherNamed(now.cfg, p.Name()).ReadEvery)
-	}
-	for _, s := range now.kubernetes.All() {
-		kubernetesMetrics(m, s.Status())
-	}
-	r.n.discovery.hostNameMetrics(m)
-	if r.n.dns != nil {
-		nameserverMetrics(m, r.n.dns.Stats())
-		transferMetrics(m, r.n.dns.Transfers)
-	}
-	dnsWatchMetrics(m, r.n.dnsWatch.Status(), r.n.dnsWatch.disagreements())
-	st := r.n.raft.State()
-	dnssecMetrics(m, st.Revision().Signed(), r.n.keys.Store.Missing(st) != nil)
-	notifyMetrics(m, r.n.notifier.Status())
-	r.cluster(m)
-	if r.n.net != nil {
-		portMetrics(m, r.n.net.Port.Stats(), r.n.net.Credentials.Expires(), r.n.net.Credentials.RenewAt())
-	}
-	m.Bool("rota_deciding_alone", "1 while this node decides alone for its own name server.", !r.n.local.aloneSince().IsZero())
-	m.Bool("rota_frozen", "1 while a person stopped everything automatic.", r.n.freeze.frozen.Load() != nil, "scope", "node")
-	frozen := r.n.raft.State().Frozen() != nil && !r.n.raft.Status().Removed
-	m.Bool("rota_frozen", "1 while a person stopped everything automatic.", frozen, "scope", "cluster")
+	r.n.parts.WriteMetrics(api.MetricWriter{Out: out})
+}
+
+func (c *currentConfig) metrics(m api.MetricWriter) {
+	now := c.Load()
 	m.Bool("rota_config_last_reload_successful", "1 while the newest configuration is in force.", now.failed == nil)
 	m.Time("rota_config_timestamp_seconds", "When the configuration in force was read.", now.since)
 }
 
-func dnssecMetrics(m api.MetricWriter, zones dnssec.SignedZones, keyMissing bool) {
-	if len(zones) > 0 {
-		m.Bool("rota_dnssec_key_missing", "1 while this node lacks a key that signs.", keyMissing)
+func (n *Node) apiMetrics(m api.MetricWriter) {
+	m.Bool("rota_api_tokens_in_clear", "1 while tokens of the API cross the network without TLS.", n.current.config().API.TokensInClear())
+}
+
+func (c *acmeCertificate) metrics(m api.MetricWriter) {
+	m.Time("rota_api_acme_expiry_timestamp_seconds", "When the certificate of api.tls.acme ends.", c.expiry())
+}
+
+func (z *freezer) metrics(m api.MetricWriter) { frozenMetric(m, "node", z.current() != nil) }
+
+func frozenMetric(m api.MetricWriter, scope string, frozen bool) {
+	m.Bool("rota_frozen", "1 while a person stopped everything automatic.", frozen, "scope", scope)
+}
+
+func (n *Node) keyMetrics(m api.MetricWriter) {
+	if st := n.State(); len(st.Revision().Signed()) > 0 {
+		missingKeyMetric(m, n.keys.Missing(st) != nil)
 	}
+}
+
+func missingKeyMetric(m api.MetricWriter, missing bool) {
+	m.Bool("rota_dnssec_key_missing", "1 while this node lacks a key that signs.", missing)
+}
+
+// stateMetrics sends what is the same on all nodes.
+func (own *ownLog) stateMetrics(m api.MetricWriter) {
+	st := own.raft.State()
+	frozenMetric(m, "cluster", st.Frozen() != nil && !own.raft.Status().Removed)
+	dnssecMetrics(m, st.Revision().Signed())
+}
+
+func dnssecMetrics(m api.MetricWriter, zones dnssec.SignedZones) {
 	for _, z := range zones {
 		m.Gauge("rota_dnssec_keys", "Keys that sign: more than one during a rollover.", float64(len(z.Signing())), "zone", z.Name.Short())
 		if len(z.Signing()) > 0 {
@@ -77,7 +84,20 @@ func dnssecMetrics(m api.MetricWriter, zones dnssec.SignedZones, keyMissing bool
 	}
 }
 
-func (r nodeMetrics) probes(m api.MetricWriter, s probe.Stats) {
+func (p *probing) selfCheckMetrics(m api.MetricWriter) {
+	why := p.selfCheck.Abstention().Cause
+	for _, c := range rota.AbstainCauses {
+		m.Bool("rota_vantage_self_abstains", "1 while this node abstains, for this reason.", c == why, "reason", string(c))
+	}
+	clocks := p.selfCheck.ClockState()
+	m.Counter("rota_process_stops_total", "Times this process did not run for long, or its machine was asleep, and then looked at everything again.", clocks.Stops)
+	m.Counter("rota_clock_steps_total", "Times the wall clock was set by a second or more.", clocks.Steps)
+	m.Gauge("rota_clock_offset_seconds", "How far the wall clock is ahead of the time that decisions are made by.", clocks.Ahead.Seconds())
+}
+
+func (p *probing) metrics(m api.MetricWriter) { probeMetrics(m, p.prober.Stats()) }
+
+func probeMetrics(m api.MetricWriter, s probe.Stats) {
 	m.Gauge("rota_probe_targets", "Targets that this node probes.", float64(s.Targets))
 	m.Gauge("rota_probe_in_flight", "Probes under way.", float64(s.InFlight))
 	m.Counter("rota_probe_stops_total", "Times this process was found to have been stopped or asleep.", s.Pauses)
@@ -90,6 +110,13 @@ func (r nodeMetrics) probes(m api.MetricWriter, s probe.Stats) {
 		m.Counter("rota_probe_forgiven_total", "Times that failures were reset and the vote stayed: flapping that was damped.", k.Forgiven, "kind", kind)
 		m.Histogram("rota_probe_duration_seconds", "How long probes took.", k.Duration, "kind", kind)
 		m.Histogram("rota_probe_lateness_seconds", "Between the time a probe was due and its start.", k.Lateness, "kind", kind)
+	}
+}
+
+func (pb *publishing) metrics(m api.MetricWriter) {
+	now := pb.current.Load()
+	for _, p := range now.publishers {
+		publisherMetrics(m, p.Status(), publisherNamed(now.cfg, p.Name()).ReadEvery)
 	}
 }
 
@@ -160,6 +187,11 @@ func lastRight(s publish.Status, z publish.ZoneStatus) time.Time {
 	return z.LastRight
 }
 
+func (a *answerer) metrics(m api.MetricWriter) {
+	nameserverMetrics(m, a.dns.Stats())
+	transferMetrics(m, a.dns.Transfers)
+}
+
 func nameserverMetrics(m api.MetricWriter, s nameserver.Stats) {
 	for _, q := range s.Queries {
 		m.Counter("rota_dns_responses_total", "Answers of rota's own name server.", q.Count,
@@ -193,19 +225,37 @@ func nameserverMetrics(m api.MetricWriter, s nameserver.Stats) {
 		count, s.Took.Seconds(), buckets)
 }
 
-func (r nodeMetrics) cluster(m api.MetricWriter) {
-	said := r.n.reporting.selfReports.Stats()
+func (rp *reporting) metrics(m api.MetricWriter) {
+	said := rp.selfReports.Stats()
 	for _, kind := range cluster.SelfReportRefusals {
 		m.Counter("rota_said_refused_total", "What was said of endpoints and refused, by kind.", said[kind], "result", kind)
 	}
-	s := r.n.raft.Status()
+}
+
+// electionMetrics sends who leads, and whether this node is up to date. The names have "raft" in every mode.
+func (n *Node) electionMetrics(m api.MetricWriter) {
+	s := n.mode.Status()
 	m.Bool("rota_raft_is_leader", "1 while this node leads.", s.Leading)
 	m.Gauge("rota_raft_term", "The term.", float64(s.Term))
 	m.Gauge("rota_raft_applied_index", "Index of the last event in the state.", float64(s.Applied))
 	m.Gauge("rota_raft_commit_index", "Index that a majority holds.", float64(s.Commit))
+	m.Bool("rota_raft_has_leader", "1 while a node leads, as far as this one knows.", s.Leader != "")
+	m.Bool("rota_raft_decides", "1 while what is to be decided can be, as far as this node knows.", n.mode.whyUndecided(s) == "")
+	m.Gauge("rota_raft_behind_entries", "Entries that are known to be ordered and are not in this node's state yet.", float64(s.Behind))
+	stale := 0.0
+	if !s.StaleSince.IsZero() {
+		stale = n.clock.Now().Sub(s.StaleSince).Seconds()
+	}
+	m.Gauge("rota_state_stale_seconds", "How long this node's state may have been older than the cluster's; 0: it is current.", stale)
+	m.Bool("rota_deciding_alone", "1 while this node decides alone for its own name server.", !n.local.aloneSince().IsZero())
+	m.Gauge("rota_node_troubles", "What is wrong although the node serves.", float64(len(s.Trouble)))
+}
+
+func (own *ownLog) memberMetrics(m api.MetricWriter) {
+	s := own.raft.Status()
 	m.Gauge("rota_raft_voters", "Voters there are.", float64(s.Voters))
 	healthy := 0
-	for _, x := range r.n.raft.Members() {
+	for _, x := range own.raft.Members() {
 		if x.Voter && (x.Self && (s.Leading || s.Leader != "") || s.Leading && x.LastContact >= 0 && x.LastContact < heardWithin) {
 			healthy++
 		}
@@ -213,26 +263,10 @@ func (r nodeMetrics) cluster(m api.MetricWriter) {
 	if s.Leading || s.Voters <= 1 {
 		m.Gauge("rota_raft_healthy_voters", "Voters that are heard; only who leads knows.", float64(healthy))
 	}
-	m.Bool("rota_raft_has_leader", "1 while a node leads, as far as this one knows.", s.Leader != "")
-	m.Bool("rota_raft_decides", "1 while what is to be decided can be, as far as this node knows.", r.n.members.WhyUndecided(s) == "")
-	m.Gauge("rota_raft_behind_entries", "Entries that are known to be ordered and are not in this node's state yet.", float64(s.Behind))
-	stale := 0.0
-	if !s.StaleSince.IsZero() {
-		stale = r.n.clock.Now().Sub(s.StaleSince).Seconds()
+	clockMetrics(m, own.raft.Clocks())
+	if own.net != nil {
+		portMetrics(m, own.net.Port.Stats(), own.net.Credentials.Expires(), own.net.Credentials.RenewAt())
 	}
-	m.Gauge("rota_state_stale_seconds", "How long this node's state may have been older than the cluster's; 0: it is current.", stale)
-	why := r.n.selfCheck.Abstention().Cause
-	for _, c := range rota.AbstainCauses {
-		m.Bool("rota_vantage_self_abstains", "1 while this node abstains, for this reason.", c == why, "reason", string(c))
-	}
-	clocks := r.n.selfCheck.ClockState()
-	m.Counter("rota_process_stops_total", "Times this process did not run for long, or its machine was asleep, and then looked at everything again.", clocks.Stops)
-	m.Counter("rota_clock_steps_total", "Times the wall clock was set by a second or more.", clocks.Steps)
-	m.Gauge("rota_clock_offset_seconds", "How far the wall clock is ahead of the time that decisions are made by.", clocks.Ahead.Seconds())
-	clockMetrics(m, r.n.raft.Clocks())
-	m.Bool("rota_api_tokens_in_clear", "1 while tokens of the API cross the network without TLS.", r.n.current.config().API.TokensInClear())
-	m.Time("rota_api_acme_expiry_timestamp_seconds", "When the certificate of api.tls.acme ends.", r.n.acme.expiry())
-	m.Gauge("rota_node_troubles", "What is wrong although the node serves.", float64(len(s.Trouble)))
 }
 
 // clockMetrics sends the offsets between the nodes' clocks. If two nodes have the same name, the second one is shown by

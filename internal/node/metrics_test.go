@@ -35,13 +35,14 @@ func (fullNode) Describe(chan<- *prometheus.Desc) {}
 
 func (b fullNode) Collect(out chan<- prometheus.Metric) {
 	m := api.MetricWriter{Out: out}
-	nodeMetrics(b).probes(m, probe.Stats{Kinds: []probe.KindStats{{Kind: rota.KindTCP, Results: []probe.ResultCount{{Class: rota.ClassOK}}}}})
+	probeMetrics(m, probe.Stats{Kinds: []probe.KindStats{{Kind: rota.KindTCP, Results: []probe.ResultCount{{Class: rota.ClassOK}}}}})
 	publisherMetrics(m, publish.Status{Publisher: "bind", Leading: true, Zones: []publish.ZoneStatus{{Zone: "example.org.", RRsets: 1, LastRight: time.Now()}}}, time.Minute)
 	publisherMetrics(m, publish.Status{Publisher: "trial", Leading: true, DryRun: true, Zones: []publish.ZoneStatus{{Zone: "example.org."}}}, time.Minute)
 	nameserverMetrics(m, nameserver.Stats{Queries: []nameserver.QueryCount{{Zone: "example.org.", Proto: "udp", Rcode: "NOERROR"}}, Updates: map[string]uint64{"NOERROR": 1}})
 	dnsWatchMetrics(m, []witness.ZoneStatus{{ProofZone: witness.ProofZone{Publisher: "bind", Zone: "example.org"}, Trust: dnssec.TrustSecure, Visible: rota.Histogram{Counts: []uint64{0}}}}, []witness.Disagreement{{Service: "www.example.org"}})
 	clockMetrics(m, []cluster.NodeClock{{Name: "fra", ID: "n1"}, {Name: "fra", ID: "n2"}}) // both nodes have the same name
-	dnssecMetrics(m, dnssec.SignedZones{{Name: "example.org.", Keys: []dnssec.ZoneKey{{Step: dnssec.KeyActive}}}}, false)
+	dnssecMetrics(m, dnssec.SignedZones{{Name: "example.org.", Keys: []dnssec.ZoneKey{{Step: dnssec.KeyActive}}}})
+	missingKeyMetric(m, false)
 	notifyMetrics(m, []notify.Status{{Name: "ops"}})
 	kubernetesMetrics(m, kube.Status{Source: "kubernetes"})
 	portMetrics(m, link.PortStats{Refused: map[link.Reason]uint64{link.NotTLS: 1}}, time.Now(), time.Now())
@@ -51,7 +52,7 @@ func (b fullNode) Collect(out chan<- prometheus.Metric) {
 func leaderCollector(n *Node) *api.Collector {
 	reports := []*rota.Report{{Vantage: "fra", Seq: 3, At: time.Now()}}
 	return api.NewCollector(api.CollectorOptions{
-		Source: n.raft, Reports: func() []*rota.Report { return reports }, Version: "v1", Node: "ams",
+		Source: n.own.Load().raft, Reports: func() []*rota.Report { return reports }, Version: "v1", Node: "ams",
 		Cluster: func() status.ClusterStatus {
 			return status.ClusterStatus{NodeStatus: rota.NodeStatus{Node: "ams", Leader: "ams", Leading: true, GeoIP: &rota.GeoIPStatus{Built: time.Now()}}}
 		},
@@ -83,14 +84,14 @@ func metricsOf(t *testing.T, r *prometheus.Registry) map[string]string {
 func TestMetricsAreOnThePage(t *testing.T) {
 	n := newServingNode(t, 2)
 	awaitLeadership(t, n)
-	spec := n.raft.State().Spec()
+	spec := n.State().Spec()
 	spec.Vantages = append(slices.Clone(spec.Vantages), rota.Vantage{Name: "fra", Site: "fra"})
 	spec.Services[0].Policy = rota.Policy{Failback: rota.FailbackManual, ExpectUp: 1} // these keys have metrics of their own
 	placed := spec.Services[0]
 	placed.Name, placed.Policy = "www2.example.test.", rota.Policy{Place: rota.PlaceNearest}
 	spec.Services = append(spec.Services, placed)
 	spec.Sites = []rota.Site{{Name: "fra", Areas: []rota.Area{rota.AreaDefault}, Vantages: []string{"a", "fra"}}}
-	if _, err := n.raft.AppendLocal(t.Context(), state.Event{Kind: state.EventSpec, Actor: "a", Spec: &spec}); err != nil {
+	if _, err := n.own.Load().raft.AppendLocal(t.Context(), state.Event{Kind: state.EventSpec, Actor: "a", Spec: &spec}); err != nil {
 		t.Fatal(err)
 	}
 	there := metricsOf(t, n.registry())

@@ -36,7 +36,7 @@ func testAllNodesMove(t *testing.T, host string) {
 	at := []int{0, 1, 2}
 	f := newFleet(t, 3, func(i int) string { return config(ports[at[i]]) })
 	f.leader()
-	id := f.members[2].raft.Status().NodeID
+	id := f.members[2].mode.Status().NodeID
 	for _, m := range f.members {
 		m.end()
 	}
@@ -47,10 +47,10 @@ func testAllNodesMove(t *testing.T, host string) {
 	f.leader()
 	f.await("all know where the others are", func() bool {
 		return !slices.ContainsFunc(f.members, func(m *member) bool {
-			return slices.ContainsFunc(m.raft.Members(), func(x cluster.Member) bool {
+			return slices.ContainsFunc(m.own.Load().raft.Members(), func(x cluster.Member) bool {
 				i := slices.IndexFunc(f.members, func(m *member) bool { return m.name == x.Name })
 				return i < 0 || x.Address != fmt.Sprint("127.0.0.1:", ports[at[i]])
-			}) || len(m.raft.Status().Trouble) > 0
+			}) || len(m.mode.Status().Trouble) > 0
 		})
 	})
 
@@ -70,11 +70,11 @@ func testAllNodesMove(t *testing.T, host string) {
 	f.members = f.members[:3]
 	f.await("somebody names the copy", func() bool {
 		return slices.ContainsFunc(f.members, func(m *member) bool {
-			return strings.Contains(strings.Join(m.raft.Status().Trouble, " "), "copied")
+			return strings.Contains(strings.Join(m.mode.Status().Trouble, " "), "copied")
 		})
 	})
 	for _, m := range f.members {
-		for _, x := range m.raft.Members() {
+		for _, x := range m.own.Load().raft.Members() {
 			if x.ID == id && x.Address != fmt.Sprint("127.0.0.1:", ports[0]) {
 				t.Errorf("%s takes the copy at %s for the node", m.name, x.Address)
 			}
@@ -98,9 +98,9 @@ func TestReportMove(t *testing.T) {
 		first.start()
 		second.start()
 		f.await("it says what to type", func() bool {
-			return strings.Contains(strings.Join(first.raft.Status().Trouble, " "), fmt.Sprintf("`rota cluster add n0 127.0.0.1:%d`", first.port))
+			return strings.Contains(strings.Join(first.mode.Status().Trouble, " "), fmt.Sprintf("`rota cluster add n0 127.0.0.1:%d`", first.port))
 		})
-		if _, err := second.members.Change(t.Context(), api.ClusterChange{Op: api.OpAdd, Node: "n0", Address: fmt.Sprint("127.0.0.1:", first.port), Voter: true}); err != nil {
+		if _, err := second.own.Load().members.Change(t.Context(), api.ClusterChange{Op: api.OpAdd, Node: "n0", Address: fmt.Sprint("127.0.0.1:", first.port), Voter: true}); err != nil {
 			t.Fatal(err)
 		}
 		f.leader()

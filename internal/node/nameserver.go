@@ -10,11 +10,9 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/geo"
 	"github.com/rota-dns/rota/internal/nameserver"
-	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/zonekeys"
 	"github.com/rota-dns/rota/internal/rota/clients"
@@ -118,14 +116,15 @@ func mergeZones(old, next []nameserver.Zone) []nameserver.Zone {
 // answerer runs a node's name server, and stores its answers for the next start.
 type answerer struct {
 	log              *slog.Logger
-	dir              string // the data directory
-	raft             *cluster.Node
+	journal          string        // path of answersFile; empty: the answers are not stored
+	waitForFile      time.Duration // see newServiceWait
+	events           eventLog
 	dns              *nameserver.Server
 	current          *currentConfig
 	file             *configFile
 	decisionsChanged *lifecycle.Signal
 	local            *localDecider
-	unread           func(*build.Kubernetes, *state.State) string // see discovery.unread
+	unread           func(*state.State) string // see discovery.unread
 }
 
 // newServiceWait is how long queries wait after a start if the state on disk does not have all configured services.
@@ -138,14 +137,14 @@ const newServiceWait = time.Second
 func (a *answerer) run(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
-	case <-a.raft.CaughtUp():
+	case <-a.events.CaughtUp():
 	}
-	enough := time.NewTimer(newServiceWait)
+	enough := time.NewTimer(a.waitForFile)
 	defer enough.Stop()
 	late := false
 	for ctx.Err() == nil {
-		changed := a.raft.Changed()
-		st := a.raft.State()
+		changed := a.events.Changed()
+		st := a.events.State()
 		if a.hasAllServices(st) && (late || a.file.hasZonesIn(st)) || late && st.ServiceList().Len() > 0 {
 			break
 		}
@@ -157,9 +156,10 @@ func (a *answerer) run(ctx context.Context) error {
 			late = true
 		}
 	}
+	a.local.decide(nil) // the decisions of the last process may have waited for the state
 	a.dns.RefreshForStart()
-	if ctx.Err() != nil {
-		return a.dns.Run(ctx) // closes the sockets
+	if ctx.Err() != nil || a.journal == "" {
+		return a.dns.Run(ctx) // it also closes the sockets
 	}
 	// The server answers until the last change is stored.
 	ctx, stopStoring := context.WithCancel(ctx)
@@ -177,7 +177,7 @@ func (a *answerer) run(ctx context.Context) error {
 // refreshAnswers lets the name server answer from each new state.
 func (a *answerer) refreshAnswers(ctx context.Context) error {
 	for decided := a.local.changed.Wait(); ; {
-		applied := a.raft.Changed()
+		applied := a.events.Changed()
 		a.dns.Refresh()
 		select {
 		case <-ctx.Done():
@@ -192,6 +192,5 @@ func (a *answerer) refreshAnswers(ctx context.Context) error {
 
 // hasAllServices reports whether the state has all configured services, and those of the Kubernetes clusters.
 func (a *answerer) hasAllServices(st *state.State) bool {
-	now := a.current.Load()
-	return now.cfg.IsIn(st) && a.unread(now.kubernetes, st) == ""
+	return a.current.config().IsIn(st) && a.unread(st) == ""
 }

@@ -40,17 +40,17 @@ func TestLostCredentials(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			id := b.raft.Status().NodeID
+			id := b.mode.Status().NodeID
 			b.start()
-			f.await(name+": it answers", func() bool { return len(b.raft.State().ServiceList().Services()) == 1 && b.ready() == nil })
-			if text := fmt.Sprint(b.net.Troubles()); strings.Contains(text, "\n") {
+			f.await(name+": it answers", func() bool { return len(b.State().ServiceList().Services()) == 1 && b.ready() == nil })
+			if text := fmt.Sprint(b.own.Load().net.Troubles()); strings.Contains(text, "\n") {
 				t.Errorf("%s: several lines: %q", name, text)
 			}
 			if c.command {
 				f.await(name+": the command is named", func() bool {
 					return strings.Contains(b.allTrouble(), "`rota cluster token` on another node, then `rota cluster join TOKEN` here")
 				})
-				token, err := a.members.Token(t.Context(), api.TokenRequest{Role: "node", Author: "test"})
+				token, err := a.own.Load().members.Token(t.Context(), api.TokenRequest{Role: "node", Author: "test"})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -59,7 +59,7 @@ func TestLostCredentials(t *testing.T) {
 				}
 			}
 			f.await(name+": it is whole", func() bool {
-				return checkOwnFiles(files(b)) == nil && b.net.Troubles() == nil && b.raft.Status().Voter && b.raft.Status().Leader != ""
+				return checkOwnFiles(files(b)) == nil && b.own.Load().net.Troubles() == nil && b.mode.Status().Voter && b.mode.Status().Leader != ""
 			})
 			if _, joined, err := b.join("no token at all", false); err != nil || joined {
 				t.Errorf("%s: a node that lacks nothing asks for more: %v, %v", name, joined, err)
@@ -86,7 +86,7 @@ func TestLostCredentialsOfTheOnlyNode(t *testing.T) {
 					t.Fatalf("%s: %v, %v", lost, begun, err)
 				}
 			}
-			f.await(lost+": it is whole", func() bool { return m.net.Troubles() == nil && m.leadingTerm.Load() != 0 })
+			f.await(lost+": it is whole", func() bool { return m.own.Load().net.Troubles() == nil && m.leadingTerm.Load() != 0 })
 		}
 		f.grow() // other nodes can join
 	})
@@ -99,7 +99,7 @@ func TestLostLog(t *testing.T) {
 		f.begin(3, func(int) string { return oneService })
 		m := f.members[2]
 		for _, lost := range [][]string{{"raft"}, {"raft", "identity.json"}} {
-			id := m.raft.Status().NodeID
+			id := m.mode.Status().NodeID
 			m.end()
 			for _, name := range lost {
 				if err := os.RemoveAll(filepath.Join(m.dir, name)); err != nil {
@@ -110,13 +110,13 @@ func TestLostLog(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), "rota cluster remove "+id) {
 				t.Fatalf("without %v: %v", lost, err)
 			}
-			if _, err := f.leader().members.Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: id, Author: "test"}); err != nil {
+			if _, err := f.leader().own.Load().members.Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: id, Author: "test"}); err != nil {
 				t.Fatal(err)
 			}
 			if err := os.RemoveAll(m.dir); err != nil {
 				t.Fatal(err)
 			}
-			token, err := f.members[0].members.Token(t.Context(), api.TokenRequest{Role: "node", Author: "test"})
+			token, err := f.members[0].own.Load().members.Token(t.Context(), api.TokenRequest{Role: "node", Author: "test"})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -124,7 +124,7 @@ func TestLostLog(t *testing.T) {
 				t.Fatal(joined, err)
 			}
 			m.start()
-			f.await("it has a vote again", func() bool { return m.raft.Status().Voter && m.raft.Status().NodeID != id })
+			f.await("it has a vote again", func() bool { return m.mode.Status().Voter && m.mode.Status().NodeID != id })
 		}
 	})
 }
@@ -135,7 +135,7 @@ func TestLostIdentityAndState(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		f.begin(2, func(int) string { return oneService })
 		m := f.members[1]
-		id := m.raft.Status().NodeID
+		id := m.mode.Status().NodeID
 		lose := func(names ...string) {
 			t.Helper()
 			m.end()
@@ -153,7 +153,7 @@ func TestLostIdentityAndState(t *testing.T) {
 				}
 			}
 			m.start()
-			f.await(first+": it is who it was", func() bool { s := m.raft.Status(); return s.Voter && s.NodeID == id && s.Leader != "" })
+			f.await(first+": it is who it was", func() bool { s := m.mode.Status(); return s.Voter && s.NodeID == id && s.Leader != "" })
 		}
 		lose("identity.json", "state.json", "state.json.prev", "raft")
 		_, run := m.open()

@@ -24,12 +24,12 @@ func TestAnyNodeReportsAllTrouble(t *testing.T) {
 				}
 				return true
 			})
-			v, err := f.members[0].members.Verify(t.Context())
+			v, err := f.members[0].own.Load().members.Verify(t.Context())
 			if err != nil || strings.Contains(strings.Join(v.Problems, "\n"), text) != yes {
 				t.Errorf("%s: verify says %q, %v", what, v.Problems, err)
 			}
 		}
-		good, err := os.ReadFile(last.net.Files.Cert)
+		good, err := os.ReadFile(last.own.Load().net.Files.Cert)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -37,7 +37,7 @@ func TestAnyNodeReportsAllTrouble(t *testing.T) {
 			cert []byte
 			said bool
 		}{{[]byte("no certificate"), true}, {good, false}} {
-			if err := os.WriteFile(last.net.Files.Cert, x.cert, 0o600); err != nil {
+			if err := os.WriteFile(last.own.Load().net.Files.Cert, x.cert, 0o600); err != nil {
 				t.Fatal(err)
 			}
 			say(fmt.Sprintf("the others know that its certificate is bad: %v", x.said), "n2: the newest certificate files cannot be used", x.said)

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
-	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/notify"
@@ -38,11 +37,12 @@ const maxToldFile = config.MaxReceivers * state.MaxToldMemory
 // notifications gives a Notifier what is wrong, and stores what receivers know.
 type notifications struct {
 	*notify.Notifier
-	log         *slog.Logger
-	name        string // of the node
-	dir         string // the data directory
-	raft        *cluster.Node
-	local       *localDecider
+	log  *slog.Logger
+	name string // of the node
+	dir  string // the data directory
+	*states
+	mode        mode
+	shared      bool // see notify.Topic.Shared
 	current     *currentConfig
 	leadingTerm *atomic.Uint64
 	findings    func() []status.Finding
@@ -53,24 +53,24 @@ type notifications struct {
 // view returns what this node may tell now.
 func (n *notifications) view() notify.View {
 	now := n.current.Load()
-	v := notify.View{Now: n.raft.Now(), Node: n.name, Receivers: now.receivers, Edited: now.since, Match: n.servicesThatMatch}
+	v := notify.View{Now: n.events.Now(), Node: n.name, Receivers: now.receivers, Edited: now.since, Match: n.servicesThatMatch}
 	if len(v.Receivers) == 0 {
 		return v
 	}
-	s, term := n.raft.Status(), n.leadingTerm.Load()
+	s, term := n.events.Status(), n.leadingTerm.Load()
 	v.Cluster = s.Cluster
 	all := sync.OnceValue(n.problemsToTell)
 	if term != 0 {
-		v.All = notify.Topic{Keeper: fmt.Sprintf("term %d", term), Problems: all, Memory: n.raft.State().Told, Store: n.storeTold}
+		v.All = notify.Topic{Keeper: fmt.Sprintf("term %d", term), Problems: all, Memory: n.committed().Told, Store: n.storeTold}
 	}
 	stalled := s.StaleSince
 	if since := n.local.aloneSince(); !since.IsZero() && s.Unwritten { // on a full disk StaleSince begins anew with each election
 		stalled = time.Now().Add(since.Sub(v.Now) - leader.LocalAfter)
 	}
 	v.Own = notify.Topic{
-		Keeper: "this node", Memory: n.toldHere, Store: n.storeToldHere,
-		Muted:    term != 0 || stalled.IsZero() || time.Since(stalled) < electedWithin,
-		Problems: func() []notify.Notice { return ownProblems(all(), n.local.State()) },
+		Keeper: "this node", Memory: n.toldHere, Store: n.storeToldHere, Shared: n.shared,
+		Muted:    term != 0 || stalled.IsZero() || time.Since(stalled) < electedWithin || n.mode.anotherNotifies(),
+		Problems: func() []notify.Notice { return ownProblems(all(), n.decided()) },
 	}
 	return v
 }
@@ -98,7 +98,7 @@ func (n *notifications) problemsToTell() []notify.Notice {
 
 // servicesThatMatch returns the services that one of the patterns names.
 func (n *notifications) servicesThatMatch(patterns []string) map[string]bool {
-	st, out := n.raft.State(), map[string]bool{}
+	st, out := n.committed(), map[string]bool{}
 	for _, p := range patterns {
 		for _, name := range st.Matcher().MatchServices(p) {
 			out[name.Short()] = true
@@ -109,7 +109,11 @@ func (n *notifications) servicesThatMatch(patterns []string) map[string]bool {
 
 // storeTold stores what a receiver knows in the state of the cluster.
 func (n *notifications) storeTold(ctx context.Context, receiver, memory, title string) error {
-	_, err := n.raft.AppendLocal(ctx, state.Event{Kind: state.EventTold, Actor: n.name, Reason: title, Told: &state.Told{Receiver: receiver, Memory: memory}})
+	own, err := n.mode.needOwnLog()
+	if err != nil {
+		return err
+	}
+	_, err = own.raft.AppendLocal(ctx, state.Event{Kind: state.EventTold, Actor: n.name, Reason: title, Told: &state.Told{Receiver: receiver, Memory: memory}})
 	return err
 }
 
@@ -162,6 +166,8 @@ func (n *notifications) testReceivers(ctx context.Context, name, by string) []ap
 	}
 	return out
 }
+
+func (n *notifications) metrics(m api.MetricWriter) { notifyMetrics(m, n.Status()) }
 
 func notifyMetrics(m api.MetricWriter, all []notify.Status) {
 	for _, s := range all {

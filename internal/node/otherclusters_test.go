@@ -47,14 +47,14 @@ func TestTwoClustersWithOneID(t *testing.T) {
 	young.start()
 	first = ""
 	f.await("the younger yields", func() bool {
-		return young.members.Others.WhyYields() != "" && young.publishing.whyFrozen() != "" && young.ready() != nil
+		return young.own.Load().members.Others.WhyYields() != "" && young.own.Load().publishing.whyFrozen() != "" && young.ready() != nil
 	})
-	f.await("the older knows", func() bool { return old.members.Others.Troubles() != nil })
-	if old.members.Others.WhyYields() != "" || old.publishing.whyFrozen() != "" || old.members.WritesAlone() {
-		t.Errorf("the older one says %q", old.members.Others.WhyYields())
+	f.await("the older knows", func() bool { return old.own.Load().members.Others.Troubles() != nil })
+	if old.own.Load().members.Others.WhyYields() != "" || old.own.Load().publishing.whyFrozen() != "" || old.own.Load().members.WritesAlone() {
+		t.Errorf("the older one says %q", old.own.Load().members.Others.WhyYields())
 	}
 	old.end()
-	if young.members.Others.Find(t.Context()); young.members.Others.WhyYields() == "" {
+	if young.own.Load().members.Others.Find(t.Context()); young.own.Load().members.Others.WhyYields() == "" {
 		t.Error("the younger writes again as soon as the older does not answer")
 	}
 	old.start()
@@ -78,27 +78,27 @@ func TestTwoClustersWithOneID(t *testing.T) {
 	}
 	again(func() error { return os.Rename(said[1], said[2]) })
 	t.Cleanup(func() { _ = os.RemoveAll(said[2]) })
-	f.await("it is of the older cluster, and has a vote", func() bool { return young.raft.Status().Voter && old.members.Others.Troubles() == nil })
+	f.await("it is of the older cluster, and has a vote", func() bool { return young.mode.Status().Voter && old.own.Load().members.Others.Troubles() == nil })
 
 	// With two voters nothing can be ordered without the other, so it loses its vote before its disk is removed.
-	if _, err := old.members.Change(t.Context(), api.ClusterChange{Op: api.OpDemote, Node: "n1"}); err != nil {
+	if _, err := old.own.Load().members.Change(t.Context(), api.ClusterChange{Op: api.OpDemote, Node: "n1"}); err != nil {
 		t.Fatal(err)
 	}
 	again(func() error { return os.RemoveAll(young.dir) })
 	f.await("it says that its disk is missing", func() bool {
 		return strings.Contains(strings.Join(rota.TroubleTexts(young.Troubles()), " "), "`rota cluster remove n1`")
 	})
-	if young.raft.State().Index() != 0 {
+	if young.State().Index() != 0 {
 		t.Error("it was fed what was meant for the one before")
 	}
-	if _, err := old.members.Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: "n1"}); err != nil {
+	if _, err := old.own.Load().members.Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: "n1"}); err != nil {
 		t.Fatal(err)
 	}
 	f.await("it says which certificate is to be replaced", func() bool {
 		return strings.Contains(strings.Join(rota.TroubleTexts(young.Troubles()), " "), filepath.Join(certs, "n1.crt"))
 	})
 	replaceCertificate(t, certs, "n1")
-	f.await("it is taken in anew", func() bool { return young.raft.Status().Voter })
+	f.await("it is taken in anew", func() bool { return young.mode.Status().Voter })
 }
 
 // A node without data begins no cluster with --bootstrap if others call it as a member.
@@ -106,7 +106,7 @@ func TestCalledAsMember(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, 2, func(int) string { return oneService })
 	lost := f.members[1]
-	if _, err := f.members[0].members.Change(t.Context(), api.ClusterChange{Op: api.OpDemote, Node: "n1"}); err != nil {
+	if _, err := f.members[0].own.Load().members.Change(t.Context(), api.ClusterChange{Op: api.OpDemote, Node: "n1"}); err != nil {
 		t.Fatal(err)
 	}
 	lost.end()

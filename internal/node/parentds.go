@@ -23,20 +23,20 @@ func (w *dnsWatch) parentDS(ctx context.Context, zone rota.Name) dnssec.ParentVi
 const parentPath = "/v1/zone-parent"
 
 // parentForLeader is parentDS, by a node that serves the zone: only its file says whom to ask.
-func (n *Node) parentForLeader(ctx context.Context, zone rota.Name) (view dnssec.ParentView) {
-	for _, z := range n.raft.State().Revision().Zones() {
-		if z.Name != zone || n.net == nil || slices.Contains(z.Nodes, n.raft.ID()) {
+func (own *ownLog) parentForLeader(ctx context.Context, zone rota.Name) (view dnssec.ParentView) {
+	for _, z := range own.raft.State().Revision().Zones() {
+		if z.Name != zone || own.net == nil || slices.Contains(z.Nodes, own.raft.ID()) {
 			continue
 		}
 		for _, id := range z.Nodes {
 			ctx, cancel := context.WithTimeout(ctx, time.Minute)
-			err := n.net.Call(ctx, id, http.MethodPost, parentPath, zone, &view)
+			err := own.net.Call(ctx, id, http.MethodPost, parentPath, zone, &view)
 			if cancel(); err == nil {
 				return view
 			}
 		}
 	}
-	return n.dnsWatch.parentDS(ctx, zone)
+	return own.node.dnsWatch.parentDS(ctx, zone)
 }
 
 func (n *Node) serveParent(ctx context.Context, _ link.Identity, zone rota.Name) (dnssec.ParentView, error) {

@@ -22,7 +22,7 @@ func TestWhoMayUsePathsOfNodes(t *testing.T) {
 		leader := f.leader()
 		agent, stranger := issueCertificate(t, leader, link.Agent, "berlin", "berlin"), issueCertificate(t, leader, link.Node, "stranger", "stranger")
 		unknown := issueCertificate(t, leader, link.Agent, "paris", "paris")
-		before := leader.raft.Status()
+		before := leader.mode.Status()
 		for _, c := range []struct {
 			files        link.Files
 			method, path string
@@ -59,7 +59,7 @@ func TestWhoMayUsePathsOfNodes(t *testing.T) {
 		if code != 403 || !strings.Contains(text, "not a member of the cluster") {
 			t.Error(code, text)
 		}
-		if after := leader.raft.Status(); after.Applied != before.Applied {
+		if after := leader.mode.Status(); after.Applied != before.Applied {
 			t.Errorf("index %d after %d", after.Applied, before.Applied)
 		}
 	})
@@ -70,42 +70,42 @@ func TestForwardedEvents(t *testing.T) {
 		f.beginThree()
 		time.Sleep(settleTime)
 		m, leader := f.follower(), f.leader()
-		e, err := m.raft.Append(t.Context(), drainOf(1))
+		e, err := m.own.Load().raft.Append(t.Context(), drainOf(1))
 		if err != nil || e.Index == 0 {
 			t.Fatal(e.Index, err)
 		}
-		f.await("the override is there", func() bool { return m.raft.State().Override(e.Overrides[0].Endpoint) != nil })
+		f.await("the override is there", func() bool { return m.State().Override(e.Overrides[0].Endpoint) != nil })
 		// If an answer was lost, the same event comes again, here also after another event.
-		to, _ := m.raft.Leader()
+		to, _ := m.own.Load().raft.Leader()
 		twice := drainOf(2)
 		twice.ID = "once"
-		first, err := m.net.Options().Forward(t.Context(), to, twice)
+		first, err := m.own.Load().net.Options().Forward(t.Context(), to, twice)
 		if err != nil {
 			t.Fatal(err)
 		}
-		last := leader.raft.State().Index()
-		still := func() bool { return leader.raft.State().Index() == last }
-		again, err := m.net.Options().Forward(t.Context(), to, twice)
+		last := leader.State().Index()
+		still := func() bool { return leader.State().Index() == last }
+		again, err := m.own.Load().net.Options().Forward(t.Context(), to, twice)
 		if err != nil || again.Index != first.Index || !still() {
 			t.Errorf("counted twice: %d, then %d, %v", first.Index, again.Index, err)
 		}
 		for _, k := range []state.EventKind{state.EventVerdicts, state.EventTick, state.EventLead, state.EventPublished, state.EventVantages, "nonsense"} {
-			if _, err := m.net.Options().Forward(t.Context(), to, state.Event{Kind: k, At: time.Now()}); err == nil || errors.Is(err, cluster.ErrNoAnswer) {
+			if _, err := m.own.Load().net.Options().Forward(t.Context(), to, state.Event{Kind: k, At: time.Now()}); err == nil || errors.Is(err, cluster.ErrNoAnswer) {
 				t.Errorf("%s: %v", k, err)
 			}
 		}
 		if !still() {
-			t.Errorf("what was refused is event %d", leader.raft.State().Index())
+			t.Errorf("what was refused is event %d", leader.State().Index())
 		}
 		// A request with unknown keys is refused before anything is ordered.
-		err = m.net.Call(t.Context(), to.ID, http.MethodPost, appendPath, map[string]any{"kind": "lift", "at": time.Now(), "unless": "monday"}, nil)
+		err = m.own.Load().net.Call(t.Context(), to.ID, http.MethodPost, appendPath, map[string]any{"kind": "lift", "at": time.Now(), "unless": "monday"}, nil)
 		if err == nil || !strings.Contains(err.Error(), "upgrade this node") {
 			t.Error(err)
 		}
-		if _, err := leader.net.Options().Forward(t.Context(), cluster.Member{ID: m.raft.Status().NodeID}, drainOf(1)); !errors.Is(err, cluster.ErrNotLeader) {
+		if _, err := leader.own.Load().net.Options().Forward(t.Context(), cluster.Member{ID: m.mode.Status().NodeID}, drainOf(1)); !errors.Is(err, cluster.ErrNotLeader) {
 			t.Errorf("a follower orders: %v", err)
 		}
-		if _, err := m.net.Options().Forward(t.Context(), cluster.Member{ID: "127.0.0.1:1"}, drainOf(1)); !errors.Is(err, cluster.ErrNoAnswer) {
+		if _, err := m.own.Load().net.Options().Forward(t.Context(), cluster.Member{ID: "127.0.0.1:1"}, drainOf(1)); !errors.Is(err, cluster.ErrNoAnswer) {
 			t.Errorf("nobody answers: %v", err)
 		}
 	})
@@ -116,7 +116,7 @@ func TestLargeEventIsForwarded(t *testing.T) {
 		f.beginThree()
 		m := f.follower()
 		var spec rota.Spec
-		base := m.raft.State().Spec()
+		base := m.State().Spec()
 		spec.Quorum, spec.Vantages = base.Quorum, base.Vantages
 		for i := range 3 { // 3 MiB: large enough to be compressed
 			v := base.Services[0]
@@ -124,7 +124,7 @@ func TestLargeEventIsForwarded(t *testing.T) {
 			v.Labels = map[string]string{"note": strings.Repeat("y", 1<<20)}
 			spec.Services = append(spec.Services, v)
 		}
-		if _, err := m.raft.Append(t.Context(), state.Event{Kind: state.EventSpec, Spec: &spec}); err != nil {
+		if _, err := m.own.Load().raft.Append(t.Context(), state.Event{Kind: state.EventSpec, Spec: &spec}); err != nil {
 			t.Fatal(err)
 		}
 		f.awaitAll("all have the services", func(m *member) bool { return len(m.State().ServiceList().Services()) == 3 })

@@ -21,27 +21,27 @@ import (
 func TestAgentWithTheNameOfANode(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		a := f.startFirstNode()
-		packed := a.raft.Table().Pack(&rota.Report{Vantage: "n0", Incarnation: 1, Seq: 1}, reportwire.Compact)
+		packed := a.own.Load().raft.Table().Pack(&rota.Report{Vantage: "n0", Incarnation: 1, Seq: 1}, reportwire.Compact)
 		for name, want := range map[string]bool{"n0": false, "nobody": false, "far": true} {
 			b := slices.Clone(packed)
 			if name == "far" {
-				b = a.raft.Table().Pack(&rota.Report{Vantage: "far", Incarnation: 1, Seq: 1}, reportwire.Compact)
+				b = a.own.Load().raft.Table().Pack(&rota.Report{Vantage: "far", Incarnation: 1, Seq: 1}, reportwire.Compact)
 			}
 			r := httptest.NewRequest("POST", agent.ReportPath, strings.NewReader(string(b)))
 			r.Header.Set("Content-Type", agent.ReportType)
 			r = r.WithContext(link.WithPeer(r.Context(), link.Identity{Role: link.Agent, ID: name, Name: name}))
 			rw := httptest.NewRecorder()
-			a.net.ServeHTTP(rw, r)
+			a.own.Load().net.ServeHTTP(rw, r)
 			if ok := rw.Code == 204; ok != want {
 				t.Errorf("%s: %d %s", name, rw.Code, rw.Body)
 			}
 		}
-		if _, err := a.members.Change(t.Context(), api.ClusterChange{Op: api.OpAdd, Address: "127.0.0.1:1", Node: "x"}); err == nil {
+		if _, err := a.own.Load().members.Change(t.Context(), api.ClusterChange{Op: api.OpAdd, Address: "127.0.0.1:1", Node: "x"}); err == nil {
 			t.Error("who does not answer was added")
 		}
-		err := a.raft.Membership.AddNonvoter(t.Context(), cluster.Member{ID: "x", Name: "far", Address: "127.0.0.1:1"})
-		if err == nil || len(a.raft.Members()) != 1 {
-			t.Errorf("a node with an agent's name: %v, %v", err, a.raft.Members())
+		err := a.own.Load().raft.Membership.AddNonvoter(t.Context(), cluster.Member{ID: "x", Name: "far", Address: "127.0.0.1:1"})
+		if err == nil || len(a.own.Load().raft.Members()) != 1 {
+			t.Errorf("a node with an agent's name: %v, %v", err, a.own.Load().raft.Members())
 		}
 	})
 }
@@ -51,10 +51,10 @@ func TestAgentsSleepWhileOthersReport(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		a := f.startFirstNode()
 		for seq := uint64(1); ; seq++ {
-			st, told := a.raft.State(), a.reporting.agentsChanged.Wait()
-			heard := a.raft.ReportsChanged()
+			st, told := a.State(), a.own.Load().reporting.agentsChanged.Wait()
+			heard := a.own.Load().raft.ReportsChanged()
 			r := &rota.Report{Vantage: "far", Incarnation: 1, Seq: seq}
-			if err := a.reporting.inbox.Receive("far", "", 0, reportwire.TableOfSet(st.TargetSet(), nil).Pack(r, reportwire.Compact)); err != nil {
+			if err := a.own.Load().reporting.inbox.Receive("far", "", 0, reportwire.TableOfSet(st.TargetSet(), nil).Pack(r, reportwire.Compact)); err != nil {
 				t.Fatal(err)
 			}
 			<-heard
@@ -63,13 +63,13 @@ func TestAgentsSleepWhileOthersReport(t *testing.T) {
 			<-news
 			select {
 			case <-told:
-				if a.raft.State() == st && seq > 10 {
+				if a.State() == st && seq > 10 {
 					t.Fatal("a report woke them")
 				}
 				continue // for an earlier change
 			default:
 			}
-			if _, err := a.raft.Append(t.Context(), state.Event{Kind: state.EventTick}); err != nil {
+			if _, err := a.own.Load().raft.Append(t.Context(), state.Event{Kind: state.EventTick}); err != nil {
 				t.Fatal(err)
 			}
 			<-told
@@ -82,7 +82,7 @@ func TestAgentsSleepWhileOthersReport(t *testing.T) {
 func TestTokenIsForOneAgent(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		a := f.startFirstNode()
-		o := a.members
+		o := a.own.Load().members
 		if _, err := o.Token(t.Context(), api.TokenRequest{Role: "agent", Name: "stranger"}); !errors.Is(err, api.ErrConflict) {
 			t.Errorf("a token for nobody: %v", err)
 		}

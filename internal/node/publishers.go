@@ -38,8 +38,8 @@ type publishing struct {
 	raft             *cluster.Node
 	current          *currentConfig
 	members          *membership.Members
-	clustered        bool        // the node has a cluster port
-	lease            *underLease // nil: none
+	clustered        bool // the node has a cluster port
+	storage          storage
 	freeze           *freezer
 	clock            *clock.Clock
 	selfCheck        *selfcheck.Check
@@ -79,7 +79,7 @@ func (pb *publishing) newPublishers(b *build.Built) []*publish.Publisher {
 func (pb *publishing) recentChanges(publisher string, zone rota.Name) []publish.PastWrite {
 	var out []publish.PastWrite
 	since := pb.raft.Now().Add(-rota.MaxChangePer)
-	for _, e := range pb.lease.writes(pb.raft) {
+	for _, e := range pastWrites(pb.storage, pb.raft) {
 		if p := e.Published; p.Publisher == publisher && p.Zone == zone && e.At.After(since) {
 			out = append(out, publish.PastWrite{At: e.At, Published: *p})
 		}
@@ -96,8 +96,8 @@ func (pb *publishing) State() *state.State {
 
 func (pb *publishing) Changed() <-chan struct{} { return pb.decisionsChanged.Wait() }
 
-func (pb *publishing) status() []status.PublisherStatus {
-	now := pb.current.Load()
+func (c *currentConfig) publisherStatus() []status.PublisherStatus {
+	now := c.Load()
 	var out []status.PublisherStatus
 	for _, p := range now.publishers {
 		s := p.Status()
@@ -250,10 +250,8 @@ func (pb *publishing) runPublisher(ctx context.Context, p *publish.Publisher, te
 
 // confirmLeader returns nil only if this node still leads in a term, and no other replica can lead.
 func (pb *publishing) confirmLeader(ctx context.Context, term uint64) error {
-	if u := pb.lease; u != nil {
-		if err := u.leadership.Confirm(ctx); err != nil {
-			return err
-		}
+	if err := pb.storage.Confirm(ctx); err != nil {
+		return err
 	}
 	return pb.raft.VerifyLeader(ctx, term)
 }
@@ -261,7 +259,7 @@ func (pb *publishing) confirmLeader(ctx context.Context, term uint64) error {
 // countLongStops is selfcheck.Check.CountLongStops. Its result also differs when the Lease was not renewed in time, so that publishers ask
 // confirmLeader.
 func (pb *publishing) countLongStops() uint64 {
-	if u := pb.lease; u != nil && u.leadership.Held() != nil {
+	if pb.storage.Held() != nil {
 		return math.MaxUint64
 	}
 	return pb.selfCheck.CountLongStops()

@@ -32,9 +32,9 @@ publish:
 services: {www.example.test: {endpoints: [192.0.2.1, 192.0.2.2], publish: [a, b]}}
 `, filepath.Join(dir, "data"), file("a"), file("b")))
 	var e witness.PublisherComparison
-	disagree := func() int { return len(e.Compare(publishedRecords(n.raft.State(), n.current.Load()), time.Now(), 0)) }
+	disagree := func() int { return len(e.Compare(publishedRecords(n.State(), n.current.Load()), time.Now(), 0)) }
 	written := func() bool {
-		for _, s := range n.publishing.status() {
+		for _, s := range n.current.publisherStatus() {
 			if len(s.Zones) != 1 || len(s.Zones[0].Records) == 0 {
 				return false
 			}
@@ -46,7 +46,7 @@ services: {www.example.test: {endpoints: [192.0.2.1, 192.0.2.2], publish: [a, b]
 	if err := os.Rename(away, away+".away"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := n.raft.AppendLocal(t.Context(), drainOf(2)); err != nil {
+	if _, err := n.own.Load().raft.AppendLocal(t.Context(), drainOf(2)); err != nil {
 		t.Fatal(err)
 	}
 	testhelp.Until(t, "they disagree", func() bool { return disagree() == 1 })

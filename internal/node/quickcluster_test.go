@@ -214,7 +214,7 @@ func (c *quickCluster) bootstrap() {
 			c.t.Fatal(err)
 		}
 		m.start()
-		if err := first.running.Load().raft.Membership.AddVoter(c.t.Context(), cluster.Member{ID: who.ID, Name: m.name, Address: m.address}); err != nil {
+		if err := first.running.Load().own.Load().raft.Membership.AddVoter(c.t.Context(), cluster.Member{ID: who.ID, Name: m.name, Address: m.address}); err != nil {
 			c.t.Fatal(err)
 		}
 	}
@@ -247,7 +247,7 @@ func (m *quickNode) surroundings() environment {
 			}
 			o.Forward = func(ctx context.Context, leader cluster.Member, e state.Event) (out state.Event, err error) {
 				err = m.call(ctx, leader.Address, func(ctx context.Context, n *Node) (err error) {
-					out, err = n.raft.AppendLocal(ctx, e)
+					out, err = n.own.Load().raft.AppendLocal(ctx, e)
 					return err
 				})
 				if err != nil && strings.HasSuffix(err.Error(), ": no answer") {
@@ -258,14 +258,14 @@ func (m *quickNode) surroundings() environment {
 			o.Format = nil // all nodes have this version
 			o.Clock = func(ctx context.Context, other cluster.Member) (at time.Time, err error) {
 				err = m.call(ctx, other.Address, func(_ context.Context, n *Node) error {
-					at = n.raft.Clock()
+					at = n.own.Load().raft.Clock()
 					return nil
 				})
 				return at, err
 			}
 			o.Ability = func(ctx context.Context, other cluster.Member) (a cluster.Ability, err error) {
 				err = m.call(ctx, other.Address, func(ctx context.Context, n *Node) error {
-					a = n.raft.Ability(ctx)
+					a = n.own.Load().raft.Ability(ctx)
 					return nil
 				})
 				return a, err
@@ -371,21 +371,23 @@ func (m *quickNode) start() {
 	var ctx context.Context
 	ctx, m.stop = context.WithCancel(context.Background())
 	reports := &cluster.Outbox{
-		Vantage: n.name, Report: func() *rota.Report { return m.probeResults(n) }, ReportChanged: m.c.looked.Wait, Table: n.raft.Table, TableChanged: n.raft.Changed,
-		Format: n.reporting.reportFormat, Leader: n.reporting.reportTarget, LeaderChanged: n.decisionsChanged.Wait,
+		Vantage: n.name, Report: func() *rota.Report { return m.probeResults(n) }, ReportChanged: m.c.looked.Wait, Table: n.own.Load().raft.Table, TableChanged: n.mode.Changed,
+		Format: n.own.Load().reporting.reportFormat, Leader: n.own.Load().reporting.reportTarget, LeaderChanged: n.decisionsChanged.Wait,
 		Send: func(ctx context.Context, b []byte) error {
-			leader, ok := n.raft.Leader()
+			leader, ok := n.own.Load().raft.Leader()
 			switch {
 			case !ok:
 				return cluster.ErrNoLeader
 			case leader.Self:
-				return n.reporting.inbox.Receive(n.name, "this node", 0, b)
+				return n.own.Load().reporting.inbox.Receive(n.name, "this node", 0, b)
 			}
-			return m.call(ctx, leader.Address, func(_ context.Context, to *Node) error { return to.reporting.inbox.Receive(n.name, m.address, 0, b) })
+			return m.call(ctx, leader.Address, func(_ context.Context, to *Node) error {
+				return to.own.Load().reporting.inbox.Receive(n.name, m.address, 0, b)
+			})
 		},
 	}
 	for _, part := range []func(context.Context) error{
-		n.freeze.watchFile, n.collector.Run, n.reporting.followState, func(ctx context.Context) error { return readClocksRegularly(ctx, n) }, reports.Run, n.dnsWatch.Run, n.dnsWatch.expect, n.applyEditedFile, n.discovery.watchSourceEdits, n.lead, n.notifier.Run,
+		n.freeze.watchFile, n.collector.Run, n.probing.followState, n.own.Load().reporting.followState, func(ctx context.Context) error { return readClocksRegularly(ctx, n) }, reports.Run, n.dnsWatch.Run, n.dnsWatch.expect, n.own.Load().applyEditedFile, n.own.Load().discovery.watchSourceEdits, n.own.Load().lead, n.notifier.Run,
 	} {
 		m.parts.Go(func() { _ = part(ctx) }) // returns only when ctx ends
 	}
@@ -404,7 +406,7 @@ func (m *quickNode) end() {
 	m.parts.Wait()
 	ended, end := context.WithCancel(context.Background())
 	end()
-	if err := errors.Join(n.raft.Close(), n.closeSockets(), n.api.Run(ended)); err != nil && !errors.Is(err, context.Canceled) {
+	if err := errors.Join(n.close(), n.api.Run(ended)); err != nil && !errors.Is(err, context.Canceled) {
 		m.c.t.Error(err)
 	}
 }
@@ -461,7 +463,7 @@ func (m *quickNode) probeResults(n *Node) *rota.Report {
 	m.c.mu.Lock()
 	defer m.c.mu.Unlock()
 	r := &rota.Report{}
-	for _, t := range n.raft.State().Targets() {
+	for _, t := range n.State().Targets() {
 		o := &rota.Opinion{Target: t.ID, Status: rota.Up, Class: rota.ClassOK}
 		for _, who := range []string{"", m.name + " ", t.Check.Name + " "} {
 			if s, ok := m.c.ill[who+t.Address.String()]; ok && s != rota.Up {
@@ -508,7 +510,7 @@ func (c *quickCluster) log(format string, args ...any) {
 func (c *quickCluster) appendEvent(at int, e state.Event) {
 	c.t.Helper()
 	e.Actor = "a person"
-	if _, err := c.nodes[at].running.Load().raft.Append(c.t.Context(), e); err != nil {
+	if _, err := c.nodes[at].running.Load().own.Load().raft.Append(c.t.Context(), e); err != nil {
 		c.t.Error(err)
 	}
 }
@@ -542,7 +544,7 @@ func (c *quickCluster) changeRecord(publisher string, key rota.Key, data ...stri
 func (c *quickCluster) setOverride(at int, action rota.Action, service string, last time.Duration, endpoints ...string) {
 	c.t.Helper()
 	e := state.Event{Kind: state.EventOverride, Reason: "a deploy"}
-	now := c.nodes[at].running.Load().raft.Now()
+	now := c.nodes[at].running.Load().mode.Now()
 	for _, a := range endpoints {
 		e.Overrides = append(e.Overrides, rota.Override{
 			Endpoint: rota.EndpointID{Service: rota.MustParseName(service), Address: netip.MustParseAddr(a)}, Action: action,

@@ -49,7 +49,7 @@ services: {www.lb.example.test: {endpoints: [192.0.2.1]}}
 		if err := <-done; err != nil {
 			t.Error(err)
 		}
-		n.raft.Close()
+		n.own.Load().raft.Close()
 	}()
 	conn, err := net.Dial("udp", n.dns.Addrs()[0].String())
 	if err != nil {
@@ -169,7 +169,7 @@ func TestNoAlertInQuietWeek(t *testing.T) {
 		})
 		day("another leader, and a service that is switched off before its hosts are", func() {
 			was := c.leader()
-			if err := was.running.Load().raft.Transfer(t.Context(), ""); err != nil {
+			if err := was.running.Load().own.Load().raft.Transfer(t.Context(), ""); err != nil {
 				t.Error(err)
 			}
 			c.advance(10 * time.Minute)

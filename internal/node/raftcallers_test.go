@@ -37,7 +37,7 @@ func externalFleet(t *testing.T) (f *fleet, certificates string) {
 			}
 		}
 		m.start()
-		f.await(m.name+" has a vote", func() bool { return m.raft.Status().Voter && len(m.raft.State().ServiceList().Services()) > 0 })
+		f.await(m.name+" has a vote", func() bool { return m.mode.Status().Voter && len(m.State().ServiceList().Services()) > 0 })
 	}
 	return f, dir
 }
@@ -64,7 +64,7 @@ func dialPort(t *testing.T, o link.CredentialOptions, protocol string, to *membe
 	t.Helper()
 	d := to.fleet.dialerAs(t, o)
 	defer func() { _ = d.Run(lifecycle.Ended) }()
-	c, err := d.Dial(t.Context(), protocol, to.net.Address)
+	c, err := d.Dial(t.Context(), protocol, to.own.Load().net.Address)
 	if err == nil {
 		_ = c.Close()
 	}
@@ -84,29 +84,29 @@ func TestRemovedNodeCannotSendRaft(t *testing.T) {
 			f, certificates := make(t)
 			gone := f.follower()
 			rest := slices.DeleteFunc(slices.Clone(f.members), func(m *member) bool { return m == gone })
-			who, id := gone.net.Credentials.Identity(), gone.raft.Status().NodeID
-			credentials := link.CredentialOptions{Files: gone.net.Files}
+			who, id := gone.own.Load().net.Credentials.Identity(), gone.mode.Status().NodeID
+			credentials := link.CredentialOptions{Files: gone.own.Load().net.Files}
 			if certificates != "" {
 				credentials.External = &link.Mapping{Cluster: who.Cluster}
 				f.await("everybody knows its key", func() bool {
-					return !slices.ContainsFunc(f.members, func(m *member) bool { return len(m.raft.State().Snapshot().Keys) < 3 })
+					return !slices.ContainsFunc(f.members, func(m *member) bool { return len(m.State().Snapshot().Keys) < 3 })
 				})
 			}
 			caller := f.dialerAs(t, credentials)
 			defer func() { _ = caller.Run(lifecycle.Ended) }()
 			var connections []net.Conn
 			for _, m := range rest {
-				c, err := caller.Dial(t.Context(), link.ProtocolRaft, m.net.Address)
+				c, err := caller.Dial(t.Context(), link.ProtocolRaft, m.own.Load().net.Address)
 				if err != nil {
 					t.Fatalf("a member is not let in: %v", err)
 				}
 				connections = append(connections, c)
 			}
-			if _, err := rest[0].members.Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: gone.name}); err != nil {
+			if _, err := rest[0].own.Load().members.Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: gone.name}); err != nil {
 				t.Fatal(err)
 			}
 			for i, m := range rest {
-				f.await("it is known to be removed", func() bool { return m.raft.State().Members().WasRemoved(id) })
+				f.await("it is known to be removed", func() bool { return m.State().Members().WasRemoved(id) })
 				_ = connections[i].SetReadDeadline(time.Now().Add(time.Minute))
 				if _, err := io.Copy(io.Discard, connections[i]); errors.Is(err, os.ErrDeadlineExceeded) {
 					t.Errorf("%s keeps its connection", m.name)
@@ -114,16 +114,16 @@ func TestRemovedNodeCannotSendRaft(t *testing.T) {
 			}
 			gone.end()
 			leader := f.leader()
-			before := leader.raft.Status()
-			at := leader.raft.MembersIndex()
+			before := leader.mode.Status()
+			at := leader.own.Load().raft.MembersIndex()
 			gone.start() // with its old files
 			for _, m := range rest {
 				if err := dialPort(t, credentials, link.ProtocolRaft, m); err == nil || !strings.Contains(err.Error(), "was removed from the cluster") {
 					t.Errorf("%s takes its calls: %v", m.name, err)
 				}
 			}
-			f.await("it has asked for votes", func() bool { return strings.Contains(fmt.Sprint(gone.raft.Status().Trouble), "was removed") })
-			if after := leader.raft.Status(); after.Term != before.Term || !after.Leading || leader.raft.MembersIndex() != at {
+			f.await("it has asked for votes", func() bool { return strings.Contains(fmt.Sprint(gone.mode.Status().Trouble), "was removed") })
+			if after := leader.mode.Status(); after.Term != before.Term || !after.Leading || leader.own.Load().raft.MembersIndex() != at {
 				t.Errorf("%+v, before %+v", after, before)
 			}
 			if certificates == "" {
@@ -136,7 +136,7 @@ func TestRemovedNodeCannotSendRaft(t *testing.T) {
 			}
 			gone.start()
 			f.await("it says which files to replace", func() bool {
-				return strings.Contains(fmt.Sprint(gone.members.Troubles()), who.Name+".crt")
+				return strings.Contains(fmt.Sprint(gone.own.Load().members.Troubles()), who.Name+".crt")
 			})
 			gone.end()
 			anew := replaceCertificate(t, certificates, who.Name)
@@ -145,7 +145,7 @@ func TestRemovedNodeCannotSendRaft(t *testing.T) {
 				t.Fatal(err)
 			}
 			gone.start()
-			f.await("it has a vote", func() bool { return gone.raft.Status().Voter })
+			f.await("it has a vote", func() bool { return gone.mode.Status().Voter })
 			if err := dialPort(t, anew, link.ProtocolRaft, f.leader()); err == nil {
 				t.Error("who has the old key is taken for the new node")
 			}
@@ -166,7 +166,7 @@ func TestAllOthersWereReplaced(t *testing.T) {
 		change := func(on *member, op api.ClusterOp, name string) {
 			t.Helper()
 			f.await(fmt.Sprint(op, " ", name), func() bool { // a new leader does not have answers of all nodes yet
-				_, err := on.members.Change(t.Context(), api.ClusterChange{Op: op, Node: name})
+				_, err := on.own.Load().members.Change(t.Context(), api.ClusterChange{Op: op, Node: name})
 				return err == nil
 			})
 		}
@@ -177,6 +177,6 @@ func TestAllOthersWereReplaced(t *testing.T) {
 		change(next, api.OpRemove, first.name)
 		first.end()
 		away.start()
-		f.await("it follows who leads", func() bool { return f.leader() == next && len(away.raft.Members()) == 3 })
+		f.await("it follows who leads", func() bool { return f.leader() == next && len(away.own.Load().raft.Members()) == 3 })
 	})
 }

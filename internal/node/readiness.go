@@ -13,7 +13,6 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
-	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -26,59 +25,37 @@ import (
 
 // ready returns why this node should not get queries, or nil.
 func (n *Node) ready() error {
-	if !lifecycle.CaughtUp(n.raft) {
-		return membership.ErrStateIncomplete
-	}
-	if text := n.members.Others.WhyYields(); text != "" {
-		return errors.New(text)
-	}
-	st, now := n.raft.State(), n.current.Load()
-	if err := cmp.Or(whyNoAnswers(st, now.cfg, n.environment.access), n.keys.Missing(st)); err != nil {
+	if err := n.mode.whyNotStarted(); err != nil {
 		return err
 	}
-	if source := n.discovery.unread(now.kubernetes, st); source != "" {
+	own, st := n.own.Load(), n.State()
+	lacks := cmp.Or(whyNoAnswers(st, n.current.config(), &n.access), n.keys.Missing(st))
+	if own == nil {
+		return lacks
+	}
+	if text := own.members.Others.WhyYields(); text != "" {
+		return errors.New(text)
+	}
+	if source := n.unreadCluster(st); lacks == nil && source != "" {
 		return errUnread(source)
 	}
-	return n.members.WhyBehind()
+	return cmp.Or(lacks, own.members.WhyBehind())
 }
 
-// ready returns why a replica that does not lead should not get queries, or nil.
-func (r *replica) ready() error {
-	wasReady, f := r.wasReady.Load(), r.followed.Load()
-	if !wasReady {
-		switch problem, lease := r.problem.Load(), r.election.Err(); {
-		case f == nil:
-			return errors.New("the stored state was not read yet")
-		case f.err != nil && f.state.ServiceList().Len() == 0:
-			return f.err
-		case lease != nil:
-			return fmt.Errorf("the Lease %s cannot be read or written: %w", r.election.Lease(), lease)
-		case f.state.Index() == 0 && problem != nil:
-			return *problem
-		case f.state.Index() == 0:
-			return cmp.Or(r.environment.access.missing(f.state, r.current.config()), errors.New("no leader has stored a state yet"))
-		}
+// unreadCluster is discovery.unread. A standby reads no cluster.
+func (n *Node) unreadCluster(st *state.State) string {
+	if own := n.own.Load(); own != nil {
+		return own.discovery.unread(n.current.Load().kubernetes, st)
 	}
-	err := cmp.Or(whyNoAnswers(f.state, r.current.config(), r.environment.access), r.environment.keys.Missing(f.state))
-	if err == nil {
-		r.wasReady.Store(true)
-	}
-	return err
+	return ""
 }
 
-// readyInAnyRole is ready of the node while this replica leads, and its own otherwise.
-func (r *replica) readyInAnyRole() error {
-	if n := r.leading.Load(); n != nil {
-		return n.ready()
+// accessTroubles says that this node could not read its Kubernetes clusters if it led. The leader has the errors of its watches.
+func (n *Node) accessTroubles() []rota.Trouble {
+	if n.Leads() {
+		return nil
 	}
-	return r.ready()
-}
-
-// readinessParts returns the parts that a process runs for its readiness.
-func readinessParts(log *slog.Logger, ready func() error, access *kubernetesAccess, state func() *state.State, current func() *config.Config) (parts lifecycle.Parts) {
-	parts.Add("access to Kubernetes", func(ctx context.Context) error { return access.check(ctx, state, current) })
-	parts.Add("readiness", func(ctx context.Context) error { return logReadiness(ctx, log, ready) })
-	return parts
+	return rota.TroublesOf("kubernetes_unread", n.access.missing(n.State(), n.current.config()))
 }
 
 // whyNoAnswers returns what a state lacks to answer for a configuration, or nil.
@@ -169,8 +146,10 @@ func (n *Node) notifyWhenReady(ctx context.Context) error {
 }
 
 // loops returns the loops without which the node decides or writes nothing.
-func (n *Node) loops() []publish.Loop {
-	out := []publish.Loop{{Name: "state machine", Steps: n.raft.ApplySteps()}}
+func (n *Node) loops() (out []publish.Loop) {
+	if own := n.own.Load(); own != nil {
+		out = append(out, publish.Loop{Name: "state machine", Steps: own.raft.ApplySteps()})
+	}
 	for _, p := range n.current.Load().publishers {
 		out = append(out, p.Loops()...)
 	}
@@ -181,9 +160,9 @@ func (n *Node) loops() []publish.Loop {
 func (n *Node) awaitReady(ctx context.Context) {
 	enough := time.NewTimer(20 * time.Second)
 	defer enough.Stop()
-	arrived := n.raft.CaughtUp()
+	arrived := n.mode.CaughtUp()
 	for {
-		changed := n.raft.Changed()
+		changed := n.mode.Changed()
 		if n.ready() == nil {
 			return
 		}

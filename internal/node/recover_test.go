@@ -44,29 +44,29 @@ func TestOldNodesAfterRecovery(t *testing.T) {
 	kept.start()
 	old.start()
 	f.await("the one that was given up leaves the DNS to the other", func() bool {
-		return strings.Contains(old.troubleText(), "`rota cluster recover`") && old.ready() != nil && old.publishing.whyFrozen() != ""
+		return strings.Contains(old.troubleText(), "`rota cluster recover`") && old.ready() != nil && old.own.Load().publishing.whyFrozen() != ""
 	})
 	f.await("the one that went on says that the other runs", func() bool { return strings.Contains(kept.troubleText(), "there are two clusters") })
-	if kept.publishing.whyFrozen() != "" || kept.ready() != nil {
-		t.Errorf("the one that went on: %q, %v", kept.publishing.whyFrozen(), kept.ready())
+	if kept.own.Load().publishing.whyFrozen() != "" || kept.ready() != nil {
+		t.Errorf("the one that went on: %q, %v", kept.own.Load().publishing.whyFrozen(), kept.ready())
 	}
-	if kept.members.Others.NoteOwner(old.publishing.installationID()) != "" {
+	if kept.own.Load().members.Others.NoteOwner(old.own.Load().publishing.installationID()) != "" {
 		t.Error("it would yield to a fence record of the one that was given up")
 	}
-	if kept.members.Others.NoteOwner(membership.OwnerAfterRecoveries(kept.raft.Cluster(), 1<<40)) != "" {
+	if kept.own.Load().members.Others.NoteOwner(membership.OwnerAfterRecoveries(kept.mode.Cluster(), 1<<40)) != "" {
 		t.Fatal("it yields to a fence record with a number of recoveries that no cluster has")
 	}
-	if v, err := kept.members.Verify(t.Context()); err != nil || v.OK {
+	if v, err := kept.own.Load().members.Verify(t.Context()); err != nil || v.OK {
 		t.Errorf("rota cluster verify: %+v, %v", v, err)
 	}
 
 	old.end()
 	kept.end()
 	old.start()
-	if old.members.Others.WhyYields() == "" {
+	if old.own.Load().members.Others.WhyYields() == "" {
 		t.Error("after a restart it would write to the DNS")
 	}
-	if old.members.Others.Find(t.Context()); old.members.Others.WhyYields() == "" {
+	if old.own.Load().members.Others.Find(t.Context()); old.own.Load().members.Others.WhyYields() == "" {
 		t.Error("it would write to the DNS as soon as the other one does not answer")
 	}
 	old.end()
@@ -81,14 +81,14 @@ func TestOldNodesAfterRecovery(t *testing.T) {
 	old.start()
 	kept.start()
 	f.await("who was recovered last has the DNS", func() bool {
-		return kept.members.Others.WhyYields() != "" && old.members.Others.WhyYields() == "" && old.leadingTerm.Load() != 0
+		return kept.own.Load().members.Others.WhyYields() != "" && old.own.Load().members.Others.WhyYields() == "" && old.leadingTerm.Load() != 0
 	})
 
 	said := regexp.MustCompile("`mv (\\S+) (\\S+)`").FindStringSubmatch(kept.troubleText())
 	if said == nil {
 		t.Fatalf("it names no command: %s", kept.troubleText())
 	}
-	token, err := old.members.Token(t.Context(), api.TokenRequest{Role: "node", Author: "test"})
+	token, err := old.own.Load().members.Token(t.Context(), api.TokenRequest{Role: "node", Author: "test"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,7 +102,7 @@ func TestOldNodesAfterRecovery(t *testing.T) {
 	}
 	kept.start()
 	f.await("they are one cluster", func() bool {
-		return kept.raft.Status().Voter && old.members.Others.Troubles() == nil && kept.members.Others.Troubles() == nil
+		return kept.mode.Status().Voter && old.own.Load().members.Others.Troubles() == nil && kept.own.Load().members.Others.Troubles() == nil
 	})
 }
 
@@ -124,9 +124,9 @@ services: {www.example.test: {endpoints: [192.0.2.1], publish: bind}}
 	}
 	kept.start()
 	f.await("the recovered node has the zone", func() bool {
-		return slices.ContainsFunc(kept.publishing.status()[0].Zones, func(z status.PublishedZone) bool { return z.State == "in-step" })
+		return slices.ContainsFunc(kept.current.publisherStatus()[0].Zones, func(z status.PublishedZone) bool { return z.State == "in-step" })
 	})
-	successor := kept.publishing.installationID()
+	successor := kept.own.Load().publishing.installationID()
 	kept.end()
 	for _, m := range old {
 		m.start()
@@ -136,7 +136,7 @@ services: {www.example.test: {endpoints: [192.0.2.1], publish: bind}}
 			err := m.ready()
 			return err != nil && strings.Contains(err.Error(), successor) && len(m.clusterStatus().YieldsTo) > 0
 		})
-		if err := m.postAs(m.net.Credentials.Identity(), appendPath, state.Event{Kind: state.EventThaw}); err == nil || !strings.Contains(err.Error(), successor) {
+		if err := m.postAs(m.own.Load().net.Credentials.Identity(), appendPath, state.Event{Kind: state.EventThaw}); err == nil || !strings.Contains(err.Error(), successor) {
 			t.Errorf("an order that another node forwards to %s: %v", m.name, err)
 		}
 	}

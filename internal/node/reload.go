@@ -44,6 +44,14 @@ type currentConfig struct{ atomic.Pointer[activeConfig] }
 
 func (c *currentConfig) config() *config.Config { return c.Load().cfg }
 
+// replace puts another configuration in force, and ends the tasks of the last one.
+func (c *currentConfig) replace(next activeConfig) {
+	next.replaced = make(chan struct{})
+	if old := c.Swap(&next); old != nil {
+		close(old.replaced)
+	}
+}
+
 // refuse notes and logs why the newest file is not in force.
 func (c *currentConfig) refuse(log *slog.Logger, err error, args ...any) {
 	failed := *c.Load()
@@ -84,14 +92,13 @@ func (c *currentConfig) whileInForce(ctx context.Context, start func(context.Con
 	}
 }
 
-// watchConfig calls reload on SIGHUP, when the content of the configuration changes, and some time after errPassing. It ends with ctx, or when reload
-// returns errReplaced.
-func (p *Process) watchConfig(ctx context.Context, log *slog.Logger, current *currentConfig, reload func(ctx context.Context, why string) error) error {
+// watchConfig calls reload on SIGHUP, when the content of the configuration changes, and some time after errPassing.
+func (n *Node) watchConfig(ctx context.Context) error {
 	edited := make(chan struct{}, 1)
 	g, ctx := errgroup.WithContext(ctx)
-	if p.Load != nil {
+	if n.Load != nil {
 		g.Go(func() error {
-			return source.Watch(ctx, ReloadEvery, source.Disk{}, func() (source.Files, bool) { return current.Load().sources() }, func() {
+			return source.Watch(ctx, ReloadEvery, source.Disk{}, func() (source.Files, bool) { return n.current.Load().sources() }, func() {
 				select {
 				case edited <- struct{}{}:
 				default: // a reload is due already
@@ -106,20 +113,17 @@ func (p *Process) watchConfig(ctx context.Context, log *slog.Logger, current *cu
 			select {
 			case <-ctx.Done():
 				return nil
-			case <-p.Hangups:
-				if p.ReopenLog != nil {
-					if err := p.ReopenLog(); err != nil {
-						log.Error("the log file cannot be reopened; the old one stays in use", "err", err)
+			case <-n.Hangups:
+				if n.ReopenLog != nil {
+					if err := n.ReopenLog(); err != nil {
+						n.log.Error("the log file cannot be reopened; the old one stays in use", "err", err)
 					}
 				}
-				err = reload(ctx, "SIGHUP")
+				err = n.reload(ctx, "SIGHUP")
 			case <-edited:
-				err = reload(ctx, "the file changed")
+				err = n.reload(ctx, "the file changed")
 			case <-again:
-				err = reload(ctx, "the last reload failed because the event was not stored")
-			}
-			if errors.Is(err, errReplaced) {
-				return err
+				err = n.reload(ctx, "the last reload failed because the event was not stored")
 			}
 			again = retry(err)
 		}
@@ -185,7 +189,7 @@ func (n *Node) tryReload(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	built, wrong := build.After(n.raft.State(), next, n.environment.backend)
+	built, wrong := build.After(n.State(), next, n.environment.backend)
 	next, held, later := untilRestart(old.cfg, next)
 	if !held {
 		later = errors.Join(later, build.NeedsRestart(n.Limits, next))
@@ -202,7 +206,7 @@ func (n *Node) tryReload(ctx context.Context) error {
 	if held {
 		return &restartError{later}
 	}
-	if err := n.checkFits(n.raft.State(), old.cfg, next); err != nil {
+	if err := n.checkFits(n.State(), old.cfg, next); err != nil {
 		return err
 	}
 	n.keys.Configure(next.DNS) // before the event that names them
@@ -215,7 +219,7 @@ func (n *Node) tryReload(ctx context.Context) error {
 		if found := n.file.troubles(); found != nil {
 			n.log.Warn("the configuration file was read again, but not applied, because it was not edited", "trouble", found[0].Text())
 		}
-	} else if err := n.appendSpec(context.WithoutCancel(ctx), next, true); err != nil {
+	} else if err := n.orderEdit(context.WithoutCancel(ctx), next); err != nil {
 		if n.dns != nil {
 			reconfigureNameServer(n.dns, n.geoIP, old.cfg.DNS)
 		}
@@ -230,16 +234,23 @@ func (n *Node) tryReload(ctx context.Context) error {
 	n.file.record(next)
 	built.Config = next
 	n.putInForce(built)
-	close(old.replaced)
 	if err == nil && later != nil {
 		return &partialError{later}
 	}
 	return err
 }
 
+// orderEdit appends the event for an edited file. A standby appends none: the leader reads the same file.
+func (n *Node) orderEdit(ctx context.Context, cfg *config.Config) error {
+	if own := n.own.Load(); own != nil {
+		return own.appendSpec(ctx, cfg, true)
+	}
+	return nil
+}
+
 // checkFits refuses a valid configuration that contradicts the state.
 func (n *Node) checkFits(st *state.State, old, next *config.Config) error {
-	if err := errors.Join(checkAgentNames(st, next), n.file.checkZones(next)); err != nil || !n.file.shouldApply(next) {
+	if err := errors.Join(checkAgentNames(st, next), n.file.checkZones(next), n.mode.checkEdit(next)); err != nil || !n.file.shouldApply(next) {
 		return err
 	}
 	return checkAdded(st, old, next)
@@ -247,13 +258,11 @@ func (n *Node) checkFits(st *state.State, old, next *config.Config) error {
 
 // putInForce makes the publishers and receivers of a configuration, and gives it to all parts.
 func (n *Node) putInForce(b *build.Built) {
-	b.Kubernetes.Connect(n.raft)
-	if n.net != nil {
-		n.net.SetNodeNames(b.Config.Cluster.Nodes)
+	next := activeConfig{cfg: b.Config, receivers: build.ReceiversOf(b.Config, n.environment.sender), since: time.Now()}
+	if own := n.own.Load(); own != nil {
+		next = own.withPublishers(next, b)
 	}
-	n.current.Store(&activeConfig{
-		cfg: b.Config, publishers: n.publishing.newPublishers(b), kubernetes: b.Kubernetes, receivers: build.ReceiversOf(b.Config, n.environment.sender), since: time.Now(), replaced: make(chan struct{}),
-	})
+	n.current.replace(next)
 }
 
 // checkAgentNames returns an error if an agent has the name of a node: each vantage needs its own name.
@@ -269,12 +278,12 @@ func checkAgentNames(st *state.State, next *config.Config) error {
 
 // appendSpec appends an event with the configuration, unless it is already in force. Its actor is who asked for the reload, or this node.
 // edited is as in state.NodeZones.
-func (n *Node) appendSpec(ctx context.Context, cfg *config.Config, edited bool) error {
-	st := n.raft.State()
+func (own *ownLog) appendSpec(ctx context.Context, cfg *config.Config, edited bool) error {
+	st := own.raft.State()
 	rest, services := specOf(cfg)
-	rest.Vantages = n.vantages.of(st, cfg)
+	rest.Vantages = own.vantages.of(st, cfg)
 	e, err := st.Revision().EventFor(rest, services)
-	zones := n.file.zones(cfg, edited)
+	zones := own.node.file.zones(cfg, edited)
 	change := zonesChange(st, zones)
 	err = cmp.Or(err, st.CheckZones(change)) // otherwise each new try would add a refused event to the log
 	if err != nil || e == nil && change == nil {
@@ -284,21 +293,21 @@ func (n *Node) appendSpec(ctx context.Context, cfg *config.Config, edited bool) 
 	actor, reason := cmp.Or(api.CallerName(ctx), cfg.Node.Name), "configuration"
 	e.Actor, e.Reason, e.Zones = actor, reason, change
 	isEdit := e.Edit != nil || change != nil // e is not used after Append, so that its services can be freed meanwhile
-	_, err = n.raft.Append(ctx, *e)
+	_, err = own.raft.Append(ctx, *e)
 	if isEdit && (errors.Is(err, state.ErrSpecChanged) || errors.Is(err, cluster.ErrOlderNodes)) { // another node was faster, or joined with an older version
-		_, err = n.raft.Append(ctx, state.Event{Kind: state.EventSpec, Actor: actor, Reason: reason, Spec: state.SpecWith(rest, services), Zones: &zones})
+		_, err = own.raft.Append(ctx, state.Event{Kind: state.EventSpec, Actor: actor, Reason: reason, Spec: state.SpecWith(rest, services), Zones: &zones})
 	}
 	if err != nil {
 		return err
 	}
-	warnAboutRemoved(n.log, st.Catalog().ConfiguredServices(), services)
+	warnAboutRemoved(own.node.log, st.Catalog().ConfiguredServices(), services)
 	return nil
 }
 
 // packConfig returns a configuration whose services are in the memory that the state has for the same ones, and has the next reading use it, too. Then a
 // reload costs only what it changes. Its warnings are left out: they are in the log, and there may be one for each service.
 func (n *Node) packConfig(cfg *config.Config) *config.Config {
-	services := cfg.Services.Sharing(n.raft.State().Catalog().ConfiguredServices())
+	services := cfg.Services.Sharing(n.State().Catalog().ConfiguredServices())
 	if n.Share != nil {
 		n.Share(services)
 	}
@@ -421,6 +430,9 @@ func untilRestart(old, next *config.Config) (now *config.Config, held bool, err 
 		rest, mixed = "until the restart, only changes of api and vantage.agents.healthagent are in force", *old
 		mixed.API, mixed.Healthagent = next.API, next.Healthagent
 	}
+	if a.Election == config.Kubernetes && b.Election != a.Election { // a replica cannot make its own certificate
+		mixed.API = withTLSOf(mixed.API, old.API)
+	}
 	mixed.Node.Sandbox, mixed.Log, mixed.Metrics = old.Node.Sandbox, old.Log, old.Metrics
 	if mixed.API.Listen != old.API.Listen {
 		mixed.API.Listen = old.API.Listen
@@ -474,8 +486,8 @@ func (n *Node) applyAccessRules(old *activeConfig, next *config.Config) (*active
 		}
 		mixed.API, changed = next.API, true
 	}
-	if n.healthd != nil && !reflect.DeepEqual(mixed.Healthagent, next.Healthagent) {
-		if err := n.healthd.UseCertificates(healthagentFiles(next.Healthagent)); err != nil {
+	if own := n.own.Load(); own != nil && own.healthd != nil && !reflect.DeepEqual(mixed.Healthagent, next.Healthagent) {
+		if err := own.healthd.UseCertificates(healthagentFiles(next.Healthagent)); err != nil {
 			unusable = errors.Join(unusable, err)
 			next.Healthagent = mixed.Healthagent
 		}

@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"net/http"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"reflect"
 	"strconv"
 	"strings"
@@ -119,7 +121,7 @@ func TestRevokedTokenCountsAtOnce(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer n.raft.Close()
+			defer n.own.Load().raft.Close()
 			ctx, cancel := context.WithCancel(t.Context())
 			served := make(chan error, 1)
 			go func() { served <- n.api.Run(ctx) }()
@@ -173,5 +175,23 @@ func TestNamesFitIntoCertificates(t *testing.T) {
 				t.Errorf("%s: certificates take it: %v, the configuration says: %v", text, fits, err)
 			}
 		}
+	}
+}
+
+// A directory that is gone may be a volume that is not mounted, so its services stay.
+func TestReloadNoticesLostInclude(t *testing.T) {
+	dir := t.TempDir()
+	path, included := filepath.Join(dir, "rota.yaml"), filepath.Join(dir, "teams", "web", "services")
+	const text = "include: [teams/*/services/*.yaml]\ndns: {zones: {example.test: {ns: [ns.example.net]}}}\n"
+	if err := errors.Join(os.MkdirAll(included, 0o700), os.WriteFile(filepath.Join(included, "www.yaml"), []byte(oneService), 0o600), os.WriteFile(path, []byte(text), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	p := Process{Load: func() (*config.Config, error) { return config.Load(path, build.WithKinds(config.Options{})) }}
+	cfg, err := p.Load()
+	if err = errors.Join(err, os.RemoveAll(included)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := p.readAgain(cfg); !errors.As(err, new(*missingIncludeError)) {
+		t.Errorf("got %v", err)
 	}
 }

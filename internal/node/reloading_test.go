@@ -29,7 +29,7 @@ func newServingNode(t *testing.T, count int) *Node {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { n.raft.Close() })
+	t.Cleanup(func() { n.own.Load().raft.Close() })
 	return n
 }
 
@@ -52,7 +52,7 @@ services: {www.example.test: {endpoints: [`, dir)
 // endpointsOf counts the endpoints in the state.
 func endpointsOf(n *Node) int {
 	count := 0
-	for _, s := range n.raft.State().ServiceList().Services() {
+	for _, s := range n.State().ServiceList().Services() {
 		count += len(s.Endpoints)
 	}
 	return count
@@ -63,7 +63,7 @@ func awaitLeadership(t *testing.T, n *Node) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
-	go func() { done <- n.lead(ctx) }()
+	go func() { done <- n.own.Load().lead(ctx) }()
 	testhelp.Until(t, "the configuration is in the state", func() bool { return endpointsOf(n) == len(n.current.Load().cfg.Services.Services()[0].Endpoints) })
 	cancel()
 	if err := <-done; err != nil {
@@ -78,7 +78,7 @@ func TestReloadWithoutItsClient(t *testing.T) {
 	next := serviceOf(t, n.current.Load().cfg.Node.DataDir, 3)
 	n.Load = func() (*config.Config, error) { return next, nil }
 	err := n.reload(cancelledContext{t.Context()}, "a test")
-	if _, err := n.raft.Barrier(t.Context()); err != nil { // an event that is still on its way is applied first
+	if _, err := n.own.Load().raft.Barrier(t.Context()); err != nil { // an event that is still on its way is applied first
 		t.Fatal(err)
 	}
 	if inForce := len(n.current.Load().cfg.Services.Services()[0].Endpoints); inForce != endpointsOf(n) {
@@ -95,11 +95,11 @@ func TestServicesAreInMemoryOnce(t *testing.T) {
 		n.reloading.Lock()
 		defer n.reloading.Unlock()
 		cfg := n.current.Load().cfg
-		return cfg.Services.Len() == 1 && kept.Len() == 1 && kept.Same(n.raft.State().Catalog().ConfiguredServices())
+		return cfg.Services.Len() == 1 && kept.Len() == 1 && kept.Same(n.State().Catalog().ConfiguredServices())
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
-	go func() { done <- n.lead(ctx) }()
+	go func() { done <- n.own.Load().lead(ctx) }()
 	testhelp.Until(t, "the services are in memory once after the first start", once)
 	next := serviceOf(t, n.current.Load().cfg.Node.DataDir, 3)
 	n.Load = func() (*config.Config, error) { return next, nil }
@@ -133,12 +133,12 @@ func TestTermBeginsDuringReload(t *testing.T) {
 	awaitLeadership(t, n)
 	next := serviceOf(t, n.current.Load().cfg.Node.DataDir, 3)
 	n.reloading.Lock() // as reload does
-	if err := n.appendSpec(t.Context(), next, true); err != nil {
+	if err := n.own.Load().appendSpec(t.Context(), next, true); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
-	go func() { done <- n.lead(ctx) }()
+	go func() { done <- n.own.Load().lead(ctx) }()
 	time.Sleep(200 * time.Millisecond) // enough time for the error that must not happen
 	if got := endpointsOf(n); got != 3 {
 		t.Errorf("%d endpoints while the reload is under way, want its 3", got)

@@ -14,9 +14,13 @@ import (
 
 // replay writes a part of what this node remembers as a test.
 func (n *Node) replay(q api.ReplayQuery) (api.Replay, error) {
+	own, err := n.mode.needOwnLog()
+	if err != nil {
+		return api.Replay{}, err
+	}
 	cfg := n.current.config()
-	p := replay.Past{Config: cfg, State: n.raft.State(), Records: n.raft.Records(0, 0), Local: n.local.Records(), WasDown: n.history.wasDown}
-	for _, m := range n.members.List() {
+	p := replay.Past{Config: cfg, State: own.raft.State(), Records: own.raft.Records(0, 0), Local: n.local.Records(), WasDown: n.history.wasDown}
+	for _, m := range own.members.List() {
 		p.Nodes = append(p.Nodes, scenario.Node{Name: m.Label(), Site: m.Site, Nonvoter: !m.Voter})
 	}
 	if cfg.Cluster.Election != config.Raft || len(p.Nodes) == 0 {

@@ -22,29 +22,22 @@ import (
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
-	"github.com/rota-dns/rota/internal/node/selfcheck"
-	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/reportwire"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
-	"github.com/rota-dns/rota/internal/util/sockets"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// reporting gives targets to the prober and to agents, and takes their reports to the leader.
+// reporting gives targets to agents, and takes their reports and that of this node to the leader.
 type reporting struct {
 	log              *slog.Logger
 	name             string // of the node
 	raft             *cluster.Node
 	net              *membership.Network // nil: the node runs alone
 	members          *membership.Members
-	current          *currentConfig
-	clock            *clock.Clock
-	prober           *probe.Prober
-	network          sockets.Network // for the checks of the uplink
-	selfCheck        *selfcheck.Check
+	probing          *probing
 	leadingTerm      *atomic.Uint64
 	decisionsChanged *lifecycle.Signal
 	sites            *sites
@@ -53,7 +46,6 @@ type reporting struct {
 	selfReports   *cluster.SelfReports
 	listedTargets listedTargets    // for agents
 	agentsChanged lifecycle.Signal // fired when the state or the leader may have changed; apart from decisionsChanged, since many agents may wait for it
-	reportChanged lifecycle.Signal // fired when this vantage's report may have changed
 }
 
 // leadershipID identifies the current leader and, on this node, its term, so that it changes with every change of
@@ -71,7 +63,7 @@ func (rp *reporting) leadershipID() string {
 // sendReports sends this vantage's reports to the leader.
 func (rp *reporting) sendReports(ctx context.Context) error {
 	o := &cluster.Outbox{
-		Vantage: rp.name, Report: rp.ownReport, ReportChanged: rp.reportChanged.Wait,
+		Vantage: rp.name, Report: rp.probing.ownReport, ReportChanged: rp.probing.reportChanged.Wait,
 		Table: rp.raft.Table, TableChanged: rp.raft.Changed,
 		Format: rp.reportFormat, Leader: rp.reportTarget, LeaderChanged: rp.decisionsChanged.Wait,
 		Send: func(ctx context.Context, b []byte) error { return rp.sendReport(ctx, "", "", 0, b) },
@@ -103,21 +95,13 @@ func (rp *reporting) isVantage(st *state.State) bool {
 }
 
 // knownReports returns the reports that this node has: all on the leader, its own elsewhere.
-func (rp *reporting) knownReports() []*rota.Report {
-	if rp.leadingTerm.Load() != 0 {
-		return rp.raft.Reports()
+func (n *Node) knownReports() []*rota.Report {
+	if own := n.own.Load(); own != nil && n.Leads() {
+		return own.raft.Reports()
 	}
-	r := rp.ownReport()
-	r.At = rp.clock.Now()
+	r := n.probing.ownReport()
+	r.At = n.clock.Now()
 	return []*rota.Report{r}
-}
-
-// ownReport returns the results of this node's probes, and why it abstains if it does.
-func (rp *reporting) ownReport() *rota.Report {
-	r := *rp.prober.Report()
-	r.Vantage = rp.name
-	r.Abstain = rp.selfCheck.Abstention().Text
-	return &r
 }
 
 // sendReport sends a packed report to the leader: this node's own, or that of an agent.
@@ -252,38 +236,29 @@ func (rp *reporting) agentName(r *http.Request) (string, error) {
 }
 
 // vantageStats returns the counters of the vantages that report to this node.
-func (rp *reporting) vantageStats() []cluster.VantageStats {
-	stats, _ := rp.inbox.Stats()
+func (n *Node) vantageStats() (stats []cluster.VantageStats) {
+	if own := n.own.Load(); own != nil {
+		stats, _ = own.reporting.inbox.Stats()
+	}
 	return stats
 }
 
-// followState gives the current targets to the prober, and wakes all who wait for changes.
+// followState wakes the agents that wait for targets, and all who wait for reports.
 func (rp *reporting) followState(ctx context.Context) error {
-	var probed state.TargetSet
 	var last *state.State
 	leadership := ""
 	for {
-		s, reports, opinions, abstention, leader := rp.raft.Changed(), rp.raft.ReportsChanged(), rp.prober.Changed(), rp.selfCheck.Changed.Wait(), rp.raft.LeaderChanged()
-		st := rp.raft.State()
-		var ts state.TargetSet
-		if rp.isVantage(st) {
-			ts = st.TargetSet()
-		}
-		rp.prober.Edit(ts.Since(probed))
-		probed = ts // also if the same: the next comparison is then fast, and an old configuration is freed
-		if now := rp.leadershipID(); st != last || now != leadership {
+		applied, reports, leader := rp.raft.Changed(), rp.raft.ReportsChanged(), rp.raft.LeaderChanged()
+		if st, now := rp.raft.State(), rp.leadershipID(); st != last || now != leadership {
 			last, leadership = st, now
 			rp.agentsChanged.Fire()
 		}
-		rp.reportChanged.Fire()
 		rp.decisionsChanged.Fire()
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-s:
+		case <-applied:
 		case <-reports:
-		case <-opinions:
-		case <-abstention:
 		case <-leader:
 		}
 	}
@@ -319,6 +294,15 @@ func (l *listedTargets) get(set state.TargetSet) []rota.Target {
 
 // selfReportTimeout limits how long a self-report waits for a leader. Elections take less.
 const selfReportTimeout = 5 * time.Second
+
+// sendSelfReport is api.Options.Say.
+func (n *Node) sendSelfReport(ctx context.Context, x state.EndpointReport) error {
+	own, err := n.mode.needOwnLog()
+	if err != nil {
+		return err
+	}
+	return own.reporting.sendSelfReport(ctx, x)
+}
 
 // sendSelfReport sends what an endpoint reports about itself, or a person about it, to the leader. Without a leader it
 // tries again until selfReportTimeout.
@@ -367,19 +351,19 @@ func (rp *reporting) takeSelfReport(_ context.Context, _ link.Identity, x state.
 }
 
 // healthagents passes the reports of NectGmbH's healthagents on to the leader.
-func (n *Node) healthagents(ctx context.Context) error {
+func (own *ownLog) healthagents(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return n.healthd.Run(ctx) })
+	g.Go(func() error { return own.healthd.Run(ctx) })
 	g.Go(func() error {
-		return n.relay.Run(ctx, func(ctx context.Context, vantage string, age time.Duration, r *rota.Report) error {
-			b := n.raft.Table().Pack(r, n.reporting.reportFormat())
-			if n.net != nil {
-				n.net.NoteHealthagent(vantage)
+		return own.relay.Run(ctx, func(ctx context.Context, vantage string, age time.Duration, r *rota.Report) error {
+			b := own.raft.Table().Pack(r, own.reporting.reportFormat())
+			if own.net != nil {
+				own.net.NoteHealthagent(vantage)
 			}
-			if n.Leads() {
-				return n.reporting.inbox.Receive(vantage, "healthagent", age, b)
+			if own.node.Leads() {
+				return own.reporting.inbox.Receive(vantage, "healthagent", age, b)
 			}
-			return n.reporting.sendReport(ctx, vantage, "", age, b)
+			return own.reporting.sendReport(ctx, vantage, "", age, b)
 		})
 	})
 	return g.Wait()
@@ -390,14 +374,15 @@ func healthagentFiles(h *config.Healthagent) agent.TLSFiles {
 }
 
 // openHealthd opens the listener for NectGmbH's healthagents if it is configured.
-func (n *Node) openHealthd(cfg *config.Config) error {
+func (own *ownLog) openHealthd(cfg *config.Config) error {
+	n := own.node
 	h := cfg.Healthagent
 	if h == nil {
 		return nil
 	}
 	accept := func() []string {
 		var names []string
-		for _, v := range n.raft.State().SpecWithoutServices().Vantages {
+		for _, v := range own.raft.State().SpecWithoutServices().Vantages {
 			if v.Agent {
 				names = append(names, v.Name)
 			}
@@ -405,29 +390,29 @@ func (n *Node) openHealthd(cfg *config.Config) error {
 		return names
 	}
 	var err error
-	if n.relay, err = agent.NewRelay(agent.RelayOptions{
-		Accept: accept, LeaderChanged: n.raft.LeaderChanged, Log: n.log.With("component", "healthagent"),
+	if own.relay, err = agent.NewRelay(agent.RelayOptions{
+		Accept: accept, LeaderChanged: own.raft.LeaderChanged, Log: n.log.With("component", "healthagent"),
 	}); err != nil {
 		return err
 	}
-	n.healthd, err = agent.NewHealthd(agent.HealthdOptions{
+	own.healthd, err = agent.NewHealthd(agent.HealthdOptions{
 		Listen: h.Listen, TLS: healthagentFiles(h),
 		Accept: accept,
 		Nodes: func() []string {
 			names := []string{n.name}
-			for _, x := range n.raft.State().Members().Nodes() {
+			for _, x := range own.raft.State().Members().Nodes() {
 				names = append(names, x.Name)
 			}
 			return names
 		},
-		Targets: func() []rota.Target { return n.reporting.listedTargets.get(n.raft.State().TargetSet()) },
-		Report:  n.relay.Offer,
+		Targets: func() []rota.Target { return own.reporting.listedTargets.get(own.raft.State().TargetSet()) },
+		Report:  own.relay.Offer,
 		Log:     n.log.With("component", "healthagent"),
 	})
 	if err != nil { // a bad certificate: the node runs without healthagents
-		n.healthd, n.relay, n.healthdError = nil, nil, fmt.Errorf("rota accepts no reports of healthagents until it is restarted: %w", err)
-		n.log.Error(n.healthdError.Error())
+		own.healthd, own.relay, own.healthdError = nil, nil, fmt.Errorf("rota accepts no reports of healthagents until it is restarted: %w", err)
+		n.log.Error(own.healthdError.Error())
 		return nil
 	}
-	return n.healthd.Listen(context.Background())
+	return own.healthd.Listen(context.Background())
 }

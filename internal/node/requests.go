@@ -27,7 +27,7 @@ import (
 type requests struct {
 	raft    *cluster.Node
 	net     *membership.Network // nil: the node runs alone
-	lease   *underLease         // nil: there is none
+	storage storage
 	current *currentConfig
 	freeze  *freezer
 	order   func(context.Context, state.Event) (state.Event, error)
@@ -62,7 +62,7 @@ func (r *requests) change(ctx context.Context, q state.ServiceRequest) (state.Se
 				return out, err
 			}
 		case current && (err == nil || errors.Is(err, state.ErrNotAdded)) && !q.DryRun: // it may repeat a request that could not be stored
-			if unstored := r.lease.awaitStored(ctx, cmp.Or(out.Added.VersionOf(""), st.Index())); unstored != nil {
+			if unstored := r.storage.awaitStored(ctx, cmp.Or(out.Added.VersionOf(""), st.Index())); unstored != nil {
 				err = fmt.Errorf("%w: %v", api.ErrNotStored, unstored)
 			}
 			return out, err
@@ -96,7 +96,7 @@ func (r *requests) plan(st *state.State, q state.ServiceRequest) (out state.Serv
 	if f := r.freeze.current(); f != nil {
 		return out, e, fmt.Errorf("%w: %v", state.ErrFrozen, f)
 	}
-	if err := r.lease.checkRoom(next.Size); err != nil && !q.Delete {
+	if err := r.storage.checkRoom(next.Size); err != nil && !q.Delete {
 		return out, e, err
 	}
 	e = state.Event{Kind: state.EventService, At: r.raft.Now(), Actor: q.Author, Reason: q.Reason, Added: []state.AddedChange{st.Revision().ChangeTo(next)}}

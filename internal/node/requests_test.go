@@ -34,14 +34,14 @@ func (f *fleet) beginWithAddedService(size int) (file *atomic.Value) {
 	f.begin(size, func(int) string {
 		return fmt.Sprint("publish: {m: {type: mock, zones: ", zones, "}}\nservices: {www.example.test: {endpoints: [192.0.2.1], publish: m}}\ndiscover: [{type: api, publish: m}]\n", file.Load())
 	})
-	out, err := f.leader().requests.change(t.Context(), state.ServiceRequest{Service: requested, Body: []byte("{endpoints: [192.0.2.1], check: own, publish: m}"), Author: "deploy"})
+	out, err := f.leader().own.Load().requests.change(t.Context(), state.ServiceRequest{Service: requested, Body: []byte("{endpoints: [192.0.2.1], check: own, publish: m}"), Author: "deploy"})
 	if err != nil || !out.Created || out.Added.Stamp != f.leader().added().Stamp {
 		t.Fatalf("%+v, %v", out, err)
 	}
 	return file
 }
 
-func (m *member) added() *state.Added { return m.raft.State().Catalog().Added().Named(requested) }
+func (m *member) added() *state.Added { return m.State().Catalog().Added().Named(requested) }
 
 func TestRequestsOnAllNodesAtOnce(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
@@ -51,7 +51,7 @@ func TestRequestsOnAllNodesAtOnce(t *testing.T) {
 			var all sync.WaitGroup
 			for i, m := range f.members {
 				all.Go(func() {
-					if _, err := m.requests.change(t.Context(), request(i)); err == nil {
+					if _, err := m.own.Load().requests.change(t.Context(), request(i)); err == nil {
 						done.Add(1)
 					} else if !errors.Is(err, state.ErrPrecondition) {
 						t.Error(err)
@@ -96,7 +96,7 @@ func TestLimitedRequestWithSRVRecords(t *testing.T) {
 			{"deleting it without a limit", nil, state.ServiceRequest{Delete: true}, nil},
 		} {
 			c.q.Service, c.q.Allows = requested, c.names.Allows
-			if out, err := f.leader().requests.change(t.Context(), c.q); !errors.Is(err, c.want) || out.Changed != (c.want == nil) {
+			if out, err := f.leader().own.Load().requests.change(t.Context(), c.q); !errors.Is(err, c.want) || out.Changed != (c.want == nil) {
 				t.Errorf("%s: changed %v, %v; want %v", c.what, out.Changed, err, c.want)
 			}
 		}
@@ -112,7 +112,7 @@ func TestAddedServiceFollowsTheFile(t *testing.T) {
 		if err := m.reload(t.Context(), "test"); err != nil {
 			t.Fatal(err)
 		}
-		f.await("the new default counts", func() bool { return m.raft.State().Service(requested).TTL == 7 })
+		f.await("the new default counts", func() bool { return m.State().Service(requested).TTL == 7 })
 		file.Store("")
 		if err := m.reload(t.Context(), "test"); err == nil || !strings.Contains(err.Error(), `unknown check "own"`) {
 			t.Errorf("a reload without the check: %v", err)
@@ -120,7 +120,7 @@ func TestAddedServiceFollowsTheFile(t *testing.T) {
 		m.end()
 		m.start()
 		f.await("the status names it", func() bool { return strings.Contains(m.allTrouble(), "new.example.test stays as it was") })
-		if m.added().Stamp != stamp || m.raft.State().Service(requested).TTL != 7 {
+		if m.added().Stamp != stamp || m.State().Service(requested).TTL != 7 {
 			t.Errorf("%+v", m.added())
 		}
 	})
@@ -131,23 +131,23 @@ func TestAddedServiceIsInBackupAndLease(t *testing.T) {
 		f.beginWithAddedService(1)
 		m, path := f.leader(), filepath.Join(t.TempDir(), "backup")
 		var backup, least bytes.Buffer
-		if err := errors.Join(m.raft.WriteBackup(&backup), os.WriteFile(path, backup.Bytes(), 0o600), m.raft.WriteState(&least, cluster.DetailOrders)); err != nil {
+		if err := errors.Join(m.own.Load().raft.WriteBackup(&backup), os.WriteFile(path, backup.Bytes(), 0o600), m.own.Load().raft.WriteState(&least, cluster.DetailOrders)); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := m.requests.change(t.Context(), state.ServiceRequest{Service: requested, Delete: true}); err != nil || m.added() != nil {
+		if _, err := m.own.Load().requests.change(t.Context(), state.ServiceRequest{Service: requested, Delete: true}); err != nil || m.added() != nil {
 			t.Fatal("not deleted: ", err)
 		}
-		if _, err := m.raft.RestoreBackup(t.Context(), path, false, "admin", m.raft.Append); err != nil || m.raft.State().Selection(requested) == nil || m.added().Author != "deploy" {
+		if _, err := m.own.Load().raft.RestoreBackup(t.Context(), path, false, "admin", m.own.Load().raft.Append); err != nil || m.State().Selection(requested) == nil || m.added().Author != "deploy" {
 			t.Error("not restored: ", err)
 		}
-		st, err := cluster.ReadState(&least)
+		st, _, err := cluster.ReadState(&least, state.ServiceList{})
 		if err == nil {
-			st, err = stateAfter(st, state.Event{Kind: state.EventSpec, Spec: new(m.raft.State().Spec())})
+			st, err = stateAfter(st, state.Event{Kind: state.EventSpec, Spec: new(m.State().Spec())})
 		}
 		if err != nil || st.Selection(requested) == nil {
 			t.Error("the next holder of the Lease has no answer: ", err)
 		}
-		if err := (&underLease{size: kube.MaxStateObject * 3 / 4}).checkRoom(1); !errors.Is(err, state.ErrAddedLimit) {
+		if err := (&leaseStorage{size: kube.MaxStateObject * 3 / 4}).checkRoom(1); !errors.Is(err, state.ErrAddedLimit) {
 			t.Error("a full ConfigMap: ", err)
 		}
 	})
@@ -156,7 +156,7 @@ func TestAddedServiceIsInBackupAndLease(t *testing.T) {
 func TestRequestsThatMustBeRepeated(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		f.beginWithAddedService(1)
-		m, q := f.leader().requests, state.ServiceRequest{Service: requested, Delete: true}
+		m, q := f.leader().own.Load().requests, state.ServiceRequest{Service: requested, Delete: true}
 		if _, _, err := m.plan(new(state.State), q); !errors.Is(err, api.ErrNoLeader) {
 			t.Error("at the first start: ", err)
 		}
@@ -165,7 +165,7 @@ func TestRequestsThatMustBeRepeated(t *testing.T) {
 		}
 		lost, end := context.WithCancel(t.Context())
 		end()
-		r := &requests{raft: m.raft, current: m.current, turn: m.turn, lease: &underLease{leadership: &kube.Leadership{Context: lost}}}
+		r := &requests{raft: m.raft, current: m.current, turn: m.turn, storage: &leaseStorage{Leadership: &kube.Leadership{Context: lost}}}
 		if _, err := r.change(t.Context(), q); !errors.Is(err, api.ErrNotStored) {
 			t.Error("a deletion that the next holder of the Lease does not know: ", err)
 		}
@@ -178,7 +178,7 @@ func TestBackupNeedsALeader(t *testing.T) {
 		f.begin(2, func(int) string { return oneService })
 		saves := func(i int) bool {
 			m, saved := f.members[i], new(bytes.Buffer)
-			return backups{m.requests, m.dir}.Save(t.Context(), saved) == nil || saved.Len() > 0
+			return backups{m.mode, m.dir}.Save(t.Context(), saved) == nil || saved.Len() > 0
 		}
 		f.await("both nodes save", func() bool { return saves(0) && saves(1) })
 		f.members[0].end()

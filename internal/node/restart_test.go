@@ -122,7 +122,7 @@ func TestInterimAnswers(t *testing.T) {
 // TestStoredAnswersAreNewest: the stored answers are those of the newest state, even if the name server does not have it yet, or the node was frozen.
 func TestStoredAnswersAreNewest(t *testing.T) {
 	n := newServingNode(t, 2)
-	defer n.closeSockets()
+	defer n.close()
 	awaitLeadership(t, n)
 	ended, end := context.WithCancel(t.Context())
 	end()
@@ -141,7 +141,7 @@ func TestStoredAnswersAreNewest(t *testing.T) {
 		t.Error("the answers of an earlier state were stored")
 	}
 
-	n.freeze.frozen.Store(&frozenNode{answers: n.raft.State()})
+	n.freeze.frozen.Store(&frozenNode{answers: n.State()})
 	drainFirst(t, n)
 	n.dns.Refresh()
 	if err := os.Remove(filepath.Join(n.dir, answersFile)); err != nil {
@@ -169,11 +169,11 @@ func TestStoredAnswersAreNewest(t *testing.T) {
 // TestEachEventIsStored: a node that is killed has stored its answers already.
 func TestEachEventIsStored(t *testing.T) {
 	n := newServingNode(t, 2)
-	defer n.closeSockets()
+	defer n.close()
 	awaitLeadership(t, n)
 	stored := func() bool {
 		text, _ := os.ReadFile(filepath.Join(n.dir, answersFile))
-		return bytes.Contains(text, fmt.Appendf(nil, "\n%d ", n.raft.State().Index()))
+		return bytes.Contains(text, fmt.Appendf(nil, "\n%d ", n.State().Index()))
 	}
 	ctx, end := context.WithCancel(t.Context())
 	var storing sync.WaitGroup
@@ -187,8 +187,8 @@ func TestEachEventIsStored(t *testing.T) {
 
 func drainFirst(t *testing.T, n *Node) {
 	t.Helper()
-	s, now := n.raft.State().ServiceList().Services()[0], time.Now()
-	if _, err := n.raft.Append(t.Context(), state.Event{Kind: state.EventOverride, Overrides: []rota.Override{{
+	s, now := n.State().ServiceList().Services()[0], time.Now()
+	if _, err := n.own.Load().raft.Append(t.Context(), state.Event{Kind: state.EventOverride, Overrides: []rota.Override{{
 		Endpoint: rota.EndpointID{Service: s.Name, Address: s.Endpoints[0].Address}, Action: rota.ActionDrain, Author: "x", Reason: "x", Set: now, Expires: now.Add(time.Hour),
 	}}}); err != nil {
 		t.Fatal(err)

@@ -25,8 +25,8 @@ import (
 func (f *fleet) rotated(m *member, r api.AuthorityRequest) {
 	f.t.Helper()
 	r.Author = "test"
-	before := m.raft.State().Members().Authority()
-	if v, err := m.members.RotateCA(f.t.Context(), r); err != nil || before != nil && !before.Changing() && v.Begun.Equal(before.Begun) {
+	before := m.State().Members().Authority()
+	if v, err := m.own.Load().members.RotateCA(f.t.Context(), r); err != nil || before != nil && !before.Changing() && v.Begun.Equal(before.Begun) {
 		f.t.Fatalf("%+v, %v", v, err)
 	}
 	f.awaitStep(m, api.AuthorityDone)
@@ -41,7 +41,7 @@ func (f *fleet) awaitStep(m *member, step api.AuthorityStep) {
 		}
 	}()
 	f.await("the change of the authority is at "+string(step), func() bool {
-		v, err := m.members.Authority(f.t.Context())
+		v, err := m.own.Load().members.Authority(f.t.Context())
 		last = v
 		return err == nil && v.Step == step
 	})
@@ -52,14 +52,14 @@ func (f *fleet) awaitStep(m *member, step api.AuthorityStep) {
 func TestRotateCA(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, 4, func(int) string { return "vantage: {agents: {accept: [berlin]}}\n" + oneService })
-	token, err := f.members[0].members.Token(t.Context(), api.TokenRequest{Role: "agent", Name: "berlin"})
+	token, err := f.members[0].own.Load().members.Token(t.Context(), api.TokenRequest{Role: "agent", Name: "berlin"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	agentDir := t.TempDir()
 	agentLog, _, _ := startAgent(t, nodeagent.Options{Join: token.Token, DataDir: agentDir, Name: "berlin"})
 	reports := func() uint64 { // of the agent, accepted by all leaders
-		for _, s := range f.leader().reporting.vantageStats() {
+		for _, s := range f.leader().vantageStats() {
 			if s.Vantage == "berlin" {
 				return s.Accepted
 			}
@@ -67,14 +67,14 @@ func TestRotateCA(t *testing.T) {
 		return 0
 	}
 	f.await("the agent reports", func() bool { return reports() > 0 })
-	old, err := f.members[0].members.Token(t.Context(), api.TokenRequest{Role: "node"})
+	old, err := f.members[0].own.Load().members.Token(t.Context(), api.TokenRequest{Role: "node"})
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	stolen := filepath.Join(t.TempDir(), "link")
 	gone := f.members[3]
-	f.await("every voter has the key", func() bool { _, err := link.LoadCA(gone.net.Files); return err == nil })
+	f.await("every voter has the key", func() bool { _, err := link.LoadCA(gone.own.Load().net.Files); return err == nil })
 	if err := os.CopyFS(stolen, os.DirFS(filepath.Join(gone.dir, linkDir))); err != nil {
 		t.Fatal(err)
 	}
@@ -93,7 +93,7 @@ func TestRotateCA(t *testing.T) {
 		return files
 	}
 	asNew, asAgent := forged(link.Node, "new"), forged(link.Agent, "berlin")
-	if _, err := f.members[0].members.Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: gone.name}); err != nil {
+	if _, err := f.members[0].own.Load().members.Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: gone.name}); err != nil {
 		t.Fatal(err)
 	}
 	gone.end()
@@ -103,17 +103,17 @@ func TestRotateCA(t *testing.T) {
 	away.end()
 	third := f.members[slices.IndexFunc(f.members, func(m *member) bool { return m != away && m != leader })]
 	answers, stopAsking := third.answersAlways()
-	if _, err := leader.members.RotateCA(t.Context(), api.AuthorityRequest{}); err != nil {
+	if _, err := leader.own.Load().members.RotateCA(t.Context(), api.AuthorityRequest{}); err != nil {
 		t.Fatal(err)
 	}
 	f.await("who is away is named, with what to do", func() bool {
-		v, err := leader.members.Authority(t.Context())
+		v, err := leader.own.Load().members.Authority(t.Context())
 		return err == nil && v.Step == api.AuthorityTrust && len(v.Waits) == 1 && v.Waits[0].Name == away.name &&
 			strings.Contains(v.Waits[0].Do, "`rota cluster remove "+away.name+"`") && strings.Contains(leader.allTrouble(), "anyone with the old CA's key can still make valid certificates")
 	})
 	// While both CAs are trusted, the old key can still make a certificate for any voter. It gets neither the new key
 	// nor a certificate of the new CA.
-	next := leader.raft.State().Members().Authority().Next
+	next := leader.State().Members().Authority().Next
 	opener, err := link.NewCAKeyReceiver()
 	if err != nil {
 		t.Fatal(err)
@@ -122,7 +122,7 @@ func TestRotateCA(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	asVoter := forged(link.Node, third.raft.Status().NodeID)
+	asVoter := forged(link.Node, third.mode.Status().NodeID)
 	for path, body := range map[string][]byte{caKeyPath: wanted, membership.RenewPath: []byte("a request"), tokenPath: []byte(`{"role":"agent","name":"berlin"}`)} {
 		if code, text := rawCall(t, asVoter, leader, http.MethodPost, path, nil, body); code < 400 || !strings.Contains(text, "has not sent this request") {
 			t.Errorf("%s for somebody who made himself a certificate of a voter: %d %s", path, code, text)
@@ -130,7 +130,7 @@ func TestRotateCA(t *testing.T) {
 	}
 	for path, body := range map[string]string{
 		joinPath:    `{"id":"new","name":"new","address":"127.0.0.1:1","voter":true}`,
-		commandPath: `{"op":"add","id":"` + third.raft.Status().NodeID + `","address":"127.0.0.1:1"}`,
+		commandPath: `{"op":"add","id":"` + third.mode.Status().NodeID + `","address":"127.0.0.1:1"}`,
 
 		apiCertificatePath: `{"csr":""}`,
 	} {
@@ -218,7 +218,7 @@ func (f *fleet) refusesRaft(files link.Files, m *member) {
 	ended, end := context.WithCancel(context.Background())
 	end()
 	defer func() { _ = d.Run(ended) }()
-	if c, err := d.Dial(f.t.Context(), link.ProtocolRaft, m.net.Address); err == nil {
+	if c, err := d.Dial(f.t.Context(), link.ProtocolRaft, m.own.Load().net.Address); err == nil {
 		_ = c.Close()
 		f.t.Errorf("raft of %s takes a certificate of the old authority", m.name)
 	}
@@ -230,10 +230,10 @@ func TestOnlyVotersHaveCAKey(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		f.begin(2, func(int) string { return "vantage: {agents: {accept: [rome]}}\n" + oneService })
 		a, b := f.members[0], f.members[1]
-		hasKey := func(m *member) bool { _, err := os.Stat(m.net.Files.CAKey); return err == nil }
+		hasKey := func(m *member) bool { _, err := os.Stat(m.own.Load().net.Files.CAKey); return err == nil }
 		change := func(op api.ClusterOp, who *member) {
 			t.Helper()
-			if _, err := a.members.Change(t.Context(), api.ClusterChange{Op: op, Node: who.name}); err != nil {
+			if _, err := a.own.Load().members.Change(t.Context(), api.ClusterChange{Op: op, Node: who.name}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -242,7 +242,7 @@ func TestOnlyVotersHaveCAKey(t *testing.T) {
 		change(api.OpDemote, b)
 		f.await("who lost the vote has it no more", func() bool { return !hasKey(b) })
 
-		token, err := b.members.Token(t.Context(), api.TokenRequest{Role: "node"})
+		token, err := b.own.Load().members.Token(t.Context(), api.TokenRequest{Role: "node"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -251,30 +251,32 @@ func TestOnlyVotersHaveCAKey(t *testing.T) {
 			t.Fatal(joined, err)
 		}
 		c.start()
-		f.await("it is in, without a vote", func() bool { return len(c.raft.State().ServiceList().Services()) > 0 && len(a.raft.Members()) == 3 })
-		if err := c.net.Credentials.Renew(t.Context()); err != nil {
+		f.await("it is in, without a vote", func() bool {
+			return len(c.State().ServiceList().Services()) > 0 && len(a.own.Load().raft.Members()) == 3
+		})
+		if err := c.own.Load().net.Credentials.Renew(t.Context()); err != nil {
 			t.Error("a voter renews it: ", err)
 		}
 		said := func(step api.AuthorityStep, command string) func() bool { // the agent never ran
 			return func() bool {
-				v, err := c.members.Authority(t.Context())
+				v, err := c.own.Load().members.Authority(t.Context())
 				return err == nil && v.Step == step && len(v.Waits) == 1 && v.Waits[0].Name == "rome" && v.Waits[0].Agent && strings.Contains(v.Waits[0].Do, command)
 			}
 		}
-		if _, err := c.members.RotateCA(t.Context(), api.AuthorityRequest{}); err != nil {
+		if _, err := c.own.Load().members.RotateCA(t.Context(), api.AuthorityRequest{}); err != nil {
 			t.Fatal(err)
 		}
 		f.await("an agent that is away is waited for", said(api.AuthorityTrust, "`rota cluster rotate-ca --without-agents`"))
 		f.rotated(c, api.AuthorityRequest{WithoutAgents: true})
 		f.await("who is left behind is named", said(api.AuthorityDone, "`rota cluster token --agent rome`"))
-		if err := c.net.Credentials.Renew(t.Context()); err != nil || c.net.Credentials.Pin() != a.net.Credentials.Pin() {
+		if err := c.own.Load().net.Credentials.Renew(t.Context()); err != nil || c.own.Load().net.Credentials.Pin() != a.own.Load().net.Credentials.Pin() {
 			t.Error("and by the new authority: ", err)
 		}
 		if hasKey(b) || hasKey(c) || b.allTrouble() != "" {
 			t.Errorf("nodes without a vote have a key (%v, %v), or miss it: %q", hasKey(b), hasKey(c), b.allTrouble())
 		}
 		change(api.OpPromote, c)
-		f.await("who gets a vote gets it", func() bool { _, err := link.LoadCA(c.net.Files); return err == nil })
+		f.await("who gets a vote gets it", func() bool { _, err := link.LoadCA(c.own.Load().net.Files); return err == nil })
 	})
 }
 
@@ -285,8 +287,10 @@ func TestRotateCAAfterLosses(t *testing.T) {
 		f.begin(2, func(int) string { return oneService })
 		a, b := f.members[0], f.members[1]
 		backup := t.TempDir()
-		f.await("both have the key", func() bool { return checkOwnFiles(a.net.Files) == nil && checkOwnFiles(b.net.Files) == nil })
-		for _, path := range []string{b.net.Files.CA, b.net.Files.CAKey, b.net.Files.Cert, b.net.Files.Key} {
+		f.await("both have the key", func() bool {
+			return checkOwnFiles(a.own.Load().net.Files) == nil && checkOwnFiles(b.own.Load().net.Files) == nil
+		})
+		for _, path := range []string{b.own.Load().net.Files.CA, b.own.Load().net.Files.CAKey, b.own.Load().net.Files.Cert, b.own.Load().net.Files.Key} {
 			content, err := os.ReadFile(path)
 			if err != nil {
 				t.Fatal(err)
@@ -295,22 +299,22 @@ func TestRotateCAAfterLosses(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		lost, err := link.NewCA(a.raft.Cluster())
+		lost, err := link.NewCA(a.mode.Cluster())
 		if err != nil {
 			t.Fatal(err)
 		}
 		rootOf := func(cert []byte) state.Root { return state.Root{ID: link.PinOf(cert).String(), Cert: cert} }
 		var was []state.Root
-		for _, r := range a.net.Credentials.Roots() {
+		for _, r := range a.own.Load().net.Credentials.Roots() {
 			was = append(was, rootOf(r))
 		}
-		x := (*state.Authority)(nil).Begin(was, a.net.Credentials.Pin().String(), rootOf(lost.Certificate()))
+		x := (*state.Authority)(nil).Begin(was, a.own.Load().net.Credentials.Pin().String(), rootOf(lost.Certificate()))
 		f.await("the event is ordered", func() bool {
-			_, err := f.leader().raft.AppendLocal(t.Context(), state.Event{Kind: state.EventAuthority, Actor: "test", Authority: &x})
+			_, err := f.leader().own.Load().raft.AppendLocal(t.Context(), state.Event{Kind: state.EventAuthority, Actor: "test", Authority: &x})
 			return err == nil
 		})
 		f.awaitStep(a, api.AuthorityDone)
-		if a.net.Credentials.Pin() == lost.Pin() || a.net.Credentials.Pin().String() == x.Signs {
+		if a.own.Load().net.Credentials.Pin() == lost.Pin() || a.own.Load().net.Credentials.Pin().String() == x.Signs {
 			t.Error("it is none that was made anew")
 		}
 
@@ -328,9 +332,9 @@ func TestRotateCAAfterLosses(t *testing.T) {
 		}
 		b.start()
 		f.await("it answers, and names the command", func() bool {
-			return len(b.raft.State().ServiceList().Services()) == 1 && strings.Contains(b.allTrouble(), "was replaced while this node was stopped. To restore the files, run `rota cluster token` on another node, then `rota cluster join TOKEN` here")
+			return len(b.State().ServiceList().Services()) == 1 && strings.Contains(b.allTrouble(), "was replaced while this node was stopped. To restore the files, run `rota cluster token` on another node, then `rota cluster join TOKEN` here")
 		})
-		token, err := a.members.Token(t.Context(), api.TokenRequest{Role: "node"})
+		token, err := a.own.Load().members.Token(t.Context(), api.TokenRequest{Role: "node"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -338,7 +342,7 @@ func TestRotateCAAfterLosses(t *testing.T) {
 			t.Fatal(joined, err)
 		}
 		f.await("it is whole again", func() bool {
-			return b.allTrouble() == "" && b.raft.Status().Leader != "" && checkOwnFiles(b.net.Files) == nil
+			return b.allTrouble() == "" && b.mode.Status().Leader != "" && checkOwnFiles(b.own.Load().net.Files) == nil
 		})
 	})
 }

@@ -67,9 +67,9 @@ func TestSelfReports(t *testing.T) {
 		address := func(i int) netip.Addr { return netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}) }
 		verdicts := func() string {
 			var out []string
-			for _, x := range f.members[0].raft.State().Targets() {
+			for _, x := range f.members[0].State().Targets() {
 				if f.members[0].stop != nil {
-					out = append(out, f.members[0].raft.State().Verdict(x.ID).Status.String())
+					out = append(out, f.members[0].State().Verdict(x.ID).Status.String())
 				}
 			}
 			return strings.Join(out, " ")
@@ -95,21 +95,21 @@ func TestSelfReports(t *testing.T) {
 		if code, text := rawCall(t, agent, l, http.MethodPost, membership.SelfReportPath, http.Header{"Content-Type": {"application/json"}}, []byte(`{}`)); code != http.StatusForbidden {
 			t.Errorf("an agent speaks as a node: %d %s", code, text)
 		}
-		index := l.raft.State().Index()
-		if err := l.raft.Transfer(t.Context(), ""); err != nil {
+		index := l.State().Index()
+		if err := l.own.Load().raft.Transfer(t.Context(), ""); err != nil {
 			t.Fatal(err)
 		}
 		f.await("another leads", func() bool { return f.leader() != l })
 		next := f.leader()
 		f.await("it has not heard anything", func() bool {
-			for _, v := range leader.NewBallot(next.raft.State(), next.raft.Reports(), next.raft.Now()).Votes(next.raft.State().Targets()[0].ID) {
+			for _, v := range leader.NewBallot(next.State(), next.own.Load().raft.Reports(), next.mode.Now()).Votes(next.State().Targets()[0].ID) {
 				if v.Status != rota.Unknown || v.Vantage != rota.OwnAgent {
 					return false
 				}
 			}
 			return true
 		})
-		for _, r := range next.raft.Records(index, 0) {
+		for _, r := range next.mode.Records(index, 0) {
 			if len(r.Event.Verdicts) > 0 {
 				t.Errorf("silence after the change of leader changed %+v", r.Event.Verdicts)
 			}

@@ -9,21 +9,24 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httputil"
+	"sync"
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/node/standby"
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
 // Requests of a standby to the holder of the Lease. All other paths are those of the API.
 const (
-	standbyEventPath  = "/standby/event"  // POST an event of a web page; the answer has its index
-	standbyUpdatePath = "/standby/update" // POST a state.Update
-	standbyStoredPath = "/standby/stored" // POST: waits until all events are stored, and answers with the index of the last
+	standbyEventPath   = "/standby/event"   // POST an event of a web page; the answer has its index
+	standbyUpdatePath  = "/standby/update"  // POST a state.Update
+	standbyConfirmPath = "/standby/confirm" // POST targets; the answer is a confirmation
+	standbyStoredPath  = "/standby/stored"  // POST: waits until all events are stored, and answers with the index of the last
 
 	callerHeader = "Rota-Caller" // the auth.Caller of a request to the API, as JSON
 )
@@ -33,19 +36,49 @@ const (
 	catchUpTimeout    = 3 * time.Second // for the stored state after an order
 )
 
+// serveStandbys opens a port for the standbys. It stays open until the next term of this replica, for askWhoNotifies. After an error the leader goes on without it.
+func (m *leaseMode) serveStandbys() {
+	m.stopServing()
+	listener, err := m.link.Listen(m.object.LocalAddress())
+	if err != nil {
+		m.log.Error("standbys cannot pass requests on to this leader", "err", err)
+		return
+	}
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if t := m.term.Load(); t != nil {
+			t.own.standbyHandler().ServeHTTP(w, r)
+		} else {
+			api.Refuse(w, r, http.StatusServiceUnavailable, m.node.name+" no longer holds the Lease: try again")
+		}
+	})
+	ctx, stop := context.WithCancel(context.Background())
+	var serving sync.WaitGroup
+	serving.Go(func() {
+		if err := m.link.Serve(ctx, listener, handler, m.notifiesOfStall, m.log); err != nil {
+			m.log.Error("standbys cannot pass requests on to this leader any more", "err", err)
+		}
+	})
+	m.stopServing = func() {
+		stop()
+		serving.Wait()
+	}
+}
+
 // standbyHandler answers the requests of standbys.
-func (n *Node) standbyHandler() http.Handler {
+func (own *ownLog) standbyHandler() http.Handler {
+	n := own.node
 	mux := http.NewServeMux()
 	mux.Handle("POST "+standbyEventPath, handleJSON(func(ctx context.Context, e state.Event) (uint64, error) {
-		e, err := n.order(ctx, e)
+		e, err := own.order(ctx, e)
 		return e.Index, err
 	}))
 	mux.Handle("POST "+standbyUpdatePath, handleJSON(func(ctx context.Context, x state.Update) (struct{}, error) {
-		return struct{}{}, n.updates.Append(ctx, &x)
+		return struct{}{}, updater{n.mode, n.freeze}.Append(ctx, &x)
 	}))
+	mux.Handle("POST "+standbyConfirmPath, handleJSON(own.confirm))
 	mux.Handle("POST "+standbyStoredPath, handleJSON(func(ctx context.Context, _ struct{}) (uint64, error) {
-		index := n.raft.State().Index()
-		return index, n.environment.lease.awaitStored(ctx, index)
+		index := own.raft.State().Index()
+		return index, own.storage.awaitStored(ctx, index)
 	}))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var caller auth.Caller
@@ -69,12 +102,12 @@ func handleJSON[In, Out any](do func(context.Context, In) (Out, error)) http.Han
 	}
 }
 
-// leaderClient passes the requests of a standby on to the leader.
-type leaderClient struct{ *replica }
+// leaderClient is the leaderAccess of a standby.
+type leaderClient struct{ *leaseMode }
 
 // connect wraps api.ErrNoLeader.
 func (c leaderClient) connect(ctx context.Context) (standby.Conn, error) {
-	if c.election.Leader() == "" {
+	if c.otherLeader() == "" {
 		return standby.Conn{}, c.notLeading(nil)
 	}
 	conn, err := c.link.Connect(ctx)
@@ -116,8 +149,8 @@ func (c leaderClient) catchUp(ctx context.Context) error {
 			return fmt.Errorf("this replica has not got the stored state of the leader: %w", err)
 		}
 	}
-	if c.dns != nil {
-		c.dns.Refresh()
+	if c.node.dns != nil {
+		c.node.dns.Refresh()
 	}
 	return nil
 }
@@ -129,8 +162,7 @@ func (c leaderClient) catchUpAfterOrder(ctx context.Context) {
 	_ = c.catchUp(ctx)
 }
 
-// appendEvent is api.Options.Append.
-func (c leaderClient) appendEvent(ctx context.Context, e state.Event) (state.Event, error) {
+func (c leaderClient) order(ctx context.Context, e state.Event) (state.Event, error) {
 	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
 	defer cancel()
 	if err := c.call(ctx, standbyEventPath, e, &e.Index); err != nil {
@@ -140,8 +172,8 @@ func (c leaderClient) appendEvent(ctx context.Context, e state.Event) (state.Eve
 	return e, nil
 }
 
-// appendUpdate is nameserver.Updater.Append. After state.ErrSpecChanged the next try needs the newer state, too.
-func (c leaderClient) appendUpdate(ctx context.Context, x *state.Update) error {
+// Append passes a dynamic update on. After state.ErrSpecChanged the next try needs the newer state, too.
+func (c leaderClient) Append(ctx context.Context, x *state.Update) error {
 	err := c.call(ctx, standbyUpdatePath, x, nil)
 	if err == nil || errors.Is(err, state.ErrSpecChanged) {
 		err = errors.Join(err, c.catchUp(ctx))
@@ -149,11 +181,30 @@ func (c leaderClient) appendUpdate(ctx context.Context, x *state.Update) error {
 	return err
 }
 
-// passOn is api.Options.ToLeader. Requests end with standing, so that they do not delay this replica when it gets the Lease.
-func (c leaderClient) passOn(standing context.Context, w http.ResponseWriter, r *http.Request) bool {
+func (c leaderClient) Spread(ctx context.Context) error {
+	_ = clock.Pause(ctx, standbyDelay, nil) // this standby knows the update from the stored state, which the others read, too
+	return nil
+}
+
+func (c leaderClient) confirm(ctx context.Context, targets []rota.TargetID) (out confirmation, err error) {
+	if r := c.election.LastRenewal(); r.Holder != "" && !r.HasIndex { // an older leader does not know the request, and the copy must end
+		return confirmation{Confirmed: true}, nil
+	}
+	err = c.call(ctx, standbyConfirmPath, targets, &out)
+	return out, err
+}
+
+// passOn leaves a request to this replica while it may be an order with --here for the local copy.
+func (c leaderClient) passOn(w http.ResponseWriter, r *http.Request) bool {
+	if c.node.dns != nil && c.node.local.takesOrders() {
+		return false
+	}
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	defer context.AfterFunc(standing, cancel)()
+	go func(changed <-chan struct{}) { // a leader that has lost the Lease to this replica may never answer
+		_ = clock.Pause(ctx, time.Hour, changed)
+		cancel()
+	}(c.LeaderChanged())
 	caller, err := json.Marshal(auth.CallerOf(ctx))
 	if err != nil {
 		return false

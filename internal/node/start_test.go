@@ -46,7 +46,7 @@ func TestStartThatFails(t *testing.T) {
 				"services: {www.example.test: {endpoints: [192.0.2.1]}}\n", dir, c.api, c.dns)
 			n, err := New(cfg, slog.New(slog.DiscardHandler))
 			if err == nil {
-				n.raft.Close()
+				n.own.Load().raft.Close()
 				t.Fatal("it started")
 			}
 			if text := err.Error(); !strings.Contains(text, c.want) || strings.Contains(text, "\n") {
@@ -62,7 +62,7 @@ func TestStartThatFails(t *testing.T) {
 	if err != nil {
 		t.Fatalf("after the failures: %v", err)
 	}
-	n.raft.Close()
+	n.own.Load().raft.Close()
 	if _, err := os.Stat(left); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("what was being restored is left: %v", err)
 	}
@@ -80,8 +80,8 @@ func TestStartWithoutAllAddresses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer n.closeSockets()
-	defer n.raft.Close()
+	defer n.close()
+	defer n.own.Load().raft.Close()
 	got := strings.Join(n.clusterStatus().Trouble, "\n")
 	for _, want := range []string{"no address 203.0.113.9", taken.Addr().String() + ": address already in use"} {
 		if !strings.Contains(got, want) {
@@ -102,10 +102,10 @@ func TestReloadMovesAName(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer n.raft.Close()
+	defer n.own.Load().raft.Close()
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
-	wg.Go(func() { n.lead(ctx) })
+	wg.Go(func() { n.own.Load().lead(ctx) })
 	testhelp.Until(t, "the node leads", func() bool { return n.ready() == nil })
 	wg.Go(func() { n.dns.Run(ctx) })
 	var asked atomic.Int64
@@ -129,7 +129,7 @@ func TestReloadMovesAName(t *testing.T) {
 			}
 		}
 	})
-	before := n.raft.State().Serial()
+	before := n.State().Serial()
 	for i := 0; i < 20 || asked.Load() < 20; i++ {
 		next := service
 		if i%2 == 1 {
@@ -142,7 +142,7 @@ func TestReloadMovesAName(t *testing.T) {
 	}
 	cancel()
 	wg.Wait()
-	if after := n.raft.State().Serial(); after-before < 20 {
+	if after := n.State().Serial(); after-before < 20 {
 		t.Errorf("the serial grew by %d in 20 reloads", after-before)
 	}
 }
@@ -160,7 +160,7 @@ func TestReloadThatCannotBeOrdered(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- n.dns.Run(ctx) }()
-	if err := n.raft.Close(); err != nil {
+	if err := n.own.Load().raft.Close(); err != nil {
 		t.Fatal(err)
 	}
 	before := n.current.Load().cfg

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/node/membership"
@@ -20,53 +21,27 @@ import (
 const electedWithin = 15 * time.Second
 
 func (n *Node) clusterStatus() status.ClusterStatus {
-	s := n.raft.Status()
+	s := n.mode.Status()
 	s.GeoIP = n.GeoIP()
-	trouble := n.Troubles()
-	others, undecided := n.members.OtherNodesTrouble(trouble), n.members.WhyUndecided(s)
+	trouble, undecided := n.Troubles(), n.mode.whyUndecided(s)
+	out := status.ClusterStatus{NodeStatus: s.NodeStatus, ClusterHealth: status.ClusterHealth{
+		Healthy: s.Healthy, Advice: advice(n.current.config()), Decides: undecided == "", Members: []cluster.Member{}, AloneSince: n.local.aloneSince(),
+	}}
+	var others []rota.Trouble
+	if own := n.own.Load(); own != nil {
+		ms := own.members
+		others, out.Members, out.TwoClusters, out.YieldsTo = ms.OtherNodesTrouble(trouble), ms.List(), ms.Others.Troubles() != nil, ms.Others.YieldsTo()
+	}
 	lost := s.Leader == "" && s.Voters > 1 && !s.Removed && !s.StaleSince.IsZero() && time.Since(s.StaleSince) > electedWithin
 	if undecided != "" && (s.Leader != "" || lost) && !slices.ContainsFunc(slices.Concat(trouble, others), rota.Trouble.Undecided) {
 		others = slices.Insert(others, 0, rota.Trouble{Kind: rota.TroubleUndecided, Cause: rota.UndecidedPrefix + ": " + undecided})
 	}
-	out := status.ClusterStatus{NodeStatus: s.NodeStatus, ClusterHealth: status.ClusterHealth{
-		Healthy: s.Healthy, Advice: advice(n.current.config()), Decides: undecided == "", Members: n.members.List(), AloneSince: n.local.aloneSince(),
-		TwoClusters: n.members.Others.Troubles() != nil, YieldsTo: n.members.Others.YieldsTo(),
-	}}
 	out.SetTroubles(trouble, others)
 	return out
 }
 
 // Troubles returns what is wrong although the node works.
-func (n *Node) Troubles() []rota.Trouble {
-	out, now, st := n.raft.Troubles(), n.current.Load(), n.raft.State()
-	add := func(lists ...[]rota.Trouble) { out = append(out, slices.Concat(lists...)...) }
-	if n.net != nil {
-		add(n.file.troubles())
-	}
-	add(n.members.Troubles())
-	if n.Leads() {
-		add(kubernetesTroubles(now.kubernetes, st))
-	} else {
-		add(rota.TroublesOf("kubernetes_unread", n.environment.access.missing(st, now.cfg)))
-	}
-	add(n.discovery.hostNameTroubles(), n.requests.troubles(), n.discovery.targetTroubles(), n.discovery.sourceDifferences())
-	if u := n.environment.lease; u != nil {
-		add(u.troubles())
-	}
-	add(rota.TroublesOf("healthd", n.healthdError), n.reporting.selfReports.Troubles(), n.keys.Troubles(st), n.notifier.Troubles())
-	add(n.logTroubles(), n.selfCheck.Troubles())
-	if n.dns != nil {
-		add(n.dns.Troubles())
-	}
-	if n.api != nil {
-		add(n.acme.troubles(), rota.TroublesOf("api_listen", n.api.Missing()))
-		if now.cfg.API.AutoTLS {
-			add(rota.TroublesOf("api_certificate", n.apiCertificate.RenewalError()))
-		}
-	}
-	add(n.current.troubles())
-	return out
-}
+func (n *Node) Troubles() []rota.Trouble { return n.parts.Troubles() }
 
 // logTroubles says why the log file is not written.
 func (p *Process) logTroubles() []rota.Trouble {
@@ -98,7 +73,7 @@ func (c *currentConfig) troubles() []rota.Trouble {
 // FailingPublishers returns the zones that cannot be written, if this node leads.
 func (n *Node) FailingPublishers() []string {
 	var out []string
-	for _, p := range n.publishing.status() {
+	for _, p := range n.current.publisherStatus() {
 		for _, z := range p.Zones {
 			if z.State == "failing" {
 				out = append(out, fmt.Sprintf("publisher %s, zone %s: %s", p.Publisher, cmp.Or(z.Zone.Short(), "?"), z.Error))

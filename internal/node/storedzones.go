@@ -55,11 +55,11 @@ func (r *Restart) Answer(dir string) error {
 
 // storeZones writes answersFile after each change, and when ctx ends.
 func (a *answerer) storeZones(ctx context.Context) {
-	journal := nameserver.Journal{Server: a.dns, Path: filepath.Join(a.dir, answersFile)}
+	journal := nameserver.Journal{Server: a.dns, Path: a.journal}
 	for failed := false; ; {
 		last, begun := ctx.Err() != nil, time.Now()
-		applied, decided, reloaded := a.raft.Changed(), a.decisionsChanged.Wait(), a.current.Load().replaced
-		index := a.raft.State().Index()
+		applied, decided, reloaded := a.events.Changed(), a.decisionsChanged.Wait(), a.current.Load().replaced
+		index := a.events.State().Index()
 		a.dns.Refresh() // the name server may still answer from an earlier state
 		err := journal.Write(index)
 		if err != nil && !failed {

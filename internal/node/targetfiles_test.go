@@ -39,7 +39,7 @@ func TestTargetFilesInACluster(t *testing.T) {
 				if n == nil {
 					continue
 				}
-				x, _ := explain.Answer(n.raft.State(), rota.MustParseName(service+".example.test"), rota.TypeA)
+				x, _ := explain.Answer(n.State(), rota.MustParseName(service+".example.test"), rota.TypeA)
 				if got := strings.Join(x.Answer, " "); got != want {
 					t.Errorf("%s: node %s answers %q for %s, want %q", when, m.name, got, service, want)
 				}
@@ -48,7 +48,7 @@ func TestTargetFilesInACluster(t *testing.T) {
 						t.Errorf("%s: endpoint %s is from %q", when, e.Address, e.File)
 					}
 				}
-				text := strings.Join(rota.TroubleTexts(n.discovery.targetTroubles()), "\n")
+				text := strings.Join(rota.TroubleTexts(n.own.Load().discovery.targetTroubles()), "\n")
 				if m != c.leader() && text != "" || m == c.leader() && (!strings.Contains(text, trouble) || trouble == "" && text != "") {
 					t.Errorf("%s: node %s reports %q, want %q of the leader", when, m.name, text, trouble)
 				}
@@ -102,11 +102,11 @@ func TestSRVInACluster(t *testing.T) {
 			c.advance(time.Minute)
 			synctest.Wait()
 			n := c.leader().running.Load()
-			x, _ := explain.Answer(n.raft.State(), "www.example.test.", rota.TypeA)
-			if got, text := strings.Join(x.Answer, " "), strings.Join(rota.TroubleTexts(n.discovery.targetTroubles()), ""); got != want || text != trouble {
+			x, _ := explain.Answer(n.State(), "www.example.test.", rota.TypeA)
+			if got, text := strings.Join(x.Answer, " "), strings.Join(rota.TroubleTexts(n.own.Load().discovery.targetTroubles()), ""); got != want || text != trouble {
 				t.Errorf("targets %q: answers %q and reports %q, want %q and %q", targets, got, text, want, trouble)
 			}
-			return n.raft.State().Index()
+			return n.State().Index()
 		}
 		const both = "192.0.2.10 192.0.2.11"
 		if first, again := expect("a.test. b.test.", both, ""), expect("b.test. a.test.", both, ""); again != first {

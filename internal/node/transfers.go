@@ -40,7 +40,7 @@ func (w *dnsWatch) secondariesOf(name rota.Name) (out []nameserver.SecondaryStat
 		if !ok {
 			continue
 		}
-		if t := cfg.DNS.Zones[i].Transfer; t != nil && w.raft.State().Catalog().Publishes(name, rota.Embedded) {
+		if t := cfg.DNS.Zones[i].Transfer; t != nil && w.committed().Catalog().Publishes(name, rota.Embedded) {
 			for _, addr := range t.Notify {
 				out = append(out, w.dns.Transfers.Secondary(n, addr))
 			}

@@ -15,7 +15,6 @@ import (
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
-	"github.com/rota-dns/rota/internal/util/clock"
 )
 
 // setUpdateAccess gives a name server the TSIG keys and the rules for updates. Both arguments may be nil.
@@ -38,14 +37,28 @@ func setUpdateAccess(s *nameserver.Server, d *config.DNS) {
 	s.Updates.SetRules(rules)
 }
 
-// updates is the nameserver.Updater of a node.
-type updates struct {
-	raft   *cluster.Node
-	net    *membership.Network // nil: the node runs alone
-	lease  *underLease         // nil: there is none
-	dns    *nameserver.Server  // nil: the node answers no queries
+// updater is the nameserver.Updater of a node.
+type updater struct {
+	mode   mode
 	freeze *freezer
-	order  func(context.Context, state.Event) (state.Event, error)
+}
+
+func (u updater) Append(ctx context.Context, x *state.Update) error {
+	if err := u.freeze.refuseUpdates(); err != nil {
+		return err
+	}
+	return u.mode.leader().Append(ctx, x)
+}
+
+func (u updater) Spread(ctx context.Context) error { return u.mode.leader().Spread(ctx) }
+
+// updates is the nameserver.Updater of an ownLog.
+type updates struct {
+	raft    *cluster.Node
+	net     *membership.Network // nil: the node runs alone
+	storage storage
+	dns     *nameserver.Server // nil: the node answers no queries
+	order   func(context.Context, state.Event) (state.Event, error)
 }
 
 // A certificate authority asks any node as soon as an update is confirmed.
@@ -55,9 +68,6 @@ const (
 )
 
 func (u *updates) Append(ctx context.Context, x *state.Update) error {
-	if err := u.freeze.refuseUpdates(); err != nil {
-		return err
-	}
 	e := state.Event{Kind: state.EventUpdate, Update: x}
 	if x.Key != "" {
 		e.Actor = "key:" + x.Key.Short()
@@ -68,11 +78,8 @@ func (u *updates) Append(ctx context.Context, x *state.Update) error {
 
 func (u *updates) Spread(ctx context.Context) error {
 	index := u.raft.State().Index()
-	if u.lease != nil {
-		if err := u.lease.awaitStored(ctx, index); err != nil {
-			return err
-		}
-		_ = clock.Pause(ctx, standbyDelay, nil) // a stop only shortens it
+	if err := u.storage.awaitStandbys(ctx, index); err != nil {
+		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
 	defer cancel()
@@ -94,25 +101,4 @@ func (u *updates) serveAnswers(ctx context.Context, _ link.Identity, index uint6
 		u.dns.Refresh()
 	}
 	return struct{}{}, ctx.Err()
-}
-
-// replicaUpdates is the nameserver.Updater of a replica.
-type replicaUpdates struct{ *replica }
-
-func (r replicaUpdates) Append(ctx context.Context, x *state.Update) error {
-	if n := r.leading.Load(); n != nil {
-		return n.updates.Append(ctx, x)
-	}
-	if err := r.freeze.refuseUpdates(); err != nil {
-		return err
-	}
-	return leaderClient(r).appendUpdate(ctx, x)
-}
-
-func (r replicaUpdates) Spread(ctx context.Context) error {
-	if n := r.leading.Load(); n != nil {
-		return n.updates.Spread(ctx)
-	}
-	_ = clock.Pause(ctx, standbyDelay, nil) // this standby knows the update from the stored state, which the others read, too
-	return nil
 }

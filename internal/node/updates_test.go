@@ -15,7 +15,6 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/rota-dns/rota/internal/kube"
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
@@ -52,13 +51,13 @@ func TestUpdatesInCluster(t *testing.T) {
 	var refreshedWith atomic.Pointer[state.State]
 	idle, err := nameserver.New(nameserver.Options{State: func() *state.State {
 		other.dns.Refresh()
-		refreshedWith.Store(other.raft.State())
+		refreshedWith.Store(other.State())
 		return nil
 	}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	other.updates.dns = idle
+	other.own.Load().updates.dns = idle
 	nsupdate := func(commands, want string, flags ...string) (took time.Duration) {
 		t.Helper()
 		var out []byte
@@ -81,7 +80,7 @@ func TestUpdatesInCluster(t *testing.T) {
 		})
 	}
 	f.await("the serial is final", func() bool {
-		return to.Settled("*.example.test.") && !slices.ContainsFunc(f.members, func(m *member) bool { return to.State().Revision().Zones().Of(m.raft.ID()) == nil })
+		return to.Settled("*.example.test.") && !slices.ContainsFunc(f.members, func(m *member) bool { return to.State().Revision().Zones().Of(m.own.Load().raft.ID()) == nil })
 	})
 
 	serial := to.State().ZoneSerial("example.test.")
@@ -93,7 +92,7 @@ func TestUpdatesInCluster(t *testing.T) {
 		t.Fatal("a refused update has changed the zone")
 	}
 	testhelp.Until(t, "refusals are counted", func() bool { return to.dns.Stats().Updates["REFUSED"] == 3 })
-	if !slices.ContainsFunc(to.raft.Records(0, 0), func(r explain.Record) bool {
+	if !slices.ContainsFunc(to.mode.Records(0, 0), func(r explain.Record) bool {
 		return r.Event.Actor == "key:rota" && strings.Contains(status.EventText(r), `TXT "token"; REFUSED: the prerequisite`)
 	}) {
 		t.Error("no event has the prerequisite that failed")
@@ -104,7 +103,7 @@ func TestUpdatesInCluster(t *testing.T) {
 
 	var saved bytes.Buffer
 	backup := filepath.Join(t.TempDir(), "backup")
-	if err := errors.Join(to.raft.WriteBackup(&saved), os.WriteFile(backup, saved.Bytes(), 0o600)); err != nil {
+	if err := errors.Join(to.own.Load().raft.WriteBackup(&saved), os.WriteFile(backup, saved.Bytes(), 0o600)); err != nil {
 		t.Fatal(err)
 	}
 
@@ -122,7 +121,7 @@ func TestUpdatesInCluster(t *testing.T) {
 	}
 	f.await("the replays have added nothing", func() bool { return allHave(0) })
 	f.await("a leader restores the backup", func() bool {
-		_, err := to.raft.RestoreBackup(t.Context(), backup, false, "test", to.raft.Append)
+		_, err := to.own.Load().raft.RestoreBackup(t.Context(), backup, false, "test", to.own.Load().raft.Append)
 		return err == nil
 	})
 	f.await("its challenge is back", func() bool { return allHave(1) })
@@ -136,11 +135,4 @@ func TestUpdatesInCluster(t *testing.T) {
 	block.Store("")
 	_ = to.reload(t.Context(), "a test") // the key is revoked even if the rest fails
 	nsupdate(add, "BADKEY")
-}
-
-func TestStandbyTakesNoUpdateWithoutLeader(t *testing.T) {
-	standby := replicaUpdates{&replica{election: new(kube.Election)}}
-	if err := standby.Append(t.Context(), new(state.Update)); err == nil || !strings.Contains(err.Error(), "no replica holds the Lease") {
-		t.Errorf("got %v", err)
-	}
 }

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -13,12 +12,9 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
-	"github.com/rota-dns/rota/internal/node/selfcheck"
-	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
-	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -147,54 +143,4 @@ func (s *sites) set(agent, site string) {
 		return
 	}
 	s.byAgent.Store(agent, site)
-}
-
-// runSelfCheck checks this node until ctx ends: its uplink, and what it can no longer probe.
-// While it abstains its report says why, and the log has the begin and the end.
-func (rp *reporting) runSelfCheck(ctx context.Context) error {
-	seen := filepath.Join(rp.current.config().Node.DataDir, probe.SeenFile+"-uplink")
-	uplink := probe.New(probe.Options{Vantage: rp.name, Network: rp.network, Log: rp.log.With("component", "uplink"), Uplink: true, SeenFile: seen})
-	var probing sync.WaitGroup
-	defer probing.Wait()
-	probing.Go(func() { _ = uplink.Run(ctx) }) // returns only when ctx ends
-	tick := time.NewTicker(selfcheck.Every)
-	defer tick.Stop()
-	var given *config.Uplink
-	for {
-		if now := rp.current.config().Uplink; now != given {
-			given = now
-			uplink.Set(uplinkTargets(now))
-		}
-		other := uplinkAbstention(given, uplink.Report())
-		if other.Cause == "" {
-			other = rp.selfCheck.VisibilityAbstention(rp.prober.VisibilityLoss())
-		}
-		rp.selfCheck.Update(other)
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
-	}
-}
-
-func uplinkTargets(u *config.Uplink) []rota.Target {
-	if u == nil {
-		return nil
-	}
-	return u.Checks
-}
-
-// uplinkAbstention returns a reason to abstain if too many uplink checks fail.
-func uplinkAbstention(u *config.Uplink, r *rota.Report) rota.Abstention {
-	if u == nil {
-		return rota.Abstention{}
-	}
-	var down []string
-	for _, o := range r.Opinions {
-		if o.Status == rota.Down {
-			down = append(down, o.Target.Question())
-		}
-	}
-	return rota.CutOff(len(down), len(u.Checks), u.Need, humanize.Few(down, ", "))
 }

@@ -21,7 +21,7 @@ func TestNodesAndAgentsAreVantages(t *testing.T) {
 				t.Error("an agent with the name of a node has a vote")
 			}
 		}
-		f.await("reports of all nodes are heard by the leader", func() bool { return len(f.leader().raft.Reports()) == 3 })
+		f.await("reports of all nodes are heard by the leader", func() bool { return len(f.leader().own.Load().raft.Reports()) == 3 })
 	})
 }
 
@@ -35,13 +35,13 @@ func TestAgentReportsItsSite(t *testing.T) {
 			r.Seq = uint64(i + 1)
 			code, text := rawCall(t, creds, m, http.MethodPost, "/v1/report", http.Header{
 				"Content-Type": {"application/octet-stream"}, "Rota-Site": {fmt.Sprint("site", i)},
-			}, m.raft.Table().Pack(&r, reportwire.Compact))
+			}, m.own.Load().raft.Table().Pack(&r, reportwire.Compact))
 			if code != http.StatusNoContent {
 				t.Fatal(code, text)
 			}
 			f.await("its site counts", func() bool { return strings.HasPrefix(vantagesIn(m.Node), fmt.Sprintf("berlin@site%d! ", i)) })
 		}
-		if spec := leader.raft.State().Spec(); spec.Vantages[4].Site != "south" || spec.Vantages[4].OwnSite || !spec.Vantages[0].OwnSite {
+		if spec := leader.State().Spec(); spec.Vantages[4].Site != "south" || spec.Vantages[4].OwnSite || !spec.Vantages[0].OwnSite {
 			t.Errorf("%+v", spec.Vantages)
 		}
 		f.follower().writeAndReload(withEndpoints(3))
@@ -60,7 +60,7 @@ func TestAgentLearnsFormatOfReports(t *testing.T) {
 		f.beginThree()
 		creds := issueCertificate(t, f.leader(), link.Agent, "berlin", "berlin")
 		for _, m := range f.members {
-			f.await("the node knows that all nodes read compact reports", func() bool { return reportwire.FormatFor(m.raft.State()) == reportwire.Compact })
+			f.await("the node knows that all nodes read compact reports", func() bool { return reportwire.FormatFor(m.State()) == reportwire.Compact })
 			if code, text := rawCall(t, creds, m, http.MethodGet, "/v1/targets", nil, nil); !strings.Contains(text, `"report_format":2`) {
 				t.Errorf("%s: %d %s", m.name, code, text)
 			}

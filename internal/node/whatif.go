@@ -16,21 +16,26 @@ import (
 
 // whatIf simulates a question on what this node knows. It asks no other machine.
 func (n *Node) whatIf(ctx context.Context, q api.Question) (*api.Forecast, error) {
-	p := forecast.Present{
-		Now: n.raft.Now(), Config: n.current.config(), Leads: n.Leads(), Frozen: n.freeze.current() != nil && q.State.Frozen() == nil,
-		Members: n.members.List(), Reports: n.reporting.knownReports(), Publishers: n.publishing.status(),
+	own := n.own.Load()
+	if own == nil {
+		return nil, fmt.Errorf("%w here: only the holder of the Lease simulates. Open its page, or run `rota explain --if` in any replica", api.ErrNoLeader)
 	}
-	for _, e := range n.environment.lease.writes(n.raft) {
+	p := forecast.Present{
+		Now: n.mode.Now(), Config: n.current.config(), Leads: n.Leads(), Frozen: n.freeze.current() != nil && q.State.Frozen() == nil,
+		Members: own.members.List(), Reports: n.knownReports(), Publishers: n.current.publisherStatus(),
+	}
+	for _, e := range pastWrites(own.storage, own.raft) {
 		p.Writes = append(p.Writes, publish.PastWrite{At: e.At, Published: *e.Published})
 	}
 	if q.Reload {
-		p.ReadEdit = func() (forecast.Edit, error) { return n.readDraft(q.State, p.Config) }
+		p.ReadEdit = func() (forecast.Edit, error) { return own.readDraft(q.State, p.Config) }
 	}
 	return forecast.Make(ctx, q, p)
 }
 
 // readDraft returns what a reload would put in force if the drafts had replaced their files.
-func (n *Node) readDraft(st *state.State, old *config.Config) (edit forecast.Edit, err error) {
+func (own *ownLog) readDraft(st *state.State, old *config.Config) (edit forecast.Edit, err error) {
+	n := own.node
 	if n.LoadDraft == nil {
 		return edit, errNoFile
 	}
@@ -56,7 +61,7 @@ func (n *Node) readDraft(st *state.State, old *config.Config) (edit forecast.Edi
 	if n.file.shouldApply(next) {
 		edit.Config = next
 		edit.Spec, _ = specOf(next)
-		edit.Spec.Vantages = n.vantages.of(st, next)
+		edit.Spec.Vantages = own.vantages.of(st, next)
 	}
 	return edit, nil
 }

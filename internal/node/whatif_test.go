@@ -52,7 +52,7 @@ func TestForecastComesTrue(t *testing.T) {
 	})
 	m := f.leader()
 	f.await("all are up", func() bool {
-		st := m.raft.State()
+		st := m.State()
 		return !slices.ContainsFunc(st.Targets(), func(x rota.Target) bool { return st.Verdict(x.ID).Status != rota.Up })
 	})
 	cl, err := client.New(client.Options{DataDir: m.dir, Getenv: func(string) string { return "" }})
@@ -102,7 +102,7 @@ func TestForecastInACluster(t *testing.T) {
 		leader, bind := c.leader(), c.servers["bind"]
 		others := slices.DeleteFunc(slices.Clone(c.nodes), func(m *quickNode) bool { return m == leader })
 		question := func(n *Node, step string) api.Question {
-			q := api.Question{State: n.raft.State(), Names: []rota.Name{name}, Reload: step == "reload", CheckTarget: func(string) error { return nil }}
+			q := api.Question{State: n.State(), Names: []rota.Name{name}, Reload: step == "reload", CheckTarget: func(string) error { return nil }}
 			if !q.Reload {
 				q.Steps = []string{step}
 			}
@@ -116,7 +116,7 @@ func TestForecastInACluster(t *testing.T) {
 			if err != nil || dataOf(out.Answers[0].After) != want || !strings.Contains(fmt.Sprint(out.Answers[0].Why), why) {
 				t.Fatalf("%s: %+v, %v; want %s", step, out, err, want)
 			}
-			if time.Sleep(10 * time.Second); n.raft.State() != q.State || n.current.Load() != active || bind.Backend.(*mock.Backend).Counter() != writes {
+			if time.Sleep(10 * time.Second); n.State() != q.State || n.current.Load() != active || bind.Backend.(*mock.Backend).Counter() != writes {
 				t.Fatalf("%s: the question caused an event, a reload or a write", step)
 			}
 		}

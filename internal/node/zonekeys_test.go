@@ -90,7 +90,7 @@ func TestPrivateKeyStaysWithNodes(t *testing.T) {
 		_, encoded, _ := strings.Cut(strings.TrimSpace(private), "PrivateKey: ")
 		raw, err := base64.StdEncoding.DecodeString(encoded)
 		var backup bytes.Buffer
-		if err := errors.Join(err, lifecycle.ReadJSON(filepath.Join(first.dir, zonekeys.KeysFile), &stored), first.raft.WriteBackup(&backup)); err != nil {
+		if err := errors.Join(err, lifecycle.ReadJSON(filepath.Join(first.dir, zonekeys.KeysFile), &stored), first.own.Load().raft.WriteBackup(&backup)); err != nil {
 			t.Fatal(err)
 		}
 		hasKey := func(text []byte) bool {
@@ -134,7 +134,7 @@ func TestLostKeyComesBackFromExport(t *testing.T) {
 		f.await("the key may be a trust anchor", func() bool {
 			z := m.State().Revision().Signed()[0]
 			z.Keys, z.Wait = []dnssec.ZoneKey{{PublicKey: key, Step: dnssec.KeyActive}}, 0
-			_, err := m.raft.Append(t.Context(), state.Event{Kind: state.EventDNSSEC, Signed: dnssec.SignedZones{z}})
+			_, err := m.own.Load().raft.Append(t.Context(), state.Event{Kind: state.EventDNSSEC, Signed: dnssec.SignedZones{z}})
 			return err == nil
 		})
 		m.end()
@@ -178,7 +178,7 @@ func TestNodeSignsFromItsFile(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s, err := openNameServer(m.current.config().DNS, m.raft.ID(), func() *state.State { return older }, m.keys.Store, nil, f.network, quiet)
+		s, err := openNameServer(m.current.config().DNS, m.own.Load().raft.ID(), func() *state.State { return older }, m.keys.Store, nil, f.network, quiet)
 		if err != nil {
 			t.Fatal(err)
 		}

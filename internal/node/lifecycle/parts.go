@@ -11,20 +11,55 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/files"
 )
 
-// part is one task of the process.
-type part struct {
-	name string
-	run  func(context.Context) error
+// Part is one part of the process: its task, and what it tells people.
+type Part struct {
+	name     string
+	run      func(context.Context) error
+	troubles func() []rota.Trouble
+	metrics  func(api.MetricWriter)
 }
 
-// Parts has the tasks of a process, in the order in which they start.
-type Parts []part
+// Parts has the parts of a process, in the order in which they start.
+type Parts []*Part
 
-// Add adds a task. run blocks until its context ends, and returns nil then.
-func (p *Parts) Add(name string, run func(context.Context) error) { *p = append(*p, part{name, run}) }
+// Add adds a part. run blocks until its context ends, and returns nil then. It is nil if the part has no task of its own.
+func (p *Parts) Add(name string, run func(context.Context) error) *Part {
+	x := &Part{name: name, run: run, troubles: func() []rota.Trouble { return nil }, metrics: func(api.MetricWriter) {}}
+	*p = append(*p, x)
+	return x
+}
+
+// Troubles sets the function that says what is wrong with the part. It must not wait.
+func (x *Part) Troubles(f func() []rota.Trouble) *Part {
+	x.troubles = f
+	return x
+}
+
+// Metrics sets the function that writes the metrics of the part.
+func (x *Part) Metrics(f func(api.MetricWriter)) *Part {
+	x.metrics = f
+	return x
+}
+
+// Troubles returns the troubles of all parts.
+func (p Parts) Troubles() (out []rota.Trouble) {
+	for _, x := range p {
+		out = append(out, x.troubles()...)
+	}
+	return out
+}
+
+// WriteMetrics writes the metrics of all parts.
+func (p Parts) WriteMetrics(w api.MetricWriter) {
+	for _, x := range p {
+		x.metrics(w)
+	}
+}
 
 // Run starts the parts in order and runs until ctx ends or one of them returns. Then it stops them in reverse
 // order and waits for each, so that a part stops before those that it needs.
@@ -41,6 +76,9 @@ func Run(ctx context.Context, log *slog.Logger, parts Parts) error {
 	first := make(chan ended, len(parts)) // a place for every part, so that none blocks when it ends
 	var started []running
 	for _, p := range parts {
+		if p.run == nil {
+			continue
+		}
 		pctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 		r := running{p.name, cancel, make(chan struct{})}
 		started = append(started, r)

@@ -65,9 +65,14 @@ func FollowState(ctx context.Context, raft *cluster.Node, do func()) {
 }
 
 // CaughtUp reports whether a node has the events that its cluster had when it joined.
-func CaughtUp(raft *cluster.Node) bool {
+func CaughtUp(events interface{ CaughtUp() <-chan struct{} }) bool {
+	return IsClosed(events.CaughtUp())
+}
+
+// IsClosed reports whether a channel is closed on which nothing is sent.
+func IsClosed(c <-chan struct{}) bool {
 	select {
-	case <-raft.CaughtUp():
+	case <-c:
 		return true
 	default:
 		return false

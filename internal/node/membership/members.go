@@ -76,13 +76,13 @@ func New(o Options) *Members {
 // Parts returns the tasks that keep a node in its cluster. They close raft at the end.
 func (ms *Members) Parts() (parts lifecycle.Parts) {
 	if ms.net == nil {
-		parts.Add("raft", ms.closeRaftAtEnd)
+		parts.Add("raft", ms.closeRaftAtEnd).Troubles(ms.raft.Troubles)
 		return parts
 	}
 	// raft uses the port to hand over its leadership, so it must stop before the port.
 	parts.Add("cluster port", ms.net.Run)
-	parts.Add("raft", ms.closeRaftAtEnd)
-	parts.Add("join", ms.requestMembership)
+	parts.Add("raft", ms.closeRaftAtEnd).Troubles(ms.raft.Troubles)
+	parts.Add("join", ms.requestMembership).Troubles(ms.Troubles)
 	parts.Add("moved nodes", ms.findMovedNodes)
 	parts.Add("other clusters", ms.Others.watchOtherClusters)
 	parts.Add("replaced certificates", ms.closeReplacedConnections)

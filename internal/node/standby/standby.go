@@ -13,6 +13,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -20,6 +21,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/util/clientlimit"
 	"github.com/rota-dns/rota/internal/util/selfsigned"
+	"github.com/rota-dns/rota/internal/util/sockets"
 )
 
 // Directory is what only the replicas can write.
@@ -33,23 +35,24 @@ const (
 	connectTimeout   = 3 * time.Second
 	lookupsPerSecond = 5                // of unknown fingerprints, so that strangers cannot load the API server
 	requestTimeout   = 30 * time.Second // as in the API
-	stopTimeout      = time.Second      // the next leader waits for this one
+	stopTimeout      = time.Second
 )
 
 // Link is one end of the connections.
 type Link struct {
 	directory   Directory
+	network     sockets.Network
 	certificate tls.Certificate
 	fingerprint string
 }
 
-// New returns a Link with a new certificate.
-func New(d Directory) (*Link, error) {
+// New returns a Link with a new certificate. network may be nil.
+func New(d Directory, network sockets.Network) (*Link, error) {
 	c, err := selfsigned.New()
 	if err != nil {
 		return nil, err
 	}
-	return &Link{directory: d, certificate: *c, fingerprint: fingerprintOf(c.Certificate[0])}, nil
+	return &Link{directory: d, network: network, certificate: *c, fingerprint: fingerprintOf(c.Certificate[0])}, nil
 }
 
 func fingerprintOf(certificate []byte) string {
@@ -76,7 +79,7 @@ func (l *Link) Listen(at netip.Addr) (net.Listener, error) {
 	if !at.IsValid() {
 		return nil, errors.New("the address of this replica is unknown")
 	}
-	listener, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(netip.AddrPortFrom(at, 0)))
+	listener, err := sockets.Listen(context.Background(), l.network, netip.AddrPortFrom(at, 0).String())
 	if err != nil {
 		return nil, err
 	}
@@ -84,8 +87,8 @@ func (l *Link) Listen(at netip.Addr) (net.Listener, error) {
 	return listener, nil
 }
 
-// Serve answers the requests of standbys until ctx ends.
-func (l *Link) Serve(ctx context.Context, listener net.Listener, h http.Handler, log *slog.Logger) error {
+// Serve answers the requests of standbys until ctx ends. notifies has the answer for Notifies.
+func (l *Link) Serve(ctx context.Context, listener net.Listener, h http.Handler, notifies func() bool, log *slog.Logger) error {
 	var accepted sync.Map
 	lookups := rate.NewLimiter(lookupsPerSecond, lookupsPerSecond)
 	config := l.config(func(fingerprint string) bool {
@@ -105,6 +108,16 @@ func (l *Link) Serve(ctx context.Context, listener net.Listener, h http.Handler,
 		}
 		return found
 	})
+	config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		if !slices.Contains(hello.SupportedProtos, notifiesProtocol) {
+			return nil, nil
+		}
+		answer := l.config(func(string) bool { return false }) // the client has its answer before it is refused
+		if notifies() {
+			answer.NextProtos = []string{notifiesProtocol}
+		}
+		return answer, nil
+	}
 	s := &http.Server{
 		Handler: h, ReadHeaderTimeout: connectTimeout, ReadTimeout: requestTimeout, WriteTimeout: requestTimeout, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
@@ -138,20 +151,46 @@ func (l *Link) Connect(ctx context.Context) (Conn, error) {
 	if err != nil {
 		return Conn{}, err
 	}
-	tcp, err := new(net.Dialer).DialTCP(ctx, "tcp", netip.AddrPort{}, at)
+	c, err := l.dial(ctx, at, fingerprint)
+	return Conn{c}, err
+}
+
+// notifiesProtocol is the question of Notifies, and the answer "yes". Both are in the TLS handshake (ALPN, RFC 7301), because without the Directory only
+// the client can check the other's certificate.
+const notifiesProtocol = "rota-notifies/1"
+
+// Notifies reports whether the replica at an address says that it tells people that nobody leads. It does not use the Directory.
+func (l *Link) Notifies(ctx context.Context, at netip.AddrPort, fingerprint string) bool {
+	if !at.IsValid() {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	c, err := l.dial(ctx, at, fingerprint, notifiesProtocol)
+	if err != nil {
+		return false
+	}
+	defer c.Close()
+	return c.ConnectionState().NegotiatedProtocol == notifiesProtocol
+}
+
+func (l *Link) dial(ctx context.Context, at netip.AddrPort, fingerprint string, protocols ...string) (*tls.Conn, error) {
+	tcp, err := sockets.Dial(ctx, l.network, "tcp", at.String())
 	if err != nil {
 		advice := "a NetworkPolicy has to allow all ports between the replicas"
 		if at.Addr().IsLoopback() {
 			advice = "the leader listens at the address from which it reaches the API server, so its kubeconfig must not name a loopback address"
 		}
-		return Conn{}, fmt.Errorf("%w; %s", err, advice)
+		return nil, fmt.Errorf("%w; %s", err, advice)
 	}
-	c := tls.Client(tcp, l.config(func(got string) bool { return got == fingerprint }))
+	config := l.config(func(got string) bool { return got == fingerprint })
+	config.NextProtos = protocols
+	c := tls.Client(tcp, config)
 	if err := c.HandshakeContext(ctx); err != nil {
 		_ = tcp.Close()
-		return Conn{}, fmt.Errorf("TLS with %s: %w", at, err)
+		return nil, fmt.Errorf("TLS with %s: %w", at, err)
 	}
-	return Conn{c}, nil
+	return c, nil
 }
 
 // RoundTrip sends the request, whatever host its URL has.

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"testing"
 )
 
@@ -32,7 +33,7 @@ func (d *directory) HasStandby(_ context.Context, fingerprint string) (bool, err
 
 func TestBothSidesNeedTheDirectory(t *testing.T) {
 	shared := &directory{standbys: new(sync.Map)}
-	leader, err := New(shared)
+	leader, err := New(shared, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,11 +41,12 @@ func TestBothSidesNeedTheDirectory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	var notifies atomic.Bool
 	var serving sync.WaitGroup
 	t.Cleanup(serving.Wait)
 	serving.Go(func() {
 		done := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "done") })
-		if err := leader.Serve(t.Context(), listener, done, slog.New(slog.DiscardHandler)); err != nil {
+		if err := leader.Serve(t.Context(), listener, done, notifies.Load, slog.New(slog.DiscardHandler)); err != nil {
 			t.Error(err)
 		}
 	})
@@ -57,9 +59,15 @@ func TestBothSidesNeedTheDirectory(t *testing.T) {
 		{"somebody who can only read the directory", &directory{shared.at, shared.leader, new(sync.Map)}, false},
 		{"a standby that finds another program at the port", &directory{shared.at, "other", shared.standbys}, false},
 	} {
-		link, err := New(c.directory)
+		link, err := New(c.directory, nil)
 		if err != nil {
 			t.Fatal(err)
+		}
+		for _, does := range []bool{false, true} {
+			notifies.Store(does)
+			if got := link.Notifies(t.Context(), c.directory.at, c.directory.leader); got != (does && c.directory.leader == shared.leader) {
+				t.Errorf("%s hears %t of a replica for which it is %t that it notifies", c.name, got, does)
+			}
 		}
 		var text []byte
 		conn, err := link.Connect(t.Context())

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/kube"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/files"
 )
@@ -21,22 +23,22 @@ const (
 )
 
 // keepCopy answers from the copy of the last process if the stored state cannot be read soon. Then it keeps that copy up to date, until ctx ends.
-func (r *replica) keepCopy(ctx context.Context) error {
-	path := filepath.Join(r.current.config().Node.DataDir, storedCopyFile)
+func (f *follower) keepCopy(ctx context.Context, dir string) error {
+	path := filepath.Join(dir, storedCopyFile)
 	if clock.Pause(ctx, storedCopyDelay, nil) != nil {
 		return nil
 	}
-	if err := r.takeCopy(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		r.log.Warn("the copy of the stored state cannot be used", "file", path, "err", err)
+	if err := f.takeCopy(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		f.log.Warn("the copy of the stored state cannot be used", "file", path, "err", err)
 	}
-	var written *map[string][]byte
+	var written *kube.Stored
 	for failing := false; ; {
-		if data := r.stored.Load(); data != written {
-			err := writeCopy(path, *data)
+		if data := f.stored.Load(); data != written {
+			err := writeCopy(path, data.Data)
 			if err == nil {
 				written = data
 			} else if !failing {
-				r.log.Warn("the stored state cannot be copied, so a restart needs the API server", "err", err)
+				f.log.Warn("the stored state cannot be copied, so a restart needs the API server", "err", err)
 			}
 			failing = err != nil
 		}
@@ -47,15 +49,15 @@ func (r *replica) keepCopy(ctx context.Context) error {
 }
 
 func writeCopy(path string, data map[string][]byte) error {
-	if len(data[storedState]) == 0 || data[onlyOrders] != nil || data[incomplete] != nil {
+	if !isComplete(data) {
 		return os.RemoveAll(path)
 	}
 	return files.WriteBytes(path, 0o600, data[storedState])
 }
 
 // takeCopy continues with the copy, unless the stored state was read.
-func (r *replica) takeCopy(path string) error {
-	if r.stored.Load() != nil {
+func (f *follower) takeCopy(path string) error {
+	if f.stored.Load() != nil {
 		return nil
 	}
 	info, err := os.Stat(path)
@@ -66,18 +68,17 @@ func (r *replica) takeCopy(path string) error {
 	if err != nil {
 		return err
 	}
-	st, err := readStored(b)
+	st, id, err := readStored(b, state.ServiceList{})
 	if err != nil {
 		return err
 	}
-	r.taking.Lock()
-	defer r.taking.Unlock()
-	if f := r.followed.Load(); r.stored.Load() != nil || r.leading.Load() != nil || f != nil && f.err == nil {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.stored.Load() != nil || f.paused.Load() || lifecycle.IsClosed(f.caughtUp) {
 		return nil
 	}
 	why := fmt.Errorf("the stored state was not read since the start, so it uses its copy of %s", info.ModTime().UTC().Format(time.RFC3339))
-	r.log.Warn("this replica may answer with old addresses", "why", why)
-	r.followed.Store(&followed{state: st, err: why, since: info.ModTime()})
-	r.stateChanged()
+	f.log.Warn("this replica may answer with old addresses", "why", why)
+	f.replace(followed{state: st, cluster: id, err: why, errSince: time.Now()}, why)
 	return nil
 }

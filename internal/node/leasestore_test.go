@@ -2,27 +2,17 @@ package node
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"math/rand/v2"
-	"net/http"
-	"net/http/httptest"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/rota-dns/rota/internal/cluster"
-	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/kube"
-	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
@@ -79,7 +69,7 @@ func TestStoredState(t *testing.T) {
 		if d != cluster.DetailHealth {
 			continue
 		}
-		st, err := readStored(b)
+		st, _, err := readStored(b, state.ServiceList{})
 		if err != nil {
 			t.Fatalf("%v: %v", d, err)
 		}
@@ -117,7 +107,7 @@ func TestStoredWrites(t *testing.T) {
 // A failed write is not repeated at once, although somebody waits for it.
 func TestPauseAfterFailedWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u := &underLease{urgent: make(chan struct{}, 1)}
+		u := &leaseStorage{urgent: make(chan struct{}, 1)}
 		for _, c := range []struct {
 			wait   time.Duration
 			failed bool
@@ -133,100 +123,4 @@ func TestPauseAfterFailedWrite(t *testing.T) {
 			}
 		}
 	})
-}
-
-// When the leader has removed the last service, the others do not answer for it any more, unless the services were only too large to be stored.
-func TestStandbyForgetsServices(t *testing.T) {
-	raft, err := cluster.Open(cluster.Options{Dir: t.TempDir(), Node: "a"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer raft.Close()
-	for raft.Status().Leader == "" {
-		<-raft.LeaderChanged()
-	}
-	stored := func(d cluster.Detail) map[string][]byte {
-		b, err := pack(func(w io.Writer) error { return raft.WriteState(w, d) })
-		if err != nil {
-			t.Fatal(err)
-		}
-		return map[string][]byte{storedState: b}
-	}
-	spec := rota.Spec{Vantages: []rota.Vantage{{Name: "a", Site: "a"}}, Services: []rota.Service{{
-		Name: "www.lb.example.org.", TTL: 30, Publish: []string{rota.Embedded}, Safety: rota.DefaultSafety(),
-		Endpoints: []rota.Endpoint{{Address: netip.MustParseAddr("192.0.2.1"), Weight: 1}},
-	}}}
-	if _, err := raft.Append(t.Context(), state.Event{Kind: state.EventSpec, Spec: &spec}); err != nil {
-		t.Fatal(err)
-	}
-	r := &replica{log: slog.New(slog.DiscardHandler)}
-	take := func(name string, data map[string][]byte, want int) {
-		t.Helper()
-		r.stored.Store(&data)
-		if r.takeStored(); len(r.State().ServiceList().Services()) != want {
-			t.Errorf("%s: %d services, want %d", name, len(r.State().ServiceList().Services()), want)
-		}
-	}
-	first := stored(cluster.DetailAll)
-	first[incomplete] = []byte("yes")
-	take("before Kubernetes was read", first, 0)
-	take("all", stored(cluster.DetailAll), 1)
-	reduced := stored(cluster.DetailOrders)
-	reduced[onlyOrders] = []byte("yes")
-	take("too large", reduced, 1)
-	spec.Services = nil
-	if _, err := raft.Append(t.Context(), state.Event{Kind: state.EventSpec, Spec: &spec}); err != nil {
-		t.Fatal(err)
-	}
-	take("removed", stored(cluster.DetailAll), 0)
-}
-
-// A Service of Kubernetes sends browsers to any replica, so those that do not lead have the web pages too.
-func TestStandbyHasPages(t *testing.T) {
-	cfg := new(config.Config)
-	cfg.Node.Name, cfg.Node.DataDir = "a", t.TempDir()
-	cfg.API.AnonymousRead = true
-	r := &replica{log: slog.New(slog.DiscardHandler), election: new(kube.Election)}
-	r.freeze.state = r.State
-	r.current.Store(&activeConfig{cfg: cfg})
-	s, err := r.standbyAPI(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, path := range []string{"/", "/cluster", "/events"} {
-		w, ask := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, path, nil)
-		ask.Host = "127.0.0.1"
-		if s.Handler().ServeHTTP(w, ask); w.Code != http.StatusOK || !strings.Contains(w.Body.String(), "shown by a") {
-			t.Errorf("%s: %d %.300s", path, w.Code, w.Body)
-		}
-	}
-}
-
-// A standby may lead next, so it refuses a configuration whose included directory is gone, as a node does.
-func TestStandbyNoticesLostInclude(t *testing.T) {
-	dir := t.TempDir()
-	path, included := filepath.Join(dir, "rota.yaml"), filepath.Join(dir, "teams", "web", "services")
-	const text = "include: [teams/*/services/*.yaml]\ndns: {zones: {example.test: {ns: [ns.example.net]}}}\n"
-	if err := errors.Join(os.MkdirAll(included, 0o700), os.WriteFile(filepath.Join(included, "www.yaml"), []byte(oneService), 0o600), os.WriteFile(path, []byte(text), 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	r := &replica{log: quiet, environment: realEnvironment}
-	r.Load = func() (*config.Config, error) { return config.Load(path, build.WithKinds(config.Options{})) }
-	cfg, err := r.Load()
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.current.Store(&activeConfig{cfg: cfg})
-	hangups := make(chan os.Signal, 1)
-	hangups <- syscall.SIGHUP
-	r.Hangups = hangups
-	if err := r.watchConfig(t.Context(), quiet, &r.current, r.reload); !errors.Is(err, errReplaced) {
-		t.Fatalf("a reload does not start the API anew: %v", err)
-	}
-	if err := os.RemoveAll(included); err != nil {
-		t.Fatal(err)
-	}
-	if err := r.reload(t.Context(), "a test"); !errors.As(err, new(*missingIncludeError)) || r.current.config().Services.Len() != 1 {
-		t.Errorf("%d services after %v", r.current.config().Services.Len(), err)
-	}
 }

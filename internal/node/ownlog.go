@@ -1,0 +1,224 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/rota-dns/rota/internal/agent"
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/discover"
+	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/node/zonekeys"
+	"github.com/rota-dns/rota/internal/raftadmin"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/clock"
+)
+
+// ownLog is the raft log in the data directory, with the parts that need one. Under a Lease only the holder has one, for its term, and uses it as a node
+// that runs alone.
+type ownLog struct {
+	node    *Node
+	raft    *cluster.Node
+	net     *membership.Network // nil: there are no other members
+	members *membership.Members
+	storage storage
+
+	// Set by attach.
+	*updates
+	requests     *requests
+	discovery    *discovery
+	vantages     *vantageList
+	reporting    *reporting
+	publishing   *publishing
+	handover     *handover
+	healthd      *agent.Healthd   // nil: no healthagents
+	relay        *agent.Relay     // with healthd
+	healthdError error            // why healthd could not be opened; nil: it could, or is not configured
+	admin        *raftadmin.Admin // nil: off
+
+	watching sync.Mutex // guards watch
+	watch    cluster.StallWatch
+}
+
+// openOwnLog opens the data directory and the cluster port.
+func openOwnLog(n *Node, cfg *config.Config, s storage) (_ *ownLog, err error) {
+	own := &ownLog{node: n, storage: s}
+	o := cluster.Options{Dir: n.dir, Node: n.name, Log: n.log.With("component", "cluster"), Clock: n.clock.Now, Services: cfg.Services, Disk: n.environment.disk}
+	if cfg.Cluster.Election == config.Raft {
+		if own.net, err = membership.NewNetwork(cfg, n.environment.network, n.log); err != nil {
+			return nil, err
+		}
+		o.Network = n.environment.nodes(own.net)
+		o.Network.CheckFitness = func(ctx context.Context, m cluster.Member) error { return own.handover.checkBetterLeader(ctx, m) }
+	}
+	if own.raft, err = cluster.Open(o); err != nil {
+		return nil, errors.Join(err, own.close())
+	}
+	own.members = membership.New(membership.Options{Node: n, Name: n.name, Dir: n.dir, Raft: own.raft, Network: own.net, Changed: &n.decisionsChanged, Log: n.log})
+	return own, nil
+}
+
+// close closes a log whose parts never ran.
+func (own *ownLog) close() (err error) {
+	if own.raft != nil {
+		err = own.raft.Close()
+	}
+	if own.net != nil {
+		err = errors.Join(err, own.net.Close())
+	}
+	if own.healthd != nil {
+		err = errors.Join(err, own.healthd.Run(lifecycle.Ended))
+	}
+	if own.admin != nil {
+		err = errors.Join(err, own.admin.Run(lifecycle.Ended))
+	}
+	return err
+}
+
+// attach makes this the log of its node, and puts a configuration in force. The results are those of mode.open. If the node runs, the caller holds reloading.
+func (own *ownLog) attach(b *build.Built) (first, last lifecycle.Parts, err error) {
+	own.makeParts()
+	if own.net != nil {
+		err = own.serve()
+	}
+	if err := errors.Join(err, own.openHealthd(b.Config), own.openRaftadmin(b.Config.Cluster.RaftAdmin)); err != nil {
+		return nil, nil, err
+	}
+	own.node.current.replace(own.withPublishers(*own.node.current.Load(), b))
+	own.node.own.Store(own)
+	return own.members.Parts(), own.parts(), nil
+}
+
+// withPublishers adds what only a node with a log has of a configuration.
+func (own *ownLog) withPublishers(c activeConfig, b *build.Built) activeConfig {
+	b.Kubernetes.Connect(own.raft)
+	if own.net != nil {
+		own.net.SetNodeNames(b.Config.Cluster.Nodes)
+	}
+	c.publishers, c.kubernetes = own.publishing.newPublishers(b), b.Kubernetes
+	return c
+}
+
+// detach reverses attach, after the parts have stopped.
+func (own *ownLog) detach() {
+	n := own.node
+	n.reloading.Lock()
+	defer n.reloading.Unlock()
+	n.own.Store(nil)
+	now := *n.current.Load()
+	now.publishers, now.kubernetes = nil, nil
+	n.current.replace(now)
+}
+
+// makeParts gives each part what it needs.
+func (own *ownLog) makeParts() {
+	n := own.node
+	log, raft, current, changed, clustered := n.log, own.raft, &n.current, &n.decisionsChanged, own.net != nil
+	own.discovery = &discovery{
+		log: log, name: n.name, dir: n.dir, raft: raft, current: current, clustered: clustered, leads: n.Leads, decisionsChanged: changed, configMark: n.file.configMark,
+		isFirstStart: raft.State().Index() == 0 || own.storage.inherited().incomplete,
+	}
+	own.discovery.hostNames = &discover.Names{
+		State: raft.State, Changed: raft.Changed, Lookup: n.environment.lookup, Apply: own.discovery.orderAddresses, Log: log.With("component", "discover"),
+		Abstains: func() bool { return n.selfCheck.Abstention().Cause != "" },
+	}
+	own.vantages = &vantageList{name: n.name, raft: raft, members: own.members, current: current, decisionsChanged: changed}
+	own.reporting = &reporting{
+		log: log, name: n.name, raft: raft, net: own.net, members: own.members, probing: n.probing,
+		leadingTerm: &n.leadingTerm, decisionsChanged: changed, sites: &own.vantages.sites, inbox: cluster.NewInbox(raft, nil), selfReports: cluster.NewSelfReports(raft),
+	}
+	own.publishing = &publishing{
+		log: log, raft: raft, current: current, members: own.members, clustered: clustered, storage: own.storage, freeze: n.freeze, clock: n.clock,
+		selfCheck: n.selfCheck, leads: n.Leads, decisionsChanged: changed, previousNames: previousNodeNames(raft),
+	}
+	own.requests = &requests{raft: raft, net: own.net, storage: own.storage, current: current, freeze: n.freeze, order: own.order, turn: make(chan struct{}, 1)}
+	own.updates = &updates{raft: raft, net: own.net, storage: own.storage, dns: n.dns, order: own.order}
+	own.handover = &handover{raft: raft, net: own.net, current: current}
+}
+
+// stalledSince is mode.stalledSince for this log.
+func (own *ownLog) stalledSince() time.Time {
+	own.watching.Lock()
+	defer own.watching.Unlock()
+	return own.watch.Check(own.raft, own.members.LeaderStuck())
+}
+
+// passOn passes nothing on: raft takes the events to the leader.
+func (*ownLog) passOn(http.ResponseWriter, *http.Request) bool { return false }
+
+// order appends an event for a client that waits. It returns an error as soon as it is known that no majority can store
+// the event.
+func (own *ownLog) order(ctx context.Context, e state.Event) (state.Event, error) {
+	n := own.node
+	if why := own.members.WhyOrderFails(); why != "" {
+		return e, fmt.Errorf("%w: %s", api.ErrNoLeader, why)
+	}
+	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
+	defer cancel()
+	go func() { // ends with ctx
+		for own.members.WhyOrderFails() == "" && clock.Pause(ctx, time.Second, nil) == nil {
+		}
+		cancel()
+	}()
+	e, err := own.raft.Append(ctx, e)
+	if err == nil {
+		applying, end := context.WithTimeout(ctx, applyTimeout)
+		defer end()
+		lifecycle.AwaitState(applying, own.raft, func(st *state.State) bool { return st.Index() >= e.Index })
+		if n.dns != nil {
+			n.dns.Refresh() // so that who asks next gets the answer that was ordered
+		}
+		if membership.IsPersonsOrder(e.Kind) {
+			if err := own.storage.awaitStored(ctx, own.raft.State().Index()); err != nil {
+				return e, fmt.Errorf("%w: %v", api.ErrNotStored, err) //nolint:errorlint // the API would say that nothing was done
+			}
+		}
+	}
+	return e, membership.APIError(err)
+}
+
+// serve begins to answer the requests of other nodes and of agents.
+func (own *ownLog) serve() error {
+	n := own.node
+	agents, err := agent.NewServer(agent.ServerOptions{
+		Identify: own.reporting.agentName, Targets: own.reporting.agentTargets,
+		Changed: own.reporting.agentsChanged.Wait, Leader: own.reporting.leadershipID, Nodes: own.net.Addresses, Report: own.reporting.takeReport, ReportFormat: own.reporting.reportFormat,
+		TrustVersion: own.members.CA.TrustHash, OnTrustVersion: own.net.NoteAgent, Log: n.log.With("component", "agent"),
+	})
+	if err != nil {
+		return err
+	}
+	mux := http.NewServeMux()
+	mux.Handle(agent.TargetsPath, agents)
+	mux.Handle(agent.ReportPath, own.reporting.serveReports(agents))
+	mux.HandleFunc("POST "+membership.RegisterPath, own.serveRegister)
+	mux.HandleFunc("POST "+membership.SelfReportPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.reporting.takeSelfReport)))
+	mux.HandleFunc("POST "+membership.AnswersPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.updates.serveAnswers)))
+	mux.HandleFunc("POST "+membership.IndexPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.requests.serveIndex)))
+	mux.HandleFunc("POST "+membership.ConfirmPath, own.members.MembersOnly(membership.NodeHandler(maxConfirmRequest, own.serveConfirm)))
+	mux.HandleFunc("GET "+membership.DNSReachPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.handover.tryDNS)))
+	mux.HandleFunc("POST "+parentPath, own.members.MembersOnly(membership.NodeHandler(zonekeys.MaxRequest, n.serveParent)))
+	mux.HandleFunc("POST "+zonekeys.Path, serveKeys(own.members, n.keys))
+	own.members.Serve(mux, n.apiCertificate)
+	return nil
+}
+
+// openRaftadmin opens the listener for the raftadmin command if it is configured.
+func (own *ownLog) openRaftadmin(listen string) (err error) {
+	if listen == "" {
+		return nil
+	}
+	own.admin, err = raftadmin.New(raftadmin.Options{Listen: listen, Node: own.members.Raftadmin(func() { own.node.quit() }), Log: own.node.log.With("component", "raftadmin")})
+	if err != nil {
+		return err
+	}
+	return own.admin.Listen(context.Background())
+}

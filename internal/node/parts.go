@@ -1,0 +1,88 @@
+package node
+
+import (
+	"context"
+
+	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/statsd"
+)
+
+// A part is added in one of these two lists, with its task, its troubles and its metrics. Parts start in this order, and stop in reverse.
+
+// processParts returns the parts that every node has in every mode. first and last are those of mode.open.
+func (n *Node) processParts(first, last lifecycle.Parts) (parts lifecycle.Parts) {
+	if n.dns != nil {
+		parts.Add("name server", n.answerer.run).Troubles(n.dns.Troubles).Metrics(n.answerer.metrics)
+		parts.Add("geoip", watchGeoIP(n.geoIP))
+		parts.Add("answers", n.answerer.refreshAnswers)
+	}
+	parts = append(parts, first...) // closing raft with a large state takes seconds, and the name server answers until then
+	parts.Add("election", nil).Metrics(n.electionMetrics)
+	parts.Add("history", n.history.run) // writing its file may take seconds, so most other parts stop before
+	parts.Add("ended processes", n.environment.reap)
+	parts.Add("log file", nil).Troubles(n.logTroubles)
+	parts.Add("zone keys", n.keepKeys).Troubles(n.keyTroubles).Metrics(n.keyMetrics)
+	parts.Add("freeze", n.freeze.watchFile).Metrics(n.freeze.metrics)
+	parts.Add("api", n.api.Run).Troubles(n.apiTroubles).Metrics(n.apiMetrics)
+	parts.Add("acme", n.acme.run).Troubles(n.acme.troubles).Metrics(n.acme.metrics)
+	parts.Add("metrics", n.collector.Run)
+	parts.Add("prober", n.prober.Run).Metrics(n.probing.metrics)
+	parts.Add("vantage", n.probing.followState)
+	parts.Add("self-check", n.probing.runSelfCheck).Troubles(n.selfCheck.Troubles).Metrics(n.probing.selfCheckMetrics)
+	if n.dns != nil {
+		parts.Add("file of local decisions", n.localFile.run)
+		parts.Add("local decisions", func(ctx context.Context) error {
+			return n.local.run(ctx, n.probing.ownReport, n.probing.reportChanged.Wait)
+		})
+		parts.Add("end of local decisions", n.localSync.run)
+	}
+	parts.Add("witness", n.dnsWatch.Run)
+	parts = append(parts, last...)
+	parts.Add("reload", n.watchConfig).Troubles(n.current.troubles).Metrics(n.current.metrics)
+	parts.Add("systemd", n.notifyWhenReady)
+	parts.Add("notify", n.notifier.Run).Troubles(n.notifier.Troubles).Metrics(n.notifier.metrics)
+	parts.Add("access to Kubernetes", func(ctx context.Context) error { return n.access.check(ctx, n.State, n.current.config) }).Troubles(n.accessTroubles)
+	parts.Add("readiness", func(ctx context.Context) error { return logReadiness(ctx, n.log, n.ready) })
+	return parts
+}
+
+// parts returns the parts that run while a node has its own log. A DaemonSet may have hundreds of standbys, so this is also the place for what would ask
+// the same servers, or raise the same alert, once for each of them.
+func (own *ownLog) parts() (parts lifecycle.Parts) {
+	n := own.node
+	parts.Add("log of answers", own.logAnswers).Metrics(own.stateMetrics)
+	parts.Add("api certificate", own.keepAPICertificate)
+	parts.Add("reports", own.reporting.sendReports).Troubles(own.reporting.selfReports.Troubles).Metrics(own.reporting.metrics)
+	parts.Add("targets of agents", own.reporting.followState)
+	parts.Add("dns watch", n.dnsWatch.expect).Metrics(n.dnsWatch.metrics)
+	parts.Add("members", nil).Metrics(own.memberMetrics)
+	if own.net != nil {
+		parts.Add("trouble of the leader", n.watchLeaderTrouble)
+		parts.Add("configuration", own.applyEditedFile).Troubles(n.file.troubles)
+		parts.Add("written keys", own.markWrittenKeys)
+		parts.Add("edits of sources", own.discovery.watchSourceEdits)
+	} else {
+		parts.Add("zones", own.keepZonesAfterDowngrade)
+	}
+	if own.healthd != nil {
+		parts.Add("healthagents", own.healthagents)
+	} else {
+		parts.Add("healthagents", nil).Troubles(func() []rota.Trouble { return rota.TroublesOf("healthd", own.healthdError) })
+	}
+	parts.Add("leader", own.lead) // runs the tasks of the next three
+	parts.Add("publishers", nil).Metrics(own.publishing.metrics)
+	parts.Add("discovery", nil).Troubles(own.discovery.troubles).Metrics(own.discovery.metrics)
+	parts.Add("requests", nil).Troubles(own.requests.troubles)
+	if own.admin != nil {
+		parts.Add("raftadmin", own.admin.Run)
+	}
+	if to := n.current.config().Metrics.StatsD; to.Address != "" {
+		parts.Add("statsd", func(ctx context.Context) error {
+			return statsd.Run(ctx, statsd.Options{
+				Address: to.Address, Dialect: statsd.Dialect(to.Dialect), Compat: to.Compat, Prefix: to.Prefix, Metrics: n.registry(), Log: n.log.With("component", "statsd"),
+			})
+		})
+	}
+	return parts
+}

@@ -1,0 +1,127 @@
+package node
+
+import (
+	"context"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/node/selfcheck"
+	"github.com/rota-dns/rota/internal/probe"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/sockets"
+)
+
+// probing makes a node a vantage: it gives the prober its targets, and has the node's report.
+type probing struct {
+	log              *slog.Logger
+	name             string // of the node
+	events           eventLog
+	current          *currentConfig
+	network          sockets.Network // for the checks of the uplink
+	prober           *probe.Prober
+	selfCheck        *selfcheck.Check
+	local            *localDecider
+	needed           func() bool // a leader or the node itself uses its votes
+	decisionsChanged *lifecycle.Signal
+
+	reportChanged lifecycle.Signal // fired when this vantage's report may have changed
+}
+
+// ownReport returns the results of this node's probes, and why it abstains if it does.
+func (p *probing) ownReport() *rota.Report {
+	r := *p.prober.Report()
+	r.Vantage = p.name
+	r.Abstain = p.selfCheck.Abstention().Text
+	return &r
+}
+
+// followState gives the current targets to the prober, and wakes all who wait for changes.
+func (p *probing) followState(ctx context.Context) error {
+	for probed := (state.TargetSet{}); ; {
+		applied, leader, decided := p.events.Changed(), p.events.LeaderChanged(), p.local.changed.Wait()
+		opinions, abstention := p.prober.Changed(), p.selfCheck.Changed.Wait()
+		var ts state.TargetSet
+		if st := p.events.State(); p.needed() && p.hasVote(st) {
+			ts = st.TargetSet()
+		}
+		p.prober.Edit(ts.Since(probed))
+		probed = ts // also if the same: the next comparison is then fast, and an old configuration is freed
+		p.reportChanged.Fire()
+		p.decisionsChanged.Fire()
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-applied:
+		case <-leader:
+		case <-decided:
+		case <-opinions:
+		case <-abstention:
+		}
+	}
+}
+
+// hasVote reports whether this node is a vantage. A replica takes the place of the one that led last.
+func (p *probing) hasVote(st *state.State) bool {
+	return slices.ContainsFunc(st.SpecWithoutServices().Vantages, func(v rota.Vantage) bool { return !v.Agent && (v.Name == p.name || p.local.replica != nil) })
+}
+
+// runSelfCheck checks this node until ctx ends: its uplink, and what it can no longer probe.
+// While it abstains its report says why, and the log has the begin and the end.
+func (p *probing) runSelfCheck(ctx context.Context) error {
+	seen := filepath.Join(p.current.config().Node.DataDir, probe.SeenFile+"-uplink")
+	uplink := probe.New(probe.Options{Vantage: p.name, Network: p.network, Log: p.log.With("component", "uplink"), Uplink: true, SeenFile: seen})
+	var running sync.WaitGroup
+	defer running.Wait()
+	running.Go(func() { _ = uplink.Run(ctx) }) // returns only when ctx ends
+	tick := time.NewTicker(selfcheck.Every)
+	defer tick.Stop()
+	var given *config.Uplink
+	for {
+		now := p.current.config().Uplink
+		if !p.needed() {
+			now = nil
+		}
+		if now != given {
+			given = now
+			uplink.Set(uplinkTargets(now))
+		}
+		other := uplinkAbstention(given, uplink.Report())
+		if other.Cause == "" {
+			other = p.selfCheck.VisibilityAbstention(p.prober.VisibilityLoss())
+		}
+		p.selfCheck.Update(other)
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+	}
+}
+
+func uplinkTargets(u *config.Uplink) []rota.Target {
+	if u == nil {
+		return nil
+	}
+	return u.Checks
+}
+
+// uplinkAbstention returns a reason to abstain if too many uplink checks fail.
+func uplinkAbstention(u *config.Uplink, r *rota.Report) rota.Abstention {
+	if u == nil {
+		return rota.Abstention{}
+	}
+	var down []string
+	for _, o := range r.Opinions {
+		if o.Status == rota.Down {
+			down = append(down, o.Target.Question())
+		}
+	}
+	return rota.CutOff(len(down), len(u.Checks), u.Need, humanize.Few(down, ", "))
+}
