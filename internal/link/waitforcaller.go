@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/util/resolve"
+	"github.com/rota-dns/rota/internal/util/sockets"
 )
 
 // WaitForCaller finds out whether a cluster still has this machine as a member: then the other nodes connect to it all
@@ -63,7 +64,7 @@ func describeCaller(ctx context.Context, from, listen string) string {
 		return from
 	}
 	at := net.JoinHostPort(host, port)
-	if who, ok := UnverifiedIdentity(context.WithoutCancel(ctx), at); ok && who.Name != "" {
+	if who, ok := UnverifiedIdentity(context.WithoutCancel(ctx), nil, at); ok && who.Name != "" {
 		return fmt.Sprintf("%s (%s)", at, who.Name)
 	}
 	return host
@@ -72,11 +73,11 @@ func describeCaller(ctx context.Context, from, listen string) string {
 const identityTimeout = 3 * time.Second
 
 // UnverifiedIdentity reports whether a node answers at an address, and returns the identity in the certificate that it
-// shows to joining nodes. The certificate is not verified. Without a rota:// name the identity is empty.
-func UnverifiedIdentity(ctx context.Context, address string) (Identity, bool) {
+// shows to joining nodes. The certificate is not verified. Without a rota:// name the identity is empty. network may be nil.
+func UnverifiedIdentity(ctx context.Context, network sockets.Network, address string) (Identity, bool) {
 	ctx, cancel := context.WithTimeout(ctx, identityTimeout)
 	defer cancel()
-	c, err := new(resolve.Hosts).DialContext(ctx, "tcp", address)
+	c, err := (&resolve.Hosts{Network: network}).DialContext(ctx, "tcp", address)
 	if err != nil {
 		return Identity{}, false
 	}

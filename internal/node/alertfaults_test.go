@@ -13,9 +13,9 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -56,7 +56,7 @@ func faults() []fault {
 	return []fault{
 		down("an endpoint is down", 10*time.Minute, []string{"192.0.2.10"}, "RotaEndpointDown"),
 		down("a service is down", 10*time.Minute, []string{"192.0.2.20", "192.0.2.21"}, "RotaEndpointDown", "RotaServiceDegraded", "RotaServiceDown"),
-		down("a check that only observes fails", 17*time.Minute, []string{"ping 192.0.2.20"}, "RotaObservedDown"),
+		down("a check that only observes fails", 17*time.Minute, []string{"192.0.2.20:81"}, "RotaObservedDown"),
 		down("one node does not reach an endpoint", 12*time.Minute, []string{"a 192.0.2.20"}, "RotaVantageDisagreement"),
 		of("a node is gone", 10*time.Minute, func(c *quickCluster) {
 			stopped = slices.DeleteFunc(slices.Clone(c.nodes), func(m *quickNode) bool { return m == c.leader() })[:1]
@@ -120,7 +120,7 @@ func faults() []fault {
 		of("an edit is wrong", 5*time.Minute, func(c *quickCluster) { c.edit("services:\n", "services:\n  half") },
 			func(c *quickCluster) { c.edit("services:\n  half", "services:\n") }, "RotaConfigReloadFailed"),
 		of("a new check is wrong", 17*time.Minute, func(c *quickCluster) {
-			c.setStatus(rota.Down, "wrong 192.0.2.10", "wrong 192.0.2.11", "wrong 192.0.2.12")
+			c.setStatus(rota.Down, "192.0.2.10:82", "192.0.2.11:82", "192.0.2.12:82")
 			c.edit("192.0.2.12], checks: [alive]", "192.0.2.12], checks: [alive, wrong]")
 		}, func(c *quickCluster) { c.edit("checks: [alive, wrong]", "checks: [alive]") }, "RotaCheckOnTrial"),
 		of("a limit holds a change", 10*time.Minute, func(c *quickCluster) {
@@ -133,22 +133,21 @@ func faults() []fault {
 		of("another installation takes a zone", 10*time.Minute, func(c *quickCluster) {
 			c.changeRecord("bind", provider.FenceKey("example.test."), fmt.Sprintf("%q", provider.Fence{Owner: "others", ID: "others", Epoch: 1000, Seq: 1, By: "x"}))
 		}, func(c *quickCluster) {
-			c.appendEvent(0, state.Event{Kind: state.EventInstruct, Reason: "it is ours", Instruction: &state.Instruction{Verb: state.VerbImport, Publisher: "bind", Zone: "example.test.", From: "others"}})
+			c.order(0, "POST instructions", api.InstructionRequest{Verb: "import", Publisher: "bind", Zone: quickZone, From: "others", Reason: "it is ours"})
 		}, "RotaPublishFailing", "RotaZoneOwnedByAnother"),
 		// The fault continues under the next leader: the alert for the former one must end.
 		of("a name server does not answer one node", 10*time.Minute, func(c *quickCluster) {
 			leader, s := c.leader().name, c.servers["bind"]
 			s.set(func() { s.unread[leader] = errMadeUp })
 		}, func(c *quickCluster) {
-			if err := c.leader().running.Load().own.Load().raft.Transfer(c.t.Context(), ""); err != nil {
-				c.t.Error(err)
-			}
+			c.transfer("")
 		}, "RotaPublishFailing"),
 	}
 }
 
 // Each fault fires its alerts and no others, and they end soon after it.
 func TestAlertsFireAndEnd(t *testing.T) {
+	testhelp.NoRace(t)
 	testhelp.Long(t)
 	t.Parallel()
 	dir := t.TempDir()
@@ -156,7 +155,6 @@ func TestAlertsFireAndEnd(t *testing.T) {
 	var questions []question
 	synctest.Test(t, func(t *testing.T) {
 		c := newQuickCluster(t, dir, strings.Replace(weekText, "services:", "  wrong: {type: tcp, port: 82}\nservices:", 1), nil)
-		defer c.end()
 		c.advance(5 * time.Minute)
 		for _, f := range faults() {
 			c.log("%s", f.name)

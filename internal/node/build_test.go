@@ -120,6 +120,7 @@ func put(doc any, path []string, value any) any {
 
 // What `rota validate` accepts a start accepts, and a reload does.
 func TestValidatedConfigurationsStart(t *testing.T) {
+	testhelp.NoRace(t)
 	testhelp.Long(t)
 	base := func(dir string) any {
 		var doc any

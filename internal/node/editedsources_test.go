@@ -33,15 +33,12 @@ func TestNewLeaderBringsBackNothingOlder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		block := `discover: [{type: file, path: "` + dir + `/of-{node}/*.json", service: "{job}.example.test", publish: bind}]`
 		cluster := newQuickCluster(t, dir, block, nil)
-		defer cluster.end()
 		a, b, c := cluster.nodes[0], cluster.nodes[1], cluster.nodes[2]
 		lead := func(m *quickNode) {
 			t.Helper()
 			time.Sleep(20 * time.Second)
 			if now := cluster.leader(); now != m {
-				if err := now.running.Load().own.Load().raft.Transfer(t.Context(), m.running.Load().mode.Status().NodeID); err != nil {
-					t.Fatal(err)
-				}
+				cluster.transfer(m.name)
 			}
 		}
 		configure := func(m *quickNode, text string) {
@@ -49,7 +46,7 @@ func TestNewLeaderBringsBackNothingOlder(t *testing.T) {
 			cluster.mu.Lock()
 			m.text = text
 			cluster.mu.Unlock()
-			if err := m.running.Load().reload(t.Context(), "a test"); err != nil {
+			if err := m.reload(); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -119,7 +116,6 @@ func TestFormerLeaderForgetsTheZone(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		c := newQuickCluster(t, dir, "services: {www.example.test: {endpoints: [192.0.2.1], publish: bind}}", nil)
-		defer c.end()
 		c.advance(time.Minute)
 		n := c.leader().running.Load()
 		records := func() (out []rota.RRset) {
@@ -133,9 +129,7 @@ func TestFormerLeaderForgetsTheZone(t *testing.T) {
 		if len(records()) == 0 {
 			t.Fatal("the leader has read nothing")
 		}
-		if err := n.own.Load().raft.Transfer(t.Context(), ""); err != nil {
-			t.Fatal(err)
-		}
+		c.transfer("")
 		c.advance(time.Minute)
 		if got := records(); n.Leads() || len(got) > 0 {
 			t.Errorf("leads: %v; the DNS has %v", n.Leads(), got)

@@ -14,6 +14,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 var pastStart = time.Date(2026, 12, 21, 10, 0, 0, 0, time.UTC)
@@ -226,6 +227,7 @@ func TestNewServiceIsRecordedAtOnce(t *testing.T) {
 
 // While very many new services get their first verdicts, the list of the others becomes shorter and needs less memory.
 func TestMemoryOfIncompleteServices(t *testing.T) {
+	testhelp.NoRace(t)
 	const services = 20_000
 	p := newPastTest(t, true)
 	spec := rota.Spec{Vantages: []rota.Vantage{{Name: "ams"}}}

@@ -21,7 +21,6 @@ func TestHostNamesInACluster(t *testing.T) {
 		c := newQuickCluster(t, dir, `services:
   www.example.test: {endpoints: [192.0.2.10, web.example.net], check: "tcp://{}:80", publish: bind}
 `, nil)
-		defer c.end()
 		set := func(addresses string) {
 			c.mu.Lock()
 			defer c.mu.Unlock()
@@ -58,7 +57,7 @@ func TestHostNamesInACluster(t *testing.T) {
 		c.advance(time.Hour)
 		expect("a new leader without a resolver", "192.0.2.10 192.0.2.11")
 		first.start()
-		c.advance(time.Minute) // until it has applied its own file; a reload would wait for that, and time would stand still
+		c.advance(time.Minute)
 		c.edit("[192.0.2.10, web", "[192.0.2.12, web")
 		c.advance(2 * time.Minute)
 		expect("an edit", "192.0.2.11 192.0.2.12")

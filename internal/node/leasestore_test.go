@@ -15,10 +15,12 @@ import (
 	"github.com/rota-dns/rota/internal/kube"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // The state of 1,000 services with 50 endpoints each fits into the object for the next leader.
 func TestStoredState(t *testing.T) {
+	testhelp.NoRace(t)
 	raft, err := cluster.Open(cluster.Options{Dir: t.TempDir(), Node: "rota-7c9d8b6f5-x2x4z"})
 	if err != nil {
 		t.Fatal(err)

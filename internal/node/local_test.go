@@ -1,24 +1,18 @@
 package node
 
 import (
-	"context"
 	"fmt"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
-	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -28,8 +22,9 @@ import (
 
 const (
 	mainSite, standbySite = "192.0.2.1", "192.0.2.2"
-	twoSites              = `dns: {listen: "127.0.0.1:0", zones: {lb.test: {ns: [ns.example.net], delegated: false}}}
+	twoSites              = `dns: {listen: "127.0.0.1:53", zones: {lb.test: {ns: [ns.example.net], delegated: false}}}
 notify: [{type: webhook, url: "https://hooks.example.test"}]
+defaults: {interval: 1s, timeout: 1s, fall: 1, rise: 1}
 services:
   www.lb.test: {endpoints: [192.0.2.1, {address: 192.0.2.2, priority: 2}], check: "tcp://{}:80", publish: dns}
   db.lb.test: {endpoints: [192.0.2.1, {address: 192.0.2.2, priority: 2}], check: "tcp://{}:81", publish: dns, policy: {failback: manual}}
@@ -39,71 +34,12 @@ services:
 	untilAgreed = 75 * time.Second // an election, and the time that leader.Local gives the other vantages for new probes
 )
 
-const diskHangs = -1
-
-type smallDisk struct {
-	cluster.Store
-	room *atomic.Int64
-}
-
-func (d smallDisk) hang() {
-	for d.room.Load() == diskHangs {
-		time.Sleep(time.Second)
-	}
-}
-
-func (d smallDisk) SetUint64(key []byte, v uint64) error {
-	d.hang()
-	return d.Store.SetUint64(key, v)
-}
-
-func (d smallDisk) StoreLogs(logs []*raft.Log) error {
-	d.hang()
-	if room := int(d.room.Load()); room > 0 && slices.ContainsFunc(logs, func(l *raft.Log) bool { return len(l.Data) >= room }) {
-		return syscall.ENOSPC
-	}
-	return d.Store.StoreLogs(logs)
-}
-
-func (m *quickNode) startLocalParts(ctx context.Context, n *Node) {
-	ask := func(ctx context.Context, targets []rota.TargetID) (confirmation, error) {
-		leader, ok := n.own.Load().raft.Leader()
-		if !ok || leader.Self {
-			return n.mode.leader().confirm(ctx, targets)
-		}
-		answer := make(chan confirmation, 1)
-		if err := m.call(ctx, leader.Address, func(ctx context.Context, to *Node) error {
-			c, err := to.own.Load().serveConfirm(ctx, link.Identity{}, targets)
-			answer <- c
-			return err
-		}); err != nil {
-			return confirmation{}, err
-		}
-		return <-answer, nil
-	}
-	n.localSync.leader = func() leaderAccess { return simulatedLeader{n.mode.leader(), ask} }
-	report := func() *rota.Report { return &rota.Report{Vantage: m.name, Opinions: m.probeResults(n).Opinions} }
-	m.parts.Go(func() { _ = n.local.run(ctx, report, m.c.looked.Wait) })
-	m.parts.Go(func() { _ = n.localFile.run(ctx) })
-	m.parts.Go(func() { _ = n.localSync.run(ctx) })
-}
-
-type simulatedLeader struct {
-	leaderAccess
-	ask func(context.Context, []rota.TargetID) (confirmation, error)
-}
-
-func (l simulatedLeader) confirm(ctx context.Context, targets []rota.TargetID) (confirmation, error) {
-	return l.ask(ctx, targets)
-}
-
 // inTwoSites runs a test with so many nodes. last is the one at the standby site.
 func inTwoSites(t *testing.T, nodes int, test func(t *testing.T, c *quickCluster, last *quickNode)) {
 	t.Parallel()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		c := newQuickCluster(t, dir, twoSites, nil, func(c *quickCluster) { c.realTiming, c.nodes = true, c.nodes[:nodes] })
-		defer c.end()
+		c := newQuickCluster(t, dir, twoSites, nil, inMode(modeRaft, nodes))
 		time.Sleep(15 * time.Second)
 		c.agree("www", mainSite)
 		test(t, c, c.nodes[nodes-1])
@@ -113,9 +49,9 @@ func inTwoSites(t *testing.T, nodes int, test func(t *testing.T, c *quickCluster
 // answers checks the answer of a node now, and for some time.
 func (m *quickNode) answers(service, want string, lasting time.Duration) {
 	m.c.t.Helper()
-	for begun := time.Now(); ; time.Sleep(20 * time.Millisecond) {
-		if got := m.running.Load().states.answered().Records(rota.Name(service + ".lb.test.")).Addresses(); fmt.Sprint(got) != "["+want+"]" {
-			m.c.t.Fatalf("after %v, %s answers %v for %s, want %s", time.Since(begun), m.name, got, service, want)
+	for begun := time.Now(); ; time.Sleep(100 * time.Millisecond) {
+		if got, err := m.resolve(service + ".lb.test"); fmt.Sprint(got) != "["+want+"]" {
+			m.c.t.Fatalf("after %v, %s answers %v for %s, want %s; error: %v", time.Since(begun), m.name, got, service, want, err)
 		}
 		if time.Since(begun) >= lasting {
 			return
@@ -128,20 +64,15 @@ func (c *quickCluster) agree(service, want string) {
 	c.t.Helper()
 	for _, m := range c.nodes {
 		m.answers(service, want, 0)
-		if _, err := os.Stat(filepath.Join(m.dir, localFileName)); err == nil || m.running.Load().states.decided().IsLocal() {
+		if _, err := os.Stat(filepath.Join(m.dir, localFileName)); err == nil || !m.status().AloneSince.IsZero() {
 			c.t.Fatalf("%s still decides alone; its file: %v", m.name, err)
 		}
 	}
 }
 
-func (m *quickNode) cutOff() {
-	for _, other := range m.c.nodes {
-		m.c.net.Partition([]string{m.address}, []string{other.address})
-	}
-}
-
-func (m *quickNode) drain(service string, here bool) (*api.OverrideReply, error) {
-	return m.running.Load().api.Writer.SetOverride(m.c.t.Context(), api.OverrideRequest{Match: service + ".lb.test/" + mainSite, Action: "drain", Reason: "a test", Here: here})
+func (m *quickNode) drain(service string, here bool) (r api.OverrideReply, err error) {
+	err = m.request("POST overrides", api.OverrideRequest{Match: service + ".lb.test/" + mainSite, Action: "drain", Reason: "a test", Here: here}, &r)
+	return r, err
 }
 
 func TestLastNodeDecidesAlone(t *testing.T) {
@@ -236,8 +167,7 @@ func TestStartWithoutLeader(t *testing.T) {
 		time.Sleep(untilAlone)
 		last.answers("www", standbySite, 0)
 
-		n := last.running.Load()
-		if err := n.freeze.freeze(rota.Freeze{}, true); err != nil {
+		if err := last.request("POST freeze", api.FreezeRequest{Reason: "a test", Here: true}, nil); err != nil {
 			t.Fatal(err)
 		}
 		c.setStatus(rota.Up, mainSite)
@@ -267,8 +197,8 @@ func TestOrdersHere(t *testing.T) {
 		if os.Remove(file) != nil || os.Mkdir(file, 0o700) != nil {
 			t.Fatal("the file can still be written")
 		}
-		r, err := last.running.Load().api.Writer.LiftOverride(t.Context(), api.LiftRequest{Match: "www.lb.test", Here: true})
-		if err != nil || r.Local.NotStored == "" {
+		var r api.OverrideReply
+		if err := last.request("DELETE overrides?match=www.lb.test&here=true", nil, &r); err != nil || r.Local.NotStored == "" {
 			t.Fatalf("without a disk: %+v, %v", r, err)
 		}
 		last.answers("www", mainSite, 0)
@@ -285,7 +215,7 @@ func TestOrderHereThatHasExpired(t *testing.T) {
 	inTwoSites(t, 2, func(t *testing.T, c *quickCluster, last *quickNode) {
 		last.cutOff()
 		time.Sleep(untilAlone)
-		if _, err := last.running.Load().api.Writer.SetOverride(t.Context(), api.OverrideRequest{Match: mainSite, Action: "drain", Reason: "a test", For: "5s", Here: true}); err != nil {
+		if err := last.request("POST overrides", api.OverrideRequest{Match: mainSite, Action: "drain", Reason: "a test", For: "5s", Here: true}, nil); err != nil {
 			t.Fatal(err)
 		}
 		last.answers("www", standbySite, 10*time.Second)

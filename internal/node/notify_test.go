@@ -14,7 +14,7 @@ import (
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
-// A cluster tells each problem once and its end once, also when the leader stops meanwhile. A node without a leader says that nothing can be decided,
+// A cluster tells each problem once and its end once, also when the leader stops meanwhile. A node that reaches no other says that it may be outdated,
 // and its end of that is no all-clear.
 func TestClusterTells(t *testing.T) {
 	testhelp.Long(t)
@@ -22,7 +22,6 @@ func TestClusterTells(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		c := newQuickCluster(t, dir, weekText+"notify: [{type: webhook, url: \"https://hooks.example.test\"}]\n", nil)
-		defer c.end()
 		expect := func(what string, want ...string) {
 			t.Helper()
 			c.mu.Lock()
@@ -63,7 +62,7 @@ func TestClusterTells(t *testing.T) {
 			}
 		}
 		c.advance(5 * time.Minute)
-		expect("most nodes stop", last.name+": the cluster cannot decide")
+		expect("most nodes stop", last.name+": "+last.name+" may be outdated")
 		last.end() // what it told is in its file
 		last.start()
 		c.advance(time.Minute)
@@ -71,7 +70,7 @@ func TestClusterTells(t *testing.T) {
 			m.start()
 		}
 		c.advance(10 * time.Minute)
-		expect("they are back", last.name+": Over: the cluster could not decide")
+		expect("they are back", last.name+": Over: "+last.name+" may have been outdated")
 	})
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"net"
-	"net/netip"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,7 +14,6 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -110,6 +108,7 @@ func (a *queriedServer) Collect(out chan<- prometheus.Metric) {
 // leader, edits, maintenance, a publisher in a dry run, a disabled service, and queries of strangers. The days are
 // short, since few rules look back for longer.
 func TestNoAlertInQuietWeek(t *testing.T) {
+	testhelp.NoRace(t)
 	testhelp.Long(t)
 	t.Parallel()
 	strangers := queryCounters(t)
@@ -117,7 +116,6 @@ func TestNoAlertInQuietWeek(t *testing.T) {
 	var read *scrapes
 	synctest.Test(t, func(t *testing.T) {
 		c := newQuickCluster(t, dir, weekText, func() prometheus.Collector { return &queriedServer{stats: strangers} })
-		defer c.end()
 		day := func(what string, f func()) {
 			t.Helper()
 			begun := time.Now()
@@ -139,7 +137,7 @@ func TestNoAlertInQuietWeek(t *testing.T) {
 			for range 5 {
 				c.setOverride(0, rota.ActionDrain, "www.example.test", time.Hour, "192.0.2.10")
 				c.advance(2 * time.Minute)
-				c.appendEvent(0, state.Event{Kind: state.EventLift, Reason: "done", Lift: []rota.EndpointID{{Service: "www.example.test.", Address: netip.MustParseAddr("192.0.2.10")}}})
+				c.order(0, "DELETE overrides?match=www.example.test/192.0.2.10", nil)
 				c.advance(4 * time.Minute)
 			}
 		})
@@ -163,15 +161,13 @@ func TestNoAlertInQuietWeek(t *testing.T) {
 		day("maintenance of hosts that are off meanwhile", func() {
 			c.setOverride(2, rota.ActionMaintenance, "www.example.test", 30*time.Minute, "192.0.2.10")
 			c.setOverride(0, rota.ActionMaintenance, "api.example.test", 30*time.Minute, "192.0.2.20")
-			c.setStatus(rota.Down, "192.0.2.10", "192.0.2.20", "ping 192.0.2.20")
+			c.setStatus(rota.Down, "192.0.2.10", "192.0.2.20", "192.0.2.20:81")
 			c.advance(28 * time.Minute)
-			c.setStatus(rota.Up, "192.0.2.10", "192.0.2.20", "ping 192.0.2.20")
+			c.setStatus(rota.Up, "192.0.2.10", "192.0.2.20", "192.0.2.20:81")
 		})
 		day("another leader, and a service that is switched off before its hosts are", func() {
 			was := c.leader()
-			if err := was.running.Load().own.Load().raft.Transfer(t.Context(), ""); err != nil {
-				t.Error(err)
-			}
+			c.transfer("")
 			c.advance(10 * time.Minute)
 			if c.leader() == was {
 				t.Error("the same node leads")
@@ -187,13 +183,13 @@ func TestNoAlertInQuietWeek(t *testing.T) {
 			c.changeRecord("slow", rota.Key{Name: "www.example.test.", Type: rota.TypeA}, "192.0.2.99")
 		})
 		day("a freeze, in which a host restarts", func() {
-			c.appendEvent(0, state.Event{Kind: state.EventFreeze, Reason: "a test"})
+			c.order(0, "POST freeze", api.FreezeRequest{Reason: "a test"})
 			c.advance(5 * time.Minute)
 			c.setStatus(rota.Down, "192.0.2.12")
 			c.advance(3 * time.Minute)
 			c.setStatus(rota.Up, "192.0.2.12")
 			c.advance(15 * time.Minute)
-			c.appendEvent(0, state.Event{Kind: state.EventThaw, Reason: "a test"})
+			c.order(0, "DELETE freeze", nil)
 		})
 		read = c.read
 	})

@@ -68,7 +68,7 @@ func (r *readings) add(v float64) {
 }
 
 // next adds the metrics of all instances at one time. An instance that is missing could not be read.
-func (s *scrapes) next(t *testing.T, instances []string, read map[string]*prometheus.Registry) {
+func (s *scrapes) next(t *testing.T, instances []string, read map[string]prometheus.Gatherer) {
 	t.Helper()
 	if s.times == 0 {
 		s.begun = time.Now()

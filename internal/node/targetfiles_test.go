@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
-	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // The leader reads files with targets, and every node has their endpoints. What a broken or missing file named stays, also after a restart and with another
@@ -29,7 +29,6 @@ func TestTargetFilesInACluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newQuickCluster(t, dir, `discover: [{type: file, path: "`+path+`", service: "{job}.example.test", publish: bind}]
 `, nil)
-		defer c.end()
 		expect := func(when, service, want, trouble string) {
 			t.Helper()
 			c.advance(time.Minute)
@@ -65,10 +64,10 @@ func TestTargetFilesInACluster(t *testing.T) {
 		expect("no file and another leader", "www", "192.0.2.10 192.0.2.11", "there is no such file any more")
 		first.start()
 
-		c.appendEvent(0, state.Event{Kind: state.EventFreeze, Reason: "a test"})
+		c.order(0, "POST freeze", api.FreezeRequest{Reason: "a test"})
 		write(`[{"targets": ["192.0.2.11:80"], "labels": {"job": "www"}}]`)
 		expect("a freeze", "www", "192.0.2.10 192.0.2.11", "no file names an endpoint of mail.example.test any more")
-		c.appendEvent(0, state.Event{Kind: state.EventThaw})
+		c.order(0, "DELETE freeze", nil)
 		expect("the end of the freeze", "www", "192.0.2.11", "no file names an endpoint of mail.example.test any more")
 		expect("the last endpoint of a service", "mail", "192.0.2.12", "no file names")
 
@@ -93,7 +92,6 @@ func TestSRVInACluster(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		c := newQuickCluster(t, dir, "discover: [{type: srv, name: _web._tcp.example.net, service: www.example.test, publish: bind}]\n", nil)
-		defer c.end()
 		expect := func(targets, want, trouble string) uint64 {
 			t.Helper()
 			c.mu.Lock()

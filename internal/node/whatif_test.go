@@ -97,7 +97,6 @@ func TestForecastInACluster(t *testing.T) {
 		c := newQuickCluster(t, dir, `services:
   www.example.test: {endpoints: [{address: 192.0.2.1, site: ams}, {address: 192.0.2.2, site: fra, priority: 2}], check: "tcp://{}:80", publish: bind}
 `, nil)
-		defer c.end()
 		time.Sleep(time.Minute)
 		leader, bind := c.leader(), c.servers["bind"]
 		others := slices.DeleteFunc(slices.Clone(c.nodes), func(m *quickNode) bool { return m == leader })
@@ -132,7 +131,7 @@ func TestForecastInACluster(t *testing.T) {
 		happens("192.0.2.2")
 
 		n := others[0].running.Load()
-		draft := &quickNode{c: c, name: n.name, address: others[0].address, dir: others[0].dir, text: strings.Replace(c.text, "192.0.2.2", "192.0.2.3", 1)}
+		draft := &quickNode{c: c, name: n.name, host: others[0].host, dir: others[0].dir, text: strings.Replace(c.text, "192.0.2.2", "192.0.2.3", 1)}
 		n.LoadDraft = func() (*config.Config, []string, error) {
 			cfg, err := draft.config()
 			return cfg, nil, err

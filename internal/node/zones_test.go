@@ -20,6 +20,7 @@ import (
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // The fingerprint of static zones is part of their serial, and nodes compare it. If it changed for the same zones, it
@@ -71,6 +72,7 @@ func TestStaticFingerprint(t *testing.T) {
 // Every zone text that the configuration accepts is answered by the name server: each record at its name, or a referral
 // if the name is delegated.
 func TestStaticRecordsAreAnswered(t *testing.T) {
+	testhelp.NoRace(t)
 	var st *state.State
 	server, err := nameserver.New(nameserver.Options{Listen: []string{"127.0.0.1:0"}, State: func() *state.State { return st }, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {

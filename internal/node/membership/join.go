@@ -145,8 +145,8 @@ func externalID(cfg *config.Config) string {
 }
 
 // clusterAt returns the cluster of the node that answers at an address, if there is one.
-func clusterAt(ctx context.Context, address string) (string, bool) {
-	who, ok := link.UnverifiedIdentity(ctx, address)
+func clusterAt(ctx context.Context, network sockets.Network, address string) (string, bool) {
+	who, ok := link.UnverifiedIdentity(ctx, network, address)
 	if !ok {
 		return "", false
 	}
@@ -157,7 +157,7 @@ func clusterAt(ctx context.Context, address string) (string, bool) {
 // as a node would. A node that waits to become a member is in no cluster yet.
 func clusterOf(ctx context.Context, cfg *config.Config, address string) (of string, found bool, err error) {
 	if cfg.Cluster.CertFile == "" {
-		of, found = clusterAt(ctx, address)
+		of, found = clusterAt(ctx, nil, address)
 		return of, found, nil
 	}
 	creds, err := link.LoadCredentials(link.CredentialOptions{

@@ -36,8 +36,9 @@ type Network struct {
 	dir         string // the data directory
 	Address     string // at which others reach this node
 	site        string
-	moveAway    string // result of the function moveAway at the start, so that no later decision waits for a disk
-	ownCA       bool   // rota makes the certificates itself
+	over        sockets.Network // nil: that of the operating system
+	moveAway    string          // result of the function moveAway at the start, so that no later decision waits for a disk
+	ownCA       bool            // rota makes the certificates itself
 	Files       link.Files
 	Credentials *link.Credentials
 	tokens      *link.Tokens // nil: certificates are made outside rota
@@ -68,7 +69,7 @@ func AddressFile(dir string) string { return filepath.Join(dir, linkDir, "addres
 
 // NewNetwork reads the certificate and opens the cluster port. over may be nil.
 func NewNetwork(cfg *config.Config, over sockets.Network, log *slog.Logger) (*Network, error) {
-	w := &Network{log: log.With("component", "link"), cfg: cfg.Cluster, dir: cfg.Node.DataDir, site: cfg.Node.Site, ownCA: cfg.Cluster.CertFile == ""}
+	w := &Network{log: log.With("component", "link"), cfg: cfg.Cluster, dir: cfg.Node.DataDir, site: cfg.Node.Site, over: over, ownCA: cfg.Cluster.CertFile == ""}
 	w.moveAway = moveAway(w.dir)
 	w.SetNodeNames(cfg.Cluster.Nodes)
 	w.caState = caState{requests: map[string]int{}, agents: map[string]agentTrustReport{}, healthagents: map[string]time.Time{}}

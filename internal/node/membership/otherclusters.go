@@ -244,7 +244,7 @@ func (w *ClusterWatch) askOtherClusters(ctx context.Context, addresses []string)
 	for i, at := range addresses {
 		asked.Go(func() {
 			if w.net.ownCA { // a cluster with another CA cannot prove anything to this one
-				if clusters[i], _ = clusterAt(ctx, at); clusters[i] != w.raft.Cluster() {
+				if clusters[i], _ = clusterAt(ctx, w.net.over, at); clusters[i] != w.raft.Cluster() {
 					return
 				}
 			}

@@ -70,6 +70,7 @@ const (
 
 // After each write the DNS is safe, and in each calm without faults everything is correct again.
 func TestSimulations(t *testing.T) {
+	testhelp.NoRace(t)
 	testhelp.Long(t)
 	for i := range uint64(*seeds) {
 		seed := *first + i
@@ -87,6 +88,7 @@ func TestSimulations(t *testing.T) {
 
 // These seeds have found errors.
 func TestKnownFailures(t *testing.T) {
+	testhelp.NoRace(t)
 	testhelp.Long(t)
 	for _, seed := range []uint64{
 		507,  // a disk hung during a transfer of the leadership
@@ -102,6 +104,7 @@ func TestKnownFailures(t *testing.T) {
 
 // Each broken rule is detected, mostly by the first seed.
 func TestBrokenRulesAreDetected(t *testing.T) {
+	testhelp.NoRace(t)
 	testhelp.Long(t)
 	for _, f := range []struct {
 		flaw brokenRule
@@ -133,6 +136,7 @@ func TestSeedDecidesPlan(t *testing.T) {
 // The same seed gives the same history. One exception remains: if two events are ready at the same time, raft handles
 // them in a random order. This affects about one seed in a hundred.
 func TestSeedDecidesSimulation(t *testing.T) {
+	testhelp.NoRace(t)
 	testhelp.Long(t)
 	if raceDetector {
 		t.Skip("under the race detector a seed does not always give the same result")
@@ -356,7 +360,7 @@ func simulate(t *testing.T, seed uint64, f brokenRule) (bad []string, history st
 			t: t, flaw: f, seed: seed, net: NewNetwork(seed), dir: dir, truth: map[rota.TargetID]rota.Status{}, changedAt: map[rota.TargetID]time.Time{}, acked: map[string]uint64{},
 			log: slog.New(slog.DiscardHandler), born: time.Now(),
 		}
-		if testing.Verbose() && f == noBrokenRule {
+		if testhelp.Verbose() && f == noBrokenRule {
 			w.log = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelInfo}))
 		}
 		var last atomic.Int64

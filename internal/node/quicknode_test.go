@@ -1,0 +1,241 @@
+package node
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing/synctest"
+	"time"
+
+	"github.com/miekg/dns"
+	dto "github.com/prometheus/client_model/go"
+	"github.com/prometheus/common/expfmt"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/kube/kubetest"
+	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/status"
+)
+
+// quickNode is a machine of a quickCluster. Its methods do what operators and clients can do.
+type quickNode struct {
+	c    *quickCluster
+	name string
+	host string // its IP address
+	dir  string
+	text string // its configuration, in place of the shared one; guarded by the mu of the cluster
+
+	running atomic.Pointer[Node] // nil: it is stopped
+	room    atomic.Int64         // its log refuses entries of this size or more, in bytes; 0: none; or diskHangs
+
+	// Only for the goroutine of the test.
+	process   *quickProcess // the last one
+	apiServer kubetest.Connection
+}
+
+// config is the configuration of a node, with its name for {node}.
+func (m *quickNode) config() (*config.Config, error) {
+	m.c.mu.Lock()
+	defer m.c.mu.Unlock()
+	election := map[quickMode]string{
+		modeRaft:  `cluster: {election: raft, listen: "` + m.host + `:3648"}`,
+		modeLease: "cluster: {election: kubernetes, lease: {namespace: rota}}",
+	}
+	return config.Parse("rota.yaml", fmt.Appendf(nil, `node: {name: %s, data_dir: %q}
+api: {listen: ""}
+%s
+publish:
+  bind: {type: rfc2136, servers: 192.0.2.53, zone: %[4]s, proof: {servers: 192.0.2.53}}
+  slow: {type: rfc2136, servers: 192.0.2.54, zone: %[4]s, read_every: 11m, proof: {servers: 192.0.2.54}}
+  trial: {type: rfc2136, servers: 192.0.2.55, zone: %[4]s, dry_run: true}
+%[5]s`, m.name, m.dir, election[m.c.mode], quickZone, strings.ReplaceAll(cmp.Or(m.text, m.c.text), "{node}", m.name)), build.WithKinds(config.Options{}))
+}
+
+// join does `rota cluster bootstrap` for the only node, and `rota cluster join` for others.
+func (m *quickNode) join() {
+	c := m.c
+	c.t.Helper()
+	cfg, err := m.config()
+	c.must(err)
+	if len(c.nodes) == 1 {
+		_, err = membership.Bootstrap(c.t.Context(), cfg, quiet)
+	} else {
+		var token api.TokenReply
+		c.must(c.leader().request("POST cluster/tokens", api.TokenRequest{Role: "node"}, &token))
+		_, _, err = membership.JoinOver(c.t.Context(), c.net.Process(m.host), cfg, token.Token, false)
+	}
+	c.must(err)
+}
+
+var logNodes = flag.Bool("log", false, "show the logs of nodes in virtual time")
+
+// start starts the node if it is stopped.
+func (m *quickNode) start() {
+	c := m.c
+	c.t.Helper()
+	if m.running.Load() != nil {
+		return
+	}
+	cfg, err := m.config()
+	c.must(err)
+	log := quiet
+	if *logNodes {
+		log = slog.New(slog.NewTextHandler(c.t.Output(), nil)).With("on", m.name)
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	p := &quickProcess{Process: c.net.Process(m.host), node: m, kubernetes: c.kubernetes.Client(), stop: stop, done: make(chan struct{})}
+	p.kubernetes.Address = netip.MustParseAddr(m.host)
+	p.kubernetes.SetConnection(m.apiServer)
+	n, err := newNodeIn(p.environment(), cfg, log)
+	c.must(err)
+	n.Load, m.process = m.config, p
+	m.running.Store(n)
+	go func() {
+		defer close(p.done)
+		if err := n.Run(ctx); !p.killed.Load() && (err != nil || ctx.Err() == nil) {
+			c.t.Errorf("node %s has ended: %v", m.name, err)
+		}
+	}()
+}
+
+// end stops the node as SIGTERM does.
+func (m *quickNode) end() {
+	if m.running.Swap(nil) == nil {
+		return
+	}
+	m.process.stop()
+	<-m.process.done
+	m.process.disconnect()
+}
+
+// kill stops the node as SIGKILL does. Its goroutines must still end in order, but nobody sees what they send or write.
+func (m *quickNode) kill() {
+	m.c.t.Helper()
+	if m.running.Load() == nil {
+		return
+	}
+	synctest.Wait()
+	kept := m.dir + ".killed"
+	m.c.must(os.CopyFS(kept, os.DirFS(m.dir)))
+	m.c.must(filepath.WalkDir(kept, func(path string, _ os.DirEntry, err error) error { return cmp.Or(err, os.Chmod(path, 0o700)) }))
+	m.process.disconnect()
+	m.end()
+	synctest.Wait()
+	m.c.must(errors.Join(os.RemoveAll(m.dir), os.Rename(kept, m.dir)))
+}
+
+// cutOff cuts the lines to all other nodes.
+func (m *quickNode) cutOff() {
+	for _, other := range m.c.nodes {
+		m.c.net.Partition([]string{m.host}, []string{other.host})
+	}
+}
+
+// setAPIServer sets how the machine reaches Kubernetes, also after a restart.
+func (m *quickNode) setAPIServer(to kubetest.Connection) {
+	if m.apiServer = to; m.running.Load() != nil {
+		m.process.kubernetes.SetConnection(to)
+	}
+}
+
+// send sends a request to the unix socket of the API, and returns the body of a successful reply.
+func (m *quickNode) send(method, path, accept string, body []byte) ([]byte, error) {
+	client := http.Client{Timeout: time.Minute, Transport: &http.Transport{
+		DisableKeepAlives: true, DisableCompression: true,
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return m.c.net.Process(m.host).DialContext(ctx, "unix", filepath.Join(m.dir, api.SocketName))
+		},
+	}}
+	req, err := http.NewRequestWithContext(m.c.t.Context(), method, "http://rota"+path, bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	req.Header = http.Header{"Content-Type": {"application/json"}, "Accept": {accept}}
+	resp, err := client.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	if body, err = io.ReadAll(resp.Body); resp.StatusCode/100 != 2 {
+		return nil, fmt.Errorf("%s %s at node %s: %s: %s", method, path, m.name, resp.Status, body)
+	}
+	return body, err
+}
+
+// request calls an operation below /api/v1, such as "GET problems". in and out may be nil.
+func (m *quickNode) request(operation string, in, out any) (err error) {
+	var body []byte
+	if in != nil {
+		if body, err = json.Marshal(in); err != nil {
+			return err
+		}
+	}
+	method, path, _ := strings.Cut(operation, " ")
+	if body, err = m.send(method, "/api/v1/"+path, "application/json", body); err != nil || out == nil {
+		return err
+	}
+	return json.Unmarshal(body, out)
+}
+
+func (m *quickNode) reload() error { return m.request("POST reload", nil, nil) }
+
+func (m *quickNode) status() (s status.ClusterStatus) {
+	m.c.t.Helper()
+	m.c.must(m.request("GET cluster", nil, &s))
+	return s
+}
+
+func (m *quickNode) problems() []status.Problem {
+	m.c.t.Helper()
+	var list struct{ Items []status.Problem }
+	m.c.must(m.request("GET problems", nil, &list))
+	return list.Items
+}
+
+// Gather reads /metrics.
+func (m *quickNode) Gather() (out []*dto.MetricFamily, _ error) {
+	format := expfmt.NewFormat(expfmt.TypeProtoDelim)
+	body, err := m.send(http.MethodGet, "/metrics", string(format), nil)
+	for d := expfmt.NewDecoder(bytes.NewReader(body), format); err == nil; {
+		f := new(dto.MetricFamily)
+		if err = d.Decode(f); errors.Is(err, io.EOF) {
+			return out, nil
+		}
+		out = append(out, f)
+	}
+	return nil, err
+}
+
+// query asks the name server from its own machine, so faults of the network do not affect it.
+func (m *quickNode) query(q *dns.Msg) (*dns.Msg, error) {
+	return exchangeOver(context.Background(), m.c.net.Process(m.host), netip.MustParseAddrPort("127.0.0.1:53"), q)
+}
+
+// resolve returns the sorted IPv4 addresses that the name server answers.
+func (m *quickNode) resolve(name string) (out []string, _ error) {
+	a, err := m.query(new(dns.Msg).SetQuestion(dns.Fqdn(name), dns.TypeA))
+	if err != nil {
+		return nil, err
+	}
+	for _, rr := range a.Answer {
+		out = append(out, rr.(*dns.A).A.String())
+	}
+	slices.Sort(out)
+	return out, nil
+}

@@ -1,0 +1,130 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/kube/kubetest"
+	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/notify"
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/testutil/sim"
+)
+
+// quickProcess is one run of a quickNode, with its connections to the simulated world.
+type quickProcess struct {
+	*sim.Process
+	node       *quickNode
+	kubernetes *kubetest.Client
+	stop       context.CancelFunc
+	done       chan struct{} // closed when Node.Run has returned
+	killed     atomic.Bool
+}
+
+func (p *quickProcess) environment() environment {
+	m, e := p.node, simulatedEnvironment(p)
+	e.exchange, e.lookup, e.kubernetes = m.exchange, m.lookup, p.kubernetes
+	e.disk = func(s cluster.Store) cluster.Store { return smallDisk{s, p} }
+	e.sender = func(settings.Receiver, notify.Run) notify.Sender { return p }
+	e.backend = func(to config.Publisher, _ provider.ServiceStatuses) (provider.Backend, error) {
+		return madeUpBackend{m.c.servers[to.Name], p}, nil
+	}
+	if !m.c.realTiming {
+		e.nodes = func(w *membership.Network) *cluster.Network {
+			o := realEnvironment.nodes(w)
+			o.Timing = cluster.Timing{Heartbeat: 5 * time.Second, Commit: 5 * time.Second}
+			return o
+		}
+	}
+	return e
+}
+
+// disconnect ends all connections of the process for ever.
+func (p *quickProcess) disconnect() {
+	p.killed.Store(true)
+	p.Kill()
+	p.kubernetes.SetConnection(kubetest.Refused)
+}
+
+// reach returns an error if a request to a machine would get no answer.
+func (p *quickProcess) reach(host string) error {
+	if p.killed.Load() || p.node.c.net.Link(p.node.host, host) == sim.Broken {
+		return syscall.ETIMEDOUT
+	}
+	return nil
+}
+
+// DialContext connects to another node, or below port 1024 to an endpoint, which sends nothing.
+func (p *quickProcess) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	to, err := netip.ParseAddrPort(address)
+	if err != nil || to.Port() >= 1024 {
+		return p.Process.DialContext(ctx, network, address)
+	}
+	c, host := p.node.c, to.Addr().String()
+	c.mu.Lock()
+	err = cmp.Or(c.ill[p.node.name+" "+host], c.ill[address], c.ill[host])
+	c.mu.Unlock()
+	if errors.Is(err, syscall.ETIMEDOUT) {
+		<-ctx.Done()
+	}
+	if err != nil {
+		return nil, err
+	}
+	conn, endpoint := net.Pipe()
+	return conn, endpoint.Close()
+}
+
+// Send notes what the node tells a receiver.
+func (p *quickProcess) Send(_ context.Context, x notify.Message) (string, error) {
+	if p.killed.Load() {
+		return "", net.ErrClosed
+	}
+	c := p.node.c
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.messages = append(c.messages, x)
+	if x.AllClear {
+		x.Title += " (all clear)"
+	}
+	c.told = append(c.told, p.node.name+": "+x.Title)
+	return "", nil
+}
+
+const diskHangs = -1
+
+// smallDisk is a log with the fault in quickNode.room.
+type smallDisk struct {
+	cluster.Store
+	process *quickProcess
+}
+
+func (d smallDisk) hang() {
+	for d.process.node.room.Load() == diskHangs && !d.process.killed.Load() {
+		time.Sleep(time.Second)
+	}
+}
+
+func (d smallDisk) SetUint64(key []byte, v uint64) error {
+	d.hang()
+	return d.Store.SetUint64(key, v)
+}
+
+func (d smallDisk) StoreLogs(logs []*raft.Log) error {
+	d.hang()
+	if room := int(d.process.node.room.Load()); room > 0 && slices.ContainsFunc(logs, func(l *raft.Log) bool { return len(l.Data) >= room }) {
+		return syscall.ENOSPC
+	}
+	return d.Store.StoreLogs(logs)
+}
