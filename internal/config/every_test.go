@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // sound has many places that can be broken one by one.
@@ -159,6 +161,7 @@ func TestNoErrorHidesAnother(t *testing.T) {
 		"/etc/rota/base": secret64, "/etc/rota/odd": "%%%", "/etc/rota/ops.token": "0123456789abcdef", "/etc/rota/cf.token": "y", "/etc/rota/pdns.token": "z", "/etc/rota/crt": certPEM, "/etc/rota/pem": keyPEM, "/etc/rota/ca": certPEM,
 	}
 	parse(t, sound, files)
+	stride := testhelp.Size(10, 1) // there are thousands of pairs
 	for i, a := range faults {
 		if strings.Count(sound, a.old) != 1 {
 			t.Fatalf("%q stands %d times", a.old, strings.Count(sound, a.old))
@@ -168,6 +171,9 @@ func TestNoErrorHidesAnother(t *testing.T) {
 			t.Fatalf("%q for %q: got\n%swant %s", a.with, a.old, got, a.want)
 		}
 		for j, b := range faults[:i] {
+			if (i+j)%stride != 0 {
+				continue
+			}
 			if strings.Count(one, b.old) != 1 || !strings.Contains(strings.Replace(one, b.old, b.with, 1), a.with) || follows(i, j) {
 				continue // both in one place
 			}

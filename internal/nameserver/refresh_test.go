@@ -20,6 +20,7 @@ import (
 
 // TestRefreshIsAsNew: after any events and reloads, a server answers as one that has just started, in prepared answers as well.
 func TestRefreshIsAsNew(t *testing.T) {
+	testhelp.Full(t)
 	testhelp.NoRace(t)
 	const parent = "@ MX 1 www\nwww TXT text\nmx MX 1 h1\nalias CNAME h2\nh2 CNAME www\n*.w A 192.0.2.99\nsub NS ns.sub\nns.sub A 192.0.2.98\nmoved DNAME child\n"
 	zones := [][]Zone{

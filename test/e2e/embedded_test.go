@@ -13,6 +13,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 const www = "www.lb.test"
@@ -101,6 +102,7 @@ func settled(n *node) bool {
 
 // A node that is killed during a change, and started while one of three endpoints is down, never answers with the dead address.
 func TestEmbeddedKillNine(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	port := peers.FreePort(t, three...)
 	servers := startThree(t, port)

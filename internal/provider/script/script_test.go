@@ -19,6 +19,7 @@ import (
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/provider/providertest"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 	"github.com/rota-dns/rota/internal/util/process"
 )
 
@@ -395,7 +396,12 @@ func TestAcceptance(t *testing.T) {
 		"exec simple": {Kind: ExecKind, Real: true, Start: providertest.OnStore(simpleStore)},
 	} {
 		target.Without = providertest.EachHasTTL()
-		t.Run(name, func(t *testing.T) { providertest.Acceptance(t, target) })
+		t.Run(name, func(t *testing.T) {
+			if target.Real {
+				testhelp.Full(t) // each request starts several processes
+			}
+			providertest.Acceptance(t, target)
+		})
 	}
 }
 
