@@ -25,7 +25,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2 # for the programs of Kubernetes
         with:
           init-shell: none
-      - run: ./test/all --nightly # includes --full
+      - run: scripts/kubelet --delegate && ./test/all --nightly # includes --full
         env:
           ROTA_KUBERNETES: required
       - name: Keep the inputs on which a fuzz target has failed
