@@ -130,7 +130,7 @@ func readRecording(t *testing.T, file string) (lines []recorded) {
 func writeRecording(t *testing.T, file string) {
 	var out bytes.Buffer
 	z, _ := gzip.NewWriterLevel(&out, gzip.BestCompression)
-	for seed := range 2*rota.NewestFormat + 12 {
+	for seed := range 2*rota.NewestFormat + 24 {
 		format := min(seed/2+1, rota.NewestFormat)
 		s := new(state.State)
 		for _, e := range rapid.Custom(func(t *rapid.T) []state.Event { return drawSequence(t, format) }).Example(seed) {
@@ -171,6 +171,9 @@ func drawSequence(t *rapid.T, format int) (events []state.Event) {
 		if steered && e.Kind != state.EventRestore { // that one shares its spec with the state
 			randomstate.Steer(t, &e)
 		}
+		if format >= 8 && e.Kind == state.EventSpec && e.Spec != nil {
+			addKeysOfFormat8(t, e.Spec)
+		}
 		if e.Format() > s.Format() {
 			return
 		}
@@ -183,6 +186,7 @@ func drawSequence(t *rapid.T, format int) (events []state.Event) {
 		events = append(events, e)
 	}
 	order(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: format}})
+	backup := s
 	for len(events) < 120 {
 		if len(s.Spec().Services) == 0 {
 			order(state.Event{Kind: state.EventSpec, Spec: drawSites(t, format)})
@@ -191,6 +195,11 @@ func drawSequence(t *rapid.T, format int) (events []state.Event) {
 		}
 		if s.Snapshot().Frozen != nil && oneOf(t, true, false, false, false) {
 			order(state.Event{Kind: state.EventThaw})
+		}
+		if format >= 8 && oneOf(t, true, false, false, false, false) {
+			order(drawFormat8(t, s, backup))
+			backup = s
+			continue
 		}
 		one := oneOf(t, oneOf(t, s.Spec().Services...).Endpoints...)
 		status := oneOf(t, rota.Up, rota.Down)
@@ -350,4 +359,46 @@ func drawRare(t *rapid.T, s *state.State, format int) state.Event {
 		state.Event{Kind: state.EventNodes, Nodes: []state.Node{{ID: "1", Name: "a"}, {ID: "2", Name: "b", Gone: oneOf(t, true, false)}}},
 		state.Event{Kind: state.EventAuthority, Authority: &state.Authority{Roots: []state.Root{{ID: "r", Cert: []byte("r")}}, Signs: "r"}},
 	)
+}
+
+// addKeysOfFormat8 adds the keys that came with format 8, or have other rules since then.
+func addKeysOfFormat8(t *rapid.T, spec *rota.Spec) {
+	spec.Quorum.Dynamic = oneOf(t, true, false)
+	spec.Quorum.Written = !spec.Quorum.Dynamic
+	if len(spec.Sites) > 0 { // a site without endpoints, whose clients have a wider entry
+		spec.Sites = append(spec.Sites, rota.Site{Name: "lab", Networks: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")}})
+	}
+	for i := range spec.Services {
+		if v := &spec.Services[i]; v.Policy.Pick == "" && oneOf(t, true, false) {
+			if v.Policy.Balance = "cpu"; v.IsPlaced() {
+				v.Policy.SpillAbove = 0.8
+			}
+		}
+	}
+}
+
+// drawFormat8 returns an event that came with format 8, or has other rules since then.
+func drawFormat8(t *rapid.T, s, backup *state.State) state.Event {
+	const zone rota.Name = "example.org."
+	switch kind := oneOf(t, "ends", "backup", "zones", "load"); {
+	case kind == "ends" && len(s.Overrides()) > 0:
+		o := oneOf(t, s.Overrides()...)
+		return state.Event{Kind: state.EventLift, Lift: []rota.EndpointID{o.Endpoint}, Ends: []rota.Override{oneOf(t, o, s.Overrides()[0])}}
+	case kind == "backup" && !backup.IsEmpty():
+		return state.Event{Kind: state.EventRestore, Backup: new(backup.Snapshot())}
+	case kind == "zones":
+		text := oneOf(t, "a", "b")
+		return state.Event{Kind: state.EventSpec, Zones: &state.NodeZones{
+			Edited: true, Zones: []rota.StaticZone{{Name: zone, Hash: text, Records: []byte(text), DNSSEC: oneOf(t, nil, &rota.DNSSECPolicy{})}},
+			Serials: oneOf(t, nil, []state.ZoneSerial{{Zone: zone, Serial: s.ZoneSerial(zone) + 1000}}),
+		}}
+	}
+	v := oneOf(t, s.Spec().Services...)
+	spill := func(to string, percent int) rota.Spill {
+		return rota.Spill{Place: "ams", From: []string{"ams"}, To: []string{to}, Percent: percent}
+	}
+	busy := netip.AddrFrom4([4]byte{192, 0, 2, oneOf[byte](t, 1, 2, 5, 6)})
+	return state.Event{Kind: state.EventLoad, Balances: []rota.Balance{{
+		Service: v.Name, By: "cpu", Shares: []rota.LoadShare{{Address: busy, Permille: 300}}, Spills: []rota.Spill{spill("fra", 20), spill("office", 40)},
+	}}}
 }
