@@ -18,9 +18,7 @@ const smallPackage = 15
 var withUnsafe = []string{
 	"internal/nameserver/udp_linux.go",
 	"internal/probe/icmp_linux.go",
-	"internal/probe/loopconn_linux.go",
 	"internal/probe/syscall_linux.go",
-	"internal/probe/uring/uring_linux.go",
 	"internal/util/mmsg/mmsg_linux.go",
 }
 

@@ -17,7 +17,7 @@
 //   - When to probe: scheduler.go, queue.go, slots.go, phases.go, pacer.go, overlap.go, ratelimit.go
 //   - The state of targets: target*.go, entry.go, addresslist.go, places.go, opinion.go, typicaltime.go, loads.go, routes.go, seentargets.go
 //   - The event loop, and goroutines without it: engine.go, plainengine.go, eventloop*.go, loop*.go, task_linux.go
-//   - System calls: syscall_linux.go, sockopt*.go, iouring*.go, descriptorlimit*.go
+//   - System calls: syscall_linux.go, sockopt*.go, descriptorlimit*.go
 //   - One probe: kinds.go, checkplan.go, proberun.go, finding.go, classify.go, sharedtext.go
 //   - Connections: dial.go, source*.go, quickack.go, keepalive.go, tcpclose.go, tls*.go, starttls.go, certcache.go
 //   - Secrets: secrets.go, redact.go

@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/rota-dns/rota/internal/probe/uring"
 )
 
 // eventLoop is the engine on Linux. It uses one epoll descriptor and non-blocking sockets on the scheduler's goroutine.
@@ -24,7 +22,6 @@ type eventLoop struct {
 	base   time.Time
 	epoll  int
 	wakeFD int            // eventfd that ends a wait
-	ring   *uring.Ring    // nil: io_uring is not available
 	wg     sync.WaitGroup // goroutines of offload
 
 	mu        sync.Mutex // guards what follows
@@ -36,10 +33,7 @@ type eventLoop struct {
 	yieldedAt    int64     // when other goroutines could last run on this processor
 	wallClock    time.Time // a recent time, with wall clock and monotonic clock
 	events       [256]unix.EpollEvent
-	eventCount   int     // valid entries of events
-	epollPolled  bool    // io_uring reports when epoll has events
-	ringTasks    []*task // by ring id
-	freeRingIDs  []int32 // unused indexes of ringTasks
+	eventCount   int // valid entries of events
 	posted       []func()
 	watches      []watch // by the number that epoll returns
 	freeWatches  []int32 // unused indexes of watches
@@ -66,12 +60,6 @@ type watch struct {
 
 type eventHandler interface{ handleEvent(mask uint32) }
 
-// User data of io_uring calls that do not belong to a task.
-const (
-	noTask     = ^uint64(0)
-	epollReady = noTask - 1
-)
-
 const (
 	minIdle    = 64               // idle coroutines that are always kept
 	peakWindow = 10 * time.Second // more idle coroutines are kept if they were in use within this time
@@ -91,11 +79,6 @@ func newEventLoop(p *Prober, ping *pinger, base time.Time) (engine, error) {
 		return nil, os.NewSyscallError("eventfd", err)
 	}
 	l := &eventLoop{p: p, ping: ping, base: base, epoll: epoll, wakeFD: wakeFD, wallClock: time.Now(), nextDeadline: never}
-	if !p.oneByOne {
-		if l.ring, err = uring.New(); err != nil {
-			p.log.Debug("no io_uring: probes make their system calls one by one", "err", err)
-		}
-	}
 	if _, err := l.watch(wakeFD, wakeup{}, unix.EPOLLIN); err != nil {
 		l.closeDescriptors()
 		return nil, os.NewSyscallError("epoll_ctl", err)
@@ -111,11 +94,6 @@ type wakeup struct{}
 func (wakeup) handleEvent(uint32) {}
 
 func (l *eventLoop) closeDescriptors() {
-	if l.ring != nil {
-		l.ring.Enter(0) // closes the connections that are queued for that
-		l.ring.Close()
-		l.ring = nil
-	}
 	_ = unix.Close(l.epoll)
 	_ = unix.Close(l.wakeFD)
 }
@@ -236,22 +214,13 @@ func (l *eventLoop) wait(until int64) {
 		l.yieldedAt = l.now
 		runtime.Gosched() // lets other goroutines run if there is only one processor
 	}
-	switch {
-	case l.ring != nil:
-		if !l.epollPolled {
-			l.epollPolled = true
-			l.ring.Queue(uring.Readable(l.epoll).WithUserData(epollReady))
-		}
-		l.ring.Enter(time.Duration(timeout) * time.Millisecond)
-	case timeout > 0:
-		l.eventCount = epollSleep(l.epoll, l.events[:], int(timeout))
-	default:
-		l.eventCount = epollWait(l.epoll, l.events[:])
-	}
 	if timeout > 0 {
+		l.eventCount = epollSleep(l.epoll, l.events[:], int(timeout))
 		l.mu.Lock()
 		l.asleep = false
 		l.mu.Unlock()
+	} else {
+		l.eventCount = epollWait(l.epoll, l.events[:])
 	}
 	if l.now = l.elapsed(); time.Since(l.wallClock) >= maxWallClockAge {
 		l.wallClock = time.Now()
@@ -262,9 +231,6 @@ func (l *eventLoop) handleEvents() []finishedProbe {
 	clear(l.finished)
 	l.finished = l.finished[:0]
 	l.runPosted()
-	if l.ring != nil {
-		l.readRing()
-	}
 	for l.eventCount > 0 {
 		for _, ev := range l.events[:l.eventCount] {
 			if w := &l.watches[ev.Fd]; w.handler != nil && w.generation == ev.Pad {
@@ -288,30 +254,6 @@ func (l *eventLoop) handleEvents() []finishedProbe {
 	clear(l.echoBatches)
 	l.echoBatches = l.echoBatches[:0]
 	return l.finished
-}
-
-// readRing handles the results of io_uring: it resumes the tasks whose calls have ended, and reads epoll's events if
-// there are some. At a deadline it reads all results, since what arrived in time counts.
-func (l *eventLoop) readRing() {
-	for {
-		r, ok := l.ring.NextResult()
-		if !ok {
-			if l.now >= l.nextDeadline && l.ring.FetchMore() {
-				continue
-			}
-			return
-		}
-		switch r.UserData {
-		case noTask:
-		case epollReady:
-			l.eventCount = epollWait(l.epoll, l.events[:])
-			l.epollPolled = false
-		default:
-			t := l.ringTasks[r.UserData]
-			t.result, t.callPending = r.Value, false
-			t.wake()
-		}
-	}
 }
 
 func (l *eventLoop) runPosted() {
@@ -370,8 +312,6 @@ func (l *eventLoop) resume(t *task) {
 		return
 	}
 	t.stop()
-	l.ringTasks[t.ringID] = nil
-	l.freeRingIDs = append(l.freeRingIDs, t.ringID)
 	n := len(l.tasks) - 1
 	last := l.tasks[n] // the last task gets the number that is now free
 	last.number = t.number

@@ -23,7 +23,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/rota-dns/rota/internal/probe/uring"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -32,7 +31,7 @@ import (
 // handshake.
 func eachHandshakeStage(t *testing.T, f func(*testing.T, rota.Kind)) {
 	for _, kind := range []rota.Kind{rota.KindHTTP, rota.KindHTTPS} {
-		t.Run(string(kind), func(t *testing.T) { bothLoops(t, func(t *testing.T) { f(t, kind) }) })
+		t.Run(string(kind), func(t *testing.T) { f(t, kind) })
 	}
 }
 
@@ -55,7 +54,7 @@ func TestLoopSilentTargets(t *testing.T) { eachHandshakeStage(t, testLoopSilentT
 
 func testLoopSilentTargets(t *testing.T, kind rota.Kind) {
 	dark, live := serveOn(t, "0.0.0.0:0", silent), serveOn(t, "0.0.0.0:0", answers(page200))
-	p := newProber(Options{Concurrency: 60})
+	p := New(Options{Concurrency: 60})
 	var ts []rota.Target
 	check := func(kind rota.Kind, at netip.AddrPort, net byte, n int, timing rota.Timing) {
 		for i := range n {
@@ -89,7 +88,7 @@ func testLoopDeadlines(t *testing.T, kind rota.Kind) {
 		rota.NewTarget(netip.MustParseAddr("127.0.0.1"), rota.Check{Kind: kind, Port: at.Port(), Timing: rota.Timing{Interval: time.Hour, FastInterval: time.Millisecond, Timeout: time.Hour}}),
 		rota.NewTarget(netip.MustParseAddr("127.0.0.1"), rota.Check{Kind: kind, Port: at.Port(), Timing: short}),
 	}
-	p := newProber(Options{})
+	p := New(Options{})
 	p.Set(ts)
 	runProber(t, p)
 	testhelp.Until(t, "three timeouts", func() bool { return count(p, rota.Down)+count(p, rota.Unknown) >= 3 })
@@ -104,9 +103,7 @@ func testLoopDeadlines(t *testing.T, kind rota.Kind) {
 }
 
 // The computations of a handshake do not delay other probes: here the handshake ends only after these.
-func TestHandshakesAreOffloaded(t *testing.T) { bothLoops(t, testHandshakesAreOffloaded) }
-
-func testHandshakesAreOffloaded(t *testing.T) {
+func TestHandshakesAreOffloaded(t *testing.T) {
 	ca := newAuthority(t)
 	cert := ca.issue(t, time.Now().Add(-time.Hour), time.Now().Add(time.Hour))
 	roots, begun, goOn := x509.NewCertPool(), make(chan struct{}, 100), make(chan struct{})
@@ -121,7 +118,7 @@ func testHandshakesAreOffloaded(t *testing.T) {
 		rota.NewTarget(secure.Addr(), rota.Check{Kind: rota.KindHTTPS, Port: secure.Port(), Host: "www.example.org", Timing: rota.Timing{Interval: time.Hour, FastInterval: time.Millisecond, Timeout: time.Hour, Rise: 1}}),
 		rota.NewTarget(plain.Addr(), rota.Check{Kind: rota.KindHTTP, Port: plain.Port(), Timing: rota.Timing{Interval: 5 * time.Millisecond, FastInterval: 5 * time.Millisecond, Timeout: patient, Rise: 1}}),
 	}
-	p := newProber(Options{Roots: roots})
+	p := New(Options{Roots: roots})
 	p.Set(ts)
 	runProber(t, p)
 	<-begun
@@ -208,10 +205,6 @@ func TestCanRunInLoop(t *testing.T) {
 // few.
 func TestNoDescriptorsLeft(t *testing.T) {
 	testhelp.Long(t)
-	bothLoops(t, testNoDescriptorsLeft)
-}
-
-func testNoDescriptorsLeft(t *testing.T) {
 	const asked = "ROTA_PROBE_POOR"
 	if at := os.Getenv(asked); at != "" {
 		probeWithFewDescriptors(t, netip.MustParseAddrPort(at))
@@ -234,7 +227,7 @@ func probeWithFewDescriptors(t *testing.T, at netip.AddrPort) {
 	if err := unix.Setrlimit(unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: 64, Max: 64}); err != nil {
 		t.Fatal(err)
 	}
-	p := newProber(Options{Concurrency: 500})
+	p := New(Options{Concurrency: 500})
 	var ts []rota.Target
 	for i := range 200 {
 		for _, kind := range []rota.Kind{rota.KindHTTP, rota.KindGRPC} { // in the event loop, and on a goroutine
@@ -266,7 +259,7 @@ func TestLoopConnErrors(t *testing.T) {
 		{netip.AddrPortFrom(netip.MustParseAddr("fe80::1"), 80), "unknown unroutable: connect: fe80::1 is link-local; name its interface, as in fe80::1%eth0"},
 	} {
 		for _, by := range []func(*testing.T, *Prober, rota.Target) Trace{byGoroutine, byEngine} {
-			tr := by(t, newProber(Options{}), rota.NewTarget(c.at.Addr(), rota.Check{Kind: rota.KindTCP, Port: c.at.Port(), Timing: rota.Timing{Timeout: patient}}))
+			tr := by(t, New(Options{}), rota.NewTarget(c.at.Addr(), rota.Check{Kind: rota.KindTCP, Port: c.at.Port(), Timing: rota.Timing{Timeout: patient}}))
 			if got := verdict(tr); got != c.want {
 				t.Errorf("%v: %s, want %s", c.at, got, c.want)
 			}
@@ -276,7 +269,7 @@ func TestLoopConnErrors(t *testing.T) {
 
 // If epoll cannot watch the ICMP socket, nothing is sent: without the replies all targets would seem down.
 func TestEchoWithoutReceiver(t *testing.T) {
-	p := newProber(Options{})
+	p := New(Options{})
 	e, err := newEventLoop(p, newPinger(p.log), time.Now())
 	if err != nil {
 		t.Fatal(err)
@@ -358,96 +351,6 @@ func TestLoopConnDeadline(t *testing.T) {
 	}
 }
 
-// The same with io_uring, where the kernel waits for the data: a result that is there at the deadline counts, a pending
-// call is cancelled.
-func TestRingDeadline(t *testing.T) {
-	const deadline = 100
-	for name, c := range map[string]struct {
-		comes, dropped bool
-		want           string // of several reads
-	}{
-		"nothing":            {want: "late"},
-		"data":               {comes: true, want: "x late"},
-		"nobody wants to go": {dropped: true, want: "late"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			ring, err := uring.New()
-			if err != nil {
-				t.Skipf("this process may not have a ring: %v", err)
-			}
-			defer ring.Close()
-			fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_NONBLOCK, 0)
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer unix.Close(fds[0])
-			defer unix.Close(fds[1])
-			l := &eventLoop{ring: ring, deadlines: []int64{never}, nextDeadline: never}
-			task := &task{l: l, deadline: deadline, ready: true}
-			l.ringTasks = append(l.ringTasks, task)
-			lc := &loopConn{l: l, t: task, fd: fds[0], deadline: never}
-			task.yield = func(struct{}) bool {
-				l.now = deadline
-				task.cancelled.Store(c.dropped)
-				if c.comes {
-					c.comes = false
-					if _, err := unix.Write(fds[1], []byte("x")); err != nil {
-						t.Fatal(err)
-					}
-				}
-				ring.Enter(time.Millisecond)
-				l.readRing()
-				return true
-			}
-			var got []string
-			for len(got) < 3 && !slices.Contains(got, "late") {
-				b := make([]byte, 9)
-				n, err := lc.Read(b)
-				if err == nil {
-					got = append(got, string(b[:n]))
-				} else if errors.Is(err, os.ErrDeadlineExceeded) {
-					got = append(got, "late")
-				} else {
-					t.Fatal(err)
-				}
-			}
-			if text := strings.Join(got, " "); text != c.want {
-				t.Errorf("got %q, want %q", text, c.want)
-			}
-			if _, err := unix.Write(fds[1], []byte("y")); err != nil {
-				t.Fatal(err)
-			}
-			if n, err := unix.Read(fds[0], make([]byte, 2)); n != 1 {
-				t.Errorf("what was given up took what came later: %d, %v", n, err)
-			}
-		})
-	}
-}
-
-// A call that a thread of the kernel was making when it was cancelled ends with EINTR. It is not repeated.
-func TestInterruptedCallDeadline(t *testing.T) {
-	ring, err := uring.New()
-	if err != nil {
-		t.Skipf("this process may not have a ring: %v", err)
-	}
-	defer ring.Close()
-	l := &eventLoop{ring: ring, deadlines: []int64{never}, nextDeadline: never}
-	task := &task{l: l, deadline: 100}
-	lc := &loopConn{l: l, t: task, fd: -1, deadline: never}
-	calls := 0
-	task.yield = func(struct{}) bool {
-		l.now = task.deadline
-		task.result, task.callPending = -int32(unix.EINTR), false
-		if calls++; calls > 10 {
-			t.Fatal("it never ends")
-		}
-		return true
-	}
-	if _, err := lc.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("reading ended with %v", err)
-	}
-}
-
 // probeWithLateLoop starts one probe for each state. The loop then does not run for the given time, while all targets
 // answer and close. It returns the findings.
 func probeWithLateLoop(t *testing.T, memories []*probeState, timeout, away time.Duration) (found []string) {
@@ -462,7 +365,7 @@ func probeWithLateLoop(t *testing.T, memories []*probeState, timeout, away time.
 		_ = c.Close()
 		ended <- struct{}{}
 	})
-	p := newProber(Options{})
+	p := New(Options{})
 	e, err := newEventLoop(p, newPinger(p.log), time.Now())
 	if err != nil {
 		t.Fatal(err)
@@ -500,9 +403,7 @@ func probeWithLateLoop(t *testing.T, memories []*probeState, timeout, away time.
 }
 
 // Answers that arrived in time count, however many there are when the loop runs again.
-func TestLateLoop(t *testing.T) { bothLoops(t, testLateLoop) }
-
-func testLateLoop(t *testing.T) {
+func TestLateLoop(t *testing.T) {
 	const timeout = time.Second
 	found := probeWithLateLoop(t, make([]*probeState, 300), timeout, timeout)
 	slices.Sort(found)
@@ -513,9 +414,7 @@ func testLateLoop(t *testing.T) {
 
 // A connection that the target has closed after its answer is not kept. Otherwise its end would start the next probe at
 // once.
-func TestClosedConnIsNotKept(t *testing.T) { bothLoops(t, testClosedConnIsNotKept) }
-
-func testClosedConnIsNotKept(t *testing.T) {
+func TestClosedConnIsNotKept(t *testing.T) {
 	state := &probeState{onDisconnect: func() {}}
 	if probeWithLateLoop(t, []*probeState{state}, patient, 0); state.conn != nil {
 		t.Error("it is watched")
@@ -556,7 +455,7 @@ func TestCloseDuringHandoff(t *testing.T) {
 // A panic on another goroutine is reported with the stack of that goroutine.
 func TestPanicOnGoroutine(t *testing.T) {
 	var log lines
-	p := newProber(Options{Log: slog.New(slog.NewTextHandler(&log, nil))})
+	p := New(Options{Log: slog.New(slog.NewTextHandler(&log, nil))})
 	e, err := newEventLoop(p, newPinger(p.log), time.Now())
 	if err != nil {
 		t.Fatal(err)
@@ -575,7 +474,7 @@ func TestPanicOnGoroutine(t *testing.T) {
 
 // A goroutine of a probe may read the time while the loop updates its clock: run this with the race detector.
 func TestClockOnGoroutine(t *testing.T) {
-	p := newProber(Options{})
+	p := New(Options{})
 	e, err := newEventLoop(p, newPinger(p.log), time.Now())
 	if err != nil {
 		t.Fatal(err)

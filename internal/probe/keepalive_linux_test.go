@@ -66,7 +66,7 @@ func running(t *testing.T, o Options, at netip.AddrPort, n int, c rota.Check) (*
 	for i := range n {
 		ts = append(ts, rota.NewTarget(netip.AddrFrom4([4]byte{127, 0, byte(i >> 8), byte(i + 1)}), c))
 	}
-	p := newProber(o)
+	p := New(o)
 	p.Set(ts)
 	runProber(t, p)
 	return p, ts
@@ -115,9 +115,7 @@ func reuseChecks(ca *authority) (o Options, checks map[string]rota.Check) {
 
 var quick = rota.Timing{Interval: 5 * time.Millisecond, FastInterval: 5 * time.Millisecond}
 
-func TestReuse(t *testing.T) { bothLoops(t, testReuse) }
-
-func testReuse(t *testing.T) {
+func TestReuse(t *testing.T) {
 	ca := newAuthority(t)
 	cert := ca.issue(t, time.Now().Add(-time.Hour), time.Now().Add(time.Hour))
 	conf := &tls.Config{Certificates: []tls.Certificate{cert}}
@@ -158,9 +156,7 @@ func testReuse(t *testing.T) {
 }
 
 // If a request over a kept connection fails, a new connection decides.
-func TestReuseDeadTarget(t *testing.T) { bothLoops(t, testReuseDeadTarget) }
-
-func testReuseDeadTarget(t *testing.T) {
+func TestReuseDeadTarget(t *testing.T) {
 	k := &keepaliveServer{}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -192,10 +188,6 @@ func testReuseDeadTarget(t *testing.T) {
 // The end of a watched connection starts a probe at once: here the interval is an hour, and one failure is enough.
 func TestWatch(t *testing.T) {
 	testhelp.Long(t)
-	bothLoops(t, testWatch)
-}
-
-func testWatch(t *testing.T) {
 	ca := newAuthority(t)
 	cert := ca.issue(t, time.Now().Add(-time.Hour), time.Now().Add(time.Hour))
 	conf := &tls.Config{Certificates: []tls.Certificate{cert}}
@@ -252,9 +244,7 @@ func testWatch(t *testing.T) {
 }
 
 // A server that closes idle connections stays up, and gets at most one more probe in a fast interval.
-func TestWatchServerThatCloses(t *testing.T) { bothLoops(t, testWatchServerThatCloses) }
-
-func testWatchServerThatCloses(t *testing.T) {
+func TestWatchServerThatCloses(t *testing.T) {
 	var mu sync.Mutex
 	var conns []net.Conn
 	k := &keepaliveServer{}
@@ -283,11 +273,9 @@ func testWatchServerThatCloses(t *testing.T) {
 	}
 }
 
-func TestKeptConnsAreBounded(t *testing.T) { bothLoops(t, testKeptConnsAreBounded) }
-
-func testKeptConnsAreBounded(t *testing.T) {
+func TestKeptConnsAreBounded(t *testing.T) {
 	k := &keepaliveServer{}
-	p := newProber(Options{})
+	p := New(Options{})
 	p.maxKeptConns = 3
 	at := serveOn(t, "0.0.0.0:0", k.serve)
 	var ts []rota.Target
@@ -334,9 +322,7 @@ func openSockets(t *testing.T) map[string]bool {
 }
 
 // Run closes everything that it opened: sockets of probes, kept connections, ICMP sockets and those of the loop.
-func TestDescriptorsReturn(t *testing.T) { bothLoops(t, testDescriptorsReturn) }
-
-func testDescriptorsReturn(t *testing.T) {
+func TestDescriptorsReturn(t *testing.T) {
 	listen, err := net.Listen("tcp", "127.0.0.1:0") // Go's own poller exists from now on
 	if err != nil {
 		t.Fatal(err)
@@ -347,7 +333,7 @@ func testDescriptorsReturn(t *testing.T) {
 		k := &keepaliveServer{}
 		at := serveOn(t, "0.0.0.0:0", k.serve)
 		dark := serveOn(t, "0.0.0.0:0", silent)
-		p := newProber(Options{})
+		p := New(Options{})
 		var ts []rota.Target
 		never := rota.Timing{Timeout: time.Hour, FastInterval: time.Millisecond}
 		for i := range 20 {
@@ -380,10 +366,6 @@ func testDescriptorsReturn(t *testing.T) {
 // Data that a target sends without a request is not the answer to the next request, in whatever buffer it is.
 func TestUnrequestedDataIsIgnored(t *testing.T) {
 	testhelp.Long(t)
-	bothLoops(t, testUnrequestedDataIsIgnored)
-}
-
-func testUnrequestedDataIsIgnored(t *testing.T) {
 	ca := newAuthority(t)
 	cert := ca.issue(t, time.Now().Add(-time.Hour), time.Now().Add(time.Hour))
 	conf := &tls.Config{Certificates: []tls.Certificate{cert}, DynamicRecordSizingDisabled: true}
@@ -440,7 +422,7 @@ func TestKeptConnWithDataIsClosed(t *testing.T) {
 	for _, quiet := range []bool{true, false} {
 		ours, theirs := net.Pipe()
 		defer theirs.Close()
-		p := newProber(Options{})
+		p := New(Options{})
 		p.keptConns.Add(1)
 		k := &keptConn{p: p, conn: ours, tcp: ours, expires: time.Now().Add(time.Hour), reusable: true, hasNoData: func() bool { return quiet }}
 		k.state.Store(connIdle)
@@ -472,9 +454,7 @@ func TestWatchServerThatGreets(t *testing.T) {
 }
 
 // After a panic new and kept connections are closed.
-func TestPanicClosesConnections(t *testing.T) { bothLoops(t, testPanicClosesConnections) }
-
-func testPanicClosesConnections(t *testing.T) {
+func TestPanicClosesConnections(t *testing.T) {
 	for _, kind := range []rota.Kind{rota.KindHTTP, rota.KindTCP} {
 		for _, by := range []string{"engine", "goroutine"} {
 			t.Run(string(kind)+"/"+by, func(t *testing.T) {
@@ -484,7 +464,7 @@ func testPanicClosesConnections(t *testing.T) {
 					k.serve(c)
 					gone <- struct{}{}
 				})
-				p := newProber(Options{})
+				p := New(Options{})
 				ping := newPinger(p.log)
 				defer ping.close()
 				e, err := newEventLoop(p, ping, time.Now())

@@ -8,11 +8,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/rota-dns/rota/internal/probe/uring"
 )
 
 // loopConn is a TCP connection of a probe in the event loop. Its methods are called in the probe's coroutine, which is
@@ -52,17 +49,13 @@ func (t *task) dial(to netip.AddrPort, holdAck bool) (net.Conn, error) {
 
 func (c *loopConn) open(holdAck bool) error {
 	var errno syscall.Errno
-	if c.fd, errno = c.socket(); errno != 0 {
-		c.fd = -1
-		if err := c.expired(); err != nil {
-			return err
-		}
+	if c.fd, errno = tcpSocket(c.remote.Addr().Is6()); errno != 0 {
 		return os.NewSyscallError("socket", errno)
 	}
 	if holdAck {
-		c.set(unix.IPPROTO_TCP, unix.TCP_QUICKACK, unsafe.Pointer(&optionOff), unsafe.Sizeof(optionOff))
+		c.setTCPOption(unix.TCP_QUICKACK, 0)
 	}
-	errno = c.startConnect()
+	errno = connect(c.fd, c.remote)
 	for errno == unix.EINPROGRESS || errno == unix.EALREADY || errno == unix.EINTR {
 		news, err := c.waitEvent()
 		if err != nil {
@@ -83,73 +76,9 @@ func (c *loopConn) open(holdAck bool) error {
 	return nil
 }
 
-// The next methods make system calls through io_uring if there is one and no goroutine uses the connection.
-
-func (c *loopConn) socket() (int, syscall.Errno) {
-	if c.l.ring == nil {
-		return tcpSocket(c.remote.Addr().Is6())
-	}
-	family := unix.AF_INET
-	if c.remote.Addr().Is6() {
-		family = unix.AF_INET6
-	}
-	return c.t.call(uring.Socket(family, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC), c.deadline)
-}
-
-// startConnect begins to connect. With io_uring it returns when that has ended.
-func (c *loopConn) startConnect() syscall.Errno {
-	if c.l.ring == nil {
-		return connect(c.fd, c.remote)
-	}
-	size := c.t.peer.set(c.remote)
-	_, errno := c.t.call(uring.Connect(c.fd, unsafe.Pointer(&c.t.peer), size), c.deadline)
-	if errno == unix.ECANCELED {
-		return unix.EALREADY // the caller waits for its end if there is time left
-	}
-	return errno
-}
-
-func (c *loopConn) send(b []byte) (int, syscall.Errno) {
-	if c.handoff != nil {
-		return write(c.fd, b)
-	}
-	c.newEvent = false
-	if c.l.ring == nil {
-		return write(c.fd, b)
-	}
-	c.t.data = &b[0]
-	return c.t.call(uring.Send(c.fd, b, unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL), c.deadline)
-}
-
-// receive reads data that has arrived. With io_uring it waits for data, unless epoll watches the socket.
-func (c *loopConn) receive(b []byte) (int, syscall.Errno) {
-	c.newEvent = false
-	if c.l.ring == nil {
-		return read(c.fd, b)
-	}
-	flags := uint32(0)
-	if c.watched {
-		flags = unix.MSG_DONTWAIT
-	}
-	c.t.data = &b[0]
-	return c.t.call(uring.Receive(c.fd, b, flags), c.deadline)
-}
-
-// Values of socket options. With io_uring the kernel reads them later, so they must stay in memory.
-var (
-	optionOff   int32
-	optionOn    = int32(1)
-	lingerReset = unix.Linger{Onoff: 1}
-	lingerNone  = int32(-1)
-)
-
-// set sets a socket option. An error is ignored: a probe also works without it.
-func (c *loopConn) set(level, option int, value unsafe.Pointer, size uintptr) {
-	if c.l.ring == nil || !c.l.ring.SupportsSetOption() || c.handoff != nil {
-		_ = setsockopt(c.fd, level, option, value, size)
-		return
-	}
-	c.l.ring.Queue(uring.SetOption(c.fd, level, option, value, size).SkipSuccess().WithUserData(noTask))
+// setTCPOption ignores an error: a probe also works without the option.
+func (c *loopConn) setTCPOption(option, value int) {
+	_ = setsockoptInt(c.fd, unix.IPPROTO_TCP, option, value)
 }
 
 // waitEvent suspends the task until there is an event for the socket, unless one came since the last system call on it
@@ -317,19 +246,20 @@ func (c *loopConn) Read(b []byte) (int, error) {
 				continue // woken for another reason
 			}
 		}
-		n, errno := c.receive(b)
+		c.newEvent = false
+		n, errno := read(c.fd, b)
 		switch {
 		case errno == 0 && n == 0:
 			return 0, io.EOF
 		case errno == 0:
-			c.drained = c.watched && !c.peerClosed && !c.urgent && !c.newEvent && n < len(b) // edge-triggered: a short read has emptied the socket (epoll(7))
+			c.drained = c.watched && !c.peerClosed && !c.urgent && n < len(b) // edge-triggered: a short read has emptied the socket (epoll(7))
 			return n, nil
-		case errno == unix.ECANCELED, errno == unix.EINTR:
+		case errno == unix.EINTR:
 			if err := c.expired(); err != nil {
 				return 0, err
 			}
 		case errno == unix.EAGAIN:
-			c.drained = !c.newEvent
+			c.drained = true
 		default:
 			return 0, os.NewSyscallError("read", errno)
 		}
@@ -358,7 +288,7 @@ func (c *loopConn) readHandoff(b []byte) (int, error) {
 
 func (c *loopConn) Write(b []byte) (int, error) {
 	if c.writes++; c.writes == 2 {
-		c.set(unix.IPPROTO_TCP, unix.TCP_NODELAY, unsafe.Pointer(&optionOn), unsafe.Sizeof(optionOn)) // the first write never waits for an ACK
+		c.setTCPOption(unix.TCP_NODELAY, 1) // the first write never waits for an ACK
 	}
 	done := 0
 	for done < len(b) {
@@ -366,16 +296,13 @@ func (c *loopConn) Write(b []byte) (int, error) {
 			if err := c.yieldIfBusy(); err != nil {
 				return done, err
 			}
+			c.newEvent = false
 		}
-		n, errno := c.send(b[done:])
+		n, errno := write(c.fd, b[done:])
 		switch {
 		case errno == 0:
 			done += n
 		case errno == unix.EINTR:
-		case errno == unix.ECANCELED:
-			if err := c.expired(); err != nil {
-				return done, err
-			}
 		case errno == unix.EAGAIN && c.handoff != nil:
 			if err := c.handoff.wait(); err != nil {
 				return done, err
@@ -401,11 +328,7 @@ func (c *loopConn) Close() error {
 	if c.watched {
 		c.l.unwatch(c.watchID)
 	}
-	if c.l.ring == nil {
-		closeDescriptor(c.fd)
-	} else {
-		c.l.ring.Queue(uring.Close(c.fd).SkipSuccess().WithUserData(noTask))
-	}
+	closeDescriptor(c.fd)
 	c.fd, c.watched = -1, false
 	return nil
 }
@@ -417,10 +340,6 @@ func (c *loopConn) CloseWrite() error {
 
 // SetLinger is like that of net.TCPConn: with 0 seconds Close resets the connection.
 func (c *loopConn) SetLinger(seconds int) error {
-	if seconds == 0 {
-		c.set(unix.SOL_SOCKET, unix.SO_LINGER, unsafe.Pointer(&lingerReset), unsafe.Sizeof(lingerReset))
-		return nil
-	}
 	if errno := setLinger(c.fd, seconds); errno != 0 {
 		return os.NewSyscallError("setsockopt", errno)
 	}
@@ -429,7 +348,7 @@ func (c *loopConn) SetLinger(seconds int) error {
 
 // skipTimeWait is like the function of that name, with one system call.
 func (c *loopConn) skipTimeWait() {
-	c.set(unix.IPPROTO_TCP, unix.TCP_LINGER2, unsafe.Pointer(&lingerNone), unsafe.Sizeof(lingerNone))
+	c.setTCPOption(unix.TCP_LINGER2, -1)
 }
 
 func (c *loopConn) localAddrPort() netip.AddrPort { return c.local }

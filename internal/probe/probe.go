@@ -64,7 +64,6 @@ type Prober struct {
 	secret      func(rota.SecretSource) ([]byte, error)
 	exec        Exec
 	probe       func(context.Context, job, *pinger) *Trace // replaces observe in tests; else nil
-	oneByOne    bool                                       // in tests: use no io_uring
 
 	maxKeptConns int64 // maximum of connections that stay open after a probe; a quarter of the descriptors is left for other uses
 

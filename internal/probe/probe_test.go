@@ -78,7 +78,6 @@ func probeInLoop(e engine, j job) *Trace {
 	for {
 		e.wait(never)
 		for _, f := range e.handleEvents() {
-			e.wait(0) // connections are closed in the next round
 			return f.trace
 		}
 	}
@@ -92,26 +91,6 @@ func bothWays(t *testing.T, f func(t *testing.T)) {
 	t.Run("engine", f)
 	probeBy = byUsedEngine
 	t.Run("used engine", f)
-	ringless = true
-	defer func() { ringless = false }()
-	t.Run("used engine, one by one", f)
-}
-
-// ringless is the option oneByOne of probers made by newProber.
-var ringless bool
-
-func newProber(o Options) *Prober {
-	p := New(o)
-	p.oneByOne = ringless
-	return p
-}
-
-// bothLoops runs a test with io_uring, if available, and without.
-func bothLoops(t *testing.T, f func(t *testing.T)) {
-	t.Run("by the ring", f)
-	ringless = true
-	defer func() { ringless = false }()
-	t.Run("one by one", f)
 }
 
 func ask(t *testing.T, o Options, at netip.AddrPort, c rota.Check) Trace {
@@ -121,7 +100,7 @@ func ask(t *testing.T, o Options, at netip.AddrPort, c rota.Check) Trace {
 		c.Timeout = patient
 	}
 	begin := time.Now()
-	tr := probeBy(t, newProber(o), rota.NewTarget(at.Addr(), c))
+	tr := probeBy(t, New(o), rota.NewTarget(at.Addr(), c))
 	if took := time.Since(begin); took > c.Timeout+5*time.Second {
 		t.Errorf("the probe took %v with a timeout of %v", took, c.Timeout)
 	}

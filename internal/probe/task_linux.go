@@ -5,12 +5,8 @@ import (
 	"iter"
 	"runtime/debug"
 	"sync/atomic"
-	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
-	"github.com/rota-dns/rota/internal/probe/uring"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -18,7 +14,6 @@ import (
 type task struct {
 	l      *eventLoop
 	number int
-	ringID int32 // index into ringTasks; never changes
 	next   func() (struct{}, bool)
 	stop   func()
 	cancel func() // cancelProbe, stored to avoid allocations
@@ -32,10 +27,6 @@ type task struct {
 	echoes        chan echoResult
 	trace         *Trace // set when the probe has ended
 	ready         bool
-	callPending   bool  // a call of io_uring has not ended
-	result        int32 // of the last call
-	data          *byte // memory that the call uses
-	peer          sockaddr
 	deadline      int64       // of the probe, since the loop's base
 	probeContext  loopContext // with the probe's deadline
 	parentContext loopContext // without a deadline
@@ -49,13 +40,6 @@ func (l *eventLoop) newTask() *task {
 	t.next, t.stop = iter.Pull(t.runProbes)
 	l.tasks = append(l.tasks, t)
 	l.deadlines = append(l.deadlines, never)
-	if n := len(l.freeRingIDs); n > 0 {
-		t.ringID, l.freeRingIDs = l.freeRingIDs[n-1], l.freeRingIDs[:n-1]
-		l.ringTasks[t.ringID] = t
-	} else {
-		t.ringID = int32(len(l.ringTasks))
-		l.ringTasks = append(l.ringTasks, t)
-	}
 	return t
 }
 
@@ -116,33 +100,6 @@ func (t *task) park(until int64) {
 	}
 	t.wakeAt(min(until, t.deadline))
 	t.yield(struct{}{})
-}
-
-// call makes a system call through io_uring and returns its result. At the given time, at the probe's deadline, or if
-// the probe is cancelled, it cancels the call and waits for its end. Then the error is ECANCELED or EINTR, unless the
-// call has succeeded meanwhile.
-func (t *task) call(c uring.Call, until int64) (int, syscall.Errno) {
-	if t.cancelled.Load() {
-		return -1, unix.ECANCELED
-	}
-	t.callPending = true
-	t.l.ring.Queue(c.WithUserData(uint64(t.ringID)))
-	until = min(until, t.deadline)
-	for over := false; t.callPending; {
-		if !over {
-			t.wakeAt(until)
-		}
-		t.yield(struct{}{})
-		if t.callPending && !over && (t.l.now >= until || t.cancelled.Load()) {
-			over = true
-			t.l.ring.Queue(uring.Cancel(uint64(t.ringID)).SkipSuccess().WithUserData(noTask))
-		}
-	}
-	t.data = nil
-	if t.result < 0 {
-		return -1, syscall.Errno(-t.result)
-	}
-	return int(t.result), 0
 }
 
 // wakeAt sets when the loop resumes the task at the latest.

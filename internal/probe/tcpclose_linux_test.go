@@ -78,7 +78,7 @@ func TestTargetSeesNoReset(t *testing.T) {
 					handler = tlsServer(&tls.Config{Certificates: []tls.Certificate{cert}}, handler)
 				}
 				at := serve(t, handler)
-				tr := byEngine(t, newProber(Options{}), rota.NewTarget(at.Addr(), rota.Check{Kind: kind, Port: at.Port(), Verify: rota.VerifyNone, Timing: rota.Timing{Timeout: patient}}))
+				tr := byEngine(t, New(Options{}), rota.NewTarget(at.Addr(), rota.Check{Kind: kind, Port: at.Port(), Verify: rota.VerifyNone, Timing: rota.Timing{Timeout: patient}}))
 				if err := <-ended; err != io.EOF {
 					t.Errorf("the target saw %v; the probe: %s", err, verdict(tr))
 				}
@@ -105,7 +105,7 @@ func TestSequenceNumbersAreRandom(t *testing.T) {
 		numbers <- firstNumber(t, c)
 		answers(page200)(c)
 	})
-	p := newProber(Options{})
+	p := New(Options{})
 	e, err := newEventLoop(p, newPinger(p.log), time.Now())
 	if err != nil {
 		t.Fatal(err)
@@ -182,7 +182,7 @@ func TestDataAfterUrgentByte(t *testing.T) {
 
 // The loop's wall clock is never older than maxWallClockAge.
 func TestLoopFollowsTheWallClock(t *testing.T) {
-	p := newProber(Options{})
+	p := New(Options{})
 	e, err := newEventLoop(p, newPinger(p.log), time.Now())
 	if err != nil {
 		t.Fatal(err)

@@ -44,9 +44,6 @@ func Doctor(ctx context.Context, cfg *config.Config, resolver *ResolverClient, w
 	targets := state.Targets()
 	out = append(out, firststeps.OpenFiles(probe.DescriptorLimit(), len(targets))...)
 	out = append(out, pingFindings(ctx, targets)...)
-	if err := probe.CheckIOUring(); err != nil {
-		out = append(out, firststeps.Finding{About: "io_uring", Text: "not available (" + text.CleanReason("%v", err) + "), so checks need more processor time"})
-	}
 	for _, p := range cfg.Publishers {
 		found := publisherFindings(ctx, cfg, p, resolver, write)
 		if firststeps.Faulty(found) {

@@ -21,7 +21,7 @@ var kept = []cap.Value{
 	cap.SETUID, cap.SETGID, cap.KILL, // programs of another user
 	cap.CHOWN, cap.FOWNER, cap.FSETID, // zone files keep their owner
 	cap.DAC_OVERRIDE, cap.DAC_READ_SEARCH, // files of other users
-	cap.IPC_LOCK, cap.SYS_RESOURCE, // io_uring and limits of resources
+	cap.SYS_RESOURCE, // limits of resources
 }
 
 // Rights to change files, in the words of Landlock. Reading is never limited: a reload may name any file.

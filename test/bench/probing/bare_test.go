@@ -7,13 +7,10 @@ import (
 	"net/netip"
 	"runtime"
 	"sync/atomic"
-	"syscall"
-	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/rota-dns/rota/internal/probe/uring"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -25,14 +22,12 @@ const (
 	bareBatch    = 64
 )
 
-// runBare is a process with a bare prober. It makes its system calls by io_uring or one by one.
-func runBare(byRing bool) {
+// runBare is a process with a bare prober.
+func runBare() {
 	answerer(func(j job) progress {
 		go func() {
 			runtime.LockOSThread()
 			switch c := j.Check; {
-			case byRing:
-				bareRing(j.Targets, c)
 			case c.Kind == rota.KindICMP:
 				bareEchoes(j.Targets)
 			case c.Kind == rota.KindHTTPS:
@@ -117,74 +112,6 @@ func bareKept(targets int) {
 		must(rawCall(unix.SYS_READ, fd, unsafe.Pointer(&buf[0]), len(buf), 0))
 		ask()
 	})
-}
-
-// bareRing does the same as bareFresh and bareKept by io_uring.
-func bareRing(targets int, c rota.Check) {
-	r := must(uring.New())
-	next, fds := 0, make([]int, 0, targets)
-	for c.Reuse && len(fds) < targets {
-		fd := must(unix.Socket(unix.AF_INET, unix.SOCK_STREAM, 0))
-		must(0, unix.Connect(fd, &unix.SockaddrInet4{Port: int(c.Port), Addr: address(len(fds)).As4()}))
-		fds = append(fds, fd)
-	}
-	type check struct {
-		fd        int
-		to        unix.RawSockaddrInet4
-		connected bool
-		buf       [1 << 10]byte
-	}
-	checks := make([]check, min(bareInFlight, targets))
-	const quiet = ^uint64(0)
-	set := func(fd, level, option int, value unsafe.Pointer, size uintptr) {
-		r.Queue(uring.SetOption(fd, level, option, value, size).SkipSuccess().WithUserData(quiet))
-	}
-	ask := func(i int) {
-		r.Queue(uring.Send(checks[i].fd, bareRequest, unix.MSG_NOSIGNAL).SkipSuccess().WithUserData(quiet))
-		r.Queue(uring.Receive(checks[i].fd, checks[i].buf[:], 0).WithUserData(uint64(i)))
-	}
-	begin := func(i int) {
-		n := next
-		next = (next + 1) % targets
-		if c.Reuse {
-			checks[i].fd = fds[n]
-			ask(i)
-			return
-		}
-		port := c.Port<<8 | c.Port>>8
-		checks[i].connected, checks[i].to = false, unix.RawSockaddrInet4{Family: unix.AF_INET, Port: port, Addr: address(n).As4()}
-		r.Queue(uring.Socket(unix.AF_INET, unix.SOCK_STREAM).WithUserData(uint64(i)))
-	}
-	for i := range checks {
-		begin(i)
-	}
-	off, reset := new(int32), &unix.Linger{Onoff: 1}
-	for {
-		r.Enter(time.Second)
-		for {
-			result, ok := r.NextResult()
-			if !ok {
-				break
-			}
-			if result.Value < 0 {
-				must(0, syscall.Errno(-result.Value))
-			}
-			switch x := &checks[result.UserData]; {
-			case c.Reuse:
-				begin(int(result.UserData))
-			case result.Value > 0 && !x.connected: // a socket
-				x.fd, x.connected = int(result.Value), true
-				set(x.fd, unix.IPPROTO_TCP, unix.TCP_QUICKACK, unsafe.Pointer(off), unsafe.Sizeof(*off))
-				r.Queue(uring.Connect(x.fd, unsafe.Pointer(&x.to), unix.SizeofSockaddrInet4).WithUserData(result.UserData))
-			case result.Value == 0 && c.Kind == rota.KindHTTP:
-				ask(int(result.UserData))
-			default:
-				set(x.fd, unix.SOL_SOCKET, unix.SO_LINGER, unsafe.Pointer(reset), unsafe.Sizeof(*reset))
-				r.Queue(uring.Close(x.fd).SkipSuccess().WithUserData(quiet))
-				begin(int(result.UserData))
-			}
-		}
-	}
 }
 
 // bareHandshakes requests one page after another, each over a new connection. It accepts every certificate.

@@ -22,7 +22,7 @@ import (
 
 var full = flag.Bool("full", false, "measure with 10,000 and 100,000 targets, for minutes; else with few, to see that everything runs")
 
-var only = flag.String("only", "", "measure this alone: the rates of http, container (without io_uring), kept, tcp, icmp or https, or the load of many targets")
+var only = flag.String("only", "", "measure this alone: the rates of http, kept, tcp, icmp or https, or the load of many targets")
 
 // size says how much is measured.
 type size struct {
@@ -213,11 +213,11 @@ func (x *bench) rota(core, targets int, c rota.Check) (p *part, empty int) {
 	return p, empty
 }
 
-func (x *bench) ownRate(role string, ask question, reuse bool) rate {
+func (x *bench) ownRate(ask question, reuse bool) rate {
 	x.b.Helper()
 	c := x.check(ask)
 	c.Reuse = reuse
-	p := x.own(proberCore, role)
+	p := x.own(proberCore, "rota")
 	p.ask(job{x.targets, c, x.id.Cert}, new(progress))
 	if reuse { // the connections are made first
 		x.until(p, "has seen all up", func() bool { n := now(p); return n.Reason == "" && n.Up >= uint64(x.targets) })
@@ -225,10 +225,10 @@ func (x *bench) ownRate(role string, ask question, reuse bool) rate {
 	return x.watch(p, ask)
 }
 
-// bareRate measures the system calls alone: one by one ("bare") or by io_uring ("ring").
-func (x *bench) bareRate(how string, ask question, reuse bool) rate {
+// bareRate measures the system calls alone.
+func (x *bench) bareRate(ask question, reuse bool) rate {
 	x.b.Helper()
-	p := x.own(proberCore, how)
+	p := x.own(proberCore, "bare")
 	c := x.check(ask)
 	c.Reuse = reuse
 	var begun progress
@@ -273,13 +273,13 @@ func (x *bench) rates() {
 	x.table(fmt.Sprintf("Checks a second of one processor's time, %d targets, prober and target on a processor each, the best of %d rounds", x.targets, x.rounds),
 		"what", "who", "checks/s/core", "checks/s", "rota is", "promised")
 	own := func(ask question, reuse bool) func() rate {
-		return func() rate { return x.ownRate("rota", ask, reuse) }
+		return func() rate { return x.ownRate(ask, reuse) }
 	}
-	alone := func(who, how string, ask question, reuse bool, promised float64) contender {
-		return contender{who: who, promised: promised, rate: func() rate { return x.bareRate(how, ask, reuse) }}
+	alone := func(who string, ask question, reuse bool, promised float64) contender {
+		return contender{who: who, promised: promised, rate: func() rate { return x.bareRate(ask, reuse) }}
 	}
-	const most = 0.67 // share of the bare prober's speed
-	const bare, ring = "(system calls alone)", "(the same by io_uring)"
+	const most = 0.67 // share of the speed of a program that does not check the answers
+	const bare = "(system calls alone)"
 	haproxy := func(ask question, promised float64) contender {
 		return contender{who: "HAProxy", promised: promised, rate: func() rate {
 			return x.watch(x.haproxy(ask, x.targets, haproxyInterval[ask], x.id.Cert), ask)
@@ -296,25 +296,18 @@ func (x *bench) rates() {
 	for _, ask := range []question{askHTTP, askTCP} {
 		if wanted(string(ask)) {
 			x.compare(map[question]string{askHTTP: "HTTP, new connection", askTCP: "TCP connect"}[ask], own(ask, false),
-				alone(bare, "bare", ask, false, 0), alone(ring, "ring", ask, false, 0), haproxy(ask, map[question]float64{askHTTP: 1.5, askTCP: 2}[ask]),
+				alone(bare, ask, false, map[question]float64{askHTTP: 0.95}[ask]), haproxy(ask, 1),
 				contender{who: "gdnsd", rate: func() rate { return x.watch(x.gdnsd(ask, x.targets, gdnsdInterval), ask) }},
 				blackbox(ask, 10))
 		}
 	}
-	if wanted("container") {
-		contained := func(ask question) func() rate {
-			return func() rate { return x.ownRate("container", ask, false) }
-		}
-		x.compare("HTTP without io_uring", contained(askHTTP), alone(bare, "bare", askHTTP, false, 0.95), haproxy(askHTTP, 1))
-		x.compare("TCP without io_uring", contained(askTCP), alone(bare, "bare", askTCP, false, 0), haproxy(askTCP, 0))
-	}
 	if wanted("kept") {
 		x.compare("HTTP, kept connection", own(askHTTP, true),
-			alone(bare, "bare", askHTTP, true, most), alone(ring, "ring", askHTTP, true, most),
-			contender{who: "wrk", promised: 1.1, rate: func() rate { return x.watch(x.wrk(x.targets), askHTTP) }})
+			alone(bare, askHTTP, true, most),
+			contender{who: "wrk", promised: most, rate: func() rate { return x.watch(x.wrk(x.targets), askHTTP) }})
 	}
 	if wanted("icmp") {
-		x.compare("ICMP echo", own(askICMP, false), alone(bare, "bare", askICMP, false, 0),
+		x.compare("ICMP echo", own(askICMP, false), alone(bare, askICMP, false, 0),
 			contender{who: "fping", promised: 2.5, rate: func() rate {
 				begun := time.Now()
 				n, used := x.fping(x.targets, x.runs)
@@ -322,7 +315,7 @@ func (x *bench) rates() {
 			}}, blackbox(askICMP, 10))
 	}
 	if wanted("https") {
-		x.compare("HTTPS, full handshake", own(askHTTPS, false), alone("(crypto/tls alone)", "bare", askHTTPS, false, most),
+		x.compare("HTTPS, full handshake", own(askHTTPS, false), alone("(crypto/tls alone)", askHTTPS, false, most),
 			contender{who: "openssl s_time", promised: 2.2, rate: func() rate { return x.watch(x.handshakes(x.id.Cert), askHTTPS) }},
 			haproxy(askHTTPS, 0), blackbox(askHTTPS, 0))
 		x.compare("HTTPS, kept connection", own(askHTTPS, true))

@@ -30,13 +30,8 @@ func TestMain(m *testing.M) {
 		serveTarget()
 	case "rota":
 		runRota()
-	case "container":
-		forbidIOUring()
-		runRota()
 	case "bare":
-		runBare(false)
-	case "ring":
-		runBare(true)
+		runBare()
 	case "load":
 		runLoad()
 	default:

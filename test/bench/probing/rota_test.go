@@ -7,9 +7,6 @@ import (
 	"os"
 	"runtime"
 	"runtime/metrics"
-	"unsafe"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/rota"
@@ -54,21 +51,6 @@ func runRota() {
 		}
 		return look(p)
 	})
-}
-
-// forbidIOUring lets io_uring_setup fail in all threads of this process, as the default seccomp profiles of container engines do.
-func forbidIOUring() {
-	filter := []unix.SockFilter{
-		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, // the number of the call
-		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.SYS_IO_URING_SETUP, Jf: 1},
-		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ERRNO | uint32(unix.EPERM)},
-		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW},
-	}
-	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
-	_, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, unix.SECCOMP_FILTER_FLAG_TSYNC, uintptr(unsafe.Pointer(&program)))
-	if probe.CheckIOUring() == nil {
-		panic("seccomp has not forbidden io_uring: " + errno.Error())
-	}
 }
 
 func start(j job) *probe.Prober {
