@@ -80,6 +80,7 @@ func TestACMEAlone(t *testing.T) {
 
 // The first node leads, the authority asks the second, and updates go to the third. All nodes want the same names at the same time.
 func TestACMEInCluster(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	at := []netip.AddrPort{freeAddress(t), freeAddress(t), freeAddress(t)}
 	p := peers.StartPebble(t, at[1])

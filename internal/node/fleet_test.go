@@ -41,13 +41,15 @@ import (
 )
 
 // fleet is a cluster of nodes in this process. They use ports on loopback addresses: real ones, or in virtual time those of one simulated machine.
-// For faults of the network, and for publishers, there is quickCluster.
+// For faults of the network and of disks, and for the Lease, there is quickCluster.
 type fleet struct {
 	t       testing.TB
 	members []*member
 	more    func(i int) string // more configuration for each node
 	network sockets.Network    // nil: real time and real sockets
 	ports   int                // how many simulated ones were given out
+
+	simulate func(*member, *environment) // replaces more around a node in virtual time; may be nil
 }
 
 // member is one node of a fleet. It stays the same over restarts.
@@ -210,7 +212,11 @@ func (m *member) open() (*Node, error) {
 	if m.fleet.network == nil {
 		return New(m.config(), quiet)
 	}
-	return newNodeIn(simulatedEnvironment(m.fleet.network), m.config(), quiet)
+	e := simulatedEnvironment(m.fleet.network)
+	if m.fleet.simulate != nil {
+		m.fleet.simulate(m, &e)
+	}
+	return newNodeIn(e, m.config(), quiet)
 }
 
 // query asks the name server of the node.

@@ -17,8 +17,8 @@ import (
 // All nodes restart at the same time, each at the former address of another. They find each other through cluster.join,
 // and the state gets the new addresses. A copy of a running node at a named address is not mistaken for it.
 func TestAllNodesMove(t *testing.T) {
+	testhelp.Full(t)
 	testhelp.NoRace(t) // hashicorp/raft reads the id of a member without its lock while it stores a new address of that member. The id stays the same
-	testhelp.Long(t)
 	for _, host := range []string{"127.0.0.1", "localhost"} { // the nodes give 127.0.0.1 as their own address
 		t.Run(host, func(t *testing.T) { testAllNodesMove(t, host) })
 	}

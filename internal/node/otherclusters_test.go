@@ -21,7 +21,7 @@ import (
 // it, stops writing, and joins the other with the steps that it shows. A node whose disk is not mounted begins no third
 // cluster, and cannot take the place of the node that it was.
 func TestTwoClustersWithOneID(t *testing.T) {
-	testhelp.Long(t)
+	testhelp.Full(t)
 	t.Parallel()
 	certs := externalCertificates(t, "n0", "n1")
 	dead, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections and never answers
@@ -103,6 +103,7 @@ func TestTwoClustersWithOneID(t *testing.T) {
 
 // A node without data begins no cluster with --bootstrap if others call it as a member.
 func TestCalledAsMember(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	f := newFleet(t, 2, func(int) string { return oneService })
 	lost := f.members[1]

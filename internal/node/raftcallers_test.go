@@ -75,81 +75,87 @@ func dialPort(t *testing.T, o link.CredentialOptions, protocol string, to *membe
 // state changes.
 func TestRemovedNodeCannotSendRaft(t *testing.T) {
 	t.Parallel()
-	for name, make := range map[string]func(t *testing.T) (*fleet, string){
-		"certificates of rota":        func(t *testing.T) (*fleet, string) { return newFleet(t, 3, func(int) string { return oneService }), "" },
-		"certificates made elsewhere": externalFleet,
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			f, certificates := make(t)
-			gone := f.follower()
-			rest := slices.DeleteFunc(slices.Clone(f.members), func(m *member) bool { return m == gone })
-			who, id := gone.own.Load().net.Credentials.Identity(), gone.mode.Status().NodeID
-			credentials := link.CredentialOptions{Files: gone.own.Load().net.Files}
-			if certificates != "" {
-				credentials.External = &link.Mapping{Cluster: who.Cluster}
-				f.await("everybody knows its key", func() bool {
-					return !slices.ContainsFunc(f.members, func(m *member) bool { return len(m.State().Snapshot().Keys) < 3 })
-				})
-			}
-			caller := f.dialerAs(t, credentials)
-			defer func() { _ = caller.Run(lifecycle.Ended) }()
-			var connections []net.Conn
-			for _, m := range rest {
-				c, err := caller.Dial(t.Context(), link.ProtocolRaft, m.own.Load().net.Address)
-				if err != nil {
-					t.Fatalf("a member is not let in: %v", err)
-				}
-				connections = append(connections, c)
-			}
-			if _, err := rest[0].own.Load().members.Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: gone.name}); err != nil {
-				t.Fatal(err)
-			}
-			for i, m := range rest {
-				f.await("it is known to be removed", func() bool { return m.State().Members().WasRemoved(id) })
-				_ = connections[i].SetReadDeadline(time.Now().Add(time.Minute))
-				if _, err := io.Copy(io.Discard, connections[i]); errors.Is(err, os.ErrDeadlineExceeded) {
-					t.Errorf("%s keeps its connection", m.name)
-				}
-			}
-			gone.end()
-			leader := f.leader()
-			before := leader.mode.Status()
-			at := leader.own.Load().raft.MembersIndex()
-			gone.start() // with its old files
-			for _, m := range rest {
-				if err := dialPort(t, credentials, link.ProtocolRaft, m); err == nil || !strings.Contains(err.Error(), "was removed from the cluster") {
-					t.Errorf("%s takes its calls: %v", m.name, err)
-				}
-			}
-			f.await("it has asked for votes", func() bool { return strings.Contains(fmt.Sprint(gone.mode.Status().Trouble), "was removed") })
-			if after := leader.mode.Status(); after.Term != before.Term || !after.Leading || leader.own.Load().raft.MembersIndex() != at {
-				t.Errorf("%+v, before %+v", after, before)
-			}
-			if certificates == "" {
-				return
-			}
-			// With only its key it is refused too. With a new key it is a new node.
-			gone.end()
-			if err := os.RemoveAll(gone.dir); err != nil {
-				t.Fatal(err)
-			}
-			gone.start()
-			f.await("it says which files to replace", func() bool {
-				return strings.Contains(fmt.Sprint(gone.own.Load().members.Troubles()), who.Name+".crt")
-			})
-			gone.end()
-			anew := replaceCertificate(t, certificates, who.Name)
-			anew.External = credentials.External
-			if err := os.RemoveAll(gone.dir); err != nil {
-				t.Fatal(err)
-			}
-			gone.start()
-			f.await("it has a vote", func() bool { return gone.mode.Status().Voter })
-			if err := dialPort(t, anew, link.ProtocolRaft, f.leader()); err == nil {
-				t.Error("who has the old key is taken for the new node")
-			}
+	t.Run("certificates of rota", func(t *testing.T) {
+		inVirtualTime(t, func(t *testing.T, f *fleet) {
+			f.beginThree()
+			testRemovedNodeCannotSendRaft(t, f, "")
 		})
+	})
+	t.Run("certificates made elsewhere", func(t *testing.T) {
+		testhelp.Full(t)
+		t.Parallel()
+		f, certificates := externalFleet(t)
+		testRemovedNodeCannotSendRaft(t, f, certificates)
+	})
+}
+
+func testRemovedNodeCannotSendRaft(t *testing.T, f *fleet, certificates string) {
+	gone := f.follower()
+	rest := slices.DeleteFunc(slices.Clone(f.members), func(m *member) bool { return m == gone })
+	who, id := gone.own.Load().net.Credentials.Identity(), gone.mode.Status().NodeID
+	credentials := link.CredentialOptions{Files: gone.own.Load().net.Files}
+	if certificates != "" {
+		credentials.External = &link.Mapping{Cluster: who.Cluster}
+		f.await("everybody knows its key", func() bool {
+			return !slices.ContainsFunc(f.members, func(m *member) bool { return len(m.State().Snapshot().Keys) < 3 })
+		})
+	}
+	caller := f.dialerAs(t, credentials)
+	defer func() { _ = caller.Run(lifecycle.Ended) }()
+	var connections []net.Conn
+	for _, m := range rest {
+		c, err := caller.Dial(t.Context(), link.ProtocolRaft, m.own.Load().net.Address)
+		if err != nil {
+			t.Fatalf("a member is not let in: %v", err)
+		}
+		connections = append(connections, c)
+	}
+	if _, err := rest[0].own.Load().members.Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: gone.name}); err != nil {
+		t.Fatal(err)
+	}
+	for i, m := range rest {
+		f.await("it is known to be removed", func() bool { return m.State().Members().WasRemoved(id) })
+		_ = connections[i].SetReadDeadline(time.Now().Add(time.Minute))
+		if _, err := io.Copy(io.Discard, connections[i]); errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("%s keeps its connection", m.name)
+		}
+	}
+	gone.end()
+	leader := f.leader()
+	before := leader.mode.Status()
+	at := leader.own.Load().raft.MembersIndex()
+	gone.start() // with its old files
+	for _, m := range rest {
+		if err := dialPort(t, credentials, link.ProtocolRaft, m); err == nil || !strings.Contains(err.Error(), "was removed from the cluster") {
+			t.Errorf("%s takes its calls: %v", m.name, err)
+		}
+	}
+	f.await("it has asked for votes", func() bool { return strings.Contains(fmt.Sprint(gone.mode.Status().Trouble), "was removed") })
+	if after := leader.mode.Status(); after.Term != before.Term || !after.Leading || leader.own.Load().raft.MembersIndex() != at {
+		t.Errorf("%+v, before %+v", after, before)
+	}
+	if certificates == "" {
+		return
+	}
+	// With only its key it is refused too. With a new key it is a new node.
+	gone.end()
+	if err := os.RemoveAll(gone.dir); err != nil {
+		t.Fatal(err)
+	}
+	gone.start()
+	f.await("it says which files to replace", func() bool {
+		return strings.Contains(fmt.Sprint(gone.own.Load().members.Troubles()), who.Name+".crt")
+	})
+	gone.end()
+	anew := replaceCertificate(t, certificates, who.Name)
+	anew.External = credentials.External
+	if err := os.RemoveAll(gone.dir); err != nil {
+		t.Fatal(err)
+	}
+	gone.start()
+	f.await("it has a vote", func() bool { return gone.mode.Status().Voter })
+	if err := dialPort(t, anew, link.ProtocolRaft, f.leader()); err == nil {
+		t.Error("who has the old key is taken for the new node")
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // recover recovers the cluster with this node, as `rota cluster recover` does.
@@ -33,6 +34,7 @@ func (m *member) troubleText() string { return strings.Join(m.clusterStatus().Tr
 // recovered cluster is silent. Both clusters report each other. The node can join with the steps that it shows, or
 // continue alone if the other cluster was ended.
 func TestOldNodesAfterRecovery(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	f := newFleet(t, 2, func(int) string { return oneService })
 	old, kept := f.members[0], f.members[1]

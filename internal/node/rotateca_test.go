@@ -18,6 +18,7 @@ import (
 	nodeagent "github.com/rota-dns/rota/internal/node/agent"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
@@ -50,6 +51,7 @@ func (f *fleet) awaitStep(m *member, step api.AuthorityStep) {
 // After a break-in the node is removed and the CA changed. Then a copy of its disk is useless. During the change
 // queries are answered, an agent reports, and a crash of the leader does no harm.
 func TestRotateCA(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	f := newFleet(t, 4, func(int) string { return "vantage: {agents: {accept: [berlin]}}\n" + oneService })
 	token, err := f.members[0].own.Load().members.Token(t.Context(), api.TokenRequest{Role: "agent", Name: "berlin"})

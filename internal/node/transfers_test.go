@@ -112,6 +112,7 @@ services: {www.example.test: {check: "tcp://{}:%d", endpoints: [127.0.0.1, 127.0
 }
 
 func TestLostNotifyIsReportedAndRepeated(t *testing.T) {
+	testhelp.Full(t)
 	t.Parallel()
 	port, key, note := peers.FreePort(t), peers.KeyFile(t), "old"
 	network := peers.NewProxy(t, fmt.Sprint("127.0.0.1:", port))
