@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -58,6 +59,7 @@ type member struct {
 	fleet *fleet
 	index int
 	dir   string
+	etc   string // the folder of its configuration files
 	port  int
 	text  atomic.Pointer[string] // in place of fleet.more; see write
 	stop  func()                 // nil: it is stopped
@@ -142,7 +144,7 @@ func (f *fleet) add() *member {
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	m := &member{fleet: f, index: len(f.members), dir: dir, port: f.freePort()}
+	m := &member{fleet: f, index: len(f.members), dir: dir, etc: f.t.TempDir(), port: f.freePort()}
 	f.t.Cleanup(func() {
 		m.end()
 		_ = os.RemoveAll(dir)
@@ -192,7 +194,12 @@ func (m *member) config() *config.Config {
 	if !strings.Contains(text, "publish: {") {
 		text += "\ndns: {listen: \"127.0.0.1:0\", zones: {example.test: {ns: [ns.example.net]}}}\n"
 	}
-	c, err := config.Parse("rota.yaml", []byte(text), build.WithKinds(config.Options{}))
+	// Each text has its own file, so a node reloads only when the test says so. It would take a missing file for an edit.
+	path := filepath.Join(m.etc, fmt.Sprintf("%x.yaml", sha256.Sum256([]byte(text))))
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		m.fleet.t.Fatal(err)
+	}
+	c, err := config.Parse(path, []byte(text), build.WithKinds(config.Options{}))
 	if err != nil {
 		m.fleet.t.Fatal(err)
 	}

@@ -18,7 +18,7 @@ import (
 // and the state gets the new addresses. A copy of a running node at a named address is not mistaken for it.
 func TestAllNodesMove(t *testing.T) {
 	testhelp.Full(t)
-	testhelp.NoRace(t) // hashicorp/raft reads the id of a member without its lock while it stores a new address of that member. The id stays the same
+	testhelp.NoRace(t)                                        // hashicorp/raft reads the id of a member without its lock while it stores a new address of that member. The id stays the same
 	for _, host := range []string{"127.0.0.1", "localhost"} { // the nodes give 127.0.0.1 as their own address
 		t.Run(host, func(t *testing.T) { testAllNodesMove(t, host) })
 	}
