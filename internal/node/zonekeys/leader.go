@@ -63,6 +63,7 @@ func (l *Leader) Run(ctx context.Context) error {
 		st, arrived := l.Source.State(), l.arrived.Wait()
 		var due <-chan time.Time
 		if len(st.Revision().Signed()) > 0 {
+			l.heldSince(st) // before a step moves that time
 			wait, err := l.step(ctx, st)
 			if err != nil && !failed && ctx.Err() == nil && !errors.Is(err, dnssec.ErrKeysChanged) {
 				l.Log.Warn("a change of DNSSEC keys or a renewal could not be stored; trying again", "err", err)

@@ -33,10 +33,11 @@ const RetiredFile = "dnssec-keys-retired.json"
 // Store has the private keys of a node.
 type Store struct {
 	path       string
-	known      sync.Map                   // key by dnssec.PublicKey.Key; retired ones stay, since a frozen node still signs with them
-	sources    sync.Map                   // as in Sources
-	configured atomic.Pointer[config.DNS] // nil: none
-	failed     atomic.Pointer[error]      // of the last write; nil: none
+	known      sync.Map                                // key by dnssec.PublicKey.Key; retired ones stay, since a frozen node still signs with them
+	sources    sync.Map                                // as in Sources
+	held       atomic.Pointer[map[rota.Name]time.Time] // see heldSince
+	configured atomic.Pointer[config.DNS]              // nil: none
+	failed     atomic.Pointer[error]                   // of the last write; nil: none
 
 	stored atomic.Pointer[keysByZone] // as in the file
 	mu     sync.Mutex                 // held while the file is written
@@ -268,11 +269,25 @@ func (s *Store) Missing(st *state.State) error {
 // usualHold is no trouble: each new zone is held until its parent has answered.
 const usualHold = 10 * time.Second
 
+// heldSince returns the earliest time that this process knows of each hold of transfers. The time in the state moves with each event, such as the daily renewal.
+func (s *Store) heldSince(st *state.State) map[rota.Name]time.Time {
+	out := map[rota.Name]time.Time{}
+	before := *cmp.Or(s.held.Load(), &out)
+	for _, z := range st.Revision().Signed() {
+		if z.HoldsTransfers() {
+			out[z.Name] = cmp.Or(before[z.Name], z.At)
+		}
+	}
+	s.held.Store(&out)
+	return out
+}
+
 // Troubles returns what is wrong with the keys for a state.
 func (s *Store) Troubles(st *state.State) []rota.Trouble {
 	out := rota.TroublesOf("dnssec_key_missing", s.Missing(st))
+	since := s.heldSince(st)
 	for _, z := range st.Revision().Signed() {
-		if static, _ := st.Revision().Zones().Zone(z.Name); static.Transferred && z.HoldsTransfers() && (z.DSTTL > 0 || time.Since(z.At) > usualHold) {
+		if static, _ := st.Revision().Zones().Zone(z.Name); static.Transferred && z.HoldsTransfers() && (z.DSTTL > 0 || time.Since(since[z.Name]) > usualHold) {
 			out = append(out, rota.Trouble{
 				Kind: "transfers_held", Subject: z.Name.Short(),
 				Cause:  fmt.Sprintf("the secondaries of zone %s get no changes, because resolvers may expect a DNSSEC key that rota lacks", z.Name.Short()),

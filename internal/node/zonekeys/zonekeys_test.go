@@ -265,6 +265,9 @@ func TestHoldWithoutAnAnswerIsReported(t *testing.T) {
 				t.Errorf("want %d: %q", want, got)
 			}
 			time.Sleep(2 * usualHold)
+			renewed := *c.State().Revision().Signed().Zone(zone)
+			renewed.Day++
+			must(c.append(t.Context(), state.Event{Kind: state.EventDNSSEC, Signed: []dnssec.SignedZone{renewed}}))
 		}
 	})
 }
