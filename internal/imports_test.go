@@ -401,7 +401,6 @@ var allowedLookups = map[string]string{
 	"internal/provider/rfc2136/exchange.go net.Dialer":         "the addresses are those that internal/util/resolve found",
 	"internal/provider/rest/client.go http.DefaultTransport":   "it is copied and gets its own dial function",
 	"internal/util/dnsclient/dnsclient.go net.Dialer":          "its callers give it an address",
-	"internal/node/standby/standby.go net.Dialer":              "the leader has written its address",
 	"internal/util/sockets/sockets.go net.Dialer":              "its callers give it an address",
 	"internal/api/listen.go net.Dialer":                        "a socket of this machine",
 	"internal/client/client.go net.Dialer":                     "a socket of this machine",

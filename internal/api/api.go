@@ -47,7 +47,8 @@ type Options struct {
 	Append func(ctx context.Context, e state.Event) (state.Event, error)
 
 	// ToLeader passes a request with its Caller on to the leader, on a standby under a Lease. If it returns false, nothing was sent, and this server answers.
-	ToLeader func(http.ResponseWriter, *http.Request) bool
+	// takesHere says that the operation may call AppendHere.
+	ToLeader func(w http.ResponseWriter, r *http.Request, takesHere bool) bool
 
 	// AppendHere is Append while events are committed. Otherwise it applies the event to LocalState, and returns a LocalOrder. nil: the node never decides alone.
 	AppendHere func(ctx context.Context, e state.Event) (state.Event, *LocalOrder, error)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -18,6 +19,12 @@ type LocalOrder struct {
 	Node      string `json:"node"`
 	NotStored string `json:"not_stored,omitempty" doc:"Why a restart of the node would lose the order."`
 	Frozen    bool   `json:"frozen,omitempty" doc:"The node is frozen, so its answers have not changed."`
+}
+
+// takesHere reports whether the operation of a route calls order.
+func takesHere(pattern string) bool {
+	_, name, _ := strings.Cut(pattern, " /api/v1/")
+	return name == "overrides" || name == "failover" || name == "failback"
 }
 
 // order appends an override, a lift or a failback. Its errors are for appendProblem.

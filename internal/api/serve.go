@@ -68,7 +68,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		r.Body = http.MaxBytesReader(w, sent, maxSnapshot)
 	}
 	r = r.WithContext(auth.WithCaller(r.Context(), c))
-	if s.o.ToLeader != nil && s.needsLeader(pattern) && s.o.ToLeader(w, r) {
+	if s.o.ToLeader != nil && s.needsLeader(pattern) && s.o.ToLeader(w, r, takesHere(pattern)) {
 		return
 	}
 	if s.o.Cluster != nil && s.access[pattern] > auth.AccessPublic {

@@ -141,7 +141,7 @@ func (o *StateObject) Follow(ctx context.Context, changed func(Stored), failed f
 	maps, only := o.election.client.ConfigMaps(o.election.namespace), fields.OneTermEqualSelector(metav1.ObjectNameField, o.name).String()
 	informer := cache.NewSharedIndexInformer(cache.ToListWatcherWithWatchListSemantics(&cache.ListWatch{
 		ListWithContextFunc: func(ctx context.Context, l metav1.ListOptions) (runtime.Object, error) {
-			l.FieldSelector = only
+			l.FieldSelector, l.ResourceVersion = only, "" // the cache of an API server may have an older state than the caller
 			return maps.List(ctx, l)
 		},
 		WatchFuncWithContext: func(ctx context.Context, l metav1.ListOptions) (watch.Interface, error) {

@@ -60,9 +60,11 @@ func (n *Node) order(ctx context.Context, e state.Event) (state.Event, error) {
 // apiOptions connects the API with the node.
 func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 	o := api.Options{
-		Source:       n.mode,
-		Append:       n.order,
-		ToLeader:     func(w http.ResponseWriter, r *http.Request) bool { return n.mode.leader().passOn(w, r) },
+		Source: n.mode,
+		Append: n.order,
+		ToLeader: func(w http.ResponseWriter, r *http.Request, takesHere bool) bool {
+			return !(takesHere && n.dns != nil && n.local.takesOrders()) && n.mode.leader().passOn(w, r)
+		},
 		Records:      n.mode.Records,
 		Reports:      n.knownReports,
 		Now:          n.mode.Now,

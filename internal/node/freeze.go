@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/text"
@@ -119,9 +119,9 @@ func RemoveFreeze(dir string) error {
 // freezer follows the file that freezes a node.
 type freezer struct {
 	log     *slog.Logger
-	dir     string     // the data directory
-	source  api.Source // that the name server answers from without a freeze
-	changed func()     // called after each change
+	dir     string        // the data directory
+	source  decidedSource // that the name server answers from without a freeze
+	changed func()        // called after each change
 
 	freezing sync.Mutex // held while the file is read
 	frozen   atomic.Pointer[frozenNode]
@@ -147,12 +147,19 @@ func (z *freezer) readFile() {
 	case now != nil && was == nil:
 		z.frozen.Store(&frozenNode{*now, st})
 		z.log.Warn("this node is FROZEN: it writes to no DNS, and the answers of its name server do not change", "by", now.Actor, "since", now.At, "reason", now.Reason)
+	case now != nil && was.answers.ServiceList().Len() == 0 && lifecycle.CaughtUp(z.source.events) && hasAllAnswers(st): // it has started without its state
+		z.frozen.Store(&frozenNode{*now, st})
 	case now != nil && was.NodeFreeze != *now:
 		z.frozen.Store(&frozenNode{*now, was.answers})
 	default:
 		return
 	}
 	z.changed()
+}
+
+func hasAllAnswers(st *state.State) bool {
+	_, undecided := st.Undecided()
+	return st.ServiceList().Len() > 0 && !undecided
 }
 
 func (z *freezer) watchFile(ctx context.Context) error {
@@ -162,7 +169,7 @@ func (z *freezer) watchFile(ctx context.Context) error {
 		changed := z.source.Changed()
 		z.readFile()
 		if z.frozen.Load() == nil {
-			changed = nil // a change of the state can only end a freeze
+			changed = nil // no change of the state begins a freeze
 		}
 		select {
 		case <-ctx.Done():

@@ -82,6 +82,7 @@ func (m *leaseMode) open(*build.Built) (first, last lifecycle.Parts, _ error) {
 		first.Add("shutdown delay", m.delayShutdown)
 	}
 	last.Add("Lease", m.campaign).Troubles(m.troubles).Metrics(m.metrics)
+	last.Add("refused file", m.followReloads)
 	last.Add("who notifies", m.askWhoNotifies)
 	return first, last, nil
 }
@@ -108,7 +109,7 @@ func (m *leaseMode) campaign(ctx context.Context) error {
 		if err != nil {
 			return nil //nolint:nilerr // ctx has ended
 		}
-		err = m.lead(ctx, l)
+		err = m.runTerm(ctx, l)
 		if l.Err() != nil {
 			m.log.Warn("this replica has lost the Lease and leads no more", "lease", m.election.Lease(), "err", errors.Join(m.election.Err(), err))
 			err = nil
@@ -128,8 +129,8 @@ func (m *leaseMode) campaign(ctx context.Context) error {
 	}
 }
 
-// lead runs a term, until this replica loses the Lease or ctx ends.
-func (m *leaseMode) lead(ctx context.Context, l *kube.Leadership) error {
+// runTerm leads until this replica loses the Lease or ctx ends.
+func (m *leaseMode) runTerm(ctx context.Context, l *kube.Leadership) error {
 	begun := time.Now()
 	data, err := m.object.Claim(l)
 	if err != nil {
@@ -137,6 +138,7 @@ func (m *leaseMode) lead(ctx context.Context, l *kube.Leadership) error {
 	}
 	m.follower.pause(data)
 	defer m.follower.resume()
+	m.retryReload(ctx) // otherwise the term would bring an older file back
 	t, err := m.openTerm(l, data)
 	if err != nil {
 		return err
@@ -149,7 +151,7 @@ func (m *leaseMode) lead(ctx context.Context, l *kube.Leadership) error {
 	defer end()
 	err = lifecycle.Run(ctx, m.log, t.parts)
 	if st := t.store.stored.Load(); st != nil && st.Index() > m.follower.current.Load().state.Index() && t.complete.Load() {
-		m.follower.use(st, t.own.raft.Cluster()) // no other replica will ever have the events after it
+		m.follower.use(st, t.own.raft.Cluster()) // the next leader may lack the events after it
 	}
 	if l.Err() != nil && m.node.dns != nil { // the local copy finds the verdicts of those events again, before the probes end
 		m.follower.lostLease.Store(new(time.Now()))
@@ -233,7 +235,7 @@ func (m *leaseMode) hasServices(own *ownLog) bool {
 // indexForStandbys is kube.ElectionOptions.Index.
 func (m *leaseMode) indexForStandbys() uint64 {
 	if t := m.term.Load(); t != nil && t.own.stalledSince().IsZero() {
-		return t.store.tried.Load()
+		return t.store.attemptedIndex.Load()
 	}
 	return 0
 }
@@ -281,4 +283,25 @@ func (m *leaseMode) needOwnLog() (*ownLog, error) {
 
 func (m *leaseMode) checkEdit(next *config.Config) error {
 	return m.node.keys.CheckWithoutDisk(m.State(), next.DNS)
+}
+
+// followReloads calls retryReload on a standby when the leader has changed the configuration. `rota reload` reaches only the leader.
+func (m *leaseMode) followReloads(ctx context.Context) error {
+	var seen uint64
+	for changed := m.Changed(); ; changed = m.Changed() {
+		if index := m.State().Revision().Index(); index != seen && m.term.Load() == nil {
+			seen = index
+			m.retryReload(ctx)
+		}
+		if clock.Pause(ctx, time.Hour, changed) != nil {
+			return nil
+		}
+	}
+}
+
+// retryReload reads a file again that has contradicted an earlier state.
+func (m *leaseMode) retryReload(ctx context.Context) {
+	if errors.As(m.node.current.Load().failed, new(*conflictError)) {
+		_ = m.node.reload(ctx, "the state has changed since the file was refused") // reload logs its own errors
+	}
 }

@@ -23,10 +23,10 @@ import (
 
 // follower has the state that the holder of the Lease stores, and knows whether it is the newest one.
 type follower struct {
-	log         *slog.Logger
-	patience    time.Duration // how long it may see no renewal
-	lastRenewal func() kube.Renewal
-	keySources  func(zonekeys.Sources)
+	log            *slog.Logger
+	renewalTimeout time.Duration // how long it may see no renewal
+	lastRenewal    func() kube.Renewal
+	keySources     func(zonekeys.Sources)
 
 	current   atomic.Pointer[followed]    // never nil
 	stored    atomic.Pointer[kube.Stored] // as it was seen last; nil: not yet
@@ -57,7 +57,7 @@ type followed struct {
 func newFollower(log *slog.Logger, timing rota.LeaseTiming, lastRenewal func() kube.Renewal, keySources func(zonekeys.Sources)) *follower {
 	f := &follower{
 		log: log, lastRenewal: lastRenewal, keySources: keySources, caughtUp: make(chan struct{}), relist: make(chan struct{}, 1),
-		patience: 2*timing.RetryPeriod + leader.LocalAfter, // the holder renews once in each period, and a standby reads once
+		renewalTimeout: 2*timing.RetryPeriod + leader.LocalAfter, // the holder renews once in each period, and a standby reads once
 	}
 	f.current.Store(&followed{state: new(state.State)})
 	f.upToDate.Store(new(time.Now()))
@@ -97,7 +97,7 @@ func (f *follower) awaitRelist(ctx context.Context, wait time.Duration) time.Dur
 		case <-time.After(localEvery / 2):
 		}
 		r := f.lastRenewal()
-		holderStores := r.Holder != "" && !r.Own && (r.Index > 0 || !r.HasIndex) && time.Since(r.Seen) < f.patience
+		holderStores := r.Holder != "" && !r.Own && (r.Index > 0 || !r.HasIndex) && time.Since(r.Seen) < f.renewalTimeout
 		if behind := f.lastUpToDate().Before(r.Seen); !behind || !holderStores {
 			since, wait = time.Now(), minRelist
 		}
@@ -111,7 +111,7 @@ func (f *follower) lastUpToDate() time.Time {
 	var upToDate bool
 	switch {
 	case r.Own:
-		upToDate = f.paused.Load()
+		upToDate = f.paused.Load() && r.Index > 0
 	case r.HasIndex:
 		upToDate = r.Index > 0 && has.index >= r.Index && has.leader == r.Holder
 	default:
@@ -126,7 +126,7 @@ func (f *follower) lastUpToDate() time.Time {
 // outdatedSince returns since when such a renewal is overdue, or zero.
 func (f *follower) outdatedSince() time.Time {
 	last := f.lastUpToDate()
-	due := last.Add(f.patience)
+	due := last.Add(f.renewalTimeout)
 	if lost := f.lostLease.Load(); lost != nil && lost.After(last) && lost.Before(due) {
 		return *lost
 	}
@@ -136,7 +136,7 @@ func (f *follower) outdatedSince() time.Time {
 	return time.Time{}
 }
 
-// take continues with what is stored, unless this replica has written it: then it has a state that is no older.
+// take continues with what is stored, unless this replica has written it: then it has the state from its log, with more detail.
 func (f *follower) take(s kube.Stored) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -169,7 +169,7 @@ func (f *follower) decode(data map[string][]byte) {
 	switch next.cluster, next.index, next.leader = id, st.Index(), st.Lead().Node; {
 	case isComplete(data) && !st.IsEmpty():
 		next.state, f.decoded = st, packed
-	case data[onlyOrders] != nil && next.state.ServiceList().Len() == 0:
+	case data[onlyOrders] != nil:
 		err = errors.New("the stored state has no services, because they are too large for the ConfigMap")
 	}
 	f.replace(next, err)

@@ -91,7 +91,7 @@ func (m *leaseMode) troubles() (out []rota.Trouble) {
 		out = append(out, rota.Troublef("state_unreadable", "this replica may answer with old addresses: %v", err))
 	}
 	if err := m.election.Err(); err != nil {
-		out = append(out, rota.Troublef("lease_unreadable", "this replica cannot lead: the Lease %s cannot be read: %v", m.election.Lease(), err))
+		out = append(out, rota.Troublef(rota.TroubleLease, "this replica cannot lead: the Lease %s cannot be read: %v", m.election.Lease(), err))
 	}
 	if f := m.failure.Load(); f != nil && !(errors.As(f.err, new(claimError)) && m.follower.lastUpToDate().After(f.at)) {
 		out = append(out, rota.Troublef("lead_failed", "this replica could not lead: %v", f.err))
@@ -130,9 +130,9 @@ func (m *leaseMode) askWhoNotifies(ctx context.Context) error {
 
 // notifiesOfStall answers askWhoNotifies of other replicas.
 func (m *leaseMode) notifiesOfStall() bool {
-	failing := func(s notify.Status) bool { return s.Failures > 0 }
-	receivers := m.node.notifier.Status()
-	return !m.stalledSince().IsZero() && !m.anotherNotifies() && len(receivers) > 0 && !slices.ContainsFunc(receivers, failing)
+	t := m.term.Load()
+	knows := !m.stalledSince().IsZero() || t != nil && t.store.failsStandbys()
+	return knows && !m.anotherNotifies() && slices.ContainsFunc(m.node.notifier.Status(), func(s notify.Status) bool { return s.Failures == 0 })
 }
 
 func (m *leaseMode) anotherNotifies() bool { return m.holderNotifies.Load() }

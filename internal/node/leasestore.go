@@ -32,15 +32,16 @@ type leaseStorage struct {
 	keys    *zonekeys.Store
 	earlier inheritance
 
-	stored   atomic.Pointer[state.State] // the last one that was stored; nil: none yet
-	tried    atomic.Uint64               // index of the last state that was stored, or could not be
-	urgent   chan struct{}               // has a token while somebody waits for the state to be stored
-	progress lifecycle.Signal            // fired after each try
+	stored         atomic.Pointer[state.State] // the ConfigMap has at least its events; nil: nothing was stored yet
+	attemptedIndex atomic.Uint64               // index of the last state that was stored, or could not be
+	urgent         chan struct{}               // has a token while somebody waits for the state to be stored
+	progress       lifecycle.Signal            // fired after each try
 
-	mu     sync.Mutex     // guards the fields below
-	detail cluster.Detail // of what is stored
-	size   int            // its bytes
-	err    error          // why the last try failed; nil: it did not
+	mu         sync.Mutex     // guards the fields below
+	detail     cluster.Detail // of what is stored
+	onlyOrders bool           // what is stored has no services
+	size       int            // its bytes
+	err        error          // why the last try failed; nil: it did not
 }
 
 // The keys of the stored object.
@@ -160,7 +161,7 @@ func (u *leaseStorage) store(ctx context.Context, raft *cluster.Node, complete b
 	if data[storedWrites], err = packWrites(u.recentWrites(raft)); err != nil {
 		return 0, err
 	}
-	defer u.tried.Store(st.Index())
+	defer u.attemptedIndex.Store(st.Index())
 	if sources := u.keys.SourcesOf(st); len(sources) > 0 {
 		if data[storedKeySources], err = json.Marshal(sources); err != nil {
 			return 0, err
@@ -197,7 +198,7 @@ func (u *leaseStorage) store(ctx context.Context, raft *cluster.Node, complete b
 		u.log.Info("the state is stored for the next leader again")
 	}
 	u.stored.Store(st)
-	u.err, u.detail, u.size = nil, detail, size
+	u.err, u.detail, u.size, u.onlyOrders = nil, detail, size, detail == cluster.DetailOrders
 	if detail > was {
 		u.log.Warn("the state is too large to be stored completely for the next leader", "object", u.object.Name(), "limit", kube.MaxStateObject, "stored", detail)
 	}
@@ -211,6 +212,13 @@ func (u *leaseStorage) store(ctx context.Context, raft *cluster.Node, complete b
 func (u *leaseStorage) recentWrites(raft *cluster.Node) []state.Event {
 	since := raft.Now().Add(-rota.MaxChangePer)
 	return slices.DeleteFunc(pastWrites(u, raft), func(e state.Event) bool { return !e.At.After(since) })
+}
+
+// failsStandbys reports whether the standbys lack the newest answers.
+func (u *leaseStorage) failsStandbys() bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.err != nil || u.onlyOrders
 }
 
 // troubles returns what the next leader would not know.

@@ -31,13 +31,14 @@ type localDecider struct {
 	stalledSince func() time.Time
 	replica      *state.Node // as in leader.LocalInput
 
-	current atomic.Pointer[localCopy]        // nil: there is none
-	records atomic.Pointer[[]explain.Record] // see Records
-	changed lifecycle.Signal                 // fired when current was replaced
+	current  atomic.Pointer[localCopy]        // nil: there is none
+	records  atomic.Pointer[[]explain.Record] // see Records
+	resuming atomic.Bool                      // the decisions of the last process wait for the first state
+	changed  lifecycle.Signal                 // fired when current was replaced
 
 	mu           sync.Mutex // guards the fields below
 	local        leader.Local
-	resumedIn    string // the cluster in which the last process has made local; empty: this one has
+	resumedIn    string // the cluster in which the last process has decided
 	stalled      bool
 	report       *rota.Report
 	confirmation confirmation
@@ -105,10 +106,10 @@ func (l *localDecider) decide(change func()) (wake time.Time) {
 	if !lifecycle.CaughtUp(l.events) { // it has old events, and answers no queries
 		return time.Time{}
 	}
-	if l.resumedIn != "" && l.resumedIn != l.events.Cluster() {
+	if l.resuming.Load() && l.resumedIn != l.events.Cluster() {
 		l.local = leader.Local{}
 	}
-	l.resumedIn = ""
+	defer l.resuming.Store(false)
 	since := l.stalledSince()
 	in := leader.LocalInput{Committed: l.events.State(), Report: l.report, Replica: l.replica, Now: l.clock.Now(), EventTime: l.events.Now()}
 	if l.stalled = !since.IsZero(); l.stalled {

@@ -46,6 +46,7 @@ func (f *localFile) resume() {
 	default:
 		f.stored = d.LocalDecisions
 		d.Orders = slices.Clone(d.Orders)
+		f.decider.resuming.Store(true)
 		f.decider.decide(func() { f.decider.local, f.decider.resumedIn = leader.ResumeLocal(d.LocalDecisions), d.Cluster })
 	}
 }

@@ -23,8 +23,8 @@ func (n *Node) orderHere(ctx context.Context, e state.Event) (state.Event, *api.
 		within, cancel := context.WithTimeout(ctx, leader.LocalAfter)
 		defer cancel()
 		done, err := n.order(within, e)
-		unconfirmed := errors.Is(err, api.ErrNoLeader) || errors.Is(err, context.DeadlineExceeded)
-		if err == nil || ctx.Err() != nil || errors.Is(err, api.ErrNotStored) || !unconfirmed && !n.local.takesOrders() {
+		unconfirmed := errors.Is(err, api.ErrNotStored) || errors.Is(err, api.ErrNoLeader) || errors.Is(err, context.DeadlineExceeded)
+		if err == nil || ctx.Err() != nil || !unconfirmed && !n.local.takesOrders() {
 			return done, nil, err
 		}
 	}

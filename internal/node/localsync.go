@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"net/http"
 	"slices"
 	"time"
@@ -44,16 +45,20 @@ type localSync struct {
 	log *slog.Logger
 	*states
 	leader func() leaderAccess
+	asked  bool // the leader was asked in this round
 }
 
 func (s *localSync) run(ctx context.Context) error {
 	for {
 		changed, wait := s.local.changed.Wait(), time.Hour
 		if s.local.current.Load() != nil {
-			changed, wait = nil, localEvery
+			changed, wait, s.asked = nil, localEvery, false
 			for s.propose(ctx) {
 			}
 			s.confirm(ctx)
+			if s.asked && s.local.replica != nil { // each request of a standby also goes to the API server, and there may be hundreds
+				wait = confirmTimeout + rand.N(2*confirmTimeout)
+			}
 		}
 		if clock.Pause(ctx, wait, changed) != nil {
 			return nil
@@ -77,18 +82,23 @@ func (s *localSync) propose(ctx context.Context) bool {
 	if e.Format() > st.Format() {
 		refusal = fmt.Errorf("a node is too old for events of format %d", e.Format())
 	}
-	if refusal != nil {
+	if _, applied := st.AppliedAt(e.ID); refusal != nil && !applied {
 		log.Error("the cluster refuses an order that was given with --here, so it ends on this node too", "err", refusal)
 		l.decide(func() { l.local.Forget(e.ID) })
 		return true
 	}
-	e, err := s.leader().order(ctx, e)
+	s.asked = true
+	done, err := s.leader().order(ctx, e)
 	if err != nil {
 		log.Warn("the leader has not taken an order that was given with --here", "err", err)
 		return false
 	}
-	log.Info("an order that was given with --here now counts on all nodes", "event", e.Index)
-	return s.committed().Index() >= e.Index
+	log.Info("an order that was given with --here now counts on all nodes", "event", done.Index)
+	if s.committed().Index() < done.Index {
+		return false
+	}
+	l.decide(func() { l.local.Forget(e.ID) })
+	return true
 }
 
 // confirm asks the leader about the disputed targets, from shortly before its answer can end the copy.
@@ -102,6 +112,7 @@ func (s *localSync) confirm(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
+	s.asked = true
 	c, err := s.leader().confirm(ctx, targets)
 	if err != nil {
 		c = confirmation{Confirmed: !feature.LeaderConfirms.In(s.committed().Format())} // an older leader does not know the request, and the copy must end

@@ -156,7 +156,6 @@ func (a *answerer) run(ctx context.Context) error {
 			late = true
 		}
 	}
-	a.local.decide(nil) // the decisions of the last process may have waited for the state
 	a.dns.RefreshForStart()
 	if ctx.Err() != nil || a.journal == "" {
 		return a.dns.Run(ctx) // it also closes the sockets

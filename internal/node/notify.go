@@ -54,7 +54,7 @@ type notifications struct {
 func (n *notifications) view() notify.View {
 	now := n.current.Load()
 	v := notify.View{Now: n.events.Now(), Node: n.name, Receivers: now.receivers, Edited: now.since, Match: n.servicesThatMatch}
-	if len(v.Receivers) == 0 {
+	if len(v.Receivers) == 0 || n.events.Cluster() == "" { // alerts are identified by the cluster, which a replica learns with its first state
 		return v
 	}
 	s, term := n.events.Status(), n.leadingTerm.Load()

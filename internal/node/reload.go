@@ -207,7 +207,7 @@ func (n *Node) tryReload(ctx context.Context) error {
 		return &restartError{later}
 	}
 	if err := n.checkFits(n.State(), old.cfg, next); err != nil {
-		return err
+		return &conflictError{err}
 	}
 	n.keys.Configure(next.DNS) // before the event that names them
 	if n.dns != nil {
@@ -338,6 +338,11 @@ func warnAboutRemoved(log *slog.Logger, old, now state.ServiceList) {
 			"service", v.Name.Short(), "publishers", elsewhere)
 	}
 }
+
+// conflictError says that a valid configuration contradicts the state.
+type conflictError struct{ error }
+
+func (e *conflictError) Unwrap() error { return e.error }
 
 // restartError says that a valid configuration needs a restart.
 type restartError struct{ error }

@@ -194,11 +194,7 @@ func (c leaderClient) confirm(ctx context.Context, targets []rota.TargetID) (out
 	return out, err
 }
 
-// passOn leaves a request to this replica while it may be an order with --here for the local copy.
 func (c leaderClient) passOn(w http.ResponseWriter, r *http.Request) bool {
-	if c.node.dns != nil && c.node.local.takesOrders() {
-		return false
-	}
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	go func(changed <-chan struct{}) { // a leader that has lost the Lease to this replica may never answer

@@ -11,13 +11,14 @@ type states struct {
 	freeze *freezer
 }
 
-// committed is what a leader has decided. Only this is published, transferred or stored, so that a serial names one zone.
+// committed is what a leader has decided. Only this is published, transferred or stored, so that a serial names one zone. On a replica that
+// loses the Lease, it returns to the last state that it could store.
 func (s *states) committed() *state.State { return s.events.State() }
 
 // decided adds what this node has decided alone. People see this state. It has all events that committed had before the call.
 func (s *states) decided() *state.State {
 	committed, c := s.committed(), s.local.current.Load()
-	if c != nil && c.state.Committed() != committed {
+	if c != nil && c.state.Committed() != committed || s.local.resuming.Load() {
 		s.local.decide(nil)
 		committed, c = s.committed(), s.local.current.Load()
 	}

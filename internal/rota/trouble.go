@@ -23,6 +23,7 @@ const (
 	TroubleAbstains    = "abstains"
 	TroubleTwoClusters = "two_clusters"
 	TroubleClock       = "clocks_differ"
+	TroubleLease       = "lease_unreadable"
 
 	// A node notices these of another one. Their causes continue its name.
 	TroubleSilent = "silent"

@@ -24,6 +24,8 @@ func aloneProblem(c *ClusterStatus, silent []cluster.Member) *Finding {
 		p.Kind, p.Scope, p.TroubleKind = problemNode, ScopeAll, "still_alone"
 		p.addCause(c.Node + " still decides alone for its own name server, until the leader has its orders and current votes.")
 		return p
+	case slices.ContainsFunc(c.Troubles, func(t rota.Trouble) bool { return t.Kind == rota.TroubleLease }):
+		why = "it cannot read its Lease from the API server of Kubernetes"
 	case c.Voters == 1 && c.Voter, c.Leader != "" && !c.Decides:
 		why = "new events cannot be stored"
 	case c.Leader != "":

@@ -37,6 +37,7 @@ type LocalInput struct {
 	StalledSince time.Time    // since when it cannot commit, or gets no commits; zero: it does
 
 	// Replica is this node if it is a replica under a Lease. Only the holder is a vantage in the committed state, and in its copy a replica takes that place.
+	// The holder loses the events that it cannot store, so the orders of a replica end only with Forget.
 	Replica *state.Node
 
 	// Confirmed says that the leader has confirmed (Ballot.Confirmed) its verdicts on all of Local.Disputed, and that
@@ -96,6 +97,7 @@ func (l *Local) NeedsConfirmation(at time.Time) bool {
 // Next begins, continues or ends the local copy. Call it again when its input has changed, and at wake unless that is zero.
 func (l *Local) Next(in LocalInput) (wake time.Time) {
 	stalled := !in.StalledSince.IsZero()
+	l.input.Replica = in.Replica
 	if l.state == nil && len(l.resumed)+len(l.orders) == 0 {
 		if !stalled {
 			return time.Time{}
@@ -136,7 +138,7 @@ func (l *Local) follow(in LocalInput) {
 	l.resumed, l.outdated, l.leader = nil, false, Leader{}
 	l.orders = slices.DeleteFunc(l.orders, func(e state.Event) bool {
 		_, applied := in.Committed.AppliedAt(e.ID)
-		return applied
+		return applied && in.Replica == nil
 	})
 	for _, e := range l.orders {
 		e.At = in.EventTime
@@ -165,6 +167,10 @@ func (l *Local) Order(committed *state.State, e state.Event) error {
 		return fmt.Errorf("an event of the kind %s needs a leader", e.Kind)
 	case len(l.orders) >= MaxLocalOrders:
 		return fmt.Errorf("%d orders wait for a leader on this node, which is the limit: start the missing nodes, or see `rota cluster recover`", len(l.orders))
+	}
+	if _, applied := committed.AppliedAt(e.ID); applied && l.input.Replica != nil {
+		l.orders = append(l.orders, e)
+		return nil
 	}
 	next, in := l.Clone(), l.input
 	in.Committed, in.EventTime = committed, e.At
@@ -200,7 +206,7 @@ func (l *Local) Proposal(committed *state.State, now time.Time) (state.Event, bo
 	return adaptOrder(committed, e), true
 }
 
-// Forget ends an order that the leader has refused. Call Next before State.
+// Forget ends an order that the leader has refused or stored. Call Next before State.
 func (l *Local) Forget(id string) {
 	l.outdated = true
 	l.orders = slices.DeleteFunc(l.orders, func(e state.Event) bool { return e.ID == id })
