@@ -233,6 +233,12 @@ func (p pod) crash() {
 	p.node.run(p.node.t, "", "ctr", "--address", filepath.Join(p.node.dir, "containerd.sock"), "--namespace", "k8s.io", "tasks", "kill", "--signal", "KILL", id)
 }
 
+// execCommand returns a shell command that runs a command in the container. Unlike `kubectl exec`, it needs no API server.
+func (p pod) execCommand(command string) string {
+	id := strings.TrimPrefix(p.Status.ContainerStatuses[0].ContainerID, "containerd://")
+	return fmt.Sprintf("ctr --address %[1]s/containerd.sock --namespace k8s.io tasks exec --fifo-dir %[1]s --exec-id $$ %s %s", p.node.dir, id, command)
+}
+
 // ingress returns the addresses in the status of a Service, sorted.
 func (k *kubernetes) ingress(namespace, service string) []string {
 	k.t.Helper()
