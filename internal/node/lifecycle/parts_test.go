@@ -14,8 +14,8 @@ import (
 func TestRunPartsStopsBackwards(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var order []string
-		slow := func(name string, d time.Duration) part {
-			return part{name, func(ctx context.Context) error {
+		slow := func(name string, d time.Duration) *Part {
+			return &Part{name: name, run: func(ctx context.Context) error {
 				<-ctx.Done()
 				time.Sleep(d)
 				order = append(order, name)
@@ -24,7 +24,7 @@ func TestRunPartsStopsBackwards(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		err := Run(ctx, slog.New(slog.DiscardHandler), []part{slow("a", 0), slow("b", time.Minute), slow("c", time.Second)})
+		err := Run(ctx, slog.New(slog.DiscardHandler), Parts{slow("a", 0), slow("b", time.Minute), slow("c", time.Second)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -38,9 +38,9 @@ func TestRunPartsStopsBackwards(t *testing.T) {
 func TestRunPartsEndsWithTheFirstFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		stopped := false
-		err := Run(t.Context(), slog.New(slog.DiscardHandler), []part{
-			{"rest", func(ctx context.Context) error { <-ctx.Done(); stopped = true; return ctx.Err() }},
-			{"broken", func(context.Context) error { return errors.New("no socket") }},
+		err := Run(t.Context(), slog.New(slog.DiscardHandler), Parts{
+			{name: "rest", run: func(ctx context.Context) error { <-ctx.Done(); stopped = true; return ctx.Err() }},
+			{name: "broken", run: func(context.Context) error { return errors.New("no socket") }},
 		})
 		if err == nil || err.Error() != "broken: no socket" {
 			t.Errorf("got %v", err)
