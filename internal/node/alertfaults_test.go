@@ -125,7 +125,9 @@ func faults() []fault {
 		}, func(c *quickCluster) { c.edit("checks: [alive, wrong]", "checks: [alive]") }, "RotaCheckOnTrial"),
 		of("a limit holds a change", 10*time.Minute, func(c *quickCluster) {
 			c.edit("services:\n", "safety: {max_change: {records: 1%, min_records: 1}}\nservices:\n")
-			c.setStatus(rota.Down, "192.0.2.10", "192.0.2.20")
+			c.setStatus(rota.Down, "192.0.2.20")
+			c.advance(time.Minute) // so that bind holds the change of www, which slow makes
+			c.setStatus(rota.Down, "192.0.2.10")
 		}, func(c *quickCluster) {
 			c.setStatus(rota.Up, "192.0.2.10", "192.0.2.20")
 			c.edit("safety: {max_change: {records: 1%, min_records: 1}}\n", "")

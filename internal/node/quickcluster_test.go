@@ -14,7 +14,6 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/kube/kubetest"
-	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/provider/mock"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/sim"
@@ -52,7 +51,7 @@ type quickCluster struct {
 	ill      map[string]error  // see setDialError
 	hosts    map[string]string // addresses of host names
 	asked    map[string]int    // lookups by node
-	messages []notify.Message  // to the receivers of notifications
+	messages []sentMessage     // to the receivers of notifications
 	told     []string          // their titles, with the node that sent them
 }
 

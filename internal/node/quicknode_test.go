@@ -42,7 +42,7 @@ type quickNode struct {
 	text string // its configuration, in place of the shared one; guarded by the mu of the cluster
 
 	running atomic.Pointer[Node] // nil: it is stopped
-	room    atomic.Int64         // its log refuses entries of this size or more, in bytes; 0: none; or diskHangs
+	room    atomic.Int64         // its log refuses entries of this size or more, in bytes; 0: none; or diskHangs or diskFull
 
 	// Only for the goroutine of the test.
 	process   *quickProcess // the last one
@@ -99,29 +99,37 @@ func (m *quickNode) start() {
 		log = slog.New(slog.NewTextHandler(c.t.Output(), nil)).With("on", m.name)
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	p := &quickProcess{Process: c.net.Process(m.host), node: m, kubernetes: c.kubernetes.Client(), stop: stop, done: make(chan struct{})}
+	p := &quickProcess{Process: c.net.Process(m.host), node: m, kubernetes: c.kubernetes.Client(), stop: stop, done: make(chan error), hangups: make(chan os.Signal, 1)}
 	p.kubernetes.Address = netip.MustParseAddr(m.host)
 	p.kubernetes.SetConnection(m.apiServer)
 	n, err := newNodeIn(p.environment(), cfg, log)
 	c.must(err)
-	n.Load, m.process = m.config, p
+	n.Load, n.Hangups, m.process = m.config, p.hangups, p
 	m.running.Store(n)
 	go func() {
-		defer close(p.done)
-		if err := n.Run(ctx); !p.killed.Load() && (err != nil || ctx.Err() == nil) {
-			c.t.Errorf("node %s has ended: %v", m.name, err)
+		err := n.Run(ctx)
+		if ctx.Err() == nil && !p.killed.Load() {
+			c.t.Errorf("node %s has ended by itself: %v", m.name, err)
 		}
+		p.done <- err
 	}()
 }
 
-// end stops the node as SIGTERM does.
-func (m *quickNode) end() {
+// terminate stops the node as SIGTERM does, and returns the error with which it exits.
+func (m *quickNode) terminate() error {
 	if m.running.Swap(nil) == nil {
-		return
+		return nil
 	}
+	defer m.process.disconnect()
 	m.process.stop()
-	<-m.process.done
-	m.process.disconnect()
+	return <-m.process.done
+}
+
+// end stops the node, which must exit without an error.
+func (m *quickNode) end() {
+	if err := m.terminate(); err != nil {
+		m.c.t.Errorf("node %s has ended: %v", m.name, err)
+	}
 }
 
 // kill stops the node as SIGKILL does. Its goroutines must still end in order, but nobody sees what they send or write.
@@ -135,7 +143,7 @@ func (m *quickNode) kill() {
 	m.c.must(os.CopyFS(kept, os.DirFS(m.dir)))
 	m.c.must(filepath.WalkDir(kept, func(path string, _ os.DirEntry, err error) error { return cmp.Or(err, os.Chmod(path, 0o700)) }))
 	m.process.disconnect()
-	m.end()
+	_ = m.terminate()
 	synctest.Wait()
 	m.c.must(errors.Join(os.RemoveAll(m.dir), os.Rename(kept, m.dir)))
 }

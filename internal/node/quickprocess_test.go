@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"sync/atomic"
 	"syscall"
@@ -29,7 +30,8 @@ type quickProcess struct {
 	node       *quickNode
 	kubernetes *kubetest.Client
 	stop       context.CancelFunc
-	done       chan struct{} // closed when Node.Run has returned
+	done       chan error // the result of Node.Run
+	hangups    chan os.Signal
 	killed     atomic.Bool
 }
 
@@ -49,6 +51,14 @@ func (p *quickProcess) environment() environment {
 		}
 	}
 	return e
+}
+
+// hangUp sends SIGHUP.
+func (p *quickProcess) hangUp() {
+	select {
+	case p.hangups <- syscall.SIGHUP:
+	default: // one is pending
+	}
 }
 
 // disconnect ends all connections of the process for ever.
@@ -86,6 +96,11 @@ func (p *quickProcess) DialContext(ctx context.Context, network, address string)
 	return conn, endpoint.Close()
 }
 
+type sentMessage struct {
+	notify.Message
+	mayLead bool // its node led, or was stopping
+}
+
 // Send notes what the node tells a receiver.
 func (p *quickProcess) Send(_ context.Context, x notify.Message) (string, error) {
 	if p.killed.Load() {
@@ -94,7 +109,8 @@ func (p *quickProcess) Send(_ context.Context, x notify.Message) (string, error)
 	c := p.node.c
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.messages = append(c.messages, x)
+	n := p.node.running.Load()
+	c.messages = append(c.messages, sentMessage{x, n == nil || n.Leads()})
 	if x.AllClear {
 		x.Title += " (all clear)"
 	}
@@ -102,7 +118,11 @@ func (p *quickProcess) Send(_ context.Context, x notify.Message) (string, error)
 	return "", nil
 }
 
-const diskHangs = -1
+// Values of quickNode.room.
+const (
+	diskHangs = -1
+	diskFull  = -2 // it also refuses the empty entry of a new leader
+)
 
 // smallDisk is a log with the fault in quickNode.room.
 type smallDisk struct {
@@ -123,7 +143,7 @@ func (d smallDisk) SetUint64(key []byte, v uint64) error {
 
 func (d smallDisk) StoreLogs(logs []*raft.Log) error {
 	d.hang()
-	if room := int(d.process.node.room.Load()); room > 0 && slices.ContainsFunc(logs, func(l *raft.Log) bool { return len(l.Data) >= room }) {
+	if room := int(d.process.node.room.Load()); room == diskFull || room > 0 && slices.ContainsFunc(logs, func(l *raft.Log) bool { return len(l.Data) >= room }) {
 		return syscall.ENOSPC
 	}
 	return d.Store.StoreLogs(logs)

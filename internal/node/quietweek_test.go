@@ -108,8 +108,8 @@ func (a *queriedServer) Collect(out chan<- prometheus.Metric) {
 // leader, edits, maintenance, a publisher in a dry run, a disabled service, and queries of strangers. The days are
 // short, since few rules look back for longer.
 func TestNoAlertInQuietWeek(t *testing.T) {
+	testhelp.Full(t)
 	testhelp.NoRace(t)
-	testhelp.Long(t)
 	t.Parallel()
 	strangers := queryCounters(t)
 	dir := t.TempDir()

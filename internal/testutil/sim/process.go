@@ -137,7 +137,7 @@ func (p *Process) connect(network, address string) (*conn, time.Duration, error)
 	}
 	local := remote
 	if tcp, ok := remote.(*net.TCPAddr); ok {
-		from := net.ParseIP(p.host).To4()
+		from := net.IP(netip.MustParseAddr(p.host).AsSlice())
 		if to.host == p.host {
 			from = tcp.IP
 		}

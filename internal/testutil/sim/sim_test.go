@@ -32,9 +32,16 @@ import (
 )
 
 var (
-	seeds = flag.Int("seeds", 30, "number of simulations; make sim runs 400")
+	seeds = flag.Int("seeds", 0, "number of simulations; 0: as the run says")
 	first = flag.Uint64("seed", 1, "seed of the first simulation")
 )
+
+func seedCount() int {
+	if *seeds > 0 {
+		return *seeds
+	}
+	return testhelp.Size(10, 30)
+}
 
 func TestMain(m *testing.M) {
 	peers.InMemory()
@@ -72,7 +79,7 @@ const (
 func TestSimulations(t *testing.T) {
 	testhelp.NoRace(t)
 	testhelp.Long(t)
-	for i := range uint64(*seeds) {
+	for i := range uint64(seedCount()) {
 		seed := *first + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			vs, _ := simulate(t, seed, noBrokenRule)
@@ -83,6 +90,17 @@ func TestSimulations(t *testing.T) {
 				t.Logf("run this simulation again: go test ./internal/testutil/sim -run TestSimulations -seed %d -seeds 1 -v", seed)
 			}
 		})
+	}
+}
+
+// The other simulations are too many for the race detector.
+func TestSimulationsHaveNoDataRace(t *testing.T) {
+	testhelp.Race(t)
+	testhelp.Long(t)
+	for seed := range uint64(testhelp.Size(1, 3)) {
+		if vs, _ := simulate(t, 1+seed, noBrokenRule); len(vs) > 0 {
+			t.Errorf("seed %d: %v", 1+seed, vs)
+		}
 	}
 }
 
@@ -141,7 +159,7 @@ func TestSeedDecidesSimulation(t *testing.T) {
 	if raceDetector {
 		t.Skip("under the race detector a seed does not always give the same result")
 	}
-	for i := range uint64(max(*seeds/10, 1)) {
+	for i := range uint64(max(seedCount()/10, 1)) {
 		seed := *first + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			told := map[string]bool{}
