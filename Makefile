@@ -92,6 +92,7 @@ fuzz: ## every fuzz target for SECONDS=10
 
 sim: ## simulated nights of a cluster with all kinds of faults, NIGHTS=400 of them (`make test-full` has 30)
 	$(TEST) ./internal/testutil/sim -run=. -seeds $(NIGHTS)
+	$(TEST) ./internal/node -run='TestRandomFaults$$' -seeds $$(($(NIGHTS) / 4))
 
 screenshots: ## take the pictures of the documentation (as root, with chromium and `npm ci` in test/browser)
 	$(TEST) ./test/e2e -run=TestScreenshots -screenshots=$(CURDIR)/docs/images -count=1

@@ -14,6 +14,7 @@ import (
 
 const (
 	maxOutage    = 25 * time.Second // see contributing/promises.md
+	lateProbes   = 15 * time.Second // more, if the holder of a Lease fails only when it stores the verdict: standbys begin to probe after that
 	maxRecovery  = 45 * time.Second // until an endpoint that works again is known to be up: slow_interval, and the probes for rise
 	maxAgreement = 5 * time.Minute  // includes the hold of an endpoint that flaps, and the pauses of a publisher that has failed
 	maxMessage   = 8 * time.Minute  // see docs/guides/notify.md
@@ -35,8 +36,9 @@ type faultJudge struct {
 	rounds [][2]time.Time // when faults began and ended
 
 	// Until the next agreement.
-	frozen bool
-	misled map[*quickNode]bool // its probes of mainSite fail
+	frozen     bool
+	storeFails bool                // a disk or the ConfigMap
+	misled     map[*quickNode]bool // its probes of mainSite fail
 
 	mu     sync.Mutex            // guards drains
 	drains map[string]drainOrder // by endpoint
@@ -132,8 +134,11 @@ func (j *faultJudge) whyWrong(m *quickNode, service string, got []string) string
 
 // mustHaveLeft reports whether a node has had the time and the means to replace a dead endpoint.
 func (j *faultJudge) mustHaveLeft(m *quickNode, service, endpoint string) bool {
-	e := j.endpoints[endpoint]
-	if !e.dead || j.frozen || service == "db" || min(time.Since(e.since), time.Since(j.disturbed), time.Since(j.started[m])) <= maxOutage {
+	e, limit := j.endpoints[endpoint], maxOutage
+	if j.storeFails && j.c.mode == modeLease {
+		limit += lateProbes
+	}
+	if !e.dead || j.frozen || service == "db" || min(time.Since(e.since), time.Since(j.disturbed), time.Since(j.started[m])) <= limit {
 		return false
 	}
 	return slices.ContainsFunc(j.configured[service], func(other string) bool {
@@ -164,7 +169,7 @@ func (j *faultJudge) await(limit time.Duration, lacks func() string) {
 func (j *faultJudge) awaitAgreement() {
 	j.watch(maxRecovery) // until all votes are from after the faults
 	j.await(maxAgreement, j.whyNoAgreement)
-	j.frozen, j.held = false, slices.Contains(j.answer(j.c.nodes[0], "db"), standbyDB)
+	j.frozen, j.storeFails, j.held = false, false, slices.Contains(j.answer(j.c.nodes[0], "db"), standbyDB)
 	clear(j.misled)
 	maps.DeleteFunc(j.endpoints, func(a string, e endpointTruth) bool { return !e.dead && !(a == mainDB && j.held) })
 	j.configured["edited"] = j.rightAnswer("edited", nil)

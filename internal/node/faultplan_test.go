@@ -79,8 +79,8 @@ func faultKinds() []faultKind {
 			}
 			r.crashAndStart(m)
 		}},
-		{"full disk", "", true, func(_ *faultRun, m *quickNode, n int) { m.room.CompareAndSwap(0, []int64{1, diskFull}[n%2]) }},
-		{"disk hangs", "", true, func(_ *faultRun, m *quickNode, _ int) { m.room.Store(diskHangs) }},
+		{"full disk", "", true, func(r *faultRun, m *quickNode, n int) { r.breakDisk(m, []int64{1, diskFull}[n%2]) }},
+		{"disk hangs", "", true, func(r *faultRun, m *quickNode, _ int) { r.breakDisk(m, diskHangs) }},
 
 		{"wrong vantage", "", true, func(r *faultRun, m *quickNode, _ int) {
 			r.judge.misled[m] = true
@@ -110,7 +110,8 @@ func faultKinds() []faultKind {
 		{"watches are silent", modeLease, true, func(_ *faultRun, m *quickNode, _ int) {
 			m.setAPIServer(cmp.Or(m.apiServer, kubetest.SilentWatches))
 		}},
-		{"state cannot be stored", modeLease, true, func(_ *faultRun, m *quickNode, _ int) {
+		{"state cannot be stored", modeLease, true, func(r *faultRun, m *quickNode, _ int) {
+			r.judge.storeFails = true
 			m.process.kubernetes.Intercept(kubetest.ForbidWrites("configmaps"))
 		}},
 		{"replicas do not reach each other", modeLease, false, func(_ *faultRun, m *quickNode, _ int) { m.cutOff() }},
@@ -127,9 +128,15 @@ func (r *faultRun) stall(_ *quickNode, n int) {
 		case r.mode == modeRaft && n%3 > 0:
 			m.cutOff()
 		default:
-			m.room.Store(diskFull)
+			r.breakDisk(m, diskFull)
 		}
 	}
+}
+
+// breakDisk sets quickNode.room, unless the disk has a fault already.
+func (r *faultRun) breakDisk(m *quickNode, room int64) {
+	r.judge.storeFails = true
+	m.room.CompareAndSwap(0, room)
 }
 
 func (r *faultRun) crashAndStart(nodes ...*quickNode) {

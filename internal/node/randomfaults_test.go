@@ -28,6 +28,7 @@ var (
 var failedSeeds = map[quickMode][]uint64{
 	modeAlone: {5, 26}, // a leader without a disk opens alerts that nobody resolves
 	modeRaft:  {13},    // all disks are full, and receivers are told late
+	modeLease: {4},     // the holder's disk hangs, and a standby fails over late
 }
 
 // Whole nodes keep the promises of faultJudge during random faults, and after them.
@@ -155,7 +156,7 @@ func (r *faultRun) suffer(round []faultStep) {
 		}
 		r.judge.watch(s.wait)
 	}
-	r.judge.watch(maxOutage + 10*time.Second)
+	r.judge.watch(maxOutage + lateProbes + 5*time.Second)
 	if r.stalled {
 		r.judge.awaitStallReported()
 	}

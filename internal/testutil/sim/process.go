@@ -137,11 +137,11 @@ func (p *Process) connect(network, address string) (*conn, time.Duration, error)
 	}
 	local := remote
 	if tcp, ok := remote.(*net.TCPAddr); ok {
-		from := net.IP(netip.MustParseAddr(p.host).AsSlice())
+		from := netip.MustParseAddr(p.host)
 		if to.host == p.host {
-			from = tcp.IP
+			from = tcp.AddrPort().Addr()
 		}
-		local = &net.TCPAddr{IP: from, Port: n.nextPort()}
+		local = net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, uint16(n.nextPort())))
 	}
 	c, accepted := p.newConn(local), l.process.newConn(remote)
 	c.peer, accepted.peer = accepted, c
