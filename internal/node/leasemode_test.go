@@ -235,6 +235,9 @@ func TestOrderHereOutlivesTheLease(t *testing.T) {
 			t.Fatalf("%+v, %v", r.Local, err)
 		}
 		c.nodes[0].answers("db", standbySite, time.Minute)
+		if got := c.notifiers(); got != "a b c" {
+			t.Errorf("messages come from %q, although the answers of the replicas differ", got)
+		}
 		c.nodes[1].setAPIServer(kubetest.Connected)
 		c.await("another replica leads", func() bool { return c.leader() != nil })
 		c.connectAPIServer(kubetest.Connected)

@@ -130,6 +130,9 @@ func (m *leaseMode) askWhoNotifies(ctx context.Context) error {
 
 // notifiesOfStall answers askWhoNotifies of other replicas.
 func (m *leaseMode) notifiesOfStall() bool {
+	if d, _ := m.node.local.decisions(); len(d.Orders) > 0 { // the others may still answer the dead address that a person has removed here
+		return false
+	}
 	t := m.term.Load()
 	knows := !m.stalledSince().IsZero() || t != nil && t.store.failsStandbys()
 	return knows && !m.anotherNotifies() && slices.ContainsFunc(m.node.notifier.Status(), func(s notify.Status) bool { return s.Failures == 0 })
