@@ -113,8 +113,11 @@ func (n *notifications) storeTold(ctx context.Context, receiver, memory, title s
 	if err != nil {
 		return err
 	}
-	_, err = own.raft.AppendLocal(ctx, state.Event{Kind: state.EventTold, Actor: n.name, Reason: title, Told: &state.Told{Receiver: receiver, Memory: memory}})
-	return err
+	e, err := own.raft.AppendLocal(ctx, state.Event{Kind: state.EventTold, Actor: n.name, Reason: title, Told: &state.Told{Receiver: receiver, Memory: memory}})
+	if err != nil {
+		return err
+	}
+	return own.storage.awaitStored(ctx, e.Index) // the next leader must resolve what this one sends
 }
 
 // toldHere returns what a receiver knows from this node alone.
