@@ -221,7 +221,7 @@ func TestDamagedDirectoryIsRefused(t *testing.T) {
 			rename(t, dir, previousFile, "3")
 		}, []string{"identity.json is missing", "restore the data directory", "an empty one"}},
 		"identity newer": {func(t *testing.T, dir string) {
-			edit(t, filepath.Join(dir, identityFile), func(b []byte) []byte { return bytes.Replace(b, []byte(`"format": 1`), []byte(`"format": 9`), 1) })
+			edit(t, filepath.Join(dir, identityFile), func(b []byte) []byte { return bytes.Replace(b, []byte(`"format": 1`), []byte(`"format": 99`), 1) })
 		}, []string{"newer version"}},
 		"state newer": {newer, []string{"state.json was written by a newer version of rota"}},
 		"another cluster": {func(t *testing.T, dir string) {

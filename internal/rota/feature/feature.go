@@ -96,3 +96,6 @@ const (
 	WiderPlaces         Feature = 8 // clients whose sites a service lacks belong to the next wider entry
 	EarlierLossesStay   Feature = 8 // endpoints that were unreachable before the others failed stay out when none is up
 )
+
+// Format 9.
+const ()

@@ -16,6 +16,8 @@ func (s *State) Format() int { return max(s.lead.Format, 1) }
 // Format returns the oldest format that has everything in the event.
 func (e *Event) Format() int {
 	switch {
+	case e.needsFormat9():
+		return 9
 	case e.needsFormat8():
 		return 8
 	case e.Kind == EventFailback, e.Kind == EventLoad, e.Kind == EventDNSSEC, len(e.Signed) > 0, e.LacksMarks, e.Zones != nil, len(e.SharedZones) > 0,
@@ -92,6 +94,11 @@ func (t *transaction) applyLead(next *Lead) error {
 	}
 	was := s.Format()
 	s.lead, s.hosts.leasesSince = *next, t.now
+	if was >= 9 && s.Format() < 9 {
+		if err := t.forgetFormat9(); err != nil {
+			return err
+		}
+	}
 	if was >= 8 && s.Format() < 8 {
 		if err := t.forgetFormat8(); err != nil {
 			return err

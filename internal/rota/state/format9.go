@@ -1,0 +1,16 @@
+package state
+
+// needsFormat9 reports whether nodes before format 9 would ignore a part of the event.
+func (e *Event) needsFormat9() bool {
+	return false
+}
+
+// forgetFormat9 removes from the state what older nodes do not know. It decides no service again, because they do not either.
+func (t *transaction) forgetFormat9() error {
+	return nil
+}
+
+// withoutFormat9 returns the configuration without the settings that older nodes do not know.
+func (c configuration) withoutFormat9() (configuration, error) {
+	return c, nil
+}
