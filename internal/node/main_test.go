@@ -6,10 +6,12 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/util/files"
 )
 
 func TestMain(m *testing.M) {
 	peers.InMemory()
+	files.CreateTemp = createUnlessFull
 	os.Exit(m.Run())
 }
 

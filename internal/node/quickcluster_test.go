@@ -116,6 +116,8 @@ func (c *quickCluster) add() *quickNode {
 	name := string(rune('a' + len(c.nodes)))
 	m := &quickNode{c: c, name: name, host: fmt.Sprint("192.0.2.", 101+len(c.nodes)), dir: filepath.Join(c.dir, name)}
 	c.nodes = append(c.nodes, m)
+	quickDirs.Store(m.dir, m)
+	c.t.Cleanup(func() { quickDirs.Delete(m.dir) })
 	return m
 }
 

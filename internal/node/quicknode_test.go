@@ -115,6 +115,11 @@ func (m *quickNode) start() {
 	}()
 }
 
+// maxStop is how long Kubernetes waits by default before it sends SIGKILL.
+const maxStop = 30 * time.Second
+
+var errDoesNotStop = errors.New("SIGTERM has not ended it")
+
 // terminate stops the node as SIGTERM does, and returns the error with which it exits.
 func (m *quickNode) terminate() error {
 	if m.running.Swap(nil) == nil {
@@ -122,7 +127,13 @@ func (m *quickNode) terminate() error {
 	}
 	defer m.process.disconnect()
 	m.process.stop()
-	return <-m.process.done
+	select {
+	case err := <-m.process.done:
+		return err
+	case <-time.After(maxStop):
+		m.process.disconnect() // also ends the wait for a disk that hangs
+		return errors.Join(errDoesNotStop, <-m.process.done)
+	}
 }
 
 // end stops the node, which must exit without an error.
@@ -146,20 +157,6 @@ func (m *quickNode) kill() {
 	_ = m.terminate()
 	synctest.Wait()
 	m.c.must(errors.Join(os.RemoveAll(m.dir), os.Rename(kept, m.dir)))
-}
-
-// cutOff cuts the lines to all other nodes.
-func (m *quickNode) cutOff() {
-	for _, other := range m.c.nodes {
-		m.c.net.Partition([]string{m.host}, []string{other.host})
-	}
-}
-
-// setAPIServer sets how the machine reaches Kubernetes, also after a restart.
-func (m *quickNode) setAPIServer(to kubetest.Connection) {
-	if m.apiServer = to; m.running.Load() != nil {
-		m.process.kubernetes.SetConnection(to)
-	}
 }
 
 // send sends a request to the unix socket of the API, and returns the body of a successful reply.
@@ -202,6 +199,18 @@ func (m *quickNode) request(operation string, in, out any) (err error) {
 }
 
 func (m *quickNode) reload() error { return m.request("POST reload", nil, nil) }
+
+// editFile changes the file of this node only, without a reload. From then on the shared configuration does not apply to it.
+func (m *quickNode) editFile(old, text string) {
+	m.c.t.Helper()
+	m.c.mu.Lock()
+	defer m.c.mu.Unlock()
+	was := cmp.Or(m.text, m.c.text)
+	if !strings.Contains(was, old) {
+		m.c.t.Fatalf("the configuration of %s has no %q", m.name, old)
+	}
+	m.text = strings.Replace(was, old, text, 1)
+}
 
 func (m *quickNode) status() (s status.ClusterStatus) {
 	m.c.t.Helper()

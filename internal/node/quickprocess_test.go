@@ -22,6 +22,7 @@ import (
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/testutil/sim"
+	"github.com/rota-dns/rota/internal/util/clock"
 )
 
 // quickProcess is one run of a quickNode, with its connections to the simulated world.
@@ -83,6 +84,11 @@ func (p *quickProcess) DialContext(ctx context.Context, network, address string)
 		return p.Process.DialContext(ctx, network, address)
 	}
 	c, host := p.node.c, to.Addr().String()
+	for c.net.Link(p.node.host, host) == sim.Broken {
+		if err := clock.Pause(ctx, time.Second, nil); err != nil { // TCP repeats the handshake
+			return nil, syscall.ETIMEDOUT
+		}
+	}
 	c.mu.Lock()
 	err = cmp.Or(c.ill[p.node.name+" "+host], c.ill[address], c.ill[host])
 	c.mu.Unlock()
@@ -121,7 +127,7 @@ func (p *quickProcess) Send(_ context.Context, x notify.Message) (string, error)
 // Values of quickNode.room.
 const (
 	diskHangs = -1
-	diskFull  = -2 // it also refuses the empty entry of a new leader
+	diskFull  = -2 // it also refuses the empty entry of a new leader, and new files in the data directory
 )
 
 // smallDisk is a log with the fault in quickNode.room.

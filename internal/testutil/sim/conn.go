@@ -20,6 +20,7 @@ type conn struct {
 	process *Process
 	addr    net.Addr
 	peer    *conn
+	dialed  [2]string // by which machine, to which
 
 	// Guarded by Network.mu.
 	wake            *time.Timer // Read waits for it
@@ -47,7 +48,7 @@ func (n *Network) packetDelay(from, to string) time.Duration {
 // losesPacket draws whether a packet is lost now. n.mu is held.
 func (n *Network) losesPacket(from, to string) bool {
 	now := time.Now()
-	return from != to && (n.cut[[2]string{from, to}] || n.paused[from].After(now) || n.paused[to].After(now) || n.packets.Float64() < n.loss)
+	return from != to && (n.blocks(from, to) || n.paused[from].After(now) || n.paused[to].After(now) || n.packets.Float64() < n.loss)
 }
 
 func hasPassed(deadline time.Time) bool { return !deadline.IsZero() && time.Until(deadline) <= 0 }
@@ -96,8 +97,8 @@ func (c *conn) nextHasArrived() bool {
 	if len(c.incoming) == 0 || !hasPassed(c.incoming[0].due) {
 		return false
 	}
-	s := &c.incoming[0]
-	if s.arrived = s.arrived || !c.process.net.losesPacket(c.peer.process.host, c.process.host); !s.arrived {
+	s, n := &c.incoming[0], c.process.net
+	if s.arrived = s.arrived || !n.firewalls[c.dialed] && !n.losesPacket(c.peer.process.host, c.process.host); !s.arrived {
 		s.backoff = min(max(2*s.backoff, minRetransmit), maxRetransmit)
 		s.due = time.Now().Add(s.backoff)
 	}

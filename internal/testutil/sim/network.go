@@ -11,6 +11,7 @@ import (
 	"hash/fnv"
 	"io"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -33,6 +34,8 @@ type Network struct {
 	mu        sync.Mutex // guards the fields below
 	ends      map[string]*Transport
 	cut       map[[2]string]bool   // from, to
+	firewalls map[[2]string]bool   // who dials, whom
+	isolated  map[string][]string  // addresses, with the only ones that they reach
 	noLookups map[string]bool      // addresses that cannot resolve host names
 	paused    map[string]time.Time // stopped addresses, and until when
 	delay     time.Duration        // maximum additional delay in each direction
@@ -49,7 +52,7 @@ const goodDelay = time.Millisecond
 func NewNetwork(seed uint64) *Network {
 	return &Network{
 		Timeout: time.Second, seed: seed, ends: map[string]*Transport{}, cut: map[[2]string]bool{}, noLookups: map[string]bool{}, paused: map[string]time.Time{},
-		listeners: map[socketName]*listener{}, packets: rand.New(rand.NewPCG(seed, 1)),
+		firewalls: map[[2]string]bool{}, isolated: map[string][]string{}, listeners: map[socketName]*listener{}, packets: rand.New(rand.NewPCG(seed, 1)),
 	}
 }
 
@@ -66,6 +69,33 @@ func (n *Network) Cut(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.cut[[2]string{from, to}] = true
+}
+
+// Firewall drops the packets of the connections that a Process at one address opens or has opened to another. Those that the other opens still work.
+func (n *Network) Firewall(from, to string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.firewalls[[2]string{from, to}] = true
+}
+
+// Isolate blocks all messages of an address, except those within its site.
+func (n *Network) Isolate(addr string, site ...string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.isolated[addr] = append([]string{addr}, site...)
+}
+
+// EndIsolation ends an Isolate.
+func (n *Network) EndIsolation(addr string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	delete(n.isolated, addr)
+}
+
+// blocks reports whether all messages in one direction are lost. n.mu is held.
+func (n *Network) blocks(from, to string) bool {
+	outside := func(a, b string) bool { return n.isolated[a] != nil && !slices.Contains(n.isolated[a], b) }
+	return n.cut[[2]string{from, to}] || outside(from, to) || outside(to, from)
 }
 
 // FailLookups makes an address unable to resolve host names: its requests fail at once, but it still answers others.
@@ -94,7 +124,7 @@ func (n *Network) Link(from, to string) Link {
 		return Broken
 	case from == to:
 		return Good
-	case n.noLookups[from], n.cut[[2]string{from, to}], n.cut[[2]string{to, from}]:
+	case n.noLookups[from], n.firewalls[[2]string{from, to}], n.blocks(from, to), n.blocks(to, from):
 		return Broken
 	case n.loss > 0, n.delay > 0:
 		return Unreliable
@@ -112,11 +142,12 @@ func (n *Network) Partition(a, b []string) {
 	}
 }
 
-// Reconnect ends a Cut.
+// Reconnect ends a Cut and a Firewall.
 func (n *Network) Reconnect(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.cut, [2]string{from, to})
+	delete(n.firewalls, [2]string{from, to})
 }
 
 // SetQuality sets the maximum delay and the probability of losing a message.
@@ -139,6 +170,8 @@ func (n *Network) RepairAll() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	clear(n.cut)
+	clear(n.firewalls)
+	clear(n.isolated)
 	clear(n.noLookups)
 	clear(n.paused)
 	n.delay, n.loss = 0, 0
@@ -191,7 +224,7 @@ func (c *call) travel(from, to string) error {
 	n.mu.Lock()
 	d, storm, luck := 1+time.Duration(r.Int64N(int64(goodDelay))), r.Float64(), r.Float64()
 	d += time.Duration(storm * float64(n.delay))
-	lost := n.cut[[2]string{from, to}] || luck < n.loss
+	lost := n.blocks(from, to) || luck < n.loss
 	n.mu.Unlock()
 	if !lost && time.Until(c.deadline) >= d {
 		if err := c.sleep(d); err != nil {

@@ -127,10 +127,11 @@ func (p *Process) connect(network, address string) (*conn, time.Duration, error)
 		return nil, goodDelay, err
 	}
 	took, l := n.packetDelay(p.host, to.host)+n.packetDelay(to.host, p.host), n.listeners[to]
+	dialed := [2]string{p.host, to.host}
 	switch {
 	case n.noLookups[p.host] && to.host != p.host:
 		return nil, took, errUnknown
-	case n.losesPacket(p.host, to.host), n.losesPacket(to.host, p.host):
+	case n.firewalls[dialed], n.losesPacket(p.host, to.host), n.losesPacket(to.host, p.host):
 		return nil, time.Second, nil
 	case l == nil:
 		return nil, took, syscall.ECONNREFUSED
@@ -145,6 +146,7 @@ func (p *Process) connect(network, address string) (*conn, time.Duration, error)
 	}
 	c, accepted := p.newConn(local), l.process.newConn(remote)
 	c.peer, accepted.peer = accepted, c
+	c.dialed, accepted.dialed = dialed, dialed
 	l.backlog = append(l.backlog, accepted)
 	l.wake.Reset(0)
 	return c, took, nil

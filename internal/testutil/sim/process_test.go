@@ -73,3 +73,29 @@ func TestKillClosesSockets(t *testing.T) {
 		wantError(t, err, net.ErrClosed)
 	})
 }
+
+func TestFirewallDropsOnlyConnectionsOfOneSide(t *testing.T) {
+	withConnection(t, func(t *testing.T, n *Network, _ *Process, dialed, accepted net.Conn) {
+		reply := func() error {
+			_, err := accepted.Write([]byte{1})
+			wantError(t, errors.Join(err, dialed.SetDeadline(time.Now().Add(time.Minute))), nil)
+			_, err = dialed.Read(make([]byte, 1))
+			return err
+		}
+		n.Firewall(serverHost, clientHost)
+		wantError(t, reply(), nil)
+		n.Firewall(clientHost, serverHost)
+		wantError(t, reply(), os.ErrDeadlineExceeded)
+		n.Reconnect(clientHost, serverHost)
+		wantError(t, reply(), nil)
+	})
+}
+
+func TestIsolatedAddressReachesOnlyItsSite(t *testing.T) {
+	n := NewNetwork(1)
+	n.Isolate("a", "near")
+	got := [...]Link{n.Link("a", "near"), n.Link("a", "far"), n.Link("far", "a"), n.Link("far", "near")}
+	if want := [...]Link{Good, Broken, Broken, Good}; got != want {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}

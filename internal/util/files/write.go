@@ -43,12 +43,15 @@ func WriteBytes(path string, mode fs.FileMode, content []byte) error {
 	})
 }
 
+// CreateTemp is [os.CreateTemp]. Tests that simulate a full disk replace it before the first write.
+var CreateTemp = os.CreateTemp
+
 // WriteFunc creates or replaces a file completely or not at all, also if the machine stops meanwhile. Without an error
 // the file and its directory entry are on disk. If only the sync of the directory fails, the file is the new one; after
 // any other error it is the old one.
 func WriteFunc(path string, mode fs.FileMode, write func(io.Writer) error) error {
 	dir := filepath.Dir(path)
-	f, err := os.CreateTemp(dir, TemporaryPattern(filepath.Base(path))) // mode 0600
+	f, err := CreateTemp(dir, TemporaryPattern(filepath.Base(path))) // mode 0600
 	if err != nil {
 		return withPath(err, path)
 	}
