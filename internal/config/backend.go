@@ -23,8 +23,17 @@ type Publisher struct {
 	User       string // who its programs run as; empty: who rota runs as
 	Keys       []Key  // TSIG: the one that signs, and an older one for servers that do not know it yet; empty: unsigned
 
+	WithoutLeader rota.WithoutLeader // empty: keep
+	AloneReadGap  time.Duration      // as in settings.PublisherKind
+
 	Settings settings.Publisher // that only publishers of this type have; internal/provider/all makes a backend of them
 }
+
+// WritesAlone reports whether each of two voters writes to this DNS while they have no leader.
+func (p Publisher) WritesAlone() bool { return p.WithoutLeader == rota.WithoutLeaderFailover }
+
+// CanWriteAlone reports whether the type of the publisher allows that.
+func (p Publisher) CanWriteAlone() bool { return p.AloneReadGap > 0 }
 
 // routing returns the settings of a publisher whose DNS answers by area and weight itself, or nil.
 func (p *Publisher) routing() settings.Routing {

@@ -80,6 +80,10 @@ func (b *publisherBuilder) readPublisher(e syntax.Entry) *publisher {
 	if p.Site != "" && p.routing() != nil {
 		b.Fail(e.Value.Get("site").At, "remove one of them", "publisher %q has both site and routing, with which it gets the answers for all sites", p.Name)
 	}
+	if p.WritesAlone() && !p.CanWriteAlone() {
+		b.Fail(e.Value.Get("without_leader").At, "remove it, and run three nodes",
+			"publisher %q: without_leader: failover needs one DNS for both nodes that refuses outdated writes, which type %s does not offer", p.Name, p.Type)
+	}
 	return p
 }
 
@@ -91,7 +95,7 @@ func (b *publisherBuilder) reader(p *publisher, n *syntax.Node, at syntax.Place)
 // newPublisher returns a publisher with the defaults of its kind.
 func newPublisher(k settings.PublisherKind) *publisher {
 	return &publisher{kind: k, Publisher: Publisher{
-		Type: k.Type, MinGap: cmp.Or(k.MinGap, defaultMinGap), ReadEvery: cmp.Or(k.ReadEvery, defaultReadEvery),
+		Type: k.Type, MinGap: cmp.Or(k.MinGap, defaultMinGap), ReadEvery: cmp.Or(k.ReadEvery, defaultReadEvery), AloneReadGap: k.AloneReadGap,
 		MaxRecords: cmp.Or(k.MaxRecords, defaultMaxRecords), MinTTL: k.MinTTL, Proof: DefaultProof(), Settings: k.New(),
 	}}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/config/syntax"
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
 )
 
@@ -55,6 +56,10 @@ var commonPublisherKeys = []field{
 	{
 		key: "max_records", doc: "Records of one type a name may have.", shape: integer(1, 4000),
 		bind: to(func(p *publisher) any { return &p.MaxRecords }),
+	},
+	{
+		key: "without_leader", doc: "failover: each of exactly two voters changes this DNS while they have no leader. keep: only a leader writes. Default: keep.",
+		shape: word(string(rota.WithoutLeaderFailover), string(rota.WithoutLeaderKeep)), bind: to(func(p *publisher) any { return &p.WithoutLeader }),
 	},
 	{
 		key: "proof", doc: "Propagation check: whether all name servers answer what was written; off: none.",

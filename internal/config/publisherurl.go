@@ -95,6 +95,10 @@ func (b *publisherBuilder) publisherURL(n *syntax.Node) *publisher {
 				if p.DryRun, err = parseBool(value); err != nil {
 					refuse("write dry_run=true", "dry_run: %v", err)
 				}
+			case "without_leader":
+				if p.WithoutLeader = rota.WithoutLeader(value); !p.WritesAlone() && p.WithoutLeader != rota.WithoutLeaderKeep {
+					refuse("", "without_leader %q: want failover or keep", short(value))
+				}
 			case "max_records":
 				v, err := parseInteger(value, 1, 4000)
 				if err != nil {
@@ -103,7 +107,7 @@ func (b *publisherBuilder) publisherURL(n *syntax.Node) *publisher {
 				p.MaxRecords = int(v)
 			default:
 				if !slices.Contains(k.URLKeys, name) {
-					refuse(didYouMean(name, slices.Concat([]string{"key", "algorithm", "name", "allow_weak", "dry_run", "max_records"}, k.URLKeys)), "unknown parameter %q", short(name))
+					refuse(didYouMean(name, slices.Concat([]string{"key", "algorithm", "name", "allow_weak", "dry_run", "max_records", "without_leader"}, k.URLKeys)), "unknown parameter %q", short(name))
 					continue
 				}
 				if words := keys.words(name); !slices.Contains(words, value) {

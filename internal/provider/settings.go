@@ -10,6 +10,12 @@ import (
 // APIReadEvery is the default of read_every for providers that limit requests.
 const APIReadEvery = 5 * time.Minute
 
+// The usual values of settings.PublisherKind.AloneReadGap.
+const (
+	ServerReadGap = 200 * time.Millisecond // for the operator's own server
+	APIReadGap    = 5 * time.Second        // for providers that limit the requests in seconds or minutes
+)
+
 // Settings are the settings of one publisher in the configuration.
 type Settings interface {
 	settings.Publisher

@@ -28,7 +28,7 @@ import (
 
 // Kind describes publishers of the type cloudflare.
 var Kind = settings.PublisherKind{
-	Type: "cloudflare", MinTTL: cloudflareMinTTL, MaxTTL: 86400, ReadEvery: provider.APIReadEvery, ApexCNAME: true,
+	Type: "cloudflare", MinTTL: cloudflareMinTTL, MaxTTL: 86400, ReadEvery: provider.APIReadEvery, ApexCNAME: true, AloneReadGap: provider.APIReadGap,
 	New: func() settings.Publisher { return &Options{URL: cloudflareURL, Proxied: ProxiedKeep} },
 }
 

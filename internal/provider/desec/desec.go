@@ -22,7 +22,8 @@ import (
 // deSEC takes 2,000 requests a day from an account, and 15 writes a minute to a zone.
 var Kind = settings.PublisherKind{
 	Type: "desec", MinTTL: deSECMinTTL, MaxTTL: 86400, ReadEvery: 15 * time.Minute, MinGap: 5 * time.Second,
-	New: func() settings.Publisher { return &Options{URL: deSECURL} },
+	AloneReadGap: 3 * time.Minute, // two nodes use half of the 2,000 requests a day
+	New:          func() settings.Publisher { return &Options{URL: deSECURL} },
 }
 
 const (

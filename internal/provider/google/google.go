@@ -31,7 +31,7 @@ import (
 
 // Kind describes publishers of the type google.
 var Kind = settings.PublisherKind{
-	Type: "google", MaxRecords: 100, ReadEvery: provider.APIReadEvery,
+	Type: "google", MaxRecords: 100, ReadEvery: provider.APIReadEvery, AloneReadGap: provider.APIReadGap,
 	New: func() settings.Publisher { return &Options{URL: googleURL} },
 }
 

@@ -22,8 +22,8 @@ import (
 
 // Kind describes publishers of the type powerdns.
 var Kind = settings.PublisherKind{
-	Type: "powerdns",
-	New:  func() settings.Publisher { return &Options{Server: powerDNSServer} },
+	Type: "powerdns", AloneReadGap: provider.ServerReadGap,
+	New: func() settings.Publisher { return &Options{Server: powerDNSServer} },
 }
 
 // powerDNSServer is the id of the server in its own API.

@@ -29,7 +29,7 @@ var (
 
 func nsupdateKindOf(program string) settings.PublisherKind {
 	return settings.PublisherKind{
-		Type: program, MaxRecords: bindMaxRecords,
+		Type: program, MaxRecords: bindMaxRecords, AloneReadGap: provider.ServerReadGap,
 		New: func() settings.Publisher {
 			return &NSUpdateOptions{Command: []string{program}, Timeout: provider.CommandTimeout}
 		},

@@ -28,7 +28,7 @@ import (
 
 // Kind describes publishers of the type rfc2136.
 var Kind = settings.PublisherKind{
-	Type: "rfc2136", MaxRecords: bindMaxRecords, URLKeys: []string{"transport"},
+	Type: "rfc2136", MaxRecords: bindMaxRecords, URLKeys: []string{"transport"}, AloneReadGap: provider.ServerReadGap,
 	New: func() settings.Publisher { return &Options{Transport: TransportAuto} },
 }
 

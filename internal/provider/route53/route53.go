@@ -36,7 +36,7 @@ import (
 
 // Kind describes publishers of the type route53.
 var Kind = settings.PublisherKind{
-	Type: "route53", MaxRecords: 400, ReadEvery: provider.APIReadEvery,
+	Type: "route53", MaxRecords: 400, ReadEvery: provider.APIReadEvery, AloneReadGap: provider.APIReadGap,
 	New: func() settings.Publisher { return &Options{Watch: true} },
 }
 

@@ -22,6 +22,10 @@ type PublisherKind struct {
 	ApexCNAME  bool          // allows a CNAME at the zone's own name, and answers with addresses
 	Unseen     bool          // no name server answers with its records, so they cannot be checked there
 	Lacks      []rota.Type   // types of DerivedRecords that it cannot write; it gets the other records of such a service
+
+	// AloneReadGap is the time between two reads, of any zones, that each of two nodes can keep up for days. It is 0 if the type does not allow
+	// without_leader: failover, which needs one DNS for both nodes that refuses outdated writes.
+	AloneReadGap time.Duration
 }
 
 // Routing is implemented by the settings of a publisher whose DNS can answer by the client's area and by weight.
