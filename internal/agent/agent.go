@@ -59,9 +59,10 @@ type Upstream interface {
 const MaxWait = 30 * time.Second
 
 // Prober probes targets. Set replaces all targets, Report returns all opinions, and Changed returns a channel that is
-// closed at the next report. The caller must run the prober.
+// closed at the next report. Its votes depend on SetContact. The caller must run the prober.
 type Prober interface {
 	Set(targets []rota.Target)
+	SetContact(rota.Contact)
 	Report() *rota.Report
 	Changed() <-chan struct{}
 }
@@ -180,8 +181,10 @@ func (w *runner) sendReports(ctx context.Context) {
 	}
 	upstreams := newUpstreamSelector(w.Log, "reports", w.Upstreams)
 	incarnation, seq, stale := uint64(time.Now().UnixNano()), uint64(0), 0
+	contact := contactWatch{prober: w.Prober}
 	for ctx.Err() == nil {
 		began := time.Now()
+		contact.sending(began)
 		changed := w.Prober.Changed()
 		r := *w.Prober.Report()
 		seq++
@@ -193,6 +196,7 @@ func (w *runner) sendReports(ctx context.Context) {
 		switch refused, _ := errors.AsType[*Refusal](err); {
 		case err == nil:
 			stale = 0
+			contact.accepted(began, time.Now())
 			upstreams.succeeded()
 			u := upstreams.current
 			w.accepted.Store(&u)

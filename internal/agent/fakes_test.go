@@ -249,6 +249,9 @@ func (h *healthd) healthy(ip string, port int) int {
 
 // prober is a fake prober.
 type prober struct {
+	lost    atomic.Bool
+	returns atomic.Int64 // of the contact
+
 	mu      sync.Mutex
 	targets []rota.Target
 	sets    int
@@ -373,5 +376,11 @@ func TestHealthagentBeforeTargets(t *testing.T) {
 	a := &healthagent{name: "foo", upstreams: []string{d.run(t)}, client: client(t, d.ca, d.ca.issue(t, "foo", time.Hour)), tick: time.Millisecond}
 	if err := a.run(t.Context()); err == nil || !strings.Contains(err.Error(), "500") {
 		t.Errorf("it got %v", err)
+	}
+}
+
+func (p *prober) SetContact(c rota.Contact) {
+	if p.lost.Swap(c.Lost) && !c.Lost {
+		p.returns.Add(1)
 	}
 }

@@ -18,5 +18,5 @@
 //   - Appending events, and their formats: append.go, eventformat.go, older*.go
 //   - Members: member*.go, joiningvoter.go, addresschange.go
 //   - Leadership, and reasons to transfer it: leader*.go, betterleader.go, stall*.go, standstill.go, clocks.go
-//   - Reports and verdicts: outbox.go, inbox.go, selfreports.go, reports*.go, verdicts.go
+//   - Reports and verdicts: outbox.go, inbox.go, selfreports.go, reports*.go, contact.go, verdicts.go
 package cluster

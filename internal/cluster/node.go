@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -70,6 +71,9 @@ type Node struct {
 	transfers *transfers
 	role      *leaderRole
 	reports   *reportStore
+
+	majorityReached atomic.Pointer[time.Time] // by keepContact; nil: never
+	majorityMissed  atomic.Bool               // by keepContact, at least once
 
 	stopLoops     context.CancelFunc // ends loops
 	loops         sync.WaitGroup     // those goroutines
@@ -219,6 +223,7 @@ func (n *Node) startRaft(snaps raft.SnapshotStore) error {
 	n.loops.Go(func() { n.transfers.watchStandstill(ctx) })
 	if n.net.Clock != nil {
 		n.loops.Go(func() { n.compareClocks(ctx) })
+		n.loops.Go(func() { n.keepContact(ctx) })
 	}
 	n.transportLoop.Go(n.consensus.transport.run)
 	return nil

@@ -283,6 +283,13 @@ func (g *raftTransport) contact(id raft.ServerID) contact {
 	return g.contacts[id]
 }
 
+// leaderHeard returns when the last message of a leader has arrived.
+func (g *raftTransport) leaderHeard() time.Time {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.leader.at
+}
+
 func (g *raftTransport) ownHeader() raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(g.id.Node), Addr: g.EncodePeer(raft.ServerID(g.id.Node), g.address())}
 }

@@ -43,10 +43,12 @@ type Election struct {
 	identity        string // differs at each start of the process
 	timing          rota.LeaseTiming
 	index           func() uint64
+	started         time.Time
 	log             *slog.Logger
 
 	mu        sync.Mutex // guards the fields below
 	renewal   Renewal
+	answered  time.Time         // when the Lease was last read or written
 	renewTime *metav1.MicroTime // of renewal, by the clock of the holder
 	err       error             // of the last request
 }
@@ -66,7 +68,7 @@ func NewElection(o ElectionOptions) (*Election, error) {
 		}
 	}
 	return &Election{
-		client: o.Client, namespace: o.Namespace, name: o.Name, index: o.Index, identity: o.Node + "_" + strings.ToLower(cryptorand.Text()[:10]),
+		client: o.Client, namespace: o.Namespace, name: o.Name, index: o.Index, started: time.Now(), identity: o.Node + "_" + strings.ToLower(cryptorand.Text()[:10]),
 		timing: cmp.Or(o.Timing, rota.DefaultLeaseTiming()), log: cmp.Or(o.Log, slog.New(slog.DiscardHandler)), err: errors.New("it was not read yet"),
 	}, nil
 }

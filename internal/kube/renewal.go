@@ -8,6 +8,8 @@ import (
 
 	coordinationv1 "k8s.io/api/coordination/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/rota-dns/rota/internal/rota"
 )
 
 // annotationIndex of the Lease is IDENTITY INDEX: see Renewal.Index. A holder of an older version leaves that of its predecessor.
@@ -31,6 +33,13 @@ func (e *Election) LastRenewal() Renewal {
 	return e.renewal
 }
 
+// Contact says whether the API server answers this process. One request may fail.
+func (e *Election) Contact() rota.Contact {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return rota.ContactWithin(2*e.timing.RetryPeriod+time.Second, e.started, e.answered, time.Now())
+}
+
 // Observe reads the Lease until ctx ends, and does not try to take it.
 func (e *Election) Observe(ctx context.Context) {
 	for l := (&leaseLock{election: e}); sleep(ctx, e.timing.RetryPeriod); {
@@ -49,6 +58,7 @@ func (e *Election) announceIndex(l *coordinationv1.Lease) {
 func (e *Election) noteRenewal(l *coordinationv1.Lease) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	e.answered = time.Now()
 	identity := holderOf(l)
 	r := Renewal{Holder: identity[:max(strings.LastIndexByte(identity, '_'), 0)], Own: identity == e.identity, Seen: time.Now()}
 	if r.Holder == e.renewal.Holder && l.Spec.RenewTime.Equal(e.renewTime) {

@@ -9,7 +9,7 @@
 //   - The configuration in force: reload.go, editedconfig.go, editedzones.go
 //   - Services from files, Kubernetes, host names and the API: discovery.go, requests.go, editedsources.go
 //   - Keys of signed zones: dnssec.go
-//   - Votes: probing.go, reports.go, vantages.go
+//   - Votes: probing.go, reports.go, contact.go, vantages.go
 //   - Answers: publishers.go, betterleader.go, nameserver.go, updates.go, transfers.go, freeze.go, local*.go
 //   - What name servers really answer: dnswatch.go, ownzones.go, parentds.go
 //   - What people see: api.go, whatif.go, acme.go, status.go, readiness.go, metrics.go, history.go, replay.go, notify.go

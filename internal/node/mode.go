@@ -56,6 +56,8 @@ type mode interface {
 	needOwnLog() (*ownLog, error)
 	// stalledSince returns since when nothing is committed, or reaches this node; zero: it does.
 	stalledSince() time.Time
+	// contact says whether this node reaches the other nodes, or the API server.
+	contact() rota.Contact
 	// whyUndecided returns why no leader can decide, or "".
 	whyUndecided(cluster.Status) string
 	// whyNotStarted returns what the node still lacks after its start, or nil.

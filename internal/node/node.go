@@ -204,7 +204,7 @@ func (n *Node) open(built *build.Built, replica *state.Node) error {
 
 // openStates reads what the last process has decided alone, and whether the node is frozen.
 func (n *Node) openStates(cfg *config.Config, replica *state.Node) {
-	n.local = &localDecider{log: n.log, events: n.mode, clock: n.clock, stalledSince: n.mode.stalledSince, replica: replica, report: &rota.Report{Vantage: n.name}}
+	n.local = &localDecider{log: n.log, events: n.mode, clock: n.clock, stalledSince: n.stalledSince, replica: replica, report: &rota.Report{Vantage: n.name}}
 	n.localFile = &localFile{log: n.log, path: filepath.Join(n.dir, localFileName), decider: n.local, turn: make(chan struct{}, 1)}
 	n.freeze = &freezer{log: n.log, dir: n.dir, source: decidedSource{&n.states}, changed: func() {
 		if n.dns != nil {
@@ -228,7 +228,7 @@ func (n *Node) makeParts(keys *zonekeys.Store, isReplica bool) {
 	}
 	n.probing = &probing{
 		log: log, name: n.name, events: events, current: current, network: n.environment.network, prober: n.prober, selfCheck: n.selfCheck, local: n.local, decisionsChanged: changed,
-		needed: func() bool { return n.own.Load() != nil || n.local.current.Load() != nil },
+		contact: n.mode.contact, needed: func() bool { return n.own.Load() != nil || n.local.current.Load() != nil },
 	}
 	n.answerer = &answerer{log: log, events: events, dns: n.dns, current: current, file: n.file, decisionsChanged: changed, local: n.local, unread: n.unreadCluster}
 	if !isReplica { // a replica has a copy of the stored state, and its file counts only when it leads

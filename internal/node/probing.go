@@ -28,15 +28,30 @@ type probing struct {
 	prober           *probe.Prober
 	selfCheck        *selfcheck.Check
 	local            *localDecider
+	contact          func() rota.Contact
 	needed           func() bool // a leader or the node itself uses its votes
 	decisionsChanged *lifecycle.Signal
 
 	reportChanged lifecycle.Signal // fired when this vantage's report may have changed
+	noting        sync.Mutex       // held by noteContact, so that the prober gets no older value after a newer one
 }
 
 // ownReport returns the results of this node's probes, and why it abstains if it does.
-func (p *probing) ownReport() *rota.Report {
-	r := *p.prober.Report()
+func (p *probing) ownReport() *rota.Report { return p.complete(*p.prober.Report()) }
+
+// votes is ownReport for a leader.
+func (p *probing) votes() *rota.Report {
+	p.noteContact()
+	return p.complete(*p.prober.Votes())
+}
+
+func (p *probing) noteContact() {
+	p.noting.Lock()
+	defer p.noting.Unlock()
+	p.prober.SetContact(p.contact())
+}
+
+func (p *probing) complete(r rota.Report) *rota.Report {
 	r.Vantage = p.name
 	r.Abstain = p.selfCheck.Abstention().Text
 	return &r
@@ -72,7 +87,7 @@ func (p *probing) hasVote(st *state.State) bool {
 	return slices.ContainsFunc(st.SpecWithoutServices().Vantages, func(v rota.Vantage) bool { return !v.Agent && (v.Name == p.name || p.local.replica != nil) })
 }
 
-// runSelfCheck checks this node until ctx ends: its uplink, and what it can no longer probe.
+// runSelfCheck checks this node until ctx ends: its contact, its uplink, and what it can no longer probe.
 // While it abstains its report says why, and the log has the begin and the end.
 func (p *probing) runSelfCheck(ctx context.Context) error {
 	seen := filepath.Join(p.current.config().Node.DataDir, probe.SeenFile+"-uplink")
@@ -84,6 +99,7 @@ func (p *probing) runSelfCheck(ctx context.Context) error {
 	defer tick.Stop()
 	var given *config.Uplink
 	for {
+		p.noteContact()
 		now := p.current.config().Uplink
 		if !p.needed() {
 			now = nil

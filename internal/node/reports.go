@@ -42,6 +42,7 @@ type reporting struct {
 	decisionsChanged *lifecycle.Signal
 	sites            *sites
 
+	unanswered    atomic.Pointer[unanswered] // nil: the last report was answered
 	inbox         *cluster.Inbox
 	selfReports   *cluster.SelfReports
 	listedTargets listedTargets    // for agents
@@ -63,10 +64,10 @@ func (rp *reporting) leadershipID() string {
 // sendReports sends this vantage's reports to the leader.
 func (rp *reporting) sendReports(ctx context.Context) error {
 	o := &cluster.Outbox{
-		Vantage: rp.name, Report: rp.probing.ownReport, ReportChanged: rp.probing.reportChanged.Wait,
+		Vantage: rp.name, Report: rp.probing.votes, ReportChanged: rp.probing.reportChanged.Wait,
 		Table: rp.raft.Table, TableChanged: rp.raft.Changed,
 		Format: rp.reportFormat, Leader: rp.reportTarget, LeaderChanged: rp.decisionsChanged.Wait,
-		Send: func(ctx context.Context, b []byte) error { return rp.sendReport(ctx, "", "", 0, b) },
+		Send: rp.sendOwnReport,
 		Local: func() *cluster.Inbox {
 			if rp.leadingTerm.Load() == 0 {
 				return nil

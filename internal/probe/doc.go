@@ -14,7 +14,7 @@
 // # Files
 //
 //   - The Prober and what it tells: probe.go, lastprobes.go, stats.go, visibility.go, history.go, trace.go
-//   - When to probe: scheduler.go, queue.go, slots.go, phases.go, pacer.go, overlap.go, ratelimit.go
+//   - When to probe: scheduler.go, queue.go, slots.go, phases.go, pacer.go, overlap.go, contact.go, ratelimit.go
 //   - The state of targets: target*.go, entry.go, addresslist.go, places.go, opinion.go, typicaltime.go, loads.go, routes.go, seentargets.go
 //   - The event loop, and goroutines without it: engine.go, plainengine.go, eventloop*.go, loop*.go, task_linux.go
 //   - System calls: syscall_linux.go, sockopt*.go, descriptorlimit*.go

@@ -80,6 +80,7 @@ type Prober struct {
 	edits      []pendingEdit          // not yet applied by the scheduler, oldest first
 	postFunc   func(func(*scheduler)) // runs a function on the scheduler's goroutine; nil: no scheduler runs
 	changed    chan struct{}          // closed at the next report
+	contact    contactState
 	history    history
 	stats      counters
 	list       *targetList      // of the last Run
@@ -223,10 +224,11 @@ func (p *Prober) Changed() <-chan struct{} {
 	return p.changed
 }
 
-// publish replaces the report and closes the channel of Changed.
-func (p *Prober) publish(r *rota.Report) {
+// publish replaces the report and closes the channel of Changed. returns is contactState.reported.
+func (p *Prober) publish(r *rota.Report, returns int) {
 	p.report.Store(r)
 	p.mu.Lock()
+	p.contact.reported = returns
 	close(p.changed)
 	p.changed = make(chan struct{})
 	p.mu.Unlock()

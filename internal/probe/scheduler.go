@@ -63,6 +63,7 @@ type scheduler struct {
 	timesOutdated     bool      // the time that probes of a target take, or its load, has changed since the last report
 	reportedAt        time.Time // time of the last report
 	damped            dampedFlapping
+	doubts            doubts
 	pacer             pacer
 	routes4, routes6  familyRoutes
 	changedOpinions   []*rota.Opinion // with a new status, not yet logged
@@ -77,6 +78,7 @@ func newScheduler(p *Prober, ping *pinger) *scheduler {
 		p: p, ping: ping, base: time.Now(),
 		removedInFlight: map[rota.TargetID]*entry{}, plans: map[planKey]*checkPlan{}, compiled: map[string]*compiledCheck{}, reasons: reasonInterner{},
 		list: &targetList{}, measured: measuredTargets{}, editsDue: never, resumedAt: -1, seq: p.report.Load().Seq,
+		doubts: doubts{of: map[rota.TargetID]*doubt{}, contactChanged: true},
 	}
 }
 
@@ -126,6 +128,7 @@ func (s *scheduler) step(ctx context.Context) int64 {
 		s.applyTargets()
 		now = s.now()
 	}
+	s.followContact(ctx, now)
 	s.startDue(ctx, now)
 	until := now + int64(time.Hour)
 	if s.inFlight > 0 {
@@ -202,7 +205,9 @@ func (s *scheduler) detectPause(expected int64) (now int64) {
 			e := s.list.needEntry(i)
 			streak := e.streak(c)
 			period := e.interval(streak)
-			if e.fast && !e.usesSlowInterval(streak) {
+			if s.needsFirstOpinion(e) {
+				period = s.pacer.fastInterval(e.plan.check.Timing)
+			} else if e.fast && !e.usesSlowInterval(streak) {
 				period = min(period, max(s.pacer.fastInterval(e.plan.check.Timing), pauseSpread))
 			}
 			s.schedule(e, s.within(e, period, now))
@@ -382,6 +387,7 @@ func (s *scheduler) handleResult(f finishedProbe, now int64) {
 		}
 		t.Observation = o
 	}
+	ignored = ignored || s.doubts.refutes(e, began)
 	refused := false
 	if !ignored && !e.removed && !e.restarted {
 		o, refused = s.applyRateLimit(e, t, s.applyLostRoute(e, t, o), f.e != e)
@@ -427,6 +433,7 @@ func (s *scheduler) handleResult(f finishedProbe, now int64) {
 			e.took = e.took.next(o.Took)
 			s.timesOutdated = s.timesOutdated || e.took.rounded() != before
 		}
+		s.observeDoubted(e, began, is)
 		s.updateOpinion(e, was, is)
 		if e.inFlight {
 			return
@@ -434,6 +441,9 @@ func (s *scheduler) handleResult(f finishedProbe, now int64) {
 		at := s.nextDue(e, is, began, now)
 		if refused {
 			at = s.afterRefusal(e, is, began, now)
+		} else if (ignored || o.Class == rota.ClassResource) && s.needsFirstOpinion(e) {
+			s.pacer.setFast(e, true)
+			at = min(at, now+int64(s.pacer.fastInterval(e.plan.check.Timing)))
 		}
 		s.schedule(e, at)
 		e.early = at-began < int64(e.plan.check.Interval)*9/10
@@ -460,5 +470,5 @@ func (s *scheduler) publishReport() {
 	}
 	s.list.reported = true
 	s.reportOutdated, s.firstOutdated, s.timesOutdated, s.reportedAt = false, false, false, time.Now()
-	s.p.publish(&rota.Report{Vantage: s.p.vantage, Seq: s.seq, Opinions: opinions, Times: times, Loads: s.measured.all()})
+	s.p.publish(s.doubts.withhold(&rota.Report{Vantage: s.p.vantage, Seq: s.seq, Opinions: opinions, Times: times, Loads: s.measured.all()}), s.doubts.returns)
 }

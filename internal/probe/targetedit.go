@@ -81,6 +81,9 @@ func (s *scheduler) applyTargets() {
 	s.p.list, s.p.base, s.p.visibility = s.list, s.base, visibilityCounts{reason: s.p.visibility.reason}
 	s.p.visibility.addAll(s.list)
 	s.p.stats.targets = s.list.len()
+	if s.p.contact.lost {
+		s.hurryFirstProbes(now)
+	}
 	s.p.mu.Unlock()
 	s.reportOutdated = s.reportOutdated || s.reportedAt.IsZero()
 	if s.editedAt = s.now(); s.editedAt-now >= int64(pauseThreshold) { // adding very many targets takes long: probes in flight may have missed their deadline
@@ -146,6 +149,7 @@ func (s *scheduler) applyEdit(x state.TargetEdit, now int64) {
 // removeTarget ends all that belongs to the target at i, except its place.
 func (s *scheduler) removeTarget(i int) {
 	s.queue.remove(i)
+	delete(s.doubts.of, s.list.id(i))
 	s.pacer.addRate(s.list.plan(i), s.list.lazy(i), -1)
 	e := s.list.entry(i)
 	if e == nil {

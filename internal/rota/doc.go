@@ -19,7 +19,7 @@
 //   - Configuration: spec.go, service.go, sites.go, area.go, maintenance.go, format.go
 //   - Checks: check*.go, gauge.go
 //   - Sources of endpoints: filesource.go, kubernetes.go, conditions.go, resolved.go, register.go, hostname.go
-//   - From probes to verdicts: status.go, streak.go, probe*.go, report.go, abstain.go, verdict.go, load.go
+//   - From probes to verdicts: status.go, streak.go, probe*.go, report.go, abstain.go, contact.go, verdict.go, load.go
 //   - What people decide: override.go, freeze.go
 //   - What nodes say about themselves: nodestatus.go, trouble.go, heldchange.go, histogram.go
 //   - Helpers: compare.go

@@ -155,7 +155,7 @@ func (d *selfCheckedProber) Set(ts []rota.Target) {
 }
 
 func (d *selfCheckedProber) Report() *rota.Report {
-	r := *d.Prober.Report()
+	r := *d.Votes()
 	r.Abstain = d.selfCheck.Abstention().Text
 	return &r
 }

@@ -22,7 +22,7 @@ const MaxLocalOrders = 100
 // a leader does, with the node's own report and on a private copy of the committed state. The zero value is ready.
 type Local struct {
 	state    *state.State // nil: there is no copy
-	outdated bool         // the copy has an order that was refused
+	outdated bool         // the copy has an order that was refused, or a vote that is withheld
 	leader   Leader
 	input    LocalInput     // the last one
 	orders   []state.Event  // oldest first
@@ -128,13 +128,14 @@ func (l *Local) Next(in LocalInput) (wake time.Time) {
 
 // follow makes a new copy if the committed state has changed, with the decisions of the old copy.
 func (l *Local) follow(in LocalInput) {
+	l.outdated = l.outdated || withholdsMore(l.input.Report, in.Report)
 	if l.input = in; l.state != nil && l.state.Committed() == in.Committed && !l.outdated {
 		return
 	}
 	judge := func(s *state.State) []rota.Verdict {
 		return NewBallot(s, []*rota.Report{in.Report}, in.Now).Judge(rota.ChangedOpinions(nil, in.Report))
 	}
-	l.state = in.Committed.LocalCopy(in.EventTime, in.Replica, l.Decisions().Verdicts, judge, l.state)
+	l.state = in.Committed.LocalCopy(in.EventTime, in.Replica, l.lastingVerdicts(in.Report), judge, l.state)
 	l.resumed, l.outdated, l.leader = nil, false, Leader{}
 	l.orders = slices.DeleteFunc(l.orders, func(e state.Event) bool {
 		_, applied := in.Committed.AppliedAt(e.ID)

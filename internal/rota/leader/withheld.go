@@ -1,0 +1,29 @@
+package leader
+
+import (
+	"slices"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// A node that was cut off may have found all endpoints down. If these verdicts stayed in its copy, the first endpoint to pass again would get the clients.
+
+// withholdsMore reports whether a report withholds a vote that the one before did not.
+func withholdsMore(before, r *rota.Report) bool {
+	return r != nil && slices.ContainsFunc(rota.ChangedOpinions(before, r), func(id rota.TargetID) bool { return r.Opinion(id).IsWithheld() })
+}
+
+// lastingVerdicts returns the verdicts that pass to the next copy. One whose vote is withheld does so only if it has taken the address out of an answer:
+// that must not return before a probe has passed.
+func (l *Local) lastingVerdicts(r *rota.Report) []rota.Verdict {
+	all, s := l.Decisions().Verdicts, l.state
+	if s == nil || r == nil {
+		return all
+	}
+	return slices.DeleteFunc(all, func(v rota.Verdict) bool {
+		t, _ := s.Target(v.Target)
+		return r.Opinion(v.Target).IsWithheld() && !slices.ContainsFunc(s.Catalog().ServicesWith(v.Target), func(n rota.Name) bool {
+			return s.Service(n).IsPlaced() || !slices.Contains(s.Records(n).Addresses(), t.Address) // a place may have left an address that others get
+		})
+	})
+}
