@@ -54,12 +54,16 @@ func newFailoverCommand(ui *console, g *globals) *cobra.Command {
 			for _, name := range reply.Skipped {
 				fmt.Fprintf(b, "%s is not moved: no standby is up\n", name)
 			}
+			here := ""
+			if reply.Local != nil {
+				here = " --here"
+			}
 			if len(reply.Set) > 0 && !req.DryRun {
-				fmt.Fprintf(b, "Clients return after `%s`\n", status.EndCommand(&reply.Set[0]))
+				fmt.Fprintf(b, "Clients return after `%s`\n", status.EndCommand(&reply.Set[0])+here)
 			}
 			for _, s := range reply.Answers {
 				if *back && s.FailedOverTo != 0 {
-					fmt.Fprintf(b, "%s had also failed over by itself, and waits for `rota failback %s`\n", s.Service, text.ShellWord(s.Service))
+					fmt.Fprintf(b, "%s had also failed over by itself, and waits for `rota failback %s`\n", s.Service, text.ShellWord(s.Service)+here)
 				}
 			}
 		})

@@ -56,6 +56,8 @@ type Options struct {
 	LocalState func() *state.State
 	// LocalRecords returns the last changes of answers that the node has made alone, oldest first. Each has the index of the event before it.
 	LocalRecords func() []explain.Record
+	// LocalChanged returns a channel that is closed when there may be more of them.
+	LocalChanged func() <-chan struct{}
 
 	// Records returns the events after an index, oldest first; with a limit above 0, only that many of the newest.
 	// Indexes have gaps. An event is returned here before Source reports the change of state.
@@ -199,6 +201,9 @@ func newServer(o Options) (*Server, error) {
 	if o.LocalState == nil {
 		o.LocalState = func() *state.State { return o.Source.State() }
 	}
+	if o.LocalChanged == nil {
+		o.LocalChanged = func() <-chan struct{} { return nil }
+	}
 	if o.LocalRecords == nil {
 		o.LocalRecords = func() []explain.Record { return nil }
 	}
@@ -223,7 +228,10 @@ func newServer(o Options) (*Server, error) {
 		planning: make(chan struct{}, 1), asking: make(chan struct{}, 1), probing: make(chan struct{}, maxProbingNow), telling: make(chan struct{}, 1),
 	}
 	s.Forecaster = &Forecaster{reader: s.Reader, order: s.Writer.requestedOrder, simulate: o.WhatIf, running: make(chan struct{}, 1)}
-	s.Streams = &Streams{source: o.Source, records: o.Records, now: o.Now, log: o.Log, auth: s.Auth, open: clientlimit.NewCounter(maxStreams), closing: make(chan struct{})}
+	s.Streams = &Streams{
+		source: o.Source, records: o.Records, local: o.LocalRecords, localChanged: o.LocalChanged,
+		now: o.Now, log: o.Log, auth: s.Auth, open: clientlimit.NewCounter(maxStreams), closing: make(chan struct{}),
+	}
 	s.admin = &clusterAdmin{operator: o.Operator, downgrader: o.Downgrade, backups: o.Backups, source: o.Source, now: o.Now, log: o.Log, auth: s.Auth, costly: make(chan struct{}, 1)}
 	a := s.newAPI()
 	s.routes(a)

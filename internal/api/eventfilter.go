@@ -129,7 +129,7 @@ func (f *eventFilter) pick(records []explain.Record, limit int) []explain.Record
 // concerns reports whether something is left of a record.
 func concerns(r *explain.Record) bool {
 	e := &r.Event
-	return len(e.Verdicts)+len(e.Overrides)+len(e.Lift)+len(e.Failback)+len(e.Added)+len(e.Balances)+len(r.Transitions) > 0 || e.Published != nil && len(e.Published.Changes) > 0 ||
+	return len(e.Verdicts)+len(e.Overrides)+len(e.Lift)+len(e.Failback)+len(e.Failovers)+len(e.Added)+len(e.Balances)+len(r.Transitions) > 0 || e.Published != nil && len(e.Published.Changes) > 0 ||
 		e.Edit != nil && len(e.Edit.Services)+len(e.Edit.Gone) > 0
 }
 
@@ -141,6 +141,7 @@ func (f *eventFilter) part(r explain.Record) explain.Record {
 	e.Lift = keep(e.Lift, f.selects)
 	selected := func(n rota.Name) bool { _, has := f.services[n]; return has }
 	e.Failback = keep(e.Failback, selected)
+	e.Failovers = keep(e.Failovers, func(x state.Failover) bool { return selected(x.Service) })
 	e.Added = keep(e.Added, func(x state.AddedChange) bool { return selected(x.Service.Name) })
 	e.Balances = keep(e.Balances, func(b rota.Balance) bool { return selected(b.Service) })
 	r.Transitions = keep(r.Transitions, func(t explain.Transition) bool { return f.moved(t.Service, t.Before, t.After) })

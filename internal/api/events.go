@@ -29,6 +29,10 @@ type Streams struct {
 	auth    *auth.Gate
 	open    *clientlimit.Counter
 	closing chan struct{} // closed when the server begins to stop
+
+	// As in Options.
+	local        func() []explain.Record
+	localChanged func() <-chan struct{}
 }
 
 // Timing of an event stream.
@@ -73,7 +77,7 @@ func (s *Streams) events(_ context.Context, in *eventsInput) (*huma.StreamRespon
 		return nil, err
 	}
 	if !strings.Contains(in.Accept, "text/event-stream") {
-		records := filter.pick(s.records(in.After, 0), in.Limit)
+		records := filter.pick(mergeRecords(s.records(in.After, 0), localAfter(s.local(), in.After)), in.Limit)
 		return &huma.StreamResponse{Body: func(c huma.Context) {
 			c.SetHeader("Content-Type", "application/json")
 			_ = json.NewEncoder(c.BodyWriter()).Encode(ForOutput(list(st, records)))
@@ -115,17 +119,22 @@ func (s *Streams) stream(ctx context.Context, w http.ResponseWriter, after uint6
 	}
 	pulse := time.NewTicker(beat)
 	defer pulse.Stop()
+	var sent []explain.Record // local ones
 	for first := true; ; first = false {
-		changed := s.source.Changed() // before reading, so that no event is missed
+		changed, decided := s.source.Changed(), s.localChanged() // before reading, so that no event is missed
 		n := 0
 		if first && !resume {
 			n = in.Limit
 		}
-		records := s.records(after, 0)
+		records, local := s.records(after, 0), s.local()
+		own := localSince(local, sent)
+		if sent = local; first {
+			own = localAfter(own, after)
+		}
 		if len(records) > 0 {
 			after = records[len(records)-1].Event.Index
 		}
-		for _, r := range filter.pick(records, n) {
+		for _, r := range filter.pick(mergeRecords(records, own), n) {
 			data, err := json.Marshal(ForOutput(r))
 			if err != nil {
 				s.log.Error("event cannot be written as JSON", "index", r.Event.Index, "err", err)
@@ -141,6 +150,7 @@ func (s *Streams) stream(ctx context.Context, w http.ResponseWriter, after uint6
 		}
 		select {
 		case <-changed:
+		case <-decided:
 		case <-pulse.C:
 			if !write(": \n\n") {
 				return

@@ -262,6 +262,10 @@ func leftAllDown(st *state.State, overrides []rota.Override, author string, now 
 		of := overridesOfFamily(st, overrides, is4)
 		for _, n := range st.OverrideRules().OnlyDownLeft(of, author, now) {
 			name := n.Short()
+			if st.Selection(n).AwaitsFailback() {
+				return fmt.Sprintf("the other addresses of %s are down or wait for `rota failback %s`: run that first. "+
+					"With --force, a drained standby serves on while it is up, and one in maintenance does not", name, text.ShellWord(name))
+			}
 			if st.Service(n).Policy.Stay {
 				name += " (policy.stay keeps clients at their site and its next)"
 			}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -52,9 +53,12 @@ func withOwnLog[In, Out any](m mode, do func(context.Context, *ownLog, In) (Out,
 	}
 }
 
-// order is leaderAccess.order.
+// order is leaderAccess.order. The event says when it was given, because it may be sent again, or arrive after its client has given up.
 func (n *Node) order(ctx context.Context, e state.Event) (state.Event, error) {
-	return n.mode.leader().order(ctx, e)
+	if membership.IsPersonsOrder(e.Kind) {
+		e.Given = cmp.Or(e.Given, n.mode.Now().UTC().Round(0))
+	}
+	return n.mode.leader().order(ctx, n.State().Revision().ForAllNodes(e))
 }
 
 // apiOptions connects the API with the node.
@@ -131,6 +135,7 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 	}
 	if n.dns != nil {
 		o.LocalState, o.LocalRecords, o.AppendHere = n.states.decided, n.local.Records, n.orderHere
+		o.LocalChanged = n.local.changed.Wait
 		o.NameServer = func() status.NameServer {
 			d := n.current.config().DNS
 			ns := status.NameServer{Zones: zoneNames(d), ECS: d.ECS}

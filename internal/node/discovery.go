@@ -44,7 +44,7 @@ type discovery struct {
 	clustered        bool // the node has a cluster port
 	leads            func() bool
 	decisionsChanged *lifecycle.Signal
-	configMark       func(*config.Config) (fileMark, error)
+	file             *configFile
 
 	hostNames     *discover.Names
 	fileTroubles  fileTroubles

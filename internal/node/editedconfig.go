@@ -44,6 +44,8 @@ type configFile struct {
 
 	marked           atomic.Pointer[markedConfig]
 	configDifference atomic.Pointer[configDifference]
+	outdated         atomic.Pointer[fileMark] // see isOutdated
+	waiting          *waitingEdit             // guarded by Node.reloading
 }
 
 // fileMark is what a node stores about its file.
@@ -118,10 +120,11 @@ func (c *configFile) record(cfg *config.Config) {
 	if !c.clustered {
 		return
 	}
+	c.waiting = nil
 	path := filepath.Join(c.dir, membership.ConfigMarkFile)
 	now, err := c.configMark(cfg)
 	if err == nil {
-		if had, err := c.recorded(); err == nil && had == now {
+		if had, err := c.recorded(); err == nil && had == (storedMark{fileMark: now}) {
 			return
 		}
 		err = lifecycle.WriteJSON(path, now)
@@ -132,7 +135,7 @@ func (c *configFile) record(cfg *config.Config) {
 }
 
 // recorded returns what record wrote last.
-func (c *configFile) recorded() (f fileMark, err error) {
+func (c *configFile) recorded() (f storedMark, err error) {
 	path := filepath.Join(c.dir, membership.ConfigMarkFile)
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -158,7 +161,7 @@ func (c *configFile) wasEdited(cfg *config.Config) (bool, error) {
 	if err == nil && now.Files != had.Files && !strings.HasPrefix(had.Meaning, meaningPrefix) {
 		now.Meaning, err = earlierMeaning(cfg)
 	}
-	return now.editedSince(had), err
+	return now.editedSince(had.fileMark), err
 }
 
 // shouldApply reports whether the file is put in force when it is read again. If it is not known whether it was edited,
@@ -230,7 +233,11 @@ func (own *ownLog) applyEditedFile(ctx context.Context) error {
 	for edited {
 		n.reloading.Lock()
 		now := n.current.config()
-		err := own.appendSpec(ctx, now, true)
+		if !n.file.shouldApply(now) || errors.Is(n.current.Load().failed, errPassing) { // a reload has taken over
+			n.reloading.Unlock()
+			break
+		}
+		err := own.appendEdit(ctx, now)
 		if err == nil {
 			n.file.record(n.packActiveConfig())
 		}

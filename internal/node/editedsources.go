@@ -60,7 +60,7 @@ func (ds *discovery) noteBlocks() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	cfg := ds.current.config()
-	mark, err := ds.configMark(cfg)
+	mark, err := ds.file.configMark(cfg)
 	if err != nil {
 		return err
 	}
@@ -85,7 +85,11 @@ func (ds *discovery) noteBlocks() error {
 	}
 	s.blocks = blocks
 	maps.DeleteFunc(s.files, func(name string, _ []rota.SourceInput) bool { return blocks[name] == "" })
-	if now.Hash != s.stored.Config.Hash {
+	outdated := ds.file.isOutdated(mark)
+	if outdated {
+		now.Index = 0
+	}
+	if now.Hash != s.stored.Config.Hash || outdated && now != s.stored.Config {
 		s.stored.Config = now
 		maps.DeleteFunc(s.stored.Files, func(name string, _ map[string]lastEdit) bool { return blocks[name] == "" })
 		ds.writeSourceEdits()

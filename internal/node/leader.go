@@ -61,7 +61,7 @@ func (own *ownLog) orderActiveConfig(ctx context.Context) error {
 	if !own.members.IsAlone() && isConfigured(own.raft.State()) {
 		return nil
 	}
-	switch err := own.appendSpec(ctx, n.current.config(), n.file.shouldApply(n.current.config())); {
+	switch err := own.appendSpec(ctx, n.current.config(), n.file.shouldApply(n.current.config()), time.Time{}); {
 	case errors.Is(err, state.ErrSeveralViews): // the node can lead with the configuration of the others
 		return nil
 	case errors.Is(err, cluster.ErrOlderNodes) && own.raft.State().Lead().Downgrade: // the file still has newer keys, and failovers must go on

@@ -153,6 +153,7 @@ func (m *leaseMode) runTerm(ctx context.Context, l *kube.Leadership) error {
 	if st := t.store.stored.Load(); st != nil && st.Index() > m.follower.current.Load().state.Index() && t.complete.Load() {
 		m.follower.use(st, t.own.raft.Cluster()) // the next leader may lack the events after it
 	}
+	m.keepUnstored(t)
 	if l.Err() != nil && m.node.dns != nil { // the local copy finds the verdicts of those events again, before the probes end
 		m.follower.lostLease.Store(new(time.Now()))
 		m.node.local.decide(nil)
@@ -200,6 +201,7 @@ func (m *leaseMode) openTerm(l *kube.Leadership, data map[string][]byte) (*lease
 	}
 	first.Add("state of the log", func(ctx context.Context) error { return m.followOwnLog(ctx, t) })
 	first.Add("storing", func(ctx context.Context) error { return t.store.keepStored(ctx, t.own.raft, t.own.discovery.wasRead) }).Troubles(t.store.troubles)
+	first.Add("unstored failovers", func(ctx context.Context) error { return m.watchUnstored(ctx, t) })
 	t.parts = append(first, last...)
 	return t, nil
 }

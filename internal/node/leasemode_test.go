@@ -198,6 +198,7 @@ func TestOrderHereAtAStandby(t *testing.T) {
 	withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
 		m := c.nodes[2]
 		c.connectAPIServer(kubetest.Refused)
+		c.await("nobody leads", func() bool { return c.leader() == nil })
 		c.setStatus(rota.Down, mainSite)
 		time.Sleep(failoverWithoutLeader)
 		c.allAnswer("db", mainSite, 0) // it waits for a person

@@ -14,6 +14,7 @@ import (
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
@@ -130,7 +131,7 @@ func (m *leaseMode) askWhoNotifies(ctx context.Context) error {
 
 // notifiesOfStall answers askWhoNotifies of other replicas.
 func (m *leaseMode) notifiesOfStall() bool {
-	if d, _ := m.node.local.decisions(); len(d.Orders) > 0 { // the others may still answer the dead address that a person has removed here
+	if d, _ := m.node.local.decisions(); slices.ContainsFunc(d.Orders, func(e state.Event) bool { return e.Kind.ByPerson() }) { // the others may still answer the dead address that a person has removed here
 		return false
 	}
 	t := m.term.Load()

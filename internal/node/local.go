@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
@@ -149,7 +150,7 @@ func (l *localDecider) use(next *state.State, in leader.LocalInput) {
 
 // note logs and remembers the changes of answers that no event has. The caller holds mu.
 func (l *localDecider) note(before, after *state.State, in leader.LocalInput) {
-	r := explain.Record{Event: state.Event{Kind: status.EventLocal, Actor: l.report.Vantage, Index: after.Index(), At: in.EventTime.UTC().Round(0)}}
+	r := explain.Record{Event: state.Event{Kind: status.EventLocal, ID: cluster.NewID(), Actor: l.report.Vantage, Index: after.Index(), At: in.EventTime.UTC().Round(0)}}
 	for _, t := range explain.Transitions(before, after) {
 		if before.DecidedLocally(t.Service) || after.DecidedLocally(t.Service) {
 			r.Transitions = append(r.Transitions, t)

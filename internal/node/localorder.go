@@ -18,7 +18,7 @@ func (n *Node) orderHere(ctx context.Context, e state.Event) (state.Event, *api.
 	if !lifecycle.CaughtUp(n.mode) {
 		return e, nil, fmt.Errorf("%w: %w", api.ErrNoLeader, membership.ErrStateIncomplete)
 	}
-	e.ID = cluster.NewID()
+	e.ID, e.Given = cluster.NewID(), n.mode.Now().UTC().Round(0)
 	if !n.local.takesOrders() {
 		within, cancel := context.WithTimeout(ctx, leader.LocalAfter)
 		defer cancel()

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/rota-dns/rota/internal/cluster"
@@ -46,6 +47,8 @@ type localSync struct {
 	*states
 	leader func() leaderAccess
 	asked  bool // the leader was asked in this round
+
+	dropped atomic.Pointer[[]droppedOrder] // the newest last
 }
 
 func (s *localSync) run(ctx context.Context) error {
@@ -83,17 +86,18 @@ func (s *localSync) propose(ctx context.Context) bool {
 		refusal = fmt.Errorf("a node is too old for events of format %d", e.Format())
 	}
 	if _, applied := st.AppliedAt(e.ID); refusal != nil && !applied {
-		log.Error("the cluster refuses an order that was given with --here, so it ends on this node too", "err", refusal)
+		s.noteDropped(e, st.Outdated(e), refusal)
 		l.decide(func() { l.local.Forget(e.ID) })
 		return true
 	}
 	s.asked = true
 	done, err := s.leader().order(ctx, e)
 	if err != nil {
-		log.Warn("the leader has not taken an order that was given with --here", "err", err)
+		log.Warn("the leader has not taken what was ordered or decided on this node alone", "err", err)
 		return false
 	}
-	log.Info("an order that was given with --here now counts on all nodes", "event", done.Index)
+	log.Info("what was ordered or decided on this node alone now counts on all nodes", "event", done.Index)
+	s.noteDropped(e, s.committed().Outdated(e), nil)
 	if s.committed().Index() < done.Index {
 		return false
 	}

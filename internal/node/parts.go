@@ -35,7 +35,7 @@ func (n *Node) processParts(first, last lifecycle.Parts) (parts lifecycle.Parts)
 		parts.Add("local decisions", func(ctx context.Context) error {
 			return n.local.run(ctx, n.probing.ownReport, n.probing.reportChanged.Wait)
 		})
-		parts.Add("end of local decisions", n.localSync.run)
+		parts.Add("end of local decisions", n.localSync.run).Troubles(n.localSync.troubles)
 	}
 	parts.Add("witness", n.dnsWatch.Run)
 	parts = append(parts, last...)

@@ -243,7 +243,7 @@ func (n *Node) tryReload(ctx context.Context) error {
 // orderEdit appends the event for an edited file. A standby appends none: the leader reads the same file.
 func (n *Node) orderEdit(ctx context.Context, cfg *config.Config) error {
 	if own := n.own.Load(); own != nil {
-		return own.appendSpec(ctx, cfg, true)
+		return own.appendEdit(ctx, cfg)
 	}
 	return nil
 }
@@ -277,8 +277,8 @@ func checkAgentNames(st *state.State, next *config.Config) error {
 }
 
 // appendSpec appends an event with the configuration, unless it is already in force. Its actor is who asked for the reload, or this node.
-// edited is as in state.NodeZones.
-func (own *ownLog) appendSpec(ctx context.Context, cfg *config.Config, edited bool) error {
+// edited is as in state.NodeZones, and given as in state.Event.
+func (own *ownLog) appendSpec(ctx context.Context, cfg *config.Config, edited bool, given time.Time) error {
 	st := own.raft.State()
 	rest, services := specOf(cfg)
 	rest.Vantages = own.vantages.of(st, cfg)
@@ -291,11 +291,11 @@ func (own *ownLog) appendSpec(ctx context.Context, cfg *config.Config, edited bo
 	}
 	e = cmp.Or(e, &state.Event{Kind: state.EventSpec})
 	actor, reason := cmp.Or(api.CallerName(ctx), cfg.Node.Name), "configuration"
-	e.Actor, e.Reason, e.Zones = actor, reason, change
+	e.Actor, e.Reason, e.Zones, e.Given = actor, reason, change, given
 	isEdit := e.Edit != nil || change != nil // e is not used after Append, so that its services can be freed meanwhile
 	_, err = own.raft.Append(ctx, *e)
 	if isEdit && (errors.Is(err, state.ErrSpecChanged) || errors.Is(err, cluster.ErrOlderNodes)) { // another node was faster, or joined with an older version
-		_, err = own.raft.Append(ctx, state.Event{Kind: state.EventSpec, Actor: actor, Reason: reason, Spec: state.SpecWith(rest, services), Zones: &zones})
+		_, err = own.raft.Append(ctx, state.Event{Kind: state.EventSpec, Actor: actor, Reason: reason, Spec: state.SpecWith(rest, services), Zones: &zones, Given: given})
 	}
 	if err != nil {
 		return err

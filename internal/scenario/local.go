@@ -2,6 +2,7 @@ package scenario
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"time"
 
@@ -60,6 +61,9 @@ func (v *vantage) decideLocally() {
 		in.Confirmed = !slices.ContainsFunc(v.local.Disputed(), func(id rota.TargetID) bool { return !confirmed(id) })
 	}
 	wake := v.local.Next(in)
+	if _, waits := v.local.Proposal(v.state, r.Now()); waits && v.stalledSince.IsZero() {
+		v.after(time.Second, v.propose)
+	}
 	if after := v.answered(); after != before {
 		if r.noteAnswers(before, after); !v.diskFull {
 			v.stored = v.local.Decisions()
@@ -71,6 +75,19 @@ func (v *vantage) decideLocally() {
 	if !wake.IsZero() && (!v.localWake.After(r.Now()) || wake.Before(v.localWake)) {
 		v.localWake = wake
 		v.after(wake.Sub(r.Now()), v.decideLocally)
+	}
+}
+
+// propose gives the leader a hold that the node has made alone.
+func (v *vantage) propose() {
+	r := v.run
+	e, waits := v.local.Proposal(v.state, r.Now())
+	if !waits || !v.stalledSince.IsZero() || errors.Is(r.apply(e), ErrNoLeader) {
+		return
+	}
+	v.local.Forget(e.ID)
+	if v.decideLocally(); r.term != nil {
+		r.lead()
 	}
 }
 

@@ -266,12 +266,14 @@ func (v *evidence) drainable(svc *rota.Service, all *selection.Selection) []neti
 func (v *evidence) drainableIn(svc *rota.Service, sel *selection.Selection) []netip.Addr {
 	var out []netip.Addr
 	left := map[bool]bool{} // by whether it is IPv4
+	isHeld := sel.KeptOutByHold()
 	for i := range svc.Endpoints {
 		e := &svc.Endpoints[i]
 		switch m := sel.Candidate(e.Address); {
 		case m == nil, m.Cause.Origin() == selection.ByPerson, m.Cause == selection.CauseUnpublished:
 		case v.failure(e) != nil:
 			out = append(out, e.Address)
+		case isHeld(m): // a drain sends no clients there
 		case m.Health != rota.Down || m.Cause == selection.CauseForcedUp:
 			left[e.Address.Is4()] = true
 		}

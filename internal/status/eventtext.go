@@ -138,6 +138,12 @@ func EventText(r explain.Record) string {
 		if len(e.Failback) > 0 { // a filter may have left none
 			out = append(out, "failback "+humanize.Few(ShortNames(e.Failback), ", "))
 		}
+	case state.EventHold:
+		held := make([]string, len(e.Failovers))
+		for i, f := range e.Failovers {
+			held[i] = f.Service.Short() + " has failed over at " + f.Began.UTC().Format(time.DateTime+"Z")
+		}
+		out = append(out, humanize.Few(held, "; "))
 	case state.EventDNSSEC:
 		zones := make([]string, len(e.Signed))
 		for i, z := range e.Signed {
@@ -240,7 +246,7 @@ func EventText(r explain.Record) string {
 		out = append(out, "REFUSED: "+r.Refused)
 	}
 	switch e.Kind {
-	case state.EventOverride, state.EventLift, state.EventVantages, state.EventFreeze, state.EventThaw, state.EventInstruct, state.EventFailback, state.EventService:
+	case state.EventOverride, state.EventLift, state.EventVantages, state.EventFreeze, state.EventThaw, state.EventInstruct, state.EventFailback, state.EventHold, state.EventService:
 		if e.Reason != "" {
 			return strings.TrimSpace(strings.Join(out, "; ") + " (" + e.Reason + ")")
 		}

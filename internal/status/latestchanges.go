@@ -126,7 +126,7 @@ func eventCause(e *state.Event) string {
 	case e.Kind == state.EventOverride && len(e.Overrides) > 0:
 		o := &e.Overrides[0]
 		return strings.TrimSuffix(string(o.Action)+" by "+o.Author+": "+o.Reason, ": ")
-	case e.Kind == EventLocal:
+	case e.Kind == EventLocal, e.Kind == state.EventHold:
 		return e.Reason
 	case e.Kind == state.EventService:
 		return "changed by " + ActorText(cmp.Or(e.Actor, "the configuration"))

@@ -22,7 +22,11 @@ func aloneProblem(c *ClusterStatus, silent []cluster.Member) *Finding {
 	switch {
 	case c.Decides && c.StaleSince.IsZero():
 		p.Kind, p.Scope, p.TroubleKind = problemNode, ScopeAll, "still_alone"
-		p.addCause(c.Node + " still decides alone for its own name server, until the leader has its orders and current votes.")
+		if c.Leader == c.Node {
+			p.addCause(c.Node + " leads again, and still decides alone for its own name server, until new probes confirm the verdicts.")
+		} else {
+			p.addCause(c.Node + " still decides alone for its own name server, until the leader has its orders and current votes.")
+		}
 		return p
 	case slices.ContainsFunc(c.Troubles, func(t rota.Trouble) bool { return t.Kind == rota.TroubleLease }):
 		why = "it cannot read its Lease from the API server of Kubernetes"
@@ -89,6 +93,9 @@ func (v *View) remedyHere(svc *rota.Service, sel *selection.Selection, dead []ne
 		return ""
 	}
 	drainable := v.drainable(svc, sel)
+	if len(dead) > 0 && !slices.Contains(drainable, dead[0]) && sel.AwaitsFailback() {
+		return "rota failback " + text.ShellWord(svc.Name.Short()) + " --here"
+	}
 	if len(dead) == 0 || !slices.Contains(drainable, dead[0]) {
 		return ""
 	}

@@ -75,6 +75,7 @@ var errorKinds = []struct {
 	{"no-endpoint", state.ErrNoEndpoint},
 	{"no-saying", state.ErrNoAgentCheck},
 	{"not-yours", state.ErrNotAllowed},
+	{"outdated", state.ErrOutdated},
 	{"held", state.ErrHeld},
 	{"spec-changed", state.ErrSpecChanged},
 	{"added-changed", state.ErrAddedChanged},
@@ -453,7 +454,7 @@ func (ms *Members) describe(ctx context.Context, _ link.Identity, _ struct{}) (d
 // IsPersonsOrder reports whether an event is an order that is confirmed only after it is stored for the next leader.
 func IsPersonsOrder(k state.EventKind) bool {
 	switch k {
-	case state.EventOverride, state.EventLift, state.EventFreeze, state.EventThaw, state.EventInstruct, state.EventRestore, state.EventFailback, state.EventDNSSEC, state.EventService:
+	case state.EventOverride, state.EventLift, state.EventFreeze, state.EventThaw, state.EventInstruct, state.EventRestore, state.EventFailback, state.EventHold, state.EventDNSSEC, state.EventService:
 		return true
 	}
 	return false

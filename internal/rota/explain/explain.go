@@ -210,7 +210,7 @@ func (v *explainedService) describeTrials() string {
 	return "; on trial, as no endpoint has passed it yet: " + strings.Join(names, ", ")
 }
 
-// fullReason adds to describeCandidate the newer health that a freeze or a disabled service ignores.
+// fullReason adds to describeCandidate the newer health that a freeze, a disabled service or a node without a leader ignores.
 func (v *explainedService) fullReason(m selection.Candidate) string {
 	switch e := v.ByAddress.Find(m.Address); {
 	case e == nil:
@@ -218,17 +218,26 @@ func (v *explainedService) fullReason(m selection.Candidate) string {
 		return v.describeCandidate(m) + v.ignoredHealth(e, m, "; it is %v now, which does not count during the freeze")
 	case v.Disabled:
 		return v.describeCandidate(m) + v.ignoredHealth(e, m, "; it is %v now, which does not count while the service is disabled")
+	case v.state.IsLocal():
+		return v.describeCandidate(m) + v.ignoredHealth(e, m, "; this node alone finds it %v, which does not change the answer")
 	}
 	return v.describeCandidate(m)
 }
 
 // ignoredHealth describes the health of an endpoint now, if it differs from the one that counts.
 func (v *explainedService) ignoredHealth(e *rota.Endpoint, m selection.Candidate, format string) string {
-	now, onTrial, ok := v.state.DecidingVerdict(v.Name, e)
-	if !ok || onTrial || now.Status == rota.Unknown || now.Status == m.Health {
-		return ""
+	if now := v.healthNow(e, m); now != m.Health {
+		return fmt.Sprintf(format, now)
 	}
-	return fmt.Sprintf(format, now.Status)
+	return ""
+}
+
+// healthNow returns the health of an endpoint by the newest verdicts.
+func (v *explainedService) healthNow(e *rota.Endpoint, m selection.Candidate) rota.Status {
+	if now, onTrial, ok := v.state.DecidingVerdict(v.Name, e); ok && !onTrial && now.Status != rota.Unknown {
+		return now.Status
+	}
+	return m.Health
 }
 
 // asks says what is asked of which address, for people.
@@ -274,11 +283,28 @@ func (v *explainedService) panicNote(p *selection.FamilyPick) string {
 	return v.summary(p)
 }
 
+// upForThisNode counts the endpoints that are up by the verdicts of a node that decides alone. Its selection may have the committed ones.
+func (v *explainedService) upForThisNode(p *selection.FamilyPick) int {
+	own := *p
+	if v.state.IsLocal() && v.state.Frozen() == nil && !v.Disabled {
+		own.Candidates = slices.Clone(p.Candidates)
+		for i, m := range own.Candidates {
+			if e := v.ByAddress.Find(m.Address); e != nil && m.Health == rota.Up {
+				own.Candidates[i].Health = v.healthNow(e, m)
+			}
+		}
+	}
+	return own.Count().Up
+}
+
 // summary says in one sentence why the family has its answer.
 func (v *explainedService) summary(p *selection.FamilyPick) string {
 	c := p.Count()
 	up, down, draining, waiting := c.Up, c.Down, c.Draining, c.Unknown
 	count := fmt.Sprintf("%d of %d up", up, up+down)
+	if own := v.upForThisNode(p); own != up {
+		count = fmt.Sprintf("this node finds %d of %d up, but keeps the verdicts of the last leader", own, up+down)
+	}
 	if waiting > 0 {
 		count += fmt.Sprintf(", %d without a verdict yet", waiting)
 	}

@@ -98,4 +98,7 @@ const (
 )
 
 // Format 9.
-const ()
+const (
+	LastingHolds Feature = 9 // the hold of a manual failback outlasts drains, and counts for both families with places and aliases; EventHold
+	LateOrders   Feature = 9 // Event.Given and Failovers: an order does not undo a later one
+)

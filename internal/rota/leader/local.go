@@ -1,22 +1,15 @@
 package leader
 
 import (
-	"cmp"
-	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // LocalAfter is how long nothing must have been committed before a node decides alone. An election takes less.
 const LocalAfter = 5 * time.Second
-
-// MaxLocalOrders limits the orders that wait for a leader.
-const MaxLocalOrders = 100
 
 // Local decides for the name server of a node that cannot commit: it has no leader, or a log cannot be written. It does what
 // a leader does, with the node's own report and on a private copy of the committed state. The zero value is ready.
@@ -25,7 +18,8 @@ type Local struct {
 	outdated bool         // the copy has an order that was refused, or a vote that is withheld
 	leader   Leader
 	input    LocalInput     // the last one
-	orders   []state.Event  // oldest first
+	orders   []state.Event  // of people, and EventHold; oldest first
+	searched *state.State   // the last copy in which keepOwnFailovers has looked
 	resumed  []rota.Verdict // for the first copy
 	probedBy time.Time      // the earliest end of the copy; zero: the node does not commit yet
 }
@@ -108,6 +102,7 @@ func (l *Local) Next(in LocalInput) (wake time.Time) {
 	}
 	l.follow(in)
 	wake = l.judge(in)
+	l.keepOwnFailovers()
 	if stalled {
 		l.probedBy = time.Time{}
 		return wake
@@ -142,8 +137,7 @@ func (l *Local) follow(in LocalInput) {
 		return applied && in.Replica == nil
 	})
 	for _, e := range l.orders {
-		e.At = in.EventTime
-		l.state, _ = l.state.ApplyLocally(adaptOrder(l.state, e)) // the leader will refuse it too, and that is reported
+		l.state, _ = l.state.ApplyLocally(adaptOrder(l.state, e, in.EventTime)) // the leader will refuse it too, and that is reported
 	}
 }
 
@@ -158,68 +152,4 @@ func (l *Local) judge(in LocalInput) time.Time {
 			l.state, _ = l.state.ApplyLocally(e) // verdicts and ticks are never refused
 		}
 	}
-}
-
-// Order applies a person's override, lift or failback to the local copy, and keeps it for the next leader. The event needs an
-// id and a time. Errors are those of State.Apply.
-func (l *Local) Order(committed *state.State, e state.Event) error {
-	switch {
-	case e.Kind != state.EventOverride && e.Kind != state.EventLift && e.Kind != state.EventFailback:
-		return fmt.Errorf("an event of the kind %s needs a leader", e.Kind)
-	case len(l.orders) >= MaxLocalOrders:
-		return fmt.Errorf("%d orders wait for a leader on this node, which is the limit: start the missing nodes, or see `rota cluster recover`", len(l.orders))
-	}
-	if _, applied := committed.AppliedAt(e.ID); applied && l.input.Replica != nil {
-		l.orders = append(l.orders, e)
-		return nil
-	}
-	next, in := l.Clone(), l.input
-	in.Committed, in.EventTime = committed, e.At
-	next.follow(in)
-	for _, id := range e.Lift { // a person repeats the order on each node
-		for _, o := range next.state.OverrideRules().Lifts(id, e.Author) {
-			e.Ends = append(e.Ends, *o)
-		}
-	}
-	if len(e.Ends) == 0 {
-		e.Lift = nil
-	}
-	var err error
-	if next.state, err = next.state.ApplyLocally(e); err != nil {
-		return cmp.Or(errors.Unwrap(err), err) // without the number of the event, which no log has
-	}
-	next.orders = append(next.orders, e)
-	*l = next
-	return nil
-}
-
-// Proposal returns the oldest order as an event for the leader, and false if there is none. The order ends when the committed
-// state has it, or with Forget.
-func (l *Local) Proposal(committed *state.State, now time.Time) (state.Event, bool) {
-	if len(l.orders) == 0 {
-		return state.Event{}, false
-	}
-	e := l.orders[0]
-	e.At, e.Overrides = now, slices.DeleteFunc(slices.Clone(e.Overrides), func(o rota.Override) bool { return !o.ActiveAt(now) })
-	if !feature.OverrideEnds.In(committed.Format()) {
-		e.Ends = nil
-	}
-	return adaptOrder(committed, e), true
-}
-
-// Forget ends an order that the leader has refused or stored. Call Next before State.
-func (l *Local) Forget(id string) {
-	l.outdated = true
-	l.orders = slices.DeleteFunc(l.orders, func(e state.Event) bool { return e.ID == id })
-}
-
-// adaptOrder returns an earlier order for this state, without the endpoints and services that were removed since.
-func adaptOrder(s *state.State, e state.Event) state.Event {
-	e.Overrides = slices.DeleteFunc(slices.Clone(e.Overrides), func(o rota.Override) bool { return !s.Catalog().HasEndpoint(o.Endpoint) })
-	e.Failback = slices.DeleteFunc(slices.Clone(e.Failback), func(n rota.Name) bool { return !s.ServiceList().Has(n) })
-	// A leader that was cut off may still think that the remaining endpoints are down. But orders at two nodes must not take out all.
-	if r := s.OverrideRules(); len(r.OnlyDownLeft(e.Overrides, e.Author, e.At)) > 0 && len(r.AllTakenOut(e.Overrides, e.Author, e.At)) == 0 {
-		e.Guarded = false
-	}
-	return e
 }

@@ -256,7 +256,7 @@ func (s *Selection) aliasRecords(v *rota.Service, format int) Records {
 	for _, t := range rota.AddressTypes {
 		set := RecordSet{Key: rota.Key{Name: s.Service, Type: t}, TTL: v.TTL, Empty: EmptyReplaced, Basis: cname.Basis}
 		if p := addresses.Family(t); p.Mode != ModeWithdrawn {
-			set.Replaced = s.addressSet(set.Key, v, &FamilyPick{Mode: ModeFallback, Candidates: p.Candidates}).Replaced
+			set.Replaced = s.addressSet(set.Key, v, &FamilyPick{Mode: ModeFallback, Candidates: p.Candidates}, format).Replaced
 		}
 		out = append(out, set)
 	}

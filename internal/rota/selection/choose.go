@@ -44,10 +44,9 @@ func choose(v *rota.Service, endpoints []EndpointState, prev *Selection, d Decis
 	}
 	f4.assess()
 	f6.assess()
-	// With places or aliases, all clients must get the same types of records.
-	sharesHold := feature.HoldForBothFamilies.In(d.Format) && !v.IsPlaced() && !v.HasAliases()
+	sharesHold := feature.HoldForBothFamilies.In(d.Format) && !d.keepsFamilies && (feature.LastingHolds.In(d.Format) || !v.IsPlaced() && !v.HasAliases())
 	if v.Policy.Families == rota.FamiliesTogether && len(f4.candidates) > 0 && len(f6.candidates) > 0 {
-		if c, ok := choosePriority(max(f4.failedOverTo, f6.failedOverTo), f4.priorities, f6.priorities); ok && !(sharesHold && !prev.Fallback() && (f4.staysBehind(c, f6) || f6.staysBehind(c, f4))) {
+		if c, ok := d.chooseWithHold(max(f4.failedOverTo, f6.failedOverTo), f4.priorities, f6.priorities); ok && !(sharesHold && !prev.Fallback() && (f4.staysBehind(c, f6) || f6.staysBehind(c, f4))) {
 			f4.common, f6.common = &c, &c
 		}
 	}
@@ -63,11 +62,20 @@ func choose(v *rota.Service, endpoints []EndpointState, prev *Selection, d Decis
 	next.V6 = f6.run(againstFallback)
 	if f4.common != nil {
 		to := max(next.V4.FailedOverTo, next.V6.FailedOverTo)
+		if f4.holdEnded || f6.holdEnded {
+			to = min(next.V4.FailedOverTo, next.V6.FailedOverTo)
+		}
 		next.V4.FailedOverTo, next.V6.FailedOverTo = to, to
 	}
 	if sharesHold && !next.Fallback() {
 		f4.shareHold(&next.V4, &next.V6)
 		f6.shareHold(&next.V6, &next.V4)
+	}
+	switch d.withheld {
+	case rota.TypeA:
+		f4.withhold(&next.V4)
+	case rota.TypeAAAA:
+		f6.withhold(&next.V6)
 	}
 	next.LastFallback = prev.LastFallback
 	if next.Fallback() {
@@ -143,6 +151,8 @@ type family struct {
 	beforeTrouble func(*Candidate) bool // with ModeKeep: whether it served before the trouble began; nil: the last answer counts
 
 	failedOverTo uint16
+	wasHeld      bool // it had a hold before this decision, or has learned of one
+	holdEnded    bool // just now, because the standby has failed
 	next         time.Time
 }
 
@@ -164,8 +174,8 @@ func newFamily(v *rota.Service, prev *FamilyPick, d Decision) *family {
 	if f.policy.ExpectUp > 0 {
 		f.safety.FailOpenBelow, f.safety.MinPublished = 0, 1
 	}
-	if f.policy.Failback == rota.FailbackManual && !d.Failback {
-		f.failedOverTo = prev.FailedOverTo
+	if f.policy.Failback == rota.FailbackManual && !d.Failback && !d.OnlyHeld {
+		f.failedOverTo, f.wasHeld = prev.FailedOverTo, prev.FailedOverTo != 0
 	}
 	return f
 }
@@ -173,9 +183,11 @@ func newFamily(v *rota.Service, prev *FamilyPick, d Decision) *family {
 // assess finds out, after all endpoints were added, what the choice of both families needs.
 func (f *family) assess() {
 	f.followFailover()
+	f.learnHold()
 	f.dropPending()
 	f.dropUnexpected()
 	f.assessPriorities()
+	f.keepDrainedStandby()
 	f.replaced = f.replacedEndpoints()
 }
 

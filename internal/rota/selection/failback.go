@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // followFailover keeps the hold with its endpoints if an edit has given them another priority. It ends if no priority is better than theirs.
@@ -28,14 +29,114 @@ func (f *family) followFailover() {
 	}
 }
 
-// noteFailover notes, with FailbackManual, that health has just moved the family to a worse priority. A first start or a drain does not count. If another
-// priority serves for any reason, the earlier failover is over.
-func (f *family) noteFailover() {
-	serving := f.choice.priority
-	if f.policy.Failback != rota.FailbackManual || serving == f.failedOverTo {
+// isHeld reports whether a priority waits for a person, and so serves only if no other can.
+func (f *family) isHeld(priority uint16) bool {
+	return priority < f.failedOverTo && feature.LastingHolds.In(f.Format)
+}
+
+// chooseWithHold is choosePriority, but prefers each priority from failedOverTo on to the better ones.
+func (d Decision) chooseWithHold(failedOverTo uint16, first []priorityState, others ...[]priorityState) (priorityChoice, bool) {
+	c, found := choosePriority(failedOverTo, first, others...)
+	if c.priority < failedOverTo && feature.LastingHolds.In(d.Format) {
+		from, _ := slices.BinarySearchFunc(first, priorityState{priority: failedOverTo}, comparePriorities)
+		if standby, ok := choosePriority(0, first[from:], others...); ok {
+			c.priority = standby.priority
+		}
+	}
+	return c, found
+}
+
+// keepDrainedStandby ignores the drains of a standby that is up, if its clients would otherwise go to a held priority.
+func (f *family) keepDrainedStandby() {
+	if c, ok := f.chooseWithHold(f.failedOverTo, f.priorities); !ok || !f.isHeld(c.priority) {
 		return
 	}
-	f.failedOverTo = 0
+	for _, x := range f.priorities {
+		up := f.up
+		for i := range f.candidates {
+			if m := &f.candidates[i]; m.Priority == x.priority && !f.isHeld(m.Priority) && f.servesAsLast(i) {
+				s := *f.endpoints[i]
+				s.Override, s.ServesAsLast = nil, false
+				f.endpoints[i], m.Step, f.up = &s, StepKept, f.up+1
+			}
+		}
+		if f.up > up {
+			f.assessPriorities()
+			return
+		}
+	}
+}
+
+// dropHeldInPanic keeps held endpoints out of a panic while a standby is up.
+func (f *family) dropHeldInPanic() {
+	isUp := func(m Candidate) bool { return m.Serves() && m.EffectiveHealth() == rota.Up && !f.isHeld(m.Priority) }
+	if f.mode != ModeKeep && f.mode != ModeNormal || f.priorityKnown || !slices.ContainsFunc(f.candidates, isUp) {
+		return
+	}
+	f.eachKept(func(m *Candidate) {
+		if f.isHeld(m.Priority) && m.Health == rota.Up {
+			m.Step, m.Cause = StepPriority, CauseAwaitsFailback
+		}
+	})
+}
+
+// standbyFell returns when the priority of the hold has failed. It returns false if it has not, or if a drain may be the reason why it does not serve.
+func (f *family) standbyFell() (last time.Time, failed bool) {
+	for i := range f.candidates {
+		switch m := &f.candidates[i]; {
+		case m.Priority != f.failedOverTo:
+		case f.takenOut(i) || m.Health == rota.Draining:
+			return last, false
+		case m.EffectiveHealth() == rota.Down && !m.New:
+			if failed = true; m.Fell.After(last) {
+				last = m.Fell
+			}
+		}
+	}
+	return last, failed
+}
+
+// holdStays reports whether the hold stays where it is although another priority serves. It follows the clients only if the standby has failed, and
+// the held priority has passed a round of probes since: when rota loses or regains its own network, the order of the verdicts is chance.
+func (f *family) holdStays(serving uint16) bool {
+	if !slices.ContainsFunc(f.candidates, func(m Candidate) bool { return m.Priority == f.failedOverTo }) {
+		return false
+	}
+	fell, failed := f.standbyFell()
+	switch {
+	case !failed || !f.isHeld(serving):
+		return !failed
+	case f.Local: // this node may only be cut off from the standby
+		return true
+	case f.prev.Mode != ModeNormal:
+		fell = f.Now
+	case f.prev.Since.After(fell):
+		fell = f.prev.Since
+	}
+	end := fell.Add(grace(f.all, f.Format))
+	if f.holdEnded = f.Now.Before(fell) || !f.Now.Before(end); !f.holdEnded { // if the clock went back, do not wait longer
+		f.lookAgainAt(end)
+	}
+	return !f.holdEnded
+}
+
+// noteFailover notes, with FailbackManual, that health has just moved the family to another priority. A first start or a drain does not count.
+func (f *family) noteFailover() {
+	serving := f.choice.priority
+	switch {
+	case f.policy.Failback != rota.FailbackManual || serving == f.failedOverTo:
+		return
+	case f.failedOverTo == 0 || !feature.LastingHolds.In(f.Format):
+		f.failedOverTo = 0
+	case f.holdStays(serving):
+		if f.isHeld(serving) {
+			return
+		}
+	case serving == f.priorities[0].priority:
+		f.failedOverTo = 0
+	default:
+		f.failedOverTo = serving
+	}
 	for i := range f.candidates {
 		m := &f.candidates[i]
 		failed := !f.takenOut(i) && !f.endpoints[i].Endpoint.Conditions.Draining && !m.New && (m.EffectiveHealth() == rota.Down || m.EffectiveHealth() == rota.Draining)
@@ -49,7 +150,13 @@ func (f *family) noteFailover() {
 
 // staysBehind reports whether a hold keeps the family at a worse priority than a choice for both, at which the other family has no standby.
 func (f *family) staysBehind(c priorityChoice, other *family) bool {
-	return f.failedOverTo > c.priority && findPriority(f.priorities, f.failedOverTo).enough && other.lacksStandby(f.failedOverTo)
+	own, _ := f.chooseWithHold(f.failedOverTo, f.priorities)
+	return f.failedOverTo > c.priority && f.isStandby(own.priority, f.failedOverTo) && other.lacksStandby(f.failedOverTo)
+}
+
+// isStandby reports whether a hold lasts while a priority serves.
+func (d Decision) isStandby(priority, failedOverTo uint16) bool {
+	return priority == failedOverTo || priority > failedOverTo && feature.LastingHolds.In(d.Format)
 }
 
 func (f *family) lacksStandby(priority uint16) bool {
@@ -60,14 +167,27 @@ func (f *family) lacksStandby(priority uint16) bool {
 // Otherwise clients would return to the main site over one family without a person.
 func (f *family) shareHold(p, other *FamilyPick) {
 	hold := other.FailedOverTo
-	servesAtHold := func(m Candidate) bool { return m.Serves() && m.Priority == hold }
-	if hold == 0 || f.Failback || p.hasNoAnswerYet() || len(f.replaced) > 0 || !f.lacksStandby(hold) || other.Mode != ModeNormal || !slices.ContainsFunc(other.Candidates, servesAtHold) {
+	if hold == 0 || f.Failback || p.hasNoAnswerYet() || len(f.replaced) > 0 || !f.lacksStandby(hold) {
 		return
 	}
-	// A node that decides alone takes no family out of the answer.
-	if fails := !f.Local && p.Mode.Panic() && f.down > 0; !fails && f.prev.FailedOverTo == 0 {
-		return
+	standbyServes := other.Mode == ModeNormal && slices.ContainsFunc(other.Candidates, func(m Candidate) bool { return m.Serves() && f.isStandby(m.Priority, hold) })
+	fails := p.Mode.Panic() && f.down > 0
+	held, stays := f.wasHeld || fails && !f.Local, false // a node that decides alone may have lost the network of this family
+	if feature.LastingHolds.In(f.Format) {
+		if held, stays = f.wasHeld || fails && standbyServes, f.Local && fails && f.prev.serves(); held {
+			p.FailedOverTo = hold
+		}
 	}
+	if held && standbyServes && !stays {
+		p.FailedOverTo = hold
+		f.withhold(p)
+	}
+}
+
+func (p *FamilyPick) serves() bool { return slices.ContainsFunc(p.Candidates, Candidate.Serves) }
+
+// withhold takes all endpoints out of the result p of this family until a failback.
+func (f *family) withhold(p *FamilyPick) {
 	for i := range p.Candidates {
 		m := &p.Candidates[i]
 		switch m.Step, m.Share, m.Back = StepEligible, 0, (time.Time{}); {
@@ -82,7 +202,7 @@ func (f *family) shareHold(p, other *FamilyPick) {
 			m.Cause = CauseWaiting
 		}
 	}
-	if p.FailedOverTo, p.Mode, p.Since = hold, ModeNone, f.Now; p.has(CauseAwaitsFailback) {
+	if p.Mode, p.Since = ModeNone, f.Now; p.has(CauseAwaitsFailback) {
 		p.Mode = ModeNormal // it is no panic
 	}
 	if p.Mode == f.prev.Mode {

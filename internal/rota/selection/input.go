@@ -34,6 +34,14 @@ type Decision struct {
 	Local    bool // as in State.IsLocal
 	Released bool // a person lets publishers write what they hold back
 	Failback bool // a person lets the service return to its best priority
+
+	Held     []Held // holds from another selection of the service
+	OnlyHeld bool   // they replace those of the last selection
+
+	// Set for the selection of a place.
+	place         string    // as in Held
+	keepsFamilies bool      // no hold takes a family out of the answer
+	withheld      rota.Type // the hold of another place takes this family out
 }
 
 // EndpointState is what is known of an endpoint when the selection begins. SelectsLike compares its fields.

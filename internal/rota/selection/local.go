@@ -1,6 +1,11 @@
 package selection
 
-import "github.com/rota-dns/rota/internal/rota"
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
 
 func (m Mode) withholdsAddresses() bool { return m == ModeFallback || m == ModeNone }
 
@@ -33,4 +38,33 @@ func (s *Selection) CanFailOver(endpoints []EndpointState) bool {
 		}
 	}
 	return false
+}
+
+// WithFailures returns the same answer, in which the endpoints that do not serve are down if they are down in endpoints. It returns nil if that changes nothing.
+func (s *Selection) WithFailures(endpoints []EndpointState) *Selection {
+	failed := map[netip.Addr]bool{}
+	for i := range endpoints {
+		if e := &endpoints[i]; e.Health == rota.Down && e.Override == nil {
+			if m := s.Candidate(e.Address); m != nil && !m.Serves() && m.Health == rota.Up {
+				failed[e.Address] = true
+			}
+		}
+	}
+	if len(failed) == 0 || s.WarmingUp() {
+		return nil
+	}
+	out := *s.ToStore().FromStored()
+	picks := []*FamilyPick{&out.V4, &out.V6}
+	for i := range out.Places {
+		picks = append(picks, &out.Places[i].V4, &out.Places[i].V6)
+	}
+	for _, p := range picks {
+		p.Candidates = slices.Clone(p.Candidates)
+		for i := range p.Candidates {
+			if m := &p.Candidates[i]; failed[m.Address] {
+				m.Health, m.Step, m.Cause = rota.Down, StepEligible, CauseDown
+			}
+		}
+	}
+	return &out
 }

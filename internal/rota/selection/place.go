@@ -35,14 +35,11 @@ func needsPlaces(v *rota.Service, prev *Selection) bool {
 
 // chooseAll returns the selection of each place. prev is the last selection of the service, or nil, and before has its places.
 func (c *placeChooser) chooseAll(prev *Selection, before *rota.SiteMap) []*Selection {
-	out := make([]*Selection, c.sites.Places())
-	for p := range c.sites.Places() {
-		out[p] = c.choose(c.service, p, c.previous(p, prev, before))
-	}
-	if c.findAwaitingFailback(func(p rota.Place) *Selection { return out[p] }); len(c.awaitFailback) > 0 {
-		for p := range c.sites.Places() {
-			out[p] = c.choose(c.service, p, c.previous(p, prev, before))
-		}
+	previous := func(p rota.Place) *Selection { return c.previous(p, prev, before) }
+	out := c.chooseEach(previous)
+	if !c.withholdEverywhere(out, previous) {
+		c.keepsFamilies, c.awaitFailback = true, nil
+		out = c.chooseEach(previous)
 	}
 	// Resolvers keep an empty answer for all clients (RFC 7871 §7.4), so no place gets one while another has addresses.
 	keeping := *c.service
@@ -55,11 +52,55 @@ func (c *placeChooser) chooseAll(prev *Selection, before *rota.SiteMap) []*Selec
 		for _, t := range rota.AddressTypes {
 			pick := out[p].Family(t) // aliases are its last candidates; if it has no others, it stands for both types
 			if pick.Mode == ModeNone && (answered[t] || pick.Candidates[0].IsAlias() && answered[rota.TypeAAAA]) {
-				*pick = *c.choose(&keeping, p, c.previous(p, prev, before)).Family(t)
+				*pick = *c.choose(&keeping, p, previous(p)).Family(t)
 			}
 		}
 	}
 	return out
+}
+
+func (c *placeChooser) chooseEach(previous func(rota.Place) *Selection) []*Selection {
+	out := make([]*Selection, c.sites.Places())
+	for p := range c.sites.Places() {
+		out[p] = c.choose(c.service, p, previous(p))
+	}
+	if c.findAwaitingFailback(func(p rota.Place) *Selection { return out[p] }); len(c.awaitFailback) > 0 {
+		for p := range c.sites.Places() {
+			out[p] = c.choose(c.service, p, previous(p))
+		}
+	}
+	return out
+}
+
+// withholdEverywhere takes a family out of all places if a hold has taken it out of one, because all clients must get the same types of records.
+// It returns false if that would cost some clients an endpoint that works and is not held, or their last address.
+func (c *placeChooser) withholdEverywhere(places []*Selection, previous func(rota.Place) *Selection) bool {
+	if !feature.LastingHolds.In(c.Format) || c.service.Policy.Failback != rota.FailbackManual {
+		return true
+	}
+	for i, t := range rota.AddressTypes {
+		held, other := map[netip.Addr]bool{}, rota.AddressTypes[1-i]
+		for _, s := range places {
+			if pick := s.Family(t); pick.FailedOverTo != 0 && !pick.serves() && s.Family(other).serves() {
+				for _, m := range pick.Candidates {
+					held[m.Address] = true
+				}
+			}
+		}
+		works := func(m Candidate) bool { return m.Serves() && m.EffectiveHealth() != rota.Down && !held[m.Address] }
+		without := *c
+		without.withheld = t
+		for p := range c.sites.Places() {
+			switch s := places[p]; {
+			case len(held) == 0 || !s.Family(t).serves():
+			case slices.ContainsFunc(s.Family(t).Candidates, works) || !s.Family(other).serves():
+				return false
+			default:
+				places[p] = without.choose(c.service, p, previous(p))
+			}
+		}
+	}
+	return true
 }
 
 // lastOrder is the order of an endpoint that waits for a failback, for the clients of other sites.
@@ -113,12 +154,13 @@ func (c *placeChooser) previous(p rota.Place, prev *Selection, before *rota.Site
 // choose selects the answer for one place. What only its own vantages see counts in the families in which it leaves a site: if they reach none, the
 // fault is probably theirs.
 func (c *placeChooser) choose(v *rota.Service, p rota.Place, prev *Selection) *Selection {
-	endpoints := c.ranked(p, prev)
+	endpoints, d := c.ranked(p, prev), c.Decision
+	d.place = placeOfHold(c.sites, p)
 	regional, differs := seenFrom(c.sites.SitesOf(p), endpoints, func(rota.Type) bool { return true })
-	next := choose(v, regional, prev, c.Decision)
+	next := choose(v, regional, prev, d)
 	if differs && next.HasPanicMode() {
 		regional, _ = seenFrom(c.sites.SitesOf(p), endpoints, func(t rota.Type) bool { return !next.Family(t).Mode.Panic() })
-		next = choose(v, regional, prev, c.Decision)
+		next = choose(v, regional, prev, d)
 	}
 	for _, t := range rota.AddressTypes {
 		markOtherSites(next.Family(t), t, endpoints)

@@ -135,16 +135,16 @@ func (f *family) healthyPriority() (priorityChoice, bool) {
 	if f.common != nil {
 		return *f.common, true
 	}
-	return choosePriority(f.failedOverTo, f.priorities)
+	return f.chooseWithHold(f.failedOverTo, f.priorities)
 }
 
 // choosePriority chooses among the priorities that have enough endpoints up in each of these families, and returns false if there is none.
 // It prefers failedOverTo, unless that is 0; then the best one that is free in each; then the best one.
-func choosePriority(failedOverTo uint16, families ...[]priorityState) (c priorityChoice, found bool) {
+func choosePriority(failedOverTo uint16, first []priorityState, others ...[]priorityState) (c priorityChoice, found bool) {
 	stays, foundFree := false, false
-	for _, x := range families[0] {
+	for _, x := range first {
 		enough, free := x.enough, x.free
-		for _, other := range families[1:] {
+		for _, other := range others {
 			y := findPriority(other, x.priority)
 			enough, free = enough && y.enough, free && y.free
 		}

@@ -127,7 +127,7 @@ func (s *Selection) RecordsOf(v *rota.Service, format int, limited bool) Records
 		} else if limited {
 			pick = LimitedPick(n, pick)
 		}
-		set := sel.addressSet(rota.Key{Name: n, Type: t}, v, pick)
+		set := sel.addressSet(rota.Key{Name: n, Type: t}, v, pick, format)
 		if set.Basis = basis; v.Policy.Pick == rota.PickSticky && feature.StickySites.In(format) {
 			numberSites(v, set.RRs)
 		}
@@ -158,7 +158,7 @@ func (s *Selection) RecordsOf(v *rota.Service, format int, limited bool) Records
 }
 
 // addressSet returns the RRset of one address family of the service v.
-func (s *Selection) addressSet(k rota.Key, v *rota.Service, p *FamilyPick) RecordSet {
+func (s *Selection) addressSet(k rota.Key, v *rota.Service, p *FamilyPick, format int) RecordSet {
 	set := RecordSet{Key: k, TTL: v.TTL}
 	// Who writes fail_open_below or on_all_down: all wants the clients spread over more endpoints than pass.
 	livingFirst := p.Mode == ModeKeep && v.Safety.ExceptsLostSites()
@@ -176,7 +176,7 @@ func (s *Selection) addressSet(k rota.Key, v *rota.Service, p *FamilyPick) Recor
 		}
 	}
 	slices.Sort(set.Former)
-	if p.Mode == ModeWithdrawn || p.Mode == ModeFallback || p.Mode == ModeNone || p.FailedOverTo != 0 && len(set.RRs) == 0 {
+	if p.Mode == ModeWithdrawn || p.Mode == ModeFallback || p.Mode == ModeNone || len(set.RRs) == 0 && (p.FailedOverTo != 0 || feature.LastingHolds.In(format) && p.has(CauseAwaitsFailback)) {
 		set.Empty = s.whyEmpty(v)
 	}
 	return set

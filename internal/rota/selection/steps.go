@@ -101,6 +101,7 @@ func (f *family) dropInPanic() {
 			m.Step, m.Cause = StepPanic, CauseNotLastGood
 		}
 	})
+	f.dropHeldInPanic()
 	if !f.mode.usesHealth() {
 		f.markUnproven()
 	}
@@ -115,6 +116,8 @@ func (f *family) dropUnexpected() {
 		switch old := f.before.Find(m.Address); {
 		case m.Cause == CauseForcedUp:
 			return 0
+		case f.isHeld(m.Priority):
+			return 3
 		case old != nil && old.Serves():
 			return 1
 		}

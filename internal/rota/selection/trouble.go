@@ -85,7 +85,7 @@ func (f *family) answerBeforeTrouble() func(*Candidate) bool {
 		inTrouble = func(m *Candidate) bool { return fell(m) && !gone[m.Address] }
 	}
 	before := upIf(inTrouble)
-	choice, ok := choosePriority(f.failedOverTo, f.countPriorities(nil, before, f.lostSites(before)))
+	choice, ok := f.chooseWithHold(f.failedOverTo, f.countPriorities(nil, before, f.lostSites(before)))
 	if !ok {
 		return nil
 	}
@@ -121,6 +121,7 @@ func probeRound(endpoints []rota.Endpoint) (longest time.Duration) {
 // awaitRecovery reports whether a panic goes on although enough endpoints are up, and notes when to decide again. After a shared cause is mended, all
 // pass at their next probe. Those that happen to be probed first must not get all clients, and cause no failover. So if none was up a moment ago, the
 // endpoints of the answer that still answer with errors get one round of probes. Their failures count from its beginning, as in noteRemoval.
+// Before a held priority gets clients, those that do not answer get that round, too.
 func (f *family) awaitRecovery() bool {
 	if !feature.AnswerBeforeFailures.In(f.Format) || f.prev.Mode != ModeKeep || f.policy.ExpectUp > 0 || f.Frozen {
 		return false
@@ -134,7 +135,7 @@ func (f *family) awaitRecovery() bool {
 			return false // it has not come back just now
 		case m.Health == rota.Up && (began.IsZero() || since.Before(began)):
 			began = since
-		case m.Health == rota.Down && !m.Unreachable && f.lastGood(m):
+		case m.Health == rota.Down && (!m.Unreachable || f.isHeld(f.choice.priority)) && f.lastGood(m):
 			awaited = append(awaited, m)
 		}
 	}

@@ -28,7 +28,7 @@ func (s *State) ApplySharing(e Event, known ServiceList) (*State, error) {
 		return s, fmt.Errorf("%w: index %d after %d", ErrStale, e.Index, s.index)
 	}
 	next := new(*s)
-	t := &transaction{state: next, before: s.Catalog(), known: known, byPerson: e.Kind.ByPerson()}
+	t := &transaction{state: next, before: s.Catalog(), known: known, byPerson: e.Kind.ByPerson() || e.Kind == EventHold}
 	t.now = e.At.Round(0).UTC() // other nodes do not have this process's time zone and monotonic clock
 	next.index, next.at = e.Index, t.now
 	next.members.dropExpired(t.now)
@@ -69,6 +69,9 @@ func (s *State) ApplySharing(e Event, known ServiceList) (*State, error) {
 		t.updateLazyTargets(t.respecified)
 	}
 	t.advanceTransferred(s)
+	if next.lastOrders != s.lastOrders {
+		next.forgetOldOrders()
+	}
 	return next, nil
 }
 
@@ -85,6 +88,11 @@ type transaction struct {
 	serialAdvanced bool
 	byPerson       bool
 	onlyShares     bool // the event is an EventLoad
+
+	given    time.Time                      // as in Event
+	outdated []string                       // see State.Outdated
+	holding  map[rota.Name][]selection.Held // as in selection.Decision
+	onlyHeld bool
 
 	verdictPacker   verdictPacker
 	selectionPacker selection.Packer
@@ -115,15 +123,22 @@ func (t *transaction) apply(e Event) error {
 		kept := t.state.seen[max(0, len(t.state.seen)-MaxSeen+1):]
 		t.state.seen = append(kept[:len(kept):len(kept)], AppliedEvent{e.ID, e.Index})
 	}
+	if feature.LateOrders.In(t.state.Format()) {
+		t.given = e.Given
+	}
 	switch e.Kind {
 	case EventSpec:
-		return t.configure(e)
+		before := *t.state
+		if err := t.configure(e); err != nil || t.given.IsZero() { // no person has edited it
+			return err
+		}
+		return t.noteEdit(&before)
 	case EventVerdicts:
 		t.applyVerdicts(e.Verdicts)
 	case EventOverride:
 		return t.override(e)
 	case EventLift:
-		t.lift(e)
+		return t.lift(e)
 	case EventTick:
 		t.applyTick()
 	case EventLead:
@@ -146,10 +161,8 @@ func (t *transaction) apply(e Event) error {
 		return t.state.members.applyJoin(e.Join, t.now)
 	case EventRestore:
 		return t.restore(e)
-	case EventFreeze:
-		t.applyFreeze(e.Actor, e.Reason)
-	case EventThaw:
-		t.applyThaw()
+	case EventFreeze, EventThaw:
+		return t.freezeOrThaw(e)
 	case EventInstruct:
 		return t.instruct(e)
 	case EventRegister:
@@ -173,7 +186,9 @@ func (t *transaction) apply(e Event) error {
 	case EventLoad:
 		return t.applyBalances(e.Balances)
 	case EventFailback:
-		return t.failBack(e.Failback)
+		return t.failBack(e)
+	case EventHold:
+		return t.hold(e.Failovers)
 	default:
 		return errors.New("this version does not know this kind of event: upgrade this node")
 	}

@@ -20,6 +20,7 @@ func RestoreEvents(s, backup *State, own bool) ([]Event, error) {
 		return nil, errors.New("it is from a newer version of rota, and a part of it would be lost: upgrade first")
 	}
 	snap := backup.Snapshot()
+	snap.LastOrders = nil
 	if snap.LacksMarks = !feature.WrittenKeys.In(backup.Revision().MarksFormat()); !own {
 		snap.Removed = nil
 	}
@@ -62,7 +63,9 @@ func (t *transaction) restore(e Event) error {
 	joinSelections(s, present, snap.Selections)
 	joinRecordsLeft(s, t)
 	s.serials = present.serials.afterRestore(&snap, t.now)
+	s.lastOrders = present.lastOrders
 	*t.state, t.serialAdvanced = *s, true
+	t.noteOrder(Subject{Kind: subjectServices}, t.now)
 	return nil
 }
 

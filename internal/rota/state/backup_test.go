@@ -19,7 +19,7 @@ import (
 
 // notRestored are the fields of a Snapshot that stay those of the cluster. The property expects all others from the backup, also new ones.
 var notRestored = []string{
-	"Index", "At", "Lead", "Seen", "SpecIndex", "LeasesSince", "Serial", "Zones", "OtherZones",
+	"Index", "At", "Lead", "Seen", "LastOrders", "SpecIndex", "LeasesSince", "Serial", "Zones", "OtherZones",
 	"Nodes", "Removed", "Keys", "Joins", "Recoveries", "Authority", "Inputs", "Told", "Signed",
 }
 

@@ -2,8 +2,6 @@ package state
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -17,7 +15,7 @@ import (
 func (t *transaction) decideServices() {
 	var selected []immutable.Entry[rota.Name, selection.Packed]
 	var waiting []immutable.Entry[rota.Name, time.Time]
-	decided := map[decisionKey]decision{}
+	decided, held := map[decisionKey]decision{}, map[rota.Name]int{}
 	for _, n := range slices.Sorted(maps.Keys(t.undecided)) { // in the order of the catalog, which is faster
 		service := serviceNamed(t.state.Catalog().services, n)
 		if service == nil {
@@ -25,11 +23,15 @@ func (t *transaction) decideServices() {
 		}
 		v := new(service.kind.like)
 		v.Name = n
+		t.hideOwnFailures(n)
 		prev := t.state.Selection(n)
 		endpoints, decides := t.endpointsToDecide(v, service, prev)
 		if !decides {
 			t.state.waiting = t.state.waiting.Without(n)
 			continue
+		}
+		if v.Policy.Failback == rota.FailbackManual {
+			held[n] = prev.CountHeld()
 		}
 		d := t.decideOnce(decided, v, service, prev, endpoints)
 		if d.unchanged {
@@ -46,6 +48,10 @@ func (t *transaction) decideServices() {
 		selected = append(selected, immutable.Entry[rota.Name, selection.Packed]{Key: service.name, Value: d.selection})
 	}
 	t.state.selections, t.state.waiting = t.state.selections.WithAll(selected), t.state.waiting.WithAll(waiting)
+	for n, before := range held {
+		t.noteHolds(n, before)
+	}
+	t.showOwnFailures()
 }
 
 // decision is what an event means for the selection of a service.
@@ -69,7 +75,7 @@ func (t *transaction) decideOnce(decided map[decisionKey]decision, v *rota.Servi
 		was = serviceNamed(t.before.services, v.Name)
 	}
 	steering, shares := t.state.steeringOf(service)
-	if !shares || v.Policy.Answers > 0 { // then a hash of the name chooses
+	if _, learns := t.holding[v.Name]; !shares || learns || v.Policy.Answers > 0 { // with Answers, a hash of the name chooses
 		return t.decide(v, service, was, prev, endpoints)
 	}
 	key := decisionKey{Steering: steering, failback: t.failingBack[v.Name], released: t.releasing[v.Name], respecified: t.respecified[v.Name]}
@@ -115,6 +121,9 @@ func (t *transaction) input(v *rota.Service, endpoints []selection.EndpointState
 	d := selection.Decision{
 		Now: t.now, Index: s.index, Format: s.Format(), Local: s.IsLocal(),
 		Failback: t.failingBack[v.Name], Released: t.releasing[v.Name],
+	}
+	if held, ok := t.holding[v.Name]; ok {
+		d.Held, d.OnlyHeld = held, t.onlyHeld
 	}
 	if s.health.freeze != nil {
 		d.Now, d.Frozen = s.health.freeze.At, true
@@ -162,26 +171,6 @@ func (t *transaction) endpointStates(p *packedService, health *Health) []selecti
 		out[i].ApplyConditions()
 	}
 	return out
-}
-
-// failBack lets services return to their best priority, as soon as that has enough endpoints up.
-func (t *transaction) failBack(services []rota.Name) error {
-	if len(services) == 0 {
-		return errors.New("names no service")
-	}
-	t.failingBack = map[rota.Name]bool{}
-	for _, n := range services {
-		if !t.state.ServiceList().Has(n) {
-			return fmt.Errorf("there is no service %s", n.Short())
-		}
-		for _, n := range t.state.Catalog().NamesOf(n) {
-			if sel := t.state.Selection(n); sel != nil && sel.FailedOverTo() != 0 {
-				t.failingBack[n] = true
-				t.mustDecide(n)
-			}
-		}
-	}
-	return nil
 }
 
 // releaseReplaced ends the replaced addresses of services that a person has released, because their publishers write the new ones now.

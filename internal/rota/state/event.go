@@ -39,6 +39,7 @@ const (
 	EventTold     EventKind = "told"     // a receiver of notifications was told what is wrong
 	EventResolve  EventKind = "resolve"  // host names of endpoints have other addresses
 	EventFailback EventKind = "failback" // a person let services return to their best priority
+	EventHold     EventKind = "hold"     // a node has failed over services with manual failback, and could not commit that
 	EventLoad     EventKind = "load"     // shares or spills that follow the load have moved
 )
 
@@ -47,7 +48,7 @@ func (k EventKind) Known() bool {
 	switch k {
 	case EventSpec, EventVerdicts, EventOverride, EventLift, EventTick, EventLead, EventPublished, EventUpdate, EventVantages, EventNodes, EventRestore,
 		EventFreeze, EventThaw, EventInstruct, EventRegister, EventDeregister, EventJoin, EventAuthority, EventDiscover, EventTold, EventResolve,
-		EventFailback, EventLoad, EventService, EventDNSSEC:
+		EventFailback, EventHold, EventLoad, EventService, EventDNSSEC:
 		return true
 	}
 	return false
@@ -77,6 +78,9 @@ type Event struct {
 	Keys      []NodeKey         `json:"keys,omitempty"`    // new keys of nodes
 	Removed   []Removed         `json:"removed,omitempty"` // from a backup
 	Join      *Join             `json:"join,omitempty"`
+
+	Given     time.Time  `json:"given,omitzero"`      // when a person gave the order or edited the file; it undoes no later one
+	Failovers []Failover `json:"failovers,omitempty"` // of hold; of failback: those that the person saw
 
 	Backup *Snapshot `json:"backup,omitempty" hidden:"true"` // of restore, in place of its other fields; no Record has it
 

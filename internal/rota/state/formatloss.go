@@ -40,7 +40,7 @@ func (l FormatLoss) String() string {
 var noLoss = []string{
 	// They only count or order events.
 	"Snapshot.Index", "Snapshot.Lead", "Snapshot.SpecIndex", "Snapshot.Serial", "Snapshot.Zones", "Snapshot.OtherZones", "Snapshot.LeasesSince",
-	"DiscoveredService.Since", "Updates.Results",
+	"DiscoveredService.Since", "Updates.Results", "Snapshot.LastOrders",
 	// The nodes read them from their files again.
 	"Snapshot.LacksMarks", "Snapshot.SharedZones", "Snapshot.Inputs", "Spec.Offer", "Quorum.Dynamic", "Quorum.Written", "Safety.FailOpenBelowSet", "Safety.MaxChangeSet",
 	// They are measured, asked for or sent again.

@@ -52,21 +52,26 @@ func (n *localNode) commit(lines ...string) {
 	}
 }
 
-// answersAfter lets time pass, and compares the answer of the node.
-func (n *localNode) answersAfter(d time.Duration, want string) {
-	n.t.Helper()
-	n.now = n.now.Add(d)
+// next lets the node decide with the last committed state that it has got.
+func (n *localNode) next(committed *state.State) {
 	report := &rota.Report{Vantage: "c", At: n.now, Abstain: n.in.Report.Abstain}
-	for _, t := range n.state.Targets() {
+	for _, t := range committed.Targets() {
 		status, ok := n.found[t.Address.String()]
 		if !ok {
 			status = rota.Up
 		}
 		report.Opinions = append(report.Opinions, &rota.Opinion{Target: t.ID, Status: status})
 	}
-	n.in.Committed, n.in.Report, n.in.Now, n.in.EventTime = n.state, report, n.now, n.now
-	before := snapshotBytes(n.t, n.state)
+	n.in.Committed, n.in.Report, n.in.Now, n.in.EventTime = committed, report, n.now, n.now
 	n.local.Next(n.in)
+}
+
+// answersAfter lets time pass, and compares the answer of the node.
+func (n *localNode) answersAfter(d time.Duration, want string) {
+	n.t.Helper()
+	n.now = n.now.Add(d)
+	before := snapshotBytes(n.t, n.state)
+	n.next(n.state)
 	s := cmp.Or(n.local.State(), n.state)
 	if got := strings.Join(text.Strings(s.Records(localName).Addresses()), " "); got != want {
 		n.t.Fatalf("at %v it answers %q, want %q", n.now.Sub(statetest.Epoch), got, want)

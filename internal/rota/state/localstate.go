@@ -1,10 +1,12 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
@@ -12,7 +14,9 @@ import (
 // localCopy marks a state as the private copy of one node: see Local. It is zero in a committed state.
 type localCopy struct {
 	committed *State
-	services  immutable.Map[rota.Name, struct{}] // whose selection is not the committed one
+	services  immutable.Map[rota.Name, struct{}]         // whose selection is not the committed one
+	ordered   immutable.Map[rota.Name, int]              // Selection.CountHeld after the last EventHold or EventFailback that only the copy has
+	chosen    immutable.Map[rota.Name, selection.Packed] // selections as they were before showOwnFailures
 }
 
 // IsLocal reports whether the state is the private copy of a node that decides alone. It has the index and the serials of
@@ -65,17 +69,22 @@ func (s *State) LocalCopy(at time.Time, onlyNode *Node, earlier []rota.Verdict, 
 	return local
 }
 
-// continueSelections takes over the local selections of an older copy: they have the holds, and the last good answer for a
-// panic. Where the node has found nothing up, the committed selection is the better one.
+// continueSelections takes over the local selections of an older copy: they have min_hold, and the last good answer for a
+// panic. Where the node has found nothing up, the committed selection is the better one. They get the committed holds of manual failback, because
+// the caller applies its own events again.
 func (t *transaction) continueSelections(old *State) {
 	s, isUp := t.state, func(m selection.Candidate) bool { return m.Health == rota.Up }
+	t.holding, t.onlyHeld = map[rota.Name][]selection.Held{}, true
 	for n := range old.local.services.All() {
 		v, was := s.Service(n), old.Selection(n)
 		if v == nil || s.Catalog().sitesOf(v) != old.Catalog().sitesOf(old.Service(n)) ||
 			!slices.ContainsFunc(was.V4.Candidates, isUp) && !slices.ContainsFunc(was.V6.Candidates, isUp) {
 			continue
 		}
-		s.selections, s.local.services = s.selections.With(n, old.selections.Value(n)), s.local.services.With(n, struct{}{})
+		if v.Policy.Failback == rota.FailbackManual && feature.LastingHolds.In(s.Format()) {
+			t.holding[n] = s.held(n)
+		}
+		s.selections, s.local.services = s.selections.With(n, cmp.Or(old.local.chosen.Value(n), old.selections.Value(n))), s.local.services.With(n, struct{}{})
 		if s.waiting = s.waiting.Without(n); !was.Next.IsZero() {
 			s.waiting = s.waiting.With(n, was.Next)
 		}
@@ -114,6 +123,53 @@ func (t *transaction) decidesLocally(v *rota.Service, p *packedService, prev *se
 	}
 	s.local.services = s.local.services.With(v.Name, struct{}{})
 	return endpoints, true
+}
+
+// showOwnFailures marks in the selections of a local copy which endpoints outside the answer this node finds down. Where the committed verdicts
+// decide, people would otherwise be told that these are up again.
+func (t *transaction) showOwnFailures() {
+	s := t.state
+	if !s.IsLocal() {
+		return
+	}
+	for n := range t.undecided {
+		p, sel := serviceNamed(s.Catalog().services, n), s.Selection(n)
+		if sel == nil {
+			continue
+		}
+		if shown := sel.WithFailures(t.endpointStates(p, &s.health)); shown != nil {
+			s.local.chosen = s.local.chosen.With(n, s.selections.Value(n))
+			s.selections = s.selections.With(n, t.selectionPacker.Pack(shown, p.addresses))
+		}
+	}
+}
+
+// hideOwnFailures undoes showOwnFailures before a service is decided.
+func (t *transaction) hideOwnFailures(n rota.Name) {
+	s := t.state
+	if chosen, ok := s.local.chosen.Get(n); ok {
+		s.selections, s.local.chosen = s.selections.With(n, chosen), s.local.chosen.Without(n)
+	}
+}
+
+// OwnFailovers returns the failovers of a local copy that are neither committed nor in an EventHold that it has applied.
+func (s *State) OwnFailovers() (out []Failover) {
+	if !feature.LastingHolds.In(s.Format()) {
+		return nil
+	}
+	for p := range servicesLike(s.Catalog().services, func(v *rota.Service) bool { return v.Policy.Failback == rota.FailbackManual }) {
+		if !s.DecidedLocally(p.name) {
+			continue
+		}
+		known, ok := s.local.ordered.Get(p.name)
+		if !ok {
+			known = s.Committed().Selection(p.name).CountHeld()
+		}
+		if s.Selection(p.name).CountHeld() > known {
+			out = append(out, Failover{p.name, s.at, s.held(p.name)})
+		}
+	}
+	return out
 }
 
 // AwaitsRecovery reports whether the leader keeps dead addresses of a locally decided service for a moment longer: see

@@ -81,7 +81,7 @@ func (t *transaction) override(e Event) error {
 			return err
 		}
 	}
-	e.Overrides = t.state.Catalog().forAllNames(e.Overrides)
+	e.Overrides = t.currentOverrides(t.state.Catalog().forAllNames(e.Overrides), e.Author)
 	if e.Guarded {
 		if lost := append(rules.AllTakenOut(e.Overrides, e.Author, t.now), rules.OnlyDownLeft(e.Overrides, e.Author, t.now)...); len(lost) > 0 {
 			return fmt.Errorf("%w: %s would have no serving address left", ErrHeld, lost[0].Short())
@@ -91,7 +91,7 @@ func (t *transaction) override(e Event) error {
 		t.state.overrides.set(o.Endpoint, rules.overridesWith(o, e.Author))
 		t.mustDecide(o.Endpoint.Service)
 	}
-	return nil
+	return t.refuseIfOutdated(len(e.Overrides) > 0)
 }
 
 // OverrideRules says what new overrides would do to the older ones and to the answers.
@@ -145,7 +145,8 @@ func (r OverrideRules) overridesWith(o rota.Override, author string) []*rota.Ove
 }
 
 // lift ends overrides, under all names of their services.
-func (t *transaction) lift(e Event) {
+func (t *transaction) lift(e Event) error {
+	counts := false
 	done := map[rota.EndpointID]bool{} // the event may have several of the names, and a second lift would end a second override
 	ends := map[rota.EndpointID][]rota.Override{}
 	for _, o := range e.Ends {
@@ -161,14 +162,13 @@ func (t *transaction) lift(e Event) {
 			if !e.Planned && (e.Author == "" || e.Author == rota.PlannedAuthor) {
 				t.state.overrides.rememberEnded(id, t.now)
 			}
-			ended := t.state.OverrideRules().Lifts(id, e.Author)
-			if len(e.Ends) > 0 {
-				ended = slices.DeleteFunc(ended, func(o *rota.Override) bool { return !slices.ContainsFunc(meant, o.SameOrder) })
-			}
+			ended := t.endedByLift(&e, id, meant)
+			counts = counts || len(ended) > 0
 			t.state.overrides.set(id, slices.DeleteFunc(t.state.overrides.of(id), func(o *rota.Override) bool { return slices.Contains(ended, o) }))
 			t.mustDecide(n)
 		}
 	}
+	return t.refuseIfOutdated(counts)
 }
 
 // expire removes the expired overrides of an endpoint, and reports whether there were any.
@@ -230,18 +230,20 @@ func (r OverrideRules) AllTakenOut(overrides []rota.Override, author string, now
 }
 
 // OnlyDownLeft lists the services that would have a family in which all endpoints are down that no person has taken out, if the overrides were
-// set at now instead of those of author (as in Event.Author).
+// set at now instead of those of author (as in Event.Author). One that waits for a failback counts as down.
 func (r OverrideRules) OnlyDownLeft(overrides []rota.Override, author string, now time.Time) []rota.Name {
 	return r.servicesLosing(overrides, author, now, func(n rota.Name, group []netip.Addr, in func(netip.Addr) bool) bool {
 		sel := r.selections.Value(n).Read(n)
 		if sel == nil {
 			return false
 		}
-		lost, dead := false, false
+		lost, dead, isHeld := false, false, sel.KeptOutByHold()
 		for _, a := range group {
 			m, o := sel.Candidate(a), r.overrides.strictest.Value(rota.EndpointID{Service: n, Address: a})
 			switch {
 			case m == nil:
+			case isHeld(m) && feature.LastingHolds.In(r.format):
+				dead = dead || in(m.Address)
 			case !in(m.Address):
 				lost = lost || m.EffectiveHealth() == rota.Up && !(o.Counts(r.lasting, now) && o.TakesOut())
 			case m.EffectiveHealth() != rota.Down:

@@ -94,6 +94,9 @@ func (r *Restorer) restore(snap *Snapshot) (*State, error) {
 	for _, z := range snap.Zones {
 		s.serials.zones.Put(z.Zone, z.Serial)
 	}
+	for _, o := range snap.LastOrders {
+		s.lastOrders.Put(o.Subject, o.Given)
+	}
 	for i := range snap.Overrides {
 		s.overrides.strictest.Put(snap.Overrides[i].Endpoint, &snap.Overrides[i])
 	}

@@ -42,7 +42,8 @@ type Snapshot struct {
 	Signed      dnssec.SignedZones `json:"signed,omitempty"`
 	SharedZones SharedZones        `json:"shared_zones,omitempty"`
 
-	Ended []EndedByPerson `json:"ended_maintenance,omitempty"`
+	Ended      []EndedByPerson `json:"ended_maintenance,omitempty"`
+	LastOrders []LastOrder     `json:"last_orders,omitempty"`
 
 	Trials        []Trial             `json:"trials,omitempty"`
 	Registrations []rota.Registration `json:"registrations,omitempty"`
@@ -98,6 +99,7 @@ func (s *State) SnapshotInParts() (Snapshot, LongLists) {
 	if s.serials.others != s.serials.latest {
 		out.OtherZones = s.serials.others
 	}
+	out.LastOrders = s.sortedOrders()
 	out.Overrides, out.Weaker = s.overrides.split()
 	out.Nodes, out.Removed, out.Seen, out.Recoveries, out.Authority = s.members.nodes, s.members.removed, s.seen, s.members.recoveries, s.members.authority
 	out.Keys, out.Joins, out.Told = s.members.keys, s.members.joins, s.told

@@ -29,6 +29,7 @@ type State struct {
 
 	health     Health
 	overrides  overrideSet
+	lastOrders immutable.Map[Subject, time.Time]
 	selections immutable.Map[rota.Name, selection.Packed]
 	waiting    immutable.Map[rota.Name, time.Time] // services to decide again, and when
 	lazy       immutable.Map[rota.TargetID, struct{}]

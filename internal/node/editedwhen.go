@@ -1,0 +1,71 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"time"
+
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/rota/state"
+)
+
+// waitingEdit is a version of the file that is not in force yet.
+type waitingEdit struct {
+	Mark  fileMark  `json:"mark"`
+	Since time.Time `json:"since"` // when the node first read it
+}
+
+// storedMark is the content of membership.ConfigMarkFile.
+type storedMark struct {
+	fileMark
+	Waiting *waitingEdit `json:"waiting,omitempty"`
+}
+
+// editedAt returns when the node first tried to put this version of its file in force, also before a restart. It is zero if no other node has a file.
+// The caller holds Node.reloading.
+func (c *configFile) editedAt(cfg *config.Config) time.Time {
+	mark, err := c.configMark(cfg)
+	if !c.clustered || c.alone() || err != nil {
+		return time.Time{}
+	}
+	stored, err := c.recorded()
+	if c.waiting == nil {
+		c.waiting = stored.Waiting
+	}
+	if c.waiting == nil || mark.editedSince(c.waiting.Mark) {
+		c.waiting = &waitingEdit{mark, c.events.Now().UTC().Round(0)}
+	}
+	if err == nil && (stored.Waiting == nil || !stored.Waiting.Since.Equal(c.waiting.Since)) {
+		if err := lifecycle.WriteJSON(filepath.Join(c.dir, membership.ConfigMarkFile), storedMark{stored.fileMark, c.waiting}); err != nil {
+			c.log.Warn("the time of an edit could not be stored; after a restart it may undo a later edit on another node", "err", err)
+		}
+	}
+	return c.waiting.Since
+}
+
+// isOutdated reports whether this version of the file was edited, but a later edit came first.
+func (c *configFile) isOutdated(mark fileMark) bool {
+	outdated := c.outdated.Load()
+	return outdated != nil && *outdated == mark
+}
+
+// appendEdit puts an edited file in force, unless a later edit has come first. Then it is like any older file: configFile.troubles says that it differs.
+// The caller holds Node.reloading.
+func (own *ownLog) appendEdit(ctx context.Context, cfg *config.Config) error {
+	file := own.node.file
+	file.outdated.Store(nil)
+	err := own.appendSpec(ctx, cfg, true, file.editedAt(cfg))
+	if !errors.Is(err, state.ErrOutdated) {
+		return err
+	}
+	file.log.Warn("the services and zones of the edited file are not applied, because a later edit on another node has come first")
+	mark, err := file.configMark(cfg)
+	if err != nil {
+		return err
+	}
+	file.outdated.Store(&mark)
+	return own.discovery.noteBlocks() // after a start, they were noted as edited
+}

@@ -1,0 +1,168 @@
+package leader
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
+	"github.com/rota-dns/rota/internal/rota/state"
+)
+
+// MaxLocalOrders limits the orders of one caller and author that wait for a leader.
+const MaxLocalOrders = 100
+
+// maxFailoversInEvent keeps an EventHold within the size of a request.
+const maxFailoversInEvent = 500
+
+// Order applies a person's override, lift or failback to the local copy, and keeps it for the next leader. The event needs an
+// id and a time. Errors are those of State.Apply.
+func (l *Local) Order(committed *state.State, e state.Event) error {
+	if e.Kind != state.EventOverride && e.Kind != state.EventLift && e.Kind != state.EventFailback {
+		return fmt.Errorf("an event of the kind %s needs a leader", e.Kind)
+	}
+	next, in := l.Clone(), l.input
+	in.Committed, in.EventTime = committed, e.At
+	next.follow(in)
+	if _, applied := committed.AppliedAt(e.ID); !applied || in.Replica == nil {
+		if e = asSeenIn(next.state, e); isEmpty(e) {
+			return nil
+		}
+		var err error
+		if next.state, err = next.state.ApplyLocally(e); err != nil {
+			return cmp.Or(errors.Unwrap(err), err) // without the number of the event, which no log has
+		}
+	}
+	next.enqueue(e)
+	if own := without(next.orders, func(x state.Event) bool { return x.Actor != e.Actor || x.Author != e.Author }); len(own) > MaxLocalOrders {
+		return fmt.Errorf("%d different orders of %s wait for a leader on this node, which is the limit: start the missing nodes, or see `rota cluster recover`",
+			MaxLocalOrders, cmp.Or(e.Author, e.Actor))
+	}
+	*l = next
+	return nil
+}
+
+// asSeenIn limits a lift or a failback to what the person sees in a local copy, because it may arrive late, and from several nodes.
+func asSeenIn(s *state.State, e state.Event) state.Event {
+	e.Given = cmp.Or(e.Given, e.At)
+	for _, id := range e.Lift {
+		for _, o := range s.OverrideRules().Lifts(id, e.Author) {
+			e.Ends = append(e.Ends, *o)
+		}
+		for _, o := range s.Committed().OverridesOf(id) { // enqueue drops the orders that have ended these
+			if (e.Author == "" || o.Author == e.Author) && !hasOverride(s, o) {
+				e.Ends = append(e.Ends, o)
+			}
+		}
+	}
+	if len(e.Ends) == 0 && !feature.LateOrders.In(s.Format()) { // it would also end later overrides
+		e.Lift = nil
+	}
+	named := e.Failback
+	e.Failback = nil
+	for _, service := range named {
+		for _, n := range s.Catalog().NamesOf(service) {
+			if f, waits := s.FailoverOf(n); waits {
+				e.Failback, e.Failovers = append(e.Failback, n), append(e.Failovers, f)
+			}
+		}
+	}
+	return e
+}
+
+func hasOverride(s *state.State, o rota.Override) bool {
+	return slices.ContainsFunc(s.OverridesOf(o.Endpoint), o.SameOrder)
+}
+
+func isEmpty(e state.Event) bool {
+	return len(e.Overrides)+len(e.Lift)+len(e.Failback)+len(e.Failovers) == 0
+}
+
+func without[T any](all []T, drop func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(all), drop)
+}
+
+// enqueue keeps an event for the leader, in place of the parts of earlier ones that it repeats or ends. So a repeated order takes no more room, and
+// the cluster does not go through what is over. The copy must have applied a lift.
+func (l *Local) enqueue(e state.Event) {
+	set, lifted, services := map[rota.EndpointID]rota.Action{}, map[rota.EndpointID]bool{}, map[rota.Name]bool{}
+	for _, o := range e.Overrides {
+		set[o.Endpoint] = o.Action
+	}
+	for _, id := range e.Lift {
+		lifted[id] = true
+	}
+	for _, f := range e.Failovers {
+		services[f.Service] = true
+	}
+	for i := range l.orders {
+		old := &l.orders[i]
+		old.Overrides = without(old.Overrides, func(o rota.Override) bool {
+			return old.Author == e.Author && set[o.Endpoint] == o.Action || lifted[o.Endpoint] && (e.Author == "" || e.Author == o.Author) && !hasOverride(l.state, o)
+		})
+		if len(lifted) > 0 && old.Author == e.Author && feature.LateOrders.In(l.state.Format()) { // before, a lift ends one override at most
+			old.Lift = without(old.Lift, func(id rota.EndpointID) bool { return lifted[id] })
+		}
+		if old.Kind == state.EventHold || e.Kind == state.EventFailback {
+			old.Failback = without(old.Failback, func(n rota.Name) bool { return services[n] })
+			old.Failovers = without(old.Failovers, func(f state.Failover) bool { return services[f.Service] })
+		}
+	}
+	l.orders = append(slices.DeleteFunc(l.orders, isEmpty), e)
+}
+
+// Hold keeps failovers that a node has made for the next leader, and for its own answers until then. Call Next before State.
+func (l *Local) Hold(node string, failovers []state.Failover) {
+	for some := range slices.Chunk(failovers, maxFailoversInEvent) {
+		id := sha256.Sum256(fmt.Append(nil, node, some))
+		e := state.Event{Kind: state.EventHold, ID: fmt.Sprintf("%x", id[:16]), At: some[0].Began, Actor: node, Reason: "decided by " + node + " alone", Failovers: some}
+		if l.enqueue(e); l.state != nil {
+			e.At = l.state.At()
+			l.state, _ = l.state.ApplyLocally(e) // the leader will refuse it too
+		}
+	}
+}
+
+func (l *Local) keepOwnFailovers() {
+	if l.searched != l.state {
+		l.Hold(l.input.Report.Vantage, l.state.OwnFailovers())
+		l.searched = l.state
+	}
+}
+
+// Proposal returns the oldest order as an event for the leader, and false if there is none. The order ends when the committed
+// state has it, or with Forget. A hold waits for the end of a freeze.
+func (l *Local) Proposal(committed *state.State, now time.Time) (state.Event, bool) {
+	i := slices.IndexFunc(l.orders, func(e state.Event) bool { return e.Kind != state.EventHold || committed.Frozen() == nil })
+	if i < 0 {
+		return state.Event{}, false
+	}
+	e := l.orders[i]
+	e.Overrides = without(e.Overrides, func(o rota.Override) bool { return !o.ActiveAt(now) })
+	if e = adaptOrder(committed, e, now); !feature.OverrideEnds.In(committed.Format()) {
+		e.Ends = nil
+	}
+	return committed.Revision().ForAllNodes(e), true
+}
+
+// Forget ends an order that the leader has refused or stored. Call Next before State.
+func (l *Local) Forget(id string) {
+	l.outdated = true
+	l.orders = slices.DeleteFunc(l.orders, func(e state.Event) bool { return e.ID == id })
+}
+
+// adaptOrder returns an earlier order for this state and time, without the endpoints and services that were removed since.
+func adaptOrder(s *state.State, e state.Event, now time.Time) state.Event {
+	e.Given, e.At = cmp.Or(e.Given, e.At), now
+	e.Overrides = without(e.Overrides, func(o rota.Override) bool { return !s.Catalog().HasEndpoint(o.Endpoint) })
+	e.Failback = without(e.Failback, func(n rota.Name) bool { return !s.ServiceList().Has(n) })
+	// A leader that was cut off may still think that the remaining endpoints are down. But orders at two nodes must not take out all.
+	if r := s.OverrideRules(); len(r.OnlyDownLeft(e.Overrides, e.Author, e.At)) > 0 && len(r.AllTakenOut(e.Overrides, e.Author, e.At)) == 0 {
+		e.Guarded = false
+	}
+	return e
+}

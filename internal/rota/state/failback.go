@@ -1,0 +1,113 @@
+package state
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
+	"github.com/rota-dns/rota/internal/rota/selection"
+)
+
+// Failover is one failover of a service with manual failback.
+type Failover struct {
+	Service rota.Name        `json:"service"`
+	Began   time.Time        `json:"began,omitzero"` // zero: before format 9
+	Held    []selection.Held `json:"held,omitempty"` // only in an EventHold
+}
+
+// FailoverOf returns the failover that a service waits in, without Held, and false if there is none.
+func (s *State) FailoverOf(n rota.Name) (Failover, bool) {
+	sel := s.Selection(n)
+	return Failover{Service: n, Began: s.lastOrders.Value(Subject{Kind: subjectFailover, Service: n})}, sel != nil && sel.FailedOverTo() != 0
+}
+
+func (s *State) isOver(f Failover) bool {
+	return s.lastOrders.Value(Subject{Kind: subjectFailback, Service: f.Service}).After(f.Began)
+}
+
+func (s *State) held(n rota.Name) []selection.Held {
+	return s.Selection(n).Held(s.Catalog().sitesOf(s.Service(n)))
+}
+
+// FailoversSince returns the failovers that an earlier state of the same log lacks.
+func (s *State) FailoversSince(earlier *State) (out []Failover) {
+	for _, n := range ChangedSelections(earlier, s) {
+		was, _ := earlier.FailoverOf(n)
+		if f, waits := s.FailoverOf(n); waits && f.Began.After(was.Began) {
+			f.Held = s.held(n)
+			out = append(out, f)
+		}
+	}
+	return out
+}
+
+// failBack lets services return to their best priority, as soon as that has enough endpoints up. It ends no failover but the one that the person saw.
+func (t *transaction) failBack(e Event) error {
+	if len(e.Failback) == 0 {
+		return errors.New("names no service")
+	}
+	s, over := t.state, map[rota.Name]bool{}
+	for _, seen := range e.Failovers {
+		over[seen.Service] = s.isOver(seen)
+	}
+	t.failingBack = map[rota.Name]bool{}
+	for _, named := range e.Failback {
+		if !s.ServiceList().Has(named) {
+			return fmt.Errorf("there is no service %s", named.Short())
+		}
+		for _, n := range s.Catalog().NamesOf(named) {
+			switch _, waits := s.FailoverOf(n); {
+			case waits && (over[n] || t.hasLater(Subject{Kind: subjectFailover, Service: n})):
+				t.outdated = append(t.outdated, n.Short())
+			case waits:
+				t.failingBack[n] = true
+				t.mustDecide(n)
+				fallthrough
+			case !over[n]: // a node may still bring a hold that it has made alone
+				t.noteOrder(Subject{Kind: subjectFailback, Service: n}, t.given)
+			}
+		}
+	}
+	return t.refuseIfOutdated(len(t.failingBack) > 0)
+}
+
+// hold applies an EventHold.
+func (t *transaction) hold(failovers []Failover) error {
+	if !feature.LastingHolds.In(t.state.Format()) { // older nodes refuse it, too
+		return errors.New("not every node knows this kind of event")
+	}
+	if t.state.Frozen() != nil && !t.state.IsLocal() {
+		return ErrFrozen
+	}
+	t.holding = map[rota.Name][]selection.Held{}
+	for _, f := range failovers {
+		switch v := t.state.Service(f.Service); {
+		case v == nil || v.Policy.Failback != rota.FailbackManual:
+		case t.state.isOver(f):
+			t.outdated = append(t.outdated, f.Service.Short())
+		default:
+			t.holding[f.Service] = f.Held
+			t.noteOrder(Subject{Kind: subjectFailover, Service: f.Service}, f.Began)
+			t.mustDecide(f.Service)
+		}
+	}
+	return t.refuseIfOutdated(len(t.holding) > 0)
+}
+
+// noteHolds notes that a failover has begun or ended. before is Selection.CountHeld before the event.
+func (t *transaction) noteHolds(n rota.Name, before int) {
+	s := t.state
+	now := s.Selection(n).CountHeld()
+	ordered := t.failingBack[n] || t.holding[n] != nil && !t.onlyHeld
+	switch {
+	case ordered && s.IsLocal():
+		s.local.ordered = s.local.ordered.With(n, now)
+	case ordered || s.IsLocal():
+	case now > before && (before == 0 || !t.respecified[n]): // an edit may add endpoints to a held priority
+		t.noteOrder(Subject{Kind: subjectFailover, Service: n}, t.now)
+	case now == 0 && before > 0:
+		t.noteOrder(Subject{Kind: subjectFailback, Service: n}, t.now)
+	}
+}

@@ -1,0 +1,241 @@
+package state_test
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/text"
+)
+
+// orderOf returns an order for the main site, a second after the last one.
+func (n *localNode) orderOf(author, verb string) state.Event {
+	n.now = n.now.Add(time.Second)
+	id := rota.EndpointID{Service: localName, Address: netip.MustParseAddr(localMain)}
+	e := state.Event{Kind: state.EventKind(verb), ID: n.now.String(), At: n.now, Given: n.now, Actor: author, Author: author}
+	switch e.Kind {
+	case state.EventFreeze, state.EventThaw:
+	case state.EventFailback:
+		e.Failback = []rota.Name{localName}
+	case state.EventLift:
+		e.Lift = []rota.EndpointID{id}
+	default:
+		e.Kind, e.Overrides = state.EventOverride, []rota.Override{{Endpoint: id, Action: rota.Action(verb), Author: author, Set: n.now, Expires: n.now.Add(24 * time.Hour)}}
+	}
+	return e
+}
+
+// play takes steps at the node ("here") and at the leader ("there"): an order of ann or another author, or "fail" for an outage of the main site that is over.
+func (n *localNode) play(steps string) {
+	known := n.state
+	decide := func(main rota.Status) {
+		n.now, n.found[localMain] = n.now.Add(time.Minute), main
+		n.next(known)
+	}
+	for step := range strings.SplitSeq(steps, ", ") {
+		var err error
+		switch words := append(strings.Fields(step), "ann"); {
+		case step == "cut":
+			known = n.state
+		case step == "restart":
+			n.restartProcess()
+			clear(n.found)
+			decide(rota.Up)
+		case step == "here fail":
+			decide(rota.Down)
+			decide(rota.Up)
+		case step == "there fail":
+			n.now = n.now.Add(time.Minute)
+			n.commit("verdict 192.0.2.1 down", "verdict 192.0.2.1 up")
+		case words[0] == "here":
+			err = n.local.Order(known, n.orderOf(words[2], words[1]))
+		default:
+			err = n.apply(n.orderOf(strings.TrimPrefix(words[2], "everyone"), words[1]))
+		}
+		if err != nil {
+			n.t.Fatalf("%s: %v", step, err)
+		}
+	}
+}
+
+// proposeAll ends the trouble, and returns how many orders came too late.
+func (n *localNode) proposeAll() (outdated int) {
+	n.in.StalledSince, n.in.Confirmed = time.Time{}, true
+	for e, ok := n.local.Proposal(n.state, n.now); ok; e, ok = n.local.Proposal(n.state, n.now) {
+		outdated += len(n.state.Outdated(e))
+		if err := n.apply(throughJSON(n.t, e)); err != nil && !errors.Is(err, state.ErrOutdated) {
+			n.t.Fatal(err)
+		}
+		n.local.Forget(e.ID)
+	}
+	return outdated
+}
+
+func failsOverAlone(s *rota.Spec) { s.Services[0].Policy.WithoutLeader = rota.WithoutLeaderFailover }
+
+func TestLateOrdersAndHolds(t *testing.T) {
+	for steps, want := range map[string]struct {
+		answer   string
+		outdated int
+	}{
+		"here drain, there drain, there lift":                       {localMain, 1},
+		"here drain, there drain bob, there lift everyone":          {localMain, 1},
+		"here drain, there drain bob, there lift bob":               {localStandby, 0},
+		"here drain, there drain":                                   {localStandby, 0},
+		"there drain, there lift, here drain":                       {localStandby, 0},
+		"here force-up, restart, there drain":                       {localStandby, 1},
+		"there drain, cut, here lift, there drain":                  {localStandby, 1},
+		"there drain, cut, there drain, here lift":                  {localMain, 0},
+		"here drain, there drain, here lift, there lift":            {localMain, 0},
+		"there drain, cut, here maintenance, here lift":             {localMain, 0},
+		"here maintenance, here drain, here lift":                   {localStandby, 0},
+		"there maintenance, there drain, cut, here lift, here lift": {localMain, 0},
+
+		"there fail, cut, here failback":                             {localMain, 0},
+		"there fail, cut, here failback, there failback":             {localMain, 0},
+		"there fail, cut, here failback, there failback, there fail": {localStandby, 1},
+		"there fail, cut, there failback, there fail, here failback": {localStandby, 1},
+		"there fail, here failback":                                  {localStandby, 0},
+		"here fail, here failback, there fail":                       {localStandby, 1},
+
+		"here fail":                                          {localStandby, 0},
+		"here fail, restart":                                 {localStandby, 0},
+		"here fail, here failback":                           {localMain, 0},
+		"here fail, there fail, here failback":               {localMain, 0},
+		"here fail, there fail, there failback, restart":     {localMain, 1},
+		"there fail, there failback, here fail":              {localStandby, 0},
+		"there fail, cut, here failback, here fail, restart": {localStandby, 0},
+	} {
+		t.Run(steps, func(t *testing.T) {
+			n := newLocalNode(t, "manual", failsOverAlone)
+			n.play(steps)
+			n.commit("restart")
+			n.answersAfter(time.Second, want.answer) // as soon as it has the events
+			outdated := n.proposeAll()
+			if got := text.Strings(n.state.Records(localName).Addresses()); outdated != want.outdated || got[0] != want.answer {
+				t.Errorf("%v is committed, and %d orders were outdated; want %+v", got, outdated, want)
+			}
+			n.answersAfter(0, want.answer)
+			if n.answersAfter(time.Hour, want.answer); n.local.State() != nil {
+				t.Error("the copy stays")
+			}
+		})
+	}
+}
+
+func TestLateThawEndsNoLaterFreeze(t *testing.T) {
+	n := newLocalNode(t, "", nil)
+	thaw := n.orderOf("", "thaw")
+	n.play("there freeze")
+	if err := n.apply(thaw); !errors.Is(err, state.ErrOutdated) {
+		t.Error(err)
+	}
+}
+
+func TestClockThatIsAheadBlocksNoOrder(t *testing.T) {
+	n := newLocalNode(t, "", nil)
+	e := n.orderOf("ann", "drain")
+	e.Given, e.Overrides[0].Set = n.now.Add(time.Hour), n.now.Add(time.Hour)
+	if err := n.apply(e); err != nil {
+		t.Fatal(err)
+	}
+	n.play("there lift")
+	n.answersAfter(0, localMain)
+}
+
+func TestHoldMadeAloneWaitsForThaw(t *testing.T) {
+	n := newLocalNode(t, "manual", failsOverAlone)
+	n.play("here fail, there freeze")
+	n.proposeAll()
+	n.answersAfter(time.Hour, localStandby)
+	n.play("there thaw")
+	n.proposeAll()
+	if _, waits := n.state.FailoverOf(localName); !waits {
+		t.Error("the leader has no hold")
+	}
+}
+
+func TestHoldStaysIfOnlyThisNodeLosesTheStandby(t *testing.T) {
+	n := newLocalNode(t, "manual", failsOverAlone)
+	n.play("there fail")
+	n.found[localStandby] = rota.Down
+	n.answersAfter(time.Minute, localMain)
+	n.answersAfter(time.Hour, localMain)
+	clear(n.found)
+	n.answersAfter(time.Minute, localStandby)
+}
+
+func TestHoldMadeAloneCountsForPlacesAndBothFamilies(t *testing.T) {
+	n := newLocalNode(t, "", nil)
+	n.commit("site fra default", "site lon GB", "service www.example.org 192.0.2.1,site=lon 2001:db8::1,site=lon 192.0.2.2,site=fra nearest manual")
+	failsOverAlone(&n.spec)
+	n.commit("load", "verdict all up")
+	n.found[localMain], n.found["2001:db8::1"] = rota.Down, rota.Down
+	n.answersAfter(time.Minute, localStandby+" 2001:db8::1")
+	clear(n.found)
+	n.answersAfter(time.Hour, localStandby)
+	n.proposeAll()
+	n.commit("expect clients lon get 192.0.2.2", "expect clients fra get 192.0.2.2")
+}
+
+func TestRoomForLocalOrders(t *testing.T) {
+	var pool string
+	for i := range leader.MaxLocalOrders + 1 {
+		pool += fmt.Sprint(" 198.51.100.", i+1)
+	}
+	n := newLocalNode(t, pool, nil)
+	n.play(strings.Repeat("here drain job, here drain job, here lift job, ", leader.MaxLocalOrders) + "here drain job")
+	if waiting := len(n.local.Decisions().Orders); waiting != 2 {
+		t.Errorf("%d orders wait", waiting)
+	}
+	for i, address := range strings.Fields(pool) {
+		if err := n.drain(address); (err != nil) != (i == leader.MaxLocalOrders) {
+			t.Fatalf("order %d: %v", i+1, err)
+		}
+	}
+	if err := n.drain("198.51.100.1"); err != nil {
+		t.Errorf("a renewal at the limit: %v", err)
+	}
+	n.play("here drain admin")
+}
+
+func TestLastOrdersAreLimited(t *testing.T) {
+	n := newLocalNode(t, "manual", nil)
+	n.play("there fail")
+	for i := range 5010 {
+		n.play(fmt.Sprint("there lift job", i))
+	}
+	if f, _ := n.state.FailoverOf(localName); f.Began.IsZero() || len(n.state.Snapshot().LastOrders) != 5001 {
+		t.Errorf("%+v, and %d subjects", f, len(n.state.Snapshot().LastOrders))
+	}
+}
+
+func TestNodeAloneExplainsWhatItFinds(t *testing.T) {
+	says := func(n *localNode, want, not string) {
+		t.Helper()
+		x, _ := explain.Answer(n.local.State(), localName, rota.TypeA)
+		if got := x.Summary + x.Endpoints[0].Why; !strings.Contains(got, want) || strings.Contains(got, not) {
+			t.Errorf("%q, want %q and not %q", got, want, not)
+		}
+	}
+	n := newLocalNode(t, "hold 10m", nil)
+	n.play("there fail")
+	n.found[localMain] = rota.Down
+	n.answersAfter(time.Minute, localStandby)
+	says(n, "1 of 2 up", "up again")
+	clear(n.found)
+	n.answersAfter(time.Minute, localStandby)
+	says(n, "up again", "1 of 2 up")
+
+	n = newLocalNode(t, "manual", nil)
+	n.found[localMain] = rota.Down
+	n.answersAfter(time.Minute, localMain)
+	says(n, "finds it down", "2 of 2 up")
+}
