@@ -10,7 +10,7 @@
 //   - Overrides and freezes: override.go, drain.go, failover.go, freeze.go
 //   - Configuration and descriptions: config.go, service.go, validate.go, reload.go, notify.go, schema.go, version.go
 //   - Simulated failures: test*.go
-//   - Records in the DNS: apply.go, records.go, ownership.go, remove.go, provider.go, dnssec*.go
+//   - Records in the DNS: apply.go, records.go, ownership.go, remove.go, provider*.go, dnssec*.go
 //   - The cluster: cluster.go, clustersystemd.go, membership.go, token.go, rotateca.go, downgrade.go, snapshot.go
 //   - Commands for the hosts of endpoints: register.go, report.go
 package main

@@ -24,7 +24,7 @@ It needs no running rota, and tests what the current user may do; the systemd un
 
 Nothing is written to the DNS without --write. The exit code is 3 if there is a problem.`,
 	}
-	c.Flags().BoolVar(&write, "write", false, "also add a TXT record below _rota.ZONE in each zone, and remove it at once")
+	c.Flags().BoolVar(&write, "write", false, "also write records at a new name in each zone, and remove them at once")
 	c.Flags().StringVar(&resolver, "resolver", "", "resolver that looks up the zones, HOST or HOST:PORT (default: those in /etc/resolv.conf)")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, _ []string, f format) error {
 		ctx, cancel := context.WithTimeout(cmd.Context(), direct.ProviderTimeout)

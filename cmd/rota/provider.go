@@ -13,21 +13,18 @@ import (
 
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/direct"
-	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 func newProviderCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "provider", Short: "Test the connection and the credentials of a publisher", Args: cobra.NoArgs,
-		Long: "Connect to the DNS of a publisher from this machine, as the configuration file says, without a running rota. Nothing is written.",
+		Long: "Connect to the DNS of a publisher from this machine, as the configuration file says, without a running rota. Nothing is written without --write.",
 		RunE: usageError("a command is missing: want check, zones or records"),
 	}
 	c.AddCommand(
-		newProviderSubcommand(ui, g, "check PUBLISHER", "Read the zones of a publisher's services, and show their owners", providerCheck, "check-creds"),
+		newProviderCheckCommand(ui, g),
 		newProviderSubcommand(ui, g, "zones PUBLISHER", "List the zones that a publisher can access", providerZones),
 		newProviderSubcommand(ui, g, "records PUBLISHER", "Show the present records of the names that a publisher manages", providerRecords),
 	)
@@ -83,48 +80,6 @@ func providerZones(ctx context.Context, ui *console, p *direct.Provider, f forma
 		return errors.New("not every name's zone was found")
 	}
 	return nil
-}
-
-func providerCheck(ctx context.Context, ui *console, p *direct.Provider, f format) error {
-	zones, err := p.Zones(ctx)
-	if err != nil {
-		return err
-	}
-	failed := 0
-	for _, z := range zones {
-		if p.Read(ctx, z); z.Error != "" {
-			failed++
-		}
-	}
-	c := p.Backend.Capabilities()
-	checked := struct {
-		Publisher    string                 `json:"publisher"`
-		Type         string                 `json:"type"`
-		Capabilities provider.Capabilities  `json:"capabilities"`
-		Zones        []*direct.ProviderZone `json:"zones"`
-	}{p.Name, p.Type, c, zones}
-	err = ui.show(f, checked, func(b *strings.Builder) {
-		t := &view.Table{Head: []string{"ZONE", "READ", "NAMES", "OWNER", "EPOCH", "PROBLEM"}}
-		for _, z := range zones {
-			read, epoch := "yes", ""
-			if z.Error != "" {
-				read = "NO"
-			}
-			if z.Epoch > 0 {
-				epoch = strconv.FormatUint(z.Epoch, 10)
-			}
-			t.Add(z.Zone.Short(), read, strconv.Itoa(len(z.Names)), z.Owner, epoch, z.Error)
-			for _, n := range z.Notes {
-				t.Note(n)
-			}
-		}
-		fmt.Fprintf(b, "%s (%s): %s\n", p.Name, p.Type, build.DescribeCapabilities(c))
-		t.Write(b, false, true)
-	})
-	if err == nil && failed > 0 {
-		err = fmt.Errorf("%d of %s cannot be used", failed, humanize.Count(len(zones), "zone"))
-	}
-	return err
 }
 
 func providerRecords(ctx context.Context, ui *console, p *direct.Provider, f format) error {

@@ -35,6 +35,7 @@ func allowedOfPlans(l auth.NameLimit, plans []Plan) (out []Plan) {
 		part := Plan{
 			Publisher: p.Publisher, Zone: p.Zone,
 			Changes:   keep(p.Changes, func(c rota.Change) bool { return l.Allows(c.Key().Name) }),
+			Unmanaged: keep(p.Unmanaged, func(s rota.RRset) bool { return l.Allows(s.Name) }),
 			Unchanged: keep(p.Unchanged, func(s rota.RRset) bool { return l.Allows(s.Name) }),
 			Held:      keep(p.Held, func(h rota.HeldChange) bool { return l.Allows(h.Change.Key().Name) }),
 			Reasons:   keep(p.Reasons, func(r PlanReason) bool { return r.Name == "" || l.Allows(r.Name) }),

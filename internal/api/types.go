@@ -21,6 +21,7 @@ type Plan struct {
 	Zone      rota.Name         `json:"zone"`
 	Changes   []rota.Change     `json:"changes" nullable:"false"`
 	Unchanged []rota.RRset      `json:"unchanged" nullable:"false"`
+	Unmanaged []rota.RRset      `json:"unmanaged,omitempty" doc:"Records at managed names that lead clients to an address, but that rota does not change."`
 	Held      []rota.HeldChange `json:"held" nullable:"false" doc:"What safety limits hold; a change may be held in part."`
 	Forced    []Forced          `json:"forced" nullable:"false" doc:"Names whose held changes may be written, because a person said so."`
 	Reasons   []PlanReason      `json:"reasons" nullable:"false" doc:"Why not everything is as it should be, or will not be written."`

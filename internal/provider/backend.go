@@ -33,7 +33,7 @@ type Backend interface {
 	Read(ctx context.Context, zone rota.Name, keys []rota.Key) (Reading, error)
 
 	// Write applies b.Fence and the first n of b.Changes in one transaction, and returns n. If n is less than len(b.Changes), the others
-	// did not fit; the changes of one name always stay together. The transaction is applied only if the zone still has every Old, also
+	// did not fit or were interrupted; the changes of one name always stay together. The transaction is applied only if the zone still has every Old, also
 	// that of the fence; TTLs are not compared. Otherwise nothing is applied and the error is ErrChanged. Each transaction replaces the
 	// fence that it requires, so it is applied at most once, even if its message arrives several times.
 	//
@@ -43,6 +43,12 @@ type Backend interface {
 
 	// Capabilities say what the backend can promise. They never change.
 	Capabilities() Capabilities
+}
+
+// ComparingBackend is a Backend whose Write compares the records itself, so that an outdated write usually does not reach the DNS.
+type ComparingBackend interface {
+	// DelayedWrite compares now, and returns a function that sends the batch, as if the network had delayed it. The batch must fit into one write.
+	DelayedWrite(ctx context.Context, b Batch) (send func(context.Context) error, err error)
 }
 
 // The usual time limits of a Backend.
@@ -98,17 +104,31 @@ type Reading struct {
 	Listed  time.Time             // when the records were listed, if zones share their lists (rest.SharedList); otherwise zero
 	Pending bool                  // Sets may show a write that the DNS undoes later
 	Failed  *Reason               // why an accepted write has failed; only one Read returns it
+
+	Beside    []rota.RRset // TypesWithAddresses that the names have, and that were not asked for
+	OnlyAsked bool         // Beside is unknown, because each type needs a query
 }
+
+// TypesWithAddresses are the types that can stand beside each other and lead clients to an address.
+var TypesWithAddresses = []rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeHTTPS}
 
 // Batch has the changes for one zone. Each key occurs once, and the changes of one name follow each other. A DNS
 // without transactions applies them in this order.
 type Batch struct {
 	Zone    rota.Name
-	Fence   rota.Change // of FenceKey(Zone); New has no data if the zone is released
+	Fence   rota.Change // of FenceKey(Zone), except in a write trial; New has no data if the zone is released
 	Changes []rota.Change
 
 	// Subject returns the name that a change belongs to: a record of ownership belongs to that of its RRset. Nil: each belongs to its own.
 	Subject func(rota.Key) rota.Name `json:"-"`
+	// Interruption is set if the changes can wait for a failover.
+	Interruption *Interruption `json:"-"`
+}
+
+// EndsTrial reports whether the batch removes the fence of a write trial. Further records that a driver keeps for this fence go with it. Those
+// of a zone's fence stay, to refuse delayed requests.
+func (b Batch) EndsTrial() bool {
+	return b.Fence.Key() != FenceKey(b.Zone) && len(b.Fence.New.Data) == 0
 }
 
 // BySubject returns the changes in groups that do not depend on each other.

@@ -66,6 +66,8 @@ type Reason struct {
 	Name      rota.Name     `json:"name,omitempty"` // if only one name is affected
 	Text      string        `json:"text"`
 	Advice    string        `json:"advice,omitempty"`
+
+	Reserved bool `json:"-"` // the remaining requests are reserved for failovers, so After is not for them
 }
 
 // MaxAfter limits Reason.After, even if a server asks for more.

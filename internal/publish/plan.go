@@ -31,6 +31,9 @@ type ZonePlan struct {
 	Owner     string             `json:"owner,omitempty"` // whose the zone is, by its fence record; empty: nobody's, or it could not be read
 	Offer     string             `json:"offer,omitempty"` // to whom the owner offers it
 
+	// Unmanaged has the records at managed names that lead clients to an address, but that rota does not change. Only Publisher.Plan sets it.
+	Unmanaged []rota.RRset `json:"unmanaged,omitempty"`
+
 	freed     time.Time        // when more of what is held may go by itself; zero: never
 	strangers []foreignPointer // sorted by name
 }
@@ -121,9 +124,11 @@ func (d desire) keys() []rota.Key {
 
 // sameWants reports whether both want the same records.
 func (d desire) sameWants(o desire) bool {
-	return (sameSlice(d.wants, o.wants) || slices.EqualFunc(d.wants, o.wants, func(a, b selection.Want) bool {
-		return a.Set.Equal(b.Set) && slices.Equal(a.Drop, b.Drop) && a.Unproven == b.Unproven && a.Empty == b.Empty
-	})) && maps.EqualFunc(d.unconfirmed, o.unconfirmed, slices.Equal)
+	return (sameSlice(d.wants, o.wants) || slices.EqualFunc(d.wants, o.wants, sameWant)) && maps.EqualFunc(d.unconfirmed, o.unconfirmed, slices.Equal)
+}
+
+func sameWant(a, b selection.Want) bool {
+	return a.Set.Equal(b.Set) && slices.Equal(a.Drop, b.Drop) && a.Unproven == b.Unproven && a.Empty == b.Empty
 }
 
 // want returns what is wanted for a key.

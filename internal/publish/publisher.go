@@ -485,6 +485,7 @@ func (p *Publisher) planZone(ctx context.Context, name rota.Name, d desire) Zone
 		return nothing(provider.ReasonOf(err))
 	}
 	plan := d.decide(name, have, p.removals(name), p.o.Now())
+	plan.Unmanaged = p.planUnmanaged(ctx, name, d, have)
 	f, r := d.fenceOwner(name, &p.o, have.Sets, 0)
 	plan.Owner, plan.Offer = f.Owner, f.Offer
 	switch {

@@ -20,10 +20,11 @@ type zone struct {
 	newInstruction chan struct{} // receives when an operator has given an instruction
 	steps          loopSteps
 
-	mu             sync.Mutex // guards desired, asked, status and recentRemovals
+	mu             sync.Mutex // guards desired, asked, status, unmanagedNotes and recentRemovals
 	desired        desire
 	asked          uint64 // newest instruction in desired
 	status         ZoneStatus
+	unmanagedNotes []string
 	recentRemovals removals // records that left the DNS recently; nil until run has started
 
 	// Only run uses the fields below.
@@ -47,8 +48,10 @@ type zone struct {
 	refreshed       uint64                  // newest refresh whose new records were added
 	longStops       uint64                  // CountLongStops when the leadership was last confirmed
 	// imported is the newest instruction when the zone was last taken over.
-	imported uint64
-	question ownerQuestion
+	imported  uint64
+	question  ownerQuestion
+	urgency   roundUrgency
+	unmanaged unmanagedSearch
 	writeBehavior
 }
 
@@ -128,6 +131,8 @@ func (z *zone) run(ctx context.Context) error {
 			if z.updateLeftover(d, reasons) && !transient {
 				next.max, due = z.o.MinGap, false
 			}
+			z.steps.waits()
+			z.reportUnmanaged(ctx, d)
 		} else {
 			z.clearStatus()
 		}
@@ -170,6 +175,7 @@ func (z *zone) round(ctx context.Context, d desire) (whole *provider.Reason, nam
 // attempt reads the zone, plans the changes, writes them and reads them again.
 func (z *zone) attempt(ctx context.Context, d desire) (*provider.Reason, []*provider.Reason, error) {
 	start := time.Now()
+	z.urgency = roundUrgency{}
 	if d.instructions.release != nil {
 		return z.release(ctx, d)
 	}
@@ -188,6 +194,7 @@ func (z *zone) attempt(ctx context.Context, d desire) (*provider.Reason, []*prov
 		}
 	}
 	have := z.dns.have
+	z.unmanaged.read = &have
 	if have.Failed != nil {
 		z.showDamage("an accepted write has failed", have.Failed)
 	}
@@ -225,7 +232,7 @@ func (z *zone) attempt(ctx context.Context, d desire) (*provider.Reason, []*prov
 			return nil, nil, provider.ErrChanged // plan the removals from the records as they are now
 		}
 	}
-	whole, bad, err := z.writeAndReadBack(ctx, d, todo, start)
+	whole, bad, err := z.writeFailoversFirst(ctx, d, todo, plan.freed, start)
 	names = append(names, bad...)
 	if whole == nil && err == nil {
 		z.reportGone(ctx, d, have, names)

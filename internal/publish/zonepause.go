@@ -20,6 +20,8 @@ type zoneBackoff struct {
 type pause struct {
 	max time.Duration // until the next round starts in any case; below 0: never
 	min time.Duration // until a new desire may start it earlier; an instruction of an operator always can
+
+	failoverEnds bool // a failover need not wait for min, because only other changes have failed
 }
 
 // pauseAfter returns the pause after a round that started at start and ended with these reasons. whole is the reason
@@ -46,6 +48,7 @@ func (z *zone) pauseAfter(w *zoneBackoff, start time.Time, whole *provider.Reaso
 		}
 	}
 	p.max = max(p.max, asked)
+	p.failoverEnds = z.urgency.canWait && (asked == 0 || whole != nil && whole.Reserved)
 	switch {
 	case z.dns.routine: // the failure of a routine read does not delay new desires
 	case whole == nil || isIntended(whole):
@@ -87,12 +90,12 @@ func (z *zone) sleep(ctx context.Context, p pause) (due, ok bool) {
 	if p.max >= 0 {
 		look = time.After(p.max)
 	}
-	poke := z.newDesire
 	if p.min > 0 {
-		poke, firm = nil, time.After(p.min)
+		firm = time.After(p.min)
 	}
+	postponed := false // a desire has come before p.min
 	for called := false; !called; {
-		if freed == nil && poke != nil && !z.leftover.freed.IsZero() {
+		if freed == nil && firm == nil && !z.leftover.freed.IsZero() {
 			freed = time.After(max(z.leftover.freed.Sub(z.o.Now()), z.o.MinGap))
 		}
 		select {
@@ -103,9 +106,11 @@ func (z *zone) sleep(ctx context.Context, p pause) (due, ok bool) {
 		case <-z.newInstruction:
 			called = z.newestDesire().instructions.index > z.lastTried.instructions.index
 		case <-firm:
-			poke = z.newDesire
-		case <-poke:
-			called = z.needsRound(z.newestDesire())
+			firm, called = nil, postponed && z.needsRound(z.newestDesire())
+		case <-z.newDesire:
+			d := z.newestDesire()
+			postponed = firm != nil
+			called = (!postponed || p.failoverEnds && d.mayFailOverSince(z.lastTried)) && z.needsRound(d)
 		case <-freed:
 			freed, called = nil, z.needsRound(z.newestDesire())
 		}

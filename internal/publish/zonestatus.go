@@ -11,11 +11,21 @@ func (z *zone) Status() ZoneStatus {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	s := z.status
-	s.Reasons = slices.Clone(s.Reasons)
+	s.Reasons, s.Notes = slices.Clone(s.Reasons), slices.Concat(s.Notes, z.unmanagedNotes)
 	if s.Damage != nil && z.o.Now().Sub(s.Damaged) > damageShownFor {
 		s.Damage, s.Damaged = nil, time.Time{}
 	}
 	return s
+}
+
+// setNotes replaces a list of notes, and logs the new ones. z.mu must be held.
+func (z *zone) setNotes(list *[]string, notes []string) {
+	for _, text := range notes {
+		if !slices.Contains(*list, text) {
+			z.o.Log.Info(text, "publisher", z.o.Name, "zone", z.name.Short())
+		}
+	}
+	*list = notes
 }
 
 // updateHeldReasons replaces the texts about delayed changes. They contain times, which change even if the records do
@@ -43,6 +53,7 @@ func (z *zone) clearStatus() {
 	defer z.mu.Unlock()
 	z.status.RRsets, z.status.Drift, z.status.Failures, z.status.FailingSince = 0, 0, 0, time.Time{}
 	z.status.Reasons, z.status.Held, z.status.Notes = []*provider.Reason{}, []HeldChange{}, nil
+	z.unmanagedNotes = nil
 }
 
 // noteOutcome stores the result of a round in the status, and returns all reasons. It logs only new reasons.

@@ -139,12 +139,7 @@ func (z *zone) plan(d desire, have provider.Reading) ZonePlan {
 		}
 	}
 	z.status.Drift, z.status.Held = plan.drift(), plan.Held
-	if notes := append(notesOn(plan.strangers), notesOnAliases(d.refusedAliases(have))...); !slices.Equal(notes, z.status.Notes) {
-		for _, text := range notes {
-			z.o.Log.Info(text, "publisher", z.o.Name, "zone", z.name.Short())
-		}
-		z.status.Notes = notes
-	}
+	z.setNotes(&z.status.Notes, append(notesOn(plan.strangers), notesOnAliases(d.refusedAliases(have))...))
 	return plan
 }
 
@@ -238,7 +233,7 @@ func (z *zone) writeOrder(d desire, changes []rota.Change, limit int) (todo [][]
 	g := d.registry
 	changes, again := partition(changes, func(c rota.Change) bool { return z.refusalOf(g, c) != nil })
 	slices.SortStableFunc(again, func(a, b rota.Change) int { return z.refusalOf(g, a).until.Compare(z.refusalOf(g, b).until) })
-	for _, some := range [][]rota.Change{d.deadFirst(changes), again} {
+	for _, some := range [][]rota.Change{changes, again} {
 		if len(some) > 0 {
 			todo = append(todo, g.portions(some, limit)...)
 		}
@@ -276,24 +271,8 @@ func (g registry) portions(changes []rota.Change, limit int) [][]rota.Change {
 	return append(out, changes)
 }
 
-// deadFirst returns changes in the order in which they are written: first the names that lose an endpoint which is down.
-func (d desire) deadFirst(changes []rota.Change) []rota.Change {
-	removesDead := func(c rota.Change) bool {
-		return slices.ContainsFunc(c.Removed(), func(data string) bool { return isDown(memberOf(d.selection(c.Key().Name), record{c.Key(), data})) })
-	}
-	var first, rest []rota.Change
-	for name := range d.registry.bySubject(changes) {
-		if slices.ContainsFunc(name, removesDead) {
-			first = append(first, name...)
-		} else {
-			rest = append(rest, name...)
-		}
-	}
-	return append(first, rest...)
-}
-
 // write writes the changes in as few transactions as the backend allows. Between two of them it stops with
-// errNewerDesire if other records are wanted now. If a transaction fails, but the server accepts a change of the
+// errNewerDesire if a failover waits, or after freshEvery if other records are wanted. If a transaction fails, but the server accepts a change of the
 // fence alone, the fault is in single names. write finds them by halving the changes (nameSearch), and writes the others. Derived
 // records are written last after a refusal or without transactions, so that they cannot delay addresses.
 func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start time.Time) (whole *provider.Reason, names []*provider.Reason, err error) {
@@ -308,8 +287,12 @@ func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start
 	if z.failedSearches > 0 && !search.mayHalve && len(todo) > 0 {
 		todo = search.withProbe(g, todo)
 	}
-	fresh := time.Now()
+	fresh, accepted := time.Now(), false
 	for len(todo) > 0 {
+		// Each round makes some progress, or a flapping endpoint would stop all other changes.
+		if (accepted || len(names) > 0) && z.canWait(g, todo[0]) && z.failoverWaits() {
+			return nil, nil, errNewerDesire
+		}
 		if time.Since(fresh) >= freshEvery {
 			if z.hasNewerDesire(d) {
 				return nil, nil, errNewerDesire
@@ -341,6 +324,7 @@ func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start
 		}
 		switch {
 		case err == nil:
+			accepted = true
 			search.mayHalve, search.probing = search.mayHalve || search.probing, false
 			if n < len(part) {
 				todo = slices.Insert(todo, 0, part[n:])
@@ -439,10 +423,10 @@ func (z *zone) refuse(u unit, changes []rota.Change, r *provider.Reason, pause t
 // transact writes one transaction and finds out whether it was applied. It returns ErrChanged if somebody changed an
 // RRset, ErrFenced if somebody took the fence, or another *Reason. If the result is unknown, it sets z.inDoubt.
 func (z *zone) transact(ctx context.Context, changes []rota.Change, start time.Time) (int, error) {
-	next := z.fence.Next()
+	next, g := z.fence.Next(), z.o.registry(z.name)
 	n, err := z.send(ctx, provider.Batch{
 		Zone: z.name, Fence: rota.Change{Old: z.fenceRecord(z.fence), New: z.fenceRecord(next)}, Changes: changes,
-		Subject: z.o.registry(z.name).subject,
+		Subject: g.subject, Interruption: z.interruptionFor(g, changes),
 	})
 	if err == nil {
 		z.markWritten(changes[:n], next, start)

@@ -13,6 +13,6 @@
 //   - Finding the name servers: delegation.go, parent.go, ds.go, dnskey.go
 //   - Asking them: query.go, queryround.go, wildcard.go
 //   - Comparing answers: agreement.go, disagreement.go
-//   - Following changes: changes.go, propagation.go
+//   - Following changes: changes.go, propagation.go, await.go
 //   - Results: status.go, lastseen.go, proof.go, findings.go, summary.go
 package witness

@@ -79,6 +79,11 @@ func WritePlans(b *strings.Builder, plans []api.Plan) {
 			one(h.Change, "HELD: "+h.Why)
 			held += len(h.Change.Removed()) + len(h.Change.Added())
 		}
+		for _, s := range p.Unmanaged {
+			for _, d := range s.Data {
+				row(s.Key(), "!", d, "not managed: it stays, and gets no failover")
+			}
+		}
 		for _, s := range p.Unchanged {
 			for _, d := range s.Data {
 				row(s.Key(), "=", d, fmt.Sprintf("ttl %d", s.TTL))

@@ -28,7 +28,7 @@ func BackendOf(p config.Publisher, services provider.ServiceStatuses) (provider.
 	return all.Open(p.Settings, commonOf(p, services))
 }
 
-// BackendForReading returns a backend that only reads.
+// BackendForReading returns a backend for a command. A mock then leaves the state file of a running node as it is.
 func BackendForReading(p config.Publisher, services provider.ServiceStatuses) (provider.Backend, error) {
 	c := commonOf(p, services)
 	c.OnlyReads = true

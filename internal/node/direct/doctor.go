@@ -3,7 +3,6 @@ package direct
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -18,7 +17,6 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/firststeps"
-	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/publish"
@@ -261,20 +259,31 @@ func publisherFindings(ctx context.Context, cfg *config.Config, p config.Publish
 		out = append(out, firststeps.TTLs(z.Sets, ttls)...)
 		servers, err := resolver.nameServers(ctx, z.Zone)
 		out = append(out, firststeps.Delegation(z.Zone, servers, nil, err)...)
-		if u, ok := provider.Backend.(updater); ok {
-			out = append(out, rightFindings(ctx, u, z, build.RegistryOf(cfg.Ownership), derived, write)...)
-		} else {
-			out = append(out, firststeps.Finding{About: "zone " + z.Zone.Short(), Text: "the right to write was not tried: a publisher of type " + p.Type + " can only try it by a real change"})
-		}
+		out = append(out, provider.writeFindings(ctx, z, derived, write)...)
 	}
 	return out
+}
+
+// writeFindings tries the right to write to a zone, with write also by a real change.
+func (p *Provider) writeFindings(ctx context.Context, z *ProviderZone, derived map[rota.Name][]rota.RRset, write bool) (out []firststeps.Finding) {
+	untried := "the right to write was not tried: a publisher of type " + p.Type + " can only try it by a real change"
+	if u, ok := p.updater(); ok {
+		out, untried = rightFindings(ctx, u, z, p.registry, derived), "the server accepts the key; a real change was not tried"
+	}
+	switch {
+	case firststeps.Faulty(out):
+		return out
+	case write:
+		return append(out, p.trialFindings(ctx, z)...)
+	}
+	return append(out, firststeps.Finding{About: "zone " + z.Zone.Short(), Text: untried, Cure: "use --write to add a record and remove it at once"})
 }
 
 // maxTriedNames limits the names for which the right to update is tried: each takes a request.
 const maxTriedNames = 50
 
 // rightFindings compares the clocks, and finds out whether the zone's server accepts updates.
-func rightFindings(ctx context.Context, u updater, z *ProviderZone, registry *publish.Registry, derived map[rota.Name][]rota.RRset, write bool) []firststeps.Finding {
+func rightFindings(ctx context.Context, u updater, z *ProviderZone, registry *publish.Registry, derived map[rota.Name][]rota.RRset) []firststeps.Finding {
 	about := "zone " + z.Zone.Short()
 	fault := func(err error) []firststeps.Finding {
 		return []firststeps.Finding{{Fault: true, About: about, Text: text.Clean(err.Error())}}
@@ -287,22 +296,10 @@ func rightFindings(ctx context.Context, u updater, z *ProviderZone, registry *pu
 	if signed {
 		out = firststeps.Clock(z.Zone.Short(), ahead)
 	}
-	keys := []rota.Key{provider.FenceKey(z.Zone)}
-	for _, n := range z.Names[:min(len(z.Names), maxTriedNames)] {
-		keys = append(keys, keysToTry(n, registry.Names(z.Zone, n))...)
+	if err := checkRights(ctx, u, z, registry); err != nil {
+		return append(out, fault(err)...)
 	}
-	for _, k := range keys {
-		if err := u.CheckRight(ctx, z.Zone, k); err != nil {
-			return append(out, fault(fmt.Errorf("the key may not change %s %v: %w", k.Name.Short(), k.Type, err))...)
-		}
-	}
-	if refused := derivedFindings(ctx, u, z, derived); len(refused) > 0 {
-		return append(out, refused...)
-	}
-	if !write {
-		return append(out, firststeps.Finding{About: about, Text: "the server accepts the key; a real change was not tried", Cure: "use --write to add a record and remove it at once"})
-	}
-	return append(out, scratchFindings(ctx, u, z.Zone)...)
+	return append(out, derivedFindings(ctx, u, z, derived)...)
 }
 
 // derivedToTry returns made-up records by which the right to write HTTPS and SRV is tried.
@@ -337,34 +334,4 @@ func derivedFindings(ctx context.Context, u updater, z *ProviderZone, derived ma
 		}
 	}
 	return out
-}
-
-// scratchFindings adds a TXT record below the name of the fence record, and removes it at once.
-func scratchFindings(ctx context.Context, u updater, zone rota.Name) []firststeps.Finding {
-	name := rota.Name("doctor-"+strings.ToLower(rand.Text()[:8])+".") + provider.FenceKey(zone).Name
-	none := rota.RRset{Name: name, Type: rota.TypeTXT}
-	scratch := rota.RRset{Name: name, Type: rota.TypeTXT, TTL: 1, Data: []string{`"written by rota doctor"`}}
-	f := firststeps.Finding{Fault: true, About: "zone " + zone.Short()}
-	err := u.Swap(ctx, zone, nil, []rota.Change{{Old: none, New: scratch}})
-	switch r := provider.ReasonOf(err); {
-	case err == nil:
-	case r.Code == provider.CodeRefused, r.Code == provider.CodeBadKey, r.Code == provider.CodeNotAuth:
-		f.Fault, f.Text = false, "a real change was not possible: the key may change what rota needs, but not "+name.Short()
-		return []firststeps.Finding{f}
-	case !r.InDoubt:
-		f.Text = "a new record was not accepted: " + text.CleanReason("%v", err)
-		return []firststeps.Finding{f}
-	}
-	// After an interruption the record must go, too.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
-	defer cancel()
-	if err := u.Swap(ctx, zone, nil, []rota.Change{{Old: scratch, New: none}}); err != nil && !errors.Is(err, provider.ErrChanged) {
-		f.Text, f.Cure = "the record "+name.Short()+" TXT may still exist: "+text.CleanReason("%v", err), "remove it by hand"
-		return []firststeps.Finding{f}
-	}
-	if err != nil {
-		f.Text = "a new record was not accepted: " + text.CleanReason("%v", err)
-		return []firststeps.Finding{f}
-	}
-	return nil
 }

@@ -11,14 +11,17 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/publish/writetrial"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
 // Provider reads a publisher's DNS for commands.
 type Provider struct {
 	config.Publisher
-	Backend provider.Backend
-	names   []rota.Name // of services, sorted
+	Backend  provider.Backend
+	names    []rota.Name // of services, sorted
+	registry *publish.Registry
 }
 
 // ProviderFor connects to the DNS of a publisher.
@@ -31,7 +34,7 @@ func ProviderFor(cfg *config.Config, p config.Publisher) (*Provider, error) {
 	if err != nil {
 		return nil, fmt.Errorf("publish.%s: %w", p.Name, err)
 	}
-	out := &Provider{Publisher: p, Backend: backend}
+	out := &Provider{Publisher: p, Backend: backend, registry: build.RegistryOf(cfg.Ownership)}
 	for _, v := range cfg.Services.Services() {
 		if slices.Contains(v.Publish, p.Name) {
 			out.names = append(out.names, v.Name)
@@ -48,6 +51,8 @@ type ProviderZone struct {
 	Epoch uint64      `json:"epoch,omitempty"`
 	Error string      `json:"error,omitempty"`
 	Notes []string    `json:"notes,omitempty"` // what else is to be known of it
+
+	Trial []writetrial.Step `json:"trial,omitempty"`
 
 	Sets []rota.RRset `json:"-"`
 }

@@ -345,7 +345,8 @@ func (a *driver) Commit(ctx context.Context, b provider.Batch, held []rest.Recor
 			_ = w.send(ctx, k, w.listed(k)) // a set that nobody may write, such as a locked one, must not stop the others
 		}
 	}
-	refused, failed := rest.EachName(azureNamesAtOnce, b.BySubject(), nil, func(changes []rota.Change) error { return w.name(ctx, changes) })
+	// No interruption: the next write would first have to renew the ETags of the names that were left out.
+	refused, failed := rest.EachName(azureNamesAtOnce, b.BySubject(), nil, nil, func(changes []rota.Change) error { return w.name(ctx, changes) })
 	if failed != nil {
 		return provider.InDoubt(failed)
 	}

@@ -364,8 +364,8 @@ func (d *driver) Commit(ctx context.Context, b provider.Batch, held []rest.Recor
 		names[e.Key.Name] = append(names[e.Key.Name], e)
 	}
 	var batch cloudflareBatch
-	if len(b.Fence.Old.Data) == 0 {
-		d.addAnchor(&batch, b.Zone, index)
+	if len(b.Fence.Old.Data) == 0 || b.EndsTrial() {
+		d.addAnchor(&batch, b, index)
 	}
 	for _, c := range append([]rota.Change{b.Fence}, b.Changes...) {
 		k := c.Key()
@@ -397,13 +397,15 @@ func (d *driver) Commit(ctx context.Context, b provider.Batch, held []rest.Recor
 }
 
 // addAnchor adds a record that can be created only once. A batch needs it if there is no fence record to delete,
-// because otherwise it could be applied twice. If the record already exists, addAnchor replaces it.
-func (d *driver) addAnchor(batch *cloudflareBatch, zone rota.Name, index map[rota.Key][]rest.Record) {
-	k := rota.Key{Name: rest.VersionBitName(zone, 0), Type: rota.TypeTXT}
+// because otherwise it could be applied twice. If the record already exists, addAnchor replaces it. At the end of a trial it only removes it.
+func (d *driver) addAnchor(batch *cloudflareBatch, b provider.Batch, index map[rota.Key][]rest.Record) {
+	k := rota.Key{Name: rest.VersionBitName(b.Fence.Key().Name, 0), Type: rota.TypeTXT}
 	for _, e := range index[k] {
 		batch.Deletes = append(batch.Deletes, cloudflareRecord{ID: e.ID})
 	}
-	batch.Posts = append(batch.Posts, d.record(k, d.minTTL, `"-"`, cloudflareExtras{}))
+	if !b.EndsTrial() {
+		batch.Posts = append(batch.Posts, d.record(k, d.minTTL, `"-"`, cloudflareExtras{}))
+	}
 }
 
 // record returns a new record with the same extras as the others of its name.

@@ -126,6 +126,14 @@ func (k *kubernetesServices) Read(ctx context.Context, zone rota.Name, keys []ro
 		// A status has no TTLs. A wrong one makes the plan write the same addresses again.
 		out.Sets, out.AnyTTL[key] = append(out.Sets, rota.RRset{Name: key.Name, Type: key.Type, Data: data}), !s.Irregular
 	}
+	for _, name := range slices.Compact(names) {
+		for _, t := range rota.AddressTypes {
+			_, asked := out.AnyTTL[rota.Key{Name: name, Type: t}]
+			if data := addressesOf(now[name], t); !asked && len(data) > 0 && now[name].Foreign == "" {
+				out.Beside = append(out.Beside, rota.RRset{Name: name, Type: t, Data: data})
+			}
+		}
+	}
 	return out, nil
 }
 

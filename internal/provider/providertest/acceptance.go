@@ -48,10 +48,12 @@ var acceptanceCases = []acceptanceCase{
 	{RefusedDeletion, func(x *acceptance) { acceptDeletions(x, true) }},
 	{"10 deletions beside a fallback", func(x *acceptance) { acceptDeletions(x, false) }},
 	{"11 dead addresses first", acceptDeadFirst},
+	{"11 a failover during a round", acceptFailoverInRound},
 	{"11 many names fail over", acceptManyNames},
 	{ReportedTTL, acceptReportedTTL},
 	{DefaultTTL, func(x *acceptance) { x.addWithoutTTL(); x.reportsFormerTTL() }},
 	{ReplacedTTL, func(x *acceptance) { x.addWithoutTTL(); x.replacesTTL() }},
+	{"12 unmanaged addresses are reported", acceptUnmanaged},
 	{"13 a fallback beside other records", acceptFallbackBeside},
 	{FallbackAtApex, acceptFallbackAtApex},
 }
@@ -92,6 +94,7 @@ func Acceptance(t *testing.T, target Target) {
 		runCase(c.name, func(t *testing.T) { c.run(newAcceptance(t, target)) })
 	}
 	runCase("SRV and HTTPS", target.writeSRVAndHTTPS)
+	runCase("a write trial", target.writeTrial)
 }
 
 // Addresses of endpoints.

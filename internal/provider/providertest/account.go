@@ -99,6 +99,7 @@ func RequestLimits(t *testing.T, x Account) {
 		time.Sleep(time.Until(limitsFreeAt))
 		defer func() { limitsFreeAt = time.Now().Add(max(x.Idle, 2*time.Hour)) }()
 		x.failoverTime(t) // with the same clock, because a process counts the requests of an account together
+		x.failoverAmongTTLs(t)
 		idle := cmp.Or(x.Idle, time.Hour)
 		api := &strictAPI{counted: x.Limits, taken: map[string][]time.Time{}, by: map[int]int{}}
 		var worlds []*publishtest.Source

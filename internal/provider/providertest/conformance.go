@@ -39,6 +39,7 @@ func Conformance(t *testing.T, virtual bool, start func(testing.TB) API, without
 		{"hand edit", apiHandEdit},
 		{"other owner", apiOtherOwner},
 		{"copies of one installation", apiCopies},
+		{"a write trial shows no secret", apiTrialHasNoSecret},
 		{"given up", apiGivenUp},
 		{"names in the way", apiInTheWay},
 		{"types and TTLs", apiTypesAndTTLs},

@@ -231,15 +231,21 @@ func reading(zone rota.Name, keys []rota.Key, entries []Record) provider.Reading
 			out.AnyTTL[e.Key] = true
 		}
 	}
-	for _, k := range keys {
-		for _, at := range []rota.Key{k, {Name: k.Name, Type: rota.TypeCNAME}} {
-			if s := sets[at]; s != nil {
+	take := func(to *[]rota.RRset, name rota.Name, types ...rota.Type) {
+		for _, t := range types {
+			if s := sets[rota.Key{Name: name, Type: t}]; s != nil {
 				slices.Sort(s.Data)
 				s.Data = slices.Compact(s.Data)
-				out.Sets = append(out.Sets, *s)
-				delete(sets, at)
+				*to = append(*to, *s)
+				delete(sets, s.Key())
 			}
 		}
+	}
+	for _, k := range keys {
+		take(&out.Sets, k.Name, k.Type, rota.TypeCNAME)
+	}
+	for _, k := range keys {
+		take(&out.Beside, k.Name, provider.TypesWithAddresses...)
 	}
 	return out
 }
@@ -282,30 +288,23 @@ func (l *Backend) Write(ctx context.Context, b provider.Batch) (int, error) {
 	b.Fence.New.TTL = max(b.Fence.New.TTL, l.Capabilities().MinTTL)
 	ctx = provider.WithoutRoutine(ctx)
 	if l, ok := l.Driver.(LimitedDriver); ok {
-		if err := l.CheckLimit(ctx, b.Zone, 1); err != nil {
+		if err := l.CheckLimit(markIfBulk(ctx, b), b.Zone, 1); err != nil {
 			return n, err // before the read uses up requests
 		}
 	}
-	keys := []rota.Key{b.Fence.Key()}
 	if r := l.Capabilities().Refusal(b.Zone, b.Changes); r != nil {
 		return n, r
 	}
-	for _, c := range b.Changes {
-		keys = append(keys, c.Key())
-	}
-	entries, err := l.listRecords(ctx, b.Zone, withAncestors(b.Zone, keys))
+	entries, err := l.compare(ctx, b)
 	if err != nil {
-		r := *provider.ReasonOf(err)
-		r.InDoubt = false // nothing was written yet
-		return n, &r
-	}
-	if err := CheckUnchanged(b, entries); err != nil {
 		return n, err
 	}
 	if ctx.Err() != nil {
 		return n, &provider.Reason{Code: provider.CodeUnreachable, Transient: true, Zone: b.Zone, Text: "reading took too long, so nothing was written"}
 	}
 	err = l.Driver.Commit(ctx, b, entries)
+	b.Changes = b.Begun()
+	n = len(b.Changes)
 	if refused, some := errors.AsType[provider.NamesRefused](err); some {
 		b.Changes, _ = b.SplitRefused(refused)
 	} else if err != nil {
@@ -313,6 +312,36 @@ func (l *Backend) Write(ctx context.Context, b provider.Batch) (int, error) {
 	}
 	l.remember(b)
 	return n, err
+}
+
+// compare lists the names of a batch, and returns their records if they have every Old.
+func (l *Backend) compare(ctx context.Context, b provider.Batch) ([]Record, error) {
+	keys := []rota.Key{b.Fence.Key()}
+	for _, c := range b.Changes {
+		keys = append(keys, c.Key())
+	}
+	entries, err := l.listRecords(ctx, b.Zone, withAncestors(b.Zone, keys))
+	if err != nil {
+		r := *provider.ReasonOf(err)
+		r.InDoubt = false // nothing was written yet
+		return nil, &r
+	}
+	return entries, CheckUnchanged(b, entries)
+}
+
+// DelayedWrite makes this a provider.ComparingBackend.
+func (l *Backend) DelayedWrite(ctx context.Context, b provider.Batch) (func(context.Context) error, error) {
+	ctx, cancel := context.WithTimeout(ctx, provider.ReadWithin)
+	defer cancel()
+	entries, err := l.compare(ctx, b)
+	if err != nil {
+		return nil, err
+	}
+	return func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, provider.WriteWithin)
+		defer cancel()
+		return l.Driver.Commit(ctx, b, entries)
+	}, nil
 }
 
 // NotingDriver is a driver that has notes about a zone for the operator.

@@ -18,8 +18,8 @@ const UsualNamesAtOnce = 5
 
 // EachName calls write for the changes of each name in some groups, as from Batch.BySubject: for so many groups at the same time, and within one in order, until
 // an error. before, which may be nil, is called between the starts. refused has the errors that are only about their names. Any other one is failed, and no
-// further group begins after it.
-func EachName(atOnce int, groups [][]rota.Change, before func() error, write func([]rota.Change) error) (refused provider.NamesRefused, failed error) {
+// further group begins after it, or after the interruption.
+func EachName(atOnce int, groups [][]rota.Change, stop *provider.Interruption, before func() error, write func([]rota.Change) error) (refused provider.NamesRefused, failed error) {
 	var mu sync.Mutex // guards the results
 	note := func(err error) (goesOn bool) {
 		mu.Lock()
@@ -36,7 +36,7 @@ func EachName(atOnce int, groups [][]rota.Change, before func() error, write fun
 	var running sync.WaitGroup
 	turns := make(chan struct{}, atOnce)
 	for _, changes := range groups {
-		if turns <- struct{}{}; !note(nil) || before != nil && !note(before()) {
+		if turns <- struct{}{}; !note(nil) || !stop.Begin(changes) || before != nil && !note(before()) {
 			break
 		}
 		running.Go(func() {

@@ -226,7 +226,7 @@ func (a *Account) checkLimit(ctx context.Context, patience time.Duration, server
 	if at, why := nextForAll(a.find(kinds), now, provider.IsRoutine(ctx), n); at.After(now.Add(patience)) {
 		return limitReached(server, why, at, now)
 	}
-	return nil
+	return checkReserve(ctx, a.find(kinds), server, now)
 }
 
 // WaitToSend waits until a request of all these kinds, the widest first, may be sent. If that takes longer than

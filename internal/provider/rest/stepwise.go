@@ -38,7 +38,7 @@ func Stepwise(ctx context.Context, d RecordEditor, settle time.Duration, b provi
 	var mu sync.Mutex // guards emptied
 	var emptied [][]rota.Change
 	replaced := replacements{s: &s, fence: b.Fence}
-	err := s.eachName(b.Fence, b.BySubject(), func(changes []rota.Change) (err error) {
+	err := s.eachName(b.Fence, b.BySubject(), b.Interruption, func(changes []rota.Change) (err error) {
 		switch {
 		case hasCNAME(changes):
 			err = s.replaceCNAME(b.Fence, changes)
@@ -60,6 +60,7 @@ func Stepwise(ctx context.Context, d RecordEditor, settle time.Duration, b provi
 	if err := s.dropReplaced(b.Fence, replaced.waiting()); err != nil {
 		return err
 	}
+	b.Changes = b.Begun()
 	b.Changes, _ = b.SplitRefused(s.refused)
 	s.awaitLastStep(b)
 	s.restoreEmptied(b.Fence, emptied)
@@ -72,7 +73,7 @@ func hasCNAME(changes []rota.Change) bool {
 
 // eachName is EachName while the fence is ours. It notes refused names, and returns only other errors. A name with a CNAME is written alone: it has no records
 // for a moment, in which another one could use up the last request or the last record of a quota.
-func (s *steps) eachName(fence rota.Change, groups [][]rota.Change, write func([]rota.Change) error) error {
+func (s *steps) eachName(fence rota.Change, groups [][]rota.Change, stop *provider.Interruption, write func([]rota.Change) error) error {
 	atOnce := 1
 	if d, ok := s.d.(ConcurrentEditor); ok {
 		atOnce = d.NamesAtOnce()
@@ -82,7 +83,7 @@ func (s *steps) eachName(fence rota.Change, groups [][]rota.Change, write func([
 		for !hasCNAME(groups[0]) && n < len(groups) && !hasCNAME(groups[n]) {
 			n++
 		}
-		refused, failed := EachName(atOnce, groups[:n], func() error { return s.checkFences(fence) }, write)
+		refused, failed := EachName(atOnce, groups[:n], stop, func() error { return s.checkFences(fence) }, write)
 		if s.refused, groups = append(s.refused, refused...), groups[n:]; failed != nil {
 			return failed
 		}
@@ -250,7 +251,7 @@ func (s *steps) dropReplaced(fence rota.Change, waiting [][]rota.Change) error {
 			return false, err
 		}
 		shown, late := splitShown(now, waiting)
-		if err := s.eachName(fence, shown, func(changes []rota.Change) error { return DoEach(changes, s.drop) }); err != nil {
+		if err := s.eachName(fence, shown, nil, func(changes []rota.Change) error { return DoEach(changes, s.drop) }); err != nil {
 			return false, err
 		}
 		waiting = late

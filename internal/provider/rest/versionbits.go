@@ -25,14 +25,14 @@ const (
 	flippedBits = 8 // by each request
 )
 
-// VersionBitName returns the name of the version bit i of a zone.
-func VersionBitName(zone rota.Name, i int) rota.Name {
-	return rota.Name(fmt.Sprintf("g%02d.", i)) + provider.FenceKey(zone).Name
+// VersionBitName returns the name of the version bit i, which is below that of its fence.
+func VersionBitName(fence rota.Name, i int) rota.Name {
+	return rota.Name(fmt.Sprintf("g%02d.", i)) + fence
 }
 
 // versionBitChanges returns the changes of the version bits for one request. For a bit that is not flipped, Old and
 // New are the same. A bit without a record counts as a CNAME.
-func versionBitChanges(zone rota.Name, held []Record) []rota.Change {
+func versionBitChanges(fence rota.Name, held []Record) []rota.Change {
 	isTXT := map[rota.Name]bool{}
 	there := map[rota.Key]bool{}
 	for _, e := range held {
@@ -44,8 +44,8 @@ func versionBitChanges(zone rota.Name, held []Record) []rota.Change {
 	turn := rand.Perm(versionBits)[:flippedBits]
 	var out []rota.Change
 	for i := range versionBits {
-		n := VersionBitName(zone, i)
-		open := rota.RRset{Name: n, Type: rota.TypeCNAME, TTL: provider.FenceTTL, Data: []string{provider.FenceKey(zone).Name.String()}}
+		n := VersionBitName(fence, i)
+		open := rota.RRset{Name: n, Type: rota.TypeCNAME, TTL: provider.FenceTTL, Data: []string{fence.String()}}
 		closed := rota.RRset{Name: n, Type: rota.TypeTXT, TTL: provider.FenceTTL, Data: []string{`"-"`}}
 		now, then := open, closed
 		if isTXT[n] {
@@ -65,8 +65,14 @@ func versionBitChanges(zone rota.Name, held []Record) []rota.Change {
 
 // WithVersionBits returns the changes of a batch with its fence and the version bits, removals first.
 func WithVersionBits(b provider.Batch, held []Record) []rota.Change {
-	all := append([]rota.Change{b.Fence}, versionBitChanges(b.Zone, held)...)
-	all = append(all, b.Changes...)
+	bits := versionBitChanges(b.Fence.Key().Name, held)
+	if b.EndsTrial() {
+		bits = slices.DeleteFunc(bits, func(c rota.Change) bool { return len(c.Old.Data) == 0 })
+		for i := range bits {
+			bits[i].New.Data = nil
+		}
+	}
+	all := slices.Concat([]rota.Change{b.Fence}, bits, b.Changes)
 	var goes, comes []rota.Change
 	for _, c := range all {
 		if len(c.New.Data) == 0 {

@@ -53,13 +53,13 @@ func TestVersionBitsRefuseLateRequests(t *testing.T) {
 		for range 10 {
 			z := strictZone{}
 			for range between % 3 {
-				if err := z.apply(versionBitChanges(zone, z.entries())); err != nil {
+				if err := z.apply(versionBitChanges("_rota."+zone, z.entries())); err != nil {
 					t.Fatal(err)
 				}
 			}
-			late := versionBitChanges(zone, z.entries())
+			late := versionBitChanges("_rota."+zone, z.entries())
 			for range between {
-				if err := z.apply(versionBitChanges(zone, z.entries())); err != nil {
+				if err := z.apply(versionBitChanges("_rota."+zone, z.entries())); err != nil {
 					t.Fatalf("a request planned on what is there: %v", err)
 				}
 			}
@@ -84,7 +84,7 @@ func TestVersionBitsKeepTheirNumber(t *testing.T) {
 				break
 			}
 		}
-		if err := z.apply(versionBitChanges(zone, z.entries())); err != nil {
+		if err := z.apply(versionBitChanges("_rota."+zone, z.entries())); err != nil {
 			t.Fatal(err)
 		}
 		if len(z) != versionBits {
@@ -98,7 +98,7 @@ func TestVersionBitsKeepTheirNumber(t *testing.T) {
 			t.Errorf("%s is not below the fence", k.Name)
 		}
 	}
-	if len(names) != versionBits || !names[VersionBitName(zone, versionBits-1)] {
+	if len(names) != versionBits || !names[VersionBitName("_rota."+zone, versionBits-1)] {
 		t.Errorf("the names are %v", names)
 	}
 }

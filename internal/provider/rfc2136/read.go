@@ -33,7 +33,7 @@ func (b *Backend) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (pr
 	defer cancel()
 	out, err := b.readAll(bounded, zone, keys)
 	if err == nil {
-		out.NoAlias = b.refusedAliases(ctx, zone, keys)
+		out.NoAlias, out.OnlyAsked = b.refusedAliases(ctx, zone, keys), true
 	}
 	if err != nil && ctx.Err() == nil && !time.Now().Before(end) {
 		return provider.Reading{}, &provider.Reason{

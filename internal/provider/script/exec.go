@@ -166,7 +166,8 @@ func (b *simpleExec) Write(ctx context.Context, batch provider.Batch) (int, erro
 	if err := b.CheckNewCNAMEs(ctx, batch.Zone, batch.Changes); err != nil {
 		return n, err
 	}
-	return n, rest.Stepwise(ctx, editor, rest.DefaultSettle, batch, held)
+	err = rest.Stepwise(ctx, editor, rest.DefaultSettle, batch, held)
+	return len(batch.Begun()), err
 }
 
 func providerRecordsOf(sets []rota.RRset) []rest.Record {

@@ -56,9 +56,10 @@ func DefaultKey() Key {
 
 // Zone is a zone of a server.
 type Zone struct {
-	Name   string // with a trailing dot
-	Text   string // zone file without SOA and NS, which are added; $ORIGIN is the zone
-	Closed bool   // no updates are allowed
+	Name     string // with a trailing dot
+	Text     string // zone file without SOA and NS, which are added; $ORIGIN is the zone
+	Closed   bool   // no updates are allowed
+	KeyReads bool   // with Closed: Knot still takes signed queries, as the others do
 
 	Primary string   // host:port of the primary, instead of Text; empty: this server is the primary. BIND and Knot
 	Notify  []string // host:port of servers that get a NOTIFY. BIND and Knot
@@ -407,6 +408,7 @@ func (s *NameServer) configureKnot() {
 		ids = append(ids, k.Name+".")
 	}
 	fmt.Fprintf(&b, "acl:\n  - id: update\n    key: [%s]\n    action: [update, transfer]\n", strings.Join(ids, ", "))
+	fmt.Fprintf(&b, "  - id: read\n    key: [%s]\n    action: [transfer]\n", strings.Join(ids, ", "))
 	b.WriteString("  - id: transfer\n    address: 0.0.0.0/0\n    action: [transfer]\n  - id: notify\n    address: 0.0.0.0/0\n    action: [notify]\n")
 	for i, z := range s.c.Zones {
 		if len(z.Only) > 0 {
@@ -426,7 +428,9 @@ func (s *NameServer) configureKnot() {
 		if len(z.Only) > 0 {
 			acl = fmt.Sprintf("[only%d, transfer]", i)
 		}
-		if z.Closed {
+		if z.Closed && z.KeyReads {
+			acl = "[read, transfer]"
+		} else if z.Closed {
 			acl = "[transfer]"
 		}
 		if z.Primary != "" {

@@ -1,0 +1,98 @@
+package direct
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/rota-dns/rota/internal/firststeps"
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/publish/writetrial"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
+	"github.com/rota-dns/rota/internal/witness"
+)
+
+// ZonesToTry returns the zones in which a write is tried. Other zones of the account are never written.
+func (p *Provider) ZonesToTry(zones []*ProviderZone) ([]*ProviderZone, error) {
+	used := slices.DeleteFunc(slices.Clone(zones), func(z *ProviderZone) bool {
+		return len(z.Names) == 0 && !slices.Contains(p.Publisher.Zones, z.Zone)
+	})
+	if len(used) == 0 {
+		return nil, fmt.Errorf("publisher %s has no services, so rota does not know in which zone it may write: add a service, or `zones: [NAME]`", p.Name)
+	}
+	return used, nil
+}
+
+// TryWrites sets z.Trial. Its name is always the same, so that a key can be given the right to it, and the next trial removes what a killed one has left.
+func (p *Provider) TryWrites(ctx context.Context, z *ProviderZone) {
+	t := p.trial(z, "rota-check")
+	if !p.Proof.Off {
+		t.Await = func(ctx context.Context, s rota.RRset) (string, error) {
+			subject := witness.Subject{Zone: z.Zone, Servers: p.Proof.Servers, Origins: p.Primaries(), Resolvers: p.Proof.Resolvers, Within: p.Proof.Within}
+			seen, err := witness.New(witness.Options{}).Await(ctx, subject, witness.Expect{Key: s.Key(), TTL: s.TTL, Data: s.Data})
+			if err != nil {
+				err = fmt.Errorf("%w; check that the zone is delegated to this DNS, or name its servers in proof.servers", err)
+			}
+			return seen, err
+		}
+	}
+	z.Trial = p.runTrial(ctx, t, z)
+}
+
+// trialFindings runs a trial for Doctor. Its name is random, because all nodes of a cluster may be checked at the same time.
+func (p *Provider) trialFindings(ctx context.Context, z *ProviderZone) (out []firststeps.Finding) {
+	for _, s := range p.runTrial(ctx, p.trial(z, "doctor-"+strings.ToLower(rand.Text()[:8])), z) {
+		f := firststeps.Finding{About: "zone " + z.Zone.Short(), Text: "a real change was not possible: " + s.Text}
+		if s.Result == writetrial.Failed {
+			f.Fault, f.Text = true, fmt.Sprintf("a real change failed at the step %q: %s", s.Name, s.Text)
+		}
+		if s.Result != writetrial.Passed {
+			out = append(out, f)
+		}
+	}
+	return out
+}
+
+func (p *Provider) trial(z *ProviderZone, label string) writetrial.Trial {
+	return writetrial.Trial{Backend: p.Backend, Zone: z.Zone, Name: rota.Name(label + "." + strings.TrimPrefix(z.Zone.String(), "."))}
+}
+
+// runTrial runs a trial. A key for dynamic updates may be limited to names, so there the server is also asked about those that rota needs.
+func (p *Provider) runTrial(ctx context.Context, t writetrial.Trial, z *ProviderZone) []writetrial.Step {
+	steps := t.Run(ctx)
+	u, ok := p.updater()
+	if !ok || ctx.Err() != nil {
+		return steps
+	}
+	if err := checkRights(ctx, u, z, p.registry); err != nil {
+		return append(steps, writetrial.Step{Name: "rights", Result: writetrial.Failed, Text: text.Clean(err.Error())})
+	}
+	if first := &steps[0]; first.Err != nil && provider.ReasonOf(first.Err).Disallowed() {
+		first.Result, first.Text = writetrial.Skipped, "the key may change what rota needs, but not "+t.Name.Short()+" A and TXT"
+	}
+	return steps
+}
+
+// updater returns the backend if it writes by dynamic updates. That of a simple script has the same methods, but only reads by DNS.
+func (p *Provider) updater() (updater, bool) {
+	u, ok := p.Backend.(updater)
+	return u, ok && p.Backend.Capabilities().Fence == provider.FenceServer
+}
+
+// checkRights asks the server whether the key may change the fence and the names of a zone. It writes nothing.
+func checkRights(ctx context.Context, u updater, z *ProviderZone, registry *publish.Registry) error {
+	keys := []rota.Key{provider.FenceKey(z.Zone)}
+	for _, n := range z.Names[:min(len(z.Names), maxTriedNames)] {
+		keys = append(keys, keysToTry(n, registry.Names(z.Zone, n))...)
+	}
+	for _, k := range keys {
+		if err := u.CheckRight(ctx, z.Zone, k); err != nil {
+			return fmt.Errorf("the key may not change %s %v: %w", k.Name.Short(), k.Type, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,131 @@
+package publish
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/publish/publishtest"
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+const lastName, mainAddress, otherAddress = "www.example.test.", "192.0.2.1", "192.0.2.2"
+
+// amongNewNames returns a zone in which v has mainAddress, and a source that also wants 60 new names before it.
+func amongNewNames(t *testing.T, v rota.Service) (*fake, *publishtest.Source) {
+	services := []rota.Service{v}
+	for i := range 60 {
+		services = append(services, publishtest.Service(fmt.Sprintf("s%02d.example.test", i), "192.0.2.9"))
+	}
+	f := newFake(t, rota.RRset{Name: lastName, Type: rota.TypeA, TTL: v.TTL, Data: []string{mainAddress}})
+	f.caps.Batch, f.caps.Atomic = 1, false
+	return f, publishtest.NewestState(t, services...).Up("192.0.2.9")
+}
+
+func withStandby() rota.Service {
+	v := publishtest.Service(lastName, mainAddress, otherAddress)
+	v.Endpoints[1].Priority = 2
+	return v
+}
+
+func TestFailoverInterruptsARound(t *testing.T) {
+	type source = publishtest.Source
+	up, down := func(w *source) { w.Up(mainAddress, otherAddress) }, func(w *source) { w.Down(mainAddress) }
+	drain := func(w *source) {
+		w.Say(rota.EndpointID{Service: lastName, Address: netip.MustParseAddr(mainAddress)}, rota.ActionDrain)
+	}
+	held, aliases, none := withStandby(), publishtest.Service(lastName), publishtest.Service(lastName, mainAddress)
+	publishtest.NoRemovals(&held)
+	publishtest.WithAliases(&aliases)
+	none.Safety.OnAllDown = rota.OnAllDownNone
+	for name, c := range map[string]struct {
+		service       rota.Service
+		before, event func(*source)
+		want          string
+	}{
+		"an endpoint fails":     {withStandby(), up, down, otherAddress},
+		"a person drains it":    {withStandby(), up, drain, otherAddress},
+		"the first verdicts":    {withStandby(), func(*source) {}, func(w *source) { w.Down(mainAddress).Up(otherAddress) }, otherAddress},
+		"the removal is held":   {held, up, down, otherAddress},
+		"a fallback":            {publishtest.WithFallback(publishtest.Service(lastName, mainAddress)), up, down, "sorry.example.net."},
+		"another alias":         {aliases, (*source).AliasesUp, func(w *source) { w.Down(publishtest.IPOfX) }, "y.test."},
+		"an empty name returns": {none, func(w *source) { w.Up(mainAddress).Down(mainAddress) }, up, mainAddress},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f, w := amongNewNames(t, c.service)
+				if alias := (rota.RRset{Name: lastName, Type: rota.TypeCNAME, TTL: 30, Data: []string{"x.test."}}); c.service.HasAliases() {
+					f.zone = indexOf([]rota.RRset{alias})
+				}
+				c.before(w)
+				run(t, defaultOptions(w, slowBackend{f, time.Second}), 1)
+				time.Sleep(5500 * time.Millisecond)
+				if strings.Contains(f.dump(), c.want) {
+					t.Fatalf("before the event the zone has %s", f.dump())
+				}
+				c.event(w)
+				if time.Sleep(2 * time.Second); !strings.Contains(f.dump(), c.want) {
+					t.Errorf("after two writes the zone lacks %s: %s", c.want, f.dump())
+				}
+				if time.Sleep(time.Minute); strings.Count(f.dump(), "192.0.2.9") != 60 {
+					t.Errorf("the other names are incomplete: %s", f.dump())
+				}
+			})
+		})
+	}
+}
+
+func TestFailedFailoverIsRepeatedWithinARound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, w := amongNewNames(t, withStandby())
+		f.poison = lastName
+		run(t, defaultOptions(w.Up(mainAddress, otherAddress).Down(mainAddress), slowBackend{f, time.Second}), 1)
+		if time.Sleep(10 * time.Second); f.written() == 0 {
+			t.Error("the failing name stops the others")
+		}
+		f.set(func() { f.poison = "" })
+		if time.Sleep(5 * time.Second); !slices.Equal(f.data(lastName, rota.TypeA), []string{otherAddress}) {
+			t.Errorf("the zone has %s", f.dump())
+		}
+		time.Sleep(time.Minute)
+	})
+}
+
+// onlyFailovers fails for all writes that can wait.
+type onlyFailovers struct {
+	*fake
+	reason provider.Reason
+}
+
+func (o onlyFailovers) Write(ctx context.Context, b provider.Batch) (int, error) {
+	if b.Interruption != nil {
+		return 0, &o.reason
+	}
+	return o.fake.Write(ctx, b)
+}
+
+func TestFailoverEndsThePauseOfOtherChanges(t *testing.T) {
+	for reason, want := range map[provider.Reason]string{
+		{Code: provider.CodeUnreachable, Transient: true}:                                     otherAddress,
+		{Code: provider.CodeRateLimited, Transient: true, After: time.Minute, Reserved: true}: otherAddress,
+		{Code: provider.CodeRateLimited, Transient: true, After: time.Minute}:                 mainAddress,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f, w := amongNewNames(t, withStandby())
+			o := defaultOptions(w.Up(mainAddress, otherAddress), onlyFailovers{f, reason})
+			o.MinBackoff = 30 * time.Second
+			run(t, o, 1)
+			time.Sleep(5 * time.Second)
+			w.Down(mainAddress)
+			if time.Sleep(time.Second); !slices.Equal(f.data(lastName, rota.TypeA), []string{want}) {
+				t.Errorf("after %+v the zone has %s, want %s", reason, f.dump(), want)
+			}
+		})
+	}
+}
