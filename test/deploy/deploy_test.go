@@ -305,6 +305,22 @@ func TestRolloutStartsTheNewPodFirst(t *testing.T) {
 	}
 }
 
+// Kubernetes before 1.30 refuses a pod whose hook sleeps.
+func TestRaftPodWaitsBeforeItStops(t *testing.T) {
+	for version, want := range map[string]bool{"1.29.9": false, "1.30.0-eks": true, "1.36": true} {
+		all := objects(t, template(t, "{mode: raft, dns: {domain: lb.example.org}}", "--kube-version", version))
+		var set appsv1.StatefulSet
+		text := all[slices.IndexFunc(all, func(o object) bool { return o.Kind == "StatefulSet" })].text
+		if _, _, err := strictDecoder(t).Decode([]byte(text), nil, &set); err != nil {
+			t.Fatal(err)
+		}
+		hooks := set.Spec.Template.Spec.Containers[0].Lifecycle
+		if waits := hooks != nil && hooks.PreStop.Sleep.Seconds >= int64(set.Spec.MinReadySeconds); waits != want {
+			t.Errorf("Kubernetes %s: the pod waits: %v", version, waits)
+		}
+	}
+}
+
 // Pods start again only after changes that rota cannot apply while it runs.
 func TestRestartOnlyWhenNeeded(t *testing.T) {
 	sum := regexp.MustCompile(`needs-restart: \S+`)

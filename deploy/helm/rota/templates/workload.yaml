@@ -86,6 +86,12 @@ spec:
             httpGet: {path: /readyz, port: api}
             periodSeconds: 2
             timeoutSeconds: 5
+          {{- if and $raft .Values.dns.domain (semverCompare ">=1.30.0-0" .Capabilities.KubeVersion.Version) }}
+          # With podManagementPolicy: Parallel a rollout ignores minReadySeconds (kubernetes/kubernetes#119234).
+          # Without this pause a pod would stop before kube-proxy sends queries to the one that was replaced before it.
+          lifecycle:
+            preStop: {sleep: {seconds: 10}}
+          {{- end }}
           {{- include "rota.container" . | nindent 10 }}
             - {name: data, mountPath: /var/lib/rota}
             {{- if $raft }}
