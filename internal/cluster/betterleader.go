@@ -150,7 +150,7 @@ func (t *transfers) betterLeader(members []Member, answers map[string]Ability) s
 }
 
 // fittest returns the voter that should lead instead of leader; empty: none is better. A voter whose events a majority
-// would store is better than others; among those, the one that reaches the most members. If the leader does not reach a
+// would store is better than others; among those, the one that reaches the most members, and gets their reports. If the leader does not reach a
 // voter and so cannot ask it, its disk counts as working.
 func fittest(leader string, voters []string, answers map[string]Ability, may func(id string) bool) string {
 	score := func(id string) int {
@@ -167,7 +167,11 @@ func fittest(leader string, voters []string, answers map[string]Ability, may fun
 		if stored <= len(voters)/2 {
 			return 0
 		}
-		return 1 + len(a.Reaches)
+		oneWay := func(other string) bool {
+			theirs, asked := answers[other]
+			return asked && !slices.Contains(theirs.Reaches, id)
+		}
+		return 1 + len(slices.DeleteFunc(slices.Clone(a.Reaches), oneWay))
 	}
 	best, most := "", score(leader)
 	for _, v := range voters {

@@ -10,7 +10,7 @@
 // # Files
 //
 //   - The node, which connects the parts: node.go, network.go, status.go, trouble.go, latest.go, runningcalls.go
-//   - The state machine: fsm.go, history.go, digest.go
+//   - The state machine: fsm.go, fetchedstate.go, history.go, digest.go
 //   - The data directory: datadir.go, identity.go, readonly.go, disk.go, appliedfile.go, snapshots.go, compaction.go, savestate.go
 //   - Start and recovery: start.go, replay.go, catchup.go, recover.go, backup.go, inherit.go
 //   - Stored formats: eventcodec.go, statefile.go, json*.go
@@ -18,5 +18,5 @@
 //   - Appending events, and their formats: append.go, eventformat.go, older*.go
 //   - Members: member*.go, joiningvoter.go, addresschange.go
 //   - Leadership, and reasons to transfer it: leader*.go, betterleader.go, stall*.go, standstill.go, clocks.go
-//   - Reports and verdicts: outbox.go, inbox.go, selfreports.go, reports*.go, contact.go, verdicts.go
+//   - Reports and verdicts: outbox.go, inbox.go, selfreports.go, reports*.go, contact.go, missingvotes.go, verdicts.go
 package cluster

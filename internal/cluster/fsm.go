@@ -159,9 +159,6 @@ func (f *fsm) storedState(v view) *storedState {
 	}
 }
 
-// State returns the newest state; never nil. All its events are committed.
-func (n *Node) State() *state.State { return n.fsm.state() }
-
 func (f *fsm) state() *state.State {
 	v, _ := f.view.load()
 	return v.state

@@ -24,3 +24,10 @@ func (l *latest[T]) load() (T, <-chan struct{}) {
 	c := l.cell.Load()
 	return c.value, c.replaced
 }
+
+// wake closes the channel of load, and keeps the value. Any goroutine may call it.
+func (l *latest[T]) wake() {
+	if old := l.cell.Load(); l.cell.CompareAndSwap(old, &cell[T]{old.value, make(chan struct{})}) {
+		close(old.replaced)
+	}
+}

@@ -34,6 +34,8 @@ type transfers struct {
 	disk      *disk
 	loops     *sync.WaitGroup // for work in the background; Close waits for it
 
+	missingVotes missingVotes
+
 	mu   sync.Mutex    // guards the fields below
 	from string        // the leader before this node
 	last time.Time     // of the last transfer because this node was unfit

@@ -72,8 +72,9 @@ type Node struct {
 	role      *leaderRole
 	reports   *reportStore
 
-	majorityReached atomic.Pointer[time.Time] // by keepContact; nil: never
-	majorityMissed  atomic.Bool               // by keepContact, at least once
+	fetched         atomic.Pointer[fetchedState] // nil: the log has the newest state
+	majorityReached atomic.Pointer[time.Time]    // by keepContact; nil: never
+	majorityMissed  atomic.Bool                  // by keepContact, at least once
 
 	stopLoops     context.CancelFunc // ends loops
 	loops         sync.WaitGroup     // those goroutines

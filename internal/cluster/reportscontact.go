@@ -16,11 +16,12 @@ type silence struct {
 	outOfContact bool
 }
 
-// watchContact keeps rota.Report.OutOfContact up to date until ctx ends.
+// watchContact keeps rota.Report.OutOfContact and MissingVotes up to date until ctx ends.
 func (n *Node) watchContact(ctx context.Context) {
 	step := n.timing.Heartbeat / 4
 	tick := time.NewTicker(step)
 	defer tick.Stop()
+	var unreported map[string]silence
 	for {
 		select {
 		case <-tick.C:
@@ -36,6 +37,7 @@ func (n *Node) watchContact(ctx context.Context) {
 			}
 		}
 		n.reports.noteAnswers(answered, step, n.clock())
+		unreported = n.checkVotes(unreported, step)
 	}
 }
 

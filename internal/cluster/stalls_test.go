@@ -32,6 +32,8 @@ func TestFittest(t *testing.T) {
 		"two disks, not the leader's":         {"abc", map[string]Ability{"a": well("b", "c"), "b": bad("a", "c"), "c": bad("a", "b")}, "", ""},
 		"two of five disks":                   {"abcde", map[string]Ability{"a": bad("b", "c", "d", "e"), "b": bad("a", "c", "d", "e"), "c": well("a", "b", "d", "e"), "d": well("a", "b", "c", "e"), "e": well("a", "b", "c", "d")}, "", "c"},
 		"the leader does not reach c":         {"abc", map[string]Ability{"a": well("b"), "b": well("a", "c")}, "", "b"},
+		"nobody reaches the leader":           {"abc", map[string]Ability{"a": well("b", "c"), "b": well("c"), "c": well("b")}, "", "b"},
+		"nobody reaches anybody else":         {"abc", map[string]Ability{"a": well("b", "c"), "b": well(), "c": well()}, "", ""},
 		"nor does b":                          {"abc", map[string]Ability{"a": well("b"), "b": well("a")}, "", ""},
 		"b misses another one":                {"abcd", map[string]Ability{"a": well("b", "d"), "b": well("a", "c"), "d": well("a", "c")}, "", ""},
 		"a member without a vote":             {"abc", map[string]Ability{"a": well("b", "c"), "b": well("a", "c", "n"), "c": well("a", "b")}, "", "b"},

@@ -7,7 +7,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/leader"
 )
 
-// StallWatch finds out since when a node cannot commit, or gets no commits. The zero value is ready, for one goroutine at a time.
+// StallWatch finds out since when a node cannot commit, gets no commits, or has a leader without votes. The zero value is ready, for one goroutine at a time.
 type StallWatch struct {
 	since     time.Time
 	unwritten time.Time // when the log was last seen to fail
@@ -24,7 +24,13 @@ func (w *StallWatch) Check(n *Node, leaderStuck bool) time.Time {
 	w.commits.check(s.Last > s.Commit, s.Commit)
 	hanging := n.data.disk.hangingSince.Load()
 	var lasted time.Duration
+	fetched, follows := n.followsInMemory(&s)
 	switch noticed := 2 * n.timing.Heartbeat; {
+	case n.MissingVotes() != nil:
+		lasted = leader.LocalAfter
+	case follows:
+		w.since = fetched.Add(-noticed) // in case the leader is stalled, and does not know it yet
+		return time.Time{}
 	case hanging != nil:
 		lasted = now.Sub(*hanging)
 	case s.Stuck, leaderStuck:

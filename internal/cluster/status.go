@@ -81,7 +81,8 @@ func (n *Node) staleness(s *Status, k *raft.Raft) {
 	}
 	at, held := k.LastContact(), n.consensus.transport.lastUpToDate(applied)
 	hangs := n.data.disk.hangingSince.Load()
-	switch {
+	switch _, follows := n.followsInMemory(s); {
+	case follows:
 	case hangs != nil: // heartbeats continue, but no entry is stored
 		s.StaleSince = *hangs
 	case at.IsZero():

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -78,6 +79,11 @@ func (t *trouble) list() []rota.Trouble {
 func (n *Node) Troubles() []rota.Trouble {
 	n.consensus.transport.clearDuplicate()
 	out := n.trouble.list()
+	if missing := n.MissingVotes(); missing != nil {
+		t := rota.Troublef(rota.TroubleMissingVotes, "the leader reaches %s, but gets no reports from there", strings.Join(missing, ", "))
+		t.Advice = "allow connections to the cluster port in both directions"
+		out = append(out, t)
+	}
 	if r, _ := n.role.leadership.load(); r != nil && n.State().Lead().Downgrade {
 		out = append(out, rota.Trouble{Kind: troubleDowngrade.name, Cause: troubleDowngrade.text + ", so newer features are off", Advice: downgradeAdvice})
 	}

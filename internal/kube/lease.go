@@ -33,6 +33,7 @@ type ElectionOptions struct {
 	Node      string           // name of this process, for people
 	Timing    rota.LeaseTiming // the zero value: the default
 	Index     func() uint64    // returns Renewal.Index while this process holds the Lease; nil: it tells none
+	Unstored  func() string    // the same for Renewal.Unstored
 	Log       *slog.Logger
 }
 
@@ -43,6 +44,7 @@ type Election struct {
 	identity        string // differs at each start of the process
 	timing          rota.LeaseTiming
 	index           func() uint64
+	unstored        func() string
 	started         time.Time
 	log             *slog.Logger
 
@@ -68,7 +70,7 @@ func NewElection(o ElectionOptions) (*Election, error) {
 		}
 	}
 	return &Election{
-		client: o.Client, namespace: o.Namespace, name: o.Name, index: o.Index, started: time.Now(), identity: o.Node + "_" + strings.ToLower(cryptorand.Text()[:10]),
+		client: o.Client, namespace: o.Namespace, name: o.Name, index: o.Index, unstored: o.Unstored, started: time.Now(), identity: o.Node + "_" + strings.ToLower(cryptorand.Text()[:10]),
 		timing: cmp.Or(o.Timing, rota.DefaultLeaseTiming()), log: cmp.Or(o.Log, slog.New(slog.DiscardHandler)), err: errors.New("it was not read yet"),
 	}, nil
 }
@@ -315,7 +317,7 @@ func (l *leaseLock) write(ctx context.Context, next coordinationv1.LeaseSpec) er
 	asked, leases := time.Now(), l.election.client.Leases(l.election.namespace)
 	is := cmp.Or(l.lease.DeepCopy(), &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Namespace: l.election.namespace, Name: l.election.name}})
 	is.Spec = next
-	l.election.announceIndex(is)
+	l.election.announce(is)
 	var err error
 	if l.lease == nil {
 		is, err = leases.Create(within, is, metav1.CreateOptions{})

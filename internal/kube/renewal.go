@@ -15,6 +15,9 @@ import (
 // annotationIndex of the Lease is IDENTITY INDEX: see Renewal.Index. A holder of an older version leaves that of its predecessor.
 const annotationIndex = "rota-dns.org/state-index"
 
+// annotationUnstored is Renewal.Unstored. It counts only beside the index of the same holder.
+const annotationUnstored = "rota-dns.org/unstored-votes"
+
 // Renewal is a write of the Lease by its holder. A watch of the StateObject is silent when nothing changes, but also when its connection is dead, or when
 // the holder cannot write. Renewals let a standby tell these apart.
 type Renewal struct {
@@ -24,6 +27,7 @@ type Renewal struct {
 
 	Index    uint64 // of the state that standbys should have; 0: the holder makes no decisions
 	HasIndex bool   // false: the holder has an older version
+	Unstored string // what the holder has found and cannot store; empty: nothing
 }
 
 // LastRenewal returns the newest renewal that this process knows.
@@ -47,10 +51,16 @@ func (e *Election) Observe(ctx context.Context) {
 	}
 }
 
-// announceIndex adds Renewal.Index to a Lease that this process is about to write.
-func (e *Election) announceIndex(l *coordinationv1.Lease) {
+// announce adds Renewal.Index and Unstored to a Lease that this process is about to write.
+func (e *Election) announce(l *coordinationv1.Lease) {
 	if e.index != nil {
 		metav1.SetMetaDataAnnotation(&l.ObjectMeta, annotationIndex, e.identity+" "+strconv.FormatUint(e.index(), 10))
+	}
+	if delete(l.Annotations, annotationUnstored); e.unstored == nil {
+		return
+	}
+	if text := e.unstored(); text != "" {
+		metav1.SetMetaDataAnnotation(&l.ObjectMeta, annotationUnstored, text)
 	}
 }
 
@@ -66,7 +76,7 @@ func (e *Election) noteRenewal(l *coordinationv1.Lease) {
 	}
 	if text, ok := strings.CutPrefix(l.Annotations[annotationIndex], identity+" "); ok {
 		index, err := strconv.ParseUint(text, 10, 64)
-		r.Index, r.HasIndex = index, err == nil
+		r.Index, r.HasIndex, r.Unstored = index, err == nil, l.Annotations[annotationUnstored]
 	}
 	e.renewal, e.renewTime = r, l.Spec.RenewTime
 }

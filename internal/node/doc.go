@@ -4,7 +4,7 @@
 // # Files
 //
 //   - Start, stop, and the tasks of the leader: node.go, environment.go, parts.go, leader.go
-//   - Where events come from, and which state counts: mode.go, ownlog.go, states.go
+//   - Where events come from, and which state counts: mode.go, ownlog.go, stalls.go, states.go
 //   - Restarts and backups: restart.go, storedzones.go, backup.go
 //   - The configuration in force: reload.go, editedconfig.go, editedzones.go
 //   - Services from files, Kubernetes, host names and the API: discovery.go, requests.go, editedsources.go

@@ -63,7 +63,8 @@ func newLeaseMode(n *Node, cfg *config.Config) (_ mode, err error) {
 	m := &leaseMode{node: n, log: n.log.With("component", "lease"), stopServing: func() {}}
 	lease := cfg.Cluster.Lease
 	if m.election, err = kube.NewElection(kube.ElectionOptions{
-		Client: n.environment.kubernetes, Namespace: lease.Namespace, Name: lease.Name, Timing: lease.LeaseTiming, Node: n.name, Index: m.indexForStandbys, Log: m.log,
+		Client: n.environment.kubernetes, Namespace: lease.Namespace, Name: lease.Name, Timing: lease.LeaseTiming, Node: n.name,
+		Index: m.indexForStandbys, Unstored: m.unstoredVotes, Log: m.log,
 	}); err != nil {
 		return nil, err
 	}

@@ -50,6 +50,9 @@ func (m *leaseMode) stalledSince() time.Time {
 	if t := m.term.Load(); t != nil {
 		return t.own.stalledSince()
 	}
+	if m.votesOfHolder() != "" {
+		return time.Now().Add(-leader.LocalAfter)
+	}
 	return time.Time{}
 }
 

@@ -34,6 +34,7 @@ type leaseStorage struct {
 
 	stored         atomic.Pointer[state.State] // the ConfigMap has at least its events; nil: nothing was stored yet
 	attemptedIndex atomic.Uint64               // index of the last state that was stored, or could not be
+	writingSince   atomic.Pointer[time.Time]   // nil: no write waits for the API server
 	urgent         chan struct{}               // has a token while somebody waits for the state to be stored
 	progress       lifecycle.Signal            // fired after each try
 
@@ -59,6 +60,7 @@ const (
 	maxUnpacked     = 512 << 20 // bytes of a decompressed part
 	storePerSecond  = 128 << 10 // bytes that are written in a second on average, since the API server keeps old versions for a while
 	storeInterval   = time.Second
+	storeHangsAfter = 3 * time.Second
 	storeTimeout    = 10 * time.Second // for an order of a person, and for the begin of a term
 	storeRetry      = 5 * time.Second  // longest pause after a failure, so that the next try is within storeTimeout
 )
@@ -182,7 +184,9 @@ func (u *leaseStorage) store(ctx context.Context, raft *cluster.Node, complete b
 	if size > kube.MaxStateObject {
 		err = fmt.Errorf("overrides, freezes, instructions and registered hosts take %d bytes, and the ConfigMap %s can have %d", size, u.object.Name(), kube.MaxStateObject)
 	} else {
+		u.writingSince.Store(new(time.Now()))
 		err = u.object.Write(ctx, data)
+		u.writingSince.Store(nil)
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -212,6 +216,14 @@ func (u *leaseStorage) store(ctx context.Context, raft *cluster.Node, complete b
 func (u *leaseStorage) recentWrites(raft *cluster.Node) []state.Event {
 	since := raft.Now().Add(-rota.MaxChangePer)
 	return slices.DeleteFunc(pastWrites(u, raft), func(e state.Event) bool { return !e.At.After(since) })
+}
+
+// fails reports whether the last write has failed, or the present one hangs.
+func (u *leaseStorage) fails() bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	since := u.writingSince.Load()
+	return u.err != nil || since != nil && time.Since(*since) > storeHangsAfter
 }
 
 // failsStandbys reports whether the standbys lack the newest answers.

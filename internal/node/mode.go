@@ -58,6 +58,8 @@ type mode interface {
 	stalledSince() time.Time
 	// contact says whether this node reaches the other nodes, or the API server.
 	contact() rota.Contact
+	// withLeaderVotes adds to the own report what a stalled leader has found, where this node has no opinion yet.
+	withLeaderVotes(*rota.Report) *rota.Report
 	// whyUndecided returns why no leader can decide, or "".
 	whyUndecided(cluster.Status) string
 	// whyNotStarted returns what the node still lacks after its start, or nil.
@@ -94,6 +96,9 @@ func (m raftMode) stalledSince() time.Time              { return m.own.stalledSi
 func (m raftMode) whyUndecided(s cluster.Status) string { return m.own.members.WhyUndecided(s) }
 func (m raftMode) checkEdit(*config.Config) error       { return nil }
 func (m raftMode) anotherNotifies() bool                { return false }
+
+// withLeaderVotes adds nothing: each node probes all the time.
+func (raftMode) withLeaderVotes(own *rota.Report) *rota.Report { return own }
 
 func (m raftMode) whyNotStarted() error {
 	if !lifecycle.CaughtUp(m) {

@@ -33,7 +33,8 @@ func (n *Node) processParts(first, last lifecycle.Parts) (parts lifecycle.Parts)
 	if n.dns != nil {
 		parts.Add("file of local decisions", n.localFile.run)
 		parts.Add("local decisions", func(ctx context.Context) error {
-			return n.local.run(ctx, n.probing.ownReport, n.probing.reportChanged.Wait)
+			report := func() *rota.Report { return n.mode.withLeaderVotes(n.probing.ownReport()) }
+			return n.local.run(ctx, report, n.probing.reportChanged.Wait)
 		})
 		parts.Add("end of local decisions", n.localSync.run).Troubles(n.localSync.troubles)
 	}
@@ -58,6 +59,7 @@ func (own *ownLog) parts() (parts lifecycle.Parts) {
 	parts.Add("dns watch", n.dnsWatch.expect).Metrics(n.dnsWatch.metrics)
 	parts.Add("members", nil).Metrics(own.memberMetrics)
 	if own.net != nil {
+		parts.Add("state of the leader", own.followInMemory)
 		parts.Add("trouble of the leader", n.watchLeaderTrouble)
 		parts.Add("configuration", own.applyEditedFile).Troubles(n.file.troubles)
 		parts.Add("written keys", own.markWrittenKeys)

@@ -17,13 +17,14 @@ type Trouble struct {
 
 // The kinds that several packages know. Any other kind is named only by the code that finds it, and is a warning.
 const (
-	TroubleUndecided   = "undecided"
-	TroubleNoQuorum    = "no_quorum"
-	TroubleDead        = "dead"
-	TroubleAbstains    = "abstains"
-	TroubleTwoClusters = "two_clusters"
-	TroubleClock       = "clocks_differ"
-	TroubleLease       = "lease_unreadable"
+	TroubleUndecided    = "undecided"
+	TroubleNoQuorum     = "no_quorum"
+	TroubleDead         = "dead"
+	TroubleAbstains     = "abstains"
+	TroubleTwoClusters  = "two_clusters"
+	TroubleClock        = "clocks_differ"
+	TroubleMissingVotes = "missing_votes"
+	TroubleLease        = "lease_unreadable"
 
 	// A node notices these of another one. Their causes continue its name.
 	TroubleSilent = "silent"

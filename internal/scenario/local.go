@@ -37,7 +37,7 @@ func (r *Run) SetDiskFull(node string, full bool) {
 func (v *vantage) followLeader() {
 	switch r := v.run; {
 	case v.process == nil:
-	case v.reachesLeader() && (!v.diskFull || v.state == r.state):
+	case v.reachesLeader(): // with a full disk, in memory
 		if !v.stalledSince.IsZero() {
 			r.noteAnswers(v.state, r.state)
 		}

@@ -30,6 +30,8 @@ func aloneProblem(c *ClusterStatus, silent []cluster.Member) *Finding {
 		return p
 	case slices.ContainsFunc(c.Troubles, func(t rota.Trouble) bool { return t.Kind == rota.TroubleLease }):
 		why = "it cannot read its Lease from the API server of Kubernetes"
+	case slices.ContainsFunc(c.Troubles, func(t rota.Trouble) bool { return t.Kind == rota.TroubleMissingVotes }):
+		why = "too few votes reach the leader"
 	case c.Voters == 1 && c.Voter, c.Leader != "" && !c.Decides:
 		why = "new events cannot be stored"
 	case c.Leader != "":

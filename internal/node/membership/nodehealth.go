@@ -236,6 +236,8 @@ func (ms *Members) WhyUndecided(s cluster.Status) string {
 		return "other nodes refuse connections of this node: use another node"
 	case s.Leader == "":
 		return "there is no leader. An election needs a majority of the voters: start the missing ones, with their disks. Only if they are lost permanently, run `rota cluster recover` on a remaining node"
+	case ms.raft.MissingVotes() != nil:
+		return s.Leader + " is the leader, but too few votes reach it"
 	}
 	members := ms.raft.Members()
 	if why := ms.whyLogsFull(s, members); why != "" {
@@ -253,6 +255,20 @@ func (ms *Members) WhyUndecided(s cluster.Status) string {
 func (ms *Members) LeaderStuck() bool {
 	m, ok := ms.raft.Leader()
 	return ok && !m.Self && ms.net != nil && ms.net.otherNodes.get(m.ID).isStuck()
+}
+
+// LeaderToFetchFrom returns the leader if its events do not reach the log of this node: the log cannot be written, or the leader answers requests but cannot send any.
+func (ms *Members) LeaderToFetchFrom() (cluster.Member, bool) {
+	s := ms.raft.Status()
+	if m, ok := ms.raft.Leader(); ok || s.Removed {
+		return m, !m.Self && s.Unwritten && !s.Removed
+	}
+	for _, m := range ms.raft.Members() {
+		if x := ms.net.otherNodes.get(m.ID); !m.Self && x.silentSince.IsZero() && x.health.Leader == m.Label() {
+			return m, ms.raft.Contact().Lost || s.Unwritten
+		}
+	}
+	return cluster.Member{}, false
 }
 
 func (x otherNode) isStuck() bool { return x.silentSince.IsZero() && x.health.Stuck }

@@ -41,6 +41,9 @@ const (
 	clockPath        = "/v1/clock"   // GET a clockReading
 	RenewPath        = "/v1/renew"   // POST a certificate request, for a new certificate
 
+	StatePath        = "/v1/state"         // GET the leader's state, if its index is above the parameter after
+	MissingVotesPath = "/v1/missing-votes" // POST by the leader: its cluster.Node.MissingVotes
+
 	downgradePath = "/v1/downgrade" // POST an api.DowngradeRequest to the leader
 
 	SelfReportPath = "/v1/say"      // POST a state.EndpointReport to the leader: the report of an endpoint about itself

@@ -1,0 +1,65 @@
+package node
+
+import (
+	"crypto/sha256"
+	"encoding/base64"
+	"strings"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// A holder of the Lease learns that it cannot store only when it has a verdict. Standbys that began to probe then would need the whole time again. So it
+// writes its votes for down into the Lease, which still works.
+
+// maxUnstoredVotes keeps the Lease below 40 KB. Standbys find further failures by their own probes.
+const maxUnstoredVotes = 4096
+
+// shortID returns eight characters for a target, whose id contains its whole check.
+func shortID(id rota.TargetID) string {
+	sum := sha256.Sum256([]byte(id))
+	return base64.RawURLEncoding.EncodeToString(sum[:6])
+}
+
+// unstoredVotes is kube.ElectionOptions.Unstored.
+func (m *leaseMode) unstoredVotes() string {
+	t := m.term.Load()
+	if t == nil || t.own.stalledSince().IsZero() && !t.store.fails() {
+		return ""
+	}
+	stored, r := t.store.stored.Load(), m.node.probing.votes()
+	if stored == nil || r.Abstain != "" { // without a stored state in this term, the standbys probe already
+		return ""
+	}
+	var ids []string
+	for _, o := range r.Opinions {
+		if o.Status == rota.Down && stored.Verdict(o.Target).Status != rota.Down && len(ids) < maxUnstoredVotes {
+			ids = append(ids, shortID(o.Target))
+		}
+	}
+	return strings.Join(ids, " ")
+}
+
+// votesOfHolder returns the unstoredVotes of a recent renewal.
+func (m *leaseMode) votesOfHolder() string {
+	if r := m.election.LastRenewal(); time.Since(r.Seen) < m.follower.renewalTimeout {
+		return r.Unstored
+	}
+	return ""
+}
+
+func (m *leaseMode) withLeaderVotes(own *rota.Report) *rota.Report {
+	down := map[string]bool{}
+	for id := range strings.FieldsSeq(m.votesOfHolder()) {
+		down[id] = true
+	}
+	if len(down) == 0 {
+		return own
+	}
+	return own.Replace(func(o *rota.Opinion) *rota.Opinion {
+		if o.Status != rota.Unknown || !o.Since.IsZero() || !down[shortID(o.Target)] {
+			return o
+		}
+		return &rota.Opinion{Target: o.Target, Status: rota.Down, Class: o.Class, Reason: "the holder of the Lease finds it down, and cannot store that"}
+	})
+}

@@ -1,0 +1,111 @@
+package node
+
+import (
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/rota-dns/rota/internal/kube/kubetest"
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+func (c *quickCluster) nobodyIsAlone() {
+	c.t.Helper()
+	for _, m := range c.nodes {
+		if !m.status().AloneSince.IsZero() {
+			c.t.Fatalf("%s decides alone", m.name)
+		}
+	}
+}
+
+func TestLeaderWithoutVotes(t *testing.T) {
+	withDefaultTiming(t, "hands over", modeRaft, 3, func(c *quickCluster) {
+		c.nodes[0].blockIncoming()
+		c.setDialError(syscall.ETIMEDOUT, mainSite)
+		time.Sleep(maxOutage)
+		c.allOfKind("www", standbySite, 15*time.Second)
+		c.allOfKind("db", standbySite, 0) // the former leader fetches it
+	})
+	withDefaultTiming(t, "nobody hears more", modeRaft, 2, func(c *quickCluster) {
+		c.nodes[0].blockIncoming()
+		c.setDialError(syscall.ETIMEDOUT, mainSite)
+		time.Sleep(maxOutage)
+		c.allOfKind("www", standbySite, 0)
+		if said := fmt.Sprint(c.nodes[1].problems()); !strings.Contains(said, "too few votes reach the leader") {
+			c.t.Errorf("the problems do not name the cause: %s", said)
+		}
+		c.nodes[0].reconnect()
+		time.Sleep(untilAgreed)
+		c.agree("db0", standbySite)
+	})
+	withDefaultTiming(t, "old votes of unheard nodes", modeRaft, 3, func(c *quickCluster) {
+		for _, m := range c.nodes[1:] {
+			m.blockOutgoing()
+			c.net.Cut(m.host, mainSite)
+		}
+		time.Sleep(30 * time.Second)
+		c.net.RepairAll()
+		c.allOfKind("db", mainSite, 20*time.Second)
+	})
+	withDefaultTiming(t, "enough votes, and a tie", modeRaft, 3, func(c *quickCluster) {
+		c.nodes[2].blockOutgoing()
+		c.setStatus(rota.Down, "a "+mainSite)
+		time.Sleep(time.Minute)
+		c.nobodyIsAlone()
+	})
+}
+
+func TestFollowerWithoutDisk(t *testing.T) {
+	for name, room := range map[string]int64{"full": diskFull, "hangs": diskHangs} {
+		withDefaultTiming(t, name, modeRaft, 3, func(c *quickCluster) {
+			last := c.nodes[2]
+			stored := last.status().Last
+			last.room.Store(room)
+			defer last.room.Store(0)
+			c.setStatus(rota.Down, mainSite)
+			time.Sleep(maxOutage)
+			c.allOfKind("db", standbySite, 0)
+			c.setStatus(rota.Up, mainSite)
+			time.Sleep(time.Minute)
+			c.allOfKind("db", standbySite, 0)
+			c.nobodyIsAlone()
+			if now := last.status().Last; now != stored {
+				c.t.Errorf("its log ends at %d, but it has stored only %d", now, stored)
+			}
+
+			c.nodes[0].kill() // it decides alone from what it has fetched
+			c.setStatus(rota.Down, mainSite)
+			time.Sleep(maxOutage)
+			c.allOfKind("www", standbySite, 0)
+			c.allOfKind("db", standbySite, 0)
+
+			last.kill()
+			last.room.Store(0)
+			last.start()
+			c.nodes[0].start()
+			time.Sleep(untilAgreed)
+			c.agree("db0", standbySite)
+		})
+	}
+}
+
+func TestHolderOfLeaseCannotStore(t *testing.T) {
+	for name, fault := range map[string]func(*quickNode){
+		"ConfigMap":  func(m *quickNode) { m.process.kubernetes.Intercept(kubetest.ForbidWrites("configmaps")) },
+		"full disk":  func(m *quickNode) { m.room.Store(diskFull) },
+		"disk hangs": func(m *quickNode) { m.room.Store(diskHangs) },
+	} {
+		withDefaultTiming(t, name, modeLease, 2, func(c *quickCluster) {
+			holder := c.nodes[0]
+			defer holder.kill()
+			fault(holder)
+			c.setDialError(syscall.ETIMEDOUT, mainSite+":80")
+			c.await("the holder votes for down", func() bool { return holder.running.Load().probing.ownReport().Opinions[0].Status == rota.Down })
+			time.Sleep(8 * time.Second) // that vote takes up to 16.5 of the 25 seconds
+			c.nodes[1].answers("www0", standbySite, 15*time.Second)
+			c.nodes[1].answers("www1", mainSite, 0)
+		})
+	}
+}
