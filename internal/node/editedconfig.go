@@ -298,7 +298,7 @@ func (own *ownLog) appendMarks(ctx context.Context) error {
 		return err
 	}
 	e.Reason = "all nodes are upgraded, so all keys count as they are written"
-	if _, err := own.raft.Append(ctx, *e); err != nil {
+	if _, err := own.appendUntilStop(ctx, *e); err != nil {
 		return err
 	}
 	n.packActiveConfig()

@@ -169,7 +169,7 @@ func (own *ownLog) keepZonesInState(ctx context.Context) {
 		var err error
 		n.reloading.Lock()
 		if zones := missing(own.raft.State()); zones != nil && (!zones.Edited || n.Leads()) { // another node may lack the last edits
-			_, err = own.raft.Append(ctx, state.Event{Kind: state.EventSpec, Reason: "configuration", Zones: zones})
+			_, err = own.appendUntilStop(ctx, state.Event{Kind: state.EventSpec, Reason: "configuration", Zones: zones})
 		}
 		n.reloading.Unlock()
 		if err != nil && ctx.Err() == nil {

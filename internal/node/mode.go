@@ -12,6 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -37,6 +38,8 @@ type leaderAccess interface {
 	order(context.Context, state.Event) (state.Event, error)
 	// confirm asks whether present votes confirm the leader's verdicts on sorted targets.
 	confirm(context.Context, []rota.TargetID) (confirmation, error)
+	// handOverAlerts is notify.Unstored.ToLeader.
+	handOverAlerts(context.Context, notify.Handover) error
 	// passOn is api.Options.ToLeader.
 	passOn(http.ResponseWriter, *http.Request) bool
 }

@@ -48,6 +48,7 @@ type Node struct {
 	states      states
 	parts       lifecycle.Parts
 	quit        func()           // stops the process as a signal does
+	stopping    context.Context  // ends before the first part is stopped
 	clock       *clock.Clock     // gives the time for decisions
 	selfCheck   *selfcheck.Check // says why this vantage abstains
 	prober      *probe.Prober
@@ -119,6 +120,7 @@ func newNodeIn(around environment, cfg *config.Config, log *slog.Logger) (*Node,
 	}
 	logWarnings(log, cfg)
 	n := &Node{log: log, name: cfg.Node.Name, dir: cfg.Node.DataDir, clock: clock.New(), environment: around}
+	n.stopping, n.quit = context.WithCancel(context.Background())
 	n.putInForce(built)
 	newMode, replica := newRaftMode, (*state.Node)(nil)
 	if cfg.Cluster.Election == config.Kubernetes {
@@ -137,7 +139,7 @@ func newNodeIn(around environment, cfg *config.Config, log *slog.Logger) (*Node,
 // removeTemporaryFiles removes files of a restore, a freeze or a history that was interrupted. They may be large.
 func removeTemporaryFiles(dir string) error {
 	patterns := []string{restoreFiles, FreezeFile + "-*.tmp", "." + probe.SeenFile + "*"}
-	for _, name := range []string{historyFile, toldFile, localFileName, answersFile, locationsFile, zonekeys.KeysFile, zonekeys.RetiredFile} {
+	for _, name := range []string{historyFile, toldFileName, localFileName, answersFile, locationsFile, zonekeys.KeysFile, zonekeys.RetiredFile} {
 		patterns = append(patterns, files.TemporaryPattern(name))
 	}
 	all, err := os.ReadDir(dir)
@@ -242,7 +244,7 @@ func (n *Node) makeParts(keys *zonekeys.Store, isReplica bool) {
 	}
 	n.history = &historyKeeper{Store: history.New(events.Now), log: log, name: n.name, dir: n.dir, states: &n.states, leads: n.Leads, decisionsChanged: changed, reports: n.knownReports}
 	n.notifier = &notifications{
-		log: log, name: n.name, dir: n.dir, mode: n.mode, states: &n.states, current: current, leadingTerm: &n.leadingTerm, shared: isReplica,
+		log: log, name: n.name, file: openToldFile(log, n.dir, current), mode: n.mode, states: &n.states, current: current, leadingTerm: &n.leadingTerm, shared: isReplica,
 		findings: func() []status.Finding { return n.api.Reader.View().Findings() },
 	}
 	n.notifier.Notifier = notify.New(n.notifier.view, log.With("component", "notify"))
@@ -261,7 +263,7 @@ func logWarnings(log *slog.Logger, cfg *config.Config) {
 // Run runs the node until ctx ends. The parts stop in reverse order: first the publishers, then the probes, and last
 // the name server.
 func (n *Node) Run(ctx context.Context) error {
-	ctx, n.quit = context.WithCancel(ctx)
+	defer context.AfterFunc(ctx, n.quit)()
 	defer n.quit()
 	cfg, parts := n.current.config(), slices.Clone(n.parts)
 	if r := n.environment.restart; r != nil {
@@ -269,7 +271,12 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	n.log.Info("rota starts", "version", build.Version(), "node", cfg.Node.Name, "data_dir", cfg.Node.DataDir,
 		"services", cfg.Services.Len(), "state_index", n.State().Index())
-	err := lifecycle.Run(ctx, n.log, parts)
+	parts.Add("stop", func(ctx context.Context) error { // also if another part has failed
+		<-ctx.Done()
+		n.quit()
+		return nil
+	})
+	err := lifecycle.Run(n.stopping, n.log, parts)
 	n.log.Info("rota stopped; the DNS stays as it is")
 	return err
 }

@@ -1,45 +1,34 @@
 package node
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"log/slog"
-	"os"
-	"path/filepath"
+	"net/http"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
-	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/link"
+	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
-	"github.com/rota-dns/rota/internal/util/files"
 )
 
 // The leader tells receivers what is wrong, and what they know is part of the state. A node that has no contact with a leader tells only that, what it has decided alone, and the dead addresses that stay in its answers. What receivers
 // know from it is in a file, because it can order no event.
-
-// toldFile has what receivers know from this node alone: memories by receiver.
-const toldFile = "told.json"
-
-// maxToldFile limits how much of the file is read, in bytes.
-const maxToldFile = config.MaxReceivers * state.MaxToldMemory
 
 // notifications gives a Notifier what is wrong, and stores what receivers know.
 type notifications struct {
 	*notify.Notifier
 	log  *slog.Logger
 	name string // of the node
-	dir  string // the data directory
+	file *toldFile
 	*states
 	mode        mode
 	shared      bool // see notify.Topic.Shared
@@ -47,13 +36,13 @@ type notifications struct {
 	leadingTerm *atomic.Uint64
 	findings    func() []status.Finding
 
-	telling sync.Mutex // held while toldFile is changed
+	elections electionWatch
 }
 
 // view returns what this node may tell now.
 func (n *notifications) view() notify.View {
 	now := n.current.Load()
-	v := notify.View{Now: n.events.Now(), Node: n.name, Receivers: now.receivers, Edited: now.since, Match: n.servicesThatMatch}
+	v := notify.View{Now: n.events.Now(), Node: n.name, Receivers: now.receivers, Edited: now.since, Match: n.servicesThatMatch, Unstored: n.unstored()}
 	if len(v.Receivers) == 0 || n.events.Cluster() == "" { // alerts are identified by the cluster, which a replica learns with its first state
 		return v
 	}
@@ -64,13 +53,16 @@ func (n *notifications) view() notify.View {
 		v.All = notify.Topic{Keeper: fmt.Sprintf("term %d", term), Problems: all, Memory: n.committed().Told, Store: n.storeTold}
 	}
 	stalled := s.StaleSince
-	if since := n.local.aloneSince(); !since.IsZero() && s.Unwritten { // on a full disk StaleSince begins anew with each election
-		stalled = time.Now().Add(since.Sub(v.Now) - leader.LocalAfter)
-	}
 	v.Own = notify.Topic{
-		Keeper: "this node", Memory: n.toldHere, Store: n.storeToldHere, Shared: n.shared,
+		Keeper: "this node", Memory: n.file.memory, Store: n.storeToldHere, Shared: n.shared,
 		Muted:    term != 0 || stalled.IsZero() || time.Since(stalled) < electedWithin || n.mode.anotherNotifies(),
 		Problems: func() []notify.Notice { return ownProblems(all(), n.decided()) },
+	}
+	if stall := n.elections.lastingStall(time.Now(), s.Term, all); stall != nil {
+		v.Own.Muted = n.mode.anotherNotifies()
+		v.Own.Problems = func() []notify.Notice {
+			return slices.Insert(slices.DeleteFunc(ownProblems(all(), n.decided()), stopsVerdicts), 0, *stall)
+		}
 	}
 	return v
 }
@@ -120,45 +112,37 @@ func (n *notifications) storeTold(ctx context.Context, receiver, memory, title s
 	return own.storage.awaitStored(ctx, e.Index) // the next leader must resolve what this one sends
 }
 
-// toldHere returns what a receiver knows from this node alone.
-func (n *notifications) toldHere(receiver string) string {
-	all, err := n.readTold()
-	if err != nil {
-		n.log.Warn("the file with what receivers of notifications know cannot be read, so they may be notified again", "err", err)
-	}
-	return all[receiver]
-}
-
-// readTold reads the file with what receivers know from this node alone.
-func (n *notifications) readTold() (map[string]string, error) {
-	all := map[string]string{}
-	path := filepath.Join(n.dir, toldFile)
-	info, err := os.Stat(path)
-	if errors.Is(err, os.ErrNotExist) {
-		return all, nil
-	}
-	if err == nil && info.Size() > maxToldFile {
-		err = fmt.Errorf("%s is larger than %d bytes: remove it", path, maxToldFile)
-	}
-	if err != nil {
-		return all, err
-	}
-	err = lifecycle.ReadJSON(path, &all)
-	return all, err
-}
-
 // storeToldHere stores what a receiver knows from this node alone.
-func (n *notifications) storeToldHere(_ context.Context, receiver, memory, _ string) error {
-	n.telling.Lock()
-	defer n.telling.Unlock()
-	all, _ := n.readTold()
-	all[receiver] = memory
-	b, err := json.Marshal(all)
-	if err != nil {
-		return err
+func (n *notifications) storeToldHere(ctx context.Context, receiver, memory, _ string) error {
+	return n.file.store(ctx, receiver, memory)
+}
+
+func (n *notifications) unstored() *notify.Unstored {
+	return &notify.Unstored{
+		Memory: func(receiver string) string { return n.file.memory(unstoredPrefix + receiver) },
+		Keep: func(ctx context.Context, receiver, memory string) {
+			if err := n.file.store(ctx, unstoredPrefix+receiver, memory); err != nil {
+				n.log.Warn("sent alerts are not stored yet, so they may not be resolved after a restart", "receiver", receiver, "err", err)
+			}
+		},
+		ToLeader: n.mode.leader().handOverAlerts,
 	}
-	_, err = files.Write(filepath.Join(n.dir, toldFile), bytes.NewReader(b))
-	return err
+}
+
+func (own *ownLog) handOverAlerts(ctx context.Context, h notify.Handover) error {
+	to, ok := own.raft.Leader()
+	if !ok || to.Self { // its own Notifier takes them when the term begins
+		return cluster.ErrNoLeader
+	}
+	return own.net.Call(ctx, to.ID, http.MethodPost, membership.AlertsPath, h, nil)
+}
+
+func (c leaderClient) handOverAlerts(ctx context.Context, h notify.Handover) error {
+	return c.call(ctx, standbyAlertsPath, h, nil)
+}
+
+func (n *notifications) serveAlerts(ctx context.Context, _ link.Identity, h notify.Handover) (struct{}, error) {
+	return struct{}{}, n.Adopt(ctx, h)
 }
 
 // testReceivers sends test messages for the API.

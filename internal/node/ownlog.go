@@ -185,6 +185,14 @@ func (own *ownLog) order(ctx context.Context, e state.Event) (state.Event, error
 	return e, membership.APIError(err)
 }
 
+// appendUntilStop is Append for a caller that holds reloading. If a disk fails, it may wait for ever, and parts that stop before the caller wait for that lock.
+func (own *ownLog) appendUntilStop(ctx context.Context, e state.Event) (state.Event, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(own.node.stopping, cancel)()
+	return own.raft.Append(ctx, e)
+}
+
 // serve begins to answer the requests of other nodes and of agents.
 func (own *ownLog) serve() error {
 	n := own.node
@@ -207,6 +215,7 @@ func (own *ownLog) serve() error {
 	mux.HandleFunc("POST "+membership.MissingVotesPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.serveMissingVotes)))
 	mux.HandleFunc("GET "+membership.StatePath, own.members.MembersOnly(own.serveState))
 	mux.HandleFunc("GET "+membership.DNSReachPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.handover.tryDNS)))
+	mux.HandleFunc("POST "+membership.AlertsPath, own.members.MembersOnly(membership.NodeHandler(2*state.MaxToldMemory, n.notifier.serveAlerts)))
 	mux.HandleFunc("POST "+parentPath, own.members.MembersOnly(membership.NodeHandler(zonekeys.MaxRequest, n.serveParent)))
 	mux.HandleFunc("POST "+zonekeys.Path, serveKeys(own.members, n.keys))
 	own.members.Serve(mux, n.apiCertificate)

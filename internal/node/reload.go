@@ -293,9 +293,9 @@ func (own *ownLog) appendSpec(ctx context.Context, cfg *config.Config, edited bo
 	actor, reason := cmp.Or(api.CallerName(ctx), cfg.Node.Name), "configuration"
 	e.Actor, e.Reason, e.Zones, e.Given = actor, reason, change, given
 	isEdit := e.Edit != nil || change != nil // e is not used after Append, so that its services can be freed meanwhile
-	_, err = own.raft.Append(ctx, *e)
+	_, err = own.appendUntilStop(ctx, *e)
 	if isEdit && (errors.Is(err, state.ErrSpecChanged) || errors.Is(err, cluster.ErrOlderNodes)) { // another node was faster, or joined with an older version
-		_, err = own.raft.Append(ctx, state.Event{Kind: state.EventSpec, Actor: actor, Reason: reason, Spec: state.SpecWith(rest, services), Zones: &zones, Given: given})
+		_, err = own.appendUntilStop(ctx, state.Event{Kind: state.EventSpec, Actor: actor, Reason: reason, Spec: state.SpecWith(rest, services), Zones: &zones, Given: given})
 	}
 	if err != nil {
 		return err

@@ -16,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/node/standby"
+	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
@@ -26,6 +27,7 @@ const (
 	standbyEventPath   = "/standby/event"   // POST an event of a web page; the answer has its index
 	standbyUpdatePath  = "/standby/update"  // POST a state.Update
 	standbyConfirmPath = "/standby/confirm" // POST targets; the answer is a confirmation
+	standbyAlertsPath  = "/standby/alerts"  // POST a notify.Handover
 	standbyStoredPath  = "/standby/stored"  // POST: waits until all events are stored, and answers with the index of the last
 
 	callerHeader = "Rota-Caller" // the auth.Caller of a request to the API, as JSON
@@ -76,6 +78,9 @@ func (own *ownLog) standbyHandler() http.Handler {
 		return struct{}{}, updater{n.mode, n.freeze}.Append(ctx, &x)
 	}))
 	mux.Handle("POST "+standbyConfirmPath, handleJSON(own.confirm))
+	mux.Handle("POST "+standbyAlertsPath, handleJSON(func(ctx context.Context, h notify.Handover) (struct{}, error) {
+		return struct{}{}, n.notifier.Adopt(ctx, h)
+	}))
 	mux.Handle("POST "+standbyStoredPath, handleJSON(func(ctx context.Context, _ struct{}) (uint64, error) {
 		index := own.raft.State().Index()
 		return index, own.storage.awaitStored(ctx, index)

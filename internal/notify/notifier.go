@@ -3,7 +3,6 @@ package notify
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -41,6 +40,8 @@ type View struct {
 
 	All Topic // all problems, which the leader tells
 	Own Topic // that this node has no leader
+
+	Unstored *Unstored // nil: they are not kept
 }
 
 // Topic is a set of problems that are told together. A message is about one topic, and says nothing about the other.
@@ -74,6 +75,7 @@ type Notifier struct {
 	look      func() View
 	log       *slog.Logger
 	receivers map[string]*receiver // only for Run
+	inRun     chan func()          // what Run is to do for other goroutines
 	status    atomic.Pointer[[]Status]
 }
 
@@ -84,6 +86,10 @@ type receiver struct {
 	all, own *talk     // nil: another node tells the topic
 	busy     bool      // something is being sent or stored
 	wait     time.Time // earliest next try to send
+
+	former       Memory    // unstored alerts of earlier terms
+	kept         string    // as in Unstored.Memory
+	handoverWait time.Time // earliest next try
 }
 
 // talk is the state of one Topic for one receiver, under one keeper.
@@ -93,6 +99,8 @@ type talk struct {
 	stop   context.CancelFunc // ends what is being sent; nil: nothing was
 	ended  bool               // somebody else may have begun to tell the receiver
 
+	stored    Memory    // what the next keeper knows
+	ahead     bool      // the receiver may have alerts that stored lacks
 	unstored  *record   // nil: all is stored
 	storeWait time.Time // earliest next try; zero: the last one did not fail
 
@@ -104,7 +112,10 @@ type talk struct {
 }
 
 // record is a memory to store.
-type record struct{ memory, title string }
+type record struct {
+	memory Memory
+	title  string
+}
 
 // end stops a talk, so that its last message does not arrive after the first one of the next keeper.
 func (t *talk) end() {
@@ -130,7 +141,7 @@ type Status struct {
 
 // New returns a Notifier. look is called every few seconds while it runs.
 func New(look func() View, log *slog.Logger) *Notifier {
-	return &Notifier{look: look, log: log, receivers: map[string]*receiver{}}
+	return &Notifier{look: look, log: log, receivers: map[string]*receiver{}, inRun: make(chan func())}
 }
 
 // Status returns the status of all receivers, sorted by name. It waits for nothing.
@@ -154,15 +165,16 @@ func (n *Notifier) publishStatus() {
 func (n *Notifier) Run(ctx context.Context) error {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
-	done := make(chan func()) // what to do after a task has ended
 	begin := func(r *receiver, t *talk, do task) {
 		within, stop := context.WithCancel(ctx)
-		r.busy, t.stop = true, stop
+		if r.busy = true; t != nil {
+			t.stop = stop
+		}
 		tasks.Go(func() {
 			defer stop()
 			after := do(within)
 			select {
-			case done <- func() { r.busy = false; after() }:
+			case n.inRun <- func() { r.busy = false; after() }:
 			case <-ctx.Done():
 			}
 		})
@@ -175,8 +187,8 @@ func (n *Notifier) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case after := <-done:
-			after()
+		case do := <-n.inRun:
+			do()
 		case <-tick.C:
 		}
 	}
@@ -194,6 +206,10 @@ func (n *Notifier) step(begin func(*receiver, *talk, task)) {
 		r := n.receivers[to.Name]
 		if r == nil {
 			r = &receiver{Status: Status{Name: to.Name}}
+			if v.Unstored != nil {
+				r.kept = v.Unstored.Memory(to.Name)
+				r.former = n.decode(to.Name, r.kept)
+			}
 			n.receivers[to.Name] = r
 		}
 		r.Type = to.Type
@@ -203,17 +219,23 @@ func (n *Notifier) step(begin func(*receiver, *talk, task)) {
 		if r.all != nil && v.All.Keeper == "" { // the next leader tries, so no success would end the failures here
 			r.Failures, r.Since, r.Error = 0, time.Time{}, ""
 		}
+		if r.all != nil && r.all.keeper != v.All.Keeper {
+			r.former = r.former.with(r.all.unstoredAlerts())
+		}
 		r.all, r.own = n.resume(r.all, &v.All, to.Name, v.Now), n.resume(r.own, &v.Own, to.Name, v.Now)
-		if do := n.next(&v, &v.All, to, r, r.all); do != nil {
+		if do := n.nextOfAll(&v, to, r); do != nil {
 			begin(r, r.all, do)
 		}
 		if do := n.next(&v, &v.Own, to, r, r.own); do != nil {
 			begin(r, r.own, do)
 		}
+		if do := n.handOver(&v, r); do != nil {
+			begin(r, nil, do)
+		}
 	}
 }
 
-// resume returns the talk under the present keeper of a topic. If what was stored cannot be read, the receiver is told again.
+// resume returns the talk under the present keeper of a topic.
 func (n *Notifier) resume(t *talk, topic *Topic, receiver string, now time.Time) *talk {
 	if t != nil && t.keeper == topic.Keeper {
 		return t
@@ -222,14 +244,8 @@ func (n *Notifier) resume(t *talk, topic *Topic, receiver string, now time.Time)
 	if topic.Keeper == "" {
 		return nil
 	}
-	var m Memory
-	if text := topic.Memory(receiver); text != "" {
-		if err := json.Unmarshal([]byte(text), &m); err != nil {
-			n.log.Warn("the record of sent notifications cannot be read, so they may be sent again", "receiver", receiver, "err", err)
-			m = Memory{}
-		}
-	}
-	return &talk{keeper: topic.Keeper, memory: m.Resume(now)}
+	m := n.decode(receiver, topic.Memory(receiver))
+	return &talk{keeper: topic.Keeper, memory: m.Resume(now), stored: m}
 }
 
 // next looks at a topic, and returns what is to be done for a receiver now, or nil.
@@ -267,7 +283,7 @@ func (n *Notifier) next(v *View, topic *Topic, to Receiver, r *receiver, t *talk
 		t.memory, t.owed = before, nil // the new message has all that is open, but not the ends that an older one owes
 		send := n.send(to, r, t, m, func() { t.memory = t.memory.After(v.Now, news) })
 		if changed {
-			if t.unstored = (&record{string(encode(before)), "not confirmed yet: " + m.Title}); t.storeWait.IsZero() {
+			if t.unstored = (&record{before, "not confirmed yet: " + m.Title}); t.storeWait.IsZero() {
 				return n.store(v, topic, r, t, send)
 			}
 		}
@@ -324,7 +340,7 @@ func (n *Notifier) send(to Receiver, r *receiver, t *talk, m Message, taken func
 				n.log.Info("notified", "receiver", to.Name, "message", m.Title)
 				t.owed = nil
 				taken()
-				t.unstored = &record{string(encode(t.memory)), m.Title}
+				t.unstored = &record{t.memory, m.Title}
 				return
 			case m.only != nil: // the others do not wait for these. Nothing is stored, so that the next keeper tells everybody again
 				t.owed, t.owedWait = &m, time.Now().Add(pause)
@@ -340,16 +356,17 @@ func (n *Notifier) send(to Receiver, r *receiver, t *talk, m Message, taken func
 // store stores a memory for the next keeper. If that succeeds, it goes on with then, which may be nil.
 func (n *Notifier) store(v *View, topic *Topic, r *receiver, t *talk, then task) task {
 	what, store, name := *t.unstored, topic.Store, r.Name
+	memory := string(encode(what.memory))
 	return func(ctx context.Context) func() {
 		within, cancel := context.WithTimeout(ctx, storeTimeout)
 		defer cancel()
-		if err := store(within, name, what.memory, what.title); err != nil {
+		if err := store(within, name, memory, what.title); err != nil {
 			return func() {
 				// Most likely this node is about to lose its term. The next leader would not know of an end, and keep silent if the problem returns.
 				if t.storeWait.IsZero() {
 					t.memory.noEnds = v.Now.Add(settling)
 				}
-				t.storeWait = time.Now().Add(minRetry)
+				t.storeWait, t.ahead = time.Now().Add(minRetry), true
 				n.log.Debug("the record of sent notifications could not be stored", "receiver", name, "err", err)
 			}
 		}
@@ -358,7 +375,7 @@ func (n *Notifier) store(v *View, topic *Topic, r *receiver, t *talk, then task)
 			after = then(ctx)
 		}
 		return func() {
-			t.unstored, t.storeWait = nil, time.Time{}
+			t.stored, t.ahead, t.unstored, t.storeWait = what.memory, false, nil, time.Time{}
 			after()
 		}
 	}

@@ -24,6 +24,7 @@ type world struct {
 	keeper   string
 	stored   string // memory in the state
 	noStore  bool
+	kept     string        // see Unstored
 	fail     error         // of the receiver
 	hang     time.Duration // before the receiver answers
 	sent     []string
@@ -60,6 +61,12 @@ func (w *world) view() View {
 				return nil
 			},
 		},
+	}
+	kept := w.kept
+	v.Unstored = &Unstored{
+		Memory:   func(string) string { return kept },
+		Keep:     func(_ context.Context, _, memory string) { w.set(func() { w.kept = memory }) },
+		ToLeader: func(context.Context, Handover) error { return errors.New("no leader") },
 	}
 	return v
 }
@@ -145,7 +152,7 @@ func TestNotStored(t *testing.T) {
 			w.expect(t, "15s a is DOWN", "2m18s b is DOWN")
 			w.set(func() { w.keeper = "term 2" })
 			time.Sleep(time.Minute)
-			w.expect(t, "17s a is DOWN, and 1 other new problem")
+			w.expect(t, "2s a is DOWN, and 1 other new problem")
 			w.set(func() { w.noStore = false })
 			time.Sleep(time.Minute)
 			w.set(func() { w.keeper = "term 3" })
@@ -153,6 +160,22 @@ func TestNotStored(t *testing.T) {
 			w.expect(t)
 		})
 	})
+}
+
+func TestUnstoredAlertIsResolvedOnce(t *testing.T) {
+	for _, stillFull := range []bool{false, true} {
+		inWorld(t, func(t *testing.T, w *world) {
+			w.problems, w.noStore = []string{"down a"}, true
+			w.run(t, func(*Notifier) { time.Sleep(time.Minute) })
+			w.problems, w.noStore, w.keeper = nil, stillFull, ""
+			w.run(t, func(*Notifier) { time.Sleep(time.Hour) })
+			w.expect(t, "15s a is DOWN")
+			for _, w.keeper = range []string{"term 2", "term 3"} {
+				w.run(t, func(*Notifier) { time.Sleep(time.Hour) })
+			}
+			w.expect(t, "2m0s Over: a was down")
+		})
+	}
 }
 
 // A receiver that fails is tried less and less often, as it asks, and gets one message with what is wrong at the end. The failure is visible, but not to itself.

@@ -1,7 +1,10 @@
 package files
 
 import (
+	"bytes"
 	"cmp"
+	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -21,10 +24,44 @@ func Write(path string, from io.Reader) (n int64, err error) {
 	return n, nil
 }
 
+// Save is [Write] for a path that a person has named: see [Target].
+func Save(path string, from io.Reader) (n int64, err error) {
+	if path, err = Target(path); err != nil {
+		return 0, err
+	}
+	return Write(path, from)
+}
+
+// Target returns the file to create or replace for a path, so that a symbolic link stays one. It refuses a device or a pipe, and like cp(1) a link that
+// leads to no file: its disk may not be mounted.
+func Target(path string) (string, error) {
+	info, err := os.Stat(path) // the kernel refuses the link of another user in /tmp, if fs.protected_symlinks is set
+	if errors.Is(err, fs.ErrNotExist) {
+		if to, err := os.Readlink(path); err == nil {
+			return "", fmt.Errorf("%s is a link to %s, which does not exist: mount its disk, or name that file", path, to)
+		}
+		return path, nil
+	}
+	if err != nil {
+		return "", err
+	}
+	if !info.Mode().IsRegular() {
+		return "", fmt.Errorf("%s is a directory, a device or a pipe: name a file", path)
+	}
+	target, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return "", err
+	}
+	if found, err := os.Lstat(target); err != nil || !os.SameFile(info, found) {
+		return "", fmt.Errorf("%s does not lead to %s any more: name the file itself", path, target)
+	}
+	return target, nil
+}
+
 // Replace is [WriteFunc] for an existing file, which keeps its permissions. If path is a symbolic link, its target is
 // changed.
 func Replace(path string, text []byte) error {
-	path, err := filepath.EvalSymlinks(path)
+	path, err := Target(path)
 	if err != nil {
 		return err
 	}
@@ -41,6 +78,26 @@ func WriteBytes(path string, mode fs.FileMode, content []byte) error {
 		_, err := w.Write(content)
 		return err
 	})
+}
+
+// WritePadded is [Write] for a text that may end with spaces. It adds room bytes of them. If the file cannot be replaced, it overwrites the old one in place.
+// That works on a full disk, unless the file system copies on write, but a power failure may damage the file.
+func WritePadded(path string, text []byte, room int) error {
+	padded := func(n int) []byte { return append(bytes.Clone(text), bytes.Repeat([]byte(" "), n)...) }
+	notReplaced := WriteBytes(path, 0o600, padded(room))
+	if notReplaced == nil {
+		return nil
+	}
+	info, err := os.Stat(path)
+	if err != nil || info.Size() < int64(len(text)) {
+		return notReplaced
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return notReplaced
+	}
+	_, err = f.Write(padded(int(info.Size()) - len(text)))
+	return cmp.Or(err, f.Sync(), f.Close())
 }
 
 // CreateTemp is [os.CreateTemp]. Tests that simulate a full disk replace it before the first write.
