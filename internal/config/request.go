@@ -178,6 +178,43 @@ func (c *Config) Rebuild(a *state.Added, configured *rota.Service) (next *state.
 	return next, err
 }
 
+// RebuildForAllNodes is Rebuild without the keys that a downgrade has removed. They also leave the text, because the older version would refuse it.
+func (c *Config) RebuildForAllNodes(st *state.State, a *state.Added) (*state.Added, error) {
+	a = withoutKeys(a, st.Revision().UnknownServiceKeys())
+	next, err := c.Rebuild(a, st.Catalog().ConfiguredServices().Service(a.Service.Name))
+	if next == a {
+		return a, err
+	}
+	if next.Service = st.Revision().WithoutUnknownKeys(next.Service); a.Has(&next.Service) && a.Size == next.Size { // the defaults may still have them
+		return a, err
+	}
+	return next, err
+}
+
+// withoutKeys returns a itself if its settings have none of the keys.
+func withoutKeys(a *state.Added, paths []string) *state.Added {
+	for _, path := range paths {
+		if n := syntax.FromJSON(a.Settings); removeKey(n, path) {
+			a = new(*a)
+			a.Settings, a.Stamp = n.JSON(), state.Stamp{}
+		}
+	}
+	return a
+}
+
+// removeKey reports whether the key was there. n may be nil.
+func removeKey(n *syntax.Node, path string) bool {
+	key, rest, deeper := strings.Cut(path, ".")
+	if deeper {
+		return removeKey(n.Get(key), rest)
+	}
+	had := n.Has(key)
+	if had {
+		n.Entries = slices.DeleteFunc(n.Entries, func(e syntax.Entry) bool { return e.Key == key })
+	}
+	return had
+}
+
 // asConfigured returns a service without the addresses of its host names.
 func asConfigured(v *rota.Service) rota.Service {
 	return state.ConfiguredSpec(rota.Spec{Services: []rota.Service{*v}}).Services[0]

@@ -153,9 +153,9 @@ func (r *requests) serveIndex(ctx context.Context, _ link.Identity, _ struct{}) 
 	return r.raft.State().Index(), err
 }
 
-// rebuild is config.Config.Rebuild with the rules across services.
+// rebuild is config.Config.RebuildForAllNodes with the rules across services.
 func rebuild(cfg *config.Config, st *state.State, a *state.Added) (*state.Added, error) {
-	next, err := cfg.Rebuild(a, st.Catalog().ConfiguredServices().Service(a.Service.Name))
+	next, err := cfg.RebuildForAllNodes(st, a)
 	if err == nil && st.Catalog().WhyUnused(a) == "" {
 		err = st.Catalog().CheckAdded(a)
 	}
@@ -189,18 +189,18 @@ func checkAdded(st *state.State, old, next *config.Config) error {
 	return nil
 }
 
-// follow builds everything again after each change of the configuration, while this node leads and its file is in force.
+// follow builds everything again after each change of the configuration or the format, while this node leads and its file is in force.
 func (r *requests) follow(ctx context.Context) error {
 	defer r.misfits.Store(nil)
 	return r.current.whileInForce(ctx, func(ctx context.Context, g *errgroup.Group, now *activeConfig) {
 		g.Go(func() error {
-			var done uint64
+			done, format := uint64(0), 0
 			due := func(st *state.State) bool {
-				return st.Revision().Index() != done && st.Frozen() == nil && hasOfferInForce(now.cfg, st)
+				return (st.Revision().Index() != done || st.Format() != format) && st.Frozen() == nil && hasOfferInForce(now.cfg, st)
 			}
 			for ctx.Err() == nil && lifecycle.AwaitState(ctx, r.raft, due) {
 				if st := r.raft.State(); due(st) && r.rebuildAll(ctx, now.cfg, st) == nil {
-					done = st.Revision().Index()
+					done, format = st.Revision().Index(), st.Format()
 				} else {
 					_ = clock.Pause(ctx, applyAgainAfter, nil) // the loop sees the end of ctx
 				}
