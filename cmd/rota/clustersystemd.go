@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -83,7 +84,7 @@ func bootstrapService(ctx context.Context, ui *console, g *globals, o unit.Boots
 		name, there = "The output", "FILE"
 		_, err = ui.out.Write(content)
 	} else {
-		err = files.WriteBytes(output, 0o600, content)
+		_, err = files.Save(output, bytes.NewReader(content))
 	}
 	if err != nil {
 		return err

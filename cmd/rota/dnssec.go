@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -179,8 +178,8 @@ func newExportCommand(ui *console, g *globals) *cobra.Command {
 				return err
 			}
 			for _, k := range keys {
-				path := filepath.Join(args[1], k.Name)
-				if _, err := files.Write(path, strings.NewReader(k.Text)); err != nil {
+				path := strings.TrimSuffix(args[1], "/") + "/" + k.Name // filepath.Join would remove "link/.."
+				if _, err := files.Save(path, strings.NewReader(k.Text)); err != nil {
 					return fmt.Errorf("%s was not written: %w", path, err)
 				}
 				if err := ui.println(path); err != nil {

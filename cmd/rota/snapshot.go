@@ -130,12 +130,14 @@ func writeSavedFile(ui *console, path string, content io.Reader) error {
 		}
 		return nil
 	}
-	n, err := files.Write(path, content)
+	n, err := files.Save(path, content)
 	if err != nil {
 		return fmt.Errorf("%s was not written: %w", path, err)
 	}
 	return ui.printf("saved to %s, %d bytes\n", path, n)
 }
+
+const maxSavedFile = 1 << 30 // bytes, as in the API
 
 // readSavedFile returns the content of a file, or for "-" of the standard input, and its name for messages.
 func readSavedFile(cmd *cobra.Command, path string) (content []byte, name string, err error) {
@@ -148,9 +150,14 @@ func readSavedFile(cmd *cobra.Command, path string) (content []byte, name string
 		defer func() { _ = f.Close() }()
 		in, name = f, path
 	}
-	const limit = 1 << 30 // as in the API
-	if content, err = io.ReadAll(io.LimitReader(in, limit+1)); len(content) > limit {
-		err = fmt.Errorf("%s has more than 1 GiB", name)
+	tooLarge := fmt.Errorf("%s has more than 1 GiB, which is the limit of a backup", name)
+	if f, ok := in.(*os.File); ok {
+		if info, err := f.Stat(); err == nil && info.Size() > maxSavedFile {
+			return nil, name, tooLarge
+		}
+	}
+	if content, err = io.ReadAll(io.LimitReader(in, maxSavedFile+1)); len(content) > maxSavedFile { // a pipe has no size
+		return nil, name, tooLarge
 	}
 	if bytes.ContainsRune(content, '\r') || !bytes.HasPrefix(content, []byte("{")) { // a shell or editor of Windows has written it
 		content = []byte(config.PlainText(string(content)))
