@@ -87,7 +87,7 @@ func newRestoreKeysCommand(ui *console, g *globals) *cobra.Command {
 				return fmt.Errorf("%s was not restored: %w", name, err)
 			}
 			if _, err := os.Stat(filepath.Join(dir, zonekeys.KeysFile)); err == nil {
-				ui.say("warning: a zone that has got a new key keeps it. To sign with a restored key instead: restart rota, run `rota dnssec export ZONE DIRECTORY`, and write that key's file at dnssec.key")
+				ui.say("warning: a zone that has got a new key keeps it. A restored key replaces that only if the parent has its DS record. To use it anyway: restart rota, run `rota dnssec export ZONE DIRECTORY`, and write that key's file at dnssec.key")
 			}
 			return ui.printf("added the keys of %s to %s: start or restart rota\n", humanize.Count(len(zones), "zone"), dir)
 		},

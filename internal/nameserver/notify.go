@@ -35,7 +35,8 @@ type SecondaryStatus struct {
 	Serial uint32    // 0: it shows none
 	Since  time.Time // of its lag; zero: none is known
 
-	// Both are set only if the lag is too long.
+	// These are set only if the lag is too long.
+	Ahead           bool // it has shown the same higher serial twice; one reply may be forged
 	Problem, Advice string
 }
 
@@ -152,7 +153,7 @@ func (s *secondary) check(ctx context.Context, since time.Time) SecondaryStatus 
 		return out
 	case ahead:
 		problem = fmt.Sprintf("has serial %d, so it ignores the lower serial %d of this node", out.Serial, o.serial())
-		advice = "if that is from an earlier primary, force a transfer there (rndc retransfer, knotc zone-retransfer, nsd-control force_transfer)"
+		advice = "if this lasts, check that it has no other primary, and force a transfer there (rndc retransfer, knotc zone-retransfer, nsd-control force_transfer)"
 	default:
 		if unseen != nil {
 			problem = "shows no serial (" + unseen.Error() + ")"
@@ -166,6 +167,7 @@ func (s *secondary) check(ctx context.Context, since time.Time) SecondaryStatus 
 	}
 	if out.Since = since; out.Asked.Sub(since) >= lagLimit {
 		out.Problem, out.Advice = problem, advice
+		out.Ahead = ahead && o.withheld == nil && s.status.Load().Serial == out.Serial
 	}
 	return out
 }

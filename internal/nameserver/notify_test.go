@@ -92,6 +92,7 @@ func TestLagOfSecondary(t *testing.T) {
 			if got := f.status.Load().Problem; !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") {
 				t.Errorf("after 20 s: %q, want %q", got, tt.want)
 			}
+			diff(t, "ahead", f.status.Load().Ahead, f.has.Load() == 999)
 			f.drops.Store(false)
 			f.hides.Store(false)
 			f.trails.Store(0)

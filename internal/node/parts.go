@@ -58,6 +58,12 @@ func (own *ownLog) parts() (parts lifecycle.Parts) {
 	parts.Add("reports", own.reporting.sendReports).Troubles(own.reporting.selfReports.Troubles).Metrics(own.reporting.metrics)
 	parts.Add("targets of agents", own.reporting.followState)
 	parts.Add("dns watch", n.dnsWatch.expect).Metrics(n.dnsWatch.metrics)
+	parts.Add("restored keys", func(ctx context.Context) error { return n.keys.UseRestored(ctx, own.parentForLeader, own.raft.Append) })
+	if n.dns != nil {
+		parts.Add("serials", func(ctx context.Context) error {
+			return raiseSerials(ctx, own.raft.State, n.dns.Transfers.Secondaries, own.raft.Append)
+		})
+	}
 	parts.Add("members", nil).Metrics(own.memberMetrics)
 	if own.net != nil {
 		parts.Add("state of the leader", own.followInMemory)

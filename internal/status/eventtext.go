@@ -155,6 +155,10 @@ func EventText(r explain.Record) string {
 			out = append(out, explain.Balance(b))
 		}
 		out = []string{humanize.Few(out, "; ")}
+	case state.EventSerial:
+		if z := e.Serial; z != nil {
+			out = append(out, fmt.Sprintf("zone %s continues above serial %d", z.Zone.Short(), z.Serial))
+		}
 	case state.EventTick:
 		out = append(out, "an override or a waiting time has ended")
 	case state.EventFreeze:

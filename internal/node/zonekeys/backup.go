@@ -125,7 +125,7 @@ func (all keysByZone) withOlder(others keysByZone) keysByZone {
 func (s *Store) takeRestored() error {
 	dir := filepath.Dir(s.path)
 	restored, err := readRestored(dir)
-	if restored == nil {
+	if err := errors.Join(err, s.noteRestored(restored)); err != nil || restored == nil {
 		return err
 	}
 	for _, keys := range restored {

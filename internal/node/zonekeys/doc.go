@@ -3,7 +3,7 @@
 // # Files
 //
 //   - One key, and BIND's files for it: key.go
-//   - The keys of a node: store.go, stored.go, sources.go, backup.go
+//   - The keys of a node: store.go, stored.go, sources.go, backup.go, restored.go
 //   - Between nodes: fetch.go
 //   - Renewal and rollovers: leader.go
 package zonekeys

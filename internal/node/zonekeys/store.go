@@ -33,6 +33,7 @@ const RetiredFile = "dnssec-keys-retired.json"
 // Store has the private keys of a node.
 type Store struct {
 	path       string
+	restoredAt map[string]time.Time                    // as in restoreTimesFile; it does not change
 	known      sync.Map                                // key by dnssec.PublicKey.Key; retired ones stay, since a frozen node still signs with them
 	sources    sync.Map                                // as in Sources
 	held       atomic.Pointer[map[rota.Name]time.Time] // see heldSince

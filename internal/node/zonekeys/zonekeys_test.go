@@ -51,10 +51,18 @@ type testNode struct {
 }
 
 func newCluster(t *testing.T, size int) *testCluster {
+	var stores []*Store
+	for range size {
+		stores = append(stores, must(Open(t.TempDir())))
+	}
+	return clusterOf(t, stores...)
+}
+
+func clusterOf(t *testing.T, stores ...*Store) *testCluster {
 	c := &testCluster{t: t, state: new(state.State)}
 	c.setDS(nil)
-	for range size {
-		n := &testNode{Keeper: Keeper{Store: must(Open(t.TempDir())), Source: c, Answers: c.State}}
+	for _, s := range stores {
+		n := &testNode{Keeper: Keeper{Store: s, Source: c, Answers: c.State}}
 		n.Peers = func() (out []Peer) {
 			for i, o := range c.nodes {
 				if o != n && !o.removed.Load() {
@@ -112,6 +120,14 @@ func (c *testCluster) configure(p *rota.DNSSECPolicy) {
 	must(c.append(c.t.Context(), state.Event{Kind: state.EventSpec, Zones: &state.NodeZones{Edited: true, Zones: zones}}))
 }
 
+func (c *testCluster) askParent(context.Context, rota.Name) dnssec.ParentView {
+	s := dnssec.ParentServer{TTL: 86400}
+	for _, k := range *c.parent.Load() {
+		s.DS = append(s.DS, k.DS(zone))
+	}
+	return dnssec.ParentView{Complete: true, Servers: []dnssec.ParentServer{s}}
+}
+
 // lead lets a node lead for some time, and checks the steps of the keys afterwards.
 func (c *testCluster) lead(node int, d time.Duration, want ...dnssec.KeyStep) {
 	c.t.Helper()
@@ -120,13 +136,7 @@ func (c *testCluster) lead(node int, d time.Duration, want ...dnssec.KeyStep) {
 	l := Leader{
 		Keeper: &c.nodes[node].Keeper, Name: "leader", Log: slog.New(slog.DiscardHandler), Append: c.append,
 		Frozen: func() bool { return false }, Lagging: func(rota.Name, uint32) []string { return nil },
-		Parent: func(context.Context, rota.Name) dnssec.ParentView {
-			s := dnssec.ParentServer{TTL: 86400}
-			for _, k := range *c.parent.Load() {
-				s.DS = append(s.DS, k.DS(zone))
-			}
-			return dnssec.ParentView{Complete: true, Servers: []dnssec.ParentServer{s}}
-		},
+		Parent: c.askParent,
 	}
 	_ = l.Run(ctx)
 	synctest.Wait()

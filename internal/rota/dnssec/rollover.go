@@ -97,6 +97,29 @@ func (z SignedZone) WithFormerKeys(keys []PublicKey) SignedZone {
 	return z
 }
 
+// WithRestored returns the zone with the newest of these keys that the parent names, and whether there is one that has room. It replaces the others,
+// as it did in the rollover that the state has lost.
+func (z SignedZone) WithRestored(keys []PublicKey, p ParentView) (SignedZone, bool) {
+	for _, key := range slices.Backward(keys) {
+		if !p.Names(z.Name, key) || len(z.Signing()) >= MaxKeys {
+			continue
+		}
+		next := z.WithKey(key)
+		next.newest().NoDS = false
+		// While resolvers accept the answers, it waits until all nodes have it, unless no step would follow.
+		if z.ExpectsOtherKey(p) || next.wantsOtherKey() || z.Removing {
+			next.newest().Step = KeyPublished
+		}
+		for i, k := range next.Keys {
+			if k.Step == KeyActive { // its CDS record would ask the parent to go back
+				next.Keys[i].Step = KeyRetiring
+			}
+		}
+		return next, true
+	}
+	return z, false
+}
+
 // Rolled returns the zone after a person has asked for a new key. It also replaces one that is lost.
 func (z SignedZone) Rolled() (SignedZone, error) {
 	switch {

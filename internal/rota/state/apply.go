@@ -28,7 +28,7 @@ func (s *State) ApplySharing(e Event, known ServiceList) (*State, error) {
 		return s, fmt.Errorf("%w: index %d after %d", ErrStale, e.Index, s.index)
 	}
 	next := new(*s)
-	t := &transaction{state: next, before: s.Catalog(), known: known, byPerson: e.Kind.ByPerson() || e.Kind == EventHold}
+	t := &transaction{state: next, before: s.Catalog(), lastEvent: s.at, known: known, byPerson: e.Kind.ByPerson() || e.Kind == EventHold}
 	t.now = e.At.Round(0).UTC() // other nodes do not have this process's time zone and monotonic clock
 	next.index, next.at = e.Index, t.now
 	next.members.dropExpired(t.now)
@@ -79,6 +79,7 @@ func (s *State) ApplySharing(e Event, known ServiceList) (*State, error) {
 type transaction struct {
 	state          *State // nobody else has it yet
 	now            time.Time
+	lastEvent      time.Time
 	before         *Catalog
 	known          ServiceList // see State.ApplySharing
 	undecided      map[rota.Name]bool
@@ -141,6 +142,8 @@ func (t *transaction) apply(e Event) error {
 		return t.lift(e)
 	case EventTick:
 		t.applyTick()
+	case EventSerial:
+		t.passSerial(e.Serial)
 	case EventLead:
 		return t.applyLead(e.Lead)
 	case EventPublished:

@@ -17,6 +17,7 @@ const (
 	EventOverride  EventKind = "override"  // a person set overrides
 	EventLift      EventKind = "lift"      // a person ended overrides
 	EventTick      EventKind = "tick"      // a time came: overrides expire, min_hold ends
+	EventSerial    EventKind = "serial"    // a secondary has a higher serial than its zone
 	EventLead      EventKind = "lead"      // a node began to lead
 	EventPublished EventKind = "published" // a publisher changed a DNS
 	EventVantages  EventKind = "vantages"  // all vantages; the rest of the configuration stays
@@ -46,7 +47,7 @@ const (
 // Known reports whether this version knows the kind.
 func (k EventKind) Known() bool {
 	switch k {
-	case EventSpec, EventVerdicts, EventOverride, EventLift, EventTick, EventLead, EventPublished, EventUpdate, EventVantages, EventNodes, EventRestore,
+	case EventSpec, EventVerdicts, EventOverride, EventLift, EventTick, EventSerial, EventLead, EventPublished, EventUpdate, EventVantages, EventNodes, EventRestore,
 		EventFreeze, EventThaw, EventInstruct, EventRegister, EventDeregister, EventJoin, EventAuthority, EventDiscover, EventTold, EventResolve,
 		EventFailback, EventHold, EventLoad, EventService, EventDNSSEC:
 		return true
@@ -104,6 +105,7 @@ type Event struct {
 	Balances    []rota.Balance      `json:"balances,omitempty"`
 	Frozen      *rota.Freeze        `json:"frozen,omitempty"`      // of restore: the freeze in the backup
 	Instructed  []Instructed        `json:"instructed,omitempty"`  // of restore: the releases in the backup
+	Serial      *ZoneSerial         `json:"serial,omitempty"`      // of a secondary
 	LacksMarks  bool                `json:"lacks_marks,omitempty"` // of restore: the backup lacks the marks of format 7
 }
 

@@ -112,6 +112,7 @@ func (t *transaction) applyLead(next *Lead) error {
 			return err
 		}
 	}
+	t.skipLostSerials()
 	t.advanceUnreplicated()
 	if s.Format() < 2 { // older nodes keep one override for each endpoint and no certificates, and all nodes must have the same state
 		s.overrides.weaker = immutable.Map[rota.EndpointID, []*rota.Override]{}

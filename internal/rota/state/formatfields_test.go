@@ -34,7 +34,7 @@ var fieldFormats = map[string]map[int]string{
 	"EndedByPerson":     {4: "endpoint at"},
 	"Endpoint":          {1: "address monitor weight priority site labels agent checks", 4: "name", 7: "conditions alias"},
 	"EndpointID":        {1: "service address"},
-	"Event":             {1: "index id at kind actor reason spec verdicts overrides lift lead published vantages nodes removed registrations instruction frozen instructed", 2: "author guarded keys join authority", 3: "discovered", 4: "resolved planned told", 5: "edit", 7: "added update updated lacks_marks failback signed balances zones shared_zones", 8: "backup ends", 9: "given failovers"},
+	"Event":             {1: "index id at kind actor reason spec verdicts overrides lift lead published vantages nodes removed registrations instruction frozen instructed", 2: "author guarded keys join authority", 3: "discovered", 4: "resolved planned told", 5: "edit", 7: "added update updated lacks_marks failback signed balances zones shared_zones", 8: "backup ends", 9: "given failovers serial"},
 	"Failover":          {9: "service began held"},
 	"FamilyPick":        {1: "mode since members", 7: "failed_over_to"},
 	"Freeze":            {1: "at actor reason"},
@@ -217,6 +217,21 @@ func TestEventFormatKnowsEachField(t *testing.T) {
 		setPath(t, reflect.ValueOf(&e).Elem(), p.fields)
 		if got := e.Format(); got != want {
 			t.Errorf("an event with %s has format %d, want %d because of %s", p.text, got, want, newest)
+		}
+	}
+}
+
+// An older version builds a service from the API again from its text, so each newer key must leave that.
+func TestNewerKeysLeaveAddedServices(t *testing.T) {
+	listed := listedFormats()
+	for _, p := range jsonPaths(reflect.TypeFor[rota.Service](), jsonPath{}) {
+		format := listed[p.keys[len(p.keys)-1]]
+		if format <= 7 || slices.Contains(p.keys, "Endpoint.conditions") { // nobody writes conditions
+			continue
+		}
+		older := afterEvents(t, new(state.State), state.Event{Kind: state.EventLead, Lead: &state.Lead{Format: format - 1}}).Revision()
+		if !slices.Contains(older.UnknownServiceKeys(), p.text[1:]) {
+			t.Errorf("add %s to laterServiceKeys", p.text[1:])
 		}
 	}
 }

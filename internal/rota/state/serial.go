@@ -140,6 +140,31 @@ func (t *transaction) advanceUnreplicated() {
 	}
 }
 
+// skipLostSerials is for a new leader, whose state may be an old copy. A serial that follows the clock passes those of the lost events by itself. For one
+// that is far ahead, such as a date, each second since the last event counts as a change.
+func (t *transaction) skipLostSerials() {
+	latest, clock := int64(t.state.serials.latest), t.now.Unix()
+	if feature.SerialsAfterRollback.In(t.state.Format()) && latest > t.lastEvent.Unix()+dnssec.SecondsPerDay && t.lastEvent.Unix() > 0 {
+		t.state.serials.raise(uint32(min(latest+max(0, clock-t.lastEvent.Unix()), highestSerial(t.now))))
+	}
+}
+
+// CanPassSerial reports whether an EventSerial would give a zone a serial above that of a secondary. It may be ahead of the clock and of other
+// zones by half of what RFC 1982 allows, because these continue from there, and their secondaries must follow.
+func (s *State) CanPassSerial(z ZoneSerial) bool {
+	return feature.SerialsAfterRollback.In(s.Format()) && int32(z.Serial-s.ZoneSerial(z.Zone)) > 0 &&
+		int64(z.Serial) < min(max(s.at.Unix(), int64(s.serials.others))+math.MaxInt32/2, highestSerial(s.at))
+}
+
+// passSerial applies an EventSerial. One from a node that only lacked the last events changes nothing.
+func (t *transaction) passSerial(z *ZoneSerial) {
+	if z != nil && t.state.CanPassSerial(*z) {
+		t.nextSerial()
+		t.state.serials.raise(z.Serial + 1)
+		t.advanceSerial(z.Zone)
+	}
+}
+
 // raise makes the latest serial at least this one (RFC 1982).
 func (s *serials) raise(least uint32) {
 	if int32(least-s.latest) > 0 {

@@ -133,3 +133,36 @@ func TestZoneSerialsOfAllNodes(t *testing.T) {
 		}
 	}
 }
+
+func TestSerialsAfterRollback(t *testing.T) {
+	const zone, date = "example.org.", 2026123001
+	for _, format := range []int{8, 9} {
+		s := new(state.State)
+		apply := func(after time.Duration, e state.Event) uint32 {
+			var err error
+			e.Index, e.At = s.Index()+1, statetest.Epoch.Add(after)
+			if s, err = s.Apply(e); err != nil {
+				t.Fatal(err)
+			}
+			return s.ZoneSerial(zone)
+		}
+		lead := state.Event{Kind: state.EventLead, Lead: &state.Lead{Format: format}}
+		apply(0, lead)
+		copied := apply(0, state.Event{Kind: state.EventSpec, Zones: &state.NodeZones{
+			Zones: []rota.StaticZone{{Name: zone, Hash: "h", Records: make([]byte, 11), Transferred: true}}, Serials: []state.ZoneSerial{{Zone: zone, Serial: date}},
+		}})
+		if got := apply(time.Hour, lead) - copied; got != map[int]uint32{8: 1, 9: 3601}[format] {
+			t.Errorf("format %d: a copy that is an hour old adds %d", format, got)
+		}
+		for ahead, passed := range map[int32]bool{-1: false, 0: false, 1: true, 1e6: true, 15e8: false} {
+			want := s.ZoneSerial(zone)
+			seen := state.ZoneSerial{Zone: zone, Serial: want + uint32(ahead)}
+			if passed && format == 9 {
+				want = seen.Serial + 1
+			}
+			if got := apply(time.Hour, state.Event{Kind: state.EventSerial, Serial: &seen}); got != want {
+				t.Errorf("format %d, a secondary is ahead by %d: serial %d, want %d", format, ahead, got, want)
+			}
+		}
+	}
+}
