@@ -354,8 +354,8 @@ func TestRequestAccessOfKeys(t *testing.T) {
 }
 
 func TestRebuildAfterDowngrade(t *testing.T) {
-	for _, defaults := range []string{"", "defaults: {policy: {without_leader: failover}}\n"} {
-		r := newRequester(t, "services:", defaults+"services:")
+	for _, defaults := range []string{"ttl: 20s", "policy: {without_leader: failover}"} {
+		r := newRequester(t, "ttl: 20s", defaults)
 		r.do("shop {endpoints: [192.0.2.1], policy: {without_leader: keep}}")
 		for _, format := range []int{8, 7} {
 			r.check(r.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: format}}))

@@ -58,10 +58,10 @@ func (n *notifications) view() notify.View {
 		Muted:    term != 0 || stalled.IsZero() || time.Since(stalled) < electedWithin || n.mode.anotherNotifies(),
 		Problems: func() []notify.Notice { return ownProblems(all(), n.decided()) },
 	}
-	if stall := n.elections.lastingStall(time.Now(), s.Term, all); stall != nil {
+	if since := n.elections.stalledSince(v.Now, s); !since.IsZero() {
 		v.Own.Muted = n.mode.anotherNotifies()
 		v.Own.Problems = func() []notify.Notice {
-			return slices.Insert(slices.DeleteFunc(ownProblems(all(), n.decided()), stopsVerdicts), 0, *stall)
+			return withStall(ownProblems(all(), n.decided()), status.NoLeaderLasts(n.name, since))
 		}
 	}
 	return v

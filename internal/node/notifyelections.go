@@ -5,7 +5,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/notify"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // electionWatch makes one problem of elections that follow each other. A disk that is nearly full takes the small entries of each new leader, and no
@@ -13,27 +15,31 @@ import (
 type electionWatch struct {
 	mu          sync.Mutex // guards the fields below
 	term        uint64
-	first, last time.Time      // of these elections
-	stall       *notify.Notice // the first that was found between them
+	first, last time.Time // of these elections
+	unwritten   bool      // the log of this node has failed between them
 }
 
-// lastingStall returns the problem, or nil. problems returns those of this moment.
-func (w *electionWatch) lastingStall(now time.Time, term uint64, problems func() []notify.Notice) *notify.Notice {
+// stalledSince returns since when no leader lasts because of the disks, or zero.
+func (w *electionWatch) stalledSince(now time.Time, s cluster.Status) time.Time {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if now.Sub(w.last) > 2*electedWithin {
-		w.first, w.stall = now, nil
+		w.first, w.unwritten = now, false
 	}
-	if term != w.term {
-		w.term, w.last = term, now
+	if s.Term != w.term {
+		w.term, w.last = s.Term, now
 	}
-	if w.last.Sub(w.first) < electedWithin {
-		return nil
+	if w.unwritten = w.unwritten || s.Unwritten; !w.unwritten || w.last.Sub(w.first) < electedWithin {
+		return time.Time{}
 	}
-	if i := slices.IndexFunc(problems(), stopsVerdicts); i >= 0 && (w.stall == nil || slices.Equal(w.stall.IDs(), problems()[i].IDs())) {
-		w.stall = &problems()[i]
-	}
-	return w.stall
+	return w.first
 }
 
-func stopsVerdicts(p notify.Notice) bool { return p.StopsVerdicts() }
+// withStall returns the problems with this one in place of those that the steps of each election cause. One with the same id says more, and stays.
+func withStall(all []notify.Notice, f *status.Finding) []notify.Notice {
+	stall := notify.Notice{Finding: f}
+	if i := slices.IndexFunc(all, func(p notify.Notice) bool { return slices.Equal(p.IDs(), stall.IDs()) }); i >= 0 {
+		stall = all[i]
+	}
+	return slices.Insert(slices.DeleteFunc(all, func(p notify.Notice) bool { return p.StopsVerdicts() }), 0, stall)
+}

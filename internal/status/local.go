@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/rota"
@@ -44,6 +45,16 @@ func aloneProblem(c *ClusterStatus, silent []cluster.Member) *Finding {
 	p.addAdvice("Commands need --here.")
 	p.addSilent(silent)
 	return p
+}
+
+// NoLeaderLasts returns the problem that elections follow each other, because disks take no events. No single moment shows that.
+func NoLeaderLasts(node string, since time.Time) *Finding {
+	p := Problem{Kind: problemUndecided, Subject: node, Node: node, Since: since.UTC().Round(0), Next: "rota cluster status"}
+	p.addCause("The event log of " + node + " cannot be written, and no leader lasts.")
+	p.addEffect("No other DNS and no secondary gets any change.")
+	p.addAdvice("Make room on the disks.")
+	p.SetDefaults()
+	return &Finding{Problem: p, About: []string{node}}
 }
 
 // aloneNote says that this node has chosen the answer of a service, or is empty.
