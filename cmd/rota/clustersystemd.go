@@ -134,10 +134,23 @@ func joinService(ctx context.Context, ui *console, g *globals, o unit.JoinOption
 		ui.say("Its name server listens on %s. Add it to `ns` and to the delegation, so that clients use it.", strings.Join(cfg.DNS.Listen, ", "))
 	}
 	voters := slices.DeleteFunc(slices.Clone(s.Members), func(m cluster.Member) bool { return !m.Voter })
-	if len(voters) == 2 && len(cfg.Publishers) > 0 {
-		ui.say("warning: with two voters, rota writes to %s only while both run. Add a third node.", cfg.Publishers[0].Name)
+	if len(voters) == 2 {
+		adviseTwoVoters(ui, cfg)
 	}
 	return nil
+}
+
+// adviseTwoVoters warns of the publishers that would keep the address of a server that dies with its node.
+func adviseTwoVoters(ui *console, cfg *config.Config) {
+	for _, p := range cfg.Publishers {
+		advice := "Add a third node."
+		if p.CanWriteAlone() {
+			advice = "Add a third node, or give the publisher `without_leader: failover` on both (in a URL: `&without_leader=failover`)."
+		}
+		if !p.WritesAlone() && !p.DryRun {
+			ui.say("warning: with two voters, rota writes to %s only while both run. %s", p.Name, advice)
+		}
+	}
 }
 
 func readJoinFile(path string) ([]byte, error) {

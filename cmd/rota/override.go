@@ -171,7 +171,7 @@ func writeLocalOrder(b *strings.Builder, o *api.LocalOrder) {
 	if o == nil {
 		return
 	}
-	fmt.Fprintf(b, "ONLY HERE: until a leader takes this order, it counts only for the name server of %s. Repeat it on the other nodes that clients reach.\n", o.Node)
+	fmt.Fprintf(b, "ONLY HERE: until a leader takes this order, it counts only for what %s answers or writes. Repeat it on the other nodes that clients reach.\n", o.Node)
 	if o.NotStored != "" {
 		fmt.Fprintf(b, "NOT STORED: repeat it after a restart of this node (%s)\n", o.NotStored)
 	}

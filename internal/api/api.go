@@ -52,6 +52,8 @@ type Options struct {
 
 	// AppendHere is Append while events are committed. Otherwise it applies the event to LocalState, and returns a LocalOrder. nil: the node never decides alone.
 	AppendHere func(ctx context.Context, e state.Event) (state.Event, *LocalOrder, error)
+	// DecidesHere reports whether AppendHere may be called now. It is required with AppendHere.
+	DecidesHere func() bool
 	// LocalState returns the copy of a node that decides alone, or else the state of Source.
 	LocalState func() *state.State
 	// LocalRecords returns the last changes of answers that the node has made alone, oldest first. Each has the index of the event before it.
@@ -219,7 +221,7 @@ func newServer(o Options) (*Server, error) {
 	s.Reader = newReader(o)
 	s.Writer = &Writer{
 		source: o.Source, append: o.Append, now: o.Now, view: s.Reader.View, cluster: o.Cluster,
-		appendHere: o.AppendHere, freezeNode: o.Freeze, thawNode: o.Thaw, reloadFile: o.Reload,
+		appendHere: o.AppendHere, decidesHere: o.DecidesHere, freezeNode: o.Freeze, thawNode: o.Thaw, reloadFile: o.Reload,
 	}
 	s.Hosts = &Hosts{source: o.Source, append: o.Append, report: o.Say, now: o.Now, log: o.Log, changes: auth.RateLimit[string]{Burst: hostBurst, Every: hostEvery}}
 	s.Diagnostics = &Diagnostics{

@@ -29,14 +29,15 @@ func takesHere(pattern string) bool {
 
 // order appends an override, a lift or a failback. Its errors are for appendProblem.
 func (s *Writer) order(ctx context.Context, e state.Event, here bool) (state.Event, *LocalOrder, error) {
-	if here && s.appendHere != nil {
+	takesHere := s.appendHere != nil && s.decidesHere()
+	if here && takesHere {
 		return s.appendHere(ctx, e)
 	}
 	e, err := s.append(ctx, e)
 	switch {
 	case err == nil, !errors.Is(err, ErrNoLeader) && (s.cluster == nil || s.cluster().Decides):
-	case s.appendHere != nil:
-		err = advisedError{err, "With --here it counts at once for the name server of this node"}
+	case takesHere:
+		err = advisedError{err, "With --here it counts at once for what this node answers or writes"}
 	case here:
 		err = advisedError{err, "--here does not help, because this node decides for no name server of its own"}
 	}

@@ -20,15 +20,16 @@ import (
 
 // Writer turns what people order into events. A function is nil if Options lacks it.
 type Writer struct {
-	source     Source
-	append     func(context.Context, state.Event) (state.Event, error)
-	appendHere func(context.Context, state.Event) (state.Event, *LocalOrder, error)
-	now        func() time.Time
-	view       func() *status.View
-	cluster    func() status.ClusterStatus
-	freezeNode func(f rota.Freeze, here bool) error
-	thawNode   func(actor string) error
-	reloadFile func(context.Context) error
+	source      Source
+	append      func(context.Context, state.Event) (state.Event, error)
+	appendHere  func(context.Context, state.Event) (state.Event, *LocalOrder, error)
+	decidesHere func() bool
+	now         func() time.Time
+	view        func() *status.View
+	cluster     func() status.ClusterStatus
+	freezeNode  func(f rota.Freeze, here bool) error
+	thawNode    func(actor string) error
+	reloadFile  func(context.Context) error
 }
 
 // takesOrders returns an error if another cluster with the same id writes to the DNS: orders here would change nothing.

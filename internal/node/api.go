@@ -133,7 +133,8 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 	if own := n.own.Load(); own != nil && own.net != nil {
 		o.Operator = own.members
 	}
-	if n.dns != nil {
+	if hasLocalDecider(n.current.config()) {
+		o.DecidesHere = n.mayDecideAlone
 		o.LocalState, o.LocalRecords, o.AppendHere = n.states.decided, n.local.Records, n.orderHere
 		o.LocalChanged = n.local.changed.Wait
 		o.NameServer = func() status.NameServer {

@@ -141,7 +141,7 @@ func (l *localDecider) use(next *state.State, in leader.LocalInput) {
 	}
 	switch alone := !l.aloneSince().IsZero(); {
 	case alone && !wasAlone:
-		l.log.Warn("nothing can be committed, so this node decides alone for its own name server")
+		l.log.Warn("nothing can be committed, so this node decides alone")
 	case wasAlone && !alone:
 		l.log.Info("this node no longer decides alone")
 	}

@@ -31,7 +31,9 @@ func (n *Node) orderHere(ctx context.Context, e state.Event) (state.Event, *api.
 	if err := n.local.order(e); err != nil {
 		return e, nil, err
 	}
-	n.dns.Refresh()
+	if n.dns != nil {
+		n.dns.Refresh()
+	}
 	n.log.Warn("an order counts only on this node until a leader takes it", "kind", e.Kind, "by", e.Actor, "reason", e.Reason)
 	out := &api.LocalOrder{Node: n.name, Frozen: n.freeze.current() != nil}
 	if err := n.localFile.store(); err != nil {

@@ -247,7 +247,7 @@ func (n *Node) electionMetrics(m api.MetricWriter) {
 		stale = n.clock.Now().Sub(s.StaleSince).Seconds()
 	}
 	m.Gauge("rota_state_stale_seconds", "How long this node's state may have been older than the cluster's; 0: it is current.", stale)
-	m.Bool("rota_deciding_alone", "1 while this node decides alone for its own name server.", !n.local.aloneSince().IsZero())
+	m.Bool("rota_deciding_alone", "1 while this node decides alone, for its own name server or for publishers.", !n.local.aloneSince().IsZero())
 	m.Gauge("rota_node_troubles", "What is wrong although the node serves.", float64(len(s.Trouble)))
 }
 

@@ -206,7 +206,13 @@ func (n *Node) open(built *build.Built, replica *state.Node) error {
 
 // openStates reads what the last process has decided alone, and whether the node is frozen.
 func (n *Node) openStates(cfg *config.Config, replica *state.Node) {
-	n.local = &localDecider{log: n.log, events: n.mode, clock: n.clock, stalledSince: n.stalledSince, replica: replica, report: &rota.Report{Vantage: n.name}}
+	stalledSince := func() time.Time {
+		if cfg.DNS == nil && !n.mayDecideAlone() {
+			return time.Time{}
+		}
+		return n.stalledSince()
+	}
+	n.local = &localDecider{log: n.log, events: n.mode, clock: n.clock, stalledSince: stalledSince, replica: replica, report: &rota.Report{Vantage: n.name}}
 	n.localFile = &localFile{log: n.log, path: filepath.Join(n.dir, localFileName), decider: n.local, turn: make(chan struct{}, 1)}
 	n.freeze = &freezer{log: n.log, dir: n.dir, source: decidedSource{&n.states}, changed: func() {
 		if n.dns != nil {
@@ -215,7 +221,7 @@ func (n *Node) openStates(cfg *config.Config, replica *state.Node) {
 		n.decisionsChanged.Fire() // wakes the publishers
 	}}
 	n.states = states{n.mode, n.local, n.freeze}
-	if cfg.DNS != nil {
+	if hasLocalDecider(cfg) {
 		n.localFile.resume()
 	}
 	n.freeze.readFile()

@@ -38,6 +38,7 @@ type ownLog struct {
 	vantages     *vantageList
 	reporting    *reporting
 	publishing   *publishing
+	pairing      *pairing
 	handover     *handover
 	healthd      *agent.Healthd   // nil: no healthagents
 	relay        *agent.Relay     // with healthd
@@ -57,6 +58,7 @@ func openOwnLog(n *Node, cfg *config.Config, s storage) (_ *ownLog, err error) {
 			return nil, err
 		}
 		o.Network = n.environment.nodes(own.net)
+		o.Network.BeforePromotion = func(ctx context.Context) error { return own.pairing.withdrawPermit(ctx) }
 		o.Network.CheckFitness = func(ctx context.Context, m cluster.Member) error { return own.handover.checkBetterLeader(ctx, m) }
 	}
 	if own.raft, err = cluster.Open(o); err != nil {
@@ -135,9 +137,10 @@ func (own *ownLog) makeParts() {
 		log: log, name: n.name, raft: raft, net: own.net, members: own.members, probing: n.probing,
 		leadingTerm: &n.leadingTerm, decisionsChanged: changed, sites: &own.vantages.sites, inbox: cluster.NewInbox(raft, nil), selfReports: cluster.NewSelfReports(raft),
 	}
+	own.pairing = &pairing{raft: raft, net: own.net, current: current, local: n.local, report: n.probing.ownReport, decisionsChanged: changed}
 	own.publishing = &publishing{
 		log: log, raft: raft, current: current, members: own.members, clustered: clustered, storage: own.storage, freeze: n.freeze, clock: n.clock,
-		selfCheck: n.selfCheck, leads: n.Leads, decisionsChanged: changed, previousNames: previousNodeNames(raft),
+		selfCheck: n.selfCheck, leads: n.Leads, decisionsChanged: changed, previousNames: previousNodeNames(raft), pairing: own.pairing,
 	}
 	own.requests = &requests{raft: raft, net: own.net, storage: own.storage, current: current, freeze: n.freeze, order: own.order, turn: make(chan struct{}, 1)}
 	own.updates = &updates{raft: raft, net: own.net, storage: own.storage, dns: n.dns, order: own.order}
@@ -214,6 +217,7 @@ func (own *ownLog) serve() error {
 	mux.HandleFunc("POST "+membership.ConfirmPath, own.members.MembersOnly(membership.NodeHandler(maxConfirmRequest, own.serveConfirm)))
 	mux.HandleFunc("POST "+membership.MissingVotesPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.serveMissingVotes)))
 	mux.HandleFunc("GET "+membership.StatePath, own.members.MembersOnly(own.serveState))
+	mux.HandleFunc("GET "+membership.AlonePath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.pairing.serveHasCopy)))
 	mux.HandleFunc("GET "+membership.DNSReachPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.handover.tryDNS)))
 	mux.HandleFunc("POST "+membership.AlertsPath, own.members.MembersOnly(membership.NodeHandler(2*state.MaxToldMemory, n.notifier.serveAlerts)))
 	mux.HandleFunc("POST "+parentPath, own.members.MembersOnly(membership.NodeHandler(zonekeys.MaxRequest, n.serveParent)))

@@ -30,7 +30,7 @@ func (n *Node) processParts(first, last lifecycle.Parts) (parts lifecycle.Parts)
 	parts.Add("prober", n.prober.Run).Metrics(n.probing.metrics)
 	parts.Add("vantage", n.probing.followState)
 	parts.Add("self-check", n.probing.runSelfCheck).Troubles(n.selfCheck.Troubles).Metrics(n.probing.selfCheckMetrics)
-	if n.dns != nil {
+	if hasLocalDecider(n.current.config()) {
 		parts.Add("file of local decisions", n.localFile.run)
 		parts.Add("local decisions", func(ctx context.Context) error {
 			report := func() *rota.Report { return n.mode.withLeaderVotes(n.probing.ownReport()) }
@@ -67,6 +67,7 @@ func (own *ownLog) parts() (parts lifecycle.Parts) {
 	parts.Add("members", nil).Metrics(own.memberMetrics)
 	if own.net != nil {
 		parts.Add("state of the leader", own.followInMemory)
+		parts.Add("publishers without a leader", own.pairing.runAlone)
 		parts.Add("trouble of the leader", n.watchLeaderTrouble)
 		parts.Add("configuration", own.applyEditedFile).Troubles(n.file.troubles)
 		parts.Add("written keys", own.markWrittenKeys)

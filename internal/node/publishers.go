@@ -43,6 +43,7 @@ type publishing struct {
 	freeze           *freezer
 	clock            *clock.Clock
 	selfCheck        *selfcheck.Check
+	pairing          *pairing
 	leads            func() bool
 	decisionsChanged *lifecycle.Signal
 	previousNames    []string // under which the node published before
@@ -67,7 +68,7 @@ func (pb *publishing) newPublishers(b *build.Built) []*publish.Publisher {
 				return err
 			},
 			Recent:  func(zone rota.Name) []publish.PastWrite { return pb.recentChanges(p.Name, zone) },
-			Confirm: pb.confirmLeader, CountLongStops: pb.countLongStops, Now: pb.raft.Now, Frozen: pb.whyFrozen,
+			Confirm: pb.confirmLeader, CountLongStops: pb.countLongStops, Now: pb.raft.Now, Frozen: pb.whyFrozen, Pair: pb.pairing.optionsOf(p),
 			Log: pb.log.With("component", "publish"),
 		}))
 	}
@@ -103,7 +104,7 @@ func (c *currentConfig) publisherStatus() []status.PublisherStatus {
 		s := p.Status()
 		configured := publisherNamed(now.cfg, s.Publisher)
 		routing, canRoute := configured.Settings.(settings.Routing)
-		view := status.PublisherStatus{Publisher: s.Publisher, Type: configured.Type, Routes: canRoute && routing.Routes(), Zones: []status.PublishedZone{}}
+		view := status.PublisherStatus{Publisher: s.Publisher, Type: configured.Type, Alone: s.Alone, Routes: canRoute && routing.Routes(), Zones: []status.PublishedZone{}}
 		for _, z := range s.Zones {
 			view.Zones = append(view.Zones, publishedZone(s, z))
 		}
@@ -142,7 +143,7 @@ func failingNames(reasons []*provider.Reason) []rota.Name {
 func publishedZone(s publish.Status, z publish.ZoneStatus) status.PublishedZone {
 	view := status.PublishedZone{
 		Zone: z.Zone, Failures: z.Failures, Drift: z.Drift, Epoch: s.Term, Read: z.LastSuccess, Written: z.LastWrite, Took: z.Lag,
-		Records: z.Records, Notes: z.Notes, Held: z.Held,
+		Records: z.Records, Notes: z.Notes, Held: z.Held, Waits: z.Waits,
 	}
 	if z.Damage != nil && s.Leading {
 		view.Damage, view.Damaged = text.Clean(z.Damage.Error()), z.Damaged
@@ -224,6 +225,9 @@ func (pb *publishing) plan(ctx context.Context, publisher string) ([]api.Plan, e
 // run runs the publishers of the configuration in force.
 func (pb *publishing) run(ctx context.Context, term uint64) error {
 	return pb.current.whileInForce(ctx, func(ctx context.Context, g *errgroup.Group, now *activeConfig) {
+		if slices.ContainsFunc(now.publishers, (*publish.Publisher).WritesAlone) {
+			g.Go(func() error { return pb.pairing.watchCopies(ctx) })
+		}
 		for _, p := range now.publishers {
 			g.Go(func() error { return pb.runPublisher(ctx, p, term) })
 		}
@@ -234,7 +238,7 @@ func (pb *publishing) run(ctx context.Context, term uint64) error {
 // tasks: then another node may lead.
 func (pb *publishing) runPublisher(ctx context.Context, p *publish.Publisher, term uint64) error {
 	for wait := time.Second; ; wait = min(2*wait, 30*time.Second) {
-		err := p.Run(ctx, term)
+		err := pb.pairing.runAsLeader(ctx, p, term)
 		if ctx.Err() != nil {
 			return nil
 		}

@@ -43,7 +43,8 @@ type quickCluster struct {
 	// Set by options.
 	mode       quickMode
 	size       int
-	realTiming bool // of raft, which makes long tests slow
+	bind       string // the type of that publisher with its keys; its DNS is a mock in any case
+	realTiming bool   // of raft, which makes long tests slow
 
 	mu       sync.Mutex // guards the fields below
 	text     string     // the part of the configuration that all nodes share

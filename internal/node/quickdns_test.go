@@ -23,6 +23,7 @@ const dnsHost = "dns"
 // "world" for clients that ask as the witness does.
 type madeUpServer struct {
 	provider.Backend
+	write func(context.Context, *quickNode, provider.Batch) (int, error) // in place of Backend.Write; may be nil
 
 	mu       sync.Mutex            // guards the fields below
 	unread   map[string]error      // errors of reads
@@ -65,6 +66,9 @@ func (w madeUpBackend) Write(ctx context.Context, b provider.Batch) (int, error)
 	w.mu.Unlock()
 	if err != nil {
 		return 0, &provider.Reason{Code: provider.CodeServfail, Transient: true, Zone: b.Zone, Text: err.Error()}
+	}
+	if w.write != nil {
+		return w.write(ctx, w.from.node, b)
 	}
 	return w.Backend.Write(ctx, b)
 }

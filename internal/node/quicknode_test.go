@@ -61,10 +61,11 @@ func (m *quickNode) config() (*config.Config, error) {
 api: {listen: ""}
 %s
 publish:
-  bind: {type: rfc2136, servers: 192.0.2.53, zone: %[4]s, proof: {servers: 192.0.2.53}}
+  bind: {%[6]s, zones: [%[4]s], proof: {servers: 192.0.2.53}}
   slow: {type: rfc2136, servers: 192.0.2.54, zone: %[4]s, read_every: 11m, proof: {servers: 192.0.2.54}}
   trial: {type: rfc2136, servers: 192.0.2.55, zone: %[4]s, dry_run: true}
-%[5]s`, m.name, m.dir, election[m.c.mode], quickZone, strings.ReplaceAll(cmp.Or(m.text, m.c.text), "{node}", m.name)), build.WithKinds(config.Options{}))
+%[5]s`, m.name, m.dir, election[m.c.mode], quickZone, strings.ReplaceAll(cmp.Or(m.text, m.c.text), "{node}", m.name),
+		cmp.Or(m.c.bind, "type: rfc2136, servers: 192.0.2.53")), build.WithKinds(config.Options{}))
 }
 
 // join does `rota cluster bootstrap` for the only node, and `rota cluster join` for others.

@@ -27,6 +27,9 @@ func (n *Node) clusterStatus() status.ClusterStatus {
 	out := status.ClusterStatus{NodeStatus: s.NodeStatus, ClusterHealth: status.ClusterHealth{
 		Healthy: s.Healthy, Advice: advice(n.current.config()), Decides: undecided == "", Members: []cluster.Member{}, AloneSince: n.local.aloneSince(),
 	}}
+	if !out.AloneSince.IsZero() {
+		out.AloneFor = n.aloneFor()
+	}
 	var others []rota.Trouble
 	if own := n.own.Load(); own != nil {
 		ms := own.members

@@ -26,6 +26,20 @@ type Fence struct {
 	Since time.Time // when the installation took over the zone; zero: unknown
 	Ask   string    // id of another installation with the same name, which asks whether the owner still runs; the next write of the owner removes it
 	Offer string    // installation that may take over the zone; empty: none
+
+	Permit Permit
+	Alone  string // the node that wrote without a leader; empty: a leader wrote
+}
+
+// Permit is the part of a fence by which a leader lets two voters write without a leader. The zero value permits nothing.
+type Permit struct {
+	Voters string // a hash of their ids
+	Config uint64 // index of the event with the configuration that they need at least
+}
+
+// Covers reports whether a node may write that would itself give the permit own.
+func (p Permit) Covers(own Permit) bool {
+	return p.Voters != "" && p.Voters == own.Voters && p.Config <= own.Config
 }
 
 // FenceTTL is the TTL of fence records in seconds.
@@ -57,6 +71,12 @@ func (f Fence) String() string {
 	}
 	if f.Offer != "" {
 		s += " offer=" + url.QueryEscape(f.Offer)
+	}
+	if f.Permit != (Permit{}) {
+		s += fmt.Sprintf(" voters=%s config=%d", url.QueryEscape(f.Permit.Voters), f.Permit.Config)
+	}
+	if f.Alone != "" {
+		s += " alone=" + url.QueryEscape(f.Alone)
 	}
 	return s
 }
@@ -111,22 +131,22 @@ func ParseFenceTakingOver(set rota.RRset, one []string) (Fence, error) {
 		case f.yielded(all):
 		case newest.Owner != "" && f.Owner != newest.Owner && !both:
 			return Fence{}, fmt.Errorf("%s names two owners, %q and %q", set.Name.Short(), text.CleanReason("%s", newest.Owner), text.CleanReason("%s", f.Owner))
-		case newest.Owner == "" || f.newer(newest):
+		case newest.Owner == "" || f.Newer(newest):
 			newest = f
 		}
 	}
 	return newest, nil
 }
 
-// newer reports whether f was written after o.
-func (f Fence) newer(o Fence) bool {
+// Newer reports whether f was written after o.
+func (f Fence) Newer(o Fence) bool {
 	return f.Epoch > o.Epoch || f.Epoch == o.Epoch && (f.Seq > o.Seq || f.Seq == o.Seq && f.Ask != "" && o.Ask == "")
 }
 
 // yielded reports whether the owner of f offered the zone to another installation that has taken it since.
 func (f Fence) yielded(all []Fence) bool {
 	return slices.ContainsFunc(all, func(offer Fence) bool {
-		return offer.Owner == f.Owner && !f.newer(offer) && slices.ContainsFunc(all, func(next Fence) bool {
+		return offer.Owner == f.Owner && !f.Newer(offer) && slices.ContainsFunc(all, func(next Fence) bool {
 			return next.Owner == offer.Offer && next.Owner != f.Owner && next.Epoch > offer.Epoch
 		})
 	})
@@ -156,6 +176,12 @@ func parseFence(name rota.Name, data string) (Fence, error) {
 			f.Since, err = time.Parse(time.RFC3339, value)
 		case "ask":
 			f.Ask, err = url.QueryUnescape(value)
+		case "voters":
+			f.Permit.Voters, err = url.QueryUnescape(value)
+		case "config":
+			f.Permit.Config, err = strconv.ParseUint(value, 10, 63)
+		case "alone":
+			f.Alone, err = url.QueryUnescape(value)
 		case "offer":
 			f.Offer, err = url.QueryUnescape(value)
 		}

@@ -49,12 +49,16 @@ type desire struct {
 
 	unconfirmed map[rota.Name][]netip.Addr // endpoints without a new verdict since this node became the leader
 	lastDone    []selection.Want           // what was wanted when the DNS last had all wanted records; nil: unknown
+
+	alone     *aloneDesire // nil: this node leads
+	unsettled bool         // as in Pair
 }
 
 // decide returns the changes that may be written now.
 func (d desire) decide(zone rota.Name, have provider.Reading, left removals, now time.Time) ZonePlan {
-	p := d.limit(d.plan(zone, have), indexOf(have.Sets), left, now)
-	return d.register(d.derive(d.route(p), have), have)
+	some := d.toChange() // the limits count the whole zone
+	p := d.limit(some.plan(zone, have), indexOf(have.Sets), left, now)
+	return some.register(some.derive(some.route(p), have), have)
 }
 
 // selection returns the decisions behind the wanted records of a service.
@@ -200,9 +204,10 @@ func (d desire) plan(zone rota.Name, have provider.Reading) ZonePlan {
 			p.Reasons = append(p.Reasons, r)
 			continue
 		}
+		sets, working := d.keepWorking(name, held, sets)
 		sets, waits := d.keepUnconfirmed(name, held, sets)
 		sets, last := keepLastRecords(wants, index, held, sets)
-		if waits = append(waits, last...); len(waits) > 0 {
+		if waits = slices.Concat(working, waits, last); len(waits) > 0 {
 			p.Held = append(p.Held, waits...)
 			p.Reasons = append(p.Reasons, &provider.Reason{Code: provider.CodeHeld, Name: name, Text: waits[0].Why})
 		}
@@ -406,6 +411,9 @@ const whyLimit = 3
 
 // why explains a change in one line, with the values that led to the decision.
 func (d desire) why(c rota.Change) string {
+	if d.alone != nil {
+		return d.whyAlone(c)
+	}
 	st, name, t := d.state, c.Key().Name, c.Key().Type
 	if t == rota.TypeCNAME {
 		t = rota.TypeA

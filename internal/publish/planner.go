@@ -17,6 +17,7 @@ import (
 type Planner struct {
 	Publisher string
 	ZoneOf    func(service rota.Name) rota.Name // for services whose zone is not configured
+	Unsettled bool                              // as in Pair
 
 	wanted    wantedInState
 	records   index                  // never changed, only replaced
@@ -57,7 +58,7 @@ func (p *Planner) Plan(st *state.State, unconfirmed func(rota.Name) []netip.Addr
 	all := p.byZone(p.wanted.wants)
 	for _, zone := range slices.Sorted(maps.Keys(compared)) {
 		d := desire{
-			state: st, place: st.Catalog().SiteMap().OfPublisher(p.Publisher), wants: compared[zone], unconfirmed: map[rota.Name][]netip.Addr{},
+			state: st, place: st.Catalog().SiteMap().OfPublisher(p.Publisher), wants: compared[zone], unconfirmed: map[rota.Name][]netip.Addr{}, unsettled: p.Unsettled,
 			instructions: instructionsOf(st.Publishing().Instructions(p.Publisher, zone), now),
 		}
 		for wants := range byService(d.wants) {
@@ -148,4 +149,57 @@ func (p *Planner) Written(plans []ZonePlan, at time.Time) {
 			p.recent[plan.Zone].note(c, at)
 		}
 	}
+}
+
+// AlonePlanner is what one of two voters remembers of a Planner's zones while they have no leader. The zero value is ready.
+type AlonePlanner struct{ zones map[rota.Name]*aloneMemory }
+
+// Clone returns one that continues independently.
+func (a AlonePlanner) Clone() AlonePlanner {
+	a.zones = maps.Clone(a.zones)
+	for zone, m := range a.zones {
+		m = new(*m)
+		a.zones[zone], m.seen, m.vouched, m.written = m, maps.Clone(m.seen), maps.Clone(m.vouched), maps.Clone(m.written)
+	}
+	return a
+}
+
+// WriteAlone is Plan and Written for one of two voters without a leader. readEvery is the result of AloneReadEvery.
+func (p *Planner) WriteAlone(a *AlonePlanner, f Findings, readEvery time.Duration, now time.Time) (plans []ZonePlan, again time.Time) {
+	if a.zones == nil {
+		a.zones = map[rota.Name]*aloneMemory{}
+	}
+	sooner := func(t time.Time) {
+		if t.After(now) && (again.IsZero() || t.Before(again)) {
+			again = t
+		}
+	}
+	st := f.State.Committed()
+	all := p.byZone(slices.Collect(st.Wants(p.Publisher)))
+	for _, zone := range slices.Sorted(maps.Keys(all)) {
+		d := desire{state: st, place: st.Catalog().SiteMap().OfPublisher(p.Publisher), wants: all[zone], instructions: instructionsOf(st.Publishing().Instructions(p.Publisher, zone), now)}
+		if d.instructions.release != nil {
+			continue
+		}
+		if a.zones[zone] == nil {
+			a.zones[zone] = newAloneMemory(readEvery)
+		}
+		m, have := a.zones[zone], p.read(d.wants)
+		m.observe(indexOf(have.Sets), true, now)
+		d = m.desire(d, f, p.records, now)
+		p.recent[zone].forget(p.records, now)
+		plan := d.limit(d.toChange().plan(zone, have), p.records, p.recent[zone], now)
+		m.noteWrite(plan.Changes, now)
+		plans = append(plans, plan)
+		sooner(plan.freed)
+		sooner(m.waitEnds())
+		for _, w := range d.wants {
+			if sel := d.state.Selection(w.Service); sel != nil {
+				sooner(sel.Next)
+			}
+		}
+	}
+	p.Written(plans, now)
+	p.wanted = wantedInState{} // the next leader compares all services
+	return plans, again
 }

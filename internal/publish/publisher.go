@@ -21,6 +21,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/clock"
 )
 
 // Source provides the state that a Publisher writes to the DNS.
@@ -75,6 +76,8 @@ type Options struct {
 	Registry *Registry
 	// Now returns the time on the clock of the Source's events. Instructions and the change limit depend on it. Nil: time.Now.
 	Now func() time.Time
+	// Pair lets two voters write without a leader. Nil: only a leader writes.
+	Pair *Pair
 	// DryRun means that the publisher only reads, and shows what it would write.
 	DryRun bool
 	Log    *slog.Logger
@@ -89,8 +92,9 @@ type Options struct {
 type Publisher struct {
 	o Options
 
-	steps loopSteps
-	loops atomic.Pointer[[]*zone] // whose loops run; only Run writes it
+	running clock.Mutex // held by Run and RunAlone
+	steps   loopSteps
+	loops   atomic.Pointer[[]*zone] // whose loops run; only Run writes it
 
 	mu       sync.Mutex // guards what follows
 	wanted   wantedInState
@@ -99,7 +103,8 @@ type Publisher struct {
 	zones    map[rota.Name]*zone
 	zoneless map[rota.Name]*provider.Reason // names whose zone was not found
 	retryNow bool                           // somebody gave an instruction, so look for these zones at once
-	leading  bool
+	leading  bool                           // or it runs alone
+	alone    bool
 	term     uint64
 }
 
@@ -137,7 +142,7 @@ func New(o Options) *Publisher {
 		o.CountLongStops = func() uint64 { return 0 }
 	}
 	if o.DryRun {
-		o.Backend = dryRun{o.Backend}
+		o.Backend, o.Pair = dryRun{o.Backend}, nil
 	}
 	if o.Confirm == nil {
 		o.Confirm = func(ctx context.Context, _ uint64) error { return ctx.Err() }
@@ -153,12 +158,16 @@ func (p *Publisher) Name() string { return p.o.Name }
 // Run writes to the DNS until ctx ends, and then returns nil. Call it only while this node leads in the term, and not
 // twice at the same time. If another leader has taken a zone and Confirm fails, Run returns an error that is
 // ErrFenced. After Run has returned, nothing more is written.
-func (p *Publisher) Run(ctx context.Context, term uint64) error {
+func (p *Publisher) Run(ctx context.Context, term uint64) error { return p.run(ctx, term, false) }
+
+func (p *Publisher) run(ctx context.Context, term uint64, alone bool) error {
+	p.running.Lock()
+	defer p.running.Unlock()
 	if n := len(provider.Fence{Owner: p.o.Owner()}.String()) - len(provider.Fence{}.String()); n == 0 || n > provider.MaxOwner {
 		return fmt.Errorf("publisher %s: the owner %q takes %d bytes, want 1 to %d", p.o.Name, p.o.Owner(), n, provider.MaxOwner)
 	}
 	p.mu.Lock()
-	p.leading, p.term = true, term
+	p.leading, p.term, p.alone = true, term, alone
 	clear(p.zones)
 	clear(p.zoneless)
 	p.byZone = nil
@@ -171,7 +180,7 @@ func (p *Publisher) Run(ctx context.Context, term uint64) error {
 		stop(nil)
 		wg.Wait()
 		p.mu.Lock()
-		p.leading, p.wanted, p.byZone = false, wantedInState{}, nil
+		p.leading, p.alone, p.wanted, p.byZone = false, false, wantedInState{}, nil
 		p.mu.Unlock()
 	}()
 	found := make(chan struct{}, 1)
@@ -247,6 +256,7 @@ func (p *Publisher) desires(st *state.State) (map[rota.Name]desire, []rota.Name)
 	for zone, d := range out {
 		d.instructions = instructionsOf(st.Publishing().Instructions(p.o.Name, zone), p.o.Now())
 		d.registry = p.o.registry(zone)
+		d.unsettled = p.o.Pair != nil && p.leading && !p.alone && p.o.Pair.Unsettled()
 		out[zone] = d
 	}
 	lost := p.byZone.lost
@@ -310,7 +320,9 @@ func (p *Publisher) setDesires(term uint64, desires map[rota.Name]desire) []*zon
 	for name, d := range desires {
 		z := p.zones[name]
 		if z == nil {
-			z = newZone(p.o, name, term)
+			if z = newZone(p.o, name, term); p.alone {
+				z.writeAlone(len(desires))
+			}
 			p.zones[name] = z
 			fresh = append(fresh, z)
 		}
@@ -484,6 +496,9 @@ func (p *Publisher) planZone(ctx context.Context, name rota.Name, d desire) Zone
 	case err != nil:
 		return nothing(provider.ReasonOf(err))
 	}
+	if own := p.aloneDesireOf(name); own != nil {
+		d = *own
+	}
 	plan := d.decide(name, have, p.removals(name), p.o.Now())
 	plan.Unmanaged = p.planUnmanaged(ctx, name, d, have)
 	f, r := d.fenceOwner(name, &p.o, have.Sets, 0)
@@ -537,7 +552,8 @@ func (p *Publisher) removals(zone rota.Name) removals {
 // Status is how a publisher stands.
 type Status struct {
 	Publisher    string                `json:"publisher"`
-	Leading      bool                  `json:"leading"` // false: the zones have only the counts of the term in which this node last led
+	Leading      bool                  `json:"leading"`         // false: the zones have only the counts of the term in which this node last led
+	Alone        bool                  `json:"alone,omitempty"` // with Leading: it writes although no node leads
 	Term         uint64                `json:"term,omitempty"`
 	DryRun       bool                  `json:"dry_run,omitempty"` // it never writes
 	Frozen       string                `json:"frozen,omitempty"`  // why it writes nothing now
@@ -568,6 +584,8 @@ type ZoneStatus struct {
 	Changes      uint64             `json:"changes"`
 	Notes        []string           `json:"notes,omitempty"` // further notes for the operator
 	Lag          time.Duration      `json:"lag_ns"`          // time from the last decision until its change was read again
+
+	Waits map[rota.Name]string `json:"-"` // without a leader: why names keep records that this node would change; do not change it
 }
 
 // Status returns the present status. After its term it says nothing about the DNS: another leader may have changed that since.
@@ -575,7 +593,7 @@ func (p *Publisher) Status() Status {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	out := Status{
-		Publisher: p.o.Name, Leading: p.leading, Term: p.term, DryRun: p.o.DryRun, Frozen: p.o.Frozen(),
+		Publisher: p.o.Name, Leading: p.leading, Alone: p.alone, Term: p.term, DryRun: p.o.DryRun, Frozen: p.o.Frozen(),
 		Capabilities: p.o.Backend.Capabilities(), Zones: []ZoneStatus{}, Lost: []*provider.Reason{},
 	}
 	for _, n := range slices.Sorted(maps.Keys(p.zones)) {

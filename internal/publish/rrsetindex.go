@@ -38,3 +38,14 @@ func (x index) get(k rota.Key) rota.RRset {
 	s.Name, s.Type = k.Name, k.Type
 	return s
 }
+
+// answerOf returns the addresses and the CNAME of a name.
+func (x index) answerOf(n rota.Name) (out []record) {
+	for _, t := range []rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME} {
+		k := rota.Key{Name: n, Type: t}
+		for _, data := range x[k].Data {
+			out = append(out, record{k, data})
+		}
+	}
+	return out
+}

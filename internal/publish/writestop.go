@@ -42,18 +42,18 @@ func (o *Options) writeStop(zone rota.Name) *provider.Reason {
 	return nil
 }
 
-// send is the only function that calls Backend.Write for records. If this process was stopped meanwhile, send first
-// confirms that this node still leads.
+// send is the only function that calls Backend.Write for records. If this process was stopped meanwhile, or has no leader, send first
+// confirms that it may still write.
 func (z *zone) send(ctx context.Context, b provider.Batch) (int, error) {
 	if r := z.writeStop(); r != nil {
 		return 0, r
 	}
-	if n := z.o.CountLongStops(); n != z.longStops {
+	if n := z.o.CountLongStops(); n != z.longStops || z.alone != nil {
 		if err := z.o.Confirm(ctx, z.term); err != nil {
 			z.ownsFence = false
 			return 0, &provider.Reason{
 				Code: provider.CodeFenced, Transient: true, Zone: z.name,
-				Text: text.CleanReason("this process was stopped for a while, and cannot confirm that it still leads: %v", err),
+				Text: text.CleanReason("this process cannot confirm that it may still write: %v", err),
 			}
 		}
 		z.longStops = n

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rota-dns/rota/internal/provider"
@@ -19,6 +20,8 @@ type zone struct {
 	newDesire      chan struct{} // receives when desired has changed
 	newInstruction chan struct{} // receives when an operator has given an instruction
 	steps          loopSteps
+	alone          *aloneZone  // nil: this node leads
+	withoutPermit  atomic.Bool // the fence is known to have no permit
 
 	mu             sync.Mutex // guards desired, asked, status, unmanagedNotes and recentRemovals
 	desired        desire
@@ -34,12 +37,13 @@ type zone struct {
 	leftover        ZonePlan       // changes that the last round did not make
 	wasStopped      bool           // the last round was not allowed to write
 	fence           provider.Fence
-	ownsFence       bool      // fence was in the zone when it was last read or written
-	inDoubt         bool      // one of our messages may still arrive, so the fence must be changed before the records can be trusted
-	staleReads      int       // reads in a row that returned an older fence than the one written
-	fenceLosses     int       // how often in a row another writer took the fence
-	lateWritesSince time.Time // when a late write became possible: the fence was taken from another writer, or a request got no answer
-	lastDone        desire    // last desire that the DNS had completely; only its wants
+	permit          provider.Permit // for the fences of this round
+	ownsFence       bool            // fence was in the zone when it was last read or written
+	inDoubt         bool            // one of our messages may still arrive, so the fence must be changed before the records can be trusted
+	staleReads      int             // reads in a row that returned an older fence than the one written
+	fenceLosses     int             // how often in a row another writer took the fence
+	lateWritesSince time.Time       // when a late write became possible: the fence was taken from another writer, or a request got no answer
+	lastDone        desire          // last desire that the DNS had completely; only its wants
 	created         time.Time
 	unverified      []unverifiedChange      // written, but not read again; or in doubt
 	refused         map[unit]*refusal       // what the server refuses
@@ -105,7 +109,7 @@ func (z *zone) run(ctx context.Context) error {
 			clear(z.refused)
 			z.ignored.endPause()
 		}
-		z.lastTried = desire{wants: d.wants, caps: d.caps, instructions: d.instructions, registry: d.registry, unconfirmed: d.unconfirmed}
+		z.lastTried = desire{wants: d.wants, caps: d.caps, instructions: d.instructions, registry: d.registry, unconfirmed: d.unconfirmed, unsettled: d.unsettled}
 		z.leftover = ZonePlan{}
 		next := pause{max: -1} // no records are wanted: wait for a new desire
 		if len(d.wants) > 0 || d.instructions.release != nil {
@@ -176,6 +180,11 @@ func (z *zone) round(ctx context.Context, d desire) (whole *provider.Reason, nam
 func (z *zone) attempt(ctx context.Context, d desire) (*provider.Reason, []*provider.Reason, error) {
 	start := time.Now()
 	z.urgency = roundUrgency{}
+	if z.alone != nil {
+		return z.attemptAlone(ctx, d, start)
+	}
+	z.withoutPermit.Store(false)
+	z.permit = z.o.Pair.permit()
 	if d.instructions.release != nil {
 		return z.release(ctx, d)
 	}
@@ -236,6 +245,7 @@ func (z *zone) attempt(ctx context.Context, d desire) (*provider.Reason, []*prov
 	names = append(names, bad...)
 	if whole == nil && err == nil {
 		z.reportGone(ctx, d, have, names)
+		whole, err = z.renewPermit(ctx)
 	}
 	return whole, names, err
 }

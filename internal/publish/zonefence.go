@@ -90,9 +90,15 @@ func (z *zone) takeFence(ctx context.Context, d desire) (*provider.Reason, error
 		return nil, fmt.Errorf("%w: %w", r, err)
 	}
 	z.longStops = lapses
+	if old.Alone != "" && z.o.isOwn(old) {
+		if whole := z.learnAloneWrites(ctx, d, old); whole != nil {
+			return whole, nil
+		}
+	}
 	mine := old
 	if z.unseenFence.Owner == "" || !old.SameWriter(z.unseenFence) { // otherwise our earlier fence has become visible
 		mine = z.o.sign(z.name, old.Take(z.o.Owner(), z.term), old)
+		mine.Permit = z.permit
 		_, err = z.send(ctx, provider.Batch{
 			Zone: z.name, Fence: rota.Change{Old: provider.FindRRset(have.Sets, provider.FenceKey(z.name)), New: z.fenceRecord(mine)},
 		})

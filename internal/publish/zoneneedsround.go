@@ -36,14 +36,17 @@ func (z *zone) needsRound(d desire) bool {
 
 func (z *zone) planChanged(d desire) bool {
 	same := d.sameWants(z.lastTried)
+	z.lastTried.unsettled = z.lastTried.unsettled || d.unsettled
 	switch {
 	case d.instructions.index > z.lastTried.instructions.index:
 		return true
 	case d.instructions.release != nil || z.lastTried.instructions.release != nil:
 		return d.instructions.release == nil || z.lastTried.instructions.release == nil
-	case z.wasStopped && z.writeStop() == nil:
+	case z.wasStopped && z.writeStop() == nil, z.alone == nil && z.permit != z.o.Pair.permit():
 		return len(d.wants) > 0
-	case same && len(z.leftover.Held) == 0:
+	case z.lastTried.unsettled && !d.unsettled: // the other node may have written since the last read
+		return true
+	case same && len(z.leftover.Held) == 0 && z.alone == nil:
 		return false
 	case len(d.wants) == 0 || !z.dns.knows(d.keysToRead()):
 		return !same

@@ -75,6 +75,9 @@ const lateWriteReadEvery = 15 * time.Second
 // of a former leader or one that timed out. While such a request may still arrive, the zone is read more often, so
 // that its changes are undone soon. So it is while a recent write may still fail.
 func (z *zone) readEvery() time.Duration {
+	if z.alone != nil {
+		return z.alone.readEvery
+	}
 	recently := time.Now().Add(-2 * provider.WriteWithin)
 	if z.o.Backend.Capabilities().Fence == provider.FenceCompare && z.lateWritesSince.After(recently) || z.dns.have.Pending && z.wrote(recently) {
 		return min(z.o.ReadEvery, lateWriteReadEvery)

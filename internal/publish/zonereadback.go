@@ -29,6 +29,9 @@ type writeBehavior struct {
 func (z *zone) readBack(ctx context.Context, keys []rota.Key) (provider.Reading, error) {
 	return z.readUntil(ctx, keys, func(have provider.Reading) time.Duration {
 		now, conflict := heldBy(z.name, &z.o, nil, have.Sets)
+		if conflict == nil && z.alone != nil && z.fence.Newer(now) { // the write may also have taken the fence
+			return fenceWithin
+		}
 		if conflict != nil || !now.SameWriter(z.fence) {
 			return 0
 		}

@@ -105,6 +105,9 @@ func (z *zone) writeAndReadBack(ctx context.Context, d desire, changes []rota.Ch
 
 // plan returns the changes to write now, and updates the status.
 func (z *zone) plan(d desire, have provider.Reading) ZonePlan {
+	if z.alone != nil && d.alone == nil {
+		d = z.aloneDesire(d, have)
+	}
 	now := z.o.Now()
 	d.lastDone = z.lastDone.wants
 	z.mu.Lock()
@@ -423,7 +426,7 @@ func (z *zone) refuse(u unit, changes []rota.Change, r *provider.Reason, pause t
 // transact writes one transaction and finds out whether it was applied. It returns ErrChanged if somebody changed an
 // RRset, ErrFenced if somebody took the fence, or another *Reason. If the result is unknown, it sets z.inDoubt.
 func (z *zone) transact(ctx context.Context, changes []rota.Change, start time.Time) (int, error) {
-	next, g := z.fence.Next(), z.o.registry(z.name)
+	next, g := z.nextFence(), z.o.registry(z.name)
 	n, err := z.send(ctx, provider.Batch{
 		Zone: z.name, Fence: rota.Change{Old: z.fenceRecord(z.fence), New: z.fenceRecord(next)}, Changes: changes,
 		Subject: g.subject, Interruption: z.interruptionFor(g, changes),
@@ -448,8 +451,8 @@ func (z *zone) transact(ctx context.Context, changes []rota.Change, start time.T
 	if fenced := z.checkFence(have.Sets); fenced != nil {
 		return n, fenced
 	}
-	switch {
-	case z.fence.Seq == next.Seq && err != nil && !moved && !z.o.Backend.Capabilities().Atomic:
+	switch applied := z.fence.SameWriter(next) && z.fence.Seq == next.Seq; {
+	case applied && err != nil && !moved && !z.o.Backend.Capabilities().Atomic:
 		// The fence was written, and a later step failed. The next read shows which records were written.
 		z.remember(changes[:n], start, true)
 		for i := len(z.unverified) - n; i < len(z.unverified); i++ {
@@ -463,7 +466,7 @@ func (z *zone) transact(ctx context.Context, changes []rota.Change, start time.T
 		r := *provider.ReasonOf(err)
 		r.InDoubt = false
 		return n, &r
-	case z.fence.Seq == next.Seq:
+	case applied:
 		z.markWritten(changes[:n], next, start)
 		return n, nil
 	case moved || z.fence.Seq != was.Seq:
@@ -481,6 +484,9 @@ func (z *zone) markWritten(changes []rota.Change, next provider.Fence, start tim
 	z.fence, z.agreed = next, time.Now()
 	z.inDoubt = false // older messages require an older fence, so they are refused
 	z.remember(changes, start, false)
+	if z.alone != nil {
+		z.alone.noteWrite(changes, z.o.Now())
+	}
 	if len(changes) == 0 {
 		return
 	}
@@ -621,7 +627,7 @@ func minTime(a, b time.Time) time.Time {
 // changed the DNS.
 func (z *zone) countWrite(d desire, out state.Published) {
 	var decided time.Time
-	edited := true
+	edited := z.alone == nil
 	for _, c := range out.Changes {
 		if d.registry.subject(c.Key()) != c.Key().Name {
 			edited = edited && len(c.Old.Data) > 0 && len(c.New.Data) > 0

@@ -301,7 +301,7 @@ func (o *Outage) Obstacles(n rota.Name, c Client) (out []string) {
 			out = append(out, fmt.Sprintf(format, args...))
 		}
 	}
-	alone := c.AsksNode() && o.FailsOverLocally(n)
+	alone := (c.AsksNode() || o.WritesAlone(c.Publisher)) && o.FailsOverLocally(n)
 	add(o.term == nil && !alone, "no node leads, so nothing is decided")
 	have, need := o.Votes()
 	add(o.term != nil && have < need, "a verdict needs %d votes, and the leader gets %d", need, have)
@@ -322,8 +322,9 @@ func (o *Outage) Obstacles(n rota.Name, c Client) (out []string) {
 	add(o.env.pathFaults[path{o.Leader(), p.Name}] == Refuse, "the DNS of publisher %s refuses the writes of the leader", p.Name)
 	add(o.env.isolated[o.Leader()] || o.env.pathFaults[path{o.Leader(), p.Name}] == Down, "the leader does not reach the DNS of publisher %s", p.Name)
 	add(o.LacksPrimary(p.Name), "the primary of publisher %s is down", p.Name)
+	add(o.term == nil && alone, "no node leads, so each writes to %s alone, and for some minutes counts as up what the other has written", p.Name)
 	add(p.DryRun, "publisher %s has dry_run, so it writes nothing", p.Name)
-	add(p.backoff > 0 && o.o.Accepts(p.Name), "publisher %s waits after a write that failed", p.Name)
+	add(p.backoff > 0 && o.o.Accepts(p.Name, o.Leader()), "publisher %s waits after a write that failed", p.Name)
 	for _, h := range p.held {
 		add(h.Change.Key().Name == n, "publisher %s holds the change: %s", p.Name, h.Why)
 	}

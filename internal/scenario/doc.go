@@ -10,7 +10,7 @@
 //   - Elections and the leader: leader.go, handover.go
 //   - A node that cannot commit: local.go
 //   - Probes and reports: vantage.go, uplink.go
-//   - Publishers: publisher.go
+//   - Publishers: publisher.go, pair.go
 //   - From a configuration to an outage: installation.go, machines.go, outage.go
 //   - What happens: step.go, environment.go, targets.go, faults.go, results.go, commands.go
 //   - What clients get: answer.go, effects.go

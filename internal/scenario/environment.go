@@ -65,9 +65,9 @@ func (env *environment) cloneFor(r *Run) *environment {
 // connect lets the run ask this environment what works.
 func (env *environment) connect() {
 	env.run.o.Probe, env.run.o.Unreachable = env.probe, env.unreachableFrom
-	env.run.o.Accepts = func(publisher string) bool {
-		return env.publisherFaults[publisher] == "" && env.pathFaults[path{env.run.Leader(), publisher}] == "" && !env.isolated[env.run.Leader()] &&
-			!env.lacksPrimary(env.run.publisher(publisher), env.run.Leader())
+	env.run.o.Accepts = func(publisher, node string) bool {
+		return env.publisherFaults[publisher] == "" && env.pathFaults[path{node, publisher}] == "" && !env.isolated[node] &&
+			!env.lacksPrimary(env.run.publisher(publisher), node)
 	}
 	env.run.o.Refuses = func(publisher string) bool {
 		return cmp.Or(env.pathFaults[path{env.run.Leader(), publisher}], env.publisherFaults[publisher]) == Refuse && !env.isolated[env.run.Leader()]

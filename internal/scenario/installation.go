@@ -90,6 +90,7 @@ func (in *Installation) assume(format string, args ...any) {
 
 func (in *Installation) addPublisher(p config.Publisher, l locations) {
 	out := Publisher{Name: p.Name, Zones: p.Zones, WriteTime: otherWriteTime, MinGap: p.MinGap, ReadEvery: p.ReadEvery, MinTTL: p.MinTTL, DryRun: p.DryRun}
+	out.WritesAlone, out.AloneReadGap = p.WritesAlone(), p.AloneReadGap
 	if out.Primaries = primariesOf(&p, l); p.Type == "rfc2136" {
 		out.WriteTime = updateTime
 	}
@@ -112,7 +113,11 @@ func (in *Installation) guessNodes(c *config.Config) {
 	sites = in.appendSites(sites)
 	names := c.Cluster.Nodes
 	if len(names) == 0 {
-		for i := range max(len(c.Cluster.Join)|1, 3) { // the list may or may not have this node
+		count := max(len(c.Cluster.Join)|1, 3) // the list may or may not have this node
+		if len(c.Cluster.Join) <= 2 && slices.ContainsFunc(c.Publishers, config.Publisher.WritesAlone) {
+			count = 2
+		}
+		for i := range count {
 			names = append(names, fmt.Sprint("n", i+1))
 		}
 	}

@@ -64,6 +64,7 @@ func (v *vantage) decideLocally() {
 	if _, waits := v.local.Proposal(v.state, r.Now()); waits && v.stalledSince.IsZero() {
 		v.after(time.Second, v.propose)
 	}
+	v.followCopy()
 	if after := v.answered(); after != before {
 		if r.noteAnswers(before, after); !v.diskFull {
 			v.stored = v.local.Decisions()

@@ -60,7 +60,7 @@ func Resume(in Installation, l Live, p Phase) *Outage {
 func newOutage(in Installation, l Live, p Phase, maintenance bool) *Outage {
 	r := resume(Options{Nodes: in.Nodes, Publishers: in.Publishers, Phase: p, Maintenance: maintenance, skipRepeats: true}, l)
 	env := newEnvironment(r, in)
-	r.o.Accepts = func(string) bool { return false } // what is not in sync waits for the first steps: they may say that its DNS is down
+	r.o.Accepts = func(_, _ string) bool { return false } // what is not in sync waits for the first steps: they may say that its DNS is down
 	r.lead()
 	env.connect()
 	return &Outage{Run: r, env: env, seen: l.State}

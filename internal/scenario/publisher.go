@@ -22,6 +22,9 @@ type Publisher struct {
 	MinTTL    uint32        // seconds
 	DryRun    bool
 	Primaries []Primary // none: it sends no dynamic updates
+
+	WritesAlone  bool          // it has without_leader: failover
+	AloneReadGap time.Duration // as in settings.PublisherKind
 }
 
 // ZoneOf returns the zone of a service that has no configured one.
@@ -65,10 +68,10 @@ func (p *publisher) round() {
 		return
 	}
 	plans := p.plan()
-	if !slices.ContainsFunc(plans, func(z publish.ZonePlan) bool { return len(z.Changes) > 0 }) {
+	if !hasChanges(plans) {
 		return
 	}
-	if r.o.Accepts != nil && !r.o.Accepts(p.Name) {
+	if r.o.Accepts != nil && !r.o.Accepts(p.Name, r.Leader()) {
 		p.backOff()
 		r.planHandover()
 		return
@@ -76,14 +79,22 @@ func (p *publisher) round() {
 	p.busy, p.backoff = true, 0
 	r.after(p.WriteTime, func() {
 		p.planner.Written(plans, r.Now())
-		for _, z := range plans {
-			for _, c := range z.Changes {
-				p.written[c.Key().Name] = true
-			}
-		}
-		p.writes++
+		p.noteWrite(plans)
 		p.pause(p.MinGap)
 	})
+}
+
+func hasChanges(plans []publish.ZonePlan) bool {
+	return slices.ContainsFunc(plans, func(z publish.ZonePlan) bool { return len(z.Changes) > 0 })
+}
+
+func (p *publisher) noteWrite(plans []publish.ZonePlan) {
+	for _, z := range plans {
+		for _, c := range z.Changes {
+			p.written[c.Key().Name] = true
+		}
+	}
+	p.writes++
 }
 
 // backOff pauses after a write that failed. It takes the shortest pause of a node, with which the later ones grow fastest.
@@ -101,7 +112,8 @@ func (p *publisher) backOff() {
 
 // retryIfAccepted plans the next write if the DNS works again. How much of the pause is left at that moment is a matter of chance.
 func (p *publisher) retryIfAccepted() {
-	if p.longest > 0 && p.run.o.Accepts(p.Name) {
+	p.readAloneSoon()
+	if p.longest > 0 && p.run.o.Accepts(p.Name, p.run.Leader()) {
 		p.pause(p.run.upTo(p.longest))
 		p.longest = 0
 	}
@@ -117,7 +129,7 @@ func (p *publisher) endBackoff() {
 
 func (p *publisher) plan() []publish.ZonePlan {
 	r := p.run
-	p.planned, p.held = r.state, nil
+	p.planned, p.planner.Unsettled = r.state, slices.ContainsFunc(p.pair(), func(v *vantage) bool { return v.answered().IsLocal() })
 	plans, again := p.planner.Plan(r.state, func(n rota.Name) []netip.Addr {
 		open := r.term.confirmations.Unconfirmed(r.state, n)
 		if len(open) > 0 { // the next report may confirm them without a change of the state
@@ -125,6 +137,16 @@ func (p *publisher) plan() []publish.ZonePlan {
 		}
 		return open
 	}, r.Now())
+	p.noteHeld(plans)
+	if !again.IsZero() && !again.Equal(p.release) {
+		p.release = again
+		r.after(again.Sub(r.Now()), p.planAgain)
+	}
+	return plans
+}
+
+func (p *publisher) noteHeld(plans []publish.ZonePlan) {
+	p.held = nil
 	for _, z := range plans {
 		p.held = append(p.held, z.Held...)
 	}
@@ -133,14 +155,9 @@ func (p *publisher) plan() []publish.ZonePlan {
 	}
 	for _, h := range p.held {
 		if h.Forceable {
-			p.lastHeld[h.Change.Key().Name] = r.Now()
+			p.lastHeld[h.Change.Key().Name] = p.run.Now()
 		}
 	}
-	if !again.IsZero() && !again.Equal(p.release) {
-		p.release = again
-		r.after(again.Sub(r.Now()), p.planAgain)
-	}
-	return plans
 }
 
 func (p *publisher) pause(d time.Duration) {

@@ -107,6 +107,9 @@ func forkVantage(v vantage, r *Run) *vantage {
 		v.reportSoon()
 	}
 	v.uplink, v.local, v.stalledSince = old.uplink, old.local.Clone(), old.stalledSince
+	for name, w := range old.alone {
+		v.aloneWriter(name).AlonePlanner = w.Clone()
+	}
 	v.after(0, v.decideLocally)
 	if v.uplink.planned = false; old.uplink.planned {
 		v.wakeUplink()

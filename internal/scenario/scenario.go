@@ -50,8 +50,8 @@ type Options struct {
 	// Uplink reports whether a vantage reaches its uplink now. Nil: vantages have no uplink checks.
 	Uplink func(vantage string) bool
 
-	// Accepts reports whether the DNS of a publisher takes a write from the leader now. Nil: always.
-	Accepts func(publisher string) bool
+	// Accepts reports whether the DNS of a publisher takes a write from a node now. Nil: always.
+	Accepts func(publisher, node string) bool
 
 	// Refuses reports whether a DNS that takes no write says that it is not allowed. Nil: never.
 	Refuses func(publisher string) bool

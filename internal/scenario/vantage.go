@@ -36,7 +36,8 @@ type process struct {
 	uplink    uplink
 
 	local        leader.Local
-	stalledSince time.Time // as in leader.LocalInput
+	alone        map[string]*aloneWriter // by publisher, while it writes without a leader
+	stalledSince time.Time               // as in leader.LocalInput
 	localWake    time.Time
 }
 

@@ -175,7 +175,7 @@ func (w *world) boot() {
 	if w.uplink {
 		o.Uplink = func(v string) bool { return !w.blind[v] && !w.isOffline(v) }
 	}
-	o.Accepts = func(string) bool { return w.run == nil || !w.isOffline(w.run.Leader()) }
+	o.Accepts = func(_, node string) bool { return w.run == nil || !w.isOffline(node) }
 	var err error
 	if w.run, err = scenario.New(o); err != nil {
 		panic(err)

@@ -107,7 +107,7 @@ func (in *situation) usualSimilarity(svc *rota.Service, compare bool) similarity
 
 // mayDifferInDNS reports whether clients of some service may get something else than its answer.
 func (v *View) mayDifferInDNS() bool {
-	return v.nodeFreeze != nil || v.HasAllReports && !v.Publishers.inStep()
+	return v.nodeFreeze != nil || len(v.aloneFor) > 0 || v.HasAllReports && !v.Publishers.inStep()
 }
 
 // CountServices counts services, with those that a brief list leaves out.

@@ -20,7 +20,7 @@ func (v *View) setClients(svc *rota.Service, out *ServiceView) {
 	var seen []string // at name servers that may differ from what rota has read or answers itself
 	for _, publisher := range svc.Publish {
 		z := v.Publishers.zoneOf(publisher, svc)
-		if v.HasAllReports && z != nil && z.isUnreadable() {
+		if v.readsDNS(publisher) && z != nil && z.isUnreadable() {
 			seen = append(seen, dataOf(v.lastSeen(publisher, svc.Name))...)
 		} else {
 			seen = append(seen, dataOf(v.stuckServers(publisher, svc.Name))...)
@@ -37,7 +37,7 @@ func (v *View) setClients(svc *rota.Service, out *ServiceView) {
 			continue
 		}
 		have := z.recordsOf(svc.Name)
-		if v.State.DecidedLocally(svc.Name) && !v.HasAllReports {
+		if v.lagsBehindCopy(svc, publisher) && !v.HasAllReports {
 			have = nil
 			for _, w := range wantsOf(v.State.Committed(), svc, publisher) {
 				have = append(have, w.Set)
@@ -153,9 +153,9 @@ func wantedPart(st *state.State, svc *rota.Service, publisher string, have []rot
 // it has the wanted ones. z is the zone of the service, or nil, and have is what it has of the service's name.
 func (v *View) obstacle(publisher string, z *PublishedZone, svc *rota.Service, have []rota.RRset) (state, why string) {
 	switch {
-	case !v.HasAllReports && v.leader != "":
+	case !v.readsDNS(publisher) && v.leader != "":
 		return "standby", fmt.Sprintf("only the leader %s knows what %s has", v.leader, publisher)
-	case !v.HasAllReports:
+	case !v.readsDNS(publisher):
 		return "standby", "no node leads, so none writes to " + publisher
 	case z == nil:
 		return v.Publishers.withoutZone(publisher)
@@ -175,6 +175,12 @@ func (v *View) obstacle(publisher string, z *PublishedZone, svc *rota.Service, h
 		return z.State, fmt.Sprintf("%s has dry_run, so rota does not write there", publisher)
 	case z.State == "released":
 		return z.State, fmt.Sprintf("somebody released %s in %s, so rota does not write there", shortName(z.Zone), publisher)
+	}
+	if why := z.Waits[svc.Name]; why != "" {
+		return "held", publisher + " waits: " + why
+	}
+	if v.writesAlone(publisher) && z.State == "in-step" { // it also follows endpoints that have recovered, which the copy does not
+		return "", ""
 	}
 	return "pending", fmt.Sprintf("%s does not have the change yet", publisher)
 }

@@ -120,7 +120,7 @@ func (v *View) deadAnswer(svc *rota.Service, sel *selection.Selection) *deadAnsw
 		if passing && v.Now.Sub(laterOf(f.since, sel.At)) < passingFor {
 			continue
 		}
-		if m.Serves() {
+		if z := outlets[at].zone; m.Serves() || z != nil && z.Waits[svc.Name] != "" {
 			wanted = append(wanted, e.Address)
 		}
 		if d == nil {
@@ -218,6 +218,8 @@ func (v *View) keeperInDNS(svc *rota.Service, o *outlet) (k keeper, passing bool
 	case len(held) > 0 && held[0].Forceable:
 		why, _, _ := strings.Cut(held[0].Why, "; ")
 		return keeper{why: "a safety limit of " + o.publisher + " holds the removal", advice: sentence(why), next: "rota apply " + place + " --force --reason down", ends: true, limit: true, publisher: o.publisher}, false
+	case z.Waits[svc.Name] != "":
+		return keeper{why: z.Waits[svc.Name], next: "rota cluster status"}, false
 	case len(held) > 0:
 		return keeper{why: o.publisher + " waits: " + held[0].Why, next: "rota plan"}, true
 	}

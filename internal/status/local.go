@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rota-dns/rota/internal/cluster"
@@ -24,9 +25,9 @@ func aloneProblem(c *ClusterStatus, silent []cluster.Member) *Finding {
 	case c.Decides && c.StaleSince.IsZero():
 		p.Kind, p.Scope, p.TroubleKind = problemNode, ScopeAll, "still_alone"
 		if c.Leader == c.Node {
-			p.addCause(c.Node + " leads again, and still decides alone for its own name server, until new probes confirm the verdicts.")
+			p.addCause(c.Node + " leads again, and still decides alone for " + describeAloneFor(c.AloneFor) + ", until new probes confirm the verdicts.")
 		} else {
-			p.addCause(c.Node + " still decides alone for its own name server, until the leader has its orders and current votes.")
+			p.addCause(c.Node + " still decides alone for " + describeAloneFor(c.AloneFor) + ", until the leader has its orders and current votes.")
 		}
 		return p
 	case slices.ContainsFunc(c.Troubles, func(t rota.Trouble) bool { return t.Kind == rota.TroubleLease }):
@@ -40,7 +41,7 @@ func aloneProblem(c *ClusterStatus, silent []cluster.Member) *Finding {
 	default:
 		why = "it reaches no leader"
 	}
-	p.addCause(c.Node + " decides alone for its own name server, because " + why + ".")
+	p.addCause(c.Node + " decides alone for " + describeAloneFor(c.AloneFor) + ", because " + why + ".")
 	p.addEffect("No other DNS and no secondary gets these changes.")
 	p.addAdvice("Commands need --here.")
 	p.addSilent(silent)
@@ -62,7 +63,30 @@ func (v *View) aloneNote(svc *rota.Service) string {
 	if !v.State.DecidedLocally(svc.Name) {
 		return ""
 	}
-	return "decided by " + v.node + " alone, only for its own name server"
+	return "decided by " + v.node + " alone, only for " + describeAloneFor(v.aloneFor)
+}
+
+// describeAloneFor puts ClusterHealth.AloneFor into words.
+func describeAloneFor(publishers []string) string {
+	const own = "its own name server"
+	names := slices.Clone(publishers)
+	if i := slices.Index(names, rota.Embedded); i >= 0 {
+		names[i] = own
+	}
+	return cmp.Or(strings.Join(names, " and "), own)
+}
+
+// writesAlone reports whether this node writes to a publisher without a leader.
+func (v *View) writesAlone(publisher string) bool {
+	return slices.ContainsFunc(v.Publishers, func(p PublisherStatus) bool { return p.Alone && p.Publisher == publisher })
+}
+
+// readsDNS reports whether this node runs a publisher, and so knows its records.
+func (v *View) readsDNS(publisher string) bool { return v.HasAllReports || v.writesAlone(publisher) }
+
+// lagsBehindCopy reports whether a publisher is known to have the committed records, and not those that this node has chosen.
+func (v *View) lagsBehindCopy(svc *rota.Service, publisher string) bool {
+	return v.State.DecidedLocally(svc.Name) && !slices.Contains(v.aloneFor, publisher)
 }
 
 // committedOutlet returns a DNS that has what was committed, because it gets nothing that this node decides alone.
@@ -102,7 +126,7 @@ func (v *View) whyWaits(svc *rota.Service, m *selection.Candidate) string {
 
 // remedyHere returns the command with which this node alone stops answering dead addresses, or "".
 func (v *View) remedyHere(svc *rota.Service, sel *selection.Selection, dead []netip.Addr) string {
-	if !v.sources.OrdersHere || v.Removed || v.nodeFreeze != nil || !slices.Contains(svc.Publish, rota.Embedded) {
+	if !v.sources.OrdersHere || v.Removed || v.nodeFreeze != nil || !slices.Contains(svc.Publish, rota.Embedded) && !slices.ContainsFunc(svc.Publish, v.writesAlone) {
 		return ""
 	}
 	drainable := v.drainable(svc, sel)

@@ -33,7 +33,7 @@ func (v *View) outlets(svc *rota.Service) []outlet {
 		switch {
 		case publisher == rota.Embedded:
 			out = append(out, v.ownOutlet(svc))
-		case v.State.DecidedLocally(svc.Name):
+		case v.lagsBehindCopy(svc, publisher):
 			out = append(out, v.committedOutlet(svc, publisher, "only a leader writes to "+publisher))
 		default:
 			out = append(out, v.publisherOutlet(svc, publisher))
@@ -72,7 +72,7 @@ func (v *View) ownOutlet(svc *rota.Service) outlet {
 
 func (v *View) publisherOutlet(svc *rota.Service, publisher string) outlet {
 	o := outlet{publisher: publisher, zone: cmp.Or(v.Publishers.zoneOf(publisher, svc), v.Publishers.failedSearch(publisher))}
-	if !v.HasAllReports || o.zone == nil {
+	if !v.readsDNS(publisher) || o.zone == nil {
 		return o
 	}
 	if !o.zone.isUnreadable() {

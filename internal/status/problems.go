@@ -33,7 +33,7 @@ type Problem struct {
 	Node      string    `json:"node,omitempty"`
 	OnlyPlace bool      `json:"only_place,omitempty" doc:"Failover works, but clients may not get the best site."`
 	Bogus     bool      `json:"bogus,omitempty" doc:"Resolvers that validate DNSSEC answer SERVFAIL for the whole zone. Such problems come first, too."`
-	Alone     bool      `json:"alone,omitempty" doc:"The node decides alone for its own name server, so the verdicts are its own."`
+	Alone     bool      `json:"alone,omitempty" doc:"The node decides alone, so the verdicts are its own."`
 
 	Level  Level    `json:"level,omitempty" enum:"outage,warning,unknown,note" doc:"How bad it is. outage: clients fail, or their answer does not follow the checks; warning: something is broken or waits for a person; unknown: there is no verdict yet; note: failover works, and nothing is urgent."`
 	Scope  Scope    `json:"scope,omitempty" enum:"services,zones,publisher,all,cluster" doc:"The services that it affects. services: those in service or services; zones: those in zones, and unless they are bogus, of the publisher if one is named; publisher: those of the publisher, or of any if none is named, and with zones only in these; cluster: none."`

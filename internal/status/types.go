@@ -239,6 +239,7 @@ type PublisherStatus struct {
 	Publisher string          `json:"publisher"`
 	Type      string          `json:"type"`
 	Zones     []PublishedZone `json:"zones" nullable:"false"`
+	Alone     bool            `json:"alone,omitempty" doc:"This node writes although no node leads."`
 	Routes    bool            `json:"-"` // its DNS chooses among the records by place or weight
 }
 
@@ -262,6 +263,8 @@ type PublishedZone struct {
 	Damage   string            `json:"damage,omitempty" doc:"For ten minutes after a write has left a name empty or with wrong records: what happened. The name may be right again."`
 	Damaged  time.Time         `json:"damaged,omitzero" doc:"When that was."`
 	Notes    []string          `json:"notes,omitempty" doc:"What else is to be known of the zone there. Records are written all the same."`
+
+	Waits map[rota.Name]string `json:"-"` // without a leader: why names keep records that this node would change
 }
 
 // ChangeView is a change of an answer or of published records.
@@ -296,7 +299,8 @@ type ClusterHealth struct {
 	Advice      []string `json:"advice,omitempty" doc:"What could be better about this node, and is no trouble."`
 	Decides     bool     `json:"decides" doc:"What is to be decided can be, as far as this node knows."`
 
-	AloneSince time.Time `json:"alone_since,omitzero" doc:"Since when this node decides alone for its own name server; absent: it does not."`
+	AloneSince time.Time `json:"alone_since,omitzero" doc:"Since when this node decides alone; absent: it does not."`
+	AloneFor   []string  `json:"alone_for,omitempty" doc:"With alone_since, if it also writes to publishers without a leader: these, and dns for its own name server."`
 
 	Members []cluster.Member `json:"members" nullable:"false" doc:"The nodes of the cluster as this node knows them, sorted by name."`
 

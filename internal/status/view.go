@@ -22,12 +22,13 @@ type evidence struct {
 	unstable func() map[rota.TargetID]int // as in Sources
 	dissent  *dissent                     // nil: not needed yet
 
-	HasAllReports bool   // this node receives the reports of all vantages
-	leader        string // the node that does, if it is another one; empty: there is no leader
-	Removed       bool   // this node was removed from the cluster
-	undecided     string // why no new verdict reaches this node, after "because"; empty: they do
-	alone         bool   // this node decides alone, so the former votes of others do not count
-	takesNoOrders bool   // with undecided: overrides do not reach it either
+	aloneFor      []string // as in ClusterHealth
+	HasAllReports bool     // this node receives the reports of all vantages
+	leader        string   // the node that does, if it is another one; empty: there is no leader
+	Removed       bool     // this node was removed from the cluster
+	undecided     string   // why no new verdict reaches this node, after "because"; empty: they do
+	alone         bool     // this node decides alone, so the former votes of others do not count
+	takesNoOrders bool     // with undecided: overrides do not reach it either
 }
 
 // Sources are what a node knows. State and Now are required. For each other function that is nil, there is no such thing.
@@ -161,7 +162,7 @@ func (v *evidence) readCluster(cluster func() ClusterStatus) {
 	}
 	c := cluster()
 	v.HasAllReports, v.Removed = c.Leading, c.Removed
-	v.alone = !c.AloneSince.IsZero()
+	v.alone, v.aloneFor = !c.AloneSince.IsZero(), c.AloneFor
 	if c.Leader != c.Node {
 		v.leader = c.Leader
 	}

@@ -105,6 +105,8 @@ func (o *Overview) Write(b *strings.Builder, hints Hints, now time.Time) {
 	if c := o.Cluster; c != nil && !c.Leading && len(o.Publishers.Items) > 0 {
 		if len(c.YieldsTo) > 0 {
 			fmt.Fprintf(b, "publishers: this cluster writes to no DNS, because another cluster does\n")
+		} else if slices.ContainsFunc(o.Publishers.Items, func(p status.PublisherStatus) bool { return p.Alone }) {
+			fmt.Fprintf(b, "publishers: no leader decides, so this node writes to those with without_leader: failover\n")
 		} else if c.Leader == "" {
 			fmt.Fprintf(b, "publishers: NO LEADER, so nobody writes to the DNS, and its records do not change\n")
 		} else {

@@ -34,6 +34,7 @@ const (
 	AnswersPath      = "/v1/answers" // POST the index of an event: waits until the name server answers with it
 	IndexPath        = "/v1/index"
 	AlertsPath       = "/v1/alerts"  // POST a notify.Handover to the leader
+	AlonePath        = "/v1/alone"   // GET: whether the node still decides alone
 	ConfirmPath      = "/v1/confirm" // POST targets to the leader: whether reports confirm its verdicts on them
 	membersPath      = "/v1/members" // GET the members that the node knows
 	movedPath        = "/v1/moved"   // POST a moveNotice: addresses of nodes that have moved

@@ -98,6 +98,10 @@ func RequestLimits(t *testing.T, x Account) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(limitsFreeAt))
 		defer func() { limitsFreeAt = time.Now().Add(max(x.Idle, 2*time.Hour)) }()
+		if x.Kind.AloneReadGap > 0 {
+			x.dayWithoutLine(t)
+			time.Sleep(max(x.Idle, time.Hour))
+		}
 		x.failoverTime(t) // with the same clock, because a process counts the requests of an account together
 		x.failoverAmongTTLs(t)
 		idle := cmp.Or(x.Idle, time.Hour)

@@ -4,7 +4,7 @@
 //
 // # Files
 //
-//   - The shared tests: acceptance.go, target.go, conformance.go, store.go, account.go, manynames.go, reported.go,
+//   - The shared tests: acceptance.go, target.go, conformance.go, store.go, account.go, pair.go, manynames.go, reported.go,
 //     failoverfirst.go, unmanaged.go, writetrial.go
 //   - Parts of a fake: fake.go, front.go, zone.go, cloud.go, nameserver.go
 //   - Helpers: providertest.go, publisher.go, records.go

@@ -212,3 +212,17 @@ func Wanted(w *Source) []rota.RRset {
 func Silence(write bool) error {
 	return &provider.Reason{Code: provider.CodeUnreachable, Transient: true, InDoubt: write, Text: "no answer"}
 }
+
+// SeenAlone returns the local copy and the report of a node that finds these endpoints down, and all others up.
+func (w *Source) SeenAlone(down ...string) (*state.State, *rota.Report) {
+	st, report := w.State(), &rota.Report{Vantage: "v1"}
+	var verdicts []rota.Verdict
+	for _, t := range st.Targets() {
+		v := Verdict(rota.Up, t.Address.String())
+		if slices.Contains(down, t.Address.String()) {
+			v = Verdict(rota.Down, t.Address.String())
+		}
+		verdicts, report.Opinions = append(verdicts, v), append(report.Opinions, &rota.Opinion{Target: t.ID, Status: v.Status})
+	}
+	return st.LocalCopy(time.Now(), nil, verdicts, func(*state.State) []rota.Verdict { return nil }, nil), report
+}

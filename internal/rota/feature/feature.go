@@ -102,4 +102,5 @@ const (
 	LastingHolds         Feature = 9 // the hold of a manual failback outlasts drains, and counts for both families with places and aliases; EventHold
 	LateOrders           Feature = 9 // Event.Given and Failovers: an order does not undo a later one
 	SerialsAfterRollback Feature = 9 // EventSerial; a new leader adds the time since the last event to a serial that is far ahead of the clock
+	TellsOfCopy          Feature = 9 // a node tells the leader whether it still decides alone
 )

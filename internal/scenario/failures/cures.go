@@ -93,6 +93,11 @@ var (
 	}}
 	checkUplink = &cure{"let each node check its connection with `vantage.uplink`", func(x *cureInput) { x.Uplink = true }}
 
+	writeAlone = &cure{"give the publisher `without_leader: failover`", func(x *cureInput) {
+		for i := range x.Publishers {
+			x.Publishers[i].WritesAlone = x.Publishers[i].AloneReadGap > 0
+		}
+	}}
 	failOverWithoutLeader = ofServices("write `policy: {without_leader: failover}`, if they may run at two sites and return without a person",
 		func(_ *cureInput, v *rota.Service) { v.Policy.WithoutLeader = rota.WithoutLeaderFailover })
 )

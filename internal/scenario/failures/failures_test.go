@@ -112,6 +112,10 @@ func TestFindingsAndTheirCures(t *testing.T) {
 		{want: "no-majority 1 down site:a", cure: "--nodes", wrong: www(raft, "ab", bind), cured: www(raft, "ab", bind), curedNodes: "abc"},
 		{want: "no-majority 1 down site:x", cure: "three sites", wrong: www(raft, "ab", bind), nodes: "xxb", cured: www(raft, "ab", bind), curedNodes: "xyb"},
 		{want: "no-majority 1 down node:n1", cure: "three nodes", wrong: www(raft, "..", bind), nodes: "ab", cured: www(raft, "..", bind), curedNodes: "abc"},
+		{
+			want: "no-majority 1 down node:n1", cure: "the publisher `without_leader", wrong: www(raft, "..", bind), nodes: "ab",
+			cured: edit(www(raft, "..", bind), "192.0.2.53", "192.0.2.53, without_leader: failover"),
+		},
 		{want: "no-majority 1 down site:a", cure: "delegate", wrong: www(raft, "ab", bind), cured: www(uplink, "ab", "")},
 		{want: "no-majority 1 down site:a", cure: "without_leader: failover", wrong: www(raft, "ab", "policy: {without_leader: keep}"), cured: www(uplink, "ab", "policy: {without_leader: failover}")},
 		{want: "no-majority 1 down site:a", cure: "remove `vantage.quorum`", wrong: www(raft+"\nvantage: {quorum: majority}", "ab", ""), cured: www(uplink, "ab", "")},

@@ -71,16 +71,17 @@ func (t *trial) lostMajority() *Finding {
 
 // withoutLeader adds to a finding what keeps the remaining nodes from deciding alone. It returns nil if nothing does.
 func (t *trial) withoutLeader(f *Finding) *Finding {
+	needsLeader := func(publisher string) bool { return publisher != rota.Embedded && !t.after.WritesAlone(publisher) }
 	published, transferred, waits := false, false, false
 	for _, v := range t.services {
-		published, transferred = published || v.PublishesElsewhere(), transferred || t.in.HasSecondaries(v)
+		published, transferred = published || slices.ContainsFunc(v.Publish, needsLeader), transferred || t.in.HasSecondaries(v)
 		waits = waits || !v.Policy.FailsOverLocally()
 	}
 	switch {
 	case !t.after.DecidesLocally():
 		f.cures = append(f.cures, defaultQuorum)
 	case published:
-		f.Text, f.cures = f.Text+", and only a leader writes to another DNS", append(f.cures, ownNameServer)
+		f.Text, f.cures = f.Text+", and only a leader writes to another DNS", append([]*cure{writeAlone}, append(f.cures, ownNameServer)...)
 	case transferred:
 		f.Text, f.cures = f.Text+", and secondaries get only what a leader decides", append(f.cures, noSecondaries)
 	case waits:

@@ -178,7 +178,7 @@ func (t *trial) decides() bool {
 
 // decidesFor reports whether verdicts can still change what one DNS answers for a service.
 func (t *trial) decidesFor(n rota.Name, c scenario.Client) bool {
-	return t.decides() || t.after.Leader() == "" && c.AsksNode() && t.after.FailsOverLocally(n)
+	return t.decides() || t.after.Leader() == "" && (c.AsksNode() || t.after.WritesAlone(c.Publisher)) && t.after.FailsOverLocally(n)
 }
 
 func (t *trial) newCase(e scenario.Effect, cause Kind) Case {

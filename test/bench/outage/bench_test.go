@@ -32,7 +32,7 @@ func BenchmarkOutages(b *testing.B) {
 			b.Error(strings.Join(missed, "\n"))
 		}
 	})
-	binary := rotaBinary(b)
+	binary, tables := rotaBinary(b), append(slices.Clone(tables), ofPairs)
 	for range b.N {
 		byTable := make([][]*lab, len(tables))
 		for i, t := range tables {
@@ -57,7 +57,14 @@ func run(labs []*lab, calm, length time.Duration) {
 		l.prepare()
 	}
 	for _, l := range labs {
-		l.startClients(length)
+		if l.line == lineFailedBefore {
+			l.cutLine()
+		}
+		if l.line == lineWorks {
+			l.startClients(length)
+		} else {
+			l.startClients(2 * length) // beyond the first wait
+		}
 	}
 	time.Sleep(calm)
 	for _, l := range labs {
@@ -106,7 +113,9 @@ func (t table) report(labs []*lab) {
 		row(l.name, len(l.nodes), sum(l), l.allowed)
 	}
 	all := sum(labs...)
-	row("sum", "", all, t.part*all.gdnsd)
+	if t.part > 0 {
+		row("sum", "", all, t.part*all.gdnsd)
+	}
 	w.Flush()
 }
 
@@ -119,7 +128,7 @@ func (t table) judge(labs []*lab) (missed []string) {
 			}
 		}
 	}
-	if all := sum(labs...); len(labs) == len(t.outages) && all.rota > t.part*all.gdnsd {
+	if all := sum(labs...); t.part > 0 && len(labs) == len(t.outages) && all.rota > t.part*all.gdnsd {
 		missed = append(missed, fmt.Sprintf("rota lost %.1f s in sum, which is more than %.0f %% of gdnsd's %.1f s", all.rota, 100*t.part, all.gdnsd))
 	}
 	return missed

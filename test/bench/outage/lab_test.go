@@ -176,7 +176,11 @@ func (l *lab) prepare() {
 }
 
 func (l *lab) answersAreRight() error {
-	for _, s := range slices.Concat(l.rota.servers, l.gdnsd.servers) {
+	servers := slices.Concat(l.rota.servers, l.gdnsd.servers)
+	if l.line == lineFailedBefore { // then each gdnsd answers with its own site
+		servers = l.rota.servers
+	}
+	for _, s := range servers {
 		for _, p := range l.pools {
 			want := l.addresses(p, func(h host) bool { return !h.standby && !h.drained })
 			for _, name := range p.names {
@@ -191,11 +195,14 @@ func (l *lab) answersAreRight() error {
 
 // fail begins the outage.
 func (l *lab) fail() {
-	if len(l.nodes) > 1 {
+	if len(l.nodes) > 1 && l.line != lineFailedBefore {
 		l.await(l.firstNodeLeads)
 	}
 	if err := l.answersAreRight(); err != nil {
 		l.b.Errorf("%s: %v", l.name, err)
+	}
+	if l.line == lineFails {
+		l.cutLine()
 	}
 	l.lose(l.loss) // first, because a machine without power does not close its connections
 	l.began = time.Now()

@@ -94,3 +94,11 @@ func (n *network) silence(site string, a netip.Addr) {
 }
 `, a), "nft", "-f", "-")
 }
+
+// cutLine drops the packets between ams and fra.
+func (n *network) cutLine() {
+	n.router.Run(n.b, fmt.Sprintf(`table inet line {
+	chain between { type filter hook forward priority 0; iifname { %q, %q } oifname { %[1]q, %[2]q } drop; }
+}
+`, ams, fra), "nft", "-f", "-")
+}

@@ -9,7 +9,7 @@ const ams, fra, lon = "ams", "fra", "lon"
 type table struct {
 	name    string
 	check   string  // tcp or http
-	part    float64 // of gdnsd's sum, which rota may lose
+	part    float64 // of gdnsd's sum, which rota may lose; 0: any
 	outages []outage
 }
 
@@ -26,6 +26,8 @@ type outage struct {
 	ipv6     bool     // hosts have both kinds of addresses, and clients use IPv6, which lon does not have
 	fullDisk bool     // of the first node
 	loss     loss
+	pair     bool // the publisher has without_leader: failover
+	line     lineFault
 
 	bindAt        string // the site of BIND; empty: lon
 	bindOnHost    bool   // it runs on the first host
@@ -45,6 +47,15 @@ const (
 	power              // it is silent, and its processes end
 	powerAndRoute      // and fra has no route to it any more
 	uplink             // its processes go on, and only the connections of the cluster pass, as by a private line
+)
+
+// lineFault says when ams and fra lose each other. Clients and lon still reach both.
+type lineFault int
+
+const (
+	lineWorks lineFault = iota
+	lineFails
+	lineFailedBefore
 )
 
 // service is one or several names with the same hosts.
@@ -121,6 +132,23 @@ var ofSites = []outage{
 	{name: "a host dies beside a drained one, no site", nodes: []string{ams}, allowed: 19, services: []service{
 		{1, []group{{hosts: 1, fate: dies}, {hosts: 1, drained: true}}},
 	}},
+}
+
+// ofPairs has two servers with a node on each. An address that the other node has written leaves after the first wait, one read and one write.
+var ofPairs = table{"two nodes and BIND", "http", 0, []outage{
+	pair("the main server dies with the leader", outage{loss: power, allowed: 25}, lives, true),
+	pair("one of two active servers dies with the follower", outage{nodes: []string{fra, ams}, loss: power, allowed: 25.0 / 2}, lives, false),
+	pair("only the line between two active servers fails", outage{line: lineFails}, lives, false),
+	pair("without the line, the main server dies", outage{line: lineFailedBefore, loss: power, allowed: 123}, lives, true),
+	pair("without the line, the application on one of two dies", outage{line: lineFailedBefore, allowed: 123.0 / 2}, dies, false),
+}}
+
+func pair(name string, o outage, inAms fate, standby bool) outage {
+	if o.name, o.bind, o.pair = "a pair: "+name, true, true; o.nodes == nil {
+		o.nodes = []string{ams, fra}
+	}
+	o.services = []service{{1, []group{{hosts: 1, site: ams, fate: inAms}, {hosts: 1, site: fra, standby: standby}}}}
+	return o
 }
 
 // reached reports whether clients reach a site during the outage.

@@ -1,0 +1,101 @@
+package node
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
+)
+
+// TestRandomFaultsOfAPair lets the servers, applications, nodes, disks and lines of twoServers fail. Odd seeds have a slow provider that loses answers, and
+// with each third one another node joins. quickPair.write judges each write.
+func TestRandomFaultsOfAPair(t *testing.T) {
+	testhelp.NoRace(t)
+	testhelp.Long(t)
+	for i := range uint64(cmp.Or(*faultSeeds, testhelp.Size(3, 12))) {
+		seed := *firstFaultSeed + i
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			inPair(t, []string{pairAtBIND, pairAtProvider}[seed%2], twoServers, func(p *quickPair) {
+				r := rand.New(rand.NewPCG(seed, 0))
+				p.unreliable.Store(seed%2 == 1)
+				for round := range 3 {
+					if round == 2 && seed%3 == 0 {
+						third := p.add()
+						third.join()
+						third.start()
+						time.Sleep(time.Duration(r.IntN(2500)) * time.Millisecond)
+					}
+					p.faultRound(r)
+				}
+			})
+		})
+	}
+}
+
+// faultRound lets one server have faults, so that clients need the other one, and repairs them.
+func (p *quickPair) faultRound(r *rand.Rand) {
+	i := r.IntN(2)
+	m, other := p.nodes[i], p.nodes[1-i]
+	dead, limit := false, 30*time.Second
+	faults := []struct {
+		name string
+		do   func()
+	}{
+		{"the line fails", func() { p.cutLine(); limit = 5 * time.Minute }}, // the second wait
+		{"it loses power", func() { p.powerOff(m); dead = true }},
+		{"its application dies", func() { p.setStatus(rota.Down, p.serverOf(m)); dead = true }},
+		{"it loses its uplink", func() { m.loseUplink(p.serverOf(m)); p.net.Isolate(p.serverOf(m), m.host); dead = true }},
+		{"its node is cut off", m.cutOff},
+		{"its node takes no connections", m.blockIncoming},
+		{"its node dies", m.kill},
+		{"its disk fills", func() { m.room.Store(diskFull) }},
+		{"the other node restarts", func() { other.kill(); other.start() }},
+	}
+	for n := range 2 + r.IntN(2) {
+		f := faults[r.IntN(len(faults))]
+		if n == 0 && r.IntN(3) == 0 {
+			f = faults[0]
+		}
+		p.t.Logf("%s: %s: %s", time.Now().Format(time.TimeOnly), m.name, f.name)
+		f.do()
+		time.Sleep(time.Duration(r.IntN(25_000)) * time.Millisecond)
+	}
+	// During a promotion the fence permits nothing, so only the writes are judged.
+	if left := fmt.Sprintf("both=%d main=%[1]d ", 2-i); dead && len(p.nodes) == 2 {
+		p.settlesOn(left, limit)
+		p.repair(m, rota.Down)
+		p.settlesOn(left, 0)
+	}
+	p.repair(m, rota.Up)
+	p.settlesOn("both=12 main=1 ", 3*time.Minute)
+	p.await("a leader has the fence, and all nodes vote", func() bool {
+		return p.fence().Alone == "" && p.leader() != nil && p.leader().status().Voters == len(p.nodes)
+	})
+}
+
+// repair ends all faults, and sets the status of the application on a server.
+func (p *quickPair) repair(m *quickNode, application rota.Status) {
+	p.t.Logf("%s: repaired; the application is %v", time.Now().Format(time.TimeOnly), application)
+	p.setStatus(application, p.serverOf(m))
+	p.net.RepairAll()
+	m.room.Store(0)
+	m.start()
+}
+
+// settlesOn checks that from some time on, for 25 seconds, the DNS has these records of the services that need no person.
+func (p *quickPair) settlesOn(want string, within time.Duration) {
+	p.t.Helper()
+	for begun, since := time.Now(), time.Now(); time.Since(since) < 25*time.Second; time.Sleep(250 * time.Millisecond) {
+		if strings.HasPrefix(p.dns(), want) {
+			continue
+		}
+		if since = time.Now(); since.Sub(begun) > within {
+			p.t.Fatalf("after %v the DNS has %s, want %s", since.Sub(begun), p.dns(), want)
+		}
+	}
+}

@@ -1,0 +1,330 @@
+package publish
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
+)
+
+// This file decides what one of two voters writes while they have no leader. It has no clock, and no input or output. DESIGN.md gives the reasons.
+
+// A record of the other node counts as up for shortestWait, and twice as long each time it is put back, up to maxWaitFactor times as long.
+const (
+	shortestWait  = 2 * time.Minute
+	maxWaitFactor = 8
+)
+
+// AloneReadEvery returns how often a node without a leader reads each of so many zones. gap is settings.PublisherKind.AloneReadGap.
+func AloneReadEvery(gap, readEvery time.Duration, zones int) time.Duration {
+	return min(readEvery, max(2*time.Second, gap*time.Duration(zones)))
+}
+
+// Findings is what a node that decides alone knows.
+type Findings struct {
+	State  *state.State // its local copy
+	Report *rota.Report // its own
+}
+
+// ofService returns the endpoints of a service that the node itself finds up, and those whose health it has only from the last leader.
+func (f Findings) ofService(v *rota.Service) (up, unconfirmed []netip.Addr) {
+	st := f.State
+	unconfirmed = leader.Unconfirmed(st, v.Name, st.Committed().At(), func(id rota.TargetID) bool {
+		o := f.Report.Opinion(id)
+		return id.IsReported() || f.Report.Abstain == "" && o != nil && o.Status != rota.Unknown && o.Status == st.Verdict(id).Status
+	})
+	for i := range v.Endpoints {
+		e := &v.Endpoints[i]
+		verdict, onTrial, checked := st.DecidingVerdict(v.Name, e)
+		passes := !checked || onTrial || verdict.Status == rota.Up || verdict.Status == rota.Unknown // then another check is confirmed as up
+		if o := st.Override(rota.EndpointID{Service: v.Name, Address: e.Address}); st.IsActive(o, st.At()) {
+			passes = !o.TakesOut() || verdict.Status == rota.Up && f.Report.Abstain == ""
+		}
+		if passes && !slices.Contains(unconfirmed, e.Address) {
+			up = append(up, e.Address)
+		}
+	}
+	return up, unconfirmed
+}
+
+// aloneMemory is what a node remembers of one zone while it writes without a leader.
+type aloneMemory struct {
+	firstWait time.Duration
+	doubled   int  // how often the wait was doubled
+	expired   bool // a wait has ended, and no other has begun
+
+	seen     index                // the DNS after the last read or own write; nil: not read yet
+	vouched  map[record]time.Time // until when records of the other node count as up
+	planned  map[rota.Name]aloneChange
+	written  map[rota.Name]aloneWrite
+	selected *state.State // for State.SelectForDNS
+}
+
+// changeCause says why a node would change a name.
+type changeCause int
+
+const (
+	causeNone    changeCause = iota // it has the wanted records
+	causeBetter                     // all its records work, but others are wanted
+	causeOrder                      // a person has taken out one of them
+	causeFailure                    // one of them fails
+)
+
+// aloneChange identifies a change of a name.
+type aloneChange struct {
+	cause  changeCause
+	answer string
+}
+
+// aloneWrite is the last change of a name by this node.
+type aloneWrite struct {
+	aloneChange
+	at       time.Time
+	replaced bool // by the other node
+	undone   int  // how often in a row that happened within the first wait
+}
+
+// newAloneMemory returns the memory for a zone that both nodes read so often.
+func newAloneMemory(readEvery time.Duration) *aloneMemory {
+	return &aloneMemory{firstWait: max(shortestWait, 2*readEvery), vouched: map[record]time.Time{}, written: map[rota.Name]aloneWrite{}}
+}
+
+// observe takes in a read of the zone. byOther says that somebody else has written the fence.
+func (m *aloneMemory) observe(have index, byOther bool, now time.Time) {
+	before := m.seen
+	if m.seen = maps.Clone(have); before == nil || !byOther {
+		return
+	}
+	for k, set := range have {
+		if slices.Equal(before[k].Data, set.Data) || !isAnswer(k.Type) {
+			continue
+		}
+		if m.expired {
+			m.expired, m.doubled = false, m.doubled+rota.OneIf(1<<m.doubled < maxWaitFactor)
+		}
+		// The writer has found up all that it added, and else at least one of those that it left.
+		for _, data := range firstWithData(rota.Change{Old: before[k], New: set}.Added(), set.Data) {
+			m.vouched[record{k, data}] = now.Add(m.firstWait << m.doubled)
+		}
+		if w, ok := m.written[k.Name]; ok && !w.replaced {
+			w.replaced, w.undone = true, (w.undone+1)*rota.OneIf(now.Sub(w.at) < m.firstWait)
+			m.written[k.Name] = w
+		}
+	}
+}
+
+func isAnswer(t rota.Type) bool { return t == rota.TypeA || t == rota.TypeAAAA || t == rota.TypeCNAME }
+
+// noteWrite takes in changes of the last plan that the DNS has accepted.
+func (m *aloneMemory) noteWrite(changes []rota.Change, now time.Time) {
+	for _, c := range changes {
+		name := c.Key().Name
+		m.seen[c.Key()] = c.New
+		if change, ok := m.planned[name]; ok {
+			last := m.written[name]
+			m.written[name] = aloneWrite{aloneChange: change, at: now, undone: last.undone * rota.OneIf(last.aloneChange == change)}
+		}
+	}
+}
+
+// waitEnds returns when the records of the other node no longer count as up, or zero. All waits end with the first, so that one write tries all names.
+func (m *aloneMemory) waitEnds() (first time.Time) {
+	for _, until := range m.vouched {
+		if first.IsZero() || until.Before(first) {
+			first = until
+		}
+	}
+	return first
+}
+
+// aloneDesire is the part of a desire that only a node without a leader has.
+type aloneDesire struct {
+	wants []selection.Want     // of the services to change
+	waits map[rota.Name]string // why names keep records that this node alone would change
+}
+
+// aloneService is a service with its records in the DNS, as one node sees it.
+type aloneService struct {
+	*rota.Service
+	records         []record
+	up, unconfirmed []netip.Addr // as in Findings.ofService
+}
+
+// addressesOf returns the endpoints to which a record leads.
+func addressesOf(v *rota.Service, data string) (out []netip.Addr) {
+	a, _ := netip.ParseAddr(data) // a CNAME has none
+	for i := range v.Endpoints {
+		if e := &v.Endpoints[i]; e.Alias && string(e.Name) == data || !e.Alias && e.Address == a {
+			out = append(out, e.Address)
+		}
+	}
+	return out
+}
+
+func (s *aloneService) findsUp(data string) bool {
+	return slices.ContainsFunc(addressesOf(s.Service, data), func(a netip.Addr) bool { return slices.Contains(s.up, a) })
+}
+
+// desire returns what to write in place of d, which is the desire of the committed state.
+func (m *aloneMemory) desire(d desire, f Findings, have index, now time.Time) desire {
+	var services []*aloneService
+	for wants := range byService(d.wants) {
+		if v := f.State.Service(wants[0].Service); v != nil && (v.Policy.FailsOverLocally() && !v.Disabled || f.State.DecidedLocally(v.Name)) {
+			s := &aloneService{Service: v, records: have.answerOf(v.Name)}
+			s.up, s.unconfirmed = f.ofService(v)
+			services = append(services, s)
+		}
+	}
+	m.endWaits(services, now)
+	d.alone, d.unconfirmed = &aloneDesire{waits: map[rota.Name]string{}}, map[rota.Name][]netip.Addr{}
+	working, ends := map[rota.Name][]netip.Addr{}, m.waitEnds().UTC().Format(time.TimeOnly)
+	for _, s := range services {
+		working[s.Name], d.unconfirmed[s.Name] = nil, s.unconfirmed
+		for _, r := range s.records {
+			_, vouched := m.vouched[r]
+			if vouched {
+				d.alone.waits[s.Name] = fmt.Sprintf("the other node has written %s, so it counts as up until %s UTC", r.data, ends)
+			}
+			if vouched || s.findsUp(r.data) {
+				working[s.Name] = append(working[s.Name], addressesOf(s.Service, r.data)...)
+			}
+		}
+	}
+	m.selected = f.State.SelectForDNS(now, working, m.selected)
+	d.state, m.planned = m.selected, map[rota.Name]aloneChange{}
+	for _, s := range services {
+		m.planService(d, s, have)
+	}
+	return d
+}
+
+// endWaits keeps only the waits for records that are in the DNS, and that this node does not find up. So a failure that it sees later counts at once.
+func (m *aloneMemory) endWaits(services []*aloneService, now time.Time) {
+	needed := map[record]time.Time{}
+	for _, s := range services {
+		for _, r := range s.records {
+			if until, ok := m.vouched[r]; ok && !s.findsUp(r.data) {
+				needed[r] = until
+			}
+		}
+	}
+	if m.vouched = needed; len(needed) > 0 && !now.Before(m.waitEnds()) {
+		m.expired = true
+		clear(m.vouched)
+	}
+}
+
+// planService adds the wants of a service to d.alone if this node is to change it.
+func (m *aloneMemory) planService(d desire, s *aloneService, have index) {
+	wants := s.wants(d, have)
+	change, removes := s.change(d, wants, have)
+	last, wrote := m.written[s.Name]
+	switch better := change.cause == causeBetter; {
+	case change.cause == causeNone:
+		if last.replaced { // both agree
+			delete(m.written, s.Name)
+		}
+	case better && s.hasForeignRecord():
+		d.alone.waits[s.Name] = "it has a record that is not in the configuration"
+	case better && removes && (!wrote || last.replaced) && s.mayBeHeld(d.state):
+		d.alone.waits[s.Name] = "it has failed over, and only a person moves it back"
+	case change.cause != causeFailure && last.aloneChange == change && last.undone > rota.OneIf(change.cause == causeOrder):
+		// Health does not explain that, because the other node counts what this one writes as up. An order is repeated once, so it wins.
+		d.alone.waits[s.Name] = "the other node has undone the change: it may have other orders"
+	default:
+		m.planned[s.Name], d.alone.wants = change, append(d.alone.wants, wants...)
+	}
+}
+
+// wants returns the wanted records as far as a node may write them alone: it adds only what it finds up, and changes an RRset only if the new one,
+// or the type that replaces it, has such a record.
+func (s *aloneService) wants(d desire, have index) (out []selection.Want) {
+	all := slices.DeleteFunc(adaptWants(d.caps, d.state, d.state.WantsOf(s.Service, d.place)), func(w selection.Want) bool {
+		_, read := d.want(w.Set.Key())
+		return !read
+	})
+	works := func(w selection.Want) bool { return !w.Derived && slices.ContainsFunc(w.Set.Data, s.findsUp) }
+	if !slices.ContainsFunc(all, works) {
+		return nil
+	}
+	byAlias := slices.ContainsFunc(all, func(w selection.Want) bool { return w.Set.Type == rota.TypeCNAME && works(w) })
+	for _, w := range all {
+		w.Set.TTL = max(w.Set.TTL, d.caps.MinTTL)
+		switch k := w.Set.Key(); {
+		case works(w):
+			_, w.Set.Data = partition(w.Set.Data, func(data string) bool { return have.holds(record{k, data}) || s.findsUp(data) })
+		case !w.Derived && !byAlias && k.Type != rota.TypeCNAME:
+			w.Set, w.Drop = have.get(k), nil
+		}
+		out = append(out, w)
+	}
+	return out
+}
+
+// change compares wants with the DNS.
+func (s *aloneService) change(d desire, wants []selection.Want, have index) (out aloneChange, removes bool) {
+	own, _ := splitDerived(wants)
+	for _, w := range own {
+		c := rota.Change{Old: rota.RRset{Data: affectedData(w, have[w.Set.Key()])}, New: w.Set}
+		if out.answer += fmt.Sprint(w.Set.Data); len(c.Added()) > 0 {
+			out.cause = max(out.cause, causeBetter)
+		}
+		for _, data := range c.Removed() {
+			out.cause, removes = max(out.cause, causeToRemove(d.state, s.Service, data)), true
+		}
+	}
+	return out, removes
+}
+
+// causeToRemove returns why a record of a service would leave.
+func causeToRemove(st *state.State, v *rota.Service, data string) changeCause {
+	cause, sel := causeBetter, st.Selection(v.Name)
+	for _, a := range addressesOf(v, data) {
+		switch m := sel.Candidate(a); {
+		case sel.IsOut(a) && (!st.IsLocal() || v.Policy.FailsOverLocally()):
+			return causeFailure
+		case byPerson(m):
+			cause = causeOrder
+		}
+	}
+	return cause
+}
+
+// hasForeignRecord reports whether somebody may have changed the name by hand.
+func (s *aloneService) hasForeignRecord() bool {
+	return slices.ContainsFunc(s.records, func(r record) bool {
+		return len(addressesOf(s.Service, r.data)) == 0 && !slices.Contains(CNAMETargets(s.Service), r.data)
+	})
+}
+
+// mayBeHeld reports whether the other node may have a hold of manual failback of which this one knows nothing.
+func (s *aloneService) mayBeHeld(st *state.State) bool {
+	return s.Policy.Failback == rota.FailbackManual && st.Selection(s.Name).FailedOverTo() == 0 && st.Committed().Selection(s.Name).FailedOverTo() == 0
+}
+
+// toChange returns the desire for only the services that may change.
+func (d desire) toChange() desire {
+	if d.alone != nil {
+		d.wants = d.alone.wants
+	}
+	return d
+}
+
+// whyAlone explains a change of a node without a leader.
+func (d desire) whyAlone(c rota.Change) string {
+	for _, data := range c.Removed() {
+		switch causeToRemove(d.state, d.state.Service(c.Key().Name), data) {
+		case causeFailure:
+			return "no node leads, and " + data + " fails for this one"
+		case causeOrder:
+			return "no node leads, and " + data + " is taken out on this one"
+		}
+	}
+	return "no node leads, and these endpoints are the best that work"
+}

@@ -1,0 +1,190 @@
+package publish
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/state"
+)
+
+// Pair lets each of two voters write while they have no leader. All fields are required.
+type Pair struct {
+	Node    string        // tells this node from the other one in fences
+	ReadGap time.Duration // as settings.PublisherKind.AloneReadGap
+
+	// Permit returns what this node would write into the fence as the leader. It is zero unless it is one of exactly two voters.
+	Permit func() provider.Permit
+	// Findings returns false unless this node decides alone, and nothing can be committed.
+	Findings func() (Findings, bool)
+	// Unsettled reports to a leader whether one of the two nodes may still decide alone.
+	Unsettled func() bool
+}
+
+func (p *Pair) permit() provider.Permit {
+	if p == nil {
+		return provider.Permit{}
+	}
+	return p.Permit()
+}
+
+// WritesAlone reports whether RunAlone may be called.
+func (p *Publisher) WritesAlone() bool { return p.o.Pair != nil }
+
+// RunAlone is Run for a node without a leader. The Source has to report changes of Options.Pair, too.
+func (p *Publisher) RunAlone(ctx context.Context) error { return p.run(ctx, 0, true) }
+
+// MayHavePermit reports whether the fence of some zone may still let two voters write alone. Only a leader can tell that none does.
+func (p *Publisher) MayHavePermit() bool {
+	if p.o.Pair == nil {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	open := !p.leading || p.alone || p.byZone == nil || len(p.zones) < len(p.byZone.zones) || slices.ContainsFunc(p.byZone.lost, func(n rota.Name) bool {
+		return p.zoneless[n] == nil || p.zoneless[n].Transient
+	})
+	for _, z := range p.zones {
+		foreign := slices.ContainsFunc(z.Status().Reasons, func(r *provider.Reason) bool {
+			return r.Name == "" && (r.Code == provider.CodeConflict || r.Code == provider.CodeReleased)
+		})
+		open = open || !z.withoutPermit.Load() && !foreign && len(z.newestDesire().wants) > 0
+	}
+	return open
+}
+
+// aloneZone is the part of a zone that only a node without a leader has.
+type aloneZone struct {
+	*aloneMemory
+	readEvery   time.Duration
+	leaderWrote time.Time // when a new fence of a leader was last seen
+	desired     *desire   // the last one; guarded by the mu of the zone
+}
+
+var errNotAlone = errors.New("this node no longer decides alone")
+
+// writeAlone prepares a new zone for RunAlone.
+func (z *zone) writeAlone(zones int) {
+	every := AloneReadEvery(z.o.Pair.ReadGap, z.o.ReadEvery, zones)
+	z.alone = &aloneZone{aloneMemory: newAloneMemory(every), readEvery: every}
+	z.o.Record = func(context.Context, state.Published) error { return nil } // see learnAloneWrites
+	z.o.Confirm = func(ctx context.Context, _ uint64) error {
+		if _, alone := z.o.Pair.Findings(); !alone {
+			return errNotAlone
+		}
+		return ctx.Err()
+	}
+}
+
+// attemptAlone is attempt without a leader. It takes the fence only together with a change.
+func (z *zone) attemptAlone(ctx context.Context, d desire, start time.Time) (*provider.Reason, []*provider.Reason, error) {
+	if d.instructions.release != nil {
+		return releasedBy(z.name, d.instructions.release), nil, nil
+	}
+	z.dns.forget()
+	have, err := z.o.Backend.Read(ctx, z.name, append(d.keysToRead(), provider.FenceKey(z.name)))
+	if err != nil {
+		return z.reasonOf(err), nil, nil
+	}
+	z.unmanaged.read = &have
+	z.updateRecords(nil, d.keys(), have.Sets)
+	if whole := z.followFence(have); whole != nil {
+		z.dns.forget() // so that no new desire is planned with these records
+		return whole, nil, nil
+	}
+	z.verifyChanges(ctx, d, have)
+	d = z.aloneDesire(d, have)
+	plan := z.plan(d, have)
+	if stopped := z.writeStop(); stopped != nil {
+		z.answerQuestion(ctx, have.Sets)
+		return withUnwritten(stopped, plan.Changes), plan.Reasons, nil
+	}
+	todo, names := z.withoutRefused(plan, d.registry)
+	if whole, err := z.endDoubt(ctx); whole != nil || err != nil {
+		return whole, names, err
+	}
+	whole, bad, err := z.writeFailoversFirst(ctx, d, todo, plan.freed, start)
+	return whole, append(names, bad...), err
+}
+
+// followFence accepts the fence of a read, whoever of the installation wrote it, or returns why this node may not write.
+func (z *zone) followFence(have provider.Reading) *provider.Reason {
+	f, conflict := heldBy(z.name, &z.o, nil, have.Sets)
+	switch {
+	case conflict != nil:
+		return conflict
+	case f.Offer != "" || !f.Permit.Covers(z.o.Pair.Permit()):
+		return &provider.Reason{
+			Code: provider.CodeRefused, Zone: z.name, Text: "the last leader had other voters, a newer configuration or no without_leader, so this node does not write alone",
+			Advice: "start the other nodes, or see rota cluster recover",
+		}
+	case z.fence.Newer(f) && z.staleReads < maxStaleReads:
+		z.staleReads++
+		return &provider.Reason{Code: provider.CodeMoving, Transient: true, Zone: z.name, Text: "the server shows an older fence than before"}
+	}
+	byOther, moved := f.Alone != z.o.Pair.Node, f != z.fence
+	if moved && f.Alone == "" && z.fence.Owner != "" {
+		z.alone.leaderWrote = time.Now()
+	}
+	if moved && byOther { // it may have replaced the last changes of this node, whose messages are now refused
+		z.unverified, z.inDoubt = nil, false
+	}
+	if moved || byOther { // otherwise a change is from a write during the read, whose fence the next read shows
+		z.alone.observe(indexOf(have.Sets), byOther, z.o.Now())
+	}
+	z.fence, z.ownsFence, z.staleReads, z.inDoubt = f, !byOther, 0, z.inDoubt || f.Ask != ""
+	return nil
+}
+
+// aloneDesire returns what this node wants in place of the committed desire d.
+func (z *zone) aloneDesire(d desire, have provider.Reading) desire {
+	f, alone := z.o.Pair.Findings()
+	if !alone || time.Since(z.alone.leaderWrote) < leader.LocalAfter { // a follower hears late that its leader works again
+		d.alone = &aloneDesire{}
+		return d
+	}
+	d = z.alone.desire(d, f, indexOf(have.Sets), z.o.Now())
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	z.status.Waits, z.alone.desired = d.alone.waits, new(d)
+	return d
+}
+
+// aloneDesireOf returns the last result of aloneDesire for a zone, or nil if the publisher does not run alone.
+func (p *Publisher) aloneDesireOf(name rota.Name) *desire {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	z := p.zones[name]
+	if !p.alone || z == nil {
+		return nil
+	}
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	return z.alone.desired
+}
+
+// nextFence returns the fence for the next write.
+func (z *zone) nextFence() provider.Fence {
+	next := z.fence.Next()
+	switch {
+	case z.alone == nil:
+		next.Permit = z.permit
+	case next.Alone != z.o.Pair.Node:
+		next = z.o.sign(z.name, z.fence.Take(z.o.Owner(), 0), z.fence)
+		next.Permit, next.Alone = z.fence.Permit, z.o.Pair.Node
+	}
+	return next
+}
+
+// renewPermit writes the leader's permit into the fence, unless a write of the round has done so.
+func (z *zone) renewPermit(ctx context.Context) (whole *provider.Reason, err error) {
+	if z.fence.Permit != z.permit {
+		whole, err = z.moveFence(ctx)
+	}
+	z.withoutPermit.Store(z.fence.Permit == provider.Permit{} && !z.inDoubt)
+	return whole, err
+}
