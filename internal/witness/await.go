@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -16,23 +17,25 @@ import (
 const maxUnanswered = 2
 
 // Await asks the servers of a subject until all answer as expected, and says which did. It needs no Run. It fails if a server still has other records
-// after Subject.Within, or if none answers.
+// after Subject.Within, or if none answers to which clients are sent.
 func (w *Witness) Await(ctx context.Context, subject Subject, e Expect) (string, error) {
 	servers, delegation, err := w.findServers(ctx, subject)
 	if err != nil {
 		return "", err
 	}
 	within := cmp.Or(subject.Within, DefaultWithin)
-	ctx, cancel := context.WithTimeout(ctx, within)
+	waiting, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	answered, agreed := make([]bool, len(servers)), make([]bool, len(servers))
 	var wg sync.WaitGroup
 	for i, s := range servers {
-		wg.Go(func() { answered[i], agreed[i] = w.awaitServer(ctx, s, e) })
+		wg.Go(func() { answered[i], agreed[i] = w.awaitServer(waiting, s, e) })
 	}
 	wg.Wait()
 	var behind, silent []string
+	proven, onlyOrigins := false, !slices.ContainsFunc(servers, func(s Server) bool { return !s.Origin })
 	for i, s := range servers {
+		proven = proven || agreed[i] && (!s.Origin || onlyOrigins)
 		if !answered[i] {
 			silent = append(silent, s.String())
 		} else if !agreed[i] {
@@ -41,9 +44,11 @@ func (w *Witness) Await(ctx context.Context, subject Subject, e Expect) (string,
 	}
 	out := "seen at " + humanize.Count(len(servers)-len(silent), "server")
 	switch {
+	case ctx.Err() != nil:
+		return "", ctx.Err()
 	case len(behind) > 0:
 		return "", fmt.Errorf("after %v the record is still missing at %s", within, strings.Join(behind, ", "))
-	case len(silent) == len(servers):
+	case !proven:
 		return "", fmt.Errorf("no answer from %s", strings.Join(silent, ", "))
 	case len(silent) > 0:
 		out += "; no answer from " + strings.Join(silent, ", ")

@@ -16,6 +16,7 @@ import (
 
 func TestAwait(t *testing.T) {
 	const fast, slow, stuck, silent = "192.0.2.1:53", "192.0.2.2:53", "192.0.2.3:53", "192.0.2.4:53"
+	e := Expect{Key: rota.Key{Name: "a.test.", Type: rota.TypeA}, Data: []string{"203.0.113.2"}}
 	for want, servers := range map[string][]string{
 		"20s: seen at 2 servers <nil>":                              {fast, slow},
 		"6s: seen at 1 server; no answer from 192.0.2.4:53 <nil>":   {fast, silent},
@@ -34,9 +35,14 @@ func TestAwait(t *testing.T) {
 				}
 				return m, ctx.Err()
 			}})
-			seen, err := w.Await(t.Context(), Subject{Zone: "test.", Servers: servers}, Expect{Key: rota.Key{Name: "a.test.", Type: rota.TypeA}, Data: []string{"203.0.113.2"}})
+			seen, err := w.Await(t.Context(), Subject{Zone: "test.", Servers: servers, Origins: []string{fast}}, e)
 			if got := fmt.Sprintf("%v: %s %v", time.Since(start).Truncate(time.Second), seen, err); got != want {
 				t.Errorf("got %q, want %q", got, want)
+			}
+			interrupted, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			if seen, err := w.Await(interrupted, Subject{Zone: "test.", Servers: []string{fast, silent}}, e); err == nil {
+				t.Errorf("after an interruption: %s", seen)
 			}
 		})
 	}

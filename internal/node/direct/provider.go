@@ -76,6 +76,10 @@ func (p *Provider) Zones(ctx context.Context) ([]*ProviderZone, error) {
 		for _, z := range zones {
 			in(z)
 		}
+	} else {
+		for _, z := range p.Publisher.Zones {
+			in(z)
+		}
 	}
 	for _, name := range p.names {
 		zone, err := p.Backend.Zone(ctx, name)
