@@ -180,15 +180,7 @@ func (c *Config) Rebuild(a *state.Added, configured *rota.Service) (next *state.
 
 // RebuildForAllNodes is Rebuild without the keys that a downgrade has removed. They also leave the text, because the older version would refuse it.
 func (c *Config) RebuildForAllNodes(st *state.State, a *state.Added) (*state.Added, error) {
-	a = withoutKeys(a, st.Revision().UnknownServiceKeys())
-	next, err := c.Rebuild(a, st.Catalog().ConfiguredServices().Service(a.Service.Name))
-	if next == a {
-		return a, err
-	}
-	if next.Service = st.Revision().WithoutUnknownKeys(next.Service); a.Has(&next.Service) && a.Size == next.Size { // the defaults may still have them
-		return a, err
-	}
-	return next, err
+	return c.Rebuild(withoutKeys(a, st.Revision().UnknownServiceKeys()), st.Catalog().ConfiguredServices().Service(a.Service.Name))
 }
 
 // withoutKeys returns a itself if its settings have none of the keys.

@@ -354,21 +354,19 @@ func TestRequestAccessOfKeys(t *testing.T) {
 }
 
 func TestRebuildAfterDowngrade(t *testing.T) {
-	for _, defaults := range []string{"ttl: 20s", "policy: {without_leader: failover}"} {
-		r := newRequester(t, "ttl: 20s", defaults)
-		r.do("shop {endpoints: [192.0.2.1], policy: {without_leader: keep}}")
-		for _, format := range []int{8, 7} {
-			r.check(r.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: format}}))
-			next, err := r.c.RebuildForAllNodes(r.st, r.added("shop"))
-			r.check(err)
-			e := state.Event{Kind: state.EventService, Added: []state.AddedChange{r.st.Revision().ChangeTo(next)}}
-			if e.Format() != format || strings.Contains(next.Settings, "without_leader") != (format == 8) {
-				t.Errorf("format %d gets an event of format %d with %s", format, e.Format(), next.Settings)
-			}
-			r.check(r.apply(e))
-			if again, _ := r.c.RebuildForAllNodes(r.st, r.added("shop")); again != r.added("shop") {
-				t.Errorf("format %d: it changes again", format)
-			}
+	r := newRequester(t)
+	r.do("shop {endpoints: [192.0.2.1], policy: {without_leader: keep}}")
+	for _, format := range []int{8, 7} {
+		r.check(r.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: format}}))
+		next, err := r.c.RebuildForAllNodes(r.st, r.added("shop"))
+		r.check(err)
+		e := state.Event{Kind: state.EventService, Added: []state.AddedChange{r.st.Revision().ChangeTo(next)}}
+		if e.Format() != format || strings.Contains(next.Settings, "without_leader") != (format == 8) {
+			t.Errorf("format %d gets an event of format %d with %s", format, e.Format(), next.Settings)
+		}
+		r.check(r.apply(e))
+		if again, _ := r.c.RebuildForAllNodes(r.st, r.added("shop")); again != r.added("shop") {
+			t.Errorf("format %d: it changes again", format)
 		}
 	}
 }

@@ -45,6 +45,14 @@ func (e *Event) Format() int {
 	return 1
 }
 
+// serviceKeysOf has the keys of a service that are newer than services from the API, by their format. A fall leaves them in the texts of requests.
+var serviceKeysOf = [rota.NewestFormat + 1][]string{8: {"policy.without_leader"}}
+
+// UnknownServiceKeys returns the keys of a service that some node may not know, as paths with dots.
+func (r Revision) UnknownServiceKeys() []string {
+	return slices.Concat(serviceKeysOf[min(r.format, rota.NewestFormat)+1:]...)
+}
+
 // needsFormat4 reports whether a service has host names, or uses one priority for both address families.
 func needsFormat4(v rota.Service) bool {
 	return len(v.ByName) > 0 || v.Policy.Families == rota.FamiliesTogether
@@ -95,9 +103,7 @@ func (t *transaction) applyLead(next *Lead) error {
 	was := s.Format()
 	s.lead, s.hosts.leasesSince = *next, t.now
 	if was >= 9 && s.Format() < 9 {
-		if err := t.forgetFormat9(); err != nil {
-			return err
-		}
+		t.forgetFormat9()
 	}
 	if was >= 8 && s.Format() < 8 {
 		if err := t.forgetFormat8(); err != nil {

@@ -13,12 +13,6 @@ func (e *Event) needsFormat9() bool {
 }
 
 // forgetFormat9 removes from the state what older nodes do not know. It decides no service again, because they do not either.
-func (t *transaction) forgetFormat9() error {
+func (t *transaction) forgetFormat9() {
 	t.state.lastOrders = immutable.Map[Subject, time.Time]{}
-	return nil
-}
-
-// withoutFormat9 returns the configuration without the settings that older nodes do not know.
-func (c configuration) withoutFormat9() (configuration, error) {
-	return c, nil
 }

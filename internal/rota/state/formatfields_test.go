@@ -231,7 +231,7 @@ func TestNewerKeysLeaveAddedServices(t *testing.T) {
 		}
 		older := afterEvents(t, new(state.State), state.Event{Kind: state.EventLead, Lead: &state.Lead{Format: format - 1}}).Revision()
 		if !slices.Contains(older.UnknownServiceKeys(), p.text[1:]) {
-			t.Errorf("add %s to laterServiceKeys", p.text[1:])
+			t.Errorf("add %s to serviceKeysOf", p.text[1:])
 		}
 	}
 }

@@ -131,10 +131,8 @@ func (r Revision) HasInForce(rest rota.Spec, services ServiceList) (bool, error)
 	return err == nil && x.isEmpty(), err
 }
 
-// withoutKeysOf has, for each format since the first marks, what a configuration loses when an older node becomes a member.
-var withoutKeysOf = [rota.NewestFormat + 1]func(configuration) (configuration, error){
-	7: configuration.withoutFormat7, 8: configuration.withoutFormat8, 9: configuration.withoutFormat9,
-}
+// withoutKeysOf has, for each format with marks, what a configuration loses when an older node becomes a member.
+var withoutKeysOf = [...]func(configuration) (configuration, error){7: configuration.withoutFormat7, 8: configuration.withoutFormat8}
 
 // EventForMarks returns the event that adds the marks of a configuration to the one in force, and the keys that it lost while an older node was a member. It is nil if none are missing, or if the two differ in more.
 func (r Revision) EventForMarks(rest rota.Spec, services ServiceList) (*Event, error) {
@@ -143,7 +141,7 @@ func (r Revision) EventForMarks(rest rota.Spec, services ServiceList) (*Event, e
 	}
 	same, err := r.HasInForce(rest, services)
 	plain := configuration{spec: rest, configured: services.list}
-	for format := rota.NewestFormat; format > r.MarksFormat() && !same && err == nil; format-- {
+	for format := len(withoutKeysOf) - 1; format > r.MarksFormat() && !same && err == nil; format-- {
 		if plain, err = withoutKeysOf[format](plain); err == nil {
 			same, err = r.HasInForce(plain.spec, ServiceList{plain.configured})
 		}
