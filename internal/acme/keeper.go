@@ -18,6 +18,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/files"
+	"github.com/rota-dns/rota/internal/util/resolve"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -62,6 +63,7 @@ type Options struct {
 type Keeper struct {
 	o      Options
 	obtain func(context.Context, Request) (pem []byte, err error)
+	hosts  resolve.Hosts // of all orders, so that the next one avoids an address that has failed
 
 	certificate atomic.Pointer[tls.Certificate]
 	failure     atomic.Pointer[error] // of the last RenewIfDue

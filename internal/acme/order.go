@@ -132,13 +132,13 @@ func (k *Keeper) client(r Request) (*acme.Client, error) {
 		}
 	}
 	key, err := k.accountKey()
-	transport := limitedTransport{&http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: new(resolve.Hosts).DialContext, TLSClientConfig: trust}}
+	transport := limitedTransport{k.hosts.Transport(&http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: trust})}
 	return &acme.Client{
 		Key: key, DirectoryURL: r.Directory, UserAgent: k.o.UserAgent, RetryBackoff: repeatAfter, HTTPClient: &http.Client{Transport: transport, Timeout: requestTimeout},
 	}, err
 }
 
-type limitedTransport struct{ *http.Transport }
+type limitedTransport struct{ *resolve.Transport }
 
 func (t limitedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := t.Transport.RoundTrip(r)

@@ -55,7 +55,20 @@ func withSettings(c *rest.Config) *rest.Config {
 	if c.Dial == nil && c.Transport == nil {
 		c.Dial = new(resolve.Hosts).DialContext
 	}
+	c.Wrap(withPings)
 	return c
+}
+
+// withPings changes the transport that client-go has made, which would notice a dead connection only after 45 seconds.
+// No other client has that transport, because each configuration has its own dialer.
+func withPings(rt http.RoundTripper) http.RoundTripper {
+	switch t := rt.(type) {
+	case *http.Transport:
+		resolve.SendPings(t)
+	case interface{ WrappedRoundTripper() http.RoundTripper }:
+		withPings(t.WrappedRoundTripper())
+	}
+	return rt
 }
 
 func loadingRules(kubeconfig string) *clientcmd.ClientConfigLoadingRules {

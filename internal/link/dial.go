@@ -74,7 +74,7 @@ type Dialer struct {
 	o             DialerOptions
 	refusals      *refusalCounter
 	client        *http.Client
-	pool          *http.Transport
+	pool          *resolve.Transport
 	hosts         resolve.Hosts   // nodes with a host name
 	lastAddresses lastAddresses   // their last known IP addresses
 	ctx           context.Context // ends with close
@@ -103,7 +103,7 @@ func NewDialer(o DialerOptions) (*Dialer, error) {
 		d.hosts.Learn(host, at)
 	}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
-	d.pool = &http.Transport{
+	d.pool = d.hosts.Transport(&http.Transport{
 		DialTLSContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			to, _ := ctx.Value(urlHostKey{}).(string)
 			return d.Dial(ctx, ProtocolPeer, to)
@@ -113,7 +113,7 @@ func NewDialer(o DialerOptions) (*Dialer, error) {
 		},
 		DisableCompression: true, MaxIdleConnsPerHost: 4, MaxConnsPerHost: 16, MaxIdleConns: 256,
 		IdleConnTimeout: idlePooled, ResponseHeaderTimeout: headerWait, MaxResponseHeaderBytes: 32 << 10,
-	}
+	})
 	d.client = &http.Client{
 		Transport: peerTransport{d.pool}, Timeout: o.Timeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -123,7 +123,7 @@ func NewDialer(o DialerOptions) (*Dialer, error) {
 
 // peerTransport passes the host of a URL on to the dialer as it is written. net/http adds port 443 to an id, so that of a node which has just been
 // removed would be looked up as a host name.
-type peerTransport struct{ *http.Transport }
+type peerTransport struct{ *resolve.Transport }
 
 type urlHostKey struct{}
 

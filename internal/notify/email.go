@@ -151,12 +151,18 @@ func (e *Email) connect(ctx context.Context) (c *smtp.Client, done func(), err e
 	if err != nil {
 		return nil, nil, err
 	}
-	conn, err := new(resolve.Hosts).DialContext(ctx, "tcp", e.Server)
+	ctx, attempt := hosts.Begin(ctx)
+	conn, err := hosts.DialContext(ctx, "tcp", e.Server)
 	if err != nil {
 		return nil, nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
-	end := func() { stop(); conn.Close() }
+	end := func() {
+		if timedOut := !stop(); timedOut || err != nil {
+			attempt.Fail()
+		}
+		conn.Close()
+	}
 	defer func() {
 		if err != nil {
 			end()

@@ -24,6 +24,10 @@ const (
 	maxRetryAfter = time.Hour
 )
 
+// hosts knows the addresses of all receivers, also after a reload. So a message needs no working resolver if an earlier
+// one was sent, and the next try avoids an address that has failed.
+var hosts = new(resolve.Hosts)
+
 // HTTP says how to reach a receiver. Only URL is required.
 type HTTP struct {
 	URL          text.Secret // many services put a token into it
@@ -65,10 +69,10 @@ func (h *HTTP) post(ctx context.Context, r request) error {
 		return err
 	}
 	client := http.Client{
-		Transport: &http.Transport{
-			Proxy: http.ProxyFromEnvironment, DialContext: new(resolve.Hosts).DialContext, TLSClientConfig: secure, ForceAttemptHTTP2: true,
+		Transport: hosts.Transport(&http.Transport{
+			Proxy: http.ProxyFromEnvironment, TLSClientConfig: secure, ForceAttemptHTTP2: true,
 			MaxResponseHeaderBytes: 64 << 10, DisableKeepAlives: true, // messages are rare
-		},
+		}),
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	answer, err := client.Do(req)

@@ -214,9 +214,7 @@ func workForHealthds(o Options, log *slog.Logger) (*work, error) {
 	if err != nil {
 		return nil, err
 	}
-	transport := &http.Transport{
-		TLSClientConfig: tls, DialContext: new(resolve.Hosts).DialContext, DisableCompression: true, IdleConnTimeout: 90 * time.Second,
-	}
+	transport := new(resolve.Hosts).Transport(&http.Transport{TLSClientConfig: tls, DisableCompression: true})
 	var all []agent.Upstream
 	for _, u := range o.Healthds {
 		all = append(all, &agent.HealthdClient{Client: &http.Client{Transport: transport}, URL: u, Name: name, Log: log.With("component", "agent")})

@@ -11,8 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/util/sockets"
 )
 
-// DialContext connects to host:port, at the first of its addresses that accepts the connection. It can be used in
-// http.Transport.
+// DialContext connects to host:port, at the first of its addresses that accepts the connection. For HTTP, use Transport.
 func (h *Hosts) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
@@ -23,10 +22,14 @@ func (h *Hosts) DialContext(ctx context.Context, network, address string) (net.C
 		return nil, err
 	}
 	conn, at, err := Race(ctx, addrs, AttemptDelay, h.connect(network, port), func(c net.Conn) { c.Close() })
-	if err == nil {
-		h.SetPreferred(host, at)
+	if err != nil {
+		return nil, err
 	}
-	return conn, err
+	h.SetPreferred(host, at)
+	if a, ok := ctx.Value(attemptKey{}).(*Attempt); ok {
+		a.uses(conn) // net/http names a connection only after the handshake of TLS
+	}
+	return conn, nil
 }
 
 // dialTimeout limits one attempt. Otherwise the kernel would try for two minutes, even if the request of an

@@ -6,6 +6,7 @@
 //
 //   - Looking up names: resolve.go
 //   - Connecting: dial.go, race.go
+//   - After a request has failed: attempt.go, transport.go
 package resolve
 
 import (
@@ -50,6 +51,7 @@ type host struct {
 	queryName string        // the name that was looked up successfully: absolute or not; empty: none yet
 	addrs     []netip.Addr  // last known addresses
 	preferred netip.Addr    // the one that answered last
+	failed    []netip.Addr  // those that have left a request without an answer, the newest last
 	lookedUp  time.Time     // end of the last lookup
 	err       error         // of the last lookup
 	lookup    chan struct{} // closed when the present lookup ends; nil: there is none
@@ -147,6 +149,7 @@ func (h *Hosts) SetPreferred(name string, at netip.Addr) {
 	defer h.mu.Unlock()
 	if x := h.hosts[name]; x != nil {
 		x.preferred = at
+		x.forgetFailure(at)
 	}
 }
 
@@ -172,7 +175,7 @@ func (h *Hosts) host(name string) *host {
 	return x
 }
 
-// ordered returns the addresses: the one that answered last, then IPv6 and IPv4 by turns (RFC 8305 §4).
+// ordered returns the addresses: the one that answered last, then IPv6 and IPv4 by turns (RFC 8305 §4), then those that have failed.
 func (x *host) ordered() []netip.Addr {
 	var six, four, out []netip.Addr
 	for _, a := range x.addrs {
@@ -189,6 +192,7 @@ func (x *host) ordered() []netip.Addr {
 		out = append(out, six[min(i, len(six)):min(i+1, len(six))]...)
 		out = append(out, four[min(i, len(four)):min(i+1, len(four))]...)
 	}
+	slices.SortStableFunc(out, func(a, b netip.Addr) int { return slices.Index(x.failed, a) - slices.Index(x.failed, b) })
 	return out
 }
 
