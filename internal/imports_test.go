@@ -394,12 +394,13 @@ var lookupFunctions = map[string]bool{
 // allowedLookups lists exceptions that never look up a name.
 var allowedLookups = map[string]string{
 	"internal/node/agent/agent.go http.Client":                 "it is replaced by a copy of the client for nodes",
-	"internal/provider/route53/route53.go http.Transport":      "it is told how to connect",
+	"internal/provider/route53/credentials.go http.Transport":  "it is told how to connect",
 	"internal/probe/source.go net.Dialer":                      "a check asks an address",
 	"internal/probe/classify.go net.Dialer":                    "a check asks an address",
 	"internal/probe/dial.go net.Dialer":                        "a check asks an address",
 	"internal/provider/rfc2136/exchange.go net.Dialer":         "the addresses are those that internal/util/resolve found",
-	"internal/provider/rest/client.go http.DefaultTransport":   "it is copied and gets its own dial function",
+	"internal/provider/rest/client.go http.Transport":          "it is passed to resolve.Hosts.Transport",
+	"internal/provider/libdns/libdns.go http.DefaultClient":    "it only closes connections",
 	"internal/util/dnsclient/dnsclient.go net.Dialer":          "its callers give it an address",
 	"internal/util/sockets/sockets.go net.Dialer":              "its callers give it an address",
 	"internal/api/listen.go net.Dialer":                        "a socket of this machine",
@@ -425,6 +426,14 @@ func TestNamesAreLookedUpByResolve(t *testing.T) {
 					if kv, ok := e.(*ast.KeyValueExpr); ok {
 						if k, ok := kv.Key.(*ast.Ident); ok && slices.Contains([]string{"DialContext", "DialTLSContext", "Transport"}, k.Name) {
 							told[n.Type] = true
+						}
+					}
+				}
+			case *ast.CallExpr: // resolve.Hosts.Transport(&http.Transport{…})
+				if method, ok := n.Fun.(*ast.SelectorExpr); ok && method.Sel.Name == "Transport" && len(n.Args) == 1 {
+					if address, ok := n.Args[0].(*ast.UnaryExpr); ok {
+						if settings, ok := address.X.(*ast.CompositeLit); ok {
+							told[settings.Type] = true
 						}
 					}
 				}

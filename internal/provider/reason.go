@@ -153,6 +153,11 @@ func (r *Reason) Disallowed() bool {
 	return r.Code == CodeRefused || r.Code == CodeNotAuth || r.Code == CodeBadKey
 }
 
+// IsRefusal reports whether the DNS has said no to the credentials, the zone or the request.
+func (r *Reason) IsRefusal() bool {
+	return r.Code == CodeDenied || r.Code == CodeNoZone || r.Code == CodeUnsupported || r.Disallowed()
+}
+
 // MayBeAboutNames reports whether the fault may be in single names and not in the whole zone.
 func (r *Reason) MayBeAboutNames() bool {
 	switch r.Code {

@@ -11,7 +11,7 @@
 //   - What to write: wanted.go, plan.go, planner.go, rrsetindex.go, unconfirmedhealth.go, foreignpointer.go, derived.go, variants.go
 //   - Safety limits: limit.go, budget.go, removals.go, removalcause.go, explainedremovals.go, writestop.go
 //   - The loop of one zone: zone.go, zoneneedsround.go, zonewrite.go, zonereadback.go, zonerepair.go, zonepause.go, zonestatus.go,
-//     lastread.go, ignoredwrites.go, derivedwrite.go, namesearch.go, failoverfirst.go, unmanaged.go
+//     lastread.go, ignoredwrites.go, derivedwrite.go, namesearch.go, refusalretry.go, failoverfirst.go, unmanaged.go
 //   - Two voters without a leader: alone.go, alonewrite.go, aloneend.go
 //   - Who may write: zonefence.go, installation.go, txtregistry.go
 package publish

@@ -390,7 +390,7 @@ func (p *Publisher) findZonesOnce(ctx context.Context, names []rota.Name, pace, 
 	}()
 	absent := false
 	for i, n := range names {
-		z, err := p.o.Backend.Zone(ctx, n)
+		z, err := p.findZone(ctx, n)
 		if ctx.Err() != nil {
 			return got, 0
 		}

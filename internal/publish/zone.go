@@ -130,7 +130,7 @@ func (z *zone) run(ctx context.Context) error {
 			reasons := z.noteOutcome(d, whole, names)
 			next = z.pauseAfter(&w, start, whole, reasons)
 			transient := slices.ContainsFunc(reasons, func(r *provider.Reason) bool { return r.Transient })
-			due = !transient || z.dns.routine
+			due = !transient && !w.retry.retrying || z.dns.routine
 			z.wasStopped = z.writeStop() != nil || slices.ContainsFunc(reasons, func(r *provider.Reason) bool { return r.Code == provider.CodeFrozen })
 			if z.updateLeftover(d, reasons) && !transient {
 				next.max, due = z.o.MinGap, false

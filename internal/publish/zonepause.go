@@ -14,6 +14,7 @@ import (
 type zoneBackoff struct {
 	soon, late backoff.BackOff // soon: after transient faults; late: after others
 	failed     time.Time
+	retry      refusalRetry
 }
 
 // pause is the time until the next round of a zone.
@@ -27,6 +28,10 @@ type pause struct {
 // pauseAfter returns the pause after a round that started at start and ended with these reasons. whole is the reason
 // for the whole zone.
 func (z *zone) pauseAfter(w *zoneBackoff, start time.Time, whole *provider.Reason, reasons []*provider.Reason) pause {
+	if again := w.retry.after(reasons); len(again) > 0 {
+		z.endRefusals(again)
+		return pause{}
+	}
 	transient := slices.ContainsFunc(reasons, func(r *provider.Reason) bool { return r.Transient })
 	asked := longestAfter(reasons...)
 	p := pause{max: spread(z.readEvery(), 0.1)}

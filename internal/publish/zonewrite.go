@@ -413,8 +413,12 @@ func (z *zone) write(ctx context.Context, d desire, changes []rota.Change, start
 
 // refuseOnlyName changes the text of a refusal for the case that the server refuses only this name.
 func refuseOnlyName(r *provider.Reason) {
+	said := ""
+	if r.Code == provider.CodeRefused { // the texts of the other codes blame the key
+		said = ": " + r.Text
+	}
 	r.Code, r.InDoubt = provider.CodeRefused, false
-	r.Text = "the server refuses to change this name, but accepts other changes in the zone"
+	r.Text = "the server refuses to change this name, but accepts other changes in the zone" + said
 	r.Advice = "let the key change the name and records of this type (BIND: update-policy; Knot: update-owner and update-type of the acl), " +
 		"or see the server's log: it may not allow such a name (BIND: check-names)"
 }

@@ -259,7 +259,7 @@ func (a *driver) Zones(ctx context.Context) ([]rota.Name, error) {
 	}
 	var out []rota.Name
 	for _, z := range list {
-		if n, err := rota.ParseName(z.Origin); err == nil && !slices.Contains(out, n) {
+		if n, err := rest.ParseName(z.Origin); err == nil && !slices.Contains(out, n) {
 			out = append(out, n)
 		}
 	}
@@ -279,7 +279,7 @@ func (a *driver) server(ctx context.Context, zone rota.Name) (string, error) {
 		return "", err
 	}
 	for _, z := range list {
-		n, err := rota.ParseName(z.Origin)
+		n, err := rest.ParseName(z.Origin)
 		switch {
 		case err != nil || n != zone || z.VNS == "":
 		case vns != "":
@@ -304,6 +304,12 @@ func (a *driver) server(ctx context.Context, zone rota.Name) (string, error) {
 	return vns, nil
 }
 
+func (a *driver) Forget(zone rota.Name) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.vns, zone)
+}
+
 // mainID marks the entry of the main address.
 const mainID = "main"
 
@@ -314,18 +320,13 @@ func (a *driver) List(ctx context.Context, zone rota.Name, _ []rota.Name) ([]res
 	}
 	data, err := a.call(ctx, http.MethodGet, "/zone/"+url.PathEscape(zone.Short())+"/"+url.PathEscape(vns), nil)
 	if err != nil {
-		if provider.ReasonOf(err).Code == provider.CodeNoZone {
-			a.mu.Lock()
-			delete(a.vns, zone)
-			a.mu.Unlock()
-		}
 		return nil, err
 	}
 	if len(data) != 1 {
 		return nil, a.rest.Malformed(false, "the answer holds %d zones, not one", len(data))
 	}
 	z := data[0]
-	if n, err := rota.ParseName(z.Origin); err != nil || n != zone {
+	if n, err := rest.ParseName(z.Origin); err != nil || n != zone {
 		return nil, a.rest.Malformed(false, "the answer is about the zone %q", z.Origin)
 	}
 	var out []rest.Record

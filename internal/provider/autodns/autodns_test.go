@@ -34,7 +34,7 @@ const autoDNSSecret = "autodns-s3cret"
 
 func newFakeAutoDNS(t testing.TB, lines ...string) *fakeAutoDNS {
 	f := &fakeAutoDNS{Zone: providertest.NewZone(t, "example.test.", lines...)}
-	f.Front = &providertest.Front{Handler: f, Changes: func(r *http.Request, _ []byte) bool {
+	f.Front = &providertest.Front{Handler: f, ZoneID: "a.ns14.net", Changes: func(r *http.Request, _ []byte) bool {
 		return r.Method != http.MethodGet && !strings.HasSuffix(r.URL.Path, "/_search")
 	}}
 	return f
@@ -160,7 +160,12 @@ func (f *fakeAutoDNS) search(w http.ResponseWriter, body []byte) {
 	if err := json.Unmarshal(body, &in); err != nil || in.View.Limit == 0 {
 		f.Zone.T.Errorf("a search of %s: %v", body, err)
 	}
-	zones := []any{map[string]any{"origin": "test", "virtualNameServer": "a.ns14.net"}, map[string]any{"origin": "example.test", "virtualNameServer": "a.ns14.net"}}
+	zones := []any{
+		map[string]any{"origin": providertest.UnicodeZone},
+		map[string]any{"origin": providertest.UnreadableZone},
+		map[string]any{"origin": "test", "virtualNameServer": "a.ns14.net"},
+		map[string]any{"origin": "example.test", "virtualNameServer": "a.ns14.net"},
+	}
 	if len(in.Filters) > 0 {
 		zones = slices.DeleteFunc(zones, func(z any) bool { return z.(map[string]any)["origin"] != in.Filters[0].Value })
 	}

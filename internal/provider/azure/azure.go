@@ -259,14 +259,16 @@ func (a *driver) Zones(ctx context.Context) ([]rota.Name, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := make([]rota.Name, len(all))
-	for i, z := range all {
-		if out[i], err = rota.ParseName(z.Name); err != nil {
-			return nil, a.rest.Malformed(false, "a zone without a name: %v", err)
+	var out []rota.Name
+	for _, z := range all {
+		if n, err := rest.ParseName(z.Name); err == nil {
+			out = append(out, n)
 		}
 	}
 	return out, nil
 }
+
+func (a *driver) Forget(rota.Name) { a.rest.RenewToken() }
 
 func (a *driver) List(ctx context.Context, zone rota.Name, _ []rota.Name) ([]rest.Record, error) {
 	all, err := a.readList(ctx, azureZonePath(zone)+"/recordsets")

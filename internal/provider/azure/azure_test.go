@@ -40,7 +40,7 @@ func newFakeAzure(t testing.TB, lines ...string) *fakeAzure {
 func (f *fakeAzure) options(c http.RoundTripper) Options {
 	return Options{
 		URL: "https://api.test", Subscription: "s", ResourceGroup: f.group, ClientID: "c", ClientSecret: providertest.Secret("hush"), TokenURL: "https://issuer.test/token",
-		Timeout: 2 * time.Second, client: providertest.WithIssuer(c, nil),
+		client: providertest.WithIssuer(c, nil),
 	}
 }
 
@@ -117,7 +117,7 @@ func (f *fakeAzure) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case !known || r.FormValue("api-version") != "2018-05-01":
 		f.T.Error(r.URL, refuse(400))
 	case path == "":
-		fmt.Fprint(w, `{"value": [{"name": "example.test"}, {"name": "other.test"}]}`)
+		fmt.Fprint(w, `{"value": [{"name": "example.test"}, {"name": "`+providertest.UnicodeZone+`"}, {"name": "`+providertest.UnreadableZone+`"}]}`)
 	case !ours:
 		refuse(404)
 	case below == "recordsets":
@@ -321,4 +321,13 @@ func TestRequestsOfAnAccount(t *testing.T) {
 
 func TestAcceptance(t *testing.T) {
 	providertest.Acceptance(t, providertest.Target{Kind: Kind, Start: providertest.OnAPI(providertest.WithForeign(newFakeAzure)), Without: providertest.EachHasTTL()})
+}
+
+func TestNewTokenAfterARefusal(t *testing.T) {
+	f := newFakeAzure(t)
+	f.WantNewToken(t, func(c http.RoundTripper) provider.Backend {
+		o := f.options(nil)
+		o.client = c
+		return unlimitedAzure(t, o)
+	})
 }

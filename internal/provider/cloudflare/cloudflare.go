@@ -146,8 +146,17 @@ type cloudflareAnswer[T any] struct {
 }
 
 type cloudflareError struct {
-	Code    int    `json:"code"`
-	Message string `json:"message"`
+	Code    int               `json:"code"`
+	Message string            `json:"message"`
+	Chain   []cloudflareError `json:"error_chain"` // has the cause of a general error
+}
+
+// wordsOf returns the messages of errors.
+func wordsOf(errs []cloudflareError) (out []string) {
+	for _, e := range errs {
+		out = append(append(out, fmt.Sprintf("%s (%d)", e.Message, e.Code)), wordsOf(e.Chain)...)
+	}
+	return out
 }
 
 type cloudflareZone struct {
@@ -160,7 +169,7 @@ type cloudflareZone struct {
 // at most one has it.
 const cloudflareActive = "active"
 
-// cloudflareRecord is a record. Fields of a PATCH that are not there stay as they are.
+// cloudflareRecord is a record. A patch needs ID, Name, Type and TTL, and leaves other fields as they are. A put replaces all.
 type cloudflareRecord struct {
 	ID       string   `json:"id,omitempty"`
 	Name     string   `json:"name,omitempty"`
@@ -201,6 +210,7 @@ func cloudflareData(t rota.Type, data string) map[string]any {
 type cloudflareBatch struct {
 	Deletes []cloudflareRecord `json:"deletes,omitempty"`
 	Patches []cloudflareRecord `json:"patches,omitempty"`
+	Puts    []cloudflareRecord `json:"puts,omitempty"`
 	Posts   []cloudflareRecord `json:"posts,omitempty"`
 }
 
@@ -262,14 +272,10 @@ func (d *driver) Zones(ctx context.Context) ([]rota.Name, error) {
 	}
 	ids := map[rota.Name][]string{}
 	active := map[rota.Name]bool{}
-	var out []rota.Name
 	for _, z := range list {
-		n, err := rota.ParseName(z.Name)
+		n, err := rest.ParseName(z.Name)
 		if err != nil || z.ID == "" {
-			return nil, d.rest.Malformed(false, "a zone without a name or an id")
-		}
-		if len(ids[n]) == 0 {
-			out = append(out, n)
+			continue
 		}
 		switch {
 		case active[n]:
@@ -281,10 +287,17 @@ func (d *driver) Zones(ctx context.Context) ([]rota.Name, error) {
 		}
 		active[n] = z.Status == cloudflareActive
 	}
+	out, _ := rest.SplitZones(ids, func(n rota.Name) bool { return active[n] })
 	d.mu.Lock()
 	d.ids = ids
 	d.mu.Unlock()
 	return out, nil
+}
+
+func (d *driver) Forget(zone rota.Name) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	delete(d.ids, zone)
 }
 
 // path returns where the records of a zone are.
@@ -326,13 +339,16 @@ func (d *driver) List(ctx context.Context, zone rota.Name, _ []rota.Name) ([]res
 			continue
 		}
 		seen[r.ID] = true
-		n, err := rota.ParseName(r.Name)
-		if err != nil || r.ID == "" || r.Type == "" {
+		if r.Name == "" || r.ID == "" || r.Type == "" {
 			return nil, d.rest.Malformed(false, "a record without a name, a type or an id")
+		}
+		n, err := rest.ParseName(r.Name)
+		if err != nil {
+			continue // no service can have such a name
 		}
 		e := rest.NewRecord(n, r.Type, r.TTL, r.text())
 		e.ID, e.AnyTTL = r.ID, r.extras().Proxied
-		e.AllowsCNAME = n == zone && !isAddressOrAlias(e.Key.Type) // there Cloudflare answers with the addresses of the target
+		e.AllowsCNAME = n == zone && !rest.IsAddressOrAlias(e.Key.Type) // there Cloudflare answers with the addresses of the target
 		if r.TTL == cloudflareAuto {
 			e.TTL = autoSeconds
 		}
@@ -368,22 +384,7 @@ func (d *driver) Commit(ctx context.Context, b provider.Batch, held []rest.Recor
 		d.addAnchor(&batch, b, index)
 	}
 	for _, c := range append([]rota.Change{b.Fence}, b.Changes...) {
-		k := c.Key()
-		for _, e := range index[k] {
-			switch {
-			case !slices.Contains(c.New.Data, e.Data):
-				batch.Deletes = append(batch.Deletes, cloudflareRecord{ID: e.ID})
-				d.remember(e)
-			case !e.AnyTTL && e.TTL != max(c.New.TTL, d.minTTL):
-				batch.Patches = append(batch.Patches, cloudflareRecord{ID: e.ID, TTL: max(c.New.TTL, d.minTTL)})
-			}
-		}
-		like := cloudflareExtrasLike(k, names[k.Name])
-		for _, data := range c.Added() {
-			extras := d.extrasOf(k, data, like, names[k.Name])
-			extras.Direct = c.DerivedFrom != ""
-			batch.Posts = append(batch.Posts, d.record(k, c.New.TTL, data, extras))
-		}
+		d.addChange(&batch, b.Fence.Key(), c, names[c.Key().Name])
 	}
 	var a cloudflareAnswer[json.RawMessage]
 	err = d.rest.Do(ctx, http.MethodPost, path+"/batch", batch, &a)
@@ -394,6 +395,38 @@ func (d *driver) Commit(ctx context.Context, b provider.Batch, held []rest.Recor
 		return cloudflareUnsuccessful(d.rest, a.Errors, true)
 	}
 	return err
+}
+
+// addChange adds the change of one RRset. name has the present records of its name.
+//
+// The name servers get each record of a batch by itself, deletions first, and resolvers would keep an empty answer for
+// the negative TTL of the zone. So a new record overwrites one that leaves. The fence does not, because its id has to
+// change. Nor can a CNAME overwrite an address: the API does not change the type of a record.
+func (d *driver) addChange(batch *cloudflareBatch, fence rota.Key, c rota.Change, name []rest.Record) {
+	k, ttl := c.Key(), max(c.New.TTL, d.minTTL)
+	var leaving []cloudflareRecord
+	for _, e := range name {
+		switch {
+		case e.Key != k:
+		case !slices.Contains(c.New.Data, e.Data):
+			leaving = append(leaving, cloudflareRecord{ID: e.ID})
+			d.remember(e)
+		case !e.AnyTTL && e.TTL != ttl:
+			batch.Patches = append(batch.Patches, cloudflareRecord{ID: e.ID, Name: k.Name.Short(), Type: provider.Mnemonic(k.Type), TTL: ttl})
+		}
+	}
+	like := cloudflareExtrasLike(k, name)
+	for _, data := range c.Added() {
+		extras := d.extrasOf(k, data, like, name)
+		extras.Direct = c.DerivedFrom != ""
+		if r := d.record(k, ttl, data, extras); len(leaving) == 0 || k == fence {
+			batch.Posts = append(batch.Posts, r)
+		} else {
+			r.ID, leaving = leaving[0].ID, leaving[1:]
+			batch.Puts = append(batch.Puts, r)
+		}
+	}
+	batch.Deletes = append(batch.Deletes, leaving...)
 }
 
 // addAnchor adds a record that can be created only once. A batch needs it if there is no fence record to delete,
@@ -423,7 +456,7 @@ func (d *driver) record(k rota.Key, ttl uint32, data string, like cloudflareExtr
 	}
 	r.Comment, r.Tags = like.Comment, like.Tags
 	on := d.proxied == ProxiedOn || d.proxied == ProxiedKeep && like.Proxied
-	if on = on && isAddressOrAlias(k.Type) && !like.Direct; on {
+	if on = on && rest.IsAddressOrAlias(k.Type) && !like.Direct; on {
 		r.TTL = cloudflareAuto
 	}
 	r.Proxied = &on
@@ -439,7 +472,7 @@ func explainCloudflare(a *rest.Answer) *provider.Reason {
 		return nil
 	}
 	e := body.Errors[0]
-	r := &provider.Reason{Text: fmt.Sprintf("Cloudflare says: %s (%d)", e.Message, e.Code)}
+	r := &provider.Reason{Text: "Cloudflare says: " + strings.Join(wordsOf(body.Errors), "; ")}
 	switch e.Code {
 	case 81044, 81057, 81058:
 		r.Code = codeGone

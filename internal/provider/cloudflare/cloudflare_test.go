@@ -1,6 +1,7 @@
 package cloudflare
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -29,7 +30,7 @@ func at(k rota.Key, data ...string) rota.RRset {
 }
 
 // fakeCloudflare is Cloudflare as its API reference and its users tell: records with ids, names without a trailing dot, batches in one
-// transaction and in the order deletes, patches, posts.
+// transaction and in the order deletes, patches, puts, posts. Its name servers get each record by itself.
 type fakeCloudflare struct {
 	*providertest.Front
 	t testing.TB
@@ -71,13 +72,13 @@ func (r *cfRecord) format() {
 
 func newFakeCloudflare(t testing.TB) providertest.API {
 	f := &fakeCloudflare{t: t, stored: map[string]cfRecord{}}
-	f.Front = &providertest.Front{Handler: f, Changes: func(r *http.Request, _ []byte) bool { return r.Method != http.MethodGet }}
+	f.Front = &providertest.Front{Handler: f, ZoneID: "0123", Changes: func(r *http.Request, _ []byte) bool { return r.Method != http.MethodGet }}
 	f.Edit("example.test.", providertest.Foreign, nil)
 	return f
 }
 
 func (f *fakeCloudflare) Backend(t testing.TB) provider.Backend {
-	b, err := New(Options{URL: cloudflareURL, Token: providertest.Secret(f.Secret()), Timeout: 2 * time.Second, Client: f.Front})
+	b, err := New(Options{URL: cloudflareURL, Token: providertest.Secret(f.Secret()), Client: f.Front})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -158,7 +159,7 @@ func (f *fakeCloudflare) Edit(_ string, add, remove []string) {
 
 func (f *fakeCloudflare) put(stored map[string]cfRecord, r cfRecord) string {
 	f.last++
-	r.ID = fmt.Sprintf("%032x", f.last)
+	r.ID = cmp.Or(r.ID, fmt.Sprintf("%032x", f.last))
 	stored[r.ID] = r
 	return r.ID
 }
@@ -180,7 +181,11 @@ func (f *fakeCloudflare) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case r.Method == http.MethodGet && r.URL.Path == "/client/v4/zones":
 		f.list(w, r, []any{
-			map[string]string{"id": "00f0", "name": "other.test"}, map[string]string{"id": "0123", "name": "example.test"},
+			map[string]string{"id": "00f1", "name": providertest.UnicodeZone},
+			map[string]string{"id": "00f1", "name": providertest.UnreadableZone},
+			map[string]string{"id": "00f0", "name": "other.test"},
+			map[string]string{"id": "0123", "name": "example.test", "status": "active"},
+			map[string]string{"id": "00f2", "name": "www.example.test", "status": "pending"},
 		})
 	case r.Method == http.MethodGet && r.URL.Path == "/client/v4/zones/0123/dns_records":
 		f.listed = true
@@ -240,12 +245,8 @@ func (f *fakeCloudflare) batch(w http.ResponseWriter, r *http.Request) {
 		f.t.Error("a write before a list")
 	}
 	var in struct {
-		Deletes []struct{ ID string }
-		Patches []struct {
-			ID  string
-			TTL int
-		}
-		Posts []cfRecord
+		Deletes              []struct{ ID string }
+		Patches, Puts, Posts []cfRecord
 	}
 	d := json.NewDecoder(r.Body)
 	if err := d.Decode(&in); err != nil {
@@ -253,7 +254,7 @@ func (f *fakeCloudflare) batch(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	next := maps.Clone(f.stored)
-	if n := len(in.Deletes) + len(in.Patches) + len(in.Posts); n > 200 {
+	if n := len(in.Deletes) + len(in.Patches) + len(in.Puts) + len(in.Posts); n > 200 {
 		f.refuse(w, 400, 9300, fmt.Sprintf("%d records in a batch", n))
 		return
 	}
@@ -264,16 +265,21 @@ func (f *fakeCloudflare) batch(w http.ResponseWriter, r *http.Request) {
 		}
 		delete(next, x.ID)
 	}
-	for _, x := range in.Patches {
+	f.checkNoGap(next, in.Posts)
+	for _, x := range slices.Concat(in.Patches, in.Puts) {
 		rec, ok := next[x.ID]
 		if !ok {
 			f.refuse(w, 404, 81044, "Record does not exist.")
 			return
 		}
+		if x.Name != rec.Name || x.Type != rec.Type || x.TTL == 0 {
+			f.t.Errorf("an update needs name, type and TTL, and cannot change the type: %+v", x)
+		}
 		rec.TTL = x.TTL
 		next[x.ID] = rec
 	}
-	for _, x := range in.Posts {
+	for _, x := range slices.Concat(in.Puts, in.Posts) {
+		delete(next, x.ID)
 		if x.TTL != 1 && x.TTL < 60 {
 			f.refuse(w, 400, 9021, "TTL must be between 60 and 86400 seconds, or 1 for Automatic.")
 			return
@@ -305,6 +311,31 @@ func (f *fakeCloudflare) batch(w http.ResponseWriter, r *http.Request) {
 	}
 	f.stale, f.stored = f.stored, next
 	json.NewEncoder(w).Encode(map[string]any{"success": true, "errors": []any{}, "messages": []any{}, "result": map[string]any{}})
+}
+
+// checkNoGap looks at the records that are left after the deletions of a batch, as a resolver may.
+func (f *fakeCloudflare) checkNoGap(left map[string]cfRecord, posts []cfRecord) {
+	emptied := map[string]bool{}
+	for id, r := range f.stored {
+		if _, stays := left[id]; !stays && r.Type != "TXT" {
+			emptied[r.Name+" "+r.Type] = true
+		}
+	}
+	for _, r := range left {
+		delete(emptied, r.Name+" "+r.Type)
+	}
+	for _, r := range posts {
+		if emptied[r.Name+" "+r.Type] {
+			f.t.Errorf("%s has no %s record between the deletions and the additions of a batch", r.Name, r.Type)
+		}
+	}
+}
+
+func TestAllMessagesOfAnError(t *testing.T) {
+	r := explainCloudflare(&rest.Answer{Body: []byte(`{"errors": [{"code": 6003, "message": "a", "error_chain": [{"code": 6111, "message": "b"}]}, {"code": 1, "message": "c"}]}`)})
+	if r.Text != "Cloudflare says: a (6003); b (6111); c (1)" {
+		t.Error(r.Text)
+	}
 }
 
 func TestConformance(t *testing.T) { providertest.Conformance(t, true, newFakeCloudflare) }

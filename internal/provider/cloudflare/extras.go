@@ -50,14 +50,10 @@ func (d *driver) extrasOf(k rota.Key, data string, like cloudflareExtras, name [
 	if !ok {
 		return like
 	}
-	if m.Proxied != like.Proxied && slices.ContainsFunc(name, func(e rest.Record) bool { return isAddressOrAlias(e.Key.Type) }) {
+	if m.Proxied != like.Proxied && slices.ContainsFunc(name, func(e rest.Record) bool { return rest.IsAddressOrAlias(e.Key.Type) }) {
 		m.Proxied = like.Proxied
 	}
 	return m
-}
-
-func isAddressOrAlias(t rota.Type) bool {
-	return t == rota.TypeA || t == rota.TypeAAAA || t == rota.TypeCNAME
 }
 
 func (r *cloudflareRecord) extras() cloudflareExtras {
@@ -87,7 +83,7 @@ func cloudflareExtrasLike(k rota.Key, name []rest.Record) cloudflareExtras {
 		switch t := e.Key.Type; {
 		case t == k.Type:
 			same = append(same, m)
-		case isAddressOrAlias(t):
+		case rest.IsAddressOrAlias(t):
 			others = append(others, m)
 		}
 	}

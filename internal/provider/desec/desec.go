@@ -156,9 +156,9 @@ func (d *driver) Zones(ctx context.Context) ([]rota.Name, error) {
 	}
 	var out []rota.Name
 	for _, z := range domains {
-		n, err := rota.ParseName(z.Name)
+		n, err := rest.ParseName(z.Name)
 		if err != nil {
-			return nil, d.rest.Malformed(false, "a domain without a name: %v", err)
+			continue // no service can have such a name
 		}
 		out = append(out, n)
 	}
@@ -174,8 +174,8 @@ func (d *driver) List(ctx context.Context, zone rota.Name, _ []rota.Name) ([]res
 	for _, s := range sets {
 		n := zone
 		if s.Subname != "" {
-			if n, err = rota.ParseName(s.Subname + "." + zone.String()); err != nil {
-				return nil, d.rest.Malformed(false, "a record without a name: %v", err)
+			if n, err = rest.ParseName(s.Subname + "." + zone.String()); err != nil {
+				continue // no service can have such a name
 			}
 		}
 		if s.Type == "" {

@@ -60,7 +60,7 @@ func newUnpacedDeSEC(t testing.TB) providertest.API {
 }
 
 func (f *fakeDeSEC) Backend(t testing.TB) provider.Backend {
-	b, err := New(Options{URL: deSECURL, Token: providertest.Secret(f.Secret()), Timeout: 2 * time.Second, Client: f.Front})
+	b, err := New(Options{URL: deSECURL, Token: providertest.Secret(f.Secret()), Client: f.Front})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -139,7 +139,7 @@ func (f *fakeDeSEC) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case r.Method == http.MethodGet && r.URL.Path == "/api/v1/domains/":
-		servePage(f, w, r, []map[string]any{{"name": "example.test", "minimum_ttl": 3600}, {"name": "other.test", "minimum_ttl": 60}})
+		servePage(f, w, r, []map[string]any{{"name": "example.test", "minimum_ttl": 3600}, {"name": providertest.UnicodeZone}, {"name": providertest.UnreadableZone}, {"name": "other.test", "minimum_ttl": 60}})
 	case r.Method == http.MethodGet && r.URL.Path == "/api/v1/domains/example.test/rrsets/":
 		f.listed = true
 		var all []desecSet

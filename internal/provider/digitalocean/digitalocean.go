@@ -165,7 +165,7 @@ func (d *driver) Zones(ctx context.Context) ([]rota.Name, error) {
 			return 0, page.digitalOceanList, d.rest.Malformed(false, "the answer has no list of domains")
 		}
 		for _, z := range *page.Domains {
-			if n, err := rota.ParseName(z.Name); err == nil {
+			if n, err := rest.ParseName(z.Name); err == nil {
 				out = append(out, n)
 			}
 		}

@@ -131,7 +131,12 @@ func (f *fakeDigitalOcean) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case len(parts) == 1:
-		zones := []any{map[string]any{"name": "test", "ttl": 1800}, map[string]any{"name": "example.test", "ttl": 1800}}
+		zones := []any{
+			map[string]any{"name": providertest.UnicodeZone},
+			map[string]any{"name": providertest.UnreadableZone},
+			map[string]any{"name": "test", "ttl": 1800},
+			map[string]any{"name": "example.test", "ttl": 1800},
+		}
 		if f.Playing(providertest.FaultEmpty) {
 			zones = []any{}
 		}

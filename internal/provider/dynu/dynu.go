@@ -348,7 +348,7 @@ func (d *driver) Zones(ctx context.Context) ([]rota.Name, error) {
 	ids := map[rota.Name]int64{}
 	var out []rota.Name
 	for _, z := range list {
-		if n, err := rota.ParseName(z.Name); err == nil && z.ID != 0 {
+		if n, err := rest.ParseName(z.Name); err == nil && z.ID != 0 {
 			ids[n] = z.ID
 			out = append(out, n)
 		}
@@ -381,8 +381,7 @@ func (d *driver) path(ctx context.Context, zone rota.Name) (string, error) {
 	return "/dns/" + strconv.FormatInt(id, 10), nil
 }
 
-// forget deletes the stored id of a zone, so that it is read again.
-func (d *driver) forget(zone rota.Name) {
+func (d *driver) Forget(zone rota.Name) {
 	d.mu.Lock()
 	delete(d.ids, zone)
 	d.mu.Unlock()
@@ -407,8 +406,8 @@ func (d *driver) domain(ctx context.Context, zone rota.Name) (dynuDomain, error)
 	if err != nil {
 		return dynuDomain{}, err
 	}
-	if n, err := rota.ParseName(out.Name); err != nil || n != zone {
-		d.forget(zone)
+	if n, err := rest.ParseName(out.Name); err != nil || n != zone {
+		d.Forget(zone)
 		return dynuDomain{}, d.rest.Malformed(false, "the answer is about the zone %q", out.Name)
 	}
 	return out.dynuDomain, nil
@@ -439,9 +438,6 @@ func (d *driver) all(ctx context.Context, zone rota.Name, apex bool) ([]rest.Rec
 		Records *[]dynuRecord `json:"dnsRecords"`
 	}
 	if err := d.call(ctx, http.MethodGet, path+"/record", nil, &answer); err != nil {
-		if provider.ReasonOf(err).Code == provider.CodeNoZone {
-			d.forget(zone)
-		}
 		return nil, err
 	}
 	if answer.Records == nil {

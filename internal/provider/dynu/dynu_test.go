@@ -35,7 +35,7 @@ const dynuSecret = "dynu-s3cret"
 
 func newFakeDynu(t testing.TB, lines ...string) *fakeDynu {
 	f := &fakeDynu{Zone: providertest.NewZone(t, "example.test.", lines...), token: dynuSecret + t.Name()}
-	f.Front = &providertest.Front{Handler: f, Changes: func(r *http.Request, _ []byte) bool { return r.Method != http.MethodGet }}
+	f.Front = &providertest.Front{Handler: f, ZoneID: "77", Changes: func(r *http.Request, _ []byte) bool { return r.Method != http.MethodGet }}
 	return f
 }
 
@@ -139,7 +139,12 @@ func (f *fakeDynu) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case len(parts) == 1 && r.Method == http.MethodGet:
-		domains := []any{map[string]any{"id": 7, "name": "test"}, map[string]any{"id": 77, "name": "example.test"}}
+		domains := []any{
+			map[string]any{"id": 8, "name": providertest.UnicodeZone},
+			map[string]any{"id": 8, "name": providertest.UnreadableZone},
+			map[string]any{"id": 7, "name": "test"},
+			map[string]any{"id": 77, "name": "example.test"},
+		}
 		if f.Playing(providertest.FaultEmpty) {
 			domains = []any{}
 		}

@@ -95,7 +95,7 @@ type externalDNSEndpoint struct {
 }
 
 func (e *externalDNSEndpoint) key() (rota.Key, error) {
-	n, err := rota.ParseName(e.Name)
+	n, err := rest.ParseName(e.Name)
 	return rota.Key{Name: n, Type: rest.NewRecord(n, e.Type, 0, "").Key.Type}, err
 }
 
@@ -113,7 +113,7 @@ func (x *driver) Zones(ctx context.Context) ([]rota.Name, error) {
 	var out []rota.Name
 	for _, text := range filter.Include {
 		// A leading dot means names below only, which is no zone.
-		if n, err := rota.ParseName(text); err == nil && !strings.HasPrefix(text, ".") {
+		if n, err := rest.ParseName(text); err == nil && !strings.HasPrefix(text, ".") {
 			out = append(out, n)
 		}
 	}
@@ -342,7 +342,7 @@ func (x *driver) adjust(ctx context.Context, wanted []externalDNSEndpoint) ([]js
 		if raw != nil {
 			continue
 		}
-		name, _ := rota.ParseName(wanted[i].Name)
+		name, _ := rest.ParseName(wanted[i].Name)
 		return nil, &provider.Reason{
 			Code: provider.CodeUnsupported, Name: name, Server: x.rest.Server,
 			Text:   text.CleanReason("the provider does not take %s records %s", wanted[i].Type, strings.Join(wanted[i].Targets, " ")),

@@ -51,7 +51,7 @@ const (
 
 func newFakeWebhook(t testing.TB, lines ...string) *fakeWebhook {
 	f := &fakeWebhook{
-		Zone: providertest.NewZone(t, "example.test.", lines...), filter: map[string]any{"include": []string{"test", "example.test", ".below.test"}}, media: externalDNSMedia,
+		Zone: providertest.NewZone(t, "example.test.", lines...), filter: map[string]any{"include": []string{"test", "example.test", providertest.UnicodeZone, providertest.UnreadableZone, ".below.test"}}, media: externalDNSMedia,
 	}
 	f.Front = &providertest.Front{Handler: f, Changes: func(r *http.Request, _ []byte) bool { return r.Method == http.MethodPost && r.URL.Path == "/records" }}
 	return f

@@ -67,7 +67,7 @@ func (o *Options) Keys(k settings.PublisherKeys) {
 	k.Pattern(&o.Zone, "zone_id", settings.Pattern{
 		Want: "the name of a managed zone", Pattern: `^[a-z0-9-]{1,63}$`, Wrong: "is no name of a managed zone: want one such as example-org",
 	}, "Name or id of the only managed zone to be written. Default: found by its DNS name.")
-	k.Bool(&o.Private, "private", "Write only private zones. Otherwise a public zone is preferred to a private one of the same name.")
+	k.Bool(&o.Private, "private", "Write only private zones. Otherwise a public zone is preferred to a private one.")
 	k.Zones()
 	k.Check(func() {
 		switch {
@@ -241,11 +241,12 @@ func (g *driver) readZones(ctx context.Context) ([]googleZone, error) {
 		return all.Zones, err
 	}
 	var z googleZone // rights for one zone do not allow a list
-	err := g.rest.Get(ctx, g.path+"/"+url.PathEscape(g.only), nil, &z)
+	err := g.rest.Get(ctx, g.pathOf(g.only), nil, &z)
 	return []googleZone{z}, err
 }
 
-func (g *driver) Zones(ctx context.Context) ([]rota.Name, error) {
+// updateZones reads and stores the managed zones that have records.
+func (g *driver) updateZones(ctx context.Context) (map[rota.Name][]googleZone, error) {
 	all, err := g.readZones(ctx)
 	if err != nil {
 		return nil, err
@@ -255,17 +256,34 @@ func (g *driver) Zones(ctx context.Context) ([]rota.Name, error) {
 		if z.Forwarding != nil || z.Peering != nil {
 			continue
 		}
-		n, err := rota.ParseName(z.DNSName)
+		n, err := rest.ParseName(z.DNSName)
 		if err != nil {
-			return nil, g.rest.Malformed(false, "a zone without a name: %v", err)
+			continue // no service can have such a name
 		}
 		managed[n] = append(managed[n], z)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.managed = managed
-	return slices.Sorted(maps.Keys(managed)), nil
+	g.managed = maps.Clone(managed)
+	return managed, nil
 }
+
+func (g *driver) Zones(ctx context.Context) ([]rota.Name, error) {
+	managed, err := g.updateZones(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return g.zonesForNames(ctx, managed)
+}
+
+func (g *driver) Forget(zone rota.Name) {
+	g.rest.RenewToken()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	delete(g.managed, zone)
+}
+
+func (g *driver) pathOf(managedZone string) string { return g.path + "/" + url.PathEscape(managedZone) }
 
 // candidates returns the names of the known managed zones that may be meant by a DNS name.
 func (g *driver) candidates(zone rota.Name) []string {
@@ -273,7 +291,7 @@ func (g *driver) candidates(zone rota.Name) []string {
 	defer g.mu.Unlock()
 	var all, preferred []string
 	for _, z := range g.managed[zone] {
-		if all = append(all, z.Name); (z.Visibility == "private") == g.private {
+		if all = append(all, z.Name); g.fits(z) {
 			preferred = append(preferred, z.Name)
 		}
 	}
@@ -285,14 +303,14 @@ func (g *driver) candidates(zone rota.Name) []string {
 
 func (g *driver) zonePath(ctx context.Context, zone rota.Name) (string, error) {
 	if len(g.candidates(zone)) != 1 {
-		if _, err := g.Zones(ctx); err != nil {
+		if _, err := g.updateZones(ctx); err != nil {
 			return "", err
 		}
 	}
 	r := &provider.Reason{Code: provider.CodeNoZone, Server: g.rest.Server, Zone: zone}
 	switch names := g.candidates(zone); len(names) {
 	case 1:
-		return g.path + "/" + url.PathEscape(names[0]), nil
+		return g.pathOf(names[0]), nil
 	case 0:
 		r.Text, r.Advice = "the project has no such managed zone", "check project, zone_id and private; rota never creates zones"
 	default:
@@ -306,23 +324,23 @@ func (g *driver) List(ctx context.Context, zone rota.Name, _ []rota.Name) ([]res
 	if err != nil {
 		return nil, err
 	}
+	return g.records(ctx, path)
+}
+
+// records lists the managed zone at a path.
+func (g *driver) records(ctx context.Context, path string) ([]rest.Record, error) {
 	all, err := g.readList(ctx, path+"/rrsets")
 	if err != nil {
-		if provider.ReasonOf(err).Code == provider.CodeNoZone { // it may have been created again under another name
-			g.mu.Lock()
-			delete(g.managed, zone)
-			g.mu.Unlock()
-		}
 		return nil, err
 	}
 	var out []rest.Record
 	for _, s := range all.Sets {
-		n, err := rota.ParseName(s.Name)
+		n, err := rest.ParseName(s.Name)
 		if err != nil {
 			continue // no service can have such a name
 		}
 		if s.Policy != nil {
-			out = append(out, rest.Record{Key: rota.Key{Name: n}, Locked: "has a routing policy"})
+			out = append(out, rest.Record{Key: rest.NewRecord(n, s.Type, 0, "").Key, Locked: "has a routing policy"})
 		}
 		for _, data := range s.Data {
 			e := rest.NewRecord(n, s.Type, s.TTL, data)

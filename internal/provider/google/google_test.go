@@ -33,13 +33,14 @@ type fakeGoogle struct{ providertest.Cloud }
 func newFakeGoogle(t testing.TB, lines ...string) *fakeGoogle {
 	f := &fakeGoogle{}
 	f.Cloud = providertest.NewCloud(t, f, lines)
+	f.ZoneID = "outer"
 	return f
 }
 
 func (f *fakeGoogle) options(c http.RoundTripper) Options {
 	return Options{
 		URL: "https://api.test/dns/v1", Identity: rest.MachineIdentity, TokenURL: "https://issuer.test/token", Project: rand.Text(),
-		Timeout: 2 * time.Second, client: providertest.WithIssuer(c, nil),
+		client: providertest.WithIssuer(c, nil),
 	}
 }
 
@@ -64,7 +65,12 @@ func (f *fakeGoogle) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, `{"kind": "dns#managedZonesListResponse", "managedZones": [
 			{"name": "inner", "dnsName": "example.test.", "visibility": "private"}, {"name": "outer", "dnsName": "example.test.", "visibility": "public"},
 			{"name": "forward", "dnsName": "example.test.", "visibility": "private", "forwardingConfig": {}},
+			{"name": "www", "dnsName": "www.example.test.", "visibility": "private"},
+			{"name": "odd", "dnsName": "`+providertest.UnicodeZone+`."},
+			{"name": "odd", "dnsName": "`+providertest.UnreadableZone+`."},
 			{"name": "one", "dnsName": "twice.test."}, {"name": "two", "dnsName": "twice.test."}]}`)
+	case "GET /www/rrsets":
+		fmt.Fprint(w, `{"rrsets": []}`)
 	case "GET /two":
 		fmt.Fprint(w, `{"name": "two", "dnsName": "twice.test."}`)
 	case "GET /outer/rrsets":
@@ -193,16 +199,6 @@ func TestGoogleLimitsOfAChange(t *testing.T) {
 	}
 }
 
-func TestGoogleZoneCreatedAgain(t *testing.T) {
-	g := newFakeGoogle(t).Backend(t).(*rest.Backend).Driver.(*driver)
-	g.managed = map[rota.Name][]googleZone{"example.test.": {{Name: "deleted"}}}
-	for i, found := range []bool{false, true} {
-		if _, err := g.List(t.Context(), "example.test.", nil); (err == nil) != found {
-			t.Errorf("list %d: %v", i, err)
-		}
-	}
-}
-
 // unlimitedGoogle returns a backend without limits of requests: the tests make more changes in a minute than users in a year.
 func unlimitedGoogle(t testing.TB, o Options) provider.Backend {
 	t.Helper()
@@ -258,4 +254,13 @@ func TestRequestsOfAnAccount(t *testing.T) {
 
 func TestAcceptance(t *testing.T) {
 	providertest.Acceptance(t, providertest.Target{Kind: Kind, Start: providertest.OnAPI(providertest.WithForeign(newFakeGoogle)), Without: providertest.EachHasTTL()})
+}
+
+func TestNewTokenAfterARefusal(t *testing.T) {
+	f := newFakeGoogle(t)
+	f.WantNewToken(t, func(c http.RoundTripper) provider.Backend {
+		o := f.options(nil)
+		o.client = c
+		return unlimitedGoogle(t, o)
+	})
 }

@@ -178,7 +178,7 @@ func (h *driver) pages(ctx context.Context, path string, query url.Values, each 
 func (h *driver) Zones(ctx context.Context) (out []rota.Name, _ error) {
 	err := h.pages(ctx, "/zones", url.Values{"per_page": {"50"}, "mode": {"primary"}}, func(page *hetznerPage) {
 		for _, z := range page.Zones {
-			if n, err := rota.ParseName(z.Name); err == nil {
+			if n, err := rest.ParseName(z.Name); err == nil {
 				out = append(out, n)
 			}
 		}

@@ -69,7 +69,7 @@ func (f *fakeHetzner) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	rest, known := strings.CutPrefix(r.URL.EscapedPath(), "/v1/zones/example.test/rrsets")
 	switch parts := strings.Split(rest, "/"); {
 	case r.URL.Path == "/v1/zones":
-		f.list(w, r, "zones", 50, []map[string]any{{"name": "example.test"}})
+		f.list(w, r, "zones", 50, []map[string]any{{"name": providertest.UnicodeZone}, {"name": providertest.UnreadableZone}, {"name": "example.test"}})
 	case r.URL.Path == "/v1/zones/example.test":
 		fmt.Fprintf(w, `{"zone": {"name": "example.test", "ttl": %d}}`, providertest.ZoneTTL)
 	case r.URL.Path == "/v1/actions":

@@ -457,5 +457,6 @@ func TestAcceptance(t *testing.T) {
 		"7 the zone stays as it is": "the fence is no record, and the API server answers a write with the stored object",
 		providertest.ReportedTTL:    "a status has no TTL", providertest.DefaultTTL: "a status has no TTL", providertest.ReplacedTTL: "a status has no TTL",
 		providertest.RefusedOwner: "a status has no TXT records", providertest.FallbackAtApex: "no Service has the name of its source",
+		providertest.UnreadableTXT: "a status has no TXT records", providertest.OtherZones: "its zones are the configured sources",
 	}})
 }

@@ -89,11 +89,14 @@ func (o *Options) Open(c provider.Common) (provider.Backend, error) {
 	return New(l)
 }
 
-// resolveForLibDNS makes providers resolve names as the rest of rota does. They use http.DefaultTransport, which also
-// reads the proxy from the environment.
+// hosts has the addresses of the APIs of all providers.
+var hosts = new(resolve.Hosts)
+
+// resolveForLibDNS makes providers connect as the rest of rota does. They use http.DefaultTransport, which also
+// reads the proxy from the environment. It keeps its type, because libraries depend on that.
 var resolveForLibDNS = sync.OnceFunc(func() {
 	if t, ok := http.DefaultTransport.(*http.Transport); ok {
-		t.DialContext = new(resolve.Hosts).DialContext
+		hosts.Configure(t)
 	}
 })
 
@@ -202,6 +205,7 @@ func libDNSCall[T any](ctx context.Context, l *driver, changes bool, do func(con
 	if changes && l.watch != nil {
 		ctx = l.watch(ctx)
 	}
+	ctx, attempt := hosts.Begin(ctx)
 	done := make(chan result, 1)
 	go func() {
 		defer func() { <-l.turns }()
@@ -226,7 +230,11 @@ func libDNSCall[T any](ctx context.Context, l *driver, changes bool, do func(con
 		}
 	}
 	if r.err != nil {
-		return *new(T), l.reason(r.err, changes)
+		why := l.reason(r.err, changes)
+		if (provider.ReasonOf(why).Code == provider.CodeUnreachable || ctx.Err() != nil) && attempt.Fail() { // some providers return only the text of a timeout
+			http.DefaultClient.CloseIdleConnections()
+		}
+		return *new(T), why
 	}
 	return r.value, nil
 }
@@ -246,7 +254,7 @@ func (l *driver) Zones(ctx context.Context) ([]rota.Name, error) {
 	}
 	var out []rota.Name
 	for _, z := range list {
-		if n, err := rota.ParseName(z.Name); err == nil {
+		if n, err := rest.ParseName(z.Name); err == nil {
 			out = append(out, n)
 		}
 	}

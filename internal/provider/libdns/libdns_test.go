@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"net/http/httptrace"
 	"slices"
 	"strings"
@@ -20,6 +21,8 @@ import (
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/provider/providertest"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/sim"
+	"github.com/rota-dns/rota/internal/util/resolve"
 )
 
 func TestMain(m *testing.M) { providertest.Main(m) }
@@ -436,4 +439,40 @@ func TestAcceptance(t *testing.T) {
 	providertest.Acceptance(t, providertest.Target{Kind: Kind, Start: providertest.OnAPI(providertest.WithForeign(newMemDNS)), Without: map[string]string{
 		providertest.DefaultTTL: "libdns has no call for the default TTL of a provider",
 	}})
+}
+
+// webProvider asks a server before each list, with the client that real providers use.
+type webProvider struct{ *memDNS }
+
+func (p webProvider) GetRecords(ctx context.Context, zone string) ([]libdns.Record, error) {
+	r, _ := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+sim.WebHost, nil)
+	a, err := http.DefaultClient.Do(r)
+	if err != nil {
+		return nil, err
+	}
+	a.Body.Close()
+	return p.memDNS.GetRecords(ctx, zone)
+}
+
+func TestSilentAddressCostsOneCall(t *testing.T) {
+	defer func(h *resolve.Hosts, rt http.RoundTripper) { hosts, http.DefaultTransport = h, rt }(hosts, http.DefaultTransport)
+	synctest.Test(t, func(t *testing.T) {
+		s := sim.NewWebServer(t, http.NotFoundHandler())
+		transport := s.Transport(true).Settings
+		hosts, http.DefaultTransport = s.Hosts(), transport
+		hosts.Configure(transport)
+		b, err := New(Options{Name: "web", Provider: webProvider{newMemDNS(t)}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i, works := range []bool{true, false, true, false, true} {
+			if !works {
+				s.BreakAddress(sim.NoAnswer)
+			}
+			if _, err := b.Read(t.Context(), "example.test.", nil); (err == nil) != works {
+				t.Errorf("read %d: the error is %v", i, err)
+			}
+			time.Sleep(time.Second)
+		}
+	})
 }

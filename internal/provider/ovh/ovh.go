@@ -139,7 +139,7 @@ func (d *driver) Zones(ctx context.Context) (out []rota.Name, _ error) {
 	var names []string
 	err := d.rest.Get(ctx, "/domain/zone", nil, &names)
 	for _, name := range names {
-		if n, err := rota.ParseName(name); err == nil {
+		if n, err := rest.ParseName(name); err == nil {
 			out = append(out, n)
 		}
 	}

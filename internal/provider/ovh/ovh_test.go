@@ -80,7 +80,7 @@ func (f *fakeOVH) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case now.Sub(time.Unix(signed, 0)).Abs() > 3*time.Minute:
 		http.Error(w, `{"errorCode": "QUERY_TIME_OUT", "message": "Query out of time"}`, http.StatusBadRequest)
 	case call == "GET /1.0/domain/zone":
-		fmt.Fprint(w, `["example.test"]`)
+		fmt.Fprint(w, `["`+providertest.UnicodeZone+`", "`+providertest.UnreadableZone+`", "example.test"]`)
 	case call == "GET /soa":
 		fmt.Fprintf(w, `{"ttl": %d, "nxDomainTtl": 60}`, providertest.ZoneTTL)
 	case call == "GET /record":

@@ -125,7 +125,7 @@ func (d *driver) Zones(ctx context.Context) ([]rota.Name, error) {
 		if z.Name == "" {
 			return nil, d.rest.Malformed(false, "a zone without a name")
 		}
-		if n, err := rota.ParseName(z.Name); err == nil { // ignore variants of zones, such as example.org..inside
+		if n, err := rest.ParseName(z.Name); err == nil { // ignore variants of zones, such as example.org..inside
 			out = append(out, n)
 		}
 	}
@@ -137,7 +137,7 @@ func (d *driver) List(ctx context.Context, zone rota.Name, _ []rota.Name) ([]res
 	if err := d.rest.Get(ctx, d.root+"/"+powerDNSID(zone.String()), nil, &z); err != nil {
 		return nil, err
 	}
-	if n, err := rota.ParseName(z.Name); err != nil || n != zone {
+	if n, err := rest.ParseName(z.Name); err != nil || n != zone {
 		return nil, d.rest.Malformed(false, "asked for %s, the answer is about another zone", zone.Short())
 	}
 	if z.RRsets == nil {
@@ -153,9 +153,12 @@ func (d *driver) List(ctx context.Context, zone rota.Name, _ []rota.Name) ([]res
 	d.look(zone, &z)
 	var out []rest.Record
 	for _, s := range z.RRsets {
-		n, err := rota.ParseName(s.Name)
+		if s.Name == "" {
+			return nil, d.rest.Malformed(false, "a record without a name")
+		}
+		n, err := rest.ParseName(s.Name)
 		if err != nil {
-			return nil, d.rest.Malformed(false, "a record without a name: %v", err)
+			continue // no service can have such a name
 		}
 		for _, r := range s.Records {
 			e := rest.NewRecord(n, s.Type, *cmp.Or(s.TTL, new(uint32)), r.Content)

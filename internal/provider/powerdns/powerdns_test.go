@@ -218,7 +218,7 @@ func newFakePowerDNS(t testing.TB) providertest.API {
 }
 
 func (f *fakePowerDNS) Backend(t testing.TB) provider.Backend {
-	b, err := New(Options{URL: "http://192.0.2.53:8081/", Key: providertest.Secret(f.Secret()), Timeout: 2 * time.Second, Client: f.Front})
+	b, err := New(Options{URL: "http://192.0.2.53:8081/", Key: providertest.Secret(f.Secret()), Client: f.Front})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -287,7 +287,9 @@ func (f *fakePowerDNS) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	const root = "/api/v1/servers/localhost/zones"
 	switch {
 	case r.Method == http.MethodGet && r.URL.Path == root:
-		fmt.Fprint(w, `[{"id":"other.test.","name":"other.test.","kind":"Slave"},{"id":"example.test.","name":"example.test.","kind":"Native"}]`)
+		fmt.Fprint(w, `[{"name":"`+providertest.UnicodeZone+`."},
+			{"name":"`+providertest.UnreadableZone+`."},
+			{"id":"other.test.","name":"other.test.","kind":"Slave"},{"id":"example.test.","name":"example.test.","kind":"Native"}]`)
 	case r.Method == http.MethodGet && r.URL.Path == root+"/other.test.":
 		fmt.Fprint(w, `{"id":"other.test.","name":"other.test.","kind":"Slave","rrsets":[]}`)
 	case r.Method == http.MethodGet && r.URL.Path == root+"/example.test.":

@@ -73,7 +73,7 @@ const (
 func Acceptance(t *testing.T, target Target) {
 	t.Parallel()
 	for name, why := range target.Without {
-		if why == "" || !slices.ContainsFunc(acceptanceCases, func(c acceptanceCase) bool { return c.name == name }) {
+		if why == "" || !slices.ContainsFunc(slices.Concat(acceptanceCases, apiCases), func(c acceptanceCase) bool { return c.name == name }) {
 			t.Errorf("the target leaves out %q, which is no case, or does not say why", name)
 		}
 	}
@@ -95,6 +95,18 @@ func Acceptance(t *testing.T, target Target) {
 	}
 	runCase("SRV and HTTPS", target.writeSRVAndHTTPS)
 	runCase("a write trial", target.writeTrial)
+	if target.Real { // the other cases measure times
+		return
+	}
+	for _, c := range apiCases {
+		runCase(c.name, func(t *testing.T) {
+			x := newAcceptance(t, target)
+			if x.Front == nil {
+				t.Skip("the fake does not use HTTP")
+			}
+			c.run(x)
+		})
+	}
 }
 
 // Addresses of endpoints.
@@ -321,8 +333,10 @@ func acceptAddition(x *acceptance) {
 	x.endpoints(Addr1)
 	x.becomes(Addr1)
 	x.keep()
-	x.endpoints(addr4)
-	x.becomes(addr4)
+	for _, others := range [][]string{{addr4}, {Addr1, Addr2}, {Addr3}} {
+		x.endpoints(others...)
+		x.becomes(others...)
+	}
 }
 
 func acceptFence(x *acceptance) {

@@ -109,3 +109,15 @@ func WantBlocked(t *testing.T, b provider.Backend) {
 		t.Errorf("the name is not blocked: %+v, %v", have, err)
 	}
 }
+
+// WantNewToken checks that a backend asks for one new access token after HTTP 403.
+func (f *Cloud) WantNewToken(t *testing.T, open func(http.RoundTripper) provider.Backend) {
+	tokens := 0
+	b := open(WithIssuer(f, func(*http.Request) { tokens++ }))
+	f.Fail(Fault403, 1)
+	for i, want := range []int{1, 2, 2} {
+		if _, err := b.Read(t.Context(), "example.test.", nil); tokens != want || (err != nil) != (i == 0) {
+			t.Errorf("read %d: %v; %d tokens, want %d", i, err, tokens, want)
+		}
+	}
+}

@@ -79,6 +79,7 @@ func newAPITarget(t testing.TB, start func(testing.TB) API) *apiTarget {
 	x.atomic = x.Backend(t).Capabilities().Atomic
 	if f, ok := x.API.(interface{ front() *Front }); ok {
 		f.front().After = x.look
+		f.front().ServeTLS(t)
 	}
 	t.Cleanup(func() {
 		x.mu.Lock()

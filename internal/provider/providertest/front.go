@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -11,7 +12,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/rota-dns/rota/internal/testutil/sim"
 )
 
 // RoundTripFunc makes an http.RoundTripper of a function.
@@ -34,6 +38,7 @@ const (
 	FaultJunk      Fault = "HTTP 200 with JSON of another kind"
 	Fault401       Fault = "HTTP 401"
 	Fault403       Fault = "HTTP 403"
+	FaultWrite403  Fault = "HTTP 403 to requests that change something"
 	Fault404       Fault = "HTTP 404"
 	Fault422       Fault = "HTTP 422"
 	Fault429       Fault = "HTTP 429 with Retry-After 86400"
@@ -67,6 +72,14 @@ type Front struct {
 	Handler http.Handler
 	Changes func(r *http.Request, body []byte) bool // whether a request would change something
 	After   func()                                  // called after a request that may have changed records; may be nil
+
+	ZoneID   string // stands for example.test in the paths of requests; empty: they have its name
+	XMLError string // an error of the API, with %s for its text; empty: the API uses JSON
+
+	server    *sim.WebServer // set by ServeTLS
+	client    http.RoundTripper
+	running   atomic.Int32 // requests in the server
+	newZoneID atomic.Bool
 
 	mu        sync.Mutex // guards what follows
 	fault     Fault
@@ -168,8 +181,8 @@ func (f *Front) front() *Front { return f }
 // Watch sets After.
 func (f *Front) Watch(look func()) { f.After = look }
 
-// RoundTrip passes a request to the handler, or causes a fault.
-func (f *Front) RoundTrip(r *http.Request) (*http.Response, error) {
+// answer is the part of RoundTrip behind the network.
+func (f *Front) answer(r *http.Request) (*http.Response, error) {
 	var body []byte
 	if r.Body != nil {
 		var err error
@@ -188,7 +201,7 @@ func (f *Front) RoundTrip(r *http.Request) (*http.Response, error) {
 	f.mu.Lock()
 	f.sent++
 	fault := f.fault
-	if f.left == 0 || !writes && (fault == FaultLost || fault == Fault502) {
+	if f.left == 0 || !writes && (fault == FaultLost || fault == Fault502 || fault == FaultWrite403) {
 		fault = NoFault
 	} else if f.left > 0 && !slices.Contains([]Fault{FaultEmpty, FaultLoop, FaultStale, FaultPartial, FaultAlien}, fault) {
 		f.left--
@@ -239,9 +252,9 @@ func (f *Front) RoundTrip(r *http.Request) (*http.Response, error) {
 		return Response(r, a.StatusCode, a.Header.Get("Content-Type"), string(text[:len(text)/2])), nil
 	case FaultJunk:
 		return Response(r, 200, "application/json", `{"hello": ["world", 1, null]}`), nil
-	case Fault401, Fault403, Fault404, Fault422, Fault500:
-		code := map[Fault]int{Fault401: 401, Fault403: 403, Fault404: 404, Fault422: 422, Fault500: 500}[fault]
-		return Response(r, code, "application/json", `{"message": "no"}`), nil
+	case Fault401, Fault403, FaultWrite403, Fault404, Fault422, Fault500:
+		code := map[Fault]int{Fault401: 401, Fault403: 403, FaultWrite403: 403, Fault404: 404, Fault422: 422, Fault500: 500}[fault]
+		return f.refusal(r, code), nil
 	case Fault429:
 		a := Response(r, 429, "application/json", `{"message": "slow down"}`)
 		a.Header.Set("Retry-After", "86400")
@@ -257,6 +270,16 @@ func (f *Front) RoundTrip(r *http.Request) (*http.Response, error) {
 	a := f.serve(r, body)
 	a.Request = r
 	return a, nil
+}
+
+// refusalWords is the text in the errors of the front.
+const refusalWords = "not from this network"
+
+func (f *Front) refusal(r *http.Request, code int) *http.Response {
+	if f.XMLError != "" {
+		return Response(r, code, "text/xml", fmt.Sprintf(f.XMLError, refusalWords))
+	}
+	return Response(r, code, "application/json", `{"message": "`+refusalWords+`"}`)
 }
 
 // Response returns an answer of the front itself.

@@ -29,6 +29,7 @@ type Store struct {
 	after   func()                     // called after each request that may have changed records; may be nil
 
 	OnlyKnownTypes bool
+	Front          *Front                             // as in DNS
 	Refuse         func(text string, others []string) // as in DNS
 	AddWithoutTTL  func(name, address string)         // as in DNS
 }

@@ -34,6 +34,8 @@ type DNS struct {
 	Refuse func(text string, others []string)
 	// AddWithoutTTL adds an address for which the DNS chooses the TTL. Records shows the TTL that resolvers get.
 	AddWithoutTTL func(name, address string)
+	// Front gets the requests, after ServeTLS. Nil: the backend does not use HTTP.
+	Front *Front
 }
 
 // EachHasTTL is the Target.Without of a DNS that has no default TTL, or that lists each record with the TTL that it has chosen.
@@ -57,6 +59,10 @@ func OnAPI(start func(testing.TB) API) func(*testing.T) *DNS {
 			Records: func() []string { return f.Records("example.test.") },
 			Edit:    func(add, remove []string) { f.Edit("example.test.", add, remove) },
 			Watch:   f.Watch,
+		}
+		if with, ok := f.(interface{ front() *Front }); ok {
+			d.Front = with.front()
+			d.Front.ServeTLS(t)
 		}
 		d.AddUnknown = func() {
 			if !f.Fail(FaultAlien, -1) {
@@ -88,7 +94,7 @@ func OnStore(start func(*testing.T) *Store) func(*testing.T) *DNS {
 		s := start(t)
 		d := &DNS{
 			Backend: s.Backend, Records: s.Records, Edit: func(add, remove []string) { s.Edit(remove, add) },
-			Watch: func(look func()) { s.after = look }, Refuse: s.Refuse, AddWithoutTTL: s.AddWithoutTTL,
+			Watch: func(look func()) { s.after = look }, Refuse: s.Refuse, AddWithoutTTL: s.AddWithoutTTL, Front: s.Front,
 		}
 		if !s.OnlyKnownTypes {
 			d.AddUnknown = func() { s.Edit(nil, []string{UnknownRecord}) }

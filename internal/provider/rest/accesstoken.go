@@ -49,6 +49,7 @@ type accessTokens struct {
 type accessToken struct {
 	text            string
 	got, renew, end time.Time
+	refused         atomic.Bool // see RenewToken
 }
 
 // NewOAuthClient returns a client whose requests have an access token. Tokens take the same proxy as the API.
@@ -79,10 +80,20 @@ func (a *accessTokens) forget() bool {
 	return t == nil || time.Since(t.got) > time.Minute
 }
 
+// RenewToken makes the next request of a client from NewOAuthClient ask for a new access token, which may have other
+// rights. If there is none, the old one stays, because it may work for other zones.
+func (r *Client) RenewToken() {
+	if t := r.o.tokens.newest.Load(); t != nil {
+		t.refused.Store(true)
+	}
+}
+
 // token returns a valid token. Routine reads renew it after half of its time, so that a change need not wait for the issuer.
 func (a *accessTokens) token(ctx context.Context) (*accessToken, error) {
 	valid := func(t *accessToken) bool { return t != nil && time.Now().Before(t.end) }
-	enough := func(t *accessToken) bool { return valid(t) && (!provider.IsRoutine(ctx) || time.Now().Before(t.renew)) }
+	enough := func(t *accessToken) bool {
+		return valid(t) && !t.refused.Load() && (!provider.IsRoutine(ctx) || time.Now().Before(t.renew))
+	}
 	if t := a.newest.Load(); enough(t) {
 		return t, nil
 	}
@@ -160,5 +171,5 @@ func explainOAuth(a *Answer) *provider.Reason {
 	_ = json.Unmarshal(a.Body, &e) // metadata servers also answer with plain text
 	// Azure adds ids that differ each time, so the same fault would be reported again and again.
 	text, _, _ := strings.Cut(e.Text, "Trace ID:")
-	return &provider.Reason{Code: provider.CodeDenied, Text: cmp.Or(strings.TrimSpace(text), e.Code, fmt.Sprint("HTTP ", a.Status)), Advice: tokenAdvice}
+	return &provider.Reason{Code: provider.CodeDenied, Text: cmp.Or(strings.TrimSpace(text), e.Code, strings.TrimSpace(fmt.Sprint("HTTP ", a.Status, " ", wordsOf(a)))), Advice: tokenAdvice}
 }

@@ -76,7 +76,9 @@ func (l *Backend) Notes(zone rota.Name) []string {
 func (l *Backend) Zones(ctx context.Context) ([]rota.Name, error) {
 	ctx, cancel := context.WithTimeout(ctx, zonesWithin)
 	defer cancel()
-	return l.Driver.Zones(ctx)
+	zones, err := l.Driver.Zones(ctx)
+	l.forgetIfRefused("", err)
+	return zones, err
 }
 
 // Zone returns the longest zone of the account that has the name.
@@ -99,13 +101,16 @@ func (l *Backend) Zone(ctx context.Context, name rota.Name) (rota.Name, error) {
 		if err != nil {
 			if r := provider.ReasonOf(err); !r.Transient {
 				l.mu.Lock()
-				l.refused, l.until = r, time.Now().Add(zonesRefused)
+				if l.refused != nil { // after the first refusal the caller may try again at once
+					l.until = time.Now().Add(zonesRefused)
+				}
+				l.refused = r
 				l.mu.Unlock()
 			}
 			return "", err
 		}
 		l.mu.Lock()
-		l.found, l.asked = fresh, time.Now()
+		l.found, l.asked, l.refused = fresh, time.Now(), nil
 		l.mu.Unlock()
 		if z, ok = rota.LongestZone(name, fresh); ok {
 			return z, nil
@@ -165,6 +170,7 @@ func (l *Backend) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (pr
 func (l *Backend) listRecords(ctx context.Context, zone rota.Name, names []rota.Name) ([]Record, error) {
 	ctx, _ = WithListSize(ctx) // the driver may send one request for each name
 	out, err := l.Driver.List(ctx, zone, names)
+	l.forgetIfRefused(zone, err)
 	if r, ok := errors.AsType[*provider.Reason](err); ok && r.Zone == "" {
 		said := *r
 		said.Zone = zone
@@ -210,7 +216,7 @@ func reading(zone rota.Name, keys []rota.Key, entries []Record) provider.Reading
 		if !wanted[n] {
 			continue
 		}
-		if e.Locked != "" {
+		if e.blocksName(keys) {
 			what := fmt.Sprintf("its %s record", e.Key.Type)
 			if e.Key.Type == 0 {
 				what = "another record there"
@@ -303,6 +309,9 @@ func (l *Backend) Write(ctx context.Context, b provider.Batch) (int, error) {
 		return n, &provider.Reason{Code: provider.CodeUnreachable, Transient: true, Zone: b.Zone, Text: "reading took too long, so nothing was written"}
 	}
 	err = l.Driver.Commit(ctx, b, entries)
+	if len(b.Changes) == 0 { // after a refusal of changes, the publisher writes the fence alone
+		l.forgetIfRefused(b.Zone, err)
+	}
 	b.Changes = b.Begun()
 	n = len(b.Changes)
 	if refused, some := errors.AsType[provider.NamesRefused](err); some {

@@ -599,7 +599,7 @@ func TestEndlessListOfZones(t *testing.T) {
 	})
 }
 
-// If the credentials are wrong, one request is enough for many names.
+// If the credentials are wrong, one request and its retry are enough for many names.
 func TestListOfZonesDenied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newMemoryDriver()
@@ -613,7 +613,7 @@ func TestListOfZonesDenied(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if asked != 1 {
+		if asked != 2 {
 			t.Errorf("asked %d times", asked)
 		}
 		time.Sleep(zonesRefused)

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/util/resolve"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -77,13 +78,11 @@ func NewClient(o Options) (*Client, error) {
 	o.BaseURL = strings.TrimSuffix(o.BaseURL, "/")
 	o.Timeout = cmp.Or(o.Timeout, 15*time.Second)
 	if o.Transport == nil {
-		t := http.DefaultTransport.(*http.Transport).Clone()
+		t := &http.Transport{ForceAttemptHTTP2: true, MaxResponseHeaderBytes: 64 << 10, MaxIdleConnsPerHost: 2 * UsualNamesAtOnce}
 		if err := UseProxy(t, o.Proxy); err != nil {
 			return nil, err
 		}
-		t.MaxResponseHeaderBytes = 64 << 10
-		t.MaxIdleConnsPerHost = 2 * UsualNamesAtOnce
-		o.Transport = t
+		o.Transport = new(resolve.Hosts).Transport(t)
 	}
 	return &Client{o: o, Server: u.Host, account: &Account{}, http: &http.Client{
 		Transport:     o.Transport,
@@ -288,6 +287,9 @@ func (r *Client) unreachable(err error, doubt bool) *provider.Reason {
 // refused returns the reason for an HTTP status. explain adds the text of the API.
 func (r *Client) refused(a *Answer, changes bool) *provider.Reason {
 	out := &provider.Reason{Server: r.Server, Text: fmt.Sprintf("HTTP %d %s", a.Status, http.StatusText(a.Status))}
+	if words := wordsOf(a); words != "" {
+		out.Text += ": " + words
+	}
 	switch {
 	case a.Status == http.StatusUnauthorized:
 		out.Code, out.Advice = provider.CodeDenied, "check the credentials: the API does not know them"

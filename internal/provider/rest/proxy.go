@@ -11,15 +11,13 @@ import (
 	"golang.org/x/net/http/httpproxy"
 
 	"github.com/rota-dns/rota/internal/rota/settings"
-	"github.com/rota-dns/rota/internal/util/resolve"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// UseProxy configures a transport for an API. It resolves names as the rest of rota does. https requests use the
+// UseProxy sets the proxy of a transport for an API. https requests use the
 // given proxy, or else the one in HTTPS_PROXY, except for hosts in NO_PROXY. http requests never use a proxy, because
 // they are for this machine and its network.
 func UseProxy(t *http.Transport, proxy text.Secret) error {
-	t.DialContext = new(resolve.Hosts).DialContext
 	choose := httpproxy.FromEnvironment().ProxyFunc()
 	switch proxy.Reveal() {
 	case "":

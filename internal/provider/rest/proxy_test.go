@@ -14,6 +14,7 @@ import (
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/provider/providertest"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/util/resolve"
 )
 
 // An API is reached through the proxy of the publisher, or else the one in the environment. If the proxy refuses, the
@@ -83,8 +84,8 @@ func TestProxy(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			transport := r.o.Transport.(*http.Transport)
-			transport.TLSClientConfig = &tls.Config{RootCAs: roots}
+			transport := r.o.Transport.(*resolve.Transport)
+			transport.Settings.TLSClientConfig = &tls.Config{RootCAs: roots}
 			defer transport.CloseIdleConnections()
 			err = r.Get(t.Context(), "/", nil, nil)
 			if got := *asked.Load(); got != c.asked {

@@ -23,7 +23,18 @@ type Record struct {
 	ID     string // how the provider identifies the record; depends on the driver
 	AnyTTL bool   // the provider chooses the TTL
 	Tag    string // further data for the driver
-	Locked string // why rota must not change the name; empty: it may
+	Locked string // why rota must not change its RRset, see blocksName; empty: it may
+}
+
+// IsAddressOrAlias reports whether a type is A, AAAA or CNAME.
+func IsAddressOrAlias(t rota.Type) bool {
+	return t == rota.TypeA || t == rota.TypeAAAA || t == rota.TypeCNAME
+}
+
+// blocksName reports whether a locked record stops all writes to its name. It does if it has one of rota's keys, or may
+// give addresses, as a type of the provider's own can. Others, such as a TXT record, must not stop a failover.
+func (e *Record) blocksName(keys []rota.Key) bool {
+	return e.Locked != "" && (e.Key.Type == 0 || IsAddressOrAlias(e.Key.Type) || slices.Contains(keys, e.Key))
 }
 
 // NewRecord reads a record from the text of an API. If rota cannot read it, Locked is set. If the type exists
@@ -78,11 +89,11 @@ func InZone(zone rota.Name, text string) (rota.Name, error) {
 	case text == "" || text == "@":
 		return zone, nil
 	case strings.HasSuffix(text, "."):
-		return rota.ParseName(text)
+		return ParseName(text)
 	case zone == ".":
-		return rota.ParseName(text + ".")
+		return ParseName(text + ".")
 	}
-	return rota.ParseName(text + "." + zone.String())
+	return ParseName(text + "." + zone.String())
 }
 
 // CompleteAlias returns the data of a record at a provider that reads the target of a CNAME as a zone file does: without a trailing dot it is relative.
@@ -105,7 +116,7 @@ func Relative(zone, n rota.Name) string {
 func Canonical(t rota.Type, text string) (string, error) {
 	switch t {
 	case rota.TypeCNAME, rota.TypePTR, rota.Type(dns.TypeNS), rota.Type(dns.TypeDNAME):
-		n, err := rota.ParseName(text)
+		n, err := ParseName(text)
 		return n.String(), err
 	case rota.TypeTXT:
 		if !strings.HasPrefix(strings.TrimSpace(text), `"`) {

@@ -17,13 +17,8 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
-	"github.com/aws/aws-sdk-go-v2/config"
-	"github.com/aws/aws-sdk-go-v2/credentials"
-	"github.com/aws/aws-sdk-go-v2/credentials/stscreds"
 	"github.com/aws/aws-sdk-go-v2/service/route53"
 	"github.com/aws/aws-sdk-go-v2/service/route53/types"
-	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"github.com/aws/smithy-go"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
@@ -99,45 +94,20 @@ func New(o Options) (provider.Backend, error) {
 		return nil, errors.New("one part of an access key is missing: Route 53 needs both, or neither and credentials from elsewhere")
 	}
 	o.Timeout = cmp.Or(o.Timeout, 15*time.Second)
-	if err := rest.UseProxy(new(http.Transport), o.Proxy); err != nil {
+	who := &renewedCredentials{o: o}
+	c, err := o.load(&who.hosts)
+	if err != nil {
 		return nil, err
 	}
-	plain := awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) { _ = rest.UseProxy(t, o.Proxy) }) // which works, as just seen
-	load := []func(*config.LoadOptions) error{
-		config.WithHTTPClient(plain),
-		config.WithRetryer(func() aws.Retryer { return aws.NopRetryer{} }), // the Publisher looks again
-		config.WithDefaultRegion("us-east-1"),
-	}
-	if o.Region != "" {
-		load = append(load, config.WithRegion(o.Region))
-	}
-	if o.Profile != "" {
-		load = append(load, config.WithSharedConfigProfile(o.Profile))
-	}
-	if !o.AccessKey.IsZero() {
-		load = append(load, config.WithCredentialsProvider(credentials.NewStaticCredentialsProvider(o.AccessKey.Reveal(), o.SecretKey.Reveal(), "")))
-	}
-	c, err := config.LoadDefaultConfig(context.Background(), load...)
-	if err != nil {
-		return nil, fmt.Errorf("configuration of the AWS library: %w", err)
-	}
-	if b, ok := c.HTTPClient.(*awshttp.BuildableClient); ok && o.Client == nil {
-		o.Client = b.GetTransport() // with the CA bundle that the environment names
-	}
-	c.HTTPClient = &http.Client{
-		Transport:     limitedTransport{o.Client},
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}
-	if o.Role != "" {
-		c.Credentials = aws.NewCredentialsCache(stscreds.NewAssumeRoleProvider(sts.NewFromConfig(c), o.Role))
-	}
+	who.source.Store(&c.Credentials)
 	api := route53.NewFromConfig(c, func(r *route53.Options) {
+		r.Credentials = who
 		if o.Endpoint != "" {
 			r.BaseEndpoint = &o.Endpoint
 		}
 	})
 	d := &driver{
-		o: o, api: api, who: c.Credentials, account: rest.AccountOf("route53 "+o.Endpoint, o.account()), ids: map[rota.Name][]hostedZone{},
+		o: o, api: api, who: who, account: rest.AccountOf("route53 "+o.Endpoint, o.account()), ids: map[rota.Name][]hostedZone{},
 		syncs: map[rota.Name]*route53Sync{},
 	}
 	return rest.NewBackend(d, 0), nil
@@ -186,7 +156,7 @@ const route53Busy = "PriorRequestNotComplete"
 type driver struct {
 	o       Options
 	api     *route53.Client
-	who     aws.CredentialsProvider
+	who     *renewedCredentials
 	account *rest.Account
 
 	mu    sync.Mutex // guards what follows
@@ -266,15 +236,14 @@ func route53Call[In, Out any](ctx context.Context, d *driver, changes bool, do f
 
 func (d *driver) Zones(ctx context.Context) ([]rota.Name, error) {
 	ids := map[rota.Name][]hostedZone{}
-	add := func(z *types.HostedZone) error {
+	add := func(z *types.HostedZone) {
 		n, err := route53Name(aws.ToString(z.Name))
 		if err != nil || z.Id == nil {
-			return route53Malformed("a hosted zone without a name or an id")
+			return
 		}
 		ids[n] = append(ids[n], hostedZone{
 			strings.TrimPrefix(*z.Id, "/hostedzone/"), z.Config != nil && z.Config.PrivateZone, aws.ToInt64(z.ResourceRecordSetCount),
 		})
-		return nil
 	}
 	if d.o.Zone != "" {
 		z, err := route53Call(ctx, d, false, d.api.GetHostedZone, &route53.GetHostedZoneInput{Id: &d.o.Zone})
@@ -284,25 +253,29 @@ func (d *driver) Zones(ctx context.Context) ([]rota.Name, error) {
 		if z.HostedZone == nil {
 			return nil, route53Malformed("an answer without the hosted zone")
 		}
-		if err := add(z.HostedZone); err != nil {
-			return nil, err
-		}
+		add(z.HostedZone)
 	} else if err := d.allZones(ctx, add); err != nil {
 		return nil, err
 	}
+	out, _ := rest.SplitZones(ids, func(n rota.Name) bool { return slices.ContainsFunc(ids[n], d.fits) })
 	d.mu.Lock()
 	d.ids = ids
 	d.mu.Unlock()
-	var out []rota.Name
-	for n := range ids {
-		out = append(out, n)
-	}
-	slices.Sort(out)
 	return out, nil
 }
 
+// fits reports whether the publisher may write a zone.
+func (d *driver) fits(z hostedZone) bool { return z.private == d.o.Private || d.o.Zone != "" }
+
+func (d *driver) Forget(zone rota.Name) {
+	d.who.refused.Store(true)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	delete(d.ids, zone)
+}
+
 // allZones lists the account's zones.
-func (d *driver) allZones(ctx context.Context, add func(*types.HostedZone) error) error {
+func (d *driver) allZones(ctx context.Context, add func(*types.HostedZone)) error {
 	in := &route53.ListHostedZonesInput{}
 	return rest.ReadPages(ctx, "route53", func(ctx context.Context, _ string) (string, int, error) {
 		page, err := route53Call(ctx, d, false, d.api.ListHostedZones, in)
@@ -313,9 +286,7 @@ func (d *driver) allZones(ctx context.Context, add func(*types.HostedZone) error
 			return "", 0, route53Malformed("the answer is no list of hosted zones")
 		}
 		for i := range page.HostedZones {
-			if err := add(&page.HostedZones[i]); err != nil {
-				return "", 0, err
-			}
+			add(&page.HostedZones[i])
 		}
 		if !page.IsTruncated {
 			return "", len(page.HostedZones), nil
@@ -347,7 +318,7 @@ func (d *driver) find(ctx context.Context, zone rota.Name) (hostedZone, error) {
 	var fit []hostedZone
 	var ids []string
 	for _, z := range found {
-		if z.private == d.o.Private || d.o.Zone != "" {
+		if d.fits(z) {
 			fit, ids = append(fit, z), append(ids, z.id)
 		}
 	}
@@ -433,9 +404,12 @@ func (d *driver) walk(ctx context.Context, id string, only rota.Name) ([]rest.Re
 
 // route53Entries are the records of a set. ID is the value as Route 53 has it, which a DELETE must repeat.
 func route53Entries(s types.ResourceRecordSet) ([]rest.Record, error) {
-	n, err := route53Name(aws.ToString(s.Name))
-	if err != nil {
+	if aws.ToString(s.Name) == "" {
 		return nil, route53Malformed("a record without a name")
+	}
+	n, err := route53Name(*s.Name)
+	if err != nil {
+		return nil, nil // no service can have such a name
 	}
 	locked, tag := "", route53Tag(s)
 	switch {
@@ -506,7 +480,7 @@ func route53Comment(fence rota.RRset) string {
 func route53Text(text string) string { return octets(text, 10, 8) }
 
 // route53Name reads a name with Route 53's octal escapes.
-func route53Name(text string) (rota.Name, error) { return rota.ParseName(octets(text, 8, 10)) }
+func route53Name(text string) (rota.Name, error) { return rest.ParseName(octets(text, 8, 10)) }
 
 // octets converts each \DDD from one base to another, and leaves other text as it is.
 func octets(text string, from, to int) string {

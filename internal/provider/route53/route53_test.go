@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,9 +24,21 @@ import (
 	"github.com/rota-dns/rota/internal/provider/rest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/util/resolve"
 )
 
-func TestMain(m *testing.M) { providertest.Main(m) }
+func TestMain(m *testing.M) {
+	// No test may find the credentials of the machine on which it runs.
+	for _, v := range os.Environ() {
+		if name, _, _ := strings.Cut(v, "="); strings.HasPrefix(name, "AWS_") {
+			os.Unsetenv(name)
+		}
+	}
+	os.Setenv("AWS_SHARED_CREDENTIALS_FILE", os.DevNull)
+	os.Setenv("AWS_CONFIG_FILE", os.DevNull)
+	os.Setenv("AWS_EC2_METADATA_DISABLED", "true")
+	providertest.Main(m)
+}
 
 var www = rota.Key{Name: "www.example.test.", Type: rota.TypeA}
 
@@ -75,7 +88,8 @@ var route53Accounts atomic.Int32
 
 func newFakeRoute53(t testing.TB) providertest.API {
 	f := &fakeRoute53{t: t, key: fmt.Sprintf("AKIAROTA%d", route53Accounts.Add(1)), sets: map[string]r53Set{}}
-	f.Front = &providertest.Front{Handler: f, Changes: func(r *http.Request, _ []byte) bool { return r.Method == http.MethodPost }}
+	f.Front = &providertest.Front{Handler: f, ZoneID: "Z1", Changes: func(r *http.Request, _ []byte) bool { return r.Method == http.MethodPost }}
+	f.XMLError = "<ErrorResponse><Error><Message>%s</Message></Error></ErrorResponse>"
 	f.Edit("example.test.", append([]string{
 		"example.test. 172800 IN NS ns-1.awsdns-00.com.", "example.test. 900 IN SOA ns-1.awsdns-00.com. awsdns-hostmaster.amazon.com. 1 7200 900 1209600 86400",
 	}, providertest.Foreign...), nil)
@@ -83,7 +97,7 @@ func newFakeRoute53(t testing.TB) providertest.API {
 }
 
 func (f *fakeRoute53) Backend(t testing.TB) provider.Backend {
-	b, err := New(Options{AccessKey: providertest.Secret(f.key), SecretKey: providertest.Secret(f.Secret()), Region: "us-east-1", Timeout: 2 * time.Second, Client: f.Front})
+	b, err := New(Options{AccessKey: providertest.Secret(f.key), SecretKey: providertest.Secret(f.Secret()), Region: "us-east-1", Client: f.Front})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -167,6 +181,9 @@ func (f *fakeRoute53) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			`<HostedZone><Id>/hostedzone/Z2</Id><Name>example.test.</Name><CallerReference>b</CallerReference><Config><PrivateZone>true</PrivateZone></Config></HostedZone>`+
 			`<HostedZone><Id>/hostedzone/Z3</Id><Name>twin.test.</Name><CallerReference>c</CallerReference></HostedZone>`+
 			`<HostedZone><Id>/hostedzone/Z4</Id><Name>twin.test.</Name><CallerReference>d</CallerReference></HostedZone>`+
+			`<HostedZone><Id>/hostedzone/Z5</Id><Name>`+providertest.UnicodeZone+`</Name></HostedZone>`+
+			`<HostedZone><Id>/hostedzone/Z5</Id><Name>`+providertest.UnreadableZone+`</Name></HostedZone>`+
+			`<HostedZone><Id>/hostedzone/Z6</Id><Name>www.example.test.</Name><Config><PrivateZone>true</PrivateZone></Config></HostedZone>`+
 			`</HostedZones><IsTruncated>false</IsTruncated><MaxItems>100</MaxItems></ListHostedZonesResponse>`)
 	case r.Method == http.MethodGet && path == "/hostedzone/Z1/rrset":
 		f.list(w, r)
@@ -514,7 +531,7 @@ func TestRoute53Options(t *testing.T) {
 			t.Fatal(err)
 		}
 		client := b.(*rest.Backend).Driver.(*driver).api.Options().HTTPClient.(*http.Client)
-		choose := client.Transport.(limitedTransport).RoundTripper.(*http.Transport).Proxy
+		choose := client.Transport.(limitedTransport).RoundTripper.(*resolve.Transport).Settings.Proxy
 		for _, to := range []string{"https://route53.amazonaws.com/", "http://169.254.169.254/latest/"} { // the second has the machine's credentials
 			got, err := choose(httptest.NewRequest(http.MethodGet, to, nil))
 			by := ""

@@ -101,7 +101,7 @@ func (e *scriptError) reason(changes bool) *provider.Reason {
 	if r.Text == "" {
 		r.Text = "it failed and does not say why"
 	}
-	if n, err := rota.ParseName(e.Name); err == nil {
+	if n, err := rest.ParseName(e.Name); err == nil {
 		r.Name = n
 	}
 	if e.After > 0 {
@@ -165,12 +165,17 @@ func (s *script) Zones(ctx context.Context) ([]rota.Name, error) {
 		return nil, malformedReply("the reply to zones has no list of zones")
 	}
 	var out []rota.Name
+	var unread error
 	for _, z := range *reply.Zones {
-		n, err := rota.ParseName(z)
+		n, err := rest.ParseName(z)
 		if err != nil {
-			return nil, malformedReply("the reply to zones: %v", err)
+			unread = malformedReply("the reply to zones: %v", err)
+			continue
 		}
 		out = append(out, n)
+	}
+	if len(out) == 0 {
+		return nil, unread
 	}
 	return out, nil
 }
@@ -193,11 +198,14 @@ func (s *script) List(ctx context.Context, zone rota.Name, names []rota.Name) ([
 			continue
 		}
 		for _, text := range set.Data {
-			data, err := rest.Canonical(k.Type, text)
-			if err != nil {
-				return nil, malformedReply("the reply to read: %s: %v", k, err)
+			e := rest.Record{Key: k, TTL: set.TTL, ID: text}
+			if e.Data, err = rest.Canonical(k.Type, text); err != nil {
+				if rest.IsAddressOrAlias(k.Type) {
+					return nil, malformedReply("the reply to read: %s: %v", k, err)
+				}
+				e.Data, e.Locked = text, fmt.Sprintf("cannot be read: %v", err)
 			}
-			out = append(out, rest.Record{Key: k, TTL: set.TTL, Data: data, ID: text})
+			out = append(out, e)
 		}
 	}
 	return out, nil
@@ -234,7 +242,7 @@ func toScript(c rota.Change) scriptChange {
 }
 
 func (s scriptRRset) key() (rota.Key, error) {
-	n, err := rota.ParseName(s.Name)
+	n, err := rest.ParseName(s.Name)
 	if err != nil {
 		return rota.Key{}, err
 	}

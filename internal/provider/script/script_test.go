@@ -396,6 +396,7 @@ func TestAcceptance(t *testing.T) {
 		"exec simple": {Kind: ExecKind, Real: true, Start: providertest.OnStore(simpleStore)},
 	} {
 		target.Without = providertest.EachHasTTL()
+		target.Without[providertest.WordsOfAPI] = "a reply without a signature is ignored"
 		t.Run(name, func(t *testing.T) {
 			if target.Real {
 				testhelp.Full(t) // each request starts several processes

@@ -45,7 +45,7 @@ type jsonZone struct {
 }
 
 func newJSONZone(t testing.TB) jsonZone {
-	z := jsonZone{Zones: []string{"example.test.", "other.test."}, RRsets: []scriptRRset{}}
+	z := jsonZone{Zones: []string{"example.test.", "other.test.", providertest.UnicodeZone, providertest.UnreadableZone}, RRsets: []scriptRRset{}}
 	z.change(t, nil, providertest.StoreForeign)
 	return z
 }
@@ -64,7 +64,10 @@ func (z *jsonZone) records() []string {
 func (z *jsonZone) change(t testing.TB, remove, add []string) {
 	t.Helper()
 	part := func(text string) (scriptRRset, string) {
-		f := strings.SplitN(providertest.CanonicalLine(t, text), " ", 5)
+		if !strings.Contains(text, " IN TXT ") { // a text may be unreadable
+			text = providertest.CanonicalLine(t, text)
+		}
+		f := strings.SplitN(text, " ", 5)
 		var ttl uint32
 		fmt.Sscan(f[1], &ttl)
 		return scriptRRset{Name: f[0], Type: f[3], TTL: ttl}, f[4]
@@ -295,7 +298,9 @@ func webhookStore(t *testing.T) *providertest.Store {
 func webhookStoreInProcess(t *testing.T) *providertest.Store {
 	return webhookStoreBehind(t, func(r *receiver, s *providertest.Store) (string, http.RoundTripper) {
 		writes := func(_ *http.Request, body []byte) bool { return strings.Contains(string(body), `"action":"write"`) }
-		return "https://hook.test", &providertest.Front{Handler: r, Changes: writes, After: s.Changed}
+		s.Front = &providertest.Front{Handler: r, Changes: writes, After: s.Changed}
+		s.Front.ServeTLS(t)
+		return "https://hook.test", s.Front
 	})
 }
 
@@ -304,6 +309,7 @@ func webhookStoreBehind(t *testing.T, serve func(*receiver, *providertest.Store)
 	s = new(providertest.Store)
 	url, client := serve(r, s)
 	*s = providertest.Store{
+		Front: s.Front,
 		Refuse: func(text string, _ []string) {
 			r.mu.Lock()
 			defer r.mu.Unlock()
