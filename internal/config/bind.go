@@ -22,6 +22,7 @@ type scope struct {
 	b        *checkBuilder        // nil in a map that has no checks
 	what     string               // in messages
 	service  string               // what a web server is asked for unless a check says otherwise; empty: the endpoint's own address
+	wildcard bool                 // the service is one, so it has no name to ask for
 	layers   []*syntax.Node       // service, defaults: where timing comes from when a check does not say
 	refused  bool                 // a check was refused, so its lack is no oversight
 	loopback []*syntax.Node       // endpoints that have such an address

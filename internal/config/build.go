@@ -130,6 +130,7 @@ func (b *builder) buildConfig(root *syntax.Node) *Config {
 	cross.fallbacks()
 	cross.loops(services.hosts)
 	cross.srvNames()
+	cross.siteSpellings(root)
 	services.sites.unused(c)
 	c.Spec.Maintenance = readMaintenance(in, root.Get("maintenance"), c)
 	c.Receivers = readReceivers(in, root.Get("notify"), c)

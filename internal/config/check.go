@@ -362,6 +362,9 @@ func (s *scope) finish(at *syntax.Node, c rota.Check, from []*syntax.Node) (rota
 		s.refused, portless = true, true
 	}
 	c.FillDefaults(s.b.format.usesTLS(c))
+	if s.wildcard {
+		s.wantName(at, &c)
+	}
 	switch {
 	case hasHost(&c):
 		if c.Host = asciiHost(cmp.Or(c.Host, name)); c.Host == itself {
@@ -391,6 +394,18 @@ func (s *scope) finish(at *syntax.Node, c rota.Check, from []*syntax.Node) (rota
 	u := rota.Use{Check: s.b.shared.Share(c)}
 	s.read(useKeys, from, &u)
 	return u, !portless
+}
+
+// wantName warns of a check that would ask for the endpoint's address in place of a name. No wildcard certificate and no virtual host fits that.
+func (s *scope) wantName(at *syntax.Node, c *rota.Check) {
+	key := "host"
+	if hasServerName(c) {
+		key = "server_name"
+	}
+	if (hasHost(c) || hasServerName(c)) && c.Host == "" && c.ServerName == "" {
+		s.Warn(at.At, fmt.Sprintf("write {type: %s, %s: NAME}, with a name that clients use", c.Kind, key),
+			"%s is a wildcard, so its check has no name to ask for, and uses the endpoint's address", s.what)
+	}
 }
 
 // hasHost reports whether a check asks for a host, which is the service unless it says otherwise.

@@ -47,3 +47,31 @@ func TestZoneFilesAsPeopleSaveThem(t *testing.T) {
 		t.Errorf("a no-break space: %s", got)
 	}
 }
+
+func TestSettingsThatCannotWork(t *testing.T) {
+	const head = "dns: {zones: {example.org: {ns: [ns1.example.net]}}}\nchecks: {web: 'https://{}/'}\nservices:\n"
+	wild := func(check string) string {
+		return "  '*.example.org': {endpoints: [192.0.2.1], check: " + check + "}\n"
+	}
+	in := func(name, first, second string) string {
+		return "  " + name + ".example.org: {check: web, endpoints: [{address: 192.0.2.1, site: " + first + "}, {address: h.example.net, site: " + second + "}]}\n"
+	}
+	for text, want := range map[string]string{
+		wild("'https://{}/'"):                   "is a wildcard",
+		wild("'http://{}/'"):                    "is a wildcard",
+		wild("'tls://{}:993'"):                  "is a wildcard",
+		in("a", "ams", "fra") + wild("web"):     "is a wildcard",
+		wild("{use: web, host: a.example.org}"): "",
+		wild("{type: http, host: '{}'}"):        "",
+		wild("'tcp://{}:80'"):                   "",
+
+		in("a", "ams", "AMS"):                         `"ams" and "AMS"`,
+		in("a", "ams", "fra") + in("b", "ams", "Fra"): `"fra" and "Fra"`,
+		in("a", "ams", "fra") + "node: {site: AMS}\n": `"AMS" and "ams"`,
+		in("a", "AMS", "AMS"):                         "",
+	} {
+		if got := said(parse(t, head+text).Warnings); want == "" && got != "" || !strings.Contains(got, want) {
+			t.Errorf("%sgot %s, want %q", text, got, want)
+		}
+	}
+}

@@ -45,7 +45,7 @@ func (b *serviceBuilder) service(name rota.Name, e syntax.Entry, named bool) rot
 		b.Fail(n.Get("zone").At, "", "%s is not in zone %s", what, v.Zone.Short())
 	}
 	s := b.checks.scope(n, what, "")
-	if name.Label() != "*" {
+	if s.wildcard = name.Label() == "*"; !s.wildcard {
 		s.service = name.Short()
 	}
 	s.read(configuredKeys, []*syntax.Node{n}, &v)

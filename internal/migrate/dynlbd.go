@@ -274,7 +274,7 @@ func (s *source) dynlbdDocument(d *document, options map[string]*tree, pools []p
 	d.differ("rota also writes the record _rota.ZONE TXT, with which it owns the zone. An update-policy in BIND must allow it for the key.")
 	d.differ("If two addresses failed at once, dynlbd could remove both, and the name was empty. If no address is up, rota keeps the last good answer.")
 	if slices.ContainsFunc(slices.Concat(sets...), func(rule string) bool { return strings.HasPrefix(rule, "net(") }) {
-		d.differ("Virtual machines often have interfaces of unknown speed. dynlbd took them as fine. In rota such a rule gives no result, and `rota status` says so: remove the rule then.")
+		d.differ("Virtual machines often have interfaces of unknown speed. As in dynlbd, the other rules decide then.")
 	}
 	d.differ("shm_key has no equivalent: a lock in the data directory makes sure that rota runs only once. -d, -f and -k have none either: systemd runs rota, and `log: {file: PATH}` writes the log to a file.")
 	d.differ("The rule mem_free(MemFree) is dynlbd's. mem_free alone is better: it counts memory of the page cache as available.")

@@ -93,19 +93,30 @@ func probeExporter(ctx context.Context, r *run) finding {
 			r.measure(i, j.Loads[i])
 		}
 	}
+	return r.plan.judgeRules(&j)
+}
+
+// NotMeasured is in the reason of a probe that is up although some of its rules have no number.
+const NotMeasured = "not measured"
+
+// judgeRules makes one finding of the results of all rules. A rule whose number the machine does not have is left out: otherwise the other rules could take
+// an endpoint out, but never bring it back.
+func (p *compiledCheck) judgeRules(j *exporter.Results) finding {
 	switch {
 	case j.Stale != "":
-		return r.plan.exporterFailure(unknown(rota.ClassExporter, "%s", j.Stale))
+		return p.exporterFailure(unknown(rota.ClassExporter, "%s", j.Stale))
 	case j.Violated != "":
 		return down(rota.ClassThreshold, "%s", j.Violated)
-	case j.Unusable != "":
-		return r.plan.exporterFailure(unknown(rota.ClassExporter, "%s", j.Unusable))
+	case j.Unusable != "" && (j.Invalid || j.Measured == 0 || p.check.OnError == rota.Down):
+		return p.exporterFailure(unknown(rota.ClassExporter, "%s", j.Unusable))
 	case j.Incomplete != "":
 		return unknown(rota.ClassExporter, "%s", j.Incomplete)
-	case len(r.plan.check.Rules) == 1:
+	case j.Unusable != "":
+		return up("the other rules hold; %s: %s", NotMeasured, j.Unusable)
+	case len(p.check.Rules) == 1:
 		return up("the rule holds")
 	}
-	return up("all %d rules hold", len(r.plan.check.Rules))
+	return up("all %d rules hold", len(p.check.Rules))
 }
 
 // pingFirst checks with one echo reply whether the machine is there.

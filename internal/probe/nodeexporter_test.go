@@ -70,11 +70,9 @@ func testExporterHostile(t *testing.T) {
 		{"minus Inf", plain(func(m *exportertest.Machine) { m.Load = "-Inf" }), 0, "load1: node_load1 is -Inf"},
 		{"larger than any number", plain(func(m *exportertest.Machine) { m.Load = "1e999" }), 0, "load1: node_load1 is +Inf"},
 		{"negative", plain(func(m *exportertest.Machine) { m.Load = "-0.5" }), 0, "load1: node_load1 is -0.5"},
-		{"missing", plain(func(m *exportertest.Machine) { m.Load = "" }), 0, "load1: node_load1 is missing"},
 		{"twice", plain(func(m *exportertest.Machine) { m.More = "node_load1 0.5\n" }), 0, "load1: node_load1 is on the page 2 times"},
 		{"no memory at all", plain(func(m *exportertest.Machine) { m.Total, m.Free = "0", "0" }), 0, "mem_free: 0 bytes of 0 are free"},
 		{"more free than there is", plain(func(m *exportertest.Machine) { m.Free = "9e+09" }), 0, "mem_free: 9e+09 bytes of 8e+09 are free"},
-		{"no cores", plain(func(m *exportertest.Machine) { m.Idle[0] = nil }), 0, "load1: the page has no cores (node_cpu_seconds_total)"},
 		{"value in words", plain(func(m *exportertest.Machine) { m.Load = "low" }), 0, `page: line 14: node_load1: value "low" is no number`},
 		{"value with a comma", plain(func(m *exportertest.Machine) { m.Load = "0,5" }), 0, `page: line 14: node_load1: value "0,5" is no number`},
 		{"value in hexadecimal", plain(func(m *exportertest.Machine) { m.Load = "0x1p-2" }), 0, `page: line 14: node_load1: value "0x1p-2" is no number`},
@@ -135,6 +133,31 @@ func testExporterHostile(t *testing.T) {
 				t.Errorf("on_error down: %v %s %q", o.Status, o.Class, o.Reason)
 			}
 		})
+	}
+}
+
+// A rule whose number the machine does not have leaves the decision to the others.
+func TestExporterLacksANumber(t *testing.T) {
+	m := exportertest.QuietMachine()
+	m.Speed, m.Load, m.Idle[0] = "-125000", "", nil
+	at := serve(t, answers(okHead+m.Page(0)))
+	for _, lacks := range [][]string{{"net(eth0)", "< 80%"}, {"net(eth9)", "< 80%"}, {"load1", "< 5"}, {"load1", "<= cores"}, {"no_such_metric", "> 1"}} {
+		for _, c := range []struct {
+			other         []string
+			onError, want rota.Status
+			reason        string
+		}{
+			{[]string{"mem_free", "> 5%"}, rota.Unknown, rota.Up, "not measured: " + lacks[0]},
+			{[]string{"mem_free", "> 95%"}, rota.Unknown, rota.Down, "mem_free"},
+			{[]string{"mem_free", "> 5%"}, rota.Down, rota.Down, "exporter: " + lacks[0]},
+			{nil, rota.Unknown, rota.Unknown, "exporter: " + lacks[0]},
+		} {
+			check := exporterCheck(append(rules(lacks...), rules(c.other...)...))
+			check.OnError = c.onError
+			if o := ask(t, Options{}, at, check).Observation; o.Status != c.want || !strings.Contains(o.Reason, c.reason) {
+				t.Errorf("%v, on_error %v: %v %q, want %v %q", check.Rules, c.onError, o.Status, o.Reason, c.want, c.reason)
+			}
+		}
 	}
 }
 

@@ -25,8 +25,7 @@ services:
 #   the key.
 # - If two addresses failed at once, dynlbd could remove both, and the name was empty. If no address is up, rota keeps
 #   the last good answer.
-# - Virtual machines often have interfaces of unknown speed. dynlbd took them as fine. In rota such a rule gives no
-#   result, and `rota status` says so: remove the rule then.
+# - Virtual machines often have interfaces of unknown speed. As in dynlbd, the other rules decide then.
 # - shm_key has no equivalent: a lock in the data directory makes sure that rota runs only once. -d, -f and -k have none
 #   either: systemd runs rota, and `log: {file: PATH}` writes the log to a file.
 # - The rule mem_free(MemFree) is dynlbd's. mem_free alone is better: it counts memory of the page cache as available.

@@ -19,6 +19,8 @@ type Results struct {
 	Incomplete string // rules that need another sample
 	All        string // the values of all rules
 
+	Invalid bool // one of Unusable has a number that cannot be true; the others have none
+
 	Loads    [rule.MaxRules]float64 // by rule; of several series, the highest
 	Measured rota.RuleSet           // the rules that have one
 }
@@ -53,6 +55,7 @@ func (e *Rules) Apply(last *Sample, now *Page) Results {
 			appendText(&j.Incomplete, "%s: %v", name, err)
 		case err != nil:
 			appendText(&j.Unusable, "%s: %v", name, err)
+			j.Invalid = j.Invalid || !errors.As(err, new(errAbsent))
 		default:
 			j.Loads[i], j.Measured = p.Load(slices.Max(values), cores), j.Measured|1<<i
 			k := max(0, slices.IndexFunc(values, func(v float64) bool { return !p.Holds(v, cores) }))
@@ -77,7 +80,7 @@ func (e *Rules) ruleValues(i int, last *Sample, now *Page, gap sampleGap) ([]flo
 		case now.cpuProblem != "":
 			return nil, errors.New(now.cpuProblem)
 		case !now.hasCores():
-			return nil, errors.New("the page has no cores (node_cpu_seconds_total)")
+			return nil, absent("the page has no cores (node_cpu_seconds_total)")
 		}
 	}
 	one := func(v float64, err error) ([]float64, error) { return []float64{v}, err }
@@ -96,7 +99,7 @@ func (e *Rules) ruleValues(i int, last *Sample, now *Page, gap sampleGap) ([]flo
 	}
 	m := now.matched[i]
 	if m.problem == "" && len(m.values) == 0 {
-		m.problem = "the page has no such series"
+		return nil, absent("the page has no such series")
 	}
 	if m.problem != "" {
 		return nil, errors.New(m.problem)
@@ -120,7 +123,7 @@ func (s *Sample) traffic(i int, last *Sample, gap sampleGap, own []singleMetric)
 		return nil, err
 	}
 	if speed.value <= 0 {
-		return nil, fmt.Errorf("the speed of the link is unknown (%g), as for virtual interfaces; remove the rule", speed.value)
+		return nil, absent("the speed of the link is unknown (%g), as for virtual interfaces; remove the rule", speed.value)
 	}
 	if gap.err != nil {
 		return nil, gap.err

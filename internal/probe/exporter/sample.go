@@ -37,7 +37,7 @@ type singleMetric struct {
 func (s singleMetric) number(name string) (float64, error) {
 	switch {
 	case s.count == 0:
-		return 0, fmt.Errorf("%s is missing", name)
+		return 0, absent("%s is missing", name)
 	case s.count > 1:
 		return 0, fmt.Errorf("%s is on the page %d times", name, s.count)
 	case math.IsNaN(s.value) || math.IsInf(s.value, 0) || s.value < 0:
@@ -145,6 +145,11 @@ type errNeedsSample struct{ error }
 func needsSample(format string, args ...any) error {
 	return errNeedsSample{fmt.Errorf(format, args...)}
 }
+
+// errAbsent says that the machine does not have a number. That may never change, and is no sign of a broken exporter.
+type errAbsent struct{ error }
+
+func absent(format string, args ...any) error { return errAbsent{fmt.Errorf(format, args...)} }
 
 // clockTolerance is how much the exporter's clock may differ from ours over a time d.
 func clockTolerance(d time.Duration) time.Duration { return d/10 + 250*time.Millisecond }
