@@ -8,7 +8,7 @@
 //   - Running: run.go, agent.go
 //   - Status: status.go, explain.go, whatif.go, check.go, top.go, get.go, events.go, replay.go, propagation.go, dig.go, login.go
 //   - Overrides and freezes: override.go, drain.go, failover.go, freeze.go
-//   - Configuration and descriptions: config.go, service.go, validate.go, reload.go, notify.go, schema.go, version.go
+//   - Configuration and descriptions: config.go, service.go, validate.go, reload.go, notify.go, secret.go, schema.go, version.go
 //   - Simulated failures: test*.go
 //   - Records in the DNS: apply.go, records.go, ownership.go, remove.go, provider*.go, dnssec*.go
 //   - The cluster: cluster.go, clustersystemd.go, membership.go, token.go, rotateca.go, downgrade.go, snapshot.go

@@ -151,6 +151,7 @@ func (a *app) commands(ui *console, g *globals) []commandGroup {
 		}},
 		{"Configuration:", []*cobra.Command{
 			newValidateCommand(ui, g), newTestCommand(ui, g), newReloadCommand(ui, g), newConfigCommand(ui, g), newServiceCommand(ui, g), newNotifyCommand(ui, g),
+			newSecretCommand(ui),
 		}},
 		{"Records in the DNS:", []*cobra.Command{
 			newPlanCommand(ui, g), newApplyCommand(ui, g), newRecordsCommand(ui, g, false), newImportCommand(ui, g), newReleaseCommand(ui, g), newRemoveCommand(ui, g),

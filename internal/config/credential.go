@@ -47,7 +47,7 @@ func (o *Options) credentialHint(path, form string, err error) string {
 	}
 	name := filepath.Base(path)
 	if filepath.Dir(path) == unitFolder {
-		return fmt.Sprintf("if the unit lacks LoadCredential=%s:%s, add it with `systemctl edit rota`; in any case, restart rota afterwards", name, path)
+		return fmt.Sprintf("run `rota secret add %s` if you have not yet; in any case, restart rota afterwards", name)
 	}
 	return fmt.Sprintf("add LoadCredential=%s:%s with `systemctl edit rota`, write %s, and restart rota", name, path, fmt.Sprintf(form, name))
 }
@@ -57,10 +57,9 @@ func (in *input) checkUnitReads(at syntax.Place, path string, others fs.FileMode
 	if in.o.UnitReads == nil || others&forAll != 0 && !asCredential || in.o.UnitReads(path, asCredential) {
 		return
 	}
-	name := filepath.Base(path)
-	hint := fmt.Sprintf("run `systemctl edit rota`, and add LoadCredential=%s:%s below [Service]", name, filepath.Join(unitFolder, name))
+	hint := fmt.Sprintf("run `rota secret add %s`", filepath.Base(path))
 	if filepath.Dir(path) != unitFolder {
-		hint = "move it to " + unitFolder + ", " + hint
+		hint = "move it to " + unitFolder + ", and " + hint
 	}
 	in.Fail(at, hint, "rota could not start: the systemd unit does not pass %s to its user", path)
 }

@@ -35,7 +35,7 @@ func TestFileAndCredential(t *testing.T) {
 		{"{credential: tsig.key}", false, true, file},
 		{"{credential: none}", false, true, "systemd passed no credentials"},
 		{"{file: /etc/bind/tsig.key}", true, false, "LoadCredential=tsig.key:/etc/bind/tsig.key with `systemctl edit rota`, write {credential: tsig.key}"},
-		{"{file: own.key}", true, false, "if the unit lacks LoadCredential=own.key:/etc/rota/own.key, add it with `systemctl edit rota`; in any case, restart rota"},
+		{"{file: own.key}", true, false, "run `rota secret add own.key` if you have not yet; in any case, restart rota"},
 		{"{file: new.key}", true, false, "restart rota"},
 	} {
 		o := options(files)

@@ -125,7 +125,7 @@ func (in *input) readSource(at syntax.Place, what, form, name string, limit int)
 	case "credential":
 		var ok bool
 		if c.path, ok = in.o.credentialFile(name); !ok && !in.o.NoSecrets {
-			in.Fail(at, "create "+filepath.Join(unitFolder, name)+", add LoadCredential= to the unit, or use {file: PATH}", "credential %q: systemd passed no credentials to this process", name)
+			in.Fail(at, "run `rota secret add "+name+"`, or use {file: PATH}", "credential %q: systemd passed no credentials to this process", name)
 			return c, false
 		}
 	}

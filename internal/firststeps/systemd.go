@@ -18,6 +18,11 @@ const (
 	UnitKey    = "/etc/rota/tsig.key"
 )
 
+var secretName = regexp.MustCompile(`^\w[\w.-]{0,99}$`)
+
+// IsSecretName reports whether a file name can stand in a unit as it is, as the name of a credential.
+func IsSecretName(name string) bool { return secretName.MatchString(name) }
+
 // Unconfigured reports whether a configuration says no more than the one that the packages install.
 func Unconfigured(text string) bool {
 	for line := range strings.Lines(text) {

@@ -41,7 +41,7 @@ func geoIPFindings(cfg *config.Config) (out []firststeps.Finding) {
 	case warning != "":
 		out = append(out, firststeps.Finding{About: "dns.geoip", Text: warning})
 	}
-	if cfg.DNS != nil && filepath.IsAbs(cfg.DNS.GeoIP) && unitInstalled() {
+	if cfg.DNS != nil && filepath.IsAbs(cfg.DNS.GeoIP) && UnitInstalled() {
 		if info, err := os.Stat(cfg.DNS.GeoIP); err == nil {
 			out = append(out, firststeps.UnitReads(cfg.DNS.GeoIP, info.Mode())...)
 		}

@@ -13,7 +13,8 @@ import (
 	"github.com/rota-dns/rota/internal/provider/zonefile"
 )
 
-func unitInstalled() bool {
+// UnitInstalled reports whether this machine has the unit rota.service.
+func UnitInstalled() bool {
 	units, _ := filepath.Glob("/*/systemd/system/rota.service")
 	more, _ := filepath.Glob("/usr/*/systemd/system/rota.service")
 	return len(units)+len(more) > 0
@@ -22,12 +23,12 @@ func unitInstalled() bool {
 // UnitUnconfigured reports whether the systemd unit is installed, and still has the empty configuration of the package.
 func UnitUnconfigured() bool {
 	text, err := os.ReadFile(firststeps.UnitConfig)
-	return err == nil && firststeps.Unconfigured(string(text)) && unitInstalled()
+	return err == nil && firststeps.Unconfigured(string(text)) && UnitInstalled()
 }
 
 // unitFindings looks at the drop-ins of the systemd unit, if it is installed.
 func unitFindings(cfg *config.Config) []firststeps.Finding {
-	if !unitInstalled() {
+	if !UnitInstalled() {
 		return nil
 	}
 	var written []string

@@ -33,8 +33,13 @@ const dropInFile = "/etc/systemd/system/rota.service.d/join.conf"
 // Say tells the operator of a step.
 type Say func(format string, args ...any)
 
+func systemdRuns() bool {
+	_, err := os.Stat("/run/systemd/system")
+	return err == nil
+}
+
 func checkMachine() error {
-	if _, err := os.Stat("/run/systemd/system"); err != nil {
+	if !systemdRuns() {
 		return exitcode.Usagef("systemd does not run on this machine: leave out --systemd")
 	}
 	if os.Geteuid() != 0 {

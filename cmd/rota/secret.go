@@ -1,0 +1,80 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"github.com/rota-dns/rota/internal/node/unit"
+)
+
+// maxSecretSize leaves room for other secrets: systemd does not start a service that has more than 1 MiB of them.
+const maxSecretSize = 64 << 10
+
+func newSecretCommand(ui *console) *cobra.Command {
+	c := &cobra.Command{
+		Use: "secret", Short: "Give a secret to the systemd service", Args: cobra.NoArgs,
+		RunE: usageError("a command is missing: want add"),
+	}
+	add := &cobra.Command{
+		Use: "add NAME", Short: "Save a secret, and let systemd pass it to rota", Args: cobra.ExactArgs(1),
+		Long: `Save the standard input as /etc/rota/NAME, which only root can read, and add a drop-in that passes this file to the service.
+On a terminal, the command asks for one line. If the file exists already, it needs no input.`,
+		Example: "  rota secret add provider.token\n  tsig-keygen xfr | rota secret add xfr.key",
+	}
+	force := add.Flags().Bool("force", false, "replace an existing secret")
+	add.RunE = func(cmd *cobra.Command, args []string) error {
+		s, err := unit.NewSecret(args[0])
+		if err != nil {
+			return err
+		}
+		var content []byte
+		if !term.IsTerminal(int(os.Stdin.Fd())) {
+			content, err = io.ReadAll(io.LimitReader(os.Stdin, maxSecretSize+1))
+		} else if *force || !s.Exists() {
+			content, err = askForSecret(cmd.Context(), ui)
+		}
+		if err != nil {
+			return fmt.Errorf("no secret was read: %w", err)
+		}
+		if len(content) > maxSecretSize {
+			return fmt.Errorf("the input has more than %d bytes: is it the right file?", maxSecretSize)
+		}
+		if err := s.Add(cmd.Context(), content, *force); err != nil {
+			return err
+		}
+		return ui.printf("rota gets %s at its next restart. In the configuration, write {file: %s}\n", s.Path, filepath.Base(s.Path))
+	}
+	c.AddCommand(add)
+	return c
+}
+
+// askForSecret reads a line from the terminal without showing it.
+func askForSecret(ctx context.Context, ui *console) ([]byte, error) {
+	fd := int(os.Stdin.Fd())
+	before, err := term.GetState(fd)
+	if err != nil {
+		return nil, err
+	}
+	_, _ = fmt.Fprint(ui.err, "Paste the secret, and press Enter (it is not shown): ")
+	defer ui.say("")
+	var line []byte
+	done := make(chan error, 1)
+	go func() { // after Ctrl-C its read ends with the process
+		var err error
+		line, err = term.ReadPassword(fd)
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return append(line, '\n'), err
+	case <-ctx.Done():
+		_ = term.Restore(fd, before)
+		return nil, ctx.Err()
+	}
+}
