@@ -273,10 +273,8 @@ func targetsOf(g *globals, arg string) (*config.Config, []rota.Target, error) {
 		}
 		return nil, nil, err
 	}
-	if len(c.Commands)+len(c.Places) > 0 { // programs to run as this user, and files to read and send
-		if err := g.CheckConfigOwner(g.ConfigPath()); err != nil {
-			return nil, nil, exitcode.With(exitcode.Denied, err)
-		}
+	if err := g.mayRunChecks(c); err != nil {
+		return nil, nil, err
 	}
 	state, unresolved, err := direct.WithAddresses(context.Background(), c)
 	if err != nil {
@@ -310,6 +308,17 @@ func targetsOf(g *globals, arg string) (*config.Config, []rota.Target, error) {
 		return nil, nil, fmt.Errorf("%s has no check", arg)
 	}
 	return c, out, nil
+}
+
+// mayRunChecks refuses somebody else's configuration if its checks would run programs as this user, or read and send files.
+func (g *globals) mayRunChecks(c *config.Config) error {
+	if len(c.Commands)+len(c.Places) == 0 {
+		return nil
+	}
+	if err := g.CheckConfigOwner(g.ConfigPath()); err != nil {
+		return exitcode.With(exitcode.Denied, err)
+	}
+	return nil
 }
 
 // isAddress reports whether an argument is an address, with or without a port.

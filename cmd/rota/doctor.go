@@ -14,30 +14,35 @@ import (
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
-func newDoctorCommand(ui *console, g *globals) *cobra.Command {
+func newDoctorCommand(ui *console, g *globals, once onceFunc) *cobra.Command {
 	var write bool
 	var resolver string
 	c := &cobra.Command{
 		Use: "doctor", Short: "Find what would keep the configuration from working on this machine", Args: cobra.NoArgs,
 		Long: `Check ports, permissions, limits, clocks, zones, and the right to update them, and say how to solve each problem.
+Then run each check once, and compute what rota would publish now, and after each address has failed.
 It needs no running rota, and tests what the current user may do; the systemd unit may also listen on port 53 and ping.
 
-Nothing is written to the DNS without --write. The exit code is 3 if there is a problem.`,
+Nothing is written to the DNS without --write. The exit code is 3 if there is a problem, such as a check that no endpoint passes.
+A host that is down is only a note. The last line is "no problems found" only if a failover would work now.`,
 	}
 	c.Flags().BoolVar(&write, "write", false, "also write records at a new name in each zone, and remove them at once")
 	c.Flags().StringVar(&resolver, "resolver", "", "resolver that looks up the zones, HOST or HOST:PORT (default: those in /etc/resolv.conf)")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, _ []string, f format) error {
 		ctx, cancel := context.WithTimeout(cmd.Context(), direct.ProviderTimeout)
 		defer cancel()
-		cfg, err := g.load(config.Options{})
+		cfg, err := g.load(config.Options{UnitReads: direct.UnitReads(g.ConfigPath())})
 		if err != nil {
 			return withKeySteps(ctx, g, err)
+		}
+		if err := g.mayRunChecks(cfg); err != nil {
+			return err
 		}
 		r, err := direct.NewResolverClient(ctx, resolver)
 		if err != nil {
 			return err
 		}
-		findings, err := direct.Doctor(ctx, cfg, r, write)
+		findings, err := direct.Doctor(ctx, cfg, r, once, write)
 		if err != nil {
 			return err
 		}
@@ -47,7 +52,7 @@ Nothing is written to the DNS without --write. The exit code is 3 if there is a 
 				b.WriteString(f.String() + "\n" + f.Steps)
 			}
 			if !faulty {
-				b.WriteString("`rota test` shows what clients get when something fails\nno problems found\n")
+				b.WriteString(firststeps.Conclusion(findings))
 			}
 		})
 		return cmp.Or(err, exitIf(faulty, exitcode.Found))

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"net"
@@ -11,7 +12,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/firststeps"
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
@@ -20,7 +25,8 @@ import (
 func TestDoctor(t *testing.T) {
 	t.Parallel()
 	b := peers.Start(t, peers.BIND, peers.Config{Zones: []peers.Zone{
-		{Name: "example.org.", Text: "www 3600 A 127.0.0.2\nlb NS ns.example.net.\nmoved NS gone\ngone A 127.0.0.77\n"},
+		{Name: "example.org.", Text: "www 3600 A 127.0.0.2\nlb NS ns.example.net.\nmoved NS gone\ngone A 127.0.0.77\nalias CNAME www\nsix AAAA 2001:db8::1\n"},
+		{Name: "taken.test.", Text: "_rota TXT " + provider.Fence{Owner: "other", ID: "1", Epoch: 1}.RRset("taken.test.").Data[0] + "\n"},
 		{Name: "only.test.", Text: "www A 127.0.0.2\n", Only: []string{"www.only.test.", "_rota.only.test."}},
 		{Name: "short.test.", Text: "www A 127.0.0.2\n", Only: []string{"www.short.test."}},
 		{Name: "closed.test.", Text: "www A 127.0.0.2\n", Closed: true},
@@ -35,10 +41,10 @@ func TestDoctor(t *testing.T) {
 		t.Fatal(err)
 	}
 	published := func(name, zone, key string) string {
-		return fmt.Sprintf("api: {listen: \"\"}\nservices: {%s: {endpoints: [192.0.2.1], publish: \"rfc2136://%s/%s?key=file:%s\"}}\n", name, b.Addr(), zone, key)
+		return fmt.Sprintf("api: {listen: \"\"}\nservices: {%s: {endpoints: [192.0.2.1, 192.0.2.2], check: 'http://{}/', publish: \"rfc2136://%s/%s?key=file:%s\"}}\n", name, b.Addr(), zone, key)
 	}
 	withRecords := strings.NewReplacer("endpoints:", "records: {https: {alpn: [h2]}, srv: {name: _sip._tcp, port: 5060}}, endpoints:").Replace
-	own := "api: {listen: \"\"}\ndns: {listen: \"127.0.0.1:0\", zones: {%s: {ns: [ns.example.net]}}}\nservices: {%[1]s: {endpoints: [192.0.2.1]}}\n"
+	own := "api: {listen: \"\"}\ndns: {listen: \"127.0.0.1:0\", zones: {%s: {ns: [ns.example.net]}}}\nservices: {%[1]s: {endpoints: [192.0.2.1, 192.0.2.2], check: 'http://{}/'}}\n"
 	for _, c := range []struct {
 		config, flags string
 		code          int
@@ -55,6 +61,10 @@ func TestDoctor(t *testing.T) {
 		{published("www.example.org", "example.org", key), "", 0, "www.example.org: rota will change the TTL from 1h to 30s"},
 		{published("www.example.org", "example.org", key+"&dry_run=true"), "", 0, "this is a dry run"},
 		{published("www.only.test", "only.test", key) + "ownership: {registry: txt}\n", "", exitcode.Found, "grant rota name _rota.aaaa-www.only.test. TXT;"},
+		{published("new.example.org", "example.org", key), "", 0, "rota would set new.example.org A to 192.0.2.1 192.0.2.2"},
+		{published("six.example.org", "example.org", key), "", 0, "2001:db8::1 gets no failover"},
+		{published("alias.example.org", "example.org", key), "", exitcode.Found, "is a CNAME"},
+		{published("www.taken.test", "taken.test", key), "", 0, "may not work: see the notes on zone taken.test"},
 		{published("www.closed.test", "closed.test", key), "", exitcode.Found, "REFUSED"},
 		{published("www.none.test", "none.test", key), "", exitcode.Found, "PROBLEM: publisher "},
 		{published("www.example.org", "example.org", open), "", exitcode.Found, "chmod 600 " + open},
@@ -70,7 +80,7 @@ func TestDoctor(t *testing.T) {
 			t.Fatal(err)
 		}
 		var out bytes.Buffer
-		a := &app{out: &out, err: &out, getenv: func(string) string { return "" }, now: time.Now}
+		a := &app{out: &out, err: &out, getenv: func(string) string { return "" }, now: time.Now, once: probeByAddress}
 		args := append([]string{"doctor", "--config=" + path, "--resolver=" + b.Addr()}, strings.Fields(c.flags)...)
 		if code := a.main(t.Context(), args); code != c.code || !strings.Contains(out.String(), c.want) {
 			t.Errorf("with\n%s%s: exit %d, want %d and %q in\n%s", c.config, c.flags, code, c.code, c.want, out.String())
@@ -87,5 +97,64 @@ func TestDoctor(t *testing.T) {
 	}
 	if left := strings.Join(b.Dump("example.org."), "\n"); strings.Contains(left, "doctor") {
 		t.Errorf("a record is left:\n%s", left)
+	}
+}
+
+// probeByAddress replaces the network: the tens in the last byte of an address choose its result.
+func probeByAddress(_ context.Context, _ *config.Config, t rota.Target) status.Probe {
+	return []status.Probe{
+		{Observation: rota.Observation{Status: rota.Up}},
+		{Observation: rota.Observation{Status: rota.Down, Class: rota.ClassRefused, Reason: "refused"}},
+		{Observation: rota.Observation{Status: rota.Down, Class: rota.ClassCertificate, Reason: "self-signed"}},
+		{Observation: rota.Observation{Class: rota.ClassUnroutable, Reason: "no route"}},
+		{Observation: rota.Observation{Status: rota.Up}, Received: "HTTP/1.1 301 Moved\r\nLocation: https://a.test/\r\n"},
+		{Observation: rota.Observation{Status: rota.Down, Class: rota.ClassStatus, Reason: "status 502"}},
+		{Observation: rota.Observation{Status: rota.Down, Class: rota.ClassStatus, Reason: "status 404"}},
+	}[t.Address.As16()[15]/10]
+}
+
+// `rota doctor` finds no problem only if a failover would work, and fails only if there could never be one.
+func TestDoctorTriesAFailover(t *testing.T) {
+	t.Parallel()
+	const fine, doubt, fault = "no problems found", "a failover may not work", "PROBLEM: a.test"
+	for _, c := range []struct{ endpoints, keys, ends, says string }{
+		{"@1, @2", "", fine, ""},
+		{"@1, {address: @2, priority: 2}", "policy: {failback: manual}", fine, ""},
+		{"@1, @2", "policy: {answers: 1, slow_start: 5m}", fine, ""},
+		{"@1, {address: @10, priority: 3, checks: []}", "", fine, ""},
+		{"@1", "safety: {on_all_down: fallback, fallback: {cname: b.example}}", fine, ""},
+		{"@1, @2, @3, @10", "", fine, "at 192.0.2.10, the check http://{}/ is down: refused"},
+		{"@1, @10, @11", "policy: {expect_up: 1}", fine, "was not tried"},
+		{"@1, {address: @10, priority: 2}", "", doubt, "too few endpoints are up now"},
+		{"@1", "", doubt, "would not leave 192.0.2.1"},
+		{"@1", "safety: {on_all_down: none}", doubt, ""},
+		{"@10", "", doubt, "no endpoint passes"},
+		{"@1, @2, '2001:db8::1'", "", doubt, "would not leave 2001:db8::1"},
+		{"@1, {address: @2, checks: []}", "", doubt, "would not leave 192.0.2.2"},
+		{"{address: @1, checks: []}", "", doubt, "no required check"},
+		{"@1, {address: @2, check: {type: agent}}", "", doubt, "reports by itself"},
+		{"@30, @31", "", doubt, "could not be tried: no route"},
+		{"@40, @41", "", doubt, "only the redirect"},
+		{"@10, @11", "disabled: true", doubt, "disabled"},
+		{"@10, @50", "", doubt, "no endpoint passes"},
+		{"@60, @61", "", fault, "no endpoint passes"},
+		{"@10, @11", "", fault, "no endpoint passes"},
+		{"@20, @21, {address: @1, priority: 3, checks: []}", "", fault, "verify: none"},
+		{"@1, {address: @20, priority: 2}", "", fault, "only one endpoint has a certificate"},
+		{"@1, @2", "safety: {min_published: 2}", fault, "even if all other"},
+		{"{address: @1, monitor: @3}, {address: @2, monitor: @3}", "", fault, "even if all other"},
+	} {
+		path := filepath.Join(t.TempDir(), "rota.yaml")
+		text := "api: {listen: ''}\ndns: {listen: '127.0.0.1:0', zones: {test: {ns: [ns.example], delegated: false}}}\n" +
+			"services: {a.test: {check: 'http://{}/', endpoints: [" + strings.ReplaceAll(c.endpoints, "@", "192.0.2.") + "], " + c.keys + "}}\n"
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		var out bytes.Buffer
+		a := &app{out: &out, err: &out, getenv: func(string) string { return "" }, now: time.Now, once: probeByAddress}
+		code := a.main(t.Context(), []string{"doctor", "--config=" + path, "--resolver=127.0.0.1:1"}) // it is not asked
+		if (code == exitcode.Found) != (c.ends == fault) || !strings.Contains(out.String(), c.ends) || !strings.Contains(out.String(), c.says) {
+			t.Errorf("%+v: exit %d\n%s", c, code, out.String())
+		}
 	}
 }

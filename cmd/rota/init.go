@@ -31,8 +31,9 @@ type initOptions struct {
 	ui   *console
 	once onceFunc
 
-	output, key, check, server, resolver string
-	force, delegate, systemd, dryRun     bool
+	output, key, check, server, resolver, provider string
+	endpoints, standbys                            addressList
+	force, delegate, systemd, dryRun               bool
 
 	names       []string
 	asked       bool // for the key
@@ -49,7 +50,16 @@ func (o *initOptions) commandLine() string {
 		next.output = ""
 	}
 	words := append([]string{"rota", "init"}, o.names...)
-	for _, f := range [][2]string{{"--check", o.check}, {"--server", o.server}, {"--resolver", o.resolver}, {"--key", o.key}, {"--output", next.output}} {
+	for _, f := range [][2]string{
+		{"--endpoint", o.endpoints.String()},
+		{"--standby", o.standbys.String()},
+		{"--check", o.check},
+		{"--provider", o.provider},
+		{"--server", o.server},
+		{"--resolver", o.resolver},
+		{"--key", o.key},
+		{"--output", next.output},
+	} {
 		if f[1] != "" {
 			words = append(words, f[:]...)
 		}
@@ -71,16 +81,21 @@ func (o *initOptions) commandLine() string {
 func newInitCommand(ui *console, once onceFunc) *cobra.Command {
 	o := initOptions{ui: ui, once: once}
 	c := &cobra.Command{
-		Use: "init NAME...", Short: "Write a configuration file for names that the DNS already has", Args: cobra.MinimumNArgs(1),
-		Long: `Look up the addresses of each name, find a check that they pass, and write a configuration file. Nothing is changed in the DNS.
+		Use: "init NAME...", Short: "Write a configuration file for a name and its servers", Args: cobra.MinimumNArgs(1),
+		Long: `Look up the addresses of each name, find a check that reaches the application, and write a configuration file. Nothing is changed in the DNS.
+For a new name or other servers, use --endpoint. Give the IPv4 and the IPv6 address of a server that has both.
 
 If the name server refuses updates, the command shows how to make a key and allow them in BIND, Knot or PowerDNS.
-With --delegate, rota's own name server answers for the names instead.`,
-		Example: "  rota init www.example.org\n  rota init www.example.org --key /etc/rota/tsig.key --dry-run\n  rota init www.example.org --delegate --check https://{}/health",
+For a hosted DNS, use --provider. With --delegate, rota's own name server answers for the names instead.`,
+		Example: "  rota init www.example.org\n  rota init www.example.org --endpoint 192.0.2.10 --standby 192.0.2.11 --key /etc/rota/tsig.key\n" +
+			"  rota init www.example.org --provider cloudflare --key /etc/rota/provider.token --dry-run\n  rota init www.example.org --delegate --check https://{}/health",
 	}
 	f := c.Flags()
-	f.StringVar(&o.key, "key", "", "`FILE` with the TSIG key for updates, as BIND, Knot or NSD write it")
-	f.StringVar(&o.check, "check", "", "how to check the addresses, such as https://{}/health or tcp://{}:5432 (default: try https, http, ports 443 and 80)")
+	f.Var(&o.endpoints, "endpoint", "`ADDRESS` of a server; repeat it, or use commas (default: the addresses in the DNS)")
+	f.Var(&o.standbys, "standby", "`ADDRESS` of a server that gets clients only when the others fail; repeat it, or use commas")
+	f.StringVar(&o.provider, "provider", "", "`TYPE` of the hosted DNS: "+strings.Join(tokenProviders, ", "))
+	f.StringVar(&o.key, "key", "", "`FILE` with the TSIG key for updates, as BIND, Knot or NSD write it; or with the token of --provider")
+	f.StringVar(&o.check, "check", "", "how to check the addresses, such as https://{}/health, tcp://{}:5432 or '{type: https, port: 8006, verify: none}' (default: try https and http)")
 	f.StringVarP(&o.output, "output", "o", initOutput, "`FILE` to write; - is the standard output")
 	f.BoolVar(&o.force, "force", false, "replace an existing file")
 	f.BoolVar(&o.dryRun, "dry-run", false, "write a configuration with which rota only shows what it would change in the DNS")
@@ -89,13 +104,10 @@ With --delegate, rota's own name server answers for the names instead.`,
 	f.StringVar(&o.resolver, "resolver", "", "resolver for the names, HOST or HOST:PORT (default: those in /etc/resolv.conf)")
 	f.BoolVar(&o.systemd, "systemd", false, "write the file for the systemd unit, and show what the unit needs for it")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
-		if o.delegate && o.key+o.server != "" {
-			return exitcode.Usagef("--delegate needs no --key and no --server: rota then updates no other name server")
+		o.names, o.key, o.check = args, strings.TrimPrefix(o.key, "file:"), strings.TrimSpace(o.check)
+		if err := o.checkFlags(); err != nil {
+			return err
 		}
-		if o.delegate && o.dryRun {
-			return exitcode.Usagef("--delegate needs no --dry-run: clients see no change until you delegate the names")
-		}
-		o.names, o.key = args, strings.TrimPrefix(o.key, "file:")
 		o.proposeUnit = !o.systemd && !f.Changed("output") && direct.UnitUnconfigured()
 		if _, err := os.Lstat(o.output); o.output != "-" && !o.force && !errors.Is(err, fs.ErrNotExist) {
 			return exitcode.Usagef("%s exists already: use --force to replace it, or --output for another file", o.output)
@@ -107,50 +119,30 @@ With --delegate, rota's own name server answers for the names instead.`,
 
 // run writes the configuration for some names.
 func (o *initOptions) run(ctx context.Context) error {
-	r, err := direct.NewResolverClient(ctx, o.resolver)
-	if err != nil {
-		return err
-	}
 	var services, refused []firststeps.Service
 	for _, arg := range o.names {
 		name, err := rota.ParseName(arg)
 		if err != nil {
 			return exitcode.Usagef("%w", err)
 		}
-		found, err := r.Find(ctx, name)
+		found, err := o.find(ctx, name)
 		if err != nil {
 			return err
 		}
-		o.ui.say("%s has %s", name.Short(), humanize.Names(humanize.Addresses(found.Addresses), 8))
-		if len(found.Addresses) == 1 {
-			o.ui.say("  With one address there is nothing to choose from: add others under endpoints")
-		}
-		s := firststeps.Service{Name: name, Addresses: found.Addresses, Zone: found.Zone, TTL: config.DefaultTTL, DryRun: o.dryRun}
-		if s.Check, err = o.chooseCheck(ctx, s); err != nil {
+		s := firststeps.Service{Name: name, Zone: found.Zone, DryRun: o.dryRun}
+		if err := o.chooseEndpoints(ctx, &s, found); err != nil {
 			return err
 		}
-		switch {
-		case o.delegate && name == found.Zone:
-			return fmt.Errorf("%s is the zone's own name, which cannot be delegated alone: choose a name below it, such as www.%s", name.Short(), name.Short())
-		case o.delegate:
-		case found.Zone == "":
-			return fmt.Errorf("the resolver knows no SOA record for the zone of %s, so nothing takes updates for it: if it is a local entry of the resolver, use --delegate", name.Short())
-		case found.Alias != "":
-			return fmt.Errorf("%s is an alias (CNAME) of %s: use `rota init %s`, or replace the alias by addresses first", name.Short(), found.Alias.Short(), found.Alias.Short())
-		default:
-			switch right, err := o.chooseServer(ctx, &s, found.Servers); {
-			case err != nil:
-				return err
-			case right == direct.UpdatesAllowed:
-				if ttl, ok := direct.TTLAt(ctx, s.Server, name); ok {
-					found.TTL = ttl
-				}
-			case right != direct.UpdatesUnsupported:
-				refused = append(refused, s)
-				continue
-			}
+		accepted, err := o.choosePublisher(ctx, &s, found)
+		if err != nil {
+			return err
 		}
-		if change := firststeps.TTLChange(found.TTL, s.TTL); change != "" {
+		if !accepted {
+			refused = append(refused, s)
+			continue
+		}
+		s.SetTiming(found.Servers, found.MinTTL)
+		if change := firststeps.TTLChange(found.TTL, s.TTL); change != "" && len(found.Addresses) > 0 {
 			o.ui.say("  %s", change)
 		}
 		services = append(services, s)
@@ -161,25 +153,53 @@ func (o *initOptions) run(ctx context.Context) error {
 	return o.writeFirstConfig(services)
 }
 
-// chooseCheck returns the given check, or the first usual one that an address passes.
-func (o *initOptions) chooseCheck(ctx context.Context, s firststeps.Service) (string, error) {
-	checks := firststeps.UsualChecks()
+// find returns what the DNS has for a name.
+func (o *initOptions) find(ctx context.Context, name rota.Name) (*direct.NameInDNS, error) {
+	if o.provider != "" {
+		return direct.FindAtProvider(ctx, o.provider, absolutePath(o.key), name)
+	}
+	r, err := direct.NewResolverClient(ctx, o.resolver)
+	if err != nil {
+		return nil, err
+	}
+	return r.Find(ctx, name)
+}
+
+// chooseEndpoints gives a service its addresses and their check.
+func (o *initOptions) chooseEndpoints(ctx context.Context, s *firststeps.Service, found *direct.NameInDNS) error {
+	if found.Alias != "" && !o.delegate {
+		return fmt.Errorf("%s is an alias (CNAME) of %s: use `rota init %[2]s`, or replace the alias by addresses first", s.Name.Short(), found.Alias.Short())
+	}
+	notes, err := s.SetEndpoints(found.Addresses, o.endpoints, o.standbys)
+	if err != nil {
+		return err
+	}
+	if len(found.Addresses) == 0 {
+		o.ui.say("%s has no address yet", s.Name.Short())
+	} else {
+		o.ui.say("%s has %s", s.Name.Short(), humanize.Names(humanize.Addresses(found.Addresses), 8))
+	}
+	o.sayIndented(notes)
+	try := func(check string) (firststeps.Trial, error) {
+		t, err := direct.TryCheck(ctx, *s, check, filepath.Dir(o.output), o.once)
+		o.sayIndented(t.Lines())
+		return t, err
+	}
 	if o.check != "" {
-		checks = []string{o.check}
+		s.Choice, err = firststeps.GivenCheck(o.check, try)
+	} else {
+		s.Choice, err = firststeps.ChooseCheck(s.Name, try)
 	}
-	for _, check := range checks {
-		t, err := direct.TryCheck(ctx, s.Name, s.Addresses, check, o.once)
-		if err != nil {
-			return "", err
-		}
-		for _, line := range t.Lines() {
-			o.ui.say("  %s", line)
-		}
-		if t.Usable() || o.check != "" {
-			return check, nil
-		}
+	if err == nil {
+		o.sayIndented(s.Notes)
 	}
-	return "", fmt.Errorf("no address of %s passes one of these checks: choose another one with --check, such as https://{}/health or tcp://{}:5432", s.Name.Short())
+	return err
+}
+
+func (o *initOptions) sayIndented(lines []string) {
+	for _, line := range lines {
+		o.ui.say("  %s", line)
+	}
 }
 
 // writeFirstConfig checks and writes the configuration, and says what to do next.
@@ -208,7 +228,7 @@ func (o *initOptions) writeFirstConfig(services []firststeps.Service) error {
 		}
 	}
 	for _, s := range services {
-		if s.Server == "" {
+		if s.Delegated() {
 			o.ui.say("rota's own name server answers for %s: comments in the file say how to delegate the name.", s.Name.Short())
 		}
 	}
@@ -233,9 +253,13 @@ func (o *initOptions) nextSteps(services []firststeps.Service) string {
 	case o.proposeUnit:
 		return "# The systemd service does not read this file. To configure the service, run as root:\n" + o.commandLine() + "\n"
 	case o.systemd:
-		return firststeps.SystemdSteps(services, whole, absolutePath(o.key)) + firststeps.DryRunSteps(services, firststeps.UnitConfig)
+		key := absolutePath(o.key)
+		if passes := direct.UnitReads(firststeps.UnitConfig); passes != nil && filepath.Dir(key) == filepath.Dir(firststeps.UnitKey) && passes(key, true) {
+			key = ""
+		}
+		return firststeps.SystemdSteps(services, whole, key) + firststeps.DryRunSteps(services, firststeps.UnitConfig)
 	}
-	return fmt.Sprintf("# Next:\nrota doctor --config %s\nrota test --config %[1]s\nrota run --config %[1]s\n", path) + firststeps.DryRunSteps(services, path)
+	return fmt.Sprintf("# Next:\n%[2]s --config %[1]s\nrota test --config %[1]s\nrota run --config %[1]s\n", path, firststeps.DoctorCommand(services)) + firststeps.DryRunSteps(services, path)
 }
 
 // absolutePath returns a path that is valid in every directory, if there is one.

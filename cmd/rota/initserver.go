@@ -16,6 +16,32 @@ import (
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
+// choosePublisher decides how a service gets into the DNS, and corrects the TTL in found. It returns false if the name server has to allow updates first.
+func (o *initOptions) choosePublisher(ctx context.Context, s *firststeps.Service, found *direct.NameInDNS) (bool, error) {
+	switch name := s.Name.Short(); {
+	case o.provider != "":
+		s.Provider, s.Key = o.provider, o.keyReference()
+		return true, nil
+	case o.delegate && s.Name == s.Zone:
+		return false, fmt.Errorf("%s is the zone's own name, which cannot be delegated alone: choose a name below it, such as www.%[1]s", name)
+	case o.delegate:
+		return true, nil
+	case s.Zone == "":
+		return false, fmt.Errorf("the resolver knows no SOA record for the zone of %s, so nothing takes updates for it: if it is a local entry of the resolver, use --delegate", name)
+	case len(found.Addresses) == 0 && o.server == "" && (s.Zone == "." || s.Zone.Parent() == "."): // no update is sent to a registry
+		return false, fmt.Errorf("the domain of %s does not exist: correct the name, or name the server of a private zone with --resolver and --server", name)
+	}
+	right, err := o.chooseServer(ctx, s, found.Servers)
+	if right == direct.UpdatesAllowed {
+		if ttl, ok := direct.TTLAt(ctx, s.Server, s.Name); ok {
+			found.TTL = ttl
+		}
+	} else if right == direct.UpdatesUnsupported && err == nil {
+		o.ui.say("  If the zone is at a hosted DNS, such as Cloudflare, --provider needs no delegation")
+	}
+	return right == direct.UpdatesAllowed || right == direct.UpdatesUnsupported, err
+}
+
 // chooseServer gives a service the first name server that accepts updates of its name, or else the first that refuses them, and returns that server's answer.
 // If no server knows updates, the service gets none.
 func (o *initOptions) chooseServer(ctx context.Context, s *firststeps.Service, servers []string) (direct.UpdateRight, error) {
@@ -58,7 +84,7 @@ func (o *initOptions) chooseServer(ctx context.Context, s *firststeps.Service, s
 		s.Server = ""
 		return o.chooseServer(ctx, s, servers)
 	case result == direct.UpdatesUnsupported && s.Name == s.Zone:
-		return result, fmt.Errorf("no name server accepts updates of %s, and a zone's own name cannot be delegated alone: use a name below it, such as www.%s", zone, zone)
+		return result, fmt.Errorf("no name server accepts updates of %s, and a zone's own name cannot be delegated alone: use --provider, or a name below it, such as www.%s", zone, zone)
 	}
 	return result, nil
 }
@@ -103,7 +129,7 @@ func (o *initOptions) keyReference() string {
 
 // explainRefusal says how to make the name servers accept updates of some services, and returns the error with which the command ends.
 func (o *initOptions) explainRefusal(ctx context.Context, refused []firststeps.Service) error {
-	const otherwise = "If you cannot change the name server, use --delegate: then rota's own one answers"
+	const otherwise = "For a hosted DNS, use --provider. If you cannot change the name server, use --delegate: then rota's own one answers"
 	named := o.key != ""
 	if !named {
 		if o.key = filepath.Base(firststeps.UnitKey); o.systemd || o.proposeUnit {

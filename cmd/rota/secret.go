@@ -35,7 +35,7 @@ On a terminal, the command asks for one line. If the file exists already, it nee
 		}
 		var content []byte
 		if !term.IsTerminal(int(os.Stdin.Fd())) {
-			content, err = io.ReadAll(io.LimitReader(os.Stdin, maxSecretSize+1))
+			content, err = untilInterrupt(cmd.Context(), func() ([]byte, error) { return io.ReadAll(io.LimitReader(os.Stdin, maxSecretSize+1)) })
 		} else if *force || !s.Exists() {
 			content, err = askForSecret(cmd.Context(), ui)
 		}
@@ -62,19 +62,25 @@ func askForSecret(ctx context.Context, ui *console) ([]byte, error) {
 		return nil, err
 	}
 	_, _ = fmt.Fprint(ui.err, "Paste the secret, and press Enter (it is not shown): ")
-	defer ui.say("")
-	var line []byte
+	line, err := untilInterrupt(ctx, func() ([]byte, error) { return term.ReadPassword(fd) })
+	_ = term.Restore(fd, before) // ReadPassword has not, if it was interrupted
+	_, _ = fmt.Fprintln(ui.err)
+	return append(line, '\n'), err
+}
+
+// untilInterrupt waits for a read or for Ctrl-C. After that, the read ends with the process.
+func untilInterrupt(ctx context.Context, read func() ([]byte, error)) ([]byte, error) {
+	var text []byte
 	done := make(chan error, 1)
-	go func() { // after Ctrl-C its read ends with the process
+	go func() {
 		var err error
-		line, err = term.ReadPassword(fd)
+		text, err = read()
 		done <- err
 	}()
 	select {
 	case err := <-done:
-		return append(line, '\n'), err
+		return text, err
 	case <-ctx.Done():
-		_ = term.Restore(fd, before)
 		return nil, ctx.Err()
 	}
 }

@@ -3,21 +3,21 @@ package firststeps
 import (
 	"fmt"
 	"net/netip"
+	"slices"
+	"time"
 
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
-
-// UsualChecks returns the checks that are tried for a new service, the best one first.
-func UsualChecks() []string {
-	return []string{"https://{}/", "http://{}/", "tcp://{}:443", "tcp://{}:80"}
-}
 
 // Answer is how an address has answered a check.
 type Answer struct {
 	Address  netip.Addr
 	Up       bool
+	Class    rota.Class
 	Reason   string // if it is not up
 	Redirect string // where a page redirects to
+	Took     time.Duration
 }
 
 // Trial is a check that was tried with all addresses of a service.
@@ -27,13 +27,21 @@ type Trial struct {
 }
 
 // Usable reports whether the check fits the service: at least one address passes it. The others may be down at present.
-func (t Trial) Usable() bool {
-	for _, a := range t.Answers {
-		if a.Up {
-			return true
-		}
+func (t Trial) Usable() bool { return t.has(func(a Answer) bool { return a.Up }) }
+
+func (t Trial) has(is func(Answer) bool) bool { return slices.ContainsFunc(t.Answers, is) }
+
+// failsBy reports whether no address passes, and one fails for this kind of cause.
+func (t Trial) failsBy(c rota.Class) bool {
+	return !t.Usable() && t.has(func(a Answer) bool { return a.Class == c })
+}
+
+// redirect returns the first place to which an address redirects, or "".
+func (t Trial) redirect() string {
+	if i := slices.IndexFunc(t.Answers, func(a Answer) bool { return a.Redirect != "" }); i >= 0 {
+		return t.Answers[i].Redirect
 	}
-	return false
+	return ""
 }
 
 // Lines says how the addresses have answered, in lines of text. Addresses with the same answer share a line.
@@ -47,7 +55,7 @@ func (t Trial) Lines() []string {
 		case !a.Up:
 			said = answer{"fails", ": " + a.Reason}
 		case a.Redirect != "":
-			said = answer{"is only a redirect", ", to " + a.Redirect + "; choose a page that shows whether the service works, with --check"}
+			said = answer{"is only a redirect", ", to " + a.Redirect}
 		}
 		if from[said] == nil {
 			order = append(order, said)

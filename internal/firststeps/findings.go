@@ -18,7 +18,8 @@ import (
 
 // Finding is something about this machine that the user should know.
 type Finding struct {
-	Fault bool   `json:"fault"` // the configuration does not work with it; else only a note
+	Fault bool   `json:"fault"`           // the configuration does not work with it; else only a note
+	Doubt bool   `json:"doubt,omitempty"` // a note: as things are now, a failover may not work
 	About string `json:"about"`
 	Text  string `json:"text"`
 	Cure  string `json:"cure,omitempty"`
@@ -37,6 +38,22 @@ func (f Finding) String() string {
 // Faulty reports whether a finding keeps the configuration from working.
 func Faulty(findings []Finding) bool {
 	return slices.ContainsFunc(findings, func(f Finding) bool { return f.Fault })
+}
+
+// Conclusion returns the last lines of a report without a fault.
+func Conclusion(findings []Finding) string {
+	const test = "`rota test` shows what clients get when something fails\n"
+	var doubted []string
+	for _, f := range findings {
+		if f.Doubt {
+			doubted = append(doubted, f.About)
+		}
+	}
+	if len(doubted) == 0 {
+		return test + "no problems found\n"
+	}
+	slices.Sort(doubted)
+	return test + "rota can run, but a failover may not work: see the notes on " + humanize.Names(slices.Compact(doubted), 3) + "\n"
 }
 
 // Process is a running program.

@@ -20,17 +20,19 @@ func addresses(texts ...string) []netip.Addr {
 
 func TestConfiguration(t *testing.T) {
 	www := Service{
-		Name: "www.example.org.", Addresses: addresses("192.0.2.10", "2001:db8::10"), Check: "https://{}/", Zone: "example.org.",
+		Name: "www.example.org.", Addresses: addresses("192.0.2.10", "2001:db8::10"), Choice: Choice{Check: "https://{}/"}, Zone: "example.org.",
 		Server: "ns1.example.org", Key: "file:/etc/my keys/a&b.key",
 	}
-	own := Service{Name: "api.example.net.", Addresses: addresses("192.0.2.20"), Check: "tcp://{}:443", Zone: "example.net."}
+	own := Service{Name: "api.example.net.", Addresses: addresses("192.0.2.20"), Choice: Choice{Check: "tcp://{}:443"}, Zone: "example.net."}
 	for _, c := range []struct {
 		services []Service
 		want     string // without comments
 	}{
 		{[]Service{www}, `services:
   www.example.org:
-    endpoints: [192.0.2.10, "2001:db8::10"]
+    endpoints:
+      - 192.0.2.10
+      - "2001:db8::10"
     check: https://{}/
     publish: rfc2136://ns1.example.org/example.org?key=file:/etc/my%20keys/a%26b.key
 `},
@@ -40,10 +42,13 @@ func TestConfiguration(t *testing.T) {
     api.example.net: {ns: [rota1.example.net]}
 services:
   api.example.net:
-    endpoints: [192.0.2.20]
+    endpoints:
+      - 192.0.2.20
     check: tcp://{}:443
   www.example.org:
-    endpoints: [192.0.2.10, "2001:db8::10"]
+    endpoints:
+      - 192.0.2.10
+      - "2001:db8::10"
     check: https://{}/
     publish: rfc2136://ns1.example.org/example.org?key=file:/etc/my%20keys/a%26b.key
 `},
@@ -69,7 +74,7 @@ func TestTrial(t *testing.T) {
 		{[]Answer{{Address: a[0], Up: true}, {Address: a[1], Up: true}}, true, "C is up at 192.0.2.1 and 192.0.2.2"},
 		{[]Answer{{Address: a[0], Up: true}, {Address: a[1], Reason: "status 500"}}, true, "C is up at 192.0.2.1|C fails at 192.0.2.2: status 500"},
 		{[]Answer{{Address: a[0], Reason: "100% lost"}, {Address: a[1], Reason: "100% lost"}, {Address: a[2], Reason: "late"}}, false, "C fails at 192.0.2.1 and 192.0.2.2: 100% lost|C fails at 192.0.2.3: late"},
-		{[]Answer{{Address: a[0], Up: true, Redirect: "/a%20b"}}, true, "C is only a redirect at 192.0.2.1, to /a%20b; choose a page"},
+		{[]Answer{{Address: a[0], Up: true, Redirect: "/a%20b"}}, true, "C is only a redirect at 192.0.2.1, to /a%20b"},
 	} {
 		trial := Trial{Check: "C", Answers: c.answers}
 		if got := strings.Join(trial.Lines(), "|"); !strings.HasPrefix(got, c.want) || trial.Usable() != c.usable {
@@ -85,9 +90,9 @@ func TestSystemdSteps(t *testing.T) {
 		want, not    string
 	}{
 		{"credential:tsig.key", "/etc/rota/rota.yaml", "/etc/rota/tsig.key", "rota doctor\n", "install "},
-		{"credential:tsig.key", "rota.yaml", "/root/tsig.key", "install -m 0600 /root/tsig.key /etc/rota/tsig.key", "LoadCredential"},
-		{"credential:ddns.key", "rota.yaml", "ddns.key", "LoadCredential=ddns.key:/etc/rota/ddns.key", "tsig.key"},
-		{"", "rota.yaml", "", "install -D -m 0644 rota.yaml /etc/rota/rota.yaml", "LoadCredential"},
+		{"credential:tsig.key", "rota.yaml", "/root/tsig.key", "rota secret add tsig.key </root/tsig.key", "--write"},
+		{"credential:ddns.key", "rota.yaml", "ddns.key", "rota secret add ddns.key", "tsig.key"},
+		{"", "rota.yaml", "", "install -D -m 0644 rota.yaml /etc/rota/rota.yaml", "secret"},
 	} {
 		got := SystemdSteps([]Service{{Name: rota.Name("www.example.org."), Key: c.key}}, c.config, c.file)
 		if !strings.Contains(got, c.want) || strings.Contains(got, c.not) {
@@ -139,8 +144,69 @@ func TestUnitReads(t *testing.T) {
 }
 
 func TestNameOfAHomeResolver(t *testing.T) {
-	got := Configuration([]Service{{Name: "app.home.lan.", Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.1")}, Check: "tcp://{}:80"}})
+	got := Configuration([]Service{{Name: "app.home.lan.", Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.1")}, Choice: Choice{Check: "tcp://{}:80"}}})
 	if !strings.Contains(got, "app.home.lan: {ns: [rota1.home.lan], delegated: false}") || !strings.Contains(got, "forward that name") {
 		t.Error(got)
+	}
+}
+
+func TestChooseCheck(t *testing.T) {
+	const https, http, unverified, follow = "https://{}/", "http://{}/", "{type: https, verify: none}", "{type: https, follow: same}"
+	type site map[string]Answer
+	up, private := Answer{Up: true}, Answer{Class: rota.ClassCertificate}
+	status := func(code string) Answer { return Answer{Class: rota.ClassStatus, Reason: "status " + code} }
+	to := func(location string) Answer { return Answer{Up: true, Redirect: location} }
+	for name, c := range map[string]struct {
+		site       site
+		want, note string
+	}{
+		"https":                     {site{https: up, http: up}, https, ""},
+		"only http":                 {site{http: up}, http, ""},
+		"private certificate":       {site{https: private, unverified: up, http: to("https://a.test/")}, unverified, noteUnverified},
+		"and a page on port 80":     {site{https: private, unverified: up, http: up}, "[" + unverified + `, "http://{}/"]`, noteBoth},
+		"another site on port 443":  {site{https: private, unverified: status("404"), http: up}, http, ""},
+		"dead application":          {site{https: status("502"), http: up}, "", ""},
+		"password":                  {site{https: private, unverified: status("401"), http: up}, "", ""},
+		"redirect to a closed port": {site{http: to("https://A.test:443/")}, "", ""},
+		"redirect to another port":  {site{http: to("https://192.0.2.1:8006/ui?once=1"), "https://{}:8006/ui": up}, "https://{}:8006/ui", ""},
+		"redirect to a path":        {site{https: to("/app"), follow: up}, follow, ""},
+		"redirect to a dead path":   {site{https: to("/app"), follow: status("502")}, "", ""},
+		"loop":                      {site{https: to("http://a.test/"), http: to("https://a.test/")}, "", ""},
+		"only redirects":            {site{http: to("https://b.test/")}, http, noteRedirect},
+		"redirects twice":           {site{https: to("/app"), follow: {Class: rota.ClassRedirect, Redirect: "https://b.test/"}}, https, noteRedirect},
+	} {
+		got, err := ChooseCheck("a.test.", func(check string) (Trial, error) {
+			a := c.site[check]
+			a.Address = netip.MustParseAddr("192.0.2.1")
+			return Trial{check, []Answer{{Class: rota.ClassRefused}, a}}, nil
+		})
+		if notes := append([]string{""}, got.Notes...); (err != nil) != (c.want == "") || err == nil && (got.Check != c.want || notes[len(notes)-1] != c.note) {
+			t.Errorf("%s: %+v, %v; want %s, %q", name, got, err, c.want, c.note)
+		}
+	}
+	got, _ := GivenCheck("https://{}:8006/", func(check string) (Trial, error) { return Trial{check, []Answer{private}}, nil })
+	if got.Check != "https://{}:8006/" || !strings.Contains(strings.Join(got.Notes, ""), "{type: https, port: 8006, verify: none}") {
+		t.Errorf("a given check: %+v", got)
+	}
+}
+
+func TestTiming(t *testing.T) {
+	slow := choiceOf(Trial{Answers: []Answer{{Up: true, Took: fastInterval}}})
+	for _, c := range []struct {
+		s           Service
+		servers     string
+		minTTL, ttl uint32
+		fast        bool
+	}{
+		{Service{}, "ns.a.test ns.hoster.test", 0, 5, true},
+		{Service{Server: "ns"}, "ns1.b.test ns2.b.test ns.a.test", 0, 5, true},
+		{Service{Server: "ns"}, "ns.a.test ns.hoster.test", 0, 60, true},
+		{Service{Provider: "hetzner"}, "", 0, 60, true},
+		{Service{Provider: "desec", Choice: slow}, "", 3600, 3600, false},
+	} {
+		c.s.Zone = "a.test."
+		if c.s.SetTiming(strings.Fields(c.servers), c.minTTL); c.s.TTL != c.ttl || c.s.Fast != c.fast {
+			t.Errorf("%+v", c)
+		}
 	}
 }

@@ -173,24 +173,24 @@ func UnitReads(path string, mode fs.FileMode) []Finding {
 	return []Finding{f}
 }
 
-// SystemdSteps says how to run a configuration file with the unit rota.service. key is the file with the TSIG key; empty: none. The unit runs as its own
-// user, who cannot read root's files, so systemd passes the key as a credential. The unit may listen on port 53 and send pings without further settings.
+// SystemdSteps says how to run a configuration file with the unit rota.service. key is a file with a secret that the unit does not pass yet; empty: none.
 func SystemdSteps(services []Service, config, key string) string {
 	var b strings.Builder
-	used := false
-	for _, s := range services {
-		used = used || strings.HasPrefix(s.Key, "credential:")
-	}
-	if name := filepath.Base(key); used && name != filepath.Base(UnitKey) {
-		fmt.Fprintf(&b, "# The unit needs this drop-in for the key: /etc/systemd/system/rota.service.d/key.conf\n[Service]\nLoadCredential=%s:/etc/rota/%s\n\n", name, name)
-	}
 	b.WriteString("# Next, as root:\n")
 	if config != UnitConfig {
 		fmt.Fprintf(&b, "install -D -m 0644 %s /etc/rota/rota.yaml\n", text.ShellWord(config))
 	}
-	if to := "/etc/rota/" + filepath.Base(key); used && key != to {
-		fmt.Fprintf(&b, "install -m 0600 %s %s\n", text.ShellWord(key), text.ShellWord(to))
+	if key != "" && key != UnitKey && slices.ContainsFunc(services, func(s Service) bool { return s.Key != "" }) {
+		fmt.Fprintf(&b, "rota secret add %s <%s\n", text.ShellWord(filepath.Base(key)), text.ShellWord(key))
 	}
-	b.WriteString("rota doctor\nrota test\nsystemctl daemon-reload\nsystemctl enable rota\nsystemctl restart rota\nrota status\n")
+	b.WriteString(DoctorCommand(services) + "\nrota test\nsystemctl enable rota\nsystemctl restart rota\nrota status\n")
 	return b.String()
+}
+
+// DoctorCommand returns the command that tries a new configuration. Only a write shows whether the token of a provider may write.
+func DoctorCommand(services []Service) string {
+	if slices.ContainsFunc(services, func(s Service) bool { return s.Provider != "" && !s.DryRun }) {
+		return "rota doctor --write"
+	}
+	return "rota doctor"
 }

@@ -48,11 +48,14 @@ cloudflare() {
 	timeout 900 sh -c 'until curl -s https://api.cloudflare.com/; do sleep 0.1; done' || return
 }
 
-# The reader pastes Cloudflare's token into an editor.
-editor() { echo hush-this-is-the-cf-token >"$1"; }
-
 # start.sh gives rota a terminal. That would end an agent in the background, and mix messages into a token or a converted file.
 if declare -F rota >/dev/null; then
 	eval "in_terminal() $(declare -f rota | tail -n +2)"
-	rota() { if [[ $1 == agent || $1 == migrate || ${2-} == token ]]; then command rota "$@"; else in_terminal "$@"; fi; }
+	rota() {
+		case "$*" in
+		'secret add provider.token') command rota "$@" <<<hush-this-is-the-cf-token ;; # the reader pastes it
+		agent* | migrate* | 'cluster token' | 'cluster token '*) command rota "$@" ;;
+		*) in_terminal "$@" ;;
+		esac
+	}
 fi

@@ -21,35 +21,38 @@ import (
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/files"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// Doctor finds what would keep a configuration from working on this machine. With write it also writes a record into each zone and removes it at once.
-func Doctor(ctx context.Context, cfg *config.Config, resolver *ResolverClient, write bool) ([]firststeps.Finding, error) {
-	state, names, err := WithAddresses(ctx, cfg)
+// Doctor finds what would keep a configuration from working on this machine, and its names from failing over. With write it also writes a record into each zone and removes it at once.
+func Doctor(ctx context.Context, cfg *config.Config, resolver *ResolverClient, once Once, write bool) ([]firststeps.Finding, error) {
+	st, names, err := WithAddresses(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
 	out := append(portFindings(cfg), names...)
 	out = append(out, firststeps.DataDir(cfg.Node.DataDir, checkWritable(cfg.Node.DataDir))...)
-	if len(cfg.Publishers) == 0 && cfg.DNS == nil {
-		out = append(out, firststeps.Finding{About: "configuration", Text: "it publishes no name", Cure: "`rota init NAME` writes one that does"})
-	}
 	out = append(out, unitFindings(cfg)...)
 	out = append(out, secretFindings(cfg)...)
 	out = append(out, geoIPFindings(cfg)...)
-	targets := state.Targets()
+	targets := st.Targets()
 	out = append(out, firststeps.OpenFiles(probe.DescriptorLimit(), len(targets))...)
 	out = append(out, pingFindings(ctx, targets)...)
+	st, round, err := firstRound(ctx, cfg, st, once)
+	if err != nil {
+		return nil, err
+	}
+	out = append(out, round...)
 	for _, p := range cfg.Publishers {
-		found := publisherFindings(ctx, cfg, p, resolver, write)
+		found := publisherFindings(ctx, cfg, p, st, resolver, write)
 		if firststeps.Faulty(found) {
 			found = append(found, setupFindings(ctx, cfg, p)...)
 		}
 		out = append(out, found...)
 		if p.DryRun {
-			out = append(out, firststeps.Finding{About: "publisher " + p.Name, Text: "this is a dry run, so rota writes nothing", Cure: "set dry_run to false to end it"})
+			out = append(out, firststeps.Finding{Doubt: true, About: "publisher " + p.Name, Text: "this is a dry run, so rota writes nothing", Cure: "set dry_run to false to end it"})
 		}
 	}
 	if cfg.DNS != nil {
@@ -227,8 +230,8 @@ type updater interface {
 	Swap(ctx context.Context, zone rota.Name, require []rota.RRset, changes []rota.Change) error
 }
 
-// publisherFindings reads the zones of a publisher and tries its rights.
-func publisherFindings(ctx context.Context, cfg *config.Config, p config.Publisher, resolver *ResolverClient, write bool) []firststeps.Finding {
+// publisherFindings reads the zones of a publisher, tries its rights, and makes its plan.
+func publisherFindings(ctx context.Context, cfg *config.Config, p config.Publisher, st *state.State, resolver *ResolverClient, write bool) []firststeps.Finding {
 	fault := func(err error) firststeps.Finding {
 		return firststeps.Finding{Fault: true, About: "publisher " + p.Name, Text: text.Clean(err.Error())}
 	}
@@ -261,13 +264,17 @@ func publisherFindings(ctx context.Context, cfg *config.Config, p config.Publish
 		out = append(out, firststeps.Delegation(z.Zone, servers, nil, err)...)
 		out = append(out, provider.writeFindings(ctx, z, derived, write)...)
 	}
-	return out
+	if firststeps.Faulty(out) { // the plan would repeat it
+		return out
+	}
+	return append(out, planFindings(ctx, cfg, provider, zones, st)...)
 }
 
 // writeFindings tries the right to write to a zone, with write also by a real change.
 func (p *Provider) writeFindings(ctx context.Context, z *ProviderZone, derived map[rota.Name][]rota.RRset, write bool) (out []firststeps.Finding) {
 	untried := "the right to write was not tried: a publisher of type " + p.Type + " can only try it by a real change"
-	if u, ok := p.updater(); ok {
+	u, tellsRights := p.updater()
+	if tellsRights {
 		out, untried = rightFindings(ctx, u, z, p.registry, derived), "the server accepts the key; a real change was not tried"
 	}
 	switch {
@@ -276,7 +283,7 @@ func (p *Provider) writeFindings(ctx context.Context, z *ProviderZone, derived m
 	case write:
 		return append(out, p.trialFindings(ctx, z)...)
 	}
-	return append(out, firststeps.Finding{About: "zone " + z.Zone.Short(), Text: untried, Cure: "use --write to add a record and remove it at once"})
+	return append(out, firststeps.Finding{Doubt: !tellsRights, About: "zone " + z.Zone.Short(), Text: untried, Cure: "use --write to add a record and remove it at once"})
 }
 
 // maxTriedNames limits the names for which the right to update is tried: each takes a request.

@@ -22,7 +22,6 @@ import (
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/provider/rfc2136"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/dnsclient"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -81,12 +80,13 @@ func (r *ResolverClient) ask(ctx context.Context, name rota.Name, t uint16) (*dn
 type NameInDNS struct {
 	Addresses []netip.Addr // sorted
 	TTL       uint32       // of the addresses, as far as the resolver knows
+	MinTTL    uint32       // that a provider allows
 	Alias     rota.Name    // target of a CNAME record; empty: none
 	Zone      rota.Name    // empty: it has no SOA record, so the name is a local entry of the resolver
 	Servers   []string     // name servers of Zone, the primary first
 }
 
-// Find returns what the DNS has for a name. It is an error if the name has no address.
+// Find returns what the DNS has for a name.
 func (r *ResolverClient) Find(ctx context.Context, name rota.Name) (*NameInDNS, error) {
 	out := &NameInDNS{}
 	for _, t := range []uint16{dns.TypeA, dns.TypeAAAA} {
@@ -111,9 +111,6 @@ func (r *ResolverClient) Find(ctx context.Context, name rota.Name) (*NameInDNS, 
 			}
 		}
 	}
-	if len(out.Addresses) == 0 {
-		return nil, fmt.Errorf("%s has no address in the DNS: add an A or AAAA record for each of its servers first, or write the configuration by hand", name.Short())
-	}
 	slices.SortFunc(out.Addresses, netip.Addr.Compare)
 	return out, r.findZone(ctx, name, out)
 }
@@ -125,7 +122,7 @@ func TTLAt(ctx context.Context, server string, name rota.Name) (uint32, bool) {
 		return 0, false
 	}
 	found, err := r.Find(ctx, name)
-	if err != nil {
+	if err != nil || len(found.Addresses) == 0 {
 		return 0, false
 	}
 	return found.TTL, true
@@ -222,23 +219,25 @@ func keysToTry(name rota.Name, registry []rota.Name) []rota.Key {
 	return keys
 }
 
-// TryCheck probes all addresses of a service once with a check, a URL with {}. once is ProbeOnce, or replaces it in tests.
-func TryCheck(ctx context.Context, name rota.Name, addresses []netip.Addr, check string, once func(context.Context, *config.Config, rota.Target) status.Probe) (firststeps.Trial, error) {
-	text := firststeps.Configuration([]firststeps.Service{{Name: name, Addresses: addresses, Check: check, Zone: name.Parent()}})
-	cfg, err := config.Parse("--check", []byte(text), build.WithKinds(config.Options{NoSecrets: true}))
+// TryCheck probes all addresses of a service once with a check. Files that the check names are looked for in dir.
+func TryCheck(ctx context.Context, s firststeps.Service, check, dir string, once Once) (firststeps.Trial, error) {
+	s = firststeps.Service{Name: s.Name, Addresses: s.Addresses, Standbys: s.Standbys, Choice: firststeps.Choice{Check: check}, Zone: s.Name.Parent(), Server: "ns.invalid"}
+	cfg, err := config.Parse(filepath.Join(dir, "--check"), []byte(firststeps.Configuration([]firststeps.Service{s})), build.WithKinds(config.Options{NoSecrets: true}))
 	if err != nil {
 		return firststeps.Trial{}, exitcode.Usagef("--check %s: %w", check, err)
 	}
-	out := firststeps.Trial{Check: check, Answers: make([]firststeps.Answer, len(addresses))}
-	for i, e := range cfg.Services.Services()[0].Endpoints {
-		a := firststeps.Answer{Address: e.Address}
+	var targets []rota.Target
+	for _, e := range cfg.Services.Services()[0].Endpoints {
 		for _, u := range e.Checks {
-			p := once(ctx, nil, e.Target(u))
-			a.Up, a.Reason, a.Redirect = p.Status == rota.Up, p.Reason, redirectIn(p.Received)
+			targets = append(targets, e.Target(u))
 		}
-		out.Answers[i] = a
 	}
-	return out, nil
+	out, results := firststeps.Trial{Check: check}, probeAll(ctx, cfg, targets, once)
+	for _, t := range targets {
+		r := results[t.ID]
+		out.Answers = append(out.Answers, firststeps.Answer{Address: t.Address, Up: r.Status == rota.Up, Class: r.Class, Reason: r.Reason, Redirect: r.Redirect, Took: r.Took})
+	}
+	return out, ctx.Err()
 }
 
 // redirectIn returns where the head of an HTTP answer redirects to, or "".

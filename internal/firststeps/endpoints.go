@@ -1,0 +1,53 @@
+package firststeps
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/rota-dns/rota/internal/util/humanize"
+)
+
+func without(list, others []netip.Addr) (out []netip.Addr) {
+	for _, a := range list {
+		if !slices.Contains(others, a) && !slices.Contains(out, a) {
+			out = append(out, a)
+		}
+	}
+	return out
+}
+
+// SetEndpoints gives a service its main addresses and standbys. Without main ones, it takes the other addresses in the DNS. It returns what the user should know.
+func (s *Service) SetEndpoints(inDNS, main, standbys []netip.Addr) (notes []string, err error) {
+	if len(main) == 0 {
+		main = inDNS
+	}
+	s.Addresses, s.Standbys = without(main, standbys), without(standbys, nil)
+	switch {
+	case len(main) == 0:
+		return nil, fmt.Errorf("%s has no address in the DNS: name its servers with --endpoint ADDRESS", s.Name.Short())
+	case len(s.Addresses) == 0:
+		return nil, fmt.Errorf("%s would have only standbys: name its main server with --endpoint ADDRESS", s.Name.Short())
+	}
+	return append(s.familyNotes("IPv4", netip.Addr.Is6, inDNS), s.familyNotes("IPv6", netip.Addr.Is4, inDNS)...), nil
+}
+
+// familyNotes looks at one address family, because each fails over by itself.
+func (s *Service) familyNotes(family string, isOther func(netip.Addr) bool, inDNS []netip.Addr) (notes []string) {
+	only := func(list []netip.Addr) []netip.Addr { return slices.DeleteFunc(slices.Clone(list), isOther) }
+	main, all := only(s.Addresses), only(slices.Concat(s.Addresses, s.Standbys))
+	if left := without(only(inDNS), all); len(left) > 0 {
+		text := "Clients will no longer get %s."
+		if len(all) == 0 {
+			text = "rota does not manage %s, because no endpoint has " + family + ": add the servers' " + family + " addresses, or remove these records."
+		}
+		notes = append(notes, fmt.Sprintf(text, humanize.Names(humanize.Addresses(left), 8)))
+	}
+	switch {
+	case len(main) == 0 && len(all) > 0:
+		notes = append(notes, fmt.Sprintf("Only the standby has %s, so it always gets these clients: add the main server's address with --endpoint.", family))
+	case len(all) == 1:
+		notes = append(notes, fmt.Sprintf("With one %s address, these clients cannot fail over: add another with --standby.", family))
+	}
+	return notes
+}

@@ -1,0 +1,153 @@
+package direct
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/firststeps"
+	"github.com/rota-dns/rota/internal/probe"
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/files"
+	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
+)
+
+// Once is ProbeOnce, or replaces it in tests.
+type Once = func(context.Context, *config.Config, rota.Target) status.Probe
+
+const (
+	probesAtOnce = 32               // as many programs as a node runs at once
+	probingTime  = 40 * time.Second // leaves most of ProviderTimeout to the publishers
+)
+
+// probeAll probes each target once.
+func probeAll(ctx context.Context, cfg *config.Config, targets []rota.Target, once Once) map[rota.TargetID]firststeps.Result {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer time.AfterFunc(probingTime, cancel).Stop() // a probe would take a deadline for a timeout of its target
+	probes := make([]status.Probe, len(targets))
+	var group errgroup.Group
+	group.SetLimit(probesAtOnce)
+	for i, t := range targets {
+		group.Go(func() error {
+			switch {
+			case t.Check.Kind == rota.KindAgent:
+				probes[i].Reason = "the endpoint reports by itself"
+			case ctx.Err() != nil:
+				probes[i].Reason = "the time for probes was over"
+			default:
+				probes[i] = once(ctx, cfg, t)
+			}
+			return nil
+		})
+	}
+	_ = group.Wait() // they return no error
+	out := make(map[rota.TargetID]firststeps.Result, len(targets))
+	for i, p := range probes {
+		out[targets[i].ID] = firststeps.Result{Observation: p.Observation, Redirect: redirectIn(p.Received), Partial: strings.Contains(p.Reason, probe.NotMeasured)}
+	}
+	return out
+}
+
+// firstRound runs the checks and the selection. It returns the state that rota would publish.
+func firstRound(ctx context.Context, cfg *config.Config, st *state.State, once Once) (*state.State, []firststeps.Finding, error) {
+	onlyVantage := cfg.Cluster.Election == config.Singleton && len(cfg.Agents) == 0
+	round, err := firststeps.NewRound(st, probeAll(ctx, cfg, st.Targets(), once), onlyVantage)
+	if err != nil {
+		return nil, nil, err
+	}
+	out, err := round.Findings()
+	if cfg.Offer != nil || len(cfg.Kubernetes)+len(cfg.Spec.Registers) > 0 {
+		out = append(out, firststeps.Finding{
+			Doubt: st.ServiceList().Len() == 0, About: "discover", Text: "endpoints from the API, Kubernetes or registered hosts were not tried", Cure: "`rota status` shows them",
+		})
+	} else if st.ServiceList().Len() == 0 {
+		out = append(out, firststeps.Finding{Doubt: true, About: "configuration", Text: "it publishes no name", Cure: "`rota init NAME` writes one that does"})
+	}
+	return round.State, out, err
+}
+
+// fixedState is a publish.Source that never changes.
+type fixedState struct{ state *state.State }
+
+func (s fixedState) State() *state.State    { return s.state }
+func (fixedState) Changed() <-chan struct{} { return nil }
+
+// planFindings says what a publisher would write for a state, and what it could not. The zones have been read.
+func planFindings(ctx context.Context, cfg *config.Config, p *Provider, zones []*ProviderZone, st *state.State) (out []firststeps.Finding) {
+	// Only a running node knows all its former names. So the plan is made as each zone's owner, and ownerFindings says if that may be somebody else.
+	var owners []string
+	for _, z := range zones {
+		if fence, err := provider.ParseFence(provider.FindRRset(z.Sets, provider.FenceKey(z.Zone))); err == nil && fence.Owner != "" {
+			owners = append(owners, fence.Owner, cmp.Or(fence.ID, fence.Owner))
+			out = append(out, ownerFindings(cfg, z.Zone, fence)...)
+		}
+	}
+	plan, err := publish.New(publish.Options{
+		Name: p.Name, Backend: p.Backend, Source: fixedState{st}, Registry: p.registry,
+		Owner: func() string { return cmp.Or(cfg.Ownership.Owner, cfg.Node.Name) }, FormerOwners: func() []string { return owners },
+	}).Plan(ctx)
+	about := "publisher " + p.Name
+	if err != nil {
+		return append(out, firststeps.Finding{Doubt: true, About: about, Text: "its plan could not be made: " + err.Error()})
+	}
+	for _, z := range plan.Zones {
+		out = append(out, zonePlanFindings(about, z)...)
+	}
+	return out
+}
+
+func zonePlanFindings(about string, z publish.ZonePlan) (out []firststeps.Finding) {
+	var changes []string
+	for _, c := range z.Changes {
+		if k := c.Key(); k.Type != rota.TypeTXT && !slices.Equal(c.Old.Data, c.New.Data) {
+			changes = append(changes, fmt.Sprintf("%s %v to %s", k.Name.Short(), k.Type, cmp.Or(humanize.Few(c.New.Data, " "), "nothing")))
+		}
+	}
+	if len(changes) > 0 {
+		out = append(out, firststeps.Finding{About: about, Text: "by the checks alone, rota would set " + humanize.Names(changes, 5)})
+	}
+	for _, s := range z.Unmanaged {
+		out = append(out, firststeps.Finding{Doubt: true, About: about, Text: publish.DescribeUnmanaged(s)})
+	}
+	for _, r := range z.Reasons {
+		// These end by themselves, or by a command that needs a running rota.
+		passes := r.Transient || slices.Contains([]provider.Code{provider.CodeHeld, provider.CodeNotOwned, provider.CodeConflict}, r.Code)
+		out = append(out, firststeps.Finding{Fault: !passes, Doubt: passes, About: about, Text: text.Clean(r.Error())})
+	}
+	return out
+}
+
+// ownerFindings compares the owner of a zone with the installation whose data is on this machine.
+func ownerFindings(cfg *config.Config, zone rota.Name, fence provider.Fence) []firststeps.Finding {
+	if fence.ID == "" && fence.Owner == cfg.Ownership.Owner {
+		return nil
+	}
+	f := firststeps.Finding{
+		Doubt: true, About: "zone " + zone.Short(), Text: text.Clean("it belongs to the installation " + fence.Owner + ", whose data is not on this machine"),
+		Cure: "rota writes nothing there until this node joins that cluster, or takes the zone with `rota import`",
+	}
+	for _, dir := range []string{files.DataDir(cfg.Node.DataDir), cmp.Or(UnitEnvironment()["STATE_DIRECTORY"], cfg.Node.DataDir)} {
+		switch id, err := cluster.ReadIdentity(dir); {
+		case err == nil && strings.HasPrefix(cmp.Or(fence.ID, fence.Owner), id.Cluster): // a recovery adds a suffix
+			return nil
+		case err != nil && !errors.Is(err, fs.ErrNotExist), cfg.Cluster.Election == config.Kubernetes:
+			f.Text, f.Cure = text.Clean("whether its owner "+fence.Owner+" is this installation could not be read"), "`rota plan` shows it"
+		}
+	}
+	return []firststeps.Finding{f}
+}
