@@ -9,7 +9,7 @@
 //
 // # Files
 //
-//   - The agent: agent.go, upstream.go
+//   - The agent: agent.go, contact.go, upstream.go
 //   - The node that agents report to: server.go, relay.go
 //   - What they send each other: protocol.go, refusal.go
 //   - The healthd and healthagent of dnslb: healthd.go, healthdclient.go, monitors.go, tlsfiles.go

@@ -65,7 +65,9 @@ type schedule struct {
 func (p *schedule) due(now time.Time, s delivery) (bool, time.Time) {
 	switch {
 	case s.leader == "":
-		p.last.leader = "" // also the same leader gets a report at once when it is back
+		if p.failures > 0 {
+			p.last.leader = "" // also the same leader gets a report at once when it is back
+		}
 		return false, time.Time{}
 	case p.lastAt.IsZero() || s.leader != p.last.leader:
 		return true, now

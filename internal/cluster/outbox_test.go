@@ -80,6 +80,10 @@ func TestReportSchedule(t *testing.T) {
 			1s u1a sent fail 3s
 			1.5s u2a wait 1.55s
 			1.55s u2a sent ok 11.55s`,
+		"a leader that is back hears at once": `
+			0s u1a sent fail 1s
+			0.1s u1- wait never
+			0.2s u1a sent ok 10.2s`,
 		"a new leader forgets failures": `
 			0s u1a sent fail 1s
 			1s u1a sent fail 3s

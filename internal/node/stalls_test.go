@@ -74,6 +74,12 @@ func TestFollowerWithoutDisk(t *testing.T) {
 			if now := last.status().Last; now != stored {
 				c.t.Errorf("its log ends at %d, but it has stored only %d", now, stored)
 			}
+			if room == diskFull {
+				last.kill()
+				last.start()
+				time.Sleep(2 * time.Second)
+				c.allOfKind("db", standbySite, 0)
+			}
 
 			c.nodes[0].kill() // it decides alone from what it has fetched
 			c.setStatus(rota.Down, mainSite)

@@ -183,6 +183,11 @@ func (r *Run) isMajority(such func(*vantage) bool) bool {
 
 // checkLeader ends the term of a leader that has lost its majority, and begins an election.
 func (r *Run) checkLeader() {
+	for _, v := range r.vantages {
+		if v.process != nil && !r.isMajority(v.reaches) {
+			v.contactLost = true
+		}
+	}
 	if r.term != nil && !r.isMajority(r.term.node.reaches) {
 		r.term = nil
 	}

@@ -119,6 +119,7 @@ func TestSteps(t *testing.T) {
 		{story: "down node:n1 node:n2 node:n3 publisher:bind", want: "- -"},
 		{story: "partition node:n1; refuse 192.0.2.1; 30s", want: "2 n1:2 2"},
 		{story: "partition node:n1; refuse 192.0.2.1; 30s; up node:n1; 1m", want: "2 2"},
+		{story: "partition node:n1; partition node:n2; down 192.0.2.1; 1m; up 192.0.2.1 node:n1 node:n2; 5s; down node:n1 node:n2 node:n3", want: "12 12"}, // old votes change no DNS
 		{story: "isolate site:ams; 30s", want: "2 2"},
 		{story: "isolate site:ams; 30s; up site:ams; 1m", want: "12 12"},
 		{facts: twoAtAms, story: "isolate site:ams; 1m", want: "2 1!2", why: "the leader does not reach"},

@@ -35,6 +35,9 @@ type process struct {
 	retryAt   time.Time // it sends no report before
 	uplink    uplink
 
+	contactLost bool // since its last report
+	withholds   bool // it has done so once
+
 	local        leader.Local
 	alone        map[string]*aloneWriter // by publisher, while it writes without a leader
 	stalledSince time.Time               // as in leader.LocalInput
@@ -44,11 +47,12 @@ type process struct {
 // probed is a target of one vantage.
 type probed struct {
 	rota.Target
-	streak  rota.Streak
-	planned uint64  // only the probe that was planned last runs
-	running int     // probes
-	offset  float64 // of its regular probes, as a part of the interval
-	ended   bool    // it is no longer in probing
+	streak   rota.Streak
+	planned  uint64  // only the probe that was planned last runs
+	running  int     // probes
+	offset   float64 // of its regular probes, as a part of the interval
+	ended    bool    // it is no longer in probing
+	withheld bool    // until a probe begins that fails
 }
 
 func (v *vantage) reaches(o *vantage) bool {
@@ -208,6 +212,10 @@ func (v *vantage) probe(p *probed) {
 		v.endProbing(p.ID)
 		return
 	}
+	if p.withheld && o.Status == rota.Down {
+		p.withheld = false
+		v.reportSoon()
+	}
 	if p.running++; o.Took == 0 {
 		v.observe(p, o)
 		return
@@ -268,7 +276,9 @@ func (v *vantage) reportSoon() {
 
 func (v *vantage) report() {
 	if v.reachesLeader() && !v.run.Now().Before(v.retryAt) {
-		v.reported = v.run.Now()
+		if v.reported = v.run.Now(); v.contactLost {
+			v.regainContact()
+		}
 		v.deliverReport()
 		v.run.lead()
 	}
@@ -279,5 +289,5 @@ func (v *vantage) deliverReport() { v.run.term.reports[v.Name] = v.ownReport() }
 
 func (v *vantage) ownReport() *rota.Report {
 	v.shared = true
-	return &rota.Report{Vantage: v.Name, At: v.run.Now(), Abstain: v.uplink.abstention.Text, Opinions: v.opinions}
+	return v.withhold(&rota.Report{Vantage: v.Name, At: v.run.Now(), Abstain: v.uplink.abstention.Text, Opinions: v.opinions})
 }

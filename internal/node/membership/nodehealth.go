@@ -261,7 +261,9 @@ func (ms *Members) LeaderStuck() bool {
 func (ms *Members) LeaderToFetchFrom() (cluster.Member, bool) {
 	s := ms.raft.Status()
 	if m, ok := ms.raft.Leader(); ok || s.Removed {
-		return m, !m.Self && s.Unwritten && !s.Removed
+		// After failed writes the leader sends nothing for up to ten seconds, so a restarted node does not know yet that its disk is full.
+		notSent := !s.StaleSince.IsZero() && s.Behind == 0 && ms.net.otherNodes.get(m.ID).health.Event > s.Applied
+		return m, !m.Self && !s.Removed && (s.Unwritten || notSent)
 	}
 	for _, m := range ms.raft.Members() {
 		if x := ms.net.otherNodes.get(m.ID); !m.Self && x.silentSince.IsZero() && x.health.Leader == m.Label() {
