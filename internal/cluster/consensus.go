@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -20,8 +21,9 @@ type consensus struct {
 
 	raft          atomic.Pointer[raft.Raft] // nil at first: the transport gets messages before raft.NewRaft returns
 	transport     *raftTransport
-	calls         runningCalls // of raft and the disk
-	reconfiguring sync.Mutex   // held while settings of raft change
+	calls         runningCalls  // of raft and the disk
+	reconfiguring sync.Mutex    // held while settings of raft change
+	stopped       chan struct{} // closed when raft has shut down
 
 	// Written by transfers.resign: the term in which this node has resigned, although raft does not know it yet; 0: none.
 	resignedTerm latest[uint64]
@@ -168,7 +170,7 @@ func (c *consensus) verifyLeader(ctx context.Context, term uint64) error {
 			return err
 		}
 		done := make(chan error, 1)
-		go func() { done <- c.raft.Load().VerifyLeader().Error() }() // raft may never answer during a shutdown, so Close does not wait for it
+		go func() { done <- c.await(c.raft.Load().VerifyLeader()) }()
 		select {
 		case err := <-done:
 			if err != nil {
@@ -184,6 +186,15 @@ func (c *consensus) verifyLeader(ctx context.Context, term uint64) error {
 			return ctx.Err()
 		}
 	}
+}
+
+// await returns the result of a request, at the latest when raft has shut down. raft never answers the requests that are still in its queues then, and
+// a replica under a Lease starts a new raft for each term. Futures have an exported field for this, but their types are not exported.
+func (c *consensus) await(f raft.Future) error {
+	if field := reflect.Indirect(reflect.ValueOf(f)).FieldByName("ShutdownCh"); field.CanSet() {
+		field.Set(reflect.ValueOf(c.stopped))
+	}
+	return f.Error()
 }
 
 // hasMajority reports whether a majority of the voters has accepted this node as leader of the term in answers to calls

@@ -210,7 +210,7 @@ func (t *transfers) transfer(ctx context.Context, id string) error {
 		f = r.LeadershipTransferToServer(s.ID, s.Address)
 	}
 	done := make(chan error, 1)
-	go func() { done <- f.Error() }() // raft answers within two election timeouts
+	go func() { done <- t.consensus.await(f) }() // raft answers within two election timeouts
 	select {
 	case err := <-done:
 		if err != nil && r.State() == raft.Leader {

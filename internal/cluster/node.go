@@ -163,7 +163,7 @@ func Open(o Options) (_ *Node, err error) {
 func newNode(d *dataDir) *Node {
 	l, f := d.local, d.fsm
 	n := &Node{local: l, fsm: f, data: d, digestLock: make(chan struct{}, 1), snapshotLock: make(chan struct{}, 1)}
-	n.consensus = &consensus{local: l, fsm: f}
+	n.consensus = &consensus{local: l, fsm: f, stopped: make(chan struct{})}
 	n.clocks = &clocks{local: l}
 	n.appender = &appender{local: l, fsm: f, consensus: n.consensus}
 	n.transfers = &transfers{local: l, fsm: f, consensus: n.consensus, clocks: n.clocks, disk: d.disk, loops: &n.loops}
@@ -268,6 +268,7 @@ func (n *Node) closeAll() error {
 	shutdown() // before the loops are waited for: saveLoop may wait for raft, and raft for a disk that fails
 	n.loops.Wait()
 	err := shutdown().Error() // also closes the transport
+	close(n.consensus.stopped)
 	n.transportLoop.Wait()
 	return errors.Join(err, n.consensus.transport.Close(), n.data.saveIfChanged(), n.data.close())
 }
