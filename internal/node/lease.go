@@ -5,8 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"slices"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/rota-dns/rota/internal/cluster"
@@ -83,6 +86,7 @@ func (m *leaseMode) open(*build.Built) (first, last lifecycle.Parts, _ error) {
 		first.Add("shutdown delay", m.delayShutdown)
 	}
 	last.Add("Lease", m.campaign).Troubles(m.troubles).Metrics(m.metrics)
+	last.Add("full disk", m.watchFullDisk)
 	last.Add("refused file", m.followReloads)
 	last.Add("who notifies", m.askWhoNotifies)
 	return first, last, nil
@@ -128,6 +132,20 @@ func (m *leaseMode) campaign(ctx context.Context) error {
 			end()
 		}
 	}
+}
+
+// watchFullDisk ends the report that a full disk has kept this replica from leading, when there is room again. Its next term may be months away.
+func (m *leaseMode) watchFullDisk(ctx context.Context) error {
+	const room = 1 << 20 // the largest ConfigMap
+	trial := filepath.Join(m.node.dir, "write-test")
+	for clock.Pause(ctx, leadAgainAfter, nil) == nil {
+		f := m.failure.Load()
+		wasFull := f != nil && (errors.Is(f.err, syscall.ENOSPC) || errors.Is(f.err, syscall.EDQUOT))
+		if wasFull && files.WriteBytes(trial, 0o600, make([]byte, room)) == nil && os.Remove(trial) == nil {
+			m.failure.CompareAndSwap(f, nil)
+		}
+	}
+	return nil
 }
 
 // runTerm leads until this replica loses the Lease or ctx ends.
@@ -176,7 +194,9 @@ func (m *leaseMode) openTerm(l *kube.Leadership, data map[string][]byte) (*lease
 		if err == nil {
 			err = cluster.Inherit(n.dir, in)
 		}
-		if err != nil {
+		if errors.As(err, new(syscall.Errno)) {
+			return nil, fmt.Errorf("the stored state cannot be written to the data directory: %w", err)
+		} else if err != nil {
 			return nil, fmt.Errorf("the ConfigMap %s has a state that cannot be used: if a newer version of rota wrote it, run that version; to begin without overrides and answers, delete it: %w", m.object.Name(), err)
 		}
 	}

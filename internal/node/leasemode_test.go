@@ -194,6 +194,23 @@ func TestStandbyNoticesThatItGetsNoDecisions(t *testing.T) {
 	}
 }
 
+func TestFullDiskOfAReplicaIsReportedWhileItLasts(t *testing.T) {
+	withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
+		m := c.nodes[1]
+		m.room.Store(diskFull)
+		c.nodes[2].end()
+		c.nodes[0].end()
+		time.Sleep(5 * time.Second)
+		c.nodes[0].start()
+		time.Sleep(time.Minute)
+		if got := fmt.Sprint(m.status().Trouble); !strings.Contains(got, "cannot be written to the data directory") || strings.Contains(got, "delete") {
+			t.Errorf("it says %s", got)
+		}
+		m.room.Store(0)
+		c.await("it is healthy", func() bool { return m.status().Healthy })
+	})
+}
+
 func TestOrderHereAtAStandby(t *testing.T) {
 	withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
 		m := c.nodes[2]
