@@ -1,190 +1,139 @@
 package node
 
 import (
-	"cmp"
 	"math/rand/v2"
-	"net/netip"
 	"slices"
-	"strings"
-	"syscall"
-	"time"
-
-	"github.com/rota-dns/rota/internal/api"
-	"github.com/rota-dns/rota/internal/kube/kubetest"
 )
+
+// faultsText has the default timing of checks.
+const faultsText = `dns: {listen: "127.0.0.1:53", zones: {lb.test: {ns: [ns.example.net], delegated: false}}}
+notify: [{type: webhook, url: "https://hooks.example.test", on: [all]}]
+services:
+  www.lb.test: {endpoints: [192.0.2.1, {address: 192.0.2.2, priority: 2}], check: "tcp://{}:80", publish: dns, policy: {without_leader: failover}}
+  www.example.test: {endpoints: [192.0.2.1, {address: 192.0.2.2, priority: 2}], check: "tcp://{}:80", publish: bind}
+  pool.lb.test: {endpoints: [192.0.2.11, 192.0.2.12, 192.0.2.13], check: "tcp://{}:80", publish: dns, policy: {without_leader: failover}}
+  db.lb.test: {` + databases + `, policy: {failback: manual}}
+  ledger.lb.test: {` + databases + `, policy: {failback: manual, without_leader: failover}}
+  orders.lb.test: {endpoints: [192.0.2.31, 192.0.2.32, 192.0.2.33], publish: dns}
+  edited.lb.test: {endpoints: [` + firstEdited + `], publish: dns}
+`
+
+const (
+	databases = `endpoints: [192.0.2.21, {address: 192.0.2.22, priority: 2}, {address: 192.0.2.23, priority: 3}], check: "tcp://{}:80", publish: dns`
+
+	mainDB, standbyDB, thirdDB = "192.0.2.21", "192.0.2.22", "192.0.2.23"
+	poolHost                   = "192.0.2.11"
+	uplinkHost                 = "192.0.2.254"
+	firstEdited                = "198.51.100.1"
+)
+
+// faultService is a service of faultsText.
+type faultService struct {
+	name        string
+	endpoints   []string
+	priorities  bool // each endpoint has its own, the best one first
+	manual      bool // its failback
+	needsLeader bool // for a failover
+}
+
+var (
+	faultServices = []faultService{
+		{name: "www", endpoints: []string{mainSite, standbySite}, priorities: true},
+		{name: "pool", endpoints: []string{poolHost, "192.0.2.12", "192.0.2.13"}},
+		{name: "db", endpoints: []string{mainDB, standbyDB, thirdDB}, priorities: true, manual: true, needsLeader: true},
+		{name: "ledger", endpoints: []string{mainDB, standbyDB, thirdDB}, priorities: true, manual: true},
+		{name: "orders", endpoints: []string{"192.0.2.31", "192.0.2.32", "192.0.2.33"}},
+		{name: "edited"},
+	}
+	// faultSites has the endpoints that the first nodes reach without their uplinks.
+	faultSites       = [][]string{{mainSite, mainDB, poolHost}, {standbySite, standbyDB, "192.0.2.12", "192.0.2.13"}, {thirdDB}}
+	checkedEndpoints = slices.Concat(faultSites...)
+	drainedEndpoints = []string{"192.0.2.31", "192.0.2.32", standbyDB}
+)
+
+// faultSetup is a kind of installation.
+type faultSetup struct {
+	name  string
+	mode  quickMode
+	nodes int
+}
+
+var faultSetups = []faultSetup{{"one", modeAlone, 1}, {"two", modeRaft, 2}, {"three", modeRaft, 3}, {"five", modeRaft, 5}, {"lease", modeLease, 2}}
+
+func faultSetupNamed(name string) faultSetup {
+	return faultSetups[slices.IndexFunc(faultSetups, func(s faultSetup) bool { return s.name == name })]
+}
 
 // faultPlan is what a seed decides. It does not decide raft's timeouts, the times of probes, or the order of goroutines.
 type faultPlan struct {
-	mode   quickMode
-	seed   uint64
-	nodes  int
-	rounds [][]faultStep // all faults end after each
+	faultSetup
+	seed         uint64
+	checksUplink bool
+	rounds       [][]faultStep // all faults end after each
 }
 
 type faultStep struct {
-	kind     faultKind
-	node     int
-	atLeader bool          // in place of node, if one leads
-	n        int           // for the choices of the kind
-	endpoint string        // fails or recovers with the step; empty: none
-	wait     time.Duration // before the next step
+	kind     string
+	node     int    // counted from the one that led when the round began
+	atLeader bool   // in place of node, if one leads
+	n        int    // for the choices of the kind
+	endpoint string // fails or recovers with the step; empty: none
+	seconds  int    // before the next step
 }
 
-type faultKind struct {
-	name     string
-	only     quickMode // empty: in all modes
-	disturbs bool      // it may cause an election or a stall
-	do       func(r *faultRun, m *quickNode, n int)
+// faultOpenings are sequences that random steps seldom add up to. The last digit of a seed chooses the one that its first round begins with.
+var faultOpenings = [10][]faultStep{
+	1: {{kind: "nothing can be committed", endpoint: mainSite, seconds: 30}},
+	2: slices.Repeat([]faultStep{{kind: "all lose their uplinks", seconds: 27}, {kind: "all faults end", seconds: 20}}, 4),
+	3: {{kind: "no connections in", seconds: 45}, {kind: "wait", endpoint: mainDB, seconds: 30}},
+	4: {{kind: "full disk", node: 1, endpoint: mainDB, seconds: 30}},
+	5: {{kind: "wait", endpoint: mainDB, seconds: 20}, {kind: "wait", endpoint: mainDB, seconds: 45}, {kind: "drain or ready of the standby", seconds: 5}},
+	6: {{kind: "nothing can be committed", endpoint: mainDB, seconds: 30}, {kind: "wait", endpoint: mainDB, seconds: 15}},
+	7: { // a failback arrives after the next failover
+		{kind: "wait", endpoint: mainDB, seconds: 20},
+		{kind: "wait", endpoint: mainDB, seconds: 30},
+		{kind: "cut off", node: 1, seconds: 10},
+		{kind: "failback --here", node: 1, seconds: 1},
+		{kind: "failback", seconds: 10},
+		{kind: "wait", endpoint: mainDB, seconds: 20},
+		{kind: "wait", endpoint: mainDB, seconds: 15},
+	},
+	8: { // an edit and a drain arrive after later ones
+		{kind: "cut off", node: 1, seconds: 10},
+		{kind: "edit", node: 1, seconds: 1},
+		{kind: "drain or ready --here", node: 1, seconds: 8},
+		{kind: "edit", seconds: 1},
+		{kind: "drain", seconds: 2},
+		{kind: "drain or ready", seconds: 2},
+	},
+	9: {{kind: "lines flap", seconds: 10}, {kind: "wait", endpoint: mainSite, seconds: 30}},
 }
 
-// planFaults draws two rounds. For odd seeds the first begins with a stall of all nodes while an endpoint dies, which other faults seldom add up to.
-func planFaults(mode quickMode, seed uint64) faultPlan {
-	r := rand.New(rand.NewPCG(seed, 2))
-	sizes := map[quickMode][]int{modeAlone: {1}, modeRaft: {2, 3, 3, 3, 3, 5}, modeLease: {2, 2, 3}}[mode]
-	p := faultPlan{mode: mode, seed: seed, nodes: sizes[r.IntN(len(sizes))], rounds: make([][]faultStep, 2)}
-	if seed%2 == 1 {
-		stall := faultKind{"nothing can be committed", "", true, (*faultRun).stall}
-		p.rounds[0] = []faultStep{{kind: stall, n: r.IntN(1000), endpoint: mainSite, wait: maxOutage + 5*time.Second}}
+// planFaults draws two rounds. For the seeds below 10, the first one has only its opening.
+func planFaults(setup faultSetup, seed uint64) faultPlan {
+	r := rand.New(rand.NewPCG(seed, uint64(setup.nodes)))
+	p := faultPlan{faultSetup: setup, seed: seed, checksUplink: r.IntN(3) == 0}
+	if p.mode == modeLease && r.IntN(3) == 0 {
+		p.nodes++
 	}
-	kinds := slices.DeleteFunc(faultKinds(), func(k faultKind) bool { return k.only != "" && k.only != mode })
-	endpoints := []string{mainSite, mainSite, poolHost, poolHost, mainDB, mainDB, standbySite, "", "", ""}
-	for i := range p.rounds {
-		for range 2 + r.IntN(5) {
-			p.rounds[i] = append(p.rounds[i], faultStep{
-				kind: kinds[r.IntN(len(kinds))], node: r.IntN(p.nodes), atLeader: r.IntN(3) == 0, n: r.IntN(1000),
-				endpoint: endpoints[r.IntN(len(endpoints))], wait: time.Second << r.IntN(6),
-			})
-		}
+	opening, n := slices.Clone(faultOpenings[seed%10]), r.IntN(1000)
+	for i := range opening {
+		opening[i].n = n
 	}
+	p.rounds = [][]faultStep{append(opening, p.drawSteps(r, int(seed/10%6))...), p.drawSteps(r, 4+r.IntN(9))}
 	return p
 }
 
-func faultKinds() []faultKind {
-	return []faultKind{
-		{"drain", "", false, func(r *faultRun, m *quickNode, _ int) { r.drain(m, false) }},
-		{"drain --here", "", false, func(r *faultRun, m *quickNode, _ int) { r.drain(m, true) }},
-		{"edit", "", false, (*faultRun).editAll},
-		{"freeze", "", false, func(r *faultRun, m *quickNode, _ int) {
-			r.judge.frozen = true
-			r.try(m, "POST freeze", api.FreezeRequest{Reason: "a test"})
-		}},
-		{"transfer", modeRaft, true, func(r *faultRun, m *quickNode, _ int) { r.try(m, "POST cluster/transfer", nil) }},
-
-		{"crash", "", true, func(_ *faultRun, m *quickNode, _ int) { m.kill() }},
-		{"crash and start", "", true, func(r *faultRun, m *quickNode, _ int) { r.crashAndStart(m) }},
-		{"all crash and start", "", true, func(r *faultRun, _ *quickNode, _ int) { r.crashAndStart(r.nodes...) }},
-		{"restart", "", true, func(r *faultRun, m *quickNode, _ int) {
-			if m.room.Load() == 0 { // otherwise SIGTERM may not end it
-				_ = m.terminate() // a holder of the Lease fails if it cannot store its state
-			}
-			r.crashAndStart(m)
-		}},
-		{"full disk", "", true, func(r *faultRun, m *quickNode, n int) { r.breakDisk(m, []int64{1, diskFull}[n%2]) }},
-		{"disk hangs", "", true, func(r *faultRun, m *quickNode, _ int) { r.breakDisk(m, diskHangs) }},
-
-		{"wrong vantage", "", true, func(r *faultRun, m *quickNode, _ int) {
-			r.judge.misled[m] = true
-			r.setDialError(syscall.ETIMEDOUT, m.name+" "+mainSite)
-		}},
-		{"other DNS unreachable", "", true, func(r *faultRun, m *quickNode, _ int) { r.net.Cut(m.host, dnsHost) }},
-		{"cut off", "", true, func(_ *faultRun, m *quickNode, _ int) {
-			m.cutOff()
-			m.setAPIServer(kubetest.Silent)
-		}},
-		{"split", modeRaft, true, func(r *faultRun, _ *quickNode, n int) {
-			var sides [2][]string
-			for i, m := range r.nodes {
-				sides[n>>i&1] = append(sides[n>>i&1], m.host)
-			}
-			r.net.Partition(sides[0], sides[1])
-		}},
-		{"one direction fails", modeRaft, true, func(r *faultRun, m *quickNode, n int) { r.net.Cut(m.host, r.nodes[n%len(r.nodes)].host) }},
-		{"short interruption", modeRaft, true, func(r *faultRun, m *quickNode, n int) {
-			r.net.Pause(m.host, time.Duration(n)*25*time.Millisecond)
-		}},
-		{"slow network", modeRaft, true, func(r *faultRun, _ *quickNode, n int) {
-			r.net.SetQuality(time.Duration(n)*300*time.Microsecond, float64(n)/10000)
-		}},
-
-		{"API server refuses", modeLease, true, func(_ *faultRun, m *quickNode, _ int) { m.setAPIServer(kubetest.Refused) }},
-		{"watches are silent", modeLease, true, func(_ *faultRun, m *quickNode, _ int) {
-			m.setAPIServer(cmp.Or(m.apiServer, kubetest.SilentWatches))
-		}},
-		{"state cannot be stored", modeLease, true, func(r *faultRun, m *quickNode, _ int) {
-			r.judge.storeFails = true
-			m.process.kubernetes.Intercept(kubetest.ForbidWrites("configmaps"))
-		}},
-		{"replicas do not reach each other", modeLease, false, func(_ *faultRun, m *quickNode, _ int) { m.cutOff() }},
+// drawSteps draws as many orders as faults. Half of the rounds end before the nodes have had the time to react to the last step.
+func (p faultPlan) drawSteps(r *rand.Rand, count int) (steps []faultStep) {
+	faults := slices.DeleteFunc(slices.Concat(machineFaults(), lineFaults()), func(k faultKind) bool { return k.only != "" && k.only != p.mode })
+	endpoints := [14]string{mainSite, mainSite, poolHost, poolHost, mainDB, mainDB, mainDB, standbySite, standbyDB}
+	for range count {
+		kinds := [][]faultKind{faults, orderKinds()}[r.IntN(2)]
+		steps = append(steps, faultStep{
+			kind: kinds[r.IntN(len(kinds))].name, node: r.IntN(p.nodes), atLeader: r.IntN(4) == 0, n: r.IntN(1000),
+			endpoint: endpoints[r.IntN(len(endpoints))], seconds: 1 << r.IntN(6),
+		})
 	}
-}
-
-// stall takes from all nodes what they need for a commit.
-func (r *faultRun) stall(_ *quickNode, n int) {
-	r.stalled = true
-	for _, m := range r.nodes {
-		switch {
-		case r.mode == modeLease:
-			m.setAPIServer([]kubetest.Connection{kubetest.Refused, kubetest.Silent}[n%2])
-		case r.mode == modeRaft && n%3 > 0:
-			m.cutOff()
-		default:
-			r.breakDisk(m, diskFull)
-		}
-	}
-}
-
-// breakDisk sets quickNode.room, unless the disk has a fault already.
-func (r *faultRun) breakDisk(m *quickNode, room int64) {
-	r.judge.storeFails = true
-	m.room.CompareAndSwap(0, room)
-}
-
-func (r *faultRun) crashAndStart(nodes ...*quickNode) {
-	for _, m := range nodes {
-		m.kill()
-	}
-	for _, m := range nodes {
-		if m.room.Load() != diskHangs { // no program starts from such a disk
-			r.start(m)
-		}
-	}
-}
-
-// try sends a request that may fail.
-func (r *faultRun) try(m *quickNode, operation string, body any) {
-	r.requests.Go(func() { _ = m.request(operation, body, nil) })
-}
-
-// drain drains an endpoint that has no order yet, except the last one.
-func (r *faultRun) drain(m *quickNode, here bool) {
-	all := r.judge.configured["orders"]
-	if r.drains == len(all)-1 {
-		return
-	}
-	endpoint := all[r.drains]
-	r.drains++
-	r.judge.noteDrain(endpoint, drainOrder{})
-	r.requests.Go(func() {
-		var reply api.OverrideReply
-		if m.request("POST overrides", api.OverrideRequest{Match: endpoint, Action: "drain", For: "1h", Reason: "a test", Here: here}, &reply) == nil {
-			r.judge.noteDrain(endpoint, drainOrder{acceptedBy: m, at: time.Now()})
-		}
-	})
-}
-
-// editAll replaces an address in the files of all nodes, at most once in a round, and lets them reload.
-func (r *faultRun) editAll(*quickNode, int) {
-	if r.edited {
-		return
-	}
-	all := r.judge.configured["edited"]
-	old := all[len(all)-1]
-	next := netip.MustParseAddr(old).Next().String()
-	r.edited, r.judge.configured["edited"] = true, append(all, next)
-	r.mu.Lock()
-	r.text = strings.Replace(r.text, old, next, 1)
-	r.mu.Unlock()
-	for _, m := range r.nodes {
-		m.process.hangUp()
-	}
+	return append(steps, faultStep{kind: "wait", seconds: 35 * r.IntN(2)})
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/kube/kubetest"
+	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/provider/mock"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/sim"
@@ -43,8 +45,9 @@ type quickCluster struct {
 	// Set by options.
 	mode       quickMode
 	size       int
-	bind       string // the type of that publisher with its keys; its DNS is a mock in any case
-	realTiming bool   // of raft, which makes long tests slow
+	bind       string    // the type of that publisher with its keys; its DNS is a mock in any case
+	realTiming bool      // of raft, which makes long tests slow
+	logs       io.Writer // of all nodes; nil: none
 
 	mu       sync.Mutex // guards the fields below
 	text     string     // the part of the configuration that all nodes share
@@ -52,7 +55,7 @@ type quickCluster struct {
 	ill      map[string]error  // see setDialError
 	hosts    map[string]string // addresses of host names
 	asked    map[string]int    // lookups by node
-	messages []sentMessage     // to the receivers of notifications
+	messages []notify.Message  // to the receivers of notifications
 	told     []string          // their titles, with the node that sent them
 }
 

@@ -29,6 +29,15 @@ func (m *quickNode) setAPIServer(to kubetest.Connection) {
 	}
 }
 
+// forbidStoring sets whether the API server refuses the writes of this process to the ConfigMap with the state.
+func (p *quickProcess) forbidStoring(forbid bool) {
+	if p.cannotStore = forbid; forbid {
+		p.kubernetes.Intercept(kubetest.ForbidWrites("configmaps"))
+	} else {
+		p.kubernetes.Intercept(nil)
+	}
+}
+
 // blockIncoming drops the connections that other nodes open to this one, as a firewall does.
 func (m *quickNode) blockIncoming() {
 	for _, other := range m.others() {

@@ -98,6 +98,8 @@ func (m *quickNode) start() {
 	log := quiet
 	if *logNodes {
 		log = slog.New(slog.NewTextHandler(c.t.Output(), nil)).With("on", m.name)
+	} else if c.logs != nil {
+		log = slog.New(slog.NewTextHandler(c.logs, nil)).With("on", m.name)
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	p := &quickProcess{Process: c.net.Process(m.host), node: m, kubernetes: c.kubernetes.Client(), stop: stop, done: make(chan error), hangups: make(chan os.Signal, 1)}

@@ -34,6 +34,8 @@ type quickProcess struct {
 	done       chan error // the result of Node.Run
 	hangups    chan os.Signal
 	killed     atomic.Bool
+
+	cannotStore bool // see forbidStoring
 }
 
 func (p *quickProcess) environment() environment {
@@ -102,11 +104,6 @@ func (p *quickProcess) DialContext(ctx context.Context, network, address string)
 	return conn, endpoint.Close()
 }
 
-type sentMessage struct {
-	notify.Message
-	mayLead bool // its node led, or was stopping
-}
-
 // Send notes what the node tells a receiver.
 func (p *quickProcess) Send(_ context.Context, x notify.Message) (string, error) {
 	if p.killed.Load() {
@@ -115,8 +112,7 @@ func (p *quickProcess) Send(_ context.Context, x notify.Message) (string, error)
 	c := p.node.c
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	n := p.node.running.Load()
-	c.messages = append(c.messages, sentMessage{x, n == nil || n.Leads()})
+	c.messages = append(c.messages, x)
 	if x.AllClear {
 		x.Title += " (all clear)"
 	}

@@ -1,0 +1,108 @@
+package node
+
+import (
+	"flag"
+	"io/fs"
+	"math/rand/v2"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
+)
+
+var faultDay = flag.Duration("day", 0, "the length of a day in TestWeekOfFaults; 0: without its quiet hours")
+
+// Memory, goroutines and disk level off in nodes that are never restarted. It measures the process, so no other test may run beside it.
+func TestWeekOfFaults(t *testing.T) {
+	testhelp.Full(t)
+	testhelp.NoRace(t)
+	for _, setup := range []string{"one", "three", "lease"} {
+		t.Run(setup, func(t *testing.T) {
+			dir, plan := t.TempDir(), faultPlan{faultSetup: faultSetupNamed(setup), seed: *firstFaultSeed}
+			synctest.Test(t, func(t *testing.T) {
+				r, random := newFaultRun(t, dir, plan, faultsText), rand.New(rand.NewPCG(plan.seed, 0))
+				var heap, goroutines, disk []int
+				for range 7 {
+					r.passDay(slices.DeleteFunc(plan.drawSteps(random, 20), faultStep.endsProcess))
+					heap, goroutines, disk = append(heap, liveHeap()>>10), append(goroutines, runtime.NumGoroutine()), append(disk, sizeOfFiles(dir)>>10)
+				}
+				wantLevel(t, "KiB of memory", heap, 256*plan.nodes)
+				wantLevel(t, "goroutines", goroutines, 2*plan.nodes)
+				wantLevel(t, "KiB on disk", disk, 128*plan.nodes)
+			})
+		})
+	}
+}
+
+func (s faultStep) endsProcess() bool {
+	return strings.Contains(s.kind, "crash") || strings.Contains(s.kind, "restart")
+}
+
+// passDay has so many orders that the event log is shortened every second day.
+func (r *faultRun) passDay(faults []faultStep) {
+	end := time.Now().Add(*faultDay)
+	var drain api.OverrideReply
+	r.must(r.leader().request("POST overrides", api.OverrideRequest{Match: "192.0.2.33", Action: "drain", Reason: "a job renews it"}, &drain))
+	var jobs errgroup.Group
+	jobs.SetLimit(50) // raft stores them together, which is much faster than the API
+	for range 4100 {
+		jobs.Go(func() error {
+			_, err := r.leader().running.Load().order(r.t.Context(), state.Event{Kind: state.EventOverride, Overrides: slices.Clone(drain.Set)})
+			return err
+		})
+	}
+	r.must(jobs.Wait())
+	time.Sleep(time.Second)
+	r.order(0, "DELETE overrides?match=192.0.2.33", nil)
+	time.Sleep(maxContact)
+	r.watch(time.Second)
+	r.suffer(faults)
+	r.calmDown()
+	if r.endOutages(); r.violation != "" {
+		r.t.Fatal(r.violation)
+	}
+	time.Sleep(max(time.Until(end), 2*time.Minute)) // idle connections end
+	// What the test itself has collected must not count.
+	r.kubernetes.Compact()
+	r.history.take()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.messages, r.told = nil, nil
+}
+
+// wantLevel compares the last two days with the first three. Single days vary with idle connections and the length of the log.
+func wantLevel(t *testing.T, what string, days []int, tolerance int) {
+	t.Helper()
+	t.Logf("%s: %v", what, days)
+	if more := slices.Min(days[5:]) - slices.Max(days[:3]); more > tolerance {
+		t.Errorf("%d more %s at the end of the week", more, what)
+	}
+}
+
+func liveHeap() int {
+	runtime.GC()
+	runtime.GC() // frees what the first one has taken from sync.Pools
+	var s runtime.MemStats
+	runtime.ReadMemStats(&s)
+	return int(s.HeapAlloc)
+}
+
+func sizeOfFiles(dir string) (size int) {
+	synctest.Wait()
+	_ = filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
+		if err == nil {
+			size += int(info.Size())
+		}
+		return nil
+	})
+	return size
+}

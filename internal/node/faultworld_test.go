@@ -1,0 +1,217 @@
+package node
+
+import (
+	"math/bits"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/kube/kubetest"
+	"github.com/rota-dns/rota/internal/testutil/sim"
+)
+
+const (
+	maxOutage     = 25 * time.Second // see contributing/promises.md; it includes one election
+	perElection   = 6 * time.Second
+	maxOldVote    = 35 * time.Second // until a vantage finds that an endpoint works again: slow_interval, and the probes for rise
+	maxContact    = 10 * time.Second // until nodes use a line that works again
+	maxAlone      = time.Minute      // until a node that has a leader again stops deciding alone
+	maxWritePause = time.Minute      // of a publisher that has failed
+	maxRenewal    = 11 * time.Second // until a holder gives up the Lease
+	minHold       = 30 * time.Second
+	maxHold       = 10 * time.Minute
+)
+
+// faultWorld works out what nodes can know and do. It reads only the simulated faults, never the opinion of a node.
+type faultWorld struct {
+	c            *quickCluster
+	checksUplink bool // vantage.uplink is set
+
+	frozen         bool        // a person has asked for it
+	elections      []time.Time // faults began or ended that may cause one
+	dnsUnreachable time.Time   // when a node that may lead last did not reach the other DNS
+	machines       map[*quickNode]*machineFacts
+	leaderDown     failures // a leader may rightly have the verdict down
+}
+
+type machineFacts struct {
+	unled     time.Time            // when it last could not count on a leader
+	renewed   time.Time            // when it last could renew a Lease
+	diskless  time.Time            // when its disk last had a fault
+	hindered  time.Time            // when it last lacked its disk or a line to any node
+	failed    map[string]time.Time // when its probes of an endpoint last failed
+	reported  map[string]time.Time // the same, while it may have had a leader
+	aloneDown failures             // it may rightly have the verdict down while it decides alone
+}
+
+// failures has the periods in which endpoints may count as down.
+type failures map[string]failure
+
+type failure struct {
+	begun, last time.Time     // of the last period
+	hold        time.Duration // the longest that min_hold can have become
+}
+
+func within(d time.Duration, of time.Time) bool { return time.Since(of) <= d }
+
+func (all failures) note(endpoint string) {
+	f := all[endpoint]
+	if !within(maxOldVote, f.last) {
+		f.begun = time.Now()
+	}
+	if !within(time.Second, f.last) {
+		f.hold = min(max(2*f.hold, minHold), maxHold)
+	}
+	f.last = time.Now()
+	all[endpoint] = f
+}
+
+// keepsOut reports whether the endpoint may still be left out.
+func (f failure) keepsOut() bool { return within(maxOldVote+f.hold, f.last) }
+
+func newFaultWorld(c *quickCluster, checksUplink bool) *faultWorld {
+	w := &faultWorld{c: c, checksUplink: checksUplink, machines: map[*quickNode]*machineFacts{}, leaderDown: failures{}}
+	for _, m := range c.nodes {
+		w.machines[m] = &machineFacts{failed: map[string]time.Time{}, reported: map[string]time.Time{}, aloneDown: failures{}}
+	}
+	return w
+}
+
+func (w *faultWorld) running() []*quickNode {
+	return slices.DeleteFunc(slices.Clone(w.c.nodes), func(m *quickNode) bool { return m.running.Load() == nil })
+}
+
+// isDead takes an endpoint as setDialError does.
+func (w *faultWorld) isDead(endpoint string) bool {
+	w.c.mu.Lock()
+	defer w.c.mu.Unlock()
+	return w.c.ill[endpoint] != nil
+}
+
+func (w *faultWorld) reaches(m *quickNode, host string) bool {
+	return w.c.net.Link(m.host, host) != sim.Broken
+}
+
+func (w *faultWorld) abstains(m *quickNode) bool { return w.checksUplink && !w.reaches(m, uplinkHost) }
+
+// mayHaveLeader reports whether the lines of a node allow its votes to reach a leader.
+func (w *faultWorld) mayHaveLeader(m *quickNode) bool {
+	if w.c.mode == modeLease {
+		return within(maxRenewal, w.machines[m].renewed)
+	}
+	peers := func(a *quickNode) []*quickNode {
+		return slices.DeleteFunc(w.running(), func(b *quickNode) bool { return a != b && !w.reaches(a, b.host) && !w.reaches(b, a.host) })
+	}
+	return slices.ContainsFunc(peers(m), func(leader *quickNode) bool { return len(peers(leader)) > len(w.c.nodes)/2 })
+}
+
+// mustHaveLeader reports whether some nodes have all that they need to commit, and this node hears them, whichever of them leads.
+func (w *faultWorld) mustHaveLeader(m *quickNode) bool {
+	if m.running.Load() == nil {
+		return false
+	}
+	if w.c.mode == modeLease {
+		return m.apiServer == kubetest.Connected && !slices.ContainsFunc(w.running(), func(holder *quickNode) bool {
+			return w.mayHaveLeader(holder) && (holder.room.Load() != 0 || holder.process.cannotStore)
+		})
+	}
+	leaders := w.workingMajorities()
+	return len(leaders) > 0 && w.hasGoodLines(m, leaders)
+}
+
+// workingMajorities returns the nodes of all majorities without a fault among them.
+func (w *faultWorld) workingMajorities() (out []*quickNode) {
+	running := w.running()
+	for set := range uint(1) << len(running) {
+		if bits.OnesCount(set) != len(w.c.nodes)/2+1 {
+			continue
+		}
+		group := slices.DeleteFunc(slices.Clone(running), func(m *quickNode) bool { return set>>slices.Index(running, m)&1 == 0 })
+		if !slices.ContainsFunc(group, func(m *quickNode) bool { return m.room.Load() != 0 || !w.hasGoodLines(m, group) }) {
+			out = append(out, group...)
+		}
+	}
+	return out
+}
+
+func (w *faultWorld) hasGoodLines(m *quickNode, to []*quickNode) bool {
+	return !slices.ContainsFunc(to, func(other *quickNode) bool {
+		return other != m && (w.c.net.Link(m.host, other.host) != sim.Good || w.c.net.Link(other.host, m.host) != sim.Good)
+	})
+}
+
+// update notes the faults of this second.
+func (w *faultWorld) update() {
+	for m, facts := range w.machines {
+		if m.apiServer == kubetest.Connected || m.apiServer == kubetest.SilentWatches {
+			facts.renewed = time.Now()
+		}
+		if !w.mustHaveLeader(m) || w.frozen {
+			facts.unled = time.Now()
+		}
+		if m.room.Load() != 0 {
+			facts.diskless = time.Now()
+		}
+		if !w.reaches(m, dnsHost) && w.mayHaveLeader(m) {
+			w.dnsUnreachable = time.Now()
+		}
+		if m.room.Load() != 0 || !w.hasGoodLines(m, w.c.nodes) {
+			facts.hindered = time.Now()
+		}
+	}
+	for _, m := range w.running() {
+		w.updateVotes(m)
+	}
+	anyLeader := slices.ContainsFunc(w.running(), func(m *quickNode) bool { return !within(0, w.machines[m].unled) })
+	for _, e := range checkedEndpoints {
+		now, recent := 0, 0
+		for _, facts := range w.machines {
+			if within(0, facts.reported[e]) {
+				now++
+			}
+			if within(maxOldVote, facts.reported[e]) {
+				recent++
+			}
+		}
+		// One vantage of several makes no verdict, but it can cause a tie. Under a Lease only the holder votes.
+		falls := now > 0 && (recent > 1 || w.c.mode != modeRaft || w.isDead(e))
+		stays := w.leaderDown[e].keepsOut() && (now > 0 || !anyLeader)
+		if falls || stays {
+			w.leaderDown.note(e)
+		}
+	}
+}
+
+func (w *faultWorld) updateVotes(m *quickNode) {
+	facts, heard := w.machines[m], w.mayHaveLeader(m)
+	electing := len(w.elections) > 0 && within(maxOutage, w.elections[len(w.elections)-1])
+	for _, e := range checkedEndpoints {
+		fails := w.isDead(e) || w.isDead(m.name+" "+e) || !w.reaches(m, e) && !w.abstains(m)
+		if fails {
+			facts.failed[e] = time.Now()
+		}
+		if fails && heard {
+			facts.reported[e] = time.Now()
+		}
+		falls := fails && (electing || within(maxAlone, facts.unled)) || within(maxOldVote, facts.failed[e]) && within(0, facts.unled)
+		stays := facts.aloneDown[e].keepsOut() && (fails || w.frozen || w.abstains(m))
+		if falls || stays {
+			facts.aloneDown.note(e)
+		}
+	}
+}
+
+// isOverdue reports whether rota has had the time for something that it could begin at a given moment.
+func (w *faultWorld) isOverdue(since time.Time) bool {
+	end, first := since.Add(maxOutage), true
+	for _, at := range w.elections {
+		if at.After(since.Add(-perElection)) && !at.After(end) {
+			if !first {
+				end = end.Add(perElection)
+			}
+			first = false
+		}
+	}
+	return time.Now().After(end)
+}
+
+func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
