@@ -2,9 +2,11 @@ package outage
 
 import (
 	"cmp"
+	"fmt"
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/miekg/dns"
@@ -148,4 +150,13 @@ func (l *lab) seconds(of ...*server) (sum float64) {
 		}
 	}
 	return sum / float64(len(of))
+}
+
+// fenceHasPermit returns an error until the second node is a voter, which is some seconds after its first report.
+func (l *lab) fenceHasPermit() error {
+	in, _, err := (&dns.Client{Timeout: time.Second}).ExchangeWithConn(new(dns.Msg).SetQuestion("_rota."+zone, dns.TypeTXT), l.rota.servers[0].conn)
+	if err == nil && !strings.Contains(fmt.Sprint(in.Answer), "voters=") {
+		return fmt.Errorf("the fence names no voters: %v", in.Answer)
+	}
+	return err
 }

@@ -162,6 +162,9 @@ func (l *lab) prepare() {
 		}
 	}
 	l.await(l.answersAreRight)
+	if l.pair {
+		l.await(l.fenceHasPermit)
+	}
 	for _, s := range slices.Concat(l.rota.resolvers, l.gdnsd.resolvers) {
 		l.await(func() error {
 			if len(s.ask("localhost.")) == 0 { // this leaves the cache empty
