@@ -316,6 +316,21 @@ func (d desire) toChange() desire {
 	return d
 }
 
+// untouched returns ZonePlan.Unchanged for all services, also those that toChange leaves out.
+func (d desire) untouched(p ZonePlan, sets []rota.RRset) []rota.RRset {
+	have := indexOf(sets)
+	for _, c := range p.Changes {
+		delete(have, c.Key())
+	}
+	out := []rota.RRset{}
+	for _, k := range d.keys() {
+		if len(have[k].Data) > 0 {
+			out = append(out, have[k])
+		}
+	}
+	return out
+}
+
 // whyAlone explains a change of a node without a leader.
 func (d desire) whyAlone(c rota.Change) string {
 	for _, data := range c.Removed() {

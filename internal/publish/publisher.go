@@ -501,6 +501,9 @@ func (p *Publisher) planZone(ctx context.Context, name rota.Name, d desire) Zone
 	}
 	plan := d.decide(name, have, p.removals(name), p.o.Now())
 	plan.Unmanaged = p.planUnmanaged(ctx, name, d, have)
+	if d.alone != nil {
+		plan.Unchanged = d.untouched(plan, have.Sets)
+	}
 	f, r := d.fenceOwner(name, &p.o, have.Sets, 0)
 	plan.Owner, plan.Offer = f.Owner, f.Offer
 	switch {

@@ -219,6 +219,9 @@ func EventText(r explain.Record) string {
 		}
 	case state.EventPublished:
 		if p := e.Published; p != nil {
+			if len(p.Changes) == 0 {
+				out = append(out, p.Publisher+" "+p.Zone.Short()+" is written by a leader again")
+			}
 			for _, c := range p.Changes {
 				text := p.Publisher + " " + c.String()
 				if c.Old.Equal(c.New) {

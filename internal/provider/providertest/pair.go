@@ -66,7 +66,7 @@ func (x Account) dayWithoutLine(t *testing.T) {
 	}
 	total, _, refused := api.seen(0)
 	t.Logf("%d requests in %v without the line; for %v the answer was not the best", total, day, other)
-	if refused > 0 || other > day/10 {
+	if refused > 0 || other > day/6 { // in each longest wait, which is 16 reads or more, each node may try once
 		t.Errorf("%d requests were refused, and for %v the answer was not the best", refused, other)
 	}
 	kill()
