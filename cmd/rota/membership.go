@@ -167,7 +167,7 @@ func newJoinCommand(ui *console, g *globals) *cobra.Command {
 			}
 			ui.say("Node %s can now join cluster %s. Start it with `%s`; then `%s` lists it.",
 				id.Name, id.Cluster, ui.hints().Command("rota run"), ui.hints().Command("rota cluster status"))
-			if token, err := membership.ReadToken(text); err == nil && len(token.Addresses) == 1 && !o.Nonvoter {
+			if membership.JoinsAsSecondVoter(cfg.Node.DataDir) {
 				adviseTwoVoters(ui, cfg)
 			}
 			return nil

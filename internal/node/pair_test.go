@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
@@ -249,7 +250,9 @@ func TestThirdVoterWaitsForTheFence(t *testing.T) {
 		dns := p.servers["bind"]
 		dns.set(func() { dns.refuses[""] = syscall.ECONNREFUSED })
 		third := p.add()
-		third.join()
+		if third.join(); membership.JoinsAsSecondVoter(third.dir) {
+			p.t.Error("c gets the advice for a second node")
+		}
 		third.start()
 		if time.Sleep(70 * time.Second); third.status().Voter {
 			p.t.Fatalf("c votes, and the fence is %v", p.fence())

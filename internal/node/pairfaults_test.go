@@ -68,6 +68,9 @@ func (p *quickPair) faultRound(r *rand.Rand) {
 	// During a promotion the fence permits nothing, so only the writes are judged.
 	if left := fmt.Sprintf("both=%d main=%[1]d ", 2-i); dead && len(p.nodes) == 2 {
 		p.settlesOn(left, limit)
+		// Behind a lost uplink the application has still worked, and its own node needs the time for a probe to learn otherwise.
+		p.setStatus(rota.Down, p.serverOf(m))
+		time.Sleep(5 * time.Second)
 		p.repair(m, rota.Down)
 		p.settlesOn(left, 0)
 	}

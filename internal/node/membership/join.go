@@ -284,6 +284,12 @@ func JoinOver(ctx context.Context, network sockets.Network, cfg *config.Config, 
 	return id, true, cluster.Join(dir, id)
 }
 
+// JoinsAsSecondVoter reports, between Join and the first start, whether the node will vote in a cluster that had only one member.
+func JoinsAsSecondVoter(dir string) bool {
+	var h pendingJoin
+	return lifecycle.ReadJSON(filepath.Join(dir, linkDir, joinFile), &h) == nil && len(h.Addresses) == 1 && !h.Nonvoter
+}
+
 func exists(path string) (bool, error) {
 	_, err := os.Lstat(path)
 	if errors.Is(err, fs.ErrNotExist) {
