@@ -127,7 +127,7 @@ func (c *configFile) record(cfg *config.Config) {
 		if had, err := c.recorded(); err == nil && had == (storedMark{fileMark: now}) {
 			return
 		}
-		err = lifecycle.WriteJSON(path, now)
+		err = c.store(storedMark{fileMark: now})
 	}
 	if err != nil {
 		c.log.Error("the hash of the configuration file could not be stored; at the next start this node treats the file as edited", "file", path, "err", err)

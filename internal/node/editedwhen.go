@@ -2,14 +2,15 @@ package node
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"path/filepath"
 	"time"
 
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/files"
 )
 
 // waitingEdit is a version of the file that is not in force yet.
@@ -22,6 +23,15 @@ type waitingEdit struct {
 type storedMark struct {
 	fileMark
 	Waiting *waitingEdit `json:"waiting,omitempty"`
+}
+
+// store leaves room in the file, so that it takes a waiting edit on a full disk, too.
+func (c *configFile) store(m storedMark) error {
+	text, err := json.Marshal(m)
+	if err != nil {
+		return err
+	}
+	return files.WritePadded(filepath.Join(c.dir, membership.ConfigMarkFile), text, 2*len(text))
 }
 
 // editedAt returns when the node first tried to put this version of its file in force, also before a restart. It is zero if no other node has a file.
@@ -39,7 +49,7 @@ func (c *configFile) editedAt(cfg *config.Config) time.Time {
 		c.waiting = &waitingEdit{mark, c.events.Now().UTC().Round(0)}
 	}
 	if err == nil && (stored.Waiting == nil || !stored.Waiting.Since.Equal(c.waiting.Since)) {
-		if err := lifecycle.WriteJSON(filepath.Join(c.dir, membership.ConfigMarkFile), storedMark{stored.fileMark, c.waiting}); err != nil {
+		if err := c.store(storedMark{stored.fileMark, c.waiting}); err != nil {
 			c.log.Warn("the time of an edit could not be stored; after a restart it may undo a later edit on another node", "err", err)
 		}
 	}

@@ -36,7 +36,7 @@ func inModes(t *testing.T, modes, text string, test func(t *testing.T, c *quickC
 func (m *quickNode) stall() (end func()) {
 	m.cutOff()
 	if m.setAPIServer(kubetest.Refused); m.c.mode == modeAlone {
-		m.room.Store(1)
+		m.room.Store(diskFull)
 	}
 	time.Sleep(15 * time.Second)
 	return func() {
@@ -102,11 +102,14 @@ func TestLateOrdersUndoNothing(t *testing.T) {
 }
 
 func TestLastEditCounts(t *testing.T) {
-	for _, tt := range []struct{ cutOffIsLater, restarts bool }{{false, false}, {false, true}, {true, true}} {
+	for _, tt := range []struct {
+		cutOffIsLater, restarts bool
+		room                    int64
+	}{{false, false, 0}, {false, true, diskFull}, {true, true, 0}} {
 		t.Run(fmt.Sprintf("%+v", tt), func(t *testing.T) {
 			inModes(t, "two three", twoSites, func(t *testing.T, c *quickCluster, last *quickNode) {
 				end, editors := last.stall(), []*quickNode{last, c.nodes[0]}
-				if tt.cutOffIsLater {
+				if last.room.Store(tt.room); tt.cutOffIsLater {
 					slices.Reverse(editors)
 				}
 				for i, m := range editors {
@@ -163,7 +166,6 @@ func TestFailureDuringMinHoldIsShownAlone(t *testing.T) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		said := fmt.Sprint(www.Service.Failing, problems, c.told)
-		t.Log(said)
 		if www.Service.Down != 1 || strings.Contains(said, "up again") || strings.Contains(said, "Over") {
 			t.Error(said)
 		}

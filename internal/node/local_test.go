@@ -13,6 +13,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -64,8 +65,9 @@ func (c *quickCluster) agree(service, want string) {
 	c.t.Helper()
 	for _, m := range c.nodes {
 		m.answers(service, want, 0)
-		if _, err := os.Stat(filepath.Join(m.dir, localFileName)); err == nil || !m.status().AloneSince.IsZero() {
-			c.t.Fatalf("%s still decides alone; its file: %v", m.name, err)
+		var d storedDecisions
+		if err := lifecycle.ReadJSON(filepath.Join(m.dir, localFileName), &d); err != nil || len(d.Verdicts)+len(d.Orders) > 0 || !m.status().AloneSince.IsZero() {
+			c.t.Fatalf("%s still decides alone; its file: %+v, %v", m.name, d, err)
 		}
 	}
 }
@@ -203,6 +205,7 @@ func TestOrdersHere(t *testing.T) {
 		}
 		last.answers("www", mainSite, 0)
 
+		c.must(os.Remove(file))
 		c.net.RepairAll()
 		last.answers("db", standbySite, untilAgreed)
 		c.agree("db", standbySite)

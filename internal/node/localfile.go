@@ -1,13 +1,11 @@
 package node
 
 import (
-	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"io/fs"
 	"log/slog"
-	"os"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"time"
@@ -18,8 +16,11 @@ import (
 	"github.com/rota-dns/rota/internal/util/files"
 )
 
-// localFileName has what a node has decided alone. It exists only until a leader has caught up with that.
+// localFileName has what a node has decided alone, until a leader has caught up with that.
 const localFileName = "local.json"
+
+// localFileRoom is reserved in the file at all times, because a full disk is one reason to decide alone.
+const localFileRoom = 64 << 10
 
 type storedDecisions struct {
 	Cluster string `json:"cluster"`
@@ -32,8 +33,8 @@ type localFile struct {
 	path    string
 	decider *localDecider
 
-	turn   chan struct{}         // has a token during a write
-	stored leader.LocalDecisions // guarded by turn
+	turn   chan struct{}          // has a token during a write
+	stored *leader.LocalDecisions // guarded by turn; nil: there is no usable file
 }
 
 // resume gives the decider the decisions of the last process. Call it before the first answer.
@@ -42,9 +43,11 @@ func (f *localFile) resume() {
 	switch err := lifecycle.ReadJSON(f.path, &d); {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
-		f.log.Warn("what this node had decided alone cannot be read: remove the file, and repeat orders with --here", "file", f.path, "err", err)
+		f.log.Warn("what this node had decided alone cannot be read: repeat orders with --here", "file", f.path, "err", err)
+	case len(d.Verdicts)+len(d.Orders) == 0:
+		f.stored = &d.LocalDecisions
 	default:
-		f.stored = d.LocalDecisions
+		f.stored = new(d.LocalDecisions)
 		d.Orders = slices.Clone(d.Orders)
 		f.decider.resuming.Store(true)
 		f.decider.decide(func() { f.decider.local, f.decider.resumedIn = leader.ResumeLocal(d.LocalDecisions), d.Cluster })
@@ -87,19 +90,18 @@ func (f *localFile) store() error {
 }
 
 // write ends the turn that its caller has taken.
-func (f *localFile) write() (err error) {
+func (f *localFile) write() error {
 	defer func() { <-f.turn }()
 	d, _ := f.decider.decisions()
-	switch {
-	case reflect.DeepEqual(d, f.stored):
+	if f.stored != nil && reflect.DeepEqual(d, *f.stored) {
 		return nil
-	case len(d.Verdicts)+len(d.Orders) == 0:
-		err = cmp.Or(os.RemoveAll(f.path), files.SyncDir(filepath.Dir(f.path)))
-	default:
-		err = lifecycle.WriteJSON(f.path, storedDecisions{f.decider.events.Cluster(), d})
 	}
-	if err == nil {
-		f.stored = d
+	text, err := json.Marshal(storedDecisions{f.decider.events.Cluster(), d})
+	if err != nil {
+		return err
+	}
+	if err = files.WritePadded(f.path, text, localFileRoom); err == nil {
+		f.stored = &d
 	}
 	return err
 }

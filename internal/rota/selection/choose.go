@@ -1,6 +1,7 @@
 package selection
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"time"
@@ -151,8 +152,9 @@ type family struct {
 	beforeTrouble func(*Candidate) bool // with ModeKeep: whether it served before the trouble began; nil: the last answer counts
 
 	failedOverTo uint16
-	wasHeld      bool // it had a hold before this decision, or has learned of one
-	holdEnded    bool // just now, because the standby has failed
+	lastRank     uint16 // the best one with lastOrder, or 0
+	wasHeld      bool   // it had a hold before this decision, or has learned of one
+	holdEnded    bool   // just now, because the standby has failed
 	next         time.Time
 }
 
@@ -214,6 +216,9 @@ func (f *family) add(s *EndpointState) {
 	m := Candidate{Address: s.Address, Weight: s.Endpoint.Weight, Priority: s.Priority}
 	if s.Endpoint.Alias {
 		m.Alias = s.Endpoint.Name
+	}
+	if s.order == lastOrder {
+		f.lastRank = min(cmp.Or(f.lastRank, s.Priority), s.Priority)
 	}
 	if s.Weight < 100 {
 		m.Asks = s.Weight

@@ -5,7 +5,7 @@
 // # Files
 //
 //   - Input and result: input.go, selection.go, causes.go, unusual.go, outline.go
-//   - The steps: choose.go, steps.go, priorities.go, lostsites.go, trouble.go, hold.go, slowstart.go, failback.go,
+//   - The steps: choose.go, steps.go, priorities.go, lostsites.go, trouble.go, hold.go, slowstart.go, failback.go, held.go,
 //     replaced.go, conditions.go, expectup.go, local.go
 //   - Places and aliases: place*.go, alias.go, routing.go, spill.go
 //   - Records: records.go, answer.go, unproven.go, sticky.go, derived.go, wants.go

@@ -34,6 +34,11 @@ func (f *family) isHeld(priority uint16) bool {
 	return priority < f.failedOverTo && feature.LastingHolds.In(f.Format)
 }
 
+// isAvoided is isHeld, also for the ranks of endpoints that wait for the failback of another place.
+func (f *family) isAvoided(priority uint16) bool {
+	return f.isHeld(priority) || f.lastRank != 0 && priority >= f.lastRank && feature.LastingHolds.In(f.Format)
+}
+
 // chooseWithHold is choosePriority, but prefers each priority from failedOverTo on to the better ones.
 func (d Decision) chooseWithHold(failedOverTo uint16, first []priorityState, others ...[]priorityState) (priorityChoice, bool) {
 	c, found := choosePriority(failedOverTo, first, others...)
@@ -48,13 +53,13 @@ func (d Decision) chooseWithHold(failedOverTo uint16, first []priorityState, oth
 
 // keepDrainedStandby ignores the drains of a standby that is up, if its clients would otherwise go to a held priority.
 func (f *family) keepDrainedStandby() {
-	if c, ok := f.chooseWithHold(f.failedOverTo, f.priorities); !ok || !f.isHeld(c.priority) {
+	if c, ok := f.chooseWithHold(f.failedOverTo, f.priorities); !ok || !f.isAvoided(c.priority) {
 		return
 	}
 	for _, x := range f.priorities {
 		up := f.up
 		for i := range f.candidates {
-			if m := &f.candidates[i]; m.Priority == x.priority && !f.isHeld(m.Priority) && f.servesAsLast(i) {
+			if m := &f.candidates[i]; m.Priority == x.priority && !f.isAvoided(m.Priority) && f.servesAsLast(i) {
 				s := *f.endpoints[i]
 				s.Override, s.ServesAsLast = nil, false
 				f.endpoints[i], m.Step, f.up = &s, StepKept, f.up+1
@@ -69,12 +74,14 @@ func (f *family) keepDrainedStandby() {
 
 // dropHeldInPanic keeps held endpoints out of a panic while a standby is up.
 func (f *family) dropHeldInPanic() {
-	isUp := func(m Candidate) bool { return m.Serves() && m.EffectiveHealth() == rota.Up && !f.isHeld(m.Priority) }
+	isUp := func(m Candidate) bool {
+		return m.Serves() && m.EffectiveHealth() == rota.Up && !f.isAvoided(m.Priority)
+	}
 	if f.mode != ModeKeep && f.mode != ModeNormal || f.priorityKnown || !slices.ContainsFunc(f.candidates, isUp) {
 		return
 	}
 	f.eachKept(func(m *Candidate) {
-		if f.isHeld(m.Priority) && m.Health == rota.Up {
+		if f.isAvoided(m.Priority) && m.Health == rota.Up {
 			m.Step, m.Cause = StepPriority, CauseAwaitsFailback
 		}
 	})
@@ -148,15 +155,15 @@ func (f *family) noteFailover() {
 	}
 }
 
-// staysBehind reports whether a hold keeps the family at a worse priority than a choice for both, at which the other family has no standby.
+// staysBehind reports whether a hold keeps the family at a worse priority than a choice for both. It does unless the standby of the other family has failed.
 func (f *family) staysBehind(c priorityChoice, other *family) bool {
-	own, _ := f.chooseWithHold(f.failedOverTo, f.priorities)
-	return f.failedOverTo > c.priority && f.isStandby(own.priority, f.failedOverTo) && other.lacksStandby(f.failedOverTo)
-}
-
-// isStandby reports whether a hold lasts while a priority serves.
-func (d Decision) isStandby(priority, failedOverTo uint16) bool {
-	return priority == failedOverTo || priority > failedOverTo && feature.LastingHolds.In(d.Format)
+	if !feature.LastingHolds.In(f.Format) {
+		return f.failedOverTo > c.priority && findPriority(f.priorities, f.failedOverTo).enough && other.lacksStandby(f.failedOverTo)
+	}
+	isStandby := func(x priorityState) bool { return !f.isAvoided(x.priority) }
+	canServe := func(x priorityState) bool { return isStandby(x) && x.enough }
+	return f.isAvoided(c.priority) && slices.ContainsFunc(f.priorities, canServe) &&
+		(slices.ContainsFunc(other.priorities, canServe) || !slices.ContainsFunc(other.priorities, isStandby))
 }
 
 func (f *family) lacksStandby(priority uint16) bool {
@@ -170,17 +177,17 @@ func (f *family) shareHold(p, other *FamilyPick) {
 	if hold == 0 || f.Failback || p.hasNoAnswerYet() || len(f.replaced) > 0 || !f.lacksStandby(hold) {
 		return
 	}
-	standbyServes := other.Mode == ModeNormal && slices.ContainsFunc(other.Candidates, func(m Candidate) bool { return m.Serves() && f.isStandby(m.Priority, hold) })
+	lasting := feature.LastingHolds.In(f.Format)
+	works := other.Mode == ModeNormal || lasting && slices.ContainsFunc(other.Candidates, func(m Candidate) bool { return m.Priority >= hold && m.Health == rota.Up })
+	standbyServes := works && slices.ContainsFunc(other.Candidates, func(m Candidate) bool { return m.Serves() && (m.Priority == hold || lasting && m.Priority > hold) })
 	fails := p.Mode.Panic() && f.down > 0
-	held, stays := f.wasHeld || fails && !f.Local, false // a node that decides alone may have lost the network of this family
-	if feature.LastingHolds.In(f.Format) {
-		if held, stays = f.wasHeld || fails && standbyServes, f.Local && fails && f.prev.serves(); held {
-			p.FailedOverTo = hold
-		}
-	}
-	if held && standbyServes && !stays {
+	switch {
+	case !f.wasHeld && !(fails && standbyServes):
+	case standbyServes && !(f.Local && fails && f.prev.serves()): // a node that decides alone may have lost the network of this family
 		p.FailedOverTo = hold
 		f.withhold(p)
+	case lasting:
+		p.FailedOverTo = hold
 	}
 }
 

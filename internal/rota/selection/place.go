@@ -2,6 +2,7 @@ package selection
 
 import (
 	"cmp"
+	"maps"
 	"math"
 	"net/netip"
 	"slices"
@@ -61,10 +62,14 @@ func (c *placeChooser) chooseAll(prev *Selection, before *rota.SiteMap) []*Selec
 
 func (c *placeChooser) chooseEach(previous func(rota.Place) *Selection) []*Selection {
 	out := make([]*Selection, c.sites.Places())
+	if feature.LastingHolds.In(c.Format) && !c.Failback && !c.OnlyHeld { // otherwise a place could fail over to what waits, and hold all other sites
+		c.findAwaitingFailback(func(p rota.Place) *Selection { return cmp.Or(previous(p), new(Selection)) })
+	}
+	waited := c.awaitFailback
 	for p := range c.sites.Places() {
 		out[p] = c.choose(c.service, p, previous(p))
 	}
-	if c.findAwaitingFailback(func(p rota.Place) *Selection { return out[p] }); len(c.awaitFailback) > 0 {
+	if c.findAwaitingFailback(func(p rota.Place) *Selection { return out[p] }); !maps.Equal(c.awaitFailback, waited) {
 		for p := range c.sites.Places() {
 			out[p] = c.choose(c.service, p, previous(p))
 		}

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -163,7 +162,7 @@ func (t *transaction) freezeOrThaw(e Event) error {
 // have moved between services and zones.
 func (t *transaction) noteEdit(before *State) error {
 	var changed []Subject
-	if len(t.respecified) > 0 || !bytes.Equal(sharedSettings(before), sharedSettings(t.state)) {
+	if len(t.respecified) > 0 || !slices.Equal(sharedSettings(before), sharedSettings(t.state)) {
 		changed = append(changed, Subject{Kind: subjectServices})
 	}
 	for _, n := range t.state.members.nodes {
