@@ -147,10 +147,6 @@ func (t *peerTransport) AppendEntries(id raft.ServerID, at Address, a *raft.Appe
 	return t.NetworkTransport.AppendEntries(id, withID(id, at), a, r)
 }
 
-func (t *peerTransport) AppendEntriesPipeline(id raft.ServerID, at Address) (raft.AppendPipeline, error) {
-	return t.NetworkTransport.AppendEntriesPipeline(id, withID(id, at))
-}
-
 func (t *peerTransport) RequestVote(id raft.ServerID, at Address, a *raft.RequestVoteRequest, r *raft.RequestVoteResponse) error {
 	return t.NetworkTransport.RequestVote(id, withID(id, at), a, r)
 }

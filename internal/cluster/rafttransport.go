@@ -364,25 +364,10 @@ func (g *raftTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, a
 	return err
 }
 
-// AppendEntriesPipeline wraps raft's pipeline, so that it also stops when this node resigns.
-func (g *raftTransport) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddress) (raft.AppendPipeline, error) {
-	p, err := g.Transport.AppendEntriesPipeline(id, to)
-	if err != nil {
-		return nil, err
-	}
-	return pipeline{p, g.consensus}, nil
-}
-
-type pipeline struct {
-	raft.AppendPipeline
-	consensus *consensus
-}
-
-func (p pipeline) AppendEntries(a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	if p.consensus.hasResigned(a.Term) {
-		return nil, errResigned
-	}
-	return p.AppendPipeline.AppendEntries(a, r)
+// AppendEntriesPipeline refuses, so raft sends one batch at a time. Its pipeline can block for ever: after a refusal of the follower nobody reads the
+// further answers, and the next request waits for that. The follower would get no more events in this term, and the leader could not stop.
+func (*raftTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
+	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
 func (g *raftTransport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, a *raft.InstallSnapshotRequest, r *raft.InstallSnapshotResponse, data io.Reader) error {

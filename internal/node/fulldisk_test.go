@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -64,6 +65,25 @@ func (c *quickCluster) unresolved() string {
 		}
 	}
 	return strings.Join(slices.Sorted(maps.Keys(open)), ", ")
+}
+
+// The leader has further events on their way when the follower refuses one.
+func TestDistantFollowerGetsEventsAfterFullDisk(t *testing.T) {
+	forDiskCases(t, []diskCase{{modeRaft, 3, 1}}, func(c *quickCluster, room int64) {
+		leader := c.leader()
+		m := leader.others()[0]
+		c.net.SetQuality(100*time.Millisecond, 0)
+		for range 10 {
+			setRoom(room, m)
+			for range 20 {
+				go func() { _, _ = leader.running.Load().order(c.t.Context(), state.Event{Kind: state.EventTick}) }()
+				time.Sleep(20 * time.Millisecond)
+			}
+			setRoom(0, m)
+			time.Sleep(10 * time.Second)
+		}
+		c.await("the follower is healthy", func() bool { return m.status().Healthy })
+	})
 }
 
 func TestStopAfterBlockedReload(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -135,7 +136,13 @@ func (m *quickNode) terminate() error {
 		return err
 	case <-time.After(maxStop):
 		m.process.disconnect() // also ends the wait for a disk that hangs
-		return errors.Join(errDoesNotStop, <-m.process.done)
+	}
+	select {
+	case err := <-m.process.done:
+		return errors.Join(errDoesNotStop, err)
+	case <-time.After(10 * maxStop):
+		debug.SetTraceback("all")
+		panic("node " + m.name + " never ends") // its timers would keep the test running
 	}
 }
 
