@@ -86,7 +86,7 @@ func (m *leaseMode) open(*build.Built) (first, last lifecycle.Parts, _ error) {
 		first.Add("shutdown delay", m.delayShutdown)
 	}
 	last.Add("Lease", m.campaign).Troubles(m.troubles).Metrics(m.metrics)
-	last.Add("full disk", m.watchFullDisk)
+	last.Add("disk", m.watchDisk)
 	last.Add("refused file", m.followReloads)
 	last.Add("who notifies", m.askWhoNotifies)
 	return first, last, nil
@@ -134,18 +134,22 @@ func (m *leaseMode) campaign(ctx context.Context) error {
 	}
 }
 
-// watchFullDisk ends the report that a full disk has kept this replica from leading, when there is room again. Its next term may be months away.
-func (m *leaseMode) watchFullDisk(ctx context.Context) error {
+// errLogStillOpen says that the log of the last term could not be closed yet.
+var errLogStillOpen = errors.New("a write of its last term still waits for the disk")
+
+// watchDisk ends the report that a full or slow disk has kept this replica from leading, when the disk works again. Its next term may be months away.
+func (m *leaseMode) watchDisk(ctx context.Context) error {
 	const room = 1 << 20 // the largest ConfigMap
 	trial := filepath.Join(m.node.dir, "write-test")
-	for clock.Pause(ctx, leadAgainAfter, nil) == nil {
-		f := m.failure.Load()
-		wasFull := f != nil && (errors.Is(f.err, syscall.ENOSPC) || errors.Is(f.err, syscall.EDQUOT))
-		if wasFull && files.WriteBytes(trial, 0o600, make([]byte, room)) == nil && os.Remove(trial) == nil {
-			m.failure.CompareAndSwap(f, nil)
+	return lifecycle.RunDetached(ctx, func() {
+		for clock.Pause(ctx, leadAgainAfter, nil) == nil {
+			f := m.failure.Load()
+			byDisk := f != nil && (errors.Is(f.err, syscall.ENOSPC) || errors.Is(f.err, syscall.EDQUOT) || errors.Is(f.err, errLogStillOpen))
+			if byDisk && files.WriteBytes(trial, 0o600, make([]byte, room)) == nil && os.Remove(trial) == nil {
+				m.failure.CompareAndSwap(f, nil)
+			}
 		}
-	}
-	return nil
+	})
 }
 
 // runTerm leads until this replica loses the Lease or ctx ends.
@@ -194,9 +198,12 @@ func (m *leaseMode) openTerm(l *kube.Leadership, data map[string][]byte) (*lease
 		if err == nil {
 			err = cluster.Inherit(n.dir, in)
 		}
-		if errors.As(err, new(syscall.Errno)) {
+		switch {
+		case errors.Is(err, cluster.ErrRunning):
+			return nil, fmt.Errorf("%w, or %w", errLogStillOpen, err)
+		case errors.As(err, new(syscall.Errno)):
 			return nil, fmt.Errorf("the stored state cannot be written to the data directory: %w", err)
-		} else if err != nil {
+		case err != nil:
 			return nil, fmt.Errorf("the ConfigMap %s has a state that cannot be used: if a newer version of rota wrote it, run that version; to begin without overrides and answers, delete it: %w", m.object.Name(), err)
 		}
 	}

@@ -211,6 +211,21 @@ func TestFullDiskOfAReplicaIsReportedWhileItLasts(t *testing.T) {
 	})
 }
 
+func TestHangingDiskOfAReplicaIsReportedWhileItLasts(t *testing.T) {
+	withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
+		m := c.nodes[0]
+		m.room.Store(diskHangs)
+		_, _ = m.drain("db", false)
+		c.connectAPIServer(kubetest.Refused)
+		time.Sleep(time.Minute)
+		m.setAPIServer(kubetest.Connected)
+		c.await("it names the disk", func() bool { return strings.Contains(fmt.Sprint(m.status().Trouble), errLogStillOpen.Error()) })
+		c.connectAPIServer(kubetest.Connected)
+		m.room.Store(0)
+		c.await("it is healthy", func() bool { return m.status().Healthy })
+	})
+}
+
 func TestOrderHereAtAStandby(t *testing.T) {
 	withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
 		m := c.nodes[2]
