@@ -101,6 +101,19 @@ func TestLateOrdersUndoNothing(t *testing.T) {
 	})
 }
 
+// The leader has seen only one failover, because its clients never left the standby.
+func TestLateFailbackAfterAnotherFailure(t *testing.T) {
+	inModes(t, "three lease", twoSites, func(t *testing.T, c *quickCluster, last *quickNode) {
+		c.failForAWhile(mainSite + ":81")
+		end := last.stall()
+		c.must(last.request("POST failback", api.FailbackRequest{Services: []string{"db.lb.test"}, Here: true}, nil))
+		c.failForAWhile(mainSite + ":81")
+		end()
+		c.nodes[0].answers("db", standbySite, untilAgreed)
+		c.agree("db", standbySite)
+	})
+}
+
 func TestLastEditCounts(t *testing.T) {
 	for _, tt := range []struct {
 		cutOffIsLater, restarts bool

@@ -34,7 +34,7 @@ func (s *localSync) noteDropped(e state.Event, outdated []string, refusal error)
 	case len(outdated) == 0:
 		return
 	case e.Kind == state.EventFailback || e.Kind == state.EventHold:
-		why = "that failover of " + humanize.Few(outdated, ", ") + " is over"
+		why = "that failover of " + humanize.Few(outdated, ", ") + " is over, or there was a further failure"
 	default:
 		why = "a later order for " + humanize.Few(outdated, ", ") + " has come first"
 	}

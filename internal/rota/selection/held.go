@@ -3,6 +3,7 @@ package selection
 import (
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -51,6 +52,29 @@ func (s *Selection) CountHeld() (n int) {
 		n += len(s.OfPlace(p).heldAddresses())
 	}
 	return n
+}
+
+// HeldFailedSince reports whether most endpoints of a best priority that is held have failed after a time. With clients there, that would have been a failover.
+func (s *Selection) HeldFailedSince(t time.Time) bool {
+	for p := range max(s.CountPlaces(), 1) {
+		if of := s.OfPlace(p); of.V4.heldFailedSince(t) || of.V6.heldFailedSince(t) {
+			return true
+		}
+	}
+	return false
+}
+
+func (p *FamilyPick) heldFailedSince(t time.Time) bool {
+	best, all, failed := p.FailedOverTo, 0, 0
+	for _, m := range p.Candidates {
+		best = min(best, m.Priority)
+	}
+	for _, m := range p.Candidates {
+		if m.Priority == best {
+			all, failed = all+1, failed+rota.OneIf(m.Fell.After(t))
+		}
+	}
+	return best < p.FailedOverTo && 2*failed > all
 }
 
 // KeptOutByHold returns a function that reports whether a candidate serves nobody, and waits for a failback.

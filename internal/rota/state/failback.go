@@ -59,7 +59,7 @@ func (t *transaction) failBack(e Event) error {
 		}
 		for _, n := range s.Catalog().NamesOf(named) {
 			switch _, waits := s.FailoverOf(n); {
-			case waits && (over[n] || t.hasLater(Subject{Kind: subjectFailover, Service: n})):
+			case waits && (over[n] || t.failedAgain(n)):
 				t.outdated = append(t.outdated, n.Short())
 			case waits:
 				t.failingBack[n] = true
@@ -71,6 +71,12 @@ func (t *transaction) failBack(e Event) error {
 		}
 	}
 	return t.refuseIfOutdated(len(t.failingBack) > 0)
+}
+
+// failedAgain reports whether a service has failed over since a failback was given, or would have if that had arrived at once.
+func (t *transaction) failedAgain(n rota.Name) bool {
+	committed := t.state.Committed().Selection(n) // a local copy also has failures that only this node sees
+	return t.hasLater(Subject{Kind: subjectFailover, Service: n}) || !t.given.IsZero() && committed != nil && committed.HeldFailedSince(t.given)
 }
 
 // hold applies an EventHold.
