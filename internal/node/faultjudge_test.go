@@ -24,10 +24,15 @@ type watchedAnswer struct {
 	faultService
 	node *quickNode // nil: the other DNS
 
-	got      []string
-	excused  map[string]time.Time // when an endpoint was last alive, or could not be replaced
-	outdated map[string]bool      // the last leader that the node has heard may have left the endpoint out
-	heldFor  time.Time            // the begin of the failure after which it waits for a failback; zero: it does not
+	got         []string
+	excused     map[string]time.Time // when an endpoint was last alive, or could not be replaced
+	outdated    map[string]bool      // the last leader that the node has heard may have left the endpoint out
+	heldFor     time.Time            // the begin of the failure after which it waits for a failback; zero: it does not
+	standbyHeld bool                 // the second priority has failed, too, and waits like the first
+
+	// Since the last agreement.
+	wasHeld bool
+	forgot  bool // it may have returned to a stored state
 }
 
 func (a *watchedAnswer) String() string {
@@ -107,7 +112,7 @@ func (j *faultJudge) whyWrong(a *watchedAnswer, got []string) string {
 		}
 	}
 	if a.manual {
-		return j.whyWrongHold(a, slices.Contains(got, mainDB))
+		return j.whyWrongHold(a, got)
 	}
 	for i, e := range a.endpoints {
 		if why := j.whyWrongEndpoint(a, e, slices.Contains(got, e)); why != "" && (i == 0 || !a.priorities) {
@@ -136,36 +141,42 @@ func (j *faultJudge) whyWrongEndpoint(a *watchedAnswer, endpoint string, answere
 	return ""
 }
 
-// lastFailure returns the last period in which a hold of mainDB may have begun. One that a node makes alone passes to the others.
-func (j *faultJudge) lastFailure(s faultService) failure {
-	f := j.leaderDown[mainDB]
-	for _, facts := range j.machines {
-		if alone := facts.aloneDown[mainDB]; !s.needsLeader && alone.last.After(f.last) {
-			f = alone
-		}
+// lastFailure returns the last period in which the hold of an endpoint may have begun. One that a node makes alone passes to the others.
+func (j *faultJudge) lastFailure(a *watchedAnswer, endpoint string) failure {
+	if a.needsLeader {
+		return j.leaderDown[endpoint]
 	}
-	return f
+	return j.anyDown[endpoint]
 }
 
 // whyWrongHold judges a service with manual failback.
-func (j *faultJudge) whyWrongHold(a *watchedAnswer, atMain bool) string {
-	held, failed := !a.heldFor.IsZero(), j.lastFailure(a.faultService)
-	leaderHasNoOther := j.leaderDown[standbyDB].last.After(a.heldFor.Add(-maxOldVote)) && j.leaderDown[thirdDB].last.After(a.heldFor.Add(-maxOldVote))
+func (j *faultJudge) whyWrongHold(a *watchedAnswer, got []string) string {
+	atMain, held, failed := slices.Contains(got, mainDB), !a.heldFor.IsZero(), j.lastFailure(a, mainDB)
+	a.standbyHeld = held && a.standbyHeld || slices.Contains(got, thirdDB) && j.lastFailure(a, standbyDB).last.After(j.agreed)
+	noStandby := func(isDown func(endpoint string) bool) bool {
+		return isDown(thirdDB) && (a.standbyHeld || isDown(standbyDB))
+	}
+	leaderHasNoOther := noStandby(func(e string) bool { return j.leaderDown[e].last.After(a.heldFor.Add(-maxOldVote)) })
+	a.wasHeld, a.forgot = a.wasHeld || held, a.forgot || j.c.mode == modeLease && j.isUnled(a, 0) && a.node == j.c.leader()
+	// A node that does not know of a failback makes a new hold when the standby fails.
+	heldAgain := a.wasHeld && j.lastFailure(a, standbyDB).last.After(j.agreed)
 	switch {
-	case !atMain && !held && failed.last.Before(j.agreed):
+	case !atMain && !held && a.wasHeld && a.forgot:
+		a.heldFor = slices.MinFunc([]time.Time{failed.begun, j.agreed}, time.Time.Compare)
+	case !atMain && !held && !heldAgain && failed.last.Before(j.agreed):
 		return "clients are moved, but nothing is wrong with " + mainDB
 	case !atMain && !held:
 		a.heldFor = failed.begun
 	case !atMain, !held:
 	case leaderHasNoOther, slices.ContainsFunc(j.failbacks, func(o *givenOrder) bool { return o.mayFollow(a.heldFor) }):
 		a.heldFor = time.Time{}
-	case !j.mayCountAsDown(a, standbyDB) || !j.mayCountAsDown(a, thirdDB):
+	case !noStandby(func(e string) bool { return j.mayCountAsDown(a, e) }):
 		return "nobody has ordered a failback since the failure of " + a.heldFor.UTC().Format(time.TimeOnly)
 	}
 	return ""
 }
 
-// lostMemory excuses what a node has learned since its disk failed, because its process ends.
+// lostMemory excuses what a node has only in memory, because its process ends.
 func (j *faultJudge) lostMemory(m *quickNode) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -179,7 +190,7 @@ func (j *faultJudge) lostMemory(m *quickNode) {
 		if a.node != m {
 			continue
 		}
-		if a.heldFor.After(j.agreed) || !j.leaderDown[mainDB].last.Before(j.agreed) {
+		if a.forgot = true; a.heldFor.After(j.agreed) || !j.leaderDown[mainDB].last.Before(j.agreed) {
 			a.heldFor = time.Time{}
 		}
 		for _, e := range a.endpoints {
@@ -203,7 +214,7 @@ func (j *faultJudge) whyNoAgreement() string {
 func (j *faultJudge) rightAnswer(a *watchedAnswer) []string {
 	alive := slices.DeleteFunc(slices.Clone(a.endpoints), j.isDead)
 	failedBack := slices.ContainsFunc(j.failbacks, func(o *givenOrder) bool {
-		return o.accepted && o.value == a.name && o.sent.After(j.lastFailure(a.faultService).last)
+		return o.accepted && o.value == a.name && o.sent.After(j.lastFailure(a, mainDB).last)
 	})
 	switch {
 	case len(alive) == 0, a.name == "orders", a.manual && !failedBack:
@@ -217,6 +228,9 @@ func (j *faultJudge) rightAnswer(a *watchedAnswer) []string {
 // noteAgreement lets past orders and failures excuse nothing more.
 func (j *faultJudge) noteAgreement() {
 	j.agreed, j.elections = time.Now().Add(-time.Second), nil
+	for _, a := range j.answers {
+		a.wasHeld, a.forgot = false, false
+	}
 	if j.isDead(mainDB) { // a failback may wait for it
 		return
 	}

@@ -31,12 +31,13 @@ type faultWorld struct {
 	dnsUnreachable time.Time   // when a node that may lead last did not reach the other DNS
 	machines       map[*quickNode]*machineFacts
 	leaderDown     failures // a leader may rightly have the verdict down
+	anyDown        failures // a leader or any node may
 }
 
 type machineFacts struct {
 	unled     time.Time            // when it last could not count on a leader
 	renewed   time.Time            // when it last could renew a Lease
-	diskless  time.Time            // when its disk last had a fault
+	diskless  time.Time            // when it last may have had events only in memory
 	hindered  time.Time            // when it last lacked its disk or a line to any node
 	failed    map[string]time.Time // when its probes of an endpoint last failed
 	reported  map[string]time.Time // the same, while it may have had a leader
@@ -69,7 +70,7 @@ func (all failures) note(endpoint string) {
 func (f failure) keepsOut() bool { return within(maxOldVote+f.hold, f.last) }
 
 func newFaultWorld(c *quickCluster, checksUplink bool) *faultWorld {
-	w := &faultWorld{c: c, checksUplink: checksUplink, machines: map[*quickNode]*machineFacts{}, leaderDown: failures{}}
+	w := &faultWorld{c: c, checksUplink: checksUplink, machines: map[*quickNode]*machineFacts{}, leaderDown: failures{}, anyDown: failures{}}
 	for _, m := range c.nodes {
 		w.machines[m] = &machineFacts{failed: map[string]time.Time{}, reported: map[string]time.Time{}, aloneDown: failures{}}
 	}
@@ -148,7 +149,8 @@ func (w *faultWorld) update() {
 		if !w.mustHaveLeader(m) || w.frozen {
 			facts.unled = time.Now()
 		}
-		if m.room.Load() != 0 {
+		fetches := w.c.mode == modeRaft && slices.ContainsFunc(m.others(), func(leader *quickNode) bool { return w.reaches(m, leader.host) && !w.reaches(leader, m.host) })
+		if m.room.Load() != 0 || fetches || within(maxContact, facts.diskless) && within(0, facts.unled) {
 			facts.diskless = time.Now()
 		}
 		if !w.reaches(m, dnsHost) && w.mayHaveLeader(m) {
@@ -177,6 +179,7 @@ func (w *faultWorld) update() {
 		stays := w.leaderDown[e].keepsOut() && (now > 0 || !anyLeader)
 		if falls || stays {
 			w.leaderDown.note(e)
+			w.anyDown.note(e)
 		}
 	}
 }
@@ -196,6 +199,7 @@ func (w *faultWorld) updateVotes(m *quickNode) {
 		stays := facts.aloneDown[e].keepsOut() && (fails || w.frozen || w.abstains(m))
 		if falls || stays {
 			facts.aloneDown.note(e)
+			w.anyDown.note(e)
 		}
 	}
 }

@@ -124,24 +124,24 @@ func TestRandomFaultsFindBrokenRules(t *testing.T) {
 	t.Parallel()
 	for _, x := range []struct {
 		name, setup string
-		opening     uint64
+		seed        uint64 // the first one; the next ones have the same opening
 		old, text   string // of the configuration
 		want        string
 	}{
 		{"no decisions alone", "one", 1, "without_leader: failover", "without_leader: keep", "is dead"},
 		{"no decisions alone", "three", 1, "without_leader: failover", "without_leader: keep", "is dead"},
 		{"no decisions alone", "lease", 1, "without_leader: failover", "without_leader: keep", "is dead"},
-		{"a database moves without a leader", "two", 2, "{failback: manual}", "{failback: manual, without_leader: failover}", "clients are moved"},
+		{"a database moves without a leader", "two", 22, "{failback: manual}", "{failback: manual, without_leader: failover}", "clients are moved"},
 		{"failback without a person", "one", 5, "failback: manual", "failback: auto", "nobody has ordered a failback"},
 		{"no return", "one", 1, "services:", "safety: {min_hold: 10m}\nservices:", "clients do not return"},
-		{"empty names", "one", 9, "services:", "safety: {on_all_down: none}\nservices:", "no address"},
+		{"empty names", "one", 59, "services:", "safety: {on_all_down: none}\nservices:", "no address"},
 		{"no write to another DNS", "one", 1, "publish: bind", "publish: trial", "the other DNS"},
 		{"no message about a stall", "lease", 1, "on: [all]", "on: [service_down]", "receivers"},
 	} {
 		t.Run(x.name+"/"+x.setup, func(t *testing.T) {
 			t.Parallel()
 			found := ""
-			for seed := x.opening; !strings.Contains(found, x.want); seed += 10 {
+			for seed := x.seed; !strings.Contains(found, x.want); seed += 10 {
 				if seed > 200 {
 					t.Fatal("nobody noticed")
 				}
