@@ -76,7 +76,11 @@ func acceptSilence(x *acceptance, fault func(*sim.WebServer)) {
 func acceptRefusalAtStart(x *acceptance) {
 	start := time.Now()
 	x.Front.Fail(Fault403, 1)
-	if x.start(x.ttl, Addr1, Addr2); time.Since(start) > atOnce {
+	v := x.service(Addr1, Addr2)
+	v.Zone = "" // so that the refusal hits the search for it
+	x.Edit(x.lines(x.ttl, Addr1, Addr2), nil)
+	x.publish(v)
+	if x.becomes(Addr1, Addr2); time.Since(start) > atOnce {
 		x.t.Errorf("the first round has ended after %v", time.Since(start))
 	}
 }
