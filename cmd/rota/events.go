@@ -1,9 +1,13 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"net/http"
+	"net/url"
 
 	"github.com/spf13/cobra"
 
@@ -42,22 +46,36 @@ func newEventsCommand(ui *console, g *globals) *cobra.Command {
 			q.Set("match", args[0])
 		}
 		show := func(b []byte) error { return writeEvent(ui.out, b, f) }
-		if !follow {
-			var l api.List[json.RawMessage]
-			if err := cl.Get(cmd.Context(), "/api/v1/events", q, &l); err != nil {
-				return err
-			}
-			for _, b := range l.Items {
-				if err := show(b); err != nil {
-					return err
-				}
-			}
-			return nil
+		read := func() error { return listEvents(cmd.Context(), cl, q, show) }
+		if follow {
+			read = func() error { return cl.FollowEvents(cmd.Context(), q, show) }
 		}
-		return cl.FollowEvents(cmd.Context(), q, show)
+		if f == formatJSON { // scripts may rely on each index being unique
+			return read()
+		}
+		q.Set("local", "true")
+		err = read()
+		if p, ok := errors.AsType[*client.Problem](err); ok && p.Status == http.StatusUnprocessableEntity { // earlier versions refuse the parameter
+			q.Del("local")
+			return read()
+		}
+		return err
 	}, formatTable, formatJSON)
 	c.Flags().Lookup("output").Usage += " (one event a line)"
 	return c
+}
+
+func listEvents(ctx context.Context, cl *client.Client, q url.Values, show func([]byte) error) error {
+	var l api.List[json.RawMessage]
+	if err := cl.Get(ctx, "/api/v1/events", q, &l); err != nil {
+		return err
+	}
+	for _, b := range l.Items {
+		if err := show(b); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func writeEvent(w io.Writer, b []byte, f format) error {

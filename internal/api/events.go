@@ -48,6 +48,7 @@ type eventsInput struct {
 	Since       string `query:"since" maxLength:"40" doc:"Only what happened since a time such as 2026-12-01T01:00:00Z, or in the last time such as 30m, 2h or 3d."`
 	Match       string `query:"match" maxLength:"300" doc:"Only what concerns these endpoints: SERVICE, SERVICE/ADDRESS, ADDRESS, HOST, site:NAME or label:KEY=VALUE. Of an event about several, only their part."`
 	Names       string `query:"names" enum:"yes,no" default:"yes" doc:"no: a stream has no event lines. Browsers hear only the kinds of events that they list, unless the events have none."`
+	Local       bool   `query:"local" doc:"Also what this node has decided alone. Each such record has the kind local, and the index of the event before it."`
 	LastEventID string `header:"Last-Event-ID" maxLength:"20" doc:"Go on after this event."`
 	Accept      string `header:"Accept" doc:"text/event-stream follows; anything else lists."`
 }
@@ -77,7 +78,7 @@ func (s *Streams) events(_ context.Context, in *eventsInput) (*huma.StreamRespon
 		return nil, err
 	}
 	if !strings.Contains(in.Accept, "text/event-stream") {
-		records := filter.pick(mergeRecords(s.records(in.After, 0), localAfter(s.local(), in.After)), in.Limit)
+		records := filter.pick(mergeRecords(s.records(in.After, 0), localAfter(s.localRecords(in), in.After)), in.Limit)
 		return &huma.StreamResponse{Body: func(c huma.Context) {
 			c.SetHeader("Content-Type", "application/json")
 			_ = json.NewEncoder(c.BodyWriter()).Encode(ForOutput(list(st, records)))
@@ -110,6 +111,14 @@ func (s *Streams) events(_ context.Context, in *eventsInput) (*huma.StreamRespon
 	}}, nil
 }
 
+// localRecords returns none unless the client asks for them, because others may rely on each index being unique.
+func (s *Streams) localRecords(in *eventsInput) []explain.Record {
+	if !in.Local {
+		return nil
+	}
+	return s.local()
+}
+
 // stream writes events until the client disconnects or the server stops. It has no queue for a slow client: the next
 // event is read from the history after the last one was written.
 func (s *Streams) stream(ctx context.Context, w http.ResponseWriter, after uint64, resume bool, in *eventsInput, filter *eventFilter) {
@@ -126,7 +135,7 @@ func (s *Streams) stream(ctx context.Context, w http.ResponseWriter, after uint6
 		if first && !resume {
 			n = in.Limit
 		}
-		records, local := s.records(after, 0), s.local()
+		records, local := s.records(after, 0), s.localRecords(in)
 		own := localSince(local, sent)
 		if sent = local; first {
 			own = localAfter(own, after)

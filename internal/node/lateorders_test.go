@@ -63,7 +63,7 @@ func TestLeaderLearnsHoldMadeAlone(t *testing.T) {
 		end := last.stall()
 		c.failForAWhile(last.name + " " + mainSite)
 		var events api.List[explain.Record]
-		c.must(last.request("GET events?match=db.lb.test&limit=1", nil, &events))
+		c.must(last.request("GET events?local=true&match=db.lb.test&limit=1", nil, &events))
 		if got := status.EventText(events.Items[0]); !strings.Contains(got, "alone; db.lb.test A -192.0.2.1 +192.0.2.2") {
 			t.Errorf("the last event is %q", got)
 		}
@@ -189,9 +189,12 @@ func TestEventStreamHasWhatANodeDoesAlone(t *testing.T) {
 	inModes(t, "two", twoSites, func(t *testing.T, c *quickCluster, last *quickNode) {
 		last.stall()
 		go c.failForAWhile(mainSite + ":80")
-		stream, _ := last.send("GET", "/api/v1/events?limit=1", "text/event-stream", nil) // until the timeout of the client
+		stream, _ := last.send("GET", "/api/v1/events?local=true&limit=1", "text/event-stream", nil) // until the timeout of the client
 		if strings.Count(string(stream), "event: local\n") != 2 {
 			t.Errorf("want the failover and the return, each once: %s", stream)
+		}
+		if list, err := last.send("GET", "/api/v1/events", "application/json", nil); err != nil || strings.Contains(string(list), `"kind":"local"`) {
+			t.Errorf("without the parameter: %s, %v", list, err)
 		}
 	})
 }
