@@ -889,7 +889,9 @@ func TestRequestsOnWire(t *testing.T) {
 	x := newTestServer(t, peers.BIND)
 	var sent atomic.Int32
 	x.proxy.Set(func(p peers.Packet) [][]byte {
-		if p.Query {
+		// The search for unmanaged records follows a round, so its queries may come after the look has ended.
+		var m dns.Msg
+		if p.Query && m.Unpack(p.Wire) == nil && m.Question[0].Qtype != dns.TypeAAAA && m.Question[0].Qtype != dns.TypeHTTPS {
 			sent.Add(1)
 		}
 		return [][]byte{p.Wire}
