@@ -143,11 +143,6 @@ func (p *quickPair) powerOff(m *quickNode) {
 	p.setDialError(syscall.ETIMEDOUT, p.serverOf(m))
 }
 
-func (p *quickPair) powerOn(m *quickNode) {
-	p.setDialError(nil, p.serverOf(m))
-	m.start()
-}
-
 // cutLine lets no packet pass between the two servers. Clients and the DNS reach both.
 func (p *quickPair) cutLine() {
 	p.net.Partition([]string{p.a.host, p.serverOf(p.a)}, []string{p.b.host, p.serverOf(p.b)})
