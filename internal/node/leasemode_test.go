@@ -36,7 +36,7 @@ services:
   db.lb.test: {endpoints: [192.0.2.1, {address: 192.0.2.2, priority: 2}], check: "tcp://{}:81", publish: dns, policy: {failback: manual}}
 `
 
-// failoverWithoutLeader is the time that the README promises.
+// failoverWithoutLeader is the time that docs/reference/decisions.md promises.
 const failoverWithoutLeader = 25 * time.Second
 
 // withReplicas runs a test with three replicas, of which the first one leads.

@@ -201,7 +201,7 @@ func newHeld(publisher string, z status.PublishedZone) heldRow {
 // decideText says how many votes a verdict needs.
 func decideText(v *status.VantageList) string {
 	if v.Voices == 1 {
-		return "One vantage checks, so it decides alone."
+		return "One vantage checks, so its vote decides."
 	}
 	return fmt.Sprintf("A verdict needs %s.", humanize.Count(v.Need, "vote"))
 }
@@ -249,7 +249,7 @@ func (p *cluster) addNodes(c *status.ClusterStatus) {
 		p.Nodes = append(p.Nodes, row)
 	}
 	if p.Majority = fmt.Sprintf("%d of %d voters have to agree on each change.", voters/2+1, voters); voters == 1 {
-		p.Majority = "This one runs alone: while it is stopped, nothing is checked and nothing changes."
+		p.Majority = "This is a single node: while it is stopped, nothing is checked and nothing changes."
 	}
 }
 

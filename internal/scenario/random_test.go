@@ -57,7 +57,7 @@ func newRandomOutage(seed uint64, format int) *randomOutage {
 	return o
 }
 
-// nobodyCouldKnow has the cases that docs/start/decisions.md names, and the freeze. It looks only at the truth. See also limitsOf.
+// nobodyCouldKnow has the cases that docs/reference/decisions.md names, and the freeze. It looks only at the truth. See also limitsOf.
 func (o *randomOutage) nobodyCouldKnow() bool {
 	hiddenChange := !o.brokenAt.IsZero() && o.lastChange.After(o.brokenAt.Add(-selection.TroubleGap-noticeTime))
 	return o.frozen || hiddenChange || o.looksLikeBrokenCheck()

@@ -23,8 +23,8 @@ var nextSteps = map[string][]part{
 		{"first_steps", "docs/guides/recipes.md"},
 		{"first_steps", "docs/repair/backup.md#save"},
 		{"", "docs/repair/backup.md#undo-a-mistake"},
-		{"await_both_addresses && new_machine", "docs/repair/backup.md#move-to-a-new-machine"},
-		{"", "docs/repair/backup.md#take-over-the-records-in-your-name-server"},
+		{"await_both_addresses && new_machine", "docs/repair/backup.md#3-restore-the-configuration-and-the-state"},
+		{"", "docs/repair/backup.md#4-take-over-the-records-in-your-name-server"},
 	},
 	"docs/start/own-name-server.md": {
 		{"", "docs/guides/restarts.md"},
@@ -38,9 +38,9 @@ var nextSteps = map[string][]part{
 		{"rota dnssec ds lb.example.org | save '>>example.org'", "docs/guides/dnssec.md#see-that-it-works"},
 		{"", "docs/repair/backup.md#save"},
 		{"", "docs/repair/backup.md#save-the-dnssec-keys"},
-		{"new_machine", "docs/repair/backup.md#restore-the-dnssec-keys"},
-		{"", "docs/repair/backup.md#move-to-a-new-machine"},
-		{"", "docs/repair/backup.md#check-the-dnssec-keys"},
+		{"new_machine", "docs/repair/backup.md#2-restore-the-dnssec-keys"},
+		{"", "docs/repair/backup.md#3-restore-the-configuration-and-the-state"},
+		{"", "docs/repair/backup.md#5-check-the-dnssec-keys"},
 		{"", "docs/guides/dnssec-keys.md"},
 	},
 }
