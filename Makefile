@@ -1,6 +1,6 @@
 # What one does here. `make` alone lists it.
 .DEFAULT_GOAL := help
-.PHONY: help run demo build test test-all test-full nightly race bench bench-publish bench-dns bench-probe bench-size bench-outage bench-warnings bench-kubernetes chart-operations two-clusters soak outages forecasts fuzz sim screenshots lint fmt generate package image release install clean
+.PHONY: help run demo build test test-all test-full nightly race bench bench-publish bench-dns bench-probe bench-size bench-outage bench-warnings bench-kubernetes chart-operations two-clusters soak outages forecasts fuzz sim screenshots docs lint fmt generate package image release install clean
 
 TOOL    := go tool -modfile=tools/go.mod
 # The time limit only ends a hang, so a busy machine must not reach it.
@@ -96,6 +96,9 @@ sim: ## simulated nights of a cluster with all kinds of faults, NIGHTS=400 of th
 
 screenshots: ## take the pictures of the documentation (as root, with chromium and `npm ci` in test/browser)
 	$(TEST) ./test/e2e -run=TestScreenshots -screenshots=$(CURDIR)/docs/images -count=1
+
+docs: ## the manual as a site with menu and search, in dist/site (needs mkdocs and mkdocs-material)
+	./scripts/site dist/site
 
 lint: ## gofumpt, shellcheck, go vet, staticcheck
 	./scripts/lint

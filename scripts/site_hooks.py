@@ -1,0 +1,65 @@
+"""Hooks for MkDocs, which let it read Markdown that is written for GitHub."""
+
+import logging
+import re
+from pathlib import Path
+from urllib.parse import unquote, urldefrag, urljoin
+
+from mkdocs.config.defaults import MkDocsConfig
+from mkdocs.structure.pages import Page
+
+log = logging.getLogger("mkdocs.hooks")  # a warning fails a strict build
+
+CODE_BLOCK = re.compile(r"(^```.*?^```$)", re.MULTILINE | re.DOTALL)
+
+html_by_url: dict[str, str] = {}
+
+
+def on_config(config: MkDocsConfig) -> None:
+    """Make the menu from the README's table of pages."""
+    readme = Path(config.docs_dir, "README.md").read_text(encoding="utf-8")
+    table = readme.split("\n## Manual\n")[1].split("\n## ")[0]
+    config.nav = [{"Overview": "README.md"}]
+    for section, links in re.findall(r"^\| (.+?) \| (\[.+) \|$", table, re.MULTILINE):
+        config.nav.append({section: [{title: path} for title, path in re.findall(r"\[(.+?)\]\((.+?)\)", links)]})
+
+
+def on_page_markdown(markdown: str, **_: object) -> str:
+    return "".join(with_title(part) if part.startswith("```") else indent_lists(part) for part in CODE_BLOCK.split(markdown))
+
+
+def with_title(code_block: str) -> str:
+    """Show the name of a file, which stands after the language."""
+    return re.sub(r"\A(```\w+) >*(.+)", r'\1 title="\2"', code_block)
+
+
+def indent_lists(text: str) -> str:
+    """Python-Markdown needs four spaces inside a list item, where GitHub takes two or three."""
+    return re.sub(r"^ {2,3}(?=\S)", "    ", text, flags=re.MULTILINE)
+
+
+def on_page_content(html: str, page: Page, **_: object) -> None:
+    html_by_url[urljoin("/", page.url)] = html
+
+
+def on_post_build(config: MkDocsConfig) -> None:
+    """MkDocs 1.4 checks neither anchors, nor links to folders and to files without an extension."""
+    for url, html in html_by_url.items():
+        for link in re.findall(r'<a href="([^":]+)"', html):
+            target, anchor = urldefrag(unquote(urljoin(url, link)))
+            path = Path(config.site_dir + target)
+            if path.is_dir():
+                write_listing(path)
+            elif not path.exists():
+                log.warning("%s links to %s, which is no page or file of the site", url, link)
+            elif anchor and f' id="{anchor}"' not in html_by_url.get(target, ""):
+                log.warning("%s links to %s, but that page has no such heading", url, link)
+
+
+def write_listing(folder: Path) -> None:
+    """GitHub shows the files of a folder, but a web server may not."""
+    index = folder / "index.html"
+    if not index.exists():
+        names = sorted(file.relative_to(folder) for file in folder.rglob("*") if file.is_file())
+        items = "".join(f'<li><a href="{name}">{name}</a>' for name in names)
+        index.write_text(f"<!doctype html><title>{folder.name}</title><ul>{items}</ul>", encoding="utf-8")

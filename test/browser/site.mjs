@@ -1,0 +1,31 @@
+// Searches the manual's site, and uses its menu on a phone. Run by TestSite in test/e2e.
+import {check, start} from "./browser.mjs";
+
+const site = process.env.SITE;
+const browser = await start();
+const page = await (await browser.newContext({viewport: {width: 1280, height: 900}})).newPage();
+page.setDefaultTimeout(120_000);
+page.on("request", request => check(request.url().startsWith(site), `the site loads ${request.url()}`));
+page.on("response", response => check(response.status() < 400, `the site lacks ${response.url()}`));
+
+for (const [words, want] of [
+  ["standby", "docs/guides/recipes.html"],
+  ["self-signed", "docs/guides/recipes.html"],
+  ["Cloudflare", "docs/start/cloudflare.html"],
+  ["still gets the dead address", "docs/guides/questions.html"],
+]) {
+  await page.goto(`${site}/?q=${encodeURIComponent(words)}`);
+  const first = await page.locator(".md-search-result__link").first().getAttribute("href");
+  check(first.includes(want), `the search for "${words}" leads to ${first}, want ${want}`);
+}
+
+await page.setViewportSize({width: 360, height: 740});
+await page.goto(site);
+await page.locator(".md-header label[for=__drawer]").click();
+await page.locator(".md-nav--primary label.md-nav__link", {hasText: "Start"}).click();
+await page.locator(".md-nav--primary").getByRole("link", {name: "With your name server"}).click();
+await page.getByText("/etc/bind/named.conf.local", {exact: true}).last().waitFor();
+check(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), "a page is wider than a phone");
+await browser.close();
+console.log("DONE");
+process.exit(0);
