@@ -134,7 +134,7 @@ func (c *clientAnswer) follow(r *RouteView) {
 			c.say("order", "%s", step.Note)
 		}
 	}
-	c.say("now", "served by %s%s; if that fails, by %s", SitesText(r.Serving), humanize.InBrackets(r.Note), SitesText(r.Standby))
+	c.say("now", "served by %s%s; if that fails, by %s", SitesText(r.Serving), humanize.InBrackets(r.Note), r.StandbyText())
 }
 
 func (c *clientAnswer) spill() {

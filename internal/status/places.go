@@ -17,13 +17,23 @@ type RouteView struct {
 	Place       string   `json:"place" doc:"The sites that these clients belong to, such as fra or ams+fra; default if there is none."`
 	Clients     string   `json:"clients" doc:"Their areas and networks in words for people. Long lists are cut."`
 	Serving     []string `json:"serving" nullable:"false" doc:"Sites that serve them now."`
-	Standby     []string `json:"standby" nullable:"false" doc:"Sites that would serve them if those failed now."`
+	Standby     []string `json:"standby" nullable:"false" doc:"Sites that would serve them if those failed now, and then the sites in held."`
+	Held        []string `json:"held,omitempty" doc:"Sites of standby that wait for a failback. Until then they serve only if no other can."`
 	MovedFrom   []string `json:"moved_from,omitempty" doc:"Sites that serve them when all is well, and do not now."`
 	Unreachable []string `json:"unreachable,omitempty" doc:"Sites with endpoints that only the vantages of these clients cannot reach."`
 	Panic       bool     `json:"panic,omitempty" doc:"None of the sites that they may use has enough endpoints up."`
 	Spill       int      `json:"spill_percent,omitempty" doc:"So many percent of their networks get another site because of load."`
 	Answer      []string `json:"answer" nullable:"false" doc:"Addresses or names that they get."`
 	Note        string   `json:"note,omitempty" doc:"What is unusual, in words for people."`
+}
+
+// StandbyText lists the sites that would serve next.
+func (r RouteView) StandbyText() string {
+	if len(r.Held) == 0 {
+		return SitesText(r.Standby)
+	}
+	next := slices.DeleteFunc(slices.Clone(r.Standby), func(site string) bool { return slices.Contains(r.Held, site) })
+	return SitesText(next) + " (" + SitesText(r.Held) + " after a failback)"
 }
 
 // SitesText lists sites for a table.
@@ -42,8 +52,8 @@ func routeViews(st *state.State, svc *rota.Service) []RouteView {
 	for i, r := range routes {
 		sel, records := st.SelectionFor(svc.Name, r.Place), st.RecordsFor(svc.Name, r.Place)
 		x := RouteView{
-			Place: r.Name, Clients: clients[r.Place], Serving: siteNames(r.Serving), Standby: siteNames(r.Standby), MovedFrom: movedFrom(svc, sel),
-			Unreachable: siteNames(r.Unreachable), Panic: r.Panic, Answer: answerOf(records),
+			Place: r.Name, Clients: clients[r.Place], Serving: siteNames(r.Serving), Standby: siteNames(slices.Concat(r.Standby, r.Held)), MovedFrom: movedFrom(svc, sel),
+			Held: siteNames(r.Held), Unreachable: siteNames(r.Unreachable), Panic: r.Panic, Answer: answerOf(records),
 		}
 		var notes []string
 		switch {

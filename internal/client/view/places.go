@@ -27,7 +27,7 @@ func WriteRoutes(b *strings.Builder, x *status.Explained, hints Hints) {
 	}
 	t := &Table{Head: []string{"SITE", "SERVED BY", "IF THAT FAILS", "CLIENTS"}}
 	for _, r := range x.Routes {
-		t.Add(r.Place, status.SitesText(r.Serving), status.SitesText(r.Standby), r.Clients)
+		t.Add(r.Place, status.SitesText(r.Serving), r.StandbyText(), r.Clients)
 		if r.Note != "" {
 			t.Note(r.Note)
 		}

@@ -47,6 +47,10 @@ func choose(v *rota.Service, endpoints []EndpointState, prev *Selection, d Decis
 	f6.assess()
 	sharesHold := feature.HoldForBothFamilies.In(d.Format) && !d.keepsFamilies && (feature.LastingHolds.In(d.Format) || !v.IsPlaced() && !v.HasAliases())
 	if v.Policy.Families == rota.FamiliesTogether && len(f4.candidates) > 0 && len(f6.candidates) > 0 {
+		if f4.holdEnded || f6.holdEnded {
+			to := min(f4.failedOverTo, f6.failedOverTo)
+			f4.failedOverTo, f6.failedOverTo = to, to
+		}
 		if c, ok := d.chooseWithHold(max(f4.failedOverTo, f6.failedOverTo), f4.priorities, f6.priorities); ok && !(sharesHold && !prev.Fallback() && (f4.staysBehind(c, f6) || f6.staysBehind(c, f4))) {
 			f4.common, f6.common = &c, &c
 		}
@@ -189,6 +193,7 @@ func (f *family) assess() {
 	f.dropPending()
 	f.dropUnexpected()
 	f.assessPriorities()
+	f.endHoldOnReturn()
 	f.keepDrainedStandby()
 	f.replaced = f.replacedEndpoints()
 }

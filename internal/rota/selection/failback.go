@@ -127,6 +127,38 @@ func (f *family) holdStays(serving uint16) bool {
 	return !f.holdEnded
 }
 
+// endHoldOnReturn ends the hold if a standby returns while holdStays still waits. The held priority has taken its clients and has not failed since, so
+// it has the newest data, and a second move would lose them.
+func (f *family) endHoldOnReturn() {
+	if f.failedOverTo == 0 || f.Local || f.prev.Mode != ModeNormal || f.failedOverTo != f.prev.FailedOverTo {
+		return
+	}
+	var serving uint16
+	lostClients, since := false, f.Now.Add(-grace(f.all, f.Format))
+	for _, m := range f.prev.Candidates {
+		switch {
+		case m.Serves():
+			serving = max(serving, m.Priority)
+		case m.Priority != f.failedOverTo:
+		case m.Cause.Origin() == ByPerson || m.Health == rota.Draining:
+			return
+		case m.Cause == CauseDown && m.Left.After(since):
+			lostClients = true
+		}
+	}
+	if c, _ := f.chooseWithHold(f.failedOverTo, f.priorities); lostClients && f.isHeld(serving) && !f.isHeld(c.priority) && findPriority(f.priorities, serving).enough {
+		f.moveHold(serving)
+		f.holdEnded = true
+	}
+}
+
+// moveHold lets the hold follow the clients to a priority.
+func (f *family) moveHold(serving uint16) {
+	if f.failedOverTo = serving; serving == f.priorities[0].priority {
+		f.failedOverTo = 0
+	}
+}
+
 // noteFailover notes, with FailbackManual, that health has just moved the family to another priority. A first start or a drain does not count.
 func (f *family) noteFailover() {
 	serving := f.choice.priority
@@ -139,10 +171,8 @@ func (f *family) noteFailover() {
 		if f.isHeld(serving) {
 			return
 		}
-	case serving == f.priorities[0].priority:
-		f.failedOverTo = 0
 	default:
-		f.failedOverTo = serving
+		f.moveHold(serving)
 	}
 	for i := range f.candidates {
 		m := &f.candidates[i]

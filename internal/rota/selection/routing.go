@@ -13,6 +13,7 @@ type Route struct {
 	Own         []string // as in SiteMap.SitesOf
 	Serving     []string
 	Standby     []string // they would serve if those of Serving failed now
+	Held        []string // they would serve after a failback, or if those of Standby failed, too
 	Unreachable []string // they have endpoints that only the vantages of this place cannot reach
 	Panic       bool
 }
@@ -40,7 +41,10 @@ func (r *Routing) Routes() []Route {
 			Place: p, Name: c.sites.Name(p), Own: c.sites.SitesOf(p), Serving: c.servingSites(sel),
 			Panic: sel.WithAliasAddresses(r.current).Panic() != nil,
 		}
-		route.Standby = c.sitesWith(c.without(p, sel, route.Serving), func(m *Candidate) bool { return m.Serves() && m.EffectiveHealth() == rota.Up })
+		next := c.without(p, sel, route.Serving)
+		route.Standby = c.sitesWith(next, func(m *Candidate) bool { return m.Serves() && m.EffectiveHealth() == rota.Up })
+		route.Held = c.sitesWith(next, func(m *Candidate) bool { return m.Cause == CauseAwaitsFailback && m.Priority < next.FailedOverTo() })
+		route.Held = slices.DeleteFunc(route.Held, func(site string) bool { return slices.Contains(route.Standby, site) })
 		for i := range c.endpoints {
 			if e := &c.endpoints[i]; e.isUnreachableFrom(route.Own) {
 				route.Unreachable = append(route.Unreachable, e.Endpoint.Site)

@@ -46,3 +46,37 @@ func TestOnlyAPersonEndsAFailover(t *testing.T) {
 		}
 	})
 }
+
+// failedOver returns a state in which the clients of fra stay at lon, although all sites are up.
+func failedOver(t *testing.T, more string) *scenario {
+	w := &scenario{t: t, now: statetest.Epoch, state: &state.State{}}
+	for _, line := range []string{
+		fmt.Sprint("format ", rota.NewestFormat), "site fra default next=lon", "site lon GB", "site nyc US",
+		"service www.example.org 192.0.2.1,site=fra 192.0.2.2,site=lon" + more + " nearest manual",
+		"load", "verdict all up", "verdict 192.0.2.1 down", "at 1h verdict all up",
+	} {
+		if err := w.do(line); err != nil {
+			t.Fatalf("%s: %v", line, err)
+		}
+	}
+	return w
+}
+
+func TestRoutesNameHeldSites(t *testing.T) {
+	for more, want := range map[string]string{"": "[lon] [fra] []", " 192.0.2.3,site=nyc": "[lon] [nyc] [fra]"} {
+		r := failedOver(t, more).state.Routes(localName)[rota.DefaultPlace]
+		if got := fmt.Sprint(r.Serving, r.Standby, r.Held); got != want {
+			t.Errorf("serving, standby and held: %s, want %s", got, want)
+		}
+	}
+}
+
+func TestOnlyRoutineWorkOnTheLastStandbyIsRefused(t *testing.T) {
+	w := failedOver(t, "")
+	id, _ := parseID("www.example.org/192.0.2.2")
+	for action, want := range map[rota.Action]int{rota.ActionDrain: 1, rota.ActionMaintenance: 1, rota.ActionForceDown: 0} {
+		if got := w.state.OverrideRules().OnlyDownLeft([]rota.Override{{Endpoint: id, Action: action}}, "", w.now); len(got) != want {
+			t.Errorf("%s is refused for %v", action, got)
+		}
+	}
+}

@@ -230,8 +230,9 @@ func (r OverrideRules) AllTakenOut(overrides []rota.Override, author string, now
 }
 
 // OnlyDownLeft lists the services that would have a family in which all endpoints are down that no person has taken out, if the overrides were
-// set at now instead of those of author (as in Event.Author). One that waits for a failback counts as down.
+// set at now instead of those of author (as in Event.Author). One that waits for a failback counts as down, unless a person says that its standby has failed.
 func (r OverrideRules) OnlyDownLeft(overrides []rota.Override, author string, now time.Time) []rota.Name {
+	keepsHolds := feature.LastingHolds.In(r.format) && slices.ContainsFunc(overrides, func(o rota.Override) bool { return o.Action != rota.ActionForceDown })
 	return r.servicesLosing(overrides, author, now, func(n rota.Name, group []netip.Addr, in func(netip.Addr) bool) bool {
 		sel := r.selections.Value(n).Read(n)
 		if sel == nil {
@@ -242,7 +243,7 @@ func (r OverrideRules) OnlyDownLeft(overrides []rota.Override, author string, no
 			m, o := sel.Candidate(a), r.overrides.strictest.Value(rota.EndpointID{Service: n, Address: a})
 			switch {
 			case m == nil:
-			case isHeld(m) && feature.LastingHolds.In(r.format):
+			case keepsHolds && isHeld(m):
 				dead = dead || in(m.Address)
 			case !in(m.Address):
 				lost = lost || m.EffectiveHealth() == rota.Up && !(o.Counts(r.lasting, now) && o.TakesOut())
