@@ -5,6 +5,8 @@
 TOOL    := go tool -modfile=tools/go.mod
 # The time limit only ends a hang, so a busy machine must not reach it.
 TEST    := go test -timeout=8h
+# Without its programs, the tests with Kubernetes would be skipped.
+KUBE_TEST := PATH=$$(./scripts/kubernetes):$$PATH ROTA_KUBERNETES=required $(TEST)
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 ARCH    ?= $(shell go env GOARCH)
 CONFIG  ?= rota.yaml
@@ -38,7 +40,7 @@ test-all: ## what each change needs: lint, most tests, the Debian package (as ro
 test-full: ## all tests, with the race detector, and all packages and the image
 	./test/all --full
 
-nightly: ## the same, and vet for ARM, every fuzz target and a trial of every benchmark
+nightly: ## the same, and vet for ARM, macOS and FreeBSD, every fuzz target and a trial of every benchmark
 	./test/all --nightly
 
 race: ## all tests, under the race detector where there are goroutines (as root)
@@ -70,13 +72,13 @@ bench-warnings: ## in 17 of those and 50 random outages: if clients stay lost, `
 	$(TEST) ./test/bench/outage -run='^$$' -bench=Warnings -benchtime=1x -full
 
 bench-kubernetes: ## a node of 200 dies under 5,000 Services, with a real API server (as root, 4 minutes)
-	$(TEST) ./test/e2e -run='^$$' -bench=LargeKubernetes -benchtime=1x
+	$(KUBE_TEST) ./test/e2e -run='^$$' -bench=LargeKubernetes -benchtime=1x
 
 chart-operations: ## lost queries during upgrades, a rollback, a drain and an outage of the API server, in each mode of the chart (as root, 20 minutes)
-	$(TEST) ./test/e2e -run=TestChartOperations -operations -v -parallel=2
+	$(KUBE_TEST) ./test/e2e -run=TestChartOperations -operations -v -parallel=2
 
 two-clusters: ## failures and an ordinary day of one name over two real clusters (as root, 15 minutes; `make test-full` has the first failover)
-	$(TEST) ./test/e2e -run=TestTwoClusters -all-failures -v
+	$(KUBE_TEST) ./test/e2e -run=TestTwoClusters -all-failures -v
 
 soak: ## 24 virtual hours of 10,000 targets every 10 s with all kinds of faults, half an hour (`make test-full` has a shorter one)
 	$(TEST) ./internal/probe -run=TestSoak -soak=10s -v

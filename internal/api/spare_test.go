@@ -1,10 +1,8 @@
 package api
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
-	"syscall"
 	"testing"
 
 	"github.com/rota-dns/rota/internal/status/statustest"
@@ -19,10 +17,7 @@ func TestSocketOfReadOnlyDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
-	if err := errors.Join(syscall.Mount(dir, dir, "", syscall.MS_BIND, ""), syscall.Mount("", dir, "", syscall.MS_BIND|syscall.MS_REMOUNT|syscall.MS_RDONLY, "")); err != nil {
-		testhelp.Missing(t, "no mount is permitted here: %v", err)
-	}
-	unmount := func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) }
+	unmount := testhelp.MountReadOnly(t, dir)
 	defer unmount()
 	o := options(t, statustest.Night(t))
 	o.Socket = filepath.Join(dir, SocketName)

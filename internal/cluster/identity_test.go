@@ -53,14 +53,7 @@ func TestLostIdentity(t *testing.T) {
 func makeReadOnly(t *testing.T, dir string) {
 	t.Helper()
 	if os.Geteuid() == 0 { // whom modes do not hold back
-		const readOnly = syscall.MS_BIND | syscall.MS_REMOUNT | syscall.MS_RDONLY
-		if err := syscall.Mount(dir, dir, "", syscall.MS_BIND, ""); err != nil {
-			testhelp.Missing(t, "no mount is permitted here: %v", err)
-		}
-		t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
-		if err := syscall.Mount("", dir, "", readOnly, ""); err != nil {
-			t.Fatal(err)
-		}
+		testhelp.MountReadOnly(t, dir)
 		return
 	}
 	mode := func(file, folder fs.FileMode) {

@@ -463,7 +463,8 @@ func startEndpoints(all []netip.Addr) (*endpoints, error) {
 		}
 		e.close()
 	}
-	return nil, fmt.Errorf("the demo's endpoints need the loopback addresses %s: %w", strings.Join(addresses, ", "), err)
+	return nil, fmt.Errorf("the demo's endpoints need the loopback addresses %s: %w. On macOS and FreeBSD, run `sudo ifconfig lo0 alias ADDRESS/32` for each",
+		strings.Join(addresses, ", "), err)
 }
 
 func (e *endpoints) start(addresses []netip.Addr) error {

@@ -14,7 +14,7 @@ func InMemory() {
 		noExec = 8       // ST_NOEXEC, statfs(2): tests run what they build
 	)
 	var fs syscall.Statfs_t
-	if os.Getenv("TMPDIR") != "" || syscall.Statfs(memory, &fs) != nil || fs.Bavail*uint64(fs.Bsize) < enough || fs.Flags&noExec != 0 {
+	if os.Getenv("TMPDIR") != "" || syscall.Statfs(memory, &fs) != nil || uint64(fs.Bavail)*uint64(fs.Bsize) < enough || fs.Flags&noExec != 0 {
 		return
 	}
 	os.Setenv("TMPDIR", memory)

@@ -4,11 +4,8 @@ import (
 	"bytes"
 	"os"
 	"os/exec"
-	"runtime"
 	"strings"
 	"testing"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -26,45 +23,6 @@ func NewNamespace(t testing.TB) Namespace {
 	}
 	t.Cleanup(func() { n.File.Close() })
 	return n
-}
-
-// OpenNamespace returns a new namespace, whose file the caller closes.
-func OpenNamespace() (Namespace, error) {
-	defer stay()()
-	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-		return Namespace{}, err
-	}
-	f, err := os.Open(thisNetwork)
-	return Namespace{f}, err
-}
-
-const thisNetwork = "/proc/thread-self/ns/net"
-
-// stay locks the goroutine to its thread. The returned function returns the thread to its network and unlocks the goroutine.
-func stay() func() {
-	runtime.LockOSThread()
-	back, err := os.Open(thisNetwork)
-	if err != nil {
-		panic(err)
-	}
-	return func() {
-		enter(back)
-		back.Close()
-		runtime.UnlockOSThread()
-	}
-}
-
-func enter(f *os.File) {
-	if err := unix.Setns(int(f.Fd()), unix.CLONE_NEWNET); err != nil {
-		panic(err) // the thread would continue in the wrong network
-	}
-}
-
-// Within runs f on a thread in the namespace. Processes and sockets of f stay there; goroutines that it starts do not.
-func (n Namespace) Within(f func()) {
-	defer stay()()
-	enter(n.File)
-	f()
 }
 
 // Run runs a command in the namespace and returns its output.

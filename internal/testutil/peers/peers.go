@@ -8,7 +8,7 @@
 //   - Name servers and resolvers: peers.go, secondary.go, resolver.go, validator.go, proxy.go
 //   - Other servers: process.go, haproxy.go, endpoints.go, nodeexporter.go, pebble.go
 //   - Kubernetes: kubernetes.go, helm.go
-//   - Networks: namespace.go
+//   - Networks and system calls: namespace.go, system_linux.go, system_other.go
 //   - Settings of a test run: memory.go, testcache.go
 package peers
 

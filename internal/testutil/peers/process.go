@@ -66,7 +66,8 @@ func start(t testing.TB, at Place, name, pkg, dir string, args ...string) *proce
 	p := &process{t: t, name: name, out: &output{}, done: make(chan struct{})}
 	p.cmd = exec.Command(Program(t, name, pkg), args...)
 	p.cmd.Dir, p.cmd.Stdout, p.cmd.Stderr = dir, p.out, p.out
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	endWithParent(p.cmd.SysProcAttr)
 	at.within(func() {
 		if err := p.cmd.Start(); err != nil {
 			t.Fatalf("%s: %v", name, err)

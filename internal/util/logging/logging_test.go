@@ -11,7 +11,6 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -20,8 +19,8 @@ import (
 
 	"github.com/coreos/go-systemd/v22/journal"
 	"github.com/google/go-cmp/cmp"
-	"golang.org/x/sys/unix"
 
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -60,7 +59,7 @@ func loggers(t *testing.T, test func(t *testing.T, log *slog.Logger, written fun
 		test(t, log, func() string { return read(t, path) })
 	})
 	t.Run("colour", func(t *testing.T) {
-		terminal, shown := pty(t)
+		terminal, shown := testhelp.Terminal(t)
 		t.Setenv("NO_COLOR", "")
 		t.Setenv("TERM", "xterm")
 		log, out, err := New(slog.LevelDebug, "", "", terminal)
@@ -100,36 +99,6 @@ func fakeJournal(fail error) (*journalHandler, *[]jotted) {
 		return fail
 	}
 	return h, &sent
-}
-
-// pty opens a terminal and returns its application side and what was shown on it.
-func pty(t *testing.T) (*os.File, func() string) {
-	t.Helper()
-	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { master.Close() })
-	if err := unix.IoctlSetPointerInt(int(master.Fd()), unix.TIOCSPTLCK, 0); err != nil {
-		t.Fatal(err)
-	}
-	n, err := unix.IoctlGetInt(int(master.Fd()), unix.TIOCGPTN)
-	if err != nil {
-		t.Fatal(err)
-	}
-	slave, err := os.OpenFile("/dev/pts/"+strconv.Itoa(n), os.O_RDWR|syscall.O_NOCTTY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { slave.Close() })
-	return slave, func() string {
-		buf := make([]byte, 64<<10)
-		n, err := master.Read(buf)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return string(buf[:n])
-	}
 }
 
 func read(t *testing.T, path string) string {
@@ -260,7 +229,7 @@ func TestLogJournalFallsBack(t *testing.T) {
 }
 
 func TestLogFormats(t *testing.T) {
-	terminal, _ := pty(t)
+	terminal, _ := testhelp.Terminal(t)
 	file, err := os.Create(filepath.Join(t.TempDir(), "stderr"))
 	if err != nil {
 		t.Fatal(err)
@@ -303,7 +272,7 @@ func TestLogColour(t *testing.T) {
 		{"1", "xterm", false},
 		{"", "dumb", false},
 	} {
-		terminal, shown := pty(t)
+		terminal, shown := testhelp.Terminal(t)
 		t.Setenv("NO_COLOR", c.noColor)
 		t.Setenv("TERM", c.term)
 		log, out, err := New(slog.LevelInfo, "auto", "", terminal)
