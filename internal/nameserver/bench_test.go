@@ -237,3 +237,25 @@ func BenchmarkWorker(b *testing.B) {
 		}
 	}
 }
+
+// BenchmarkWorkers is BenchmarkWorker in batches with random names, on all processors.
+func BenchmarkWorkers(b *testing.B) {
+	for _, n := range []int{100, 100_000} {
+		s := serverOf(b, Options{Zones: []Zone{exampleZone()}, State: fixed(stateOf(b, benchServices(n)))})
+		packets := make([][]byte, n)
+		for i := range packets {
+			packets[i] = packed(b, fmt.Sprintf("name%d.example.org.", i), dns.TypeA, withEDNS(1232))
+		}
+		b.Run(fmt.Sprintf("names=%d", n), func(b *testing.B) {
+			b.ReportAllocs()
+			b.RunParallel(func(pb *testing.PB) {
+				w, buf := worker{server: s, picker: picker{draw: rand.Uint64N}, via: viaUDP, now: time.Now()}, make([]byte, udpRoomForTest)
+				for i := rand.IntN(n); pb.Next(); i++ {
+					if w.replyIn(buf, packets[i%n]); i%udpBatch == 0 {
+						w.flush()
+					}
+				}
+			})
+		})
+	}
+}

@@ -243,7 +243,7 @@ func TestScopes(t *testing.T) {
 			}
 			diff(t, "answer", got, tt.want)
 			w, b := worker{server: s, picker: picker{draw: first}, via: viaUDP}, make([]byte, udpRoomForTest)
-			diff(t, "allocations", testing.AllocsPerRun(100, func() { w.replyIn(b, p) }), 0.0)
+			diff(t, "allocations", testing.AllocsPerRun(100, func() { w.replyIn(b, p); w.flush() }), 0.0)
 		})
 	}
 }

@@ -8,7 +8,7 @@
 //
 // # Files
 //
-//   - The server: server.go, stats.go
+//   - The server: server.go, stats.go, counted.go
 //   - Zones: zone.go, zonestate.go, zoneindex.go, zonerecords.go, derived.go
 //   - Finding an answer: message.go, client.go, lookup.go, names.go, pick*.go
 //   - DNSSEC: signzone.go, sign.go, signcache.go, nsec.go, nsecchain.go

@@ -18,6 +18,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/rota-dns/rota/internal/nameserver/traffic"
 	"github.com/rota-dns/rota/internal/util/clientlimit"
 )
 
@@ -112,6 +113,9 @@ func (s *Server) answerHTTP(w http.ResponseWriter, r *http.Request, path string)
 	from, _ := netip.ParseAddrPort(r.RemoteAddr) // that of a TCP connection
 	switch reply, what := s.serve(packet, from, viaHTTPS); {
 	case reply != nil:
+		var batch traffic.Batch
+		s.countEndpoints(&batch, reply, what.counted.all()...)
+		s.Traffic.Flush(&batch)
 		send(reply)
 	case what.slow == nil:
 		http.Error(w, "this is not a DNS query", http.StatusBadRequest)

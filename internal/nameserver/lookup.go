@@ -43,6 +43,7 @@ type answer struct {
 	steered    bool        // depends on the client
 	scope      int         // for the client subnet
 	uses       []rota.Name // other names whose records, or their absence, are part of the answer
+	counted    countedEndpoints
 }
 
 // draw returns a random number from 0 to n-1, for n > 0. All random choices of an answer use it.
@@ -235,7 +236,7 @@ func (l *search) answerExisting(m match) (next rota.Name) {
 	}
 	set := l.rrset(v, source, l.asked.qtype, m.owner)
 	if set == nil {
-		if (l.asked.qtype == dns.TypeA || l.asked.qtype == dns.TypeAAAA) && l.service(source).Unresolved() {
+		if asksForAddress(l.asked.qtype) && l.service(source).Unresolved() {
 			l.out.rcode, l.out.aa = dns.RcodeServerFailure, false
 		} else {
 			l.addNegative(m)
@@ -262,6 +263,7 @@ func (l *search) leavesOut(n rota.Name) bool {
 // add adds an RRset of a match to the answer.
 func (l *search) add(m match, rrs []dns.RR) {
 	l.out.answer = appendOwned(l.out.answer, rrs, m.owner)
+	l.noteEndpoint(m, rrs)
 	if z := l.signer(m.zone); z != nil {
 		l.out.answer = append(l.out.answer, l.signatures(z, m, rrs)...)
 		l.proveWildcard(z, m)

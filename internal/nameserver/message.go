@@ -367,7 +367,7 @@ func respondUnsigned(c *zoneIndex, st *state.State, packet []byte, from sender, 
 	m.Rcode, m.Authoritative, m.Truncated = a.rcode, a.aa, a.unsigned
 	m.Answer, m.Ns = a.answer, a.authority
 	m.Extra = append(a.additional, m.Extra...)
-	what = outcome{view: a.zone, source: a.source}
+	what = outcome{view: a.zone, source: a.source, counted: a.counted}
 	if len(a.answer) > 0 {
 		what.first = a.answer[0].Header().Rrtype
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/rota-dns/rota/internal/nameserver/traffic"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -101,6 +102,7 @@ type preparedQuery struct {
 	cookie  [cookieSize]byte // of the answer, if the query has one
 	subnet  subnet           // of the answer
 	compact bool             // the answer is from a compact zone
+	counted traffic.Key      // the endpoint for which the answer counts; 0: none
 }
 
 // family returns 0 if the question is for A, and 1 for AAAA.
@@ -233,7 +235,7 @@ func (t *preparedTable) matchMissing(b []byte, q *preparedQuery) preparedMatch {
 
 // writeData is write for the records of a name. noData says that it has none of this type; then nothing is written.
 func (t *preparedTable) writeData(b []byte, q *preparedQuery, found packedName, p *picker) (size int, noData bool) {
-	if found.has(flagService) && (q.qtype == dns.TypeA || q.qtype == dns.TypeAAAA) {
+	if found.has(flagService) && asksForAddress(q.qtype) {
 		if set := found.set(q.family()); set.count() > 0 {
 			return set.write(b, q, found, p), false
 		}
@@ -318,6 +320,7 @@ func (s packedSet) write(b []byte, q *preparedQuery, of packedName, p *picker) i
 			}
 		}
 	}
+	q.noteEndpoint(q.qtype, b[q.end+recordHeader:q.end+size])
 	if signed != nil {
 		rrsigs := signed.signatures(p.offset)
 		end += copy(b[end:], rrsigs.octets())

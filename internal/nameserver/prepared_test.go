@@ -18,6 +18,7 @@ import (
 	"golang.org/x/tools/txtar"
 	"pgregory.net/rapid"
 
+	"github.com/rota-dns/rota/internal/nameserver/traffic"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
@@ -35,11 +36,11 @@ func sourceOf(t testing.TB, st *state.State, zones ...Zone) *source {
 
 // preparedAnswerTo returns the prepared answer to a packet, or nil.
 func (s *source) preparedAnswerTo(packet []byte, udp bool, rnd draw) []byte {
-	reply, _ := s.preparedAnswerAndKind(packet, udp, rnd)
+	reply, _ := s.preparedAnswerAndQuery(packet, udp, rnd)
 	return reply
 }
 
-func (s *source) preparedAnswerAndKind(packet []byte, udp bool, rnd draw) ([]byte, answerKind) {
+func (s *source) preparedAnswerAndQuery(packet []byte, udp bool, rnd draw) ([]byte, preparedQuery) {
 	b := make([]byte, max(len(packet), 4*ednsSize)+wordSize)
 	n := copy(b, packet)
 	for i := range wordSize {
@@ -53,20 +54,23 @@ func (s *source) preparedAnswerAndKind(packet []byte, udp bool, rnd draw) ([]byt
 		if string(b[:n]) != string(packet) {
 			panic("a query without a prepared answer was changed")
 		}
-		return nil, 0
+		return nil, q
 	}
-	return b[:size], q.kind(b[:size])
+	return b[:size], q
 }
 
 // sameAnswers fails if the prepared answer to a packet differs from that of lookup. It reports whether there is one.
 func sameAnswers(t rapid.TB, s *source, packet []byte, udp bool, seed uint64) bool {
 	t.Helper()
-	got, kind := s.preparedAnswerAndKind(packet, udp, seeded(seed))
+	got, q := s.preparedAnswerAndQuery(packet, udp, seeded(seed))
 	if got == nil {
 		return false
 	}
 	want, what := respond(s.index, s.state, packet, resolver(udp), seeded(seed))
-	if kind != what.kind() {
+	if what.counted.keys != [len(what.counted.keys)]traffic.Key{q.counted} {
+		t.Fatalf("query % x: the prepared answer counts for %x, that of lookup for %x", packet, q.counted, what.counted.all())
+	}
+	if q.kind(got) != what.kind() {
 		t.Fatalf("query % x: the rate limit counts the prepared answer apart from that of lookup, which is from %s", packet, what.source)
 	}
 	if g, w := messageText(t, got), messageText(t, want); g != w {

@@ -21,7 +21,8 @@ func (t *preparedTable) writeFollowed(b []byte, q *preparedQuery, alias packedNa
 	}
 	var buf [maxName + wordSize]byte
 	length, owner := targetOf(buf[:maxName], cname.records, b, q)
-	target := t.find(hashName(buf[:], length), buf[:], length)
+	hash := hashName(buf[:], length)
+	target := t.find(hash, buf[:], length)
 	// Sets without flagFills leave room for the longest name, which has to be enough for the CNAME record, too.
 	if target == nil || q.qtype == dns.TypeSOA || q.name+recordHeader+length > maxName {
 		return 0
@@ -39,8 +40,10 @@ func (t *preparedTable) writeFollowed(b []byte, q *preparedQuery, alias packedNa
 	after := *q
 	after.end += len(cname.records)
 	ofTarget := after
+	ofTarget.hash = hash
 	ofTarget.name = 0 // this leaves out the answers that fit only a question with the name of the target
 	size, noData := t.writeData(b, &ofTarget, answers, p)
+	q.counted = ofTarget.counted
 	for at := after.end; at < size-q.optSize(); at = nextRecord(b, at) {
 		binary.BigEndian.PutUint16(b[at:], owner)
 	}

@@ -100,7 +100,7 @@ func (t *preparedTable) writeDenial(b []byte, q *preparedQuery, zone *preparedZo
 // noData returns the proof that a name has no records of the type of the question, if that is prepared.
 func (t *preparedTable) noData(z *preparedSigner, zone *preparedZone, n packedName, q *preparedQuery) proof {
 	switch part := n.signed(); {
-	case (q.qtype == dns.TypeA || q.qtype == dns.TypeAAAA) && part.lists(q.family()):
+	case asksForAddress(q.qtype) && part.lists(q.family()):
 		return proof{} // clients in other places get such addresses, so this one needs another NSEC record
 	case part.nsec().count() == 0:
 		return t.covering(z, zone, n.name())

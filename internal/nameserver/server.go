@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
+	"github.com/rota-dns/rota/internal/nameserver/traffic"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/sockets"
@@ -62,6 +63,7 @@ type Server struct {
 	// Immutable.
 	Transfers *Transfers
 	Updates   *Updates
+	Traffic   *traffic.Meter
 	opts      Options
 	state     func() *state.State
 	log       *slog.Logger
@@ -128,6 +130,7 @@ func newServer(o Options) *Server {
 	s.guards.Store(&guards{own: o.ownAddresses()})
 	s.Transfers = &Transfers{server: s, changed: make(wakeup, 1)}
 	s.Updates = newUpdates(s)
+	s.Traffic = traffic.New(processors, hashOf)
 	s.SetGuards(o.Guards)
 	return s
 }
@@ -202,6 +205,7 @@ func (s *Server) build(st *state.State, zones []Zone, ofState bool, clients clie
 	}
 	next.index.addAll(next.state)
 	s.signZones(next.index, next.index.names(st), st.Revision().Signed())
+	s.Traffic.Follow(st)
 	next.prepareAll()
 	var names []rota.Name
 	for service := range next.state.ServiceList().All() {
@@ -277,6 +281,7 @@ func (s *Server) refreshNames(st *state.State) {
 		s.source.Store(&source{index: next.index, state: st, prepared: newPreparedTable(nil)})
 		s.unprepared.signal()
 	}
+	s.Traffic.Follow(st)
 	changed = slices.Concat(changed, selected, neighbors, renewed, next.users.take(changed))
 	slices.Sort(changed)
 	changed = slices.Compact(changed)

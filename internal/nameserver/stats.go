@@ -108,6 +108,8 @@ type outcome struct {
 
 	source rota.Name // as in answer
 	first  uint16    // type of the first answer record, before the answer was truncated; 0: none
+
+	counted countedEndpoints
 }
 
 // failure returns the outcome SERVFAIL.

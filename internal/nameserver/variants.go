@@ -292,6 +292,7 @@ func (t *preparedTable) writeVariant(b []byte, q *preparedQuery, found packedNam
 		return 0, true
 	}
 	q.subnet.setScope(c.scope)
+	q.noteEndpoint(rtype, data)
 	out := append(appendRecord(b[:q.end], rtype, found.ttl(), data), rrsigs.octets()...)
 	return writeRest(b, q, len(out), dns.RcodeSuccess, uint64(1+rrsigs.count())<<32), true
 }

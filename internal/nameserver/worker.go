@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+
+	"github.com/rota-dns/rota/internal/nameserver/traffic"
 )
 
 const udpBatch = 64 // packets for one system call
@@ -22,6 +24,8 @@ type worker struct {
 	same   uint64    // prepared answers with the same counts and rcode
 	all    uint64    // prepared answers since flush
 	via    transport
+
+	endpoints traffic.Batch // of all answers since flush
 
 	slow *slowRequest // see takeSlow
 
@@ -42,11 +46,11 @@ func (w *worker) answer(now *source, b []byte, n int, q *preparedQuery, found pa
 	to := numberOf(from.Addr())
 	limited := w.via == viaUDP && !known && guards.limiter != nil && !guards.exempt.has(to)
 	if q.end > 0 && from.Port() != 0 {
-		switch reply := b[:w.prepared(now, b, n, q, found)]; {
-		case len(reply) == 0:
-		case limited:
-			return w.limit(guards.limiter, reply, q.kind(reply), to, from)
-		default:
+		if reply := b[:w.prepared(now, b, n, q, found)]; len(reply) > 0 {
+			if limited {
+				reply = w.limit(guards.limiter, reply, q.kind(reply), to, from)
+			}
+			w.server.countEndpoints(&w.endpoints, reply, q.counted)
 			return reply
 		}
 	}
@@ -55,8 +59,9 @@ func (w *worker) answer(now *source, b []byte, n int, q *preparedQuery, found pa
 		return nil
 	}
 	if limited && len(reply) > 0 {
-		return w.limit(guards.limiter, reply, what.kind(), to, from)
+		reply = w.limit(guards.limiter, reply, what.kind(), to, from)
 	}
+	w.server.countEndpoints(&w.endpoints, reply, what.counted.all()...)
 	return reply
 }
 
@@ -172,8 +177,9 @@ func (w *worker) countSame() {
 	}
 }
 
-// flush counts the prepared answers since the last call, when they have been sent.
+// flush counts the answers since the last call, when they have been sent.
 func (w *worker) flush() {
+	w.server.Traffic.Flush(&w.endpoints)
 	w.countSame()
 	if w.all > 0 {
 		w.server.counters.countTook(w.all, time.Since(w.now))
