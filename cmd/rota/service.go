@@ -32,8 +32,10 @@ func newServiceCommand(ui *console, g *globals) *cobra.Command {
 func newDefinitionCommand(ui *console, g *globals, method, short string) *cobra.Command {
 	c := &cobra.Command{Use: strings.ToLower(method) + " NAME[/ADDRESS]", Short: short, Args: cobra.ExactArgs(1)}
 	var file string
+	var takeOver bool
 	if method == http.MethodPut {
 		c.Flags().StringVarP(&file, "file", "f", "", "its keys, as YAML or JSON; - is standard input")
+		c.Flags().BoolVar(&takeOver, "take-over", false, "accept a service of the configuration file; it moves when you remove it there")
 		c.Example = "  echo '{endpoints: [192.0.2.10], check: \"https://{}/health\"}' | rota service put shop.example.org -f -\n" +
 			"  rota service put shop.example.org/192.0.2.11\n  echo 'priority: 2' | rota service put shop.example.org/192.0.2.12 -f -"
 	}
@@ -63,7 +65,11 @@ func newDefinitionCommand(ui *console, g *globals, method, short string) *cobra.
 		if err != nil {
 			return err
 		}
-		resp, err := cl.Send(cmd.Context(), method, path, orderQuery(*reason, *dryRun), bytes.NewReader(body), int64(len(body)), "Content-Type", "application/yaml")
+		query := orderQuery(*reason, *dryRun)
+		if takeOver { // older nodes refuse the parameter
+			query.Set("take_over", "true")
+		}
+		resp, err := cl.Send(cmd.Context(), method, path, query, bytes.NewReader(body), int64(len(body)), "Content-Type", "application/yaml")
 		if err != nil {
 			return err
 		}

@@ -83,6 +83,8 @@ type Options struct {
 
 	// ChangeService creates, replaces or deletes a service or an endpoint. It wraps ErrBusy, ErrConflict, and the errors of Append and of state.ServiceRequest.
 	ChangeService func(context.Context, state.ServiceRequest) (state.ServiceResult, error)
+	// AwaitConfirmed waits until Source has all changes that any node has confirmed. nil: it always has them.
+	AwaitConfirmed func(context.Context) error
 	// Definition returns an endpoint, or with "" the service, as requests have written it, without secrets.
 	Definition func(a *state.Added, endpoint string) json.RawMessage
 

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
@@ -30,10 +31,11 @@ var definitionTypes = []string{"application/json", "application/yaml"}
 
 // definitions reads and changes the services and endpoints of requests.
 type definitions struct {
-	source      Source
-	takesOrders func() error
-	apply       func(context.Context, state.ServiceRequest) (state.ServiceResult, error)
-	text        func(a *state.Added, endpoint string) json.RawMessage
+	source         Source
+	awaitConfirmed func(context.Context) error
+	takesOrders    func() error
+	apply          func(context.Context, state.ServiceRequest) (state.ServiceResult, error)
+	text           func(a *state.Added, endpoint string) json.RawMessage
 }
 
 // DefinitionReply says what a request has done to a service or an endpoint.
@@ -59,16 +61,22 @@ func addedView(st *state.State, n rota.Name) *status.AddedView {
 	return out
 }
 
-// DefinitionInput names a service, or one of its endpoints. Handlers read the request itself: huma sees only the first line of a field, and no YAML.
-type DefinitionInput struct {
-	NameInput
+// RawInput is for handlers that read the request itself: huma sees only the first line of a field, and no YAML.
+type RawInput struct {
 	request *http.Request
+	writer  http.ResponseWriter
 }
 
 // Resolve implements huma.Resolver.
-func (in *DefinitionInput) Resolve(ctx huma.Context) []error {
-	in.request, _ = humago.Unwrap(ctx)
+func (in *RawInput) Resolve(ctx huma.Context) []error {
+	in.request, in.writer = humago.Unwrap(ctx)
 	return nil
+}
+
+// DefinitionInput names a service, or one of its endpoints.
+type DefinitionInput struct {
+	NameInput
+	RawInput
 }
 
 type changeInput struct {
@@ -76,6 +84,8 @@ type changeInput struct {
 	Reason string `query:"reason" maxLength:"200"`
 	Author string `query:"author" maxLength:"64" doc:"Who says so; believed only over the unix socket."`
 	DryRun bool   `query:"dry_run" doc:"Change nothing, and answer what would be."`
+
+	TakeOver bool `query:"take_over" doc:"Only for the PUT of a service: accept it although the configuration file has the name. It counts when the file drops that."`
 }
 
 type definitionOutput struct {
@@ -90,7 +100,7 @@ type changeOutput struct {
 }
 
 func (s *Server) definitionRoutes(a huma.API) {
-	d := &definitions{s.o.Source, s.Writer.takesOrders, s.o.ChangeService, s.o.Definition}
+	d := &definitions{s.o.Source, s.o.AwaitConfirmed, s.Writer.takesOrders, s.o.ChangeService, s.o.Definition}
 	register(s, a, route{http.MethodGet, DefinitionsPath, "list-definitions", auth.AccessKnown, "What the API has added, and who did", nil}, d.list)
 	text, bodyOf := &huma.Schema{Type: huma.TypeString}, s.addDefinitionSchemas(a.OpenAPI().Components.Schemas.Map())
 	for _, x := range []struct {
@@ -112,7 +122,7 @@ func (s *Server) definitionRoutes(a huma.API) {
 			})
 			return op
 		}
-		get, put := operation(http.MethodGet, auth.AccessKnown, "Read"), operation(http.MethodPut, auth.AccessOperator, "Create or replace", 409, 413, 415, 503)
+		get, put := operation(http.MethodGet, auth.AccessKnown, "Read", 503), operation(http.MethodPut, auth.AccessOperator, "Create or replace", 409, 413, 415, 503)
 		huma.Register(a, get, d.get)
 		huma.Register(a, put, d.change)
 		huma.Register(a, operation(http.MethodDelete, auth.AccessOperator, "Delete", 409, 503), d.change)
@@ -165,8 +175,28 @@ func matchOf(q state.ServiceRequest) string {
 	return strings.TrimSuffix(q.Service.Short()+"/"+q.Endpoint, "/")
 }
 
-func (d *definitions) list(ctx context.Context, _ *noInput) (*List[*status.AddedView], error) {
-	st, names := d.source.State(), auth.CallerOf(ctx).Names
+// confirmWithin limits how long a read waits for the leader.
+const confirmWithin = 3 * time.Second
+
+// read returns a state with all confirmed changes, since a client may have sent its last one to another node. Without a leader it returns the state
+// at hand, with the reason, and marks the answer.
+func (d *definitions) read(ctx context.Context, h http.Header) (st *state.State, unconfirmed error) {
+	if d.awaitConfirmed != nil {
+		ctx, cancel := context.WithTimeout(ctx, confirmWithin)
+		defer cancel()
+		unconfirmed = d.awaitConfirmed(ctx)
+	}
+	st = d.source.State()
+	describeState(h, st)
+	if unconfirmed != nil && h.Get(staleHeader) == "" {
+		h.Set(staleHeader, st.At().UTC().Format(http.TimeFormat))
+	}
+	return st, unconfirmed
+}
+
+func (d *definitions) list(ctx context.Context, in *RawInput) (*List[*status.AddedView], error) {
+	st, _ := d.read(ctx, in.writer.Header())
+	names := auth.CallerOf(ctx).Names
 	var out []*status.AddedView
 	for a := range st.Catalog().Added().All() {
 		if names.Allows(a.Service.Name) {
@@ -181,9 +211,12 @@ func (d *definitions) get(ctx context.Context, in *DefinitionInput) (*definition
 	if err != nil {
 		return nil, err
 	}
-	a := d.source.State().Catalog().Added().Named(q.Service)
+	st, unconfirmed := d.read(ctx, in.writer.Header())
+	a := st.Catalog().Added().Named(q.Service)
 	version := a.VersionOf(q.Endpoint)
 	switch {
+	case version == 0 && unconfirmed != nil: // clients take 404 for "deleted"
+		return nil, retryLater(problem(http.StatusServiceUnavailable, "%s may exist, so ask again: %v", matchOf(q), unconfirmed))
 	case version == 0 || d.text == nil:
 		return nil, problem(http.StatusNotFound, "%s: %v", matchOf(q), state.ErrNotAdded)
 	case !when.matches(version):
@@ -209,6 +242,9 @@ func (d *definitions) change(ctx context.Context, in *changeInput) (*changeOutpu
 		if q.Body, err = readDefinition(in.request.Body); err != nil {
 			return nil, err
 		}
+	}
+	if q.TakeOver = in.TakeOver; q.TakeOver && (q.Delete || q.Endpoint != "") {
+		return nil, problem(http.StatusUnprocessableEntity, "take_over is only for the PUT of a whole service")
 	}
 	done, err := d.apply(ctx, q)
 	if err := definitionProblem(d.source.State(), q, err); err != nil {

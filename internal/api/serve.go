@@ -11,6 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/rota-dns/rota/internal/api/auth"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Limits of a request.
@@ -73,16 +74,24 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	if s.o.Cluster != nil && s.access[pattern] > auth.AccessPublic {
 		if since := s.o.Cluster().StaleSince; !since.IsZero() {
-			h.Set("Rota-State-Since", since.UTC().Format(http.TimeFormat))
+			h.Set(staleHeader, since.UTC().Format(http.TimeFormat))
 		}
 	}
-	if state := s.o.Source.State(); state != nil {
-		h.Set("Rota-State-Index", strconv.FormatUint(state.Index(), 10))
-		if !state.At().IsZero() {
-			h.Set("Rota-State-Time", state.At().UTC().Format(http.TimeFormat))
-		}
+	if st := s.o.Source.State(); st != nil {
+		describeState(h, st)
 	}
 	s.mux.ServeHTTP(w, r)
+}
+
+// staleHeader says since when the state of an answer may be older than the cluster's.
+const staleHeader = "Rota-State-Since"
+
+// describeState names the last event of the state that an answer is read from.
+func describeState(h http.Header, st *state.State) {
+	h.Set("Rota-State-Index", strconv.FormatUint(st.Index(), 10))
+	if !st.At().IsZero() {
+		h.Set("Rota-State-Time", st.At().UTC().Format(http.TimeFormat))
+	}
 }
 
 // needsLeader reports whether a standby passes the requests of a route on. It has only the stored state, so these are all that need more than the right to

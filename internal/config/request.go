@@ -20,6 +20,13 @@ func (c *Config) Change(in *state.Catalog, q state.ServiceRequest) (next *state.
 	if was == nil && configured == nil && in.SourceOf(q.Service) == state.AddedSource && (q.Delete || q.Endpoint != "") {
 		return nil, nil, fmt.Errorf("an older node has dropped the definition of %s, so %w: first PUT the whole service again", q.Service.Short(), state.ErrNameTaken)
 	}
+	if q.TakeOver && configured != nil {
+		if was != nil && was.OnlyEndpoints() { // they would leave the answer at once
+			return nil, nil, fmt.Errorf("requests have added endpoints to service %s of the configuration file, so %w: first write them into the file, and delete them by the API",
+				q.Service.Short(), state.ErrNameTaken)
+		}
+		configured, warnings = nil, []string{"the configuration file has this service, too: this definition counts when you remove it there"}
+	}
 	if err := whoseIs(q, was, configured); err != nil {
 		return nil, nil, err
 	}
@@ -55,7 +62,7 @@ func (c *Config) Change(in *state.Catalog, q state.ServiceRequest) (next *state.
 	if err == nil && was != nil && q.Endpoint == "" {
 		r.warnRemoved(was, next)
 	}
-	return next, sentences(r.Warnings()), err
+	return next, append(warnings, sentences(r.Warnings())...), err
 }
 
 // defaultPublisher gives a service outside rota's own zones the only publisher that is offered. It is stored, so a further offer does not change it.
@@ -93,6 +100,8 @@ func whoseIs(q state.ServiceRequest, was *state.Added, configured *rota.Service)
 	}
 	deletesCopy := q.Delete && version != 0 && (q.Endpoint != "" || !was.OnlyEndpoints())
 	switch {
+	case inFile && !q.Delete && q.Endpoint == "":
+		return fmt.Errorf("%s is in the configuration file, so %w: edit the file, add other endpoints, or move it to the API with take_over (--take-over)", what, state.ErrNameTaken)
 	case inFile && !deletesCopy:
 		return fmt.Errorf("%s is in the configuration file, so %w: edit the file, or add other endpoints", what, state.ErrNameTaken)
 	case isHidden(was, configured) && !q.Delete && q.Endpoint != "":

@@ -58,7 +58,23 @@ func (r *request) parse(body []byte) *syntax.Node {
 	if r.parser.Expansion() > state.MaxAddedText {
 		r.Fail(syntax.Place{}, "", "the aliases of the request bring more than %d KiB", state.MaxAddedText>>10)
 	}
+	if n != nil && json.Valid(body) { // in YAML, a key without a value is mostly a wrong indentation
+		dropNulls(n)
+	}
 	return n
+}
+
+// dropNulls removes the keys that programs write for what is not set. In the rules of a check's json, null is a value.
+func dropNulls(n *syntax.Node) {
+	n.Entries = slices.DeleteFunc(n.Entries, func(e syntax.Entry) bool { return e.Value.Kind == syntax.Null })
+	for _, e := range n.Entries {
+		if e.Key != "json" {
+			dropNulls(e.Value)
+		}
+	}
+	for _, item := range n.Items {
+		dropNulls(item)
+	}
 }
 
 // sentences describes the first problems. It shows nothing of the configuration file.

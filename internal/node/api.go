@@ -109,6 +109,13 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 		ChangeService: withOwnLog(n.mode, func(ctx context.Context, own *ownLog, q state.ServiceRequest) (state.ServiceResult, error) {
 			return own.requests.change(ctx, q)
 		}),
+		AwaitConfirmed: func(ctx context.Context) error {
+			own, err := n.mode.needOwnLog()
+			if err != nil {
+				return err
+			}
+			return own.requests.beforeRead(ctx)
+		},
 		Definition: config.DefinitionOf, DefinitionSchemas: build.DefinitionSchemas,
 		Ready:    n.ready,
 		Frozen:   n.freeze.current,

@@ -300,7 +300,7 @@ func (own *ownLog) appendSpec(ctx context.Context, cfg *config.Config, edited bo
 	if err != nil {
 		return err
 	}
-	warnAboutRemoved(own.node.log, st.Catalog().ConfiguredServices(), services)
+	warnAboutRemoved(own.node.log, st.Catalog(), services)
 	return nil
 }
 
@@ -325,9 +325,9 @@ func (n *Node) packActiveConfig() *config.Config {
 }
 
 // warnAboutRemoved logs the services that were removed from the configuration, because rota leaves their records in the DNS.
-func warnAboutRemoved(log *slog.Logger, old, now state.ServiceList) {
-	for v, stays := range old.Changes(now) {
-		if stays != nil {
+func warnAboutRemoved(log *slog.Logger, old *state.Catalog, now state.ServiceList) {
+	for v, stays := range old.ConfiguredServices().Changes(now) {
+		if stays != nil || old.Added().Named(v.Name).With(nil) != nil {
 			continue
 		}
 		elsewhere := slices.DeleteFunc(slices.Clone(v.Publish), func(p string) bool { return p == rota.Embedded })

@@ -34,9 +34,10 @@ type requests struct {
 	turn    chan struct{} // has a token while a request runs; at the same time, all but one for a name would be refused
 
 	misfits atomic.Pointer[map[rota.Name]misfit] // while this node leads
+	report  atomic.Pointer[misfitReport]
 }
 
-// misfit is a version of something added that the configuration hides or does not allow.
+// misfit is a version of something added that the configuration does not allow.
 type misfit struct {
 	version uint64
 	why     string
@@ -83,6 +84,8 @@ func (r *requests) plan(st *state.State, q state.ServiceRequest) (out state.Serv
 		return out, e, fmt.Errorf("%w: no configuration is in force yet", api.ErrNoLeader)
 	case beforeRequests(st):
 		return out, e, fmt.Errorf("%w: the API changes services only when all nodes have this version of rota: finish the upgrade", api.ErrConflict)
+	case q.TakeOver && was == nil && st.Catalog().ConfiguredServices().Has(q.Service) && !feature.TakeOver.In(st.Format()):
+		return out, e, fmt.Errorf("%w: the API takes over a service of the file only when all nodes have this version of rota: finish the upgrade", api.ErrConflict)
 	case !hasOfferInForce(cfg, st): // as while a new file reaches one node after the other, so clients should try again
 		return out, e, fmt.Errorf("%w: the configuration file of this node is not the one in force: ask another node, or edit and reload this file", api.ErrBusy)
 	}
@@ -124,6 +127,14 @@ func (r *requests) catchUp(ctx context.Context) error {
 		return fmt.Errorf("%w: this node cannot tell whether its services are up to date: %v", api.ErrNoLeader, err)
 	}
 	return ctx.Err()
+}
+
+// beforeRead is catchUp for a read. A node without other members lacks changes, too: while it applies its log, and when it has lost the Lease.
+func (r *requests) beforeRead(ctx context.Context) error {
+	if !lifecycle.CaughtUp(r.raft) {
+		return membership.ErrStateIncomplete
+	}
+	return cmp.Or(r.catchUp(ctx), r.storage.Held())
 }
 
 // awaitConfirmed waits until this node has all events that were confirmed before.
@@ -223,8 +234,6 @@ func (r *requests) rebuildAll(ctx context.Context, cfg *config.Config, st *state
 		next, err := rebuild(cfg, st, a)
 		if err != nil {
 			misfits[a.Service.Name] = misfit{a.Version, err.Error()}
-		} else if st.Catalog().WhyUnused(a) != "" {
-			misfits[a.Service.Name] = misfit{}
 		}
 		if next != a {
 			changes = append(changes, st.Revision().ChangeTo(next))
@@ -239,22 +248,40 @@ func (r *requests) rebuildAll(ctx context.Context, cfg *config.Config, st *state
 	return failed
 }
 
+// misfitReport is the last result of findTroubles. Each request to the API asks for the troubles, and there may be 50,000 names.
+type misfitReport struct {
+	misfits  *map[rota.Name]misfit
+	in       *state.Catalog
+	troubles []rota.Trouble
+}
+
 // troubles says what the configuration hides or does not allow.
 func (r *requests) troubles() []rota.Trouble {
 	misfits, in := r.misfits.Load(), r.raft.State().Catalog()
 	if misfits == nil {
+		r.report.Store(nil)
 		return nil
 	}
+	last := r.report.Load()
+	if last == nil || last.misfits != misfits || last.in != in {
+		last = &misfitReport{misfits, in, findTroubles(in, *misfits)}
+		r.report.Store(last)
+	}
+	return slices.Clone(last.troubles)
+}
+
+func findTroubles(in *state.Catalog, misfits map[rota.Name]misfit) []rota.Trouble {
 	var out []string
-	for n, m := range *misfits {
-		if a := in.Added().Named(n); a != nil && a.Version == m.version {
+	for a := range in.Added().All() {
+		n := a.Service.Name
+		if m, ok := misfits[n]; ok && a.Version == m.version {
 			out = append(out, n.Short()+" stays as it was, because "+m.why)
-		} else if a != nil && in.WhyUnused(a) != "" {
-			out = append(out, n.Short()+": "+in.WhyUnused(a))
+		} else if why := in.WhyUnused(a); why != "" {
+			out = append(out, n.Short()+": "+why)
 		}
 	}
 	if slices.Sort(out); out == nil {
 		return nil
 	}
-	return []rota.Trouble{rota.Troublef("added_misfits", "what the API has added does not fit the configuration file; change or delete it by the API: %s", listed(out))}
+	return []rota.Trouble{rota.Troublef("added_misfits", "what the API has added does not fit the configuration file; edit the file, or change or delete it by the API: %s", listed(out))}
 }

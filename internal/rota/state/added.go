@@ -42,6 +42,7 @@ type ServiceRequest struct {
 	Body     []byte // YAML or JSON, as in the configuration
 	Delete   bool
 	DryRun   bool
+	TakeOver bool // the file may have the service; it hides the definition until it drops the name
 
 	// If reports whether the request is meant for this version of the service or endpoint. 0 means that it does not exist. nil accepts all.
 	If func(version uint64) bool
@@ -71,6 +72,7 @@ func (q ServiceRequest) CheckNames(definitions ...*Added) error {
 type ServiceResult struct {
 	Added            *Added // nil: nothing is left
 	Created, Changed bool
+	Keys             []string // that have changed
 	Warnings         []string
 }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -44,6 +45,7 @@ func (t *transaction) changeAdded(e Event) error {
 			return errors.New("its names are not sorted")
 		case x.Of != was.VersionOf("") || x.OfSpec != t.state.specIndex:
 			return fmt.Errorf("%s: %w", n.Short(), ErrAddedChanged)
+		case feature.TakeOver.In(t.state.Format()) && t.before.ConfiguredServices().Has(n): // the file keeps the name, and hides a whole service
 		case !x.OnlyEndpoints() && !t.before.added.hasService(n):
 			if owner := t.ownerOf(n); owner != "" {
 				return fmt.Errorf("%s belongs to %s: %w", n.Short(), owner, ErrNameTaken)
