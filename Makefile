@@ -1,6 +1,6 @@
 # What one does here. `make` alone lists it.
 .DEFAULT_GOAL := help
-.PHONY: help run demo build test test-all test-full nightly race bench bench-publish bench-dns bench-probe bench-size bench-outage bench-warnings bench-kubernetes chart-operations two-clusters soak outages forecasts fuzz sim screenshots docs lint fmt generate package image release install clean
+.PHONY: help run demo build provider test test-all test-full nightly race bench bench-publish bench-dns bench-probe bench-size bench-outage bench-warnings bench-kubernetes chart-operations two-clusters soak outages forecasts fuzz sim screenshots docs lint fmt generate package image release install clean
 
 TOOL    := go tool -modfile=tools/go.mod
 # The time limit only ends a hang, so a busy machine must not reach it.
@@ -31,8 +31,12 @@ demo: ## show the main job: no set-up, ends by ctrl-c
 build: ## build ./bin/rota
 	./scripts/build bin/rota
 
+provider: ## build the provider for Terraform and OpenTofu into ~/.terraform.d/plugins
+	./scripts/provider "$$HOME/.terraform.d/plugins"
+
 test: ## the quick tests, and a list of those that were skipped
 	./scripts/quick
+	go -C terraform test ./...
 
 test-all: ## what each change needs: lint, most tests, the Debian package (as root on Debian)
 	./test/all
@@ -110,6 +114,7 @@ fmt: ## format the code
 
 generate: ## write generated files again
 	go generate ./...
+	go -C terraform generate ./...
 
 package: ## a tarball, a Debian and an RPM package in dist/: a static binary, the unit file, documents, manual pages
 	./scripts/package '$(VERSION)' '$(ARCH)'

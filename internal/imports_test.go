@@ -400,6 +400,7 @@ var allowedLookups = map[string]string{
 	"internal/probe/dial.go net.Dialer":                        "a check asks an address",
 	"internal/provider/rfc2136/exchange.go net.Dialer":         "the addresses are those that internal/util/resolve found",
 	"internal/provider/rest/client.go http.Transport":          "it is passed to resolve.Hosts.Transport",
+	"terraform/provider.go http.DefaultTransport":              "it is another program",
 	"internal/provider/libdns/libdns.go http.DefaultClient":    "it only closes connections",
 	"internal/util/dnsclient/dnsclient.go net.Dialer":          "its callers give it an address",
 	"internal/util/sockets/sockets.go net.Dialer":              "its callers give it an address",

@@ -83,7 +83,7 @@ func read(t *testing.T, page string) string {
 	return string(b)
 }
 
-var known = []string{"sh", "console", "yaml", "text", "ini", "json", "nginx", "haproxy", "caddyfile"}
+var known = []string{"sh", "console", "yaml", "text", "ini", "json", "nginx", "haproxy", "caddyfile", "hcl"}
 
 func blocks(t *testing.T, page string) []block {
 	t.Helper()

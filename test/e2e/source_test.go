@@ -10,5 +10,5 @@ import (
 
 // The results are those of the program as it is now.
 func TestDependsOnTheProgram(t *testing.T) {
-	peers.DependOn(t, "../../cmd", "../../internal", "../../go.mod")
+	peers.DependOn(t, "../../cmd", "../../internal", "../../go.mod", "../../terraform")
 }

@@ -76,16 +76,27 @@ func StartKubernetesAPI(t testing.TB, at Place) *KubernetesAPI {
 // environment variable ROTA_KUBERNETES=required it fails instead.
 func KubernetesProgram(t testing.TB, name string) string {
 	t.Helper()
+	return condaProgram(t, name, "scripts/kubernetes", "ROTA_KUBERNETES")
+}
+
+// OpenTofu is KubernetesProgram for tofu, with ROTA_OPENTOFU.
+func OpenTofu(t testing.TB) string {
+	t.Helper()
+	return condaProgram(t, "tofu", "scripts/opentofu", "ROTA_OPENTOFU")
+}
+
+func condaProgram(t testing.TB, name, script, variable string) string {
+	t.Helper()
 	testhelp.Uses(t, name)
 	path, err := exec.LookPath(name)
 	if err == nil {
 		return path
 	}
 	end := t.Skipf
-	if os.Getenv("ROTA_KUBERNETES") == "required" {
+	if os.Getenv(variable) == "required" {
 		end = t.Fatalf
 	}
-	end("%s is not installed: PATH=$(scripts/kubernetes):$PATH", name)
+	end("%s is not installed: PATH=$(%s):$PATH", name, script)
 	return ""
 }
 

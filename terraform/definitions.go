@@ -1,0 +1,98 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+)
+
+// definition is a service as a resource describes it.
+type definition struct {
+	name     string
+	takeOver bool
+	keys     map[string]any
+}
+
+// reply is rota's answer to a change.
+type reply struct {
+	Result   string // created, changed, deleted or unchanged
+	ETag     string
+	Warnings []string
+}
+
+var (
+	errGone    = errors.New("rota's API has no such service")
+	errExists  = errors.New("rota has this service already: import it, with its name as the id")
+	errChanged = errors.New("somebody has changed or deleted the service since the plan was made: make a new plan")
+)
+
+// read returns the keys of a service, with *** in place of secrets.
+func (c *client) read(ctx context.Context, name string) (keys map[string]any, etag string, err error) {
+	header, err := c.send(ctx, &request{method: http.MethodGet, name: name}, &keys)
+	switch etag = header.Get("ETag"); {
+	case hasStatus(err, http.StatusNotFound) && strings.Contains(err.Error(), "not added by the API"): // a wrong address gets 404, too
+		err = errGone
+	case err == nil && etag == "":
+		err = fmt.Errorf("the answer for %q has no ETag: check the name, the address and the proxy", name)
+	}
+	return keys, etag, err
+}
+
+func (c *client) putRequest(d definition) *request {
+	q := &request{method: http.MethodPut, name: d.name, query: url.Values{"reason": {c.reason}}, header: http.Header{}}
+	q.body, _ = json.Marshal(d.keys) // it has only results of toJSON
+	if d.takeOver {
+		q.query.Set("take_over", "true")
+	}
+	return q
+}
+
+// dryRun asks what write would do.
+func (c *client) dryRun(ctx context.Context, d definition) (out reply, err error) {
+	q := c.putRequest(d)
+	q.query.Set("dry_run", "true")
+	_, err = c.send(ctx, q, &out)
+	return out, err
+}
+
+// write replaces the version with an ETag, or with "" creates the service. It returns the new ETag.
+func (c *client) write(ctx context.Context, d definition, etag string) (string, error) {
+	q, conflict := c.putRequest(d), errChanged
+	if etag != "" {
+		q.header.Set("If-Match", etag)
+	} else {
+		q.header.Set("If-None-Match", "*")
+		conflict = errExists
+	}
+	var out reply
+	_, err := c.send(ctx, q, &out)
+	switch {
+	case !hasStatus(err, http.StatusPreconditionFailed):
+		return out.ETag, err
+	case q.tries == 1:
+		return "", conflict
+	}
+	// A try whose answer was lost may have made the other version.
+	if out, err = c.dryRun(ctx, d); err != nil {
+		return "", err
+	}
+	if out.Result != "unchanged" {
+		return "", conflict
+	}
+	_, err = c.send(ctx, c.putRequest(d), &out) // only this proves that the version is stored
+	return out.ETag, err
+}
+
+func (c *client) delete(ctx context.Context, name string) error {
+	_, err := c.send(ctx, &request{method: http.MethodDelete, name: name, query: url.Values{"reason": {c.reason}}}, new(reply))
+	if hasStatus(err, http.StatusConflict) { // a second try gets this if the name has moved to the file
+		if _, _, now := c.read(ctx, name); errors.Is(now, errGone) {
+			return nil
+		}
+	}
+	return err
+}
