@@ -222,7 +222,7 @@ func newServer(o Options) (*Server, error) {
 	s := &Server{Auth: gate, o: o, log: o.Log, mux: http.NewServeMux(), access: map[string]auth.Access{}, uploads: map[string]bool{}, pages: map[string]bool{}, limited: map[string]bool{}}
 	s.Reader = newReader(o)
 	s.Writer = &Writer{
-		source: o.Source, append: o.Append, now: o.Now, view: s.Reader.View, cluster: o.Cluster,
+		source: o.Source, log: o.Log, appendEvent: o.Append, now: o.Now, view: s.Reader.View, cluster: o.Cluster,
 		appendHere: o.AppendHere, decidesHere: o.DecidesHere, freezeNode: o.Freeze, thawNode: o.Thaw, reloadFile: o.Reload,
 	}
 	s.Hosts = &Hosts{source: o.Source, append: o.Append, report: o.Say, now: o.Now, log: o.Log, changes: auth.RateLimit[string]{Burst: hostBurst, Every: hostEvery}}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/util/logging"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -294,12 +295,7 @@ func registerAdmin[I, O any](s *Server, a huma.API, r route, h func(context.Cont
 
 // audit logs an operation, its author and its result.
 func (s *clusterAdmin) audit(ctx context.Context, what, author string, err error, more ...any) {
-	args := append([]any{"what", what, "author", author, "actor", auth.CallerOf(ctx).Actor}, more...)
-	if err != nil {
-		s.log.Warn("cluster operation failed", append(args, "err", err)...)
-		return
-	}
-	s.log.Info("cluster operation", args...)
+	logging.Change{What: what, Author: author, Actor: auth.CallerOf(ctx).Actor}.Log(s.log, err, more...)
 }
 
 func (s *clusterAdmin) change(ctx context.Context, c ClusterChange) (*ClusterChanged, error) {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"log/slog"
 	"net/http"
 	"slices"
 	"strings"
@@ -31,6 +32,7 @@ var definitionTypes = []string{"application/json", "application/yaml"}
 
 // definitions reads and changes the services and endpoints of requests.
 type definitions struct {
+	log            *slog.Logger
 	source         Source
 	awaitConfirmed func(context.Context) error
 	takesOrders    func() error
@@ -100,7 +102,7 @@ type changeOutput struct {
 }
 
 func (s *Server) definitionRoutes(a huma.API) {
-	d := &definitions{s.o.Source, s.o.AwaitConfirmed, s.Writer.takesOrders, s.o.ChangeService, s.o.Definition}
+	d := &definitions{s.log, s.o.Source, s.o.AwaitConfirmed, s.Writer.takesOrders, s.o.ChangeService, s.o.Definition}
 	register(s, a, route{http.MethodGet, DefinitionsPath, "list-definitions", auth.AccessKnown, "What the API has added, and who did", nil}, d.list)
 	text, bodyOf := &huma.Schema{Type: huma.TypeString}, s.addDefinitionSchemas(a.OpenAPI().Components.Schemas.Map())
 	for _, x := range []struct {
@@ -247,22 +249,33 @@ func (d *definitions) change(ctx context.Context, in *changeInput) (*changeOutpu
 		return nil, problem(http.StatusUnprocessableEntity, "take_over is only for the PUT of a whole service")
 	}
 	done, err := d.apply(ctx, q)
+	if done.Changed && !q.DryRun {
+		logDefinition(ctx, d.log, q, done, err)
+	}
 	if err := definitionProblem(d.source.State(), q, err); err != nil {
 		return nil, err
 	}
-	out := &changeOutput{http.StatusOK, DefinitionReply{"changed", etag(done.Added.VersionOf(q.Endpoint)), done.Warnings}}
-	switch {
-	case !done.Changed:
-		out.Body.Result = "unchanged"
-	case q.Delete:
-		out.Body.Result = "deleted"
-	case done.Created:
-		out.Status, out.Body.Result = http.StatusCreated, "created"
+	out := &changeOutput{http.StatusOK, DefinitionReply{resultOf(q, done), etag(done.Added.VersionOf(q.Endpoint)), done.Warnings}}
+	if out.Body.Result == "created" {
+		out.Status = http.StatusCreated
 	}
 	if q.DryRun {
 		out.Status, out.Body.ETag = http.StatusOK, ""
 	}
 	return out, nil
+}
+
+// resultOf returns DefinitionReply.Result.
+func resultOf(q state.ServiceRequest, done state.ServiceResult) string {
+	switch {
+	case !done.Changed:
+		return "unchanged"
+	case q.Delete:
+		return "deleted"
+	case done.Created:
+		return "created"
+	}
+	return "changed"
 }
 
 func readDefinition(r io.Reader) ([]byte, error) {

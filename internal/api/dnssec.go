@@ -189,6 +189,7 @@ func (s *Writer) confirmParent(ctx context.Context, in ConfirmRequest) (*SignedZ
 
 // changeKeys appends the next version of a signed zone. It tries again if the leader has changed the zone meanwhile.
 func (s *Writer) changeKeys(ctx context.Context, in KeysRequest, what string, change func(dnssec.SignedZone) (dnssec.SignedZone, error)) (*SignedZoneView, error) {
+	ctx = withAuthor(ctx, in.Author)
 	if err := s.takesOrders(); err != nil {
 		return nil, err
 	}

@@ -32,6 +32,7 @@ type FailbackReply struct {
 
 // Failback lets services return to their best priority, in the name of the request's caller.
 func (s *Writer) Failback(ctx context.Context, in FailbackRequest) (*FailbackReply, error) {
+	ctx = withAuthor(ctx, in.Author)
 	v := s.view()
 	e, names, err := s.requestedFailback(auth.CallerOf(ctx), v, in)
 	if err != nil {

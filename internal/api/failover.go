@@ -59,6 +59,7 @@ func (s *Writer) failoverMatch(c auth.Caller, st *state.State, match string, mor
 
 // Failover drains the best priority of services, or a site, in the name of the request's caller.
 func (s *Writer) Failover(ctx context.Context, in FailoverRequest) (*OverrideReply, error) {
+	ctx = withAuthor(ctx, in.Author)
 	v := s.view()
 	e, lacking, err := s.requestedFailover(auth.CallerOf(ctx), v, in)
 	if err != nil {
@@ -160,6 +161,7 @@ func withoutStandby(st *state.State, ids []rota.EndpointID) (out []rota.Name) {
 
 // EndFailover ends only the drains. It appends its event even if it finds none, because the state of this node may be old.
 func (s *Writer) EndFailover(ctx context.Context, in EndFailoverRequest) (*OverrideReply, error) {
+	ctx = withAuthor(ctx, in.Author)
 	v := s.view()
 	e, err := s.requestedEndOfFailover(auth.CallerOf(ctx), v, in)
 	if err != nil {

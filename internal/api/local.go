@@ -31,7 +31,10 @@ func takesHere(pattern string) bool {
 func (s *Writer) order(ctx context.Context, e state.Event, here bool) (state.Event, *LocalOrder, error) {
 	takesHere := s.appendHere != nil && s.decidesHere()
 	if here && takesHere {
-		return s.appendHere(ctx, e)
+		done, local, err := s.appendHere(ctx, e)
+		e.Index = done.Index
+		logOrder(ctx, s.log, e, local != nil, err)
+		return done, local, err
 	}
 	e, err := s.append(ctx, e)
 	switch {

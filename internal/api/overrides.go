@@ -63,6 +63,7 @@ func (req OverrideRequest) parse(now time.Time) (o rota.Override, err error) {
 
 // SetOverride sets overrides in the name of the request's caller.
 func (s *Writer) SetOverride(ctx context.Context, req OverrideRequest) (*OverrideReply, error) {
+	ctx = withAuthor(ctx, req.Author)
 	v := s.view()
 	e, err := s.requestedOverride(auth.CallerOf(ctx), v, req)
 	if err != nil {
@@ -302,6 +303,7 @@ type LiftRequest struct {
 
 // LiftOverride ends overrides in the name of the request's caller.
 func (s *Writer) LiftOverride(ctx context.Context, in LiftRequest) (*OverrideReply, error) {
+	ctx = withAuthor(ctx, in.Author)
 	if err := cmp.Or(checkLengths(in), s.takesOrders()); err != nil {
 		return nil, err
 	}

@@ -210,6 +210,9 @@ func (s *Hosts) appendOrTry(ctx context.Context, e state.Event, dry bool) (*stat
 		return next, 0, nil
 	}
 	e, err := s.append(ctx, e)
+	if err == nil && e.Kind == state.EventDeregister { // hosts register by themselves, again and again
+		logOrder(ctx, s.log, e, false, nil)
+	}
 	if err != nil {
 		return nil, 0, appendProblem(err)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"strings"
 	"time"
@@ -21,7 +22,8 @@ import (
 // Writer turns what people order into events. A function is nil if Options lacks it.
 type Writer struct {
 	source      Source
-	append      func(context.Context, state.Event) (state.Event, error)
+	log         *slog.Logger
+	appendEvent func(context.Context, state.Event) (state.Event, error)
 	appendHere  func(context.Context, state.Event) (state.Event, *LocalOrder, error)
 	decidesHere func() bool
 	now         func() time.Time
@@ -133,6 +135,7 @@ func (in InstructionRequest) instruction(now time.Time) (state.Instruction, erro
 
 // Instruct gives publishers an instruction in the name of the request's caller.
 func (s *Writer) Instruct(ctx context.Context, in InstructionRequest) (*InstructionReply, error) {
+	ctx = withAuthor(ctx, in.Author)
 	if err := cmp.Or(checkLengths(in), s.takesOrders()); err != nil {
 		return nil, err
 	}
@@ -177,6 +180,7 @@ const freezeWithin = 10 * time.Second
 
 // Freeze freezes this node first, which needs no other node, and then the cluster, in the name of the request's caller.
 func (s *Writer) Freeze(ctx context.Context, in FreezeRequest) (*status.FreezeView, error) {
+	ctx = withAuthor(ctx, in.Author)
 	if err := checkLengths(in); err != nil {
 		return nil, err
 	}
@@ -192,6 +196,8 @@ func (s *Writer) Freeze(ctx context.Context, in FreezeRequest) (*status.FreezeVi
 	if s.freezeNode != nil {
 		if err := s.freezeNode(rota.Freeze{At: s.now().UTC().Round(0), Actor: who, Reason: reason}, in.Here); err != nil {
 			trouble = append(trouble, "this node by itself: "+err.Error())
+		} else if in.Here {
+			logOrder(ctx, s.log, state.Event{Kind: state.EventFreeze, Reason: reason}, true, nil)
 		}
 	}
 	var err error
@@ -221,6 +227,7 @@ type ThawRequest struct {
 
 // Thaw ends the freeze of this node and of the cluster, in the name of the request's caller.
 func (s *Writer) Thaw(ctx context.Context, in ThawRequest) (*status.FreezeView, error) {
+	ctx = withAuthor(ctx, in.Author)
 	if err := checkLengths(in); err != nil {
 		return nil, err
 	}
@@ -228,16 +235,18 @@ func (s *Writer) Thaw(ctx context.Context, in ThawRequest) (*status.FreezeView, 
 		return nil, err
 	}
 	who := auth.CallerOf(ctx).Author(in.Author)
+	reason := cmp.Or(text.CleanReason("%s", strings.TrimSpace(in.Reason)), "thawed by "+who)
 	var trouble []string
 	if s.thawNode != nil {
 		if err := s.thawNode(who); err != nil {
 			trouble = append(trouble, "this node by itself: "+err.Error())
+		} else if in.Here {
+			logOrder(ctx, s.log, state.Event{Kind: state.EventThaw, Reason: reason}, true, nil)
 		}
 	}
 	var e state.Event
 	if !in.Here {
 		var err error
-		reason := cmp.Or(text.CleanReason("%s", strings.TrimSpace(in.Reason)), "thawed by "+who)
 		if e, err = s.appendWithin(ctx, state.Event{Kind: state.EventThaw, Actor: who, Reason: reason}); err != nil {
 			trouble = append(trouble, err.Error())
 		}

@@ -10,7 +10,7 @@
 //   - Zones, publishers, and the keys that their types declare: zone*.go, dnssec*.go, publisher*.go, backend.go, declaredkeys.go, settingsreader.go
 //   - Rules across services, and services from the API: crosscheck.go, answers.go, budget.go, offer.go, unsupported.go, request*.go
 //   - Secrets, keys and certificates: secret.go, credential.go, tsig.go, keyfile.go, pem.go, encrypted.go
-//   - Output: effective.go, outline.go, schema.go, nodefile.go
+//   - Output: effective.go, changedkeys.go, outline.go, schema.go, nodefile.go
 //
 // # How a file is read
 //

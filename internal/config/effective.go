@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"hash/maphash"
 	"maps"
 	"slices"
 	"strconv"
@@ -148,13 +149,16 @@ func listNode[T any](vs []T) *yaml.Node {
 	return n
 }
 
+var secretSeed = maphash.MakeSeed()
+
+// secretNode shows only where a secret is. Its column, which is never printed, is a hash, so that ChangedKeys notices a new value.
 func secretNode(s Secret) *yaml.Node {
-	form, name, ok := strings.Cut(s.Source(), ":")
-	if !ok {
-		return scalarNode(hidden)
+	n := scalarNode(hidden)
+	if form, name, ok := strings.Cut(s.Source(), ":"); ok {
+		n = (*yaml.Node)(mapOf(form, name))
+		n.Style = yaml.FlowStyle
 	}
-	n := (*yaml.Node)(mapOf(form, name))
-	n.Style = yaml.FlowStyle
+	n.Column = int(maphash.String(secretSeed, s.Reveal()))
 	return n
 }
 

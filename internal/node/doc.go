@@ -6,7 +6,7 @@
 //   - Start, stop, and the tasks of the leader: node.go, environment.go, parts.go, leader.go
 //   - Where events come from, and which state counts: mode.go, ownlog.go, stalls.go, states.go
 //   - Restarts and backups: restart.go, storedzones.go, backup.go
-//   - The configuration in force: reload.go, editedconfig.go, editedwhen.go, editedzones.go
+//   - The configuration in force: reload.go, editedconfig.go, editedlog.go, editedwhen.go, editedzones.go
 //   - Services from files, Kubernetes, host names and the API: discovery.go, requests.go, editedsources.go
 //   - Keys of signed zones: dnssec.go
 //   - Votes: probing.go, reports.go, contact.go, vantages.go

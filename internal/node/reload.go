@@ -26,6 +26,7 @@ import (
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/logging"
 )
 
 // activeConfig is a configuration in force, with its publishers.
@@ -162,7 +163,10 @@ func (n *Node) reload(ctx context.Context, why string) error {
 	n.reloading.Lock()
 	defer n.reloading.Unlock()
 	defer lifecycle.NotifyReloading()()
-	if err := n.tryReload(ctx); err != nil {
+	old := n.current.config()
+	err := n.tryReload(ctx)
+	n.logEdit(ctx, why, old.ChangedKeys(n.current.config(), logging.MaxKeys)) // also after an error, changes of access are in force
+	if err != nil {
 		n.current.refuse(n.log, err, "because", why)
 		return err
 	}
@@ -299,6 +303,9 @@ func (own *ownLog) appendSpec(ctx context.Context, cfg *config.Config, edited bo
 	}
 	if err != nil {
 		return err
+	}
+	if edited && cfg == own.node.current.config() && isConfigured(st) { // no reload, so only the state knows what the file had before
+		own.node.logEdit(ctx, "the file differs from the stored state", config.ChangedServiceKeys(st.Catalog().ConfiguredServices(), services, logging.MaxKeys))
 	}
 	warnAboutRemoved(own.node.log, st.Catalog(), services)
 	return nil

@@ -59,7 +59,7 @@ func (r *requests) change(ctx context.Context, q state.ServiceRequest) (state.Se
 		switch {
 		case err == nil && out.Changed && !q.DryRun:
 			if e, err = r.order(ctx, e); !errors.Is(err, state.ErrAddedChanged) {
-				out.Added = e.Stamped(out.Added)
+				out.Added, out.Event = e.Stamped(out.Added), e.Index
 				return out, err
 			}
 		case current && (err == nil || errors.Is(err, state.ErrNotAdded)) && !q.DryRun: // it may repeat a request that could not be stored
@@ -106,8 +106,10 @@ func (r *requests) plan(st *state.State, q state.ServiceRequest) (out state.Serv
 	if len(next.Endpoints) == 0 {
 		next = nil
 	}
-	_, err = stateAfter(st, e) // what is refused stays out of the log
-	return state.ServiceResult{Added: next, Created: was.VersionOf(q.Endpoint) == 0, Changed: true, Warnings: warnings}, e, err
+	if _, err := stateAfter(st, e); err != nil { // what is refused stays out of the log
+		return out, e, err
+	}
+	return state.ServiceResult{Added: next, Created: was.VersionOf(q.Endpoint) == 0, Changed: true, Keys: config.ChangedDefinitionKeys(was, next), Warnings: warnings}, e, nil
 }
 
 func hasOfferInForce(cfg *config.Config, st *state.State) bool {

@@ -73,6 +73,7 @@ type ServiceResult struct {
 	Added            *Added // nil: nothing is left
 	Created, Changed bool
 	Keys             []string // that have changed
+	Event            uint64   // its index; 0: none
 	Warnings         []string
 }
 
