@@ -10,7 +10,7 @@ import (
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
-const shopName = "shop.lb.example.org"
+const tofuShop = "shop.lb.example.org"
 
 // The example of the guide is created, changed, repaired, imported, moved to the file and back, and destroyed.
 func TestTerraform(t *testing.T) {
@@ -24,23 +24,23 @@ func TestTerraform(t *testing.T) {
 	l.save("main.tf", strings.Replace(shop, "priority", "priorty", 1))
 	l.tofu("plan", 1, `unknown key "priorty"`, `did you mean "priority"`)
 	l.apply(shop, "1 added")
-	l.allAnswer(shopName, three[0])
+	l.allAnswer(tofuShop, three[0])
 
-	l.nodes[1].rota("service", "put", shopName+"/"+three[2])
+	l.nodes[1].rota("service", "put", tofuShop+"/"+three[2])
 	l.apply(shop, `- "`+three[2], "1 changed")
 	l.tofu("state rm rota_service.shop", 0)
 	l.tofu("apply -auto-approve", 1, "rota has this service already")
-	l.tofu("import rota_service.shop "+shopName, 0)
+	l.tofu("import rota_service.shop "+tofuShop, 0)
 	l.tofu("plan -detailed-exitcode", 0)
 
 	eventually(t, "the standby is up, so that a drain is accepted", func() bool {
-		_, err := l.nodes[2].try("drain", shopName+"/"+three[0], "--reason", "new disks")
+		_, err := l.nodes[2].try("drain", tofuShop+"/"+three[0], "--reason", "new disks")
 		return err == nil
 	})
-	l.allAnswerDuring(shopName, three[1], func() {
+	l.allAnswerDuring(tofuShop, three[1], func() {
 		l.apply(strings.Replace(shop, "= 30", "= 20", 1), "30 -> 20", "0 added, 1 changed, 0 destroyed")
 
-		l.reloadWith(fmt.Sprintf(`services: {%s: {endpoints: [%s, {address: %s, priority: 2}], check: "http://{}:%d/health"}}`, shopName, three[0], three[1], port))
+		l.reloadWith(fmt.Sprintf(`services: {%s: {endpoints: [%s, {address: %s, priority: 2}], check: "http://{}:%d/health"}}`, tofuShop, three[0], three[1], port))
 		l.apply("", "1 destroyed")
 		l.save("main.tf", shop)
 		l.tofu("plan", 1, "is in the configuration file", "take_over")

@@ -1,0 +1,25 @@
+// Code generated from rota.schema.json. DO NOT EDIT.
+
+package main
+
+var serviceKeys = []serviceKey{
+	{"check", false, "One check: a name, or a URL with {} for the address."},
+	{"checks", false, "Checks, in order."},
+	{"disabled", false, "true: its records stay as they are, whatever its checks say, and these come at slow_interval."},
+	{"endpoints", true, "Addresses that can answer, or host names that have them."},
+	{"fall", false, "Failures that make a target down. Default: 3."},
+	{"fast_interval", false, "Between probes while the state is changing. Default: 1s, or the interval when that is less."},
+	{"interval", false, "Between probes. Default: 10s."},
+	{"labels", false, "For matching."},
+	{"ok", false, "Successes in a row that forget earlier failures. Default: as many as fall."},
+	{"policy", false, "How an answer is picked."},
+	{"publish", false, "Publishers by name, or a URL such as rfc2136://SERVER/ZONE?key=NAME."},
+	{"records", false, "HTTPS and SRV records that change together with the addresses."},
+	{"rise", false, "Successes in a row that bring it back. Default: 2."},
+	{"safety", false, "Limits on what health checks may remove."},
+	{"shared", false, "true: Kubernetes clusters that share this name add their endpoints."},
+	{"slow_interval", false, "Between probes of what has been down for ten minutes, or is disabled. Default: 30s, or the interval when that is more."},
+	{"timeout", false, "Of one probe, from the first packet to the last byte. Default: 3s, or the interval when that is less."},
+	{"ttl", false, "Of the records, in seconds or as a duration. Default: 30s."},
+	{"zone", false, "Zone that holds the name. Default: found."},
+}
