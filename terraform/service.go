@@ -81,7 +81,7 @@ func (r *serviceResource) ModifyPlan(ctx context.Context, req resource.ModifyPla
 		for key, v := range planned {
 			if key != "name" && !same(key, was[key], v) {
 				changed = true
-			} else if !v.IsNull() {
+			} else if !v.IsNull() { // a null must keep the type that it has in the configuration
 				planned[key] = was[key]
 			}
 		}

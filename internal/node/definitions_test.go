@@ -90,7 +90,12 @@ func TestServiceMovesBetweenFileAndAPI(t *testing.T) {
 			{func() { c.order(2, "DELETE"+path, nil) }, false},
 		} {
 			step.do()
-			c.allAnswer(name, "192.0.2.1", 3*time.Second)
+			for i := range 30 {
+				if got, err := c.nodes[i%3].resolve(name); fmt.Sprint(got) != "[192.0.2.1]" {
+					t.Fatalf("%s answers %v, %v", c.nodes[i%3].name, got, err)
+				}
+				time.Sleep(100 * time.Millisecond)
+			}
 			if got := fmt.Sprint(c.leader().problems()); strings.Contains(got, "has this service, too") != step.hidden {
 				t.Errorf("hidden is %v, and the problems are %s", step.hidden, got)
 			}

@@ -48,7 +48,7 @@ func TestEachChangeIsOneLine(t *testing.T) {
 		send("DELETE freeze?author=bob", "{}", `what=thaw author=bob`)
 		send("POST freeze", `{"author": "ann", "reason": "odd", "here": true}`, `what=freeze author=ann .*reason=odd .*here=true`)
 		send("DELETE freeze?author=bob&here=true", "{}", `what=thaw author=bob .*here=true`)
-		send("POST instructions", `{"verb": "refresh", "author": "ann", "reason": "odd"}`, `what=instruct author=ann`)
+		send("POST instructions", `{"verb": "apply", "author": "ann", "reason": "odd"}`, `what=instruct author=ann`)
 		send("POST reload", "{}", "")
 
 		if c.mode == modeRaft {

@@ -79,18 +79,19 @@ resource "rota_service" "typed" {
 resource "rota_service" "late" {
   name      = "late.lb.example.org"
   endpoints = toset([terraform_data.machine.output, "127.0.0.2"])
-  check     = { type = "http", port = %[1]d, header = { Authorization = sensitive("Bearer first-secret") } }
+  check     = { type = "http", port = %[1]d, path = sensitive("/health?token=first-secret") }
 }
 `, port)
 	l.apply(text, "3 added")
 	l.tofu("state rm rota_service.typed", 0)
-	l.apply(text+"import {\nto = rota_service.typed\nid = \"typed.lb.example.org\"\n}\n", "1 imported, 0 added, 0 changed, 0 destroyed")
+	// Terraform tells a null with a type from one without, and an import cannot know the type.
+	l.apply(strings.Replace(text, "= var.unset", "= null", 1)+"import {\nto = rota_service.typed\nid = \"typed.lb.example.org\"\n}\n", "1 imported, 0 added, 0 changed, 0 destroyed")
 	text = strings.NewReplacer("first-secret", "second-secret", "127.0.0.4", "127.0.0.3", `"web"`, `"shop"`).Replace(text)
 	l.apply(text, "3 changed")
 	l.nodes[0].rota("service", "delete", "late.lb.example.org")
 	l.apply(text, "1 added")
 	text = strings.Replace(text, "late.lb", "*.late.lb", 1)
-	text = strings.Replace(text, "header =", `host = "example.org", header =`, 1)
+	text = strings.Replace(text, "path =", `host = "example.org", path =`, 1)
 	l.apply(text, "1 added, 0 changed, 1 destroyed")
 
 	text = strings.Replace(text, `"shop"`, `"mail"`, 1)

@@ -3,7 +3,7 @@
 //
 // # Files
 //
-//   - Formats and summaries: logging.go, summary.go
+//   - Formats and summaries: logging.go, summary.go, change.go
 //   - Output: queue.go, file.go
 package logging
 
