@@ -300,6 +300,9 @@ func targetsOf(g *globals, arg string) (*config.Config, []rota.Target, error) {
 				continue
 			}
 			for _, u := range e.Checks {
+				if u.Unresolved() {
+					return nil, nil, fmt.Errorf("%s: no address is known of the monitor %s", arg, u.MonitorName.Short())
+				}
 				out = append(out, e.Target(u))
 			}
 		}

@@ -167,8 +167,10 @@ func explanationText(x status.Explained, only netip.Addr, now time.Time) string 
 			place = "in the answer"
 		}
 		line("")
-		line("%s  %s", e.Address, place)
-		if e.Name != "" {
+		line("%s  %s", rota.AddressText(e.Address, e.Name), place)
+		if e.Address == rota.Placeholder(e.Name) {
+			line("  address   none is needed; %s stands for it", e.Address)
+		} else if e.Name != "" {
 			line("  address   of %s", e.Name.Short())
 		}
 		if e.File != "" {
@@ -396,7 +398,7 @@ func briefEndpoints(all []explain.EndpointExplanation, only netip.Addr) *view.Ta
 	}, func(c column) bool {
 		return !slices.ContainsFunc(all, func(e endpoint) bool { return c.cell(e) != c.cell(all[0]) })
 	})
-	columns := slices.Concat([]column{{"ENDPOINT", func(e endpoint) string { return e.Address.String() }}}, settings, []column{
+	columns := slices.Concat([]column{{"ENDPOINT", func(e endpoint) string { return rota.AddressText(e.Address, e.Name) }}}, settings, []column{
 		{"SELECTED", func(e endpoint) string { return view.AnsweredText(e.InAnswer) }},
 		{"WHY", func(e endpoint) string { return cmp.Or(e.Brief, e.Why) }}, // older nodes have only Why
 	})

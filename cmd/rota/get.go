@@ -210,7 +210,7 @@ func endpointRow(e status.EndpointView, now time.Time) []string {
 		}
 	}
 	return []string{
-		e.Service, e.Endpoint.String(), view.EndpointVerdictText(&e), votes, view.Age(e.Since, now), streak, view.LatencyText(&e), strings.Join(published, " "), humanize.Emphasized(e.State),
+		e.Service, e.AddressText(), view.EndpointVerdictText(&e), votes, view.Age(e.Since, now), streak, view.LatencyText(&e), strings.Join(published, " "), humanize.Emphasized(e.State),
 		weightText(e), fmt.Sprint(e.Priority), e.Site, e.Step.String(), e.Why,
 	}
 }

@@ -109,8 +109,8 @@ func wantedTargets(st *state.State, in *FilterInput) ([]rota.TargetID, error) {
 			if !keep(svc, e) {
 				continue
 			}
-			for _, u := range e.Checks {
-				wanted = append(wanted, e.Target(u).ID)
+			for t := range e.Targets() {
+				wanted = append(wanted, t.ID)
 			}
 		}
 	}

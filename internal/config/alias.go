@@ -23,12 +23,8 @@ func parseAlias(s string) (rota.Name, error) {
 
 // addressOrAlias refuses the keys of an endpoint that do not fit together.
 func (s *scope) addressOrAlias(n *syntax.Node) {
-	switch {
-	case !n.Has("alias"):
-	case n.Has("address"):
+	if n.Has("alias") && n.Has("address") {
 		s.Fail(n.Get("alias").PlaceOr(n.At), "keep address to answer with addresses, or alias to answer with a CNAME", "%s: an endpoint has both address and alias", s.what)
-	case n.Has("monitor"):
-		s.Fail(n.Get("monitor").PlaceOr(n.At), "remove monitor", "%s: an alias cannot have a monitor: the addresses of its name are probed", s.what)
 	}
 }
 
@@ -82,5 +78,34 @@ func (b *serviceBuilder) aliases(v *rota.Service, at map[rota.Name]syntax.Place,
 					"%s: of the aliases with priority %d, publisher %q gets only the one with the highest weight: a name has one CNAME", what, e.Priority, p.Name)
 			}
 		}
+	}
+}
+
+// flattenAliases gives clients the addresses of the aliases, for a service whose name can have no CNAME.
+func flattenAliases(v *rota.Service) {
+	v.ByName = slices.Clone(v.ByName)
+	for i := range v.ByName {
+		e := &v.ByName[i]
+		e.Alias, e.Flattened = false, e.WrittenAsAlias()
+	}
+}
+
+// hostNames checks the settings that count for each address of a host name. at is as in aliases.
+func (b *serviceBuilder) hostNames(v *rota.Service, at map[rota.Name]syntax.Place, what string) {
+	if i := slices.IndexFunc(v.ByName, func(e rota.Endpoint) bool { return e.Flattened }); i >= 0 && v.Policy.ExpectUp > 0 {
+		b.Fail(at[v.ByName[i].Name], "use priority instead", "%s: expect_up counts addresses at the apex of a zone, and an alias may have any number of them", what)
+	}
+	if len(v.ByName) == 0 || hasSRV(v) || v.IsBalanced() { // these cannot have aliases
+		return
+	}
+	last, differ := map[tier]uint32{}, map[tier]bool{}
+	for _, e := range slices.Concat(v.Endpoints, v.ByName) {
+		if t := tierOf(v, &e, 0); e.Weight > 0 {
+			last[t], differ[t] = e.Weight, differ[t] || last[t] != 0 && last[t] != e.Weight
+		}
+	}
+	if i := slices.IndexFunc(v.ByName, func(e rota.Endpoint) bool { return !e.WrittenAsAlias() && e.Weight > 0 && differ[tierOf(v, &e, 0)] }); i >= 0 {
+		host := v.ByName[i].Name
+		b.Warn(at[host], "for a CDN or a load balancer, write alias instead of address", "%s: each address of %s gets its whole weight, so their number changes its share", what, host.Short())
 	}
 }

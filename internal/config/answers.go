@@ -42,6 +42,11 @@ func (x *crossChecker) answers() {
 			weights[at] = append(weights[at], e.Weight)
 			most[at.t] = max(most[at.t], len(weights[at]))
 		}
+		for _, e := range v.ByName {
+			if at := tierOf(v, &e, rota.TypeA); e.Flattened {
+				weights[at] = append(weights[at], e.Weight)
+			}
+		}
 		for _, t := range []rota.Type{rota.TypeA, rota.TypeAAAA} {
 			x.crowded(v, t, most[t], others)
 		}
@@ -56,7 +61,7 @@ func (x *crossChecker) answers() {
 
 // simpleAnswer reports whether there is nothing to warn of, whoever answers. That is so for most services.
 func simpleAnswer(v *rota.Service) bool {
-	return len(v.Endpoints) <= rota.MaxAnswer && v.Policy.SlowStart == 0 && v.Policy.Balance == "" && v.Policy.Pick != rota.PickRotate &&
+	return len(v.Endpoints) <= rota.MaxAnswer && v.Policy.SlowStart == 0 && v.Policy.Balance == "" && v.Policy.Pick != rota.PickRotate && !v.HasFlattened() &&
 		!slices.ContainsFunc(v.Endpoints, func(e rota.Endpoint) bool { return e.Weight != v.Endpoints[0].Weight })
 }
 

@@ -103,7 +103,7 @@ func TestBadInput(t *testing.T) {
 		{"SRV name", with("endpoints: [_http._tcp.example.net]"), "SRV records: write it in a discover block of type srv"},
 		{"localhost", with("endpoints: [localhost]"), "localhost is the machine that looks it up"},
 		{"name with port", with("endpoints: ['web.example.net:443']"), "web.example.net:443 has a port: write web.example.net here"},
-		{"name to monitor", with("endpoints: [{address: 192.0.2.1, monitor: web.example.net}]"), "names are not looked up; write its address"},
+		{"wildcard as monitor", with("endpoints: [{address: 192.0.2.1, monitor: '*.example.net'}]"), "has a wildcard"},
 		{"lookup of an address", with("endpoints: [192.0.2.1]") + "discover: [{type: dns, name: 192.0.2.2, service: a.example.org}]", `"192.0.2.2" is no host name`},
 		{"lookup without service", with("endpoints: [192.0.2.1]") + "discover: [{type: dns, name: a.example.net}]", "has no service"},
 		{"lookup for a known service", with("endpoints: [192.0.2.1]") + "discover: [{type: dns, name: a.example.net, service: www.example.org}]", `service "www.example.org" appears twice: first at line 3`},

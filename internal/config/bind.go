@@ -28,6 +28,9 @@ type scope struct {
 	loopback []*syntax.Node       // endpoints that have such an address
 	own      []rota.Use           // the service's, which endpoints share that have none of their own
 	ports    map[rota.Kind]uint16 // of rota.FileSource; nil: each check has its port
+
+	configured bool      // the service is no template
+	monitor    rota.Name // of the endpoint whose checks are read
 }
 
 // to binds a key to a field of a T, whose type says how it is read and written. of returns a pointer to the field.

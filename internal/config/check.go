@@ -349,7 +349,10 @@ func asciiHost(h string) string {
 
 // finish fills the defaults of a check's kind and its timing. from are the maps that belong to the check itself.
 func (s *scope) finish(at *syntax.Node, c rota.Check, from []*syntax.Node) (rota.Use, bool) {
-	portless, name := false, s.service
+	portless, name, u := false, s.service, s.monitorOf(at, c.Kind, from)
+	if u.MonitorName != "" {
+		name = u.MonitorName.Short()
+	}
 	kind, known := s.b.format.kind(c.Kind)
 	if s.ports != nil && !kind.NoPort {
 		s.ports[c.Kind] = kind.Port
@@ -362,7 +365,7 @@ func (s *scope) finish(at *syntax.Node, c rota.Check, from []*syntax.Node) (rota
 		s.refused, portless = true, true
 	}
 	c.FillDefaults(s.b.format.usesTLS(c))
-	if s.wildcard {
+	if s.wildcard && name == "" {
 		s.wantName(at, &c)
 	}
 	switch {
@@ -391,7 +394,7 @@ func (s *scope) finish(at *syntax.Node, c rota.Check, from []*syntax.Node) (rota
 	if c.Timeout < twoSamples && slices.ContainsFunc(c.Rules, rate) {
 		s.Warn(first(from, "timeout").PlaceOr(at.At), "1s is enough", "check %q: a timeout of %s cannot fit the two samples that %s needs when there is none yet", c.Name, formatDuration(c.Timeout), c.Rules[slices.IndexFunc(c.Rules, rate)].Name)
 	}
-	u := rota.Use{Check: s.b.shared.Share(c)}
+	u.Check = s.b.shared.Share(c)
 	s.read(useKeys, from, &u)
 	return u, !portless
 }

@@ -400,7 +400,7 @@ func keysOfKind(k rota.CheckKind) []field {
 	}
 	fields = append(fields, useKeys...)
 	if k.Kind != rota.KindAgent { // nobody asks
-		fields = append(fields, timingKeys...)
+		fields = append(append(fields, checkMonitorKey), timingKeys...)
 	}
 	return fields
 }

@@ -157,7 +157,7 @@ func portAndPath(scheme, rest string) (port uint16, path string, err error) {
 	}
 	host, digits, hasPort := strings.Cut(strings.Replace(strings.Replace(hostport, "[{}]", "{}", 1), "{}", "\x00", 1), ":")
 	if host != "\x00" {
-		return 0, "", fmt.Errorf("%q would check the same address for every endpoint: write %s, where {} stands for the endpoint's address, and put the name into host", short(scheme+"://"+rest), scheme+"://{}")
+		return 0, "", fmt.Errorf("%q would check the same address for every endpoint: write %s, where {} stands for the endpoint's address, and put the name into host, or into monitor to check that host", short(scheme+"://"+rest), scheme+"://{}")
 	}
 	if hasPort {
 		p, err := parseInteger(digits, 1, 65535)

@@ -85,7 +85,8 @@ type namedCheck struct{ check, service string }
 // justNamed reads a check of which only the name is said. It is read once for all services of a part that do not change its timing: for them it differs
 // only in the name that it asks for.
 func (s *scope) justNamed(n *syntax.Node) (rota.Use, bool) {
-	if s.part == nil || s.wildcard || expectsUp(s.layers[0]) || slices.ContainsFunc(timingKeys, func(f field) bool { return s.layers[0].Has(f.key) }) {
+	hasMonitor := s.monitor != "" || s.b.defined[n.Text].Value.Has("monitor")
+	if s.part == nil || s.wildcard || hasMonitor || expectsUp(s.layers[0]) || slices.ContainsFunc(timingKeys, func(f field) bool { return s.layers[0].Has(f.key) }) {
 		return s.named(n, n, nil)
 	}
 	own, general := namedCheck{n.Text, s.service}, namedCheck{n.Text, rota.NameOfService}

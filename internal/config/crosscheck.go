@@ -30,6 +30,8 @@ func (x *crossChecker) loops(hosts []endpointHost) {
 		wild := e.host.Parent().Wildcard()
 		_, below := x.placeOf(wild)
 		switch {
+		case direct && x.isOnlyMonitor(e):
+			x.Fail(e.at, "name one of its hosts", "service %q: monitor %s is a service itself, whose addresses rota chooses", e.service.Short(), e.host.Short())
 		case direct:
 			x.Fail(e.at, "write the endpoints of that service here, or names that rota does not publish",
 				"service %q: endpoint %s is a service itself, whose addresses rota chooses", e.service.Short(), e.host.Short())
@@ -37,6 +39,11 @@ func (x *crossChecker) loops(hosts []endpointHost) {
 			x.Warn(e.at, "", "service %q: endpoint %s gets the addresses of service %s, unless the zone has records of that name", e.service.Short(), e.host.Short(), wild.Short())
 		}
 	}
+}
+
+func (x *crossChecker) isOnlyMonitor(h endpointHost) bool {
+	v := x.c.Services.Service(h.service)
+	return v != nil && !slices.ContainsFunc(v.ByName, func(e rota.Endpoint) bool { return e.Name == h.host })
 }
 
 // fallbacks refuses services whose fallback leads back to them: when all are down, nobody could follow it to an address.
@@ -78,8 +85,8 @@ func (x *crossChecker) registryNames() {
 			kind = "https"
 		}
 		_, err := rota.ParseName(x.c.Ownership.Prefix + kind + "-" + v.Name.String())
-		for _, labels := range labelsBelow(v) {
-			_, below := rota.ParseName(x.c.Ownership.Prefix + "aaaa-" + labels + "." + v.Name.String())
+		for _, name := range longestSRVNames(v) {
+			_, below := rota.ParseName(x.c.Ownership.Prefix + "aaaa-" + name)
 			err = cmp.Or(err, below)
 		}
 		if err != nil && slices.ContainsFunc(v.Publish, func(p string) bool { return p != rota.Embedded }) {

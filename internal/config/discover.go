@@ -274,6 +274,9 @@ func (b *serviceBuilder) register(n *syntax.Node, name string, c *Config) rota.R
 	}
 	t.Service.Publish, t.Service.Zone = r.publish(n, n, "service_name", service, t.Service, t.Service.Zone)
 	b.answerable(&t.Service, n, what)
+	if namesHosts(&t.Service) {
+		b.Fail(n.Get("records").Get("srv").At, "remove target", "%s: srv cannot have target: host, because hosts register addresses", what)
+	}
 	if hasPlace(&t.Service) {
 		b.sites.endpoint(n.Get("endpoint"), n.At, what)
 	}

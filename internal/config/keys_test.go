@@ -39,7 +39,7 @@ func TestEveryFieldHasAKey(t *testing.T) {
 		{rota.NameGrant{}, "grantKeys", grantKeys, nil},
 		{rota.Check{}, "checkKeys", checkKeys, []string{"Name", "Kind", "Timing", "Upgrade"}},
 		{rota.Timing{}, "timingKeys", timingKeys, nil},
-		{rota.Use{}, "useKeys", useKeys, []string{"Check"}},
+		{rota.Use{}, "useKeys", append(slices.Clone(useKeys), checkMonitorKey), []string{"Check"}},
 		{rota.Endpoint{}, "endpointKeys", endpointKeys, []string{"Checks", "Conditions"}},
 		{rota.Service{}, "serviceKeys", slices.Concat(configuredKeys, serviceKeys), []string{"Name", "Endpoints", "ByName", "SameAs", "Namespace", "RemovalDelay"}},
 		{rota.Site{}, "siteKeys", siteKeys, []string{"Name", "Publishers"}},

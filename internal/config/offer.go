@@ -32,11 +32,11 @@ var offerKeys = []field{
 		shape: publishUse, bind: byHand(func(o *Offer) any { return o.Publish }),
 	},
 	{
-		key: "checks", doc: "Named checks that requests may use although they run a program, read a file or send something that may be secret. Needs networks.",
+		key: "checks", doc: "Named checks that requests may use although they run a program, read a file, have a monitor or send something that may be secret. Needs networks.",
 		shape: list{of: required, single: true}, bind: byHand(func(o *Offer) any { return o.Checks }),
 	},
 	{
-		key: "networks", doc: "Addresses that endpoints may have. Default: host names, and all addresses but loopback and link-local ones.",
+		key: "networks", doc: "Addresses that endpoints and monitors may have. Default: host names, and all addresses but loopback and link-local ones.",
 		shape: list{of: prefix, single: true, least: 1, most: maxAllowed},
 		bind: byHand(func(o *Offer) any {
 			var all []string
@@ -102,10 +102,16 @@ func (b serviceBuilder) with(in *input) *serviceBuilder {
 
 // whyNotAt says why requests cannot have an endpoint probed or published, or returns "".
 func (o *Offer) whyNotAt(e *rota.Endpoint) string {
-	if e.Name != "" && len(o.Networks) > 0 {
-		return fmt.Sprintf("host name %s could have addresses outside the offered networks", e.Name.Short())
+	names, addresses := []rota.Name{e.Name, e.MonitorName}, []netip.Addr{e.Address, e.Monitor}
+	for _, u := range e.Checks {
+		if !slices.Contains(o.Checks, u.Check.Name) || !o.builder.checks.defined[u.Check.Name].Value.Has("monitor") { // else the file has chosen the host
+			names, addresses = append(names, u.MonitorName), append(addresses, u.Monitor)
+		}
 	}
-	for _, a := range []netip.Addr{e.Address, e.Monitor} {
+	if name := cmp.Or(names...); name != "" && len(o.Networks) > 0 {
+		return fmt.Sprintf("host name %s could have addresses outside the offered networks", name.Short())
+	}
+	for _, a := range addresses {
 		inside := slices.ContainsFunc(o.Networks, func(p netip.Prefix) bool { return p.Contains(a) })
 		if a.IsValid() && !inside && (len(o.Networks) > 0 || rota.CheckPublishable(a) != nil) {
 			return fmt.Sprintf("address %v is in no offered network", a)

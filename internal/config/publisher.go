@@ -194,8 +194,10 @@ func (b *publisherBuilder) limits(v *rota.Service, p *publisher, at *syntax.Node
 	case v.Zone != "" && !slices.Contains(p.Zones, v.Zone):
 		b.Fail(at.At, "", "service %q is in zone %s, and publisher %q keeps zone %s", v.Name.Short(), v.Zone.Short(), p.Name, zoneList(p.Zones))
 	}
-	if named && v.Name == zone && cnameKey(v) != "" && !p.kind.ApexCNAME {
-		b.Fail(at.At, noCNAME, "service %q is the zone's own name, which has SOA and NS and can be no CNAME (%s)", v.Name.Short(), cnameKey(v))
+	if named && v.Name == zone && !p.kind.ApexCNAME {
+		if flattenAliases(v); hasFallback(v) {
+			b.Fail(at.At, noCNAME, "service %q is the zone's own name, which has SOA and NS and can be no CNAME (%s)", v.Name.Short(), cnameKey(v))
+		}
 	}
 	if named {
 		b.raised(fmt.Sprintf("service %q", v.Name.Short()), v.TTL, p, at)

@@ -49,17 +49,26 @@ var httpsKeys = []field{
 
 var srvKeys = []field{
 	{
-		key: "name", doc: "Labels before the name of the service, such as _sip._tcp.", must: true,
+		key: "name", doc: "Labels before the name of the service, such as _sip._tcp; or a whole name in its zone, such as _sip._tcp.example.org.", must: true,
 		shape: scalar{want: "a name such as _sip._tcp", json: "string", pattern: srvNameForm.String(), parse: parsed(parseSRVName)},
-		bind:  toParsed(parseSRVName, func(r *rota.SRVRecord) *string { return &r.Name }),
+		bind: by(func(_ *scope, n *syntax.Node, r *rota.SRVRecord) {
+			named, _ := parseSRVName(n.Text)
+			r.Name, r.Domain = named.Name, named.Domain
+		}, func(r *rota.SRVRecord) any { return r.Owner("").Short() }),
 	},
 	{key: "port", doc: "Port that clients connect to.", shape: integer(1, 65535), must: true, bind: to(func(r *rota.SRVRecord) any { return &r.Port })},
+	{
+		key: "target", doc: "address (default): a name that rota makes for each address. host: the host names of the endpoints.", shape: word("address", "host"),
+		bind: by(func(_ *scope, n *syntax.Node, r *rota.SRVRecord) { r.ToHosts = n.Text == "host" }, func(r *rota.SRVRecord) any {
+			return map[bool]string{true: "host"}[r.ToHosts]
+		}),
+	},
 }
 
 var (
 	// alpnForm has only characters that need no quotes or escapes, which providers read in different ways.
 	alpnForm    = regexp.MustCompile(`^[A-Za-z0-9./_-]{1,32}$`)
-	srvNameForm = regexp.MustCompile(`^_[A-Za-z0-9-]{1,62}\._[A-Za-z0-9-]{1,62}$`)
+	srvNameForm = regexp.MustCompile(`^(_[A-Za-z0-9-]{1,62}\._[A-Za-z0-9-]{1,62})(\.[^*]+)?$`)
 )
 
 func parseALPN(s string) error {
@@ -69,11 +78,19 @@ func parseALPN(s string) error {
 	return nil
 }
 
-func parseSRVName(s string) (string, error) {
-	if !srvNameForm.MatchString(s) {
-		return "", fmt.Errorf("%q: want two labels of at most 63 characters, such as _sip._tcp; rota adds the name of the service", short(s))
+func parseSRVName(s string) (r rota.SRVRecord, err error) {
+	parts := srvNameForm.FindStringSubmatch(s)
+	if parts == nil {
+		return r, fmt.Errorf("%q: want two labels of at most 63 characters, such as _sip._tcp; rota adds the name of the service, unless a domain follows", short(s))
 	}
-	return strings.ToLower(s), nil
+	if r.Name = strings.ToLower(parts[1]); parts[2] == "" {
+		return r, nil
+	}
+	whole, err := parseName(s)
+	if err == nil {
+		r.Domain = whole.Parent().Parent()
+	}
+	return r, err
 }
 
 func readRecords(s *scope, n *syntax.Node, v *rota.Service) {
@@ -97,7 +114,7 @@ func readSRV(s *scope, list *syntax.Node, r *rota.DerivedRecords) {
 		var srv rota.SRVRecord
 		switch s.readMap(srvKeys, n, &srv); {
 		case srv.Name == "": // refused before
-		case slices.ContainsFunc(r.SRV, func(o rota.SRVRecord) bool { return o.Name == srv.Name }):
+		case slices.ContainsFunc(r.SRV, func(o rota.SRVRecord) bool { return o.Name == srv.Name && o.Domain == srv.Domain }):
 			s.Fail(n.Get("name").At, "remove one: a name has one port", "records: srv has %s twice", srv.Name)
 		default:
 			r.SRV = append(r.SRV, srv)

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -11,6 +12,10 @@ import (
 )
 
 func hasSRV(v *rota.Service) bool { return v.Records != nil && len(v.Records.SRV) > 0 }
+
+func namesHosts(v *rota.Service) bool {
+	return hasSRV(v) && slices.ContainsFunc(v.Records.SRV, func(r rota.SRVRecord) bool { return r.ToHosts })
+}
 
 func hasHTTPS(v *rota.Service) bool { return v.Records != nil && v.Records.HTTPS != nil }
 
@@ -41,35 +46,76 @@ func recordsFit(r *syntax.Report, v *rota.Service, records *syntax.Node, what st
 	switch {
 	case v.Name.Label() == "*":
 		r.Fail(at, "write srv in a service without a wildcard", "%s cannot have SRV records: * is a wildcard only as the first label of a name", what)
-	case hasAlias(v):
+	case hasAlias(v), v.HasFlattened() && namesHosts(v):
 		r.Fail(at, "write address instead of alias, or remove srv", "%s cannot have SRV records: their target must not be an alias (RFC 2782)", what)
+	case namesHosts(v) && len(v.Endpoints) > 0:
+		r.Fail(at, "write its host name instead", "%s: srv has target: host, but endpoint %v is an address", what, v.Endpoints[0].Address)
 	}
-	for _, labels := range labelsBelow(v) {
-		if _, err := rota.ParseName(labels + "." + v.Name.String()); err != nil {
+	for _, name := range longestSRVNames(v) {
+		if _, err := rota.ParseName(name); err != nil {
+			labels := strings.TrimSuffix(name, "."+v.Name.String())
 			r.Fail(at, "shorten the name of the service", "%s: srv needs names such as %s.SERVICE, which would be longer than 253 characters", what, labels)
 			return
 		}
 	}
 }
 
-// labelsBelow returns what SRV records put before the name of a service: their own labels, and the longest label that a target may have.
-func labelsBelow(v *rota.Service) []string {
+// srvInZone refuses SRV records that may be outside the zone of their service, with which they are written.
+func (b *serviceBuilder) srvInZone(v *rota.Service, records *syntax.Node, what string) {
+	if !v.Records.HasSRVDomain() {
+		return
+	}
+	var zoneLists [][]rota.Name
+	if slices.Contains(v.Publish, rota.Embedded) {
+		zoneLists = append(zoneLists, b.zones)
+	}
+	for p := range b.publishers.of(v) {
+		if len(p.Zones) > 0 {
+			zoneLists = append(zoneLists, p.Zones)
+		} else {
+			zoneLists = append(zoneLists, []rota.Name{cmp.Or(v.Zone, v.Name)})
+		}
+	}
+	for _, r := range v.Records.SRV {
+		n := r.Owner(v.Name)
+		if r.Domain != "" && slices.ContainsFunc(zoneLists, func(zones []rota.Name) bool {
+			own, _ := rota.LongestZone(v.Name, zones)
+			its, _ := rota.LongestZone(n, zones)
+			return own != its
+		}) {
+			b.Fail(records.Get("srv").At, "choose a name in that zone; if the publisher lists no zones, write zone in the service", "%s: srv: %s must be in the zone of the service", what, n.Short())
+		}
+	}
+}
+
+// longestSRVNames returns the names of the SRV records of a service, and the longest name that a target may have.
+func longestSRVNames(v *rota.Service) []string {
 	if !hasSRV(v) {
 		return nil
 	}
-	labels := []string{"198-151-100-200"}
+	label := "198-151-100-200"
 	if len(v.ByName) > 0 || v.Shared || slices.ContainsFunc(v.Endpoints, func(e rota.Endpoint) bool { return e.Address.Is6() }) {
-		labels[0] = "2001-1111-2222-3333-4444-5555-6666-7777"
+		label = "2001-1111-2222-3333-4444-5555-6666-7777"
 	}
+	names := []string{label + "." + v.Name.String()}
 	for _, srv := range v.Records.SRV {
-		labels = append(labels, srv.Name)
+		names = append(names, srv.Owner(v.Name).String())
 	}
-	return labels
+	return names
 }
 
 // srvNames refuses services and zones that have a name of the SRV records of another service.
 func (x *crossChecker) srvNames() {
+	owners := map[rota.Name]rota.Name{}
 	for v := range x.c.Services.Like(hasSRV) {
+		for _, r := range v.Records.SRV {
+			n := r.Owner(v.Name)
+			if other := owners[n]; other != "" {
+				at, _ := x.placeOf(v.Name)
+				x.Fail(at, "remove one of them", "service %q has SRV records at %s, and so has service %q", v.Name.Short(), n.Short(), other.Short())
+			}
+			owners[n] = v.Name
+		}
 		for _, n := range v.DerivedNames() {
 			if at, taken := x.placeOf(n); taken {
 				x.Fail(at, "give it another name", "service %q has a name that service %q needs for its SRV records", n.Short(), v.Name.Short())
@@ -105,7 +151,9 @@ func (x *crossChecker) collideDerived(z *zone, v *rota.Service, byName map[rota.
 			continue
 		}
 		refuse("srv", n, rota.TypeSRV, rota.TypeCNAME, rota.TypeNS)
-		refuse("srv", n.Parent(), rota.TypeNS, typeDNAME)
+		for above := n.Parent(); !v.Name.In(above); above = above.Parent() {
+			refuse("srv", above, rota.TypeNS, typeDNAME)
+		}
 	}
 }
 

@@ -188,8 +188,13 @@ func (c *Config) Rebuild(a *state.Added, configured *rota.Service) (next *state.
 }
 
 // RebuildForAllNodes is Rebuild without the keys that a downgrade has removed. They also leave the text, because the older version would refuse it.
+// A definition that still needs a newer format stays as the downgrade has left it.
 func (c *Config) RebuildForAllNodes(st *state.State, a *state.Added) (*state.Added, error) {
-	return c.Rebuild(withoutKeys(a, st.Revision().UnknownServiceKeys()), st.Catalog().ConfiguredServices().Service(a.Service.Name))
+	next, err := c.Rebuild(withoutKeys(a, st.Revision().UnknownServiceKeys()), st.Catalog().ConfiguredServices().Service(a.Service.Name))
+	if e := (state.Event{Added: []state.AddedChange{{Added: *next}}}); e.Format() > st.Format() {
+		return a, err
+	}
+	return next, err
 }
 
 // withoutKeys returns a itself if its settings have none of the keys.

@@ -40,7 +40,7 @@ var (
 	// offeredCheckKeys are the keys that say how a check is used, and change nothing of what it asks.
 	offeredCheckKeys = slices.Concat([]field{useKey}, useKeys, timingKeys)
 	// anyCheckKeys are the keys of checks of all kinds.
-	anyCheckKeys = slices.Concat([]field{{key: "type", request: allowed}}, checkKeys, offeredCheckKeys)
+	anyCheckKeys = slices.Concat([]field{{key: "type", request: allowed}, checkMonitorKey}, checkKeys, offeredCheckKeys)
 )
 
 const offerHint = "see the discover block of type api in the configuration file"
@@ -92,7 +92,7 @@ func isReference(n *syntax.Node) bool { return n.Has("file") || n.Has("env") || 
 
 func (r *request) needsOffer(at syntax.Place, check string) {
 	if !slices.Contains(r.c.Offer.Checks, check) {
-		r.Fail(at, offerHint, "check %q is not offered, and it runs a program, reads a file or may send a secret", text.Hide(check))
+		r.Fail(at, offerHint, "check %q is not offered, and it runs a program, reads a file, has a monitor or may send a secret", text.Hide(check))
 	}
 }
 
@@ -132,8 +132,8 @@ func (c *Config) withoutWithdrawn(v rota.Service) rota.Service {
 			for j, u := range e.Checks {
 				name := u.Check.Name
 				offered := c.Offer != nil && slices.Contains(c.Offer.Checks, name) && c.Offer.whyNotAt(e) == ""
-				if !offered && checkName(name) == nil && c.isPrivate(u.Check) { // the name of a request's own check is a URL
-					e.Checks[j].Check = &rota.Check{Name: name, Kind: rota.KindAgent, Timing: rota.DefaultTiming()}
+				if !offered && checkName(name) == nil && (c.isPrivate(u.Check) || u.HasMonitor() && (c.Offer == nil || c.Offer.whyNotAt(e) != "")) { // the name of a request's own check is a URL
+					e.Checks[j] = rota.Use{Check: &rota.Check{Name: name, Kind: rota.KindAgent, Timing: rota.DefaultTiming()}, Observe: u.Observe}
 				}
 			}
 		}

@@ -184,8 +184,10 @@ func (r *request) inherit(n *syntax.Node) {
 		return
 	}
 	r.b.inherited = all[0].Checks
-	same := func(a, b rota.Use) bool { return a == b || a.Observe == b.Observe && a.Check.Key() == b.Check.Key() }
-	if slices.ContainsFunc(all, func(e rota.Endpoint) bool { return !slices.EqualFunc(e.Checks, r.b.inherited, same) }) {
+	same := func(a, b rota.Use) bool { return a == b || a.SameSettings(b) && a.Check.Key() == b.Check.Key() }
+	if slices.ContainsFunc(all, func(e rota.Endpoint) bool {
+		return e.MonitorName != "" || !slices.EqualFunc(e.Checks, r.b.inherited, same)
+	}) {
 		r.Fail(syntax.Place{}, "give the added endpoint its own check", "the endpoints of service %q have different checks", r.name.Short())
 	}
 }

@@ -257,6 +257,10 @@ services:
     policy: {pick: weighted, answers: 2}
     safety: {on_all_down: fallback, fallback: {cname: sorry.example.net}, max_change: {records: 100%}, max_sites: 2}
     labels: {team: x}
+  hosts.lb.example.org:
+    endpoints: [{address: h1.example.net, monitor: m1.example.net}]
+    checks: [web, {use: web, monitor: 10.0.0.2}]
+    records: {srv: {name: _ldap._tcp.lb.example.org, port: 389, target: host}}
   kinds.lb.example.org:
     disabled: true
     shared: true

@@ -28,7 +28,7 @@ type serviceBuilder struct {
 	hosts      []endpointHost // of all services so far
 }
 
-// endpointHost is an endpoint that is configured by host name.
+// endpointHost is an endpoint or a monitor that is configured by host name.
 type endpointHost struct {
 	service, host rota.Name
 	at            syntax.Place
@@ -45,6 +45,7 @@ func (b *serviceBuilder) service(name rota.Name, e syntax.Entry, named bool) rot
 		b.Fail(n.Get("zone").At, "", "%s is not in zone %s", what, v.Zone.Short())
 	}
 	s := b.checks.scope(n, what, "")
+	s.configured = true
 	if s.wildcard = name.Label() == "*"; !s.wildcard {
 		s.service = name.Short()
 	}
@@ -85,6 +86,11 @@ func (b *serviceBuilder) service(name rota.Name, e syntax.Entry, named bool) rot
 			v.Endpoints = append(v.Endpoints, ep)
 		}
 	}
+	for _, host := range v.HostNames() {
+		if _, isEndpoint := names[host]; !isEndpoint {
+			b.hosts = append(b.hosts, endpointHost{service: name, host: host, at: e.At})
+		}
+	}
 	s.warnLoopback("clients on other machines would connect to themselves")
 	checked := func(ep rota.Endpoint) bool { return len(ep.Checks) > 0 }
 	if len(v.Endpoints)+len(v.ByName) > 0 && !slices.ContainsFunc(v.Endpoints, checked) && !slices.ContainsFunc(v.ByName, checked) && !s.refused {
@@ -95,11 +101,15 @@ func (b *serviceBuilder) service(name rota.Name, e syntax.Entry, named bool) rot
 		b.Warn(n.Get("safety").Get("min_published").PlaceOr(e.At), "", "service %q: min_published %d is above its %d endpoints: it is always in panic",
 			name.Short(), v.Safety.MinPublished, len(v.Endpoints))
 	}
-	b.publish(&v, e, named)
+	if b.publish(&v, e, named); v.Name == v.Zone && slices.Contains(v.Publish, rota.Embedded) {
+		flattenAliases(&v)
+	}
 	b.answerable(&v, n, what)
 	b.aliases(&v, names, what)
+	b.hostNames(&v, names, what)
 	if named {
 		recordsFit(b.Report, &v, n.Get("records"), what)
+		b.srvInZone(&v, n.Get("records"), what)
 	}
 	if hasPlace(&v) && len(v.Endpoints)+len(v.ByName) == len(b.base.Endpoints)+len(b.base.ByName)+written(n.Get("endpoints")) {
 		b.sites.servesAll(&v, n.Get("policy").Get("place").At, what)
@@ -111,6 +121,9 @@ func (b *serviceBuilder) service(name rota.Name, e syntax.Entry, named bool) rot
 func (b *serviceBuilder) answerable(v *rota.Service, n *syntax.Node, what string) {
 	b.byClient(v, n, what)
 	b.unpublished(v, n, what)
+	if v.Name == "" && v.Records.HasSRVDomain() {
+		b.Fail(n.Get("records").Get("srv").At, "write only two labels, such as _sip._tcp", "%s: srv cannot have a whole name here: all its services would need that name", what)
+	}
 }
 
 // common reads what a service has beside its endpoints, whether it is configured or made of a template, on top of what it has by default; what names it in
@@ -212,9 +225,7 @@ func (s *scope) endpoint(n *syntax.Node) (ep rota.Endpoint, ok bool) {
 		ep = s.endpointMap(n, ep)
 		ok = ep.Address.IsValid() || ep.Name != ""
 		s.addressOrAlias(n)
-		if n.Has("check") || n.Has("checks") {
-			ep.Checks = s.checks(n)
-		}
+		ep.Checks = s.checksOf(n, &ep)
 		if n.Has("check") && n.Has("checks") {
 			s.Fail(n.At, "", "endpoint %s has both check and checks", textOr(n.Get("address"), ""))
 		}

@@ -18,7 +18,7 @@ var endpointKeys = []field{
 		doc: "The address, or a host name whose addresses are looked up. With a zone id it is probed and never published.", shape: addressOrHost, must: true, or: "alias",
 		lack: "an endpoint without an address: write address: 192.0.2.10, also with a check of type agent",
 		bind: by(func(s *scope, n *syntax.Node, e *rota.Endpoint) { s.addressOrHost(n, e) }, func(e *rota.Endpoint) any {
-			if e.Alias {
+			if e.WrittenAsAlias() {
 				return nil
 			}
 			if e.Address.IsValid() {
@@ -29,18 +29,18 @@ var endpointKeys = []field{
 	},
 	{
 		key: "alias", request: allowed,
-		doc:   "Instead of address: a host name, such as that of a CDN. Its addresses are probed, and clients get a CNAME to it.",
+		doc:   "Instead of address: a host name, such as that of a CDN. Its addresses are probed, and clients get a CNAME to it; at the apex of a zone, those that are up.",
 		shape: scalar{want: "a host name", json: "string", parse: parsed(parseAlias), doubt: relativeName}, zero: true,
 		bind: by(func(_ *scope, n *syntax.Node, e *rota.Endpoint) { e.Name, e.Alias = nameOr(n, ""), true }, func(e *rota.Endpoint) any {
-			if !e.Alias {
+			if !e.WrittenAsAlias() {
 				return nil
 			}
 			return e.Name
 		}),
 	},
 	{
-		key: "monitor", request: allowed, doc: "Probed instead of the address.", shape: address,
-		bind: bindAddress(func(e *rota.Endpoint) *netip.Addr { return &e.Monitor }),
+		key: "monitor", request: allowed, doc: "An address or a host name that is probed instead of the endpoint.", shape: addressOrHost,
+		bind: bindMonitor(func(e *rota.Endpoint) (*netip.Addr, *rota.Name) { return &e.Monitor, &e.MonitorName }),
 	},
 	{
 		key: "weight", request: allowed,
@@ -74,20 +74,6 @@ var endpointKeys = []field{
 var templateEndpointKeys = slices.DeleteFunc(slices.Clone(endpointKeys), func(f field) bool {
 	return !slices.Contains([]string{"weight", "priority", "site", "labels"}, f.key)
 })
-
-// bindAddress binds a key to an address of an endpoint.
-func bindAddress(of func(*rota.Endpoint) *netip.Addr) binding {
-	return by(func(s *scope, n *syntax.Node, e *rota.Endpoint) {
-		if a, ok := s.address(n); ok {
-			*of(e) = a
-		}
-	}, func(e *rota.Endpoint) any {
-		if a := *of(e); a.IsValid() {
-			return a.String()
-		}
-		return ""
-	})
-}
 
 func endpoint() shape {
 	return either{scalar{want: "an address, a host name or a URL", json: "string", parse: filledLine}, object{name: "endpoint", fields: endpointKeys}}

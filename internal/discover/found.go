@@ -31,6 +31,7 @@ func changedNames(st *state.State, all map[rota.Name]*found) []rota.ResolvedName
 	names := st.Catalog().HostNames()
 	noneResolves := !slices.ContainsFunc(names, func(n rota.Name) bool { return all[n] == nil || all[n].fromDNS })
 	failed := sync.OnceValue(func() map[netip.Addr]bool { return st.FailedAddresses() })
+	outdated := st.OutdatedAddresses(formerAddresses(st, all))
 	var out []rota.ResolvedName
 	for _, name := range names {
 		f, was := all[name], st.Resolved().Of(name)
@@ -41,13 +42,30 @@ func changedNames(st *state.State, all map[rota.Name]*found) []rota.ResolvedName
 		next.Failing = f.failed && (f.aliasFails || was.Failing) && !noneResolves && feature.FailingNames.In(st.Format())
 		// A former address stays only as long as it works. Otherwise a host that has moved would count as one more that has died.
 		gone := func(a netip.Addr) bool {
-			return slices.Contains(f.former, a) && (!slices.Contains(was.Addresses, a) || failed()[a])
+			return slices.Contains(f.former, a) && (!slices.Contains(was.Addresses, a) || failed()[a] || slices.Contains(outdated[name], a))
 		}
 		if left := slices.DeleteFunc(slices.Clone(f.addresses), gone); len(left) > 0 {
 			next.Addresses = left
 		}
 		if next.Failing != was.Failing || !slices.Equal(next.Addresses, was.Addresses) {
 			out = append(out, next)
+		}
+	}
+	return out
+}
+
+// formerAddresses returns the former addresses in the state, of the names whose present ones it has, too.
+func formerAddresses(st *state.State, all map[rota.Name]*found) map[rota.Name][]netip.Addr {
+	out := map[rota.Name][]netip.Addr{}
+	for name, f := range all {
+		known := st.Resolved().AddressesOf(name)
+		if slices.ContainsFunc(f.addresses, func(a netip.Addr) bool { return !slices.Contains(known, a) && !slices.Contains(f.former, a) }) {
+			continue
+		}
+		for _, a := range f.former {
+			if slices.Contains(known, a) {
+				out[name] = append(out[name], a)
+			}
 		}
 	}
 	return out

@@ -59,7 +59,7 @@ func allNotFound(errs []error) bool {
 // isAlias reports whether clients get a name in a CNAME record. They do not have the search domains of this machine.
 func isAlias(st *state.State, name rota.Name) bool {
 	for range st.ServiceList().Like(func(v *rota.Service) bool {
-		return slices.ContainsFunc(v.ByName, func(e rota.Endpoint) bool { return e.Alias && e.Name == name })
+		return slices.ContainsFunc(v.ByName, func(e rota.Endpoint) bool { return e.Alias && !e.OnlyMonitored() && e.Name == name })
 	}) {
 		return true
 	}

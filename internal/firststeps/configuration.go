@@ -25,6 +25,7 @@ type Service struct {
 	TTL      uint32      // in seconds; 0: not written
 	Registry []rota.Name // of its TXT records of ownership
 	Derived  bool        // it also has HTTPS or SRV records
+	SRVNames []rota.Name // of those SRV records that are not below it
 	DryRun   bool        // nothing is written to the DNS
 }
 

@@ -21,6 +21,7 @@ type tally struct {
 
 func (r *Round) tally(v *rota.Service) (n tally) {
 	for _, e := range v.Endpoints {
+		e.Checks = r.State.Health().BestChecks(&e)
 		targets := required(e)
 		count := func(to *int, is func(Result) bool) {
 			if slices.ContainsFunc(targets, func(t rota.Target) bool { return is(r.results[t.ID]) }) {
@@ -130,6 +131,7 @@ func failureOf(v *rota.Service, rr selection.RR) (out []rota.Verdict) {
 		if e.Address != rr.Address && (!e.Alias || e.Name != rr.Target) {
 			continue
 		}
+		e.Checks = slices.DeleteFunc(slices.Clone(e.Checks), e.IsDependency)
 		for _, t := range required(e) {
 			if !slices.ContainsFunc(out, func(x rota.Verdict) bool { return x.Target == t.ID }) {
 				out = append(out, rota.Verdict{Target: t.ID, Status: rota.Down, Unreachable: true})

@@ -98,9 +98,11 @@ func merged(findings []Finding, name func(f *Finding, list string)) (out []Findi
 func (r *Round) checkFindings(v *rota.Service) []Finding {
 	var out []Finding
 	for _, e := range v.Endpoints {
-		for _, u := range e.Checks {
+		for _, u := range r.State.Health().BestChecks(&e) {
 			found, f := r.results[e.Target(u).ID], Finding{About: e.Address.String()}
 			switch {
+			case u.Unresolved():
+				f.Doubt, f.Text = !u.Observe, "could not be tried: no address is known of the monitor "+u.MonitorName.Short()
 			case found.Status == rota.Unknown:
 				f.Doubt, f.Text = !u.Observe, "could not be tried: "+found.Reason
 			case found.Status != rota.Up, found.Partial:
@@ -129,7 +131,7 @@ func (r *Round) seesOnlyRedirects(e rota.Endpoint) bool {
 // required returns the targets that decide about an endpoint.
 func required(e rota.Endpoint) (out []rota.Target) {
 	for _, u := range e.Checks {
-		if !u.Observe {
+		if !u.Observe && !u.Unresolved() {
 			out = append(out, e.Target(u))
 		}
 	}

@@ -26,7 +26,7 @@ func NewKey(file string) Key {
 type Grant struct {
 	Zone       rota.Name
 	Names, TXT []rota.Name
-	Derived    []rota.Name // those of Names with HTTPS or SRV records; SRV, its targets and their registry are below the name
+	Derived    []rota.Name // HTTPS and SRV records, their targets and their registry are at or below these names
 }
 
 // ServerSetup is what a name server has to allow.
@@ -54,7 +54,7 @@ func ServerSetups(services []Service, key Key, fence func(zone rota.Name) rota.N
 		s.Grants[j].Names = append(s.Grants[j].Names, v.Name)
 		s.Grants[j].TXT = append(s.Grants[j].TXT, v.Registry...)
 		if v.Derived {
-			s.Grants[j].Derived = append(s.Grants[j].Derived, v.Name)
+			s.Grants[j].Derived = append(append(s.Grants[j].Derived, v.Name), v.SRVNames...)
 		}
 	}
 	return out
@@ -150,7 +150,8 @@ func (s ServerSetup) knot(keyFile string) []step {
 		if len(g.Derived) > 0 { // one rule must allow a whole update
 			types, match = "A, AAAA, CNAME, TXT, SRV, HTTPS", "sub-or-equal"
 		}
-		for _, name := range slices.Concat(g.Names, g.TXT) {
+		further := slices.DeleteFunc(slices.Clone(g.Derived), func(n rota.Name) bool { return slices.Contains(g.Names, n) })
+		for _, name := range slices.Concat(g.Names, further, g.TXT) {
 			owners = append(owners, strconv.Quote(name.String()))
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
-// derivedName is a name below a service with SRV records: it has these, or is one of their targets.
+// derivedName is a name of a service with SRV records: it has these, or is one of their targets.
 type derivedName struct {
 	service rota.Name
 	address *rrset // of a target; nil: the name has the SRV records, which lookup reads from the State
@@ -40,7 +40,7 @@ func (c *zoneIndex) derive(st *state.State, n rota.Name, s *rota.Service) (chang
 	}
 	slices.Sort(next)
 	for _, gone := range before {
-		if _, stays := slices.BinarySearch(next, gone); !stays {
+		if _, stays := slices.BinarySearch(next, gone); !stays && c.derived.Value(gone).service == n { // or another service has taken the name
 			c.derived = c.derived.Without(gone)
 			changed = append(changed, c.changeName(gone, -1)...)
 		}

@@ -66,3 +66,22 @@ func TestStickyHints(t *testing.T) {
 		diff(t, prefix, answerFor(t, s, "www HTTPS", prefix), "1 . alpn=h2,h3 port=8443 ipv4hint="+answerFor(t, s, "www A", prefix))
 	}
 }
+
+func TestSRVNameMovesBetweenServices(t *testing.T) {
+	st, err := new(state.State).Apply(state.Event{Index: 1, Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := serverOf(t, Options{Zones: []Zone{zoneOf("example.org.", "")}, State: func() *state.State { return st }, Draw: first})
+	answers := []string{"0 1 389 192-0-2-1.a +192.0.2.1", "0 1 389 192-0-2-2.b +192.0.2.2", "NXDOMAIN"}
+	for _, owner := range []int{0, 1, 0, 2} {
+		services := []rota.Service{service("a.example.org", "192.0.2.1"), service("b.example.org", "192.0.2.2")}
+		if owner < len(services) {
+			services[owner].Records = &rota.DerivedRecords{SRV: []rota.SRVRecord{{Name: "_ldap._tcp", Domain: "example.org.", Port: 389}}}
+		}
+		st = configure(t, st, nil, services...)
+		s.Refresh()
+		diff(t, "SRV", answerFor(t, s, "_ldap._tcp SRV", ""), answers[owner])
+	}
+	diff(t, "the name above", answerFor(t, s, "_tcp SRV", ""), "NXDOMAIN")
+}

@@ -91,6 +91,7 @@ func (x *deriver) planService(name rota.Name, own, derived []selection.Want) {
 		return
 	}
 	v := x.state.Service(name)
+	holdsRemoved := addWaitingHosts(v, waiting)
 	// During a warm-up the SRV records stay as they are, so they may have any target.
 	srvUnknown := v != nil && !slices.ContainsFunc(derived, func(w selection.Want) bool { return w.Drop == nil && w.Set.Type == rota.TypeSRV }) && v.DerivedNames() != nil
 	derived, r := x.ownedWants(derived, x.before)
@@ -107,6 +108,9 @@ func (x *deriver) planService(name rota.Name, own, derived []selection.Want) {
 		case old.Type == rota.TypeHTTPS:
 			next = httpsFor(v, w.Set, own, x.after)
 		case old.Type == rota.TypeSRV:
+			if holdsRemoved {
+				addRemovedHosts(v, old, waiting)
+			}
 			next = mapAreas(w.Set, func(a rota.Area, wanted []string) []string { return srvData(wanted, dataFor(old, a), waiting) })
 		}
 		x.add(w, old, next)
@@ -133,6 +137,32 @@ func (x *deriver) waitingTargets(name rota.Name, own []selection.Want) (waiting 
 		waiting[rota.SRVTarget(name, a)] = true
 	}
 	return waiting, stuck
+}
+
+// addWaitingHosts adds the host names of the endpoints that wait, if SRV records name hosts. It reports whether an address waits that is no endpoint any more.
+func addWaitingHosts(v *rota.Service, waiting map[rota.Name]bool) (removed bool) {
+	if v == nil || v.Records == nil || !slices.ContainsFunc(v.Records.SRV, func(r rota.SRVRecord) bool { return r.ToHosts }) {
+		return false
+	}
+	unknown := len(waiting)
+	for _, e := range v.Endpoints {
+		if waiting[rota.SRVTarget(v.Name, e.Address)] {
+			if unknown--; e.Name != "" {
+				waiting[e.Name] = true
+			}
+		}
+	}
+	return unknown > 0
+}
+
+// addRemovedHosts adds the targets that are no endpoints any more, because the state does not know which of them had the address that waits.
+func addRemovedHosts(v *rota.Service, old rota.RRset, waiting map[rota.Name]bool) {
+	for _, data := range old.Data {
+		target := selection.TargetOfSRV(data)
+		if !slices.ContainsFunc(v.Endpoints, func(e rota.Endpoint) bool { return e.Name == target || rota.SRVTarget(v.Name, e.Address) == target }) {
+			waiting[target] = true
+		}
+	}
 }
 
 // add plans that a derived RRset becomes next.

@@ -145,9 +145,15 @@ func (d desire) want(k rota.Key) (selection.Want, bool) {
 			}
 		}
 		if len(service) <= 1 {
-			return selection.Want{}, false
+			break
 		}
 	}
+	if k.Type == rota.TypeSRV { // these may be anywhere in the zone
+		if i := slices.IndexFunc(d.wants, func(w selection.Want) bool { return w.Set.Key() == k }); i >= 0 {
+			return d.wants[i], true
+		}
+	}
+	return selection.Want{}, false
 }
 
 // plan compares the records in the DNS with the wanted ones, except for derived records.

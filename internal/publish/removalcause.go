@@ -20,7 +20,7 @@ type nameInLimit struct {
 	safety    rota.Safety       // the defaults for a registered host without a service
 	sites     map[string]string // by address
 	served    bool              // an endpoint that is up is in the answer
-	byAlias   bool              // that endpoint is an alias
+	byAlias   bool              // that endpoint is an alias, or the name has flattened ones, whose addresses come and go
 }
 
 func (l *limiter) name(n rota.Name) *nameInLimit {
@@ -34,7 +34,7 @@ func (l *limiter) name(n rota.Name) *nameInLimit {
 			if !x.served && x.selection != nil {
 				m := x.selection.Candidate(e.Address)
 				x.served = m != nil && m.Serves() && m.Health == rota.Up
-				x.byAlias = x.served && e.Alias
+				x.byAlias = x.served && (e.Alias || v.HasFlattened())
 			}
 			if e.Site != "" {
 				x.sites[e.Address.String()] = e.Site

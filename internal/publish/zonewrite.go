@@ -142,7 +142,7 @@ func (z *zone) plan(d desire, have provider.Reading) ZonePlan {
 		}
 	}
 	z.status.Drift, z.status.Held = plan.drift(), plan.Held
-	z.setNotes(&z.status.Notes, append(notesOn(plan.strangers), notesOnAliases(d.refusedAliases(have))...))
+	z.setNotes(&z.status.Notes, append(notesOn(plan.strangers), d.notesOnAliases(z.name, d.refusedAliases(have))...))
 	return plan
 }
 
@@ -161,7 +161,7 @@ func (d desire) refusedAliases(have provider.Reading) map[rota.Name]*provider.Re
 }
 
 // notesOnAliases says which names would not get their fallback or alias in an outage.
-func notesOnAliases(refusals map[rota.Name]*provider.Reason) []string {
+func (d desire) notesOnAliases(zone rota.Name, refusals map[rota.Name]*provider.Reason) []string {
 	if len(refusals) == 0 {
 		return nil
 	}
@@ -169,6 +169,9 @@ func notesOnAliases(refusals map[rota.Name]*provider.Reason) []string {
 	text := "a fallback or an alias cannot be written when it is needed: " + refusals[names[0]].Error()
 	if len(names) > 1 {
 		text += fmt.Sprintf("; the same at %d more names", len(names)-1)
+	}
+	if v := d.state.Service(zone); refusals[zone] != nil && v != nil && v.HasAliases() && v.Zone == "" {
+		text += fmt.Sprintf("; write `zone: %s` in service %[1]s, and it gets the addresses of its aliases", zone.Short())
 	}
 	return []string{text}
 }

@@ -1,6 +1,7 @@
 package rota
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -24,10 +25,29 @@ type HTTPSRecord struct {
 type SRVRecord struct {
 	Name string `json:"name"` // labels before the name of the service, in lower case, such as _sip._tcp
 	Port uint16 `json:"port"`
+
+	Domain  Name `json:"domain,omitempty"`   // follows Name instead of the name of the service
+	ToHosts bool `json:"to_hosts,omitempty"` // the targets are the host names of the endpoints that have one
 }
 
 // Owner returns the name of the RRset.
-func (r SRVRecord) Owner(service Name) Name { return Name(r.Name) + "." + service }
+func (r SRVRecord) Owner(service Name) Name { return Name(r.Name) + "." + cmp.Or(r.Domain, service) }
+
+// NamesHost reports whether the target for an endpoint is its host name.
+func (r SRVRecord) NamesHost(e *Endpoint) bool { return r.ToHosts && e.Name != "" }
+
+// Target returns the target for an endpoint of a service.
+func (r SRVRecord) Target(service Name, e *Endpoint) Name {
+	if r.NamesHost(e) {
+		return e.Name
+	}
+	return SRVTarget(service, e.Address)
+}
+
+// HasSRVDomain reports whether some SRV records have a Domain. r may be nil.
+func (r *DerivedRecords) HasSRVDomain() bool {
+	return r != nil && slices.ContainsFunc(r.SRV, func(x SRVRecord) bool { return x.Domain != "" })
+}
 
 // SRVTarget returns the name that has only one address of a service. IPv6 is written in full, so that no label begins or ends with a hyphen.
 func SRVTarget(service Name, a netip.Addr) Name {
@@ -52,14 +72,14 @@ func (v *Service) HasSRVNames() bool {
 func (v *Service) SRVTargets() []RRset {
 	var out []RRset
 	for _, e := range v.Endpoints {
-		if e.Address.Zone() == "" && !e.Alias {
+		if e.Address.Zone() == "" && !e.Alias && slices.ContainsFunc(v.Records.SRV, func(r SRVRecord) bool { return !r.NamesHost(&e) }) {
 			out = append(out, RRset{Name: SRVTarget(v.Name, e.Address), Type: AddressType(e.Address), TTL: v.TTL, Data: []string{e.Address.String()}})
 		}
 	}
 	return out
 }
 
-// DerivedNames returns the names below the service that have its SRV records and their targets.
+// DerivedNames returns the names of the SRV records of the service, and of those targets that rota makes.
 func (v *Service) DerivedNames() []Name {
 	if !v.HasSRVNames() {
 		return nil

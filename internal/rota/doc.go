@@ -18,7 +18,7 @@
 //   - Names and records: name.go, rrset.go, answer.go, derived.go, zones.go
 //   - Configuration: spec.go, service.go, sites.go, area.go, maintenance.go, format.go
 //   - Checks: check*.go, gauge.go
-//   - Sources of endpoints: filesource.go, kubernetes.go, conditions.go, resolved.go, register.go, hostname.go
+//   - Sources of endpoints: filesource.go, kubernetes.go, conditions.go, resolved.go, monitor.go, register.go, hostname.go
 //   - From probes to verdicts: status.go, streak.go, probe*.go, report.go, abstain.go, contact.go, verdict.go, load.go
 //   - What people decide: override.go, freeze.go
 //   - What nodes say about themselves: nodestatus.go, trouble.go, heldchange.go, histogram.go

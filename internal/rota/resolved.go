@@ -33,19 +33,21 @@ func (all ResolvedNames) Of(n Name) ResolvedName {
 	return all[i]
 }
 
+// AddressesFor returns the addresses of an endpoint that is configured by name. The slice must not be changed.
+func (all ResolvedNames) AddressesFor(e *Endpoint) []netip.Addr {
+	if e.OnlyMonitored() {
+		return []netip.Addr{Placeholder(e.Name)}
+	}
+	return all.AddressesOf(e.Name)
+}
+
 // WithLookup returns an endpoint that is configured by name, with the conditions that follow from its lookups.
 func (all ResolvedNames) WithLookup(e Endpoint) Endpoint {
-	e.Conditions.NameFails = e.Alias && all.Of(e.Name).Failing
+	e.Conditions.NameFails = e.Alias && !e.OnlyMonitored() && all.Of(e.Name).Failing
 	return e
 }
 
 // Unresolved returns the host names of a service that were never resolved.
 func (all ResolvedNames) Unresolved(v *Service) []Name {
-	var out []Name
-	for i := range v.ByName {
-		if n := v.ByName[i].Name; all.AddressesOf(n) == nil && !slices.Contains(out, n) {
-			out = append(out, n)
-		}
-	}
-	return out
+	return slices.DeleteFunc(v.HostNames(), func(n Name) bool { return all.AddressesOf(n) != nil })
 }

@@ -36,6 +36,14 @@ func (v *Service) HasAliases() bool { return slices.ContainsFunc(v.ByName, IsAli
 // IsAlias reports whether clients get the endpoint as a CNAME.
 func IsAlias(e Endpoint) bool { return e.Alias }
 
+// WrittenAsAlias reports whether the endpoint is an alias, flattened or not.
+func (e *Endpoint) WrittenAsAlias() bool { return e.Alias || e.Flattened }
+
+// HasFlattened reports whether clients get the addresses of the service's aliases.
+func (v *Service) HasFlattened() bool {
+	return slices.ContainsFunc(v.ByName, func(e Endpoint) bool { return e.Flattened })
+}
+
 // PublishesElsewhere reports whether the service is published in other name servers than rota's own.
 func (v *Service) PublishesElsewhere() bool {
 	return slices.ContainsFunc(v.Publish, func(p string) bool { return p != Embedded })
@@ -67,8 +75,31 @@ func (s Safety) EnoughUp(up, down int) bool {
 	return up > 0 && float64(up) >= need
 }
 
-// HasHostNames reports whether a service has endpoints that are configured by host name.
-func (v *Service) HasHostNames() bool { return len(v.ByName) > 0 }
+// HasHostNames reports whether a service has endpoints or monitors that are configured by host name.
+func (v *Service) HasHostNames() bool {
+	return len(v.ByName) > 0 || slices.ContainsFunc(v.Endpoints, func(e Endpoint) bool { return e.HasMonitorNames() })
+}
+
+// HostNames returns the names that must be looked up for the service, sorted.
+func (v *Service) HostNames() (out []Name) {
+	if !v.HasHostNames() {
+		return nil
+	}
+	for _, e := range v.ByName {
+		if !e.OnlyMonitored() {
+			out = append(out, e.Name)
+		}
+	}
+	for _, e := range slices.Concat(v.Endpoints, v.ByName) {
+		for _, u := range e.Checks {
+			if u.MonitorName != "" {
+				out = append(out, u.MonitorName)
+			}
+		}
+	}
+	slices.Sort(out)
+	return slices.Compact(out)
+}
 
 // SharesWith reports whether two services with the same name, which sources have found, become one.
 func (v *Service) SharesWith(o *Service) bool {

@@ -82,11 +82,18 @@ type Endpoint struct {
 
 	// Alias means that clients get a CNAME to Name. Its addresses are only probed.
 	Alias bool `json:"alias,omitempty"`
+
+	// Flattened stands in place of Alias at the apex of a zone, which can have no CNAME. Clients get the addresses of Name, and these share Weight.
+	Flattened bool `json:"flattened,omitempty"`
+
+	// MonitorName is the host that is configured as monitor. Each check that it counts for has it, too.
+	MonitorName Name `json:"monitor_name,omitempty"`
 }
 
 // SameSettings compares all fields but Address and Checks.
 func (e *Endpoint) SameSettings(o *Endpoint) bool {
 	return e.Name == o.Name && e.Monitor == o.Monitor && e.Weight == o.Weight && e.Priority == o.Priority &&
+		e.Flattened == o.Flattened && e.MonitorName == o.MonitorName &&
 		e.Site == o.Site && e.Agent == o.Agent && e.Alias == o.Alias && e.Conditions == o.Conditions && maps.Equal(e.Labels, o.Labels)
 }
 
@@ -94,10 +101,20 @@ func (e *Endpoint) SameSettings(o *Endpoint) bool {
 type Use struct {
 	Check   *Check `json:"check"`             // never nil; must not be changed, because endpoints share it
 	Observe bool   `json:"observe,omitempty"` // the result is shown but does not count
+
+	// Monitor is probed instead of the endpoint. In a State, a check with MonitorName is repeated for each address of that host, in ascending order.
+	Monitor     netip.Addr `json:"monitor,omitzero"`
+	MonitorName Name       `json:"monitor_name,omitempty"`
+}
+
+// SameSettings compares all fields but Check.
+func (u Use) SameSettings(o Use) bool {
+	u.Check = o.Check
+	return u == o
 }
 
 // Target returns the target for a check of the endpoint.
-func (e Endpoint) Target(u Use) Target { return NewTargetWithKey(e.Probed(), u.Check, u.Check.Key()) }
+func (e Endpoint) Target(u Use) Target { return NewTargetWithKey(e.Probed(u), u.Check, u.Check.Key()) }
 
 // Label returns the address of the endpoint, or the host name of one that is configured by name.
 func (e *Endpoint) Label() string {
@@ -107,12 +124,12 @@ func (e *Endpoint) Label() string {
 	return e.Name.Short()
 }
 
-// Probed returns the address that is probed for the endpoint.
-func (e *Endpoint) Probed() netip.Addr {
-	if e.Monitor.IsValid() {
-		return e.Monitor
+// Probed returns the address that a check of the endpoint probes. It is the zero value if the check is Unresolved.
+func (e *Endpoint) Probed(u Use) netip.Addr {
+	if u.HasMonitor() {
+		return u.Monitor
 	}
-	return e.Address
+	return cmp.Or(e.Monitor, e.Address)
 }
 
 // OnAllDown says what a service answers during a panic.

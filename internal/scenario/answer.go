@@ -244,8 +244,10 @@ func (o *Outage) Cached(n rota.Name, c Client, a Answer) Answer {
 // withTruth adds the truth to a record. An alias is dead if all its addresses are. What is no endpoint is taken to work.
 func (o *Outage) withTruth(n rota.Name, p rota.Place, r Record) Record {
 	r.Site, r.Dead = "", false
-	addresses := o.state.Resolved().AddressesOf(rota.Name(r.Data))
-	if r.Type != rota.TypeCNAME {
+	var addresses []netip.Addr
+	if alias := rota.Name(r.Data); r.Type == rota.TypeCNAME {
+		addresses = append(slices.Clip(o.state.Resolved().AddressesOf(alias)), rota.Placeholder(alias))
+	} else {
 		a, _ := netip.ParseAddr(r.Data)
 		addresses = []netip.Addr{a}
 	}

@@ -104,12 +104,16 @@ func (env *environment) addAffected(x *affected, s Step, target string) error {
 		}
 		return nil
 	}
+	monitors := env.monitorsNamed(target)
 	ids, err := env.endpointsOf(target)
-	if err != nil && len(vantages) == 0 {
+	if err != nil && len(vantages)+len(monitors) == 0 {
 		return err
 	}
 	if s.Verb.cutsNetwork() {
 		return nil
+	}
+	for _, a := range monitors {
+		x.faults = append(x.faults, fault{verb: s.Verb, address: a, named: true})
 	}
 	seen := map[rota.EndpointID]bool{}
 	for _, id := range ids {

@@ -173,7 +173,7 @@ func (in *Installation) Sites() []string { return in.appendSites(nil) }
 func (in *Installation) appendSites(sites []string) []string {
 	for _, v := range in.Spec.Services {
 		for _, e := range slices.Concat(v.Endpoints, v.ByName) {
-			if e.Site != "" && !e.Alias && !slices.Contains(sites, e.Site) {
+			if e.Site != "" && !e.WrittenAsAlias() && !slices.Contains(sites, e.Site) {
 				sites = append(sites, e.Site)
 			}
 		}
@@ -200,8 +200,8 @@ var guessedAddresses = netip.MustParsePrefix("198.18.0.0/15")
 func (in *Installation) guessHosts() {
 	missing, used := map[rota.Name]bool{}, map[netip.Addr]bool{}
 	for _, v := range in.Spec.Services {
-		for _, e := range v.ByName {
-			missing[e.Name] = true
+		for _, n := range v.HostNames() {
+			missing[n] = true
 		}
 	}
 	for _, h := range in.Hosts {

@@ -122,8 +122,14 @@ func standbyTargets(st *state.State) map[rota.TargetID]Verb {
 				continue
 			}
 			for _, verb := range []Verb{Error, Refuse, Down} { // the smallest fault that a check notices
-				if i := slices.IndexFunc(e.Checks, func(u rota.Use) bool { return !u.Observe && resultOf(verb, u.Check).Status == rota.Down }); i >= 0 {
-					out[e.Target(e.Checks[i]).ID] = verb
+				if i := slices.IndexFunc(e.Checks, func(u rota.Use) bool {
+					return !u.Observe && !e.IsDependency(u) && resultOf(verb, u.Check).Status == rota.Down
+				}); i >= 0 {
+					for _, u := range e.Checks { // at each address of its monitor
+						if u.Check == e.Checks[i].Check && !e.IsDependency(u) {
+							out[e.Target(u).ID] = verb
+						}
+					}
 					break
 				}
 			}

@@ -14,7 +14,9 @@ var bySeverity = []Verb{"", Up, Error, FailCheck, Refuse, Down}
 
 // faultOf returns how an endpoint is for a vantage, or without one for clients.
 func (env *environment) faultOf(e *endpoint, vantage string) Verb {
-	if env.isolated[vantage] || env.isolatedSites[e.site] {
+	// A monitor that stands for an endpoint is reached where that is.
+	standsForEndpoint := e.monitor && slices.ContainsFunc(env.endpoints().byTarget[e.targets[0]], func(o *endpoint) bool { return !o.monitor })
+	if !standsForEndpoint && (env.isolated[vantage] || env.isolatedSites[e.site]) {
 		if sameSite := env.isolated[vantage] && env.isolatedSites[e.site] && env.run.vantage(vantage).Site == e.site; !sameSite {
 			return Down
 		}

@@ -27,6 +27,7 @@ type endpoint struct {
 	targets []rota.TargetID
 	wasDown bool // at the start
 	removed bool
+	monitor bool // it is only probed for an endpoint
 }
 
 // endpoints returns the index for the present state.
@@ -46,8 +47,15 @@ func (env *environment) endpoints() *endpointIndex {
 			e.wasDown = old != nil && old.byID[e.EndpointID] != nil && old.byID[e.EndpointID].wasDown
 			for _, u := range of.Checks {
 				id := of.Target(u).ID
-				e.targets, x.byTarget[id] = append(e.targets, id), append(x.byTarget[id], e)
-				e.wasDown = e.wasDown || !u.Observe && env.first.Verdict(id).Status == rota.Down
+				if !of.IsDependency(u) {
+					e.targets, x.byTarget[id] = append(e.targets, id), append(x.byTarget[id], e)
+				}
+				if at := of.Probed(u); at.IsValid() && at != of.Address {
+					x.addMonitor(rota.EndpointID{Service: v.Name, Address: at}, id)
+				}
+			}
+			for _, u := range env.first.Health().BestChecks(&of) {
+				e.wasDown = e.wasDown || !u.Observe && env.first.Verdict(of.Target(u).ID).Status == rota.Down
 			}
 			add(e)
 		}
@@ -61,6 +69,20 @@ func (env *environment) endpoints() *endpointIndex {
 	}
 	env.endpointIndex = x
 	return x
+}
+
+// addMonitor lets the faults of a monitor's address count for its target.
+func (x *endpointIndex) addMonitor(id rota.EndpointID, target rota.TargetID) {
+	m := &endpoint{EndpointID: id, targets: []rota.TargetID{target}, monitor: true}
+	x.byAddress[id.Address], x.byTarget[target] = append(x.byAddress[id.Address], m), append(x.byTarget[target], m)
+}
+
+// monitorsNamed returns the addresses of the monitor with a host name.
+func (env *environment) monitorsNamed(host string) []netip.Addr {
+	n, _ := rota.ParseName(host) // what is no name has no addresses
+	return slices.DeleteFunc(slices.Clone(env.run.state.Resolved().AddressesOf(n)), func(a netip.Addr) bool {
+		return !slices.ContainsFunc(env.endpoints().byAddress[a], func(e *endpoint) bool { return e.monitor })
+	})
 }
 
 // withDependents adds to a sorted set the services whose fallbacks lead to it.
@@ -82,7 +104,7 @@ func (x *endpointIndex) withDependents(names []rota.Name) []rota.Name {
 func (env *environment) endpointsOf(pattern string) (ids []rota.EndpointID, err error) {
 	if a, err := netip.ParseAddr(pattern); err == nil { // the matcher would read all services
 		for _, e := range env.endpoints().byAddress[a] {
-			if !e.removed {
+			if !e.removed && !e.monitor {
 				ids = append(ids, e.EndpointID)
 			}
 		}

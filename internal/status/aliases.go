@@ -23,6 +23,11 @@ func (e *EndpointView) AnsweredAs() string {
 	return e.Endpoint.String()
 }
 
+// AddressText is rota.AddressText for the endpoint.
+func (e *EndpointView) AddressText() string {
+	return rota.AddressText(e.Endpoint, rota.Name(e.Name+"."))
+}
+
 // RecordData returns the endpoint as rota.RRset has it.
 func (e *EndpointView) RecordData() string {
 	if e.Alias {

@@ -34,7 +34,7 @@ type failure struct {
 // counts instead of the verdict, which may be only remembered.
 func (v *evidence) failure(e *rota.Endpoint) *failure {
 	var unjudged *failure
-	for _, u := range e.Checks {
+	for _, u := range v.State.Health().BestChecks(e) {
 		if u.Observe {
 			continue
 		}

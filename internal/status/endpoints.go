@@ -85,7 +85,7 @@ func (v *View) health(n rota.Name, e *rota.Endpoint, out *EndpointView) {
 // passed returns when this node's last probes of an endpoint began if all were up, else the zero time.
 func (v *View) passed(e *rota.Endpoint) time.Time {
 	var first time.Time
-	for _, u := range e.Checks {
+	for _, u := range v.State.Health().BestChecks(e) {
 		p, ok := v.probes(e.Target(u).ID)
 		if u.Observe || !ok {
 			continue

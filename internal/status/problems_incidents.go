@@ -31,7 +31,7 @@ type symptom struct {
 // fault names what is broken. All checks that do not reach a host have one fault, whatever their protocols.
 func (s *sight) fault() string {
 	e := s.endpoints[0]
-	host := cmp.Or(e.Monitor, e.Address).String()
+	host := cmp.Or(s.monitor, cmp.Or(e.Monitor, e.Address).String())
 	if s.class.Unreachable() {
 		return host
 	}

@@ -100,7 +100,7 @@ func (v *evidence) brokenPaths(svc *rota.Service) []brokenPath {
 	var out []brokenPath
 	for i := range svc.Endpoints {
 		e := &svc.Endpoints[i]
-		for _, u := range e.Checks {
+		for _, u := range v.State.Health().BestChecks(e) {
 			verdict := v.State.Verdict(e.Target(u).ID)
 			if u.Observe || len(verdict.UnreachableFrom) == 0 || v.OverrideAction(svc.Name, e.Address) != "" {
 				continue

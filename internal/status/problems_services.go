@@ -131,7 +131,7 @@ func (in *situation) serviceTrouble(c *serviceClass) serviceTrouble {
 			}
 			if health == rota.Down {
 				t.since = laterOf(t.since, d.Since)
-				t.seen = append(t.seen, cmp.Or(e.Monitor, e.Address).String()+" "+downReason(d.Votes))
+				t.seen = append(t.seen, askedAt(e, d.Target)+" "+downReason(d.Votes))
 			}
 		}
 		switch health {

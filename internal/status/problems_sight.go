@@ -13,6 +13,7 @@ import (
 
 // sight is what the vantages see of endpoints that are down: the same of each.
 type sight struct {
+	monitor     string // of the check that fails, or of an alias; empty: none
 	endpoints   []*rota.Endpoint
 	class       rota.Class
 	reason      string   // that most votes have
@@ -44,7 +45,7 @@ func groupSights(all []sight) []sight {
 	var out []sight
 	for _, s := range all {
 		i := slices.IndexFunc(out, func(o sight) bool {
-			return o.class == s.class && o.reason == s.reason && slices.Equal(o.by, s.by) && slices.Equal(o.against, s.against)
+			return o.class == s.class && o.monitor == s.monitor && o.reason == s.reason && slices.Equal(o.by, s.by) && slices.Equal(o.against, s.against)
 		})
 		if i < 0 {
 			out = append(out, s)
@@ -62,6 +63,9 @@ func groupSights(all []sight) []sight {
 func (v *evidence) sight(e *rota.Endpoint, worst rota.Verdict, votes []rota.Vote) sight {
 	_, voices := v.State.Catalog().QuorumFor(worst.Target)
 	s := sight{endpoints: []*rota.Endpoint{e}, voices: voices, since: worst.Since}
+	if at := askedAt(e, worst.Target); e.OnlyMonitored() || at != cmp.Or(e.Monitor, e.Address).String() {
+		s.monitor = at
+	}
 	isDown := func(x rota.Vote) bool { return x.Status == rota.Down || x.Status == rota.Draining }
 	stored := !slices.ContainsFunc(votes, isDown)
 	if stored {
@@ -86,11 +90,16 @@ func (v *evidence) sight(e *rota.Endpoint, worst rota.Verdict, votes []rota.Vote
 func (s *sight) sentence() string {
 	names := addressesOf(s.endpoints)
 	for i, e := range s.endpoints {
-		if e.Alias {
+		if e.OnlyMonitored() {
+			names[i] = e.Name.Short()
+		} else if e.WrittenAsAlias() {
 			names[i] = e.Name.Short() + " at " + names[i]
 		}
 	}
 	them, many := humanize.Names(names, maxNamed), len(s.by) > 1
+	if s.monitor != "" {
+		them, names = "the monitor "+s.monitor+" of "+them, []string{s.monitor}
+	}
 	who := humanize.Names(s.by, maxNamed)
 	switch {
 	case s.reason == rota.NameFailsReason:

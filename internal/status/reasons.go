@@ -22,7 +22,7 @@ type checkVotes struct {
 
 func (v *evidence) votesByCheck(e *rota.Endpoint) []checkVotes {
 	var out []checkVotes
-	for _, u := range e.Checks {
+	for _, u := range v.State.Health().BestChecks(e) {
 		if !u.Observe {
 			id := e.Target(u).ID
 			out = append(out, checkVotes{u, id, v.votes(id)})
@@ -58,10 +58,24 @@ func (v *evidence) downReason(n rota.Name, e *rota.Endpoint) string {
 	if r := v.voteReason(&worst); r != "" {
 		text += ", " + r
 	}
-	if e.Monitor.IsValid() && e.Monitor != e.Address {
-		text += fmt.Sprintf(" (asked at %v)", e.Monitor)
+	if at := askedAt(e, worst.Target); at != e.Address.String() {
+		text += " (asked at " + at + ")"
 	}
 	return text
+}
+
+// askedAt returns the host that a target of an endpoint probes, as it is configured.
+func askedAt(e *rota.Endpoint, id rota.TargetID) string {
+	for _, u := range e.Checks {
+		switch {
+		case !u.HasMonitor() || e.Target(u).ID != id:
+		case u.MonitorName != "":
+			return u.MonitorName.Short()
+		default:
+			return u.Monitor.String()
+		}
+	}
+	return cmp.Or(e.Monitor, e.Address).String()
 }
 
 // voteReason returns the reason of a vote for the verdict's status: a current vote, or else one from the time of the
@@ -78,7 +92,7 @@ func (v *evidence) voteReason(d *rota.Verdict) string {
 // ObservedReason returns why the endpoint is down by a check with the role observe, which does not affect the answer,
 // or "".
 func (v *evidence) ObservedReason(e *rota.Endpoint) string {
-	for _, u := range e.Checks {
+	for _, u := range v.State.Health().BestChecks(e) {
 		if !u.Observe {
 			continue
 		}
@@ -92,7 +106,7 @@ func (v *evidence) ObservedReason(e *rota.Endpoint) string {
 // failedProbes returns how many probes of an endpoint have failed lately on this node, if they are many and the check has stayed up.
 func (v *evidence) failedProbes(e *rota.Endpoint) (most int) {
 	if unstable := v.unstable(); len(unstable) > 0 {
-		for _, u := range e.Checks {
+		for _, u := range v.State.Health().BestChecks(e) {
 			if id := e.Target(u).ID; !u.Observe && v.State.Verdict(id).Status == rota.Up {
 				most = max(most, unstable[id])
 			}
@@ -113,6 +127,9 @@ func (v *evidence) unstableReason(e *rota.Endpoint) string {
 // or if none has tried.
 func (v *evidence) notProbedReason(votes []checkVotes) string {
 	for _, b := range votes {
+		if b.Unresolved() {
+			return "no address is known of the monitor " + b.MonitorName.Short()
+		}
 		for _, vote := range b.votes {
 			who := vote.Vantage
 			if who == v.node {
@@ -170,7 +187,7 @@ func (r *endpointNotes) add(e *rota.Endpoint, text string) {
 	if r.addresses[text] == nil {
 		r.order = append(r.order, text)
 	}
-	r.addresses[text] = append(r.addresses[text], e.Address.String())
+	r.addresses[text] = append(r.addresses[text], rota.AddressText(e.Address, e.Name))
 }
 
 func (r *endpointNotes) list() []string {
@@ -227,7 +244,7 @@ func (v *evidence) UnreadableTargets() map[rota.TargetID]bool {
 
 // IsSplit reports whether an endpoint is up for some vantages and down for others, by the same check.
 func (v *evidence) IsSplit(e *rota.Endpoint) bool {
-	for _, u := range e.Checks {
+	for _, u := range v.State.Health().BestChecks(e) {
 		if u.Observe {
 			continue
 		}

@@ -152,8 +152,8 @@ func writeEndpoints(b *strings.Builder, endpoints []status.EndpointView, withSer
 		if r.services > 1 {
 			service = humanize.Count(r.services, "service")
 		}
-		name := r.Endpoint.String()
-		if r.Alias {
+		name := r.AddressText()
+		if r.Alias && name != r.Name {
 			name = r.Name + " at " + name
 		}
 		t.Add(name, EndpointStatusText(&r.EndpointView), Age(r.Since, now), LatencyText(&r.EndpointView), AnsweredText(r.InAnswer), service)

@@ -317,7 +317,7 @@ func derivedToTry(service rota.Name, r *rota.DerivedRecords) (out []rota.RRset) 
 	for _, srv := range r.SRV {
 		out = append(out, rota.RRset{Name: srv.Owner(service), Type: rota.TypeSRV, Data: []string{"65535 0 0 ."}})
 	}
-	if len(r.SRV) > 0 { // the names of the targets change with the endpoints
+	if slices.ContainsFunc(r.SRV, func(srv rota.SRVRecord) bool { return !srv.ToHosts }) { // the names of the targets change with the endpoints
 		out = append(out, rota.RRset{Name: "0-0-0-0." + service, Type: rota.TypeA, Data: []string{"0.0.0.0"}})
 	}
 	return out
@@ -332,6 +332,9 @@ func derivedFindings(ctx context.Context, u updater, z *ProviderZone, derived ma
 		for _, set := range derived[n] {
 			err := u.Swap(ctx, z.Zone, never, []rota.Change{{Old: set, New: rota.RRset{Name: set.Name, Type: set.Type}}})
 			if err != nil && !errors.Is(err, provider.ErrChanged) {
+				if !set.Name.In(n) {
+					n = set.Name
+				}
 				out = append(out, firststeps.Finding{
 					Fault: true, About: "zone " + z.Zone.Short(), Text: text.Clean(fmt.Sprintf("the key may not change %s %v: %v", set.Name.Short(), set.Type, err)),
 					Cure: "with BIND, add `" + firststeps.DerivedGrant("KEY", n) + "` to update-policy, with the key's name for KEY",

@@ -302,9 +302,14 @@ func updatedServices(ctx context.Context, cfg *config.Config, p config.Publisher
 		return nil
 	}
 	zones, _ := provider.Zones(ctx) // publisherFindings reports errors
-	derived := map[rota.Name]bool{}
+	derived, srvNames := map[rota.Name]bool{}, map[rota.Name][]rota.Name{}
 	for _, v := range cfg.Services.Services() {
 		derived[v.Name] = v.Records != nil
+		for _, n := range v.DerivedNames() {
+			if !n.In(v.Name) {
+				srvNames[v.Name] = append(srvNames[v.Name], n)
+			}
+		}
 	}
 	var out []firststeps.Service
 	for _, z := range zones {
@@ -317,7 +322,10 @@ func updatedServices(ctx context.Context, cfg *config.Config, p config.Publisher
 				more = []rota.Type{rota.TypeHTTPS}
 			}
 			registry := build.RegistryOf(cfg.Ownership).Names(z.Zone, name, more...)
-			out = append(out, firststeps.Service{Name: name, Zone: z.Zone, Server: o.Servers[0], Registry: registry, Derived: derived[name]})
+			for _, n := range srvNames[name] {
+				registry = append(registry, build.RegistryOf(cfg.Ownership).Names(z.Zone, n, rota.TypeSRV)...)
+			}
+			out = append(out, firststeps.Service{Name: name, Zone: z.Zone, Server: o.Servers[0], Registry: registry, Derived: derived[name], SRVNames: srvNames[name]})
 		}
 	}
 	return out

@@ -167,11 +167,14 @@ func (v *explainedService) explainCandidate(m selection.Candidate) EndpointExpla
 	}
 	x.Brief = v.briefReason(m, x.Why)
 	if e := v.ByAddress.Find(m.Address); e != nil {
+		if v.HasFlattened() { // the selection has multiplied and divided it
+			x.Weight = e.Weight
+		}
 		x.Name, x.File, x.Node, x.Site, x.Priority = e.Name, e.Labels[rota.FileLabel], e.Labels[rota.NodeLabel], e.Site, e.Priority
 		for _, u := range e.Checks {
 			t := e.Target(u)
 			x.Checks = append(x.Checks, CheckExplanation{
-				Check: u.Check.Name, Target: t.ID, Asks: asks(t), Observe: u.Observe, Verdict: v.state.Verdict(t.ID), Trial: !u.Observe && v.state.Health().OnTrial(v.Name, u.Check),
+				Check: u.Check.Name, Target: t.ID, Asks: asks(u, t), Observe: u.Observe, Verdict: v.state.Verdict(t.ID), Trial: !u.Observe && v.state.Health().OnTrial(v.Name, u.Check),
 			})
 		}
 	}
@@ -241,8 +244,26 @@ func (v *explainedService) healthNow(e *rota.Endpoint, m selection.Candidate) ro
 }
 
 // asks says what is asked of which address, for people.
-func asks(t rota.Target) string {
+func asks(u rota.Use, t rota.Target) string {
+	if u.Unresolved() {
+		return strings.Replace(t.Check.Describe(), "{}", u.MonitorName.Short(), 1)
+	}
 	return strings.Replace(t.Check.Describe(), "{}", urlHost(t.Address), 1)
+}
+
+// checkName returns the name of a check, with its monitor.
+func checkName(u rota.Use) string {
+	host := u.MonitorName.Short()
+	switch {
+	case !u.HasMonitor():
+		return u.Check.Name
+	case u.MonitorName == "":
+		host = urlHost(u.Monitor)
+	}
+	if strings.Contains(u.Check.Name, "://{}") {
+		return strings.Replace(u.Check.Name, "{}", host, 1)
+	}
+	return u.Check.Name + " at " + host
 }
 
 // urlHost writes an address as the host of a URL.
@@ -372,6 +393,11 @@ func (v *explainedService) summary(p *selection.FamilyPick) string {
 	if sites := selection.LostSites(v.IndexedService.Service, p); len(sites) > 0 {
 		count += "; down, and not counted for fail_open_below: site " + strings.Join(sites, ", ")
 	}
+	if v.HasFlattened() {
+		count += "; the addresses of an alias share its weight, and count as one endpoint"
+	} else if len(v.ByName) > 0 && !v.HasAliases() && down > up && v.Safety.ExceptsLostSites() && feature.NamesFailAsOne.In(v.state.Format()) {
+		count += "; a host name fails as one endpoint"
+	}
 	if p.FailedOverTo != 0 {
 		count += v.describeFailover(p)
 	}
@@ -425,6 +451,9 @@ func (v *explainedService) evidence(m selection.Candidate, word string) string {
 		return m.Health.String() + ": " + reason
 	}
 	full, _ := v.describeVotes(m)
+	if e := v.ByAddress.Find(m.Address); full == "" && e != nil && e.Flattened && m.Address.Is6() {
+		full = ", like its alias over IPv4"
+	}
 	return word + full
 }
 
@@ -440,9 +469,9 @@ func (v *explainedService) describeVotes(m selection.Candidate) (full, brief str
 		if reasons := agreeing(verdict); reasons != "" {
 			brief = ": " + reasons
 		}
-		full = fmt.Sprintf(" by %d of %d (%s%s)", agree, all, check.Name, brief)
-		if m.Health != rota.Up && len(v.ByAddress.Find(m.Address).Checks) > 1 {
-			brief = ": check " + check.Name + brief
+		full = fmt.Sprintf(" by %d of %d (%s%s)", agree, all, checkName(check), brief)
+		if m.Health != rota.Up && (check.HasMonitor() || len(v.ByAddress.Find(m.Address).Checks) > 1) {
+			brief = ": check " + checkName(check) + brief
 		}
 		if agree < all {
 			brief += fmt.Sprintf(" (%d of %d votes)", agree, all)
@@ -457,7 +486,7 @@ func (v *explainedService) briefReason(m selection.Candidate, reason string) str
 	full, brief := v.describeVotes(m)
 	reason = strings.Replace(reason, full, brief, 1)
 	if e := v.ByAddress.Find(m.Address); e != nil {
-		reason = strings.ReplaceAll(reason, "://{}", "://"+urlHost(e.Probed()))
+		reason = strings.ReplaceAll(reason, "://{}", "://"+urlHost(e.Probed(rota.Use{})))
 	}
 	return reason
 }
@@ -473,18 +502,19 @@ func overruled(v *rota.IndexedService, m selection.Candidate) string {
 }
 
 // requiredVerdicts yields the required checks of an endpoint with their verdicts.
-func (v *explainedService) requiredVerdicts(a netip.Addr) iter.Seq2[*rota.Check, rota.Verdict] {
-	return func(yield func(*rota.Check, rota.Verdict) bool) {
+func (v *explainedService) requiredVerdicts(a netip.Addr) iter.Seq2[rota.Use, rota.Verdict] {
+	return func(yield func(rota.Use, rota.Verdict) bool) {
 		i := v.ByAddress.Position(a)
 		if i < 0 {
 			return
 		}
-		ids := v.state.Catalog().RequiredOfEndpoint(v.Name, i, a)
-		for _, u := range v.Endpoints[i].Checks {
+		status := v.state.Health().StatusInForce
+		ids := v.state.Catalog().RequiredOfEndpoint(v.Name, i, a, status)
+		for _, u := range v.Endpoints[i].BestChecks(status) {
 			if u.Observe {
 				continue
 			}
-			if !yield(u.Check, v.state.Health().VerdictInForce(ids[0])) {
+			if !yield(u, v.state.Health().VerdictInForce(ids[0])) {
 				return
 			}
 			ids = ids[1:]
@@ -509,8 +539,8 @@ func agreeing(v rota.Verdict) string {
 // describeTrial names the check that says down and is on trial.
 func (v *explainedService) describeTrial(m selection.Candidate) string {
 	for check, verdict := range v.requiredVerdicts(m.Address) {
-		if verdict.Status == rota.Down && v.state.Health().OnTrial(v.Name, check) {
-			return fmt.Sprintf("; %s says down, but is on trial: no endpoint has passed this check yet", check.Name)
+		if verdict.Status == rota.Down && v.state.Health().OnTrial(v.Name, check.Check) {
+			return fmt.Sprintf("; %s says down, but is on trial: no endpoint has passed this check yet", checkName(check))
 		}
 	}
 	return ""
@@ -520,7 +550,7 @@ func (v *explainedService) describeTrial(m selection.Candidate) string {
 func (v *explainedService) describeMissing(m selection.Candidate) string {
 	for check, verdict := range v.requiredVerdicts(m.Address) {
 		if verdict.Status == rota.Unknown {
-			return " (" + check.Name + ")"
+			return " (" + checkName(check) + ")"
 		}
 	}
 	return ""
@@ -545,12 +575,12 @@ func (v *explainedService) describeChanges(p, q *selection.FamilyPick) []string 
 			old = &selection.Candidate{Step: selection.StepEligible}
 		}
 		if old.Serves() != m.Serves() || (old.Step == selection.StepKept) != (m.Step == selection.StepKept) || fell(old, &m) {
-			out = append(out, m.Address.String()+" "+v.describeCandidate(m))
+			out = append(out, rota.AddressText(m.Address, m.Alias)+" "+v.describeCandidate(m))
 		}
 	}
 	for _, m := range p.Candidates {
 		if m.Serves() && after.Find(m.Address) == nil {
-			out = append(out, m.Address.String()+" "+v.whyAbsent())
+			out = append(out, rota.AddressText(m.Address, m.Alias)+" "+v.whyAbsent())
 		}
 	}
 	return out

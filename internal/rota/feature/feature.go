@@ -97,8 +97,12 @@ const (
 	EarlierLossesStay   Feature = 8 // endpoints that were unreachable before the others failed stay out when none is up
 )
 
-// Format 9.
+// Format 9 also has:
+//   - Endpoint.Flattened and MonitorName, Use.Monitor and MonitorName, and Endpoint.Monitor beside Alias
+//   - SRVRecord.Domain and ToHosts
 const (
+	NamesFailAsOne       Feature = 9 // the failed addresses of a host name count as one for fail_open_below
+	SameHostsInFamilies  Feature = 9 // Policy.Answers keeps the IPv6 addresses of the hosts whose IPv4 addresses it keeps
 	LastingHolds         Feature = 9 // the hold of a manual failback outlasts drains, and counts for both families with places and aliases; EventHold
 	TakeOver             Feature = 9 // a request may define a service that the file still has
 	LateOrders           Feature = 9 // Event.Given and Failovers: an order does not undo a later one

@@ -114,8 +114,8 @@ func (l *Leader) changedTargets(s *state.State, reports []*rota.Report, now time
 		for n := range state.ChangedServices(l.state, s) {
 			if v := s.Service(n); v != nil {
 				for i := range v.Endpoints {
-					for _, u := range v.Endpoints[i].Checks {
-						targets = append(targets, v.Endpoints[i].Target(u).ID)
+					for t := range v.Endpoints[i].Targets() {
+						targets = append(targets, t.ID)
 					}
 				}
 			}

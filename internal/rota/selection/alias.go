@@ -29,7 +29,7 @@ func withAliasesJoined(v *rota.Service, endpoints []EndpointState, resolved rota
 			continue
 		}
 		var parts []EndpointState
-		addresses := resolved.AddressesOf(e.Name)
+		addresses := resolved.AddressesFor(e)
 		for _, s := range endpoints {
 			if s.Endpoint.Name == e.Name || slices.Contains(addresses, s.Address) { // two names of one CDN may have the same
 				parts = append(parts, s)
@@ -67,7 +67,7 @@ func joinAddresses(e *rota.Endpoint, addresses []EndpointState) EndpointState {
 }
 
 // aliasHealth returns the health of an alias for the clients of some sites: that of its best address. Its owner chooses among the addresses, and rota still
-// probes for some minutes those that the owner has taken out. IPv6 counts only if no IPv4 address has a verdict, because clients fall back to IPv4.
+// probes for some minutes those that the owner has taken out, unless all others fail. IPv6 counts only if no IPv4 address has a verdict, because clients fall back to IPv4.
 func aliasHealth(addresses []EndpointState, from []string) rota.Status {
 	for _, t := range rota.AddressTypes {
 		var c rota.StatusCounts

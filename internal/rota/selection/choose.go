@@ -64,6 +64,7 @@ func choose(v *rota.Service, endpoints []EndpointState, prev *Selection, d Decis
 		}
 	}
 	next.V4 = f4.run(againstFallback)
+	f6.preferredHosts = f4.hostsWithinLimit()
 	next.V6 = f6.run(againstFallback)
 	if f4.common != nil {
 		to := max(next.V4.FailedOverTo, next.V6.FailedOverTo)
@@ -127,6 +128,7 @@ type family struct {
 	all      []rota.Endpoint // of both families, without their addresses
 
 	shared       bool
+	hasNames     bool // endpoints are configured by host name
 	removalDelay time.Duration
 
 	prev       *FamilyPick
@@ -146,6 +148,8 @@ type family struct {
 
 	emptied bool            // it is dead, and the other family serves: its addresses leave the answer
 	common  *priorityChoice // of both families; nil: each has its own
+
+	preferredHosts map[rota.Name]bool // for Policy.Answers, because the other family has them
 
 	// Set by chooseMode.
 	mode          Mode
@@ -167,7 +171,8 @@ func newFamily(v *rota.Service, prev *FamilyPick, d Decision) *family {
 	f := &family{
 		Decision: d, name: v.Name, safety: v.Safety, policy: v.Policy, disabled: v.Disabled, all: v.Endpoints, prev: prev, before: prev.Index(),
 		candidates: make([]Candidate, 0, len(prev.Candidates)), endpoints: make([]*EndpointState, 0, len(prev.Candidates)),
-		shared: v.Shared, removalDelay: v.RemovalDelay, byLoad: feature.LeastLoaded.In(d.Format) && v.IsBalanced() && v.PublishesElsewhere(),
+		hasNames: len(v.ByName) > 0,
+		shared:   v.Shared, removalDelay: v.RemovalDelay, byLoad: feature.LeastLoaded.In(d.Format) && v.IsBalanced() && v.PublishesElsewhere(),
 	}
 	f.noneWasUp = prev.Mode.Panic() && !slices.ContainsFunc(prev.Candidates, func(m Candidate) bool { return m.Health == rota.Up })
 	if !feature.ManualFailback.In(d.Format) {

@@ -48,10 +48,9 @@ func DerivedRecords(v *rota.Service, records Records, sel *Selection) []rota.RRs
 	if !v.HasSRVNames() || sel == nil {
 		return out
 	}
-	entries := srvEntries(v, records, sel)
 	for _, r := range v.Records.SRV {
 		set := rota.RRset{Name: r.Owner(v.Name), Type: rota.TypeSRV, TTL: v.TTL}
-		for _, e := range entries {
+		for _, e := range srvEntries(v, r, records, sel) {
 			set.Data = append(set.Data, fmt.Sprintf("%d %d %d %s", e.priority, e.weight, r.Port, e.target))
 		}
 		out = append(out, set.Normalized())
@@ -67,8 +66,8 @@ type srvEntry struct {
 }
 
 // srvEntries lists the endpoints that serve, and those that are up with a worse priority or weight 0. One that is up with a better priority is missing,
-// because clients would prefer it.
-func srvEntries(v *rota.Service, records Records, sel *Selection) []srvEntry {
+// because clients would prefer it. A host is listed once, by its IPv4 addresses if it has any: many vantages and clients lack IPv6.
+func srvEntries(v *rota.Service, r rota.SRVRecord, records Records, sel *Selection) []srvEntry {
 	switch {
 	case records.Alias() != "":
 		return []srvEntry{{target: records.Alias()}}
@@ -76,6 +75,7 @@ func srvEntries(v *rota.Service, records Records, sel *Selection) []srvEntry {
 		return []srvEntry{{target: v.Name}}
 	}
 	var out []srvEntry
+	endpoints, hasIPv4, listed := v.Indexed().ByAddress, map[rota.Name]bool{}, map[rota.Name]bool{}
 	unit, most := uint64(100), uint64(0) // weights count in hundredths
 	for _, t := range rota.AddressTypes {
 		serving := map[netip.Addr]uint64{}
@@ -88,13 +88,18 @@ func srvEntries(v *rota.Service, records Records, sel *Selection) []srvEntry {
 			if sel.Family(t).Mode != ModeNormal { // no step has dropped it for its health
 				standsBy = standsBy && m.Health == rota.Up
 			}
-			if !serves && !standsBy || m.IsAlias() {
+			target := r.Target(v.Name, cmp.Or(endpoints.Find(m.Address), &rota.Endpoint{Address: m.Address}))
+			if t == rota.TypeA {
+				hasIPv4[target] = true
+			}
+			if !serves && !standsBy || m.IsAlias() || listed[target] || t == rota.TypeAAAA && hasIPv4[target] && len(records.Of(rota.TypeA).RRs) > 0 {
 				continue
 			}
+			listed[target] = true
 			if weight = cmp.Or(weight, m.Counts()); weight%100 != 0 {
 				unit = 1
 			}
-			out, most = append(out, srvEntry{m.Priority, weight, rota.SRVTarget(v.Name, m.Address)}), max(most, weight)
+			out, most = append(out, srvEntry{m.Priority, weight, target}), max(most, weight)
 		}
 	}
 	if len(out) == 0 {

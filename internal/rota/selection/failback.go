@@ -179,7 +179,7 @@ func (f *family) noteFailover() {
 		failed := !f.takenOut(i) && !f.endpoints[i].Endpoint.Conditions.Draining && !m.New && (m.EffectiveHealth() == rota.Down || m.EffectiveHealth() == rota.Draining)
 		old := f.before.FindAt(i, m.Address)
 		served := old != nil && (old.Serves() && f.prev.Mode != ModeWarmup || f.prev.Mode == ModeFallback || f.prev.Mode == ModeNone) // or none did
-		if failed && served && m.Priority < serving {
+		if m.Priority < serving && (failed && served || f.failedByMoving(i)) {
 			f.failedOverTo = serving
 		}
 	}

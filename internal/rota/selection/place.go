@@ -265,10 +265,12 @@ func (f *family) failedSites(health healthView, lost map[siteKey]bool) map[siteK
 	if f.policy.Place == "" || !slices.ContainsFunc(f.candidates, func(m Candidate) bool { return m.Health == rota.Down || !m.Left.IsZero() }) {
 		return nil
 	}
-	sites := map[siteKey]rota.StatusCounts{}
+	sites, uncounted := map[siteKey]rota.StatusCounts{}, f.uncounted(health, lost)
 	for i := range f.candidates {
 		x := sites[f.siteKey(i)]
-		x.Add(f.countsAs(i, health, lost))
+		if !uncounted[i] {
+			x.Add(f.countsAs(i, health, lost))
+		}
 		sites[f.siteKey(i)] = x
 	}
 	works, failed := map[uint16]bool{}, map[siteKey]bool{}

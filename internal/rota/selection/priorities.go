@@ -76,14 +76,14 @@ func (f *family) healthWithHolds(m *Candidate) rota.Status {
 // countPriorities returns the state of each priority that has endpoints, the best first, and without free. It may use the memory of parts.
 func (f *family) countPriorities(parts []priorityState, health healthView, lost map[siteKey]bool) []priorityState {
 	parts = parts[:0] // one for each sequence of candidates with the same priority
-	failed := f.failedSites(health, lost)
+	failed, uncounted := f.failedSites(health, lost), f.uncounted(health, lost)
 	for i := range f.candidates {
 		m := &f.candidates[i]
 		if len(parts) == 0 || parts[len(parts)-1].priority != m.Priority {
 			parts = append(parts, priorityState{priority: m.Priority})
 		}
 		switch x, h := &parts[len(parts)-1], f.countsAs(i, health, lost); {
-		case len(failed) > 0 && failed[f.siteKey(i)]:
+		case len(failed) > 0 && failed[f.siteKey(i)], len(uncounted) > 0 && uncounted[i]:
 		case h == rota.Up:
 			x.up++
 		case h == rota.Down:

@@ -49,7 +49,7 @@ type Candidate struct {
 	Health   rota.Status `json:"health"` // the worst of its required checks, without overrides; if this is unknown, the last known one
 	Step     Step        `json:"step"`   // that dropped it, or StepKept
 	Cause    Cause       `json:"cause,omitempty"`
-	Weight   uint32      `json:"weight"` // as configured; of a cluster, its part
+	Weight   uint32      `json:"weight"` // as configured; of a cluster or a flattened alias, its part
 	Priority uint16      `json:"priority"`
 	New      bool        `json:"new,omitempty"`   // it has a verdict and was never up
 	Left     time.Time   `json:"left,omitzero"`   // when health took it out of the answer

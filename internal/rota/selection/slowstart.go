@@ -101,26 +101,34 @@ func (f *family) applyLoadShares() {
 // maxWeightScale keeps the largest weight, 65535, within 32 bits when it is scaled.
 const maxWeightScale = 1 << 16
 
-// divideClusterWeights divides the weight of each cluster among its endpoints that serve. All weights are multiplied, so that they stay whole numbers.
-func (f *family) divideClusterWeights() {
-	if !f.shared {
+// divideWeights divides the weight of each cluster and flattened alias among its endpoints that serve. All weights are multiplied, so that they stay whole numbers.
+func (f *family) divideWeights() {
+	if !f.shared && !f.hasNames {
 		return
 	}
-	cluster := func(i int) string { return f.endpoints[i].Endpoint.Labels[rota.ClusterLabel] }
+	group := func(i int) string {
+		switch e := f.endpoints[i].Endpoint; {
+		case e.Flattened:
+			return string(e.Name)
+		case f.shared:
+			return e.Labels[rota.ClusterLabel]
+		}
+		return ""
+	}
 	serving := map[string]uint64{}
 	for i := range f.candidates {
-		if f.candidates[i].Step == StepKept && cluster(i) != "" {
-			serving[cluster(i)]++
+		if f.candidates[i].Step == StepKept && group(i) != "" {
+			serving[group(i)]++
 		}
 	}
 	scale := uint64(1)
 	for i := range f.candidates {
-		if n := serving[cluster(i)]; n > 0 && uint64(f.candidates[i].Weight)*scale%n != 0 {
+		if n := serving[group(i)]; n > 0 && uint64(f.candidates[i].Weight)*scale%n != 0 {
 			scale = min(scale*n, maxWeightScale)
 		}
 	}
 	for i := range f.candidates {
 		m := &f.candidates[i]
-		m.Weight = uint32(uint64(m.Weight) * scale / max(serving[cluster(i)], 1))
+		m.Weight = uint32(uint64(m.Weight) * scale / max(serving[group(i)], 1))
 	}
 }

@@ -210,7 +210,7 @@ func (f *family) dropWeightless() {
 			m.Step, m.Cause = StepWeight, CauseNoWeight
 		}
 	})
-	f.divideClusterWeights()
+	f.divideWeights()
 	f.computeShares()
 	f.handBack()
 }
@@ -221,9 +221,22 @@ func (f *family) dropOverLimit() {
 	if n <= 0 {
 		return
 	}
-	var in []*Candidate
-	f.eachKept(func(m *Candidate) { in = append(in, m) })
-	if f.byLoad && f.priorityKnown && len(in) > n {
+	var preferred, others []*Candidate
+	for i := range f.candidates {
+		switch m := &f.candidates[i]; {
+		case m.Step != StepKept:
+		case i < len(f.endpoints) && f.preferredHosts[f.endpoints[i].Endpoint.Name] && m.EffectiveHealth() != rota.Down: // replaced ones have no endpoint
+			preferred = append(preferred, m)
+		default:
+			others = append(others, m)
+		}
+	}
+	f.keepAtMost(preferred, n)
+	f.keepAtMost(others, max(n-len(preferred), 0))
+}
+
+func (f *family) keepAtMost(in []*Candidate, n int) {
+	if f.byLoad && f.priorityKnown && len(in) > n && n > 0 {
 		f.dropByLoad(in, n)
 	} else {
 		dropByHash(f.name, in, n)

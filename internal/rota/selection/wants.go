@@ -19,7 +19,7 @@ type Want struct {
 	// Unproven means that no endpoint of the RRset was ever up. The publisher writes such a set only if the name has no address and no CNAME.
 	Unproven bool
 
-	// Derived means that the RRset is one of the DerivedRecords of the service. Its name is that of the service, or below it.
+	// Derived means that the RRset is one of the DerivedRecords of the service. Its name is in the zone of the service.
 	Derived bool
 }
 

@@ -64,6 +64,11 @@ func (q ServiceRequest) CheckNames(definitions ...*Added) error {
 			return fmt.Errorf("records.srv writes records at names below %s, but %w: add %q to its names in api.tokens",
 				a.Service.Name.Short(), ErrOtherNames, below.Short())
 		}
+		for _, r := range a.Service.Records.SRV {
+			if n := r.Owner(a.Service.Name); !q.Allows(n) {
+				return fmt.Errorf("records.srv writes records at %s, but %w: add that name to its names in api.tokens", n.Short(), ErrOtherNames)
+			}
+		}
 	}
 	return nil
 }

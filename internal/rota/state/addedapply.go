@@ -196,6 +196,11 @@ func (c *Catalog) CheckAdded(a *Added) error {
 			return refuse("endpoint %s is a service itself, whose addresses rota chooses: write the endpoints of that service", e.Name.Short())
 		}
 	}
+	for _, host := range a.Service.HostNames() {
+		if c.service(host) != nil {
+			return refuse("monitor %s is a service itself, whose addresses rota chooses: name one of its hosts", host.Short())
+		}
+	}
 	for _, derived := range v.DerivedNames() {
 		if derived != n && c.service(derived) != nil {
 			return refuse("its SRV records need the name of service %s: remove srv, or that service", derived.Short())
@@ -210,12 +215,10 @@ func (c *Catalog) CheckAdded(a *Added) error {
 		return nil
 	}
 	if _, used := slices.BinarySearch(c.hostNames, n); used {
-		return refuse("another service has this name as an endpoint: change that first")
+		return refuse("another service has this name as an endpoint or a monitor: change that first")
 	}
-	for _, above := range []rota.Name{n.Parent(), n.Parent().Parent()} {
-		if o := c.service(above); o != nil && slices.Contains(o.DerivedNames(), n) {
-			return refuse("service %s needs this name for its SRV records: choose another one", above.Short())
-		}
+	if other := c.ServiceDeriving(n); other != "" {
+		return refuse("service %s needs this name for its SRV records: choose another one", other.Short())
 	}
 	for i, o := 0, v; o != nil && i < maxFallbacks; i, o = i+1, c.service(o.Safety.Fallback) {
 		if o.Safety.Fallback == n {

@@ -59,7 +59,7 @@ func (c *Catalog) Gauges(n rota.Name) []EndpointGauge {
 		}
 		if check >= 0 {
 			k := p.kind.checks[i][check]
-			out[i] = EndpointGauge{g, p.kind.target(i, a, k), k.Check}
+			out[i] = EndpointGauge{g, p.kind.target(i, a, check), k.Check}
 		}
 	}
 	return out

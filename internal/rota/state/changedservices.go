@@ -90,18 +90,26 @@ type RequiredTargets struct {
 	catalog *Catalog
 	asked   [][]rota.TargetID // for each endpoint
 	trials  []string
+	service *packedService
 }
 
 // RequiredTargets returns those of a service.
 func (s *State) RequiredTargets(n rota.Name) RequiredTargets {
-	return RequiredTargets{s.Catalog(), s.Catalog().RequiredOf(n), s.health.Trials(n)}
+	return RequiredTargets{s.Catalog(), s.Catalog().RequiredOf(n), s.health.Trials(n), serviceNamed(s.Catalog().services, n)}
 }
 
 // WorstStatus returns the worst of the statuses that somebody has found in the required checks of an endpoint, in the same order as for verdicts:
 // see DecidingVerdict. endpoint is its position in the service. status returns false for a target of which nothing is known; ok is false if it
 // does so for all of them.
 func (r *RequiredTargets) WorstStatus(endpoint int, status func(rota.TargetID) (rota.Status, bool)) (worst rota.Status, ok bool) {
-	for _, id := range r.asked[endpoint] {
+	ids := r.asked[endpoint]
+	if p := r.service; p.kind.like.Endpoints[endpoint].HasMonitorNames() {
+		ids = p.kind.deciding(nil, endpoint, r.catalog.service(p.name).Endpoints[endpoint].Address, func(id rota.TargetID) rota.Status {
+			x, _ := status(id)
+			return x
+		})
+	}
+	for _, id := range ids {
 		x, known := status(id)
 		if !known {
 			continue

@@ -36,7 +36,8 @@ type Catalog struct {
 
 	sources   []string                  // that have found services, sorted
 	aliases   map[rota.Name][]rota.Name // by service: the services with SameAs, sorted
-	hostNames []rota.Name               // of endpoints, sorted
+	hostNames []rota.Name               // of endpoints and monitors, sorted
+	srvOwners map[rota.Name]rota.Name   // the services of the SRV records that have a Domain
 }
 
 var noSpec = &Catalog{}
@@ -59,10 +60,10 @@ func (c *Catalog) Publishes(n rota.Name, publisher string) bool {
 	return p != nil && slices.Contains(p.kind.like.Publish, publisher)
 }
 
-// RequiredOfEndpoint returns the targets of the required checks of one endpoint, which has this position and address
-// in its service.
-func (c *Catalog) RequiredOfEndpoint(n rota.Name, position int, a netip.Addr) []rota.TargetID {
-	return serviceNamed(c.services, n).askedOf(position, a)
+// RequiredOfEndpoint returns a target for each required check of one endpoint, which has this position and address
+// in its service. status is as in Endpoint.BestChecks.
+func (c *Catalog) RequiredOfEndpoint(n rota.Name, position int, a netip.Addr, status func(rota.TargetID) rota.Status) []rota.TargetID {
+	return serviceNamed(c.services, n).kind.deciding(nil, position, a, status)
 }
 
 // InternName returns the catalog's own copy of the name of a service, so that equal names share their memory.
@@ -169,7 +170,8 @@ func compile(before *Catalog, s configuration, found []DiscoveredService, hosts 
 	if err != nil {
 		return nil, err
 	}
-	return b.index(), nil
+	e := b.index()
+	return e, b.indexSRV()
 }
 
 // defineAll finds what compile changes, without the indexes.
@@ -393,7 +395,7 @@ func (b *compiler) index() *edit {
 			services = append(services, immutable.Replacement[packedService]{Item: *x.was, Removed: true})
 		}
 		for _, p := range []*packedService{x.was, x.now} {
-			hostNames = hostNames || p != nil && len(p.kind.like.ByName) > 0
+			hostNames = hostNames || p != nil && p.kind.like.HasHostNames()
 		}
 	}
 	if len(c.found)+c.added.Len() == 0 && !slices.ContainsFunc(c.hosts, func(h *registered) bool { return h.service != "" }) {
@@ -409,10 +411,8 @@ func (b *compiler) index() *edit {
 	b.indexTargets(e)
 	if hostNames {
 		c.hostNames = nil
-		for p := range c.services.All() {
-			for i := range p.kind.like.ByName {
-				c.hostNames = append(c.hostNames, p.kind.like.ByName[i].Name)
-			}
+		for p := range servicesLike(c.services, (*rota.Service).HasHostNames) {
+			c.hostNames = append(c.hostNames, p.kind.like.HostNames()...)
 		}
 		slices.Sort(c.hostNames)
 		c.hostNames = slices.Compact(c.hostNames)

@@ -162,13 +162,17 @@ func (t *transaction) endpointStates(p *packedService, health *Health) []selecti
 	}
 	trial, _ := health.trials.Get(p.name)
 	var asked []askedTarget
+	var ids []rota.TargetID
 	for i := range out {
-		asked = asked[:0]
-		for c := range p.kind.required(i) {
-			asked = append(asked, askedIn(health.verdictsInForce(), p.kind.target(i, out[i].Address, c)))
+		asked, ids = asked[:0], p.kind.deciding(ids[:0], i, out[i].Address, health.StatusInForce)
+		for _, id := range ids {
+			asked = append(asked, askedIn(health.verdictsInForce(), id))
 		}
 		setHealth(&out[i], t.state.Catalog(), asked, trial)
 		out[i].ApplyConditions()
+	}
+	if v.HasFlattened() {
+		selection.FollowIPv4(out)
 	}
 	return out
 }

@@ -43,7 +43,9 @@ func (d *definitions) equalKinds(a, b *serviceKind) bool {
 // equalTargets reports whether two services exist and have the same targets, with equal checks.
 func (d *definitions) equalTargets(a, b *packedService) bool {
 	return a != nil && b != nil && a.addresses == b.addresses && slices.EqualFunc(a.kind.like.Endpoints, b.kind.like.Endpoints, func(x, y rota.Endpoint) bool {
-		return x.Address == y.Address && x.Monitor == y.Monitor && slices.EqualFunc(x.Checks, y.Checks, func(u, v rota.Use) bool { return d.equalChecks(u.Check, v.Check) })
+		return x.Address == y.Address && x.Monitor == y.Monitor && slices.EqualFunc(x.Checks, y.Checks, func(u, v rota.Use) bool {
+			return x.Probed(u) == y.Probed(v) && u.Unresolved() == v.Unresolved() && d.equalChecks(u.Check, v.Check)
+		})
 	})
 }
 
@@ -61,7 +63,7 @@ func (d *definitions) equalEndpoints(a, b []rota.Endpoint, part func(netip.Addr)
 	return immutable.SameSlice(a, b) || (a == nil) == (b == nil) && slices.EqualFunc(a, b, func(x, y rota.Endpoint) bool {
 		return part(x.Address) == part(y.Address) && x.SameSettings(&y) &&
 			(immutable.SameSlice(x.Checks, y.Checks) || (x.Checks == nil) == (y.Checks == nil) && slices.EqualFunc(x.Checks, y.Checks, func(u, v rota.Use) bool {
-				return u.Observe == v.Observe && d.equalChecks(u.Check, v.Check)
+				return u.SameSettings(v) && d.equalChecks(u.Check, v.Check)
 			}))
 	})
 }

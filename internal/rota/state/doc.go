@@ -12,7 +12,7 @@
 //   - The configuration: specedit.go, validate.go, differences.go, confighashes.go, zones.go, dnssec.go
 //   - The catalog of services and targets: compile*.go, definition.go, servicelist.go, targetset.go, lazytargets.go,
 //     packed*.go, match.go
-//   - Sources, requests and updates: added*.go, discover.go, sourceinput.go, sharedname.go, resolved.go, update*.go
+//   - Sources, requests and updates: added*.go, discover.go, sourceinput.go, sharedname.go, resolved.go, formeraddresses.go, srvowners.go, update*.go
 //   - Registered hosts: register*.go, claims.go, taken.go
 //   - Health and load: health.go, trial.go, endpointreport.go, load.go, balanced.go
 //   - What people decide: override.go, failover.go, failback.go, lateorders.go, maintenance.go, freeze.go, instruction.go

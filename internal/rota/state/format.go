@@ -103,7 +103,9 @@ func (t *transaction) applyLead(next *Lead) error {
 	was := s.Format()
 	s.lead, s.hosts.leasesSince = *next, t.now
 	if was >= 9 && s.Format() < 9 {
-		t.forgetFormat9()
+		if err := t.forgetFormat9(); err != nil {
+			return err
+		}
 	}
 	if was >= 8 && s.Format() < 8 {
 		if err := t.forgetFormat8(); err != nil {

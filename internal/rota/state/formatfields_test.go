@@ -32,7 +32,7 @@ var fieldFormats = map[string]map[int]string{
 	"Discovered":        {3: "source services gone ended", 4: "leave", 7: "inputs"},
 	"DiscoveredService": {3: "source service", 7: "since added"},
 	"EndedByPerson":     {4: "endpoint at"},
-	"Endpoint":          {1: "address monitor weight priority site labels agent checks", 4: "name", 7: "conditions alias"},
+	"Endpoint":          {1: "address monitor weight priority site labels agent checks", 4: "name", 7: "conditions alias", 9: "flattened monitor_name"},
 	"EndpointID":        {1: "service address"},
 	"Event":             {1: "index id at kind actor reason spec verdicts overrides lift lead published vantages nodes removed registrations instruction frozen instructed", 2: "author guarded keys join authority", 3: "discovered", 4: "resolved planned told", 5: "edit", 7: "added update updated lacks_marks failback signed balances zones shared_zones", 8: "backup ends", 9: "given failovers serial"},
 	"Failover":          {9: "service began held"},
@@ -69,7 +69,7 @@ var fieldFormats = map[string]map[int]string{
 	"Reverse":           {1: "zone publish"},
 	"Root":              {2: "id cert"},
 	"Rule":              {1: "name want"},
-	"SRVRecord":         {7: "name port"},
+	"SRVRecord":         {7: "name port", 9: "domain to_hosts"},
 	"Safety":            {1: "min_published fail_open_below on_all_down fallback min_hold_ns max_change max_sites", 7: "fail_open_below_set max_change_set"},
 	"Selection":         {1: "service at index v4 v6 hidden next alias pinned", 7: "places"},
 	"Service":           {1: "name ttl endpoints publish zone safety policy labels disabled", 3: "same_as", 4: "by_name", 7: "namespace shared removal_delay_ns records"},
@@ -95,7 +95,7 @@ var fieldFormats = map[string]map[int]string{
 	"UpdateResult":      {7: "rcode why"},
 	"UpdatedRecord":     {7: "zone ttl data by expires"},
 	"Updates":           {7: "records results"},
-	"Use":               {1: "check observe"},
+	"Use":               {1: "check observe", 9: "monitor monitor_name"},
 	"Vantage":           {1: "name site agent said"},
 	"Variant":           {7: "area weight ttl data"},
 	"Verdict":           {1: "target status since need votes weight awaited", 7: "unreachable unreachable_from"},
@@ -228,6 +228,9 @@ func TestNewerKeysLeaveAddedServices(t *testing.T) {
 		format := listed[p.keys[len(p.keys)-1]]
 		if format <= 7 || slices.Contains(p.keys, "Endpoint.conditions") { // nobody writes conditions
 			continue
+		}
+		if slices.ContainsFunc([]string{"Service.endpoints", "Service.by_name", "DerivedRecords.srv"}, func(list string) bool { return slices.Contains(p.keys, list) }) {
+			continue // no path names the keys in a list: see config.TestMonitorsAfterDowngrade
 		}
 		older := afterEvents(t, new(state.State), state.Event{Kind: state.EventLead, Lead: &state.Lead{Format: format - 1}}).Revision()
 		if !slices.Contains(older.UnknownServiceKeys(), p.text[1:]) {

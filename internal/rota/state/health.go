@@ -25,6 +25,14 @@ func (h *Health) VerdictInForce(t rota.TargetID) rota.Verdict {
 	return verdictOn(h.verdictsInForce(), t)
 }
 
+// StatusInForce returns the status of VerdictInForce.
+func (h *Health) StatusInForce(t rota.TargetID) rota.Status { return h.VerdictInForce(t).Status }
+
+// BestChecks is Endpoint.BestChecks by today's verdicts.
+func (h *Health) BestChecks(e *rota.Endpoint) []rota.Use {
+	return e.BestChecks(func(t rota.TargetID) rota.Status { return verdictOn(h.verdicts, t).Status })
+}
+
 func verdictOn(verdicts immutable.Map[rota.TargetID, *rota.Verdict], t rota.TargetID) rota.Verdict {
 	var out rota.Verdict
 	if v, ok := verdicts.Get(t); ok {
@@ -96,7 +104,7 @@ func (c *Catalog) worst(asked []askedTarget, trial []string) decidingVerdict {
 // worstOf returns the worst of today's verdicts on an endpoint of the service n.
 func (h *Health) worstOf(c *Catalog, n rota.Name, e *rota.Endpoint) decidingVerdict {
 	var required []askedTarget
-	for _, u := range e.Checks {
+	for _, u := range h.BestChecks(e) {
 		if !u.Observe {
 			required = append(required, askedIn(h.verdicts, e.Target(u).ID))
 		}

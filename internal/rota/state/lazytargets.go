@@ -54,7 +54,10 @@ func (r OverrideRules) isLazy(id rota.TargetID) bool {
 	probed := t.address()
 	return !slices.ContainsFunc(t.services(), func(n rota.Name) bool {
 		v := r.catalog.service(n)
-		return !v.Disabled && slices.ContainsFunc(v.Endpoints, func(e rota.Endpoint) bool { return e.Probed() == probed && !r.isResting(n, e.Address) })
+		return !v.Disabled && slices.ContainsFunc(v.Endpoints, func(e rota.Endpoint) bool {
+			asks := func(u rota.Use) bool { return e.Probed(u) == probed }
+			return (asks(rota.Use{}) || slices.ContainsFunc(e.Checks, asks)) && !r.isResting(n, e.Address)
+		})
 	})
 }
 

@@ -102,6 +102,9 @@ func (p *Publishing) SafetyAfter(n rota.Name) rota.Safety {
 func (p *Publishing) dropClaimedLeftovers(catalog *Catalog, hosts *Hosts) {
 	derived := map[rota.Name][]rota.RRset{}
 	taken := func(l Leftover) bool {
+		if l.isDerived() && l.Key.Type == rota.TypeSRV && catalog.Publishes(catalog.ServiceDeriving(l.Key.Name), l.Publisher) { // perhaps by another service
+			return true
+		}
 		if n := l.DerivedFrom; n != "" && catalog.Publishes(n, l.Publisher) {
 			if derived[n] == nil {
 				derived[n] = possibleDerived(catalog.service(n))

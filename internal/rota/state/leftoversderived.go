@@ -69,7 +69,7 @@ func possibleDerived(v *rota.Service) []rota.RRset {
 			set.Data = append(set.Data, fmt.Sprintf("%d %d %d %s", e.Priority, e.Weight, r.Port, target))
 		}
 		for _, e := range slices.Concat(v.Endpoints, v.ByName) {
-			if e.Alias {
+			if e.Alias || r.NamesHost(&e) {
 				add(e, e.Name)
 			} else if e.Address.IsValid() && e.Address.Zone() == "" {
 				add(e, rota.SRVTarget(v.Name, e.Address))

@@ -326,7 +326,7 @@ func (s *overrideSet) followAliases(before, now *rota.Service) {
 	for _, alias := range now.ByName {
 		idsIn := func(v *rota.Service) (ids []rota.EndpointID) {
 			for _, e := range v.Endpoints {
-				if e.Alias && e.Name == alias.Name {
+				if e.WrittenAsAlias() && e.Name == alias.Name {
 					ids = append(ids, rota.EndpointID{Service: v.Name, Address: e.Address})
 				}
 			}

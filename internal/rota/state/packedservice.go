@@ -1,7 +1,6 @@
 package state
 
 import (
-	"cmp"
 	"fmt"
 	"iter"
 	"net/netip"
@@ -82,39 +81,45 @@ func (p *packedService) endpoints() iter.Seq2[int, netip.Addr] {
 // targets yields each target with its check.
 func (p *packedService) targets(visit func(endpoint int, id rota.TargetID, c *keyedCheck)) {
 	for i, a := range p.endpoints() {
-		for _, c := range p.kind.checks[i] {
-			visit(i, p.kind.target(i, a, c), c)
+		for j, c := range p.kind.checks[i] {
+			if !p.kind.like.Endpoints[i].Checks[j].Unresolved() {
+				visit(i, p.kind.target(i, a, j), c)
+			}
 		}
 	}
 }
 
-// probed returns the address that is probed for the endpoint at position i, which has the address a.
-func (k *serviceKind) probed(i int, a netip.Addr) netip.Addr {
-	return cmp.Or(k.like.Endpoints[i].Monitor, a)
+// target returns the target for the check at position j of the endpoint at position i, which has the address a.
+func (k *serviceKind) target(i int, a netip.Addr, j int) rota.TargetID {
+	like, c := &k.like.Endpoints[i], k.checks[i][j]
+	e := rota.Endpoint{Address: a, Monitor: like.Monitor}
+	return rota.NewTargetWithKey(e.Probed(like.Checks[j]), c.Check, c.key).ID
 }
 
-// target returns the target for a check of the endpoint at position i, which has the address a.
-func (k *serviceKind) target(i int, a netip.Addr, c *keyedCheck) rota.TargetID {
-	return rota.NewTargetWithKey(k.probed(i, a), c.Check, c.key).ID
-}
-
-// required yields the required checks of the endpoint at position i.
-func (k *serviceKind) required(i int) iter.Seq[*keyedCheck] {
-	return func(yield func(*keyedCheck) bool) {
-		for j, c := range k.checks[i] {
-			if !k.like.Endpoints[i].Checks[j].Observe && !yield(c) {
+// required yields the targets of the required checks of the endpoint at position i, which has the address a.
+func (k *serviceKind) required(i int, a netip.Addr) iter.Seq[rota.TargetID] {
+	return func(yield func(rota.TargetID) bool) {
+		for j, u := range k.like.Endpoints[i].Checks {
+			if !u.Observe && !u.Unresolved() && !yield(k.target(i, a, j)) {
 				return
 			}
 		}
 	}
 }
 
-// askedOf returns the targets of the required checks of the endpoint at position i, which has the address a.
-func (p *packedService) askedOf(i int, a netip.Addr) (out []rota.TargetID) {
-	for c := range p.kind.required(i) {
-		out = append(out, p.kind.target(i, a, c))
+// deciding is required with one target for each check: see Endpoint.BestChecks. It appends to a list.
+func (k *serviceKind) deciding(to []rota.TargetID, i int, a netip.Addr, status func(rota.TargetID) rota.Status) []rota.TargetID {
+	if !k.like.Endpoints[i].HasMonitorNames() { // this way needs no new keys of checks
+		return slices.AppendSeq(to, k.required(i, a))
 	}
-	return out
+	e := k.like.Endpoints[i]
+	e.Address = a
+	for _, u := range e.BestChecks(status) {
+		if !u.Observe {
+			to = append(to, e.Target(u).ID)
+		}
+	}
+	return to
 }
 
 // asked returns for each endpoint the targets of its required checks.
@@ -124,7 +129,7 @@ func (p *packedService) asked() [][]rota.TargetID {
 	}
 	out := make([][]rota.TargetID, len(p.kind.like.Endpoints))
 	for i, a := range p.endpoints() {
-		out[i] = p.askedOf(i, a)
+		out[i] = slices.Collect(p.kind.required(i, a))
 	}
 	return out
 }

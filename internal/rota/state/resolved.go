@@ -8,38 +8,16 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // Resolved returns the addresses of host names. They must not be changed.
 func (s *State) Resolved() rota.ResolvedNames { return s.resolved }
 
-// HostNames returns the host names that endpoints are configured by, sorted. The slice must not be changed.
+// HostNames returns the host names of endpoints and monitors that are looked up, sorted. The slice must not be changed.
 func (c *Catalog) HostNames() []rota.Name { return c.hostNames }
 
 func isFailing(r rota.ResolvedName) bool { return r.Failing }
-
-// FailedAddresses returns the addresses that are down in a service with host names. Those with an override are left out: it would end with the endpoint.
-func (s *State) FailedAddresses() map[netip.Addr]bool {
-	failed, overridden := map[netip.Addr]bool{}, []netip.Addr{}
-	for p := range s.Catalog().services.All() {
-		if !p.kind.like.HasHostNames() {
-			continue
-		}
-		for _, m := range cmp.Or(s.Selection(p.name), &selection.Selection{}).Candidates() {
-			if s.Override(rota.EndpointID{Service: p.name, Address: m.Address}) != nil {
-				overridden = append(overridden, m.Address)
-			} else if m.Health == rota.Down && m.Cause != selection.CauseRemoved {
-				failed[m.Address] = true
-			}
-		}
-	}
-	for _, a := range overridden {
-		delete(failed, a)
-	}
-	return failed
-}
 
 // resolve uses new addresses of host names. The services without these names stay as they are.
 func (t *transaction) resolve(found []rota.ResolvedName) error {
@@ -91,7 +69,7 @@ func (t *transaction) useResolved(found []rota.ResolvedName) error {
 	t.state.resolved = slices.DeleteFunc(next, func(r rota.ResolvedName) bool { return r.Addresses == nil && !r.Failing })
 	services := map[rota.Name]bool{}
 	names := func(v *rota.Service) bool {
-		return slices.ContainsFunc(v.ByName, func(e rota.Endpoint) bool { return changed[e.Name] })
+		return slices.ContainsFunc(v.HostNames(), func(n rota.Name) bool { return changed[n] })
 	}
 	s, err := t.state.Catalog().edit(names, func(v *rota.Service) {
 		services[v.Name] = true
@@ -120,7 +98,7 @@ func (t *transaction) useResolved(found []rota.ResolvedName) error {
 		return err
 	}
 	for n := range services {
-		if was, v := t.before.service(n), t.state.Service(n); was != nil && v != nil && v.HasAliases() {
+		if was, v := t.before.service(n), t.state.Service(n); was != nil && v != nil && (v.HasAliases() || v.HasFlattened()) {
 			t.state.overrides.followAliases(was, v)
 			if slices.ContainsFunc(v.ByName, func(e rota.Endpoint) bool { return before.Of(e.Name).Failing != t.state.resolved.Of(e.Name).Failing }) {
 				t.mustDecide(n) // an alias may have no endpoint of its own
@@ -134,7 +112,7 @@ func (t *transaction) useResolved(found []rota.ResolvedName) error {
 // is one endpoint: the first counts. Until new names are resolved for the first time, they have the endpoints that the service had before and that are not
 // configured any more. So nobody loses an endpoint by writing its name in place of its address. resolved has the addresses before this event.
 func (t *transaction) withAddresses(v rota.Service, resolved rota.ResolvedNames) rota.Service {
-	if len(v.ByName) == 0 {
+	if !v.HasHostNames() {
 		return v
 	}
 	before := cmp.Or(t.state.Service(v.Name), &rota.Service{})
@@ -156,10 +134,11 @@ func (t *transaction) withAddressesAfter(before *rota.Service, v rota.Service, r
 		out, seen[e.Address] = append(out, e), true
 	}
 	for _, e := range before.Endpoints {
-		if !before.Shared || e.Labels[rota.ClusterLabel] == v.ByName[0].Labels[rota.ClusterLabel] { // not those of other clusters
+		if !before.Shared || len(v.ByName) > 0 && e.Labels[rota.ClusterLabel] == v.ByName[0].Labels[rota.ClusterLabel] { // not those of other clusters
 			known = append(known, e)
 		}
 	}
+	usable := func(a netip.Addr) bool { return !onlyGlobal || a.IsGlobalUnicast() }
 	add := func(like rota.Endpoint, a netip.Addr) {
 		if !seen[a] {
 			like.Address, seen[a] = a, true
@@ -169,20 +148,20 @@ func (t *transaction) withAddressesAfter(before *rota.Service, v rota.Service, r
 	for _, failing := range []bool{false, true} { // an alias that fails must not take down an address that another name has too
 		for _, e := range v.ByName {
 			e = t.state.resolved.WithLookup(e)
-			for _, a := range t.state.resolved.AddressesOf(e.Name) {
-				if e.Conditions.NameFails == failing && (!onlyGlobal || a.IsGlobalUnicast()) {
+			for _, a := range t.state.resolved.AddressesFor(&e) {
+				if e.Conditions.NameFails == failing && usable(a) {
 					add(e, a)
 				}
 			}
 		}
 	}
 	for _, e := range v.ByName {
-		if t.state.resolved.AddressesOf(e.Name) != nil {
+		if t.state.resolved.AddressesFor(&e) != nil {
 			continue
 		}
 		isNew := !slices.ContainsFunc(before.ByName, func(b rota.Endpoint) bool { return b.Name == e.Name })
 		for _, k := range known {
-			if (e.Alias || k.Alias) && k.Name != e.Name { // other addresses prove nothing about an alias
+			if (e.Alias || k.Alias) && k.Name != e.Name || k.OnlyMonitored() { // other addresses prove nothing about an alias
 				continue
 			}
 			if isNew || k.Name != "" && resolved.AddressesOf(k.Name) == nil {
@@ -190,8 +169,35 @@ func (t *transaction) withAddressesAfter(before *rota.Service, v rota.Service, r
 			}
 		}
 	}
-	v.Endpoints = out
+	for i := range out {
+		out[i] = t.state.resolved.WithMonitors(out[i], usable)
+	}
+	if v.Endpoints = out; v.HasFlattened() {
+		v.Endpoints = withCommonFamilies(out)
+	}
 	return v
+}
+
+// withCommonFamilies leaves out the IPv6 addresses of flattened aliases if one of them, or all other endpoints, have only IPv4. Otherwise a standby
+// would get all clients with IPv6, or these could not leave a dead alias. It may change all.
+func withCommonFamilies(all []rota.Endpoint) []rota.Endpoint {
+	group := func(e rota.Endpoint) rota.Name {
+		if e.Flattened {
+			return e.Name
+		}
+		return ""
+	}
+	has4, has6 := map[rota.Name]bool{}, map[rota.Name]bool{}
+	for _, e := range all {
+		g := group(e)
+		has4[g], has6[g] = has4[g] || e.Address.Is4(), has6[g] || e.Address.Is6()
+	}
+	removable := func(e rota.Endpoint) bool { return e.Address.Is6() && e.Flattened && has4[e.Name] }
+	someLack := slices.ContainsFunc(all, func(e rota.Endpoint) bool { return !has6[group(e)] })
+	if !someLack || slices.ContainsFunc(all, func(e rota.Endpoint) bool { return e.Address.Is6() && !removable(e) }) {
+		return all
+	}
+	return slices.DeleteFunc(all, removable)
 }
 
 // withoutResolved returns a configuration without the endpoints that host names have become.
@@ -199,12 +205,12 @@ func (c *configuration) withoutResolved() (configuration, error) {
 	return c.edit((*rota.Service).HasHostNames, dropResolved)
 }
 
-// dropResolved removes the endpoints that host names have become.
+// dropResolved removes the endpoints that host names have become, and the addresses of monitors.
 func dropResolved(v *rota.Service) {
 	var own []rota.Endpoint
 	for _, e := range v.Endpoints {
 		if e.Name == "" {
-			own = append(own, e)
+			own = append(own, rota.ResolvedNames{}.WithMonitors(e, nil))
 		}
 	}
 	v.Endpoints = own

@@ -204,7 +204,7 @@ func (h *Health) proven(v *rota.Service, key string) bool {
 			if u.Check.Key() != key {
 				continue
 			}
-			if h.VerdictInForce(rota.NewTargetWithKey(e.Probed(), u.Check, key).ID).Status == rota.Up {
+			if h.VerdictInForce(rota.NewTargetWithKey(e.Probed(u), u.Check, key).ID).Status == rota.Up {
 				return true
 			}
 			onlyLost = onlyLost && e.Conditions.Lost

@@ -110,7 +110,7 @@ func (f *patternFinder) pattern(p *packedService, sel selection.Packed, out *Unu
 	}
 	for i, a := range p.endpoints() {
 		e := &v.Endpoints[i]
-		if e.Alias || e.Conditions != (rota.Conditions{}) {
+		if e.WrittenAsAlias() || e.Conditions != (rota.Conditions{}) || slices.ContainsFunc(e.Checks, rota.Use.HasMonitor) {
 			return 0
 		}
 		b = append(append(b, 0), e.Site...)
@@ -120,8 +120,8 @@ func (f *patternFinder) pattern(p *packedService, sel selection.Packed, out *Unu
 			continue
 		}
 		failed := false // the first check that fails decides
-		for j, c := range p.kind.checks[i] {
-			d := f.verdicts.Value(p.kind.target(i, a, c))
+		for j := range p.kind.checks[i] {
+			d := f.verdicts.Value(p.kind.target(i, a, j))
 			if d == nil {
 				return 0
 			}

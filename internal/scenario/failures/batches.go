@@ -90,8 +90,8 @@ func (s *survey) smallInstallation(names []rota.Name, limit func(*rota.MaxChange
 		v := *serviceIn(all, n)
 		limit(&v.Safety.MaxChange)
 		in.Spec.Services = append(in.Spec.Services, v)
-		for _, e := range v.ByName {
-			hosts[e.Name] = true
+		for _, host := range v.HostNames() {
+			hosts[host] = true
 		}
 	}
 	for _, h := range s.in.Hosts {

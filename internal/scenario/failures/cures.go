@@ -167,8 +167,16 @@ var (
 		}
 	})
 	nameSites   = ofEndpoints("give each endpoint its `site`", func(_ *cureInput, e *rota.Endpoint) { e.Site = cmp.Or(e.Site, otherSite) })
-	ownMonitors = ofEndpoints("give each endpoint a `monitor` of its own", func(_ *cureInput, e *rota.Endpoint) { e.Monitor = netip.Addr{} })
-	addCheck    = ofEndpoints("give each endpoint a required check that connects to it and reads an answer, such as `check: https://{}/`, or for a database a plugin that logs in (`type: exec`)",
+	ownMonitors = ofEndpoints("give each endpoint a `monitor` of its own", func(_ *cureInput, e *rota.Endpoint) {
+		checks := slices.Clone(e.Checks)
+		for i, u := range checks {
+			if !e.IsDependency(u) {
+				checks[i] = rota.Use{Check: u.Check, Observe: u.Observe}
+			}
+		}
+		e.Monitor, e.MonitorName, e.Checks = netip.Addr{}, "", checks
+	})
+	addCheck = ofEndpoints("give each endpoint a required check that connects to it and reads an answer, such as `check: https://{}/`, or for a database a plugin that logs in (`type: exec`)",
 		func(_ *cureInput, e *rota.Endpoint) {
 			e.Checks = append(slices.Clip(e.Checks), rota.Use{Check: &httpsCheck})
 		})

@@ -163,7 +163,7 @@ func (t *trial) describeNoSpare(f *Finding, e scenario.Effect) (keys []string) {
 		f.Text += " for " + map[rota.Type]string{rota.TypeA: "IPv4", rota.TypeAAAA: "IPv6"}[family]
 		f.Note = family == rota.TypeAAAA // nearly all such clients have IPv4, too
 	}
-	if v.Shared || t.failure.class() == Endpoint && slices.ContainsFunc(v.ByName, func(e rota.Endpoint) bool { return !e.Alias && e.Name.Short() == t.failure[0].target }) {
+	if v.Shared || t.failure.class() == Endpoint && slices.ContainsFunc(v.ByName, func(e rota.Endpoint) bool { return !e.WrittenAsAlias() && e.Name.Short() == t.failure[0].target }) {
 		f.Note = true // a node may know more addresses
 	}
 	return []string{"endpoints"}

@@ -109,7 +109,7 @@ func (x *inventory) addService(v *rota.Service, find func(Class, string) *part) 
 			site.faults = applicationFaults
 		}
 		for _, fault := range applicationFaults { // one that a check finds has the same result as silence, only sooner
-			if !slices.ContainsFunc(e.Checks, func(u rota.Use) bool { return !u.Observe && fault.Fails(u.Check) }) {
+			if !slices.ContainsFunc(e.Checks, func(u rota.Use) bool { return !u.Observe && !e.IsDependency(u) && fault.Fails(u.Check) }) {
 				p.faults = appendNew(p.faults, fault)
 			}
 		}

@@ -3,6 +3,7 @@ package replay
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/rota-dns/rota/internal/config"
@@ -94,9 +95,12 @@ func (r *replay) outlineService(v *rota.Service) rota.Service {
 func (r *replay) outlineEndpoint(e rota.Endpoint) rota.Endpoint {
 	out := rota.Endpoint{
 		Address: r.names.address(e.Address), Name: r.names.domain(e.Name), Monitor: r.names.address(e.Monitor), Site: r.names.site(e.Site),
-		Weight: e.Weight, Priority: e.Priority, Alias: e.Alias,
+		Weight: e.Weight, Priority: e.Priority, Alias: e.Alias, Flattened: e.Flattened,
 	}
-	for _, u := range e.Checks {
+	if e.Alias { // the test lets its addresses fail
+		out.Monitor = netip.Addr{}
+	}
+	for _, u := range r.State.Health().BestChecks(&e) {
 		if !u.Observe {
 			out.Checks = append(out.Checks, rota.Use{Check: r.outlineCheck(u.Check)})
 		}

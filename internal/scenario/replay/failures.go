@@ -2,6 +2,7 @@ package replay
 
 import (
 	"cmp"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -34,7 +35,8 @@ func (r *replay) addFailures() error {
 			id := rota.EndpointID{Service: v.Name, Address: e.Address}
 			var checks []*rota.Check
 			var all []verdict
-			for _, u := range e.Checks {
+			e = r.State.Resolved().WithMonitors(e, netip.Addr.IsValid)
+			for _, u := range r.State.Health().BestChecks(&e) {
 				if u.Observe {
 					continue
 				}

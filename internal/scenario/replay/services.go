@@ -99,7 +99,7 @@ func (r *replay) serviceOf(n rota.Name, all []definition) *service {
 	v.Service, v.edited = new(*all[0].Service), all[1].at
 	v.Endpoints = slices.DeleteFunc(slices.Clone(v.Endpoints), func(e rota.Endpoint) bool { return e.Name != "" })
 	for _, e := range v.ByName {
-		for _, e.Address = range r.State.Resolved().AddressesOf(e.Name) {
+		for _, e.Address = range r.State.Resolved().AddressesFor(&e) {
 			if !slices.ContainsFunc(v.Endpoints, func(known rota.Endpoint) bool { return known.Address == e.Address }) {
 				v.Endpoints = append(v.Endpoints, e)
 			}

@@ -108,7 +108,7 @@ func (r *replay) writeHosts(b *strings.Builder) {
 	var hosts []string
 	for _, v := range r.services {
 		for _, e := range v.ByName {
-			if all := each(r.State.Resolved().AddressesOf(e.Name), r.names.address); len(all) > 0 {
+			if all := each(r.State.Resolved().AddressesFor(&e), r.names.address); len(all) > 0 {
 				hosts = append(hosts, fmt.Sprintf("  %s: %s\n", quote(r.names.domain(e.Name).Short()), list(each(all, netip.Addr.String))))
 			}
 		}

@@ -181,8 +181,8 @@ func (f *file) noteUnusedHosts() {
 	used := map[rota.Name]bool{}
 	for _, c := range append(slices.Collect(maps.Values(f.reloaded)), f.first) {
 		for _, v := range c.services {
-			for _, e := range v.ByName {
-				used[e.Name] = true
+			for _, n := range v.HostNames() {
+				used[n] = true
 			}
 		}
 	}

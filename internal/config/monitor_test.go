@@ -1,0 +1,134 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
+)
+
+func (r *requester) resolve(host rota.Name, addresses string) {
+	found := rota.ResolvedName{Name: host}
+	for text := range strings.FieldsSeq(addresses) {
+		found.Addresses = append(found.Addresses, netip.MustParseAddr(text))
+	}
+	r.check(r.apply(state.Event{Kind: state.EventResolve, Resolved: []rota.ResolvedName{found}}))
+}
+
+// probes compares the targets that have the path /m.
+func (r *requester) probes(want string) {
+	r.Helper()
+	var got []string
+	for _, t := range r.st.Targets() {
+		if t.Check.Path == "/m" {
+			got = append(got, fmt.Sprint(t.Address, " ", t.Check.Host))
+		}
+	}
+	if strings.Join(got, ", ") != want {
+		r.Errorf("probed are %q, want %s", got, want)
+	}
+}
+
+func TestRequestsMonitorOnlyWhatIsOffered(t *testing.T) {
+	const named = "  alarm: {type: http, monitor: alarms.example.net}\n  db: {type: http, monitor: 192.0.2.99}\n  script:"
+	limited, open := newRequester(t, "  script:", named, "[login]", "[login, alarm]"), newRequester(t, "  script:", named, withNetworks, "")
+	for line, want := range map[string][2]bool{ // with networks, and without
+		newWith("check: {type: http, monitor: 192.0.2.9}"):                  {true, true},
+		newWith("check: {type: http, monitor: 198.51.100.1}"):               {false, true},
+		newWith("check: {use: web, monitor: m.example.net, role: observe}"): {false, true},
+		newWith("check: {type: http, monitor: 127.0.0.1}"):                  {false, false},
+		"www/192.0.2.2 monitor: m.example.net":                              {false, true},
+		newWith("check: alarm"):                                             {true, false},
+		newWith("check: db"):                                                {false, false},
+		newWith("check: {use: alarm, path: /other}"):                        {false, false},
+		newWith("check: {use: alarm, monitor: 198.51.100.1}"):               {false, false},
+		newWith("check: {use: login, monitor: 198.51.100.1}"):               {false, false},
+	} {
+		for i, r := range []*requester{limited, open} {
+			if err := new(*r).try(line); (err == nil) != want[i] || err != nil && !errors.Is(err, state.ErrNotOffered) {
+				t.Errorf("%s, networks %v: %v", line, r == limited, err)
+			}
+		}
+	}
+}
+
+func TestMonitorByHostName(t *testing.T) {
+	r := newRequester(t, withNetworks, "", "/health", "/m", "check: web, interval", "interval")
+	r.do("new {endpoints: [{address: 192.0.2.2, monitor: m.example.net}], checks: [web, {use: web, host: new.example.org}]}")
+	r.probes("")
+	if why := explain.Why(r.st, rota.EndpointID{Service: "new.example.org.", Address: netip.MustParseAddr("192.0.2.2")}); !strings.Contains(why, "(web at m.example.net)") {
+		t.Error(why)
+	}
+	r.resolve("m.example.net.", "192.0.2.7 192.0.2.8")
+	r.has("new", "192.0.2.2")
+	r.resolve("m.example.net.", "127.0.0.1 192.0.2.9")
+	r.probes("192.0.2.9 m.example.net, 192.0.2.9 new.example.org")
+	if again, err := r.c.RebuildForAllNodes(r.st, r.added("new")); again != r.added("new") || err != nil {
+		t.Errorf("the addresses of the monitor count as an edit: %v", err)
+	}
+}
+
+func TestMonitorsAfterDowngrade(t *testing.T) {
+	r := newRequester(t, withNetworks, "", "services:", "services:\n  example.org: {endpoints: [{alias: a.example.net}], records: {srv: {name: _a._tcp.x.example.org, port: 1}}}")
+	r.do("new {endpoints: [{alias: t.example.net, monitor: m.example.net}], check: 'http://{}/m'}")
+	r.resolve("m.example.net.", "192.0.2.7")
+	lost := fmt.Sprint(r.st.FormatLosses(8))
+	for _, want := range []string{"flattened (example.org)", "srv (example.org)", "monitor_name (new.example.org)"} {
+		if !strings.Contains(lost, want) {
+			t.Errorf("%s lacks %s", lost, want)
+		}
+	}
+	for _, format := range []int{8, 9} {
+		r.check(r.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: format}}))
+		r.probes("")
+		next, err := r.c.RebuildForAllNodes(r.st, r.added("new"))
+		r.check(err)
+		if got := (&state.Event{Spec: &rota.Spec{Services: append(r.st.ServiceList().Services(), next.Service)}}).Format(); (got == 9) != (format == 9) {
+			t.Errorf("in format %d the services need format %d", format, got)
+		}
+	}
+}
+
+func TestWholeSRVNamesInRequests(t *testing.T) {
+	srv := func(service, name string) string {
+		return service + " {endpoints: [192.0.2.2], records: {srv: {port: 1, name: " + name + "}}}"
+	}
+	r := newRequester(t)
+	r.do(srv("new", "_a._tcp.example.org"))
+	for _, name := range []string{"_a._tcp.example.org", "_a._tcp.near.example.org", "_a._tcp.example.com"} {
+		if err := new(*r).try(srv("other", name)); !errors.Is(err, state.ErrBadService) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	for zone, want := range map[rota.Name]error{"new.example.org.": state.ErrOtherNames, "example.org.": nil} {
+		if err := (state.ServiceRequest{Allows: func(n rota.Name) bool { return n.In(zone) }}).CheckNames(r.added("new")); !errors.Is(err, want) {
+			t.Errorf("a token for %s: %v", zone, err)
+		}
+	}
+}
+
+func TestRulesOfMonitorsAndHostNames(t *testing.T) {
+	const head, srv = "dns: {zones: {example.org: {ns: ns.example.net, records: 'sub NS ns.example.net.'}}}\n", "records: {srv: {port: 1, name: _a._tcp.sub.example.org}}"
+	for text, want := range map[string]string{
+		"services: {example.org: {endpoints: [{alias: a.example.net}], policy: {expect_up: 1}}}":                        "expect_up counts addresses",
+		"services: {a.example.org: &a {endpoints: [192.0.2.1], " + srv + "}, b.example.org: *a}":                        "and so has service",
+		"services: {a.example.org: {endpoints: [192.0.2.1], " + srv + "}}":                                              "static NS record",
+		"discover: [{type: srv, name: a.example.net, service: a.example.org, " + srv + "}]":                             "cannot have a whole name",
+		"discover: [{type: srv, name: a.example.net, service: a.example.org, check: {type: http, monitor: 192.0.2.1}}]": "cannot have a monitor",
+	} {
+		if got := said(problems(t, head+text)); !strings.Contains(got, want) {
+			t.Errorf("%s: %s", text, got)
+		}
+	}
+	for key, want := range map[string]string{"address": "write alias instead", "alias": "answers: 1"} {
+		c := parse(t, head+fmt.Sprintf("services: {example.org: {endpoints: [{%s: a.example.net, weight: 9}, {%[1]s: b.example.net}]}}", key))
+		if got := fmt.Sprint(c.Warnings); !strings.Contains(got, want) {
+			t.Errorf("%s: %s", key, got)
+		}
+	}
+}
