@@ -1,6 +1,6 @@
 # What one does here. `make` alone lists it.
 .DEFAULT_GOAL := help
-.PHONY: help run demo build provider test test-all test-full nightly race bench bench-publish bench-dns bench-probe bench-size bench-outage bench-warnings bench-kubernetes chart-operations two-clusters soak outages forecasts fuzz sim screenshots docs lint fmt generate package image release install clean
+.PHONY: help run demo build provider test test-all test-full nightly race bench bench-publish bench-dns bench-probe bench-size bench-outage bench-clients bench-warnings bench-kubernetes chart-operations two-clusters soak outages forecasts fuzz sim screenshots docs lint fmt generate package image release install clean
 
 TOOL    := go tool -modfile=tools/go.mod
 # The time limit only ends a hang, so a busy machine must not reach it.
@@ -74,6 +74,9 @@ bench-outage: ## what clients lose in 22 outages, beside gdnsd and behind Unboun
 
 bench-warnings: ## in 17 of those and 50 random outages: if clients stay lost, `rota test` and `rota status` must have said so (as root, 10 minutes)
 	$(TEST) ./test/bench/outage -run='^$$' -bench=Warnings -benchtime=1x -full
+
+bench-clients: ## how long requests of Go, Python, curl and Java fail in outages and deploys, behind Unbound (as root, 4 minutes)
+	$(TEST) ./test/bench/clients -run='^$$' -bench=Clients -benchtime=1x -full
 
 bench-kubernetes: ## a node of 200 dies under 5,000 Services, with a real API server (as root, 4 minutes)
 	$(KUBE_TEST) ./test/e2e -run='^$$' -bench=LargeKubernetes -benchtime=1x

@@ -10,6 +10,7 @@
 //   - Kubernetes: kubernetes.go, helm.go
 //   - Networks and system calls: namespace.go, system_linux.go, system_other.go
 //   - Settings of a test run: memory.go, testcache.go
+//   - The program under test: rota.go
 package peers
 
 import (

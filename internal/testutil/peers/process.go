@@ -124,6 +124,7 @@ func (p *process) await(ready func() error) {
 type Nginx struct {
 	t    testing.TB
 	dir  string
+	at   Place
 	addr string
 	run  *process
 }
@@ -132,7 +133,13 @@ type Nginx struct {
 // of its server block after listen, such as `location / { return 200 "ok"; }`. It ends with the test.
 func StartNginx(t testing.TB, address string, port int, server string) *Nginx {
 	t.Helper()
-	n := &Nginx{t: t, dir: t.TempDir(), addr: net.JoinHostPort(address, strconv.Itoa(port))}
+	return StartNginxAt(t, Place{Address: address}, port, server)
+}
+
+// StartNginxAt is StartNginx at the address of a place.
+func StartNginxAt(t testing.TB, at Place, port int, server string) *Nginx {
+	t.Helper()
+	n := &Nginx{t: t, dir: t.TempDir(), at: at, addr: net.JoinHostPort(at.Address, strconv.Itoa(port))}
 	n.Configure(server)
 	return n
 }
@@ -159,9 +166,10 @@ func (n *Nginx) Restart() {
 	if n.run != nil {
 		n.run.kill()
 	}
-	n.run = start(n.t, Place{}, "nginx", "nginx-light", n.dir, "-p", n.dir, "-e", "stderr", "-c", filepath.Join(n.dir, "nginx.conf"))
-	n.run.await(func() error {
-		c, err := net.DialTimeout("tcp", n.addr, time.Second)
+	n.run = start(n.t, n.at, "nginx", "nginx-light", n.dir, "-p", n.dir, "-e", "stderr", "-c", filepath.Join(n.dir, "nginx.conf"))
+	n.run.await(func() (err error) {
+		var c net.Conn
+		n.at.within(func() { c, err = net.DialTimeout("tcp", n.addr, time.Second) })
 		if err == nil {
 			c.Close()
 		}

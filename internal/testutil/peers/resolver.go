@@ -95,6 +95,12 @@ policy.add(policy.suffix(policy.STUB({'%s@%d'}), {todname('%s')}))
 // StartUnboundWithoutCache starts Unbound at port 53 of a place. For each look-up in a zone it asks one of these name servers, and another one if that gives no answer.
 func StartUnboundWithoutCache(t testing.TB, at Place, zone string, servers []string) string {
 	t.Helper()
+	return StartUnbound(t, at, zone, servers, "cache-max-ttl: 0")
+}
+
+// StartUnbound starts Unbound at port 53 of a place, with these name servers for a zone. settings are lines of its section "server".
+func StartUnbound(t testing.TB, at Place, zone string, servers []string, settings ...string) string {
+	t.Helper()
 	dir := t.TempDir()
 	writeFile(t, filepath.Join(dir, "conf"), fmt.Sprintf(`server:
 	directory: %q
@@ -105,13 +111,13 @@ func StartUnboundWithoutCache(t testing.TB, at Place, zone string, servers []str
 	interface: %s
 	access-control: 0.0.0.0/0 allow
 	module-config: "iterator"
-	cache-max-ttl: 0
+	%s
 stub-zone:
 	name: %q
 	stub-addr: %s
 remote-control:
 	control-enable: no
-`, dir, at.Address, zone, strings.Join(servers, "\n\tstub-addr: ")))
+`, dir, at.Address, strings.Join(settings, "\n\t"), zone, strings.Join(servers, "\n\tstub-addr: ")))
 	address := net.JoinHostPort(at.Address, "53")
 	start(t, at, "unbound", "unbound", dir, "-d", "-c", filepath.Join(dir, "conf")).await(func() (err error) {
 		at.within(func() { _, err = dns.Exchange(new(dns.Msg).SetQuestion("localhost.", dns.TypeA), address) })

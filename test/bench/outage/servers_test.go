@@ -27,17 +27,7 @@ var timing = rota.DefaultTiming()
 // ttl is that of rota's answers without settings.
 const ttl = 30 * time.Second
 
-// rotaBinary returns the program in ROTA_E2E_BINARY, or builds it.
-func rotaBinary(b *testing.B) string {
-	binary := os.Getenv("ROTA_E2E_BINARY")
-	if binary == "" {
-		binary = filepath.Join(b.TempDir(), "rota")
-		if out, err := exec.Command("../../../scripts/build", binary).CombinedOutput(); err != nil {
-			b.Fatalf("%v\n%s", err, out)
-		}
-	}
-	return binary
-}
+func rotaBinary(b *testing.B) string { return peers.Rota(b, "../../..") }
 
 // dir returns a directory with a short path, which unix sockets need.
 func (l *lab) dir() string {
