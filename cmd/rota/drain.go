@@ -57,9 +57,10 @@ func (w *waitFlags) context(ctx context.Context) (context.Context, context.Cance
 func newDrainCommand(ui *console, g *globals) *cobra.Command {
 	c := newOverrideCommand(ui, g, "drain", "Send no new clients to endpoints", rota.ActionDrain)
 	var w waitFlags
-	w.add(c, "wait until no name server answers with them any more, and caches have expired")
+	w.add(c, "wait until no name server answers with them any more, and the TTL has passed")
 	c.Long += "\n\nWith --wait the command reports three steps: rota removed the address from its answer, all name servers removed it, and its TTL in\n" +
-		"caches has expired. Then it prints DRAINED. Resolvers that ignore TTLs can still answer with the address."
+		"resolvers has expired. Then it prints DRAINED. Open connections, caches of clients and resolvers that ignore TTLs can\n" +
+		"still use the address, so wait before you stop the server: see docs/guides/clients.md."
 	set := c.RunE
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := w.check(cmd, cmd.Flags().Changed("dry-run"), "rota propagation NAME"); err != nil {
@@ -81,10 +82,16 @@ func newDrainCommand(ui *console, g *globals) *cobra.Command {
 		if ctx.Err() != nil && cmd.Context().Err() == nil {
 			return fmt.Errorf("not drained within %v, as far as rota can see; the override stays", w.timeout)
 		}
+		if err == nil {
+			noteOpenConnections(ui)
+		}
 		return err
 	}
 	return c
 }
+
+// noteOpenConnections writes to the standard error, because scripts may read the last line of the output.
+func noteOpenConnections(ui *console) { ui.say("note: %s", api.OpenConnectionsNote) }
 
 func newReadyCommand(ui *console, g *globals) *cobra.Command {
 	var reason, by string

@@ -79,7 +79,7 @@ services: {www.example.test: {ttl: 2, endpoints: [192.0.2.1, 192.0.2.2], publish
 		t.Errorf("drained after %v, before a cache that asked at the last moment forgot it", took)
 	}
 	caches := strings.Index(text, "removed from all name servers; caches may have it until") // missing if it is seen only after that time
-	if end := strings.Index(text, "www.example.test/192.0.2.2: DRAINED"); end < 0 || end < caches {
+	if end := strings.Index(text, "www.example.test/192.0.2.2: DRAINED"); end < 0 || end < caches || !strings.Contains(text[end:], "note: Open connections") {
 		t.Errorf("the steps are:\n%s", text)
 	}
 	testhelp.Until(t, "events -f shows the override", func() bool { return strings.Contains(events.String(), "a test") })

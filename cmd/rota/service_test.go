@@ -132,6 +132,11 @@ func TestServiceAndFailoverCommands(t *testing.T) {
 	}
 	h.says("new.lb.test.", dns.TypeA, "127.0.0.3")
 	prints("answers 127.0.0.2", "failover new.lb.test --back")
+	for _, flag := range []string{"--reason=test", "--back"} {
+		if _, out, errs := h.rota("failover", "new.lb.test", flag); strings.Contains(out, "Open connections") || !strings.Contains(errs, "Open connections") {
+			t.Errorf("failover %s: want the note on the standard error only:\n%s\n%s", flag, out, errs)
+		}
+	}
 	prints("no failover to end", "failover new.lb.test --back")
 
 	prints("want NAME or", "service delete new.lb.test/")

@@ -15,6 +15,9 @@ import (
 // MaxForecastAnswers limits the answers of a Forecast.
 const MaxForecastAnswers = 200
 
+// OpenConnectionsNote follows each text that says when an address leaves the answers. rota knows that of resolvers, but not of clients.
+const OpenConnectionsNote = "Open connections may stay at an old address, and some clients cache it beyond the TTL: see docs/guides/clients.md"
+
 // Forecast is what clients would get.
 type Forecast struct {
 	Index   uint64           `json:"index" doc:"Of the state with which the simulation began."`
@@ -63,11 +66,26 @@ func (f *Forecast) Summary() string {
 		for _, a := range f.Answers {
 			longest = max(longest, a.FailsFor())
 		}
-		return "Clients would fail for up to " + wholeSeconds(longest)
+		return "Resolvers would give failing answers for up to " + wholeSeconds(longest)
 	case slices.ContainsFunc(f.Answers, ForecastAnswer.Changes):
-		text = "Answers would change, and no client would fail"
+		text = "Answers would change, and none would fail"
 	}
 	return text + " in the next " + wholeSeconds(f.For)
+}
+
+// AllNotes returns the notes for commands and pages.
+func (f *Forecast) AllNotes() []string {
+	if slices.ContainsFunc(f.Answers, ForecastAnswer.losesRecord) {
+		return append(slices.Clone(f.Notes), OpenConnectionsNote)
+	}
+	return f.Notes
+}
+
+// losesRecord reports whether clients have to leave an address or an alias, for a time or to the end.
+func (a ForecastAnswer) losesRecord() bool {
+	return a.Failing > a.Remaining || slices.ContainsFunc(a.Before, func(old ForecastRecord) bool {
+		return !slices.ContainsFunc(a.After, func(r ForecastRecord) bool { return r.Data == old.Data })
+	})
 }
 
 // Changes reports whether the answer differs at the end.
@@ -81,7 +99,7 @@ func (a ForecastAnswer) KeepsDead() bool {
 	return slices.ContainsFunc(a.After, func(r ForecastRecord) bool { return r.Dead })
 }
 
-// FailsFor returns the time until no cache has an answer that fails.
+// FailsFor returns the time until no resolver has an answer that fails.
 func (a ForecastAnswer) FailsFor() time.Duration {
 	if a.Failing == 0 {
 		return 0
@@ -124,13 +142,13 @@ func (a ForecastAnswer) Lines() (out [][2]string) {
 	}
 	switch {
 	case a.Remaining > 0:
-		line("clients", "%s FAIL", ShareText(a.Remaining))
+		line("answers", "%s FAIL", ShareText(a.Remaining))
 	case a.KeepsDead():
-		line("clients", "some may FAIL: the dead addresses come last, but resolvers change the order")
+		line("answers", "some may FAIL: the dead addresses come last, but resolvers change the order")
 	case a.Failing > 0:
-		line("clients", "%s fail for %s, and with the TTL for up to %s", ShareText(a.Failing), wholeSeconds(a.Recovered), wholeSeconds(a.FailsFor()))
+		line("answers", "%s fail for %s, and at resolvers for up to %s", ShareText(a.Failing), wholeSeconds(a.Recovered), wholeSeconds(a.FailsFor()))
 	case a.Changes() && len(a.Before) > 0:
-		line("clients", "none fails; caches keep the old answer for up to %ds more", a.TTL)
+		line("answers", "none fails; resolvers keep the old answer for up to %ds more", a.TTL)
 	}
 	for _, why := range a.Why {
 		line("why", "%s", humanize.CheckText(why))

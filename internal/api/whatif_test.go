@@ -138,15 +138,33 @@ func TestForecastInWords(t *testing.T) {
 		summary, lines string
 	}{
 		{ForecastAnswer{Before: a, After: a}, "No answer would change", "[stays a (ams)]"},
-		{ForecastAnswer{Before: a, After: b}, "no client would fail", "[now a (ams)] [then b, at once]"},
-		{ForecastAnswer{Before: a, After: b, Changed: late, Recovered: late, Failing: 0.5}, "up to 46s", "[then b, after 16s] [clients 50 % fail for 16s, and with the TTL for up to 46s]"},
+		{ForecastAnswer{Before: a, After: b}, "none would fail", "[now a (ams)] [then b, at once]"},
+		{ForecastAnswer{Before: a, After: b, Changed: late, Recovered: late, Failing: 0.5}, "up to 46s", "[then b, after 16s] [answers 50 % fail for 16s, and at resolvers for up to 46s]"},
 		{ForecastAnswer{Before: a, After: append(a, dead...), Failing: 0.5}, "still get DEAD addresses", "some may FAIL"},
-		{ForecastAnswer{Before: b, After: dead, Failing: 1, Remaining: 1}, "still FAIL after 5m", "[stays b DEAD] [clients 100 % FAIL]"},
+		{ForecastAnswer{Before: b, After: dead, Failing: 1, Remaining: 1}, "still FAIL after 5m", "[stays b DEAD] [answers 100 % FAIL]"},
 	} {
 		c.TTL, c.TTLAfter = 30, 30
 		f := Forecast{For: 5 * time.Minute, Answers: []ForecastAnswer{c.ForecastAnswer}}
 		if !strings.Contains(f.Summary(), c.summary) || !strings.Contains(fmt.Sprint(c.Lines()), c.lines) {
 			t.Errorf("%s: %v\nwant %s: %s", f.Summary(), c.Lines(), c.summary, c.lines)
+		}
+	}
+}
+
+func TestForecastNotesOpenConnections(t *testing.T) {
+	one, both := []ForecastRecord{{Data: "a"}}, []ForecastRecord{{Data: "a"}, {Data: "b"}}
+	for name, c := range map[string]struct {
+		ForecastAnswer
+		notes int
+	}{
+		"an address comes":     {ForecastAnswer{Before: one, After: both}, 1},
+		"a dead one stays":     {ForecastAnswer{Before: one, After: one, Failing: 1, Remaining: 1}, 1},
+		"one is drained":       {ForecastAnswer{Before: both, After: one}, 2},
+		"one fails for a time": {ForecastAnswer{Before: both, After: both, Failing: 0.5}, 2},
+	} {
+		f := Forecast{Answers: []ForecastAnswer{c.ForecastAnswer}, Notes: []string{"of the node"}}
+		if got := f.AllNotes(); len(got) != c.notes {
+			t.Errorf("%s: %q, want %d notes", name, got, c.notes)
 		}
 	}
 }

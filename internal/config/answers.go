@@ -83,6 +83,9 @@ func (x *crossChecker) crowded(v *rota.Service, t rota.Type, n int, others []str
 	}
 }
 
+// priceOfOneAnswer ends each advice to write `answers: 1`.
+const priceOfOneAnswer = "; but then clients have no second address to try when a server fails"
+
 // unweighted warns of weights that clients do not go by.
 func (x *crossChecker) unweighted(v *rota.Service, weights map[tier][]uint32, others []string) {
 	differ, together := false, false // together: in one answer, where only their order tells them apart
@@ -100,7 +103,7 @@ func (x *crossChecker) unweighted(v *rota.Service, weights map[tier][]uint32, ot
 			v.Name.Short(), publisherList(others))
 	}
 	if together && slices.Contains(v.Publish, rota.Embedded) && v.Policy.Pick != rota.PickRotate && v.Policy.Pick != rota.PickSticky {
-		x.Warn(at, "write policy: {answers: 1}",
+		x.Warn(at, "write policy: {answers: 1}"+priceOfOneAnswer,
 			"service %q: its endpoints have different weights and are together in each answer: weights decide only which comes first, and resolvers and clients change the order",
 			v.Name.Short())
 	}

@@ -153,7 +153,7 @@ func (x *crossChecker) unbalanced(v *rota.Service, others []string) {
 		x.Warn(at, "add answers: N to the policy, or "+advice, "service %q: policy.balance has no effect in %s: a DNS record has no weight", v.Name.Short(), publisherList(others))
 	}
 	if v.Policy.Answers == 0 && v.Policy.Pick != rota.PickSticky && slices.Contains(v.Publish, rota.Embedded) {
-		x.Warn(at, "add answers: 1 to the policy",
+		x.Warn(at, "add answers: 1 to the policy"+priceOfOneAnswer,
 			"service %q: with all addresses in each answer, policy.balance decides only which comes first, and resolvers and clients change the order", v.Name.Short())
 	}
 }

@@ -114,7 +114,7 @@ func TestBalanceNeedsALoad(t *testing.T) {
 func TestBalanceWithoutWeights(t *testing.T) {
 	got := said(parse(t, withPolicy("publish: {other: {type: mock, zones: zones.json}}", "")+
 		"  www.example.org: {endpoints: [192.0.2.1, 192.0.2.2], check: {type: agent}, policy: {balance: reported}, publish: [dns, other]}\n").Warnings)
-	if !strings.Contains(got, `balance has no effect in publisher "other"`) || !strings.Contains(got, "decides only which comes first") {
+	if !strings.Contains(got, `balance has no effect in publisher "other"`) || !strings.Contains(got, "decides only which comes first") || !strings.Contains(got, "no second address") {
 		t.Error(got)
 	}
 }

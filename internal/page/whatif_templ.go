@@ -355,7 +355,7 @@ func forecast(result *api.Forecast) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		for _, note := range result.Notes {
+		for _, note := range result.AllNotes() {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 31, "<p class=\"dim\">")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err

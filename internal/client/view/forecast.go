@@ -24,7 +24,7 @@ func WriteForecast(b *strings.Builder, f *api.Forecast) {
 	if more := len(f.Answers) - len(shown) + f.More; more > 0 {
 		fmt.Fprintf(b, "\n%s, none worse; `-o json` has up to %d\n", humanize.Count(more, "more answer"), api.MaxForecastAnswers)
 	}
-	if len(f.Notes) > 0 {
-		fmt.Fprintf(b, "\nnote: %s\n", strings.Join(f.Notes, "\nnote: "))
+	if notes := f.AllNotes(); len(notes) > 0 {
+		fmt.Fprintf(b, "\nnote: %s\n", strings.Join(notes, "\nnote: "))
 	}
 }

@@ -41,10 +41,10 @@ func TestPresentCounts(t *testing.T) {
 		change func(*Present)
 		want   string
 	}{
-		{"down 192.0.2.1 node:b", nil, "fail for up to"},
+		{"down 192.0.2.1 node:b", nil, "failing answers for up to"},
 		{"down 192.0.2.1 node:b", func(p *Present) { p.Members[2].SilentSince = p.Now }, "no node leads"},
 		{"down 192.0.2.1 node:b", func(p *Present) { p.Members[2].Voter = false }, "no node leads"},
-		{"error 192.0.2.1", nil, "fail for up to"},
+		{"error 192.0.2.1", nil, "failing answers for up to"},
 		{"error 192.0.2.1", func(p *Present) { p.Writes = []publish.PastWrite{removals} }, "holds the change"},
 		{"drain 192.0.2.1 for 1m", nil, "Answers would change"},
 		{"down *", nil, "More:10 "},
