@@ -379,6 +379,9 @@ func (s *scope) finish(at *syntax.Node, c rota.Check, from []*syntax.Node) (rota
 		if len(c.Rules) == 0 && !anyBad(from, "rules") {
 			c.Rules = machineRules()
 		}
+		if first(from, "on_error") != nil && mayLeaveOutRules(&c) {
+			c.Expect = rota.ExpectAllRules
+		}
 	}
 	if hasServerName(&c) {
 		c.ServerName = cmp.Or(c.ServerName, name)
@@ -397,6 +400,11 @@ func (s *scope) finish(at *syntax.Node, c rota.Check, from []*syntax.Node) (rota
 	u.Check = s.b.shared.Share(c)
 	s.read(useKeys, from, &u)
 	return u, !portless
+}
+
+// mayLeaveOutRules reports whether a check can be up although one of its rules has no number.
+func mayLeaveOutRules(c *rota.Check) bool {
+	return len(c.Rules) > 1 && c.OnError == rota.Unknown && c.Expect != rota.ExpectAllRules
 }
 
 // wantName warns of a check that would ask for the endpoint's address in place of a name. No wildcard certificate and no virtual host fits that.

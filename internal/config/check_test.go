@@ -86,6 +86,7 @@ func TestKindsOfChecks(t *testing.T) {
 
 		"node_exporter://{}":                         exporter,
 		"node_exporter://{}:9101/m?x=1":              withExporter(func(c *rota.Check) { c.Port, c.Path = 9101, "/m?x=1" }),
+		"{type: node_exporter, on_error: unknown}":   withExporter(func(c *rota.Check) { c.Expect = rota.ExpectAllRules }),
 		"{type: node_exporter, rules: all}":          exporter,
 		"{type: node_exporter, rules: [cpu, load1]}": withExporter(func(c *rota.Check) { c.Rules = []rule.Rule{all[0], all[1]} }),
 		"{type: node_exporter, rules: [net(eth1), net(eth0), cpu, net(eth0)], max_body: 1000}": withExporter(func(c *rota.Check) {

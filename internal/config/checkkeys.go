@@ -269,7 +269,12 @@ var checkKeys = slices.Concat([]field{
 			if n.Text == rota.Down.String() {
 				c.OnError = rota.Down
 			}
-		}, func(c *rota.Check) any { return c.OnError.String() }),
+		}, func(c *rota.Check) any {
+			if mayLeaveOutRules(c) {
+				return unwritten("unknown, but a rule without a number is left out")
+			}
+			return c.OnError.String()
+		}),
 	},
 	{
 		key: "ping", request: allowed,

@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -22,6 +23,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/node/zonekeys"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
@@ -219,6 +221,11 @@ func (own *ownLog) applyEditedFile(ctx context.Context) error {
 	n := own.node
 	n.reloading.Lock()
 	cfg := n.packActiveConfig()
+	var marking sync.WaitGroup
+	defer marking.Wait()
+	if n.file.isReadAnew(cfg) {
+		marking.Go(func() { own.markWrittenOnError(ctx) })
+	}
 	edited, err := n.file.wasEdited(cfg)
 	switch {
 	case err != nil:
@@ -276,7 +283,7 @@ func (own *ownLog) markWrittenKeys(ctx context.Context) error {
 			break
 		}
 		index, format := own.raft.State().Revision().Index(), own.raft.State().Format()
-		if err := own.appendMarks(ctx); err != nil && ctx.Err() == nil {
+		if err := own.appendMarks(ctx, state.Revision.EventForMarks, "all nodes are upgraded, so all keys count as they are written"); err != nil && ctx.Err() == nil {
 			own.node.log.Warn("quorum, fail_open_below or max_change of the configuration file could not be put in force as written yet", "again_in", applyAgainAfter, "err", err)
 			_ = clock.Pause(ctx, applyAgainAfter, nil) // lifecycle.AwaitState sees the end of ctx
 			continue
@@ -286,18 +293,37 @@ func (own *ownLog) markWrittenKeys(ctx context.Context) error {
 	return nil
 }
 
-func (own *ownLog) appendMarks(ctx context.Context) error {
+// isReadAnew reports whether this version finds another meaning in the same files than the one that ran before.
+func (c *configFile) isReadAnew(cfg *config.Config) bool {
+	had, err := c.recorded()
+	now, err2 := c.configMark(cfg)
+	return err == nil && err2 == nil && now.Files == had.Files && now.Meaning != had.Meaning
+}
+
+// markWrittenOnError keeps the meaning of a written on_error after an upgrade. Older nodes can store that mark, so it does not wait for them.
+func (own *ownLog) markWrittenOnError(ctx context.Context) {
+	for lifecycle.AwaitState(ctx, own.raft, func(st *state.State) bool { return feature.SpecEdits.In(st.Format()) && st.Frozen() == nil }) {
+		err := own.appendMarks(ctx, state.Revision.EventForWrittenOnError, "a node is upgraded, and on_error still counts as it is written")
+		if err == nil || clock.Pause(ctx, applyAgainAfter, nil) != nil {
+			return
+		}
+		own.node.log.Warn("on_error of the configuration file could not be put in force as written yet", "err", err)
+	}
+}
+
+// appendMarks appends the event that eventFor makes of this node's file, if there is one.
+func (own *ownLog) appendMarks(ctx context.Context, eventFor func(state.Revision, rota.Spec, state.ServiceList) (*state.Event, error), reason string) error {
 	n := own.node
 	n.reloading.Lock()
 	defer n.reloading.Unlock()
 	st := own.raft.State()
 	rest, services := specOf(n.current.config())
 	rest.Vantages = st.SpecWithoutServices().Vantages
-	e, err := st.Revision().EventForMarks(rest, services)
+	e, err := eventFor(st.Revision(), rest, services)
 	if err != nil || e == nil {
 		return err
 	}
-	e.Reason = "all nodes are upgraded, so all keys count as they are written"
+	e.Reason = reason
 	if _, err := own.appendUntilStop(ctx, *e); err != nil {
 		return err
 	}

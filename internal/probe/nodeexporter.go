@@ -100,14 +100,14 @@ func probeExporter(ctx context.Context, r *run) finding {
 const NotMeasured = "not measured"
 
 // judgeRules makes one finding of the results of all rules. A rule whose number the machine does not have is left out: otherwise the other rules could take
-// an endpoint out, but never bring it back.
+// an endpoint out, but never bring it back. A written on_error decides in this case, too.
 func (p *compiledCheck) judgeRules(j *exporter.Results) finding {
 	switch {
 	case j.Stale != "":
 		return p.exporterFailure(unknown(rota.ClassExporter, "%s", j.Stale))
 	case j.Violated != "":
 		return down(rota.ClassThreshold, "%s", j.Violated)
-	case j.Unusable != "" && (j.Invalid || j.Measured == 0 || p.check.OnError == rota.Down):
+	case j.Unusable != "" && (j.Invalid || j.Measured == 0 || p.check.OnError == rota.Down || p.check.Expect == rota.ExpectAllRules):
 		return p.exporterFailure(unknown(rota.ClassExporter, "%s", j.Unusable))
 	case j.Incomplete != "":
 		return unknown(rota.ClassExporter, "%s", j.Incomplete)

@@ -158,6 +158,11 @@ func TestExporterLacksANumber(t *testing.T) {
 				t.Errorf("%v, on_error %v: %v %q, want %v %q", check.Rules, c.onError, o.Status, o.Reason, c.want, c.reason)
 			}
 		}
+		check := exporterCheck(append(rules(lacks...), rules("mem_free", "> 5%")...))
+		check.Expect = rota.ExpectAllRules
+		if o := ask(t, Options{}, at, check).Observation; o.Status != rota.Unknown || !strings.Contains(o.Reason, "exporter: "+lacks[0]) {
+			t.Errorf("%v, with a written on_error: %v %q", check.Rules, o.Status, o.Reason)
+		}
 	}
 }
 

@@ -145,7 +145,7 @@ type Check struct {
 	ClientKey  SecretSource `json:"client_key,omitempty"`  // PEM: private key
 	CA         SecretSource `json:"ca,omitempty"`          // PEM: authorities that are trusted instead of the system's
 
-	// node_exporter, with Path and MaxBody
+	// node_exporter, with Path, MaxBody and ExpectAllRules
 	Rules   []rule.Rule `json:"rules,omitempty"`    // all have to hold
 	OnError Status      `json:"on_error,omitempty"` // status if the exporter cannot be read: Unknown or Down
 	NoPing  bool        `json:"no_ping,omitempty"`  // read the exporter even if the machine does not answer ICMP
@@ -189,6 +189,10 @@ type Check struct {
 	Count int     `json:"count,omitempty"` // echo requests in one probe, 1 to MaxCount; 0: 1; or connections, of which the first that succeeds is used
 	Loss  float64 `json:"loss,omitempty"`  // down if this share of the requests is lost, 0 to 1; 0: only if all are lost
 }
+
+// ExpectAllRules, as Expect of a node_exporter check, says that each rule needs a number. It is no field of its own, because older nodes and agents
+// could not run such a check. They keep Expect, and always act like this.
+const ExpectAllRules = "all rules"
 
 // Bounds of a check.
 const (

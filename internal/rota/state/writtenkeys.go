@@ -149,6 +149,11 @@ func (r Revision) EventForMarks(rest rota.Spec, services ServiceList) (*Event, e
 	if !same {
 		return nil, err
 	}
+	return r.editEvent(rest, services)
+}
+
+// editEvent returns the event that changes the configuration in force to this one, or nil if they are the same.
+func (r Revision) editEvent(rest rota.Spec, services ServiceList) (*Event, error) {
 	x, err := r.editTo(rest, services, r.format)
 	if err != nil || x.isEmpty() {
 		return nil, err
