@@ -401,7 +401,8 @@ func (d *driver) Commit(ctx context.Context, b provider.Batch, held []rest.Recor
 //
 // The name servers get each record of a batch by itself, deletions first, and resolvers would keep an empty answer for
 // the negative TTL of the zone. So a new record overwrites one that leaves. The fence does not, because its id has to
-// change. Nor can a CNAME overwrite an address: the API does not change the type of a record.
+// change. Nor can a CNAME overwrite an address: since July 2026 the API does not change the type of a record
+// (https://developers.cloudflare.com/fundamentals/api/reference/deprecations/), and both cannot exist together.
 func (d *driver) addChange(batch *cloudflareBatch, fence rota.Key, c rota.Change, name []rest.Record) {
 	k, ttl := c.Key(), max(c.New.TTL, d.minTTL)
 	var leaving []cloudflareRecord

@@ -35,8 +35,8 @@ func (g *driver) zonesForNames(ctx context.Context, managed map[rota.Name][]goog
 // chose it without the key private, and an upgrade must not move inner addresses into the public zone. So it keeps them
 // if it has a fence, and none of its hosts is public, too.
 func (g *driver) privateInUse(ctx context.Context, name rota.Name, private, public googleZone) (bool, error) {
-	inner, err := g.records(ctx, g.pathOf(private.Name))
-	if err != nil && !provider.ReasonOf(err).IsRefusal() { // rota has not written a zone that it may not read
+	inner, err := g.readableRecords(ctx, private)
+	if err != nil {
 		return false, err
 	}
 	fenced, hosts := false, map[rota.Name]bool{}
@@ -47,9 +47,19 @@ func (g *driver) privateInUse(ctx context.Context, name rota.Name, private, publ
 	if !fenced {
 		return false, nil
 	}
-	outer, err := g.records(ctx, g.pathOf(public.Name))
-	if err != nil && !provider.ReasonOf(err).IsRefusal() {
+	outer, err := g.readableRecords(ctx, public)
+	if err != nil {
 		return false, err
 	}
 	return !slices.ContainsFunc(outer, func(e rest.Record) bool { return hosts[e.Key.Name] && rest.IsAddressOrAlias(e.Key.Type) }), nil
+}
+
+// readableRecords returns no records for a zone that rota may not read, because then it has not written there. One refusal does not prove that.
+func (g *driver) readableRecords(ctx context.Context, z googleZone) ([]rest.Record, error) {
+	for range 2 {
+		if all, err := g.records(ctx, g.pathOf(z.Name)); err == nil || !provider.ReasonOf(err).IsRefusal() {
+			return all, err
+		}
+	}
+	return nil, nil
 }

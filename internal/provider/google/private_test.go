@@ -19,6 +19,7 @@ func TestPrivateZoneInsideAPublicOne(t *testing.T) {
 	for what, c := range map[string]struct {
 		inner  string
 		status int
+		once   bool // has the answer that status
 		outer  []string
 		key    bool // private
 		want   rota.Name
@@ -26,6 +27,7 @@ func TestPrivateZoneInsideAPublicOne(t *testing.T) {
 		"of somebody else":             {inner: host, want: public},
 		"may not be read":              {status: 403, want: public},
 		"cannot be read now":           {status: 503},
+		"is refused once":              {inner: written, status: 403, once: true, want: private},
 		"is asked for":                 {inner: host, key: true, want: private},
 		"written before an upgrade":    {inner: written, want: private},
 		"written by another publisher": {inner: written, outer: []string{private + " 60 IN A 192.0.2.1"}, want: public},
@@ -33,7 +35,11 @@ func TestPrivateZoneInsideAPublicOne(t *testing.T) {
 		f := newFakeGoogle(t, c.outer...)
 		o := f.options(providertest.RoundTripFunc(func(r *http.Request) (*http.Response, error) {
 			if strings.HasSuffix(r.URL.Path, "/www/rrsets") {
-				return providertest.Response(r, cmp.Or(c.status, 200), "application/json", `{"rrsets": [`+c.inner+`]}`), nil
+				status := cmp.Or(c.status, 200)
+				if c.once {
+					c.status = 0
+				}
+				return providertest.Response(r, status, "application/json", `{"rrsets": [`+c.inner+`]}`), nil
 			}
 			return f.RoundTrip(r)
 		}))
