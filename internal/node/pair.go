@@ -51,7 +51,7 @@ func (p *pairing) optionsOf(c config.Publisher) *publish.Pair {
 		return nil
 	}
 	return &publish.Pair{
-		Node: shortHash(p.raft.Status().NodeID), ReadGap: c.AloneReadGap, Permit: p.permit, Findings: p.findings,
+		Node: shortHash(p.raft.Status().NodeID), ReadGap: c.AloneReadGap, Permit: p.permit, Withdraws: p.withdraws, Findings: p.findings,
 		Unsettled: func() bool { return !p.settled.Load() && p.applies() },
 	}
 }
@@ -81,9 +81,14 @@ func (p *pairing) applies() bool {
 	return ok
 }
 
+func (p *pairing) withdraws() bool {
+	until := p.withdrawnUntil.Load()
+	return until != nil && time.Now().Before(*until)
+}
+
 func (p *pairing) permit() provider.Permit {
 	self, other, ok := p.voters()
-	if until := p.withdrawnUntil.Load(); !ok || until != nil && time.Now().Before(*until) {
+	if !ok || p.withdraws() {
 		return provider.Permit{}
 	}
 	return provider.Permit{Voters: shortHash(min(self, other), max(self, other)), Config: p.raft.State().Revision().Index()}
@@ -105,17 +110,21 @@ func (p *pairing) isAlone() bool {
 
 // runAlone runs the publishers whenever this node writes alone.
 func (p *pairing) runAlone(ctx context.Context) error {
-	return p.current.whileInForce(ctx, func(ctx context.Context, g *errgroup.Group, now *activeConfig) {
-		for _, publisher := range now.publishers {
-			if publisher.WritesAlone() {
+	return p.whenever(ctx, p.isAlone, func(ctx context.Context) error {
+		var period publish.AlonePeriod
+		return p.current.whileInForce(ctx, func(ctx context.Context, g *errgroup.Group, now *activeConfig) {
+			for _, publisher := range now.publishers {
+				if !publisher.WritesAlone() {
+					continue
+				}
 				g.Go(func() error {
-					if err := p.whenever(ctx, p.isAlone, publisher.RunAlone); err != nil { // it is in the configuration, and must not stop the node
+					if err := publisher.RunAlone(ctx, &period); err != nil { // it is in the configuration, and must not stop the node
 						p.local.log.Error("a publisher cannot write without a leader", "publisher", publisher.Name(), "err", err)
 					}
 					return nil
 				})
 			}
-		}
+		})
 	})
 }
 
@@ -192,7 +201,7 @@ func (p *pairing) withdrawPermit(ctx context.Context) error {
 		}
 		if clock.Pause(ctx, 100*time.Millisecond, nil) != nil {
 			return fmt.Errorf("%w: publisher %s has without_leader: failover, so it must write to its zones before a third node votes; "+
-				"if it fails or rota is frozen, see `rota status`", cluster.ErrBehind, all[i].Name())
+				"if it fails, see `rota status`", cluster.ErrBehind, all[i].Name())
 		}
 	}
 }

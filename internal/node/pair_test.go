@@ -199,6 +199,15 @@ func TestPairWithoutTheKeyWritesNothing(t *testing.T) {
 	})
 }
 
+func TestFrozenPairWritesNothing(t *testing.T) {
+	inPair(t, pairAtBIND, twoServers, func(p *quickPair) {
+		p.must(p.a.request("POST freeze", api.FreezeRequest{Reason: "a test"}, nil))
+		time.Sleep(time.Second)
+		p.powerOff(p.a)
+		p.keeps(pairIsWell, 30*time.Second)
+	})
+}
+
 func TestPairWithoutItsLine(t *testing.T) {
 	inPair(t, pairAtBIND, twoServers, func(p *quickPair) {
 		p.cutLine()
@@ -210,6 +219,22 @@ func TestPairWithoutItsLine(t *testing.T) {
 		p.keeps("both=2 main=2 db=1", 150*time.Second)
 		p.setStatus(rota.Up, mainSite)
 		p.gets(pairIsWell, 30*time.Second)
+	})
+}
+
+func TestPairKeepsItsWaitsInAReload(t *testing.T) {
+	inPair(t, pairAtBIND, twoServers, func(p *quickPair) {
+		p.cutLine()
+		time.Sleep(30 * time.Second)
+		writes, n := p.aloneWrites.Load(), p.b.running.Load()
+		before := n.current.Load().publishers[0]
+		err := p.b.reload()
+		if p.keeps(pairIsWell, 20*time.Second); n.current.Load().publishers[0] == before {
+			p.t.Fatalf("the reload has made no new publisher: %v", err)
+		}
+		if more := p.aloneWrites.Load() - writes; more > 0 {
+			p.t.Errorf("the reload has caused %d writes", more)
+		}
 	})
 }
 
@@ -258,4 +283,27 @@ func TestThirdVoterWaitsForTheFence(t *testing.T) {
 			p.t.Errorf("the fence of three voters is %v", f)
 		}
 	})
+}
+
+func TestThirdNodeVotesInAFreeze(t *testing.T) {
+	for name, freeze := range map[string]func(*quickNode) error{
+		"of the cluster": func(m *quickNode) error { return m.request("POST freeze", api.FreezeRequest{Reason: "a test"}, nil) },
+		"of the leader":  func(m *quickNode) error { return WriteFreeze(m.dir, NodeFreeze{Here: true}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inPair(t, pairAtBIND, twoServers, func(p *quickPair) {
+				p.must(freeze(p.leader()))
+				time.Sleep(2 * freezeEvery)
+				p.setStatus(rota.Down, mainSite)
+				time.Sleep(pairFailover)
+				third := p.add()
+				third.join()
+				third.start()
+				p.await("c votes", func() bool { return third.status().Voter })
+				if p.keeps(pairIsWell, 0); p.fence().Permit != (provider.Permit{}) {
+					p.t.Errorf("the fence of three voters is %v", p.fence())
+				}
+			})
+		})
+	}
 }

@@ -139,7 +139,11 @@ func runPair(x *twoNodes, dns *fake, permit provider.Permit, alone bool, recordE
 	})
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	if err := p.run(ctx, 1, alone); err != nil {
+	var period *AlonePeriod
+	if alone {
+		period = new(AlonePeriod)
+	}
+	if err := p.run(ctx, 1, period); err != nil {
 		x.T.Error(err)
 	}
 }

@@ -3,7 +3,9 @@ package publish
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/rota-dns/rota/internal/provider"
@@ -12,13 +14,15 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
-// Pair lets each of two voters write while they have no leader. All fields are required.
+// Pair lets each of two voters write while they have no leader. Findings is for RunAlone, Withdraws and Unsettled are for Run.
 type Pair struct {
 	Node    string        // tells this node from the other one in fences
 	ReadGap time.Duration // as settings.PublisherKind.AloneReadGap
 
 	// Permit returns what this node would write into the fence as the leader. It is zero unless it is one of exactly two voters.
 	Permit func() provider.Permit
+	// Withdraws reports to a leader that a third node is about to vote. Permit is then zero.
+	Withdraws func() bool
 	// Findings returns false unless this node decides alone, and nothing can be committed.
 	Findings func() (Findings, bool)
 	// Unsettled reports to a leader whether one of the two nodes may still decide alone.
@@ -36,7 +40,15 @@ func (p *Pair) permit() provider.Permit {
 func (p *Publisher) WritesAlone() bool { return p.o.Pair != nil }
 
 // RunAlone is Run for a node without a leader. The Source has to report changes of Options.Pair, too.
-func (p *Publisher) RunAlone(ctx context.Context) error { return p.run(ctx, 0, true) }
+func (p *Publisher) RunAlone(ctx context.Context, period *AlonePeriod) error {
+	return p.run(ctx, 0, period)
+}
+
+// AlonePeriod is one time without a leader. It passes waits and counted removals from a publisher that has stopped to the next one of its name,
+// as after a reload. The zero value is ready.
+type AlonePeriod struct {
+	zones sync.Map // the last *zone, by the names of publisher and zone
+}
 
 // MayHavePermit reports whether the fence of some zone may still let two voters write alone. Only a leader can tell that none does.
 func (p *Publisher) MayHavePermit() bool {
@@ -45,7 +57,7 @@ func (p *Publisher) MayHavePermit() bool {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	open := !p.leading || p.alone || p.byZone == nil || len(p.zones) < len(p.byZone.zones) || slices.ContainsFunc(p.byZone.lost, func(n rota.Name) bool {
+	open := !p.leading || p.alone != nil || p.byZone == nil || len(p.zones) < len(p.byZone.zones) || slices.ContainsFunc(p.byZone.lost, func(n rota.Name) bool {
 		return p.zoneless[n] == nil || p.zoneless[n].Transient
 	})
 	for _, z := range p.zones {
@@ -61,6 +73,7 @@ func (p *Publisher) MayHavePermit() bool {
 type aloneZone struct {
 	*aloneMemory
 	readEvery   time.Duration
+	inherited   removals  // from the publisher before a reload
 	leaderWrote time.Time // when a new fence of a leader was last seen
 	desired     *desire   // the last one; guarded by the mu of the zone
 }
@@ -68,9 +81,12 @@ type aloneZone struct {
 var errNotAlone = errors.New("this node no longer decides alone")
 
 // writeAlone prepares a new zone for RunAlone.
-func (z *zone) writeAlone(zones int) {
+func (z *zone) writeAlone(period *AlonePeriod, zones int) {
 	every := AloneReadEvery(z.o.Pair.ReadGap, z.o.ReadEvery, zones)
 	z.alone = &aloneZone{aloneMemory: newAloneMemory(every), readEvery: every}
+	if last, ok := period.zones.Swap([2]string{z.o.Name, z.name.String()}, z); ok {
+		z.alone.inherit(last.(*zone))
+	}
 	z.o.Record = func(context.Context, state.Published) error { return nil } // see learnAloneWrites
 	z.o.Confirm = func(ctx context.Context, _ uint64) error {
 		if _, alone := z.o.Pair.Findings(); !alone {
@@ -78,6 +94,14 @@ func (z *zone) writeAlone(zones int) {
 		}
 		return ctx.Err()
 	}
+}
+
+// inherit continues with what a zone knows whose loop has ended.
+func (a *aloneZone) inherit(last *zone) {
+	last.mu.Lock()
+	defer last.mu.Unlock()
+	last.alone.firstWait = a.firstWait
+	a.aloneMemory, a.inherited = last.alone.aloneMemory, maps.Clone(last.recentRemovals)
 }
 
 // attemptAlone is attempt without a leader. It takes the fence only together with a change.
@@ -159,7 +183,7 @@ func (p *Publisher) aloneDesireOf(name rota.Name) *desire {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	z := p.zones[name]
-	if !p.alone || z == nil {
+	if p.alone == nil || z == nil {
 		return nil
 	}
 	z.mu.Lock()
@@ -187,4 +211,25 @@ func (z *zone) renewPermit(ctx context.Context) (whole *provider.Reason, err err
 	}
 	z.withoutPermit.Store(z.fence.Permit == provider.Permit{} && !z.inDoubt)
 	return whole, err
+}
+
+// withdrawWhileFrozen takes the permit out of the fence for a leader that writes no records. Clients notice nothing of that, and the cluster may need
+// its third voter. After a write it returns ErrChanged, so that the next attempt reads the result.
+func (z *zone) withdrawWhileFrozen(ctx context.Context, sets []rota.RRset) (*provider.Reason, error) {
+	f, conflict := heldBy(z.name, &z.o, nil, sets)
+	if z.o.Pair == nil || !z.o.Pair.Withdraws() || conflict != nil {
+		return nil, nil
+	}
+	if f.Permit == (provider.Permit{}) && (!z.inDoubt || f.Owner == "") {
+		z.withoutPermit.Store(true)
+		return nil, nil
+	}
+	f.Permit = provider.Permit{}
+	switch err := z.writeOnlyFence(ctx, sets, f.Next()); {
+	case err == nil:
+		z.inDoubt = false
+	case !errors.Is(err, provider.ErrChanged):
+		return z.reasonOf(err), nil
+	}
+	return nil, provider.ErrChanged
 }

@@ -209,15 +209,19 @@ func (z *zone) answerQuestion(ctx context.Context, sets []rota.RRset) {
 	if conflict != nil || f.Ask == "" || z.o.DryRun {
 		return
 	}
-	next := f.Next()
-	err := z.o.Confirm(ctx, z.term)
-	if err == nil {
-		_, err = z.o.Backend.Write(ctx, provider.Batch{Zone: z.name, Fence: rota.Change{Old: provider.FindRRset(sets, provider.FenceKey(z.name)), New: z.fenceRecord(next)}})
-	}
-	switch {
-	case err != nil: // the next round tries again
+	if err := z.writeOnlyFence(ctx, sets, f.Next()); err != nil { // the next round tries again
 		z.o.Log.Warn("another installation asks whether this one still runs, and the answer cannot be written", "publisher", z.o.Name, "zone", z.name.Short(), "reason", err.Error())
-	case z.ownsFence:
+	}
+}
+
+// writeOnlyFence replaces the fence in sets, also while this node is frozen.
+func (z *zone) writeOnlyFence(ctx context.Context, sets []rota.RRset, next provider.Fence) error {
+	if err := z.o.Confirm(ctx, z.term); err != nil {
+		return err
+	}
+	_, err := z.o.Backend.Write(ctx, provider.Batch{Zone: z.name, Fence: rota.Change{Old: provider.FindRRset(sets, provider.FenceKey(z.name)), New: z.fenceRecord(next)}})
+	if err == nil && z.ownsFence {
 		z.fence = next
 	}
+	return err
 }

@@ -104,7 +104,7 @@ type Publisher struct {
 	zoneless map[rota.Name]*provider.Reason // names whose zone was not found
 	retryNow bool                           // somebody gave an instruction, so look for these zones at once
 	leading  bool                           // or it runs alone
-	alone    bool
+	alone    *AlonePeriod                   // nil: it does not
 	term     uint64
 }
 
@@ -158,9 +158,9 @@ func (p *Publisher) Name() string { return p.o.Name }
 // Run writes to the DNS until ctx ends, and then returns nil. Call it only while this node leads in the term, and not
 // twice at the same time. If another leader has taken a zone and Confirm fails, Run returns an error that is
 // ErrFenced. After Run has returned, nothing more is written.
-func (p *Publisher) Run(ctx context.Context, term uint64) error { return p.run(ctx, term, false) }
+func (p *Publisher) Run(ctx context.Context, term uint64) error { return p.run(ctx, term, nil) }
 
-func (p *Publisher) run(ctx context.Context, term uint64, alone bool) error {
+func (p *Publisher) run(ctx context.Context, term uint64, alone *AlonePeriod) error {
 	p.running.Lock()
 	defer p.running.Unlock()
 	if n := len(provider.Fence{Owner: p.o.Owner()}.String()) - len(provider.Fence{}.String()); n == 0 || n > provider.MaxOwner {
@@ -180,7 +180,7 @@ func (p *Publisher) run(ctx context.Context, term uint64, alone bool) error {
 		stop(nil)
 		wg.Wait()
 		p.mu.Lock()
-		p.leading, p.alone, p.wanted, p.byZone = false, false, wantedInState{}, nil
+		p.leading, p.alone, p.wanted, p.byZone = false, nil, wantedInState{}, nil
 		p.mu.Unlock()
 	}()
 	found := make(chan struct{}, 1)
@@ -256,7 +256,7 @@ func (p *Publisher) desires(st *state.State) (map[rota.Name]desire, []rota.Name)
 	for zone, d := range out {
 		d.instructions = instructionsOf(st.Publishing().Instructions(p.o.Name, zone), p.o.Now())
 		d.registry = p.o.registry(zone)
-		d.unsettled = p.o.Pair != nil && p.leading && !p.alone && p.o.Pair.Unsettled()
+		d.unsettled = p.o.Pair != nil && p.leading && p.alone == nil && p.o.Pair.Unsettled()
 		out[zone] = d
 	}
 	lost := p.byZone.lost
@@ -320,8 +320,8 @@ func (p *Publisher) setDesires(term uint64, desires map[rota.Name]desire) []*zon
 	for name, d := range desires {
 		z := p.zones[name]
 		if z == nil {
-			if z = newZone(p.o, name, term); p.alone {
-				z.writeAlone(len(desires))
+			if z = newZone(p.o, name, term); p.alone != nil {
+				z.writeAlone(p.alone, len(desires))
 			}
 			p.zones[name] = z
 			fresh = append(fresh, z)
@@ -588,7 +588,8 @@ type ZoneStatus struct {
 	Notes        []string           `json:"notes,omitempty"` // further notes for the operator
 	Lag          time.Duration      `json:"lag_ns"`          // time from the last decision until its change was read again
 
-	Waits map[rota.Name]string `json:"-"` // without a leader: why names keep records that this node would change; do not change it
+	Unmanaged []rota.RRset         `json:"-"` // as in ZonePlan, sorted by name; do not change it
+	Waits     map[rota.Name]string `json:"-"` // without a leader: why names keep records that this node would change; do not change it
 }
 
 // Status returns the present status. After its term it says nothing about the DNS: another leader may have changed that since.
@@ -596,7 +597,7 @@ func (p *Publisher) Status() Status {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	out := Status{
-		Publisher: p.o.Name, Leading: p.leading, Alone: p.alone, Term: p.term, DryRun: p.o.DryRun, Frozen: p.o.Frozen(),
+		Publisher: p.o.Name, Leading: p.leading, Alone: p.alone != nil, Term: p.term, DryRun: p.o.DryRun, Frozen: p.o.Frozen(),
 		Capabilities: p.o.Backend.Capabilities(), Zones: []ZoneStatus{}, Lost: []*provider.Reason{},
 	}
 	for _, n := range slices.Sorted(maps.Keys(p.zones)) {

@@ -95,6 +95,9 @@ func (z *zone) newestDesire() desire {
 // run writes the newest desire to the zone until ctx ends. It returns an error only if this node can no longer lead.
 func (z *zone) run(ctx context.Context) error {
 	past := removalsOf(z.o.Name, z.name, z.o.Recent(z.name))
+	if z.alone != nil && z.alone.inherited != nil {
+		past = z.alone.inherited
+	}
 	z.mu.Lock()
 	z.recentRemovals = past
 	z.mu.Unlock()
@@ -221,6 +224,9 @@ func (z *zone) attempt(ctx context.Context, d desire) (*provider.Reason, []*prov
 	plan := z.plan(d, have)
 	z.steps.waits()
 	if stopped != nil {
+		if whole, err := z.withdrawWhileFrozen(ctx, have.Sets); whole != nil || err != nil {
+			return whole, plan.Reasons, err
+		}
 		z.answerQuestion(ctx, have.Sets)
 		if _, conflict := d.fenceOwner(z.name, &z.o, have.Sets, z.imported); conflict != nil {
 			return conflict, plan.Reasons, nil

@@ -44,7 +44,7 @@ func (x Account) dayWithoutLine(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		kill = cancel
-		running.Go(func() { _ = publish.New(o).RunAlone(ctx) }) // an error shows in the records
+		running.Go(func() { _ = publish.New(o).RunAlone(ctx, new(publish.AlonePeriod)) }) // an error shows in the records
 	}
 	count := func(text string) (n int) {
 		for _, line := range f.Records("example.test.") {
