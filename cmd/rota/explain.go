@@ -121,6 +121,9 @@ func newExplainCommand(ui *console, g *globals) *cobra.Command {
 		if last == nil {
 			return nil
 		}
+		if last.Unmanaged != "" {
+			fmt.Fprintf(&text, "note: %s; see `%s`\n", last.Unmanaged, ui.hints().Command("rota plan"))
+		}
 		view.WriteDerived(&text, last)
 		writeAdded(&text, last, only, ui.now())
 		if p, err := cl.Proof(cmd.Context()); err == nil { // the explanation is complete without it

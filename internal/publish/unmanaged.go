@@ -151,12 +151,14 @@ func (z *zone) reportUnmanaged(ctx context.Context, d desire) {
 		q.at, q.keys, q.instruction = time.Now(), len(keys), d.instructions.index
 		z.askForUnmanaged(ctx, d, keys)
 	}
-	notes := notesOnUnmanaged(d.unmanaged(keys, indexOf(slices.Concat(slices.Collect(maps.Values(q.found)), have.Beside, have.Sets))))
+	all := d.unmanaged(keys, indexOf(slices.Concat(slices.Collect(maps.Values(q.found)), have.Beside, have.Sets)))
+	notes := notesOnUnmanaged(all)
 	if q.err != nil {
 		notes = append(notes, "names may have further addresses that get no failover; the query for them failed: "+q.err.Error())
 	}
 	z.mu.Lock()
 	defer z.mu.Unlock()
+	z.status.Unmanaged = all
 	z.setNotes(&z.unmanagedNotes, notes)
 }
 

@@ -53,7 +53,7 @@ func (z *zone) clearStatus() {
 	defer z.mu.Unlock()
 	z.status.RRsets, z.status.Drift, z.status.Failures, z.status.FailingSince = 0, 0, 0, time.Time{}
 	z.status.Reasons, z.status.Held, z.status.Notes = []*provider.Reason{}, []HeldChange{}, nil
-	z.unmanagedNotes = nil
+	z.status.Unmanaged, z.unmanagedNotes = nil, nil
 }
 
 // noteOutcome stores the result of a round in the status, and returns all reasons. It logs only new reasons.

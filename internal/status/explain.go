@@ -98,6 +98,7 @@ func (v *View) explained(svc *rota.Service, x explain.Explanation, records []exp
 	for _, name := range svc.Publish {
 		out.Published = append(out.Published, v.publisherAnswer(name, svc, x))
 	}
+	out.Unmanaged = v.Publishers.unmanagedNote(svc.Name.Short())
 	out.Transition = lastAnswerChange(records, svc.Name, x.Type, x.Index)
 	return out
 }

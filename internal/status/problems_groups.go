@@ -202,6 +202,7 @@ func (in *situation) writeGroup(p *Problem, g *troubleGroup) {
 		p.addEffect(in.groupOutcome(g) + in.movedText(g.services...))
 		p.addText(in.expiredText(first))
 	}
+	p.addText(in.unmanagedText(p))
 	first.advise(p)
 	p.addServices()
 }

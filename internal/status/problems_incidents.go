@@ -230,7 +230,7 @@ func (in *situation) effect(g *troubleGroup, withPublisher bool) Problem {
 	if key := selection.PanicKey(t.Service, t.panicked.sel); key != "" {
 		out.Advice += " " + sentence(key)
 	}
-	out.Text, out.Advice = text.Clean(out.Text+in.movedText(g.services...)+in.expiredText(t)), text.Clean(strings.TrimSpace(out.Advice))
+	out.Text, out.Advice = text.Clean(out.Text+in.movedText(g.services...)+in.expiredText(t)+in.unmanagedText(&out)), text.Clean(strings.TrimSpace(out.Advice))
 	return out
 }
 

@@ -251,6 +251,7 @@ func (in *situation) writeService(p *Problem, t *serviceTrouble) {
 		}
 		p.addText(in.expiredText(t))
 	}
+	p.addText(in.unmanagedText(p))
 	t.advise(p)
 }
 

@@ -264,7 +264,8 @@ type PublishedZone struct {
 	Damaged  time.Time         `json:"damaged,omitzero" doc:"When that was."`
 	Notes    []string          `json:"notes,omitempty" doc:"What else is to be known of the zone there. Records are written all the same."`
 
-	Waits map[rota.Name]string `json:"-"` // without a leader: why names keep records that this node would change
+	Unmanaged []rota.RRset         `json:"-"` // lead clients to an address, and rota does not change them; sorted by name
+	Waits     map[rota.Name]string `json:"-"` // without a leader: why names keep records that this node would change
 }
 
 // ChangeView is a change of an answer or of published records.
@@ -329,6 +330,8 @@ type Explained struct {
 	ForClient *ClientView  `json:"for_client,omitempty" doc:"With client: where it is, and what follows from that."`
 	Routes    []RouteView  `json:"routes,omitempty" doc:"With policy.place and without client: which site serves whom."`
 	Derived   []rota.RRset `json:"derived,omitempty" doc:"HTTPS and SRV records, and the targets of SRV: those of the client, or else of the first route."`
+
+	Unmanaged string `json:"unmanaged,omitempty" doc:"Which further records of the name lead clients to an address and get no failover, for people."`
 }
 
 // PublisherAnswer is the records of a name and type in a publisher's DNS.

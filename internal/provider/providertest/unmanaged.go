@@ -21,7 +21,7 @@ func acceptUnmanaged(x *acceptance) {
 	reported := func(n int) {
 		x.t.Helper()
 		testhelp.Until(x.t, "the notes say whether there is an AAAA record", func() bool {
-			return n > 0 == slices.ContainsFunc(x.status().Notes, func(note string) bool { return strings.Contains(note, "AAAA "+old) })
+			return len(x.status().Unmanaged) == n && n > 0 == slices.ContainsFunc(x.status().Notes, func(note string) bool { return strings.Contains(note, "AAAA "+old) })
 		})
 		if plan, err := x.p.Plan(x.t.Context()); err != nil || len(plan.Zones[0].Unmanaged) != n {
 			x.t.Fatalf("the plan is %+v, want %d unmanaged RRsets; error: %v", plan, n, err)
