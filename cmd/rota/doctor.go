@@ -11,6 +11,8 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/firststeps"
 	"github.com/rota-dns/rota/internal/node/direct"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
@@ -23,8 +25,8 @@ func newDoctorCommand(ui *console, g *globals, once onceFunc) *cobra.Command {
 Then run each check once, and compute what rota would publish now, and after each address has failed.
 It needs no running rota, and tests what the current user may do; the systemd unit may also listen on port 53 and ping.
 
-Nothing is written to the DNS without --write. The exit code is 3 if there is a problem, such as a check that no endpoint passes.
-A host that is down is only a note. The last line is "no problems found" only if a failover would work now.`,
+Nothing is written to the DNS without --write. The exit code is 3 if there is a problem, such as a check that every server answers with 404.
+Hosts that are down are only a note. The last line is "no problems found" only if a failover would work now.`,
 	}
 	c.Flags().BoolVar(&write, "write", false, "also write records at a new name in each zone, and remove them at once")
 	c.Flags().StringVar(&resolver, "resolver", "", "resolver that looks up the zones, HOST or HOST:PORT (default: those in /etc/resolv.conf)")
@@ -35,14 +37,17 @@ A host that is down is only a note. The last line is "no problems found" only if
 		if err != nil {
 			return withKeySteps(ctx, g, err)
 		}
-		if err := g.mayRunChecks(cfg); err != nil {
-			return err
+		probe := once
+		if err := g.mayRunChecks(cfg); err != nil { // all else can still be tried
+			probe = func(context.Context, *config.Config, rota.Target) status.Probe {
+				return status.Probe{Observation: rota.Observation{Class: rota.ClassPermission, Reason: err.Error()}}
+			}
 		}
 		r, err := direct.NewResolverClient(ctx, resolver)
 		if err != nil {
 			return err
 		}
-		findings, err := direct.Doctor(ctx, cfg, r, once, write)
+		findings, err := direct.Doctor(ctx, cfg, r, probe, write)
 		if err != nil {
 			return err
 		}

@@ -54,10 +54,12 @@ func tryWrites(ctx context.Context, ui *console, p *direct.Provider, zones []*di
 }
 
 func showProviderCheck(ui *console, p *direct.Provider, zones []*direct.ProviderZone, f format) error {
-	failed := 0
+	failed, skipped := 0, 0
 	for _, z := range zones {
-		if z.Error != "" || writetrial.AnyFailed(z.Trial) {
+		if z.Error != "" || writetrial.Failed.In(z.Trial) {
 			failed++
+		} else if writetrial.Skipped.In(z.Trial) {
+			skipped++
 		}
 	}
 	c := p.Backend.Capabilities()
@@ -90,6 +92,9 @@ func showProviderCheck(ui *console, p *direct.Provider, zones []*direct.Provider
 	})
 	if err == nil && failed > 0 {
 		err = fmt.Errorf("%d of %s cannot be used", failed, humanize.Count(len(zones), "zone"))
+	}
+	if err == nil && skipped > 0 {
+		err = fmt.Errorf("writes are not proven: the trial could not run in %d of %s", skipped, humanize.Count(len(zones), "zone"))
 	}
 	return err
 }

@@ -40,7 +40,7 @@ func TestProviderCheckWrites(t *testing.T) {
 				checkWrites(t, s, fmt.Sprintf("type: powerdns, url: %q, token: {file: token}", s.API()), "open.test.", 0, passed)
 				return
 			}
-			checkWrites(t, s, updates, "limited.test.", 0, `add +SKIPPED.*but not rota-check.limited.test`)
+			checkWrites(t, s, updates, "limited.test.", exitcode.Failed, `(?s)add +SKIPPED.*but not rota-check.limited.test.*not proven`)
 			checkWrites(t, s, updates, "trial.test.", exitcode.Failed, passed+`.*\nrights +FAILED.*may not change www.trial.test`)
 		})
 	}

@@ -24,6 +24,7 @@ type Try func(check string) (Trial, error)
 const (
 	noteUnverified = "The certificate is not verified, because this machine does not accept it. To verify it, replace `verify: none` by `ca: FILE`."
 	noteRedirect   = "The check sees only a redirect. If an application runs behind it, check one of its pages instead."
+	noteUntrusted  = "An address whose certificate is not accepted gets no clients. For a private certificate, write the check with `ca: FILE` or `verify: none`, as in {type: https, verify: none}."
 	noteBoth       = "Ports 443 and 80 both have a page. Remove the check of a port that clients do not use."
 )
 
@@ -62,6 +63,9 @@ func choiceOf(t Trial) Choice {
 	c := Choice{Check: t.Check, Slow: t.has(func(a Answer) bool { return a.Up && a.Took > fastInterval/2 })}
 	if t.Usable() && t.redirect() != "" {
 		c.Notes = append(c.Notes, noteRedirect)
+	}
+	if t.Usable() && t.has(func(a Answer) bool { return a.Class == rota.ClassCertificate }) {
+		c.Notes = append(c.Notes, noteUntrusted)
 	}
 	return c
 }

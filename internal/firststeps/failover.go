@@ -15,8 +15,8 @@ const certificateCure = "for a private certificate, write `ca: FILE` or `verify:
 
 // tally counts the endpoints of a service that have a required check.
 type tally struct {
-	checked, down, unknown         int
-	unreachable, untrusted, unwell int // of those that are down
+	checked, down, unknown int
+	untrusted, wrongCheck  int // of those that are down
 }
 
 func (r *Round) tally(v *rota.Service) (n tally) {
@@ -31,16 +31,16 @@ func (r *Round) tally(v *rota.Service) (n tally) {
 		count(&n.checked, func(Result) bool { return true })
 		count(&n.down, func(x Result) bool { return x.Status == rota.Down })
 		count(&n.unknown, func(x Result) bool { return x.Status == rota.Unknown })
-		count(&n.unreachable, func(x Result) bool { return x.Class.Unreachable() })
-		count(&n.unwell, Result.reportsTrouble)
+		count(&n.wrongCheck, Result.showsWrongCheck)
 		count(&n.untrusted, func(x Result) bool { return x.Class == rota.ClassCertificate })
 	}
 	return n
 }
 
-// reportsTrouble reports whether the check has reached a server which says that it cannot serve now. That is no sign of a wrong check.
-func (r Result) reportsTrouble() bool {
-	return r.Status == rota.Down && (r.Class == rota.ClassThreshold || r.Class == rota.ClassSaid || r.Class == rota.ClassStatus && strings.HasPrefix(r.Reason, "status 5"))
+// showsWrongCheck reports whether a server runs, and does not accept the request of the check. Any other failure may end when the server or its
+// application is started.
+func (r Result) showsWrongCheck() bool {
+	return r.Status == rota.Down && (r.Class == rota.ClassRedirect || r.Class == rota.ClassStatus && strings.HasPrefix(r.Reason, "status 4"))
 }
 
 func doubt(text, cure string) []Finding { return []Finding{{Doubt: true, Text: text, Cure: cure}} }
@@ -58,10 +58,10 @@ func (r *Round) failoverFindings(v *rota.Service) ([]Finding, error) {
 		return doubt("it has no required check, so rota notices no failure", "add one, such as `check: https://{}/`"), nil
 	case n.down == n.checked && n.untrusted > 0:
 		return fault(noneUp, certificateCure), nil
-	case n.down == n.checked && (n.checked == 1 || n.unwell > 0 || n.unreachable > 0 && !r.onlyVantage):
-		return doubt("no endpoint passes its checks now, as seen from this machine", ""), nil
+	case n.wrongCheck == n.checked && n.checked > 1:
+		return fault(noneUp, "correct the check; `rota check NAME -v` has details"), nil
 	case n.down == n.checked:
-		return fault(noneUp, "correct the check or the firewall, or start the servers; `rota check NAME -v` has details"), nil
+		return doubt("no endpoint passes its checks now, as seen from this machine", "start the servers, or correct the check or the firewall; `rota check NAME -v` has details"), nil
 	case n.untrusted > 0 && n.untrusted == len(v.Endpoints)-1:
 		return fault("only one endpoint has a certificate that the check accepts, so no other can take over", certificateCure), nil
 	case n.unknown > 0: // checkFindings names them

@@ -188,6 +188,10 @@ func TestChooseCheck(t *testing.T) {
 	if got.Check != "https://{}:8006/" || !strings.Contains(strings.Join(got.Notes, ""), "{type: https, port: 8006, verify: none}") {
 		t.Errorf("a given check: %+v", got)
 	}
+	got, _ = ChooseCheck("a.test.", func(check string) (Trial, error) { return Trial{check, []Answer{up, private}}, nil })
+	if got.Check != https || strings.Join(got.Notes, "") != noteUntrusted {
+		t.Errorf("only the standby has a private certificate: %+v", got)
+	}
 }
 
 func TestTiming(t *testing.T) {

@@ -24,13 +24,12 @@ type Result struct {
 type Round struct {
 	State *state.State // with the results as verdicts
 
-	healthy     *state.State // with all targets up
-	results     map[rota.TargetID]Result
-	onlyVantage bool
+	healthy *state.State // with all targets up
+	results map[rota.TargetID]Result
 }
 
-// NewRound applies results to a state without verdicts. onlyVantage says that no other machine checks the endpoints.
-func NewRound(st *state.State, results map[rota.TargetID]Result, onlyVantage bool) (*Round, error) {
+// NewRound applies results to a state without verdicts.
+func NewRound(st *state.State, results map[rota.TargetID]Result) (*Round, error) {
 	st, err := st.Apply(state.Event{Index: st.Index() + 1, At: st.At(), Kind: state.EventLead, Lead: &state.Lead{Node: "doctor", Term: 1, Format: rota.NewestFormat}})
 	if err != nil {
 		return nil, err
@@ -42,7 +41,7 @@ func NewRound(st *state.State, results map[rota.TargetID]Result, onlyVantage boo
 			found = append(found, rota.Verdict{Target: id, Status: r.Status, Unreachable: r.Class.Unreachable()})
 		}
 	}
-	r := &Round{results: results, onlyVantage: onlyVantage}
+	r := &Round{results: results}
 	if r.State, err = withVerdicts(st, found, 0); err != nil {
 		return nil, err
 	}

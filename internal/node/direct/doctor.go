@@ -280,6 +280,8 @@ func (p *Provider) writeFindings(ctx context.Context, z *ProviderZone, derived m
 	switch {
 	case firststeps.Faulty(out):
 		return out
+	case p.DryRun && !tellsRights: // a dry run often has a token that may only read
+		return append(out, firststeps.Finding{Doubt: true, About: "zone " + z.Zone.Short(), Text: untried, Cure: "in a dry run, use `rota provider check " + text.ShellWord(p.Name) + " --write`"})
 	case write:
 		return append(out, p.trialFindings(ctx, z)...)
 	}

@@ -65,8 +65,7 @@ func probeAll(ctx context.Context, cfg *config.Config, targets []rota.Target, on
 
 // firstRound runs the checks and the selection. It returns the state that rota would publish.
 func firstRound(ctx context.Context, cfg *config.Config, st *state.State, once Once) (*state.State, []firststeps.Finding, error) {
-	onlyVantage := cfg.Cluster.Election == config.Singleton && len(cfg.Agents) == 0
-	round, err := firststeps.NewRound(st, probeAll(ctx, cfg, st.Targets(), once), onlyVantage)
+	round, err := firststeps.NewRound(st, probeAll(ctx, cfg, st.Targets(), once))
 	if err != nil {
 		return nil, nil, err
 	}

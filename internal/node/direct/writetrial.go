@@ -44,15 +44,26 @@ func (p *Provider) TryWrites(ctx context.Context, z *ProviderZone) {
 }
 
 // trialFindings runs a trial for Doctor. Its name is random, because all nodes of a cluster may be checked at the same time.
-func (p *Provider) trialFindings(ctx context.Context, z *ProviderZone) (out []firststeps.Finding) {
-	for _, s := range p.runTrial(ctx, p.trial(z, "doctor-"+strings.ToLower(rand.Text()[:8])), z) {
+func (p *Provider) trialFindings(ctx context.Context, z *ProviderZone) []firststeps.Finding {
+	_, tellsRights := p.updater()
+	return stepFindings(z, p.runTrial(ctx, p.trial(z, "doctor-"+strings.ToLower(rand.Text()[:8])), z), tellsRights)
+}
+
+// stepFindings describes the steps that have not passed. rightsKnown says that the server has confirmed the right to change the names of the services.
+func stepFindings(z *ProviderZone, steps []writetrial.Step, rightsKnown bool) (out []firststeps.Finding) {
+	for i, s := range steps {
 		f := firststeps.Finding{About: "zone " + z.Zone.Short(), Text: "a real change was not possible: " + s.Text}
-		if s.Result == writetrial.Failed {
+		switch {
+		case s.Result == writetrial.Passed:
+			continue
+		case s.Result == writetrial.Skipped:
+			f.Doubt = !rightsKnown
+		case i == 0 && z.Owner != "" && provider.ReasonOf(s.Err).IsRefusal():
+			f.Doubt, f.Cure = true, "rota has written this zone before, so that is fine if the credentials are limited to its names"
+		default:
 			f.Fault, f.Text = true, fmt.Sprintf("a real change failed at the step %q: %s", s.Name, s.Text)
 		}
-		if s.Result != writetrial.Passed {
-			out = append(out, f)
-		}
+		out = append(out, f)
 	}
 	return out
 }

@@ -48,9 +48,9 @@ const (
 	Skipped Result = "skipped"
 )
 
-// AnyFailed reports whether one of the steps has failed.
-func AnyFailed(steps []Step) bool {
-	return slices.ContainsFunc(steps, func(s Step) bool { return s.Result == Failed })
+// In reports whether one of the steps has this result.
+func (r Result) In(steps []Step) bool {
+	return slices.ContainsFunc(steps, func(s Step) bool { return s.Result == r })
 }
 
 // The records of a trial. The addresses are reserved for documentation (RFC 5737).
