@@ -33,6 +33,8 @@ Hosts that are down are only a note. The last line is "no problems found" only i
 	c.RunE = withFormat(c, func(cmd *cobra.Command, _ []string, f format) error {
 		ctx, cancel := context.WithTimeout(cmd.Context(), direct.ProviderTimeout)
 		defer cancel()
+		ctx, stop := untilHangup(ctx)
+		defer stop()
 		cfg, err := g.load(config.Options{UnitReads: direct.UnitReads(g.ConfigPath())})
 		if err != nil {
 			return withKeySteps(ctx, g, err)

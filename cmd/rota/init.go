@@ -19,7 +19,6 @@ import (
 	"github.com/rota-dns/rota/internal/node/direct"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/exitcode"
-	"github.com/rota-dns/rota/internal/util/files"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -97,7 +96,7 @@ For a hosted DNS, use --provider. With --delegate, rota's own name server answer
 	f.StringVar(&o.key, "key", "", "`FILE` with the TSIG key for updates, as BIND, Knot or NSD write it; or with the token of --provider")
 	f.StringVar(&o.check, "check", "", "how to check the addresses, such as https://{}/health, tcp://{}:5432 or '{type: https, port: 8006, verify: none}' (default: try https and http)")
 	f.StringVarP(&o.output, "output", "o", initOutput, "`FILE` to write; - is the standard output")
-	f.BoolVar(&o.force, "force", false, "replace an existing file")
+	f.BoolVar(&o.force, "force", false, "replace an existing file with all its services, and keep it as FILE.old")
 	f.BoolVar(&o.dryRun, "dry-run", false, "write a configuration with which rota only shows what it would change in the DNS")
 	f.BoolVar(&o.delegate, "delegate", false, "let rota's own name server answer for the names")
 	f.StringVar(&o.server, "server", "", "primary name server, HOST or HOST:PORT (default: as the zone says)")
@@ -214,7 +213,7 @@ func (o *initOptions) writeFirstConfig(services []firststeps.Service) error {
 			return err
 		}
 	case err == nil && o.force:
-		if err := files.Replace(o.output, []byte(str)); err != nil {
+		if err := o.replaceConfig(str, services); err != nil {
 			return err
 		}
 	default:

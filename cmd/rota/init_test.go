@@ -51,6 +51,7 @@ func TestInitChoices(t *testing.T) {
 		{"new.example.org --endpoint 127.0.0.2,2001:db8::2 --standby 127.0.0.3 --standby 2001:db8::3 " + signed, "-", 0, "no address yet", `{address: "2001:db8::3", priority: 2}`},
 		{"new.example.org --endpoint 127.0.0.2 --standby 127.0.0.3 --server=" + b.Addr(), "-", exitcode.Usage, "--endpoint 127.0.0.2 --standby 127.0.0.3 ", ""},
 		{"www.example.org --endpoint 127.0.0.2 " + signed, "-", 0, "no longer get 127.0.0.3.\n  With one IPv4 address", "- 127.0.0.2\n    check"},
+		{"www.example.org --endpoint 127.0.0.2,127.0.0.3,127.0.0.4 " + signed, "-", 0, "fail_open_below", "    # safety: {fail_open_below: 0%}"},
 		{"www.example.org --standby 2001:db8::3 " + signed, "-", 0, "Only the standby has IPv6", "standby"},
 		{"www.example.org --endpoint 2001:db8::3 --check tcp://{}:1 " + signed, "-", 0, "does not manage 127.0.0.2 and 127.0.0.3", "tcp://{}:1"},
 		{"www.example.org --standby 127.0.0.2,127.0.0.3", "-", exitcode.Failed, "only standbys", ""},
@@ -99,6 +100,20 @@ func TestInitChoices(t *testing.T) {
 		}
 		if strings.Contains(c.args, "--output=-") && !strings.Contains(out.String(), "services:\n") {
 			t.Errorf("standard output has\n%s", out.String())
+		}
+	}
+
+	path := filepath.Join(t.TempDir(), "rota.yaml")
+	if err := os.WriteFile(path, []byte("# of the package\n\nservices: {}\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct{ name, says, copy string }{{"www", "", ""}, {"www", "", ""}, {"plain", "lacks www.example.org", ".old"}, {"www", "lacks plain.example.org", ".old2"}} {
+		before, _ := os.ReadFile(path)
+		var out bytes.Buffer
+		a := &app{out: &out, err: &out, getenv: func(string) string { return "" }, now: time.Now, once: once}
+		code := a.main(t.Context(), []string{"init", c.name + ".example.org", "--delegate", "--check=https://{}/", "--force", "--resolver=" + b.Addr(), "--output=" + path})
+		if kept, _ := os.ReadFile(path + c.copy); code != 0 || !strings.Contains(out.String(), c.says) || c.copy != "" && !bytes.Equal(kept, before) {
+			t.Errorf("--force for %+v: exit %d\n%s\nthe copy has\n%s", c, code, &out, kept)
 		}
 	}
 }

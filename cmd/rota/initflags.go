@@ -32,7 +32,7 @@ func (o *initOptions) checkFlags() error {
 	case o.provider == "":
 		return nil
 	case !slices.Contains(tokenProviders, o.provider):
-		return exitcode.Usagef("--provider %s: want one of %s; docs/guides/providers.md has the configuration for others", o.provider, strings.Join(tokenProviders, ", "))
+		return exitcode.Usagef("--provider %s: want one of %s; docs/guides/providers.md has the configuration for others, and --delegate works with any DNS host", o.provider, strings.Join(tokenProviders, ", "))
 	case o.server+o.resolver != "":
 		return exitcode.Usagef("--provider needs no --server and no --resolver: rota asks the provider's API")
 	case errors.Is(keyErr, fs.ErrNotExist): // the value is not repeated: it may be the token itself

@@ -15,6 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/direct"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
 func newProviderCommand(ui *console, g *globals) *cobra.Command {
@@ -25,17 +26,17 @@ func newProviderCommand(ui *console, g *globals) *cobra.Command {
 	}
 	c.AddCommand(
 		newProviderCheckCommand(ui, g),
-		newProviderSubcommand(ui, g, "zones PUBLISHER", "List the zones that a publisher can access", providerZones),
-		newProviderSubcommand(ui, g, "records PUBLISHER", "Show the present records of the names that a publisher manages", providerRecords),
+		newProviderSubcommand(ui, g, "zones [PUBLISHER]", "List the zones that a publisher can access", providerZones),
+		newProviderSubcommand(ui, g, "records [PUBLISHER]", "Show the present records of the names that a publisher manages", providerRecords),
 	)
 	return c
 }
 
 // newProviderSubcommand is a subcommand for one publisher.
 func newProviderSubcommand(ui *console, g *globals, use, short string, do func(context.Context, *console, *direct.Provider, format) error, aliases ...string) *cobra.Command {
-	c := &cobra.Command{Use: use, Short: short, Args: cobra.ExactArgs(1), Aliases: aliases}
+	c := &cobra.Command{Use: use, Short: short, Args: cobra.MaximumNArgs(1), Aliases: aliases}
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
-		p, err := openProvider(g, args[0])
+		p, err := openProvider(g, cmp.Or(args...))
 		if err != nil {
 			return err
 		}
@@ -46,20 +47,25 @@ func newProviderSubcommand(ui *console, g *globals, use, short string, do func(c
 	return c
 }
 
-// openProvider reads the configuration and connects to the DNS of a publisher.
+// openProvider reads the configuration and connects to the DNS of a publisher. The only one needs no name.
 func openProvider(g *globals, name string) (*direct.Provider, error) {
 	cfg, err := g.load(config.Options{})
 	if err != nil {
 		return nil, err
 	}
 	var known []string
-	for _, p := range slices.Concat(cfg.Publishers, cfg.Idle) {
+	all := slices.Concat(cfg.Publishers, cfg.Idle)
+	for _, p := range all {
 		known = append(known, p.Name)
-		if p.Name == name {
+		if p.Name == name || name == "" && len(all) == 1 {
 			return direct.ProviderFor(cfg, p)
 		}
 	}
-	return nil, fmt.Errorf("no publisher %q: the configuration has %s", name, cmp.Or(strings.Join(known, ", "), "none"))
+	list := cmp.Or(strings.Join(known, ", "), "none")
+	if name == "" {
+		return nil, exitcode.Usagef("name a publisher: the configuration has %s", list)
+	}
+	return nil, fmt.Errorf("no publisher %q: the configuration has %s", name, list)
 }
 
 func providerZones(ctx context.Context, ui *console, p *direct.Provider, f format) error {

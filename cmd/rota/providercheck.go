@@ -3,8 +3,10 @@ package main
 import (
 	"context"
 	"fmt"
+	"os/signal"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -20,7 +22,7 @@ import (
 func newProviderCheckCommand(ui *console, g *globals) *cobra.Command {
 	var write bool
 	var c *cobra.Command
-	c = newProviderSubcommand(ui, g, "check PUBLISHER", "Read the zones of a publisher's services, and show their owners",
+	c = newProviderSubcommand(ui, g, "check [PUBLISHER]", "Read the zones of a publisher's services, and show their owners",
 		func(ctx context.Context, ui *console, p *direct.Provider, f format) error {
 			zones, err := p.Zones(ctx)
 			if err == nil && write {
@@ -35,13 +37,26 @@ func newProviderCheckCommand(ui *console, g *globals) *cobra.Command {
 			if write {
 				tryWrites(c.Context(), ui, p, zones) // each step has its own time limit
 			}
-			return showProviderCheck(ui, p, zones, f)
+			if err = showProviderCheck(ui, p, zones, f); err == nil && !write && ui.terminal {
+				ui.say("Only reading was tried. Add --write to try a change.")
+			}
+			return err
 		}, "check-creds")
 	c.Flags().BoolVar(&write, "write", false, "also add, replace and remove records at rota-check.ZONE, and wait for the name servers")
 	return c
 }
 
+// untilHangup lets a lost terminal end ctx in place of the process, so that a trial still removes its records.
+func untilHangup(ctx context.Context) (context.Context, context.CancelFunc) {
+	if signal.Ignored(syscall.SIGHUP) { // as by nohup
+		return context.WithCancel(ctx)
+	}
+	return signal.NotifyContext(ctx, syscall.SIGHUP)
+}
+
 func tryWrites(ctx context.Context, ui *console, p *direct.Provider, zones []*direct.ProviderZone) {
+	ctx, stop := untilHangup(ctx)
+	defer stop()
 	for _, z := range zones {
 		if z.Error != "" {
 			continue

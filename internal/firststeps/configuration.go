@@ -87,6 +87,9 @@ func Configuration(services []Service) string {
 		s.writeEndpoints(&b)
 		s.writeCheck(&b)
 		s.writeTiming(&b)
+		if s.mayPanic() {
+			b.WriteString("    # safety: {fail_open_below: 0%} # use this if one server can take all clients\n")
+		}
 		if s.Provider != "" {
 			fmt.Fprintf(&b, "    publish: %s\n", s.Provider)
 		} else if s.Server != "" {

@@ -29,7 +29,17 @@ func (s *Service) SetEndpoints(inDNS, main, standbys []netip.Addr) (notes []stri
 	case len(s.Addresses) == 0:
 		return nil, fmt.Errorf("%s would have only standbys: name its main server with --endpoint ADDRESS", s.Name.Short())
 	}
-	return append(s.familyNotes("IPv4", netip.Addr.Is6, inDNS), s.familyNotes("IPv6", netip.Addr.Is4, inDNS)...), nil
+	notes = append(s.familyNotes("IPv4", netip.Addr.Is6, inDNS), s.familyNotes("IPv6", netip.Addr.Is4, inDNS)...)
+	if s.mayPanic() {
+		notes = append(notes, "If most servers fail, clients also get dead ones, so that the others are not overloaded. See fail_open_below in the file.")
+	}
+	return notes, nil
+}
+
+// mayPanic reports whether less than half of an address family can be up.
+func (s *Service) mayPanic() bool {
+	v4 := len(slices.DeleteFunc(slices.Clone(s.Addresses), netip.Addr.Is6))
+	return max(v4, len(s.Addresses)-v4) > 2
 }
 
 // familyNotes looks at one address family, because each fails over by itself.

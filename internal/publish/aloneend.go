@@ -41,7 +41,7 @@ func (d desire) removedAlone(have provider.Reading, known removals, now time.Tim
 		if sel == nil || w.Derived || k.Type != rota.TypeA && k.Type != rota.TypeAAAA || !sets.answers(k.Name) {
 			continue
 		}
-		c := rota.Change{Old: sets.get(k), New: sets.get(k), Why: "a node wrote this while there was no leader"}
+		c := rota.Change{Old: sets.get(k), New: sets.get(k), Why: rota.WhyWrittenAlone}
 		for _, m := range sel.Family(k.Type).Candidates {
 			r := record{k, m.Address.String()}
 			if !m.IsAlias() && !sets.holds(r) && known[r].IsZero() && (slices.Contains(w.Set.Data, r.data) || now.Sub(m.Left) < rota.MaxChangePer) {

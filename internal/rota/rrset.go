@@ -236,3 +236,6 @@ func FamilyName(t Type) string {
 	}
 	return "IPv4"
 }
+
+// WhyWrittenAlone is Change.Why of a removal that a leader has found in the DNS, and records for the limits.
+const WhyWrittenAlone = "a node wrote this while there was no leader"

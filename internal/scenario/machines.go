@@ -170,6 +170,7 @@ func (in *Installation) placeNodes(c *config.Config, l locations, guessed bool) 
 			site = c.Node.Site
 		}
 		at := in.nodeFor(func(j int) bool { return i == 0 && in.Nodes[j].Name == c.Node.Name },
+			func(j int) bool { return i == 0 && site == "" && in.Nodes[j].Site == c.Node.Site },
 			func(j int) bool { return site == "" || in.Nodes[j].Site == site }, isGuess)
 		if at < 0 || len(machine) == 0 {
 			continue
@@ -218,7 +219,7 @@ func (in *Installation) SharedMachines() (out []string) {
 	if len(unknown) == len(in.Nodes) {
 		out = append(out, "rota does not run on an endpoint; otherwise name that in --nodes.")
 	} else if len(unknown) > 0 {
-		out = append(out, "These nodes do not run on an endpoint: "+humanize.Names(unknown, 5)+".")
+		out = append(out, "These nodes do not run on an endpoint: "+humanize.Names(unknown, 5)+"; otherwise name that in --nodes.")
 	}
 	var apart []string
 	for _, p := range in.Publishers {

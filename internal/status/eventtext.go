@@ -226,6 +226,8 @@ func EventText(r explain.Record) string {
 				text := p.Publisher + " " + c.String()
 				if c.Old.Equal(c.New) {
 					text += " has nothing to remove"
+				} else if c.Why == rota.WhyWrittenAlone {
+					text += " (" + c.Why + ")"
 				}
 				out = append(out, text)
 			}

@@ -42,7 +42,11 @@ func aloneProblem(c *ClusterStatus, silent []cluster.Member) *Finding {
 		why = "it reaches no leader"
 	}
 	p.addCause(c.Node + " decides alone for " + describeAloneFor(c.AloneFor) + ", because " + why + ".")
-	p.addEffect("No other DNS and no secondary gets these changes.")
+	if len(c.AloneFor) > 0 { // the secondaries of that DNS follow it as usual
+		p.addEffect("Clients still fail over there.")
+	} else {
+		p.addEffect("No other DNS and no secondary gets these changes.")
+	}
 	p.addAdvice("Commands need --here.")
 	p.addSilent(silent)
 	return p

@@ -27,9 +27,11 @@ func (p *Provider) ZonesToTry(zones []*ProviderZone) ([]*ProviderZone, error) {
 	return used, nil
 }
 
+const checkLabel = "rota-check"
+
 // TryWrites sets z.Trial. Its name is always the same, so that a key can be given the right to it, and the next trial removes what a killed one has left.
 func (p *Provider) TryWrites(ctx context.Context, z *ProviderZone) {
-	t := p.trial(z, "rota-check")
+	t := p.trial(z, checkLabel)
 	if !p.Proof.Off {
 		t.Await = func(ctx context.Context, s rota.RRset) (string, error) {
 			subject := witness.Subject{Zone: z.Zone, Servers: p.Proof.Servers, Origins: p.Primaries(), Resolvers: p.Proof.Resolvers, Within: p.Proof.Within}
@@ -83,7 +85,8 @@ func (p *Provider) runTrial(ctx context.Context, t writetrial.Trial, z *Provider
 		return append(steps, writetrial.Step{Name: "rights", Result: writetrial.Failed, Text: text.Clean(err.Error())})
 	}
 	if first := &steps[0]; first.Err != nil && provider.ReasonOf(first.Err).Disallowed() {
-		first.Result, first.Text = writetrial.Skipped, "the key may change what rota needs, but not "+t.Name.Short()+" A and TXT"
+		first.Result, first.Text = writetrial.Skipped, "the key may change what rota needs, but not "+t.Name.Short()+
+			"; for `rota provider check --write`, allow A and TXT at "+p.trial(z, checkLabel).Name.Short()
 	}
 	return steps
 }

@@ -212,7 +212,7 @@ func (r *serverConn) explain(m *dns.Msg, rcode int, tsig uint16) *provider.Reaso
 		if r.key == nil {
 			out.Advice += "; no key is configured"
 		} else {
-			out.Advice += "; PowerDNS says this for every fault of a key as well: name, secret, algorithm and clock"
+			out.Advice += "; if it is PowerDNS, also check the key and the clock"
 		}
 	case dns.RcodeNotAuth:
 		out.Code, out.Text = provider.CodeNotAuth, "NOTAUTH: the server is not the primary of the zone, or does not accept the key"

@@ -79,7 +79,9 @@ func (t Trial) Run(ctx context.Context) []Step {
 		if t.Await != nil {
 			r.step(ctx, "name servers", func(ctx context.Context) (string, error) { return t.Await(ctx, r.addresses) })
 		}
-		r.step(ctx, "outdated write", r.writeOutdated)
+		if ctx.Err() == nil || !Failed.In(r.steps) { // one step is enough to report an interruption
+			r.step(ctx, "outdated write", r.writeOutdated)
+		}
 	}
 	if r.written {
 		r.step(context.WithoutCancel(ctx), "remove", r.remove)

@@ -359,3 +359,11 @@ func TestCureThatLosesMoreClients(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestOwnMachineIsThatOfTheNodeAtItsSite(t *testing.T) {
+	text := www("cluster: {election: raft, advertise: '10.0.0.2:3648'}", "..", "publish: bind")
+	got := screen(run(t, text, Options{Nodes: []scenario.Node{{Name: "n1", Site: "other"}, {Name: "n2", Site: "host"}}}))
+	if !strings.Contains(got, "Node n2 runs on 10.0.0.2.") {
+		t.Error(got)
+	}
+}

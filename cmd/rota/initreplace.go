@@ -1,0 +1,67 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"regexp"
+	"slices"
+
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/firststeps"
+	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/util/files"
+	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
+)
+
+// emptyConfig matches a file without settings, such as that of the package.
+var emptyConfig = regexp.MustCompile(`^(\s|#.*|services: \{\})*$`)
+
+// replaceConfig replaces the existing file. If that has settings, it keeps a copy, and names the services that are no longer configured.
+func (o *initOptions) replaceConfig(next string, services []firststeps.Service) error {
+	if _, err := files.Target(o.output); err != nil { // a pipe must not be read
+		return err
+	}
+	old, err := os.ReadFile(o.output)
+	if err != nil {
+		return err
+	}
+	if string(old) != next && !emptyConfig.Match(old) {
+		kept, err := keepCopy(o.output, old)
+		if err != nil {
+			return fmt.Errorf("the old configuration could not be kept, so it stays: %w", err)
+		}
+		o.ui.say("The old configuration is now %s.", text.ShellWord(kept))
+		if gone := droppedServices(o.output, old, services); len(gone) > 0 {
+			o.ui.say("warning: the new file lacks %s. To keep a service, copy it from the old file before rota reads the new one.", humanize.Names(gone, 8))
+		}
+	}
+	return files.Replace(o.output, []byte(next))
+}
+
+// keepCopy writes PATH.old, or PATH.old2 and so on, and returns that name. Only the owner can read it, because it may have secrets.
+func keepCopy(path string, content []byte) (string, error) {
+	for n, kept := 2, path+".old"; ; n, kept = n+1, fmt.Sprint(path, ".old", n) {
+		if _, err := os.Lstat(kept); errors.Is(err, fs.ErrNotExist) {
+			return kept, files.WriteBytes(kept, 0o600, content)
+		} else if err != nil {
+			return "", err
+		}
+	}
+}
+
+// droppedServices returns the services that only the old file has, if that is valid.
+func droppedServices(path string, old []byte, services []firststeps.Service) (out []string) {
+	cfg, err := config.Parse(path, old, build.WithKinds(config.Options{NoSecrets: true}))
+	if err != nil {
+		return nil
+	}
+	for name := range cfg.Services.Names() {
+		if !slices.ContainsFunc(services, func(s firststeps.Service) bool { return s.Name == name }) {
+			out = append(out, name.Short())
+		}
+	}
+	return out
+}
