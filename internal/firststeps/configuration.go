@@ -69,7 +69,7 @@ func Configuration(services []Service) string {
 	}
 	if len(own) > 0 {
 		b.WriteString(delegation(own))
-		b.WriteString("dns:\n  listen: \":53\"\n  zones:\n")
+		b.WriteString("dns:\n  listen: \":53\" # if a resolver or BIND runs here, name a free address: ADDRESS:53\n  zones:\n")
 		for _, s := range own {
 			if s.Zone == "" {
 				fmt.Fprintf(&b, "    %s: {ns: [%s], delegated: false}\n", scalar(s.Name.Short()), scalar(nameServer(s.Name.Parent())))

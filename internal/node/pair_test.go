@@ -238,6 +238,32 @@ func TestPairKeepsItsWaitsInAReload(t *testing.T) {
 	})
 }
 
+// The main server returns without the line. Its node does not see the standby, but finds what the other one has written.
+func TestPairNodeStartsWithoutItsLine(t *testing.T) {
+	text := strings.Replace(twoServers, "failback: manual", "failback: manual, without_leader: failover", 1)
+	inPair(t, pairAtBIND, text, func(p *quickPair) {
+		p.powerOff(p.a)
+		p.cutLine()
+		p.gets("both=2 main=2 db=2", pairFailover)
+		p.b.kill() // so that it corrects nothing
+		p.setDialError(nil, mainSite)
+		p.a.start()
+		p.gets("both=12 main=1 db=2", pairFailover)
+		p.keeps("both=12 main=1 db=2", time.Minute)
+	})
+}
+
+func TestPairExplainsAnOrderAtTheOtherNode(t *testing.T) {
+	inPair(t, pairAtBIND, twoServers, func(p *quickPair) {
+		p.cutLine()
+		time.Sleep(30 * time.Second)
+		p.drainHere(p.b, "db.example.test/"+mainSite)
+		time.Sleep(20 * time.Second)
+		p.keeps("both=12 main=1 db=2", 0)
+		p.says(p.a, "only a person changes this name in bind")
+	})
+}
+
 // The order is given at only one node. Neither the other node nor the next leader brings the address back.
 func TestPairKeepsAnOrderHere(t *testing.T) {
 	inPair(t, pairAtBIND, twoServers, func(p *quickPair) {

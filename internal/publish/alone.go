@@ -95,6 +95,18 @@ func newAloneMemory(readEvery time.Duration) *aloneMemory {
 	return &aloneMemory{firstWait: max(shortestWait, 2*readEvery), vouched: map[record]time.Time{}, written: map[rota.Name]aloneWrite{}}
 }
 
+// assumeCommitted is called before observe if the other node has written the fence alone. At the first read, as after a restart, all that differs from
+// the committed records then counts as its work.
+func (m *aloneMemory) assumeCommitted(wants []selection.Want) {
+	if m.seen != nil {
+		return
+	}
+	m.seen = index{}
+	for _, w := range wants {
+		m.seen[w.Set.Key()] = w.Set
+	}
+}
+
 // observe takes in a read of the zone. byOther says that somebody else has written the fence.
 func (m *aloneMemory) observe(have index, byOther bool, now time.Time) {
 	before := m.seen
@@ -102,14 +114,15 @@ func (m *aloneMemory) observe(have index, byOther bool, now time.Time) {
 		return
 	}
 	for k, set := range have {
-		if slices.Equal(before[k].Data, set.Data) || !isAnswer(k.Type) {
+		c := rota.Change{Old: before[k], New: set}
+		if !isAnswer(k.Type) || len(c.Added())+len(c.Removed()) == 0 {
 			continue
 		}
 		if m.expired {
 			m.expired, m.doubled = false, m.doubled+rota.OneIf(1<<m.doubled < maxWaitFactor)
 		}
 		// The writer has found up all that it added, and else at least one of those that it left.
-		for _, data := range firstWithData(rota.Change{Old: before[k], New: set}.Added(), set.Data) {
+		for _, data := range firstWithData(c.Added(), set.Data) {
 			m.vouched[record{k, data}] = now.Add(m.firstWait << m.doubled)
 		}
 		if w, ok := m.written[k.Name]; ok && !w.replaced {

@@ -83,18 +83,18 @@ func TestWhatNodesWriteAlone(t *testing.T) {
 		endpoints string
 		rounds    string // "a2=1": the first node finds the second endpoint down, and then the DNS has the first
 	}{
-		"the line fails":               {nil, "12", "b=12 a2=1 b1=12 a2=12 b1=12"},
-		"a first read vouches nothing": {nil, "12", "a2=1 b1=2 a2=12 b1=12"},
-		"a later failure counts":       {nil, "123", "b=123 a3=12 b3=12 b13=2"},
-		"nothing is up":                {func(v *rota.Service) { v.Safety.OnAllDown = rota.OnAllDownNone }, "12", "a12=12 a1=2 a12=2"},
-		"no fallback":                  {func(v *rota.Service) { *v = publishtest.WithFallback(*v) }, "12", "a12=12 a1=2 a12=2"},
-		"one family is lost":           {nil, "1267", "a167=267 a16=27"},
-		"a hold":                       {nil, "12", "a1=2 a=2"},
-		"no hold against the other":    {secondStandsBy, "12", "b1=2 a=1 b=1"},
-		"a limit":                      {func(v *rota.Service) { v.Safety.MinPublished = 2 }, "12", "a1=12"},
-		"manual failback waits":        {manual, "12", "b1=1"},
-		"the hold of the other":        {func(v *rota.Service) { manual(v); v.Policy.WithoutLeader = rota.WithoutLeaderFailover }, "12", "a=1 b1=2 a=2 a2=1"},
-		"a new primary":                {func(v *rota.Service) { v.Policy.ExpectUp = 1 }, "12", "a2=1 b1=2 a=2"},
+		"the line fails":                {nil, "12", "b=12 a2=1 b1=12 a2=12 b1=12"},
+		"a write before the first read": {nil, "12", "a2=1 b1=12 a2=12"},
+		"a later failure counts":        {nil, "123", "b=123 a3=12 b3=12 b13=2"},
+		"nothing is up":                 {func(v *rota.Service) { v.Safety.OnAllDown = rota.OnAllDownNone }, "12", "a12=12 a1=2 a12=2"},
+		"no fallback":                   {func(v *rota.Service) { *v = publishtest.WithFallback(*v) }, "12", "a12=12 a1=2 a12=2"},
+		"one family is lost":            {nil, "1267", "a167=267 a16=27"},
+		"a hold":                        {nil, "12", "a1=2 a=2"},
+		"no hold against the other":     {secondStandsBy, "12", "b1=2 a=1 b=1"},
+		"a limit":                       {func(v *rota.Service) { v.Safety.MinPublished = 2 }, "12", "a1=12"},
+		"manual failback waits":         {manual, "12", "b1=1"},
+		"the hold of the other":         {func(v *rota.Service) { manual(v); v.Policy.WithoutLeader = rota.WithoutLeaderFailover }, "12", "a=1 b1=2 a=2 a2=1"},
+		"a new primary":                 {func(v *rota.Service) { v.Policy.ExpectUp = 1 }, "12", "a2=1 b1=2 a=2"},
 	} {
 		x := newTwoNodes(t, tt.change, of(tt.endpoints)...)
 		for i, round := range strings.Fields(tt.rounds) {

@@ -116,7 +116,7 @@ func (z *zone) attemptAlone(ctx context.Context, d desire, start time.Time) (*pr
 	}
 	z.unmanaged.read = &have
 	z.updateRecords(nil, d.keys(), have.Sets)
-	if whole := z.followFence(have); whole != nil {
+	if whole := z.followFence(d, have); whole != nil {
 		z.dns.forget() // so that no new desire is planned with these records
 		return whole, nil, nil
 	}
@@ -136,7 +136,7 @@ func (z *zone) attemptAlone(ctx context.Context, d desire, start time.Time) (*pr
 }
 
 // followFence accepts the fence of a read, whoever of the installation wrote it, or returns why this node may not write.
-func (z *zone) followFence(have provider.Reading) *provider.Reason {
+func (z *zone) followFence(d desire, have provider.Reading) *provider.Reason {
 	f, conflict := heldBy(z.name, &z.o, nil, have.Sets)
 	switch {
 	case conflict != nil:
@@ -156,6 +156,9 @@ func (z *zone) followFence(have provider.Reading) *provider.Reason {
 	}
 	if moved && byOther { // it may have replaced the last changes of this node, whose messages are now refused
 		z.unverified, z.inDoubt = nil, false
+	}
+	if byOther && f.Alone != "" {
+		z.alone.assumeCommitted(d.wants)
 	}
 	if moved || byOther { // otherwise a change is from a write during the read, whose fence the next read shows
 		z.alone.observe(indexOf(have.Sets), byOther, z.o.Now())

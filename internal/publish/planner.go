@@ -19,10 +19,11 @@ type Planner struct {
 	ZoneOf    func(service rota.Name) rota.Name // for services whose zone is not configured
 	Unsettled bool                              // as in Pair
 
-	wanted    wantedInState
-	records   index                  // never changed, only replaced
-	notInSync []rota.Name            // likewise
-	recent    map[rota.Name]removals // by zone
+	wanted       wantedInState
+	records      index                  // never changed, only replaced
+	notInSync    []rota.Name            // likewise
+	recent       map[rota.Name]removals // by zone
+	writtenAlone bool                   // since the last plan of a leader
 }
 
 // Clone returns a planner that continues independently.
@@ -51,6 +52,7 @@ func (p *Planner) RRset(k rota.Key) rota.RRset { return p.records[k] }
 // Plan returns what the publisher would write and hold back, sorted by zone. unconfirmed is as Options.UnconfirmedEndpoints. If nothing else changes,
 // the plans are different at again; zero: never.
 func (p *Planner) Plan(st *state.State, unconfirmed func(rota.Name) []netip.Addr, now time.Time) (plans []ZonePlan, again time.Time) {
+	p.writtenAlone = false
 	compared := p.byZone(p.wantsToCompare(st))
 	if p.notInSync = nil; len(compared) == 0 {
 		return nil, again
@@ -185,6 +187,9 @@ func (p *Planner) WriteAlone(a *AlonePlanner, f Findings, readEvery time.Duratio
 			a.zones[zone] = newAloneMemory(readEvery)
 		}
 		m, have := a.zones[zone], p.read(d.wants)
+		if p.writtenAlone {
+			m.assumeCommitted(d.wants)
+		}
 		m.observe(indexOf(have.Sets), true, now)
 		d = m.desire(d, f, p.records, now)
 		p.recent[zone].forget(p.records, now)
@@ -200,6 +205,7 @@ func (p *Planner) WriteAlone(a *AlonePlanner, f Findings, readEvery time.Duratio
 		}
 	}
 	p.Written(plans, now)
+	p.writtenAlone = p.writtenAlone || slices.ContainsFunc(plans, func(z ZonePlan) bool { return len(z.Changes) > 0 })
 	p.wanted = wantedInState{} // the next leader compares all services
 	return plans, again
 }

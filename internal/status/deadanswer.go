@@ -220,6 +220,8 @@ func (v *View) keeperInDNS(svc *rota.Service, o *outlet) (k keeper, passing bool
 		return keeper{why: "a safety limit of " + o.publisher + " holds the removal", advice: sentence(why), next: "rota apply " + place + " --force --reason down", ends: true, limit: true, publisher: o.publisher}, false
 	case z.Waits[svc.Name] != "":
 		return keeper{why: z.Waits[svc.Name], next: "rota cluster status"}, false
+	case v.writesAlone(o.publisher) && !svc.Policy.FailsOverLocally() && z.State == "in-step":
+		return keeper{why: "without a leader only a person changes this name in " + o.publisher, advice: "The other node may have written it, and reach that server.", next: "rota cluster status"}, false
 	case len(held) > 0:
 		return keeper{why: o.publisher + " waits: " + held[0].Why, next: "rota plan"}, true
 	}
