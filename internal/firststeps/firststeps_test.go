@@ -37,7 +37,7 @@ func TestConfiguration(t *testing.T) {
     publish: rfc2136://ns1.example.org/example.org?key=file:/etc/my%20keys/a%26b.key
 `},
 		{[]Service{own, www}, `dns:
-  listen: ":53"
+  listen: ":53" # if a resolver or BIND runs here, name a free address: ADDRESS:53
   zones:
     api.example.net: {ns: [rota1.example.net]}
 services:

@@ -16,7 +16,8 @@ import (
 func TestAgentDropsSilentConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, network := newTestCluster(t, "c"), sim.NewNetwork(1)
-		var old sync.Map // the agent's ends of the connections that die
+		t.Cleanup(func() { time.Sleep(time.Second) }) // until the ends of connections have arrived
+		var old sync.Map                              // the agent's ends of the connections that die
 		var lost atomic.Bool
 		w.node("a", func(o *PortOptions) {
 			o.Network, o.Listen = network.Process("192.0.2.1"), "192.0.2.1:3648"
