@@ -59,7 +59,7 @@ func TestDatagrams(t *testing.T) {
 		{"answers are limited", func(p peers.Packet) bool { return !p.TCP && !p.Query }, limited, stream},
 		{"TCP is shut", func(p peers.Packet) bool { return p.TCP }, nil, nil},
 	} {
-		b := x.backend(func(o *Options) { o.NoTransfer = true })
+		b := x.backend(func(o *Options) { o.NoTransfer, o.Timeout = true, time.Minute }) // the other transport begins only after a second
 		x.proxy.Set(func(p peers.Packet) [][]byte {
 			if !c.touch(p) {
 				return [][]byte{p.Wire}
@@ -76,7 +76,8 @@ func TestDatagrams(t *testing.T) {
 		if _, err := b.Write(t.Context(), batch); err != nil && err != provider.ErrChanged { // moved: by the same message, whose answer was lost
 			t.Errorf("%s: write: %v", c.name, err)
 		}
-		for range 2 {
+		// The last read has no small answer: if one is faster by UDP, rota returns to UDP.
+		for _, keys := range [][]rota.Key{keys, keys, {large.Key()}} {
 			got, err := b.Read(t.Context(), "example.test.", keys)
 			if err != nil || len(got.Sets) != 1 || !got.Sets[0].Equal(large) {
 				t.Errorf("%s: read %v, %v", c.name, got.Sets, err)
