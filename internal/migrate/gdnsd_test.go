@@ -133,3 +133,20 @@ func TestEqualZonesAreWrittenOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+// The serials are those that gdnsd 3.8.1 answers with. It refuses the others, too.
+func TestGdnsdSerials(t *testing.T) {
+	for written, want := range map[string]string{
+		"007": "7", "4294967295": "4294967295", "4294967296": "0", "20240131120000": "2245221248", "18446744073709551615": "4294967295", "1h": "3600",
+		"18446744073709551616": "", "-1": "", "+5": "",
+	} {
+		r, err := Convert("gdnsd", gdnsdInput(geoipConfig("", oneMap), strings.Replace(geoipZone, "b 1", "b "+written, 1)))
+		switch {
+		case want == "" && err != nil && strings.Contains(err.Error(), "is not a serial"):
+		case err != nil:
+			t.Errorf("%s: %v", written, err)
+		case !strings.Contains(string(r.Config), "SOA a b "+want+" 2"):
+			t.Errorf("%s: want %q in\n%s", written, want, r.Config)
+		}
+	}
+}

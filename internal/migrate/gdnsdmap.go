@@ -113,7 +113,7 @@ func (g *gdnsdFile) readMap(name string, t *tree) (m *geoMap, err error) {
 		return nil, err
 	}
 	if m.auto {
-		g.doc.loseOne(name, "rota has no distances (auto_dc_coords), so clients without a list of their own get the order of `datacenters`, in these maps")
+		g.doc.loseOne(name, "auto_dc_coords is not converted (write `at` in rota's sites), so clients without a list of their own get the order of `datacenters`, in these maps")
 	}
 	areas := cmp.Or(t.get("map"), &tree{kind: yaml.MappingNode})
 	if areas.kind != yaml.MappingNode || !areas.empty() && m.database == "" {

@@ -237,6 +237,9 @@ func (r *zoneReader) record(s *source, e zoneEntry, origin string, ttl int) erro
 	}
 	if kind == "SOA" {
 		r.zone.ttl = ttl
+		if err := s.wrapSerial(words); err != nil {
+			return err
+		}
 	}
 	if r.ttl != ttl {
 		r.ttl = ttl
@@ -281,6 +284,27 @@ func (r *zoneReader) dynamicRecord(s *source, words []zoneWord, given string, tt
 	return nil
 }
 
+// wrapSerial gives a SOA record the serial that gdnsd answers with. gdnsd reads a number of 64 bits with the unit of a TTL, and keeps the lower 32 bits.
+func (s *source) wrapSerial(soa []zoneWord) error {
+	const position = 3 // after the type and two names
+	if len(soa) <= position {
+		return s.errorf(soa[0].line, "this SOA record has no serial")
+	}
+	w := &soa[position]
+	digits, unit := w.text, int64(1)
+	if u := zoneUnits[digits[len(digits)-1]|0x20]; u > 0 {
+		digits, unit = digits[:len(digits)-1], u
+	}
+	n, err := strconv.ParseUint(digits, 10, 64)
+	if err != nil {
+		return s.errorf(w.line, "%q is not a serial: want a number of at most 64 bits", w.text)
+	}
+	w.text = fmt.Sprint(uint32(n) * uint32(unit))
+	return nil
+}
+
+var zoneUnits = map[byte]int64{'s': 1, 'm': 60, 'h': 3600, 'd': 86400, 'w': 604800}
+
 // zoneSeconds reads a TTL: seconds, or with units as in 1h30m.
 func zoneSeconds(text string) (int, error) {
 	total, from := int64(0), 0
@@ -294,7 +318,7 @@ func zoneSeconds(text string) (int, error) {
 		}
 		unit := int64(1)
 		if i < len(text) {
-			unit = map[byte]int64{'s': 1, 'm': 60, 'h': 3600, 'd': 86400, 'w': 604800}[text[i]|0x20]
+			unit = zoneUnits[text[i]|0x20]
 		}
 		if total += n * unit; err != nil || unit == 0 || total > 1<<31-1 {
 			return 0, fmt.Errorf("%q is not a TTL, such as 300 or 5m", text)
