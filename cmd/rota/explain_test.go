@@ -76,7 +76,7 @@ services:
 	})
 	clientsGet(lon, fra, nyc, office)
 	says("dig www.example.test --subnet 81.2.69.160", "scope /16: resolvers may give this answer to all clients in 81.2.0.0/16")
-	says("explain www.example.test", "SITE SERVED BY IF THAT FAILS CLIENTS nyc nyc none all others", "lon lon fra 81.2.0.0/16")
+	says("explain www.example.test", "SITE SERVED BY IF THAT FAILS CLIENTS nyc nyc none all others", "lon lon fra 81.2.0.0/16 order: lon, then fra, then nyc")
 	for i := range 8 {
 		client := fmt.Sprintf("9.9.%d.0/24", i)
 		_, rest, _ := strings.Cut(run("explain sticky.example.test --client "+client), "A answers ")

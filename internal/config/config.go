@@ -49,6 +49,9 @@ type Config struct {
 	// does not know the other nodes, and a quorum that is a count may be larger.
 	Spec rota.Spec
 
+	// WrittenSites is Spec.Sites without what follows from coordinates.
+	WrittenSites []rota.Site
+
 	// What checks, named ones that no service uses included, let this machine do; sorted, each once. It does neither for a check that
 	// comes from elsewhere.
 	Places     []rota.SecretSource // secrets and certificates to read

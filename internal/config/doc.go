@@ -19,8 +19,8 @@
 // checking. A problem names file, line and column, shows the line, and says what to write instead. Nothing here starts,
 // connects or listens; secrets are read and never shown.
 //
-// The packages below this one do not know the grammar: source reads and watches files, syntax makes the tree and reports problems, and
-// tsigkey reads the key files of name servers.
+// The packages below this one do not know the grammar: source reads and watches files, syntax makes the tree and reports problems,
+// tsigkey reads the key files of name servers, and proximity compares the coordinates of sites.
 //
 // See DESIGN.md beside this file for the rules and the trade-offs.
 package config

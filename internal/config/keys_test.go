@@ -151,7 +151,7 @@ func TestEveryKeyIsDocumentedAndRead(t *testing.T) {
 			if f.doc == "" {
 				t.Errorf("key %s has no doc, which is its text in the schema", f.key)
 			}
-			if !regexp.MustCompile(`\b` + f.key + `:\s`).MatchString(rich + underLease + steered + delegatedZones) {
+			if !regexp.MustCompile(`\b` + f.key + `:\s`).MatchString(rich + underLease + steered + located + delegatedZones) {
 				t.Errorf("no test reads the key %s: write it somewhere in rich", f.key)
 			}
 		}

@@ -22,6 +22,8 @@ func (b *serviceBuilder) byClient(v *rota.Service, n *syntax.Node, what string) 
 		case answer == rota.OnAllDownNone || answer == rota.OnAllDownFallback:
 			b.Fail(at, "write safety: {on_all_down: keep} here, or remove stay",
 				"%s: stay cannot be combined with on_all_down: %s: resolvers could keep the answer of one failed site for all clients", what, answer)
+		default:
+			b.sites.stay(at, what)
 		}
 	}
 	if v.Policy.Place != "" {
@@ -90,7 +92,7 @@ func (b *siteBuilder) routable(publisher string, r settings.Routing) {
 		return
 	}
 	routed := map[rota.Area]bool{}
-	for _, s := range b.siteMap.Sites() {
+	for _, s := range b.written {
 		at := b.defined[s.Name].At
 		if lost := r.Unroutable(s); len(lost) > 0 {
 			b.Warn(at, viaCNAME, "site %q: publisher %q cannot answer by %s: these clients get the answer for their country, their continent or default",
@@ -227,7 +229,7 @@ func (b *siteBuilder) unused(c *Config) {
 		return
 	}
 	idle, asked := map[string]bool{}, false
-	for _, s := range c.Spec.Sites {
+	for _, s := range b.written {
 		if len(s.Next) == 0 && len(s.Vantages) == 0 { // with these, a site without endpoints says where its clients go
 			idle[s.Name] = true
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rota-dns/rota/internal/config/proximity"
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -14,6 +15,7 @@ import (
 
 // siteKeys are the keys of a site. They are read by hand, because they refer to files, vantages and other sites.
 var siteKeys = []field{
+	{key: "at", doc: "Latitude and longitude. It then also serves the countries that are nearest to it, and next is by distance.", shape: coordinates},
 	{
 		key: "serves", doc: "Its clients: networks, regions (US-CA), countries (GB), continents (europe), default, or {file: PATH}.",
 		shape: list{single: true, of: either{
@@ -60,6 +62,8 @@ type siteBuilder struct {
 	refused bool                    // the key sites as a whole, so names may be missing
 	siteMap *rota.SiteMap           // nil after an error in a site
 	places  map[siteUse]*big.Int    // see placesOf
+	written []rota.Site             // without what follows from coordinates
+	located proximity.Sites
 
 	firstArea *syntax.Node // that needs a database; nil: none does
 	entries   int          // of serves so far
@@ -71,6 +75,7 @@ func readSites(in *input, root *syntax.Node, c *Config) *siteBuilder {
 	n := root.Get("sites")
 	b := &siteBuilder{
 		input: in, at: n.PlaceOr(root.At), defined: byName(n), refused: n == nil && root.Has("sites"), places: map[siteUse]*big.Int{}, budget: maxServedText,
+		located: proximity.Sites{},
 	}
 	if len(b.defined) > maxSites {
 		b.Fail(n.At, "", "sites has %d entries: want at most %d", len(b.defined), maxSites)
@@ -81,10 +86,12 @@ func readSites(in *input, root *syntax.Node, c *Config) *siteBuilder {
 	for _, name := range sortedKeys(b.defined) {
 		keys, s := b.defined[name].Value, rota.Site{Name: name, Publishers: publishers[name]}
 		b.serves(&s, keys.Get("serves"))
+		b.locate(&s, keys.Get("at"))
 		b.next(&s, keys.Get("next"))
 		b.vantages(&s, keys.Get("vantages"), c)
-		c.Spec.Sites = append(c.Spec.Sites, s)
+		b.written = append(b.written, s)
 	}
+	c.WrittenSites, c.Spec.Sites = b.written, b.filled(anyRoutes(byName(root.Child("publish"))))
 	if n == nil || hasFault(n) || b.ErrorCount() > before {
 		return b
 	}

@@ -108,6 +108,12 @@ func TestSteeringErrors(t *testing.T) {
 	long := strings.Repeat(strings.Repeat("a", 56)+".", 4) + "example.org:"
 	for _, c := range [][]string{
 		{`7:18: site "fra": serves: "EU" is no country: for the continent write europe`, "europe", "EU"},
+		{"at has 1 number: want two", "fra: {", "fra: {at: [50.1], "},
+		{"at has 4 numbers", "fra: {", "fra: {at: [50,1, 8,7], "},
+		{"-122.4 is no latitude", "fra: {", "fra: {at: [-122.4, 37.8], "},
+		{"south and west are negative", "fra: {", "fra: {at: [40.7, 74W], "},
+		{"is no coordinate", "fra: {", "fra: {at: [NaN, 0], "},
+		{"is no coordinate", "fra: {", "fra: {at: [0, 181], "},
 		{"write oceania", "europe", "OC"},
 		{"host bits set: write 10.0.0.0/8", "10.0.0.0/8", "10.0.0.1/8"},
 		{"count as IPv4: write 10.0.0.0/8", "10.0.0.0/8", "'::ffff:10.0.0.0/104'"},

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -19,6 +20,7 @@ type RouteView struct {
 	Serving     []string `json:"serving" nullable:"false" doc:"Sites that serve them now."`
 	Standby     []string `json:"standby" nullable:"false" doc:"Sites that would serve them if those failed now, and then the sites in held."`
 	Held        []string `json:"held,omitempty" doc:"Sites of standby that wait for a failback. Until then they serve only if no other can."`
+	Order       []string `json:"order,omitempty" doc:"All sites that they may use, the preferred first, in words for people."`
 	MovedFrom   []string `json:"moved_from,omitempty" doc:"Sites that serve them when all is well, and do not now."`
 	Unreachable []string `json:"unreachable,omitempty" doc:"Sites with endpoints that only the vantages of these clients cannot reach."`
 	Panic       bool     `json:"panic,omitempty" doc:"None of the sites that they may use has enough endpoints up."`
@@ -53,7 +55,7 @@ func routeViews(st *state.State, svc *rota.Service) []RouteView {
 		sel, records := st.SelectionFor(svc.Name, r.Place), st.RecordsFor(svc.Name, r.Place)
 		x := RouteView{
 			Place: r.Name, Clients: clients[r.Place], Serving: siteNames(r.Serving), Standby: siteNames(slices.Concat(r.Standby, r.Held)), MovedFrom: movedFrom(svc, sel),
-			Held: siteNames(r.Held), Unreachable: siteNames(r.Unreachable), Panic: r.Panic, Answer: answerOf(records),
+			Held: siteNames(r.Held), Unreachable: siteNames(r.Unreachable), Panic: r.Panic, Answer: answerOf(records), Order: explain.SiteOrder(st, svc, r.Place),
 		}
 		var notes []string
 		switch {

@@ -31,6 +31,9 @@ func WriteRoutes(b *strings.Builder, x *status.Explained, hints Hints) {
 		if r.Note != "" {
 			t.Note(r.Note)
 		}
+		if len(r.Order) > 2 { // the columns show two
+			t.Note("order: " + strings.Join(r.Order, ", then "))
+		}
 	}
 	t.Write(b, true, true)
 	fmt.Fprintf(b, "for one client: `%s`\n\n", hints.Command("rota explain "+text.ShellWord(x.Service.Short())+" --client ADDRESS"))

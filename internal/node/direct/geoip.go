@@ -22,7 +22,7 @@ func CheckGeoIP(cfg *config.Config) (warning string, err error) {
 	}
 	var missing []string
 	hint := ""
-	for _, a := range db.Locations.Missing(cfg.Spec.Sites) {
+	for _, a := range db.Locations.Missing(cfg.WrittenSites) {
 		missing = append(missing, string(a))
 		if len(a) > 2 && a.Continent() != "" {
 			hint = "; regions need a database of cities with codes of ISO 3166-2, such as GeoLite2-City"

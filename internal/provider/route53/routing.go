@@ -55,6 +55,9 @@ func route53Location(a rota.Area) *types.GeoLocation {
 	if isRegion && a.ContinentCode() == "" && (country != "US" || len(region) != 2 || slices.Contains([]string{"AS", "GU", "MP", "PR", "UM", "VI"}, region)) {
 		return nil
 	}
+	if slices.Contains([]rota.Area{"BV", "CX", "EH", "HM"}, a) { // Amazon's guide excludes them under "Values specific for geolocation alias records"
+		return nil
+	}
 	return geoLocationOf(a)
 }
 

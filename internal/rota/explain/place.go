@@ -37,9 +37,23 @@ func (v *explainedService) placeNote(*selection.FamilyPick) string {
 	if v.place == nil {
 		return "each client gets only the endpoints of its nearest site that is up"
 	}
-	var orders [][]string
 	sites := v.state.Catalog().SiteMap()
 	place := selection.OrderingPlace(sites, v.Service, *v.place, v.state.Format())
+	parts := SiteOrder(v.state, v.Service, *v.place)
+	if len(parts) == 0 {
+		return "no site of these clients has an endpoint, so they use the other sites"
+	}
+	if place != *v.place {
+		return "the service lacks the site of these clients, so like those of " + sites.Name(place) + " they use " + strings.Join(parts, ", then ")
+	}
+	return "these clients use " + strings.Join(parts, ", then ")
+}
+
+// SiteOrder returns the sites of a service in the order in which the clients of a place use them. Those that they use together are one element.
+func SiteOrder(s *state.State, v *rota.Service, p rota.Place) []string {
+	var orders [][]string
+	sites := s.Catalog().SiteMap()
+	place := selection.OrderingPlace(sites, v, p, s.Format())
 	for i := range v.Endpoints {
 		site := v.Endpoints[i].Site
 		if order, allowed := sites.Order(place, site, v.Policy.Stay); allowed {
@@ -53,13 +67,7 @@ func (v *explainedService) placeNote(*selection.FamilyPick) string {
 			parts = append(parts, strings.Join(slices.Compact(sites), " and "))
 		}
 	}
-	if len(parts) == 0 {
-		return "no site of these clients has an endpoint, so they use the other sites"
-	}
-	if place != *v.place {
-		return "the service lacks the site of these clients, so like those of " + sites.Name(place) + " they use " + strings.Join(parts, ", then ")
-	}
-	return "these clients use " + strings.Join(parts, ", then ")
+	return parts
 }
 
 func siteText(site string) string {
