@@ -21,8 +21,8 @@ type LoadShare struct {
 	Load     float64    `json:"load"`     // smoothed, when the share was calculated; only for people
 }
 
-// Spill says that some clients of a place go to other sites than those that serve it. Of several with the same Place and From, each has the networks
-// between the Percent of the one before and its own.
+// Spill says that some clients of a place go to other sites than those that serve it, or to only some of these. Of several with the same Place and From,
+// each has the networks between the Percent of the one before and its own.
 type Spill struct {
 	Place   string   `json:"place"`   // as in SiteMap.Name
 	From    []string `json:"from"`    // sorted; it counts only while these sites serve the place

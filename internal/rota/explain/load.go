@@ -68,8 +68,8 @@ func (v *explainedService) describeBalance() string {
 		}
 		var before rota.Spill
 		for _, x := range v.state.SpillsInForce(v.Name, p) {
-			g := v.gauge()
-			text += fmt.Sprintf("; %s (set at a load of %s in %s; spill_above is %s)", describeSpill(x.Spill, before), g.Show(x.Load), sitesText(x.From), g.Show(v.Policy.SpillAbove))
+			g, from := v.gauge(), slices.DeleteFunc(slices.Clone(x.From), func(site string) bool { return slices.Contains(x.To, site) })
+			text += fmt.Sprintf("; %s (set at a load of %s in %s; spill_above is %s)", describeSpill(x.Spill, before), g.Show(x.Load), sitesText(from), g.Show(v.Policy.SpillAbove))
 			before = x.Spill
 		}
 	}

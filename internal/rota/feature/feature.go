@@ -100,11 +100,13 @@ const (
 // Format 9 also has:
 //   - Endpoint.Flattened and MonitorName, Use.Monitor and MonitorName, and Endpoint.Monitor beside Alias
 //   - SRVRecord.Domain and ToHosts
+//   - Instruction.Replace
 const (
 	NamesFailAsOne       Feature = 9 // the failed addresses of a host name count as one for fail_open_below
 	SameHostsInFamilies  Feature = 9 // Policy.Answers keeps the IPv6 addresses of the hosts whose IPv4 addresses it keeps
 	LastingHolds         Feature = 9 // the hold of a manual failback outlasts drains, and counts for both families with places and aliases; EventHold
 	TakeOver             Feature = 9 // a request may define a service that the file still has
+	SpillAmongEquals     Feature = 9 // a place can spill to some of the sites that serve it together
 	LateOrders           Feature = 9 // Event.Given and Failovers: an order does not undo a later one
 	SerialsAfterRollback Feature = 9 // EventSerial; a new leader adds the time since the last event to a serial that is far ahead of the clock
 	TellsOfCopy          Feature = 9 // a node tells the leader whether it still decides alone

@@ -37,7 +37,7 @@ type serviceLoad struct {
 	gauges  []state.EndpointGauge
 	loads   map[rota.TargetID]measuredLoad // without those that have no measurement now
 	stepped time.Time                      // at first, when the leader found the service: the one before may just have moved its shares
-	full    map[string][]string            // by place: its sites, if they were above Policy.SpillAbove at the last step
+	full    map[string]fullPlace           // by name: the places with a site that was above Policy.SpillAbove at the last step
 }
 
 // measuredLoad is a moving average, and the last measurement in it.

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"math"
 	"slices"
 
@@ -31,6 +32,12 @@ type spillStep struct {
 	resting  map[string]bool // sites that have endpoints, of which none serves
 }
 
+// fullPlace has the sites that serve a place, and the fullest of them.
+type fullPlace struct {
+	from []string
+	site string
+}
+
 // nextSpills returns the spills after one step, and whether they have moved. It marks the endpoints that serve spilled clients.
 func (v *serviceLoad) nextSpills(s *state.State, endpoints []*loadedEndpoint) (next []rota.Spill, moved bool) {
 	n, sites := v.service.Name(), s.Catalog().SiteMap()
@@ -41,22 +48,29 @@ func (v *serviceLoad) nextSpills(s *state.State, endpoints []*loadedEndpoint) (n
 		places[p] = routing.Spilling(p)
 		for _, x := range places[p].InForce(last) {
 			current[p] = append(current[p], x.Spill)
-			for _, site := range x.From {
-				step.spilling[site] = true
-			}
 			markServing(endpoints, x.Selection)
 		}
 	}
 	step.loads = loadsOfSites(endpoints)
-	full := map[string][]string{}
+	full := map[string]fullPlace{}
+	for p, place := range places {
+		if giving := step.loads.sorted(relieved(place, current[p])); len(giving) > 0 {
+			fullest := giving[len(giving)-1]
+			step.spilling[fullest] = step.spilling[fullest] || len(current[p]) > 0
+			if step.loads.highest(giving).latest > step.limit {
+				full[sites.Name(rota.Place(p))] = fullPlace{place.From, fullest}
+			}
+		}
+	}
 	for p, place := range places {
 		name := sites.Name(rota.Place(p))
-		if step.loads.highest(place.From).latest > step.limit {
-			full[name] = place.From
-		}
 		next = append(next, accumulated(step.move(name, place, separated(current[p])))...)
 		if step.several {
-			next = append(next, step.kept(last.SpillsOf(name), rota.Spill{Place: name, From: v.full[name], To: place.From})...)
+			failed := rota.Spill{Place: name, To: place.From}
+			if was := v.full[name]; step.resting[was.site] {
+				failed.From = was.from
+			}
+			next = append(next, step.kept(last.SpillsOf(name), failed)...)
 		}
 	}
 	if v.full = full; last == nil {
@@ -64,6 +78,13 @@ func (v *serviceLoad) nextSpills(s *state.State, endpoints []*loadedEndpoint) (n
 	}
 	return next, !slices.EqualFunc(next, last.Spills, func(a, b rota.Spill) bool {
 		return a.Place == b.Place && a.Percent == b.Percent && slices.Equal(a.From, b.From) && slices.Equal(a.To, b.To)
+	})
+}
+
+// relieved returns the sites that have fewer clients because of the spills of a place: those that serve it, and take none of them.
+func relieved(place selection.SpillingPlace, spills []rota.Spill) []string {
+	return slices.DeleteFunc(slices.Clone(place.From), func(site string) bool {
+		return slices.ContainsFunc(spills, func(x rota.Spill) bool { return slices.Contains(x.To, site) })
 	})
 }
 
@@ -106,7 +127,7 @@ func accumulated(spills []rota.Spill) (out []rota.Spill) {
 
 // move returns the spills of a place after the step. Each side has a step in proportion to the clients that it has, because they may differ much in size.
 func (s *spillStep) move(name string, place selection.SpillingPlace, spills []rota.Spill) []rota.Spill {
-	own, stay, used := s.loads.highest(place.From), 100, map[string]bool{}
+	own, stay, used := s.loads.highest(relieved(place, spills)), 100, map[string]bool{}
 	change := func(x *rota.Spill, by int) int {
 		if by = max(by, -x.Percent); by != 0 && !math.IsNaN(own.load) {
 			x.Load = rota.RoundLoad(own.load)
@@ -119,7 +140,7 @@ func (s *spillStep) move(name string, place selection.SpillingPlace, spills []ro
 		x := &spills[i]
 		stay -= x.Percent
 		if other := s.loads.highest(x.To); min(other.load, other.latest) > s.limit {
-			sentBack -= change(x, min(s.taken(x, other), -1))
+			sentBack -= change(x, min(s.taken(x.Percent, other), -1))
 		}
 		for _, site := range x.To {
 			used[site] = true
@@ -141,9 +162,7 @@ func (s *spillStep) move(name string, place selection.SpillingPlace, spills []ro
 	// A farther site gets clients only if the nearer ones are filling up, and take less than half. A spill keeps its sites, or all its clients would move at once.
 	for i, rest := 0, leave; 2*rest > leave; i++ {
 		if i == len(spills) {
-			to, _ := place.Among(func(site string) bool {
-				return s.loads.highest([]string{site}).hasRoom(s.limit) && !s.spilling[site] && !used[site]
-			})
+			to := s.nextWithRoom(place, used)
 			if to == nil || i > 0 && !s.several {
 				break
 			}
@@ -152,8 +171,14 @@ func (s *spillStep) move(name string, place selection.SpillingPlace, spills []ro
 			}
 			spills = append(spills, rota.Spill{Place: name, From: place.From, To: to})
 		}
+		has := spills[i].Percent
+		if slices.Contains(place.From, spills[i].To[0]) {
+			has += stay / len(place.From)
+		} else if slices.ContainsFunc(place.From, func(site string) bool { return used[site] && s.loads.highest([]string{site}).hasRoom(s.limit) }) {
+			continue // a farther site would also take clients from this one
+		}
 		if other := s.loads.highest(spills[i].To); other.hasRoom(s.limit) {
-			rest -= change(&spills[i], min(rest, max(s.taken(&spills[i], other), 1)))
+			rest -= change(&spills[i], min(rest, max(s.taken(has, other), 1)))
 			if max(other.load, other.latest) < s.limit/2 {
 				break // it takes more in the next steps
 			}
@@ -162,21 +187,37 @@ func (s *spillStep) move(name string, place selection.SpillingPlace, spills []ro
 	return spills
 }
 
+// nextWithRoom returns the sites for another spill of a place, or nil. Those that serve it come first, the emptiest first. Each of them gets a spill of its own,
+// so that one that fills up does not stop the others.
+func (s *spillStep) nextWithRoom(place selection.SpillingPlace, used map[string]bool) []string {
+	free := func(site string) bool { return s.loads.highest([]string{site}).hasRoom(s.limit) && !used[site] }
+	for _, own := range s.loads.sorted(place.From) {
+		if !free(own) {
+			continue
+		}
+		if to, _ := place.Among(func(site string) bool { return site == own }); to != nil {
+			return to
+		}
+	}
+	to, _ := place.Among(func(site string) bool { return free(site) && !s.spilling[site] && !slices.Contains(place.From, site) })
+	return to
+}
+
 // factor returns by how much the clients of a site with a load should change in one step. It goes half of the way, because clients follow only as their caches expire.
 func (s *spillStep) factor(load float64) float64 {
 	return math.Sqrt(s.limit * (1 + spillRoom) / 2 / load)
 }
 
-// taken returns how many more percent the sites of a spill can take in one step.
-func (s *spillStep) taken(x *rota.Spill, other measuredLoad) int {
-	return int(math.Round(float64(x.Percent+firstSpill) * min(s.factor(max(other.load, other.latest))-1, mostTaken)))
+// taken returns how many more percent the sites of a spill can take in one step, if they have so many.
+func (s *spillStep) taken(has int, other measuredLoad) int {
+	return int(math.Round(float64(has+firstSpill) * min(s.factor(max(other.load, other.latest))-1, mostTaken)))
 }
 
-// kept returns the spills of a place from sites that do not serve now. They count again when these return, or the same clients would overload them again.
+// kept returns the spills of a place from sites of which some do not serve now. They count again when these return, or the same clients would overload them again.
 // If sites have failed since they were full at the last step, half of the clients that they had will stay where they are now. failed says so, without a percentage.
 func (s *spillStep) kept(stored []rota.Spill, failed rota.Spill) []rota.Spill {
 	rest := func(sites []string) bool {
-		return len(sites) > 0 && !slices.ContainsFunc(sites, func(site string) bool { return !s.resting[site] })
+		return slices.ContainsFunc(sites, func(site string) bool { return s.resting[site] })
 	}
 	out := slices.DeleteFunc(stored, func(x rota.Spill) bool { return !rest(x.From) })
 	if !rest(failed.From) || len(failed.To) == 0 {
@@ -219,6 +260,11 @@ func loadsOfSites(endpoints []*loadedEndpoint) siteLoads {
 		}
 	}
 	return out
+}
+
+// sorted returns some sites, the one with the lowest load first.
+func (l siteLoads) sorted(sites []string) []string {
+	return slices.SortedStableFunc(slices.Values(sites), func(a, b string) int { return cmp.Compare(l[a].load, l[b].load) })
 }
 
 // highest returns the highest load of some sites, or NaN unless all have one.

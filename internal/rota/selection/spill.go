@@ -39,7 +39,7 @@ func (x SpillingPlace) Among(such func(site string) bool) (to []string, sel *Sel
 	var others []string
 	for i := range x.endpoints {
 		site := x.endpoints[i].Endpoint.Site
-		if order, allowed := x.sites.Order(x.ordering, site, x.service.Policy.Stay); (!allowed || order <= x.order || !such(site)) && !slices.Contains(others, site) {
+		if (!x.mayTake(site) || !such(site)) && !slices.Contains(others, site) {
 			others = append(others, site)
 		}
 	}
@@ -53,6 +53,15 @@ func (x SpillingPlace) Among(such func(site string) bool) (to []string, sel *Sel
 		return nil, nil
 	}
 	return to, sel
+}
+
+// mayTake reports whether clients may spill to a site: a farther one, or one that shares them with others.
+func (x SpillingPlace) mayTake(site string) bool {
+	if slices.Contains(x.From, site) {
+		return len(x.From) > 1 && feature.SpillAmongEquals.In(x.Format)
+	}
+	order, allowed := x.sites.Order(x.ordering, site, x.service.Policy.Stay)
+	return allowed && order > x.order
 }
 
 // SpillInForce is a spill with what its clients get.
