@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/url"
@@ -12,8 +14,10 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/view"
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/exitcode"
+	"github.com/rota-dns/rota/internal/util/files"
 )
 
 func newImportCommand(ui *console, g *globals) *cobra.Command {
@@ -21,9 +25,9 @@ func newImportCommand(ui *console, g *globals) *cobra.Command {
 	var from string
 	c := &cobra.Command{
 		Use: "import ZONE --reason TEXT", Short: "Take over an existing zone, or existing records in it", Args: cobra.ExactArgs(1),
-		Long: "Take over a zone from another installation or after `rota release`, or records that have no owner in a TXT\n" +
-			"registry.\n\n" +
-			"The command first shows the owner, the records and what would change.",
+		Long: "Take over a zone from another installation or after `rota release`, records that have no owner in a TXT\n" +
+			"registry, or the routing records and aliases that Route 53 has at the names of services.\n\n" +
+			"The command first shows the owner, the records and what would change. It saves routing records in the working\ndirectory before it replaces them.",
 	}
 	c.Flags().StringVar(&from, "from", "", "the present owner of the zone, as its fence record names it")
 	c.Flags().StringVar(&q.publisher, "publisher", "", "name of the publisher, if several have the zone")
@@ -31,30 +35,56 @@ func newImportCommand(ui *console, g *globals) *cobra.Command {
 	c.Flags().DurationVar(&q.wait, "wait", defaultWait, "how long to wait until the DNS has the changes")
 	c.Flags().BoolVar(&q.yes, "yes", false, "do not ask")
 	c.Flags().BoolVar(&q.dryRun, "dry-run", false, "show what would change, and change nothing")
-	c.RunE = func(cmd *cobra.Command, args []string) error {
-		cl, p, err := q.zonePlan(cmd.Context(), args[0])
-		if err != nil {
-			return err
-		}
-		if !client.HasReason(p, "conflict", "not-owned", "released") && p.Offer == "" {
-			return ui.println("There is nothing to take over.")
-		}
-		if client.HasReason(p, "conflict") && from == "" && p.Offer == "" {
-			return exitcode.With(exitcode.Held, errors.New("another installation owns the zone: to take it over, name this owner with --from"))
-		}
-		in := api.InstructionRequest{Verb: string(state.VerbImport), Publisher: p.Publisher, Zone: p.Zone.Short(), From: from, Reason: q.reason}
-		question := fmt.Sprintf("rota takes over %s %s and writes the changes above.", p.Publisher, p.Zone.Short())
-		done, err := q.confirmAndInstruct(cmd.Context(), cl, in, question)
-		if done == nil || err != nil {
-			return err
-		}
-		plans, err := cl.Settle(cmd.Context(), url.Values{"publisher": {p.Publisher}, "zone": {p.Zone.Short()}}, q.wait)
-		if err != nil {
-			return err
-		}
-		return q.reportPlans(plans)
-	}
+	c.RunE = func(cmd *cobra.Command, args []string) error { return q.importZone(cmd.Context(), args[0], from) }
 	return c
+}
+
+func (q *instructionOptions) importZone(ctx context.Context, zone, from string) error {
+	cl, p, err := q.zonePlan(ctx, zone)
+	if err != nil {
+		return err
+	}
+	if err := q.ui.print(func(b *strings.Builder) { view.WriteReplacements(b, p) }); err != nil {
+		return err
+	}
+	ids, originals := client.Replaceable(p)
+	switch nothing := !client.HasReason(p, "conflict", "not-owned", "released") && p.Offer == "" && len(ids) == 0; {
+	case nothing && len(p.Replacements) > 0:
+		return exitcode.With(exitcode.Held, errors.New("nothing was changed: rota cannot replace these records yet, for the reasons above"))
+	case nothing:
+		return q.ui.println("There is nothing to take over.")
+	case client.HasReason(p, "conflict") && from == "" && p.Offer == "":
+		return exitcode.With(exitcode.Held, errors.New("another installation owns the zone: to take it over, name this owner with --from"))
+	}
+	if len(ids) > 0 && !q.dryRun {
+		if err := q.saveRoutingRecords(p.Zone, originals); err != nil {
+			return err
+		}
+	}
+	in := api.InstructionRequest{Verb: string(state.VerbImport), Publisher: p.Publisher, Zone: p.Zone.Short(), From: from, Replace: ids, Reason: q.reason}
+	question := fmt.Sprintf("rota takes over %s %s and writes the changes above.", p.Publisher, p.Zone.Short())
+	done, err := q.confirmAndInstruct(ctx, cl, in, question)
+	if done == nil || err != nil {
+		return err
+	}
+	plans, err := cl.Settle(ctx, url.Values{"publisher": {p.Publisher}, "zone": {p.Zone.Short()}}, q.wait)
+	if err != nil {
+		return err
+	}
+	return q.reportPlans(plans)
+}
+
+// saveRoutingRecords writes records into the working directory. The name of the file has their hash, so that a later import overwrites no others.
+func (q *instructionOptions) saveRoutingRecords(zone rota.Name, originals []json.RawMessage) error {
+	content, err := json.MarshalIndent(originals, "", "  ")
+	if err != nil {
+		return err
+	}
+	path := fmt.Sprintf("replaced-%s-%.4x.json", url.PathEscape(zone.Short()), sha256.Sum256(content))
+	if err := files.WriteBytes(path, 0o644, append(content, '\n')); err != nil {
+		return fmt.Errorf("nothing was changed, because the routing records could not be saved: %w; run the command in a directory that you may write", err)
+	}
+	return q.ui.printf("The records with - are saved in %s.\n", path)
 }
 
 // showZonePlan shows a zone's plan with its owner, and the reasons why records are not written.

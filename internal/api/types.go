@@ -3,6 +3,7 @@ package api
 import (
 	"time"
 
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 )
@@ -28,6 +29,15 @@ type Plan struct {
 	Owner     string            `json:"owner,omitempty" doc:"Who owns the zone, by its fence record; absent: nobody, or it could not be read."`
 	Offer     string            `json:"offer,omitempty" doc:"To whom the owner offers it."`
 	Error     string            `json:"error,omitempty" doc:"Why there is no plan for this zone."`
+
+	Replacements []Replacement `json:"replacements,omitempty" doc:"Routing records of the provider that keep rota from writing their names."`
+}
+
+// Replacement says what an import would do with routing records.
+type Replacement struct {
+	Old   provider.RoutedRRset `json:"old"`
+	New   []rota.RRset         `json:"new,omitempty" doc:"What rota would write in their place now."`
+	Stays string               `json:"stays,omitempty" doc:"Why rota would not replace them now."`
 }
 
 // PlanReason says why a zone, or a name in it, is not correct or will not become correct.

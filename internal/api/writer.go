@@ -88,6 +88,7 @@ type InstructionRequest struct {
 	Zone      string   `json:"zone,omitempty" maxLength:"300" doc:"Empty, of apply and refresh: every one."`
 	Names     []string `json:"names,omitempty" maxItems:"20000" doc:"Of apply: whose held changes may be written; of import: whose existing records are taken over, all without it; of remove and keep: the removed services."`
 	From      string   `json:"from,omitempty" maxLength:"128" doc:"Of import: the owner that the zone is taken from."`
+	Replace   []string `json:"replace,omitempty" maxItems:"20000" doc:"Of import: the ids of the routing records to replace, from the replacements of the plan. Save these first."`
 	To        string   `json:"to,omitempty" maxLength:"128" doc:"Of release: the owner that the zone is offered to."`
 	For       string   `json:"for,omitempty" maxLength:"20" doc:"How long it is in force, such as 30m; 10m by default, at most 24h. A release is until an import."`
 	Reason    string   `json:"reason" maxLength:"200"`
@@ -102,7 +103,7 @@ type InstructionReply struct {
 
 // instruction parses a request.
 func (in InstructionRequest) instruction(now time.Time) (state.Instruction, error) {
-	x := state.Instruction{Verb: state.Verb(in.Verb), Publisher: in.Publisher, From: in.From, To: in.To}
+	x := state.Instruction{Verb: state.Verb(in.Verb), Publisher: in.Publisher, From: in.From, To: in.To, Replace: in.Replace}
 	read := func(s string) (rota.Name, error) {
 		n, err := rota.ParseName(s)
 		if err != nil {

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -99,6 +100,19 @@ func (c *Client) PlanOf(ctx context.Context, publisher, zone string) (api.Plan, 
 // HasReason reports whether one of a plan's reasons has one of the codes.
 func HasReason(p api.Plan, codes ...string) bool {
 	return slices.ContainsFunc(p.Reasons, func(r api.PlanReason) bool { return slices.Contains(codes, r.Code) })
+}
+
+// Replaceable returns the ids of the routing records that an import can replace now, and these records in the provider's format.
+func Replaceable(p api.Plan) (ids []string, originals []json.RawMessage) {
+	for _, r := range p.Replacements {
+		if r.Stays == "" {
+			ids = append(ids, r.Old.ID)
+			for _, record := range r.Old.Records {
+				originals = append(originals, record.Original)
+			}
+		}
+	}
+	return ids, originals
 }
 
 // maxNames is the largest number of names in one request.

@@ -112,7 +112,7 @@ func roundTripOptions() Options {
 
 func TestEffectiveReadsBack(t *testing.T) {
 	for name, text := range map[string]string{
-		"embedded": example(t, "min-embedded.yaml"), "rfc2136": example(t, "min-rfc2136.yaml"), "rich": rich, "sound": sound, "steered": steered, "delegated": delegatedZones,
+		"embedded": example(t, "min-embedded.yaml"), "rfc2136": example(t, "min-rfc2136.yaml"), "rich": rich, "sound": sound, "steered": steered, "located": located, "delegated": delegatedZones,
 		"under a Lease":         example(t, "min-embedded.yaml") + underLease,
 		"a certificate by rota": example(t, "min-embedded.yaml") + "api: {listen: \":8080\", tls: auto}\n",
 		"secrets by variables": "api: {tokens: [{name: a, role: viewer, token: '${A}'}]}\nnotify: [{type: email, server: a, from: a@b.c, to: d@e.f, user: u, password: '${PW}'}]\n" +

@@ -205,6 +205,9 @@ func (pb *publishing) plan(ctx context.Context, publisher string) ([]api.Plan, e
 	for _, plan := range plans {
 		for _, z := range plan.Zones {
 			view := api.Plan{Publisher: plan.Publisher, Zone: z.Zone, Changes: z.Changes, Unchanged: z.Unchanged, Unmanaged: z.Unmanaged, Held: z.Held, Owner: z.Owner, Offer: z.Offer}
+			for _, r := range z.Replacements {
+				view.Replacements = append(view.Replacements, api.Replacement(r))
+			}
 			var failing []string
 			for _, r := range z.Reasons {
 				view.Reasons = append(view.Reasons, api.PlanReason{Code: string(r.Code), Name: r.Name, Text: r.Error(), Transient: r.Transient})

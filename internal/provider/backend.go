@@ -105,6 +105,8 @@ type Reading struct {
 	Pending bool                  // Sets may show a write that the DNS undoes later
 	Failed  *Reason               // why an accepted write has failed; only one Read returns it
 
+	Routed []RoutedRRset // of the Blocked names that could be written without them
+
 	Beside    []rota.RRset // TypesWithAddresses that the names have, and that were not asked for
 	OnlyAsked bool         // Beside is unknown, because each type needs a query
 }
@@ -119,6 +121,8 @@ type Batch struct {
 	Fence   rota.Change // of FenceKey(Zone), except in a write trial; New has no data if the zone is released
 	Changes []rota.Change
 
+	// Replaces has, by the key of a change, what of Reading.Routed is deleted together with it. Old does not have these records.
+	Replaces map[rota.Key][]RoutedRRset `json:"-"`
 	// Subject returns the name that a change belongs to: a record of ownership belongs to that of its RRset. Nil: each belongs to its own.
 	Subject func(rota.Key) rota.Name `json:"-"`
 	// Interruption is set if the changes can wait for a failover.

@@ -13,5 +13,5 @@
 //   - The loop of one zone: zone.go, zoneneedsround.go, zonewrite.go, zonereadback.go, zonerepair.go, zonepause.go, zonestatus.go,
 //     lastread.go, ignoredwrites.go, derivedwrite.go, namesearch.go, refusalretry.go, failoverfirst.go, unmanaged.go
 //   - Two voters without a leader: alone.go, alonewrite.go, aloneend.go
-//   - Who may write: zonefence.go, installation.go, txtregistry.go
+//   - Who may write: zonefence.go, installation.go, txtregistry.go, replace.go
 package publish

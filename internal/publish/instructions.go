@@ -52,6 +52,11 @@ func (o instructions) importsRecord(name rota.Name, c ownershipRecord) bool {
 	})
 }
 
+// replaces reports whether an operator has seen the routing records with this id, and imported them.
+func (o instructions) replaces(id string) bool {
+	return slices.ContainsFunc(o.imports, func(x state.Instructed) bool { return slices.Contains(x.Replace, id) })
+}
+
 // withoutImportsUpTo leaves out the imports up to the index done. Each import takes over a zone once. Otherwise two
 // installations that both got one would take the zone from each other again and again.
 func (o instructions) withoutImportsUpTo(done uint64) instructions {

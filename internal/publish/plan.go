@@ -33,9 +33,12 @@ type ZonePlan struct {
 
 	// Unmanaged has the records at managed names that lead clients to an address, but that rota does not change. Only Publisher.Plan sets it.
 	Unmanaged []rota.RRset `json:"unmanaged,omitempty"`
+	// Replacements is what an import would do with routing records. Only Publisher.Plan sets it.
+	Replacements []Replacement `json:"-"`
 
-	freed     time.Time        // when more of what is held may go by itself; zero: never
-	strangers []foreignPointer // sorted by name
+	replaces  map[rota.Key][]provider.RoutedRRset // as in provider.Batch
+	freed     time.Time                           // when more of what is held may go by itself; zero: never
+	strangers []foreignPointer                    // sorted by name
 }
 
 // desire has the wanted records of one zone.
@@ -54,8 +57,8 @@ type desire struct {
 	unsettled bool         // as in Pair
 }
 
-// decide returns the changes that may be written now.
-func (d desire) decide(zone rota.Name, have provider.Reading, left removals, now time.Time) ZonePlan {
+// decideUnblocked returns the changes that may be written now at the names that are not blocked.
+func (d desire) decideUnblocked(zone rota.Name, have provider.Reading, left removals, now time.Time) ZonePlan {
 	some := d.toChange() // the limits count the whole zone
 	p := d.limit(some.plan(zone, have), indexOf(have.Sets), left, now)
 	return some.register(some.derive(some.route(p), have), have)

@@ -500,6 +500,7 @@ func (p *Publisher) planZone(ctx context.Context, name rota.Name, d desire) Zone
 		d = *own
 	}
 	plan := d.decide(name, have, p.removals(name), p.o.Now())
+	plan.Replacements = d.replacements(name, have, p.removals(name), p.o.Now())
 	plan.Unmanaged = p.planUnmanaged(ctx, name, d, have)
 	if d.alone != nil {
 		plan.Unchanged = d.untouched(plan, have.Sets)

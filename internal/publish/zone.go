@@ -53,6 +53,7 @@ type zone struct {
 	longStops       uint64                  // CountLongStops when the leadership was last confirmed
 	// imported is the newest instruction when the zone was last taken over.
 	imported  uint64
+	replaces  map[rota.Key][]provider.RoutedRRset // of the plan that is being written
 	question  ownerQuestion
 	urgency   roundUrgency
 	unmanaged unmanagedSearch
@@ -222,6 +223,7 @@ func (z *zone) attempt(ctx context.Context, d desire) (*provider.Reason, []*prov
 	z.verifyChanges(ctx, d, have)
 	z.steps.works()
 	plan := z.plan(d, have)
+	z.replaces = plan.replaces
 	z.steps.waits()
 	if stopped != nil {
 		if whole, err := z.withdrawWhileFrozen(ctx, have.Sets); whole != nil || err != nil {

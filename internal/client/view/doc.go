@@ -8,7 +8,7 @@
 //   - Parts of a status: service.go, problems.go, proof.go, freeze.go, dnssec.go
 //   - Sites and clients in an explanation: places.go
 //   - What clients would get: forecast.go
-//   - Plans of publishers: plan.go
+//   - Plans of publishers: plan.go, replacements.go
 //   - Suggested commands: hints.go
 //   - Tables, times and names: format.go
 package view

@@ -152,6 +152,7 @@ func (l *Backend) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (pr
 		return provider.Reading{}, err
 	}
 	have := reading(zone, keys, entries)
+	findRouted(&have, keys, entries)
 	have.NoAlias = RefusedAliases(zone, keys, entries)
 	l.fillDefaultTTLs(ctx, zone, have.Sets)
 	if d, ok := l.Driver.(RoutingDriver); ok {
@@ -216,7 +217,7 @@ func reading(zone rota.Name, keys []rota.Key, entries []Record) provider.Reading
 		if !wanted[n] {
 			continue
 		}
-		if e.blocksName(keys) {
+		if e.blocksName(keys) && out.Blocked[n] == nil {
 			what := fmt.Sprintf("its %s record", e.Key.Type)
 			if e.Key.Type == 0 {
 				what = "another record there"
@@ -285,7 +286,7 @@ func (l *Backend) Write(ctx context.Context, b provider.Batch) (int, error) {
 	defer cancel()
 	n := Fitting(b.Changes, l.Capabilities().Batch, EachIsOne)
 	if p, ok := l.Driver.(Packer); ok {
-		n = p.Pack(b.Changes)
+		n = p.Pack(withReplacedAsOld(b))
 	}
 	b.Changes = slices.Clone(b.Changes[:n])
 	for i := range b.Changes {
@@ -334,6 +335,9 @@ func (l *Backend) compare(ctx context.Context, b provider.Batch) ([]Record, erro
 		r := *provider.ReasonOf(err)
 		r.InDoubt = false // nothing was written yet
 		return nil, &r
+	}
+	if entries, err = withoutReplaced(b, entries); err != nil {
+		return nil, err
 	}
 	return entries, CheckUnchanged(b, entries)
 }

@@ -24,6 +24,8 @@ type Record struct {
 	AnyTTL bool   // the provider chooses the TTL
 	Tag    string // further data for the driver
 	Locked string // why rota must not change its RRset, see blocksName; empty: it may
+
+	Source RoutedSource // nil: if it is Locked, an import cannot replace it
 }
 
 // IsAddressOrAlias reports whether a type is A, AAAA or CNAME.

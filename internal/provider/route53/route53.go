@@ -422,17 +422,21 @@ func route53Entries(s types.ResourceRecordSet) ([]rest.Record, error) {
 	case s.HealthCheckId != nil:
 		locked = "depends on a health check of Amazon's"
 	}
+	var source rest.RoutedSource
+	if locked != "" || tag != "" {
+		source = new(listedSet(s))
+	}
 	ttl := uint32(min(max(aws.ToInt64(s.TTL), 0), 1<<31-1))
 	var out []rest.Record
 	for _, r := range s.ResourceRecords {
 		e := rest.NewRecord(n, string(s.Type), ttl, octets(aws.ToString(r.Value), 8, 10))
-		e.ID, e.Tag = aws.ToString(r.Value), tag
+		e.ID, e.Tag, e.Source = aws.ToString(r.Value), tag, source
 		e.Locked = cmp.Or(locked, e.Locked)
 		out = append(out, e)
 	}
 	if len(out) == 0 {
 		e := rest.NewRecord(n, string(s.Type), ttl, "")
-		e.Locked = cmp.Or(locked, "has no data")
+		e.Locked, e.Source = cmp.Or(locked, "has no data"), source
 		out = append(out, e)
 	}
 	return out, nil
@@ -444,7 +448,11 @@ func (d *driver) Commit(ctx context.Context, b provider.Batch, held []rest.Recor
 		return err
 	}
 	listed := route53ByKey(held)
-	var goes, comes []types.Change
+	goes, err := deletions(b.Replaced())
+	if err != nil {
+		return err
+	}
+	var comes []types.Change
 	for _, c := range append([]rota.Change{b.Fence}, b.Changes...) {
 		old, next := route53Listed(listed[c.Key()]), route53Wanted(c.New)
 		goes = append(goes, route53Changes(types.ChangeActionDelete, c.Key(), old, next)...)

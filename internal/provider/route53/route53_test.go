@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -70,10 +71,16 @@ type r53Set struct {
 	TTL     string     `xml:"TTL,omitempty"`
 	Values  []r53Value `xml:"ResourceRecords>ResourceRecord,omitempty"`
 	AliasTo *r53Alias  `xml:"AliasTarget"`
+
+	Failover      string `xml:",omitempty"`
+	HealthCheckID string `xml:"HealthCheckId,omitempty"`
+	TrafficPolicy string `xml:"TrafficPolicyInstanceId,omitempty"`
 }
 
 type r53Alias struct {
-	DNSName string
+	HostedZoneID         string `xml:"HostedZoneId"`
+	DNSName              string
+	EvaluateTargetHealth bool
 }
 
 type r53Value struct {
@@ -230,7 +237,7 @@ func (f *fakeRoute53) list(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	if f.Playing(providertest.FaultAlien) {
-		sets = append(sets, r53Set{Name: "alias.example.test.", Type: "A", AliasTo: &r53Alias{"lb.amazonaws.com."}},
+		sets = append(sets, r53Set{Name: "alias.example.test.", Type: "A", AliasTo: &r53Alias{DNSName: "lb.amazonaws.com."}},
 			r53Set{Name: "odd.type.example.test.", Type: "NAPTR", TTL: "60", Values: []r53Value{{`10 100 "s" "SIP+D2U" "" _sip._udp.example.test.`}}},
 			r53Set{Name: "new.example.test.", Type: "QUANTUM", TTL: "60", Values: []r53Value{{"|0> + |1>"}}},
 			r53Set{Name: "w.example.test.", Type: "A", SetID: "blue", Weight: "1", TTL: "60", Values: []r53Value{{"198.51.100.1"}}})
@@ -317,7 +324,7 @@ func (f *fakeRoute53) change(w http.ResponseWriter, r *http.Request) {
 			say("RRSet with DNS name %s is not permitted in zone example.test.", s.Name)
 		case c.Action == "DELETE" && !there:
 			say("Tried to delete resource record set %s but it was not found", what)
-		case c.Action == "DELETE" && (old.TTL != s.TTL || old.route() != s.route() || !slices.Equal(old.Values, s.Values)):
+		case c.Action == "DELETE" && !reflect.DeepEqual(old, s):
 			say("Tried to delete resource record set %s but the values provided do not match the current values", what)
 		case c.Action == "DELETE":
 			delete(next, s.key())

@@ -51,7 +51,7 @@ func (s r53Set) breaksRouting(zone map[string]r53Set) string {
 			continue
 		}
 		switch group++; {
-		case (o.Geo == nil) != (s.Geo == nil), (o.Weight == "") != (s.Weight == ""):
+		case (o.Geo == nil) != (s.Geo == nil), (o.Weight == "") != (s.Weight == ""), (o.Failover == "") != (s.Failover == ""):
 			return "a set has another routing policy"
 		case s.Geo != nil && *o.Geo == *s.Geo:
 			return "a set has the same location"
@@ -178,7 +178,7 @@ func TestRoute53RoutesFitIntoABatch(t *testing.T) {
 		v, site := publishtest.Service(string(publishtest.AppName), addresses...), rota.Site{Name: "a"}
 		v.Policy.Place = rota.PlaceNearest
 		for i := range 120 {
-			v.Endpoints[i%20].Site, site.Areas = "a", append(site.Areas, rota.Area([]byte{byte('A' + i/26), byte('A' + i%26)}))
+			v.Endpoints[i%20].Site, site.Areas = "a", append(site.Areas, rota.Area([]byte{byte('K' + i/26), byte('A' + i%26)}))
 		}
 		f, w := newFakeRoute53(t).(*fakeRoute53), publishtest.NewestState(t, v).Up(addresses...)
 		w.ChangeSpec(func(s *rota.Spec) { s.Sites = []rota.Site{site} })
@@ -211,7 +211,7 @@ func TestRoute53SRVOfManyAreasFailsOver(t *testing.T) {
 		v.Policy.Place = rota.PlaceNearest
 		for i := range 60 {
 			v.Endpoints[i%10].Site, v.Endpoints[i%10].Priority = "a", uint16(i%10)
-			site.Areas = append(site.Areas, rota.Area([]byte{byte('A' + i/26), byte('A' + i%26)}))
+			site.Areas = append(site.Areas, rota.Area([]byte{byte('K' + i/26), byte('A' + i%26)}))
 		}
 		f, w := newFakeRoute53(t).(*fakeRoute53), publishtest.NewestState(t, v).Up(addresses...)
 		w.ChangeSpec(func(s *rota.Spec) { s.Sites = []rota.Site{site} })
@@ -224,4 +224,11 @@ func TestRoute53SRVOfManyAreasFailsOver(t *testing.T) {
 			t.Errorf("of 61 areas, %d have the dead target and %d the best one", dead, best)
 		}
 	})
+}
+
+// Route 53 would refuse the whole batch.
+func TestCountryWithoutGeolocation(t *testing.T) {
+	if got := new(Options).Unroutable(rota.Site{Areas: []rota.Area{"EH", "MA"}}); !slices.Equal(got, []string{"EH"}) {
+		t.Error(got)
+	}
 }

@@ -13,6 +13,7 @@ import (
 func (e *Event) needsFormat9() bool {
 	return e.Kind == EventHold || !e.Given.IsZero() || len(e.Failovers) > 0 || e.Backup != nil && len(e.Backup.LastOrders) > 0 ||
 		e.Kind == EventSerial || e.Serial != nil ||
+		e.Instruction != nil && len(e.Instruction.Replace) > 0 || slices.ContainsFunc(e.Instructed, func(x Instructed) bool { return len(x.Replace) > 0 }) ||
 		e.Spec != nil && specNeedsFormat9(e.Spec) || e.Backup != nil && e.Backup.needsFormat9() ||
 		e.Edit != nil && (slices.ContainsFunc(e.Edit.Services, needsFormat9) || e.Edit.Rest != nil && specNeedsFormat9(e.Edit.Rest)) ||
 		slices.ContainsFunc(e.Added, func(x AddedChange) bool { return needsFormat9(x.Service) }) ||
@@ -42,6 +43,7 @@ func srvNeedsFormat9(r rota.SRVRecord) bool { return r.Domain != "" || r.ToHosts
 
 // forgetFormat9 removes from the state what older nodes do not know. It decides only the services again that lose a setting.
 func (t *transaction) forgetFormat9() error {
+	t.state.publishing.forgetReplace()
 	t.state.lastOrders = immutable.Map[Subject, time.Time]{}
 	s, err := t.state.Catalog().withoutFormat9()
 	if err != nil {

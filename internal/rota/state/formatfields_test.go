@@ -42,7 +42,7 @@ var fieldFormats = map[string]map[int]string{
 	"Header":            {1: "name value", 2: "from"},
 	"Held":              {9: "place addresses"},
 	"Instructed":        {1: "index at actor reason"},
-	"Instruction":       {1: "verb publisher zone names from to until"},
+	"Instruction":       {1: "verb publisher zone names from to until", 9: "replace"},
 	"JSONRule":          {1: "pointer want"},
 	"Join":              {2: "agent id at"},
 	"Key":               {1: "name type"},

@@ -47,7 +47,7 @@ var noLoss = []string{
 	"Snapshot.Resolved", "Snapshot.Balances", "Snapshot.Trials", "Snapshot.Keys", "Snapshot.Told", "Endpoint.Conditions", "Service.Namespace", "Service.RemovalDelay",
 	"SignedZone.Others", "SignedZone.OthersTTL", "ZoneKey.NoDS",
 	// They are details of something that stays.
-	"Override.Match", "Leftover.MaxChange", "Removed.GivenUp",
+	"Override.Match", "Leftover.MaxChange", "Removed.GivenUp", "Instruction.Replace",
 }
 
 // lossTitles has words for the paths that are no keys of the configuration.

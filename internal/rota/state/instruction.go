@@ -42,6 +42,7 @@ type Instruction struct {
 	From      string      `json:"from,omitempty"`      // of import: the present owner
 	To        string      `json:"to,omitempty"`        // of release: the next owner
 	Until     time.Time   `json:"until,omitzero"`      // zero: DefaultInstruction after the event; a release never ends
+	Replace   []string    `json:"replace,omitempty"`   // of import: the ids of the routing records that may be replaced
 }
 
 // Instructed is an instruction that is in force, and who gave it.
@@ -124,20 +125,31 @@ func (p *Publishing) addInstruction(x Instructed, now time.Time) error {
 		return err
 	}
 	kept := slices.DeleteFunc(slices.Clone(p.instructed), x.supersedes)
-	names := len(x.Names)
+	names := x.size()
 	for _, o := range kept {
-		names += len(o.Names)
+		names += o.size()
 	}
 	for len(kept) >= MaxInstructed || names > MaxInstructedNames {
 		i := slices.IndexFunc(kept, func(o Instructed) bool { return o.Verb != VerbRelease })
 		if i < 0 {
 			return fmt.Errorf("%d zones are released, which is the limit: import those that rota may use again", len(kept))
 		}
-		names -= len(kept[i].Names)
+		names -= kept[i].size()
 		kept = slices.Delete(kept, i, i+1)
 	}
 	p.instructed = append(kept, x)
 	return nil
+}
+
+// size is what counts against MaxInstructedNames.
+func (x Instruction) size() int { return len(x.Names) + len(x.Replace) }
+
+// forgetReplace removes what nodes before format 9 do not know.
+func (p *Publishing) forgetReplace() {
+	p.instructed = slices.Clone(p.instructed)
+	for i := range p.instructed {
+		p.instructed[i].Replace = nil
+	}
 }
 
 // supersedes reports whether x, which is newer, replaces o.
@@ -165,6 +177,10 @@ func (x Instruction) check(now time.Time) error {
 		return errors.New("release: it is for the whole zone until an import, so it has neither names nor an end")
 	case x.From != "" && x.Verb != VerbImport:
 		return fmt.Errorf("%s has a previous owner %q: only import can have one", x.Verb, x.From)
+	case len(x.Replace) > 0 && x.Verb != VerbImport:
+		return fmt.Errorf("%s names records to replace: only import can replace them", x.Verb)
+	case len(x.Replace) > MaxInstructionNames || slices.ContainsFunc(x.Replace, func(id string) bool { return len(id) > maxParty }):
+		return fmt.Errorf("%s: replace takes at most %d ids, as the plan has them", x.Verb, MaxInstructionNames)
 	case x.To != "" && x.Verb != VerbRelease:
 		return fmt.Errorf("%s has a next owner %q: only release can have one", x.Verb, x.To)
 	case len(x.Names) > MaxInstructionNames:

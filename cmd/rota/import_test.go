@@ -1,0 +1,63 @@
+package main
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/util/exitcode"
+)
+
+const planWithRoutingRecords = `{"items": [{"publisher": "aws", "zone": "example.org.", "replacements": [
+ {"old": {"name": "www.example.org.", "type": "A", "id": "id1", "records": [{"data": ["192.0.2.1"], "rule": "Weight 7", "original": {"Weight": 7}}]},
+  "new": [{"name": "www.example.org.", "type": "A", "ttl": 30, "data": ["192.0.2.2"]}]},
+ {"old": {"name": "api.example.org.", "type": "A", "id": "id2", "records": [{"data": ["192.0.2.3"], "rule": "Weight 8", "original": {"Weight": 8}}]},
+  "stays": "all are down"}]}]}`
+
+func TestImportSavesBeforeItReplaces(t *testing.T) {
+	dir := t.TempDir()
+	t.Chdir(dir)
+	saved := func() (all string) {
+		names, _ := filepath.Glob(filepath.Join(dir, "replaced-example.org-*.json"))
+		for _, name := range names {
+			content, _ := os.ReadFile(name)
+			all += strings.Join(strings.Fields(string(content)), "")
+		}
+		return all
+	}
+	var imports atomic.Int32
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var in api.InstructionRequest
+		if json.NewDecoder(r.Body).Decode(&in) == nil {
+			if imports.Add(1); strings.Join(in.Replace, " ") != "id1" || saved() != `[{"Weight":7}]` {
+				t.Errorf("%v is imported, and %q is saved", in.Replace, saved())
+			}
+		}
+		w.Header().Set("Content-Type", "application/json")
+		w.Write([]byte(planWithRoutingRecords))
+	}))
+	defer node.Close()
+	run := func(flag string, wantCode int, wantImports int32, says string) {
+		t.Helper()
+		var out strings.Builder
+		a := &app{out: &out, err: &out, getenv: func(string) string { return "" }, now: time.Now}
+		code := a.main(t.Context(), []string{"import", "example.org", "--reason", "move", "--addr", node.URL, flag})
+		if code != wantCode || imports.Load() != wantImports || !strings.Contains(strings.Join(strings.Fields(out.String()), " "), says) {
+			t.Errorf("%s: exit code %d after %d imports\n%s", flag, code, imports.Load(), &out)
+		}
+	}
+	run("--dry-run", exitcode.OK, 0, "www A - 192.0.2.1 Weight 7 www A + 192.0.2.2 all clients, TTL 30 api A ! 192.0.2.3 Weight 8 not replaced: all are down")
+	if saved() != "" {
+		t.Error("a dry run has written a file")
+	}
+	run("--yes", exitcode.OK, 1, "are saved in replaced-example.org-")
+	os.RemoveAll(dir)
+	run("--yes", exitcode.Failed, 1, "could not be saved")
+}
