@@ -91,6 +91,9 @@ type Options struct {
 	// DefinitionSchemas is config.DefinitionSchemas. Nil: the OpenAPI document allows any object.
 	DefinitionSchemas func(prefix string) map[string]any
 
+	// Traffic asks the nodes for their counted answers; nil: none counts.
+	Traffic AskNodes
+
 	// Locations returns the GeoIP database of this node; nil, or a nil result: it has none.
 	Locations func() *clients.Locations
 
@@ -227,6 +230,7 @@ func newServer(o Options) (*Server, error) {
 	}
 	s.Hosts = &Hosts{source: o.Source, append: o.Append, report: o.Say, now: o.Now, log: o.Log, changes: auth.RateLimit[string]{Burst: hostBurst, Every: hostEvery}}
 	s.Diagnostics = &Diagnostics{
+		askNodes: o.Traffic, counting: make(chan struct{}, maxCounting),
 		writeReplay: o.Replay, replaying: make(chan struct{}, 1),
 		view: s.Reader.View, history: o.Records, makePlans: o.Plan, queryServers: o.Propagation, askParent: o.ParentDS, probeOnce: o.ProbeOnce, testReceivers: o.TestReceivers,
 		planning: make(chan struct{}, 1), asking: make(chan struct{}, 1), probing: make(chan struct{}, maxProbingNow), telling: make(chan struct{}, 1),

@@ -507,6 +507,7 @@ func TestAccess(t *testing.T) {
 		"GET /api/v1/services": auth.AccessRead, "GET /api/v1/services/{name}": auth.AccessRead, "GET /api/v1/endpoints": auth.AccessRead,
 		"GET /api/v1/checks": auth.AccessRead, "GET /api/v1/vantages": auth.AccessRead, "GET /api/v1/zones": auth.AccessRead,
 		"GET /api/v1/publishers": auth.AccessRead, "GET /api/v1/changes": auth.AccessRead, "GET /api/v1/overrides": auth.AccessRead,
+		"GET /api/v1/answers": auth.AccessRead,
 		"GET /api/v1/cluster": auth.AccessRead, "GET /api/v1/nameserver": auth.AccessRead, "GET /api/v1/explain": auth.AccessRead, "GET /api/v1/history": auth.AccessRead, "GET /api/v1/replay": auth.AccessKnown,
 		"GET /api/v1/events": auth.AccessRead, "GET /metrics": auth.AccessRead,
 		"GET /api/v1/problems": auth.AccessRead, "GET /api/v1/overview": auth.AccessRead, "GET /api/v1/proof": auth.AccessRead, "GET /api/v1/propagation": auth.AccessKnown,

@@ -22,6 +22,7 @@ type Diagnostics struct {
 	makePlans     PlanFunc
 	queryServers  func(ctx context.Context, name rota.Name, gone string) ([]witness.Propagation, error)
 	askParent     func(context.Context, rota.Name) dnssec.ParentView
+	askNodes      AskNodes
 	writeReplay   func(ReplayQuery) (Replay, error)
 	probeOnce     func(context.Context, rota.Target) status.Probe
 	testReceivers func(ctx context.Context, name, by string) []ReceiverTest
@@ -32,6 +33,7 @@ type Diagnostics struct {
 	telling  chan struct{} // has a token while receivers of notifications get test messages
 
 	replaying chan struct{} // has a token while a replay is written
+	counting  chan struct{} // has a token for each request for counted answers
 }
 
 // ProbedNow is the result of one probe that somebody asked for.

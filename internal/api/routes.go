@@ -140,6 +140,7 @@ func (s *Server) routes(a huma.API) {
 	register(s, a, get("overrides", "list-overrides", auth.AccessRead, "What people said"), s.Reader.Overrides)
 	register(s, a, get("cluster", "get-cluster", auth.AccessRead, "This node and the cluster"), s.Reader.Cluster)
 	register(s, a, get("nameserver", "get-nameserver", auth.AccessRead, "rota's own name server"), s.Reader.getNameServer)
+	register(s, a, get("answers", "get-answers", auth.AccessRead, "How many answers began with each endpoint of a service; asks all nodes", 404, 503), s.Diagnostics.Answers)
 	register(s, a, get("explain", "explain", auth.AccessRead, "Why a name answers as it does"), s.Reader.Explain)
 	register(s, a, get("freeze", "get-freeze", auth.AccessRead, "Whether everything automatic is stopped, and by whom"), s.Reader.FreezeState)
 	register(s, a, get("instructions", "list-instructions", auth.AccessRead, "What people ask of publishers"), s.Reader.listInstructions)

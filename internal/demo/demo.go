@@ -5,6 +5,7 @@
 //
 //   - The node, the web servers and the steps: demo.go
 //   - What is shown with and without sites: scene.go
+//   - The queries for the chart: queries.go
 package demo
 
 import (
@@ -85,11 +86,14 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	d := session{o: o, scene: s, node: n, ends: ends, start: time.Now(), server: n.NameServer().Addrs()[0].String(), taken: make(chan struct{})}
-	n.Pages.ShowDemo(page.Demo{Servers: d.pageServers, Clients: d.pageClients, Switch: d.turn})
+	n.Pages.ShowDemo(page.Demo{Service: Name, Servers: d.pageServers, Clients: d.pageClients, Switch: d.turn})
 	done := make(chan error, 1)
 	go func() { done <- n.Run(ctx) }()
+	var asking sync.WaitGroup
+	asking.Go(func() { d.sendQueries(ctx) })
 	err = d.run(ctx)
 	cancel()
+	asking.Wait()
 	return errors.Join(err, <-done)
 }
 

@@ -85,6 +85,7 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 		Propagation: n.dnsWatch.propagation,
 		ParentDS:    n.dnsWatch.parentDSForPerson,
 		Cluster:     n.clusterStatus,
+		Traffic:     n.trafficOfNodes,
 		Locations:   n.geoIP.Locations,
 		Probes:      n.probes,
 		ProbeOnce:   func(ctx context.Context, t rota.Target) status.Probe { return build.APIProbe(n.prober.Once(ctx, t)) },

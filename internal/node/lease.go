@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/kube"
@@ -41,7 +43,8 @@ type leaseMode struct {
 	started       atomic.Bool // whyNotStarted has returned nil
 	stopServing   func()      // closes the port for standbys; only for campaign
 
-	holderNotifies atomic.Bool // see askWhoNotifies
+	holderNotifies atomic.Bool   // see askWhoNotifies
+	trafficQueries *rate.Limiter // see trafficQueriesPerSecond
 }
 
 // leaseTerm is what a replica has while it holds the Lease.
@@ -64,6 +67,7 @@ const leadAgainAfter = 15 * time.Second
 
 func newLeaseMode(n *Node, cfg *config.Config) (_ mode, err error) {
 	m := &leaseMode{node: n, log: n.log.With("component", "lease"), stopServing: func() {}}
+	m.trafficQueries = rate.NewLimiter(trafficQueriesPerSecond, trafficQueriesPerSecond)
 	lease := cfg.Cluster.Lease
 	if m.election, err = kube.NewElection(kube.ElectionOptions{
 		Client: n.environment.kubernetes, Namespace: lease.Namespace, Name: lease.Name, Timing: lease.LeaseTiming, Node: n.name,

@@ -17,6 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/kube"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/nameserver"
+	"github.com/rota-dns/rota/internal/nameserver/traffic"
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/provider"
@@ -42,6 +43,7 @@ func (b fullNode) Collect(out chan<- prometheus.Metric) {
 	dnsWatchMetrics(m, []witness.ZoneStatus{{ProofZone: witness.ProofZone{Publisher: "bind", Zone: "example.org"}, Trust: dnssec.TrustSecure, Visible: rota.Histogram{Counts: []uint64{0}}}}, []witness.Disagreement{{Service: "www.example.org"}})
 	clockMetrics(m, []cluster.NodeClock{{Name: "fra", ID: "n1"}, {Name: "fra", ID: "n2"}}) // both nodes have the same name
 	dnssecMetrics(m, dnssec.SignedZones{{Name: "example.org.", Keys: []dnssec.ZoneKey{{Step: dnssec.KeyActive}}}})
+	answerMetrics(m, slices.Values([]traffic.Total{{Service: "www.example.org.", Endpoint: "192.0.2.1"}}))
 	missingKeyMetric(m, false)
 	notifyMetrics(m, []notify.Status{{Name: "ops"}})
 	kubernetesMetrics(m, kube.Status{Source: "kubernetes"})

@@ -6,9 +6,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/nameserver"
+	"github.com/rota-dns/rota/internal/nameserver/traffic"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
@@ -44,7 +46,7 @@ type leaderAccess interface {
 	passOn(http.ResponseWriter, *http.Request) bool
 }
 
-// mode says where the events of a node come from. It is chosen once, at the start. No method waits for a disk or another machine, except open and close.
+// mode says where the events of a node come from. It is chosen once, at the start. No method waits for a disk or another machine, except open, close and trafficOfOthers.
 type mode interface {
 	eventLog
 	leader() leaderAccess
@@ -71,6 +73,8 @@ type mode interface {
 	checkEdit(*config.Config) error
 	// anotherNotifies reports whether another node tells receivers of the stall that this one has.
 	anotherNotifies() bool
+	// trafficOfOthers is api.AskNodes without this node.
+	trafficOfOthers(context.Context, traffic.Query) (replies []api.NodeHistory, all bool)
 }
 
 // raftMode is the mode of a node with a disk, alone or in a cluster. Its log is open for as long as the process runs.

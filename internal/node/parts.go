@@ -16,6 +16,7 @@ func (n *Node) processParts(first, last lifecycle.Parts) (parts lifecycle.Parts)
 		parts.Add("name server", n.answerer.run).Troubles(n.dns.Troubles).Metrics(n.answerer.metrics)
 		parts.Add("geoip", watchGeoIP(n.geoIP))
 		parts.Add("answers", n.answerer.refreshAnswers)
+		parts.Add("traffic", n.recordTraffic).Metrics(n.trafficMetrics)
 	}
 	parts = append(parts, first...) // closing raft with a large state takes seconds, and the name server answers until then
 	parts.Add("election", nil).Metrics(n.electionMetrics)

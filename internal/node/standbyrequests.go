@@ -27,6 +27,7 @@ const (
 	standbyEventPath   = "/standby/event"   // POST an event of a web page; the answer has its index
 	standbyUpdatePath  = "/standby/update"  // POST a state.Update
 	standbyConfirmPath = "/standby/confirm" // POST targets; the answer is a confirmation
+	standbyTrafficPath = "/standby/traffic" // POST a traffic.Query
 	standbyAlertsPath  = "/standby/alerts"  // POST a notify.Handover
 	standbyStoredPath  = "/standby/stored"  // POST: waits until all events are stored, and answers with the index of the last
 
@@ -78,6 +79,7 @@ func (own *ownLog) standbyHandler() http.Handler {
 		return struct{}{}, updater{n.mode, n.freeze}.Append(ctx, &x)
 	}))
 	mux.Handle("POST "+standbyConfirmPath, handleJSON(own.confirm))
+	mux.Handle("POST "+standbyTrafficPath, handleJSON(n.ownTraffic))
 	mux.Handle("POST "+standbyAlertsPath, handleJSON(func(ctx context.Context, h notify.Handover) (struct{}, error) {
 		return struct{}{}, n.notifier.Adopt(ctx, h)
 	}))

@@ -4,11 +4,13 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/api/auth"
 )
 
 // Demo lets the pages of `rota demo` stop and start its web servers.
 type Demo struct {
+	Service string // whose answers the overview shows
 	Servers func() []DemoServer
 	Clients func(context.Context) []DemoClient // returns none if the demo has no sites
 	Switch  func(address string) error         // stops a server that runs, and starts one that does not
@@ -40,4 +42,13 @@ func (s *Site) switchDemo(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	placeOf(r).redirect(w, "/")
+}
+
+// demoAnswers returns the chart for the overview, where the demo's buttons are. It is nil until there is a service.
+func (s *Site) demoAnswers(r *http.Request) *answers {
+	d, err := s.api.Reader.Service(r.Context(), &api.NameInput{Name: s.demo.Service})
+	if err != nil {
+		return nil
+	}
+	return s.answers(r, d)
 }

@@ -7,5 +7,5 @@
 //   - Pages: overview.go, filter.go, service.go, balancing.go, routes.go, whatif.go, cluster.go, events.go, badge.go
 //   - Forms: actions.go, failover.go, login.go, demo.go
 //   - Words: headline.go, problems.go, states.go, text.go, times.go
-//   - Pictures: icons.go, pictures.go, strip.go
+//   - Pictures: answers.go, chart.go, icons.go, pictures.go, strip.go
 package page

@@ -32,6 +32,7 @@ type overview struct {
 	First       bool // there is no service yet
 	Demo        []DemoServer
 	DemoClients []DemoClient
+	DemoAnswers *answers
 	Problems    problemList
 	Changes     []status.LatestChange
 	Query       string
@@ -57,7 +58,7 @@ func (s *Site) overview(w http.ResponseWriter, r *http.Request) {
 	ctx, f := r.Context(), s.frame(r, "/")
 	p := &overview{Query: r.FormValue("q")}
 	if !f.Embed && s.demo != nil {
-		p.Demo, p.DemoClients = s.demo.Servers(), s.demo.Clients(ctx)
+		p.Demo, p.DemoClients, p.DemoAnswers = s.demo.Servers(), s.demo.Clients(ctx), s.demoAnswers(r)
 	}
 	after, _ := strconv.Atoi(r.FormValue("after"))
 	summary, err := s.api.Reader.Summary("")

@@ -24,6 +24,7 @@ type service struct {
 	Chain     []link
 	Problems  problemList
 	Decide    string // how many votes a verdict needs
+	Answers   *answers
 	Balancing balancing
 	Failover  failover
 	Routes    []status.RouteView
@@ -120,6 +121,7 @@ func (s *Site) showService(w http.ResponseWriter, r *http.Request, p *service, s
 		return
 	}
 	p.fill(d)
+	p.Answers = s.answers(r, d.detail)
 	s.askClient(r, p, &d.detail.Service)
 	f.Title, f.Icon = p.Heading.Title, p.Heading.Look.Icon
 	s.renderStatus(w, r, f, servicePage(f, p), status)

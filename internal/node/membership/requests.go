@@ -33,6 +33,7 @@ const (
 	DNSReachPath     = "/v1/fit"     // GET a dnsReach
 	AnswersPath      = "/v1/answers" // POST the index of an event: waits until the name server answers with it
 	IndexPath        = "/v1/index"
+	TrafficPath      = "/v1/traffic" // POST a traffic.Query
 	AlertsPath       = "/v1/alerts"  // POST a notify.Handover to the leader
 	AlonePath        = "/v1/alone"   // GET: whether the node still decides alone
 	ConfirmPath      = "/v1/confirm" // POST targets to the leader: whether reports confirm its verdicts on them

@@ -110,6 +110,8 @@
   }, 5000);
   // Some doubts end by time alone: a change that is still not written means a dead address, and a remembered verdict is confirmed without an event.
   setInterval(() => { if (stream && find(".slab.unsure")) refresh(); }, 10000);
+  // A chart of seconds moves on all the time.
+  setInterval(() => { if (stream && find("[data-fast]")) refresh(); }, 2000);
   // The pictures of the past move on, and votes expire without an event.
   setInterval(() => { if (stream) refresh(); }, 60000);
 })();

@@ -1,0 +1,196 @@
+package page
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/nameserver/traffic"
+	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/humanize"
+)
+
+// answers is the part of a page with the counted answers of a service.
+type answers struct {
+	Choices [][]pageLink
+	Fast    bool   // it changes each second
+	Chart   *chart // nil: there are no answers
+	Layers  []layer
+	Total   uint64
+	Instead string // of the chart
+	Missing string // nodes whose answers are unknown
+	Notes   []string
+}
+
+// option is a value of a parameter of the page, with the text of its link.
+type option struct{ value, text string }
+
+var (
+	spanOptions  = []option{{"2m", "2 min"}, {"2h", "2 h"}, {"24h", "24 h"}}
+	layerOptions = []option{{"endpoint", "By endpoint"}, {"site", "By site"}}
+)
+
+// mostLayers is the number of colors in the style sheet.
+const mostLayers = 8
+
+// choose returns the value of a parameter, and adds the links to all its options.
+func (p *answers) choose(r *http.Request, parameter string, options []option, usual string) string {
+	page, err := url.Parse(api.PagePath(r))
+	if err != nil {
+		return usual
+	}
+	query := page.Query()
+	chosen := query.Get(parameter)
+	if !slices.ContainsFunc(options, func(o option) bool { return o.value == chosen }) {
+		chosen = usual
+	}
+	var links []pageLink
+	for _, o := range options {
+		query.Set(parameter, o.value)
+		page.RawQuery, page.Fragment = query.Encode(), "answers"
+		links = append(links, pageLink{page.String(), o.text, o.value == chosen})
+	}
+	p.Choices = append(p.Choices, links)
+	return chosen
+}
+
+func (s *Site) answers(r *http.Request, d *status.ServiceDetail) *answers {
+	p, usualSpan := new(answers), "2h"
+	if s.demo != nil {
+		usualSpan = "2m"
+	}
+	counts, err := s.api.Diagnostics.Answers(r.Context(), &api.AnswersInput{Name: d.Service.Service, For: p.choose(r, "span", spanOptions, usualSpan)})
+	if err != nil {
+		p.Instead = "The counts cannot be shown: " + err.Error() + "."
+		return p
+	}
+	since := p.describeNodes(counts)
+	p.Notes = append(p.Notes, uncounted(counts, d)...)
+	if since.IsZero() {
+		p.Choices = nil
+		return p
+	}
+	p.Fast, p.Layers = counts.Step < time.Minute, colored(p.group(r, endpointLayers(counts, d.Members), len(d.Routes) > 0))
+	for _, l := range p.Layers {
+		p.Total += l.total()
+	}
+	if p.Total == 0 {
+		p.Instead = "No answer was counted in this time."
+	} else {
+		p.Chart = newChart(p.Layers, timeAxis{counts.From, since, counts.Until, counts.Step})
+	}
+	return p
+}
+
+// describeNodes says whose answers the chart has. It returns since when it has any; zero: no node counts.
+func (p *answers) describeNodes(c *api.AnswerCounts) (since time.Time) {
+	var counting, missing []string
+	for _, n := range c.Nodes {
+		switch {
+		case n.Error != "":
+			missing = append(missing, n.Node)
+			continue
+		case n.Since.After(c.From):
+			counting = append(counting, n.Node+" (since "+timeAxis{step: c.Step}.label(n.Since)+" UTC)")
+		default:
+			counting = append(counting, n.Node)
+		}
+		if since.IsZero() || n.Since.Before(since) {
+			since = n.Since
+		}
+	}
+	if missing != nil {
+		p.Missing = "The answers of " + humanize.Names(missing, len(missing)) + " are missing: not reached, or an older version of rota."
+	}
+	if counting != nil {
+		p.Notes = append(p.Notes, "Counted by "+humanize.Names(counting, len(counting))+".",
+			"These are queries of resolvers, not clients: a resolver gives one answer to many clients. An answer counts for its first address.")
+	}
+	return since
+}
+
+// uncounted says which name servers the chart never has.
+func uncounted(c *api.AnswerCounts, d *status.ServiceDetail) (notes []string) {
+	if c.Unasked {
+		notes = append(notes, "Other standbys cannot be asked: add up `rota_endpoint_answers_total` of all replicas.")
+	}
+	if len(c.Uncounted) > 0 {
+		notes = append(notes, "rota cannot count the answers of another DNS: "+humanize.Names(c.Uncounted, 5)+".")
+	} else if len(c.Nodes) == 0 {
+		notes = append(notes, "No name server of rota answers for this service.")
+	}
+	if slices.ContainsFunc(d.Balancing.Answers, func(a status.AnswerShares) bool { return a.Secondaries }) {
+		notes = append(notes, "rota cannot count the answers of secondaries.")
+	}
+	return notes
+}
+
+// endpointLayers begins with all configured endpoints, so that a failover changes no color. The addresses of an alias count for the alias.
+func endpointLayers(c *api.AnswerCounts, members []status.EndpointView) (layers []layer) {
+	shownAs := map[string]string{"": "removed earlier"}
+	for _, i := range balancingOrder(members) {
+		e := &members[i]
+		layers = append(layers, layer{Name: e.AnsweredAs(), Site: e.Site})
+		shownAs[e.Endpoint.String()] = e.AnsweredAs()
+	}
+	for _, e := range c.Endpoints {
+		if l := (layer{Name: cmp.Or(shownAs[e.Endpoint], e.Endpoint), Site: e.Site, counts: e.Answers}); l.total() > 0 {
+			layers = append(layers, l)
+		}
+	}
+	return joined(layers)
+}
+
+// joined adds up the layers that have the same name.
+func joined(layers []layer) (out []layer) {
+	sums := map[string][]uint64{}
+	for _, l := range layers {
+		if sums[l.Name] == nil {
+			sums[l.Name] = make([]uint64, traffic.Steps)
+			out = append(out, layer{Name: l.Name, Site: l.Site, counts: sums[l.Name]})
+		}
+		for i, n := range l.counts {
+			sums[l.Name][i] += n
+		}
+	}
+	return out
+}
+
+// group offers layers by site, if there are several.
+func (p *answers) group(r *http.Request, endpoints []layer, byPlace bool) []layer {
+	var sites []layer
+	for _, l := range endpoints {
+		sites = append(sites, layer{Name: cmp.Or(l.Site, "no site"), counts: l.counts})
+	}
+	sites, usual := joined(sites), "endpoint"
+	if byPlace || len(endpoints) > mostLayers {
+		usual = "site"
+	}
+	if len(sites) > 1 && p.choose(r, "by", layerOptions, usual) == "site" {
+		return sites
+	}
+	return endpoints
+}
+
+// colored gives each layer a color. Of too many, the smallest share the last one.
+func colored(layers []layer) []layer {
+	if len(layers) > mostLayers {
+		small := slices.SortedStableFunc(slices.Values(layers), func(a, b layer) int { return cmp.Compare(b.total(), a.total()) })[mostLayers-1:]
+		isSmall := map[string]bool{}
+		for i, l := range small {
+			isSmall[l.Name], small[i] = true, layer{Name: fmt.Sprint(len(small), " others"), counts: l.counts}
+		}
+		layers = append(slices.DeleteFunc(layers, func(l layer) bool { return isSmall[l.Name] }), joined(small)...)
+	}
+	for i := range layers {
+		layers[i].Color = fmt.Sprint("c", i+1)
+	}
+	return layers
+}
+
+// share returns the part that a layer has of all answers in the chart.
+func (p *answers) share(l layer) string { return api.ShareText(float64(l.total()) / float64(p.Total)) }
