@@ -200,8 +200,8 @@ func (r *run) batch(addresses ...string) provider.Batch {
 
 // write writes a batch, and reads until the DNS shows it.
 func (r *run) write(ctx context.Context, b provider.Batch) error {
-	_, err := r.Backend.Write(context.WithoutCancel(ctx), b) // a cancelled request could arrive after the removal
-	changed := errors.Is(err, provider.ErrChanged)           // also the answer to a UDP message that was applied and sent again
+	err := r.send(ctx, b)
+	changed := errors.Is(err, provider.ErrChanged) // also the answer to a UDP message that was applied and sent again
 	if err != nil && !changed {
 		if why := provider.ReasonOf(err); why.InDoubt {
 			r.mayArrive, r.written = !r.written && why.Transient, true
@@ -227,6 +227,18 @@ func (r *run) write(ctx context.Context, b provider.Batch) error {
 			return err
 		}
 	}
+}
+
+// send repeats a write that is known not to be applied and may work later, as after a rate limit.
+func (r *run) send(ctx context.Context, b provider.Batch) (err error) {
+	_ = retry(ctx, func() error { // err has the result
+		_, err = r.Backend.Write(context.WithoutCancel(ctx), b) // a cancelled request could arrive after the removal
+		if err == nil || errors.Is(err, provider.ErrChanged) || provider.ReasonOf(err).InDoubt {
+			return nil
+		}
+		return err
+	})
+	return err
 }
 
 func (r *run) read(ctx context.Context) error {

@@ -17,10 +17,10 @@ const zone, name = "example.test.", "rota-check.example.test."
 
 // faultyAPI is a driver whose DNS should check the fence. Its faults are numbers of writes, from 1.
 type faultyAPI struct {
-	records                    []rest.Record
-	unchecked                  bool
-	lost, ignored, refusedFrom int
-	writes                     int
+	records                             []rest.Record
+	unchecked                           bool
+	lost, ignored, limited, refusedFrom int
+	writes                              int
 }
 
 func (*faultyAPI) Capabilities() provider.Capabilities {
@@ -37,6 +37,8 @@ func (f *faultyAPI) Commit(_ context.Context, b provider.Batch, _ []rest.Record)
 	switch f.writes++; {
 	case f.writes == f.ignored:
 		return nil
+	case f.writes == f.limited:
+		return &provider.Reason{Code: provider.CodeRateLimited, Transient: true, Text: "too many requests"}
 	case f.refusedFrom > 0 && f.writes >= f.refusedFrom:
 		return &provider.Reason{Code: provider.CodeDenied, Text: "read-only"}
 	case !f.unchecked && rest.CheckUnchanged(b, f.records) != nil:
@@ -64,6 +66,7 @@ func TestFaults(t *testing.T) {
 		left    int
 	}{
 		"none":                          {},
+		"a rate limit":                  {api: faultyAPI{limited: 1}},
 		"the rest of a killed trial":    {api: has("A", nextAddress)},
 		"a lost answer to the removal":  {api: faultyAPI{lost: 4}},
 		"a lost answer to the addition": {faultyAPI{lost: 1}, "add: context deadline", 0},
