@@ -22,7 +22,7 @@ type RoutedRRset struct {
 type RoutingRecord struct {
 	Data     []string        `json:"data" nullable:"false" doc:"Its values, or the target of an alias."`
 	Rule     string          `json:"rule" doc:"When it is answered, in words for people."`
-	Original json.RawMessage `json:"original" doc:"All of it, as the provider's own tools read and write it."`
+	Original json.RawMessage `json:"original,omitempty" doc:"All of it, as the provider's own tools read and write it."`
 }
 
 // NewRoutedRRset sorts the records, and gives them their ID.

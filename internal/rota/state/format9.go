@@ -13,15 +13,18 @@ import (
 func (e *Event) needsFormat9() bool {
 	return e.Kind == EventHold || !e.Given.IsZero() || len(e.Failovers) > 0 || e.Backup != nil && len(e.Backup.LastOrders) > 0 ||
 		e.Kind == EventSerial || e.Serial != nil ||
-		e.Instruction != nil && len(e.Instruction.Replace) > 0 || slices.ContainsFunc(e.Instructed, func(x Instructed) bool { return len(x.Replace) > 0 }) ||
+		e.Instruction != nil && e.Instruction.needsFormat9() || slices.ContainsFunc(e.Instructed, Instructed.needsFormat9) ||
 		e.Spec != nil && specNeedsFormat9(e.Spec) || e.Backup != nil && e.Backup.needsFormat9() ||
 		e.Edit != nil && (slices.ContainsFunc(e.Edit.Services, needsFormat9) || e.Edit.Rest != nil && specNeedsFormat9(e.Edit.Rest)) ||
 		slices.ContainsFunc(e.Added, func(x AddedChange) bool { return needsFormat9(x.Service) }) ||
 		e.Discovered != nil && slices.ContainsFunc(e.Discovered.Services, needsFormat9)
 }
 
+func (x Instruction) needsFormat9() bool { return len(x.Replace) > 0 }
+
 func (s *Snapshot) needsFormat9() bool {
-	return specNeedsFormat9(&s.Spec) || slices.ContainsFunc(s.Discovered, func(x DiscoveredService) bool { return needsFormat9(x.Service) })
+	return slices.ContainsFunc(s.Instructed, Instructed.needsFormat9) ||
+		specNeedsFormat9(&s.Spec) || slices.ContainsFunc(s.Discovered, func(x DiscoveredService) bool { return needsFormat9(x.Service) })
 }
 
 func specNeedsFormat9(s *rota.Spec) bool {
