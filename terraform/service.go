@@ -147,9 +147,7 @@ func (r *serviceResource) Read(ctx context.Context, req resource.ReadRequest, re
 		return
 	}
 	for _, k := range serviceKeys {
-		if now := fromJSON(keys[k.name]); !same(k.name, attributes[k.name], now) {
-			attributes[k.name] = now
-		}
+		attributes[k.name] = refreshed(k.name, attributes[k.name], fromJSON(keys[k.name]))
 		delete(keys, k.name)
 	}
 	for key := range keys {

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math/big"
 	"reflect"
+	"slices"
 
 	"github.com/hashicorp/terraform-plugin-go/tftypes"
 )
@@ -12,9 +13,9 @@ import (
 // numberPrecision is that of Terraform's numbers, in bits.
 const numberPrecision = 512
 
-// as returns a known value as the Go type that belongs to its type. For null that is the zero value.
+// as returns a known value as a Go type, or the zero value if it is null or has another type.
 func as[T any](v tftypes.Value) (out T) {
-	_ = v.As(&out) // fails only for other types
+	_ = v.As(&out)
 	return out
 }
 
@@ -66,12 +67,11 @@ func fromJSON(x any) tftypes.Value {
 		}
 		return tftypes.NewValue(tftypes.Object{AttributeTypes: types}, values)
 	case []any:
-		types, values := make([]tftypes.Type, len(x)), make([]tftypes.Value, len(x))
+		values := make([]tftypes.Value, len(x))
 		for i := range x {
 			values[i] = fromJSON(x[i])
-			types[i] = values[i].Type()
 		}
-		return tftypes.NewValue(tftypes.Tuple{ElementTypes: types}, values)
+		return tupleOf(values...)
 	case json.Number:
 		number, _ := new(big.Float).SetPrec(numberPrecision).SetString(string(x))
 		return tftypes.NewValue(tftypes.Number, number)
@@ -81,6 +81,39 @@ func fromJSON(x any) tftypes.Value {
 		return tftypes.NewValue(tftypes.String, x)
 	}
 	return tftypes.NewValue(tftypes.DynamicPseudoType, nil)
+}
+
+func tupleOf(values ...tftypes.Value) tftypes.Value {
+	types := make([]tftypes.Type, len(values))
+	for i, v := range values {
+		types[i] = v.Type()
+	}
+	return tftypes.NewValue(tftypes.Tuple{ElementTypes: types}, values)
+}
+
+// refreshed returns rota's value of a key for the state. What has not changed keeps its form, also in a list, so that a plan shows only the drift.
+func refreshed(key string, was, now tftypes.Value) tftypes.Value {
+	if same(key, was, now) {
+		return was
+	}
+	if _, isList := now.Type().(tftypes.Tuple); !isList {
+		return now
+	}
+	textOf := func(item tftypes.Value) string {
+		text, _ := json.Marshal(stored(key, tupleOf(item))) // it is a result of toJSON
+		return string(text)
+	}
+	known := map[string]tftypes.Value{}
+	for _, item := range as[[]tftypes.Value](was) {
+		known[textOf(item)] = item
+	}
+	items := slices.Clone(as[[]tftypes.Value](now))
+	for i := range items {
+		if old, ok := known[textOf(items[i])]; ok {
+			items[i] = old
+		}
+	}
+	return tupleOf(items...)
 }
 
 // same reports whether rota stores two values of a service's key in the same way.

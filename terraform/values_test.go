@@ -26,6 +26,13 @@ func TestValuesKeepTheirForm(t *testing.T) {
 	}
 }
 
+func TestDriftKeepsTheFormOfOtherEndpoints(t *testing.T) {
+	got := refreshed("endpoints", valueOf(t, `[{"address": "a"}, {"address": "b"}]`), valueOf(t, `["c", "b"]`))
+	if !got.Equal(valueOf(t, `["c", {"address": "b"}]`)) {
+		t.Error(got)
+	}
+}
+
 func TestSame(t *testing.T) {
 	for _, x := range []struct {
 		key, a, b string

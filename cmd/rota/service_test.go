@@ -115,6 +115,7 @@ func TestServiceAndFailoverCommands(t *testing.T) {
 	write("endpoints: [127.0.0.2, {address: 127.0.0.3, priority: 2}]")
 	prints("new.lb.test created", "service put new.lb.test --reason shop -f", file)
 	prints("created new.lb.test with 127.0.0.2 127.0.0.3", "events new.lb.test")
+	prints("counts when you remove it there", "service put file.lb.test --take-over --dry-run -f", file)
 	prints("created", "service put file.lb.test/127.0.0.4")
 	prints("from the API: 127.0.0.4, last changed by "+client.Author(), "explain file.lb.test")
 	write("discover: [{type: api}]")

@@ -83,9 +83,6 @@ resource "rota_service" "late" {
 }
 `, port)
 	l.apply(text, "3 added")
-	l.tofu("state rm rota_service.typed", 0)
-	// Terraform tells a null with a type from one without, and an import cannot know the type.
-	l.apply(strings.Replace(text, "= var.unset", "= null", 1)+"import {\nto = rota_service.typed\nid = \"typed.lb.example.org\"\n}\n", "1 imported, 0 added, 0 changed, 0 destroyed")
 	text = strings.NewReplacer("first-secret", "second-secret", "127.0.0.4", "127.0.0.3", `"web"`, `"shop"`).Replace(text)
 	l.apply(text, "3 changed")
 	l.nodes[0].rota("service", "delete", "late.lb.example.org")
@@ -101,6 +98,10 @@ resource "rota_service" "late" {
 	l.tofu("apply saved", 1, "since the plan was made")
 	l.apply(strings.Replace(text, "policy ", "lifecycle { ignore_changes = [endpoints] }\npolicy ", 1), "1 changed")
 	l.apply(text, `- "127.0.0.4"`, "1 changed")
+
+	l.tofu("state rm rota_service.typed", 0)
+	// Terraform tells a null with a type from one without, and an import cannot know the type.
+	l.apply(strings.Replace(text, "= var.unset", "= null", 1)+"import {\nto = rota_service.typed\nid = \"typed.lb.example.org\"\n}\n", "1 imported, 0 added, 0 changed, 0 destroyed")
 }
 
 // While 200 services are created, changed and destroyed, the leader dies each time, and every 20th reply is lost.

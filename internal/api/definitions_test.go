@@ -1,0 +1,24 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"testing"
+
+	"github.com/rota-dns/rota/internal/status/statustest"
+)
+
+// A node may have lost its leader before its status says so.
+func TestUnconfirmedDefinitionsAreMarked(t *testing.T) {
+	for err, missing := range map[error]int{nil: http.StatusNotFound, ErrNoLeader: http.StatusServiceUnavailable} {
+		o := options(t, statustest.Night(t))
+		o.AwaitConfirmed = func(context.Context) error { return err }
+		s := server(t, o)
+		if w := get(s, DefinitionsPath); w.Code != http.StatusOK || (w.Header().Get(staleHeader) != "") != (err != nil) {
+			t.Errorf("%v: the list has %d, %v", err, w.Code, w.Header())
+		}
+		if w := get(s, DefinitionsPath+"/new.example.org"); w.Code != missing {
+			t.Errorf("%v: an unknown service has %d", err, w.Code)
+		}
+	}
+}
