@@ -21,6 +21,7 @@ const (
 	identityFile = files.IdentityFile
 	stateFile    = StateFile
 	previousFile = PreviousStateFile
+	fetchedFile  = "fetched-state"
 	raftDir      = "raft"
 	logFile      = "raft/raft.db"
 	appliedPath  = "raft/applied"

@@ -10,7 +10,7 @@
 // # Files
 //
 //   - The node, which connects the parts: node.go, network.go, status.go, trouble.go, latest.go, runningcalls.go
-//   - The state machine: fsm.go, fetchedstate.go, history.go, digest.go
+//   - The state machine: fsm.go, fetched*.go, history.go, digest.go
 //   - The data directory: datadir.go, identity.go, readonly.go, disk.go, appliedfile.go, snapshots.go, compaction.go, savestate.go
 //   - Start and recovery: start.go, replay.go, catchup.go, recover.go, backup.go, inherit.go
 //   - Stored formats: eventcodec.go, statefile.go, json*.go

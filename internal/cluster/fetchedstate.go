@@ -11,11 +11,16 @@ import (
 // fetchedLasts is how long a node is current after a leader has said so.
 const fetchedLasts = 2 * time.Second
 
-// fetchedState is a committed state that did not come through the log. It is only in memory: raft and the files never get it, so the node acknowledges
+// fetchedState is a committed state that did not come through the log. Raft and the state files never get it, so the node acknowledges
 // nothing that it has not stored.
 type fetchedState struct {
 	state *state.State
 	at    time.Time // when it was the newest one
+}
+
+// isPassedBy reports whether the state of the log is newer. After a recovery, or a return of the cluster to older disks, it is so with a lower index.
+func (f *fetchedState) isPassedBy(own *state.State) bool {
+	return own.Index() > f.state.Index() || own.Lead().Term > f.state.Lead().Term || own.Members().Recoveries() > f.state.Members().Recoveries()
 }
 
 // State returns the newest state; never nil. All its events are committed.
@@ -24,10 +29,10 @@ func (n *Node) State() *state.State {
 	own := n.fsm.state()
 	switch {
 	case f == nil:
+	case f.isPassedBy(own):
+		n.fetched.CompareAndSwap(f, nil)
 	case f.state.Index() > own.Index():
 		return f.state
-	case f.state.Index() < own.Index():
-		n.fetched.CompareAndSwap(f, nil)
 	}
 	return own
 }

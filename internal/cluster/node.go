@@ -220,6 +220,8 @@ func (n *Node) startRaft(snaps raft.SnapshotStore) error {
 	if n.alone {
 		return nil
 	}
+	blank := n.resumeFetched()
+	n.loops.Go(func() { n.saveFetched(ctx, blank) })
 	n.loops.Go(func() { n.Membership.memberInfoLoop(ctx) })
 	n.loops.Go(func() { n.transfers.watchStandstill(ctx) })
 	if n.net.Clock != nil {

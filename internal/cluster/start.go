@@ -303,6 +303,7 @@ func (d *dataDir) removeIncomplete() (err error) {
 		filepath.Join(snapshotsDir, "*.tmp"), // raft does not remove them
 		files.TemporaryPattern(stateFile),
 		files.TemporaryPattern(identityFile),
+		files.TemporaryPattern(fetchedFile),
 	} {
 		left, _ := filepath.Glob(filepath.Join(d.path, pattern))
 		for _, path := range left {

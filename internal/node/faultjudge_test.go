@@ -176,29 +176,6 @@ func (j *faultJudge) whyWrongHold(a *watchedAnswer, got []string) string {
 	return ""
 }
 
-// lostMemory excuses what a node has only in memory, because its process ends.
-func (j *faultJudge) lostMemory(m *quickNode) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	for _, s := range j.subjects {
-		s.restarted(m)
-	}
-	for _, o := range j.failbacks {
-		o.accepted = o.accepted && o.node != m
-	}
-	for _, a := range j.answers {
-		if a.node != m {
-			continue
-		}
-		if a.forgot = true; a.heldFor.After(j.agreed) || !j.leaderDown[mainDB].last.Before(j.agreed) {
-			a.heldFor = time.Time{}
-		}
-		for _, e := range a.endpoints {
-			a.excused[e], a.outdated[e] = time.Now(), j.leaderDown[e].last.After(j.agreed) || j.machines[m].aloneDown[e].last.After(j.agreed)
-		}
-	}
-}
-
 // whyNoAgreement returns "" if all name servers give the same answers, and these are right for a cluster without faults.
 func (j *faultJudge) whyNoAgreement() string {
 	for _, a := range j.answers {
@@ -227,7 +204,7 @@ func (j *faultJudge) rightAnswer(a *watchedAnswer) []string {
 
 // noteAgreement lets past orders and failures excuse nothing more.
 func (j *faultJudge) noteAgreement() {
-	j.agreed, j.elections = time.Now().Add(-time.Second), nil
+	j.agreed, j.elections, j.leaderLosses = time.Now().Add(-time.Second), nil, nil
 	for _, a := range j.answers {
 		a.wasHeld, a.forgot = false, false
 	}

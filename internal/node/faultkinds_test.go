@@ -165,9 +165,7 @@ func (r *faultRun) toggle(endpoint string, n int) {
 
 func (r *faultRun) crash(m *quickNode) {
 	m.kill()
-	if within(maxContact, r.judge.machines[m].diskless) {
-		r.judge.lostMemory(m)
-	}
+	r.judge.noteLeaderLoss()
 	r.judge.machines[m].unled = time.Now()
 }
 
@@ -210,7 +208,6 @@ func (r *faultRun) give(o *givenOrder, operation string, body any) *givenOrder {
 		r.judge.mu.Lock()
 		defer r.judge.mu.Unlock()
 		o.answered, o.accepted, o.atOnce, o.queued = time.Now(), err == nil, !frozen, reply.Local != nil
-		o.inMemory = o.queued && reply.Local.NotStored != ""
 	})
 	return o
 }

@@ -15,7 +15,6 @@ type givenOrder struct {
 	accepted bool // it must count
 	atOnce   bool // on its node, from the answer on
 	queued   bool // only its node has it at first
-	inMemory bool // its node has said that a restart would lose it
 }
 
 // mayFollow reports whether the order was not finished before a time.
@@ -51,16 +50,6 @@ func (s *orderSubject) whyWrong(w *faultWorld, m *quickNode, value string) strin
 		s.shown[m] = max(i, s.shown[m])
 	}
 	return ""
-}
-
-// restarted excuses what a node could not store.
-func (s *orderSubject) restarted(m *quickNode) {
-	delete(s.shown, m)
-	for _, o := range s.orders {
-		if o.node == m {
-			o.atOnce, o.accepted = false, o.accepted && !o.inMemory
-		}
-	}
 }
 
 // mustKnow reports whether an order has had the time and a way to reach a node.

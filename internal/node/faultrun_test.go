@@ -95,6 +95,7 @@ func (r *faultRun) watch(d time.Duration) {
 		}
 		if m := r.leader(); m != r.led {
 			r.led = m
+			r.judge.noteLeaderLoss()
 			r.note("  %s leads", cmp.Or(m, &quickNode{name: "nobody"}).name)
 		}
 		r.judge.update()

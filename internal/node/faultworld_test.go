@@ -28,6 +28,7 @@ type faultWorld struct {
 
 	frozen         bool        // a person has asked for it
 	elections      []time.Time // faults began or ended that may cause one
+	leaderLosses   []time.Time // those of them after which a node has really lost its leader
 	dnsUnreachable time.Time   // when a node that may lead last did not reach the other DNS
 	machines       map[*quickNode]*machineFacts
 	leaderDown     failures // a leader may rightly have the verdict down
@@ -37,7 +38,6 @@ type faultWorld struct {
 type machineFacts struct {
 	unled     time.Time            // when it last could not count on a leader
 	renewed   time.Time            // when it last could renew a Lease
-	diskless  time.Time            // when it last may have had events only in memory
 	hindered  time.Time            // when it last lacked its disk or a line to any node
 	failed    map[string]time.Time // when its probes of an endpoint last failed
 	reported  map[string]time.Time // the same, while it may have had a leader
@@ -147,11 +147,10 @@ func (w *faultWorld) update() {
 			facts.renewed = time.Now()
 		}
 		if !w.mustHaveLeader(m) || w.frozen {
+			if !within(time.Second, facts.unled) {
+				w.noteLeaderLoss()
+			}
 			facts.unled = time.Now()
-		}
-		fetches := w.c.mode == modeRaft && slices.ContainsFunc(m.others(), func(leader *quickNode) bool { return w.reaches(m, leader.host) && !w.reaches(leader, m.host) })
-		if m.room.Load() != 0 || fetches || within(maxContact, facts.diskless) && within(0, facts.unled) {
-			facts.diskless = time.Now()
 		}
 		if !w.reaches(m, dnsHost) && w.mayHaveLeader(m) {
 			w.dnsUnreachable = time.Now()
@@ -204,10 +203,27 @@ func (w *faultWorld) updateVotes(m *quickNode) {
 	}
 }
 
+// noteLeaderLoss counts at most one for each fault, so needless elections excuse nothing.
+func (w *faultWorld) noteLeaderLoss() {
+	if n := len(w.elections); n > 0 && !slices.Contains(w.leaderLosses, w.elections[n-1]) {
+		w.leaderLosses = append(w.leaderLosses, w.elections[n-1])
+	}
+}
+
+// isCalm reports whether rota has had no fault of its own since a time.
+func (w *faultWorld) isCalm(since time.Time) bool {
+	return !slices.ContainsFunc(w.elections, since.Before) && !slices.ContainsFunc(w.c.nodes, func(m *quickNode) bool {
+		return latest(w.machines[m].unled, w.machines[m].hindered).After(since)
+	})
+}
+
 // isOverdue reports whether rota has had the time for something that it could begin at a given moment.
 func (w *faultWorld) isOverdue(since time.Time) bool {
 	end, first := since.Add(maxOutage), true
-	for _, at := range w.elections {
+	if w.isCalm(since.Add(-maxContact)) {
+		end = end.Add(-perElection)
+	}
+	for _, at := range w.leaderLosses {
 		if at.After(since.Add(-perElection)) && !at.After(end) {
 			if !first {
 				end = end.Add(perElection)

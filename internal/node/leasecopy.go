@@ -19,6 +19,7 @@ import (
 // A container may restart while the API server is away. kube-proxy cannot learn that, and goes on sending queries. The data directory of the pod is still there.
 const (
 	storedCopyFile  = "stored-state.gz"
+	storedCopyRoom  = 64 << 10        // bytes, so that the copy can grow on a full disk
 	storedCopyDelay = 2 * time.Second // for the API server after a start, whose state is newer; and between two writes
 )
 
@@ -52,7 +53,7 @@ func writeCopy(path string, data map[string][]byte) error {
 	if !isComplete(data) {
 		return os.RemoveAll(path)
 	}
-	return files.WriteBytes(path, 0o600, data[storedState])
+	return files.WritePadded(path, data[storedState], storedCopyRoom)
 }
 
 // takeCopy continues with the copy, unless the stored state was read.
@@ -64,7 +65,7 @@ func (f *follower) takeCopy(path string) error {
 	if err != nil {
 		return err
 	}
-	b, err := files.ReadRegular(path, kube.MaxStateObject)
+	b, err := files.ReadRegular(path, kube.MaxStateObject+storedCopyRoom)
 	if err != nil {
 		return err
 	}

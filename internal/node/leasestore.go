@@ -71,6 +71,7 @@ func unpack(b []byte) (io.Reader, error) {
 	if err != nil {
 		return nil, err
 	}
+	z.Multistream(false) // spaces follow in storedCopyFile
 	return io.LimitReader(z, maxUnpacked), nil
 }
 

@@ -77,7 +77,6 @@ func TestFollowerWithoutDisk(t *testing.T) {
 			if room == diskFull {
 				last.kill()
 				last.start()
-				time.Sleep(2 * time.Second)
 				c.allOfKind("db", standbySite, 0)
 			}
 
@@ -93,6 +92,26 @@ func TestFollowerWithoutDisk(t *testing.T) {
 			c.nodes[0].start()
 			time.Sleep(untilAgreed)
 			c.agree("db0", standbySite)
+		})
+	}
+}
+
+func TestFetchedStateOutlastsARestart(t *testing.T) {
+	for name, fault := range map[string]func(*quickNode){
+		"firewall":  (*quickNode).blockIncoming,
+		"full disk": func(m *quickNode) { m.room.Store(diskFull) },
+	} {
+		withDefaultTiming(t, name, modeRaft, 3, func(c *quickCluster) {
+			last := c.nodes[2]
+			defer last.room.Store(0)
+			fault(last)
+			c.setStatus(rota.Down, mainSite)
+			time.Sleep(maxOutage)
+			c.setStatus(rota.Up, mainSite)
+			last.kill()
+			last.cutOff()
+			last.start()
+			last.answers("db0", standbySite, 10*time.Second)
 		})
 	}
 }

@@ -45,7 +45,7 @@ func choose(v *rota.Service, endpoints []EndpointState, prev *Selection, d Decis
 	}
 	f4.assess()
 	f6.assess()
-	sharesHold := feature.HoldForBothFamilies.In(d.Format) && !d.keepsFamilies && (feature.LastingHolds.In(d.Format) || !v.IsPlaced() && !v.HasAliases())
+	sharesHold := feature.HoldForBothFamilies.In(d.Format) && (feature.LastingHolds.In(d.Format) || !v.IsPlaced() && !v.HasAliases())
 	if v.Policy.Families == rota.FamiliesTogether && len(f4.candidates) > 0 && len(f6.candidates) > 0 {
 		if f4.holdEnded || f6.holdEnded {
 			to := min(f4.failedOverTo, f6.failedOverTo)

@@ -213,7 +213,7 @@ func (f *family) shareHold(p, other *FamilyPick) {
 	fails := p.Mode.Panic() && f.down > 0
 	switch {
 	case !f.wasHeld && !(fails && standbyServes):
-	case standbyServes && !(f.Local && fails && f.prev.serves()): // a node that decides alone may have lost the network of this family
+	case standbyServes && !f.keepsFamilies && !(f.Local && fails && f.prev.serves()): // a node that decides alone may have lost the network of this family
 		p.FailedOverTo = hold
 		f.withhold(p)
 	case lasting:

@@ -78,7 +78,7 @@ func (c *placeChooser) chooseEach(previous func(rota.Place) *Selection) []*Selec
 }
 
 // withholdEverywhere takes a family out of all places if a hold has taken it out of one, because all clients must get the same types of records.
-// It returns false if that would cost some clients an endpoint that works and is not held, or their last address.
+// It returns false if that would cost some clients their last endpoint that works and is not held, or their last address.
 func (c *placeChooser) withholdEverywhere(places []*Selection, previous func(rota.Place) *Selection) bool {
 	if !feature.LastingHolds.In(c.Format) || c.service.Policy.Failback != rota.FailbackManual {
 		return true
@@ -98,7 +98,7 @@ func (c *placeChooser) withholdEverywhere(places []*Selection, previous func(rot
 		for p := range c.sites.Places() {
 			switch s := places[p]; {
 			case len(held) == 0 || !s.Family(t).serves():
-			case slices.ContainsFunc(s.Family(t).Candidates, works) || !s.Family(other).serves():
+			case slices.ContainsFunc(s.Family(t).Candidates, works) && !slices.ContainsFunc(s.Family(other).Candidates, works), !s.Family(other).serves():
 				return false
 			default:
 				places[p] = without.choose(c.service, p, previous(p))
