@@ -69,6 +69,9 @@ func zonesText(file *state.NodeZones) string {
 	return "static records of " + humanize.Few(names, ", ")
 }
 
+// lateAfter is a delay that an order has only if it has waited for a leader.
+const lateAfter = 5 * time.Second
+
 // EventText writes in one line what an event did.
 func EventText(r explain.Record) string {
 	e := r.Event
@@ -234,6 +237,9 @@ func EventText(r explain.Record) string {
 		}
 	}
 	out = slices.DeleteFunc(out, func(text string) bool { return text == "" })
+	if !e.Given.IsZero() && e.Kind != state.EventHold && e.At.Sub(e.Given) > lateAfter {
+		out = append(out, "given at "+e.Given.UTC().Format(time.DateTime+"Z"))
+	}
 	var moved []string
 	empty := len(out) == 0 // a filter may have left only a change of the mode
 	for _, t := range r.Transitions {

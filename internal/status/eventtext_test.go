@@ -2,6 +2,7 @@ package status
 
 import (
 	"testing"
+	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
@@ -32,5 +33,14 @@ func TestEventWithOnlyAnotherMode(t *testing.T) {
 	}}
 	if text := EventText(r); text != "www.example.org A warmup → normal" {
 		t.Errorf("the text is %q", text)
+	}
+}
+
+func TestLateOrderSaysWhenItWasGiven(t *testing.T) {
+	given := time.Date(2026, 12, 1, 8, 0, 0, 0, time.UTC)
+	for delay, want := range map[time.Duration]string{time.Second: "thawed", time.Minute: "thawed; given at 2026-12-01 08:00:00Z"} {
+		if got := EventText(explain.Record{Event: state.Event{Kind: state.EventThaw, Given: given, At: given.Add(delay)}}); got != want {
+			t.Errorf("%q, want %q", got, want)
+		}
 	}
 }

@@ -65,7 +65,9 @@ func upSince(st *state.State, svc *rota.Service, sel *selection.Selection, cause
 }
 
 // waitsSince returns since when a service waits for a failback. A site that waits for its own clients may serve others meanwhile, so it asks each place.
-func waitsSince(st *state.State, svc *rota.Service) (since time.Time) {
+func waitsSince(st *state.State, svc *rota.Service) time.Time {
+	f, _ := st.FailoverOf(svc.Name)
+	since := f.Began // no verdict shows a failover that a node has made alone
 	for p := range st.Catalog().SiteMap().Places() {
 		if p == rota.DefaultPlace || isPlaced(svc) {
 			since = laterOf(since, upSince(st, svc, st.SelectionFor(svc.Name, p), selection.CauseAwaitsFailback))

@@ -60,12 +60,17 @@ func (t *transaction) restore(e Event) error {
 	if err := observe(s, present); err != nil {
 		return err
 	}
-	joinSelections(s, present, snap.Selections)
+	s.lastOrders = present.lastOrders
+	joinSelections(s, present, &snap)
 	joinRecordsLeft(s, t)
 	s.serials = present.serials.afterRestore(&snap, t.now)
-	s.lastOrders = present.lastOrders
 	*t.state, t.serialAdvanced = *s, true
 	t.noteOrder(Subject{Kind: subjectServices}, t.now)
+	for on := range s.lastOrders.All() {
+		if f, waits := s.FailoverOf(on.Service); waits && s.isOver(f) { // the log has a failback from before the restored failover
+			t.noteOrder(Subject{Kind: subjectFailover, Service: on.Service}, t.now)
+		}
+	}
 	return nil
 }
 
@@ -159,7 +164,7 @@ func joinFound(backup, present *State) []DiscoveredService {
 }
 
 // joinSelections adds to the restored selections of s what only the present ones know. saved are those of the backup.
-func joinSelections(s, present *State, saved []selection.Selection) {
+func joinSelections(s, present *State, saved *Snapshot) {
 	edited := new(*s) // as if the restore were an edit, so that both selections of a service have the same endpoints and places
 	edited.selections = present.selections
 	t := &transaction{state: edited, before: present.Catalog(), now: s.at, byPerson: true}
@@ -171,8 +176,9 @@ func joinSelections(s, present *State, saved []selection.Selection) {
 	var joined []immutable.Entry[rota.Name, selection.Packed]
 	for p := range s.Catalog().services.All() {
 		from, other := s.Selection(p.name), edited.Selection(p.name)
-		_, wasSaved := slices.BinarySearchFunc(saved, p.name, func(x selection.Selection, n rota.Name) int { return cmp.Compare(x.Service, n) })
-		if other != nil && (!wasSaved || present.Selection(p.name).FailedOverTo() != 0) { // only `rota failback` lets clients return
+		_, wasSaved := slices.BinarySearchFunc(saved.Selections, p.name, func(x selection.Selection, n rota.Name) int { return cmp.Compare(x.Service, n) })
+		failedBack := from.CountHeld() > 0 && present.isOver(Failover{Service: p.name, Began: saved.At})
+		if other != nil && (!wasSaved || failedBack || present.Selection(p.name).FailedOverTo() != 0) { // only `rota failback` lets clients return
 			from = other
 		}
 		sel := from.Restored(s.at, s.index, other)

@@ -197,6 +197,7 @@ func TestAnswersAfterARestore(t *testing.T) {
 	}}
 	type events = []state.Event
 	failover := events{is(main, rota.Down), is(main, rota.Up)}
+	failback := state.Event{Kind: state.EventFailback, At: now.Add(time.Minute), Failback: []rota.Name{name}}
 	for what, x := range map[string]struct {
 		backup, present events
 		since           int // format
@@ -208,6 +209,8 @@ func TestAnswersAfterARestore(t *testing.T) {
 		"a host has left":         {backup: events{source(main, standby), file(nil)}, present: events{source(standby), file(nil)}, since: 7, want: "[192.0.2.2] absent"},
 		"a saved failover":        {backup: failover, present: nil, since: 8, want: "[192.0.2.2] absent"},
 		"a later failover":        {backup: nil, present: failover, since: 7, want: "[192.0.2.2] absent"},
+		"a later failback":        {backup: failover, present: append(failover, failback), since: 9, want: "[192.0.2.1] absent"},
+		"an earlier failback":     {backup: append(events{failback}, failover...), present: events{failback}, since: 8, want: "[192.0.2.2] absent"},
 		"a later family":          {backup: nil, present: events{file(services(main, standby, v6)), is(v6, rota.Up)}, since: 7, want: "[192.0.2.1] withdrawn"},
 		"a later service":         {backup: events{file(nil)}, present: nil, since: 7, want: "1 left"},
 	} {
@@ -217,6 +220,9 @@ func TestAnswersAfterARestore(t *testing.T) {
 			got := fmt.Sprint(len(s.Publishing().Unmanaged()), " left")
 			if sel := s.Selection(name); sel != nil {
 				got = fmt.Sprint(sel.V4.Serving(), sel.V6.Mode)
+			}
+			if f, waits := s.FailoverOf(name); waits && format >= 9 { // as with --here
+				withEvents(t, s, state.Event{Kind: state.EventFailback, Failback: failback.Failback, Failovers: []state.Failover{f}})
 			}
 			if got != x.want {
 				t.Errorf("%s, format %d: %s, want %s", what, format, got, x.want)
