@@ -29,8 +29,8 @@ def on_page_markdown(markdown: str, **_: object) -> str:
 
 
 def with_title(code_block: str) -> str:
-    """Show the name of a file, which stands after the language."""
-    return re.sub(r"\A(```\w+) >*(.+)", r'\1 title="\2"', code_block)
+    """Show the name of a file, which stands after the language. With >> before it, the block is appended."""
+    return re.sub(r"\A(```\w+) (.+)", lambda m: f'{m[1]} title="{m[2].replace(">>", "add to ")}"', code_block)
 
 
 def indent_lists(text: str) -> str:

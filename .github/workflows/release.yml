@@ -16,7 +16,7 @@ jobs:
   test:
     uses: ./.github/workflows/nightly.yml
 
-  # The job that runs the build tools has no right to publish.
+  # The job that runs the build tools has no right to publish. It has only the key of the APT repository.
   build:
     runs-on: ubuntu-24.04
     timeout-minutes: 120

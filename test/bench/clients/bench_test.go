@@ -66,6 +66,9 @@ func BenchmarkClients(b *testing.B) {
 		if *logs {
 			l.printFailures()
 		}
+		if b.Failed() { // a case whose outage did not happen would show no loss
+			return
+		}
 		l.report()
 		for _, x := range cases {
 			if _, lasts := clients[0].loss(x); lasts && *full {
