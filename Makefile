@@ -69,7 +69,7 @@ bench-probe: ## probes a second, memory a target and 100,000 targets beside HAPr
 bench-size: ## start, memory and single changes with SERVICES=1000,10000,100000, three nodes and BIND (half an hour)
 	$(TEST) ./test/bench/size -run='^$$' -bench='Size|Steered' -benchtime=1x -services=$(SERVICES) -cluster=10000 -bind=10000
 
-bench-outage: ## what clients lose in 22 outages, beside gdnsd and behind Unbound; fails if it is more than allowed (as root, 5 to 10 minutes)
+bench-outage: ## what clients lose in 22 outages, beside gdnsd and behind Unbound; fails if it is more than allowed, or if an incident tells it wrongly (as root, 5 to 10 minutes)
 	$(TEST) ./test/bench/outage -run='^$$' -bench=Outages -benchtime=1x -full
 
 bench-warnings: ## in 17 of those and 50 random outages: if clients stay lost, `rota test` and `rota status` must have said so (as root, 10 minutes)

@@ -24,6 +24,7 @@ type layer struct {
 var layers = []layer{
 	{name: "wiring", folders: []string{"node", "scenario", "demo", "provider/all"}},
 	{name: "output", folders: []string{"api", "page", "client", "nagios", "notify"}},
+	{name: "status", folders: []string{"incident"}},
 	{name: "status", folders: []string{"status"}},
 	{name: "work", separate: true, folders: []string{
 		"probe", "discover", "kube", "agent", "cluster", "link", "raftadmin", "nameserver", "publish", "witness",

@@ -28,7 +28,7 @@ func newDemoCommand(ui *console, g *globals) *cobra.Command {
 			o.Explain = func(ctx context.Context, w io.Writer, socket string, args []string) error {
 				asks := app{out: w, err: w, terminal: ui.terminal, getenv: g.Getenv, now: ui.now}
 				if code := asks.main(ctx, append([]string{"--addr", "unix://" + socket}, args...)); code != exitcode.OK {
-					return fmt.Errorf("rota explain ended with exit code %d", code)
+					return fmt.Errorf("rota %s ended with exit code %d", args[0], code)
 				}
 				return nil
 			}

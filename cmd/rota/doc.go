@@ -6,7 +6,7 @@
 //   - What all commands share: main.go, output.go, help.go, habits.go, man*.go, libdns*.go
 //   - First steps: demo.go, init*.go, doctor.go, migrate.go
 //   - Running: run.go, agent.go
-//   - Status: status.go, explain.go, whatif.go, check.go, top.go, get.go, events.go, replay.go, propagation.go, dig.go, login.go
+//   - Status: status.go, explain.go, whatif.go, check.go, top.go, get.go, events.go, incidents.go, replay.go, propagation.go, dig.go, login.go
 //   - Overrides and freezes: override.go, drain.go, failover.go, freeze.go
 //   - Configuration and descriptions: config.go, service.go, validate.go, reload.go, notify.go, secret.go, schema.go, version.go
 //   - Simulated failures: test*.go

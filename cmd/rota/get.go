@@ -31,6 +31,14 @@ type resource struct {
 	limit      bool                                               // takes --limit
 	table      func(b []byte, now time.Time) (*view.Table, error) // from the API's answer
 	names      func(b []byte) ([]string, error)                   // for -o name
+	detail     *detail                                            // nil: it has none
+}
+
+// detail is an argument that selects items, which are then shown as text in place of the table.
+type detail struct {
+	argument, help string
+	query          func(q url.Values, argument string)
+	text           func(answer []byte) (string, error)
 }
 
 // listOf returns a resource whose items have type T. row returns the cells of an item, and id its name for -o name.
@@ -97,6 +105,7 @@ func resources() []resource {
 				}
 				return []string{z.Zone, z.Publisher, humanize.Emphasized(z.State), fmt.Sprint(z.Services), view.Age(z.Written, now), serial, strings.Join(z.Servers, " "), z.Error}
 			}, func(z status.ZoneView) string { return z.Zone }),
+		incidents(),
 		listOf("events", "/api/v1/events", 5,
 			[]string{"EVENT", "AGE", "KIND", "ACTOR", "WHAT", "TIME"},
 			func(r explain.Record, now time.Time) []string {
@@ -165,6 +174,7 @@ var resourceHelp = map[string]string{
 	"vantages":         "the nodes and agents that probe",
 	"publishers":       "publishers with their errors",
 	"zones":            "zones with their state",
+	"incidents":        "what failed, for how long, and what clients got",
 	"events":           "the event log",
 	"changes":          "changes of answers and records",
 	"instructions":     "commands to publishers that are in effect",
@@ -352,6 +362,9 @@ func newResourceCommand(ui *console, g *globals, r resource) *cobra.Command {
 		c.Long = c.Short + "." + matchHelp
 		c.Flags().StringArrayVarP(&selector, "selector", "l", nil, "only with the label KEY=VALUE; may be repeated")
 	}
+	if r.detail != nil {
+		c.Use, c.Args, c.Long = c.Use+" ["+r.detail.argument+"]", cobra.MaximumNArgs(1), c.Short+". "+r.detail.help
+	}
 	if r.limit {
 		c.Flags().IntVar(&limit, "limit", 50, "at most this many, the newest")
 	}
@@ -362,7 +375,13 @@ func newResourceCommand(ui *console, g *globals, r resource) *cobra.Command {
 	c.Flags().BoolVarP(&watch, "watch", "w", false, "print the list again after each event")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
 		q := url.Values{}
-		if len(args) == 1 {
+		what := r
+		switch {
+		case len(args) == 0:
+			what.detail = nil
+		case r.detail != nil:
+			r.detail.query(q, args[0])
+		default:
 			q.Set("match", args[0])
 		}
 		for _, s := range selector {
@@ -371,7 +390,6 @@ func newResourceCommand(ui *console, g *globals, r resource) *cobra.Command {
 			}
 			q.Add("label", s)
 		}
-		what := r
 		switch {
 		case held:
 			what = heldChanges()
@@ -413,6 +431,13 @@ func writeResource(ui *console, r resource, answer []byte, f format, headers boo
 				b.WriteString(n + "\n")
 			}
 		})
+	}
+	if r.detail != nil {
+		text, err := r.detail.text(answer)
+		if err != nil {
+			return err
+		}
+		return ui.print(func(b *strings.Builder) { b.WriteString(text) })
 	}
 	t, err := r.table(answer, ui.now())
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/incident"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/clients"
 	"github.com/rota-dns/rota/internal/rota/dnssec"
@@ -104,6 +105,7 @@ type Options struct {
 
 	// As in status.Sources; nil: not known.
 	LastSeen func(publisher string, name rota.Name) []witness.LastAnswer
+	Removal  func(publisher string, key rota.Key, data string) witness.Removal
 	Unstable func() map[rota.TargetID]int
 	// Propagation queries every server for a name. If gone is set, it also checks that this address is no longer
 	// answered. It wraps ErrUnseen.
@@ -122,6 +124,8 @@ type Options struct {
 
 	Freeze func(f rota.Freeze, here bool) error // freezes this node, without the cluster; here: the cluster is not to be frozen
 	Thaw   func(actor string) error             // ends that; no error if it was not frozen
+
+	Incidents *incident.Journal // nil: there are none
 
 	// Replay writes a part of the history as a test.
 	Replay func(ReplayQuery) (Replay, error)
@@ -217,6 +221,7 @@ func newServer(o Options) (*Server, error) {
 	if o.VantageStats == nil {
 		o.VantageStats = func() []cluster.VantageStats { return nil }
 	}
+	o.Incidents = cmp.Or(o.Incidents, new(incident.Journal))
 	o.MetricsPath = cmp.Or(o.MetricsPath, "/metrics")
 	gate, err := auth.NewGate(o.Admission, maxConns, o.Now, o.Log)
 	if err != nil {

@@ -266,7 +266,11 @@ func (d *session) finish(ctx context.Context, end time.Time) error {
 
 // failure stops one group, waits until no answer has it any more, explains that, and starts it again.
 func (d *session) failure(ctx context.Context, victim group, explain bool, keys <-chan struct{}) error {
-	if err := clock.Pause(ctx, 2*time.Second, keys); err != nil {
+	var calm time.Duration
+	if !explain && d.o.Length == 0 { // later rounds are slow, so that the chart of answers can be read
+		calm = 10 * time.Second
+	}
+	if err := clock.Pause(ctx, max(2*time.Second, calm), keys); err != nil {
 		return err
 	}
 	if d.isTaken() {
@@ -278,14 +282,11 @@ func (d *session) failure(ctx context.Context, victim group, explain bool, keys 
 		return err
 	}
 	if explain {
-		args := d.scene.nearTo(victim).explainArgs()
-		fmt.Fprintf(d.o.Out, "\n        $ rota %s\n", strings.Join(args, " "))
-		if err := d.o.Explain(ctx, indented{d.o.Out}, d.node.Socket(), args); err != nil {
+		if err := d.show(ctx, d.scene.nearTo(victim).explainArgs()...); err != nil {
 			return err
 		}
-		fmt.Fprintln(d.o.Out)
 	}
-	if err := clock.Pause(ctx, 3*time.Second, keys); err != nil {
+	if err := clock.Pause(ctx, max(3*time.Second, calm), keys); err != nil {
 		return err
 	}
 	if d.isTaken() {
@@ -295,7 +296,20 @@ func (d *session) failure(ctx context.Context, victim group, explain bool, keys 
 	if err := d.ends.start(victim.servers); err != nil {
 		return err
 	}
-	return d.await(ctx, d.scene.back, nil)
+	if err := d.await(ctx, d.scene.back, nil); err != nil || !explain {
+		return err
+	}
+	if clock.Pause(ctx, 500*time.Millisecond, nil) == nil { // the node records the end a moment after it has changed the answer
+		return d.show(context.WithoutCancel(ctx), "get", "incidents", Name)
+	}
+	return nil
+}
+
+// show prints a command of rota and its output.
+func (d *session) show(ctx context.Context, args ...string) error {
+	fmt.Fprintf(d.o.Out, "\n        $ rota %s\n", strings.Join(args, " "))
+	defer fmt.Fprintln(d.o.Out)
+	return d.o.Explain(ctx, indented{d.o.Out}, d.node.Socket(), args)
 }
 
 // await asks the name server until the answers are right for these stopped servers, and prints each new answer.

@@ -41,11 +41,15 @@ func TestPlace(t *testing.T) {
 		"Berlin: " + fra + "   Boston: " + fra + "   only its clients have moved",
 		"$ rota explain www.demo.test --client 198.51.100.0/24",
 		"Berlin: " + fra + "   Boston: " + nyc + "   its clients are back",
+		"$ rota get incidents www.demo.test",
 		"Berlin: " + nyc + "   Boston: " + nyc + "   only its clients have moved",
 	} {
 		testhelp.Until(t, "the demo prints "+want, func() bool { return len(done) > 0 || strings.Contains(out.String(), want) })
 	}
 	text := regexp.MustCompile(`(\s*<[^>]*>\s*)+`).ReplaceAllString(overview.String(), " ")
+	if !strings.Contains(text, "Site nyc failed") {
+		t.Errorf("the page has no incident: %s", text)
+	}
 	if want := "Boston 198.51.100.0/24 " + fra; !strings.Contains(text, want) {
 		t.Errorf("while nyc is stopped, the page does not say %q: %s", want, text)
 	}

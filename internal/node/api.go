@@ -81,6 +81,8 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 		Proof:       n.dnsWatch.proof,
 		Agreement:   n.dnsWatch.Agreement,
 		LastSeen:    n.dnsWatch.LastSeen,
+		Removal:     n.dnsWatch.Removal,
+		Incidents:   &n.incidents.Journal,
 		Unstable:    n.prober.Unstable,
 		Propagation: n.dnsWatch.propagation,
 		ParentDS:    n.dnsWatch.parentDSForPerson,
@@ -255,7 +257,7 @@ func (n *Node) probes(id rota.TargetID) (status.TargetProbes, bool) {
 	if !ok {
 		return status.TargetProbes{}, false
 	}
-	out := status.TargetProbes{Streak: last.Streak, Recent: make([]status.Probe, 0, len(last.Traces))}
+	out := status.TargetProbes{Streak: last.Streak, FirstFailure: last.FirstFailure(), Recent: make([]status.Probe, 0, len(last.Traces))}
 	for _, t := range last.Traces {
 		out.Recent = append(out.Recent, build.APIProbe(t))
 	}

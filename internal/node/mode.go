@@ -9,6 +9,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/incident"
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/nameserver/traffic"
 	"github.com/rota-dns/rota/internal/node/build"
@@ -42,6 +43,8 @@ type leaderAccess interface {
 	confirm(context.Context, []rota.TargetID) (confirmation, error)
 	// handOverAlerts is notify.Unstored.ToLeader.
 	handOverAlerts(context.Context, notify.Handover) error
+	// incidents is incident.Journal.Serve.
+	incidents(context.Context, incident.Request) (incident.Reply, error)
 	// passOn is api.Options.ToLeader.
 	passOn(http.ResponseWriter, *http.Request) bool
 }

@@ -59,6 +59,7 @@ type Node struct {
 	api         *api.Server
 	Pages       *page.Site // web pages of the API's server
 	history     *historyKeeper
+	incidents   *incidentKeeper
 	notifier    *notifications
 	freeze      *freezer
 	local       *localDecider
@@ -139,7 +140,7 @@ func newNodeIn(around environment, cfg *config.Config, log *slog.Logger) (*Node,
 // removeTemporaryFiles removes files of a restore, a freeze or a history that was interrupted. They may be large.
 func removeTemporaryFiles(dir string) error {
 	patterns := []string{restoreFiles, FreezeFile + "-*.tmp", "." + probe.SeenFile + "*"}
-	for _, name := range []string{historyFile, toldFileName, localFileName, answersFile, locationsFile, zonekeys.KeysFile, zonekeys.RetiredFile} {
+	for _, name := range []string{historyFile, incidentsFile, toldFileName, localFileName, answersFile, locationsFile, zonekeys.KeysFile, zonekeys.RetiredFile} {
 		patterns = append(patterns, files.TemporaryPattern(name))
 	}
 	all, err := os.ReadDir(dir)
@@ -249,6 +250,9 @@ func (n *Node) makeParts(keys *zonekeys.Store, isReplica bool) {
 		log:     log, states: &n.states, dns: n.dns, current: current, leads: n.Leads,
 	}
 	n.history = &historyKeeper{Store: history.New(events.Now), log: log, name: n.name, dir: n.dir, states: &n.states, leads: n.Leads, decisionsChanged: changed, reports: n.knownReports}
+	n.incidents = &incidentKeeper{
+		log: log, path: filepath.Join(n.dir, incidentsFile), states: &n.states, leads: n.Leads, leader: n.mode.leader, view: func() *status.View { return n.api.Reader.View() },
+	}
 	n.notifier = &notifications{
 		log: log, name: n.name, file: openToldFile(log, n.dir, current), mode: n.mode, states: &n.states, current: current, leadingTerm: &n.leadingTerm, shared: isReplica,
 		findings: func() []status.Finding { return n.api.Reader.View().Findings() },

@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/discover"
+	"github.com/rota-dns/rota/internal/incident"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
@@ -221,6 +222,7 @@ func (own *ownLog) serve() error {
 	mux.HandleFunc("GET "+membership.DNSReachPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.handover.tryDNS)))
 	mux.HandleFunc("POST "+membership.AlertsPath, own.members.MembersOnly(membership.NodeHandler(2*state.MaxToldMemory, n.notifier.serveAlerts)))
 	mux.HandleFunc("POST "+membership.TrafficPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, n.serveTraffic)))
+	mux.HandleFunc("POST "+membership.IncidentsPath, own.members.MembersOnly(membership.NodeHandler(2*incident.MaxBytes, n.incidents.serve)))
 	mux.HandleFunc("POST "+parentPath, own.members.MembersOnly(membership.NodeHandler(zonekeys.MaxRequest, n.serveParent)))
 	mux.HandleFunc("POST "+zonekeys.Path, serveKeys(own.members, n.keys))
 	own.members.Serve(mux, n.apiCertificate)

@@ -43,6 +43,7 @@ func (n *Node) processParts(first, last lifecycle.Parts) (parts lifecycle.Parts)
 	parts = append(parts, last...)
 	parts.Add("reload", n.watchConfig).Troubles(n.current.troubles).Metrics(n.current.metrics)
 	parts.Add("systemd", n.notifyWhenReady)
+	parts.Add("incidents", n.incidents.run) // it stops early, so that the stop is no incident
 	parts.Add("file of notifications", n.notifier.file.run)
 	parts.Add("notify", n.notifier.Run).Troubles(n.notifier.Troubles).Metrics(n.notifier.metrics)
 	parts.Add("access to Kubernetes", func(ctx context.Context) error { return n.access.check(ctx, n.State, n.current.config) }).Troubles(n.accessTroubles)

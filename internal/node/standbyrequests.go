@@ -14,6 +14,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/api/auth"
+	"github.com/rota-dns/rota/internal/incident"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/node/standby"
 	"github.com/rota-dns/rota/internal/notify"
@@ -30,6 +31,8 @@ const (
 	standbyTrafficPath = "/standby/traffic" // POST a traffic.Query
 	standbyAlertsPath  = "/standby/alerts"  // POST a notify.Handover
 	standbyStoredPath  = "/standby/stored"  // POST: waits until all events are stored, and answers with the index of the last
+
+	standbyIncidentsPath = "/standby/incidents" // POST an incident.Request
 
 	callerHeader = "Rota-Caller" // the auth.Caller of a request to the API, as JSON
 )
@@ -82,6 +85,9 @@ func (own *ownLog) standbyHandler() http.Handler {
 	mux.Handle("POST "+standbyTrafficPath, handleJSON(n.ownTraffic))
 	mux.Handle("POST "+standbyAlertsPath, handleJSON(func(ctx context.Context, h notify.Handover) (struct{}, error) {
 		return struct{}{}, n.notifier.Adopt(ctx, h)
+	}))
+	mux.Handle("POST "+standbyIncidentsPath, handleJSON(func(_ context.Context, q incident.Request) (incident.Reply, error) {
+		return n.incidents.Serve(q, n.mode.Now())
 	}))
 	mux.Handle("POST "+standbyStoredPath, handleJSON(func(ctx context.Context, _ struct{}) (uint64, error) {
 		index := own.raft.State().Index()

@@ -58,9 +58,6 @@ func (e *Entry) alertFor(o *Open) (_ Alert, known bool) {
 	return now, false
 }
 
-// joinWithin is how long an incident takes further problems. Somebody has acknowledged an older one, so it would call nobody.
-const joinWithin = 2 * maxPause
-
 // setAlerts gives each open problem its alert, and each that is over those to end. Problems with one cause share an incident, unless they are worse than it.
 func (m Memory) setAlerts(now time.Time, n *News, found []Notice) {
 	entries, inUse := map[string]*Entry{}, map[string]bool{}
@@ -96,7 +93,7 @@ func (m Memory) setAlerts(now time.Time, n *News, found []Notice) {
 		switch o.alert = a; {
 		case !known && a.Incident == "":
 			needIncident = append(needIncident, o)
-		case p != nil && a.Incident != "" && now.Sub(o.Since) < joinWithin && a.worseThan(worst[p.Incident()]):
+		case p != nil && a.Incident != "" && now.Sub(o.Since) < status.JoinWithin && a.worseThan(worst[p.Incident()]):
 			worst[p.Incident()] = a
 		}
 	}

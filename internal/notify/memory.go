@@ -28,11 +28,6 @@ func rank(kind string) int {
 // warmup is the kind of a service without verdicts. That proves neither that it is up nor that it is down.
 const warmup = "warmup"
 
-// patience is how long a problem must last before it causes a message. Short problems of these kinds are normal, for example while a machine restarts.
-var patience = map[string]time.Duration{
-	"dead": 15 * time.Second, "failing": time.Minute, "degraded": time.Minute, "silent": 3 * time.Minute, "node": 3 * time.Minute, "differs": 5 * time.Minute,
-}
-
 const (
 	minQuiet = time.Minute     // how long a problem must be away before it is over; doubled each time it returns
 	maxQuiet = time.Hour       //
@@ -271,7 +266,7 @@ func (m Memory) Next(now time.Time, found []Notice, timing Timing) *News {
 			case e.Tried != "":
 				due = true
 			case rank(e.Now) > rank(e.Told):
-				due = due || age >= patience[e.Now]+timing.Wait || e.urgent && age >= timing.Wait // patience is for harmless problems
+				due = due || age >= status.KindOf(e.Now).Patience+timing.Wait || e.urgent && age >= timing.Wait // patience is for harmless problems
 			case e.worsened():
 				due = due || age >= timing.Wait
 			case e.Now != e.Told:

@@ -177,7 +177,7 @@ func (o *outages) compare() {
 	for subject := range subjects {
 		is, age := o.wanted(subject), o.now()-max(o.changed[subject], o.calm)
 		allOver = allOver && is == "" && o.wrong[subject] != warmup && age > overWithin
-		told := is != "" && age > toldWithin+patience[is]
+		told := is != "" && age > toldWithin+status.KindOf(is).Patience
 		if told && o.groups[o.groupOf(subject)] != "firing" {
 			o.errorf("%s is %s, and its group is not firing: %v", subject, is, o.groups)
 		}

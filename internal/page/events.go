@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rota-dns/rota/internal/incident"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
@@ -20,6 +21,10 @@ type events struct {
 	Query   string
 	Rows    []eventRow
 	Older   string // address of the next page
+
+	Incidents    []incident.Incident
+	AllIncidents string // address of the page with the others
+	Continued    bool   // it has only older events
 }
 
 type eventRow struct {
@@ -36,6 +41,12 @@ func (s *Site) events(w http.ResponseWriter, r *http.Request) {
 	p := &events{Heading: heading{Title: "What happened"}, Query: r.FormValue("q")}
 	before, _ := strconv.ParseUint(r.FormValue("before"), 10, 64)
 	p.add(s.api.Reader.Records(), p.Query, before)
+	if p.Continued = before > 0; !p.Continued {
+		p.Incidents = matchingIncidents(s.incidents(r.Context(), "", 0), p.Query)
+	}
+	if len(p.Incidents) > incidentsOnPage && r.FormValue("incidents") != "all" {
+		p.Incidents, p.AllIncidents = p.Incidents[:incidentsOnPage], "/events?"+url.Values{"incidents": {"all"}, "q": {p.Query}}.Encode()
+	}
 	s.render(w, r, f, eventsPage(f, p))
 }
 

@@ -19,6 +19,7 @@ func (s *Site) fingerprint(r *http.Request) string {
 	h := fnv.New64a()
 	enc := json.NewEncoder(h)
 	ctx := r.Context()
+	_ = enc.Encode(s.api.Reader.IncidentsEdition())
 	if c, err := s.api.Reader.Cluster(ctx, nil); err == nil {
 		_ = enc.Encode([]any{c.Leader, c.Term, c.Decides, c.Trouble, c.Others, c.StaleSince.IsZero(), c.AloneSince, s.api.Reader.StateTime()})
 	}

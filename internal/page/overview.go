@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/incident"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -35,6 +36,7 @@ type overview struct {
 	DemoAnswers *answers
 	Problems    problemList
 	Changes     []status.LatestChange
+	Incidents   []incident.Incident
 	Query       string
 	FilterError string
 	Rows        []serviceRow
@@ -72,6 +74,7 @@ func (s *Site) overview(w http.ResponseWriter, r *http.Request) {
 		s.addServices(ctx, p, summary, max(after, 0))
 		if !f.Embed {
 			p.Changes = s.api.Reader.View().LatestChanges("", 8)
+			p.Incidents = s.incidents(ctx, "", incidentsBeside)
 		}
 	}
 	s.render(w, r, f, overviewPage(f, p))

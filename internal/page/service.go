@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/incident"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/status"
@@ -35,6 +36,7 @@ type service struct {
 	Servers   []serverRow
 	Days      days
 	Overrides []overrideRow
+	Incidents []incident.Incident
 	Changes   []status.LatestChange
 	Command   string // an example of what the form does, for a shell
 
@@ -122,6 +124,7 @@ func (s *Site) showService(w http.ResponseWriter, r *http.Request, p *service, s
 	}
 	p.fill(d)
 	p.Answers = s.answers(r, d.detail)
+	p.Incidents = s.incidents(r.Context(), p.Name, incidentsBeside)
 	s.askClient(r, p, &d.detail.Service)
 	f.Title, f.Icon = p.Heading.Title, p.Heading.Look.Icon
 	s.renderStatus(w, r, f, servicePage(f, p), status)

@@ -9,5 +9,6 @@
 //   - What clients get: clients.go, balancing.go, outlets.go, unmanaged.go, deadanswer.go, explain*.go
 //   - The rest of the cluster: vantages.go, zones.go, maintenance.go, removed.go
 //   - Problems: problems*.go; their kinds and how bad they are: kinds.go, levels.go
+//   - What incidents are made from: faults.go, sample.go
 //   - Past events: eventtext.go, changes.go, latestchanges.go
 package status

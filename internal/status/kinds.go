@@ -1,6 +1,9 @@
 package status
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // The kinds of problems.
 const (
@@ -33,6 +36,9 @@ type Kind struct {
 	// receivers of notifications they are one problem. It is 0 for all other kinds.
 	Rank int
 
+	// Patience is how long it must last before people are told. Short problems of some kinds are normal, for example while a machine restarts.
+	Patience time.Duration
+
 	On      []string // the words of notify.on that select it
 	Word    string   // for lists; empty: Name
 	Title   string   // for the headline of a page
@@ -63,7 +69,7 @@ var kinds = []Kind{
 		Title: "a service is in panic", Is: "is in PANIC", Was: "was in panic",
 	},
 	{
-		Name: problemDead, Level: LevelOutage, Scope: ScopePublisher, Rank: 2, On: []string{"service_panic", "service_degraded"},
+		Name: problemDead, Level: LevelOutage, Scope: ScopePublisher, Rank: 2, On: []string{"service_panic", "service_degraded"}, Patience: 15 * time.Second,
 		Title: "some clients get a dead address", Is: "has a dead address in its answer", Was: "had a dead address in its answer",
 	},
 	{
@@ -71,11 +77,11 @@ var kinds = []Kind{
 		Word: "too many up", Title: "too many endpoints are up", Is: "has too many endpoints up", Was: "had too many endpoints up",
 	},
 	{
-		Name: problemFailing, Level: LevelWarning, Scope: ScopePublisher, On: []string{"publish_failed"}, Doubt: true,
+		Name: problemFailing, Level: LevelWarning, Scope: ScopePublisher, On: []string{"publish_failed"}, Doubt: true, Patience: time.Minute,
 		Title: "DNS updates fail", Is: "cannot be written", Was: "could not be written",
 	},
 	{
-		Name: problemDiffers, Level: LevelWarning, Scope: ScopeZones, On: []string{"dns_differs"}, Doubt: true,
+		Name: problemDiffers, Level: LevelWarning, Scope: ScopeZones, On: []string{"dns_differs"}, Doubt: true, Patience: 5 * time.Minute,
 		Title: "name servers have a problem", Is: "is answered wrongly", Was: "was answered wrongly",
 	},
 	{
@@ -83,7 +89,7 @@ var kinds = []Kind{
 		Title: "some vantages cannot reach an endpoint", Is: "is unreachable", Was: "was unreachable",
 	},
 	{
-		Name: problemDegraded, Level: LevelWarning, Scope: ScopeServices, Rank: 1, On: []string{"service_degraded"},
+		Name: problemDegraded, Level: LevelWarning, Scope: ScopeServices, Rank: 1, On: []string{"service_degraded"}, Patience: time.Minute,
 		Title: "too few endpoints are up", Is: "is degraded", Was: "was degraded",
 	},
 	{
@@ -95,11 +101,11 @@ var kinds = []Kind{
 		Title: "a failback is waiting", Is: "must wait for a failback", Was: "had to wait for a failback",
 	},
 	{
-		Name: problemSilent, Level: LevelWarning, Scope: ScopeCluster, On: []string{"vantage_silent"},
+		Name: problemSilent, Level: LevelWarning, Scope: ScopeCluster, On: []string{"vantage_silent"}, Patience: 3 * time.Minute,
 		Title: "a vantage does not vote", Is: "is silent", Was: "was silent",
 	},
 	{
-		Name: problemNode, Level: LevelWarning, Scope: ScopeCluster, On: []string{"node_trouble"},
+		Name: problemNode, Level: LevelWarning, Scope: ScopeCluster, On: []string{"node_trouble"}, Patience: 3 * time.Minute,
 		Title: "a node has a problem", Is: "has a problem", Was: "had a problem",
 	},
 	{Name: problemWarmup, Level: LevelUnknown, Scope: ScopeServices, Title: "an endpoint has no verdict yet"},

@@ -137,6 +137,7 @@ type situation struct {
 	history    func() []explain.Record
 	overridden func() map[rota.EndpointID]*rota.Override // see lastOverrides
 	shared     func() *sharedFindings
+	sample     *sample // nil: all services are examined
 
 	hasNameServer bool
 }

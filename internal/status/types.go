@@ -159,6 +159,8 @@ type VoteView struct {
 type TargetProbes struct {
 	Streak rota.Streak `json:"streak"`
 	Recent []Probe     `json:"recent" nullable:"false" doc:"Newest last: some that were up and, kept longer, some that were not. With thousands of targets the newest ones or all may be missing."`
+
+	FirstFailure time.Time `json:"-"` // see probe.LastProbes.FirstFailure
 }
 
 // Probe is the result of one probe. Text from the network is escaped, and secrets are masked.

@@ -18,6 +18,7 @@ import (
 type serviceClass struct {
 	*rota.Service
 	others      []member  // sorted, and all after the first one
+	unlisted    int       // further others, of a sample
 	othersSince time.Time // of the newest verdict on a failing endpoint of the others
 	pattern     pattern   // the zero value: it is like no other service
 }
@@ -67,6 +68,7 @@ func (in *situation) classes() []*serviceClass {
 	type key struct {
 		pattern
 		failures string
+		moment   int64 // see sample.fold
 	}
 	var out []*serviceClass
 	var inDNS []byte
@@ -74,22 +76,32 @@ func (in *situation) classes() []*serviceClass {
 	differ := v.mayDifferInDNS()
 	for u := range in.state.UnusualServices() {
 		onlyOwn := len(u.Publish) == 1 && u.Publish[0] == rota.Embedded
-		if u.Pattern == 0 || disputed[u.Name] || in.shared().named[u.Name.Short()] || in.faults.isStale(u.Name) || differ && (!onlyOwn || v.nodeFreeze != nil) {
-			out = append(out, &serviceClass{Service: in.state.Service(u.Name)})
+		if u.Pattern == 0 || in.sample.watches(u.Name) || disputed[u.Name] || in.shared().named[u.Name.Short()] || in.faults.isStale(u.Name) || differ && (!onlyOwn || v.nodeFreeze != nil) {
+			if in.sample.takesSingle(in, u.Name) {
+				out = append(out, &serviceClass{Service: in.state.Service(u.Name)})
+			}
 			delete(disputed, u.Name)
 			continue
 		}
 		inDNS = v.appendInDNS(inDNS[:0], u)
 		p := pattern{u.Pattern, in.shared().closestZone(u.Name), string(inDNS)}
-		if c := byKey[key{p, string(u.Failures)}]; c != nil {
-			c.others, c.othersSince = append(c.others, member{u.Name, u.Position}), laterOf(c.othersSince, u.Since)
+		c, failures, moment := byKey[key{p, string(u.Failures), 0}], u.Failures, int64(0)
+		if c == nil {
+			if at, ok := in.sample.fold(len(byKey), u.Since); ok {
+				c, failures, moment = byKey[key{p, "", at}], nil, at
+			}
+		}
+		if c != nil {
+			in.sample.add(c, u)
 			continue
 		}
-		c := &serviceClass{Service: in.state.Service(u.Name), pattern: p}
-		out, byKey[key{p, string(u.Failures)}] = append(out, c), c
+		c = &serviceClass{Service: in.state.Service(u.Name), pattern: p}
+		out, byKey[key{p, string(failures), moment}] = append(out, c), c
 	}
 	for svc := range ServicesAmong(in.state, disputed) {
-		out = append(out, &serviceClass{Service: svc})
+		if in.sample.takesSingle(in, svc.Name) {
+			out = append(out, &serviceClass{Service: svc})
+		}
 	}
 	slices.SortFunc(out, func(a, b *serviceClass) int { return cmp.Compare(a.Name, b.Name) })
 	return out

@@ -46,6 +46,7 @@ type Sources struct {
 	Proof      func() Proof
 	Agreement  func(rota.Name) witness.Agreement
 	LastSeen   func(publisher string, name rota.Name) []witness.LastAnswer
+	Removal    func(publisher string, key rota.Key, data string) witness.Removal
 	Unstable   func() map[rota.TargetID]int // targets that are up, and of which this node has seen many probes fail lately
 	Probes     func(rota.TargetID) (TargetProbes, bool)
 
@@ -133,6 +134,12 @@ func (v *View) history() []explain.Record {
 	}
 	return v.sources.Records()
 }
+
+// Records returns the remembered events, oldest first.
+func (v *View) Records() []explain.Record { return v.history() }
+
+// Node returns the name of this node.
+func (v *View) Node() string { return v.node }
 
 // NameServer returns rota's own name server, or nil.
 func (v *View) NameServer() *NameServer {

@@ -233,7 +233,7 @@ func TestDemo(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	for _, want := range []string{"dig @127.0.0.1", "KILL", "it has left the answer", "refused", "START", "it is back"} {
+	for _, want := range []string{"dig @127.0.0.1", "KILL", "it has left the answer", "refused", "START", "it is back", "127.0.0.3 failed (incident "} {
 		if !strings.Contains(string(out), want) {
 			t.Errorf("the demo does not say %q:\n%s", want, out)
 		}

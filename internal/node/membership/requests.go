@@ -45,6 +45,7 @@ const (
 	RenewPath        = "/v1/renew"   // POST a certificate request, for a new certificate
 
 	StatePath        = "/v1/state"         // GET the leader's state, if its index is above the parameter after
+	IncidentsPath    = "/v1/incidents"     // POST an incident.Request to the leader
 	MissingVotesPath = "/v1/missing-votes" // POST by the leader: its cluster.Node.MissingVotes
 
 	downgradePath = "/v1/downgrade" // POST an api.DowngradeRequest to the leader

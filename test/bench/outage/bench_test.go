@@ -124,6 +124,7 @@ func (t table) report(labs []*lab) {
 // judge returns the bounds that rota has missed.
 func (t table) judge(labs []*lab) (missed []string) {
 	for _, l := range labs {
+		missed = append(missed, l.judgeIncidents()...)
 		for _, s := range l.reachedOf(l.rota) {
 			if got := l.seconds(s); got > l.allowed || s.samples.wrongAtEnd() > 0 {
 				missed = append(missed, fmt.Sprintf("%s: %s: %.1f s of %.1f that are allowed, and %.0f %% wrong at the end: %v", l.name, s.name, got, l.allowed, 100*s.samples.wrongAtEnd(), s.samples))

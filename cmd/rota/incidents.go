@@ -1,0 +1,52 @@
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/client/view"
+	"github.com/rota-dns/rota/internal/incident"
+)
+
+// incidents is what `rota get incidents` shows.
+func incidents() resource {
+	r := listOf("incidents", "/api/v1/incidents", 6,
+		[]string{"ID", "BEGAN", "DURATION", "IMPACT", "WHAT", "SERVICES", "CAUSE"},
+		func(x incident.Incident, _ time.Time) []string {
+			what := x.Title
+			if x.Failures > 1 {
+				what += fmt.Sprintf(" (%d times)", x.Failures)
+			}
+			return []string{x.ID, x.Began.UTC().Format(time.DateTime + "Z"), x.Length(), string(x.Impact), what, x.ServicesText(1), x.Cause}
+		}, func(x incident.Incident) string { return x.ID }).limited()
+	r.detail = &detail{
+		argument: "ID|SERVICE", help: "With an id or a service, print each incident with its time line, as text for a report.",
+		query: selectIncidents, text: incidentReports,
+	}
+	return r
+}
+
+func selectIncidents(q url.Values, argument string) {
+	if strings.Trim(argument, "0123456789abcdef") == "" {
+		q.Set("id", argument)
+	} else {
+		q.Set("service", argument)
+	}
+}
+
+func incidentReports(answer []byte) (string, error) {
+	var l api.List[incident.Incident]
+	if err := json.Unmarshal(answer, &l); err != nil {
+		return "", err
+	}
+	var texts []string
+	for _, x := range l.Items {
+		texts = append(texts, view.Printable(x.Text()))
+	}
+	return cmp.Or(strings.Join(texts, "\n"), "rota remembers no incident of this service.\n"), nil
+}

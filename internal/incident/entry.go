@@ -1,0 +1,175 @@
+package incident
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
+)
+
+// Limits of an entry. Of episodes and notes, the first and the last ones stay.
+const (
+	maxMembers  = 20
+	maxNames    = 20
+	maxEpisodes = 4
+	maxNotes    = 20
+)
+
+// entry is an incident as it is stored and sent to other nodes. Other releases read its JSON.
+type entry struct {
+	ID       string       `json:"id"`
+	Title    string       `json:"title"`
+	Cause    string       `json:"cause"`
+	Size     int          `json:"size"` // the most faults at one time; Title and Cause are from that time
+	Level    status.Level `json:"level"`
+	Sites    []string     `json:"sites,omitempty"`
+	Services []string     `json:"services,omitempty"`
+	Count    int          `json:"count,omitempty"` // of all services
+	AtLeast  bool         `json:"at_least,omitempty"`
+	Members  []member     `json:"members"`
+	Episodes []episode    `json:"episodes"` // at least one, oldest first
+	Notes    []Step       `json:"notes,omitempty"`
+	NotesCut bool         `json:"notes_cut,omitempty"`
+
+	seen    time.Time // when this process last saw it last
+	read    uint64    // index of the last event that was read for it
+	encoded []byte    // nil: it may have changed
+}
+
+// member is a fault by which an entry is recognized.
+type member struct {
+	Key      string          `json:"key"`
+	Endpoint rota.EndpointID `json:"endpoint,omitzero"`
+	Gone     time.Time       `json:"gone,omitzero"`
+}
+
+func (m member) isEndpoint() bool { return m.Endpoint.Service != "" }
+
+func (e *entry) last() *episode    { return &e.Episodes[len(e.Episodes)-1] }
+func (e *entry) began() time.Time  { return e.Episodes[0].began() }
+func (e *entry) isOpen() bool      { return e.last().Ended.IsZero() }
+func (e *entry) ofEndpoints() bool { return slices.ContainsFunc(e.Members, member.isEndpoint) }
+
+// takesFaultsAt reports whether a fault that returns at this time is still this incident.
+func (e *entry) takesFaultsAt(t time.Time) bool {
+	return e.isOpen() || t.Sub(e.last().Ended) < returnsWithin
+}
+
+func (e *entry) has(key string) bool {
+	return slices.ContainsFunc(e.Members, func(m member) bool { return m.Key == key })
+}
+
+// addMember adds a new member. If there is no room, it takes the place of one that is gone.
+func (e *entry) addMember(m member) {
+	if e.has(m.Key) {
+		return
+	}
+	if len(e.Members) < maxMembers {
+		e.Members = append(e.Members, m)
+	} else if i := slices.IndexFunc(e.Members, func(x member) bool { return !x.Gone.IsZero() }); i >= 0 && m.Gone.IsZero() {
+		e.Members[i] = m
+	}
+}
+
+func (e *entry) addServices(names []string, count int, atLeast bool) {
+	e.Services = firstNames(e.Services, names)
+	if count > e.Count || count == e.Count && !atLeast {
+		e.Count, e.AtLeast = count, atLeast
+	}
+	e.Count = max(e.Count, len(e.Services))
+}
+
+func firstNames(a, b []string) []string {
+	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
+	return slices.Clone(all[:min(len(all), maxNames)])
+}
+
+func (e *entry) note(at time.Time, kind, text string) {
+	s := Step{At: stamp(at), Kind: kind, Text: text}
+	i, known := slices.BinarySearchFunc(e.Notes, s, func(a, b Step) int { return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.Text, b.Text)) })
+	if !known {
+		e.NotesCut = e.NotesCut || len(e.Notes) == maxNotes
+		e.Notes = withoutMiddle(slices.Insert(e.Notes, i, s), maxNotes)
+	}
+}
+
+func withoutMiddle[T any](all []T, most int) []T {
+	if len(all) <= most {
+		return all
+	}
+	return slices.Delete(all, most/2, len(all)-most/2)
+}
+
+// concerns reports whether the incident is about a service. One that is not listed is known by its addresses and sites.
+func (e *entry) concerns(svc *rota.Service) bool {
+	if svc == nil {
+		return false
+	}
+	return slices.Contains(e.Services, svc.Name.Short()) || e.Count > len(e.Services) && slices.ContainsFunc(svc.Endpoints, func(x rota.Endpoint) bool {
+		return slices.Contains(e.Sites, x.Site) || slices.ContainsFunc(e.Members, func(m member) bool { return m.Endpoint.Address == x.Address })
+	})
+}
+
+// isSame reports whether two nodes have recorded the same incident.
+func (e *entry) isSame(o *entry) bool {
+	shared := slices.ContainsFunc(o.Members, func(m member) bool { return e.has(m.Key) }) ||
+		slices.ContainsFunc(o.Sites, func(s string) bool { return slices.Contains(e.Sites, s) })
+	return shared && e.takesFaultsAt(o.began()) && o.takesFaultsAt(e.began())
+}
+
+// merge adds what another entry knows of the same incident. An older copy of e changes nothing.
+func (e *entry) merge(o *entry) {
+	if o.Size > e.Size {
+		e.Title, e.Cause, e.Size = o.Title, o.Cause, o.Size
+	}
+	e.Level, e.Sites, e.NotesCut, e.encoded = e.Level.Worse(o.Level), firstNames(e.Sites, o.Sites), e.NotesCut || o.NotesCut, nil
+	e.addServices(o.Services, o.Count, o.AtLeast)
+	for _, m := range o.Members {
+		if len(e.Members) < maxMembers {
+			e.addMember(m)
+		}
+	}
+	for _, s := range o.Notes {
+		e.note(s.At, s.Kind, s.Text)
+	}
+	for _, p := range o.Episodes {
+		e.mergeEpisode(p)
+	}
+	for i := 1; i < len(e.Episodes); i++ {
+		e.Episodes[i].follow(&e.Episodes[i-1])
+	}
+	e.Episodes = withoutMiddle(e.Episodes, maxEpisodes)
+}
+
+func (e *entry) mergeEpisode(p episode) {
+	i := slices.IndexFunc(e.Episodes, func(x episode) bool { return x.Ended.IsZero() || x.Ended.After(p.Down) || x.Down.Equal(p.Down) })
+	switch {
+	case i < 0:
+		e.Episodes = append(e.Episodes, p)
+	case i > 0 && e.Episodes[i-1].Number < p.Number && p.Number < e.Episodes[i].Number: // it was left out
+	case !p.Ended.IsZero() && p.Ended.Before(e.Episodes[i].Down):
+		e.Episodes = slices.Insert(e.Episodes, i, p)
+	default:
+		e.Episodes[i].merge(&p)
+	}
+}
+
+// stamp returns a time as it is stored.
+func stamp(t time.Time) time.Time { return t.UTC().Truncate(time.Millisecond) }
+
+// earlier returns the earlier of the times that are known.
+func earlier(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return stamp(b)
+	}
+	return a
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return stamp(b)
+	}
+	return a
+}

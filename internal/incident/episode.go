@@ -1,0 +1,210 @@
+package incident
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/humanize"
+)
+
+// episode is one failure from its beginning to its end. A host that flaps has several. A zero time has not come, or is not known.
+type episode struct {
+	Number int    `json:"number"`
+	Before totals `json:"before,omitzero"` // of all earlier episodes
+
+	FirstProbe time.Time `json:"first_probe,omitzero"`
+	ProbedBy   string    `json:"probed_by,omitempty"`
+	Down       time.Time `json:"down"`
+
+	Failover failover `json:"failover,omitzero"`
+	Harm     harm     `json:"harm,omitzero"`
+
+	Ended     time.Time `json:"ended,omitzero"`
+	EndText   string    `json:"end_text,omitempty"`
+	EndUnseen bool      `json:"end_unseen,omitempty"` // it may have ended earlier
+	Back      time.Time `json:"back,omitzero"`        // in the answers
+}
+
+// failover says how failed endpoints left the answers.
+type failover struct {
+	Out     int           `json:"out,omitempty"`    // the most that were out at one time
+	Unused  bool          `json:"unused,omitempty"` // none was in an answer
+	First   time.Time     `json:"first,omitzero"`
+	Last    time.Time     `json:"last,omitzero"`
+	Answer  string        `json:"answer,omitempty"`
+	Alone   string        `json:"alone,omitempty"` // the node that decided it without a leader
+	TTL     time.Duration `json:"ttl_ns,omitempty"`
+	Visible time.Time     `json:"visible,omitzero"`
+	Unseen  string        `json:"unseen,omitempty"` // name servers
+}
+
+// harm is the time from the first to the last moment at which status said that clients fail.
+type harm struct {
+	From  time.Time `json:"from,omitzero"`
+	Until time.Time `json:"until,omitzero"`
+	Text  string    `json:"text,omitempty"` // of its beginning
+	Last  string    `json:"last,omitempty"` // a later text
+}
+
+func (h *harm) lasts() bool { return !h.From.IsZero() && h.Until.IsZero() }
+
+func (h *harm) note(now time.Time, text string) {
+	if h.From, h.Until = earlier(h.From, now), (time.Time{}); now.Sub(h.From) < settling {
+		h.Text = text
+	} else {
+		h.Last = text
+	}
+}
+
+func (p *episode) began() time.Time { return earlier(p.FirstProbe, p.Down) }
+
+// follow counts an episode as one after another.
+func (p *episode) follow(before *episode) {
+	if p.Number <= before.Number+1 {
+		p.Number, p.Before = before.Number+1, before.totals(p.Down)
+	}
+}
+
+// newEpisode begins with some faults, but not before the end of the last episode.
+func newEpisode(v *status.View, faults status.Faults, notBefore time.Time) episode {
+	faults = slices.SortedStableFunc(slices.Values(faults), func(a, b *status.Fault) int { return a.Since.Compare(b.Since) })
+	p := episode{Number: 1, Down: later(notBefore, faults[0].Since)}
+	for _, f := range faults[:min(len(faults), maxMembers)].Endpoints() {
+		if at := f.FirstFailedProbe(); at.After(notBefore) {
+			p.FirstProbe, p.ProbedBy = earlier(p.FirstProbe, at), v.Node()
+		}
+	}
+	return p
+}
+
+// observe notes removals only if more endpoints are out than ever before. So a leader that repeats what a node has decided alone moves no time.
+func (x *failover) observe(v *status.View, faults status.Faults) {
+	out := 0
+	for _, f := range faults {
+		if x.TTL = max(x.TTL, f.TTL()); f.Out {
+			out += f.Services
+		}
+	}
+	if out > x.Out {
+		x.Out, x.Unused = out, x.First.IsZero()
+		for _, f := range faults {
+			at, unused := f.Removed()
+			if x.Unused, x.First = x.Unused && unused, earlier(x.First, at); stamp(at).After(x.Last) {
+				x.Last, x.Answer, x.Visible, x.Alone = stamp(at), f.Answer(), time.Time{}, ""
+				if v.State.DecidedLocally(f.Endpoint.Service) {
+					x.Alone = v.Node()
+				}
+			}
+		}
+	}
+	if !x.Last.IsZero() && x.Visible.IsZero() {
+		r := faults.Visible()
+		x.Visible, x.Unseen = stamp(r.Visible), humanize.Names(r.Unseen, 3)
+	}
+}
+
+// observeHarm notes whether clients fail. mayEnd is false on a node that may not know why they did.
+func (p *episode) observeHarm(now time.Time, faults status.Faults, mayEnd bool) {
+	for _, f := range faults {
+		if text := f.Harm(); text != "" {
+			p.Harm.note(now, text)
+			return
+		}
+	}
+	if !p.Harm.lasts() {
+		return
+	}
+	if seen := p.Failover.Visible; seen.After(p.Harm.From) && now.Sub(seen) < settling {
+		p.Harm.Until = seen
+	} else if mayEnd {
+		p.Harm.Until = stamp(now)
+	}
+}
+
+func (p *episode) end(at time.Time, text string, unseen bool) {
+	if p.Ended, p.EndText, p.EndUnseen = later(p.Down, at), text, unseen; p.Harm.lasts() {
+		p.Harm.Until = later(p.Harm.From, p.Ended)
+	}
+}
+
+func (p *episode) merge(o *episode) {
+	if o.began().Before(p.began()) || p.FirstProbe.IsZero() && !o.FirstProbe.After(p.Down) {
+		p.FirstProbe, p.ProbedBy = o.FirstProbe, o.ProbedBy
+	}
+	p.Down, p.Back = earlier(p.Down, o.Down), cmp.Or(p.Back, o.Back)
+	p.Failover.merge(o.Failover)
+	from := earlier(p.Harm.From, o.Harm.From)
+	if p.Harm.From.IsZero() || !p.Harm.lasts() && later(o.Harm.From, o.Harm.Until).After(p.Harm.Until) {
+		p.Harm = o.Harm
+	}
+	p.Harm.From = from
+	if !o.Ended.IsZero() && (p.Ended.IsZero() || p.EndUnseen && !o.EndUnseen) {
+		p.end(o.Ended, o.EndText, o.EndUnseen)
+	} else if !p.Ended.IsZero() {
+		p.end(p.Ended, p.EndText, p.EndUnseen)
+	}
+}
+
+// merge prefers the more complete failover, and then the one that was first.
+func (x *failover) merge(o failover) {
+	first, ttl := earlier(x.First, o.First), max(x.TTL, o.TTL)
+	sooner := !o.Last.IsZero() && (x.Last.IsZero() || o.Last.Before(x.Last))
+	if o.Out > x.Out || o.Out == x.Out && sooner {
+		*x, o = o, *x
+	}
+	if x.Visible.IsZero() && !o.Visible.Before(x.Last) {
+		x.Visible, x.Unseen = o.Visible, o.Unseen
+	}
+	x.First, x.Last, x.TTL, x.Unused = first, later(x.Last, first), ttl, x.Unused && first.IsZero()
+}
+
+// totals sums up episodes.
+type totals struct {
+	Failed   time.Duration `json:"failed_ns"`
+	Affected time.Duration `json:"affected_ns,omitempty"` // name servers gave a failing address, or none
+	AtLeast  bool          `json:"at_least,omitempty"`    // its beginning or end is not known
+	Impact   Impact        `json:"impact,omitempty"`
+}
+
+// totals returns those of this episode and all before it.
+func (p *episode) totals(now time.Time) totals {
+	t, end := p.Before, cmp.Or(p.Ended, now)
+	impact, until, known := p.impact(end)
+	if t.Failed, t.Impact = t.Failed+max(0, end.Sub(p.began())), t.Impact.worse(impact); !until.IsZero() {
+		t.Affected += max(0, earlier(until, end).Sub(p.began())-p.calm())
+		t.AtLeast = t.AtLeast || !known || p.FirstProbe.IsZero()
+	}
+	return t
+}
+
+// calm returns the time before a later harm in which clients had a working answer.
+func (p *episode) calm() time.Duration {
+	from := p.Failover.Visible
+	if p.Failover.Unused {
+		from = p.began()
+	}
+	if from.IsZero() || p.Harm.From.Sub(from) < settling {
+		return 0
+	}
+	return p.Harm.From.Sub(from)
+}
+
+// impact returns what clients noticed, and until when. While the hosts of a site fail one by one, there may be a panic for some seconds: that is a failover.
+func (p *episode) impact(end time.Time) (_ Impact, until time.Time, known bool) {
+	x, h := &p.Failover, &p.Harm
+	switch {
+	case h.lasts():
+		return ImpactOutage, end, true
+	case !h.From.IsZero() && (x.Last.IsZero() || h.Until.Sub(p.Down) > settling || !h.Until.Before(end) && !p.Ended.IsZero()):
+		return ImpactOutage, h.Until, true
+	case x.Alone != "":
+		return ImpactFailover, later(x.Last, h.Until), false
+	case !x.Last.IsZero():
+		return ImpactFailover, later(later(x.Last, x.Visible), h.Until), !x.Visible.IsZero()
+	case x.Unused:
+		return ImpactNone, time.Time{}, true
+	}
+	return ImpactUnknown, time.Time{}, false
+}

@@ -1,0 +1,304 @@
+package incident
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/statustest"
+	"github.com/rota-dns/rota/internal/witness"
+)
+
+const first, second, standby = "192.0.2.20", "192.0.2.21", "192.0.2.22"
+
+// night is a cluster with a journal, and a time that the test moves.
+type night struct {
+	*statustest.Cluster
+	journal *Journal
+	passed  time.Duration
+}
+
+func newNight(t *testing.T) *night {
+	n := &night{Cluster: statustest.WithPolicy(t, rota.Policy{}), journal: new(Journal)}
+	reports := n.Sources.Reports
+	n.Sources.Now, n.Sources.Reports = n.now, func() []*rota.Report {
+		all := reports()
+		for _, r := range all {
+			r.At = n.now()
+		}
+		return all
+	}
+	n.wait(0)
+	n.wait(time.Hour)
+	return n
+}
+
+func (n *night) now() time.Time { return statustest.Start.Add(n.passed) }
+
+func (n *night) wait(d time.Duration) {
+	n.passed += d
+	n.journal.Observe(n.Sources.View())
+}
+
+func (n *night) fail(after time.Duration, addresses ...string) {
+	n.FailAll(n.passed+after, addresses...)
+	n.wait(after)
+}
+
+func (n *night) repair(after time.Duration, addresses ...string) {
+	for _, a := range addresses {
+		n.Recover(n.passed+after, a)
+	}
+	n.wait(after)
+}
+
+// want checks the number of incidents, and their text as statustest.Mentions does.
+func (n *night) want(count int, texts ...string) {
+	n.Helper()
+	var all []string
+	for _, x := range n.journal.List(nil, n.now()) {
+		all = append(all, x.Text())
+	}
+	if len(all) != count {
+		n.Fatalf("%d incidents, want %d:\n%s", len(all), count, strings.Join(all[:min(len(all), 5)], "\n"))
+	}
+	statustest.Mentions(n.T, strings.Join(all, "\n"), texts...)
+}
+
+func (n *night) follow(j *Journal) {
+	n.Helper()
+	if err := j.Follow(func(q Request) (Reply, error) { return n.journal.Serve(q, n.now()) }, n.now()); err != nil || j.Edition() != n.journal.Edition() {
+		n.Fatalf("the copy differs; error: %v", err)
+	}
+}
+
+func TestFailoverFromProbeToReturn(t *testing.T) {
+	n := newNight(t)
+	began := n.now()
+	n.Sources.Probes = func(rota.TargetID) (status.TargetProbes, bool) { return status.TargetProbes{FirstFailure: began}, true }
+	n.fail(4*time.Second, first)
+	n.want(1, first+" failed", "(refused)", "not over", "at least 4s", "unknown   rota has not seen when")
+	n.Sources.Removal = func(string, rota.Key, string) witness.Removal {
+		return witness.Removal{Visible: began.Add(7 * time.Second)}
+	}
+	n.Override(n.passed, "tom", "to be safe", rota.ActionForceUp, statustest.API, second)
+	n.Override(n.passed, "ann", "another service", rota.ActionDrain, "www.example.org", "198.51.100.10")
+	n.wait(6 * time.Second)
+	n.repair(290*time.Second, first)
+	n.want(1, "Duration: 5m\n", "address for 7s,", "30s more", "clients get "+second, "All name servers", "tom: ", "!ann:", "back in the answers", "!unknown")
+	if got := n.journal.List(n.State().Service("www.example.org."), n.now()); got != nil {
+		t.Errorf("of another service: %v", got)
+	}
+}
+
+func TestWhatIsOneIncident(t *testing.T) {
+	for name, test := range map[string]func(*night){
+		"a host that flaps": func(n *night) {
+			for range 50 {
+				n.fail(5*time.Minute, first)
+				n.repair(time.Minute, first)
+			}
+			n.want(1, "failed 50 times, for 50m in total", "46 more failures", "Failure 50 ")
+			n.fail(returnsWithin, first)
+			n.want(2)
+		},
+		"an old failure hides no new one": func(n *night) {
+			n.fail(0, standby)
+			n.want(1, "were not affected")
+			n.fail(time.Hour, first)
+			n.repair(time.Minute, first)
+			n.want(2, standby+" failed", first+" failed", "Duration: 60s\n")
+		},
+		"hosts that fail alike": func(n *night) {
+			n.fail(0, first)
+			n.fail(10*time.Second, "198.51.100.10")
+			n.want(1, "api.example.org, www.example.org")
+			n.fail(time.Minute, "203.0.113.24")
+			n.want(2)
+		},
+		"two that prove to be one": func(n *night) {
+			n.fail(0, first)
+			n.fail(time.Minute, "198.51.100.10")
+			n.want(2)
+			n.fail(time.Second, standby)
+			n.want(1)
+		},
+		"a short silence is none": func(n *night) {
+			n.Silence(n.passed, "fra")
+			n.wait(2 * time.Minute)
+			n.want(0)
+			n.wait(time.Minute)
+			n.want(1, "fra was silent", "3m, not over", "No effect on clients is known")
+		},
+		"a drain is none, and ends one": func(n *night) {
+			n.Override(n.passed, "tom", "deploy", rota.ActionDrain, statustest.API, standby)
+			n.wait(time.Minute)
+			n.want(0)
+			n.fail(0, first)
+			n.Override(n.passed+time.Minute, "ann", "broken disk", rota.ActionDrain, statustest.API, first)
+			n.wait(time.Minute)
+			n.want(1, "tom: ", "is not up again, but has an override: drain by ann", "!checks pass")
+		},
+	} {
+		t.Run(name, func(t *testing.T) { test(newNight(t)) })
+	}
+}
+
+func TestOutage(t *testing.T) {
+	n := newNight(t)
+	n.fail(0, first, second, standby)
+	n.want(1, "Clients are affected now", "no endpoint is up")
+	n.repair(5*time.Minute, standby)
+	n.want(1, "now. api.example.org: clients get "+standby+" (up), but also", "no endpoint is up")
+	n.repair(5*time.Minute, first)
+	n.repair(time.Hour, second)
+	n.want(1, "Duration: 1h10m", "were affected for at least 10m:", "healthy again")
+}
+
+func TestPublisherThatKeepsTheDeadAddress(t *testing.T) {
+	n := newNight(t)
+	n.InBind(status.PublishedZone{State: "failing", Error: "REFUSED", Since: n.now()})
+	n.fail(0, first)
+	n.wait(time.Minute)
+	n.want(1, "Clients are affected now", "could not be written", "REFUSED")
+
+	n.Sources.Publishers = nil // only a leader knows them
+	n.ChangeStatus(func(c *status.ClusterStatus) { c.Leading, c.Leader = false, "fra" })
+	n.wait(time.Minute)
+	n.want(1, "Clients are affected now")
+	n.repair(time.Minute, first)
+	n.want(1, "were affected for at least 3m:")
+}
+
+func TestEndDuringARestartIsNotKnown(t *testing.T) {
+	n := newNight(t)
+	n.fail(0, first)
+	stored := n.journal.Entries()
+	n.journal = new(Journal)
+	if err := n.journal.Add(stored, n.now()); err != nil {
+		t.Fatal(err)
+	}
+	n.wait(time.Hour)
+	n.repair(time.Second, first)
+	n.want(1, "at most 1h")
+}
+
+func TestOlderCopiesChangeNothing(t *testing.T) {
+	n := newNight(t)
+	var copies []*Journal
+	for range 8 {
+		for _, step := range []func(time.Duration, ...string){n.fail, n.repair} {
+			for _, a := range []string{first, second, standby} {
+				step(time.Minute, a)
+				copies = append(copies, new(Journal))
+				n.follow(copies[len(copies)-1])
+			}
+			want := n.journal.Entries()
+			for i, j := range copies {
+				if err := n.journal.Add(j.Entries(), n.now()); err != nil || fmt.Sprintf("%s", n.journal.Entries()) != fmt.Sprintf("%s", want) {
+					t.Fatalf("copy %d: %v\n%s, was\n%s", i, err, n.journal.Entries(), want)
+				}
+			}
+		}
+	}
+}
+
+func TestLeaderTakesWhatAnotherNodeHasSeen(t *testing.T) {
+	n := newNight(t)
+	n.fail(0, second)
+	n.repair(time.Minute, second)
+	n.fail(time.Hour, first)
+	other := n.journal
+	n.journal = new(Journal)
+	n.wait(time.Minute)
+	n.follow(other)
+	n.want(2, second+" failed", first+" failed", "!times")
+}
+
+func TestLimits(t *testing.T) {
+	n := newNight(t)
+	n.fail(0, standby)
+	for range maxEntries + 5 {
+		n.fail(time.Hour, first)
+		n.repair(time.Minute, first)
+	}
+	n.want(maxEntries, standby+" failed")
+	n.wait(keptFor + time.Minute)
+	n.want(1, standby+" failed")
+}
+
+// loseSite lets the first endpoint of many services fail within a minute. All have different addresses.
+func loseSite(t *testing.T, services int, policy rota.Policy) (_ *night, repair func(from, to int)) {
+	n := newNight(t)
+	n.Sources.Reports = func() (out []*rota.Report) {
+		for _, v := range statustest.Vantages {
+			out = append(out, &rota.Report{Vantage: v.Name, At: n.now()})
+		}
+		return out
+	}
+	address := func(site, i int) string {
+		return netip.AddrFrom4([4]byte{10, byte(site), byte(i >> 8), byte(i)}).String()
+	}
+	spec := &rota.Spec{Vantages: statustest.Vantages}
+	for i := range services {
+		svc := statustest.Service(fmt.Sprintf("s%05d.example.org", i), address(0, i), address(1, i))
+		svc.Endpoints[1].Site, svc.Publish, svc.Policy = "fra", []string{rota.Embedded}, policy
+		spec.Services = append(spec.Services, svc)
+	}
+	n.Must(t, state.Event{At: n.now(), Kind: state.EventSpec, Spec: spec})
+	set := func(site, from, to int, s rota.Status) {
+		e := state.Event{At: n.now().Add(20 * time.Second), Kind: state.EventVerdicts}
+		for i := from; i < to; i++ {
+			v := statustest.Verdict(address(site, i), s, statustest.Refused)
+			v.Since, v.Unreachable = e.At, s == rota.Down
+			e.Verdicts = append(e.Verdicts, v)
+		}
+		n.Must(t, e)
+		n.wait(20 * time.Second)
+	}
+	set(0, 0, services, rota.Up)
+	set(1, 0, services, rota.Up)
+	for i := range 4 {
+		set(0, i*services/4, (i+1)*services/4, rota.Down)
+	}
+	return n, func(from, to int) { set(0, from, to, rota.Up) }
+}
+
+func TestLostSiteIsOneSmallIncident(t *testing.T) {
+	n, repair := loseSite(t, 2000, rota.Policy{})
+	n.want(1, "Site ams failed", "and 1980 more", "at least 60s")
+	if size, examined := len(n.journal.Entries()[0]), len(slices.Concat(n.Sources.View().FaultsByCause(nil)...)); size > 5000 || examined > 250 {
+		t.Errorf("%d bytes, and %d services are examined", size, examined)
+	}
+	if n.journal.List(n.State().Service("s01999.example.org."), n.now()) == nil {
+		t.Error("a service that is not listed has no incident")
+	}
+	repair(0, 1000)
+	n.want(1, "not over")
+	repair(1000, 2000)
+	n.want(1, "Duration: 100s\n")
+
+	n, _ = loseSite(t, 800, rota.Policy{Failback: rota.FailbackManual}) // each of these is like no other
+	n.want(1, "and at least ")
+}
+
+func FuzzAdd(f *testing.F) {
+	for _, s := range []string{`null`, `{"id":"a"}`, `{"id":"a","episodes":[{},{"number":9,"down":"2026-01-01T00:00:00Z"}],"members":[{}],"later":1}`} {
+		f.Add([]byte(s))
+	}
+	f.Fuzz(func(t *testing.T, b []byte) {
+		n := newNight(t)
+		for range 2 {
+			_ = n.journal.Add(Entries{json.RawMessage(b)}, n.now()) // it must not panic, now or later
+			n.wait(time.Minute)
+			n.journal.List(nil, n.now())
+		}
+	})
+}

@@ -1,0 +1,291 @@
+package incident
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
+)
+
+const (
+	returnsWithin = 15 * time.Minute // a fault that returns so soon is the same incident
+	settling      = 30 * time.Second // until probes and publishers have found what is true after a change
+	seenFor       = 10 * time.Second // a problem without endpoints counts only then: each start and election has some for a moment
+)
+
+// Observe records one moment. Only one goroutine may call it.
+func (j *Journal) Observe(v *status.View) {
+	causes := v.FaultsByCause(j.watched()) // it takes the longest, and readers need not wait for it
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.started = cmp.Or(j.started, v.Now); j.since.IsZero() || j.leads && !v.HasAllReports {
+		j.knowsSince = v.Now
+	}
+	if j.since.IsZero() || j.leads != v.HasAllReports {
+		j.since, j.leads = v.Now, v.HasAllReports
+	}
+	m := newMoment(j, v)
+	for _, faults := range causes {
+		m.assign(faults)
+	}
+	records := v.Records()
+	for _, e := range j.entries {
+		switch faults := m.faults[e]; {
+		case faults != nil:
+			m.update(e, faults)
+		case e.isOpen():
+			m.end(e)
+		case !e.takesFaultsAt(v.Now):
+			continue
+		}
+		m.noteReturn(e)
+		e.readEvents(v.State, records)
+		e.encoded = nil
+	}
+	j.trim(v.Now)
+}
+
+// watched returns the services by which lasting incidents are recognized.
+func (j *Journal) watched() map[rota.Name]bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	out := map[rota.Name]bool{}
+	for _, e := range j.entries {
+		for _, m := range e.Members {
+			if e.isOpen() && m.isEndpoint() {
+				out[m.Endpoint.Service] = true
+			}
+		}
+	}
+	return out
+}
+
+// moment finds the entries for the faults of one view.
+type moment struct {
+	*Journal
+	view   *status.View
+	waited map[string]time.Time // Journal.waiting of the moment before
+	byKey  map[string]*entry
+	faults map[*entry]status.Faults
+	open   int
+}
+
+func newMoment(j *Journal, v *status.View) *moment {
+	m := &moment{Journal: j, view: v, waited: j.waiting, byKey: map[string]*entry{}, faults: map[*entry]status.Faults{}}
+	j.waiting = map[string]time.Time{}
+	for _, e := range j.entries {
+		m.open += rota.OneIf(e.isOpen())
+		for _, x := range e.Members {
+			if e.takesFaultsAt(v.Now) && (x.Gone.IsZero() || v.Now.Sub(x.Gone) < returnsWithin) {
+				m.byKey[x.Key] = e
+			}
+		}
+	}
+	return m
+}
+
+// assign gives the faults of one cause to entries. These are several only if faults began far apart.
+func (m *moment) assign(faults status.Faults) {
+	for _, f := range faults {
+		f.Key = digest([]byte(f.Key)) // the key of a check is long, and may have a secret
+		if !f.IsEndpoint() || f.Since.IsZero() {
+			m.waiting[f.Key] = cmp.Or(m.waited[f.Key], m.view.Now)
+			f.Since = later(stamp(m.started), cmp.Or(f.Since, m.waiting[f.Key])) // after a start, a node counts as out of date since its last event
+		}
+	}
+	slices.SortStableFunc(faults, func(a, b *status.Fault) int { return a.Since.Compare(b.Since) })
+	for len(faults) > 0 {
+		n := 1
+		for n < len(faults) && faults[n].Since.Sub(faults[n-1].Since) < status.JoinWithin {
+			n++
+		}
+		if e := m.entryFor(faults[:n]); e != nil {
+			m.faults[e] = append(m.faults[e], faults[:n]...)
+		}
+		faults = faults[n:]
+	}
+}
+
+// entryFor returns the entry of faults that belong together, or nil if they get none yet.
+func (m *moment) entryFor(faults status.Faults) *entry {
+	var known []*entry
+	for _, f := range faults {
+		if e := m.byKey[f.Key]; e != nil && !slices.Contains(known, e) {
+			known = append(known, e)
+		}
+	}
+	if open := slices.DeleteFunc(slices.Clone(known), func(e *entry) bool { return !e.isOpen() }); len(open) > 0 {
+		return m.join(open)
+	}
+	if e := m.largeEntryFor(faults); e != nil {
+		return e
+	}
+	switch {
+	case !slices.ContainsFunc(faults, m.counts):
+		return nil
+	case known != nil:
+		return known[0]
+	case m.open >= maxOpen:
+		return nil
+	}
+	first := newEpisode(m.view, faults, time.Time{})
+	e := &entry{ID: digest([]byte(m.view.Now.String()), []byte(faults[0].Key))[:8], Episodes: []episode{first}}
+	m.entries, m.open = append(m.entries, e), m.open+1
+	return e
+}
+
+// counts reports whether a fault has lasted long enough for an incident.
+func (m *moment) counts(f *status.Fault) bool {
+	return f.IsEndpoint() || m.view.Now.Sub(f.Since) >= f.Patience && m.view.Now.Sub(m.waiting[f.Key]) >= seenFor
+}
+
+// largeEntryFor returns an entry that has no room for all its faults, if these are some of the others: of its sites, or from the time of its failover.
+func (m *moment) largeEntryFor(faults status.Faults) *entry {
+	sites, first := faults.LostSites(), faults[0]
+	for _, e := range m.entries {
+		if len(e.Members) < maxMembers || !e.takesFaultsAt(m.view.Now) || !first.IsEndpoint() {
+			continue
+		}
+		p, since := e.last(), stamp(first.Since)
+		if sites != nil && slices.Equal(sites, e.Sites) || e.isOpen() && !since.Before(p.Down) && !since.After(later(p.Down, p.Failover.Last)) && since.Before(e.seen) {
+			return e
+		}
+	}
+	return nil
+}
+
+// join makes one entry of those that prove to have one cause.
+func (m *moment) join(all []*entry) *entry {
+	first := slices.MinFunc(all, func(a, b *entry) int { return a.began().Compare(b.began()) })
+	for _, e := range all {
+		if e == first {
+			continue
+		}
+		first.merge(e)
+		m.faults[first] = append(m.faults[first], m.faults[e]...)
+		m.entries = slices.DeleteFunc(m.entries, func(x *entry) bool { return x == e })
+		for key, x := range m.byKey {
+			if x == e {
+				m.byKey[key] = first
+			}
+		}
+	}
+	return first
+}
+
+// isSettled reports whether this node knows all problems.
+func (m *moment) isSettled() bool { return m.leads && m.view.Now.Sub(m.since) >= settling }
+
+func (m *moment) update(e *entry, faults status.Faults) {
+	returned := !e.isOpen()
+	if returned {
+		m.reopen(e, faults)
+	}
+	p, size := e.last(), 0
+	for _, f := range faults {
+		size, e.Level = size+f.Services, e.Level.Worse(f.Level)
+	}
+	if size > e.Size || e.Title == "" {
+		e.Title, e.Cause = faults.Describe()
+		e.Size = size
+	}
+	e.Sites = firstNames(e.Sites, faults.LostSites())
+	e.addServices(faults.Services())
+	m.updateMembers(e, faults, returned)
+	p.Failover.observe(m.view, faults.Endpoints())
+	p.observeHarm(m.view.Now, faults, m.isSettled() || !p.Harm.From.Before(stamp(m.knowsSince)))
+	e.seen = m.view.Now
+}
+
+// reopen begins another episode, unless the last one had not really ended.
+func (m *moment) reopen(e *entry, faults status.Faults) {
+	p := e.last()
+	if slices.ContainsFunc(faults, func(f *status.Fault) bool { return f.Since.Before(p.Ended) }) {
+		p.Ended, p.EndText, p.EndUnseen, p.Back = time.Time{}, "", false, time.Time{}
+		return
+	}
+	next := newEpisode(m.view, faults, p.Ended)
+	next.follow(p)
+	e.Episodes = withoutMiddle(append(e.Episodes, next), maxEpisodes)
+}
+
+func (m *moment) updateMembers(e *entry, faults status.Faults, returned bool) {
+	present := map[string]*status.Fault{}
+	for _, f := range faults {
+		present[f.Key] = f
+	}
+	for i := range e.Members {
+		x := &e.Members[i]
+		f := present[x.Key]
+		if f == nil {
+			x.Gone = cmp.Or(x.Gone, stamp(m.view.Now))
+			continue
+		}
+		if !returned && f.IsEndpoint() && x.Gone.After(e.last().Down) && f.Since.After(x.Gone) {
+			e.note(f.Since, stepDown, f.Endpoint.Address.String()+" was up, and is down again.")
+		}
+		x.Gone = time.Time{}
+	}
+	for _, f := range faults {
+		e.addMember(member{Key: f.Key, Endpoint: f.Endpoint})
+	}
+	if i := slices.IndexFunc(faults, func(f *status.Fault) bool { return !f.IsEndpoint() }); i >= 0 && e.ofEndpoints() {
+		if at := stamp(faults[i].Since); !slices.ContainsFunc(e.Notes, func(s Step) bool { return s.Kind == stepProblem && s.At.Equal(at) }) {
+			title, cause := faults[i : i+1].Describe()
+			e.note(at, stepProblem, title+". "+cause)
+		}
+	}
+}
+
+// end ends an entry that has no faults now, if that proves that they are over.
+func (m *moment) end(e *entry) {
+	p, now, watched := e.last(), m.view.Now, !e.seen.Before(m.knowsSince)
+	var last status.Recovery
+	for _, x := range e.Members {
+		r := status.Recovery{Text: "The problem is over."}
+		switch {
+		case !x.Gone.IsZero():
+			continue
+		case x.isEndpoint():
+			r = m.view.RecoveryOf(x.Endpoint)
+		case !watched && !m.isSettled(): // another node, or the last process, may have known more
+			return
+		}
+		if r.Text == "" {
+			return
+		}
+		if r.At.Before(p.Down) {
+			r.At = now
+		}
+		if r.At.After(last.At) {
+			last = r
+		}
+	}
+	remembered := p.Down.Before(stamp(m.started)) && now.Sub(m.started) < settling // the verdict may be from before a restart
+	p.end(cmp.Or(last.At, now), last.Text, !watched || remembered)
+	for i := range e.Members {
+		e.Members[i].Gone = cmp.Or(e.Members[i].Gone, p.Ended)
+	}
+}
+
+// noteReturn notes when the endpoints that left the answers are in them again.
+func (m *moment) noteReturn(e *entry) {
+	p := e.last()
+	if e.isOpen() || !p.Back.IsZero() || p.Failover.Last.IsZero() {
+		return
+	}
+	var back time.Time
+	for _, x := range e.Members {
+		if !x.isEndpoint() {
+			continue
+		}
+		at := m.view.RecoveryOf(x.Endpoint).Answered
+		if at.IsZero() {
+			return
+		}
+		back = later(back, at)
+	}
+	p.Back = later(back, p.Ended)
+}

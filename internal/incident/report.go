@@ -1,0 +1,303 @@
+package incident
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/humanize"
+)
+
+// Impact says what an incident meant for clients.
+type Impact string
+
+// The impacts, the best first.
+const (
+	ImpactNone     Impact = "none"
+	ImpactUnknown  Impact = "unknown"
+	ImpactFailover Impact = "failover"
+	ImpactOutage   Impact = "outage"
+)
+
+func (i Impact) worse(other Impact) Impact {
+	order := []Impact{ImpactNone, ImpactUnknown, ImpactFailover, ImpactOutage}
+	if slices.Index(order, other) > slices.Index(order, i) {
+		return other
+	}
+	return i
+}
+
+// Incident is one cause with all that followed from it, for people.
+type Incident struct {
+	ID       string        `json:"id"`
+	Title    string        `json:"title" doc:"What failed."`
+	Cause    string        `json:"cause" doc:"Who saw what."`
+	Level    status.Level  `json:"level" enum:"outage,warning" doc:"The worst level of its problems, however briefly."`
+	Impact   Impact        `json:"impact" enum:"outage,failover,unknown,none" doc:"outage: failing addresses stayed in an answer, or none was left; failover: rota removed them; none: they were in no answer."`
+	Clients  string        `json:"clients" doc:"The impact in words."`
+	Affected time.Duration `json:"affected_ns,omitempty" doc:"For how long name servers are known to have given such answers. Caches add the TTL."`
+
+	Sites        []string `json:"sites,omitempty" doc:"Sites that were lost."`
+	Services     []string `json:"services" nullable:"false" doc:"The first 20."`
+	ServiceCount int      `json:"service_count"`
+	AtLeast      bool     `json:"at_least,omitempty" doc:"There may be more services than service_count."`
+
+	Began     time.Time     `json:"began" doc:"The first failed probe; if that is not known, when rota found the problem."`
+	Ended     time.Time     `json:"ended,omitzero" doc:"Absent: it lasts."`
+	EndUnseen bool          `json:"end_unseen,omitempty" doc:"It may have ended earlier, during a restart or a change of leader."`
+	Duration  time.Duration `json:"duration_ns" doc:"Until its end, or until now."`
+	Failures  int           `json:"failures" doc:"How often it began."`
+	Failed    time.Duration `json:"failed_ns" doc:"The duration without the times between the failures."`
+	Timeline  []Step        `json:"timeline" nullable:"false"`
+}
+
+// Step is a line of a time line.
+type Step struct {
+	At   time.Time `json:"at,omitzero" doc:"Absent: not known."`
+	Kind string    `json:"kind" enum:"probe,down,answer,visible,outage,outage_end,problem,order,leader,omitted,end,back"`
+	Text string    `json:"text"`
+}
+
+const (
+	stepProbe     = "probe"
+	stepDown      = "down"
+	stepAnswer    = "answer"
+	stepVisible   = "visible"
+	stepOutage    = "outage"
+	stepOutageEnd = "outage_end"
+	stepProblem   = "problem"
+	stepOrder     = "order"
+	stepLeader    = "leader"
+	stepOmitted   = "omitted"
+	stepEnd       = "end"
+	stepBack      = "back"
+)
+
+// List returns the incidents of a service, or all if it is nil: those that last first, and then the newest.
+func (j *Journal) List(svc *rota.Service, now time.Time) (out []Incident) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for _, e := range slices.Backward(j.entries) {
+		if svc == nil || e.concerns(svc) {
+			out = append(out, e.report(now))
+		}
+	}
+	slices.SortStableFunc(out, func(a, b Incident) int { return rota.OneIf(b.Ended.IsZero()) - rota.OneIf(a.Ended.IsZero()) })
+	return out
+}
+
+func (e *entry) report(now time.Time) Incident {
+	p := e.last()
+	t := p.totals(now)
+	return Incident{
+		ID: e.ID, Title: e.Title, Cause: e.Cause, Level: e.Level, Impact: t.Impact, Clients: e.clientsText(t), Affected: t.Affected,
+		Sites: e.Sites, Services: e.Services, ServiceCount: e.Count, AtLeast: e.AtLeast,
+		Began: e.began(), Ended: p.Ended, EndUnseen: p.EndUnseen, Duration: max(0, cmp.Or(p.Ended, now).Sub(e.began())),
+		Failures: p.Number, Failed: t.Failed, Timeline: e.timeline(),
+	}
+}
+
+func span(d time.Duration) string { return humanize.Span(max(d.Round(time.Second), time.Second)) }
+
+func (e *entry) clientsText(t totals) string {
+	p, length, caches := e.last(), span(t.Affected), ""
+	if t.AtLeast {
+		length = "at least " + length
+	}
+	if p.Number > 1 {
+		length += " in total"
+	}
+	if ttl := p.Failover.TTL; ttl > 0 {
+		caches = " Resolvers may keep such an answer for " + span(ttl) + " more."
+	}
+	switch {
+	case p.Harm.lasts():
+		return "Clients are affected now. " + cmp.Or(p.Harm.Last, p.Harm.Text)
+	case t.Impact == ImpactOutage:
+		return "Clients were affected for " + length + ": failover did not protect them in that time." + caches
+	case t.Impact == ImpactFailover:
+		return "Clients could get a failing address for " + length + ", until the failover." + caches
+	case t.Impact == ImpactNone:
+		return "Clients were not affected: what failed was in no answer."
+	case !e.ofEndpoints():
+		return "No effect on clients is known."
+	}
+	return "It is not known whether clients got a failing address."
+}
+
+// timeline collects steps. One without a time stays behind the step before it.
+type timeline struct {
+	steps []placedStep
+	at    time.Time
+}
+
+type placedStep struct {
+	Step
+	place time.Time
+}
+
+func (l *timeline) add(at time.Time, kind, text string) {
+	l.at = cmp.Or(at, l.at)
+	l.steps = append(l.steps, placedStep{Step{at, kind, text}, l.at})
+}
+
+func (l *timeline) addIfPast(at time.Time, kind, text string) {
+	if !at.IsZero() {
+		l.add(at, kind, text)
+	}
+}
+
+func (e *entry) timeline() (out []Step) {
+	var l timeline
+	for i, s := range e.Notes { // first, because an order has the same time as its effect
+		if e.NotesCut && i == maxNotes/2 {
+			l.add(time.Time{}, stepOmitted, "Further orders and events are not listed.")
+		}
+		l.add(s.At, s.Kind, s.Text)
+	}
+	number := 0
+	for i := range e.Episodes {
+		p := &e.Episodes[i]
+		if n := p.Number - number - 1; n > 0 {
+			l.add(time.Time{}, stepOmitted, "Not listed: "+humanize.Count(n, "more failure")+".")
+		}
+		if number, l.at = p.Number, p.Down; e.ofEndpoints() {
+			l.addFailure(p)
+			l.addFailover(&p.Failover)
+		} else {
+			l.add(p.Down, stepProblem, "The problem begins.")
+		}
+		l.addEnd(p)
+	}
+	slices.SortStableFunc(l.steps, func(a, b placedStep) int { return a.place.Compare(b.place) })
+	for _, s := range l.steps {
+		out = append(out, s.Step)
+	}
+	return out
+}
+
+func (l *timeline) addFailure(p *episode) {
+	if p.FirstProbe.IsZero() {
+		l.add(time.Time{}, stepProbe, "The first probe fails.")
+	}
+	l.addIfPast(p.FirstProbe, stepProbe, "The first probe fails, on node "+p.ProbedBy+".")
+	if p.Number == 1 {
+		l.add(p.Down, stepDown, "The failure is confirmed.")
+	} else {
+		l.add(p.Down, stepDown, fmt.Sprintf("Failure %d is confirmed.", p.Number))
+	}
+}
+
+func (l *timeline) addFailover(x *failover) {
+	if x.Last.IsZero() {
+		return
+	}
+	who, what := "rota", " changes the answer. "
+	if x.Alone != "" {
+		who = "Node " + x.Alone + ", which decides alone,"
+	}
+	if x.Last.Sub(x.First) >= time.Second {
+		l.add(x.First, stepAnswer, "The first failed address leaves an answer.")
+		what = " removes the last one. "
+	}
+	l.add(x.Last, stepAnswer, who+what+x.Answer)
+	switch {
+	case x.Visible.IsZero():
+		l.add(x.Visible, stepVisible, "rota has not seen when all name servers had the change.")
+	case x.Unseen != "":
+		l.add(x.Visible, stepVisible, "The name servers that rota could ask have the change. Not known: "+x.Unseen+".")
+	default:
+		l.add(x.Visible, stepVisible, "All name servers that rota checks have the change.")
+	}
+}
+
+func (l *timeline) addEnd(p *episode) {
+	l.addIfPast(p.Harm.From, stepOutage, p.Harm.Text)
+	if !p.Harm.Until.Equal(p.Ended) {
+		l.addIfPast(p.Harm.Until, stepOutageEnd, "The answers are healthy again.")
+	}
+	text := p.EndText
+	if p.EndUnseen {
+		text += " That may have been earlier, during a restart or a change of leader."
+	}
+	l.addIfPast(p.Ended, stepEnd, text)
+	l.addIfPast(p.Back, stepBack, "The addresses are back in the answers.")
+}
+
+// When returns the time of a step in UTC, with its date if that is not the day on which the incident began.
+func (x *Incident) When(s Step) string {
+	switch at := s.At.UTC(); {
+	case s.Kind == stepOmitted:
+		return "…"
+	case at.IsZero():
+		return "unknown"
+	case at.Format(time.DateOnly) != x.Began.UTC().Format(time.DateOnly):
+		return at.Format(time.DateTime)
+	default:
+		return at.Format(time.TimeOnly)
+	}
+}
+
+// Length says for how long the incident lasted.
+func (x *Incident) Length() string {
+	switch {
+	case x.Ended.IsZero():
+		return span(x.Duration) + ", not over"
+	case x.EndUnseen:
+		return "at most " + span(x.Duration)
+	}
+	return span(x.Duration)
+}
+
+// Flapping says how often it failed, or is empty if it did once.
+func (x *Incident) Flapping() string {
+	if x.Failures < 2 {
+		return ""
+	}
+	return fmt.Sprintf("failed %d times, for %s in total", x.Failures, span(x.Failed))
+}
+
+// FirstServices returns at most so many names, and words for the others.
+func (x *Incident) FirstServices(most int) (names []string, more string) {
+	names = x.Services[:min(len(x.Services), most)]
+	if n := x.ServiceCount - len(names); n > 0 && x.AtLeast {
+		more = fmt.Sprintf("and at least %d more", n)
+	} else if n > 0 {
+		more = fmt.Sprintf("and %d more", n)
+	}
+	return names, more
+}
+
+// ServicesText is FirstServices as one text.
+func (x *Incident) ServicesText(most int) string {
+	names, more := x.FirstServices(most)
+	return strings.TrimSpace(strings.Join(names, ", ") + " " + more)
+}
+
+// Text returns the incident as plain text for a report.
+func (x *Incident) Text() string {
+	const layout = time.DateTime + " UTC"
+	var b strings.Builder
+	line := func(label, text string) {
+		if text != "" {
+			fmt.Fprintf(&b, "%-9s %s\n", label, text)
+		}
+	}
+	fmt.Fprintf(&b, "%s (incident %s)\n\n", x.Title, x.ID)
+	if line("Began:", x.Began.UTC().Format(layout)); !x.Ended.IsZero() {
+		line("Ended:", x.Ended.UTC().Format(layout))
+	}
+	line("Duration:", x.Length()+humanize.InBrackets(x.Flapping()))
+	line("Cause:", x.Cause)
+	line("Services:", x.ServicesText(maxNames))
+	line("Impact:", x.Clients)
+	b.WriteByte('\n')
+	for _, s := range x.Timeline {
+		line(x.When(s), s.Text)
+	}
+	return b.String()
+}

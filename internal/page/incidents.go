@@ -1,0 +1,63 @@
+package page
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/incident"
+	"github.com/rota-dns/rota/internal/util/text"
+)
+
+const (
+	incidentsBeside = 3 // on the overview, and on the page of a service
+	incidentsOnPage = 5 // before the events; the others are behind a link
+)
+
+// incidents returns the first incidents of a service, or of all.
+func (s *Site) incidents(ctx context.Context, service string, most int) []incident.Incident {
+	list, err := s.api.Reader.Incidents(ctx, &api.IncidentsInput{Service: service, Limit: most})
+	if err != nil { // the service was removed a moment ago
+		return nil
+	}
+	return list.Items
+}
+
+// matchingIncidents keeps those that have all words of the query.
+func matchingIncidents(all []incident.Incident, query string) []incident.Incident {
+	words := strings.Fields(strings.ToLower(query))
+	return slices.DeleteFunc(all, func(x incident.Incident) bool {
+		return slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(strings.ToLower(text.Hide(x.Text())), w) })
+	})
+}
+
+func (s *Site) incident(w http.ResponseWriter, r *http.Request) {
+	list, err := s.api.Reader.Incidents(r.Context(), &api.IncidentsInput{ID: r.PathValue("id")})
+	if err != nil {
+		s.fail(w, r, err)
+		return
+	}
+	f, x := s.frame(r, "/events"), &list.Items[0]
+	f.Title = x.Title
+	s.render(w, r, f, incidentPage(f, x))
+}
+
+func impactLook(i incident.Impact) look {
+	switch i {
+	case incident.ImpactOutage:
+		return lookDown.as("outage")
+	case incident.ImpactFailover:
+		return lookPart.as("failover")
+	case incident.ImpactNone:
+		return lookUp.as("no impact")
+	}
+	return lookUnknown.as("no known impact")
+}
+
+// stepClasses gives a color to some kinds of steps.
+var stepClasses = map[string]string{
+	"probe": lookDown.Class, "down": lookDown.Class, "outage": lookDown.Class, "problem": lookPart.Class, "answer": lookPart.Class, "visible": lookPart.Class,
+	"order": lookDraining.Class, "outage_end": lookUp.Class, "end": lookUp.Class, "back": lookUp.Class,
+}

@@ -1,0 +1,270 @@
+package status
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
+	"github.com/rota-dns/rota/internal/witness"
+)
+
+// JoinWithin is how long an incident takes further problems. Somebody has acknowledged an older one, so nobody would notice them there.
+const JoinWithin = 10 * time.Minute
+
+// Fault is an endpoint that fails in a service, or a problem without such endpoints. internal/incident follows faults over time.
+type Fault struct {
+	Key      string          // the same as long as it lasts, and in all services with the same check of the host
+	Endpoint rota.EndpointID // zero: it is another problem
+	Since    time.Time       // zero: not known
+	Level    Level
+	Patience time.Duration // if it is shorter, it is normal
+	Out      bool          // the endpoint is not in the answer that rota wants
+	Services int           // for how many services it stands
+
+	in       *situation
+	finding  *Finding
+	trouble  *serviceTrouble
+	endpoint *rota.Endpoint
+	verdict  rota.Verdict
+}
+
+// Faults are some faults of one moment.
+type Faults []*Fault
+
+// FaultsByCause groups all faults as Finding.Incident does. Of very many services it examines a sample, which has the watched ones.
+func (v *View) FaultsByCause(watched map[rota.Name]bool) (out []Faults) {
+	in := v.situation()
+	in.sample = &sample{watched: watched}
+	for _, symptoms := range in.byCause(where(in.problems(in.sampledClasses()), isFault)) {
+		var all Faults
+		for _, s := range symptoms {
+			all = append(all, in.faultsOf(s)...)
+		}
+		out = append(out, all)
+	}
+	return out
+}
+
+func isFault(f Finding) bool { return f.Kind != problemWarmup && f.Level != LevelNote }
+
+func (in *situation) faultsOf(s symptom) (out Faults) {
+	if len(s.seen) == 0 {
+		about := s.About
+		if about == nil {
+			about = []string{s.Subject}
+		}
+		for _, subject := range about {
+			key := strings.Join([]string{s.Kind, subject, s.TroubleKind, s.TroubleSubject}, " ")
+			out = append(out, &Fault{Key: key, Since: s.Since, Level: s.Level, Patience: KindOf(s.Kind).Patience, in: in, finding: s.Finding})
+		}
+		return out
+	}
+	for i := range s.group.services {
+		t := &s.group.services[i]
+		add := func(e *rota.Endpoint, d rota.Verdict, since time.Time) {
+			out = append(out, &Fault{
+				Key: cmp.Or(string(d.Target), e.Address.String()), Endpoint: rota.EndpointID{Service: t.Name, Address: e.Address}, Since: since, Level: s.Level,
+				Out: !t.serves(e), Services: 1 + len(t.others) + t.unlisted, in: in, finding: s.Finding, trouble: t, endpoint: e, verdict: d,
+			})
+		}
+		for _, e := range t.failing {
+			d, _, _ := in.state.DecidingVerdict(t.Name, e)
+			add(e, d, d.Since)
+		}
+		for _, x := range cmp.Or(t.dead, &deadAnswer{}).failures {
+			if !slices.Contains(t.failing, x.Endpoint) {
+				add(x.Endpoint, x.verdict, x.since)
+			}
+		}
+	}
+	return out
+}
+
+// IsEndpoint reports whether the fault is an endpoint that fails.
+func (f *Fault) IsEndpoint() bool { return f.endpoint != nil }
+
+// Endpoints returns the faults of endpoints.
+func (all Faults) Endpoints() Faults { return where(all, (*Fault).IsEndpoint) }
+
+// LostSites returns the sites with which endpoints are down, sorted.
+func (all Faults) LostSites() (out []string) {
+	for _, f := range all.Endpoints() {
+		if m := f.trouble.sel.Candidate(f.endpoint.Address); m != nil && m.SiteLost {
+			out = append(out, f.endpoint.Site)
+		}
+	}
+	slices.Sort(out)
+	return slices.Compact(out)
+}
+
+// Describe says what has failed, and who saw what. There must be a fault.
+func (all Faults) Describe() (title, cause string) {
+	var seen []sight
+	var addresses []string
+	in, known := all[0].in, map[netip.Addr]bool{}
+	for _, f := range all.Endpoints() {
+		if a := f.endpoint.Address; !known[a] {
+			known[a], addresses = true, append(addresses, a.String())
+			seen = append(seen, in.view.sight(f.endpoint, f.verdict, in.view.votes(f.verdict.Target)))
+			seen[len(seen)-1].against = nil // at first, the last vantages have not noticed it yet
+		}
+	}
+	if seen == nil {
+		p := all[0].finding.Complete()
+		return p.Subject + " " + cmp.Or(KindOf(p.Kind).Was, p.Kind), cmp.Or(joinSentences(p.Cause, p.Effect), p.Text)
+	}
+	title = humanize.Names(addresses, maxNamed)
+	if (in.sample.folded || in.sample.skipped) && len(seen) > maxNamed { // their number is not known
+		title, seen, cause = strings.Join(addresses[:maxNamed], ", ")+" and more", seen[:maxNamed], "For example, "
+	}
+	if sites := all.LostSites(); sites != nil {
+		title = "S" + sitesText(sites)[1:]
+	}
+	return text.Clean(title + " failed"), text.Clean(humanize.CheckText(cause + strings.Join(sightSentences(groupSights(seen)), " ")))
+}
+
+// Services returns some names of the services, sorted, and how many there are. atLeast means that not all could be examined.
+func (all Faults) Services() (names []string, count int, atLeast bool) {
+	classes, findings := map[*serviceTrouble]bool{}, map[*Finding]bool{}
+	for _, f := range all {
+		atLeast = f.in.sample.skipped
+		switch t := f.trouble; {
+		case t == nil && !findings[f.finding]:
+			findings[f.finding], names = true, append(names, f.finding.Named()...)
+		case t != nil && !classes[t]:
+			classes[t], names, count = true, append(names, t.Name.Short()), count+t.unlisted
+			for _, m := range t.others {
+				names = append(names, m.name.Short())
+			}
+		}
+	}
+	slices.Sort(names)
+	names = slices.Compact(names)
+	return names, count + len(names), atLeast
+}
+
+// Harm says why clients fail because of this fault, or is empty.
+func (f *Fault) Harm() string {
+	switch t := f.trouble; {
+	case f.Level != LevelOutage:
+		return ""
+	case t == nil:
+		p := f.finding.Complete()
+		return cmp.Or(p.Effect, p.Cause)
+	case t.dead == nil:
+		return f.Answer()
+	case slices.ContainsFunc(t.dead.failures, func(x *failure) bool { return x.Endpoint == f.endpoint }):
+		return text.Clean(t.Name.Short() + ": clients get " + t.dead.text() + ".")
+	}
+	return ""
+}
+
+// Answer says what the service of an endpoint answers now.
+func (f *Fault) Answer() string {
+	return f.trouble.Name.Short() + ": " + f.trouble.answer(f.in.state.Records(f.trouble.Name)) + "."
+}
+
+// TTL returns for how long resolvers may keep an answer with the endpoint.
+func (f *Fault) TTL() time.Duration { return time.Duration(f.trouble.TTL) * time.Second }
+
+// FirstFailedProbe returns when this node first saw the endpoint fail after it was up, or zero.
+func (f *Fault) FirstFailedProbe() time.Time {
+	if p, _ := f.in.view.probes(f.verdict.Target); !p.FirstFailure.After(f.Since) {
+		return p.FirstFailure
+	}
+	return time.Time{}
+}
+
+// Removed returns when the endpoint left the answer; zero: it has not, or that is not known. unused means that it was not in the answer when it failed.
+func (f *Fault) Removed() (at time.Time, unused bool) {
+	sel, data := f.trouble.sel, answeredAs(f.endpoint)
+	if !f.Out || f.endpoint.Alias && aliasServes(sel, f.endpoint.Name) {
+		return time.Time{}, false
+	}
+	if sel.At.Before(f.Since) {
+		return time.Time{}, true
+	}
+	records := f.in.history()
+	for i := len(records) - 1; i >= 0 && !records[i].Event.At.Before(f.Since); i-- {
+		all := records[i].Transitions
+		j, _ := slices.BinarySearchFunc(all, f.trouble.Name, func(t explain.Transition, n rota.Name) int { return cmp.Compare(t.Service, n) })
+		for ; j < len(all) && all[j].Service == f.trouble.Name; j++ {
+			if slices.Contains(all[j].Before, data) && !slices.Contains(all[j].After, data) {
+				return records[i].Event.At, false
+			}
+		}
+	}
+	if m := sel.Candidate(f.endpoint.Address); m != nil && !m.Left.Before(f.Since) { // a large event has lost most of its transitions
+		return m.Left, false
+	}
+	return time.Time{}, false
+}
+
+// Visible returns when the name servers of all publishers answered without the endpoints that have left; zero: not yet, or that is not known.
+// The last removal in a domain stands for the earlier ones.
+func (all Faults) Visible() (out witness.Removal) {
+	type domain struct {
+		publisher string
+		name      rota.Name
+	}
+	last, removed := map[domain]*Fault{}, map[*Fault]time.Time{}
+	for _, f := range all.Endpoints() {
+		removed[f], _ = f.Removed()
+		for _, p := range f.trouble.Publish {
+			if d := (domain{p, f.trouble.Name.Parent()}); removed[f].After(removed[last[d]]) {
+				last[d] = f
+			}
+		}
+	}
+	for d, f := range last {
+		var r witness.Removal
+		if seen := f.in.view.sources.Removal; seen != nil {
+			t, data := recordOf(f.trouble.sel.Candidate(f.endpoint.Address))
+			r = seen(d.publisher, rota.Key{Name: f.trouble.Name, Type: t}, data)
+		}
+		if r.Visible.Before(removed[f]) {
+			return witness.Removal{}
+		}
+		out.Visible, out.Unseen = laterOf(out.Visible, r.Visible), append(out.Unseen, r.Unseen...)
+	}
+	slices.Sort(out.Unseen)
+	out.Unseen = slices.Compact(out.Unseen)
+	return out
+}
+
+// Recovery says what became of an endpoint that is no longer a fault.
+type Recovery struct {
+	At       time.Time // zero: not known
+	Text     string    // empty: there is no verdict, so it may still fail
+	Answered time.Time // the last change of the answer, if that has the endpoint
+}
+
+// RecoveryOf returns what became of an endpoint.
+func (v *View) RecoveryOf(id rota.EndpointID) (out Recovery) {
+	svc := cmp.Or(v.State.Service(id.Service), &rota.Service{})
+	i := slices.IndexFunc(svc.Endpoints, func(e rota.Endpoint) bool { return e.Address == id.Address })
+	if i < 0 {
+		return Recovery{Text: id.Address.String() + " is no longer an endpoint."}
+	}
+	d, _, checked := v.State.DecidingVerdict(svc.Name, &svc.Endpoints[i])
+	switch o := v.State.Override(id); {
+	case d.Status == rota.Up:
+		out.At, out.Text = d.Since, "The checks pass again."
+	case v.State.IsActive(o, v.Now):
+		out.At, out.Text = o.Set, text.Clean(id.Address.String()+" is not up again, but has an override: "+string(o.Action)+" by "+o.Author+inQuotes(o.Reason)+".")
+	case d.Status != rota.Unknown || !checked:
+		out.Text = id.Address.String() + " is not up again, but no longer counts as failed."
+	}
+	sel := cmp.Or(v.State.Selection(svc.Name), &selection.Selection{})
+	if m := sel.Candidate(id.Address); m != nil && m.Serves() {
+		out.Answered = sel.At
+	}
+	return out
+}
