@@ -2,6 +2,7 @@ package config
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -59,10 +60,29 @@ func (c *Config) Change(in *state.Catalog, q state.ServiceRequest) (next *state.
 		r.defaultPublisher(n)
 	}
 	next, err = r.define(n)
+	if err == nil && q.TakeOver {
+		err = checkHiddenHosts(&next.Service, in.ConfiguredServices().Service(q.Service))
+	}
 	if err == nil && was != nil && q.Endpoint == "" {
 		r.warnRemoved(was, next)
 	}
 	return next, append(warnings, sentences(r.Warnings())...), err
+}
+
+// checkHiddenHosts refuses endpoints that would have no addresses when the file drops its service: the host names of a hidden one are not looked up.
+// configured may be nil.
+func checkHiddenHosts(hidden, configured *rota.Service) error {
+	if configured == nil {
+		return nil
+	}
+	known := configured.HostNames()
+	for _, e := range hidden.ByName {
+		if !e.Alias && !slices.Contains(known, e.Name) {
+			return fmt.Errorf("%w: endpoint %s is not in the configuration file, so it would have no address at the move: first move the service, then add this endpoint",
+				state.ErrBadService, e.Name.Short())
+		}
+	}
+	return nil
 }
 
 // defaultPublisher gives a service outside rota's own zones the only publisher that is offered. It is stored, so a further offer does not change it.
@@ -187,12 +207,14 @@ func (c *Config) Rebuild(a *state.Added, configured *rota.Service) (next *state.
 	return next, err
 }
 
+var errNeedsNewerNodes = errors.New("it has keys that an older node does not know: remove them, or upgrade all nodes")
+
 // RebuildForAllNodes is Rebuild without the keys that a downgrade has removed. They also leave the text, because the older version would refuse it.
-// A definition that still needs a newer format stays as the downgrade has left it.
+// A definition that still needs a newer format stays as it is, with an error. A check must not lose only its monitor: it would ask the endpoint.
 func (c *Config) RebuildForAllNodes(st *state.State, a *state.Added) (*state.Added, error) {
 	next, err := c.Rebuild(withoutKeys(a, st.Revision().UnknownServiceKeys()), st.Catalog().ConfiguredServices().Service(a.Service.Name))
 	if e := (state.Event{Added: []state.AddedChange{{Added: *next}}}); e.Format() > st.Format() {
-		return a, err
+		return a, cmp.Or(err, errNeedsNewerNodes)
 	}
 	return next, err
 }

@@ -62,3 +62,11 @@ func TestNullIsNotSet(t *testing.T) {
 		t.Error("an empty key in YAML: ", err)
 	}
 }
+
+func TestTakeOverBringsNoNewHostName(t *testing.T) {
+	r := newRequester(t, withNetworks, "")
+	if err := r.takeOver("www", "endpoints: [other.example.net]"); !errors.Is(err, state.ErrBadService) {
+		t.Errorf("the name would have no address after the reload: %v", err)
+	}
+	r.check(r.takeOver("new", "endpoints: [other.example.net]"))
+}

@@ -223,14 +223,16 @@ func TestEventFormatKnowsEachField(t *testing.T) {
 
 // An older version builds a service from the API again from its text, so each newer key must leave that.
 func TestNewerKeysLeaveAddedServices(t *testing.T) {
+	// Without one of these the text would mean something else. It stays, and is reported: see config.TestMonitorsAfterDowngrade.
+	reported := []string{"Endpoint.flattened", "Endpoint.monitor_name", "Use.monitor", "Use.monitor_name", "SRVRecord.domain", "SRVRecord.to_hosts"}
 	listed := listedFormats()
 	for _, p := range jsonPaths(reflect.TypeFor[rota.Service](), jsonPath{}) {
 		format := listed[p.keys[len(p.keys)-1]]
 		if format <= 7 || slices.Contains(p.keys, "Endpoint.conditions") { // nobody writes conditions
 			continue
 		}
-		if slices.ContainsFunc([]string{"Service.endpoints", "Service.by_name", "DerivedRecords.srv"}, func(list string) bool { return slices.Contains(p.keys, list) }) {
-			continue // no path names the keys in a list: see config.TestMonitorsAfterDowngrade
+		if slices.Contains(reported, p.keys[len(p.keys)-1]) {
+			continue
 		}
 		older := afterEvents(t, new(state.State), state.Event{Kind: state.EventLead, Lead: &state.Lead{Format: format - 1}}).Revision()
 		if !slices.Contains(older.UnknownServiceKeys(), p.text[1:]) {
