@@ -189,13 +189,13 @@ func (s *scope) defined(def *syntax.Node, name string, at, over *syntax.Node) (r
 }
 
 // idle returns the checks that no service names or that are offered, and judges them.
-func (b *checkBuilder) idle() (checks []rota.Check) {
+func (b *checkBuilder) idle() (checks []rota.Use) {
 	for _, name := range sortedKeys(b.defined) {
 		def := b.defined[name].Value
 		offered := slices.Contains(b.offered, name)
 		if c, err := b.format.parseURL(def.Text); offered && err == nil {
 			c.Name = name
-			checks = append(checks, c)
+			checks = append(checks, rota.Use{Check: &c})
 		}
 		if b.used["check "+name] && !offered || def.Kind != syntax.Map {
 			continue
@@ -213,7 +213,9 @@ func (b *checkBuilder) idle() (checks []rota.Check) {
 		idle := &scope{input: b.input, b: b, what: fmt.Sprintf("check %q", name)}
 		c := idle.fill(rota.Check{Name: name, Kind: rota.Kind(textOr(def.Get("type"), ""))}, []*syntax.Node{def})
 		idle.judge(def, c, []*syntax.Node{def})
-		checks = append(checks, c)
+		u := rota.Use{Check: &c}
+		idle.read([]field{checkMonitorKey}, []*syntax.Node{def}, &u)
+		checks = append(checks, u)
 	}
 	return checks
 }

@@ -56,7 +56,7 @@ type Config struct {
 	// comes from elsewhere.
 	Places     []rota.SecretSource // secrets and certificates to read
 	Commands   [][]string          // to run, program and arguments
-	IdleChecks []rota.Check        // named ones that no service uses or that are offered, sorted by name
+	IdleChecks []rota.Use          // named ones that no service uses or that are offered, sorted by name
 
 	varied []Secret // data and what is sent that a variable is part of
 

@@ -265,14 +265,14 @@ func checkNode(u rota.Use, template string) *mapping {
 }
 
 // idleCheckNode writes a check that no service uses, without what is decided where it is used.
-func idleCheckNode(c *rota.Check) *mapping {
-	m := checkNode(rota.Use{Check: c}, "")
+func idleCheckNode(u rota.Use) *mapping {
+	m := checkNode(u, "")
 	for i := len(m.Content) - 2; i >= 0; i -= 2 {
 		v := m.Content[i+1]
 		if v.Kind == yaml.SequenceNode && len(v.Content) == 1 {
 			v = v.Content[0]
 		}
-		if v.Kind == yaml.ScalarNode && v.Value == "" || m.Content[i].Value == "host" && c.Host == "" {
+		if v.Kind == yaml.ScalarNode && v.Value == "" || m.Content[i].Value == "host" && u.Check.Host == "" {
 			m.Content = slices.Delete(m.Content, i, i+2)
 		}
 	}

@@ -298,9 +298,9 @@ func grammar(checks *checkFormat, publishers []settings.PublisherKind, receivers
 			// Those of services stand there. The others let this machine read what they name, so they count as well.
 			bind: byHand(func(c *Config) any {
 				idle := mapOf()
-				for i := range c.IdleChecks {
-					shown := c.shownCheck(&c.IdleChecks[i])
-					idle.set(shown.Name, idleCheckNode(&shown))
+				for _, u := range c.IdleChecks {
+					u.Check = new(c.shownCheck(u.Check))
+					idle.set(u.Check.Name, idleCheckNode(u))
 				}
 				return idle
 			}),

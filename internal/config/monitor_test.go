@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
@@ -87,7 +88,9 @@ func TestMonitorsAfterDowngrade(t *testing.T) {
 		r.check(r.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: format}}))
 		r.probes("")
 		next, err := r.c.RebuildForAllNodes(r.st, r.added("new"))
-		r.check(err)
+		if errors.Is(err, errNeedsNewerNodes) != (format == 8) {
+			t.Errorf("in format %d: %v", format, err)
+		}
 		if got := (&state.Event{Spec: &rota.Spec{Services: append(r.st.ServiceList().Services(), next.Service)}}).Format(); (got == 9) != (format == 9) {
 			t.Errorf("in format %d the services need format %d", format, got)
 		}
@@ -130,5 +133,48 @@ func TestRulesOfMonitorsAndHostNames(t *testing.T) {
 		if got := fmt.Sprint(c.Warnings); !strings.Contains(got, want) {
 			t.Errorf("%s: %s", key, got)
 		}
+	}
+}
+
+func TestAliasStaysDrainedWithAndWithoutMonitor(t *testing.T) {
+	for how, edit := range map[string]func(*requester, string){
+		"request": func(r *requester, keys string) { r.do("new " + keys) },
+		"reload":  func(r *requester, keys string) { r.load("services:", "services:\n  new.example.org: "+keys) },
+	} {
+		r := newRequester(t, withNetworks, "")
+		set := func(monitor string) {
+			edit(r, "{endpoints: [{alias: a.example.net"+monitor+"}, {address: 192.0.2.2, priority: 2, checks: []}], check: 'http://{}/m'}")
+		}
+		drained := func(address string) {
+			t.Helper()
+			r.has("new", "192.0.2.2 "+address)
+			if all := r.st.Overrides(); len(all) != 1 || all[0].Endpoint.Address.String() != address {
+				t.Fatalf("by a %s: the overrides are %v, want one of %s", how, all, address)
+			}
+		}
+		set("")
+		r.resolve("a.example.net.", "192.0.2.7")
+		r.check(r.apply(state.Event{Kind: state.EventOverride, Overrides: []rota.Override{{
+			Endpoint: rota.EndpointID{Service: "new.example.org.", Address: netip.MustParseAddr("192.0.2.7")}, Action: rota.ActionDrain, Author: "ops", Reason: "work",
+			Set: r.st.At(), Expires: r.st.At().Add(time.Hour),
+		}}}))
+		for _, monitor := range []string{", monitor: m.example.net", "", ", weight: 2"} {
+			set(monitor)
+			drained(rota.Placeholder("a.example.net.").String())
+			r.probes("")
+		}
+		r.resolve("a.example.net.", "192.0.2.8")
+		drained("192.0.2.8")
+	}
+}
+
+// Without its monitor, an offered check would send its secret to the endpoints of requests.
+func TestEffectiveKeepsMonitorsOfOfferedChecks(t *testing.T) {
+	c := newRequester(t, "login: {", "login: {monitor: m.example.net, ").c
+	if text := string(c.Effective()); !strings.Contains(text, "monitor: m.example.net") {
+		t.Error(text)
+	}
+	if keys := fmt.Sprint(newRequester(t).c.ChangedKeys(c, 9)); keys != "[+checks.login.monitor]" {
+		t.Errorf("the log names %s", keys)
 	}
 }

@@ -52,7 +52,7 @@ func (o *Outline) YAML() []byte {
 		services.set(v.Name.Short(), outlineService(v, func(c *rota.Check) {
 			if !written[c.Name] {
 				written[c.Name] = true
-				checks.set(c.Name, idleCheckNode(c).inLine())
+				checks.set(c.Name, idleCheckNode(rota.Use{Check: c}).inLine())
 			}
 		}))
 	}

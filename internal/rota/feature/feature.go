@@ -103,6 +103,7 @@ const (
 //   - Instruction.Replace
 const (
 	NamesFailAsOne       Feature = 9 // the failed addresses of a host name count as one for fail_open_below
+	MonitoredAliases     Feature = 9 // the overrides of an alias move between its addresses and its placeholder
 	SameHostsInFamilies  Feature = 9 // Policy.Answers keeps the IPv6 addresses of the hosts whose IPv4 addresses it keeps
 	LastingHolds         Feature = 9 // the hold of a manual failback outlasts drains, and counts for both families with places and aliases; EventHold
 	TakeOver             Feature = 9 // a request may define a service that the file still has

@@ -47,6 +47,7 @@ func (s *State) ApplySharing(e Event, known ServiceList) (*State, error) {
 	if e.Zones != nil || e.Kind == EventRestore {
 		t.followPolicies(s.zones, e.Zones)
 	}
+	t.followPlaceholders()
 	t.followFailovers()
 	next.load.follow(t.before, next.Catalog(), t.respecified)
 	if t.now.Before(s.at) {

@@ -321,6 +321,34 @@ func (c *Catalog) substitutes(v *rota.Service) (groups [][]netip.Addr) {
 	return groups
 }
 
+// followPlaceholders keeps the overrides of an alias that gets or loses a monitor. Its placeholder then replaces its addresses, or these replace it.
+func (t *transaction) followPlaceholders() {
+	if !feature.MonitoredAliases.In(t.state.Format()) || len(t.respecified) == 0 {
+		return
+	}
+	overridden := map[rota.Name]bool{}
+	for id := range t.state.overrides.strictest.All() {
+		if t.respecified[id.Service] {
+			overridden[id.Service] = true
+		}
+	}
+	for n := range overridden {
+		if was, v := t.before.service(n), t.state.Service(n); was != nil && v != nil && !slices.Equal(placeholdersOf(was), placeholdersOf(v)) {
+			t.state.overrides.followAliases(was, v)
+			t.mustDecide(n)
+		}
+	}
+}
+
+func placeholdersOf(v *rota.Service) (out []netip.Addr) {
+	for _, e := range v.Endpoints {
+		if e.OnlyMonitored() {
+			out = append(out, e.Address)
+		}
+	}
+	return out
+}
+
 // followAliases moves the overrides of each alias of a service to the addresses that it has now.
 func (s *overrideSet) followAliases(before, now *rota.Service) {
 	for _, alias := range now.ByName {

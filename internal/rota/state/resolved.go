@@ -161,10 +161,13 @@ func (t *transaction) withAddressesAfter(before *rota.Service, v rota.Service, r
 		}
 		isNew := !slices.ContainsFunc(before.ByName, func(b rota.Endpoint) bool { return b.Name == e.Name })
 		for _, k := range known {
-			if (e.Alias || k.Alias) && k.Name != e.Name || k.OnlyMonitored() { // other addresses prove nothing about an alias
-				continue
-			}
-			if isNew || k.Name != "" && resolved.AddressesOf(k.Name) == nil {
+			switch {
+			case (e.Alias || k.Alias) && k.Name != e.Name: // other addresses prove nothing about an alias
+			case k.OnlyMonitored():
+				if e.Alias {
+					add(awaitingAddresses(e), k.Address)
+				}
+			case isNew || k.Name != "" && resolved.AddressesOf(k.Name) == nil:
 				add(e, k.Address)
 			}
 		}
@@ -176,6 +179,17 @@ func (t *transaction) withAddressesAfter(before *rota.Service, v rota.Service, r
 		v.Endpoints = withCommonFamilies(out)
 	}
 	return v
+}
+
+// awaitingAddresses makes an alias that has lost its monitor its own monitor. So its placeholder keeps the overrides until the name is resolved, and is not probed.
+func awaitingAddresses(alias rota.Endpoint) rota.Endpoint {
+	alias.MonitorName, alias.Checks = alias.Name, slices.Clone(alias.Checks)
+	for i, u := range alias.Checks {
+		if !u.HasMonitor() {
+			alias.Checks[i].MonitorName = alias.Name
+		}
+	}
+	return alias
 }
 
 // withCommonFamilies leaves out the IPv6 addresses of flattened aliases if one of them, or all other endpoints, have only IPv4. Otherwise a standby
