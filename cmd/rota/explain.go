@@ -211,9 +211,12 @@ func explanationText(x status.Explained, only netip.Addr, now time.Time) string 
 		if o := e.Override; o != nil {
 			line("  override  %s by %s until %s: %s", humanize.Emphasized(string(o.Action)), o.Author, view.ExpiryText(*o), o.Reason)
 		}
-		if e.Step == selection.StepKept {
+		switch {
+		case e.Step == selection.StepKept:
 			line("  selected  kept to the end")
-		} else {
+		case e.InAnswer && e.Cause == selection.CauseOverLimit:
+			line("  selected  kept; rota's own name server applies the limit to each answer")
+		default:
 			line("  selected  dropped at %s", strings.TrimSpace(fmt.Sprintf("%s (%s)", e.Step, e.Cause)))
 		}
 	}

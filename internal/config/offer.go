@@ -109,7 +109,7 @@ func (o *Offer) whyNotAt(e *rota.Endpoint) string {
 		}
 	}
 	if name := cmp.Or(names...); name != "" && len(o.Networks) > 0 {
-		return fmt.Sprintf("host name %s could have addresses outside the offered networks", name.Short())
+		return fmt.Sprintf("host name %s could have addresses outside the offered networks: write an address, or remove networks", name.Short())
 	}
 	for _, a := range addresses {
 		inside := slices.ContainsFunc(o.Networks, func(p netip.Prefix) bool { return p.Contains(a) })

@@ -22,6 +22,10 @@ type tally struct {
 func (r *Round) tally(v *rota.Service) (n tally) {
 	for _, e := range v.Endpoints {
 		e.Checks = r.State.Health().BestChecks(&e)
+		if slices.ContainsFunc(e.Checks, func(u rota.Use) bool { return !u.Observe && u.Unresolved() }) {
+			n.checked, n.unknown = n.checked+1, n.unknown+1
+			continue
+		}
 		targets := required(e)
 		count := func(to *int, is func(Result) bool) {
 			if slices.ContainsFunc(targets, func(t rota.Target) bool { return is(r.results[t.ID]) }) {

@@ -102,6 +102,9 @@ func (r *Round) checkFindings(v *rota.Service) []Finding {
 			switch {
 			case u.Unresolved():
 				f.Doubt, f.Text = !u.Observe, "could not be tried: no address is known of the monitor "+u.MonitorName.Short()
+				if f.Doubt {
+					f.Text += "; without a result, a new endpoint stays out of the answer while another one is up"
+				}
 			case found.Status == rota.Unknown:
 				f.Doubt, f.Text = !u.Observe, "could not be tried: "+found.Reason
 			case found.Status != rota.Up, found.Partial:

@@ -161,7 +161,7 @@ func (ds *discovery) hostNameTroubles() []rota.Trouble {
 		out = append(out, rota.Troublef("aliases_down", "%s cannot be looked up while others can, so these aliases are down: %s", humanize.Count(len(down), "host name"), listed(down)))
 	}
 	if len(failed) > 0 {
-		out = append(out, rota.Troublef("lookup_failed", "%s cannot be looked up, so the known addresses stay: %s", humanize.Count(len(failed), "host name"), listed(failed)))
+		out = append(out, rota.Troublef("lookup_failed", "%s cannot be looked up, so any known addresses stay: %s", humanize.Count(len(failed), "host name"), listed(failed)))
 	}
 	if len(refused) > 0 {
 		out = append(out, rota.Troublef("unusable_addresses", "%s with addresses that cannot be used: %s", humanize.Count(len(refused), "host name"), listed(refused)))

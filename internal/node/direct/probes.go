@@ -55,7 +55,7 @@ func WithAddresses(ctx context.Context, cfg *config.Config) (*state.State, []fir
 	for _, n := range st.Catalog().HostNames() {
 		if errs[n] != nil {
 			out = append(out, firststeps.Finding{
-				Fault: true, About: n.Short(), Text: "endpoints have this host name, and its lookup fails: " + text.CleanReason("%v", errs[n]),
+				Fault: true, About: n.Short(), Text: "an endpoint or a monitor has this host name, and its lookup fails: " + text.CleanReason("%v", errs[n]),
 				Cure: "add the name to your DNS, or write an address",
 			})
 		}
