@@ -152,6 +152,6 @@ func (own *ownLog) incidents(ctx context.Context, q incident.Request) (out incid
 }
 
 func (c leaderClient) incidents(ctx context.Context, q incident.Request) (out incident.Reply, err error) {
-	err = c.call(ctx, standbyIncidentsPath, q, &out)
+	err = c.poll(ctx, standbyIncidentsPath, q, &out)
 	return out, err
 }

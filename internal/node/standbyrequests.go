@@ -131,11 +131,27 @@ func (c leaderClient) connect(ctx context.Context) (standby.Conn, error) {
 }
 
 func (c leaderClient) call(ctx context.Context, path string, in, out any) error {
+	return callBy(ctx, c.connect, path, in, out)
+}
+
+// poll is call for requests that are repeated. Otherwise hundreds of standbys would read and write the ConfigMap for each.
+func (c leaderClient) poll(ctx context.Context, path string, in, out any) error {
+	last := c.follower.stored.Load()
+	if last == nil || c.otherLeader() == "" {
+		return c.notLeading(nil)
+	}
+	reconnect := func(ctx context.Context) (standby.Conn, error) {
+		return c.link.Reconnect(ctx, last.Leader, last.Fingerprint)
+	}
+	return callBy(ctx, reconnect, path, in, out)
+}
+
+func callBy(ctx context.Context, connect func(context.Context) (standby.Conn, error), path string, in, out any) error {
 	body, err := json.Marshal(in)
 	if err != nil {
 		return err
 	}
-	conn, err := c.connect(ctx)
+	conn, err := connect(ctx)
 	if err != nil {
 		return err
 	}

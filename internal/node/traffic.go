@@ -70,7 +70,7 @@ func (m raftMode) trafficOfOthers(ctx context.Context, q traffic.Query) (replies
 	return replies, true
 }
 
-// trafficQueriesPerSecond limits a standby: each request to the holder reads the ConfigMap, and anonymous readers can cause these.
+// trafficQueriesPerSecond limits a standby: each request to the holder needs a TLS handshake, and anonymous readers can cause these.
 const trafficQueriesPerSecond = 5
 
 // trafficOfOthers asks the holder of the Lease. Standbys have no port for other replicas.
@@ -80,7 +80,7 @@ func (m *leaseMode) trafficOfOthers(ctx context.Context, q traffic.Query) (repli
 		return nil, false
 	}
 	if r.Err = m.trafficQueries.Wait(ctx); r.Err == nil {
-		r.Err = leaderClient{m}.call(ctx, standbyTrafficPath, q, &r.History)
+		r.Err = leaderClient{m}.poll(ctx, standbyTrafficPath, q, &r.History)
 	}
 	return []api.NodeHistory{r}, false
 }

@@ -15,6 +15,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -43,6 +44,12 @@ type Link struct {
 	directory   Directory
 	network     sockets.Network
 	certificate tls.Certificate
+	fingerprint string
+	answered    atomic.Value // a contact: the leader that has answered the last request, and so knows this process
+}
+
+type contact struct {
+	at          netip.AddrPort
 	fingerprint string
 }
 
@@ -141,7 +148,11 @@ func (l *Link) Serve(ctx context.Context, listener net.Listener, h http.Handler,
 }
 
 // Conn is a connection to the leader, for one request.
-type Conn struct{ conn net.Conn }
+type Conn struct {
+	conn net.Conn
+	link *Link
+	to   contact
+}
 
 // Connect connects to the leader. After an error it has got no request.
 func (l *Link) Connect(ctx context.Context) (Conn, error) {
@@ -152,7 +163,22 @@ func (l *Link) Connect(ctx context.Context) (Conn, error) {
 		return Conn{}, err
 	}
 	c, err := l.dial(ctx, at, fingerprint)
-	return Conn{c}, err
+	return Conn{c, l, contact{at, fingerprint}}, err
+}
+
+// Reconnect is Connect for requests that all standbys repeat. It uses the Directory only until the leader that the caller knows of has answered.
+func (l *Link) Reconnect(ctx context.Context, at netip.AddrPort, fingerprint string) (Conn, error) {
+	to := contact{at, fingerprint}
+	if !at.IsValid() {
+		return Conn{}, errors.New("the address of the leader is unknown")
+	}
+	if l.answered.Load() != to {
+		return l.Connect(ctx)
+	}
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	c, err := l.dial(ctx, at, fingerprint)
+	return Conn{c, l, to}, err
 }
 
 // notifiesProtocol is the question of Notifies, and the answer "yes". Both are in the TLS handshake (ALPN, RFC 7301), because without the Directory only
@@ -198,7 +224,13 @@ func (c Conn) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
 	r.URL.Scheme, r.URL.Host = "https", c.conn.RemoteAddr().String()
 	t := &http.Transport{DisableKeepAlives: true, DisableCompression: true, DialTLSContext: func(context.Context, string, string) (net.Conn, error) { return c.conn, nil }}
-	return t.RoundTrip(r)
+	answer, err := t.RoundTrip(r)
+	if err != nil { // in TLS 1.3, a client learns only now that its certificate was refused
+		c.link.answered.Store(contact{})
+		return nil, err
+	}
+	c.link.answered.Store(c.to)
+	return answer, nil
 }
 
 // Close closes the connection.

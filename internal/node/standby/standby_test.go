@@ -83,5 +83,12 @@ func TestBothSidesNeedTheDirectory(t *testing.T) {
 		if served := string(text) == "done"; served != c.served {
 			t.Errorf("%s: got %q, %v", c.name, text, err)
 		}
+		c.directory.standbys.Clear()
+		if conn, err = link.Reconnect(t.Context(), c.directory.at, c.directory.leader); err == nil {
+			conn.Close()
+		}
+		if _, wrote := c.directory.standbys.Load(link.fingerprint); wrote == c.served || c.served && err != nil {
+			t.Errorf("%s connects again: it uses the directory: %t; error: %v", c.name, wrote, err)
+		}
 	}
 }
