@@ -32,7 +32,7 @@ func incidents() resource {
 }
 
 func selectIncidents(q url.Values, argument string) {
-	if strings.Trim(argument, "0123456789abcdef") == "" {
+	if incident.IsID(argument) {
 		q.Set("id", argument)
 	} else {
 		q.Set("service", argument)

@@ -21,6 +21,9 @@ type episode struct {
 	Failover failover `json:"failover,omitzero"`
 	Harm     harm     `json:"harm,omitzero"`
 
+	Calm    time.Duration `json:"calm_ns,omitempty"`  // between its harms and failovers, when clients had working answers
+	AtLeast bool          `json:"at_least,omitempty"` // clients may have been affected for longer than the times say
+
 	Ended     time.Time `json:"ended,omitzero"`
 	EndText   string    `json:"end_text,omitempty"`
 	EndUnseen bool      `json:"end_unseen,omitempty"` // it may have ended earlier
@@ -46,11 +49,15 @@ type harm struct {
 	Until time.Time `json:"until,omitzero"`
 	Text  string    `json:"text,omitempty"` // of its beginning
 	Last  string    `json:"last,omitempty"` // a later text
+	Again time.Time `json:"again,omitzero"` // when it last began again
 }
 
 func (h *harm) lasts() bool { return !h.From.IsZero() && h.Until.IsZero() }
 
 func (h *harm) note(now time.Time, text string) {
+	if !h.Until.IsZero() && now.Sub(h.Until) >= settling {
+		h.Again = stamp(now)
+	}
 	if h.From, h.Until = earlier(h.From, now), (time.Time{}); now.Sub(h.From) < settling {
 		h.Text = text
 	} else {
@@ -79,16 +86,28 @@ func newEpisode(v *status.View, faults status.Faults, notBefore time.Time) episo
 	return p
 }
 
-// observe notes removals only if more endpoints are out than ever before. So a leader that repeats what a node has decided alone moves no time.
-func (x *failover) observe(v *status.View, faults status.Faults) {
-	out := 0
+// failedFrom returns when the first of the endpoints began to fail that have left an answer after a time. It is zero if there are none.
+func failedFrom(faults status.Faults, leftAfter time.Time) (from time.Time) {
+	for _, f := range faults {
+		if at, _ := f.Removed(); stamp(at).After(leftAfter) {
+			from = earlier(from, cmp.Or(f.FirstFailedProbe(), f.Since))
+		}
+	}
+	return from
+}
+
+// observeFailover notes the first removal, and others only if more endpoints are out than ever before. So a leader that repeats what a node has decided
+// alone moves no time.
+func (p *episode) observeFailover(v *status.View, faults status.Faults) {
+	x, out := &p.Failover, 0
 	for _, f := range faults {
 		if x.TTL = max(x.TTL, f.TTL()); f.Out {
 			out += f.Services
 		}
 	}
-	if out > x.Out {
-		x.Out, x.Unused = out, x.First.IsZero()
+	if out > x.Out || x.Unused && !failedFrom(faults, x.Last).IsZero() {
+		p.affectAgain(failedFrom(faults, x.Last))
+		x.Out, x.Unused = max(x.Out, out), x.First.IsZero()
 		for _, f := range faults {
 			at, unused := f.Removed()
 			if x.Unused, x.First = x.Unused && unused, earlier(x.First, at); stamp(at).After(x.Last) {
@@ -109,6 +128,7 @@ func (x *failover) observe(v *status.View, faults status.Faults) {
 func (p *episode) observeHarm(now time.Time, faults status.Faults, mayEnd bool) {
 	for _, f := range faults {
 		if text := f.Harm(); text != "" {
+			p.affectAgain(now)
 			p.Harm.note(now, text)
 			return
 		}
@@ -134,6 +154,7 @@ func (p *episode) merge(o *episode) {
 		p.FirstProbe, p.ProbedBy = o.FirstProbe, o.ProbedBy
 	}
 	p.Down, p.Back = earlier(p.Down, o.Down), cmp.Or(p.Back, o.Back)
+	p.Calm, p.AtLeast = max(p.Calm, o.Calm), p.AtLeast || o.AtLeast
 	p.Failover.merge(o.Failover)
 	from := earlier(p.Harm.From, o.Harm.From)
 	if p.Harm.From.IsZero() || !p.Harm.lasts() && later(o.Harm.From, o.Harm.Until).After(p.Harm.Until) {
@@ -173,22 +194,27 @@ func (p *episode) totals(now time.Time) totals {
 	t, end := p.Before, cmp.Or(p.Ended, now)
 	impact, until, known := p.impact(end)
 	if t.Failed, t.Impact = t.Failed+max(0, end.Sub(p.began())), t.Impact.worse(impact); !until.IsZero() {
-		t.Affected += max(0, earlier(until, end).Sub(p.began())-p.calm())
-		t.AtLeast = t.AtLeast || !known || p.FirstProbe.IsZero()
+		t.Affected += max(0, earlier(until, end).Sub(p.began())-p.Calm)
+		t.AtLeast = t.AtLeast || p.AtLeast || !known || p.FirstProbe.IsZero()
 	}
 	return t
 }
 
-// calm returns the time before a later harm in which clients had a working answer.
-func (p *episode) calm() time.Duration {
-	from := p.Failover.Visible
-	if p.Failover.Unused {
+// affectedUntil returns the last time at which clients are known to have got a failing address, unless a harm lasts.
+func (p *episode) affectedUntil() time.Time {
+	return later(later(p.Failover.Last, p.Failover.Visible), p.Harm.Until)
+}
+
+// affectAgain notes that clients had working answers until a time. Call it before the new harm or failover is noted.
+func (p *episode) affectAgain(at time.Time) {
+	x, from := &p.Failover, p.affectedUntil()
+	if from.IsZero() && x.Unused {
 		from = p.began()
 	}
-	if from.IsZero() || p.Harm.From.Sub(from) < settling {
-		return 0
+	if !from.IsZero() && !p.Harm.lasts() && at.Sub(from) >= settling {
+		p.Calm += stamp(at).Sub(from)
+		p.AtLeast = p.AtLeast || !x.Last.IsZero() && x.Visible.IsZero()
 	}
-	return p.Harm.From.Sub(from)
 }
 
 // impact returns what clients noticed, and until when. While the hosts of a site fail one by one, there may be a panic for some seconds: that is a failover.
@@ -198,11 +224,11 @@ func (p *episode) impact(end time.Time) (_ Impact, until time.Time, known bool) 
 	case h.lasts():
 		return ImpactOutage, end, true
 	case !h.From.IsZero() && (x.Last.IsZero() || h.Until.Sub(p.Down) > settling || !h.Until.Before(end) && !p.Ended.IsZero()):
-		return ImpactOutage, h.Until, true
+		return ImpactOutage, p.affectedUntil(), true
 	case x.Alone != "":
 		return ImpactFailover, later(x.Last, h.Until), false
 	case !x.Last.IsZero():
-		return ImpactFailover, later(later(x.Last, x.Visible), h.Until), !x.Visible.IsZero()
+		return ImpactFailover, p.affectedUntil(), !x.Visible.IsZero()
 	case x.Unused:
 		return ImpactNone, time.Time{}, true
 	}

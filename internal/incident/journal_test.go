@@ -162,6 +162,37 @@ func TestOutage(t *testing.T) {
 	n.want(1, "Duration: 1h10m", "were affected for at least 10m:", "healthy again")
 }
 
+func TestTimeWithWorkingAnswersIsNoImpact(t *testing.T) {
+	for name, test := range map[string]func(*night){
+		"two failovers": func(n *night) {
+			n.fail(0, first)
+			n.fail(9*time.Minute, second)
+			n.want(1, "address for at least 8s,")
+		},
+		"a failover after a standby has failed": func(n *night) {
+			n.fail(0, standby)
+			n.fail(9*time.Minute, first)
+			n.want(1, "address for at least 4s,")
+		},
+		"two outages while hosts stay down": func(n *night) {
+			n.fail(0, first, standby)
+			for range 2 {
+				n.fail(5*time.Minute, second)
+				n.repair(time.Minute, second)
+			}
+			n.want(1, "affected for at least 2m4s:", "affected again")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newNight(t)
+			n.Sources.Probes = func(rota.TargetID) (status.TargetProbes, bool) {
+				return status.TargetProbes{FirstFailure: n.now().Add(-4 * time.Second)}, true
+			}
+			test(n)
+		})
+	}
+}
+
 func TestPublisherThatKeepsTheDeadAddress(t *testing.T) {
 	n := newNight(t)
 	n.InBind(status.PublishedZone{State: "failing", Error: "REFUSED", Since: n.now()})

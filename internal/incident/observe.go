@@ -131,7 +131,7 @@ func (m *moment) entryFor(faults status.Faults) *entry {
 		return nil
 	}
 	first := newEpisode(m.view, faults, time.Time{})
-	e := &entry{ID: digest([]byte(m.view.Now.String()), []byte(faults[0].Key))[:8], Episodes: []episode{first}}
+	e := &entry{ID: digest([]byte(m.view.Now.String()), []byte(faults[0].Key))[:idLength], Episodes: []episode{first}}
 	m.entries, m.open = append(m.entries, e), m.open+1
 	return e
 }
@@ -194,7 +194,7 @@ func (m *moment) update(e *entry, faults status.Faults) {
 	e.Sites = firstNames(e.Sites, faults.LostSites())
 	e.addServices(faults.Services())
 	m.updateMembers(e, faults, returned)
-	p.Failover.observe(m.view, faults.Endpoints())
+	p.observeFailover(m.view, faults.Endpoints())
 	p.observeHarm(m.view.Now, faults, m.isSettled() || !p.Harm.From.Before(stamp(m.knowsSince)))
 	e.seen = m.view.Now
 }
@@ -225,6 +225,7 @@ func (m *moment) updateMembers(e *entry, faults status.Faults, returned bool) {
 		}
 		if !returned && f.IsEndpoint() && x.Gone.After(e.last().Down) && f.Since.After(x.Gone) {
 			e.note(f.Since, stepDown, f.Endpoint.Address.String()+" was up, and is down again.")
+			e.last().AtLeast = true // see observeFailover
 		}
 		x.Gone = time.Time{}
 	}

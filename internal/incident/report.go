@@ -55,6 +55,11 @@ type Incident struct {
 	Timeline  []Step        `json:"timeline" nullable:"false"`
 }
 
+const idLength = 8 // hexadecimal digits
+
+// IsID reports whether a text has the form of an id.
+func IsID(s string) bool { return len(s) == idLength && strings.Trim(s, "0123456789abcdef") == "" }
+
 // Step is a line of a time line.
 type Step struct {
 	At   time.Time `json:"at,omitzero" doc:"Absent: not known."`
@@ -217,6 +222,7 @@ func (l *timeline) addFailover(x *failover) {
 
 func (l *timeline) addEnd(p *episode) {
 	l.addIfPast(p.Harm.From, stepOutage, p.Harm.Text)
+	l.addIfPast(p.Harm.Again, stepOutage, "After a time with healthy answers, clients are affected again.")
 	if !p.Harm.Until.Equal(p.Ended) {
 		l.addIfPast(p.Harm.Until, stepOutageEnd, "The answers are healthy again.")
 	}
