@@ -350,6 +350,7 @@ func (f *family) decide(againstFallback int) Mode {
 			step.drop(f)
 		}
 	}
+	f.noteFailoverInPanic()
 	f.delayRemovals()
 	return f.mode
 }

@@ -1,6 +1,7 @@
 package selection
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -174,6 +175,23 @@ func (f *family) noteFailover() {
 	default:
 		f.moveHold(serving)
 	}
+	f.holdIfFailed(serving)
+}
+
+// noteFailoverInPanic is noteFailover for a panic that has moved all clients to a standby that works, such as a drained one.
+func (f *family) noteFailoverInPanic() {
+	if f.policy.Failback != rota.FailbackManual || f.priorityKnown || !feature.LastingHolds.In(f.Format) {
+		return
+	}
+	serving, works := uint16(math.MaxUint16), false
+	f.eachKept(func(m *Candidate) { serving, works = min(serving, m.Priority), works || m.Health == rota.Up })
+	if works && serving > f.failedOverTo {
+		f.holdIfFailed(serving)
+	}
+}
+
+// holdIfFailed moves the hold to the priority that serves, if an endpoint of a better one has just lost its clients by a failure.
+func (f *family) holdIfFailed(serving uint16) {
 	for i := range f.candidates {
 		m := &f.candidates[i]
 		failed := !f.takenOut(i) && !f.endpoints[i].Endpoint.Conditions.Draining && !m.New && (m.EffectiveHealth() == rota.Down || m.EffectiveHealth() == rota.Draining)
