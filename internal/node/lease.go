@@ -174,9 +174,9 @@ func (m *leaseMode) runTerm(ctx context.Context, l *kube.Leadership) error {
 	m.leaderChanged.Fire()
 	m.serveStandbys()
 	m.log.Info("this replica leads", "lease", m.election.Lease(), "took_over_in", time.Since(begun).Round(time.Millisecond))
-	ctx, end := t.store.whileHeld(ctx)
+	held, end := t.store.whileHeld(ctx)
 	defer end()
-	err = lifecycle.Run(ctx, m.log, t.parts)
+	err = lifecycle.Run(held, m.log, t.parts)
 	if st := t.store.stored.Load(); st != nil && st.Index() > m.follower.current.Load().state.Index() && t.complete.Load() {
 		m.follower.use(st, t.own.raft.Cluster()) // the next leader may lack the events after it
 	}
@@ -184,6 +184,9 @@ func (m *leaseMode) runTerm(ctx context.Context, l *kube.Leadership) error {
 	if l.Err() != nil && m.node.dns != nil { // the local copy finds the verdicts of those events again, before the probes end
 		m.follower.lostLease.Store(new(time.Now()))
 		m.node.local.decide(nil)
+	}
+	if ctx.Err() == nil { // otherwise the next process needs them
+		m.node.localFile.setUnstored(nil)
 	}
 	m.term.Store(nil)
 	t.own.detach()

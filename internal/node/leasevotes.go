@@ -15,6 +15,9 @@ import (
 // maxUnstoredVotes keeps the Lease below 40 KB. Standbys find further failures by their own probes.
 const maxUnstoredVotes = 4096
 
+// holderAbstains stands in place of the votes. The holder is the only node that votes, so the standbys must then decide alone.
+const holderAbstains = "abstaining"
+
 // shortID returns eight characters for a target, whose id contains its whole check.
 func shortID(id rota.TargetID) string {
 	sum := sha256.Sum256([]byte(id))
@@ -24,11 +27,14 @@ func shortID(id rota.TargetID) string {
 // unstoredVotes is kube.ElectionOptions.Unstored.
 func (m *leaseMode) unstoredVotes() string {
 	t := m.term.Load()
+	if t != nil && m.node.probing.selfCheck.Abstention().Text != "" {
+		return holderAbstains
+	}
 	if t == nil || t.own.stalledSince().IsZero() && !t.store.fails() {
 		return ""
 	}
 	stored, r := t.store.stored.Load(), m.node.probing.votes()
-	if stored == nil || r.Abstain != "" { // without a stored state in this term, the standbys probe already
+	if stored == nil { // without a stored state in this term, the standbys probe already
 		return ""
 	}
 	var ids []string

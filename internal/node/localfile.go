@@ -8,9 +8,11 @@ import (
 	"log/slog"
 	"reflect"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/files"
@@ -33,6 +35,8 @@ type localFile struct {
 	path    string
 	decider *localDecider
 
+	unstored atomic.Pointer[[]rota.Verdict] // see setUnstored
+
 	turn   chan struct{}          // has a token during a write
 	stored *leader.LocalDecisions // guarded by turn; nil: there is no usable file
 }
@@ -51,6 +55,13 @@ func (f *localFile) resume() {
 		d.Orders = slices.Clone(d.Orders)
 		f.decider.resuming.Store(true)
 		f.decider.decide(func() { f.decider.local, f.decider.resumedIn = leader.ResumeLocal(d.LocalDecisions), d.Cluster })
+	}
+}
+
+// setUnstored adds verdicts that the holder of a Lease has only in its own log, which the next process does not read.
+func (f *localFile) setUnstored(verdicts []rota.Verdict) {
+	if was := f.unstored.Swap(&verdicts); was == nil || !reflect.DeepEqual(*was, verdicts) {
+		f.decider.changed.Fire()
 	}
 }
 
@@ -93,6 +104,9 @@ func (f *localFile) store() error {
 func (f *localFile) write() error {
 	defer func() { <-f.turn }()
 	d, _ := f.decider.decisions()
+	if more := f.unstored.Load(); more != nil {
+		d.Verdicts = slices.Concat(*more, d.Verdicts)
+	}
 	if f.stored != nil && reflect.DeepEqual(d, *f.stored) {
 		return nil
 	}

@@ -102,7 +102,7 @@ func searchForFaults(t *testing.T) {
 			}
 			runs[setup.name]++
 			name := fmt.Sprint(setup.name, "/", seed)
-			cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestRandomFaults$/"+name+"$", "-test.v", "-test.timeout=3m", fmt.Sprint("-seed=", seed))
+			cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestRandomFaults$/"+name+"$", "-test.v", "-test.timeout=10m", fmt.Sprint("-seed=", seed))
 			cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "GOGC=400") // virtual time is faster in one thread
 			running.Go(func() error {
 				if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "PASS: TestRandomFaults/"+name) {

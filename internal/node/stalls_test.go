@@ -5,6 +5,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rota-dns/rota/internal/kube/kubetest"
@@ -133,4 +134,45 @@ func TestHolderOfLeaseCannotStore(t *testing.T) {
 			c.nodes[1].answers("www1", mainSite, 0)
 		})
 	}
+}
+
+func TestUnstoredFailureOutlastsARestartOfTheHolder(t *testing.T) {
+	withDefaultTiming(t, "crash", modeLease, 2, func(c *quickCluster) {
+		holder := c.nodes[0]
+		holder.process.forbidStoring(true)
+		c.setDialError(syscall.ETIMEDOUT, mainSite)
+		time.Sleep(maxOutage)
+		holder.kill()
+		holder.start()
+		holder.answers("www0", standbySite, maxOutage)
+	})
+}
+
+func TestStandbyFinishesItsProbesAfterAShortStall(t *testing.T) {
+	withDefaultTiming(t, "lease", modeLease, 2, func(c *quickCluster) {
+		m := c.nodes[1]
+		c.setDialError(syscall.ETIMEDOUT, m.name+" "+mainSite)
+		m.setAPIServer(kubetest.Refused)
+		c.await("it decides alone", func() bool { return !m.status().AloneSince.IsZero() })
+		m.setAPIServer(kubetest.Connected)
+		time.Sleep(4 * time.Second)
+		if m.status().AloneSince.IsZero() {
+			c.t.Error("it has stopped before its first vote on " + mainSite)
+		}
+		time.Sleep(untilAgreed)
+		c.agree("www0", mainSite)
+	})
+}
+
+func TestStandbyDecidesWhileTheHolderAbstains(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		c := newFaultRun(t, dir, faultPlan{faultSetup: faultSetupNamed("lease"), checksUplink: true}, faultsText)
+		holder := c.leader()
+		c.net.Cut(holder.host, uplinkHost)
+		c.setDialError(syscall.ETIMEDOUT, mainSite)
+		time.Sleep(maxOutage)
+		holder.others()[0].answers("www", standbySite, 10*time.Second)
+	})
 }

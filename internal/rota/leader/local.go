@@ -114,11 +114,22 @@ func (l *Local) Next(in LocalInput) (wake time.Time) {
 	switch {
 	case in.Now.Before(l.probedBy):
 		return earlier(wake, l.probedBy)
+	case in.awaitsFirstOpinions() && in.Now.Before(l.probedBy.Add(maxFirstProbes)):
+		return earlier(wake, l.probedBy.Add(maxFirstProbes))
 	case len(l.orders) > 0, l.state.AwaitsRecovery(), l.state.AwaitsThaw(), !in.Confirmed && len(l.Disputed()) > 0:
 		return wake
 	}
 	*l = Local{}
 	return time.Time{}
+}
+
+// maxFirstProbes limits the wait for awaitsFirstOpinions, because some targets never get an opinion.
+const maxFirstProbes = 15 * time.Second
+
+// awaitsFirstOpinions reports whether a replica has not finished the probes that began with its copy. A holder whose link flaps would otherwise end
+// them again and again, and might never get a verdict itself.
+func (in LocalInput) awaitsFirstOpinions() bool {
+	return in.Replica != nil && slices.ContainsFunc(in.Report.Opinions, func(o *rota.Opinion) bool { return o.Status == rota.Unknown && o.Since.IsZero() })
 }
 
 // follow makes a new copy if the committed state has changed, with the decisions of the old copy.
