@@ -193,7 +193,7 @@ type totals struct {
 func (p *episode) totals(now time.Time) totals {
 	t, end := p.Before, cmp.Or(p.Ended, now)
 	impact, until, known := p.impact(end)
-	if t.Failed, t.Impact = t.Failed+max(0, end.Sub(p.began())), t.Impact.worse(impact); !until.IsZero() {
+	if t.Failed, t.Impact = t.Failed+shownLength(p.began(), end), t.Impact.worse(impact); !until.IsZero() {
 		t.Affected += max(0, earlier(until, end).Sub(p.began())-p.Calm)
 		t.AtLeast = t.AtLeast || p.AtLeast || !known || p.FirstProbe.IsZero()
 	}

@@ -151,6 +151,17 @@ func TestWhatIsOneIncident(t *testing.T) {
 	}
 }
 
+func TestDurationsAgreeWithTheShownTimes(t *testing.T) {
+	n := newNight(t)
+	for range 2 {
+		n.fail(10100*time.Millisecond, first)
+		n.repair(4200*time.Millisecond, first)
+	}
+	n.fail(10500*time.Millisecond, first)
+	n.repair(4800*time.Millisecond, first)
+	n.want(1, ":10 UTC", ":43 UTC", "Duration: 33s", "for 12s in total")
+}
+
 func TestOutage(t *testing.T) {
 	n := newNight(t)
 	n.fail(0, first, second, standby)

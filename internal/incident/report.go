@@ -101,15 +101,20 @@ func (e *entry) report(now time.Time) Incident {
 	return Incident{
 		ID: e.ID, Title: e.Title, Cause: e.Cause, Level: e.Level, Impact: t.Impact, Clients: e.clientsText(t), Affected: t.Affected,
 		Sites: e.Sites, Services: e.Services, ServiceCount: e.Count, AtLeast: e.AtLeast,
-		Began: e.began(), Ended: p.Ended, EndUnseen: p.EndUnseen, Duration: max(0, cmp.Or(p.Ended, now).Sub(e.began())),
+		Began: e.began(), Ended: p.Ended, EndUnseen: p.EndUnseen, Duration: shownLength(e.began(), cmp.Or(p.Ended, now)),
 		Failures: p.Number, Failed: t.Failed, Timeline: e.timeline(),
 	}
+}
+
+// shownLength returns the difference of two times as a report shows them, so that its figures add up.
+func shownLength(from, until time.Time) time.Duration {
+	return max(0, until.Truncate(time.Second).Sub(from.Truncate(time.Second)))
 }
 
 func span(d time.Duration) string { return humanize.Span(max(d.Round(time.Second), time.Second)) }
 
 func (e *entry) clientsText(t totals) string {
-	p, length, caches := e.last(), span(t.Affected), ""
+	p, length, caches := e.last(), span(min(t.Affected, t.Failed)), ""
 	if t.AtLeast {
 		length = "at least " + length
 	}
@@ -125,7 +130,7 @@ func (e *entry) clientsText(t totals) string {
 	case t.Impact == ImpactOutage:
 		return "Clients were affected for " + length + ": failover did not protect them in that time." + caches
 	case t.Impact == ImpactFailover:
-		return "Clients could get a failing address for " + length + ", until the failover." + caches
+		return "Clients could get a failing address for " + length + ", from the first failed probe until the failover." + caches
 	case t.Impact == ImpactNone:
 		return "Clients were not affected: what failed was in no answer."
 	case !e.ofEndpoints():
