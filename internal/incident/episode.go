@@ -41,7 +41,14 @@ type failover struct {
 	TTL     time.Duration `json:"ttl_ns,omitempty"`
 	Visible time.Time     `json:"visible,omitzero"`
 	Unseen  string        `json:"unseen,omitempty"` // name servers
+
+	Answers map[string]string `json:"answers,omitempty"` // at Last, of the listed services
 }
+
+func (x *failover) done() time.Time { return later(x.Last, x.Visible) }
+
+// endsWithFailover is how long status may need to see that a failover has ended a harm.
+const endsWithFailover = 5 * time.Second
 
 // harm is the time from the first to the last moment at which status said that clients fail.
 type harm struct {
@@ -98,7 +105,7 @@ func failedFrom(faults status.Faults, leftAfter time.Time) (from time.Time) {
 
 // observeFailover notes the first removal, and others only if more endpoints are out than ever before. So a leader that repeats what a node has decided
 // alone moves no time.
-func (p *episode) observeFailover(v *status.View, faults status.Faults) {
+func (p *episode) observeFailover(v *status.View, faults status.Faults, services []string) {
 	x, out := &p.Failover, 0
 	for _, f := range faults {
 		if x.TTL = max(x.TTL, f.TTL()); f.Out {
@@ -108,6 +115,7 @@ func (p *episode) observeFailover(v *status.View, faults status.Faults) {
 	if out > x.Out || x.Unused && !failedFrom(faults, x.Last).IsZero() {
 		p.affectAgain(failedFrom(faults, x.Last))
 		x.Out, x.Unused = max(x.Out, out), x.First.IsZero()
+		before := x.Last
 		for _, f := range faults {
 			at, unused := f.Removed()
 			if x.Unused, x.First = x.Unused && unused, earlier(x.First, at); stamp(at).After(x.Last) {
@@ -117,6 +125,9 @@ func (p *episode) observeFailover(v *status.View, faults status.Faults) {
 				}
 			}
 		}
+		if x.Last.After(before) {
+			x.Answers = faults.Answers(services)
+		}
 	}
 	if !x.Last.IsZero() && x.Visible.IsZero() {
 		r := faults.Visible()
@@ -124,8 +135,8 @@ func (p *episode) observeFailover(v *status.View, faults status.Faults) {
 	}
 }
 
-// observeHarm notes whether clients fail. mayEnd is false on a node that may not know why they did.
-func (p *episode) observeHarm(now time.Time, faults status.Faults, mayEnd bool) {
+// observeHarm notes whether clients fail. lastLook is zero if this process has had none. mayEnd is false on a node that may not know why they did.
+func (p *episode) observeHarm(now, lastLook time.Time, faults status.Faults, mayEnd bool) {
 	for _, f := range faults {
 		if text := f.Harm(); text != "" {
 			p.affectAgain(now)
@@ -136,8 +147,8 @@ func (p *episode) observeHarm(now time.Time, faults status.Faults, mayEnd bool) 
 	if !p.Harm.lasts() {
 		return
 	}
-	if seen := p.Failover.Visible; seen.After(p.Harm.From) && now.Sub(seen) < settling {
-		p.Harm.Until = seen
+	if done := p.Failover.done(); !lastLook.IsZero() && done.After(lastLook) { // a harm that was seen after the failover did not end by it
+		p.Harm.Until = done
 	} else if mayEnd {
 		p.Harm.Until = stamp(now)
 	}
@@ -202,7 +213,7 @@ func (p *episode) totals(now time.Time) totals {
 
 // affectedUntil returns the last time at which clients are known to have got a failing address, unless a harm lasts.
 func (p *episode) affectedUntil() time.Time {
-	return later(later(p.Failover.Last, p.Failover.Visible), p.Harm.Until)
+	return later(p.Failover.done(), p.Harm.Until)
 }
 
 // affectAgain notes that clients had working answers until a time. Call it before the new harm or failover is noted.
@@ -223,7 +234,7 @@ func (p *episode) impact(end time.Time) (_ Impact, until time.Time, known bool) 
 	switch {
 	case h.lasts():
 		return ImpactOutage, end, true
-	case !h.From.IsZero() && (x.Last.IsZero() || h.Until.Sub(p.Down) > settling || !h.Until.Before(end) && !p.Ended.IsZero()):
+	case !h.From.IsZero() && (h.Until.Sub(x.done()) > endsWithFailover || h.Until.Sub(p.Down) > settling || !h.Until.Before(end) && !p.Ended.IsZero()):
 		return ImpactOutage, p.affectedUntil(), true
 	case x.Alone != "":
 		return ImpactFailover, later(x.Last, h.Until), false

@@ -162,6 +162,34 @@ func TestDurationsAgreeWithTheShownTimes(t *testing.T) {
 	n.want(1, ":10 UTC", ":43 UTC", "Duration: 33s", "for 12s in total")
 }
 
+func TestFailoverDoesNotEndTheOutageOfAnotherService(t *testing.T) {
+	const only = "203.0.113.24"
+	n := newNight(t)
+	visible := n.now().Add(time.Second)
+	n.fail(0, first, only)
+	n.Sources.Removal = func(string, rota.Key, string) witness.Removal { return witness.Removal{Visible: visible} }
+	n.wait(2 * time.Second)
+	n.repair(18*time.Second, only)
+	n.repair(time.Second, first)
+	n.want(1, "were affected for at least 20s:")
+}
+
+func TestServiceSeesItsOwnAnswer(t *testing.T) {
+	n := newNight(t)
+	n.fail(0, first, "198.51.100.10")
+	for _, name := range []rota.Name{"api.example.org.", "www.example.org."} {
+		statustest.Mentions(t, n.journal.List(n.State().Service(name), n.now())[0].Text(), name.Short()+": clients get")
+	}
+}
+
+func TestSiteWithAWorkingHostHasNotFailed(t *testing.T) {
+	n, repair := loseSite(t, 4, rota.Policy{})
+	n.want(1, "Site ams failed")
+	n.journal = new(Journal)
+	repair(0, 3)
+	n.want(1, "10.0.0.3 failed")
+}
+
 func TestOutage(t *testing.T) {
 	n := newNight(t)
 	n.fail(0, first, second, standby)

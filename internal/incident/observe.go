@@ -194,8 +194,8 @@ func (m *moment) update(e *entry, faults status.Faults) {
 	e.Sites = firstNames(e.Sites, faults.LostSites())
 	e.addServices(faults.Services())
 	m.updateMembers(e, faults, returned)
-	p.observeFailover(m.view, faults.Endpoints())
-	p.observeHarm(m.view.Now, faults, m.isSettled() || !p.Harm.From.Before(stamp(m.knowsSince)))
+	p.observeFailover(m.view, faults.Endpoints(), e.Services)
+	p.observeHarm(m.view.Now, e.seen, faults, m.isSettled() || !p.Harm.From.Before(stamp(m.knowsSince)))
 	e.seen = m.view.Now
 }
 

@@ -41,7 +41,7 @@ type Incident struct {
 	Clients  string        `json:"clients" doc:"The impact in words."`
 	Affected time.Duration `json:"affected_ns,omitempty" doc:"For how long name servers are known to have given such answers. Caches add the TTL."`
 
-	Sites        []string `json:"sites,omitempty" doc:"Sites that were lost."`
+	Sites        []string `json:"sites,omitempty" doc:"Sites that at least one of the services has lost."`
 	Services     []string `json:"services" nullable:"false" doc:"The first 20."`
 	ServiceCount int      `json:"service_count"`
 	AtLeast      bool     `json:"at_least,omitempty" doc:"There may be more services than service_count."`
@@ -88,21 +88,21 @@ func (j *Journal) List(svc *rota.Service, now time.Time) (out []Incident) {
 	defer j.mu.Unlock()
 	for _, e := range slices.Backward(j.entries) {
 		if svc == nil || e.concerns(svc) {
-			out = append(out, e.report(now))
+			out = append(out, e.report(svc, now))
 		}
 	}
 	slices.SortStableFunc(out, func(a, b Incident) int { return rota.OneIf(b.Ended.IsZero()) - rota.OneIf(a.Ended.IsZero()) })
 	return out
 }
 
-func (e *entry) report(now time.Time) Incident {
+func (e *entry) report(svc *rota.Service, now time.Time) Incident {
 	p := e.last()
 	t := p.totals(now)
 	return Incident{
 		ID: e.ID, Title: e.Title, Cause: e.Cause, Level: e.Level, Impact: t.Impact, Clients: e.clientsText(t), Affected: t.Affected,
 		Sites: e.Sites, Services: e.Services, ServiceCount: e.Count, AtLeast: e.AtLeast,
 		Began: e.began(), Ended: p.Ended, EndUnseen: p.EndUnseen, Duration: shownLength(e.began(), cmp.Or(p.Ended, now)),
-		Failures: p.Number, Failed: t.Failed, Timeline: e.timeline(),
+		Failures: p.Number, Failed: t.Failed, Timeline: e.timeline(svc),
 	}
 }
 
@@ -161,7 +161,8 @@ func (l *timeline) addIfPast(at time.Time, kind, text string) {
 	}
 }
 
-func (e *entry) timeline() (out []Step) {
+// timeline shows the new answer of svc if it is known, and otherwise that of the last service that changed.
+func (e *entry) timeline(svc *rota.Service) (out []Step) {
 	var l timeline
 	for i, s := range e.Notes { // first, because an order has the same time as its effect
 		if e.NotesCut && i == maxNotes/2 {
@@ -177,7 +178,7 @@ func (e *entry) timeline() (out []Step) {
 		}
 		if number, l.at = p.Number, p.Down; e.ofEndpoints() {
 			l.addFailure(p)
-			l.addFailover(&p.Failover)
+			l.addFailover(&p.Failover, svc)
 		} else {
 			l.add(p.Down, stepProblem, "The problem begins.")
 		}
@@ -202,7 +203,7 @@ func (l *timeline) addFailure(p *episode) {
 	}
 }
 
-func (l *timeline) addFailover(x *failover) {
+func (l *timeline) addFailover(x *failover, svc *rota.Service) {
 	if x.Last.IsZero() {
 		return
 	}
@@ -214,7 +215,11 @@ func (l *timeline) addFailover(x *failover) {
 		l.add(x.First, stepAnswer, "The first failed address leaves an answer.")
 		what = " removes the last one. "
 	}
-	l.add(x.Last, stepAnswer, who+what+x.Answer)
+	answer := x.Answer
+	if svc != nil && x.Answers[svc.Name.Short()] != "" {
+		answer = svc.Name.Short() + ": " + x.Answers[svc.Name.Short()] + "."
+	}
+	l.add(x.Last, stepAnswer, who+what+answer)
 	switch {
 	case x.Visible.IsZero():
 		l.add(x.Visible, stepVisible, "rota has not seen when all name servers had the change.")

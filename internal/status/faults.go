@@ -124,10 +124,29 @@ func (all Faults) Describe() (title, cause string) {
 	if (in.sample.folded || in.sample.skipped) && len(seen) > maxNamed { // their number is not known
 		title, seen, cause = strings.Join(addresses[:maxNamed], ", ")+" and more", seen[:maxNamed], "For example, "
 	}
-	if sites := all.LostSites(); sites != nil {
+	if sites := all.LostSites(); sites != nil && !in.worksInOneOf(sites) {
 		title = "S" + sitesText(sites)[1:]
 	}
 	return text.Clean(title + " failed"), text.Clean(humanize.CheckText(cause + strings.Join(sightSentences(groupSights(seen)), " ")))
+}
+
+// worksInOneOf reports whether a service still has a working endpoint in sites that another one has lost. It reads only the first services, and none
+// if hundreds fail.
+func (in *situation) worksInOneOf(sites []string) bool {
+	read := 0
+	for svc := range in.state.ServiceList().All() {
+		if read++; read > maxSampled || in.sample.folded || in.sample.skipped {
+			break
+		}
+		for i := range svc.Endpoints {
+			if e := &svc.Endpoints[i]; slices.Contains(sites, e.Site) {
+				if d, _, checked := in.state.DecidingVerdict(svc.Name, e); checked && d.Status == rota.Up {
+					return true
+				}
+			}
+		}
+	}
+	return false
 }
 
 // Services returns some names of the services, sorted, and how many there are. atLeast means that not all could be examined.
@@ -169,6 +188,19 @@ func (f *Fault) Harm() string {
 // Answer says what the service of an endpoint answers now.
 func (f *Fault) Answer() string {
 	return f.trouble.Name.Short() + ": " + f.trouble.answer(f.in.state.Records(f.trouble.Name)) + "."
+}
+
+// Answers says what some services answer now, if a failed endpoint is out of their answers.
+func (all Faults) Answers(services []string) map[string]string {
+	out := map[string]string{}
+	for _, f := range all.Endpoints() {
+		for _, m := range append([]member{{name: f.trouble.Name}}, f.trouble.others...) {
+			if f.Out && slices.Contains(services, m.name.Short()) {
+				out[m.name.Short()] = f.trouble.answer(f.in.state.Records(m.name))
+			}
+		}
+	}
+	return out
 }
 
 // TTL returns for how long resolvers may keep an answer with the endpoint.
