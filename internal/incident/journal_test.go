@@ -193,7 +193,7 @@ func TestSiteWithAWorkingHostHasNotFailed(t *testing.T) {
 func TestOutage(t *testing.T) {
 	n := newNight(t)
 	n.fail(0, first, second, standby)
-	n.want(1, "Clients are affected now", "no endpoint is up")
+	n.want(1, "clients are affected now", "no endpoint is up")
 	n.repair(5*time.Minute, standby)
 	n.want(1, "now. api.example.org: clients get "+standby+" (up), but also", "no endpoint is up")
 	n.repair(5*time.Minute, first)
@@ -232,17 +232,33 @@ func TestTimeWithWorkingAnswersIsNoImpact(t *testing.T) {
 	}
 }
 
+// status calls this an outage, because no endpoint is left that may serve. But clients get one that works.
+func TestDrainedEndpointTakesOver(t *testing.T) {
+	n := newNight(t)
+	n.Override(n.passed, "tom", "deploy", rota.ActionDrain, statustest.API, second, standby)
+	n.fail(time.Minute, first)
+	n.wait(time.Minute)
+	n.want(1, "until the failover", "!affected")
+}
+
+func TestNodeAloneSaysThatNobodyConfirmsIt(t *testing.T) {
+	n := newNight(t)
+	n.ChangeStatus(func(c *status.ClusterStatus) { c.Leading, c.Leader, c.AloneSince = false, "", n.now() })
+	n.fail(0, first)
+	n.want(1, "Only ams has seen this")
+}
+
 func TestPublisherThatKeepsTheDeadAddress(t *testing.T) {
 	n := newNight(t)
 	n.InBind(status.PublishedZone{State: "failing", Error: "REFUSED", Since: n.now()})
 	n.fail(0, first)
 	n.wait(time.Minute)
-	n.want(1, "Clients are affected now", "could not be written", "REFUSED")
+	n.want(1, "clients are affected now", "could not be written", "REFUSED")
 
 	n.Sources.Publishers = nil // only a leader knows them
 	n.ChangeStatus(func(c *status.ClusterStatus) { c.Leading, c.Leader = false, "fra" })
 	n.wait(time.Minute)
-	n.want(1, "Clients are affected now")
+	n.want(1, "clients are affected now")
 	n.repair(time.Minute, first)
 	n.want(1, "were affected for at least 3m:")
 }

@@ -126,7 +126,7 @@ func (e *entry) clientsText(t totals) string {
 	}
 	switch {
 	case p.Harm.lasts():
-		return "Clients are affected now. " + cmp.Or(p.Harm.Last, p.Harm.Text)
+		return "If the checks are right, clients are affected now. " + cmp.Or(p.Harm.Last, p.Harm.Text)
 	case t.Impact == ImpactOutage:
 		return "Clients were affected for " + length + ": failover did not protect them in that time." + caches
 	case t.Impact == ImpactFailover:

@@ -127,7 +127,10 @@ func (all Faults) Describe() (title, cause string) {
 	if sites := all.LostSites(); sites != nil && !in.worksInOneOf(sites) {
 		title = "S" + sitesText(sites)[1:]
 	}
-	return text.Clean(title + " failed"), text.Clean(humanize.CheckText(cause + strings.Join(sightSentences(groupSights(seen)), " ")))
+	if cause += strings.Join(sightSentences(groupSights(seen)), " "); in.view.alone {
+		cause += " Only " + in.view.node + " has seen this, so it may be a fault of the network between them."
+	}
+	return text.Clean(title + " failed"), text.Clean(humanize.CheckText(cause))
 }
 
 // worksInOneOf reports whether a service still has a working endpoint in sites that another one has lost. It reads only the first services, and none
@@ -177,12 +180,21 @@ func (f *Fault) Harm() string {
 	case t == nil:
 		p := f.finding.Complete()
 		return cmp.Or(p.Effect, p.Cause)
+	case t.dead == nil && t.allClientsGetEndpoints(): // such as a drained one that passes its checks
+		return ""
 	case t.dead == nil:
 		return f.Answer()
 	case slices.ContainsFunc(t.dead.failures, func(x *failure) bool { return x.Endpoint == f.endpoint }):
 		return text.Clean(t.Name.Short() + ": clients get " + t.dead.text() + ".")
 	}
 	return ""
+}
+
+// allClientsGetEndpoints reports whether an endpoint that does not fail serves, and no address family or place is left without one.
+func (t *serviceTrouble) allClientsGetEndpoints() bool {
+	return t.sel.LostFamily() == "" && t.panicked.who == "" && slices.ContainsFunc(t.Endpoints, func(e rota.Endpoint) bool {
+		return t.serves(&e) && t.sel.Candidate(e.Address).Health != rota.Down
+	})
 }
 
 // Answer says what the service of an endpoint answers now.
