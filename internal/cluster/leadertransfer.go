@@ -34,7 +34,7 @@ type transfers struct {
 	disk      *disk
 	loops     *sync.WaitGroup // for work in the background; Close waits for it
 
-	missingVotes missingVotes
+	stall stallFindings
 
 	mu   sync.Mutex    // guards the fields below
 	from string        // the leader before this node

@@ -1,37 +1,56 @@
 package cluster
 
 import (
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota/leader"
 )
 
-// missingVotesLast is how long a finding counts unless the leader repeats it.
-const missingVotesLast = 3 * time.Second
+// findingLifetime is how long a finding counts unless it is repeated.
+const findingLifetime = 3 * time.Second
 
-// missingVotes has the last finding of a leader that it can make no verdicts: see leader.LacksVotes.
-type missingVotes struct{ last atomic.Pointer[unheardNodes] }
-
-type unheardNodes struct {
-	names []string
-	at    time.Time
+// LeaderStall says why a leader can make no verdicts. Its heartbeats do not show that.
+type LeaderStall struct {
+	Stuck        bool     `json:"stuck,omitempty"`         // as in Status
+	MissingVotes []string `json:"missing_votes,omitempty"` // see leader.LacksVotes
 }
 
-func (m *missingVotes) of() []string {
-	if u := m.last.Load(); u != nil && time.Since(u.at) < missingVotesLast {
-		return u.names
+// stallFindings has what this node has found as the leader, or has heard from it.
+type stallFindings struct {
+	last        atomic.Pointer[datedStall]
+	undelivered sync.Map // id of a node → time.Time at which it said that its report does not arrive
+}
+
+type datedStall struct {
+	LeaderStall
+	at time.Time
+}
+
+func (f *stallFindings) current() LeaderStall {
+	if s := f.last.Load(); s != nil && time.Since(s.at) < findingLifetime {
+		return s.LeaderStall
 	}
-	return nil
+	return LeaderStall{}
+}
+
+// isUndelivered is false if a report of the node has arrived since it said so.
+func (f *stallFindings) isUndelivered(id string, unreported time.Duration) bool {
+	at, ok := f.undelivered.Load(id)
+	return ok && time.Since(at.(time.Time)) < min(findingLifetime, unreported)
 }
 
 // MissingVotes returns the nodes that run, and without whose reports the leader can make no verdict; nil: it can.
-func (n *Node) MissingVotes() []string { return n.transfers.missingVotes.of() }
+func (n *Node) MissingVotes() []string { return n.transfers.stall.current().MissingVotes }
 
-// NoteMissingVotes takes the MissingVotes of the leader. They count for a few seconds.
-func (n *Node) NoteMissingVotes(of []string) {
-	n.transfers.missingVotes.last.Store(&unheardNodes{of, time.Now()})
+// NoteLeaderStall takes what the leader has found. It counts for a few seconds.
+func (n *Node) NoteLeaderStall(s LeaderStall) {
+	n.transfers.stall.last.Store(&datedStall{s, time.Now()})
 }
+
+// NoteUndelivered tells the leader that a node waits in vain for the answer to its report.
+func (n *Node) NoteUndelivered(id string) { n.transfers.stall.undelivered.Store(id, time.Now()) }
 
 // checkVotes looks on the leader for missing votes, one step after the call before. It takes and returns how long the reports of the nodes have been silent.
 func (n *Node) checkVotes(before map[string]silence, step time.Duration) map[string]silence {
@@ -50,12 +69,12 @@ func (n *Node) checkVotes(before map[string]silence, step time.Duration) map[str
 		if was := before[m.Name]; !x.answered.After(was.answered) {
 			x.lasts = was.lasts + step
 		}
-		if next[m.Name] = x; x.lasts >= leader.UnheardAfter {
+		if next[m.Name] = x; x.lasts >= leader.UnheardAfter || n.transfers.stall.isUndelivered(m.ID, x.lasts) {
 			unheard = append(unheard, m.Name)
 		}
 	}
 	if len(unheard) > 0 && leader.LacksVotes(n.State(), reports, unheard, n.clock()) {
-		n.NoteMissingVotes(unheard)
+		n.NoteLeaderStall(LeaderStall{MissingVotes: unheard})
 	}
 	return next
 }

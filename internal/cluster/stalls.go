@@ -79,7 +79,7 @@ func (t *transfers) watchStalls(ctx context.Context) {
 			t.loops.Go(func() { t.disk.test(ctx, &t.consensus.calls) })
 		}
 		leads := t.consensus.leading()
-		stuck := t.consensus.reportStuck(leads, hangs, &commits) || t.missingVotes.of() != nil
+		stuck := t.consensus.reportStuck(leads, hangs, &commits) || t.stall.current().MissingVotes != nil
 		lost := silence.check(leads && len(t.consensus.silentMembers(movedFor)) > 0, 0) > silentChecks
 		if past := time.Since(lastAsked); leads && !t.alone && !asking && ((hangs || stuck) && past >= stalledAskInterval || lost && past >= silentAskInterval) {
 			asking = true

@@ -28,14 +28,22 @@ func (rp *reporting) sendOwnReport(ctx context.Context, b []byte) error {
 	return err
 }
 
+// unansweredSince is false if no report waits for an answer of the present leader.
+func (rp *reporting) unansweredSince() (time.Time, bool) {
+	if u := rp.unanswered.Load(); u != nil && u.leader == rp.leadershipID() {
+		return u.since, true
+	}
+	return time.Time{}, false
+}
+
 // contact needs both directions: a firewall may let the leader's heartbeats in, and neither reports nor probes out.
 func (m raftMode) contact() rota.Contact {
 	c, rp := m.Contact(), m.own.reporting
 	if rp == nil || c.Lost { // nil before open
 		return c
 	}
-	if u := rp.unanswered.Load(); u != nil && time.Since(u.since) > rota.MaxUnanswered && u.leader == rp.leadershipID() {
-		return rota.Contact{Lost: true, Last: u.since}
+	if since, ok := rp.unansweredSince(); ok && time.Since(since) > rota.MaxUnanswered {
+		return rota.Contact{Lost: true, Last: since}
 	}
 	return c
 }

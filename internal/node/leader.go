@@ -46,7 +46,6 @@ func (own *ownLog) lead(ctx context.Context) error {
 		g.Go(func() error { return own.vantages.keep(ctx) })
 		g.Go(func() error { return own.leadKeys(ctx) })
 		g.Go(func() error { return own.runMaintenance(ctx) })
-		g.Go(func() error { return own.announceMissingVotes(ctx) })
 		g.Go(func() error { return own.handover.watchDNSReach(ctx) })
 		g.Go(func() error { return lifecycle.RunDetached(ctx, func() { own.members.CA.RunChange(ctx) }) })
 		return g.Wait()

@@ -216,7 +216,7 @@ func (own *ownLog) serve() error {
 	mux.HandleFunc("POST "+membership.AnswersPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.updates.serveAnswers)))
 	mux.HandleFunc("POST "+membership.IndexPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.requests.serveIndex)))
 	mux.HandleFunc("POST "+membership.ConfirmPath, own.members.MembersOnly(membership.NodeHandler(maxConfirmRequest, own.serveConfirm)))
-	mux.HandleFunc("POST "+membership.MissingVotesPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.serveMissingVotes)))
+	mux.HandleFunc("POST "+membership.StallPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.serveStall)))
 	mux.HandleFunc("GET "+membership.StatePath, own.members.MembersOnly(own.serveState))
 	mux.HandleFunc("GET "+membership.AlonePath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.pairing.serveHasCopy)))
 	mux.HandleFunc("GET "+membership.DNSReachPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.handover.tryDNS)))

@@ -69,6 +69,7 @@ func (own *ownLog) parts() (parts lifecycle.Parts) {
 	parts.Add("members", nil).Metrics(own.memberMetrics)
 	if own.net != nil {
 		parts.Add("state of the leader", own.followInMemory)
+		parts.Add("stalls of the leader", own.exchangeStalls)
 		parts.Add("publishers without a leader", own.pairing.runAlone)
 		parts.Add("trouble of the leader", n.watchLeaderTrouble)
 		parts.Add("configuration", own.applyEditedFile).Troubles(n.file.troubles)

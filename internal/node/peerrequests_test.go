@@ -35,7 +35,7 @@ func TestWhoMayUsePathsOfNodes(t *testing.T) {
 			{agent, "POST", joinPath, `{"id":"berlin","name":"berlin","address":"127.0.0.1:1"}`, 403, "only nodes"},
 			{agent, "GET", membership.StatePath + "?after=0", "", 403, "only nodes"},
 			{stranger, "GET", membership.StatePath + "?after=0", "", 403, "not a member of the cluster"},
-			{agent, "POST", membership.MissingVotesPath, `["n1"]`, 403, "only nodes"},
+			{agent, "POST", membership.StallPath, `{"stuck": true}`, 403, "only nodes"},
 			{agent, "GET", nodePath, "", 403, "only nodes"},
 			{agent, "GET", membership.DNSReachPath, "", 403, "only nodes"},
 			{agent, "POST", membership.DNSReachPath, "", 405, ""},

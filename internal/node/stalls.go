@@ -14,36 +14,53 @@ import (
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
-// announceMissingVotes tells the other nodes while this leader can make no verdicts, so that they decide alone. They cannot ask: their requests do not arrive.
-func (own *ownLog) announceMissingVotes(ctx context.Context) error {
-	for own.net != nil && clock.Pause(ctx, localEvery/2, nil) == nil {
-		missing := own.raft.MissingVotes()
-		if missing == nil {
+// exchangeStalls lets the leader tell the other nodes whether it is stalled, and learn whose reports do not arrive. A firewall may let only its requests
+// pass. This is no task of the leader, because those end when it cannot commit.
+func (own *ownLog) exchangeStalls(ctx context.Context) error {
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	for clock.Pause(ctx, localEvery, nil) == nil {
+		if m, ok := own.raft.Leader(); !ok || !m.Self {
 			continue
 		}
-		round, end := context.WithTimeout(ctx, 2*localEvery)
-		var calls sync.WaitGroup
+		stall := cluster.LeaderStall{Stuck: own.raft.Status().Stuck, MissingVotes: own.raft.MissingVotes()}
 		for _, m := range own.raft.Members() {
 			if !m.Self {
-				calls.Go(func() { _ = own.net.Call(round, m.ID, http.MethodPost, membership.MissingVotesPath, missing, nil) }) // the next round repeats it
+				calls.Go(func() { own.sendStall(ctx, m, stall) })
 			}
 		}
-		calls.Wait()
-		end()
 	}
 	return nil
 }
 
-func (own *ownLog) serveMissingVotes(_ context.Context, from link.Identity, missing []string) (struct{}, error) {
+type stallReply struct {
+	Unanswered time.Duration `json:"unanswered_ns,omitempty"` // how long the leader has answered no report of this node
+}
+
+func (own *ownLog) sendStall(ctx context.Context, to cluster.Member, stall cluster.LeaderStall) {
+	ctx, cancel := context.WithTimeout(ctx, 2*localEvery)
+	defer cancel()
+	var reply stallReply
+	err := own.net.Call(ctx, to.ID, http.MethodPost, membership.StallPath, stall, &reply)
+	if err == nil && reply.Unanswered >= leader.UndeliveredAfter {
+		own.raft.NoteUndelivered(to.ID)
+	}
+}
+
+func (own *ownLog) serveStall(_ context.Context, from link.Identity, stall cluster.LeaderStall) (reply stallReply, _ error) {
 	name, _ := nameOf(own.raft.State(), from)
 	if m, ok := own.raft.Leader(); !ok || m.Name != name {
-		return struct{}{}, cluster.ErrNotLeader
+		return reply, cluster.ErrNotLeader
 	}
-	own.raft.NoteMissingVotes(missing)
-	return struct{}{}, nil
+	own.raft.NoteLeaderStall(stall)
+	if since, ok := own.reporting.unansweredSince(); ok {
+		reply.Unanswered = time.Since(since)
+	}
+	return reply, nil
 }
 
 const (

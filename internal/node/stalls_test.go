@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -55,6 +56,40 @@ func TestLeaderWithoutVotes(t *testing.T) {
 		c.setStatus(rota.Down, "a "+mainSite)
 		time.Sleep(time.Minute)
 		c.nobodyIsAlone()
+	})
+}
+
+// A firewall closes just before a vote is sent. The leader does not wait until it misses a regular report.
+func TestLeaderLearnsOfAnUndeliveredVote(t *testing.T) {
+	withDefaultTiming(t, "two nodes", modeRaft, 2, func(c *quickCluster) {
+		follower := c.nodes[1].running.Load()
+		c.setDialError(syscall.ETIMEDOUT, mainSite)
+		for !slices.ContainsFunc(follower.probing.ownReport().Opinions, func(o *rota.Opinion) bool { return o.Status == rota.Down }) {
+			time.Sleep(time.Millisecond)
+		}
+		c.nodes[0].blockIncoming()
+		time.Sleep(8 * time.Second)
+		for _, m := range c.nodes {
+			if m.status().AloneSince.IsZero() {
+				c.t.Errorf("%s does not decide alone", m.name)
+			}
+		}
+	})
+}
+
+func TestFollowerThatCannotAskAStuckLeader(t *testing.T) {
+	withDefaultTiming(t, "two nodes", modeRaft, 2, func(c *quickCluster) {
+		c.nodes[0].room.Store(diskHangs)
+		defer c.nodes[0].room.Store(0)
+		c.setStatus(rota.Down, standbySite) // the leader's tasks fail at this verdict, again and again
+		time.Sleep(maxOutage)
+		c.setStatus(rota.Up, standbySite)
+		c.nodes[1].blockOutgoing()
+		for range 90 {
+			if time.Sleep(time.Second); c.nodes[1].running.Load().stalledSince().IsZero() {
+				c.t.Fatal("the follower relies on the leader")
+			}
+		}
 	})
 }
 

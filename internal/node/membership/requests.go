@@ -44,9 +44,9 @@ const (
 	clockPath        = "/v1/clock"   // GET a clockReading
 	RenewPath        = "/v1/renew"   // POST a certificate request, for a new certificate
 
-	StatePath        = "/v1/state"         // GET the leader's state, if its index is above the parameter after
-	IncidentsPath    = "/v1/incidents"     // POST an incident.Request to the leader
-	MissingVotesPath = "/v1/missing-votes" // POST by the leader: its cluster.Node.MissingVotes
+	StatePath     = "/v1/state"     // GET the leader's state, if its index is above the parameter after
+	IncidentsPath = "/v1/incidents" // POST an incident.Request to the leader
+	StallPath     = "/v1/stall"     // POST by the leader: a cluster.LeaderStall
 
 	downgradePath = "/v1/downgrade" // POST an api.DowngradeRequest to the leader
 

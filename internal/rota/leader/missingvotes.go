@@ -11,6 +11,9 @@ import (
 // UnheardAfter is how long the reports of a node that answers the leader must be missing before it is unheard.
 const UnheardAfter = rota.ReportInterval + ContactTimeout
 
+// UndeliveredAfter is the same for a report that a node says it has sent. The leader then need not wait for the next regular one.
+const UndeliveredAfter = 4 * time.Second
+
 // LacksVotes reports whether no verdict is possible only because nodes are unheard. They run, so they stay in the total: a leader behind a firewall must
 // not decide for all by its own vote.
 func LacksVotes(s *state.State, reports []*rota.Report, unheard []string, now time.Time) bool {
