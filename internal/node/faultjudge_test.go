@@ -208,7 +208,11 @@ func (j *faultJudge) noteAgreement() {
 	for _, a := range j.answers {
 		a.wasHeld, a.forgot = false, false
 	}
-	if j.isDead(mainDB) { // a failback may wait for it
+	failed := j.anyDown[mainDB]
+	whileDown := func(o *givenOrder) bool {
+		return o.sent.After(failed.begun) && o.sent.Before(failed.last.Add(maxOldVote))
+	}
+	if j.isDead(mainDB) || failed.keepsOut() && slices.ContainsFunc(j.failbacks, whileDown) { // a failback may wait for it, and then for its min_hold
 		return
 	}
 	j.failbacks = nil
