@@ -124,15 +124,14 @@ func (u *leaseStorage) keepStored(ctx context.Context, raft *cluster.Node, wasRe
 			}
 			continue
 		}
-		begun := time.Now()
-		size, err := u.store(context.WithoutCancel(ctx), raft, complete)
+		pause, err := u.store(context.WithoutCancel(ctx), raft, complete)
 		if err == nil {
 			storedComplete = complete
 		}
 		if errors.Is(err, kube.ErrNotLeader) || ctx.Err() != nil {
 			return err
 		}
-		u.pause(ctx, max(storeInterval, 10*time.Since(begun), time.Duration(size)*time.Second/storePerSecond), err != nil)
+		u.pause(ctx, max(storeInterval, pause), err != nil)
 	}
 }
 
@@ -148,8 +147,9 @@ func (u *leaseStorage) pause(ctx context.Context, wait time.Duration, failed boo
 
 func (u *leaseStorage) storedIndex() uint64 { return cmp.Or(u.stored.Load(), new(state.State)).Index() }
 
-// store writes the state once, with as much detail as fits, and returns its size.
-func (u *leaseStorage) store(ctx context.Context, raft *cluster.Node, complete bool) (size int, err error) {
+// store writes the state once, with as much detail as fits. It returns the pause that limits the processor time and the bytes of such writes.
+// The wait for the API server adds nothing to it: one slow write would keep the next verdict from the standbys for many times as long.
+func (u *leaseStorage) store(ctx context.Context, raft *cluster.Node, complete bool) (pause time.Duration, err error) {
 	if err := u.Held(); err != nil {
 		return 0, err
 	}
@@ -157,6 +157,7 @@ func (u *leaseStorage) store(ctx context.Context, raft *cluster.Node, complete b
 	detail := u.detail
 	u.mu.Unlock()
 	was, st := detail, raft.State()
+	begun, size := time.Now(), 0
 	data := map[string][]byte{}
 	if !complete {
 		data[incomplete] = []byte("yes")
@@ -182,6 +183,7 @@ func (u *leaseStorage) store(ctx context.Context, raft *cluster.Node, complete b
 	if detail == cluster.DetailOrders {
 		data[onlyOrders] = []byte("yes")
 	}
+	pause = max(10*time.Since(begun), time.Duration(size)*time.Second/storePerSecond)
 	if size > kube.MaxStateObject {
 		err = fmt.Errorf("overrides, freezes, instructions and registered hosts take %d bytes, and the ConfigMap %s can have %d", size, u.object.Name(), kube.MaxStateObject)
 	} else {
@@ -197,7 +199,7 @@ func (u *leaseStorage) store(ctx context.Context, raft *cluster.Node, complete b
 			u.log.Error("the state cannot be stored for the next leader", "err", err)
 		}
 		u.err = err
-		return size, err
+		return pause, err
 	}
 	if u.err != nil {
 		u.log.Info("the state is stored for the next leader again")
@@ -210,7 +212,7 @@ func (u *leaseStorage) store(ctx context.Context, raft *cluster.Node, complete b
 	if detail > cluster.DetailAll && size < kube.MaxStateObject/4 {
 		u.detail-- // there may be space again
 	}
-	return size, nil
+	return pause, nil
 }
 
 // recentWrites returns what was published in the longest time that a limit on changes can have.

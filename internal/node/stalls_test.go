@@ -171,6 +171,26 @@ func TestHolderOfLeaseCannotStore(t *testing.T) {
 	}
 }
 
+func TestSlowWriteOfTheStateDelaysNoLaterOne(t *testing.T) {
+	withDefaultTiming(t, "two seconds", modeLease, 2, func(c *quickCluster) {
+		holder := c.nodes[0]
+		awaitVote := func(i int) {
+			for holder.running.Load().probing.ownReport().Opinions[i].Status != rota.Down {
+				time.Sleep(10 * time.Millisecond)
+			}
+		}
+		c.setStatus(rota.Down, mainSite+":80")
+		awaitVote(0)
+		holder.setAPIServer(kubetest.Silent)
+		time.Sleep(2500 * time.Millisecond)
+		holder.setAPIServer(kubetest.Connected)
+		c.setStatus(rota.Down, mainSite)
+		awaitVote(1)
+		time.Sleep(2 * time.Second)
+		c.nodes[1].answers("www1", standbySite, 0)
+	})
+}
+
 func TestUnstoredFailureOutlastsARestartOfTheHolder(t *testing.T) {
 	withDefaultTiming(t, "crash", modeLease, 2, func(c *quickCluster) {
 		holder := c.nodes[0]
