@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 	"time"
 
@@ -65,15 +66,17 @@ func upSince(st *state.State, svc *rota.Service, sel *selection.Selection, cause
 }
 
 // waitsSince returns since when a service waits for a failback. A site that waits for its own clients may serve others meanwhile, so it asks each place.
-func waitsSince(st *state.State, svc *rota.Service) time.Time {
-	f, _ := st.FailoverOf(svc.Name)
-	since := f.Began // no verdict shows a failover that a node has made alone
+func waitsSince(st *state.State, svc *rota.Service) (since time.Time) {
 	for p := range st.Catalog().SiteMap().Places() {
 		if p == rota.DefaultPlace || isPlaced(svc) {
 			since = laterOf(since, upSince(st, svc, st.SelectionFor(svc.Name, p), selection.CauseAwaitsFailback))
 		}
 	}
-	return since
+	if slices.ContainsFunc(st.Selection(svc.Name).Candidates(), func(m selection.Candidate) bool { return m.Fell.After(since) }) {
+		return since // the failover of another site does not begin this wait again
+	}
+	f, _ := st.FailoverOf(svc.Name) // no verdict shows one that a node has made alone
+	return laterOf(since, f.Began)
 }
 
 // failbackProblem returns one problem for all services that wait for a failback, since the return of one site lets many wait.
