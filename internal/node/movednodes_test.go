@@ -86,6 +86,7 @@ func testAllNodesMove(t *testing.T, host string) {
 
 // Without cluster.join an operator tells one node where another is, although there is no leader to order the change.
 func TestReportMove(t *testing.T) {
+	testhelp.NoRace(t) // see TestAllNodesMove
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		f.begin(3, func(int) string { return oneService })
 		f.leader()

@@ -124,6 +124,7 @@ type acceptance struct {
 	w       *publishtest.Source
 	p       *Running
 	log     testhelp.Buffer
+	writing sync.RWMutex // each Backend.Write holds it for reading
 
 	mu     sync.Mutex // guards what follows
 	others []string   // records that are not rota's
@@ -140,7 +141,7 @@ type acceptance struct {
 func newAcceptance(t *testing.T, target Target) *acceptance {
 	x := &acceptance{DNS: target.Start(t), t: t, kind: target.Kind, virtual: !target.Real, name: "www.example.test."}
 	x.Watch(x.look)
-	b := afterWrite{x.Backend(), x.countWrite}
+	b := afterWrite{lockedWrites{x.Backend(), x.writing.RLocker()}, x.countWrite}
 	x.ttl = max(300, b.Capabilities().MinTTL)
 	if x.options = FastOptions(nil, b); x.virtual {
 		x.options = DefaultOptions(nil, b)

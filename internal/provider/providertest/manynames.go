@@ -110,6 +110,10 @@ func (x *acceptance) refuse(text string) {
 		others = append(others, name, "_rota.a-"+name)
 	}
 	others = slices.DeleteFunc(others, func(name string) bool { return text != "" && strings.Contains(name, text) })
+	if !x.virtual { // a real server restarts with a copy of its zone, which would lack a write that is under way
+		x.writing.Lock()
+		defer x.writing.Unlock()
+	}
 	x.set(func() { x.Refuse(text, append(others, "_rota.example.test.")) })
 }
 

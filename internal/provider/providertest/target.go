@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/rota-dns/rota/internal/provider"
@@ -122,6 +123,18 @@ type afterWrite struct {
 func (a afterWrite) Write(ctx context.Context, b provider.Batch) (int, error) {
 	defer a.do()
 	return a.Backend.Write(ctx, b)
+}
+
+// lockedWrites is a Backend that holds a lock during each Write.
+type lockedWrites struct {
+	provider.Backend
+	lock sync.Locker
+}
+
+func (l lockedWrites) Write(ctx context.Context, b provider.Batch) (int, error) {
+	l.lock.Lock()
+	defer l.lock.Unlock()
+	return l.Backend.Write(ctx, b)
 }
 
 // writeSRVAndHTTPS takes over SRV and HTTPS records that a person has written, and changes and removes them. The backend

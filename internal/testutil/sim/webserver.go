@@ -12,6 +12,7 @@ import (
 	"net/netip"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/rota-dns/rota/internal/util/resolve"
 )
@@ -58,6 +59,7 @@ func NewWebServer(t testing.TB, h http.Handler) *WebServer {
 	t.Cleanup(func() {
 		s.process.Kill()
 		l.Close()
+		time.Sleep(time.Millisecond) // timers wake the goroutines of these sockets, and virtual time stops when the test ends
 	})
 	return s
 }
