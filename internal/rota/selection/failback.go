@@ -243,6 +243,7 @@ func (p *FamilyPick) serves() bool { return slices.ContainsFunc(p.Candidates, Ca
 
 // withhold takes all endpoints out of the result p of this family until a failback.
 func (f *family) withhold(p *FamilyPick) {
+	p.Candidates = p.Candidates[:len(f.endpoints)] // replaced addresses are candidates only while they serve
 	for i := range p.Candidates {
 		m := &p.Candidates[i]
 		switch m.Step, m.Share, m.Back = StepEligible, 0, (time.Time{}); {
