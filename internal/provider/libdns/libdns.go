@@ -205,6 +205,9 @@ func libDNSCall[T any](ctx context.Context, l *driver, changes bool, do func(con
 	if changes && l.watch != nil {
 		ctx = l.watch(ctx)
 	}
+	if connectionFailed.Swap(false) {
+		http.DefaultClient.CloseIdleConnections()
+	}
 	ctx, attempt := hosts.Begin(ctx)
 	done := make(chan result, 1)
 	go func() {
@@ -232,12 +235,16 @@ func libDNSCall[T any](ctx context.Context, l *driver, changes bool, do func(con
 	if r.err != nil {
 		why := l.reason(r.err, changes)
 		if (provider.ReasonOf(why).Code == provider.CodeUnreachable || ctx.Err() != nil) && attempt.Fail() { // some providers return only the text of a timeout
-			http.DefaultClient.CloseIdleConnections()
+			connectionFailed.Store(true)
 		}
 		return *new(T), why
 	}
 	return r.value, nil
 }
+
+// connectionFailed lets the next call close the connections of http.DefaultClient. Directly after the failure that is too early: net/http ends
+// a stream of HTTP/2 in the background, and until then its connection is not idle.
+var connectionFailed atomic.Bool
 
 // libDNSPanic is what a provider panicked with.
 type libDNSPanic struct{ value any }
