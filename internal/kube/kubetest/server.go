@@ -90,7 +90,9 @@ func (s *Server) Compact() {
 // forget drops the n oldest changes.
 func (st *store) forget(n int) {
 	if n > 0 {
-		st.compacted, st.history = st.history[n-1].version, st.history[n:]
+		st.compacted = st.history[n-1].version
+		clear(st.history[:n]) // otherwise the array keeps the objects in memory
+		st.history = st.history[n:]
 	}
 }
 
