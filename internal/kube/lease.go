@@ -78,6 +78,11 @@ func NewElection(o ElectionOptions) (*Election, error) {
 // requestTimeout limits one request, so that one lost packet does not cost the Lease.
 func (e *Election) requestTimeout() time.Duration { return e.timing.RenewDeadline / 2 }
 
+// TakeoverTime returns how long another process needs to take the Lease after this one has failed to renew it.
+func (e *Election) TakeoverTime() time.Duration {
+	return e.timing.Duration - e.timing.RenewDeadline + 2*e.timing.RetryPeriod // it may see both the last renewal and the expiry one period late
+}
+
 // Lease returns NAMESPACE/NAME of the Lease.
 func (e *Election) Lease() string { return e.namespace + "/" + e.name }
 

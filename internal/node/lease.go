@@ -119,7 +119,9 @@ func (m *leaseMode) campaign(ctx context.Context) error {
 			return nil //nolint:nilerr // ctx has ended
 		}
 		err = m.runTerm(ctx, l)
+		var pause time.Duration
 		if l.Err() != nil {
+			pause = m.election.TakeoverTime() // a replica whose link flaps would take the Lease again each time, and never write a failover
 			m.log.Warn("this replica has lost the Lease and leads no more", "lease", m.election.Lease(), "err", errors.Join(m.election.Err(), err))
 			err = nil
 		}
@@ -131,10 +133,11 @@ func (m *leaseMode) campaign(ctx context.Context) error {
 		if err != nil {
 			m.failure.Store(&leadFailure{err, time.Now()})
 			m.log.Error("this replica holds the Lease, but cannot lead: others may", "err", err, "again_in", leadAgainAfter)
-			pause, end := context.WithTimeout(ctx, leadAgainAfter)
-			m.election.Observe(pause)
-			end()
+			pause = leadAgainAfter
 		}
+		observing, end := context.WithTimeout(ctx, pause)
+		m.election.Observe(observing)
+		end()
 	}
 }
 

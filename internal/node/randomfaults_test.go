@@ -31,7 +31,8 @@ var keptSeeds = map[string][]uint64{
 		5, // a drain ends a hold
 		6, // the leader does not learn a hold that was made alone
 	},
-	"two": {3}, // a leader that gets no votes is not stalled
+	"lease": {9}, // a holder whose link flaps takes the Lease again and again
+	"two":   {3}, // a leader that gets no votes is not stalled
 	"three": {
 		2, // votes from a time without contact move clients
 		4, // a follower without a disk keeps a dead address
