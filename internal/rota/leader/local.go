@@ -21,7 +21,10 @@ type Local struct {
 	orders   []state.Event  // of people, and EventHold; oldest first
 	searched *state.State   // the last copy in which keepOwnFailovers has looked
 	resumed  []rota.Verdict // for the first copy
-	probedBy time.Time      // the earliest end of the copy; zero: the node does not commit yet
+
+	// Both are zero while the node does not commit.
+	probedBy  time.Time // the earliest end of the copy
+	proposeBy time.Time // the end of the wait for Proposal
 }
 
 // LocalInput is what a node knows at one moment.
@@ -104,12 +107,15 @@ func (l *Local) Next(in LocalInput) (wake time.Time) {
 	wake = l.judge(in)
 	l.keepOwnFailovers()
 	if stalled {
-		l.probedBy = time.Time{}
+		l.probedBy, l.proposeBy = time.Time{}, time.Time{}
 		return wake
 	}
 	// The votes of the other vantages may be from the time of the fault, so they first get the time for new probes.
 	if l.probedBy.IsZero() {
-		l.probedBy = in.Now.Add(l.state.TimeToProbeAgain())
+		l.probedBy, l.proposeBy = in.Now.Add(l.state.TimeToProbeAgain()), in.Now.Add(maxFirstProbes)
+	}
+	if len(l.orders) > 0 && in.Now.Before(l.proposeBy) {
+		wake = earlier(wake, l.proposeBy)
 	}
 	switch {
 	case in.Now.Before(l.probedBy):
@@ -123,7 +129,7 @@ func (l *Local) Next(in LocalInput) (wake time.Time) {
 	return time.Time{}
 }
 
-// maxFirstProbes limits the wait for awaitsFirstOpinions, because some targets never get an opinion.
+// maxFirstProbes limits the waits for new probes, because some targets never get an opinion, and vantages may go on to disagree.
 const maxFirstProbes = 15 * time.Second
 
 // awaitsFirstOpinions reports whether a replica has not finished the probes that began with its copy. A holder whose link flaps would otherwise end

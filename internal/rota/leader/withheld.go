@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // A node that was cut off may have found all endpoints down. If these verdicts stayed in its copy, the first endpoint to pass again would get the clients.
@@ -21,9 +22,12 @@ func (l *Local) lastingVerdicts(r *rota.Report) []rota.Verdict {
 		return all
 	}
 	return slices.DeleteFunc(all, func(v rota.Verdict) bool {
-		t, _ := s.Target(v.Target)
-		return r.Opinion(v.Target).IsWithheld() && !slices.ContainsFunc(s.Catalog().ServicesWith(v.Target), func(n rota.Name) bool {
-			return s.Service(n).IsPlaced() || !slices.Contains(s.Records(n).Addresses(), t.Address) // a place may have left an address that others get
-		})
+		return r.Opinion(v.Target).IsWithheld() && !slices.ContainsFunc(s.Catalog().ServicesWith(v.Target), func(n rota.Name) bool { return mayBeLeftOut(s, n, v.Target) })
 	})
+}
+
+// mayBeLeftOut reports whether some clients of a service may not get the address of a target. A place may have left an address that others get.
+func mayBeLeftOut(s *state.State, n rota.Name, id rota.TargetID) bool {
+	t, _ := s.Target(id)
+	return s.Service(n).IsPlaced() || !slices.Contains(s.Records(n).Addresses(), t.Address)
 }
