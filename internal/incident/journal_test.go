@@ -92,7 +92,7 @@ func TestFailoverFromProbeToReturn(t *testing.T) {
 	n.Override(n.passed, "ann", "another service", rota.ActionDrain, "www.example.org", "198.51.100.10")
 	n.wait(6 * time.Second)
 	n.repair(290*time.Second, first)
-	n.want(1, "Duration: 5m\n", "address for 7s,", "30s more", "clients get "+second, "All name servers", "tom: ", "!ann:", "back in the answers", "!unknown")
+	n.want(1, "Duration: 5m\n", "address for 7s,", "30s more", "clients get "+second+".", "All name servers", "tom: ", "!ann:", "back in the answers", "!unknown")
 	if got := n.journal.List(n.State().Service("www.example.org."), n.now()); got != nil {
 		t.Errorf("of another service: %v", got)
 	}
@@ -184,7 +184,7 @@ func TestServiceSeesItsOwnAnswer(t *testing.T) {
 
 func TestSiteWithAWorkingHostHasNotFailed(t *testing.T) {
 	n, repair := loseSite(t, 4, rota.Policy{})
-	n.want(1, "Site ams failed")
+	n.want(1, "Site ams failed", " (site fra).")
 	n.journal = new(Journal)
 	repair(0, 3)
 	n.want(1, "10.0.0.3 failed")

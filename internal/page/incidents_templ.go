@@ -47,7 +47,7 @@ func incidentPage(f *frame, x *incident.Incident) templ.Component {
 				}()
 			}
 			ctx = templ.InitializeContext(ctx)
-			templ_7745c5c3_Err = headline(heading{Title: "Incident " + x.ID}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = headline(heading{Title: "Incident: " + text.Hide(x.Title)}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

@@ -23,7 +23,7 @@ func TestIncidentsOnPages(t *testing.T) {
 		"events":                      {link, "The failure is confirmed"},
 		"events?q=s00000":             {link},
 		"events?q=elsewhere":          {"!" + link, "No incident"},
-		link:                          {"As text for a report", "Duration:"},
+		link:                          {"Incident: ", "As text for a report", "Duration:"},
 		"incidents/0":                 {"no incident has the id"},
 	} {
 		statustest.Mentions(t, ask(h, http.MethodGet, "/"+path, nil).Body, append(texts, "!<script>alert")...)

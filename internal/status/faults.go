@@ -199,7 +199,25 @@ func (t *serviceTrouble) allClientsGetEndpoints() bool {
 
 // Answer says what the service of an endpoint answers now.
 func (f *Fault) Answer() string {
-	return f.trouble.Name.Short() + ": " + f.trouble.answer(f.in.state.Records(f.trouble.Name)) + "."
+	return f.trouble.Name.Short() + ": " + f.answerWithSites(f.trouble.Name) + "."
+}
+
+// answerWithSites says what clients of a service get, and which sites serve if the site of the failed endpoint does not.
+func (f *Fault) answerWithSites(n rota.Name) string {
+	answer, sel := f.trouble.answer(f.in.state.Records(n)), f.in.state.Selection(n)
+	var sites []string
+	for _, e := range f.in.state.Service(n).Endpoints {
+		if m := sel.Candidate(e.Address); m != nil && m.Serves() {
+			if e.Site == "" || e.Site == f.endpoint.Site {
+				return answer
+			}
+			sites = append(sites, e.Site)
+		}
+	}
+	if slices.Sort(sites); sites == nil {
+		return answer
+	}
+	return answer + humanize.InBrackets(sitesText(slices.Compact(sites)))
 }
 
 // Answers says what some services answer now, if a failed endpoint is out of their answers.
@@ -207,8 +225,8 @@ func (all Faults) Answers(services []string) map[string]string {
 	out := map[string]string{}
 	for _, f := range all.Endpoints() {
 		for _, m := range append([]member{{name: f.trouble.Name}}, f.trouble.others...) {
-			if f.Out && slices.Contains(services, m.name.Short()) {
-				out[m.name.Short()] = f.trouble.answer(f.in.state.Records(m.name))
+			if f.Out && slices.Contains(services, m.name.Short()) && out[m.name.Short()] == "" {
+				out[m.name.Short()] = f.answerWithSites(m.name)
 			}
 		}
 	}
