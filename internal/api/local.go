@@ -1,11 +1,15 @@
 package api
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
+	"io"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -25,6 +29,18 @@ type LocalOrder struct {
 func takesHere(pattern string) bool {
 	_, name, _ := strings.Cut(pattern, " /api/v1/")
 	return name == "overrides" || name == "failover" || name == "failback"
+}
+
+// readHere returns `here` of a request. It reads the whole body, and leaves a copy for the handler, which reports what is wrong with it.
+func readHere(r *http.Request) bool {
+	if r.Method != http.MethodPost {
+		here, _ := strconv.ParseBool(r.URL.Query().Get("here"))
+		return here
+	}
+	body, _ := io.ReadAll(r.Body) // http.MaxBytesReader repeats the error
+	r.Body = io.NopCloser(io.MultiReader(bytes.NewReader(body), r.Body))
+	var order struct{ Here bool }
+	return json.Unmarshal(body, &order) == nil && order.Here
 }
 
 // order appends an override, a lift or a failback. Its errors are for appendProblem.

@@ -61,6 +61,9 @@ func (s *Server) operation(r route) huma.Operation {
 		OperationID: r.id, Method: r.method, Path: r.path, Summary: r.summary, Errors: r.errors, MaxBodyBytes: maxBody,
 		Description: "Access: " + r.access.String() + ".",
 	}
+	if takesHere(r.method + " " + r.path) {
+		op.BodyReadTimeout = -1 // readHere has read the body, and after its end a deadline would cancel the request
+	}
 	if slices.Contains(limitedOperations, r.id) {
 		s.limited[r.method+" "+r.path] = true
 		op.Description += " Also for a token that is limited to names."

@@ -69,7 +69,9 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		r.Body = http.MaxBytesReader(w, sent, maxSnapshot)
 	}
 	r = r.WithContext(auth.WithCaller(r.Context(), c))
-	if s.o.ToLeader != nil && s.needsLeader(pattern) && s.o.ToLeader(w, r, takesHere(pattern)) {
+	// Of an order with `here`, a standby passes on only the event: the leader would take `here` for itself.
+	here := takesHere(pattern) && readHere(r) && s.o.AppendHere != nil && s.o.DecidesHere()
+	if !here && s.o.ToLeader != nil && s.needsLeader(pattern) && s.o.ToLeader(w, r, takesHere(pattern)) {
 		return
 	}
 	if s.o.Cluster != nil && s.access[pattern] > auth.AccessPublic {

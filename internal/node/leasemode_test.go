@@ -260,6 +260,42 @@ func TestOrderHereAtAStandby(t *testing.T) {
 	})
 }
 
+// The standby has not noticed the fault yet, and reaches the holder.
+func TestOrderHereCountsAtTheStandbyThatGotIt(t *testing.T) {
+	for name, fault := range map[string]func(holder *quickNode){
+		"no fault":               func(*quickNode) {},
+		"API server refuses":     func(m *quickNode) { m.setAPIServer(kubetest.Refused) },
+		"API server is silent":   func(m *quickNode) { m.setAPIServer(kubetest.Silent) },
+		"state cannot be stored": func(m *quickNode) { m.process.forbidStoring(true) },
+	} {
+		for verb, want := range map[string]string{"drain": standbySite, "ready": mainSite} {
+			t.Run(name+"/"+verb, func(t *testing.T) {
+				withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
+					m := c.nodes[2]
+					if verb == "drain" {
+						fault(c.leader())
+					}
+					reply, err := m.drain("www", true)
+					if c.must(err); verb == "ready" {
+						fault(c.leader())
+						c.must(m.request("DELETE overrides?match=www.lb.test&here=true", nil, &reply))
+					}
+					if l := reply.Local; (l == nil) != (name == "no fault") || l != nil && l.Node != m.name {
+						t.Errorf("it counts only at %+v", l)
+					}
+					m.answers("www", want, untilAgreed)
+					for _, x := range c.nodes {
+						x.reconnect()
+						x.process.forbidStoring(false)
+					}
+					m.answers("www", want, untilAgreed)
+					c.agree("www", want)
+				})
+			})
+		}
+	}
+}
+
 // The holder's log takes the order, and loses it with the Lease.
 func TestOrderHereOutlivesTheLease(t *testing.T) {
 	withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
