@@ -120,7 +120,7 @@ func (l *Local) Next(in LocalInput) (wake time.Time) {
 	switch {
 	case in.Now.Before(l.probedBy):
 		return earlier(wake, l.probedBy)
-	case in.awaitsFirstOpinions() && in.Now.Before(l.probedBy.Add(maxFirstProbes)):
+	case (in.awaitsFirstOpinions() || len(l.awaitingProbe(in.Report)) > 0) && in.Now.Before(l.probedBy.Add(maxFirstProbes)):
 		return earlier(wake, l.probedBy.Add(maxFirstProbes))
 	case len(l.orders) > 0, l.state.AwaitsRecovery(), l.state.AwaitsThaw(), !in.Confirmed && len(l.Disputed()) > 0:
 		return wake

@@ -1,9 +1,11 @@
 package leader
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
@@ -21,9 +23,34 @@ func (l *Local) lastingVerdicts(r *rota.Report) []rota.Verdict {
 	if s == nil || r == nil {
 		return all
 	}
-	return slices.DeleteFunc(all, func(v rota.Verdict) bool {
+	all = slices.DeleteFunc(all, func(v rota.Verdict) bool {
 		return r.Opinion(v.Target).IsWithheld() && !slices.ContainsFunc(s.Catalog().ServicesWith(v.Target), func(n rota.Name) bool { return mayBeLeftOut(s, n, v.Target) })
 	})
+	return append(all, l.awaitingProbe(r)...)
+}
+
+// awaitingProbe returns the copy's verdicts with a withheld vote on endpoints that a leader has taken out for a failure. The next leader may bring these back
+// with no new probe: min_hold has ended, or it commits an entry from before the trouble. With manual failback, such a verdict would begin a hold.
+func (l *Local) awaitingProbe(r *rota.Report) (out []rota.Verdict) {
+	s := l.state
+	holdsAlone := func(n rota.Name) bool {
+		p := s.Service(n).Policy
+		return p.Failback == rota.FailbackManual && p.FailsOverLocally()
+	}
+	for _, o := range r.Opinions {
+		if !o.IsWithheld() || s.Verdict(o.Target).Status != rota.Down {
+			continue
+		}
+		t, _ := s.Target(o.Target)
+		services := s.Catalog().ServicesWith(o.Target)
+		if !slices.ContainsFunc(services, holdsAlone) && slices.ContainsFunc(services, func(n rota.Name) bool {
+			m := cmp.Or(s.Committed().Selection(n), new(selection.Selection)).Candidate(t.Address)
+			return m != nil && (m.Cause == selection.CauseDown || m.Cause == selection.CauseHeld)
+		}) {
+			out = append(out, s.Verdict(o.Target))
+		}
+	}
+	return out
 }
 
 // mayBeLeftOut reports whether some clients of a service may not get the address of a target. A place may have left an address that others get.

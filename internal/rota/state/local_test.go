@@ -24,6 +24,8 @@ type localNode struct {
 	local leader.Local
 	in    leader.LocalInput
 	found map[string]rota.Status // by address; others are up
+
+	withholds bool // its votes for down
 }
 
 const (
@@ -61,6 +63,11 @@ func (n *localNode) next(committed *state.State) {
 			status = rota.Up
 		}
 		report.Opinions = append(report.Opinions, &rota.Opinion{Target: t.ID, Status: status})
+	}
+	for i, o := range report.Opinions {
+		if n.withholds && o.Status == rota.Down {
+			report.Opinions[i] = o.Withheld()
+		}
 	}
 	n.in.Committed, n.in.Report, n.in.Now, n.in.EventTime = committed, report, n.now, n.now
 	n.local.Next(n.in)
@@ -160,6 +167,34 @@ func TestLocalEndsWhenTheLeaderHasConfirmed(t *testing.T) {
 		}
 		n.in.Confirmed = true
 		n.answersAfter(30*time.Second, localMain)
+	}
+}
+
+// The main site has recovered just before the trouble, and has failed again in it.
+func TestOldRecoveryWaitsForANewProbe(t *testing.T) {
+	for _, committedLate := range []bool{false, true} {
+		for probe, want := range map[rota.Status]string{rota.Up: localMain, rota.Down: localStandby} {
+			t.Run(fmt.Sprint(committedLate, probe), func(t *testing.T) {
+				n := newLocalNode(t, "", func(s *rota.Spec) { s.Services[0].Safety.MinHold = 30 * time.Second })
+				if n.commit("verdict 192.0.2.1 down"); !committedLate {
+					n.commit("verdict 192.0.2.1 up")
+				}
+				n.found[localMain] = rota.Down
+				n.answersAfter(time.Minute, localStandby)
+				n.withholds, n.in.StalledSince = true, time.Time{}
+				if n.answersAfter(0, localStandby); committedLate {
+					n.commit("verdict 192.0.2.1 up")
+				}
+				for range 2 {
+					if err := n.apply(state.Event{Kind: state.EventTick, At: n.now}); err != nil || n.state.Records(localName).Addresses()[0].String() != localMain {
+						t.Fatalf("the leader has not returned to the main site; error: %v", err)
+					}
+					n.answersAfter(time.Second, localStandby)
+				}
+				n.withholds, n.found[localMain] = false, probe
+				n.answersAfter(time.Minute, want)
+			})
+		}
 	}
 }
 
