@@ -1,6 +1,6 @@
 # What one does here. `make` alone lists it.
 .DEFAULT_GOAL := help
-.PHONY: help run demo build provider test test-all test-full nightly race bench bench-publish bench-dns bench-probe bench-size bench-outage bench-clients bench-warnings bench-kubernetes chart-operations two-clusters soak outages forecasts fuzz sim screenshots docs lint fmt generate package image release install clean
+.PHONY: help run demo build provider test test-all test-full nightly race bench bench-publish bench-dns bench-probe bench-size bench-restart bench-outage bench-clients bench-warnings bench-kubernetes chart-operations two-clusters soak outages forecasts fuzz sim screenshots docs lint fmt generate package image release install clean
 
 TOOL    := go tool -modfile=tools/go.mod
 # The time limit only ends a hang, so a busy machine must not reach it.
@@ -68,6 +68,9 @@ bench-probe: ## probes a second, memory a target and 100,000 targets beside HAPr
 
 bench-size: ## start, memory and single changes with SERVICES=1000,10000,100000, three nodes and BIND (half an hour)
 	$(TEST) ./test/bench/size -run='^$$' -bench='Size|Steered' -benchtime=1x -services=$(SERVICES) -cluster=10000 -bind=10000
+
+bench-restart: package ## how long queries wait during each kind of restart, with the package under systemd (as root, 3 minutes)
+	./scripts/installed '$(VERSION)' restarts
 
 bench-outage: ## what clients lose in 22 outages, beside gdnsd and behind Unbound; fails if it is more than allowed, or if an incident tells it wrongly (as root, 5 to 10 minutes)
 	$(TEST) ./test/bench/outage -run='^$$' -bench=Outages -benchtime=1x -full
