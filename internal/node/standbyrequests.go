@@ -38,8 +38,8 @@ const (
 )
 
 const (
-	maxStandbyRequest = 4 << 20         // bytes
-	catchUpTimeout    = 3 * time.Second // for the stored state after an order
+	maxStandbyRequest = maxConfirmRequest // an order for a site is as large
+	catchUpTimeout    = 3 * time.Second   // for the stored state after an order
 )
 
 // serveStandbys opens a port for the standbys. It stays open until the next term of this replica, for askWhoNotifies. After an error the leader goes on without it.

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -14,17 +15,15 @@ const LocalAfter = 5 * time.Second
 // Local decides for the name server of a node that cannot commit: it has no leader, or a log cannot be written. It does what
 // a leader does, with the node's own report and on a private copy of the committed state. The zero value is ready.
 type Local struct {
-	state    *state.State // nil: there is no copy
-	outdated bool         // the copy has an order that was refused, or a vote that is withheld
-	leader   Leader
-	input    LocalInput     // the last one
-	orders   []state.Event  // of people, and EventHold; oldest first
-	searched *state.State   // the last copy in which keepOwnFailovers has looked
-	resumed  []rota.Verdict // for the first copy
-
-	// Both are zero while the node does not commit.
-	probedBy  time.Time // the earliest end of the copy
-	proposeBy time.Time // the end of the wait for Proposal
+	state          *state.State // nil: there is no copy
+	kept, keptFrom *state.State // the result of State.WithKeptAnswers, and its copy
+	outdated       bool         // the copy has an order that was refused, or a vote that is withheld
+	leader         Leader
+	input          LocalInput     // the last one
+	orders         []state.Event  // of people, and EventHold; oldest first
+	searched       *state.State   // the last copy in which keepOwnFailovers has looked
+	resumed        []rota.Verdict // for the first copy
+	probedBy       time.Time      // the earliest end of the copy; zero: the node does not commit yet
 }
 
 // LocalInput is what a node knows at one moment.
@@ -61,7 +60,7 @@ func (l *Local) Clone() Local {
 }
 
 // State returns the local copy, or nil if the name server must answer from the committed state.
-func (l *Local) State() *state.State { return l.state }
+func (l *Local) State() *state.State { return cmp.Or(l.kept, l.state) }
 
 // Decisions returns what to store.
 func (l *Local) Decisions() LocalDecisions {
@@ -103,24 +102,27 @@ func (l *Local) Next(in LocalInput) (wake time.Time) {
 			return begin
 		}
 	}
+	before, withholds := l.State(), slices.ContainsFunc(in.Report.Opinions, (*rota.Opinion).IsWithheld)
 	l.follow(in)
 	wake = l.judge(in)
 	l.keepOwnFailovers()
+	if withholds && before != nil {
+		l.keepAnswers(before)
+	} else {
+		l.kept, l.keptFrom = nil, nil
+	}
 	if stalled {
-		l.probedBy, l.proposeBy = time.Time{}, time.Time{}
+		l.probedBy = time.Time{}
 		return wake
 	}
 	// The votes of the other vantages may be from the time of the fault, so they first get the time for new probes.
 	if l.probedBy.IsZero() {
-		l.probedBy, l.proposeBy = in.Now.Add(l.state.TimeToProbeAgain()), in.Now.Add(maxFirstProbes)
-	}
-	if len(l.orders) > 0 && in.Now.Before(l.proposeBy) {
-		wake = earlier(wake, l.proposeBy)
+		l.probedBy = in.Now.Add(l.state.TimeToProbeAgain())
 	}
 	switch {
 	case in.Now.Before(l.probedBy):
 		return earlier(wake, l.probedBy)
-	case (in.awaitsFirstOpinions() || len(l.awaitingProbe(in.Report)) > 0) && in.Now.Before(l.probedBy.Add(maxFirstProbes)):
+	case (withholds || in.awaitsFirstOpinions()) && in.Now.Before(l.probedBy.Add(maxFirstProbes)):
 		return earlier(wake, l.probedBy.Add(maxFirstProbes))
 	case len(l.orders) > 0, l.state.AwaitsRecovery(), l.state.AwaitsThaw(), !in.Confirmed && len(l.Disputed()) > 0:
 		return wake
@@ -129,7 +131,7 @@ func (l *Local) Next(in LocalInput) (wake time.Time) {
 	return time.Time{}
 }
 
-// maxFirstProbes limits the waits for new probes, because some targets never get an opinion, and vantages may go on to disagree.
+// maxFirstProbes limits the wait for withheld votes and awaitsFirstOpinions, because some targets never get an opinion.
 const maxFirstProbes = 15 * time.Second
 
 // awaitsFirstOpinions reports whether a replica has not finished the probes that began with its copy. A holder whose link flaps would otherwise end

@@ -136,45 +136,17 @@ func (l *Local) keepOwnFailovers() {
 
 // Proposal returns the oldest order as an event for the leader, and false if there is none. The order ends when the committed
 // state has it, or with Forget. A hold waits for the end of a freeze.
-//
-// The committed verdicts may be from before the trouble. So an order first waits for new ones if it could send clients to an endpoint that has failed since.
 func (l *Local) Proposal(committed *state.State, now time.Time) (state.Event, bool) {
 	i := slices.IndexFunc(l.orders, func(e state.Event) bool { return e.Kind != state.EventHold || committed.Frozen() == nil })
 	if i < 0 {
 		return state.Event{}, false
 	}
 	e := l.orders[i]
-	if l.input.Now.Before(l.proposeBy) && slices.ContainsFunc(servicesOf(e), func(n rota.Name) bool { return doubtsUnusedEndpoint(l.input.Report, committed, n) }) {
-		return state.Event{}, false
-	}
 	e.Overrides = without(e.Overrides, func(o rota.Override) bool { return !o.ActiveAt(now) })
 	if e = adaptOrder(committed, e, now); !feature.OverrideEnds.In(committed.Format()) {
 		e.Ends = nil
 	}
 	return committed.Revision().ForAllNodes(e), true
-}
-
-func servicesOf(order state.Event) []rota.Name {
-	out := slices.Clone(order.Failback)
-	for _, o := range order.Overrides {
-		out = append(out, o.Endpoint.Service)
-	}
-	for _, id := range order.Lift {
-		out = append(out, id.Service)
-	}
-	for _, f := range order.Failovers {
-		out = append(out, f.Service)
-	}
-	slices.Sort(out)
-	return slices.Compact(out)
-}
-
-// doubtsUnusedEndpoint reports whether an endpoint that some clients of a service do not get is up in the state, but not in the report.
-func doubtsUnusedEndpoint(r *rota.Report, s *state.State, n rota.Name) bool {
-	return s.ServiceList().Has(n) && slices.ContainsFunc(slices.Concat(s.Catalog().RequiredOf(n)...), func(id rota.TargetID) bool {
-		o := r.Opinion(id)
-		return s.Verdict(id).Status == rota.Up && (o == nil || o.Status != rota.Up) && mayBeLeftOut(s, n, id)
-	})
 }
 
 // Forget ends an order that the leader has refused or stored. Call Next before State.

@@ -130,37 +130,6 @@ func TestLateOrdersAndHolds(t *testing.T) {
 	}
 }
 
-func TestLateOrderWaitsForNewVerdicts(t *testing.T) {
-	for steps, gainsClients := range map[string]string{
-		"there fail, cut, here failback": localMain,
-		"there drain, cut, here lift":    localMain,
-		"here drain":                     localStandby,
-		"here fail":                      localStandby,
-	} {
-		for end, happen := range map[string]func(*localNode){
-			"the leader finds it down": func(n *localNode) { n.commit("verdict " + gainsClients + " down") },
-			"the node finds it up":     func(n *localNode) { clear(n.found) },
-			"they go on to disagree":   func(n *localNode) { n.now = n.now.Add(15 * time.Second) },
-		} {
-			for _, found := range []rota.Status{rota.Down, rota.Unknown} {
-				n := newLocalNode(t, "manual", failsOverAlone)
-				proposes := func() bool {
-					n.next(n.state)
-					_, ok := n.local.Proposal(n.state, n.now)
-					return ok
-				}
-				n.play(steps)
-				if n.found[gainsClients], n.in.StalledSince = found, (time.Time{}); proposes() {
-					t.Errorf("%s: it is proposed while the node finds %s %v", steps, gainsClients, found)
-				}
-				if happen(n); !proposes() {
-					t.Errorf("%s, %v: it still waits when %s", steps, found, end)
-				}
-			}
-		}
-	}
-}
-
 func TestLateThawEndsNoLaterFreeze(t *testing.T) {
 	n := newLocalNode(t, "", nil)
 	thaw := n.orderOf("", "thaw")
