@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -126,7 +127,8 @@ func (m *leaseMode) campaign(ctx context.Context) error {
 			err = nil
 		}
 		l.Release()
-		if ctx.Err() != nil {
+		if m.node.stopping.Err() != nil {
+			<-ctx.Done()
 			return err
 		}
 		m.failure.Store(nil)
@@ -203,20 +205,6 @@ type claimError struct{ error }
 // openTerm opens a log with the stored state.
 func (m *leaseMode) openTerm(l *kube.Leadership, data map[string][]byte) (*leaseTerm, error) {
 	n := m.node
-	if b := data[storedState]; len(b) > 0 {
-		in, err := unpack(b)
-		if err == nil {
-			err = cluster.Inherit(n.dir, in)
-		}
-		switch {
-		case errors.Is(err, cluster.ErrRunning):
-			return nil, fmt.Errorf("%w, or %w", errLogStillOpen, err)
-		case errors.As(err, new(syscall.Errno)):
-			return nil, fmt.Errorf("the stored state cannot be written to the data directory: %w", err)
-		case err != nil:
-			return nil, fmt.Errorf("the ConfigMap %s has a state that cannot be used: if a newer version of rota wrote it, run that version; to begin without overrides and answers, delete it: %w", m.object.Name(), err)
-		}
-	}
 	earlier, err := unpackWrites(data[storedWrites])
 	if err != nil {
 		m.log.Warn("it is unknown what earlier leaders changed in the DNS: the limits on changes count anew", "err", err)
@@ -230,7 +218,7 @@ func (m *leaseMode) openTerm(l *kube.Leadership, data map[string][]byte) (*lease
 	if err != nil {
 		return nil, err
 	}
-	if t.own, err = openOwnLog(n, built.Config, t.store); err != nil {
+	if t.own, err = m.openInTime(func() (*ownLog, error) { return m.openLog(built.Config, data[storedState], t.store) }); err != nil {
 		return nil, err
 	}
 	first, last, err := t.own.attach(built)
@@ -242,6 +230,52 @@ func (m *leaseMode) openTerm(l *kube.Leadership, data map[string][]byte) (*lease
 	first.Add("unstored failovers", func(ctx context.Context) error { return m.watchUnstored(ctx, t) })
 	t.parts = append(first, last...)
 	return t, nil
+}
+
+func (m *leaseMode) openLog(cfg *config.Config, stored []byte, s storage) (*ownLog, error) {
+	if len(stored) > 0 {
+		in, err := unpack(stored)
+		if err == nil {
+			err = cluster.Inherit(m.node.dir, in)
+		}
+		switch {
+		case errors.Is(err, cluster.ErrRunning):
+			return nil, fmt.Errorf("%w, or %w", errLogStillOpen, err)
+		case errors.As(err, new(syscall.Errno)):
+			return nil, fmt.Errorf("the stored state cannot be written to the data directory: %w", err)
+		case err != nil:
+			return nil, fmt.Errorf("the ConfigMap %s has a state that cannot be used: if a newer version of rota wrote it, run that version; to begin without overrides and answers, delete it: %w", m.object.Name(), err)
+		}
+	}
+	return openOwnLog(m.node, cfg, s)
+}
+
+// maxOpenTime is how long a new holder keeps the Lease while its disk does not answer.
+const maxOpenTime = 30 * time.Second
+
+// openInTime gives up after maxOpenTime, or when the node stops. A log that opens later is closed.
+func (m *leaseMode) openInTime(open func() (*ownLog, error)) (*ownLog, error) {
+	ctx, cancel := context.WithTimeout(m.node.stopping, maxOpenTime)
+	defer cancel()
+	var own *ownLog
+	opened := make(chan error)
+	go func() {
+		var err error
+		own, err = open()
+		select {
+		case opened <- err:
+		case <-ctx.Done():
+			if err == nil {
+				_ = own.close() // it has no new event
+			}
+		}
+	}()
+	select {
+	case err := <-opened:
+		return own, err
+	case <-ctx.Done():
+		return nil, cmp.Or(m.node.stopping.Err(), errLogStillOpen)
+	}
 }
 
 // followOwnLog makes the state of a term that of the replica, as soon as it has the services. A leader that has inherited none must not deny their names.

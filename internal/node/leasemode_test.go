@@ -226,6 +226,39 @@ func TestHangingDiskOfAReplicaIsReportedWhileItLasts(t *testing.T) {
 	})
 }
 
+func TestNewHolderWithHangingDisk(t *testing.T) {
+	for name, then := range map[string]func(c *quickCluster, m *quickNode){
+		"stops": func(_ *quickCluster, m *quickNode) { m.end() },
+		"stops during a reload": func(_ *quickCluster, m *quickNode) {
+			m.process.hangUp()
+			time.Sleep(time.Second)
+			m.end()
+		},
+		"leaves the Lease to another": func(c *quickCluster, _ *quickNode) {
+			c.nodes[0].start()
+			c.await("the other leads", func() bool { return c.leader() == c.nodes[0] })
+		},
+		"leads when its disk works": func(c *quickCluster, m *quickNode) {
+			time.Sleep(2 * maxOpenTime)
+			m.room.Store(0)
+			c.await("it leads", func() bool { return c.leader() == m && m.status().Healthy })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withReplicas(t, oneStandby, func(_ *testing.T, c *quickCluster) {
+				m := c.nodes[1]
+				m.room.Store(diskHangs)
+				c.nodes[2].end()
+				c.nodes[0].end()
+				time.Sleep(5 * time.Second)
+				then(c, m)
+				m.room.Store(0)
+				time.Sleep(time.Minute)
+			})
+		})
+	}
+}
+
 func TestOrderHereAtAStandby(t *testing.T) {
 	withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
 		m := c.nodes[2]
