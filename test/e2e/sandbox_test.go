@@ -22,6 +22,11 @@ func TestSandbox(t *testing.T) {
 	if err != nil {
 		t.Skip(err)
 	}
+	for _, temporary := range []string{"/tmp/", "/var/tmp/", "/dev/shm/"} {
+		if strings.HasPrefix(cache, temporary) {
+			t.Skip("the user's cache is in ", temporary)
+		}
+	}
 	dir, err := os.MkdirTemp(cache, "rota-e2e-")
 	if err != nil {
 		t.Skip(err)
