@@ -158,6 +158,11 @@ func (w *faultWorld) update() {
 		if m.room.Load() != 0 || !w.hasGoodLines(m, w.c.nodes) {
 			facts.hindered = time.Now()
 		}
+		for e, f := range facts.aloneDown {
+			if m.running.Load() == nil && within(2*time.Second, f.last) { // the next process has these verdicts until its first probes
+				facts.aloneDown.note(e)
+			}
+		}
 	}
 	for _, m := range w.running() {
 		w.updateVotes(m)
