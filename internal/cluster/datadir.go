@@ -99,7 +99,7 @@ func lock(path string) (unlock func() error, err error) {
 	if err := f.Truncate(0); err == nil {
 		_, _ = f.WriteAt([]byte(strconv.Itoa(os.Getpid())+"\n"), 0)
 	}
-	return f.Close, nil
+	return func() error { return files.UnlockAndClose(f) }, nil
 }
 
 // Join prepares an empty data directory for a node that waits until the leader of a cluster adds it. It refuses a

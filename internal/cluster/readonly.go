@@ -30,7 +30,7 @@ func lockReadOnly(dir string, why error) (unlock func() error, err error) {
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		return nil, errors.Join(fmt.Errorf("%w, with the data directory %s: %w", ErrRunning, dir, err), f.Close())
 	}
-	return f.Close, nil
+	return func() error { return files.UnlockAndClose(f) }, nil
 }
 
 // lock opens the data directory, read-only if it cannot be written.

@@ -168,7 +168,7 @@ func (z *Backend) locked(ctx context.Context, do func() error) error {
 	if err != nil {
 		return z.failed(err, false)
 	}
-	defer lock.Close() // which unlocks
+	defer files.UnlockAndClose(lock)
 	for end := time.Now().Add(lockWait); ; {
 		err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 		if err == nil {
