@@ -5,6 +5,8 @@ import (
 	"errors"
 	"slices"
 	"time"
+
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // Entries are incidents as they are stored and sent. They stay JSON, so that a node accepts the fields of a later release.
@@ -113,6 +115,34 @@ func (j *Journal) Follow(ask func(Request) (Reply, error), now time.Time) error 
 	j.started, j.since, j.waiting = earlier(j.started, now), time.Time{}, nil
 	j.trim(now)
 	return nil
+}
+
+// AddFirstProbes adds a follower's first failed probe to new incidents that have none: the leader's own probes may pass, as in a site without its uplink.
+// The next Follow tells the leader.
+func (j *Journal) AddFirstProbes(view func() *status.View, now time.Time) {
+	lacksProbe := func(e *entry) bool {
+		return e.isOpen() && e.ofEndpoints() && e.last().FirstProbe.IsZero() && now.Sub(e.last().Down) < settling
+	}
+	j.mu.Lock()
+	needed := slices.ContainsFunc(j.entries, lacksProbe)
+	j.mu.Unlock()
+	if !needed {
+		return
+	}
+	v := view()
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for _, e := range j.entries {
+		if !lacksProbe(e) {
+			continue
+		}
+		p, lastEnd := e.last(), e.Episodes[max(0, len(e.Episodes)-2)].Ended
+		for _, m := range e.Members {
+			if at := v.FirstFailedProbe(m.Endpoint, p.Down); at.After(lastEnd) {
+				p.FirstProbe, p.ProbedBy, e.encoded = earlier(p.FirstProbe, at), v.Node(), nil
+			}
+		}
+	}
 }
 
 func (j *Journal) request(offer []string) Request {

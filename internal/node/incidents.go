@@ -129,6 +129,7 @@ func (k *incidentKeeper) look(ctx context.Context, observed bool) (_ bool, took 
 		return k.leader().incidents(ctx, q)
 	}
 	if follows && k.Follow(ask, k.events.Now()) == nil { // an older leader does not know the request
+		k.AddFirstProbes(k.view, k.events.Now())
 		return false, took
 	}
 	observe()

@@ -68,6 +68,16 @@ func TestIncidentOutlivesRestartsAndLeaders(t *testing.T) {
 	})
 }
 
+func TestIncidentThatTheLeaderDoesNotSee(t *testing.T) {
+	inModes(t, "three", onlyWWW, func(_ *testing.T, c *quickCluster, _ *quickNode) {
+		for _, m := range c.leader().others() {
+			c.setStatus(rota.Down, m.name+" "+mainSite)
+		}
+		time.Sleep(time.Minute)
+		c.wantIncident("The first probe fails, on node", "!on node "+c.leader().name, "!unknown", "!at least")
+	})
+}
+
 func TestIncidentOfANodeThatDecidesAlone(t *testing.T) {
 	inModes(t, "alone two lease", onlyWWW, func(t *testing.T, c *quickCluster, last *quickNode) {
 		end := last.stall()

@@ -238,7 +238,22 @@ func (f *Fault) TTL() time.Duration { return time.Duration(f.trouble.TTL) * time
 
 // FirstFailedProbe returns when this node first saw the endpoint fail after it was up, or zero.
 func (f *Fault) FirstFailedProbe() time.Time {
-	if p, _ := f.in.view.probes(f.verdict.Target); !p.FirstFailure.After(f.Since) {
+	return f.in.view.firstFailure(f.verdict.Target, f.Since)
+}
+
+// FirstFailedProbe is Fault.FirstFailedProbe for an endpoint that was down at a time.
+func (v *View) FirstFailedProbe(id rota.EndpointID, down time.Time) time.Time {
+	for _, e := range cmp.Or(v.State.Service(id.Service), &rota.Service{}).Endpoints {
+		if e.Address == id.Address {
+			d, _, _ := v.State.DecidingVerdict(id.Service, &e)
+			return v.firstFailure(d.Target, down)
+		}
+	}
+	return time.Time{}
+}
+
+func (v *View) firstFailure(id rota.TargetID, down time.Time) time.Time {
+	if p, _ := v.probes(id); !p.FirstFailure.After(down) {
 		return p.FirstFailure
 	}
 	return time.Time{}
