@@ -219,7 +219,7 @@ func TestHangingDiskOfAReplicaIsReportedWhileItLasts(t *testing.T) {
 		c.connectAPIServer(kubetest.Refused)
 		time.Sleep(time.Minute)
 		m.setAPIServer(kubetest.Connected)
-		c.await("it names the disk", func() bool { return strings.Contains(fmt.Sprint(m.status().Trouble), errLogStillOpen.Error()) })
+		c.await("it names the disk", func() bool { return strings.Contains(fmt.Sprint(m.status().Trouble), errDiskHangs.Error()) })
 		c.connectAPIServer(kubetest.Connected)
 		m.room.Store(0)
 		c.await("it is healthy", func() bool { return m.status().Healthy })
