@@ -37,14 +37,11 @@ func (e *Election) LastRenewal() Renewal {
 	return e.renewal
 }
 
-// maxSilence is the longest usual time between two answers of the API server. One request may fail.
-func (e *Election) maxSilence() time.Duration { return 2*e.timing.RetryPeriod + time.Second }
-
-// Contact says whether the API server answers this process.
+// Contact says whether the API server answers this process. One request may fail.
 func (e *Election) Contact() rota.Contact {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return rota.ContactWithin(e.maxSilence(), e.started, e.answered, time.Now())
+	return rota.ContactWithin(2*e.timing.RetryPeriod+time.Second, e.started, e.answered, time.Now())
 }
 
 // Observe reads the Lease until ctx ends, and does not try to take it.
