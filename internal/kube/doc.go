@@ -18,5 +18,5 @@
 //   - Nodes and their checks: node.go, servingnodes.go, handover.go, check.go
 //   - Who gets a name, a port or a status: nameowner.go, sharedname.go, guard.go, owner.go
 //   - Writing statuses and Events: status.go, event.go
-//   - The election by a Lease, and the stored state: lease.go, renewal.go, stateobject.go, contact.go
+//   - The election by a Lease, and the stored state: lease.go, renewal.go, stepdown.go, stateobject.go, contact.go
 package kube

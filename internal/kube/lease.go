@@ -229,6 +229,9 @@ type leaseLock struct {
 
 	lease   *coordinationv1.Lease // as it was read or written last; nil: there is none, or it was not read yet
 	changed time.Time             // when it was seen that the holder has changed or renewed the Lease, or that somebody has deleted it
+
+	lastSlowRead time.Time // or failed one, while another process was the holder
+	lastGap      renewalGap
 }
 
 // mine reports whether this process is the holder.
@@ -236,7 +239,12 @@ func (l *leaseLock) mine() bool { return holderOf(l.lease) == l.election.identit
 
 // take tries to become the holder. It returns whether that has worked.
 func (l *leaseLock) take(ctx context.Context) bool {
-	if l.read(ctx) != nil {
+	begun := time.Now()
+	err := l.read(ctx)
+	if err != nil || time.Since(begun) > l.election.timing.RetryPeriod {
+		l.lastSlowRead = time.Now()
+	}
+	if err != nil {
 		return false
 	}
 	valid := time.Duration(0)
@@ -250,12 +258,13 @@ func (l *leaseLock) take(ctx context.Context) bool {
 		}
 	}
 	if valid > 0 && time.Since(l.changed) <= valid {
+		l.askFlappingHolderToStepDown(ctx)
 		return false
 	}
 	return l.write(ctx, l.next()) == nil
 }
 
-// renew renews the Lease until ctx ends, another process has it, or it could not be renewed for RenewDeadline.
+// renew renews the Lease until ctx ends, another process has it or asks for it, or it could not be renewed for RenewDeadline.
 func (l *leaseLock) renew(ctx context.Context) {
 	tick := time.NewTicker(l.election.timing.RetryPeriod)
 	defer tick.Stop()
@@ -265,7 +274,7 @@ func (l *leaseLock) renew(ctx context.Context) {
 			continue
 		}
 		// Somebody may have changed a label, or deleted the Lease.
-		if l.read(ctx) == nil && l.lease != nil && !l.mine() || time.Since(last) >= l.election.timing.RenewDeadline {
+		if l.read(ctx) == nil && l.lease != nil && (!l.mine() || l.isAskedToStepDown()) || time.Since(last) >= l.election.timing.RenewDeadline {
 			return
 		}
 	}
@@ -322,6 +331,7 @@ func (l *leaseLock) write(ctx context.Context, next coordinationv1.LeaseSpec) er
 	asked, leases := time.Now(), l.election.client.Leases(l.election.namespace)
 	is := cmp.Or(l.lease.DeepCopy(), &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Namespace: l.election.namespace, Name: l.election.name}})
 	is.Spec = next
+	delete(is.Annotations, annotationStepDown)
 	l.election.announce(is)
 	var err error
 	if l.lease == nil {

@@ -37,11 +37,14 @@ func (e *Election) LastRenewal() Renewal {
 	return e.renewal
 }
 
-// Contact says whether the API server answers this process. One request may fail.
+// maxSilence is the longest usual time between two answers of the API server. One request may fail.
+func (e *Election) maxSilence() time.Duration { return 2*e.timing.RetryPeriod + time.Second }
+
+// Contact says whether the API server answers this process.
 func (e *Election) Contact() rota.Contact {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return rota.ContactWithin(2*e.timing.RetryPeriod+time.Second, e.started, e.answered, time.Now())
+	return rota.ContactWithin(e.maxSilence(), e.started, e.answered, time.Now())
 }
 
 // Observe reads the Lease until ctx ends, and does not try to take it.

@@ -46,8 +46,9 @@ type configFile struct {
 
 	marked           atomic.Pointer[markedConfig]
 	configDifference atomic.Pointer[configDifference]
-	outdated         atomic.Pointer[fileMark] // see isOutdated
-	waiting          *waitingEdit             // guarded by Node.reloading
+	outdated         atomic.Pointer[fileMark]  // see isOutdated
+	noticed          atomic.Pointer[time.Time] // an edit that is not read yet: an earlier reload may wait long for a leader
+	waiting          *waitingEdit              // guarded by Node.reloading
 }
 
 // fileMark is what a node stores about its file.
@@ -244,7 +245,7 @@ func (own *ownLog) applyEditedFile(ctx context.Context) error {
 			n.reloading.Unlock()
 			break
 		}
-		err := own.appendEdit(ctx, now)
+		err := own.appendEdit(ctx, now, time.Now())
 		if err == nil {
 			n.file.record(n.packActiveConfig())
 		}

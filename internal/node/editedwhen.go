@@ -16,7 +16,7 @@ import (
 // waitingEdit is a version of the file that is not in force yet.
 type waitingEdit struct {
 	Mark  fileMark  `json:"mark"`
-	Since time.Time `json:"since"` // when the node first read it
+	Since time.Time `json:"since"` // when the node first noticed it
 }
 
 // storedMark is the content of membership.ConfigMarkFile.
@@ -34,9 +34,9 @@ func (c *configFile) store(m storedMark) error {
 	return files.WritePadded(filepath.Join(c.dir, membership.ConfigMarkFile), text, 2*len(text))
 }
 
-// editedAt returns when the node first tried to put this version of its file in force, also before a restart. It is zero if no other node has a file.
+// editedAt returns when the node first noticed this version of its file, also before a restart. It is zero if no other node has a file.
 // The caller holds Node.reloading.
-func (c *configFile) editedAt(cfg *config.Config) time.Time {
+func (c *configFile) editedAt(cfg *config.Config, noticed time.Time) time.Time {
 	mark, err := c.configMark(cfg)
 	if !c.clustered || c.alone() || err != nil {
 		return time.Time{}
@@ -46,7 +46,7 @@ func (c *configFile) editedAt(cfg *config.Config) time.Time {
 		c.waiting = stored.Waiting
 	}
 	if c.waiting == nil || mark.editedSince(c.waiting.Mark) {
-		c.waiting = &waitingEdit{mark, c.events.Now().UTC().Round(0)}
+		c.waiting = &waitingEdit{mark, c.events.Now().Add(-time.Since(noticed)).UTC().Round(0)}
 	}
 	if err == nil && (stored.Waiting == nil || !stored.Waiting.Since.Equal(c.waiting.Since)) {
 		if err := c.store(storedMark{stored.fileMark, c.waiting}); err != nil {
@@ -64,10 +64,10 @@ func (c *configFile) isOutdated(mark fileMark) bool {
 
 // appendEdit puts an edited file in force, unless a later edit has come first. Then it is like any older file: configFile.troubles says that it differs.
 // The caller holds Node.reloading.
-func (own *ownLog) appendEdit(ctx context.Context, cfg *config.Config) error {
+func (own *ownLog) appendEdit(ctx context.Context, cfg *config.Config, noticed time.Time) error {
 	file := own.node.file
 	file.outdated.Store(nil)
-	err := own.appendSpec(ctx, cfg, true, file.editedAt(cfg))
+	err := own.appendSpec(ctx, cfg, true, file.editedAt(cfg, noticed))
 	if !errors.Is(err, state.ErrOutdated) {
 		return err
 	}

@@ -154,6 +154,7 @@ func (r *faultRun) suffer(round []faultStep) {
 		if s.atLeader {
 			m = cmp.Or(r.leader(), m)
 		}
+		r.judge.update() // a fault may have ended by itself within the last second, and the step may remove the signs of that
 		r.note("%s (node %s, n: %d)", s.kind, m.name, s.n)
 		if kind.disturbs {
 			r.judge.elections = append(r.judge.elections, time.Now())

@@ -143,8 +143,8 @@ func (m *leaseMode) campaign(ctx context.Context) error {
 	}
 }
 
-// errLogStillOpen says that the log of the last term could not be closed yet.
-var errLogStillOpen = errors.New("a write of its last term still waits for the disk")
+// errDiskHangs says that the log could not be opened in time, or that of the last term not closed.
+var errDiskHangs = errors.New("a write to its data directory still waits for the disk")
 
 // watchDisk ends the report that a full or slow disk has kept this replica from leading, when the disk works again. Its next term may be months away.
 func (m *leaseMode) watchDisk(ctx context.Context) error {
@@ -153,7 +153,7 @@ func (m *leaseMode) watchDisk(ctx context.Context) error {
 	return lifecycle.RunDetached(ctx, func() {
 		for clock.Pause(ctx, leadAgainAfter, nil) == nil {
 			f := m.failure.Load()
-			byDisk := f != nil && (errors.Is(f.err, syscall.ENOSPC) || errors.Is(f.err, syscall.EDQUOT) || errors.Is(f.err, errLogStillOpen))
+			byDisk := f != nil && (errors.Is(f.err, syscall.ENOSPC) || errors.Is(f.err, syscall.EDQUOT) || errors.Is(f.err, errDiskHangs))
 			if byDisk && files.WriteBytes(trial, 0o600, make([]byte, room)) == nil && os.Remove(trial) == nil {
 				m.failure.CompareAndSwap(f, nil)
 			}
@@ -240,7 +240,7 @@ func (m *leaseMode) openLog(cfg *config.Config, stored []byte, s storage) (*ownL
 		}
 		switch {
 		case errors.Is(err, cluster.ErrRunning):
-			return nil, fmt.Errorf("%w, or %w", errLogStillOpen, err)
+			return nil, fmt.Errorf("%w, or %w", errDiskHangs, err)
 		case errors.As(err, new(syscall.Errno)):
 			return nil, fmt.Errorf("the stored state cannot be written to the data directory: %w", err)
 		case err != nil:
@@ -274,7 +274,7 @@ func (m *leaseMode) openInTime(open func() (*ownLog, error)) (*ownLog, error) {
 	case err := <-opened:
 		return own, err
 	case <-ctx.Done():
-		return nil, cmp.Or(m.node.stopping.Err(), errLogStillOpen)
+		return nil, cmp.Or(m.node.stopping.Err(), errDiskHangs)
 	}
 }
 

@@ -219,11 +219,44 @@ func TestHangingDiskOfAReplicaIsReportedWhileItLasts(t *testing.T) {
 		c.connectAPIServer(kubetest.Refused)
 		time.Sleep(time.Minute)
 		m.setAPIServer(kubetest.Connected)
-		c.await("it names the disk", func() bool { return strings.Contains(fmt.Sprint(m.status().Trouble), errLogStillOpen.Error()) })
+		c.await("it names the disk", func() bool { return strings.Contains(fmt.Sprint(m.status().Trouble), errDiskHangs.Error()) })
 		c.connectAPIServer(kubetest.Connected)
 		m.room.Store(0)
 		c.await("it is healthy", func() bool { return m.status().Healthy })
 	})
+}
+
+// Each interruption is too short for the Lease to expire.
+func TestFlappingHolderStepsDown(t *testing.T) {
+	for name, x := range map[string]struct {
+		fault          kubetest.Connection
+		pause          time.Duration
+		all, stepsDown bool
+	}{
+		"its link flaps":              {fault: kubetest.Silent, pause: time.Second, stepsDown: true},
+		"only it is refused":          {fault: kubetest.Refused, pause: 5 * time.Second, stepsDown: true},
+		"its link seldom fails":       {fault: kubetest.Silent, pause: 73 * time.Second},
+		"the API server is slow":      {fault: kubetest.Silent, pause: 5 * time.Second, all: true},
+		"the API server is restarted": {fault: kubetest.Refused, pause: 5 * time.Second, all: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
+				holder := c.leader()
+				for range 4 {
+					if holder.setAPIServer(x.fault); x.all {
+						c.connectAPIServer(x.fault)
+					}
+					time.Sleep(6 * time.Second)
+					c.connectAPIServer(kubetest.Connected)
+					time.Sleep(x.pause)
+				}
+				c.await("a replica leads", func() bool { return c.leader() != nil })
+				if got := c.leader() != holder; got != x.stepsDown {
+					t.Errorf("another replica leads: %v", got)
+				}
+			})
+		})
+	}
 }
 
 func TestNewHolderWithHangingDisk(t *testing.T) {

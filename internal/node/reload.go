@@ -95,18 +95,33 @@ func (c *currentConfig) whileInForce(ctx context.Context, start func(context.Con
 
 // watchConfig calls reload on SIGHUP, when the content of the configuration changes, and some time after errPassing.
 func (n *Node) watchConfig(ctx context.Context) error {
-	edited := make(chan struct{}, 1)
+	edited, hangups := make(chan struct{}, 1), make(chan struct{}, 1)
+	ask := func(reload chan<- struct{}) {
+		select {
+		case reload <- struct{}{}:
+		default: // one is due already
+		}
+	}
 	g, ctx := errgroup.WithContext(ctx)
 	if n.Load != nil {
 		g.Go(func() error {
 			return source.Watch(ctx, ReloadEvery, source.Disk{}, func() (source.Files, bool) { return n.current.Load().sources() }, func() {
-				select {
-				case edited <- struct{}{}:
-				default: // a reload is due already
-				}
+				n.file.noticed.CompareAndSwap(nil, new(time.Now())) // a SIGHUP for the same edit comes earlier
+				ask(edited)
 			})
 		})
 	}
+	g.Go(func() error {
+		for {
+			select {
+			case <-ctx.Done():
+				return nil
+			case <-n.Hangups:
+				n.file.noticed.Store(new(time.Now()))
+				ask(hangups)
+			}
+		}
+	})
 	g.Go(func() error {
 		var again <-chan time.Time
 		for {
@@ -114,7 +129,7 @@ func (n *Node) watchConfig(ctx context.Context) error {
 			select {
 			case <-ctx.Done():
 				return nil
-			case <-n.Hangups:
+			case <-hangups:
 				if n.ReopenLog != nil {
 					if err := n.ReopenLog(); err != nil {
 						n.log.Error("the log file cannot be reopened; the old one stays in use", "err", err)
@@ -160,11 +175,13 @@ func (f *activeConfig) sources() (s source.Files, refused bool) {
 
 // reload puts the configuration file in force. The error says why this failed, or which part of the file needs a restart.
 func (n *Node) reload(ctx context.Context, why string) error {
+	n.file.noticed.CompareAndSwap(nil, new(time.Now()))
 	n.reloading.Lock()
 	defer n.reloading.Unlock()
+	noticed := cmp.Or(n.file.noticed.Swap(nil), new(time.Now()))
 	defer lifecycle.NotifyReloading()()
 	old := n.current.config()
-	err := n.tryReload(ctx)
+	err := n.tryReload(ctx, *noticed)
 	n.logEdit(ctx, why, old.ChangedKeys(n.current.config(), logging.MaxKeys)) // also after an error, changes of access are in force
 	if err != nil {
 		n.current.refuse(n.log, err, "because", why)
@@ -187,7 +204,7 @@ func retry(err error) <-chan time.Time {
 
 // tryReload first does everything that can fail, and appends the event last. If the event is refused, the old zones are restored. Only changes of access
 // are in force before, so that a revoked token is refused at once.
-func (n *Node) tryReload(ctx context.Context) error {
+func (n *Node) tryReload(ctx context.Context, noticed time.Time) error {
 	old := n.current.Load()
 	next, err := n.readAgain(old.cfg)
 	if err != nil {
@@ -223,7 +240,7 @@ func (n *Node) tryReload(ctx context.Context) error {
 		if found := n.file.troubles(); found != nil {
 			n.log.Warn("the configuration file was read again, but not applied, because it was not edited", "trouble", found[0].Text())
 		}
-	} else if err := n.orderEdit(context.WithoutCancel(ctx), next); err != nil {
+	} else if err := n.orderEdit(context.WithoutCancel(ctx), next, noticed); err != nil {
 		if n.dns != nil {
 			reconfigureNameServer(n.dns, n.geoIP, old.cfg.DNS)
 		}
@@ -245,9 +262,9 @@ func (n *Node) tryReload(ctx context.Context) error {
 }
 
 // orderEdit appends the event for an edited file. A standby appends none: the leader reads the same file.
-func (n *Node) orderEdit(ctx context.Context, cfg *config.Config) error {
+func (n *Node) orderEdit(ctx context.Context, cfg *config.Config, noticed time.Time) error {
 	if own := n.own.Load(); own != nil {
-		return own.appendEdit(ctx, cfg)
+		return own.appendEdit(ctx, cfg, noticed)
 	}
 	return nil
 }

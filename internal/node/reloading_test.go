@@ -133,7 +133,7 @@ func TestTermBeginsDuringReload(t *testing.T) {
 	awaitLeadership(t, n)
 	next := serviceOf(t, n.current.Load().cfg.Node.DataDir, 3)
 	n.reloading.Lock() // as reload does
-	if err := n.own.Load().appendEdit(t.Context(), next); err != nil {
+	if err := n.own.Load().appendEdit(t.Context(), next, time.Now()); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())

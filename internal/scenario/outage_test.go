@@ -239,6 +239,11 @@ func TestSkippedProbesChangeNoAnswer(t *testing.T) {
 		"restart node:n%d", "partition node:n%d", "isolate node:n%d", "up node:n%d", "up node:n%d",
 	}
 	base := begin(t, threeSites, Facts{}, Spread)
+	// A skipped probe is never in flight when a fault ends, so a node may end its local copy earlier. That counts only if the copy has another answer.
+	distinct := func(o *Outage) []string {
+		all := strings.Fields(answers(o))
+		return slices.DeleteFunc(all, func(a string) bool { return strings.HasSuffix(a, ":"+all[0]) })
+	}
 	for seed := range uint64(60) {
 		base.o.Seed = seed
 		skipping, all := base.Fork(), base.Fork()
@@ -257,7 +262,7 @@ func TestSkippedProbesChangeNoAnswer(t *testing.T) {
 				step = fmt.Sprintf(steps[random.IntN(len(steps))], 1+random.IntN(3))
 				story += fmt.Sprintf("%v: %s\n", all.elapsed, step)
 			}
-			if err := errors.Join(play(skipping, step), play(all, step)); err != nil || answers(skipping) != answers(all) {
+			if err := errors.Join(play(skipping, step), play(all, step)); err != nil || !slices.Equal(distinct(skipping), distinct(all)) {
 				t.Fatalf("seed %d at %v: %s, and with all probes %s; %v\n%s", seed, all.elapsed, answers(skipping), answers(all), err, story)
 			}
 		}

@@ -23,6 +23,7 @@ type Local struct {
 	orders         []state.Event  // of people, and EventHold; oldest first
 	searched       *state.State   // the last copy in which keepOwnFailovers has looked
 	resumed        []rota.Verdict // for the first copy
+	stallEnded     time.Time      // valid while probedBy is
 	probedBy       time.Time      // the earliest end of the copy; zero: the node does not commit yet
 }
 
@@ -102,27 +103,24 @@ func (l *Local) Next(in LocalInput) (wake time.Time) {
 			return begin
 		}
 	}
-	before, withholds := l.State(), slices.ContainsFunc(in.Report.Opinions, (*rota.Opinion).IsWithheld)
+	before := l.State()
 	l.follow(in)
 	wake = l.judge(in)
 	l.keepOwnFailovers()
-	if withholds && before != nil {
-		l.keepAnswers(before)
-	} else {
-		l.kept, l.keptFrom = nil, nil
-	}
 	if stalled {
 		l.probedBy = time.Time{}
-		return wake
+	} else if l.probedBy.IsZero() { // the votes of the other vantages may be from the time of the fault, so they first get the time for new probes
+		l.stallEnded, l.probedBy = in.Now, in.Now.Add(l.state.TimeToProbeAgain())
 	}
-	// The votes of the other vantages may be from the time of the fault, so they first get the time for new probes.
-	if l.probedBy.IsZero() {
-		l.probedBy = in.Now.Add(l.state.TimeToProbeAgain())
-	}
+	mayKeep := l.keepAnswers(before)
 	switch {
+	case stalled:
+		return wake
+	case mayKeep && in.Now.Before(l.stallEnded.Add(maxFirstProbes)):
+		return earlier(wake, l.stallEnded.Add(maxFirstProbes))
 	case in.Now.Before(l.probedBy):
 		return earlier(wake, l.probedBy)
-	case (withholds || in.awaitsFirstOpinions()) && in.Now.Before(l.probedBy.Add(maxFirstProbes)):
+	case (mayKeep || in.awaitsFirstOpinions()) && in.Now.Before(l.probedBy.Add(maxFirstProbes)):
 		return earlier(wake, l.probedBy.Add(maxFirstProbes))
 	case len(l.orders) > 0, l.state.AwaitsRecovery(), l.state.AwaitsThaw(), !in.Confirmed && len(l.Disputed()) > 0:
 		return wake
@@ -131,7 +129,7 @@ func (l *Local) Next(in LocalInput) (wake time.Time) {
 	return time.Time{}
 }
 
-// maxFirstProbes limits the wait for withheld votes and awaitsFirstOpinions, because some targets never get an opinion.
+// maxFirstProbes limits the wait for keepAnswers and awaitsFirstOpinions: some targets never get an opinion, and a vantage can be wrong.
 const maxFirstProbes = 15 * time.Second
 
 // awaitsFirstOpinions reports whether a replica has not finished the probes that began with its copy. A holder whose link flaps would otherwise end

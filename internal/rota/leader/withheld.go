@@ -29,10 +29,24 @@ func (l *Local) lastingVerdicts(r *rota.Report) []rota.Verdict {
 	})
 }
 
-// keepAnswers replaces the kept answers only if they differ: each new result of State leads to another call of Next.
-func (l *Local) keepAnswers(before *state.State) {
-	next := l.state.WithKeptAnswers(before, l.input.Report)
+// keepAnswers applies State.WithKeptAnswers, and reports whether the report has votes that may keep an answer.
+//
+// Directly after a stall, votes for down do so, too: the report may not withhold them yet, and after a new failure the leader needs time for its verdict.
+// If the node is stalled again before that, the answers stay.
+func (l *Local) keepAnswers(before *state.State) bool {
+	in := l.input
+	alsoDown := l.kept != nil
+	if in.StalledSince.IsZero() {
+		alsoDown = in.Now.Before(l.stallEnded.Add(maxFirstProbes))
+	}
+	mayKeep := slices.ContainsFunc(in.Report.Opinions, func(o *rota.Opinion) bool { return o.IsWithheld() || alsoDown && o.Status == rota.Down })
+	var next *state.State
+	if mayKeep && before != nil {
+		next = l.state.WithKeptAnswers(before, in.Report, alsoDown)
+	}
+	// Equal answers are not replaced: each new result of State leads to another call of Next.
 	if next == nil || l.kept == nil || l.keptFrom != l.state || len(state.ChangedSelections(l.kept, next)) > 0 {
 		l.kept, l.keptFrom = next, l.state
 	}
+	return mayKeep
 }

@@ -174,55 +174,6 @@ func TestLocalEndsWhenTheLeaderHasConfirmed(t *testing.T) {
 	}
 }
 
-// The main site has failed during the trouble, and what arrives after it would bring the clients back there.
-func TestAnswerWaitsForANewProbe(t *testing.T) {
-	commit := func(lines ...string) func(*localNode) { return func(n *localNode) { n.commit(lines...) } }
-	play := func(steps string) func(*localNode) { return func(n *localNode) { n.play(steps) } }
-	for name, x := range map[string]struct {
-		attributes    string
-		before, after func(*localNode)
-	}{
-		"a verdict":           {"", commit("verdict 192.0.2.1 down"), commit("verdict 192.0.2.1 up")},
-		"the end of min_hold": {"", commit("verdict 192.0.2.1 down", "verdict 192.0.2.1 up"), commit()},
-		"a failback":          {"manual", play("there fail"), play("there failback")},
-		"the end of a drain":  {"", play("there drain"), play("there lift")},
-		"a snapshot":          {"", commit("verdict 192.0.2.1 down"), commit("verdict 192.0.2.1 up", "restart")},
-	} {
-		for result, then := range map[string]struct {
-			found     map[string]rota.Status
-			withholds bool
-			after     time.Duration
-			want      string
-		}{
-			"the probe passes":      {want: localMain},
-			"the probe fails":       {found: map[string]rota.Status{localMain: rota.Down}, want: localStandby},
-			"no probe ends":         {map[string]rota.Status{localMain: rota.Down}, true, 15 * time.Second, localMain},
-			"the standby fails too": {map[string]rota.Status{localMain: rota.Down, localStandby: rota.Down}, true, 0, localMain},
-		} {
-			t.Run(name+"/"+result, func(t *testing.T) {
-				n := newLocalNode(t, x.attributes, func(s *rota.Spec) {
-					failsOverAlone(s)
-					s.Services[0].Safety.MinHold = 30 * time.Second
-				})
-				x.before(n)
-				n.found[localMain] = rota.Down
-				n.answersAfter(time.Minute, localStandby)
-				n.withholds, n.in.StalledSince = true, time.Time{}
-				n.answersAfter(0, localStandby)
-				x.after(n)
-				for range 2 {
-					if err := n.apply(state.Event{Kind: state.EventTick, At: n.now}); err != nil || n.state.Records(localName).Addresses()[0].String() != localMain {
-						t.Fatalf("the leader has not returned to the main site; error: %v", err)
-					}
-					n.answersAfter(time.Second, localStandby)
-				}
-				n.withholds, n.found = then.withholds, then.found
-				n.answersAfter(then.after, then.want)
-			})
-		}
-	}
-}
-
 func TestLocalOrders(t *testing.T) {
 	for _, refused := range []bool{false, true} {
 		n := newLocalNode(t, "manual", nil)

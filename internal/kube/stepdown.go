@@ -1,0 +1,45 @@
+package kube
+
+import (
+	"context"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+// A holder whose link flaps can renew the Lease just in time for ever, and hardly store or publish anything. It cannot tell that from a slow API server,
+// which another holder would not mend. A standby can: it gets answers while the renewals are missing.
+
+// annotationStepDown of the Lease is the identity of a holder that a standby asks to release it. Older versions ignore it.
+const annotationStepDown = "rota-dns.org/step-down"
+
+// flapWindow is the time within which a second gap between renewals counts as flapping.
+const flapWindow = time.Minute
+
+// renewalGap is a time in which the holder has not renewed the Lease, although the API server answered this process.
+type renewalGap struct {
+	holder string
+	since  time.Time
+}
+
+// askFlappingHolderToStepDown is called after each read of a valid Lease that another process holds.
+func (l *leaseLock) askFlappingHolderToStepDown(ctx context.Context) {
+	e, gap, last := l.election, renewalGap{holderOf(l.lease), l.changed}, l.lastGap
+	if gap.holder == "" || time.Since(gap.since) <= e.maxSilence() || l.lastSlowRead.After(gap.since) || gap == last {
+		return
+	}
+	if l.lastGap = gap; gap.holder != last.holder || gap.since.Sub(last.since) > flapWindow {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, e.timing.RetryPeriod)
+	defer cancel()
+	next := l.lease.DeepCopy()
+	metav1.SetMetaDataAnnotation(&next.ObjectMeta, annotationStepDown, gap.holder)
+	if _, err := e.client.Leases(e.namespace).Update(ctx, next, metav1.UpdateOptions{}); err == nil { // otherwise this process may be no better
+		e.log.Warn("the holder of the Lease has missed renewals again, so it is asked to step down", "lease", e.Lease(), "holder", gap.holder)
+	}
+}
+
+func (l *leaseLock) isAskedToStepDown() bool {
+	return l.lease.Annotations[annotationStepDown] == l.election.identity
+}

@@ -1,0 +1,104 @@
+package state_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+)
+
+// The main site has failed during the trouble, and what arrives after it would bring the clients back there.
+func TestAnswerWaitsForANewProbe(t *testing.T) {
+	commit := func(lines ...string) func(*localNode) { return func(n *localNode) { n.commit(lines...) } }
+	play := func(steps string) func(*localNode) { return func(n *localNode) { n.play(steps) } }
+	mainDown, bothDown := map[string]rota.Status{localMain: rota.Down}, map[string]rota.Status{localMain: rota.Down, localStandby: rota.Down}
+	for name, x := range map[string]struct {
+		attributes    string
+		before, after func(*localNode)
+	}{
+		"a verdict":           {"", commit("verdict 192.0.2.1 down"), commit("verdict 192.0.2.1 up")},
+		"the end of min_hold": {"", commit("verdict 192.0.2.1 down", "verdict 192.0.2.1 up"), commit()},
+		"a failback":          {"manual", play("there fail"), play("there failback")},
+		"the end of a drain":  {"", play("there drain"), play("there lift")},
+		"a snapshot":          {"", commit("verdict 192.0.2.1 down"), commit("verdict 192.0.2.1 up", "restart")},
+	} {
+		for result, then := range map[string]struct {
+			found             map[string]rota.Status
+			withholds, stalls bool
+			after             time.Duration
+			want              string
+		}{
+			"the probe passes":              {want: localMain},
+			"the probe fails":               {found: mainDown, after: 10 * time.Second, want: localStandby},
+			"the probe and the line fail":   {found: mainDown, stalls: true, after: time.Hour, want: localStandby},
+			"only this node finds it down":  {found: mainDown, after: time.Minute, want: localMain},
+			"no probe ends":                 {found: mainDown, withholds: true, after: 15 * time.Second, want: localMain},
+			"the standby has failed, too":   {found: bothDown, withholds: true, want: localMain},
+			"the standby fails a new probe": {found: bothDown, want: localMain},
+		} {
+			for _, withoutLeader := range []rota.WithoutLeader{rota.WithoutLeaderFailover, rota.WithoutLeaderKeep} {
+				if x.attributes == "manual" && withoutLeader == rota.WithoutLeaderFailover && result == "only this node finds it down" {
+					continue // the node fails over alone, and that waits for a person
+				}
+				t.Run(fmt.Sprint(name, "/", result, "/", withoutLeader), func(t *testing.T) {
+					n := newLocalNode(t, x.attributes, func(s *rota.Spec) {
+						s.Services[0].Policy.WithoutLeader, s.Services[0].Safety.MinHold = withoutLeader, 30*time.Second
+					})
+					x.before(n)
+					n.returnWithMainDown(localStandby)
+					x.after(n)
+					for range 2 {
+						if err := n.apply(state.Event{Kind: state.EventTick, At: n.now}); err != nil || n.state.Records(localName).Addresses()[0].String() != localMain {
+							t.Fatalf("the leader has not returned to the main site; error: %v", err)
+						}
+						n.answersAfter(time.Second, localStandby)
+					}
+					if n.withholds, n.found = then.withholds, then.found; then.stalls {
+						n.in.StalledSince = n.now
+					}
+					n.in.Confirmed = true
+					n.answersAfter(then.after, then.want)
+				})
+			}
+		}
+	}
+}
+
+// returnWithMainDown ends a stall. The prober learns of that a moment later.
+func (n *localNode) returnWithMainDown(want string) {
+	n.t.Helper()
+	n.found[localMain] = rota.Down
+	n.answersAfter(time.Minute, want)
+	n.in.StalledSince = time.Time{}
+	n.answersAfter(0, want)
+	n.withholds = true
+	n.answersAfter(0, want)
+}
+
+func TestWhatEndsAKeptAnswer(t *testing.T) {
+	const third, v6 = "192.0.2.3", "2001:db8::1"
+	for name, x := range map[string]struct{ attributes, before, line, want string }{
+		"force up":                     {"", localStandby, "force-up www.example.org/192.0.2.1 1h work", localMain},
+		"a drain of the only good one": {"", localStandby, "drain www.example.org/192.0.2.2 1h work", localStandby},
+		"a drain beside a good one":    {"192.0.2.3,priority=1 192.0.2.4,priority=1", third + " 192.0.2.4", "drain www.example.org/192.0.2.4 1h work", localMain + " " + third},
+		"IPv6 fails everywhere":        {v6, localStandby + " " + v6, "verdict 2001:db8::1 down", localStandby + " " + v6},
+		"an edit":                      {"", localStandby, "load", localMain},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newLocalNode(t, x.attributes, nil)
+			for _, e := range n.spec.Services[0].Endpoints[2:] {
+				n.commit(fmt.Sprint("verdict ", e.Address, " up"))
+			}
+			n.commit("verdict 192.0.2.1 down")
+			n.found[v6] = rota.Down
+			n.returnWithMainDown(x.before)
+			n.commit("verdict 192.0.2.1 up")
+			n.answersAfter(0, x.before)
+			n.spec.Services[0].TTL *= 2 // for load
+			n.commit(x.line)
+			n.answersAfter(0, x.want)
+		})
+	}
+}
