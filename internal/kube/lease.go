@@ -34,6 +34,7 @@ type ElectionOptions struct {
 	Timing    rota.LeaseTiming // the zero value: the default
 	Index     func() uint64    // returns Renewal.Index while this process holds the Lease; nil: it tells none
 	Unstored  func() string    // the same for Renewal.Unstored
+	CanLead   func() bool      // false: this process asks no holder to step down; nil: true
 	Log       *slog.Logger
 }
 
@@ -45,6 +46,7 @@ type Election struct {
 	timing          rota.LeaseTiming
 	index           func() uint64
 	unstored        func() string
+	canLead         func() bool
 	started         time.Time
 	log             *slog.Logger
 
@@ -70,7 +72,8 @@ func NewElection(o ElectionOptions) (*Election, error) {
 		}
 	}
 	return &Election{
-		client: o.Client, namespace: o.Namespace, name: o.Name, index: o.Index, unstored: o.Unstored, started: time.Now(), identity: o.Node + "_" + strings.ToLower(cryptorand.Text()[:10]),
+		client: o.Client, namespace: o.Namespace, name: o.Name, index: o.Index, unstored: o.Unstored, canLead: o.CanLead,
+		started: time.Now(), identity: o.Node + "_" + strings.ToLower(cryptorand.Text()[:10]),
 		timing: cmp.Or(o.Timing, rota.DefaultLeaseTiming()), log: cmp.Or(o.Log, slog.New(slog.DiscardHandler)), err: errors.New("it was not read yet"),
 	}, nil
 }

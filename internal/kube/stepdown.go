@@ -10,13 +10,13 @@ import (
 // A holder whose link flaps can renew the Lease just in time for ever, and hardly store or publish anything. It cannot tell that from a slow API server,
 // which another holder would not mend. A standby can: it gets answers while the renewals are missing.
 
-// annotationStepDown of the Lease is the identity of a holder that a standby asks to release it. Older versions ignore it.
+// annotationStepDown of the Lease is the identity of a holder that a standby asks to release it. A holder of an older version stays.
 const annotationStepDown = "rota-dns.org/step-down"
 
 // flapWindow is the time within which a second gap between renewals counts as flapping.
 const flapWindow = time.Minute
 
-// renewalGap is a time in which the holder has not renewed the Lease, although the API server answered this process.
+// renewalGap is a time in which the holder has not renewed the Lease.
 type renewalGap struct {
 	holder string
 	since  time.Time
@@ -25,10 +25,13 @@ type renewalGap struct {
 // askFlappingHolderToStepDown is called after each read of a valid Lease that another process holds.
 func (l *leaseLock) askFlappingHolderToStepDown(ctx context.Context) {
 	e, gap, last := l.election, renewalGap{holderOf(l.lease), l.changed}, l.lastGap
-	if gap.holder == "" || time.Since(gap.since) <= e.maxSilence() || l.lastSlowRead.After(gap.since) || gap == last {
+	if gap.holder == "" || time.Since(gap.since) <= e.maxSilence() || gap == last {
 		return
 	}
 	if l.lastGap = gap; gap.holder != last.holder || gap.since.Sub(last.since) > flapWindow {
+		return
+	}
+	if isBetter := l.lastSlowRead.Before(last.since) && (e.canLead == nil || e.canLead()); !isBetter || l.lease.Annotations[annotationStepDown] == gap.holder {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, e.timing.RetryPeriod)

@@ -259,6 +259,20 @@ func TestFlappingHolderStepsDown(t *testing.T) {
 	}
 }
 
+func TestHolderStaysIfAllLinksFlap(t *testing.T) {
+	withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
+		holder := c.leader()
+		for _, m := range slices.Repeat(c.nodes, 4) {
+			m.setAPIServer(kubetest.Refused)
+			time.Sleep(6 * time.Second)
+			m.setAPIServer(kubetest.Connected)
+			if time.Sleep(6 * time.Second); c.leader() != holder {
+				t.Fatal("the holder has stepped down")
+			}
+		}
+	})
+}
+
 func TestNewHolderWithHangingDisk(t *testing.T) {
 	for name, then := range map[string]func(c *quickCluster, m *quickNode){
 		"stops": func(_ *quickCluster, m *quickNode) { m.end() },
