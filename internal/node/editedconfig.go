@@ -47,7 +47,7 @@ type configFile struct {
 	marked           atomic.Pointer[markedConfig]
 	configDifference atomic.Pointer[configDifference]
 	outdated         atomic.Pointer[fileMark]  // see isOutdated
-	noticed          atomic.Pointer[time.Time] // an edit that is not read yet: an earlier reload may wait long for a leader
+	noticed          atomic.Pointer[time.Time] // see noticeEdit
 	waiting          *waitingEdit              // guarded by Node.reloading
 }
 

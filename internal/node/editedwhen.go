@@ -34,6 +34,9 @@ func (c *configFile) store(m storedMark) error {
 	return files.WritePadded(filepath.Join(c.dir, membership.ConfigMarkFile), text, 2*len(text))
 }
 
+// noticeEdit notes the time for the next reload, because an earlier one may wait long for a leader. The last call counts, since the last edit will be read.
+func (c *configFile) noticeEdit() { c.noticed.Store(new(time.Now())) }
+
 // editedAt returns when the node first noticed this version of its file, also before a restart. It is zero if no other node has a file.
 // The caller holds Node.reloading.
 func (c *configFile) editedAt(cfg *config.Config, noticed time.Time) time.Time {

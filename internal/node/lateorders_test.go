@@ -148,20 +148,36 @@ func TestLastEditCounts(t *testing.T) {
 // The second edit is read only when the first one has waited in vain for a leader, and that is after the third.
 func TestEditBehindABlockedReloadKeepsItsTime(t *testing.T) {
 	inModes(t, "two three", twoSites, func(_ *testing.T, c *quickCluster, last *quickNode) {
-		edit := func(m *quickNode, old, address string) {
-			m.editFile("www.lb.test: {endpoints: ["+old+",", "www.lb.test: {endpoints: ["+address+",")
-			m.process.hangUp()
-			time.Sleep(time.Second)
-		}
 		end := last.stall()
-		edit(last, mainSite, "192.0.2.10")
-		edit(last, "192.0.2.10", "192.0.2.11")
-		edit(c.nodes[0], mainSite, "192.0.2.12")
+		last.editMainSite(mainSite, "192.0.2.10")
+		last.editMainSite("192.0.2.10", "192.0.2.11")
+		c.nodes[0].editMainSite(mainSite, "192.0.2.12")
 		time.Sleep(time.Minute)
 		end()
 		time.Sleep(untilAgreed)
 		c.agree("www", "192.0.2.12")
 	})
+}
+
+func TestLastEditBehindABlockedReloadCounts(t *testing.T) {
+	inModes(t, "two three", twoSites, func(_ *testing.T, c *quickCluster, last *quickNode) {
+		end := last.stall()
+		last.editMainSite(mainSite, "192.0.2.10")
+		last.editMainSite("192.0.2.10", "192.0.2.11")
+		c.nodes[0].editMainSite(mainSite, "192.0.2.12")
+		last.editFile("[192.0.2.11,", "[192.0.2.13,")
+		_ = last.request("POST reload", nil, nil) // it has no leader, and tries again
+		time.Sleep(time.Minute)
+		end()
+		time.Sleep(untilAgreed)
+		c.agree("www", "192.0.2.13")
+	})
+}
+
+func (m *quickNode) editMainSite(old, address string) {
+	m.editFile("www.lb.test: {endpoints: ["+old+",", "www.lb.test: {endpoints: ["+address+",")
+	m.process.hangUp()
+	time.Sleep(time.Second)
 }
 
 func TestUnstoredFailoverOutlastsTheLease(t *testing.T) {

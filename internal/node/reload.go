@@ -106,7 +106,7 @@ func (n *Node) watchConfig(ctx context.Context) error {
 	if n.Load != nil {
 		g.Go(func() error {
 			return source.Watch(ctx, ReloadEvery, source.Disk{}, func() (source.Files, bool) { return n.current.Load().sources() }, func() {
-				n.file.noticed.CompareAndSwap(nil, new(time.Now())) // a SIGHUP for the same edit comes earlier
+				n.file.noticeEdit()
 				ask(edited)
 			})
 		})
@@ -117,7 +117,7 @@ func (n *Node) watchConfig(ctx context.Context) error {
 			case <-ctx.Done():
 				return nil
 			case <-n.Hangups:
-				n.file.noticed.Store(new(time.Now()))
+				n.file.noticeEdit()
 				ask(hangups)
 			}
 		}
@@ -175,7 +175,6 @@ func (f *activeConfig) sources() (s source.Files, refused bool) {
 
 // reload puts the configuration file in force. The error says why this failed, or which part of the file needs a restart.
 func (n *Node) reload(ctx context.Context, why string) error {
-	n.file.noticed.CompareAndSwap(nil, new(time.Now()))
 	n.reloading.Lock()
 	defer n.reloading.Unlock()
 	noticed := cmp.Or(n.file.noticed.Swap(nil), new(time.Now()))
