@@ -51,7 +51,7 @@ func choose(v *rota.Service, endpoints []EndpointState, prev *Selection, d Decis
 			to := min(f4.failedOverTo, f6.failedOverTo)
 			f4.failedOverTo, f6.failedOverTo = to, to
 		}
-		if c, ok := d.chooseWithHold(max(f4.failedOverTo, f6.failedOverTo), f4.priorities, f6.priorities); ok && !(sharesHold && !prev.Fallback() && (f4.staysBehind(c, f6) || f6.staysBehind(c, f4))) {
+		if c, ok := f4.chooseWithHold(max(f4.failedOverTo, f6.failedOverTo), f4.priorities, f6.priorities); ok && !(sharesHold && !prev.Fallback() && (f4.staysBehind(c, f6) || f6.staysBehind(c, f4))) {
 			f4.common, f6.common = &c, &c
 		}
 	}

@@ -40,16 +40,29 @@ func (f *family) isAvoided(priority uint16) bool {
 	return f.isHeld(priority) || f.lastRank != 0 && priority >= f.lastRank && feature.LastingHolds.In(f.Format)
 }
 
-// chooseWithHold is choosePriority, but prefers each priority from failedOverTo on to the better ones.
-func (d Decision) chooseWithHold(failedOverTo uint16, first []priorityState, others ...[]priorityState) (priorityChoice, bool) {
+// chooseWithHold is choosePriority, but prefers each priority from failedOverTo on to the better ones. If only held priorities can serve, clients stay
+// where they are.
+func (f *family) chooseWithHold(failedOverTo uint16, first []priorityState, others ...[]priorityState) (priorityChoice, bool) {
 	c, found := choosePriority(failedOverTo, first, others...)
-	if c.priority < failedOverTo && feature.LastingHolds.In(d.Format) {
+	if c.priority < failedOverTo && feature.LastingHolds.In(f.Format) {
 		from, _ := slices.BinarySearchFunc(first, priorityState{priority: failedOverTo}, comparePriorities)
 		if standby, ok := choosePriority(0, first[from:], others...); ok {
 			c.priority = standby.priority
+		} else {
+			c, _ = choosePriority(f.lastServingPriority(), first, others...)
 		}
 	}
 	return c, found
+}
+
+// lastServingPriority returns the worst priority of the last answer, or 0 if that was not a normal one.
+func (f *family) lastServingPriority() (worst uint16) {
+	for i := range f.candidates {
+		if old := f.before.FindAt(i, f.candidates[i].Address); old != nil && old.Serves() && f.prev.Mode == ModeNormal {
+			worst = max(worst, f.candidates[i].Priority)
+		}
+	}
+	return worst
 }
 
 // keepDrainedStandby ignores the drains of a standby that is up, if its clients would otherwise go to a held priority.

@@ -263,3 +263,25 @@ func TestLiftAtTwoNodesCountsOnce(t *testing.T) {
 		t.Errorf("%v is left: %v", left, errs)
 	}
 }
+
+func failOverAlone(s *rota.Spec) { s.Services[0].Policy.WithoutLeader = rota.WithoutLeaderFailover }
+
+// The third priority has the hold and fails, so the second one serves. Then the first one returns.
+func TestClientsStayAtTheirHeldPriority(t *testing.T) {
+	for _, alone := range []bool{false, true} {
+		t.Run(fmt.Sprint("alone ", alone), func(t *testing.T) {
+			n := newLocalNode(t, "192.0.2.3,priority=3 manual", failOverAlone)
+			n.commit("verdict 192.0.2.3 up", "verdict 192.0.2.1 down", "verdict 192.0.2.2 down", "verdict 192.0.2.2 up")
+			n.found[localMain] = rota.Down
+			n.answersAfter(time.Minute, "192.0.2.3")
+			find := func(address string, status rota.Status) {
+				if n.found[address] = status; !alone {
+					n.commit(fmt.Sprint("verdict ", address, " ", status))
+				}
+				n.answersAfter(0, localStandby)
+			}
+			find("192.0.2.3", rota.Down)
+			find(localMain, rota.Up)
+		})
+	}
+}
