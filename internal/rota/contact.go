@@ -37,6 +37,9 @@ func (o *Opinion) IsWithheld() bool {
 	return o != nil && o.Status == Unknown && o.Reason == WithheldReason
 }
 
+// IsPending reports whether the vantage has not finished its first probes of the target. o may be nil.
+func (o *Opinion) IsPending() bool { return o == nil || o.Status == Unknown && o.Since.IsZero() }
+
 // Replace returns the report with the opinions that f returns; r itself if they are the same.
 func (r *Report) Replace(f func(*Opinion) *Opinion) *Report {
 	out := r

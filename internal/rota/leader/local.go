@@ -17,12 +17,14 @@ const LocalAfter = 5 * time.Second
 type Local struct {
 	state          *state.State // nil: there is no copy
 	kept, keptFrom *state.State // the result of State.WithKeptAnswers, and its copy
+	answered       *state.State // State after the last Next
 	outdated       bool         // the copy has an order that was refused, or a vote that is withheld
 	leader         Leader
 	input          LocalInput     // the last one
 	orders         []state.Event  // of people, and EventHold; oldest first
 	searched       *state.State   // the last copy in which keepOwnFailovers has looked
 	resumed        []rota.Verdict // for the first copy
+	begun          time.Time      // of the first copy
 	stallEnded     time.Time      // valid while probedBy is
 	probedBy       time.Time      // the earliest end of the copy; zero: the node does not commit yet
 }
@@ -103,7 +105,7 @@ func (l *Local) Next(in LocalInput) (wake time.Time) {
 			return begin
 		}
 	}
-	before := l.State()
+	l.begun = cmp.Or(l.begun, in.Now)
 	l.follow(in)
 	wake = l.judge(in)
 	l.keepOwnFailovers()
@@ -112,7 +114,10 @@ func (l *Local) Next(in LocalInput) (wake time.Time) {
 	} else if l.probedBy.IsZero() { // the votes of the other vantages may be from the time of the fault, so they first get the time for new probes
 		l.stallEnded, l.probedBy = in.Now, in.Now.Add(l.state.TimeToProbeAgain())
 	}
-	mayKeep := l.keepAnswers(before)
+	mayKeep := l.keepAnswers()
+	if end := l.begun.Add(maxFirstProbes); l.kept != nil && in.Now.Before(end) {
+		wake = earlier(wake, end)
+	}
 	switch {
 	case stalled:
 		return wake
@@ -135,7 +140,7 @@ const maxFirstProbes = 15 * time.Second
 // awaitsFirstOpinions reports whether a replica has not finished the probes that began with its copy. A holder whose link flaps would otherwise end
 // them again and again, and might never get a verdict itself.
 func (in LocalInput) awaitsFirstOpinions() bool {
-	return in.Replica != nil && slices.ContainsFunc(in.Report.Opinions, func(o *rota.Opinion) bool { return o.Status == rota.Unknown && o.Since.IsZero() })
+	return in.Replica != nil && slices.ContainsFunc(in.Report.Opinions, (*rota.Opinion).IsPending)
 }
 
 // follow makes a new copy if the committed state has changed, with the decisions of the old copy.

@@ -28,6 +28,7 @@ func (l *Local) Order(committed *state.State, e state.Event) error {
 	next, in := l.Clone(), l.input
 	in.Committed, in.EventTime = committed, e.At
 	next.follow(in)
+	next.answered = cmp.Or(l.answered, next.state)
 	if _, applied := committed.AppliedAt(e.ID); !applied || in.Replica == nil {
 		if e = asSeenIn(next.state, e); isEmpty(e) {
 			return nil

@@ -33,20 +33,21 @@ func (l *Local) lastingVerdicts(r *rota.Report) []rota.Verdict {
 //
 // Directly after a stall, votes for down do so, too: the report may not withhold them yet, and after a new failure the leader needs time for its verdict.
 // If the node is stalled again before that, the answers stay.
-func (l *Local) keepAnswers(before *state.State) bool {
+func (l *Local) keepAnswers() bool {
 	in := l.input
-	alsoDown := l.kept != nil
+	also := state.KeepFor{Down: l.kept != nil, FirstProbe: in.Now.Before(l.begun.Add(maxFirstProbes))}
 	if in.StalledSince.IsZero() {
-		alsoDown = in.Now.Before(l.stallEnded.Add(maxFirstProbes))
+		also.Down = in.Now.Before(l.stallEnded.Add(maxFirstProbes))
 	}
-	mayKeep := slices.ContainsFunc(in.Report.Opinions, func(o *rota.Opinion) bool { return o.IsWithheld() || alsoDown && o.Status == rota.Down })
+	mayKeep := slices.ContainsFunc(in.Report.Opinions, func(o *rota.Opinion) bool { return o.IsWithheld() || also.Down && o.Status == rota.Down })
 	var next *state.State
-	if mayKeep && before != nil {
-		next = l.state.WithKeptAnswers(before, in.Report, alsoDown)
+	if (mayKeep || also.FirstProbe) && l.answered != nil {
+		next = l.state.WithKeptAnswers(l.answered, in.Report, also)
 	}
 	// Equal answers are not replaced: each new result of State leads to another call of Next.
 	if next == nil || l.kept == nil || l.keptFrom != l.state || len(state.ChangedSelections(l.kept, next)) > 0 {
 		l.kept, l.keptFrom = next, l.state
 	}
+	l.answered = l.State()
 	return mayKeep
 }

@@ -8,14 +8,19 @@ import (
 	"github.com/rota-dns/rota/internal/rota/selection"
 )
 
+// KeepFor says which opinions keep an answer, beside withheld votes.
+type KeepFor struct {
+	Down       bool // a vote for down that the selection does not know
+	FirstProbe bool // none yet, on an endpoint that an order brings back: the node may have found it down before its restart
+}
+
 // WithKeptAnswers returns a local copy in which services keep their earlier answers while a vote is withheld on an endpoint that would get new clients.
 // What arrives after a trouble may be older than the node's last failed probe: an order, a verdict that is committed late, the end of min_hold.
-// With alsoDown, a vote for down that the selection does not know has the same effect.
 // The result is only for answering: apply events to s. It is nil if no answer is kept.
-func (s *State) WithKeptAnswers(earlier *State, r *rota.Report, alsoDown bool) (out *State) {
+func (s *State) WithKeptAnswers(earlier *State, r *rota.Report, also KeepFor) (out *State) {
 	for _, n := range ChangedSelections(earlier, s) {
 		v, old := s.Service(n), earlier.Service(n)
-		if v == nil || !s.movesToFailed(v, earlier.Selection(n), r, alsoDown) || !reflect.DeepEqual(v, old) || s.Catalog().sitesOf(v) != earlier.Catalog().sitesOf(old) {
+		if v == nil || !s.movesToFailed(v, earlier.Selection(n), r, also) || !reflect.DeepEqual(v, old) || s.Catalog().sitesOf(v) != earlier.Catalog().sitesOf(old) {
 			continue
 		}
 		if out == nil {
@@ -26,31 +31,48 @@ func (s *State) WithKeptAnswers(earlier *State, r *rota.Report, alsoDown bool) (
 	return out
 }
 
-// movesToFailed reports whether clients would get an endpoint whose last probe has failed, and have no reason to leave those that served before.
-func (s *State) movesToFailed(v *rota.Service, before *selection.Selection, r *rota.Report, alsoDown bool) bool {
+// movesToFailed reports whether clients would get an endpoint whose last probe has failed, or may have, and have no reason to leave those that served before.
+func (s *State) movesToFailed(v *rota.Service, before *selection.Selection, r *rota.Report, also KeepFor) bool {
 	after := s.Selection(v.Name)
 	if before == nil || after == nil {
 		return false
 	}
 	isWithheld := func(id rota.TargetID) bool { return r.Opinion(id).IsWithheld() }
 	isDown := func(id rota.TargetID) bool { return r.Opinion(id) != nil && r.Opinion(id).Status == rota.Down }
-	var failedJoins, drainedLeaves, workingServes bool
+	isPending := func(id rota.TargetID) bool { return r.Opinion(id).IsPending() }
+	var v4, v6 answerChange
+	var drainedLeaves, unhealthyLeaves, unprobedReturns bool
 	for i, targets := range s.Catalog().RequiredOf(v.Name) {
 		was, is := before.Candidate(v.Endpoints[i].Address), after.Candidate(v.Endpoints[i].Address)
 		if was == nil || is == nil {
 			continue
 		}
 		withheld, down := slices.ContainsFunc(targets, isWithheld), slices.ContainsFunc(targets, isDown)
+		family, failed := &v4, withheld || down
+		if rota.AddressType(v.Endpoints[i].Address) == rota.TypeAAAA {
+			family = &v6
+		}
+		family.worked, family.works = family.worked || was.Serves() && !failed, family.works || is.Serves() && !failed
 		switch leaves, joins := was.Serves() && !is.Serves(), !was.Serves() && is.Serves(); {
-		case leaves && (withheld || down), joins && is.Cause == selection.CauseForcedUp:
+		case leaves && failed, joins && is.Cause == selection.CauseForcedUp:
 			return false
 		case leaves && (is.Cause.Origin() == selection.ByPerson || is.Cause == selection.CauseAnnounced):
 			drainedLeaves = true
-		case joins && (withheld || alsoDown && down && is.Health != rota.Down):
-			failedJoins = true
-		case is.Serves() && !withheld && !down:
-			workingServes = true
+		case joins && (withheld || also.Down && down && is.Health != rota.Down):
+			family.failedJoins = true
+		case leaves && is.Health != rota.Up:
+			unhealthyLeaves = true
+		case joins && also.FirstProbe && (was.Cause.Origin() == selection.ByPerson || was.Cause == selection.CauseAwaitsFailback):
+			unprobedReturns = unprobedReturns || slices.ContainsFunc(targets, isPending)
 		}
 	}
-	return failedJoins && (!drainedLeaves || !workingServes)
+	helps := func(c answerChange) bool { return c.works && !c.worked }
+	harms := func(c answerChange) bool { return c.failedJoins && (!drainedLeaves || !c.works) }
+	return (harms(v4) || harms(v6) || unprobedReturns && !drainedLeaves && !unhealthyLeaves) && !helps(v4) && !helps(v6)
+}
+
+// answerChange compares two answers of one address family.
+type answerChange struct {
+	worked, works bool // an address has not failed its last probe, in the earlier answer and in the new one
+	failedJoins   bool
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
@@ -100,5 +101,61 @@ func TestWhatEndsAKeptAnswer(t *testing.T) {
 			n.commit(x.line)
 			n.answersAfter(0, x.want)
 		})
+	}
+}
+
+func TestKeptAnswerIsJudgedByFamily(t *testing.T) {
+	const v6 = "2001:db8::1"
+	n := newLocalNode(t, v6, nil)
+	n.commit("verdict "+v6+" up", "verdict 192.0.2.1 down")
+	n.returnWithMainDown(localStandby + " " + v6)
+	n.commit("verdict 192.0.2.1 up", "drain www.example.org/192.0.2.2 1h work")
+	n.answersAfter(0, localStandby+" "+v6)
+}
+
+func TestDeadAnswerIsNotKept(t *testing.T) {
+	n := newLocalNode(t, "192.0.2.3,priority=1 192.0.2.4,priority=1", func(s *rota.Spec) {
+		s.Services[0].Policy.WithoutLeader, s.Services[0].Safety.FailOpenBelow = rota.WithoutLeaderKeep, 0
+	})
+	n.commit("verdict 192.0.2.3 up", "verdict 192.0.2.4 down", "verdict 192.0.2.1 down", "verdict 192.0.2.2 down")
+	n.found["192.0.2.3"] = rota.Down
+	n.returnWithMainDown("192.0.2.3")
+	n.commit("verdict 192.0.2.1 up", "verdict 192.0.2.4 up")
+	n.answersAfter(0, "192.0.2.1 192.0.2.3 192.0.2.4")
+}
+
+// The main site is out of the committed answer for another reason, so the node has not stored its failure.
+func TestOrderAfterARestartWaitsForTheFirstProbe(t *testing.T) {
+	for _, x := range []struct{ attributes, before, order string }{
+		{"manual", "there fail", "here failback"},
+		{"manual", "there fail", "there failback"},
+		{"", "there drain", "here lift"},
+		{"", "there drain", "there lift"},
+	} {
+		for found, want := range map[rota.Status]string{rota.Up: localMain, rota.Down: localStandby, rota.Unknown: localMain} {
+			t.Run(fmt.Sprint(x.order, "/", found), func(t *testing.T) {
+				n := newLocalNode(t, x.attributes, failOverAlone)
+				n.play(x.before)
+				n.restartProcess()
+				n.answersAfter(leader.LocalAfter, localStandby)
+				n.play(x.order)
+				n.answersAfter(0, localStandby)
+				if n.found[localMain] = found; found != rota.Unknown {
+					n.answersAfter(0, want)
+				}
+				n.answersAfter(15*time.Second, want)
+			})
+		}
+	}
+}
+
+func TestFailoverAfterARestartWaitsForNoProbe(t *testing.T) {
+	for _, line := range []string{"verdict 192.0.2.1 down", "drain www.example.org/192.0.2.1 1h work"} {
+		n := newLocalNode(t, "", nil)
+		n.commit("drain www.example.org/192.0.2.2 1s work")
+		n.restartProcess()
+		n.answersAfter(leader.LocalAfter, localMain)
+		n.commit(line)
+		n.answersAfter(0, localStandby)
 	}
 }
