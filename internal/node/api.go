@@ -99,7 +99,7 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 				return err
 			}
 			done := make(chan error, 1)
-			n.file.noticeEdit()
+			n.file.noticeEdit(0)
 			go func() { done <- n.reload(ctx, "requested over the API") }() // continues until its event is ordered or refused, even if the client is gone
 			select {
 			case err := <-done:

@@ -35,7 +35,12 @@ func (c *configFile) store(m storedMark) error {
 }
 
 // noticeEdit notes the time for the next reload, because an earlier one may wait long for a leader. The last call counts, since the last edit will be read.
-func (c *configFile) noticeEdit() { c.noticed.Store(new(time.Now())) }
+// delay is how late the caller may be: a call within that time was for the same edit.
+func (c *configFile) noticeEdit(delay time.Duration) {
+	if last := c.noticed.Load(); last == nil || time.Since(*last) > delay {
+		c.noticed.Store(new(time.Now()))
+	}
+}
 
 // editedAt returns when the node first noticed this version of its file, also before a restart. It is zero if no other node has a file.
 // The caller holds Node.reloading.

@@ -97,10 +97,19 @@ func (m *leaseMode) troubles() (out []rota.Trouble) {
 	if err := m.election.Err(); err != nil {
 		out = append(out, rota.Troublef(rota.TroubleLease, "this replica cannot lead: the Lease %s cannot be read: %v", m.election.Lease(), err))
 	}
-	if f := m.failure.Load(); f != nil && !(errors.As(f.err, new(claimError)) && m.follower.lastUpToDate().After(f.at)) {
-		out = append(out, rota.Troublef("lead_failed", "this replica could not lead: %v", f.err))
+	if err := m.whyCannotLead(); err != nil {
+		out = append(out, rota.Troublef("lead_failed", "this replica could not lead: %v", err))
 	}
 	return out
+}
+
+// whyCannotLead returns the error of the last term, unless its cause is known to be over.
+func (m *leaseMode) whyCannotLead() error {
+	f := m.failure.Load()
+	if f == nil || errors.As(f.err, new(claimError)) && m.follower.lastUpToDate().After(f.at) {
+		return nil
+	}
+	return f.err
 }
 
 func (m *leaseMode) metrics(w api.MetricWriter) {

@@ -106,7 +106,7 @@ func (n *Node) watchConfig(ctx context.Context) error {
 	if n.Load != nil {
 		g.Go(func() error {
 			return source.Watch(ctx, ReloadEvery, source.Disk{}, func() (source.Files, bool) { return n.current.Load().sources() }, func() {
-				n.file.noticeEdit()
+				n.file.noticeEdit(2 * ReloadEvery) // Watch needs two polls
 				ask(edited)
 			})
 		})
@@ -117,7 +117,7 @@ func (n *Node) watchConfig(ctx context.Context) error {
 			case <-ctx.Done():
 				return nil
 			case <-n.Hangups:
-				n.file.noticeEdit()
+				n.file.noticeEdit(0)
 				ask(hangups)
 			}
 		}
