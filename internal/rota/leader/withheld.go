@@ -35,13 +35,16 @@ func (l *Local) lastingVerdicts(r *rota.Report) []rota.Verdict {
 // If the node is stalled again before that, the answers stay.
 func (l *Local) keepAnswers() bool {
 	in := l.input
-	also := state.KeepFor{Down: l.kept != nil, FirstProbe: in.Now.Before(l.begun.Add(maxFirstProbes))}
-	if in.StalledSince.IsZero() {
-		also.Down = in.Now.Before(l.stallEnded.Add(maxFirstProbes))
+	afterStall, wasKept := in.StalledSince.IsZero() && in.Now.Before(l.stallEnded.Add(maxFirstProbes)), map[rota.Name]bool{}
+	if l.kept != nil && !in.StalledSince.IsZero() {
+		for _, n := range state.ChangedSelections(l.keptFrom, l.kept) {
+			wasKept[n] = true
+		}
 	}
-	mayKeep := slices.ContainsFunc(in.Report.Opinions, func(o *rota.Opinion) bool { return o.IsWithheld() || also.Down && o.Status == rota.Down })
+	also := state.KeepFor{Down: func(n rota.Name) bool { return afterStall || wasKept[n] }, FirstProbe: in.Now.Before(l.begun.Add(maxFirstProbes))}
+	mayKeep := slices.ContainsFunc(in.Report.Opinions, func(o *rota.Opinion) bool { return o.IsWithheld() || afterStall && o.Status == rota.Down })
 	var next *state.State
-	if (mayKeep || also.FirstProbe) && l.answered != nil {
+	if (mayKeep || also.FirstProbe || len(wasKept) > 0) && l.answered != nil {
 		next = l.state.WithKeptAnswers(l.answered, in.Report, also)
 	}
 	// Equal answers are not replaced: each new result of State leads to another call of Next.

@@ -10,8 +10,8 @@ import (
 
 // KeepFor says which opinions keep an answer, beside withheld votes.
 type KeepFor struct {
-	Down       bool // a vote for down that the selection does not know
-	FirstProbe bool // none yet, on an endpoint that an order brings back: the node may have found it down before its restart
+	Down       func(service rota.Name) bool // a vote for down that the selection does not know
+	FirstProbe bool                         // none yet, on an endpoint that an order brings back: the node may have found it down before its restart
 }
 
 // WithKeptAnswers returns a local copy in which services keep their earlier answers while a vote is withheld on an endpoint that would get new clients.
@@ -52,27 +52,29 @@ func (s *State) movesToFailed(v *rota.Service, before *selection.Selection, r *r
 		if rota.AddressType(v.Endpoints[i].Address) == rota.TypeAAAA {
 			family = &v6
 		}
+		family.served = family.served || was.Serves()
 		family.worked, family.works = family.worked || was.Serves() && !failed, family.works || is.Serves() && !failed
 		switch leaves, joins := was.Serves() && !is.Serves(), !was.Serves() && is.Serves(); {
 		case leaves && failed, joins && is.Cause == selection.CauseForcedUp:
 			return false
 		case leaves && (is.Cause.Origin() == selection.ByPerson || is.Cause == selection.CauseAnnounced):
 			drainedLeaves = true
-		case joins && (withheld || also.Down && down && is.Health != rota.Down):
+		case joins && (withheld || down && also.Down(v.Name) && is.Health != rota.Down):
 			family.failedJoins = true
 		case leaves && is.Health != rota.Up:
 			unhealthyLeaves = true
-		case joins && also.FirstProbe && (was.Cause.Origin() == selection.ByPerson || was.Cause == selection.CauseAwaitsFailback):
+		case joins && also.FirstProbe && v.Policy.FailsOverLocally() && (was.Cause.Origin() == selection.ByPerson || was.Cause == selection.CauseAwaitsFailback):
 			unprobedReturns = unprobedReturns || slices.ContainsFunc(targets, isPending)
 		}
 	}
-	helps := func(c answerChange) bool { return c.works && !c.worked }
+	helps := func(c answerChange) bool { return c.served && !c.worked && c.works }
 	harms := func(c answerChange) bool { return c.failedJoins && (!drainedLeaves || !c.works) }
 	return (harms(v4) || harms(v6) || unprobedReturns && !drainedLeaves && !unhealthyLeaves) && !helps(v4) && !helps(v6)
 }
 
 // answerChange compares two answers of one address family.
 type answerChange struct {
+	served        bool // the earlier answer had an address
 	worked, works bool // an address has not failed its last probe, in the earlier answer and in the new one
 	failedJoins   bool
 }

@@ -113,6 +113,14 @@ func TestKeptAnswerIsJudgedByFamily(t *testing.T) {
 	n.answersAfter(0, localStandby+" "+v6)
 }
 
+func TestFamilyWithoutStandbyEndsNoKeptAnswer(t *testing.T) {
+	n := newLocalNode(t, "2001:db8::1,priority=1 manual", nil)
+	n.commit("verdict 2001:db8::1 up", "verdict 192.0.2.1 down", "verdict 2001:db8::1 down", "verdict 192.0.2.1 up", "verdict 2001:db8::1 up")
+	n.returnWithMainDown(localStandby)
+	n.play("there failback")
+	n.answersAfter(0, localStandby)
+}
+
 func TestDeadAnswerIsNotKept(t *testing.T) {
 	n := newLocalNode(t, "192.0.2.3,priority=1 192.0.2.4,priority=1", func(s *rota.Spec) {
 		s.Services[0].Policy.WithoutLeader, s.Services[0].Safety.FailOpenBelow = rota.WithoutLeaderKeep, 0
