@@ -26,10 +26,11 @@ type faultWorld struct {
 	c            *quickCluster
 	checksUplink bool // vantage.uplink is set
 
-	frozen         bool        // a person has asked for it
-	elections      []time.Time // faults began or ended that may cause one
-	leaderLosses   []time.Time // those of them after which a node has really lost its leader
-	dnsUnreachable time.Time   // when a node that may lead last did not reach the other DNS
+	frozen         bool            // a person has asked for it
+	elections      []time.Time     // faults began or ended that may cause one
+	leaderLosses   []time.Time     // those of them after which a node has really lost its leader
+	dnsUnreachable time.Time       // when a node that may lead last did not reach the other DNS
+	dead           map[string]bool // at the last update
 	machines       map[*quickNode]*machineFacts
 	leaderDown     failures // a leader may rightly have the verdict down
 	anyDown        failures // a leader or any node may
@@ -66,11 +67,19 @@ func (all failures) note(endpoint string) {
 	all[endpoint] = f
 }
 
+// noteDeath lets the hold grow within a period, too: a leader may have seen the endpoint work in between, although one node did not.
+func (all failures) noteDeath(endpoint string) {
+	if f := all[endpoint]; within(time.Second, f.last) {
+		f.hold = min(2*f.hold, maxHold)
+		all[endpoint] = f
+	}
+}
+
 // keepsOut reports whether the endpoint may still be left out.
 func (f failure) keepsOut() bool { return within(maxOldVote+f.hold, f.last) }
 
 func newFaultWorld(c *quickCluster, checksUplink bool) *faultWorld {
-	w := &faultWorld{c: c, checksUplink: checksUplink, machines: map[*quickNode]*machineFacts{}, leaderDown: failures{}, anyDown: failures{}}
+	w := &faultWorld{c: c, checksUplink: checksUplink, dead: map[string]bool{}, machines: map[*quickNode]*machineFacts{}, leaderDown: failures{}, anyDown: failures{}}
 	for _, m := range c.nodes {
 		w.machines[m] = &machineFacts{failed: map[string]time.Time{}, reported: map[string]time.Time{}, aloneDown: failures{}}
 	}
@@ -142,6 +151,13 @@ func (w *faultWorld) hasGoodLines(m *quickNode, to []*quickNode) bool {
 
 // update notes the faults of this second.
 func (w *faultWorld) update() {
+	for _, e := range checkedEndpoints {
+		if w.isDead(e) && !w.dead[e] {
+			w.leaderDown.noteDeath(e)
+			w.anyDown.noteDeath(e)
+		}
+		w.dead[e] = w.isDead(e)
+	}
 	for m, facts := range w.machines {
 		if m.apiServer == kubetest.Connected || m.apiServer == kubetest.SilentWatches {
 			facts.renewed = time.Now()
