@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"hash/maphash"
 	"iter"
 	"net/netip"
 	"slices"
@@ -138,11 +139,14 @@ func (p *packedService) asked() [][]rota.TargetID {
 type servicePacker struct {
 	same   definitions
 	checks map[*rota.Check]*keyedCheck
-	kinds  immutable.Alike[kindSummary, serviceKind]
-	packed []byte // reused
+	kinds  immutable.Alike[uint64, serviceKind] // by the hash of kindSummary
+	packed []byte                               // reused
 }
 
-// kindSummary is a part of what services of one kind have in common.
+var kindSeed = maphash.MakeSeed()
+
+// kindSummary is a part of what services of one kind have in common. It is too large for the key of a map: if each service has its own kind, the keys
+// leave gaps of 40 MB between the endpoints of 100,000 services.
 type kindSummary struct {
 	ttl               uint32
 	zone, sameAs      rota.Name
@@ -177,7 +181,7 @@ func (b *servicePacker) pack(v *rota.Service, was *packedService) (packedService
 		if e := emptyCheck(v); e != nil {
 			return out, emptyCheckError(v, e)
 		}
-		summary := func() kindSummary { return b.summarize(v) }
+		summary := func() uint64 { return maphash.Comparable(kindSeed, b.summarize(v)) }
 		if out.kind = b.kinds.Find(summary, fits); out.kind == nil {
 			out.kind = b.kindOf(v)
 			b.kinds.Add(summary(), out.kind)
