@@ -277,7 +277,7 @@ func (l *leaseLock) renew(ctx context.Context) {
 			continue
 		}
 		// Somebody may have changed a label, or deleted the Lease.
-		if l.read(ctx) == nil && l.lease != nil && (!l.mine() || l.isAskedToStepDown()) || time.Since(last) >= l.election.timing.RenewDeadline {
+		if l.read(ctx) == nil && l.lease != nil && (!l.mine() || l.acceptStepDown()) || time.Since(last) >= l.election.timing.RenewDeadline {
 			return
 		}
 	}

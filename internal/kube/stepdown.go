@@ -43,6 +43,11 @@ func (l *leaseLock) askFlappingHolderToStepDown(ctx context.Context) {
 	}
 }
 
-func (l *leaseLock) isAskedToStepDown() bool {
-	return l.lease.Annotations[annotationStepDown] == l.election.identity
+// acceptStepDown reports whether a standby asks this process to step down, and logs that.
+func (l *leaseLock) acceptStepDown() bool {
+	asked := l.lease.Annotations[annotationStepDown] == l.election.identity
+	if asked {
+		l.election.log.Warn("this replica steps down, because it has missed renewals while another one reached the API server", "lease", l.election.Lease())
+	}
+	return asked
 }
