@@ -97,8 +97,9 @@ func (l *Local) enqueue(e state.Event) {
 	for _, id := range e.Lift {
 		lifted[id] = true
 	}
+	heldAgain := map[rota.Name]bool{} // a hold never shrinks, so a smaller one needs the failback before it
 	for _, f := range e.Failovers {
-		services[f.Service] = true
+		services[f.Service], heldAgain[f.Service] = true, l.state != nil && l.state.Committed().HoldsNoMoreThan(f)
 	}
 	for i := range l.orders {
 		old := &l.orders[i]
@@ -108,10 +109,12 @@ func (l *Local) enqueue(e state.Event) {
 		if len(lifted) > 0 && old.Author == e.Author && feature.LateOrders.In(l.state.Format()) { // before, a lift ends one override at most
 			old.Lift = without(old.Lift, func(id rota.EndpointID) bool { return lifted[id] })
 		}
-		if old.Kind == state.EventHold || e.Kind == state.EventFailback {
-			old.Failback = without(old.Failback, func(n rota.Name) bool { return services[n] })
-			old.Failovers = without(old.Failovers, func(f state.Failover) bool { return services[f.Service] })
+		ends := services
+		if old.Kind == state.EventFailback && e.Kind == state.EventHold {
+			ends = heldAgain
 		}
+		old.Failback = without(old.Failback, func(n rota.Name) bool { return ends[n] })
+		old.Failovers = without(old.Failovers, func(f state.Failover) bool { return ends[f.Service] })
 	}
 	l.orders = append(slices.DeleteFunc(l.orders, isEmpty), e)
 }

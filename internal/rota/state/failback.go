@@ -3,6 +3,7 @@ package state
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -29,6 +30,13 @@ func (s *State) isOver(f Failover) bool {
 
 func (s *State) held(n rota.Name) []selection.Held {
 	return s.Selection(n).Held(s.Catalog().sitesOf(s.Service(n)))
+}
+
+// HoldsNoMoreThan reports whether a failover holds, for each place, at least as many endpoints as the state does.
+func (s *State) HoldsNoMoreThan(f Failover) bool {
+	return !s.ServiceList().Has(f.Service) || !slices.ContainsFunc(s.held(f.Service), func(own selection.Held) bool {
+		return !slices.ContainsFunc(f.Held, func(h selection.Held) bool { return h.Place == own.Place && len(h.Addresses) >= len(own.Addresses) })
+	})
 }
 
 // FailoversSince returns the failovers that an earlier state of the same log lacks.

@@ -239,3 +239,26 @@ func TestNodeAloneExplainsWhatItFinds(t *testing.T) {
 	n.answersAfter(time.Minute, localMain)
 	says(n, "finds it down", "2 of 2 up")
 }
+
+// Between the failback and the new hold, the other nodes would answer with the main site.
+func TestFailbackIsNotProposedAfterTheNextFailover(t *testing.T) {
+	for _, steps := range []string{"here failback, here fail", "here failback, restart, here fail", "here failback, here fail, here failback, here fail"} {
+		n := newLocalNode(t, "manual", failOverAlone)
+		n.play("there fail, cut, " + steps)
+		if all := n.local.Decisions().Orders; len(all) != 1 || all[0].Kind != state.EventHold {
+			t.Errorf("%s: it proposes %v", steps, all)
+		}
+	}
+}
+
+func TestFailbackIsProposedBeforeASmallerHold(t *testing.T) {
+	n := newLocalNode(t, "192.0.2.3,priority=3 manual", failOverAlone)
+	n.commit("verdict 192.0.2.3 up", "verdict 192.0.2.2 down")
+	n.play("there fail")
+	n.commit("verdict 192.0.2.2 up")
+	n.play("here failback, here fail")
+	n.proposeAll()
+	if got := n.state.Selection(localName).FailedOverTo(); got != 2 {
+		t.Errorf("the hold is at priority %d", got)
+	}
+}
