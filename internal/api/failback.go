@@ -48,8 +48,13 @@ func (s *Writer) Failback(ctx context.Context, in FailbackRequest) (*FailbackRep
 			return nil, appendProblem(err)
 		}
 	}
+	now := s.view()
 	for _, n := range names {
-		out.Services = append(out.Services, v.FailedBack(after, n))
+		result := v.FailedBack(after, n)
+		if _, waits := now.State.FailoverOf(n); waits && out.Local != nil && !out.Local.Frozen && result.Result == "now" {
+			result = now.DelayedFailback(n)
+		}
+		out.Services = append(out.Services, result)
 	}
 	return out, nil
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -55,6 +56,27 @@ func (c *quickCluster) failForAWhile(endpoint string) {
 
 func (m *quickNode) hasProblem(part string) bool {
 	return slices.ContainsFunc(m.problems(), func(p status.Problem) bool { return strings.Contains(p.Text, part) })
+}
+
+func TestFailbackToADeadMainAfterARestart(t *testing.T) {
+	text := strings.Replace(twoSites, "failback: manual", "failback: manual, without_leader: failover", 1)
+	inModes(t, "two three", text, func(t *testing.T, c *quickCluster, last *quickNode) {
+		c.failForAWhile(mainSite)
+		time.Sleep(time.Minute)
+		end := last.stall()
+		c.setDialError(syscall.ETIMEDOUT, last.name+" "+mainSite)
+		time.Sleep(time.Minute) // www fails over, so the next process decides alone at once
+		last.kill()
+		last.start()
+		var r api.FailbackReply
+		c.must(last.request("POST failback", api.FailbackRequest{Services: []string{"db.lb.test"}, Here: true}, &r))
+		if got := r.Services[0]; got.Result != "later" || !strings.Contains(got.Text, "the next probes") || !slices.Equal(got.Answer, []string{standbySite}) {
+			t.Errorf("the reply is %+v", got)
+		}
+		last.answers("db", standbySite, time.Minute)
+		end()
+		c.allAnswer("db", standbySite, untilAgreed)
+	})
 }
 
 func TestLeaderLearnsHoldMadeAlone(t *testing.T) {

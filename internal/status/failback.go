@@ -45,6 +45,13 @@ func (v *View) FailedBack(then *View, n rota.Name) FailedBack {
 	return out
 }
 
+// DelayedFailback is the result for a service whose answer a node keeps until it has probed again.
+func (v *View) DelayedFailback(n rota.Name) FailedBack {
+	st := v.State
+	better, _ := failoverOf(st, st.Service(n), st.Selection(n)).Words()
+	return FailedBack{n.Short(), "later", answerOf(st.Records(n)), "fails back if the next probes find " + better + " up; until then " + clientsGetText(v, n)}
+}
+
 // Failover says where manual failback holds the clients of a service.
 type Failover struct {
 	Priority uint16   // 0: nowhere
