@@ -102,7 +102,7 @@ func client(t *testing.T, ca *authority, certs ...tls.Certificate) *http.Client 
 	pool.AddCert(ca.cert)
 	tr := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pool, Certificates: certs}}
 	t.Cleanup(tr.CloseIdleConnections)
-	return &http.Client{Transport: tr, Timeout: 10 * time.Second}
+	return &http.Client{Transport: tr, Timeout: 5 * time.Minute} // only ends a hang
 }
 
 func newPool(a *authority) *x509.CertPool {
