@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -127,6 +128,10 @@ func pages(t *testing.T, secure bool) string {
 
 // `rota check` shows the phases, the request and the answer of each type of check with a URL.
 func TestCheckShowsEveryPhase(t *testing.T) {
+	// Go reads the system's roots once. With the race detector on a busy machine, that takes longer than a probe may.
+	if _, err := x509.SystemCertPool(); err != nil {
+		t.Fatal(err)
+	}
 	plain, secure := pages(t, false), pages(t, true)
 	closed := func() string {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
