@@ -210,7 +210,8 @@ func (m *leaseMode) openTerm(l *kube.Leadership, data map[string][]byte) (*lease
 		m.log.Warn("it is unknown what earlier leaders changed in the DNS: the limits on changes count anew", "err", err)
 	}
 	t := &leaseTerm{store: &leaseStorage{
-		Leadership: l, log: m.log, object: m.object, keys: n.keys.Store, earlier: inheritance{earlier, data[incomplete] != nil}, urgent: make(chan struct{}, 1),
+		Leadership: l, log: m.log, object: m.object, keys: n.keys.Store, earlier: inheritance{earlier, data[incomplete] != nil},
+		onWrite: m.follower.copyLater, urgent: make(chan struct{}, 1),
 	}}
 	n.reloading.Lock()
 	defer n.reloading.Unlock()

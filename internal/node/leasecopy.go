@@ -34,7 +34,7 @@ func (f *follower) keepCopy(ctx context.Context, dir string) error {
 	}
 	var written *kube.Stored
 	for failing := false; ; {
-		if data := f.stored.Load(); data != written {
+		if data := f.toCopy.Load(); data != written {
 			err := writeCopy(path, data.Data)
 			if err == nil {
 				written = data
@@ -48,6 +48,9 @@ func (f *follower) keepCopy(ctx context.Context, dir string) error {
 		}
 	}
 }
+
+// copyLater gives keepCopy the data that this replica has read or written last. The watch is not enough: a holder does not notice if it is silent or late.
+func (f *follower) copyLater(data map[string][]byte) { f.toCopy.Store(&kube.Stored{Data: data}) }
 
 func writeCopy(path string, data map[string][]byte) error {
 	if !isComplete(data) {

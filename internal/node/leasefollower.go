@@ -30,6 +30,7 @@ type follower struct {
 
 	current   atomic.Pointer[followed]    // never nil
 	stored    atomic.Pointer[kube.Stored] // as it was seen last; nil: not yet
+	toCopy    atomic.Pointer[kube.Stored] // see copyLater
 	changed   lifecycle.Signal            // fired when current was replaced
 	caughtUp  chan struct{}               // closed when current has all services
 	upToDate  atomic.Pointer[time.Time]   // see lastUpToDate
@@ -152,6 +153,7 @@ func (f *follower) take(s kube.Stored) {
 
 // decode continues with the data of the object. A state that is missing or was stored in part is unknown, so the last one stays. The caller holds mu.
 func (f *follower) decode(data map[string][]byte) {
+	f.copyLater(data)
 	var sources zonekeys.Sources
 	if json.Unmarshal(data[storedKeySources], &sources) == nil { // an older leader stores none
 		f.keySources(sources)

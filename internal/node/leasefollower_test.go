@@ -73,3 +73,25 @@ func TestFollowerTakesOnlyCompleteStates(t *testing.T) {
 	f = newFollower(quiet, rota.DefaultLeaseTiming(), nil, nil)
 	take("a start without services", stored(cluster.DetailAll), 0)
 }
+
+func TestLateWatchDoesNotMakeTheCopyOlder(t *testing.T) {
+	f := newFollower(quiet, rota.DefaultLeaseTiming(), nil, nil)
+	close(f.caughtUp)
+	data := func(version string) map[string][]byte { return map[string][]byte{storedState: []byte(version)} }
+	for _, step := range []struct {
+		name, want string
+		do         func()
+	}{
+		{"a standby reads", "1", func() { f.take(kube.Stored{Data: data("1")}) }},
+		{"it claims what its watch lacks", "3", func() { f.pause(data("3")) }},
+		{"late event of the last holder", "3", func() { f.take(kube.Stored{Data: data("2")}) }},
+		{"it writes and loses the Lease", "4", func() { f.copyLater(data("4")); f.resume() }},
+		{"late event of its claim", "4", func() { f.take(kube.Stored{Data: data("3"), Own: true}) }},
+		{"the next holder writes", "5", func() { f.take(kube.Stored{Data: data("5")}) }},
+	} {
+		step.do()
+		if got := string(f.toCopy.Load().Data[storedState]); got != step.want {
+			t.Errorf("%s: version %s is copied, want %s", step.name, got, step.want)
+		}
+	}
+}

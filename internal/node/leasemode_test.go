@@ -340,6 +340,23 @@ func TestOrderHereAtAStandby(t *testing.T) {
 	})
 }
 
+// A holder does not notice that its watch is silent, because it needs no events from it.
+func TestCopyOfTheStoredStateNeedsNoWatch(t *testing.T) {
+	withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
+		m := c.leader()
+		m.setAPIServer(kubetest.SilentWatches)
+		_, err := m.drain("www", false)
+		c.must(err)
+		time.Sleep(2 * storedCopyDelay)
+
+		m.setAPIServer(kubetest.Refused)
+		m.kill()
+		m.start()
+		time.Sleep(storedCopyDelay)
+		m.answers("www", standbySite, 0)
+	})
+}
+
 // The standby has not noticed the fault yet, and reaches the holder.
 func TestOrderHereCountsAtTheStandbyThatGotIt(t *testing.T) {
 	for name, fault := range map[string]func(holder *quickNode){

@@ -31,6 +31,7 @@ type leaseStorage struct {
 	object  *kube.StateObject // claimed
 	keys    *zonekeys.Store
 	earlier inheritance
+	onWrite func(data map[string][]byte)
 
 	stored         atomic.Pointer[state.State] // the ConfigMap has at least its events; nil: nothing was stored yet
 	attemptedIndex atomic.Uint64               // index of the last state that was stored, or could not be
@@ -204,6 +205,7 @@ func (u *leaseStorage) store(ctx context.Context, raft *cluster.Node, complete b
 	if u.err != nil {
 		u.log.Info("the state is stored for the next leader again")
 	}
+	u.onWrite(data)
 	u.stored.Store(st)
 	u.err, u.detail, u.size, u.onlyOrders = nil, detail, size, detail == cluster.DetailOrders
 	if detail > was {
