@@ -89,6 +89,7 @@ func (m *leaseMode) open(*build.Built) (first, last lifecycle.Parts, _ error) {
 	if m.node.dns != nil {
 		first.Add("copy of the stored state", func(ctx context.Context) error { return m.follower.keepCopy(ctx, m.node.dir) })
 		first.Add("shutdown delay", m.delayShutdown)
+		last.Add("late renewals", m.probeWhileRenewalIsLate)
 	}
 	last.Add("Lease", m.campaign).Troubles(m.troubles).Metrics(m.metrics)
 	last.Add("disk", m.watchDisk)

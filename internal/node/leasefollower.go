@@ -25,6 +25,7 @@ import (
 type follower struct {
 	log            *slog.Logger
 	renewalTimeout time.Duration // how long it may see no renewal
+	renewalLate    time.Duration // after this part of that time, it has missed one
 	lastRenewal    func() kube.Renewal
 	keySources     func(zonekeys.Sources)
 
@@ -59,6 +60,7 @@ func newFollower(log *slog.Logger, timing rota.LeaseTiming, lastRenewal func() k
 	f := &follower{
 		log: log, lastRenewal: lastRenewal, keySources: keySources, caughtUp: make(chan struct{}), relist: make(chan struct{}, 1),
 		renewalTimeout: 2*timing.RetryPeriod + leader.LocalAfter, // the holder renews once in each period, and a standby reads once
+		renewalLate:    2*timing.RetryPeriod + time.Second,
 	}
 	f.current.Store(&followed{state: new(state.State)})
 	f.upToDate.Store(new(time.Now()))

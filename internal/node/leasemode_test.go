@@ -306,6 +306,34 @@ func TestNewHolderWithHangingDisk(t *testing.T) {
 	}
 }
 
+// Only the holder has probed, so the standbys begin anew. The worst moment is just before its verdict.
+func TestHolderIsLostWhileItsProbesFail(t *testing.T) {
+	for name, fault := range map[string]func(c *quickCluster){
+		"holder crashes":       func(c *quickCluster) { c.leader().kill() },
+		"API server is silent": func(c *quickCluster) { c.connectAPIServer(kubetest.Silent) },
+		"all crash and start": func(c *quickCluster) {
+			for _, m := range c.nodes {
+				m.kill()
+				m.start()
+			}
+		},
+	} {
+		for phase := range 5 { // of the interval of the check
+			t.Run(fmt.Sprint(name, "/", phase), func(t *testing.T) {
+				withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
+					const faultAfter = 12 * time.Second
+					time.Sleep(time.Duration(2*phase) * time.Second)
+					c.setDialError(syscall.ETIMEDOUT, mainSite+":80")
+					time.Sleep(faultAfter)
+					fault(c)
+					time.Sleep(failoverWithoutLeader - faultAfter)
+					c.allAnswer("www", standbySite, 0)
+				})
+			})
+		}
+	}
+}
+
 func TestOrderHereAtAStandby(t *testing.T) {
 	withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
 		m := c.nodes[2]

@@ -1,12 +1,14 @@
 package node
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/base64"
 	"strings"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/clock"
 )
 
 // A holder of the Lease learns that it cannot store only when it has a verdict. Standbys that began to probe then would need the whole time again. So it
@@ -68,4 +70,21 @@ func (m *leaseMode) withLeaderVotes(own *rota.Report) *rota.Report {
 		}
 		return &rota.Opinion{Target: o.Target, Status: rota.Down, Class: o.Class, Reason: "the holder of the Lease finds it down, and cannot store that"}
 	})
+}
+
+// minProbesInAdvance is the default interval of checks. All targets are probed at each begin, and with a slow API server every renewal is late.
+const minProbesInAdvance = 10 * time.Second
+
+// probeWhileRenewalIsLate lets a standby probe while it waits to decide alone. The failed probes of the holder are lost with it, so the two times would add up.
+func (m *leaseMode) probeWhileRenewalIsLate(ctx context.Context) error {
+	for {
+		wait := time.Until(m.follower.lastUpToDate().Add(m.follower.renewalLate))
+		late := wait <= 0
+		if m.node.probing.setInAdvance(late); late {
+			wait = minProbesInAdvance
+		}
+		if clock.Pause(ctx, wait, nil) != nil {
+			return nil
+		}
+	}
 }

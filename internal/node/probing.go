@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rota-dns/rota/internal/config"
@@ -29,11 +30,21 @@ type probing struct {
 	selfCheck        *selfcheck.Check
 	local            *localDecider
 	contact          func() rota.Contact
-	needed           func() bool // a leader or the node itself uses its votes
+	votesUsed        func() bool // by a leader or the node itself
 	decisionsChanged *lifecycle.Signal
 
 	reportChanged lifecycle.Signal // fired when this vantage's report may have changed
+	inAdvance     atomic.Bool      // see setInAdvance
 	noting        sync.Mutex       // held by noteContact, so that the prober gets no older value after a newer one
+}
+
+func (p *probing) needed() bool { return p.votesUsed() || p.inAdvance.Load() }
+
+// setInAdvance says whether to probe because the node may soon decide alone.
+func (p *probing) setInAdvance(on bool) {
+	if p.inAdvance.Swap(on) != on {
+		p.local.changed.Fire()
+	}
 }
 
 // ownReport returns the results of this node's probes, and why it abstains if it does.
