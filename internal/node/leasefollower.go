@@ -25,7 +25,7 @@ import (
 type follower struct {
 	log            *slog.Logger
 	renewalTimeout time.Duration // how long it may see no renewal
-	renewalLate    time.Duration // after this part of that time, it has missed one
+	renewalLate    time.Duration // after this time without one, it probes
 	lastRenewal    func() kube.Renewal
 	keySources     func(zonekeys.Sources)
 

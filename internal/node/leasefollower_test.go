@@ -74,7 +74,7 @@ func TestFollowerTakesOnlyCompleteStates(t *testing.T) {
 	take("a start without services", stored(cluster.DetailAll), 0)
 }
 
-func TestLateWatchDoesNotMakeTheCopyOlder(t *testing.T) {
+func TestCopyIsOfTheDataThatAReplicaUses(t *testing.T) {
 	f := newFollower(quiet, rota.DefaultLeaseTiming(), nil, nil)
 	close(f.caughtUp)
 	data := func(version string) map[string][]byte { return map[string][]byte{storedState: []byte(version)} }

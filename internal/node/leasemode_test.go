@@ -334,6 +334,28 @@ func TestHolderIsLostWhileItsProbesFail(t *testing.T) {
 	}
 }
 
+func TestStandbyProbesOnlyWhileRenewalsAreLate(t *testing.T) {
+	withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
+		m := c.nodes[2]
+		probes := func(targets float64, seconds int) {
+			t.Helper()
+			for range seconds {
+				m.wantMetric("rota_probe_targets", targets)
+				time.Sleep(time.Second)
+			}
+		}
+		probes(0, 20)
+		for range 5 {
+			m.setAPIServer(kubetest.Refused)
+			time.Sleep(3500 * time.Millisecond)
+			m.setAPIServer(kubetest.Connected)
+			probes(4, 5)
+		}
+		time.Sleep(keepProbingFor)
+		probes(0, 20)
+	})
+}
+
 func TestOrderHereAtAStandby(t *testing.T) {
 	withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
 		m := c.nodes[2]

@@ -72,17 +72,17 @@ func (m *leaseMode) withLeaderVotes(own *rota.Report) *rota.Report {
 	})
 }
 
-// minProbesInAdvance is the default interval of checks. All targets are probed at each begin, and with a slow API server every renewal is late.
-const minProbesInAdvance = 10 * time.Second
+// keepProbingFor is how long a standby goes on after a late renewal. With a slow API server it would otherwise start again and again, each time with all targets.
+const keepProbingFor = 10 * time.Second
 
-// probeWhileRenewalIsLate lets a standby probe while it waits to decide alone. The failed probes of the holder are lost with it, so the two times would add up.
+// probeWhileRenewalIsLate lets a standby probe while it waits to decide alone. It does not know the failed probes of a lost holder, and must repeat them.
 func (m *leaseMode) probeWhileRenewalIsLate(ctx context.Context) error {
-	for {
+	for lastLate := (time.Time{}); ; {
 		wait := time.Until(m.follower.lastUpToDate().Add(m.follower.renewalLate))
-		late := wait <= 0
-		if m.node.probing.setInAdvance(late); late {
-			wait = minProbesInAdvance
+		if wait <= 0 {
+			lastLate, wait = time.Now(), localEvery
 		}
+		m.node.probing.setInAdvance(time.Since(lastLate) < keepProbingFor)
 		if clock.Pause(ctx, wait, nil) != nil {
 			return nil
 		}

@@ -43,7 +43,7 @@ func (p *probing) needed() bool { return p.votesUsed() || p.inAdvance.Load() }
 // setInAdvance says whether to probe because the node may soon decide alone.
 func (p *probing) setInAdvance(on bool) {
 	if p.inAdvance.Swap(on) != on {
-		p.local.changed.Fire()
+		p.local.changed.Fire() // wakes followState
 	}
 }
 

@@ -137,7 +137,7 @@ func (l *Local) Next(in LocalInput) (wake time.Time) {
 // maxFirstProbes limits the wait for keepAnswers and awaitsFirstOpinions: some targets never get an opinion, and a vantage can be wrong.
 const maxFirstProbes = 15 * time.Second
 
-// awaitsFirstOpinions reports whether a replica has not finished the probes that began with its copy. A holder whose link flaps would otherwise end
+// awaitsFirstOpinions reports whether a replica has not finished its first probes. A holder whose link flaps would otherwise end
 // them again and again, and might never get a verdict itself.
 func (in LocalInput) awaitsFirstOpinions() bool {
 	return in.Replica != nil && slices.ContainsFunc(in.Report.Opinions, (*rota.Opinion).IsPending)
