@@ -23,8 +23,9 @@ func (n *Node) orderHere(ctx context.Context, e state.Event) (state.Event, *api.
 		within, cancel := context.WithTimeout(ctx, leader.LocalAfter)
 		defer cancel()
 		done, err := n.order(within, e)
-		unconfirmed := errors.Is(err, api.ErrNotStored) || errors.Is(err, api.ErrNoLeader) || errors.Is(err, context.DeadlineExceeded)
-		if err == nil || ctx.Err() != nil || !unconfirmed && !n.local.takesOrders() {
+		applied := err == nil && n.State().Index() >= done.Index // a node may reach the leader, and get no events from it
+		unconfirmed := err == nil || errors.Is(err, api.ErrNotStored) || errors.Is(err, api.ErrNoLeader) || errors.Is(err, context.DeadlineExceeded)
+		if applied || ctx.Err() != nil || !unconfirmed && !n.local.takesOrders() {
 			return done, nil, err
 		}
 	}

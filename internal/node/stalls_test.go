@@ -152,6 +152,34 @@ func TestFetchedStateOutlastsARestart(t *testing.T) {
 	}
 }
 
+// The leader commits the order, but the node that got it does not receive the event.
+func TestOrderHereCountsAtANodeThatGetsNoEvents(t *testing.T) {
+	for name, tt := range map[string]struct {
+		mode  quickMode
+		fault func(*quickNode)
+	}{
+		"firewall":     {modeRaft, (*quickNode).blockIncoming},
+		"full disk":    {modeRaft, func(m *quickNode) { m.room.Store(diskFull) }},
+		"disk hangs":   {modeRaft, func(m *quickNode) { m.room.Store(diskHangs) }},
+		"silent watch": {modeLease, func(m *quickNode) { m.setAPIServer(kubetest.SilentWatches) }},
+	} {
+		withDefaultTiming(t, name, tt.mode, 3, func(c *quickCluster) {
+			m := c.nodes[2]
+			defer m.room.Store(0)
+			tt.fault(m)
+			_, err := m.drain("www0", true)
+			c.must(err)
+			m.answers("www0", standbySite, 0)
+
+			c.must(c.leader().request("DELETE overrides?match=www0.lb.test", nil, nil))
+			m.room.Store(0)
+			m.reconnect()
+			c.leader().answers("www0", mainSite, untilAgreed) // the drain counts only once
+			c.agree("www0", mainSite)
+		})
+	}
+}
+
 func TestHolderOfLeaseCannotStore(t *testing.T) {
 	for name, fault := range map[string]func(*quickNode){
 		"ConfigMap":  func(m *quickNode) { m.process.kubernetes.Intercept(kubetest.ForbidWrites("configmaps")) },
