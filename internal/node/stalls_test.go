@@ -167,9 +167,10 @@ func TestOrderHereCountsAtANodeThatGetsNoEvents(t *testing.T) {
 			m := c.nodes[2]
 			defer m.room.Store(0)
 			tt.fault(m)
+			time.AfterFunc(100*time.Millisecond, m.cutOff) // after the reply of the leader, so that the node cannot fetch the state
 			_, err := m.drain("www0", true)
 			c.must(err)
-			m.answers("www0", standbySite, 0)
+			m.answers("www0", standbySite, time.Second)
 
 			c.must(c.leader().request("DELETE overrides?match=www0.lb.test", nil, nil))
 			m.room.Store(0)
