@@ -70,7 +70,7 @@ func phraseOr(subject, words, kind string) string {
 	if words == "" {
 		return subject + ": " + kind
 	}
-	return subject + " " + words
+	return humanize.Clause(subject, words)
 }
 
 func (p *Listed) phrase() string {

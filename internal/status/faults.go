@@ -118,7 +118,7 @@ func (all Faults) Describe() (title, cause string) {
 	}
 	if seen == nil {
 		p := all[0].finding.Complete()
-		return p.Subject + " " + cmp.Or(KindOf(p.Kind).Was, p.Kind), cmp.Or(joinSentences(p.Cause, p.Effect), p.Text)
+		return humanize.Clause(p.Subject, cmp.Or(KindOf(p.Kind).Was, p.Kind)), cmp.Or(joinSentences(p.Cause, p.Effect), p.Text)
 	}
 	title = humanize.Names(addresses, maxNamed)
 	if (in.sample.folded || in.sample.skipped) && len(seen) > maxNamed { // their number is not known

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -87,6 +88,19 @@ func Names(names []string, most int) string {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
 	}
 	return strings.Join(names[:last], ", ") + " and " + names[last]
+}
+
+var pluralVerbs = map[string]string{"is": "are", "was": "were", "has": "have"}
+
+// Clause joins a subject and a predicate in the singular. The verb gets its plural if the subject names several things as Count or Names do.
+func Clause(subject, predicate string) string {
+	first, _, hasNoun := strings.Cut(subject, " ")
+	count, _ := strconv.Atoi(first) // 0 if it is no number
+	verb, _, _ := strings.Cut(predicate, " ")
+	if plural, ok := pluralVerbs[verb]; ok && (hasNoun && count > 1 || strings.Contains(subject, " and ")) {
+		predicate = plural + predicate[len(verb):]
+	}
+	return subject + " " + predicate
 }
 
 var checkWords = strings.NewReplacer("://{}", "://ENDPOINT", "not done within ", "timeout after ")

@@ -1,0 +1,19 @@
+package humanize
+
+import "testing"
+
+func TestClause(t *testing.T) {
+	for _, c := range []struct{ subject, predicate, want string }{
+		{Count(1, "service"), "has a problem", "1 service has a problem"},
+		{Count(2, "service"), "has a problem", "2 services have a problem"},
+		{Count(2, "service"), "must wait", "2 services must wait"},
+		{Names([]string{"a", "b"}, 3), "is down", "a and b are down"},
+		{Names([]string{"a", "b", "c"}, 1), "was down", "a and 2 more were down"},
+		{"192.0.2.1 in 2 services", "is down", "192.0.2.1 in 2 services is down"},
+		{"2", "is silent", "2 is silent"}, // the name of a node
+	} {
+		if got := Clause(c.subject, c.predicate); got != c.want {
+			t.Errorf("got %q, want %q", got, c.want)
+		}
+	}
+}
