@@ -375,6 +375,22 @@ func TestLostSiteIsOneSmallIncident(t *testing.T) {
 	n.want(1, "and at least ")
 }
 
+// At a first start all services wait for verdicts, and the state changes many times.
+func TestLookDuringTheWarmUpCopiesFewServices(t *testing.T) {
+	allocations := func(services int) float64 {
+		n, spec := newNight(t), &rota.Spec{Vantages: statustest.Vantages}
+		for i := range services {
+			spec.Services = append(spec.Services, statustest.Service(fmt.Sprintf("s%05d.example.org", i), "10.0.0.1", "10.0.0.2"))
+		}
+		n.Must(t, state.Event{At: n.now(), Kind: state.EventSpec, Spec: spec})
+		view := n.Sources.View()
+		return testing.AllocsPerRun(1, func() { n.journal.Observe(view) })
+	}
+	if more := allocations(3000) - allocations(1000); more > 1000 {
+		t.Errorf("2000 more services take %.0f more allocations", more)
+	}
+}
+
 func FuzzAdd(f *testing.F) {
 	for _, s := range []string{`null`, `{"id":"a"}`, `{"id":"a","episodes":[{},{"number":9,"down":"2026-01-01T00:00:00Z"}],"members":[{}],"later":1}`} {
 		f.Add([]byte(s))

@@ -307,10 +307,7 @@ func (n *Node) Leads() bool { return n.leadingTerm.Load() != 0 }
 func (n *Node) NameServer() *nameserver.Server { return n.dns }
 
 // Settled reports whether a service's answer comes from verdicts, not from the time before the first ones.
-func (n *Node) Settled(name rota.Name) bool {
-	sel := n.State().Selection(name)
-	return sel != nil && !sel.WarmingUp()
-}
+func (n *Node) Settled(name rota.Name) bool { return n.State().WarmedUp(name) }
 
 // Socket is the path of the API's unix socket.
 func (n *Node) Socket() string {

@@ -90,6 +90,11 @@ func (p Packed) HasName() bool { return p.whole != nil }
 // Next returns Selection.Next.
 func (p Packed) Next() time.Time { return p.like.next }
 
+// WarmedUp reports whether there is a selection that is not WarmingUp.
+func (p Packed) WarmedUp() bool {
+	return p.like != nil && p.like.mode4 != ModeWarmup && p.like.mode6 != ModeWarmup
+}
+
 // Sharing returns the same selection. It uses the memory of these addresses if its own are equal.
 func (p Packed) Sharing(known addrlist.Packed) Packed {
 	if p.addresses == known {

@@ -128,6 +128,9 @@ func (s *State) Selection(n rota.Name) *selection.Selection {
 	return s.selections.Value(n).Read(n)
 }
 
+// WarmedUp reports whether a service exists and has enough verdicts for its first answer. Unlike Selection it copies nothing.
+func (s *State) WarmedUp(n rota.Name) bool { return s.selections.Value(n).WarmedUp() }
+
 // Undecided returns a service without a selection, and false if all have one.
 func (s *State) Undecided() (rota.Name, bool) {
 	if s.selections.Len() == s.Catalog().services.Len() { // only services have selections
