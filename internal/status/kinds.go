@@ -70,7 +70,7 @@ var kinds = []Kind{
 	},
 	{
 		Name: problemDead, Level: LevelOutage, Scope: ScopePublisher, Rank: 2, On: []string{"service_panic", "service_degraded"}, Patience: 15 * time.Second,
-		Title: "some clients get a dead address", Is: "has a dead address in its answer", Was: "had a dead address in its answer",
+		Title: "some clients get a dead address", Is: "has a dead address in the answer", Was: "had a dead address in the answer",
 	},
 	{
 		Name: problemUnexpected, Level: LevelOutage, Scope: ScopeServices, On: []string{"too_many_up"},

@@ -92,7 +92,7 @@ func Names(names []string, most int) string {
 
 var pluralVerbs = map[string]string{"is": "are", "was": "were", "has": "have"}
 
-// Clause joins a subject and a predicate in the singular. The verb gets its plural if the subject names several things as Count or Names do.
+// Clause joins a subject and a predicate. A leading is, was or has becomes plural if the subject, as from Count or Names, names several things.
 func Clause(subject, predicate string) string {
 	first, _, hasNoun := strings.Cut(subject, " ")
 	count, _ := strconv.Atoi(first) // 0 if it is no number
