@@ -23,17 +23,18 @@ func (n *Node) orderHere(ctx context.Context, e state.Event) (state.Event, *api.
 		within, cancel := context.WithTimeout(ctx, leader.LocalAfter)
 		defer cancel()
 		done, err := n.order(within, e)
-		applied := err == nil && n.State().Index() >= done.Index // a node may reach the leader, and get no events from it
-		unconfirmed := err == nil || errors.Is(err, api.ErrNotStored) || errors.Is(err, api.ErrNoLeader) || errors.Is(err, context.DeadlineExceeded)
-		if applied || ctx.Err() != nil || !unconfirmed && !n.local.takesOrders() {
+		if err == nil {
+			e.Index = done.Index
+			n.applyUntilReceived(e)
+			return done, nil, nil
+		}
+		unconfirmed := errors.Is(err, api.ErrNotStored) || errors.Is(err, api.ErrNoLeader) || errors.Is(err, context.DeadlineExceeded)
+		if ctx.Err() != nil || !unconfirmed && !n.local.takesOrders() {
 			return done, nil, err
 		}
 	}
-	if err := n.local.order(e); err != nil {
+	if err := n.applyLocally(e); err != nil {
 		return e, nil, err
-	}
-	if n.dns != nil {
-		n.dns.Refresh()
 	}
 	n.log.Warn("an order counts only on this node until a leader takes it", "kind", e.Kind, "by", e.Actor, "reason", e.Reason)
 	out := &api.LocalOrder{Node: n.name, Frozen: n.freeze.current() != nil}
@@ -41,6 +42,28 @@ func (n *Node) orderHere(ctx context.Context, e state.Event) (state.Event, *api.
 		out.NotStored = err.Error()
 	}
 	return e, out, nil
+}
+
+// applyUntilReceived lets a committed order count on a node that reaches the leader, but gets no events from it.
+func (n *Node) applyUntilReceived(e state.Event) {
+	if n.State().Index() >= e.Index {
+		return
+	}
+	err := n.applyLocally(e)
+	if err == nil {
+		err = n.localFile.store()
+	}
+	if err != nil {
+		n.log.Warn("an order is committed, but may not count on this node until it gets the event", "event", e.Index, "err", err)
+	}
+}
+
+func (n *Node) applyLocally(e state.Event) error {
+	err := n.local.order(e)
+	if err == nil && n.dns != nil {
+		n.dns.Refresh()
+	}
+	return err
 }
 
 // takesOrders reports whether an order with --here must go to the copy: nothing is committed, or it would overtake an earlier one.

@@ -168,8 +168,10 @@ func TestOrderHereCountsAtANodeThatGetsNoEvents(t *testing.T) {
 			defer m.room.Store(0)
 			tt.fault(m)
 			time.AfterFunc(100*time.Millisecond, m.cutOff) // after the reply of the leader, so that the node cannot fetch the state
-			_, err := m.drain("www0", true)
-			c.must(err)
+			reply, err := m.drain("www0", true)
+			if err != nil || reply.Event == 0 || reply.Local != nil {
+				c.t.Fatalf("event %d, local: %+v, error: %v", reply.Event, reply.Local, err)
+			}
 			m.answers("www0", standbySite, time.Second)
 
 			c.must(c.leader().request("DELETE overrides?match=www0.lb.test", nil, nil))

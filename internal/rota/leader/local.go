@@ -156,7 +156,7 @@ func (l *Local) follow(in LocalInput) {
 	l.resumed, l.outdated, l.leader = nil, false, Leader{}
 	l.orders = slices.DeleteFunc(l.orders, func(e state.Event) bool {
 		_, applied := in.Committed.AppliedAt(e.ID)
-		return applied && in.Replica == nil
+		return applied && in.Replica == nil || isReceived(in.Committed, e)
 	})
 	for _, e := range l.orders {
 		l.state, _ = l.state.ApplyLocally(adaptOrder(l.state, e, in.EventTime)) // the leader will refuse it too, and that is reported

@@ -20,10 +20,13 @@ const MaxLocalOrders = 100
 const maxFailoversInEvent = 500
 
 // Order applies a person's override, lift or failback to the local copy, and keeps it for the next leader. The event needs an
-// id and a time. Errors are those of State.Apply.
+// id and a time. It has an index if the leader has committed it; then it is kept only until this node receives it. Errors are those of State.Apply.
 func (l *Local) Order(committed *state.State, e state.Event) error {
 	if e.Kind != state.EventOverride && e.Kind != state.EventLift && e.Kind != state.EventFailback {
 		return fmt.Errorf("an event of the kind %s needs a leader", e.Kind)
+	}
+	if isReceived(committed, e) {
+		return nil
 	}
 	next, in := l.Clone(), l.input
 	in.Committed, in.EventTime = committed, e.At
@@ -45,6 +48,14 @@ func (l *Local) Order(committed *state.State, e state.Event) error {
 	}
 	*l = next
 	return nil
+}
+
+// isReceived reports whether a state has an order that the leader has committed. The id is not enough, because a state remembers only state.MaxSeen.
+func isReceived(s *state.State, e state.Event) bool { return e.Index != 0 && s.Index() >= e.Index }
+
+// needsCommit reports whether an order must go to the leader. A committed one must if a later state lacks it, as after the return to an older state.
+func needsCommit(s *state.State, e state.Event) bool {
+	return e.Index == 0 || !isReceived(s, e) && s.At().After(e.At)
 }
 
 // asSeenIn limits a lift or a failback to what the person sees in a local copy, because it may arrive late, and from several nodes.
@@ -141,11 +152,14 @@ func (l *Local) keepOwnFailovers() {
 // Proposal returns the oldest order as an event for the leader, and false if there is none. The order ends when the committed
 // state has it, or with Forget. A hold waits for the end of a freeze.
 func (l *Local) Proposal(committed *state.State, now time.Time) (state.Event, bool) {
-	i := slices.IndexFunc(l.orders, func(e state.Event) bool { return e.Kind != state.EventHold || committed.Frozen() == nil })
+	i := slices.IndexFunc(l.orders, func(e state.Event) bool {
+		return needsCommit(committed, e) && (e.Kind != state.EventHold || committed.Frozen() == nil)
+	})
 	if i < 0 {
 		return state.Event{}, false
 	}
 	e := l.orders[i]
+	e.Index = 0
 	e.Overrides = without(e.Overrides, func(o rota.Override) bool { return !o.ActiveAt(now) })
 	if e = adaptOrder(committed, e, now); !feature.OverrideEnds.In(committed.Format()) {
 		e.Ends = nil

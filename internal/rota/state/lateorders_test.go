@@ -33,6 +33,7 @@ func (n *localNode) orderOf(author, verb string) state.Event {
 }
 
 // play takes steps at the node ("here") and at the leader ("there"): an order of ann or another author, or "fail" for an outage of the main site that is over.
+// With "both", the leader commits an order from the node, which does not get the event.
 func (n *localNode) play(steps string) {
 	known := n.state
 	decide := func(main rota.Status) {
@@ -54,6 +55,15 @@ func (n *localNode) play(steps string) {
 		case step == "there fail":
 			n.now = n.now.Add(time.Minute)
 			n.commit("verdict 192.0.2.1 down", "verdict 192.0.2.1 up")
+		case step == "there forget ids":
+			for range state.MaxSeen {
+				err = errors.Join(err, n.apply(n.orderOf("bob", "lift")))
+			}
+		case words[0] == "both":
+			e := n.orderOf(words[2], words[1])
+			err = n.apply(e)
+			e.Index = n.state.Index()
+			err = errors.Join(err, n.local.Order(known, e))
 		case words[0] == "here":
 			err = n.local.Order(known, n.orderOf(words[2], words[1]))
 		default:
@@ -98,6 +108,11 @@ func TestLateOrdersAndHolds(t *testing.T) {
 		"here maintenance, here drain, here lift":                   {localStandby, 0},
 		"there maintenance, there drain, cut, here lift, here lift": {localMain, 0},
 
+		"both drain, here lift":                                            {localMain, 0},
+		"both drain, restart, there lift, there forget ids":                {localMain, 0},
+		"there maintenance, there drain, cut, both lift, there forget ids": {localStandby, 0},
+		"there fail, cut, both failback, there fail, there forget ids":     {localStandby, 0},
+
 		"there fail, cut, here failback":                             {localMain, 0},
 		"there fail, cut, here failback, there failback":             {localMain, 0},
 		"there fail, cut, here failback, there failback, there fail": {localStandby, 1},
@@ -127,6 +142,21 @@ func TestLateOrdersAndHolds(t *testing.T) {
 				t.Error("the copy stays")
 			}
 		})
+	}
+}
+
+func TestCommittedOrderIsProposedOnlyIfItWasLost(t *testing.T) {
+	n := newLocalNode(t, "", nil)
+	old := n.state
+	n.play("there lift bob, there lift bob, both drain")
+	if _, ok := n.local.Proposal(old, n.now); ok {
+		t.Error("it is proposed again, so later orders must wait")
+	}
+	n.state = old // the cluster returns to it
+	n.play("there lift bob")
+	n.proposeAll()
+	if n.answersAfter(0, localStandby); len(n.state.Overrides()) != 1 {
+		t.Error("the drain is lost")
 	}
 }
 
