@@ -51,7 +51,8 @@ type Options struct {
 	// takesHere says that the operation may call AppendHere.
 	ToLeader func(w http.ResponseWriter, r *http.Request, takesHere bool) bool
 
-	// AppendHere is Append while events are committed. Otherwise it applies the event to LocalState, and returns a LocalOrder. nil: the node never decides alone.
+	// AppendHere is Append, but applies the event to LocalState if this node does not receive it. It returns a LocalOrder if no leader has confirmed the event.
+	// nil: the node never decides alone.
 	AppendHere func(ctx context.Context, e state.Event) (state.Event, *LocalOrder, error)
 	// DecidesHere reports whether AppendHere may be called now. It is required with AppendHere.
 	DecidesHere func() bool

@@ -142,10 +142,11 @@ func (s *Writer) setOverrides(ctx context.Context, v *status.View, e state.Event
 	if err != nil {
 		return nil, appendProblem(err)
 	}
-	if s.source.State().Index() < e.Index { // this node does not have the event yet, so it does not know the new answers
+	after := s.view()
+	if after.State.Index() < e.Index && !slices.ContainsFunc(after.State.OverridesOf(ids[0]), overrides[0].SameOrder) { // this node does not have the event yet, so it does not know the new answers
 		return &OverrideReply{Event: e.Index, Set: overrides, Answers: []status.ServiceView{}}, nil
 	}
-	out := reply(s.view(), e.Index)
+	out := reply(after, e.Index)
 	out.Local = local
 	return out, nil
 }

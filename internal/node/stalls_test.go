@@ -169,8 +169,8 @@ func TestOrderHereCountsAtANodeThatGetsNoEvents(t *testing.T) {
 			tt.fault(m)
 			time.AfterFunc(100*time.Millisecond, m.cutOff) // after the reply of the leader, so that the node cannot fetch the state
 			reply, err := m.drain("www0", true)
-			if err != nil || reply.Event == 0 || reply.Local != nil {
-				c.t.Fatalf("event %d, local: %+v, error: %v", reply.Event, reply.Local, err)
+			if err != nil || reply.Event == 0 || reply.Local != nil || len(reply.Answers) != 1 {
+				c.t.Fatalf("reply: %+v, error: %v", reply, err)
 			}
 			m.answers("www0", standbySite, time.Second)
 

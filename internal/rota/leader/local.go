@@ -36,7 +36,7 @@ type LocalInput struct {
 	StalledSince time.Time    // since when it cannot commit, or gets no commits; zero: it does
 
 	// Replica is this node if it is a replica under a Lease. Only the holder is a vantage in the committed state, and in its copy a replica takes that place.
-	// The holder loses the events that it cannot store, so the orders of a replica end only with Forget.
+	// The holder loses the events that it cannot store, so the orders that a replica proposes end only with Forget.
 	Replica *state.Node
 
 	// Confirmed says that the leader has confirmed (Ballot.Confirmed) its verdicts on all of Local.Disputed, and that

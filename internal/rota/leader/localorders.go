@@ -50,13 +50,14 @@ func (l *Local) Order(committed *state.State, e state.Event) error {
 	return nil
 }
 
-// isReceived reports whether a state has an order that the leader has committed. The id is not enough, because a state remembers only state.MaxSeen.
-func isReceived(s *state.State, e state.Event) bool { return e.Index != 0 && s.Index() >= e.Index }
-
-// needsCommit reports whether an order must go to the leader. A committed one must if a later state lacks it, as after the return to an older state.
-func needsCommit(s *state.State, e state.Event) bool {
-	return e.Index == 0 || !isReceived(s, e) && s.At().After(e.At)
+// isReceived reports whether a state has an order that was committed before the node kept it.
+func isReceived(s *state.State, e state.Event) bool {
+	_, applied := s.AppliedAt(e.ID)
+	return e.Index != 0 && (applied || s.HasForgottenID(e.Index))
 }
+
+// isAhead reports whether a committed order is newer than a state. If it is neither ahead nor received, the cluster has returned to an older state and lost it.
+func isAhead(s *state.State, e state.Event) bool { return e.Index > s.Index() && !s.At().After(e.At) }
 
 // asSeenIn limits a lift or a failback to what the person sees in a local copy, because it may arrive late, and from several nodes.
 func asSeenIn(s *state.State, e state.Event) state.Event {
@@ -150,12 +151,10 @@ func (l *Local) keepOwnFailovers() {
 }
 
 // Proposal returns the oldest order as an event for the leader, and false if there is none. The order ends when the committed
-// state has it, or with Forget. A hold waits for the end of a freeze.
+// state has it, or with Forget. A hold waits for the end of a freeze. Orders wait until the node has received an earlier one that is committed.
 func (l *Local) Proposal(committed *state.State, now time.Time) (state.Event, bool) {
-	i := slices.IndexFunc(l.orders, func(e state.Event) bool {
-		return needsCommit(committed, e) && (e.Kind != state.EventHold || committed.Frozen() == nil)
-	})
-	if i < 0 {
+	i := slices.IndexFunc(l.orders, func(e state.Event) bool { return e.Kind != state.EventHold || committed.Frozen() == nil })
+	if i < 0 || isAhead(committed, l.orders[i]) {
 		return state.Event{}, false
 	}
 	e := l.orders[i]

@@ -146,17 +146,19 @@ func TestLateOrdersAndHolds(t *testing.T) {
 }
 
 func TestCommittedOrderIsProposedOnlyIfItWasLost(t *testing.T) {
-	n := newLocalNode(t, "", nil)
-	old := n.state
-	n.play("there lift bob, there lift bob, both drain")
-	if _, ok := n.local.Proposal(old, n.now); ok {
-		t.Error("it is proposed again, so later orders must wait")
-	}
-	n.state = old // the cluster returns to it
-	n.play("there lift bob")
-	n.proposeAll()
-	if n.answersAfter(0, localStandby); len(n.state.Overrides()) != 1 {
-		t.Error("the drain is lost")
+	for _, steps := range []string{"both drain", "there lift bob, there lift bob, both drain", "both drain, here lift bob"} {
+		n := newLocalNode(t, "", nil)
+		old := n.state
+		n.play(steps)
+		if e, ok := n.local.Proposal(old, n.now); ok {
+			t.Errorf("%s: the %s is proposed before the node has the drain", steps, e.Kind)
+		}
+		n.state = old // as after `rota cluster recover`
+		n.play("there lift bob")
+		n.answersAfter(0, localStandby)
+		if n.proposeAll(); len(n.state.Overrides()) != 1 {
+			t.Errorf("%s: the drain is lost", steps)
+		}
 	}
 }
 

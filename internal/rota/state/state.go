@@ -94,6 +94,11 @@ func (s *State) AppliedAt(id string) (index uint64, ok bool) {
 	return 0, false
 }
 
+// HasForgottenID reports whether the event at an index is too old for AppliedAt.
+func (s *State) HasForgottenID(index uint64) bool {
+	return len(s.seen) >= MaxSeen && s.seen[0].Index > index
+}
+
 // ServiceList returns all services, also those of sources and registered hosts.
 func (s *State) ServiceList() ServiceList { return ServiceList{s.Catalog().services} }
 
