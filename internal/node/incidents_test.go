@@ -64,7 +64,7 @@ func TestIncidentOutlivesRestartsAndLeaders(t *testing.T) {
 		ended := c.wantIncident(title, "Ended:", "begins to lead", "back in the answers", "!times", "!unknown", "!at most")
 		replaceAll()
 		c.wantIncident(ended)
-		statustest.Mentions(t, last.incidents(""), "!could not decide", "!edited")
+		statustest.Mentions(t, last.incidents(""), "!could not decide", "!decided alone", "!edited")
 	})
 }
 
@@ -84,7 +84,7 @@ func TestIncidentOfANodeThatDecidesAlone(t *testing.T) {
 		time.Sleep(15 * time.Second)
 		c.setStatus(rota.Down, mainSite)
 		time.Sleep(time.Minute)
-		statustest.Mentions(t, last.incidents(""), mainSite+" failed", "Node "+last.name+", which decides alone")
+		statustest.Mentions(t, last.incidents(""), mainSite+" failed", last.name+" decided alone", "Node "+last.name+", which decides alone")
 		end()
 		time.Sleep(untilAgreed)
 		c.setStatus(rota.Up, mainSite)

@@ -118,7 +118,11 @@ func (all Faults) Describe() (title, cause string) {
 	}
 	if seen == nil {
 		p := all[0].finding.Complete()
-		return humanize.Clause(p.Subject, cmp.Or(KindOf(p.Kind).Was, p.Kind)), cmp.Or(joinSentences(p.Cause, p.Effect), p.Text)
+		was := cmp.Or(KindOf(p.Kind).Was, p.Kind)
+		if p.Alone {
+			was = "decided alone"
+		}
+		return humanize.Clause(p.Subject, was), cmp.Or(joinSentences(p.Cause, p.Effect), p.Text)
 	}
 	title = humanize.Names(addresses, maxNamed)
 	if (in.sample.folded || in.sample.skipped) && len(seen) > maxNamed { // their number is not known
