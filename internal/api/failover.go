@@ -167,7 +167,7 @@ func (s *Writer) EndFailover(ctx context.Context, in EndFailoverRequest) (*Overr
 	if err != nil {
 		return nil, err
 	}
-	out, err := s.lift(ctx, v, e, in.DryRun, in.Here)
+	out, err := s.lift(ctx, v, e, e.Lift, in.DryRun, in.Here)
 	if err == nil {
 		out.Lifted = overriddenBy(v.State, e.Lift, rota.FailoverAuthor)
 	}

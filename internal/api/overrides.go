@@ -318,12 +318,10 @@ func (s *Writer) LiftOverride(ctx context.Context, in LiftRequest) (*OverrideRep
 			return nil, noMatch(v.State, in.Match, err)
 		}
 	}
-	ids = slices.DeleteFunc(ids, func(id rota.EndpointID) bool {
-		return !slices.ContainsFunc(v.State.OverridesOf(id), func(o rota.Override) bool { return v.State.IsActive(&o, v.Now) })
+	matched := ids
+	ids = keep(matched, func(id rota.EndpointID) bool {
+		return slices.ContainsFunc(v.State.OverridesOf(id), func(o rota.Override) bool { return v.State.IsActive(&o, v.Now) })
 	})
-	if len(ids) == 0 {
-		return nil, problem(http.StatusNotFound, "%q has no override; `rota get overrides` lists them", in.Match)
-	}
 	author, whose := c.Author(in.Author), ""
 	if keepsEachAuthor(v.State) && !in.Everyone {
 		whose = author
@@ -341,13 +339,25 @@ func (s *Writer) LiftOverride(ctx context.Context, in LiftRequest) (*OverrideRep
 		}
 	}
 	reason := cmp.Or(text.CleanReason("%s", strings.TrimSpace(in.Reason)), "lifted by "+author)
-	return s.lift(ctx, v, state.Event{Actor: c.Actor, Reason: reason, Lift: ids, Author: whose}, in.DryRun, in.Here)
+	e := state.Event{At: v.Now.UTC().Round(0), Kind: state.EventLift, Actor: c.Actor, Reason: reason, Lift: ids, Author: whose}
+	if feature.LateOrders.In(v.State.Format()) && len(matched) <= maxLiftWithoutOverride {
+		e.Lift = matched // a node that is cut off may have an older override, which must not count when it arrives
+	}
+	if len(ids) > 0 {
+		return s.lift(ctx, v, e, ids, in.DryRun, in.Here)
+	}
+	if len(e.Lift) > 0 && !in.DryRun && (s.cluster == nil || s.cluster().Decides) {
+		_, _ = s.append(ctx, e) // it logs a failure; scripts rely on the status 404
+	}
+	return nil, problem(http.StatusNotFound, "%q has no override; `rota get overrides` lists them", in.Match)
 }
 
-// lift appends e as an EventLift, and says what it has done.
-func (s *Writer) lift(ctx context.Context, v *status.View, e state.Event, dryRun, here bool) (_ *OverrideReply, err error) {
-	e.At, e.Kind = v.Now.UTC().Round(0), state.EventLift
-	ids, whose := e.Lift, e.Author
+// maxLiftWithoutOverride keeps the event for a large site small, and leaves room among the orders that the state remembers.
+const maxLiftWithoutOverride = 1000
+
+// lift appends an EventLift, and says what it has done to some of its endpoints.
+func (s *Writer) lift(ctx context.Context, v *status.View, e state.Event, ids []rota.EndpointID, dryRun, here bool) (_ *OverrideReply, err error) {
+	whose := e.Author
 	var after *status.View
 	var local *LocalOrder
 	if dryRun {

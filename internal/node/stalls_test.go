@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/kube/kubetest"
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -178,6 +179,40 @@ func TestOrderHereCountsAtANodeThatGetsNoEvents(t *testing.T) {
 			m.room.Store(0)
 			m.reconnect()
 			c.leader().answers("www0", mainSite, untilAgreed) // the drain counts only once
+			c.agree("www0", mainSite)
+		})
+	}
+}
+
+// The leader does not know the drain when the person ends it there.
+func TestReadyEndsADrainThatWaitsOnAnotherNode(t *testing.T) {
+	for name, tt := range map[string]struct {
+		mode        quickMode
+		query       string
+		drainsOther bool
+	}{
+		"raft":              {modeRaft, "www0.lb.test", false},
+		"Lease":             {modeLease, "www0.lb.test", false},
+		"everyone":          {modeRaft, "www0.lb.test&everyone=true&author=bob", false},
+		"one of two drains": {modeRaft, mainSite, true},
+	} {
+		withDefaultTiming(t, name, tt.mode, 3, func(c *quickCluster) {
+			m := c.nodes[2]
+			m.cutOff()
+			time.Sleep(time.Minute)
+			_, err := m.drain("www0", true)
+			c.must(err)
+			if time.Sleep(time.Second); tt.drainsOther {
+				_, err = c.leader().drain("www1", false)
+				c.must(err)
+			}
+			var reply api.OverrideReply
+			err = c.leader().request("DELETE overrides?match="+tt.query, nil, &reply)
+			if (err == nil) != tt.drainsOther || len(reply.Lifted) != rota.OneIf(tt.drainsOther) {
+				c.t.Errorf("lifted: %v, error: %v", reply.Lifted, err)
+			}
+			m.reconnect()
+			c.leader().answers("www0", mainSite, untilAgreed)
 			c.agree("www0", mainSite)
 		})
 	}

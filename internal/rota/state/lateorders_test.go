@@ -162,6 +162,17 @@ func TestCommittedOrderIsProposedOnlyIfItWasLost(t *testing.T) {
 	}
 }
 
+func TestLiftOfNothingKeepsAFrozenAnswer(t *testing.T) {
+	n := newLocalNode(t, "", func(s *rota.Spec) { s.Services[0].Safety.MinHold = time.Minute })
+	n.in.StalledSince = time.Time{}
+	n.play("there fail, there freeze")
+	n.answersAfter(time.Hour, localStandby)
+	n.play("there lift")
+	n.answersAfter(0, localStandby)
+	n.play("there thaw")
+	n.answersAfter(0, localMain)
+}
+
 func TestLateThawEndsNoLaterFreeze(t *testing.T) {
 	n := newLocalNode(t, "", nil)
 	thaw := n.orderOf("", "thaw")

@@ -165,7 +165,9 @@ func (t *transaction) lift(e Event) error {
 			ended := t.endedByLift(&e, id, meant)
 			counts = counts || len(ended) > 0
 			t.state.overrides.set(id, slices.DeleteFunc(t.state.overrides.of(id), func(o *rota.Override) bool { return slices.Contains(ended, o) }))
-			t.mustDecide(n)
+			if len(ended) > 0 || t.state.Frozen() == nil || !feature.LateOrders.In(t.state.Format()) { // a lift of nothing changes no frozen answer
+				t.mustDecide(n)
+			}
 		}
 	}
 	return t.refuseIfOutdated(counts)
