@@ -347,6 +347,8 @@ func (s *Writer) LiftOverride(ctx context.Context, in LiftRequest) (*OverrideRep
 		return s.lift(ctx, v, e, ids, in.DryRun, in.Here)
 	}
 	if len(e.Lift) > 0 && !in.DryRun && (s.cluster == nil || s.cluster().Decides) {
+		ctx, cancel := context.WithTimeout(ctx, time.Second) // the leader may just have failed
+		defer cancel()
 		_, _ = s.append(ctx, e) // it logs a failure; scripts rely on the status 404
 	}
 	return nil, problem(http.StatusNotFound, "%q has no override; `rota get overrides` lists them", in.Match)

@@ -162,15 +162,12 @@ func TestCommittedOrderIsProposedOnlyIfItWasLost(t *testing.T) {
 	}
 }
 
-func TestLiftOfNothingKeepsAFrozenAnswer(t *testing.T) {
-	n := newLocalNode(t, "", func(s *rota.Spec) { s.Services[0].Safety.MinHold = time.Minute })
-	n.in.StalledSince = time.Time{}
-	n.play("there fail, there freeze")
+func TestLiftOfNothingChangesNoLocalAnswer(t *testing.T) {
+	n := newLocalNode(t, "", nil)
+	n.commit("verdict 192.0.2.1 down") // only this node finds it up
 	n.answersAfter(time.Hour, localStandby)
-	n.play("there lift")
-	n.answersAfter(0, localStandby)
-	n.play("there thaw")
-	n.answersAfter(0, localMain)
+	n.play("here lift")
+	n.answersAfter(time.Minute, localStandby)
 }
 
 func TestLateThawEndsNoLaterFreeze(t *testing.T) {

@@ -165,7 +165,7 @@ func (t *transaction) lift(e Event) error {
 			ended := t.endedByLift(&e, id, meant)
 			counts = counts || len(ended) > 0
 			t.state.overrides.set(id, slices.DeleteFunc(t.state.overrides.of(id), func(o *rota.Override) bool { return slices.Contains(ended, o) }))
-			if len(ended) > 0 || t.state.Frozen() == nil || !feature.LateOrders.In(t.state.Format()) { // a lift of nothing changes no frozen answer
+			if len(ended) > 0 || !feature.LateOrders.In(t.state.Format()) { // in a local copy, the service then follows the checks of this node
 				t.mustDecide(n)
 			}
 		}
