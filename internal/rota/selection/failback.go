@@ -41,7 +41,7 @@ func (f *family) isAvoided(priority uint16) bool {
 }
 
 // chooseWithHold is choosePriority, but prefers each priority from failedOverTo on to the better ones. If only held priorities can serve, clients stay
-// where they are.
+// where they are, or go to the worst one: the old main site comes last.
 func (f *family) chooseWithHold(failedOverTo uint16, first []priorityState, others ...[]priorityState) (priorityChoice, bool) {
 	c, found := choosePriority(failedOverTo, first, others...)
 	if c.priority < failedOverTo && feature.LastingHolds.In(f.Format) {
@@ -49,7 +49,10 @@ func (f *family) chooseWithHold(failedOverTo uint16, first []priorityState, othe
 		if standby, ok := choosePriority(0, first[from:], others...); ok {
 			c.priority = standby.priority
 		} else {
-			c, _ = choosePriority(f.lastServingPriority(), first, others...)
+			held := slices.Clone(first[:from])
+			slices.Reverse(held)
+			standby, _ = choosePriority(f.lastServingPriority(), held, others...)
+			c.priority = standby.priority
 		}
 	}
 	return c, found

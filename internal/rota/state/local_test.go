@@ -285,3 +285,24 @@ func TestClientsStayAtTheirHeldPriority(t *testing.T) {
 		})
 	}
 }
+
+// The third priority has the hold and fails, while both others are up.
+func TestClientsGoToTheOldMainLast(t *testing.T) {
+	for name, steps := range map[string][]string{
+		"the second has failed":  {"verdict 192.0.2.1 down", "verdict 192.0.2.2 down", "verdict 192.0.2.2 up"},
+		"the second was drained": {"drain www.example.org/192.0.2.2 1h work", "verdict 192.0.2.1 down", "lift www.example.org/192.0.2.2"},
+	} {
+		for _, alone := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", alone ", alone), func(t *testing.T) {
+				n := newLocalNode(t, "192.0.2.3,priority=3 manual", failOverAlone)
+				n.commit(slices.Concat([]string{"verdict 192.0.2.3 up"}, steps, []string{"verdict 192.0.2.1 up"})...)
+				n.answersAfter(time.Minute, "192.0.2.3")
+				if n.found["192.0.2.3"] = rota.Down; !alone {
+					n.commit("verdict 192.0.2.3 down")
+				}
+				n.answersAfter(0, localStandby)
+				n.answersAfter(time.Hour, localStandby)
+			})
+		}
+	}
+}
