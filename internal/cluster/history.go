@@ -26,6 +26,7 @@ type note struct {
 	// Of a large record. Reading its event from the log would take seconds.
 	Shortened *state.Event    `json:"shortened,omitempty"`
 	Omitted   explain.Omitted `json:"omitted,omitzero"`
+	Following int             `json:"following,omitempty"`
 
 	// Of a write that max_change may still count, if the log may not reach back to it.
 	Write *state.Event `json:"write,omitempty"`
@@ -238,7 +239,7 @@ func (h *history) notes(upTo uint64) []note {
 		if h.sizes[i] == 0 {
 			r = r.Shortened()
 		}
-		x := note{Index: r.Event.Index, Transitions: r.Transitions, Refused: r.Refused, Omitted: r.Omitted}
+		x := note{Index: r.Event.Index, Transitions: r.Transitions, Refused: r.Refused, Omitted: r.Omitted, Following: r.Following}
 		if x.Omitted != (explain.Omitted{}) {
 			x.Shortened = &r.Event
 		}

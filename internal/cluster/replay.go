@@ -87,7 +87,7 @@ func (d *dataDir) replay(snaps raft.SnapshotStore, base *storedState) error {
 				break // raft will apply it once it is committed
 			}
 			if x := notes[i]; x.Shortened != nil {
-				d.fsm.history.add(Record{Event: *x.Shortened, Transitions: x.Transitions, Refused: x.Refused, Omitted: x.Omitted}, jsonSize(x.Shortened))
+				d.fsm.history.add(Record{Event: *x.Shortened, Transitions: x.Transitions, Refused: x.Refused, Omitted: x.Omitted, Following: x.Following}, jsonSize(x.Shortened))
 				continue
 			}
 			e, size, err := decodeEvent(l.Data)

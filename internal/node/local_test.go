@@ -15,6 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
@@ -273,4 +274,33 @@ services: {www.example.test: {check: "tcp://{}:%d", endpoints: [127.0.0.1, 127.0
 	if zone := fmt.Sprint(peers.Transfer(t, last.dns.Addrs()[0].String(), transferredZone)); !strings.Contains(zone, "127.0.0.2") {
 		t.Errorf("the copy was transferred: %s", zone)
 	}
+}
+
+func TestOrdersHereTakeEffectTogether(t *testing.T) {
+	inTwoSites(t, 3, func(t *testing.T, c *quickCluster, last *quickNode) {
+		_, err := last.drain("www", false)
+		c.must(err)
+		last.cutOff()
+		time.Sleep(untilAlone)
+		c.order(2, "DELETE overrides?here=true&match=www.lb.test", nil)
+		_, err = last.drain("www", true)
+		c.must(err)
+		other := c.nodes[0].running.Load()
+		before := other.State().Index()
+		c.net.RepairAll()
+		time.Sleep(untilAgreed)
+		c.agree("www", standbySite)
+		var orders []string
+		for _, r := range other.mode.Records(before, 1000) {
+			if e := r.Event; e.Kind.CanWait() {
+				orders = append(orders, fmt.Sprint(e.Kind, " ", r.Following, r.Refused, e.Following))
+				if slices.ContainsFunc(r.Transitions, func(x explain.Transition) bool { return slices.Contains(x.After, mainSite) }) {
+					t.Errorf("the drained address is back: %s", status.EventText(r))
+				}
+			}
+		}
+		if want := []string{"lift 1[]", "override 0[]"}; !slices.Equal(orders, want) {
+			t.Errorf("the events are %q, want %q", orders, want)
+		}
+	})
 }

@@ -73,9 +73,12 @@ func (s *localSync) run(ctx context.Context) error {
 func (s *localSync) propose(ctx context.Context) bool {
 	l, st := s.local, s.decided().Committed()
 	l.mu.Lock()
-	e, ok := l.local.Proposal(st, s.events.Now())
-	ok = ok && !l.stalled
+	local, stalled := l.local.Clone(), l.stalled
 	l.mu.Unlock()
+	if stalled {
+		return false
+	}
+	e, ok := local.Proposal(st, s.events.Now())
 	if !ok {
 		return false
 	}
@@ -97,7 +100,7 @@ func (s *localSync) propose(ctx context.Context) bool {
 		return false
 	}
 	log.Info("what was ordered or decided on this node alone now counts on all nodes", "event", done.Index)
-	s.noteDropped(e, s.committed().Outdated(e), nil)
+	s.noteDropped(e, local.Outdated(s.committed(), e), nil)
 	if s.committed().Index() < done.Index {
 		return false
 	}

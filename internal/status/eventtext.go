@@ -240,6 +240,9 @@ func EventText(r explain.Record) string {
 	if !e.Given.IsZero() && e.Kind != state.EventHold && e.At.Sub(e.Given) > lateAfter {
 		out = append(out, "given at "+e.Given.UTC().Format(time.DateTime+"Z"))
 	}
+	if r.Following > 0 {
+		out = append(out, "applied together with "+humanize.Count(r.Following, "later event"))
+	}
 	var moved []string
 	empty := len(out) == 0 // a filter may have left only a change of the mode
 	for _, t := range r.Transitions {

@@ -47,7 +47,7 @@ func latestChanges(st *state.State, records []explain.Record, service string, mo
 			if reasons == nil {
 				reasons = verdictReasons(st, e)
 			}
-			text, moved := transitionText(&t, cmp.Or(reasons[t.Service], eventCause(e)))
+			text, moved := transitionText(&t, cmp.Or(reasons[t.Service], eventCause(&records[i])))
 			if text == "" {
 				continue
 			}
@@ -121,8 +121,11 @@ func verdictReasons(st *state.State, e *state.Event) map[rota.Name]string {
 }
 
 // eventCause says in a few words why an event without verdicts changed answers.
-func eventCause(e *state.Event) string {
+func eventCause(r *explain.Record) string {
+	e := &r.Event
 	switch {
+	case r.Following > 0:
+		return "several changes that waited for a leader"
 	case e.Kind == state.EventOverride && len(e.Overrides) > 0:
 		o := &e.Overrides[0]
 		return strings.TrimSuffix(string(o.Action)+" by "+o.Author+": "+o.Reason, ": ")

@@ -12,6 +12,8 @@ type Record struct {
 	Transitions []Transition `json:"transitions,omitempty"` // answers that it changed
 	Refused     string       `json:"refused,omitempty"`     // why it could not be applied, if so
 	Omitted     Omitted      `json:"omitted,omitzero"`      // of a very large event
+
+	Following int `json:"following,omitempty" doc:"How many later orders from the same node came with this one. The transitions are those of all. Each also gets its own event."`
 }
 
 // Omitted says how many elements are missing at the end of the lists of a record.
@@ -34,6 +36,7 @@ func (r *Record) Compact(s *state.State) {
 	if b := r.Event.Backup; b != nil { // only admins may read all of it
 		r.Event.Backup, r.Event.Spec, r.Event.Overrides, r.Event.Frozen = nil, new(b.Spec), slices.Concat(b.Overrides, b.Weaker), b.Frozen
 	}
+	r.Following, r.Event.Following = len(r.Event.Following), nil
 	r.Event.Added = state.WithoutTexts(r.Event.Added)
 	if !r.HasLongLists() {
 		return

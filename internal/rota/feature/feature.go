@@ -108,7 +108,7 @@ const (
 	LastingHolds         Feature = 9 // the hold of a manual failback outlasts drains, and counts for both families with places and aliases; EventHold
 	TakeOver             Feature = 9 // a request may define a service that the file still has
 	SpillAmongEquals     Feature = 9 // a place can spill to some of the sites that serve it together
-	LateOrders           Feature = 9 // Event.Given and Failovers: an order does not undo a later one
+	LateOrders           Feature = 9 // Event.Given, Failovers and Following: an order does not undo a later one
 	SerialsAfterRollback Feature = 9 // EventSerial; a new leader adds the time since the last event to a serial that is far ahead of the clock
 	TellsOfCopy          Feature = 9 // a node tells the leader whether it still decides alone
 )

@@ -150,22 +150,6 @@ func (l *Local) keepOwnFailovers() {
 	}
 }
 
-// Proposal returns the oldest order as an event for the leader, and false if there is none. The order ends when the committed
-// state has it, or with Forget. A hold waits for the end of a freeze. Orders wait until the node has received an earlier one that is committed.
-func (l *Local) Proposal(committed *state.State, now time.Time) (state.Event, bool) {
-	i := slices.IndexFunc(l.orders, func(e state.Event) bool { return e.Kind != state.EventHold || committed.Frozen() == nil })
-	if i < 0 || isAhead(committed, l.orders[i]) {
-		return state.Event{}, false
-	}
-	e := l.orders[i]
-	e.Index = 0
-	e.Overrides = without(e.Overrides, func(o rota.Override) bool { return !o.ActiveAt(now) })
-	if e = adaptOrder(committed, e, now); !feature.OverrideEnds.In(committed.Format()) {
-		e.Ends = nil
-	}
-	return committed.Revision().ForAllNodes(e), true
-}
-
 // Forget ends an order that the leader has refused or stored. Call Next before State.
 func (l *Local) Forget(id string) {
 	l.outdated = true

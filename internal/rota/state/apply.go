@@ -27,6 +27,15 @@ func (s *State) ApplySharing(e Event, known ServiceList) (*State, error) {
 	if e.Index <= s.index && s.index != 0 {
 		return s, fmt.Errorf("%w: index %d after %d", ErrStale, e.Index, s.index)
 	}
+	next, err := s.applyOne(e, known)
+	if err != nil {
+		return next, err
+	}
+	return next.withFollowing(e), nil
+}
+
+// applyOne applies an event without Event.Following.
+func (s *State) applyOne(e Event, known ServiceList) (*State, error) {
 	next := new(*s)
 	t := &transaction{state: next, before: s.Catalog(), lastEvent: s.at, known: known, byPerson: e.Kind.ByPerson() || e.Kind == EventHold}
 	t.now = e.At.Round(0).UTC() // other nodes do not have this process's time zone and monotonic clock
@@ -118,12 +127,16 @@ func (t *transaction) apply(e Event) error {
 	if at, ok := t.state.AppliedAt(e.ID); ok {
 		return fmt.Errorf("%w, as event %d", ErrDuplicate, at)
 	}
+	inEffect := e.Kind.CanWait() && t.state.AppliedAsFollowing(e.ID)
 	if e.ID != "" {
 		if len(e.ID) > MaxEventID {
 			return fmt.Errorf("its id takes %d bytes, want at most %d", len(e.ID), MaxEventID)
 		}
 		kept := t.state.seen[max(0, len(t.state.seen)-MaxSeen+1):]
 		t.state.seen = append(kept[:len(kept):len(kept)], AppliedEvent{e.ID, e.Index})
+	}
+	if err := e.checkFollowing(); err != nil || inEffect {
+		return err
 	}
 	if feature.LateOrders.In(t.state.Format()) {
 		t.given = e.Given

@@ -83,6 +83,8 @@ type Event struct {
 	Given     time.Time  `json:"given,omitzero"`      // when a person gave the order or edited the file; it undoes no later one
 	Failovers []Failover `json:"failovers,omitempty"` // of hold; of failback: those that the person saw
 
+	Following []Event `json:"following,omitempty" hidden:"true"` // later orders of the same node, which take effect with this one; no Record has them
+
 	Backup *Snapshot `json:"backup,omitempty" hidden:"true"` // of restore, in place of its other fields; no Record has it
 
 	Registrations []rota.Registration `json:"registrations,omitempty"` // of register, deregister and restore

@@ -11,7 +11,7 @@ import (
 
 // needsFormat9 reports whether nodes before format 9 would ignore a part of the event.
 func (e *Event) needsFormat9() bool {
-	return e.Kind == EventHold || !e.Given.IsZero() || len(e.Failovers) > 0 || e.Backup != nil && len(e.Backup.LastOrders) > 0 ||
+	return e.Kind == EventHold || !e.Given.IsZero() || len(e.Failovers)+len(e.Following) > 0 || e.Backup != nil && len(e.Backup.LastOrders) > 0 ||
 		e.Kind == EventSerial || e.Serial != nil ||
 		e.Instruction != nil && e.Instruction.needsFormat9() || slices.ContainsFunc(e.Instructed, Instructed.needsFormat9) ||
 		e.Spec != nil && specNeedsFormat9(e.Spec) || e.Backup != nil && e.Backup.needsFormat9() ||

@@ -34,7 +34,7 @@ var fieldFormats = map[string]map[int]string{
 	"EndedByPerson":     {4: "endpoint at"},
 	"Endpoint":          {1: "address monitor weight priority site labels agent checks", 4: "name", 7: "conditions alias", 9: "flattened monitor_name"},
 	"EndpointID":        {1: "service address"},
-	"Event":             {1: "index id at kind actor reason spec verdicts overrides lift lead published vantages nodes removed registrations instruction frozen instructed", 2: "author guarded keys join authority", 3: "discovered", 4: "resolved planned told", 5: "edit", 7: "added update updated lacks_marks failback signed balances zones shared_zones", 8: "backup ends", 9: "given failovers serial"},
+	"Event":             {1: "index id at kind actor reason spec verdicts overrides lift lead published vantages nodes removed registrations instruction frozen instructed", 2: "author guarded keys join authority", 3: "discovered", 4: "resolved planned told", 5: "edit", 7: "added update updated lacks_marks failback signed balances zones shared_zones", 8: "backup ends", 9: "given failovers following serial"},
 	"Failover":          {9: "service began held"},
 	"FamilyPick":        {1: "mode since members", 7: "failed_over_to"},
 	"Freeze":            {1: "at actor reason"},
@@ -152,7 +152,7 @@ func jsonPaths(t reflect.Type, to jsonPath) (out []jsonPath) {
 			p.text, p.keys = p.text+"."+name, append(slices.Clip(p.keys), t.Name()+"."+name)
 			out = append(out, p)
 		}
-		if object {
+		if object && inner != t { // Event.following has events
 			out = append(out, jsonPaths(inner, p)...)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -75,20 +76,27 @@ func (n *localNode) play(steps string) {
 	}
 }
 
-// proposeAll ends the trouble, and returns how many orders came too late.
+// proposeAll ends the trouble, and returns how many orders came too late. The committed answer may change only once.
 func (n *localNode) proposeAll() (outdated int) {
 	n.in.StalledSince, n.in.Confirmed = time.Time{}, true
+	answers := []string{n.committedAnswer()}
 	for e, ok := n.local.Proposal(n.state, n.now); ok; e, ok = n.local.Proposal(n.state, n.now) {
-		outdated += len(n.state.Outdated(e))
 		if err := n.apply(throughJSON(n.t, e)); err != nil && !errors.Is(err, state.ErrOutdated) {
 			n.t.Fatal(err)
 		}
+		outdated += len(n.local.Outdated(n.state, e))
 		n.local.Forget(e.ID)
+		answers = append(answers, n.committedAnswer())
+	}
+	if len(slices.Compact(slices.Clone(answers))) > 2 {
+		n.t.Errorf("clients get these answers, one after the other: %q", answers)
 	}
 	return outdated
 }
 
-func failsOverAlone(s *rota.Spec) { s.Services[0].Policy.WithoutLeader = rota.WithoutLeaderFailover }
+func (n *localNode) committedAnswer() string {
+	return strings.Join(text.Strings(n.state.Records(localName).Addresses()), " ")
+}
 
 func TestLateOrdersAndHolds(t *testing.T) {
 	for steps, want := range map[string]struct {
@@ -107,6 +115,14 @@ func TestLateOrdersAndHolds(t *testing.T) {
 		"there drain, cut, here maintenance, here lift":             {localMain, 0},
 		"here maintenance, here drain, here lift":                   {localStandby, 0},
 		"there maintenance, there drain, cut, here lift, here lift": {localMain, 0},
+
+		"there drain, cut, here lift, here drain":                     {localStandby, 0},
+		"there drain, cut, here lift, restart, here drain bob":        {localStandby, 0},
+		"there drain, cut, here force-up, here maintenance":           {localStandby, 0},
+		"there drain, cut, here lift, here drain bob, there lift bob": {localMain, 1},
+		"there drain, cut, here lift, here fail":                      {localStandby, 0},
+		"there fail, cut, here failback, here drain":                  {localStandby, 0},
+		"here drain, here force-up":                                   {localMain, 0},
 
 		"both drain, here lift":                                            {localMain, 0},
 		"both drain, restart, there lift, there forget ids":                {localMain, 0},
@@ -129,7 +145,7 @@ func TestLateOrdersAndHolds(t *testing.T) {
 		"there fail, cut, here failback, here fail, restart": {localStandby, 0},
 	} {
 		t.Run(steps, func(t *testing.T) {
-			n := newLocalNode(t, "manual", failsOverAlone)
+			n := newLocalNode(t, "manual", failOverAlone)
 			n.play(steps)
 			n.commit("restart")
 			n.answersAfter(time.Second, want.answer) // as soon as it has the events
@@ -191,7 +207,7 @@ func TestClockThatIsAheadBlocksNoOrder(t *testing.T) {
 }
 
 func TestHoldMadeAloneWaitsForThaw(t *testing.T) {
-	n := newLocalNode(t, "manual", failsOverAlone)
+	n := newLocalNode(t, "manual", failOverAlone)
 	n.play("here fail, there freeze")
 	n.proposeAll()
 	n.answersAfter(time.Hour, localStandby)
@@ -203,7 +219,7 @@ func TestHoldMadeAloneWaitsForThaw(t *testing.T) {
 }
 
 func TestHoldStaysIfOnlyThisNodeLosesTheStandby(t *testing.T) {
-	n := newLocalNode(t, "manual", failsOverAlone)
+	n := newLocalNode(t, "manual", failOverAlone)
 	n.play("there fail")
 	n.found[localStandby] = rota.Down
 	n.answersAfter(time.Minute, localMain)
@@ -215,7 +231,7 @@ func TestHoldStaysIfOnlyThisNodeLosesTheStandby(t *testing.T) {
 func TestHoldMadeAloneCountsForPlacesAndBothFamilies(t *testing.T) {
 	n := newLocalNode(t, "", nil)
 	n.commit("site fra default", "site lon GB", "service www.example.org 192.0.2.1,site=lon 2001:db8::1,site=lon 192.0.2.2,site=fra nearest manual")
-	failsOverAlone(&n.spec)
+	failOverAlone(&n.spec)
 	n.commit("load", "verdict all up")
 	n.found[localMain], n.found["2001:db8::1"] = rota.Down, rota.Down
 	n.answersAfter(time.Minute, localStandby+" 2001:db8::1")

@@ -85,7 +85,7 @@ func (r Revision) LacksMarks() bool { return r.MarksFormat() < r.format }
 // ForAllNodes returns the event without the marks of written keys, zones and the conditions of Kubernetes, if a node does not know them. It does not change what e points to.
 func (r Revision) ForAllNodes(e Event) Event {
 	if !feature.LateOrders.In(r.format) {
-		e.Given, e.Failovers = time.Time{}, nil
+		e.Given, e.Failovers, e.Following = time.Time{}, nil, nil
 	}
 	if e.Spec != nil {
 		e.Spec = new(withMarksOf(*e.Spec, r.format))

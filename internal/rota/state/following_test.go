@@ -1,0 +1,133 @@
+package state_test
+
+import (
+	"fmt"
+	"net/netip"
+	"reflect"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+)
+
+func TestOrdersTogetherEndAsOneByOne(t *testing.T) {
+	rapid.Check(t, func(r *rapid.T) {
+		one := func(of ...string) string { return rapid.SampledFrom(of).Draw(r, "") }
+		n := newLocalNode(t, "192.0.2.3,priority=3 "+one("", "manual", "hold 10m"), failOverAlone)
+		n.commit("verdict 192.0.2.3 up")
+		n.play(one("there fail", "there drain", "there maintenance bob"))
+		for range rapid.IntRange(2, 8).Draw(r, "orders") {
+			e := n.orderOf(one("ann", "bob"), one("drain", "maintenance", "force-up", "lift", "lift", "failback"))
+			switch a := netip.MustParseAddr(one(localMain, localMain, localStandby, "192.0.2.3")); e.Kind {
+			case state.EventOverride:
+				e.Overrides[0].Endpoint.Address, e.Guarded = a, true
+			case state.EventLift:
+				e.Lift[0].Address = a
+			}
+			_ = n.local.Order(n.state, e) // it may take out the last endpoint
+		}
+		commit := func(together bool) (s *state.State, first []netip.Addr) {
+			s, local := n.state, n.local.Clone()
+			for e, ok := local.Proposal(s, n.now); ok; e, ok = local.Proposal(s, n.now) {
+				if e.Index = s.Index() + 1; !together {
+					e.Following = nil
+				}
+				var err error
+				if s, err = s.Apply(throughJSON(t, e)); err != nil && !together {
+					r.Skip("a refused order may be permitted after those that follow it")
+				} else if first == nil {
+					first = s.Records(localName).Addresses()
+				}
+				local.Forget(e.ID)
+			}
+			return s, first
+		}
+		want, _ := commit(false)
+		got, first := commit(true)
+		if last := want.Records(localName).Addresses(); first != nil && !reflect.DeepEqual(first, last) {
+			r.Errorf("the first event gives %v, want %v", first, last)
+		}
+		if !reflect.DeepEqual(got.Overrides(), want.Overrides()) || got.Selection(localName).FailedOverTo() != want.Selection(localName).FailedOverTo() {
+			r.Errorf("the hold or the overrides differ: %v, want %v", got.Overrides(), want.Overrides())
+		}
+	})
+}
+
+func TestOnlyRelatedOrdersFollow(t *testing.T) {
+	n := newLocalNode(t, "", nil)
+	for _, name := range []string{"a", "b"} {
+		n.commit("service " + name + ".example.org 192.0.2.1 192.0.2.2")
+	}
+	n.commit("load")
+	for i, services := range [][]rota.Name{{"www"}, {"a"}, {"b"}, {"b", "www"}} {
+		e := n.orderOf(fmt.Sprint(i), "drain")
+		o := e.Overrides[0]
+		e.Overrides = nil
+		for _, name := range services {
+			o.Endpoint.Service = name + ".example.org."
+			e.Overrides = append(e.Overrides, o)
+		}
+		if err := n.local.Order(n.state, e); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if e, _ := n.local.Proposal(n.state, n.now); len(e.Following) != 2 || e.Following[0].Author != "2" || e.Following[1].Author != "3" {
+		t.Errorf("these follow: %+v", e.Following)
+	}
+}
+
+func TestMoreOrdersThanCanFollow(t *testing.T) {
+	n := newLocalNode(t, "", nil)
+	const orders = 3 * state.MaxFollowing
+	for i := range orders {
+		n.play(fmt.Sprint("here drain job", i))
+	}
+	if outdated := n.proposeAll(); outdated != 0 || len(n.state.Overrides()) != orders {
+		t.Errorf("%d overrides, and %d were outdated", len(n.state.Overrides()), outdated)
+	}
+}
+
+// The node may lose the leader again before each order has its own event.
+func TestFollowingOrderIsNotAppliedAgain(t *testing.T) {
+	n := newLocalNode(t, "", nil)
+	n.play("there drain bob, cut, here force-up, here lift bob, here drain")
+	first, _ := n.local.Proposal(n.state, n.now)
+	first.Following[1].Guarded = true
+	if err := n.apply(first); err != nil {
+		t.Fatal(err)
+	}
+	n.commit("restart", "drain www.example.org/192.0.2.2 1h work") // now the drain would be refused
+	for _, e := range first.Following {
+		before := n.state
+		if err := n.apply(e); err != nil || !reflect.DeepEqual(before.Overrides(), n.state.Overrides()) {
+			t.Errorf("the %s: %v, %v", e.Kind, err, n.state.Overrides())
+		}
+	}
+}
+
+func TestFollowingOrderIsAppliedAgainAsOlderNodesDo(t *testing.T) {
+	n := newLocalNode(t, "", nil)
+	n.play("here force-up bob, here drain")
+	first, _ := n.local.Proposal(n.state, n.now)
+	if err := n.apply(first); err != nil {
+		t.Fatal(err)
+	}
+	n.play("there lift everyone")
+	n.commit("format 8")
+	if err := n.apply(n.state.Revision().ForAllNodes(first.Following[0])); err != nil || len(n.state.Overrides()) != 1 {
+		t.Errorf("%v, %v", err, n.state.Overrides())
+	}
+}
+
+func TestReadyAndDrainStartNoSlowReturn(t *testing.T) {
+	n := newLocalNode(t, "", func(s *rota.Spec) { s.Services[0].Policy.SlowStart = time.Minute })
+	n.play("there drain")
+	n.now = n.now.Add(time.Hour)
+	n.play("here lift, here drain")
+	if n.proposeAll(); n.committedAnswer() != localStandby {
+		t.Errorf("clients get %s", n.committedAnswer())
+	}
+}
