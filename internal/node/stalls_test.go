@@ -297,3 +297,52 @@ func TestStandbyDecidesWhileTheHolderAbstains(t *testing.T) {
 		holder.others()[0].answers("www", standbySite, 10*time.Second)
 	})
 }
+
+// replaceLeaders ends several leaders, each after it has led for some time, and returns whether a node has decided alone before it was ended itself.
+func (c *quickCluster) replaceLeaders(times int, after time.Duration, end func(*quickNode)) (alone bool) {
+	const step = 50 * time.Millisecond
+	var ended []*quickNode
+	var last *quickNode
+	for led, begun := time.Duration(0), time.Now(); len(ended) <= times; time.Sleep(step) {
+		if time.Since(begun) > 5*time.Minute {
+			c.t.Fatal("no leader is elected")
+		}
+		var leading *quickNode
+		for _, m := range c.nodes {
+			if m == last {
+				continue
+			}
+			s := m.status()
+			if !s.AloneSince.IsZero() && !slices.Contains(ended, m) {
+				return true
+			}
+			if s.Leading {
+				leading, led = m, led+step
+			}
+		}
+		if leading != nil && led > after {
+			if c.net.RepairAll(); last != nil {
+				last.start()
+			}
+			last, ended, led = leading, append(ended, leading), 0
+			end(last)
+		}
+	}
+	return false
+}
+
+// A node that never leads knows of the trouble only from the elections.
+func TestLeadersThatDoNotLastAreOneStall(t *testing.T) {
+	for name, x := range map[string]struct {
+		end   func(*quickNode)
+		alone bool
+	}{"cut off": {(*quickNode).cutOff, true}, "killed": {(*quickNode).kill, true}, "restarted": {(*quickNode).end, false}} {
+		t.Run(name, func(t *testing.T) {
+			inTwoSites(t, 5, func(t *testing.T, c *quickCluster, _ *quickNode) {
+				if alone := c.replaceLeaders(6, 2*time.Second, x.end); alone != x.alone {
+					t.Errorf("a follower has decided alone: %v", alone)
+				}
+			})
+		})
+	}
+}
