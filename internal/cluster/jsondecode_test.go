@@ -27,6 +27,9 @@ func fillFields(v reflect.Value, n *int) {
 	case *netip.Addr:
 		*x = netip.AddrFrom4([4]byte{192, 0, 2, byte(*n)})
 		return
+	case *[]state.Event: // they are inside an event, so filling them would never end
+		*x = []state.Event{{Kind: state.EventFailback, ID: fmt.Sprint(*n)}}
+		return
 	case *netip.Prefix:
 		*x = netip.PrefixFrom(netip.AddrFrom4([4]byte{192, 0, 2, 0}), 24)
 		return
