@@ -29,3 +29,17 @@ func TestLatestChanges(t *testing.T) {
 		}
 	}
 }
+
+// The first order alone does not explain the change: here a lift seems to remove an address.
+func TestChangeBySeveralOrdersSaysSo(t *testing.T) {
+	r := explain.Record{
+		Event: state.Event{Kind: state.EventLift}, Following: 2,
+		Transitions: []explain.Transition{{Service: "a.", Before: []string{"x", "y"}, After: []string{"y"}}},
+	}
+	if got := latestChanges(&state.State{}, []explain.Record{r}, "", 1); !strings.Contains(got[0].Text, "several changes that waited for a leader") {
+		t.Errorf("the change: %v", got)
+	}
+	if got := EventText(r); !strings.Contains(got, "applied together with 2 later events") {
+		t.Errorf("the event: %s", got)
+	}
+}
