@@ -385,7 +385,7 @@ services: {www.example.org: {endpoints: [192.0.2.1], check: {type: exec, command
 `), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	g := &globals{client.Options{Getenv: func(string) string { return "" }}}
+	g := &globals{Options: client.Options{Getenv: func(string) string { return "" }}}
 	if _, targets, err := targetsOf(g, "www.example.org"); len(targets) != 1 || err != nil {
 		t.Errorf("one's own: %v, %v", targets, err)
 	}

@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"os"
 	"os/signal"
+	"sync"
 	"syscall"
 	"time"
 
@@ -86,7 +87,7 @@ func (a *app) main(ctx context.Context, args []string) int {
 
 // parts returns what the commands of one command line share.
 func (a *app) parts() (*console, *globals) {
-	g := &globals{client.Options{Getenv: a.getenv, Now: a.now, Publishers: all.Kinds()}}
+	g := &globals{Options: client.Options{Getenv: a.getenv, Now: a.now, Publishers: all.Kinds()}}
 	ui := &console{out: a.out, err: a.err, in: a.in, terminal: a.terminal, now: a.now}
 	ui.hints = func() view.Hints { return view.Hints{Config: g.Config, Addr: g.Addr, DataDir: g.DataDir} }
 	g.Warn = func(text string) { ui.say("rota: %s", ui.hints().InText(text)) }
@@ -167,9 +168,21 @@ func (a *app) commands(ui *console, g *globals) []commandGroup {
 }
 
 // globals are the flags of all commands. They name a configuration and a running rota.
-type globals struct{ client.Options }
+type globals struct {
+	client.Options
+	staleWarning sync.Once // a command may use several clients
+}
 
-func (g *globals) client() (*client.Client, error) { return client.New(g.Options) }
+func (g *globals) client() (*client.Client, error) {
+	cl, err := client.New(g.Options)
+	if err != nil {
+		return nil, err
+	}
+	cl.Stale = func(since time.Time) {
+		g.staleWarning.Do(func() { g.Warn("STALE: " + client.StaleText(since, g.Now())) })
+	}
+	return cl, nil
+}
 
 // ask sends a request to the API, and decodes the answer into out.
 func (g *globals) ask(ctx context.Context, method, path string, q url.Values, in, out any) error {

@@ -31,7 +31,7 @@ func TestFencedZone(t *testing.T) {
 			t.Fatal(err)
 		}
 		var told bytes.Buffer
-		ui, g := &console{err: &told}, &globals{client.Options{Getenv: os.Getenv, Config: filepath.Join(dir, "none")}}
+		ui, g := &console{err: &told}, &globals{Options: client.Options{Getenv: os.Getenv, Config: filepath.Join(dir, "none")}}
 		if want == "" {
 			if err := checkEarlierCluster(t.Context(), ui, g, c); err != nil || told.Len() > 0 {
 				t.Errorf("of a zone without a fence is told %q, %v", &told, err)

@@ -140,7 +140,7 @@ func TestLastProbeIsShownOnce(t *testing.T) {
 	}
 }
 
-// All commands mark the answer of a disconnected node as STALE.
+// All commands mark the answer of a disconnected node as STALE, once.
 func TestStaleIsShown(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Rota-State-Since", t0.Format(http.TimeFormat))
@@ -151,12 +151,10 @@ func TestStaleIsShown(t *testing.T) {
 	a := &app{err: &said, now: func() time.Time { return t0.Add(time.Minute) }, getenv: func(string) string { return "" }}
 	_, g := a.parts()
 	g.Addr = s.URL
-	c, err := g.client()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.Raw(t.Context(), "/api/v1/services", nil); err != nil || !strings.HasPrefix(said.String(), "rota: STALE: what this node knows") {
-		t.Errorf("%v: %s", err, &said)
+	for range 2 {
+		if _, err := g.raw(t.Context(), "/api/v1/services", nil); err != nil || strings.Count(said.String(), "rota: STALE: what this node knows") != 1 {
+			t.Errorf("%v: %s", err, &said)
+		}
 	}
 }
 

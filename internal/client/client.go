@@ -18,7 +18,6 @@ import (
 	"os/user"
 	"path/filepath"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -71,8 +70,6 @@ const maxReply = 256 << 20 // bytes of an answer
 // New makes a client of the address in --addr or ROTA_ADDR, which gets the token, else of the socket in the data directory.
 func New(o Options) (*Client, error) {
 	c := new(Client)
-	var once sync.Once
-	c.Stale = func(since time.Time) { once.Do(func() { o.Warn("STALE: " + StaleText(since, o.Now())) }) }
 	addr := cmp.Or(o.Addr, o.Getenv("ROTA_ADDR"))
 	c.named = addr != ""
 	if addr != "" {
