@@ -43,7 +43,11 @@ func (s *localSync) noteDropped(e state.Event, outdated []string, refusal error)
 		return
 	}
 	s.log.Error("the cluster refuses an order that was given with --here, so it ends on this node too", "kind", e.Kind, "by", e.Actor, "reason", e.Reason, "err", why)
-	text := fmt.Sprintf("the %s by %s (%s) does not count: %s", e.Kind, status.ActorText(e.Actor), e.Reason, why)
+	result := "does not count"
+	if refusal == nil && len(outdated) < len(e.Subjects()) {
+		result = "counts only in part"
+	}
+	text := fmt.Sprintf("the %s by %s (%s) %s: %s", e.Kind, status.ActorText(e.Actor), e.Reason, result, why)
 	kept := *cmp.Or(s.dropped.Load(), new([]droppedOrder))
 	s.dropped.Store(new(append(slices.Clone(kept[max(0, len(kept)-maxDropped+1):]), droppedOrder{time.Now(), text})))
 }
