@@ -312,46 +312,61 @@ func (s *Writer) LiftOverride(ctx context.Context, in LiftRequest) (*OverrideRep
 	if err := c.CheckMatch(v.State, in.Match); err != nil {
 		return nil, err
 	}
-	ids, err := v.State.Matcher().Match(in.Match)
+	matched, err := v.State.Matcher().Match(in.Match)
 	if err != nil {
-		if ids = overriddenNamed(v.State, in.Match); len(ids) == 0 {
+		if matched = overriddenNamed(v.State, in.Match); len(matched) == 0 {
 			return nil, noMatch(v.State, in.Match, err)
 		}
 	}
-	matched := ids
-	ids = keep(matched, func(id rota.EndpointID) bool {
+	overridden := keep(matched, func(id rota.EndpointID) bool {
 		return slices.ContainsFunc(v.State.OverridesOf(id), func(o rota.Override) bool { return v.State.IsActive(&o, v.Now) })
 	})
-	author, whose := c.Author(in.Author), ""
-	if keepsEachAuthor(v.State) && !in.Everyone {
-		whose = author
-		others, all := standingOverrides(v.State, v.Now, ids, author), ids
-		if ids = overriddenBy(v.State, all, author); len(ids) == 0 { // a person may end planned maintenance, but the end of a deploy does not
-			if planned := overriddenBy(v.State, all, rota.PlannedAuthor); len(planned) > 0 {
-				ids, whose = planned, rota.PlannedAuthor
-			}
-		}
-		if len(ids) == 0 && len(others) > 0 {
-			o := others[0]
-			return nil, huma.NewError(http.StatusConflict, text.Clean(fmt.Sprintf(
-				"held: %s has no override here; %s is under %s by %s until %s: %s. `rota ready %s --everyone` also ends the overrides of others",
-				author, o.Endpoint, o.Action, o.Author, o.Expires.UTC().Format(time.DateTime+"Z"), o.Reason, text.ShellWord(in.Match))))
-		}
-	}
+	author := c.Author(in.Author)
 	reason := cmp.Or(text.CleanReason("%s", strings.TrimSpace(in.Reason)), "lifted by "+author)
-	e := state.Event{At: v.Now.UTC().Round(0), Kind: state.EventLift, Actor: c.Actor, Reason: reason, Lift: ids, Author: whose}
+	e := state.Event{At: v.Now.UTC().Round(0), Kind: state.EventLift, Actor: c.Actor, Reason: reason}
 	if feature.LateOrders.In(v.State.Format()) && len(matched) <= maxLiftWithoutOverride {
 		e.Lift = matched // a node that is cut off may have an older override, which must not count when it arrives
 	}
-	if len(ids) > 0 {
-		return s.lift(ctx, v, e, ids, in.DryRun, in.Here)
+	ids := overridden
+	if keepsEachAuthor(v.State) && !in.Everyone {
+		e.Author, ids = author, overriddenBy(v.State, overridden, author)
 	}
-	if len(e.Lift) > 0 && !in.DryRun && (s.cluster == nil || s.cluster().Decides) {
-		ctx, cancel := context.WithTimeout(ctx, time.Second) // the leader may just have failed
-		defer cancel()
-		_, _ = s.append(ctx, e) // it logs a failure; scripts rely on the status 404
+	if len(ids) == 0 {
+		if !in.DryRun {
+			s.liftWaitingOverrides(ctx, e)
+		}
+		// A person may end planned maintenance, but the end of a deploy does not.
+		e.Author, ids = rota.PlannedAuthor, overriddenBy(v.State, overridden, rota.PlannedAuthor)
 	}
-	return nil, problem(http.StatusNotFound, "%q has no override; `rota get overrides` lists them", in.Match)
+	if len(ids) == 0 {
+		return nil, nothingToLift(in.Match, author, standingOverrides(v.State, v.Now, overridden, author))
+	}
+	if e.Lift == nil {
+		e.Lift = ids
+	}
+	return s.lift(ctx, v, e, ids, in.DryRun, in.Here)
+}
+
+// liftWaitingOverrides appends a lift that ends nothing in the state of this node. A failure is only logged: scripts rely on the reply about that state.
+func (s *Writer) liftWaitingOverrides(ctx context.Context, e state.Event) {
+	if len(e.Lift) == 0 || s.cluster != nil && !s.cluster().Decides {
+		return
+	}
+	e.Reason = text.CleanReason("found no override of %s; %s", cmp.Or(e.Author, "anyone"), e.Reason)
+	ctx, cancel := context.WithTimeout(ctx, time.Second) // the leader may just have failed
+	defer cancel()
+	_, _ = s.append(ctx, e)
+}
+
+// nothingToLift is the reply to an author who has no override. others are those of other authors.
+func nothingToLift(match, author string, others []rota.Override) error {
+	if len(others) == 0 {
+		return problem(http.StatusNotFound, "%q has no override; `rota get overrides` lists them", match)
+	}
+	o := others[0]
+	return huma.NewError(http.StatusConflict, text.Clean(fmt.Sprintf(
+		"held: %s has no override here; %s is under %s by %s until %s: %s. `rota ready %s --everyone` also ends the overrides of others",
+		author, o.Endpoint, o.Action, o.Author, o.Expires.UTC().Format(time.DateTime+"Z"), o.Reason, text.ShellWord(match))))
 }
 
 // maxLiftWithoutOverride keeps the event for a large site small, and leaves room among the orders that the state remembers.

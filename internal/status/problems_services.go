@@ -510,7 +510,9 @@ func lastOverrides(history []explain.Record) map[rota.EndpointID]*rota.Override 
 			}
 		case e.Kind == state.EventLift:
 			for _, id := range e.Lift {
-				delete(out, id)
+				if o := out[id]; o != nil && (e.Author == "" || e.Author == o.Author) {
+					delete(out, id)
+				}
 			}
 		}
 	}

@@ -333,10 +333,11 @@ degraded www.example.org, for 9m0s: ams, fra and nyc cannot connect to 198.51.10
 			`degraded www.example.org, for 8m0s: ams, fra and nyc cannot connect to 198.51.100.10 (refused). It left the answer. Clients get 198.51.100.11, 198.51.100.12, 198.51.100.13 and 1 more. [rota explain www.example.org]
 `,
 		},
-		"the override has expired": {
+		"the override has expired, and another author has run ready": {
 			func(x *statustest.Cluster) {
 				x.Fail(time.Minute, "198.51.100.10", "connect: refused", "ams", "fra", "nyc")
 				x.Override(-55*time.Minute, "mira", "kernel", rota.ActionMaintenance, "www.example.org", "198.51.100.10")
+				x.Must(x.T, state.Event{At: x.State().At(), Kind: state.EventLift, Author: "deploy", Lift: []rota.EndpointID{x.State().Overrides()[0].Endpoint}})
 			},
 			`degraded www.example.org, for 9m0s: ams, fra and nyc cannot connect to 198.51.100.10 (refused). It left the answer. Clients get 198.51.100.11, 198.51.100.12, 198.51.100.13 and 1 more. The maintenance of 198.51.100.10 by mira has expired. [rota explain www.example.org]
 `,
