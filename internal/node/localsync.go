@@ -69,7 +69,7 @@ func (s *localSync) run(ctx context.Context) error {
 	}
 }
 
-// propose gives the oldest order to the leader, and reports whether that has ended it.
+// propose gives the first order to the leader, and reports whether that has ended it.
 func (s *localSync) propose(ctx context.Context) bool {
 	l, st := s.local, s.decided().Committed()
 	l.mu.Lock()

@@ -21,7 +21,7 @@ type Local struct {
 	outdated       bool         // the copy has an order that was refused, or a vote that is withheld
 	leader         Leader
 	input          LocalInput     // the last one
-	orders         []state.Event  // of people, and EventHold; oldest first
+	orders         []state.Event  // of people, and EventHold; in the sequence in which they apply
 	searched       *state.State   // the last copy in which keepOwnFailovers has looked
 	resumed        []rota.Verdict // for the first copy
 	begun          time.Time      // of the first copy

@@ -113,10 +113,13 @@ func (l *Local) enqueue(e state.Event) {
 	for _, f := range e.Failovers {
 		services[f.Service], heldAgain[f.Service] = true, l.state != nil && l.state.Committed().HoldsNoMoreThan(f)
 	}
+	place := len(l.orders)
 	for i := range l.orders {
 		old := &l.orders[i]
+		before := endpointsBroughtBack(old)
 		old.Overrides = without(old.Overrides, func(o rota.Override) bool {
-			return old.Author == e.Author && set[o.Endpoint] == o.Action || lifted[o.Endpoint] && (e.Author == "" || e.Author == o.Author) && !hasOverride(l.state, o)
+			replaced := set[o.Endpoint] == o.Action || set[o.Endpoint] == rota.ActionForceUp
+			return old.Author == e.Author && replaced || lifted[o.Endpoint] && (e.Author == "" || e.Author == o.Author) && !hasOverride(l.state, o)
 		})
 		if len(lifted) > 0 && old.Author == e.Author && feature.LateOrders.In(l.state.Format()) { // before, a lift ends one override at most
 			old.Lift = without(old.Lift, func(id rota.EndpointID) bool { return lifted[id] })
@@ -127,8 +130,42 @@ func (l *Local) enqueue(e state.Event) {
 		}
 		old.Failback = without(old.Failback, func(n rota.Name) bool { return ends[n] })
 		old.Failovers = without(old.Failovers, func(f state.Failover) bool { return ends[f.Service] })
+		if endpointsBroughtBack(old) < before { // a later drain of the other endpoints may be permitted only after it
+			place = min(place, i)
+		}
 	}
-	l.orders = append(slices.DeleteFunc(l.orders, isEmpty), e)
+	l.insert(place, e)
+	l.orders = slices.DeleteFunc(l.orders, isEmpty)
+}
+
+func endpointsBroughtBack(e *state.Event) int {
+	if len(e.Overrides) > 0 && !e.Overrides[0].TakesOut() {
+		return len(e.Overrides)
+	}
+	return len(e.Lift)
+}
+
+// insert puts an order at a place in the queue, but behind committed orders, and behind those of its author for the same endpoints.
+func (l *Local) insert(place int, e state.Event) {
+	if place < len(l.orders) {
+		named := map[rota.EndpointID]bool{}
+		for _, id := range e.Subjects() {
+			for _, id.Service = range l.state.Catalog().NamesOf(id.Service) {
+				named[id] = true
+			}
+		}
+		for i, old := range l.orders {
+			if old.Index != 0 || shareAuthor(old, e) && slices.ContainsFunc(old.Subjects(), func(id rota.EndpointID) bool { return named[id] }) {
+				place = max(place, i+1)
+			}
+		}
+	}
+	l.orders = slices.Insert(l.orders, place, e)
+}
+
+// shareAuthor is also true if one order is for the overrides of all authors.
+func shareAuthor(a, b state.Event) bool {
+	return a.Author == b.Author || a.Author == "" || b.Author == ""
 }
 
 // Hold keeps failovers that a node has made for the next leader, and for its own answers until then. Call Next before State.

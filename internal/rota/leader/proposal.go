@@ -12,7 +12,7 @@ import (
 // maxFollowingSubjects keeps Event.Following at a few megabytes.
 const maxFollowingSubjects = 10_000
 
-// Proposal returns the oldest order as an event for the leader, and false if there is none. Later orders for the same services are its Event.Following.
+// Proposal returns the first order as an event for the leader, and false if there is none. Later orders for the same services are its Event.Following.
 // The order ends when the committed state has it, or with Forget. A hold waits for the end of a freeze. Orders wait until the node has received an
 // earlier one that is committed.
 func (l *Local) Proposal(committed *state.State, now time.Time) (state.Event, bool) {
@@ -81,7 +81,7 @@ func relatedOrders(c *state.Catalog, orders []state.Event) (out []state.Event) {
 func (l *Local) Outdated(committed *state.State, e state.Event) []string {
 	own := map[string]bool{}
 	for _, x := range l.orders {
-		if x.ID == e.ID || !committed.AppliedAsFollowing(x.ID) || x.Author != e.Author && x.Author != "" && e.Author != "" {
+		if x.ID == e.ID || !committed.AppliedAsFollowing(x.ID) || !shareAuthor(x, e) {
 			continue
 		}
 		for _, id := range x.Subjects() {

@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"net/netip"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
 	"pgregory.net/rapid"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
@@ -36,8 +38,8 @@ func TestOrdersTogetherEndAsOneByOne(t *testing.T) {
 					e.Following = nil
 				}
 				var err error
-				if s, err = s.Apply(throughJSON(t, e)); err != nil && !together {
-					r.Skip("a refused order may be permitted after those that follow it")
+				if s, err = s.Apply(throughJSON(t, e)); err != nil {
+					r.Errorf("the node has accepted what the leader refuses: %v", err)
 				} else if first == nil {
 					first = s.Records(localName).Addresses()
 				}
@@ -50,10 +52,86 @@ func TestOrdersTogetherEndAsOneByOne(t *testing.T) {
 		if last := want.Records(localName).Addresses(); first != nil && !reflect.DeepEqual(first, last) {
 			r.Errorf("the first event gives %v, want %v", first, last)
 		}
+		if shown := n.local.State(); shown != nil && !slices.EqualFunc(got.Overrides(), shown.Overrides(), func(a, b rota.Override) bool { return a.SameOrder(b) }) {
+			r.Errorf("the leader has %v, but the node has shown %v", got.Overrides(), shown.Overrides())
+		}
 		if !reflect.DeepEqual(got.Overrides(), want.Overrides()) || got.Selection(localName).FailedOverTo() != want.Selection(localName).FailedOverTo() {
 			r.Errorf("the hold or the overrides differ: %v, want %v", got.Overrides(), want.Overrides())
 		}
 	})
+}
+
+// The drain is permitted only after the first order, which the repetition replaces.
+func TestDrainOutlastsTheRepetitionOfAnEarlierOrder(t *testing.T) {
+	for _, repeated := range []string{"here force-up", "here lift"} {
+		for _, then := range []string{"cut", "restart", "there lift bob", "here drain bob, here lift bob"} {
+			t.Run(repeated+", "+then, func(t *testing.T) {
+				n := newLocalNode(t, "", nil)
+				n.play("there drain, cut, " + repeated)
+				e := n.orderOf("ann", "drain")
+				e.Overrides[0].Endpoint.Address, e.Guarded = netip.MustParseAddr(localStandby), true
+				if err := n.local.Order(n.state, e); err != nil {
+					t.Fatal(err)
+				}
+				n.play(repeated + ", " + then)
+				if then == "there lift bob" {
+					n.next(n.state)
+				}
+				if len(n.local.State().OverridesOf(e.Overrides[0].Endpoint)) != 1 {
+					t.Error("the node has lost the drain")
+				}
+				if outdated := n.proposeAll(); outdated != 0 || len(n.state.OverridesOf(e.Overrides[0].Endpoint)) != 1 {
+					t.Errorf("the leader has %v, and %d orders were outdated", n.state.Overrides(), outdated)
+				}
+			})
+		}
+	}
+}
+
+func TestDrainDoesNotReturnWhenTheForceUpHasExpired(t *testing.T) {
+	n := newLocalNode(t, "", nil)
+	n.play("here drain")
+	e := n.orderOf("ann", "force-up")
+	e.Overrides[0].Expires = n.now.Add(time.Minute)
+	if err := n.local.Order(n.state, e); err != nil {
+		t.Fatal(err)
+	}
+	n.now = n.now.Add(time.Hour)
+	if n.proposeAll(); n.committedAnswer() != localMain {
+		t.Errorf("the leader has %v", n.state.Overrides())
+	}
+}
+
+// The lift replaces the force-up, but it must not come before the maintenance: that would be outdated then.
+func TestOrderDoesNotOvertakeOneForItsEndpoint(t *testing.T) {
+	n := newLocalNode(t, "", nil)
+	n.play("here force-up, here maintenance, here drain, here lift")
+	if outdated := n.proposeAll(); outdated != 0 || n.committedAnswer() != localStandby {
+		t.Errorf("the leader has %v, and %d orders were outdated", n.state.Overrides(), outdated)
+	}
+}
+
+func TestRepeatedOrderDoesNotOvertakeACommittedOne(t *testing.T) {
+	n := newLocalNode(t, "", nil)
+	old := n.state
+	n.play("here force-up, both drain bob, here force-up")
+	if e, ok := n.local.Proposal(old, n.now); ok {
+		t.Errorf("the %s is proposed before the node has the drain", e.Kind)
+	}
+}
+
+func TestFollowingOrdersAreLimitedByTheirEndpoints(t *testing.T) {
+	n := newLocalNode(t, "", nil)
+	var orders []state.Event
+	for _, endpoints := range []int{1, 6000, 4000, 1} {
+		e := n.orderOf("ann", "lift")
+		e.Lift = slices.Repeat(e.Lift, endpoints)
+		orders = append(orders, e)
+	}
+	local := leader.ResumeLocal(leader.LocalDecisions{Orders: orders})
+	if e, _ := local.Proposal(n.state, n.now); len(e.Following) != 2 {
+		t.Errorf("%d orders follow", len(e.Following))
+	}
 }
 
 func TestOnlyRelatedOrdersFollow(t *testing.T) {
