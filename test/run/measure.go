@@ -29,7 +29,11 @@ func measure(file string, command []string) error {
 		return err
 	}
 	defer times.Close()
-	test := exec.Command(command[0], command[1:]...)
+	flags, err := raceFlags(dir)
+	if err != nil {
+		return err
+	}
+	test := exec.Command(command[0], append(flags, command[1:]...)...)
 	test.Stdout, test.Stderr = os.Stdout, os.Stderr
 	begin := time.Now()
 	if err = test.Run(); test.ProcessState == nil {

@@ -172,3 +172,16 @@ func (r *runner) command(pass testhelp.Pass, args []string) *exec.Cmd {
 	cmd.Args = append(cmd.Args, args...)
 	return cmd
 }
+
+// raceFlags returns flags for the test binary of a directory. In Go 1.26 all timers of a synctest bubble share one context of the race detector, which crashes
+// if two threads use it at once (golang/go#78156). The detector also finds races between the goroutines of one thread.
+func raceFlags(dir string) ([]string, error) {
+	if os.Getenv(testhelp.PassVariable) != string(testhelp.PassRace) {
+		return nil, nil
+	}
+	source, err := testSource(dir)
+	if err != nil || !strings.Contains(source, `"testing/synctest"`) {
+		return nil, err
+	}
+	return []string{"-test.cpu=1"}, nil
+}

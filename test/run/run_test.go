@@ -74,3 +74,9 @@ func TestFailuresAreShown(t *testing.T) {
 		})
 	}
 }
+
+func TestVirtualTimersDoNotCrashTheRaceDetector(t *testing.T) {
+	if output, _, err := run(t, "-full", "./testdata/timers"); err != nil {
+		t.Errorf("%v:\n%s", err, output)
+	}
+}
