@@ -168,9 +168,10 @@ func (j *faultJudge) whyWrongHold(a *watchedAnswer, got []string) string {
 	case !atMain && !held:
 		a.heldFor = failed.begun
 	case !atMain, !held:
+	case !leaderHasNoOther && noStandby(func(e string) bool { return j.mayCountAsDown(a, e) }): // the hold stays, and a failback may still be on its way
 	case leaderHasNoOther, slices.ContainsFunc(j.failbacks, func(o *givenOrder) bool { return o.mayFollow(a.heldFor) }):
 		a.heldFor = time.Time{}
-	case !noStandby(func(e string) bool { return j.mayCountAsDown(a, e) }):
+	default:
 		return "nobody has ordered a failback since the failure of " + a.heldFor.UTC().Format(time.TimeOnly)
 	}
 	return ""
