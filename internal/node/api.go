@@ -145,7 +145,7 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 		o.Operator = own.members
 	}
 	if hasLocalDecider(n.current.config()) {
-		o.DecidesHere = n.mayDecideAlone
+		o.DecidesHere, o.Append = n.mayDecideAlone, n.orderAndApply
 		o.LocalState, o.LocalRecords, o.AppendHere = n.states.decided, n.local.Records, n.orderHere
 		o.LocalChanged = n.local.changed.Wait
 		o.NameServer = func() status.NameServer {

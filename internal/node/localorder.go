@@ -18,7 +18,7 @@ func (n *Node) orderHere(ctx context.Context, e state.Event) (state.Event, *api.
 	if !lifecycle.CaughtUp(n.mode) {
 		return e, nil, fmt.Errorf("%w: %w", api.ErrNoLeader, membership.ErrStateIncomplete)
 	}
-	e.ID, e.Given = cluster.NewID(), n.mode.Now().UTC().Round(0)
+	e = n.asGivenNow(e)
 	if !n.local.takesOrders() {
 		within, cancel := context.WithTimeout(ctx, leader.LocalAfter)
 		defer cancel()
@@ -42,6 +42,25 @@ func (n *Node) orderHere(ctx context.Context, e state.Event) (state.Event, *api.
 		out.NotStored = err.Error()
 	}
 	return e, out, nil
+}
+
+// orderAndApply is api.Options.Append on a node that can decide alone. An order that it confirms counts for its own answers too.
+func (n *Node) orderAndApply(ctx context.Context, e state.Event) (state.Event, error) {
+	if !e.Kind.CanWait() || !lifecycle.CaughtUp(n.mode) {
+		return n.order(ctx, e)
+	}
+	e = n.asGivenNow(e)
+	done, err := n.order(ctx, e)
+	if err == nil && n.local.takesOrders() { // a node that is only slow must not begin to decide alone
+		e.Index = done.Index
+		n.applyUntilReceived(e)
+	}
+	return done, err
+}
+
+func (n *Node) asGivenNow(e state.Event) state.Event {
+	e.ID, e.Given = cluster.NewID(), n.mode.Now().UTC().Round(0)
+	return e
 }
 
 // applyUntilReceived lets a committed order count on a node that reaches the leader, but gets no events from it.

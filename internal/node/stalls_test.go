@@ -154,7 +154,7 @@ func TestFetchedStateOutlastsARestart(t *testing.T) {
 }
 
 // The leader commits the order, but the node that got it does not receive the event.
-func TestOrderHereCountsAtANodeThatGetsNoEvents(t *testing.T) {
+func TestOrderCountsAtANodeThatGetsNoEvents(t *testing.T) {
 	for name, tt := range map[string]struct {
 		mode  quickMode
 		fault func(*quickNode)
@@ -164,23 +164,25 @@ func TestOrderHereCountsAtANodeThatGetsNoEvents(t *testing.T) {
 		"disk hangs":   {modeRaft, func(m *quickNode) { m.room.Store(diskHangs) }},
 		"silent watch": {modeLease, func(m *quickNode) { m.setAPIServer(kubetest.SilentWatches) }},
 	} {
-		withDefaultTiming(t, name, tt.mode, 3, func(c *quickCluster) {
-			m := c.nodes[2]
-			defer m.room.Store(0)
-			tt.fault(m)
-			time.AfterFunc(100*time.Millisecond, m.cutOff) // after the reply of the leader, so that the node cannot fetch the state
-			reply, err := m.drain("www0", true)
-			if err != nil || reply.Event == 0 || reply.Local != nil || len(reply.Answers) != 1 {
-				c.t.Fatalf("reply: %+v, error: %v", reply, err)
-			}
-			m.answers("www0", standbySite, time.Second)
+		for _, here := range []bool{true, false} {
+			withDefaultTiming(t, fmt.Sprint(name, "/here=", here), tt.mode, 3, func(c *quickCluster) {
+				m := c.nodes[2]
+				defer m.room.Store(0)
+				tt.fault(m)
+				time.AfterFunc(100*time.Millisecond, m.cutOff) // after the reply of the leader, so that the node cannot fetch the state
+				reply, err := m.drain("www0", here)
+				if err != nil || reply.Event == 0 || reply.Local != nil || len(reply.Answers) != 1 {
+					c.t.Fatalf("reply: %+v, error: %v", reply, err)
+				}
+				m.answers("www0", standbySite, time.Second)
 
-			c.must(c.leader().request("DELETE overrides?match=www0.lb.test", nil, nil))
-			m.room.Store(0)
-			m.reconnect()
-			c.leader().answers("www0", mainSite, untilAgreed) // the drain counts only once
-			c.agree("www0", mainSite)
-		})
+				c.must(c.leader().request("DELETE overrides?match=www0.lb.test", nil, nil))
+				m.room.Store(0)
+				m.reconnect()
+				c.leader().answers("www0", mainSite, untilAgreed) // the drain counts only once
+				c.agree("www0", mainSite)
+			})
+		}
 	}
 }
 
