@@ -20,6 +20,10 @@ export const start = () => chromium.launch({
 
 export const check = (ok, what) => { if (!ok) throw new Error(what); };
 
+// These lead to another page, and wait until all of it is loaded. Playwright alone does not: it also finds an element that is only half parsed.
+export const clickAndLoad = element => Promise.all([element.page().waitForNavigation(), element.click()]);
+export const pressEnterAndLoad = page => Promise.all([page.waitForNavigation(), page.keyboard.press("Enter")]);
+
 // accessible finds what people with bad eyes, or without a mouse, could not read or use.
 export const accessible = async (page, what) => {
   await page.evaluate(axe);

@@ -1,10 +1,10 @@
 // Follows the example of docs/guides/web-page.md, and then fails back. Run by TestPageGuide in test/e2e.
-import {accessible, ask, check, start} from "./browser.mjs";
+import {accessible, ask, check, clickAndLoad, start} from "./browser.mjs";
 
 const browser = await start();
 const page = await (await browser.newContext({viewport: {width: 1280, height: 900}})).newPage();
 page.setDefaultTimeout(120_000);
-const click = name => Promise.all([page.waitForNavigation(), page.getByRole("button", {name, exact: true}).click()]);
+const click = name => clickAndLoad(page.getByRole("button", {name, exact: true}));
 const share = (address, text) => page.locator("#balancing tr", {hasText: address}).getByText(text).waitFor();
 const words = text => text.trim().split(/\s+/).join(" ");
 
@@ -19,7 +19,7 @@ const look = async what => {
 
 await page.goto(process.env.LOGIN);
 await click("Sign in");
-await page.getByRole("link", {name: "www.lb.example.org"}).first().click();
+await clickAndLoad(page.getByRole("link", {name: "www.lb.example.org"}).first());
 await page.getByText("3 of 3 up").waitFor();
 const table = words(await page.locator("#balancing table").innerText());
 check(table == words(process.env.TABLE), `the guide shows another table than the page: ${table}`);

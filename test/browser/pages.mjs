@@ -1,5 +1,5 @@
 // Uses the pages of a cluster of three as people do. Run by TestPages in test/e2e.
-import {accessible, ask, check, start} from "./browser.mjs";
+import {accessible, ask, check, clickAndLoad, pressEnterAndLoad, start} from "./browser.mjs";
 
 const nodes = process.env.NODES.split(" "), token = process.env.TOKEN, patience = 120_000;
 const service = "/services/www.lb.test";
@@ -14,9 +14,9 @@ const open = async (options, path = "/", node = 0) => {
 };
 
 const signIn = async page => {
-  await page.getByRole("link", {name: "Sign in"}).click();
+  await clickAndLoad(page.getByRole("link", {name: "Sign in"}));
   await page.getByLabel("Token").fill(token);
-  await page.getByRole("button", {name: "Sign in"}).click();
+  await clickAndLoad(page.getByRole("button", {name: "Sign in"}));
   await page.getByRole("button", {name: "Sign out"}).waitFor();
 };
 
@@ -69,13 +69,13 @@ check(new URL(page.url()).pathname == service, "signing in does not lead back to
 const drained = await ask("name the second endpoint");
 await page.locator("select[name=endpoint]").selectOption(drained);
 await page.locator("#actions input[name=reason]").fill(evil);
-await page.getByRole("button", {name: "See what clients will get"}).click();
+await clickAndLoad(page.getByRole("button", {name: "See what clients will get"}));
 await page.getByRole("heading", {name: "What clients will get"}).waitFor();
 await ask("wait until all answer all endpoints"); // nothing has changed yet
-await page.getByRole("button", {name: "Drain it"}).click();
+await clickAndLoad(page.getByRole("button", {name: "Drain it"}));
 await page.locator("#actions").getByText("alert(1)").waitFor();
 await ask("wait until all answer without the second endpoint");
-await page.getByRole("button", {name: "Bring it back"}).click();
+await clickAndLoad(page.getByRole("button", {name: "Bring it back"}));
 await page.getByRole("button", {name: "Bring it back"}).waitFor({state: "detached"});
 await ask("wait until all answer all endpoints");
 
@@ -89,30 +89,30 @@ const to = async name => {
   throw new Error(`the keyboard does not reach ${name}`);
 };
 await to(plain.getByRole("link", {name: "Sign in"}));
-await plain.keyboard.press("Enter");
+await pressEnterAndLoad(plain);
 await to(plain.getByLabel("Token"));
 await plain.keyboard.type(token);
-await plain.keyboard.press("Enter");
+await pressEnterAndLoad(plain);
 await plain.getByRole("button", {name: "Sign out"}).waitFor();
 await to(plain.locator("select[name=endpoint]"));
 await plain.keyboard.type(drained);
 await to(plain.locator("#actions input[name=reason]"));
 await plain.keyboard.type("kernel update");
-await plain.keyboard.press("Enter");
+await pressEnterAndLoad(plain);
 await to(plain.getByRole("button", {name: "Drain it"}));
-await plain.keyboard.press("Enter");
+await pressEnterAndLoad(plain);
 await ask("wait until all answer without the second endpoint");
 await to(plain.getByRole("button", {name: "Bring it back"}));
-await Promise.all([plain.waitForNavigation(), plain.keyboard.press("Enter")]); // the DNS may be faster than the page
+await pressEnterAndLoad(plain);
 await ask("wait until all answer all endpoints");
 
 await to(plain.getByRole("link", {name: "Cluster", exact: true}));
-await Promise.all([plain.waitForNavigation(), plain.keyboard.press("Enter")]);
+await pressEnterAndLoad(plain);
 await to(plain.locator("#freeze input[name=reason]"));
 await plain.keyboard.type("the network is being moved");
-await plain.keyboard.press("Enter");
+await pressEnterAndLoad(plain);
 await to(plain.getByRole("button", {name: "End the freeze"}));
-await plain.keyboard.press("Enter");
+await pressEnterAndLoad(plain);
 await plain.getByRole("button", {name: "Freeze"}).waitFor();
 
 // The leader dies, and the page of another node goes on.

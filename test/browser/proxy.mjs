@@ -1,12 +1,12 @@
 // Uses the pages below a path of a proxy, by plain HTTP. Run by TestPagesBehindProxies in test/e2e.
-import {accessible, ask, check, start} from "./browser.mjs";
+import {accessible, ask, check, clickAndLoad, pressEnterAndLoad, start} from "./browser.mjs";
 
 const {BASE: base, NEIGHBOUR: neighbour, TOKEN: token} = process.env, service = base + "services/www.lb.test";
 const browser = await start();
 
 const signIn = async page => {
   await page.getByLabel("Token").fill(token);
-  await page.getByRole("button", {name: "Sign in"}).click();
+  await clickAndLoad(page.getByRole("button", {name: "Sign in"}));
   await page.getByRole("button", {name: "Sign out"}).waitFor();
 };
 const open = async (options, address) => {
@@ -20,8 +20,8 @@ const open = async (options, address) => {
 const drain = async page => {
   await page.locator("select[name=endpoint]").selectOption({index: 1});
   await page.locator("#actions input[name=reason]").fill("kernel update");
-  await page.getByRole("button", {name: "See what clients will get"}).click();
-  await page.getByRole("button", {name: "Drain it"}).click();
+  await clickAndLoad(page.getByRole("button", {name: "See what clients will get"}));
+  await clickAndLoad(page.getByRole("button", {name: "Drain it"}));
   await page.getByRole("button", {name: "Bring it back"}).waitFor();
 };
 
@@ -34,7 +34,7 @@ await second.goto(service, {waitUntil: "commit"});
 await drain(second);
 await page.getByText("kernel update").first().waitFor();
 check(await page.evaluate(() => window.sameDocument), "the page was loaded again");
-await second.getByRole("button", {name: "Bring it back"}).click();
+await clickAndLoad(second.getByRole("button", {name: "Bring it back"}));
 await second.getByRole("button", {name: "Bring it back"}).waitFor({state: "detached"});
 
 // A link leads to another port of the host.
@@ -46,13 +46,13 @@ await second.close();
 // Without script a bookmark only looks, and the filter keeps the session's rights.
 const plain = await open({javaScriptEnabled: false}, base);
 await plain.goto(base);
-await plain.getByRole("link", {name: "Sign in again"}).click();
+await clickAndLoad(plain.getByRole("link", {name: "Sign in again"}));
 await signIn(plain);
 await plain.getByLabel("Filter").fill("www");
-await Promise.all([plain.waitForNavigation(), plain.keyboard.press("Enter")]);
-await plain.locator("#services").getByRole("link", {name: "www.lb.test"}).click();
+await pressEnterAndLoad(plain);
+await clickAndLoad(plain.locator("#services").getByRole("link", {name: "www.lb.test"}));
 await drain(plain);
-await plain.getByRole("button", {name: "Sign out"}).click();
+await clickAndLoad(plain.getByRole("button", {name: "Sign out"}));
 await plain.getByLabel("Token").waitFor();
 
 // While rota is away the proxy answers with errors. Afterwards the page asks to sign in again, and leads back.

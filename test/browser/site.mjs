@@ -1,5 +1,5 @@
 // Searches the manual's site, and uses its menu on a phone. Run by TestSite in test/e2e.
-import {check, start} from "./browser.mjs";
+import {check, clickAndLoad, start} from "./browser.mjs";
 
 const site = process.env.SITE;
 const browser = await start();
@@ -23,7 +23,7 @@ await page.setViewportSize({width: 360, height: 740});
 await page.goto(site);
 await page.locator(".md-header label[for=__drawer]").click();
 await page.locator(".md-nav--primary label.md-nav__link", {hasText: "Start"}).click();
-await page.locator(".md-nav--primary").getByRole("link", {name: "With your name server"}).click();
+await clickAndLoad(page.locator(".md-nav--primary").getByRole("link", {name: "With your name server"}));
 await page.getByText("/etc/bind/named.conf.local", {exact: true}).last().waitFor();
 check(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), "a page is wider than a phone");
 await browser.close();
