@@ -71,6 +71,17 @@ func (j *faultJudge) noteExcuses(a *watchedAnswer) {
 	}
 }
 
+// inheritDeadline lets a new process without a leader fail over to a dead standby that it has not probed yet. Clients get no longer outage for it:
+// the standby must leave when the dead address before it had to.
+func (j *faultJudge) inheritDeadline(a *watchedAnswer, next string) {
+	if a.node == nil || !a.priorities || len(a.got) != 1 || !within(maxOutage, j.machines[a.node].crashed) || !j.isUnled(a, 0) {
+		return
+	}
+	if last := a.got[0]; j.isDead(last) && slices.Index(a.endpoints, last) < slices.Index(a.endpoints, next) {
+		a.excused[next] = latest(a.excused[next], a.excused[last])
+	}
+}
+
 // isUnled reports whether a name server could not count on the decisions of a leader at some moment of the last d.
 func (j *faultJudge) isUnled(a *watchedAnswer, d time.Duration) bool {
 	if a.node != nil {
@@ -105,6 +116,7 @@ func (j *faultJudge) whyWrong(a *watchedAnswer, got []string) string {
 		return j.subjects[a.name].whyWrong(j.faultWorld, a.node, strings.Join(got, " "))
 	}
 	for _, e := range got {
+		j.inheritDeadline(a, e)
 		if !slices.Contains(a.endpoints, e) {
 			return e + " is not configured"
 		} else if j.isDead(e) && j.isOverdue(a.excused[e].Add(time.Second)) {
@@ -169,12 +181,16 @@ func (j *faultJudge) whyWrongHold(a *watchedAnswer, got []string) string {
 		a.heldFor = failed.begun
 	case !atMain, !held:
 	case !leaderHasNoOther && noStandby(func(e string) bool { return j.mayCountAsDown(a, e) }): // the hold stays, and a failback may still be on its way
-	case leaderHasNoOther, slices.ContainsFunc(j.failbacks, func(o *givenOrder) bool { return o.mayFollow(a.heldFor) }):
+	case leaderHasNoOther, j.hasFailback(a):
 		a.heldFor = time.Time{}
 	default:
 		return "nobody has ordered a failback since the failure of " + a.heldFor.UTC().Format(time.TimeOnly)
 	}
 	return ""
+}
+
+func (j *faultJudge) hasFailback(a *watchedAnswer) bool {
+	return slices.ContainsFunc(j.failbacks, func(o *givenOrder) bool { return o.mayFollow(a.heldFor) })
 }
 
 // whyNoAgreement returns "" if all name servers give the same answers, and these are right for a cluster without faults.
@@ -216,10 +232,12 @@ func (j *faultJudge) noteAgreement() {
 	if j.isDead(mainDB) || failed.keepsOut() && slices.ContainsFunc(j.failbacks, whileDown) { // a failback may wait for it, and then for its min_hold
 		return
 	}
-	j.failbacks = nil
 	for _, a := range j.answers {
-		if !a.heldFor.IsZero() {
+		if slices.Contains(a.got, mainDB) && j.hasFailback(a) {
+			a.heldFor = time.Time{}
+		} else if !a.heldFor.IsZero() {
 			a.heldFor = j.agreed
 		}
 	}
+	j.failbacks = nil
 }

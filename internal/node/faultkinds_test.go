@@ -166,7 +166,7 @@ func (r *faultRun) toggle(endpoint string, n int) {
 func (r *faultRun) crash(m *quickNode) {
 	m.kill()
 	r.judge.noteLeaderLoss()
-	r.judge.machines[m].unled = time.Now()
+	r.judge.machines[m].unled, r.judge.machines[m].crashed = time.Now(), time.Now()
 }
 
 func (r *faultRun) start(nodes ...*quickNode) {

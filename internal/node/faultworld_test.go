@@ -38,6 +38,7 @@ type faultWorld struct {
 
 type machineFacts struct {
 	unled     time.Time            // when it last could not count on a leader
+	crashed   time.Time            // when its last process ended
 	renewed   time.Time            // when it last could renew a Lease
 	hindered  time.Time            // when it last lacked its disk or a line to any node
 	failed    map[string]time.Time // when its probes of an endpoint last failed
