@@ -10,18 +10,22 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// withDefaultTiming runs a test with the services www0 to www3 and, with manual failback, db0 to db3. Each has its own check.
-func withDefaultTiming(t *testing.T, name string, mode quickMode, nodes int, test func(*quickCluster)) {
+func fourOfEachKind() string {
 	text := "dns: {listen: \"127.0.0.1:53\", zones: {lb.test: {ns: [ns.example.net], delegated: false}}}\nservices:\n"
 	for i := range 4 {
 		const service = "  %s%d.lb.test: {endpoints: [192.0.2.1, {address: 192.0.2.2, priority: 2}], check: \"tcp://{}:%d\", publish: dns%s}\n"
 		text += fmt.Sprintf(service, "www", i, 80+i, "") + fmt.Sprintf(service, "db", i, 90+i, ", policy: {failback: manual}")
 	}
+	return text
+}
+
+// withDefaultTiming runs a test with the services www0 to www3 and, with manual failback, db0 to db3. Each has its own check.
+func withDefaultTiming(t *testing.T, name string, mode quickMode, nodes int, test func(*quickCluster)) {
 	t.Run(fmt.Sprint(name, "/", mode, nodes), func(t *testing.T) {
 		t.Parallel()
 		dir := t.TempDir()
 		synctest.Test(t, func(t *testing.T) {
-			c := newQuickCluster(t, dir, text, nil, inMode(mode, nodes))
+			c := newQuickCluster(t, dir, fourOfEachKind(), nil, inMode(mode, nodes))
 			time.Sleep(20 * time.Second)
 			test(c)
 		})

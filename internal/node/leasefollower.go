@@ -37,6 +37,7 @@ type follower struct {
 	upToDate  atomic.Pointer[time.Time]   // see lastUpToDate
 	lostLease atomic.Pointer[time.Time]   // when this replica did last; nil: never
 	paused    atomic.Bool                 // this replica holds the Lease; set with mu held
+	listed    atomic.Bool                 // the present watch has begun with a state
 	relist    chan struct{}               // has a token if the object must be read anew
 
 	mu      sync.Mutex // held while current is replaced
@@ -76,6 +77,7 @@ const (
 // run follows the object until ctx ends.
 func (f *follower) run(ctx context.Context, object *kube.StateObject) error {
 	for wait := minRelist; ctx.Err() == nil; {
+		f.listed.Store(false)
 		g, watching := errgroup.WithContext(ctx)
 		watching, end := context.WithCancel(watching)
 		g.Go(func() error { return object.Follow(watching, f.take, f.fail) })
@@ -151,6 +153,7 @@ func (f *follower) take(s kube.Stored) {
 	default:
 		f.decode(s.Data)
 	}
+	f.listed.Store(true)
 }
 
 // decode continues with the data of the object. A state that is missing or was stored in part is unknown, so the last one stays. The caller holds mu.
@@ -238,6 +241,17 @@ func (f *follower) resume() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.paused.Store(false)
+	f.requestRelist()
+}
+
+// restartWatch lets a list that is in progress finish. Otherwise many callers could keep a slow one from ever ending.
+func (f *follower) restartWatch() {
+	if f.listed.Swap(false) {
+		f.requestRelist()
+	}
+}
+
+func (f *follower) requestRelist() {
 	select {
 	case f.relist <- struct{}{}:
 	default:

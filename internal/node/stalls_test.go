@@ -153,6 +153,46 @@ func TestFetchedStateOutlastsARestart(t *testing.T) {
 	}
 }
 
+// Each new watch is silent, too, as behind a proxy that buffers.
+func TestStandbyWithSilentWatchesFollowsWhatItConfirms(t *testing.T) {
+	withDefaultTiming(t, "orders in a row", modeLease, 3, func(c *quickCluster) {
+		m := c.nodes[2]
+		m.setAPIServer(kubetest.SilentWatches)
+		for range 3 {
+			_, err := m.drain("www0", false)
+			c.must(err)
+			m.answers("www0", standbySite, 0)
+			c.must(m.request("DELETE overrides?match=www0.lb.test", nil, nil))
+			m.answers("www0", mainSite, 0)
+		}
+		c.nobodyIsAlone()
+	})
+}
+
+// A ready that ends nothing waits only one second for its event. With the slow heartbeat of this cluster, that is no stall.
+func TestOrderDoesNotMakeASlowNodeDecideAlone(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		c := newQuickCluster(t, dir, fourOfEachKind(), nil)
+		time.Sleep(20 * time.Second)
+		m := c.nodes[2]
+		slow, leader := m.running.Load(), c.leader().running.Load()
+		_, err := m.drain("www1", false)
+		c.must(err)
+		m.blockIncoming()
+		defer m.reconnect()
+		time.AfterFunc(100*time.Millisecond, m.cutOff)
+		err = m.request("DELETE overrides?match=www0.lb.test", nil, nil)
+		if slow.State().Index() >= leader.State().Index() {
+			t.Fatalf("the node lacks no event; the reply: %v", err)
+		}
+		if slow.local.current.Load() != nil {
+			t.Error("the node decides alone")
+		}
+	})
+}
+
 // The leader commits the order, but the node that got it does not receive the event.
 func TestOrderCountsAtANodeThatGetsNoEvents(t *testing.T) {
 	for name, tt := range map[string]struct {

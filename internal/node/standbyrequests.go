@@ -15,6 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/incident"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/node/standby"
 	"github.com/rota-dns/rota/internal/notify"
@@ -40,6 +41,7 @@ const (
 const (
 	maxStandbyRequest = maxConfirmRequest // an order for a site is as large
 	catchUpTimeout    = 3 * time.Second   // for the stored state after an order
+	maxWatchDelay     = time.Second       // then a request that waits for the stored state has it read anew
 )
 
 // serveStandbys opens a port for the standbys. It stays open until the next term of this replica, for askWhoNotifies. After an error the leader goes on without it.
@@ -174,8 +176,11 @@ func (c leaderClient) catchUp(ctx context.Context) error {
 		return err
 	}
 	for changed := c.Changed(); c.State().Index() < index; changed = c.Changed() {
-		if err := clock.Pause(ctx, catchUpTimeout, changed); err != nil {
+		if err := clock.Pause(ctx, maxWatchDelay, changed); err != nil {
 			return fmt.Errorf("this replica has not got the stored state of the leader: %w", err)
+		}
+		if !lifecycle.IsClosed(changed) {
+			c.follower.restartWatch()
 		}
 	}
 	if c.node.dns != nil {
