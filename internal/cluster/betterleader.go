@@ -115,10 +115,7 @@ func (t *transfers) toBetter(ctx context.Context) bool {
 	if !t.allowed() {
 		return false
 	}
-	t.noteTransfer()
-	ctx, cancel := context.WithTimeout(ctx, t.timeout())
-	defer cancel()
-	err := t.to(ctx, id)
+	err := t.automaticallyTo(ctx, id)
 	if err != nil && t.disk.hangingSince.Load() != nil { // the disk stopped answering meanwhile; raft transfers nothing while it waits for the disk
 		t.resign(term, next)
 		return false
@@ -146,7 +143,11 @@ func (t *transfers) betterLeader(members []Member, answers map[string]Ability) s
 			voters = append(voters, m.ID)
 		}
 	}
-	return fittest(t.id.Node, voters, answers, func(id string) bool { return t.checkSuccessor(id) == nil })
+	check := t.checkAutomaticSuccessor
+	if !answers[t.id.Node].Writes { // it resigns, which has no limit
+		check = t.checkSuccessor
+	}
+	return fittest(t.id.Node, voters, answers, func(id string) bool { return check(id) == nil })
 }
 
 // fittest returns the voter that should lead instead of leader; empty: none is better. A voter whose events a majority

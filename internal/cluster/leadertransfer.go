@@ -15,13 +15,6 @@ import (
 // function of Lead returns it, wrapped or not.
 var ErrUnfit = errors.New("this node is not fit to lead")
 
-// The minimum time between two transfers because the node is unfit. It is doubled each time, so that the leadership
-// does not change all the time when no node is fit, and reset after a longer time without a transfer.
-const (
-	minTransferInterval = time.Minute
-	maxTransferInterval = time.Hour
-)
-
 // fitnessTimeout is the time to ask all other voters whether they are fit.
 const fitnessTimeout = 3 * time.Second
 
@@ -36,10 +29,10 @@ type transfers struct {
 
 	stall stallFindings
 
-	mu   sync.Mutex    // guards the fields below
-	from string        // the leader before this node
-	last time.Time     // of the last transfer because this node was unfit
-	stay time.Duration // the minimum time until the next one
+	mu      sync.Mutex                 // guards the fields below
+	from    string                     // the leader before this node
+	backoff transferBackoff            // of all automatic transfers
+	failed  map[string]transferBackoff // of those to one id
 }
 
 // noteLeader stores that another node leads, for successor.
@@ -49,9 +42,7 @@ func (t *transfers) noteLeader(id string) {
 	t.from = id
 }
 
-// CheckSuccessor returns an error if a node should not lead, because of its clock or its version.
-func (n *Node) CheckSuccessor(id string) error { return n.transfers.checkSuccessor(id) }
-
+// checkSuccessor returns an error if a node should not lead, because of its clock or its version.
 func (t *transfers) checkSuccessor(id string) error {
 	if err := t.clocks.check(id); err != nil {
 		return err
@@ -61,20 +52,6 @@ func (t *transfers) checkSuccessor(id string) error {
 
 // timeout is how long a transfer may take.
 func (t *transfers) timeout() time.Duration { return 2*t.timing.Election + time.Second }
-
-// MayTransfer reports whether enough time has passed since the last transfer. If not, ErrUnfit only interrupts the
-// function of Lead.
-func (n *Node) MayTransfer() bool { return n.transfers.allowed() }
-
-func (t *transfers) allowed() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	past := time.Since(t.last)
-	if past > 2*t.stay {
-		t.stay = 0
-	}
-	return past >= t.stay
-}
 
 // toFit transfers the leadership to a voter that is fit, if there is one and MayTransfer is true.
 func (t *transfers) toFit(ctx context.Context, r *leadership) {
@@ -99,20 +76,12 @@ func (t *transfers) toFit(ctx context.Context, r *leadership) {
 	if !due {
 		return
 	}
-	t.noteTransfer()
 	next := t.successor(able)
-	if err := t.to(ctx, next.ID); err != nil {
+	if err := t.automaticallyTo(ctx, next.ID); err != nil {
 		t.log.Warn("the transfer of the leadership failed", "term", r.term, "node", next.Label(), "err", err)
 		return
 	}
 	t.log.Warn("another node leads now, because this one is not fit to lead", "term", r.term, "node", next.Label())
-}
-
-// noteTransfer stores the time of a transfer for MayTransfer.
-func (t *transfers) noteTransfer() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.last, t.stay = time.Now(), min(max(2*t.stay, minTransferInterval), maxTransferInterval)
 }
 
 // fitVoters returns the other voters that answer and are fit, or why there is none.
@@ -132,7 +101,7 @@ func (t *transfers) fitVoters(ctx context.Context) (able []Member, err error) {
 	errs := make([]error, len(others))
 	var requests sync.WaitGroup
 	for i, m := range others {
-		if errs[i] = t.checkSuccessor(m.ID); errs[i] == nil && t.net.CheckFitness != nil {
+		if errs[i] = t.checkAutomaticSuccessor(m.ID); errs[i] == nil && t.net.CheckFitness != nil {
 			requests.Go(func() { errs[i] = t.net.CheckFitness(ctx, m) })
 		}
 	}
@@ -272,18 +241,15 @@ func (t *transfers) forClock(ctx context.Context) {
 	}
 	var able []Member
 	for _, m := range t.consensus.members() {
-		if x := c.find(m.ID); m.Voter && !m.Self && x.ID != "" && !x.Wrong && t.consensus.alive(raft.ServerID(m.ID)) {
+		if x := c.find(m.ID); m.Voter && !m.Self && x.ID != "" && !x.Wrong && !t.failedRecently(m.ID) && t.consensus.alive(raft.ServerID(m.ID)) {
 			able = append(able, m)
 		}
 	}
 	if len(able) == 0 {
 		return
 	}
-	t.noteTransfer()
-	ctx, cancel := context.WithTimeout(ctx, t.timeout())
-	defer cancel()
 	next := t.successor(able)
-	if err := t.to(ctx, next.ID); err != nil {
+	if err := t.automaticallyTo(ctx, next.ID); err != nil {
 		t.log.Warn("the clock of this node is far from those of most nodes, but the transfer of the leadership failed", "off", mine.Offset, "node", next.Label(), "err", err)
 		return
 	}

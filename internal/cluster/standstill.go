@@ -22,13 +22,10 @@ func (t *transfers) watchStandstill(ctx context.Context) {
 // afterStandstill transfers the leadership if this process stood still for so long that the others were about to elect another leader. Usually its machine is
 // overloaded, and will stand still again.
 func (t *transfers) afterStandstill(ctx context.Context, stood time.Duration) {
-	if stood < t.timing.Heartbeat || !t.consensus.leading() || !t.allowed() {
+	if stood < t.timing.Heartbeat || !t.consensus.leading() || !t.allowed() || t.failedRecently("") {
 		return
 	}
-	t.noteTransfer()
-	ctx, cancel := context.WithTimeout(ctx, t.timeout())
-	defer cancel()
-	if err := t.to(ctx, ""); err != nil {
+	if err := t.automaticallyTo(ctx, ""); err != nil {
 		t.log.Warn("this node stood still, but no other one could take over the leadership", "for", stood, "err", err)
 		return
 	}

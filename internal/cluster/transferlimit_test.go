@@ -1,0 +1,58 @@
+package cluster
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestFailedTransferDelaysOnlyTheNextToThatNode(t *testing.T) {
+	for name, tt := range map[string]struct {
+		transfer func(m *testCluster, a *Node)
+		want     string // empty: raft chooses
+	}{
+		"no votes": {func(m *testCluster, a *Node) {
+			synctest.Wait()
+			a.transfers.net.Ability = func(_ context.Context, asked Member) (Ability, error) { // b and c reach only each other
+				other := map[string]string{"b": "c", "c": "b"}[asked.Name]
+				return Ability{Writes: true, Reaches: []string{m.nodes[other].id.Node}}, nil
+			}
+			a.transfers.toBetter(m.Context())
+		}, "c"},
+		"unfit": {func(m *testCluster, a *Node) {
+			a.transfers.noteLeader(m.nodes["c"].id.Node) // so it would prefer b
+			r, _ := a.role.leadership.load()
+			a.transfers.toFit(m.Context(), r)
+		}, "c"},
+		"standstill": {func(m *testCluster, a *Node) { a.transfers.afterStandstill(m.Context(), time.Minute) }, ""},
+		"a person": {func(m *testCluster, a *Node) {
+			if err := a.Transfer(m.Context(), m.nodes["b"].id.Node); err != nil {
+				m.Error(err)
+			}
+		}, "b"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runCluster(t, func(m *testCluster) {
+				a, b := m.nodes["a"], m.nodes["b"].id.Node
+				m.kill("b")
+				if a.transfers.automaticallyTo(m.Context(), b) == nil {
+					m.Fatal("the transfer to a stopped node has worked")
+				}
+				m.start("b")
+				time.Sleep(20 * time.Second)
+				if m.leader() != a {
+					m.Fatal("a does not lead any more")
+				}
+				tt.transfer(m, a)
+				if got := m.leader(); got == a || tt.want != "" && got.name != tt.want {
+					m.Errorf("%s leads, want %q", got.name, tt.want)
+				}
+				time.Sleep(minTransferInterval)
+				if err := a.CheckSuccessor(b); err != nil {
+					m.Errorf("b gets no new try: %v", err)
+				}
+			}, "a", "b", "c")
+		})
+	}
+}
