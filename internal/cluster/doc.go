@@ -17,6 +17,6 @@
 //   - Raft and its messages: consensus.go, raft*.go, prevote.go, peertransport.go, duplicatenode.go
 //   - Appending events, and their formats: append.go, eventformat.go, older*.go
 //   - Members: member*.go, joiningvoter.go, addresschange.go
-//   - Leadership, and reasons to transfer it: leader*.go, betterleader.go, stall*.go, standstill.go, clocks.go
+//   - Leadership, and reasons to transfer it: leader*.go, betterleader.go, stall*.go, standstill.go, clocks.go, transferlimit.go
 //   - Reports and verdicts: outbox.go, inbox.go, selfreports.go, reports*.go, contact.go, missingvotes.go, verdicts.go
 package cluster

@@ -32,7 +32,7 @@ type transfers struct {
 	mu      sync.Mutex                 // guards the fields below
 	from    string                     // the leader before this node
 	backoff transferBackoff            // of all automatic transfers
-	failed  map[string]transferBackoff // of those to one id
+	failed  map[string]transferBackoff // of those to one id; "": raft has chosen the voter
 }
 
 // noteLeader stores that another node leads, for successor.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // The minimum time between two automatic transfers. It is doubled each time, so that the leadership does not change all the time when no node is fit,
@@ -43,7 +45,7 @@ func (t *transfers) failedRecently(id string) bool {
 	return !t.failed[id].isOver()
 }
 
-// CheckSuccessor returns an error if no automatic transfer goes to a node now: because of its clock, its version, or a transfer that has failed.
+// CheckSuccessor returns an error if a node should not be chosen as the next leader now: because of its clock, its version, or a transfer that has failed.
 func (n *Node) CheckSuccessor(id string) error { return n.transfers.checkAutomaticSuccessor(id) }
 
 func (t *transfers) checkAutomaticSuccessor(id string) error {
@@ -66,7 +68,10 @@ func (t *transfers) automaticallyTo(ctx context.Context, id string) error {
 	if err != nil && t.consensus.leading() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		t.backoff, t.failed[id] = before, t.failed[id].next()
+		t.backoff = before
+		if !errors.Is(err, raft.ErrLeadershipTransferInProgress) { // raft waits for an earlier node until streamTimeout, and has not asked this one
+			t.failed[id] = t.failed[id].next()
+		}
 	}
 	return err
 }

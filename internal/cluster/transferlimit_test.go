@@ -2,9 +2,12 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 func TestFailedTransferDelaysOnlyTheNextToThatNode(t *testing.T) {
@@ -55,4 +58,22 @@ func TestFailedTransferDelaysOnlyTheNextToThatNode(t *testing.T) {
 			}, "a", "b", "c")
 		})
 	}
+}
+
+func TestTransferThatRaftDoesNotBeginDelaysNoOther(t *testing.T) {
+	runCluster(t, func(m *testCluster) {
+		a, c := m.nodes["a"], m.nodes["c"].id.Node
+		m.net.Partition([]string{"b"}, []string{"a", "c"})
+		first := make(chan error, 1)
+		go func() { first <- a.Transfer(m.Context(), m.nodes["b"].id.Node) }()
+		synctest.Wait()
+		if err := a.transfers.automaticallyTo(m.Context(), c); !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
+			m.Fatalf("the second transfer: %v", err)
+		}
+		if err := a.CheckSuccessor(c); err != nil || !a.MayTransfer() {
+			m.Errorf("c gets no new try: %v", err)
+		}
+		<-first
+		m.net.RepairAll()
+	}, "a", "b", "c")
 }
