@@ -31,6 +31,7 @@ type localDecider struct {
 	clock        *clock.Clock
 	stalledSince func() time.Time
 	replica      *state.Node // as in leader.LocalInput
+	started      time.Time
 
 	current  atomic.Pointer[localCopy]        // nil: there is none
 	records  atomic.Pointer[[]explain.Record] // see Records
@@ -112,7 +113,7 @@ func (l *localDecider) decide(change func()) (wake time.Time) {
 	}
 	defer l.resuming.Store(false)
 	since := l.stalledSince()
-	in := leader.LocalInput{Committed: l.events.State(), Report: l.report, Replica: l.replica, Now: l.clock.Now(), EventTime: l.events.Now()}
+	in := leader.LocalInput{Committed: l.events.State(), Report: l.report, Replica: l.replica, Started: l.started, Now: l.clock.Now(), EventTime: l.events.Now()}
 	if l.stalled = !since.IsZero(); l.stalled {
 		in.StalledSince, l.confirmation = in.Now.Add(-time.Since(since)), confirmation{}
 	} else {

@@ -213,7 +213,7 @@ func (n *Node) openStates(cfg *config.Config, replica *state.Node) {
 		}
 		return n.stalledSince()
 	}
-	n.local = &localDecider{log: n.log, events: n.mode, clock: n.clock, stalledSince: stalledSince, replica: replica, report: &rota.Report{Vantage: n.name}}
+	n.local = &localDecider{log: n.log, events: n.mode, clock: n.clock, stalledSince: stalledSince, replica: replica, started: n.clock.Now(), report: &rota.Report{Vantage: n.name}}
 	n.localFile = &localFile{log: n.log, path: filepath.Join(n.dir, localFileName), decider: n.local, turn: make(chan struct{}, 1)}
 	n.freeze = &freezer{log: n.log, dir: n.dir, source: decidedSource{&n.states}, changed: func() {
 		if n.dns != nil {

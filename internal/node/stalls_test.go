@@ -153,6 +153,30 @@ func TestFetchedStateOutlastsARestart(t *testing.T) {
 	}
 }
 
+// The main site dies while it is drained. That changes no answer, so the next process does not know it.
+func TestReadyAfterARestartWaitsForTheFirstProbe(t *testing.T) {
+	for _, mode := range []quickMode{modeRaft, modeLease} {
+		for i, name := range []string{"former leader", "other node"} {
+			withDefaultTiming(t, name, mode, 2, func(c *quickCluster) {
+				m := c.nodes[i]
+				_, err := m.drain("www0", false)
+				c.must(err)
+				time.Sleep(20 * time.Second)
+				m.cutOff()
+				m.setAPIServer(kubetest.Silent)
+				defer m.reconnect()
+				c.setDialError(syscall.ETIMEDOUT, mainSite)
+				time.Sleep(time.Minute)
+				m.kill()
+				m.start()
+				time.Sleep(5 * time.Second)
+				c.must(m.request("DELETE overrides?match=www0.lb.test&here=true", nil, nil))
+				m.answers("www0", standbySite, 20*time.Second)
+			})
+		}
+	}
+}
+
 // Each new watch is silent, too, as behind a proxy that buffers.
 func TestStandbyWithSilentWatchesFollowsWhatItConfirms(t *testing.T) {
 	withDefaultTiming(t, "orders in a row", modeLease, 3, func(c *quickCluster) {

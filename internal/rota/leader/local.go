@@ -38,6 +38,7 @@ type LocalInput struct {
 	// Replica is this node if it is a replica under a Lease. Only the holder is a vantage in the committed state, and in its copy a replica takes that place.
 	// The holder loses the events that it cannot store, so the orders that a replica proposes end only with Forget.
 	Replica *state.Node
+	Started time.Time // of the process; needed only with Replica
 
 	// Confirmed says that the leader has confirmed (Ballot.Confirmed) its verdicts on all of Local.Disputed, and that
 	// Committed is not older than the state that the leader had then.

@@ -41,8 +41,9 @@ func (l *Local) keepAnswers() bool {
 			wasKept[n] = true
 		}
 	}
-	// A standby under a Lease does not probe while it has a leader, so its orders would wait even without a restart.
-	firstProbe := in.Replica == nil && in.Now.Before(l.begun.Add(maxFirstProbes))
+	// A standby under a Lease does not probe while it has a leader, so the lack of an opinion does not show that it has restarted.
+	mayHaveRestarted := in.Replica == nil || l.begun.Before(in.Started.Add(maxFirstProbes))
+	firstProbe := mayHaveRestarted && in.Now.Before(l.begun.Add(maxFirstProbes))
 	also := state.KeepFor{Down: func(n rota.Name) bool { return afterStall || wasKept[n] }, FirstProbe: firstProbe}
 	mayKeep := slices.ContainsFunc(in.Report.Opinions, func(o *rota.Opinion) bool { return o.IsWithheld() || afterStall && o.Status == rota.Down })
 	var next *state.State
