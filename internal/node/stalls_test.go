@@ -412,3 +412,22 @@ func TestLeadersThatDoNotLastAreOneStall(t *testing.T) {
 		})
 	}
 }
+
+// raft tries only once to send a node the event of its removal.
+func TestNodeThatMissesItsRemovalReportsIt(t *testing.T) {
+	withDefaultTiming(t, "cut off", modeRaft, 3, func(c *quickCluster) {
+		m := c.nodes[2]
+		m.cutOff()
+		time.Sleep(20 * time.Second)
+		c.must(c.leader().request("DELETE cluster/members/"+m.name, nil, nil))
+		time.Sleep(time.Minute)
+		if m.status().Removed {
+			c.t.Fatal("it takes silence for a removal")
+		}
+		m.reconnect()
+		time.Sleep(30 * time.Second)
+		if s := m.status(); !s.Removed {
+			c.t.Errorf("status: %+v", s)
+		}
+	})
+}

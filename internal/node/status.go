@@ -34,8 +34,9 @@ func (n *Node) clusterStatus() status.ClusterStatus {
 	if own := n.own.Load(); own != nil {
 		ms := own.members
 		others, out.Members, out.TwoClusters, out.YieldsTo = ms.OtherNodesTrouble(trouble), ms.List(), ms.Others.Troubles() != nil, ms.Others.YieldsTo()
+		out.Removed = ms.WasRemoved(s)
 	}
-	lost := s.Leader == "" && s.Voters > 1 && !s.Removed && !s.StaleSince.IsZero() && time.Since(s.StaleSince) > electedWithin
+	lost := s.Leader == "" && s.Voters > 1 && !out.Removed && !s.StaleSince.IsZero() && time.Since(s.StaleSince) > electedWithin
 	if undecided != "" && (s.Leader != "" || lost) && !slices.ContainsFunc(slices.Concat(trouble, others), rota.Trouble.Undecided) {
 		others = slices.Insert(others, 0, rota.Trouble{Kind: rota.TroubleUndecided, Cause: rota.UndecidedPrefix + ": " + undecided})
 	}

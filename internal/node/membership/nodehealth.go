@@ -174,8 +174,8 @@ func (o *otherNodes) isRefused() bool {
 	return false
 }
 
-// wasRemoved reports whether this node was removed, as far as it knows or others say.
-func (ms *Members) wasRemoved(s cluster.Status) bool {
+// WasRemoved reports whether this node was removed, as far as it knows or others say.
+func (ms *Members) WasRemoved(s cluster.Status) bool {
 	return s.Removed || s.Leader == "" && ms.net != nil && ms.net.otherNodes.isRefused()
 }
 
@@ -230,7 +230,7 @@ func clockTime(t time.Time) string { return t.UTC().Format("15:04:05Z") }
 // WhyUndecided returns why nothing can be decided now, as far as this node knows, or "".
 func (ms *Members) WhyUndecided(s cluster.Status) string {
 	switch {
-	case ms.wasRemoved(s):
+	case ms.WasRemoved(s):
 		return "this node was removed from the cluster: use another node"
 	case s.Leader == "" && ms.net != nil && ms.net.Credentials.CertificateError() != nil:
 		return "other nodes refuse connections of this node: use another node"
@@ -306,7 +306,7 @@ func (o *otherNodes) whyLogsFull(s cluster.Status, members []cluster.Member) str
 // works.
 func (ms *Members) WhyOrderFails() string {
 	switch s := ms.raft.Status(); {
-	case ms.wasRemoved(s):
+	case ms.WasRemoved(s):
 		return ms.WhyUndecided(s)
 	case s.Leader != "" && s.Voters > 1:
 		return ms.whyLogsFull(s, ms.raft.Members())
@@ -364,7 +364,7 @@ var ErrStateIncomplete = errors.New("the cluster's state is not whole here yet")
 // RefusesAgents returns why agents must ask another node, or nil. If this node knows no leader, that is no reason:
 // there may be none, and otherwise the agent finds it when it reports.
 func (ms *Members) RefusesAgents() error {
-	if ms.wasRemoved(ms.raft.Status()) {
+	if ms.WasRemoved(ms.raft.Status()) {
 		return errors.New("this node was removed from the cluster: use another node")
 	}
 	if text := ms.Others.WhyYields(); text != "" {
@@ -431,7 +431,7 @@ func (ms *Members) Verify(ctx context.Context) (api.ClusterVerification, error) 
 		}
 	}
 	leaders, undecided := map[string]bool{}, false
-	shut := ms.wasRemoved(ms.raft.Status()) || ms.net.Credentials.CertificateError() != nil // then no node answers this one, which is reported once
+	shut := ms.WasRemoved(ms.raft.Status()) || ms.net.Credentials.CertificateError() != nil // then no node answers this one, which is reported once
 	right, agreed := rightTime(members, said, errs)
 	for i, m := range members {
 		d := said[i]
