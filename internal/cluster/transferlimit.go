@@ -56,7 +56,7 @@ func (t *transfers) checkAutomaticSuccessor(id string) error {
 }
 
 // automaticallyTo is a transfer that no person has asked for. If it fails, only the next one to the same id must wait: another node may be able to lead.
-// That one does wait, because raft accepts no events during a transfer.
+// Retries are limited because raft accepts no events during a transfer.
 func (t *transfers) automaticallyTo(ctx context.Context, id string) error {
 	t.mu.Lock()
 	before := t.backoff

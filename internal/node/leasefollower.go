@@ -244,7 +244,7 @@ func (f *follower) resume() {
 	f.requestRelist()
 }
 
-// restartWatch lets a list that is in progress finish. Otherwise many callers could keep a slow one from ever ending.
+// restartWatch reads the object anew, unless a read is in progress. Otherwise many callers could cancel a slow read again and again.
 func (f *follower) restartWatch() {
 	if f.listed.Swap(false) {
 		f.requestRelist()

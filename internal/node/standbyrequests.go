@@ -41,7 +41,7 @@ const (
 const (
 	maxStandbyRequest = maxConfirmRequest // an order for a site is as large
 	catchUpTimeout    = 3 * time.Second   // for the stored state after an order
-	maxWatchDelay     = time.Second       // then a request that waits for the stored state has it read anew
+	maxWatchDelay     = time.Second       // until catchUp restarts a watch that sends nothing
 )
 
 // serveStandbys opens a port for the standbys. It stays open until the next term of this replica, for askWhoNotifies. After an error the leader goes on without it.
