@@ -152,6 +152,8 @@ func (m *testCluster) stopAll() {
 		wg.Go(func() { _ = n.Close() })
 	}
 	wg.Wait()
+	// raft's Shutdown does not wait for the call of a leadership transfer, and virtual time stops when the test returns.
+	time.Sleep(m.net.Timeout)
 }
 
 // leader waits until exactly one node leads and the others follow it.

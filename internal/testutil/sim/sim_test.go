@@ -432,6 +432,7 @@ func (w *simulation) run(s scenario) {
 		}
 		wg.Wait()
 		w.dns.pending.Wait()
+		time.Sleep(w.net.Timeout) // raft's Shutdown does not wait for the call of a leadership transfer
 	}()
 	for i := range s.nodes {
 		w.nodes = append(w.nodes, w.newMember(i, address(i)))
