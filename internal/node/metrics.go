@@ -71,7 +71,7 @@ func missingKeyMetric(m api.MetricWriter, missing bool) {
 // stateMetrics sends what is the same on all nodes.
 func (own *ownLog) stateMetrics(m api.MetricWriter) {
 	st := own.raft.State()
-	frozenMetric(m, "cluster", st.Frozen() != nil && !own.raft.Status().Removed)
+	frozenMetric(m, "cluster", st.Frozen() != nil && !own.members.WasRemoved(own.raft.Status()))
 	dnssecMetrics(m, st.Revision().Signed())
 }
 

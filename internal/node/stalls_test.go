@@ -417,6 +417,7 @@ func TestLeadersThatDoNotLastAreOneStall(t *testing.T) {
 func TestNodeThatMissesItsRemovalReportsIt(t *testing.T) {
 	withDefaultTiming(t, "cut off", modeRaft, 3, func(c *quickCluster) {
 		m := c.nodes[2]
+		c.must(m.request("POST freeze", api.FreezeRequest{Reason: "a test"}, nil))
 		m.cutOff()
 		time.Sleep(20 * time.Second)
 		c.must(c.leader().request("DELETE cluster/members/"+m.name, nil, nil))
@@ -424,10 +425,15 @@ func TestNodeThatMissesItsRemovalReportsIt(t *testing.T) {
 		if m.status().Removed {
 			c.t.Fatal("it takes silence for a removal")
 		}
+		m.wantMetric("rota_frozen", 1)
 		m.reconnect()
 		time.Sleep(30 * time.Second)
 		if s := m.status(); !s.Removed {
 			c.t.Errorf("status: %+v", s)
+		}
+		m.wantMetric("rota_frozen", 0) // it would never learn that the freeze has ended
+		if err := m.request("POST cluster/tokens", api.TokenRequest{Role: "node"}, nil); err == nil || !strings.Contains(err.Error(), "this node was removed") {
+			c.t.Errorf("a join token: %v", err)
 		}
 	})
 }

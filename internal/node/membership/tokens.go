@@ -69,7 +69,7 @@ func (ms *Members) Token(ctx context.Context, r api.TokenRequest) (api.TokenRepl
 	if w.tokens == nil {
 		return api.TokenReply{}, fmt.Errorf("%w: this cluster's certificates are made elsewhere (cluster.tls), so there is nothing that a token could give", api.ErrConflict)
 	}
-	if ms.raft.Status().Removed {
+	if ms.WasRemoved(ms.raft.Status()) {
 		return api.TokenReply{}, fmt.Errorf("%w: this node was removed, so whoever came with its token would be of no cluster: ask another node", api.ErrConflict)
 	}
 	if _, err := w.signingCA(); err != nil { // another node makes the token, and lets the new node join
