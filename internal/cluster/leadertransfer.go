@@ -32,7 +32,7 @@ type transfers struct {
 	mu      sync.Mutex                 // guards the fields below
 	from    string                     // the leader before this node
 	backoff transferBackoff            // of all automatic transfers
-	failed  map[string]transferBackoff // after a failure, by the id of the voter; "": none was named
+	failed  map[string]transferBackoff // after a failure, by the id of the voter; "" if raft chose the voter
 }
 
 // noteLeader stores that another node leads, for successor.

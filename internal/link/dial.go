@@ -274,7 +274,7 @@ func (d *Dialer) handshake(ctx context.Context, raw net.Conn, protocol string, w
 		return nil, explainError(err)
 	}
 	if head[0] != answerAccepted {
-		return nil, &Refusal{NotAllowed, "refused by " + c.Peer.String() + ": " + printable(string(text))}
+		return nil, &Refusal{NotAllowed, refusedBy + c.Peer.String() + ": " + printable(string(text))}
 	}
 	if string(text) != m.id.Cluster {
 		return nil, &Refusal{OtherCluster, fmt.Sprintf("%s is of cluster %s, this is cluster %s", c.Peer, printable(string(text)), m.id.Cluster)}

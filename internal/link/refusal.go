@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 )
@@ -35,6 +36,12 @@ type Refusal struct {
 }
 
 func (r *Refusal) Error() string { return r.Text }
+
+// refusedBy begins the text of a refusal that the other side has sent.
+const refusedBy = "refused by "
+
+// ByPeer reports whether the other side has refused. It sends only a text, so Reason is then always NotAllowed.
+func (r *Refusal) ByPeer() bool { return strings.HasPrefix(r.Text, refusedBy) }
 
 // reasonOf returns the reason of a Refusal, or a default for other errors.
 func reasonOf(err error, or Reason) Reason {

@@ -68,7 +68,7 @@ func missingKeyMetric(m api.MetricWriter, missing bool) {
 	m.Bool("rota_dnssec_key_missing", "1 while this node lacks a key that signs.", missing)
 }
 
-// stateMetrics sends what is the same on all nodes.
+// stateMetrics sends what is the same on all members.
 func (own *ownLog) stateMetrics(m api.MetricWriter) {
 	st := own.raft.State()
 	frozenMetric(m, "cluster", st.Frozen() != nil && !own.members.WasRemoved(own.raft.Status()))

@@ -437,3 +437,22 @@ func TestNodeThatMissesItsRemovalReportsIt(t *testing.T) {
 		}
 	})
 }
+
+// A request to the removed node is still under way, and the caller itself refuses the connection.
+func TestRemainingNodesAreNotRemoved(t *testing.T) {
+	withDefaultTiming(t, "later without a leader", modeRaft, 3, func(c *quickCluster) {
+		removed := c.nodes[2]
+		removed.cutOff()
+		time.Sleep(20 * time.Second)
+		c.must(c.leader().request("DELETE cluster/members/"+removed.name, nil, nil))
+		removed.reconnect()
+		time.Sleep(10 * time.Second)
+		c.nodes[0].cutOff()
+		time.Sleep(20 * time.Second)
+		for _, m := range c.nodes[:2] {
+			if m.status().Removed {
+				c.t.Errorf("%s says that it was removed: %+v", m.name, m.problems())
+			}
+		}
+	})
+}

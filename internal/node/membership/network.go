@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -180,10 +181,18 @@ func (w *Network) Options() *cluster.Network {
 	}
 }
 
-// isRefusal reports whether a request failed because the other node says that this one was removed.
+// isRefusal reports whether a request failed because the other node refuses this one.
 func isRefusal(err error) bool {
-	r := (*link.Refusal)(nil)
-	return errors.As(err, &r) && r.Reason == link.NotAllowed
+	r, ok := errors.AsType[*link.Refusal](err)
+	return ok && r.ByPeer()
+}
+
+// removedText is in each refusal of a removed node. Nodes of other versions send it too, so it must not change.
+const removedText = "was removed from the cluster"
+
+// isRemoval reports whether a request failed because the other node says that this one was removed.
+func isRemoval(err error) bool {
+	return isRefusal(err) && strings.Contains(err.Error(), removedText)
 }
 
 // rejoinAdvice returns the steps for a removed node to get back into the cluster.
@@ -317,10 +326,10 @@ func (w *Network) Allowed(id link.Identity) error {
 // checkRemoved returns an error if a node was removed.
 func (w *Network) checkRemoved(st *state.State, id link.Identity) error {
 	if id.ID != "" && st.Members().WasRemoved(id.ID) {
-		return fmt.Errorf("node %s was removed from the cluster: let it join again with an empty data directory", cmp.Or(id.Name, id.ID))
+		return fmt.Errorf("node %s "+removedText+": let it join again with an empty data directory", cmp.Or(id.Name, id.ID))
 	}
 	if !w.ownCA && id.Key != "" && st.Members().WasRemoved(id.Key) {
-		return fmt.Errorf("the certificate of %s belongs to a node that was removed from the cluster: give this node a new key and certificate in the files of cluster.tls", id.Name)
+		return fmt.Errorf("the certificate of %s belongs to a node that "+removedText+": give this node a new key and certificate in the files of cluster.tls", id.Name)
 	}
 	return nil
 }

@@ -106,7 +106,7 @@ type otherNode struct {
 	staleSince  time.Time // since when it reports an old state; zero: its state is current
 	oldSince    time.Time // since when its state may be old
 	silentSince time.Time // since when it does not answer; zero: it answers
-	refuses     bool      // it says that this node is no member
+	saysRemoved bool      // about this node
 
 	lastEvent    uint64    // newest event in its state at lastEventAt
 	lastEventAt  time.Time // when that was
@@ -129,7 +129,7 @@ func (o *otherNodes) record(ctx context.Context, id string, said *health, err er
 		o.byID[id] = x
 	}
 	now := time.Now()
-	x.refuses = isRefusal(err)
+	x.saysRemoved = isRemoval(err)
 	if err != nil {
 		if x.silentSince.IsZero() {
 			x.silentSince = now
@@ -162,21 +162,14 @@ func (o *otherNodes) get(id string) otherNode {
 	return otherNode{}
 }
 
-// isRefused reports whether another node says that this one is no member.
-func (o *otherNodes) isRefused() bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	for _, x := range o.byID {
-		if x.refuses {
-			return true
-		}
-	}
-	return false
+// anySaysRemoved reports whether a member says that this node was removed. Former members are not asked again, so their last answers do not count.
+func (o *otherNodes) anySaysRemoved(members []cluster.Member) bool {
+	return slices.ContainsFunc(members, func(m cluster.Member) bool { return o.get(m.ID).saysRemoved })
 }
 
-// WasRemoved reports whether this node was removed, as far as it knows or others say.
+// WasRemoved reports whether this node was removed: its own log says so, or it has no leader and a member says so.
 func (ms *Members) WasRemoved(s cluster.Status) bool {
-	return s.Removed || s.Leader == "" && ms.net != nil && ms.net.otherNodes.isRefused()
+	return s.Removed || s.Leader == "" && ms.net != nil && ms.net.otherNodes.anySaysRemoved(ms.raft.Members())
 }
 
 // OtherNodesTrouble returns what is wrong with the other nodes. Trouble with clocks that this node reports itself is
@@ -196,7 +189,7 @@ func (o *otherNodes) trouble(members []cluster.Member, own []rota.Trouble) []rot
 	for _, m := range members {
 		x := o.get(m.ID)
 		switch {
-		case m.Self, x.refuses: // this node reports the reason as its own trouble
+		case m.Self, x.saysRemoved: // this node reports the reason as its own trouble
 		case !x.silentSince.IsZero():
 			if time.Since(x.silentSince) > silentAfter {
 				text := fmt.Sprintf("does not answer (since %s): if it still runs, its name server may answer with old addresses", clockTime(x.silentSince))

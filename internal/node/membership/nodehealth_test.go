@@ -69,24 +69,34 @@ func TestKindsOfTroublesReachOtherNodes(t *testing.T) {
 	}
 }
 
-// A node that refuses this one still answers.
+// Only a member that names the removal of this node proves it. Such a member does not count as silent.
 func TestRefusedByOtherNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		members := []cluster.Member{{ID: "a", Name: "ams"}, {ID: "b", Name: "fra", Self: true}}
+		refusal := func(text string) error {
+			return NoAnswerError(fmt.Errorf("call ams: %w", &link.Refusal{Reason: link.NotAllowed, Text: text}))
+		}
 		for _, c := range []struct {
-			err    error
-			refuse bool
-			says   string
+			err     error
+			removed bool
+			says    string
 		}{
-			{NoAnswerError(fmt.Errorf("call ams: %w", &link.Refusal{Reason: link.NotAllowed, Text: "node fra was removed"})), true, ""},
+			{refusal("refused by node ams: node fra was removed from the cluster: let it join again"), true, ""},
+			{refusal("refused by node ams: the certificate of fra belongs to a node that was removed from the cluster: give this node a new key"), true, ""},
+			{refusal("node ams was removed from the cluster: let it join again"), false, "ams does not answer"},
+			{refusal("refused by node ams: too many connections"), false, "ams does not answer"},
+			{refusal("refused by node ams: node fra calls for cluster x, this is cluster y"), false, "ams does not answer"},
 			{NoAnswerError(errors.New("connection refused")), false, "ams does not answer"},
 		} {
 			var o otherNodes
 			o.record(t.Context(), "a", nil, c.err)
 			time.Sleep(silentAfter + time.Second)
 			o.record(t.Context(), "a", nil, c.err)
-			if text := strings.Trim(fmt.Sprint(o.trouble(members, nil)), "[]"); !strings.HasPrefix(text, c.says) || c.says == "" && text != "" || o.isRefused() != c.refuse {
-				t.Errorf("%v: %q, refused: %v", c.err, text, o.isRefused())
+			if text := strings.Trim(fmt.Sprint(o.trouble(members, nil)), "[]"); !strings.HasPrefix(text, c.says) || c.says == "" && text != "" || o.anySaysRemoved(members) != c.removed {
+				t.Errorf("%v: %q, removed: %v", c.err, text, o.anySaysRemoved(members))
+			}
+			if o.anySaysRemoved(members[1:]) {
+				t.Errorf("%v: the answer of a former member counts", c.err)
 			}
 		}
 	})
