@@ -70,7 +70,7 @@ func (ms *Members) Token(ctx context.Context, r api.TokenRequest) (api.TokenRepl
 		return api.TokenReply{}, fmt.Errorf("%w: this cluster's certificates are made elsewhere (cluster.tls), so there is nothing that a token could give", api.ErrConflict)
 	}
 	if ms.WasRemoved(ms.raft.Status()) {
-		return api.TokenReply{}, fmt.Errorf("%w: this node was removed, so whoever came with its token would be of no cluster: ask another node", api.ErrConflict)
+		return api.TokenReply{}, fmt.Errorf("%w: this node was removed from the cluster: ask another node for a token", api.ErrConflict)
 	}
 	if _, err := w.signingCA(); err != nil { // another node makes the token, and lets the new node join
 		return ms.requestToken(ctx, r, err)
