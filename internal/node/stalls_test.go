@@ -60,6 +60,42 @@ func TestLeaderWithoutVotes(t *testing.T) {
 	})
 }
 
+// A node behind a firewall still reaches the others, as during an election. It must not wait for the end of one if it knows that a leader has new events.
+func TestNodeThatTheLeaderCannotReachFollowsSoon(t *testing.T) {
+	for name, tc := range map[string]struct {
+		node     int
+		restarts bool
+	}{"former leader": {0, false}, "follower": {2, false}, "restarted follower": {2, true}} {
+		withDefaultTiming(t, name, modeRaft, 3, func(c *quickCluster) {
+			blocked, other := c.nodes[tc.node], c.nodes[1]
+			c.setStatus(rota.Down, mainSite)
+			blocked.blockIncoming()
+			if tc.restarts {
+				blocked.kill()
+			}
+			c.await("the failover", func() bool {
+				got, _ := other.resolve("db0.lb.test")
+				return fmt.Sprint(got) == "["+standbySite+"]"
+			})
+			if tc.restarts {
+				blocked.start()
+			}
+			time.Sleep(5 * time.Second) // nodes ask for each other's health every 4 s
+			blocked.answers("db0", standbySite, 0)
+
+			time.Sleep(30 * time.Second)
+			if said := fmt.Sprintf("%+v", blocked.status()); !strings.Contains(said, "can connect to the cluster port") || strings.Contains(said, "cluster recover") {
+				c.t.Errorf("while another node leads: %s", said)
+			}
+			blocked.cutOff()
+			time.Sleep(10 * time.Second)
+			if said := fmt.Sprintf("%+v", blocked.status()); !strings.Contains(said, "there is no leader") {
+				c.t.Errorf("while no node answers: %s", said)
+			}
+		})
+	}
+}
+
 // A firewall closes just before a vote is sent. The leader does not wait until it misses a regular report.
 func TestLeaderLearnsOfAnUndeliveredVote(t *testing.T) {
 	withDefaultTiming(t, "two nodes", modeRaft, 2, func(c *quickCluster) {

@@ -228,6 +228,10 @@ func (ms *Members) WhyUndecided(s cluster.Status) string {
 	case s.Leader == "" && ms.net != nil && ms.net.Credentials.CertificateError() != nil:
 		return "other nodes refuse connections of this node: use another node"
 	case s.Leader == "":
+		// The answer must be from well after the last heartbeat: a leader that has just died has also answered the last request.
+		if m, x, ok := ms.answeringLeader(); ok && x.oldSince.Sub(s.StaleSince) > staleAfter {
+			return m.Label() + " is the leader, but its heartbeats do not reach this node: use another node, and check that the leader can connect to the cluster port of this one"
+		}
 		return "there is no leader. An election needs a majority of the voters: start the missing ones, with their disks. Only if they are lost permanently, run `rota cluster recover` on a remaining node"
 	case ms.raft.MissingVotes() != nil:
 		return s.Leader + " is the leader, but too few votes reach it"
@@ -258,12 +262,21 @@ func (ms *Members) LeaderToFetchFrom() (cluster.Member, bool) {
 		notSent := !s.StaleSince.IsZero() && s.Behind == 0 && ms.net.otherNodes.get(m.ID).health.Event > s.Applied
 		return m, !m.Self && !s.Removed && (s.Unwritten || notSent)
 	}
+	m, x, ok := ms.answeringLeader()
+	return m, ok && (x.health.Event > s.Applied || ms.raft.Contact().Lost || s.Unwritten)
+}
+
+// answeringLeader returns another member that has answered the last request, and has said that it leads.
+func (ms *Members) answeringLeader() (cluster.Member, otherNode, bool) {
 	for _, m := range ms.raft.Members() {
-		if x := ms.net.otherNodes.get(m.ID); !m.Self && x.silentSince.IsZero() && x.health.Leader == m.Label() {
-			return m, ms.raft.Contact().Lost || s.Unwritten
+		if m.Self {
+			continue
+		}
+		if x := ms.net.otherNodes.get(m.ID); x.silentSince.IsZero() && x.health.Leader == m.Label() {
+			return m, x, true
 		}
 	}
-	return cluster.Member{}, false
+	return cluster.Member{}, otherNode{}, false
 }
 
 func (x otherNode) isStuck() bool { return x.silentSince.IsZero() && x.health.Stuck }
