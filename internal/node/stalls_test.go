@@ -84,12 +84,15 @@ func TestNodeThatTheLeaderCannotReachFollowsSoon(t *testing.T) {
 			blocked.answers("db0", standbySite, 0)
 
 			time.Sleep(30 * time.Second)
-			if said := fmt.Sprintf("%+v", blocked.status()); !strings.Contains(said, "can connect to the cluster port") || strings.Contains(said, "cluster recover") {
+			c.order(1, "POST freeze", api.FreezeRequest{Reason: "a fetched event is no heartbeat"})
+			time.Sleep(time.Second)
+			own := blocked.running.Load().own.Load()
+			if said := own.members.WhyUndecided(own.raft.Status()); !strings.Contains(said, "this node's cluster port") {
 				c.t.Errorf("while another node leads: %s", said)
 			}
 			blocked.cutOff()
 			time.Sleep(10 * time.Second)
-			if said := fmt.Sprintf("%+v", blocked.status()); !strings.Contains(said, "there is no leader") {
+			if said := own.members.WhyUndecided(own.raft.Status()); !strings.Contains(said, "there is no leader") {
 				c.t.Errorf("while no node answers: %s", said)
 			}
 		})

@@ -187,7 +187,7 @@ func isRefusal(err error) bool {
 	return ok && r.ByPeer()
 }
 
-// removedText is in each refusal of a removed node. Nodes of other versions send it too, so it must not change.
+// removedText is in each refusal that is sent to a removed node. Nodes of other versions send it too, so it must not change.
 const removedText = "was removed from the cluster"
 
 // isRemoval reports whether a request failed because the other node says that this one was removed.

@@ -229,8 +229,8 @@ func (ms *Members) WhyUndecided(s cluster.Status) string {
 		return "other nodes refuse connections of this node: use another node"
 	case s.Leader == "":
 		// The answer must be from well after the last heartbeat: a leader that has just died has also answered the last request.
-		if m, x, ok := ms.answeringLeader(); ok && x.oldSince.Sub(s.StaleSince) > staleAfter {
-			return m.Label() + " is the leader, but its heartbeats do not reach this node: use another node, and check that the leader can connect to the cluster port of this one"
+		if m, x, ok := ms.answeringLeader(); ok && (s.LastContact < 0 || s.LastContact-time.Since(x.oldSince) > staleAfter) {
+			return m.Label() + " is the leader, but its heartbeats do not reach this node: use another node. If this lasts, check that the leader can connect to this node's cluster port"
 		}
 		return "there is no leader. An election needs a majority of the voters: start the missing ones, with their disks. Only if they are lost permanently, run `rota cluster recover` on a remaining node"
 	case ms.raft.MissingVotes() != nil:

@@ -69,7 +69,7 @@ func TestKindsOfTroublesReachOtherNodes(t *testing.T) {
 	}
 }
 
-// Only a member that names the removal of this node proves it. Such a member does not count as silent.
+// A node counts as removed only if a member says so. Such a member does not count as silent.
 func TestRefusedByOtherNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		members := []cluster.Member{{ID: "a", Name: "ams"}, {ID: "b", Name: "fra", Self: true}}
