@@ -78,14 +78,14 @@ func (p *Prober) RecheckPending(from, to time.Time) bool {
 	return slices.ContainsFunc(p.list.entries, func(e *entry) bool { // a target that has failed has one
 		return e.opinion.Status != rota.Down && e.status == rota.Down && old(e)
 	}) || slices.ContainsFunc(p.report.Load().Opinions, func(o *rota.Opinion) bool {
-		if o.Status != rota.Down || !o.Since.After(from) {
+		if o.Status != rota.Down && !o.IsWithheld() || !o.Since.After(from) {
 			return false
 		}
 		i, ok := p.list.find(o.Target)
 		if !ok {
 			return false
 		}
-		if p.list.opinions[i] != o {
+		if p.list.opinions[i] != o { // the report is older, or withholds the vote until a new probe has failed
 			return true
 		}
 		e := p.list.entry(i) // not nil, since the target is down

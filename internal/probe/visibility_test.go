@@ -137,6 +137,49 @@ func TestRecheckPendingWhileUnknown(t *testing.T) {
 	})
 }
 
+// A lost uplink also ends the contact. If the recheck ended when the votes are withheld, the next loss of the uplink would confirm them.
+func TestRecheckPendingWhileWithheld(t *testing.T) {
+	for name, tc := range map[string]struct {
+		downBefore bool
+		after      finding
+	}{
+		"works":                 {false, up("fine")},
+		"has died in the fault": {false, down(rota.ClassTimeout, "no answer")},
+		"was dead before":       {true, down(rota.ClassTimeout, "no answer")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, Options{}, func(p *Prober, w *fakeNetwork) {
+				ts := targets(1)
+				if tc.downBefore {
+					w.always(tc.after)
+				}
+				p.Set(ts)
+				time.Sleep(time.Minute)
+				from := time.Now()
+				w.always(down(rota.ClassTimeout, "no answer"))
+				p.SetContact(rota.Contact{Lost: true, Last: from})
+				time.Sleep(time.Minute)
+
+				w.mu.Lock()
+				w.took = 2 * time.Second
+				w.mu.Unlock()
+				w.always(tc.after)
+				to := time.Now()
+				p.SetContact(rota.Contact{Last: to})
+				p.Recheck(from)
+				time.Sleep(time.Second)
+				if o, pending := p.Report().Opinion(ts[0].ID), p.RecheckPending(from, to); !o.IsWithheld() || pending == tc.downBefore {
+					t.Errorf("opinion: %+v, pending: %v", o, pending)
+				}
+				time.Sleep(40 * time.Second)
+				if p.RecheckPending(from, to) {
+					t.Error("it is still pending after new probes")
+				}
+			})
+		})
+	}
+}
+
 // After a failure of this machine its targets are up again within seconds, at any interval. Others keep their schedule.
 func TestRecheck(t *testing.T) {
 	inBubble(t, Options{}, func(p *Prober, w *fakeNetwork) {
