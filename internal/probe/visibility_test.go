@@ -137,7 +137,7 @@ func TestRecheckPendingWhileUnknown(t *testing.T) {
 	})
 }
 
-// A lost uplink also ends the contact. If the recheck ended when the votes are withheld, the next loss of the uplink would confirm them.
+// A lost uplink also ends the contact. If the recheck ended when the votes are withheld, a probe during the next loss would fail, and they would count.
 func TestRecheckPendingWhileWithheld(t *testing.T) {
 	for name, tc := range map[string]struct {
 		downBefore bool
