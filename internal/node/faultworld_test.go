@@ -41,6 +41,7 @@ type machineFacts struct {
 	crashed   time.Time            // when its last process ended
 	renewed   time.Time            // when it last could renew a Lease
 	hindered  time.Time            // when it last lacked its disk or a line to any node
+	abstained time.Time            // when its uplink checks last failed
 	failed    map[string]time.Time // when its probes of an endpoint last failed
 	reported  map[string]time.Time // the same, while it may have had a leader
 	aloneDown failures             // it may rightly have the verdict down while it decides alone
@@ -175,6 +176,9 @@ func (w *faultWorld) update() {
 		if m.room.Load() != 0 || !w.hasGoodLines(m, w.c.nodes) {
 			facts.hindered = time.Now()
 		}
+		if w.abstains(m) {
+			facts.abstained = time.Now()
+		}
 		for e, f := range facts.aloneDown {
 			if m.running.Load() == nil && within(2*time.Second, f.last) { // the next process has these verdicts until its first probes
 				facts.aloneDown.note(e)
@@ -186,17 +190,19 @@ func (w *faultWorld) update() {
 	}
 	anyLeader := slices.ContainsFunc(w.running(), func(m *quickNode) bool { return !within(0, w.machines[m].unled) })
 	for _, e := range checkedEndpoints {
-		now, recent := 0, 0
+		now, recent, opposed := 0, 0, false
 		for _, facts := range w.machines {
 			if within(0, facts.reported[e]) {
 				now++
 			}
 			if within(maxOldVote, facts.reported[e]) {
 				recent++
+			} else if !within(maxOldVote, facts.abstained) { // it abstains until it has probed again
+				opposed = true
 			}
 		}
-		// One vantage of several makes no verdict, but it can cause a tie. Under a Lease only the holder votes.
-		falls := now > 0 && (recent > 1 || w.c.mode != modeRaft || w.isDead(e))
+		// One vantage of several can only cause a tie, unless all others abstain. Under a Lease only the holder votes.
+		falls := now > 0 && (recent > 1 || !opposed || w.c.mode != modeRaft || w.isDead(e))
 		stays := w.leaderDown[e].keepsOut() && (now > 0 || !anyLeader)
 		if falls || stays {
 			w.leaderDown.note(e)
