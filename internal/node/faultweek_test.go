@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/incident"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -33,7 +34,7 @@ func TestWeekOfFaults(t *testing.T) {
 				var heap, goroutines, disk []int
 				for range 7 {
 					r.passDay(slices.DeleteFunc(plan.drawSteps(random, 20), faultStep.endsProcess))
-					heap, goroutines, disk = append(heap, liveHeap()>>10), append(goroutines, runtime.NumGoroutine()), append(disk, sizeOfFiles(dir)>>10)
+					heap, goroutines, disk = append(heap, liveHeap()>>10), append(goroutines, runtime.NumGoroutine()), append(disk, sizeOfFiles(t, dir)>>10)
 				}
 				wantLevel(t, "KiB of memory", heap, 256*plan.nodes)
 				wantLevel(t, "goroutines", goroutines, 2*plan.nodes)
@@ -96,11 +97,23 @@ func liveHeap() int {
 	return int(s.HeapAlloc)
 }
 
-func sizeOfFiles(dir string) (size int) {
+// fileLimits has the files that grow for more than a week before they reach their limits.
+var fileLimits = map[string]int64{
+	answersFile:   1<<20 + 64<<10, // nameserver.Journal begins a new file 1 MiB above twice the size of the zones
+	incidentsFile: incident.MaxBytes,
+}
+
+// sizeOfFiles checks the fileLimits, and returns the size of all other files.
+func sizeOfFiles(t *testing.T, dir string) (size int) {
+	t.Helper()
 	synctest.Wait()
-	_ = filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
-		if err == nil {
+	_ = filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
+		switch limit, limited := fileLimits[filepath.Base(path)]; {
+		case err != nil:
+		case !limited:
 			size += int(info.Size())
+		case info.Size() > limit:
+			t.Errorf("%s has %d bytes, more than its limit of %d", path, info.Size(), limit)
 		}
 		return nil
 	})
