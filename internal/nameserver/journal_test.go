@@ -128,6 +128,7 @@ func TestJournalSize(t *testing.T) {
 	st = judge(t, st, "198.51.100.1")
 	j.Server.Refresh()
 	diff(t, "new lines: service, serial, end", bytes.Count(bytes.TrimPrefix(written(t, j), before), []byte("\n")), 3)
+	diff(t, "the limit in bytes", j.limit, int64(2*len(before)+1<<20))
 	j.limit = int64(len(before))
 	diff(t, "lines of the service above the limit", bytes.Count(written(t, j), []byte("\nwww.")), 1)
 }
