@@ -20,7 +20,10 @@ import (
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
-var faultDay = flag.Duration("day", 0, "the length of a day in TestWeekOfFaults; 0: without its quiet hours")
+var (
+	faultDay   = flag.Duration("day", 0, "the length of a day in TestWeekOfFaults; 0: without its quiet hours")
+	faultWeeks = flag.Int("weeks", 1, "how many weeks it runs")
+)
 
 // Memory, goroutines and disk level off in nodes that are never restarted. It measures the process, so no other test may run beside it.
 func TestWeekOfFaults(t *testing.T) {
@@ -32,7 +35,7 @@ func TestWeekOfFaults(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r, random := newFaultRun(t, dir, plan, faultsText), rand.New(rand.NewPCG(plan.seed, 0))
 				var heap, goroutines, disk []int
-				for range 7 {
+				for range 7 * *faultWeeks {
 					r.passDay(slices.DeleteFunc(plan.drawSteps(random, 20), faultStep.endsProcess))
 					heap, goroutines, disk = append(heap, liveHeap()>>10), append(goroutines, runtime.NumGoroutine()), append(disk, sizeOfFiles(t, dir)>>10)
 				}
@@ -80,11 +83,11 @@ func (r *faultRun) passDay(faults []faultStep) {
 	r.messages, r.told = nil, nil
 }
 
-// wantLevel compares the last two days with the first three. Single days vary with idle connections and the length of the log.
+// wantLevel compares the last two sevenths of the days with the first three. Single days vary with idle connections and the length of the log.
 func wantLevel(t *testing.T, what string, days []int, tolerance int) {
 	t.Helper()
 	t.Logf("%s: %v", what, days)
-	if more := slices.Min(days[5:]) - slices.Max(days[:3]); more > tolerance {
+	if more := slices.Min(days[len(days)*5/7:]) - slices.Max(days[:len(days)*3/7]); more > tolerance {
 		t.Errorf("%d more %s at the end of the week", more, what)
 	}
 }
@@ -103,17 +106,20 @@ var fileLimits = map[string]int64{
 	incidentsFile: incident.MaxBytes,
 }
 
-// sizeOfFiles checks the fileLimits, and returns the size of all other files.
+// weeksForAllFiles is so long that the fileLimits are reached in the days with which wantLevel compares.
+const weeksForAllFiles = 24
+
+// sizeOfFiles checks the fileLimits, and returns the size of all files that have the time to level off.
 func sizeOfFiles(t *testing.T, dir string) (size int) {
 	t.Helper()
 	synctest.Wait()
 	_ = filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
 		switch limit, limited := fileLimits[filepath.Base(path)]; {
 		case err != nil:
-		case !limited:
-			size += int(info.Size())
-		case info.Size() > limit:
+		case limited && info.Size() > limit:
 			t.Errorf("%s has %d bytes, more than its limit of %d", path, info.Size(), limit)
+		case !limited, *faultWeeks >= weeksForAllFiles:
+			size += int(info.Size())
 		}
 		return nil
 	})
