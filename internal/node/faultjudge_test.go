@@ -27,6 +27,7 @@ type watchedAnswer struct {
 	got         []string
 	excused     map[string]time.Time // when an endpoint was last alive, or could not be replaced
 	outdated    map[string]bool      // the last leader that the node has heard may have left the endpoint out
+	returned    map[string]time.Time // when the endpoint last came back, although the others worked
 	heldFor     time.Time            // the begin of the failure after which it waits for a failback; zero: it does not
 	standbyHeld bool                 // the second priority has failed, too, and waits like the first
 
@@ -48,7 +49,7 @@ func newFaultJudge(w *faultWorld) *faultJudge {
 		j.subjects[e] = newOrderSubject("ready")
 	}
 	watch := func(s faultService, m *quickNode) {
-		j.answers = append(j.answers, &watchedAnswer{faultService: s, node: m, excused: map[string]time.Time{}, outdated: map[string]bool{}})
+		j.answers = append(j.answers, &watchedAnswer{faultService: s, node: m, excused: map[string]time.Time{}, outdated: map[string]bool{}, returned: map[string]time.Time{}})
 	}
 	for _, m := range w.c.nodes {
 		for _, s := range faultServices {
@@ -68,17 +69,6 @@ func (j *faultJudge) noteExcuses(a *watchedAnswer) {
 			a.excused[e] = time.Now()
 		}
 		a.outdated[e] = j.leaderDown[e].keepsOut() || a.outdated[e] && j.isUnled(a, maxAlone)
-	}
-}
-
-// inheritDeadline lets a new process without a leader fail over to a dead standby that it has not probed yet. Clients get no longer outage for it:
-// the standby must leave when the dead address before it had to.
-func (j *faultJudge) inheritDeadline(a *watchedAnswer, next string) {
-	if a.node == nil || !a.priorities || len(a.got) != 1 || !within(maxOutage, j.machines[a.node].crashed) || !j.isUnled(a, 0) {
-		return
-	}
-	if last := a.got[0]; j.isDead(last) && slices.Index(a.endpoints, last) < slices.Index(a.endpoints, next) {
-		a.excused[next] = latest(a.excused[next], a.excused[last])
 	}
 }
 
@@ -116,7 +106,6 @@ func (j *faultJudge) whyWrong(a *watchedAnswer, got []string) string {
 		return j.subjects[a.name].whyWrong(j.faultWorld, a.node, strings.Join(got, " "))
 	}
 	for _, e := range got {
-		j.inheritDeadline(a, e)
 		if !slices.Contains(a.endpoints, e) {
 			return e + " is not configured"
 		} else if j.isDead(e) && j.isOverdue(a.excused[e].Add(time.Second)) {
@@ -142,7 +131,13 @@ func (j *faultJudge) whyWrongEndpoint(a *watchedAnswer, endpoint string, answere
 	if !a.needsLeader {
 		alone = j.machines[a.node].aloneDown[endpoint]
 	}
+	othersWork := !slices.ContainsFunc(a.endpoints, func(e string) bool { return e != endpoint && j.mayCountAsDown(a, e) })
+	if answered && othersWork && len(a.got) > 0 && !slices.Contains(a.got, endpoint) {
+		a.returned[endpoint] = time.Now()
+	}
 	switch {
+	case !answered && j.hasWorkedSinceReturn(a, endpoint):
+		return "clients are moved again, but no probe has failed since they returned to " + endpoint
 	case answered, a.outdated[endpoint], within(maxContact, alone.last):
 		return ""
 	case slices.Contains(a.got, endpoint):
@@ -151,6 +146,15 @@ func (j *faultJudge) whyWrongEndpoint(a *watchedAnswer, endpoint string, answere
 		return "clients do not return to " + endpoint
 	}
 	return ""
+}
+
+// hasWorkedSinceReturn reports whether a process has brought an endpoint back, and no vantage has had a reason to vote against it since.
+func (j *faultJudge) hasWorkedSinceReturn(a *watchedAnswer, endpoint string) bool {
+	since := a.returned[endpoint]
+	if since.IsZero() || a.node != nil && j.machines[a.node].crashed.After(since) {
+		return false
+	}
+	return !slices.ContainsFunc(j.c.nodes, func(m *quickNode) bool { return j.machines[m].failed[endpoint].After(since) })
 }
 
 // lastFailure returns the last period in which the hold of an endpoint may have begun. One that a node makes alone passes to the others.

@@ -83,6 +83,14 @@ type faultStep struct {
 
 // faultOpenings are sequences that random steps seldom add up to. The last digit of a seed chooses the one that its first round begins with.
 var faultOpenings = [10][]faultStep{
+	0: { // a node forgets that an endpoint flaps, so its min_hold ends before the leader's
+		{kind: "cut off", node: 1, endpoint: mainSite, seconds: 20},
+		{kind: "wait", endpoint: mainSite, seconds: 30},
+		{kind: "wait", endpoint: mainSite, seconds: 20},
+		{kind: "wait", endpoint: mainSite, seconds: 55},
+		{kind: "crash and start", node: 1, endpoint: mainSite, seconds: 20},
+		{kind: "wait", endpoint: mainSite, seconds: 20},
+	},
 	1: {{kind: "nothing can be committed", endpoint: mainSite, seconds: 30}},
 	2: slices.Repeat([]faultStep{{kind: "all lose their uplinks", seconds: 27}, {kind: "all faults end", seconds: 20}}, 4),
 	3: {{kind: "no connections in", seconds: 45}, {kind: "wait", endpoint: mainDB, seconds: 30}},

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"slices"
@@ -49,8 +50,8 @@ type localDecider struct {
 // localCopy is the state of a node that decides alone.
 type localCopy struct {
 	state *state.State
-	since time.Time
-	acts  bool // the vote of this node is enough for a verdict, or an order has changed an answer
+	since time.Time // zero: it has only the leader's verdicts, see State.WithEarlyReturns
+	acts  bool      // the vote of this node is enough for a verdict, or an order has changed an answer
 }
 
 func newLocalCopy(st *state.State, since time.Time) *localCopy {
@@ -58,6 +59,8 @@ func newLocalCopy(st *state.State, since time.Time) *localCopy {
 	need, _ := spec.Quorum.Needed(spec.Quorum.VotesOf(spec.Vantages))
 	return &localCopy{st, since, spec.Quorum.Dynamic || need == 1 || len(st.LocalServices()) > 0}
 }
+
+func (c *localCopy) hasOwnVerdicts() bool { return c != nil && !c.since.IsZero() }
 
 // aloneSince returns since when this node decides alone, or zero. A copy does not count while a written quorum keeps it from changing.
 func (l *localDecider) aloneSince() time.Time {
@@ -126,18 +129,23 @@ func (l *localDecider) decide(change func()) (wake time.Time) {
 
 // use replaces the copy by next, which may be nil. The caller holds mu.
 func (l *localDecider) use(next *state.State, in leader.LocalInput) {
-	wasAlone := !l.aloneSince().IsZero()
-	switch was := l.current.Load(); {
+	was, wasAlone, since := l.current.Load(), !l.aloneSince().IsZero(), in.EventTime
+	if !l.local.DecidesAlone() {
+		since = time.Time{}
+	} else if was != nil {
+		since = cmp.Or(was.since, since)
+	}
+	switch {
 	case was == nil && next == nil, was != nil && was.state == next:
 		return
 	case was == nil:
-		l.current.Store(newLocalCopy(next, in.EventTime))
+		l.current.Store(newLocalCopy(next, since))
 		l.note(in.Committed, next, in)
 	case next == nil:
 		l.current.Store(nil)
 		l.note(was.state, in.Committed, in)
 	default:
-		l.current.Store(newLocalCopy(next, was.since))
+		l.current.Store(newLocalCopy(next, since))
 		l.note(was.state, next, in)
 	}
 	switch alone := !l.aloneSince().IsZero(); {
@@ -160,8 +168,8 @@ func (l *localDecider) note(before, after *state.State, in leader.LocalInput) {
 	if r.Transitions == nil {
 		return
 	}
-	logAnswersOf(context.Background(), l.log.With("decided_alone", after.IsLocal()), r)
-	if r.Event.Reason = "decided by " + l.report.Vantage + " alone"; !after.IsLocal() {
+	logAnswersOf(context.Background(), l.log.With("decided_alone", l.local.DecidesAlone()), r)
+	if r.Event.Reason = "decided by " + l.report.Vantage + " alone"; !l.local.DecidesAlone() {
 		r.Event.Reason = "the leader decides again"
 	}
 	kept := l.Records()

@@ -34,6 +34,7 @@ var keptSeeds = map[string][]uint64{
 	"lease": {9}, // a holder whose link flaps takes the Lease again and again
 	"two":   {3}, // a leader that gets no votes is not stalled
 	"three": {
+		0, // the leader's min_hold moves clients that a node has brought back
 		2, // votes from a time without contact move clients
 		4, // a follower without a disk keeps a dead address
 		7, // a late failback ends the next failover

@@ -17,6 +17,7 @@ const LocalAfter = 5 * time.Second
 type Local struct {
 	state          *state.State // nil: there is no copy
 	kept, keptFrom *state.State // the result of State.WithKeptAnswers, and its copy
+	earlyReturns   *state.State // the result of State.WithEarlyReturns; only while there is no copy
 	answered       *state.State // State after the last Next
 	outdated       bool         // the copy has an order that was refused, or a vote that is withheld
 	leader         Leader
@@ -64,7 +65,10 @@ func (l *Local) Clone() Local {
 }
 
 // State returns the local copy, or nil if the name server must answer from the committed state.
-func (l *Local) State() *state.State { return cmp.Or(l.kept, l.state) }
+func (l *Local) State() *state.State { return cmp.Or(l.kept, l.state, l.earlyReturns) }
+
+// DecidesAlone reports whether State has the node's own verdicts and orders.
+func (l *Local) DecidesAlone() bool { return l.state != nil }
 
 // Decisions returns what to store.
 func (l *Local) Decisions() LocalDecisions {
@@ -99,12 +103,13 @@ func (l *Local) Next(in LocalInput) (wake time.Time) {
 	stalled := !in.StalledSince.IsZero()
 	l.input.Replica = in.Replica
 	if l.state == nil && len(l.resumed)+len(l.orders) == 0 {
-		if !stalled {
-			return time.Time{}
+		if wake = l.keepEarlyReturns(in); !stalled {
+			return wake
 		}
 		if begin := in.StalledSince.Add(LocalAfter); in.Now.Before(begin) {
-			return begin
+			return earlier(wake, begin)
 		}
+		l.answered = cmp.Or(l.earlyReturns, in.Committed)
 	}
 	l.begun = cmp.Or(l.begun, in.Now)
 	l.follow(in)
@@ -119,19 +124,45 @@ func (l *Local) Next(in LocalInput) (wake time.Time) {
 	if end := l.begun.Add(maxFirstProbes); l.kept != nil && in.Now.Before(end) {
 		wake = earlier(wake, end)
 	}
-	switch {
-	case stalled:
+	if stalled {
 		return wake
+	}
+	switch probedBy := l.disputesProbedBy(); {
 	case mayKeep && in.Now.Before(l.stallEnded.Add(maxFirstProbes)):
 		return earlier(wake, l.stallEnded.Add(maxFirstProbes))
-	case in.Now.Before(l.probedBy):
-		return earlier(wake, l.probedBy)
+	case in.Now.Before(probedBy):
+		return earlier(wake, probedBy)
 	case (mayKeep || in.awaitsFirstOpinions()) && in.Now.Before(l.probedBy.Add(maxFirstProbes)):
 		return earlier(wake, l.probedBy.Add(maxFirstProbes))
 	case len(l.orders) > 0, l.state.AwaitsRecovery(), l.state.AwaitsThaw(), !in.Confirmed && len(l.Disputed()) > 0:
 		return wake
 	}
-	*l = Local{}
+	*l = Local{earlyReturns: in.Committed.WithEarlyReturns(l.state, in.EventTime)}
+	return l.keepEarlyReturns(in)
+}
+
+// disputesProbedBy returns probedBy, or a later time if the node may only be the first to notice a change: the leader confirms its old verdict until the
+// others have probed, too. It adds one round of probes at most, so a vantage that flaps still stops deciding alone.
+func (l *Local) disputesProbedBy() time.Time {
+	last := l.stallEnded
+	for _, id := range l.Disputed() {
+		if o := l.input.Report.Opinion(id); o != nil && o.Since.After(last) {
+			last = earlier(o.Since, l.probedBy)
+		}
+	}
+	return last.Add(l.probedBy.Sub(l.stallEnded))
+}
+
+// keepEarlyReturns lets earlyReturns follow the committed state and the time.
+func (l *Local) keepEarlyReturns(in LocalInput) (wake time.Time) {
+	if s := l.earlyReturns; s != nil {
+		if due := s.LocalDeadline(); s.Committed() != in.Committed || !due.IsZero() && !due.After(in.EventTime) {
+			l.earlyReturns = in.Committed.WithEarlyReturns(s, in.EventTime)
+		}
+	}
+	if s := l.earlyReturns; s != nil && !s.LocalDeadline().IsZero() {
+		return in.Now.Add(s.LocalDeadline().Sub(in.EventTime))
+	}
 	return time.Time{}
 }
 
@@ -153,8 +184,8 @@ func (l *Local) follow(in LocalInput) {
 	judge := func(s *state.State) []rota.Verdict {
 		return NewBallot(s, []*rota.Report{in.Report}, in.Now).Judge(rota.ChangedOpinions(nil, in.Report))
 	}
-	l.state = in.Committed.LocalCopy(in.EventTime, in.Replica, l.lastingVerdicts(in.Report), judge, l.state)
-	l.resumed, l.outdated, l.leader = nil, false, Leader{}
+	l.state = in.Committed.LocalCopy(in.EventTime, in.Replica, l.lastingVerdicts(in.Report), judge, cmp.Or(l.state, l.earlyReturns))
+	l.earlyReturns, l.resumed, l.outdated, l.leader = nil, nil, false, Leader{}
 	l.orders = slices.DeleteFunc(l.orders, func(e state.Event) bool {
 		_, applied := in.Committed.AppliedAt(e.ID)
 		return applied && in.Replica == nil || isReceived(in.Committed, e)

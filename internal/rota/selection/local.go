@@ -40,6 +40,28 @@ func (s *Selection) CanFailOver(endpoints []EndpointState) bool {
 	return false
 }
 
+// IsAheadOf reports whether an endpoint serves that min_hold keeps out of another selection of the service, or that has a smaller share in its slow
+// start there. Both may be nil.
+func (s *Selection) IsAheadOf(other *Selection) bool {
+	if s == nil || other == nil {
+		return false
+	}
+	for p := range max(s.CountPlaces(), 1) {
+		shares := map[netip.Addr]uint64{}
+		for _, m := range s.OfPlace(p).Candidates() {
+			if m.Serves() {
+				shares[m.Address] = Percent(m.Share)
+			}
+		}
+		for _, late := range other.OfPlace(p).Candidates() {
+			if own := shares[late.Address]; late.Cause == CauseHeld && own > 0 || !late.Back.IsZero() && own > Percent(late.Share) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // WithFailures returns the same answer, in which the endpoints that do not serve are down if they are down in endpoints. It returns nil if that changes nothing.
 func (s *Selection) WithFailures(endpoints []EndpointState) *Selection {
 	failed := map[netip.Addr]bool{}

@@ -11,7 +11,7 @@ import (
 // KeepFor says which opinions keep an answer, beside withheld votes.
 type KeepFor struct {
 	Down       func(service rota.Name) bool // a vote for down that the selection does not know
-	FirstProbe bool                         // none yet, on an endpoint that an order brings back: the node may have found it down before its restart
+	FirstProbe bool                         // none yet, on an endpoint to which an order or the node's own failover moves clients: its committed verdict may be old
 }
 
 // WithKeptAnswers returns a local copy in which services keep their earlier answers while a vote is withheld on an endpoint that would get new clients.
@@ -19,8 +19,12 @@ type KeepFor struct {
 // The result is only for answering: apply events to s. It is nil if no answer is kept.
 func (s *State) WithKeptAnswers(earlier *State, r *rota.Report, also KeepFor) (out *State) {
 	for _, n := range ChangedSelections(earlier, s) {
-		v, old := s.Service(n), earlier.Service(n)
-		if v == nil || !s.movesToFailed(v, earlier.Selection(n), r, also) || !reflect.DeepEqual(v, old) || s.Catalog().sitesOf(v) != earlier.Catalog().sitesOf(old) {
+		v, old, before := s.Service(n), earlier.Service(n), earlier.Selection(n)
+		if v == nil || before == nil || s.Selection(n) == nil {
+			continue
+		}
+		keeps := s.movesToFailed(v, before, r, also) || also.FirstProbe && s.failsOverToUnprobed(v, before, r)
+		if !keeps || !reflect.DeepEqual(v, old) || s.Catalog().sitesOf(v) != earlier.Catalog().sitesOf(old) {
 			continue
 		}
 		if out == nil {
@@ -31,12 +35,38 @@ func (s *State) WithKeptAnswers(earlier *State, r *rota.Report, also KeepFor) (o
 	return out
 }
 
+// failsOverToUnprobed reports whether only the node's own verdicts move clients, and only to endpoints that wait for their first probe. One that works
+// passes it before another endpoint has failed fall times, so this delays no useful failover.
+func (s *State) failsOverToUnprobed(v *rota.Service, before *selection.Selection, r *rota.Report) bool {
+	after, committed := s.Selection(v.Name), s.Committed().Selection(v.Name)
+	needsNoWait := func(id rota.TargetID) bool { // it has an opinion, or may never get one
+		o := r.Opinion(id)
+		return o == nil || !o.IsPending() || o.Class.OwnFailure() || o.Class == rota.ClassExporter || o.Class == rota.ClassStale
+	}
+	serves := func(sel *selection.Selection, i int) bool {
+		m := sel.Candidate(v.Endpoints[i].Address)
+		return m != nil && m.Serves()
+	}
+	var leaves, joins bool
+	for i, targets := range s.Catalog().RequiredOf(v.Name) {
+		switch m := after.Candidate(v.Endpoints[i].Address); {
+		case m == nil, serves(before, i) == m.Serves():
+		case m.Cause.Origin() == selection.ByPerson, m.Cause == selection.CauseForcedUp:
+			return false
+		case !m.Serves():
+			leaves = leaves || m.Health == rota.Down
+		case committed == nil, serves(committed, i), len(targets) == 0, slices.ContainsFunc(targets, needsNoWait):
+			return false
+		default:
+			joins = true
+		}
+	}
+	return leaves && joins
+}
+
 // movesToFailed reports whether clients would get an endpoint whose last probe has failed, or may have, and have no reason to leave those that served before.
 func (s *State) movesToFailed(v *rota.Service, before *selection.Selection, r *rota.Report, also KeepFor) bool {
 	after := s.Selection(v.Name)
-	if before == nil || after == nil {
-		return false
-	}
 	isWithheld := func(id rota.TargetID) bool { return r.Opinion(id).IsWithheld() }
 	isDown := func(id rota.TargetID) bool { return r.Opinion(id) != nil && r.Opinion(id).Status == rota.Down }
 	isPending := func(id rota.TargetID) bool { return r.Opinion(id).IsPending() }

@@ -167,3 +167,22 @@ func TestFailoverAfterARestartWaitsForNoProbe(t *testing.T) {
 		n.answersAfter(0, localStandby)
 	}
 }
+
+func TestOwnFailoverAfterARestartWaitsForTheFirstProbe(t *testing.T) {
+	const third = "192.0.2.3"
+	for _, attributes := range []string{"", " manual"} {
+		for found, want := range map[rota.Status]string{rota.Up: localStandby, rota.Down: third, rota.Unknown: localStandby} {
+			t.Run(fmt.Sprint(found, attributes), func(t *testing.T) {
+				n := newLocalNode(t, third+",priority=3"+attributes, failOverAlone)
+				n.commit("verdict " + third + " up")
+				n.restartProcess()
+				n.found[localMain] = rota.Down
+				n.answersAfter(leader.LocalAfter, localMain)
+				if n.found[localStandby] = found; found != rota.Unknown {
+					n.answersAfter(0, want)
+				}
+				n.answersAfter(15*time.Second, want)
+			})
+		}
+	}
+}

@@ -25,7 +25,8 @@ type localNode struct {
 	in    leader.LocalInput
 	found map[string]rota.Status // by address; others are up
 
-	withholds bool // its votes for down
+	withholds bool      // its votes for down
+	changed   time.Time // of its opinions
 }
 
 const (
@@ -62,7 +63,7 @@ func (n *localNode) next(committed *state.State) {
 		if !ok {
 			status = rota.Up
 		}
-		report.Opinions = append(report.Opinions, &rota.Opinion{Target: t.ID, Status: status})
+		report.Opinions = append(report.Opinions, &rota.Opinion{Target: t.ID, Status: status, Since: n.changed})
 	}
 	for i, o := range report.Opinions {
 		if n.withholds && o.Status == rota.Down {
