@@ -120,7 +120,7 @@ func (p *episode) observeFailover(v *status.View, faults status.Faults, services
 			at, unused := f.Removed()
 			if x.Unused, x.First = x.Unused && unused, earlier(x.First, at); stamp(at).After(x.Last) {
 				x.Last, x.Answer, x.Visible, x.Alone = stamp(at), f.Answer(), time.Time{}, ""
-				if v.State.DecidedLocally(f.Endpoint.Service) {
+				if v.State.DecidesAlone() && v.State.DecidedLocally(f.Endpoint.Service) {
 					x.Alone = v.Node()
 				}
 			}

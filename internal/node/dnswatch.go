@@ -135,7 +135,7 @@ func (f *dnsExpectations) subjects(st *state.State, now *activeConfig) []witness
 	f.zonesAdded = false
 	for _, running := range now.publishers {
 		p := publisherNamed(now.cfg, running.Name())
-		if p.Proof.Off || p.DryRun || st.IsLocal() && running.WritesAlone() { // neither node knows what the other one will write
+		if p.Proof.Off || p.DryRun || st.DecidesAlone() && running.WritesAlone() { // neither node knows what the other one will write
 			continue
 		}
 		byZone := map[rota.Name][]witness.Expect{}

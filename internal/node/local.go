@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
 	"slices"
@@ -47,11 +46,11 @@ type localDecider struct {
 	confirmation confirmation
 }
 
-// localCopy is the state of a node that decides alone.
+// localCopy is a result of leader.Local.State.
 type localCopy struct {
 	state *state.State
-	since time.Time // zero: it has only the leader's verdicts, see State.WithEarlyReturns
-	acts  bool      // the vote of this node is enough for a verdict, or an order has changed an answer
+	since time.Time
+	acts  bool // the vote of this node is enough for a verdict, or an order has changed an answer
 }
 
 func newLocalCopy(st *state.State, since time.Time) *localCopy {
@@ -60,12 +59,12 @@ func newLocalCopy(st *state.State, since time.Time) *localCopy {
 	return &localCopy{st, since, spec.Quorum.Dynamic || need == 1 || len(st.LocalServices()) > 0}
 }
 
-func (c *localCopy) hasOwnVerdicts() bool { return c != nil && !c.since.IsZero() }
+func (c *localCopy) decidesAlone() bool { return c != nil && c.state.DecidesAlone() }
 
 // aloneSince returns since when this node decides alone, or zero. A copy does not count while a written quorum keeps it from changing.
 func (l *localDecider) aloneSince() time.Time {
 	c := l.current.Load()
-	if c == nil || !c.acts {
+	if !c.decidesAlone() || !c.acts {
 		return time.Time{}
 	}
 	return c.since
@@ -130,10 +129,8 @@ func (l *localDecider) decide(change func()) (wake time.Time) {
 // use replaces the copy by next, which may be nil. The caller holds mu.
 func (l *localDecider) use(next *state.State, in leader.LocalInput) {
 	was, wasAlone, since := l.current.Load(), !l.aloneSince().IsZero(), in.EventTime
-	if !l.local.DecidesAlone() {
-		since = time.Time{}
-	} else if was != nil {
-		since = cmp.Or(was.since, since)
+	if was.decidesAlone() {
+		since = was.since
 	}
 	switch {
 	case was == nil && next == nil, was != nil && was.state == next:
@@ -159,6 +156,9 @@ func (l *localDecider) use(next *state.State, in leader.LocalInput) {
 
 // note logs and remembers the changes of answers that no event has. The caller holds mu.
 func (l *localDecider) note(before, after *state.State, in leader.LocalInput) {
+	if !before.DecidesAlone() && !after.DecidesAlone() {
+		return
+	}
 	r := explain.Record{Event: state.Event{Kind: status.EventLocal, ID: cluster.NewID(), Actor: l.report.Vantage, Index: after.Index(), At: in.EventTime.UTC().Round(0)}}
 	for _, t := range explain.Transitions(before, after) {
 		if before.DecidedLocally(t.Service) || after.DecidedLocally(t.Service) {
@@ -168,8 +168,8 @@ func (l *localDecider) note(before, after *state.State, in leader.LocalInput) {
 	if r.Transitions == nil {
 		return
 	}
-	logAnswersOf(context.Background(), l.log.With("decided_alone", l.local.DecidesAlone()), r)
-	if r.Event.Reason = "decided by " + l.report.Vantage + " alone"; !l.local.DecidesAlone() {
+	logAnswersOf(context.Background(), l.log.With("decided_alone", after.DecidesAlone()), r)
+	if r.Event.Reason = "decided by " + l.report.Vantage + " alone"; !after.DecidesAlone() {
 		r.Event.Reason = "the leader decides again"
 	}
 	kept := l.Records()

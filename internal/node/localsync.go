@@ -54,7 +54,7 @@ type localSync struct {
 func (s *localSync) run(ctx context.Context) error {
 	for {
 		changed, wait := s.local.changed.Wait(), time.Hour
-		if s.local.current.Load().hasOwnVerdicts() {
+		if s.local.current.Load().decidesAlone() {
 			changed, wait, s.asked = nil, localEvery, false
 			for s.propose(ctx) {
 			}

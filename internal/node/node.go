@@ -237,7 +237,7 @@ func (n *Node) makeParts(keys *zonekeys.Store, isReplica bool) {
 	}
 	n.probing = &probing{
 		log: log, name: n.name, events: events, current: current, network: n.environment.network, prober: n.prober, selfCheck: n.selfCheck, local: n.local, decisionsChanged: changed,
-		contact: n.mode.contact, votesUsed: func() bool { return n.own.Load() != nil || n.local.current.Load().hasOwnVerdicts() },
+		contact: n.mode.contact, votesUsed: func() bool { return n.own.Load() != nil || n.local.current.Load().decidesAlone() },
 	}
 	n.answerer = &answerer{log: log, events: events, dns: n.dns, current: current, file: n.file, decisionsChanged: changed, local: n.local, unread: n.unreadCluster}
 	if !isReplica { // a replica has a copy of the stored state, and its file counts only when it leads

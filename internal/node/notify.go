@@ -69,7 +69,7 @@ func (n *notifications) view() notify.View {
 
 // ownProblems returns what a node without a leader tells. Other problems of services are muted, or they would seem to be over when a leader is back.
 func ownProblems(all []notify.Notice, st *state.State) (out []notify.Notice) {
-	alone := func(service string) bool { return st.DecidedLocally(rota.Name(service + ".")) }
+	alone := func(service string) bool { return st.DecidesAlone() && st.DecidedLocally(rota.Name(service+".")) }
 	for _, p := range all {
 		if services := p.Named(); services != nil || p.StopsVerdicts() {
 			p.Muted = services != nil && p.Kind != "dead" && !slices.ContainsFunc(services, alone)

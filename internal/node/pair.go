@@ -96,7 +96,7 @@ func (p *pairing) permit() provider.Permit {
 
 func (p *pairing) findings() (publish.Findings, bool) {
 	c := p.local.current.Load()
-	if !c.hasOwnVerdicts() || !p.applies() {
+	if !c.decidesAlone() || !p.applies() {
 		return publish.Findings{}, false
 	}
 	since := p.local.stalledSince() // a copy also outlasts the stall, and a restart
@@ -158,7 +158,7 @@ func (p *pairing) whenever(ctx context.Context, holds func() bool, task func(con
 func (p *pairing) watchCopies(ctx context.Context) error {
 	defer p.settled.Store(false)
 	for {
-		settled := p.applies() && !p.local.current.Load().hasOwnVerdicts() && !p.otherMayHaveCopy(ctx)
+		settled := p.applies() && !p.local.current.Load().decidesAlone() && !p.otherMayHaveCopy(ctx)
 		if p.settled.Swap(settled) != settled {
 			p.decisionsChanged.Fire()
 		}
@@ -180,7 +180,7 @@ func (p *pairing) otherMayHaveCopy(ctx context.Context) (has bool) {
 }
 
 func (p *pairing) serveHasCopy(context.Context, link.Identity, struct{}) (bool, error) {
-	return p.local.resuming.Load() || p.local.current.Load().hasOwnVerdicts(), nil
+	return p.local.resuming.Load() || p.local.current.Load().decidesAlone(), nil
 }
 
 // withdrawPermit takes the permit out of all fences before a third node gets a vote. The second voter may never hear of the third, and would then

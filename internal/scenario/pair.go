@@ -41,7 +41,7 @@ func (r *Run) WritesAlone(publisher string) bool {
 	return p != nil && p.pair() != nil
 }
 
-func (v *vantage) isAlone() bool { return v.local.DecidesAlone() && !v.stalledSince.IsZero() }
+func (v *vantage) isAlone() bool { return v.answered().DecidesAlone() && !v.stalledSince.IsZero() }
 
 // followCopy lets publishers act after the local copy of a node may have changed or ended.
 func (v *vantage) followCopy() {
@@ -51,7 +51,7 @@ func (v *vantage) followCopy() {
 		case v.isAlone():
 			p.writeAloneIn(v, max(v.stalledSince.Add(leader.LocalAfter).Sub(v.run.Now()), 0)+p.WriteTime)
 		default:
-			if v.alone = nil; p.planner.Unsettled && !v.local.DecidesAlone() {
+			if v.alone = nil; p.planner.Unsettled && !v.answered().DecidesAlone() {
 				v.run.after(0, p.planAgain)
 			}
 		}

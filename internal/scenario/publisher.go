@@ -129,7 +129,7 @@ func (p *publisher) endBackoff() {
 
 func (p *publisher) plan() []publish.ZonePlan {
 	r := p.run
-	p.planned, p.planner.Unsettled = r.state, slices.ContainsFunc(p.pair(), func(v *vantage) bool { return v.local.DecidesAlone() })
+	p.planned, p.planner.Unsettled = r.state, slices.ContainsFunc(p.pair(), func(v *vantage) bool { return v.answered().DecidesAlone() })
 	plans, again := p.planner.Plan(r.state, func(n rota.Name) []netip.Addr {
 		open := r.term.confirmations.Unconfirmed(r.state, n)
 		if len(open) > 0 { // the next report may confirm them without a change of the state

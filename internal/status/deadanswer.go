@@ -233,7 +233,9 @@ func (v *View) keeperInDNS(svc *rota.Service, o *outlet) (k keeper, passing bool
 func (v *View) chooseRemedy(d *deadAnswer, svc *rota.Service, sel *selection.Selection, wanted []netip.Addr, outlets []outlet) {
 	if v.takesNoOrders {
 		d.next, d.advice = "rota cluster status", "This lasts until the cluster decides again, or an endpoint is repaired."
-		if command := v.remedyHere(svc, sel, wanted); command != "" {
+		if v.State.AwaitsFirstProbe(svc.Name) { // the standby may be dead, too
+			d.advice = "Wait some seconds: the node fails over by itself if a standby works."
+		} else if command := v.remedyHere(svc, sel, wanted); command != "" {
 			d.next, d.advice = command, "Make sure that it is really down, and not only cut off from this node. Then run this on each node that clients reach."
 		}
 		return

@@ -67,6 +67,9 @@ func (v *View) aloneNote(svc *rota.Service) string {
 	if !v.State.DecidedLocally(svc.Name) {
 		return ""
 	}
+	if !v.State.DecidesAlone() {
+		return "an endpoint has returned earlier on " + v.node + "; the leader still waits for min_hold or slow_start"
+	}
 	return "decided by " + v.node + " alone, only for " + describeAloneFor(v.aloneFor)
 }
 
@@ -90,7 +93,7 @@ func (v *View) readsDNS(publisher string) bool { return v.HasAllReports || v.wri
 
 // lagsBehindCopy reports whether a publisher is known to have the committed records, and not those that this node has chosen.
 func (v *View) lagsBehindCopy(svc *rota.Service, publisher string) bool {
-	return v.State.DecidedLocally(svc.Name) && !slices.Contains(v.aloneFor, publisher)
+	return v.State.DecidedLocally(svc.Name) && !slices.Contains(v.aloneFor, publisher) && (v.State.DecidesAlone() || !v.HasAllReports)
 }
 
 // committedOutlet returns a DNS that has what was committed, because it gets nothing that this node decides alone.
@@ -118,8 +121,10 @@ func isTransferred(st *state.State, svc *rota.Service) bool {
 // whyWaits says why a node that cannot commit keeps a dead address in the answer of a service, or is empty.
 func (v *View) whyWaits(svc *rota.Service, m *selection.Candidate) string {
 	switch {
-	case !v.State.IsLocal() || m.Health == rota.Down:
+	case !v.State.DecidesAlone() || m.Health == rota.Down:
 		return ""
+	case v.State.AwaitsFirstProbe(svc.Name):
+		return "this node decides alone, and waits for its first result on the standby"
 	case svc.Policy.WithoutLeader == rota.WithoutLeaderKeep:
 		return "no leader decides, and the service has without_leader: keep"
 	case !svc.Policy.FailsOverLocally():

@@ -221,7 +221,7 @@ func (v *explainedService) fullReason(m selection.Candidate) string {
 		return v.describeCandidate(m) + v.ignoredHealth(e, m, "; it is %v now, which does not count during the freeze")
 	case v.Disabled:
 		return v.describeCandidate(m) + v.ignoredHealth(e, m, "; it is %v now, which does not count while the service is disabled")
-	case v.state.IsLocal():
+	case v.state.DecidesAlone():
 		return v.describeCandidate(m) + v.ignoredHealth(e, m, "; this node alone finds it %v, which does not change the answer")
 	}
 	return v.describeCandidate(m)

@@ -66,7 +66,7 @@ type Ballot struct {
 // the time by the receiver's clock.
 func NewBallot(s *state.State, reports []*rota.Report, now time.Time) *Ballot {
 	spec := s.SpecWithoutServices()
-	b := &Ballot{state: s, now: now, vantages: withReports(spec, reports, now, s.IsLocal())}
+	b := &Ballot{state: s, now: now, vantages: withReports(spec, reports, now, s.DecidesAlone())}
 	b.quorum, b.voices = spec.Quorum, spec.Quorum.VotesOf(spec.Vantages)
 	agent := voter{Vantage: rota.Vantage{Name: rota.OwnAgent}, why: "nothing was said"}
 	for _, r := range reports {

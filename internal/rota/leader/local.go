@@ -67,9 +67,6 @@ func (l *Local) Clone() Local {
 // State returns the local copy, or nil if the name server must answer from the committed state.
 func (l *Local) State() *state.State { return cmp.Or(l.kept, l.state, l.earlyReturns) }
 
-// DecidesAlone reports whether State has the node's own verdicts and orders.
-func (l *Local) DecidesAlone() bool { return l.state != nil }
-
 // Decisions returns what to store.
 func (l *Local) Decisions() LocalDecisions {
 	d := LocalDecisions{Verdicts: l.resumed, Orders: slices.Clone(l.orders)}
@@ -107,7 +104,7 @@ func (l *Local) Next(in LocalInput) (wake time.Time) {
 			return wake
 		}
 		if begin := in.StalledSince.Add(LocalAfter); in.Now.Before(begin) {
-			return earlier(wake, begin)
+			return earlier(cmp.Or(wake, begin), begin)
 		}
 		l.answered = cmp.Or(l.earlyReturns, in.Committed)
 	}

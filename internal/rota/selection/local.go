@@ -1,6 +1,7 @@
 package selection
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 
@@ -75,18 +76,39 @@ func (s *Selection) WithFailures(endpoints []EndpointState) *Selection {
 	if len(failed) == 0 || s.WarmingUp() {
 		return nil
 	}
-	out := *s.ToStore().FromStored()
-	picks := []*FamilyPick{&out.V4, &out.V6}
-	for i := range out.Places {
-		picks = append(picks, &out.Places[i].V4, &out.Places[i].V6)
-	}
-	for _, p := range picks {
-		p.Candidates = slices.Clone(p.Candidates)
-		for i := range p.Candidates {
-			if m := &p.Candidates[i]; failed[m.Address] {
+	return s.withEachPlace(func(_ rota.Place, candidates []Candidate) {
+		for i := range candidates {
+			if m := &candidates[i]; failed[m.Address] {
 				m.Health, m.Step, m.Cause = rota.Down, StepEligible, CauseDown
 			}
 		}
+	})
+}
+
+// WithRemovalsOf returns a selection to continue from. The endpoints that health has taken out are as in another selection of the service.
+func (s *Selection) WithRemovalsOf(other *Selection) *Selection {
+	return s.withEachPlace(func(p rota.Place, candidates []Candidate) {
+		of := other.OfPlace(p)
+		for i, m := range candidates {
+			if !m.Left.IsZero() {
+				candidates[i] = *cmp.Or(of.Candidate(m.Address), &m)
+			}
+		}
+	})
+}
+
+// withEachPlace returns a copy, and lets change edit its candidates for each place and family. Those of the whole service count as the default place.
+func (s *Selection) withEachPlace(change func(rota.Place, []Candidate)) *Selection {
+	out := *s.ToStore().FromStored()
+	edit := func(p rota.Place, picks ...*FamilyPick) {
+		for _, pick := range picks {
+			pick.Candidates = slices.Clone(pick.Candidates)
+			change(p, pick.Candidates)
+		}
+	}
+	edit(rota.DefaultPlace, &out.V4, &out.V6)
+	for i := range out.Places {
+		edit(rota.Place(i), &out.Places[i].V4, &out.Places[i].V6)
 	}
 	return &out
 }

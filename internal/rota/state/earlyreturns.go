@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 )
 
 // WithEarlyReturns returns a local copy of a committed state with only the committed verdicts, or nil if none is needed. It continues those selections of
@@ -12,19 +13,25 @@ func (s *State) WithEarlyReturns(old *State, at time.Time) *State {
 	for early := old.onlyAheadOf(s); early.local.services.Len() > 0; {
 		next, continued := s.LocalCopy(at, nil, nil, func(*State) []rota.Verdict { return nil }, early), early.local.services.Len()
 		if early = next.onlyAheadOf(s); early.local.services.Len() >= continued { // the committed verdicts and overrides have ended none
+			next.local.onlyReturns = true
 			return next
 		}
 	}
 	return nil
 }
 
-// onlyAheadOf returns a local copy from which LocalCopy continues only the selections with Selection.IsAheadOf.
+// onlyAheadOf returns a local copy from which LocalCopy continues only the selections with Selection.IsAheadOf, and no verdict or hold of the node.
 func (s *State) onlyAheadOf(committed *State) *State {
 	out := *s
+	out.local.onlyReturns = true
+	var packer selection.Packer
 	for n := range s.local.services.All() {
-		if !s.Selection(n).IsAheadOf(committed.Selection(n)) {
+		own, leaders := s.Selection(n), committed.Selection(n)
+		if !own.IsAheadOf(leaders) {
 			out.local.services = out.local.services.Without(n)
+			continue
 		}
+		out.local.chosen = out.local.chosen.With(n, packer.Pack(own.WithRemovalsOf(leaders), serviceNamed(s.Catalog().services, n).addresses))
 	}
 	return &out
 }

@@ -20,7 +20,7 @@ func returnedEarly(t *testing.T, slowStart time.Duration, answer string) *localN
 	n.commit("verdict 192.0.2.1 down", "verdict 192.0.2.1 up")
 	n.found[localMain], n.in.StalledSince = rota.Up, time.Time{}
 	n.answersAfter(0, answer)
-	if n.answersAfter(time.Minute, answer); n.local.DecidesAlone() {
+	if n.answersAfter(time.Minute, answer); n.local.State().DecidesAlone() {
 		t.Fatal("it still decides alone")
 	}
 	return n
@@ -85,6 +85,50 @@ func TestLeadersSlowStartMovesNoClientsAgain(t *testing.T) {
 		n.tickAfter(time.Minute, localMain)
 	}
 	n.wantNoCopy()
+}
+
+func TestEarlyReturnInOnePlace(t *testing.T) {
+	const both = localMain + " " + localStandby
+	n := newLocalNode(t, "", nil)
+	n.commit("site fra default", "site lon GB", "service www.example.org 192.0.2.1,site=lon 192.0.2.2,site=fra nearest")
+	n.spec.Services[0].Safety.MinHold = 5 * time.Minute
+	n.commit("load", "verdict all up")
+	n.found[localMain] = rota.Down
+	n.answersAfter(time.Minute, localStandby)
+	clear(n.found)
+	n.answersAfter(5*time.Minute, both)
+	n.commit("verdict 192.0.2.1 down", "verdict 192.0.2.1 up", "expect clients lon get 192.0.2.2")
+	n.in.StalledSince = time.Time{}
+	for range 5 {
+		n.tickAfter(time.Minute, both)
+	}
+	n.wantNoCopy()
+}
+
+func TestEarlyReturnKeepsNoOtherDecision(t *testing.T) {
+	const second, rest = " 192.0.2.3", " 192.0.2.4 192.0.2.5"
+	n := newLocalNode(t, "192.0.2.3,priority=1 192.0.2.4,priority=1 192.0.2.5,priority=1", func(s *rota.Spec) { s.Services[0].Safety.MinHold = 5 * time.Minute })
+	n.commit("verdict 192.0.2.3 up", "verdict 192.0.2.4 up", "verdict 192.0.2.5 up")
+	n.found[localMain] = rota.Down
+	n.answersAfter(time.Minute, second[1:]+rest)
+	n.found = map[string]rota.Status{second[1:]: rota.Down}
+	n.answersAfter(5*time.Minute, localMain+rest)
+	n.commit("verdict 192.0.2.1 down", "verdict 192.0.2.1 up")
+	n.in.StalledSince, n.in.Confirmed = time.Time{}, true
+	n.answersAfter(0, localMain+rest)
+	n.answersAfter(time.Minute, localMain+second+rest)
+	n.commit("verdict 192.0.2.3 down", "freeze work")
+	n.answersAfter(0, localMain+rest)
+}
+
+func TestLocalWakesWhenItMustDecide(t *testing.T) {
+	for _, n := range []*localNode{newLocalNode(t, "", nil), returnedEarly(t, 0, localMain)} {
+		n.in.StalledSince = n.now
+		n.next(n.state)
+		if wake := n.local.Next(n.in); wake.Sub(n.now) != leader.LocalAfter {
+			t.Errorf("at %v it wants to wake at %v", n.now, wake)
+		}
+	}
 }
 
 // The other vantages have not probed since the change, so the leader confirms its old verdict.

@@ -23,22 +23,29 @@ func (s *State) WithKeptAnswers(earlier *State, r *rota.Report, also KeepFor) (o
 		if v == nil || before == nil || s.Selection(n) == nil {
 			continue
 		}
-		keeps := s.movesToFailed(v, before, r, also) || also.FirstProbe && s.failsOverToUnprobed(v, before, r)
-		if !keeps || !reflect.DeepEqual(v, old) || s.Catalog().sitesOf(v) != earlier.Catalog().sitesOf(old) {
+		unprobed := also.FirstProbe && s.failsOverToUnprobed(v, before, r)
+		if !unprobed && !s.movesToFailed(v, before, r, also) || !reflect.DeepEqual(v, old) || s.Catalog().sitesOf(v) != earlier.Catalog().sitesOf(old) {
 			continue
 		}
 		if out == nil {
 			out = new(*s)
 		}
+		out.local.unprobed = out.local.unprobed.With(n, unprobed)
 		out.selections, out.local.services = out.selections.With(n, earlier.selections.Value(n)), out.local.services.With(n, struct{}{})
 	}
 	return out
 }
 
-// failsOverToUnprobed reports whether only the node's own verdicts move clients, and only to endpoints that wait for their first probe. One that works
-// passes it before another endpoint has failed fall times, so this delays no useful failover.
+// AwaitsFirstProbe reports whether a failover of the service waits for the node's first result on the standby.
+func (s *State) AwaitsFirstProbe(n rota.Name) bool { return s.local.unprobed.Value(n) }
+
+// failsOverToUnprobed reports whether only the node's own verdicts move clients, and it has no opinion yet on any endpoint of the new answer. One that works
+// needs only one probe, which a node without a leader sends at once.
 func (s *State) failsOverToUnprobed(v *rota.Service, before *selection.Selection, r *rota.Report) bool {
 	after, committed := s.Selection(v.Name), s.Committed().Selection(v.Name)
+	if committed == nil {
+		return false
+	}
 	needsNoWait := func(id rota.TargetID) bool { // it has an opinion, or may never get one
 		o := r.Opinion(id)
 		return o == nil || !o.IsPending() || o.Class.OwnFailure() || o.Class == rota.ClassExporter || o.Class == rota.ClassStale
@@ -50,12 +57,12 @@ func (s *State) failsOverToUnprobed(v *rota.Service, before *selection.Selection
 	var leaves, joins bool
 	for i, targets := range s.Catalog().RequiredOf(v.Name) {
 		switch m := after.Candidate(v.Endpoints[i].Address); {
-		case m == nil, serves(before, i) == m.Serves():
+		case m == nil, !serves(before, i) && !m.Serves():
 		case m.Cause.Origin() == selection.ByPerson, m.Cause == selection.CauseForcedUp:
 			return false
 		case !m.Serves():
-			leaves = leaves || m.Health == rota.Down
-		case committed == nil, serves(committed, i), len(targets) == 0, slices.ContainsFunc(targets, needsNoWait):
+			leaves = leaves || m.Health == rota.Down || serves(committed, i)
+		case serves(before, i), serves(committed, i), len(targets) == 0, slices.ContainsFunc(targets, needsNoWait):
 			return false
 		default:
 			joins = true

@@ -177,7 +177,9 @@ func TestOwnFailoverAfterARestartWaitsForTheFirstProbe(t *testing.T) {
 				n.commit("verdict " + third + " up")
 				n.restartProcess()
 				n.found[localMain] = rota.Down
-				n.answersAfter(leader.LocalAfter, localMain)
+				if n.answersAfter(leader.LocalAfter, localMain); !n.local.State().AwaitsFirstProbe(localName) {
+					t.Error("people are not told why it waits")
+				}
 				if n.found[localStandby] = found; found != rota.Unknown {
 					n.answersAfter(0, want)
 				}
@@ -185,4 +187,13 @@ func TestOwnFailoverAfterARestartWaitsForTheFirstProbe(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestRecoveryEndsNoWaitForTheFirstProbe(t *testing.T) {
+	n := newLocalNode(t, "", func(s *rota.Spec) { s.Services[0].Safety.MinHold = time.Minute })
+	n.restartProcess()
+	n.found[localMain] = rota.Down
+	n.answersAfter(leader.LocalAfter, localMain)
+	n.found[localMain] = rota.Up
+	n.answersAfter(time.Second, localMain)
 }

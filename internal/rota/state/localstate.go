@@ -13,15 +13,20 @@ import (
 
 // localCopy marks a state as the private copy of one node: see Local. It is zero in a committed state.
 type localCopy struct {
-	committed *State
-	services  immutable.Map[rota.Name, struct{}]         // whose selection is not the committed one
-	ordered   immutable.Map[rota.Name, int]              // Selection.CountHeld after the last EventHold or EventFailback that only the copy has
-	chosen    immutable.Map[rota.Name, selection.Packed] // selections as they were before showOwnFailures
+	committed   *State
+	unprobed    immutable.Map[rota.Name, bool]             // see AwaitsFirstProbe
+	onlyReturns bool                                       // see WithEarlyReturns
+	services    immutable.Map[rota.Name, struct{}]         // whose selection is not the committed one
+	ordered     immutable.Map[rota.Name, int]              // Selection.CountHeld after the last EventHold or EventFailback that only the copy has
+	chosen      immutable.Map[rota.Name, selection.Packed] // selections as they were before showOwnFailures
 }
 
-// IsLocal reports whether the state is the private copy of a node that decides alone. It has the index and the serials of
+// IsLocal reports whether the state is the private copy of a node. It has the index and the serials of
 // the committed state, and must not be stored, published or transferred.
 func (s *State) IsLocal() bool { return s.local.committed != nil }
+
+// DecidesAlone reports whether the state is a local copy with the node's own verdicts and orders.
+func (s *State) DecidesAlone() bool { return s.IsLocal() && !s.local.onlyReturns }
 
 // Committed returns the state of which s is a local copy, or else s.
 func (s *State) Committed() *State {
@@ -31,7 +36,7 @@ func (s *State) Committed() *State {
 	return s
 }
 
-// DecidedLocally reports whether this node alone has chosen the answer of a service.
+// DecidedLocally reports whether this node, not the leader, has chosen the answer of a service.
 func (s *State) DecidedLocally(n rota.Name) bool {
 	_, ok := s.local.services.Get(n)
 	return ok
@@ -88,7 +93,7 @@ func (t *transaction) continueSelections(old *State) {
 		if s.waiting = s.waiting.Without(n); !was.Next.IsZero() {
 			s.waiting = s.waiting.With(n, was.Next)
 		}
-		if s.health.freeze != nil { // it keeps what this node answered
+		if s.health.freeze != nil && old.DecidesAlone() { // it keeps what this node answered
 			for _, id := range slices.Concat(s.Catalog().RequiredOf(n)...) {
 				if verdict, ok := old.health.verdictsInForce().Get(id); ok {
 					s.health.frozenVerdicts = s.health.frozenVerdicts.With(id, verdict)
