@@ -154,7 +154,11 @@ func (j *faultJudge) hasWorkedSinceReturn(a *watchedAnswer, endpoint string) boo
 	if since.IsZero() || a.node != nil && j.machines[a.node].crashed.After(since) {
 		return false
 	}
-	return !slices.ContainsFunc(j.c.nodes, func(m *quickNode) bool { return j.machines[m].failed[endpoint].After(since) })
+	inFault := !j.isCalm(time.Now().Add(-maxContact)) // then a vantage may decide that has not noticed the return yet
+	return !slices.ContainsFunc(j.c.nodes, func(m *quickNode) bool {
+		failed := j.machines[m].failed[endpoint]
+		return failed.After(since) || inFault && within(maxOldVote, failed)
+	})
 }
 
 // lastFailure returns the last period in which the hold of an endpoint may have begun. One that a node makes alone passes to the others.
