@@ -135,9 +135,13 @@ func (j *faultJudge) whyWrongEndpoint(a *watchedAnswer, endpoint string, answere
 	if answered && othersWork && len(a.got) > 0 && !slices.Contains(a.got, endpoint) {
 		a.returned[endpoint] = time.Now()
 	}
+	if !answered {
+		if j.hasWorkedSinceReturn(a, endpoint) {
+			return "clients are moved again, but no probe has failed since they returned to " + endpoint
+		}
+		delete(a.returned, endpoint)
+	}
 	switch {
-	case !answered && j.hasWorkedSinceReturn(a, endpoint):
-		return "clients are moved again, but no probe has failed since they returned to " + endpoint
 	case answered, a.outdated[endpoint], within(maxContact, alone.last):
 		return ""
 	case slices.Contains(a.got, endpoint):

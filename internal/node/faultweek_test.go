@@ -106,7 +106,7 @@ var fileLimits = map[string]int64{
 	incidentsFile: incident.MaxBytes,
 }
 
-// weeksForAllFiles is so long that the fileLimits are reached in the days with which wantLevel compares.
+// weeksForAllFiles is long enough for the fileLimits: the answers of one node reach theirs after 16 weeks.
 const weeksForAllFiles = 24
 
 // sizeOfFiles checks the fileLimits, and returns the size of all files that have the time to level off.
