@@ -25,6 +25,7 @@ type watchedAnswer struct {
 	node *quickNode // nil: the other DNS
 
 	got         []string
+	asked       time.Time            // of got
 	excused     map[string]time.Time // when an endpoint was last alive, or could not be replaced
 	outdated    map[string]bool      // the last leader that the node has heard may have left the endpoint out
 	returned    map[string]time.Time // when the endpoint last came back, although the others worked
@@ -132,7 +133,8 @@ func (j *faultJudge) whyWrongEndpoint(a *watchedAnswer, endpoint string, answere
 		alone = j.machines[a.node].aloneDown[endpoint]
 	}
 	othersWork := !slices.ContainsFunc(a.endpoints, func(e string) bool { return e != endpoint && j.mayCountAsDown(a, e) })
-	if answered && othersWork && len(a.got) > 0 && !slices.Contains(a.got, endpoint) {
+	sameProcess := len(a.got) > 0 && (a.node == nil || a.asked.After(j.machines[a.node].crashed))
+	if answered && othersWork && sameProcess && !slices.Contains(a.got, endpoint) {
 		a.returned[endpoint] = time.Now()
 	}
 	if !answered {

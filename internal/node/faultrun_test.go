@@ -118,7 +118,7 @@ func (r *faultRun) check(a *watchedAnswer) {
 	} else if why := r.judge.whyWrong(a, got); why != "" {
 		r.violated("%v is %v: %s", a, got, why)
 	}
-	a.got = got
+	a.got, a.asked = got, time.Now()
 }
 
 func (r *faultRun) ask(a *watchedAnswer) ([]string, error) {
