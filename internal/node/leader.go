@@ -33,17 +33,21 @@ func (own *ownLog) lead(ctx context.Context) error {
 		if err := own.orderActiveConfig(ctx); err != nil {
 			return err
 		}
-		if err := own.storage.awaitStored(ctx, own.raft.State().Index()); err != nil { // the next leader has to use a higher term than this one
-			return err
-		}
+		begun := own.raft.State().Index()
 		g, ctx := errgroup.WithContext(ctx)
 		g.Go(func() error { return own.raft.Judge(ctx) })
 		g.Go(func() error { own.reporting.selfReports.Run(ctx); return nil })
-		g.Go(func() error { return own.publishing.run(ctx, term) })
 		g.Go(func() error { return own.discovery.run(ctx) })
 		g.Go(func() error { own.discovery.hostNames.Run(ctx); return nil })
-		g.Go(func() error { return own.requests.follow(ctx) })
 		g.Go(func() error { return own.vantages.keep(ctx) })
+		// The tasks above decide the answers, so they do not wait. Before a publisher writes, the next leader must know this term, to use a higher one.
+		for own.storage.awaitStored(ctx, begun) != nil { // the storage reports its errors
+			if clock.Pause(ctx, storeInterval, nil) != nil {
+				return g.Wait()
+			}
+		}
+		g.Go(func() error { return own.publishing.run(ctx, term) })
+		g.Go(func() error { return own.requests.follow(ctx) })
 		g.Go(func() error { return own.leadKeys(ctx) })
 		g.Go(func() error { return own.runMaintenance(ctx) })
 		g.Go(func() error { return own.handover.watchDNSReach(ctx) })

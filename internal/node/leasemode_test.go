@@ -194,6 +194,31 @@ func TestStandbyNoticesThatItGetsNoDecisions(t *testing.T) {
 	}
 }
 
+func TestHolderDecidesBeforeItsTermIsStored(t *testing.T) {
+	withReplicas(t, faultsText, func(t *testing.T, c *quickCluster) {
+		m := c.nodes[0]
+		published := func() string {
+			got, _ := (&faultRun{quickCluster: c}).ask(&watchedAnswer{})
+			return strings.Join(got, " ")
+		}
+		c.await("the other DNS has the main site", func() bool { return published() == mainSite })
+		m.process.forbidStoring(true)
+		m.room.Store(diskFull) // the next event ends the term
+		c.setStatus(rota.Down, poolHost)
+		time.Sleep(failoverWithoutLeader)
+		c.setStatus(rota.Up, poolHost)
+		m.room.Store(0)
+		time.Sleep(3 * time.Minute)
+		c.setStatus(rota.Down, mainSite)
+		time.Sleep(failoverWithoutLeader)
+		if c.allAnswer("www", standbySite, time.Minute); published() != mainSite {
+			t.Error("it has published in a term that the next leader would use again")
+		}
+		m.process.forbidStoring(false)
+		c.await("the other DNS has the standby", func() bool { return published() == standbySite })
+	})
+}
+
 func TestFullDiskOfAReplicaIsReportedWhileItLasts(t *testing.T) {
 	withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
 		m := c.nodes[1]
