@@ -40,7 +40,7 @@ func (own *ownLog) lead(ctx context.Context) error {
 		g.Go(func() error { return own.discovery.run(ctx) })
 		g.Go(func() error { own.discovery.hostNames.Run(ctx); return nil })
 		g.Go(func() error { return own.vantages.keep(ctx) })
-		// The tasks above decide the answers, so they do not wait. Before a publisher writes, the next leader must know this term, to use a higher one.
+		// Failovers need the tasks above, so these do not wait. Before a publisher writes, the next leader must know this term, to use a higher one.
 		for own.storage.awaitStored(ctx, begun) != nil { // the storage reports its errors
 			if clock.Pause(ctx, storeInterval, nil) != nil {
 				return g.Wait()

@@ -76,7 +76,7 @@ func (s *Selection) WithFailures(endpoints []EndpointState) *Selection {
 	if len(failed) == 0 || s.WarmingUp() {
 		return nil
 	}
-	return s.withEachPlace(func(_ rota.Place, candidates []Candidate) {
+	return s.withEachPlace(func(_ rota.Place, _ rota.Type, candidates []Candidate) {
 		for i := range candidates {
 			if m := &candidates[i]; failed[m.Address] {
 				m.Health, m.Step, m.Cause = rota.Down, StepEligible, CauseDown
@@ -87,24 +87,23 @@ func (s *Selection) WithFailures(endpoints []EndpointState) *Selection {
 
 // WithRemovalsOf returns a selection to continue from. The endpoints that health has taken out are as in another selection of the service.
 func (s *Selection) WithRemovalsOf(other *Selection) *Selection {
-	return s.withEachPlace(func(p rota.Place, candidates []Candidate) {
-		of := other.OfPlace(p)
+	return s.withEachPlace(func(p rota.Place, t rota.Type, candidates []Candidate) {
+		of := other.OfPlace(p).Family(t).Index() // an alias has the same address in both families
 		for i, m := range candidates {
 			if !m.Left.IsZero() {
-				candidates[i] = *cmp.Or(of.Candidate(m.Address), &m)
+				candidates[i] = *cmp.Or(of.Find(m.Address), &m)
 			}
 		}
 	})
 }
 
 // withEachPlace returns a copy, and lets change edit its candidates for each place and family. Those of the whole service count as the default place.
-func (s *Selection) withEachPlace(change func(rota.Place, []Candidate)) *Selection {
+func (s *Selection) withEachPlace(change func(rota.Place, rota.Type, []Candidate)) *Selection {
 	out := *s.ToStore().FromStored()
-	edit := func(p rota.Place, picks ...*FamilyPick) {
-		for _, pick := range picks {
-			pick.Candidates = slices.Clone(pick.Candidates)
-			change(p, pick.Candidates)
-		}
+	edit := func(p rota.Place, v4, v6 *FamilyPick) {
+		v4.Candidates, v6.Candidates = slices.Clone(v4.Candidates), slices.Clone(v6.Candidates)
+		change(p, rota.TypeA, v4.Candidates)
+		change(p, rota.TypeAAAA, v6.Candidates)
 	}
 	edit(rota.DefaultPlace, &out.V4, &out.V6)
 	for i := range out.Places {

@@ -119,7 +119,7 @@ func (t *transaction) keepsRecords(was, v *rota.Service) bool {
 func (t *transaction) input(v *rota.Service, endpoints []selection.EndpointState) selection.Input {
 	s := t.state
 	d := selection.Decision{
-		Now: t.now, Index: s.index, Format: s.Format(), Local: s.IsLocal(),
+		Now: t.now, Index: s.index, Format: s.Format(), Local: s.DecidesAlone(),
 		Failback: t.failingBack[v.Name], Released: t.releasing[v.Name],
 	}
 	if held, ok := t.holding[v.Name]; ok {

@@ -3,7 +3,6 @@ package state
 import (
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 )
 
@@ -11,9 +10,8 @@ import (
 // the copy old to which an endpoint has returned earlier than at the leader. Otherwise the leader's min_hold or slow start would move the clients away again.
 func (s *State) WithEarlyReturns(old *State, at time.Time) *State {
 	for early := old.onlyAheadOf(s); early.local.services.Len() > 0; {
-		next, continued := s.LocalCopy(at, nil, nil, func(*State) []rota.Verdict { return nil }, early), early.local.services.Len()
+		next, continued := s.LocalCopy(at, nil, nil, nil, early), early.local.services.Len()
 		if early = next.onlyAheadOf(s); early.local.services.Len() >= continued { // the committed verdicts and overrides have ended none
-			next.local.onlyReturns = true
 			return next
 		}
 	}

@@ -121,6 +121,22 @@ func TestEarlyReturnKeepsNoOtherDecision(t *testing.T) {
 	n.answersAfter(0, localMain+rest)
 }
 
+func TestEarlyReturnObeysOnAllDown(t *testing.T) {
+	const v6 = " 2001:db8::1"
+	n := newLocalNode(t, v6+" on_all_down none", func(s *rota.Spec) { s.Services[0].Safety.MinHold = 5 * time.Minute })
+	n.commit("verdict all up")
+	n.found[localMain] = rota.Down
+	n.answersAfter(time.Minute, localStandby+v6)
+	clear(n.found)
+	n.answersAfter(5*time.Minute, localMain+v6)
+	n.commit("verdict 192.0.2.1 down", "verdict 192.0.2.1 up")
+	n.in.StalledSince = time.Time{}
+	n.answersAfter(0, localMain+v6)
+	n.answersAfter(time.Minute, localMain+v6)
+	n.commit("verdict" + v6 + " down")
+	n.answersAfter(0, localMain)
+}
+
 func TestLocalWakesWhenItMustDecide(t *testing.T) {
 	for _, n := range []*localNode{newLocalNode(t, "", nil), returnedEarly(t, 0, localMain)} {
 		n.in.StalledSince = n.now

@@ -53,6 +53,7 @@ func (s *State) LocalServices() (out []rota.Name) {
 
 // LocalCopy copies a committed state. The verdicts that judge finds for the copy count first, then the node's earlier
 // ones, then the committed ones. old is the copy that it replaces, or nil. onlyNode, unless it is nil, votes in place of all nodes.
+// judge is nil if the node does not decide alone.
 func (s *State) LocalCopy(at time.Time, onlyNode *Node, earlier []rota.Verdict, judge func(*State) []rota.Verdict, old *State) *State {
 	local := new(*s)
 	local.local.committed, local.at = s, at.Round(0).UTC()
@@ -62,7 +63,9 @@ func (s *State) LocalCopy(at time.Time, onlyNode *Node, earlier []rota.Verdict, 
 	}
 	t := &transaction{state: local, before: s.Catalog(), now: local.at}
 	t.applyVerdicts(earlier)
-	t.applyVerdicts(judge(local))
+	if local.local.onlyReturns = judge == nil; judge != nil {
+		t.applyVerdicts(judge(local))
+	}
 	if s.health.freeze != nil {
 		clear(t.undecided)
 	}
