@@ -70,8 +70,7 @@ func (s *Status) UnmarshalText(b []byte) error {
 // Class is the reason of an observation for machines, such as metrics and filters. People read Reason.
 type Class string
 
-// The classes of observations. ClassOK goes with Up; ClassExporter, ClassStale, ClassPermission, ClassResource, ClassUnroutable and ClassCancelled are the
-// prober's own failures and go with Unknown; the others go with Down.
+// The classes of observations. ClassOK goes with Up; those that are Inconclusive go with Unknown; the others go with Down.
 const (
 	ClassNone        Class = ""
 	ClassOK          Class = "ok"
@@ -107,6 +106,9 @@ func (c Class) OwnFailure() bool {
 	}
 	return false
 }
+
+// Inconclusive reports whether the probe has ended without a result about the target.
+func (c Class) Inconclusive() bool { return c.OwnFailure() || c == ClassExporter || c == ClassStale }
 
 // Unreachable reports whether the probe failed because nothing answered at the address, or nothing listens there.
 func (c Class) Unreachable() bool {

@@ -10,7 +10,9 @@ import (
 // the copy old to which an endpoint has returned earlier than at the leader. Otherwise the leader's min_hold or slow start would move the clients away again.
 func (s *State) WithEarlyReturns(old *State, at time.Time) *State {
 	for early := old.onlyAheadOf(s); early.local.services.Len() > 0; {
-		next, continued := s.LocalCopy(at, nil, nil, nil, early), early.local.services.Len()
+		t := s.beginCopy(at)
+		t.state.local.onlyReturns = true
+		next, continued := t.finishCopy(early), early.local.services.Len()
 		if early = next.onlyAheadOf(s); early.local.services.Len() >= continued { // the committed verdicts and overrides have ended none
 			return next
 		}
@@ -18,7 +20,7 @@ func (s *State) WithEarlyReturns(old *State, at time.Time) *State {
 	return nil
 }
 
-// onlyAheadOf returns a local copy from which LocalCopy continues only the selections with Selection.IsAheadOf, and no verdict or hold of the node.
+// onlyAheadOf returns a local copy from which finishCopy continues only the selections with Selection.IsAheadOf, and no verdict or hold of the node.
 func (s *State) onlyAheadOf(committed *State) *State {
 	out := *s
 	out.local.onlyReturns = true

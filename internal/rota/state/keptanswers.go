@@ -48,7 +48,7 @@ func (s *State) failsOverToUnprobed(v *rota.Service, before *selection.Selection
 	}
 	needsNoWait := func(id rota.TargetID) bool { // it has an opinion, or may never get one
 		o := r.Opinion(id)
-		return o == nil || !o.IsPending() || o.Class.OwnFailure() || o.Class == rota.ClassExporter || o.Class == rota.ClassStale
+		return o == nil || !o.IsPending() || o.Class.Inconclusive()
 	}
 	serves := func(sel *selection.Selection, i int) bool {
 		m := sel.Candidate(v.Endpoints[i].Address)

@@ -53,28 +53,35 @@ func (s *State) LocalServices() (out []rota.Name) {
 
 // LocalCopy copies a committed state. The verdicts that judge finds for the copy count first, then the node's earlier
 // ones, then the committed ones. old is the copy that it replaces, or nil. onlyNode, unless it is nil, votes in place of all nodes.
-// judge is nil if the node does not decide alone.
 func (s *State) LocalCopy(at time.Time, onlyNode *Node, earlier []rota.Verdict, judge func(*State) []rota.Verdict, old *State) *State {
-	local := new(*s)
-	local.local.committed, local.at = s, at.Round(0).UTC()
+	t := s.beginCopy(at)
+	local := t.state
 	if onlyNode != nil {
 		local.spec = new(*s.Catalog())
 		local.spec.spec = (&Members{nodes: []Node{*onlyNode}}).withNodesVoting(local.spec.spec)
 	}
-	t := &transaction{state: local, before: s.Catalog(), now: local.at}
 	t.applyVerdicts(earlier)
-	if local.local.onlyReturns = judge == nil; judge != nil {
-		t.applyVerdicts(judge(local))
-	}
+	t.applyVerdicts(judge(local))
 	if s.health.freeze != nil {
 		clear(t.undecided)
 	}
+	return t.finishCopy(old)
+}
+
+func (s *State) beginCopy(at time.Time) *transaction {
+	local := new(*s)
+	local.local.committed, local.at = s, at.Round(0).UTC()
+	return &transaction{state: local, before: s.Catalog(), now: local.at}
+}
+
+// finishCopy selects the answers of a new copy. old is the copy that it replaces, or nil.
+func (t *transaction) finishCopy(old *State) *State {
 	if old != nil {
 		t.continueSelections(old)
 	}
 	t.decideServices()
-	local.serials = s.serials
-	return local
+	t.state.serials = t.state.Committed().serials
+	return t.state
 }
 
 // continueSelections takes over the local selections of an older copy: they have min_hold, and the last good answer for a
