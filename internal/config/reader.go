@@ -32,8 +32,11 @@ func NewReader(path string, o Options) *Reader {
 }
 
 // Share makes the Reader keep the services of its last reading in the memory of another list, as far as that has the same ones.
+// During a reading, which may hang, it does nothing.
 func (r *Reader) Share(list state.ServiceList) {
-	r.mu.Lock()
+	if !r.mu.TryLock() {
+		return
+	}
 	defer r.mu.Unlock()
 	r.last.services = r.last.services.Sharing(list)
 }

@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"weak"
 
@@ -399,4 +400,29 @@ func TestLargeFileOnDisk(t *testing.T) {
 	})
 	runtime.KeepAlive(r)
 	runtime.KeepAlive(c)
+}
+
+// onRead is a disk that calls a function before it reads a file.
+type onRead struct {
+	source.Disk
+
+	call func()
+}
+
+func (d onRead) Read(path string, limit int) (string, fs.FileMode, error) {
+	d.call()
+	return d.Disk.Read(path, limit)
+}
+
+// A new leader calls Share before its first verdict.
+func TestShareDoesNotWaitForAReading(t *testing.T) {
+	var r *Reader
+	var shared atomic.Bool
+	r = NewReader(filepath.Join(t.TempDir(), "rota.yaml"), Options{filesystem: onRead{call: func() {
+		go func() { r.Share(state.ServiceList{}); shared.Store(true) }()
+		testhelp.Until(t, "Share has returned", shared.Load)
+	}}})
+	if _, err := r.Load(); !shared.Load() {
+		t.Errorf("no file was read: %v", err)
+	}
 }

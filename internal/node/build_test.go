@@ -14,7 +14,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/build"
@@ -194,7 +193,7 @@ func TestValidatedConfigurationsStart(t *testing.T) {
 			t.Error(err)
 		}
 		running.Load = func() (*config.Config, error) { return try(filepath.Join(dir, "running")) }
-		if err := running.tryReload(t.Context(), time.Now()); err != nil && !errors.Is(err, errPassing) && !errors.As(err, new(*partialError)) && !errors.As(err, new(*restartError)) {
+		if err := running.reload(t.Context(), "a test"); err != nil && !errors.Is(err, errPassing) && !errors.As(err, new(*partialError)) && !errors.As(err, new(*restartError)) {
 			t.Errorf("%s: %v is accepted, and a reload says: %v", strings.Join(l.path, "."), value, err)
 		}
 	}

@@ -69,6 +69,9 @@ func (ds *discovery) run(ctx context.Context) error {
 			}
 		}
 		for _, name := range sourcesIn(ds.raft.State()) {
+			if now.unstored != nil { // the file may have the services of this source now
+				break
+			}
 			if name == state.AddedSource && now.cfg.Offer != nil { // an older node has joined: its services keep answering
 				continue
 			}

@@ -197,7 +197,7 @@ func isConfigured(st *state.State) bool {
 func (c *configFile) whyDiffers() string {
 	cfg, st := c.current.config(), c.events.State()
 	in := st.SpecWithoutServices()
-	if !c.clustered || !isConfigured(st) {
+	if !c.clustered || !isConfigured(st) || c.current.Load().unstored != nil { // that has its own message
 		return ""
 	}
 	if d := c.configDifference.Load(); d != nil && d.cfg == cfg && d.isOf(st) {
@@ -249,6 +249,7 @@ func (own *ownLog) applyEditedFile(ctx context.Context) error {
 		if err == nil {
 			n.file.record(n.packActiveConfig())
 		}
+		n.current.setUnstored(n.log, lastingRefusal(own.raft.State(), now, err))
 		n.reloading.Unlock()
 		if err == nil {
 			n.log.Info("configuration in force", "because", "the file was edited while this node was stopped", "services", now.Services.Len())

@@ -375,9 +375,15 @@ func (m *leaseMode) followReloads(ctx context.Context) error {
 	}
 }
 
-// retryReload reads a file again that has contradicted an earlier state.
+// retryReload has a file read again that has contradicted an earlier state, or was not stored. It waits only for a short time, because the file system may hang.
 func (m *leaseMode) retryReload(ctx context.Context) {
-	if errors.As(m.node.current.Load().failed, new(*conflictError)) {
-		_ = m.node.reload(ctx, "the state has changed since the file was refused") // reload logs its own errors
+	if err := m.node.current.Load().failed; !errors.As(err, new(*conflictError)) && !errors.Is(err, errPassing) {
+		return
 	}
+	ended := make(chan struct{})
+	select {
+	case m.node.reloadRetries <- ended:
+	default: // one is due already
+	}
+	_ = clock.Pause(ctx, time.Second, ended) // the callers see the end of ctx
 }

@@ -83,7 +83,10 @@ type Node struct {
 	leaderTrouble    atomic.Pointer[[]rota.Trouble] // see watchLeaderTrouble
 	leadingTerm      atomic.Uint64                  // the term in which this node leads; 0: it does not
 
-	reloading clock.Mutex // held while a configuration is ordered, by a reload or at the beginning of a term
+	reloadRetries chan chan struct{} // for watchConfig, which closes each after its reload
+	reloadQueue   clock.Mutex        // held during a whole reload, so that files are put in force in the order in which they were read
+	readingFile   atomic.Bool        // a reload has begun, and does not hold reloading yet
+	reloading     clock.Mutex        // held while a configuration is ordered, by a reload or at the beginning of a term
 }
 
 // Process connects a node with the process that runs it.
@@ -120,7 +123,7 @@ func newNodeIn(around environment, cfg *config.Config, log *slog.Logger) (*Node,
 		return nil, err
 	}
 	logWarnings(log, cfg)
-	n := &Node{log: log, name: cfg.Node.Name, dir: cfg.Node.DataDir, clock: clock.New(), environment: around}
+	n := &Node{log: log, name: cfg.Node.Name, dir: cfg.Node.DataDir, clock: clock.New(), environment: around, reloadRetries: make(chan chan struct{}, 1)}
 	n.stopping, n.quit = context.WithCancel(context.Background())
 	n.putInForce(built)
 	newMode, replica := newRaftMode, (*state.Node)(nil)

@@ -117,7 +117,7 @@ func (own *ownLog) detach() {
 	defer n.reloading.Unlock()
 	n.own.Store(nil)
 	now := *n.current.Load()
-	now.publishers, now.kubernetes = nil, nil
+	now.publishers, now.kubernetes, now.unstored = nil, nil, nil
 	n.current.replace(now)
 }
 

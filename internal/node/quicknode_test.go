@@ -32,6 +32,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/clock"
 )
 
 // quickNode is a machine of a quickCluster. Its methods do what operators and clients can do.
@@ -43,6 +44,7 @@ type quickNode struct {
 	text string // its configuration, in place of the shared one; guarded by the mu of the cluster
 
 	running atomic.Pointer[Node] // nil: it is stopped
+	reading clock.Mutex          // a test holds it to let reloads hang
 	room    atomic.Int64         // its log refuses entries of this size or more, in bytes; 0: none; or diskHangs or diskFull
 
 	// Only for the goroutine of the test.
@@ -108,7 +110,12 @@ func (m *quickNode) start() {
 	p.kubernetes.SetConnection(m.apiServer)
 	n, err := newNodeIn(p.environment(), cfg, log)
 	c.must(err)
-	n.Load, n.Hangups, m.process = m.config, p.hangups, p
+	n.Hangups, m.process = p.hangups, p
+	n.Load = func() (*config.Config, error) {
+		m.reading.Lock()
+		defer m.reading.Unlock()
+		return m.config()
+	}
 	m.running.Store(n)
 	go func() {
 		err := n.Run(ctx)

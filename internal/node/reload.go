@@ -36,6 +36,7 @@ type activeConfig struct {
 	kubernetes *build.Kubernetes // nil: none
 	receivers  []notify.Receiver // who is told what is wrong
 	failed     error             // why the newest file is not in force; nil: it is
+	unstored   error             // why the state does not have the services of cfg; nil: no reason is known
 	since      time.Time         // when cfg was read
 	replaced   chan struct{}     // closed when another configuration is in force
 }
@@ -63,6 +64,21 @@ func (c *currentConfig) refuse(log *slog.Logger, err error, args ...any) {
 		text = "the configuration is in force, except for a part of it"
 	}
 	logProblems(log, text, err, args...)
+}
+
+// unstoredText describes activeConfig.unstored.
+const unstoredText = "the services and zones of the configuration file are not in force, so the stored ones stay"
+
+// setUnstored sets activeConfig.unstored. The caller holds Node.reloading.
+func (c *currentConfig) setUnstored(log *slog.Logger, why error) {
+	next := *c.Load()
+	if fmt.Sprint(why) == fmt.Sprint(next.unstored) {
+		return
+	}
+	if next.unstored = why; why != nil {
+		log.Warn(unstoredText, "err", why)
+	}
+	c.replace(next)
 }
 
 // errReplaced stops the publishers of a configuration that is no longer in force.
@@ -93,7 +109,7 @@ func (c *currentConfig) whileInForce(ctx context.Context, start func(context.Con
 	}
 }
 
-// watchConfig calls reload on SIGHUP, when the content of the configuration changes, and some time after errPassing.
+// watchConfig calls reload on SIGHUP, when the content of the configuration changes, for reloadRetries, and some time after errPassing.
 func (n *Node) watchConfig(ctx context.Context) error {
 	edited, hangups := make(chan struct{}, 1), make(chan struct{}, 1)
 	ask := func(reload chan<- struct{}) {
@@ -138,6 +154,9 @@ func (n *Node) watchConfig(ctx context.Context) error {
 				err = n.reload(ctx, "SIGHUP")
 			case <-edited:
 				err = n.reload(ctx, "the file changed")
+			case ended := <-n.reloadRetries:
+				err = n.reload(ctx, "the state has changed since the file was refused")
+				close(ended)
 			case <-again:
 				err = n.reload(ctx, "the last reload failed because the event was not stored")
 			}
@@ -175,12 +194,19 @@ func (f *activeConfig) sources() (s source.Files, refused bool) {
 
 // reload puts the configuration file in force. The error says why this failed, or which part of the file needs a restart.
 func (n *Node) reload(ctx context.Context, why string) error {
-	n.reloading.Lock()
-	defer n.reloading.Unlock()
+	n.reloadQueue.Lock()
+	defer n.reloadQueue.Unlock()
 	noticed := cmp.Or(n.file.noticed.Swap(nil), new(time.Now()))
 	defer lifecycle.NotifyReloading()()
+	n.readingFile.Store(true)
+	next, err := n.readAgain(n.current.config()) // a file system may hang, and a new term needs the lock n.reloading
+	n.reloading.Lock()
+	defer n.reloading.Unlock()
+	n.readingFile.Store(false)
 	old := n.current.config()
-	err := n.tryReload(ctx, *noticed)
+	if err == nil {
+		err = n.tryReload(ctx, next, *noticed)
+	}
 	n.logEdit(ctx, why, old.ChangedKeys(n.current.config(), logging.MaxKeys)) // also after an error, changes of access are in force
 	if err != nil {
 		n.current.refuse(n.log, err, "because", why)
@@ -203,19 +229,15 @@ func retry(err error) <-chan time.Time {
 
 // tryReload first does everything that can fail, and appends the event last. If the event is refused, the old zones are restored. Only changes of access
 // are in force before, so that a revoked token is refused at once.
-func (n *Node) tryReload(ctx context.Context, noticed time.Time) error {
+func (n *Node) tryReload(ctx context.Context, next *config.Config, noticed time.Time) error {
 	old := n.current.Load()
-	next, err := n.readAgain(old.cfg)
-	if err != nil {
-		return err
-	}
 	built, wrong := build.After(n.State(), next, n.environment.backend)
 	next, held, later := untilRestart(old.cfg, next)
 	if !held {
 		later = errors.Join(later, build.NeedsRestart(n.Limits, next))
 	}
 	setUpdateAccess(n.dns, next.DNS)
-	old, err = n.applyAccessRules(old, next)
+	old, err := n.applyAccessRules(old, next)
 	switch {
 	case wrong != nil:
 		return wrong

@@ -175,16 +175,21 @@ func rebuild(cfg *config.Config, st *state.State, a *state.Added) (*state.Added,
 	return next, err
 }
 
+// stateWithConfig returns the state in which a configuration would be in force.
+func stateWithConfig(st *state.State, cfg *config.Config) (*state.State, error) {
+	e, err := st.Revision().EventFor(specOf(cfg))
+	if e == nil {
+		return st, err
+	}
+	return stateAfter(st, *e)
+}
+
 // checkAdded refuses a configuration that breaks something that requests have added, as it would if that stood in the file.
 func checkAdded(st *state.State, old, next *config.Config) error {
 	if st.Catalog().Added().Len() == 0 {
 		return nil
 	}
-	after := st
-	e, err := st.Revision().EventFor(specOf(next))
-	if e != nil {
-		after, err = stateAfter(st, *e)
-	}
+	after, err := stateWithConfig(st, next)
 	if err != nil {
 		return err
 	}

@@ -57,11 +57,14 @@ func (p *Process) logTroubles() []rota.Trouble {
 	return nil
 }
 
-// troubles says why the last reload has failed.
+// troubles says why the newest file is not in force.
 func (c *currentConfig) troubles() []rota.Trouble {
-	err := c.Load().failed
+	now := c.Load()
+	err := now.failed
 	kind, what := "config_refused", "the newest configuration file is not in force, and with it this node may not start"
 	switch {
+	case now.unstored != nil && (err == nil || errors.As(err, new(*conflictError))):
+		what, err = unstoredText, cmp.Or(err, now.unstored)
 	case err == nil:
 		return nil
 	case errors.As(err, new(*partialError)):
