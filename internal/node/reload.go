@@ -155,7 +155,7 @@ func (n *Node) watchConfig(ctx context.Context) error {
 			case <-edited:
 				err = n.reload(ctx, "the file changed")
 			case ended := <-n.reloadRetries:
-				err = n.reload(ctx, "the state has changed since the file was refused")
+				err = n.reload(ctx, "the state has changed since the last reload failed")
 				close(ended)
 			case <-again:
 				err = n.reload(ctx, "the last reload failed because the event was not stored")

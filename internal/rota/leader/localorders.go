@@ -109,9 +109,11 @@ func (l *Local) enqueue(e state.Event) {
 	for _, id := range e.Lift {
 		lifted[id] = true
 	}
-	heldAgain := map[rota.Name]bool{} // a hold never shrinks, so a smaller one needs the failback before it
+	heldAgain := map[rota.Name]time.Time{} // a hold never shrinks, so a smaller one needs the failback before it
 	for _, f := range e.Failovers {
-		services[f.Service], heldAgain[f.Service] = true, l.state != nil && l.state.Committed().HoldsNoMoreThan(f)
+		if services[f.Service] = true; l.state != nil && l.state.Committed().HoldsNoMoreThan(f) {
+			heldAgain[f.Service] = f.Began
+		}
 	}
 	place := len(l.orders)
 	for i := range l.orders {
@@ -124,12 +126,12 @@ func (l *Local) enqueue(e state.Event) {
 		if len(lifted) > 0 && old.Author == e.Author && feature.LateOrders.In(l.state.Format()) { // before, a lift ends one override at most
 			old.Lift = without(old.Lift, func(id rota.EndpointID) bool { return lifted[id] })
 		}
-		ends := services
+		ends := func(n rota.Name) bool { return services[n] }
 		if old.Kind == state.EventFailback && e.Kind == state.EventHold {
-			ends = heldAgain
+			ends = func(n rota.Name) bool { return !heldAgain[n].Before(cmp.Or(old.Given, old.At)) }
 		}
-		old.Failback = without(old.Failback, func(n rota.Name) bool { return ends[n] })
-		old.Failovers = without(old.Failovers, func(f state.Failover) bool { return ends[f.Service] })
+		old.Failback = without(old.Failback, ends)
+		old.Failovers = without(old.Failovers, func(f state.Failover) bool { return ends(f.Service) })
 		if endpointsBroughtBack(old) < before { // a later drain of the other endpoints may be permitted only after it
 			place = min(place, i)
 		}
@@ -169,10 +171,13 @@ func shareAuthor(a, b state.Event) bool {
 }
 
 // Hold keeps failovers that a node has made for the next leader, and for its own answers until then. Call Next before State.
-func (l *Local) Hold(node string, failovers []state.Failover) {
+func (l *Local) Hold(node string, failovers []state.Failover) { l.hold(node, failovers, time.Time{}) }
+
+// hold is Hold with the time of the decision, or zero. It is a part of the id, because the hold of one failover can shrink and grow again.
+func (l *Local) hold(node string, failovers []state.Failover, at time.Time) {
 	for some := range slices.Chunk(failovers, maxFailoversInEvent) {
-		id := sha256.Sum256(fmt.Append(nil, node, some))
-		e := state.Event{Kind: state.EventHold, ID: fmt.Sprintf("%x", id[:16]), At: some[0].Began, Actor: node, Reason: "decided by " + node + " alone", Failovers: some}
+		id := sha256.Sum256(fmt.Append(nil, node, some, at))
+		e := state.Event{Kind: state.EventHold, ID: fmt.Sprintf("%x", id[:16]), At: cmp.Or(at, some[0].Began), Actor: node, Reason: "decided by " + node + " alone", Failovers: some}
 		if l.enqueue(e); l.state != nil {
 			e.At = l.state.At()
 			l.state, _ = l.state.ApplyLocally(e) // the leader will refuse it too
@@ -182,7 +187,7 @@ func (l *Local) Hold(node string, failovers []state.Failover) {
 
 func (l *Local) keepOwnFailovers() {
 	if l.searched != l.state {
-		l.Hold(l.input.Report.Vantage, l.state.OwnFailovers())
+		l.hold(l.input.Report.Vantage, l.state.OwnFailovers(), l.state.At())
 		l.searched = l.state
 	}
 }

@@ -15,7 +15,7 @@ import (
 func (t *transaction) decideServices() {
 	var selected []immutable.Entry[rota.Name, selection.Packed]
 	var waiting []immutable.Entry[rota.Name, time.Time]
-	decided, held := map[decisionKey]decision{}, map[rota.Name]int{}
+	decided, held := map[decisionKey]decision{}, map[rota.Name]holdChange{}
 	for _, n := range slices.Sorted(maps.Keys(t.undecided)) { // in the order of the catalog, which is faster
 		service := serviceNamed(t.state.Catalog().services, n)
 		if service == nil {
@@ -30,10 +30,10 @@ func (t *transaction) decideServices() {
 			t.state.waiting = t.state.waiting.Without(n)
 			continue
 		}
-		if v.Policy.Failback == rota.FailbackManual {
-			held[n] = prev.CountHeld()
-		}
 		d := t.decideOnce(decided, v, service, prev, endpoints)
+		if v.Policy.Failback == rota.FailbackManual {
+			held[n] = holdChange{prev.CountHeld(), d.movesClients}
+		}
 		if d.unchanged {
 			continue
 		}
@@ -48,8 +48,8 @@ func (t *transaction) decideServices() {
 		selected = append(selected, immutable.Entry[rota.Name, selection.Packed]{Key: service.name, Value: d.selection})
 	}
 	t.state.selections, t.state.waiting = t.state.selections.WithAll(selected), t.state.waiting.WithAll(waiting)
-	for n, before := range held {
-		t.noteHolds(n, before)
+	for n, change := range held {
+		t.noteHolds(n, change)
 	}
 	t.showOwnFailures()
 }
@@ -59,6 +59,7 @@ type decision struct {
 	endpoints                 []selection.EndpointState // from which it was made
 	selection                 selection.Packed
 	unchanged, changesRecords bool
+	movesClients              bool
 }
 
 // decisionKey has all that decide reads of a service, except its endpoints and its name.
@@ -103,9 +104,10 @@ func (t *transaction) decide(v *rota.Service, service, was *packedService, prev 
 			return decision{endpoints: endpoints, unchanged: true}
 		}
 	}
+	moves := !lasts || !next.SameRecords(prev)
 	return decision{
-		endpoints: endpoints, selection: t.selectionPacker.Pack(next, service.addresses),
-		changesRecords: !lasts || !next.SameRecords(prev) || v.Records.HasSRV(), // these also have weights and standbys
+		endpoints: endpoints, selection: t.selectionPacker.Pack(next, service.addresses), movesClients: moves,
+		changesRecords: moves || v.Records.HasSRV(), // these also have weights and standbys
 	}
 }
 

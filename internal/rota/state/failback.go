@@ -39,11 +39,11 @@ func (s *State) HoldsNoMoreThan(f Failover) bool {
 	})
 }
 
-// FailoversSince returns the failovers that an earlier state of the same log lacks.
+// FailoversSince returns the failovers that an earlier state of the same log lacks, or has with a smaller hold.
 func (s *State) FailoversSince(earlier *State) (out []Failover) {
 	for _, n := range ChangedSelections(earlier, s) {
 		was, _ := earlier.FailoverOf(n)
-		if f, waits := s.FailoverOf(n); waits && f.Began.After(was.Began) {
+		if f, waits := s.FailoverOf(n); waits && !f.Began.IsZero() && (f.Began.After(was.Began) || s.Selection(n).CountHeld() > earlier.Selection(n).CountHeld()) {
 			f.Held = s.held(n)
 			out = append(out, f)
 		}
@@ -110,18 +110,28 @@ func (t *transaction) hold(failovers []Failover) error {
 	return t.refuseIfOutdated(len(t.holding) > 0)
 }
 
-// noteHolds notes that a failover has begun or ended. before is Selection.CountHeld before the event.
-func (t *transaction) noteHolds(n rota.Name, before int) {
+// holdChange is what an event has done to a service with manual failback.
+type holdChange struct {
+	before       int // Selection.CountHeld
+	movesClients bool
+}
+
+// noteHolds notes that a failover has begun or ended. A hold that grows while its clients stay is still the same failover, so an earlier failback ends it.
+func (t *transaction) noteHolds(n rota.Name, c holdChange) {
 	s := t.state
 	now := s.Selection(n).CountHeld()
+	last, _ := s.FailoverOf(n)
+	isNew := c.before == 0 || last.Began.IsZero() || c.movesClients && !t.respecified[n] // an edit may add endpoints to a held priority
 	ordered := t.failingBack[n] || t.holding[n] != nil && !t.onlyHeld
 	switch {
 	case ordered && s.IsLocal():
-		s.local.ordered = s.local.ordered.With(n, now)
+		s.local.ordered, s.local.grown = s.local.ordered.With(n, now), s.local.grown.Without(n)
+	case now > c.before && s.IsLocal():
+		s.local.grown = s.local.grown.With(n, isNew || s.local.grown.Value(n))
 	case ordered || s.IsLocal():
-	case now > before && (before == 0 || !t.respecified[n]): // an edit may add endpoints to a held priority
+	case now > c.before && isNew:
 		t.noteOrder(Subject{Kind: subjectFailover, Service: n}, t.now)
-	case now == 0 && before > 0:
+	case now == 0 && c.before > 0:
 		t.noteOrder(Subject{Kind: subjectFailback, Service: n}, t.now)
 	}
 }

@@ -32,7 +32,7 @@ const (
 	subjectFreeze   = "freeze"
 	subjectServices = "services" // all of a configuration but its zones
 	subjectZones    = "zones"
-	subjectFailover = "failover" // a hold has begun or grown
+	subjectFailover = "failover" // a hold has begun, or has moved clients again
 	subjectFailback = "failback" // a hold has ended, or a person has ordered that
 )
 

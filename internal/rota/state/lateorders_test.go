@@ -307,6 +307,17 @@ func TestFailbackIsNotProposedAfterTheNextFailover(t *testing.T) {
 	}
 }
 
+// The holder of a Lease passes on its failovers after each failed store.
+func TestEarlierHoldKeepsAWaitingFailback(t *testing.T) {
+	n := newLocalNode(t, "manual", failOverAlone)
+	stored := n.state
+	n.play("there fail, cut, here failback")
+	n.local.Hold("c", n.state.FailoversSince(stored))
+	if all := n.local.Decisions().Orders; all[0].Kind != state.EventFailback {
+		t.Errorf("it proposes %v", all)
+	}
+}
+
 func TestFailbackIsProposedBeforeASmallerHold(t *testing.T) {
 	n := newLocalNode(t, "192.0.2.3,priority=3 manual", failOverAlone)
 	n.commit("verdict 192.0.2.3 up", "verdict 192.0.2.2 down")
@@ -316,5 +327,61 @@ func TestFailbackIsProposedBeforeASmallerHold(t *testing.T) {
 	n.proposeAll()
 	if got := n.state.Selection(localName).FailedOverTo(); got != 2 {
 		t.Errorf("the hold is at priority %d", got)
+	}
+}
+
+// A drain has moved the clients to the third priority. The hold follows them when the drain of the dead standby ends.
+func TestHoldThatMovesNoClientsIsNoNewFailover(t *testing.T) {
+	const third = "192.0.2.3"
+	for steps, want := range map[string]string{
+		"here failback propose":         localMain,
+		"here propose failback":         localMain,
+		"here restart failback propose": localMain,
+		"there failback":                localMain,
+		"expires failback":              localMain,
+		"here recovers propose":         third,
+	} {
+		t.Run(steps, func(t *testing.T) {
+			n := newLocalNode(t, third+",priority=3 manual", failOverAlone)
+			n.commit("verdict all up")
+			n.play("there fail")
+			n.commit("drain www.example.org/192.0.2.2 1h work", "verdict 192.0.2.2 down")
+			n.found[localStandby] = rota.Down
+			n.answersAfter(time.Minute, third)
+			failback, ready, before := n.orderOf("ann", "failback"), n.orderOf("", "lift"), n.state
+			ready.Lift[0].Address = netip.MustParseAddr(localStandby)
+			for step := range strings.FieldsSeq(steps) {
+				var err error
+				switch step {
+				case "here":
+					err = n.local.Order(n.state, ready)
+					n.answersAfter(time.Second, third)
+				case "there":
+					if err = n.apply(ready); len(n.state.FailoversSince(before)) != 1 {
+						t.Error("the holder of a Lease would lose the larger hold")
+					}
+				case "expires":
+					n.tickAfter(time.Hour, third)
+				case "restart":
+					n.restartProcess()
+					n.answersAfter(time.Second, third)
+					n.found[localMain] = rota.Up // a failback waits for this probe
+				case "recovers":
+					n.commit("verdict 192.0.2.2 up")
+				case "failback":
+					failback.At = n.now
+					err = n.apply(failback)
+				case "propose":
+					n.proposeAll()
+				}
+				if err != nil {
+					t.Fatalf("%s: %v", step, err)
+				}
+			}
+			if got := text.Strings(n.state.Records(localName).Addresses()); !slices.Equal(got, []string{want}) {
+				t.Errorf("the leader answers %v", got)
+			}
+			n.answersAfter(time.Second, want)
+		})
 	}
 }

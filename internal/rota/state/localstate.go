@@ -18,6 +18,7 @@ type localCopy struct {
 	onlyReturns bool                                       // see WithEarlyReturns
 	services    immutable.Map[rota.Name, struct{}]         // whose selection is not the committed one
 	ordered     immutable.Map[rota.Name, int]              // Selection.CountHeld after the last EventHold or EventFailback that only the copy has
+	grown       immutable.Map[rota.Name, bool]             // holds that have grown since then; true: by a new failover
 	chosen      immutable.Map[rota.Name, selection.Packed] // selections as they were before showOwnFailures
 }
 
@@ -180,9 +181,15 @@ func (s *State) OwnFailovers() (out []Failover) {
 		if !ok {
 			known = s.Committed().Selection(p.name).CountHeld()
 		}
-		if s.Selection(p.name).CountHeld() > known {
-			out = append(out, Failover{p.name, s.at, s.held(p.name)})
+		if s.Selection(p.name).CountHeld() <= known {
+			continue
 		}
+		f, _ := s.FailoverOf(p.name)
+		if isNew, noted := s.local.grown.Get(p.name); isNew || !noted || s.isOver(f) {
+			f.Began = s.at
+		}
+		f.Held = s.held(p.name)
+		out = append(out, f)
 	}
 	return out
 }
