@@ -69,7 +69,7 @@ func (ds *discovery) run(ctx context.Context) error {
 			}
 		}
 		for _, name := range sourcesIn(ds.raft.State()) {
-			if now.unstored != nil { // the file may have the services of this source now
+			if now.unstored != nil { // its services may have moved to the file, which is not in force
 				break
 			}
 			if name == state.AddedSource && now.cfg.Offer != nil { // an older node has joined: its services keep answering

@@ -197,7 +197,7 @@ func isConfigured(st *state.State) bool {
 func (c *configFile) whyDiffers() string {
 	cfg, st := c.current.config(), c.events.State()
 	in := st.SpecWithoutServices()
-	if !c.clustered || !isConfigured(st) || c.current.Load().unstored != nil { // that has its own message
+	if !c.clustered || !isConfigured(st) || c.current.Load().unstored != nil { // currentConfig.troubles reports unstored
 		return ""
 	}
 	if d := c.configDifference.Load(); d != nil && d.cfg == cfg && d.isOf(st) {

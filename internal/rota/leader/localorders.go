@@ -109,7 +109,7 @@ func (l *Local) enqueue(e state.Event) {
 	for _, id := range e.Lift {
 		lifted[id] = true
 	}
-	heldAgain := map[rota.Name]time.Time{} // a hold never shrinks, so a smaller one needs the failback before it
+	heldAgain := map[rota.Name]time.Time{} // an EventHold never shrinks a hold, so a smaller one needs the failback before it
 	for _, f := range e.Failovers {
 		if services[f.Service] = true; l.state != nil && l.state.Committed().HoldsNoMoreThan(f) {
 			heldAgain[f.Service] = f.Began
