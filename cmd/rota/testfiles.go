@@ -12,14 +12,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/node"
+	"github.com/rota-dns/rota/internal/node/configfile"
 	"github.com/rota-dns/rota/internal/scenario/testfile"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
 // testFileFlags adds the flags of `rota test FILE...`, and returns the function that runs it.
 func testFileFlags(c *cobra.Command, ui *console, g *globals) func(context.Context, []string, format) error {
-	o := testfile.Options{Load: loadEachOnce(), CheckReload: node.CheckReload}
+	o := testfile.Options{Load: loadEachOnce(), CheckReload: configfile.CheckReload}
 	only := c.Flags().String("run", "", "run only the tests whose names match this `REGEXP`")
 	junit := c.Flags().String("junit", "", "also write the results as JUnit XML to this `PATH`")
 	c.Flags().BoolVar(&o.Timeline, "timeline", false, "show each action and each new answer")

@@ -98,15 +98,9 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 			if _, err := n.mode.needOwnLog(); err != nil { // the services of a standby's file are not in force
 				return err
 			}
-			done := make(chan error, 1)
-			n.file.noticeEdit(0)
-			go func() { done <- n.reload(ctx, "requested over the API") }() // continues until its event is ordered or refused, even if the client is gone
-			select {
-			case err := <-done:
-				return membership.APIError(err)
-			case <-time.After(reloadTimeout):
-				return context.DeadlineExceeded
-			}
+			ctx, cancel := context.WithTimeout(ctx, reloadTimeout)
+			defer cancel()
+			return membership.APIError(n.reload(ctx, "requested over the API"))
 		},
 		Backups: backups{n.mode, n.dir},
 		WhatIf:  n.whatIf,
@@ -210,7 +204,7 @@ func (own *ownLog) keepAPICertificate(ctx context.Context) error {
 			trusts = own.net.Credentials.Changed()
 		}
 		wait := apiCertificateAgain
-		if due := n.certificateDue.Load(); due || n.current.config().API.AutoTLS {
+		if due := n.current.Load().file.AwaitsCertificate; due || n.current.config().API.AutoTLS {
 			within, cancel := context.WithTimeout(ctx, apiCertificateTimeout)
 			err := n.apiCertificate.RenewIfDue(within)
 			cancel()
@@ -225,7 +219,7 @@ func (own *ownLog) keepAPICertificate(ctx context.Context) error {
 			switch _, none := n.apiCertificate.Get(); {
 			case none != nil:
 			case due:
-				_ = n.reload(ctx, "the API has got its certificate") // reload logs its own errors
+				n.file.Ask(ctx, "the API has got its certificate")
 			default:
 				wait = apiCertificateEvery
 			}

@@ -186,6 +186,7 @@ func TestAPICertificateIsWaitedFor(t *testing.T) {
 		return parsed(t, `{node: {name: a, data_dir: %q}, api: {listen: "127.0.0.1:0", tls: auto}}`, n.dir), nil
 	}
 	ctx, cancel := context.WithCancel(t.Context())
+	keepFile(t, n)
 	led := make(chan error, 1)
 	go func() { led <- n.own.Load().lead(ctx) }()
 	defer func() { cancel(); <-led }()
@@ -197,7 +198,7 @@ func TestAPICertificateIsWaitedFor(t *testing.T) {
 	kept := make(chan error, 1)
 	go func() { kept <- n.own.Load().keepAPICertificate(ctx) }()
 	defer func() { cancel(); <-kept }()
-	testhelp.Until(t, "it is in force", func() bool { return n.current.Load().cfg.API.AutoTLS && n.current.Load().failed == nil })
+	testhelp.Until(t, "it is in force", func() bool { return n.current.Load().cfg.API.AutoTLS && n.current.Load().file.Successful() })
 }
 
 // A client with a copy of the new CA can use the API as soon as the old CA is no longer trusted.

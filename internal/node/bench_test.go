@@ -105,7 +105,7 @@ func (m *member) startLoose(b *testing.B) {
 	var before, after sync.WaitGroup
 	after.Go(func() { _ = n.own.Load().net.Run(port) })
 	for _, run := range []func(context.Context) error{
-		n.answerer.run, n.api.Run, n.own.Load().applyEditedFile, n.prober.Run, n.probing.followState, n.own.Load().reporting.followState, n.probing.runSelfCheck, n.own.Load().reporting.sendReports, n.own.Load().lead,
+		n.answerer.run, n.api.Run, n.file.Run, n.prober.Run, n.probing.followState, n.own.Load().reporting.followState, n.probing.runSelfCheck, n.own.Load().reporting.sendReports, n.own.Load().lead,
 	} {
 		before.Go(func() { _ = run(ctx) })
 	}

@@ -169,6 +169,7 @@ func TestValidatedConfigurationsStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer running.own.Load().raft.Close()
+	keepFile(t, running)
 	r := rand.New(rand.NewPCG(16, 0))
 	accepted := 0
 	for i := range 700 {
@@ -193,7 +194,7 @@ func TestValidatedConfigurationsStart(t *testing.T) {
 			t.Error(err)
 		}
 		running.Load = func() (*config.Config, error) { return try(filepath.Join(dir, "running")) }
-		if err := running.reload(t.Context(), "a test"); err != nil && !errors.Is(err, errPassing) && !errors.As(err, new(*partialError)) && !errors.As(err, new(*restartError)) {
+		if err := running.reload(t.Context(), "a test"); err != nil && isWrong(running) {
 			t.Errorf("%s: %v is accepted, and a reload says: %v", strings.Join(l.path, "."), value, err)
 		}
 	}

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
@@ -15,7 +14,6 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/membership"
-	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -167,7 +165,7 @@ func TestRemovedNodeStaysOut(t *testing.T) {
 	})
 }
 
-// A cluster of one node, and how it recognizes an edited file.
+// A cluster of one node.
 func TestOneNode(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		text := oneService
@@ -176,44 +174,7 @@ func TestOneNode(t *testing.T) {
 		if !m.own.Load().members.IsAlone() {
 			t.Error("it is not alone")
 		}
-		testhelp.Until(t, "its file is noted", func() bool { _, err := m.file.recorded(); return err == nil })
-		same, err := m.file.wasEdited(m.config())
-		if err != nil || same {
-			t.Errorf("edited: %v, %v", same, err)
-		}
-		text += "# a remark\n"
-		if e, err := m.file.wasEdited(m.config()); err != nil || e {
-			t.Errorf("a remark is an edit: %v, %v", e, err)
-		}
 		text = "services: {www.example.test: {endpoints: [192.0.2.1]}}\n"
-		if e, err := m.file.wasEdited(m.config()); err != nil || !e {
-			t.Errorf("an edit is none: %v, %v", e, err)
-		}
-		// The same with the hash that an earlier version stored for the first text.
-		mark, path := state.ConfigHashes{Meaning: "a8617335be9f336f5c5d6abcfe261d15263449028db622ebb24574416e66c418", Files: "before a comment was added"}, filepath.Join(m.dir, membership.ConfigMarkFile)
-		present, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		earlier, _ := json.Marshal(mark)
-		if err := os.WriteFile(path, earlier, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if e, err := m.file.wasEdited(m.current.Load().cfg); err != nil || e {
-			t.Errorf("an upgrade with a new comment is an edit: %v, %v", e, err)
-		}
-		if e, err := m.file.wasEdited(m.config()); err != nil || !e {
-			t.Errorf("an edit during an upgrade is none: %v, %v", e, err)
-		}
-		if err := os.WriteFile(path, present, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		// Another version may understand the same file differently.
-		cfg := *m.current.Load().cfg
-		cfg.Spec.Static = "other"
-		if e, err := m.file.wasEdited(&cfg); err != nil || e {
-			t.Errorf("an upgrade is an edit: %v, %v", e, err)
-		}
 		m.end()
 		m.start()
 		f.await("its file is in force", func() bool { return endpointsOf(m.Node) == 1 })

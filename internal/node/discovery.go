@@ -44,15 +44,14 @@ type discovery struct {
 	clustered        bool // the node has a cluster port
 	leads            func() bool
 	decisionsChanged *lifecycle.Signal
-	file             *configFile
 
 	hostNames     *discover.Names
 	fileTroubles  fileTroubles
 	editedSources editedSources
 }
 
-// run runs the sources of the configuration in force. Services of sources that it no longer has are forgotten, but not before the files were read: they
-// may name the same services, as when a block gets another name. A source of which another node has had a newer block is left alone.
+// run runs the sources of the configuration in use. Services of sources that it no longer has are forgotten, but not
+// before the files were read: they may name the same services, as when a block gets another name.
 func (ds *discovery) run(ctx context.Context) error {
 	return ds.current.whileInForce(ctx, func(ctx context.Context, g *errgroup.Group, now *activeConfig) {
 		begun := ds.raft.State()
@@ -61,31 +60,24 @@ func (ds *discovery) run(ctx context.Context) error {
 			g.Go(func() error { return err })
 			return
 		}
+		plan := ds.planSources(now)
+		g.Go(func() error { return ds.untilPlanChanges(ctx, now, plan) })
 		var read sync.WaitGroup
 		for _, f := range now.cfg.TargetFiles {
-			if !ds.hasOlderBlock(f.Name) {
+			if slices.Contains(plan.follow, f.Name) {
 				read.Add(1)
 				g.Go(func() error { ds.readTargetFiles(ctx, f, sync.OnceFunc(read.Done)); return nil })
 			}
 		}
-		for _, name := range sourcesIn(ds.raft.State()) {
-			if now.unstored != nil { // its services may have moved to the file, which is not in force
-				break
-			}
-			if name == state.AddedSource && now.cfg.Offer != nil { // an older node has joined: its services keep answering
-				continue
-			}
-			if !slices.ContainsFunc(now.cfg.Kubernetes, func(k rota.KubernetesSource) bool { return k.Name == name }) &&
-				!slices.ContainsFunc(now.cfg.TargetFiles, func(f rota.FileSource) bool { return f.Name == name }) && !ds.hasOlderBlock(name) {
-				g.Go(func() error {
-					read.Wait()
-					ds.orderSource(ctx, "it is no longer configured", rota.Discovered{Source: name, Ended: true})
-					return nil
-				})
-			}
+		for _, name := range plan.end {
+			g.Go(func() error {
+				read.Wait()
+				ds.orderSource(ctx, "it is no longer configured", rota.Discovered{Source: name, Ended: true})
+				return nil
+			})
 		}
 		for i, s := range now.kubernetes.All() {
-			if name := now.cfg.Kubernetes[i].Name; !ds.hasOlderBlock(name) {
+			if name := now.cfg.Kubernetes[i].Name; slices.Contains(plan.follow, name) {
 				g.Go(func() error { return s.Run(ctx, ds.log.With("component", "kubernetes")) })
 				g.Go(func() error { ds.writeKubernetesEvents(ctx, s, name); return nil })
 				if inputs := newInputs(ds.raft.State(), ds.editedSources.block(name)); len(inputs) > 0 {
@@ -112,17 +104,6 @@ func (ds *discovery) untilOutdated(ctx context.Context, seen *state.State) error
 		return errReplaced
 	}
 	return nil
-}
-
-// sourcesIn returns the sources that have services or a block in force.
-func sourcesIn(st *state.State) []string {
-	out := slices.Clone(st.Catalog().Sources())
-	for _, x := range st.SourceInputs() {
-		if x.File == "" && x.Hash != "" && !slices.Contains(out, x.Source) {
-			out = append(out, x.Source)
-		}
-	}
-	return out
 }
 
 // orderSource appends that a source was added to the configuration, or removed from it. During a freeze it waits.
@@ -325,7 +306,7 @@ func (ds *discovery) unread(k *build.Kubernetes, st *state.State) string {
 		return ""
 	}
 	for _, s := range k.All() {
-		if now := s.Status(); !now.Connected && (now.Error == "" || ds.isFirstStart && st.ServiceList().Len() == 0) && !slices.Contains(st.Catalog().Sources(), now.Source) && !ds.hasOlderBlock(now.Source) {
+		if now := s.Status(); !now.Connected && (now.Error == "" || ds.isFirstStart && st.ServiceList().Len() == 0) && !slices.Contains(st.Catalog().Sources(), now.Source) && ds.follows(ds.current.Load(), now.Source) {
 			return now.Source
 		}
 	}

@@ -95,6 +95,7 @@ func TestNodeAtRest(t *testing.T) {
 					n.own.Load().raft.Close()
 				}()
 				parts.Go(func() { _ = n.own.Load().reporting.followState(ctx) })
+				parts.Go(func() { _ = n.file.Run(ctx) })
 				parts.Go(func() { _ = n.own.Load().lead(ctx) })
 				time.Sleep(5 * time.Second)
 				var all []rota.Vantage

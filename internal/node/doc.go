@@ -6,8 +6,8 @@
 //   - Start, stop, and the tasks of the leader: node.go, environment.go, parts.go, leader.go
 //   - Where events come from, and which state counts: mode.go, ownlog.go, stalls.go, states.go
 //   - Restarts and backups: restart.go, storedzones.go, backup.go
-//   - The configuration in force: reload.go, editedconfig.go, editedlog.go, editedwhen.go, editedzones.go
-//   - Services from files, Kubernetes, host names and the API: discovery.go, requests.go, editedsources.go
+//   - The configuration in use, which package configfile keeps: currentconfig.go, reload.go
+//   - Services from files, Kubernetes, host names and the API: discovery.go, sourceplan.go, requests.go, editedsources.go
 //   - Keys of signed zones: dnssec.go
 //   - Votes: probing.go, reports.go, contact.go, vantages.go
 //   - Answers: publishers.go, pair.go, betterleader.go, nameserver.go, updates.go, transfers.go, serials.go, freeze.go, local*.go

@@ -22,7 +22,7 @@ import (
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
-// The rule of editedconfig.go also holds for discover blocks and files with targets: the last edit counts, and the files of a node that joins are no edit.
+// The rule of package configfile also holds for discover blocks and files with targets: the last edit counts, and the files of a node that joins are no edit.
 // Only the leader applies them. So each node notes when its own were edited, and as leader leaves out those that are older than what is in force.
 
 // sourceEditsFile has editedSources.stored.
@@ -52,18 +52,15 @@ type editedSources struct {
 const kubernetesBlock = "kubernetes"
 
 // noteBlocks notes the discover blocks of the configuration, and whether it was edited.
-func (ds *discovery) noteBlocks() error {
+func (ds *discovery) noteBlocks() (err error) {
 	if !ds.clustered {
 		return nil
 	}
 	s := &ds.editedSources
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	cfg := ds.current.config()
-	mark, err := ds.file.configMark(cfg)
-	if err != nil {
-		return err
-	}
+	file := ds.current.Load().file
+	cfg := file.Config
 	blocks := map[string]string{}
 	for _, k := range cfg.Kubernetes {
 		blocks[k.Name] = kubernetesBlock
@@ -73,7 +70,7 @@ func (ds *discovery) noteBlocks() error {
 			return err
 		}
 	}
-	now := lastEdit{fmt.Sprint(mark.Meaning, " ", blocks), ds.raft.State().Index()}
+	now := lastEdit{fmt.Sprint(file.Mark.Meaning, " ", blocks), ds.raft.State().Index()}
 	if s.blocks == nil {
 		s.files, s.unedited = map[string][]rota.SourceInput{}, map[string]bool{}
 		if !ds.readSourceEdits() {
@@ -85,7 +82,7 @@ func (ds *discovery) noteBlocks() error {
 	}
 	s.blocks = blocks
 	maps.DeleteFunc(s.files, func(name string, _ []rota.SourceInput) bool { return blocks[name] == "" })
-	outdated := ds.file.isOutdated(mark)
+	outdated := file.Outdated
 	if outdated {
 		now.Index = 0
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 
@@ -91,64 +90,5 @@ func TestLargeZonesAreLeftOut(t *testing.T) {
 	}
 	if got := st.Revision().Zones(); len(got) != 2 || got[0].Records != nil || got[1].Records == nil {
 		t.Error("want both zones, and the records of only the small one")
-	}
-}
-
-func stateWithZones(t *testing.T, format int, zones ...rota.StaticZone) *state.State {
-	t.Helper()
-	st, err := new(state.State).Apply(state.Event{Index: 1, Kind: state.EventLead, Lead: &state.Lead{Node: "x", Term: 1, Format: format}})
-	if err == nil && zones != nil {
-		st, err = st.Apply(state.Event{Index: 2, Kind: state.EventSpec, Zones: &state.NodeZones{Node: "x", Zones: zones}})
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return st
-}
-
-func TestZonesThatAreNotInForceAreReported(t *testing.T) {
-	plain, transferred := rota.StaticZone{Name: "a.test.", Hash: "1"}, rota.StaticZone{Name: "a.test.", Hash: "2", Transferred: true}
-	for _, tt := range []struct {
-		st         *state.State
-		node, want string
-	}{
-		{stateWithZones(t, 6), "x", "when all nodes are upgraded"},
-		{stateWithZones(t, 7, plain), "x", "differs from the one in force"},
-		{stateWithZones(t, 7, plain), "y", "all must have the same"},
-		{stateWithZones(t, 7, transferred), "y", ""},
-		{new(state.State), "x", ""},
-	} {
-		got := strings.Join(rota.TroubleTexts(zoneTroubles(tt.st, state.NodeZones{Node: tt.node, Edited: true, Zones: []rota.StaticZone{transferred}})), "")
-		if !strings.Contains(got, tt.want) || tt.want == "" && got != "" {
-			t.Errorf("got %q, want %q", got, tt.want)
-		}
-	}
-}
-
-// Earlier releases gave soa.ttl to the NS records, too.
-func TestSOATTLAfterAnUpgrade(t *testing.T) {
-	const text = "dns: {zones: {a.test: {ns: n.b, soa: {ttl: 60}%s}, b.test: {ns: n.b}}}\nservices: {}\n"
-	cfg := parsed(t, text, "")
-	d := cfg.DNS
-	earlier, present, editedElsewhere := d.Earlier["a.test."], d.Packed[0], rota.StaticZone{Name: "b.test.", Hash: "edited"}
-	all := stateWithZones(t, 7, earlier, editedElsewhere).Revision().Zones()
-
-	if zonesForCluster(d, nil, 7, true)[0].Hash != earlier.Hash || upgradedZones(d, all, 7, "x") != nil {
-		t.Error("the zone changes while a node is older")
-	}
-	if zonesForCluster(d, all, 8, false)[0].Hash != earlier.Hash || zonesForCluster(d, all, 8, true)[0].Hash != present.Hash {
-		t.Error("want the zone in force for a node that joins, and the new one for an edit")
-	}
-	if got := upgradedZones(d, all, 8, "x"); len(got) != 2 || got[0].Hash != present.Hash || got[1].Hash != editedElsewhere.Hash {
-		t.Errorf("after the last upgrade: %v", got)
-	}
-	if all[0].Former = []string{present.Hash}; upgradedZones(d, all, 8, "x") != nil {
-		t.Error("an edit that has brought back the earlier TTL is undone")
-	}
-
-	var file configFile
-	had, _ := file.configMark(cfg)
-	if now, err := file.configMark(parsed(t, text, ", ttl: 60")); err != nil || !now.editedSince(had) {
-		t.Errorf("another TTL of the NS records is no edit: %v", err)
 	}
 }

@@ -62,8 +62,8 @@ func TestHostNamesInACluster(t *testing.T) {
 		c.advance(2 * time.Minute)
 		expect("an edit", "192.0.2.11 192.0.2.12")
 		for _, m := range c.nodes {
-			if n := m.running.Load(); n.file.whyDiffers() != "" {
-				t.Errorf("node %s: %s", m.name, n.file.whyDiffers())
+			if n := m.running.Load(); n.fileDifferences() != nil {
+				t.Errorf("node %s: %v", m.name, n.fileDifferences())
 			}
 		}
 		set("192.0.2.13")

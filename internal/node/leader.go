@@ -3,14 +3,12 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/rota-dns/rota/internal/cluster"
-	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node/configfile"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -32,14 +30,26 @@ func (own *ownLog) lead(ctx context.Context) error {
 			n.decisionsChanged.Fire()
 			own.reporting.agentsChanged.Fire()
 		}()
-		if err := own.orderActiveConfig(ctx); err != nil {
-			return err
-		}
-		begun := own.raft.State().Index()
 		g, ctx := errgroup.WithContext(ctx)
 		g.Go(func() error { return own.raft.Judge(ctx) })
 		g.Go(func() error { own.reporting.selfReports.Run(ctx); return nil })
-		g.Go(func() error { return own.discovery.run(ctx) })
+		fileJudged := make(chan struct{})
+		g.Go(func() error {
+			if !n.file.BeginTerm(ctx) {
+				return nil
+			}
+			close(fileJudged)
+			return own.discovery.run(ctx)
+		})
+		// A node that was edited while it was stopped must not write the services of its old file to another DNS.
+		if configfile.TermNeedsFile(own.raft.State(), own.members.IsAlone()) {
+			select {
+			case <-fileJudged:
+			case <-ctx.Done():
+				return g.Wait()
+			}
+		}
+		begun := own.raft.State().Index()
 		g.Go(func() error { own.discovery.hostNames.Run(ctx); return nil })
 		g.Go(func() error { return own.vantages.keep(ctx) })
 		// The tasks above start at once, because failovers need them. Before a publisher writes, the next leader must know this term, to use a higher one.
@@ -56,49 +66,6 @@ func (own *ownLog) lead(ctx context.Context) error {
 		g.Go(func() error { return lifecycle.RunDetached(ctx, func() { own.members.CA.RunChange(ctx) }) })
 		return g.Wait()
 	})
-}
-
-// errStillReading says that the configuration of a new leader may be older than its file, and than the stored one.
-var errStillReading = errors.New("a reload still waits for the file system")
-
-// orderActiveConfig orders the configuration in force at the beginning of a term. It does so only if there are no other
-// nodes or no services yet. If another try would not help, the node leads with the stored services.
-func (own *ownLog) orderActiveConfig(ctx context.Context) error {
-	n := own.node
-	n.reloading.Lock()
-	defer n.reloading.Unlock()
-	configured := isConfigured(own.raft.State())
-	if configured && !own.members.IsAlone() {
-		return nil
-	}
-	if configured && n.readingFile.Load() { // the reload will order the file
-		n.current.setUnstored(n.log, errStillReading)
-		return nil
-	}
-	var refusal error
-	switch err := own.appendSpec(ctx, n.current.config(), n.file.shouldApply(n.current.config()), time.Time{}); {
-	case err == nil:
-		n.file.record(n.packActiveConfig())
-	case errors.Is(err, state.ErrSeveralViews): // the node can lead with the configuration of the others
-	case errors.Is(err, cluster.ErrOlderNodes) && own.raft.State().Lead().Downgrade: // the file still has newer keys, and failovers must go on
-	default:
-		if refusal = lastingRefusal(own.raft.State(), n.current.config(), err); refusal == nil || !configured {
-			return err
-		}
-	}
-	n.current.setUnstored(n.log, refusal)
-	return nil
-}
-
-// lastingRefusal returns why another try to append a configuration would fail too, or nil. err is the result of the last try.
-func lastingRefusal(st *state.State, cfg *config.Config, err error) error {
-	if err != nil && !errors.Is(err, cluster.ErrTooLarge) {
-		_, err = stateWithConfig(st, cfg)
-	}
-	if err != nil {
-		return fmt.Errorf("%w; then run `rota reload`", err)
-	}
-	return nil
 }
 
 // leaderTroubleEvery is how often the leader looks for what it has to tell the other nodes.

@@ -93,7 +93,6 @@ func (m *leaseMode) open(*build.Built) (first, last lifecycle.Parts, _ error) {
 	}
 	last.Add("Lease", m.campaign).Troubles(m.troubles).Metrics(m.metrics)
 	last.Add("disk", m.watchDisk)
-	last.Add("refused file", m.followReloads)
 	last.Add("who notifies", m.askWhoNotifies)
 	return first, last, nil
 }
@@ -171,7 +170,6 @@ func (m *leaseMode) runTerm(ctx context.Context, l *kube.Leadership) error {
 	}
 	m.follower.pause(data)
 	defer m.follower.resume()
-	m.retryReload(ctx) // otherwise the term would bring an older file back
 	t, err := m.openTerm(l, data)
 	if err != nil {
 		return err
@@ -214,16 +212,16 @@ func (m *leaseMode) openTerm(l *kube.Leadership, data map[string][]byte) (*lease
 		Leadership: l, log: m.log, object: m.object, keys: n.keys.Store, earlier: inheritance{earlier, data[incomplete] != nil},
 		onWrite: m.follower.copyLater, urgent: make(chan struct{}, 1),
 	}}
-	n.reloading.Lock()
-	defer n.reloading.Unlock()
-	built, err := build.After(m.State(), n.current.config(), n.environment.backend)
-	if err != nil {
+	if t.own, err = m.openInTime(func() (*ownLog, error) { return m.openLog(n.current.config(), data[storedState], t.store) }); err != nil {
 		return nil, err
 	}
-	if t.own, err = m.openInTime(func() (*ownLog, error) { return m.openLog(built.Config, data[storedState], t.store) }); err != nil {
-		return nil, err
-	}
-	first, last, err := t.own.attach(built)
+	var first, last lifecycle.Parts
+	n.file.Between(func() {
+		var built *build.Built
+		if built, err = build.After(m.State(), n.current.config(), n.environment.backend); err == nil {
+			first, last, err = t.own.attach(built)
+		}
+	})
 	if err != nil {
 		return nil, errors.Join(err, t.own.close())
 	}
@@ -359,31 +357,4 @@ func (m *leaseMode) needOwnLog() (*ownLog, error) {
 
 func (m *leaseMode) checkEdit(next *config.Config) error {
 	return m.node.keys.CheckWithoutDisk(m.State(), next.DNS)
-}
-
-// followReloads calls retryReload on a standby when the leader has changed the configuration. `rota reload` reaches only the leader.
-func (m *leaseMode) followReloads(ctx context.Context) error {
-	var seen uint64
-	for changed := m.Changed(); ; changed = m.Changed() {
-		if index := m.State().Revision().Index(); index != seen && m.term.Load() == nil {
-			seen = index
-			m.retryReload(ctx)
-		}
-		if clock.Pause(ctx, time.Hour, changed) != nil {
-			return nil
-		}
-	}
-}
-
-// retryReload has a file read again that has contradicted an earlier state, or was not stored. It waits only for a short time, because the file system may hang.
-func (m *leaseMode) retryReload(ctx context.Context) {
-	if err := m.node.current.Load().failed; !errors.As(err, new(*conflictError)) && !errors.Is(err, errPassing) {
-		return
-	}
-	ended := make(chan struct{})
-	select {
-	case m.node.reloadRetries <- ended:
-	default: // one is due already
-	}
-	_ = clock.Pause(ctx, time.Second, ended) // the callers see the end of ctx
 }

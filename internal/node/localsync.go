@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -48,6 +49,9 @@ type localSync struct {
 	leader func() leaderAccess
 	asked  bool // the leader was asked in this round
 
+	editWaitsSince func() time.Time // see configfile.Current
+	behindEdit     time.Time        // since when a leader could take orders, but they wait for an edit; zero: they do not
+
 	dropped atomic.Pointer[[]droppedOrder] // the newest last
 }
 
@@ -76,8 +80,10 @@ func (s *localSync) propose(ctx context.Context) bool {
 	local, stalled := l.local.Clone(), l.stalled
 	l.mu.Unlock()
 	if stalled {
+		s.behindEdit = time.Time{}
 		return false
 	}
+	s.leaveOutOrdersAfterEdit(&local)
 	e, ok := local.Proposal(st, s.events.Now())
 	if !ok {
 		return false
@@ -106,6 +112,44 @@ func (s *localSync) propose(ctx context.Context) bool {
 	}
 	l.decide(func() { l.local.Forget(e.ID) })
 	return true
+}
+
+// editGoesFirstFor limits how long orders wait for an earlier edit. The leader may be unable to store a large edit, and
+// a drain must not wait for that.
+const editGoesFirstFor = 15 * time.Second
+
+// leaveOutOrdersAfterEdit removes the orders that were given after an edit of the file that still waits. So the leader
+// gets both in the order in which they were given. configfile.Next lets the edit wait for earlier orders.
+func (s *localSync) leaveOutOrdersAfterEdit(local *leader.Local) {
+	edited := s.editWaitsSince()
+	if edited.IsZero() {
+		s.behindEdit = time.Time{}
+		return
+	}
+	if s.behindEdit.IsZero() {
+		s.behindEdit = time.Now()
+	}
+	if time.Since(s.behindEdit) >= editGoesFirstFor {
+		return
+	}
+	for _, e := range local.Decisions().Orders {
+		if cmp.Or(e.Given, e.At).After(edited) {
+			local.Forget(e.ID)
+		}
+	}
+}
+
+// nextOrder returns when the order was given that propose sends next, or zero if there is none.
+func (s *localSync) nextOrder() time.Time {
+	l := s.local
+	l.mu.Lock()
+	local := l.local.Clone()
+	l.mu.Unlock()
+	e, ok := local.Proposal(s.committed(), s.events.Now())
+	if !ok {
+		return time.Time{}
+	}
+	return cmp.Or(e.Given, e.At)
 }
 
 // confirm asks the leader about the disputed targets, from shortly before its answer can end the copy.

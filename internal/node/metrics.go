@@ -40,7 +40,7 @@ func (r nodeMetrics) Collect(out chan<- prometheus.Metric) {
 
 func (c *currentConfig) metrics(m api.MetricWriter) {
 	now := c.Load()
-	m.Bool("rota_config_last_reload_successful", "1 while the newest configuration is in force.", now.failed == nil && now.unstored == nil)
+	m.Bool("rota_config_last_reload_successful", "1 while the newest configuration is in force.", now.file.Successful())
 	m.Time("rota_config_timestamp_seconds", "When the configuration in force was read.", now.since)
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/geo"
 	"github.com/rota-dns/rota/internal/nameserver"
+	"github.com/rota-dns/rota/internal/node/configfile"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/zonekeys"
 	"github.com/rota-dns/rota/internal/rota/clients"
@@ -121,7 +122,7 @@ type answerer struct {
 	events           eventLog
 	dns              *nameserver.Server
 	current          *currentConfig
-	file             *configFile
+	zones            configfile.Zones
 	decisionsChanged *lifecycle.Signal
 	local            *localDecider
 	unread           func(*state.State) string // see discovery.unread
@@ -145,7 +146,7 @@ func (a *answerer) run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		changed := a.events.Changed()
 		st := a.events.State()
-		if a.hasAllServices(st) && (late || a.file.hasZonesIn(st)) || late && st.ServiceList().Len() > 0 {
+		if a.hasAllServices(st) && (late || a.zones.AreIn(st, a.current.config())) || late && st.ServiceList().Len() > 0 {
 			break
 		}
 		select {

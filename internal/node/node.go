@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -17,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/history"
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/node/configfile"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/node/selfcheck"
@@ -66,27 +66,22 @@ type Node struct {
 	localFile   *localFile
 	localSync   *localSync
 	answerer    *answerer
-	file        *configFile
+	file        *configfile.Keeper
+	zones       configfile.Zones
 	keys        *zonekeys.Keeper
 	access      kubernetesAccess
 
 	apiCertificate *membership.APICertificate // for `api: {tls: auto}`, which a replica cannot have
-	certificateDue atomic.Bool                // the newest configuration waits for its first certificate
 	acme           *acmeCertificate
 
 	collector *api.Collector
 	Process
 
-	own              atomic.Pointer[ownLog] // nil on a standby; replaced with reloading held
+	own              atomic.Pointer[ownLog] // nil on a standby; replaced only within Keeper.Between
 	current          currentConfig
 	decisionsChanged lifecycle.Signal               // fired when the state, the leader or the confirmed verdicts may have changed
 	leaderTrouble    atomic.Pointer[[]rota.Trouble] // see watchLeaderTrouble
 	leadingTerm      atomic.Uint64                  // the term in which this node leads; 0: it does not
-
-	reloadRetries chan chan struct{} // for watchConfig, which closes each after its reload
-	reloadQueue   clock.Mutex        // held during a whole reload, so that files are put in force in the order in which they were read
-	readingFile   atomic.Bool        // a reload has begun, and does not hold reloading yet
-	reloading     clock.Mutex        // held while a configuration is ordered, by a reload or at the beginning of a term
 }
 
 // Process connects a node with the process that runs it.
@@ -122,10 +117,10 @@ func newNodeIn(around environment, cfg *config.Config, log *slog.Logger) (*Node,
 	if err != nil {
 		return nil, err
 	}
-	logWarnings(log, cfg)
-	n := &Node{log: log, name: cfg.Node.Name, dir: cfg.Node.DataDir, clock: clock.New(), environment: around, reloadRetries: make(chan chan struct{}, 1)}
+	configfile.LogWarnings(log, cfg)
+	n := &Node{log: log, name: cfg.Node.Name, dir: cfg.Node.DataDir, clock: clock.New(), environment: around}
 	n.stopping, n.quit = context.WithCancel(context.Background())
-	n.putInForce(built)
+	n.use(configfile.Current{Config: cfg}, built)
 	newMode, replica := newRaftMode, (*state.Node)(nil)
 	if cfg.Cluster.Election == config.Kubernetes {
 		newMode, replica = newLeaseMode, &state.Node{Name: n.name, Site: cfg.Node.Site}
@@ -177,17 +172,14 @@ func (n *Node) open(built *build.Built, replica *state.Node) error {
 		return err
 	}
 	keys.Configure(cfg.DNS)
-	n.file = &configFile{log: n.log, dir: n.dir, events: n.mode, current: &n.current, keys: keys, clustered: cfg.Cluster.Election == config.Raft, alone: n.isAlone}
-	if n.file.clustered {
-		n.file.zonesID = n.mode.Status().NodeID
-	}
+	n.openFile(cfg, keys)
 	n.openStates(cfg, replica)
 	if cfg.DNS != nil {
 		r := n.environment.restart
 		if r != nil && !lifecycle.CaughtUp(n.mode) { // this node has just joined a cluster: its last answers are those of another one
 			r.interim.Stop()
 		}
-		if n.dns, err = openNameServer(cfg.DNS, n.file.zonesID, n.states.answered, keys, r, n.environment.network, n.log); err != nil {
+		if n.dns, err = openNameServer(cfg.DNS, n.zones.NodeID, n.states.answered, keys, r, n.environment.network, n.log); err != nil {
 			return err
 		}
 		n.dns.Updates.Use(updater{n.mode, n.freeze})
@@ -242,11 +234,12 @@ func (n *Node) makeParts(keys *zonekeys.Store, isReplica bool) {
 		log: log, name: n.name, events: events, current: current, network: n.environment.network, prober: n.prober, selfCheck: n.selfCheck, local: n.local, decisionsChanged: changed,
 		contact: n.mode.contact, votesUsed: func() bool { return n.own.Load() != nil || n.local.current.Load().decidesAlone() },
 	}
-	n.answerer = &answerer{log: log, events: events, dns: n.dns, current: current, file: n.file, decisionsChanged: changed, local: n.local, unread: n.unreadCluster}
+	n.answerer = &answerer{log: log, events: events, dns: n.dns, current: current, zones: n.zones, decisionsChanged: changed, local: n.local, unread: n.unreadCluster}
 	if !isReplica { // a replica has a copy of the stored state, and its file counts only when it leads
 		n.answerer.journal, n.answerer.waitForFile = filepath.Join(n.dir, answersFile), newServiceWait
 	}
 	n.localSync = &localSync{log: log, states: &n.states, leader: n.mode.leader}
+	n.localSync.editWaitsSince = func() time.Time { return current.Load().file.EditWaitsSince }
 	n.keys = &zonekeys.Keeper{Store: keys, Source: events, Peers: n.keyPeers, Answers: refreshed(n.dns, n.states.answered)}
 	n.dnsWatch = &dnsWatch{
 		Witness: witness.New(witness.Options{Exchange: n.environment.exchange, Log: log.With("component", "witness")}),
@@ -262,15 +255,6 @@ func (n *Node) makeParts(keys *zonekeys.Store, isReplica bool) {
 	}
 	n.notifier.Notifier = notify.New(n.notifier.view, log.With("component", "notify"))
 	n.acme = newACMECertificate(n)
-}
-
-func logWarnings(log *slog.Logger, cfg *config.Config) {
-	if !log.Enabled(context.Background(), slog.LevelWarn) { // there may be thousands
-		return
-	}
-	for _, w := range cfg.Warnings {
-		log.Warn("configuration", "where", fmt.Sprintf("%s:%d:%d", w.File, w.Line, w.Column), "warning", w.Message)
-	}
 }
 
 // Run runs the node until ctx ends. The parts stop in reverse order: first the publishers, then the probes, and last
@@ -296,12 +280,6 @@ func (n *Node) Run(ctx context.Context) error {
 
 // State returns the newest committed state that this node has.
 func (n *Node) State() *state.State { return n.states.committed() }
-
-// isAlone reports whether this node's log has no other members, and never had any.
-func (n *Node) isAlone() bool {
-	own := n.own.Load()
-	return own == nil || own.members.IsAlone()
-}
 
 // Leads reports whether this node leads.
 func (n *Node) Leads() bool { return n.leadingTerm.Load() != 0 }

@@ -86,7 +86,8 @@ func (own *ownLog) close() (err error) {
 	return err
 }
 
-// attach makes this the log of its node, and puts a configuration in force. The results are those of mode.open. If the node runs, the caller holds reloading.
+// attach makes this the log of its node, and puts a configuration in force. The results are those of mode.open. If the node
+// runs, it is called within Keeper.Between.
 func (own *ownLog) attach(b *build.Built) (first, last lifecycle.Parts, err error) {
 	own.makeParts()
 	if own.net != nil {
@@ -113,12 +114,13 @@ func (own *ownLog) withPublishers(c activeConfig, b *build.Built) activeConfig {
 // detach reverses attach, after the parts have stopped.
 func (own *ownLog) detach() {
 	n := own.node
-	n.reloading.Lock()
-	defer n.reloading.Unlock()
-	n.own.Store(nil)
-	now := *n.current.Load()
-	now.publishers, now.kubernetes, now.unstored = nil, nil, nil
-	n.current.replace(now)
+	n.file.Between(func() {
+		n.own.Store(nil)
+		now := *n.current.Load()
+		now.publishers = nil
+		now.kubernetes = nil
+		n.current.replace(now)
+	})
 }
 
 // makeParts gives each part what it needs.
@@ -126,7 +128,7 @@ func (own *ownLog) makeParts() {
 	n := own.node
 	log, raft, current, changed, clustered := n.log, own.raft, &n.current, &n.decisionsChanged, own.net != nil
 	own.discovery = &discovery{
-		log: log, name: n.name, dir: n.dir, raft: raft, current: current, clustered: clustered, leads: n.Leads, decisionsChanged: changed, file: n.file,
+		log: log, name: n.name, dir: n.dir, raft: raft, current: current, clustered: clustered, leads: n.Leads, decisionsChanged: changed,
 		isFirstStart: raft.State().Index() == 0 || own.storage.inherited().incomplete,
 	}
 	own.discovery.hostNames = &discover.Names{
@@ -187,14 +189,6 @@ func (own *ownLog) order(ctx context.Context, e state.Event) (state.Event, error
 		}
 	}
 	return e, membership.APIError(err)
-}
-
-// appendUntilStop is Append for a caller that holds reloading. If a disk fails, it may wait for ever, and parts that stop before the caller wait for that lock.
-func (own *ownLog) appendUntilStop(ctx context.Context, e state.Event) (state.Event, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(own.node.stopping, cancel)()
-	return own.raft.Append(ctx, e)
 }
 
 // serve begins to answer the requests of other nodes and of agents.

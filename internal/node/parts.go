@@ -41,7 +41,8 @@ func (n *Node) processParts(first, last lifecycle.Parts) (parts lifecycle.Parts)
 	}
 	parts.Add("witness", n.dnsWatch.Run)
 	parts = append(parts, last...)
-	parts.Add("reload", n.watchConfig).Troubles(n.current.troubles).Metrics(n.current.metrics)
+	parts.Add("configuration file", n.file.Run).Troubles(n.current.troubles).Metrics(n.current.metrics)
+	parts.Add("reload", n.watchConfig)
 	parts.Add("systemd", n.notifyWhenReady)
 	parts.Add("incidents", n.incidents.run) // it stops early, so that the stop is no incident
 	parts.Add("file of notifications", n.notifier.file.run)
@@ -72,11 +73,8 @@ func (own *ownLog) parts() (parts lifecycle.Parts) {
 		parts.Add("stalls of the leader", own.exchangeStalls)
 		parts.Add("publishers without a leader", own.pairing.runAlone)
 		parts.Add("trouble of the leader", n.watchLeaderTrouble)
-		parts.Add("configuration", own.applyEditedFile).Troubles(n.file.troubles)
-		parts.Add("written keys", own.markWrittenKeys)
+		parts.Add("configuration", nil).Troubles(n.fileDifferences)
 		parts.Add("edits of sources", own.discovery.watchSourceEdits)
-	} else {
-		parts.Add("zones", own.keepZonesAfterDowngrade)
 	}
 	if own.healthd != nil {
 		parts.Add("healthagents", own.healthagents)

@@ -5,126 +5,48 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
+	"path/filepath"
 	"reflect"
 	"slices"
-	"strings"
-	"sync/atomic"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/config/source"
-	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/node/build"
-	"github.com/rota-dns/rota/internal/node/lifecycle"
-	"github.com/rota-dns/rota/internal/notify"
-	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/node/configfile"
+	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/node/zonekeys"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
-	"github.com/rota-dns/rota/internal/util/logging"
 )
 
-// activeConfig is a configuration in force, with its publishers.
-type activeConfig struct {
-	cfg        *config.Config
-	publishers []*publish.Publisher
-	kubernetes *build.Kubernetes // nil: none
-	receivers  []notify.Receiver // who is told what is wrong
-	failed     error             // why the newest file is not in force; nil: it is
-	unstored   error             // why the state does not have the services of cfg; nil: no reason is known
-	since      time.Time         // when cfg was read
-	replaced   chan struct{}     // closed when another configuration is in force
+// openFile makes the keeper of the file with which the node has started.
+func (n *Node) openFile(cfg *config.Config, keys *zonekeys.Store) {
+	n.zones = configfile.Zones{Clustered: cfg.Cluster.Election == config.Raft, WithKeys: keys.Zones}
+	marksFile := ""
+	if n.zones.Clustered {
+		n.zones.NodeID = n.mode.Status().NodeID
+		marksFile = filepath.Join(n.dir, membership.ConfigMarkFile)
+	}
+	n.file = configfile.New(configfile.Options{
+		Node: fileUser{n}, Config: cfg, Zones: n.zones, MarksFile: marksFile, Now: n.mode.Now, Log: n.log,
+	})
 }
 
-// currentConfig has the configuration in force. Each reload replaces it. Any goroutine may read it.
-type currentConfig struct{ atomic.Pointer[activeConfig] }
+// reload reads the configuration file again. The error says why the file is not in force, or which part of it needs a
+// restart.
+func (n *Node) reload(ctx context.Context, why string) error { return n.file.Reload(ctx, why) }
 
-func (c *currentConfig) config() *config.Config { return c.Load().cfg }
-
-// replace puts another configuration in force, and ends the tasks of the last one.
-func (c *currentConfig) replace(next activeConfig) {
-	next.replaced = make(chan struct{})
-	if old := c.Swap(&next); old != nil {
-		close(old.replaced)
-	}
-}
-
-// refuse notes and logs why the newest file is not in force.
-func (c *currentConfig) refuse(log *slog.Logger, err error, args ...any) {
-	failed := *c.Load()
-	failed.failed = err
-	c.Store(&failed)
-	text := "reload refused; the configuration in force stays"
-	if errors.As(err, new(*partialError)) {
-		text = "the configuration is in force, except for a part of it"
-	}
-	logProblems(log, text, err, args...)
-}
-
-// unstoredText describes activeConfig.unstored.
-const unstoredText = "the services and zones of the configuration file are not in force, so the stored ones stay"
-
-// setUnstored sets activeConfig.unstored. The caller holds Node.reloading.
-func (c *currentConfig) setUnstored(log *slog.Logger, why error) {
-	next := *c.Load()
-	if fmt.Sprint(why) == fmt.Sprint(next.unstored) {
-		return
-	}
-	if next.unstored = why; why != nil {
-		log.Warn(unstoredText, "err", why)
-	}
-	c.replace(next)
-}
-
-// errReplaced stops the publishers of a configuration that is no longer in force.
-var errReplaced = errors.New("another configuration is in force")
-
-// whileInForce calls start with the configuration in force, and after each reload with the new one, when everything that it started before
-// has ended.
-func (c *currentConfig) whileInForce(ctx context.Context, start func(context.Context, *errgroup.Group, *activeConfig)) error {
-	for {
-		now := c.Load()
-		g, gctx := errgroup.WithContext(ctx)
-		g.Go(func() error {
-			select {
-			case <-gctx.Done():
-				return nil
-			case <-now.replaced:
-				return errReplaced
-			}
-		})
-		start(gctx, g, now)
-		err := g.Wait()
-		if ctx.Err() != nil {
-			return nil
-		}
-		if !errors.Is(err, errReplaced) {
-			return err
-		}
-	}
-}
-
-// watchConfig calls reload on SIGHUP, when the content of the configuration changes, for reloadRetries, and some time after errPassing.
+// watchConfig asks for a reading on SIGHUP, and when the content of the configuration changes.
 func (n *Node) watchConfig(ctx context.Context) error {
-	edited, hangups := make(chan struct{}, 1), make(chan struct{}, 1)
-	ask := func(reload chan<- struct{}) {
-		select {
-		case reload <- struct{}{}:
-		default: // one is due already
-		}
-	}
 	g, ctx := errgroup.WithContext(ctx)
 	if n.Load != nil {
+		sources := func() (source.Files, bool) { return n.current.Load().file.Sources() }
 		g.Go(func() error {
-			return source.Watch(ctx, ReloadEvery, source.Disk{}, func() (source.Files, bool) { return n.current.Load().sources() }, func() {
-				n.file.noticeEdit(2 * ReloadEvery) // Watch needs two polls
-				ask(edited)
-			})
+			return source.Watch(ctx, ReloadEvery, source.Disk{}, sources, func() { n.file.Ask(ctx, "the file changed") })
 		})
 	}
 	g.Go(func() error {
@@ -133,178 +55,80 @@ func (n *Node) watchConfig(ctx context.Context) error {
 			case <-ctx.Done():
 				return nil
 			case <-n.Hangups:
-				n.file.noticeEdit(0)
-				ask(hangups)
+				n.reopenLog()
+				n.file.Ask(ctx, "SIGHUP")
 			}
-		}
-	})
-	g.Go(func() error {
-		var again <-chan time.Time
-		for {
-			var err error
-			select {
-			case <-ctx.Done():
-				return nil
-			case <-hangups:
-				if n.ReopenLog != nil {
-					if err := n.ReopenLog(); err != nil {
-						n.log.Error("the log file cannot be reopened; the old one stays in use", "err", err)
-					}
-				}
-				err = n.reload(ctx, "SIGHUP")
-			case <-edited:
-				err = n.reload(ctx, "the file changed")
-			case ended := <-n.reloadRetries:
-				err = n.reload(ctx, "the state has changed since the last reload failed")
-				close(ended)
-			case <-again:
-				err = n.reload(ctx, "the last reload failed because the event was not stored")
-			}
-			again = retry(err)
 		}
 	})
 	return g.Wait()
 }
 
+func (n *Node) reopenLog() {
+	if n.ReopenLog == nil {
+		return
+	}
+	if err := n.ReopenLog(); err != nil {
+		n.log.Error("the log file cannot be reopened; the old one stays in use", "err", err)
+	}
+}
+
+// fileDifferences says how the file of this node differs from the configuration in force in its cluster.
+func (n *Node) fileDifferences() []rota.Trouble {
+	return n.current.Load().file.Differences(n.State(), n.zones)
+}
+
+// fileUser is a node as configfile.Keeper sees it. configfile.Node describes the methods.
+type fileUser struct{ *Node }
+
 var errNoFile = errors.New("this configuration has no file to read again")
 
-// readAgain reads the configuration that is to replace old.
-func (p *Process) readAgain(old *config.Config) (*config.Config, error) {
-	if p.Load == nil {
-		return nil, errNoFile
+func (n fileUser) Read() configfile.Reading {
+	if n.Load == nil {
+		return configfile.Reading{Err: errNoFile}
 	}
-	next, err := p.Load()
+	next, err := n.Load()
 	if err != nil {
-		return nil, err
+		return configfile.Reading{Err: err}
 	}
-	if err := old.Sources.Lost(next.Sources); err != nil {
-		return nil, &missingIncludeError{err}
-	}
-	return next, nil
+	built, err := build.After(n.State(), next, n.environment.backend)
+	return configfile.Reading{Config: next, Built: built, Err: err, LacksRight: build.NeedsRestart(n.Limits, next)}
 }
 
-// sources returns the files that source.Watch checks for changes. After a refused edit these are the files of the refused configuration, which may name a
-// missing file that the configuration in force does not have.
-func (f *activeConfig) sources() (s source.Files, refused bool) {
-	if wrong, ok := errors.AsType[*syntax.Errors](f.failed); ok {
-		return wrong.Sources, false
+func (n fileUser) Facts(cfg *config.Config) configfile.Facts {
+	own := n.own.Load()
+	if own == nil {
+		return configfile.Facts{State: n.State(), Standby: true}
 	}
-	return f.cfg.Sources, f.failed != nil
+	st := own.raft.State()
+	return configfile.Facts{
+		State:     st,
+		Alone:     own.members.IsAlone(),
+		Vantages:  own.vantages.of(st, cfg),
+		NextOrder: n.localSync.nextOrder,
+	}
 }
 
-// reload puts the configuration file in force. The error says why this failed, or which part of the file needs a restart.
-func (n *Node) reload(ctx context.Context, why string) error {
-	n.reloadQueue.Lock()
-	defer n.reloadQueue.Unlock()
-	noticed := cmp.Or(n.file.noticed.Swap(nil), new(time.Now()))
-	defer lifecycle.NotifyReloading()()
-	n.readingFile.Store(true)
-	next, err := n.readAgain(n.current.config()) // a file system may hang, and a new term needs the lock n.reloading
-	n.reloading.Lock()
-	defer n.reloading.Unlock()
-	n.readingFile.Store(false)
-	old := n.current.config()
-	if err == nil {
-		err = n.tryReload(ctx, next, *noticed)
-	}
-	n.logEdit(ctx, why, old.ChangedKeys(n.current.config(), logging.MaxKeys)) // also after an error, changes of access are in force
-	if err != nil {
-		n.current.refuse(n.log, err, "because", why)
-		return err
-	}
-	n.log.Info("configuration in force", "because", why, "services", n.current.config().Services.Len())
-	return nil
+func (n fileUser) Changes() (state, leader <-chan struct{}) {
+	return n.mode.Changed(), n.mode.LeaderChanged()
 }
 
-// errPassing says that a valid configuration could not be put in force now.
-var errPassing = errors.New("the cluster could not store the configuration now; the node tries again")
-
-// retry returns a channel for the time of the next try after a reload, or nil if another try would not help.
-func retry(err error) <-chan time.Time {
-	if errors.Is(err, errPassing) {
-		return time.After(ReloadEvery)
+func (n fileUser) Append(ctx context.Context, e state.Event) error {
+	own := n.own.Load()
+	if own == nil {
+		return cluster.ErrNotLeader
 	}
-	return nil
-}
-
-// tryReload first does everything that can fail, and appends the event last. If the event is refused, the old zones are restored. Only changes of access
-// are in force before, so that a revoked token is refused at once.
-func (n *Node) tryReload(ctx context.Context, next *config.Config, noticed time.Time) error {
-	old := n.current.Load()
-	built, wrong := build.After(n.State(), next, n.environment.backend)
-	next, held, later := untilRestart(old.cfg, next)
-	if !held {
-		later = errors.Join(later, build.NeedsRestart(n.Limits, next))
-	}
-	setUpdateAccess(n.dns, next.DNS)
-	old, err := n.applyAccessRules(old, next)
-	switch {
-	case wrong != nil:
-		return wrong
-	case err != nil && !errors.As(err, new(*partialError)):
-		return err
-	}
-	later = errors.Join(later, err)
-	if held {
-		return &restartError{later}
-	}
-	if err := n.checkFits(n.State(), old.cfg, next); err != nil {
-		return &conflictError{err}
-	}
-	n.keys.Configure(next.DNS) // before the event that names them
-	if n.dns != nil {
-		n.dns.SetZones(n.file.zonesUntilEvent(old.cfg.DNS, next.DNS))
-		n.geoIP.Use(cmp.Or(next.DNS.GeoIP, old.cfg.DNS.GeoIP)) // the sites of both configurations may need it
-	}
-	// The event must be stored or refused even if the client disconnects. Otherwise only a part of the configuration could be in force.
-	if !n.file.shouldApply(next) {
-		if found := n.file.troubles(); found != nil {
-			n.log.Warn("the configuration file was read again, but not applied, because it was not edited", "trouble", found[0].Text())
-		}
-	} else if err := n.orderEdit(context.WithoutCancel(ctx), next, noticed); err != nil {
-		if n.dns != nil {
-			reconfigureNameServer(n.dns, n.geoIP, old.cfg.DNS)
-		}
-		return fmt.Errorf("%w: %w", errPassing, err)
-	}
-	if n.dns != nil {
-		reconfigureNameServer(n.dns, n.geoIP, next.DNS)
-	}
-	logWarnings(n.log, next)
-	build.WarnOfLimitedPrograms(n.Limits, next, n.log)
-	next = n.packConfig(next)
-	n.file.record(next)
-	built.Config = next
-	n.putInForce(built)
-	if err == nil && later != nil {
-		return &partialError{later}
-	}
+	ctx, end := own.storage.whileHeld(ctx)
+	defer end()
+	_, err := own.raft.Append(ctx, e)
 	return err
 }
 
-// orderEdit appends the event for an edited file. A standby appends none: the leader reads the same file.
-func (n *Node) orderEdit(ctx context.Context, cfg *config.Config, noticed time.Time) error {
-	if own := n.own.Load(); own != nil {
-		return own.appendEdit(ctx, cfg, noticed)
-	}
-	return nil
-}
-
-// checkFits refuses a valid configuration that contradicts the state.
-func (n *Node) checkFits(st *state.State, old, next *config.Config) error {
-	if err := errors.Join(checkAgentNames(st, next), n.file.checkZones(next), n.mode.checkEdit(next)); err != nil || !n.file.shouldApply(next) {
+func (n fileUser) Contradiction(st *state.State, inUse, next *config.Config, applies bool) error {
+	err := errors.Join(checkAgentNames(st, next), n.mode.checkEdit(next))
+	if err != nil || !applies {
 		return err
 	}
-	return checkAdded(st, old, next)
-}
-
-// putInForce makes the publishers and receivers of a configuration, and gives it to all parts.
-func (n *Node) putInForce(b *build.Built) {
-	next := activeConfig{cfg: b.Config, receivers: build.ReceiversOf(b.Config, n.environment.sender), since: time.Now()}
-	if own := n.own.Load(); own != nil {
-		next = own.withPublishers(next, b)
-	}
-	n.current.replace(next)
+	return checkAdded(st, inUse, next)
 }
 
 // checkAgentNames returns an error if an agent has the name of a node: each vantage needs its own name.
@@ -318,269 +142,102 @@ func checkAgentNames(st *state.State, next *config.Config) error {
 	return errors.Join(errs...)
 }
 
-// appendSpec appends an event with the configuration, unless it is already in force. Its actor is who asked for the reload, or this node.
-// edited is as in state.NodeZones, and given as in state.Event.
-func (own *ownLog) appendSpec(ctx context.Context, cfg *config.Config, edited bool, given time.Time) error {
-	st := own.raft.State()
-	rest, services := specOf(cfg)
-	rest.Vantages = own.vantages.of(st, cfg)
-	e, err := st.Revision().EventFor(rest, services)
-	zones := own.node.file.zones(cfg, edited)
-	change := zonesChange(st, zones)
-	err = cmp.Or(err, st.CheckZones(change)) // otherwise each new try would add a refused event to the log
-	if err != nil || e == nil && change == nil {
-		return err
-	}
-	e = cmp.Or(e, &state.Event{Kind: state.EventSpec})
-	actor, reason := cmp.Or(api.CallerName(ctx), cfg.Node.Name), "configuration"
-	e.Actor, e.Reason, e.Zones, e.Given = actor, reason, change, given
-	isEdit := e.Edit != nil || change != nil // e is not used after Append, so that its services can be freed meanwhile
-	_, err = own.appendUntilStop(ctx, *e)
-	if isEdit && (errors.Is(err, state.ErrSpecChanged) || errors.Is(err, cluster.ErrOlderNodes)) { // another node was faster, or joined with an older version
-		_, err = own.appendUntilStop(ctx, state.Event{Kind: state.EventSpec, Actor: actor, Reason: reason, Spec: state.SpecWith(rest, services), Zones: &zones, Given: given})
-	}
-	if err != nil {
-		return err
-	}
-	if edited && cfg == own.node.current.config() && isConfigured(st) { // no reload, so only the state knows what the file had before
-		own.node.logEdit(ctx, "the file differs from the stored state", config.ChangedServiceKeys(st.Catalog().ConfiguredServices(), services, logging.MaxKeys))
-	}
-	warnAboutRemoved(own.node.log, st.Catalog(), services)
-	return nil
-}
-
-// packConfig returns a configuration whose services are in the memory that the state has for the same ones, and has the next reading use it, too. Then a
-// reload costs only what it changes. Its warnings are left out: they are in the log, and there may be one for each service.
-func (n *Node) packConfig(cfg *config.Config) *config.Config {
-	services := cfg.Services.Sharing(n.State().Catalog().ConfiguredServices())
-	if n.Share != nil {
-		n.Share(services)
-	}
-	out := *cfg
-	out.Services, out.Warnings = services, nil
-	return &out
-}
-
-// packActiveConfig is packConfig for the configuration in force, which it returns. The caller holds reloading.
-func (n *Node) packActiveConfig() *config.Config {
-	now := *n.current.Load()
-	now.cfg = n.packConfig(now.cfg)
-	n.current.Store(&now)
-	return now.cfg
-}
-
-// warnAboutRemoved logs the services that were removed from the configuration, because rota leaves their records in the DNS.
-func warnAboutRemoved(log *slog.Logger, old *state.Catalog, now state.ServiceList) {
-	for v, stays := range old.ConfiguredServices().Changes(now) {
-		if stays != nil || old.Added().Named(v.Name).With(nil) != nil {
-			continue
-		}
-		elsewhere := slices.DeleteFunc(slices.Clone(v.Publish), func(p string) bool { return p == rota.Embedded })
-		if len(elsewhere) == 0 {
-			continue
-		}
-		log.Warn("a service was removed from the configuration, but its records stay in the DNS: see `rota get removed-services`, or remove them there",
-			"service", v.Name.Short(), "publishers", elsewhere)
-	}
-}
-
-// conflictError says that a valid configuration contradicts the state.
-type conflictError struct{ error }
-
-func (e *conflictError) Unwrap() error { return e.error }
-
-// restartError says that a valid configuration needs a restart.
-type restartError struct{ error }
-
-func (e *restartError) Unwrap() error { return e.error }
-
-// partialError says which part of a configuration is not in force, although all other parts are.
-type partialError struct{ error }
-
-func (e *partialError) Unwrap() error { return e.error }
-
-// missingIncludeError says that a directory with included services no longer exists. Only a reload can notice this, not a start.
-type missingIncludeError struct{ error }
-
-func (e *missingIncludeError) Unwrap() error { return e.error }
-
-// CheckReload returns an error if a node that runs with old would refuse next until it is restarted.
-func CheckReload(old, next *config.Config) error {
-	if _, held, err := untilRestart(old, next); held {
-		return err
-	}
-	return nil
-}
-
-// untilRestart returns the configuration that can be in force before a restart, and an error that names the settings that need one. If other settings
-// depend on these, held is true, and only changes of access are in force.
-func untilRestart(old, next *config.Config) (now *config.Config, held bool, err error) {
-	shown := func(v any) string {
-		if s := fmt.Sprint(v); strings.Trim(s, "{[ ]}") != "" {
-			return s
-		}
-		return "nothing"
-	}
-	var changed []string
-	fixed := func(key string, a, b any) {
-		if !reflect.DeepEqual(a, b) {
-			changed = append(changed, fmt.Sprintf("%s changed from %s to %s", key, shown(a), shown(b)))
-		}
-	}
-	listen := func(c *config.Config) []string {
-		if c.DNS == nil {
-			return nil
-		}
-		return c.DNS.Listen
-	}
-	healthagents := func(c *config.Config) string {
-		if c.Healthagent == nil {
-			return ""
-		}
-		return c.Healthagent.Listen
-	}
-	encrypted := func(c *config.Config) (dot, doh config.Encrypted) {
-		d, none := cmp.Or(c.DNS, new(config.DNS)), new(config.Encrypted)
-		return *cmp.Or(d.DoT, none), *cmp.Or(d.DoH, none)
-	}
-	fixed("node.name", old.Node.Name, next.Node.Name)
-	if old.Node.Site != old.Node.Name || next.Node.Site != next.Node.Name { // otherwise it has its default, the name
-		fixed("node.site", old.Node.Site, next.Node.Site)
-	}
-	fixed("node.data_dir", old.Node.DataDir, next.Node.DataDir)
-	a, b := old.Cluster, next.Cluster
-	fixed("cluster.election", a.Election, b.Election)
-	fixed("cluster.lease", a.Lease, b.Lease)
-	fixed("cluster.listen", a.Listen, b.Listen)
-	fixed("cluster.advertise", a.Advertise, b.Advertise)
-	fixed("cluster.join", a.Join, b.Join)
-	fixed("cluster.tls", []string{a.CertFile, a.KeyFile, a.CAFile}, []string{b.CertFile, b.KeyFile, b.CAFile})
-	if slices.ContainsFunc(a.Nodes, func(name string) bool { return !slices.Contains(b.Nodes, name) }) || len(a.Nodes) == 0 { // open connections would stay
-		fixed("cluster.nodes", a.Nodes, b.Nodes)
-	}
-	fixed("cluster.id", a.ID, b.ID)
-	fixed("cluster.raftadmin", a.RaftAdmin, b.RaftAdmin)
-	fixed("dns.listen", listen(old), listen(next))
-	held = len(changed) > 0
-	fixed("node.sandbox", old.Node.Sandbox, next.Node.Sandbox)
-	fixed("log.level", old.Log.Level, next.Log.Level)
-	fixed("log.format", old.Log.Format, next.Log.Format)
-	fixed("log.file", old.Log.File, next.Log.File)
-	fixed("metrics.prometheus.path", old.Metrics.Path, next.Metrics.Path)
-	fixed("metrics.statsd", old.Metrics.StatsD, next.Metrics.StatsD)
-	fixed("api.listen", old.API.Listen, next.API.Listen)
-	fixed("vantage.agents.healthagent.listen", healthagents(old), healthagents(next))
-	oldDoT, oldDoH := encrypted(old)
-	dot, doh := encrypted(next)
-	fixed("dns.dot", oldDoT, dot)
-	fixed("dns.doh", oldDoH, doh)
-
-	rest, mixed := "all other changes are in force", *next
-	if held {
-		rest, mixed = "until the restart, only changes of api and vantage.agents.healthagent are in force", *old
-		mixed.API, mixed.Healthagent = next.API, next.Healthagent
-	}
-	if a.Election == config.Kubernetes && b.Election != a.Election { // a replica cannot make its own certificate
-		mixed.API = withTLSOf(mixed.API, old.API)
-	}
-	mixed.Node.Sandbox, mixed.Log, mixed.Metrics = old.Node.Sandbox, old.Log, old.Metrics
-	if mixed.API.Listen != old.API.Listen {
-		mixed.API.Listen = old.API.Listen
-		// Who may read without a token depends on the address, so only what both allow counts.
-		mixed.API.AnonymousRead = old.API.AnonymousRead && next.API.AnonymousRead
-		mixed.API.AnonymousLocal = (old.API.AnonymousRead || old.API.AnonymousLocal) && (next.API.AnonymousRead || next.API.AnonymousLocal) && !mixed.API.AnonymousRead
-	}
-	if old.DNS != nil && mixed.DNS != nil {
-		mixed.DNS = new(*mixed.DNS)
-		mixed.DNS.DoT, mixed.DNS.DoH = old.DNS.DoT, old.DNS.DoH
-	}
-	if healthagents(old) != healthagents(next) {
-		mixed.Healthagent = old.Healthagent
-	}
-	var errs []error
-	for _, text := range changed {
-		errs = append(errs, fmt.Errorf("%s: restart rota to apply this, or undo the change; %s", text, rest))
-	}
-	return &mixed, held, errors.Join(errs...)
-}
-
-// applyAccessRules puts in force who may use the API and who may report as a healthagent, and the certificates of both listeners. It returns the
-// configuration that is in force then. If a certificate cannot be used, the error is a partialError, and the old certificate stays in use and in next.
-func (n *Node) applyAccessRules(old *activeConfig, next *config.Config) (*activeConfig, error) {
-	mixed, changed, unusable := *old.cfg, false, error(nil)
-	n.certificateDue.Store(false)
-	if !reflect.DeepEqual(mixed.API, next.API) {
-		admit := func(c config.API) error {
-			a, err := n.admissionOf(c)
-			if err != nil {
-				return err
-			}
-			return n.api.Admit(a)
-		}
-		if next.API.AutoTLS && !mixed.API.AutoTLS {
-			if err := admit(withTLSOf(next.API, mixed.API)); err != nil { // a revoked token must be refused even while no node can sign
-				return old, err
-			}
-			within, cancel := context.WithTimeout(context.Background(), apiCertificateTimeout)
-			_ = n.apiCertificate.RenewIfDue(within) // without a certificate, admit returns the reason below
-			cancel()
-		}
-		err := admit(next.API)
-		switch {
-		case errors.Is(err, auth.ErrNoCertificate):
-			unusable = err
-			n.certificateDue.Store(next.API.AutoTLS)
-			next.API = withTLSOf(next.API, mixed.API)
-		case err != nil:
-			return old, err
-		}
-		mixed.API, changed = next.API, true
-	}
-	if own := n.own.Load(); own != nil && own.healthd != nil && !reflect.DeepEqual(mixed.Healthagent, next.Healthagent) {
-		if err := own.healthd.UseCertificates(healthagentFiles(next.Healthagent)); err != nil {
-			unusable = errors.Join(unusable, err)
-			next.Healthagent = mixed.Healthagent
-		}
-		mixed.Healthagent, changed = next.Healthagent, true
-	}
-	if unusable != nil {
-		unusable = &partialError{fmt.Errorf("%w; the old certificate stays in use", unusable)}
-	}
-	if !changed {
-		return old, unusable
-	}
-	now := *old
-	now.cfg = &mixed
-	n.current.Store(&now)
-	return &now, unusable
-}
-
-// withTLSOf returns a configuration of the API with the certificate of another.
-func withTLSOf(c, other config.API) config.API {
-	c.CertFile, c.KeyFile, c.AutoTLS, c.ACME = other.CertFile, other.KeyFile, other.AutoTLS, other.ACME
-	return c
-}
-
-// logProblems logs why a configuration cannot be used: a record for each problem with its place, or one record for an error of
-// another kind. Lines of the configuration are not logged.
-func logProblems(log *slog.Logger, message string, err error, args ...any) {
-	wrong, ok := errors.AsType[*syntax.Errors](err)
-	if !ok {
-		log.Error(message, append(args[:len(args):len(args)], "err", err)...)
+func (n fileUser) Stage(inUse, next *config.Config) {
+	n.keys.Configure(next.DNS) // before the event that names them
+	if n.dns == nil {
 		return
 	}
-	for _, p := range wrong.Problems {
-		about := append(args[:len(args):len(args)], "file", p.File)
-		if p.Line > 0 {
-			about = append(about, "line", p.Line, "column", p.Column)
-		}
-		about = append(about, "message", p.Message)
-		if p.Hint != "" {
-			about = append(about, "hint", p.Hint)
-		}
-		log.Error(message, about...)
+	// A name server that answers from its file needs the records of both configurations, so that a name that moves
+	// between static records and services always exists.
+	zones := nameserverZones(next.DNS)
+	if len(n.State().Revision().Zones().Of(n.zones.NodeID)) == 0 {
+		zones = mergeZones(nameserverZones(inUse.DNS), zones)
 	}
-	if wrong.More > 0 {
-		log.Error(message, append(args[:len(args):len(args)], "more", wrong.More)...)
+	n.dns.SetZones(zones)
+	n.geoIP.Use(cmp.Or(next.DNS.GeoIP, inUse.DNS.GeoIP)) // the sites of both configurations may need it
+}
+
+func (n fileUser) Unstage(inUse *config.Config) {
+	if n.dns != nil {
+		reconfigureNameServer(n.dns, n.geoIP, inUse.DNS)
 	}
+}
+
+func (n fileUser) Share(services state.ServiceList) {
+	if n.Process.Share != nil {
+		n.Process.Share(services)
+	}
+}
+
+func (n fileUser) Show(file configfile.Current, built *build.Built) {
+	was := n.current.Load()
+	now := *was
+	now.cfg = file.Config
+	now.file = file
+	switch {
+	case built != nil:
+		n.keys.Configure(file.Config.DNS)
+		if n.dns != nil {
+			reconfigureNameServer(n.dns, n.geoIP, file.Config.DNS)
+		}
+		build.WarnOfLimitedPrograms(n.Limits, file.Config, n.log)
+		n.use(file, built)
+	case file.Outdated != was.file.Outdated: // its discover blocks were noted as edited
+		n.current.replace(now)
+	default:
+		n.current.Store(&now)
+	}
+	if file.Standing != was.file.Standing {
+		n.decisionsChanged.Fire()
+	}
+}
+
+// Admit also replaces the certificates of both listeners. If a certificate cannot be used, the old one stays in use.
+func (n fileUser) Admit(inUse, next *config.Config) (configfile.Access, error) {
+	setUpdateAccess(n.dns, next.DNS)
+	access := configfile.Access{API: next.API, Healthagent: next.Healthagent}
+	var unusable error
+	if !reflect.DeepEqual(inUse.API, next.API) {
+		unusable = n.admitToAPI(inUse.API, next.API)
+		if unusable != nil && !errors.Is(unusable, auth.ErrNoCertificate) {
+			return configfile.Access{}, unusable
+		}
+		if unusable != nil {
+			access.API = configfile.WithTLSOf(next.API, inUse.API)
+			access.AwaitsCertificate = next.API.AutoTLS
+		}
+	}
+	own := n.own.Load()
+	hasHealthagents := own != nil && own.healthd != nil
+	if hasHealthagents && !reflect.DeepEqual(inUse.Healthagent, next.Healthagent) {
+		if err := own.healthd.UseCertificates(healthagentFiles(next.Healthagent)); err != nil {
+			unusable = errors.Join(unusable, err)
+			access.Healthagent = inUse.Healthagent
+		}
+	}
+	if unusable != nil {
+		access.Unusable = fmt.Errorf("%w; the old certificate stays in use", unusable)
+	}
+	return access, nil
+}
+
+// admitToAPI puts in force who may use the API, and its certificate.
+func (n *Node) admitToAPI(inUse, next config.API) error {
+	admit := func(c config.API) error {
+		a, err := n.admissionOf(c)
+		if err != nil {
+			return err
+		}
+		return n.api.Admit(a)
+	}
+	if next.AutoTLS && !inUse.AutoTLS {
+		// A revoked token must be refused even while no node can sign.
+		if err := admit(configfile.WithTLSOf(next, inUse)); err != nil {
+			return err
+		}
+		within, cancel := context.WithTimeout(context.Background(), apiCertificateTimeout)
+		defer cancel()
+		_ = n.apiCertificate.RenewIfDue(within) // without a certificate, admit returns the reason
+	}
+	return admit(next)
 }

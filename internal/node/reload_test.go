@@ -18,6 +18,7 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/node/configfile"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
@@ -66,7 +67,7 @@ func TestWhatNeedsARestart(t *testing.T) {
 		next.Services, _ = state.ListOf([]rota.Service{{Name: "new.example.org."}})
 		next.API.CertFile = "new"
 		c.change(&next)
-		now, held, err := untilRestart(&base, &next)
+		now, held, err := configfile.UntilRestart(&base, &next)
 		got := ""
 		if err != nil {
 			got = err.Error()
@@ -84,12 +85,12 @@ func TestWhatNeedsARestart(t *testing.T) {
 	// Anonymous reads are the default on a loopback address, but not on the other address, which is still in use.
 	open := base
 	open.API = config.API{Listen: ":8080"}
-	if now, _, _ := untilRestart(&open, &base); now.API.AnonymousRead {
+	if now, _, _ := configfile.UntilRestart(&open, &base); now.API.AnonymousRead {
 		t.Error("whoever connects over the network may read until the restart")
 	}
 	local := base
 	local.API = config.API{Listen: "127.0.0.1:8081", AnonymousLocal: true}
-	if now, _, _ := untilRestart(&base, &local); now.API.AnonymousRead || !now.API.AnonymousLocal {
+	if now, _, _ := configfile.UntilRestart(&base, &local); now.API.AnonymousRead || !now.API.AnonymousLocal {
 		t.Errorf("from read to local: %+v", now.API)
 	}
 }
@@ -122,6 +123,7 @@ func TestRevokedTokenCountsAtOnce(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer n.own.Load().raft.Close()
+			keepFile(t, n)
 			ctx, cancel := context.WithCancel(t.Context())
 			served := make(chan error, 1)
 			go func() { served <- n.api.Run(ctx) }()
@@ -152,8 +154,7 @@ func TestRevokedTokenCountsAtOnce(t *testing.T) {
 			case <-time.After(10 * time.Second):
 				t.Error("its event stream goes on")
 			}
-			if err := <-reloaded; err != nil && !errors.Is(err, errPassing) && !errors.As(err, new(*partialError)) && !errors.As(err, new(*restartError)) &&
-				!strings.Contains(err.Error(), "there is no program rota-test-missing") {
+			if err := <-reloaded; err != nil && isWrong(n) && !strings.Contains(err.Error(), "there is no program rota-test-missing") {
 				t.Error(err)
 			}
 		})
@@ -186,12 +187,27 @@ func TestReloadNoticesLostInclude(t *testing.T) {
 	if err := errors.Join(os.MkdirAll(included, 0o700), os.WriteFile(filepath.Join(included, "www.yaml"), []byte(oneService), 0o600), os.WriteFile(path, []byte(text), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	p := Process{Load: func() (*config.Config, error) { return config.Load(path, build.WithKinds(config.Options{})) }}
-	cfg, err := p.Load()
+	load := func() (*config.Config, error) { return config.Load(path, build.WithKinds(config.Options{})) }
+	cfg, err := load()
 	if err = errors.Join(err, os.RemoveAll(included)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := p.readAgain(cfg); !errors.As(err, new(*missingIncludeError)) {
-		t.Errorf("got %v", err)
+	cfg.Node.DataDir, cfg.API.Listen, cfg.DNS.Listen = filepath.Join(dir, "data"), "", []string{"127.0.0.1:0"}
+	n, err := New(cfg, quiet)
+	if err != nil {
+		t.Fatal(err)
 	}
+	defer n.close()
+	n.Load = load
+	keepFile(t, n)
+	err = n.reload(t.Context(), "a test")
+	if found := n.current.troubles(); err == nil || len(found) != 1 || found[0].Kind != "config_include_missing" {
+		t.Errorf("got %v, and the troubles %v", err, found)
+	}
+}
+
+// isWrong reports whether the last reload has refused the file itself, so that neither waiting nor a restart helps.
+func isWrong(n *Node) bool {
+	kind := n.current.Load().file.Flaw.Kind
+	return kind != configfile.NotStored && kind != configfile.Partial && kind != configfile.NeedsRestart
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,7 +18,7 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/config/source"
 	"github.com/rota-dns/rota/internal/node/build"
-	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/node/configfile"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -58,32 +59,45 @@ func endpointsOf(n *Node) int {
 	return count
 }
 
+// keepFile runs the keeper of the file until the test ends, for a node whose other parts do not run.
+func keepFile(t *testing.T, n *Node) {
+	var keeper sync.WaitGroup
+	keeper.Go(func() {
+		if err := n.file.Run(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+	t.Cleanup(keeper.Wait)
+}
+
 // awaitLeadership waits until the node leads and its configuration is in force.
 func awaitLeadership(t *testing.T, n *Node) {
 	t.Helper()
+	keepFile(t, n)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- n.own.Load().lead(ctx) }()
-	testhelp.Until(t, "the configuration is in the state", func() bool { return endpointsOf(n) == len(n.current.Load().cfg.Services.Services()[0].Endpoints) })
+	testhelp.Until(t, "the configuration is in force", func() bool { return n.current.Load().file.Standing == configfile.InForce })
 	cancel()
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
 }
 
-// A reload is carried out completely or not at all, even if its client disconnects.
+// A reload is carried out completely, even if its client disconnects.
 func TestReloadWithoutItsClient(t *testing.T) {
 	n := newServingNode(t, 2)
 	awaitLeadership(t, n)
 	next := serviceOf(t, n.current.Load().cfg.Node.DataDir, 3)
-	n.Load = func() (*config.Config, error) { return next, nil }
-	err := n.reload(cancelledContext{t.Context()}, "a test")
-	if _, err := n.own.Load().raft.Barrier(t.Context()); err != nil { // an event that is still on its way is applied first
-		t.Fatal(err)
+	client, disconnect := context.WithCancel(t.Context())
+	n.Load = func() (*config.Config, error) {
+		disconnect()
+		return next, nil
 	}
-	if inForce := len(n.current.Load().cfg.Services.Services()[0].Endpoints); inForce != endpointsOf(n) {
-		t.Errorf("the configuration in force has %d endpoints, the state %d (%v)", inForce, endpointsOf(n), err)
-	}
+	_ = n.reload(client, "a test") // it may have ended before its client has noticed the disconnection
+	testhelp.Until(t, "the configuration in use and the state have the new endpoints", func() bool {
+		return len(n.current.config().Services.Services()[0].Endpoints) == 3 && endpointsOf(n) == 3
+	})
 }
 
 // The configuration, its reader and the state have the same services in memory.
@@ -91,12 +105,11 @@ func TestServicesAreInMemoryOnce(t *testing.T) {
 	n := newServingNode(t, 2)
 	var kept state.ServiceList
 	n.Share = func(list state.ServiceList) { kept = list }
-	once := func() bool {
-		n.reloading.Lock()
-		defer n.reloading.Unlock()
-		cfg := n.current.Load().cfg
-		return cfg.Services.Len() == 1 && kept.Len() == 1 && kept.Same(n.State().Catalog().ConfiguredServices())
+	once := func() (shared bool) {
+		n.file.Between(func() { shared = kept.Len() == 1 && kept.Same(n.State().Catalog().ConfiguredServices()) })
+		return shared && n.current.config().Services.Len() == 1
 	}
+	keepFile(t, n)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- n.own.Load().lead(ctx) }()
@@ -118,41 +131,23 @@ func TestServicesAreInMemoryOnce(t *testing.T) {
 	}
 }
 
-// cancelledContext ends as soon as somebody waits for it.
-type cancelledContext struct{ context.Context }
-
-func (cancelledContext) Done() <-chan struct{} {
-	c := make(chan struct{})
-	close(c)
-	return c
-}
-
 // A term that begins during a reload does not undo it.
 func TestTermBeginsDuringReload(t *testing.T) {
 	n := newServingNode(t, 2)
 	awaitLeadership(t, n)
-	next := serviceOf(t, n.current.Load().cfg.Node.DataDir, 3)
-	n.reloading.Lock() // as reload does
-	if err := n.own.Load().appendEdit(t.Context(), next, time.Now()); err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error, 1)
-	go func() { done <- n.own.Load().lead(ctx) }()
-	time.Sleep(200 * time.Millisecond) // enough time for the error that must not happen
-	if got := endpointsOf(n); got != 3 {
-		t.Errorf("%d endpoints while the reload is under way, want its 3", got)
-	}
-	old := n.current.Load()
-	n.current.Store(&activeConfig{cfg: next, publishers: old.publishers, since: old.since, replaced: old.replaced})
-	n.reloading.Unlock()
-	time.Sleep(50 * time.Millisecond)
-	cancel()
-	if err := <-done; err != nil {
-		t.Error(err)
-	}
-	if got := endpointsOf(n); got != 3 {
-		t.Errorf("%d endpoints after the reload, want 3", got)
+	dir := n.current.config().Node.DataDir
+	for count := 3; count < 20; count++ {
+		next := serviceOf(t, dir, count)
+		n.Load = func() (*config.Config, error) { return next, nil }
+		term, end := context.WithCancel(t.Context())
+		var begun sync.WaitGroup
+		begun.Go(func() { n.file.BeginTerm(term) })
+		err := n.reload(t.Context(), "a test")
+		begun.Wait()
+		end()
+		if got := endpointsOf(n); err != nil || got != count {
+			t.Fatalf("%d endpoints after the reload (%v), want %d", got, err, count)
+		}
 	}
 }
 
@@ -165,16 +160,18 @@ func TestReloadWhenMissingFileComes(t *testing.T) {
 		}
 	}
 	write(path, "keys: {k: {file: k.key}}\n")
-	_, err := config.Load(path, build.WithKinds(config.Options{}))
-	if err == nil {
+	n := newServingNode(t, 2)
+	n.Load = func() (*config.Config, error) { return config.Load(path, build.WithKinds(config.Options{})) }
+	keepFile(t, n)
+	if n.reload(t.Context(), "a test") == nil {
 		t.Fatal("it has a key that is not there, and is not refused")
 	}
-	now := &activeConfig{cfg: &config.Config{}, failed: err}
+	now := n.current.Load().file
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		changed, done := make(chan struct{}, 100), make(chan error, 1)
 		go func() {
-			done <- source.Watch(ctx, 5*time.Millisecond, source.Disk{}, now.sources, func() { changed <- struct{}{} })
+			done <- source.Watch(ctx, 5*time.Millisecond, source.Disk{}, now.Sources, func() { changed <- struct{}{} })
 		}()
 		time.Sleep(100 * time.Millisecond)
 		if len(changed) > 0 {
@@ -219,7 +216,7 @@ func TestReloadRefused(t *testing.T) {
 			if now.cfg != before.cfg || endpointsOf(n) != 2 {
 				t.Error("the configuration was replaced")
 			}
-			if now.failed == nil {
+			if now.file.Successful() {
 				t.Error("nobody is told that the newest configuration is not in force")
 			}
 			if got := strings.Join(n.clusterStatus().Trouble, "; "); !strings.Contains(got, c.status) {
@@ -236,8 +233,8 @@ func TestReloadRefused(t *testing.T) {
 	if err := n.reload(t.Context(), "a test"); err != nil {
 		t.Fatal(err)
 	}
-	if now := n.current.Load(); now.failed != nil || endpointsOf(n) != 3 {
-		t.Errorf("after a good reload: %v, %d endpoints", now.failed, endpointsOf(n))
+	if now := n.current.Load(); !now.file.Successful() || endpointsOf(n) != 3 {
+		t.Errorf("after a good reload: %v, %d endpoints", now.file.Flaw, endpointsOf(n))
 	}
 	select {
 	case <-before.replaced:
@@ -276,28 +273,5 @@ func TestQueriesWaitAtFirstStart(t *testing.T) {
 	cancel()
 	if err := <-done; err != nil {
 		t.Error(err)
-	}
-}
-
-// A node compares its file again if anything in the configuration in force has changed, not only services.
-func TestConfigDifferenceIsOfOneConfiguration(t *testing.T) {
-	in := rota.Spec{Services: []rota.Service{{Name: "www.example.org.", Safety: rota.DefaultSafety()}}, Static: "a"}
-	apply := func(st *state.State) *state.State {
-		next, err := st.Apply(state.Event{Index: st.Index() + 1, At: time.Now(), Kind: state.EventSpec, Spec: &in})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return next
-	}
-	st := apply(new(state.State))
-	d := configDifference{with: st.SpecWithoutServices(), marks: st.Revision().MarksFormat(), services: st.Catalog().ConfiguredServices()}
-	if !d.isOf(st) {
-		t.Error("the same configuration is compared again")
-	}
-	if in.Static = "b"; d.isOf(apply(st)) {
-		t.Error("other static records are not compared")
-	}
-	if in.Static, in.Services[0].TTL = "a", 60; d.isOf(apply(st)) {
-		t.Error("another service is not compared")
 	}
 }

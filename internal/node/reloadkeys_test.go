@@ -7,21 +7,22 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node/configfile"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // reloaded has the fields of a configuration that need no restart, by what puts a new value in force. Lists count as a whole, since they are replaced as a whole.
 var reloaded = map[string]string{
-	"appendSpec":            "Spec Services NodesVote Agents",
-	"applyAccessRules":      "API.CertFile API.KeyFile API.AutoTLS API.ACME.Email API.ACME.Names API.ACME.Directory API.ACME.CAFile API.AnonymousRead API.AnonymousLocal API.Tokens Healthagent.CertFile Healthagent.KeyFile Healthagent.ClientCAFile",
+	"configfile.Next":       "Spec Services NodesVote Agents",
+	"fileUser.Admit":        "API.CertFile API.KeyFile API.AutoTLS API.ACME.Email API.ACME.Names API.ACME.Directory API.ACME.CAFile API.AnonymousRead API.AnonymousLocal API.Tokens Healthagent.CertFile Healthagent.KeyFile Healthagent.ClientCAFile",
 	"reconfigureNameServer": "DNS.Zones DNS.Packed DNS.Earlier DNS.Keys DNS.RateLimit.PerSecond DNS.RateLimit.Slip DNS.ExemptClients DNS.NoCookies DNS.ECS DNS.GeoIP",
 	"a new activeConfig":    "Publishers Keys Ownership.Owner Ownership.Registry Ownership.Prefix Kubernetes TargetFiles Receivers",
 	"read at each use":      "Node.ProgramUser Uplink.Checks Uplink.Need Places Commands Offer.Publish Offer.Checks Offer.Networks",
 	"no key that acts":      "DNS.KeyNames Idle IdleChecks WrittenSites Files Warnings Notes API.AnonymousActs",
 }
 
-// A key that is read only at the start, and that untilRestart does not know, would seem to be in force after a reload.
+// A key that is read only at the start, and that UntilRestart does not know, would seem to be in force after a reload.
 func TestEachKeyIsReloadedOrNeedsARestart(t *testing.T) {
 	var listed []string
 	for _, names := range reloaded {
@@ -37,10 +38,10 @@ func TestEachKeyIsReloadedOrNeedsARestart(t *testing.T) {
 	for _, path := range all {
 		old, next := empty(), empty()
 		makeNonZero(t, fieldAt(next, path))
-		now, _, restart := untilRestart(old, next)
+		now, _, restart := configfile.UntilRestart(old, next)
 		switch isListed := slices.Contains(listed, path); {
 		case restart == nil && !isListed:
-			t.Errorf("Config.%s: let a reload put it in force and add it to reloaded, or add it to untilRestart", path)
+			t.Errorf("Config.%s: let a reload put it in force and add it to reloaded, or add it to UntilRestart", path)
 		case restart != nil && isListed:
 			t.Errorf("Config.%s is listed as reloaded, but: %v", path, restart)
 		case fieldAt(now, path).IsZero() == isListed:

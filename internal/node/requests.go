@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/link"
+	"github.com/rota-dns/rota/internal/node/configfile"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota"
@@ -79,6 +81,8 @@ func (r *requests) change(ctx context.Context, q state.ServiceRequest) (state.Se
 // plan returns the result that a request would have, without new stamps, and its event.
 func (r *requests) plan(st *state.State, q state.ServiceRequest) (out state.ServiceResult, e state.Event, err error) {
 	cfg, was := r.current.config(), st.Catalog().Added().Named(q.Service)
+	// A deletion needs nothing from the file, and it is the way out if the file contradicts the service.
+	deletesService := q.Delete && q.Endpoint == ""
 	switch {
 	case len(st.SpecWithoutServices().Vantages) == 0:
 		return out, e, fmt.Errorf("%w: no configuration is in force yet", api.ErrNoLeader)
@@ -86,7 +90,7 @@ func (r *requests) plan(st *state.State, q state.ServiceRequest) (out state.Serv
 		return out, e, fmt.Errorf("%w: the API changes services only when all nodes have this version of rota: finish the upgrade", api.ErrConflict)
 	case q.TakeOver && was == nil && st.Catalog().ConfiguredServices().Has(q.Service) && !feature.TakeOver.In(st.Format()):
 		return out, e, fmt.Errorf("%w: the API takes over a service of the file only when all nodes have this version of rota: finish the upgrade", api.ErrConflict)
-	case !hasOfferInForce(cfg, st): // as while a new file reaches one node after the other, so clients should try again
+	case !deletesService && !hasOfferInForce(cfg, st): // as while a new file reaches one node after the other, so clients should try again
 		return out, e, fmt.Errorf("%w: the configuration file of this node is not the one in force: ask another node, or edit and reload this file", api.ErrBusy)
 	}
 	next, warnings, err := cfg.Change(st.Catalog(), q)
@@ -175,21 +179,12 @@ func rebuild(cfg *config.Config, st *state.State, a *state.Added) (*state.Added,
 	return next, err
 }
 
-// stateWithConfig returns the state in which a configuration would be in force.
-func stateWithConfig(st *state.State, cfg *config.Config) (*state.State, error) {
-	e, err := st.Revision().EventFor(specOf(cfg))
-	if e == nil {
-		return st, err
-	}
-	return stateAfter(st, *e)
-}
-
 // checkAdded refuses a configuration that breaks something that requests have added, as it would if that stood in the file.
 func checkAdded(st *state.State, old, next *config.Config) error {
 	if st.Catalog().Added().Len() == 0 {
 		return nil
 	}
-	after, err := stateWithConfig(st, next)
+	after, err := configfile.StateWith(st, next)
 	if err != nil {
 		return err
 	}
@@ -202,7 +197,7 @@ func checkAdded(st *state.State, old, next *config.Config) error {
 		}
 	}
 	if broken != nil {
-		return fmt.Errorf("the file contradicts what the API has added; change or delete that, and reload again: %s", listed(broken))
+		return fmt.Errorf("the file contradicts what the API has added; rota applies the file as soon as you change or delete that: %s", listed(broken))
 	}
 	return nil
 }
@@ -220,13 +215,16 @@ func (r *requests) follow(ctx context.Context) error {
 				if st := r.raft.State(); due(st) && r.rebuildAll(ctx, now.cfg, st) == nil {
 					done, format = st.Revision().Index(), st.Format()
 				} else {
-					_ = clock.Pause(ctx, applyAgainAfter, nil) // the loop sees the end of ctx
+					_ = clock.Pause(ctx, rebuildAgainAfter, nil) // the loop sees the end of ctx
 				}
 			}
 			return nil
 		})
 	})
 }
+
+// rebuildAgainAfter is how long the leader waits after it could not store the services that it has built again.
+const rebuildAgainAfter = 2 * time.Second
 
 // rebuiltAtOnce is how many names one event has.
 const rebuiltAtOnce = 50

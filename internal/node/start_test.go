@@ -18,6 +18,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/node/configfile"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -105,6 +106,7 @@ func TestReloadMovesAName(t *testing.T) {
 	defer n.own.Load().raft.Close()
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
+	keepFile(t, n)
 	wg.Go(func() { n.own.Load().lead(ctx) })
 	testhelp.Until(t, "the node leads", func() bool { return n.ready() == nil })
 	wg.Go(func() { n.dns.Run(ctx) })
@@ -166,7 +168,7 @@ func TestReloadThatCannotBeOrdered(t *testing.T) {
 	before := n.current.Load().cfg
 	n.Load = func() (*config.Config, error) { return parsed(t, frame, dir, "post 5 IN A 192.0.2.2", "api"), nil }
 	err = n.reload(t.Context(), "a test")
-	if err == nil || retry(err) == nil {
+	if err == nil || n.current.Load().file.Flaw.Kind != configfile.NotStored {
 		t.Errorf("got %v, want an error after which it is tried again", err)
 	}
 	if n.current.Load().cfg != before {

@@ -2,19 +2,14 @@ package node
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/config/syntax"
-	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
-	"github.com/rota-dns/rota/internal/util/humanize"
-	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // electedWithin is how long an election takes at most if a majority of the voters runs.
@@ -57,26 +52,6 @@ func (p *Process) logTroubles() []rota.Trouble {
 	return nil
 }
 
-// troubles says why the newest file is not in force.
-func (c *currentConfig) troubles() []rota.Trouble {
-	now := c.Load()
-	err := now.failed
-	kind, what := "config_refused", "the newest configuration file is not in force, and with it this node may not start"
-	switch {
-	case now.unstored != nil && (err == nil || errors.As(err, new(*conflictError))):
-		what, err = unstoredText, cmp.Or(err, now.unstored)
-	case err == nil:
-		return nil
-	case errors.As(err, new(*partialError)):
-		kind, what = "config_partial", "a part of the newest configuration file is not in force"
-	case errors.As(err, new(*restartError)):
-		kind, what = "config_needs_restart", "the newest configuration file is in force after a restart only"
-	case errors.As(err, new(*missingIncludeError)):
-		kind, what = "config_include_missing", "the newest configuration file is not in force, and a restart would take the services of that folder out"
-	}
-	return []rota.Trouble{{Kind: kind, Cause: what + ": " + firstError(err)}}
-}
-
 // FailingPublishers returns the zones that cannot be written, if this node leads.
 func (n *Node) FailingPublishers() []string {
 	var out []string
@@ -88,19 +63,6 @@ func (n *Node) FailingPublishers() []string {
 		}
 	}
 	return out
-}
-
-// firstError returns an error of a configuration on one line: the first problem, and the number of others.
-func firstError(err error) string {
-	all, ok := errors.AsType[*syntax.Errors](err)
-	if !ok || len(all.Problems) == 0 {
-		return membership.OneLine(err)
-	}
-	s := all.Problems[0].Error()
-	if n := len(all.Problems) + all.More - 1; n > 0 {
-		s += "; and " + humanize.Count(n, "more error")
-	}
-	return text.CleanReason("%s", s+"; `rota validate` shows it")
 }
 
 // Frozen returns the freeze of this node alone, or nil.

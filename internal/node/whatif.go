@@ -8,6 +8,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/node/configfile"
 	"github.com/rota-dns/rota/internal/node/forecast"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -28,13 +29,13 @@ func (n *Node) whatIf(ctx context.Context, q api.Question) (*api.Forecast, error
 		p.Writes = append(p.Writes, publish.PastWrite{At: e.At, Published: *e.Published})
 	}
 	if q.Reload {
-		p.ReadEdit = func() (forecast.Edit, error) { return own.readDraft(q.State, p.Config) }
+		p.ReadEdit = func() (forecast.Edit, error) { return own.readDraft(ctx, q.State, p.Config) }
 	}
 	return forecast.Make(ctx, q, p)
 }
 
 // readDraft returns what a reload would put in force if the drafts had replaced their files.
-func (own *ownLog) readDraft(st *state.State, old *config.Config) (edit forecast.Edit, err error) {
+func (own *ownLog) readDraft(ctx context.Context, st *state.State, old *config.Config) (edit forecast.Edit, err error) {
 	n := own.node
 	if n.LoadDraft == nil {
 		return edit, errNoFile
@@ -44,23 +45,25 @@ func (own *ownLog) readDraft(st *state.State, old *config.Config) (edit forecast
 	if len(drafts) > 0 {
 		read = "Read in place of the file: " + humanize.Names(drafts, 5)
 	}
+	applies := false
 	if err == nil {
-		err = errors.Join(old.Sources.Lost(next.Sources), st.Catalog().Validate(next.Spec, next.Services), n.checkFits(st, old, next))
+		applies, err = n.file.Judge(ctx, next)
+		err = errors.Join(old.Sources.Lost(next.Sources), st.Catalog().Validate(next.Spec, next.Services), err)
 	}
 	if err != nil {
 		return edit, fmt.Errorf("%w\n%s", err, read)
 	}
-	next, held, later := untilRestart(old, next)
+	next, held, later := configfile.UntilRestart(old, next)
 	if held {
 		return edit, fmt.Errorf("the reload would say: %w", later)
 	}
 	edit.Notes = []string{read}
 	if later = errors.Join(later, build.NeedsRestart(n.Limits, next)); later != nil {
-		edit.Notes = append(edit.Notes, "The reload would say: "+firstError(later))
+		edit.Notes = append(edit.Notes, "The reload would say: "+configfile.FirstError(later))
 	}
-	if n.file.shouldApply(next) {
+	if applies {
 		edit.Config = next
-		edit.Spec, _ = specOf(next)
+		edit.Spec, _ = configfile.SpecOf(next)
 		edit.Spec.Vantages = own.vantages.of(st, next)
 	}
 	return edit, nil

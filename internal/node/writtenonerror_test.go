@@ -1,11 +1,15 @@
 package node
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/rota-dns/rota/internal/node/configfile"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -22,15 +26,15 @@ services: {www.example.test: {endpoints: [192.0.2.1], check: load, publish: bind
 		synctest.Test(t, func(t *testing.T) {
 			c := newQuickCluster(t, dir, text, nil, inMode(modeRaft, 2))
 			m := c.nodes[1]
-			file := m.running.Load().file
-			had, err := file.recorded()
-			c.must(err)
+			path := filepath.Join(m.dir, membership.ConfigMarkFile)
+			var had configfile.Marks
+			c.must(lifecycle.ReadJSON(path, &had))
 			c.must(m.terminate())
 			m.editFile("ping:", keys+"ping:")
 			cfg, err := m.config()
 			c.must(err)
 			had.Files = cfg.Sources.Fingerprint() // as if the last version had read this file
-			c.must(file.store(had))
+			c.must(lifecycle.WriteJSON(path, had))
 			m.start()
 			time.Sleep(20 * time.Second)
 			if id := m.running.Load().State().TargetIDs()[0]; strings.Contains(string(id), rota.ExpectAllRules) != want {

@@ -23,52 +23,6 @@ import (
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
-// The fingerprint of static zones is part of their serial, and nodes compare it. If it changed for the same zones, it
-// would count as an edit.
-func TestStaticFingerprint(t *testing.T) {
-	const all = `dns:
-  zones:
-    b.test: {ns: [ns.a.test]}
-    a.test:
-      soa: {mname: m.a.test, retry: 1, expire: 2, ttl: 3}
-      ns: [ns.b.test, ns.c.test]
-      records: |
-        $TTL 60
-        b 5 MX 10 Mail
-        b 6 MX 9 mail
-        mail A 192.0.2.2
-        mail A 192.0.2.1
-        mail AAAA 2001:DB8::1
-        t TXT "a b" c
-        s SRV 1 2 3 www
-        raw TYPE1 \# 4 c0000203
-        caa CAA 0 issue "ca.test"
-        sub NS ns.sub
-        ns.sub A 192.0.2.9
-        *.w CNAME mail
-        Bücher PTR www.Bücher.test.
-`
-	for in, want := range map[string]string{
-		`dns: {listen: ":53", zones: {lb.example.org: {ns: [ns1.example.org, ns2.example.org]}}}`:                      "66fd3b22a7f0929d9aed955b933bc0db",
-		`dns: {zones: {lb.example.org: {ns: [ns1.example.org], ttl: 0, soa: {rname: a@b.c, minimum: 0, refresh: 0}}}}`: "78f6086014813773faddedb48563335e",
-		all: "ae406c8ca074383a7376770cede34392",
-	} {
-		if got, _ := specOf(parsed(t, "%s", in+"\nservices: {}\n")); got.Static != want {
-			t.Errorf("%s\ngot %s, want %s", in, got.Static, want)
-		}
-	}
-	// As the release d2cfa608 stores them.
-	for in, want := range map[string]string{
-		all: "7c96b45312aa1fa4773d05305dfa964e",
-		`dns: {zones: {a.test: {ns: ns.example.org, soa: {ttl: 60}, records: "w A 192.0.2.1"}, b.test: {soa: {ttl: 60}, records: "@ NS ns.example.org."},
-  c.test: {ns: ns.example.org, ttl: 2d, soa: {ttl: 0}}, d.test: {ns: ns.example.org}}}`: "e48db788c4df328de6488271da25c4c8",
-	} {
-		if got, _ := zonesHashes(parsed(t, "%s", in+"\nservices: {}\n").DNS); got != want {
-			t.Errorf("%s\nthe hash of the packed zones is %s, want %s", in, got, want)
-		}
-	}
-}
-
 // Every zone text that the configuration accepts is answered by the name server: each record at its name, or a referral
 // if the name is delegated.
 func TestStaticRecordsAreAnswered(t *testing.T) {

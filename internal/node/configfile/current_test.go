@@ -1,4 +1,4 @@
-package node
+package configfile
 
 import (
 	"errors"
@@ -20,7 +20,7 @@ func TestFirstError(t *testing.T) {
 		{errors.New("gone"), "gone"},
 		{errors.Join(errors.New("one"), errors.New("two")), "one; two"},
 	} {
-		if got := firstError(c.err); got != c.want {
+		if got := FirstError(c.err); got != c.want {
 			t.Errorf("got %q, want %q", got, c.want)
 		}
 	}

@@ -1,0 +1,144 @@
+package configfile
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+)
+
+// Mark has the hashes by which a node recognizes a version of its file. Earlier releases compare the same hashes, so
+// they must not change: neither an upgrade nor a downgrade may look like an edit.
+type Mark struct {
+	state.ConfigHashes
+	Records string `json:"records,omitempty"` // see zonesHashes; empty: from a release without it, or no zones
+}
+
+// editedSince is state.ConfigHashes.EditedSince, also for an edit that only this release sees.
+func (m Mark) editedSince(had Mark) bool {
+	recordsDiffer := had.Records != "" && m.Records != had.Records
+	return m.EditedSince(had.ConfigHashes) || recordsDiffer
+}
+
+// Marks is what a node of a cluster remembers about its file. The zero value says that nothing is known, as on a node
+// that has just joined.
+type Marks struct {
+	Mark                 // of the file that the node accepted last
+	Waiting *WaitingEdit `json:"waiting,omitempty"`
+}
+
+// WaitingEdit is a version of the file whose event is not stored yet.
+type WaitingEdit struct {
+	Mark  Mark      `json:"mark"`
+	Since time.Time `json:"since"` // when the node first noticed this version
+}
+
+func (m Marks) known() bool { return m.Mark != Mark{} }
+
+// meaningPrefix tells the present kind of state.ConfigHashes.Meaning from that of earlier releases.
+const meaningPrefix = "2:"
+
+// hasEarlierMeaning reports whether an earlier release has stored the marks, with another kind of hash.
+func (m Marks) hasEarlierMeaning() bool {
+	return m.known() && !strings.HasPrefix(m.Meaning, meaningPrefix)
+}
+
+// showEdit reports whether a file differs from the file that the node accepted last.
+func (m Marks) showEdit(f *File) bool {
+	if !m.known() {
+		return false
+	}
+	mark := f.Mark
+	if m.hasEarlierMeaning() {
+		mark.Meaning = f.earlierMeaning
+	}
+	return mark.editedSince(m.Mark)
+}
+
+// whileWaiting returns the marks with the time of an edit. A version keeps the time at which it was first noticed,
+// also after a restart.
+func (m Marks) whileWaiting(f *File) Marks {
+	if m.Waiting == nil || f.Mark.editedSince(m.Waiting.Mark) {
+		m.Waiting = &WaitingEdit{Mark: f.Mark, Since: f.Noticed}
+	}
+	return m
+}
+
+// SpecOf returns everything of a configuration that decisions depend on, with a hash of the static records.
+func SpecOf(cfg *config.Config) (rota.Spec, state.ServiceList) {
+	rest := cfg.Spec
+	if cfg.DNS != nil {
+		rest.Static = cfg.DNS.Fingerprint()
+	}
+	return rest, cfg.Services
+}
+
+// hasher calculates marks. It keeps the hashes of the last services, because the first hash of 100,000 services takes
+// a second.
+type hasher struct {
+	services state.ListHash
+}
+
+// markFile sets the hashes with which Marks.showEdit compares a file.
+func (h *hasher) markFile(f *File, stored Marks) (err error) {
+	if f.Mark, err = h.markOf(f.Config); err != nil {
+		return err
+	}
+	if stored.hasEarlierMeaning() && f.Mark.Files != stored.Files {
+		f.earlierMeaning, err = earlierMeaning(f.Config)
+	}
+	return err
+}
+
+func (h *hasher) markOf(cfg *config.Config) (Mark, error) {
+	rest, list := SpecOf(cfg)
+	rest.Vantages = nil
+	services, err := h.services.Of(list)
+	if err != nil {
+		return Mark{}, err
+	}
+	h.services = services
+	meaning, err := json.Marshal(struct {
+		Spec     rota.Spec
+		Services []byte
+		Agents   []config.Agent
+		Nodes    bool
+	}{state.UnmarkedSpec(rest), services.Sum[:], cfg.Agents, cfg.NodesVote})
+	if err != nil {
+		return Mark{}, err
+	}
+	templates, err := json.Marshal(rest.Registers)
+	if err != nil {
+		return Mark{}, err
+	}
+	var mark Mark
+	mark.Meaning = meaningPrefix + hexSum(meaning)
+	mark.Files = cfg.Sources.Fingerprint()
+	mark.Marks = hexSum(append(templates, services.Marks[:]...))
+	mark.Quorum = fmt.Sprintf("written=%t", rest.Quorum.Written)
+	mark.Zones, mark.Records = zonesHashes(cfg.DNS)
+	return mark, nil
+}
+
+// earlierMeaning returns state.ConfigHashes.Meaning as earlier releases stored it.
+func earlierMeaning(cfg *config.Config) (string, error) {
+	rest, services := SpecOf(cfg)
+	rest.Vantages = nil
+	meaning, err := json.Marshal(struct {
+		Spec   *rota.Spec
+		Agents []config.Agent
+		Nodes  bool
+	}{new(state.UnmarkedSpec(*state.SpecWith(rest, services))), cfg.Agents, cfg.NodesVote})
+	return hexSum(meaning), err
+}
+
+func hexSum(b []byte) string {
+	sum := sha256.Sum256(b)
+	return hex.EncodeToString(sum[:])
+}

@@ -1,0 +1,68 @@
+package configfile
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"log/slog"
+
+	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/util/files"
+)
+
+// marksFile keeps the Marks of a node in its data directory. The copy in memory counts, so a full disk changes no
+// decision before the next start.
+type marksFile struct {
+	log     *slog.Logger
+	path    string // empty: the node has no cluster port, and needs no marks
+	marks   Marks
+	unsaved bool // the last write has failed
+}
+
+// load reads the marks. If they are damaged, the file counts as not edited: to put an old file in force would be worse
+// than to wait for the next edit.
+func (f *marksFile) load() {
+	if f.path == "" {
+		return
+	}
+	var stored Marks
+	err := lifecycle.ReadJSON(f.path, &stored)
+	if err == nil {
+		f.marks = stored
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		f.log.Error("it is unknown whether the configuration file was edited while this node was stopped, "+
+			"so the node does not apply the file; if it was edited, change a setting in it and run `rota reload`",
+			"file", f.path, "err", err)
+	}
+}
+
+// set stores other marks.
+func (f *marksFile) set(marks Marks) {
+	if marks != f.marks {
+		f.marks = marks
+		f.save()
+	}
+}
+
+// saveAgain repeats a write that has failed.
+func (f *marksFile) saveAgain() {
+	if f.unsaved {
+		f.save()
+	}
+}
+
+// save leaves room in the file, so that a waiting edit fits into it on a full disk, too.
+func (f *marksFile) save() {
+	if f.path == "" {
+		return
+	}
+	text, err := json.Marshal(f.marks)
+	if err == nil {
+		err = files.WritePadded(f.path, text, 2*len(text))
+	}
+	f.unsaved = err != nil
+	if err != nil {
+		f.log.Error("the hash of the configuration file could not be stored; after a restart, this node may treat "+
+			"the file as newly edited, and undo a later edit on another node", "file", f.path, "err", err)
+	}
+}

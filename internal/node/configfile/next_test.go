@@ -1,0 +1,235 @@
+package configfile
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+)
+
+const ownZone = "dns: {zones: {example.test: {ns: [ns.example.net]}}}\n"
+
+func parsed(t testing.TB, text string) *config.Config {
+	t.Helper()
+	cfg, err := config.Parse("rota.yaml", []byte(text), build.WithKinds(config.Options{HostName: "a"}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return cfg
+}
+
+var noon = time.Date(2027, 1, 1, 12, 0, 0, 0, time.UTC)
+
+// fileWith returns a file with one service that has this endpoint.
+func fileWith(t testing.TB, endpoint string) File {
+	t.Helper()
+	f := File{Config: parsed(t, ownZone+"services: {www.example.test: {endpoints: ["+endpoint+"]}}\n"), Noticed: noon}
+	if err := new(hasher).markFile(&f, Marks{}); err != nil {
+		t.Fatal(err)
+	}
+	return f
+}
+
+func applied(t testing.TB, st *state.State, e state.Event) *state.State {
+	t.Helper()
+	e.Index = st.Index() + 1
+	e.At = noon
+	next, err := st.Apply(e)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return next
+}
+
+// emptyState returns a state without a configuration, whose nodes all know a format.
+func emptyState(t testing.TB, format int) *state.State {
+	return applied(t, new(state.State), state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: format}})
+}
+
+// inputFor returns the input of a follower that runs with a file, has stored its marks, and has an empty state.
+func inputFor(t testing.TB, f File) Input {
+	f.InUse = true
+	f.accepted = true
+	withKeys := func(node string, d *config.DNS) state.NodeZones { return state.NodeZones{Node: node, Zones: d.Packed} }
+	return Input{
+		File:          f,
+		Marks:         Marks{Mark: f.Mark},
+		State:         emptyState(t, 9),
+		Now:           noon,
+		Zones:         Zones{NodeID: "a", Clustered: true, WithKeys: withKeys},
+		Vantages:      []rota.Vantage{{Name: "a", Site: "a"}},
+		NextOrder:     func() time.Time { return time.Time{} },
+		Contradiction: func(bool) error { return nil },
+	}
+}
+
+// stateOf returns a state in which a file is in force.
+func stateOf(t testing.TB, f File, format int, withZones bool) *state.State {
+	in := inputFor(t, f)
+	in.State = emptyState(t, format)
+	e, err := in.specEvent(true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !withZones {
+		e.Zones = nil
+	}
+	return applied(t, in.State, in.State.Revision().ForAllNodes(*e))
+}
+
+// describe puts a step into words.
+func describe(s Step) string {
+	words := []string{map[Standing]string{Waiting: "waiting", InForce: "in force", Refused: "refused", Older: "older"}[s.Standing]}
+	switch e := s.Event; {
+	case e == nil:
+	case s.Due && e.Given.IsZero():
+		words = append(words, "append services")
+	case s.Due:
+		words = append(words, "append services given at "+e.Given.Format("15:04"))
+	case e.Edit == nil && e.Spec == nil:
+		words = append(words, "append zones")
+	default:
+		words = append(words, "append marks")
+	}
+	if s.Accept {
+		words = append(words, "accept")
+	}
+	if s.Marks.Waiting != nil {
+		words = append(words, "remember the edit")
+	}
+	return strings.Join(words, ", ")
+}
+
+func TestNext(t *testing.T) {
+	own, other := fileWith(t, "192.0.2.1"), fileWith(t, "192.0.2.2")
+	type change = func(*Input)
+	var (
+		leads      change = func(in *Input) { in.Role.Leads = true }
+		termBegins change = func(in *Input) { in.Role.Leads, in.Role.TermBegins = true, true }
+		alone      change = func(in *Input) { in.Role.Alone = true }
+		standby    change = func(in *Input) { in.Role.Standby = true }
+		wasStandby change = func(in *Input) { in.File.wasStandby = true }
+		wasApplied change = func(in *Input) { in.File.Applied = true }
+		reloaded   change = func(in *Input) { in.File.InUse, in.File.accepted = false, false }
+		edited     change = func(in *Input) { in.Marks.Mark = other.Mark }
+		joined     change = func(in *Input) { in.Marks, in.File.accepted = Marks{}, false }
+		hasOwn     change = func(in *Input) { in.State = stateOf(t, own, 9, true) }
+		hasOther   change = func(in *Input) { in.State = stateOf(t, other, 9, true) }
+		lacksZones change = func(in *Input) { in.State = stateOf(t, other, 9, false) }
+		paused     change = func(in *Input) { in.File.notBefore = noon.Add(time.Second) }
+		contradict change = func(in *Input) { in.Contradiction = func(bool) error { return errors.New("no") } }
+	)
+	newer := func(n Newer) change { return func(in *Input) { in.Newer = n } }
+	orderAt := func(d time.Duration) change {
+		return func(in *Input) { in.NextOrder = func() time.Time { return noon.Add(d) } }
+	}
+	waitsSinceAnHour := func(f File) change {
+		return func(in *Input) { in.Marks.Waiting = &WaitingEdit{Mark: f.Mark, Since: noon.Add(-time.Hour)} }
+	}
+	refusedBefore := func(events uint64) change {
+		return func(in *Input) { in.File.refusal, in.File.refusedAt = errors.New("no"), in.State.Index()-events }
+	}
+	const editEvent = "waiting, append services given at 12:00, remember the edit"
+	for _, tt := range []struct {
+		name    string
+		changes []change
+		want    string
+	}{
+		{"nothing has changed", []change{hasOwn}, "in force"},
+		{"another node was edited", []change{hasOther}, "older"},
+		{"a new leader has an older file", []change{hasOther, termBegins}, "older"},
+		{"a reload without an edit", []change{hasOther, reloaded}, "older, accept"},
+		{"a node has joined with another file", []change{hasOther, joined}, "older, accept"},
+		{"a node has joined, and the state lacks its zones", []change{lacksZones}, "older, append zones"},
+		{"a reload of an edit", []change{hasOther, edited, reloaded}, editEvent},
+		{"a start with an edit", []change{hasOther, edited}, editEvent},
+		{"a copy of the edit in force", []change{hasOwn, edited, reloaded}, "in force, accept"},
+		{"an edit keeps its time after a restart", []change{hasOther, edited, waitsSinceAnHour(own)}, "waiting, append services given at 11:00, remember the edit"},
+		{"a further edit has its own time", []change{hasOther, edited, waitsSinceAnHour(other)}, editEvent},
+		{"a waiting edit keeps its marks", []change{hasOwn, waitsSinceAnHour(other), newer(NewerWaits)}, "in force, remember the edit"},
+		{"an edit that was undone is forgotten", []change{hasOwn, waitsSinceAnHour(other)}, "in force"},
+		{"a newer edit replaces that of the start", []change{hasOther, edited, newer(NewerWaits)}, "waiting"},
+		{"an edit after a failed append", []change{hasOther, edited, paused}, "waiting"},
+		{"an edit after a command", []change{hasOther, edited, reloaded, orderAt(-time.Second)}, "waiting, remember the edit"},
+		{"an edit before a command", []change{hasOther, edited, reloaded, orderAt(time.Second)}, editEvent},
+
+		{"an edit contradicts the state", []change{hasOther, edited, reloaded, contradict}, "refused"},
+		{"a refusal by the same state", []change{hasOther, edited, reloaded, refusedBefore(0)}, "refused"},
+		{"a refusal by an earlier state", []change{hasOther, edited, reloaded, refusedBefore(1)}, editEvent},
+		{"a refusal of a moment ago", []change{hasOther, edited, reloaded, refusedBefore(1), paused}, "refused"},
+
+		{"the first leader", []change{termBegins}, "waiting, append services"},
+		{"another node has removed all services", []change{leads}, "older, append zones"},
+		{"a single node before its election", []change{hasOther, alone}, "waiting"},
+		{"a single node leads", []change{hasOther, alone, leads}, "waiting, append services"},
+		{"a single node reloads", []change{hasOther, alone, reloaded}, "waiting, append services"},
+		{"a single node has restored a backup", []change{hasOther, alone, termBegins, wasApplied}, "in force"},
+		{"a single node starts while a reading hangs", []change{hasOther, alone, leads, newer(NewerUnread)}, "waiting, append services"},
+
+		{"a standby", []change{hasOther, standby}, "waiting"},
+		{"a standby reloads", []change{hasOther, standby, reloaded}, "waiting, accept"},
+		{"a standby's edit contradicts the state", []change{hasOther, standby, reloaded, contradict}, "refused"},
+		{"a new holder", []change{hasOther, alone, leads, wasStandby}, "waiting, append services"},
+		{"a new holder whose reading hangs", []change{hasOther, alone, leads, wasStandby, newer(NewerUnread)}, "waiting"},
+		{"a new holder whose newest file is refused", []change{hasOther, alone, leads, wasStandby, newer(NewerRefused)}, "older"},
+		{"the same without a stored configuration", []change{alone, leads, wasStandby, newer(NewerRefused)}, "waiting, append services"},
+	} {
+		in := inputFor(t, own)
+		for _, change := range tt.changes {
+			change(&in)
+		}
+		if got := describe(Next(in)); got != tt.want {
+			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
+		}
+	}
+}
+
+// After the last node was upgraded, the leader adds the marks of written keys. Other nodes do so only if it has not.
+func TestMarksAfterAnUpgrade(t *testing.T) {
+	f := File{Config: parsed(t, ownZone+"services: {www.example.test: {endpoints: [192.0.2.1], safety: {fail_open_below: 50%}}}\n")}
+	in := inputFor(t, f)
+	in.State = applied(t, stateOf(t, f, 6, false), state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 2, Format: 9}})
+	in.State = applied(t, in.State, *Next(in).Event) // the zones
+	in.LacksMarksSince = noon
+	if s := Next(in); s.Event != nil || !s.Wake.Equal(noon.Add(followersMarkAfter)) {
+		t.Errorf("a follower: %s, until %v", describe(s), s.Wake)
+	}
+	late, leader := in, in
+	late.Now = noon.Add(followersMarkAfter)
+	leader.Role.Leads = true
+	for _, in := range []Input{late, leader} {
+		s := Next(in)
+		if got := describe(s); got != "in force, append marks" {
+			t.Fatalf("got %q", got)
+		}
+		in.State = applied(t, in.State, *s.Event)
+		if got := describe(Next(in)); got != "in force" {
+			t.Errorf("after the event: %q", got)
+		}
+	}
+}
+
+// The keeper calls Next after each event, so a call that finds nothing changed must not look at the services.
+func BenchmarkNextWithoutAChange(b *testing.B) {
+	for _, services := range []int{10, 10_000} {
+		b.Run(fmt.Sprint(services), func(b *testing.B) {
+			var text strings.Builder
+			text.WriteString(ownZone + "services:\n")
+			for i := range services {
+				fmt.Fprintf(&text, "  s%d.example.test: {endpoints: [192.0.2.1]}\n", i)
+			}
+			in := inputFor(b, File{Config: parsed(b, text.String())})
+			in.State = stateOf(b, in.File, 9, true)
+			in.File = Next(in).File
+			for b.Loop() {
+				in.File = Next(in).File
+			}
+		})
+	}
+}

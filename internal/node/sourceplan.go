@@ -1,0 +1,111 @@
+package node
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node/configfile"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/clock"
+)
+
+// Only a file that is in force ends or replaces a source. For example, an edit on node a removes a discover block, and
+// writes the block's service into the file. If the state refuses that file, or a later edit on node b wins, the service
+// still belongs to the block. Node a would remove the name from the DNS if it ended the source when it leads.
+
+// sourcePlan says what a leader does with the sources of services. All other sources stay as they are.
+type sourcePlan struct {
+	follow []string // the node reads them with its own block
+	end    []string // the node forgets their services
+}
+
+func (p sourcePlan) equal(other sourcePlan) bool {
+	return slices.Equal(p.follow, other.follow) && slices.Equal(p.end, other.end)
+}
+
+// planSources returns what this node does with the sources while it leads.
+func (ds *discovery) planSources(now *activeConfig) (plan sourcePlan) {
+	own := blocksOf(now.cfg)
+	for _, name := range own {
+		if ds.follows(now, name) {
+			plan.follow = append(plan.follow, name)
+		}
+	}
+	if now.file.Standing != configfile.InForce {
+		return plan
+	}
+	for _, name := range sourcesIn(ds.raft.State()) {
+		// An older node has turned the services from the API into a source. They keep answering.
+		isFromAPI := name == state.AddedSource && now.cfg.Offer != nil
+		if !isFromAPI && !slices.Contains(own, name) && !ds.hasOlderBlock(name) {
+			plan.end = append(plan.end, name)
+		}
+	}
+	return plan
+}
+
+// follows reports whether this node, as the leader, reads a source with the block in its own file.
+func (ds *discovery) follows(now *activeConfig, source string) bool {
+	if ds.hasOlderBlock(source) {
+		return false
+	}
+	if now.file.Standing == configfile.InForce {
+		return true
+	}
+	st := ds.raft.State()
+	exists := slices.Contains(sourcesIn(st), source)
+	if slices.ContainsFunc(now.cfg.Kubernetes, func(k rota.KubernetesSource) bool { return k.Name == source }) {
+		return exists // see kubernetesBlock
+	}
+	if !ds.clustered { // the state has no hashes of blocks, so the block may be another than the one in force
+		return false
+	}
+	own := ds.editedSources.block(source)
+	inForce := st.SourceInputs().InForce(own).Hash
+	if inForce == "" { // an older release has stored no hash
+		return exists
+	}
+	return inForce == own.Hash
+}
+
+// untilPlanChanges returns errReplaced when the file has got another standing, and the sources need another plan.
+func (ds *discovery) untilPlanChanges(ctx context.Context, planned *activeConfig, plan sourcePlan) error {
+	standing := planned.file.Standing
+	for {
+		changed := ds.decisionsChanged.Wait()
+		if now := ds.current.Load(); now.file.Standing != standing {
+			standing = now.file.Standing
+			if !ds.planSources(now).equal(plan) {
+				return errReplaced
+			}
+		}
+		if clock.Pause(ctx, time.Hour, changed) != nil {
+			return nil
+		}
+	}
+}
+
+// blocksOf returns the names of the discover blocks that are sources.
+func blocksOf(cfg *config.Config) (names []string) {
+	for _, f := range cfg.TargetFiles {
+		names = append(names, f.Name)
+	}
+	for _, k := range cfg.Kubernetes {
+		names = append(names, k.Name)
+	}
+	return names
+}
+
+// sourcesIn returns the sources that have services or a block in force.
+func sourcesIn(st *state.State) []string {
+	out := slices.Clone(st.Catalog().Sources())
+	for _, x := range st.SourceInputs() {
+		if x.File == "" && x.Hash != "" && !slices.Contains(out, x.Source) {
+			out = append(out, x.Source)
+		}
+	}
+	return out
+}
