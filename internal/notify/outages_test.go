@@ -17,7 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/status"
 )
 
-// The times that docs/guides/notify.md states, with the default wait. They count from the last change of the problem or of the leader, and from the time at which a
+// The times that docs/reference/notifications.md states, with the default wait. They count from the last change of the problem or of the leader, and from the time at which a
 // receiver that failed is tried again.
 const (
 	toldWithin = 6 * time.Minute // and the patience of its kind

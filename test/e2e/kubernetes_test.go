@@ -111,7 +111,7 @@ func (m *manual) await(command string, texts ...string) {
 	}
 }
 
-// follow runs commands of "Five minutes", for a domain, and checks what the page says of each.
+// follow runs commands of "Install rota with Helm", for a domain, and checks what the page says of each.
 func (m *manual) follow(domain string, commands []string) {
 	m.t.Helper()
 	both := []string{m.workers[0].addr, m.workers[1].addr}
@@ -135,7 +135,7 @@ func (m *manual) follow(domain string, commands []string) {
 		}
 	}
 	// The delegation names the name server as the zone itself does.
-	server := regexp.MustCompile(`IN NS (\S+)\.lb\n`).FindStringSubmatch(m.section("Five minutes"))[1] + "." + domain
+	server := regexp.MustCompile(`IN NS (\S+)\.lb\n`).FindStringSubmatch(m.section("Install rota with Helm"))[1] + "." + domain
 	m.await("dig @NODE +short NS "+domain, server)
 	m.await("dig @NODE +short "+server, both...)
 	m.awaitPods("rota", 2)
@@ -215,12 +215,12 @@ func (m *manual) remove(namespace, command string) {
 	m.until("the pods have ended", func() bool { return len(m.podsOf(namespace, "")) == 0 })
 }
 
-// "Five minutes" with the chart, and the days after it.
+// "Install rota with Helm" with the chart, and the days after it.
 func TestKubernetesChart(t *testing.T) {
 	t.Parallel()
 	const name = "web.lb.example.org"
 	m := newManual(t, 2)
-	steps := m.commands("Five minutes")
+	steps := m.commands("Install rota with Helm")
 	m.follow("lb.example.org", steps)
 	if !testhelp.Continues(t, "the days after the installation") {
 		return
@@ -238,7 +238,7 @@ func TestKubernetesChart(t *testing.T) {
 	load.stop()
 	m.loseNode(name, true)
 	m.remove("rota", "helm uninstall rota --namespace rota")
-	m.run(m.commands("Starting from nothing")[0])
+	m.run(m.commands("Reinstall without the old state")[0])
 	m.aloneThenRaft(steps[1])
 }
 
@@ -249,7 +249,7 @@ func (m *manual) mistakeInTheValues() {
 	if _, err := m.try(helmUpgrade + "--set kubernetes.intervall=2s"); err == nil {
 		m.t.Error("an upgrade with a misspelt key succeeds")
 	}
-	m.await(m.commands("Upgrades")[1], "intervall", "did you mean")
+	m.await(m.commands("Upgrade rota or change its values")[1], "intervall", "did you mean")
 	if config := m.run("kubectl get -n rota configmap/rota -o yaml"); strings.Contains(config, "intervall") {
 		m.t.Errorf("the pods have got the wrong configuration:\n%s", config)
 	}
@@ -262,7 +262,7 @@ func (m *manual) changeOfValues() {
 	m.write("values.yaml", fmt.Sprintf(`{secrets: [acme], config: {keys: {%s: {file: /secrets/acme/tsig.key}}, dns: {zones: {lb.example.org: {update: {key: %[1]s}}}},
   services: {ping.lb.example.org: {endpoints: [%s], check: "icmp://{}"}}}}`, strings.TrimSuffix(peers.DefaultKey().Name, "."), m.client.addr))
 	m.run("kubectl create secret generic -n rota acme --from-file=tsig.key")
-	m.run(m.commands("Upgrades")[0])
+	m.run(m.commands("Upgrade rota or change its values")[0])
 	m.awaitPods("rota", 2)
 	m.await("kubectl exec -n rota ds/rota -- rota status ping.lb.example.org", "1 of 1 endpoint up")
 }
@@ -318,11 +318,11 @@ func (m *manual) aloneThenRaft(install string) {
 	if _, err := m.try(helmUpgrade + "--set mode=raft"); err == nil || !strings.Contains(err.Error(), "two upgrades") {
 		m.t.Fatalf("an upgrade that would never end: %v", err)
 	}
-	m.run(strings.Join(m.commands("From one pod to three"), "\n"))
+	m.run(strings.Join(m.commands("Grow from one pod to three"), "\n"))
 	threeVoters()
 	works("in mode raft", 3, m.node)
 
-	for _, command := range m.commands("A pod has lost its disk") {
+	for _, command := range m.commands("Replace the lost disk of a pod") {
 		m.await(command)
 	}
 	threeVoters()
@@ -336,15 +336,15 @@ func (m *manual) aloneThenRaft(install string) {
 	m.await("kubectl exec -n rota rota-0 -- rota get overrides", "kept")
 }
 
-// "Five minutes" with rota.yaml, and then the other manifests.
+// "Install rota with Helm" with rota.yaml, and then the other manifests.
 func TestKubernetesManifests(t *testing.T) {
 	testhelp.Full(t)
 	t.Parallel()
 	const name = "web.lb.example.net"
 	m := newManual(t, 2)
-	steps := m.commands("Five minutes")
+	steps := m.commands("Install rota with Helm")
 	m.run(steps[0])
-	m.run(m.commands("Without Helm")[0])
+	m.run(m.commands("Install without Helm")[0])
 	m.follow("lb.example.net", steps[2:])
 	m.loseNode(name, false)
 
@@ -371,7 +371,7 @@ func TestKubernetesManifests(t *testing.T) {
 	load.stop()
 	m.api.Restart()
 	m.remove("rota", "kubectl delete -n rota daemonset/rota service/rota-dns && kubectl delete service web")
-	m.run(m.commands("Starting from nothing")[0])
+	m.run(m.commands("Reinstall without the old state")[0])
 
 	m.withoutARight()
 	m.dnslbSteps()
@@ -410,7 +410,7 @@ func (m *manual) imageOf(manifest string) string {
 func (m *manual) dnslbSteps() {
 	m.t.Helper()
 	m.images.pushProgram(m.imageOf("deploy/kubernetes/coredns.yaml"), peers.KubernetesProgram(m.t, "coredns"))
-	for _, command := range m.commands("CoreDNS as the name server") {
+	for _, command := range m.commands("Use CoreDNS as the name server") {
 		m.run(command)
 	}
 	one, two := m.workers[0], m.workers[1]

@@ -41,13 +41,13 @@ func TestTwoClusters(t *testing.T) {
 	testhelp.Full(t)
 	testhelp.Alone(t)
 	c := startTwoClusters(t)
-	for _, command := range c.commands("Set up") {
+	for _, command := range c.commands("Set up both clusters") {
 		c.run(command)
 	}
 	c.ams.spread("web")
 	c.fra.spread("web")
 	c.answers("at the start", service, c.ams)
-	steps := c.commands("Try a failover")
+	steps := c.commands("Test a failover")
 	c.run(steps[0])
 	c.answers("without a pod in ams", service, c.fra)
 	c.await(steps[1], "no pod of the application is ready")

@@ -43,7 +43,7 @@ type testCase struct {
 	do    func(*cluster)
 }
 
-// cases has every kind of problem, and every case of the table for Nagios in docs/guides/monitoring.md.
+// cases has every kind of problem, and every case for Nagios in docs/guides/monitoring.md.
 var cases = []testCase{
 	{name: "all is well", level: ok, says: "4 of 4 endpoints up", do: func(*cluster) {}},
 	{name: "maintenance", level: ok, says: "1 with an override", do: override(rota.ActionMaintenance, a)},
