@@ -8,7 +8,7 @@ import (
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
-// failureCase simulates a row of the table "What to type" in a cluster of three nodes, a, b and c.
+// failureCase simulates a row of the table "Failures that you must repair" in a cluster of three nodes, a, b and c.
 type failureCase struct {
 	whole  bool              // all three nodes run at the beginning and at the end, so these cases share one cluster
 	before string            // shell commands that cause the failure
@@ -58,7 +58,7 @@ var failureCases = map[string]failureCase{
 		words:  map[string]string{"NODE": "c", "HOST:PORT": "127.0.1.3:3648"}, on: []string{"a"},
 		after: `await leads c`,
 	},
-	"a node was removed, and is to come back": {
+	"you have removed a node, and want it back": {
 		whole:  true,
 		before: `rota cluster remove c --config a.yaml; await says c '^TROUBLE.*rota (--config c.yaml )?cluster join TOKEN' && end c`,
 		words:  map[string]string{"DIR": "c"}, on: []string{"a", "", "c"},
@@ -148,7 +148,7 @@ type row struct {
 	commands []string
 }
 
-// Every command in the table "What to type" solves the problem in its row.
+// Every command in the table "Failures that you must repair" solves the problem in its row.
 func TestWhatToType(t *testing.T) {
 	testhelp.Full(t)
 	t.Parallel()
