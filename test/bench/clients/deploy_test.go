@@ -23,7 +23,7 @@ const restartTime = 10 * time.Second
 // deploy runs the script of the manual after some definitions. The main server of the first case has the script's address.
 func (l *lab) deploy(x *testCase, definitions string) {
 	definitions += fmt.Sprintf("rota() { %q \"$@\" --config %q >&2; }\nsystemctl() { echo \"$1\"; read -r done; }\n", l.binary, l.config())
-	script := exec.Command("sh", "-c", definitions+strings.ReplaceAll(l.example("outages.md", "Deploy scripts"), l.cases[0].main, x.main))
+	script := exec.Command("sh", "-c", definitions+strings.ReplaceAll(l.example("outages.md", "deploy script"), l.cases[0].main, x.main))
 	done, orders := l.start(x.event.name, script)
 	if !orders.Scan() || orders.Text() != "restart" {
 		l.t.Errorf("%s: the script has not restarted the server", x.event.name)
