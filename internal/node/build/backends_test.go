@@ -69,12 +69,23 @@ func hasRow(page, row string) bool {
 	return regexp.MustCompile("\n\\| (`\\w+`, )*" + regexp.QuoteMeta(first) + "(, `\\w+`)* \\|" + regexp.QuoteMeta(rest) + "\n").MatchString(page)
 }
 
-// Every type of publishers has an example on the page, a backend is made of it, and the table says what that promises.
-func TestBackendsPage(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/guides/providers.md")
-	if err != nil {
-		t.Fatal(err)
+// providerPages returns the text of the guide to providers, which has most examples, and of the reference, which has the table.
+func providerPages(t *testing.T) string {
+	t.Helper()
+	var text strings.Builder
+	for _, name := range []string{"docs/guides/providers.md", "docs/reference/providers.md"} {
+		page, err := os.ReadFile(filepath.Join("../../..", name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		text.Write(page)
 	}
+	return text.String()
+}
+
+// Every type of publishers has an example in the manual, a backend is made of it, and the table says what that promises.
+func TestBackendsPage(t *testing.T) {
+	page := providerPages(t)
 	dir := t.TempDir()
 	for name, text := range map[string]string{
 		"tsig.key": "key k { algorithm hmac-sha256; secret \"bm90IGEgc2VjcmV0LCBvbmx5IGFuIGV4YW1wbGUgISE=\"; };", "provider.token": "0123456789abcdef",
@@ -85,7 +96,7 @@ func TestBackendsPage(t *testing.T) {
 		}
 	}
 	seen := map[string]string{}
-	for i, m := range yamlBlock.FindAllStringSubmatch(string(page), -1) {
+	for i, m := range yamlBlock.FindAllStringSubmatch(page, -1) {
 		path := filepath.Join(dir, fmt.Sprintf("%d.yaml", i))
 		if err := os.WriteFile(path, []byte(strings.ReplaceAll(m[1], "/etc/rota/", dir+"/")), 0o600); err != nil {
 			t.Fatal(err)
@@ -118,7 +129,7 @@ func TestBackendsPage(t *testing.T) {
 			if seen[p.Type] == "" {
 				seen[p.Type] = row
 			}
-			if !hasRow(string(page), row) {
+			if !hasRow(page, row) {
 				t.Errorf("the table lacks\n%s", row)
 			}
 			if len(p.Zones) > 0 && len(p.Primaries()) == 0 { // these ask the DNS for others

@@ -66,7 +66,7 @@ services: {www.example.org: {endpoints: [192.0.2.1], check: "tcp://{}:80", publi
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile("../../../docs/guides/providers.md")
+	page, err := os.ReadFile("../../../docs/reference/providers.md")
 	if row := "| `libdns` | " + guarantees(b.Capabilities()) + " |"; err != nil || !strings.Contains(string(page), row) {
 		t.Errorf("the page of backends lacks %s: %v", row, err)
 	}

@@ -69,7 +69,7 @@ func upState(t *testing.T, services ...rota.Service) *state.State {
 	return st
 }
 
-// Two leaders, one after the other, write the status of Services of a real API server with the rights that docs/guides/providers.md names.
+// Two leaders, one after the other, write the status of Services of a real API server with the rights that docs/reference/providers.md names.
 func TestServiceStatusesWithAPIServer(t *testing.T) {
 	t.Parallel()
 	const count = 120 // more than one Write
