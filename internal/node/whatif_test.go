@@ -115,7 +115,7 @@ func TestForecastInACluster(t *testing.T) {
 			if err != nil || dataOf(out.Answers[0].After) != want || !strings.Contains(fmt.Sprint(out.Answers[0].Why), why) {
 				t.Fatalf("%s: %+v, %v; want %s", step, out, err, want)
 			}
-			if time.Sleep(10 * time.Second); n.State() != q.State || n.current.Load() != active || bind.Backend.(*mock.Backend).Counter() != writes {
+			if time.Sleep(10 * time.Second); n.State() != q.State || n.current.Load().replaced != active.replaced || bind.Backend.(*mock.Backend).Counter() != writes {
 				t.Fatalf("%s: the question caused an event, a reload or a write", step)
 			}
 		}

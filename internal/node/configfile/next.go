@@ -43,6 +43,7 @@ type File struct {
 	earlierMeaning string    // see Marks.hasEarlierMeaning
 	accepted       bool      // see Step.Accept
 	wasStandby     bool      // see mayBeOutdated
+	behindOrder    bool      // see waitForOrder
 	readAnew       bool      // see onErrorEvent
 	sendWhole      bool      // the state has refused an event with only the differences
 	refusal        error     // why the state with the index refusedAt does not take the file
@@ -238,12 +239,11 @@ func (s *Step) apply(in Input, edited bool) {
 	case in.Now.Before(f.notBefore):
 		s.Wake = f.notBefore
 		return
-	case f.refusal == nil && in.hasOrderBefore(s.Given):
-		s.Marks = marks
-		s.Reason = errOrderFirst
-		s.Wake = in.Now.Add(lookAtOrdersEvery)
+	case f.behindOrder && in.hasOrderBefore(s.Given):
+		s.waitForOrder(in)
 		return
 	}
+	f.behindOrder = false
 	replacesZones := edited || in.Role.Alone
 	if s.refuse(in, in.contradiction(replacesZones)) {
 		return
@@ -258,6 +258,9 @@ func (s *Step) apply(in Input, edited bool) {
 		s.Accept = true
 		s.Standing = InForce
 		s.Marks = Marks{Mark: f.Mark}
+	case in.hasOrderBefore(s.Given):
+		s.Marks = marks
+		s.waitForOrder(in)
 	default:
 		if competes {
 			e.Given = s.Given
@@ -265,6 +268,13 @@ func (s *Step) apply(in Input, edited bool) {
 		s.Event = e
 		s.Marks = marks
 	}
+}
+
+// waitForOrder holds the event back. Until the command was sent, the event is not made again.
+func (s *Step) waitForOrder(in Input) {
+	s.File.behindOrder = true
+	s.Reason = errOrderFirst
+	s.Wake = in.Now.Add(lookAtOrdersEvery)
 }
 
 // hasOrderBefore reports whether a command has to reach the leader before an edit. For example, a person orders a

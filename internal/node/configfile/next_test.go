@@ -157,6 +157,7 @@ func TestNext(t *testing.T) {
 		{"a newer edit replaces that of the start", []change{hasOther, edited, newer(NewerWaits)}, "waiting"},
 		{"an edit after a failed append", []change{hasOther, edited, paused}, "waiting"},
 		{"an edit after a command", []change{hasOther, edited, reloaded, orderAt(-time.Second)}, "waiting, remember the edit"},
+		{"a reload that changes nothing after a command", []change{hasOwn, alone, reloaded, orderAt(-time.Second)}, "in force, accept"},
 		{"an edit before a command", []change{hasOther, edited, reloaded, orderAt(time.Second)}, editEvent},
 
 		{"an edit contradicts the state", []change{hasOther, edited, reloaded, contradict}, "refused"},
