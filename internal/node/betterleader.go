@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -13,157 +14,221 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/membership"
-	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/scenario"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
-// A leader hands over its leadership if it cannot reach a DNS that another node can reach.
+// A leader hands over its leadership if it cannot write to a DNS to which another node can write.
 const (
 	dnsLostAfter     = scenario.DNSLostAfter
 	askBetterEvery   = 10 * time.Second // between two rounds of questions
 	askBetterTimeout = 10 * time.Second // for all nodes to answer
 	tryDNSTimeout    = 8 * time.Second  // for a node to try its DNS servers
+	maxAskedZones    = 3                // of one publisher, because each costs the other nodes a request
 )
 
-// handover finds nodes that reach the DNS better than this one.
+// handover finds a node that can write to more DNS servers than this one.
 type handover struct {
 	raft    *cluster.Node
 	net     *membership.Network // nil: the node runs alone
 	current *currentConfig
+	trials  *trials
+	frozen  func() string // why this node may publish nothing, or ""
 
-	betterLeaders atomic.Pointer[betterLeaders]
+	successor atomic.Pointer[successor]
 }
 
 // dnsReach is a node's answer to membership.DNSReachPath.
 type dnsReach struct {
-	Unreachable []string `json:"unreachable"` // publishers that cannot reach their DNS from that node
+	leader.Reach
+	Unreachable []string `json:"unreachable"` // for older leaders, which read nothing else: publishers that are not in Reach
 }
 
-// unreachablePublishers returns the publishers that cannot reach the DNS of any of their zones.
-func (h *handover) unreachablePublishers() []string {
-	var out []string
-	for _, p := range h.current.Load().publishers {
-		if s := p.Status(); reachesNoZone(s) {
-			out = append(out, p.Name())
+// reach returns to which DNS a node with these results can write.
+func (r trialResults) reach() leader.Reach {
+	out := leader.Reach{Publishers: []string{}, Except: map[string][]rota.Name{}}
+	for _, report := range r.Publishers {
+		if report.DryRun {
+			out.DryRun = append(out.DryRun, report.Publisher)
+		}
+		if report.FailsEverywhere() {
+			continue
+		}
+		out.Publishers = append(out.Publishers, report.Publisher)
+		for _, f := range report.Faults {
+			out.Except[report.Publisher] = append(out.Except[report.Publisher], f.Zone)
 		}
 	}
 	return out
 }
 
-// reachesNoZone reports whether a publisher that has zones gets no answer for any of them.
-func reachesNoZone(s publish.Status) bool {
-	for _, z := range s.Zones {
-		if !isUnreachable(z.Reasons) {
-			return false
+// losses returns the faults of which another node may be free. overdue means that trials have shown one of them for
+// dnsLostAfter, so a node that was elected with a refused key need not wait again. A refused write is never overdue:
+// a new leader writes at once, which may end it.
+func (r trialResults) losses(now time.Time) (lost []leader.Loss, overdue bool) {
+	for _, name := range r.Missing {
+		lost = append(lost, leader.Loss{Publisher: name})
+	}
+	for _, report := range r.Publishers {
+		asked := 0
+		for _, f := range report.Faults {
+			if !f.MayBeLocal() {
+				continue
+			}
+			if asked < maxAskedZones {
+				lost = append(lost, leader.Loss{Publisher: report.Publisher, Zone: f.Zone})
+				asked++
+			}
+			isLasting := f.Confirmed && now.Sub(f.Since) >= dnsLostAfter
+			if isLasting && f.Source != publish.FoundByWrite {
+				overdue = true
+			}
 		}
 	}
-	return len(s.Zones) > 0 || isUnreachable(s.Lost)
+	return lost, overdue
 }
 
-func isUnreachable(rs []*provider.Reason) bool {
-	return slices.ContainsFunc(rs, func(r *provider.Reason) bool { return r.Code == provider.CodeUnreachable })
-}
-
-// watchDNSReach returns cluster.ErrUnfit if this leader cannot reach a DNS for a while, another voter reaches more than
-// this node, and leadership may be handed over now.
+// watchDNSReach returns cluster.ErrUnfit if this leader cannot write to a DNS for a while, another voter can write
+// more than this node, and leadership may be handed over now.
 func (h *handover) watchDNSReach(ctx context.Context) error {
 	if h.net == nil {
 		return nil
 	}
-	since := time.Time{}
-	for {
-		if err := clock.Pause(ctx, time.Second, nil); err != nil {
-			return nil
-		}
-		lost := h.unreachablePublishers()
-		switch {
-		case len(lost) == 0:
-			since = time.Time{}
-			continue
-		case since.IsZero():
-			since = time.Now()
-		}
-		if time.Since(since) < dnsLostAfter || !h.raft.MayTransfer() {
+	var lostSince, askedAt time.Time
+	for clock.Pause(ctx, time.Second, nil) == nil {
+		lost, overdue := h.trials.results().losses(time.Now())
+		if len(lost) == 0 {
+			lostSince = time.Time{}
 			continue
 		}
-		if ms := h.findBetterLeaders(ctx, lost); len(ms) > 0 {
-			h.betterLeaders.Store(&betterLeaders{time.Now(), ms})
-			return fmt.Errorf("%w: the publishers %v cannot reach their DNS from this node, and %s can reach more of them", cluster.ErrUnfit, lost, ms[0].Label())
+		if lostSince.IsZero() {
+			lostSince = time.Now()
 		}
-		since = time.Now().Add(askBetterEvery - dnsLostAfter)
+		isLasting := overdue || time.Since(lostSince) >= dnsLostAfter
+		if !isLasting || time.Since(askedAt) < askBetterEvery || !h.raft.MayTransfer() {
+			continue
+		}
+		if m, found := h.findSuccessor(ctx, lost); found {
+			h.successor.Store(&successor{time.Now(), m.ID})
+			return fmt.Errorf("%w: it cannot write with the publishers %v, and %s can write more", cluster.ErrUnfit, publishersOf(lost), m.Label())
+		}
+		askedAt = time.Now()
 	}
+	return nil
 }
 
-// betterLeaders are the nodes that reach the DNS better than this node. It is never changed.
-type betterLeaders struct {
-	at      time.Time
-	members []cluster.Member
+func publishersOf(lost []leader.Loss) []string {
+	var names []string
+	for _, l := range lost {
+		names = append(names, l.Publisher)
+	}
+	return slices.Compact(names)
 }
 
-// betterLeadersFor is how long these answers count. Within that time leadership is handed over.
-const betterLeadersFor = 30 * time.Second
-
-// findBetterLeaders returns the voters that reach every DNS that this node reaches, and at least one more.
-func (h *handover) findBetterLeaders(ctx context.Context, lost []string) (out []cluster.Member) {
+// findSuccessor lets the other voters try their publishers again, and returns the first that proves better than this
+// node. It does not wait for the others, because a dead node would delay the failover by askBetterTimeout.
+func (h *handover) findSuccessor(ctx context.Context, lost []leader.Loss) (cluster.Member, bool) {
 	ctx, cancel := context.WithTimeout(ctx, askBetterTimeout)
 	defer cancel()
-	var asked []cluster.Member
-	for _, m := range h.raft.Members() {
-		if m.Voter && !m.Self && h.raft.CheckSuccessor(m.ID) == nil {
-			asked = append(asked, m)
-		}
+	question := url.Values{}
+	for _, l := range lost {
+		question.Add(l.Publisher, string(l.Zone))
 	}
-	fits := make([]bool, len(asked))
-	var wg sync.WaitGroup
-	for i, m := range asked {
-		wg.Go(func() {
-			var f dnsReach
-			fits[i] = h.net.Call(ctx, m.ID, http.MethodGet, membership.DNSReachPath, nil, &f) == nil && leader.ReachesMore(f.Unreachable, lost)
+	path := membership.DNSReachPath + "?" + question.Encode()
+	var first atomic.Pointer[cluster.Member]
+	var requests sync.WaitGroup
+	for _, m := range h.raft.Members() {
+		if !m.Voter || m.Self || h.raft.CheckSuccessor(m.ID) != nil {
+			continue
+		}
+		requests.Go(func() {
+			var there dnsReach
+			if h.net.Call(ctx, m.ID, http.MethodGet, path, nil, &there) == nil && h.isBetter(there.Reach, lost) {
+				first.CompareAndSwap(nil, &m)
+				cancel()
+			}
 		})
 	}
-	wg.Wait()
-	for i, m := range asked {
-		if fits[i] {
-			out = append(out, m)
+	requests.Wait()
+	if m := first.Load(); m != nil {
+		return *m, true
+	}
+	return cluster.Member{}, false
+}
+
+// isBetter compares an answer with what this node knows now, because the DNS may have come back during the question.
+func (h *handover) isBetter(there leader.Reach, asked []leader.Loss) bool {
+	here := h.trials.results()
+	lost, _ := here.losses(time.Now())
+	lost = slices.DeleteFunc(lost, func(l leader.Loss) bool { return !slices.Contains(asked, l) })
+	return leader.ReachesMore(there, here.reach(), lost)
+}
+
+// successor is a node that can write more than this node. It is never changed.
+type successor struct {
+	at time.Time
+	id string
+}
+
+// successorFor is how long its answer counts. Within that time leadership is handed over.
+const successorFor = 30 * time.Second
+
+// checkBetterLeader returns an error unless a voter has just proved that it can write more than this node.
+func (h *handover) checkBetterLeader(_ context.Context, m cluster.Member) error {
+	s := h.successor.Load()
+	if s == nil || s.id != m.ID || time.Since(s.at) > successorFor {
+		return errors.New("it cannot write to more DNS servers than this node")
+	}
+	return nil
+}
+
+// serveReach answers membership.DNSReachPath. The query has, by publisher, the zones that the leader has lost.
+func (h *handover) serveReach(w http.ResponseWriter, r *http.Request) {
+	membership.NodeHandler(membership.MaxRequest, func(ctx context.Context, _ link.Identity, _ struct{}) (dnsReach, error) {
+		return h.tryDNS(ctx, r.URL.Query()), nil
+	})(w, r)
+}
+
+// tryDNS tries all publishers of this node now. A publisher whose trial does not end in time counts as unreachable.
+func (h *handover) tryDNS(ctx context.Context, lost url.Values) dnsReach {
+	ctx, cancel := context.WithTimeout(ctx, tryDNSTimeout)
+	defer cancel()
+	publishers := h.current.Load().publishers
+	answered := make([]bool, len(publishers))
+	var tries sync.WaitGroup
+	for i, p := range publishers {
+		tries.Go(func() { answered[i] = h.tryPublisher(ctx, p, lost) })
+	}
+	tries.Wait()
+	var results trialResults
+	for i, p := range publishers {
+		if answered[i] && h.frozen() == "" {
+			results.Publishers = append(results.Publishers, p.AccessReport())
+		}
+	}
+	out := dnsReach{Reach: results.reach(), Unreachable: []string{}}
+	for _, name := range h.trials.namedByServices() {
+		if !slices.Contains(out.Publishers, name) {
+			out.Unreachable = append(out.Unreachable, name)
 		}
 	}
 	return out
 }
 
-// checkBetterLeader returns an error unless a voter is known to reach the DNS better than this node.
-func (h *handover) checkBetterLeader(_ context.Context, m cluster.Member) error {
-	a := h.betterLeaders.Load()
-	if a == nil || time.Since(a.at) > betterLeadersFor || !slices.ContainsFunc(a.members, func(x cluster.Member) bool { return x.ID == m.ID }) {
-		return errors.New("it does not reach the DNS better than this node")
-	}
-	return nil
-}
-
-// tryDNS checks which publishers reach their DNS from this node. It only reads.
-func (h *handover) tryDNS(ctx context.Context, _ link.Identity, _ struct{}) (dnsReach, error) {
-	ctx, cancel := context.WithTimeout(ctx, tryDNSTimeout)
-	defer cancel()
-	publishers := h.current.Load().publishers
-	blind := make([]bool, len(publishers))
-	var wg sync.WaitGroup
-	for i, p := range publishers {
-		wg.Go(func() {
-			plan, err := p.Plan(ctx)
-			blind[i] = len(plan.Zones) > 0 || err != nil
-			for _, z := range plan.Zones {
-				blind[i] = blind[i] && isUnreachable(z.Reasons)
-			}
-		})
-	}
-	wg.Wait()
-	f := dnsReach{Unreachable: []string{}}
-	for i, p := range publishers {
-		if blind[i] {
-			f.Unreachable = append(f.Unreachable, p.Name())
+// tryPublisher reports whether the publisher's AccessReport is complete.
+func (h *handover) tryPublisher(ctx context.Context, p *publish.Publisher, lost url.Values) bool {
+	options := h.trials.optionsFor(p)
+	for _, text := range lost[p.Name()] {
+		if zone, err := rota.ParseName(text); err == nil && text != "" && len(options.Zones) < maxAskedZones {
+			options.Zones = append(options.Zones, zone)
 		}
 	}
-	return f, nil
+	if p.Try(ctx, options) != nil {
+		return false
+	}
+	mayBeLost := lost.Has(p.Name()) || len(lost) == 0 // an older leader does not say what it has lost
+	return !mayBeLost || p.ScriptAnswers(ctx)
 }

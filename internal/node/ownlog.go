@@ -41,6 +41,7 @@ type ownLog struct {
 	publishing   *publishing
 	pairing      *pairing
 	handover     *handover
+	trials       *trials
 	healthd      *agent.Healthd   // nil: no healthagents
 	relay        *agent.Relay     // with healthd
 	healthdError error            // why healthd could not be opened; nil: it could, or is not configured
@@ -65,7 +66,10 @@ func openOwnLog(n *Node, cfg *config.Config, s storage) (_ *ownLog, err error) {
 	if own.raft, err = cluster.Open(o); err != nil {
 		return nil, errors.Join(err, own.close())
 	}
-	own.members = membership.New(membership.Options{Node: n, Name: n.name, Dir: n.dir, Raft: own.raft, Network: own.net, Changed: &n.decisionsChanged, Log: n.log})
+	own.members = membership.New(membership.Options{
+		Node: n, Name: n.name, Dir: n.dir, Raft: own.raft, Network: own.net, Changed: &n.decisionsChanged, Log: n.log,
+		Publishers: n.current.publisherModes,
+	})
 	return own, nil
 }
 
@@ -147,7 +151,8 @@ func (own *ownLog) makeParts() {
 	}
 	own.requests = &requests{raft: raft, net: own.net, storage: own.storage, current: current, freeze: n.freeze, order: own.order, turn: make(chan struct{}, 1)}
 	own.updates = &updates{raft: raft, net: own.net, storage: own.storage, dns: n.dns, order: own.order}
-	own.handover = &handover{raft: raft, net: own.net, current: current}
+	own.trials = &trials{log: log, raft: raft, members: own.members, current: current, clustered: clustered, leads: n.Leads}
+	own.handover = &handover{raft: raft, net: own.net, current: current, trials: own.trials, frozen: own.publishing.whyFrozen}
 }
 
 // stalledSince is mode.stalledSince for this log.
@@ -213,7 +218,7 @@ func (own *ownLog) serve() error {
 	mux.HandleFunc("POST "+membership.StallPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.serveStall)))
 	mux.HandleFunc("GET "+membership.StatePath, own.members.MembersOnly(own.serveState))
 	mux.HandleFunc("GET "+membership.AlonePath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.pairing.serveHasCopy)))
-	mux.HandleFunc("GET "+membership.DNSReachPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.handover.tryDNS)))
+	mux.HandleFunc("GET "+membership.DNSReachPath, own.members.MembersOnly(own.handover.serveReach))
 	mux.HandleFunc("POST "+membership.AlertsPath, own.members.MembersOnly(membership.NodeHandler(2*state.MaxToldMemory, n.notifier.serveAlerts)))
 	mux.HandleFunc("POST "+membership.TrafficPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, n.serveTraffic)))
 	mux.HandleFunc("POST "+membership.IncidentsPath, own.members.MembersOnly(membership.NodeHandler(2*incident.MaxBytes, n.incidents.serve)))

@@ -81,6 +81,7 @@ func (own *ownLog) parts() (parts lifecycle.Parts) {
 	} else {
 		parts.Add("healthagents", nil).Troubles(func() []rota.Trouble { return rota.TroublesOf("healthd", own.healthdError) })
 	}
+	parts.Add("trials of publishers", own.trials.run).Troubles(own.trials.troubles)
 	parts.Add("leader", own.lead) // runs the tasks of the next three
 	parts.Add("publishers", nil).Metrics(own.publishing.metrics)
 	parts.Add("discovery", nil).Troubles(own.discovery.troubles).Metrics(own.discovery.metrics)

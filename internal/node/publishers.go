@@ -50,6 +50,7 @@ type publishing struct {
 
 	confirmations confirmations // verdicts that were confirmed in this term
 	writtenFences publish.WrittenFences
+	access        accessByPublisher
 }
 
 // newPublishers makes the publishers of a configuration, sorted by name. They do not run yet.
@@ -62,7 +63,7 @@ func (pb *publishing) newPublishers(b *build.Built) []*publish.Publisher {
 			DryRun: p.DryRun, MinGap: p.MinGap, ReadEvery: p.ReadEvery, Registry: build.RegistryOf(cfg.Ownership),
 			Owner: func() string { return pb.owner(cfg) }, ID: pb.installationID, FormerOwners: func() []string { return pb.previousOwners(cfg) },
 			Successor:  pb.members.Others.NoteOwner,
-			OnlyWriter: pb.members.WritesAlone, WrittenFences: &pb.writtenFences,
+			OnlyWriter: pb.members.WritesAlone, WrittenFences: &pb.writtenFences, Access: pb.access.of(cfg, p),
 			Record: func(ctx context.Context, done state.Published) error {
 				_, err := pb.raft.AppendLocal(ctx, state.Event{Kind: state.EventPublished, Actor: cfg.Node.Name, Published: &done})
 				return err

@@ -68,6 +68,9 @@ type Capabilities struct {
 	// Unordered means that a write is one request to a program that may remove records before it adds others.
 	Unordered bool `json:"unordered,omitempty"`
 
+	// ReadsByScript means that a Read calls a script or webhook of the operator. rota does not know what that does or costs, so trials leave it out.
+	ReadsByScript bool `json:"-"`
+
 	// Routes means that the DNS is to answer by area and by weight: its RRsets may have rota.RRset.Variants.
 	Routes bool `json:"routes,omitempty"`
 	// RouteLimits is needed with Routes.

@@ -158,6 +158,16 @@ func (r *Reason) IsRefusal() bool {
 	return r.Code == CodeDenied || r.Code == CodeNoZone || r.Code == CodeUnsupported || r.Disallowed()
 }
 
+// RefusesCredentials reports whether other credentials, or a right clock, may get another answer. A token that may
+// not see a zone gets the answer that there is no such zone.
+func (r *Reason) RefusesCredentials() bool {
+	switch r.Code {
+	case CodeDenied, CodeNoZone, CodeBadSig, CodeBadTime:
+		return true
+	}
+	return r.Disallowed()
+}
+
 // MayBeAboutNames reports whether the fault may be in single names and not in the whole zone.
 func (r *Reason) MayBeAboutNames() bool {
 	switch r.Code {

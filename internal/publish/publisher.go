@@ -78,6 +78,8 @@ type Options struct {
 	Now func() time.Time
 	// Pair lets two voters write without a leader. Nil: only a leader writes.
 	Pair *Pair
+	// Access collects what shows whether this node can write. Nil: this publisher gets its own.
+	Access *Access
 	// DryRun means that the publisher only reads, and shows what it would write.
 	DryRun bool
 	Log    *slog.Logger
@@ -137,6 +139,9 @@ func New(o Options) *Publisher {
 	}
 	if o.WrittenFences == nil {
 		o.WrittenFences = new(WrittenFences)
+	}
+	if o.Access == nil {
+		o.Access = NewAccess()
 	}
 	if o.CountLongStops == nil {
 		o.CountLongStops = func() uint64 { return 0 }
@@ -395,12 +400,14 @@ func (p *Publisher) findZonesOnce(ctx context.Context, names []rota.Name, pace, 
 			return got, 0
 		}
 		if err == nil {
+			p.o.Access.noteSearch(n, nil)
 			found[n] = z
 			got = true
 			pace.Reset()
 			continue
 		}
 		r := provider.ReasonOf(err)
+		p.o.Access.noteSearch(n, r)
 		p.mu.Lock()
 		if old := p.zoneless[n]; old == nil || !sameReason(old, r) {
 			p.o.Log.Warn("cannot find the zone of a name", "publisher", p.o.Name, "name", n.Short(), "reason", r.Error())

@@ -58,7 +58,12 @@ func (z *zone) send(ctx context.Context, b provider.Batch) (int, error) {
 		}
 		z.longStops = n
 	}
-	return z.o.Backend.Write(ctx, b)
+	n, err := z.o.Backend.Write(ctx, b)
+	if err == nil {
+		z.o.Access.noteWrite(z.name)
+	}
+	z.writeRefused = err != nil && provider.ReasonOf(err).RefusesCredentials()
+	return n, err
 }
 
 // maxShownChanges is how many changes a reason lists. The status has all of them.

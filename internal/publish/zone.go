@@ -36,6 +36,8 @@ type zone struct {
 	lastTried       desire         // desire of the last round, without its state
 	leftover        ZonePlan       // changes that the last round did not make
 	wasStopped      bool           // the last round was not allowed to write
+	writeRefused    bool           // the last write of this round was refused because of the credentials
+	checksRight     bool           // trials ask this DNS for the right to write
 	fence           provider.Fence
 	permit          provider.Permit // for the fences of this round
 	ownsFence       bool            // fence was in the zone when it was last read or written
@@ -61,12 +63,14 @@ type zone struct {
 }
 
 func newZone(o Options, name rota.Name, term uint64) *zone {
+	_, checksRight := provider.RightCheckerOf(o.Backend)
 	ignored := &ignoredWrites{Backend: o.Backend, pause: o.ignoredPause()}
 	dns := &lastRead{Backend: ignored}
 	o.Backend = dns
 	return &zone{
 		o: o, name: name, term: term, newDesire: make(chan struct{}, 1), newInstruction: make(chan struct{}, 1), refused: map[unit]*refusal{}, created: o.Now(),
 		dns: dns, ignored: ignored, repairs: map[rota.Key]rota.RRset{}, status: ZoneStatus{Zone: name, Reasons: []*provider.Reason{}, Held: []HeldChange{}},
+		checksRight: checksRight,
 	}
 }
 
@@ -119,6 +123,7 @@ func (z *zone) run(ctx context.Context) error {
 		if len(d.wants) > 0 || d.instructions.release != nil {
 			start := time.Now()
 			z.dns.routine = due
+			z.writeRefused = false
 			z.steps.waits() // for the name server, which has a time limit, and for the event log
 			whole, names, err := z.round(ctx, d)
 			z.steps.works()
@@ -131,6 +136,7 @@ func (z *zone) run(ctx context.Context) error {
 			case err != nil:
 				return err
 			}
+			z.o.Access.noteRound(z.name, roundEnd{whole: whole, writeRefused: z.writeRefused, endsTrial: !z.checksRight})
 			reasons := z.noteOutcome(d, whole, names)
 			next = z.pauseAfter(&w, start, whole, reasons)
 			transient := slices.ContainsFunc(reasons, func(r *provider.Reason) bool { return r.Transient })

@@ -45,11 +45,27 @@ func (r *Run) planHandover() {
 		return
 	}
 	r.after(DNSLostAfter+time.Second, func() { // a node looks once a second
-		lost := r.o.Unreachable(t.node.Name)
-		i := slices.IndexFunc(r.vantages, func(v *vantage) bool { return r.canLead(v) && leader.ReachesMore(r.o.Unreachable(v.Name), lost) })
+		here, lost := r.reachOf(t.node.Name)
+		i := slices.IndexFunc(r.vantages, func(v *vantage) bool {
+			there, _ := r.reachOf(v.Name)
+			return r.canLead(v) && leader.ReachesMore(there, here, lost)
+		})
 		if r.term != t || i < 0 {
 			return
 		}
 		r.beginTerm(r.vantages[i])
 	})
+}
+
+// reachOf returns the publishers whose DNS a node reaches, and the others.
+func (r *Run) reachOf(node string) (reach leader.Reach, lost []leader.Loss) {
+	unreachable := r.o.Unreachable(node)
+	for _, p := range r.publishers {
+		if slices.Contains(unreachable, p.Name) {
+			lost = append(lost, leader.Loss{Publisher: p.Name})
+		} else {
+			reach.Publishers = append(reach.Publishers, p.Name)
+		}
+	}
+	return reach, lost
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -39,6 +40,8 @@ type Options struct {
 	Network *Network          // nil: the node runs alone
 	Changed *lifecycle.Signal // fired when the state or the leader may have changed; this package fires it, too
 	Log     *slog.Logger
+
+	Publishers func() leader.PublisherModes // of the configuration in use; may be nil
 }
 
 // Members is the cluster as one node sees it. With a Network it is an api.Operator.
@@ -50,6 +53,7 @@ type Members struct {
 	net              *Network // nil: the node runs alone
 	decisionsChanged *lifecycle.Signal
 	node             Node
+	publishers       func() leader.PublisherModes // may be nil
 
 	CA          *Authority
 	Others      *ClusterWatch
@@ -60,7 +64,7 @@ type Members struct {
 // New returns the members of a node's cluster. Nothing runs yet, see Serve and Parts.
 func New(o Options) *Members {
 	c := &Members{
-		log: o.Log, name: o.Name, dir: o.Dir, raft: o.Raft, net: o.Network, decisionsChanged: o.Changed, node: o.Node,
+		log: o.Log, name: o.Name, dir: o.Dir, raft: o.Raft, net: o.Network, decisionsChanged: o.Changed, node: o.Node, publishers: o.Publishers,
 		CA:     &Authority{log: o.Log, name: o.Name, raft: o.Raft, net: o.Network, leads: o.Node.Leads},
 		Others: &ClusterWatch{log: o.Log, raft: o.Raft, net: o.Network, leads: o.Node.Leads, decisionsChanged: o.Changed},
 	}

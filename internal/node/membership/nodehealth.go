@@ -15,6 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -31,6 +32,8 @@ type health struct {
 	Trouble   []string       `json:"trouble,omitempty"`       // what is wrong although the node works
 	Kinds     []troubleKind  `json:"trouble_kinds,omitempty"` // of each of these
 	LeftTo    []otherCluster `json:"left_to,omitempty"`       // nodes of another cluster that may write to the DNS instead of this one
+
+	Publishers leader.PublisherModes `json:"publishers,omitempty"` // older versions send none
 }
 
 // health returns the health of this node.
@@ -42,7 +45,28 @@ func (ms *Members) health() *health {
 		h.Stale = max(time.Since(s.StaleSince), 1)
 	}
 	h.LeftTo = slices.DeleteFunc(slices.Clone(ms.net.otherClusters.all()), func(r otherCluster) bool { return !r.Yields })
+	if ms.publishers != nil {
+		h.Publishers = ms.publishers()
+	}
 	return &h
+}
+
+// PublisherModes returns the name of this node, and by name the modes of all voters that answer.
+func (ms *Members) PublisherModes() (self string, voters map[string]leader.PublisherModes) {
+	voters = map[string]leader.PublisherModes{}
+	for _, m := range ms.raft.Members() {
+		switch {
+		case !m.Voter:
+		case m.Self:
+			self = m.Label()
+			voters[self] = ms.publishers()
+		default:
+			if x := ms.net.otherNodes.get(m.ID); x.silentSince.IsZero() {
+				voters[m.Label()] = x.health.Publishers
+			}
+		}
+	}
+	return self, voters
 }
 
 // Troubles returns what is wrong with the membership and the certificates of this node.

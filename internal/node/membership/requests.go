@@ -30,7 +30,7 @@ const (
 	commandPath      = "/v1/cluster" // POST a command: the leader runs it
 	joinPath         = "/v1/join"    // POST a command: any member adds the node that sends it
 	nodePath         = "/v1/node"    // GET a description of the node
-	DNSReachPath     = "/v1/fit"     // GET a dnsReach
+	DNSReachPath     = "/v1/fit"     // GET a dnsReach; the query has the zones that the leader has lost, by publisher
 	AnswersPath      = "/v1/answers" // POST the index of an event: waits until the name server answers with it
 	IndexPath        = "/v1/index"
 	TrafficPath      = "/v1/traffic" // POST a traffic.Query

@@ -77,6 +77,7 @@ func New(o Options) (provider.Backend, error) {
 func (x *driver) Capabilities() provider.Capabilities {
 	return provider.Capabilities{
 		Fence: provider.FenceCompare, Unordered: true, Batch: 500, Types: []rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME, rota.TypeTXT, rota.TypeSRV},
+		ReadsByScript: true,
 	}
 }
 

@@ -194,6 +194,9 @@ func (r *Client) exchange(ctx context.Context, req *http.Request, changes bool, 
 		r.o.Auth(req)
 	}
 	answer, err := r.http.Do(req)
+	if err == nil || sent.Load() {
+		provider.AddTrialCost(ctx, costOf(r.kinds(req)))
+	}
 	if err != nil {
 		return r.unreachable(err, changes && sent.Load())
 	}

@@ -66,6 +66,17 @@ type RequestKind struct {
 	Limits []Limit
 }
 
+// costOf returns the provider.TrialCost of one request, which its strictest limit decides.
+func costOf(kinds []RequestKind) time.Duration {
+	var cost time.Duration
+	for _, k := range kinds {
+		for _, l := range k.Limits {
+			cost = max(cost, l.Per/time.Duration(max(l.Most, 1)))
+		}
+	}
+	return cost
+}
+
 // Account counts the requests of this process to one account of an API. The zero value is ready to use.
 type Account struct {
 	mu     sync.Mutex // guards what follows

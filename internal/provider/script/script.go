@@ -122,7 +122,7 @@ type script struct {
 const scriptBatch = 500
 
 func (s *script) Capabilities() provider.Capabilities {
-	return provider.Capabilities{Fence: provider.FenceCompare, Unordered: true, Batch: scriptBatch}
+	return provider.Capabilities{Fence: provider.FenceCompare, Unordered: true, Batch: scriptBatch, ReadsByScript: true}
 }
 
 // exchange sends a request. The id of a write is a hash of its content, so that the receiver can recognize a repeated

@@ -138,7 +138,7 @@ func (z *Backend) failed(err error, doubt bool) *provider.Reason {
 // Read reads the file. If the reload after our last write has failed, it first tries it again, because the server
 // still has the old records. A new leader reloads the server when it takes the fence.
 func (z *Backend) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (provider.Reading, error) {
-	if z.reloadFailed.Load() {
+	if z.reloadFailed.Load() && !provider.IsTrial(ctx) { // a trial runs no command
 		if err := z.locked(ctx, func() error { return z.reload(ctx) }); err != nil {
 			return provider.Reading{}, err
 		}

@@ -1,0 +1,257 @@
+package publish
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+)
+
+// TrialOptions describe the node that tries a publisher.
+type TrialOptions struct {
+	// Running means that the publisher runs on this node, or is about to. It reads its zones anyway, so a trial does not.
+	Running bool
+	// Sharers is the number of publishers, on all nodes together, whose trials may count against the same rate limit.
+	Sharers int
+	// Zones are tried in place of the next zone in turn. A name whose zone is not known stands for that zone.
+	Zones []rota.Name
+}
+
+// trialTarget is a zone with one of its services.
+type trialTarget struct {
+	zone    rota.Name // empty: not known yet
+	service rota.Key  // without a type if the service has no addresses of its own
+}
+
+// name returns the name under which Access keeps the evidence.
+func (t trialTarget) name() rota.Name { return cmp.Or(t.zone, t.service.Name) }
+
+// TrialIsDue reports whether it is time to call Try again.
+func (p *Publisher) TrialIsDue() bool {
+	faults := p.AccessReport().Faults
+	a := p.o.Access
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.schedule.isDue(time.Now(), p.o.ReadEvery, faults)
+}
+
+// Try tests whether this node could write to the DNS, and changes nothing there. A name server is asked for the right
+// to write; any other DNS is read. A script or webhook is not called. AccessReport has the result.
+//
+// A round tries the zone that has waited longest, and one zone that has a fault. It sends nothing if the trials have
+// used up their part of the rate limit. Try returns an error only if ctx has ended.
+func (p *Publisher) Try(ctx context.Context, o TrialOptions) error {
+	a := p.o.Access
+	select {
+	case a.turn <- struct{}{}:
+		defer func() { <-a.turn }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	targets := p.trialTargets(p.o.Source.State())
+	_, checksRight := provider.RightCheckerOf(p.o.Backend)
+	sends := checksRight || !o.Running && !p.o.Backend.Capabilities().ReadsByScript
+
+	a.mu.Lock()
+	a.keepOnly(targets)
+	if !sends && !o.Running {
+		a.forgetRounds()
+	}
+	var chosen []trialTarget
+	if sends && a.schedule.allowsExtra(time.Now()) {
+		chosen = a.choose(targets, o.Zones)
+	}
+	a.mu.Unlock()
+
+	ctx, cost := provider.WithTrial(ctx)
+	var trials sync.WaitGroup
+	for _, target := range chosen {
+		trials.Go(func() { p.tryZone(ctx, target, o.Running) })
+	}
+	trials.Wait()
+
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.schedule = a.schedule.after(time.Now(), cost.Total(), o.Sharers)
+	return ctx.Err()
+}
+
+// ScriptAnswers reads one zone by the publisher's script or webhook, and reports whether that has worked. It is true
+// for all other publishers. It is only for a leader that has lost this DNS and looks for a successor, because no
+// trial has tested the script.
+func (p *Publisher) ScriptAnswers(ctx context.Context) bool {
+	if !p.o.Backend.Capabilities().ReadsByScript {
+		return true
+	}
+	targets := p.trialTargets(p.o.Source.State())
+	if len(targets) == 0 {
+		return true
+	}
+	zone, err := p.zoneOfTarget(ctx, targets[0])
+	return err == nil && p.readFence(ctx, zone) == nil
+}
+
+// trialTargets returns one target for each zone that has services of this publisher and was not released. A service
+// below a known zone counts as part of it, so that the DNS is not asked for the zone of every name.
+func (p *Publisher) trialTargets(st *state.State) []trialTarget {
+	known := p.o.Access.knownZones()
+	seen := map[rota.Name]bool{}
+	var out []trialTarget
+	for v := range st.ServiceList().Like(func(v *rota.Service) bool { return slices.Contains(v.Publish, p.o.Name) }) {
+		target := trialTarget{zone: v.Zone, service: rota.Key{Name: v.Name}}
+		for n := v.Name; target.zone == "" && n != "." && n != ""; n = n.Parent() {
+			if known[n] {
+				target.zone = n
+			}
+		}
+		if seen[target.name()] {
+			continue
+		}
+		seen[target.name()] = true
+		if len(v.Endpoints) > 0 && v.Endpoints[0].Address.Is4() {
+			target.service.Type = rota.TypeA
+		} else if len(v.Endpoints) > 0 && v.Endpoints[0].Address.Is6() {
+			target.service.Type = rota.TypeAAAA
+		}
+		if !p.isReleased(st, target.zone) {
+			out = append(out, target)
+		}
+	}
+	return out
+}
+
+func (p *Publisher) isReleased(st *state.State, zone rota.Name) bool {
+	return instructionsOf(st.Publishing().Instructions(p.o.Name, zone), p.o.Now()).release != nil
+}
+
+// tryZone tries one zone, and notes the result unless nothing was learned.
+func (p *Publisher) tryZone(ctx context.Context, target trialTarget, running bool) {
+	end := trialEnd{running: running}
+	zone, err := p.zoneOfTarget(ctx, target)
+	checker, checksRight := provider.RightCheckerOf(p.o.Backend)
+	switch {
+	case err != nil:
+		zone = target.service.Name
+		end.zoneUnknown = true
+	case p.isReleased(p.o.Source.State(), zone):
+		return
+	case checksRight:
+		err = checkRights(ctx, checker, zone, target.service)
+		end.checkedRight = true
+	default:
+		err = p.readFence(ctx, zone)
+	}
+	if err != nil {
+		reason := *provider.ReasonOf(err)
+		if ctx.Err() != nil || reason.Code == provider.CodeRateLimited {
+			return
+		}
+		if reason.Zone == "" && reason.Name == "" {
+			reason.Zone = zone
+		}
+		end.reason = &reason
+	}
+	p.o.Access.noteTrial(zone, end)
+	if !end.zoneUnknown {
+		p.o.Access.forgetName(target.service.Name)
+	}
+}
+
+func (p *Publisher) zoneOfTarget(ctx context.Context, target trialTarget) (rota.Name, error) {
+	if target.zone != "" {
+		return target.zone, nil
+	}
+	return p.o.Backend.Zone(ctx, target.service.Name)
+}
+
+func (p *Publisher) readFence(ctx context.Context, zone rota.Name) error {
+	_, err := p.o.Backend.Read(ctx, zone, []rota.Key{provider.FenceKey(zone)})
+	return err
+}
+
+// checkRights asks for the two rights that a failover needs: each write changes the fence and a service.
+func checkRights(ctx context.Context, checker provider.RightChecker, zone rota.Name, service rota.Key) error {
+	if err := checker.CheckRight(ctx, zone, provider.FenceKey(zone)); err != nil || service.Type == 0 {
+		return err
+	}
+	if err := checker.CheckRight(ctx, zone, service); err != nil {
+		reason := *provider.ReasonOf(err)
+		reason.Name = service.Name
+		return &reason
+	}
+	return nil
+}
+
+func (a *Access) knownZones() map[rota.Name]bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	known := map[rota.Name]bool{}
+	for name, z := range a.zones {
+		known[name] = !z.onlyName
+	}
+	return known
+}
+
+// keepOnly forgets the zones that have no services any more. a.mu must be held.
+func (a *Access) keepOnly(targets []trialTarget) {
+	used := make(map[rota.Name]bool, len(targets))
+	for _, t := range targets {
+		used[t.name()] = true
+	}
+	maps.DeleteFunc(a.zones, func(name rota.Name, _ *zoneAccess) bool { return !used[name] })
+}
+
+// forgetRounds forgets what a script has shown while this node led, because no trial will renew that. Only refused
+// writes stay. a.mu must be held.
+func (a *Access) forgetRounds() {
+	maps.DeleteFunc(a.zones, func(_ rota.Name, z *zoneAccess) bool { return z.write == nil })
+	for _, z := range a.zones {
+		z.round = nil
+	}
+}
+
+// choose returns the targets of a round. asked is TrialOptions.Zones. a.mu must be held.
+func (a *Access) choose(targets []trialTarget, asked []rota.Name) []trialTarget {
+	var chosen []trialTarget
+	addLongestWaiting := func(fits func(trialTarget) bool) {
+		var best *trialTarget
+		for i, t := range targets {
+			if fits(t) && (best == nil || a.lastTried(t).Before(a.lastTried(*best))) {
+				best = &targets[i]
+			}
+		}
+		if best != nil && !slices.Contains(chosen, *best) {
+			chosen = append(chosen, *best)
+		}
+	}
+	for _, name := range asked {
+		isKnown := slices.ContainsFunc(targets, func(t trialTarget) bool { return t.name() == name })
+		addLongestWaiting(func(t trialTarget) bool {
+			if isKnown {
+				return t.name() == name
+			}
+			return t.service.Name.In(name) || name.In(t.name()) // only one of the two nodes has found the zone
+		})
+	}
+	if len(chosen) == 0 {
+		addLongestWaiting(func(trialTarget) bool { return true })
+	}
+	addLongestWaiting(func(t trialTarget) bool {
+		z := a.zones[t.name()]
+		return z != nil && cmp.Or(z.trial, z.round) != nil
+	})
+	return chosen
+}
+
+func (a *Access) lastTried(t trialTarget) time.Time {
+	if z := a.zones[t.name()]; z != nil {
+		return z.tried
+	}
+	return time.Time{}
+}
