@@ -25,7 +25,7 @@ import (
 func (n *Node) openAPI(cfg *config.Config) error {
 	n.collector = api.NewCollector(api.CollectorOptions{
 		Source: decidedSource{&n.states}, Records: n.mode.Records, Reports: n.knownReports, Cluster: n.clusterStatus, VantageStats: n.vantageStats,
-		Publishers: n.current.publisherStatus, Proof: n.dnsWatch.proof, LastSeen: n.dnsWatch.LastSeen, Frozen: n.freeze.current, Answered: n.states.answered,
+		Publishers: n.publisherStatus, Proof: n.dnsWatch.proof, LastSeen: n.dnsWatch.LastSeen, Frozen: n.freeze.current, Answered: n.states.answered,
 		Node: n.name, Version: build.Version(), Now: n.mode.Now,
 	})
 	if cfg.API.AutoTLS {
@@ -74,7 +74,7 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 		Now:          n.mode.Now,
 		Say:          n.sendSelfReport,
 		VantageStats: n.vantageStats,
-		Publishers:   n.current.publisherStatus,
+		Publishers:   n.publisherStatus,
 		Plan: withOwnLog(n.mode, func(ctx context.Context, own *ownLog, publisher string) ([]api.Plan, error) {
 			return own.publishing.plan(ctx, publisher)
 		}),

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -50,6 +51,13 @@ type publishing struct {
 
 	confirmations confirmations // verdicts that were confirmed in this term
 	writtenFences publish.WrittenFences
+	named         atomic.Pointer[namedPublishers] // nil: not needed yet
+}
+
+// namedPublishers has the publishers that some services name, because finding them takes a look at all services.
+type namedPublishers struct {
+	by    state.ServiceList
+	names []string
 }
 
 // newPublishers makes the publishers of a configuration, sorted by name. They do not run yet.
@@ -96,6 +104,34 @@ func (pb *publishing) State() *state.State {
 }
 
 func (pb *publishing) Changed() <-chan struct{} { return pb.decisionsChanged.Wait() }
+
+// publisherStatus returns the status of this node's publishers, sorted by name. On the leader it also has the publishers
+// that services name and that the node lacks. These fail, because nobody else writes to their DNS.
+func (n *Node) publisherStatus() []status.PublisherStatus {
+	all := n.current.publisherStatus()
+	own := n.own.Load()
+	if own == nil || !n.Leads() {
+		return all
+	}
+	st := own.raft.State()
+	for _, name := range own.publishing.namedBy(st.ServiceList()) {
+		if !slices.ContainsFunc(all, func(p status.PublisherStatus) bool { return p.Publisher == name }) {
+			all = append(all, status.MissingPublisher(name, n.name, st, own.raft.Records(0, 0)))
+		}
+	}
+	slices.SortFunc(all, func(a, b status.PublisherStatus) int { return cmp.Compare(a.Publisher, b.Publisher) })
+	return all
+}
+
+// namedBy returns the publishers that the services name.
+func (pb *publishing) namedBy(services state.ServiceList) []string {
+	named := pb.named.Load()
+	if named == nil || !named.by.Same(services) {
+		named = &namedPublishers{by: services, names: status.NamedPublishers(services)}
+		pb.named.Store(named)
+	}
+	return named.names
+}
 
 func (c *currentConfig) publisherStatus() []status.PublisherStatus {
 	now := c.Load()

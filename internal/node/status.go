@@ -80,7 +80,7 @@ func (c *currentConfig) troubles() []rota.Trouble {
 // FailingPublishers returns the zones that cannot be written, if this node leads.
 func (n *Node) FailingPublishers() []string {
 	var out []string
-	for _, p := range n.current.publisherStatus() {
+	for _, p := range n.publisherStatus() {
 		for _, z := range p.Zones {
 			if z.State == "failing" {
 				out = append(out, fmt.Sprintf("publisher %s, zone %s: %s", p.Publisher, cmp.Or(z.Zone.Short(), "?"), z.Error))

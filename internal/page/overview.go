@@ -200,6 +200,9 @@ func (s *Site) serviceRow(x *status.ServiceView, impact status.Impact) serviceRo
 	if n := len(clients) - 1; n > 0 {
 		r.More = fmt.Sprintf("+%d", n)
 	}
+	if len(clients) > 0 && x.ClientsUnknown() {
+		r.More += " (wanted)"
+	}
 	if x.Servers > 0 {
 		r.Agree = of(x.Agreeing, x.Servers)
 	}

@@ -228,6 +228,9 @@ func (d *serviceData) heading() heading {
 }
 
 func clientsGet(x *status.ServiceView) string {
+	if len(x.Publish) == 0 {
+		return status.WantedText(cmp.Or(humanize.Few(x.Answer, ", "), "no address")) + ", but the service has no publisher."
+	}
 	return "Clients get " + cmp.Or(humanize.Few(x.Answer, ", "), "no address") + status.ByPlace(x.Place, x.Answer) + "."
 }
 

@@ -96,8 +96,7 @@ func (in *situation) usualSimilarity(svc *rota.Service, compare bool) similarity
 	s := similarity{endpoints: len(svc.Endpoints), publish: strings.Join(svc.Publish, " ")}
 	s.zone = in.shared().closestZone(svc.Name)
 	if compare {
-		x := ServiceView{Answer: answerOf(in.state.Records(svc.Name))}
-		in.view.setClients(svc, &x)
+		x := in.view.clientsView(svc)
 		slices.Sort(x.Answer)
 		slices.Sort(x.Clients)
 		s.blocked, s.getAnswer, s.getNothing = x.Blocked, slices.Equal(x.Clients, x.Answer), len(x.Clients) == 0

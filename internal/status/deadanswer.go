@@ -66,7 +66,8 @@ func (v *evidence) failure(e *rota.Endpoint) *failure {
 // deadAnswer is the endpoints that clients of a service get although they fail their checks.
 type deadAnswer struct {
 	failures []*failure
-	healthy  []string // that clients get, too
+	healthy  []string // that clients are known to get, too
+	seen     bool     // a DNS is known to have the first one; otherwise that is only likely
 	since    time.Time
 	keeper        // of the first one
 	inDNS    bool // that is a publisher
@@ -103,9 +104,12 @@ func (v *View) deadAnswer(svc *rota.Service, sel *selection.Selection) *deadAnsw
 		if at < 0 {
 			continue
 		}
+		seen := slices.ContainsFunc(outlets, func(o outlet) bool { return o.isSeen() && o.gives(m, downSince) })
 		f := v.failure(e)
 		if f == nil {
-			others = append(others, e)
+			if seen {
+				others = append(others, e)
+			}
 			continue
 		}
 		var k keeper
@@ -124,7 +128,7 @@ func (v *View) deadAnswer(svc *rota.Service, sel *selection.Selection) *deadAnsw
 			wanted = append(wanted, e.Address)
 		}
 		if d == nil {
-			d = &deadAnswer{keeper: k, inDNS: !m.Serves() && outlets[at].zone != nil}
+			d = &deadAnswer{keeper: k, seen: seen, inDNS: !m.Serves() && outlets[at].zone != nil}
 		}
 		d.failures, d.since = append(d.failures, f), laterOf(d.since, f.since)
 	}
@@ -312,8 +316,15 @@ func (d *deadAnswer) addresses() []string {
 	return slices.Compact(out)
 }
 
-// text says what clients get, and why.
-func (d *deadAnswer) text() string { return d.given() + ", because " + d.why }
+// text says what clients get, and why. It follows the word "clients".
+func (d *deadAnswer) text() string { return getOrMayGet(d.seen) + d.given() + ", because " + d.why }
+
+func getOrMayGet(seen bool) string {
+	if seen {
+		return "get "
+	}
+	return "may get "
+}
 
 // given names the addresses that clients get, the healthy ones too. It is empty if d is nil.
 func (d *deadAnswer) given() string {

@@ -16,7 +16,7 @@ import (
 func TestFollowerKnowsOfDeadAddress(t *testing.T) {
 	x := statustest.Newest(t)
 	x.InBind(status.PublishedZone{State: "failing", Error: "denied"})
-	if said := x.Sources.View().LeaderTroubles(); len(said) > 0 {
+	if said := x.Sources.View().LeaderTroubles(); len(said) != 1 || said[0].Kind == rota.TroubleDead {
 		t.Fatal(said)
 	}
 	x.FailAll(time.Minute, "192.0.2.20")

@@ -107,7 +107,7 @@ func (v *View) publisherAnswer(name string, svc *rota.Service, x explain.Explana
 	if name == rota.Embedded {
 		return PublisherAnswer{Publisher: name, Zone: shortName(svc.Zone), State: "in-step", Records: x.Answer, Read: v.Now}
 	}
-	z := v.Publishers.zoneOf(name, svc)
+	z := cmp.Or(v.Publishers.zoneOf(name, svc), v.Publishers.failedSearch(name))
 	if z == nil {
 		return PublisherAnswer{Publisher: name, State: "unread", Records: []string{}}
 	}

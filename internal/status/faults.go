@@ -187,9 +187,9 @@ func (f *Fault) Harm() string {
 	case t.dead == nil && t.allClientsGetEndpoints(): // such as a drained one that passes its checks
 		return ""
 	case t.dead == nil:
-		return f.Answer()
+		return t.Name.Short() + ": " + f.withSites(f.in.answer(t), t.Name) + "."
 	case slices.ContainsFunc(t.dead.failures, func(x *failure) bool { return x.Endpoint == f.endpoint }):
-		return text.Clean(t.Name.Short() + ": clients get " + t.dead.text() + ".")
+		return text.Clean(t.Name.Short() + ": clients " + t.dead.text() + ".")
 	}
 	return ""
 }
@@ -201,14 +201,21 @@ func (t *serviceTrouble) allClientsGetEndpoints() bool {
 	})
 }
 
-// Answer says what the service of an endpoint answers now.
+// Answer says which answer rota has chosen for the service of an endpoint. Visible says when a DNS had it.
 func (f *Fault) Answer() string {
 	return f.trouble.Name.Short() + ": " + f.answerWithSites(f.trouble.Name) + "."
 }
 
-// answerWithSites says what clients of a service get, and which sites serve if the site of the failed endpoint does not.
+// answerWithSites names the answer that rota has chosen for a service.
 func (f *Fault) answerWithSites(n rota.Name) string {
-	answer, sel := f.trouble.answer(f.in.state.Records(n)), f.in.state.Selection(n)
+	answer := answerOf(f.in.state.Records(n))
+	addresses := cmp.Or(humanize.Names(answer, maxNamed), "empty") + ByPlace(f.trouble.Policy.Place, answer)
+	return f.withSites("the new answer is "+addresses, n)
+}
+
+// withSites adds to a text about an answer which sites serve, if the site of the failed endpoint does not.
+func (f *Fault) withSites(answer string, n rota.Name) string {
+	sel := f.in.state.Selection(n)
 	var sites []string
 	for _, e := range f.in.state.Service(n).Endpoints {
 		if m := sel.Candidate(e.Address); m != nil && m.Serves() {

@@ -86,7 +86,7 @@ func ServiceLevels(problems []Problem) func(*ServiceView) Level {
 		}
 		for i := range problems {
 			if affects[i](s) {
-				level = level.Worse(problems[i].levelOfService())
+				level = level.Worse(problems[i].levelOfService(s))
 			}
 		}
 		return level
@@ -94,9 +94,9 @@ func ServiceLevels(problems []Problem) func(*ServiceView) Level {
 }
 
 // levelOfService returns the level of a service that the problem affects. A node that does not lead only hears that
-// some publisher keeps a dead address, so no single service is known to have that outage.
-func (p *Problem) levelOfService() Level {
-	if p.Scope == ScopePublisher && p.Publisher == "" {
+// some publisher keeps a dead address, so only the services that the leader has named are known to have that outage.
+func (p *Problem) levelOfService(s *ServiceView) Level {
+	if p.Scope == ScopePublisher && p.Publisher == "" && !slices.Contains(p.Services, s.Service) {
 		return LevelWarning
 	}
 	return p.Level

@@ -114,6 +114,11 @@ func setOf(data []string) map[string]bool {
 	return set
 }
 
+// isSeen reports whether this node knows what the DNS has, and does not only conclude that from the state.
+func (o *outlet) isSeen() bool {
+	return o.lags == "" && (o.known || o.publisher == rota.Embedded && !o.stale)
+}
+
 // gives reports whether clients of this DNS get an endpoint. Another DNS is not expected to have one that was never up.
 func (o *outlet) gives(m *selection.Candidate, downSince func() time.Time) bool {
 	switch {

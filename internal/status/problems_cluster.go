@@ -38,7 +38,7 @@ func (in *situation) clusterProblems() []Finding {
 				out = append(out, Finding{Problem: p, TroubleKind: rota.TroubleSilent})
 			}
 		}
-		out = append(out, nodeTrouble(c, silent)...)
+		out = append(out, in.view.nodeTrouble(c, silent)...)
 	}
 	for _, p := range vantages {
 		out = append(out, Finding{Problem: p})
@@ -72,7 +72,7 @@ func labels(members []cluster.Member) []string {
 }
 
 // nodeTrouble returns what nodes report of themselves, without what other problems tell.
-func nodeTrouble(c *ClusterStatus, silent []cluster.Member) []Finding {
+func (v *View) nodeTrouble(c *ClusterStatus, silent []cluster.Member) []Finding {
 	var out []Finding
 	next := "rota cluster status"
 	if len(c.Members) < 2 {
@@ -86,7 +86,11 @@ func nodeTrouble(c *ClusterStatus, silent []cluster.Member) []Finding {
 		switch {
 		case t.Undecided(), t.Kind == rota.TroubleTwoClusters, t.Kind == rota.TroubleAbstains, slices.Contains(labels(silent), t.Node):
 		case t.Kind == rota.TroubleDead:
-			out = append(out, Finding{Problem: deadAtLeader(node, text)})
+			out = append(out, Finding{Problem: deadAtLeader(node, t)})
+		case t.Kind == troubleLeaderCannotWrite, t.Kind == troubleLeaderLacks:
+			if !c.Leading { // otherwise it is the last word of the former leader
+				out = append(out, Finding{Problem: v.failingAtLeader(node, t)})
+			}
 		default:
 			p := Problem{Kind: problemNode, Subject: cmp.Or(node, "the cluster"), Node: node, Next: next}
 			if node == c.Node { // it answers and probes for all services
@@ -241,47 +245,4 @@ func (in *situation) freezeProblems() []Finding {
 	}
 	add(in.freeze.Node, in.view.node, in.view.node, "Only this node is frozen: it writes to no DNS, and its name server keeps its answers until somebody ends the freeze.", "")
 	return out
-}
-
-// LeaderTroubles returns what only the leader can know and the other nodes must not deny: that too few vantages vote, that votes are tied, and that another DNS
-// keeps a dead address. They are for ClusterHealth.Others of those nodes. It is cheap while nothing is wrong.
-func (v *View) LeaderTroubles() []rota.Trouble {
-	if !v.HasAllReports {
-		return nil
-	}
-	var out []rota.Trouble
-	in := v.situation()
-	if found := in.vantageProblems(); len(found) > 0 && found[0].Kind == problemUndecided {
-		out = append(out, rota.Troublef(rota.TroubleNoQuorum, "%s, %d of the %d that are needed", rota.NoQuorumPrefix, in.vantages.Voting, in.vantages.Need))
-	}
-	if v.anyVoteAgainstUp() {
-		if ties := in.tieProblems(ServicesAmong(v.State, v.disputedServices())); len(ties) > 0 {
-			out = append(out, rota.Trouble{Kind: "tied_votes", Cause: strings.TrimSuffix(ties[0].Complete().Cause, ".")})
-		}
-	}
-	stopped := func(p PublisherStatus) bool {
-		return slices.ContainsFunc(p.Zones, func(z PublishedZone) bool { return z.Drift+len(z.Held) > 0 || z.State == "failing" })
-	}
-	if !slices.ContainsFunc(v.Publishers, stopped) {
-		return out
-	}
-	for _, f := range in.serviceProblems(in.classes()) {
-		if f.inDNS {
-			p := f.Complete()
-			return append(out, rota.Trouble{
-				Kind:   rota.TroubleDead,
-				Cause:  fmt.Sprintf("%s: %s: %s;", rota.DeadPrefix, p.Subject, strings.TrimSuffix(p.Effect, ".")),
-				Advice: "on this node, " + NextText(p.Next, p.Ends),
-			})
-		}
-	}
-	return out
-}
-
-// deadAtLeader returns the problem for a text of LeaderTroubles about a dead address, in words for another node.
-func deadAtLeader(leader, text string) Problem {
-	text = strings.Replace(strings.TrimPrefix(text, rota.DeadPrefix+": "), "; on this node", "; on "+leader, 1)
-	p := Problem{Kind: problemDead, Subject: "the leader " + leader, Node: leader}
-	p.addEffect(text + ".")
-	return p
 }

@@ -104,16 +104,17 @@ func (g *troubleGroup) deadAddresses() []string {
 	return all[:min(len(all), rota.MaxAnswer)]
 }
 
-// deadText is deadAnswer.given for all services.
+// deadText is deadAnswer.given for all services. It follows the word "clients".
 func (g *troubleGroup) deadText() string {
+	get := getOrMayGet(!slices.ContainsFunc(g.services, func(t serviceTrouble) bool { return t.dead != nil && !t.dead.seen }))
 	if g.size() == 1 {
-		return g.services[0].dead.given()
+		return get + g.services[0].dead.given()
 	}
 	text := failingText(g.distinct((*serviceTrouble).deadAddresses))
 	if slices.ContainsFunc(g.services, func(t serviceTrouble) bool { return t.dead == nil || len(t.dead.healthy) == 0 }) {
-		return text
+		return get + text
 	}
-	return "healthy addresses, but also " + text
+	return get + "healthy addresses, but also " + text
 }
 
 // distinct returns each text of the services once.
@@ -177,7 +178,7 @@ func (in *situation) groupProblem(g *troubleGroup) Finding {
 func (in *situation) writeGroup(p *Problem, g *troubleGroup) {
 	first := &g.services[0]
 	if first.dead != nil {
-		p.addEffect("Their clients get " + g.deadText() + ", because " + first.dead.why + ".")
+		p.addEffect("Their clients " + g.deadText() + ", because " + first.dead.why + ".")
 	}
 	switch {
 	case p.Kind == problemWarmup:
@@ -187,13 +188,13 @@ func (in *situation) writeGroup(p *Problem, g *troubleGroup) {
 		p.addSights(in.view.deadSights(first.dead))
 	case g.lostSite:
 		p.addCause(fmt.Sprintf("Outage of %s: %s down, and %s.", p.Subject,
-			areCount(len(g.distinct((*serviceTrouble).failingAddresses))), cmp.Or(in.moves(g.services...), g.othersText())))
+			areCount(len(g.distinct((*serviceTrouble).failingAddresses))), cmp.Or(in.moves(g.services...), in.othersText(g))))
 		p.addSights(in.view.sights(first.Name, first.failing))
 	case len(first.failing) == 0:
 		last := lastTaken(first.taken)
 		p.By, p.Since = last.Author, last.Set
 		p.addCause(last.Author + " took out the last endpoint of each" + first.panicked.forWhom() + inQuotes(last.Reason) + ".")
-		p.addEffect(g.answers(in.state))
+		p.addEffect(in.answers(g))
 		if len(first.alsoDown) > 0 {
 			p.addCause("The checks fail, too: " + in.view.sights(first.Name, first.alsoDown)[0].sentence() + ".")
 		}
@@ -228,15 +229,15 @@ func (in *situation) groupOutcome(g *troubleGroup) string {
 	case g.kind == problemDown && first.sel.LostFamily() != "":
 		return "No " + strings.TrimPrefix(lostFamilyText(first.sel), "no ") + "."
 	case g.kind == problemDown && first.dead != nil: // the first sentence says why
-		return g.answers(in.state)
+		return in.answers(g)
 	case g.kind == problemDown:
-		return "No endpoint of these services is up. " + g.answers(in.state)
+		return "No endpoint of these services is up. " + in.answers(g)
 	case first.panicked.who != "":
-		return "No site is left" + first.panicked.forWhom() + ". Other clients get healthy endpoints."
+		return "No site is left" + first.panicked.forWhom() + ". Other clients " + getOrShouldGet(in.view.areWritten(g)) + " healthy endpoints."
 	case g.kind == problemDegraded && first.onlyPartsOfAliases():
 		return first.aliasStaysText()
 	case g.kind == problemPanic:
-		return "Too few of their endpoints are up, so rota ignores the checks. " + g.answers(in.state)
+		return "Too few of their endpoints are up, so rota ignores the checks. " + in.answers(g)
 	}
 	var old []string
 	for i := range g.services {
@@ -253,37 +254,39 @@ func (in *situation) groupOutcome(g *troubleGroup) string {
 	if len(old) > 0 {
 		return they + " should leave the answers, but " + humanize.Names(old, maxNamed) + " still has old records."
 	}
-	return they + " left the answers, and " + g.othersText() + "."
+	return they + " left the answers, and " + in.othersText(g) + "."
 }
 
 // othersText says who has taken over from the failing endpoints.
-func (g *troubleGroup) othersText() string {
+func (in *situation) othersText(g *troubleGroup) string {
+	written := in.view.areWritten(g)
 	switch n := g.count((*serviceTrouble).standbyServes); n {
 	case 0:
-		return "clients get the other endpoints"
+		return getOrWant(written, "the other endpoints")
 	case g.size():
-		return "clients get the standby"
+		return getOrWant(written, "the standby")
 	default:
-		return fmt.Sprintf("clients of %d of the services get the standby", n)
+		return fmt.Sprintf("clients of %d of the services %s the standby", n, getOrShouldGet(written))
 	}
 }
 
 // answers says what clients of services without a good endpoint get.
-func (g *troubleGroup) answers(st *state.State) string {
+func (in *situation) answers(g *troubleGroup) string {
+	written := in.view.areWritten(g)
 	empty := g.count(func(t *serviceTrouble) bool {
-		records := st.Records(t.Name)
+		records := in.state.Records(t.Name)
 		return records.Alias() == "" && len(records.Addresses()) == 0
 	})
 	if !slices.ContainsFunc(g.services, func(t serviceTrouble) bool { return !t.sel.Fallback() }) {
-		return "Clients get the fallback."
+		return sentence(getOrWant(written, "the fallback"))
 	}
 	switch empty {
 	case 0:
-		return "Clients get what on_all_down says, by default the last good answers."
+		return "The answers follow on_all_down, which by default keeps the last good addresses."
 	case g.size():
-		return "Clients get no address."
+		return sentence(getOrWant(written, "no address"))
 	}
-	return fmt.Sprintf("Clients of %d of them get no address.", empty)
+	return fmt.Sprintf("Clients of %d of them %s no address.", empty, getOrShouldGet(written))
 }
 
 func lastTaken(taken []*rota.Override) *rota.Override {

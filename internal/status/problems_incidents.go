@@ -209,18 +209,18 @@ func (in *situation) effect(g *troubleGroup, withPublisher bool) Problem {
 	out := in.troubleProblem(g).Problem
 	switch {
 	case t.dead != nil && t.dead.publisher != "" && withPublisher:
-		out.Text = "Clients get " + g.deadText() + "."
+		out.Text = "Clients " + g.deadText() + "."
 		if !t.dead.limit {
 			out.Advice = t.dead.advice
 		}
 	case t.dead != nil:
-		out.Text, out.Advice = "Clients get "+g.deadText()+", because "+t.dead.why+".", t.dead.advice
+		out.Text, out.Advice = "Clients "+g.deadText()+", because "+t.dead.why+".", t.dead.advice
 	case g.kind == problemDegraded && !t.onlyPartsOfAliases() && in.handled(g):
-		out.Text = "rota leaves out " + humanize.Names(g.distinct((*serviceTrouble).failingAddresses), maxNamed) + ", so "
+		out.Text = "rota leaves out " + humanize.Names(g.distinct((*serviceTrouble).failingAddresses), maxNamed) + ". "
 		if single {
-			out.Text += clientsGetText(in.view, t.Name) + "."
+			out.Text += sentence(clientsGetText(in.view, t.Name) + in.view.butObstacle(t.Service))
 		} else {
-			out.Text += "clients get the healthy endpoints."
+			out.Text += sentence(getOrWant(in.view.areWritten(g), "the healthy endpoints"))
 		}
 	case single:
 		out.Text = in.outcome(t, &sight{})

@@ -159,9 +159,12 @@ func (in *situation) pathProblems(services iter.Seq[*rota.Service]) []Finding {
 			}
 		}
 		out = append(out, Finding{Problem: p, write: func(p *Problem) {
-			get := "get " + sitesText(sitesIn(x.of, in.state.RecordsFor(x.of.Name, b.place)))
+			get := getOrShouldGet(in.view.isWritten(x.of)) + " " + sitesText(sitesIn(x.of, in.state.RecordsFor(x.of.Name, b.place)))
 			if b.inUse {
 				get = "still get " + answeredAs(b.to)
+			}
+			if b.inUse && !in.view.isWritten(x.of) {
+				get = "may " + get
 			}
 			in.view.writePath(p, b)
 			p.addEffect(fmt.Sprintf("For %s, %s %s.", name, clientsOf(in.state.Catalog().SiteMap(), []rota.Place{b.place}), get))
@@ -227,9 +230,13 @@ func (in *situation) moves(services ...serviceTrouble) string {
 			targets, moved[to] = append(targets, to), append(moved[to], p)
 		}
 	}
+	goTo := " now go to "
+	if !in.view.isWritten(t.Service) {
+		goTo = " should now go to "
+	}
 	var parts []string
 	for _, to := range humanize.Distinct(targets) {
-		parts = append(parts, clientsOf(sites, moved[to])+" now go to "+to)
+		parts = append(parts, clientsOf(sites, moved[to])+goTo+to)
 	}
 	if len(parts) > 0 && len(services)+len(t.others) > 1 {
 		parts[0] = "for " + t.Name.Short() + " " + parts[0]

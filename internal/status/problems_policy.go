@@ -95,7 +95,7 @@ func failbackProblem(v *View, waiting []rota.Name, since time.Time) Finding {
 		return Finding{Problem: p}
 	}
 	p.Subject, p.Services = humanize.Count(len(names), "service"), names
-	p.addEffect("Until then clients get the standby.")
+	p.addEffect("Until then rota keeps the standby in the answers.")
 	p.addServices()
 	if len(names) > maxNamed {
 		p.Next, p.Ends = "rota failback '*' --dry-run", false
@@ -103,10 +103,11 @@ func failbackProblem(v *View, waiting []rota.Name, since time.Time) Finding {
 	return Finding{Problem: p, About: names}
 }
 
+// clientsGetText says what clients of a service get, or what rota wants them to get.
 func clientsGetText(v *View, n rota.Name) string {
 	svc := v.State.Service(n)
 	answer := answerOf(v.givenRecords(svc))
-	text := "clients get " + cmp.Or(humanize.Names(answer, maxNamed), "no address")
+	text := getOrWant(v.isWritten(svc), cmp.Or(humanize.Names(answer, maxNamed), "no address"))
 	if v.dependsOnSite(svc) {
 		text += ByPlace(svc.Policy.Place, answer)
 	}

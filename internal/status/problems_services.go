@@ -225,7 +225,7 @@ func (in *situation) writeService(p *Problem, t *serviceTrouble) {
 	case p.Kind == problemWarmup:
 		p.addCause(in.waitingText(t))
 		if slices.Contains(t.Publish, rota.Embedded) {
-			p.addEffect(sentence(t.answer(in.state.Records(t.Name))))
+			p.addEffect(sentence(in.answer(t)))
 		} else {
 			p.addEffect("Until then the DNS keeps the records that it has.")
 		}
@@ -235,7 +235,7 @@ func (in *situation) writeService(p *Problem, t *serviceTrouble) {
 		return
 	}
 	if t.dead != nil {
-		p.addEffect("Clients get " + t.dead.text() + ".")
+		p.addEffect("Clients " + t.dead.text() + ".")
 	}
 	switch {
 	case p.Kind == problemDead:
@@ -265,7 +265,7 @@ func (in *situation) writeEmpty(p *Problem, t *serviceTrouble) {
 			p.addAdvice("`kubectl get events -n " + text.ShellWord(namespace) + "` says why.")
 		}
 	}
-	p.addEffect(sentence(t.answer(in.state.Records(t.Name))))
+	p.addEffect(sentence(in.answer(t)))
 }
 
 // advise adds what helps against dead addresses in the answer, and against a panic.
@@ -339,9 +339,9 @@ func useAnywayText(service string) string {
 // lostFamilyText says what follows if all endpoints of one address family are down.
 func lostFamilyText(sel *selection.Selection) string {
 	if sel.Fallback() {
-		return "no " + sel.LostFamily() + " endpoint is up, and families is together, so clients get the fallback"
+		return "no " + sel.LostFamily() + " endpoint is up, and families is together, so the answer is the fallback"
 	}
-	return "no " + sel.LostFamily() + " endpoint is up, so clients get only addresses of the other family"
+	return "no " + sel.LostFamily() + " endpoint is up, so the answer has only addresses of the other family"
 }
 
 // sitesText returns such as "site ams" or "sites ams and fra".
@@ -374,7 +374,7 @@ func areMore(n int) string {
 // sentence ends a text with a full stop, and begins it with a capital letter, unless the first word is a name or a command.
 func sentence(text string) string {
 	word, _, _ := strings.Cut(text, " ")
-	if strings.ContainsFunc(strings.TrimRight(word, ",:"), func(r rune) bool { return r < 'A' || 'Z' < r && r < 'a' || 'z' < r }) {
+	if word == "rota" || strings.ContainsFunc(strings.TrimRight(word, ",:"), func(r rune) bool { return r < 'A' || 'Z' < r && r < 'a' || 'z' < r }) {
 		return text + "."
 	}
 	return strings.ToUpper(text[:min(1, len(text))]) + text[min(1, len(text)):] + "."
@@ -390,20 +390,19 @@ func (in *situation) outcome(t *serviceTrouble, s *sight) string {
 	if len(t.failing) > 1 {
 		they = "they"
 	}
-	records := in.state.Records(t.Name)
 	switch p := t.panicked.sel.Panic(); {
 	case t.panicked.who != "":
 		return in.placePanicText(t)
 	case p != nil && p.Up == 0 && t.dead != nil: // the first sentence says why
-		return sentence(t.answer(records))
+		return sentence(in.answer(t))
 	case p != nil && t.up == 0:
-		return "No endpoint is up, so " + t.answer(records) + "."
+		return "No endpoint is up, so " + in.answer(t) + "."
 	case p != nil && p.Up == 0:
-		return fmt.Sprintf("No %s is up, so %s.", strings.TrimSpace(p.Family+" endpoint"), t.answer(records))
+		return fmt.Sprintf("No %s is up, so %s.", strings.TrimSpace(p.Family+" endpoint"), in.answer(t))
 	case p != nil:
-		return fmt.Sprintf("With %d of %d %s down, rota ignores the checks, and %s.", p.Down, p.Endpoints, strings.TrimSpace(p.Family+" endpoints"), t.answer(records))
+		return fmt.Sprintf("With %d of %d %s down, rota ignores the checks, and %s.", p.Down, p.Endpoints, strings.TrimSpace(p.Family+" endpoints"), in.answer(t))
 	case t.sel.LostFamily() != "":
-		return "No " + strings.TrimPrefix(lostFamilyText(t.sel), "no ") + ": " + humanize.Names(answerOf(records), maxNamed) + "."
+		return "No " + strings.TrimPrefix(lostFamilyText(t.sel), "no ") + ": " + humanize.Names(answerOf(in.state.Records(t.Name)), maxNamed) + "."
 	case t.dead != nil:
 		return ""
 	case t.onlyPartsOfAliases():
@@ -414,17 +413,18 @@ func (in *situation) outcome(t *serviceTrouble, s *sight) string {
 	if old := slices.DeleteFunc(slices.Clone(t.Publish), func(p string) bool { return !in.keepsOld(p, t) }); len(old) > 0 {
 		return sentence(decides + they + " should leave the answer, but " + humanize.Names(old, maxNamed) + " still has the old records")
 	}
-	return sentence(decides+they+" left the answer") + " " + sentence(t.answer(records))
+	return sentence(decides+they+" left the answer") + " " + sentence(in.answer(t)+in.view.butObstacle(t.Service))
 }
 
 // placePanicText says what follows from a panic of only some places.
 func (in *situation) placePanicText(t *serviceTrouble) string {
-	const others = "Other clients get healthy endpoints."
+	get := getOrShouldGet(in.view.isWritten(t.Service))
+	others := "Other clients " + get + " healthy endpoints."
 	if t.dead != nil { // the first sentence names them
 		return others
 	}
 	answer := answerOf(in.state.RecordsFor(t.Name, t.panicked.places[0]))
-	return fmt.Sprintf("No site is left%s, so they get %s. %s", t.panicked.forWhom(), cmp.Or(humanize.Names(answer, maxNamed), "no address"), others)
+	return fmt.Sprintf("No site is left%s, so they %s %s. %s", t.panicked.forWhom(), get, cmp.Or(humanize.Names(answer, maxNamed), "no address"), others)
 }
 
 // onlyPartsOfAliases reports whether all failing endpoints are addresses of aliases that still serve.
@@ -442,21 +442,28 @@ func (t *serviceTrouble) serves(e *rota.Endpoint) bool {
 	return m != nil && m.Serves()
 }
 
-// answer says what clients get now.
-func (t *serviceTrouble) answer(records selection.Records) string {
+// answer says what clients of a service get now, or what rota wants them to get.
+func (in *situation) answer(t *serviceTrouble) string {
+	return t.answerText(in.state.Records(t.Name), in.view.isWritten(t.Service))
+}
+
+// answerText describes some records of the service. written is as View.isWritten returns it.
+func (t *serviceTrouble) answerText(records selection.Records, written bool) string {
 	now := answerOf(records)
 	f := t.sel.Panic()
 	switch {
 	case t.sel.Fallback() && len(now) == 1:
-		return "clients get the fallback " + now[0]
+		return getOrWant(written, "the fallback "+now[0])
 	case len(now) == 0:
-		return "clients get no address"
+		return getOrWant(written, "no address")
 	case f != nil && len(now) == len(t.Endpoints) && len(now) > 1:
-		return fmt.Sprintf("clients get all %d", len(now))
+		return getOrWant(written, fmt.Sprintf("all %d addresses", len(now)))
+	case f != nil && f.Mode == selection.ModeKeep && !written:
+		return WantedText("the last good answer") + ": " + humanize.Names(now, maxNamed)
 	case f != nil && f.Mode == selection.ModeKeep:
 		return "the last good answer stays: " + humanize.Names(now, maxNamed)
 	}
-	return "clients get " + humanize.Names(now, maxNamed) + ByPlace(t.Policy.Place, now)
+	return getOrWant(written, humanize.Names(now, maxNamed)) + ByPlace(t.Policy.Place, now)
 }
 
 // writeTakenOut describes a panic because people took the endpoints out, or because these announced to drain.
@@ -472,7 +479,7 @@ func (in *situation) writeTakenOut(p *Problem, t *serviceTrouble) {
 	if places := t.panicked.places; places != nil {
 		records = in.state.RecordsFor(t.Name, places[0])
 	}
-	p.addCause(who + t.panicked.forWhom() + ", so " + t.answer(records) + ".")
+	p.addCause(who + t.panicked.forWhom() + ", so " + t.answerText(records, in.view.isWritten(t.Service)) + ".")
 	if len(t.alsoDown) > 0 {
 		p.addCause("The checks fail, too: " + in.view.sights(t.Name, t.alsoDown)[0].sentence() + ".")
 	}

@@ -270,7 +270,7 @@ frozen all services, for 9m0s, by tom: Answers stay as they are, whatever the ch
 				x.Must(x.T, state.Event{At: statustest.Start.Add(time.Minute), Kind: state.EventSpec, Spec: spec})
 				x.Fail(6*time.Minute, "192.0.2.20", "connect: timed out", "fra", "nyc")
 			},
-			`down 192.0.2.20 in 2 services, for 4m0s: Their clients get 192.0.2.20, which fails its checks, because no endpoint is up. fra and nyc cannot connect to 192.0.2.20 (timed out), but ams still reaches it. Clients get what on_all_down says, by default the last good answers. No other endpoint can serve instead: repair one, or the check. Services: b.example.org and c.example.org. [rota status 192.0.2.20]
+			`down 192.0.2.20 in 2 services, for 4m0s: Their clients get 192.0.2.20, which fails its checks, because no endpoint is up. fra and nyc cannot connect to 192.0.2.20 (timed out), but ams still reaches it. The answers follow on_all_down, which by default keeps the last good addresses. No other endpoint can serve instead: repair one, or the check. Services: b.example.org and c.example.org. [rota status 192.0.2.20]
 degraded 192.0.2.20 in 2 services, for 4m0s: fra and nyc cannot connect to 192.0.2.20 (timed out), but ams still reaches it. It left the answers, and clients get the other endpoints. Services: a.example.org and api.example.org. [rota status 192.0.2.20]
 `,
 		},
@@ -287,7 +287,7 @@ degraded 192.0.2.20 in 2 services, for 4m0s: fra and nyc cannot connect to 192.0
 				}
 				x.Must(x.T, e)
 			},
-			`panic 2 services, for 9m0s, by mira: mira took out the last endpoint of each (“disk”). Clients get what on_all_down says, by default the last good answers. Services: cdn.example.net and img.example.net. [rota get overrides]
+			`panic 2 services, for 9m0s, by mira: mira took out the last endpoint of each (“disk”). The answers follow on_all_down, which by default keeps the last good addresses. Services: cdn.example.net and img.example.net. [rota get overrides]
 `,
 		},
 		"the last endpoints of several services are drained at once, and are dead": {
@@ -304,7 +304,7 @@ degraded 192.0.2.20 in 2 services, for 4m0s: fra and nyc cannot connect to 192.0
 				x.Must(x.T, e)
 				x.Fail(2*time.Minute, "203.0.113.24", "connect: refused", "ams", "fra", "nyc")
 			},
-			`panic 2 services, for 9m0s, by mira: Their clients get 203.0.113.24, which fails its checks, because no other endpoint is left. mira took out the last endpoint of each (“disk”). Clients get what on_all_down says, by default the last good answers. The checks fail, too: ams, fra and nyc cannot connect to 203.0.113.24 (refused). No other endpoint can serve instead: repair one, or the check. Services: cdn.example.net and img.example.net. [rota get overrides]
+			`panic 2 services, for 9m0s, by mira: Their clients get 203.0.113.24, which fails its checks, because no other endpoint is left. mira took out the last endpoint of each (“disk”). The answers follow on_all_down, which by default keeps the last good addresses. The checks fail, too: ams, fra and nyc cannot connect to 203.0.113.24 (refused). No other endpoint can serve instead: repair one, or the check. Services: cdn.example.net and img.example.net. [rota get overrides]
 `,
 		},
 		"two services fail for different reasons": {
@@ -346,6 +346,9 @@ degraded www.example.org, for 9m0s: ams, fra and nyc cannot connect to 198.51.10
 		t.Run(name, func(t *testing.T) {
 			x := statustest.NewCluster(t)
 			c.do(x)
+			if x.Sources.Publishers == nil && x.State().Catalog().Publishes("www.example.org.", "cf") {
+				x.InStep("cf")
+			}
 			if diff := cmp.Diff(c.want, x.List()); diff != "" {
 				t.Error(diff)
 			}

@@ -93,7 +93,7 @@ func (v *View) setNotes(svc *rota.Service, sel *selection.Selection, out *Servic
 	}
 	if d := v.deadAnswer(svc, sel); d != nil {
 		out.Dead = d.addresses()
-		note("clients get " + d.text() + "; " + NextText(d.command(out.Service), d.ends))
+		note("clients " + d.text() + "; " + NextText(d.command(out.Service), d.ends))
 	}
 	note(v.aloneNote(svc))
 	panicked := panicOf(v.State, svc, sel)

@@ -80,12 +80,19 @@ var cases = []testCase{
 	{name: "all are taken out", kind: "panic", level: warning, says: "took out the last", do: override(rota.ActionMaintenance, a, b, c, d)},
 	{name: "disabled, and down", kind: "dead", level: outage, says: "the service is disabled", do: all(edit(func(s *rota.Service) { s.Disabled = true }), fail(a))},
 	{name: "a publisher keeps a dead address", kind: "dead", level: outage, says: "REFUSED", alerts: "RotaDeadAddress", do: all(inBind(refused), fail(a))},
-	{name: "the leader knows of a dead address", kind: "dead", level: outage, service: warning, says: "REFUSED", do: func(x *cluster) {
+	{name: "the leader knows of a dead address", kind: "dead", level: outage, says: "REFUSED", do: func(x *cluster) {
 		all(inBind(refused), fail(a))(x)
 		said := x.Sources.View().LeaderTroubles()
 		x.Sources.Publishers = nil
 		follow(ofLeader(said[0]))(x)
 	}},
+	{name: "an older leader names no service", kind: "dead", level: outage, service: warning, says: "REFUSED", do: func(x *cluster) {
+		all(inBind(refused), fail(a))(x)
+		said := x.Sources.View().LeaderTroubles()
+		x.Sources.Publishers = nil
+		follow(ofLeader(rota.ParseTrouble(said[0].Text())))(x)
+	}},
+	{name: "the leader lacks the publisher of a dead address", kind: "dead", level: outage, says: "lacks this publisher", do: all(lacksBind, fail(a))},
 	{
 		name: "two primaries", kind: "unexpected", level: outage, says: "More endpoints are up", alerts: "RotaTooManyUp",
 		start: withPolicy(rota.Policy{ExpectUp: 1}), do: fail(c),
@@ -95,6 +102,13 @@ var cases = []testCase{
 		name: "a publisher fails", kind: "failing", level: warning, says: "REFUSED", do: inBind(refused),
 		alerts: "RotaPublishFailing RotaZoneOwnedByAnother RotaReconcileStalled RotaDrift",
 	},
+	{name: "the leader lacks a publisher", kind: "failing", level: warning, says: "lacks this publisher", do: lacksBind},
+	{name: "the leader says that it cannot write", kind: "failing", level: warning, says: "REFUSED", do: func(x *cluster) {
+		inBind(refused)(x)
+		said := x.Sources.View().LeaderTroubles()
+		x.Sources.Publishers = nil
+		follow(ofLeader(said[0]))(x)
+	}},
 	{name: "a wrong DS record", kind: "differs", level: outage, says: "wrong-ds", alerts: "RotaZoneBroken", do: found("wrong-ds", "in-step")},
 	{name: "no server has the zone", kind: "differs", level: outage, says: "missing-zone", alerts: "RotaZoneBroken", newer: true, do: found("missing-zone", "lame")},
 	{name: "all name servers are lame", kind: "differs", level: outage, says: "lame", newer: true, do: found("lame", "lame", "silent")},
@@ -231,6 +245,12 @@ func silence(vantages ...string) func(*cluster) {
 }
 
 func inBind(z status.PublishedZone) func(*cluster) { return func(x *cluster) { x.InBind(z) } }
+
+// lacksBind lets the service name a publisher that the leader does not have.
+func lacksBind(x *cluster) {
+	edit(func(s *rota.Service) { s.Publish = []string{"bind"} })(x)
+	x.Publisher("bind", status.MissingPublisher("bind", "ams", x.State(), nil).Zones...)
+}
 
 func held(names ...string) func(*cluster) {
 	z := status.PublishedZone{State: "held"}

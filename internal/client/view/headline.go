@@ -119,7 +119,7 @@ func writeFailure(b *strings.Builder, p *status.Problem, shown string, hints Hin
 	var effect string
 	switch {
 	case p.ClientsFail():
-		effect = strings.NewReplacer("Clients get ", "clients get ", "Their clients get ", "clients get ").Replace(p.Effect)
+		effect = strings.NewReplacer("Clients ", "clients ", "Their clients ", "clients ").Replace(p.Effect)
 	case p.Bogus:
 		effect = "DOWN for clients of resolvers that validate DNSSEC"
 	case p.ZonesFail():
@@ -162,6 +162,9 @@ func (h *Headline) clientsText(concerned []status.ServiceView, named bool) strin
 	case len(other) > 0:
 		concerned = other
 	case !named && len(concerned) > 1 && len(concerned) == len(h.services):
+		if slices.ContainsFunc(concerned, func(s status.ServiceView) bool { return s.ClientsUnknown() }) {
+			return fmt.Sprintf("all %d services: this node does not know which records are in the DNS", status.CountServices(concerned))
+		}
 		answers := "the last answers"
 		if slices.ContainsFunc(h.problems, func(p status.Problem) bool { return p.Alone }) {
 			answers = "what this node decides"
@@ -171,7 +174,7 @@ func (h *Headline) clientsText(concerned []status.ServiceView, named bool) strin
 	worst := slices.MinFunc(concerned, status.CompareServices)
 	text := worst.Service + ": " + clientsGet(&worst)
 	switch more := status.CountServices(concerned) - 1; {
-	case more > 0 && len(other) > 0:
+	case more > 0 && len(other) > 0 && !worst.ClientsUnknown():
 		text += fmt.Sprintf("; clients of %s get other addresses than rota wants, too", humanize.Count(more, "more service"))
 	case more > 0:
 		text += "; the same problem in " + humanize.Count(more, "more service")

@@ -75,13 +75,18 @@ func (s *Selection) Write(b *strings.Builder, match string, hints Hints, now tim
 	b.WriteString(RememberedText(s.Problems))
 	if len(s.Services) == 1 {
 		x := &s.Services[0]
-		fmt.Fprintf(b, "%s: %s, %d of %s up\nclients get %s (ttl %d)", x.Service, ServiceStatusText(*x), x.Up, humanize.Count(x.Endpoints, "endpoint"),
-			cmp.Or(humanize.Few(ClientsOf(x), " "), "no address")+status.ByPlace(x.Place, ClientsOf(x)), x.TTL)
+		answer := "clients get " + cmp.Or(humanize.Few(ClientsOf(x), " "), "no address") + status.ByPlace(x.Place, ClientsOf(x))
+		if x.ClientsUnknown() {
+			answer = status.WantedText(cmp.Or(humanize.Few(wantedOf(x), " "), "no address"))
+		}
+		fmt.Fprintf(b, "%s: %s, %d of %s up\n%s (ttl %d)", x.Service, ServiceStatusText(*x), x.Up, humanize.Count(x.Endpoints, "endpoint"), answer, x.TTL)
 		if !x.Changed.IsZero() && !getOther(x) {
 			fmt.Fprintf(b, " for %s", Age(x.Changed, now))
 		}
 		b.WriteByte('\n')
-		if getOther(x) {
+		if x.ClientsUnknown() {
+			b.WriteString(x.Obstacle + "\n")
+		} else if getOther(x) {
 			fmt.Fprintf(b, "rota wants %s: %s\n", cmp.Or(humanize.Few(wantedOf(x), " "), "no address"), x.Obstacle)
 		}
 		if text := panicText(x); text != "" {

@@ -52,6 +52,9 @@ const maxAddresses = 5
 
 // clientsGet says what clients of a service get, and if it is something else, what rota wants.
 func clientsGet(s *status.ServiceView) string {
+	if s.ClientsUnknown() {
+		return status.WantedText(cmp.Or(humanize.Names(wantedOf(s), maxAddresses), "no address"))
+	}
 	get := cmp.Or(humanize.Names(ClientsOf(s), maxAddresses), "no address")
 	if !getOther(s) {
 		return "clients get " + get + status.ByPlace(s.Place, ClientsOf(s))
@@ -79,6 +82,12 @@ func panicText(s *status.ServiceView) string {
 	} {
 		if s.ModeA != x.mode && s.ModeAAAA != x.mode {
 			continue
+		}
+		if s.Blocked != "" && s.PanicFor != "" {
+			return "no site is left for " + s.PanicFor
+		}
+		if s.Blocked != "" { // the DNS may not have the answer of this mode
+			return why
 		}
 		if s.PanicFor != "" {
 			return "no site is left for " + s.PanicFor + ", " + strings.Replace(x.text, "clients", "they", 1)

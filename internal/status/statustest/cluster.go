@@ -245,6 +245,26 @@ func (x *Cluster) InBind(z status.PublishedZone) {
 	x.Publisher("bind", z)
 }
 
+// InStep gives a publisher the zones example.org and example.net, which always have the answers of its services.
+func (x *Cluster) InStep(publisher string) {
+	x.Sources.Publishers = func() []status.PublisherStatus {
+		st := x.State()
+		p := status.PublisherStatus{Publisher: publisher, Type: "rfc2136"}
+		for _, name := range []rota.Name{"example.net.", "example.org."} {
+			z := status.PublishedZone{Zone: name, State: "in-step", Read: Start}
+			for svc := range st.ServiceList().All() {
+				for _, want := range st.WantsOf(svc, rota.DefaultPlace) {
+					if svc.Name.In(name) && len(want.Set.Data) > 0 {
+						z.Records = append(z.Records, want.Set)
+					}
+				}
+			}
+			p.Zones = append(p.Zones, z)
+		}
+		return []status.PublisherStatus{p}
+	}
+}
+
 // ChangeStatus changes what this node knows of its cluster.
 func (x *Cluster) ChangeStatus(do func(*status.ClusterStatus)) {
 	before := x.Sources.Cluster

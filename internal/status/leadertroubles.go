@@ -1,0 +1,124 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
+)
+
+// The kinds of troubles with which a leader says that it cannot write. Their subject is the publisher, and after a
+// space the zone if only one fails.
+const (
+	troubleLeaderCannotWrite = "leader_cannot_write"
+	troubleLeaderLacks       = "leader_lacks_publisher"
+)
+
+// The troubles are part of a node's health, which must also pass a network that loses large packets.
+const (
+	maxWriteTroubles = 3
+	maxSubjectBytes  = 200
+)
+
+// LeaderTroubles returns what only the leader can know and the other nodes must not deny: that too few vantages vote,
+// that votes are tied, that another DNS keeps a dead address, and that a publisher cannot write. They are for
+// ClusterHealth.Others of those nodes. It is cheap while nothing is wrong.
+func (v *View) LeaderTroubles() []rota.Trouble {
+	if !v.HasAllReports {
+		return nil
+	}
+	var out []rota.Trouble
+	in := v.situation()
+	if found := in.vantageProblems(); len(found) > 0 && found[0].Kind == problemUndecided {
+		out = append(out, rota.Troublef(rota.TroubleNoQuorum, "%s, %d of the %d that are needed", rota.NoQuorumPrefix, in.vantages.Voting, in.vantages.Need))
+	}
+	if v.anyVoteAgainstUp() {
+		if ties := in.tieProblems(ServicesAmong(v.State, v.disputedServices())); len(ties) > 0 {
+			out = append(out, rota.Trouble{Kind: "tied_votes", Cause: strings.TrimSuffix(ties[0].Complete().Cause, ".")})
+		}
+	}
+	stopped := func(p PublisherStatus) bool {
+		return slices.ContainsFunc(p.Zones, func(z PublishedZone) bool { return z.Drift+len(z.Held) > 0 || z.State == "failing" })
+	}
+	if !slices.ContainsFunc(v.Publishers, stopped) {
+		return out
+	}
+	return slices.Concat(out, in.deadTroubles(), v.writeTroubles())
+}
+
+// deadTroubles returns one trouble if other DNS keep dead addresses. Its text describes the first problem, and its
+// subject names the first services of all.
+func (in *situation) deadTroubles() []rota.Trouble {
+	found := where(in.serviceProblems(in.classes()), func(f Finding) bool { return f.inDNS })
+	if len(found) == 0 {
+		return nil
+	}
+	var services string
+	for i := range found {
+		for _, name := range found[i].Named() {
+			if len(services)+len(name) <= maxSubjectBytes {
+				services += name + " "
+			}
+		}
+	}
+	p := found[0].Complete()
+	return []rota.Trouble{{
+		Kind:    rota.TroubleDead,
+		Subject: strings.TrimSpace(services),
+		Cause:   fmt.Sprintf("%s: %s: %s;", rota.DeadPrefix, p.Subject, strings.TrimSuffix(p.Effect, ".")),
+		Advice:  "on this node, " + NextText(p.Next, p.Ends),
+	}}
+}
+
+// writeTroubles returns a trouble for each of the first publishers that cannot write a whole zone.
+func (v *View) writeTroubles() []rota.Trouble {
+	var out []rota.Trouble
+	for _, p := range v.Publishers {
+		failing := where(p.Zones, func(z PublishedZone) bool { return z.State == "failing" && len(z.Names) == 0 })
+		if len(failing) == 0 || len(out) == maxWriteTroubles {
+			continue
+		}
+		z := &failing[0]
+		why := strings.TrimPrefix(z.Error, shortName(z.Zone)+": ")
+		t := rota.Trouble{Kind: troubleLeaderCannotWrite, Subject: p.Publisher}
+		t.Cause = "rota cannot write to " + p.Publisher + ": " + text.CleanReason("%s", why)
+		if z.Code == codeMissing {
+			t.Kind = troubleLeaderLacks
+		}
+		if len(failing) == 1 && z.Zone != "" {
+			t.Subject += " " + z.Zone.Short()
+		}
+		out = append(out, t)
+	}
+	return out
+}
+
+// deadAtLeader returns the problem for a trouble of deadTroubles, in words for another node.
+func deadAtLeader(leader string, t rota.Trouble) Problem {
+	said := strings.TrimPrefix(strings.TrimSuffix(t.Text(), "."), rota.DeadPrefix+": ")
+	p := Problem{Kind: problemDead, Scope: ScopePublisher, Subject: "the leader " + leader, Node: leader}
+	if t.Subject != "" { // an older leader names no services
+		p.Services = strings.Fields(t.Subject)
+	}
+	p.addEffect(strings.Replace(said, "; on this node", "; on "+leader, 1) + ".")
+	return p
+}
+
+// failingAtLeader returns the problem for a trouble of writeTroubles. It has the same kind, subject and level as on the
+// leader.
+func (v *View) failingAtLeader(leader string, t rota.Trouble) Problem {
+	publisher, zone, _ := strings.Cut(t.Subject, " ")
+	p := Problem{Kind: problemFailing, Subject: t.Subject, Publisher: publisher, Zone: zone, Node: leader, Next: "rota cluster status"}
+	if zone != "" {
+		p.Zones = []string{zone}
+	}
+	why := strings.TrimPrefix(t.Text(), "rota cannot write to "+publisher+": ")
+	p.addCause("It cannot write: " + strings.TrimSuffix(why, ".") + ".")
+	p.addEffect("No failover reaches this DNS while the leader " + leader + " cannot write.")
+	if t.Kind == troubleLeaderLacks && v.Publishers.Has(publisher) {
+		p.addAdvice("The file of " + v.node + " has the publisher.")
+	}
+	return p
+}

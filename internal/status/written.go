@@ -1,0 +1,117 @@
+package status
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// A text says that clients get an answer only if this node knows that every DNS of the service has that answer.
+// Otherwise the text says what rota wants in the DNS. For example, the leader has chosen the standby, but BIND refuses
+// its key. The leader has read the old records, and a follower has read nothing, so both say "rota wants".
+
+// isWritten reports whether this node knows that every DNS of a service has the answer that rota wants there.
+func (v *View) isWritten(svc *rota.Service) bool {
+	seen := v.clientsView(svc)
+	if len(svc.Publish) == 0 || seen.Blocked != "" {
+		return false
+	}
+	for _, publisher := range svc.Publish {
+		if publisher != rota.Embedded && !v.hasAllWanted(svc, publisher) {
+			return false
+		}
+	}
+	return true
+}
+
+// hasAllWanted reports whether the last reading of a DNS had all wanted records. A zone can be in step without them,
+// because a publisher replaces no record by an endpoint that was never up.
+func (v *View) hasAllWanted(svc *rota.Service, publisher string) bool {
+	has := v.Publishers.zoneOf(publisher, svc).dataOf(svc.Name)
+	for _, want := range wantsOf(v.State, svc, publisher) {
+		if slices.ContainsFunc(want.Set.Data, func(data string) bool { return !has[data] }) {
+			return false
+		}
+	}
+	return true
+}
+
+// clientsView returns a view of a service that has only its answer and the fields of setClients.
+func (v *View) clientsView(svc *rota.Service) ServiceView {
+	out := ServiceView{Answer: answerOf(v.State.Records(svc.Name))}
+	v.setClients(svc, &out)
+	return out
+}
+
+// areWritten is isWritten for all services of a group.
+func (v *View) areWritten(g *troubleGroup) bool {
+	written := v.hasLostFailing
+	if v.mayDifferInDNS() {
+		written = func(t *serviceTrouble) bool { return v.isWritten(t.Service) }
+	}
+	return !slices.ContainsFunc(g.services, func(t serviceTrouble) bool { return !written(&t) })
+}
+
+// hasLostFailing reports whether every DNS of a service was read without the failing endpoints that rota has removed.
+// It stands for isWritten while all zones are in step, because its result is the same for a whole serviceClass.
+func (v *View) hasLostFailing(t *serviceTrouble) bool {
+	for _, publisher := range t.Publish {
+		if publisher == rota.Embedded {
+			continue
+		}
+		z := v.Publishers.zoneOf(publisher, t.Service)
+		if z == nil || !v.readsDNS(publisher) {
+			return false
+		}
+		has := z.dataOf(t.Name)
+		if slices.ContainsFunc(t.failing, func(e *rota.Endpoint) bool { return has[e.Address.String()] && !t.serves(e) }) {
+			return false
+		}
+	}
+	return len(t.Publish) > 0
+}
+
+// dataOf returns the addresses and aliases of a name that the publisher read last.
+func (z *PublishedZone) dataOf(n rota.Name) map[string]bool {
+	var data []string
+	for _, set := range z.recordsOf(n) {
+		data = append(data, set.Data...)
+	}
+	return setOf(data)
+}
+
+// getOrWant returns a clause about an answer, such as "the standby": that clients get it, or that rota wants it.
+func getOrWant(written bool, answer string) string {
+	if written {
+		return "clients get " + answer
+	}
+	return WantedText(answer)
+}
+
+// WantedText returns a clause about an answer that is not known to be in the DNS.
+func WantedText(answer string) string { return "rota wants " + answer + " in the DNS" }
+
+// getOrShouldGet is getOrWant for a sentence whose subject is some of the clients.
+func getOrShouldGet(written bool) string {
+	if written {
+		return "get"
+	}
+	return "should get"
+}
+
+// butObstacle returns the end of a sentence about what rota wants: why clients may get something else. It is empty if
+// no reason is known.
+func (v *View) butObstacle(svc *rota.Service) string {
+	why := v.clientsView(svc).Obstacle
+	if why == "" {
+		return ""
+	}
+	return ", but " + strings.TrimSuffix(why, ".")
+}
+
+// ClientsUnknown reports whether the node has no reading of a DNS of the service, so that it cannot say what clients get.
+func (s *ServiceView) ClientsUnknown() bool {
+	unread := s.Blocked == "unread" || s.Blocked == "failing"
+	return s.Blocked == "standby" || unread && len(s.Clients) == 0
+}
