@@ -6,7 +6,6 @@ import (
 	"reflect"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -31,8 +30,7 @@ type trials struct {
 	current   *currentConfig
 	clustered bool // the node has a cluster port
 	leads     func() bool
-
-	named atomic.Pointer[namedPublishers]
+	named     func(state.ServiceList) []string // see publishing.namedBy
 }
 
 // trialResults says whether this node could write a failover. It covers the publishers that services name.
@@ -66,33 +64,8 @@ func (t *trials) mayLead() bool {
 	return t.leads() || isVoter && lifecycle.CaughtUp(t.raft)
 }
 
-// namedPublishers has the names of the publishers in a list of services, sorted. It is never changed.
-type namedPublishers struct {
-	services state.ServiceList
-	names    []string
-}
-
 // namedByServices returns the publishers that the services of the cluster name, without rota's own name server.
-func (t *trials) namedByServices() []string {
-	services := t.raft.State().ServiceList()
-	if known := t.named.Load(); known != nil && known.services.Same(services) {
-		return known.names
-	}
-	var names []string
-	collect := func(v *rota.Service) bool {
-		for _, name := range v.Publish {
-			if name != rota.Embedded && !slices.Contains(names, name) {
-				names = append(names, name)
-			}
-		}
-		return false // so that no service is copied
-	}
-	for range services.Like(collect) { // it yields nothing
-	}
-	slices.Sort(names)
-	t.named.Store(&namedPublishers{services, names})
-	return names
-}
+func (t *trials) namedByServices() []string { return t.named(t.raft.State().ServiceList()) }
 
 // run tries each publisher at the start, after each reload, and whenever its next trial is due.
 func (t *trials) run(ctx context.Context) error {

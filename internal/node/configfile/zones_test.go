@@ -113,4 +113,3 @@ func TestStaticFingerprint(t *testing.T) {
 		}
 	}
 }
-
