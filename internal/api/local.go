@@ -43,9 +43,12 @@ func readHere(r *http.Request) bool {
 	return json.Unmarshal(body, &order) == nil && order.Here
 }
 
+// takesOrdersHere reports whether an order with --here can wait on this node for a leader.
+func (s *Writer) takesOrdersHere() bool { return s.appendHere != nil && s.decidesHere() }
+
 // order appends an override, a lift or a failback. Its errors are for appendProblem.
 func (s *Writer) order(ctx context.Context, e state.Event, here bool) (state.Event, *LocalOrder, error) {
-	takesHere := s.appendHere != nil && s.decidesHere()
+	takesHere := s.takesOrdersHere()
 	if here && takesHere {
 		done, local, err := s.appendHere(ctx, e)
 		e.Index = done.Index

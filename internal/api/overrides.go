@@ -333,7 +333,7 @@ func (s *Writer) LiftOverride(ctx context.Context, in LiftRequest) (*OverrideRep
 	}
 	if len(ids) == 0 {
 		if !in.DryRun {
-			s.liftWaitingOverrides(ctx, e)
+			s.liftWaitingOverrides(ctx, e, in.Here)
 		}
 		// A person may end planned maintenance, but the end of a deploy does not.
 		e.Author, ids = rota.PlannedAuthor, overriddenBy(v.State, overridden, rota.PlannedAuthor)
@@ -347,12 +347,21 @@ func (s *Writer) LiftOverride(ctx context.Context, in LiftRequest) (*OverrideRep
 	return s.lift(ctx, v, e, ids, in.DryRun, in.Here)
 }
 
-// liftWaitingOverrides appends a lift that ends nothing in the state of this node. A failure is only logged: scripts rely on the reply about that state.
-func (s *Writer) liftWaitingOverrides(ctx context.Context, e state.Event) {
-	if len(e.Lift) == 0 || s.cluster != nil && !s.cluster().Decides {
+// liftWaitingOverrides gives a lift that ends nothing in the state of this node, because an older override may wait on another node.
+// For example, ann drains an endpoint on node a during a partition, and later runs `rota ready --here` on node b. Without the
+// lift, her drain would count when the partition ends. A failure is only logged: scripts rely on the reply about this node's state.
+func (s *Writer) liftWaitingOverrides(ctx context.Context, e state.Event, here bool) {
+	if len(e.Lift) == 0 {
 		return
 	}
 	e.Reason = text.CleanReason("found no override of %s; %s", cmp.Or(e.Author, "anyone"), e.Reason)
+	if here && s.takesOrdersHere() {
+		_, _, _ = s.order(ctx, e, here)
+		return
+	}
+	if s.cluster != nil && !s.cluster().Decides {
+		return
+	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second) // the leader may just have failed
 	defer cancel()
 	_, _ = s.append(ctx, e)

@@ -123,6 +123,26 @@ func TestLateOrdersUndoNothing(t *testing.T) {
 	})
 }
 
+func TestReadyThatFindsNothingWaitsForALeader(t *testing.T) {
+	inModes(t, "two three lease", twoSites, func(t *testing.T, c *quickCluster, last *quickNode) {
+		first := c.nodes[0]
+		endFirst, endLast := first.stall(), last.stall()
+		_, err := first.drain("www", true)
+		c.must(err)
+		time.Sleep(time.Second)
+		err = last.request("DELETE overrides?match=www.lb.test&here=true", nil, nil)
+		if !strings.Contains(fmt.Sprint(err), "404 Not Found") {
+			t.Errorf("the reply is %v", err)
+		}
+		last.kill()
+		last.start()
+		endFirst()
+		endLast()
+		time.Sleep(untilAgreed)
+		c.agree("www", mainSite)
+	})
+}
+
 // The leader has seen only one failover, because its clients never left the standby.
 func TestLateFailbackAfterAnotherFailure(t *testing.T) {
 	inModes(t, "three lease", twoSites, func(t *testing.T, c *quickCluster, last *quickNode) {

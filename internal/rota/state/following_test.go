@@ -1,6 +1,7 @@
 package state_test
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"reflect"
@@ -57,6 +58,52 @@ func TestOrdersTogetherEndAsOneByOne(t *testing.T) {
 		}
 		if !reflect.DeepEqual(got.Overrides(), want.Overrides()) || got.Selection(localName).FailedOverTo() != want.Selection(localName).FailedOverTo() {
 			r.Errorf("the hold or the overrides differ: %v, want %v", got.Overrides(), want.Overrides())
+		}
+	})
+}
+
+// People give orders at the leader and at two nodes that are cut off. A lift waits even if its node knows no override.
+func TestOrdersAtThreePlacesEndAsWithoutAPartition(t *testing.T) {
+	rapid.Check(t, func(r *rapid.T) {
+		one := func(of ...string) string { return rapid.SampledFrom(of).Draw(r, "") }
+		n := newLocalNode(t, "192.0.2.3,priority=3", failOverAlone)
+		n.commit("verdict 192.0.2.3 up")
+		n.play(one("there lift", "there drain", "there drain bob"))
+		known, want := n.state, n.state
+		cutOff := make([]leader.Local, 2)
+		for range rapid.IntRange(2, 8).Draw(r, "orders") {
+			e := n.orderOf(one("ann", "ann", "bob"), one("drain", "lift"))
+			address := netip.MustParseAddr(one(localMain, localMain, localStandby))
+			if e.Kind == state.EventLift {
+				e.Lift[0].Address = address
+			} else {
+				e.Overrides[0].Endpoint.Address = address
+			}
+			var err error
+			if place := rapid.IntRange(0, len(cutOff)).Draw(r, "place"); place < len(cutOff) {
+				err = cutOff[place].Order(known, e)
+			} else {
+				err = n.apply(e)
+			}
+			if err != nil {
+				r.Fatal(err)
+			}
+			e.Index = want.Index() + 1
+			if want, err = want.Apply(e); err != nil {
+				r.Fatal(err)
+			}
+		}
+		for _, local := range cutOff {
+			for e, ok := local.Proposal(n.state, n.now); ok; e, ok = local.Proposal(n.state, n.now) {
+				if err := n.apply(throughJSON(t, e)); err != nil && !errors.Is(err, state.ErrOutdated) {
+					r.Fatal(err)
+				}
+				local.Forget(e.ID)
+			}
+		}
+		sameOrder := func(a, b rota.Override) bool { return a.SameOrder(b) }
+		if got := n.state.Overrides(); !slices.EqualFunc(got, want.Overrides(), sameOrder) {
+			r.Errorf("the overrides are %v, want %v", got, want.Overrides())
 		}
 	})
 }
