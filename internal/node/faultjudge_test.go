@@ -11,6 +11,7 @@ import (
 // faultJudge compares the answers of nodes with faultsText with what has really happened. DESIGN.md lists what it demands.
 type faultJudge struct {
 	*faultWorld
+	files   *faultFiles
 	answers []*watchedAnswer
 	agreed  time.Time // when all nodes last agreed without faults
 
@@ -45,7 +46,8 @@ func (a *watchedAnswer) String() string {
 }
 
 func newFaultJudge(w *faultWorld) *faultJudge {
-	j := &faultJudge{faultWorld: w, agreed: time.Now(), subjects: map[string]*orderSubject{"edited": newOrderSubject(firstEdited)}}
+	j := &faultJudge{faultWorld: w, files: newFaultFiles(w), agreed: time.Now()}
+	j.subjects = map[string]*orderSubject{"edited": j.files.edits}
 	for _, e := range drainedEndpoints {
 		j.subjects[e] = newOrderSubject("ready")
 	}
@@ -63,6 +65,11 @@ func newFaultJudge(w *faultWorld) *faultJudge {
 	return j
 }
 
+// answerOf returns a service at the name server of a node, or with nil at the other DNS.
+func (j *faultJudge) answerOf(m *quickNode, name string) *watchedAnswer {
+	return j.answers[slices.IndexFunc(j.answers, func(a *watchedAnswer) bool { return a.node == m && a.name == name })]
+}
+
 // noteExcuses is called each second, also for a name server that does not answer.
 func (j *faultJudge) noteExcuses(a *watchedAnswer) {
 	for _, e := range a.endpoints {
@@ -78,7 +85,7 @@ func (j *faultJudge) isUnled(a *watchedAnswer, d time.Duration) bool {
 	if a.node != nil {
 		return within(d, j.machines[a.node].unled)
 	}
-	return within(d+maxWritePause, j.dnsUnreachable) || !slices.ContainsFunc(j.c.nodes, func(m *quickNode) bool { return !within(d, j.machines[m].unled) })
+	return within(d+maxWritePause, j.dnsUnwritable) || !slices.ContainsFunc(j.c.nodes, func(m *quickNode) bool { return !within(d, j.machines[m].unled) })
 }
 
 // mayCountAsDown reports whether a name server may have that verdict on an endpoint.

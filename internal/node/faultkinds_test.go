@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"syscall"
 	"time"
@@ -22,7 +21,7 @@ type faultKind struct {
 }
 
 func faultKindNamed(name string) faultKind {
-	all := slices.Concat(orderKinds(), machineFaults(), lineFaults(), []faultKind{
+	all := slices.Concat(orderKinds(), machineFaults(), lineFaults(), fileKinds(), []faultKind{
 		{"wait", "", false, func(*faultRun, *quickNode, int) {}},
 		{"nothing can be committed", "", true, (*faultRun).stall},
 	})
@@ -171,7 +170,9 @@ func (r *faultRun) crash(m *quickNode) {
 
 func (r *faultRun) start(nodes ...*quickNode) {
 	for _, m := range nodes {
-		if m.room.Load() != diskHangs { // no program starts from such a disk
+		cannotStart := m.room.Load() == diskHangs || r.judge.files.of[m].onDisk.syntaxError
+		if m.running.Load() == nil && !cannotStart {
+			r.judge.files.noteStart(m)
 			m.start()
 		}
 	}
@@ -235,39 +236,4 @@ func (r *faultRun) failBack(m *quickNode, here bool) {
 		}
 	}
 	r.judge.failbacks = append(r.judge.failbacks, r.give(o, "POST failback", api.FailbackRequest{Services: []string{mainDB}, Here: here}))
-}
-
-// editAt gives the service edited a new address in the file of a node that runs. Replicas under a Lease share one file.
-func (r *faultRun) editAt(m *quickNode, _ int) {
-	if m.running.Load() == nil {
-		return
-	}
-	r.edits++
-	s, address := r.judge.subjects["edited"], fmt.Sprint("198.51.100.", 1+r.edits%250)
-	r.note("the file has %s", address)
-	s.orders = append(s.orders, &givenOrder{value: address, node: m, sent: time.Now(), answered: time.Now(), accepted: true, queued: true})
-	if r.mode == modeLease {
-		r.writeEdited(address, r.nodes...)
-	} else {
-		r.writeEdited(address, m)
-	}
-}
-
-// copyFileInForce does what a node advises whose file differs.
-func (r *faultRun) copyFileInForce() {
-	if got, _ := r.nodes[0].resolve("edited.lb.test"); len(got) == 1 { // watch reports other answers
-		r.writeEdited(got[0], r.nodes...)
-		r.watch(time.Second)
-	}
-}
-
-var editedAddress = regexp.MustCompile(`198\.51\.100\.\d+`)
-
-func (r *faultRun) writeEdited(address string, nodes ...*quickNode) {
-	for _, m := range nodes {
-		if old := editedAddress.FindString(cmp.Or(m.text, r.text)); old != address {
-			m.editFile(old, address)
-			m.process.hangUp()
-		}
-	}
 }

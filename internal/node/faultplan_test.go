@@ -70,6 +70,7 @@ type faultPlan struct {
 	seed         uint64
 	checksUplink bool
 	rounds       [][]faultStep // all faults end after each
+	fileRound    []faultStep   // the last round, in which people also make mistakes with files and keys
 }
 
 type faultStep struct {
@@ -117,7 +118,55 @@ var faultOpenings = [10][]faultStep{
 	9: {{kind: "lines flap", seconds: 10}, {kind: "wait", endpoint: mainSite, seconds: 30}},
 }
 
-// planFaults draws two rounds. For the seeds below 10, the first one has only its opening.
+// fileOpenings are the same for faultPlan.fileRound.
+var fileOpenings = [10][]faultStep{
+	0: { // the leader lacks the publisher that a follower's file names
+		{kind: "rename the publisher", node: 1, seconds: 10},
+		{kind: "wait", endpoint: mainSite, seconds: 130},
+	},
+	1: { // only a follower has the new key
+		{kind: "replace the key", node: 1, seconds: 100},
+		{kind: "wait", endpoint: mainSite, seconds: 60},
+	},
+	2: {{kind: "replace the key only in the DNS", endpoint: mainSite, seconds: 70}},
+	3: { // the next leader has not read the file in force
+		{kind: "reading hangs", node: 1, seconds: 1},
+		{kind: "change the discover block", seconds: 10},
+		{kind: "rename the publisher", seconds: 10},
+		{kind: "restart", seconds: 30},
+		{kind: "wait", endpoint: mainSite, seconds: 130},
+	},
+	4: { // a node starts with a file that the state refuses
+		{kind: "contradict the API", seconds: 10},
+		{kind: "all crash and start", seconds: 30},
+		{kind: "transfer", atLeader: true, seconds: 30},
+	},
+	5: { // only one node restarts for an edit
+		{kind: "edit that needs a restart", seconds: 10},
+		{kind: "restart", seconds: 30},
+		{kind: "wait", endpoint: mainSite, seconds: 130},
+	},
+	6: { // the leader has a broken file, and a follower has the next edit
+		{kind: "syntax error", seconds: 10},
+		{kind: "add a publisher", node: 1, endpoint: mainSite, seconds: 130},
+	},
+	7: { // a follower has the newer publisher, and the older key
+		{kind: "add a publisher", node: 1, seconds: 1},
+		{kind: "replace the key", endpoint: mainSite, seconds: 70},
+	},
+	8: { // a node with an older file gets the lead
+		{kind: "change the discover block", node: 1, seconds: 10},
+		{kind: "edit", seconds: 10},
+		{kind: "transfer", seconds: 30},
+	},
+	9: { // a file is edited while its node is stopped
+		{kind: "crash", node: 1, seconds: 5},
+		{kind: "rename the publisher", node: 1, seconds: 5},
+		{kind: "crash and start", node: 1, endpoint: mainSite, seconds: 130},
+	},
+}
+
+// planFaults draws three rounds. For the seeds below 10, the first and the last one have only their openings.
 func planFaults(setup faultSetup, seed uint64) faultPlan {
 	r := rand.New(rand.NewPCG(seed, uint64(setup.nodes)))
 	p := faultPlan{faultSetup: setup, seed: seed, checksUplink: r.IntN(3) == 0}
@@ -129,7 +178,35 @@ func planFaults(setup faultSetup, seed uint64) faultPlan {
 		opening[i].n = n
 	}
 	p.rounds = [][]faultStep{append(opening, p.drawSteps(r, int(seed/10%6))...), p.drawSteps(r, 4+r.IntN(9))}
+	p.fileRound = p.drawFileRound()
 	return p
+}
+
+// drawFileRound has a random source of its own, so that a new kind of edit leaves the earlier rounds of a seed as they are.
+func (p faultPlan) drawFileRound() []faultStep {
+	r := rand.New(rand.NewPCG(^p.seed, uint64(p.nodes)))
+	opening := slices.DeleteFunc(slices.Clone(fileOpenings[p.seed%10]), func(s faultStep) bool {
+		only := faultKindNamed(s.kind).only
+		return only != "" && only != p.mode
+	})
+	for i := range opening {
+		opening[i].n = r.IntN(1000)
+	}
+	if p.seed < 10 {
+		return opening
+	}
+	steps, kinds := p.drawSteps(r, 3+r.IntN(8)), fileKinds()
+	last := len(steps) - 1
+	for i := range steps[:last] {
+		if r.IntN(3) > 0 {
+			steps[i].kind = kinds[r.IntN(len(kinds))].name
+		}
+	}
+	steps[last] = faultStep{kind: "wait", endpoint: mainSite, seconds: 130} // long enough for a handover to be due
+	if r.IntN(2) == 0 {
+		return steps
+	}
+	return append(opening, steps...)
 }
 
 // drawSteps draws as many orders as faults. Half of the rounds end before the nodes have had the time to react to the last step.

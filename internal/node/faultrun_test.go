@@ -25,6 +25,8 @@ const (
 type faultRun struct {
 	*quickCluster
 	judge     *faultJudge
+	writers   *faultWriters
+	sources   *faultSources // nil: the files have no discover blocks yet
 	history   *faultHistory
 	violation string
 	requests  sync.WaitGroup // that steps do not wait for
@@ -72,6 +74,7 @@ func newFaultRun(t *testing.T, dir string, plan faultPlan, text string) *faultRu
 	t.Cleanup(r.repairMachines)
 	time.Sleep(15 * time.Second) // for the first verdicts
 	r.judge = newFaultJudge(newFaultWorld(r.quickCluster, plan.checksUplink))
+	r.writers = newFaultWriters(r.judge)
 	r.watch(time.Second)
 	r.history.take()
 	r.note("%d nodes; vantage.uplink: %v", plan.nodes, plan.checksUplink)
@@ -94,16 +97,22 @@ func (r *faultRun) watch(d time.Duration) {
 			flap()
 		}
 		if m := r.leader(); m != r.led {
+			r.writers.noteEndOfTerm(r.led)
 			r.led = m
 			r.judge.noteLeaderLoss()
 			r.note("  %s leads", cmp.Or(m, &quickNode{name: "nobody"}).name)
 		}
 		r.judge.update()
+		r.judge.files.update()
+		r.writers.update(r.led)
 		for _, a := range r.judge.answers {
 			r.judge.noteExcuses(a)
 			if a.node == nil || a.node.running.Load() != nil {
 				r.check(a)
 			}
+		}
+		if why := cmp.Or(r.writers.whyWrongStatus(), r.sources.whyWrong(r.led)); why != "" {
+			r.violated("%s", why)
 		}
 	}
 }
@@ -125,7 +134,11 @@ func (r *faultRun) ask(a *watchedAnswer) ([]string, error) {
 	if a.node != nil {
 		return a.node.resolve(a.name + ".lb.test")
 	}
-	have, err := r.servers["bind"].Read(r.t.Context(), quickZone+".", []rota.Key{{Name: "www.example.test.", Type: rota.TypeA}})
+	return otherDNSHas(r.quickCluster)
+}
+
+func otherDNSHas(c *quickCluster) ([]string, error) {
+	have, err := c.servers["bind"].Read(c.t.Context(), quickZone+".", []rota.Key{{Name: "www.example.test.", Type: rota.TypeA}})
 	if len(have.Sets) == 0 {
 		return nil, err
 	}
@@ -158,6 +171,7 @@ func (r *faultRun) suffer(round []faultStep) {
 		r.note("%s (node %s, n: %d)", s.kind, m.name, s.n)
 		if kind.disturbs {
 			r.judge.elections = append(r.judge.elections, time.Now())
+			r.writers.waitsSince = time.Now()
 		}
 		kind.do(r, m, s.n)
 		if s.endpoint != "" {
@@ -170,7 +184,7 @@ func (r *faultRun) suffer(round []faultStep) {
 	}
 }
 
-// repairMachines ends the faults of lines, disks and the API server.
+// repairMachines ends the faults of lines, disks, files and the API server.
 func (r *faultRun) repairMachines() {
 	r.flaps, r.stalled = nil, false
 	r.net.RepairAll()
@@ -179,6 +193,7 @@ func (r *faultRun) repairMachines() {
 		m.room.Store(0)
 		m.reconnect()
 		m.process.forbidStoring(false)
+		r.repairFile(m)
 	}
 }
 
@@ -193,8 +208,14 @@ func (r *faultRun) calmDown() {
 		r.judge.frozen = false
 		r.watch(45 * time.Second)
 	}
+	if r.sources != nil {
+		r.endContradiction()
+		r.copyFileInForce(r.nodes...) // until then, no node may be able to write to the other DNS
+		r.watch(maxOutage)
+	}
 	r.watchUntil(maxAgreement, r.judge.whyNoAgreement)
-	r.copyFileInForce()
+	r.copyFileInForce(r.nodes...)
+	r.watch(time.Second)
 	r.awaitAgreement()
 }
 

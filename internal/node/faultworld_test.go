@@ -26,14 +26,15 @@ type faultWorld struct {
 	c            *quickCluster
 	checksUplink bool // vantage.uplink is set
 
-	frozen         bool            // a person has asked for it
-	elections      []time.Time     // faults began or ended that may cause one
-	leaderLosses   []time.Time     // those of them after which a node has really lost its leader
-	dnsUnreachable time.Time       // when a node that may lead last did not reach the other DNS
-	dead           map[string]bool // at the last update
-	machines       map[*quickNode]*machineFacts
-	leaderDown     failures // a leader may rightly have the verdict down
-	anyDown        failures // a leader or any node may
+	frozen        bool                 // a person has asked for it
+	elections     []time.Time          // faults began or ended that may cause one
+	leaderLosses  []time.Time          // those of them after which a node has really lost its leader
+	dnsUnwritable time.Time            // when a node that may lead last did not reach the other DNS; see also faultWriters
+	dead          map[string]bool      // at the last update
+	worked        map[string]time.Time // when an endpoint last did
+	machines      map[*quickNode]*machineFacts
+	leaderDown    failures // a leader may rightly have the verdict down
+	anyDown       failures // a leader or any node may
 }
 
 type machineFacts struct {
@@ -82,6 +83,7 @@ func (f failure) keepsOut() bool { return within(maxOldVote+f.hold, f.last) }
 
 func newFaultWorld(c *quickCluster, checksUplink bool) *faultWorld {
 	w := &faultWorld{c: c, checksUplink: checksUplink, dead: map[string]bool{}, machines: map[*quickNode]*machineFacts{}, leaderDown: failures{}, anyDown: failures{}}
+	w.worked = map[string]time.Time{}
 	for _, m := range c.nodes {
 		w.machines[m] = &machineFacts{failed: map[string]time.Time{}, reported: map[string]time.Time{}, aloneDown: failures{}}
 	}
@@ -159,6 +161,9 @@ func (w *faultWorld) update() {
 			w.anyDown.noteDeath(e)
 		}
 		w.dead[e] = w.isDead(e)
+		if !w.dead[e] {
+			w.worked[e] = time.Now()
+		}
 	}
 	for m, facts := range w.machines {
 		if m.apiServer == kubetest.Connected || m.apiServer == kubetest.SilentWatches {
@@ -171,7 +176,7 @@ func (w *faultWorld) update() {
 			facts.unled = time.Now()
 		}
 		if !w.reaches(m, dnsHost) && w.mayHaveLeader(m) {
-			w.dnsUnreachable = time.Now()
+			w.dnsUnwritable = time.Now()
 		}
 		if m.room.Load() != 0 || !w.hasGoodLines(m, w.c.nodes) {
 			facts.hindered = time.Now()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/discover"
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/provider/mock"
@@ -29,6 +30,9 @@ type madeUpServer struct {
 	unread   map[string]error      // errors of reads
 	refuses  map[string]error      // errors of writes
 	outdated map[string]rota.RRset // answers that differ from the zone, by name of the record
+
+	onlyKey    string // the name of the only TSIG key that may write; empty: any key, or none
+	knowsOther bool   // other keys may still read
 }
 
 func (s *madeUpServer) set(f func()) {
@@ -48,6 +52,34 @@ func (s *madeUpServer) clearFaults() {
 type madeUpBackend struct {
 	*madeUpServer
 	from *quickProcess
+	keys []config.Key
+}
+
+// checkKey returns the error of a server that does not accept the key of this publisher.
+func (w madeUpBackend) checkKey(zone rota.Name, writes bool) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	accepted := w.onlyKey == "" || len(w.keys) > 0 && w.keys[0].Name.Short() == w.onlyKey
+	switch {
+	case accepted:
+		return nil
+	case !w.knowsOther:
+		return &provider.Reason{Code: provider.CodeBadKey, Zone: zone, Text: "the server does not know the key"}
+	case writes:
+		return &provider.Reason{Code: provider.CodeRefused, Zone: zone, Text: "the server refuses the update"}
+	}
+	return nil
+}
+
+// CheckRight returns the error that a write would have.
+func (w madeUpBackend) CheckRight(_ context.Context, zone rota.Name, _ rota.Key) error {
+	w.mu.Lock()
+	err := errors.Join(w.refuses[""], w.refuses[w.from.node.name], w.from.reach(dnsHost))
+	w.mu.Unlock()
+	if err != nil {
+		return &provider.Reason{Code: provider.CodeServfail, Transient: true, Zone: zone, Text: err.Error()}
+	}
+	return w.checkKey(zone, true)
 }
 
 func (w madeUpBackend) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (provider.Reading, error) {
@@ -57,15 +89,15 @@ func (w madeUpBackend) Read(ctx context.Context, zone rota.Name, keys []rota.Key
 	if err != nil {
 		return provider.Reading{}, &provider.Reason{Code: provider.CodeServfail, Transient: true, Zone: zone, Text: err.Error()}
 	}
+	if err := w.checkKey(zone, false); err != nil {
+		return provider.Reading{}, err
+	}
 	return w.Backend.Read(ctx, zone, keys)
 }
 
 func (w madeUpBackend) Write(ctx context.Context, b provider.Batch) (int, error) {
-	w.mu.Lock()
-	err := errors.Join(w.refuses[""], w.refuses[w.from.node.name], w.from.reach(dnsHost))
-	w.mu.Unlock()
-	if err != nil {
-		return 0, &provider.Reason{Code: provider.CodeServfail, Transient: true, Zone: b.Zone, Text: err.Error()}
+	if err := w.CheckRight(ctx, b.Zone, rota.Key{}); err != nil {
+		return 0, err
 	}
 	if w.write != nil {
 		return w.write(ctx, w.from.node, b)

@@ -43,6 +43,9 @@ type quickNode struct {
 	dir  string
 	text string // its configuration, in place of the shared one; guarded by the mu of the cluster
 
+	publishers   string      // results of quickPublisher, in place of bind; guarded like text
+	readingHangs atomic.Bool // as with reading, but the end of the process ends the wait
+
 	running atomic.Pointer[Node] // nil: it is stopped
 	reading clock.Mutex          // a test holds it to let reloads hang
 	room    atomic.Int64         // its log refuses entries of this size or more, in bytes; 0: none; or diskHangs or diskFull
@@ -60,15 +63,22 @@ func (m *quickNode) config() (*config.Config, error) {
 		modeRaft:  `cluster: {election: raft, listen: "` + m.host + `:3648"}`,
 		modeLease: "cluster: {election: kubernetes, lease: {namespace: rota}}",
 	}
+	bind := cmp.Or(m.publishers, quickPublisher("bind", cmp.Or(m.c.bind, quickBIND)))
 	return config.Parse("rota.yaml", fmt.Appendf(nil, `node: {name: %s, data_dir: %q}
 api: {listen: ""}
 %s
 publish:
-  bind: {%[6]s, zones: [%[4]s], proof: {servers: 192.0.2.53}}
-  slow: {type: rfc2136, servers: 192.0.2.54, zone: %[4]s, read_every: 11m, proof: {servers: 192.0.2.54}}
+%[6]s  slow: {type: rfc2136, servers: 192.0.2.54, zone: %[4]s, read_every: 11m, proof: {servers: 192.0.2.54}}
   trial: {type: rfc2136, servers: 192.0.2.55, zone: %[4]s, dry_run: true}
 %[5]s`, m.name, m.dir, election[m.c.mode], quickZone, strings.ReplaceAll(cmp.Or(m.text, m.c.text), "{node}", m.name),
-		cmp.Or(m.c.bind, "type: rfc2136, servers: 192.0.2.53")), build.WithKinds(config.Options{}))
+		bind), build.WithKinds(config.Options{}))
+}
+
+const quickBIND = "type: rfc2136, servers: 192.0.2.53"
+
+// quickPublisher returns a line for the block publish. The name bind, and names such as bind-2, have the DNS of bind.
+func quickPublisher(name, keys string) string {
+	return fmt.Sprintf("  %s: {%s, zones: [%s], proof: {servers: 192.0.2.53}}\n", name, keys, quickZone)
 }
 
 // join does `rota cluster bootstrap` for the only node, and `rota cluster join` for others.
@@ -114,6 +124,9 @@ func (m *quickNode) start() {
 	n.Load = func() (*config.Config, error) {
 		m.reading.Lock()
 		defer m.reading.Unlock()
+		for m.readingHangs.Load() && !p.killed.Load() {
+			time.Sleep(time.Second)
+		}
 		return m.config()
 	}
 	m.running.Store(n)

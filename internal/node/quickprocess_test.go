@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -44,7 +45,8 @@ func (p *quickProcess) environment() environment {
 	e.disk = func(s cluster.Store) cluster.Store { return smallDisk{s, p} }
 	e.sender = func(settings.Receiver, notify.Run) notify.Sender { return p }
 	e.backend = func(to config.Publisher, _ provider.ServiceStatuses) (provider.Backend, error) {
-		return madeUpBackend{m.c.servers[to.Name], p}, nil
+		server, _, _ := strings.Cut(to.Name, "-")
+		return madeUpBackend{madeUpServer: m.c.servers[server], from: p, keys: to.Keys}, nil
 	}
 	if !m.c.realTiming {
 		e.nodes = func(w *membership.Network) *cluster.Network {

@@ -23,6 +23,7 @@ var (
 	faultSeeds     = flag.Int("seeds", 0, "how many seeds TestRandomFaults tries in each setup; 0: as the run says")
 	firstFaultSeed = flag.Uint64("seed", 1, "the first of them")
 	faultSearch    = flag.Duration("search", 0, "how long it tries seeds, in place of -seeds")
+	onlyFileRound  = flag.Bool("only-files", false, "TestRandomFaults runs only the round with mistakes in files and keys")
 )
 
 // keptSeeds fail if a rule is broken. They do so in their openings, which a new kind of fault does not change.
@@ -83,8 +84,16 @@ func runFaults(t *testing.T, plan faultPlan, text string, report func(violation 
 				t.Log(r.history.take())
 			}
 		}()
+		if *onlyFileRound {
+			plan.rounds = nil
+		}
 		for _, round := range plan.rounds {
 			r.suffer(round)
+			r.calmDown()
+		}
+		if plan.fileRound != nil {
+			r.beginFileRound()
+			r.suffer(plan.fileRound)
 			r.calmDown()
 		}
 		r.endOutages()
@@ -105,6 +114,7 @@ func searchForFaults(t *testing.T) {
 			runs[setup.name]++
 			name := fmt.Sprint(setup.name, "/", seed)
 			cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestRandomFaults$/"+name+"$", "-test.v", "-test.timeout=10m", fmt.Sprint("-seed=", seed))
+			cmd.Args = append(cmd.Args, fmt.Sprint("-only-files=", *onlyFileRound))
 			cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "GOGC=400") // virtual time is faster in one thread
 			running.Go(func() error {
 				if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "PASS: TestRandomFaults/"+name) {
@@ -147,7 +157,9 @@ func TestRandomFaultsFindBrokenRules(t *testing.T) {
 				if seed > 200 {
 					t.Fatal("nobody noticed")
 				}
-				runFaults(t, planFaults(faultSetupNamed(x.setup), seed), strings.ReplaceAll(faultsText, x.old, x.text), func(violation string) {
+				plan := planFaults(faultSetupNamed(x.setup), seed)
+				plan.fileRound = nil
+				runFaults(t, plan, strings.ReplaceAll(faultsText, x.old, x.text), func(violation string) {
 					found, _, _ = strings.Cut(violation, "\n")
 					t.Logf("seed %d: %s", seed, found)
 				})
