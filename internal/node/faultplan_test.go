@@ -133,8 +133,8 @@ var fileOpenings = [10][]faultStep{
 		{kind: "reading hangs", node: 1, seconds: 1},
 		{kind: "change the discover block", seconds: 10},
 		{kind: "rename the publisher", seconds: 10},
-		{kind: "restart", seconds: 30},
-		{kind: "wait", endpoint: mainSite, seconds: 130},
+		{kind: "crash", seconds: 30},
+		{kind: "crash and start", endpoint: mainSite, seconds: 130},
 	},
 	4: { // a node starts with a file that the state refuses
 		{kind: "contradict the API", seconds: 10},
@@ -144,7 +144,8 @@ var fileOpenings = [10][]faultStep{
 	5: { // only one node restarts for an edit
 		{kind: "edit that needs a restart", seconds: 10},
 		{kind: "restart", seconds: 30},
-		{kind: "wait", endpoint: mainSite, seconds: 130},
+		{kind: "crash", seconds: 30},
+		{kind: "crash and start", endpoint: mainSite, seconds: 130},
 	},
 	6: { // the leader has a broken file, and a follower has the next edit
 		{kind: "syntax error", seconds: 10},
