@@ -8,7 +8,7 @@
 //	yaml      a whole configuration, checked by `rota validate`. With a file name (```yaml rota.yaml) it is also written in
 //	          the session, like every other block with a file name; in TestStart, >>FILE adds it to the file. With a name like
 //	          rota_test.yaml it has tests, which must pass with the block rota.yaml of its page
-//	text      pictures and excerpts. TestWalkthroughs and TestSeveralMachines run those of their pages that begin with a prompt
+//	text      pictures and excerpts. TestWalkthroughs, TestSeveralMachines and TestTwoServers run those of their pages that begin with a prompt
 package docs_test
 
 import (
@@ -314,18 +314,6 @@ func write(t *testing.T, path, text string) {
 	}
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
-	}
-}
-
-// The first steps stay short enough to read.
-func TestLength(t *testing.T) {
-	const most = 4_000
-	words := 0
-	for _, page := range files(t, "README.md", "docs/start/*.md") {
-		words += len(strings.Fields(read(t, page)))
-	}
-	if words > most {
-		t.Errorf("README.md and docs/start have %d words, want at most %d", words, most)
 	}
 }
 

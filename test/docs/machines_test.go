@@ -16,10 +16,19 @@ import (
 // machines are booted systems by their host names. ams is the machine of the first steps, and routes between the others.
 type machines map[string]*session
 
-var networkOf = map[string]string{"ams": "192.0.2", "fra": "198.51.100", "sto": "203.0.113"}
+var networkOf = map[string]string{
+	"ams": "192.0.2", "fra": "198.51.100", "sto": "203.0.113",
+	"web1": "198.51.100", "web2": "203.0.113", // in place of fra and sto
+}
 
 // bootMachines boots ams, follows a page of first steps there, and connects further machines on which rota is only installed.
 func bootMachines(t *testing.T, firstSteps string, others ...string) machines {
+	t.Helper()
+	return bootMachinesWith(t, t.TempDir(), firstSteps, others...)
+}
+
+// bootMachinesWith is bootMachines with a folder that all machines see as /mnt. If firstSteps is empty, no page is followed.
+func bootMachinesWith(t *testing.T, dir, firstSteps string, others ...string) machines {
 	t.Helper()
 	peers.Program(t, "systemctl", "systemd")
 	peers.Program(t, "named", "bind9")
@@ -28,7 +37,6 @@ func bootMachines(t *testing.T, firstSteps string, others ...string) machines {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir := t.TempDir()
 	shipped := exec.Command("cp", "-t", dir, path, "config/rota.service", "deploy/linux/rota.yaml", "test/docs/start.sh", "test/docs/newmachine.sh")
 	shipped.Dir = root
 	if out, err := shipped.CombinedOutput(); err != nil {
@@ -47,7 +55,9 @@ func bootMachines(t *testing.T, firstSteps string, others ...string) machines {
 	}
 	router := boot("ams", "start.sh")
 	m["ams"].must(t, "the name of the node", "systemctl stop rota && hostname ams && install_rota") // start.sh sets another one
-	m["ams"].follow(t, firstSteps)
+	if firstSteps != "" {
+		m["ams"].follow(t, firstSteps)
+	}
 	// The kernel's settings are read-only inside.
 	if out, err := exec.Command("nsenter", "--net", "--target", router, "sh", "-c", "echo 1 >/proc/sys/net/ipv4/ip_forward").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
@@ -67,9 +77,9 @@ func bootMachines(t *testing.T, firstSteps string, others ...string) machines {
 }
 
 var (
-	machinePrompt = regexp.MustCompile(`^(ams|fra|sto)# (.*)`)
+	machinePrompt = regexp.MustCompile(`^(ams|fra|sto|web1|web2)# (.*)`)
 	fileOnMachine = regexp.MustCompile(`^# (/\S+) on (ams|fra|sto)\n`)
-	copyCommand   = regexp.MustCompile(`^scp (\S+) ([0-9.]+)\.1:(\S*)$`)
+	copyCommand   = regexp.MustCompile(`^scp (\S+) ([0-9.]+)\.10?:(\S*)$`)
 )
 
 // follow runs the blocks of a page whose prompts name a machine, and writes those whose first line names a file on one.
@@ -114,13 +124,13 @@ func (m machines) copy(t *testing.T, from, file, network, dir string) {
 	t.Helper()
 	out, status := m[from].run(t, fmt.Sprintf("stat -c %%a %s && base64 -w 0 %[1]s", file))
 	mode, content, _ := strings.Cut(out, "\n")
-	for name, n := range networkOf {
-		if n == network && status == "0" {
+	for name := range m {
+		if networkOf[name] == network && status == "0" {
 			m[name].must(t, "scp", fmt.Sprintf("(umask $(printf %%o $((0777 & ~0%s))); base64 -d <<<%s >%s)", mode, content, filepath.Join(dir, filepath.Base(file))))
 			return
 		}
 	}
-	t.Fatalf("cannot copy %s to %s.1: %s", file, network, out)
+	t.Fatalf("cannot copy %s to the network %s: %s", file, network, out)
 }
 
 // The guides about clusters work as they are written, from the state that the first steps leave. A mistake on the way damages nothing.

@@ -39,12 +39,12 @@ replace_records() {
 	{ echo "$kept" && cat; } >$file && rndc reload example.org
 }
 
-# The mock has the name of Cloudflare's API on this machine, which has no other network.
+# cloudflare [ADDRESS…] starts a mock in which www has these addresses. The mock has the name of Cloudflare's API on this machine, which has no other network.
 cloudflare() {
 	openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=mock -addext subjectAltName=DNS:api.cloudflare.com -keyout api.key -out api.crt || return
 	cat api.crt >>/etc/ssl/certs/ca-certificates.crt
 	echo '192.0.2.53 api.cloudflare.com' >>/etc/hosts
-	systemd-run --same-dir /mnt/cloudflare -test.run=TestServe -test.v
+	systemd-run --same-dir -E "WWW=${*:-192.0.2.10 192.0.2.11}" /mnt/cloudflare -test.run=TestServe -test.v
 	timeout 900 sh -c 'until curl -s https://api.cloudflare.com/; do sleep 0.1; done' || return
 }
 

@@ -12,14 +12,15 @@ import (
 	"testing"
 )
 
-// TestServe is Cloudflare for docs/start/cloudflare.md, until it is killed. The mock's zone example.test appears as example.org, and BIND serves its records.
+// TestServe is Cloudflare for docs/start/cloudflare.md and two-servers.md, until it is killed. The variable WWW lists the first addresses of www.
+// The mock's zone example.test appears as example.org, and BIND serves its records.
 func TestServe(t *testing.T) {
 	if _, err := os.Stat("/run/test-boot"); err != nil {
 		t.Fatal("run TestWalkthroughs: this changes files of the system")
 	}
 	f := newFakeCloudflare(t).(*fakeCloudflare)
 	clear(f.stored)
-	for _, address := range []string{"192.0.2.10", "192.0.2.11"} {
+	for _, address := range strings.Fields(os.Getenv("WWW")) {
 		f.put(f.stored, cfRecord{Name: "www.example.test", Type: "A", Content: address, TTL: cloudflareAuto})
 	}
 	outward, inward := strings.NewReplacer("example.test", "example.org"), strings.NewReplacer("example.org", "example.test")
