@@ -13,17 +13,27 @@ for (const [words, want] of [
   ["self-signed", "docs/guides/recipes.html"],
   ["Cloudflare", "docs/start/cloudflare.html"],
   ["still gets the dead address", "docs/guides/questions.html"],
+  ["backup server", "docs/guides/recipes.html"],
+  ["health check", "docs/guides/checks.html"],
+  ["round robin", "docs/guides/recipes.html"],
+  ["active-passive", "docs/guides/recipes.html"],
+  ["GSLB", "docs/guides/sites.html"],
+  ["two servers", "docs/start/two-servers.html"],
+  ["backup", "docs/repair/backup.html"],
 ]) {
   await page.goto(`${site}/?q=${encodeURIComponent(words)}`);
   const first = await page.locator(".md-search-result__link").first().getAttribute("href");
   check(first.includes(want), `the search for "${words}" leads to ${first}, want ${want}`);
+  const pages = await page.locator(".md-search-result__item > .md-search-result__link:first-child").evaluateAll(links => links.map(a => a.href));
+  const forContributors = pages.slice(0, 3).find(url => /\/contributing/i.test(url));
+  check(!forContributors, `the search for "${words}" has ${forContributors} among its first three pages`);
 }
 
 await page.setViewportSize({width: 360, height: 740});
 await page.goto(site);
 await page.locator(".md-header label[for=__drawer]").click();
 await page.locator(".md-nav--primary label.md-nav__link", {hasText: "Start"}).click();
-await clickAndLoad(page.locator(".md-nav--primary").getByRole("link", {name: "With your name server"}));
+await clickAndLoad(page.locator(".md-nav--primary").getByRole("link", {name: "Failover with your name server"}));
 await page.getByText("/etc/bind/named.conf.local", {exact: true}).last().waitFor();
 check(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), "a page is wider than a phone");
 await browser.close();
