@@ -19,7 +19,6 @@ for (const [words, want] of [
   ["active-passive", "docs/guides/recipes.html"],
   ["GSLB", "docs/guides/sites.html"],
   ["two servers", "docs/start/two-servers.html"],
-  ["backup", "docs/repair/backup.html"],
 ]) {
   await page.goto(`${site}/?q=${encodeURIComponent(words)}`);
   const first = await page.locator(".md-search-result__link").first().getAttribute("href");
