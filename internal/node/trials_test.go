@@ -81,7 +81,7 @@ func (f *fleet) beginHosted(size int) *hostedDNS {
 			return hostedAccount{hosted, m.index, token}, nil
 		}
 	}
-	f.begin(size, func(i int) string { return hostedConfig("api", fmt.Sprint("n", i), "") })
+	f.begin(size, func(i int) string { return hostedConfig("hosted", fmt.Sprint("n", i), "") })
 	time.Sleep(10 * time.Second)
 	return hosted
 }
@@ -150,9 +150,9 @@ func TestEveryNodeWarnsOfRevokedToken(t *testing.T) {
 		}
 		hosted.revoked.Store(&[]string{follower.name})
 		f.awaitWarning(70*time.Second, troubleCannotWrite, "Invalid access token", follower)
-		follower.reloadWith(hostedConfig("api", "renewed", ""))
+		follower.reloadWith(hostedConfig("hosted", "renewed", ""))
 		f.awaitWarning(6*time.Second, troubleCannotWrite, "")
-		follower.reloadWith(hostedConfig("api", follower.name, ""))
+		follower.reloadWith(hostedConfig("hosted", follower.name, ""))
 		f.awaitWarning(10*time.Second, troubleCannotWrite, "Invalid access token", follower)
 		if f.leader() != first {
 			t.Error("a leader that can write has handed over")
@@ -167,7 +167,7 @@ func TestLeaderAsksAgainBeforeHandover(t *testing.T) {
 		first, term := f.leader(), f.leader().State().Lead().Term
 		followers := f.others(first)
 		for _, m := range followers {
-			m.reloadWith(hostedConfig("api", m.name, ", read_every: 1h"))
+			m.reloadWith(hostedConfig("hosted", m.name, ", read_every: 1h"))
 		}
 		time.Sleep(5 * time.Second)
 		hosted.revoked.Store(&[]string{"n0", "n1", "n2"})
@@ -194,7 +194,7 @@ func TestRefusedWriteDoesNotSendTheLeadRound(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		former := f.follower()
-		former.reloadWith(hostedConfig("api", former.name, ", min_gap: 2s")) // the credentials stay
+		former.reloadWith(hostedConfig("hosted", former.name, ", min_gap: 2s")) // the credentials stay
 		time.Sleep(4 * time.Minute)
 		if moves := f.leader().State().Lead().Term - term; moves != 2 {
 			t.Fatalf("the lead has moved %d times, want twice", moves)
@@ -202,7 +202,7 @@ func TestRefusedWriteDoesNotSendTheLeadRound(t *testing.T) {
 		if got := former.warnsOf(troubleCannotWrite, "This token may not write"); got != "n0 n1 n2" {
 			t.Errorf("a follower warns of %q", got)
 		}
-		former.reloadWith(hostedConfig("api", "renewed", ""))
+		former.reloadWith(hostedConfig("hosted", "renewed", ""))
 		f.await("the node with new credentials leads", func() bool { return f.leader() == former })
 		f.awaitWarning(10*time.Second, troubleCannotWrite, "", f.others(former)...)
 
@@ -250,10 +250,10 @@ func TestEveryNodeWarnsOfDifferentPublishers(t *testing.T) {
 		f.beginHosted(2)
 		odd := f.follower()
 		for _, key := range []string{"dry_run: true", "without_leader: failover"} {
-			odd.reloadWith(hostedConfig("api", odd.name, ", "+key))
+			odd.reloadWith(hostedConfig("hosted", odd.name, ", "+key))
 			f.awaitWarning(10*time.Second, troublePublisherDiffers, fmt.Sprintf("`%s` on %s, but not on %s", key, odd.name, f.leader().name), odd)
 		}
-		f.leader().reloadWith(hostedConfig("api", f.leader().name, ", without_leader: failover"))
+		f.leader().reloadWith(hostedConfig("hosted", f.leader().name, ", without_leader: failover"))
 		f.awaitWarning(10*time.Second, troublePublisherDiffers, "")
 	})
 }

@@ -181,7 +181,6 @@ type trialEnd struct {
 	reason       *provider.Reason // nil: it has succeeded
 	zoneUnknown  bool             // the zone of the name was not found
 	checkedRight bool
-	running      bool // as in TrialOptions
 }
 
 func (a *Access) noteTrial(zone rota.Name, end trialEnd) {
@@ -189,19 +188,11 @@ func (a *Access) noteTrial(zone rota.Name, end trialEnd) {
 		z.tried = time.Now()
 		z.onlyName = end.zoneUnknown
 		if end.reason != nil {
-			earlier := z.trial
-			if !end.running {
-				earlier = cmp.Or(z.trial, z.round)
-				z.round = nil
-			}
-			z.trial = earlier.seenAgain(zone, end.reason, FoundByTrial)
+			z.trial = z.trial.seenAgain(zone, end.reason, FoundByTrial)
 			return
 		}
 		if z.trial != nil {
 			a.endFaultsLike(z.trial.Reason.Code)
-		}
-		if !end.running {
-			z.round = nil
 		}
 		z.mayWrite = z.mayWrite || end.checkedRight
 	})

@@ -60,8 +60,8 @@ func (p *Publisher) Try(ctx context.Context, o TrialOptions) error {
 
 	a.mu.Lock()
 	a.keepOnly(targets)
-	if !sends && !o.Running {
-		a.forgetRounds()
+	if !o.Running {
+		a.endRounds(sends)
 	}
 	var chosen []trialTarget
 	if sends && a.schedule.allowsExtra(time.Now()) {
@@ -72,7 +72,7 @@ func (p *Publisher) Try(ctx context.Context, o TrialOptions) error {
 	ctx, cost := provider.WithTrial(ctx)
 	var trials sync.WaitGroup
 	for _, target := range chosen {
-		trials.Go(func() { p.tryZone(ctx, target, o.Running) })
+		trials.Go(func() { p.tryZone(ctx, target) })
 	}
 	trials.Wait()
 
@@ -131,8 +131,8 @@ func (p *Publisher) isReleased(st *state.State, zone rota.Name) bool {
 }
 
 // tryZone tries one zone, and notes the result unless nothing was learned.
-func (p *Publisher) tryZone(ctx context.Context, target trialTarget, running bool) {
-	end := trialEnd{running: running}
+func (p *Publisher) tryZone(ctx context.Context, target trialTarget) {
+	var end trialEnd
 	zone, err := p.zoneOfTarget(ctx, target)
 	checker, checksRight := provider.RightCheckerOf(p.o.Backend)
 	switch {
@@ -207,11 +207,18 @@ func (a *Access) keepOnly(targets []trialTarget) {
 	maps.DeleteFunc(a.zones, func(name rota.Name, _ *zoneAccess) bool { return !used[name] })
 }
 
-// forgetRounds forgets what a script has shown while this node led, because no trial will renew that. Only refused
-// writes stay. a.mu must be held.
-func (a *Access) forgetRounds() {
-	maps.DeleteFunc(a.zones, func(_ rota.Name, z *zoneAccess) bool { return z.write == nil })
-	for _, z := range a.zones {
+// endRounds deals with the faults that the publisher has found while it ran. If there are trials, these take the
+// faults over. Otherwise nothing would ever end them, so they are forgotten. Refused writes stay. a.mu must be held.
+func (a *Access) endRounds(hasTrials bool) {
+	for name, z := range a.zones {
+		switch {
+		case z.write != nil:
+		case !hasTrials:
+			delete(a.zones, name)
+		case z.round != nil && z.trial == nil:
+			z.trial = new(*z.round)
+			z.trial.Source = FoundByTrial
+		}
 		z.round = nil
 	}
 }
@@ -244,7 +251,7 @@ func (a *Access) choose(targets []trialTarget, asked []rota.Name) []trialTarget 
 	}
 	addLongestWaiting(func(t trialTarget) bool {
 		z := a.zones[t.name()]
-		return z != nil && cmp.Or(z.trial, z.round) != nil
+		return z != nil && z.trial != nil
 	})
 	return chosen
 }

@@ -165,3 +165,23 @@ func TestWhenRefusedWriteEnds(t *testing.T) {
 		})
 	}
 }
+
+// A former leader has lost all zones. One successful trial ends that, and not only one for each zone.
+func TestTrialEndsFaultsOfFormerLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dns := newCounted(t)
+		dns.dark = true
+		w := publishtest.NewSource(t, publishtest.InTenZones("192.0.2.1")...).Up("192.0.2.1")
+		p := run(t, defaultOptions(w, dns), 1)
+		time.Sleep(time.Minute)
+		p.stop()
+		if r := p.AccessReport(); len(r.Faults) != publishtest.InZones {
+			t.Fatalf("without an answer: %+v", r)
+		}
+		dns.dark = false
+		tryFor(t, p.Publisher, TrialOptions{}, time.Second)
+		if r := p.AccessReport(); len(r.Faults) > 0 {
+			t.Errorf("after one trial: %+v", r)
+		}
+	})
+}

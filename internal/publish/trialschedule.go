@@ -46,7 +46,7 @@ func (s trialSchedule) isDue(now time.Time, readEvery time.Duration, faults []Fa
 	allowed := !now.Before(s.paidUntil)
 	for _, f := range faults {
 		switch {
-		case f.Source == FoundByWrite:
+		case f.Source == FoundByWrite: // no trial can end it
 			continue
 		case f.Reason.Transient:
 			wait = min(wait, transientLasts)
