@@ -377,7 +377,7 @@ func TestFailingIsShown(t *testing.T) {
 	if w := post(s, "/api/v1/overrides", `{"match":"192.0.2.14","action":"maintenance","reason":"new disk"}`); w.Code/100 != 2 {
 		t.Fatalf("%d %s", w.Code, w.Body)
 	}
-	want := []string{"192.0.2.10 and 1 more: down since 02:14Z, connect: refused", "192.0.2.12: down since 02:14Z, status 500 (asked at 192.0.2.112)"}
+	want := []string{"192.0.2.10 and 1 more: down since 02:14Z, connect: refused", "192.0.2.12: down since 02:14Z, status 500 (at its monitor 192.0.2.112)"}
 	if got := decode[status.ServiceDetail](t, get(s, "/api/v1/services/www.example.org")).Service.Failing; !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
@@ -393,7 +393,7 @@ func TestUndecidedIsShown(t *testing.T) {
 		others rota.Status
 		want   []string
 	}{
-		{rota.Unknown, []string{"192.0.2.10: down for ams, which is 1 of 2 votes needed, so it stays up: exit 2"}},
+		{rota.Unknown, []string{"192.0.2.10: ams finds it down, but it stays up, because a change needs 2 votes and has 1: exit 2"}},
 		{rota.Up, nil},
 	} {
 		o := options(t, f)

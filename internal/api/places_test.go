@@ -106,7 +106,7 @@ func TestProblemsOfPlaces(t *testing.T) {
 		x.Down[statustest.AtLon], x.Sources.Reports = nil, func() []*rota.Report {
 			return slices.DeleteFunc(all(), func(r *rota.Report) bool { return r.Vantage == "fra" })
 		}
-		statustest.Mentions(t, x.List(), "ams finds it up again", "No vote comes from fra, and that prevents the return", "sites.lon.vantages", "!cannot connect")
+		statustest.Mentions(t, x.List(), "ams finds it up again", "No vote comes from fra, so the clients cannot move back", "sites.lon.vantages", "!cannot connect")
 		x.Sources.Reports = all
 		cut(statustest.AtFra)
 		statustest.Mentions(t, x.List(), "the clients of site lon still get")

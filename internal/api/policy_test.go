@@ -81,7 +81,7 @@ func TestExpectUp(t *testing.T) {
 	x.FailAll(time.Minute, "192.0.2.20", "192.0.2.22")
 	says(x, "up", "", metrics(0, 1, 0))
 	x.Recover(2*time.Minute, "192.0.2.20")
-	says(x, "degraded", "unexpected api.example.org, for 8m0s: More endpoints are up than expect_up: 1, so the answer leaves out 192.0.2.20. Clients get 192.0.2.21.", metrics(0, 2, 1))
+	says(x, "degraded", "unexpected api.example.org, for 8m0s: More endpoints are up than expect_up (1) allows, so the answer leaves out 192.0.2.20. Clients get 192.0.2.21.", metrics(0, 2, 1))
 	x.FailAll(3*time.Minute, "192.0.2.21", "192.0.2.20")
 	says(x, "down", "down api.example.org", metrics(1, 3, 0))
 

@@ -122,7 +122,7 @@ func (e *entry) clientsText(t totals) string {
 		length += " in total"
 	}
 	if ttl := p.Failover.TTL; ttl > 0 {
-		caches = " Resolvers may keep such an answer for " + span(ttl) + " more."
+		caches = " Resolvers may have cached that answer for " + span(ttl) + " more."
 	}
 	switch {
 	case p.Harm.lasts():
@@ -132,7 +132,7 @@ func (e *entry) clientsText(t totals) string {
 	case t.Impact == ImpactFailover:
 		return "Clients could get a failing address for " + length + ", from the first failed probe until the failover." + caches
 	case t.Impact == ImpactNone:
-		return "Clients were not affected: what failed was in no answer."
+		return "Clients were not affected, because the failed endpoints were not in any DNS answer."
 	case !e.ofEndpoints():
 		return "No effect on clients is known."
 	}
@@ -212,8 +212,8 @@ func (l *timeline) addFailover(x *failover, svc *rota.Service) {
 		who = "Node " + x.Alone + ", which decides alone,"
 	}
 	if x.Last.Sub(x.First) >= time.Second {
-		l.add(x.First, stepAnswer, "The first failed address leaves an answer.")
-		what = " removes the last one. "
+		l.add(x.First, stepAnswer, "rota begins to remove the failed addresses from the answers.")
+		what = " removes the last failed address. "
 	}
 	answer := x.Answer
 	if svc != nil && x.Answers[svc.Name.Short()] != "" {

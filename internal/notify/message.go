@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,13 +17,15 @@ type Listed struct {
 	status.Problem
 	IDs []string `json:"ids"` // as in Past
 	New bool     `json:"new"` // the receiver may not know it as it is now
+
+	title string // as status.Finding.Title
 }
 
 // newListed returns a problem with the fields that a message has.
 func newListed(f *status.Finding, ids []string, isNew bool) Listed {
 	p := f.Complete()
 	p.Scope, p.Zones, p.Cause, p.Effect, p.Advice = "", nil, "", "", ""
-	return Listed{p, ids, isNew}
+	return Listed{Problem: p, IDs: ids, New: isNew, title: f.Title()}
 }
 
 // The values of Message.Event.
@@ -77,7 +80,7 @@ func (p *Listed) phrase() string {
 	if p.Alone {
 		return p.Subject + " decides alone"
 	}
-	return phrase(p.Subject, p.Kind)
+	return cmp.Or(p.title, phrase(p.Subject, p.Kind))
 }
 
 func (p *Past) phrase() string {
@@ -189,7 +192,7 @@ func (m *Message) write(detailed, named int) string {
 	for _, part := range []struct {
 		title string
 		isNew bool
-	}{{"", true}, {"Known before:\n\n", false}} {
+	}{{"", true}, {"Already reported:\n\n", false}} {
 		var rest []string
 		title := part.title
 		for i := range m.Problems {
@@ -224,7 +227,7 @@ func (m *Message) write(detailed, named int) string {
 		fmt.Fprintf(&b, "%s not listed here: rota status\n\n", humanize.Count(more, "more problem"))
 	}
 	if len(away) > 0 {
-		b.WriteString("Not known to be over:\n\n" + lines(away, named) + "\n")
+		b.WriteString("Not seen now, but not confirmed as resolved:\n\n" + lines(away, named) + "\n")
 	}
 	if len(m.Over) > 0 {
 		b.WriteString("Over:\n\n")
@@ -239,7 +242,7 @@ func (m *Message) write(detailed, named int) string {
 		b.WriteString(lines(over, named) + "\n")
 	}
 	if m.AllClear {
-		b.WriteString("Nothing else is wrong, among the problems that this receiver gets.\n\n")
+		b.WriteString("Nothing else is wrong that this receiver is set up to report.\n\n")
 	}
 	return strings.TrimRight(b.String(), "\n") + "\n"
 }

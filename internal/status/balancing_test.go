@@ -73,7 +73,7 @@ func TestBalancing(t *testing.T) {
 		then   func(*statustest.Cluster)
 		want   []string
 	}{
-		{"weights decide the order", weighted(rota.Policy{}, rota.Embedded), nil, []string{"dns: 20=75/50 21=25/50;", `20 why ""`, `22 why "priority 2 is not used`}},
+		{"weights decide the order", weighted(rota.Policy{}, rota.Embedded), nil, []string{"dns: 20=75/50 21=25/50;", `20 why ""`, `22 why "priority 2 is a standby`}},
 		{"one answer", weighted(rota.Policy{Answers: 1}, rota.Embedded), nil, []string{"dns: 20=75 21=25;"}},
 		{"rotate ignores weights", weighted(rota.Policy{Pick: rota.PickRotate}, rota.Embedded), nil, []string{"dns: 20=50 21=50;"}},
 		{"sticky", weighted(rota.Policy{Pick: rota.PickSticky}, rota.Embedded), nil, []string{"dns: 20=75 21=25;"}},
@@ -107,7 +107,7 @@ func TestBalancing(t *testing.T) {
 		},
 		{
 			"another DNS is behind", weighted(rota.Policy{}, "bind"), bindHas(set(statustest.AtLon, statustest.AtNYC)),
-			[]string{"bind: 20=50 22=50;", `21 why "up; bind does not have the change yet"`, "one serves; bind does not have"},
+			[]string{"bind: 20=50 22=50;", `21 why "up; bind does not have the change yet"`, "number serves; bind does not have"},
 		},
 		{"another DNS has one place", inBind, bindHas(set(statustest.AtLon)), []string{"bind: 20=100;", `21 why "site fra is not used while a nearer`}},
 		{"a follower has not read it", inBind, follow, []string{"bind: 20=100;", "those that rota wants there (only the leader fra knows"}},

@@ -118,7 +118,7 @@ func (v *View) deadAnswer(svc *rota.Service, sel *selection.Selection) *deadAnsw
 			k, passing = v.keeperInSelection(svc, sel, &panicked, m, f)
 		} else {
 			if k, passing = v.keeperInDNS(svc, &outlets[at]); outlets[at].stale {
-				k.advice = "rota has not seen the records there, so it takes them to be the old ones. " + k.advice
+				k.advice = "rota could not read that DNS, so it assumes that the old records are still there. " + k.advice
 			}
 		}
 		if passing && v.Now.Sub(laterOf(f.since, sel.At)) < passingFor {
@@ -171,13 +171,13 @@ func (v *View) keeperInSelection(svc *rota.Service, sel *selection.Selection, pa
 	case overridden:
 		k.why = "no other endpoint is left"
 	case !sel.DisabledSince.IsZero():
-		k.why, k.advice = "the service is disabled", "Checks count again when `disabled` is removed from its configuration."
+		k.why, k.advice = "the service is disabled", "The checks take effect again when `disabled` is removed from its configuration."
 	case v.State.Frozen() != nil && m.Health != rota.Down:
 		k.why, k.advice = cmp.Or(v.State.Frozen().Actor, "somebody")+" froze all answers", "`rota thaw` ends the freeze."
 	case f.verdict.Status != rota.Down:
 		k.why = cmp.Or(v.undecided, tooFewVotes)
 	case v.State.Health().OnTrial(svc.Name, f.check):
-		k.why, k.advice = "the check "+f.check.Name+" is on trial", "No endpoint has passed it since it is new or changed. If it is wrong, correct it and reload."
+		k.why, k.advice = "the check "+f.check.Name+" is on trial", "No endpoint has passed this check since it was added or changed. If the check is wrong, correct it and reload."
 	case v.whyWaits(svc, m) != "":
 		k.why = v.whyWaits(svc, m)
 	case p != nil && p.Up == 0 && p.Drained > 0:
@@ -214,7 +214,7 @@ func (v *View) keeperInDNS(svc *rota.Service, o *outlet) (k keeper, passing bool
 	held := z.HeldOf(svc.Name)
 	switch {
 	case z.State == "failing" && (len(z.Names) == 0 || slices.Contains(z.Names, svc.Name)):
-		return keeper{why: cannotWrite(o.publisher, z), advice: "rota tries again by itself. Until it can write, remove the record there by hand.", next: "rota get publishers", publisher: o.publisher}, false
+		return keeper{why: cannotWrite(o.publisher, z), advice: "rota keeps retrying. Until a write succeeds, remove the record from that DNS by hand.", next: "rota get publishers", publisher: o.publisher}, false
 	case z.State == "released":
 		return keeper{why: fmt.Sprintf("somebody released %s in %s", z.Zone.Short(), o.publisher), next: "rota import " + text.ShellWord(z.Zone.Short()) + " --publisher " + text.ShellWord(o.publisher) + " --reason down", ends: true}, false
 	case z.State == "dry-run":
@@ -249,7 +249,7 @@ func (v *View) chooseRemedy(d *deadAnswer, svc *rota.Service, sel *selection.Sel
 		drained[a] = true
 	}
 	if slices.ContainsFunc(wanted, func(a netip.Addr) bool { return !drained[a] }) {
-		d.advice = cmp.Or(d.advice, "No other endpoint can serve instead: repair one, or the check.")
+		d.advice = cmp.Or(d.advice, "No other endpoint can take over. Repair an endpoint, or correct the check if it is wrong.")
 		return
 	}
 	for i := range outlets {
@@ -258,7 +258,7 @@ func (v *View) chooseRemedy(d *deadAnswer, svc *rota.Service, sel *selection.Sel
 			return
 		}
 	}
-	d.ends, d.advice = true, strings.TrimSpace(d.advice+" A drain keeps failed endpoints out for 24 hours, or until `rota ready`.")
+	d.ends, d.advice = true, strings.TrimSpace(d.advice+" You can drain the failed endpoints, which keeps them out of the answer for 24 hours or until you run `rota ready`.")
 }
 
 // drainable returns the endpoints of a service that fail their checks, and whose clients can get another one.

@@ -67,7 +67,7 @@ func TestUnusualAnswers(t *testing.T) {
 				})
 				judge(x, rota.Down, "192.0.2.20", "192.0.2.21", "192.0.2.22", "198.51.100.10", "198.51.100.11", "198.51.100.12", "198.51.100.13")
 			},
-			"degraded site ams, for 8m0s: Outage of site ams: 7 addresses are down, and clients get the other endpoints. ams, fra and nyc cannot connect to " +
+			"degraded site ams, for 8m0s: Outage of site ams: 7 addresses are down, and rota wants the other endpoints in the DNS. ams, fra and nyc cannot connect to " +
 				"192.0.2.20, 192.0.2.21 and 192.0.2.22 (refused). Services: api.example.org and www.example.org. [rota status site:ams]\n",
 			"site ams",
 		},
@@ -84,11 +84,11 @@ func TestUnusualAnswers(t *testing.T) {
 		},
 		"no IPv6": {
 			withoutIPv6(rota.OnAllDownFallback, ""),
-			noIPv6 + "so clients get only addresses of the other family: 192.0.2.20. [rota explain api.example.org]\n", "so the name has no IPv6 address",
+			noIPv6 + "so the answer has only addresses of the other family: 192.0.2.20. [rota explain api.example.org]\n", "so the name has no IPv6 address",
 		},
 		"no IPv6, and the families go together": {
 			withoutIPv6(rota.OnAllDownFallback, rota.FamiliesTogether),
-			noIPv6 + "and families is together, so clients get the fallback: sorry.example.net. [rota explain api.example.org]\n", "no IPv6 endpoint is up and families is together",
+			noIPv6 + "and `families: together` is set, so the answer is the fallback: sorry.example.net. [rota explain api.example.org]\n", "no IPv6 endpoint is up and families is together",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -88,19 +88,20 @@ func (f Failover) Words() (better, standby string) {
 }
 
 // failbackNote says that a service stays at its standby until a person comes, or is empty.
-func failbackNote(s *ServiceView) string {
+// written is as View.isWritten returns it.
+func failbackNote(s *ServiceView, written bool) string {
 	if !s.AwaitsFailback && s.FailedOverTo == 0 {
 		return ""
 	}
 	command := "`rota failback " + text.ShellWord(s.Service) + "`"
 	better, standby := s.Failover().Words()
 	if s.AwaitsFailback {
-		return fmt.Sprintf("%s is up again, and %s serves until %s", better, standby, command)
+		return fmt.Sprintf("%s is up again, but %s serves until you run %s", better, standby, command)
 	}
 	if len(s.FailedOverSites) > 0 {
-		return fmt.Sprintf("some clients have failed over to %s, and stay there until %s", standby, command)
+		return fmt.Sprintf("some clients have failed over to %s, and stay there until you run %s", standby, command)
 	}
-	return fmt.Sprintf("it has failed over to %s, and stays there until %s", standby, command)
+	return fmt.Sprintf("%s (%s); this lasts until you run %s", standbyText("the service", written), standby, command)
 }
 
 // EndCommand returns the command that ends an override.

@@ -125,6 +125,9 @@ func (all Faults) Describe() (title, cause string) {
 		return humanize.Clause(p.Subject, was), cmp.Or(joinSentences(p.Cause, p.Effect), p.Text)
 	}
 	title = humanize.Names(addresses, maxNamed)
+	if monitors := failedMonitors(seen); monitors != nil {
+		title = "T" + monitorsText(monitors)[1:] + " of " + title
+	}
 	if (in.sample.folded || in.sample.skipped) && len(seen) > maxNamed { // their number is not known
 		title, seen, cause = strings.Join(addresses[:maxNamed], ", ")+" and more", seen[:maxNamed], "For example, "
 	}
@@ -135,6 +138,19 @@ func (all Faults) Describe() (title, cause string) {
 		cause += " Only " + in.view.node + " has seen this, so it may be a fault of the network between them."
 	}
 	return text.Clean(title + " failed"), text.Clean(humanize.CheckText(cause))
+}
+
+// failedMonitors returns the monitors of some sights, or nil if an endpoint itself fails in one of them.
+func failedMonitors(seen []sight) []string {
+	var all []string
+	for i := range seen {
+		monitors := seen[i].monitors()
+		if len(monitors) == 0 {
+			return nil
+		}
+		all = append(all, monitors...)
+	}
+	return humanize.Distinct(all)
 }
 
 // worksInOneOf reports whether a service still has a working endpoint in sites that another one has lost. It reads only the first services, and none

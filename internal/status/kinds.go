@@ -82,7 +82,7 @@ var kinds = []Kind{
 	},
 	{
 		Name: problemDiffers, Level: LevelWarning, Scope: ScopeZones, On: []string{"dns_differs"}, Doubt: true, Patience: 5 * time.Minute,
-		Title: "name servers have a problem", Is: "is answered wrongly", Was: "was answered wrongly",
+		Title: "name servers have a problem", Is: "has a name server problem", Was: "had a name server problem",
 	},
 	{
 		Name: problemUnreachable, Level: LevelWarning, Scope: ScopeServices, On: []string{"service_down", "service_degraded"},
@@ -94,11 +94,11 @@ var kinds = []Kind{
 	},
 	{
 		Name: problemHeld, Level: LevelWarning, Scope: ScopePublisher, On: []string{"change_held"},
-		Title: "a change is held", Is: "has a change that waits", Was: "had a change that waited",
+		Title: "a change is held", Is: "has a DNS change on hold", Was: "had a DNS change on hold",
 	},
 	{
 		Name: problemFailback, Level: LevelWarning, Scope: ScopeServices, On: []string{"failback_waits"},
-		Title: "a failback is waiting", Is: "must wait for a failback", Was: "had to wait for a failback",
+		Title: "a failback is waiting", Is: "is waiting for a manual failback", Was: "was waiting for a manual failback",
 	},
 	{
 		Name: problemSilent, Level: LevelWarning, Scope: ScopeCluster, On: []string{"vantage_silent"}, Patience: 3 * time.Minute,

@@ -32,7 +32,7 @@ func (v *View) LeaderTroubles() []rota.Trouble {
 	var out []rota.Trouble
 	in := v.situation()
 	if found := in.vantageProblems(); len(found) > 0 && found[0].Kind == problemUndecided {
-		out = append(out, rota.Troublef(rota.TroubleNoQuorum, "%s, %d of the %d that are needed", rota.NoQuorumPrefix, in.vantages.Voting, in.vantages.Need))
+		out = append(out, rota.Troublef(rota.TroubleNoQuorum, "%s; %s", rota.NoQuorumPrefix, votesText(&in.vantages, "but")))
 	}
 	if v.anyVoteAgainstUp() {
 		if ties := in.tieProblems(ServicesAmong(v.State, v.disputedServices())); len(ties) > 0 {

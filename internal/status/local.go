@@ -43,11 +43,11 @@ func aloneProblem(c *ClusterStatus, silent []cluster.Member) *Finding {
 	}
 	p.addCause(c.Node + " decides alone for " + describeAloneFor(c.AloneFor) + ", because " + why + ".")
 	if len(c.AloneFor) > 0 { // the secondaries of that DNS follow it as usual
-		p.addEffect("Clients still fail over there.")
+		p.addEffect("Failover still works in that DNS.")
 	} else {
-		p.addEffect("No other DNS and no secondary gets these changes.")
+		p.addEffect("These changes reach neither secondary name servers nor DNS providers.")
 	}
-	p.addAdvice("Commands need --here.")
+	p.addAdvice("To drain or fail over on this node, add --here to the command.")
 	p.addSilent(silent)
 	return p
 }
@@ -56,7 +56,7 @@ func aloneProblem(c *ClusterStatus, silent []cluster.Member) *Finding {
 func NoLeaderLasts(node string, since time.Time) *Finding {
 	p := Problem{Kind: problemUndecided, Subject: node, Node: node, Since: since.UTC().Round(0), Next: "rota cluster status"}
 	p.addCause("The event log of " + node + " cannot be written, and no leader lasts.")
-	p.addEffect("No other DNS and no secondary gets any change.")
+	p.addEffect("No change reaches secondary name servers or DNS providers.")
 	p.addAdvice("Make room on the disks.")
 	p.SetDefaults()
 	return &Finding{Problem: p, About: []string{node}}

@@ -20,7 +20,7 @@ func TestProblemsOfGeoIP(t *testing.T) {
 	for want, db := range map[string]*rota.GeoIPStatus{
 		"!GeoIP":                    {Hash: "1", Built: statustest.Start.AddDate(0, 0, -89)},
 		"older than 90 days":        {Hash: "1", Built: statustest.Start.AddDate(0, 0, -91)},
-		"cut. The last good one":    {Hash: "1", Built: statustest.Start, Error: "cut"},
+		"cut. The last valid database":    {Hash: "1", Built: statustest.Start, Error: "cut"},
 		"missing. This node does n": {Error: "missing"},
 		"Set dns.geoip":             nil,
 	} {

@@ -154,6 +154,7 @@ type Finding struct {
 	FailedOver bool // that, or a standby serves
 
 	incident   func() int     // nil: not known
+	title      func() string  // nil: none
 	state      *state.State   // nil: not known
 	write      func(*Problem) // nil: the texts are complete
 	group      *troubleGroup  // nil: it is not about the endpoints of services
@@ -170,6 +171,14 @@ func (f *Finding) Incident() int {
 		return -1
 	}
 	return f.incident()
+}
+
+// Title returns a clause that says more about the problem than its subject and its kind do, or "".
+func (f *Finding) Title() string {
+	if f.title == nil {
+		return ""
+	}
+	return f.title()
 }
 
 // Labels returns the labels of one of About, if that is a service.
@@ -231,6 +240,7 @@ func (v *View) Findings() []Finding {
 	for i := range found {
 		f := &found[i]
 		f.state, f.incident = v.State, func() int { return incidents()[f] }
+		f.title = func() string { return in.failoverTitle(f.group) }
 		switch {
 		case f.Kind == problemNode: // a node may have several at the same time
 			f.About = []string{f.Subject + ": " + f.Text}

@@ -119,7 +119,7 @@ func nodeState(c *ClusterStatus, silent []cluster.Member, now time.Time) (_ *Fin
 	p := Finding{Problem: Problem{Subject: c.Node, Node: c.Node, Since: c.StaleSince, Next: "rota cluster status"}}
 	kind, undecided := firstTrouble(c, rota.Trouble.Undecided)
 	_, twoClusters := firstTrouble(c, func(t rota.Trouble) bool { return t.Kind == rota.TroubleTwoClusters && t.Node == "" })
-	const old = "What it shows and answers may be old."
+	const old = "Its status and its DNS answers may be out of date."
 	stale := !c.StaleSince.IsZero() && now.Sub(c.StaleSince) > electionTime
 	switch {
 	case c.Removed:
@@ -131,7 +131,7 @@ func nodeState(c *ClusterStatus, silent []cluster.Member, now time.Time) (_ *Fin
 		p.Kind, p.Subject = problemUndecided, "the cluster"
 		p.addCause(cmp.Or(twoClusters, "Another cluster with the same id has the DNS."))
 		if twoClusters == "" {
-			p.addEffect("This one writes to none and accepts no commands.")
+			p.addEffect("This cluster writes to no DNS and accepts no commands.")
 			p.addAdvice("Use " + humanize.Names(c.YieldsTo, maxNamed) + ".")
 		}
 	case c.TwoClusters:
@@ -142,7 +142,7 @@ func nodeState(c *ClusterStatus, silent []cluster.Member, now time.Time) (_ *Fin
 	case stale && c.Leader == "" && len(silent) > 0 && len(silent) == len(c.Members)-1:
 		p.Kind = problemOutdated
 		p.addCause(c.Node + " reaches no other node: it is cut off, or the others have stopped.")
-		p.addEffect("Nothing can be decided here. " + old)
+		p.addEffect("This node cannot make failover decisions. " + old)
 	case stale && c.Leader != "":
 		p.Kind = problemOutdated
 		p.addCause(c.Node + " receives nothing new from the leader " + c.Leader + ".")
@@ -150,7 +150,7 @@ func nodeState(c *ClusterStatus, silent []cluster.Member, now time.Time) (_ *Fin
 	case undecided != "":
 		p.Kind, p.Subject = problemUndecided, "the cluster"
 		p.addCause(undecided)
-		p.addEffect("Answers stay as they are.")
+		p.addEffect("The DNS answers do not change, even if an endpoint fails.")
 		if noQuorum = kind == rota.TroubleNoQuorum; noQuorum {
 			p.Next = "rota get vantages"
 		}
@@ -160,7 +160,7 @@ func nodeState(c *ClusterStatus, silent []cluster.Member, now time.Time) (_ *Fin
 	case stale && c.Leader == "":
 		p.Kind, p.Subject = problemUndecided, "the cluster"
 		p.addCause("No node leads, so nothing can be decided.")
-		p.addEffect("Answers stay as they are.")
+		p.addEffect("The DNS answers do not change, even if an endpoint fails.")
 	default:
 		return nil, false
 	}
@@ -197,7 +197,7 @@ func (in *situation) vantageProblems() []Problem {
 		out = append(out, p)
 	}
 	for i := range out {
-		out[i].addEffect(fmt.Sprintf("%d of %d still vote, and %d are needed.", vs.Voting, vs.Voices, vs.Need))
+		out[i].addEffect(sentence(votesText(vs, "and")))
 	}
 	if vs.Voting >= vs.Need || len(names) == 0 {
 		return out
@@ -206,12 +206,18 @@ func (in *situation) vantageProblems() []Problem {
 	for _, x := range out {
 		p.Since = laterOf(p.Since, x.Since)
 	}
-	p.addCause(fmt.Sprintf("%d of %d vote, and %d are needed, so answers stay as they are, whatever fails.", vs.Voting, vs.Voices, vs.Need))
-	p.addCause("Missing: " + humanize.Names(names, maxNamed) + ".")
+	p.addCause(sentence("failover has stopped: " + votesText(vs, "but")))
+	p.addCause("No vote comes from " + humanize.Names(names, maxNamed) + ".")
 	if len(out) == 1 {
 		p.Vantage = out[0].Vantage
 	}
 	return []Problem{p}
+}
+
+// votesText compares the votes that count with the quorum, such as "rota receives 1 of 3 votes, but needs 2 …".
+func votesText(vs *VantageList, conjunction string) string {
+	return fmt.Sprintf("rota receives %d of %s, %s needs %d to declare an endpoint up or down",
+		vs.Voting, humanize.Count(vs.Voices, "vote"), conjunction, vs.Need)
 }
 
 // ledSince returns when the present leader began to lead, as far as history reaches back.
@@ -239,7 +245,7 @@ func (in *situation) freezeProblems() []Finding {
 		}
 		out = append(out, Finding{Problem: p})
 	}
-	add(in.freeze.Cluster, "all services", "", "Answers stay as they are, whatever the checks say, until somebody ends the freeze.", "Drains and other overrides still count.")
+	add(in.freeze.Cluster, "all services", "", "The DNS answers do not follow the health checks until somebody ends the freeze.", "Drains and other overrides still take effect.")
 	if c, n := in.freeze.Cluster, in.freeze.Node; c != nil && n != nil && c.Actor == n.Actor && c.Reason == n.Reason {
 		return out // one command freezes this node first, and then the cluster
 	}

@@ -91,7 +91,7 @@ func (in *situation) failingProblem(publisher string, zones []*PublishedZone) Fi
 		if len(only) == 1 {
 			why = strings.TrimPrefix(why, only[0]+": ")
 		}
-		what, rest = " "+humanize.Names(only, maxNamed), " Other names of the zone are written."
+		what, rest = " "+humanize.Names(only, maxNamed), " rota still updates the other names of the zone."
 	}
 	return Finding{Problem: p, About: about, writeError: "rota cannot write" + what + " to the DNS: " + why + ".", write: func(p *Problem) {
 		p.addCause("It cannot write" + what + ": " + why + ".")
@@ -138,7 +138,7 @@ func staleRecords(st *state.State, zones []*PublishedZone) string {
 	down, of = humanize.Distinct(down), humanize.Distinct(of)
 	switch len(down) {
 	case 0:
-		return "The records there stay as they are."
+		return "The records in that DNS stay unchanged."
 	case 1:
 		return fmt.Sprintf("Clients of %s may still get %s, which is down.", humanize.Names(of, maxNamed), down[0])
 	}
@@ -173,7 +173,7 @@ func (in *situation) heldProblem(publisher string, z *PublishedZone) Finding {
 		}
 		why, _, _ := strings.Cut(z.Held[0].Why, "; ")
 		p.addCause(fmt.Sprintf("%s%s waits: %s.", what, humanize.Names(names, maxNamed), why))
-		p.addEffect("Until then clients get the old records, too.")
+		p.addEffect("Until the change is written, the old records stay in the DNS.")
 		if r := in.removedBy(z.Held[0].Change); r != nil && r.Event.Kind == state.EventSpec {
 			p.By = in.person(r.Event.Actor)
 			p.addCause(cmp.Or(p.By, "Somebody") + " edited the configuration.")

@@ -89,15 +89,6 @@ func (g *troubleGroup) failedOver() bool {
 	return g.lostSite || g.kind == problemDegraded && slices.ContainsFunc(g.services, func(t serviceTrouble) bool { return t.standbyServes() })
 }
 
-// standbyServes reports whether an endpoint serves whose priority is worse than that of a failing one.
-func (t *serviceTrouble) standbyServes() bool {
-	if len(t.failing) == 0 {
-		return false
-	}
-	best := slices.MinFunc(t.failing, func(a, b *rota.Endpoint) int { return cmp.Compare(a.Priority, b.Priority) }).Priority
-	return slices.ContainsFunc(t.Endpoints, func(e rota.Endpoint) bool { return e.Priority > best && t.serves(&e) })
-}
-
 // deadAddresses returns the first addresses that clients of the services get although they fail their checks.
 func (g *troubleGroup) deadAddresses() []string {
 	all := g.distinct((*serviceTrouble).deadAddresses)
@@ -182,7 +173,7 @@ func (in *situation) writeGroup(p *Problem, g *troubleGroup) {
 	}
 	switch {
 	case p.Kind == problemWarmup:
-		p.addCause("They wait for their first verdicts.")
+		p.addCause("These services wait for the first results of their checks.")
 		p.addCause(first.Name.Short() + ": " + in.waitingText(first))
 	case p.Kind == problemDead:
 		p.addSights(in.view.deadSights(first.dead))
@@ -193,7 +184,7 @@ func (in *situation) writeGroup(p *Problem, g *troubleGroup) {
 	case len(first.failing) == 0:
 		last := lastTaken(first.taken)
 		p.By, p.Since = last.Author, last.Set
-		p.addCause(last.Author + " took out the last endpoint of each" + first.panicked.forWhom() + inQuotes(last.Reason) + ".")
+		p.addCause(last.Author + " took out the last endpoint of each service" + first.panicked.forWhom() + inQuotes(last.Reason) + ".")
 		p.addEffect(in.answers(g))
 		if len(first.alsoDown) > 0 {
 			p.addCause("The checks fail, too: " + in.view.sights(first.Name, first.alsoDown)[0].sentence() + ".")
@@ -254,6 +245,9 @@ func (in *situation) groupOutcome(g *troubleGroup) string {
 	if len(old) > 0 {
 		return they + " should leave the answers, but " + humanize.Names(old, maxNamed) + " still has old records."
 	}
+	if g.onStandby() {
+		return sentence(in.othersText(g))
+	}
 	return they + " left the answers, and " + in.othersText(g) + "."
 }
 
@@ -264,9 +258,12 @@ func (in *situation) othersText(g *troubleGroup) string {
 	case 0:
 		return getOrWant(written, "the other endpoints")
 	case g.size():
-		return getOrWant(written, "the standby")
+		if n == 1 {
+			return standbyText("the service", written)
+		}
+		return standbyText("the services", written)
 	default:
-		return fmt.Sprintf("clients of %d of the services %s the standby", n, getOrShouldGet(written))
+		return standbyText(fmt.Sprintf("%d of the services", n), written)
 	}
 }
 

@@ -217,9 +217,15 @@ func (in *situation) effect(g *troubleGroup, withPublisher bool) Problem {
 		out.Text, out.Advice = "Clients "+g.deadText()+", because "+t.dead.why+".", t.dead.advice
 	case g.kind == problemDegraded && !t.onlyPartsOfAliases() && in.handled(g):
 		out.Text = "rota leaves out " + humanize.Names(g.distinct((*serviceTrouble).failingAddresses), maxNamed) + ". "
-		if single {
+		switch {
+		case single && t.standbyServes():
+			out.Text += sentence(in.othersText(g)) + " "
+			fallthrough
+		case single:
 			out.Text += sentence(clientsGetText(in.view, t.Name) + in.view.butObstacle(t.Service))
-		} else {
+		case g.onStandby():
+			out.Text += sentence(in.othersText(g))
+		default:
 			out.Text += sentence(getOrWant(in.view.areWritten(g), "the healthy endpoints"))
 		}
 	case single:

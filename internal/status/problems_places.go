@@ -37,7 +37,7 @@ func (in *situation) geoIPProblems() []Finding {
 	case db == nil:
 		return nil
 	case db.Error != "":
-		meanwhile := "The last good one stays in use."
+		meanwhile := "The last valid database stays in use."
 		if db.Hash == "" {
 			meanwhile = unlocated
 		}
@@ -64,7 +64,7 @@ func (in *situation) siteVantageProblems() []Finding {
 		if voters := len(site.Vantages) - len(unknown); len(unknown) > 0 && voters < rota.MinRegionVantages {
 			p := Problem{Kind: problemNode, Level: LevelNote, Subject: "site " + site.Name, Next: "rota get vantages", OnlyPlace: true}
 			p.addCause(fmt.Sprintf("It has %s with a vote, and needs %d.", humanize.Count(voters, "vantage"), rota.MinRegionVantages))
-			p.addEffect("So its clients do not leave a site that only they cannot reach.")
+			p.addEffect("So rota cannot move the clients of this site away from a site that is unreachable only for them.")
 			p.addAdvice(fmt.Sprintf("Add %s to the cluster, or correct sites.%s.vantages.", humanize.Names(unknown, maxNamed), site.Name))
 			out = append(out, Finding{Problem: p, TroubleKind: "site_vantages"})
 		}
@@ -199,7 +199,7 @@ func (v *evidence) writePath(p *Problem, b *brokenPath) {
 	}
 	if silent := by[rota.Unknown]; len(silent) > 0 && len(by[rota.Down]) <= len(votes)/2 {
 		names := humanize.Names(silent, maxNamed)
-		p.addCause("No vote comes from " + names + ", and that prevents the return.")
+		p.addCause("No vote comes from " + names + ", so the clients cannot move back.")
 		p.addAdvice(fmt.Sprintf("Bring %s back (see `rota get vantages`), or change sites.%s.vantages and reload.", names, b.from.Name))
 	}
 }

@@ -38,7 +38,7 @@ func (in *situation) policyProblems(services iter.Seq[*rota.Service]) []Finding 
 			p.Kind, p.Since = problemUnexpected, upSince(in.state, svc, sel, selection.CauseUnexpected)
 			p.addCause(sentence(unexpectedNote(svc, sel)))
 			p.addEffect(sentence(clientsGetText(in.view, svc.Name)))
-			p.addAdvice("If only one may take writes, check all of them now.")
+			p.addAdvice("If only one server may accept writes, check all these servers now.")
 		case health.TooFew && health.Up == health.Total(): // otherwise the problem is that of the endpoints that are not up
 			p.Kind, p.Since = problemDegraded, sel.At
 			p.addCause(fmt.Sprintf("It has too few endpoints for expect_up: %d.", svc.Policy.ExpectUp))
@@ -128,16 +128,16 @@ func unexpectedNote(svc *rota.Service, sel *selection.Selection) string {
 	if len(extra) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("more endpoints are up than expect_up: %d, so the answer leaves out %s", svc.Policy.ExpectUp, humanize.Names(extra, maxNamed))
+	return fmt.Sprintf("more endpoints are up than expect_up (%d) allows, so the answer leaves out %s", svc.Policy.ExpectUp, humanize.Names(extra, maxNamed))
 }
 
 // setPolicy sets what manual failback and expect_up mean for a service now.
-func setPolicy(st *state.State, svc *rota.Service, sel *selection.Selection, health rota.StatusCounts, out *ServiceView) {
-	if f := failoverOf(st, svc, sel); f.Priority != 0 {
+func (v *View) setPolicy(svc *rota.Service, sel *selection.Selection, health rota.StatusCounts, out *ServiceView) {
+	if f := failoverOf(v.State, svc, sel); f.Priority != 0 {
 		out.FailedOverTo, out.FailedOverSites, out.AwaitsFailback = f.Priority, f.Sites, sel.AwaitsFailback()
 	}
 	out.ExpectUp, out.ExpectedDown, out.Unexpected = svc.Policy.ExpectUp, health.ExpectedDown, stringsOf(sel.Unexpected())
-	for _, note := range []string{failbackNote(out), unexpectedNote(svc, sel)} {
+	for _, note := range []string{failbackNote(out, out.FailedOverTo != 0 && v.isWritten(svc)), unexpectedNote(svc, sel)} {
 		if note != "" {
 			out.Notes = append(out.Notes, note)
 		}

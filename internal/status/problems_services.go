@@ -227,7 +227,7 @@ func (in *situation) writeService(p *Problem, t *serviceTrouble) {
 		if slices.Contains(t.Publish, rota.Embedded) {
 			p.addEffect(sentence(in.answer(t)))
 		} else {
-			p.addEffect("Until then the DNS keeps the records that it has.")
+			p.addEffect("Until the checks have a result, rota leaves the DNS records unchanged.")
 		}
 		return
 	case p.Kind == problemHeld:
@@ -247,7 +247,7 @@ func (in *situation) writeService(p *Problem, t *serviceTrouble) {
 		p.addSights(seen)
 		p.addEffect(in.outcome(t, &seen[0]) + in.movedText(*t))
 		if len(t.taken) > 0 {
-			p.addText(areMore(len(t.taken)) + " out by an override.")
+			p.addText("An override keeps " + humanize.Count(len(t.taken), "more endpoint") + " out of the answer.")
 		}
 		p.addText(in.expiredText(t))
 	}
@@ -302,7 +302,7 @@ func sightSentences(seen []sight) []string {
 		}
 	}
 	if more > 0 {
-		out = append(out, areMore(more)+" down for other reasons.")
+		out = append(out, humanize.Clause(humanize.Count(more, "more endpoint"), "is down for other reasons."))
 	}
 	return out
 }
@@ -339,7 +339,7 @@ func useAnywayText(service string) string {
 // lostFamilyText says what follows if all endpoints of one address family are down.
 func lostFamilyText(sel *selection.Selection) string {
 	if sel.Fallback() {
-		return "no " + sel.LostFamily() + " endpoint is up, and families is together, so the answer is the fallback"
+		return "no " + sel.LostFamily() + " endpoint is up, and `families: together` is set, so the answer is the fallback"
 	}
 	return "no " + sel.LostFamily() + " endpoint is up, so the answer has only addresses of the other family"
 }
@@ -363,14 +363,6 @@ func (in *situation) expiredText(t *serviceTrouble) string {
 	return ""
 }
 
-// areMore returns such as "1 more is" or "3 more are".
-func areMore(n int) string {
-	if n == 1 {
-		return "1 more is"
-	}
-	return fmt.Sprintf("%d more are", n)
-}
-
 // sentence ends a text with a full stop, and begins it with a capital letter, unless the first word is a name or a command.
 func sentence(text string) string {
 	word, _, _ := strings.Cut(text, " ")
@@ -384,7 +376,7 @@ func sentence(text string) string {
 func (in *situation) outcome(t *serviceTrouble, s *sight) string {
 	decides := ""
 	if len(s.against) > 0 {
-		decides = "a quorum votes down, so "
+		decides = "enough vantages agree on the failure, so "
 	}
 	they := "it"
 	if len(t.failing) > 1 {
@@ -413,7 +405,11 @@ func (in *situation) outcome(t *serviceTrouble, s *sight) string {
 	if old := slices.DeleteFunc(slices.Clone(t.Publish), func(p string) bool { return !in.keepsOld(p, t) }); len(old) > 0 {
 		return sentence(decides + they + " should leave the answer, but " + humanize.Names(old, maxNamed) + " still has the old records")
 	}
-	return sentence(decides+they+" left the answer") + " " + sentence(in.answer(t)+in.view.butObstacle(t.Service))
+	what := they + " left the answer"
+	if t.standbyServes() {
+		what = standbyText("the service", in.view.isWritten(t.Service))
+	}
+	return sentence(decides+what) + " " + sentence(in.answer(t)+in.view.butObstacle(t.Service))
 }
 
 // placePanicText says what follows from a panic of only some places.

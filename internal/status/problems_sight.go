@@ -45,7 +45,10 @@ func groupSights(all []sight) []sight {
 	var out []sight
 	for _, s := range all {
 		i := slices.IndexFunc(out, func(o sight) bool {
-			return o.class == s.class && o.monitor == s.monitor && o.reason == s.reason && slices.Equal(o.by, s.by) && slices.Equal(o.against, s.against)
+			sameFault := o.class == s.class && o.reason == s.reason
+			sameMonitor := o.monitor == s.monitor && o.hasOwnMonitors() == s.hasOwnMonitors()
+			sameVotes := slices.Equal(o.by, s.by) && slices.Equal(o.against, s.against)
+			return sameFault && sameMonitor && sameVotes
 		})
 		if i < 0 {
 			out = append(out, s)
@@ -86,6 +89,31 @@ func (v *evidence) sight(e *rota.Endpoint, worst rota.Verdict, votes []rota.Vote
 	return s
 }
 
+// hasOwnMonitors reports whether each endpoint has a monitor of its own, which is probed in its place.
+func (s *sight) hasOwnMonitors() bool { return s.monitor == "" && s.endpoints[0].Monitor.IsValid() }
+
+// monitors returns the hosts that fail in place of the endpoints, or nil if the endpoints themselves fail.
+func (s *sight) monitors() []string {
+	if s.monitor != "" {
+		return []string{s.monitor}
+	}
+	var out []string
+	for _, e := range s.endpoints {
+		if e.Monitor.IsValid() && e.Monitor != e.Address {
+			out = append(out, e.Monitor.String())
+		}
+	}
+	return humanize.Distinct(out)
+}
+
+// monitorsText returns such as "the monitor 192.0.2.5".
+func monitorsText(hosts []string) string {
+	if len(hosts) == 1 {
+		return "the monitor " + hosts[0]
+	}
+	return "the monitors " + humanize.Names(hosts, maxNamed)
+}
+
 // sentence says who sees what, such as "fra1 and nyc1 cannot connect to 192.0.2.10 (refused), but ams1 still reaches it".
 func (s *sight) sentence() string {
 	names := addressesOf(s.endpoints)
@@ -97,8 +125,8 @@ func (s *sight) sentence() string {
 		}
 	}
 	them, many := humanize.Names(names, maxNamed), len(s.by) > 1
-	if s.monitor != "" {
-		them, names = "the monitor "+s.monitor+" of "+them, []string{s.monitor}
+	if monitors := s.monitors(); len(monitors) > 0 {
+		them, names = monitorsText(monitors)+" of "+them, monitors
 	}
 	who := humanize.Names(s.by, maxNamed)
 	switch {
@@ -134,7 +162,7 @@ func (s *sight) sentence() string {
 	case noConnection:
 		return text + ", but " + others + " still reaches " + it
 	}
-	return fmt.Sprintf("%s, %s %s %s up", text, others, verb("find", len(s.against) > 1), it)
+	return fmt.Sprintf("%s, but %s %s %s up", text, others, verb("find", len(s.against) > 1), it)
 }
 
 func verb(plural string, many bool) string {

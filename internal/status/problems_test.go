@@ -23,7 +23,7 @@ func TestProblems(t *testing.T) {
 		"all is well": {func(*statustest.Cluster) {}, ""},
 		"one endpoint": {
 			func(x *statustest.Cluster) { x.Fail(6*time.Minute, "198.51.100.10", "connect: refused", "fra", "nyc") },
-			`degraded www.example.org, for 4m0s: fra and nyc cannot connect to 198.51.100.10 (refused), but ams still reaches it. A quorum votes down, so it left the answer. Clients get 198.51.100.11, 198.51.100.12, 198.51.100.13 and 1 more. [rota explain www.example.org]
+			`degraded www.example.org, for 4m0s: fra and nyc cannot connect to 198.51.100.10 (refused), but ams still reaches it. Enough vantages agree on the failure, so it left the answer. Clients get 198.51.100.11, 198.51.100.12, 198.51.100.13 and 1 more. [rota explain www.example.org]
 `,
 		},
 		"panic": {
@@ -32,14 +32,14 @@ func TestProblems(t *testing.T) {
 					x.Fail(time.Duration(i+1)*time.Minute, a, "status 503, want 200", "ams", "fra", "nyc")
 				}
 			},
-			`panic api.example.org, for 7m0s: Clients get 192.0.2.20 (up), but also 192.0.2.23, which fails its checks, because too few endpoints are up (panic mode). ams, fra and nyc get status 503 from 192.0.2.21, 192.0.2.22 and 192.0.2.23. With 3 of 4 endpoints down, rota ignores the checks, and the last good answer stays: 192.0.2.20 and 192.0.2.23. A drain keeps failed endpoints out for 24 hours, or until ` + "`rota ready`" + `. To avoid a panic, lower safety.fail_open_below. [rota drain dead:api.example.org --reason down]
+			`panic api.example.org, for 7m0s: Clients get 192.0.2.20 (up), but also 192.0.2.23, which fails its checks, because too few endpoints are up (panic mode). ams, fra and nyc get status 503 from 192.0.2.21, 192.0.2.22 and 192.0.2.23. With 3 of 4 endpoints down, rota ignores the checks, and the last good answer stays: 192.0.2.20 and 192.0.2.23. You can drain the failed endpoints, which keeps them out of the answer for 24 hours or until you run ` + "`rota ready`" + `. To avoid a panic, lower safety.fail_open_below. [rota drain dead:api.example.org --reason down]
 `,
 		},
 		"down": {
 			func(x *statustest.Cluster) {
 				x.Fail(time.Minute, "203.0.113.24", "connect: timed out", "ams", "fra", "nyc")
 			},
-			`down cdn.example.net, for 9m0s: Clients get 203.0.113.24, which fails its checks, because no endpoint is up. ams, fra and nyc cannot connect to 203.0.113.24 (timed out). The last good answer stays: 203.0.113.24. No other endpoint can serve instead: repair one, or the check. [rota explain cdn.example.net]
+			`down cdn.example.net, for 9m0s: Clients get 203.0.113.24, which fails its checks, because no endpoint is up. ams, fra and nyc cannot connect to 203.0.113.24 (timed out). The last good answer stays: 203.0.113.24. No other endpoint can take over. Repair an endpoint, or correct the check if it is wrong. [rota explain cdn.example.net]
 `,
 		},
 		"the worst first": {
@@ -50,8 +50,8 @@ func TestProblems(t *testing.T) {
 				}
 				x.Fail(time.Minute, "203.0.113.24", "connect: refused", "ams", "fra", "nyc")
 			},
-			`down cdn.example.net, for 9m0s: Clients get 203.0.113.24, which fails its checks, because no endpoint is up. ams, fra and nyc cannot connect to 203.0.113.24 (refused). The last good answer stays: 203.0.113.24. No other endpoint can serve instead: repair one, or the check. [rota explain cdn.example.net]
-panic api.example.org, for 8m0s: Clients get 192.0.2.20 (up), but also 192.0.2.23, which fails its checks, because too few endpoints are up (panic mode). ams, fra and nyc cannot connect to 192.0.2.21, 192.0.2.22 and 192.0.2.23 (refused). With 3 of 4 endpoints down, rota ignores the checks, and the last good answer stays: 192.0.2.20 and 192.0.2.23. A drain keeps failed endpoints out for 24 hours, or until ` + "`rota ready`" + `. To avoid a panic, lower safety.fail_open_below. [rota drain dead:api.example.org --reason down]
+			`down cdn.example.net, for 9m0s: Clients get 203.0.113.24, which fails its checks, because no endpoint is up. ams, fra and nyc cannot connect to 203.0.113.24 (refused). The last good answer stays: 203.0.113.24. No other endpoint can take over. Repair an endpoint, or correct the check if it is wrong. [rota explain cdn.example.net]
+panic api.example.org, for 8m0s: Clients get 192.0.2.20 (up), but also 192.0.2.23, which fails its checks, because too few endpoints are up (panic mode). ams, fra and nyc cannot connect to 192.0.2.21, 192.0.2.22 and 192.0.2.23 (refused). With 3 of 4 endpoints down, rota ignores the checks, and the last good answer stays: 192.0.2.20 and 192.0.2.23. You can drain the failed endpoints, which keeps them out of the answer for 24 hours or until you run ` + "`rota ready`" + `. To avoid a panic, lower safety.fail_open_below. [rota drain dead:api.example.org --reason down]
 degraded www.example.org, for 9m0s: ams, fra and nyc cannot connect to 198.51.100.10 (refused). It left the answer. Clients get 198.51.100.11, 198.51.100.12, 198.51.100.13 and 1 more. [rota explain www.example.org]
 `,
 		},
@@ -82,7 +82,7 @@ degraded www.example.org, for 9m0s: ams, fra and nyc cannot connect to 198.51.10
 				x.Override(time.Minute, "mira", "kernel", rota.ActionDrain, "cdn.example.net", "203.0.113.24")
 				x.Fail(2*time.Minute, "203.0.113.24", "connect: refused", "ams", "fra", "nyc")
 			},
-			`panic cdn.example.net, for 9m0s, by mira: Clients get 203.0.113.24, which fails its checks, because no other endpoint is left. mira took out the last endpoint (“kernel”), so the last good answer stays: 203.0.113.24. The checks fail, too: ams, fra and nyc cannot connect to 203.0.113.24 (refused). No other endpoint can serve instead: repair one, or the check. [rota explain cdn.example.net]
+			`panic cdn.example.net, for 9m0s, by mira: Clients get 203.0.113.24, which fails its checks, because no other endpoint is left. mira took out the last endpoint (“kernel”), so the last good answer stays: 203.0.113.24. The checks fail, too: ams, fra and nyc cannot connect to 203.0.113.24 (refused). No other endpoint can take over. Repair an endpoint, or correct the check if it is wrong. [rota explain cdn.example.net]
 `,
 		},
 		"a zone fails because of another name": {
@@ -96,8 +96,8 @@ degraded www.example.org, for 9m0s: ams, fra and nyc cannot connect to 198.51.10
 					Records: []rota.RRset{statustest.Addresses("www.example.org", "198.51.100.11")},
 				})
 			},
-			`failing bind example.org, for 1m0s: It cannot write old.example.org: a CNAME is in the way. The records there stay as they are. Other names of the zone are written. [rota get publishers]
-degraded www.example.org, for 8m0s: ams, fra and nyc cannot connect to 198.51.100.10 (refused). It left the answer. Clients get 198.51.100.11, 198.51.100.12, 198.51.100.13 and 1 more. [rota explain www.example.org]
+			`failing bind example.org, for 1m0s: It cannot write old.example.org: a CNAME is in the way. The records in that DNS stay unchanged. rota still updates the other names of the zone. [rota get publishers]
+degraded www.example.org, for 8m0s: ams, fra and nyc cannot connect to 198.51.100.10 (refused). It left the answer. rota wants 198.51.100.11, 198.51.100.12, 198.51.100.13 and 1 more in the DNS, but bind does not have the change yet. [rota explain www.example.org]
 `,
 		},
 		"a person edited the configuration, and the removals are held": {
@@ -111,7 +111,7 @@ degraded www.example.org, for 8m0s: ams, fra and nyc cannot connect to 198.51.10
 					Change: rota.Change{Old: statustest.Addresses("cdn.example.net", "203.0.113.24", "203.0.113.25"), New: statustest.Addresses("cdn.example.net", "203.0.113.25")},
 				}}})
 			},
-			`held cdn.example.net, for 5m0s, by tom: Removing 203.0.113.24 from cdn.example.net waits: 4 of 16 records already left in the last 10m, allowed 30 %: 4. Until then clients get the old records, too. tom edited the configuration. [rota plan]
+			`held cdn.example.net, for 5m0s, by tom: Removing 203.0.113.24 from cdn.example.net waits: 4 of 16 records already left in the last 10m, allowed 30 %: 4. Until the change is written, the old records stay in the DNS. tom edited the configuration. [rota plan]
 `,
 		},
 		"a write has emptied a name, which is right again": {
@@ -137,7 +137,7 @@ degraded www.example.org, for 8m0s: ams, fra and nyc cannot connect to 198.51.10
 					}}}}, Disagreements: []witness.Disagreement{{Service: "www.example.org", Publishers: []string{"cf", "bind"}, Text: "cf and bind differ"}}}
 				}
 			},
-			`dead www.example.org, for 4m0s: Clients get 198.51.100.11 (up), but also 198.51.100.10, which fails its checks, because rota cannot write to cf: access denied. fra and nyc cannot connect to 198.51.100.10 (refused), but ams still reaches it. rota tries again by itself. Until it can write, remove the record there by hand. [rota get publishers]
+			`dead www.example.org, for 4m0s: Clients get 198.51.100.11 (up), but also 198.51.100.10, which fails its checks, because rota cannot write to cf: access denied. fra and nyc cannot connect to 198.51.100.10 (refused), but ams still reaches it. rota keeps retrying. Until a write succeeds, remove the record from that DNS by hand. [rota get publishers]
 failing cf example.org and example.net, for 5m0s: It cannot write: access denied; renew the credentials. Clients of www.example.org may still get 198.51.100.10, which is down. [rota get publishers]
 `,
 		},
@@ -166,7 +166,7 @@ failing cf example.org and example.net, for 5m0s: It cannot write: access denied
 					}
 				})
 			},
-			`silent fra, for 4m0s: It sends no reports any more. 2 of 3 still vote, and 2 are needed. It does not answer other nodes. If it still runs, its name server may answer with old addresses. [rota get vantages]
+			`silent fra, for 4m0s: It sends no reports any more. rota receives 2 of 3 votes, and needs 2 to declare an endpoint up or down. It does not answer other nodes. If it still runs, its name server may answer with old addresses. [rota get vantages]
 `,
 		},
 		"another node has a full disk": {
@@ -180,7 +180,7 @@ failing cf example.org and example.net, for 5m0s: It cannot write: access denied
 		},
 		"too few vantages vote": {
 			func(x *statustest.Cluster) { x.Silence(6*time.Minute, "fra", "nyc") },
-			`undecided the vantages, for 4m0s: 1 of 3 vote, and 2 are needed, so answers stay as they are, whatever fails. Missing: fra and nyc. [rota get vantages]
+			`undecided the vantages, for 4m0s: Failover has stopped: rota receives 1 of 3 votes, but needs 2 to declare an endpoint up or down. No vote comes from fra and nyc. [rota get vantages]
 `,
 		},
 		"no leader, and nobody answers": {
@@ -195,7 +195,7 @@ failing cf example.org and example.net, for 5m0s: It cannot write: access denied
 					}
 				})
 			},
-			`outdated ams, for 2m0s: ams reaches no other node: it is cut off, or the others have stopped. Nothing can be decided here. What it shows and answers may be old. [rota cluster status]
+			`outdated ams, for 2m0s: ams reaches no other node: it is cut off, or the others have stopped. This node cannot make failover decisions. Its status and its DNS answers may be out of date. [rota cluster status]
 `,
 		},
 		"an election": {
@@ -212,7 +212,7 @@ failing cf example.org and example.net, for 5m0s: It cannot write: access denied
 					c.Leader, c.Leading, c.StaleSince = "fra", false, statustest.Start.Add(8*time.Minute)
 				})
 			},
-			`outdated ams, for 2m0s: ams receives nothing new from the leader fra. What it shows and answers may be old. [rota cluster status]
+			`outdated ams, for 2m0s: ams receives nothing new from the leader fra. Its status and its DNS answers may be out of date. [rota cluster status]
 `,
 		},
 		"frozen, and an endpoint fails": {
@@ -220,8 +220,8 @@ failing cf example.org and example.net, for 5m0s: It cannot write: access denied
 				x.Must(x.T, state.Event{At: statustest.Start.Add(time.Minute), Kind: state.EventFreeze, Actor: "tom", Reason: "move\x1b[2J\nfake"})
 				x.Fail(6*time.Minute, "198.51.100.10", "connect: refused", "fra", "nyc")
 			},
-			`dead www.example.org, for 4m0s: Clients get 198.51.100.11, 198.51.100.12, 198.51.100.13 and 1 more (up), but also 198.51.100.10, which fails its checks, because tom froze all answers. fra and nyc cannot connect to 198.51.100.10 (refused), but ams still reaches it. ` + "`rota thaw`" + ` ends the freeze. A drain keeps failed endpoints out for 24 hours, or until ` + "`rota ready`" + `. [rota drain dead:www.example.org --reason down]
-frozen all services, for 9m0s, by tom: Answers stay as they are, whatever the checks say, until somebody ends the freeze. Drains and other overrides still count. Reason: “move?[2J?fake”. [rota thaw]
+			`dead www.example.org, for 4m0s: Clients get 198.51.100.11, 198.51.100.12, 198.51.100.13 and 1 more (up), but also 198.51.100.10, which fails its checks, because tom froze all answers. fra and nyc cannot connect to 198.51.100.10 (refused), but ams still reaches it. ` + "`rota thaw`" + ` ends the freeze. You can drain the failed endpoints, which keeps them out of the answer for 24 hours or until you run ` + "`rota ready`" + `. [rota drain dead:www.example.org --reason down]
+frozen all services, for 9m0s, by tom: The DNS answers do not follow the health checks until somebody ends the freeze. Drains and other overrides still take effect. Reason: “move?[2J?fake”. [rota thaw]
 `,
 		},
 		"a new service": {
@@ -230,7 +230,7 @@ frozen all services, for 9m0s, by tom: Answers stay as they are, whatever the ch
 				spec.Services = append(spec.Services, statustest.Service("new.example.org", "192.0.2.99"))
 				x.Must(x.T, state.Event{At: statustest.Start.Add(time.Minute), Kind: state.EventSpec, Spec: spec})
 			},
-			`warmup new.example.org, for 9m0s: There is no verdict yet on 192.0.2.99. Until then the DNS keeps the records that it has. [rota explain new.example.org]
+			`warmup new.example.org, for 9m0s: There is no verdict yet on 192.0.2.99. Until the checks have a result, rota leaves the DNS records unchanged. [rota explain new.example.org]
 `,
 		},
 		"a service was removed from the configuration": {
@@ -270,7 +270,7 @@ frozen all services, for 9m0s, by tom: Answers stay as they are, whatever the ch
 				x.Must(x.T, state.Event{At: statustest.Start.Add(time.Minute), Kind: state.EventSpec, Spec: spec})
 				x.Fail(6*time.Minute, "192.0.2.20", "connect: timed out", "fra", "nyc")
 			},
-			`down 192.0.2.20 in 2 services, for 4m0s: Their clients get 192.0.2.20, which fails its checks, because no endpoint is up. fra and nyc cannot connect to 192.0.2.20 (timed out), but ams still reaches it. The answers follow on_all_down, which by default keeps the last good addresses. No other endpoint can serve instead: repair one, or the check. Services: b.example.org and c.example.org. [rota status 192.0.2.20]
+			`down 192.0.2.20 in 2 services, for 4m0s: Their clients get 192.0.2.20, which fails its checks, because no endpoint is up. fra and nyc cannot connect to 192.0.2.20 (timed out), but ams still reaches it. The answers follow on_all_down, which by default keeps the last good addresses. No other endpoint can take over. Repair an endpoint, or correct the check if it is wrong. Services: b.example.org and c.example.org. [rota status 192.0.2.20]
 degraded 192.0.2.20 in 2 services, for 4m0s: fra and nyc cannot connect to 192.0.2.20 (timed out), but ams still reaches it. It left the answers, and clients get the other endpoints. Services: a.example.org and api.example.org. [rota status 192.0.2.20]
 `,
 		},
@@ -287,7 +287,7 @@ degraded 192.0.2.20 in 2 services, for 4m0s: fra and nyc cannot connect to 192.0
 				}
 				x.Must(x.T, e)
 			},
-			`panic 2 services, for 9m0s, by mira: mira took out the last endpoint of each (“disk”). The answers follow on_all_down, which by default keeps the last good addresses. Services: cdn.example.net and img.example.net. [rota get overrides]
+			`panic 2 services, for 9m0s, by mira: mira took out the last endpoint of each service (“disk”). The answers follow on_all_down, which by default keeps the last good addresses. Services: cdn.example.net and img.example.net. [rota get overrides]
 `,
 		},
 		"the last endpoints of several services are drained at once, and are dead": {
@@ -304,7 +304,7 @@ degraded 192.0.2.20 in 2 services, for 4m0s: fra and nyc cannot connect to 192.0
 				x.Must(x.T, e)
 				x.Fail(2*time.Minute, "203.0.113.24", "connect: refused", "ams", "fra", "nyc")
 			},
-			`panic 2 services, for 9m0s, by mira: Their clients get 203.0.113.24, which fails its checks, because no other endpoint is left. mira took out the last endpoint of each (“disk”). The answers follow on_all_down, which by default keeps the last good addresses. The checks fail, too: ams, fra and nyc cannot connect to 203.0.113.24 (refused). No other endpoint can serve instead: repair one, or the check. Services: cdn.example.net and img.example.net. [rota get overrides]
+			`panic 2 services, for 9m0s, by mira: Their clients get 203.0.113.24, which fails its checks, because no other endpoint is left. mira took out the last endpoint of each service (“disk”). The answers follow on_all_down, which by default keeps the last good addresses. The checks fail, too: ams, fra and nyc cannot connect to 203.0.113.24 (refused). No other endpoint can take over. Repair an endpoint, or correct the check if it is wrong. Services: cdn.example.net and img.example.net. [rota get overrides]
 `,
 		},
 		"two services fail for different reasons": {
@@ -312,7 +312,7 @@ degraded 192.0.2.20 in 2 services, for 4m0s: fra and nyc cannot connect to 192.0
 				x.Fail(time.Minute, "203.0.113.24", "connect: refused", "ams", "fra", "nyc")
 				x.Fail(time.Minute, "198.51.100.10", "connect: refused", "ams", "fra", "nyc")
 			},
-			`down cdn.example.net, for 9m0s: Clients get 203.0.113.24, which fails its checks, because no endpoint is up. ams, fra and nyc cannot connect to 203.0.113.24 (refused). The last good answer stays: 203.0.113.24. No other endpoint can serve instead: repair one, or the check. [rota explain cdn.example.net]
+			`down cdn.example.net, for 9m0s: Clients get 203.0.113.24, which fails its checks, because no endpoint is up. ams, fra and nyc cannot connect to 203.0.113.24 (refused). The last good answer stays: 203.0.113.24. No other endpoint can take over. Repair an endpoint, or correct the check if it is wrong. [rota explain cdn.example.net]
 degraded www.example.org, for 9m0s: ams, fra and nyc cannot connect to 198.51.100.10 (refused). It left the answer. Clients get 198.51.100.11, 198.51.100.12, 198.51.100.13 and 1 more. [rota explain www.example.org]
 `,
 		},
@@ -322,7 +322,7 @@ degraded www.example.org, for 9m0s: ams, fra and nyc cannot connect to 198.51.10
 				spec.Services = append(spec.Services, statustest.Service("*.example.org", "192.0.2.99"))
 				x.Must(x.T, state.Event{At: statustest.Start.Add(time.Minute), Kind: state.EventSpec, Spec: spec})
 			},
-			`warmup *.example.org, for 9m0s: There is no verdict yet on 192.0.2.99. Until then the DNS keeps the records that it has. [rota explain '*.example.org']
+			`warmup *.example.org, for 9m0s: There is no verdict yet on 192.0.2.99. Until the checks have a result, rota leaves the DNS records unchanged. [rota explain '*.example.org']
 `,
 		},
 		"the override expired before the endpoint failed": {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -45,7 +46,8 @@ func (v *evidence) undecidedReason(votes []checkVotes) string {
 	if t == nil {
 		return ""
 	}
-	return text.CleanReason("down for %s, which is %d of %d votes needed, so it stays %v: %s", t.first.Vantage, t.down, t.need, t.verdict.Status, t.first.Reason)
+	return text.CleanReason("%s finds it down, but it stays %v, because a change needs %s and has %d: %s",
+		t.first.Vantage, t.verdict.Status, humanize.Count(t.need, "vote"), t.down, t.first.Reason)
 }
 
 // isOwnProblem reports whether a tie lasts longer than in an ordinary failure, which vantages find one after the other, and is not told as a dead address or a broken path.
@@ -85,10 +87,10 @@ func (in *situation) tieProblems(services iter.Seq[*rota.Service]) (out []Findin
 func (t *tie) finding(svc *rota.Service, e *rota.Endpoint) Finding {
 	p := Problem{Kind: problemUnreachable, Subject: e.Address.String() + " from " + t.first.Vantage, Since: t.first.Since, Next: "rota explain " + text.ShellWord(svc.Name.Short())}
 	return Finding{Problem: p, write: func(p *Problem) {
-		p.addCause(fmt.Sprintf("%s is down for %s and up for others, and both are too few for a verdict.", e.Address, t.first.Vantage))
+		p.addCause(fmt.Sprintf("%s is down for %s and up for other vantages, and the votes on each side are too few for a verdict.", e.Address, t.first.Vantage))
 		p.addText(text.CleanReason("%s says: %s", t.first.Vantage, t.first.Reason) + ".")
 		p.addEffect("It stays in the answer, although clients may not reach it.")
-		p.addAdvice("If they do not, run `rota drain " + text.ShellWord(e.Address.String()) + "`. A vantage in another place decides such a tie.")
+		p.addAdvice("If clients cannot reach it, run `rota drain " + text.ShellWord(e.Address.String()) + "`. A further vantage at another site would break such ties.")
 		p.addServices()
 	}}
 }

@@ -59,7 +59,7 @@ func (v *evidence) downReason(n rota.Name, e *rota.Endpoint) string {
 		text += ", " + r
 	}
 	if at := askedAt(e, worst.Target); at != e.Address.String() {
-		text += " (asked at " + at + ")"
+		text += " (at its monitor " + at + ")"
 	}
 	return text
 }

@@ -58,7 +58,7 @@ func (v *View) describe(svc *rota.Service) ServiceView {
 	out.Answer = answerOf(v.State.Records(svc.Name))
 	v.setClients(svc, &out)
 	v.setNotes(svc, sel, &out)
-	setPolicy(v.State, svc, sel, health, &out)
+	v.setPolicy(svc, sel, health, &out)
 	expected := selection.ExpectationOf(svc, sel)
 	out.Status, out.Disabled, out.Trials = selection.ServiceStatus(sel, health, out.Held), sel.DisabledSince, checksOnTrial(v.State, svc)
 	var unprobed, unsaid, undecided, observed, unstable, failing endpointNotes
@@ -96,6 +96,7 @@ func (v *View) setNotes(svc *rota.Service, sel *selection.Selection, out *Servic
 		note("clients " + d.text() + "; " + NextText(d.command(out.Service), d.ends))
 	}
 	note(v.aloneNote(svc))
+	note(v.standbyNote(svc, sel))
 	panicked := panicOf(v.State, svc, sel)
 	out.PanicFor = panicked.who
 	note(selection.PanicKey(svc, panicked.sel))
@@ -122,7 +123,7 @@ func (v *View) setNotes(svc *rota.Service, sel *selection.Selection, out *Servic
 		}
 	}
 	if len(standby) > 0 {
-		note("a part of the clients stays with " + humanize.Names(standby, maxNamed) + " during the slow start of a better priority")
+		note("some clients stay with the standby " + humanize.Names(standby, maxNamed) + " during the slow start of the main servers")
 	}
 }
 

@@ -391,7 +391,7 @@ func (v *explainedService) summary(p *selection.FamilyPick) string {
 		count += fmt.Sprintf(", %d expected", n)
 	}
 	if sites := selection.LostSites(v.IndexedService.Service, p); len(sites) > 0 {
-		count += "; down, and not counted for fail_open_below: site " + strings.Join(sites, ", ")
+		count += "; fail_open_below does not count the failed site " + strings.Join(sites, ", ")
 	}
 	if v.HasFlattened() {
 		count += "; the addresses of an alias share its weight, and count as one endpoint"
@@ -623,12 +623,12 @@ func describeLimits(v *rota.Service, p *selection.FamilyPick) string {
 	switch n := v.Policy.FitInAnswer(t, rota.AnswerOverhead(v.Name)); {
 	case len(all) == 1 || !slices.Contains(v.Publish, rota.Embedded):
 	case v.Policy.Pick == rota.PickSticky:
-		text = fmt.Sprintf("; each network of clients gets one of the %d, the same one while it serves", len(all))
+		text = fmt.Sprintf("; each network of clients gets one of the %d addresses, and keeps that address while it serves", len(all))
 	case n < len(all):
 		text = fmt.Sprintf("; each answer holds %d of the %d, which take turns", n, len(all))
 	}
 	if n := len(selection.LimitedPick(v.Name, p).Published()); n < len(all) && v.PublishesElsewhere() {
-		text += fmt.Sprintf("; other name servers get %d of %d, the same ones while they serve", n, len(all))
+		text += fmt.Sprintf("; other name servers get %d of %d addresses, and keep these while they serve", n, len(all))
 	}
 	return text
 }

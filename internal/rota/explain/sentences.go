@@ -53,16 +53,16 @@ var sentences = [...]sentence{
 		return v.evidence(m, m.Health.String()) + "; it was not in the last good answer"
 	},
 	selection.CauseLowerPriority: func(v *explainedService, m selection.Candidate) string {
-		return v.groupOf(m) + " is not used while a better one serves"
+		return v.groupOf(m) + " is a standby, which is not used while a lower priority number serves"
 	},
-	selection.CauseNoWeight: says("weight 0, and others have a weight"),
+	selection.CauseNoWeight: says("not used, because its weight is 0 and other endpoints have a higher weight"),
 	selection.CauseOverLimit: func(v *explainedService, m selection.Candidate) string {
 		if !v.PublishesElsewhere() { // in rota's own name server it serves like the others
 			return v.evidence(m, m.Health.String())
 		}
 		text := fmt.Sprintf("over the limit of %d answers", v.Policy.MaxInAnswer())
 		if !slices.Contains(v.Publish, rota.Embedded) {
-			return text + "; it is published when another one is removed"
+			return text + "; it is published when another endpoint is removed"
 		}
 		return text + "; in rota's own name server the endpoints take turns"
 	},
@@ -97,13 +97,13 @@ var sentences = [...]sentence{
 		return v.whyAbsent() + ", and not checked; it stays until a configured endpoint is up"
 	},
 	selection.CauseHandingBack: func(v *explainedService, m selection.Candidate) string {
-		return v.groupOf(m) + " keeps a part of the clients during the slow start of a better one"
+		return v.groupOf(m) + " keeps some clients during the slow start of the main servers"
 	},
 	selection.CauseAwaitsFailback: func(v *explainedService, m selection.Candidate) string {
 		return fmt.Sprintf("%s can serve again, and waits for `rota failback %s`", v.groupOf(m), v.Name.Short())
 	},
 	selection.CauseUnexpected: func(v *explainedService, m selection.Candidate) string {
-		return v.evidence(m, "up") + fmt.Sprintf(", but expect_up is %d, and so many already serve", v.Policy.ExpectUp)
+		return v.evidence(m, "up") + fmt.Sprintf(", but expect_up is %d, and that many endpoints already serve", v.Policy.ExpectUp)
 	},
 	selection.CausePending: says("not in the status of its Service yet, so kube-proxy would refuse clients"),
 	selection.CauseFartherSite: func(v *explainedService, m selection.Candidate) string {
