@@ -130,7 +130,7 @@ func TestFirstTwoLines(t *testing.T) {
 				c := o.Cluster()
 				c.Leader, c.Leading, c.StaleSince = "", false, t0
 				o.Cluster = func() status.ClusterStatus { return c }
-			}, "all 2 services: clients get the last answers", "no decision: No node leads, so nothing can be decided", "rota cluster status",
+			}, "all 2 services: this node does not know which records are in the DNS", "no decision: No node leads, so nothing can be decided", "rota cluster status",
 		},
 		"a vantage is silent": {
 			func(o *api.Options, f *fold) {
@@ -172,6 +172,9 @@ func TestFirstTwoLines(t *testing.T) {
 				next, clients := x.run, x.clients
 				if strings.HasPrefix(command, "explain") && strings.HasPrefix(clients, "all 2 services") {
 					clients = all
+				}
+				if strings.HasPrefix(command, "explain") && strings.HasSuffix(x.clients, "records are in the DNS") {
+					clients = "www.example.org: rota wants 192.0.2.10, 192.0.2.11 and 192.0.2.12 in the DNS"
 				}
 				if command != "status" && strings.HasPrefix(next, "rota "+strings.Fields(command)[0]) {
 					next = "rota check www.example.org"

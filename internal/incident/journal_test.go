@@ -92,7 +92,7 @@ func TestFailoverFromProbeToReturn(t *testing.T) {
 	n.Override(n.passed, "ann", "another service", rota.ActionDrain, "www.example.org", "198.51.100.10")
 	n.wait(6 * time.Second)
 	n.repair(290*time.Second, first)
-	n.want(1, "Duration: 5m\n", "address for 7s,", "30s more", "clients get "+second+".", "All name servers", "tom: ", "!ann:", "back in the answers", "!unknown")
+	n.want(1, "Duration: 5m\n", "address for 7s,", "30s more", "the new answer is "+second+".", "All name servers", "tom: ", "!ann:", "back in the answers", "!unknown")
 	if got := n.journal.List(n.State().Service("www.example.org."), n.now()); got != nil {
 		t.Errorf("of another service: %v", got)
 	}
@@ -178,7 +178,7 @@ func TestServiceSeesItsOwnAnswer(t *testing.T) {
 	n := newNight(t)
 	n.fail(0, first, "198.51.100.10")
 	for _, name := range []rota.Name{"api.example.org.", "www.example.org."} {
-		statustest.Mentions(t, n.journal.List(n.State().Service(name), n.now())[0].Text(), name.Short()+": clients get")
+		statustest.Mentions(t, n.journal.List(n.State().Service(name), n.now())[0].Text(), name.Short()+": the new answer is")
 	}
 }
 
@@ -195,7 +195,7 @@ func TestOutage(t *testing.T) {
 	n.fail(0, first, second, standby)
 	n.want(1, "clients are affected now", "no endpoint is up")
 	n.repair(5*time.Minute, standby)
-	n.want(1, "now. api.example.org: clients get "+standby+" (up), but also", "no endpoint is up")
+	n.want(1, "now. api.example.org: clients may get 192.0.2.20 and 192.0.2.21,", "!(up)", "no endpoint is up")
 	n.repair(5*time.Minute, first)
 	n.repair(time.Hour, second)
 	n.want(1, "Duration: 1h10m", "were affected for at least 10m:", "healthy again")

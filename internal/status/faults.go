@@ -225,7 +225,10 @@ func (f *Fault) Answer() string {
 // answerWithSites names the answer that rota has chosen for a service.
 func (f *Fault) answerWithSites(n rota.Name) string {
 	answer := answerOf(f.in.state.Records(n))
-	addresses := cmp.Or(humanize.Names(answer, maxNamed), "empty") + ByPlace(f.trouble.Policy.Place, answer)
+	addresses := cmp.Or(humanize.Names(answer, maxNamed), "empty")
+	if ByPlace(f.trouble.Policy.Place, answer) != "" {
+		addresses += ", depending on the client's site"
+	}
 	return f.withSites("the new answer is "+addresses, n)
 }
 

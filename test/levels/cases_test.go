@@ -80,7 +80,7 @@ var cases = []testCase{
 	{name: "all are taken out", kind: "panic", level: warning, says: "took out the last", do: override(rota.ActionMaintenance, a, b, c, d)},
 	{name: "disabled, and down", kind: "dead", level: outage, says: "the service is disabled", do: all(edit(func(s *rota.Service) { s.Disabled = true }), fail(a))},
 	{name: "a publisher keeps a dead address", kind: "dead", level: outage, says: "REFUSED", alerts: "RotaDeadAddress", do: all(inBind(refused), fail(a))},
-	{name: "the leader knows of a dead address", kind: "dead", level: outage, says: "REFUSED", do: func(x *cluster) {
+	{name: "the leader knows of a dead address", kind: "dead", level: outage, says: "REFUSED", newer: true, do: func(x *cluster) {
 		all(inBind(refused), fail(a))(x)
 		said := x.Sources.View().LeaderTroubles()
 		x.Sources.Publishers = nil
