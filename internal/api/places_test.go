@@ -193,7 +193,7 @@ func TestOtherDNSHasOneAnswer(t *testing.T) {
 	x := statustest.WithSites(t, func(_ *rota.Spec, svc *rota.Service) {
 		svc.Publish, svc.Policy.Failback = []string{"bind"}, rota.FailbackManual
 	})
-	for routes, want := range map[bool]string{false: "clients get " + statustest.AtLon + `"`, true: "depending on their site"} {
+	for routes, want := range map[bool]string{false: "rota wants " + statustest.AtLon + " in the DNS", true: "depending on their site"} {
 		x.Sources.Publishers = func() []status.PublisherStatus { return []status.PublisherStatus{{Publisher: "bind", Routes: routes}} }
 		statustest.Mentions(t, post(serverOf(x), "/api/v1/failback", `{"services":["*"]}`).Body, want)
 	}

@@ -59,7 +59,7 @@ func TestFailback(t *testing.T) {
 	x.Recover(5*time.Minute, "192.0.2.20")
 	x.Recover(6*time.Minute, "192.0.2.21")
 	order(`,"dry_run":true`, "now", "192.0.2.20 192.0.2.21")
-	says(x, "up", "failback api.example.org, for 4m0s: A better priority is up again, and waits for a manual failback. Until then priority 2 serves: clients get 192.0.2.22. "+
+	says(x, "up", "failback api.example.org, for 4m0s: The preferred endpoints are up again, but rota waits for a manual failback. Until then priority 2 stays in use. rota wants 192.0.2.22 in the DNS. "+
 		"[rota failback api.example.org]\n", map[string]float64{awaits: 1})
 
 	if w := post(serverOf(x), "/api/v1/failback", `{"services":["api.example.org","typo.example.org"]}`); w.Code != http.StatusNotFound {
@@ -81,7 +81,7 @@ func TestExpectUp(t *testing.T) {
 	x.FailAll(time.Minute, "192.0.2.20", "192.0.2.22")
 	says(x, "up", "", metrics(0, 1, 0))
 	x.Recover(2*time.Minute, "192.0.2.20")
-	says(x, "degraded", "unexpected api.example.org, for 8m0s: More endpoints are up than expect_up (1) allows, so the answer leaves out 192.0.2.20. Clients get 192.0.2.21.", metrics(0, 2, 1))
+	says(x, "degraded", "unexpected api.example.org, for 8m0s: More endpoints are up than expect_up (1) allows, so the answer leaves out 192.0.2.20. rota wants 192.0.2.21 in the DNS.", metrics(0, 2, 1))
 	x.FailAll(3*time.Minute, "192.0.2.21", "192.0.2.20")
 	says(x, "down", "down api.example.org", metrics(1, 3, 0))
 

@@ -87,6 +87,14 @@ func (f Failover) Words() (better, standby string) {
 	return "a better priority", fmt.Sprint("priority ", f.Priority)
 }
 
+// upAgainText says that the endpoints to which the clients would return have recovered.
+func (f Failover) upAgainText() string {
+	if len(f.Sites) > 0 {
+		return "a nearer site is up again"
+	}
+	return "the preferred endpoints are up again"
+}
+
 // failbackNote says that a service stays at its standby until a person comes, or is empty.
 // written is as View.isWritten returns it.
 func failbackNote(s *ServiceView, written bool) string {
@@ -94,9 +102,9 @@ func failbackNote(s *ServiceView, written bool) string {
 		return ""
 	}
 	command := "`rota failback " + text.ShellWord(s.Service) + "`"
-	better, standby := s.Failover().Words()
+	_, standby := s.Failover().Words()
 	if s.AwaitsFailback {
-		return fmt.Sprintf("%s is up again, but %s serves until you run %s", better, standby, command)
+		return fmt.Sprintf("%s, but %s serves until you run %s", s.Failover().upAgainText(), standby, command)
 	}
 	if len(s.FailedOverSites) > 0 {
 		return fmt.Sprintf("some clients have failed over to %s, and stay there until you run %s", standby, command)

@@ -87,11 +87,12 @@ func failbackProblem(v *View, waiting []rota.Name, since time.Time) Finding {
 		words[i] = text.ShellWord(names[i])
 	}
 	p := Problem{Kind: problemFailback, Since: since, Next: "rota failback " + strings.Join(words, " "), Ends: true}
-	better, standby := failoverOf(st, st.Service(waiting[0]), st.Selection(waiting[0])).Words()
-	p.addCause(sentence(better + " is up again, and waits for a manual failback"))
+	failover := failoverOf(st, st.Service(waiting[0]), st.Selection(waiting[0]))
+	_, standby := failover.Words()
+	p.addCause(sentence(failover.upAgainText() + ", but rota waits for a manual failback"))
 	if len(names) == 1 {
 		p.Subject, p.Service = names[0], names[0]
-		p.addEffect(fmt.Sprintf("Until then %s serves: %s.", standby, clientsGetText(v, waiting[0])))
+		p.addEffect("Until then " + standby + " stays in use. " + sentence(clientsGetText(v, waiting[0])))
 		return Finding{Problem: p}
 	}
 	p.Subject, p.Services = humanize.Count(len(names), "service"), names
