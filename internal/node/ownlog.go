@@ -41,6 +41,7 @@ type ownLog struct {
 	publishing   *publishing
 	pairing      *pairing
 	handover     *handover
+	trials       *trials
 	healthd      *agent.Healthd   // nil: no healthagents
 	relay        *agent.Relay     // with healthd
 	healthdError error            // why healthd could not be opened; nil: it could, or is not configured
@@ -65,7 +66,10 @@ func openOwnLog(n *Node, cfg *config.Config, s storage) (_ *ownLog, err error) {
 	if own.raft, err = cluster.Open(o); err != nil {
 		return nil, errors.Join(err, own.close())
 	}
-	own.members = membership.New(membership.Options{Node: n, Name: n.name, Dir: n.dir, Raft: own.raft, Network: own.net, Changed: &n.decisionsChanged, Log: n.log})
+	own.members = membership.New(membership.Options{
+		Node: n, Name: n.name, Dir: n.dir, Raft: own.raft, Network: own.net, Changed: &n.decisionsChanged, Log: n.log,
+		Publishers: n.current.publisherModes,
+	})
 	return own, nil
 }
 
@@ -86,7 +90,8 @@ func (own *ownLog) close() (err error) {
 	return err
 }
 
-// attach makes this the log of its node, and puts a configuration in force. The results are those of mode.open. If the node runs, the caller holds reloading.
+// attach makes this the log of its node, and puts a configuration in force. The results are those of mode.open. If the node
+// runs, it is called within Keeper.Between.
 func (own *ownLog) attach(b *build.Built) (first, last lifecycle.Parts, err error) {
 	own.makeParts()
 	if own.net != nil {
@@ -113,12 +118,13 @@ func (own *ownLog) withPublishers(c activeConfig, b *build.Built) activeConfig {
 // detach reverses attach, after the parts have stopped.
 func (own *ownLog) detach() {
 	n := own.node
-	n.reloading.Lock()
-	defer n.reloading.Unlock()
-	n.own.Store(nil)
-	now := *n.current.Load()
-	now.publishers, now.kubernetes, now.unstored = nil, nil, nil
-	n.current.replace(now)
+	n.file.Between(func() {
+		n.own.Store(nil)
+		now := *n.current.Load()
+		now.publishers = nil
+		now.kubernetes = nil
+		n.current.replace(now)
+	})
 }
 
 // makeParts gives each part what it needs.
@@ -126,7 +132,7 @@ func (own *ownLog) makeParts() {
 	n := own.node
 	log, raft, current, changed, clustered := n.log, own.raft, &n.current, &n.decisionsChanged, own.net != nil
 	own.discovery = &discovery{
-		log: log, name: n.name, dir: n.dir, raft: raft, current: current, clustered: clustered, leads: n.Leads, decisionsChanged: changed, file: n.file,
+		log: log, name: n.name, dir: n.dir, raft: raft, current: current, clustered: clustered, leads: n.Leads, decisionsChanged: changed,
 		isFirstStart: raft.State().Index() == 0 || own.storage.inherited().incomplete,
 	}
 	own.discovery.hostNames = &discover.Names{
@@ -145,7 +151,8 @@ func (own *ownLog) makeParts() {
 	}
 	own.requests = &requests{raft: raft, net: own.net, storage: own.storage, current: current, freeze: n.freeze, order: own.order, turn: make(chan struct{}, 1)}
 	own.updates = &updates{raft: raft, net: own.net, storage: own.storage, dns: n.dns, order: own.order}
-	own.handover = &handover{raft: raft, net: own.net, current: current}
+	own.trials = &trials{log: log, raft: raft, members: own.members, current: current, clustered: clustered, leads: n.Leads, named: own.publishing.namedBy}
+	own.handover = &handover{raft: raft, net: own.net, current: current, trials: own.trials, frozen: own.publishing.whyFrozen}
 }
 
 // stalledSince is mode.stalledSince for this log.
@@ -189,14 +196,6 @@ func (own *ownLog) order(ctx context.Context, e state.Event) (state.Event, error
 	return e, membership.APIError(err)
 }
 
-// appendUntilStop is Append for a caller that holds reloading. If a disk fails, it may wait for ever, and parts that stop before the caller wait for that lock.
-func (own *ownLog) appendUntilStop(ctx context.Context, e state.Event) (state.Event, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(own.node.stopping, cancel)()
-	return own.raft.Append(ctx, e)
-}
-
 // serve begins to answer the requests of other nodes and of agents.
 func (own *ownLog) serve() error {
 	n := own.node
@@ -219,7 +218,7 @@ func (own *ownLog) serve() error {
 	mux.HandleFunc("POST "+membership.StallPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.serveStall)))
 	mux.HandleFunc("GET "+membership.StatePath, own.members.MembersOnly(own.serveState))
 	mux.HandleFunc("GET "+membership.AlonePath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.pairing.serveHasCopy)))
-	mux.HandleFunc("GET "+membership.DNSReachPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.handover.tryDNS)))
+	mux.HandleFunc("GET "+membership.DNSReachPath, own.members.MembersOnly(own.handover.serveReach))
 	mux.HandleFunc("POST "+membership.AlertsPath, own.members.MembersOnly(membership.NodeHandler(2*state.MaxToldMemory, n.notifier.serveAlerts)))
 	mux.HandleFunc("POST "+membership.TrafficPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, n.serveTraffic)))
 	mux.HandleFunc("POST "+membership.IncidentsPath, own.members.MembersOnly(membership.NodeHandler(2*incident.MaxBytes, n.incidents.serve)))
