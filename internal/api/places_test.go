@@ -106,7 +106,7 @@ func TestProblemsOfPlaces(t *testing.T) {
 		x.Down[statustest.AtLon], x.Sources.Reports = nil, func() []*rota.Report {
 			return slices.DeleteFunc(all(), func(r *rota.Report) bool { return r.Vantage == "fra" })
 		}
-		statustest.Mentions(t, x.List(), "ams finds it up again", "No vote comes from fra, and that prevents the return", "sites.lon.vantages", "!cannot connect")
+		statustest.Mentions(t, x.List(), "ams finds it up again", "No vote comes from fra, so the clients cannot move back", "sites.lon.vantages", "!cannot connect")
 		x.Sources.Reports = all
 		cut(statustest.AtFra)
 		statustest.Mentions(t, x.List(), "the clients of site lon still get")
@@ -193,7 +193,7 @@ func TestOtherDNSHasOneAnswer(t *testing.T) {
 	x := statustest.WithSites(t, func(_ *rota.Spec, svc *rota.Service) {
 		svc.Publish, svc.Policy.Failback = []string{"bind"}, rota.FailbackManual
 	})
-	for routes, want := range map[bool]string{false: "clients get " + statustest.AtLon + `"`, true: "depending on their site"} {
+	for routes, want := range map[bool]string{false: "rota wants " + statustest.AtLon + " in the DNS", true: "depending on their site"} {
 		x.Sources.Publishers = func() []status.PublisherStatus { return []status.PublisherStatus{{Publisher: "bind", Routes: routes}} }
 		statustest.Mentions(t, post(serverOf(x), "/api/v1/failback", `{"services":["*"]}`).Body, want)
 	}

@@ -38,7 +38,7 @@ func (in *situation) policyProblems(services iter.Seq[*rota.Service]) []Finding 
 			p.Kind, p.Since = problemUnexpected, upSince(in.state, svc, sel, selection.CauseUnexpected)
 			p.addCause(sentence(unexpectedNote(svc, sel)))
 			p.addEffect(sentence(clientsGetText(in.view, svc.Name)))
-			p.addAdvice("If only one may take writes, check all of them now.")
+			p.addAdvice("If only one server may accept writes, check all these servers now.")
 		case health.TooFew && health.Up == health.Total(): // otherwise the problem is that of the endpoints that are not up
 			p.Kind, p.Since = problemDegraded, sel.At
 			p.addCause(fmt.Sprintf("It has too few endpoints for expect_up: %d.", svc.Policy.ExpectUp))
@@ -87,11 +87,12 @@ func failbackProblem(v *View, waiting []rota.Name, since time.Time) Finding {
 		words[i] = text.ShellWord(names[i])
 	}
 	p := Problem{Kind: problemFailback, Since: since, Next: "rota failback " + strings.Join(words, " "), Ends: true}
-	better, standby := failoverOf(st, st.Service(waiting[0]), st.Selection(waiting[0])).Words()
-	p.addCause(sentence(better + " is up again, and waits for a manual failback"))
+	failover := failoverOf(st, st.Service(waiting[0]), st.Selection(waiting[0]))
+	_, standby := failover.Words()
+	p.addCause(sentence(failover.upAgainText() + ", but rota waits for a manual failback"))
 	if len(names) == 1 {
 		p.Subject, p.Service = names[0], names[0]
-		p.addEffect(fmt.Sprintf("Until then %s serves: %s.", standby, clientsGetText(v, waiting[0])))
+		p.addEffect("Until then " + standby + " stays in use. " + sentence(clientsGetText(v, waiting[0])))
 		return Finding{Problem: p}
 	}
 	p.Subject, p.Services = humanize.Count(len(names), "service"), names
@@ -128,16 +129,16 @@ func unexpectedNote(svc *rota.Service, sel *selection.Selection) string {
 	if len(extra) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("more endpoints are up than expect_up: %d, so the answer leaves out %s", svc.Policy.ExpectUp, humanize.Names(extra, maxNamed))
+	return fmt.Sprintf("more endpoints are up than expect_up (%d) allows, so the answer leaves out %s", svc.Policy.ExpectUp, humanize.Names(extra, maxNamed))
 }
 
 // setPolicy sets what manual failback and expect_up mean for a service now.
-func setPolicy(st *state.State, svc *rota.Service, sel *selection.Selection, health rota.StatusCounts, out *ServiceView) {
-	if f := failoverOf(st, svc, sel); f.Priority != 0 {
+func (v *View) setPolicy(svc *rota.Service, sel *selection.Selection, health rota.StatusCounts, out *ServiceView) {
+	if f := failoverOf(v.State, svc, sel); f.Priority != 0 {
 		out.FailedOverTo, out.FailedOverSites, out.AwaitsFailback = f.Priority, f.Sites, sel.AwaitsFailback()
 	}
 	out.ExpectUp, out.ExpectedDown, out.Unexpected = svc.Policy.ExpectUp, health.ExpectedDown, stringsOf(sel.Unexpected())
-	for _, note := range []string{failbackNote(out), unexpectedNote(svc, sel)} {
+	for _, note := range []string{failbackNote(out, out.FailedOverTo != 0 && v.isWritten(svc)), unexpectedNote(svc, sel)} {
 		if note != "" {
 			out.Notes = append(out.Notes, note)
 		}
