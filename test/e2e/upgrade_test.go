@@ -14,7 +14,8 @@ const (
 	releaseOfFormat1 = "7923747"
 	releaseOfFormat6 = "1118d54d"
 	releaseOfFormat7 = "d2cfa608"
-	lastRelease      = "583a5539"
+	releaseOfFormat8 = "583a5539"
+	lastRelease      = "66201d41"
 )
 
 // A cluster of a release is upgraded node by node and then downgraded again, while endpoints die, return and are drained. No answer is
@@ -23,7 +24,14 @@ func TestUpgrade(t *testing.T) {
 	t.Parallel()
 	t.Run("from the last release", func(t *testing.T) {
 		t.Parallel()
-		upgradeAndGoBack(t, buildReleased(t, lastRelease))
+		if edits := upgradeAndGoBack(t, buildReleased(t, lastRelease)); edits > 0 {
+			t.Errorf("no file was edited, but %d events have changed the configuration", edits)
+		}
+	})
+	t.Run("from the last release with another format", func(t *testing.T) {
+		testhelp.Full(t)
+		t.Parallel()
+		upgradeAndGoBack(t, buildReleased(t, releaseOfFormat8))
 	})
 	t.Run("from the first release", func(t *testing.T) {
 		testhelp.Full(t)
@@ -32,7 +40,8 @@ func TestUpgrade(t *testing.T) {
 	})
 }
 
-func upgradeAndGoBack(t *testing.T, old string) {
+// upgradeAndGoBack returns how many events with a configuration were appended meanwhile. Another format needs some.
+func upgradeAndGoBack(t *testing.T, old string) (edits int) {
 	c := newCluster(t, clusterOptions{sites: threeSites, endpoints: 4, bind: true})
 	for _, n := range c.nodes {
 		n.command = old
@@ -43,6 +52,7 @@ func upgradeAndGoBack(t *testing.T, old string) {
 	}
 	c.settle()
 	c.watch()
+	before := c.leader().configurationEvents(t)
 	e := c.endpoints
 	for _, way := range []struct{ name, to string }{{"upgraded", ""}, {"gone back", old}} {
 		for i, n := range slices.Backward(c.nodes) {
@@ -71,4 +81,19 @@ func upgradeAndGoBack(t *testing.T, old string) {
 			t.Errorf("all are %s, and verify says: %v %v", way.name, v.Problems, err)
 		}
 	}
+	return c.leader().configurationEvents(t) - before
+}
+
+func (n *node) configurationEvents(t *testing.T) (count int) {
+	t.Helper()
+	events, err := n.events(0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, e := range events {
+		if e.Kind == "spec" {
+			count++
+		}
+	}
+	return count
 }
