@@ -306,7 +306,7 @@ func (ds *discovery) unread(k *build.Kubernetes, st *state.State) string {
 		return ""
 	}
 	for _, s := range k.All() {
-		if now := s.Status(); !now.Connected && (now.Error == "" || ds.isFirstStart && st.ServiceList().Len() == 0) && !slices.Contains(st.Catalog().Sources(), now.Source) && ds.follows(ds.current.Load(), now.Source) {
+		if now := s.Status(); !now.Connected && (now.Error == "" || ds.isFirstStart && st.ServiceList().Len() == 0) && !slices.Contains(st.Catalog().Sources(), now.Source) && ds.mayFollow(ds.current.Load(), now.Source) {
 			return now.Source
 		}
 	}
@@ -427,5 +427,5 @@ func (ds *discovery) troubles() (out []rota.Trouble) {
 	if ds.leads() {
 		out = kubernetesTroubles(ds.current.Load().kubernetes, ds.raft.State())
 	}
-	return slices.Concat(out, ds.hostNameTroubles(), ds.targetTroubles(), ds.sourceDifferences())
+	return slices.Concat(out, ds.hostNameTroubles(), ds.targetTroubles(), ds.sourceDifferences(), ds.unfollowedBlocks())
 }

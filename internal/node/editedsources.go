@@ -15,6 +15,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/discover"
+	"github.com/rota-dns/rota/internal/node/configfile"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/feature"
@@ -178,6 +179,12 @@ func newInputs(st *state.State, own ...rota.SourceInput) []rota.SourceInput {
 func (ds *discovery) watchSourceEdits(ctx context.Context) error {
 	for s := ds.raft.Status(); !s.StaleSince.IsZero() || s.Behind > 0; s = ds.raft.Status() {
 		if clock.Pause(ctx, readFilesEvery, ds.raft.Changed()) != nil {
+			return nil
+		}
+	}
+	// Without the hashes of the file, which take a second with 100,000 services, every start would look like an edit.
+	for ds.current.Load().file.Mark == (configfile.Mark{}) {
+		if clock.Pause(ctx, 100*time.Millisecond, nil) != nil {
 			return nil
 		}
 	}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"encoding/json"
 	"os"
 	"path/filepath"
@@ -11,15 +12,25 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node/configfile"
+	"github.com/rota-dns/rota/internal/rota"
 )
 
 // targetsBlock returns a discover block whose file has one target for the service found.lb.test.
 func targetsBlock(t *testing.T, address string) string {
 	path := filepath.Join(t.TempDir(), "targets.json")
+	writeTarget(t, path, address)
+	return blockOf(path)
+}
+
+func blockOf(path string) string {
+	return `{type: file, name: found, path: "` + path + `", service: found.lb.test, publish: dns}`
+}
+
+func writeTarget(t *testing.T, path, address string) {
 	if err := os.WriteFile(path, []byte(`[{"targets": ["`+address+`"]}]`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return `{type: file, name: found, path: "` + path + `", service: found.lb.test, publish: dns}`
 }
 
 func TestRefusalEndsWithItsCause(t *testing.T) {
@@ -166,5 +177,53 @@ func TestStopWhileAReadingHangs(t *testing.T) {
 		last.process.hangUp()
 		time.Sleep(time.Second)
 		c.must(last.terminate())
+	})
+}
+
+// All replicas refuse a file with a typing error, and go on with the same good file.
+func TestHolderFollowsTargetsAfterATypingError(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "targets.json")
+	writeTarget(t, path, "192.0.2.8")
+	inModes(t, "lease", "discover: ["+blockOf(path)+"]\n"+faultsText, func(t *testing.T, c *quickCluster, _ *quickNode) {
+		for _, m := range c.nodes {
+			m.editFile("services:\n", "mistake: 1\nservices:\n")
+			m.process.hangUp()
+		}
+		time.Sleep(10 * time.Second)
+		c.leader().end()
+		time.Sleep(time.Minute)
+		writeTarget(t, path, "192.0.2.77")
+		time.Sleep(time.Minute)
+		c.allAnswer("found", "192.0.2.77", 0)
+	})
+}
+
+// A cluster whose services are all discovered has no services of a file, so each new leader applies its file.
+func TestLeaderOfDiscoveredServicesStartsAtOnce(t *testing.T) {
+	zone, _, _ := strings.Cut(faultsText, "services:")
+	inModes(t, "three", "discover: ["+targetsBlock(t, "192.0.2.8")+"]\n"+zone, func(t *testing.T, c *quickCluster, _ *quickNode) {
+		first := c.leader()
+		first.editFile("discover:", "vantage: {quorum: all}\ndiscover:")
+		c.must(first.reload())
+		next := first.others()[0].running.Load()
+		term, end := context.WithCancel(t.Context())
+		defer end()
+		began := time.Now()
+		if next.file.BeginTerm(term); time.Since(began) > time.Second {
+			t.Errorf("the term has waited %v for the file", time.Since(began))
+		}
+	})
+}
+
+// A file that waits for its event may yet bring a Kubernetes cluster, whose names must not be denied meanwhile.
+func TestWaitingFileLeavesKubernetesUnread(t *testing.T) {
+	inModes(t, "lease", faultsText, func(t *testing.T, c *quickCluster, _ *quickNode) {
+		ds := c.leader().running.Load().own.Load().discovery
+		cfg := &config.Config{Kubernetes: []rota.KubernetesSource{{Name: "k"}}}
+		for standing, want := range map[configfile.Standing]bool{configfile.Waiting: true, configfile.InForce: true, configfile.Refused: false} {
+			if got := ds.mayFollow(&activeConfig{cfg: cfg, file: configfile.Current{Standing: standing}}, "k"); got != want {
+				t.Errorf("with the standing %d, the cluster is awaited: %v", standing, got)
+			}
+		}
 	})
 }

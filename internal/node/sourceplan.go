@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -34,7 +35,7 @@ func (ds *discovery) planSources(now *activeConfig) (plan sourcePlan) {
 			plan.follow = append(plan.follow, name)
 		}
 	}
-	if now.file.Standing != configfile.InForce {
+	if now.file.Standing != configfile.InForce || now.file.Unproven {
 		return plan
 	}
 	for _, name := range sourcesIn(ds.raft.State()) {
@@ -69,6 +70,31 @@ func (ds *discovery) follows(now *activeConfig, source string) bool {
 		return exists
 	}
 	return inForce == own.Hash
+}
+
+// mayFollow is follows for a file that may still come into force.
+func (ds *discovery) mayFollow(now *activeConfig, source string) bool {
+	if now.file.Standing == configfile.Waiting {
+		return !ds.hasOlderBlock(source)
+	}
+	return ds.follows(now, source)
+}
+
+// unfollowedBlocks says which blocks the leader leaves alone because its file is not in force. sourceDifferences
+// reports the blocks that another node has changed.
+func (ds *discovery) unfollowedBlocks() (out []rota.Trouble) {
+	now := ds.current.Load()
+	for _, name := range blocksOf(now.cfg) {
+		if ds.leads() && !ds.hasOlderBlock(name) && !ds.mayFollow(now, name) {
+			out = append(out, rota.Trouble{
+				Kind: "source_differs", Subject: name,
+				Cause: fmt.Sprintf("discover %q: the leader does not use this block, because its configuration file "+
+					"is not in force, so the services of the block stay as they are", name),
+				Advice: "correct that file, or replace it by the file that was edited last",
+			})
+		}
+	}
+	return out
 }
 
 // untilPlanChanges returns errReplaced when the file has got another standing, and the sources need another plan.

@@ -91,7 +91,7 @@ func (n *node) configurationEvents(t *testing.T) (count int) {
 		t.Fatal(err)
 	}
 	for _, e := range events {
-		if e.Kind == "spec" {
+		if e.Event.Kind == "spec" {
 			count++
 		}
 	}

@@ -68,9 +68,6 @@ func (k *Keeper) takeResult(v *version, a attempt, err error) {
 		// Another node was faster, or has joined with an older release.
 		v.sendWhole = true
 		return
-	case v.InUse && errors.Is(err, cluster.ErrOlderNodes) && st.Lead().Downgrade:
-		// The file still has keys that the older release lacks, and failovers must go on.
-		k.endEdit(v, st, false)
 	default:
 		k.failEdit(v, st, err)
 	}
@@ -89,6 +86,7 @@ func (k *Keeper) endUpkeep(v *version, st *state.State, err error) {
 
 // endEdit accepts a version whose event is not tried again.
 func (k *Keeper) endEdit(v *version, st *state.State, outdated bool) {
+	k.termBegins = false
 	v.Applied = true
 	v.outdated = outdated
 	v.step = Step{}
@@ -98,9 +96,13 @@ func (k *Keeper) endEdit(v *version, st *state.State, outdated bool) {
 
 // failEdit refuses a version if the state would never take its event. Otherwise the event is tried again.
 func (k *Keeper) failEdit(v *version, st *state.State, err error) {
-	// The error of an append does not tell a refusal from a failed disk. But all nodes refuse the same events.
-	v.refusal = err
-	if !errors.Is(err, cluster.ErrTooLarge) {
+	// After `rota cluster downgrade`, the file may still have keys that the older release lacks.
+	isTooNew := errors.Is(err, cluster.ErrOlderNodes) && st.Lead().Downgrade
+	if isTooNew || errors.Is(err, cluster.ErrTooLarge) {
+		v.refusal = err
+		v.unsendable = new(revisionOf(st))
+	} else {
+		// The error of an append does not tell a refusal from a failed disk. But all nodes refuse the same events.
 		_, v.refusal = StateWith(st, v.Config)
 	}
 	if v.refusal == nil {

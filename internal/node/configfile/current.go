@@ -19,6 +19,7 @@ type Current struct {
 	Config   *config.Config // the configuration in use
 	Mark     Mark           // of Config
 	Standing Standing       // of Config
+	Unproven bool           // see Step.Unproven
 	Outdated bool           // Config was an edit, but a later edit on another node has come first
 
 	Flaw              Flaw      // why the newest file is not in use, or only in part

@@ -84,6 +84,7 @@ type Keeper struct {
 	replies   []func() // to reloads, after the next Node.Show
 
 	term            context.Context // the last term in which this node has led; nil: there was none
+	termBegins      bool            // see Role
 	termWaits       chan struct{}   // to be closed when the tasks of the term may start; nil: they have
 	lacksMarksSince time.Time
 }
@@ -193,6 +194,7 @@ func (k *Keeper) BeginTerm(term context.Context) bool {
 	k.call(term, func() {
 		k.term = term
 		k.termWaits = judged
+		k.termBegins = true
 		k.endPauses()
 	})
 	select {
@@ -256,7 +258,7 @@ func (k *Keeper) input(f File) Input {
 		},
 	}
 	if f.InUse {
-		in.Role.TermBegins = leads && k.termWaits != nil
+		in.Role.TermBegins = leads && k.termBegins
 		in.Newer = k.newer()
 	}
 	return in
@@ -312,6 +314,9 @@ func (k *Keeper) advance(ctx context.Context, v *version) (wake time.Time) {
 	case s.Event != nil:
 		k.startAppend(ctx, v, s, in.State)
 	case s.Accept:
+		if s.Differs && !v.InUse {
+			k.log.Warn("the configuration file was read again, but not applied, because it was not edited", "trouble", differsText)
+		}
 		k.accept(v, in.State)
 	case errors.Is(s.Reason, errOrderFirst):
 		k.report(v, Flaw{NotStored, notStored(s.Reason)})
@@ -414,6 +419,7 @@ func (k *Keeper) show() {
 	now.Mark = v.Mark
 	now.Outdated = v.outdated
 	now.Standing = v.step.Standing
+	now.Unproven = v.step.Unproven
 	now.differs = v.step.Differs
 	now.unstored = nil
 	if !v.step.Due {
@@ -448,6 +454,7 @@ func (k *Keeper) startTerm() {
 	}
 	close(k.termWaits)
 	k.termWaits = nil
+	k.termBegins = false
 }
 
 // TermNeedsFile reports whether the tasks of a new leader wait until its file was applied or refused. A leader with

@@ -48,17 +48,26 @@ type File struct {
 	sendWhole      bool      // the state has refused an event with only the differences
 	refusal        error     // why the state with the index refusedAt does not take the file
 	refusedAt      uint64    // see refusal
+	unsendable     *revision // the log takes no event of the file while this revision lasts; nil: it may
 	notBefore      time.Time // the end of the pause after a refusal or an event
 	comparison     comparison
-	marksTried     marksTrial
+	marksTried     revision // for which the file had no marks to add
 }
+
+// revision identifies the configuration in force together with the format of events.
+type revision struct {
+	index  uint64
+	format int
+}
+
+func revisionOf(st *state.State) revision { return revision{st.Revision().Index(), st.Format()} }
 
 // Role says what the node is at present.
 type Role struct {
 	Standby    bool // the node has no log, because another replica holds the Lease
 	Alone      bool // its log never had other members
 	Leads      bool
-	TermBegins bool // it leads, and its tasks still wait for the file
+	TermBegins bool // it has just begun to lead, and has not applied its file in this term
 }
 
 // Input is everything that Next needs to know.
@@ -88,6 +97,7 @@ type Step struct {
 	Marks    Marks
 	Standing Standing
 	Reason   error // why the file is refused, or what it waits for; may be nil
+	Unproven bool  // the state has the same, but the node may have missed an edit of what the state does not store
 	Differs  bool  // the state of a cluster has other services or settings than the file
 
 	// Due says that the services of the file are to be put in force, and are not yet.
@@ -196,7 +206,8 @@ func (s *Step) staysRefused(in Input) bool {
 	if f.refusal == nil {
 		return false
 	}
-	if in.State.Index() != f.refusedAt {
+	stillUnsendable := f.unsendable != nil && *f.unsendable == revisionOf(in.State)
+	if in.State.Index() != f.refusedAt && !stillUnsendable {
 		if !in.Now.Before(f.notBefore) {
 			return false
 		}
@@ -210,6 +221,7 @@ func (s *Step) staysRefused(in Input) bool {
 // refuse notes the result of judging the file, and reports whether it is a refusal.
 func (s *Step) refuse(in Input, why error) bool {
 	s.File.refusal = why
+	s.File.unsendable = nil
 	if why == nil {
 		return false
 	}
@@ -315,20 +327,22 @@ const reasonOfEdit = "configuration"
 // compare finds the standing of a file that the node does not have to apply.
 func (s *Step) compare(in Input) {
 	f := &s.File
+	mayBeOutdated := in.Role.Alone && !f.Applied && in.mayBeOutdated()
 	same := false
-	if in.Zones.Clustered {
+	if in.Zones.Clustered || mayBeOutdated {
 		f.comparison = f.comparison.update(in.State, f.Config)
 		same = f.comparison.same
-		s.Differs = !same && IsConfigured(in.State)
 	}
+	s.Differs = in.Zones.Clustered && !same && IsConfigured(in.State)
 	switch {
-	case !in.Role.Alone && same, in.Role.Alone && f.Applied:
+	case in.Role.Alone && f.Applied:
 		s.Standing = InForce
-	case !in.Role.Alone:
-		s.Standing = Older
-	case !in.Role.Leads:
+	case in.Role.Alone && !in.Role.Leads:
 		s.Standing = Waiting
-	case in.Newer == NewerUnread: // see mayBeOutdated
+	case same:
+		s.Standing = InForce
+		s.Unproven = mayBeOutdated
+	case mayBeOutdated && in.Newer == NewerUnread:
 		s.Standing = Waiting
 		s.Reason = errStillReading
 	default:

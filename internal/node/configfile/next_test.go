@@ -97,6 +97,9 @@ func describe(s Step) string {
 	default:
 		words = append(words, "append marks")
 	}
+	if s.Unproven {
+		words = append(words, "unproven")
+	}
 	if s.Accept {
 		words = append(words, "accept")
 	}
@@ -123,6 +126,7 @@ func TestNext(t *testing.T) {
 		hasOther   change = func(in *Input) { in.State = stateOf(t, other, 9, true) }
 		lacksZones change = func(in *Input) { in.State = stateOf(t, other, 9, false) }
 		paused     change = func(in *Input) { in.File.notBefore = noon.Add(time.Second) }
+		unsendable change = func(in *Input) { in.File.unsendable = new(revisionOf(in.State)) }
 		contradict change = func(in *Input) { in.Contradiction = func(bool) error { return errors.New("no") } }
 	)
 	newer := func(n Newer) change { return func(in *Input) { in.Newer = n } }
@@ -163,6 +167,7 @@ func TestNext(t *testing.T) {
 		{"an edit contradicts the state", []change{hasOther, edited, reloaded, contradict}, "refused"},
 		{"a refusal by the same state", []change{hasOther, edited, reloaded, refusedBefore(0)}, "refused"},
 		{"a refusal by an earlier state", []change{hasOther, edited, reloaded, refusedBefore(1)}, editEvent},
+		{"an event that is too large", []change{hasOther, edited, reloaded, refusedBefore(1), unsendable}, "refused"},
 		{"a refusal of a moment ago", []change{hasOther, edited, reloaded, refusedBefore(1), paused}, "refused"},
 
 		{"the first leader", []change{termBegins}, "waiting, append services"},
@@ -179,6 +184,7 @@ func TestNext(t *testing.T) {
 		{"a new holder", []change{hasOther, alone, leads, wasStandby}, "waiting, append services"},
 		{"a new holder whose reading hangs", []change{hasOther, alone, leads, wasStandby, newer(NewerUnread)}, "waiting"},
 		{"a new holder whose newest file is refused", []change{hasOther, alone, leads, wasStandby, newer(NewerRefused)}, "older"},
+		{"the same, but the state has its file", []change{hasOwn, alone, leads, wasStandby, newer(NewerRefused)}, "in force, unproven"},
 		{"the same without a stored configuration", []change{alone, leads, wasStandby, newer(NewerRefused)}, "waiting, append services"},
 	} {
 		in := inputFor(t, own)

@@ -11,12 +11,6 @@ import (
 // events, all but the first would be refused.
 const followersMarkAfter = 3 * time.Second
 
-// marksTrial names a state for which a file had no marks to add. The search compares all services.
-type marksTrial struct {
-	revision uint64
-	format   int
-}
-
 // upkeepEvent returns an event that completes the state from a file that was not edited, or nil. Such events follow a
 // join or an upgrade. They are no edits, so they never replace what another node has put in force.
 func (s *Step) upkeepEvent(in Input) *state.Event {
@@ -61,7 +55,7 @@ func (s *Step) onErrorEvent(in Input) *state.Event {
 // is no event after a later edit on another node, because that edit may have removed a key.
 func (s *Step) marksEvent(in Input) *state.Event {
 	revision := in.State.Revision()
-	trial := marksTrial{revision: revision.Index(), format: in.State.Format()}
+	trial := revisionOf(in.State) // the search compares all services, so it is made once
 	if !revision.LacksMarks() || s.File.marksTried == trial {
 		return nil
 	}
