@@ -34,6 +34,7 @@ type ElectionOptions struct {
 	Timing    rota.LeaseTiming // the zero value: the default
 	Index     func() uint64    // returns Renewal.Index while this process holds the Lease; nil: it tells none
 	Unstored  func() string    // the same for Renewal.Unstored
+	Troubles  func() string    // the same for Renewal.Troubles
 	CanLead   func() bool      // false: this process asks no holder to step down; nil: true
 	Log       *slog.Logger
 }
@@ -46,6 +47,7 @@ type Election struct {
 	timing          rota.LeaseTiming
 	index           func() uint64
 	unstored        func() string
+	troubles        func() string
 	canLead         func() bool
 	started         time.Time
 	log             *slog.Logger
@@ -72,7 +74,7 @@ func NewElection(o ElectionOptions) (*Election, error) {
 		}
 	}
 	return &Election{
-		client: o.Client, namespace: o.Namespace, name: o.Name, index: o.Index, unstored: o.Unstored, canLead: o.CanLead,
+		client: o.Client, namespace: o.Namespace, name: o.Name, index: o.Index, unstored: o.Unstored, troubles: o.Troubles, canLead: o.CanLead,
 		started: time.Now(), identity: o.Node + "_" + strings.ToLower(cryptorand.Text()[:10]),
 		timing: cmp.Or(o.Timing, rota.DefaultLeaseTiming()), log: cmp.Or(o.Log, slog.New(slog.DiscardHandler)), err: errors.New("it was not read yet"),
 	}, nil

@@ -18,6 +18,9 @@ const annotationIndex = "rota-dns.org/state-index"
 // annotationUnstored is Renewal.Unstored. It counts only beside the index of the same holder.
 const annotationUnstored = "rota-dns.org/unstored-votes"
 
+// annotationTroubles is Renewal.Troubles. It counts in the same way.
+const annotationTroubles = "rota-dns.org/troubles"
+
 // Renewal is a write of the Lease by its holder. A watch of the StateObject is silent when nothing changes, but also when its connection is dead, or when
 // the holder cannot write. Renewals let a standby tell these apart.
 type Renewal struct {
@@ -28,6 +31,7 @@ type Renewal struct {
 	Index    uint64 // of the state that standbys should have; 0: the holder makes no decisions
 	HasIndex bool   // false: the holder has an older version
 	Unstored string // what the holder has found and cannot store; empty: nothing
+	Troubles string // what is wrong that only the holder knows; empty: nothing
 }
 
 // LastRenewal returns the newest renewal that this process knows.
@@ -54,16 +58,23 @@ func (e *Election) Observe(ctx context.Context) {
 	}
 }
 
-// announce adds Renewal.Index and Unstored to a Lease that this process is about to write.
+// announce adds Renewal.Index, Unstored and Troubles to a Lease that this process is about to write.
 func (e *Election) announce(l *coordinationv1.Lease) {
 	if e.index != nil {
 		metav1.SetMetaDataAnnotation(&l.ObjectMeta, annotationIndex, e.identity+" "+strconv.FormatUint(e.index(), 10))
 	}
-	if delete(l.Annotations, annotationUnstored); e.unstored == nil {
+	annotate(l, annotationUnstored, e.unstored)
+	annotate(l, annotationTroubles, e.troubles)
+}
+
+// annotate sets an annotation, or removes it if value is nil or returns nothing.
+func annotate(l *coordinationv1.Lease, key string, value func() string) {
+	delete(l.Annotations, key)
+	if value == nil {
 		return
 	}
-	if text := e.unstored(); text != "" {
-		metav1.SetMetaDataAnnotation(&l.ObjectMeta, annotationUnstored, text)
+	if text := value(); text != "" {
+		metav1.SetMetaDataAnnotation(&l.ObjectMeta, key, text)
 	}
 }
 
@@ -80,6 +91,7 @@ func (e *Election) noteRenewal(l *coordinationv1.Lease) {
 	if text, ok := strings.CutPrefix(l.Annotations[annotationIndex], identity+" "); ok {
 		index, err := strconv.ParseUint(text, 10, 64)
 		r.Index, r.HasIndex, r.Unstored = index, err == nil, l.Annotations[annotationUnstored]
+		r.Troubles = l.Annotations[annotationTroubles]
 	}
 	e.renewal, e.renewTime = r, l.Spec.RenewTime
 }

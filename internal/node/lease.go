@@ -72,7 +72,8 @@ func newLeaseMode(n *Node, cfg *config.Config) (_ mode, err error) {
 	lease := cfg.Cluster.Lease
 	if m.election, err = kube.NewElection(kube.ElectionOptions{
 		Client: n.environment.kubernetes, Namespace: lease.Namespace, Name: lease.Name, Timing: lease.LeaseTiming, Node: n.name,
-		Index: m.indexForStandbys, Unstored: m.unstoredVotes, CanLead: func() bool { return m.whyCannotLead() == nil }, Log: m.log,
+		Index: m.indexForStandbys, Unstored: m.unstoredVotes, Troubles: m.troublesForStandbys,
+		CanLead: func() bool { return m.whyCannotLead() == nil }, Log: m.log,
 	}); err != nil {
 		return nil, err
 	}

@@ -76,6 +76,8 @@ type mode interface {
 	checkEdit(*config.Config) error
 	// anotherNotifies reports whether another node tells receivers of the stall that this one has.
 	anotherNotifies() bool
+	// troublesOfHolder returns what the holder of the Lease tells a standby. Members of a cluster ask each other instead.
+	troublesOfHolder() []rota.Trouble
 	// trafficOfOthers is api.AskNodes without this node.
 	trafficOfOthers(context.Context, traffic.Query) (replies []api.NodeHistory, all bool)
 }
@@ -105,6 +107,7 @@ func (m raftMode) needOwnLog() (*ownLog, error)         { return m.own, nil }
 func (m raftMode) stalledSince() time.Time              { return m.own.stalledSince() }
 func (m raftMode) whyUndecided(s cluster.Status) string { return m.own.members.WhyUndecided(s) }
 func (m raftMode) checkEdit(*config.Config) error       { return nil }
+func (m raftMode) troublesOfHolder() []rota.Trouble     { return nil }
 func (m raftMode) anotherNotifies() bool                { return false }
 
 // withLeaderVotes adds nothing: each node probes all the time.

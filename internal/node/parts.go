@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 
+	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/statsd"
@@ -72,9 +73,11 @@ func (own *ownLog) parts() (parts lifecycle.Parts) {
 		parts.Add("state of the leader", own.followInMemory)
 		parts.Add("stalls of the leader", own.exchangeStalls)
 		parts.Add("publishers without a leader", own.pairing.runAlone)
-		parts.Add("trouble of the leader", n.watchLeaderTrouble)
 		parts.Add("configuration", nil).Troubles(n.fileDifferences)
 		parts.Add("edits of sources", own.discovery.watchSourceEdits)
+	}
+	if n.current.config().Cluster.Election != config.Singleton {
+		parts.Add("trouble of the leader", n.watchLeaderTrouble)
 	}
 	if own.healthd != nil {
 		parts.Add("healthagents", own.healthagents)

@@ -25,7 +25,7 @@ func (n *Node) clusterStatus() status.ClusterStatus {
 	if !out.AloneSince.IsZero() {
 		out.AloneFor = n.aloneFor()
 	}
-	var others []rota.Trouble
+	others := n.mode.troublesOfHolder()
 	if own := n.own.Load(); own != nil {
 		ms := own.members
 		others, out.Members, out.TwoClusters, out.YieldsTo = ms.OtherNodesTrouble(trouble), ms.List(), ms.Others.Troubles() != nil, ms.Others.YieldsTo()
