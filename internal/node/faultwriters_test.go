@@ -37,6 +37,7 @@ type handoverPause struct {
 type dnsLag struct {
 	facts        string // the two answers and the leader
 	since, asked time.Time
+	wasWrong     bool // the last reply. A single one is excused: a reload may just have made publishers that have not tried yet
 }
 
 func newFaultWriters(j *faultJudge) *faultWriters {
@@ -110,11 +111,13 @@ func (w *faultWriters) whyWrongStatus() string {
 		if within(maxStatusDelay, lag.since) || within(askStatusEvery, lag.asked) {
 			continue
 		}
-		lag.asked = time.Now()
-		w.lags[m] = lag
-		if why := w.whyWrongStatusAt(m, inDNS, wanted); why != "" {
+		why := w.whyWrongStatusAt(m, inDNS, wanted)
+		if why != "" && lag.wasWrong {
 			return fmt.Sprintf("the other DNS has had %v in place of %v for %v, but %s %s", inDNS, wanted, time.Since(lag.since), m.name, why)
 		}
+		lag.asked = time.Now()
+		lag.wasWrong = why != ""
+		w.lags[m] = lag
 	}
 	return ""
 }
