@@ -151,7 +151,10 @@ func (own *ownLog) makeParts() {
 	}
 	own.requests = &requests{raft: raft, net: own.net, storage: own.storage, current: current, freeze: n.freeze, order: own.order, turn: make(chan struct{}, 1)}
 	own.updates = &updates{raft: raft, net: own.net, storage: own.storage, dns: n.dns, order: own.order}
-	own.trials = &trials{log: log, raft: raft, members: own.members, current: current, clustered: clustered, leads: n.Leads, named: own.publishing.namedBy}
+	own.trials = &trials{
+		log: log, name: n.name, raft: raft, members: own.members, current: current, clustered: clustered, leads: n.Leads,
+		named: own.publishing.namedBy,
+	}
 	own.handover = &handover{raft: raft, net: own.net, current: current, trials: own.trials, frozen: own.publishing.whyFrozen}
 }
 

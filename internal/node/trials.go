@@ -25,6 +25,7 @@ import (
 // Under a Lease only the holder has publishers, so standbys try nothing.
 type trials struct {
 	log       *slog.Logger
+	name      string // of the node
 	raft      *cluster.Node
 	members   *membership.Members
 	current   *currentConfig

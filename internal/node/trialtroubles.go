@@ -19,7 +19,7 @@ const (
 
 // troubles says why this node could not write a failover. It leaves out what the leader shows as a failing zone.
 func (t *trials) troubles() []rota.Trouble {
-	own, _ := t.results().troubles(t.leads())
+	own, _ := t.results().troubles(t.name, t.leads())
 	if t.clustered {
 		own = append(own, differenceTroubles(t.members.PublisherModes())...)
 	}
@@ -28,12 +28,13 @@ func (t *trials) troubles() []rota.Trouble {
 
 // leaderTroubles returns what troubles leaves out. Other nodes do not see the zones of the leader, so they get these.
 func (t *trials) leaderTroubles() []rota.Trouble {
-	_, shownAsZones := t.results().troubles(true)
+	_, shownAsZones := t.results().troubles(t.name, true)
 	return shownAsZones
 }
 
-// troubles returns at most one trouble for each publisher. A leader shows some of the faults as failing zones.
-func (r trialResults) troubles(leads bool) (own, shownAsZones []rota.Trouble) {
+// troubles returns at most one trouble for each publisher. A leader shows some of the faults as failing zones. The
+// texts name the node, because the summary of `rota status` on another node shows only the text.
+func (r trialResults) troubles(node string, leads bool) (own, shownAsZones []rota.Trouble) {
 	add := func(trouble rota.Trouble, hasFailingZone bool) {
 		if leads && hasFailingZone {
 			shownAsZones = append(shownAsZones, trouble)
@@ -44,31 +45,31 @@ func (r trialResults) troubles(leads bool) (own, shownAsZones []rota.Trouble) {
 	for _, name := range r.Missing {
 		add(rota.Trouble{
 			Kind: troublePublisherMissing, Subject: name,
-			Cause:  fmt.Sprintf("this node could not write a failover, because services name the publisher %s, which its configuration lacks", name),
-			Advice: "copy the newest configuration file to this node, and run `rota reload` there",
+			Cause:  fmt.Sprintf("node %s could not write a failover, because services name the publisher %s, which its configuration lacks", node, name),
+			Advice: "copy the newest configuration file to that node, and run `rota reload` there",
 		}, true)
 	}
 	for _, report := range r.Publishers {
 		faults := slices.DeleteFunc(slices.Clone(report.Faults), func(f publish.Fault) bool { return !f.Confirmed })
 		if len(faults) > 0 {
-			add(cannotWrite(report.Publisher, faults, leads), faults[0].Source == publish.FoundByRound)
+			add(cannotWrite(node, report.Publisher, faults, leads), faults[0].Source == publish.FoundByRound)
 		}
 	}
 	return own, shownAsZones
 }
 
 // cannotWrite describes the first of the faults in the provider's words.
-func cannotWrite(publisher string, faults []publish.Fault, leads bool) rota.Trouble {
+func cannotWrite(node, publisher string, faults []publish.Fault, leads bool) rota.Trouble {
 	where := "publisher " + publisher
 	if len(faults) > 1 {
 		where += fmt.Sprintf(" in %d zones, for example", len(faults))
 	}
 	trouble := rota.Trouble{
 		Kind: troubleCannotWrite, Subject: publisher,
-		Cause: fmt.Sprintf("this node could not write a failover with %s: %v", where, faults[0].Reason),
+		Cause: fmt.Sprintf("node %s could not write a failover with %s: %v", node, where, faults[0].Reason),
 	}
 	if faults[0].Source == publish.FoundByWrite {
-		retry := "`rota cluster transfer` to this node"
+		retry := "`rota cluster transfer " + node + "`"
 		if leads {
 			retry = "`rota reload`"
 		}
