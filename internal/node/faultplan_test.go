@@ -118,11 +118,15 @@ var faultOpenings = [10][]faultStep{
 	9: {{kind: "lines flap", seconds: 10}, {kind: "wait", endpoint: mainSite, seconds: 30}},
 }
 
+// untilHandoverIsDue is a wait, in seconds, after which the judge knows which file each node uses, and has stopped
+// excusing a leader that cannot write.
+const untilHandoverIsDue = 165
+
 // fileOpenings are the same for faultPlan.fileRound.
 var fileOpenings = [10][]faultStep{
 	0: { // the leader lacks the publisher that a follower's file names
 		{kind: "rename the publisher", node: 1, seconds: 10},
-		{kind: "wait", endpoint: mainSite, seconds: 130},
+		{kind: "wait", endpoint: mainSite, seconds: untilHandoverIsDue},
 	},
 	1: { // only a follower has the new key
 		{kind: "replace the key", node: 1, seconds: 100},
@@ -134,7 +138,7 @@ var fileOpenings = [10][]faultStep{
 		{kind: "change the discover block", seconds: 10},
 		{kind: "rename the publisher", seconds: 10},
 		{kind: "crash", seconds: 30},
-		{kind: "crash and start", endpoint: mainSite, seconds: 130},
+		{kind: "crash and start", endpoint: mainSite, seconds: untilHandoverIsDue},
 	},
 	4: { // a node starts with a file that the state refuses
 		{kind: "contradict the API", seconds: 10},
@@ -145,11 +149,11 @@ var fileOpenings = [10][]faultStep{
 		{kind: "edit that needs a restart", seconds: 10},
 		{kind: "restart", seconds: 30},
 		{kind: "crash", seconds: 30},
-		{kind: "crash and start", endpoint: mainSite, seconds: 130},
+		{kind: "crash and start", endpoint: mainSite, seconds: untilHandoverIsDue},
 	},
 	6: { // the leader has a broken file, and a follower has the next edit
 		{kind: "syntax error", seconds: 10},
-		{kind: "add a publisher", node: 1, endpoint: mainSite, seconds: 130},
+		{kind: "add a publisher", node: 1, endpoint: mainSite, seconds: untilHandoverIsDue},
 	},
 	7: { // a follower has the newer publisher, and the older key
 		{kind: "add a publisher", node: 1, seconds: 1},
@@ -163,7 +167,7 @@ var fileOpenings = [10][]faultStep{
 	9: { // a file is edited while its node is stopped
 		{kind: "crash", node: 1, seconds: 5},
 		{kind: "rename the publisher", node: 1, seconds: 5},
-		{kind: "crash and start", node: 1, endpoint: mainSite, seconds: 130},
+		{kind: "crash and start", node: 1, endpoint: mainSite, seconds: untilHandoverIsDue},
 	},
 }
 
@@ -203,7 +207,7 @@ func (p faultPlan) drawFileRound() []faultStep {
 			steps[i].kind = kinds[r.IntN(len(kinds))].name
 		}
 	}
-	steps[last] = faultStep{kind: "wait", endpoint: mainSite, seconds: 130} // long enough for a handover to be due
+	steps[last] = faultStep{kind: "wait", endpoint: mainSite, seconds: untilHandoverIsDue}
 	if r.IntN(2) == 0 {
 		return steps
 	}

@@ -29,11 +29,21 @@ var (
 // keptSeeds fail if a rule is broken. They do so in their openings, which a new kind of fault does not change.
 var keptSeeds = map[string][]uint64{
 	"one": {
+		4, // a refused file ends a source, or keeps the API from deleting a service
 		5, // a drain ends a hold
 		6, // the leader does not learn a hold that was made alone
 	},
-	"lease": {9}, // a holder whose link flaps takes the Lease again and again
-	"two":   {3}, // a leader that gets no votes is not stalled
+	"lease": {
+		3, // a holder that lacks the publisher reports no outage
+		4, // a refused file replaces a source
+		9, // a holder whose link flaps takes the Lease again and again
+	},
+	"two": {
+		0, // a leader that lacks the publisher stays
+		1, // a leader whose key is refused stays
+		3, // a leader that gets no votes is not stalled
+		8, // an older file replaces a source
+	},
 	"three": {
 		0, // the leader's min_hold moves clients that a node has brought back
 		2, // votes from a time without contact move clients
