@@ -259,7 +259,7 @@ func publisherFindings(ctx context.Context, cfg *config.Config, p config.Publish
 			out = append(out, fault(errors.New(z.Error)))
 			continue
 		}
-		out = append(out, firststeps.TTLs(z.Sets, ttls)...)
+		out = append(out, firststeps.TTLs(z.setsWithOwnTTL(), ttls)...)
 		servers, err := resolver.nameServers(ctx, z.Zone)
 		out = append(out, firststeps.Delegation(z.Zone, servers, nil, err)...)
 		out = append(out, provider.writeFindings(ctx, z, derived, write)...)

@@ -80,10 +80,19 @@ func (r *ResolverClient) ask(ctx context.Context, name rota.Name, t uint16) (*dn
 type NameInDNS struct {
 	Addresses []netip.Addr // sorted
 	TTL       uint32       // of the addresses, as far as the resolver knows
+	FixedTTL  bool         // the provider chooses the TTL, so rota does not change it
 	MinTTL    uint32       // that a provider allows
 	Alias     rota.Name    // target of a CNAME record; empty: none
 	Zone      rota.Name    // empty: it has no SOA record, so the name is a local entry of the resolver
 	Servers   []string     // name servers of Zone, the primary first
+}
+
+// TTLChange says that rota will change the TTL of the name's addresses to ttl. It returns "" if the TTL will not change.
+func (n *NameInDNS) TTLChange(ttl uint32) string {
+	if len(n.Addresses) == 0 || n.FixedTTL {
+		return ""
+	}
+	return firststeps.TTLChange(n.TTL, ttl)
 }
 
 // Find returns what the DNS has for a name.

@@ -25,10 +25,15 @@ func FindAtProvider(ctx context.Context, kind, tokenFile string, name rota.Name)
 	if err != nil {
 		return nil, err
 	}
-	z := &ProviderZone{Names: []rota.Name{name}}
-	if z.Zone, err = p.Backend.Zone(ctx, name); err != nil {
+	return p.findName(ctx, name)
+}
+
+func (p *Provider) findName(ctx context.Context, name rota.Name) (*NameInDNS, error) {
+	zone, err := p.Backend.Zone(ctx, name)
+	if err != nil {
 		return nil, err
 	}
+	z := &ProviderZone{Zone: zone, Names: []rota.Name{name}}
 	if p.Read(ctx, z); z.Error != "" {
 		return nil, errors.New(z.Error)
 	}
@@ -39,6 +44,7 @@ func FindAtProvider(ctx context.Context, kind, tokenFile string, name rota.Name)
 				out.Alias = rota.Name(data)
 			} else if a, err := netip.ParseAddr(data); err == nil {
 				out.add(a.AsSlice(), set.TTL)
+				out.FixedTTL = out.FixedTTL || z.anyTTL[set.Key()]
 			}
 		}
 	}

@@ -54,7 +54,14 @@ type ProviderZone struct {
 
 	Trial []writetrial.Step `json:"trial,omitempty"`
 
-	Sets []rota.RRset `json:"-"`
+	Sets   []rota.RRset      `json:"-"`
+	anyTTL map[rota.Key]bool // RRsets whose TTL the provider chooses
+}
+
+// setsWithOwnTTL returns the RRsets whose TTL rota would set. For example, a name that Cloudflare proxies is left out:
+// its TTL is always "Auto".
+func (z *ProviderZone) setsWithOwnTTL() []rota.RRset {
+	return slices.DeleteFunc(slices.Clone(z.Sets), func(s rota.RRset) bool { return z.anyTTL[s.Key()] })
 }
 
 // Zones returns the zones that a publisher reaches and those of its services' names.
@@ -118,7 +125,7 @@ func (p *Provider) Read(ctx context.Context, z *ProviderZone) {
 	for _, n := range slices.Sorted(maps.Keys(have.Blocked)) {
 		z.Error = have.Blocked[n].Error()
 	}
-	z.Sets = have.Sets
+	z.Sets, z.anyTTL = have.Sets, have.AnyTTL
 	for _, s := range have.Sets {
 		if s.Key() != fence {
 			continue
