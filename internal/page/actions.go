@@ -20,9 +20,9 @@ type order struct{ Endpoint, Action, For, Reason string }
 
 var orders = []struct{ Action, Text, Button string }{
 	{string(rota.ActionDrain), "Drain: no new clients", "Drain it"},
-	{string(rota.ActionMaintenance), "Maintenance: somebody works on it", "Take it out"},
-	{string(rota.ActionForceDown), "Say that it is down", "Say that it is down"},
-	{string(rota.ActionForceUp), "Say that it is up", "Say that it is up"},
+	{string(rota.ActionMaintenance), "Maintenance: the server is being worked on", "Take it out"},
+	{string(rota.ActionForceDown), "Treat it as down", "Treat it as down"},
+	{string(rota.ActionForceUp), "Treat it as up", "Treat it as up"},
 }
 
 var lengths = []string{"30m", "2h", "24h", "7d"}
@@ -88,7 +88,7 @@ func (s *Site) changeService(w http.ResponseWriter, r *http.Request) {
 	case "probe":
 		p.Notice = s.probeNow(r, name)
 	default:
-		p.Notice = &notice{Bad: true, Text: "This page does not know what to do. Load it again."}
+		p.Notice = &notice{Bad: true, Text: "The form asked for an unknown action. Reload the page and try again."}
 	}
 	switch {
 	case err != nil:
@@ -119,7 +119,7 @@ func (s *Site) preview(r *http.Request, name string, o order, request api.Overri
 		if reply, err = s.api.Writer.SetOverride(r.Context(), request); err != nil {
 			return nil, err
 		}
-		out.Consent, out.Command = field{"force", "Do it all the same"}, out.Command+" --force"
+		out.Consent, out.Command = field{"force", "Do it anyway"}, out.Command+" --force"
 		out.Text = strings.ToUpper(refused[:1]) + refused[1:] + ". "
 	}
 	if err != nil {
@@ -137,7 +137,7 @@ func answersText(services []status.ServiceView) (out string) {
 		out += "Clients then get " + cmp.Or(humanize.Few(x.Answer, ", "), "no address") + " for " + x.Service + status.ByPlace(x.Place, x.Answer) + ". "
 	}
 	if more := len(services) - most; more > 0 {
-		out += "It also concerns " + humanize.Count(more, "more service") + ". "
+		out += "The change also affects " + humanize.Count(more, "more service") + ". "
 	}
 	return out
 }

@@ -79,7 +79,7 @@ func (s *Site) answers(r *http.Request, d *status.ServiceDetail) *answers {
 		p.Total += l.total()
 	}
 	if p.Total == 0 {
-		p.Instead = "No answer was counted in this time."
+		p.Instead = "No answers were counted in this period."
 	} else {
 		p.Chart = newChart(p.Layers, timeAxis{counts.From, since, counts.Until, counts.Step})
 	}
@@ -104,11 +104,11 @@ func (p *answers) describeNodes(c *api.AnswerCounts) (since time.Time) {
 		}
 	}
 	if missing != nil {
-		p.Missing = "The answers of " + humanize.Names(missing, len(missing)) + " are missing: not reached, or an older version of rota."
+		p.Missing = "The answers of " + humanize.Names(missing, len(missing)) + " are missing. A node is left out if it cannot be reached or runs an older version of rota."
 	}
 	if counting != nil {
 		p.Notes = append(p.Notes, "Counted by "+humanize.Names(counting, len(counting))+".",
-			"These are queries of resolvers, not clients: a resolver gives one answer to many clients. An answer counts for its first address.")
+			"The chart counts queries from resolvers, not clients: a resolver passes one answer on to many clients. An answer with several addresses is counted for the first address.")
 	}
 	return since
 }
@@ -116,15 +116,15 @@ func (p *answers) describeNodes(c *api.AnswerCounts) (since time.Time) {
 // uncounted says which name servers the chart never has.
 func uncounted(c *api.AnswerCounts, d *status.ServiceDetail) (notes []string) {
 	if c.Unasked {
-		notes = append(notes, "Other standbys cannot be asked: add up `rota_endpoint_answers_total` of all replicas.")
+		notes = append(notes, "The chart lacks the answers of other standby replicas. For the total, add up the metric `rota_endpoint_answers_total` of all replicas.")
 	}
 	if len(c.Uncounted) > 0 {
-		notes = append(notes, "rota cannot count the answers of another DNS: "+humanize.Names(c.Uncounted, 5)+".")
+		notes = append(notes, "rota cannot count the answers of external name servers: "+humanize.Names(c.Uncounted, 5)+".")
 	} else if len(c.Nodes) == 0 {
-		notes = append(notes, "No name server of rota answers for this service.")
+		notes = append(notes, "rota's own name server does not answer for this service.")
 	}
 	if slices.ContainsFunc(d.Balancing.Answers, func(a status.AnswerShares) bool { return a.Secondaries }) {
-		notes = append(notes, "rota cannot count the answers of secondaries.")
+		notes = append(notes, "rota cannot count the answers of secondary name servers.")
 	}
 	return notes
 }

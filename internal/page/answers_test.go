@@ -54,14 +54,14 @@ func TestCountedAnswers(t *testing.T) {
 	}
 	wantAnswers(t, h, "?by=endpoint", "6 others 1,000 25 %")
 	endpoints = nil
-	wantAnswers(t, h, "", "No answer was counted")
+	wantAnswers(t, h, "", "No answers were counted")
 
 	spec := src.State().Spec()
 	spec.Services[0].Publish = []string{"bind"}
 	if _, err := src.Append(t.Context(), state.Event{At: start, Kind: state.EventSpec, Spec: &rota.Spec{Vantages: spec.Vantages, Services: spec.Services}}); err != nil {
 		t.Fatal(err)
 	}
-	wantAnswers(t, h, "", "Counted answers rota cannot count the answers of another DNS: bind.")
+	wantAnswers(t, h, "", "Counted answers rota cannot count the answers of external name servers: bind.")
 }
 
 // Four answers a second move from a to b. Only a half of the first and of the last step is known.

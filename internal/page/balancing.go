@@ -164,11 +164,11 @@ func shareNotes(d *status.ServiceDetail) (out []string) {
 			out = append(out, note)
 		}
 	}
-	add(spills, "Spill: these clients go to another site because of the load at their own site (`spill_above`).")
-	add(types[rota.TypeA] && types[rota.TypeAAAA], "IPv4 and IPv6 have 100 % each.")
-	add(d.Service.Sticky, "Answers are sticky, so at rota's name server a share is a part of the client networks.")
-	add(byOrder, "An answer has several addresses, and the share says how often one comes first. Some resolvers change the order, which makes the shares more equal. `answers: 1` prevents that, but leaves clients no second address to try.")
+	add(spills, "Spill: these clients are sent to another site, because the load at their own site is above `spill_above`.")
+	add(types[rota.TypeA] && types[rota.TypeAAAA], "The shares add up to 100 % for IPv4 and for IPv6 separately.")
+	add(d.Service.Sticky, "Answers are sticky: rota's name server keeps each client network on the same address. A share is therefore a percentage of the client networks, not of the queries.")
+	add(byOrder, "Each answer contains several addresses, and the share says how often an address comes first. Some resolvers change the order, which makes the shares more equal. `answers: 1` prevents that, but leaves clients no second address to try.")
 	weighted := slices.ContainsFunc(d.Members, func(e status.EndpointView) bool { return e.Weight != d.Members[0].Weight || e.Share != 0 })
-	add(equal && weighted, "In a DNS without weights, all addresses of an answer have the same share.")
+	add(equal && weighted, "If a DNS server does not support weights, all addresses in its answer get the same share.")
 	return out
 }

@@ -46,7 +46,7 @@ func TestBalancingTable(t *testing.T) {
 			"two DNS", "",
 			[]status.AnswerShares{answer("dns", "", share(a, 0.75), share(b, 0.25)), answer("bind", "", share(a, 0.5), share(b, 0.5))},
 			[]string{a + ": 75 % at rota's name server | 50 % at publisher bind", b + ": 50 % at publisher bind | 25 % at rota's name server"},
-			"without weights",
+			"does not support weights",
 		},
 		{"the fallback", "", []status.AnswerShares{answer("dns", "", share("sorry.example.net", 1))}, []string{a + ":", b + ":", "sorry.example.net: 100 %"}, ""},
 		{"an alias is one row", "cdn.example.net", []status.AnswerShares{answer("dns", "", share("cdn.example.net", 1))}, []string{"cdn.example.net: 100 %"}, ""},

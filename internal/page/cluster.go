@@ -113,7 +113,7 @@ func (p *cluster) heading(found []status.Problem, v *status.VantageList) heading
 	if p.Standby {
 		h.Title, h.Text = "This node knows of no problem", "Only the leader knows whether its writes to the DNS succeed."
 		if v.Ask != "" {
-			h.Text += " That is " + v.Ask + "."
+			h.Text += " The leader is " + v.Ask + "."
 		}
 	}
 	for _, x := range found {
@@ -179,7 +179,7 @@ func (p *cluster) addZones(list []status.PublisherStatus) {
 func (p *cluster) addOwnZones(list []status.ZoneView) {
 	for _, z := range list {
 		if z.Publisher == rota.Embedded {
-			p.Zones = append(p.Zones, zoneRow{Look: lookUp.as("in sync"), Zone: z.Zone, Publisher: "this node", Text: "rota answers itself, at " + humanize.Names(z.Servers, 3) + "."})
+			p.Zones = append(p.Zones, zoneRow{Look: lookUp.as("in sync"), Zone: z.Zone, Publisher: "this node", Text: "rota's own name server answers for this zone, at " + humanize.Names(z.Servers, 3) + "."})
 		}
 	}
 }
@@ -201,9 +201,9 @@ func newHeld(publisher string, z status.PublishedZone) heldRow {
 // decideText says how many votes a verdict needs.
 func decideText(v *status.VantageList) string {
 	if v.Voices == 1 {
-		return "One vantage checks, so its vote decides."
+		return "There is only one vantage point, so its result decides whether an endpoint is up."
 	}
-	return fmt.Sprintf("A verdict needs %s.", humanize.Count(v.Need, "vote"))
+	return fmt.Sprintf("rota needs %s to mark an endpoint as up or down.", humanize.Count(v.Need, "vote"))
 }
 
 func (p *cluster) addVantages(list *status.VantageList) {
@@ -271,7 +271,7 @@ func (s *Site) changeCluster(w http.ResponseWriter, r *http.Request) {
 			Verb: string(state.VerbApply), Publisher: r.PostFormValue("publisher"), Zone: r.PostFormValue("zone"), Names: r.PostForm["name"], For: "10m", Reason: reason,
 		})
 	default:
-		s.showCluster(w, r, &notice{Bad: true, Text: "This page does not know what to do. Load it again."}, http.StatusBadRequest)
+		s.showCluster(w, r, &notice{Bad: true, Text: "The form asked for an unknown action. Reload the page and try again."}, http.StatusBadRequest)
 		return
 	}
 	if err != nil {

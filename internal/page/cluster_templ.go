@@ -210,7 +210,7 @@ func clusterPage(f *frame, p *cluster) templ.Component {
 								return templ_7745c5c3_Err
 							}
 						}
-						templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 21, "<label>Reason, for those who come after you<input name=\"reason\" required maxlength=\"200\"></label> <button>Write these changes</button></form>")
+						templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 21, "<label>Reason, for the event log<input name=\"reason\" required maxlength=\"200\"></label> <button>Write these changes</button></form>")
 						if templ_7745c5c3_Err != nil {
 							return templ_7745c5c3_Err
 						}
@@ -238,20 +238,20 @@ func clusterPage(f *frame, p *cluster) templ.Component {
 					return templ_7745c5c3_Err
 				}
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 25, "<section aria-labelledby=\"va\" id=\"vantages\" data-part><h2 id=\"va\">Vantages</h2><table><caption>They check the endpoints. ")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 25, "<section aria-labelledby=\"va\" id=\"vantages\" data-part><h2 id=\"va\">Vantages</h2><table><caption>A vantage is a node or an agent that checks the endpoints. ")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 			var templ_7745c5c3_Var10 string
 			templ_7745c5c3_Var10, templ_7745c5c3_Err = templ.JoinStringErrs(p.Decide)
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `cluster.templ`, Line: 64, Col: 50}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `cluster.templ`, Line: 64, Col: 83}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var10))
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 26, " “Alone” counts where most others say the opposite.</caption> <thead><tr><th scope=\"col\">State</th><th scope=\"col\">Vantage</th><th scope=\"col\" class=\"n\">Up</th><th scope=\"col\" class=\"n\">Down</th><th scope=\"col\" class=\"n\">Unknown</th><th scope=\"col\" class=\"n\">Alone</th></tr></thead> <tbody>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 26, " “Alone” counts the checks for which most other vantages report the opposite result.</caption> <thead><tr><th scope=\"col\">State</th><th scope=\"col\">Vantage</th><th scope=\"col\" class=\"n\">Up</th><th scope=\"col\" class=\"n\">Down</th><th scope=\"col\" class=\"n\">Unknown</th><th scope=\"col\" class=\"n\">Alone</th></tr></thead> <tbody>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -360,14 +360,14 @@ func clusterPage(f *frame, p *cluster) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			if len(p.Nodes) > 0 {
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 36, "<section aria-labelledby=\"no\" id=\"nodes\" data-part><h2 id=\"no\">Nodes</h2><table><caption>They keep the state. ")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 36, "<section aria-labelledby=\"no\" id=\"nodes\" data-part><h2 id=\"no\">Nodes</h2><table><caption>Each node stores a copy of the cluster's state. ")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
 				var templ_7745c5c3_Var17 string
 				templ_7745c5c3_Var17, templ_7745c5c3_Err = templ.JoinStringErrs(p.Majority)
 				if templ_7745c5c3_Err != nil {
-					return templ.Error{Err: templ_7745c5c3_Err, FileName: `cluster.templ`, Line: 100, Col: 48}
+					return templ.Error{Err: templ_7745c5c3_Err, FileName: `cluster.templ`, Line: 100, Col: 75}
 				}
 				_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var17))
 				if templ_7745c5c3_Err != nil {
@@ -453,7 +453,7 @@ func clusterPage(f *frame, p *cluster) templ.Component {
 					return templ_7745c5c3_Err
 				}
 			} else {
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 47, "<p>With a freeze the DNS stays as it is until somebody ends it. Overrides, such as a drain, still count.</p>")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 47, "<p>During a freeze, check results do not change the DNS. Manual overrides, such as a drain, still take effect. The freeze lasts until somebody ends it.</p>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -482,7 +482,7 @@ func clusterPage(f *frame, p *cluster) templ.Component {
 						return templ_7745c5c3_Err
 					}
 				} else {
-					templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 51, "<input type=\"hidden\" name=\"do\" value=\"freeze\"> <label>Reason, for those who come after you<input name=\"reason\" required maxlength=\"200\"></label> <button>Freeze</button>")
+					templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 51, "<input type=\"hidden\" name=\"do\" value=\"freeze\"> <label>Reason, for the event log<input name=\"reason\" required maxlength=\"200\"></label> <button>Freeze</button>")
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err
 					}

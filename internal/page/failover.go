@@ -59,9 +59,9 @@ func newFailover(d *status.ServiceDetail, overrides []rota.Override) failover {
 func heldText(x *status.ServiceView) string {
 	switch better, standby := x.Failover().Words(); {
 	case x.AwaitsFailback:
-		return fmt.Sprintf("rota has failed over to %s by itself. Now %s is up again, and gets its clients back after a failback.", standby, better)
+		return fmt.Sprintf("rota has failed over to %s automatically. Now %s is up again, and the clients return when you fail back.", standby, better)
 	case x.FailedOverTo != 0:
-		return fmt.Sprintf("rota has failed over to %s by itself. After a failback, clients return as soon as %s is up.", standby, better)
+		return fmt.Sprintf("rota has failed over to %s automatically. If you fail back now, the clients return as soon as %s is up.", standby, better)
 	}
 	return ""
 }
@@ -71,7 +71,7 @@ func failoverSubject(match string) string {
 	if site, ok := strings.CutPrefix(match, "site:"); ok {
 		return "site " + site
 	}
-	return "the best priority of " + match
+	return "the main endpoints of " + match
 }
 
 func failbackCommand(service string) string { return "rota failback " + text.ShellWord(service) }
@@ -90,9 +90,9 @@ func (s *Site) previewFailover(r *http.Request, request api.FailoverRequest) (*o
 	}
 	if request.Partial = len(reply.Skipped) > 0; request.Partial {
 		out.Command, out.Consent = out.Command+" --partial", field{"partial", "Move only the other services"}
-		out.Text = "No standby is up for all clients of " + humanize.Names(reply.Skipped, 3) + ", so they are not moved. "
+		out.Text = "rota will not fail over " + humanize.Names(reply.Skipped, 3) + ", because some clients would have no working standby. "
 	}
-	out.Text += answersText(reply.Answers) + "This lasts until you end the failover, at most a year."
+	out.Text += answersText(reply.Answers) + "The failover lasts until you end it, but at most a year."
 	out.Forecast = s.simulate(r, api.WhatIfRequest{Failover: &request})
 	return out, nil
 }
@@ -117,7 +117,7 @@ func (s *Site) previewEndOfFailover(r *http.Request, match string) (*outcome, er
 		}
 	}
 	if len(held) > 0 {
-		out.Text += "rota had also failed over by itself, so the clients of " + humanize.Names(held, 3) + " return only after a failback."
+		out.Text += "rota had also failed over automatically, so the clients of " + humanize.Names(held, 3) + " return only after a failback."
 	}
 	out.Forecast = s.simulate(r, api.WhatIfRequest{EndFailover: match})
 	return out, nil

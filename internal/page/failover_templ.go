@@ -54,7 +54,7 @@ func failoverPart(f *frame, p *service) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = sentence("A person has drained "+failoverSubject(o.Match)+". A failback does not end this.").Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = sentence("A person has drained "+failoverSubject(o.Match)+". To undo this, end the failover: `rota failback` does not undo it.").Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -134,7 +134,7 @@ func failoverPart(f *frame, p *service) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = sentence("It waits because of `failback: manual`. `rota failover --back` does not end this.").Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = sentence("The service has the setting `failback: manual`, so clients stay at the standby until you fail back. `rota failover --back` does not move them.").Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}

@@ -86,7 +86,7 @@ func TestFailbackByButton(t *testing.T) {
 		"Preview the failover", "s00001.example.org", "Fail over",
 		[]string{"Clients then get " + standby, "rota failover s00001.example.org --reason", simulated(state.EventOverride)},
 		standby,
-		[]string{byHand, "A person has failed over from the best priority", "Not in the answer: drained by rota failover", "!Bring it back"},
+		[]string{byHand, "A person has failed over from the main endpoints", "Not in the answer: drained by rota failover", "!Bring it back"},
 	}
 	end := func(answer string, previewSays string, pageSays ...string) step {
 		return step{"Preview the end of the failover", "", "End the failover", []string{previewSays, "--back", simulated(state.EventLift)}, answer, append(pageSays, "!"+byHand)}
@@ -106,7 +106,7 @@ func TestFailbackByButton(t *testing.T) {
 		{"a failback does not end a failover", recovered, []step{failover, failback(standby, "a failover by hand lasts", byHand), end(active, "!only after a failback")}},
 		{"the end of a failover is no failback", recovered, []step{failover, end(standby, "only after a failback", waits), failback(active, "fails back now")}},
 		{"a site of which one service has no standby", nil, []step{
-			{"Preview the failover", "site:" + words, "Fail over", []string{"No standby is up for all clients of s00000.example.org", "--partial"}, standby, []string{byHand}},
+			{"Preview the failover", "site:" + words, "Fail over", []string{"rota will not fail over s00000.example.org", "--partial"}, standby, []string{byHand}},
 			end(active, "rota failover 'site:"),
 		}},
 	} {

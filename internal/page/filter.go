@@ -34,7 +34,7 @@ var healthWords = map[string][]string{
 func parseFilter(text string) (filter, error) {
 	f := filter{text: strings.Join(strings.Fields(text), " ")}
 	if len(text) > maxFilter {
-		return filter{}, fmt.Errorf("a filter has at most %d bytes", maxFilter)
+		return filter{}, fmt.Errorf("the filter is too long: use at most %d bytes", maxFilter)
 	}
 	for _, term := range strings.Fields(text) {
 		key, value, ok := strings.Cut(term, ":")
@@ -47,7 +47,7 @@ func parseFilter(text string) (filter, error) {
 			f.states = append(f.states, states...)
 		case ok && key == "site":
 			if f.site != "" {
-				return f, fmt.Errorf("only one site: is possible")
+				return f, fmt.Errorf("the filter can name only one site")
 			}
 			f.site = value
 		case ok && key == "label":

@@ -139,9 +139,9 @@ func workingHeading(s *status.Summary) heading {
 	h := heading{Look: lookUp, Title: "All names work"}
 	switch single := len(s.Services) == 1; {
 	case single && s.Services[0].Status == "disabled":
-		h = heading{Look: lookUnknown, Title: s.Services[0].Service + " is disabled", Named: true, Text: "Neither checks nor time change its answer."}
+		h = heading{Look: lookUnknown, Title: s.Services[0].Service + " is disabled", Named: true, Text: "Its DNS answer does not change automatically, even if a check fails."}
 	case unchecked == len(s.Services):
-		h = heading{Look: lookUnknown, Title: "No failure is known", Text: "No check is in use."}
+		h = heading{Look: lookUnknown, Title: "No failure is known", Text: "No health check is in use."}
 	case follows:
 		h.Title, h.Text = "No outage is known", "Only the leader knows whether the DNS is in sync."
 	case single:

@@ -22,7 +22,7 @@ func TestIncidentsOnPages(t *testing.T) {
 		"services/s00000.example.org": {link},
 		"events":                      {link, "The failure is confirmed"},
 		"events?q=s00000":             {link},
-		"events?q=elsewhere":          {"!" + link, "No incident"},
+		"events?q=elsewhere":          {"!" + link, "No recorded incident"},
 		link:                          {"Incident: ", "As text for a report", "Duration:"},
 		"incidents/0":                 {"no incident has the id"},
 	} {

@@ -22,14 +22,14 @@ func (s *Site) loginPage(w http.ResponseWriter, r *http.Request) {
 func (s *Site) showLogin(w http.ResponseWriter, r *http.Request, p *login, status int) {
 	f := s.frame(r, "")
 	f.Title, f.Icon = "Sign in", "unknown"
-	if p.Text = "With a token you can change what its role allows."; !auth.AccessRead.Allows(f.Caller.Role) {
-		p.Text = "These pages are only for those who have a token."
+	if p.Text = "Sign in with a token to make changes. The token's role decides what you may change."; !auth.AccessRead.Allows(f.Caller.Role) {
+		p.Text = "You need a token to see these pages."
 	}
 	if f.onlyReads() {
-		p.Text = "You have opened this page without a link of your session, so you can only look. Sign in again to change something."
+		p.Text = "This page is read-only, because you did not open it through a link on a page where you are signed in. Sign in again to change something."
 	}
 	if p.Code != "" {
-		p.Text = "This address signs you in without a token, once."
+		p.Text = "This link signs you in without a token. It works only once."
 	}
 	s.renderStatus(w, r, f, loginPage(f, p), status)
 }

@@ -125,7 +125,7 @@ func loginPage(f *frame, p *login) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			if p.Code == "" {
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 10, "<p>The tokens are in the files that <code>api.tokens</code> in the configuration names. Without a token, type this on the machine where rota runs, and open the address that it prints:</p><pre>rota login</pre>")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 10, "<p>The setting <code>api.tokens</code> names the files that contain the tokens. If you have no token, run this command on the machine where rota runs, and open the URL that it prints:</p><pre>rota login</pre>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}

@@ -82,7 +82,7 @@ func (s *Site) overview(w http.ResponseWriter, r *http.Request) {
 
 func overviewHeading(s *status.Summary) heading {
 	if len(s.Services) == 0 && len(troubleHeadings(s)) == 0 {
-		return heading{Look: lookUnknown, Title: "No services yet", Text: "rota runs and waits. Name a service and its addresses, and this page shows them."}
+		return heading{Look: lookUnknown, Title: "No services yet", Text: "rota is running, but no service is configured. Add a service and its addresses to see them on this page."}
 	}
 	h := summaryHeading(s)
 	h.Sums = totals(s)

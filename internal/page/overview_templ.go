@@ -145,7 +145,7 @@ func firstSteps() templ.Component {
 			templ_7745c5c3_Var3 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 8, "<section class=\"full\" aria-label=\"What to do next\"><ol class=\"steps\"><li><h2>Name a service and its addresses</h2><p>Put this into <code>/etc/rota/rota.yaml</code>, with your names and the key that your name server accepts updates with:</p><pre>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 8, "<section class=\"full\" aria-label=\"What to do next\"><ol class=\"steps\"><li><h2>Name a service and its addresses</h2><p>Put this into <code>/etc/rota/rota.yaml</code>, with your own names and the TSIG key that your name server requires for updates:</p><pre>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -158,7 +158,7 @@ func firstSteps() templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 9, "</pre></li><li><h2>Check it</h2><p>Every mistake is shown with its line. Nothing is written yet.</p><pre>rota validate</pre></li><li><h2>Load it</h2><p>The first verdict takes some seconds. Until then the DNS stays as it is.</p><pre>rota reload</pre></li></ol><p class=\"dim\">Only looking? <code>rota demo</code> runs three small web servers on this machine, and shows what happens when one fails.</p></section>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 9, "</pre></li><li><h2>Check it</h2><p>Every mistake is shown with its line. Nothing is written yet.</p><pre>rota validate</pre></li><li><h2>Load it</h2><p>The first checks take a few seconds. rota does not change the DNS until they have finished.</p><pre>rota reload</pre></li></ol><p class=\"dim\">Do you only want to try rota? <code>rota demo</code> runs three small web servers on this machine, and shows what happens when one fails.</p></section>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -422,7 +422,7 @@ func services(f *frame, p *overview) templ.Component {
 					return templ_7745c5c3_Err
 				}
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 35, "</tbody></table><p class=\"dim\">A strip is the past hour, a minute a step: the taller, the worse.</p>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 35, "</tbody></table><p class=\"dim\">Each chart shows the past hour, with one bar per minute. A taller bar means a more serious problem.</p>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

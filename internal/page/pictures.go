@@ -77,8 +77,8 @@ func newDays(list []api.Day) days {
 		return days{}
 	}
 	d.Picture = newStrip(d.States, "days")
-	if d.Text = "It was up all the time that rota knows: " + span(known) + "."; down > 0 {
-		d.Text = fmt.Sprintf("No endpoint was up for %s of the %s that rota knows.", span(down), span(known))
+	if d.Text = "The service was up for the whole recorded time (" + span(known) + ")."; down > 0 {
+		d.Text = fmt.Sprintf("All endpoints were down for %s of the recorded time (%s).", span(down), span(known))
 	}
 	return d
 }

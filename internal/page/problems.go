@@ -48,7 +48,7 @@ func newProblemList(s *status.Summary) problemList {
 		out.Rows = append(out.Rows, row)
 	}
 	if s.Omitted > 0 {
-		out.Rest = humanize.Count(s.Omitted, "more problem") + ", less severe or older: see `rota status`."
+		out.Rest = "This list leaves out " + humanize.Count(s.Omitted, "more problem") + " (less severe or older): see `rota status`."
 	}
 	return out
 }

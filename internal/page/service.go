@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/incident"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -115,7 +116,7 @@ func (s *Site) showService(w http.ResponseWriter, r *http.Request, p *service, s
 	case err != nil && statusOf(err) == http.StatusNotFound:
 		f.Title, f.Icon = "No such service", "unknown"
 		s.renderStatus(w, r, f, unknownService(f, heading{
-			Look: lookUnknown, Title: "No service " + r.PathValue("name"), Text: "Nothing checks this name, and rota does not change its DNS.",
+			Look: lookUnknown, Title: "No service " + r.PathValue("name"), Text: "rota does not check this name, and does not change its DNS records.",
 		}), http.StatusNotFound)
 		return
 	case err != nil:
@@ -145,9 +146,7 @@ func (s *Site) serviceData(r *http.Request) (*serviceData, error) {
 	if err == nil { // a service without endpoints has none
 		d.checks = checks.Items
 	}
-	for i, c := range d.checks {
-		d.checksOf[c.Address] = append(d.checksOf[c.Address], &d.checks[i])
-	}
+	d.assignChecks(s.api.Reader.View().State)
 	overrides, err := s.api.Reader.Overrides(ctx, nil)
 	if err != nil {
 		return nil, err
@@ -165,6 +164,27 @@ func (s *Site) serviceData(r *http.Request) (*serviceData, error) {
 		d.days = s.history.Days(n)
 	}
 	return d, nil
+}
+
+// assignChecks finds the checks of each endpoint. The address of a check does not tell its endpoint: with `monitor`,
+// rota probes another host.
+func (d *serviceData) assignChecks(st *state.State) {
+	svc := st.Service(rota.Name(d.detail.Service.Service + "."))
+	if svc == nil { // the service was removed a moment ago
+		return
+	}
+	byTarget := make(map[rota.TargetID]*status.CheckView, len(d.checks))
+	for i := range d.checks {
+		byTarget[d.checks[i].Target] = &d.checks[i]
+	}
+	for _, e := range svc.Endpoints {
+		e.Checks = st.Health().BestChecks(&e)
+		for target := range e.Targets() {
+			if c := byTarget[target.ID]; c != nil {
+				d.checksOf[e.Address] = append(d.checksOf[e.Address], c)
+			}
+		}
+	}
 }
 
 func (p *service) fill(d *serviceData) {
@@ -261,7 +281,7 @@ func (d *serviceData) chain(p *service) []link {
 	checks := link{Name: "Checks", Look: lookUp.as("all succeed")}
 	switch {
 	case votes == 0:
-		checks.Look, checks.Text = lookUnknown.as("none"), "No check asks these endpoints."
+		checks.Look, checks.Text = lookUnknown.as("none"), "No check results exist for these endpoints."
 	case failing > 0:
 		checks.Look, checks.Text = lookDown.as(fmt.Sprintf("%d of %d fail", failing, votes)), humanize.Names(reasons, 3)+"."
 	case unknown > 0:
@@ -275,10 +295,10 @@ func (d *serviceData) chain(p *service) []link {
 	if x.Down > x.ExpectedDown {
 		verdict.Look = lookDown.as(of(x.Down, x.Endpoints) + " down")
 	}
-	answer := link{Name: "Answer", Look: lookUp.as(countAnswer(x.Answer)), Text: fmt.Sprintf("Caches may keep it for %d s.", x.TTL)}
+	answer := link{Name: "Answer", Look: lookUp.as(countAnswer(x.Answer)), Text: fmt.Sprintf("Resolvers may cache the answer for %d s.", x.TTL)}
 	switch {
 	case len(x.Replaced) > 0:
-		answer.Look, answer.Text = lookHeld.as("old addresses"), "No new endpoint is up, so those that were removed stay: "+humanize.Few(x.Replaced, ", ")+"."
+		answer.Look, answer.Text = lookHeld.as("old addresses"), "None of the new endpoints is up, so the answer keeps the old addresses: "+humanize.Few(x.Replaced, ", ")+"."
 		verdict.Cut = true
 	case x.Lost != "":
 		answer.Look, answer.Text = lookDown.as("no "+x.Lost), "No "+x.Lost+" endpoint is up. "+clientsGet(x)
@@ -290,20 +310,20 @@ func (d *serviceData) chain(p *service) []link {
 		answer.Look, answer.Text = lookPanic.as("panic"), "Checks are ignored for "+x.PanicFor+"."
 		verdict.Cut = true
 	case x.ModeA.Panic() || x.ModeAAAA.Panic():
-		answer.Look, answer.Text = lookPanic.as("panic"), "Checks are ignored. It has "+humanize.Few(x.Answer, ", ")+"."
+		answer.Look, answer.Text = lookPanic.as("panic"), "Checks are ignored. The answer contains "+humanize.Few(x.Answer, ", ")+"."
 		verdict.Cut = true
 	case slices.ContainsFunc(x.Dead, func(a string) bool { return slices.Contains(x.Answer, a) }):
-		answer.Look, answer.Text = lookDown.as("dead address"), "In spite of failing checks it has "+humanize.Few(x.Dead, ", ")+"."
+		answer.Look, answer.Text = lookDown.as("dead address"), "The answer contains addresses that fail their checks: "+humanize.Few(x.Dead, ", ")+"."
 		verdict.Cut = true
 	}
-	servers := link{Name: "Name servers", Look: lookUp.as(of(x.Agreeing, x.Servers) + " in sync"), Text: "They have this answer."}
+	servers := link{Name: "Name servers", Look: lookUp.as(of(x.Agreeing, x.Servers) + " in sync"), Text: "The name servers give this answer."}
 	switch {
 	case x.Servers == 0:
-		servers.Look, servers.Text = lookUnknown.as("not asked yet"), "rota asks them after the next change."
+		servers.Look, servers.Text = lookUnknown.as("not asked yet"), "rota will query the name servers after the next change."
 	case x.Agreeing < x.Servers && d.now.Sub(x.Changed) < changeTakes:
 		servers.Look, servers.Text = lookUnknown.as(of(x.Agreeing, x.Servers)+" in sync"), "The answer has just changed."
 	case x.Agreeing < x.Servers:
-		servers.Look, servers.Text = lookFailing.as(of(x.Servers-x.Agreeing, x.Servers)+" not in sync"), "They have another answer."
+		servers.Look, servers.Text = lookFailing.as(of(x.Servers-x.Agreeing, x.Servers)+" not in sync"), "Some name servers give a different answer."
 		answer.Cut = true
 	}
 	if x.Level != status.LevelOutage {
@@ -314,17 +334,17 @@ func (d *serviceData) chain(p *service) []link {
 	return []link{checks, verdict, answer, servers}
 }
 
-// asked says what the checks ask.
+// asked says which checks run, how often, and from how many vantages.
 func (d *serviceData) asked() string {
 	var names []string
 	seen := map[string]bool{}
 	for _, c := range d.checks {
-		if text := fmt.Sprintf("%s every %s", c.Check, span(c.Interval)); !seen[text] {
+		if text := fmt.Sprintf("the check %s every %s", c.Check, span(c.Interval)); !seen[text] {
 			seen[text] = true
 			names = append(names, text)
 		}
 	}
-	return humanize.Count(len(d.vantages.Items), "vantage") + ": " + humanize.Names(names, 2) + "."
+	return "rota runs " + humanize.Names(names, 2) + ", from " + humanize.Count(len(d.vantages.Items), "vantage point") + "."
 }
 
 func (d *serviceData) endpointRow(e *status.EndpointView) endpointRow {
@@ -338,7 +358,7 @@ func (d *serviceData) endpointRow(e *status.EndpointView) endpointRow {
 	case e.InAnswer && e.Verdict == rota.Down:
 		out.Note = "still in the answer"
 	case !e.InAnswer && getsSpill(d.detail.Balancing, e):
-		out.Note = "only for clients that spill"
+		out.Note = "only for clients of an overloaded site"
 	case !e.InAnswer:
 		out.Note = "not in the answer"
 	}
@@ -375,6 +395,9 @@ func (d *serviceData) votes(a netip.Addr) []status.VoteView {
 	}
 	for _, c := range d.checksOf[a] {
 		for _, v := range c.Votes {
+			if c.Address != a { // the endpoint itself may be healthy
+				v.Reason = "monitor " + c.Address.String() + ": " + cmp.Or(v.Reason, healthLook(v.Status).Word)
+			}
 			if old, ok := worst[v.Vantage]; !ok || rank(v.Status) > rank(old.Status) {
 				worst[v.Vantage] = v
 			}
@@ -416,7 +439,7 @@ func (d *serviceData) servers() []serverRow {
 			case "silent":
 				r.Look, r.Text = lookUnknown.as("silent"), "nothing"
 			default:
-				r.Look, r.Text = lookUnknown.as("not asked"), "rota asks it after the next change"
+				r.Look, r.Text = lookUnknown.as("not asked"), "rota will query this server after the next change"
 			}
 			for _, problem := range z.Findings {
 				if problem.Server == server.Server && (problem.Name == "" || problem.Name == x.Service) {

@@ -286,7 +286,7 @@ func endpoints(f *frame, p *service) templ.Component {
 			templ_7745c5c3_Var8 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 20, "<section aria-labelledby=\"tl\" id=\"endpoints\" data-part><h2 id=\"tl\">Who sees what</h2><table class=\"tl\"><caption>The past hour, a minute a step: the taller, the worse. Below each endpoint is what every vantage sees.</caption> <thead><tr><th scope=\"col\">Endpoint</th><th scope=\"col\"><span class=\"axis\"><span>1 h</span><span>30 min</span><span>now</span></span></th><th scope=\"col\">State</th></tr></thead> ")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 20, "<section aria-labelledby=\"tl\" id=\"endpoints\" data-part><h2 id=\"tl\">Who sees what</h2><table class=\"tl\"><caption>Each chart shows the past hour, with one bar per minute. A taller bar means a more serious problem. The rows below an endpoint show the results of each node or agent that checks it.</caption> <thead><tr><th scope=\"col\">Endpoint</th><th scope=\"col\"><span class=\"axis\"><span>1 h</span><span>30 min</span><span>now</span></span></th><th scope=\"col\">State</th></tr></thead> ")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -896,20 +896,20 @@ func actions(f *frame, p *service) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 83, "</select></label> <label>Reason, for those who come after you<input name=\"reason\" required maxlength=\"200\" value=\"")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 83, "</select></label> <label>Reason, for the event log<input name=\"reason\" required maxlength=\"200\" value=\"")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
 		var templ_7745c5c3_Var39 string
 		templ_7745c5c3_Var39, templ_7745c5c3_Err = templ.JoinStringErrs(p.Asked.Reason)
 		if templ_7745c5c3_Err != nil {
-			return templ.Error{Err: templ_7745c5c3_Err, FileName: `service.templ`, Line: 210, Col: 114}
+			return templ.Error{Err: templ_7745c5c3_Err, FileName: `service.templ`, Line: 210, Col: 103}
 		}
 		_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var39))
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 84, "\"></label> <button>See what clients will get</button></form><p class=\"dim\">Or in a shell:</p><pre>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 84, "\"></label> <button>See what clients will get</button></form><p class=\"dim\">You can do the same in a shell:</p><pre>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

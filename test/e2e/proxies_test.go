@@ -178,8 +178,8 @@ func (v *visitor) send(action, fields, want string) {
 
 // use signs in, freezes rota, sees the change arrive, ends the freeze, and signs out.
 func (v *visitor) use(base string) {
-	v.load(http.MethodGet, strings.TrimSuffix(base, "/"), nil, "only for those who have a token")
-	v.load(http.MethodGet, base+"services/www.lb.test", nil, "only for those who have a token")
+	v.load(http.MethodGet, strings.TrimSuffix(base, "/"), nil, "You need a token to see these pages")
+	v.load(http.MethodGet, base+"services/www.lb.test", nil, "You need a token to see these pages")
 	v.send(v.find(`action="([^"]*)"`), "token="+proxyToken+"&next="+v.find(`name="next" value="([^"]*)"`), "See what clients will get")
 	plain := *v.at
 	plain.Scheme = "http"
@@ -202,7 +202,7 @@ func (v *visitor) use(base string) {
 	v.send("", "do=freeze&reason=moving", "End the freeze")
 	event()
 	v.send("", "do=thaw", `value="freeze"`)
-	v.send(v.find(`class="who" method="post" action="([^"]*)"`), "", "only for those who have a token")
+	v.send(v.find(`class="who" method="post" action="([^"]*)"`), "", "You need a token to see these pages")
 }
 
 // TestPagesBehindProxies puts the real proxies before a node with the default address and rights.
@@ -277,7 +277,7 @@ services: {www.lb.test: {endpoints: [%s, %s], check: "tcp://{}:80"}}
 				at, _ := url.Parse(base)
 				v.client.Jar.SetCookies(at, (&http.Request{Header: header}).Cookies())
 				v.load(http.MethodGet, base+"cluster", nil, "Sign in again")
-				v.send("", "do=freeze&reason=moving", "you can only look")
+				v.send("", "do=freeze&reason=moving", "This page is read-only")
 			case "stop rota":
 				n.stop()
 			case "start rota":

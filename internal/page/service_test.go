@@ -1,0 +1,35 @@
+package page
+
+import (
+	"net/http"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+)
+
+// If a monitor fails, its endpoint may be healthy. So the results of the checks name the monitor.
+func TestFailedMonitorIsNamed(t *testing.T) {
+	src, h := siteWith(t, 1)
+	c, monitor := check(), netip.MustParseAddr("192.0.2.2") // which is down
+	spec := &rota.Spec{Vantages: []rota.Vantage{{Name: "ams", Site: "ams"}}, Services: []rota.Service{{
+		Name: rota.MustParseName("s00000.example.org"), TTL: 30, Safety: rota.DefaultSafety(), Publish: []string{rota.Embedded},
+		Endpoints: []rota.Endpoint{
+			{Address: netip.MustParseAddr("192.0.2.1"), Weight: 1, Checks: []rota.Use{{Check: &c}}},
+			{Address: netip.MustParseAddr("192.0.2.9"), Weight: 1, Checks: []rota.Use{{Check: &c, Monitor: monitor}}},
+		},
+	}}}
+	if _, err := src.Append(t.Context(), state.Event{At: start, Kind: state.EventSpec, Spec: spec}); err != nil {
+		t.Fatal(err)
+	}
+	body := ask(h, http.MethodGet, "/services/s00000.example.org", nil).Body.String()
+	for _, id := range []string{"chain", "endpoints"} {
+		_, section, _ := strings.Cut(body, `id="`+id+`"`)
+		section, _, _ = strings.Cut(section, "</section>")
+		if !strings.Contains(section, `monitor <span class="m">192.0.2.2</span>`) {
+			t.Errorf("the section %s does not name the monitor:\n%s", id, section)
+		}
+	}
+}
