@@ -41,7 +41,7 @@ variables and systemd credentials with names that begin with ROTA_SECRET_. If a 
 Checks of type exec run only programs in the directory --exec-dir, and none without this flag. The directory and the programs must belong to
 root or to the user of the agent, and nobody else may have permission to write to them.
 
-With --healthd the agent works for an existing healthd of NectGmbH instead, as a healthagent does.`,
+With --healthd the agent reports to an existing healthd server (by NectGmbH) instead, in place of a healthagent.`,
 		Example: `  rota agent --site ams --join @/run/credentials/rota-agent/token
   rota agent --healthd https://10.0.0.1 --cert agent.crt --key agent.key --ca healthd-ca.crt`,
 		Args: cobra.NoArgs,
@@ -55,15 +55,15 @@ With --healthd the agent works for an existing healthd of NectGmbH instead, as a
 	}
 	f := c.Flags()
 	f.StringVar(&o.DataDir, "data-dir", "", "directory for the certificate and the nodes' addresses (default $STATE_DIRECTORY, else rota-agent-data)")
-	f.StringVar(&o.Name, "name", "", "name of this vantage (default: the name in its certificate; at the first start the host's name)")
+	f.StringVar(&o.Name, "name", "", "name of this agent (default: the name in its certificate, or the host name at the first start)")
 	f.StringVar(&o.Site, "site", "", "site of this agent, for quorums by sites (default: as configured on the nodes)")
-	f.StringVar(&o.Join, "join", "", "join token, or safer @FILE (env ROTA_JOIN_TOKEN)")
+	f.StringVar(&o.Join, "join", "", "join token, or @FILE to read it from a file, which is safer (env ROTA_JOIN_TOKEN)")
 	f.StringArrayVar(&o.Upstreams, "upstream", nil, "cluster port of a node, HOST:PORT; repeatable (default: all nodes of the cluster)")
 	f.StringVar(&o.Files.Cert, "cert", "", "file with the agent's certificate, if rota does not issue it")
 	f.StringVar(&o.Files.Key, "key", "", "file with the private key of --cert")
 	f.StringVar(&o.Files.CA, "ca", "", "file with the CA that signs the certificates of the nodes, or of healthd")
 	f.StringVar(&o.Cluster, "cluster", "", "id of the cluster, for certificates without a rota:// name")
-	f.StringArrayVar(&o.Healthds, "healthd", nil, "URL of a healthd to work for; repeatable")
+	f.StringArrayVar(&o.Healthds, "healthd", nil, "URL of a healthd server to report to; repeatable")
 	f.StringVar(&o.Secrets, "secrets", "", "directory with the secret files that checks need (auth, client_cert, ca), under the same paths as on the nodes")
 	f.StringVar((*string)(&o.ExecDir), "exec-dir", "", "directory of the programs that exec checks may run, with the arguments that the nodes send (default: none)")
 	f.StringVar(&o.ExecUser, "exec-user", "", "run these programs as this user, a name or a number (default: the user of the agent)")

@@ -68,10 +68,10 @@ func newApplyCommand(ui *console, g *globals) *cobra.Command {
 	var force bool
 	var life string
 	c := &cobra.Command{
-		Use: "apply [PUBLISHER[/ZONE]]", Short: "Update the DNS now, and with --force also what a safety limit holds back", Args: cobra.MaximumNArgs(1),
+		Use: "apply [PUBLISHER[/ZONE]]", Short: "Write pending changes to the DNS now; --force overrides safety limits", Args: cobra.MaximumNArgs(1),
 		Long: "Write the pending changes now, and wait until the DNS has them.\n\n" +
-			"Changes that a safety limit holds back are not written, and the exit code is 4. --force allows them for the time of\n" +
-			"--for, but only for the names that the command shows.",
+			"Changes that a safety limit holds back are not written, and the exit code is 4. --force allows these changes for the\n" +
+			"duration of --for, but only for the names that the command shows.",
 		Example: "  rota apply\n  rota apply bind/example.org --force --reason 'site ams is being moved'",
 	}
 	c.Flags().BoolVar(&force, "force", false, "also write the changes that a safety limit holds back; needs --reason")
@@ -111,7 +111,7 @@ func newApplyCommand(ui *console, g *globals) *cobra.Command {
 				Verb: string(state.VerbApply), Publisher: where.Get("publisher"), Zone: where.Get("zone"), Reason: cmp.Or(q.reason, "look now"),
 			}}
 		case !q.yes && !q.dryRun:
-			if err := ui.confirm(fmt.Sprintf("For %s rota may write the changes of %s that are held back.", life, humanize.Count(names, "name")), "release"); err != nil {
+			if err := ui.confirm(fmt.Sprintf("For the next %s, rota may write the changes of %s that are held back.", life, humanize.Count(names, "name")), "release"); err != nil {
 				return err
 			}
 		}
@@ -157,7 +157,7 @@ func (q *instructionOptions) reportPlans(plans []api.Plan) error {
 func newRefreshCommand(ui *console, g *globals) *cobra.Command {
 	q := instructionOptions{ui: ui, g: g}
 	c := &cobra.Command{
-		Use: "refresh NAME", Short: "Write the wanted records of a name now", Args: cobra.ExactArgs(1),
+		Use: "refresh NAME", Short: "Correct the records of a name in the DNS now", Args: cobra.ExactArgs(1),
 		Long: "Correct the records of a name now.\n\n" +
 			"Publishers add the missing records, read them back, and then delete the wrong ones.",
 	}

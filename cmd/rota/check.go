@@ -62,7 +62,7 @@ probed.
 SERVICE is probed as the configuration file of this machine says. CHECK selects one of its checks. The command reads secrets and runs programs
 as the current user, or runs programs as node.program_user. Checks of type agent are left out, because such endpoints report by themselves.
 
---last does not probe. It shows the last probes of SERVICE by the running rota: some successful ones, and the last failed ones, which rota
+--last does not probe. It shows the running rota's recent probes of SERVICE: a few successful probes, and the last failures, which rota
 keeps longer. With thousands of targets it may have only the result of the last probe.`,
 		Example: "  rota check https://192.0.2.10/health\n  rota check tcp://192.0.2.10:443\n  rota check icmp://[2001:db8::10]\n  rota check dns://192.0.2.53/www.example.org\n" +
 			"  rota check www.example.org/192.0.2.10 web\n  rota check www.example.org/192.0.2.10 --last",
@@ -289,7 +289,7 @@ func targetsOf(g *globals, arg string) (*config.Config, []rota.Target, error) {
 			return nil, nil, exitcode.Usagef("no service of %s has the endpoint %s; to probe another address, write a URL such as %s", g.ConfigPath(), arg, exampleURLs(arg))
 		}
 		if c.Offer != nil {
-			err = fmt.Errorf("%s: %w; for what the API has added, use --last", g.ConfigPath(), err)
+			err = fmt.Errorf("%s: %w; for a service or endpoint that was added through the API, use --last", g.ConfigPath(), err)
 		}
 		return nil, nil, err
 	}
@@ -301,7 +301,7 @@ func targetsOf(g *globals, arg string) (*config.Config, []rota.Target, error) {
 			}
 			for _, u := range e.Checks {
 				if u.Unresolved() {
-					return nil, nil, fmt.Errorf("%s: no address is known of the monitor %s", arg, u.MonitorName.Short())
+					return nil, nil, fmt.Errorf("%s: rota knows no address for the monitor %s", arg, u.MonitorName.Short())
 				}
 				out = append(out, e.Target(u))
 			}

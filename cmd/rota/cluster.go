@@ -31,15 +31,15 @@ func newClusterCommand(ui *console, g *globals) *cobra.Command {
 		newClusterStatusCommand(ui, g), newVerifyCommand(ui, g),
 		newBootstrapCommand(ui, g), newTokenCommand(ui, g), newTokensCommand(ui, g), newJoinCommand(ui, g), newAddCommand(ui, g),
 		newMemberCommand(ui, g, api.OpPromote, "promote NODE", "Give a node a vote",
-			"Make a node a voter. The node must answer and have all events."),
+			"Make a node a voter. The node must be reachable and have caught up with the event log."),
 		newMemberCommand(ui, g, api.OpDemote, "demote NODE", "Remove a node's vote",
-			"Make a node a nonvoter. The node still gets all events, probes and answers queries.\n\n"+
+			"Make a node a nonvoter. The node still receives all events, runs checks and answers queries.\n\n"+
 				"The command is refused if the cluster would lose its quorum."),
 		newMemberCommand(ui, g, api.OpRemove, "remove NODE", "Remove a node from the cluster permanently",
 			"Remove a node from the cluster. The node can join again only as a new node, with an empty data directory.\n\n"+
 				"The command is refused if the cluster would lose its quorum."),
 		newMemberCommand(ui, g, api.OpTransfer, "transfer [NODE]", "Make another node the leader",
-			"Make NODE the leader, or without NODE any other node that is able to lead."),
+			"Make NODE the leader. Without NODE, rota chooses another node that is able to lead."),
 		newMemberCommand(ui, g, api.OpLeave, "leave", "Remove this node from the cluster permanently",
 			"Remove the node on this machine, or the node of --addr, from the cluster.\n\n"+
 				"The node can join again only as a new node, with an empty data directory."),
@@ -51,8 +51,8 @@ func newClusterCommand(ui *console, g *globals) *cobra.Command {
 func newClusterStatusCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "status", Short: "Show the nodes of the cluster and the leader", Args: cobra.NoArgs,
-		Long: "Show the nodes and the leader. Only the leader knows each node's last contact (CONTACT) and missing events\n" +
-			"(TRAILING).\n\n" +
+		Long: "Show the nodes and the leader. Only the leader knows when each node was last in contact (CONTACT), and how many\n" +
+			"events it is behind (TRAILING).\n\n" +
 			"The exit code is 5 if there is no leader.",
 	}
 	c.RunE = withFormat(c, func(cmd *cobra.Command, _ []string, f format) error {
@@ -145,11 +145,11 @@ func newAddCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "add NAME|ID ADDRESS", Short: "Add a node that waits to join", Args: cobra.ExactArgs(2),
 		Long: "Add a node that waits to join, or change a member's address (HOST:PORT).\n\n" +
-			"All other nodes must reach the address. Name and site come from the node's configuration. It becomes a voter when\n" +
-			"it has caught up.",
+			"All other nodes must be able to reach the address. The node's name and site come from its own configuration.\n" +
+			"The node becomes a voter when it has caught up.",
 		Example: "  rota cluster add fra1 fra1.example.org:3648\n  rota cluster add fra1 192.0.2.7:3648 --nonvoter",
 	}
-	c.Flags().BoolVar(&req.Nonvoter, "nonvoter", false, "add it as a nonvoter; it still gets all events, probes and answers queries")
+	c.Flags().BoolVar(&req.Nonvoter, "nonvoter", false, "add the node as a nonvoter, which still receives all events, runs checks and answers queries")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
 		req.Node, req.Address, req.Author = args[0], args[1], client.Author()
 		var r api.ClusterChanged
@@ -193,7 +193,7 @@ func newVerifyCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "verify", Short: "Check every node of the cluster", Args: cobra.NoArgs,
 		Long: "Check that every node answers, is in sync, and has a correct clock and a valid certificate. The exit code is 1 if\n" +
-			"not.",
+			"a node fails one of these checks.",
 	}
 	c.RunE = withFormat(c, func(cmd *cobra.Command, _ []string, f format) error {
 		var v api.ClusterVerification

@@ -153,7 +153,7 @@ func TestClusterWithoutALeader(t *testing.T) {
 	code, out, errs := rota(nil, "cluster", "status")
 	want := `cluster c1, leader NONE, term 4, event 3
 answered by ams1, follower
-STALE: what this node knows may be older than the cluster's state, since 2026-11-21 02:14:00Z (60s)
+STALE: this node may have missed changes in the cluster since 2026-11-21 02:14:00Z (60s)
 REMOVED: this node is no longer a member of the cluster
 BEHIND: the state of this node still lacks 7 entries of the cluster's log
 TROUBLE: clock
@@ -182,7 +182,7 @@ fra1  fra   192.0.2.2:7400  voter     –        –
 	if _, out, _ := rota(nil, "explain", "www.example.org"); !strings.Contains(out, "votes of other vantages are from the time of the verdict; their current votes are not known here: there is no leader to ask") {
 		t.Error(out)
 	}
-	if _, out, errs := rota(nil, "get", "vantages"); !strings.Contains(out, "there is no leader to ask") || strings.Count(errs, "may be older") != 1 {
+	if _, out, errs := rota(nil, "get", "vantages"); !strings.Contains(out, "there is no leader to ask") || strings.Count(errs, "may have missed changes") != 1 {
 		t.Errorf("%s%s", out, errs)
 	}
 }

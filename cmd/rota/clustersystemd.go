@@ -31,7 +31,7 @@ import (
 
 const (
 	defaultJoinFile = "rota.join"
-	advertiseHelp   = "with --systemd: `ADDRESS` at which the other nodes reach this one, also HOST or with :PORT (default: found, if that is possible)"
+	advertiseHelp   = "with --systemd: `ADDRESS` at which the other nodes reach this one, also HOST or with :PORT (default: detected automatically, if possible)"
 
 	// memberWait is how long a command waits until the node that it has started is a member.
 	memberWait = time.Minute
@@ -148,7 +148,7 @@ func adviseTwoVoters(ui *console, cfg *config.Config) {
 			advice = "Add a third node, or give the publisher `without_leader: failover` on both (in a URL: `&without_leader=failover`)."
 		}
 		if !p.WritesAlone() && !p.DryRun {
-			ui.say("warning: with two voters, rota writes to %s only while both run. %s", p.Name, advice)
+			ui.say("warning: with two voters, rota writes to %s only while both nodes are running. %s", p.Name, advice)
 		}
 	}
 }

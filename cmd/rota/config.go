@@ -30,7 +30,7 @@ func newConfigCommand(ui *console, g *globals) *cobra.Command {
 	var effective, running bool
 	show := &cobra.Command{
 		Use: "show [FILE]", Short: "Show the configuration, as written or with all defaults", Args: cobra.MaximumNArgs(1),
-		Long: "Show the configuration file, or what rota makes of it.",
+		Long: "Show the configuration file as it is written. With --effective, show it with all defaults filled in.",
 	}
 	show.Flags().BoolVar(&effective, "effective", false, "expand short forms, add defaults, hide secrets")
 	show.Flags().BoolVar(&running, "running", false, "show the configuration of the running rota")
@@ -59,7 +59,7 @@ func newConfigCommand(ui *console, g *globals) *cobra.Command {
 			return err
 		}
 		if bytes.Contains(out, []byte(text.Hidden)) {
-			if _, err := fmt.Fprintf(ui.err, "warning: %s stands for a secret that the configuration has in itself: before you use this output as a configuration, "+
+			if _, err := fmt.Fprintf(ui.err, "warning: %s replaces a secret that is written directly in the configuration: before you use this output as a configuration, "+
 				"write {file: PATH}, {env: NAME} or {credential: NAME} there\n", text.Hidden); err != nil {
 				return err
 			}

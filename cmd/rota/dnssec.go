@@ -24,7 +24,7 @@ import (
 
 const (
 	dnssecPath   = "/api/v1/dnssec"
-	noSignedZone = "rota signs no zone: that needs dnssec: true at a zone in dns.zones"
+	noSignedZone = "rota signs no zone: to sign a zone, set dnssec: true for it in dns.zones"
 )
 
 func newDNSSECCommand(ui *console, g *globals) *cobra.Command {
@@ -40,7 +40,7 @@ func newDNSSECCommand(ui *console, g *globals) *cobra.Command {
 func newDNSSECStatusCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "status [ZONE]", Short: "Ask the parent's servers for the DS record, and show what to do", Args: cobra.MaximumNArgs(1),
-		Long: "Ask the parent's servers for the DS record, and show what to do. The exit code is 3 for a DS without a key.",
+		Long: "Ask the parent's servers for the DS record, and show what to do. The exit code is 3 if rota has no key for the parent's DS record.",
 	}
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
 		cl, err := g.client()
@@ -67,7 +67,7 @@ func newDNSSECStatusCommand(ui *console, g *globals) *cobra.Command {
 func newDSCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "ds [ZONE]", Short: "Print the DS record that the parent should have now", Args: cobra.MaximumNArgs(1),
-		Long: "Print the DS record that the parent should have now, and those of other providers that sign the zone. The exit code is 4 while it should get none.",
+		Long: "Print the DS record that the parent should have now, and those of other providers that sign the zone. The exit code is 4 if you should not give the parent a DS record now.",
 	}
 	dnskey := c.Flags().Bool("dnskey", false, "print the DNSKEY record, which some registrars want")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
@@ -121,7 +121,7 @@ func newStartSigningCommand(ui *console, g *globals) *cobra.Command {
 	const short = "Sign and transfer a zone without the key that resolvers may expect"
 	return &cobra.Command{
 		Use: "start ZONE", Short: short, Args: cobra.ExactArgs(1),
-		Long: short + ". Keys that no node has are given up. Resolvers that have only their DS record refuse the answers of rota and its secondaries.",
+		Long: short + ". rota stops waiting for keys that no node has. Resolvers that know only the DS record of such a key will reject the answers of rota and its secondaries.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var z api.SignedZoneView
 			if err := g.ask(cmd.Context(), http.MethodPost, dnssecPath+"/start", nil, api.KeysRequest{Zone: args[0], Author: client.Author()}, &z); err != nil {
@@ -134,11 +134,11 @@ func newStartSigningCommand(ui *console, g *globals) *cobra.Command {
 
 func newConfirmCommand(ui *console, g *globals) *cobra.Command {
 	var r api.ConfirmRequest
-	c := &cobra.Command{Use: "confirm ZONE", Short: "Say that DS record, trust anchors or delegated servers are ready, if rota cannot ask", Args: cobra.ExactArgs(1)}
+	c := &cobra.Command{Use: "confirm ZONE", Short: "Confirm that the DS record, trust anchors or delegated servers are ready, if rota cannot check this itself", Args: cobra.ExactArgs(1)}
 	c.Flags().StringVar(&r.TTL, "ttl", "", "TTL of the old DS or NS records, such as 2d (required)")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		if r.TTL == "" {
-			return exitcode.Usagef("--ttl is missing: the old key must sign until caches have lost the old DS record")
+			return exitcode.Usagef("--ttl is missing: the old key must sign until the old DS record has expired in caches")
 		}
 		r.Zone, r.Author = args[0], client.Author()
 		var z api.SignedZoneView
@@ -189,6 +189,6 @@ func newExportCommand(ui *console, g *globals) *cobra.Command {
 			return nil
 		},
 	}
-	c.Flags().BoolVar(&retired, "retired", false, "copy the keys that sign no more")
+	c.Flags().BoolVar(&retired, "retired", false, "copy the retired keys, which no longer sign")
 	return c
 }

@@ -20,13 +20,19 @@ func newDoctorCommand(ui *console, g *globals, once onceFunc) *cobra.Command {
 	var write bool
 	var resolver string
 	c := &cobra.Command{
-		Use: "doctor", Short: "Find what would keep the configuration from working on this machine", Args: cobra.NoArgs,
-		Long: `Check ports, permissions, limits, clocks, zones, and the right to update them, and say how to solve each problem.
-Then run each check once, and compute what rota would publish now, and after each address has failed.
-It needs no running rota, and tests what the current user may do; the systemd unit may also listen on port 53 and ping.
+		Use: "doctor", Short: "Check this machine and the configuration for common problems", Args: cobra.NoArgs,
+		Long: `Check ports, file permissions, limits, clocks and zones, and whether rota may update the zones. For each problem, say
+how to solve it. Then run each health check once, and calculate which records rota would publish now, and after the
+failure of each address. The command needs no running rota.
 
-Nothing is written to the DNS without --write. The exit code is 3 if there is a problem, such as a check that every server answers with 404.
-Hosts that are down are only a note. The last line is "no problems found" only if a failover would work now.`,
+The result does not prove that a failover will work. The calculation assumes that rota and the name server keep running
+when a server fails, and that the name server can store the update. To be sure, stop a server and query the name.
+
+The command tests the permissions of the current user. The systemd service may also listen on port 53 and send pings.
+Nothing is written to the DNS without --write.
+
+The exit code is 3 if there is a problem, such as a check that every server answers with 404. A server that is down
+causes only a note. The last line is "no problems found" if there is no problem, and no note puts a failover in doubt.`,
 	}
 	c.Flags().BoolVar(&write, "write", false, "also write records at a new name in each zone, and remove them at once")
 	c.Flags().StringVar(&resolver, "resolver", "", "resolver that looks up the zones, HOST or HOST:PORT (default: those in /etc/resolv.conf)")

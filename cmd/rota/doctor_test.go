@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -100,6 +102,50 @@ func TestDoctor(t *testing.T) {
 	}
 }
 
+// The TTL of a name that Cloudflare proxies is always "Auto", so `rota doctor` announces no change for that name.
+func TestDoctorLeavesOutTheTTLOfAProxiedName(t *testing.T) {
+	t.Parallel()
+	cloudflare := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		result := `{"id": "0123", "name": "example.org", "status": "active"}`
+		if strings.HasSuffix(r.URL.Path, "/dns_records") {
+			result = `{"id": "1", "name": "proxied.example.org", "type": "A", "content": "192.0.2.1", "ttl": 1, "proxied": true},
+				{"id": "2", "name": "plain.example.org", "type": "A", "content": "192.0.2.1", "ttl": 1}`
+		}
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprintf(w, `{"success": true, "result": [%s], "result_info": {"page": 1, "total_pages": 1}}`, result)
+	}))
+	defer cloudflare.Close()
+	resolver := peers.Start(t, peers.BIND, peers.Config{Zones: []peers.Zone{{Name: "example.org."}}})
+	const service = "{endpoints: [192.0.2.1, 192.0.2.2], check: 'http://{}/', publish: cf}"
+	dir := t.TempDir()
+	for name, text := range map[string]string{
+		"token": "token-of-a-test",
+		"rota.yaml": "api: {listen: ''}\n" +
+			"publish: {cf: {type: cloudflare, url: '" + cloudflare.URL + "', token: {file: token}}}\n" +
+			"services: {proxied.example.org: " + service + ", plain.example.org: " + service + "}\n",
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var out bytes.Buffer
+	a := &app{out: &out, err: &out, getenv: func(string) string { return "" }, now: time.Now, once: probeByAddress}
+	a.main(t.Context(), []string{"doctor", "--config=" + filepath.Join(dir, "rota.yaml"), "--resolver=" + resolver.Addr()})
+	const note = "note: plain.example.org: rota will change the TTL"
+	if !strings.Contains(out.String(), note) || strings.Count(out.String(), "change the TTL") != 1 {
+		t.Errorf("want a note on the TTL only for plain.example.org:\n%s", &out)
+	}
+}
+
+// `rota doctor` cannot see, for example, that the name server runs on the machine that fails. Its help must say so.
+func TestDoctorHelpPromisesNoFailover(t *testing.T) {
+	t.Parallel()
+	help := newDoctorCommand(&console{}, &globals{}, nil).Long
+	if !strings.Contains(help, "does not prove that a failover will work") || strings.Contains(help, "failover would work") {
+		t.Errorf("the help is:\n%s", help)
+	}
+}
+
 // probeByAddress replaces the network: the tens in the last byte of an address choose its result.
 func probeByAddress(_ context.Context, _ *config.Config, t rota.Target) status.Probe {
 	return []status.Probe{
@@ -113,7 +159,7 @@ func probeByAddress(_ context.Context, _ *config.Config, t rota.Target) status.P
 	}[t.Address.As16()[15]/10]
 }
 
-// `rota doctor` finds no problem only if a failover would work, and fails only if there could never be one.
+// `rota doctor` finds no problem only if its calculation ends in a failover, and fails only if there could never be one.
 func TestDoctorTriesAFailover(t *testing.T) {
 	t.Parallel()
 	const fine, doubt, fault = "no problems found", "a failover may not work", "PROBLEM: a.test"

@@ -20,9 +20,9 @@ func newDowngradeCommand(ui *console, g *globals) *cobra.Command {
 	var backup string
 	var yes bool
 	c := &cobra.Command{
-		Use: "downgrade [FORMAT]", Short: "Remove from the state what an older version does not know", Args: cobra.MaximumNArgs(1),
-		Long: "List what an older version does not know, save a backup, and remove these things from the state.\n\n" +
-			"FORMAT is that of the older version; the release before this one has 7. Answers may change at once. The command\n" +
+		Use: "downgrade [FORMAT]", Short: "Prepare the stored state for an older version of rota", Args: cobra.MaximumNArgs(1),
+		Long: "List the parts of the stored state that an older version cannot read, save a backup, and remove these parts.\n\n" +
+			"FORMAT is the older version's state format; the release before this one has 7. Answers may change at once. The command\n" +
 			"also works on a single node.",
 		Example: "  rota cluster downgrade 7 --dry-run\n  rota cluster downgrade 7 --backup before.snapshot",
 	}

@@ -55,9 +55,9 @@ func (w *waitFlags) context(ctx context.Context) (context.Context, context.Cance
 }
 
 func newDrainCommand(ui *console, g *globals) *cobra.Command {
-	c := newOverrideCommand(ui, g, "drain", "Send no new clients to endpoints", rota.ActionDrain)
+	c := newOverrideCommand(ui, g, "drain", "Remove endpoints from the DNS, so that they get no new clients", rota.ActionDrain)
 	var w waitFlags
-	w.add(c, "wait until no name server answers with them any more, and the TTL has passed")
+	w.add(c, "wait until all name servers have removed the addresses, and the TTL has passed")
 	c.Long += "\n\nWith --wait the command reports three steps: rota removed the address from its answer, all name servers removed it, and its TTL in\n" +
 		"resolvers has expired. Then it prints DRAINED. Open connections, caches of clients and resolvers that ignore TTLs can\n" +
 		"still use the address, so wait before you stop the server: see docs/guides/clients.md."
@@ -99,15 +99,15 @@ func newReadyCommand(ui *console, g *globals) *cobra.Command {
 	var w waitFlags
 	c := &cobra.Command{
 		Use: "ready MATCH", Short: "End a drain or maintenance, so that the checks decide again", Args: cobra.ExactArgs(1), SuggestFor: []string{"undo", "resume", "enable"},
-		Long: "End your override (drain, maint or force), or else a planned maintenance.\n\n" +
+		Long: "End the override that you set with drain, maint or force. If you set none, end the planned maintenance of the endpoints.\n\n" +
 			"If you drained an endpoint during your own maintenance, only the drain ends; a second call ends the maintenance.\n\n" +
-			"Overrides of other authors stay. Give scripts their own --author: then they never end yours.\n\n" +
+			"Overrides that other people have set stay in effect. Give each script its own --author, so that it never ends your\noverrides.\n\n" +
 			"If an endpoint stays out of the answers, the first line begins with STILL OUT. The exit code is still 0." + matchHelp,
 	}
 	c.Flags().StringVar(&by, "author", "", authorHelp)
 	c.Flags().BoolVar(&here, "here", false, hereHelp)
 	c.Flags().BoolVar(&everyone, "everyone", false, "end all overrides, also those of other authors")
-	w.add(c, "wait until new checks find the endpoints up, and the DNS of every publisher has them")
+	w.add(c, "wait until the endpoints pass a new check and are back in the DNS of every publisher")
 	c.Flags().StringVar(&reason, "reason", "", "why")
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "show what would change, and change nothing")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
@@ -174,7 +174,7 @@ func writeNothingToEnd(b *strings.Builder, match string, endpoints []status.Endp
 		return
 	}
 	eachEndpoint(draining, endpointID, drainingText, func(who, text string) { fmt.Fprintf(b, "%s has no override%s\n", who, text) })
-	b.WriteString("This command cannot end such a drain: end it where it was set.\n")
+	b.WriteString("This command ends only overrides, so end the drain where it was set.\n")
 }
 
 // endOverrides ends the overrides that a query names, and shows the result.

@@ -26,20 +26,20 @@ func newExplainCommand(ui *console, g *globals) *cobra.Command {
 	var typ, asker string
 	var steps []string
 	c := &cobra.Command{
-		Use: "explain NAME [ADDRESS]", Short: "Show why a name has its present addresses", Args: func(c *cobra.Command, args []string) error {
+		Use: "explain NAME [ADDRESS]", Short: "Explain why a name resolves to its current addresses", Args: func(c *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				args = withoutKind(args)
 			}
 			return cobra.RangeArgs(1, 2)(c, args)
 		},
-		Long: "Show the answer for a name, why each endpoint is in it or not, and what each publisher has.\nADDRESS, or NAME/ADDRESS, selects one endpoint.\n\n" +
-			"With policy.place it also shows which site serves which clients, and with --client each step for one of them.",
+		Long: "Show the DNS answer for a name, why each endpoint is included or left out, and the records at each publisher.\nTo see only one endpoint, add its ADDRESS, or write NAME/ADDRESS.\n\n" +
+			"If the service has policy.place, the command also shows which site serves which clients. With --client it shows how\nrota chooses the answer for one client.",
 		Example: "  rota explain www.example.org\n  rota explain www.example.org 192.0.2.11 -v\n  rota explain www.example.org --type AAAA\n  rota explain www.example.org --client 203.0.113.7\n" +
 			"  rota explain www.example.org --if down=site:ams",
 	}
 	c.Flags().StringVar(&typ, "type", "", "A or AAAA (default: the type of ADDRESS; without ADDRESS both)")
 	c.Flags().StringVar(&asker, "client", "", "explain what the client with this address or subnet gets")
-	c.Flags().StringArrayVar(&steps, "if", nil, "simulate this step of a test, such as down=site:ams, and change nothing; repeatable")
+	c.Flags().StringArrayVar(&steps, "if", nil, "simulate an event, such as down=site:ams, without changing anything; takes the steps of a test file, and may be repeated")
 	verbose := ui.verboseFlag(c, "votes, probes and the steps of the selection")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
 		args = withoutKind(args)
@@ -172,7 +172,7 @@ func explanationText(x status.Explained, only netip.Addr, now time.Time) string 
 		line("")
 		line("%s  %s", rota.AddressText(e.Address, e.Name), place)
 		if e.Address == rota.Placeholder(e.Name) {
-			line("  address   none is needed; %s stands for it", e.Address)
+			line("  address   none is needed; %s is only a placeholder", e.Address)
 		} else if e.Name != "" {
 			line("  address   of %s", e.Name.Short())
 		}
@@ -183,7 +183,7 @@ func explanationText(x status.Explained, only netip.Addr, now time.Time) string 
 		for _, k := range e.Checks {
 			role := ""
 			if k.Observe {
-				role = " (observed, decides nothing)"
+				role = " (observed only, does not affect the answer)"
 			}
 			title := k.Check + role + ": " + k.Asks
 			if strings.Contains(k.Check, "{}") { // the check has no name, so its URL is shown
@@ -197,7 +197,7 @@ func explanationText(x status.Explained, only netip.Addr, now time.Time) string 
 			}
 			trial := ""
 			if k.Trial {
-				trial = "; on trial: no endpoint has passed this check yet, so down does not count"
+				trial = "; on trial: no endpoint has passed this check yet, so its failures are ignored"
 			}
 			asks := ""
 			if k.Verdict.Weight != 0 {
@@ -258,7 +258,7 @@ func writeAdded(b *strings.Builder, x *status.Explained, only netip.Addr, now ti
 		}
 	}
 	if a.Unused != "" {
-		fmt.Fprintf(b, "the file counts instead, because %s\n", a.Unused)
+		fmt.Fprintf(b, "rota uses the definition in the configuration file instead, because %s\n", a.Unused)
 	}
 }
 

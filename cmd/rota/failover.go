@@ -17,14 +17,14 @@ func newFailoverCommand(ui *console, g *globals) *cobra.Command {
 	var req api.FailoverRequest
 	c := &cobra.Command{
 		Use: "failover SERVICE|site:NAME --reason TEXT", Short: "Move a service or a site to its standby, and back", Args: cobra.ExactArgs(1),
-		Long: "Drain a service's best priority, or a site, including endpoints that are added later.\n\n" +
-			"It is refused unless each service has a standby that is up.",
+		Long: "Move clients to the standby by draining the main endpoints of a service (those with the best priority), or all\nendpoints of a site. Endpoints that are added there later are drained, too.\n\n" +
+			"The command is refused unless each affected service has a standby that is up.",
 	}
 	back := c.Flags().Bool("back", false, "end the failover")
-	c.Flags().StringVar(&req.For, "for", "", "duration (default 365d)")
+	c.Flags().StringVar(&req.For, "for", "", "how long the failover lasts (default 365d)")
 	c.Flags().StringVar(&req.Reason, "reason", "", "why; required without --back")
 	c.Flags().BoolVar(&req.DryRun, "dry-run", false, "show what would change, and change nothing")
-	c.Flags().BoolVar(&req.Partial, "partial", false, "skip services without a standby that is up")
+	c.Flags().BoolVar(&req.Partial, "partial", false, "skip the services that have no working standby, and move the others")
 	c.Flags().BoolVar(&req.Here, "here", false, hereHelp)
 	c.MarkFlagsMutuallyExclusive("back", "for")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) (err error) {
@@ -66,7 +66,7 @@ func newFailoverCommand(ui *console, g *globals) *cobra.Command {
 			}
 			for _, s := range reply.Answers {
 				if *back && s.FailedOverTo != 0 {
-					fmt.Fprintf(b, "%s had also failed over by itself, and waits for `rota failback %s`\n", s.Service, text.ShellWord(s.Service)+here)
+					fmt.Fprintf(b, "%s had also failed over automatically, and waits for `rota failback %s`\n", s.Service, text.ShellWord(s.Service)+here)
 				}
 			}
 		})

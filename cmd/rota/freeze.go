@@ -27,7 +27,7 @@ func newFreezeCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "freeze --reason TEXT", Short: "Stop all automatic changes, even without a leader or network", Args: cobra.NoArgs,
 		Long: "Stop all automatic changes until `rota thaw`, even without a leader. Overrides and reloads still change answers.\n\n" +
-			"First the command freezes this node, or that of --addr, by the file frozen in its data directory: within a second\n" +
+			"First the command freezes this node (or the node at --addr) with a file named frozen in its data directory. Within a second\n" +
 			"the node stops writing to the DNS and changing its answers. Then it freezes the cluster, and removes the file if\n" +
 			"that succeeds. The exit code is 0 if this node is frozen in either way.",
 	}

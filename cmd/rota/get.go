@@ -174,7 +174,7 @@ var resourceHelp = map[string]string{
 	"vantages":         "the nodes and agents that probe",
 	"publishers":       "publishers with their errors",
 	"zones":            "zones with their state",
-	"incidents":        "what failed, for how long, and what clients got",
+	"incidents":        "what failed, for how long, and how clients were affected",
 	"events":           "the event log",
 	"changes":          "changes of answers and records",
 	"instructions":     "commands to publishers that are in effect",
@@ -366,7 +366,7 @@ func newResourceCommand(ui *console, g *globals, r resource) *cobra.Command {
 		c.Use, c.Args, c.Long = c.Use+" ["+r.detail.argument+"]", cobra.MaximumNArgs(1), c.Short+". "+r.detail.help
 	}
 	if r.limit {
-		c.Flags().IntVar(&limit, "limit", 50, "at most this many, the newest")
+		c.Flags().IntVar(&limit, "limit", 50, "show at most this many of the newest entries")
 	}
 	if r.name == "changes" {
 		c.Flags().BoolVar(&held, "held", false, "show the changes that a safety limit holds back now; this reads the DNS of the publishers")
@@ -469,7 +469,7 @@ func afterEvents(ctx context.Context, ui *console, cl *client.Client, show func(
 func newMaintenanceCommand(ui *console, g *globals) *cobra.Command {
 	all := resources()
 	c := newResourceCommand(ui, g, all[slices.IndexFunc(all, func(r resource) bool { return r.name == "maintenance" })])
-	c.Use, c.Aliases, c.Short = "maintenance [list]", nil, "Show planned maintenance: what runs, and what comes next"
+	c.Use, c.Aliases, c.Short = "maintenance [list]", nil, "Show current and upcoming planned maintenance"
 	c.Long = c.Short + ". It is planned in the configuration, under maintenance.\n\nWhile it runs, `rota ready MATCH` brings endpoints back early."
 	c.Example = "  rota maintenance\n  rota maintenance -o json"
 	c.Args = cobra.ArbitraryArgs

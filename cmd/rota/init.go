@@ -82,9 +82,9 @@ func newInitCommand(ui *console, once onceFunc) *cobra.Command {
 	c := &cobra.Command{
 		Use: "init NAME...", Short: "Write a configuration file for a name and its servers", Args: cobra.MinimumNArgs(1),
 		Long: `Look up the addresses of each name, find a check that reaches the application, and write a configuration file. Nothing is changed in the DNS.
-For a new name or other servers, use --endpoint. Give the IPv4 and the IPv6 address of a server that has both.
+If the name is new, or should point to other servers, list the servers with --endpoint. If a server has both an IPv4 and an IPv6 address, list both.
 
-If the name server refuses updates, the command shows how to make a key and allow them in BIND, Knot or PowerDNS.
+If the name server refuses updates, the command shows how to create a key and allow updates in BIND, Knot or PowerDNS.
 For a hosted DNS, use --provider. With --delegate, rota's own name server answers for the names instead.`,
 		Example: "  rota init www.example.org\n  rota init www.example.org --endpoint 192.0.2.10 --standby 192.0.2.11 --key /etc/rota/tsig.key\n" +
 			"  rota init www.example.org --provider cloudflare --key /etc/rota/provider.token --dry-run\n  rota init www.example.org --delegate --check https://{}/health",
@@ -93,15 +93,15 @@ For a hosted DNS, use --provider. With --delegate, rota's own name server answer
 	f.Var(&o.endpoints, "endpoint", "`ADDRESS` of a server; repeat it, or use commas (default: the addresses in the DNS)")
 	f.Var(&o.standbys, "standby", "`ADDRESS` of a server that gets clients only when the others fail; repeat it, or use commas")
 	f.StringVar(&o.provider, "provider", "", "`TYPE` of the hosted DNS: "+strings.Join(tokenProviders, ", "))
-	f.StringVar(&o.key, "key", "", "`FILE` with the TSIG key for updates, as BIND, Knot or NSD write it; or with the token of --provider")
+	f.StringVar(&o.key, "key", "", "`FILE` with the TSIG key for updates, in the format of BIND, Knot or NSD; with --provider, the file with the API token")
 	f.StringVar(&o.check, "check", "", "how to check the addresses, such as https://{}/health, tcp://{}:5432 or '{type: https, port: 8006, verify: none}' (default: try https and http)")
 	f.StringVarP(&o.output, "output", "o", initOutput, "`FILE` to write; - is the standard output")
 	f.BoolVar(&o.force, "force", false, "replace an existing file with all its services, and keep it as FILE.old")
-	f.BoolVar(&o.dryRun, "dry-run", false, "write a configuration with which rota only shows what it would change in the DNS")
+	f.BoolVar(&o.dryRun, "dry-run", false, "configure a dry run, in which rota only shows what it would change in the DNS")
 	f.BoolVar(&o.delegate, "delegate", false, "let rota's own name server answer for the names")
-	f.StringVar(&o.server, "server", "", "primary name server, HOST or HOST:PORT (default: as the zone says)")
+	f.StringVar(&o.server, "server", "", "primary name server, HOST or HOST:PORT (default: taken from the zone's SOA and NS records)")
 	f.StringVar(&o.resolver, "resolver", "", "resolver for the names, HOST or HOST:PORT (default: those in /etc/resolv.conf)")
-	f.BoolVar(&o.systemd, "systemd", false, "write the file for the systemd unit, and show what the unit needs for it")
+	f.BoolVar(&o.systemd, "systemd", false, "write the configuration for the systemd service, and print the commands that start the service")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		o.names, o.key, o.check = args, strings.TrimPrefix(o.key, "file:"), strings.TrimSpace(o.check)
 		if err := o.checkFlags(); err != nil {
@@ -141,7 +141,7 @@ func (o *initOptions) run(ctx context.Context) error {
 			continue
 		}
 		s.SetTiming(found.Servers, found.MinTTL)
-		if change := firststeps.TTLChange(found.TTL, s.TTL); change != "" && len(found.Addresses) > 0 {
+		if change := found.TTLChange(s.TTL); change != "" {
 			o.ui.say("  %s", change)
 		}
 		services = append(services, s)

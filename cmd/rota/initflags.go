@@ -51,7 +51,7 @@ func (l *addressList) Set(list string) error {
 	for word := range strings.SplitSeq(list, ",") {
 		a, err := netip.ParseAddr(strings.Trim(word, " []"))
 		if err != nil || a.IsUnspecified() || a.IsMulticast() || a.Zone() != "" {
-			return fmt.Errorf("%q is not the IP address of a server; a port belongs into --check", word)
+			return fmt.Errorf("%q is not the IP address of a server; specify a port in --check", word)
 		}
 		*l = append(*l, a.Unmap())
 	}

@@ -27,7 +27,7 @@ func (o *initOptions) choosePublisher(ctx context.Context, s *firststeps.Service
 	case o.delegate:
 		return true, nil
 	case s.Zone == "":
-		return false, fmt.Errorf("the resolver knows no SOA record for the zone of %s, so nothing takes updates for it: if it is a local entry of the resolver, use --delegate", name)
+		return false, fmt.Errorf("the resolver knows no SOA record for the zone of %s, so rota cannot find a server to update: if the name is a local entry of the resolver, use --delegate", name)
 	case len(found.Addresses) == 0 && o.server == "" && (s.Zone == "." || s.Zone.Parent() == "."): // no update is sent to a registry
 		return false, fmt.Errorf("the domain of %s does not exist: correct the name, or name the server of a private zone with --resolver and --server", name)
 	}
@@ -37,7 +37,7 @@ func (o *initOptions) choosePublisher(ctx context.Context, s *firststeps.Service
 			found.TTL = ttl
 		}
 	} else if right == direct.UpdatesUnsupported && err == nil {
-		o.ui.say("  If the zone is at a hosted DNS, such as Cloudflare, --provider needs no delegation")
+		o.ui.say("  If the zone is at a hosted DNS, such as Cloudflare, use --provider instead: then you need not delegate the name")
 	}
 	return right == direct.UpdatesAllowed || right == direct.UpdatesUnsupported, err
 }
@@ -129,7 +129,7 @@ func (o *initOptions) keyReference() string {
 
 // explainRefusal says how to make the name servers accept updates of some services, and returns the error with which the command ends.
 func (o *initOptions) explainRefusal(ctx context.Context, refused []firststeps.Service) error {
-	const otherwise = "For a hosted DNS, use --provider. If you cannot change the name server, use --delegate: then rota's own one answers"
+	const otherwise = "For a hosted DNS, use --provider. If you cannot change the name server, use --delegate: then rota's own name server answers for the name"
 	named := o.key != ""
 	if !named {
 		if o.key = filepath.Base(firststeps.UnitKey); o.systemd || o.proposeUnit {

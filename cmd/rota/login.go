@@ -16,7 +16,7 @@ func newLoginCommand(ui *console, g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use: "login", Short: "Print an address that signs your browser in to rota's web page", Args: cobra.NoArgs,
 		Long: "Print a one-time URL that signs your browser in to the web page, with your rights, for 12 hours.\n\n" +
-			"It needs no token in the configuration. Keep it secret. If it begins with http://127.0.0.1 and your browser is on\n" +
+			"You need no token in the configuration. Keep the URL secret. If it begins with http://127.0.0.1 and your browser is on\n" +
 			"another machine, forward the port first: `ssh -L 8080:127.0.0.1:8080 HOST`. Behind a proxy, replace what comes\n" +
 			"before /login by the proxy's URL.",
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -112,7 +112,7 @@ func (a *app) root(ui *console, g *globals) *cobra.Command {
 	f := root.PersistentFlags()
 	f.StringVarP(&g.Config, "config", "c", "", "configuration file (default /etc/rota/rota.yaml, else rota.yaml)")
 	f.StringVar(&g.Addr, "addr", "", "API of a running rota: unix:///PATH or http[s]://HOST:PORT (env ROTA_ADDR);\n"+
-		"its token is in ROTA_TOKEN or ROTA_TOKEN_FILE, a private CA's file in ROTA_CA")
+		"set ROTA_TOKEN or ROTA_TOKEN_FILE for the token, and ROTA_CA for the file of a private CA")
 	f.StringVar(&g.DataDir, "data-dir", "", "find the running rota by its data directory (default: as configured)")
 	for _, group := range a.commands(ui, g) {
 		root.AddGroup(&cobra.Group{ID: group.title, Title: group.title})

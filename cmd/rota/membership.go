@@ -25,12 +25,12 @@ func newBootstrapCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "bootstrap",
 		Short: "Create a cluster with this node, and print a join token for the next node",
-		Long: "Make this node the first member of a new cluster, and print a join token for the next one.\n\n" +
-			"The cluster's id, its CA and the node's certificate go into the data directory. The node keeps its state. On a\n" +
-			"member of a cluster nothing changes.\n\n" +
-			"With --systemd the command works on the service. It moves the node's own settings from /etc/rota/rota.yaml to node.yaml,\n" +
-			"restarts the service, and writes a join file: a token, the configuration and its secrets. On a member it only writes a\n" +
-			"new join file.",
+		Long: "Make this node the first member of a new cluster, and print a join token for the next node.\n\n" +
+			"The cluster's id, its CA and the node's certificate go into the data directory. The node keeps its state. If the\n" +
+			"node is already a member of a cluster, nothing changes.\n\n" +
+			"With --systemd the command configures the systemd service. It moves the node's own settings from /etc/rota/rota.yaml to node.yaml,\n" +
+			"restarts the service, and writes a join file: a token, the configuration and its secrets. If the node is already a\n" +
+			"member, the command only writes a new join file.",
 		Example: "  rota cluster bootstrap --systemd --advertise 192.0.2.1 --uses 2",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -85,7 +85,7 @@ func newBootstrapCommand(ui *console, g *globals) *cobra.Command {
 			return nil
 		},
 	}
-	c.Flags().BoolVar(&o.Anew, "anew", false, "create a new cluster even if the DNS or other nodes know an earlier one")
+	c.Flags().BoolVar(&o.Anew, "anew", false, "create a new cluster even if the DNS or other nodes show that a cluster already exists")
 	c.Flags().BoolVar(&systemd, "systemd", false, "configure and restart the systemd service; needs root")
 	c.Flags().StringVar(&o.Advertise, "advertise", "", advertiseHelp)
 	c.Flags().StringVar(&output, "join-file", defaultJoinFile, "with --systemd: the join `FILE` to write; - is the standard output")
@@ -124,9 +124,9 @@ func newJoinCommand(ui *console, g *globals) *cobra.Command {
 		Long: "Get this node's certificate with a token of `rota cluster token`; `rota run` then joins the cluster. Pass the token\n" +
 			"as @FILE or in ROTA_JOIN_TOKEN, because other users can read arguments.\n\n" +
 			"The node becomes a voter when it has caught up.\n\n" +
-			"With --systemd the command works on the service, and FILE is the join file of `rota cluster bootstrap --systemd`; @- is\n" +
+			"With --systemd the command configures the systemd service, and FILE is the join file of `rota cluster bootstrap --systemd`; @- is\n" +
 			"the standard input. It installs the configuration, restarts the service with a new data directory, and waits until the\n" +
-			"node is a voter. If the machine has a configuration for a cluster, that stays, and a token is enough.",
+			"node is a voter. If the machine is already configured for a cluster, it keeps that configuration and needs only a token.",
 		Example: "  rota cluster join --systemd @rota.join",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {

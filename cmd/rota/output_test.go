@@ -152,7 +152,7 @@ func TestStaleIsShown(t *testing.T) {
 	_, g := a.parts()
 	g.Addr = s.URL
 	for range 2 {
-		if _, err := g.raw(t.Context(), "/api/v1/services", nil); err != nil || strings.Count(said.String(), "rota: STALE: what this node knows") != 1 {
+		if _, err := g.raw(t.Context(), "/api/v1/services", nil); err != nil || strings.Count(said.String(), "rota: STALE: this node may have missed") != 1 {
 			t.Errorf("%v: %s", err, &said)
 		}
 	}

@@ -25,15 +25,15 @@ const matchHelp = "\n\nMATCH is SERVICE, ADDRESS, HOST, SERVICE/ADDRESS, SERVICE
 	"in a service's name. HOST is the host name of an endpoint, a registered host or a Kubernetes node."
 
 // takeOutHelp is for the commands that take endpoints out.
-const takeOutHelp = "\n\ndead:MATCH selects only failed endpoints that clients still get, in services that have another endpoint.\n\n" +
+const takeOutHelp = "\n\ndead:MATCH selects only failed endpoints that are still in the DNS answer. It skips services without another endpoint.\n\n" +
 	"The command is refused with exit code 4 if a service would have no working IPv4 or IPv6 address left. With --force,\n" +
 	"rota keeps the last answer until another endpoint can serve, unless on_all_down is none."
 
 var errNoReason = exitcode.Usagef("--reason is missing: say why, so that others can understand it later")
 
-const authorHelp = "whose override, such as deploy (default: the current user)"
+const authorHelp = "name of the override's author, such as deploy (default: the current user)"
 
-const hereHelp = "if there is no leader: change the answers of this node now, and tell the next leader"
+const hereHelp = "if the cluster has no leader, apply the change on this node now, and pass it on to the next leader"
 
 // cleanReason returns a reason in the form in which rota stores it.
 func cleanReason(reason string) string { return text.CleanReason("%s", reason) }
@@ -49,7 +49,7 @@ func newOverrideCommand(ui *console, g *globals, verb, short string, action rota
 	force := "no effect: force up is never refused"
 	if action != rota.ActionForceUp {
 		c.Long += takeOutHelp
-		force = "even if a service then has no working address left"
+		force = "proceed even if a service would have no working address left"
 	}
 	c.Flags().StringVar(&by, "author", "", authorHelp)
 	c.Flags().StringVar(&req.For, "for", "", "duration of the override, such as 30m, 2h or 3d (default 24h)")
@@ -171,7 +171,7 @@ func writeLocalOrder(b *strings.Builder, o *api.LocalOrder) {
 	if o == nil {
 		return
 	}
-	fmt.Fprintf(b, "ONLY HERE: until a leader takes this order, it counts only for what %s answers or writes. Repeat it on the other nodes that clients reach.\n", o.Node)
+	fmt.Fprintf(b, "ONLY HERE: until the cluster has a leader again, this command affects only what %s answers or writes. Repeat it on the other nodes that clients reach.\n", o.Node)
 	if o.NotStored != "" {
 		fmt.Fprintf(b, "NOT STORED: repeat it after a restart of this node (%s)\n", o.NotStored)
 	}
@@ -183,10 +183,10 @@ func writeLocalOrder(b *strings.Builder, o *api.LocalOrder) {
 func newFailbackCommand(ui *console, g *globals) *cobra.Command {
 	var req api.FailbackRequest
 	c := &cobra.Command{
-		Use: "failback SERVICE...", Short: "Let services with manual failback return to their best priority", Args: cobra.MinimumNArgs(1),
-		Long: "Let services with `failback: manual` return to a better priority as soon as one is up.\n\n" +
-			"After the next failover they wait again. The exit code is also 0 if nothing was waiting. Each SERVICE can be a\n" +
-			"MATCH." + matchHelp,
+		Use: "failback SERVICE...", Short: "Move clients back from the standby, for services with manual failback", Args: cobra.MinimumNArgs(1),
+		Long: "Move the clients of services with `failback: manual` back from the standby, as soon as an endpoint with a better\npriority is up.\n\n" +
+			"After the next failover, you have to run the command again. The exit code is 0 even if no service was waiting for a\n" +
+			"failback. Each SERVICE can be a MATCH." + matchHelp,
 		Example: "  rota failback www.example.org\n  rota failback site:ams --dry-run",
 	}
 	c.Flags().StringVar(&req.Reason, "reason", "", "why")

@@ -25,11 +25,11 @@ func newImportCommand(ui *console, g *globals) *cobra.Command {
 	var from string
 	c := &cobra.Command{
 		Use: "import ZONE --reason TEXT", Short: "Take over an existing zone, or existing records in it", Args: cobra.ExactArgs(1),
-		Long: "Take over a zone from another installation or after `rota release`, records that have no owner in a TXT\n" +
-			"registry, or the routing records and aliases that Route 53 has at the names of services.\n\n" +
+		Long: "Take over a zone from another installation, or after `rota release`. The command also takes over records that have no\n" +
+			"owner in a TXT registry, and Route 53's routing records and aliases at the names of your services.\n\n" +
 			"The command first shows the owner, the records and what would change. It saves routing records in the working\ndirectory before it replaces them.",
 	}
-	c.Flags().StringVar(&from, "from", "", "the present owner of the zone, as its fence record names it")
+	c.Flags().StringVar(&from, "from", "", "the current owner of the zone, as named in its _rota TXT record")
 	c.Flags().StringVar(&q.publisher, "publisher", "", "name of the publisher, if several have the zone")
 	c.Flags().StringVar(&q.reason, "reason", "", "why; required")
 	c.Flags().DurationVar(&q.wait, "wait", defaultWait, "how long to wait until the DNS has the changes")

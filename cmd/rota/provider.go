@@ -83,7 +83,7 @@ func providerZones(ctx context.Context, ui *console, p *direct.Provider, f forma
 		return err
 	}
 	if f == formatTable && slices.ContainsFunc(zones, func(z *direct.ProviderZone) bool { return z.Error != "" }) {
-		return errors.New("not every name's zone was found")
+		return errors.New("the zone of at least one name was not found")
 	}
 	return nil
 }

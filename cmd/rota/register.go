@@ -20,13 +20,13 @@ import (
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
-const registerLong = `Add this host to the DNS: to its own name, the name of its service, and PTR records.
+const registerLong = `Add the addresses of this host to the DNS, under its own name and the name of its service, and add PTR records for them.
 
 The names come from the host's name: in cyberdyne-web-sfo-prod, the pattern {id}-{service}-{env} finds the service
 web. The command adds the addresses of the host to two names, cyberdyne-web-sfo-prod.ZONE and web.ZONE, and adds a PTR record for each address.
 
 By default the command uses a running rota, whose configuration must have a block with ` + "`type: register`" + `. It can also write directly to an
-authoritative name server: with --server to this server, with --direct to the server of the block's publisher. Then the command first reads
+authoritative name server: --server names the server, and --direct uses the server of the block's publisher. Then the command first reads
 the present records from this server. It changes each zone in one update, which the server accepts only if nobody has changed the records
 since. If the records are already right, nothing is written.`
 
@@ -56,8 +56,8 @@ func newHostCommand(ui *console, g *globals, use, short, long string, in bool, e
 	c := &cobra.Command{Use: use, Short: short, Long: long, Example: example, Args: cobra.NoArgs}
 	f := c.Flags()
 	f.StringVar(&o.Name, "name", "", "name of the host (default: this machine's name); only the part before the first dot is used")
-	f.StringArrayVar(&o.Addresses, "address", nil, "address of the host; replaces its others; repeatable\n(default: the addresses from which it reaches the server)")
-	f.StringVar(&o.Interface, "interface", "", "use the first IPv4 and IPv6 address of this interface; replaces its others")
+	f.StringArrayVar(&o.Addresses, "address", nil, "address of the host, which replaces its earlier addresses; repeatable\n(default: the addresses from which it reaches the server)")
+	f.StringVar(&o.Interface, "interface", "", "use the first IPv4 and IPv6 address of this interface, which replace the host's earlier addresses")
 	f.StringVar(&o.Discover, "discover", "", "name of the block with type: register, if there are several")
 	f.BoolVar(&o.Direct, "direct", false, "write to the name server of the block's publisher, without a running rota")
 	f.StringArrayVar(&o.Servers, "server", nil, "write to this authoritative name server, HOST or HOST:PORT; repeatable for servers with the same zones")

@@ -22,7 +22,7 @@ func newReloadCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "reload", Short: "Make the running rota read its configuration file again", Args: cobra.NoArgs,
 		Long: "Make the running rota read its configuration file again. If the file has errors, the command shows them, and nothing changes.\n" +
-			"rota also applies edits by itself. To try one first, save it as FILE.draft.tmp and use --dry-run.",
+			"rota also reloads automatically when the file changes. To preview an edit, save the edited file as FILE.draft.tmp, and use --dry-run.",
 	}
 	dryRun := c.Flags().Bool("dry-run", false, "show what would change, and change nothing")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, _ []string, f format) error {
@@ -81,7 +81,7 @@ func replacedWarning(ctx context.Context, cl *client.Client, hints view.Hints) s
 	if len(names) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("note: clients of %s get the old addresses until a new one is up; `%s` says if none is\n", humanize.Names(names, 3), hints.Command("rota status"))
+	return fmt.Sprintf("note: clients of %s get the old addresses until a new endpoint is up; `%s` shows whether they are still waiting\n", humanize.Names(names, 3), hints.Command("rota status"))
 }
 
 // removedSince describes the removed services that are only in after.

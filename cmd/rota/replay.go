@@ -25,7 +25,7 @@ func newReplayCommand(ui *console, g *globals) *cobra.Command {
 	var since, until, dir string
 	var anonymize bool
 	c := &cobra.Command{
-		Use: "replay [MATCH...]", Short: "Write a past outage as a test",
+		Use: "replay [MATCH...]", Short: "Turn a past outage into a test",
 		Long:    "Write the history of all services, or of those with MATCH, as files for `rota test`." + matchHelp,
 		Example: "  rota replay --since 12h\n  rota replay --since 02:00Z --until 03:30Z --anonymize www.example.org",
 	}
@@ -73,7 +73,7 @@ func saveReplay(ctx context.Context, ui *console, dir string, f replay.Files) er
 		return errors.Join(ui.write(b.String()), fmt.Errorf("the test does not pass as it is written: %w", failed))
 	}
 	if !f.ChecksFailure() {
-		b.WriteString("The test checks no failure: this node has recorded none in that time, or no answer after it. Choose another time, or ask another node.\n")
+		b.WriteString("The test checks no failure: in that period, this node recorded no failure, or no answer after a failure. Choose another time, or ask another node.\n")
 		return ui.write(b.String())
 	}
 	fmt.Fprintf(&b, "The test passes. To try another configuration: rota test --config FILE %s\n", text.ShellWord(test))

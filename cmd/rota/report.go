@@ -22,14 +22,14 @@ import (
 const reportLong = `Report the status of an endpoint whose service has a check of type agent.
 
 rota does not probe such endpoints: they report their own status, or a
-monitoring system does. A report takes effect at once, and is valid for the check's max_age. Then the status is unknown, and the verdict stays.
+monitoring system does. A report takes effect at once, and is valid for the check's max_age. After that time the status is unknown, and the endpoint keeps its last verdict.
 
 On the endpoint's host, use an API token of role agent (ROTA_TOKEN_FILE). The name of the token must be the endpoint's ` + "`agent:`" + ` in the
 configuration. Then SERVICE without an address means all endpoints of the service with this agent. Operators can report for every endpoint.
 
 A report counts for all services that have the same check at the same address; the command lists them.
 
-With policy: {balance: reported}, weights follow the number in --load. Higher is fuller, and all endpoints of the service must use the same unit.
+With policy: {balance: reported}, weights follow the number in --load. A higher number means more load, and all endpoints of the service must use the same unit.
 
 Run the command more often than max_age, for example from a timer, or use --every.`
 
@@ -146,7 +146,7 @@ func tooSeldom(r api.SayReply, every time.Duration) []string {
 	var out []string
 	for _, s := range r.Said {
 		if every >= s.Within {
-			out = append(out, fmt.Sprintf("--every %v is too seldom: the status of %s/%v becomes unknown %v after each report", every, s.Service, s.Address, s.Within))
+			out = append(out, fmt.Sprintf("--every %v is too long an interval: the status of %s/%v becomes unknown %v after each report", every, s.Service, s.Address, s.Within))
 		}
 	}
 	return out

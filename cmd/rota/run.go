@@ -31,8 +31,8 @@ func newRunCommand(ui *console, g *globals) *cobra.Command {
 		Short: "Run rota: check the endpoints, and keep the DNS in sync",
 		Long: "Run a node until SIGTERM or SIGINT. It reloads its configuration on SIGHUP and when the file changes.\n\n" +
 			"If the file has errors, the old configuration stays in use. After a start, the name server answers at once from the\n" +
-			"last state. When the node stops, the records in the DNS stay. --bootstrap and --join do nothing on a member of a\n" +
-			"cluster, so they can stay for later starts.",
+			"last state. When the node stops, the records in the DNS stay. --bootstrap and --join have no effect once the node is a\n" +
+			"member of a cluster, so you can leave them in the command line.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if err := refuseDataDirFlag(c); err != nil {
@@ -50,10 +50,10 @@ func newRunCommand(ui *console, g *globals) *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&begin, "bootstrap", false, "create a cluster like \"rota cluster bootstrap\", unless this node is a member")
-	c.Flags().StringVar(&first, "bootstrap-node", "", "like --bootstrap, but only on the node with this `name`: for nodes that all start with the same arguments. With cluster.tls it joins its cluster, if that exists")
-	c.Flags().BoolVar(&anew, "anew", false, "with --bootstrap: create a new cluster even if the DNS or other nodes know an earlier one")
+	c.Flags().StringVar(&first, "bootstrap-node", "", "like --bootstrap, but only on the node with this `name`, so that all nodes can start with the same arguments. With cluster.tls, that node joins the cluster if it already exists")
+	c.Flags().BoolVar(&anew, "anew", false, "with --bootstrap: create a new cluster even if the DNS or other nodes show that a cluster already exists")
 	c.Flags().StringVar(&token, "join", "", "join a cluster with this `token`, or @FILE, like \"rota cluster join\", unless this node is a member")
-	c.Flags().BoolVar(&replace, "replace", false, "take over from the running rota without losing a query; it keeps running if the configuration has errors")
+	c.Flags().BoolVar(&replace, "replace", false, "take over from the running rota without losing a query; the old process keeps running if the configuration has errors")
 	return c
 }
 

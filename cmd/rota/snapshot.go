@@ -61,7 +61,7 @@ func newRestoreCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "restore FILE|-", Short: "Restore the state from a snapshot", Args: cobra.ExactArgs(1),
 		Long: "Replace the state by a snapshot from a file, or with - from the standard input.\n\n" +
-			"Members, keys and present verdicts stay, and serials continue to grow. On a terminal the command asks for a confirmation.",
+			"The cluster keeps its members, keys and current check results, and zone serials continue to increase. On a terminal the command asks for a confirmation.",
 	}
 	c.Flags().BoolVar(&foreign, "foreign", false, "accept a snapshot of another cluster, or of a lost data directory")
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask")

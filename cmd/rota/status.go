@@ -23,14 +23,14 @@ func newStatusCommand(ui *console, g *globals) *cobra.Command {
 	var detailed bool
 	var nagios pluginFlag
 	c := &cobra.Command{
-		Use: "status [MATCH]", Short: "Show what is wrong, and the status of all services or of one",
+		Use: "status [MATCH]", Short: "Show current problems and the status of the services",
 		Args: func(c *cobra.Command, args []string) error {
 			if nagios.name == "" {
 				return cobra.MaximumNArgs(1)(c, args)
 			}
 			return cobra.NoArgs(c, args)
 		},
-		Long: "Show what is wrong, the worst first, and the status of the node and its services.\n\n" +
+		Long: "Show current problems, the most serious first, and the status of the node and its services.\n\n" +
 			"The exit code is 0 if the status could be read. With --detailed-exitcode it is 3 if a service is not up or has an\n" +
 			"outage, if a failing or stopped publisher leaves wrong records, or if another installation owns a zone. With --nagios\n" +
 			"it is 0 OK, 1 WARNING, 2 CRITICAL or 3 UNKNOWN.\n\n" +
@@ -38,9 +38,9 @@ func newStatusCommand(ui *console, g *globals) *cobra.Command {
 			"--detailed-exitcode the exit code is then 1, and with --nagios it is 3." + matchHelp,
 		Example: "  rota status\n  rota status www.example.org\n  rota status 192.0.2.11\n  rota status --nagios www.example.org",
 	}
-	c.Flags().Var(&nagios, "nagios", "one line and the exit code of a Nagios plugin, for one service or for all")
+	c.Flags().Var(&nagios, "nagios", "act as a Nagios plugin: print one line about one service or all services, and exit with a Nagios code")
 	c.Flags().Lookup("nagios").NoOptDefVal = "true"
-	c.Flags().BoolVar(&detailed, "detailed-exitcode", false, "exit with 3 if a service is not up or has an outage, or clients get other addresses than rota wants")
+	c.Flags().BoolVar(&detailed, "detailed-exitcode", false, "exit with 3 if a service is not up or has an outage, or if the records in the DNS are out of sync")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
 		if nagios.on {
 			return pluginStatus(cmd.Context(), ui, g, strings.Join(append(args, nagios.name), ""))
@@ -139,5 +139,5 @@ func duringOutage(err error) error {
 	if !client.NotRunning(err) {
 		return err
 	}
-	return fmt.Errorf("%w\nclients get the records that other name servers have, and no answer from rota's name server on this machine", err)
+	return fmt.Errorf("%w\nother name servers keep answering with the records that they have; rota's name server on this machine does not answer", err)
 }

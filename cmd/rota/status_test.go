@@ -187,7 +187,7 @@ func TestFirstTwoLines(t *testing.T) {
 			var out, errs bytes.Buffer
 			a := &app{out: &out, err: &errs, getenv: func(string) string { return "" }, version: "v1", now: func() time.Time { return t0 }}
 			code := a.main(t.Context(), append(strings.Fields(command), "--data-dir", t.TempDir()))
-			if code != 1 || !strings.Contains(errs.String(), "start it with `rota run`") || !strings.Contains(errs.String(), "\nclients get the records that other name servers have") {
+			if code != 1 || !strings.Contains(errs.String(), "start it with `rota run`") || !strings.Contains(errs.String(), "\nother name servers keep answering with the records that they have") {
 				t.Errorf("rota %s: exit code %d, %s", command, code, &errs)
 			}
 		}

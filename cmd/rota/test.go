@@ -13,8 +13,8 @@ import (
 func newTestCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "test [FILE...]", Short: "Simulate failures, and show what clients get", Args: cobra.ArbitraryArgs,
-		Long: "Try the failure of each endpoint, site, node, agent and publisher, and of pairs; or run the tests in each FILE.\n" +
-			"The command needs no node, secret or network. The exit code is 3 for a finding or a failed test.",
+		Long: "Simulate the failure of each endpoint, site, node, agent and publisher, alone and in pairs, and show what clients\nwould get. With FILE, run the tests in that file instead.\n" +
+			"The command needs no running rota, no secrets and no network. The exit code is 3 if it finds a problem or a test fails.",
 	}
 	runFiles, runFailures := testFileFlags(c, ui, g), failureFlags(c, ui, g)
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {

@@ -18,10 +18,10 @@ import (
 // failureFlags adds the flags of `rota test` without a file, and returns what runs it.
 func failureFlags(c *cobra.Command, ui *console, g *globals) func(context.Context, format) error {
 	var o failures.Options
-	nodes := c.Flags().StringSlice("nodes", nil, "where the nodes are: a list of `[NAME=]SITE`; an endpoint may stand for SITE; nodes without NAME are called n1, n2 and so on")
-	all := c.Flags().Bool("all", false, "show all findings, and all failures that lose clients")
-	c.Flags().IntVar(&o.Pairs, "pairs", 0, "try at most `N` pairs (default: 20 to 2000, by size)")
-	c.Flags().StringSliceVar(&o.Ignore, "ignore", nil, "accept the findings of `KIND[:NAME]`")
+	nodes := c.Flags().StringSlice("nodes", nil, "where rota's nodes run, as a list of `[NAME=]SITE`; for a node on the same machine as an endpoint, give the endpoint as SITE; nodes without NAME are called n1, n2 and so on")
+	all := c.Flags().Bool("all", false, "show all findings, and every failure that affects clients")
+	c.Flags().IntVar(&o.Pairs, "pairs", 0, "simulate at most `N` pairs of failures (default: 20 to 2000, depending on the size of the configuration)")
+	c.Flags().StringSliceVar(&o.Ignore, "ignore", nil, "do not count findings of this `KIND[:NAME]` as problems")
 	return func(ctx context.Context, f format) (err error) {
 		if o.Pairs < 0 || o.Pairs > failures.MaxPairs {
 			return exitcode.Usagef("--pairs %d: want 0 to %d", o.Pairs, failures.MaxPairs)

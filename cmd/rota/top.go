@@ -39,7 +39,7 @@ type screen struct {
 func newTopCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "top [MATCH]", Short: "Show problems, services and endpoints live in the terminal", Args: cobra.MaximumNArgs(1),
-		Long: "Show problems, services and endpoints live. Keys: a hides what is up, n sorts by name, q quits.\n\n" +
+		Long: "Show problems, services and endpoints live. Press a to hide everything that is up, n to sort by name, and q to quit.\n\n" +
 			"Without a terminal the command prints them once." + matchHelp,
 	}
 	c.RunE = func(cmd *cobra.Command, args []string) error {

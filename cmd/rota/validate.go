@@ -32,7 +32,7 @@ func newValidateCommand(ui *console, g *globals) *cobra.Command {
 		Use: "validate [FILE]", Short: "Check a configuration file, and show all errors", Args: cobra.MaximumNArgs(1),
 		Long: "Read a configuration file like `rota run`, and show all its errors with their lines. If there are none, show which guarantees the DNS of\n" +
 			"each publisher gives. The command starts nothing and uses no network.\n\n" +
-			"Deployment tools often check a copy before they install it: with --as, relative paths in FILE start at the directory of that PATH.",
+			"Deployment tools often check a temporary copy before they install it. Give the final path with --as, so that relative\npaths in FILE are resolved correctly.",
 		Example: "  rota validate\n  rota validate --as /etc/rota/rota.yaml /tmp/rota.yaml.new",
 	}
 	c.Flags().StringVar(&as, "as", "", "read FILE as if it were at this `PATH`")

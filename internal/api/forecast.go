@@ -146,9 +146,9 @@ func (a ForecastAnswer) Lines() (out [][2]string) {
 	case a.KeepsDead():
 		line("answers", "some may FAIL: the dead addresses come last, but resolvers change the order")
 	case a.Failing > 0:
-		line("answers", "%s fail for %s, and at resolvers for up to %s", ShareText(a.Failing), wholeSeconds(a.Recovered), wholeSeconds(a.FailsFor()))
+		line("answers", "%s fail for %s, or for up to %s if a resolver has cached them", ShareText(a.Failing), wholeSeconds(a.Recovered), wholeSeconds(a.FailsFor()))
 	case a.Changes() && len(a.Before) > 0:
-		line("answers", "none fails; resolvers keep the old answer for up to %ds more", a.TTL)
+		line("answers", "all keep working; resolvers may cache the old answer for up to %ds", a.TTL)
 	}
 	for _, why := range a.Why {
 		line("why", "%s", humanize.CheckText(why))

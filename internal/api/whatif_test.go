@@ -139,7 +139,7 @@ func TestForecastInWords(t *testing.T) {
 	}{
 		{ForecastAnswer{Before: a, After: a}, "No answer would change", "[stays a (ams)]"},
 		{ForecastAnswer{Before: a, After: b}, "none would fail", "[now a (ams)] [then b, at once]"},
-		{ForecastAnswer{Before: a, After: b, Changed: late, Recovered: late, Failing: 0.5}, "up to 46s", "[then b, after 16s] [answers 50 % fail for 16s, and at resolvers for up to 46s]"},
+		{ForecastAnswer{Before: a, After: b, Changed: late, Recovered: late, Failing: 0.5}, "up to 46s", "[then b, after 16s] [answers 50 % fail for 16s, or for up to 46s if a resolver has cached them]"},
 		{ForecastAnswer{Before: a, After: append(a, dead...), Failing: 0.5}, "still get DEAD addresses", "some may FAIL"},
 		{ForecastAnswer{Before: b, After: dead, Failing: 1, Remaining: 1}, "still FAIL after 5m", "[stays b DEAD] [answers 100 % FAIL]"},
 	} {

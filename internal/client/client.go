@@ -135,7 +135,7 @@ func (c *Client) Servers() []string {
 
 // StaleText says since when what is shown may be older than the cluster's state.
 func StaleText(since, now time.Time) string {
-	return fmt.Sprintf("what this node knows may be older than the cluster's state, since %s (%s)", since.UTC().Format("2006-01-02 15:04:05Z"), humanize.Span(now.Sub(since)))
+	return fmt.Sprintf("this node may have missed changes in the cluster since %s (%s)", since.UTC().Format("2006-01-02 15:04:05Z"), humanize.Span(now.Sub(since)))
 }
 
 func loopback(host string) bool {
@@ -237,10 +237,10 @@ func (c *Client) Send(ctx context.Context, method, path string, query url.Values
 	}
 	resp, err := c.do(r)
 	if errors.Is(err, errSilent) && method != http.MethodGet {
-		return nil, exitcode.With(exitcode.NoLeader, fmt.Errorf("%w. What was asked for may still be done when it goes on", c.explainSilence()))
+		return nil, exitcode.With(exitcode.NoLeader, fmt.Errorf("%w. The request may still be carried out when the process continues", c.explainSilence()))
 	}
 	if late := net.Error(nil); method != http.MethodGet && errors.As(err, &late) && late.Timeout() && !errors.As(err, new(*net.OpError)) {
-		return nil, exitcode.With(exitcode.NoLeader, fmt.Errorf("%s: not confirmed in time; it may still be done: look with `rota status` and `rota events` before trying again", c.Where))
+		return nil, exitcode.With(exitcode.NoLeader, fmt.Errorf("%s: not confirmed in time; the request may still be carried out, so check `rota status` and `rota events` before trying again", c.Where))
 	}
 	if err != nil {
 		return nil, c.explainDial(err)
@@ -307,13 +307,13 @@ func (c *Client) lives(ctx context.Context) bool {
 
 // explainSilence says what to look at when a process takes connections and does not answer.
 func (c *Client) explainSilence() error {
-	process, look := "its process", "`ps` shows state T or D then"
+	process, look := "its process", "`ps` then shows the state T or D"
 	if lock, err := os.ReadFile(filepath.Join(filepath.Dir(c.Where), "lock")); err == nil && c.base == socketBase {
 		pid := strings.TrimSpace(string(lock))
 		process += " " + pid
-		look = fmt.Sprintf("`ps -o stat= -p %s` shows T (`kill -CONT %s` lets it go on) or D then", pid, pid)
+		look = fmt.Sprintf("`ps -o stat= -p %s` then shows D (disk) or T (stopped; `kill -CONT %s` resumes it)", pid, pid)
 	}
-	return fmt.Errorf("%s takes the connection, but does not answer: %s is stopped, or waits for its disk; %s, and its log what came before", c.Where, process, look)
+	return fmt.Errorf("%s takes the connection, but does not answer: %s is stopped, or waits for its disk; %s, and the log shows what happened before", c.Where, process, look)
 }
 
 // explainToken says how a token is given.
@@ -337,12 +337,12 @@ func (c *Client) explainDial(err error) error {
 	case errors.Is(err, context.Canceled):
 		return err
 	case !c.named && c.guess != nil && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED)):
-		return fmt.Errorf("no rota runs with data directory %s, and whether that is the right one is not known: %w; name it by --data-dir",
+		return fmt.Errorf("no rota runs with data directory %s, which may be the wrong directory: %w; name the right directory with --data-dir",
 			filepath.Dir(c.Where), c.guess)
 	case !c.named && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED)):
-		return notRunning{fmt.Errorf("no rota runs with data directory %s: start it with `%s`, or name another by --data-dir or --addr; if it has just been started, try again in a few seconds", filepath.Dir(c.Where), startCommand(filepath.Dir(c.Where)))}
+		return notRunning{fmt.Errorf("no rota runs with data directory %s: start it with `%s`, or select another node with --data-dir or --addr; if it has just been started, try again in a few seconds", filepath.Dir(c.Where), startCommand(filepath.Dir(c.Where)))}
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED):
-		return fmt.Errorf("nobody answers at %s: start rota there with `rota run`, or name another by --addr", c.Where)
+		return fmt.Errorf("nobody answers at %s: start rota there with `rota run`, or select another node with --addr", c.Where)
 	case errors.Is(err, fs.ErrPermission):
 		return exitcode.With(exitcode.Denied, fmt.Errorf("%s may be used by its owner and group only: use sudo, or --addr with a token", c.Where))
 	}
@@ -395,7 +395,7 @@ func (c *Client) Call(ctx context.Context, method, path string, query url.Values
 		return nil
 	}
 	if err := json.NewDecoder(io.LimitReader(resp.Body, maxReply)).Decode(out); err != nil {
-		return exitcode.With(exitcode.Failed, fmt.Errorf("%s%s answers what this version of the command cannot read: %w", c.Where, path, err))
+		return exitcode.With(exitcode.Failed, fmt.Errorf("%s%s sent an answer that this version of the command cannot read: %w", c.Where, path, err))
 	}
 	return nil
 }

@@ -28,8 +28,8 @@ func TestAnswerThatDoesNotCome(t *testing.T) {
 		code int
 		text string
 	}{
-		http.MethodPost:   {exitcode.NoLeader, "may still be done"},
-		http.MethodDelete: {exitcode.NoLeader, "may still be done"},
+		http.MethodPost:   {exitcode.NoLeader, "may still be carried out"},
+		http.MethodDelete: {exitcode.NoLeader, "may still be carried out"},
 		http.MethodGet:    {exitcode.Failed, "does not answer"},
 	} {
 		_, err := c.request(t.Context(), method, "/api/v1/overrides", nil, nil)
@@ -68,7 +68,7 @@ func TestSilentProcess(t *testing.T) {
 		within time.Duration
 	}{
 		"stopped, asked":   {stopped, http.MethodGet, "process 4711 is stopped", 6 * time.Second},
-		"stopped, ordered": {stopped, http.MethodPost, "may still be done", 6 * time.Second},
+		"stopped, ordered": {stopped, http.MethodPost, "may still be carried out", 6 * time.Second},
 		"slow":             {slow, http.MethodGet, "", 21 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {

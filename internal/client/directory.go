@@ -97,9 +97,9 @@ func (o Options) namedDirectory() (Directory, error) {
 	case isHere:
 		out.Path = localData
 	case doubtful && at == foreignNode:
-		out.Doubt = fmt.Sprintf("this asks the service (%s), not the node in this folder, for %v; --data-dir %s asks it all the same", service, whose, localData)
+		out.Doubt = fmt.Sprintf("this asks the service (%s), not the node in this folder, for %v; to ask that node anyway, use --data-dir %s", service, whose, localData)
 	case doubtful && at == runningNode:
-		out.Doubt = fmt.Sprintf("this asks the service (%s), not the node in this folder; --data-dir %s asks that one", service, localData)
+		out.Doubt = fmt.Sprintf("this asks the service (%s), not the node in this folder; to ask that node, use --data-dir %s", service, localData)
 	case doubtful:
 		out.Doubt = fmt.Sprintf("this asks the service (%s): the node in this folder (%s) does not run", service, localData)
 	}

@@ -158,10 +158,10 @@ func TestDataDirectoryIsGuessed(t *testing.T) {
 		t.Errorf("an error elsewhere in the configuration: %+v, %v", dir, err)
 	}
 	for file, want := range map[string]string{
-		"wrong.yaml":  "wrong.yaml has errors, which `rota validate` shows; name it by --data-dir",
-		"silent.yaml": "silent.yaml has errors, which `rota validate` shows; name it by --data-dir",
-		"list.yaml":   "list.yaml has errors, which `rota validate` shows; name it by --data-dir",
-		"absent.yaml": "absent.yaml: no such file or directory; name it by --data-dir",
+		"wrong.yaml":  "wrong.yaml has errors, which `rota validate` shows; name the right directory with --data-dir",
+		"silent.yaml": "silent.yaml has errors, which `rota validate` shows; name the right directory with --data-dir",
+		"list.yaml":   "list.yaml has errors, which `rota validate` shows; name the right directory with --data-dir",
+		"absent.yaml": "absent.yaml: no such file or directory; name the right directory with --data-dir",
 	} {
 		o := Options{Config: file, Getenv: func(string) string { return "" }}
 		c, err := New(o)

@@ -25,7 +25,7 @@ func (c *Client) Place(ctx context.Context, args []string) (url.Values, error) {
 		return nil, nil
 	}
 	if strings.Trim(args[0], "/") == "" {
-		return nil, exitcode.Usagef("which publisher? %q names none; without it all are meant", args[0])
+		return nil, exitcode.Usagef("which publisher? %q contains no publisher name; leave the argument out to select all publishers", args[0])
 	}
 	var l api.List[status.PublisherStatus]
 	if err := c.Get(ctx, "/api/v1/publishers", nil, &l); err != nil {
@@ -80,7 +80,7 @@ func underWay(p api.Plan) bool {
 // PlanOf finds the plan of a zone, of the publisher that is named or of the only one that has it.
 func (c *Client) PlanOf(ctx context.Context, publisher, zone string) (api.Plan, error) {
 	if zone == "" {
-		return api.Plan{}, exitcode.Usagef("which zone? an empty name is none")
+		return api.Plan{}, exitcode.Usagef("which zone? the name of the zone is empty")
 	}
 	plans, err := c.Plans(ctx, Query(map[string]string{"zone": zone, "publisher": publisher}))
 	if err != nil {
@@ -92,7 +92,7 @@ func (c *Client) PlanOf(ctx context.Context, publisher, zone string) (api.Plan, 
 		for _, p := range plans {
 			names = append(names, p.Publisher)
 		}
-		return api.Plan{}, exitcode.Usagef("%s is kept by several publishers: say which with --publisher, of %s", zone, strings.Join(names, ", "))
+		return api.Plan{}, exitcode.Usagef("%s is managed by several publishers: choose one of %s with --publisher", zone, strings.Join(names, ", "))
 	}
 	return plans[0], nil
 }

@@ -36,7 +36,7 @@ func (c *Client) explainCertificate(err error) error {
 		return nil
 	}
 	if !errors.As(err, new(x509.UnknownAuthorityError)) {
-		return fmt.Errorf("%s: its certificate does not prove who it is: %w", c.Where, wrong.Err)
+		return fmt.Errorf("%s: its certificate could not be verified: %w", c.Where, wrong.Err)
 	}
 	return fmt.Errorf("%s has a certificate of a CA that is not trusted here. If rota made it (api.tls: auto), copy link/ca.crt from the data directory there, "+
 		"and name the copy by the environment variable %s: %s=ca.crt rota --addr %s status", c.Where, trustEnv, trustEnv, c.Where)

@@ -24,8 +24,8 @@ type Try func(check string) (Trial, error)
 const (
 	noteUnverified = "The certificate is not verified, because this machine does not accept it. To verify it, replace `verify: none` by `ca: FILE`."
 	noteRedirect   = "The check sees only a redirect. If an application runs behind it, check one of its pages instead."
-	noteUntrusted  = "An address whose certificate is not accepted gets no clients. For a private certificate, write the check with `ca: FILE` or `verify: none`, as in {type: https, verify: none}."
-	noteBoth       = "Ports 443 and 80 both have a page. Remove the check of a port that clients do not use."
+	noteUntrusted  = "If the check does not accept a server's certificate, that server gets no clients. For a private certificate, write the check with `ca: FILE` or `verify: none`, as in {type: https, verify: none}."
+	noteBoth       = "Ports 443 and 80 both serve a page, so rota checks both. If your clients use only one of these ports, remove the other check."
 )
 
 // page is a check of a web page.

@@ -137,12 +137,12 @@ func (s Service) writeCheck(b *strings.Builder) {
 
 func (s Service) writeTiming(b *strings.Builder) {
 	if s.Fast {
-		fmt.Fprintf(b, "    interval: %v # faster failover, for five times the default's probes; each must end within %[1]v\n", fastInterval)
+		fmt.Fprintf(b, "    interval: %v # faster failover, but five times as many probes as by default; each probe must finish within %[1]v\n", fastInterval)
 	}
 	if s.TTL == lowTTL {
-		fmt.Fprintf(b, "    ttl: %ds # faster failover, for up to six times the default's queries\n", s.TTL)
+		fmt.Fprintf(b, "    ttl: %ds # faster failover, but up to six times as many DNS queries as by default\n", s.TTL)
 	} else if s.TTL != 0 {
-		fmt.Fprintf(b, "    ttl: %ds # a hosted DNS may refuse a lower one, or charge for the queries\n", s.TTL)
+		fmt.Fprintf(b, "    ttl: %ds # a hosted DNS may refuse a lower TTL, or charge for the extra queries\n", s.TTL)
 	}
 }
 

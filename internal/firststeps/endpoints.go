@@ -31,7 +31,7 @@ func (s *Service) SetEndpoints(inDNS, main, standbys []netip.Addr) (notes []stri
 	}
 	notes = append(s.familyNotes("IPv4", netip.Addr.Is6, inDNS), s.familyNotes("IPv6", netip.Addr.Is4, inDNS)...)
 	if s.mayPanic() {
-		notes = append(notes, "If most servers fail, clients also get dead ones, so that the others are not overloaded. See fail_open_below in the file.")
+		notes = append(notes, "If most servers fail, rota also keeps the failed servers in the DNS, so that the remaining servers are not overloaded. See fail_open_below in the file.")
 	}
 	return notes, nil
 }
@@ -55,9 +55,9 @@ func (s *Service) familyNotes(family string, isOther func(netip.Addr) bool, inDN
 	}
 	switch {
 	case len(main) == 0 && len(all) > 0:
-		notes = append(notes, fmt.Sprintf("Only the standby has %s, so it always gets these clients: add the main server's address with --endpoint.", family))
+		notes = append(notes, fmt.Sprintf("Only the standby has %s, so %[1]s clients always go to the standby: add the main server's address with --endpoint.", family))
 	case len(all) == 1:
-		notes = append(notes, fmt.Sprintf("With one %s address, these clients cannot fail over: add another with --standby.", family))
+		notes = append(notes, fmt.Sprintf("With one %s address, rota cannot fail over %[1]s clients: add a second address with --standby.", family))
 	}
 	return notes
 }

@@ -52,12 +52,12 @@ func fault(text, cure string) []Finding { return []Finding{{Fault: true, Text: t
 
 // failoverFindings says why a service would not fail over. It is a fault only if a failover is meant, and the return of a host would not help.
 func (r *Round) failoverFindings(v *rota.Service) ([]Finding, error) {
-	const noneUp = "no endpoint passes its checks, so rota cannot tell a dead one from the others"
+	const noneUp = "no endpoint passes its checks, so rota cannot tell a failed server from a working server"
 	switch n := r.tally(v); {
 	case len(v.Endpoints) == 0:
 		return doubt("it has no endpoint yet", ""), nil
 	case v.Disabled:
-		return doubt("it is disabled, so its answer stays", ""), nil
+		return doubt("the service is disabled, so its answer does not change", ""), nil
 	case n.checked == 0:
 		return doubt("it has no required check, so rota notices no failure", "add one, such as `check: https://{}/`"), nil
 	case n.down == n.checked && n.untrusted > 0:
@@ -67,11 +67,11 @@ func (r *Round) failoverFindings(v *rota.Service) ([]Finding, error) {
 	case n.down == n.checked:
 		return doubt("no endpoint passes its checks now, as seen from this machine", "start the servers, or correct the check or the firewall; `rota check NAME -v` has details"), nil
 	case n.untrusted > 0 && n.untrusted == len(v.Endpoints)-1:
-		return fault("only one endpoint has a certificate that the check accepts, so no other can take over", certificateCure), nil
+		return fault("only one endpoint has a certificate that the check accepts, so no other endpoint can take over", certificateCure), nil
 	case n.unknown > 0: // checkFindings names them
 		return nil, nil
 	case v.Policy.ExpectUp > 0:
-		return []Finding{{Text: "a change of the primary was not tried: with expect_up, the servers choose it"}}, nil
+		return []Finding{{Text: "a change of the primary was not tried, because with expect_up the servers choose the primary themselves"}}, nil
 	default:
 		return r.selectionFindings(v, n)
 	}
@@ -90,9 +90,9 @@ func (r *Round) selectionFindings(v *rota.Service, n tally) ([]Finding, error) {
 	case len(always) == 0:
 		return doubt(text+", because too few endpoints are up now", ""), nil
 	case replaced == 0 && n.checked == len(v.Endpoints) && hasSpare(v) && !v.IsPlaced():
-		return fault(text+", even if all other endpoints are up", "`rota test` names the setting"), nil
+		return fault(text+", even if all other endpoints are up", "`rota test` names the setting that prevents the failover"), nil
 	}
-	return doubt(text, "each endpoint needs a check, and another endpoint of its address family; `rota test` has details"), nil
+	return doubt(text, "each endpoint needs a check, and a second endpoint with the same IP version to fail over to; `rota test` has details"), nil
 }
 
 // hasSpare reports whether a service has two addresses of one family.

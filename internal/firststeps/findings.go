@@ -80,9 +80,9 @@ func Port(key, address string, err error, holder Process) []Finding {
 		}
 	case errors.Is(err, syscall.EACCES), errors.Is(err, syscall.EPERM):
 		f.Text = "this user may not listen on a port below 1024"
-		f.Cure = "use the systemd unit, which may, or run `setcap cap_net_bind_service=+ep` on the program"
+		f.Cure = "use the systemd unit, which has this permission, or run `setcap cap_net_bind_service=+ep` on the program"
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		f.Text, f.Cure = "this machine does not have the address", "use one that `ip address` shows"
+		f.Text, f.Cure = "this machine does not have the address", "use an address that `ip address` shows"
 	default:
 		f.Text, f.Cure = humanize.NetworkError(err), "correct the address"
 	}
@@ -102,7 +102,7 @@ func Clock(server string, ahead time.Duration) []Finding {
 		way = "behind"
 	}
 	return []Finding{{
-		Fault: true, About: "clock", Text: fmt.Sprintf("the clock of the name server of %s is %s %s the one here; at %v it refuses updates", server, humanize.Span(ahead.Abs()), way, maxClockDifference),
+		Fault: true, About: "clock", Text: fmt.Sprintf("the clock of the name server of %s is %s %s this machine's clock; the server refuses updates if the difference reaches %v", server, humanize.Span(ahead.Abs()), way, maxClockDifference),
 		Cure: "set both clocks by NTP, such as with `timedatectl set-ntp true`",
 	}}
 }
@@ -146,9 +146,9 @@ func TTLChange(from, to uint32) string {
 	span := func(ttl uint32) string { return humanize.Span(time.Duration(ttl) * time.Second) }
 	text := fmt.Sprintf("rota will change the TTL from %s to %s", span(from), span(to))
 	if to < from {
-		text += ": faster failover, more queries"
+		text += ", which gives a faster failover but more queries"
 	}
-	return text + fmt.Sprintf(". To keep it, set ttl: %d", from)
+	return text + fmt.Sprintf(". To keep the old TTL, set ttl: %d", from)
 }
 
 // TTLs notes the records of a zone whose TTL is not the wanted one. Names with the same change share a finding.
@@ -205,7 +205,7 @@ func DS(zone rota.Name, records []dnssec.DS, keys []dnssec.PublicKey, signed boo
 		return nil
 	}
 	f := Finding{
-		Fault: true, About: "zone " + zone.Short(), Cure: "write the file of that key at dnssec.key, or remove the DS record",
+		Fault: true, About: "zone " + zone.Short(), Cure: "set dnssec.key to the file of that key, or remove the DS record",
 		Text: fmt.Sprintf("the zone above has a DS record for key %d, which was not found here, and validating resolvers refuse answers without it", records[0].Tag),
 	}
 	if signed && len(keys) == 0 { // another node may have it, or the data directory that systemd gives to the service

@@ -101,7 +101,7 @@ func (r *Round) checkFindings(v *rota.Service) []Finding {
 			found, f := r.results[e.Target(u).ID], Finding{About: e.Address.String()}
 			switch {
 			case u.Unresolved():
-				f.Doubt, f.Text = !u.Observe, "could not be tried: no address is known of the monitor "+u.MonitorName.Short()
+				f.Doubt, f.Text = !u.Observe, "could not be tried: rota knows no address for the monitor "+u.MonitorName.Short()
 				if f.Doubt {
 					f.Text += "; without a result, a new endpoint stays out of the answer while another one is up"
 				}

@@ -89,7 +89,7 @@ func (s ServerSetup) Steps() string {
 		steps := w.steps(s, w.keyFile)
 		if s.Key.New && s.Key.File != w.keyFile {
 			to := text.ShellWord(s.Key.File)
-			steps = append(steps, step{"Copy the key to rota's machine. If that is the same one:", "test -e " + to + " || install -D -m 0600 " + w.keyFile + " " + to})
+			steps = append(steps, step{"Copy the key to the machine that runs rota. If rota runs on this machine, use:", "test -e " + to + " || install -D -m 0600 " + w.keyFile + " " + to})
 		}
 		for i, lines := range steps {
 			fmt.Fprintf(&b, "\n# %d. %s\n", i+1, strings.Join(lines, "\n"))
@@ -99,7 +99,7 @@ func (s ServerSetup) Steps() string {
 }
 
 // ifKeyUnknown begins the step for a key that rota has already. Its file may be in the format of another server, so it cannot simply be included.
-const ifKeyUnknown = "If the server does not have rota's key yet, add it, with its secret for SECRET"
+const ifKeyUnknown = "If the server does not have rota's key yet, add the key (replace SECRET by its secret)"
 
 // makeKey writes the output of a command into a new file that only root and the server's group can read.
 func makeKey(command, file, group string) step {
@@ -121,7 +121,7 @@ func (s ServerSetup) bind(keyFile string) []step {
 		}
 	}
 	for _, g := range s.Grants {
-		policy := step{fmt.Sprintf("Add inside zone %q. If it has update-policy, add only the grants; if allow-update, only `key %s;`:", g.Zone.Short(), k.Name), "update-policy {"}
+		policy := step{fmt.Sprintf("Add inside zone %q. If the zone already has an update-policy, add only the grant lines. If it has allow-update, add only `key %s;` to that list:", g.Zone.Short(), k.Name), "update-policy {"}
 		for _, name := range g.Names {
 			policy = append(policy, fmt.Sprintf("  grant %s name %s A AAAA CNAME;", k.Name, name))
 		}
@@ -139,7 +139,7 @@ func (s ServerSetup) bind(keyFile string) []step {
 func (s ServerSetup) knot(keyFile string) []step {
 	k := s.Key
 	steps := []step{{ifKeyUnknown + ", at the top of knot.conf:", "key:", "  - id: " + k.Name, "    algorithm: " + k.Algorithm, "    secret: SECRET"}}
-	acl := step{"Add to /etc/knot/knot.conf, above templates and zones (if it has this acl, add the names to it):"}
+	acl := step{"Add to /etc/knot/knot.conf, above templates and zones (if this acl exists already, add the names to it):"}
 	if k.New {
 		steps = []step{makeKey("keymgr -t "+text.ShellWord(k.Name)+" "+k.Algorithm, keyFile, "knot")}
 		acl = append(acl, "include: "+keyFile)
@@ -158,7 +158,7 @@ func (s ServerSetup) knot(keyFile string) []step {
 	steps = append(steps, append(acl, "acl:", "  - id: rota", "    key: "+k.Name, "    action: update", "    update-type: ["+types+"]",
 		"    update-owner: name", "    update-owner-match: "+match, "    update-owner-name: ["+strings.Join(owners, ", ")+"]"))
 	for _, g := range s.Grants {
-		steps = append(steps, step{"Add to the zone " + g.Zone.Short() + " (also list each acl that it or its template has):", "    acl: [rota]"})
+		steps = append(steps, step{"Add to the zone " + g.Zone.Short() + " (also list each acl that the zone or its template already uses):", "    acl: [rota]"})
 	}
 	return append(steps, step{"Reload:", "knotc reload"})
 }
@@ -178,8 +178,8 @@ func (s ServerSetup) powerDNS(keyFile string) []step {
 		}
 	}
 	allow := step{
-		"Allow signed updates. The key can change the whole zone. If other programs update it: unsigned updates",
-		"# are then refused, and all its keys work from any address, unless you write rota's for 0.0.0.0/0 ::/0.",
+		"Allow signed updates. The key can change the whole zone. If other programs update the zone, note that unsigned updates",
+		"# are then refused, and that all keys of the zone work from any address. To prevent the latter, replace 0.0.0.0/0 ::/0 by rota's address.",
 	}
 	for _, g := range s.Grants {
 		zone := text.ShellWord(g.Zone.Short())

@@ -98,7 +98,7 @@ func readyStep(e status.EndpointView, known time.Time, planOf func(publisher, se
 			continue
 		}
 		text := "in rota's answer; " + map[string]string{
-			"pending": "not yet in the DNS", "held": "held back by a safety limit, not in the DNS", "unread": "rota has not read it yet in the DNS",
+			"pending": "not yet in the DNS", "held": "held back by a safety limit, not in the DNS", "unread": "rota has not yet read the DNS",
 			"leaving": "about to be removed from the DNS",
 		}[p.State] + " of publisher " + p.Publisher
 		if plan != nil && len(plan.Reasons) > 0 {

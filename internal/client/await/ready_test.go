@@ -23,7 +23,7 @@ func TestReadyStep(t *testing.T) {
 		done bool
 		want string
 	}{
-		{nil, false, "rota has not read it yet in the DNS of publisher bind"},
+		{nil, false, "rota has not yet read the DNS of publisher bind"},
 		{&api.Plan{Unchanged: []rota.RRset{has}}, true, "READY"},
 		{&api.Plan{Changes: []rota.Change{{Old: has, New: lacks}}}, true, "READY"},
 		{&api.Plan{Changes: []rota.Change{{Old: lacks, New: has}}}, false, "of publisher bind"},

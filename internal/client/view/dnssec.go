@@ -17,7 +17,7 @@ var trustTexts = map[dnssec.Trust]string{
 	dnssec.TrustNoDS:     "no DS at the parent, so resolvers do not validate it",
 	dnssec.TrustWrongDS:  "BROKEN: the parent has a DS without a key, so validating resolvers answer SERVFAIL",
 	dnssec.TrustNoParent: "not delegated, so resolvers need its key as a trust anchor",
-	dnssec.TrustUnknown:  "unknown: no server of the parent was seen",
+	dnssec.TrustUnknown:  "unknown: rota has no answer from a name server of the parent zone",
 }
 
 // WriteSignedZone writes a zone for `rota dnssec status`.

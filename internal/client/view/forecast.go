@@ -22,7 +22,7 @@ func WriteForecast(b *strings.Builder, f *api.Forecast) {
 		}
 	}
 	if more := len(f.Answers) - len(shown) + f.More; more > 0 {
-		fmt.Fprintf(b, "\n%s, none worse; `-o json` has up to %d\n", humanize.Count(more, "more answer"), api.MaxForecastAnswers)
+		fmt.Fprintf(b, "\nThe list shows the worst cases, and leaves out %s; `-o json` shows up to %d\n", humanize.Count(more, "more answer"), api.MaxForecastAnswers)
 	}
 	if notes := f.AllNotes(); len(notes) > 0 {
 		fmt.Fprintf(b, "\nnote: %s\n", strings.Join(notes, "\nnote: "))

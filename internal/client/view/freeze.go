@@ -13,7 +13,7 @@ import (
 func WriteFreeze(b *strings.Builder, f *status.FreezeView) {
 	emphasize := func(x *rota.Freeze) string { return strings.Replace(x.String(), "frozen", "FROZEN", 1) }
 	if f.Cluster != nil {
-		fmt.Fprintf(b, "%s\n  results of checks and the passing of time change no answer until `rota thaw`\n", emphasize(f.Cluster))
+		fmt.Fprintf(b, "%s\n  answers do not change automatically, even if a check fails, until you run `rota thaw`\n", emphasize(f.Cluster))
 	}
 	if f.Node != nil {
 		fmt.Fprintf(b, "only this node: %s\n  it writes to no DNS, and the answers of its name server do not change until `rota thaw` on this node\n", emphasize(f.Node))

@@ -172,7 +172,7 @@ func (h *Headline) clientsText(concerned []status.ServiceView, named bool) strin
 	text := worst.Service + ": " + clientsGet(&worst)
 	switch more := status.CountServices(concerned) - 1; {
 	case more > 0 && len(other) > 0:
-		text += fmt.Sprintf("; clients of %s get other addresses than rota wants, too", humanize.Count(more, "more service"))
+		text += fmt.Sprintf("; the DNS is also out of sync for %s", humanize.Count(more, "more service"))
 	case more > 0:
 		text += "; the same problem in " + humanize.Count(more, "more service")
 	}

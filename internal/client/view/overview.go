@@ -106,7 +106,7 @@ func (o *Overview) Write(b *strings.Builder, hints Hints, now time.Time) {
 		if len(c.YieldsTo) > 0 {
 			fmt.Fprintf(b, "publishers: this cluster writes to no DNS, because another cluster does\n")
 		} else if slices.ContainsFunc(o.Publishers.Items, func(p status.PublisherStatus) bool { return p.Alone }) {
-			fmt.Fprintf(b, "publishers: no leader decides, so this node writes to those with without_leader: failover\n")
+			fmt.Fprintf(b, "publishers: there is no leader, so this node writes to the publishers that have `without_leader: failover`\n")
 		} else if c.Leader == "" {
 			fmt.Fprintf(b, "publishers: NO LEADER, so nobody writes to the DNS, and its records do not change\n")
 		} else {
@@ -203,7 +203,7 @@ func TotalsText(all []status.ServiceView) string {
 		dead += (1 + all[i].Similar) * len(all[i].Dead)
 	}
 	if dead > 0 {
-		text += fmt.Sprintf("; %d answered in spite of failing checks", dead)
+		text += fmt.Sprintf("; %d still in the DNS in spite of failing checks", dead)
 	}
 	return text
 }
@@ -237,7 +237,7 @@ func (o *Overview) writeServices(b *strings.Builder, items []status.ServiceView,
 			t.Note(u)
 		}
 		if len(s.Trials) > 0 {
-			t.Note("on trial, because no endpoint has passed it yet: " + strings.Join(s.Trials, ", "))
+			t.Note("checks on trial (ignored until an endpoint passes them): " + strings.Join(s.Trials, ", "))
 		}
 	}
 	t.Write(b, true, true)

@@ -81,7 +81,7 @@ func WritePlans(b *strings.Builder, plans []api.Plan) {
 		}
 		for _, s := range p.Unmanaged {
 			for _, d := range s.Data {
-				row(s.Key(), "!", d, "not managed: it stays, and gets no failover")
+				row(s.Key(), "!", d, "not managed by rota: the record stays, and gets no failover")
 			}
 		}
 		for _, s := range p.Unchanged {
@@ -100,7 +100,7 @@ func WritePlans(b *strings.Builder, plans []api.Plan) {
 	}
 	switch {
 	case len(plans) == 0:
-		text = "There is nothing to write. Either only rota's own name server has services, or no service has its first verdicts yet; see `rota status`."
+		text = "There is nothing to write. Either all services use rota's own name server, or their first checks have not finished yet; see `rota status`."
 	case len(unread) == len(plans) && len(t.rows) == 0:
 		text = "No DNS could be read, so the changes are unknown."
 	case len(unread) > 0:

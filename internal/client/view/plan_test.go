@@ -14,10 +14,10 @@ func TestPlanUnread(t *testing.T) {
 	bad := api.Plan{Publisher: "bind", Zone: "example.org.", Error: "refused"}
 	good := api.Plan{Publisher: "cf", Zone: "example.net."}
 	for want, plans := range map[string][]api.Plan{
-		"No DNS could be read, so the changes are unknown.\n":                                                                                        {bad},
-		"0 to remove, 0 to add, 0 unchanged. Not included, because they could not be read: bind example.org.\n":                                      {bad, good},
-		"0 to remove, 0 to add, 0 unchanged.\n":                                                                                                      {good},
-		"There is nothing to write. Either only rota's own name server has services, or no service has its first verdicts yet; see `rota status`.\n": nil,
+		"No DNS could be read, so the changes are unknown.\n":                                                                                          {bad},
+		"0 to remove, 0 to add, 0 unchanged. Not included, because they could not be read: bind example.org.\n":                                        {bad, good},
+		"0 to remove, 0 to add, 0 unchanged.\n":                                                                                                        {good},
+		"There is nothing to write. Either all services use rota's own name server, or their first checks have not finished yet; see `rota status`.\n": nil,
 	} {
 		var b strings.Builder
 		WritePlans(&b, plans)

@@ -34,7 +34,7 @@ func WriteReplacements(b *strings.Builder, p api.Plan) {
 			}
 		}
 	}
-	b.WriteString("\nBesides that, the import replaces routing records of the provider:\n")
+	b.WriteString("\nThe import also replaces routing records of the provider:\n")
 	t.Write(b, true, false)
 }
 

@@ -34,7 +34,7 @@ func wantedOf(s *status.ServiceView) []string {
 }
 
 // notKnown stands for the addresses in a DNS that was never read.
-const notKnown = "what the DNS has (not known)"
+const notKnown = "the records in the DNS (not known)"
 
 // ClientsOf returns what clients of a service get. Nodes of earlier versions do not say it, and those that do not lead do not know it: then it is the answer.
 func ClientsOf(s *status.ServiceView) []string {
@@ -74,8 +74,8 @@ func panicText(s *status.ServiceView) string {
 	}{
 		{selection.ModeFallback, "so clients get the fallback"},
 		{selection.ModeNone, "so clients get no address (on_all_down: none)"},
-		{selection.ModeAll, "so clients get all endpoints, also those that are down"},
-		{selection.ModeKeep, "so clients still get the last good answer, also addresses that are down"},
+		{selection.ModeAll, "so clients get all endpoints, including those that are down"},
+		{selection.ModeKeep, "so clients still get the last good answer, including addresses that are down"},
 	} {
 		if s.ModeA != x.mode && s.ModeAAAA != x.mode {
 			continue
