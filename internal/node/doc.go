@@ -6,11 +6,12 @@
 //   - Start, stop, and the tasks of the leader: node.go, environment.go, parts.go, leader.go
 //   - Where events come from, and which state counts: mode.go, ownlog.go, stalls.go, states.go
 //   - Restarts and backups: restart.go, storedzones.go, backup.go
-//   - The configuration in force: reload.go, editedconfig.go, editedlog.go, editedwhen.go, editedzones.go
-//   - Services from files, Kubernetes, host names and the API: discovery.go, requests.go, editedsources.go
+//   - The configuration in use, which package configfile keeps: currentconfig.go, reload.go
+//   - Services from files, Kubernetes, host names and the API: discovery.go, sourceplan.go, requests.go, editedsources.go
 //   - Keys of signed zones: dnssec.go
 //   - Votes: probing.go, reports.go, contact.go, vantages.go
 //   - Answers: publishers.go, pair.go, betterleader.go, nameserver.go, updates.go, transfers.go, serials.go, freeze.go, local*.go
+//   - Whether this node could write a failover: trials.go, trialtroubles.go
 //   - What name servers really answer: dnswatch.go, ownzones.go, parentds.go, traffic.go
 //   - What people see: api.go, whatif.go, acme.go, status.go, readiness.go, metrics.go, history.go, incidents.go, replay.go, notify*.go
 //   - Election by a Lease: lease*.go, standbyrequests.go

@@ -37,7 +37,7 @@ func (in *situation) geoIPProblems() []Finding {
 	case db == nil:
 		return nil
 	case db.Error != "":
-		meanwhile := "The last good one stays in use."
+		meanwhile := "The last valid database stays in use."
 		if db.Hash == "" {
 			meanwhile = unlocated
 		}
@@ -64,7 +64,7 @@ func (in *situation) siteVantageProblems() []Finding {
 		if voters := len(site.Vantages) - len(unknown); len(unknown) > 0 && voters < rota.MinRegionVantages {
 			p := Problem{Kind: problemNode, Level: LevelNote, Subject: "site " + site.Name, Next: "rota get vantages", OnlyPlace: true}
 			p.addCause(fmt.Sprintf("It has %s with a vote, and needs %d.", humanize.Count(voters, "vantage"), rota.MinRegionVantages))
-			p.addEffect("So its clients do not leave a site that only they cannot reach.")
+			p.addEffect("So rota cannot move the clients of this site away from a site that is unreachable only for them.")
 			p.addAdvice(fmt.Sprintf("Add %s to the cluster, or correct sites.%s.vantages.", humanize.Names(unknown, maxNamed), site.Name))
 			out = append(out, Finding{Problem: p, TroubleKind: "site_vantages"})
 		}
@@ -159,9 +159,12 @@ func (in *situation) pathProblems(services iter.Seq[*rota.Service]) []Finding {
 			}
 		}
 		out = append(out, Finding{Problem: p, write: func(p *Problem) {
-			get := "get " + sitesText(sitesIn(x.of, in.state.RecordsFor(x.of.Name, b.place)))
+			get := getOrShouldGet(in.view.isWritten(x.of)) + " " + sitesText(sitesIn(x.of, in.state.RecordsFor(x.of.Name, b.place)))
 			if b.inUse {
 				get = "still get " + answeredAs(b.to)
+			}
+			if b.inUse && !in.view.isWritten(x.of) {
+				get = "may " + get
 			}
 			in.view.writePath(p, b)
 			p.addEffect(fmt.Sprintf("For %s, %s %s.", name, clientsOf(in.state.Catalog().SiteMap(), []rota.Place{b.place}), get))
@@ -196,7 +199,7 @@ func (v *evidence) writePath(p *Problem, b *brokenPath) {
 	}
 	if silent := by[rota.Unknown]; len(silent) > 0 && len(by[rota.Down]) <= len(votes)/2 {
 		names := humanize.Names(silent, maxNamed)
-		p.addCause("No vote comes from " + names + ", and that prevents the return.")
+		p.addCause("No vote comes from " + names + ", so the clients cannot move back.")
 		p.addAdvice(fmt.Sprintf("Bring %s back (see `rota get vantages`), or change sites.%s.vantages and reload.", names, b.from.Name))
 	}
 }
@@ -227,9 +230,13 @@ func (in *situation) moves(services ...serviceTrouble) string {
 			targets, moved[to] = append(targets, to), append(moved[to], p)
 		}
 	}
+	goTo := " now go to "
+	if !in.view.isWritten(t.Service) {
+		goTo = " should now go to "
+	}
 	var parts []string
 	for _, to := range humanize.Distinct(targets) {
-		parts = append(parts, clientsOf(sites, moved[to])+" now go to "+to)
+		parts = append(parts, clientsOf(sites, moved[to])+goTo+to)
 	}
 	if len(parts) > 0 && len(services)+len(t.others) > 1 {
 		parts[0] = "for " + t.Name.Short() + " " + parts[0]
