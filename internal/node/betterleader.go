@@ -192,22 +192,28 @@ func (h *handover) serveReach(w http.ResponseWriter, r *http.Request) {
 	})(w, r)
 }
 
-// tryDNS tries all publishers of this node now. A publisher whose trial does not end in time counts as unreachable.
+// tryDNS tries the publishers of this node now. A publisher whose trial does not end in time counts as unreachable.
+//
+// A leader may ask every ten seconds for weeks, for example about a mistyped name that no node can write. So this node
+// first tries what the leader has lost, and tries its other publishers only if it can do better there.
 func (h *handover) tryDNS(ctx context.Context, lost url.Values) dnsReach {
 	ctx, cancel := context.WithTimeout(ctx, tryDNSTimeout)
 	defer cancel()
-	publishers := h.current.Load().publishers
-	answered := make([]bool, len(publishers))
-	var tries sync.WaitGroup
-	for i, p := range publishers {
-		tries.Go(func() { answered[i] = h.tryPublisher(ctx, p, lost) })
-	}
-	tries.Wait()
-	var results trialResults
-	for i, p := range publishers {
-		if answered[i] && h.frozen() == "" {
-			results.Publishers = append(results.Publishers, p.AccessReport())
+	var asked, others []*publish.Publisher
+	for _, p := range h.current.Load().publishers {
+		if lost.Has(p.Name()) || len(lost) == 0 { // an older leader does not say what it has lost
+			asked = append(asked, p)
+		} else {
+			others = append(others, p)
 		}
+	}
+	var results trialResults
+	if h.frozen() == "" {
+		results.Publishers = h.tryPublishers(ctx, asked, lost)
+	}
+	mayHelp := func(r publish.AccessReport) bool { return !failsInAll(r, zonesOf(lost, r.Publisher)) }
+	if slices.ContainsFunc(results.Publishers, mayHelp) {
+		results.Publishers = append(results.Publishers, h.tryPublishers(ctx, others, lost)...)
 	}
 	out := dnsReach{Reach: results.reach(), Unreachable: []string{}}
 	for _, name := range h.trials.namedByServices() {
@@ -218,17 +224,53 @@ func (h *handover) tryDNS(ctx context.Context, lost url.Values) dnsReach {
 	return out
 }
 
+// tryPublishers tries publishers at the same time, and returns the reports of those whose trials have ended.
+func (h *handover) tryPublishers(ctx context.Context, publishers []*publish.Publisher, lost url.Values) []publish.AccessReport {
+	answered := make([]bool, len(publishers))
+	var tries sync.WaitGroup
+	for i, p := range publishers {
+		tries.Go(func() { answered[i] = h.tryPublisher(ctx, p, lost) })
+	}
+	tries.Wait()
+	var reports []publish.AccessReport
+	for i, p := range publishers {
+		if answered[i] {
+			reports = append(reports, p.AccessReport())
+		}
+	}
+	return reports
+}
+
 // tryPublisher reports whether the publisher's AccessReport is complete.
 func (h *handover) tryPublisher(ctx context.Context, p *publish.Publisher, lost url.Values) bool {
 	options := h.trials.optionsFor(p)
-	for _, text := range lost[p.Name()] {
-		if zone, err := rota.ParseName(text); err == nil && text != "" && len(options.Zones) < maxAskedZones {
-			options.Zones = append(options.Zones, zone)
-		}
+	options.Zones = zonesOf(lost, p.Name())
+	if failsInAll(p.AccessReport(), options.Zones) { // the regular trials notice when that ends
+		return true
 	}
 	if p.Try(ctx, options) != nil {
 		return false
 	}
-	mayBeLost := lost.Has(p.Name()) || len(lost) == 0 // an older leader does not say what it has lost
-	return !mayBeLost || p.ScriptAnswers(ctx)
+	mayBeLost := lost.Has(p.Name()) || len(lost) == 0
+	return !mayBeLost || p.ScriptAnswers(ctx, options.Zones)
+}
+
+// zonesOf returns the zones of a publisher that a leader has asked about.
+func zonesOf(lost url.Values, publisher string) (zones []rota.Name) {
+	for _, text := range lost[publisher] {
+		if zone, err := rota.ParseName(text); err == nil && text != "" && len(zones) < maxAskedZones {
+			zones = append(zones, zone)
+		}
+	}
+	return zones
+}
+
+// failsInAll reports whether each of the zones has a confirmed fault. It is false without zones.
+func failsInAll(r publish.AccessReport, zones []rota.Name) bool {
+	for _, zone := range zones {
+		if !slices.ContainsFunc(r.Faults, func(f publish.Fault) bool { return f.Zone == zone && f.Confirmed }) {
+			return false
+		}
+	}
+	return len(zones) > 0
 }

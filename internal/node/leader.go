@@ -79,7 +79,6 @@ func (n *Node) watchLeaderTrouble(ctx context.Context) error {
 		began := time.Now()
 		if n.Leads() {
 			found = n.api.Reader.View().LeaderTroubles()
-			found = append(found, n.own.Load().trials.leaderTroubles()...)
 		}
 		n.leaderTrouble.Store(&found)
 		wait = max(leaderTroubleEvery, 20*time.Since(began)) // with very many services, it takes a small part of the time

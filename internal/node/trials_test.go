@@ -99,7 +99,8 @@ func (m *member) reloadWith(text string) {
 func (m *member) warnsOf(kind, words string) string {
 	var nodes []string
 	for _, t := range m.clusterStatus().Troubles {
-		if t.Kind != kind || !strings.Contains(t.Text(), words) {
+		isOfLeader := kind == troubleCannotWrite && t.Kind == "leader_cannot_write" // it has a failing zone
+		if (t.Kind != kind && !isOfLeader) || !strings.Contains(t.Text(), words) {
 			continue
 		}
 		if t.Node == "" {

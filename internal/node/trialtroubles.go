@@ -8,6 +8,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // The kinds of troubles with publishers. The subject of each begins with the publisher's name.
@@ -17,56 +18,50 @@ const (
 	troublePublisherDiffers = "publisher_differs"
 )
 
-// troubles says why this node could not write a failover. It leaves out what the leader shows as a failing zone.
+// troubles says why this node could not write a failover.
 func (t *trials) troubles() []rota.Trouble {
-	own, _ := t.results().troubles(t.name, t.leads())
+	out := t.results().troubles(t.name, t.leads())
 	if t.clustered {
-		own = append(own, differenceTroubles(t.members.PublisherModes())...)
+		out = append(out, differenceTroubles(t.members.PublisherModes())...)
 	}
-	return own
+	return out
 }
 
-// leaderTroubles returns what troubles leaves out. Other nodes do not see the zones of the leader, so they get these.
-func (t *trials) leaderTroubles() []rota.Trouble {
-	_, shownAsZones := t.results().troubles(t.name, true)
-	return shownAsZones
-}
-
-// troubles returns at most one trouble for each publisher. A leader shows some of the faults as failing zones. The
-// texts name the node, because the summary of `rota status` on another node shows only the text.
-func (r trialResults) troubles(node string, leads bool) (own, shownAsZones []rota.Trouble) {
-	add := func(trouble rota.Trouble, hasFailingZone bool) {
-		if leads && hasFailingZone {
-			shownAsZones = append(shownAsZones, trouble)
-		} else {
-			own = append(own, trouble)
+// troubles returns at most one trouble for each publisher. It leaves out what a leader shows as a failing zone, and
+// tells the other nodes by status.View.LeaderTroubles. The texts name the node, because the summary of `rota status` on
+// another node shows only the text.
+func (r trialResults) troubles(node string, leads bool) (out []rota.Trouble) {
+	if !leads {
+		for _, name := range r.Missing {
+			out = append(out, rota.Trouble{
+				Kind: troublePublisherMissing, Subject: name,
+				Cause: fmt.Sprintf("node %s could not write a failover, because services name the publisher %s, "+
+					"which its configuration lacks", node, name),
+				Advice: "copy the newest configuration file to that node, and run `rota reload` there",
+			})
 		}
-	}
-	for _, name := range r.Missing {
-		add(rota.Trouble{
-			Kind: troublePublisherMissing, Subject: name,
-			Cause:  fmt.Sprintf("node %s could not write a failover, because services name the publisher %s, which its configuration lacks", node, name),
-			Advice: "copy the newest configuration file to that node, and run `rota reload` there",
-		}, true)
 	}
 	for _, report := range r.Publishers {
 		faults := slices.DeleteFunc(slices.Clone(report.Faults), func(f publish.Fault) bool { return !f.Confirmed })
-		if len(faults) > 0 {
-			add(cannotWrite(node, report.Publisher, faults, leads), faults[0].Source == publish.FoundByRound)
+		if len(faults) == 0 {
+			continue
+		}
+		if isFailingZone := leads && faults[0].Source == publish.FoundByRound; !isFailingZone {
+			out = append(out, cannotWrite(node, report.Publisher, faults, leads))
 		}
 	}
-	return own, shownAsZones
+	return out
 }
 
 // cannotWrite describes the first of the faults in the provider's words.
 func cannotWrite(node, publisher string, faults []publish.Fault, leads bool) rota.Trouble {
 	where := "publisher " + publisher
 	if len(faults) > 1 {
-		where += fmt.Sprintf(" in %d zones, for example", len(faults))
+		where += " for several names, for example"
 	}
 	trouble := rota.Trouble{
 		Kind: troubleCannotWrite, Subject: publisher,
-		Cause: fmt.Sprintf("node %s could not write a failover with %s: %v", node, where, faults[0].Reason),
+		Cause: fmt.Sprintf("node %s could not write a failover with %s: %s", node, where, text.CleanReason("%v", faults[0].Reason)),
 	}
 	if faults[0].Source == publish.FoundByWrite {
 		retry := "`rota cluster transfer " + node + "`"

@@ -156,15 +156,19 @@ func (a *Access) noteSearch(name rota.Name, r *provider.Reason) {
 		a.forgetName(name)
 		return
 	}
-	a.mu.Lock()
-	full := a.zones[name] == nil && len(a.zones) >= maxNamesWithoutZone
-	a.mu.Unlock()
-	if !full {
+	if a.hasRoomFor(name) {
 		a.change(name, func(z *zoneAccess) {
 			z.onlyName = true
 			z.round = z.round.seenAgain(name, r, FoundByRound)
 		})
 	}
+}
+
+// hasRoomFor reports whether evidence on a name without a zone may be added.
+func (a *Access) hasRoomFor(name rota.Name) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.zones[name] != nil || len(a.zones) < maxNamesWithoutZone
 }
 
 // forgetName forgets that the zone of a name was not found.
@@ -184,11 +188,15 @@ type trialEnd struct {
 }
 
 func (a *Access) noteTrial(zone rota.Name, end trialEnd) {
+	if end.zoneUnknown && !a.hasRoomFor(zone) {
+		return
+	}
 	a.change(zone, func(z *zoneAccess) {
 		z.tried = time.Now()
 		z.onlyName = end.zoneUnknown
 		if end.reason != nil {
 			z.trial = z.trial.seenAgain(zone, end.reason, FoundByTrial)
+			a.confirmFaultsLike(end.reason.Code)
 			return
 		}
 		if z.trial != nil {
@@ -196,6 +204,22 @@ func (a *Access) noteTrial(zone rota.Name, end trialEnd) {
 		}
 		z.mayWrite = z.mayWrite || end.checkedRight
 	})
+}
+
+// confirmFaultsLike confirms all faults of trials with a code, if one of them is confirmed. Otherwise a wrong token would
+// cause a refused login every two seconds, until every name was tried twice. a.mu must be held.
+func (a *Access) confirmFaultsLike(code provider.Code) {
+	var alike []*Fault
+	for _, z := range a.zones {
+		if z.trial != nil && z.trial.Reason.Code == code {
+			alike = append(alike, z.trial)
+		}
+	}
+	if slices.ContainsFunc(alike, func(f *Fault) bool { return f.Confirmed }) {
+		for _, f := range alike {
+			f.Confirmed = true
+		}
+	}
 }
 
 // endFaultsLike ends the faults with a code that trials have found, after one of them has ended. They probably had

@@ -41,8 +41,8 @@ func (p *Publisher) TrialIsDue() bool {
 	return a.schedule.isDue(time.Now(), p.o.ReadEvery, faults)
 }
 
-// Try tests whether this node could write to the DNS, and changes nothing there. A name server is asked for the right
-// to write; any other DNS is read. A script or webhook is not called. AccessReport has the result.
+// Try tests whether this node could write to the DNS, and changes nothing there. It reads the DNS, and also asks a
+// name server for the right to write. A script or webhook is not called. AccessReport has the result.
 //
 // A round tries the zone that has waited longest, and one zone that has a fault. It sends nothing if the trials have
 // used up their part of the rate limit. Try returns an error only if ctx has ended.
@@ -72,7 +72,7 @@ func (p *Publisher) Try(ctx context.Context, o TrialOptions) error {
 	ctx, cost := provider.WithTrial(ctx)
 	var trials sync.WaitGroup
 	for _, target := range chosen {
-		trials.Go(func() { p.tryZone(ctx, target) })
+		trials.Go(func() { p.tryZone(ctx, target, o.Running) })
 	}
 	trials.Wait()
 
@@ -82,19 +82,25 @@ func (p *Publisher) Try(ctx context.Context, o TrialOptions) error {
 	return ctx.Err()
 }
 
-// ScriptAnswers reads one zone by the publisher's script or webhook, and reports whether that has worked. It is true
-// for all other publishers. It is only for a leader that has lost this DNS and looks for a successor, because no
-// trial has tested the script.
-func (p *Publisher) ScriptAnswers(ctx context.Context) bool {
+// ScriptAnswers reads zones by the publisher's script or webhook, and reports whether that has worked for all. It is
+// true for all other publishers. It is only for a leader that has lost these zones and looks for a successor, because
+// no trial has tested the script. Without zones, it reads any zone.
+func (p *Publisher) ScriptAnswers(ctx context.Context, zones []rota.Name) bool {
 	if !p.o.Backend.Capabilities().ReadsByScript {
 		return true
 	}
 	targets := p.trialTargets(p.o.Source.State())
-	if len(targets) == 0 {
-		return true
+	a := p.o.Access
+	a.mu.Lock()
+	chosen := a.choose(targets, zones)
+	a.mu.Unlock()
+	for _, target := range chosen {
+		zone, err := p.zoneOfTarget(ctx, target)
+		if err != nil || p.readFence(ctx, zone) != nil {
+			return false
+		}
 	}
-	zone, err := p.zoneOfTarget(ctx, targets[0])
-	return err == nil && p.readFence(ctx, zone) == nil
+	return true
 }
 
 // trialTargets returns one target for each zone that has services of this publisher and was not released. A service
@@ -131,7 +137,7 @@ func (p *Publisher) isReleased(st *state.State, zone rota.Name) bool {
 }
 
 // tryZone tries one zone, and notes the result unless nothing was learned.
-func (p *Publisher) tryZone(ctx context.Context, target trialTarget) {
+func (p *Publisher) tryZone(ctx context.Context, target trialTarget, running bool) {
 	var end trialEnd
 	zone, err := p.zoneOfTarget(ctx, target)
 	checker, checksRight := provider.RightCheckerOf(p.o.Backend)
@@ -144,6 +150,9 @@ func (p *Publisher) tryZone(ctx context.Context, target trialTarget) {
 	case checksRight:
 		err = checkRights(ctx, checker, zone, target.service)
 		end.checkedRight = true
+		if err == nil && !running { // a server may accept updates, but refuse the queries that come before each update
+			err = p.readFence(ctx, zone)
+		}
 	default:
 		err = p.readFence(ctx, zone)
 	}

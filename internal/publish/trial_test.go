@@ -185,3 +185,54 @@ func TestTrialEndsFaultsOfFormerLeader(t *testing.T) {
 		}
 	})
 }
+
+// unreadableZone is a DNS that refuses to be read for one zone.
+type unreadableZone struct {
+	*rightsServer
+	zone rota.Name
+}
+
+func (u unreadableZone) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (provider.Reading, error) {
+	if zone == u.zone {
+		return provider.Reading{}, &provider.Reason{Code: provider.CodeRefused, Text: "REFUSED"}
+	}
+	return u.rightsServer.Read(ctx, zone, keys)
+}
+
+// asScript makes a backend look like a script.
+type asScript struct{ provider.Backend }
+
+func (s asScript) Capabilities() provider.Capabilities {
+	c := s.Backend.Capabilities()
+	c.ReadsByScript = true
+	return c
+}
+
+// If a node did not see the fault that the leader has in the same zone, the lead would go round.
+func TestTrialSeesTheZoneThatTheLeaderHasLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		services := publishtest.InTenZones("2001:db8::1")
+		lost, other := []rota.Name{services[5].Zone}, []rota.Name{services[6].Zone}
+		dns := unreadableZone{&rightsServer{counted: newCounted(t)}, lost[0]}
+		server := New(defaultOptions(publishtest.NewSource(t, services...), dns))
+		if err := server.Try(t.Context(), TrialOptions{Zones: lost}); err != nil || len(server.AccessReport().Faults) != 1 {
+			t.Errorf("a name server that accepts updates, but no queries: %+v, %v", server.AccessReport(), err)
+		}
+		script := New(defaultOptions(publishtest.NewSource(t, services...), asScript{dns}))
+		if script.ScriptAnswers(t.Context(), lost) || !script.ScriptAnswers(t.Context(), other) {
+			t.Error("a script was not asked for the zone that the leader has lost")
+		}
+	})
+}
+
+// A provider may lock an account after many refused logins.
+func TestRefusedKeyIsTriedSeldom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := &rightsServer{counted: newCounted(t), refuses: func(rota.Key) bool { return true }}
+		p := New(defaultOptions(publishtest.NewSource(t, publishtest.InTenZones("2001:db8::1")...), server))
+		tryFor(t, p, TrialOptions{}, 50*time.Second)
+		if len(server.checked) > 3 {
+			t.Errorf("%d refused requests in less than a minute", len(server.checked))
+		}
+	})
+}

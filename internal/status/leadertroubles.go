@@ -6,11 +6,12 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// The kinds of troubles with which a leader says that it cannot write. Their subject is the publisher, and after a
-// space the zone if only one fails.
+// The kinds of troubles with which a leader says that it cannot write. Their subject is the publisher, followed by
+// the first failing zones unless several zones fail and none works.
 const (
 	troubleLeaderCannotWrite = "leader_cannot_write"
 	troubleLeaderLacks       = "leader_lacks_publisher"
@@ -87,12 +88,22 @@ func (v *View) writeTroubles() []rota.Trouble {
 		if z.Code == codeMissing {
 			t.Kind = troubleLeaderLacks
 		}
-		if len(failing) == 1 && z.Zone != "" {
-			t.Subject += " " + z.Zone.Short()
+		if len(failing) == 1 || len(failing) < len(p.Zones) {
+			t.Subject += zonesForSubject(failing)
 		}
 		out = append(out, t)
 	}
 	return out
+}
+
+// zonesForSubject returns as many zones as fit into a subject, each after a space.
+func zonesForSubject(zones []PublishedZone) (names string) {
+	for _, z := range zones {
+		if z.Zone != "" && (names == "" || len(names)+len(z.Zone) <= maxSubjectBytes) {
+			names += " " + z.Zone.Short()
+		}
+	}
+	return names
 }
 
 // deadAtLeader returns the problem for a trouble of deadTroubles, in words for another node.
@@ -109,14 +120,19 @@ func deadAtLeader(leader string, t rota.Trouble) Problem {
 // failingAtLeader returns the problem for a trouble of writeTroubles. It has the same kind, subject and level as on the
 // leader.
 func (v *View) failingAtLeader(leader string, t rota.Trouble) Problem {
-	publisher, zone, _ := strings.Cut(t.Subject, " ")
-	p := Problem{Kind: problemFailing, Subject: t.Subject, Publisher: publisher, Zone: zone, Node: leader, Next: "rota cluster status"}
-	if zone != "" {
-		p.Zones = []string{zone}
+	publisher, zones, _ := strings.Cut(t.Subject, " ")
+	p := Problem{Kind: problemFailing, Subject: t.Subject, Publisher: publisher, Node: leader, Next: "rota cluster status"}
+	affected := "this DNS"
+	if zones != "" {
+		p.Zones = strings.Fields(zones)
+		affected = humanize.Names(p.Zones, 3) + " in this DNS"
+	}
+	if len(p.Zones) == 1 {
+		p.Zone = zones
 	}
 	why := strings.TrimPrefix(t.Text(), "rota cannot write to "+publisher+": ")
 	p.addCause("It cannot write: " + strings.TrimSuffix(why, ".") + ".")
-	p.addEffect("No failover reaches this DNS while the leader " + leader + " cannot write.")
+	p.addEffect("No failover reaches " + affected + " while the leader " + leader + " cannot write.")
 	if t.Kind == troubleLeaderLacks && v.Publishers.Has(publisher) {
 		p.addAdvice("The file of " + v.node + " has the publisher.")
 	}
