@@ -149,6 +149,7 @@ func workingHeading(s *status.Summary) heading {
 	case unchecked > 0:
 		h.Title = "All checked names work"
 	}
+	h.Text = cmp.Or(h.Text, failedOverText(s.Services))
 	note := ""
 	for i := range s.Problems {
 		if kind := s.Problems[i].Kind; kind == "degraded" && s.HostsDown > 0 {
@@ -173,6 +174,28 @@ func workingHeading(s *status.Summary) heading {
 		h.Look, h.Tone = colored.Look, colored.Tone
 	}
 	return h
+}
+
+// failedOverText names the services whose standby serves, or returns "". Their status is only "degraded", so it relies on
+// their notes, which speak of a failover only when the DNS is known to have the standby.
+func failedOverText(services []status.ServiceView) string {
+	const failedOver = "failed over to the standby"
+	var names []string
+	count := 0
+	for i := range services {
+		x := &services[i]
+		if slices.ContainsFunc(x.Notes, func(note string) bool { return strings.Contains(note, failedOver) }) {
+			names = append(names, x.Service)
+			count += 1 + x.Similar
+		}
+	}
+	switch count {
+	case 0:
+		return ""
+	case 1:
+		return names[0] + " " + failedOver + "."
+	}
+	return humanize.Count(count, "name") + " " + failedOver + "."
 }
 
 // counted returns a number with a noun and the verb that fits.

@@ -33,3 +33,28 @@ func TestFailedMonitorIsNamed(t *testing.T) {
 		}
 	}
 }
+
+// "1 host is out" alone would not tell a failover from the loss of one of several equal servers.
+func TestHeadlineNamesAFailover(t *testing.T) {
+	for _, priority := range []uint16{1, 2} {
+		src, h := siteWith(t, 1)
+		c := check()
+		spec := &rota.Spec{Vantages: []rota.Vantage{{Name: "ams", Site: "ams"}}, Services: []rota.Service{{
+			Name: rota.MustParseName("s00000.example.org"), TTL: 30, Safety: rota.DefaultSafety(), Publish: []string{rota.Embedded},
+			Endpoints: []rota.Endpoint{
+				{Address: netip.MustParseAddr("192.0.2.1"), Weight: 1, Priority: priority, Checks: []rota.Use{{Check: &c}}},
+				{Address: netip.MustParseAddr("192.0.2.2"), Weight: 1, Priority: 1, Checks: []rota.Use{{Check: &c}}}, // down
+			},
+		}}}
+		if _, err := src.Append(t.Context(), state.Event{At: start, Kind: state.EventSpec, Spec: spec}); err != nil {
+			t.Fatal(err)
+		}
+		for _, path := range []string{"/", "/services/s00000.example.org"} {
+			_, headline, _ := strings.Cut(ask(h, http.MethodGet, path, nil).Body.String(), `id="headline"`)
+			headline, _, _ = strings.Cut(headline, "</div>")
+			if said := strings.Contains(headline, "failed over to the standby"); said != (priority == 2) {
+				t.Errorf("%s, with priority %d at the working server:\n%s", path, priority, headline)
+			}
+		}
+	}
+}
