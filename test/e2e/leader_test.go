@@ -218,7 +218,7 @@ func TestStaleWriter(t *testing.T) {
 	old := c.leader()
 	held := make(chan []byte, 1)
 	c.road.Set(func(p peers.Packet) [][]byte {
-		if p.Query && p.Update() {
+		if p.Write() {
 			select {
 			case held <- p.Wire:
 				return nil

@@ -265,7 +265,7 @@ func TestDryRun(t *testing.T) {
 	road := peers.NewProxy(t, b.Addr())
 	var updates, queries atomic.Int32
 	road.Set(func(p peers.Packet) [][]byte {
-		if p.Query && p.Update() {
+		if p.Write() {
 			updates.Add(1)
 		}
 		queries.Add(1)

@@ -21,6 +21,20 @@ type Packet struct {
 // Update reports whether the message is an UPDATE or an answer to one.
 func (p Packet) Update() bool { return len(p.Wire) > 2 && p.Wire[2]>>3&0xf == dns.OpcodeUpdate }
 
+// Write reports whether the message is an UPDATE that may change a zone. A node also sends UPDATEs that only test its
+// key. Their prerequisite is that the zone has no SOA record.
+func (p Packet) Write() bool {
+	var m dns.Msg
+	if !p.Query || !p.Update() || m.Unpack(p.Wire) != nil {
+		return false
+	}
+	if len(m.Answer) != 1 {
+		return true
+	}
+	prerequisite := m.Answer[0].Header()
+	return prerequisite.Rrtype != dns.TypeSOA || prerequisite.Class != dns.ClassNONE
+}
+
 // Rule returns the messages to send in place of a packet; none drops it. It may be called from several goroutines at
 // the same time.
 type Rule func(Packet) [][]byte
