@@ -28,6 +28,11 @@ func (s *faultSources) whyWrong(leader *quickNode) string {
 	found := ask("found") // first, because a source follows its file
 	file := s.judge.files.versions[ask("edited")]
 	s.inForce = append(s.inForce, file.target)
+	for _, o := range s.judge.files.edits.orders {
+		if o.value != "" && within(maxContact, o.answered) { // it may have been in force for less than a second
+			s.inForce = append(s.inForce, s.judge.files.versions[o.value].target)
+		}
+	}
 	if !s.judge.mustHaveLeader(leader) { // another node may lead already
 		return ""
 	}
