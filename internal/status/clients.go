@@ -37,12 +37,6 @@ func (v *View) setClients(svc *rota.Service, out *ServiceView) {
 			continue
 		}
 		have := z.recordsOf(svc.Name)
-		if v.lagsBehindCopy(svc, publisher) && !v.HasAllReports {
-			have = nil
-			for _, w := range wantsOf(v.State.Committed(), svc, publisher) {
-				have = append(have, w.Set)
-			}
-		}
 		state, why := v.obstacle(publisher, z, svc, have)
 		if state != "" && (out.Blocked == "" || slices.Index(blockedOrder, state) < slices.Index(blockedOrder, out.Blocked)) {
 			if out.Blocked, out.Obstacle = state, why; state != "standby" {
