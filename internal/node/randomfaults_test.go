@@ -39,10 +39,11 @@ var keptSeeds = map[string][]uint64{
 		9, // a holder whose link flaps takes the Lease again and again
 	},
 	"two": {
-		0, // a leader that lacks the publisher stays
-		1, // a leader whose key is refused stays
-		3, // a leader that gets no votes is not stalled
-		8, // an older file replaces a source
+		0,  // a leader that lacks the publisher stays
+		1,  // a leader whose key is refused stays
+		3,  // a leader that gets no votes is not stalled
+		34, // a leader with a local copy takes the committed answer for what another DNS has
+		8,  // an older file replaces a source
 	},
 	"three": {
 		0, // the leader's min_hold moves clients that a node has brought back

@@ -33,7 +33,7 @@ func (v *View) outlets(svc *rota.Service) []outlet {
 		switch {
 		case publisher == rota.Embedded:
 			out = append(out, v.ownOutlet(svc))
-		case v.lagsBehindCopy(svc, publisher):
+		case v.lagsBehindCopy(svc, publisher) && !v.failsToWrite(svc, publisher):
 			out = append(out, v.committedOutlet(svc, publisher, "only a leader writes to "+publisher))
 		default:
 			out = append(out, v.publisherOutlet(svc, publisher))
@@ -52,6 +52,13 @@ func (v *View) outlets(svc *rota.Service) []outlet {
 		}
 	}
 	return out
+}
+
+// failsToWrite reports whether this node runs a publisher that cannot write the zone of a service. Then the DNS may lack
+// even the committed records.
+func (v *View) failsToWrite(svc *rota.Service, publisher string) bool {
+	z := cmp.Or(v.Publishers.zoneOf(publisher, svc), v.Publishers.failedSearch(publisher))
+	return v.readsDNS(publisher) && z != nil && z.State == "failing"
 }
 
 func (v *View) ownOutlet(svc *rota.Service) outlet {
