@@ -91,11 +91,11 @@ services:
 	says("status", "the clients of site lon now go to fra.")
 	says("explain www.example.test --client 81.2.69.160",
 		"site lon, by the entry 81.2.0.0/16 in serves order these clients use lon, then fra, then nyc now served by fra (moved from lon); if that fails, by nyc",
-		"all clients in 81.2.0.0/16", "site nyc is not used while a nearer one serves", "site office serves only its own networks")
+		"all clients in 81.2.0.0/16", "site nyc is not used while a nearer site serves", "site office serves only its own networks")
 
 	dead.Store(fra, true)
 	clientsGet(nyc, nyc, nyc, office)
-	says("explain stay.example.test --client 81.2.69.160", "these clients use lon, then fra now", "(PANIC", "with stay, these clients do not use site nyc")
+	says("explain stay.example.test --client 81.2.69.160", "these clients use lon, then fra now", "(PANIC", "because of policy.stay, these clients do not use site nyc")
 	says("status", "no endpoint is up for the clients of sites fra and lon")
 	if got := run("dig stay.example.test --subnet 81.2.69.0/24"); strings.Contains(got, nyc) || strings.Contains(got, office) || !strings.Contains(got, "IN A 192.0.2.") {
 		t.Errorf("with stay: %s", got)

@@ -130,7 +130,7 @@ func TestFirstTwoLines(t *testing.T) {
 				c := o.Cluster()
 				c.Leader, c.Leading, c.StaleSince = "", false, t0
 				o.Cluster = func() status.ClusterStatus { return c }
-			}, "all 2 services: this node does not know which records are in the DNS", "no decision: No node leads, so nothing can be decided", "rota cluster status",
+			}, "all 2 services: this node does not know which records are in the DNS", "no decision: The cluster has no leader, so it cannot make failover decisions", "rota cluster status",
 		},
 		"a vantage is silent": {
 			func(o *api.Options, f *fold) {
@@ -139,7 +139,7 @@ func TestFirstTwoLines(t *testing.T) {
 				late := *reports[1]
 				late.At = t0.Add(-time.Hour)
 				reports[1] = &late
-			}, "all 2 services: clients get the last answers", "silent: fra sends no reports any more", "rota get vantages",
+			}, "all 2 services: clients get the last answers", "silent: fra has stopped sending reports", "rota get vantages",
 		},
 		"a drained endpoint": {override(rota.ActionDrain), two, "192.0.2.11 is drained by tom until 2026-12-21 02:14Z: new kernel", "rota ready www.example.org/192.0.2.11"},
 		"a forgotten override": {

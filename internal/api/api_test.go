@@ -355,7 +355,7 @@ func TestWhatTellsNothingIsShown(t *testing.T) {
 		Target: rota.NewTarget(netip.MustParseAddr("192.0.2.10"), statustest.Check()).ID, Class: rota.ClassExporter, Reason: "exporter: connect: refused",
 	}}}
 	o.Reports, o.Node = func() []*rota.Report { return []*rota.Report{report} }, "ams"
-	if w := get(server(t, o), "/api/v1/services"); !strings.Contains(w.Body.String(), `"unprobed":["192.0.2.10: this node learns nothing from check web: exporter: connect: refused"]`) {
+	if w := get(server(t, o), "/api/v1/services"); !strings.Contains(w.Body.String(), `"unprobed":["192.0.2.10: this node gets no usable result from check web: exporter: connect: refused"]`) {
 		t.Errorf("%s", w.Body)
 	}
 }
@@ -458,7 +458,7 @@ func TestObservedIsShown(t *testing.T) {
 	o.Registry = reg
 	srv := server(t, o)
 	got := decode[status.ServiceDetail](t, get(srv, "/api/v1/services/www.example.org")).Service
-	if want := []string{"192.0.2.11: cert, which decides nothing, says down: certificate expires 2026-12-21"}; got.Status != "up" || !slices.Equal(got.Observed, want) {
+	if want := []string{"192.0.2.11: cert, which only observes, says down: certificate expires 2026-12-21"}; got.Status != "up" || !slices.Equal(got.Observed, want) {
 		t.Errorf("%s, %q, want %q", got.Status, got.Observed, want)
 	}
 	if w := get(srv, "/metrics"); !strings.Contains(w.Body.String(), `rota_service_observed_down_endpoints{service="www.example.org"} 1`) {

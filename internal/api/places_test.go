@@ -60,7 +60,7 @@ func TestExplainSpill(t *testing.T) {
 	}}})
 	s := serverOf(x)
 	for i := range byte(8) {
-		client, want := netip.AddrFrom4([4]byte{10, 0, i, 1}), "so it stays} {answer "+statustest.AtNYC
+		client, want := netip.AddrFrom4([4]byte{10, 0, i, 1}), "so it stays at its site} {answer "+statustest.AtNYC
 		if selection.Spills(statustest.API+".", client, 50) {
 			want = "so it goes to fra and lon} {answer " + statustest.AtLon
 		}

@@ -59,7 +59,7 @@ func TestFailback(t *testing.T) {
 	x.Recover(5*time.Minute, "192.0.2.20")
 	x.Recover(6*time.Minute, "192.0.2.21")
 	order(`,"dry_run":true`, "now", "192.0.2.20 192.0.2.21")
-	says(x, "up", "failback api.example.org, for 4m0s: The preferred endpoints are up again, but rota waits for a manual failback. Until then priority 2 stays in use. rota wants 192.0.2.22 in the DNS. "+
+	says(x, "up", "failback api.example.org, for 4m0s: The preferred endpoints are up again, but rota waits for a manual failback. Until you fail back, priority 2 stays in use. rota wants 192.0.2.22 in the DNS. "+
 		"[rota failback api.example.org]\n", map[string]float64{awaits: 1})
 
 	if w := post(serverOf(x), "/api/v1/failback", `{"services":["api.example.org","typo.example.org"]}`); w.Code != http.StatusNotFound {

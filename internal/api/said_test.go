@@ -138,8 +138,8 @@ func TestSilenceIsShown(t *testing.T) {
 		return decode[status.ServiceDetail](t, get(server(t, o), "/api/v1/services/said.example.org")).Service.Unsaid
 	}
 	want := []string{
-		"198.51.100.2 and 1 more: nobody has said for 30s how it is",
-		"198.51.100.4: nobody has said how it is since this node leads",
+		"198.51.100.2 and 1 more: nobody has reported its health for 30s",
+		"198.51.100.4: nobody has reported its health since this node became the leader",
 	}
 	if got := unsaid(); !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)

@@ -267,7 +267,7 @@ services: {www.example.test: {check: "tcp://{}:%d", endpoints: [127.0.0.1, 127.0
 	endpoint.Close()
 	f.await("the status names the secondaries", func() bool {
 		return slices.ContainsFunc(last.api.Reader.View().Findings(), func(f status.Finding) bool {
-			return strings.Contains(f.Complete().Text, "because secondaries get only")
+			return strings.Contains(f.Complete().Text, "because secondary name servers only receive")
 		})
 	})
 	last.dns.Refresh()

@@ -260,7 +260,7 @@ func TestPairExplainsAnOrderAtTheOtherNode(t *testing.T) {
 		p.drainHere(p.b, "db.example.test/"+mainSite)
 		time.Sleep(20 * time.Second)
 		p.keeps("both=12 main=1 db=2", 0)
-		p.says(p.a, "only a person changes this name in bind")
+		p.says(p.a, "this name can only be changed manually in bind")
 	})
 }
 

@@ -119,7 +119,7 @@ func (s *Site) preview(r *http.Request, name string, o order, request api.Overri
 		if reply, err = s.api.Writer.SetOverride(r.Context(), request); err != nil {
 			return nil, err
 		}
-		out.Consent, out.Command = field{"force", "Do it anyway"}, out.Command+" --force"
+		out.Consent, out.Command = field{"force", "Proceed anyway"}, out.Command+" --force"
 		out.Text = strings.ToUpper(refused[:1]) + refused[1:] + ". "
 	}
 	if err != nil {

@@ -116,7 +116,7 @@ func (p *answers) describeNodes(c *api.AnswerCounts) (since time.Time) {
 // uncounted says which name servers the chart never has.
 func uncounted(c *api.AnswerCounts, d *status.ServiceDetail) (notes []string) {
 	if c.Unasked {
-		notes = append(notes, "The chart lacks the answers of other standby replicas. For the total, add up the metric `rota_endpoint_answers_total` of all replicas.")
+		notes = append(notes, "The chart does not include the answers of other standby replicas. For the total, add up the metric `rota_endpoint_answers_total` of all replicas.")
 	}
 	if len(c.Uncounted) > 0 {
 		notes = append(notes, "rota cannot count the answers of external name servers: "+humanize.Names(c.Uncounted, 5)+".")

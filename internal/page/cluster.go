@@ -111,7 +111,7 @@ func (p *cluster) heading(found []status.Problem, v *status.VantageList) heading
 		h = heading{Look: lookUnknown, Title: "Not all zones are in sync"}
 	}
 	if p.Standby {
-		h.Title, h.Text = "This node knows of no problem", "Only the leader knows whether its writes to the DNS succeed."
+		h.Title, h.Text = "This node is not aware of any problem", "Only the leader knows whether its writes to the DNS succeed."
 		if v.Ask != "" {
 			h.Text += " The leader is " + v.Ask + "."
 		}
@@ -249,7 +249,7 @@ func (p *cluster) addNodes(c *status.ClusterStatus) {
 		p.Nodes = append(p.Nodes, row)
 	}
 	if p.Majority = fmt.Sprintf("%d of %d voters have to agree on each change.", voters/2+1, voters); voters == 1 {
-		p.Majority = "This is a single node: while it is stopped, nothing is checked and nothing changes."
+		p.Majority = "This is a single node: while it is stopped, no checks run and the DNS is not updated."
 	}
 }
 

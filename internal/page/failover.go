@@ -92,7 +92,7 @@ func (s *Site) previewFailover(r *http.Request, request api.FailoverRequest) (*o
 		out.Command, out.Consent = out.Command+" --partial", field{"partial", "Move only the other services"}
 		out.Text = "rota will not fail over " + humanize.Names(reply.Skipped, 3) + ", because some clients would have no working standby. "
 	}
-	out.Text += answersText(reply.Answers) + "The failover lasts until you end it, but at most a year."
+	out.Text += answersText(reply.Answers) + "The failover lasts until you end it, or for one year at most."
 	out.Forecast = s.simulate(r, api.WhatIfRequest{Failover: &request})
 	return out, nil
 }
@@ -108,7 +108,7 @@ func (s *Site) previewEndOfFailover(r *http.Request, match string) (*outcome, er
 		Command: status.EndCommand(&rota.Override{Author: rota.FailoverAuthor, Match: match}), Fields: []field{{"do", "end-failover"}, {"match", match}},
 	}
 	if len(reply.Lifted) == 0 {
-		out.Text = "There is no such failover any more. " + out.Text
+		out.Text = "This failover is no longer in effect. " + out.Text
 	}
 	var held []string
 	for _, x := range reply.Answers {

@@ -80,13 +80,13 @@ func TestFailbackByButton(t *testing.T) {
 		answer                 string
 		pageSays               []string
 	}
-	const byHand, waits = "Failed over by hand", "Waits for a failback"
+	const byHand, waits = "Failed over by hand", "Waiting for a failback"
 	simulated := func(k state.EventKind) string { return fmt.Sprint("simulated: ", k) }
 	failover := step{
 		"Preview the failover", "s00001.example.org", "Fail over",
 		[]string{"Clients then get " + standby, "rota failover s00001.example.org --reason", simulated(state.EventOverride)},
 		standby,
-		[]string{byHand, "A person has failed over from the main endpoints", "Not in the answer: drained by rota failover", "!Bring it back"},
+		[]string{byHand, "Somebody has manually failed over from the main endpoints", "Not in the answer: drained by rota failover", "!Bring it back"},
 	}
 	end := func(answer string, previewSays string, pageSays ...string) step {
 		return step{"Preview the end of the failover", "", "End the failover", []string{previewSays, "--back", simulated(state.EventLift)}, answer, append(pageSays, "!"+byHand)}
@@ -165,7 +165,7 @@ func TestRefusedFailover(t *testing.T) {
 func TestFailoverForReaders(t *testing.T) {
 	src, h := siteWithStandby(t, []rota.Status{rota.Down, rota.Up}, func(o *api.Options) { o.Admission = auth.Admission{AnonymousRead: true} })
 	before, page := src.State(), ask(h, http.MethodGet, standbyPath, nil).Body.String()
-	statustest.Mentions(t, textOf(page), "a failback is waiting", "Waits for a failback", "Not in the answer: priority 1 can serve again", "!Preview the")
+	statustest.Mentions(t, textOf(page), "a failback is waiting", "Waiting for a failback", "Not in the answer: priority 1 can serve again", "!Preview the")
 	for _, do := range []string{"preview-failover", "failover", "preview-end-failover", "end-failover", "preview-failback", "failback"} {
 		if w := ask(h, http.MethodPost, standbyPath, url.Values{"do": {do}, "match": {"s00001.example.org"}, "why": {"x"}}); w.Code != http.StatusUnauthorized || src.State() != before {
 			t.Errorf("%s without a token: %d", do, w.Code)

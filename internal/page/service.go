@@ -207,7 +207,7 @@ func (p *service) fill(d *serviceData) {
 	p.Chain = d.chain(p)
 	p.Heading = d.heading()
 	for _, o := range p.Failover.ByHand {
-		p.Heading.Text = strings.TrimSpace(p.Heading.Text + " A person has failed over from " + failoverSubject(o.Match) + ".")
+		p.Heading.Text = strings.TrimSpace(p.Heading.Text + " Somebody has manually failed over from " + failoverSubject(o.Match) + ".")
 	}
 	p.Days = newDays(d.days)
 	p.Changes = d.changes

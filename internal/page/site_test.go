@@ -169,7 +169,7 @@ func TestDrainByForm(t *testing.T) {
 	// The last endpoint needs one more click.
 	form.Set("endpoint", "192.0.2.4")
 	form.Set("do", "preview")
-	if body := ask(h, http.MethodPost, path, form).Body.String(); !strings.Contains(body, "Do it anyway") {
+	if body := ask(h, http.MethodPost, path, form).Body.String(); !strings.Contains(body, "Proceed anyway") {
 		t.Errorf("taking out the last endpoint needs no confirmation:\n%s", body)
 	}
 }

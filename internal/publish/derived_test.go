@@ -75,7 +75,7 @@ func TestPublisherGetsItsPlace(t *testing.T) {
 	z.Down(publishtest.IP2)
 	z.becomes("A .1")
 	z.Up(publishtest.IP2)
-	if p := z.write(); len(p.Changes) != 1 || !strings.Contains(p.Changes[0].Why, "while a nearer one serves") {
+	if p := z.write(); len(p.Changes) != 1 || !strings.Contains(p.Changes[0].Why, "while a nearer site serves") {
 		t.Errorf("%#v", p.Changes)
 	}
 }

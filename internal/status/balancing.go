@@ -68,7 +68,7 @@ func (v *View) balancing(svc *rota.Service) *Balancing {
 	b := &Balancing{By: svc.Policy.Balance, Answers: []AnswerShares{}, Endpoints: make([]BalancedEndpoint, len(svc.Endpoints))}
 	if len(svc.Publish) == 0 {
 		b.Answers = ownShares(v.State, svc)
-		b.Notes = append(b.Notes, "No DNS has this service. These are the shares that rota's name server would give.")
+		b.Notes = append(b.Notes, "This service is not published in any DNS. These are the shares that rota's name server would give.")
 	}
 	for _, publisher := range svc.Publish {
 		if publisher == rota.Embedded {
@@ -164,7 +164,7 @@ func (v *View) addPublishedShares(b *Balancing, svc *rota.Service, publisher str
 		sets = append(sets, w.Set)
 	}
 	b.Answers = append(b.Answers, publishedShares(publisher, sets)...)
-	b.Notes = append(b.Notes, "The shares at publisher "+publisher+" are those that rota wants there"+humanize.InBrackets(why)+".")
+	b.Notes = append(b.Notes, "The shares at publisher "+publisher+" are rota's intended values"+humanize.InBrackets(why)+".")
 }
 
 // publishedShares returns what a DNS with these records of a name gives to its clients. Areas with the same records are one element.
@@ -252,7 +252,7 @@ func (v *View) addReasons(b *Balancing, svc *rota.Service) {
 		case given != x.InAnswer && clients.Obstacle != "" && !e.Alias:
 			why = x.Brief + "; " + clients.Obstacle
 		case !given && x.InAnswer && svc.Policy.Pick == rota.PickSticky && !e.Alias && e.Address.Is6():
-			why = x.Brief + "; clients get the IPv6 address at the site of their IPv4 address, and none has that site"
+			why = x.Brief + "; clients get their IPv6 and IPv4 addresses from the same site, and no client gets an IPv4 address from this site"
 		case !given && x.InAnswer && e.Alias:
 			why = x.Brief + "; a DNS without weights gets only one alias"
 		case given && !x.InAnswer && x.Step == selection.StepPlace: // other clients get it
@@ -270,7 +270,7 @@ func (v *View) addLoads(b *Balancing, svc *rota.Service) {
 		return
 	}
 	if !v.HasAllReports {
-		b.Notes = append(b.Notes, "The loads are those of the last change of the weights. Only the leader knows the present ones.")
+		b.Notes = append(b.Notes, "The loads shown were measured when the weights last changed. Only the leader knows the current loads.")
 	}
 	measured, stored := leader.NewLoadReports(v.State, v.reports, v.Now), v.State.Balance(svc.Name)
 	for i, g := range gauges {

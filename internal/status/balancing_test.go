@@ -110,7 +110,7 @@ func TestBalancing(t *testing.T) {
 			[]string{"bind: 20=50 22=50;", `21 why "up; bind does not have the change yet"`, "number serves; bind does not have"},
 		},
 		{"another DNS has one place", inBind, bindHas(set(statustest.AtLon)), []string{"bind: 20=100;", `21 why "site fra is not used while a nearer`}},
-		{"a follower has not read it", inBind, follow, []string{"bind: 20=100;", "those that rota wants there (only the leader fra knows"}},
+		{"a follower has not read it", inBind, follow, []string{"bind: 20=100;", "rota's intended values (only the leader fra knows"}},
 		{
 			"weighted records", weighted(rota.Policy{}, "bind"), bindHas(variants(rota.Variant{Weight: 30, Data: lon}, rota.Variant{Weight: 10, Data: fra})),
 			[]string{"bind: 20=75 21=25;"},
@@ -184,7 +184,7 @@ func TestStickySharesAreThoseOfTheNameServer(t *testing.T) {
 			}
 		}
 		for _, e := range b.Endpoints {
-			if unused := given[e.Endpoint.String()] == 0; unused != strings.Contains(e.Why, "at the site of their IPv4 address") {
+			if unused := given[e.Endpoint.String()] == 0; unused != strings.Contains(e.Why, "no client gets an IPv4 address from this site") {
 				t.Errorf("%v: %+v gets %.3f of the networks", sitesOfIPv6, e, given[e.Endpoint.String()])
 			}
 		}

@@ -167,7 +167,7 @@ func (v *View) keeperInSelection(svc *rota.Service, sel *selection.Selection, pa
 	overridden := v.State.IsActive(o, v.Now)
 	switch {
 	case overridden && o.Action == rota.ActionForceUp:
-		k.why, k.advice = o.Author+" forced it up", "`rota ready "+text.ShellWord(m.Address.String())+" --everyone` ends that override."
+		k.why, k.advice = o.Author+" forced it up", "`rota ready "+text.ShellWord(m.Address.String())+" --everyone` cancels that override."
 	case overridden:
 		k.why = "no other endpoint is left"
 	case !sel.DisabledSince.IsZero():
@@ -185,7 +185,7 @@ func (v *View) keeperInSelection(svc *rota.Service, sel *selection.Selection, pa
 	case p != nil && p.Up == 0:
 		k.why = "no " + strings.TrimSpace(p.Family+" endpoint") + " is up" + panicked.forWhom()
 		if panicked.who != "" && svc.Policy.Stay {
-			k.advice = "policy.stay forbids a move to the other sites: repair an endpoint, or add a site to next."
+			k.advice = "policy.stay keeps these clients from moving to other sites. Repair an endpoint, or add a site to the `next` list of their site."
 		}
 	case p != nil:
 		k.why = "too few endpoints are up" + panicked.forWhom() + " (panic mode)"
@@ -205,7 +205,7 @@ func (v *View) keeperInDNS(svc *rota.Service, o *outlet) (k keeper, passing bool
 		return keeper{why: "the name server " + o.server + " does not follow the changes", advice: "Repair it, or take it out of the NS records.", next: "rota get zones"}, false
 	}
 	if o.lags != "" {
-		return keeper{why: o.lags, advice: "Unless another node leads, the record stays there until the cluster decides again.", next: "rota cluster status"}, false
+		return keeper{why: o.lags, advice: "Unless another node is the leader, the record stays in that DNS until the cluster can make decisions again.", next: "rota cluster status"}, false
 	}
 	if z == nil {
 		return keeper{}, true
@@ -218,14 +218,14 @@ func (v *View) keeperInDNS(svc *rota.Service, o *outlet) (k keeper, passing bool
 	case z.State == "released":
 		return keeper{why: fmt.Sprintf("somebody released %s in %s", z.Zone.Short(), o.publisher), next: "rota import " + text.ShellWord(z.Zone.Short()) + " --publisher " + text.ShellWord(o.publisher) + " --reason down", ends: true}, false
 	case z.State == "dry-run":
-		return keeper{why: o.publisher + " has dry_run", advice: "rota writes there when dry_run is removed from the configuration.", next: "rota plan"}, false
+		return keeper{why: o.publisher + " has dry_run", advice: "To let rota update that DNS, remove dry_run from the configuration.", next: "rota plan"}, false
 	case len(held) > 0 && held[0].Forceable:
 		why, _, _ := strings.Cut(held[0].Why, "; ")
 		return keeper{why: "a safety limit of " + o.publisher + " holds the removal", advice: sentence(why), next: "rota apply " + place + " --force --reason down", ends: true, limit: true, publisher: o.publisher}, false
 	case z.Waits[svc.Name] != "":
 		return keeper{why: z.Waits[svc.Name], next: "rota cluster status"}, false
 	case v.writesAlone(o.publisher) && !svc.Policy.FailsOverLocally() && z.State == "in-step":
-		return keeper{why: "without a leader only a person changes this name in " + o.publisher, advice: "The other node may have written it, and reach that server.", next: "rota cluster status"}, false
+		return keeper{why: "there is no leader, so this name can only be changed manually in " + o.publisher, advice: "The other node may have written the record, and may still be able to reach the endpoint.", next: "rota cluster status"}, false
 	case len(held) > 0:
 		return keeper{why: o.publisher + " waits: " + held[0].Why, next: "rota plan"}, true
 	}
@@ -236,11 +236,11 @@ func (v *View) keeperInDNS(svc *rota.Service, o *outlet) (k keeper, passing bool
 // against a force, and no safety limit holds it. But it needs a leader, a DNS that can be written, and an endpoint that is left.
 func (v *View) chooseRemedy(d *deadAnswer, svc *rota.Service, sel *selection.Selection, wanted []netip.Addr, outlets []outlet) {
 	if v.takesNoOrders {
-		d.next, d.advice = "rota cluster status", "This lasts until the cluster decides again, or an endpoint is repaired."
+		d.next, d.advice = "rota cluster status", "The problem lasts until the cluster can make decisions again or an endpoint is repaired."
 		if v.State.AwaitsFirstProbe(svc.Name) { // the standby may be dead, too
-			d.advice = "Wait some seconds: the node fails over by itself if a standby works."
+			d.advice = "Wait a few seconds. If a standby is working, the node fails over automatically."
 		} else if command := v.remedyHere(svc, sel, wanted); command != "" {
-			d.next, d.advice = command, "Make sure that it is really down, and not only cut off from this node. Then run this on each node that clients reach."
+			d.next, d.advice = command, "Make sure that the endpoint is really down, and not just unreachable from this node. Then run the suggested command on each node that clients can reach."
 		}
 		return
 	}

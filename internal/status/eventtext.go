@@ -165,7 +165,7 @@ func EventText(r explain.Record) string {
 	case state.EventTick:
 		out = append(out, "an override or a waiting time has ended")
 	case state.EventFreeze:
-		out = append(out, "FROZEN: verdicts and time no longer change answers")
+		out = append(out, "FROZEN: answers no longer change automatically")
 	case state.EventThaw:
 		out = append(out, "thawed")
 	case state.EventInstruct:
@@ -189,7 +189,7 @@ func EventText(r explain.Record) string {
 				out = append(out, d.Source+" no longer has "+humanize.Count(len(d.Gone), "service"))
 			}
 			if len(out) == 0 && len(d.Inputs) > 0 {
-				out = append(out, d.Source+" was read, and its services are the same")
+				out = append(out, d.Source+" was read, and its services are unchanged")
 			}
 		}
 	case state.EventResolve:
@@ -258,7 +258,7 @@ func EventText(r explain.Record) string {
 		out = append(out, humanize.Few(moved, "; "))
 	}
 	if x := r.Omitted; x.Verdicts+x.Transitions > 0 || x.Services > 0 && e.Edit != nil {
-		out = append(out, "the event was too large to keep all of it")
+		out = append(out, "the event was too large to be stored in full")
 	}
 	if r.Refused != "" {
 		out = append(out, "REFUSED: "+r.Refused)

@@ -136,7 +136,7 @@ func (v *View) ExplainClaim(claims map[rota.Type]*state.Claim, asked string) *Ex
 	t, _ := rota.ParseType(asked)
 	c := cmp.Or(claims[t], claims[rota.TypePTR])
 	other := cmp.Or(c, claims[rota.TypeA], claims[rota.TypeAAAA])
-	x := explain.Explanation{Service: other.Set.Name, Type: t, Mode: selection.ModeAbsent, Summary: "no host that registered claims it"}
+	x := explain.Explanation{Service: other.Set.Name, Type: t, Mode: selection.ModeAbsent, Summary: "no registered host claims this name"}
 	svc := &rota.Service{Name: other.Set.Name}
 	if c != nil {
 		x, _ = explain.Answer(v.State, c.Set.Name, c.Set.Type)

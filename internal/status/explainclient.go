@@ -63,7 +63,7 @@ func (v *View) ExplainForClient(svc *rota.Service, t rota.Type, subnet netip.Pre
 	x, _ := explain.AnswerFor(v.State, svc.Name, t, c.place)
 	x.Answer = answerOfType(c.records, t)
 	if c.Spills {
-		x.Summary += "; this client spills, so it does not get the endpoints that are selected for its site"
+		x.Summary += "; this client spills over to another site, so it does not get the endpoints selected for its own site"
 	}
 	out := v.explained(svc, x, v.history())
 	out.ForClient, out.Derived = &c.ClientView, c.derived()
@@ -105,7 +105,7 @@ func (c *clientAnswer) locate(m *clients.Map) {
 	}
 	switch _, private := clients.PrivateBlock(a); {
 	case len(areas) > 0:
-		c.say("client", "%s is in %s, by the GeoIP database", a, strings.Join(areas, ", "))
+		c.say("client", "%s is in %s, according to the GeoIP database", a, strings.Join(areas, ", "))
 	case private:
 		c.say("client", "%s is a private address", a)
 	case m.Locations() != nil:
@@ -117,9 +117,9 @@ func (c *clientAnswer) locate(m *clients.Map) {
 	}
 	switch own := SitesText(m.SiteMap().SitesOf(l.Place)); l.Matched {
 	case "":
-		c.say("site", "none: no entry of serves matches, and no site has default")
+		c.say("site", "none: the client matches no site's `serves` list, and no site serves `default`")
 	case string(rota.AreaDefault):
-		c.say("site", "%s, by the entry default in serves: no other one matches", own)
+		c.say("site", "%s, by the entry default in serves: no other entry matches", own)
 	default:
 		c.say("site", "%s, by the entry %s in serves", own, l.Matched)
 	}
@@ -147,7 +147,7 @@ func (c *clientAnswer) spill() {
 		c.records = spills[at].Records
 		c.say("spill", "%s is among these %d %%, so it goes to %s", c.narrowScope(), percent, SitesText(sitesIn(c.service, c.records)))
 	} else {
-		c.say("spill", "%s is not among these %d %%, so it stays", c.narrowScope(), percent)
+		c.say("spill", "%s is not among these %d %%, so it stays at its site", c.narrowScope(), percent)
 	}
 }
 
@@ -173,13 +173,13 @@ func (c *clientAnswer) sayScope(ns *NameServer) {
 	shared, _ := c.subnet.Addr().Prefix(c.Scope)
 	c.say("scope", "all clients in %s get this answer", shared)
 	if c.Scope > c.subnet.Bits() {
-		c.say("note", "%s is larger than that, so this is the answer for its first address", c.subnet)
+		c.say("note", "%s is larger than that scope, so the answer shown is for its first address", c.subnet)
 	}
 	switch _, private := clients.PrivateBlock(c.subnet.Addr()); {
 	case !slices.Contains(c.service.Publish, rota.Embedded):
-		c.say("note", "rota's own name server does not have this service, so the client gets what its publishers have")
+		c.say("note", "rota's own name server does not have this service, so the client gets the records from the service's publishers")
 	case ns != nil && !ns.ECS:
-		c.say("note", "dns.ecs is off, so the name server goes by the address of the resolver, not by that of its client")
+		c.say("note", "dns.ecs is off, so the name server goes by the address of the resolver, not the address of the client")
 	case private:
 		c.say("note", "if a resolver with a public address sends this subnet, the name server goes by the address of the resolver")
 	}

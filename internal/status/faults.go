@@ -135,7 +135,7 @@ func (all Faults) Describe() (title, cause string) {
 		title = "S" + sitesText(sites)[1:]
 	}
 	if cause += strings.Join(sightSentences(groupSights(seen)), " "); in.view.alone {
-		cause += " Only " + in.view.node + " has seen this, so it may be a fault of the network between them."
+		cause += " Only " + in.view.node + " has seen this failure, so the cause may be its network path to the endpoint."
 	}
 	return text.Clean(title + " failed"), text.Clean(humanize.CheckText(cause))
 }

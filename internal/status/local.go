@@ -25,13 +25,13 @@ func aloneProblem(c *ClusterStatus, silent []cluster.Member) *Finding {
 	case c.Decides && c.StaleSince.IsZero():
 		p.Kind, p.Scope, p.TroubleKind = problemNode, ScopeAll, "still_alone"
 		if c.Leader == c.Node {
-			p.addCause(c.Node + " leads again, and still decides alone for " + describeAloneFor(c.AloneFor) + ", until new probes confirm the verdicts.")
+			p.addCause(c.Node + " is the leader again, but still decides alone for " + describeAloneFor(c.AloneFor) + ", until new probes confirm the verdicts.")
 		} else {
-			p.addCause(c.Node + " still decides alone for " + describeAloneFor(c.AloneFor) + ", until the leader has its orders and current votes.")
+			p.addCause(c.Node + " still decides alone for " + describeAloneFor(c.AloneFor) + ", until the leader has received this node's overrides and current check results.")
 		}
 		return p
 	case slices.ContainsFunc(c.Troubles, func(t rota.Trouble) bool { return t.Kind == rota.TroubleLease }):
-		why = "it cannot read its Lease from the API server of Kubernetes"
+		why = "it cannot read its Lease from the Kubernetes API server"
 	case slices.ContainsFunc(c.Troubles, func(t rota.Trouble) bool { return t.Kind == rota.TroubleMissingVotes }):
 		why = "too few votes reach the leader"
 	case c.Voters == 1 && c.Voter, c.Leader != "" && !c.Decides:
@@ -55,9 +55,9 @@ func aloneProblem(c *ClusterStatus, silent []cluster.Member) *Finding {
 // NoLeaderLasts returns the problem that elections follow each other, because disks take no events. No single moment shows that.
 func NoLeaderLasts(node string, since time.Time) *Finding {
 	p := Problem{Kind: problemUndecided, Subject: node, Node: node, Since: since.UTC().Round(0), Next: "rota cluster status"}
-	p.addCause("The event log of " + node + " cannot be written, and no leader lasts.")
+	p.addCause("The event log of " + node + " cannot be written, and no node stays leader for long.")
 	p.addEffect("No change reaches secondary name servers or DNS providers.")
-	p.addAdvice("Make room on the disks.")
+	p.addAdvice("Free up disk space on the nodes.")
 	p.SetDefaults()
 	return &Finding{Problem: p, About: []string{node}}
 }
@@ -124,7 +124,7 @@ func (v *View) whyWaits(svc *rota.Service, m *selection.Candidate) string {
 	case !v.State.DecidesAlone() || m.Health == rota.Down:
 		return ""
 	case v.State.AwaitsFirstProbe(svc.Name):
-		return "this node decides alone, and waits for its first result on the standby"
+		return "this node decides alone, and is waiting for its first check of the standby"
 	case svc.Policy.WithoutLeader == rota.WithoutLeaderKeep:
 		return "no leader decides, and the service has without_leader: keep"
 	case !svc.Policy.FailsOverLocally():

@@ -72,7 +72,7 @@ func maintenanceProblems(st *state.State, now time.Time) []Finding {
 			continue
 		}
 		p := Problem{Kind: problemHeld, Subject: "maintenance of " + w.Match, Services: w.Held, Next: "rota maintenance"}
-		why := humanize.Names(w.Held, maxNamed) + ", because no address that serves would be left there"
+		why := humanize.Names(w.Held, maxNamed) + ", because no working address would be left in the answer"
 		if w.State == "running" {
 			p.Since = w.From
 			p.addCause("It takes no endpoint out of " + why + ".")

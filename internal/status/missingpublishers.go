@@ -35,7 +35,7 @@ func NamedPublishers(services state.ServiceList) []string {
 // MissingPublisher returns the status of a publisher that services name and that the leader lacks. The zones are not
 // known, because only the publisher could find them.
 func MissingPublisher(name, leader string, st *state.State, history []explain.Record) PublisherStatus {
-	file := "the file that is in force"
+	file := "the current configuration file"
 	editor := lastEditor(history, leader)
 	if slices.ContainsFunc(st.Members().Nodes(), func(n state.Node) bool { return n.Name == editor }) {
 		file = "the file of " + editor

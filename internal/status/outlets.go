@@ -40,7 +40,7 @@ func (v *View) outlets(svc *rota.Service) []outlet {
 		}
 	}
 	if v.State.DecidedLocally(svc.Name) && isTransferred(v.State, svc) {
-		out = append(out, v.committedOutlet(svc, rota.Embedded, "secondaries get only what a leader decides"))
+		out = append(out, v.committedOutlet(svc, rota.Embedded, "secondary name servers only receive changes made by a leader"))
 	}
 	for _, publisher := range svc.Publish {
 		for _, a := range v.stuckServers(publisher, svc.Name) {

@@ -21,7 +21,7 @@ func TestProblemsOfGeoIP(t *testing.T) {
 		"!GeoIP":                       {Hash: "1", Built: statustest.Start.AddDate(0, 0, -89)},
 		"older than 90 days":           {Hash: "1", Built: statustest.Start.AddDate(0, 0, -91)},
 		"cut. The last valid database": {Hash: "1", Built: statustest.Start, Error: "cut"},
-		"missing. This node does n":    {Error: "missing"},
+		"missing. This node cannot":    {Error: "missing"},
 		"Set dns.geoip":                nil,
 	} {
 		x := statustest.WithSites(t, nil)

@@ -49,7 +49,7 @@ func (in *situation) clusterProblems() []Finding {
 // addSilence says that the subject is a node that does not answer.
 func (p *Problem) addSilence() {
 	p.addCause("It does not answer other nodes.")
-	p.addEffect("If it still runs, its name server may answer with old addresses.")
+	p.addEffect("If the node is still running, its name server may answer with outdated addresses.")
 }
 
 // addSilent names the nodes that do not answer, if there are any.
@@ -129,9 +129,9 @@ func nodeState(c *ClusterStatus, silent []cluster.Member, now time.Time) (_ *Fin
 		p.addAdvice("Use another node.")
 	case len(c.YieldsTo) > 0:
 		p.Kind, p.Subject = problemUndecided, "the cluster"
-		p.addCause(cmp.Or(twoClusters, "Another cluster with the same id has the DNS."))
+		p.addCause(cmp.Or(twoClusters, "Another cluster with the same id controls the DNS records."))
 		if twoClusters == "" {
-			p.addEffect("This cluster writes to no DNS and accepts no commands.")
+			p.addEffect("This cluster does not update any DNS records and accepts no commands.")
 			p.addAdvice("Use " + humanize.Names(c.YieldsTo, maxNamed) + ".")
 		}
 	case c.TwoClusters:
@@ -159,7 +159,7 @@ func nodeState(c *ClusterStatus, silent []cluster.Member, now time.Time) (_ *Fin
 		}
 	case stale && c.Leader == "":
 		p.Kind, p.Subject = problemUndecided, "the cluster"
-		p.addCause("No node leads, so nothing can be decided.")
+		p.addCause("The cluster has no leader, so it cannot make failover decisions.")
 		p.addEffect("The DNS answers do not change, even if an endpoint fails.")
 	default:
 		return nil, false
@@ -186,7 +186,7 @@ func (in *situation) vantageProblems() []Problem {
 			p.Since = led
 			p.addCause("It has sent no report.")
 		case "stale":
-			p.addCause("It sends no reports any more.")
+			p.addCause("It has stopped sending reports.")
 		case "abstaining":
 			p.Since = time.Time{}
 			p.addCause("It abstains: " + x.Reason + ".")
@@ -249,6 +249,6 @@ func (in *situation) freezeProblems() []Finding {
 	if c, n := in.freeze.Cluster, in.freeze.Node; c != nil && n != nil && c.Actor == n.Actor && c.Reason == n.Reason {
 		return out // one command freezes this node first, and then the cluster
 	}
-	add(in.freeze.Node, in.view.node, in.view.node, "Only this node is frozen: it writes to no DNS, and its name server keeps its answers until somebody ends the freeze.", "")
+	add(in.freeze.Node, in.view.node, in.view.node, "Only this node is frozen: it does not update any DNS records, and its name server keeps its answers until somebody ends the freeze.", "")
 	return out
 }

@@ -172,7 +172,7 @@ func (in *situation) heldProblem(publisher string, z *PublishedZone) Finding {
 			what = "Removing " + humanize.Names(humanize.Distinct(data), maxNamed) + " from "
 		}
 		why, _, _ := strings.Cut(z.Held[0].Why, "; ")
-		p.addCause(fmt.Sprintf("%s%s waits: %s.", what, humanize.Names(names, maxNamed), why))
+		p.addCause(fmt.Sprintf("%s%s is on hold: %s.", what, humanize.Names(names, maxNamed), why))
 		p.addEffect("Until the change is written, the old records stay in the DNS.")
 		if r := in.removedBy(z.Held[0].Change); r != nil && r.Event.Kind == state.EventSpec {
 			p.By = in.person(r.Event.Actor)
@@ -335,6 +335,6 @@ func signatureProblems(signed dnssec.SignedZones, now time.Time) []Finding {
 	}
 	p := Problem{Kind: problemNode, Scope: ScopeZones, Subject: "the cluster", Zones: zones, Since: first.Add(-signatureWarning), Next: "rota cluster status"}
 	p.addCause("The signatures of " + humanize.Names(zones, maxNamed) + " are not renewed: there is no leader, or a clock is wrong.")
-	p.addEffect("Each node renews its own, but those at secondaries are valid only until " + first.Format(time.DateOnly) + ".")
+	p.addEffect("Each node renews its own signatures, but the signatures on secondary name servers are valid only until " + first.Format(time.DateOnly) + ".")
 	return []Finding{{Problem: p, TroubleKind: "signatures"}}
 }

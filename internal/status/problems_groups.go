@@ -173,7 +173,7 @@ func (in *situation) writeGroup(p *Problem, g *troubleGroup) {
 	}
 	switch {
 	case p.Kind == problemWarmup:
-		p.addCause("These services wait for the first results of their checks.")
+		p.addCause("These services are waiting for their first check results.")
 		p.addCause(first.Name.Short() + ": " + in.waitingText(first))
 	case p.Kind == problemDead:
 		p.addSights(in.view.deadSights(first.dead))
@@ -279,7 +279,7 @@ func (in *situation) answers(g *troubleGroup) string {
 	}
 	switch empty {
 	case 0:
-		return "The answers follow on_all_down, which by default keeps the last good addresses."
+		return "The setting on_all_down determines the answers. By default, rota keeps the last good addresses."
 	case g.size():
 		return sentence(getOrWant(written, "no address"))
 	}

@@ -156,7 +156,7 @@ func (in *situation) incident(symptoms []symptom) Incident {
 			p := s.Complete()
 			p.Advice = "" // it is in the text
 			if len(groups) > 0 && s.writeError != "" {
-				writeErrors, p.Text = append(writeErrors, s.writeError), "The old records stay."
+				writeErrors, p.Text = append(writeErrors, s.writeError), "The old records stay in the DNS."
 			}
 			others = append(others, p)
 			continue

@@ -27,11 +27,11 @@ func (in *situation) geoIPProblems() []Finding {
 	if in.cluster == nil {
 		return nil
 	}
-	const unlocated = "This node does not know the countries of clients, so those outside the networks of sites get the answer for default."
+	const unlocated = "This node cannot tell which country a client is in. Clients outside the networks listed for the sites therefore get the default answer."
 	p := Problem{Kind: problemNode, Level: LevelNote, Subject: in.cluster.Node, Node: in.cluster.Node, OnlyPlace: true}
 	switch db := in.cluster.GeoIP; {
 	case db == nil && in.hasNameServer && servesAreas(in.state.Catalog().SiteMap()):
-		p.addCause("It has no GeoIP database, but sites serve countries or continents.")
+		p.addCause("It has no GeoIP database, but some sites are configured to serve countries or continents.")
 		p.addEffect(unlocated)
 		p.addAdvice("Set dns.geoip in its configuration.")
 	case db == nil:
@@ -43,10 +43,10 @@ func (in *situation) geoIPProblems() []Finding {
 		}
 		p.addCause("It cannot use its GeoIP database: " + db.Error + ".")
 		p.addEffect(meanwhile)
-		p.addAdvice("rota reads the file again when it changes.")
+		p.addAdvice("rota reloads the database whenever the file changes.")
 	case !db.Built.IsZero() && in.now.After(db.Built.AddDate(0, 0, maxGeoIPDays)):
-		p.addCause(fmt.Sprintf("It has a GeoIP database of %s, which is older than %d days.", db.Built.UTC().Format(time.DateOnly), maxGeoIPDays))
-		p.addEffect("Networks that have moved since then may get a farther site.")
+		p.addCause(fmt.Sprintf("It has a GeoIP database that was built on %s and is older than %d days.", db.Built.UTC().Format(time.DateOnly), maxGeoIPDays))
+		p.addEffect("Clients in networks that have moved since then may be sent to a more distant site.")
 		p.addAdvice("Replace " + db.Path + "; no reload is needed.")
 	default:
 		return nil
@@ -64,7 +64,7 @@ func (in *situation) siteVantageProblems() []Finding {
 		if voters := len(site.Vantages) - len(unknown); len(unknown) > 0 && voters < rota.MinRegionVantages {
 			p := Problem{Kind: problemNode, Level: LevelNote, Subject: "site " + site.Name, Next: "rota get vantages", OnlyPlace: true}
 			p.addCause(fmt.Sprintf("It has %s with a vote, and needs %d.", humanize.Count(voters, "vantage"), rota.MinRegionVantages))
-			p.addEffect("So rota cannot move the clients of this site away from a site that is unreachable only for them.")
+			p.addEffect("If a site becomes unreachable only for the clients of this site, rota therefore cannot send them elsewhere.")
 			p.addAdvice(fmt.Sprintf("Add %s to the cluster, or correct sites.%s.vantages.", humanize.Names(unknown, maxNamed), site.Name))
 			out = append(out, Finding{Problem: p, TroubleKind: "site_vantages"})
 		}
@@ -180,7 +180,7 @@ func (v *evidence) writePath(p *Problem, b *brokenPath) {
 	seen := v.sight(b.to, b.verdict, votes)
 	if !v.HasAllReports {
 		p.addCause("At the last verdict, " + seen.sentence() + ".")
-		p.addText(fmt.Sprintf("The vantages of site %s may see it differently now, or be silent: %s.", b.from.Name, v.unknownReason()))
+		p.addText(fmt.Sprintf("The nodes and agents of site %s may have different results now, or may have stopped reporting: %s.", b.from.Name, v.unknownReason()))
 		return
 	}
 	by := map[rota.Status][]string{}
@@ -192,7 +192,7 @@ func (v *evidence) writePath(p *Problem, b *brokenPath) {
 		p.addCause(sentence(b.String()))
 		p.addCause(seen.sentence() + ".")
 	} else {
-		p.addCause(fmt.Sprintf("The vantages of site %s could not reach %s.", b.from.Name, b.target()))
+		p.addCause(fmt.Sprintf("The nodes and agents that run the checks for site %s could not reach %s.", b.from.Name, b.target()))
 		if up := by[rota.Up]; len(up) > 0 {
 			p.addText(fmt.Sprintf("%s %s it up again.", humanize.Names(up, maxNamed), verb("find", len(up) > 1)))
 		}

@@ -38,7 +38,7 @@ func (in *situation) policyProblems(services iter.Seq[*rota.Service]) []Finding 
 			p.Kind, p.Since = problemUnexpected, upSince(in.state, svc, sel, selection.CauseUnexpected)
 			p.addCause(sentence(unexpectedNote(svc, sel)))
 			p.addEffect(sentence(clientsGetText(in.view, svc.Name)))
-			p.addAdvice("If only one server may accept writes, check all these servers now.")
+			p.addAdvice("If only one server is allowed to accept writes, check all these servers now.")
 		case health.TooFew && health.Up == health.Total(): // otherwise the problem is that of the endpoints that are not up
 			p.Kind, p.Since = problemDegraded, sel.At
 			p.addCause(fmt.Sprintf("It has too few endpoints for expect_up: %d.", svc.Policy.ExpectUp))
@@ -92,11 +92,11 @@ func failbackProblem(v *View, waiting []rota.Name, since time.Time) Finding {
 	p.addCause(sentence(failover.upAgainText() + ", but rota waits for a manual failback"))
 	if len(names) == 1 {
 		p.Subject, p.Service = names[0], names[0]
-		p.addEffect("Until then " + standby + " stays in use. " + sentence(clientsGetText(v, waiting[0])))
+		p.addEffect("Until you fail back, " + standby + " stays in use. " + sentence(clientsGetText(v, waiting[0])))
 		return Finding{Problem: p}
 	}
 	p.Subject, p.Services = humanize.Count(len(names), "service"), names
-	p.addEffect("Until then rota keeps the standby in the answers.")
+	p.addEffect("Until you fail back, rota keeps the standby in the answers.")
 	p.addServices()
 	if len(names) > maxNamed {
 		p.Next, p.Ends = "rota failback '*' --dry-run", false

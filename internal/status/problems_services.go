@@ -258,11 +258,11 @@ func (in *situation) writeService(p *Problem, t *serviceTrouble) {
 // writeEmpty describes a service without endpoints.
 func (in *situation) writeEmpty(p *Problem, t *serviceTrouble) {
 	if names := in.state.Resolved().Unresolved(t.Service); len(names) > 0 {
-		p.addCause("No address is known yet of " + humanize.Names(ShortNames(names), maxNamed) + ".")
+		p.addCause("No address is known yet for " + humanize.Names(ShortNames(names), maxNamed) + ".")
 	} else {
 		p.addCause("It has no endpoint.")
 		if namespace := t.Labels["namespace"]; namespace != "" && (t.Namespace != "" || t.Zone == rota.Name(in.state.Catalog().SourceOf(t.Name)+".")) {
-			p.addAdvice("`kubectl get events -n " + text.ShellWord(namespace) + "` says why.")
+			p.addAdvice("`kubectl get events -n " + text.ShellWord(namespace) + "` shows the reason.")
 		}
 	}
 	p.addEffect(sentence(in.answer(t)))
@@ -329,11 +329,11 @@ func (in *situation) writeReplaced(p *Problem, t *serviceTrouble) {
 }
 
 func replacedText(addresses []string) string {
-	return "clients still get " + humanize.Names(addresses, maxNamed) + ", no longer configured and not checked, because no new endpoint is up"
+	return "clients still get " + humanize.Names(addresses, maxNamed) + " (no longer configured or checked), because none of the new endpoints is up"
 }
 
 func useAnywayText(service string) string {
-	return "correct a wrong address or check and reload; to use the new ones anyway: `rota force up " + text.ShellWord(service) + " --reason anyway`"
+	return "if an address or a check is wrong, correct it and reload; to use the new endpoints anyway: `rota force up " + text.ShellWord(service) + " --reason anyway`"
 }
 
 // lostFamilyText says what follows if all endpoints of one address family are down.
@@ -464,7 +464,7 @@ func (t *serviceTrouble) answerText(records selection.Records, written bool) str
 
 // writeTakenOut describes a panic because people took the endpoints out, or because these announced to drain.
 func (in *situation) writeTakenOut(p *Problem, t *serviceTrouble) {
-	who := "Every endpoint drains"
+	who := "Every endpoint is draining"
 	if len(t.taken) > 0 {
 		last := lastTaken(t.taken)
 		p.By, p.Since = last.Author, last.Set

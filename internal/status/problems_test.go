@@ -111,7 +111,7 @@ degraded www.example.org, for 8m0s: ams, fra and nyc cannot connect to 198.51.10
 					Change: rota.Change{Old: statustest.Addresses("cdn.example.net", "203.0.113.24", "203.0.113.25"), New: statustest.Addresses("cdn.example.net", "203.0.113.25")},
 				}}})
 			},
-			`held cdn.example.net, for 5m0s, by tom: Removing 203.0.113.24 from cdn.example.net waits: 4 of 16 records already left in the last 10m, allowed 30 %: 4. Until the change is written, the old records stay in the DNS. tom edited the configuration. [rota plan]
+			`held cdn.example.net, for 5m0s, by tom: Removing 203.0.113.24 from cdn.example.net is on hold: 4 of 16 records already left in the last 10m, allowed 30 %: 4. Until the change is written, the old records stay in the DNS. tom edited the configuration. [rota plan]
 `,
 		},
 		"a write has emptied a name, which is right again": {
@@ -166,7 +166,7 @@ failing cf example.org and example.net, for 5m0s: It cannot write: access denied
 					}
 				})
 			},
-			`silent fra, for 4m0s: It sends no reports any more. rota receives 2 of 3 votes, and needs 2 to declare an endpoint up or down. It does not answer other nodes. If it still runs, its name server may answer with old addresses. [rota get vantages]
+			`silent fra, for 4m0s: It has stopped sending reports. rota receives 2 of 3 votes, and needs 2 to declare an endpoint up or down. It does not answer other nodes. If the node is still running, its name server may answer with outdated addresses. [rota get vantages]
 `,
 		},
 		"another node has a full disk": {
@@ -239,7 +239,7 @@ frozen all services, for 9m0s, by tom: The DNS answers do not follow the health 
 				x.RemoveServices("cdn.example.net")
 				x.Publisher("bind", status.PublishedZone{Zone: "example.net.", State: "in-step"})
 			},
-			`removed cdn.example.net, for 9m0s, by tom: It was removed from the configuration on 2026-11-21; its records stay in bind: A 203.0.113.24. The command below removes them; with --keep it leaves them there and ends this notice. [rota remove cdn.example.net --reason TEXT]
+			`removed cdn.example.net, for 9m0s, by tom: It was removed from the configuration on 2026-11-21; its records stay in bind: A 203.0.113.24. The command below removes the records. Add --keep to keep the records and only dismiss this notice. [rota remove cdn.example.net --reason TEXT]
 `,
 		},
 		"a service was removed together with its publisher": {
@@ -247,7 +247,7 @@ frozen all services, for 9m0s, by tom: The DNS answers do not follow the health 
 				x.Remembers()
 				x.RemoveServices("cdn.example.net")
 			},
-			`removed cdn.example.net, for 9m0s, by tom: It was removed from the configuration on 2026-11-21; its records stay in bind: A 203.0.113.24. rota cannot remove them, because bind was removed from the configuration, too. Delete them there by hand; the command below ends this notice. [rota remove cdn.example.net --keep]
+			`removed cdn.example.net, for 9m0s, by tom: It was removed from the configuration on 2026-11-21; its records stay in bind: A 203.0.113.24. rota cannot remove them, because bind was removed from the configuration, too. Delete the records from that DNS by hand. The command below dismisses this notice. [rota remove cdn.example.net --keep]
 `,
 		},
 		"several services were removed": {
@@ -255,7 +255,7 @@ frozen all services, for 9m0s, by tom: The DNS answers do not follow the health 
 				x.Remembers()
 				x.RemoveServices("cdn.example.net", "api.example.org")
 			},
-			`removed api.example.org and cdn.example.net, for 9m0s, by tom: They were removed from the configuration on 2026-11-21; their records stay in bind. rota remove NAME... --reason TEXT removes the records; with --keep it leaves them there and ends this notice. [rota get removed-services]
+			`removed api.example.org and cdn.example.net, for 9m0s, by tom: They were removed from the configuration on 2026-11-21; their records stay in bind. rota remove NAME... --reason TEXT removes the records. Add --keep to keep the records and only dismiss this notice. [rota get removed-services]
 `,
 		},
 		"a released change is being written": {
@@ -270,7 +270,7 @@ frozen all services, for 9m0s, by tom: The DNS answers do not follow the health 
 				x.Must(x.T, state.Event{At: statustest.Start.Add(time.Minute), Kind: state.EventSpec, Spec: spec})
 				x.Fail(6*time.Minute, "192.0.2.20", "connect: timed out", "fra", "nyc")
 			},
-			`down 192.0.2.20 in 2 services, for 4m0s: Their clients get 192.0.2.20, which fails its checks, because no endpoint is up. fra and nyc cannot connect to 192.0.2.20 (timed out), but ams still reaches it. The answers follow on_all_down, which by default keeps the last good addresses. No other endpoint can take over. Repair an endpoint, or correct the check if it is wrong. Services: b.example.org and c.example.org. [rota status 192.0.2.20]
+			`down 192.0.2.20 in 2 services, for 4m0s: Their clients get 192.0.2.20, which fails its checks, because no endpoint is up. fra and nyc cannot connect to 192.0.2.20 (timed out), but ams still reaches it. The setting on_all_down determines the answers. By default, rota keeps the last good addresses. No other endpoint can take over. Repair an endpoint, or correct the check if it is wrong. Services: b.example.org and c.example.org. [rota status 192.0.2.20]
 degraded 192.0.2.20 in 2 services, for 4m0s: fra and nyc cannot connect to 192.0.2.20 (timed out), but ams still reaches it. It left the answers, and clients get the other endpoints. Services: a.example.org and api.example.org. [rota status 192.0.2.20]
 `,
 		},
@@ -287,7 +287,7 @@ degraded 192.0.2.20 in 2 services, for 4m0s: fra and nyc cannot connect to 192.0
 				}
 				x.Must(x.T, e)
 			},
-			`panic 2 services, for 9m0s, by mira: mira took out the last endpoint of each service (“disk”). The answers follow on_all_down, which by default keeps the last good addresses. Services: cdn.example.net and img.example.net. [rota get overrides]
+			`panic 2 services, for 9m0s, by mira: mira took out the last endpoint of each service (“disk”). The setting on_all_down determines the answers. By default, rota keeps the last good addresses. Services: cdn.example.net and img.example.net. [rota get overrides]
 `,
 		},
 		"the last endpoints of several services are drained at once, and are dead": {
@@ -304,7 +304,7 @@ degraded 192.0.2.20 in 2 services, for 4m0s: fra and nyc cannot connect to 192.0
 				x.Must(x.T, e)
 				x.Fail(2*time.Minute, "203.0.113.24", "connect: refused", "ams", "fra", "nyc")
 			},
-			`panic 2 services, for 9m0s, by mira: Their clients get 203.0.113.24, which fails its checks, because no other endpoint is left. mira took out the last endpoint of each service (“disk”). The answers follow on_all_down, which by default keeps the last good addresses. The checks fail, too: ams, fra and nyc cannot connect to 203.0.113.24 (refused). No other endpoint can take over. Repair an endpoint, or correct the check if it is wrong. Services: cdn.example.net and img.example.net. [rota get overrides]
+			`panic 2 services, for 9m0s, by mira: Their clients get 203.0.113.24, which fails its checks, because no other endpoint is left. mira took out the last endpoint of each service (“disk”). The setting on_all_down determines the answers. By default, rota keeps the last good addresses. The checks fail, too: ams, fra and nyc cannot connect to 203.0.113.24 (refused). No other endpoint can take over. Repair an endpoint, or correct the check if it is wrong. Services: cdn.example.net and img.example.net. [rota get overrides]
 `,
 		},
 		"two services fail for different reasons": {

@@ -87,10 +87,10 @@ func (in *situation) tieProblems(services iter.Seq[*rota.Service]) (out []Findin
 func (t *tie) finding(svc *rota.Service, e *rota.Endpoint) Finding {
 	p := Problem{Kind: problemUnreachable, Subject: e.Address.String() + " from " + t.first.Vantage, Since: t.first.Since, Next: "rota explain " + text.ShellWord(svc.Name.Short())}
 	return Finding{Problem: p, write: func(p *Problem) {
-		p.addCause(fmt.Sprintf("%s is down for %s and up for other vantages, and the votes on each side are too few for a verdict.", e.Address, t.first.Vantage))
+		p.addCause(fmt.Sprintf("%s is down for %s but up for other nodes or agents, and neither side has enough votes to decide.", e.Address, t.first.Vantage))
 		p.addText(text.CleanReason("%s says: %s", t.first.Vantage, t.first.Reason) + ".")
-		p.addEffect("It stays in the answer, although clients may not reach it.")
-		p.addAdvice("If clients cannot reach it, run `rota drain " + text.ShellWord(e.Address.String()) + "`. A further vantage at another site would break such ties.")
+		p.addEffect("The address stays in the answer, although clients may be unable to reach it.")
+		p.addAdvice("If clients cannot reach it, run `rota drain " + text.ShellWord(e.Address.String()) + "`. An additional node or agent at another site would break such ties.")
 		p.addServices()
 	}}
 }

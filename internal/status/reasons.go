@@ -97,7 +97,7 @@ func (v *evidence) ObservedReason(e *rota.Endpoint) string {
 			continue
 		}
 		if d := v.State.Verdict(e.Target(u).ID); d.Status == rota.Down {
-			return text.CleanReason("%s, which decides nothing, says down: %s", u.Check.Name, v.voteReason(&d))
+			return text.CleanReason("%s, which only observes, says down: %s", u.Check.Name, v.voteReason(&d))
 		}
 	}
 	return ""
@@ -118,7 +118,7 @@ func (v *evidence) failedProbes(e *rota.Endpoint) (most int) {
 // unstableReason is failedProbes in words, or "".
 func (v *evidence) unstableReason(e *rota.Endpoint) string {
 	if n := v.failedProbes(e); n > 0 {
-		return fmt.Sprintf("unstable: at least %d recent probes of this node failed, but too few in a row to take it out", n)
+		return fmt.Sprintf("unstable: at least %d recent probes of this node failed, but too few in a row to mark the endpoint as down", n)
 	}
 	return ""
 }
@@ -128,7 +128,7 @@ func (v *evidence) unstableReason(e *rota.Endpoint) string {
 func (v *evidence) notProbedReason(votes []checkVotes) string {
 	for _, b := range votes {
 		if b.Unresolved() {
-			return "no address is known of the monitor " + b.MonitorName.Short()
+			return "no address is known for the monitor " + b.MonitorName.Short()
 		}
 		for _, vote := range b.votes {
 			who := vote.Vantage
@@ -140,7 +140,7 @@ func (v *evidence) notProbedReason(votes []checkVotes) string {
 			case vote.Class.OwnFailure():
 				return text.CleanReason("%s cannot probe it: %s", who, vote.Reason)
 			case vote.Class == rota.ClassExporter:
-				return text.CleanReason("%s learns nothing from check %s: %s", who, b.Check.Name, vote.Reason)
+				return text.CleanReason("%s gets no usable result from check %s: %s", who, b.Check.Name, vote.Reason)
 			}
 		}
 	}
@@ -161,9 +161,9 @@ func (v *evidence) noReportReason(votes []checkVotes) string {
 			switch {
 			case vote.Status != rota.Unknown:
 			case vote.Since.IsZero():
-				return "nobody has said how it is since this node leads"
+				return "nobody has reported its health since this node became the leader"
 			default:
-				return fmt.Sprintf("nobody has said for %v how it is", cmp.Or(b.Check.MaxAge, rota.DefaultMaxAge))
+				return fmt.Sprintf("nobody has reported its health for %v", cmp.Or(b.Check.MaxAge, rota.DefaultMaxAge))
 			}
 		}
 	}

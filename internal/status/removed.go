@@ -102,7 +102,7 @@ func (in *situation) removedProblem(at time.Time, left []state.Leftover) Finding
 		day := at.UTC().Format(time.DateOnly)
 		if len(names) > 1 {
 			p.addCause(fmt.Sprintf("They were removed from the configuration on %s; their records stay in %s.", day, humanize.Names(publishers, maxNamed)))
-			p.addAdvice("rota remove NAME... --reason TEXT removes the records; with --keep it leaves them there and ends this notice.")
+			p.addAdvice("rota remove NAME... --reason TEXT removes the records. Add --keep to keep the records and only dismiss this notice.")
 			return
 		}
 		for _, publisher := range publishers {
@@ -118,10 +118,10 @@ func (in *situation) removedProblem(at time.Time, left []state.Leftover) Finding
 		if len(gone) == len(publishers) {
 			p.Next = "rota remove " + text.ShellWord(names[0]) + " --keep"
 			p.addText("rota cannot remove them, because " + humanize.Names(gone, maxNamed) + " was removed from the configuration, too.")
-			p.addAdvice("Delete them there by hand; the command below ends this notice.")
+			p.addAdvice("Delete the records from that DNS by hand. The command below dismisses this notice.")
 			return
 		}
 		p.Next = "rota remove " + text.ShellWord(names[0]) + " --reason TEXT"
-		p.addAdvice("The command below removes them; with --keep it leaves them there and ends this notice.")
+		p.addAdvice("The command below removes the records. Add --keep to keep the records and only dismiss this notice.")
 	}}
 }

@@ -21,7 +21,7 @@ func (v *evidence) Vantages(stats []cluster.VantageStats) VantageList {
 	out.Need, _ = count.Needed(count.Voices)
 	maxAge := cmp.Or(spec.Quorum.MaxAge, rota.DefaultMaxAge)
 	for _, c := range spec.Vantages {
-		x := VantageView{Vantage: c.Name, Site: c.Site, Kind: v.kind(c.Name), State: "silent", Reason: "no report was heard"}
+		x := VantageView{Vantage: c.Name, Site: c.Site, Kind: v.kind(c.Name), State: "silent", Reason: "no report was received"}
 		if !v.HasAllReports && c.Name != v.node {
 			x.State, x.Reason = "unknown", v.unknownReason()
 		}

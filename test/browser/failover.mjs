@@ -43,7 +43,7 @@ await share("127.0.0.21", "75 %");
 
 // rota fails over by itself while the page is open.
 await ask("fail the main site");
-await page.getByText("Waits for a failback").waitFor();
+await page.getByText("Waiting for a failback").waitFor();
 await ask("repair the main site");
 await page.getByText("3 of 3 up").waitFor();
 await look("a failback that waits");

@@ -60,7 +60,7 @@ var cases = []testCase{
 	})},
 
 	{name: "cut off from the leader", kind: "outdated", level: warning, says: "receives nothing new", do: all(follow(), stale("fra"))},
-	{name: "no leader", kind: "undecided", level: warning, says: "No node leads", alerts: "RotaRaftNoLeader", do: stale("")},
+	{name: "no leader", kind: "undecided", level: warning, says: "The cluster has no leader", alerts: "RotaRaftNoLeader", do: stale("")},
 	{name: "no quorum", kind: "undecided", level: warning, says: "last known: 4 of 4", alerts: "RotaNoQuorum", do: silence("fra", "nyc")},
 	{name: "frozen", kind: "frozen", level: warning, says: "frozen by tom", alerts: "RotaFrozen", do: func(x *cluster) {
 		x.Must(x.T, state.Event{At: statustest.Start, Kind: state.EventFreeze, Actor: "tom"})
@@ -151,8 +151,8 @@ var cases = []testCase{
 		start: withSites, do: cutFromLondon(statustest.AtLon, statustest.AtFra, statustest.AtNYC),
 	},
 
-	{name: "the votes are tied", kind: "unreachable", level: warning, says: "too few for a verdict", do: tie},
-	{name: "the leader knows of a tie", kind: "node", level: warning, service: ok, says: "too few for a verdict", newer: true, do: func(x *cluster) {
+	{name: "the votes are tied", kind: "unreachable", level: warning, says: "neither side has enough votes", do: tie},
+	{name: "the leader knows of a tie", kind: "node", level: warning, service: ok, says: "neither side has enough votes", newer: true, do: func(x *cluster) {
 		tie(x)
 		follow(ofLeader(x.Sources.View().LeaderTroubles()[0]))(x)
 	}},
@@ -174,7 +174,7 @@ var cases = []testCase{
 		},
 	},
 	{
-		name: "a vantage is silent", kind: "silent", level: warning, service: ok, says: "sends no reports", do: silence("fra"),
+		name: "a vantage is silent", kind: "silent", level: warning, service: ok, says: "has stopped sending reports", do: silence("fra"),
 		alerts: "RotaVantageStale RotaVantageAbstains RotaVantageBlind",
 	},
 	{

@@ -186,7 +186,7 @@ func (v *explainedService) explainCandidate(m selection.Candidate) EndpointExpla
 func (v *explainedService) fullSummary(p *selection.FamilyPick) string {
 	text := v.summary(p) + describeLimits(v.IndexedService.Service, p) + v.describeBalance() + v.describeTrials()
 	if sel := v.selection; sel != nil && !sel.DisabledSince.IsZero() {
-		text = fmt.Sprintf("disabled since %s: neither verdicts nor time change the answer; %s", sel.DisabledSince.UTC().Format(time.DateTime+"Z"), text)
+		text = fmt.Sprintf("disabled since %s: the answer does not change automatically; %s", sel.DisabledSince.UTC().Format(time.DateTime+"Z"), text)
 	}
 	if v.state.Frozen() != nil {
 		return v.state.Frozen().String() + "; " + text
@@ -337,10 +337,10 @@ func (v *explainedService) summary(p *selection.FamilyPick) string {
 		}
 	}
 	if p.ServesReplaced() {
-		return count + "; the addresses that were removed from the configuration stay in the answer until an endpoint is up, or `rota force up` says so"
+		return count + "; the addresses that were removed from the configuration stay in the answer until an endpoint is up or you run `rota force up`"
 	}
 	if up+down > 0 && v.selection.Basis(v.Service, p, v.state.Format()) == selection.BasisNeverUp {
-		return fmt.Sprintf("PANIC: %s, and none was ever up: is the check right? Other name servers keep their records", count)
+		return fmt.Sprintf("PANIC: %s, and none was ever up: is the check correct? Other name servers keep their records", count)
 	}
 	if lost := v.lostFamily(p); lost != "" && p.Mode == selection.ModeFallback {
 		return fmt.Sprintf("%s; no %s endpoint is up and families is together, so the fallback %s answers", count, lost, v.Safety.Fallback.Short())
@@ -350,14 +350,14 @@ func (v *explainedService) summary(p *selection.FamilyPick) string {
 	switch p.Mode {
 	case selection.ModeAbsent:
 		if names := v.state.Resolved().Unresolved(v.Service); len(names) > 0 {
-			return "no endpoint of this family can be published; no address is known yet of " + shortNames(names)
+			return "no endpoint of this family can be published; no address is known yet for " + shortNames(names)
 		}
 		return "no endpoint of this family can be published"
 	case selection.ModeWarmup:
 		return "warming up: not every endpoint has a verdict yet; rota's own name server answers with the best priority, other name servers keep their records"
 	case selection.ModeWithdrawn:
 		if len(v.ByName) > 0 {
-			return "no address of this family is configured, or known of the host names, any more"
+			return "neither the configuration nor its host names provide an address of this family any more"
 		}
 		return "the last endpoint of this family was removed from the configuration"
 	case selection.ModeKeep:
@@ -365,7 +365,7 @@ func (v *explainedService) summary(p *selection.FamilyPick) string {
 			return "PANIC: " + out + "; the last good answer is kept"
 		}
 		if up >= v.Safety.MinPublished && float64(up) >= v.Safety.FailOpenBelow*float64(up+down) && up > 0 {
-			return fmt.Sprintf("PANIC: %s; the last good answer is kept until the others were probed again", count)
+			return fmt.Sprintf("PANIC: %s; the last good answer is kept until the other endpoints have been probed again", count)
 		}
 		if up == 0 && feature.AnswerBeforeFailures.In(v.state.Format()) {
 			return fmt.Sprintf("PANIC: %s; health is ignored and the last good answer, from before the failures began, is kept", count)
@@ -374,7 +374,7 @@ func (v *explainedService) summary(p *selection.FamilyPick) string {
 	case selection.ModeAll:
 		if up+down == 0 {
 			if draining > 0 {
-				return "PANIC: " + out + " and no draining one was in the last good answer; all draining ones are in the answer"
+				return "PANIC: " + out + " and no draining endpoint was in the last good answer; all draining endpoints are in the answer"
 			}
 			return "PANIC: " + out + " and there is no last good answer; all are in the answer"
 		}
@@ -383,7 +383,7 @@ func (v *explainedService) summary(p *selection.FamilyPick) string {
 		return fmt.Sprintf("PANIC: no endpoint is up; the fallback %s answers", v.Safety.Fallback.Short())
 	case selection.ModeNone:
 		if v.Safety.OnAllDown == rota.OnAllDownFallback {
-			return fmt.Sprintf("PANIC: %s, so this address family has no address while the other one serves; the fallback %s answers if neither does", count, v.Safety.Fallback.Short())
+			return fmt.Sprintf("PANIC: %s, so this address family has no address while the other family serves; the fallback %s is used if neither family can serve", count, v.Safety.Fallback.Short())
 		}
 		return "PANIC: no endpoint may serve and on_all_down is none; the answer is empty"
 	}
@@ -427,7 +427,7 @@ func floor(s rota.Safety) string {
 func (v *explainedService) describeCandidate(m selection.Candidate) string {
 	text := sentences[m.Cause](v, m)
 	if !m.Until.IsZero() {
-		return text + "; it stays until " + m.Until.Format(time.TimeOnly+"Z") + ", while clients have it in their caches"
+		return text + "; it stays until " + m.Until.Format(time.TimeOnly+"Z") + ", because clients may still have it cached"
 	}
 	if m.Share == 0 || !m.Serves() {
 		return text
@@ -625,7 +625,7 @@ func describeLimits(v *rota.Service, p *selection.FamilyPick) string {
 	case v.Policy.Pick == rota.PickSticky:
 		text = fmt.Sprintf("; each network of clients gets one of the %d addresses, and keeps that address while it serves", len(all))
 	case n < len(all):
-		text = fmt.Sprintf("; each answer holds %d of the %d, which take turns", n, len(all))
+		text = fmt.Sprintf("; each answer holds %d of the %d addresses, in rotation", n, len(all))
 	}
 	if n := len(selection.LimitedPick(v.Name, p).Published()); n < len(all) && v.PublishesElsewhere() {
 		text += fmt.Sprintf("; other name servers get %d of %d addresses, and keep these while they serve", n, len(all))
@@ -644,5 +644,5 @@ func panicAdvice(v *rota.Service, p *selection.FamilyPick) string {
 	if key == "" {
 		return ""
 	}
-	return fmt.Sprintf("; `%s` ends it; %s", selection.DrainDead(v.Name.Short()), key)
+	return fmt.Sprintf("; `%s` ends the panic; %s", selection.DrainDead(v.Name.Short()), key)
 }

@@ -93,7 +93,7 @@ func (x *Explanation) AddLoads(s *state.State, reports []*rota.Report, now time.
 		if load, ok := measured.Load(gauges[at]); ok {
 			text = "; its load is " + gauges[at].Show(load) + " now"
 		} else if e.Health == rota.Up {
-			text = "; its load is not known, so its share stays"
+			text = "; its load is not known, so its share stays the same"
 		}
 		e.Why, e.Brief = e.Why+text, e.Brief+text
 	}

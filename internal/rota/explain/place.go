@@ -44,7 +44,7 @@ func (v *explainedService) placeNote(*selection.FamilyPick) string {
 		return "no site of these clients has an endpoint, so they use the other sites"
 	}
 	if place != *v.place {
-		return "the service lacks the site of these clients, so like those of " + sites.Name(place) + " they use " + strings.Join(parts, ", then ")
+		return "the service has no endpoint at the site of these clients, so like the clients of " + sites.Name(place) + " they use " + strings.Join(parts, ", then ")
 	}
 	return "these clients use " + strings.Join(parts, ", then ")
 }
@@ -106,9 +106,9 @@ func (v *explainedService) whyNoClients(m selection.Candidate) string {
 		return v.evidence(m, m.Health.String()) + "; no clients are sent to " + v.groupOf(m)
 	}
 	if site := v.state.Catalog().SiteMap().Site(e.Site); site != nil && site.Private() {
-		return v.groupOf(m) + " serves only its own networks, and the sites that have it in next"
+		return v.groupOf(m) + " serves only its own networks, and the sites that list it in `next`"
 	}
-	return "with stay, these clients do not use " + v.groupOf(m)
+	return "because of policy.stay, these clients do not use " + v.groupOf(m)
 }
 
 // describeFailover says where a family stays until a person lets it return.

@@ -107,11 +107,11 @@ var sentences = [...]sentence{
 	},
 	selection.CausePending: says("not in the status of its Service yet, so kube-proxy would refuse clients"),
 	selection.CauseFartherSite: func(v *explainedService, m selection.Candidate) string {
-		return v.groupOf(m) + " is not used while a nearer one serves"
+		return v.groupOf(m) + " is not used while a nearer site serves"
 	},
 	selection.CauseNoClients: (*explainedService).whyNoClients,
 	selection.CauseAliasDown: func(v *explainedService, m selection.Candidate) string {
-		return cmp.Or(v.describeRegion(m), "the alias "+m.Alias.Short()+" is down, by the checks of its other addresses")
+		return cmp.Or(v.describeRegion(m), "the alias "+m.Alias.Short()+" is down, according to the checks of its other addresses")
 	},
 	selection.CauseOtherType: says("not used: a name cannot have a CNAME and addresses at the same time"),
 }

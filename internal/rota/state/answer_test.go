@@ -92,12 +92,12 @@ func TestTurnsAreExplained(t *testing.T) {
 		limited            int    // endpoints that an explanation says are over the limit
 	}{
 		{72, 0, "dns", "", 0},
-		{73, 0, "dns", "; each answer holds 72 of the 73, which take turns", 0},
-		{150, 200, "dns", "; each answer holds 100 of the 150, which take turns", 0},
-		{3, 2, "dns", "; each answer holds 2 of the 3, which take turns", 1},
+		{73, 0, "dns", "; each answer holds 72 of the 73 addresses, in rotation", 0},
+		{150, 200, "dns", "; each answer holds 100 of the 150 addresses, in rotation", 0},
+		{3, 2, "dns", "; each answer holds 2 of the 3 addresses, in rotation", 1},
 		{100, 0, "bind", "", 0},
 		{150, 0, "bind", "; other name servers get 100 of 150 addresses, and keep these while they serve", 50},
-		{150, 0, "dns bind", "; each answer holds 72 of the 150, which take turns; other name servers get 100 of 150 addresses, and keep these while they serve", 50},
+		{150, 0, "dns bind", "; each answer holds 72 of the 150 addresses, in rotation; other name servers get 100 of 150 addresses, and keep these while they serve", 50},
 	} {
 		s := allUp(t, x.endpoints, func(v *rota.Service) { v.Policy.Answers, v.Publish = x.answers, strings.Fields(x.publish) })
 		got, _ := explain.Answer(s, "www.example.org.", rota.TypeA)
