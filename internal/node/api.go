@@ -142,6 +142,8 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 		o.DecidesHere, o.Append = n.mayDecideAlone, n.orderAndApply
 		o.LocalState, o.LocalRecords, o.AppendHere = n.states.decided, n.local.Records, n.orderHere
 		o.LocalChanged = n.local.changed.Wait
+	}
+	if n.dns != nil {
 		o.NameServer = func() status.NameServer {
 			d := n.current.config().DNS
 			ns := status.NameServer{Zones: zoneNames(d), ECS: d.ECS}

@@ -104,7 +104,7 @@ func (t *trials) logChange(report publish.AccessReport, logged *provider.Reason)
 	switch {
 	case i >= 0 && logged == nil:
 		logged = report.Faults[i].Reason
-		t.log.Warn("this node could not write a failover", "publisher", report.Publisher, "reason", logged.Error())
+		t.log.Warn("this node would be unable to write a failover", "publisher", report.Publisher, "reason", logged.Error())
 	case len(report.Faults) == 0 && logged != nil:
 		logged = nil
 		t.log.Info("the trial of a publisher succeeds again", "publisher", report.Publisher)

@@ -295,3 +295,10 @@ services: {www.example.test: {endpoints: [127.0.0.1, 127.0.0.2], check: {type: t
 		t.Errorf("the failover took %v, and %s leads", took, f.leader().name)
 	}
 }
+
+func TestZonesOfAClusterWithoutItsOwnNameServer(t *testing.T) {
+	const text = "services: {www.example.test: {endpoints: [192.0.2.1], publish: bind}}\n"
+	inModes(t, "two", text, func(_ *testing.T, c *quickCluster, last *quickNode) {
+		c.must(last.request("GET zones", nil, nil))
+	})
+}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"strings"
 	"fmt"
 	"slices"
 
@@ -18,7 +19,7 @@ const (
 	troublePublisherDiffers = "publisher_differs"
 )
 
-// troubles says why this node could not write a failover.
+// troubles says why this node would be unable to write a failover.
 func (t *trials) troubles() []rota.Trouble {
 	out := t.results().troubles(t.name, t.leads())
 	if t.clustered {
@@ -35,7 +36,7 @@ func (r trialResults) troubles(node string, leads bool) (out []rota.Trouble) {
 		for _, name := range r.Missing {
 			out = append(out, rota.Trouble{
 				Kind: troublePublisherMissing, Subject: name,
-				Cause: fmt.Sprintf("node %s could not write a failover, because services name the publisher %s, "+
+				Cause: fmt.Sprintf("node %s would be unable to write a failover, because services name the publisher %s, "+
 					"which its configuration lacks", node, name),
 				Advice: "copy the newest configuration file to that node, and run `rota reload` there",
 			})
@@ -61,7 +62,11 @@ func cannotWrite(node, publisher string, faults []publish.Fault, leads bool) rot
 	}
 	trouble := rota.Trouble{
 		Kind: troubleCannotWrite, Subject: publisher,
-		Cause: fmt.Sprintf("node %s could not write a failover with %s: %s", node, where, text.CleanReason("%v", faults[0].Reason)),
+		Cause: fmt.Sprintf("node %s would be unable to write a failover with %s: %s", node, where, text.CleanReason("%v", faults[0].Reason)),
+	}
+	if faults[0].Source == publish.FoundByTrial && faults[0].Reason.RefusesCredentials() {
+		trouble.Cause = strings.TrimSuffix(trouble.Cause, ".") + "."
+		trouble.Advice = "If another node has newer credentials, copy them to " + node + " and run `rota reload` there"
 	}
 	if faults[0].Source == publish.FoundByWrite {
 		retry := "`rota cluster transfer " + node + "`"

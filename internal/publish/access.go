@@ -94,7 +94,14 @@ type zoneAccess struct {
 	tried    time.Time // of the last trial
 }
 
-func (z *zoneAccess) fault() *Fault { return cmp.Or(z.round, z.trial, z.write) }
+// fault returns the best evidence against the zone, or nil. A confirmed fault of a trial comes first, so that its warning
+// does not pause when the running publisher meets the same fault.
+func (z *zoneAccess) fault() *Fault {
+	if z.trial != nil && z.trial.Confirmed {
+		return z.trial
+	}
+	return cmp.Or(z.round, z.trial, z.write)
+}
 
 // NewAccess returns an Access without evidence.
 func NewAccess() *Access {

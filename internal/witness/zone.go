@@ -271,8 +271,10 @@ func (z *zone) updateServers(servers []Server, d Delegation, err error) []*serve
 		z.servers[s.Addr] = x
 		fresh = append(fresh, x)
 	}
-	for a := range z.servers {
-		if !d.Partial && !slices.ContainsFunc(servers, func(s Server) bool { return s.Addr == a }) {
+	for a, known := range z.servers {
+		// An incomplete search may have missed a server, but not an address that stands in the configuration.
+		wasConfigured := known.Origin && known.Name == ""
+		if (wasConfigured || !d.Partial) && !slices.ContainsFunc(servers, func(s Server) bool { return s.Addr == a }) {
 			delete(z.servers, a)
 		}
 	}

@@ -80,6 +80,9 @@ func (h *Headline) Write(b *strings.Builder, hints Hints) {
 		}
 		concerned, named = affected(p, h.services), p.Scope == status.ScopeServices
 		what, next = p.Brief(), p.Next
+		if trouble, ok := strings.CutPrefix(what, "node: "); ok && p.Node != "" { // "this node" may be another node
+			what = "node " + p.Node + ": " + trouble
+		}
 		if p.Kind == "unreachable" && strings.HasPrefix(next, h.shown) {
 			next = "rota get vantages" // `rota check` would probe from here, not from the region
 		}
