@@ -23,25 +23,25 @@ func newAgentCommand(ui *console, g *globals) *cobra.Command {
 	keeps := ""
 	c := &cobra.Command{
 		Use:   "agent",
-		Short: "Run an agent: check endpoints for the nodes, and report to them",
-		Long: `Run the checks of a cluster on this machine, and report the results. The first start needs --join.
+		Short: "Run an agent, which checks endpoints and reports to the nodes",
+		Long: `Run a cluster's health checks from this machine, and report the results to the nodes. The first start needs --join.
 
-An agent has no raft vote, answers no
-queries and writes to no DNS. If its node does not answer, the agent uses the next node.
+An agent does not vote in leader elections, answer queries or update the DNS. If the node that it reports to stops
+answering, the agent switches to the next node.
 
-The first start needs a join token. ` + "`rota cluster token --agent NAME`" + ` on a node prints one. Give it to the agent in a file
-(--join @FILE) or in the environment (ROTA_JOIN_TOKEN): all users of a machine can read the arguments of a process. The agent then gets its
-own certificate, stores it in the data directory and renews it. It needs no further token.
+The first start needs a join token. ` + "`rota cluster token --agent NAME`" + ` on a node prints one. Pass the token in a file
+(--join @FILE) or in the environment (ROTA_JOIN_TOKEN), because all users of a machine can read the arguments of a process. The agent then gets its
+own certificate, stores it in the data directory and renews it automatically. Later starts need no token.
 
 With --register the agent also registers this host in the DNS, as ` + "`rota register`" + ` does, and renews the registration.
 
-Checks can send passwords, tokens and client certificates to endpoints. The agent reads these only from files in --secrets, and from
-variables and systemd credentials with names that begin with ROTA_SECRET_. If a check needs another secret, its result is unknown.
+Checks can send passwords, tokens and client certificates to endpoints. The agent reads these secrets only from files in --secrets, and from
+variables and systemd credentials with names that begin with ROTA_SECRET_. If a check needs a secret from anywhere else, its result is unknown.
 
-Checks of type exec run only programs in the directory --exec-dir, and none without this flag. The directory and the programs must belong to
+Checks of type exec run only programs in the directory --exec-dir. Without this flag, they run no programs. The directory and the programs must belong to
 root or to the user of the agent, and nobody else may have permission to write to them.
 
-With --healthd the agent reports to an existing healthd server (by NectGmbH) instead, in place of a healthagent.`,
+With --healthd the agent reports to an existing healthd server (by NectGmbH) instead of rota, and so replaces a healthagent.`,
 		Example: `  rota agent --site ams --join @/run/credentials/rota-agent/token
   rota agent --healthd https://10.0.0.1 --cert agent.crt --key agent.key --ca healthd-ca.crt`,
 		Args: cobra.NoArgs,
@@ -66,9 +66,9 @@ With --healthd the agent reports to an existing healthd server (by NectGmbH) ins
 	f.StringArrayVar(&o.Healthds, "healthd", nil, "URL of a healthd server to report to; repeatable")
 	f.StringVar(&o.Secrets, "secrets", "", "directory with the secret files that checks need (auth, client_cert, ca), under the same paths as on the nodes")
 	f.StringVar((*string)(&o.ExecDir), "exec-dir", "", "directory of the programs that exec checks may run, with the arguments that the nodes send (default: none)")
-	f.StringVar(&o.ExecUser, "exec-user", "", "run these programs as this user, a name or a number (default: the user of the agent)")
+	f.StringVar(&o.ExecUser, "exec-user", "", "run the programs of exec checks as this user, given by name or UID (default: the user of the agent)")
 	f.BoolVar(&o.Register, "register", false, "register this host under the agent's name, and keep it registered (the nodes need discover: type: register)")
-	f.StringArrayVar(&o.Host.Addresses, "address", nil, "with --register: an address of the host; repeatable (default: the addresses from which it reaches the nodes)")
+	f.StringArrayVar(&o.Host.Addresses, "address", nil, "with --register: an address of the host; repeatable (default: the addresses that the host uses to reach the nodes)")
 	f.StringVar(&o.Host.Interface, "interface", "", "with --register: use the addresses of this interface")
 	f.StringVar(&o.Host.Discover, "discover", "", "with --register: name of the block with type: register, if there are several")
 	f.StringVar(&keeps, "sandbox", "auto", "auto: drop unneeded privileges, as node.sandbox does; off: keep them")

@@ -21,7 +21,7 @@ func newPlanCommand(ui *console, g *globals) *cobra.Command {
 	var detailed bool
 	c := &cobra.Command{
 		Use: "plan [PUBLISHER[/ZONE]]", Short: "Show what publishers would write now", Args: cobra.MaximumNArgs(1),
-		Long: "Read the DNS of every publisher, and show what rota would write now, or why it does not write.\n\n" +
+		Long: "Read the current records from every publisher, and show what rota would change now, or what prevents the change.\n\n" +
 			"The exit code is 4 if a safety limit holds changes back.",
 	}
 	c.Flags().BoolVar(&detailed, "detailed-exitcode", false, "exit with 3 if there are changes")
@@ -69,17 +69,17 @@ func newApplyCommand(ui *console, g *globals) *cobra.Command {
 	var life string
 	c := &cobra.Command{
 		Use: "apply [PUBLISHER[/ZONE]]", Short: "Write pending changes to the DNS now; --force overrides safety limits", Args: cobra.MaximumNArgs(1),
-		Long: "Write the pending changes now, and wait until the DNS has them.\n\n" +
+		Long: "Write the pending changes now, and wait until they appear in the DNS.\n\n" +
 			"Changes that a safety limit holds back are not written, and the exit code is 4. --force allows these changes for the\n" +
 			"duration of --for, but only for the names that the command shows.",
 		Example: "  rota apply\n  rota apply bind/example.org --force --reason 'site ams is being moved'",
 	}
 	c.Flags().BoolVar(&force, "force", false, "also write the changes that a safety limit holds back; needs --reason")
-	c.Flags().StringVar(&q.reason, "reason", "", "why; required with --force")
-	c.Flags().StringVar(&life, "for", "10m", "with --force: how long rota may write these names, at most 24h")
-	c.Flags().DurationVar(&q.wait, "wait", defaultWait, "how long to wait until the DNS has the changes")
+	c.Flags().StringVar(&q.reason, "reason", "", "reason for the change; required with --force")
+	c.Flags().StringVar(&life, "for", "10m", "with --force: how long the safety limits are lifted for these names, at most 24h")
+	c.Flags().DurationVar(&q.wait, "wait", defaultWait, "how long to wait for the changes to appear in the DNS")
 	c.Flags().BoolVar(&q.yes, "yes", false, "do not ask")
-	c.Flags().BoolVar(&q.dryRun, "dry-run", false, "show the instructions to the publishers, and do not send them")
+	c.Flags().BoolVar(&q.dryRun, "dry-run", false, "show what the publishers would be told to do, and change nothing")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		if force && strings.TrimSpace(q.reason) == "" {
 			return errNoReason
@@ -159,11 +159,11 @@ func newRefreshCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "refresh NAME", Short: "Correct the records of a name in the DNS now", Args: cobra.ExactArgs(1),
 		Long: "Correct the records of a name now.\n\n" +
-			"Publishers add the missing records, read them back, and then delete the wrong ones.",
+			"Publishers add the missing records, verify them, and then delete the incorrect records.",
 	}
 	c.Flags().StringVar(&q.reason, "reason", "", "why")
 	c.Flags().StringVar(&q.publisher, "publisher", "", "name of the publisher (default: all)")
-	c.Flags().BoolVar(&q.dryRun, "dry-run", false, "show the instruction to the publishers, and do not send it")
+	c.Flags().BoolVar(&q.dryRun, "dry-run", false, "show what the publishers would be told to do, and change nothing")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		cl, err := g.client()
 		if err != nil {

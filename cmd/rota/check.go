@@ -54,21 +54,22 @@ func newCheckCommand(ui *console, g *globals, once onceFunc) *cobra.Command {
 		Use: "check URL|SERVICE[/ADDRESS] [CHECK]", Short: "Probe endpoints once, and show the results", Args: cobra.RangeArgs(1, 2),
 		Long: `Probe a URL, or the endpoints of a configured service, once from this machine. The exit code is 1 if a result is not up.
 
-URL has the form of a check:
+Write URL in the same form as a check in the configuration:
 ` + strings.Join(config.CheckSchemes(probe.Kinds()), ", ") + `.
-Write an IPv6 address in brackets. A certificate must be valid for the name or address in the URL. If the URL has a name, all its addresses are
+Write an IPv6 address in brackets. A certificate must be valid for the name or address in the URL. If the URL contains a host name, all addresses of that name are
 probed.
 
-SERVICE is probed as the configuration file of this machine says. CHECK selects one of its checks. The command reads secrets and runs programs
-as the current user, or runs programs as node.program_user. Checks of type agent are left out, because such endpoints report by themselves.
+SERVICE is probed with the checks in this machine's configuration file. CHECK selects one of its checks. The command reads secrets and runs programs
+as the current user. If node.program_user is set, programs run as that user instead. Checks of type agent are skipped, because such
+endpoints report their own status.
 
---last does not probe. It shows the running rota's recent probes of SERVICE: a few successful probes, and the last failures, which rota
-keeps longer. With thousands of targets it may have only the result of the last probe.`,
+With --last, the command sends no probes. Instead it shows the results that the rota daemon has kept for SERVICE: a few successful
+probes, and the most recent failures. Failures are kept longer than successes. With thousands of targets, only the last result may be available.`,
 		Example: "  rota check https://192.0.2.10/health\n  rota check tcp://192.0.2.10:443\n  rota check icmp://[2001:db8::10]\n  rota check dns://192.0.2.53/www.example.org\n" +
 			"  rota check www.example.org/192.0.2.10 web\n  rota check www.example.org/192.0.2.10 --last",
 	}
-	c.Flags().BoolVar(&last, "last", false, "do not probe: show the last probes of the running rota")
-	o.verbose = ui.verboseFlag(c, "phases, certificates, the request and the response")
+	c.Flags().BoolVar(&last, "last", false, "show the daemon's most recent probes instead of probing")
+	o.verbose = ui.verboseFlag(c, "also show the phases of each probe, the certificates, the request and the response")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
 		name := strings.Join(args[1:], "")
 		if last && strings.Contains(args[0], "://") {
@@ -269,7 +270,7 @@ func targetsOf(g *globals, arg string) (*config.Config, []rota.Target, error) {
 	c, err := g.load(config.Options{NoSecrets: true})
 	if err != nil {
 		if isAddress(arg) {
-			return nil, nil, exitcode.Usagef("%s is an address, which does not tell rota how to check it; write a URL such as %s", arg, exampleURLs(arg))
+			return nil, nil, exitcode.Usagef("%s is an address, but rota also needs to know how to check it; write a URL such as %s", arg, exampleURLs(arg))
 		}
 		return nil, nil, err
 	}

@@ -31,7 +31,7 @@ func newClusterCommand(ui *console, g *globals) *cobra.Command {
 		newClusterStatusCommand(ui, g), newVerifyCommand(ui, g),
 		newBootstrapCommand(ui, g), newTokenCommand(ui, g), newTokensCommand(ui, g), newJoinCommand(ui, g), newAddCommand(ui, g),
 		newMemberCommand(ui, g, api.OpPromote, "promote NODE", "Give a node a vote",
-			"Make a node a voter. The node must be reachable and have caught up with the event log."),
+			"Make a node a voter. The node must be reachable, and must have caught up with the event log."),
 		newMemberCommand(ui, g, api.OpDemote, "demote NODE", "Remove a node's vote",
 			"Make a node a nonvoter. The node still receives all events, runs checks and answers queries.\n\n"+
 				"The command is refused if the cluster would lose its quorum."),
@@ -41,7 +41,7 @@ func newClusterCommand(ui *console, g *globals) *cobra.Command {
 		newMemberCommand(ui, g, api.OpTransfer, "transfer [NODE]", "Make another node the leader",
 			"Make NODE the leader. Without NODE, rota chooses another node that is able to lead."),
 		newMemberCommand(ui, g, api.OpLeave, "leave", "Remove this node from the cluster permanently",
-			"Remove the node on this machine, or the node of --addr, from the cluster.\n\n"+
+			"Remove this machine's node from the cluster. With --addr, remove the node at that address instead.\n\n"+
 				"The node can join again only as a new node, with an empty data directory."),
 		newRotateCACommand(ui, g), newSnapshotCommand(ui, g), newRecoverCommand(ui, g), newDowngradeCommand(ui, g),
 	)
@@ -52,7 +52,7 @@ func newClusterStatusCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "status", Short: "Show the nodes of the cluster and the leader", Args: cobra.NoArgs,
 		Long: "Show the nodes and the leader. Only the leader knows when each node was last in contact (CONTACT), and how many\n" +
-			"events it is behind (TRAILING).\n\n" +
+			"events each node lags behind (TRAILING).\n\n" +
 			"The exit code is 5 if there is no leader.",
 	}
 	c.RunE = withFormat(c, func(cmd *cobra.Command, _ []string, f format) error {
@@ -143,10 +143,10 @@ func writeChange(b *strings.Builder, r api.ClusterChanged) {
 func newAddCommand(ui *console, g *globals) *cobra.Command {
 	var req api.MemberRequest
 	c := &cobra.Command{
-		Use: "add NAME|ID ADDRESS", Short: "Add a node that waits to join", Args: cobra.ExactArgs(2),
-		Long: "Add a node that waits to join, or change a member's address (HOST:PORT).\n\n" +
+		Use: "add NAME|ID ADDRESS", Short: "Add a node that is waiting to join", Args: cobra.ExactArgs(2),
+		Long: "Add a node that is waiting to join, or change a member's address (HOST:PORT).\n\n" +
 			"All other nodes must be able to reach the address. The node's name and site come from its own configuration.\n" +
-			"The node becomes a voter when it has caught up.",
+			"The node becomes a voter once it has caught up with the event log.",
 		Example: "  rota cluster add fra1 fra1.example.org:3648\n  rota cluster add fra1 192.0.2.7:3648 --nonvoter",
 	}
 	c.Flags().BoolVar(&req.Nonvoter, "nonvoter", false, "add the node as a nonvoter, which still receives all events, runs checks and answers queries")

@@ -155,7 +155,7 @@ func TestClusterWithoutALeader(t *testing.T) {
 answered by ams1, follower
 STALE: this node may have missed changes in the cluster since 2026-11-21 02:14:00Z (60s)
 REMOVED: this node is no longer a member of the cluster
-BEHIND: the state of this node still lacks 7 entries of the cluster's log
+BEHIND: this node is still missing 7 entries of the cluster's log
 TROUBLE: clock
 
 NODE  SITE  ADDRESS         ROLE      CONTACT  TRAILING
@@ -179,7 +179,7 @@ fra1  fra   192.0.2.2:7400  voter     –        –
 	if code, out, errs := rota(nil, "status"); code != 0 || !strings.Contains(out, "vantages: NO LEADER receives their reports") || !strings.Contains(errs, "since 2026-11-21 02:14:00Z") {
 		t.Errorf("exit code %d\n%s%s", code, out, errs)
 	}
-	if _, out, _ := rota(nil, "explain", "www.example.org"); !strings.Contains(out, "votes of other vantages are from the time of the verdict; their current votes are not known here: there is no leader to ask") {
+	if _, out, _ := rota(nil, "explain", "www.example.org"); !strings.Contains(out, "votes of other nodes and agents are from the time of the verdict; this node does not know their current votes: there is no leader to ask") {
 		t.Error(out)
 	}
 	if _, out, errs := rota(nil, "get", "vantages"); !strings.Contains(out, "there is no leader to ask") || strings.Count(errs, "may have missed changes") != 1 {
@@ -333,12 +333,12 @@ func TestRotateCACommand(t *testing.T) {
 	t.Parallel()
 	c := &crew{}
 	rota := answering(t, api.Options{Operator: c})
-	const begins = "The cluster's CA is being replaced. Until this is done, anyone with the old CA's key can still make valid certificates.\n" +
+	const begins = "The cluster's CA is being replaced. Until this is done, anyone with the old CA's key can still issue valid certificates.\n" +
 		"1. Nodes and agents trust the new CA.\n   fra1: it does not answer. To do: start it\n"
 	code, out, _ := rota(nil, "cluster", "rotate-ca")
 	if want := begins + "2. Nodes and agents get certificates from the new CA.\n3. Nodes and agents stop trusting the old CA.\n" +
 		"Done: the cluster no longer accepts the old CA and its certificates.\n" +
-		"Clients of the API with a copy of the old CA's certificate (ROTA_CA, --cacert, ca_file) still trust it: replace the copy by the new link/ca.crt.\n"; code != exitcode.OK || out != want {
+		"API clients that have a copy of the old CA's certificate (ROTA_CA, --cacert, ca_file) still trust the old CA: replace the copy with the new link/ca.crt.\n"; code != exitcode.OK || out != want {
 		t.Errorf("%d: %s", code, out)
 	}
 	if code, out, _ := rota(nil, "cluster", "rotate-ca", "--detach", "--without-agents"); code != exitcode.OK || out != begins || !c.withoutAgents {

@@ -31,7 +31,7 @@ import (
 
 const (
 	defaultJoinFile = "rota.join"
-	advertiseHelp   = "with --systemd: `ADDRESS` at which the other nodes reach this one, also HOST or with :PORT (default: detected automatically, if possible)"
+	advertiseHelp   = "with --systemd: `ADDRESS` or host name at which the other nodes reach this node, optionally with :PORT (default: detected automatically, if possible)"
 
 	// memberWait is how long a command waits until the node that it has started is a member.
 	memberWait = time.Minute
@@ -90,7 +90,7 @@ func bootstrapService(ctx context.Context, ui *console, g *globals, o unit.Boots
 		return err
 	}
 	ui.say("Node %s is a member of cluster %s. The other nodes must reach it at %s (TCP).", me.Label(), s.Cluster, me.Address)
-	ui.say("%s has a token for %s, valid until %s, and these files: %s. Keep it secret.", name, tokenUsers(req), token.Expires.UTC().Format("2006-01-02 15:04:05Z"), strings.Join(j.Names(), ", "))
+	ui.say("%s contains a token for %s, valid until %s, and these files: %s. Keep the join file secret.", name, tokenUsers(req), token.Expires.UTC().Format("2006-01-02 15:04:05Z"), strings.Join(j.Names(), ", "))
 	ui.say("Copy it to each new machine, and run there: rota cluster join --systemd @%s", there)
 	return nil
 }
@@ -100,7 +100,7 @@ func joinService(ctx context.Context, ui *console, g *globals, o unit.JoinOption
 	content := []byte(argument)
 	path, isFile := strings.CutPrefix(argument, "@")
 	if _, err := os.Stat(argument); argument == "" || err == nil {
-		return exitcode.Usagef("name the join file with @ before it: rota cluster join --systemd @%s", text.ShellWord(cmp.Or(argument, defaultJoinFile)))
+		return exitcode.Usagef("put @ before the name of the join file: rota cluster join --systemd @%s", text.ShellWord(cmp.Or(argument, defaultJoinFile)))
 	}
 	if isFile {
 		var err error
@@ -131,7 +131,7 @@ func joinService(ctx context.Context, ui *console, g *globals, o unit.JoinOption
 	}
 	ui.say("Node %s is a %s of cluster %s, which has %s. The other nodes reach it at %s.", me.Label(), memberRole(me), s.Cluster, humanize.Count(len(s.Members), "node"), me.Address)
 	if cfg.DNS != nil {
-		ui.say("Its name server listens on %s. Add it to `ns` and to the delegation, so that clients use it.", strings.Join(cfg.DNS.Listen, ", "))
+		ui.say("Its name server listens on %s. Add this name server to `ns` and to the delegation, so that clients use it.", strings.Join(cfg.DNS.Listen, ", "))
 	}
 	voters := slices.DeleteFunc(slices.Clone(s.Members), func(m cluster.Member) bool { return !m.Voter })
 	if len(voters) == 2 {
@@ -145,7 +145,7 @@ func adviseTwoVoters(ui *console, cfg *config.Config) {
 	for _, p := range cfg.Publishers {
 		advice := "Add a third node."
 		if p.CanWriteAlone() {
-			advice = "Add a third node, or give the publisher `without_leader: failover` on both (in a URL: `&without_leader=failover`)."
+			advice = "Add a third node, or give the publisher `without_leader: failover` on both nodes (in a URL: `&without_leader=failover`)."
 		}
 		if !p.WritesAlone() && !p.DryRun {
 			ui.say("warning: with two voters, rota writes to %s only while both nodes are running. %s", p.Name, advice)
@@ -180,7 +180,7 @@ func awaitMember(ctx context.Context, g *globals, done func(cluster.Member) bool
 			}
 		}
 		if clock.Pause(ctx, await.Interval, nil) != nil {
-			return s, me, exitcode.With(exitcode.NoLeader, fmt.Errorf("the node has reached no leader within %s", humanize.Span(memberWait)))
+			return s, me, exitcode.With(exitcode.NoLeader, fmt.Errorf("the node could not reach a leader within %s", humanize.Span(memberWait)))
 		}
 	}
 }

@@ -33,7 +33,7 @@ func newConfigCommand(ui *console, g *globals) *cobra.Command {
 		Long: "Show the configuration file as it is written. With --effective, show it with all defaults filled in.",
 	}
 	show.Flags().BoolVar(&effective, "effective", false, "expand short forms, add defaults, hide secrets")
-	show.Flags().BoolVar(&running, "running", false, "show the configuration of the running rota")
+	show.Flags().BoolVar(&running, "running", false, "show the configuration that the daemon is using")
 	show.RunE = func(cmd *cobra.Command, args []string) error {
 		if running {
 			if len(args) > 0 {
@@ -167,7 +167,7 @@ func readPipe(path string) ([]byte, error) {
 // explainMissingConfig returns err, or an error with advice if there is no configuration at path.
 func explainMissingConfig(path string, err error) error {
 	if isPipe(path) {
-		return errors.New("a running rota reads its configuration again and again, so standard input and pipes cannot be used: write it to a file")
+		return errors.New("rota rereads its configuration while it runs, so standard input and pipes cannot be used: save the configuration in a file")
 	}
 	if _, missing := os.Stat(path); errors.Is(missing, fs.ErrNotExist) {
 		return fmt.Errorf("%s: there is no such file: create it (the README has an example), or name another file with --config. "+
@@ -180,7 +180,7 @@ func newFmtCommand(ui *console, g *globals) *cobra.Command {
 	var diff, write bool
 	c := &cobra.Command{
 		Use: "fmt [FILE]", Short: "Format a configuration file", Args: cobra.MaximumNArgs(1),
-		Long: "Print a configuration with standard spacing. Comments, quotes, line breaks and the order of keys stay.",
+		Long: "Print a configuration with standard spacing. Comments, quotes, line breaks and the order of keys are preserved.",
 	}
 	c.Flags().BoolVar(&diff, "diff", false, "show the lines that would change, and exit with 1 if there are any")
 	c.Flags().BoolVarP(&write, "write", "w", false, "write the file")

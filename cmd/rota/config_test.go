@@ -194,7 +194,7 @@ func TestWarningsOfOneCause(t *testing.T) {
 		t.Fatalf("%d warnings, %d lines: %.2000q", len(cfg.Warnings), len(lines), lines)
 	}
 	for i, want := range []string{
-		`:3:3: service "w0.example.org" has no check`, "the same for 299 more: w1.example.org, w2.example.org, ", `TTL of 2h`,
+		`:3:3: service "w0.example.org" has no check`, "the same applies to 299 more: w1.example.org, w2.example.org, ", `TTL of 2h`,
 	} {
 		if !strings.HasPrefix(lines[i], "warning: ") || !strings.Contains(lines[i], want) {
 			t.Errorf("%q is not in %q", want, lines[i])

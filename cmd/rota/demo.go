@@ -21,7 +21,7 @@ func newDemoCommand(ui *console, g *globals) *cobra.Command {
 			"The servers listen on 127.0.0.2 to 127.0.0.4, and rota's name server answers for www.demo.test. The demo stops one\n" +
 			"server, starts it again, and prints the answers.\n\n" +
 			"With --place there are two sites with two servers each, on 127.0.0.2 to 127.0.0.5, and a client near each site. The\n" +
-			"demo stops a whole site, and prints what each client gets.",
+			"demo stops a whole site, and prints the answer that each client receives.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			o.Out, o.In = ui.out, c.InOrStdin()
@@ -36,7 +36,7 @@ func newDemoCommand(ui *console, g *globals) *cobra.Command {
 		},
 	}
 	c.Flags().DurationVar(&o.Length, "for", 0, "stop after this time, at least 12s (default: run until Ctrl-C)")
-	c.Flags().StringVar(&o.Listen, "listen", "127.0.0.1:5354", "address of the name server; a free port if it is in use")
-	c.Flags().BoolVar(&o.Place, "place", false, "show two sites: each client gets the nearest one that works")
+	c.Flags().StringVar(&o.Listen, "listen", "127.0.0.1:5354", "address of the name server; if the port is in use, a free port is chosen")
+	c.Flags().BoolVar(&o.Place, "place", false, "show two sites: each client is sent to the nearest working site")
 	return c
 }

@@ -27,7 +27,7 @@ func newDigCommand(ui *console, g *globals) *cobra.Command {
 		Use: "dig NAME [TYPE] [@SERVER]", Short: "Send a DNS query, by default to rota's own name server", Args: cobra.RangeArgs(1, 3),
 		Example: "  rota dig www.lb.example.org\n  rota dig www.lb.example.org AAAA @192.0.2.53 --subnet 203.0.113.0/24",
 	}
-	c.Flags().StringVar(&subnet, "subnet", "", "ask for a client with this address or prefix (EDNS client subnet, RFC 7871), and show the scope of the answer")
+	c.Flags().StringVar(&subnet, "subnet", "", "query on behalf of a client with this address or prefix (EDNS client subnet, RFC 7871), and show the scope of the answer")
 	c.Flags().BoolVar(&tcp, "tcp", false, "ask over TCP")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		q, server, err := digQuestion(args, subnet)
@@ -59,7 +59,7 @@ func digQuestion(args []string, subnet string) (q *dns.Msg, server string, err e
 		case name == "":
 			name = dns.Fqdn(arg)
 			if _, ok := dns.IsDomainName(name); !ok {
-				return nil, "", exitcode.Usagef("%q is no domain name", arg)
+				return nil, "", exitcode.Usagef("%q is not a domain name", arg)
 			}
 		case isType:
 			typ = t
@@ -139,7 +139,7 @@ func dig(ctx context.Context, ui *console, q *dns.Msg, server string, tcp bool) 
 	took := time.Since(begun)
 	switch {
 	case errors.Is(err, dnsclient.ErrMismatch):
-		return fmt.Errorf("the answer of %s is for another question", server)
+		return fmt.Errorf("the answer from %s does not match the question", server)
 	case err != nil:
 		return fmt.Errorf("%s does not answer: %s", server, humanize.NetworkError(err))
 	}
@@ -166,7 +166,7 @@ func scopeLine(q, r *dns.Msg) string {
 	address, _ := netip.AddrFromSlice(asked.Address)
 	shared, _ := address.Prefix(int(got.SourceScope))
 	if got.SourceScope > asked.SourceNetmask {
-		return fmt.Sprintf(";; scope /%d: this is the answer for %s; other parts of the subnet may have other ones\n", got.SourceScope, shared)
+		return fmt.Sprintf(";; scope /%d: this is the answer for %s; other parts of the subnet may get different answers\n", got.SourceScope, shared)
 	}
 	text := fmt.Sprintf(";; scope /%d: resolvers may give this answer to all clients in %s\n", got.SourceScope, shared)
 	// Behind NAT the address that the server sees is not known here. But an ignored subnet always has the scope of its block.

@@ -24,7 +24,7 @@ import (
 
 const (
 	dnssecPath   = "/api/v1/dnssec"
-	noSignedZone = "rota signs no zone: to sign a zone, set dnssec: true for it in dns.zones"
+	noSignedZone = "rota signs no zone: to sign a zone, set dnssec: true in its entry in dns.zones"
 )
 
 func newDNSSECCommand(ui *console, g *globals) *cobra.Command {
@@ -67,9 +67,9 @@ func newDNSSECStatusCommand(ui *console, g *globals) *cobra.Command {
 func newDSCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "ds [ZONE]", Short: "Print the DS record that the parent should have now", Args: cobra.MaximumNArgs(1),
-		Long: "Print the DS record that the parent should have now, and those of other providers that sign the zone. The exit code is 4 if you should not give the parent a DS record now.",
+		Long: "Print the DS record that the parent should have now. If other providers also sign the zone, their DS records are printed too. The exit code is 4 if no DS record should be submitted to the parent at the moment.",
 	}
-	dnskey := c.Flags().Bool("dnskey", false, "print the DNSKEY record, which some registrars want")
+	dnskey := c.Flags().Bool("dnskey", false, "print the DNSKEY record, which some registrars require")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		var zones api.List[api.SignedZoneView]
 		if err := g.ask(cmd.Context(), http.MethodGet, dnssecPath, url.Values{"zone": args, "ask_parent": {"true"}}, nil, &zones); err != nil {
@@ -106,7 +106,7 @@ func newDSCommand(ui *console, g *globals) *cobra.Command {
 
 func newRollCommand(ui *console, g *globals) *cobra.Command {
 	return &cobra.Command{
-		Use: "roll ZONE", Short: "Begin to replace the key of a zone", Args: cobra.ExactArgs(1),
+		Use: "roll ZONE", Short: "Start a key rollover for a zone", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var z api.SignedZoneView
 			if err := g.ask(cmd.Context(), http.MethodPost, dnssecPath+"/roll", nil, api.KeysRequest{Zone: args[0], Author: client.Author()}, &z); err != nil {
@@ -127,7 +127,7 @@ func newStartSigningCommand(ui *console, g *globals) *cobra.Command {
 			if err := g.ask(cmd.Context(), http.MethodPost, dnssecPath+"/start", nil, api.KeysRequest{Zone: args[0], Author: client.Author()}, &z); err != nil {
 				return err
 			}
-			return ui.printf("%s goes on with the keys that the nodes have, or a new one. `rota dnssec status %s` says what to do next.\n", z.Zone, text.ShellWord(z.Zone))
+			return ui.printf("%s will be signed with the keys that the nodes have, or else with a new key. `rota dnssec status %s` says what to do next.\n", z.Zone, text.ShellWord(z.Zone))
 		},
 	}
 }
@@ -138,7 +138,7 @@ func newConfirmCommand(ui *console, g *globals) *cobra.Command {
 	c.Flags().StringVar(&r.TTL, "ttl", "", "TTL of the old DS or NS records, such as 2d (required)")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		if r.TTL == "" {
-			return exitcode.Usagef("--ttl is missing: the old key must sign until the old DS record has expired in caches")
+			return exitcode.Usagef("--ttl is missing: rota must keep signing with the old key until the old DS record has expired in caches")
 		}
 		r.Zone, r.Author = args[0], client.Author()
 		var z api.SignedZoneView
@@ -153,7 +153,7 @@ func newConfirmCommand(ui *console, g *globals) *cobra.Command {
 func newExportCommand(ui *console, g *globals) *cobra.Command {
 	var retired bool
 	c := &cobra.Command{
-		Use: "export ZONE DIRECTORY|-", Short: "Copy the private keys from the data directory, as BIND's key files", Args: cobra.ExactArgs(2),
+		Use: "export ZONE DIRECTORY|-", Short: "Export the private keys from the data directory in BIND's key file format", Args: cobra.ExactArgs(2),
 		RunE: func(_ *cobra.Command, args []string) error {
 			zone, err := rota.ParseName(args[0])
 			if err != nil {
@@ -189,6 +189,6 @@ func newExportCommand(ui *console, g *globals) *cobra.Command {
 			return nil
 		},
 	}
-	c.Flags().BoolVar(&retired, "retired", false, "copy the retired keys, which no longer sign")
+	c.Flags().BoolVar(&retired, "retired", false, "export the retired keys, which are no longer used for signing")
 	return c
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
-const keysAreLocal = "%w; private keys are never sent through the API, so run this on a node"
+const keysAreLocal = "%w; private keys are never sent through the API, so run this command on a node"
 
 func newSaveKeysCommand(ui *console, g *globals) *cobra.Command {
 	return &cobra.Command{
@@ -87,7 +87,7 @@ func newRestoreKeysCommand(ui *console, g *globals) *cobra.Command {
 				return fmt.Errorf("%s was not restored: %w", name, err)
 			}
 			if _, err := os.Stat(filepath.Join(dir, zonekeys.KeysFile)); err == nil {
-				ui.say("warning: if a zone has already got a new key, the restored key replaces it only if the parent has the restored key's DS record. To use the restored key anyway, restart rota, run `rota dnssec export ZONE DIRECTORY`, and set dnssec.key to that key's file")
+				ui.say("warning: if a zone already has a new key, rota switches to the restored key only if the parent has the restored key's DS record. To use the restored key anyway, restart rota, run `rota dnssec export ZONE DIRECTORY`, and set dnssec.key to that key's file")
 			}
 			return ui.printf("added the keys of %s to %s: start or restart rota\n", humanize.Count(len(zones), "zone"), dir)
 		},

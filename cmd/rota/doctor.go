@@ -21,20 +21,20 @@ func newDoctorCommand(ui *console, g *globals, once onceFunc) *cobra.Command {
 	var resolver string
 	c := &cobra.Command{
 		Use: "doctor", Short: "Check this machine and the configuration for common problems", Args: cobra.NoArgs,
-		Long: `Check ports, file permissions, limits, clocks and zones, and whether rota may update the zones. For each problem, say
-how to solve it. Then run each health check once, and calculate which records rota would publish now, and after the
-failure of each address. The command needs no running rota.
+		Long: `Check ports, file permissions, limits, clocks and zones, and whether rota may update the zones. The command suggests
+a solution for each problem. It then runs each health check once, and calculates which records rota would publish now, and after the
+failure of each address. The rota daemon does not have to be running.
 
 The result does not prove that a failover will work. The calculation assumes that rota and the name server keep running
 when a server fails, and that the name server can store the update. To be sure, stop a server and query the name.
 
-The command tests the permissions of the current user. The systemd service may also listen on port 53 and send pings.
+The command tests the permissions of the current user. The systemd service has extra permissions to listen on port 53 and to send pings.
 Nothing is written to the DNS without --write.
 
 The exit code is 3 if there is a problem, such as a check that every server answers with 404. A server that is down
-causes only a note. The last line is "no problems found" if there is no problem, and no note puts a failover in doubt.`,
+causes only a note. The last line is "no problems found" if there are no problems and no notes that suggest a failover might not work.`,
 	}
-	c.Flags().BoolVar(&write, "write", false, "also write records at a new name in each zone, and remove them at once")
+	c.Flags().BoolVar(&write, "write", false, "also write test records under a new name in each zone, and remove them immediately")
 	c.Flags().StringVar(&resolver, "resolver", "", "resolver that looks up the zones, HOST or HOST:PORT (default: those in /etc/resolv.conf)")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, _ []string, f format) error {
 		ctx, cancel := context.WithTimeout(cmd.Context(), direct.ProviderTimeout)

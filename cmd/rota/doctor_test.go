@@ -73,7 +73,7 @@ func TestDoctor(t *testing.T) {
 		{"api: {listen: \"" + taken.Addr().String() + "\"}\n", "", exitcode.Found, fmt.Sprintf("(process %d) has this port", os.Getpid())},
 		{fmt.Sprintf(own, "lb.example.org"), "", 0, "no problems found"},
 		{fmt.Sprintf(own, "moved.example.org"), "", 0, "do not answer from this machine: gone.example.org 127.0.0.77:53 ("},
-		{fmt.Sprintf(own, "other.example.org"), "", exitcode.Found, "add `other.example.org. NS ns.example.net.` to the zone above"},
+		{fmt.Sprintf(own, "other.example.org"), "", exitcode.Found, "add `other.example.org. NS ns.example.net.` to the parent zone"},
 		{"api: {listen: \"\"}\n", "", 0, "it publishes no name"},
 		{"nodes: 1\n", "", exitcode.Failed, "unknown key"},
 	} {
@@ -170,7 +170,7 @@ func TestDoctorTriesAFailover(t *testing.T) {
 		{"@1, {address: @10, priority: 3, checks: []}", "", fine, ""},
 		{"@1", "safety: {on_all_down: fallback, fallback: {cname: b.example}}", fine, ""},
 		{"@1, @2, @3, @10", "", fine, "at 192.0.2.10, the check http://{}/ is down: refused"},
-		{"@1, @10, @11", "policy: {expect_up: 1}", fine, "was not tried"},
+		{"@1, @10, @11", "policy: {expect_up: 1}", fine, "was not simulated"},
 		{"@1, {address: @10, priority: 2}", "", doubt, "too few endpoints are up now"},
 		{"@1", "", doubt, "would not leave 192.0.2.1"},
 		{"@1", "safety: {on_all_down: none}", doubt, ""},

@@ -26,14 +26,14 @@ func newDowngradeCommand(ui *console, g *globals) *cobra.Command {
 			"change at once. The command also works on a single node.",
 		Example: "  rota cluster downgrade 7 --dry-run\n  rota cluster downgrade 7 --backup before.snapshot",
 	}
-	c.Flags().StringVar(&backup, "backup", "", "new `file` for the backup, or - (default: one in the current directory)")
+	c.Flags().StringVar(&backup, "backup", "", "new `file` for the backup, or - for standard output (default: a file in the current directory)")
 	c.Flags().BoolVar(&req.DryRun, "dry-run", false, "only list what would be lost")
 	c.Flags().BoolVar(&req.Cancel, "cancel", false, "stay with this version, and allow its features again")
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
 	c.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if req.Author = client.Author(); len(args) > 0 {
 			if req.Format, err = strconv.Atoi(args[0]); err != nil {
-				return exitcode.Usagef("%q is no format: want a number, such as 7", args[0])
+				return exitcode.Usagef("%q is not a state format: want a number, such as 7", args[0])
 			}
 		}
 		if err := req.Check(); err != nil {
@@ -77,7 +77,7 @@ func downgrade(cmd *cobra.Command, ui *console, g *globals, req api.DowngradeReq
 		return err
 	}
 	if len(r.Losses) > 0 && !yes {
-		if err := ui.confirm("This removes these things on all nodes, after a backup.", "downgrade"); err != nil {
+		if err := ui.confirm("rota will save a backup, and then remove the items listed above from all nodes.", "downgrade"); err != nil {
 			return err
 		}
 	}

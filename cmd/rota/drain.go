@@ -58,8 +58,8 @@ func newDrainCommand(ui *console, g *globals) *cobra.Command {
 	c := newOverrideCommand(ui, g, "drain", "Remove endpoints from the DNS, so that they get no new clients", rota.ActionDrain)
 	var w waitFlags
 	w.add(c, "wait until all name servers have removed the addresses, and the TTL has passed")
-	c.Long += "\n\nWith --wait the command reports three steps: rota removed the address from its answer, all name servers removed it, and its TTL in\n" +
-		"resolvers has expired. Then it prints DRAINED. Open connections, caches of clients and resolvers that ignore TTLs can\n" +
+	c.Long += "\n\nWith --wait the command reports three steps: rota has removed the address from its answer, all name servers have removed it, and its TTL in\n" +
+		"resolvers has expired. Then it prints DRAINED. Open connections, client-side caches, and resolvers that ignore TTLs can\n" +
 		"still use the address, so wait before you stop the server: see docs/guides/clients.md."
 	set := c.RunE
 	c.RunE = func(cmd *cobra.Command, args []string) error {
@@ -80,7 +80,7 @@ func newDrainCommand(ui *console, g *globals) *cobra.Command {
 		}
 		err = await.Drained(ctx, cl, args[0], func(line string) { _ = ui.println(line) })
 		if ctx.Err() != nil && cmd.Context().Err() == nil {
-			return fmt.Errorf("not drained within %v, as far as rota can see; the override stays", w.timeout)
+			return fmt.Errorf("not drained within %v, as far as rota can tell; the override stays in effect", w.timeout)
 		}
 		if err == nil {
 			noteOpenConnections(ui)
@@ -99,14 +99,14 @@ func newReadyCommand(ui *console, g *globals) *cobra.Command {
 	var w waitFlags
 	c := &cobra.Command{
 		Use: "ready MATCH", Short: "End a drain or maintenance, so that the checks decide again", Args: cobra.ExactArgs(1), SuggestFor: []string{"undo", "resume", "enable"},
-		Long: "End the override that you set with drain, maint or force. If you set none, end the planned maintenance of the endpoints.\n\n" +
-			"If you drained an endpoint during your own maintenance, only the drain ends; a second call ends the maintenance.\n\n" +
-			"Overrides that other people have set stay in effect. Give each script its own --author, so that it never ends your\noverrides.\n\n" +
+		Long: "Cancel the override that you set with drain, maint or force. If you have not set an override, the command ends the endpoints' planned maintenance.\n\n" +
+			"If you drained an endpoint during your own maintenance, the command cancels only the drain. Run it again to end the maintenance.\n\n" +
+			"Overrides that other people have set stay in effect. Run each script with its own --author, so that a script cannot\ncancel the overrides that you set by hand.\n\n" +
 			"If an endpoint stays out of the answers, the first line begins with STILL OUT. The exit code is still 0." + matchHelp,
 	}
 	c.Flags().StringVar(&by, "author", "", authorHelp)
 	c.Flags().BoolVar(&here, "here", false, hereHelp)
-	c.Flags().BoolVar(&everyone, "everyone", false, "end all overrides, also those of other authors")
+	c.Flags().BoolVar(&everyone, "everyone", false, "cancel all overrides, including those that other authors have set")
 	w.add(c, "wait until the endpoints pass a new check and are back in the DNS of every publisher")
 	c.Flags().StringVar(&reason, "reason", "", "why")
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "show what would change, and change nothing")
@@ -174,7 +174,7 @@ func writeNothingToEnd(b *strings.Builder, match string, endpoints []status.Endp
 		return
 	}
 	eachEndpoint(draining, endpointID, drainingText, func(who, text string) { fmt.Fprintf(b, "%s has no override%s\n", who, text) })
-	b.WriteString("This command ends only overrides, so end the drain where it was set.\n")
+	b.WriteString("This command only cancels overrides. Remove the drain in the place where it was set.\n")
 }
 
 // endOverrides ends the overrides that a query names, and shows the result.

@@ -26,11 +26,11 @@ func newEventsCommand(ui *console, g *globals) *cobra.Command {
 	var limit int
 	var since string
 	c := &cobra.Command{
-		Use: "events [MATCH]", Short: "Show the last events, and with -f also new ones", Args: cobra.MaximumNArgs(1),
-		Long:    "Show the last events, of all services or of MATCH." + matchHelp,
+		Use: "events [MATCH]", Short: "Show recent events; with -f, follow new events", Args: cobra.MaximumNArgs(1),
+		Long:    "Show recent events for all services, or only for MATCH." + matchHelp,
 		Example: "  rota events\n  rota events --since 1h www.example.org\n  rota events -f 192.0.2.11",
 	}
-	c.Flags().BoolVarP(&follow, "follow", "f", false, "also show new events, until Ctrl-C")
+	c.Flags().BoolVarP(&follow, "follow", "f", false, "keep showing new events until you press Ctrl-C")
 	c.Flags().IntVar(&limit, "limit", 20, "show at most this many past events; with --since the default is 10000")
 	c.Flags().StringVar(&since, "since", "", "show all events since this time, such as 30m, 2h, 3d, 10:46Z or 2026-12-01T01:00:00Z")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
@@ -61,7 +61,7 @@ func newEventsCommand(ui *console, g *globals) *cobra.Command {
 		}
 		return err
 	}, formatTable, formatJSON)
-	c.Flags().Lookup("output").Usage += " (one event a line)"
+	c.Flags().Lookup("output").Usage += " (one event per line)"
 	return c
 }
 

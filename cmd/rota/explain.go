@@ -38,9 +38,9 @@ func newExplainCommand(ui *console, g *globals) *cobra.Command {
 			"  rota explain www.example.org --if down=site:ams",
 	}
 	c.Flags().StringVar(&typ, "type", "", "A or AAAA (default: the type of ADDRESS; without ADDRESS both)")
-	c.Flags().StringVar(&asker, "client", "", "explain what the client with this address or subnet gets")
+	c.Flags().StringVar(&asker, "client", "", "explain the answer for a client with this address or subnet")
 	c.Flags().StringArrayVar(&steps, "if", nil, "simulate an event, such as down=site:ams, without changing anything; takes the steps of a test file, and may be repeated")
-	verbose := ui.verboseFlag(c, "votes, probes and the steps of the selection")
+	verbose := ui.verboseFlag(c, "also show the votes, the probes and each step in selecting the answer")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
 		args = withoutKind(args)
 		if name, address, ok := strings.Cut(args[0], "/"); ok && len(args) == 1 {
@@ -53,7 +53,7 @@ func newExplainCommand(ui *console, g *globals) *cobra.Command {
 		}
 		if len(steps) > 0 {
 			if len(args) == 2 || typ != "" {
-				return exitcode.Usagef("--if takes one argument, as in --if down=site:ams; it shows the whole answer, so leave out ADDRESS and --type")
+				return exitcode.Usagef("--if takes one argument, as in --if down=site:ams; the simulation shows the whole answer, so leave out ADDRESS and --type")
 			}
 			return showWhatIf(cmd.Context(), ui, g, f, api.WhatIfRequest{Name: args[0], Client: asker, If: steps})
 		}
@@ -155,7 +155,7 @@ func explanationText(x status.Explained, only netip.Addr, now time.Time) string 
 		}
 	}
 	if x.Remembered != "" {
-		line("  votes of other vantages are from the time of the verdict; their current votes are not known here: %s", x.Remembered)
+		line("  votes of other nodes and agents are from the time of the verdict; this node does not know their current votes: %s", x.Remembered)
 	}
 	current := make(map[rota.TargetID]*status.CheckView, len(x.Now))
 	for i := range x.Now {
@@ -297,7 +297,7 @@ func writePublished(b *strings.Builder, x status.Explained, brief bool, now time
 		line("%s%s", text, place)
 	}
 	if len(x.Published) == 0 {
-		line("no publisher is configured, so this answer is in no DNS")
+		line("no publisher is configured, so this answer is not published anywhere")
 	}
 }
 

@@ -17,12 +17,12 @@ func newFailoverCommand(ui *console, g *globals) *cobra.Command {
 	var req api.FailoverRequest
 	c := &cobra.Command{
 		Use: "failover SERVICE|site:NAME --reason TEXT", Short: "Move a service or a site to its standby, and back", Args: cobra.ExactArgs(1),
-		Long: "Move clients to the standby by draining the main endpoints of a service (those with the best priority), or all\nendpoints of a site. Endpoints that are added there later are drained, too.\n\n" +
+		Long: "Move clients to the standby by draining the main endpoints of a service (those with the best priority), or all\nendpoints of a site. Endpoints that are later added to that group or site are also drained.\n\n" +
 			"The command is refused unless each affected service has a standby that is up.",
 	}
 	back := c.Flags().Bool("back", false, "end the failover")
 	c.Flags().StringVar(&req.For, "for", "", "how long the failover lasts (default 365d)")
-	c.Flags().StringVar(&req.Reason, "reason", "", "why; required without --back")
+	c.Flags().StringVar(&req.Reason, "reason", "", "reason for the failover; required unless you use --back")
 	c.Flags().BoolVar(&req.DryRun, "dry-run", false, "show what would change, and change nothing")
 	c.Flags().BoolVar(&req.Partial, "partial", false, "skip the services that have no working standby, and move the others")
 	c.Flags().BoolVar(&req.Here, "here", false, hereHelp)

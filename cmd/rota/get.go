@@ -360,13 +360,13 @@ func newResourceCommand(ui *console, g *globals, r resource) *cobra.Command {
 		c.Use += " [MATCH]"
 		c.Args = cobra.MaximumNArgs(1)
 		c.Long = c.Short + "." + matchHelp
-		c.Flags().StringArrayVarP(&selector, "selector", "l", nil, "only with the label KEY=VALUE; may be repeated")
+		c.Flags().StringArrayVarP(&selector, "selector", "l", nil, "show only objects with the label KEY=VALUE; may be repeated")
 	}
 	if r.detail != nil {
 		c.Use, c.Args, c.Long = c.Use+" ["+r.detail.argument+"]", cobra.MaximumNArgs(1), c.Short+". "+r.detail.help
 	}
 	if r.limit {
-		c.Flags().IntVar(&limit, "limit", 50, "show at most this many of the newest entries")
+		c.Flags().IntVar(&limit, "limit", 50, "show only the newest entries, up to this number")
 	}
 	if r.name == "changes" {
 		c.Flags().BoolVar(&held, "held", false, "show the changes that a safety limit holds back now; this reads the DNS of the publishers")
@@ -470,7 +470,7 @@ func newMaintenanceCommand(ui *console, g *globals) *cobra.Command {
 	all := resources()
 	c := newResourceCommand(ui, g, all[slices.IndexFunc(all, func(r resource) bool { return r.name == "maintenance" })])
 	c.Use, c.Aliases, c.Short = "maintenance [list]", nil, "Show current and upcoming planned maintenance"
-	c.Long = c.Short + ". It is planned in the configuration, under maintenance.\n\nWhile it runs, `rota ready MATCH` brings endpoints back early."
+	c.Long = c.Short + ". Maintenance windows are defined under the key maintenance in the configuration.\n\nDuring a window, `rota ready MATCH` brings endpoints back early."
 	c.Example = "  rota maintenance\n  rota maintenance -o json"
 	c.Args = cobra.ArbitraryArgs
 	show := c.RunE

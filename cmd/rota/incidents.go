@@ -25,7 +25,7 @@ func incidents() resource {
 			return []string{x.ID, x.Began.UTC().Format(time.DateTime + "Z"), x.Length(), string(x.Impact), what, x.ServicesText(1), x.Cause}
 		}, func(x incident.Incident) string { return x.ID }).limited()
 	r.detail = &detail{
-		argument: "ID|SERVICE", help: "With an id or a service, print each incident with its time line, as text for a report.",
+		argument: "ID|SERVICE", help: "With an id or a service, print each incident and its timeline as text that you can paste into a report.",
 		query: selectIncidents, text: incidentReports,
 	}
 	return r
@@ -48,5 +48,5 @@ func incidentReports(answer []byte) (string, error) {
 	for _, x := range l.Items {
 		texts = append(texts, view.Printable(x.Text()))
 	}
-	return cmp.Or(strings.Join(texts, "\n"), "rota remembers no incident of this service.\n"), nil
+	return cmp.Or(strings.Join(texts, "\n"), "rota has no recorded incidents for this service.\n"), nil
 }

@@ -96,7 +96,7 @@ For a hosted DNS, use --provider. With --delegate, rota's own name server answer
 	f.StringVar(&o.key, "key", "", "`FILE` with the TSIG key for updates, in the format of BIND, Knot or NSD; with --provider, the file with the API token")
 	f.StringVar(&o.check, "check", "", "how to check the addresses, such as https://{}/health, tcp://{}:5432 or '{type: https, port: 8006, verify: none}' (default: try https and http)")
 	f.StringVarP(&o.output, "output", "o", initOutput, "`FILE` to write; - is the standard output")
-	f.BoolVar(&o.force, "force", false, "replace an existing file with all its services, and keep it as FILE.old")
+	f.BoolVar(&o.force, "force", false, "overwrite an existing file, including all its services; the old file is kept as FILE.old")
 	f.BoolVar(&o.dryRun, "dry-run", false, "configure a dry run, in which rota only shows what it would change in the DNS")
 	f.BoolVar(&o.delegate, "delegate", false, "let rota's own name server answer for the names")
 	f.StringVar(&o.server, "server", "", "primary name server, HOST or HOST:PORT (default: taken from the zone's SOA and NS records)")
@@ -167,7 +167,7 @@ func (o *initOptions) find(ctx context.Context, name rota.Name) (*direct.NameInD
 // chooseEndpoints gives a service its addresses and their check.
 func (o *initOptions) chooseEndpoints(ctx context.Context, s *firststeps.Service, found *direct.NameInDNS) error {
 	if found.Alias != "" && !o.delegate {
-		return fmt.Errorf("%s is an alias (CNAME) of %s: use `rota init %[2]s`, or replace the alias by addresses first", s.Name.Short(), found.Alias.Short())
+		return fmt.Errorf("%s is an alias (CNAME) of %s: use `rota init %[2]s`, or replace the alias with address records first", s.Name.Short(), found.Alias.Short())
 	}
 	notes, err := s.SetEndpoints(found.Addresses, o.endpoints, o.standbys)
 	if err != nil {

@@ -50,7 +50,7 @@ func TestInitChoices(t *testing.T) {
 		{"www.example.org --standby 127.0.0.3 " + signed, "-", 0, "", "- 127.0.0.2\n      - {address: 127.0.0.3, priority: 2} # standby\n    check: https://{}/\n    interval: 2s #"},
 		{"new.example.org --endpoint 127.0.0.2,2001:db8::2 --standby 127.0.0.3 --standby 2001:db8::3 " + signed, "-", 0, "no address yet", `{address: "2001:db8::3", priority: 2}`},
 		{"new.example.org --endpoint 127.0.0.2 --standby 127.0.0.3 --server=" + b.Addr(), "-", exitcode.Usage, "--endpoint 127.0.0.2 --standby 127.0.0.3 ", ""},
-		{"www.example.org --endpoint 127.0.0.2 " + signed, "-", 0, "no longer get 127.0.0.3.\n  With one IPv4 address", "- 127.0.0.2\n    check"},
+		{"www.example.org --endpoint 127.0.0.2 " + signed, "-", 0, "no longer be sent to 127.0.0.3.\n  With one IPv4 address", "- 127.0.0.2\n    check"},
 		{"www.example.org --endpoint 127.0.0.2,127.0.0.3,127.0.0.4 " + signed, "-", 0, "fail_open_below", "    # safety: {fail_open_below: 0%}"},
 		{"www.example.org --standby 2001:db8::3 " + signed, "-", 0, "Only the standby has IPv6", "standby"},
 		{"www.example.org --endpoint 2001:db8::3 --check tcp://{}:1 " + signed, "-", 0, "does not manage 127.0.0.2 and 127.0.0.3", "tcp://{}:1"},

@@ -24,9 +24,9 @@ func (o *initOptions) checkFlags() error {
 	case serverErr == nil:
 		return exitcode.Usagef("%s is not a name: write --endpoint or --standby before each address", o.names[len(o.names)-1])
 	case strings.ContainsAny(o.check, "\r\n"):
-		return exitcode.Usagef("write --check in one line")
+		return exitcode.Usagef("write --check on a single line")
 	case o.delegate && o.key+o.server+o.provider != "":
-		return exitcode.Usagef("--delegate needs no --key, --server or --provider: rota then updates no other name server")
+		return exitcode.Usagef("--delegate needs no --key, --server or --provider: rota then does not update any other name server")
 	case o.delegate && o.dryRun:
 		return exitcode.Usagef("--delegate needs no --dry-run: clients see no change until you delegate the names")
 	case o.provider == "":
@@ -36,7 +36,7 @@ func (o *initOptions) checkFlags() error {
 	case o.server+o.resolver != "":
 		return exitcode.Usagef("--provider needs no --server and no --resolver: rota asks the provider's API")
 	case errors.Is(keyErr, fs.ErrNotExist): // the value is not repeated: it may be the token itself
-		return exitcode.Usagef("--provider needs --key with a file that has the token. `rota secret add provider.token` makes /etc/rota/provider.token")
+		return exitcode.Usagef("--provider needs --key with a file that contains the token. `rota secret add provider.token` creates /etc/rota/provider.token")
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ func (o *initOptions) replaceConfig(next string, services []firststeps.Service) 
 	if string(old) != next && !emptyConfig.Match(old) {
 		kept, err := keepCopy(o.output, old)
 		if err != nil {
-			return fmt.Errorf("the old configuration could not be kept, so it stays: %w", err)
+			return fmt.Errorf("the old configuration could not be backed up, so it was not replaced: %w", err)
 		}
 		o.ui.say("The old configuration is now %s.", text.ShellWord(kept))
 		if gone := droppedServices(o.output, old, services); len(gone) > 0 {

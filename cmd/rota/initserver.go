@@ -37,7 +37,7 @@ func (o *initOptions) choosePublisher(ctx context.Context, s *firststeps.Service
 			found.TTL = ttl
 		}
 	} else if right == direct.UpdatesUnsupported && err == nil {
-		o.ui.say("  If the zone is at a hosted DNS, such as Cloudflare, use --provider instead: then you need not delegate the name")
+		o.ui.say("  If the zone is at a hosted DNS, such as Cloudflare, use --provider instead: then you do not have to delegate the name")
 	}
 	return right == direct.UpdatesAllowed || right == direct.UpdatesUnsupported, err
 }
@@ -61,7 +61,7 @@ func (o *initOptions) chooseServer(ctx context.Context, s *firststeps.Service, s
 		right, err := direct.CheckUpdateRight(ctx, server, key, s.Zone, s.Name)
 		switch {
 		case right == direct.UpdatesAllowed && key == nil:
-			o.ui.say("  %s accepts updates of %s without a key, so everyone who reaches it can change the zone", server, zone)
+			o.ui.say("  %s accepts updates of %s without a key, so anyone who can reach this server can change the zone", server, zone)
 			s.Server = server
 			return right, nil
 		case right == direct.UpdatesAllowed:
@@ -138,7 +138,7 @@ func (o *initOptions) explainRefusal(ctx context.Context, refused []firststeps.S
 	}
 	existing, err := o.readKey()
 	if err != nil {
-		return exitcode.Usagef("updates need a key: use --key FILE. The usual file cannot be used: %w", err)
+		return exitcode.Usagef("updates need a key: use --key FILE. The default key file cannot be used: %w", err)
 	}
 	key := firststeps.NewKey(absolutePath(o.key))
 	if existing != nil {

@@ -14,11 +14,11 @@ import (
 
 func newLoginCommand(ui *console, g *globals) *cobra.Command {
 	return &cobra.Command{
-		Use: "login", Short: "Print an address that signs your browser in to rota's web page", Args: cobra.NoArgs,
-		Long: "Print a one-time URL that signs your browser in to the web page, with your rights, for 12 hours.\n\n" +
-			"You need no token in the configuration. Keep the URL secret. If it begins with http://127.0.0.1 and your browser is on\n" +
-			"another machine, forward the port first: `ssh -L 8080:127.0.0.1:8080 HOST`. Behind a proxy, replace what comes\n" +
-			"before /login by the proxy's URL.",
+		Use: "login", Short: "Print a URL for signing in to rota's web page", Args: cobra.NoArgs,
+		Long: "Print a one-time URL for signing in to the web page. The session has your permissions and lasts 12 hours.\n\n" +
+			"You need no token in the configuration. Keep the URL secret. If the URL begins with http://127.0.0.1 and your browser is on\n" +
+			"another machine, forward the port first: `ssh -L 8080:127.0.0.1:8080 HOST`. If rota is behind a proxy, replace the part\n" +
+			"before /login with the proxy's URL.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var r api.LoginReply
 			if err := g.ask(cmd.Context(), http.MethodPost, "/api/v1/logins", nil, api.LoginRequest{Author: client.Author()}, &r); err != nil {
@@ -28,7 +28,7 @@ func newLoginCommand(ui *console, g *globals) *cobra.Command {
 			if _, err := fmt.Fprintln(ui.out, text.ReplaceUnsafe(string(r.URL), "")); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(ui.err, "Open this address within %s. It works once.\n", humanize.Span(r.Expires.Sub(ui.now())))
+			_, err := fmt.Fprintf(ui.err, "Open this address within %s. It can be used only once.\n", humanize.Span(r.Expires.Sub(ui.now())))
 			return err
 		},
 	}

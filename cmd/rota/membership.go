@@ -26,10 +26,10 @@ func newBootstrapCommand(ui *console, g *globals) *cobra.Command {
 		Use:   "bootstrap",
 		Short: "Create a cluster with this node, and print a join token for the next node",
 		Long: "Make this node the first member of a new cluster, and print a join token for the next node.\n\n" +
-			"The cluster's id, its CA and the node's certificate go into the data directory. The node keeps its state. If the\n" +
+			"The cluster's id, its CA and the node's certificate are saved in the data directory. The node keeps its state. If the\n" +
 			"node is already a member of a cluster, nothing changes.\n\n" +
 			"With --systemd the command configures the systemd service. It moves the node's own settings from /etc/rota/rota.yaml to node.yaml,\n" +
-			"restarts the service, and writes a join file: a token, the configuration and its secrets. If the node is already a\n" +
+			"restarts the service, and writes a join file, which contains a token, the configuration and its secrets. If the node is already a\n" +
 			"member, the command only writes a new join file.",
 		Example: "  rota cluster bootstrap --systemd --advertise 192.0.2.1 --uses 2",
 		Args:    cobra.NoArgs,
@@ -65,7 +65,7 @@ func newBootstrapCommand(ui *console, g *globals) *cobra.Command {
 				return nil
 			}
 			if member {
-				ui.say("The missing certificates of node %s, the only node of cluster %s, were created again. If the node runs, it uses them within %v.\n"+
+				ui.say("The missing certificates of node %s, the only node of cluster %s, were created again. If the node is running, it starts using them within %v.\n"+
 					"If the CA is new, all agents must join again.", id.Name, id.Cluster, node.ReloadEvery)
 				return nil
 			}
@@ -121,12 +121,12 @@ func newJoinCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "join [TOKEN]",
 		Short: "Let this node join a cluster",
-		Long: "Get this node's certificate with a token of `rota cluster token`; `rota run` then joins the cluster. Pass the token\n" +
-			"as @FILE or in ROTA_JOIN_TOKEN, because other users can read arguments.\n\n" +
-			"The node becomes a voter when it has caught up.\n\n" +
-			"With --systemd the command configures the systemd service, and FILE is the join file of `rota cluster bootstrap --systemd`; @- is\n" +
-			"the standard input. It installs the configuration, restarts the service with a new data directory, and waits until the\n" +
-			"node is a voter. If the machine is already configured for a cluster, it keeps that configuration and needs only a token.",
+		Long: "Get this node's certificate with a token from `rota cluster token`; `rota run` then joins the cluster. Pass the token\n" +
+			"as @FILE or in ROTA_JOIN_TOKEN, because other users can read command-line arguments.\n\n" +
+			"The node becomes a voter once it has caught up with the event log.\n\n" +
+			"With --systemd the command configures the systemd service, and FILE is the join file from `rota cluster bootstrap --systemd`; @- is\n" +
+			"the standard input. The command installs the configuration, restarts the service with a new data directory, and waits until the\n" +
+			"node is a voter. If the machine is already configured for a cluster, the command keeps that configuration and needs only a token.",
 		Example: "  rota cluster join --systemd @rota.join",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -153,13 +153,13 @@ func newJoinCommand(ui *console, g *globals) *cobra.Command {
 				return err
 			}
 			if joined && member {
-				ui.say("The missing certificates of node %s of cluster %s were created again. If the node runs, it uses them within %v.", id.Name, id.Cluster, node.ReloadEvery)
+				ui.say("The missing certificates of node %s of cluster %s were created again. If the node is running, it starts using them within %v.", id.Name, id.Cluster, node.ReloadEvery)
 				return nil
 			}
 			if !joined {
 				if token, err := membership.ReadToken(text); err == nil && token.Cluster != id.Cluster {
 					return fmt.Errorf("node %s is a member of cluster %s, but the token is for cluster %s: nothing was changed. To move the node to that cluster: stop it, move "+
-						"its data directory %s away, and join again. The new cluster does not get the state in that directory", id.Name, id.Cluster, token.Cluster, cfg.Node.DataDir)
+						"its data directory %s away, and join again. The state in that directory is not carried over to the new cluster", id.Name, id.Cluster, token.Cluster, cfg.Node.DataDir)
 				}
 				ui.say("Node %s is already a member of cluster %s; the token was not used. Start the node with `%s`. If it was removed\n"+
 					"from the cluster, move its data directory %s away, and join again.", id.Name, id.Cluster, ui.hints().Command("rota run"), cfg.Node.DataDir)
@@ -177,7 +177,7 @@ func newJoinCommand(ui *console, g *globals) *cobra.Command {
 	c.Flags().BoolVar(&systemd, "systemd", false, "configure and restart the systemd service; needs root")
 	c.Flags().StringVar(&o.Name, "name", "", "with --systemd: `NAME` of this node (default: the host name)")
 	c.Flags().StringVar(&o.Advertise, "advertise", "", advertiseHelp)
-	c.Flags().StringSliceVar(&o.Listen, "listen", nil, "with --systemd: `ADDRESS` of this node's name server, also with :PORT; may be repeated (default: like the first node, with this machine's address)")
+	c.Flags().StringSliceVar(&o.Listen, "listen", nil, "with --systemd: `ADDRESS` of this node's name server, optionally with :PORT; may be repeated (default: as on the first node, but with this machine's address)")
 	return c
 }
 
@@ -187,7 +187,7 @@ func newRecoverCommand(ui *console, g *globals) *cobra.Command {
 		Use:   "recover",
 		Short: "Make this node the only member of its cluster, if the majority is lost permanently",
 		Long: "Make this stopped node the only member, after a majority was permanently lost. Never start a lost node with its old\n" +
-			"data again: there could be two clusters.\n\n" +
+			"data again, because you could end up with two separate clusters.\n\n" +
 			"The node keeps its state. Start it, and let other nodes join with empty data directories. The command is refused if\n" +
 			"a lost node still answers at its known address.",
 		Args: cobra.NoArgs,
@@ -201,10 +201,10 @@ func newRecoverCommand(ui *console, g *globals) *cobra.Command {
 				return fmt.Errorf("there is no node to recover: %w", err)
 			}
 			if !yes {
-				if err := ui.confirm(fmt.Sprintf("Node %s will be the only one of cluster %s. The other nodes must never run again with their data.", id.Name, id.Cluster), id.Name); err != nil {
+				if err := ui.confirm(fmt.Sprintf("Node %s will be the only member of cluster %s. The other nodes must never be started again with their old data.", id.Name, id.Cluster), id.Name); err != nil {
 					return err
 				}
-				if err := ui.confirm("Are you certain that the other nodes can never be a majority again, and that none of them runs now?", "certain"); err != nil {
+				if err := ui.confirm("Are you certain that the other nodes can never form a majority again, and that none of them is running?", "certain"); err != nil {
 					return err
 				}
 			}

@@ -36,8 +36,8 @@ func newMigrateCommand(ui *console) *cobra.Command {
 	c := &cobra.Command{
 		Use: "migrate PROGRAM FILE…|FLAGS…", Short: "Convert the configuration of another program", Args: cobra.NoArgs,
 		Long: "Convert the files or flags of another program, and print a validated rota.yaml. See docs/guides/migrate.md.\n\n" +
-			"What cannot be converted is listed on standard error, and the exit code is then 3.\n" +
-			"The end of the new file lists the differences between the programs.",
+			"Settings that cannot be converted are listed on standard error, and the exit code is then 3.\n" +
+			"The differences between the two programs are listed at the end of the new file.",
 		Example: "  rota migrate gdnsd /etc/gdnsd/config >rota.yaml\n  rota migrate dnslb dnslb.yaml coredns.yaml >rota.yaml",
 		RunE:    usageError("the name of a program is missing; see `rota migrate --help`"),
 	}
@@ -95,7 +95,7 @@ func printMigrated(ui *console, r *migrate.Result) error {
 	}
 	if err := validateMigrated(r.Config); err != nil {
 		ui.say("%s", err.Error())
-		return errors.New("the new configuration is not valid: correct these errors in it, or in the input")
+		return errors.New("the new configuration is not valid: correct these errors in the output or in the input")
 	}
 	if r.Lossy {
 		return exitcode.With(exitcode.Found, errors.New("the new configuration is valid, but incomplete: see the lines with LOST"))

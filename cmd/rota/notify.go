@@ -22,7 +22,7 @@ func newNotifyCommand(ui *console, g *globals) *cobra.Command {
 	}
 	test := &cobra.Command{
 		Use: "test [RECEIVER]", Short: "Send a test message to the receivers of notifications", Args: cobra.MaximumNArgs(1),
-		Long: "The running rota sends a test message to each receiver under notify, or to the named one. In a cluster, test every node: each may become the leader.",
+		Long: "The rota daemon sends a test message to every receiver listed under notify. If you name a receiver, only that receiver gets the message. In a cluster, run the test on every node, because any node may become the leader.",
 	}
 	test.RunE = withFormat(test, func(cmd *cobra.Command, args []string, f format) error {
 		var out api.List[api.ReceiverTest]

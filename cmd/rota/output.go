@@ -195,7 +195,7 @@ func exitIf(needed bool, code int) error {
 // confirm asks the user to type a word. It returns an error if the answer is another word, or if there is no terminal.
 func (ui *console) confirm(question, word string) error {
 	if ui.in == nil {
-		return exitcode.Usagef("%s This needs a confirmation, and there is no terminal: use --yes to confirm", question)
+		return exitcode.Usagef("%s This needs a confirmation, but there is no terminal: use --yes to confirm", question)
 	}
 	if err := ui.note(fmt.Sprintf("%s\nType %s to continue: ", question, word)); err != nil {
 		return err

@@ -25,7 +25,7 @@ const matchHelp = "\n\nMATCH is SERVICE, ADDRESS, HOST, SERVICE/ADDRESS, SERVICE
 	"in a service's name. HOST is the host name of an endpoint, a registered host or a Kubernetes node."
 
 // takeOutHelp is for the commands that take endpoints out.
-const takeOutHelp = "\n\ndead:MATCH selects only failed endpoints that are still in the DNS answer. It skips services without another endpoint.\n\n" +
+const takeOutHelp = "\n\ndead:MATCH selects only failed endpoints that are still in the DNS answer. It skips services that have no other endpoint.\n\n" +
 	"The command is refused with exit code 4 if a service would have no working IPv4 or IPv6 address left. With --force,\n" +
 	"rota keeps the last answer until another endpoint can serve, unless on_all_down is none."
 
@@ -33,7 +33,7 @@ var errNoReason = exitcode.Usagef("--reason is missing: say why, so that others 
 
 const authorHelp = "name of the override's author, such as deploy (default: the current user)"
 
-const hereHelp = "if the cluster has no leader, apply the change on this node now, and pass it on to the next leader"
+const hereHelp = "if the cluster has no leader, apply the change on this node now, and forward the change once a leader is elected"
 
 // cleanReason returns a reason in the form in which rota stores it.
 func cleanReason(reason string) string { return text.CleanReason("%s", reason) }
@@ -44,7 +44,7 @@ func newOverrideCommand(ui *console, g *globals, verb, short string, action rota
 	var by string
 	c := &cobra.Command{
 		Use: verb + " MATCH --reason TEXT", Short: short, Args: cobra.ExactArgs(1), SuggestFor: []string{string(action)},
-		Long: short + ".\n\nThe override survives restarts. It ends when it expires, or with `rota ready`." + matchHelp,
+		Long: short + ".\n\nThe override survives restarts. It lasts until it expires or you cancel it with `rota ready`." + matchHelp,
 	}
 	force := "no effect: force up is never refused"
 	if action != rota.ActionForceUp {
@@ -76,13 +76,13 @@ func newOverrideCommand(ui *console, g *globals, verb, short string, action rota
 
 func newForceCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
-		Use: "force up|down MATCH --reason TEXT", Short: "Treat endpoints as up or down, whatever the checks find", Args: cobra.ArbitraryArgs,
+		Use: "force up|down MATCH --reason TEXT", Short: "Treat endpoints as up or down, regardless of their check results", Args: cobra.ArbitraryArgs,
 		FParseErrWhitelist: cobra.FParseErrWhitelist{UnknownFlags: true}, // so that a missing up or down is reported first
 		RunE:               usageError("up or down is missing: `rota force up MATCH` or `rota force down MATCH`"),
 	}
 	c.AddCommand(
-		newOverrideCommand(ui, g, "up", "Treat endpoints as up, whatever the checks find", rota.ActionForceUp),
-		newOverrideCommand(ui, g, "down", "Treat endpoints as down, whatever the checks find", rota.ActionForceDown),
+		newOverrideCommand(ui, g, "up", "Treat endpoints as up, regardless of their check results", rota.ActionForceUp),
+		newOverrideCommand(ui, g, "down", "Treat endpoints as down, regardless of their check results", rota.ActionForceDown),
 	)
 	return c
 }
@@ -171,9 +171,9 @@ func writeLocalOrder(b *strings.Builder, o *api.LocalOrder) {
 	if o == nil {
 		return
 	}
-	fmt.Fprintf(b, "ONLY HERE: until the cluster has a leader again, this command affects only what %s answers or writes. Repeat it on the other nodes that clients reach.\n", o.Node)
+	fmt.Fprintf(b, "ONLY HERE: until the cluster has a leader again, this command affects only what %s answers or writes. Repeat the command on the other nodes that clients use.\n", o.Node)
 	if o.NotStored != "" {
-		fmt.Fprintf(b, "NOT STORED: repeat it after a restart of this node (%s)\n", o.NotStored)
+		fmt.Fprintf(b, "NOT STORED: repeat the command if this node restarts (%s)\n", o.NotStored)
 	}
 	if o.Frozen {
 		b.WriteString("FROZEN: the answers of this node change after `rota thaw --here`\n")

@@ -27,12 +27,12 @@ func newImportCommand(ui *console, g *globals) *cobra.Command {
 		Use: "import ZONE --reason TEXT", Short: "Take over an existing zone, or existing records in it", Args: cobra.ExactArgs(1),
 		Long: "Take over a zone from another installation, or after `rota release`. The command also takes over records that have no\n" +
 			"owner in a TXT registry, and Route 53's routing records and aliases at the names of your services.\n\n" +
-			"The command first shows the owner, the records and what would change. It saves routing records in the working\ndirectory before it replaces them.",
+			"The command first shows the owner, the records and what would change. Before it replaces Route 53 routing records\n(such as weighted or failover records), it saves a backup of them in the current directory.",
 	}
 	c.Flags().StringVar(&from, "from", "", "the current owner of the zone, as named in its _rota TXT record")
-	c.Flags().StringVar(&q.publisher, "publisher", "", "name of the publisher, if several have the zone")
+	c.Flags().StringVar(&q.publisher, "publisher", "", "name of the publisher, if several publishers have the zone")
 	c.Flags().StringVar(&q.reason, "reason", "", "why; required")
-	c.Flags().DurationVar(&q.wait, "wait", defaultWait, "how long to wait until the DNS has the changes")
+	c.Flags().DurationVar(&q.wait, "wait", defaultWait, "how long to wait for the changes to appear in the DNS")
 	c.Flags().BoolVar(&q.yes, "yes", false, "do not ask")
 	c.Flags().BoolVar(&q.dryRun, "dry-run", false, "show what would change, and change nothing")
 	c.RunE = func(cmd *cobra.Command, args []string) error { return q.importZone(cmd.Context(), args[0], from) }
@@ -82,9 +82,9 @@ func (q *instructionOptions) saveRoutingRecords(zone rota.Name, originals []json
 	}
 	path := fmt.Sprintf("replaced-%s-%.4x.json", url.PathEscape(zone.Short()), sha256.Sum256(content))
 	if err := files.WriteBytes(path, 0o644, append(content, '\n')); err != nil {
-		return fmt.Errorf("nothing was changed, because the routing records could not be saved: %w; run the command in a directory that you may write", err)
+		return fmt.Errorf("nothing was changed, because the routing records could not be saved: %w; run the command in a directory that you can write to", err)
 	}
-	return q.ui.printf("The records with - are saved in %s.\n", path)
+	return q.ui.printf("The records marked with - are saved in %s.\n", path)
 }
 
 // showZonePlan shows a zone's plan with its owner, and the reasons why records are not written.
@@ -139,12 +139,12 @@ func newReleaseCommand(ui *console, g *globals) *cobra.Command {
 	q := instructionOptions{ui: ui, g: g}
 	var to string
 	c := &cobra.Command{
-		Use: "release ZONE --reason TEXT", Short: "Stop writing to a zone; its records stay", Args: cobra.ExactArgs(1),
-		Long: "Stop writing to a zone, until `rota import`. The records in the zone stay as they are.\n\nWith --to, only this owner can take the\n" +
+		Use: "release ZONE --reason TEXT", Short: "Stop writing to a zone, and leave its records in place", Args: cobra.ExactArgs(1),
+		Long: "Stop writing to a zone until you run `rota import`. The records in the zone stay as they are.\n\nWith --to, only the owner that you name can take the\n" +
 			"zone over, with `rota import --from`.",
 	}
 	c.Flags().StringVar(&to, "to", "", "the next owner of the zone")
-	c.Flags().StringVar(&q.publisher, "publisher", "", "name of the publisher, if several have the zone")
+	c.Flags().StringVar(&q.publisher, "publisher", "", "name of the publisher, if several publishers have the zone")
 	c.Flags().StringVar(&q.reason, "reason", "", "why; required")
 	c.Flags().BoolVar(&q.yes, "yes", false, "do not ask")
 	c.Flags().BoolVar(&q.dryRun, "dry-run", false, "show the zone, and release nothing")
@@ -154,7 +154,7 @@ func newReleaseCommand(ui *console, g *globals) *cobra.Command {
 			return err
 		}
 		if to != "" && p.Owner == "" {
-			return fmt.Errorf("%s has no owner, so --to cannot reserve it for the next one. Take it back first with `rota import`", p.Zone.Short())
+			return fmt.Errorf("%s has no owner, so --to cannot reserve it for the next owner. First take the zone back with `rota import`", p.Zone.Short())
 		}
 		in := api.InstructionRequest{Verb: string(state.VerbRelease), Publisher: p.Publisher, Zone: p.Zone.Short(), To: to, Reason: q.reason}
 		question := fmt.Sprintf("rota stops writing to %s %s: the records stay as they are, even if endpoints fail.", p.Publisher, p.Zone.Short())

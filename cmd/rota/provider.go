@@ -21,13 +21,13 @@ import (
 func newProviderCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "provider", Short: "Test the connection and the credentials of a publisher", Args: cobra.NoArgs,
-		Long: "Connect to the DNS of a publisher from this machine, as the configuration file says, without a running rota. Nothing is written without --write.",
+		Long: "Connect from this machine to a publisher's DNS server or provider, with the settings in the configuration file. The rota daemon does not have to be running. Nothing is written without --write.",
 		RunE: usageError("a command is missing: want check, zones or records"),
 	}
 	c.AddCommand(
 		newProviderCheckCommand(ui, g),
 		newProviderSubcommand(ui, g, "zones [PUBLISHER]", "List the zones that a publisher can access", providerZones),
-		newProviderSubcommand(ui, g, "records [PUBLISHER]", "Show the present records of the names that a publisher manages", providerRecords),
+		newProviderSubcommand(ui, g, "records [PUBLISHER]", "Show the current records of the names that a publisher manages", providerRecords),
 	)
 	return c
 }

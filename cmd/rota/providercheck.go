@@ -38,7 +38,7 @@ func newProviderCheckCommand(ui *console, g *globals) *cobra.Command {
 				tryWrites(c.Context(), ui, p, zones) // each step has its own time limit
 			}
 			if err = showProviderCheck(ui, p, zones, f); err == nil && !write && ui.terminal {
-				ui.say("Only reading was tried. Add --write to try a change.")
+				ui.say("Only read access was tested. Add --write to test write access too.")
 			}
 			return err
 		}, "check-creds")
@@ -62,7 +62,7 @@ func tryWrites(ctx context.Context, ui *console, p *direct.Provider, zones []*di
 			continue
 		}
 		if ui.terminal && ctx.Err() == nil {
-			fmt.Fprintf(ui.err, "trying writes in %s; after Ctrl-C, rota first removes its records\n", z.Zone.Short())
+			fmt.Fprintf(ui.err, "trying writes in %s; if you press Ctrl-C, rota removes its test records before it exits\n", z.Zone.Short())
 		}
 		p.TryWrites(ctx, z)
 	}

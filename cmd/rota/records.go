@@ -29,8 +29,8 @@ func newRecordsCommand(ui *console, g *globals, drift bool) *cobra.Command {
 	if drift {
 		path = "/api/v1/drift"
 		c.Use, c.Short = "drift [ZONE]", "Show the records that are out of sync"
-		c.Long = "Show the managed records that are out of sync, with the wanted data and the reason. `rota records` shows all."
-		c.Flags().BoolVar(&detailed, "detailed-exitcode", false, "exit with 3 if there are such records")
+		c.Long = "Show the managed records that are out of sync, with their intended values and the reason. `rota records` shows all managed records."
+		c.Flags().BoolVar(&detailed, "detailed-exitcode", false, "exit with 3 if any record is out of sync")
 	}
 	c.Flags().StringVar(&publisher, "publisher", "", "show only the records of this publisher")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {

@@ -45,7 +45,7 @@ var sharedFlags = map[string]string{
 	"--reason TEXT":     "why, for the event log",
 	"--yes":             "do not ask for confirmation",
 	"--publisher TEXT":  "only this publisher",
-	"--wait DURATION":   "how long to wait until the DNS has the change (default 1m)",
+	"--wait DURATION":   "how long to wait for the change to appear in the DNS (default 1m)",
 }
 
 // reference is the page while it is written.

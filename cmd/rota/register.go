@@ -20,15 +20,15 @@ import (
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
-const registerLong = `Add the addresses of this host to the DNS, under its own name and the name of its service, and add PTR records for them.
+const registerLong = `Add the addresses of this host to the DNS, under its own name and the name of its service, and add a PTR record for each address.
 
-The names come from the host's name: in cyberdyne-web-sfo-prod, the pattern {id}-{service}-{env} finds the service
+Both names are derived from the host name. For the host cyberdyne-web-sfo-prod, the pattern {id}-{service}-{env} yields the service
 web. The command adds the addresses of the host to two names, cyberdyne-web-sfo-prod.ZONE and web.ZONE, and adds a PTR record for each address.
 
-By default the command uses a running rota, whose configuration must have a block with ` + "`type: register`" + `. It can also write directly to an
-authoritative name server: --server names the server, and --direct uses the server of the block's publisher. Then the command first reads
-the present records from this server. It changes each zone in one update, which the server accepts only if nobody has changed the records
-since. If the records are already right, nothing is written.`
+By default the command registers through the rota daemon, whose configuration must have a block with ` + "`type: register`" + `. The command can also write directly to an
+authoritative name server: --server names the server, and --direct uses the server of the block's publisher. In both cases, the command first reads
+the current records from that server. It changes each zone in one update, which the server accepts only if nobody has changed the records
+in the meantime. If the records are already correct, nothing is written.`
 
 func newRegisterCommand(ui *console, g *globals) *cobra.Command {
 	return newHostCommand(ui, g, "register", "Add this host to the DNS", registerLong, true,
@@ -37,9 +37,9 @@ func newRegisterCommand(ui *console, g *globals) *cobra.Command {
 }
 
 func newDeregisterCommand(ui *console, g *globals) *cobra.Command {
-	return newHostCommand(ui, g, "deregister", "Remove this host, or another one, from the DNS",
+	return newHostCommand(ui, g, "deregister", "Remove this host or another host from the DNS",
 		"Remove what `rota register` added: the host's own record, its addresses in the record of the service, and their PTR records.\n"+
-			"--name removes another host, with the addresses in its record.", false,
+			"With --name, the command removes another host, and takes the addresses to remove from that host's record.", false,
 		"  rota deregister --server ns.example.org --key file:/etc/rota/ddns.key --zone skynet.example.org\n"+
 			"  rota deregister --server ns.example.org --key file:/etc/rota/ddns.key --zone skynet.example.org --name cyberdyne-web-sfo-prod")
 }
@@ -56,19 +56,19 @@ func newHostCommand(ui *console, g *globals, use, short, long string, in bool, e
 	c := &cobra.Command{Use: use, Short: short, Long: long, Example: example, Args: cobra.NoArgs}
 	f := c.Flags()
 	f.StringVar(&o.Name, "name", "", "name of the host (default: this machine's name); only the part before the first dot is used")
-	f.StringArrayVar(&o.Addresses, "address", nil, "address of the host, which replaces its earlier addresses; repeatable\n(default: the addresses from which it reaches the server)")
-	f.StringVar(&o.Interface, "interface", "", "use the first IPv4 and IPv6 address of this interface, which replace the host's earlier addresses")
+	f.StringArrayVar(&o.Addresses, "address", nil, "address of the host, which replaces its earlier addresses; repeatable\n(default: the addresses that the host uses to reach the server)")
+	f.StringVar(&o.Interface, "interface", "", "use the first IPv4 and IPv6 address of this interface; they replace the host's earlier addresses")
 	f.StringVar(&o.Discover, "discover", "", "name of the block with type: register, if there are several")
-	f.BoolVar(&o.Direct, "direct", false, "write to the name server of the block's publisher, without a running rota")
+	f.BoolVar(&o.Direct, "direct", false, "write to the name server of the block's publisher, instead of going through the rota daemon")
 	f.StringArrayVar(&o.Servers, "server", nil, "write to this authoritative name server, HOST or HOST:PORT; repeatable for servers with the same zones")
-	f.StringVar(&o.Key, "key", "", "with --server: TSIG key, file:PATH or env:NAME, as BIND, Knot or NSD write it")
+	f.StringVar(&o.Key, "key", "", "with --server: TSIG key, file:PATH or env:NAME, in the format of BIND, Knot or NSD")
 	f.StringVar(&o.Zone, "zone", "", "with --server: the forward zone")
 	f.StringVar(&o.Pattern, "host-name", "{id}-{service}-{env}", "with --server: pattern of the host's name")
 	f.StringVar(&o.ServiceName, "service-name", "", "with --server: template of the service's name, or off (default {service}.ZONE)")
 	f.StringVar(&o.HostRecord, "host-record", "", "with --server: template of the host's own name, or off (default {host}.ZONE)")
-	f.StringArrayVar(&o.PTR, "ptr", []string{"auto"}, "with --server: reverse zone, also of RFC 2317; repeatable; auto: the reverse zones that the\nserver has; off: none")
+	f.StringArrayVar(&o.PTR, "ptr", []string{"auto"}, "with --server: reverse zone, which may be classless (RFC 2317); repeatable; auto: the reverse zones that the\nserver has; off: none")
 	f.DurationVar(&o.TTL, "ttl", 2*time.Hour, "with --server: TTL of new records; the record of an existing service keeps its TTL")
-	f.DurationVar(&o.Patience, "patience", register.DefaultPatience, "with --server or --direct: how long to retry if others write at the same time, or no server answers")
+	f.DurationVar(&o.Patience, "patience", register.DefaultPatience, "with --server or --direct: how long to retry if another client updates the zone at the same time, or no server answers")
 	f.BoolVar(&o.Beside, "beside", false, "with --server or --direct: also write to a zone in which a rota cluster manages other names")
 	f.BoolVar(&o.PlainReads, "plain-reads", false, "with --server: do not sign queries")
 	f.BoolVar(&o.DryRun, "dry-run", false, "show what would change, and change nothing")

@@ -20,14 +20,14 @@ import (
 
 func newReloadCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
-		Use: "reload", Short: "Make the running rota read its configuration file again", Args: cobra.NoArgs,
-		Long: "Make the running rota read its configuration file again. If the file has errors, the command shows them, and nothing changes.\n" +
+		Use: "reload", Short: "Make the rota daemon reload its configuration file", Args: cobra.NoArgs,
+		Long: "Make the rota daemon reload its configuration file. If the file has errors, the command shows them, and nothing changes.\n" +
 			"rota also reloads automatically when the file changes. To preview an edit, save the edited file as FILE.draft.tmp, and use --dry-run.",
 	}
 	dryRun := c.Flags().Bool("dry-run", false, "show what would change, and change nothing")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, _ []string, f format) error {
 		if _, err := os.Stat(g.Config); g.Config != "" && err != nil {
-			return fmt.Errorf("%w; a reload reads the file with which rota was started; --config only selects the running rota", err)
+			return fmt.Errorf("%w; a reload reads the file with which rota was started; --config only selects which daemon to contact", err)
 		}
 		if *dryRun {
 			return showWhatIf(cmd.Context(), ui, g, f, api.WhatIfRequest{Reload: true})

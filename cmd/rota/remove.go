@@ -24,13 +24,13 @@ func newRemoveCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "remove NAME... --reason TEXT", Short: "Remove the records of services that are not in the configuration any more", Args: cobra.MinimumNArgs(1),
 		Long: "Delete the records that a service left in the DNS when it was removed from the configuration.\n\n" +
-			"The command shows them first, and waits until the DNS has the change. Records that others added to the name stay.\n" +
-			"`rota get removed-services` lists such services.",
+			"The command shows the records first, and waits until they are gone from the DNS. It does not delete records that someone else added under the same name.\n" +
+			"`rota get removed-services` lists the removed services that still have records.",
 		Example: "  rota remove old.example.org --reason 'moved to another provider'\n  rota remove old.example.org --keep",
 	}
-	c.Flags().BoolVar(&keep, "keep", false, "leave the records in the DNS, and forget them")
-	c.Flags().StringVar(&q.reason, "reason", "", "why; required without --keep")
-	c.Flags().DurationVar(&q.wait, "wait", defaultWait, "how long to wait until the DNS has the change")
+	c.Flags().BoolVar(&keep, "keep", false, "leave the records in the DNS, and stop tracking them")
+	c.Flags().StringVar(&q.reason, "reason", "", "reason for the removal; required unless you use --keep")
+	c.Flags().DurationVar(&q.wait, "wait", defaultWait, "how long to wait for the change to appear in the DNS")
 	c.Flags().BoolVar(&q.yes, "yes", false, "do not ask")
 	c.Flags().BoolVar(&q.dryRun, "dry-run", false, "show the records, and remove nothing")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
@@ -56,7 +56,7 @@ func newRemoveCommand(ui *console, g *globals) *cobra.Command {
 			if _, err := cl.Instruct(cmd.Context(), in); err != nil {
 				return err
 			}
-			return ui.println("These records stay in the DNS, and rota has forgotten them.")
+			return ui.println("These records stay in the DNS, and rota no longer tracks them.")
 		}
 		return q.removeRecords(cmd.Context(), cl, found)
 	}
@@ -84,7 +84,7 @@ func (q *instructionOptions) removeRecords(ctx context.Context, cl *client.Clien
 	case len(r.Instructions) == 0 && !r.Begun:
 		return r.ByHand
 	case len(r.Instructions) > 0 && !q.yes:
-		question := fmt.Sprintf("rota removes these records from %s. Other records of these names stay.", humanize.Names(r.Publishers, len(r.Publishers)))
+		question := fmt.Sprintf("rota removes these records from %s. Other records with these names are not changed.", humanize.Names(r.Publishers, len(r.Publishers)))
 		if err := q.ui.confirm(question, "remove"); err != nil {
 			return err
 		}
@@ -102,5 +102,5 @@ func (q *instructionOptions) removeRecords(ctx context.Context, cl *client.Clien
 		err = fmt.Errorf("%s has not removed the records yet; `rota get removed-services` shows when they are gone", late)
 		return cmp.Or(q.reportPlans(plans), exitcode.With(exitcode.Held, err))
 	}
-	return cmp.Or(q.ui.println("The DNS has no such record any more."), r.ByHand)
+	return cmp.Or(q.ui.println("These records are no longer in the DNS."), r.ByHand)
 }

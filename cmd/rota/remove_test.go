@@ -64,7 +64,7 @@ services: {%s.skynet.test: {endpoints: [192.0.2.10, 192.0.2.11], publish: bind}}
 		t.Error(out)
 	}
 	x.Update("skynet.test.", nil, []string{"old.skynet.test. 30 IN A 192.0.2.99"})
-	if out := h.does("remove", "old.skynet.test", "--reason", "x", "--yes"); !strings.Contains(out, "The DNS has no such record any more.") {
+	if out := h.does("remove", "old.skynet.test", "--reason", "x", "--yes"); !strings.Contains(out, "These records are no longer in the DNS.") {
 		t.Error(out)
 	}
 	if has("old.skynet.test. 30 IN A 192.0.2.1")() || has("a-old.")() || !has("old.skynet.test. 30 IN A 192.0.2.99")() {

@@ -26,11 +26,11 @@ func newReplayCommand(ui *console, g *globals) *cobra.Command {
 	var anonymize bool
 	c := &cobra.Command{
 		Use: "replay [MATCH...]", Short: "Turn a past outage into a test",
-		Long:    "Write the history of all services, or of those with MATCH, as files for `rota test`." + matchHelp,
+		Long:    "Export the history of all services as test files for `rota test`. With MATCH, export only the matching services." + matchHelp,
 		Example: "  rota replay --since 12h\n  rota replay --since 02:00Z --until 03:30Z --anonymize www.example.org",
 	}
-	c.Flags().StringVar(&since, "since", "24h", "the beginning, such as 2h, 10:46Z or 2026-12-01T01:00:00Z")
-	c.Flags().StringVar(&until, "until", "", "the end (default now)")
+	c.Flags().StringVar(&since, "since", "24h", "start of the period, such as 2h, 10:46Z or 2026-12-01T01:00:00Z")
+	c.Flags().StringVar(&until, "until", "", "end of the period (default now)")
 	c.Flags().StringVar(&dir, "dir", "replay", "new directory for the files")
 	c.Flags().BoolVar(&anonymize, "anonymize", false, "replace all names and addresses")
 	c.RunE = func(cmd *cobra.Command, args []string) error {

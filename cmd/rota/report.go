@@ -22,10 +22,10 @@ import (
 const reportLong = `Report the status of an endpoint whose service has a check of type agent.
 
 rota does not probe such endpoints: they report their own status, or a
-monitoring system does. A report takes effect at once, and is valid for the check's max_age. After that time the status is unknown, and the endpoint keeps its last verdict.
+monitoring system reports it for them. A report takes effect at once, and is valid for the check's max_age. After that time the status is unknown, and the endpoint keeps its last verdict.
 
 On the endpoint's host, use an API token of role agent (ROTA_TOKEN_FILE). The name of the token must be the endpoint's ` + "`agent:`" + ` in the
-configuration. Then SERVICE without an address means all endpoints of the service with this agent. Operators can report for every endpoint.
+configuration. Then SERVICE without an address means all of the service's endpoints that name this agent. Operators can report for every endpoint.
 
 A report counts for all services that have the same check at the same address; the command lists them.
 
@@ -54,7 +54,7 @@ func newReportCommand(ui *console, g *globals) *cobra.Command {
 	}
 	f := c.Flags()
 	f.StringVar(&o.check, "check", "", "name of the check, if the endpoint has several of type agent")
-	f.StringVar(&o.reason, "reason", "", "reason to show to people")
+	f.StringVar(&o.reason, "reason", "", "explanation to show with the status")
 	f.Uint8Var(&o.weight, "weight", 0, "percentage of its weight that the endpoint wants now, 1 to 100 (default: the report has no weight)")
 	f.StringVar(&o.load, "load", "", "load of the endpoint now, such as 63% or 412, for policy.balance (default: the report has no load)")
 	f.DurationVar(&o.every, "every", 0, "repeat the report at this interval, until Ctrl-C")
@@ -95,7 +95,7 @@ func (o *reportOptions) request(args []string) (api.SayRequest, error) {
 	}
 	switch {
 	case req.Load != nil && o.every != 0:
-		return req, exitcode.Usagef("--load cannot be used with --every, which would repeat an old load: run the command for each new one")
+		return req, exitcode.Usagef("--load cannot be used with --every, which would repeat an old load: run the command each time the load changes")
 	case o.weight > 100:
 		return req, exitcode.Usagef("--weight %d: want 1 to 100", o.weight)
 	case o.weight > 0 && req.Status != "up":

@@ -27,15 +27,15 @@ func newRotateCACommand(ui *console, g *globals) *cobra.Command {
 		Use: "rotate-ca", Short: "Replace the CA that signs the cluster's certificates", Args: cobra.NoArgs,
 		Long: `Replace the CA that signs the cluster's certificates, without an interruption.
 
-First all nodes and agents trust the new CA, then they get
-certificates from it, and then they stop trusting the old CA. If a node was compromised, first run ` + "`rota cluster remove NODE`" + `.
+The change has three steps. All nodes and agents first start trusting the new CA, then get
+certificates from it, and finally stop trusting the old CA. If a node was compromised, first run ` + "`rota cluster remove NODE`" + `.
 
-The change continues if this command ends or another node becomes the leader. To see its state, run the command again. The change waits for
-nodes and agents that do not answer; the command names them. Join tokens from before the change become invalid.`,
+The change continues if this command is interrupted or another node becomes the leader. To see its state, run the command again. The change waits for
+nodes and agents that do not answer; the command names them. Join tokens that were created before the change become invalid.`,
 		Example: "  rota cluster remove fra && rota cluster rotate-ca\n  rota cluster rotate-ca --without-agents",
 	}
-	c.Flags().BoolVar(&r.WithoutAgents, "without-agents", false, "do not wait for agents that do not answer or are too old for this; they must join again")
-	c.Flags().BoolVar(&detach, "detach", false, "start the change, and do not wait for its end")
+	c.Flags().BoolVar(&r.WithoutAgents, "without-agents", false, "do not wait for agents that do not answer or whose version cannot change its CA; these agents must join again")
+	c.Flags().BoolVar(&detach, "detach", false, "start the change, and do not wait for it to finish")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, _ []string, f format) error {
 		r.Author = client.Author()
 		var v api.AuthorityView
@@ -83,7 +83,7 @@ func (s *authorityProgress) next(v api.AuthorityView) error {
 	if s.step == "" {
 		s.waits = map[string]int{}
 		if v.Step != api.AuthorityDone {
-			b.WriteString("The cluster's CA is being replaced. Until this is done, anyone with the old CA's key can still make valid certificates.\n")
+			b.WriteString("The cluster's CA is being replaced. Until this is done, anyone with the old CA's key can still issue valid certificates.\n")
 		}
 	}
 	if v.Step != s.step { // also write steps that began and ended between two answers
@@ -108,7 +108,7 @@ func (s *authorityProgress) next(v api.AuthorityView) error {
 	}
 	if v.Step == api.AuthorityDone {
 		b.WriteString("Done: the cluster no longer accepts the old CA and its certificates.\n" +
-			"Clients of the API with a copy of the old CA's certificate (ROTA_CA, --cacert, ca_file) still trust it: replace the copy by the new link/ca.crt.\n")
+			"API clients that have a copy of the old CA's certificate (ROTA_CA, --cacert, ca_file) still trust the old CA: replace the copy with the new link/ca.crt.\n")
 	}
 	_, err := io.WriteString(s.to, view.Printable(b.String()))
 	return err

@@ -29,9 +29,9 @@ func newRunCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "run",
 		Short: "Run rota: check the endpoints, and keep the DNS in sync",
-		Long: "Run a node until SIGTERM or SIGINT. It reloads its configuration on SIGHUP and when the file changes.\n\n" +
-			"If the file has errors, the old configuration stays in use. After a start, the name server answers at once from the\n" +
-			"last state. When the node stops, the records in the DNS stay. --bootstrap and --join have no effect once the node is a\n" +
+		Long: "Run a node until SIGTERM or SIGINT. The node reloads its configuration on SIGHUP and when the file changes.\n\n" +
+			"If the file has errors, the old configuration stays in use. After a restart, the name server answers immediately from the\n" +
+			"last saved state. When the node stops, its records remain in the DNS. --bootstrap and --join have no effect once the node is a\n" +
 			"member of a cluster, so you can leave them in the command line.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -49,11 +49,11 @@ func newRunCommand(ui *console, g *globals) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().BoolVar(&begin, "bootstrap", false, "create a cluster like \"rota cluster bootstrap\", unless this node is a member")
+	c.Flags().BoolVar(&begin, "bootstrap", false, "create a cluster like \"rota cluster bootstrap\", unless this node is already a member")
 	c.Flags().StringVar(&first, "bootstrap-node", "", "like --bootstrap, but only on the node with this `name`, so that all nodes can start with the same arguments. With cluster.tls, that node joins the cluster if it already exists")
 	c.Flags().BoolVar(&anew, "anew", false, "with --bootstrap: create a new cluster even if the DNS or other nodes show that a cluster already exists")
-	c.Flags().StringVar(&token, "join", "", "join a cluster with this `token`, or @FILE, like \"rota cluster join\", unless this node is a member")
-	c.Flags().BoolVar(&replace, "replace", false, "take over from the running rota without losing a query; the old process keeps running if the configuration has errors")
+	c.Flags().StringVar(&token, "join", "", "join a cluster with this `token`, or @FILE, like \"rota cluster join\", unless this node is already a member")
+	c.Flags().BoolVar(&replace, "replace", false, "take over from the running rota process without losing a query; the old process keeps running if the configuration has errors")
 	return c
 }
 

@@ -24,7 +24,7 @@ func newSchemaCommand(ui *console) *cobra.Command {
 			return err
 		},
 	}
-	c.Flags().BoolVar(&tests, "tests", false, "print the schema of the files of rota test")
+	c.Flags().BoolVar(&tests, "tests", false, "print the schema of the test files that rota test reads")
 	return c
 }
 

@@ -50,7 +50,7 @@ func newDefinitionCommand(ui *console, g *globals, method, short string) *cobra.
 		case one:
 			path += "/endpoints/" + url.PathEscape(endpoint)
 		case method == http.MethodPut && file == "":
-			return exitcode.Usagef("-f is missing: name a file with the keys of the service, such as endpoints and check")
+			return exitcode.Usagef("-f is missing: name a file with the settings of the service, such as endpoints and check")
 		}
 		var body []byte
 		if isPipe(file) {

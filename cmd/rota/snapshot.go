@@ -32,11 +32,11 @@ func newSnapshotCommand(ui *console, g *globals) *cobra.Command {
 func newSaveCommand(ui *console, g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use: "save FILE|-", Short: "Save the state to a file", Args: cobra.ExactArgs(1),
-		Long: "Save the state of a single node or a cluster to a file, or with - to the standard output.\n\n" +
-			"If the node cannot confirm that it has all changes, the command fails and the file stays as it is.",
+		Long: "Save the state of a single node or a cluster to a file. Use - to write to standard output.\n\n" +
+			"If the node cannot confirm that it has all changes, the command fails and leaves the file unchanged.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if earlier, _ := readReplacedFile(cmd, args[0]); zonekeys.IsBackup(earlier) {
-				return fmt.Errorf("%s was not replaced, because it has DNSSEC keys: name another file", args[0])
+				return fmt.Errorf("%s was not replaced, because it contains DNSSEC keys: name another file", args[0])
 			}
 			cl, err := g.client()
 			if err != nil {
@@ -60,7 +60,7 @@ func newRestoreCommand(ui *console, g *globals) *cobra.Command {
 	var foreign, yes bool
 	c := &cobra.Command{
 		Use: "restore FILE|-", Short: "Restore the state from a snapshot", Args: cobra.ExactArgs(1),
-		Long: "Replace the state by a snapshot from a file, or with - from the standard input.\n\n" +
+		Long: "Replace the state with a snapshot from a file. Use - to read from standard input.\n\n" +
 			"The cluster keeps its members, keys and current check results, and zone serials continue to increase. On a terminal the command asks for a confirmation.",
 	}
 	c.Flags().BoolVar(&foreign, "foreign", false, "accept a snapshot of another cluster, or of a lost data directory")
@@ -78,7 +78,7 @@ func newRestoreCommand(ui *console, g *globals) *cobra.Command {
 			return err
 		}
 		if !yes {
-			question := fmt.Sprintf("This replaces the state at %s by the snapshot from %s.", cl.Where, name)
+			question := fmt.Sprintf("This replaces the state at %s with the snapshot from %s.", cl.Where, name)
 			if err := ui.confirm(question, "restore"); err != nil {
 				return err
 			}
@@ -150,7 +150,7 @@ func readSavedFile(cmd *cobra.Command, path string) (content []byte, name string
 		defer func() { _ = f.Close() }()
 		in, name = f, path
 	}
-	tooLarge := fmt.Errorf("%s has more than 1 GiB, which is the limit of a backup", name)
+	tooLarge := fmt.Errorf("%s is larger than 1 GiB, which is the size limit for a backup", name)
 	if f, ok := in.(*os.File); ok {
 		if info, err := f.Stat(); err == nil && info.Size() > maxSavedFile {
 			return nil, name, tooLarge

@@ -19,8 +19,8 @@ import (
 func newTokenCommand(ui *console, g *globals) *cobra.Command {
 	req := api.TokenRequest{Role: "node"}
 	c := &cobra.Command{
-		Use: "token", Short: "Create a token with which a node or an agent can join", Args: cobra.NoArgs,
-		Long:    "Print a token with which a node or an agent can join. It is shown only once; keep it secret.",
+		Use: "token", Short: "Create a join token for a node or an agent", Args: cobra.NoArgs,
+		Long:    "Print a token that lets a node or an agent join the cluster. The token is shown only once; keep it secret.",
 		Example: "  rota cluster token\n  rota cluster token --agent berlin --for 30m\n  rota cluster token revoke 4kq2v7",
 	}
 	c.Flags().StringVar(&req.Name, "agent", "", "create a token for the agent with this name, not for a node")
@@ -70,8 +70,8 @@ func tokenUsers(r api.TokenRequest) string {
 
 func newRevokeCommand(ui *console, g *globals) *cobra.Command {
 	return &cobra.Command{
-		Use: "revoke ID", Short: "Make a token invalid", Args: cobra.ExactArgs(1),
-		Long: "Make a token invalid. Nodes and agents that joined with it remain; `rota cluster remove` removes a node.",
+		Use: "revoke ID", Short: "Revoke a token", Args: cobra.ExactArgs(1),
+		Long: "Revoke a token. Nodes and agents that have already joined with it stay in the cluster; `rota cluster remove` removes a node.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var r api.RevokeReply
 			if err := g.ask(cmd.Context(), http.MethodDelete, clusterPath+"/tokens/"+url.PathEscape(args[0]), url.Values{"author": {client.Author()}}, nil, &r); err != nil {

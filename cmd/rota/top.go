@@ -40,7 +40,7 @@ func newTopCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "top [MATCH]", Short: "Show problems, services and endpoints live in the terminal", Args: cobra.MaximumNArgs(1),
 		Long: "Show problems, services and endpoints live. Press a to hide everything that is up, n to sort by name, and q to quit.\n\n" +
-			"Without a terminal the command prints them once." + matchHelp,
+			"If the output is not a terminal, the command prints the overview once and exits." + matchHelp,
 	}
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		cl, err := g.client()
@@ -161,7 +161,7 @@ func readKeys(ctx context.Context, in io.Reader, keys chan<- byte) {
 func (s *screen) lines(width, height int, now time.Time) []string {
 	head := view.RememberedText(s.state.Problems) + view.TotalsText(s.state.Services)
 	if s.failure != nil {
-		head = "NO ANSWER, this may be old: " + s.failure.Error()
+		head = "NO ANSWER, this may be out of date: " + s.failure.Error()
 	}
 	out := []string{head, ""}
 	if height > 0 {

@@ -30,14 +30,14 @@ func newValidateCommand(ui *console, g *globals) *cobra.Command {
 	var as string
 	c := &cobra.Command{
 		Use: "validate [FILE]", Short: "Check a configuration file, and show all errors", Args: cobra.MaximumNArgs(1),
-		Long: "Read a configuration file like `rota run`, and show all its errors with their lines. If there are none, show which guarantees the DNS of\n" +
-			"each publisher gives. The command starts nothing and uses no network.\n\n" +
-			"Deployment tools often check a temporary copy before they install it. Give the final path with --as, so that relative\npaths in FILE are resolved correctly.",
+		Long: "Read a configuration file as `rota run` does, and show all errors with their line numbers. If there are no errors, show the guarantees that\n" +
+			"each publisher's DNS provides. The command starts nothing and uses no network.\n\n" +
+			"Deployment tools often check a temporary copy before they install a file. Give the final path with --as, so that relative\npaths in FILE are resolved correctly.",
 		Example: "  rota validate\n  rota validate --as /etc/rota/rota.yaml /tmp/rota.yaml.new",
 	}
 	c.Flags().StringVar(&as, "as", "", "read FILE as if it were at this `PATH`")
 	c.Flags().BoolVar(&strict, "strict", false, "treat warnings as errors")
-	c.Flags().BoolVar(&noSecrets, "no-secrets", false, "do not read secrets or the GeoIP database, or look for programs; use this for the file of another machine")
+	c.Flags().BoolVar(&noSecrets, "no-secrets", false, "do not read secrets or the GeoIP database, or look for programs; use this flag to check a file that is meant for another machine")
 	c.RunE = func(_ *cobra.Command, args []string) error {
 		path := g.fileOrConfig(args)
 		o := config.Options{NoSecrets: noSecrets}
@@ -200,10 +200,10 @@ func warningText(warnings []syntax.Problem) string {
 			_, names := humanize.CauseOf(text(i), false)
 			about = append(about, cmp.Or(humanize.DifferingName(names, first), fmt.Sprintf("%s:%d", warnings[i].File, warnings[i].Line)))
 		}
-		fmt.Fprintf(&b, "warning: the same for %d more: %s\n", len(about), humanize.ListSome(about, 10))
+		fmt.Fprintf(&b, "warning: the same applies to %d more: %s\n", len(about), humanize.ListSome(about, 10))
 	}
 	if len(warnings) >= syntax.MaxWarnings {
-		fmt.Fprintf(&b, "warning: there may be more: only the first %d warnings are counted\n", syntax.MaxWarnings)
+		fmt.Fprintf(&b, "warning: there may be more warnings: only the first %d warnings are counted\n", syntax.MaxWarnings)
 	}
 	return b.String()
 }

@@ -24,7 +24,7 @@ func askWhatIf(ctx context.Context, g *globals, in api.WhatIfRequest) (*api.Fore
 // explainOldNode replaces the error of a node that does not know an operation.
 func explainOldNode(err error, operation string) error {
 	if p, ok := errors.AsType[*client.Problem](err); ok && p.Detail == api.NoSuchPath {
-		return fmt.Errorf("this node is too old to %s: upgrade it, or ask another one", operation)
+		return fmt.Errorf("this node is too old to %s: upgrade it, or ask another node", operation)
 	}
 	return err
 }
@@ -56,7 +56,7 @@ func showOverrideForecast(ctx context.Context, ui *console, g *globals, f format
 		}
 	})
 	if err == nil && missing != nil {
-		err = ui.note(fmt.Sprintf("note: what clients would get was not simulated: %v\n", missing))
+		err = ui.note(fmt.Sprintf("note: the effect on clients was not simulated: %v\n", missing))
 	}
 	return err
 }

@@ -22,8 +22,8 @@ type Choice struct {
 type Try func(check string) (Trial, error)
 
 const (
-	noteUnverified = "The certificate is not verified, because this machine does not accept it. To verify it, replace `verify: none` by `ca: FILE`."
-	noteRedirect   = "The check sees only a redirect. If an application runs behind it, check one of its pages instead."
+	noteUnverified = "The certificate is not verified, because this machine does not accept it. To verify it, replace `verify: none` with `ca: FILE`."
+	noteRedirect   = "The check sees only a redirect. If an application runs behind the redirect, check a page of that application instead."
 	noteUntrusted  = "If the check does not accept a server's certificate, that server gets no clients. For a private certificate, write the check with `ca: FILE` or `verify: none`, as in {type: https, verify: none}."
 	noteBoth       = "Ports 443 and 80 both serve a page, so rota checks both. If your clients use only one of these ports, remove the other check."
 )
@@ -87,7 +87,7 @@ func GivenCheck(check string, try Try) (Choice, error) {
 // ChooseCheck looks for the page that clients get, by https and http. An open port or a redirect is not enough: a proxy has both while its application is dead.
 func ChooseCheck(name rota.Name, try Try) (Choice, error) {
 	if name.Label() == "*" {
-		return Choice{}, fmt.Errorf("a check cannot ask for a wildcard: name a host that clients use, with --check '{type: https, host: www.%s}'", name.Parent().Short())
+		return Choice{}, fmt.Errorf("a check cannot request a wildcard name: name a host that clients use, with --check '{type: https, host: www.%s}'", name.Parent().Short())
 	}
 	s := search{name: name, try: try, visited: map[string]visit{}}
 	best := s.visit(page{scheme: "https", path: "/"})
@@ -102,7 +102,7 @@ func ChooseCheck(name rota.Name, try Try) (Choice, error) {
 		}
 	}
 	if s.err == nil && !best.Usable() {
-		s.err = fmt.Errorf("no address of %s gives a page: choose a check with --check, such as https://{}/health, '{type: https, port: 8443, verify: none}' or tcp://{}:5432", name.Short())
+		s.err = fmt.Errorf("no address of %s serves a web page: choose a check with --check, such as https://{}/health, '{type: https, port: 8443, verify: none}' or tcp://{}:5432", name.Short())
 	}
 	return best.choice(), s.err
 }

@@ -166,7 +166,7 @@ func DryRunSteps(services []Service, config string) string {
 		return ""
 	}
 	return fmt.Sprintf("# This is a dry run: rota writes nothing to the DNS. `rota plan` shows what it would write.\n"+
-		"# To end it, set dry_run to false in %s, and run `rota reload`.\n", config)
+		"# To end the dry run, set dry_run to false in %s, and run `rota reload`.\n", config)
 }
 
 // nameServer returns the name under which rota's name server is found from the zone above.
@@ -175,11 +175,11 @@ func nameServer(zone rota.Name) string { return strings.TrimSuffix("rota1."+zone
 // delegation returns comments that say how to delegate names to rota's own name server.
 func delegation(own []Service) string {
 	var b strings.Builder
-	b.WriteString("# rota's own name server answers for the names below dns.zones. To test it, start rota and ask the machine on which it runs:\n")
+	b.WriteString("# rota's own name server answers for the names listed in dns.zones. To test it, start rota and query the machine that runs rota:\n")
 	for _, s := range own {
 		fmt.Fprintf(&b, "#   dig @ADDRESS %s\n", s.Name.Short())
 	}
-	b.WriteString("# Clients use it after you have delegated the names. ADDRESS is the public address of the machine:\n")
+	b.WriteString("# Clients use this name server after you have delegated the names. ADDRESS is the public address of the machine:\n")
 	zones := map[rota.Name]bool{}
 	for _, s := range own {
 		if s.Zone == "" {

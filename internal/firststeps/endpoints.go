@@ -47,7 +47,7 @@ func (s *Service) familyNotes(family string, isOther func(netip.Addr) bool, inDN
 	only := func(list []netip.Addr) []netip.Addr { return slices.DeleteFunc(slices.Clone(list), isOther) }
 	main, all := only(s.Addresses), only(slices.Concat(s.Addresses, s.Standbys))
 	if left := without(only(inDNS), all); len(left) > 0 {
-		text := "Clients will no longer get %s."
+		text := "Clients will no longer be sent to %s."
 		if len(all) == 0 {
 			text = "rota does not manage %s, because no endpoint has " + family + ": add the servers' " + family + " addresses, or remove these records."
 		}

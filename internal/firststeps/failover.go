@@ -59,7 +59,7 @@ func (r *Round) failoverFindings(v *rota.Service) ([]Finding, error) {
 	case v.Disabled:
 		return doubt("the service is disabled, so its answer does not change", ""), nil
 	case n.checked == 0:
-		return doubt("it has no required check, so rota notices no failure", "add one, such as `check: https://{}/`"), nil
+		return doubt("it has no required check, so rota cannot detect a failure", "add one, such as `check: https://{}/`"), nil
 	case n.down == n.checked && n.untrusted > 0:
 		return fault(noneUp, certificateCure), nil
 	case n.wrongCheck == n.checked && n.checked > 1:
@@ -71,7 +71,7 @@ func (r *Round) failoverFindings(v *rota.Service) ([]Finding, error) {
 	case n.unknown > 0: // checkFindings names them
 		return nil, nil
 	case v.Policy.ExpectUp > 0:
-		return []Finding{{Text: "a change of the primary was not tried, because with expect_up the servers choose the primary themselves"}}, nil
+		return []Finding{{Text: "a change of the primary was not simulated, because with expect_up the servers choose the primary themselves"}}, nil
 	default:
 		return r.selectionFindings(v, n)
 	}

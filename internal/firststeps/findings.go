@@ -103,7 +103,7 @@ func Clock(server string, ahead time.Duration) []Finding {
 	}
 	return []Finding{{
 		Fault: true, About: "clock", Text: fmt.Sprintf("the clock of the name server of %s is %s %s this machine's clock; the server refuses updates if the difference reaches %v", server, humanize.Span(ahead.Abs()), way, maxClockDifference),
-		Cure: "set both clocks by NTP, such as with `timedatectl set-ntp true`",
+		Cure: "synchronize both clocks with NTP, for example with `timedatectl set-ntp true`",
 	}}
 }
 
@@ -134,7 +134,7 @@ func DataDir(path string, err error) []Finding {
 	}
 	return []Finding{{
 		Fault: true, About: "data directory " + path, Text: "this user cannot write to it: " + text.CleanReason("%v", err),
-		Cure: "start rota as the user that owns it, or set node.data_dir to another directory",
+		Cure: "start rota as the owner of the directory, or set node.data_dir to another directory",
 	}}
 }
 
@@ -175,14 +175,14 @@ func Delegation(zone rota.Name, servers []string, own []rota.Name, err error) []
 	case len(servers) > 0:
 		return nil
 	case err != nil && own != nil:
-		f.Fault, f.Text = false, "resolvers find no answer; this is normal while rota does not run ("+err.Error()+")"
+		f.Fault, f.Text = false, "resolvers find no answer; this is normal while rota is not running ("+err.Error()+")"
 	case err != nil:
 		f.Text, f.Cure = err.Error(), "check /etc/resolv.conf and the name servers of the zone"
 	case own != nil:
-		f.Text = "resolvers do not find it, because the zone above does not delegate it"
-		f.Cure = fmt.Sprintf("add `%s. NS %s` to the zone above", zone.Short(), own[0])
+		f.Text = "resolvers do not find this zone, because the parent zone does not delegate it"
+		f.Cure = fmt.Sprintf("add `%s. NS %s` to the parent zone", zone.Short(), own[0])
 	default:
-		f.Text, f.Cure = "resolvers find no NS records for it", "have the zone delegated by the zone above, or correct the name of the zone"
+		f.Text, f.Cure = "resolvers find no NS records for it", "have the zone delegated in its parent zone, or correct the name of the zone"
 	}
 	return []Finding{f}
 }
@@ -195,7 +195,7 @@ func LameServers(zone rota.Name, lame []string) []Finding {
 	}
 	return []Finding{{
 		About: "zone " + zone.Short(), Text: "resolvers are sent to servers that do not answer from this machine: " + strings.Join(lame, ", "),
-		Cure: "if no server answers from outside either, clients get no answer: correct the delegation and its addresses in the zone above, or start rota on these servers",
+		Cure: "if no server answers from outside either, clients get no answer: correct the delegation and its addresses in the parent zone, or start rota on these servers",
 	}}
 }
 
@@ -206,7 +206,7 @@ func DS(zone rota.Name, records []dnssec.DS, keys []dnssec.PublicKey, signed boo
 	}
 	f := Finding{
 		Fault: true, About: "zone " + zone.Short(), Cure: "set dnssec.key to the file of that key, or remove the DS record",
-		Text: fmt.Sprintf("the zone above has a DS record for key %d, which was not found here, and validating resolvers refuse answers without it", records[0].Tag),
+		Text: fmt.Sprintf("the parent zone has a DS record for key %d, which was not found here, and validating resolvers reject answers that are not signed with that key", records[0].Tag),
 	}
 	if signed && len(keys) == 0 { // another node may have it, or the data directory that systemd gives to the service
 		f.Fault, f.Cure = false, "unless `rota dnssec status` says secure on a running node, "+f.Cure

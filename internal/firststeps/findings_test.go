@@ -41,7 +41,7 @@ func TestFindings(t *testing.T) {
 		{UnitWrites([]string{"/var/lib/nsd/lb.zone"}, "[Service]\nProtectSystem=full\n"), ""},
 		{Delegation("lb.example.org.", []string{"ns"}, own, nil), ""},
 		{Delegation("lb.example.org.", nil, own, nil), "PROBLEM: zone lb.example.org: …add `lb.example.org. NS ns.example.net.`"},
-		{Delegation("lb.example.org.", nil, own, errors.New("SERVFAIL")), "note: …while rota does not run"},
+		{Delegation("lb.example.org.", nil, own, errors.New("SERVFAIL")), "note: …while rota is not running"},
 		{Delegation("example.org.", nil, nil, errors.New("SERVFAIL")), "PROBLEM: zone example.org: SERVFAIL…"},
 		{Delegation("example.org.", nil, nil, nil), "PROBLEM: zone example.org: …delegated"},
 	} {

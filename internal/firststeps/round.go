@@ -103,14 +103,14 @@ func (r *Round) checkFindings(v *rota.Service) []Finding {
 			case u.Unresolved():
 				f.Doubt, f.Text = !u.Observe, "could not be tried: rota knows no address for the monitor "+u.MonitorName.Short()
 				if f.Doubt {
-					f.Text += "; without a result, a new endpoint stays out of the answer while another one is up"
+					f.Text += "; without a result, a new endpoint stays out of the answer while another endpoint is up"
 				}
 			case found.Status == rota.Unknown:
 				f.Doubt, f.Text = !u.Observe, "could not be tried: "+found.Reason
 			case found.Status != rota.Up, found.Partial:
 				f.Text = fmt.Sprintf("is %v: %s", found.Status, found.Reason)
 			case !u.Observe && r.seesOnlyRedirects(e):
-				f.Doubt, f.Text, f.Cure = true, "sees only the redirect to https, and would pass while the application is dead", "check https instead"
+				f.Doubt, f.Text, f.Cure = true, "sees only the redirect to https, and would pass even if the application were down", "check https instead"
 			default:
 				continue
 			}

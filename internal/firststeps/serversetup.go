@@ -133,7 +133,7 @@ func (s ServerSetup) bind(keyFile string) []step {
 		}
 		steps = append(steps, append(policy, "};"))
 	}
-	return append(steps, step{"The zone file must be where BIND can write: in /var/lib/bind, not /etc/bind. Then:", "named-checkconf && rndc reload"})
+	return append(steps, step{"The zone file must be in a directory that BIND can write to: /var/lib/bind, not /etc/bind. Then:", "named-checkconf && rndc reload"})
 }
 
 func (s ServerSetup) knot(keyFile string) []step {
@@ -179,7 +179,7 @@ func (s ServerSetup) powerDNS(keyFile string) []step {
 	}
 	allow := step{
 		"Allow signed updates. The key can change the whole zone. If other programs update the zone, note that unsigned updates",
-		"# are then refused, and that all keys of the zone work from any address. To prevent the latter, replace 0.0.0.0/0 ::/0 by rota's address.",
+		"# are then refused, and that all keys of the zone work from any address. To accept updates only from rota, replace 0.0.0.0/0 ::/0 with rota's address.",
 	}
 	for _, g := range s.Grants {
 		zone := text.ShellWord(g.Zone.Short())

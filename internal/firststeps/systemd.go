@@ -164,7 +164,7 @@ func UnitReads(path string, mode fs.FileMode) []Finding {
 	f := Finding{About: path, Text: "rota may be unable to read this file under the systemd unit"}
 	switch {
 	case slices.ContainsFunc([]string{"/home/", "/root/", "/run/user/", "/tmp/", "/var/tmp/"}, func(dir string) bool { return strings.HasPrefix(path, dir) }):
-		f.Cure = "the unit hides home and temporary directories: move the file to another one"
+		f.Cure = "the unit hides home and temporary directories: move the file to another directory"
 	case mode&0o004 == 0:
 		f.Cure = "the unit has its own user: run `chmod a+r " + text.ShellWord(path) + "`"
 	default:

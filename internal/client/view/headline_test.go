@@ -42,7 +42,7 @@ func TestTrialAmongManyServices(t *testing.T) {
 	var b strings.Builder
 	o.Write(&b, Hints{}, t0)
 	want := "s38.example.org: clients get 192.0.2.10; the same problem in 1 more service\n" +
-		"no endpoint has passed the new or changed check web, so this check cannot remove a failed endpoint; if it is wrong, correct it and reload; next: `rota explain s38.example.org`\n"
+		"no endpoint has passed the new or changed check web, so this check cannot remove a failed endpoint; if the check is wrong, correct it and reload; next: `rota explain s38.example.org`\n"
 	if text := b.String(); !strings.HasPrefix(text, want) || strings.Count(text, "status 404") != 2 {
 		t.Error(text)
 	}

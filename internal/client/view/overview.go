@@ -104,11 +104,11 @@ func (o *Overview) Write(b *strings.Builder, hints Hints, now time.Time) {
 	}
 	if c := o.Cluster; c != nil && !c.Leading && len(o.Publishers.Items) > 0 {
 		if len(c.YieldsTo) > 0 {
-			fmt.Fprintf(b, "publishers: this cluster writes to no DNS, because another cluster does\n")
+			fmt.Fprintf(b, "publishers: this cluster does not update the DNS, because another cluster does\n")
 		} else if slices.ContainsFunc(o.Publishers.Items, func(p status.PublisherStatus) bool { return p.Alone }) {
 			fmt.Fprintf(b, "publishers: there is no leader, so this node writes to the publishers that have `without_leader: failover`\n")
 		} else if c.Leader == "" {
-			fmt.Fprintf(b, "publishers: NO LEADER, so nobody writes to the DNS, and its records do not change\n")
+			fmt.Fprintf(b, "publishers: NO LEADER, so no node updates the DNS, and the records do not change\n")
 		} else {
 			fmt.Fprintf(b, "publishers: only the leader %s writes to the DNS; see `rota status` there\n", c.Leader)
 		}
@@ -249,7 +249,7 @@ func WriteWarnings(b *strings.Builder, s *status.ClusterStatus) {
 		b.WriteString("REMOVED: this node is no longer a member of the cluster\n")
 	}
 	if s.Behind > 0 {
-		fmt.Fprintf(b, "BEHIND: the state of this node still lacks %d entries of the cluster's log\n", s.Behind)
+		fmt.Fprintf(b, "BEHIND: this node is still missing %d entries of the cluster's log\n", s.Behind)
 	}
 	for _, t := range slices.Concat(s.Trouble, s.Others) {
 		fmt.Fprintf(b, "TROUBLE: %s\n", t)

@@ -44,7 +44,7 @@ func TestStatusOfClusterThatWritesNothing(t *testing.T) {
 	o.Publishers.Items = []status.PublisherStatus{{Publisher: "bind"}}
 	var b strings.Builder
 	o.Write(&b, Hints{}, t0)
-	if !strings.Contains(b.String(), "publishers: this cluster writes to no DNS") || strings.Contains(b.String(), "fra writes") {
+	if !strings.Contains(b.String(), "publishers: this cluster does not update the DNS") || strings.Contains(b.String(), "fra writes") {
 		t.Errorf("%s", b.String())
 	}
 }

@@ -81,7 +81,7 @@ func WritePlans(b *strings.Builder, plans []api.Plan) {
 		}
 		for _, s := range p.Unmanaged {
 			for _, d := range s.Data {
-				row(s.Key(), "!", d, "not managed by rota: the record stays, and gets no failover")
+				row(s.Key(), "!", d, "not managed by rota: the record is left as it is, without failover")
 			}
 		}
 		for _, s := range p.Unchanged {

@@ -100,7 +100,7 @@ func panicText(s *status.ServiceView) string {
 // trialText says why a service that fails on trial is up, and what to do.
 func trialText(s *status.ServiceView) string {
 	return "no endpoint has passed the new or changed check " + strings.Join(s.Trials, ", ") +
-		", so this check cannot remove a failed endpoint; if it is wrong, correct it and reload"
+		", so this check cannot remove a failed endpoint; if the check is wrong, correct it and reload"
 }
 
 // ServiceStatusText writes the status of a service, and during a panic the mode that selects the answer.
