@@ -251,7 +251,7 @@ func clusterPage(f *frame, p *cluster) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 26, " “Alone” counts the checks for which most other vantages report the opposite result.</caption> <thead><tr><th scope=\"col\">State</th><th scope=\"col\">Vantage</th><th scope=\"col\" class=\"n\">Up</th><th scope=\"col\" class=\"n\">Down</th><th scope=\"col\" class=\"n\">Unknown</th><th scope=\"col\" class=\"n\">Alone</th></tr></thead> <tbody>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 26, " The column “Alone” shows for how many checks a vantage disagrees with most other vantages.</caption> <thead><tr><th scope=\"col\">State</th><th scope=\"col\">Vantage</th><th scope=\"col\" class=\"n\">Up</th><th scope=\"col\" class=\"n\">Down</th><th scope=\"col\" class=\"n\">Unknown</th><th scope=\"col\" class=\"n\">Alone</th></tr></thead> <tbody>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

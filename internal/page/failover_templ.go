@@ -54,7 +54,7 @@ func failoverPart(f *frame, p *service) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = sentence("A person has drained "+failoverSubject(o.Match)+". To undo this, end the failover: `rota failback` does not undo it.").Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = sentence("A person has drained "+failoverSubject(o.Match)+". To undo the drain, end the failover. `rota failback` has no effect on a manual failover.").Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -113,7 +113,7 @@ func failoverPart(f *frame, p *service) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = stateLabel(lookHeld.as("Waits for a failback")).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = stateLabel(lookHeld.as("Waiting for a failback")).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}

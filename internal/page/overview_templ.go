@@ -145,7 +145,7 @@ func firstSteps() templ.Component {
 			templ_7745c5c3_Var3 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 8, "<section class=\"full\" aria-label=\"What to do next\"><ol class=\"steps\"><li><h2>Name a service and its addresses</h2><p>Put this into <code>/etc/rota/rota.yaml</code>, with your own names and the TSIG key that your name server requires for updates:</p><pre>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 8, "<section class=\"full\" aria-label=\"What to do next\"><ol class=\"steps\"><li><h2>Name a service and its addresses</h2><p>Put the following into <code>/etc/rota/rota.yaml</code>, with your own names and the TSIG key that your name server requires for updates:</p><pre>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -158,7 +158,7 @@ func firstSteps() templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 9, "</pre></li><li><h2>Check it</h2><p>Every mistake is shown with its line. Nothing is written yet.</p><pre>rota validate</pre></li><li><h2>Load it</h2><p>The first checks take a few seconds. rota does not change the DNS until they have finished.</p><pre>rota reload</pre></li></ol><p class=\"dim\">Do you only want to try rota? <code>rota demo</code> runs three small web servers on this machine, and shows what happens when one fails.</p></section>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 9, "</pre></li><li><h2>Check it</h2><p>Each error is shown with its line number. Nothing is written to the DNS yet.</p><pre>rota validate</pre></li><li><h2>Load it</h2><p>The first checks take a few seconds. rota does not change the DNS until they have finished.</p><pre>rota reload</pre></li></ol><p class=\"dim\">Do you just want to try rota? <code>rota demo</code> runs three small web servers on this machine, and shows what happens when one fails.</p></section>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

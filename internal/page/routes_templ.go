@@ -36,7 +36,7 @@ func routes(list []status.RouteView) templ.Component {
 			templ_7745c5c3_Var1 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 1, "<section aria-labelledby=\"ro\" id=\"routes\" data-part><h2 id=\"ro\">Which site serves whom</h2><table class=\"routes\"><thead><tr><th scope=\"col\">Clients</th><th scope=\"col\">Served by</th><th scope=\"col\">If that fails</th></tr></thead> <tbody>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 1, "<section aria-labelledby=\"ro\" id=\"routes\" data-part><h2 id=\"ro\">Which site serves which clients</h2><table class=\"routes\"><thead><tr><th scope=\"col\">Clients</th><th scope=\"col\">Served by</th><th scope=\"col\">If that fails</th></tr></thead> <tbody>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

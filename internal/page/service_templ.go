@@ -225,7 +225,7 @@ func servicePage(f *frame, p *service) templ.Component {
 					return templ_7745c5c3_Err
 				}
 			} else if (!f.signedIn() || f.onlyReads()) && !f.Embed {
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 17, "<p>To take an endpoint out, fail over or fail back, sign in.</p>")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 17, "<p>Sign in to take an endpoint out, to fail over or to fail back.</p>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -909,7 +909,7 @@ func actions(f *frame, p *service) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 84, "\"></label> <button>See what clients will get</button></form><p class=\"dim\">You can do the same in a shell:</p><pre>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 84, "\"></label> <button>See what clients will get</button></form><p class=\"dim\">You can do the same on the command line:</p><pre>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -1127,7 +1127,7 @@ func unknownService(f *frame, h heading) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 99, "</pre></li><li><h2>Try its check once</h2><p>This shows every step of one probe, and changes nothing.</p><pre>rota check https://192.0.2.10/health</pre></li><li><h2>Load the configuration</h2><pre>rota reload</pre></li></ol></section></div>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 99, "</pre></li><li><h2>Try its check once</h2><p>This command shows every step of one probe, and changes nothing.</p><pre>rota check https://192.0.2.10/health</pre></li><li><h2>Load the configuration</h2><pre>rota reload</pre></li></ol></section></div>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
