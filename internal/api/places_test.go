@@ -77,7 +77,7 @@ func TestProblemsOfPlaces(t *testing.T) {
 		statustest.Mentions(t, x.List(), "the clients of site lon now go to fra.")
 		x.Recover(2*time.Minute, statustest.AtLon)
 		x.Fail(3*time.Minute, statustest.AtNYC, "connect: refused", "ams", "fra", "nyc") // so lon serves, but not its own clients
-		statustest.Mentions(t, x.List(), "for 8m0s: A nearer site is up again", "site fra serves", "!priority")
+		statustest.Mentions(t, x.List(), "for 8m0s: A nearer site is up again", "site fra stays in use", "!priority")
 		statustest.Mentions(t, post(serverOf(x), "/api/v1/failback", `{"services":["*"]}`).Body, "fails back now")
 		x.Recover(statustest.ProblemsAt, statustest.AtNYC)
 		says(x, "up", "", nil)
