@@ -53,8 +53,10 @@ const (
 // flawTroubles has the kind of trouble for each kind of flaw, and the beginning of its text.
 var flawTroubles = map[FlawKind]struct{ kind, text string }{
 	Invalid: {"config_refused", "the newest configuration file is not in force, and with it this node may not start"},
-	IncludeMissing: {"config_include_missing",
-		"the newest configuration file is not in force, and a restart would take the services of that folder out"},
+	IncludeMissing: {
+		"config_include_missing",
+		"the newest configuration file is not in force, and a restart would take the services of that folder out",
+	},
 	NeedsRestart: {"config_needs_restart", "the newest configuration file is in force after a restart only"},
 	Partial:      {"config_partial", "a part of the newest configuration file is not in force"},
 	Contradicts:  {"config_refused", "the newest configuration file is not in force"},
