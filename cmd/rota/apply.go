@@ -21,7 +21,7 @@ func newPlanCommand(ui *console, g *globals) *cobra.Command {
 	var detailed bool
 	c := &cobra.Command{
 		Use: "plan [PUBLISHER[/ZONE]]", Short: "Show what publishers would write now", Args: cobra.MaximumNArgs(1),
-		Long: "Read the current records from every publisher, and show what rota would change now, or what prevents the change.\n\n" +
+		Long: "Read the current records from every publisher, and show what rota would change now. If something prevents a change,\nthe command shows the reason.\n\n" +
 			"The exit code is 4 if a safety limit holds changes back.",
 	}
 	c.Flags().BoolVar(&detailed, "detailed-exitcode", false, "exit with 3 if there are changes")

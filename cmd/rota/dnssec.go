@@ -121,7 +121,7 @@ func newStartSigningCommand(ui *console, g *globals) *cobra.Command {
 	const short = "Sign and transfer a zone without the key that resolvers may expect"
 	return &cobra.Command{
 		Use: "start ZONE", Short: short, Args: cobra.ExactArgs(1),
-		Long: short + ". rota stops waiting for keys that no node has. Resolvers that know only the DS record of such a key will reject the answers of rota and its secondaries.",
+		Long: short + ". rota stops waiting for keys that no node has. If a resolver knows only the DS record of a missing key, it will reject the answers of rota and its secondaries.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var z api.SignedZoneView
 			if err := g.ask(cmd.Context(), http.MethodPost, dnssecPath+"/start", nil, api.KeysRequest{Zone: args[0], Author: client.Author()}, &z); err != nil {

@@ -17,7 +17,7 @@ func newFailoverCommand(ui *console, g *globals) *cobra.Command {
 	var req api.FailoverRequest
 	c := &cobra.Command{
 		Use: "failover SERVICE|site:NAME --reason TEXT", Short: "Move a service or a site to its standby, and back", Args: cobra.ExactArgs(1),
-		Long: "Move clients to the standby by draining the main endpoints of a service (those with the best priority), or all\nendpoints of a site. Endpoints that are later added to that group or site are also drained.\n\n" +
+		Long: "Move clients to the standby. For a service, the command drains the main endpoints (those with the best priority).\nFor a site, it drains all endpoints. If you later add a main endpoint to the service, or an endpoint to the site,\nthe new endpoint is also drained.\n\n" +
 			"The command is refused unless each affected service has a standby that is up.",
 	}
 	back := c.Flags().Bool("back", false, "end the failover")

@@ -26,8 +26,8 @@ func newFreezeCommand(ui *console, g *globals) *cobra.Command {
 	var here, dryRun bool
 	c := &cobra.Command{
 		Use: "freeze --reason TEXT", Short: "Stop all automatic changes, even without a leader or network", Args: cobra.NoArgs,
-		Long: "Stop all automatic changes until `rota thaw`, even without a leader. Overrides and reloads still change answers.\n\n" +
-			"First the command freezes this node (or the node at --addr) by creating a file named frozen in the node's data directory. Within a second\n" +
+		Long: "Stop all automatic changes until you run `rota thaw`. The command works even if the cluster has no leader.\nOverrides and reloads still change answers.\n\n" +
+			"First the command freezes this node (or the node at --addr). To do so, it creates a file named frozen in the\nnode's data directory. Within a second\n" +
 			"the node stops writing to the DNS and changing its answers. Then the command freezes the cluster, and removes the file if\n" +
 			"that succeeds. The exit code is 0 if this node is frozen, either by the file or as part of the cluster.",
 	}

@@ -121,7 +121,7 @@ func newJoinCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "join [TOKEN]",
 		Short: "Let this node join a cluster",
-		Long: "Get this node's certificate with a token from `rota cluster token`; `rota run` then joins the cluster. Pass the token\n" +
+		Long: "Use a token from `rota cluster token` to get this node's certificate. The node joins the cluster when you start it\nwith `rota run`. Pass the token\n" +
 			"as @FILE or in ROTA_JOIN_TOKEN, because other users can read command-line arguments.\n\n" +
 			"The node becomes a voter once it has caught up with the event log.\n\n" +
 			"With --systemd the command configures the systemd service, and FILE is the join file from `rota cluster bootstrap --systemd`; @- is\n" +
@@ -186,7 +186,7 @@ func newRecoverCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "recover",
 		Short: "Make this node the only member of its cluster, if the majority is lost permanently",
-		Long: "Make this stopped node the only member, after a majority was permanently lost. Never start a lost node with its old\n" +
+		Long: "Make this node the only member of its cluster. Use this command if a majority of the nodes is permanently lost.\nThis node must be stopped. Never start a lost node with its old\n" +
 			"data again, because you could end up with two separate clusters.\n\n" +
 			"The node keeps its state. Start it, and let other nodes join with empty data directories. The command is refused if\n" +
 			"a lost node still answers at its known address.",

@@ -25,7 +25,7 @@ const matchHelp = "\n\nMATCH is SERVICE, ADDRESS, HOST, SERVICE/ADDRESS, SERVICE
 	"in a service's name. HOST is the host name of an endpoint, a registered host or a Kubernetes node."
 
 // takeOutHelp is for the commands that take endpoints out.
-const takeOutHelp = "\n\ndead:MATCH selects only failed endpoints that are still in the DNS answer. It skips services that have no other endpoint.\n\n" +
+const takeOutHelp = "\n\ndead:MATCH selects only failed endpoints that are still in the DNS answer. Services that have no other endpoint are skipped.\n\n" +
 	"The command is refused with exit code 4 if a service would have no working IPv4 or IPv6 address left. With --force,\n" +
 	"rota keeps the last answer until another endpoint can serve, unless on_all_down is none."
 
@@ -184,7 +184,7 @@ func newFailbackCommand(ui *console, g *globals) *cobra.Command {
 	var req api.FailbackRequest
 	c := &cobra.Command{
 		Use: "failback SERVICE...", Short: "Move clients back from the standby, for services with manual failback", Args: cobra.MinimumNArgs(1),
-		Long: "Move the clients of services with `failback: manual` back from the standby, as soon as an endpoint with a better\npriority is up.\n\n" +
+		Long: "Move clients back from the standby. This command is for services with `failback: manual`. The clients move as soon\nas an endpoint with a better priority is up.\n\n" +
 			"After the next failover, you have to run the command again. The exit code is 0 even if no service was waiting for a\n" +
 			"failback. Each SERVICE can be a MATCH." + matchHelp,
 		Example: "  rota failback www.example.org\n  rota failback site:ams --dry-run",

@@ -25,7 +25,7 @@ func newImportCommand(ui *console, g *globals) *cobra.Command {
 	var from string
 	c := &cobra.Command{
 		Use: "import ZONE --reason TEXT", Short: "Take over an existing zone, or existing records in it", Args: cobra.ExactArgs(1),
-		Long: "Take over a zone from another installation, or after `rota release`. The command also takes over records that have no\n" +
+		Long: "Take over a zone that another installation owns, or a zone that was given up with `rota release`.\nThe command also takes over records that have no\n" +
 			"owner in a TXT registry, and Route 53's routing records and aliases at the names of your services.\n\n" +
 			"The command first shows the owner, the records and what would change. Before it replaces Route 53 routing records\n(such as weighted or failover records), it saves a backup of them in the current directory.",
 	}

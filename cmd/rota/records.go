@@ -22,7 +22,7 @@ func newRecordsCommand(ui *console, g *globals, drift bool) *cobra.Command {
 	var detailed bool
 	c := &cobra.Command{
 		Use: "records [ZONE]", Short: "Show the records that rota manages, as they are in the DNS", Args: cobra.MaximumNArgs(1),
-		Long: "Read the records that rota manages from the DNS, and show their state. in-step: in sync; pending: rota will write it soon;\n" +
+		Long: "Query the DNS for the records that rota manages, and show their state. in-step: in sync; pending: rota will write it soon;\n" +
 			"HELD: a safety limit holds the change back; DRIFT: somebody changed the record after rota wrote it.",
 	}
 	path := "/api/v1/records"

@@ -165,7 +165,7 @@ func shareNotes(d *status.ServiceDetail) (out []string) {
 		}
 	}
 	add(spills, "Spill: these clients are sent to another site, because the load at their own site is above `spill_above`.")
-	add(types[rota.TypeA] && types[rota.TypeAAAA], "The shares add up to 100 % for IPv4 and for IPv6 separately.")
+	add(types[rota.TypeA] && types[rota.TypeAAAA], "The IPv4 shares add up to 100 %, and so do the IPv6 shares.")
 	add(d.Service.Sticky, "Answers are sticky: rota's name server keeps each client network on the same address. A share is therefore a percentage of the client networks, not of the queries.")
 	add(byOrder, "Each answer contains several addresses, and the share says how often an address comes first. Some resolvers change the order, which makes the shares more equal. `answers: 1` prevents that, but leaves clients without a second address to try.")
 	weighted := slices.ContainsFunc(d.Members, func(e status.EndpointView) bool { return e.Weight != d.Members[0].Weight || e.Share != 0 })

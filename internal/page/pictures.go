@@ -78,7 +78,7 @@ func newDays(list []api.Day) days {
 	}
 	d.Picture = newStrip(d.States, "days")
 	if d.Text = "The service was up for the whole recorded time (" + span(known) + ")."; down > 0 {
-		d.Text = fmt.Sprintf("All endpoints were down for %s of the recorded time (%s).", span(down), span(known))
+		d.Text = fmt.Sprintf("All endpoints were down for %s. The recorded history covers %s.", span(down), span(known))
 	}
 	return d
 }

@@ -185,7 +185,7 @@ func (v *View) keeperInSelection(svc *rota.Service, sel *selection.Selection, pa
 	case p != nil && p.Up == 0:
 		k.why = "no " + strings.TrimSpace(p.Family+" endpoint") + " is up" + panicked.forWhom()
 		if panicked.who != "" && svc.Policy.Stay {
-			k.advice = "policy.stay keeps these clients from moving to other sites. Repair an endpoint, or add a site to the `next` list of their site."
+			k.advice = "policy.stay keeps these clients from moving to other sites. Repair an endpoint, or add another site to the `next` list of the clients' site."
 		}
 	case p != nil:
 		k.why = "too few endpoints are up" + panicked.forWhom() + " (panic mode)"
@@ -205,7 +205,7 @@ func (v *View) keeperInDNS(svc *rota.Service, o *outlet) (k keeper, passing bool
 		return keeper{why: "the name server " + o.server + " does not follow the changes", advice: "Repair it, or take it out of the NS records.", next: "rota get zones"}, false
 	}
 	if o.lags != "" {
-		return keeper{why: o.lags, advice: "Unless another node is the leader, the record stays in that DNS until the cluster can make decisions again.", next: "rota cluster status"}, false
+		return keeper{why: o.lags, advice: "The record stays in that DNS until the cluster can make decisions again. This does not apply if another node is already the leader.", next: "rota cluster status"}, false
 	}
 	if z == nil {
 		return keeper{}, true
@@ -225,7 +225,7 @@ func (v *View) keeperInDNS(svc *rota.Service, o *outlet) (k keeper, passing bool
 	case z.Waits[svc.Name] != "":
 		return keeper{why: z.Waits[svc.Name], next: "rota cluster status"}, false
 	case v.writesAlone(o.publisher) && !svc.Policy.FailsOverLocally() && z.State == "in-step":
-		return keeper{why: "there is no leader, so this name can only be changed manually in " + o.publisher, advice: "The other node may have written the record, and may still be able to reach the endpoint.", next: "rota cluster status"}, false
+		return keeper{why: "there is no leader, so this name can only be changed manually in " + o.publisher, advice: "The other node may have written this record. That node may still be able to reach the endpoint.", next: "rota cluster status"}, false
 	case len(held) > 0:
 		return keeper{why: o.publisher + " waits: " + held[0].Why, next: "rota plan"}, true
 	}

@@ -45,7 +45,7 @@ func (in *situation) geoIPProblems() []Finding {
 		p.addEffect(meanwhile)
 		p.addAdvice("rota reloads the database whenever the file changes.")
 	case !db.Built.IsZero() && in.now.After(db.Built.AddDate(0, 0, maxGeoIPDays)):
-		p.addCause(fmt.Sprintf("It has a GeoIP database that was built on %s and is older than %d days.", db.Built.UTC().Format(time.DateOnly), maxGeoIPDays))
+		p.addCause(fmt.Sprintf("Its GeoIP database was built on %s, more than %d days ago.", db.Built.UTC().Format(time.DateOnly), maxGeoIPDays))
 		p.addEffect("Clients in networks that have moved since then may be sent to a more distant site.")
 		p.addAdvice("Replace " + db.Path + "; no reload is needed.")
 	default:
@@ -180,7 +180,7 @@ func (v *evidence) writePath(p *Problem, b *brokenPath) {
 	seen := v.sight(b.to, b.verdict, votes)
 	if !v.HasAllReports {
 		p.addCause("At the last verdict, " + seen.sentence() + ".")
-		p.addText(fmt.Sprintf("The nodes and agents of site %s may have different results now, or may have stopped reporting: %s.", b.from.Name, v.unknownReason()))
+		p.addText(fmt.Sprintf("The nodes and agents of site %s may have different results now, or may have stopped reporting. This node cannot tell, because %s.", b.from.Name, v.unknownReason()))
 		return
 	}
 	by := map[rota.Status][]string{}
