@@ -70,7 +70,7 @@ func newApplyCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "apply [PUBLISHER[/ZONE]]", Short: "Write pending changes to the DNS now; --force overrides safety limits", Args: cobra.MaximumNArgs(1),
 		Long: "Write the pending changes now, and wait until they appear in the DNS.\n\n" +
-			"Changes that a safety limit holds back are not written, and the exit code is 4. --force allows these changes for the\n" +
+			"If a safety limit holds a change back, rota does not write that change, and the exit code is 4.\n--force allows these changes for the " +
 			"duration of --for, but only for the names that the command shows.",
 		Example: "  rota apply\n  rota apply bind/example.org --force --reason 'site ams is being moved'",
 	}
@@ -111,7 +111,7 @@ func newApplyCommand(ui *console, g *globals) *cobra.Command {
 				Verb: string(state.VerbApply), Publisher: where.Get("publisher"), Zone: where.Get("zone"), Reason: cmp.Or(q.reason, "look now"),
 			}}
 		case !q.yes && !q.dryRun:
-			if err := ui.confirm(fmt.Sprintf("For the next %s, rota may write the changes of %s that are held back.", life, humanize.Count(names, "name")), "release"); err != nil {
+			if err := ui.confirm(fmt.Sprintf("For the next %s, rota may write the held-back changes to %s.", life, humanize.Count(names, "name")), "release"); err != nil {
 				return err
 			}
 		}

@@ -192,7 +192,7 @@ func newMemberCommand(ui *console, g *globals, op api.ClusterOp, use, short, lon
 func newVerifyCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "verify", Short: "Check every node of the cluster", Args: cobra.NoArgs,
-		Long: "Check that every node answers, is in sync, and has a correct clock and a valid certificate. The exit code is 1 if\n" +
+		Long: "Check that every node answers and is in sync. Also check each node's clock and certificate. The exit code is 1 if\n" +
 			"a node fails one of these checks.",
 	}
 	c.RunE = withFormat(c, func(cmd *cobra.Command, _ []string, f format) error {

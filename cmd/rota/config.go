@@ -30,7 +30,7 @@ func newConfigCommand(ui *console, g *globals) *cobra.Command {
 	var effective, running bool
 	show := &cobra.Command{
 		Use: "show [FILE]", Short: "Show the configuration, as written or with all defaults", Args: cobra.MaximumNArgs(1),
-		Long: "Show the configuration file as it is written. With --effective, show it with all defaults filled in.",
+		Long: "Show the configuration file as you wrote it. With --effective, show it with all defaults filled in.",
 	}
 	show.Flags().BoolVar(&effective, "effective", false, "expand short forms, add defaults, hide secrets")
 	show.Flags().BoolVar(&running, "running", false, "show the configuration that the daemon is using")

@@ -20,7 +20,7 @@ func newDemoCommand(ui *console, g *globals) *cobra.Command {
 			"files.\n\n" +
 			"The servers listen on 127.0.0.2 to 127.0.0.4, and rota's name server answers for www.demo.test. The demo stops one\n" +
 			"server, starts it again, and prints the answers.\n\n" +
-			"With --place there are two sites with two servers each, on 127.0.0.2 to 127.0.0.5, and a client near each site. The\n" +
+			"With --place, the demo has two sites. Each site has two servers and a nearby client. The servers listen on\n127.0.0.2 to 127.0.0.5. The " +
 			"demo stops a whole site, and prints the answer that each client receives.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

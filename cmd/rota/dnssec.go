@@ -40,7 +40,7 @@ func newDNSSECCommand(ui *console, g *globals) *cobra.Command {
 func newDNSSECStatusCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "status [ZONE]", Short: "Ask the parent's servers for the DS record, and show what to do", Args: cobra.MaximumNArgs(1),
-		Long: "Ask the parent's servers for the DS record, and show what to do. The exit code is 3 if rota has no key for the parent's DS record.",
+		Long: "Ask the parent zone's name servers for the DS record, and show what you need to do next.\nThe exit code is 3 if none of rota's keys matches that record.",
 	}
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
 		cl, err := g.client()
@@ -67,7 +67,7 @@ func newDNSSECStatusCommand(ui *console, g *globals) *cobra.Command {
 func newDSCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "ds [ZONE]", Short: "Print the DS record that the parent should have now", Args: cobra.MaximumNArgs(1),
-		Long: "Print the DS record that the parent should have now. If other providers also sign the zone, their DS records are printed too. The exit code is 4 if no DS record should be submitted to the parent at the moment.",
+		Long: "Print the DS record that the parent should have now. If other providers also sign the zone, their DS records are printed too. The exit code is 4 if you should not submit a DS record at the moment.",
 	}
 	dnskey := c.Flags().Bool("dnskey", false, "print the DNSKEY record, which some registrars require")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
@@ -121,7 +121,7 @@ func newStartSigningCommand(ui *console, g *globals) *cobra.Command {
 	const short = "Sign and transfer a zone without the key that resolvers may expect"
 	return &cobra.Command{
 		Use: "start ZONE", Short: short, Args: cobra.ExactArgs(1),
-		Long: short + ". rota stops waiting for keys that no node has. If a resolver knows only the DS record of a missing key, it will reject the answers of rota and its secondaries.",
+		Long: short + ". rota stops waiting for keys that no node has.\nA resolver may still have the DS record of a missing key. Unless it also has the DS record of a current key, that\nresolver will reject answers from rota and from the secondary name servers.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var z api.SignedZoneView
 			if err := g.ask(cmd.Context(), http.MethodPost, dnssecPath+"/start", nil, api.KeysRequest{Zone: args[0], Author: client.Author()}, &z); err != nil {

@@ -21,9 +21,9 @@ func newDowngradeCommand(ui *console, g *globals) *cobra.Command {
 	var yes bool
 	c := &cobra.Command{
 		Use: "downgrade [FORMAT]", Short: "Prepare the stored state for an older version of rota", Args: cobra.MaximumNArgs(1),
-		Long: "Remove the parts of the stored state that an older version cannot read. The command first lists them and saves a backup.\n\n" +
+		Long: "Remove the parts of the stored state that an older version cannot read. Before it removes anything, the command\nlists those parts and saves a backup.\n\n" +
 			"FORMAT is the older version's state format; docs/repair/upgrades.md lists the format of each release. Answers may\n" +
-			"change at once. The command also works on a single node.",
+			"change at once. The command also works on a node that is not in a cluster.",
 		Example: "  rota cluster downgrade 7 --dry-run\n  rota cluster downgrade 7 --backup before.snapshot",
 	}
 	c.Flags().StringVar(&backup, "backup", "", "new `file` for the backup, or - for standard output (default: a file in the current directory)")

@@ -99,10 +99,10 @@ func newReadyCommand(ui *console, g *globals) *cobra.Command {
 	var w waitFlags
 	c := &cobra.Command{
 		Use: "ready MATCH", Short: "End a drain or maintenance, so that the checks decide again", Args: cobra.ExactArgs(1), SuggestFor: []string{"undo", "resume", "enable"},
-		Long: "Cancel the override that you set with drain, maint or force. If you have not set an override, the command ends the endpoints' planned maintenance.\n\n" +
+		Long: "Cancel the override that you set with drain, maint or force. If you have not set one, the command ends any planned\nmaintenance of the endpoints instead.\n\n" +
 			"If you ran maint and then drain on the same endpoint, the command cancels only the drain. Run it again to end the maintenance.\n\n" +
-			"Overrides that other people have set stay in effect. Run each script with its own --author, so that a script cannot\ncancel the overrides that you set by hand.\n\n" +
-			"If an endpoint stays out of the answers, the first line begins with STILL OUT. The exit code is still 0." + matchHelp,
+			"Overrides that other people have set stay in effect. If scripts run rota commands, give each script its own --author.\nThen no script can cancel the overrides that you set by hand.\n\n" +
+			"If an endpoint is still left out of the DNS answers, the output begins with STILL OUT. The exit code is still 0." + matchHelp,
 	}
 	c.Flags().StringVar(&by, "author", "", authorHelp)
 	c.Flags().BoolVar(&here, "here", false, hereHelp)
@@ -174,7 +174,7 @@ func writeNothingToEnd(b *strings.Builder, match string, endpoints []status.Endp
 		return
 	}
 	eachEndpoint(draining, endpointID, drainingText, func(who, text string) { fmt.Fprintf(b, "%s has no override%s\n", who, text) })
-	b.WriteString("This command only cancels overrides. This drain was set elsewhere, so remove it there.\n")
+	b.WriteString("This command only cancels overrides. The drain shown above is not an override, so remove it where it was set.\n")
 }
 
 // endOverrides ends the overrides that a query names, and shows the result.

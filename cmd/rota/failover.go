@@ -17,8 +17,8 @@ func newFailoverCommand(ui *console, g *globals) *cobra.Command {
 	var req api.FailoverRequest
 	c := &cobra.Command{
 		Use: "failover SERVICE|site:NAME --reason TEXT", Short: "Move a service or a site to its standby, and back", Args: cobra.ExactArgs(1),
-		Long: "Move clients to the standby. For a service, the command drains the main endpoints (those with the best priority).\nFor a site, it drains all endpoints. If you later add a main endpoint to the service, or an endpoint to the site,\nthe new endpoint is also drained.\n\n" +
-			"The command is refused unless each affected service has a standby that is up.",
+		Long: "Move clients to the standby. For a service, the command drains the main endpoints (those with the lowest\npriority number). For a site, it drains all endpoints. The drain also applies to endpoints that you add later:\nthe service's new main endpoints, or the site's new endpoints.\n\n" +
+			"Each affected service must have a standby that is up. Otherwise the command is refused.",
 	}
 	back := c.Flags().Bool("back", false, "end the failover")
 	c.Flags().StringVar(&req.For, "for", "", "how long the failover lasts (default 365d)")

@@ -470,7 +470,7 @@ func newMaintenanceCommand(ui *console, g *globals) *cobra.Command {
 	all := resources()
 	c := newResourceCommand(ui, g, all[slices.IndexFunc(all, func(r resource) bool { return r.name == "maintenance" })])
 	c.Use, c.Aliases, c.Short = "maintenance [list]", nil, "Show current and upcoming planned maintenance"
-	c.Long = c.Short + ". Maintenance windows are defined under the key maintenance in the configuration.\n\nDuring a window, `rota ready MATCH` brings endpoints back early."
+	c.Long = c.Short + ". Maintenance windows are defined under `maintenance` in the configuration.\n\nTo bring endpoints back before their window ends, run `rota ready MATCH`."
 	c.Example = "  rota maintenance\n  rota maintenance -o json"
 	c.Args = cobra.ArbitraryArgs
 	show := c.RunE

@@ -35,7 +35,7 @@ func (o *initOptions) replaceConfig(next string, services []firststeps.Service) 
 		}
 		o.ui.say("The old configuration is now %s.", text.ShellWord(kept))
 		if gone := droppedServices(o.output, old, services); len(gone) > 0 {
-			o.ui.say("warning: the new file lacks %s. To keep a service, copy it from the old file before rota reads the new one.", humanize.Names(gone, 8))
+			o.ui.say("warning: the new file lacks %s. To keep a service, copy its definition from the old file to the new file. Do this before rota loads the new file.", humanize.Names(gone, 8))
 		}
 	}
 	return files.Replace(o.output, []byte(next))

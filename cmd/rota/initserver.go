@@ -129,7 +129,7 @@ func (o *initOptions) keyReference() string {
 
 // explainRefusal says how to make the name servers accept updates of some services, and returns the error with which the command ends.
 func (o *initOptions) explainRefusal(ctx context.Context, refused []firststeps.Service) error {
-	const otherwise = "For a hosted DNS, use --provider. If you cannot change the name server, use --delegate: then rota's own name server answers for the name"
+	const otherwise = "For a hosted DNS provider, use --provider. If you cannot change the name server, use --delegate: then rota's own name server answers for the name"
 	named := o.key != ""
 	if !named {
 		if o.key = filepath.Base(firststeps.UnitKey); o.systemd || o.proposeUnit {

@@ -65,13 +65,13 @@ func newBootstrapCommand(ui *console, g *globals) *cobra.Command {
 				return nil
 			}
 			if member {
-				ui.say("The missing certificates of node %s, the only node of cluster %s, were created again. If the node is running, it starts using them within %v.\n"+
+				ui.say("Node %s is the only node of cluster %s. Its certificates were missing and have been recreated. If the node is running, it starts using them within %v.\n"+
 					"If the CA is new, all agents must join again.", id.Name, id.Cluster, node.ReloadEvery)
 				return nil
 			}
 			ui.say("Cluster %s was created with node %s.", id.Cluster, id.Name)
 			if cfg.Cluster.CertFile != "" {
-				ui.say("Start this node with `%s`. Other nodes need certificates from the same CA, and the key `cluster.join` in their configuration.", run)
+				ui.say("Start this node with `%s`. Other nodes need certificates from the same CA. You must also set `cluster.join` in their configuration.", run)
 				return nil
 			}
 			t, address, err := membership.FirstToken(c.Context(), cfg, id)
@@ -153,7 +153,7 @@ func newJoinCommand(ui *console, g *globals) *cobra.Command {
 				return err
 			}
 			if joined && member {
-				ui.say("The missing certificates of node %s of cluster %s were created again. If the node is running, it starts using them within %v.", id.Name, id.Cluster, node.ReloadEvery)
+				ui.say("Node %s is already a member of cluster %s. Its certificates were missing and have been recreated. If the node is running, it starts using them within %v.", id.Name, id.Cluster, node.ReloadEvery)
 				return nil
 			}
 			if !joined {
@@ -188,7 +188,7 @@ func newRecoverCommand(ui *console, g *globals) *cobra.Command {
 		Short: "Make this node the only member of its cluster, if the majority is lost permanently",
 		Long: "Make this node the only member of its cluster. Use this command if a majority of the nodes is permanently lost.\nThis node must be stopped. Never start a lost node with its old\n" +
 			"data again, because you could end up with two separate clusters.\n\n" +
-			"The node keeps its state. Start it, and let other nodes join with empty data directories. The command is refused if\n" +
+			"The node keeps its state. Start the node, and then add other nodes. Each of them must start with an empty data\ndirectory. The command is refused if " +
 			"a lost node still answers at its known address.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

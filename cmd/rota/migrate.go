@@ -35,7 +35,7 @@ var migrateExamples = map[string]string{
 func newMigrateCommand(ui *console) *cobra.Command {
 	c := &cobra.Command{
 		Use: "migrate PROGRAM FILE…|FLAGS…", Short: "Convert the configuration of another program", Args: cobra.NoArgs,
-		Long: "Convert the files or flags of another program, and print a validated rota.yaml. See docs/guides/migrate.md.\n\n" +
+		Long: "Convert another program's configuration files or command-line flags, and print a validated rota.yaml.\nSee docs/guides/migrate.md.\n\n" +
 			"Settings that cannot be converted are listed on standard error, and the exit code is then 3.\n" +
 			"The differences between the two programs are listed at the end of the new file.",
 		Example: "  rota migrate gdnsd /etc/gdnsd/config >rota.yaml\n  rota migrate dnslb dnslb.yaml coredns.yaml >rota.yaml",

@@ -22,12 +22,12 @@ import (
 
 // matchHelp is the last paragraph in the help of commands that take MATCH.
 const matchHelp = "\n\nMATCH is SERVICE, ADDRESS, HOST, SERVICE/ADDRESS, SERVICE/HOST, site:NAME or label:KEY=VALUE. * stands for any text\n" +
-	"in a service's name. HOST is the host name of an endpoint, a registered host or a Kubernetes node."
+	"in a service's name. HOST is an endpoint's host name, or the name of a registered host or Kubernetes node."
 
 // takeOutHelp is for the commands that take endpoints out.
-const takeOutHelp = "\n\ndead:MATCH selects only failed endpoints that are still in the DNS answer. Services that have no other endpoint are skipped.\n\n" +
-	"The command is refused with exit code 4 if a service would have no working IPv4 or IPv6 address left. With --force,\n" +
-	"rota keeps the last answer until another endpoint can serve, unless on_all_down is none."
+const takeOutHelp = "\n\ndead:MATCH selects only failed endpoints that are still in the DNS answer. It skips a service if that service has no other endpoint.\n\n" +
+	"The command is refused with exit code 4 if a service would lose its last working IPv4 address or its last working\nIPv6 address. With --force, " +
+	"rota keeps the last answer until another endpoint can serve,\nunless on_all_down is none."
 
 var errNoReason = exitcode.Usagef("--reason is missing: say why, so that others can understand it later")
 
@@ -184,9 +184,9 @@ func newFailbackCommand(ui *console, g *globals) *cobra.Command {
 	var req api.FailbackRequest
 	c := &cobra.Command{
 		Use: "failback SERVICE...", Short: "Move clients back from the standby, for services with manual failback", Args: cobra.MinimumNArgs(1),
-		Long: "Move clients back from the standby. This command is for services with `failback: manual`. The clients move as soon\nas an endpoint with a better priority is up.\n\n" +
+		Long: "Move clients back from the standby. This command is for services with `failback: manual`. The clients move as soon\nas a preferred endpoint (one with a lower priority number) is up.\n\n" +
 			"After the next failover, you have to run the command again. The exit code is 0 even if no service was waiting for a\n" +
-			"failback. Each SERVICE can be a MATCH." + matchHelp,
+			"failback. In place of a SERVICE, you can give any MATCH." + matchHelp,
 		Example: "  rota failback www.example.org\n  rota failback site:ams --dry-run",
 	}
 	c.Flags().StringVar(&req.Reason, "reason", "", "why")

@@ -27,7 +27,7 @@ func newImportCommand(ui *console, g *globals) *cobra.Command {
 		Use: "import ZONE --reason TEXT", Short: "Take over an existing zone, or existing records in it", Args: cobra.ExactArgs(1),
 		Long: "Take over a zone that another installation owns, or a zone that was given up with `rota release`.\nThe command also takes over records that have no\n" +
 			"owner in a TXT registry, and Route 53's routing records and aliases at the names of your services.\n\n" +
-			"The command first shows the owner, the records and what would change. Before it replaces Route 53 routing records\n(such as weighted or failover records), it saves a backup of them in the current directory.",
+			"The command first shows the owner, the records and what would change. If it has to replace Route 53 routing records,\nit first saves a backup in the current directory. Examples of routing records are weighted and failover records.",
 	}
 	c.Flags().StringVar(&from, "from", "", "the current owner of the zone, as named in its _rota TXT record")
 	c.Flags().StringVar(&q.publisher, "publisher", "", "name of the publisher, if several publishers have the zone")
@@ -84,7 +84,7 @@ func (q *instructionOptions) saveRoutingRecords(zone rota.Name, originals []json
 	if err := files.WriteBytes(path, 0o644, append(content, '\n')); err != nil {
 		return fmt.Errorf("nothing was changed, because the routing records could not be saved: %w; run the command in a directory that you can write to", err)
 	}
-	return q.ui.printf("The records marked with - are saved in %s.\n", path)
+	return q.ui.printf("The records marked with a minus sign are saved in %s.\n", path)
 }
 
 // showZonePlan shows a zone's plan with its owner, and the reasons why records are not written.

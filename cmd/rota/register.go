@@ -38,7 +38,7 @@ func newRegisterCommand(ui *console, g *globals) *cobra.Command {
 
 func newDeregisterCommand(ui *console, g *globals) *cobra.Command {
 	return newHostCommand(ui, g, "deregister", "Remove this host or another host from the DNS",
-		"Remove what `rota register` added: the host's own record, its addresses in the record of the service, and their PTR records.\n"+
+		"Undo `rota register`. The command deletes the host's own record and the PTR records for the host's addresses.\nIt also removes those addresses from the service's record.\n"+
 			"With --name, the command removes another host. It reads that host's record to find out which addresses to remove.", false,
 		"  rota deregister --server ns.example.org --key file:/etc/rota/ddns.key --zone skynet.example.org\n"+
 			"  rota deregister --server ns.example.org --key file:/etc/rota/ddns.key --zone skynet.example.org --name cyberdyne-web-sfo-prod")

@@ -22,7 +22,7 @@ func newReloadCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "reload", Short: "Make the rota daemon reload its configuration file", Args: cobra.NoArgs,
 		Long: "Make the rota daemon reload its configuration file. If the file has errors, the command shows them, and nothing changes.\n" +
-			"rota also reloads automatically when the file changes. To preview an edit, save the edited file as FILE.draft.tmp, and use --dry-run.",
+			"rota also reloads automatically when the file changes. To preview an edit, add .draft.tmp to the name of the edited copy\n(for example, rota.yaml.draft.tmp). Then run the command with --dry-run.",
 	}
 	dryRun := c.Flags().Bool("dry-run", false, "show what would change, and change nothing")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, _ []string, f format) error {

@@ -24,7 +24,7 @@ func newRemoveCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "remove NAME... --reason TEXT", Short: "Remove the records of services that are not in the configuration any more", Args: cobra.MinimumNArgs(1),
 		Long: "When you remove a service from the configuration, its records stay in the DNS. This command deletes them.\n\n" +
-			"The command shows the records first, and waits until they are gone from the DNS. It does not delete records that someone else added under the same name.\n" +
+			"The command shows the records, deletes them, and waits until they are gone from the DNS.\nIt does not delete records that someone else added under the same name.\n" +
 			"`rota get removed-services` lists the removed services that still have records.",
 		Example: "  rota remove old.example.org --reason 'moved to another provider'\n  rota remove old.example.org --keep",
 	}

@@ -33,7 +33,7 @@ func newSaveCommand(ui *console, g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use: "save FILE|-", Short: "Save the state to a file", Args: cobra.ExactArgs(1),
 		Long: "Save the state of a single node or a cluster to a file. Use - to write to standard output.\n\n" +
-			"If the node cannot confirm that it has all changes, the command fails and leaves the file unchanged.",
+			"If the node cannot confirm that its state is up to date, the command fails and leaves the file unchanged.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if earlier, _ := readReplacedFile(cmd, args[0]); zonekeys.IsBackup(earlier) {
 				return fmt.Errorf("%s was not replaced, because it contains DNSSEC keys: name another file", args[0])
@@ -61,7 +61,7 @@ func newRestoreCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "restore FILE|-", Short: "Restore the state from a snapshot", Args: cobra.ExactArgs(1),
 		Long: "Replace the state with a snapshot from a file. Use - to read from standard input.\n\n" +
-			"The cluster keeps its members, keys and current check results, and zone serials continue to increase. On a terminal the command asks for a confirmation.",
+			"The cluster keeps its members, keys and current check results. Zone serials continue to increase.\nOn a terminal, the command asks for confirmation.",
 	}
 	c.Flags().BoolVar(&foreign, "foreign", false, "accept a snapshot of another cluster, or of a lost data directory")
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
@@ -78,7 +78,7 @@ func newRestoreCommand(ui *console, g *globals) *cobra.Command {
 			return err
 		}
 		if !yes {
-			question := fmt.Sprintf("This replaces the state at %s with the snapshot from %s.", cl.Where, name)
+			question := fmt.Sprintf("The rota daemon at %s will replace its state with the snapshot from %s.", cl.Where, name)
 			if err := ui.confirm(question, "restore"); err != nil {
 				return err
 			}

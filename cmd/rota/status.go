@@ -30,7 +30,7 @@ func newStatusCommand(ui *console, g *globals) *cobra.Command {
 			}
 			return cobra.NoArgs(c, args)
 		},
-		Long: "Show current problems, the most serious first, and the status of the node and its services.\n\n" +
+		Long: "Show current problems, starting with the most serious. Then show the status of the node and its services.\n\n" +
 			"The exit code is 0 if the status could be read. With --detailed-exitcode it is 3 if a service is not up or has an\n" +
 			"outage, if a failing or stopped publisher leaves wrong records, or if another installation owns a zone. With --nagios\n" +
 			"it is 0 OK, 1 WARNING, 2 CRITICAL or 3 UNKNOWN.\n\n" +

@@ -71,7 +71,7 @@ func tokenUsers(r api.TokenRequest) string {
 func newRevokeCommand(ui *console, g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use: "revoke ID", Short: "Revoke a token", Args: cobra.ExactArgs(1),
-		Long: "Revoke a token. Nodes and agents that have already joined with it stay in the cluster; `rota cluster remove` removes a node.",
+		Long: "Revoke a token. Nodes and agents that have already used the token stay in the cluster.\nTo remove a node, run `rota cluster remove`.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var r api.RevokeReply
 			if err := g.ask(cmd.Context(), http.MethodDelete, clusterPath+"/tokens/"+url.PathEscape(args[0]), url.Values{"author": {client.Author()}}, nil, &r); err != nil {

@@ -32,7 +32,7 @@ func newValidateCommand(ui *console, g *globals) *cobra.Command {
 		Use: "validate [FILE]", Short: "Check a configuration file, and show all errors", Args: cobra.MaximumNArgs(1),
 		Long: "Read a configuration file as `rota run` does, and show all errors with their line numbers. If there are no errors, show the guarantees that\n" +
 			"each publisher's DNS provides. The command starts nothing and uses no network.\n\n" +
-			"Deployment tools often check a temporary copy before they install a file. Give the final path with --as, so that relative\npaths in FILE are resolved correctly.",
+			"Deployment tools often check a temporary copy before they install a file. In that case, use --as to give the path\nwhere the file will be installed. rota then resolves the relative paths in FILE correctly.",
 		Example: "  rota validate\n  rota validate --as /etc/rota/rota.yaml /tmp/rota.yaml.new",
 	}
 	c.Flags().StringVar(&as, "as", "", "read FILE as if it were at this `PATH`")
