@@ -22,9 +22,9 @@ type Choice struct {
 type Try func(check string) (Trial, error)
 
 const (
-	noteUnverified = "The certificate is not verified, because this machine does not accept it. To verify it, replace `verify: none` with `ca: FILE`."
+	noteUnverified = "This machine does not accept the server's certificate, so the check skips verification. To turn verification on, replace `verify: none` with `ca: FILE`."
 	noteRedirect   = "The check sees only a redirect. If an application runs behind the redirect, check a page of that application instead."
-	noteUntrusted  = "If the check does not accept a server's certificate, that server gets no clients. For a private certificate, write the check with `ca: FILE` or `verify: none`, as in {type: https, verify: none}."
+	noteUntrusted  = "If the check does not accept a server's certificate, that server gets no clients. If you use a private certificate, add `ca: FILE` or `verify: none` to the check. Example: {type: https, verify: none}."
 	noteBoth       = "Ports 443 and 80 both serve a page, so rota checks both. If your clients use only one of these ports, remove the other check."
 )
 

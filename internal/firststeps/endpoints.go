@@ -31,7 +31,7 @@ func (s *Service) SetEndpoints(inDNS, main, standbys []netip.Addr) (notes []stri
 	}
 	notes = append(s.familyNotes("IPv4", netip.Addr.Is6, inDNS), s.familyNotes("IPv6", netip.Addr.Is4, inDNS)...)
 	if s.mayPanic() {
-		notes = append(notes, "If most servers fail, rota keeps even the failed servers in the DNS. This protects the remaining servers from overload. See fail_open_below in the file.")
+		notes = append(notes, "If most servers fail, rota does not remove them from the DNS. This protects the remaining servers from overload. See fail_open_below in the file.")
 	}
 	return notes, nil
 }
@@ -55,9 +55,9 @@ func (s *Service) familyNotes(family string, isOther func(netip.Addr) bool, inDN
 	}
 	switch {
 	case len(main) == 0 && len(all) > 0:
-		notes = append(notes, fmt.Sprintf("Only the standby has %s, so %[1]s clients always go to the standby: add the main server's address with --endpoint.", family))
+		notes = append(notes, fmt.Sprintf("Only the standby has %s, so %[1]s clients never reach the main server. Use --endpoint to add the main server's address.", family))
 	case len(all) == 1:
-		notes = append(notes, fmt.Sprintf("With one %s address, rota cannot fail over %[1]s clients: add a second address with --standby.", family))
+		notes = append(notes, fmt.Sprintf("With one %s address, there is no failover for %[1]s clients. Use --standby to add a second address.", family))
 	}
 	return notes
 }

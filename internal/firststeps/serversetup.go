@@ -168,7 +168,7 @@ func (s ServerSetup) powerDNS(keyFile string) []step {
 	unlessKnown := "pdnsutil list-tsig-keys | grep -q " + line + " || "
 	// PowerDNS stores any text as a secret, so a placeholder that is pasted unchanged has to fail in the shell.
 	key := step{
-		"If the server does not have rota's key yet, set the variable SECRET to its secret. Then:",
+		"If the server does not have rota's key yet, put the key's secret in the shell variable SECRET. Then:",
 		unlessKnown + "pdnsutil import-tsig-key " + name + " " + s.Key.Algorithm + ` "${SECRET:?}"`,
 	}
 	if s.Key.New {

@@ -108,7 +108,7 @@ func (p *answers) describeNodes(c *api.AnswerCounts) (since time.Time) {
 	}
 	if counting != nil {
 		p.Notes = append(p.Notes, "Counted by "+humanize.Names(counting, len(counting))+".",
-			"The chart counts queries from resolvers, not clients: a resolver passes one answer on to many clients. An answer with several addresses is counted for the first address.")
+			"The chart counts queries from resolvers, not clients. A resolver can give the same answer to many clients. If an answer has several addresses, only the first one is counted.")
 	}
 	return since
 }

@@ -164,10 +164,10 @@ func shareNotes(d *status.ServiceDetail) (out []string) {
 			out = append(out, note)
 		}
 	}
-	add(spills, "Spill: these clients are sent to another site, because the load at their own site is above `spill_above`.")
+	add(spills, "Spill means that clients are sent to another site. This happens when the load at their own site exceeds `spill_above`.")
 	add(types[rota.TypeA] && types[rota.TypeAAAA], "The IPv4 shares add up to 100 %, and so do the IPv6 shares.")
 	add(d.Service.Sticky, "Answers are sticky: rota's name server keeps each client network on the same address. A share is therefore a percentage of the client networks, not of the queries.")
-	add(byOrder, "Each answer contains several addresses, and the share says how often an address comes first. Some resolvers change the order, which makes the shares more equal. `answers: 1` prevents that, but leaves clients without a second address to try.")
+	add(byOrder, "Each answer contains several addresses. An address's share shows how often it comes first. Some resolvers change the order, so traffic is spread more evenly than shown. `answers: 1` prevents that, but leaves clients without a second address to try.")
 	weighted := slices.ContainsFunc(d.Members, func(e status.EndpointView) bool { return e.Weight != d.Members[0].Weight || e.Share != 0 })
 	add(equal && weighted, "If a DNS server does not support weights, all addresses in its answer get the same share.")
 	return out

@@ -201,7 +201,7 @@ func newHeld(publisher string, z status.PublishedZone) heldRow {
 // decideText says how many votes a verdict needs.
 func decideText(v *status.VantageList) string {
 	if v.Voices == 1 {
-		return "There is only one vantage point, so its result decides whether an endpoint is up."
+		return "Only one node or agent votes, so its check results alone decide whether an endpoint is up."
 	}
 	return fmt.Sprintf("rota needs %s to mark an endpoint as up or down.", humanize.Count(v.Need, "vote"))
 }

@@ -59,7 +59,7 @@ func newFailover(d *status.ServiceDetail, overrides []rota.Override) failover {
 func heldText(x *status.ServiceView) string {
 	switch better, standby := x.Failover().Words(); {
 	case x.AwaitsFailback:
-		return fmt.Sprintf("rota has failed over to %s automatically. Now %s is up again, and the clients return when you fail back.", standby, better)
+		return fmt.Sprintf("rota has failed over to %s automatically. Now %s is up again. The clients will return when you fail back.", standby, better)
 	case x.FailedOverTo != 0:
 		return fmt.Sprintf("rota has failed over to %s automatically. If you fail back now, the clients return as soon as %s is up.", standby, better)
 	}
@@ -92,7 +92,7 @@ func (s *Site) previewFailover(r *http.Request, request api.FailoverRequest) (*o
 		out.Command, out.Consent = out.Command+" --partial", field{"partial", "Move only the other services"}
 		out.Text = "rota will not fail over " + humanize.Names(reply.Skipped, 3) + ", because some clients would have no working standby. "
 	}
-	out.Text += answersText(reply.Answers) + "The failover lasts until you end it, or for one year at most."
+	out.Text += answersText(reply.Answers) + "The failover lasts until you end it. If you do not, it expires after one year."
 	out.Forecast = s.simulate(r, api.WhatIfRequest{Failover: &request})
 	return out, nil
 }

@@ -284,7 +284,7 @@ func (d *serviceData) chain(p *service) []link {
 	checks := link{Name: "Checks", Look: lookUp.as("all succeed")}
 	switch {
 	case votes == 0:
-		checks.Look, checks.Text = lookUnknown.as("none"), "No check results exist for these endpoints."
+		checks.Look, checks.Text = lookUnknown.as("none"), "There are no check results for these endpoints."
 	case failing > 0:
 		checks.Look, checks.Text = lookDown.as(fmt.Sprintf("%d of %d fail", failing, votes)), humanize.Names(reasons, 3)+"."
 	case unknown > 0:

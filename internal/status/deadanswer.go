@@ -171,7 +171,7 @@ func (v *View) keeperInSelection(svc *rota.Service, sel *selection.Selection, pa
 	case overridden:
 		k.why = "no other endpoint is left"
 	case !sel.DisabledSince.IsZero():
-		k.why, k.advice = "the service is disabled", "The checks take effect again when `disabled` is removed from its configuration."
+		k.why, k.advice = "the service is disabled", "To make the checks take effect again, remove `disabled` from the service's configuration."
 	case v.State.Frozen() != nil && m.Health != rota.Down:
 		k.why, k.advice = cmp.Or(v.State.Frozen().Actor, "somebody")+" froze all answers", "`rota thaw` ends the freeze."
 	case f.verdict.Status != rota.Down:
@@ -185,7 +185,7 @@ func (v *View) keeperInSelection(svc *rota.Service, sel *selection.Selection, pa
 	case p != nil && p.Up == 0:
 		k.why = "no " + strings.TrimSpace(p.Family+" endpoint") + " is up" + panicked.forWhom()
 		if panicked.who != "" && svc.Policy.Stay {
-			k.advice = "policy.stay keeps these clients from moving to other sites. Repair an endpoint, or add another site to the `next` list of the clients' site."
+			k.advice = "policy.stay keeps these clients from moving to other sites. Repair an endpoint, or let the clients use another site. To allow that, add the other site to the `next` list of their own site."
 		}
 	case p != nil:
 		k.why = "too few endpoints are up" + panicked.forWhom() + " (panic mode)"
@@ -205,7 +205,7 @@ func (v *View) keeperInDNS(svc *rota.Service, o *outlet) (k keeper, passing bool
 		return keeper{why: "the name server " + o.server + " does not follow the changes", advice: "Repair it, or take it out of the NS records.", next: "rota get zones"}, false
 	}
 	if o.lags != "" {
-		return keeper{why: o.lags, advice: "The record stays in that DNS until the cluster can make decisions again. This does not apply if another node is already the leader.", next: "rota cluster status"}, false
+		return keeper{why: o.lags, advice: "Unless another node is already the leader, the record stays in that DNS until the cluster can make decisions again.", next: "rota cluster status"}, false
 	}
 	if z == nil {
 		return keeper{}, true
@@ -236,7 +236,7 @@ func (v *View) keeperInDNS(svc *rota.Service, o *outlet) (k keeper, passing bool
 // against a force, and no safety limit holds it. But it needs a leader, a DNS that can be written, and an endpoint that is left.
 func (v *View) chooseRemedy(d *deadAnswer, svc *rota.Service, sel *selection.Selection, wanted []netip.Addr, outlets []outlet) {
 	if v.takesNoOrders {
-		d.next, d.advice = "rota cluster status", "The problem lasts until the cluster can make decisions again or an endpoint is repaired."
+		d.next, d.advice = "rota cluster status", "The problem ends when an endpoint is repaired, or when the cluster can make decisions again."
 		if v.State.AwaitsFirstProbe(svc.Name) { // the standby may be dead, too
 			d.advice = "Wait a few seconds. If a standby is working, the node fails over automatically."
 		} else if command := v.remedyHere(svc, sel, wanted); command != "" {

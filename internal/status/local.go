@@ -45,7 +45,7 @@ func aloneProblem(c *ClusterStatus, silent []cluster.Member) *Finding {
 	if len(c.AloneFor) > 0 { // the secondaries of that DNS follow it as usual
 		p.addEffect("Failover still works in that DNS.")
 	} else {
-		p.addEffect("These changes reach neither secondary name servers nor DNS providers.")
+		p.addEffect("This node's changes do not reach secondary name servers or DNS providers.")
 	}
 	p.addAdvice("To drain or fail over on this node, add --here to the command.")
 	p.addSilent(silent)

@@ -76,7 +76,7 @@ func maintenanceProblems(st *state.State, now time.Time) []Finding {
 		if w.State == "running" {
 			p.Since = w.From
 			p.addCause("It takes no endpoint out of " + why + ".")
-			p.addText("The maintenance takes effect as soon as another endpoint can serve.")
+			p.addText("The maintenance takes effect as soon as another endpoint can take over.")
 		} else {
 			p.addCause("It begins in " + humanize.Span(w.From.Sub(now)) + ", and would take no endpoint out of " + why + ".")
 		}

@@ -346,7 +346,7 @@ func limited(found []Finding) []Problem {
 		out = append(out, Problem{
 			Kind: rest[0].Kind, Level: rest[0].Level, Scope: ScopeCluster,
 			Subject: fmt.Sprintf("%d more problems", len(rest)), Next: "rota get services",
-			Text: "These problems are not listed, because they are less severe or older than the problems above.",
+			Text: "These problems are not listed, because they are older or less severe than those above.",
 		})
 	}
 	return out

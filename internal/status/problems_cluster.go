@@ -249,6 +249,6 @@ func (in *situation) freezeProblems() []Finding {
 	if c, n := in.freeze.Cluster, in.freeze.Node; c != nil && n != nil && c.Actor == n.Actor && c.Reason == n.Reason {
 		return out // one command freezes this node first, and then the cluster
 	}
-	add(in.freeze.Node, in.view.node, in.view.node, "Only this node is frozen: it does not update any DNS records, and its name server keeps its answers until somebody ends the freeze.", "")
+	add(in.freeze.Node, in.view.node, in.view.node, "Only this node is frozen. It does not update any DNS records. Its name server gives the same answers until somebody ends the freeze.", "")
 	return out
 }

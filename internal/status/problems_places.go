@@ -27,7 +27,7 @@ func (in *situation) geoIPProblems() []Finding {
 	if in.cluster == nil {
 		return nil
 	}
-	const unlocated = "This node cannot tell which country a client is in. Clients outside the networks listed for the sites therefore get the default answer."
+	const unlocated = "This node cannot tell which country a client is in. A client therefore gets the default answer, unless its network is listed for a site."
 	p := Problem{Kind: problemNode, Level: LevelNote, Subject: in.cluster.Node, Node: in.cluster.Node, OnlyPlace: true}
 	switch db := in.cluster.GeoIP; {
 	case db == nil && in.hasNameServer && servesAreas(in.state.Catalog().SiteMap()):
@@ -64,7 +64,7 @@ func (in *situation) siteVantageProblems() []Finding {
 		if voters := len(site.Vantages) - len(unknown); len(unknown) > 0 && voters < rota.MinRegionVantages {
 			p := Problem{Kind: problemNode, Level: LevelNote, Subject: "site " + site.Name, Next: "rota get vantages", OnlyPlace: true}
 			p.addCause(fmt.Sprintf("It has %s with a vote, and needs %d.", humanize.Count(voters, "vantage"), rota.MinRegionVantages))
-			p.addEffect("If a site becomes unreachable only for the clients of this site, rota therefore cannot send them elsewhere.")
+			p.addEffect("As a result, rota cannot detect an outage that affects only this site's clients, and will not send them elsewhere.")
 			p.addAdvice(fmt.Sprintf("Add %s to the cluster, or correct sites.%s.vantages.", humanize.Names(unknown, maxNamed), site.Name))
 			out = append(out, Finding{Problem: p, TroubleKind: "site_vantages"})
 		}
@@ -180,7 +180,7 @@ func (v *evidence) writePath(p *Problem, b *brokenPath) {
 	seen := v.sight(b.to, b.verdict, votes)
 	if !v.HasAllReports {
 		p.addCause("At the last verdict, " + seen.sentence() + ".")
-		p.addText(fmt.Sprintf("The nodes and agents of site %s may have different results now, or may have stopped reporting. This node cannot tell, because %s.", b.from.Name, v.unknownReason()))
+		p.addText(fmt.Sprintf("The nodes and agents of site %s may have stopped reporting, or their results may have changed. This node cannot tell, because %s.", b.from.Name, v.unknownReason()))
 		return
 	}
 	by := map[rota.Status][]string{}

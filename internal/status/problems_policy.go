@@ -38,7 +38,7 @@ func (in *situation) policyProblems(services iter.Seq[*rota.Service]) []Finding 
 			p.Kind, p.Since = problemUnexpected, upSince(in.state, svc, sel, selection.CauseUnexpected)
 			p.addCause(sentence(unexpectedNote(svc, sel)))
 			p.addEffect(sentence(clientsGetText(in.view, svc.Name)))
-			p.addAdvice("If only one server is allowed to accept writes, check all these servers now.")
+			p.addAdvice("If only one of these servers should accept writes, check all of them now.")
 		case health.TooFew && health.Up == health.Total(): // otherwise the problem is that of the endpoints that are not up
 			p.Kind, p.Since = problemDegraded, sel.At
 			p.addCause(fmt.Sprintf("It has too few endpoints for expect_up: %d.", svc.Policy.ExpectUp))

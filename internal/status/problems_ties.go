@@ -90,7 +90,7 @@ func (t *tie) finding(svc *rota.Service, e *rota.Endpoint) Finding {
 		p.addCause(fmt.Sprintf("%s is down for %s but up for other nodes or agents, and neither side has enough votes to decide.", e.Address, t.first.Vantage))
 		p.addText(text.CleanReason("%s says: %s", t.first.Vantage, t.first.Reason) + ".")
 		p.addEffect("The address stays in the answer, although clients may be unable to reach it.")
-		p.addAdvice("If clients cannot reach it, run `rota drain " + text.ShellWord(e.Address.String()) + "`. An additional node or agent at another site would break such ties.")
+		p.addAdvice("If clients cannot reach it, run `rota drain " + text.ShellWord(e.Address.String()) + "`. To avoid tied votes, add a node or agent at another site.")
 		p.addServices()
 	}}
 }
