@@ -31,7 +31,7 @@ func (s *Service) SetEndpoints(inDNS, main, standbys []netip.Addr) (notes []stri
 	}
 	notes = append(s.familyNotes("IPv4", netip.Addr.Is6, inDNS), s.familyNotes("IPv6", netip.Addr.Is4, inDNS)...)
 	if s.mayPanic() {
-		notes = append(notes, "If most servers fail, rota does not remove them from the DNS. This protects the remaining servers from overload. See fail_open_below in the file.")
+		notes = append(notes, "If most servers fail, rota keeps failed servers in the DNS. This protects the remaining servers from overload. See fail_open_below in the file.")
 	}
 	return notes, nil
 }

@@ -26,7 +26,7 @@ func (s *Site) showLogin(w http.ResponseWriter, r *http.Request, p *login, statu
 		p.Text = "You need a token to see these pages."
 	}
 	if f.onlyReads() {
-		p.Text = "This page is read-only, because you opened it directly or from a link elsewhere. Sign in again to make changes."
+		p.Text = "This page is read-only, because you did not open it from a page where you were signed in. Sign in again to make changes."
 	}
 	if p.Code != "" {
 		p.Text = "This link signs you in without a token. It works only once."
