@@ -19,7 +19,7 @@ import (
 func TestProblemsOfGeoIP(t *testing.T) {
 	for want, db := range map[string]*rota.GeoIPStatus{
 		"!GeoIP":                       {Hash: "1", Built: statustest.Start.AddDate(0, 0, -89)},
-		"more than 90 days ago":           {Hash: "1", Built: statustest.Start.AddDate(0, 0, -91)},
+		"more than 90 days ago":        {Hash: "1", Built: statustest.Start.AddDate(0, 0, -91)},
 		"cut. The last valid database": {Hash: "1", Built: statustest.Start, Error: "cut"},
 		"missing. This node cannot":    {Error: "missing"},
 		"Set dns.geoip":                nil,
