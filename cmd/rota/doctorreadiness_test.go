@@ -47,12 +47,15 @@ func doctorAt(t *testing.T, public *peers.NameServer, text string, flags ...stri
 	return findings, code
 }
 
-// failingCauses lists the causes of the faults and doubts. A fault has an exclamation mark.
+// failingCauses lists the causes of the faults and doubts. A fault has an exclamation mark. A doubt about a condition
+// that was not tried has a question mark.
 func failingCauses(findings []firststeps.Finding) string {
 	var out []string
 	for _, f := range findings {
 		if f.Fault {
 			out = append(out, string(f.Cause)+"!")
+		} else if f.Doubt && f.NotTried {
+			out = append(out, "?"+string(f.Condition))
 		} else if f.Doubt {
 			out = append(out, string(f.Cause))
 		}
@@ -78,13 +81,17 @@ func TestDoctorNamesTheBrokenLink(t *testing.T) {
 	t.Parallel()
 	const records = "www 30 A 192.0.2.1\napi 30 A 192.0.2.1\n"
 	primary := peers.Start(t, peers.BIND, peers.Config{Zones: []peers.Zone{
-		{Name: "moved.org.", Text: records + fenceLine(2)}, {Name: "stuck.org.", Text: records}, {Name: "copied.org.", Text: records},
+		{Name: "moved.org.", Text: records + fenceLine(2)},
+		{Name: "stuck.org.", Text: records},
+		{Name: "untried.org.", Text: records},
+		{Name: "copied.org.", Text: records + fenceLine(1)},
 	}})
 	public := peers.Start(t, peers.BIND, peers.Config{Zones: []peers.Zone{
 		{Name: "example.org.", Text: records},
 		{Name: "closed.org.", Text: records, Closed: true},
 		{Name: "moved.org.", Text: records + fenceLine(1)}, // all else was copied, even the SOA record
 		{Name: "stuck.org.", Text: records},
+		{Name: "untried.org.", Text: records},
 		{Name: "copied.org.", Primary: primary.Addr()},
 	}})
 	for deadline := time.Now().Add(time.Minute); len(public.Lookup("www.copied.org.", dns.TypeA)) == 0; time.Sleep(50 * time.Millisecond) {
@@ -99,7 +106,8 @@ func TestDoctorNamesTheBrokenLink(t *testing.T) {
 	type testCase struct{ config, flags, want string }
 	cases := map[string]testCase{
 		"nothing":              {usual(main, standby, ""), "--write", ""},
-		"a secondary in step":  {twoNames(t, primary, "copied.org", main, standby, ""), "", ""},
+		"a secondary in step":  {twoNames(t, primary, "copied.org", main, standby, "") + "ownership: {owner: ams}\n", "", ""},
+		"a server not tried":   {twoNames(t, primary, "untried.org", main, standby, ""), "", "?delegation"},
 		"only a redirect":      {usual("192.0.2.40", "192.0.2.41", ""), "", "only_redirect"},
 		"the certificate":      {usual(main, "192.0.2.70", ""), "", "certificate_ends"},
 		"the uplink":           {usual(main, standby, "") + "vantage: {uplink: {checks: ['tcp://192.0.2.10:443']}}\n", "", "uplink_never_up"},

@@ -63,6 +63,9 @@ func (v *View) FailoverOf(svc *rota.Service) *ServiceFailover {
 			if e.Counts() && slices.Contains(e.Names, svc.Name) {
 				out.addFailure(e.Finding)
 			}
+			if e.Pending && slices.Contains(e.Names, svc.Name) && !out.hasPending() {
+				out.Findings = append(out.Findings, e.Finding)
+			}
 		}
 	}
 	if v.undecided != "" {
@@ -71,7 +74,7 @@ func (v *View) FailoverOf(svc *rota.Service) *ServiceFailover {
 	if out.State == readiness.NotReady {
 		return out
 	}
-	if out.Why = v.whyNotCalledReady(own.State); out.Why != "" {
+	if out.Why = v.whyNotCalledReady(out); out.Why != "" {
 		out.State = readiness.Unknown
 	}
 	return out
@@ -89,10 +92,16 @@ func (s *ServiceFailover) addFailure(f readiness.Finding) {
 	}
 }
 
+func (s *ServiceFailover) hasPending() bool {
+	return slices.ContainsFunc(s.Findings, readiness.Finding.IsPending)
+}
+
 // whyNotCalledReady returns why a service without a failing condition is not known to be ready, or "".
-func (v *View) whyNotCalledReady(own readiness.State) string {
+func (v *View) whyNotCalledReady(s *ServiceFailover) string {
 	switch {
-	case own == readiness.Unknown:
+	case s.hasPending():
+		return "a name server has not shown rota's last write yet"
+	case s.State == readiness.Unknown:
 		return "the service is waiting for its first verdicts"
 	case v.failover == nil && v.HasAllReports:
 		return "this node has not judged the services yet"

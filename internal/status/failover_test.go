@@ -50,6 +50,12 @@ func TestWhenAServiceIsCalledReady(t *testing.T) {
 		}},
 		{"a follower", www, "Failover: ready", followFra},
 		{"only the leader sees the defect", statustest.API, "Failover: not ready", followFra},
+		{"only the leader waits for a name server", www, "unknown, because a name server", func(x *statustest.Cluster) {
+			followFra(x)
+			pending := readiness.Finding{Result: readiness.NotTried, Pending: true}
+			report := x.Sources.Failover()
+			report.Entries = append(report.Entries, readiness.Entry{Finding: pending, Names: []rota.Name{www + "."}})
+		}},
 		{"the leader is older", www, "unknown, because the leader fra has not sent", func(x *statustest.Cluster) {
 			followFra(x)
 			dropReport(x)

@@ -28,7 +28,22 @@ type Reach struct {
 	Fence       string // the data of the fence record in the DNS that the publisher writes; empty: none, or unknown
 	WasFollowed bool   // some server has been Followed, although it may have left the delegation since
 
+	// Keyed is what the primary tells the publisher. The witness has no key, so it leaves this to `rota doctor`.
+	Keyed *KeyedSerials
+
 	OwnAnswers bool // rota's own name server on this node answers for the zone
+}
+
+// KeyedSerials has the serials that a primary has told the publisher, just before and just after the witness has asked
+// the servers. BIND may choose the view by the key, so a query without the key can get another copy of the zone.
+type KeyedSerials struct {
+	Before, After uint32
+	AreNew        bool // a trial has just changed the zone, so no older copy of the zone has these serials
+}
+
+// Include reports whether the primary had a serial while the witness asked. Without a receiver, it returns false.
+func (k *KeyedSerials) Include(serial uint32) bool {
+	return k != nil && !newerSerial(k.Before, serial) && !newerSerial(serial, k.After)
 }
 
 // SeenServer is a server with its last answers about the zone.

@@ -140,6 +140,9 @@ func TestInstallations(t *testing.T) {
 			name: "a primary at another address of the main server", edits: edits(nodeAt("192.0.2.1 10.0.0.1"), primariesAt("10.0.0.1")),
 			want: "not_ready node_on_endpoint primary_on_endpoint",
 		},
+		{name: "a secondary that has not shown a write", want: "unknown ?delegation", edits: edits(func(f *readiness.Facts) {
+			f.Publishers[0].Zones[0].Secondaries = readiness.Evidence{Result: readiness.NotTried, Pending: true}
+		})},
 		{name: "a primary without an address", edits: edits(primariesAt("")), want: "ready ?dns"},
 		{name: "the provider raises the TTL", want: "not_ready long_ttl", edits: edits(func(f *readiness.Facts) { f.Publishers[0].MinTTL = 3600 })},
 		{name: "a refused name", want: "not_ready cannot_write!", edits: edits(func(f *readiness.Facts) {

@@ -57,9 +57,11 @@ func watchOnce(ctx context.Context, cfg *config.Config, o DoctorOptions, tried [
 			w.Written(z.provider.Name, z.Zone, fence.Data[0])
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, witnessTime)
+	watching, cancel := context.WithTimeout(ctx, witnessTime)
 	defer cancel()
-	return append(w.Once(ctx), unwatched...)
+	seen := w.Once(watching)
+	addKeyedSerials(ctx, seen, tried)
+	return append(seen, unwatched...)
 }
 
 func (z triedZone) subject() witness.Subject {

@@ -25,6 +25,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/files"
 	"github.com/rota-dns/rota/internal/util/text"
+	"github.com/rota-dns/rota/internal/witness"
 )
 
 // DoctorOptions say how Doctor asks the world.
@@ -272,6 +273,7 @@ func pingFindings(ctx context.Context, targets []rota.Target) []firststeps.Findi
 type updater interface {
 	CheckRight(ctx context.Context, zone rota.Name, k rota.Key) error
 	ClockDifference(ctx context.Context, zone rota.Name) (time.Duration, bool, error)
+	Serial(ctx context.Context, zone rota.Name) (uint32, error)
 	Swap(ctx context.Context, zone rota.Name, require []rota.RRset, changes []rota.Change) error
 }
 
@@ -287,6 +289,7 @@ type triedZone struct {
 	*ProviderZone
 	provider *Provider
 	write    readiness.Evidence
+	serials  *witness.KeyedSerials // without After; nil: the publisher sends no dynamic updates
 }
 
 // tryPublisher reads the zones of a publisher, tries its rights, and makes its plan.
@@ -342,10 +345,12 @@ func (p *Provider) tryZones(ctx context.Context, cfg *config.Config, zones []*Pr
 			continue
 		}
 		found := firststeps.TTLs(z.setsWithOwnTTL(), ttls)
-		found = append(found, p.writeFindings(ctx, z, derived, write)...)
+		serials := p.serialsAround(ctx, z.Zone, func() {
+			found = append(found, p.writeFindings(ctx, z, derived, write)...)
+		})
 		found = append(found, ownerFindings(cfg, z)...)
 		out.findings = append(out.findings, found...)
-		out.zones = append(out.zones, triedZone{z, p, firststeps.WriteEvidence(found)})
+		out.zones = append(out.zones, triedZone{z, p, firststeps.WriteEvidence(found), serials})
 	}
 	return out
 }

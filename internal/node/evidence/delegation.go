@@ -1,6 +1,7 @@
 package evidence
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -45,6 +46,29 @@ func (s sighting) publishedZone(p *config.Publisher) readiness.Zone {
 		out.Secondaries = readiness.Evidence{Result: readiness.NotTried, Text: out.Delegation.Text}
 	} else {
 		out.Secondaries = z.secondaries()
+	}
+	hasFailed := out.Delegation.Result == readiness.Fails || out.Secondaries.Result == readiness.Fails
+	if awaited := z.awaited(); len(awaited) > 0 && !hasFailed {
+		out.Secondaries = z.pending(awaited)
+	}
+	return out
+}
+
+// awaited returns the public servers that have never shown a write of rota, although a write is known or can be tried.
+// Such a server may be a secondary that needs a few more seconds. It may as well be a copy that will never follow.
+func (z publishedZone) awaited() []witness.SeenServer {
+	if z.shared || z.Reach.Fence == "" && z.Reach.Keyed == nil {
+		return nil
+	}
+	return only(z.related(unproven), func(s witness.SeenServer) bool { return !z.hasFence(s) })
+}
+
+// pending describes the result of awaited.
+func (z publishedZone) pending(awaited []witness.SeenServer) readiness.Evidence {
+	out := notTried("the name server %s of %s has not yet shown a change of rota", listed(awaited), z.Zone)
+	out.Pending = true
+	if z.Reach.Fence == "" && !z.Reach.Keyed.AreNew {
+		out.Cure = "`rota doctor --write` finds out whether changes reach that server"
 	}
 	return out
 }
@@ -94,12 +118,14 @@ func (z publishedZone) mayOnlyBeSlow(s witness.SeenServer) bool {
 }
 
 // maySplitViews reports whether a server may differ from the primary on purpose: it has rota's current fence and only
-// other NS records, or the primary is an internal server whose clients never follow the public delegation.
+// other NS records, or the primary is an internal server whose clients never follow the public delegation. Another
+// view may also be filled from the key's view, which shows only after rota has written.
 func (z publishedZone) maySplitViews(s witness.SeenServer) bool {
 	if z.primary == nil {
 		return false
 	}
-	return z.hasFence(s) || z.primary.Addr.Addr().IsPrivate()
+	mayBeFilled := z.isOtherView(s) && !s.FenceOverdue
+	return z.hasFence(s) || z.primary.Addr.Addr().IsPrivate() || mayBeFilled
 }
 
 // suspicion describes name servers that do not have the names of the publisher's host.
@@ -169,10 +195,14 @@ func (z publishedZone) relationOf(s witness.SeenServer) relation {
 	}
 	var proven bool
 	switch {
-	case s.Followed || s.Primary:
+	case s.Followed:
 		proven = true
+	case s.Primary: // with views, even the primary can hide rota's writes from clients
+		proven = z.Reach.Fence == "" || z.hasFence(s)
 	case z.primary != nil:
-		proven = sameOrigin && !isNewer && !disjoint(z.Reach.NS, z.primary.NS) && z.hasFence(s)
+		hasTrial := z.Reach.Keyed.Include(s.SOA.Serial) && z.Reach.Keyed.AreNew
+		hasWrite := hasTrial || !disjoint(z.Reach.NS, z.primary.NS) && z.hasFence(s)
+		proven = sameOrigin && !isNewer && hasWrite
 	case len(z.host.marks) > 0:
 		proven = z.isAtHost(s) && s.Fence != ""
 	default:
@@ -195,8 +225,19 @@ func (z publishedZone) difference(s witness.SeenServer) string {
 		return "that server does not belong to " + z.host.name
 	case s.FenceOverdue && !z.hasFence(s):
 		return "that server does not show rota's last write of the record " + provider.FenceKey(z.Name).Name.Short()
+	case z.isOtherView(s):
+		return fmt.Sprintf("that server has serial %d, but serial %d for queries with the publisher's key",
+			s.SOA.Serial, z.Reach.Keyed.After)
 	}
 	return ""
+}
+
+// isOtherView reports whether the primary shows another copy of the zone to queries without the publisher's key.
+func (z publishedZone) isOtherView(s witness.SeenServer) bool {
+	if !s.Primary || z.Reach.Keyed == nil || len(z.p.Primaries()) > 1 { // the key's queries may have gone to another primary
+		return false
+	}
+	return !z.Reach.Keyed.Include(s.SOA.Serial) && !z.hasFence(s)
 }
 
 func (z publishedZone) isAtHost(s witness.SeenServer) bool { return z.host.runs(s.Name) }

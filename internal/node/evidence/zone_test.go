@@ -40,15 +40,21 @@ func server(name string, change func(*witness.SeenServer)) witness.SeenServer {
 
 func silent(s *witness.SeenServer)   { s.SOA, s.NS, s.Fence = nil, nil, "" }
 func refusing(s *witness.SeenServer) { silent(s); s.Refusal = "REFUSED" }
+func unfenced(s *witness.SeenServer) { s.Fence = "" }
 func overdue(s *witness.SeenServer)  { s.Fence, s.FenceOverdue = fence(4), true }
 
-// results returns the results of the delegation and of the secondaries. A suspicion has a question mark.
+// results returns the results of the delegation and of the secondaries. A suspicion has a question mark, and pending
+// evidence has three dots.
 func results(z readiness.Zone) string {
 	suspect := ""
 	if z.Delegation.Result == readiness.NotTried && z.Delegation.Cure != "" {
 		suspect = "?"
 	}
-	return fmt.Sprintf("%s%s %s", z.Delegation.Result, suspect, z.Secondaries.Result)
+	pending := ""
+	if z.Secondaries.Pending {
+		pending = "..."
+	}
+	return fmt.Sprintf("%s%s %s%s", z.Delegation.Result, suspect, z.Secondaries.Result, pending)
 }
 
 func TestDelegationOfAPublishersZone(t *testing.T) {
@@ -58,6 +64,13 @@ func TestDelegationOfAPublishersZone(t *testing.T) {
 	withProof := func(p config.Publisher, proof config.Proof) config.Publisher { p.Proof = proof; return p }
 	const ns1, atCloudflare = "ns1.example.org", "ada.ns.cloudflare.com"
 	stuck := server("ns2.example.org", func(s *seen) { overdue(s); s.SOA.Serial = 4 })
+	viewed := server(ns1, func(s *seen) { s.Primary, s.Fence = true, "" }) // the primary, which clients ask too
+	beforeFirstWrite := func(serial uint32, afterTrial bool) func(*witness.ZoneStatus) {
+		return func(z *witness.ZoneStatus) {
+			z.Reach.Fence = ""
+			z.Reach.Keyed = &witness.KeyedSerials{Before: serial, After: serial, AreNew: afterTrial}
+		}
+	}
 	for name, c := range map[string]struct {
 		p       config.Publisher
 		servers []seen
@@ -80,6 +93,18 @@ func TestDelegationOfAPublishersZone(t *testing.T) {
 		"a private zone":          {bind, nil, func(z *witness.ZoneStatus) { z.Name, z.Reach.Missing = "a.internal.", true }, "not_tried not_tried"},
 		"proof: off":              {withProof(bind, config.Proof{Off: true}), []seen{server(ns1, nil)}, nil, "not_tried not_tried"},
 		"proof.servers":           {withProof(bind, config.Proof{Servers: []string{"a:53"}}), []seen{server(ns1, nil)}, nil, "not_tried holds"},
+
+		"a secondary lacks the first write": {bind, []seen{server(ns1, nil), server("b", unfenced)}, nil, "holds not_tried..."},
+		"the only server lacks it":          {bind, []seen{server(ns1, unfenced)}, nil, "not_tried not_tried..."},
+		"a view lacks it":                   {bind, []seen{viewed}, nil, "not_tried not_tried..."},
+		"a provider's server lacks it":      {cloudflare, []seen{server(atCloudflare, unfenced)}, nil, "not_tried not_tried..."},
+		"a known secondary lags":            {bind, []seen{server(ns1, func(s *seen) { s.Fence, s.Followed = fence(4), true })}, nil, "holds holds"},
+		"a secondary before any write":      {bind, []seen{server(ns1, unfenced)}, beforeFirstWrite(5, false), "not_tried not_tried..."},
+		"a secondary has the trial":         {bind, []seen{server(ns1, unfenced)}, beforeFirstWrite(5, true), "holds holds"},
+		"a secondary lacks the trial":       {bind, []seen{server(ns1, unfenced)}, beforeFirstWrite(7, true), "not_tried not_tried..."},
+		"the key selects the same view":     {bind, []seen{viewed}, beforeFirstWrite(5, false), "holds holds"},
+		"the key selects a newer view":      {bind, []seen{viewed}, beforeFirstWrite(7, false), "fails not_tried"},
+		"the key selects an older view":     {bind, []seen{viewed}, beforeFirstWrite(3, false), "fails not_tried"},
 
 		"at the provider":      {cloudflare, []seen{server(atCloudflare, nil)}, nil, "holds holds"},
 		"a later write":        {cloudflare, []seen{server(atCloudflare, func(s *seen) { overdue(s); s.Fence = fence(6) })}, nil, "holds holds"},

@@ -54,6 +54,10 @@ type Evidence struct {
 	// MayBeIntended marks a failure of a delegation that a layout which rota cannot see would explain, such as split DNS
 	// or a forwarded port. Its finding is a risk, so it pages nobody and can be accepted.
 	MayBeIntended bool
+
+	// Pending marks evidence that was not tried, but that a write will settle and that looks like a failure so far. For
+	// example, a secondary lacks rota's first write, and may be either slow or cut off.
+	Pending bool
 }
 
 // Probe is what the probes of one target have seen.

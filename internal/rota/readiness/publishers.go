@@ -169,6 +169,11 @@ func (o *outlet) delegationFindings() (out []Finding) {
 	case e.Result == Fails:
 		evidence := cmp.Or(e.Text, "a name server of "+o.label()+" does not get rota's changes")
 		out = append(out, defect(SecondaryBehind, subject, evidence, e.Cure).plannedIf(e.MayBeIntended))
+	case e.Pending: // it says more than a delegation that was not tried
+		pending := notTried(rota.ConditionDelegation, subject, e.Text)
+		pending.Cure, pending.Pending = e.Cure, true
+		out = slices.DeleteFunc(out, func(f Finding) bool { return f.Result == NotTried })
+		out = append(out, pending)
 	case e.Result != Holds && len(out) == 0:
 		why := cmp.Or(e.Text, "the secondaries of "+o.label()+" were not checked")
 		out = append(out, notTried(rota.ConditionDelegation, subject, why))

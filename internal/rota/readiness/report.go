@@ -1,10 +1,6 @@
 package readiness
 
-import (
-	"slices"
-
-	"github.com/rota-dns/rota/internal/rota"
-)
+import "github.com/rota-dns/rota/internal/rota"
 
 // Result is what is known about a condition.
 type Result string
@@ -65,10 +61,14 @@ type Finding struct {
 	Cure      string                 `json:"cure,omitempty" doc:"What helps."`
 	Never     bool                   `json:"never,omitempty" doc:"The name could never fail over, even if all servers were running."`
 	Accepted  bool                   `json:"accepted,omitempty" doc:"The service accepts this risk with accept_risks."`
+	Pending   bool                   `json:"pending,omitempty" doc:"The condition was not tried to the end, and may turn out to fail. Until then, the service is not called ready."`
 }
 
 // Counts reports whether the finding keeps a service from being ready.
 func (f Finding) Counts() bool { return f.Result == Fails && !f.Accepted }
+
+// IsPending reports whether the finding keeps a service from being called ready, although nothing has failed yet.
+func (f Finding) IsPending() bool { return f.Pending }
 
 // State says in one word whether the next failover of a service would work.
 type State string
@@ -77,26 +77,14 @@ type State string
 const (
 	Ready      State = "ready"       // no condition fails, apart from accepted risks
 	NotReady   State = "not_ready"   // a condition fails
-	Unknown    State = "unknown"     // no condition fails so far, but no endpoint has a verdict yet
+	Unknown    State = "unknown"     // no condition fails so far, but no endpoint has a verdict yet, or a finding is pending
 	NoFailover State = "no_failover" // the service has a single endpoint, which is not worth a note
 )
 
 // Service is the judgment of one service. A condition without a finding holds.
 type Service struct {
-	State    State     `json:"state" enum:"ready,not_ready,unknown,no_failover" doc:"ready: no condition fails, apart from accepted risks; unknown: no endpoint has a verdict yet; no_failover: the service has only one endpoint."`
+	State    State     `json:"state" enum:"ready,not_ready,unknown,no_failover" doc:"ready: no condition fails, apart from accepted risks; unknown: no endpoint has a verdict yet, or a finding is pending; no_failover: the service has only one endpoint."`
 	Findings []Finding `json:"findings,omitempty" doc:"The conditions that fail, followed by those that were not tried. All other conditions hold."`
-}
-
-// ResultOf returns the result of one condition. An accepted risk still fails.
-func (s Service) ResultOf(c rota.FailoverCondition) Result {
-	i := slices.IndexFunc(s.Findings, func(f Finding) bool { return f.Condition == c })
-	switch {
-	case i >= 0:
-		return s.Findings[i].Result
-	case s.State == NoFailover, s.State == Unknown:
-		return NotTried
-	}
-	return Holds
 }
 
 // MaxNames limits Entry.Names, so that a report stays small with 100,000 services.
@@ -116,7 +104,7 @@ const MaxEntries = 100
 type Report struct {
 	Ready      int `json:"ready" doc:"The number of services whose next failover would work, as far as rota has tried it."`
 	NotReady   int `json:"not_ready"`
-	Unknown    int `json:"unknown" doc:"The number of services whose endpoints have no verdict yet."`
+	Unknown    int `json:"unknown" doc:"The number of services whose endpoints have no verdict yet, or that have a pending finding."`
 	NoFailover int `json:"no_failover" doc:"The number of services that have only one endpoint."`
 
 	// Entries has defects first, then risks, accepted risks, and conditions that were not tried.

@@ -144,7 +144,7 @@ func (s *service) judgment() Service {
 	switch {
 	case slices.ContainsFunc(s.findings, Finding.Counts):
 		out.State = NotReady
-	case !slices.ContainsFunc(s.endpoints, hasVerdict):
+	case !slices.ContainsFunc(s.endpoints, hasVerdict), slices.ContainsFunc(s.findings, Finding.IsPending):
 		out.State = Unknown
 	}
 	return out
