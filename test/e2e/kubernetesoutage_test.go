@@ -102,6 +102,10 @@ func TestChartWithoutAPIServer(t *testing.T) {
 	o.awaitNagios(outageService, "OK", "3 of 3 endpoints up")
 	o.awaitMetric(`rota_dns_responses_total\S* [1-9]`)
 	o.awaitMetric(`rota_raft_has_leader 1`)
+	// A new Service gets its addresses one after the other, and the replicas keep what they have when the outage begins.
+	o.awaitNagios(discoveredService, "OK", "2 of 2 endpoints up")
+	o.await("kubectl get -n rota service/rota-dns -o jsonpath='{.status.loadBalancer}'", m.workers[0].addr, m.workers[1].addr)
+	o.awaitDiscovered()
 
 	m.api.Kill()
 	o.dead.kill()
@@ -117,13 +121,7 @@ func TestChartWithoutAPIServer(t *testing.T) {
 		m.run(p.execCommand("rota drain --here --reason outage " + o.drained.addr))
 	}
 	o.awaitAnswers("after drain --here", o.steady)
-	// Not both addresses: the API server may have died before the status of the new Service had the second one.
-	for _, p := range o.pods {
-		m.until(p.Name+" still answers for a Service of the cluster", func() bool {
-			got, err := askFrom(o.client, p.Status.PodIP+":1053", discoveredService, dns.TypeA)
-			return err == nil && (slices.Contains(got, o.workers[0].addr) || slices.Contains(got, o.workers[1].addr))
-		})
-	}
+	o.awaitDiscovered()
 
 	o.dead.start()
 	m.api.Restart()
