@@ -31,6 +31,9 @@ func (n *Node) failoverFacts(st *state.State) *readiness.Facts {
 	}
 	configured := evidence.Publishers(context.Background(), now.cfg, n.machines.lastResolved)
 	facts.Publishers = evidence.WithZones(now.cfg, configured, n.dnsWatch.Status(), self.Addresses)
+	if !n.Leads() {
+		dropPending(facts.Publishers)
+	}
 	for _, running := range now.publishers {
 		i := slices.IndexFunc(facts.Publishers, func(p readiness.Publisher) bool { return p.Name == running.Name() })
 		if s := running.Status(); s.Leading {
@@ -39,6 +42,16 @@ func (n *Node) failoverFacts(st *state.State) *readiness.Facts {
 		}
 	}
 	return facts
+}
+
+// dropPending leaves it to the leader's report to say that a name server is pending. Only the leader knows which servers
+// have shown earlier writes, so another node would doubt a healthy secondary during each transfer.
+func dropPending(publishers []readiness.Publisher) {
+	for _, p := range publishers {
+		for i := range p.Zones {
+			p.Zones[i].Secondaries.Pending = false
+		}
+	}
 }
 
 // silentVantages returns the vantages that the quorum counts, and that cast no vote.

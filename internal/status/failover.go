@@ -100,7 +100,7 @@ func (s *ServiceFailover) hasPending() bool {
 func (v *View) whyNotCalledReady(s *ServiceFailover) string {
 	switch {
 	case s.hasPending():
-		return "a name server has not shown rota's last write yet"
+		return "a name server has not yet shown any of rota's changes"
 	case s.State == readiness.Unknown:
 		return "the service is waiting for its first verdicts"
 	case v.failover == nil && v.HasAllReports:
@@ -111,9 +111,13 @@ func (v *View) whyNotCalledReady(s *ServiceFailover) string {
 		return "there is no leader"
 	case v.hasCopyOfFailover() && len(v.failover.NotReadyNames()) < v.failover.NotReady:
 		return "the leader's report lists only some of the names that are not ready; ask the leader " + v.failover.Node
+	case v.hasCopyOfFailover() && slices.ContainsFunc(v.failover.Entries, isPendingForUnlistedNames):
+		return "the leader's report lists only some of the names that wait for a name server; ask the leader " + v.failover.Node
 	}
 	return ""
 }
+
+func isPendingForUnlistedNames(e readiness.Entry) bool { return e.Pending && e.Count > len(e.Names) }
 
 // NotReadyNames returns the services that the report lists as not ready, sorted. NotReady also counts the others.
 func (r *FailoverReport) NotReadyNames() []rota.Name {

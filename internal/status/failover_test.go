@@ -56,6 +56,12 @@ func TestWhenAServiceIsCalledReady(t *testing.T) {
 			report := x.Sources.Failover()
 			report.Entries = append(report.Entries, readiness.Entry{Finding: pending, Names: []rota.Name{www + "."}})
 		}},
+		{"more names wait than the leader lists", www, "ask the leader fra", func(x *statustest.Cluster) {
+			followFra(x)
+			pending := readiness.Finding{Result: readiness.NotTried, Pending: true}
+			report := x.Sources.Failover()
+			report.Entries = append(report.Entries, readiness.Entry{Finding: pending, Count: readiness.MaxNames + 1})
+		}},
 		{"the leader is older", www, "unknown, because the leader fra has not sent", func(x *statustest.Cluster) {
 			followFra(x)
 			dropReport(x)

@@ -41,7 +41,7 @@ type KeyedSerials struct {
 	AreNew        bool // a trial has just changed the zone, so no older copy of the zone has these serials
 }
 
-// Include reports whether the primary had a serial while the witness asked. Without a receiver, it returns false.
+// Include reports whether serial lies between Before and After. If k is nil, it returns false.
 func (k *KeyedSerials) Include(serial uint32) bool {
 	return k != nil && !newerSerial(k.Before, serial) && !newerSerial(serial, k.After)
 }

@@ -36,6 +36,9 @@ func (s sighting) publishedZone(p *config.Publisher) readiness.Zone {
 		off := notTried("publisher %s has `proof: off`, so rota does not query the name servers", p.Name)
 		return readiness.Zone{Name: s.Name, Delegation: off, Secondaries: off}
 	}
+	if _, err := parseFence(s.Reach.Fence); err != nil { // before the first write, a wildcard TXT record answers for the fence
+		s.Reach.Fence = ""
+	}
 	z := publishedZone{sighting: s, p: p, host: hosts[p.Type]}
 	z.public = only(s.Reach.Servers, func(x witness.SeenServer) bool { return !x.Origin })
 	if found := only(s.Reach.Servers, func(x witness.SeenServer) bool { return x.Primary && x.SOA != nil }); len(found) > 0 {
@@ -54,8 +57,8 @@ func (s sighting) publishedZone(p *config.Publisher) readiness.Zone {
 	return out
 }
 
-// awaited returns the public servers that have never shown a write of rota, although a write is known or can be tried.
-// Such a server may be a secondary that needs a few more seconds. It may as well be a copy that will never follow.
+// awaited returns the public servers that have never shown a write, if rota has written a fence or `rota doctor` could
+// make a change. Such a server may be a secondary that needs a few more seconds, or a copy that will never follow.
 func (z publishedZone) awaited() []witness.SeenServer {
 	if z.shared || z.Reach.Fence == "" && z.Reach.Keyed == nil {
 		return nil
@@ -63,12 +66,18 @@ func (z publishedZone) awaited() []witness.SeenServer {
 	return only(z.related(unproven), func(s witness.SeenServer) bool { return !z.hasFence(s) })
 }
 
+const noChangeShown = "the name server %s of %s has not yet shown any of rota's changes"
+
 // pending describes the result of awaited.
 func (z publishedZone) pending(awaited []witness.SeenServer) readiness.Evidence {
-	out := notTried("the name server %s of %s has not yet shown a change of rota", listed(awaited), z.Zone)
+	out := notTried(noChangeShown, listed(awaited), z.Zone)
 	out.Pending = true
-	if z.Reach.Fence == "" && !z.Reach.Keyed.AreNew {
-		out.Cure = "`rota doctor --write` finds out whether changes reach that server"
+	switch {
+	case z.Reach.Fence != "": // the witness settles it within proof.within
+	case z.Reach.Keyed.AreNew:
+		out.Cure = "if that server counts its own serials, as a signer does, start rota and run `rota doctor` again"
+	default:
+		out.Cure = "`rota doctor --write`, or the first write of a running rota, shows whether changes reach that server"
 	}
 	return out
 }
@@ -118,14 +127,17 @@ func (z publishedZone) mayOnlyBeSlow(s witness.SeenServer) bool {
 }
 
 // maySplitViews reports whether a server may differ from the primary on purpose: it has rota's current fence and only
-// other NS records, or the primary is an internal server whose clients never follow the public delegation. Another
-// view may also be filled from the key's view, which shows only after rota has written.
+// other NS records, or the primary is an internal server whose clients never follow the public delegation.
 func (z publishedZone) maySplitViews(s witness.SeenServer) bool {
 	if z.primary == nil {
 		return false
 	}
-	mayBeFilled := z.isOtherView(s) && !s.FenceOverdue
-	return z.hasFence(s) || z.primary.Addr.Addr().IsPrivate() || mayBeFilled
+	return z.hasFence(s) || z.primary.Addr.Addr().IsPrivate() || z.mayCopyKeysView(s)
+}
+
+// mayCopyKeysView reports whether another view may get its data from the key's view. Only a write reveals that.
+func (z publishedZone) mayCopyKeysView(s witness.SeenServer) bool {
+	return z.isOtherView(s) && !s.FenceOverdue
 }
 
 // suspicion describes name servers that do not have the names of the publisher's host.
@@ -145,7 +157,10 @@ func (z publishedZone) secondaries() readiness.Evidence {
 		out := fails("let that server transfer the zone, or remove it from the NS records of the zone and of its parent",
 			"the name server %s of %s does not get the changes of publisher %s: %s",
 			listed(others), z.Zone, z.p.Name, z.difference(others[0]))
-		out.MayBeIntended = z.hasFence(others[0])
+		out.MayBeIntended = z.hasFence(others[0]) || z.mayCopyKeysView(others[0])
+		if z.isOtherView(others[0]) {
+			out.Cure = "check that the key selects the view that clients get"
+		}
 		return out
 	}
 	isPublic := func(server string) bool {
@@ -164,7 +179,7 @@ func (z publishedZone) secondaries() readiness.Evidence {
 		return notTried("the name server %s of %s has not answered", listed(silent), z.Zone)
 	}
 	if copies := z.related(unproven); len(copies) > 0 && z.primary != nil {
-		return notTried("the name server %s of %s has not yet shown a change of rota", listed(copies), z.Zone)
+		return notTried(noChangeShown, listed(copies), z.Zone)
 	}
 	if len(z.p.Primaries()) > 0 && z.primary == nil {
 		return notTried("the primary of %s has not told its serial", z.Zone)
@@ -199,10 +214,10 @@ func (z publishedZone) relationOf(s witness.SeenServer) relation {
 		proven = true
 	case s.Primary: // with views, even the primary can hide rota's writes from clients
 		proven = z.Reach.Fence == "" || z.hasFence(s)
+	case z.Reach.Keyed.Include(s.SOA.Serial) && z.Reach.Keyed.AreNew:
+		proven = true
 	case z.primary != nil:
-		hasTrial := z.Reach.Keyed.Include(s.SOA.Serial) && z.Reach.Keyed.AreNew
-		hasWrite := hasTrial || !disjoint(z.Reach.NS, z.primary.NS) && z.hasFence(s)
-		proven = sameOrigin && !isNewer && hasWrite
+		proven = sameOrigin && !isNewer && !disjoint(z.Reach.NS, z.primary.NS) && z.hasFence(s)
 	case len(z.host.marks) > 0:
 		proven = z.isAtHost(s) && s.Fence != ""
 	default:
@@ -256,12 +271,16 @@ func (z publishedZone) hasOtherSOA(s witness.SeenServer) bool {
 // hasFence reports whether a server has the publisher's fence. A later fence of the same owner counts too, because a
 // leader may have written since the publisher's DNS was read.
 func (z publishedZone) hasFence(s witness.SeenServer) bool {
-	wanted, wantedErr := provider.ParseFence(rota.RRset{Data: []string{z.Reach.Fence}})
-	seen, seenErr := provider.ParseFence(rota.RRset{Data: []string{s.Fence}})
+	wanted, wantedErr := parseFence(z.Reach.Fence)
+	seen, seenErr := parseFence(s.Fence)
 	if wantedErr != nil || seenErr != nil {
 		return false
 	}
 	return s.Fence == z.Reach.Fence || seen.Owner == wanted.Owner && seen.Newer(wanted)
+}
+
+func parseFence(data string) (provider.Fence, error) {
+	return provider.ParseFence(rota.RRset{Data: []string{data}})
 }
 
 // disjoint reports whether two lists of names are both known, and have no name in common.

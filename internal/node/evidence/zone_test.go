@@ -102,9 +102,14 @@ func TestDelegationOfAPublishersZone(t *testing.T) {
 		"a secondary before any write":      {bind, []seen{server(ns1, unfenced)}, beforeFirstWrite(5, false), "not_tried not_tried..."},
 		"a secondary has the trial":         {bind, []seen{server(ns1, unfenced)}, beforeFirstWrite(5, true), "holds holds"},
 		"a secondary lacks the trial":       {bind, []seen{server(ns1, unfenced)}, beforeFirstWrite(7, true), "not_tried not_tried..."},
-		"the key selects the same view":     {bind, []seen{viewed}, beforeFirstWrite(5, false), "holds holds"},
-		"the key selects a newer view":      {bind, []seen{viewed}, beforeFirstWrite(7, false), "fails not_tried"},
-		"the key selects an older view":     {bind, []seen{viewed}, beforeFirstWrite(3, false), "fails not_tried"},
+		"a wildcard answers for the fence":  {bind, []seen{viewed}, func(z *witness.ZoneStatus) { z.Reach.Fence = `"v=spf1 -all"` }, "holds holds"},
+		"a primary that needs the key": {bind, []seen{server(ns1, unfenced)}, func(z *witness.ZoneStatus) {
+			beforeFirstWrite(5, true)(z)
+			refusing(&z.Reach.Servers[1])
+		}, "holds not_tried"},
+		"the key selects the same view": {bind, []seen{viewed}, beforeFirstWrite(5, false), "holds holds"},
+		"the key selects a newer view":  {bind, []seen{viewed}, beforeFirstWrite(7, false), "fails not_tried"},
+		"the key selects an older view": {bind, []seen{viewed}, beforeFirstWrite(3, false), "fails not_tried"},
 
 		"at the provider":      {cloudflare, []seen{server(atCloudflare, nil)}, nil, "holds holds"},
 		"a later write":        {cloudflare, []seen{server(atCloudflare, func(s *seen) { overdue(s); s.Fence = fence(6) })}, nil, "holds holds"},

@@ -61,7 +61,7 @@ type Finding struct {
 	Cure      string                 `json:"cure,omitempty" doc:"What helps."`
 	Never     bool                   `json:"never,omitempty" doc:"The name could never fail over, even if all servers were running."`
 	Accepted  bool                   `json:"accepted,omitempty" doc:"The service accepts this risk with accept_risks."`
-	Pending   bool                   `json:"pending,omitempty" doc:"The condition was not tried to the end, and may turn out to fail. Until then, the service is not called ready."`
+	Pending   bool                   `json:"pending,omitempty" doc:"The result is still open, and the condition may turn out to fail. Until then, the service is not called ready."`
 }
 
 // Counts reports whether the finding keeps a service from being ready.

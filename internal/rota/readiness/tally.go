@@ -41,6 +41,9 @@ func (t *tally) add(name rota.Name, s Service) {
 		if f.Accepted { // accepted risks must not take the places of those that count
 			kind.Severity = ""
 		}
+		if f.Pending { // nor may other conditions that were not tried take the places of these
+			kind.Cause = "pending"
+		}
 		t.enter(name, f, kind)
 	}
 }
