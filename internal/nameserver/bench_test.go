@@ -24,9 +24,17 @@ func benchServices(n int) []rota.Service {
 	return out
 }
 
+// benchSizes returns numbers of names. With -short, which only tries whether the benchmarks run, it returns the first.
+func benchSizes(sizes ...int) []int {
+	if testing.Short() {
+		return sizes[:1]
+	}
+	return sizes
+}
+
 // BenchmarkLookup answers with four addresses, with and without parsing and packing the messages.
 func BenchmarkLookup(b *testing.B) {
-	for _, n := range []int{10, 100_000} {
+	for _, n := range benchSizes(10, 100_000) {
 		st := stateOf(b, benchServices(n))
 		c := zoneIndexOf(b, st, exampleZone())
 		questions, packets := make([]question, 1024), make([][]byte, 1024)
@@ -127,7 +135,7 @@ func load(b *testing.B, addr string) {
 
 // BenchmarkPrepareAgain changes the answer of one service.
 func BenchmarkPrepareAgain(b *testing.B) {
-	for _, n := range []int{10, 100_000} {
+	for _, n := range benchSizes(10, 100_000) {
 		b.Run(fmt.Sprintf("names=%d", n), func(b *testing.B) {
 			s := sourceOf(b, stateOf(b, benchServices(n)), exampleZone())
 			b.ReportAllocs()
@@ -142,7 +150,7 @@ func BenchmarkPrepareAgain(b *testing.B) {
 
 // BenchmarkPrepared answers packets in batches, without sockets.
 func BenchmarkPrepared(b *testing.B) {
-	for _, n := range []int{10, 100_000} {
+	for _, n := range benchSizes(10, 100_000) {
 		b.Run(fmt.Sprintf("names=%d", n), func(b *testing.B) {
 			s := sourceOf(b, stateOf(b, benchServices(n)), exampleZone())
 			rng := rand.New(rand.NewPCG(1, 1))
@@ -240,7 +248,7 @@ func BenchmarkWorker(b *testing.B) {
 
 // BenchmarkWorkers is BenchmarkWorker in batches with random names, on all processors.
 func BenchmarkWorkers(b *testing.B) {
-	for _, n := range []int{100, 100_000} {
+	for _, n := range benchSizes(100, 100_000) {
 		s := serverOf(b, Options{Zones: []Zone{exampleZone()}, State: fixed(stateOf(b, benchServices(n)))})
 		packets := make([][]byte, n)
 		for i := range packets {

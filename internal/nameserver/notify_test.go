@@ -151,7 +151,7 @@ func TestRealSecondaries(t *testing.T) {
 
 // BenchmarkSecondary measures from the event of a verdict until a real secondary answers with it, also for one right after that, and a whole AXFR over TCP.
 func BenchmarkSecondary(b *testing.B) {
-	for _, names := range []int{1000, 10_000, 100_000} {
+	for _, names := range benchSizes(1000, 10_000, 100_000) {
 		for _, kind := range peers.Secondaries() {
 			b.Run(fmt.Sprintf("names=%d/%s", names, kind), func(b *testing.B) {
 				p, services := newPrimary(b, true), make([]rota.Service, names)

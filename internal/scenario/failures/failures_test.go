@@ -308,19 +308,26 @@ func TestCancel(t *testing.T) {
 
 // BenchmarkSingleFailures includes reading the configuration.
 func BenchmarkSingleFailures(b *testing.B) {
-	for _, n := range []int{1000, 10_000} {
+	sizes := []int{1000, 10_000}
+	if testing.Short() { // the large sizes take many minutes
+		sizes = []int{100}
+	}
+	kinds := []struct{ name, keys string }{ // BIND cannot answer by place
+		{"dns", "publish: dns"},
+		{"dns-by-place", "publish: dns, policy: {place: nearest}"},
+		{"bind", "publish: bind"},
+	}
+	for _, n := range sizes {
 		for _, hosts := range []int{n, n / 10, 1} {
-			for _, publisher := range []string{"dns", "bind"} {
-				for _, policy := range []string{"", "place: nearest"} {
-					b.Run(fmt.Sprintf("services=%d/hosts=%d/%s/place=%t", n, 3*hosts, publisher, policy != ""), func(b *testing.B) {
-						text := many(n, hosts, fmt.Sprintf("publish: %s, policy: {%s}", publisher, policy))
-						for b.Loop() {
-							if r := run(b, text, Options{}); len(r.Findings) > 0 {
-								b.Fatal(screen(r))
-							}
+			for _, kind := range kinds {
+				b.Run(fmt.Sprintf("services=%d/hosts=%d/%s", n, 3*hosts, kind.name), func(b *testing.B) {
+					text := many(n, hosts, kind.keys)
+					for b.Loop() {
+						if r := run(b, text, Options{}); len(r.Findings) > 0 {
+							b.Fatal(screen(r))
 						}
-					})
-				}
+					}
+				})
 			}
 		}
 	}
