@@ -4,7 +4,7 @@
 // # Files
 //
 //   - The backends: rfc2136.go, nsupdate.go, servers.go
-//   - Reading: read.go, transfer.go, aliases.go
+//   - Reading: read.go, transfer.go, aliases.go, serial.go
 //   - Writing: write.go, swap.go, updateright.go
 //   - The connection to one server: serverconn.go, exchange.go, serverclock.go
 package rfc2136
