@@ -72,29 +72,6 @@ func running(t *testing.T, o Options, at netip.AddrPort, n int, c rota.Check) (*
 	return p, ts
 }
 
-// runProber runs p until the test ends.
-func runProber(t *testing.T, p *Prober) {
-	t.Helper()
-	ctx, cancel := context.WithCancel(t.Context())
-	var wg sync.WaitGroup
-	wg.Go(func() { _ = p.Run(ctx) })
-	t.Cleanup(func() {
-		cancel()
-		wg.Wait()
-	})
-}
-
-func count(p *Prober, s rota.Status) (n int) {
-	for _, k := range p.Stats().Kinds {
-		for _, r := range k.Results {
-			if r.Status == s {
-				n += int(r.Count)
-			}
-		}
-	}
-	return n
-}
-
 // opinion returns the status that p reports for a target, or unknown.
 func opinion(p *Prober, t rota.Target) rota.Status {
 	if o := p.Report().Opinion(t.ID); o != nil {
