@@ -121,6 +121,7 @@ func reportOf(name string, seq uint64, s string, ts ...rota.Target) *rota.Report
 
 // An agent sends compact reports only while the node says that all nodes read them.
 func TestAgentUsesReportFormatOfNode(t *testing.T) {
+	testhelp.NoRace(t) // on a busy machine, the server would not encode so many targets within the timeout of a request
 	var targets []rota.Target
 	for i := range 25_000 {
 		targets = append(targets, target(rota.KindTCP, fmt.Sprintf("10.0.%d.%d:80", i>>8, i&255)))
