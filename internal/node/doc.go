@@ -3,7 +3,7 @@
 //
 // # Files
 //
-//   - Start, stop, and the tasks of the leader: node.go, environment.go, parts.go, leader.go
+//   - Start, stop, and the tasks of the leader: node.go, environment.go, parts.go, leader.go, temporaryfiles.go
 //   - Where events come from, and which state counts: mode.go, ownlog.go, stalls.go, states.go
 //   - Restarts and backups: restart.go, storedzones.go, backup.go, damagedfiles.go
 //   - The configuration in use, which package configfile keeps: currentconfig.go, reload.go

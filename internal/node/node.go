@@ -30,7 +30,6 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
-	"github.com/rota-dns/rota/internal/util/files"
 	"github.com/rota-dns/rota/internal/util/sandbox"
 	"github.com/rota-dns/rota/internal/witness"
 )
@@ -133,30 +132,13 @@ func newNodeIn(around environment, cfg *config.Config, log *slog.Logger) (*Node,
 	if n.mode, err = newMode(n, cfg); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(removeTemporaryFiles(n.dir), n.open(built, replica)); err != nil {
+	if err := removeTemporaryFiles(n.dir); err != nil { // they only take room, so they must not prevent a start
+		log.Warn("temporary files of an earlier process could not be removed; remove them by hand", "err", err)
+	}
+	if err := n.open(built, replica); err != nil {
 		return nil, errors.Join(err, n.close())
 	}
 	return n, nil
-}
-
-// removeTemporaryFiles removes files of a restore, a freeze or a history that was interrupted. They may be large.
-func removeTemporaryFiles(dir string) error {
-	patterns := []string{restoreFiles, FreezeFile + "-*.tmp", "." + probe.SeenFile + "*"}
-	for _, name := range []string{historyFile, incidentsFile, toldFileName, localFileName, localCopyName, answersFile, locationsFile, zonekeys.KeysFile, zonekeys.RetiredFile} {
-		patterns = append(patterns, files.TemporaryPattern(name))
-	}
-	all, err := os.ReadDir(dir)
-	for _, f := range all {
-		for _, pattern := range patterns {
-			if left, _ := filepath.Match(pattern, f.Name()); !left {
-				continue
-			}
-			if e := os.Remove(filepath.Join(dir, f.Name())); !files.IsReadOnly(e) {
-				err = errors.Join(err, e)
-			}
-		}
-	}
-	return err
 }
 
 // close closes the log and the sockets of a node that never ran.
