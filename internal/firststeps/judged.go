@@ -46,10 +46,11 @@ func Judged(gathered []Finding, report *readiness.Report) []Finding {
 }
 
 func findingOf(e readiness.Entry) Finding {
+	failsForGood := e.Counts() && e.Never
+	failsForNow := e.Counts() && !e.Never
 	f := Finding{
-		Fault: e.Counts() && e.Never, Doubt: e.Counts() && !e.Never || e.Pending,
-		NotTried: e.Result == readiness.NotTried,
-		About:    namesOf(e), Text: e.Evidence, Cure: e.Cure,
+		Fault: failsForGood, Doubt: failsForNow || e.Pending, NotTried: e.Result == readiness.NotTried,
+		About: namesOf(e), Text: e.Evidence, Cure: e.Cure,
 		Condition: e.Condition, Cause: e.Cause, Severity: e.Severity,
 	}
 	if e.Accepted {

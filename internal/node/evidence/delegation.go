@@ -60,7 +60,8 @@ func (s sighting) publishedZone(p *config.Publisher) readiness.Zone {
 // awaited returns the public servers that have never shown a write, if rota has written a fence or `rota doctor` could
 // make a change. Such a server may be a secondary that needs a few more seconds, or a copy that will never follow.
 func (z publishedZone) awaited() []witness.SeenServer {
-	if z.shared || z.Reach.Fence == "" && z.Reach.Keyed == nil {
+	canBeSettled := z.Reach.Fence != "" || z.Reach.Keyed != nil
+	if z.shared || !canBeSettled {
 		return nil
 	}
 	return only(z.related(unproven), func(s witness.SeenServer) bool { return !z.hasFence(s) })

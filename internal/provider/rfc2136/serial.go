@@ -9,8 +9,8 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// Serial returns the serial of the zone that the updates change. The query takes the way of an update and has its key,
-// so a server with views chooses the same view for both.
+// Serial returns the serial of the zone that the updates change. The query goes to the same server as an update, and is
+// signed with the same key, so a server with views chooses the same view for both.
 func (b *Backend) Serial(ctx context.Context, zone rota.Name) (uint32, error) {
 	answer, _, err := b.ask(ctx, b.writes, query(zone, rota.TypeSOA))
 	if err != nil {
