@@ -113,6 +113,34 @@ func TestAliasesAtPublishers(t *testing.T) {
 	z.becomes("A .2")
 }
 
+// An edit replaces the alias that answers, and the new alias is the standby of the other address family. The publisher has missed the failover to the
+// old alias, so it keeps its records until a configured endpoint is up.
+func TestReplacedAliasIsNotPublished(t *testing.T) {
+	z := newPlannedZone(publishtest.NewestState(t, publishtest.Service(string(publishtest.AppName), publishtest.IP1)).Up(publishtest.IP1))
+	z.Edit(publishtest.WithAliases)
+	z.Edit(func(v *rota.Service) { v.ByName = v.ByName[:1] })
+	z.AliasesUp()
+	z.becomes("A .1")
+	z.Down(publishtest.IP1)
+	z.Edit(func(v *rota.Service) {
+		*v = publishtest.Service(string(publishtest.AppName), publishtest.IP2, "2001:db8::1")
+		v.Endpoints[0].Priority = 3
+		publishtest.WithAliases(v)
+		v.ByName = v.ByName[1:]
+	})
+	if set := z.State().RecordsFor(publishtest.AppName, rota.DefaultPlace).Of(rota.TypeCNAME); !slices.Equal(set.Data(), []string{"x.test."}) {
+		t.Fatalf("rota's own name server answers %v, want the replaced alias", set.Data())
+	}
+	for _, r := range z.write().Reasons {
+		if r.Code != provider.CodeHeld {
+			t.Errorf("the plan has the fault %q", r.Text)
+		}
+	}
+	z.becomes("A .1")
+	z.AliasesUp()
+	z.becomes("CNAME y.test.")
+}
+
 func TestMoveToAnAliasIsNotHeld(t *testing.T) {
 	for _, byEdit := range []bool{false, true} {
 		z := newPlannedZone(publishtest.NewestState(t, fleet(20, nil, publishtest.IP1, publishtest.IP2)...).Up(publishtest.IP1, publishtest.IP2))

@@ -250,6 +250,10 @@ func (s *Selection) aliasRecords(v *rota.Service, format int) Records {
 	serving := s.servingAliases()
 	cname := RecordSet{Key: rota.Key{Name: s.Service, Type: rota.TypeCNAME}, TTL: v.TTL, Basis: s.Basis(v, &aliases, format)}
 	for _, m := range serving {
+		if m.Cause == CauseReplaced {
+			// Basis looks for replaced endpoints at the end of a family. Here the aliases of the other family may follow.
+			cname.Basis = BasisNeverUp
+		}
 		cname.RRs = append(cname.RRs, RR{Target: m.Alias, Weight: m.Counts(), overLimit: m.Alias != heaviest(serving).Alias})
 	}
 	var out Records
