@@ -66,7 +66,7 @@ func newFailoverCommand(ui *console, g *globals) *cobra.Command {
 			}
 			for _, s := range reply.Answers {
 				if *back && s.FailedOverTo != 0 {
-					fmt.Fprintf(b, "%s had also failed over automatically, and waits for `rota failback %s`\n", s.Service, text.ShellWord(s.Service)+here)
+					fmt.Fprintf(b, "%s stays at the standby, and waits for `rota failback %s`\n", s.Service, text.ShellWord(s.Service)+here)
 				}
 			}
 		})

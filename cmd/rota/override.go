@@ -184,7 +184,7 @@ func newFailbackCommand(ui *console, g *globals) *cobra.Command {
 	var req api.FailbackRequest
 	c := &cobra.Command{
 		Use: "failback SERVICE...", Short: "Move clients back from the standby, for services with manual failback", Args: cobra.MinimumNArgs(1),
-		Long: "Move clients back from the standby. This command is for services with `failback: manual`. The clients move as soon\nas a preferred endpoint (one with a lower priority number) is up.\n\n" +
+		Long: "Move clients back from the standby. This command is for services with `failback: manual` or `strict`. The clients\nmove as soon as a preferred endpoint (one with a lower priority number) is up.\n\n" +
 			"After the next failover, you have to run the command again. The exit code is 0 even if no service was waiting for a\n" +
 			"failback. In place of a SERVICE, you can give any MATCH." + matchHelp,
 		Example: "  rota failback www.example.org\n  rota failback site:ams --dry-run",

@@ -353,7 +353,7 @@ func (c *Collector) service(v *status.View, svc *rota.Service, disputed bool, un
 		expected, missing = expected-replicas, missing-replicas
 		w.Gauge("rota_service_unexpected_endpoints", "Endpoints that are up beyond expect_up; only with that key.", float64(len(sel.Unexpected())), "service", name)
 	}
-	if svc.Policy.Failback == rota.FailbackManual {
+	if svc.Policy.Failback.TakesPerson() {
 		w.Bool("rota_service_awaits_failback", "1 while a better priority is up again and waits for a person; only with manual failback.", sel.AwaitsFailback(), "service", name)
 	}
 	if unreachable, judged := v.UnreachableFromRegion(svc); judged {

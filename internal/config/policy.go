@@ -30,16 +30,24 @@ func againstExpectUp(r *syntax.Report, v *rota.Service, n *syntax.Node, what str
 	}
 }
 
+// againstStrictFailback refuses a service or template that is meant to run at one site, but sends clients to several.
+func againstStrictFailback(r *syntax.Report, v *rota.Service, n *syntax.Node, what string) {
+	if v.Policy.Failback.IsStrict() && hasPlace(v) {
+		r.Fail(n.Get("policy").Get("failback").PlaceOr(n.At), "remove place and give the standby priority: 2, or write failback: manual",
+			"%s: failback: strict cannot be combined with place, which lets several sites serve at the same time", what)
+	}
+}
+
 // policyFits judges the policy of a configured service by its endpoints.
 func policyFits(r *syntax.Report, v *rota.Service, n *syntax.Node, what string) {
 	if v.Policy.Balance != "" {
 		balanceFits(r, v, slices.Concat(v.Endpoints, v.ByName), n, what)
 	}
-	if v.Policy.Failback == rota.FailbackManual && !hasPlace(v) && !v.HasAliases() { // sites and aliases stand by without a priority
+	if v.Policy.Failback.TakesPerson() && !hasPlace(v) && !v.HasAliases() { // sites and aliases stand by without a priority
 		all := slices.Concat(v.Endpoints, v.ByName)
 		if len(all) > 0 && !slices.ContainsFunc(all, func(e rota.Endpoint) bool { return e.Priority != all[0].Priority }) {
 			r.Warn(n.Get("policy").Get("failback").At, "give the standby a higher number, such as priority: 2",
-				"%s: failback: manual has no effect: all endpoints have priority %d", what, all[0].Priority)
+				"%s: failback: %s has no effect: all endpoints have priority %d", what, v.Policy.Failback, all[0].Priority)
 		}
 	}
 	if v.Policy.ExpectUp == 0 || len(v.ByName) > 0 { // a host name may have any number of addresses

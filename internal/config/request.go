@@ -9,6 +9,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -212,7 +213,11 @@ var errNeedsNewerNodes = errors.New("it has keys that an older node does not kno
 // RebuildForAllNodes is Rebuild without the keys that a downgrade has removed. They also leave the text, because the older version would refuse it.
 // A definition that still needs a newer format stays as it is, with an error. A check must not lose only its monitor: it would ask the endpoint.
 func (c *Config) RebuildForAllNodes(st *state.State, a *state.Added) (*state.Added, error) {
-	next, err := c.Rebuild(withoutKeys(a, st.Revision().UnknownServiceKeys()), st.Catalog().ConfiguredServices().Service(a.Service.Name))
+	known := withoutKeys(a, st.Revision().UnknownServiceKeys())
+	if !feature.StrictFailback.In(st.Format()) {
+		known = withManualFailback(known)
+	}
+	next, err := c.Rebuild(known, st.Catalog().ConfiguredServices().Service(a.Service.Name))
 	if e := (state.Event{Added: []state.AddedChange{{Added: *next}}}); e.Format() > st.Format() {
 		return a, cmp.Or(err, errNeedsNewerNodes)
 	}
@@ -227,6 +232,19 @@ func withoutKeys(a *state.Added, paths []string) *state.Added {
 			a.Settings, a.Stamp = n.JSON(), state.Stamp{}
 		}
 	}
+	return a
+}
+
+// withManualFailback replaces failback: strict in the settings, as a downgrade has done in the service.
+func withManualFailback(a *state.Added) *state.Added {
+	n := syntax.FromJSON(a.Settings)
+	failback := n.Get("policy").Get("failback")
+	if failback == nil || failback.Text != string(rota.FailbackStrict) {
+		return a
+	}
+	failback.Text = string(rota.FailbackManual)
+	a = new(*a)
+	a.Settings, a.Stamp = n.JSON(), state.Stamp{}
 	return a
 }
 

@@ -132,6 +132,7 @@ func (b *serviceBuilder) common(v *rota.Service, n *syntax.Node, what string, at
 	v.Safety = readSafety(b.input, n.Child("safety"), v.Safety)
 	b.readMap(serviceKeys, n, v)
 	againstExpectUp(b.Report, v, n, what)
+	againstStrictFailback(b.Report, v, n, what)
 	againstBalance(b.Report, v, n, what)
 	if n.Has("check") && n.Has("checks") {
 		b.Fail(n.Get("check").PlaceOr(at), "", "%s has both check and checks", what)

@@ -164,11 +164,12 @@ var policyKeys = []field{
 		shape: word("separate", "together"), bind: to(func(p *rota.Policy) any { return &p.Families }),
 	},
 	{
-		key: "failback", doc: "automatic (default; also auto): a better priority is used as soon as it is up. manual: after a failover, not before rota failback.",
-		shape: word("automatic", "auto", "manual"),
+		key: "failback", doc: "automatic (default; also auto): a better priority is used as soon as it is up. " +
+			"manual: after a failover, not before rota failback, unless no standby is up. strict: never before rota failback.",
+		shape: word("automatic", "auto", "manual", "strict"),
 		bind: by(func(_ *scope, n *syntax.Node, p *rota.Policy) {
-			if n.Text == string(rota.FailbackManual) {
-				p.Failback = rota.FailbackManual
+			if f := rota.Failback(n.Text); f == rota.FailbackManual || f == rota.FailbackStrict {
+				p.Failback = f
 			}
 		}, func(p *rota.Policy) any { return string(p.Failback) }),
 	},

@@ -100,6 +100,9 @@ func (j *faultJudge) canReplace(a *watchedAnswer, dead string) bool {
 		return false
 	}
 	up := slices.DeleteFunc(slices.Clone(a.endpoints), func(e string) bool { return e == dead || j.mayCountAsDown(a, e) })
+	if a.strict { // only a worse priority may take over
+		return slices.ContainsFunc(up, func(e string) bool { return slices.Index(a.endpoints, e) > slices.Index(a.endpoints, dead) })
+	}
 	return len(up) == len(a.endpoints)-1 || a.priorities && len(up) > 0
 }
 
@@ -187,7 +190,7 @@ func (j *faultJudge) whyWrongHold(a *watchedAnswer, got []string) string {
 	atMain, held, failed := slices.Contains(got, mainDB), !a.heldFor.IsZero(), j.lastFailure(a, mainDB)
 	a.standbyHeld = held && a.standbyHeld || slices.Contains(got, thirdDB) && j.lastFailure(a, standbyDB).last.After(j.agreed)
 	noStandby := func(isDown func(endpoint string) bool) bool {
-		return isDown(thirdDB) && (a.standbyHeld || isDown(standbyDB))
+		return !a.strict && isDown(thirdDB) && (a.standbyHeld || isDown(standbyDB))
 	}
 	leaderHasNoOther := noStandby(func(e string) bool { return j.leaderDown[e].last.After(a.heldFor.Add(-maxOldVote)) })
 	a.wasHeld, a.forgot = a.wasHeld || held, a.forgot || j.c.mode == modeLease && j.isUnled(a, 0) && a.node == j.c.leader()

@@ -14,6 +14,7 @@ services:
   pool.lb.test: {endpoints: [192.0.2.11, 192.0.2.12, 192.0.2.13], check: "tcp://{}:80", publish: dns, policy: {without_leader: failover}}
   db.lb.test: {` + databases + `, policy: {failback: manual}}
   ledger.lb.test: {` + databases + `, policy: {failback: manual, without_leader: failover}}
+  vault.lb.test: {` + databases + `, policy: {failback: strict}}
   orders.lb.test: {endpoints: [192.0.2.31, 192.0.2.32, 192.0.2.33], publish: dns}
   edited.lb.test: {endpoints: [` + firstEdited + `], publish: dns}
 `
@@ -33,6 +34,7 @@ type faultService struct {
 	endpoints   []string
 	priorities  bool // each endpoint has its own, the best one first
 	manual      bool // its failback
+	strict      bool // with manual: no failure ends the hold
 	needsLeader bool // for a failover
 }
 
@@ -42,6 +44,7 @@ var (
 		{name: "pool", endpoints: []string{poolHost, "192.0.2.12", "192.0.2.13"}},
 		{name: "db", endpoints: []string{mainDB, standbyDB, thirdDB}, priorities: true, manual: true, needsLeader: true},
 		{name: "ledger", endpoints: []string{mainDB, standbyDB, thirdDB}, priorities: true, manual: true},
+		{name: "vault", endpoints: []string{mainDB, standbyDB, thirdDB}, priorities: true, manual: true, strict: true, needsLeader: true},
 		{name: "orders", endpoints: []string{"192.0.2.31", "192.0.2.32", "192.0.2.33"}},
 		{name: "edited"},
 	}

@@ -246,7 +246,7 @@ func (r *faultRun) endOutages() {
 		}
 	}
 	r.requests.Wait()
-	for _, name := range []string{"db", "ledger"} {
+	for _, name := range []string{"db", "ledger", "vault"} {
 		r.judge.failbacks = append(r.judge.failbacks, &givenOrder{value: name, sent: time.Now(), accepted: true})
 	}
 	r.orderInCalm(last, "POST failback", api.FailbackRequest{Services: []string{mainDB}})

@@ -212,7 +212,24 @@ func (w *faultWorld) update() {
 		if falls || stays {
 			w.leaderDown.note(e)
 			w.anyDown.note(e)
+		} else if recent > 0 && w.mayBeTied() {
+			w.noteDispute(e)
 		}
+	}
+}
+
+// mayBeTied reports whether one vote may be half of those that count: with two nodes, or while others are left out.
+func (w *faultWorld) mayBeTied() bool {
+	abstained := func(m *quickNode) bool { return within(maxOldVote, w.machines[m].abstained) }
+	leftOut := !w.isCalm(time.Now().Add(-maxOldVote)) || slices.ContainsFunc(w.c.nodes, abstained)
+	return len(w.c.nodes) == 2 || leftOut
+}
+
+// noteDispute lets clients leave an endpoint. Of the services at the databases, only ledger does not wait for a person.
+func (w *faultWorld) noteDispute(endpoint string) {
+	w.anyDown.note(endpoint)
+	if !slices.Contains([]string{mainDB, standbyDB, thirdDB}, endpoint) {
+		w.leaderDown.note(endpoint)
 	}
 }
 

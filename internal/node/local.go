@@ -119,7 +119,7 @@ func (l *localDecider) decide(change func()) (wake time.Time) {
 	if l.stalled = !since.IsZero(); l.stalled {
 		in.StalledSince, l.confirmation = in.Now.Add(-time.Since(since)), confirmation{}
 	} else {
-		in.Confirmed = l.confirmation.covers(l.local.Disputed(), in.Committed)
+		in.Confirmed = l.confirmation.covers(l.local.Differing(), in.Committed)
 	}
 	wake = l.local.Next(in)
 	l.use(l.local.State(), in)

@@ -156,7 +156,7 @@ func (s *localSync) nextOrder() time.Time {
 func (s *localSync) confirm(ctx context.Context) {
 	l := s.local
 	l.mu.Lock()
-	needed, targets := l.local.NeedsConfirmation(l.clock.Now().Add(2*localEvery)), l.local.Disputed()
+	needed, targets := l.local.NeedsConfirmation(l.clock.Now().Add(2*localEvery)), l.local.Differing()
 	l.mu.Unlock()
 	if !needed {
 		return

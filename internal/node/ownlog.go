@@ -145,6 +145,7 @@ func (own *ownLog) makeParts() {
 		leadingTerm: &n.leadingTerm, decisionsChanged: changed, sites: &own.vantages.sites, inbox: cluster.NewInbox(raft, nil), selfReports: cluster.NewSelfReports(raft),
 	}
 	own.pairing = &pairing{raft: raft, net: own.net, current: current, local: n.local, report: n.probing.ownReport, decisionsChanged: changed}
+	own.pairing.startedAlone = func() bool { return n.mode.contact().StartedAlone() }
 	own.publishing = &publishing{
 		log: log, raft: raft, current: current, members: own.members, clustered: clustered, storage: own.storage, freeze: n.freeze, clock: n.clock,
 		selfCheck: n.selfCheck, leads: n.Leads, decisionsChanged: changed, previousNames: previousNodeNames(raft), pairing: own.pairing,

@@ -40,6 +40,7 @@ type pairing struct {
 	local            *localDecider
 	report           func() *rota.Report
 	decisionsChanged *lifecycle.Signal
+	startedAlone     func() bool // as in publish.Findings
 
 	settled        atomic.Bool               // this node leads, and neither of the two decides alone
 	withdrawnUntil atomic.Pointer[time.Time] // the leader gives no permit, because a third node is about to vote
@@ -100,7 +101,8 @@ func (p *pairing) findings() (publish.Findings, bool) {
 		return publish.Findings{}, false
 	}
 	since := p.local.stalledSince() // a copy also outlasts the stall, and a restart
-	return publish.Findings{State: c.state, Report: p.report()}, !since.IsZero() && time.Since(since) >= leader.LocalAfter
+	f := publish.Findings{State: c.state, Report: p.report(), StartedAlone: p.startedAlone()}
+	return f, !since.IsZero() && time.Since(since) >= leader.LocalAfter
 }
 
 func (p *pairing) isAlone() bool {

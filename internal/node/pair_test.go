@@ -42,6 +42,8 @@ type quickPair struct {
 	aloneWrites atomic.Int64
 	unreliable  atomic.Bool // writes take a second, and each third answer is lost
 	writes      atomic.Int64
+	vaultHeld   atomic.Bool // the service of withVault has failed over, and nobody has ordered a failback
+	failsBack   atomic.Bool // a person is doing that
 }
 
 func inPair(t *testing.T, bind, text string, test func(*quickPair)) {
@@ -75,6 +77,11 @@ func (p *quickPair) write(ctx context.Context, from *quickNode, b provider.Batch
 	}
 	if slices.ContainsFunc(b.Changes, func(c rota.Change) bool { return len(c.New.Data) == 0 }) {
 		p.t.Errorf("%s empties a name: %v", from.name, b.Changes)
+	}
+	if vault := p.serversOf("vault"); strings.Contains(vault, "1") && p.vaultHeld.Load() {
+		p.t.Errorf("%s ends a strict hold", from.name)
+	} else if vault == "2" {
+		p.vaultHeld.Store(!p.failsBack.Load())
 	}
 	if p.writes.Add(1)%3 == 0 && p.unreliable.Load() {
 		return n, &provider.Reason{Code: provider.CodeServfail, Transient: true, InDoubt: true, Text: "no answer"}
@@ -213,7 +220,7 @@ func TestPairWithoutItsLine(t *testing.T) {
 		p.cutLine()
 		time.Sleep(30 * time.Second)
 		p.keeps(pairIsWell, time.Minute)
-		p.says(p.b, "the other node has written 192.0.2.1, so it counts as up until")
+		p.says(p.b, "b cannot reach 192.0.2.1, but the other node could at")
 		p.setStatus(rota.Down, mainSite)
 		p.gets("both=2 main=2 db=1", time.Minute)
 		p.keeps("both=2 main=2 db=1", 150*time.Second)
@@ -260,6 +267,9 @@ func TestPairExplainsAnOrderAtTheOtherNode(t *testing.T) {
 		p.drainHere(p.b, "db.example.test/"+mainSite)
 		time.Sleep(20 * time.Second)
 		p.keeps("both=12 main=1 db=2", 0)
+		p.says(p.a, "only the connection between the nodes is down")
+		p.b.kill()
+		time.Sleep(3 * time.Minute) // the other node no longer writes
 		p.says(p.a, "this name can only be changed manually in bind")
 	})
 }

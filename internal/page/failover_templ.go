@@ -134,7 +134,7 @@ func failoverPart(f *frame, p *service) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = sentence("The service has the setting `failback: manual`, so clients stay at the standby until you fail back. `rota failover --back` does not move them.").Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = sentence("The `failback` setting of the service is not automatic, so clients stay at the standby until you fail back. `rota failover --back` does not move them.").Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}

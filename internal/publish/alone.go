@@ -2,9 +2,11 @@ package publish
 
 import (
 	"fmt"
+	"iter"
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -30,6 +32,9 @@ func AloneReadEvery(gap, readEvery time.Duration, zones int) time.Duration {
 type Findings struct {
 	State  *state.State // its local copy
 	Report *rota.Report // its own
+
+	// StartedAlone means that the process has never had a leader, so what it finds in the DNS may be very old.
+	StartedAlone bool
 }
 
 // ofService returns the endpoints of a service that the node itself finds up, and those whose health it has only from the last leader.
@@ -59,11 +64,16 @@ type aloneMemory struct {
 	doubled   int  // how often the wait was doubled
 	expired   bool // a wait has ended, and no other has begun
 
-	seen     index                // the DNS after the last read or own write; nil: not read yet
-	vouched  map[record]time.Time // until when records of the other node count as up
-	planned  map[rota.Name]aloneChange
-	written  map[rota.Name]aloneWrite
-	selected *state.State // for State.SelectForDNS
+	seen        index                // the DNS after the last read or own write; nil: not read yet
+	vouched     map[record]time.Time // until when records of the other node count as up
+	removed     map[record]bool      // by the other node, and not in the DNS since
+	assumed     bool                 // seen is not from a read
+	unexplained bool                 // the first read had the fence of a leader, and desire has not seen it yet
+	undated     map[record]bool      // vouched records that were already there at the first read
+	signs       map[netip.Addr]rota.SignOfLife
+	planned     map[rota.Name]aloneChange
+	written     map[rota.Name]aloneWrite
+	selected    *state.State // for State.SelectForDNS
 }
 
 // changeCause says why a node would change a name.
@@ -92,7 +102,14 @@ type aloneWrite struct {
 
 // newAloneMemory returns the memory for a zone that both nodes read so often.
 func newAloneMemory(readEvery time.Duration) *aloneMemory {
-	return &aloneMemory{firstWait: max(shortestWait, 2*readEvery), vouched: map[record]time.Time{}, written: map[rota.Name]aloneWrite{}}
+	return &aloneMemory{
+		firstWait: max(shortestWait, 2*readEvery),
+		vouched:   map[record]time.Time{},
+		removed:   map[record]bool{},
+		undated:   map[record]bool{},
+		signs:     map[netip.Addr]rota.SignOfLife{},
+		written:   map[rota.Name]aloneWrite{},
+	}
 }
 
 // assumeCommitted is called before observe if the other node has written the fence alone. At the first read, as after a restart, all that differs from
@@ -101,7 +118,7 @@ func (m *aloneMemory) assumeCommitted(wants []selection.Want) {
 	if m.seen != nil {
 		return
 	}
-	m.seen = index{}
+	m.seen, m.assumed = index{}, true
 	for _, w := range wants {
 		m.seen[w.Set.Key()] = w.Set
 	}
@@ -109,10 +126,14 @@ func (m *aloneMemory) assumeCommitted(wants []selection.Want) {
 
 // observe takes in a read of the zone. byOther says that somebody else has written the fence.
 func (m *aloneMemory) observe(have index, byOther bool, now time.Time) {
-	before := m.seen
+	before, isFirst := m.seen, m.assumed
+	m.assumed = false
+	m.unexplained = m.unexplained || before == nil && byOther
+	maps.DeleteFunc(m.removed, func(r record, _ bool) bool { return have.holds(r) })
 	if m.seen = maps.Clone(have); before == nil || !byOther {
 		return
 	}
+	m.noteRemovals(before, have)
 	for k, set := range have {
 		c := rota.Change{Old: before[k], New: set}
 		if !isAnswer(k.Type) || len(c.Added())+len(c.Removed()) == 0 {
@@ -124,11 +145,32 @@ func (m *aloneMemory) observe(have index, byOther bool, now time.Time) {
 		// The writer has found up all that it added, and else at least one of those that it left.
 		for _, data := range firstWithData(c.Added(), set.Data) {
 			m.vouched[record{k, data}] = now.Add(m.firstWait << m.doubled)
+			m.undated[record{k, data}] = isFirst
 		}
 		if w, ok := m.written[k.Name]; ok && !w.replaced {
 			w.replaced, w.undone = true, (w.undone+1)*rota.OneIf(now.Sub(w.at) < m.firstWait)
 			m.written[k.Name] = w
 		}
+	}
+}
+
+// noteRemovals notes the records that the other node has removed between two reads.
+func (m *aloneMemory) noteRemovals(before, have index) {
+	for k, set := range before {
+		for _, data := range set.Data {
+			if r := (record{k, data}); isAnswer(k.Type) && !have.holds(r) {
+				m.removed[r] = true
+			}
+		}
+	}
+}
+
+// noteMissing counts the committed records that the DNS lacks as removed by the other node. A node behind a firewall can
+// win an election and take the fence, but it gets no votes, and soon decides alone again without its former memory.
+func (m *aloneMemory) noteMissing(committed []selection.Want, have index) {
+	m.unexplained = false
+	for _, r := range addedRecords(committed, have) {
+		m.removed[r] = true
 	}
 }
 
@@ -171,13 +213,23 @@ type aloneService struct {
 
 // addressesOf returns the endpoints to which a record leads.
 func addressesOf(v *rota.Service, data string) (out []netip.Addr) {
-	a, _ := netip.ParseAddr(data) // a CNAME has none
-	for i := range v.Endpoints {
-		if e := &v.Endpoints[i]; e.Alias && string(e.Name) == data || !e.Alias && e.Address == a {
-			out = append(out, e.Address)
-		}
+	for e := range endpointsOf(v, data) {
+		out = append(out, e.Address)
 	}
 	return out
+}
+
+func endpointsOf(v *rota.Service, data string) iter.Seq[*rota.Endpoint] {
+	a, _ := netip.ParseAddr(data) // a CNAME has none
+	return func(yield func(*rota.Endpoint) bool) {
+		for i := range v.Endpoints {
+			e := &v.Endpoints[i]
+			matches := e.Alias && string(e.Name) == data || !e.Alias && e.Address == a
+			if matches && !yield(e) {
+				return
+			}
+		}
+	}
 }
 
 func (s *aloneService) findsUp(data string) bool {
@@ -194,6 +246,10 @@ func (m *aloneMemory) desire(d desire, f Findings, have index, now time.Time) de
 			services = append(services, s)
 		}
 	}
+	if m.unexplained {
+		m.noteMissing(d.wants, have)
+	}
+	m.noteSigns(services, f.StartedAlone, now)
 	m.endWaits(services, now)
 	d.alone, d.unconfirmed = &aloneDesire{waits: map[rota.Name]string{}}, map[rota.Name][]netip.Addr{}
 	working, ends := map[rota.Name][]netip.Addr{}, m.waitEnds().UTC().Format(time.TimeOnly)
@@ -202,7 +258,9 @@ func (m *aloneMemory) desire(d desire, f Findings, have index, now time.Time) de
 		for _, r := range s.records {
 			_, vouched := m.vouched[r]
 			if vouched {
-				d.alone.waits[s.Name] = fmt.Sprintf("the other node has written %s, so it counts as up until %s UTC", r.data, ends)
+				d.alone.waits[s.Name] = fmt.Sprintf(
+					"the other node has written %s, so it counts as up until %s UTC; if it is down, `%s` ends the wait",
+					r.data, ends, selection.DrainHere(strings.TrimSuffix(r.data, ".")))
 			}
 			if vouched || s.findsUp(r.data) {
 				working[s.Name] = append(working[s.Name], addressesOf(s.Service, r.data)...)
@@ -215,6 +273,34 @@ func (m *aloneMemory) desire(d desire, f Findings, have index, now time.Time) de
 		m.planService(d, s, have)
 	}
 	return d
+}
+
+// noteSigns notes the addresses that the other node has written although this node does not find them up. A sign stays
+// when its record leaves the DNS, because it also tells about other services at that address.
+func (m *aloneMemory) noteSigns(services []*aloneService, startedAlone bool, now time.Time) {
+	ends := m.waitEnds()
+	for _, s := range services {
+		for i := range s.Endpoints {
+			e := &s.Endpoints[i]
+			r := record{rota.Key{Name: s.Name, Type: rota.AddressType(e.Address)}, e.Address.String()}
+			until, vouched := m.vouched[r]
+			if !vouched || startedAlone && m.undated[r] {
+				continue
+			}
+			sign := m.signs[e.Address]
+			switch {
+			case slices.Contains(s.up, e.Address):
+				delete(m.signs, e.Address)
+			case until.After(now) && ends.After(sign.Until):
+				m.signs[e.Address] = rota.SignOfLife{Address: e.Address, Site: e.Site, Seen: now, Until: ends}
+			}
+		}
+	}
+}
+
+// signsOfLife returns the signs, sorted by address. They may be out of date.
+func (m *aloneMemory) signsOfLife() []rota.SignOfLife {
+	return slices.SortedFunc(maps.Values(m.signs), func(a, b rota.SignOfLife) int { return a.Address.Compare(b.Address) })
 }
 
 // endWaits keeps only the waits for records that are in the DNS, and that this node does not find up. So a failure that it sees later counts at once.
@@ -238,6 +324,8 @@ func (m *aloneMemory) planService(d desire, s *aloneService, have index) {
 	wants := s.wants(d, have)
 	change, removes := s.change(d, wants, have)
 	last, wrote := m.written[s.Name]
+	added := addedRecords(wants, have)
+	endsStrictHold := s.Policy.Failback.IsStrict() && hasBetterPriority(s.Service, added, s.records)
 	switch better := change.cause == causeBetter; {
 	case change.cause == causeNone:
 		if last.replaced { // both agree
@@ -245,14 +333,63 @@ func (m *aloneMemory) planService(d desire, s *aloneService, have index) {
 		}
 	case better && s.hasForeignRecord():
 		d.alone.waits[s.Name] = "it has a record that is not in the configuration"
-	case better && removes && (!wrote || last.replaced) && s.mayBeHeld(d.state):
+	case (better && removes || endsStrictHold) && (!wrote || last.replaced) && s.mayBeHeld(d.state):
 		d.alone.waits[s.Name] = "it has failed over, and only a person moves it back"
+	case better && s.findsAnswerUp() && m.putsBack(d.state, s, added):
+		d.alone.waits[s.Name] = "the other node has removed an address that it finds down, and the answer works without that address"
 	case change.cause != causeFailure && last.aloneChange == change && last.undone > rota.OneIf(change.cause == causeOrder):
 		// Health does not explain that, because the other node counts what this one writes as up. An order is repeated once, so it wins.
 		d.alone.waits[s.Name] = "the other node has undone the change: it may have other orders"
 	default:
 		m.planned[s.Name], d.alone.wants = change, append(d.alone.wants, wants...)
 	}
+}
+
+// addedRecords returns the addresses and aliases in wants that the DNS lacks.
+func addedRecords(wants []selection.Want, have index) (out []record) {
+	for _, w := range wants {
+		for _, data := range w.Set.Data {
+			if r := (record{w.Set.Key(), data}); !w.Derived && !have.holds(r) {
+				out = append(out, r)
+			}
+		}
+	}
+	return out
+}
+
+// hasBetterPriority reports whether one of the added records leads to a better priority than all present ones. That is a
+// failback.
+func hasBetterPriority(v *rota.Service, added, present []record) bool {
+	best := func(records []record) (priority uint16, found bool) {
+		for _, r := range records {
+			for e := range endpointsOf(v, r.data) {
+				if !found || e.Priority < priority {
+					priority, found = e.Priority, true
+				}
+			}
+		}
+		return priority, found
+	}
+	next, adds := best(added)
+	now, answers := best(present)
+	return adds && answers && next < now
+}
+
+// findsAnswerUp reports whether the DNS has records of the service, and this node finds all of them up.
+func (s *aloneService) findsAnswerUp() bool {
+	return len(s.records) > 0 && !slices.ContainsFunc(s.records, func(r record) bool { return !s.findsUp(r.data) })
+}
+
+// putsBack reports whether one of the added records was removed by the other node. A node sees its own machine from inside,
+// so the other node may be right although this node finds the address up. An address that a person forces up is exempt.
+func (m *aloneMemory) putsBack(st *state.State, s *aloneService, added []record) bool {
+	isForced := func(a netip.Addr) bool {
+		o := st.Override(rota.EndpointID{Service: s.Name, Address: a})
+		return st.IsActive(o, st.At()) && o.Action == rota.ActionForceUp
+	}
+	return slices.ContainsFunc(added, func(r record) bool {
+		return m.removed[r] && !slices.ContainsFunc(addressesOf(s.Service, r.data), isForced)
+	})
 }
 
 // wants returns the wanted records as far as a node may write them alone: it adds only what it finds up, and changes an RRset only if the new one,
@@ -318,7 +455,7 @@ func (s *aloneService) hasForeignRecord() bool {
 
 // mayBeHeld reports whether the other node may have a hold of manual failback of which this one knows nothing.
 func (s *aloneService) mayBeHeld(st *state.State) bool {
-	return s.Policy.Failback == rota.FailbackManual && st.Selection(s.Name).FailedOverTo() == 0 && st.Committed().Selection(s.Name).FailedOverTo() == 0
+	return s.Policy.Failback.TakesPerson() && st.Selection(s.Name).FailedOverTo() == 0 && st.Committed().Selection(s.Name).FailedOverTo() == 0
 }
 
 // toChange returns the desire for only the services that may change.

@@ -20,11 +20,17 @@ func (d desire) keepWorking(name rota.Name, held, wanted []rota.RRset) (now []ro
 		return wanted, nil
 	}
 	v, records := d.state.Service(name), indexOf(held).answerOf(name)
-	if v == nil || len(records) == 0 || slices.ContainsFunc(records, func(r record) bool {
+	if v == nil || len(records) == 0 {
+		return wanted, nil
+	}
+	mustGo := func(r record) bool {
 		confirmed := func(a netip.Addr) bool { return !slices.Contains(d.unconfirmed[name], a) } // an old verdict is no failure
 		addresses := addressesOf(v, r.data)
 		return len(addresses) == 0 || slices.ContainsFunc(addresses, confirmed) && causeToRemove(d.state, v, r.data) != causeBetter
-	}) {
+	}
+	// A strict hold may be on its way, and it also keeps a standby that has failed.
+	mayEndStrictHold := v.Policy.Failback.IsStrict() && hasBetterPriority(v, indexOf(wanted).answerOf(name), records)
+	if slices.ContainsFunc(records, mustGo) && !mayEndStrictHold {
 		return wanted, nil
 	}
 	for _, c := range rota.Diff(held, wanted) {

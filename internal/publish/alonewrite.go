@@ -178,6 +178,7 @@ func (z *zone) aloneDesire(d desire, have provider.Reading) desire {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	z.status.Waits, z.alone.desired = d.alone.waits, new(d)
+	z.status.SignsOfLife = z.alone.signsOfLife()
 	return d
 }
 

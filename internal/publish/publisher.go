@@ -601,6 +601,8 @@ type ZoneStatus struct {
 
 	Unmanaged []rota.RRset         `json:"-"` // as in ZonePlan, sorted by name; do not change it
 	Waits     map[rota.Name]string `json:"-"` // without a leader: why names keep records that this node would change; do not change it
+
+	SignsOfLife []rota.SignOfLife `json:"-"` // without a leader; do not change it
 }
 
 // Status returns the present status. After its term it says nothing about the DNS: another leader may have changed that since.

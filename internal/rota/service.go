@@ -62,7 +62,7 @@ func (v *Service) HasSpill() bool { return v.IsPlaced() && v.Policy.SpillAbove >
 
 // FailsOverLocally reports whether a node that cannot commit may change its answer without a person.
 func (p Policy) FailsOverLocally() bool {
-	return p.WithoutLeader == WithoutLeaderFailover || p.WithoutLeader == "" && p.Failback != FailbackManual
+	return p.WithoutLeader == WithoutLeaderFailover || p.WithoutLeader == "" && !p.Failback.TakesPerson()
 }
 
 // IsPlaced reports whether the answer depends on the place of the client.
@@ -134,8 +134,11 @@ func (v *Service) Contradictions() []error {
 	if d := v.Policy.SlowStart; d != 0 && (d < MinSlowStart || d > MaxSlowStart) {
 		bad("slow_start %v: want 0, or %v to %v", d, MinSlowStart, MaxSlowStart)
 	}
-	if f := v.Policy.Failback; f != FailbackAutomatic && f != FailbackManual {
-		bad("failback %q: want manual, or nothing", f)
+	if f := v.Policy.Failback; f != FailbackAutomatic && f != FailbackManual && f != FailbackStrict {
+		bad("failback %q: want manual, strict, or nothing", f)
+	}
+	if v.Policy.Failback.IsStrict() && v.IsPlaced() {
+		bad("failback strict cannot be combined with place")
 	}
 	if w := v.Policy.WithoutLeader; w != "" && w != WithoutLeaderFailover && w != WithoutLeaderKeep {
 		bad("without_leader %q: want failover or keep", w)

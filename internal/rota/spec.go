@@ -220,8 +220,15 @@ type Failback string
 // The values of Failback.
 const (
 	FailbackAutomatic Failback = ""
-	FailbackManual    Failback = "manual" // after EventFailback
+	FailbackManual    Failback = "manual" // after EventFailback, or when no standby can serve
+	FailbackStrict    Failback = "strict" // only after EventFailback
 )
+
+// TakesPerson reports whether a failover begins a hold, which EventFailback ends.
+func (f Failback) TakesPerson() bool { return f != FailbackAutomatic }
+
+// IsStrict reports whether held endpoints stay out of the answer even if no other endpoint works.
+func (f Failback) IsStrict() bool { return f == FailbackStrict }
 
 // Policy says which of the serving endpoints an answer has.
 type Policy struct {
@@ -304,8 +311,8 @@ func (s Spec) VantageErrors() []error {
 // maxTTL is the largest TTL in seconds (RFC 2181 §8).
 const maxTTL = 1<<31 - 1
 
-// WithoutLeader says what a node that cannot commit does with a service. Empty: WithoutLeaderKeep with FailbackManual, because
-// such a service must not run at two sites; otherwise WithoutLeaderFailover.
+// WithoutLeader says what a node that cannot commit does with a service. Empty: WithoutLeaderKeep if the failback
+// takes a person, because such a service must not run at two sites; otherwise WithoutLeaderFailover.
 type WithoutLeader string
 
 // The values of Policy.WithoutLeader.

@@ -95,6 +95,10 @@ type Verdict struct {
 	// UnreachableFrom has the sites whose Site.Vantages agree that the target is down, although it is up.
 	UnreachableFrom []string `json:"unreachable_from,omitempty"`
 
+	// Disputed means that half of the votes say up and the other half down, for longer than in an ordinary failure.
+	// Status is then still what a quorum said last.
+	Disputed bool `json:"disputed,omitempty"`
+
 	// Awaited means that an endpoint that is out must wait until this target is up: the target was down before it became unknown, or its check
 	// replaced one that was down. Other targets without a result do not delay an endpoint.
 	Awaited bool `json:"awaited,omitempty"`

@@ -47,7 +47,7 @@ func (o *Outage) eventsFor(s Step, ids []rota.EndpointID) (out []state.Event) {
 	case Failback:
 		var names []rota.Name
 		for _, id := range ids {
-			if o.state.Service(id.Service).Policy.Failback == rota.FailbackManual {
+			if o.state.Service(id.Service).Policy.Failback.TakesPerson() {
 				names = append(names, id.Service)
 			}
 		}

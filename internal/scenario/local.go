@@ -58,7 +58,7 @@ func (v *vantage) decideLocally() {
 	in := leader.LocalInput{Committed: v.state, Report: v.ownReport(), StalledSince: v.stalledSince, Now: r.Now(), EventTime: r.Now()}
 	if v.stalledSince.IsZero() && r.term != nil {
 		confirmed := leader.NewBallot(r.state, r.reportsAtLeader(), r.Now()).Confirmed()
-		in.Confirmed = !slices.ContainsFunc(v.local.Disputed(), func(id rota.TargetID) bool { return !confirmed(id) })
+		in.Confirmed = !slices.ContainsFunc(v.local.Differing(), func(id rota.TargetID) bool { return !confirmed(id) })
 	}
 	wake := v.local.Next(in)
 	if _, waits := v.local.Proposal(v.state, r.Now()); waits && v.stalledSince.IsZero() {

@@ -86,6 +86,11 @@ type keeper struct {
 
 // deadAnswer returns what clients of a service get although it fails its checks, or nil.
 func (v *View) deadAnswer(svc *rota.Service, sel *selection.Selection) *deadAnswer {
+	return v.deadAnswerExcept(svc, sel, v.isBehindBrokenLine)
+}
+
+// deadAnswerExcept is deadAnswer without the endpoints that mayWork names. mayWork may be nil.
+func (v *View) deadAnswerExcept(svc *rota.Service, sel *selection.Selection, mayWork func(*rota.Service, *rota.Endpoint) bool) *deadAnswer {
 	var d *deadAnswer
 	var wanted []netip.Addr
 	var others []*rota.Endpoint
@@ -110,6 +115,9 @@ func (v *View) deadAnswer(svc *rota.Service, sel *selection.Selection) *deadAnsw
 			if seen {
 				others = append(others, e)
 			}
+			continue
+		}
+		if mayWork != nil && mayWork(svc, e) {
 			continue
 		}
 		var k keeper
@@ -180,6 +188,9 @@ func (v *View) keeperInSelection(svc *rota.Service, sel *selection.Selection, pa
 		k.why, k.advice = "the check "+f.check.Name+" is on trial", "No endpoint has passed this check since it was added or changed. If the check is wrong, correct it and reload."
 	case v.whyWaits(svc, m) != "":
 		k.why = v.whyWaits(svc, m)
+	case sel.OnlyHeldAreUp():
+		k.why, k.advice = "the standby is down, and failback: strict keeps clients from the former main server", strictAdvice(svc)
+		k.next = "rota explain " + text.ShellWord(svc.Name.Short()) // no command is right without a look at the data
 	case p != nil && p.Up == 0 && p.Drained > 0:
 		k.why, k.next, k.ends = "the endpoints that are up are drained", "rota ready "+text.ShellWord(svc.Name.Short())+" --everyone", true
 	case p != nil && p.Up == 0:
@@ -299,7 +310,7 @@ func (v *View) OnlyDead(ids []rota.EndpointID) []rota.EndpointID {
 			continue
 		}
 		seen[id.Service] = true
-		if svc, sel := v.State.Service(id.Service), v.State.Selection(id.Service); sel != nil && (sel.Panic() != nil || v.deadAnswer(svc, sel) != nil) {
+		if svc, sel := v.State.Service(id.Service), v.State.Selection(id.Service); sel != nil && (sel.Panic() != nil || v.deadAnswerExcept(svc, sel, nil) != nil) {
 			for _, a := range v.drainable(svc, sel) {
 				dead[rota.EndpointID{Service: id.Service, Address: a}] = true
 			}

@@ -28,7 +28,7 @@ func (v *View) FailedBack(then *View, n rota.Name) FailedBack {
 	sel := st.Selection(n)
 	better, _ := failoverOf(st, st.Service(n), sel).Words()
 	switch {
-	case st.Service(n).Policy.Failback != rota.FailbackManual:
+	case !st.Service(n).Policy.Failback.TakesPerson():
 		out.Text = "nothing was waiting, because its failback is automatic"
 	case sel == nil || sel.FailedOverTo() == 0:
 		out.Text = "nothing was waiting; " + get
@@ -110,6 +110,11 @@ func failbackNote(s *ServiceView, written bool) string {
 		return fmt.Sprintf("some clients have failed over to %s, and stay there until you run %s", standby, command)
 	}
 	return fmt.Sprintf("%s (%s); this lasts until you run %s", standbyText("the service", written), standby, command)
+}
+
+// strictAdvice says what to do if a strict hold keeps clients at a standby that is down.
+func strictAdvice(svc *rota.Service) string {
+	return "Repair the standby. Run `rota failback " + text.ShellWord(svc.Name.Short()) + "` only if the former main server has the current data."
 }
 
 // EndCommand returns the command that ends an override.

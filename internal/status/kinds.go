@@ -20,6 +20,7 @@ const (
 	problemDegraded    = "degraded"
 	problemHeld        = "held"
 	problemFailback    = "failback"
+	problemReturned    = "returned"
 	problemUnready     = "unready"
 	problemSilent      = "silent"
 	problemNode        = "node"
@@ -100,6 +101,10 @@ var kinds = []Kind{
 	{
 		Name: problemFailback, Level: LevelWarning, Scope: ScopeServices, On: []string{"failback_waits"},
 		Title: "a failback is waiting", Is: "is waiting for a manual failback", Was: "was waiting for a manual failback",
+	},
+	{
+		Name: problemReturned, Level: LevelWarning, Scope: ScopeServices, On: []string{"failback_waits", "service_degraded"},
+		Title: "clients have returned without a failback", Is: "has failed back without a person", Was: "had failed back without a person",
 	},
 	{
 		Name: problemUnready, Level: LevelWarning, Scope: ScopeServices, On: []string{"failover_not_ready"}, Patience: 3 * time.Minute,

@@ -128,7 +128,7 @@ func (v *View) whyWaits(svc *rota.Service, m *selection.Candidate) string {
 	case svc.Policy.WithoutLeader == rota.WithoutLeaderKeep:
 		return "no leader decides, and the service has without_leader: keep"
 	case !svc.Policy.FailsOverLocally():
-		return "no leader decides, and the service has failback: manual"
+		return "no leader decides, and the service has failback: " + string(svc.Policy.Failback)
 	}
 	return "this node decides alone, and finds no other endpoint up"
 }

@@ -21,7 +21,7 @@ func (in *situation) policyProblems(services iter.Seq[*rota.Service]) []Finding 
 	var waiting []rota.Name
 	var since time.Time
 	for svc := range services {
-		if svc.Policy.Failback != rota.FailbackManual && svc.Policy.ExpectUp == 0 {
+		if !svc.Policy.Failback.TakesPerson() && svc.Policy.ExpectUp == 0 {
 			continue
 		}
 		sel := in.state.Selection(svc.Name)
@@ -30,6 +30,9 @@ func (in *situation) policyProblems(services iter.Seq[*rota.Service]) []Finding 
 		}
 		if sel.AwaitsFailback() {
 			waiting, since = append(waiting, svc.Name), laterOf(since, waitsSince(in.state, svc))
+		}
+		if at := in.state.YieldedAt(svc.Name); !at.IsZero() && in.now.Sub(at) < returnedLasts {
+			out = append(out, returnedProblem(in.view, svc, at))
 		}
 		name := svc.Name.Short()
 		p := Problem{Subject: name, Service: name, Next: "rota explain " + text.ShellWord(name)}
@@ -52,6 +55,23 @@ func (in *situation) policyProblems(services iter.Seq[*rota.Service]) []Finding 
 		out = append(out, failbackProblem(in.view, waiting, since))
 	}
 	return out
+}
+
+// returnedLasts is how long it is a problem that a manual failback has ended by itself. It is longer than the longest
+// pause between two notifications, and the incident keeps the fact afterwards.
+const returnedLasts = time.Hour
+
+// returnedProblem says that clients have left a failed standby for an endpoint that was waiting for a failback.
+func returnedProblem(v *View, svc *rota.Service, at time.Time) Finding {
+	name := svc.Name.Short()
+	p := Problem{Kind: problemReturned, Subject: name, Service: name, Since: at, Next: "rota explain " + text.ShellWord(name)}
+	p.addCause("The standby failed, so the manual failback has ended without a person.")
+	p.addEffect("Clients were sent to a server that may lack the data that they had written to the standby.")
+	p.addAdvice("Check the data. To keep clients at a failed standby in the future, use `failback: strict`.")
+	if v.State.Selection(svc.Name).FailedOverTo() == 0 { // otherwise the command would also move clients
+		p.addAdvice("`rota failback " + text.ShellWord(name) + "` ends this warning.")
+	}
+	return Finding{Problem: p}
 }
 
 // upSince returns when the last of the endpoints with this cause came up.

@@ -160,7 +160,7 @@ func (t *serviceTrouble) judge() (kind string, since time.Time) {
 		return problemDown, sel.At
 	case len(sel.Replaced()) > 0 && t.dead == nil && (len(t.failing) > 0 || t.failsOnTrial):
 		return problemHeld, laterOf(t.since, sel.At)
-	case t.up == 0 && len(t.failing) > 0:
+	case len(t.failing) > 0 && (t.up == 0 || sel.OnlyHeldAreUp()):
 		return problemDown, t.since
 	}
 	switch p := sel.Panic(); {
@@ -387,6 +387,8 @@ func (in *situation) outcome(t *serviceTrouble, s *sight) string {
 		return in.placePanicText(t)
 	case p != nil && p.Up == 0 && t.dead != nil: // the first sentence says why
 		return sentence(in.answer(t))
+	case t.sel.OnlyHeldAreUp():
+		return "Only endpoints that wait for a failback are up, so " + in.answer(t) + "."
 	case p != nil && t.up == 0:
 		return "No endpoint is up, so " + in.answer(t) + "."
 	case p != nil && p.Up == 0:

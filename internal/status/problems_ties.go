@@ -8,6 +8,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -56,27 +57,31 @@ func (t *tie) isOwnProblem(v *evidence) bool {
 		slices.ContainsFunc(t.votes, func(x rota.Vote) bool { return x.Status == rota.Up })
 }
 
-// tieProblems returns one problem for each address that stays in answers because of a tie. With two nodes, that is all that shows when the site of one has lost its uplink.
+// tieProblems returns one problem for each address that is disputed, or that stays in answers because of a tie.
 func (in *situation) tieProblems(services iter.Seq[*rota.Service]) (out []Finding) {
-	if !in.view.anyVoteAgainstUp() {
-		return nil
-	}
+	mayBeTied := in.view.anyVoteAgainstUp()
 	position := map[netip.Addr]int{}
 	for svc := range services {
 		sel := in.state.Selection(svc.Name)
 		for i := 0; sel != nil && i < len(svc.Endpoints); i++ {
 			e := &svc.Endpoints[i]
-			if m := sel.Candidate(e.Address); m == nil || !m.Serves() || in.view.OverrideAction(svc.Name, e.Address) != "" {
+			m := sel.Candidate(e.Address)
+			if m == nil || in.view.OverrideAction(svc.Name, e.Address) != "" {
 				continue
 			}
-			t := in.view.tieIn(in.view.votesByCheck(e))
-			if t == nil || !t.isOwnProblem(&in.view.evidence) {
+			t := in.view.disputeOf(e)
+			if t == nil && mayBeTied && m.Serves() {
+				t = in.view.lastingTieOf(e)
+			}
+			if t == nil {
 				continue
 			}
 			at, known := position[e.Address]
 			if !known {
-				at, out = len(out), append(out, t.finding(svc, e))
+				at, out = len(out), append(out, t.finding(svc, m))
 				position[e.Address] = at
+			} else if m.Serves() { // the worst effect is told
+				out[at].write = t.finding(svc, m).write
 			}
 			out[at].Services = append(out[at].Services, svc.Name.Short())
 		}
@@ -84,13 +89,47 @@ func (in *situation) tieProblems(services iter.Seq[*rota.Service]) (out []Findin
 	return out
 }
 
-func (t *tie) finding(svc *rota.Service, e *rota.Endpoint) Finding {
-	p := Problem{Kind: problemUnreachable, Subject: e.Address.String() + " from " + t.first.Vantage, Since: t.first.Since, Next: "rota explain " + text.ShellWord(svc.Name.Short())}
+func (v *evidence) lastingTieOf(e *rota.Endpoint) *tie {
+	if t := v.tieIn(v.votesByCheck(e)); t != nil && t.isOwnProblem(v) {
+		return t
+	}
+	return nil
+}
+
+// disputeOf returns the tie for which the leader has marked a verdict on an endpoint, or nil. An endpoint that is down has
+// that problem already.
+func (v *evidence) disputeOf(e *rota.Endpoint) *tie {
+	for _, u := range v.State.Health().BestChecks(e) {
+		d := v.State.Verdict(e.Target(u).ID)
+		if u.Observe || !d.Disputed || d.Status == rota.Down {
+			continue
+		}
+		if i := slices.IndexFunc(d.Votes, func(x rota.Vote) bool { return x.Status == rota.Down || x.Status == rota.Draining }); i >= 0 {
+			return &tie{verdict: d, first: d.Votes[i]}
+		}
+	}
+	return nil
+}
+
+func (t *tie) finding(svc *rota.Service, m *selection.Candidate) Finding {
+	address, vantage := m.Address.String(), t.first.Vantage
+	p := Problem{Kind: problemUnreachable, Subject: address + " from " + vantage, Since: t.first.Since, Next: "rota explain " + text.ShellWord(svc.Name.Short())}
+	serves, left := m.Serves(), m.Cause == selection.CauseDisputed
 	return Finding{Problem: p, write: func(p *Problem) {
-		p.addCause(fmt.Sprintf("%s is down for %s but up for other nodes or agents, and neither side has enough votes to decide.", e.Address, t.first.Vantage))
-		p.addText(text.CleanReason("%s says: %s", t.first.Vantage, t.first.Reason) + ".")
-		p.addEffect("The address stays in the answer, although clients may be unable to reach it.")
-		p.addAdvice("If clients cannot reach it, run `rota drain " + text.ShellWord(e.Address.String()) + "`. To avoid tied votes, add a node or agent at another site.")
+		p.addCause(fmt.Sprintf("%s is down for %s but up for other nodes or agents, and neither side has enough votes to decide.", address, vantage))
+		p.addText(text.CleanReason("%s says: %s", vantage, t.first.Reason) + ".")
+		switch {
+		case serves:
+			p.addEffect("The address stays in the answer, although clients may be unable to reach it.")
+			p.addAdvice("If clients cannot reach it, run `rota drain " + text.ShellWord(address) + "`. To avoid tied votes, add a node or agent at another site.")
+		case left:
+			p.addEffect("rota leaves the address out of the answer, because other endpoints are not disputed.")
+			p.addAdvice("Check the firewall and the port forwarding in front of that server. If only " + vantage +
+				" cannot reach it, `rota force up " + text.ShellWord(address) + "` brings the clients back.")
+		default:
+			p.addEffect("The address is not in use now, but clients may be unable to reach it after a failover.")
+			p.addAdvice("Check the firewall and the port forwarding in front of that server.")
+		}
 		p.addServices()
 	}}
 }

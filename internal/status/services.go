@@ -55,7 +55,9 @@ func (v *View) describe(svc *rota.Service) ServiceView {
 	out.ModeA, out.ModeAAAA, out.Changed, out.Event = sel.Family(rota.TypeA).Mode, sel.Family(rota.TypeAAAA).Mode, sel.At, sel.Index
 	health, held := v.State.CountEndpoints(svc, v.Now)
 	out.Held = held
-	waits := func(m selection.Candidate) bool { return m.Cause == selection.CauseHeld } // up again, and not answered until min_hold is over
+	waits := func(m selection.Candidate) bool {
+		return m.Cause == selection.CauseHeld || m.Cause == selection.CauseDisputed
+	} // up, but not answered
 	out.Endpoints, out.Up, out.Down, out.Draining, out.Unknown = health.Total(), health.Up, health.Down, health.Draining, health.Unknown
 	out.Answer = answerOf(v.State.Records(svc.Name))
 	v.setClients(svc, &out)
@@ -70,7 +72,9 @@ func (v *View) describe(svc *rota.Service) ServiceView {
 		votes := v.votesByCheck(e)
 		unprobed.add(e, v.notProbedReason(votes))
 		unsaid.add(e, v.noReportReason(votes))
-		undecided.add(e, v.undecidedReason(votes))
+		if m := sel.Candidate(e.Address); m == nil || m.Cause != selection.CauseDisputed {
+			undecided.add(e, v.undecidedReason(votes))
+		}
 		observed.add(e, v.ObservedReason(e))
 		unstable.add(e, v.unstableReason(e))
 		switch m := sel.Candidate(e.Address); {
@@ -110,7 +114,11 @@ func (v *View) setNotes(svc *rota.Service, sel *selection.Selection, out *Servic
 	}
 	if replaced := sel.Replaced(); len(replaced) > 0 {
 		out.Replaced = stringsOf(replaced)
-		note(replacedText(out.Replaced) + "; " + useAnywayText(out.Service))
+		if svc.Policy.Failback.IsStrict() && sel.FailedOverTo() != 0 {
+			note("clients still get " + humanize.Names(out.Replaced, maxNamed) + " (no longer configured or checked), because no configured standby is up")
+		} else {
+			note(replacedText(out.Replaced) + "; " + useAnywayText(out.Service))
+		}
 	}
 	if out.Lost = sel.LostFamily(); out.Lost != "" {
 		note(lostFamilyText(sel))

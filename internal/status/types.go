@@ -276,6 +276,8 @@ type PublishedZone struct {
 
 	Unmanaged []rota.RRset         `json:"-"` // lead clients to an address, and rota does not change them; sorted by name
 	Waits     map[rota.Name]string `json:"-"` // without a leader: why names keep records that this node would change
+
+	SignsOfLife []rota.SignOfLife `json:"-"` // without a leader
 }
 
 // ChangeView is a change of an answer or of published records.

@@ -114,6 +114,7 @@ var sentences = [...]sentence{
 		return cmp.Or(v.describeRegion(m), "the alias "+m.Alias.Short()+" is down, according to the checks of its other addresses")
 	},
 	selection.CauseOtherType: says("not used: a name cannot have a CNAME and addresses at the same time"),
+	selection.CauseDisputed:  says("disputed: half of the vantages find it down, so clients get endpoints that are not disputed"),
 }
 
 func says(text string) sentence {

@@ -113,4 +113,8 @@ const (
 	TellsOfCopy          Feature = 9 // a node tells the leader whether it still decides alone
 )
 
-// Format 10 has Service.AcceptRisks.
+// Format 10 also has Service.AcceptRisks.
+const (
+	Disputes       Feature = 10 // Verdict.Disputed
+	StrictFailback Feature = 10 // FailbackStrict; the state notes when a manual failback has ended without a person
+)

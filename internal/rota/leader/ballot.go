@@ -60,6 +60,7 @@ type Ballot struct {
 	vantages []voter
 	agent    voter
 	alone    map[string]bool // whether a vantage alone sees most targets fail; filled when needed
+	disputes *disputeTimers  // that Judge starts and stops; nil: none
 }
 
 // NewBallot returns a counter for the votes in these reports, at most one of each vantage. Those of vantages that are not configured are ignored. now is
@@ -139,7 +140,7 @@ func decide(q rota.Quorum, last rota.Verdict, votes []rota.Vote, voices, format 
 		return last, false
 	}
 	if next.Status != last.Status {
-		next.Since = now
+		next.Since, next.Disputed = now, false
 	}
 	next.Need, next.Votes = need, votes
 	return next, true
@@ -234,9 +235,15 @@ func (b *Ballot) Judge(targets []rota.TargetID) []rota.Verdict {
 		}
 		votes, c := b.votesOn(id, buffer)
 		v, differs := decide(c.Quorum, b.state.Verdict(id), c.Votes, c.Voices, b.state.Format(), b.now)
+		if b.state.IsLocal() && v.Status == rota.Up { // the own vote alone does not end a dispute
+			v.Disputed = b.state.Committed().Verdict(id).Disputed
+		}
 		if from := b.unreachableFrom(&v, votes); differs || !slices.Equal(from, v.UnreachableFrom) {
 			v.Votes, v.UnreachableFrom = votesToStore(votes), from
 			changed = append(changed, v)
+		}
+		if b.disputes != nil {
+			b.disputes.observe(b, v, c)
 		}
 	}
 	return changed

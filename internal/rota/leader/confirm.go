@@ -10,7 +10,8 @@ import (
 )
 
 // Confirmed returns a function that reports whether today's reports confirm the verdict on a target: enough vantages have an opinion, and the
-// verdict already agrees with them. It is fastest if called for sorted targets.
+// verdict already agrees with them. A tie confirms that a target is up only together with the mark of a dispute, because
+// a new leader would otherwise send clients back to a closed server until it sets that mark. It is fastest if called for sorted targets.
 func (b *Ballot) Confirmed() func(rota.TargetID) bool {
 	buffer := make([]rota.Vote, len(b.vantages))
 	return func(id rota.TargetID) bool {
@@ -19,8 +20,9 @@ func (b *Ballot) Confirmed() func(rota.TargetID) bool {
 		if err != nil || c.CountVotes(c.Votes, rota.Up)+c.Agreeing(c.Votes, rota.Down) < need {
 			return false
 		}
-		_, behind := decide(c.Quorum, b.state.Verdict(id), c.Votes, c.Voices, b.state.Format(), b.now)
-		return !behind
+		v, behind := decide(c.Quorum, b.state.Verdict(id), c.Votes, c.Voices, b.state.Format(), b.now)
+		awaitsMark := v.Status == rota.Up && !v.Disputed && b.changesMark(v, c)
+		return !behind && !awaitsMark
 	}
 }
 

@@ -2,6 +2,7 @@ package leader
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -22,12 +23,14 @@ type Leader struct {
 	ticked time.Time // time of the last tick
 	judged map[string]judgedReport
 
+	disputes disputeTimers
 	balancer balancer
 }
 
 // Clone returns a leader that continues independently. It measures loads anew.
 func (l *Leader) Clone() Leader {
 	out := *l
+	out.disputes = maps.Clone(l.disputes)
 	out.balancer = balancer{}
 	return out
 }
@@ -47,8 +50,19 @@ func (j judgedReport) absent() bool { return isAbsent(j.report, j.fresh) }
 func (l *Leader) Next(s *state.State, reports []*rota.Report, now, eventTime time.Time) (events []state.Event, wake time.Time) {
 	targets, wake := l.changedTargets(s, reports, now)
 	if len(targets) > 0 {
-		if verdicts := NewBallot(s, reports, now).Judge(targets); len(verdicts) > 0 {
+		ballot := NewBallot(s, reports, now)
+		ballot.disputes = &l.disputes
+		if verdicts := ballot.Judge(targets); len(verdicts) > 0 {
 			events = append(events, state.Event{Kind: state.EventVerdicts, Verdicts: verdicts})
+		}
+	}
+	if len(events) == 0 && len(l.disputes) > 0 { // otherwise the next call does this, with the new verdicts
+		verdicts, next := l.disputes.due(NewBallot(s, reports, now))
+		if len(verdicts) > 0 {
+			events = append(events, state.Event{Kind: state.EventVerdicts, Verdicts: verdicts})
+		}
+		if !next.IsZero() {
+			wake = earlier(wake, next)
 		}
 	}
 	if len(events) == 0 && !s.IsLocal() { // new verdicts may begin a panic

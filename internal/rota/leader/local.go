@@ -41,7 +41,7 @@ type LocalInput struct {
 	Replica *state.Node
 	Started time.Time // of the process; needed only with Replica
 
-	// Confirmed says that the leader has confirmed (Ballot.Confirmed) its verdicts on all of Local.Disputed, and that
+	// Confirmed says that the leader has confirmed (Ballot.Confirmed) its verdicts on all of Local.Differing, and that
 	// Committed is not older than the state that the leader had then.
 	Confirmed bool
 
@@ -50,7 +50,7 @@ type LocalInput struct {
 
 // LocalDecisions is what a Local needs to give the same answers after a restart.
 type LocalDecisions struct {
-	Verdicts []rota.Verdict `json:"verdicts,omitempty"` // on Local.Disputed
+	Verdicts []rota.Verdict `json:"verdicts,omitempty"` // on Local.Differing
 	Orders   []state.Event  `json:"orders,omitempty"`
 }
 
@@ -70,14 +70,14 @@ func (l *Local) State() *state.State { return cmp.Or(l.kept, l.state, l.earlyRet
 // Decisions returns what to store.
 func (l *Local) Decisions() LocalDecisions {
 	d := LocalDecisions{Verdicts: l.resumed, Orders: slices.Clone(l.orders)}
-	for _, id := range l.Disputed() {
+	for _, id := range l.Differing() {
 		d.Verdicts = append(d.Verdicts, l.state.Verdict(id))
 	}
 	return d
 }
 
-// Disputed returns the targets of locally decided services that have another status in the committed state, sorted.
-func (l *Local) Disputed() (out []rota.TargetID) {
+// Differing returns the targets of locally decided services that have another status in the committed state, sorted.
+func (l *Local) Differing() (out []rota.TargetID) {
 	if l.state == nil {
 		return nil
 	}
@@ -92,7 +92,7 @@ func (l *Local) Disputed() (out []rota.TargetID) {
 
 // NeedsConfirmation reports whether LocalInput.Confirmed may end the copy at a time.
 func (l *Local) NeedsConfirmation(at time.Time) bool {
-	return !l.probedBy.IsZero() && !at.Before(l.probedBy) && len(l.Disputed()) > 0
+	return !l.probedBy.IsZero() && !at.Before(l.probedBy) && len(l.Differing()) > 0
 }
 
 // Next begins, continues or ends the local copy. Call it again when its input has changed, and at wake unless that is zero.
@@ -124,25 +124,25 @@ func (l *Local) Next(in LocalInput) (wake time.Time) {
 	if stalled {
 		return wake
 	}
-	switch probedBy := l.disputesProbedBy(); {
+	switch probedBy := l.differencesProbedBy(); {
 	case mayKeep && in.Now.Before(l.stallEnded.Add(maxFirstProbes)):
 		return earlier(wake, l.stallEnded.Add(maxFirstProbes))
 	case in.Now.Before(probedBy):
 		return earlier(wake, probedBy)
 	case (mayKeep || in.awaitsFirstOpinions()) && in.Now.Before(l.probedBy.Add(maxFirstProbes)):
 		return earlier(wake, l.probedBy.Add(maxFirstProbes))
-	case len(l.orders) > 0, l.state.AwaitsRecovery(), l.state.AwaitsThaw(), !in.Confirmed && len(l.Disputed()) > 0:
+	case len(l.orders) > 0, l.state.AwaitsRecovery(), l.state.AwaitsThaw(), !in.Confirmed && len(l.Differing()) > 0:
 		return wake
 	}
 	*l = Local{earlyReturns: in.Committed.WithEarlyReturns(l.state, in.EventTime)}
 	return l.keepEarlyReturns(in)
 }
 
-// disputesProbedBy returns probedBy, or a later time if the node may only be the first to notice a change: the leader confirms its old verdict until the
+// differencesProbedBy returns probedBy, or a later time if the node may only be the first to notice a change: the leader confirms its old verdict until the
 // others have probed, too. It adds one round of probes at most, so a vantage that flaps still stops deciding alone.
-func (l *Local) disputesProbedBy() time.Time {
+func (l *Local) differencesProbedBy() time.Time {
 	last := l.stallEnded
-	for _, id := range l.Disputed() {
+	for _, id := range l.Differing() {
 		if o := l.input.Report.Opinion(id); o != nil && o.Since.After(last) {
 			last = earlier(o.Since, l.probedBy)
 		}

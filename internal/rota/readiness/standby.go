@@ -147,6 +147,7 @@ func (s *service) supposeUp(x state.Supposed, wanted func(*endpoint) bool) state
 	return x.After(func(i int, e *selection.EndpointState) {
 		if wanted(&s.endpoints[i]) {
 			e.Health, e.Unreachable, e.Trial = rota.Up, false, false
+			e.Disputed = false
 		}
 	})
 }
@@ -157,6 +158,7 @@ func (s *service) moves(before state.Supposed, lost []bool) bool {
 	after := before.After(func(i int, e *selection.EndpointState) {
 		if lost[i] {
 			e.Health, e.Unreachable, e.Trial = rota.Down, true, false
+			e.Disputed = false
 		}
 	})
 	working := map[selection.RR]bool{}

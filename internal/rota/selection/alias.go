@@ -60,6 +60,7 @@ func joinAddresses(e *rota.Endpoint, addresses []EndpointState) EndpointState {
 			}
 		}
 	}
+	out.Disputed = isAliasDisputed(addresses, out.Health)
 	if e.Conditions.NameFails {
 		out.ApplyConditions()
 	}

@@ -42,6 +42,7 @@ const (
 	CauseNoClients            // the clients must not use its site
 	CauseAliasDown            // its alias is down, by other addresses
 	CauseOtherType            // it is an address and an alias answers, or the other way round
+	CauseDisputed             // the vantages disagree about it, and all of them find another endpoint up
 	numCauses                 // must be the last
 )
 
@@ -91,6 +92,7 @@ var causes = [numCauses]struct {
 	CauseNoClients:      {"no-clients", ByConfiguration},
 	CauseAliasDown:      {"alias-down", ByHealth},
 	CauseOtherType:      {"other-type", ByPreference},
+	CauseDisputed:       {"disputed", ByHealth},
 }
 
 var causeNames = func() (names [numCauses]string) {
@@ -134,6 +136,8 @@ func (c Cause) beforeFormat7() Cause {
 		return CauseLowerPriority
 	case CausePending:
 		return CauseWaiting
+	case CauseDisputed:
+		return CauseHeld
 	}
 	return c
 }

@@ -13,10 +13,25 @@ import (
 
 // choose selects the answer of a service. prev is its last selection, or nil. endpoints has the endpoints of v in the same order; v itself needs no addresses.
 func choose(v *rota.Service, endpoints []EndpointState, prev *Selection, d Decision) *Selection {
-	next := &Selection{Service: v.Name, At: d.Now, Index: d.Index}
 	if prev == nil {
 		prev = &Selection{}
 	}
+	endpoints = preferDisputedToDead(v, endpoints)
+	next := chooseOnce(v, endpoints, prev, d)
+	// A strict hold begins with the answer that uses a standby. It can change that answer, for example in the other family.
+	for v.Policy.Failback.IsStrict() {
+		hold := neededStrictHold(prev, next, d)
+		if hold <= max(next.FailedOverTo(), d.strictHold) {
+			break
+		}
+		d.strictHold = hold
+		next = chooseOnce(v, endpoints, prev, d)
+	}
+	return next
+}
+
+func chooseOnce(v *rota.Service, endpoints []EndpointState, prev *Selection, d Decision) *Selection {
+	next := &Selection{Service: v.Name, At: d.Now, Index: d.Index}
 	if v.Disabled {
 		if !prev.DisabledSince.IsZero() {
 			d.Now = prev.DisabledSince
@@ -43,10 +58,17 @@ func choose(v *rota.Service, endpoints []EndpointState, prev *Selection, d Decis
 			f6.add(s)
 		}
 	}
+	f4.findHold()
+	f6.findHold()
+	sharesHold := feature.HoldForBothFamilies.In(d.Format) && (feature.LastingHolds.In(d.Format) || !v.IsPlaced() && !v.HasAliases())
+	if v.Policy.Failback.IsStrict() {
+		sharesHold = false // a strict hold has its own rules for that
+		prepareStrict(f4, f6, d.strictHold)
+	}
 	f4.assess()
 	f6.assess()
-	sharesHold := feature.HoldForBothFamilies.In(d.Format) && (feature.LastingHolds.In(d.Format) || !v.IsPlaced() && !v.HasAliases())
-	if v.Policy.Families == rota.FamiliesTogether && len(f4.candidates) > 0 && len(f6.candidates) > 0 {
+	together := v.Policy.Families == rota.FamiliesTogether || v.Policy.Failback.IsStrict()
+	if together && !f4.standsBy && !f6.standsBy && len(f4.candidates) > 0 && len(f6.candidates) > 0 {
 		if f4.holdEnded || f6.holdEnded {
 			to := min(f4.failedOverTo, f6.failedOverTo)
 			f4.failedOverTo, f6.failedOverTo = to, to
@@ -141,10 +163,17 @@ type family struct {
 	draining   int                 // without those that a person took out
 	unready    map[netip.Addr]bool // as in Conditions
 
+	// Set by prepareStrict.
+	standsBy      bool // the other family serves from a priority that this family lacks
+	standbyIsGone bool // an edit has left the service only barred endpoints
+
 	// Set by assess.
 	priorities []priorityState
 	checkWorks bool        // see countDrained
 	replaced   []Candidate // removed from the configuration, and still serving
+
+	disputed      map[netip.Addr]bool // the endpoints that are up and disputed
+	avoidsDispute bool                // they count as down: see dropDisputed
 
 	emptied bool            // it is dead, and the other family serves: its addresses leave the answer
 	common  *priorityChoice // of both families; nil: each has its own
@@ -185,19 +214,24 @@ func newFamily(v *rota.Service, prev *FamilyPick, d Decision) *family {
 	if f.policy.ExpectUp > 0 {
 		f.safety.FailOpenBelow, f.safety.MinPublished = 0, 1
 	}
-	if f.policy.Failback == rota.FailbackManual && !d.Failback && !d.OnlyHeld {
+	if f.policy.Failback.TakesPerson() && !d.Failback && !d.OnlyHeld {
 		f.failedOverTo, f.wasHeld = prev.FailedOverTo, prev.FailedOverTo != 0
 	}
 	return f
 }
 
-// assess finds out, after all endpoints were added, what the choice of both families needs.
-func (f *family) assess() {
+// findHold finds out, after all endpoints were added, at which priority the family waits for a failback.
+func (f *family) findHold() {
 	f.followFailover()
 	f.learnHold()
+}
+
+// assess finds out what the choice of both families needs.
+func (f *family) assess() {
 	f.dropPending()
 	f.dropUnexpected()
 	f.assessPriorities()
+	f.dropDisputed()
 	f.endHoldOnReturn()
 	f.keepDrainedStandby()
 	f.replaced = f.replacedEndpoints()
@@ -251,6 +285,7 @@ func (f *family) add(s *EndpointState) {
 		f.noteFailure(&m, old, s)
 	}
 	f.noteConditions(&m, old, s)
+	f.noteDispute(&m, old, s)
 	if s.Trial {
 		m.Cause = CauseTrial
 	}
@@ -316,6 +351,8 @@ func (f *family) run(againstFallback int) FamilyPick {
 		case m.Serves():
 			m.Left = time.Time{}
 		case m.Cause == CauseAnnounced && f.endpoints[i].Endpoint.Conditions.Draining: // a pod that moves is no failure, so it has no hold
+		case m.Cause == CauseDisputed && old != nil && old.Serves():
+			m.Left, m.Fell, m.Flaps = f.Now, f.Now, f.countFlaps(m, f.Now, false)
 		case (m.Cause == CauseDown || m.Cause == CauseAnnounced) && old != nil && old.Serves() && f.prev.Mode != ModeWarmup:
 			f.noteRemoval(m)
 		case m.Cause == CauseDown && old != nil && old.Cause == CausePriorityLost && feature.GrowingHold.In(f.Format): // its priority left a moment before it failed
@@ -330,8 +367,14 @@ func (f *family) decide(againstFallback int) Mode {
 	if len(f.candidates) == 0 {
 		return f.withdraw()
 	}
+	if f.standsBy {
+		return f.standBy()
+	}
 	if len(f.replaced) > 0 {
 		return f.serveReplaced()
+	}
+	if f.allBarred() {
+		return f.modeWithoutStandby()
 	}
 	if f.up+f.down+f.unknown == 0 {
 		mode := f.allTakenOut(againstFallback)
@@ -424,7 +467,7 @@ func (f *family) allTakenOut(againstFallback int) Mode {
 		}
 	}
 	// Endpoints that a person took out are used only if there are no others.
-	candidate := func(i int) bool { return f.draining == 0 || !f.takenOut(i) }
+	candidate := func(i int) bool { return !f.isBarred(&f.candidates[i]) && (f.draining == 0 || !f.takenOut(i)) }
 	kept := false
 	for i := range f.candidates {
 		if !candidate(i) {
@@ -458,6 +501,9 @@ func anyHealthKnown(all []Candidate) bool {
 
 // isWarmingUp reports whether too few endpoints have a verdict for a first answer. It notes when to decide again.
 func (f *family) isWarmingUp() bool {
+	if f.policy.Failback.IsStrict() && f.failedOverTo != 0 { // another DNS would keep the barred addresses meanwhile
+		return false
+	}
 	if !f.prev.hasNoAnswerYet() || f.unknown == 0 || f.policy.ExpectUp > 0 && f.up >= f.policy.ExpectUp {
 		return false
 	}
@@ -509,7 +555,7 @@ func (f *family) readmitDraining() {
 		return
 	}
 	for i := range f.candidates {
-		if m := &f.candidates[i]; m.Cause == CauseAnnounced || f.servesAsLast(i) {
+		if m := &f.candidates[i]; m.Cause == CauseAnnounced && !f.isBarred(m) || f.servesAsLast(i) {
 			m.Step = StepKept
 			f.standbyFailed = f.standbyFailed || f.endpoints[i].Override.IsFailover()
 		}

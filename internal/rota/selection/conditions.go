@@ -12,6 +12,7 @@ import (
 func (s *EndpointState) ApplyConditions() {
 	if health, reason := s.Endpoint.Conditions.Overrule(s.Health); reason != "" {
 		s.Health, s.Since, s.Unreachable, s.Trial = health, time.Time{}, false, false
+		s.Disputed = false
 	}
 }
 
@@ -63,6 +64,9 @@ func (f *family) delayRemovals() {
 	}
 	for i := range f.candidates {
 		m := &f.candidates[i]
+		if f.isBarred(m) {
+			continue
+		}
 		old := f.before.FindAt(i, m.Address)
 		if m.Serves() || m.Health == rota.Down || old == nil || !old.Serves() || !slices.Contains([]Cause{CauseAnnounced, CauseDrained, CauseMaintenance}, m.Cause) {
 			continue

@@ -147,7 +147,7 @@ func (f *family) holdStays(serving uint16) bool {
 // endHoldOnReturn ends the hold if a standby returns while holdStays still waits. The held priority has taken its clients and has not failed since, so
 // it has the newest data, and a second move would lose them.
 func (f *family) endHoldOnReturn() {
-	if f.failedOverTo == 0 || f.Local || f.prev.Mode != ModeNormal || f.failedOverTo != f.prev.FailedOverTo {
+	if !f.hasYieldingHold() || f.failedOverTo == 0 || f.Local || f.prev.Mode != ModeNormal || f.failedOverTo != f.prev.FailedOverTo {
 		return
 	}
 	var serving uint16
@@ -176,11 +176,16 @@ func (f *family) moveHold(serving uint16) {
 	}
 }
 
+// hasYieldingHold reports whether the family has FailbackManual, whose hold follows health. For the other hold, see strict.go.
+func (f *family) hasYieldingHold() bool {
+	return f.policy.Failback.TakesPerson() && !f.policy.Failback.IsStrict()
+}
+
 // noteFailover notes, with FailbackManual, that health has just moved the family to another priority. A first start or a drain does not count.
 func (f *family) noteFailover() {
 	serving := f.choice.priority
 	switch {
-	case f.policy.Failback != rota.FailbackManual || serving == f.failedOverTo:
+	case !f.hasYieldingHold() || serving == f.failedOverTo:
 		return
 	case f.failedOverTo == 0 || !feature.LastingHolds.In(f.Format):
 		f.failedOverTo = 0
@@ -196,7 +201,7 @@ func (f *family) noteFailover() {
 
 // noteFailoverInPanic is noteFailover for a panic that has moved all clients to a standby that works, such as a drained one.
 func (f *family) noteFailoverInPanic() {
-	if f.policy.Failback != rota.FailbackManual || f.priorityKnown || !feature.LastingHolds.In(f.Format) {
+	if !f.hasYieldingHold() || f.priorityKnown || !feature.LastingHolds.In(f.Format) {
 		return
 	}
 	serving, works := uint16(math.MaxUint16), false
@@ -211,6 +216,7 @@ func (f *family) holdIfFailed(serving uint16) {
 	for i := range f.candidates {
 		m := &f.candidates[i]
 		failed := !f.takenOut(i) && !f.endpoints[i].Endpoint.Conditions.Draining && !m.New && (m.EffectiveHealth() == rota.Down || m.EffectiveHealth() == rota.Draining)
+		failed = failed || m.Cause == CauseDisputed
 		old := f.before.FindAt(i, m.Address)
 		served := old != nil && (old.Serves() && f.prev.Mode != ModeWarmup || f.prev.Mode == ModeFallback || f.prev.Mode == ModeNone) // or none did
 		if m.Priority < serving && (failed && served || f.failedByMoving(i)) {

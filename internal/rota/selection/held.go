@@ -93,7 +93,7 @@ func (s *Selection) KeptOutByHold() func(*Candidate) bool {
 // learnHold moves the hold to the best priority that has none of Decision.Held, unless it is at a worse one.
 func (f *family) learnHold() {
 	i := slices.IndexFunc(f.Held, func(h Held) bool { return h.Place == f.place })
-	if i < 0 || f.policy.Failback != rota.FailbackManual {
+	if i < 0 || !f.policy.Failback.TakesPerson() {
 		return
 	}
 	held, index := map[uint16]bool{}, (&FamilyPick{Candidates: f.candidates}).Index()

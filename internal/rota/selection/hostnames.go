@@ -73,6 +73,7 @@ func FollowIPv4(endpoints []EndpointState) {
 		case s.Health == rota.Unknown:
 			alias := joinAddresses(s.Endpoint, ipv4[s.Endpoint.Name])
 			s.Health, s.Since, s.Unreachable = alias.Health, alias.Since, alias.Unreachable
+			s.Disputed = alias.Disputed
 		}
 	}
 }

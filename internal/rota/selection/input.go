@@ -34,9 +34,12 @@ type Decision struct {
 	Local    bool // as in State.IsLocal
 	Released bool // a person lets publishers write what they hold back
 	Failback bool // a person lets the service return to its best priority
+	Edited   bool // the definition of the service has just changed
 
 	Held     []Held // holds from another selection of the service
 	OnlyHeld bool   // they replace those of the last selection
+
+	strictHold uint16 // a strict hold that begins with this decision: see choose
 
 	// Set for the selection of a place.
 	place         string    // as in Held
@@ -54,6 +57,7 @@ type EndpointState struct {
 	Health       rota.Status
 	Since        time.Time      // of the verdict that decides the health
 	Unreachable  bool           // as in Verdict
+	Disputed     bool           // a check has Verdict.Disputed, and all checks without that mark are up
 	Recovered    bool           // a check is up, and the health is unknown only because other checks have no result
 	Weight       uint8          // percent that the endpoint asks for; 0: all
 	LoadShare    uint8          // percent that its load leaves it; 0: all
@@ -65,7 +69,10 @@ type EndpointState struct {
 }
 
 // setLost makes the endpoint down and unreachable from now on.
-func (s *EndpointState) setLost() { s.Health, s.Unreachable, s.Since = rota.Down, true, time.Time{} }
+func (s *EndpointState) setLost() {
+	s.Health, s.Unreachable, s.Since = rota.Down, true, time.Time{}
+	s.Disputed = false
+}
 
 // fillHealth sets the health of m from its checks, and if they have no result, from old, its last known state.
 func (s *EndpointState) fillHealth(m, old *Candidate) {
@@ -87,5 +94,5 @@ func (s EndpointState) SelectsLike(o EndpointState) bool {
 	return (a == b || a != nil && b != nil && a.Action == b.Action && a.IsFailover() == b.IsFailover()) &&
 		s.Endpoint == o.Endpoint && s.Address == o.Address && s.Priority == o.Priority && s.Health == o.Health && s.Since.Equal(o.Since) &&
 		s.Unreachable == o.Unreachable && s.Recovered == o.Recovered && s.Weight == o.Weight && s.LoadShare == o.LoadShare && s.Trial == o.Trial &&
-		s.ServesAsLast == o.ServesAsLast && slices.Equal(s.UnreachableFrom, o.UnreachableFrom)
+		s.ServesAsLast == o.ServesAsLast && s.Disputed == o.Disputed && slices.Equal(s.UnreachableFrom, o.UnreachableFrom)
 }

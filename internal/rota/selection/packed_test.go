@@ -81,7 +81,7 @@ func TestEveryFieldOfSelectionIsPacked(t *testing.T) {
 				return
 			}
 			for i := range v.NumField() { // panics for a new type of field
-				if name := v.Type().Field(i).Name; name != "byAddress" && name != "places" && name != "StoredCause" { // they are made from the others
+				if name := v.Type().Field(i).Name; name != "byAddress" && name != "places" && name != "StoredCause" && name != "StoredDispute" { // they are made from the others
 					fill(v.Field(i))
 				}
 			}

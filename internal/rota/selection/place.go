@@ -80,7 +80,7 @@ func (c *placeChooser) chooseEach(previous func(rota.Place) *Selection) []*Selec
 // withholdEverywhere takes a family out of all places if a hold has taken it out of one, because all clients must get the same types of records.
 // It returns false if that would cost some clients their last endpoint that works and is not held, or their last address.
 func (c *placeChooser) withholdEverywhere(places []*Selection, previous func(rota.Place) *Selection) bool {
-	if !feature.LastingHolds.In(c.Format) || c.service.Policy.Failback != rota.FailbackManual {
+	if !feature.LastingHolds.In(c.Format) || !c.service.Policy.Failback.TakesPerson() {
 		return true
 	}
 	for i, t := range rota.AddressTypes {
@@ -114,7 +114,7 @@ const lastOrder = math.MaxInt32
 // findAwaitingFailback finds the endpoints to which their own clients return only after EventFailback. They may need work first, so they get new clients of
 // other sites only if nothing else is left.
 func (c *placeChooser) findAwaitingFailback(selectionOf func(rota.Place) *Selection) {
-	if c.service.Policy.Failback != rota.FailbackManual {
+	if !c.service.Policy.Failback.TakesPerson() {
 		return
 	}
 	c.awaitFailback = map[netip.Addr]bool{}

@@ -113,6 +113,9 @@ func (f *family) countsAs(i int, health healthView, lost map[siteKey]bool) rota.
 	if f.takenOut(i) || m.Cause == CauseUnexpected || m.Cause == CausePending || h == rota.Down && (f.isLost(i, lost) || f.explainedByConditions(i)) {
 		return rota.Unknown
 	}
+	if f.avoidsDispute && h == rota.Up {
+		return f.countsInDispute(i)
+	}
 	return h
 }
 

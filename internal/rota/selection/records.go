@@ -166,6 +166,7 @@ func (s *Selection) addressSet(k rota.Key, v *rota.Service, p *FamilyPick, forma
 		switch {
 		case p.Mode == ModeWithdrawn:
 			set.Former = append(set.Former, m.Address.String())
+		case p.bars(&m, v.Policy):
 		case p.Mode == ModeFallback:
 			set.Replaced = append(set.Replaced, RR{Address: m.Address, Weight: Candidate{Weight: m.Weight}.Counts()})
 		case m.Serves():
@@ -176,7 +177,8 @@ func (s *Selection) addressSet(k rota.Key, v *rota.Service, p *FamilyPick, forma
 		}
 	}
 	slices.Sort(set.Former)
-	if p.Mode == ModeWithdrawn || p.Mode == ModeFallback || p.Mode == ModeNone || len(set.RRs) == 0 && (p.FailedOverTo != 0 || feature.LastingHolds.In(format) && p.has(CauseAwaitsFailback)) {
+	withheld := p.FailedOverTo != 0 || v.Policy.Failback.IsStrict() || feature.LastingHolds.In(format) && p.has(CauseAwaitsFailback)
+	if p.Mode == ModeWithdrawn || p.Mode == ModeFallback || p.Mode == ModeNone || len(set.RRs) == 0 && withheld {
 		set.Empty = s.whyEmpty(v)
 	}
 	return set

@@ -12,12 +12,18 @@ import (
 //
 // While health cannot change, no new endpoint can become up, so an edit counts at once.
 func (f *family) replacedEndpoints() []Candidate {
+	if f.standbyIsGone {
+		return f.removedStandbys()
+	}
 	if !feature.ReplacedEndpointsServe.In(f.Format) || f.Released || f.up > 0 || f.prev.hasNoAnswerYet() || f.stillWorks() {
 		return nil
 	}
 	awaited := false
 	for i := range f.candidates {
 		m := &f.candidates[i]
+		if f.isBarred(m) {
+			continue
+		}
 		added := m.Health == rota.Unknown || f.before.FindAt(i, m.Address) == nil
 		awaited = awaited || !m.proven() && (added || f.prev.ServesReplaced())
 	}
@@ -27,11 +33,18 @@ func (f *family) replacedEndpoints() []Candidate {
 	var out []Candidate
 	configured := (&FamilyPick{Candidates: f.candidates}).Index()
 	for _, m := range f.prev.Candidates {
+		if f.isBarred(&m) {
+			continue
+		}
 		if m.Serves() && m.Health == rota.Up && (!f.Frozen || m.Cause == CauseReplaced) && configured.Find(m.Address) == nil {
-			out = append(out, Candidate{Address: m.Address, Health: rota.Up, Cause: CauseReplaced, Weight: m.Weight, Priority: m.Priority, Alias: m.Alias})
+			out = append(out, asReplaced(m))
 		}
 	}
 	return out
+}
+
+func asReplaced(m Candidate) Candidate {
+	return Candidate{Address: m.Address, Health: rota.Up, Cause: CauseReplaced, Weight: m.Weight, Priority: m.Priority, Alias: m.Alias}
 }
 
 // serveReplaced makes the answer of the replaced endpoints. It is a panic once a configured endpoint is down.
@@ -64,7 +77,7 @@ func (p *FamilyPick) withoutReplaced(service rota.Name, policy rota.Policy) *Fam
 	out := *p
 	out.Candidates = slices.DeleteFunc(slices.Clone(p.Candidates), func(m Candidate) bool { return m.Cause == CauseReplaced })
 	for i := range out.Candidates {
-		if m := &out.Candidates[i]; m.Cause.Origin() != ByPerson && !m.proven() {
+		if m := &out.Candidates[i]; m.Cause.Origin() != ByPerson && !m.proven() && !p.bars(m, policy) {
 			m.Step = StepKept
 		}
 	}

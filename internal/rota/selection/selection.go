@@ -68,7 +68,8 @@ type Candidate struct {
 
 	Alias rota.Name `json:"alias,omitempty"` // what clients get instead of the address
 
-	StoredCause Cause `json:"newer_cause,omitempty"` // only in a Snapshot: the cause, if older versions do not know it
+	StoredCause   Cause `json:"newer_cause,omitempty"` // only in a Snapshot: the cause, if older versions do not know it
+	StoredDispute bool  `json:"disputed,omitempty"`    // only in a Snapshot: the cause is CauseDisputed
 }
 
 // Counts returns the weight that counts now, times 100.
@@ -99,7 +100,8 @@ type FamilyPick struct {
 	Since      time.Time   `json:"since,omitzero"` // of the mode
 	Candidates []Candidate `json:"members,omitempty"`
 
-	// FailedOverTo is the priority to which health has moved the family, and where it stays until EventFailback; 0: none. Only with FailbackManual.
+	// FailedOverTo is the priority to which health has moved the family, and where it stays until EventFailback; 0: none.
+	// It is set only if the failback takes a person.
 	FailedOverTo uint16 `json:"failed_over_to,omitempty"`
 }
 

@@ -38,7 +38,7 @@ func (f *family) computeShares() {
 // returns reports whether an endpoint that serves now was out because of a failure: its own, or that of its priority.
 func (f *family) returns(m, old *Candidate) bool {
 	switch old.Cause {
-	case CauseDown, CauseAnnounced, CauseNotLastGood, CausePending:
+	case CauseDown, CauseAnnounced, CauseNotLastGood, CausePending, CauseDisputed:
 		return !m.Left.IsZero()
 	case CauseHeld, CauseAwaitsFailback:
 		return true
@@ -62,6 +62,9 @@ func (f *family) slowStartPercent(m *Candidate, step time.Duration) uint64 {
 // have yet, also that of its endpoints that are still out. So none of its endpoints gets more clients than when all is well.
 func (f *family) handBack() {
 	if !feature.SlowStartAfterFailover.In(f.Format) || !f.priorityKnown || f.policy.SlowStart == 0 || f.policy.Pick == rota.PickRotate {
+		return
+	}
+	if f.policy.Failback.IsStrict() { // both servers would get writes
 		return
 	}
 	var standby []*Candidate

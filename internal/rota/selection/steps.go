@@ -91,7 +91,7 @@ func (f *family) dropIneligible() {
 func (f *family) dropInPanic() {
 	f.eachKept(func(m *Candidate) {
 		lives := m.EffectiveHealth() == rota.Up || m.EffectiveHealth() == rota.Draining
-		if f.recovering && f.policy.Failback == rota.FailbackManual { // clients must not go to the standby and back without a person
+		if f.recovering && f.policy.Failback.TakesPerson() { // clients must not go to the standby and back without a person
 			lives = false
 		}
 		switch {

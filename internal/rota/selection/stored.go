@@ -14,11 +14,12 @@ func (s *Selection) ToStore() *Selection {
 	if s.places != nil {
 		stored := *s
 		for p := range s.CountPlaces() {
-			stored.Places = append(stored.Places, s.OfPlace(p).asPlace())
+			stored.Places = append(stored.Places, s.OfPlace(p).withCandidates(storeDispute).asPlace())
 		}
 		s, stored.places = &stored, nil
 	}
 	return s.withCandidates(func(m Candidate) Candidate {
+		m = storeDispute(m)
 		if older := m.Cause.beforeFormat7(); older != m.Cause {
 			m.Cause, m.StoredCause = older, m.Cause
 		}
@@ -28,10 +29,33 @@ func (s *Selection) ToStore() *Selection {
 
 // FromStored undoes ToStore.
 func (s *Selection) FromStored() *Selection {
+	if len(s.Places) > 0 {
+		read := *s
+		read.Places = make([]PlaceSelection, len(s.Places))
+		for i, p := range s.Places {
+			read.Places[i] = p.selection().withCandidates(readDispute).asPlace()
+		}
+		s = &read
+	}
 	return s.withCandidates(func(m Candidate) Candidate {
 		m.Cause, m.StoredCause = cmp.Or(m.StoredCause, m.Cause), CauseNone
-		return m
+		return readDispute(m)
 	})
+}
+
+// storeDispute replaces CauseDisputed. It cannot be the StoredCause, because the versions of formats 7 to 9 read that key.
+func storeDispute(m Candidate) Candidate {
+	if m.Cause == CauseDisputed {
+		m.Cause, m.StoredDispute = CauseHeld, true
+	}
+	return m
+}
+
+func readDispute(m Candidate) Candidate {
+	if m.StoredDispute {
+		m.Cause, m.StoredDispute = CauseDisputed, false
+	}
+	return m
 }
 
 // withCandidates returns the selection with changed candidates. It is a copy only if one has changed.

@@ -20,6 +20,8 @@ func (s *Selection) Basis(v *rota.Service, p *FamilyPick, format int) Basis {
 		return BasisWarmup
 	case p.ServesReplaced():
 		return BasisNeverUp
+	case v.Policy.Failback.IsStrict() && p.FailedOverTo != 0: // the records that another DNS would keep are barred
+		return BasisProven
 	case !p.Mode.Panic():
 		return BasisProven
 	case p.Mode == ModeFallback && feature.ProvenFallback.In(format):

@@ -23,10 +23,15 @@ func (s *Selection) WarmingUp() bool { return s.V4.Mode == ModeWarmup || s.V6.Mo
 // HasPanicMode reports whether a family has one of the modes of a panic, also if it has only left the name.
 func (s *Selection) HasPanicMode() bool { return s.V4.Mode.Panic() || s.V6.Mode.Panic() }
 
-// Count counts the endpoints that no person took out by the health that the steps use.
+// Count counts the endpoints that no person took out by the health that the steps use. An endpoint that is up but waits
+// for a failback does not count in a panic, because it cannot end the panic.
 func (p *FamilyPick) Count() (c rota.StatusCounts) {
 	for i := range p.Candidates {
-		if m := &p.Candidates[i]; m.Cause.Origin() != ByPerson && m.Cause != CauseReplaced && m.Cause != CauseRemoved {
+		m := &p.Candidates[i]
+		if p.Mode.Panic() && m.Step == StepPriority && m.Priority < p.FailedOverTo {
+			continue
+		}
+		if m.Cause.Origin() != ByPerson && m.Cause != CauseReplaced && m.Cause != CauseRemoved {
 			c.Add(m.EffectiveHealth())
 		}
 	}
@@ -100,6 +105,11 @@ func DrainDead(pattern string) string {
 	return "rota drain " + text.ShellWord(DeadPrefix+pattern) + " --reason down"
 }
 
+// DrainHere returns the command with which a node that decides alone takes out an address or an alias.
+func DrainHere(endpoint string) string {
+	return "rota drain " + text.ShellWord(endpoint) + " --here --reason down"
+}
+
 // PanicKey says which key of the configuration ends the panic of a service, or returns "" if there is none, or no endpoint is up.
 func PanicKey(v *rota.Service, s *Selection) string {
 	for _, t := range rota.AddressTypes {
@@ -134,6 +144,19 @@ func LostSitesOf(v *rota.Service, s *Selection) []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(LostSites(v, &s.V4), LostSites(v, &s.V6)))))
 }
 
+// OnlyHeldAreUp reports whether the standby is down, and a strict hold keeps the clients from the endpoints that are up.
+func (s *Selection) OnlyHeldAreUp() bool {
+	isHeld := func(m Candidate) bool { return m.Cause == CauseAwaitsFailback }
+	isUp := func(m Candidate) bool {
+		return m.EffectiveHealth() == rota.Up && (m.Serves() || m.Step != StepPriority)
+	}
+	if !s.HasPanicMode() {
+		return false
+	}
+	all := s.Candidates()
+	return slices.ContainsFunc(all, isHeld) && !slices.ContainsFunc(all, isUp)
+}
+
 // ServiceStatus returns the status of a service in one word, the worst that applies. endpoints counts its endpoints by health, overridden
 // those with an override.
 func ServiceStatus(s *Selection, endpoints rota.StatusCounts, overridden int) string {
@@ -142,7 +165,7 @@ func ServiceStatus(s *Selection, endpoints rota.StatusCounts, overridden int) st
 		return "empty"
 	case !s.DisabledSince.IsZero():
 		return "disabled"
-	case endpoints.Up == 0 && endpoints.Down > 0:
+	case endpoints.Up == 0 && endpoints.Down > 0, s.OnlyHeldAreUp():
 		return "down"
 	case s.Panic() != nil:
 		return "panic"

@@ -31,7 +31,7 @@ func (t *transaction) decideServices() {
 			continue
 		}
 		d := t.decideOnce(decided, v, service, prev, endpoints)
-		if v.Policy.Failback == rota.FailbackManual {
+		if v.Policy.Failback.TakesPerson() {
 			held[n] = holdChange{prev.CountHeld(), d.movesClients}
 		}
 		if d.unchanged {
@@ -122,7 +122,7 @@ func (t *transaction) input(v *rota.Service, endpoints []selection.EndpointState
 	s := t.state
 	d := selection.Decision{
 		Now: t.now, Index: s.index, Format: s.Format(), Local: s.DecidesAlone(),
-		Failback: t.failingBack[v.Name], Released: t.releasing[v.Name],
+		Failback: t.failingBack[v.Name], Released: t.releasing[v.Name], Edited: t.respecified[v.Name],
 	}
 	if held, ok := t.holding[v.Name]; ok {
 		d.Held, d.OnlyHeld = held, t.onlyHeld

@@ -98,7 +98,7 @@ func (t *transaction) hold(failovers []Failover) error {
 	t.holding = map[rota.Name][]selection.Held{}
 	for _, f := range failovers {
 		switch v := t.state.Service(f.Service); {
-		case v == nil || v.Policy.Failback != rota.FailbackManual:
+		case v == nil || !v.Policy.Failback.TakesPerson():
 		case t.state.isOver(f):
 			t.outdated = append(t.outdated, f.Service.Short())
 		default:
@@ -133,5 +133,31 @@ func (t *transaction) noteHolds(n rota.Name, c holdChange) {
 		t.noteOrder(Subject{Kind: subjectFailover, Service: n}, t.now)
 	case now == 0 && c.before > 0:
 		t.noteOrder(Subject{Kind: subjectFailback, Service: n}, t.now)
+	}
+	edited := t.respecified[n] || t.before.SiteMap() != s.Catalog().SiteMap()
+	byHealth := !ordered && !edited && !s.IsLocal()
+	if now < c.before && byHealth && feature.StrictFailback.In(s.Format()) {
+		t.noteOrder(Subject{Kind: subjectYielded, Service: n}, t.now)
+	}
+}
+
+// YieldedAt returns when clients of a service with manual failback last stayed at a held endpoint because the standby had
+// failed. It is zero if that has not happened, or if there has been another failover or a failback since.
+func (s *State) YieldedAt(n rota.Name) time.Time {
+	yielded := s.lastOrders.Value(Subject{Kind: subjectYielded, Service: n})
+	for _, kind := range []string{subjectFailback, subjectFailover} {
+		if s.lastOrders.Value(Subject{Kind: kind, Service: n}).After(yielded) {
+			return time.Time{}
+		}
+	}
+	return yielded
+}
+
+// yieldedServices yields the services for which YieldedAt may return a time.
+func (s *State) yieldedServices(yield func(rota.Name) bool) {
+	for on := range s.lastOrders.All() {
+		if on.Kind == subjectYielded && !yield(on.Service) {
+			return
+		}
 	}
 }

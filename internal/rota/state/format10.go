@@ -4,11 +4,15 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // needsFormat10 reports whether nodes before format 10 would ignore a part of the event.
 func (e *Event) needsFormat10() bool {
 	switch {
+	case slices.ContainsFunc(e.Verdicts, verdictNeedsFormat10):
+		return true
 	case e.Spec != nil && specNeedsFormat10(e.Spec):
 		return true
 	case e.Edit != nil && e.Edit.needsFormat10():
@@ -26,7 +30,21 @@ func (x *SpecEdit) needsFormat10() bool {
 }
 
 func (s *Snapshot) needsFormat10() bool {
-	return specNeedsFormat10(&s.Spec) || slices.ContainsFunc(s.Discovered, discoveredNeedsFormat10)
+	switch {
+	case specNeedsFormat10(&s.Spec), slices.ContainsFunc(s.Discovered, discoveredNeedsFormat10):
+		return true
+	case slices.ContainsFunc(s.Verdicts, verdictNeedsFormat10), slices.ContainsFunc(s.FrozenVerdicts, verdictNeedsFormat10):
+		return true
+	}
+	return slices.ContainsFunc(s.Selections, selectionNeedsFormat10)
+}
+
+func selectionNeedsFormat10(stored selection.Selection) bool {
+	all := stored.Candidates()
+	for _, p := range stored.Places {
+		all = slices.Concat(all, p.V4.Candidates, p.V6.Candidates)
+	}
+	return slices.ContainsFunc(all, func(m selection.Candidate) bool { return m.StoredDispute })
 }
 
 func specNeedsFormat10(s *rota.Spec) bool {
@@ -37,13 +55,44 @@ func specNeedsFormat10(s *rota.Spec) bool {
 func discoveredNeedsFormat10(x DiscoveredService) bool { return needsFormat10(x.Service) }
 
 // needsFormat10 reports whether a service has settings that nodes before format 10 do not know.
-func needsFormat10(v rota.Service) bool { return len(v.AcceptRisks) > 0 }
+func needsFormat10(v rota.Service) bool {
+	return len(v.AcceptRisks) > 0 || v.Policy.Failback.IsStrict()
+}
 
-func forgetFormat10OfService(v *rota.Service) { v.AcceptRisks = nil }
+func verdictNeedsFormat10(v rota.Verdict) bool { return v.Disputed }
 
-// forgetFormat10 removes from the state what older nodes do not know. It decides no service again, because accepted
-// risks change no answer.
+func forgetFormat10OfService(v *rota.Service) {
+	v.AcceptRisks = nil
+	if v.Policy.Failback.IsStrict() {
+		v.Policy.Failback = rota.FailbackManual
+	}
+}
+
+// forgetDisputes removes the marks of disputes, and decides the services again that had one.
+func (t *transaction) forgetDisputes() {
+	health := &t.state.health
+	for _, verdicts := range []*immutable.Map[rota.TargetID, *rota.Verdict]{&health.verdicts, &health.frozenVerdicts} {
+		for id, v := range verdicts.All() {
+			if !v.Disputed {
+				continue
+			}
+			plain := *v
+			plain.Disputed = false
+			*verdicts = verdicts.With(id, &plain)
+			for _, n := range t.state.Catalog().ServicesWith(id) {
+				t.mustDecide(n)
+			}
+		}
+	}
+}
+
+// forgetFormat10 removes from the state what older nodes do not know. A service that loses a setting keeps its answer and
+// its hold.
 func (t *transaction) forgetFormat10() error {
+	t.forgetDisputes()
+	for n := range t.state.yieldedServices {
+		t.state.lastOrders = t.state.lastOrders.Without(Subject{Kind: subjectYielded, Service: n})
+	}
 	catalog := t.state.Catalog()
 	discovered := slices.Clone(catalog.foundWithAdded())
 	used := specNeedsFormat10(&catalog.spec) || slices.ContainsFunc(discovered, discoveredNeedsFormat10)

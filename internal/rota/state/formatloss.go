@@ -89,6 +89,9 @@ func (s *State) FormatLosses(format int) []FormatLoss {
 	}
 	if format < 7 {
 		lost.addUnknownSettings(fallen)
+	} else if strict, ok := lost["policy.failback"]; ok { // these formats know the key, but not this value
+		delete(lost, "policy.failback")
+		lost["policy.failback: strict, which becomes manual"] = strict
 	}
 	return lost.sorted()
 }

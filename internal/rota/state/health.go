@@ -75,6 +75,7 @@ type askedTarget struct {
 	awaited bool
 
 	unreachable     bool
+	disputed        bool
 	since           time.Time
 	unreachableFrom []string
 }
@@ -82,7 +83,10 @@ type askedTarget struct {
 // askedIn returns a target with its verdict among these.
 func askedIn(verdicts immutable.Map[rota.TargetID, *rota.Verdict], id rota.TargetID) askedTarget {
 	v := verdictOn(verdicts, id)
-	return askedTarget{id: id, status: v.Status, weight: v.Weight, awaited: v.Awaited, unreachable: v.Unreachable, since: v.Since, unreachableFrom: v.UnreachableFrom}
+	return askedTarget{
+		id: id, status: v.Status, weight: v.Weight, awaited: v.Awaited,
+		unreachable: v.Unreachable, disputed: v.Disputed, since: v.Since, unreachableFrom: v.UnreachableFrom,
+	}
 }
 
 // worst returns the first of the worst of these verdicts. trial has the keys of the checks on trial.
@@ -139,6 +143,18 @@ func recovered(asked []askedTarget) bool {
 	return some
 }
 
+// isDisputed returns EndpointState.Disputed for an endpoint with these targets.
+func isDisputed(asked []askedTarget) bool {
+	some := false
+	for _, a := range asked {
+		if !a.disputed && a.status != rota.Up {
+			return false
+		}
+		some = some || a.disputed
+	}
+	return some
+}
+
 // setHealth sets the health of an endpoint and the lowest weight that it asks for, from these verdicts. Without a check it is up.
 func setHealth(s *selection.EndpointState, c *Catalog, asked []askedTarget, trial []string) {
 	worst := c.worst(asked, trial)
@@ -146,6 +162,7 @@ func setHealth(s *selection.EndpointState, c *Catalog, asked []askedTarget, tria
 		s.Health = rota.Unknown
 	}
 	s.Recovered = s.Health == rota.Unknown && recovered(asked)
+	s.Disputed = isDisputed(asked)
 	for _, a := range asked {
 		if s.Health == rota.Down && a.status == rota.Down {
 			s.Unreachable = s.Unreachable || a.unreachable

@@ -34,6 +34,7 @@ const (
 	subjectZones    = "zones"
 	subjectFailover = "failover" // a hold has begun, or has moved clients again
 	subjectFailback = "failback" // a hold has ended, or a person has ordered that
+	subjectYielded  = "yielded"  // a hold has given way without a person, because the standby failed
 )
 
 func overridesBy(author string, id rota.EndpointID) Subject {

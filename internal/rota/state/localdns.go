@@ -21,12 +21,13 @@ func (s *State) SelectForDNS(at time.Time, working map[rota.Name][]netip.Addr, l
 			continue
 		}
 		prev := s.Selection(n)
-		if last != nil && last.SameServices(s) && v.Policy.Failback != rota.FailbackManual { // an order of failback changes only s
+		if last != nil && last.SameServices(s) && !v.Policy.Failback.TakesPerson() { // an order of failback changes only s
 			prev = last.Selection(n)
 		}
 		endpoints := t.endpointStates(p, &s.health)
 		for i := range endpoints {
 			if e := &endpoints[i]; slices.Contains(addresses, e.Address) {
+				e.Disputed = false
 				if e.Health, e.Unreachable = rota.Up, false; e.Override == nil {
 					e.Override = &rota.Override{Action: rota.ActionForceUp}
 				}

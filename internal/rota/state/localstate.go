@@ -97,7 +97,7 @@ func (t *transaction) continueSelections(old *State) {
 			!slices.ContainsFunc(was.V4.Candidates, isUp) && !slices.ContainsFunc(was.V6.Candidates, isUp) {
 			continue
 		}
-		if v.Policy.Failback == rota.FailbackManual && feature.LastingHolds.In(s.Format()) {
+		if v.Policy.Failback.TakesPerson() && feature.LastingHolds.In(s.Format()) {
 			t.holding[n] = s.held(n)
 		}
 		s.selections, s.local.services = s.selections.With(n, cmp.Or(old.local.chosen.Value(n), old.selections.Value(n))), s.local.services.With(n, struct{}{})
@@ -173,7 +173,7 @@ func (s *State) OwnFailovers() (out []Failover) {
 	if !feature.LastingHolds.In(s.Format()) {
 		return nil
 	}
-	for p := range servicesLike(s.Catalog().services, func(v *rota.Service) bool { return v.Policy.Failback == rota.FailbackManual }) {
+	for p := range servicesLike(s.Catalog().services, func(v *rota.Service) bool { return v.Policy.Failback.TakesPerson() }) {
 		if !s.DecidedLocally(p.name) {
 			continue
 		}

@@ -285,6 +285,8 @@ func parseService(args []string) (rota.Service, error) {
 			v.Policy.Families = rota.FamiliesTogether
 		case "manual":
 			v.Policy.Failback = rota.FailbackManual
+		case "strict":
+			v.Policy.Failback = rota.FailbackStrict
 		case "written":
 			v.Safety.FailOpenBelowSet = true
 		case "expect_up":

@@ -42,7 +42,7 @@ func (s *State) UnusualServices() iter.Seq[*UnusualService] {
 				continue
 			}
 			out = UnusualService{Name: p.name, Position: position, Publish: v.Publish, Failures: out.Failures[:0], Down: out.Down[:0]}
-			if !isSpecial && outline.ByVerdicts && p.whole == nil && v.Policy.Failback != rota.FailbackManual {
+			if !isSpecial && outline.ByVerdicts && p.whole == nil && !v.Policy.Failback.TakesPerson() {
 				out.Pattern = find.pattern(p, sel, &out)
 			}
 			if !yield(&out) {
@@ -61,7 +61,7 @@ func (s *State) specialServices() map[rota.Name]bool {
 	out := map[rota.Name]bool{}
 	showsDown := s.health.freeze == nil && !s.IsLocal()
 	for id, v := range s.health.verdicts.All() {
-		if len(v.UnreachableFrom) > 0 || v.Status != rota.Up && (v.Status != rota.Down || !showsDown) {
+		if v.Disputed || len(v.UnreachableFrom) > 0 || v.Status != rota.Up && (v.Status != rota.Down || !showsDown) {
 			for _, n := range s.Catalog().ServicesWith(id) {
 				out[n] = true
 			}
@@ -72,6 +72,11 @@ func (s *State) specialServices() map[rota.Name]bool {
 	}
 	for n := range s.health.trials.All() {
 		out[n] = true
+	}
+	for n := range s.yieldedServices {
+		if v := serviceNamed(s.Catalog().services, n); v != nil && v.kind.like.Policy.Failback.TakesPerson() {
+			out[n] = true
+		}
 	}
 	return out
 }

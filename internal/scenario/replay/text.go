@@ -62,7 +62,7 @@ func (r *replay) dropOldSteps() {
 			policy = l.service.Policy
 		}
 		isNormal := l.step.Verb == scenario.Up && policy.ExpectUp == 0 || l.step.Verb == scenario.Ready || l.step.Verb == scenario.Thaw
-		if policy.Failback == rota.FailbackManual && !failedBack[l.service] { // it remembers failures that are over
+		if policy.Failback.TakesPerson() && !failedBack[l.service] { // it remembers failures that are over
 			kept, failedBack[l.service] = append(kept, l), l.step.Verb == scenario.Failback
 			continue
 		}

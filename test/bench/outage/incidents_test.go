@@ -33,7 +33,13 @@ func (l *lab) judgeIncidents() (wrong []string) {
 		if *logs {
 			fmt.Printf("\n== incidents of n%d: %s\n%s", i, l.name, told)
 		}
-		if err == nil {
+		switch closed := l.pools[0].hosts[0].address.String(); {
+		case err != nil:
+		case l.hasFirewall(): // the nodes disagree, so no incident has a verdict or knows what clients reach
+			if !strings.Contains(told, closed) {
+				err = fmt.Errorf("no incident names %s", closed)
+			}
+		default:
 			err = l.checkIncidents(site, slices.DeleteFunc(list.Items, func(x incident.Incident) bool { return lastStep(&x, "down").IsZero() }))
 		}
 		if err != nil {

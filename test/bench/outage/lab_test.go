@@ -125,6 +125,9 @@ func (l *lab) startHost(g group, ipv6 bool) host {
 			l.faults = append(l.faults, stop)
 		}
 	}
+	if g.fate == isClosed {
+		l.faults = append(l.faults, func() { l.closeFromOutside("ip daddr " + h.address.String()) })
+	}
 	if g.fate == losesPower {
 		l.faults = slices.Insert(l.faults, 0, func() { l.silence(site, h.address) })
 	}

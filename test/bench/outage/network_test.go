@@ -76,6 +76,9 @@ func (n *network) lose(what loss) {
 	switch what {
 	case nothing:
 		return
+	case firewall:
+		n.closeFromOutside(fmt.Sprintf("oifname %q", ams))
+		return
 	case powerAndRoute:
 		n.ip(n.places[fra].Namespace, "route del %s", n.places[ams].prefix())
 	case uplink:
@@ -86,6 +89,14 @@ func (n *network) lose(what loss) {
 	chain arriving { type filter hook forward priority 0; %[1]s oifname %[2]q drop; }
 }
 `, except, ams), "nft", "-f", "-")
+}
+
+// closeFromOutside lets the router drop the packets for rota's and the hosts' ports, if they match an expression of nftables.
+func (n *network) closeFromOutside(match string) {
+	n.router.Run(n.b, fmt.Sprintf(`table inet firewall {
+	chain arriving { type filter hook forward priority 0; %s meta l4proto { tcp, udp } th dport { 53, %d, %d, %d } drop; }
+}
+`, match, servicePort, checkPort, clusterPort), "nft", "-f", "-")
 }
 
 // silence drops the packets of an IPv4 address in a site.

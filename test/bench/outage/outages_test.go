@@ -49,6 +49,7 @@ const (
 	power              // it is silent, and its processes end
 	powerAndRoute      // and fra has no route to it any more
 	uplink             // its processes go on, and only the connections of the cluster pass, as by a private line
+	firewall           // its processes go on and their own connections work, but no connection from outside comes in
 )
 
 // lineFault says when ams and fra lose each other. Clients and lon still reach both.
@@ -84,6 +85,7 @@ const (
 	failsCheck      // it refuses the connections of the check, and serves clients on another port
 	answers503
 	losesPower // it is silent, with all that runs on it
+	isClosed   // a firewall drops all connections to it from other sites
 )
 
 // ofHosts are outages in which the nodes stay well.
@@ -143,7 +145,15 @@ var ofPairs = table{"two nodes and BIND", "http", 0, []outage{
 	pair("only the line between two active servers fails", outage{line: lineFails}, lives, false),
 	pair("without the line, the main server dies", outage{line: lineFailedBefore, loss: power, allowed: 123}, lives, true),
 	pair("without the line, the application on one of two dies", outage{line: lineFailedBefore, allowed: 123.0 / 2}, dies, false),
+	pair("a firewall closes the main server", outage{loss: firewall, allowed: 25 + dispute}, lives, true),
+	pair("a firewall closes the main server's application", outage{allowed: 19 + dispute}, isClosed, true),
+	{name: "a pair: the same, with rota's own name servers", nodes: []string{ams, fra}, allowed: 19 + dispute, services: []service{
+		{1, []group{{hosts: 1, site: ams, fate: isClosed}, {hosts: 1, site: fra, standby: true}}},
+	}},
 }}
+
+// dispute is for how many seconds votes must be tied before clients move: interval + timeout.
+const dispute = 13
 
 func pair(name string, o outage, inAms fate, standby bool) outage {
 	if o.name, o.bind, o.pair = "a pair: "+name, true, true; o.nodes == nil {
@@ -161,6 +171,11 @@ func (o *outage) onlyChecksFail() bool {
 	return slices.ContainsFunc(o.services, func(s service) bool {
 		return slices.ContainsFunc(s.groups, func(g group) bool { return g.fate == failsCheck })
 	})
+}
+
+// hasFirewall reports whether the nodes disagree about a host, because it is closed from outside.
+func (o *outage) hasFirewall() bool {
+	return o.loss == firewall || o.services[0].groups[0].fate == isClosed
 }
 
 // losesFirstNode reports whether the first node ends by itself, or with its host.

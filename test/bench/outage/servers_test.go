@@ -66,7 +66,7 @@ func (l *lab) start(site, dir, program string, args ...string) (kill func()) {
 		kill()
 		_ = c.Wait()
 	})
-	if !l.reached(site) && l.loss != uplink {
+	if !l.reached(site) && l.loss != uplink && l.loss != firewall {
 		l.faults = append(l.faults, kill)
 	}
 	return kill

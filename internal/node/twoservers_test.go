@@ -1,0 +1,125 @@
+package node
+
+import (
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// pairDispute is the measure for a closed server, with the checks of twoServers.
+const pairDispute = pairFailover + 3*time.Second
+
+// closeApplication lets only the node on a server reach the application there.
+func (p *quickPair) closeApplication(m *quickNode) {
+	p.setDialError(syscall.ETIMEDOUT, m.others()[0].name+" "+p.serverOf(m))
+}
+
+func (p *quickPair) openApplication(m *quickNode) {
+	p.setDialError(nil, m.others()[0].name+" "+p.serverOf(m))
+}
+
+func (p *quickPair) saysNot(m *quickNode, texts ...string) {
+	p.t.Helper()
+	for _, text := range texts {
+		if all := fmt.Sprintf("%+v", m.problems()); strings.Contains(all, text) {
+			p.t.Errorf("%s says %q: %s", m.name, text, all)
+		}
+	}
+}
+
+func TestClosedApplicationLosesItsClients(t *testing.T) {
+	inPair(t, pairAtBIND, twoServers, func(p *quickPair) {
+		p.closeApplication(p.a)
+		p.gets("both=2 main=2 db=1", pairDispute)
+		p.keeps("both=2 main=2 db=1", 30*time.Second)
+		for _, m := range p.nodes {
+			p.says(m, "192.0.2.1 is down for b but up for other nodes")
+		}
+		p.a.kill() // the next leader must not write the address back
+		p.a.start()
+		p.keeps("both=2 main=2 db=1", time.Minute)
+		p.openApplication(p.a)
+		p.gets(pairIsWell, time.Minute)
+		p.saysNot(p.a, "is down for b")
+	})
+}
+
+func TestClosedServerDoesNotWriteItselfBack(t *testing.T) {
+	inPair(t, pairAtBIND, twoServers, func(p *quickPair) {
+		p.closeApplication(p.a)
+		p.a.blockIncoming()
+		p.gets("both=2 main=2 db=1", time.Minute)
+		p.keeps("both=2 main=2 db=1", 5*time.Minute)
+		p.net.RepairAll() // only the port of the cluster
+		p.keeps("both=2 main=2 db=1", 2*time.Minute)
+		p.openApplication(p.a)
+		p.gets(pairIsWell, time.Minute)
+	})
+}
+
+func TestPairSaysThatOnlyItsLineIsDown(t *testing.T) {
+	inPair(t, pairAtBIND, twoServers, func(p *quickPair) {
+		p.cutLine()
+		time.Sleep(30 * time.Second)
+		for range 40 { // beyond the first wait
+			for _, m := range p.nodes {
+				p.says(m, "only the connection between the nodes is down")
+				p.saysNot(m, "fails its checks", "rota failover")
+			}
+			time.Sleep(5 * time.Second)
+		}
+		p.says(p.b, "`rota drain 192.0.2.1 --here --reason down` ends the wait")
+		p.setStatus(rota.Down, mainSite)
+		p.drainHere(p.b, mainSite)
+		p.gets("both=2 main=2 db=2", 10*time.Second)
+	})
+}
+
+func TestStandbyOfADatabaseFails(t *testing.T) {
+	failStandby := func(p *quickPair) {
+		p.setStatus(rota.Down, mainSite)
+		p.gets("both=2 main=2 db=2", pairFailover)
+		p.setStatus(rota.Up, mainSite)
+		p.gets("both=12 main=1 db=2", time.Minute)
+		p.setStatus(rota.Down, standbySite)
+	}
+	failBack := func(p *quickPair) {
+		p.must(p.b.request("POST failback", api.FailbackRequest{Services: []string{"db.example.test"}}, nil))
+		p.gets(pairIsWell, 5*time.Second)
+	}
+	t.Run("strict", func(t *testing.T) {
+		inPair(t, pairAtBIND, strings.Replace(twoServers, "failback: manual", "failback: strict", 1), func(p *quickPair) {
+			failStandby(p)
+			p.gets("both=1 main=1 db=2", pairFailover)
+			p.keeps("both=1 main=1 db=2", time.Minute)
+			p.says(p.a, "failback: strict keeps clients from the former main server", "only if the former main server has the current data")
+			p.saysNot(p.a, "fail_open_below")
+			p.setStatus(rota.Up, standbySite)
+			p.gets("both=12 main=1 db=2", time.Minute)
+			failBack(p)
+		})
+	})
+	t.Run("manual", func(t *testing.T) {
+		const ended = "the manual failback has ended without a person"
+		inPair(t, pairAtBIND, twoServers, func(p *quickPair) {
+			failStandby(p)
+			p.gets("both=1 main=1 db=1", pairFailover)
+			p.setStatus(rota.Up, standbySite)
+			time.Sleep(2 * time.Minute)
+			p.says(p.b, ended)
+			var incidents any
+			p.must(p.a.request("GET incidents", nil, &incidents))
+			if !strings.Contains(fmt.Sprint(incidents), ended) {
+				t.Errorf("no incident says %q: %v", ended, incidents)
+			}
+			failBack(p)
+			time.Sleep(time.Second)
+			p.saysNot(p.b, ended)
+		})
+	})
+}
