@@ -174,6 +174,18 @@ var cases = []testCase{
 		},
 	},
 	{
+		name: "the standby fails during a manual failback", kind: "returned", level: warning, says: "without a person",
+		start: withPolicy(rota.Policy{Failback: rota.FailbackManual}),
+		do: func(x *cluster) {
+			fail(a, b)(x)
+			x.Recover(5*time.Minute, a)
+			x.Recover(5*time.Minute, b)
+			fail(c, d)(x)
+			x.Recover(5*time.Minute, c)
+			x.Recover(5*time.Minute, d)
+		},
+	},
+	{
 		name: "a vantage is silent", kind: "silent", level: warning, service: ok, says: "has stopped sending reports", do: silence("fra"),
 		alerts: "RotaVantageStale RotaVantageAbstains RotaVantageBlind",
 	},
