@@ -180,9 +180,9 @@ var cases = []testCase{
 			fail(a, b)(x)
 			x.Recover(5*time.Minute, a)
 			x.Recover(5*time.Minute, b)
-			fail(c, d)(x)
-			x.Recover(5*time.Minute, c)
-			x.Recover(5*time.Minute, d)
+			x.Fail(6*time.Minute, c, "refused", "ams", "fra", "nyc")
+			x.Must(x.T, state.Event{At: statustest.Start.Add(8 * time.Minute), Kind: state.EventTick}) // the hold ends
+			x.Recover(9*time.Minute, c)
 		},
 	},
 	{
