@@ -117,7 +117,7 @@ func (s *Site) previewEndOfFailover(r *http.Request, match string) (*outcome, er
 		}
 	}
 	if len(held) > 0 {
-		out.Text += "rota had also failed over automatically, so the clients of " + humanize.Names(held, 3) + " return only after a failback."
+		out.Text += "rota keeps the clients of " + humanize.Names(held, 3) + " at the standby, so they return only after a failback."
 	}
 	out.Forecast = s.simulate(r, api.WhatIfRequest{EndFailover: match})
 	return out, nil
