@@ -183,7 +183,8 @@ func (r *faultRun) beginFileRound() {
 	r.orderInCalm(r.nodes[0], "PUT config/services/added.lb.test", json.RawMessage(withSRVName))
 	r.judge.files.added = isAdded
 	r.awaitAgreement()
-	r.sources = &faultSources{judge: r.judge}
+	_, read := r.history.since(0)
+	r.sources = &faultSources{judge: r.judge, history: r.history, read: read}
 }
 
 // endContradiction deletes the service that files may contradict. A node whose file is older may refuse the request, but

@@ -56,6 +56,13 @@ func (h *faultHistory) add(text string) {
 	h.lines = append(h.lines, time.Now().UTC().Format("15:04:05.0 ")+text)
 }
 
+// since returns the lines after the first n, and the number of all lines.
+func (h *faultHistory) since(n int) (lines []string, total int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.lines[min(n, len(h.lines)):], len(h.lines)
+}
+
 // take empties the history.
 func (h *faultHistory) take() string {
 	h.mu.Lock()
