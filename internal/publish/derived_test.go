@@ -138,7 +138,8 @@ func TestReplacedAliasIsNotPublished(t *testing.T) {
 	}
 	z.becomes("A .1")
 	z.AliasesUp()
-	z.becomes("CNAME y.test.")
+	z.Up(publishtest.IP2, "2001:db8::1")
+	z.becomes("A .2; AAAA 2001:db8::1")
 }
 
 func TestMoveToAnAliasIsNotHeld(t *testing.T) {
