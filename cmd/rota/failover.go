@@ -65,8 +65,13 @@ func newFailoverCommand(ui *console, g *globals) *cobra.Command {
 				fmt.Fprintf(b, "Clients return after `%s`\n", status.EndCommand(&reply.Set[0])+here)
 			}
 			for _, s := range reply.Answers {
-				if *back && s.FailedOverTo != 0 {
-					fmt.Fprintf(b, "%s stays at the standby, and waits for `rota failback %s`\n", s.Service, text.ShellWord(s.Service)+here)
+				failback := "rota failback " + text.ShellWord(s.Service) + here
+				switch {
+				case s.FailedOverTo == 0:
+				case *back:
+					fmt.Fprintf(b, "%s stays at the standby, and waits for `%s`\n", s.Service, failback)
+				case len(reply.Set) > 0 && !req.DryRun:
+					fmt.Fprintf(b, "The clients of %s also need `%s`\n", s.Service, failback)
 				}
 			}
 		})

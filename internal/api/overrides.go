@@ -264,6 +264,11 @@ func leftAllDown(st *state.State, overrides []rota.Override, author string, now 
 		of := overridesOfFamily(st, overrides, is4)
 		for _, n := range st.OverrideRules().OnlyDownLeft(of, author, now) {
 			name := n.Short()
+			if st.Selection(n).AwaitsFailback() && st.Service(n).Policy.Failback.IsStrict() {
+				return fmt.Sprintf("the other addresses of %s are down or wait for a strict failback. Run `rota failback %s` "+
+					"first, but only if the former main server has the current data. Even with --force, clients do not return to it",
+					name, text.ShellWord(name))
+			}
 			if st.Selection(n).AwaitsFailback() {
 				return fmt.Sprintf("the other addresses of %s are down or wait for `rota failback %s`: run that first. "+
 					"With --force, a drained standby serves on while it is up, and one in maintenance does not", name, text.ShellWord(name))

@@ -69,7 +69,7 @@ func TestPairSaysThatOnlyItsLineIsDown(t *testing.T) {
 		for range 40 { // beyond the first wait
 			for _, m := range p.nodes {
 				p.says(m, "only the connection between the nodes is down")
-				p.saysNot(m, "fails its checks", "rota failover")
+				p.saysNot(m, "fails its checks", "rota failover", "Outage of site")
 			}
 			time.Sleep(5 * time.Second)
 		}
@@ -101,6 +101,9 @@ func TestStandbyOfADatabaseFails(t *testing.T) {
 			p.saysNot(p.a, "fail_open_below")
 			p.setStatus(rota.Up, standbySite)
 			p.gets("both=12 main=1 db=2", time.Minute)
+			time.Sleep(time.Minute)
+			p.says(p.a, "which is safe only if the former main server has the current data")
+			p.saysNot(p.a, "names the setting that prevents the failover")
 			failBack(p)
 		})
 	})

@@ -258,9 +258,10 @@ func (m *aloneMemory) desire(d desire, f Findings, have index, now time.Time) de
 		for _, r := range s.records {
 			_, vouched := m.vouched[r]
 			if vouched {
+				endpoint := s.Name.Short() + "/" + strings.TrimSuffix(r.data, ".") // the address alone would also move a database
 				d.alone.waits[s.Name] = fmt.Sprintf(
 					"the other node has written %s, so it counts as up until %s UTC; if it is down, `%s` ends the wait",
-					r.data, ends, selection.DrainHere(strings.TrimSuffix(r.data, ".")))
+					r.data, ends, selection.DrainHere(endpoint))
 			}
 			if vouched || s.findsUp(r.data) {
 				working[s.Name] = append(working[s.Name], addressesOf(s.Service, r.data)...)

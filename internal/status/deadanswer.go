@@ -252,6 +252,9 @@ func (v *View) chooseRemedy(d *deadAnswer, svc *rota.Service, sel *selection.Sel
 			d.advice = "Wait a few seconds. If a standby is working, the node fails over automatically."
 		} else if command := v.remedyHere(svc, sel, wanted); command != "" {
 			d.next, d.advice = command, "Make sure that the endpoint is really down, and not just unreachable from this node. Then run the suggested command on each node that clients can reach."
+			if svc.Policy.Failback.IsStrict() { // the first line of the status has the command, but not the advice
+				d.why += " (only the connection to that server may be down)"
+			}
 		}
 		return
 	}

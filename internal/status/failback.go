@@ -30,6 +30,8 @@ func (v *View) FailedBack(then *View, n rota.Name) FailedBack {
 	switch {
 	case !st.Service(n).Policy.Failback.TakesPerson():
 		out.Text = "nothing was waiting, because its failback is automatic"
+	case sel != nil && sel.FailedOverTo() == 0 && !st.YieldedAt(n).IsZero():
+		out.Text = "rota had already failed back, and no longer warns about that; " + get
 	case sel == nil || sel.FailedOverTo() == 0:
 		out.Text = "nothing was waiting; " + get
 	case sel.AwaitsFailback(), !slices.Equal(out.Answer, answerOf(st.Records(n))), isPlaced(st.Service(n)) && after.Selection(n).Index != sel.Index: // it also ends min_hold

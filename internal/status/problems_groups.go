@@ -177,6 +177,9 @@ func (in *situation) writeGroup(p *Problem, g *troubleGroup) {
 		p.addCause(first.Name.Short() + ": " + in.waitingText(first))
 	case p.Kind == problemDead:
 		p.addSights(in.view.deadSights(first.dead))
+	case g.lostSite && in.view.isOnlyUnreachable(first):
+		p.addCause(fmt.Sprintf("This node cannot reach %s, but the other node can.", p.Subject))
+		p.addSights(in.view.sights(first.Name, first.failing))
 	case g.lostSite:
 		p.addCause(fmt.Sprintf("Outage of %s: %s down, and %s.", p.Subject,
 			areCount(len(g.distinct((*serviceTrouble).failingAddresses))), cmp.Or(in.moves(g.services...), in.othersText(g))))

@@ -43,6 +43,16 @@ func (v *View) isBehindBrokenLine(svc *rota.Service, e *rota.Endpoint) bool {
 	})
 }
 
+// isOnlyUnreachable reports whether all failing endpoints of a service are behind a broken line.
+func (v *View) isOnlyUnreachable(t *serviceTrouble) bool {
+	for _, e := range t.failing {
+		if !v.isBehindBrokenLine(t.Service, e) {
+			return false
+		}
+	}
+	return len(t.failing) > 0
+}
+
 // lineProblems says that only the connection between two nodes has failed, if there is a sign of that.
 func (v *View) lineProblems() []Finding {
 	signs := v.signsOfLife()
@@ -61,8 +71,8 @@ func (v *View) lineProblems() []Finding {
 	p := Problem{Kind: problemUnreachable, Subject: "the other node's site from " + v.node, Node: v.node, Next: "rota cluster status"}
 	p.addCause(fmt.Sprintf("Probably only the connection between the nodes is down. %s cannot reach %s, but the other node "+
 		"could at %s, as its write to the DNS shows.", v.node, humanize.Names(names, maxNamed), clock(newest.Seen)))
-	p.addEffect(fmt.Sprintf("rota removes no such address before %s, so it would not notice earlier if that server died.", clock(newest.Until)))
+	p.addEffect(fmt.Sprintf("rota keeps such addresses in the DNS until %s, even if that server dies.", clock(newest.Until)))
 	p.addAdvice(fmt.Sprintf("Repair the connection, and do not fail over a database while the other server may be running. "+
-		"If that server is really down, `%s` ends the wait.", selection.DrainHere(names[0])))
+		"If that server is really down, `%s` ends the wait, and moves all services away from it.", selection.DrainHere(names[0])))
 	return []Finding{{Problem: p}}
 }

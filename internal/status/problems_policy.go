@@ -109,7 +109,11 @@ func failbackProblem(v *View, waiting []rota.Name, since time.Time) Finding {
 	p := Problem{Kind: problemFailback, Since: since, Next: "rota failback " + strings.Join(words, " "), Ends: true}
 	failover := failoverOf(st, st.Service(waiting[0]), st.Selection(waiting[0]))
 	_, standby := failover.Words()
-	p.addCause(sentence(failover.upAgainText() + ", but rota waits for a manual failback"))
+	cause := failover.upAgainText() + ", but rota waits for a manual failback"
+	if slices.ContainsFunc(waiting, func(n rota.Name) bool { return st.Service(n).Policy.Failback.IsStrict() }) {
+		cause += ", which is safe only if the former main server has the current data"
+	}
+	p.addCause(sentence(cause))
 	if len(names) == 1 {
 		p.Subject, p.Service = names[0], names[0]
 		p.addEffect("Until you fail back, " + standby + " stays in use. " + sentence(clientsGetText(v, waiting[0])))

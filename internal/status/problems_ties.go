@@ -121,11 +121,12 @@ func (t *tie) finding(svc *rota.Service, m *selection.Candidate) Finding {
 		switch {
 		case serves:
 			p.addEffect("The address stays in the answer, although clients may be unable to reach it.")
-			p.addAdvice("If clients cannot reach it, run `rota drain " + text.ShellWord(address) + "`. To avoid tied votes, add a node or agent at another site.")
+			p.addAdvice("If clients cannot reach it, run `rota drain " + text.ShellWord(address) + " --reason unreachable`. " +
+				"To avoid tied votes, add a node or agent at another site.")
 		case left:
 			p.addEffect("rota leaves the address out of the answer, because other endpoints are not disputed.")
 			p.addAdvice("Check the firewall and the port forwarding in front of that server. If only " + vantage +
-				" cannot reach it, `rota force up " + text.ShellWord(address) + "` brings the clients back.")
+				" cannot reach it, `rota force up " + text.ShellWord(address) + " --reason reachable` brings the clients back.")
 		default:
 			p.addEffect("The address is not in use now, but clients may be unable to reach it after a failover.")
 			p.addAdvice("Check the firewall and the port forwarding in front of that server.")

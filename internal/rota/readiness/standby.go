@@ -108,12 +108,25 @@ func (s *service) addStandbyDown(isOut func(*endpoint) bool) {
 
 func (s *service) noStandby(stuck []string, all bool) Finding {
 	subject := listed(stuck)
+	if s.isHeldStrictly() {
+		return risk(NoStandby, subject, "failback: strict would keep clients at "+subject+" even after a failure",
+			"copy the current data to the former main server, and run `rota failback NAME`")
+	}
 	evidence := "clients would not leave " + subject + " after a failure, even if all other endpoints were up"
 	if all && s.hasSpare(s.machines[0]) && !s.IsPlaced() {
 		return defect(NoStandby, subject, evidence, "`rota test` names the setting that prevents the failover").neverIf(true)
 	}
 	return risk(NoStandby, subject, evidence,
 		"add an endpoint with the same IP version on another machine; `rota test` has details")
+}
+
+// isHeldStrictly reports whether the service has failed over, and may not return without a failback.
+func (s *service) isHeldStrictly() bool {
+	if !s.Policy.Failback.IsStrict() {
+		return false
+	}
+	sel := s.facts.State.Selection(s.Name)
+	return sel != nil && sel.FailedOverTo() != 0
 }
 
 // hasSpare reports whether another machine has an endpoint of the same family. If clients stay nevertheless, a setting

@@ -85,7 +85,7 @@ func (t *trial) withoutLeader(f *Finding) *Finding {
 	case transferred:
 		f.Text, f.cures = f.Text+", and secondaries get only what a leader decides", append(f.cures, noSecondaries)
 	case waits:
-		f.Text += ", so services with `failback: manual` or `without_leader: keep` wait for `rota failover NAME --here`"
+		f.Text += ", so services with a manual or strict failback, or with `without_leader: keep`, wait for `rota failover NAME --here`"
 		f.cures = append(f.cures, failOverWithoutLeader)
 	default:
 		return nil
