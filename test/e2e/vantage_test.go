@@ -182,7 +182,24 @@ func (c *cluster) vantages(among ...*node) map[string]string {
 	return out
 }
 
-// V4, V10: who has a vote, and when half of the votes is not enough.
+// verdict returns the leader's verdict on an endpoint, or "" if it does not answer.
+func (c *cluster) verdict(e *endpoint) string {
+	var list struct {
+		Items []struct{ Address, Verdict string }
+	}
+	if err := c.leader().get("/api/v1/checks", &list); err != nil {
+		return ""
+	}
+	for _, x := range list.Items {
+		if x.Address == e.addr {
+			return x.Verdict
+		}
+	}
+	return ""
+}
+
+// V4, V10: who has a vote, and when half of the votes is not enough. A tie keeps the verdict, but makes the endpoint
+// disputed, so clients get the other endpoint.
 func TestVotesNeeded(t *testing.T) {
 	testhelp.Full(t)
 	for _, x := range []struct {
@@ -191,9 +208,10 @@ func TestVotesNeeded(t *testing.T) {
 		sites []string
 		blind []int // nodes that do not reach the endpoint; their votes are not enough
 		more  int   // one more such node, which makes a majority
+		tied  bool
 	}{
-		{"two-of-four-nodes", "nodes", []string{"a", "b", "c", "d"}, []int{0, 1}, 2},
-		{"three-nodes-of-one-site", "sites", []string{"a", "a", "a", "b", "c"}, []int{0, 1, 2}, 3},
+		{"two-of-four-nodes", "nodes", []string{"a", "b", "c", "d"}, []int{0, 1}, 2, true},
+		{"three-nodes-of-one-site", "sites", []string{"a", "a", "a", "b", "c"}, []int{0, 1, 2}, 3, false},
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			t.Parallel()
@@ -205,8 +223,15 @@ func TestVotesNeeded(t *testing.T) {
 				names = append(names, c.nodes[i].name)
 			}
 			c.seenDown(e, names...)
-			c.stays(c.all...)
+			want := c.all
+			if x.tied {
+				want = c.without(e)
+				c.until("clients have left the disputed endpoint", want)
+			}
+			c.stays(want...)
+			eventually(t, "the verdict is still up", func() bool { return c.verdict(e) == "up" })
 			c.cut(c.nodes[x.more].machine, e.machine)
+			eventually(t, "the verdict is down", func() bool { return c.verdict(e) == "down" })
 			c.until("a majority does not reach it", c.without(e))
 			c.heal()
 			c.until("all is well again", c.all)
