@@ -66,6 +66,7 @@ func upgradeAndGoBack(t *testing.T, old string) (edits int) {
 			c.byNode[n].excuse(true)
 			n.stop()
 			n.command = way.to
+			c.byNode[n].downgraded.Store(way.to == old)
 			c.restart(n)
 			c.healthy(c.nodes...)
 			c.hold()

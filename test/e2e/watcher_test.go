@@ -37,6 +37,9 @@ type watcher struct {
 	stop chan struct{}
 	done chan struct{}
 
+	// After a downgrade, the leader replaces the node's state by a snapshot, which may lack the newest events for a moment.
+	downgraded atomic.Bool
+
 	mu      sync.Mutex // guards what follows
 	asked   int        // number of answers
 	wrong   []string
@@ -102,7 +105,8 @@ func (w *watcher) run(c *dns.Conn) {
 		}
 		for _, rr := range slices.Concat(in.Answer, in.Ns) {
 			if soa, ok := rr.(*dns.SOA); ok {
-				if serial != 0 && int32(soa.Serial-serial) < 0 {
+				wentBack := serial != 0 && int32(soa.Serial-serial) < 0
+				if wentBack && !w.downgraded.Load() {
 					w.note(fmt.Sprintf("the serial went back from %d to %d", serial, soa.Serial))
 				}
 				serial = soa.Serial
