@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -79,6 +80,10 @@ func TestTwoClustersWithOneID(t *testing.T) {
 	again(func() error { return os.Rename(said[1], said[2]) })
 	t.Cleanup(func() { _ = os.RemoveAll(said[2]) })
 	f.await("it is of the older cluster, and has a vote", func() bool { return young.mode.Status().Voter && old.own.Load().members.Others.Troubles() == nil })
+
+	// The leader learns the key of a new member within seconds. Without the key, it could not refuse the certificate later.
+	key := state.NodeKey{Node: young.mode.Status().NodeID, Hash: young.own.Load().net.Credentials.Identity().Key}
+	f.await("the state has the key of its certificate", func() bool { return old.State().Members().HasKey(key) })
 
 	// With two voters nothing can be ordered without the other, so it loses its vote before its disk is removed.
 	if _, err := old.own.Load().members.Change(t.Context(), api.ClusterChange{Op: api.OpDemote, Node: "n1"}); err != nil {
