@@ -59,6 +59,9 @@ func readEvents(from io.Reader, ended func(pkg string, results map[string]result
 			running[e.Package] = b
 		}
 		b.add(e)
+		if e.Action == "fail" && e.Test != "" && !strings.Contains(e.Test, "/") {
+			fmt.Print(b.takeFailure(e.Package, e.Test))
+		}
 		if e.Test == "" && e.isEnd() {
 			fmt.Print(b.text(e.Action == "fail"))
 			ended(e.Package, b.results)
@@ -92,6 +95,22 @@ func (b *binaryRun) add(e event) {
 	if e.Test != "" {
 		b.results[e.Test] = r
 	}
+}
+
+// takeFailure returns the output of a failed test and its subtests, and leaves it out of later texts. Some packages run
+// for an hour, and nobody should wait so long to learn of a failure.
+func (b *binaryRun) takeFailure(pkg, test string) string {
+	failure := binaryRun{results: b.results}
+	var others []event
+	for _, e := range b.output {
+		if top, _, _ := strings.Cut(e.Test, "/"); top == test {
+			failure.output = append(failure.output, e)
+		} else {
+			others = append(others, e)
+		}
+	}
+	b.output = others
+	return "in " + pkg + ":\n" + failure.text(true)
 }
 
 // text returns the last line of a package that passed, and all but the logs of good tests if it failed. Go may attribute a panic or a data race

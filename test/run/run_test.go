@@ -80,3 +80,24 @@ func TestVirtualTimersDoNotCrashTheRaceDetector(t *testing.T) {
 		t.Errorf("%v:\n%s", err, output)
 	}
 }
+
+func TestFailureIsShownBeforeItsPackageEnds(t *testing.T) {
+	b := &binaryRun{results: map[string]result{}}
+	for _, e := range []event{
+		{Action: "output", Test: "TestSlow", Output: "    slow_test.go:1: still running\n"},
+		{Action: "output", Test: "TestBad/good", Output: "    bad_test.go:1: log of a good test\n"},
+		{Action: "pass", Test: "TestBad/good"},
+		{Action: "output", Test: "TestBad/wrong", Output: "    bad_test.go:2: wrong answer\n"},
+		{Action: "fail", Test: "TestBad/wrong"},
+		{Action: "fail", Test: "TestBad"},
+	} {
+		b.add(e)
+	}
+	want := "in sample:\n=== NAME  TestBad/wrong\n    bad_test.go:2: wrong answer\n"
+	if got := b.takeFailure("sample", "TestBad"); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if rest := b.text(true); strings.Contains(rest, "wrong answer") || !strings.Contains(rest, "still running") {
+		t.Errorf("at the end of the package, the output is %q", rest)
+	}
+}
