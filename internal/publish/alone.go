@@ -224,8 +224,9 @@ func endpointsOf(v *rota.Service, data string) iter.Seq[*rota.Endpoint] {
 	return func(yield func(*rota.Endpoint) bool) {
 		for i := range v.Endpoints {
 			e := &v.Endpoints[i]
-			matches := e.Alias && string(e.Name) == data || !e.Alias && e.Address == a
-			if matches && !yield(e) {
+			isAlias := e.Alias && string(e.Name) == data
+			isAddress := !e.Alias && e.Address == a
+			if (isAlias || isAddress) && !yield(e) {
 				return
 			}
 		}
@@ -327,14 +328,17 @@ func (m *aloneMemory) planService(d desire, s *aloneService, have index) {
 	last, wrote := m.written[s.Name]
 	added := addedRecords(wants, have)
 	endsStrictHold := s.Policy.Failback.IsStrict() && hasBetterPriority(s.Service, added, s.records)
-	switch better := change.cause == causeBetter; {
+	better := change.cause == causeBetter
+	failsBack := better && removes || endsStrictHold
+	answerIsForeign := !wrote || last.replaced
+	switch {
 	case change.cause == causeNone:
 		if last.replaced { // both agree
 			delete(m.written, s.Name)
 		}
 	case better && s.hasForeignRecord():
 		d.alone.waits[s.Name] = "it has a record that is not in the configuration"
-	case (better && removes || endsStrictHold) && (!wrote || last.replaced) && s.mayBeHeld(d.state):
+	case failsBack && answerIsForeign && s.mayBeHeld(d.state):
 		d.alone.waits[s.Name] = "it has failed over, and only a person moves it back"
 	case better && s.findsAnswerUp() && m.putsBack(d.state, s, added):
 		d.alone.waits[s.Name] = "the other node has removed an address that it finds down, and the answer works without that address"

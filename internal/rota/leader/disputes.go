@@ -27,7 +27,8 @@ type disputeTimer struct {
 // because its author has chosen how many votes are enough.
 func (c Count) IsTied() bool {
 	up := c.CountVotes(c.Votes, rota.Up)
-	return c.Dynamic && up > 0 && 2*up == c.Voices && c.Agreeing(c.Votes, rota.Down) == up
+	halfSayUp := up > 0 && 2*up == c.Voices
+	return c.Dynamic && halfSayUp && c.Agreeing(c.Votes, rota.Down) == up
 }
 
 // changesMark reports whether the votes contradict Verdict.Disputed. A node that decides alone has only one of the votes,

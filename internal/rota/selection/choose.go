@@ -60,7 +60,8 @@ func chooseOnce(v *rota.Service, endpoints []EndpointState, prev *Selection, d D
 	}
 	f4.findHold()
 	f6.findHold()
-	sharesHold := feature.HoldForBothFamilies.In(d.Format) && (feature.LastingHolds.In(d.Format) || !v.IsPlaced() && !v.HasAliases())
+	isPlain := !v.IsPlaced() && !v.HasAliases()
+	sharesHold := feature.HoldForBothFamilies.In(d.Format) && (feature.LastingHolds.In(d.Format) || isPlain)
 	if v.Policy.Failback.IsStrict() {
 		sharesHold = false // a strict hold has its own rules for that
 		prepareStrict(f4, f6, d.strictHold)
@@ -68,7 +69,9 @@ func chooseOnce(v *rota.Service, endpoints []EndpointState, prev *Selection, d D
 	f4.assess()
 	f6.assess()
 	together := v.Policy.Families == rota.FamiliesTogether || v.Policy.Failback.IsStrict()
-	if together && !f4.standsBy && !f6.standsBy && len(f4.candidates) > 0 && len(f6.candidates) > 0 {
+	oneStandsBy := f4.standsBy || f6.standsBy
+	hasBothFamilies := len(f4.candidates) > 0 && len(f6.candidates) > 0
+	if together && hasBothFamilies && !oneStandsBy {
 		if f4.holdEnded || f6.holdEnded {
 			to := min(f4.failedOverTo, f6.failedOverTo)
 			f4.failedOverTo, f6.failedOverTo = to, to

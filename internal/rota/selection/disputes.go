@@ -56,7 +56,8 @@ func (f *family) noteDispute(m, old *Candidate, s *EndpointState) {
 	if f.disabled {
 		disputed = old != nil && old.Cause == CauseDisputed
 	}
-	if !disputed || m.Health != rota.Up || s.Override != nil || !f.policy.FailsOverLocally() {
+	upByItsChecks := m.Health == rota.Up && s.Override == nil
+	if !disputed || !upByItsChecks || !f.policy.FailsOverLocally() {
 		return
 	}
 	if f.disputed == nil {
@@ -105,10 +106,11 @@ func (f *family) assessPrioritiesWith(avoidsDispute bool) {
 func (f *family) countsInDispute(i int) rota.Status {
 	m, s := &f.candidates[i], f.endpoints[i]
 	isChecked := slices.ContainsFunc(s.Endpoint.Checks, func(u rota.Use) bool { return !u.Observe })
+	isTrusted := !s.Disputed || m.Cause == CauseForcedUp
 	switch {
 	case f.disputed[m.Address]:
 		return rota.Down
-	case isChecked && m.Health == rota.Up && (!s.Disputed || m.Cause == CauseForcedUp):
+	case isChecked && m.Health == rota.Up && isTrusted:
 		return rota.Up
 	}
 	return rota.Unknown

@@ -147,7 +147,11 @@ func (f *family) holdStays(serving uint16) bool {
 // endHoldOnReturn ends the hold if a standby returns while holdStays still waits. The held priority has taken its clients and has not failed since, so
 // it has the newest data, and a second move would lose them.
 func (f *family) endHoldOnReturn() {
-	if !f.hasYieldingHold() || f.failedOverTo == 0 || f.Local || f.prev.Mode != ModeNormal || f.failedOverTo != f.prev.FailedOverTo {
+	if !f.hasYieldingHold() || f.failedOverTo == 0 || f.Local {
+		return
+	}
+	hadSameHold := f.prev.Mode == ModeNormal && f.failedOverTo == f.prev.FailedOverTo
+	if !hadSameHold {
 		return
 	}
 	var serving uint16
