@@ -36,7 +36,7 @@ const (
 // TargetList is the answer of an upstream: the targets to probe, and who leads.
 type TargetList struct {
 	Fingerprint     string            // of the targets; empty: unknown
-	LazyFingerprint string            // of rota.Target.Lazy and Measures; empty: no target has either
+	LazyFingerprint string            // of rota.Target.Lazy, OwnProbes and Measures; empty: no target has any
 	Leader          string            // an id that is different for each leader; empty: no leader is known
 	Targets         []rota.Target     // without those that this version cannot probe; nil if both fingerprints have not changed
 	ReportTable     *reportwire.Table // all targets, to pack a report; nil if Targets is nil, or if the upstream gets no packed reports

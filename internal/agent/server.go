@@ -141,12 +141,16 @@ func (s *Server) currentTargets() *encodedTargets {
 	return t
 }
 
-// lazyFingerprint returns the fingerprint of what targets have besides their ids: which are lazy, and what they measure. It is empty if none has either.
+// lazyFingerprint returns the fingerprint of what targets have besides their ids: Lazy, OwnProbes and Measures. It is
+// empty if no target has any of these.
 func lazyFingerprint(ts []rota.Target) string {
 	var lazy []rota.TargetID
 	for _, t := range ts {
 		if t.Lazy {
 			lazy = append(lazy, t.ID)
+		}
+		if t.OwnProbes {
+			lazy = append(lazy, "own "+t.ID)
 		}
 		if t.Measures != 0 {
 			lazy = append(lazy, rota.TargetID(strconv.FormatUint(uint64(t.Measures), 10)+" ")+t.ID)

@@ -202,9 +202,12 @@ func TestServerAndUpstream(t *testing.T) {
 	lazy.Lazy = true
 	measured := lazy
 	measured.Measures = 1
+	own := measured
+	own.OwnProbes = true
 	for _, f := range []func(){
 		func() { h.lead = "n2/2" }, func() { h.targets = sorted(one, two) }, func() { h.targets = sorted(lazy, two) }, func() { h.targets = sorted(one, two) },
 		func() { h.targets = sorted(lazy, two) }, func() { h.targets = sorted(measured, two) },
+		func() { h.targets = sorted(own, two) },
 	} {
 		answer := make(chan TargetList, 1)
 		go func() {

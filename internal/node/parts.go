@@ -30,7 +30,7 @@ func (n *Node) processParts(first, last lifecycle.Parts) (parts lifecycle.Parts)
 	parts.Add("api", n.api.Run).Troubles(n.apiTroubles).Metrics(n.apiMetrics)
 	parts.Add("acme", n.acme.run).Troubles(n.acme.troubles).Metrics(n.acme.metrics)
 	parts.Add("metrics", n.collector.Run)
-	parts.Add("prober", n.prober.Run).Metrics(n.probing.metrics)
+	parts.Add("prober", n.prober.Run).Troubles(n.probing.troubles).Metrics(n.probing.metrics)
 	parts.Add("vantage", n.probing.followState)
 	parts.Add("self-check", n.probing.runSelfCheck).Troubles(n.selfCheck.Troubles).Metrics(n.probing.selfCheckMetrics)
 	if hasLocalDecider(n.current.config()) {

@@ -69,6 +69,19 @@ func (p *probing) complete(r rota.Report) *rota.Report {
 	return &r
 }
 
+// troubles warns if this node cannot keep up with its checks.
+func (p *probing) troubles() []rota.Trouble {
+	worst, late := p.prober.Lateness()
+	if !late {
+		return nil
+	}
+	t := rota.Troublef("probes_late",
+		"probes start up to %v late, so this node may need %v instead of %v to notice a failure and begin the failover;",
+		worst.Delay.Round(time.Second), worst.Expected.Round(time.Second), worst.Usual.Round(time.Second))
+	t.Advice = "give rota more processor time, or raise the interval of the checks"
+	return []rota.Trouble{t}
+}
+
 // followState gives the current targets to the prober, and wakes all who wait for changes.
 func (p *probing) followState(ctx context.Context) error {
 	for probed := (state.TargetSet{}); ; {

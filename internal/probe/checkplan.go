@@ -31,6 +31,7 @@ type planKey struct {
 // compiledCheck is a check without Host and ServerName, with its patterns compiled and its defaults filled in.
 type compiledCheck struct {
 	check        rota.Check
+	source       string // check.Source as one text, so that it can be compared
 	status       []rota.StatusRange
 	body         *regexp.Regexp
 	bodyNot      *regexp.Regexp
@@ -92,7 +93,7 @@ func compileCheck(c rota.Check) *compiledCheck {
 		*n = min(max(*n, 1), maxCount)
 	}
 	c.Count = min(max(c.Count, 1), rota.MaxCount)
-	plan := &compiledCheck{check: c, status: c.Status, maxBody: c.MaxBody}
+	plan := &compiledCheck{check: c, source: strings.Join(c.Source, " "), status: c.Status, maxBody: c.MaxBody}
 	if len(plan.status) == 0 {
 		plan.status = []rota.StatusRange{{From: 200, To: 399}}
 	}

@@ -103,6 +103,7 @@ func (s *scheduler) followContact(ctx context.Context, now int64) {
 
 // doubtFailures asks for a new probe of each target that fails, or whose probe in flight may. The caller holds the prober's mu.
 func (s *scheduler) doubtFailures(ctx context.Context, now, lastContact int64, hasContact bool) {
+	s.shared.discard(now)
 	var waiting []*entry
 	for _, e := range s.list.entries { // a target that has failed has one
 		if !e.fails() && !e.inFlight {

@@ -38,8 +38,12 @@ func (r *run) connect(ctx context.Context) (c net.Conn, release func(), err erro
 	}
 	if err != nil {
 		done("failed")
+		if r.trace.connect == connectNotTried {
+			r.trace.connect = connectFailed
+		}
 		return nil, nil, err
 	}
+	r.trace.connect = connectSucceeded
 	r.connected(done, c)
 	release = r.attachDeadline(ctx, c)
 	if version := r.plan.check.ProxyProtocol; version != "" {

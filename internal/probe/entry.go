@@ -48,6 +48,9 @@ type entryState struct {
 	disconnected bool  // the watched connection ended while a probe was in flight
 	recheck      bool  // if the probe in flight ends and the target is down, probe it again soon
 	visibility   uint8 // neverSeen, visible or lostBy(class); guarded by the prober's mu
+
+	ownProbes     bool // rota.Target.OwnProbes
+	sharedFailure bool // down because of other targets, and without a result of its own since then
 }
 
 // maxCount is the highest count of failures or successes that fits an entry.
@@ -64,6 +67,7 @@ func (e *entry) reset(t rota.Target, plan *checkPlan) {
 	e.lastConclusive, e.lastObserved, e.failures, e.successes, e.status = 0, 0, 0, 0, rota.Unknown
 	e.lastUp, e.visibility, e.took, e.timedOut = 0, neverSeen, 0, false
 	e.early = true
+	e.sharedFailure = false
 }
 
 // reasonNotProbed is the reason of an opinion before the first probe.

@@ -25,7 +25,7 @@ const (
 
 var grpcKind = kind{
 	CheckKind: rota.CheckKind{Kind: rota.KindGRPC, TLS: rota.MaybeTLS, Path: rota.ServicePath},
-	probe:     probeGRPC, prepare: prepareGRPC,
+	probe:     probeGRPC, needsTCP: true, prepare: prepareGRPC,
 }
 
 func prepareGRPC(plan *compiledCheck) error {

@@ -18,11 +18,11 @@ import (
 var (
 	httpKind = kind{
 		CheckKind: rota.CheckKind{Kind: rota.KindHTTP, Port: 80, Path: rota.RequestPath},
-		probe:     probeHTTP, prepare: prepareHTTP, canRunInLoop: true,
+		probe:     probeHTTP, prepare: prepareHTTP, canRunInLoop: true, needsTCP: true,
 	}
 	httpsKind = kind{
 		CheckKind: rota.CheckKind{Kind: rota.KindHTTPS, Port: 443, TLS: rota.AlwaysTLS, Path: rota.RequestPath},
-		probe:     probeHTTP, prepare: prepareHTTP, canRunInLoop: true,
+		probe:     probeHTTP, prepare: prepareHTTP, canRunInLoop: true, needsTCP: true,
 	}
 )
 

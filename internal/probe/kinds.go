@@ -39,6 +39,7 @@ type kind struct {
 	// prepare checks the settings of a check and compiles them into plan.prepared. It may be nil.
 	prepare      func(*compiledCheck) error
 	usesPrevious bool // needs the probeState of the previous probe
+	needsTCP     bool // the target is down if the probe cannot open a TCP connection to its port
 	// canRunInLoop: the probe needs no goroutine. It waits only through loopIO, its context or the connection from
 	// run.dial, and it never computes for long.
 	canRunInLoop bool

@@ -31,10 +31,7 @@ func (s *scheduler) updateOpinion(e *entry, was, is rota.Streak) {
 
 // logChanges logs changed opinions and damped flapping.
 func (s *scheduler) logChanges() {
-	for _, o := range s.changedOpinions {
-		// target is the last attribute because it may be long: it contains the whole check.
-		s.p.log.Info("vote changed", "status", o.Status.String(), "reason", o.Reason, "class", o.Class, "target", o.Target)
-	}
+	s.voteLog.write(s.p.log, s.changedOpinions, time.Since(s.base))
 	clear(s.changedOpinions)
 	s.changedOpinions = s.changedOpinions[:0]
 	if n, example := s.damped.takeDue(time.Since(s.base)); n > 0 {

@@ -307,3 +307,14 @@ func TestNextOpinion(t *testing.T) {
 		}
 	}
 }
+
+func TestVotesOfALargeOutageAreCounted(t *testing.T) {
+	var log lines
+	inBubble(t, Options{Log: slog.New(slog.NewTextHandler(&log, nil))}, func(p *Prober, _ *fakeNetwork) {
+		p.Set(targets(maxLoggedVotes + 50))
+		time.Sleep(voteLogPeriod + time.Second)
+	})
+	if last := log.all[len(log.all)-1]; len(log.all) != maxLoggedVotes+1 || !strings.Contains(last, "votes=50") {
+		t.Errorf("%d lines, and the last is %s", len(log.all), last)
+	}
+}

@@ -83,6 +83,7 @@ type Prober struct {
 	contact    contactState
 	history    history
 	stats      counters
+	lateness   recentLateness
 	list       *targetList      // of the last Run
 	base       time.Time        // of the offsets in list
 	visibility visibilityCounts // sums over list

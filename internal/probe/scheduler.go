@@ -62,8 +62,10 @@ type scheduler struct {
 	firstOutdated     bool      // the same, but only those on targets whose status was never known
 	timesOutdated     bool      // the time that probes of a target take, or its load, has changed since the last report
 	reportedAt        time.Time // time of the last report
+	voteLog           voteLog
 	damped            dampedFlapping
 	doubts            doubts
+	shared            sharedFailures
 	pacer             pacer
 	routes4, routes6  familyRoutes
 	changedOpinions   []*rota.Opinion // with a new status, not yet logged
@@ -79,6 +81,7 @@ func newScheduler(p *Prober, ping *pinger) *scheduler {
 		removedInFlight: map[rota.TargetID]*entry{}, plans: map[planKey]*checkPlan{}, compiled: map[string]*compiledCheck{}, reasons: reasonInterner{},
 		list: &targetList{}, measured: measuredTargets{}, editsDue: never, resumedAt: -1, seq: p.report.Load().Seq,
 		doubts: doubts{of: map[rota.TargetID]*doubt{}, contactChanged: true},
+		shared: sharedFailures{starting: map[portKey]*closedPort{}},
 	}
 }
 
@@ -129,6 +132,10 @@ func (s *scheduler) step(ctx context.Context) int64 {
 		now = s.now()
 	}
 	s.followContact(ctx, now)
+	if now >= s.portsDue() {
+		s.reviewPorts(now)
+		now = s.now()
+	}
 	s.startDue(ctx, now)
 	until := now + int64(time.Hour)
 	if s.inFlight > 0 {
@@ -144,7 +151,7 @@ func (s *scheduler) step(ctx context.Context) int64 {
 			until = min(until, now+int64(gap-since))
 		}
 	}
-	return min(until, s.editsDue)
+	return min(until, s.editsDue, s.portsDue())
 }
 
 // nextReportGap returns the time between the last report and the next; 0: nothing has changed.
@@ -173,6 +180,7 @@ func (s *scheduler) startDue(ctx context.Context, now int64) {
 			return
 		}
 		s.p.stats.started(e.plan.check.Kind, time.Duration(now-due))
+		s.p.lateness.waited(&e.plan.check.Timing, time.Duration(now-due), now)
 		s.start(ctx, e)
 	}
 }
@@ -210,7 +218,11 @@ func (s *scheduler) detectPause(expected int64) (now int64) {
 			} else if e.fast && !e.usesSlowInterval(streak) {
 				period = min(period, max(s.pacer.fastInterval(e.plan.check.Timing), pauseSpread))
 			}
-			s.schedule(e, s.within(e, period, now))
+			at := s.within(e, period, now)
+			if !e.usesSlowInterval(streak) { // no failover waits for the others
+				s.p.lateness.postponed(&e.plan.check.Timing, time.Duration(at-due), now)
+			}
+			s.schedule(e, at)
 			s.list.summarize(i)
 			n++
 		}
@@ -280,6 +292,7 @@ func (s *scheduler) clearState(e *entry) {
 func (s *scheduler) cleanUp() {
 	s.p.mu.Lock()
 	s.p.stats.clearInFlight()
+	s.p.lateness = recentLateness{}
 	if len(s.p.edits) == 0 || !s.p.edits[0].all {
 		targets := s.list.targets()
 		for i := range targets {
@@ -332,6 +345,7 @@ func (s *scheduler) recheck(since time.Time) {
 		}
 	}
 	now := s.now()
+	s.shared.discard(now)
 	for _, e := range failed {
 		s.bringForwardPaced(e, now)
 	}
@@ -413,7 +427,7 @@ func (s *scheduler) handleResult(f finishedProbe, now int64) {
 		} else {
 			timing := e.plan.check.Timing
 			timing.Interval = e.interval(was)
-			is = was.Observe(o, timing)
+			is = e.withdrawSharedFailure(was, o.Status, began).Observe(o, timing)
 		}
 		e.setStreak(c, is)
 		t.Streak = is
@@ -428,6 +442,7 @@ func (s *scheduler) handleResult(f finishedProbe, now int64) {
 				s.p.noteSeen(e.id())
 			}
 			s.p.visibility.observe(e, c.offset(o.At), o)
+			s.observePort(e, t, was.Status)
 		}
 		if o.Status == rota.Up {
 			before := e.took.rounded()
@@ -465,7 +480,8 @@ func (s *scheduler) publishReport() {
 	s.seq++
 	opinions, times := s.list.opinions, make([]rota.ProbeTime, len(s.list.opinions))
 	for i, o := range opinions {
-		if o.Status == rota.Up {
+		// A summary has a time only if the target is up. Not reading its opinion saves a cache miss for each target.
+		if s.list.entry(i) == nil || o.Status == rota.Up {
 			times[i] = s.list.took(i)
 		}
 	}

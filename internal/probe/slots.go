@@ -58,6 +58,9 @@ func (s *scheduler) nextDue(e *entry, streak rota.Streak, began, now int64) int6
 	useFast := !e.lazy && streak.Urgent(t) && !e.onlyRegular()
 	if s.pacer.setFast(e, useFast); useFast {
 		fast := int64(s.pacer.fastInterval(t))
+		if streak.Status == rota.Up { // the pacer may delay the probes that confirm a failure
+			s.p.lateness.waited(&t, time.Duration(fast)-t.FastInterval, now)
+		}
 		return max(s.betweenSlots(e, began+jittered(fast), fast), now)
 	}
 	period := e.interval(streak)

@@ -130,6 +130,10 @@ func (s *scheduler) applyEdit(x state.TargetEdit, now int64) {
 		if at, _ = s.list.findFrom(at, t.ID); t.Lazy != s.list.lazy(at) {
 			s.setLazy(s.list.needEntry(at), t.Lazy, now)
 		}
+		if t.OwnProbes != s.list.ownProbes(at) {
+			s.list.needEntry(at).ownProbes = t.OwnProbes
+			s.list.summarize(at)
+		}
 		at++
 	}
 	s.p.mu.Unlock()
@@ -150,6 +154,7 @@ func (s *scheduler) applyEdit(x state.TargetEdit, now int64) {
 func (s *scheduler) removeTarget(i int) {
 	s.queue.remove(i)
 	delete(s.doubts.of, s.list.id(i))
+	s.shared.noteRemoval(s.list.port(i))
 	s.pacer.addRate(s.list.plan(i), s.list.lazy(i), -1)
 	e := s.list.entry(i)
 	if e == nil {

@@ -38,9 +38,10 @@ type targetSummary struct {
 
 // Flags of a targetSummary.
 const (
-	hasEntry uint8 = 1 << iota // the other fields are not valid, except place
-	isFast                     // entry.fast
-	isEarly                    // entry.early
+	hasEntry     uint8 = 1 << iota // the other fields are not valid, except place
+	isFast                         // entry.fast
+	isEarly                        // entry.early
+	hasOwnProbes                   // entry.ownProbes
 )
 
 // unusedEntries are empty. Without them each probe of a target that has only a summary would make garbage.
@@ -67,6 +68,7 @@ func (l *targetList) targets() []rota.Target {
 	out := make([]rota.Target, l.len())
 	for i := range out {
 		out[i] = rota.Target{ID: l.id(i), Address: l.addresses.at(i), Check: l.plan(i).configured, Lazy: l.lazy(i)}
+		out[i].OwnProbes = l.ownProbes(i)
 	}
 	return out
 }
@@ -141,6 +143,14 @@ func (l *targetList) lazy(i int) bool {
 	return e != nil && e.lazy
 }
 
+// ownProbes returns rota.Target.OwnProbes.
+func (l *targetList) ownProbes(i int) bool {
+	if e := l.entry(i); e != nil {
+		return e.ownProbes
+	}
+	return l.summaries[i].flags&hasOwnProbes != 0
+}
+
 func (l *targetList) plan(i int) *checkPlan {
 	if e := l.entry(i); e != nil {
 		return e.plan
@@ -199,6 +209,7 @@ func (l *targetList) restore(i int, x targetSummary) entryState {
 		opinion: l.opinions[i], plan: l.plans[x.place], place: uint32(i),
 		lastConclusive: x.lastUp, lastObserved: x.lastUp, lastUp: x.lastUp,
 		successes: uint16(x.successes), took: x.took, fast: x.flags&isFast != 0, early: x.flags&isEarly != 0,
+		ownProbes: x.flags&hasOwnProbes != 0,
 	}
 	if x.lastUp != 0 {
 		e.status, e.visibility = rota.Up, visible
@@ -230,6 +241,9 @@ func (l *targetList) summarize(i int) {
 	}
 	if e.early {
 		x.flags |= isEarly
+	}
+	if e.ownProbes {
+		x.flags |= hasOwnProbes
 	}
 	if l.restore(i, x) != e.entryState {
 		return

@@ -8,7 +8,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-var tcpKind = kind{CheckKind: rota.CheckKind{Kind: rota.KindTCP}, probe: probeTCP, canRunInLoop: true}
+var tcpKind = kind{CheckKind: rota.CheckKind{Kind: rota.KindTCP}, probe: probeTCP, canRunInLoop: true, needsTCP: true}
 
 // probeTCP connects. If the check has send or expect, it also sends and reads. A connection that was only opened is
 // closed by a reset, so that neither end keeps it in TIME_WAIT.

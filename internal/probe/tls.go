@@ -13,7 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-var tlsKind = kind{CheckKind: rota.CheckKind{Kind: rota.KindTLS, TLS: rota.AlwaysTLS}, probe: probeTLS, prepare: prepareStartTLS, canRunInLoop: true}
+var tlsKind = kind{CheckKind: rota.CheckKind{Kind: rota.KindTLS, TLS: rota.AlwaysTLS}, probe: probeTLS, needsTCP: true, prepare: prepareStartTLS, canRunInLoop: true}
 
 // probeTLS makes a handshake and checks the certificate. If the check has send or expect, it also sends and reads.
 func probeTLS(ctx context.Context, r *run) finding {

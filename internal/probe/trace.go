@@ -29,6 +29,7 @@ type Trace struct {
 	Observation  rota.Observation `json:"observation"`
 	Streak       rota.Streak      `json:"streak,omitzero"` // of the target after this probe; zero for Once
 
+	connect       connectResult
 	onlyThisCheck bool    // of the finding
 	limitStatus   int     // of the finding
 	noRouteFrom   *origin // nil, unless the finding has noRoute

@@ -309,6 +309,9 @@ type Target struct {
 	Check   *Check     `json:"check"`          // never nil; must not be changed, because targets share it
 	Lazy    bool       `json:"lazy,omitempty"` // no answer depends on it now, so it is probed every SlowInterval
 
+	// OwnProbes means that the failed connections of other targets with the same port do not count for this target.
+	OwnProbes bool `json:"own_probes,omitempty"`
+
 	Measures RuleSet `json:"measures,omitempty"` // rules whose loads belong in reports; no part of ID, so Policy.Balance changes no verdict
 }
 

@@ -84,6 +84,11 @@ func (c *Check) ProbesAtOnce(s Streak) int {
 	return max(1, c.Fall-s.Failures)
 }
 
+// DetectionTime returns the longest time that probes need to find a silent host down.
+func (t Timing) DetectionTime() time.Duration {
+	return t.Interval + time.Duration(t.Fall)*t.FastInterval + t.Timeout
+}
+
 // OverlapInterval returns the time between the starts of probes that overlap: the fast interval, or less, so that the last one ends within
 // Fall × FastInterval + Timeout after the first failed probe began. But it is at least a quarter of the fast interval, so that they never come together: with
 // the default timing the last one ends after 6.25 s.

@@ -32,6 +32,8 @@ type Catalog struct {
 	targetIDs *version                      // changes when a target is added or removed
 	endpoints int                           // of all services
 
+	ownProbes immutable.Map[rota.TargetID, bool] // the targets with Target.OwnProbes
+
 	siteMap *rota.SiteMap
 
 	sources   []string                  // that have found services, sorted
@@ -372,6 +374,7 @@ func (b *compiler) index() *edit {
 	e := &edit{next: c, changed: make([]rota.Name, 0, len(b.edits))}
 	c.services, c.targets, c.targetIDs = before.services, before.targets, before.targetIDs
 	c.aliases, c.hostNames, c.endpoints = c.findAliases(), before.hostNames, before.endpoints
+	c.ownProbes = before.ownProbes
 	c.sources = before.sources
 	if !immutable.SameSlice(before.found, c.found) {
 		c.sources = nil
@@ -409,6 +412,7 @@ func (b *compiler) index() *edit {
 		c.services = c.services.With(services)
 	}
 	b.indexTargets(e)
+	b.indexOwnProbes()
 	if hostNames {
 		c.hostNames = nil
 		for p := range servicesLike(c.services, (*rota.Service).HasHostNames) {

@@ -117,10 +117,7 @@ func (s *State) Target(id rota.TargetID) (rota.Target, bool) {
 	if t == nil {
 		return rota.Target{}, false
 	}
-	out := t.target()
-	_, out.Lazy = s.lazy.Get(id)
-	out.Measures = s.load.measured.Value(id)
-	return out, true
+	return s.TargetSet().complete(t), true
 }
 
 // Verdict returns the verdict on a target. If there is none, it is Unknown and has no votes.

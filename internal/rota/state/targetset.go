@@ -16,7 +16,8 @@ type TargetSet struct {
 	ids   *version
 	lazy  immutable.Map[rota.TargetID, struct{}]
 
-	measured immutable.Map[rota.TargetID, rota.RuleSet]
+	measured  immutable.Map[rota.TargetID, rota.RuleSet]
+	ownProbes immutable.Map[rota.TargetID, bool]
 }
 
 // TargetSet returns the set of all targets.
@@ -24,12 +25,22 @@ func (s *State) TargetSet() TargetSet {
 	if s.spec == nil {
 		return TargetSet{}
 	}
-	return TargetSet{true, s.spec.targets, s.spec.targetIDs, s.lazy, s.load.measured}
+	return TargetSet{true, s.spec.targets, s.spec.targetIDs, s.lazy, s.load.measured, s.spec.ownProbes}
+}
+
+// complete returns a target of the set with the settings that are not part of its id.
+func (t TargetSet) complete(x *usedTarget) rota.Target {
+	target := x.target()
+	_, target.Lazy = t.lazy.Get(x.id)
+	target.Measures = t.measured.Value(x.id)
+	target.OwnProbes = t.ownProbes.Value(x.id)
+	return target
 }
 
 // Same reports whether two sets have the same targets. The cost depends on the number of changes between them.
 func (t TargetSet) Same(o TargetSet) bool {
-	return t.known == o.known && t.lazy == o.lazy && t.measured == o.measured && sameTargets(t.list, o.list)
+	sameSettings := t.lazy == o.lazy && t.measured == o.measured && t.ownProbes == o.ownProbes
+	return t.known == o.known && sameSettings && sameTargets(t.list, o.list)
 }
 
 // Targets returns the targets, sorted by id, or nil if there is no configuration. Each call makes them anew.
@@ -39,17 +50,7 @@ func (t TargetSet) Targets() []rota.Target {
 	}
 	out := make([]rota.Target, 0, t.list.Len())
 	for x := range t.list.All() {
-		out = append(out, x.target())
-	}
-	if t.measured.Len() > 0 {
-		for i := range out {
-			out[i].Measures = t.measured.Value(out[i].ID)
-		}
-	}
-	for id := range t.lazy.All() {
-		if i, ok := slices.BinarySearchFunc(out, id, func(t rota.Target, id rota.TargetID) int { return cmp.Compare(t.ID, id) }); ok {
-			out[i].Lazy = true
-		}
+		out = append(out, t.complete(x))
 	}
 	return out
 }
@@ -90,7 +91,7 @@ func (t TargetSet) New(before TargetSet) []rota.TargetID {
 
 // TargetEdit is the difference between two sets of targets.
 type TargetEdit struct {
-	Set  []rota.Target   // new ones, and those whose Lazy or Measures has changed; sorted by id
+	Set  []rota.Target   // new ones, and those whose Lazy, OwnProbes or Measures has changed; sorted by id
 	Gone []rota.TargetID // sorted
 }
 
@@ -100,12 +101,7 @@ func (t TargetSet) Since(before TargetSet) TargetEdit {
 		return TargetEdit{Set: t.Targets()}
 	}
 	var out TargetEdit
-	set := func(x *usedTarget) {
-		target := x.target()
-		_, target.Lazy = t.lazy.Get(x.id)
-		target.Measures = t.measured.Value(x.id)
-		out.Set = append(out.Set, target)
-	}
+	set := func(x *usedTarget) { out.Set = append(out.Set, t.complete(x)) }
 	immutable.EachDifference(before.list, t.list, func(was, is *usedTarget) {
 		switch {
 		case was == nil:
@@ -121,6 +117,7 @@ func (t TargetSet) Since(before TargetSet) TargetEdit {
 	}
 	immutable.ChangedKeys(before.lazy, t.lazy, changed)
 	immutable.ChangedKeys(before.measured, t.measured, changed)
+	immutable.ChangedKeys(before.ownProbes, t.ownProbes, changed)
 	slices.SortFunc(out.Set, func(a, b rota.Target) int { return cmp.Compare(a.ID, b.ID) })
 	out.Set = slices.CompactFunc(out.Set, func(a, b rota.Target) bool { return a.ID == b.ID })
 	return out

@@ -17,9 +17,10 @@ import (
 
 // Who applies each difference has the targets of the state, also if it sees only some of the states.
 func TestTargetsFollowFromDifferences(t *testing.T) {
+	type settings struct{ lazy, ownProbes bool }
 	onlyLazy := 0
 	rapid.Check(t, func(t *rapid.T) {
-		s, seen, has := &state.State{}, state.TargetSet{}, map[rota.TargetID]bool{} // whether it is lazy
+		s, seen, has := &state.State{}, state.TargetSet{}, map[rota.TargetID]settings{}
 		for i := range rapid.Uint64Range(1, 40).Draw(t, "events") {
 			e := randomstate.Event(t, s, false)
 			if rapid.IntRange(0, 4).Draw(t, "edit") == 0 {
@@ -37,16 +38,17 @@ func TestTargetsFollowFromDifferences(t *testing.T) {
 				delete(has, id)
 			}
 			for j, target := range x.Set {
-				if lazy, known := has[target.ID]; known && lazy == target.Lazy || j > 0 && x.Set[j-1].ID >= target.ID {
+				now := settings{target.Lazy, target.OwnProbes}
+				if was, known := has[target.ID]; known && was == now || j > 0 && x.Set[j-1].ID >= target.ID {
 					t.Fatalf("%s has not changed, or is out of order", target.ID)
-				} else if known {
+				} else if known && was.lazy != now.lazy {
 					onlyLazy++
 				}
-				has[target.ID] = target.Lazy
+				has[target.ID] = now
 			}
-			want := map[rota.TargetID]bool{}
+			want := map[rota.TargetID]settings{}
 			for _, target := range s.Targets() {
-				want[target.ID] = target.Lazy
+				want[target.ID] = settings{target.Lazy, target.OwnProbes}
 			}
 			if seen = s.TargetSet(); !maps.Equal(has, want) || !slices.IsSorted(x.Gone) {
 				t.Fatalf("after %+v: %v, want %v", x, has, want)

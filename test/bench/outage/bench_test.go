@@ -34,7 +34,7 @@ func BenchmarkOutages(b *testing.B) {
 			b.Error(strings.Join(missed, "\n"))
 		}
 	})
-	binary, tables := rotaBinary(b), append(slices.Clone(tables), ofPairs)
+	binary, tables := rotaBinary(b), append(slices.Clone(tables), ofPairs, ofManyNames)
 	for range b.N {
 		byTable := make([][]*lab, len(tables))
 		for i, t := range tables {
@@ -62,10 +62,10 @@ func run(labs []*lab, calm, length time.Duration) {
 		if l.line == lineFailedBefore {
 			l.cutLine()
 		}
-		if l.line == lineWorks {
+		if l.line == lineWorks && l.interval == 0 {
 			l.startClients(length)
 		} else {
-			l.startClients(2 * length) // beyond the first wait
+			l.startClients(2 * length) // beyond the first wait of a pair, and beyond three long intervals of gdnsd
 		}
 	}
 	time.Sleep(calm)

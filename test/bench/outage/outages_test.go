@@ -2,7 +2,10 @@
 
 package outage
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // The sites. If a whole site fails, it is ams.
 const ams, fra, lon = "ams", "fra", "lon"
@@ -30,6 +33,7 @@ type outage struct {
 	loss     loss
 	pair     bool // the publisher has without_leader: failover
 	line     lineFault
+	interval time.Duration // of the checks; 0: the default
 
 	bindAt        string // the site of BIND; empty: lon
 	bindOnHost    bool   // it runs on the first host
@@ -151,6 +155,23 @@ var ofPairs = table{"two nodes and BIND", "http", 0, []outage{
 		{1, []group{{hosts: 1, site: ams, fate: isClosed}, {hosts: 1, site: fra, standby: true}}},
 	}},
 }}
+
+// ofManyNames has a server whose names are checked rarely, to spare it. rota checks each name, and gdnsd the address.
+var ofManyNames = table{"a server with 200 names, each checked every 40 s", "http", 0, []outage{
+	manyNames("the server refuses connections", dies),
+	manyNames("the server is silent", losesPower),
+}}
+
+func manyNames(name string, main fate) outage {
+	hosts := []group{{hosts: 1, site: ams, fate: main}, {hosts: 1, site: fra, standby: true}}
+	return outage{
+		name:     "200 names: " + name,
+		nodes:    []string{lon},
+		interval: 40 * time.Second,
+		services: []service{{200, hosts}},
+		allowed:  10,
+	}
+}
 
 // dispute is for how many seconds votes must be tied before clients move: interval + timeout.
 const dispute = 13

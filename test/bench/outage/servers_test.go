@@ -134,6 +134,9 @@ func (l *lab) startRota() {
 	if l.check == "icmp" {
 		check = "{type: icmp}"
 	}
+	if l.interval != 0 {
+		check = fmt.Sprintf("{type: %s, port: %d, interval: %v}", l.check, checkPort, l.interval)
+	}
 	var services strings.Builder
 	for _, p := range l.pools {
 		for _, name := range p.names {
@@ -262,12 +265,13 @@ func (l *lab) startGdnsd(site string) {
 	}
 	dir, s := l.dir(), l.newServer("gdnsd", site)
 	check := map[string]string{"tcp": "tcp_connect", "http": "http_status"}[l.check]
+	interval := cmp.Or(l.interval, timing.Interval)
 	l.write(dir, "state/admin_state", drains.String())
 	l.write(dir, "zones/"+strings.TrimSuffix(zone, "."), "@ 60 SOA ns1.example.org. root 1 7200 1800 1209600 5\n@ 60 NS ns1.example.org.\n"+records.String())
 	l.write(dir, "config", fmt.Sprintf(`options => { listen => %v, run_dir => %[2]s/run, state_dir => %[2]s/state }
 service_types => { check => { plugin => %s, port => %d, interval => %.0f, timeout => %.0f, down_thresh => %d, up_thresh => %d, ok_thresh => %d } }
 plugins => { %s }
-`, s.address, dir, check, checkPort, timing.Interval.Seconds(), timing.Timeout.Seconds(), timing.Fall, timing.Rise, timing.OK, plugins))
+`, s.address, dir, check, checkPort, interval.Seconds(), timing.Timeout.Seconds(), timing.Fall, timing.Rise, timing.OK, plugins))
 	if out, err := exec.Command("gdnsd", "-c", dir, "checkconf").CombinedOutput(); err != nil {
 		l.b.Fatalf("gdnsd: %v\n%s", err, out)
 	}

@@ -1,0 +1,292 @@
+package probe
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/sockets"
+)
+
+// serverMode is how a crowdedServer treats a connection.
+type serverMode int32
+
+const (
+	serverWorks serverMode = iota
+	serverRefuses
+	serverIsSilent
+	serverAnswers500
+	serverHangs        // it accepts the connection, and sends nothing
+	serverLosesPackets // 30 % in each direction
+)
+
+// crowdedServer is a network for real HTTP probes. Its mode applies to crowdedPort, and all other ports work.
+type crowdedServer struct {
+	sockets.Network
+	prober *Prober
+	mode   atomic.Int32
+	dials  atomic.Int32
+
+	mu     sync.Mutex
+	random *rand.Rand
+}
+
+var crowdedPort = netip.MustParseAddrPort("192.0.2.10:80")
+
+// losesHandshake reports whether both attempts that fit into the default timeout lose a packet.
+func (s *crowdedServer) losesHandshake() bool {
+	const oneAttempt = 1 - 0.7*0.7
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.random.Float64() < oneAttempt*oneAttempt
+}
+
+func (s *crowdedServer) DialContext(ctx context.Context, _, address string) (net.Conn, error) {
+	s.dials.Add(1)
+	mode := serverWorks
+	if address == crowdedPort.String() {
+		mode = serverMode(s.mode.Load())
+	}
+	status := 200
+	switch {
+	case mode == serverRefuses:
+		return nil, syscall.ECONNREFUSED
+	case mode == serverIsSilent, mode == serverLosesPackets && s.losesHandshake():
+		<-ctx.Done()
+		return nil, ctx.Err()
+	case mode == serverAnswers500:
+		status = 500
+	}
+	client, server := net.Pipe()
+	go func() {
+		defer server.Close()
+		if mode == serverHangs {
+			_, _ = io.Copy(io.Discard, server)
+			return
+		}
+		_, _ = server.Read(make([]byte, 1024))
+		fmt.Fprintf(server, "HTTP/1.1 %d X\r\nContent-Length: 0\r\n\r\n", status)
+	}()
+	return client, nil
+}
+
+// runs lets some time pass with the server in a mode.
+func (s *crowdedServer) runs(mode serverMode, d time.Duration) {
+	s.mode.Store(int32(mode))
+	time.Sleep(d)
+	synctest.Wait()
+}
+
+// countDown returns how many targets are down, and how many of these because of other targets.
+func (s *crowdedServer) countDown() (all, shared int) {
+	for _, o := range s.prober.Report().Opinions {
+		if o.Status == rota.Down {
+			all++
+			shared += rota.OneIf(strings.Contains(o.Reason, "found by other checks"))
+		}
+	}
+	return all, shared
+}
+
+func nameCheck(i int) rota.Check {
+	c := rota.Check{Kind: rota.KindHTTP, Port: 80, Path: "/", Host: fmt.Sprintf("site%d.example.org", i)}
+	c.Timing = rota.DefaultTiming()
+	c.Interval = 40 * time.Second
+	return c
+}
+
+func namesOnServer(n int) (all []rota.Target) {
+	for i := range n {
+		all = append(all, rota.NewTarget(crowdedPort.Addr(), nameCheck(i)))
+	}
+	return all
+}
+
+// withCrowdedServer calls f when all targets are up.
+func withCrowdedServer(t *testing.T, all []rota.Target, f func(*testing.T, *crowdedServer)) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &crowdedServer{random: rand.New(rand.NewPCG(1, 2))}
+		s.prober = New(Options{Network: s, History: 2}) // most targets have only a summary
+		s.prober.Set(all)
+		var running sync.WaitGroup
+		t.Cleanup(running.Wait)
+		running.Go(func() { _ = s.prober.Run(t.Context()) })
+		s.runs(serverWorks, 5*time.Minute)
+		for _, o := range s.prober.Report().Opinions {
+			if o.Status != rota.Up {
+				t.Fatalf("before the test: %+v", o)
+			}
+		}
+		s.dials.Store(0)
+		f(t, s)
+	})
+}
+
+func TestClosedPortIsDownForAllNames(t *testing.T) {
+	for name, c := range map[string]struct {
+		names  int
+		mode   serverMode
+		within time.Duration
+		probes int32
+	}{
+		"refused":              {200, serverRefuses, 3 * time.Second, 40},
+		"silent":               {200, serverIsSilent, 6 * time.Second, 70},
+		"ten times the names":  {2000, serverRefuses, 3 * time.Second, 400},
+		"four names, refused":  {4, serverRefuses, 15 * time.Second, 14},
+		"four names, silent":   {4, serverIsSilent, 21 * time.Second, 14},
+		"twenty names, silent": {20, serverIsSilent, 12 * time.Second, 25},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withCrowdedServer(t, namesOnServer(c.names), func(t *testing.T, s *crowdedServer) {
+				s.runs(c.mode, c.within)
+				if all, _ := s.countDown(); all != c.names || s.dials.Load() > c.probes {
+					t.Errorf("%d names are down after %d probes, want all after at most %d", all, s.dials.Load(), c.probes)
+				}
+			})
+		})
+	}
+}
+
+func TestFailuresThatAreNotShared(t *testing.T) {
+	for name, c := range map[string]struct {
+		mode  serverMode
+		lasts time.Duration
+	}{
+		"restarts of one second": {serverRefuses, time.Second},
+		"one silent second":      {serverIsSilent, time.Second},
+		"status 500":             {serverAnswers500, 10 * time.Second},
+		"a hanging application":  {serverHangs, 10 * time.Second},
+		"packet loss":            {serverLosesPackets, 20 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withCrowdedServer(t, namesOnServer(200), func(t *testing.T, s *crowdedServer) {
+				const step = 100 * time.Millisecond
+				watch := func(mode serverMode, d time.Duration) {
+					for range d / step {
+						s.runs(mode, step)
+						if _, shared := s.countDown(); shared > 0 {
+							t.Fatalf("%d names are down because of others", shared)
+						}
+					}
+				}
+				for range 5 {
+					watch(c.mode, c.lasts)
+					watch(serverWorks, 5*time.Second)
+				}
+			})
+		})
+	}
+}
+
+func TestWhichTargetsShareFailures(t *testing.T) {
+	for name, c := range map[string]struct {
+		mode   serverMode
+		change func(*rota.Target)
+		shares bool
+	}{
+		"another path":              {serverRefuses, func(x *rota.Target) { x.Check.Path = "/health" }, true},
+		"another kind":              {serverRefuses, func(x *rota.Target) { x.Check.Kind = rota.KindTCP }, true},
+		"a longer timeout, refused": {serverRefuses, func(x *rota.Target) { x.Check.Timeout *= 5 }, true},
+		"a longer timeout, silent":  {serverIsSilent, func(x *rota.Target) { x.Check.Timeout *= 5 }, false},
+		"a higher fall":             {serverRefuses, func(x *rota.Target) { x.Check.Fall = 12 }, false},
+		"another port":              {serverRefuses, func(x *rota.Target) { x.Check.Port++ }, false},
+		"another address":           {serverRefuses, func(x *rota.Target) { x.Address = x.Address.Next() }, false},
+		"a kept connection":         {serverRefuses, func(x *rota.Target) { x.Check.Reuse = true }, false},
+		"accept_refused":            {serverRefuses, func(x *rota.Target) { x.Check.AcceptRefused = true }, false},
+		"several attempts":          {serverRefuses, func(x *rota.Target) { x.Check.Count = 3 }, false},
+		"own probes":                {serverRefuses, func(x *rota.Target) { x.OwnProbes = true }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			special := rota.NewTarget(crowdedPort.Addr(), nameCheck(-1))
+			special.Check.Interval = 24 * time.Hour
+			c.change(&special)
+			withCrowdedServer(t, namesOnServer(200), func(t *testing.T, s *crowdedServer) {
+				s.prober.Edit(state.TargetEdit{Set: []rota.Target{special}})
+				s.runs(serverWorks, 10*time.Second)
+				s.runs(c.mode, 9*time.Second)
+				if o := s.prober.Report().Opinion(special.ID); (o.Status == rota.Down) != c.shares {
+					t.Errorf("the vote is %v (%s)", o.Status, o.Reason)
+				}
+			})
+		})
+	}
+}
+
+func TestPortsOfDifferentSourcesDiffer(t *testing.T) {
+	bound := nameCheck(1)
+	bound.Source = []string{"eth1"}
+	inBubble(t, Options{}, func(p *Prober, _ *fakeNetwork) {
+		p.Set(append(namesOnServer(1), rota.NewTarget(crowdedPort.Addr(), bound)))
+		synctest.Wait()
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if p.list.port(0) == p.list.port(1) {
+			t.Error("a check with a source shares the failures of a check without one")
+		}
+	})
+}
+
+func TestNamesReturnSoonAndGently(t *testing.T) {
+	withCrowdedServer(t, namesOnServer(200), func(t *testing.T, s *crowdedServer) {
+		s.runs(serverRefuses, 4*time.Second)
+		if all, shared := s.countDown(); all != 200 || shared < 150 {
+			t.Fatalf("%d names are down, and %d say that other checks found this", all, shared)
+		}
+		s.prober.Set(namesOnServer(199)) // an edit must not make rota forget the port
+		s.dials.Store(0)
+		for range 13 {
+			before := s.dials.Load()
+			s.runs(serverWorks, time.Second)
+			if got := s.dials.Load() - before; got > 50 {
+				t.Errorf("the server got %d probes in a second", got)
+			}
+		}
+		if all, _ := s.countDown(); all > 0 || s.dials.Load() > 330 {
+			t.Errorf("%d names are still down after %d probes", all, s.dials.Load())
+		}
+	})
+}
+
+func TestOpenPortAloneBringsNoNameBack(t *testing.T) {
+	withCrowdedServer(t, namesOnServer(200), func(t *testing.T, s *crowdedServer) {
+		s.runs(serverRefuses, 4*time.Second)
+		for range 100 {
+			s.runs(serverAnswers500, 200*time.Millisecond)
+			if all, _ := s.countDown(); all != 200 {
+				t.Fatalf("%d names are down while the server answers 500", all)
+			}
+		}
+		s.runs(serverWorks, 14*time.Second)
+		if all, _ := s.countDown(); all > 0 {
+			t.Errorf("%d names wait for their regular probes after the application has started", all)
+		}
+	})
+}
+
+func TestFailuresOfTheVantageAreNotShared(t *testing.T) {
+	withCrowdedServer(t, namesOnServer(200), func(t *testing.T, s *crowdedServer) {
+		s.prober.SetContact(rota.Contact{Lost: true, Last: time.Now()})
+		s.runs(serverRefuses, 1500*time.Millisecond)
+		s.prober.SetContact(rota.Contact{})
+		s.runs(serverRefuses, 1500*time.Millisecond)
+		if _, shared := s.countDown(); shared > 0 {
+			t.Errorf("failures from before the return of the contact count for %d names", shared)
+		}
+		s.runs(serverRefuses, time.Second)
+		if all, _ := s.countDown(); all != 200 {
+			t.Errorf("%d names are down after new failures, want all", all)
+		}
+	})
+}
