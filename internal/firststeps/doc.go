@@ -3,7 +3,7 @@
 //
 // # Files
 //
-//   - The first configuration: configuration.go, sharedsettings.go, endpoints.go, timing.go, check*.go
+//   - The first configuration: configuration.go, sharedsettings.go, endpoints.go, timing.go, probeload.go, check*.go
 //   - Records that point to the same servers: otherrecords.go
 //   - Steps for the name server and for systemd: serversetup.go, systemd.go
 //   - What is wrong with a machine: findings.go

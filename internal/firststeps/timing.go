@@ -1,10 +1,7 @@
 package firststeps
 
 import (
-	"fmt"
-	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -39,46 +36,4 @@ func hasHostedSecondary(zone rota.Name, servers []string) bool {
 		n, err2 := rota.ParseName(server)
 		return err != nil || err2 != nil || !n.In(zone) && n.Parent() != primary.Parent()
 	})
-}
-
-// maxProbeRate is how many probes a second a server may get. Each probe requests a home page, which may be costly.
-const maxProbeRate = 20
-
-// LimitProbes lengthens the interval of the services on crowded servers, and returns what the user should know. For
-// example, 200 names on one server would send it 100 requests a second with fastInterval. existing are the services
-// that the file has already; they are counted as if they had the same interval.
-func LimitProbes(services []Service, existing []rota.Service) (notes []string) {
-	checks := map[netip.Addr]int{}
-	for _, v := range existing {
-		for _, e := range v.Endpoints {
-			checks[e.Address] += len(e.Checks)
-		}
-	}
-	for _, s := range services {
-		for _, a := range slices.Concat(s.Addresses, s.Standbys) {
-			checks[a]++
-			if strings.HasPrefix(s.Check, "[") { // ports 443 and 80
-				checks[a]++
-			}
-		}
-	}
-	usual := rota.DefaultTiming().Interval
-	for i := range services {
-		s := &services[i]
-		busiest := slices.MaxFunc(slices.Concat(s.Addresses, s.Standbys), func(a, b netip.Addr) int { return checks[a] - checks[b] })
-		needed := time.Duration((checks[busiest]+maxProbeRate-1)/maxProbeRate) * time.Second
-		if needed <= s.Interval || s.Interval == 0 && needed <= usual {
-			continue
-		}
-		s.Interval = 0 // the default also gives each probe more time
-		if needed > usual {
-			s.Interval = needed
-		}
-		note := fmt.Sprintf("%s has %d checks, so rota probes its names only every %v, to limit the load on that server.",
-			busiest, checks[busiest], max(needed, usual))
-		if !slices.Contains(notes, note) {
-			notes = append(notes, note)
-		}
-	}
-	return notes
 }

@@ -90,6 +90,7 @@ func machineFindings(ctx context.Context, cfg *config.Config, targets []rota.Tar
 		secretFindings(cfg),
 		geoIPFindings(cfg),
 		firststeps.OpenFiles(probe.DescriptorLimit(), len(targets)),
+		firststeps.ProbeLoad(targets),
 		pingFindings(ctx, targets),
 	)
 }
