@@ -3,10 +3,10 @@ package main
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"net/url"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -22,6 +22,7 @@ func newReloadCommand(ui *console, g *globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "reload", Short: "Make the rota daemon reload its configuration file", Args: cobra.NoArgs,
 		Long: "Make the rota daemon reload its configuration file. If the file has errors, the command shows them, and nothing changes.\n" +
+			"The command waits for the result, and shows the progress of a long reload.\n" +
 			"rota also reloads automatically when the file changes. To preview an edit, add .draft.tmp to the name of the edited copy\n(for example, rota.yaml.draft.tmp). Then run the command with --dry-run.",
 	}
 	dryRun := c.Flags().Bool("dry-run", false, "show what would change, and change nothing")
@@ -42,7 +43,7 @@ func newReloadCommand(ui *console, g *globals) *cobra.Command {
 		// An older node has no such list, and without it the reload is as good.
 		var before, after api.List[status.RemovedService]
 		known := cl.Get(cmd.Context(), "/api/v1/removed-services", nil, &before) == nil
-		if err := cl.Call(cmd.Context(), http.MethodPost, "/api/v1/reload", nil, nil, nil); err != nil {
+		if err := cl.Reload(cmd.Context(), reloadProgress(ui)); err != nil {
 			return err
 		}
 		if err := ui.println("reloaded"); err != nil {
@@ -57,6 +58,21 @@ func newReloadCommand(ui *console, g *globals) *cobra.Command {
 		return err
 	})
 	return c
+}
+
+// reloadProgressEvery is the time between two lines about a running reload. An ordinary reload ends before the first.
+const reloadProgressEvery = 5 * time.Second
+
+// reloadProgress returns a function that tells the user what the node is doing.
+func reloadProgress(ui *console) func(step string) {
+	began := time.Now()
+	next := reloadProgressEvery
+	return func(step string) {
+		if elapsed := time.Since(began).Round(time.Second); elapsed >= next {
+			ui.say("still reloading after %v, %s", elapsed, step)
+			next = elapsed + reloadProgressEvery
+		}
+	}
 }
 
 // replacedWarning says which services still answer with addresses that are no longer configured. It asks only for the first ones that wait for verdicts or

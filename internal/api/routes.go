@@ -178,7 +178,7 @@ func (s *Server) routes(a huma.API) {
 	register(s, a, post("dnssec/roll", "roll-key", auth.AccessAdmin, "Begin to replace the key of a zone", 403, 404, 409, 415, 422, 503), fromBody(s.Writer.rollKey))
 	register(s, a, post("dnssec/start", "start-signing", auth.AccessAdmin, "Sign and transfer a zone without the key that resolvers may expect", 403, 404, 409, 415, 422, 503), fromBody(s.Writer.startSigning))
 	register(s, a, post("dnssec/confirm", "confirm-parent", auth.AccessAdmin, "Say that DS record, trust anchors or delegated servers are ready", 403, 404, 409, 415, 422, 503), fromBody(s.Writer.confirmParent))
-	register(s, a, post("reload", "reload", auth.AccessAdmin, "Read the configuration again; a bad one changes nothing", 403, 422), s.Writer.reload)
+	s.registerReload(a, post("reload", "reload", auth.AccessAdmin, "Read the configuration again; a bad one changes nothing", 403, 422))
 	register(s, a, post("registrations", "register", auth.AccessAgent, "Put a host into the DNS, or say that it is still there", 403, 409, 415, 429, 503), fromBody(s.Hosts.registerCaller))
 	register(s, a, remove("registrations", "deregister", auth.AccessAgent, "Take a host out of the DNS", 403, 404, 409, 429, 503), s.Hosts.deregister)
 	register(s, a, post("opinions", "say", auth.AccessAgent, "Say how an endpoint is, where a check of type agent asks nobody", 403, 404, 409, 415, 422, 429, 503), s.Hosts.say)

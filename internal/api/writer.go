@@ -32,6 +32,7 @@ type Writer struct {
 	freezeNode  func(f rota.Freeze, here bool) error
 	thawNode    func(actor string) error
 	reloadFile  func(context.Context) error
+	readsFile   func() bool
 }
 
 // takesOrders returns an error if another cluster with the same id writes to the DNS: orders here would change nothing.
@@ -59,26 +60,6 @@ func appendProblem(err error) error {
 		return problem(http.StatusServiceUnavailable, "no leader confirmed this in time; it may still be done: look with `rota events` before trying again")
 	}
 	return problem(http.StatusUnprocessableEntity, "%v", err)
-}
-
-// ReloadReply means that the configuration was read again.
-type ReloadReply struct {
-	Index uint64 `json:"index" doc:"Index of the state afterwards."`
-}
-
-func (s *Writer) reload(ctx context.Context, _ *noInput) (*ReloadReply, error) {
-	if s.reloadFile == nil {
-		return nil, problem(http.StatusNotFound, "rota runs without a configuration file")
-	}
-	err := s.reloadFile(ctx)
-	if errors.Is(err, ErrNoLeader) || errors.Is(err, context.DeadlineExceeded) {
-		return nil, appendProblem(err)
-	}
-	if err != nil {
-		// Errors of a configuration have several lines that must stay aligned, so only control characters are replaced.
-		return nil, huma.NewError(http.StatusUnprocessableEntity, text.ReplaceUnsafe(err.Error(), "\n"))
-	}
-	return &ReloadReply{s.source.State().Index()}, nil
 }
 
 // InstructionRequest asks something of publishers.

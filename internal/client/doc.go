@@ -7,4 +7,5 @@
 //   - Finding the node: directory.go
 //   - Services and their problems: status.go
 //   - Plans and instructions: publishers.go
+//   - Reloads: reload.go
 package client

@@ -97,12 +97,11 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 		Replay:      n.replay,
 		History:     pastStates{n.history.Store},
 		Config:      func() []byte { return n.current.config().WithAdded(n.mode.State()).Effective() },
+		ReadsConfig: func() bool { return n.current.Load().file.Reading },
 		Reload: func(ctx context.Context) error {
 			if _, err := n.mode.needOwnLog(); err != nil { // the services of a standby's file are not in force
 				return err
 			}
-			ctx, cancel := context.WithTimeout(ctx, reloadTimeout)
-			defer cancel()
 			return membership.APIError(n.reload(ctx, "requested over the API"))
 		},
 		Backups: backups{n.mode, n.dir},
@@ -184,12 +183,9 @@ func (n *Node) admissionOf(c config.API) (auth.Admission, error) {
 // the change.
 const applyTimeout = 5 * time.Second
 
-// How long a request to the API waits until an event or a new configuration is stored. After that the answer says that
+// orderTimeout is how long a request to the API waits until an event is stored. After that the answer says that
 // it is not confirmed yet. Commands wait for half a minute, and a new leader is usually elected earlier.
-const (
-	orderTimeout  = 20 * time.Second
-	reloadTimeout = 25 * time.Second
-)
+const orderTimeout = 20 * time.Second
 
 // How often the certificate of the API is checked, when it is tried again after an error, and how long other nodes may
 // take to sign.

@@ -22,6 +22,7 @@ type Current struct {
 	Unproven bool           // see Step.Unproven
 	Outdated bool           // Config was an edit, but a later edit on another node has come first
 
+	Reading           bool      // the file is being read again
 	Flaw              Flaw      // why the newest file is not in use, or only in part
 	AwaitsCertificate bool      // the newest file needs a first certificate for the API
 	EditWaitsSince    time.Time // when an edit was noticed whose event is not stored yet; zero: there is none

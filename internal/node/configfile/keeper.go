@@ -417,6 +417,7 @@ func (k *Keeper) finish(r *request, flaw Flaw) {
 func (k *Keeper) show() {
 	v, now := k.inUse, &k.current
 	now.Config = v.Config
+	now.Reading = k.reading
 	now.Mark = v.Mark
 	now.Outdated = v.outdated
 	now.Standing = v.step.Standing

@@ -1,0 +1,56 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"mime"
+	"net/http"
+	"time"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/util/exitcode"
+)
+
+// maxProgressGap is how long Reload waits for the next sign of progress. A working node sends one every second.
+const maxProgressGap = 30 * time.Second
+
+// Reload makes the node read its configuration again, and waits for the result. Meanwhile it calls progress about once
+// a second with what the node is doing.
+func (c *Client) Reload(ctx context.Context, progress func(step string)) error {
+	accept := api.ProgressType + ", application/json"
+	requestCtx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	resp, err := c.request(requestCtx, http.MethodPost, "/api/v1/reload", nil, nil, "Accept", accept)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = resp.Body.Close() }()
+	mediaType, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type")) // a proxy may add a charset
+	if mediaType != api.ProgressType {                                      // an older node answers when it is done
+		return nil
+	}
+	silence := time.AfterFunc(maxProgressGap, cancel)
+	defer silence.Stop()
+	lines := json.NewDecoder(io.LimitReader(resp.Body, maxReply))
+	for {
+		var line api.ReloadProgress
+		err := lines.Decode(&line)
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case err != nil:
+			return exitcode.With(exitcode.NoLeader, fmt.Errorf(
+				"%s stopped answering during the reload; `rota status` and the node's log show whether the file is in force",
+				c.Where))
+		case line.Error != nil:
+			p := &Problem{Status: line.Error.Status, Title: line.Error.Title, Detail: line.Error.Detail}
+			return exitcode.With(p.code(), p)
+		case line.Done != nil:
+			return nil
+		}
+		silence.Reset(maxProgressGap)
+		progress(line.Step)
+	}
+}

@@ -1,0 +1,51 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/util/exitcode"
+)
+
+func TestReloadWaitsForTheResult(t *testing.T) {
+	for name, c := range map[string]struct {
+		mediaType string
+		steps     int
+		last      string
+		code      int
+	}{
+		"a success":         {api.ProgressType, 100, `{"done":{"index":7}}`, 0},
+		"a wrong file":      {api.ProgressType, 100, `{"error":{"status":422,"detail":"line 3"}}`, exitcode.Failed},
+		"no leader":         {api.ProgressType, 0, `{"error":{"status":503}}`, exitcode.NoLeader},
+		"a node that hangs": {api.ProgressType, 3, "", exitcode.NoLeader},
+		"behind a proxy":    {api.ProgressType + "; charset=utf-8", 0, `{"error":{"status":422}}`, exitcode.Failed},
+		"an older node":     {"application/json", 0, `{"index":7}`, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			node := answers(func(r *http.Request) (*http.Response, error) {
+				body, w := io.Pipe()
+				context.AfterFunc(r.Context(), func() { w.Close() })
+				go func() {
+					for range c.steps {
+						time.Sleep(time.Second)
+						fmt.Fprintln(w, `{"step":"reading"}`)
+					}
+					fmt.Fprintln(w, c.last)
+				}()
+				return &http.Response{StatusCode: http.StatusOK, Header: http.Header{"Content-Type": {c.mediaType}}, Body: body}, nil
+			})
+			cl := &Client{http: &http.Client{Transport: node}, base: socketBase}
+			steps := 0
+			err := cl.Reload(t.Context(), func(string) { steps++ })
+			if exitcode.Of(err) != c.code || steps != c.steps {
+				t.Errorf("%s: %v after %d steps, want exit code %d after %d", name, err, steps, c.code, c.steps)
+			}
+		})
+	}
+}
