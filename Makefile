@@ -66,13 +66,13 @@ bench-dns: ## answers a second beside gdnsd, Knot, NSD, CoreDNS and a program th
 bench-probe: ## probes a second, memory a target and 100,000 targets beside HAProxy, gdnsd, blackbox_exporter and others (as root, 9 minutes)
 	$(TEST) ./test/bench/probing -run='^$$' -bench=Beside -benchtime=1x -full
 
-bench-size: ## start, memory and single changes with SERVICES=1000,10000,100000, three nodes and BIND (half an hour)
-	$(TEST) ./test/bench/size -run='^$$' -bench='Size|Steered' -benchtime=1x -services=$(SERVICES) -cluster=10000 -bind=10000
+bench-size: ## start, memory and single changes with SERVICES=1000,10000,100000, three nodes and BIND; BESIDE=FILE also measures another rota (half an hour)
+	$(TEST) ./test/bench/size -run='^$$' -bench='Size|Steered' -benchtime=1x -services=$(SERVICES) -cluster=10000 -bind=10000 -beside='$(abspath $(BESIDE))'
 
 bench-restart: package ## how long queries wait during each kind of restart, with the package under systemd (as root, 3 minutes)
 	./scripts/installed '$(VERSION)' restarts
 
-bench-outage: ## what clients lose in 25 outages, beside gdnsd and behind Unbound; fails if it is more than allowed, or if an incident tells it wrongly (as root, 5 to 10 minutes)
+bench-outage: ## what clients lose in 27 outages, beside gdnsd and behind Unbound; fails if it is more than allowed, or if an incident tells it wrongly (as root, 5 to 10 minutes)
 	$(TEST) ./test/bench/outage -run='^$$' -bench=Outages -benchtime=1x -full
 
 bench-warnings: ## in 17 of those and 50 random outages: if clients stay lost, `rota test` and `rota status` must have said so (as root, 10 minutes)

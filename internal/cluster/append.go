@@ -168,11 +168,16 @@ func (a *appender) appendLocal(ctx context.Context, e state.Event) (state.Event,
 		e.Index = at
 		return e, nil
 	}
-	frame, _, err := encodeEvent(e)
+	frame, size, err := encodeEvent(e)
 	if err != nil {
 		return e, err
 	}
-	e.Spec, e.Edit, e.Zones, e.SharedZones, e.Backup = nil, nil, nil, nil, nil // the state machine decodes its own, and 100,000 services take 60 MB
+	isSingleNode := a.net.Forward == nil
+	if isSingleNode && e.Kind == state.EventSpec && hasLongLists(&e) {
+		withdraw := a.fsm.own.offer(&encodedEvent{e, frame, size})
+		defer withdraw()
+	}
+	e.Spec, e.Edit, e.Zones, e.SharedZones, e.Backup = nil, nil, nil, nil, nil // the state machine has its own, and 100,000 services take 60 MB
 	if err := ctx.Err(); err != nil {
 		return e, err
 	}

@@ -22,6 +22,7 @@ type fsm struct {
 	history     *history
 	appliedFile appliedFile
 	losses      lossCache
+	own         ownEvent
 	lastFall    atomic.Pointer[pastFall] // nil: none since the start
 	recovering  *recovery                // set while Recover runs
 
@@ -58,7 +59,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 	if l.Index <= v.state.Index() {
 		return applyResult{err: state.ErrStale} // replay has applied it before raft started
 	}
-	e, size, err := decodeEvent(l.Data)
+	e, size, err := f.own.decode(l.Data)
 	if err != nil {
 		err = fmt.Errorf("entry %d of the log: %w", l.Index, err)
 		f.log.Error("an event could not be read and was ignored", "index", l.Index, "err", err)

@@ -31,6 +31,7 @@ type dnsWatch struct {
 	*witness.Witness
 	log *slog.Logger
 	*states
+	surge   *surge
 	dns     *nameserver.Server // nil: none
 	current *currentConfig
 	leads   func() bool
@@ -50,6 +51,9 @@ const (
 // maxFollowedAnswers limits how many answers of the own name server are followed after one event: it changes all of them at the same time. What is
 // remembered of a change needs a kilobyte.
 const maxFollowedAnswers = 1000
+
+// maxFollowedInSurge is the same limit for verdicts during a surge, which consists of hundreds of events.
+const maxFollowedInSurge = 10
 
 // expect tells the witness which answers to expect, and compares the publishers, until ctx ends.
 func (w *dnsWatch) expect(ctx context.Context) error {
@@ -256,8 +260,12 @@ func (f *dnsExpectations) changes(e state.Event, moved []explain.Transition) []w
 	if f.watch.dns == nil {
 		return out
 	}
-	if len(moved) > maxFollowedAnswers {
-		moved, f.someNotFollowed = moved[:maxFollowedAnswers], true
+	limit := maxFollowedAnswers
+	if e.Kind == state.EventVerdicts && f.watch.surge.isActive() {
+		limit = maxFollowedInSurge
+	}
+	if len(moved) > limit {
+		moved, f.someNotFollowed = moved[:limit], true
 	}
 	for _, t := range moved {
 		v := st.Service(t.Service)

@@ -5,6 +5,7 @@
 //
 //   - Start, stop, and the tasks of the leader: node.go, environment.go, parts.go, leader.go, temporaryfiles.go
 //   - Where events come from, and which state counts: mode.go, ownlog.go, stalls.go, states.go
+//   - What waits while thousands of answers change: surge.go
 //   - Restarts and backups: restart.go, storedzones.go, backup.go, damagedfiles.go
 //   - The configuration in use, which package configfile keeps: currentconfig.go, reload.go
 //   - Services from files, Kubernetes, host names and the API: discovery.go, sourceplan.go, requests.go, editedsources.go

@@ -35,6 +35,7 @@ const (
 type failoverKeeper struct {
 	name string // of the node
 	*states
+	surge  *surge
 	facts  func(*state.State) *readiness.Facts
 	leads  func() bool
 	leader func() leaderAccess
@@ -89,6 +90,11 @@ func (k *failoverKeeper) run(ctx context.Context) error {
 			if current.Before(due) {
 				continue
 			}
+			k.surge.giveWay(ctx)
+			if ctx.Err() != nil || !k.leads() {
+				continue
+			}
+			current = time.Now()
 			k.judgeAll()
 			took := time.Since(current)
 			// A single slow round, as after a stop of the process, must not delay the next round by hours.

@@ -41,6 +41,7 @@ type historyKeeper struct {
 	name string // of the node
 	dir  string // the data directory
 	*states
+	surge            *surge
 	leads            func() bool
 	decisionsChanged *lifecycle.Signal
 	reports          func() []*rota.Report
@@ -106,6 +107,10 @@ func (k *historyKeeper) record(ctx context.Context) {
 	}
 	var looked time.Time
 	for {
+		k.surge.giveWay(ctx)
+		if ctx.Err() != nil {
+			return
+		}
 		changed, began := k.decisionsChanged.Wait(), time.Now()
 		r.record(k.decided(), k.reports(), k.leads(), k.events.Now())
 		if time.Since(looked) >= historyLookEvery {
@@ -193,12 +198,15 @@ func (r *historyRecorder) record(st *state.State, reports []*rota.Report, leadin
 // isIncomplete reports whether a service is new, an endpoint has no verdict yet, and none has failed. At the first start of very many services this saves two of three
 // records, and each would take much longer than this function.
 func (r *historyRecorder) isIncomplete(st *state.State, name rota.Name, now time.Time) bool {
+	if r.store.Has(name) {
+		return false
+	}
 	svc := st.Service(name)
 	if svc == nil {
 		return false
 	}
 	health, _ := st.CountEndpoints(svc, now)
-	return health.Unknown > 0 && health.Down+health.Draining == 0 && !r.store.Has(name)
+	return health.Unknown > 0 && health.Down+health.Draining == 0
 }
 
 // vantages records who has a vote, and returns the names. silent says whether vantages that were not heard have none.

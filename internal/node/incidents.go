@@ -37,6 +37,7 @@ type incidentKeeper struct {
 	log  *slog.Logger
 	path string
 	*states
+	surge  *surge
 	leads  func() bool
 	leader func() leaderAccess
 	view   func() *status.View
@@ -90,6 +91,7 @@ func (k *incidentKeeper) record(ctx context.Context) {
 	case <-k.events.CaughtUp():
 	}
 	for pause, observed := incidentsSoon, false; ctx.Err() == nil; {
+		k.surge.giveWay(ctx)
 		committed, decided := k.events.Changed(), k.local.changed.Wait()
 		var took time.Duration
 		observed, took = k.look(ctx, observed)

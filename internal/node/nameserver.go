@@ -125,6 +125,7 @@ type answerer struct {
 	zones            configfile.Zones
 	decisionsChanged *lifecycle.Signal
 	local            *localDecider
+	surge            *surge
 	unread           func(*state.State) string // see discovery.unread
 }
 

@@ -221,7 +221,11 @@ func (n *Node) makeParts(keys *zonekeys.Store, isReplica bool) {
 		log: log, name: n.name, events: events, current: current, network: n.environment.network, prober: n.prober, selfCheck: n.selfCheck, local: n.local, decisionsChanged: changed,
 		contact: n.mode.contact, votesUsed: func() bool { return n.own.Load() != nil || n.local.current.Load().decidesAlone() },
 	}
-	n.answerer = &answerer{log: log, events: events, dns: n.dns, current: current, zones: n.zones, decisionsChanged: changed, local: n.local, unread: n.unreadCluster}
+	busy := &surge{state: events.State, records: events.Records}
+	n.answerer = &answerer{
+		log: log, events: events, dns: n.dns, current: current, zones: n.zones,
+		decisionsChanged: changed, local: n.local, unread: n.unreadCluster, surge: busy,
+	}
 	if !isReplica { // a replica has a copy of the stored state, and its file counts only when it leads
 		n.answerer.journal, n.answerer.waitForFile = filepath.Join(n.dir, answersFile), newServiceWait
 	}
@@ -230,14 +234,20 @@ func (n *Node) makeParts(keys *zonekeys.Store, isReplica bool) {
 	n.keys = &zonekeys.Keeper{Store: keys, Source: events, Peers: n.keyPeers, Answers: refreshed(n.dns, n.states.answered)}
 	n.dnsWatch = &dnsWatch{
 		Witness: witness.New(witness.Options{Exchange: n.environment.exchange, Log: log.With("component", "witness")}),
-		log:     log, states: &n.states, dns: n.dns, current: current, leads: n.Leads,
+		log:     log, states: &n.states, dns: n.dns, current: current, leads: n.Leads, surge: busy,
 	}
-	n.history = &historyKeeper{Store: history.New(events.Now), log: log, name: n.name, dir: n.dir, states: &n.states, leads: n.Leads, decisionsChanged: changed, reports: n.knownReports}
+	n.history = &historyKeeper{
+		Store: history.New(events.Now), log: log, name: n.name, dir: n.dir, states: &n.states,
+		leads: n.Leads, decisionsChanged: changed, reports: n.knownReports, surge: busy,
+	}
 	n.incidents = &incidentKeeper{
-		log: log, path: filepath.Join(n.dir, incidentsFile), states: &n.states, leads: n.Leads, leader: n.mode.leader, view: func() *status.View { return n.api.Reader.View() },
+		log: log, path: filepath.Join(n.dir, incidentsFile), states: &n.states, leads: n.Leads, leader: n.mode.leader,
+		surge: busy, view: func() *status.View { return n.api.Reader.View() },
 	}
 	n.machines = &machines{current: current, list: n.environment.addresses, lookup: n.environment.lookup}
-	n.failover = &failoverKeeper{name: n.name, states: &n.states, facts: n.failoverFacts, leads: n.Leads, leader: n.mode.leader}
+	n.failover = &failoverKeeper{
+		name: n.name, states: &n.states, facts: n.failoverFacts, leads: n.Leads, leader: n.mode.leader, surge: busy,
+	}
 	n.notifier = &notifications{
 		log: log, name: n.name, file: openToldFile(log, n.dir, current), mode: n.mode, states: &n.states, current: current, leadingTerm: &n.leadingTerm, shared: isReplica,
 		findings: func() []status.Finding { return n.api.Reader.View().Findings() },

@@ -57,6 +57,7 @@ func (r *Restart) Answer(dir string) error {
 func (a *answerer) storeZones(ctx context.Context) {
 	journal := nameserver.Journal{Server: a.dns, Path: a.journal}
 	for failed := false; ; {
+		a.surge.giveWay(ctx)
 		last, begun := ctx.Err() != nil, time.Now()
 		applied, decided, reloaded := a.events.Changed(), a.decisionsChanged.Wait(), a.current.Load().replaced
 		index := a.events.State().Index()

@@ -29,12 +29,19 @@ func logEdit(caller context.Context, log *slog.Logger, why string, keys []string
 	logging.Change{What: "reload", Author: author, Actor: auth.CallerOf(caller).Actor, Reason: why, Keys: keys}.Log(log, nil)
 }
 
+// maxLoggedWarnings keeps a warning about each of 100,000 services from delaying a start or a reload by a second.
+const maxLoggedWarnings = 1000
+
 // LogWarnings logs the warnings of a configuration.
 func LogWarnings(log *slog.Logger, cfg *config.Config) {
 	if !log.Enabled(context.Background(), slog.LevelWarn) { // there may be thousands
 		return
 	}
-	for _, w := range cfg.Warnings {
+	for i, w := range cfg.Warnings {
+		if i == maxLoggedWarnings {
+			log.Warn("the configuration has more warnings; `rota validate` shows them", "more", len(cfg.Warnings)-i)
+			return
+		}
 		log.Warn("configuration", "where", fmt.Sprintf("%s:%d:%d", w.File, w.Line, w.Column), "warning", w.Message)
 	}
 }

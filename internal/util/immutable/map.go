@@ -252,6 +252,13 @@ func changedNodes[K, V comparable](a, b pnode[K, V], shift int, visit func(K)) {
 	switch {
 	case a == b:
 		return
+	case a.entries != nil && b.entries != nil && SameSlice(a.entries.keys, b.entries.keys): // only values have changed
+		for i, k := range a.entries.keys {
+			if a.entries.vals[i] != b.entries.vals[i] {
+				visit(k)
+			}
+		}
+		return
 	case a.below == nil || b.below == nil: // one of them has few entries or none
 		a.each(func(k K, v V) bool {
 			if other := b.find(k, phash(k), shift); other == nil || *other != v {

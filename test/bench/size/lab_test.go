@@ -42,7 +42,8 @@ type lab struct {
 }
 
 func newLab(b *testing.B, s setup) *lab {
-	l := &lab{setup: s, b: b, binary: os.Getenv("ROTA_E2E_BINARY"), hosts: startHosts(b), interval: 30 * time.Second, ttl: 30, lastTTL: 30}
+	l := &lab{setup: s, b: b, hosts: startHosts(b, s.services), interval: 30 * time.Second, ttl: 30, lastTTL: 30}
+	l.binary = cmp.Or(s.other, os.Getenv("ROTA_E2E_BINARY"))
 	if testing.Short() {
 		l.interval = time.Second
 	}

@@ -3,71 +3,56 @@
 package size
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
-	"net"
-	"net/http"
 	"slices"
-	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
-// hosts is one web server for all endpoints. It does without net/http, which would take more processor time than rota.
-type hosts struct {
-	port     int
-	amsFails atomic.Bool
+// siteRefuses measures an outage in which a site refuses all connections, and then waits until the site is back.
+func (n *node) siteRefuses() string {
+	before := map[int]int{} // drains have removed some addresses
+	for _, i := range n.sampledServices() {
+		n.await("an answer for "+name(i), time.Millisecond, func() bool {
+			before[i] = n.addresses(i)
+			return before[i] > 0
+		})
+	}
+	result := n.loseSite(func() { n.hosts.close(ams) })
+	n.hosts.open(ams)
+	n.waitForVotes("up", 2*n.services)
+	if testing.Short() { // the addresses return only after min_hold
+		return result
+	}
+	for i, want := range before {
+		n.await("the return of "+name(i), 100*time.Millisecond, func() bool { return n.addresses(i) == want })
+	}
+	time.Sleep(n.interval) // the work that follows the return must not count for the next outage
+	return result
 }
 
-func startHosts(b *testing.B) *hosts {
-	onlyLoopback := net.ListenConfig{KeepAlive: -1, Control: func(_, _ string, c syscall.RawConn) (err error) {
-		if e := c.Control(func(fd uintptr) { err = unix.BindToDevice(int(fd), "lo") }); e != nil {
-			return e
-		}
-		return err
-	}}
-	endpoints, err := onlyLoopback.Listen(context.Background(), "tcp4", ":0") // all of 127.0.0.0/8
-	if err != nil {
-		b.Fatal(err)
-	}
-	b.Cleanup(func() { endpoints.Close() })
-	h := &hosts{port: endpoints.Addr().(*net.TCPAddr).Port}
-	go func() {
-		for {
-			c, err := endpoints.Accept()
-			if err != nil {
-				return
-			}
-			go h.serve(c)
-		}
-	}()
-	return h
+// siteAnswers500 measures an outage that only the probes of each single name can find. This outage does not end.
+func (n *node) siteAnswers500() string {
+	return n.loseSite(func() { n.hosts.amsFails.Store(true) })
 }
 
-func (h *hosts) serve(c net.Conn) {
-	defer c.Close()
-	if _, err := c.Read(make([]byte, 256)); err != nil {
-		return
+// sampledServices returns the numbers of about a hundred services. The step is odd, so that they have different hosts.
+func (n *node) sampledServices() (numbers []int) {
+	for i := 0; i < n.services; i += n.services/100 | 1 {
+		numbers = append(numbers, i)
 	}
-	status := "200 OK"
-	if h.amsFails.Load() && c.LocalAddr().(*net.TCPAddr).AddrPort().Addr().As4()[1] == ams {
-		status = "500 Internal Server Error"
-	}
-	fmt.Fprintf(c, "HTTP/1.1 %s\r\nDate: %s\r\nContent-Length: 2\r\nConnection: close\r\n\r\nok", status, time.Now().UTC().Format(http.TimeFormat))
+	return numbers
 }
 
-// loseSite lets half of the endpoints fail. It waits for all votes, and for the answers of a hundred names.
-func (n *node) loseSite() string {
+// loseSite lets half of the endpoints fail. It waits for all votes, and for the answers of the sampled services.
+func (n *node) loseSite(fail func()) string {
 	n.forgetPeak()
 	begun, before := time.Now(), n.used()
-	n.hosts.amsFails.Store(true)
+	fail()
 	n.waitForVotes("down", n.services)
-	for i := 0; i < n.services; i += max(1, n.services/100) {
-		n.await("only one address of "+name(i), time.Millisecond, func() bool { return n.addresses(i) == 1 })
+	for _, i := range n.sampledServices() {
+		n.await("only one address of "+name(i), 10*time.Millisecond, func() bool { return n.addresses(i) == 1 })
 	}
 	return fmt.Sprintf("%s, at most %s", took(time.Since(begun), n.used()-before), n.memory("VmHWM"))
 }

@@ -6,6 +6,8 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,16 +20,21 @@ var (
 	alone    = flag.String("services", "100", "how many services to measure one node with, such as 1000,10000,100000")
 	together = flag.String("cluster", "20", "the same for three nodes")
 	withBIND = flag.String("bind", "20", "the same for one node that publishes to BIND")
+	beside   = flag.String("beside", "", "the absolute path of another rota, such as the last release, for a second column of each single node")
+	only     = flag.String("only", "", "a regular expression for the lines to measure after the first start")
 )
 
 // setup is one column of the table.
 type setup struct {
 	services, nodes int
 	bind            bool
+	other           string // the path of another rota; empty: that of this checkout
 }
 
 func (s setup) String() string {
 	switch {
+	case s.other != "":
+		return fmt.Sprintf("%d with %s", s.services, filepath.Base(s.other))
 	case s.bind:
 		return fmt.Sprintf("%d in BIND", s.services)
 	case s.nodes > 1:
@@ -54,9 +61,13 @@ type measurement struct {
 	run  func(*node) string
 }
 
-var measurements = []measurement{
+// firstStart always runs, because the other measurements need a node that has checked all endpoints.
+var firstStart = []measurement{
 	{"first start, until an answer", (*node).firstStart},
 	{"the same, until all are checked", (*node).waitForVerdicts},
+}
+
+var afterStart = []measurement{
 	{"processor at rest", (*node).atRest},
 	{"resident at rest", (*node).resident},
 	{"status", cost(func(*node) []string { return []string{"status"} })},
@@ -69,7 +80,8 @@ var measurements = []measurement{
 	{"99 % of the answers, during drains", delay(override)},
 	{"the same, during reloads", delay(editedLine)},
 	{"reload, all services edited", (*node).reloadAll},
-	{"a site fails, until it has left the answers", (*node).loseSite},
+	{"a site refuses connections, until it has left the answers", (*node).siteRefuses},
+	{"a site answers 500, likewise", (*node).siteAnswers500},
 	{"status during this outage", cost(func(*node) []string { return []string{"status"} })},
 	{"status --nagios, likewise", cost(func(*node) []string { return []string{"status", "--nagios"} })},
 	{"the overview page, likewise", func(n *node) string { return n.get("/") }},
@@ -77,11 +89,36 @@ var measurements = []measurement{
 	{"the same, until the API answers", (*node).waitForAPI},
 }
 
+// chosenSetups returns the columns that the flags ask for.
+func chosenSetups(b *testing.B) []setup {
+	all := setup{nodes: 1}.withSizes(b, *alone)
+	if *beside != "" {
+		all = append(all, setup{nodes: 1, other: *beside}.withSizes(b, *alone)...)
+	}
+	return slices.Concat(all, setup{nodes: 3}.withSizes(b, *together), setup{nodes: 1, bind: true}.withSizes(b, *withBIND))
+}
+
+// chosenMeasurements returns the lines that the flags ask for.
+func chosenMeasurements(b *testing.B) []measurement {
+	wanted, err := regexp.Compile(*only)
+	if err != nil {
+		b.Fatalf("-only: %v", err)
+	}
+	chosen := slices.Clone(firstStart)
+	for _, m := range afterStart {
+		if wanted.MatchString(m.name) {
+			chosen = append(chosen, m)
+		}
+	}
+	return chosen
+}
+
 // BenchmarkSize prints one table. It runs only once, whatever b.N is, and never fails because rota is slow.
 func BenchmarkSize(b *testing.B) {
 	var columns []string
+	measurements := chosenMeasurements(b)
 	results := make([][]string, len(measurements))
-	for _, s := range slices.Concat(setup{nodes: 1}.withSizes(b, *alone), setup{nodes: 3}.withSizes(b, *together), setup{nodes: 1, bind: true}.withSizes(b, *withBIND)) {
+	for _, s := range chosenSetups(b) {
 		columns = append(columns, s.String())
 		l := newLab(b, s)
 		for i, m := range measurements {
@@ -91,6 +128,7 @@ func BenchmarkSize(b *testing.B) {
 		for _, n := range l.members {
 			n.stop()
 		}
+		l.hosts.stop()
 	}
 	out := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(out, "\nservices\t%s\n", strings.Join(columns, "\t"))

@@ -20,6 +20,9 @@ func BenchmarkSteered(b *testing.B) {
 		names = 20
 	}
 	n := newLab(b, setup{services: names, nodes: 1}).members[0]
+	for i := range steeredSites {
+		n.hosts.open(1 + i)
+	}
 	n.writeSteeredConfig()
 	n.start()
 	n.waitForVotes("up", len(steeredSites)*steeredPools)
