@@ -9,6 +9,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // otherWords are what other programs call keys that rota has, in lower case and without hyphens and underscores.
@@ -169,7 +170,7 @@ const maxSuggested = 20
 func closest(word string, words []string) string {
 	best, distance := "", 1+max(1, utf8.RuneCountInString(word)/3)
 	for _, w := range slices.Sorted(slices.Values(words)) {
-		if d := editDistance(strings.ToLower(word), strings.ToLower(w), distance); d < distance {
+		if d := text.EditDistance(strings.ToLower(word), strings.ToLower(w), distance); d < distance {
 			best, distance = w, d
 		}
 	}
@@ -182,33 +183,4 @@ func didYouMean(word string, words []string) string {
 		return fmt.Sprintf("did you mean %q?", w)
 	}
 	return ""
-}
-
-// editDistance counts insertions, deletions, replacements and swaps of neighbours; it gives up at limit.
-func editDistance(a, b string, limit int) int {
-	x, y := []rune(a), []rune(b)
-	if d := len(x) - len(y); d >= limit || -d >= limit {
-		return limit
-	}
-	var before, prev []int
-	row := make([]int, len(y)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := 1; i <= len(x); i++ {
-		before, prev = prev, row
-		row = make([]int, len(y)+1)
-		row[0] = i
-		for j := 1; j <= len(y); j++ {
-			cost := 1
-			if x[i-1] == y[j-1] {
-				cost = 0
-			}
-			row[j] = min(prev[j]+1, row[j-1]+1, prev[j-1]+cost)
-			if i > 1 && j > 1 && x[i-1] == y[j-2] && x[i-2] == y[j-1] {
-				row[j] = min(row[j], before[j-2]+1)
-			}
-		}
-	}
-	return row[len(y)]
 }
