@@ -23,7 +23,7 @@ rules:
   - {apiGroups: [""], resources: [nodes, services], verbs: [list, watch]}
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
   - {apiGroups: [networking.k8s.io], resources: [ingresses], verbs: [list, watch]}
-  - {apiGroups: [gateway.networking.k8s.io], resources: [gateways, httproutes, grpcroutes, tlsroutes], verbs: [list, watch]}
+  - {apiGroups: [gateway.networking.k8s.io], resources: [gateways, listenersets, httproutes, grpcroutes, tlsroutes], verbs: [list, watch]}
   - {apiGroups: [externaldns.k8s.io], resources: [dnsendpoints], verbs: [list, watch]}
   - {apiGroups: [""], resources: [configmaps], resourceNames: [kube-proxy], verbs: [get]}
   - {apiGroups: [""], resources: [events], verbs: [create, patch]}

@@ -119,6 +119,20 @@ var kubernetesKeys = []field{
 		bind: bindTexts(func(k *rota.KubernetesSource) *[]string { return &k.IngressClasses }),
 	},
 	{
+		key: "gateway_classes", doc: "Only Gateways of these classes, and their routes, get names. Default: all.",
+		shape: list{of: required, single: true, least: 1, most: 100},
+		bind:  bindTexts(func(k *rota.KubernetesSource) *[]string { return &k.GatewayClasses }),
+	},
+	{
+		key: "gateway_selector", doc: "Only Gateways with these labels, and their routes, get names. Default: all.", shape: selector,
+		bind: bindSelector(func(k *rota.KubernetesSource) *string { return &k.GatewaySelector }),
+	},
+	{
+		key: "gateways", doc: "Only these Gateways, and their routes, get names, such as infra/public or infra/*. Default: all.",
+		shape: list{of: scalar{want: "NAMESPACE/NAME", json: "string", parse: parseGatewayPattern}, single: true, least: 1, most: 100},
+		bind:  bindTexts(func(k *rota.KubernetesSource) *[]string { return &k.Gateways }),
+	},
+	{
 		key: "selector", doc: "Only objects with these labels get names, such as dns=public. Default: all.", shape: selector,
 		bind: bindSelector(func(k *rota.KubernetesSource) *string { return &k.Selector }),
 	},
@@ -182,6 +196,15 @@ func bindSelector(of func(*rota.KubernetesSource) *string) binding {
 var selectorNoise = regexp.MustCompile(`unable to parse requirement: |<nil>: | \(e\.g\. .*?regex used for validation is '[^']*'\)`)
 
 func selectorFault(err error) string { return selectorNoise.ReplaceAllString(err.Error(), "") }
+
+var gatewayPattern = regexp.MustCompile(`^[a-z0-9*-]+/[a-z0-9*.-]+$`)
+
+func parseGatewayPattern(s string) error {
+	if !gatewayPattern.MatchString(s) {
+		return fmt.Errorf("%q does not name a Gateway: want NAMESPACE/NAME, such as infra/public, infra/* or */public", short(s))
+	}
+	return nil
+}
 
 func parseAnnotationPrefix(s string) error {
 	if domain, ok := strings.CutSuffix(s, "/"); !ok || parseKubernetesName(253)(domain) != nil {

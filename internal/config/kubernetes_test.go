@@ -11,6 +11,9 @@ func TestBadKubernetesBlock(t *testing.T) {
 	o := Options{Selector: func(string) error { return errors.New("found '('") }}
 	for in, want := range map[string]string{
 		"nodes: {selector: 'a ('}":                              `2:49: "a (" is no selector: found '('`,
+		"gateways: public":                                      "want NAMESPACE/NAME",
+		"gateways: ['infra/[a']":                                "want NAMESPACE/NAME",
+		"gateway_selector: 'a ('":                               "is no selector",
 		"annotation_prefix: a.io":                               "want a domain and a slash",
 		"sources: [ingres]":                                     `"ingres"`,
 		shared + "}, {type: kubernetes, publish: [], " + shared: `shares names with discover "kubernetes", but has other publishers`,

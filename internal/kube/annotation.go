@@ -29,6 +29,7 @@ const (
 	AnnotationCheck    = ownPrefix + "check"    // a URL with {} for the address, or none
 	AnnotationNodes    = ownPrefix + "nodes"    // of a Service: a label selector of the nodes that may be published
 	AnnotationDrain    = ownPrefix + "drain"    // of a Node: any value but false
+	annotationAddress  = ownPrefix + "address"  // of a Node, unless the configuration names other annotations
 )
 
 // ingressClassAnnotation came before spec.ingressClassName, and is still in use.
@@ -81,7 +82,7 @@ func CheckSelector(text string) error {
 }
 
 // selectors are those of a configuration.
-type selectors struct{ labels, annotations, nodes labels.Selector }
+type selectors struct{ labels, annotations, nodes, gateways labels.Selector }
 
 // selectorsOf returns the selectors of a configuration. One that CheckSelector refuses selects nothing.
 func selectorsOf(s *rota.KubernetesSource) selectors {
@@ -91,7 +92,7 @@ func selectorsOf(s *rota.KubernetesSource) selectors {
 		}
 		return labels.Nothing()
 	}
-	return selectors{parse(s.Selector), parse(s.AnnotationSelector), parse(s.NodeSelector)}
+	return selectors{parse(s.Selector), parse(s.AnnotationSelector), parse(s.NodeSelector), parse(s.GatewaySelector)}
 }
 
 // keysOf returns the keys that a selector looks at.

@@ -96,7 +96,7 @@ func (m *checkMaker) checkedBefore(s *corev1.Service) []rota.Use {
 // withoutStatus returns the checks that decide which addresses the status of a Service gets. kube-proxy accepts connections to a port of the Service
 // only at addresses that are in the status already. So a check that somebody chose asks the nodePort, and without one, as by default, a refused
 // connection is enough. The checks themselves decide about the DNS names.
-func (m *checkMaker) withoutStatus(s *corev1.Service, checks []rota.Use) []rota.Use {
+func (m *checkMaker) withoutStatus(s *corev1.Service, checks []rota.Use, chosen bool) []rota.Use {
 	out := slices.Clone(checks)
 	for i, u := range out {
 		at := slices.IndexFunc(s.Spec.Ports, func(p corev1.ServicePort) bool { return uint16(p.Port) == u.Check.Port })
@@ -105,7 +105,7 @@ func (m *checkMaker) withoutStatus(s *corev1.Service, checks []rota.Use) []rota.
 		}
 		c := rota.Check{Kind: rota.KindTCP, Port: u.Check.Port, AcceptRefused: true, Count: m.connections(s, u.Check.Port), Timing: u.Check.Timing}
 		switch nodePort := uint16(s.Spec.Ports[at].NodePort); {
-		case m.choseChecks(s) && nodePort != 0:
+		case chosen && nodePort != 0:
 			c = *u.Check
 			c.Port = nodePort
 		case !isTCP(s.Spec.Ports[at]):
@@ -190,10 +190,7 @@ func (m *checkMaker) useOtherPort(s *corev1.Service, c *rota.Check) {
 
 // askNode makes a check that says whether a node serves the Service.
 func (m *checkMaker) askNode(s *corev1.Service, c *rota.Check) {
-	var tcp corev1.ServicePort
-	if i := slices.IndexFunc(s.Spec.Ports, isTCP); i >= 0 {
-		tcp = s.Spec.Ports[i]
-	}
+	tcp := tcpPort(s, 0)
 	ofNode := s.Spec.Type == corev1.ServiceTypeNodePort || m.proxy
 	switch health := uint16(s.Spec.HealthCheckNodePort); {
 	case health != 0 && (m.cluster.inside || tcp.Port == 0):
@@ -215,13 +212,15 @@ func (m *checkMaker) askNode(s *corev1.Service, c *rota.Check) {
 
 // clientCheck returns a check that passes only if a node passes a connection to a pod, or nil if the Service has no port for that.
 func (m *checkMaker) clientCheck(s *corev1.Service, e *rota.Endpoint) []rota.Use {
-	i := slices.IndexFunc(s.Spec.Ports, isTCP)
-	if i < 0 {
-		return nil
-	}
-	c := rota.Check{Kind: rota.KindTCP, Port: uint16(s.Spec.Ports[i].Port), Timing: m.source.Timing}
+	return m.portCheck(s, e, 0)
+}
+
+// portCheck is clientCheck for a certain port of the Service.
+func (m *checkMaker) portCheck(s *corev1.Service, e *rota.Endpoint, port uint16) []rota.Use {
+	p := tcpPort(s, port)
+	c := rota.Check{Kind: rota.KindTCP, Port: uint16(p.Port), Timing: m.source.Timing}
 	if m.cluster.inside || m.proxy || e.Monitor.IsValid() || s.Spec.Type == corev1.ServiceTypeNodePort {
-		c.Port = uint16(s.Spec.Ports[i].NodePort)
+		c.Port = uint16(p.NodePort)
 	}
 	if c.Port == 0 {
 		return nil
@@ -249,20 +248,50 @@ func (m *checkMaker) ofLost(s *corev1.Service, e *rota.Endpoint) []rota.Use {
 	return out
 }
 
-// direct returns the checks of addresses that belong to no Service of rota. By default that is a connection to the port, unless it is 0.
-func (m *checkMaker) direct(o object, names []rota.Name, port uint16) []rota.Use {
-	checks := m.source.Endpoint.Checks
-	if text := o.GetAnnotations()[AnnotationCheck]; text == "none" {
-		return nil
-	} else if text != "" {
-		if c, err := m.annotatedCheck(text); err != nil {
-			m.notices.warn(o, "BadCheck", "annotation %s is refused: %v. The default check is used.", AnnotationCheck, err)
-		} else {
-			checks = []rota.Use{{Check: c}}
-		}
+// annotated returns the checks in the annotation of an object other than a Service. It returns false if the object
+// has no valid annotation.
+func (m *checkMaker) annotated(o object) ([]rota.Use, bool) {
+	text := o.GetAnnotations()[AnnotationCheck]
+	if text == "" || text == "none" {
+		return nil, text == "none"
 	}
-	if len(checks) > 0 || port == 0 {
-		return m.chosen(checks, nil, hostOf(names), false)
+	c, err := m.annotatedCheck(text)
+	if err != nil {
+		m.notices.warn(o, "BadCheck", "annotation %s is refused: %v. The default check is used.", AnnotationCheck, err)
+		return nil, false
+	}
+	return []rota.Use{{Check: c}}, true
+}
+
+// throughNodes returns, for each node of a controller's Service, how the checks of an application reach it. The rules
+// are those for a check of the Service itself.
+func (m *checkMaker) throughNodes(s *corev1.Service, checks []rota.Use, host string) func(*rota.Endpoint) []rota.Use {
+	checks = m.chosen(checks, s, host, true)
+	atMonitor := checks
+	switch {
+	case m.proxy:
+	case m.cluster.inside:
+		atMonitor, checks = m.fromInside(s, checks)
+	default:
+		atMonitor = m.withoutStatus(s, checks, true)
+	}
+	return func(e *rota.Endpoint) []rota.Use {
+		checked := rota.Endpoint{Monitor: e.Monitor, Checks: checks}
+		if e.Monitor.IsValid() {
+			checked.Checks = atMonitor
+		}
+		if e.Conditions.Lost {
+			return m.ofLost(s, &checked)
+		}
+		return checked.Checks
+	}
+}
+
+// byDefault returns the checks of addresses that are not those of nodes: the checks of the configuration, or else a
+// connection to the port.
+func (m *checkMaker) byDefault(host string, port uint16) []rota.Use {
+	if checks := m.source.Endpoint.Checks; len(checks) > 0 {
+		return m.chosen(checks, nil, host, false)
 	}
 	c := rota.Check{Timing: m.source.Timing, Kind: rota.KindTCP, Port: port}
 	c.Name = c.Describe()
@@ -294,8 +323,23 @@ func (m *checkMaker) podPort(s *corev1.Service) uint16 {
 			}
 		}
 	}
-	if i := slices.IndexFunc(s.Spec.Ports, isTCP); i >= 0 {
-		return uint16(s.Spec.Ports[i].Port)
+	return uint16(tcpPort(s, 0).Port)
+}
+
+// istioStatusPort is the first port of the Services of Istio's gateways. Clients do not use it, so a firewall may block it.
+const istioStatusPort = 15021
+
+// tcpPort returns the TCP port of a Service with this number, or else its first one for clients. The result is empty if
+// the Service has no TCP port.
+func tcpPort(s *corev1.Service, number uint16) (first corev1.ServicePort) {
+	for _, p := range s.Spec.Ports {
+		switch {
+		case !isTCP(p):
+		case uint16(p.Port) == number:
+			return p
+		case first.Port == 0 || first.Port == istioStatusPort:
+			first = p
+		}
 	}
-	return 0
+	return first
 }

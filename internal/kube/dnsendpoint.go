@@ -33,6 +33,10 @@ func (t *translation) dnsEndpoint(d *dnsEndpoint) {
 		t.keepNames(keyOf(d))
 		return
 	}
+	checks, annotated := t.checks.annotated(d)
+	if !annotated {
+		checks = t.source.Endpoint.Checks
+	}
 	for _, e := range d.Spec.Endpoints {
 		if !slices.Contains([]string{"A", "AAAA", "CNAME"}, e.RecordType) {
 			t.notices.warn(d, "NotPublished", "%s %s is not published: rota takes the types A, AAAA and CNAME", short(e.DNSName), short(e.RecordType))
@@ -47,7 +51,7 @@ func (t *translation) dnsEndpoint(d *dnsEndpoint) {
 		if err != nil {
 			t.notices.warn(d, "BadTarget", "the targets of %s are refused: %v. The addresses stay as they were.", n.Short(), err)
 		}
-		c := t.claimOfTargets(to, t.checks.direct(d, []rota.Name{n}, 0))
+		c := t.claimOfTargets(to, t.checks.chosen(checks, nil, hostOf([]rota.Name{n}), false))
 		if e.RecordTTL > 0 && e.RecordTTL <= math.MaxInt32 {
 			c.service.TTL = uint32(e.RecordTTL)
 		}

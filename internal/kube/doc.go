@@ -13,10 +13,11 @@
 //
 //   - The API server: api.go, connect.go, kubeconfig.go, requesterror.go
 //   - Watching objects: kube.go, source.go, watch.go, informers.go, kind.go, trim.go
-//   - The translation of each kind: translate.go, service.go, ingress.go, gateway.go, dnsendpoint.go
-//   - What an object asks for: annotation.go, name.go, target.go
+//   - The translation of each kind: translate.go, service.go, ingress.go, gateway.go, route.go, dnsendpoint.go
+//   - Names behind an ingress controller or a Gateway: webname.go, proxy.go, precedence.go, gatewayapi.go
+//   - What an object asks for: annotation.go, ignoredannotation.go, name.go, target.go
 //   - Nodes and their checks: node.go, servingnodes.go, handover.go, check.go
-//   - Who gets a name, a port or a status: nameowner.go, sharedname.go, guard.go, owner.go
+//   - Who gets a name, a port or a status: nameowner.go, keptname.go, sharedname.go, guard.go, owner.go
 //   - Writing statuses and Events: status.go, event.go
 //   - The election by a Lease, and the stored state: lease.go, renewal.go, stepdown.go, stateobject.go, contact.go
 package kube

@@ -168,16 +168,16 @@ func TestNamesOfGateways(t *testing.T) {
 		t.Errorf("the name is %+v", v)
 	}
 	w.set(append(objects, gatewayAt("main", "", anyHost), route("", "www.shop.test", "new.shop.test"))...)
-	w.wantNames(t, "all status is lost", www)
+	w.wantNames(t, "all status is lost", www, "NameKept")
 	w.set(objects...)
 	w.cluster.unread = map[part]bool{{kind: gatewayLabel}: true, {kind: httpRouteLabel}: true}
 	w.wantNames(t, "Gateways cannot be read", www)
 	w.set(append(objects, gatewayAt("main", "10.0.0.1", anyHost), route("False", "www.shop.test"))...)
-	w.wantNames(t, "refused from now on")
+	w.wantNames(t, "refused from now on", www, "NameKept")
 	w.set(append(objects, gatewayAt("main", "10.0.0.1", anyHost), route("True", "www.shop.test"))...)
 	w.wantNames(t, "accepted again", www)
 	w.set(append(objects, route("True", "www.shop.test"))...)
-	w.wantNames(t, "the Gateway is gone")
+	w.wantNames(t, "the Gateway is gone", www, "NameKept")
 
 	w.set(append(objects, gatewayAt("main", "10.0.0.1", otherPorts), route("True", "www.shop.test"))...)
 	w.wantNames(t, "the Service with the port of the listener", "www.shop.test: 10.0.0.1 by bind")
@@ -362,19 +362,6 @@ func TestForbiddenGateways(t *testing.T) {
 	})
 }
 
-// gatewayCRD has the placeholders of fmt: plural, plural, kind.
-const gatewayCRD = `
-apiVersion: apiextensions.k8s.io/v1
-kind: CustomResourceDefinition
-metadata: {name: %s.gateway.networking.k8s.io, annotations: {api-approved.kubernetes.io: "unapproved, for a test"}}
-spec:
-  group: gateway.networking.k8s.io
-  scope: Namespaced
-  names: {plural: %s, kind: %s}
-  versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]
----
-`
-
 // The CRDs are installed in a real API server, and removed, while one source may read their objects and another one may not.
 func gatewaysWithAPIServer(t *testing.T, k *peers.KubernetesAPI) {
 	rights := append(slices.Clone(leastRights[1:3]),
@@ -408,24 +395,17 @@ func gatewaysWithAPIServer(t *testing.T, k *peers.KubernetesAPI) {
 	if log.String()+deniedLog.String() != "" {
 		t.Errorf("without CRDs:\n%s%s", log, deniedLog)
 	}
-	k.Kubectl(fmt.Sprintf(gatewayCRD+gatewayCRD, "gateways", "gateways", "Gateway", "httproutes", "httproutes", "HTTPRoute"), "apply", "-f", "-")
-	k.Kubectl("", "wait", "--for=condition=Established", "crd/gateways.gateway.networking.k8s.io", "crd/httproutes.gateway.networking.k8s.io")
+	k.InstallGatewayAPI("gateways", "httproutes")
 	k.Kubectl("", "create", "namespace", "infra")
 	k.Kubectl("", "create", "namespace", "shop")
-	for _, o := range []*unstructured.Unstructured{gatewayAt("main", "192.0.2.1", anyHost), withAnnotation(route("True", "www.shop.test"), AnnotationHostname, "www.other.test")} {
-		o.SetUID("")
-		o.SetResourceVersion("")
-		o.SetManagedFields(nil)
-		text, err := o.MarshalJSON()
-		if err != nil {
-			t.Fatal(err)
-		}
-		k.Kubectl(string(text), "create", "-f", "-")
-	}
+	site := testRoute{key: "shop/site", hosts: "[www.shop.test]", rules: toLive}
+	applyObjects(k,
+		gatewayYAML("Gateway", "infra/main", "gatewayClassName: x, listeners: [{"+anyHost+"}]", "addresses: [{value: 192.0.2.1}]"),
+		withAnnotation(site.object(), AnnotationHostname, "www.other.test"))
 	testhelp.Until(t, "the name is there", func() bool { got, _ := h.addresses(www); return got == "192.0.2.1" })
 	testhelp.Until(t, "an Event tells about the other name", func() bool {
-		// If the route is read before its Gateway, there is also a normal Event that it is not accepted.
-		return k.Kubectl("", "get", "events", "--namespace=shop", "--field-selector=type=Warning", "-o", "jsonpath={.items[*]['involvedObject.kind','reason']}") == "HTTPRoute BadHostname"
+		// If the route is read before its Gateway, there is also an Event that it is not accepted.
+		return k.Kubectl("", "get", "events", "--namespace=shop", "--field-selector=type=Warning,reason!=NotAccepted", "-o", "jsonpath={.items[*]['involvedObject.kind','reason']}") == "HTTPRoute BadHostname"
 	})
 	testhelp.Until(t, "a missing right is reported", func() bool {
 		return strings.Contains(deniedLog.String(), "kind=Gateways") && strings.Contains(deniedLog.String(), "kind=HTTPRoutes")

@@ -2,16 +2,9 @@ package kube
 
 import (
 	"cmp"
-	"net/netip"
-	"slices"
 
 	networkingv1 "k8s.io/api/networking/v1"
-
-	"github.com/rota-dns/rota/internal/rota"
 )
-
-// webPorts are the ports of web servers, by which the Service of an ingress controller is recognized.
-var webPorts = []uint16{80, 443}
 
 // ingress adds the names of an Ingress.
 func (t *translation) ingress(i *networkingv1.Ingress) {
@@ -30,10 +23,10 @@ func (t *translation) ingress(i *networkingv1.Ingress) {
 	for _, x := range i.Status.LoadBalancer.Ingress {
 		status = append(status, cmp.Or(x.IP, x.Hostname))
 	}
-	c := t.webClaim(i, names, status, webPorts)
+	w := &webClaim{settings: []*webSettings{t.webSettings(i)}, names: names}
+	w.proxy, w.port = t.ingressProxy(i, status)
 	for _, n := range names {
-		c.backends = ingressBackends(i, n.Short())
-		t.claim(i, n, c)
+		t.claimBehindProxy(n, w, ingressBackends(i, n.Short())...)
 	}
 }
 
@@ -50,7 +43,7 @@ func ingressBackends(i *networkingv1.Ingress, host string) []backend {
 		to := &others
 		if r.Host == host {
 			to = &exact
-		} else if r.Host == "" || covers(r.Host, host) {
+		} else if covers(r.Host, host) {
 			to = &wider
 		}
 		if r.HTTP != nil {
@@ -68,37 +61,4 @@ func ingressBackends(i *networkingv1.Ingress, host string) []backend {
 		return []backend{of(i.Spec.DefaultBackend, true)}
 	}
 	return others
-}
-
-// webClaim returns the claim for names of an Ingress or a Gateway. It has the addresses of the controller's Service, which the controller
-// copies into the status of the object. These addresses only say which Service it is, so that the names change together with the Service and not some
-// seconds later.
-func (t *translation) webClaim(o object, names []rota.Name, status []string, ports []uint16) claim {
-	to, annotated := t.reader.annotatedTargets(o)
-	if !annotated {
-		to = t.reader.statusTargets(status)
-	}
-	var c claim
-	if s := cmp.Or(t.serviceAt(to.addresses, ports), t.serviceAt(to.addresses, webPorts)); s != nil && !annotated {
-		c = t.claimOfService(s)
-	} else if c = t.claimOfTargets(to, t.checks.direct(o, names, ports[0])); c.unknown && !annotated {
-		t.notices.inform(o, "NoAddress", "its controller has written no address into its status, so its names stay as they are, and new ones wait")
-	}
-	c.service.TTL = t.reader.ttl(o, names)
-	return c
-}
-
-// serviceAt returns the first Service of type LoadBalancer with one of the addresses and one of the ports. There is only one unless clients use nodePorts.
-func (t *translation) serviceAt(at []serving, ports []uint16) *namedService {
-	for _, p := range ports {
-		for _, s := range t.byTCPPort[p] {
-			if slices.ContainsFunc(s.endpoints, func(e rota.Endpoint) bool {
-				_, found := slices.BinarySearchFunc(at, e.Address, func(s serving, a netip.Addr) int { return s.address.Compare(a) })
-				return found
-			}) {
-				return s
-			}
-		}
-	}
-	return nil
 }

@@ -17,6 +17,7 @@ const (
 	serviceLabel     = "service"
 	ingressLabel     = "ingress"
 	gatewayLabel     = "gateway"
+	listenerSetLabel = "listenerset"
 	httpRouteLabel   = "httproute"
 	grpcRouteLabel   = "grpcroute"
 	tlsRouteLabel    = "tlsroute"
@@ -38,6 +39,7 @@ var kinds = []kind{
 	{label: serviceLabel, plural: "Services", source: "service"},
 	{label: ingressLabel, plural: "Ingresses", source: "ingress"},
 	{gatewayLabel, "Gateways", "", gatewayGroup, []string{"v1"}},
+	{listenerSetLabel, "ListenerSets", "", gatewayGroup, []string{"v1"}},
 	{httpRouteLabel, "HTTPRoutes", "gateway-httproute", gatewayGroup, []string{"v1"}},
 	{grpcRouteLabel, "GRPCRoutes", "gateway-grpcroute", gatewayGroup, []string{"v1"}},
 	{tlsRouteLabel, "TLSRoutes", "gateway-tlsroute", gatewayGroup, []string{"v1", "v1alpha3", "v1alpha2"}},
@@ -59,7 +61,8 @@ func (k kind) mayAsk(s *rota.KubernetesSource) bool {
 
 // isNeeded reports whether names depend on objects of this kind.
 func (k kind) isNeeded(s *rota.KubernetesSource) bool {
-	forRoutes := k.label == gatewayLabel && slices.ContainsFunc(kinds, func(route kind) bool { return route.group == gatewayGroup && route.mayAsk(s) })
+	isParent := k.label == gatewayLabel || k.label == listenerSetLabel
+	forRoutes := isParent && slices.ContainsFunc(kinds, func(route kind) bool { return route.group == gatewayGroup && route.mayAsk(s) })
 	return len(s.Hostnames) > 0 && (k.mayAsk(s) || forRoutes)
 }
 
@@ -74,6 +77,8 @@ func keyOf(o object) objectKey {
 	switch o.(type) {
 	case *corev1.Service:
 		kind = serviceLabel
+	case *corev1.Node:
+		kind = nodeLabel
 	case *networkingv1.Ingress:
 		kind = ingressLabel
 	}

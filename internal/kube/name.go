@@ -68,6 +68,9 @@ func (r *objectReader) hostnames(o object, hosts ...string) []rota.Name {
 	case "annotation-only":
 		hosts = nil
 	case "defined-hosts-only":
+		if key == AnnotationHostname {
+			r.notices.warn(o, "BadHostname", "annotation %s has no effect with the hostname source %s; remove one of them", key, from)
+		}
 		value = ""
 	default:
 		r.notices.warn(o, "BadHostname", "the hostname source %q is refused: want annotation-only or defined-hosts-only. Names that were published before stay.", short(from))
@@ -152,9 +155,18 @@ func grants(g rota.NameGrant, n rota.Name, namespace string) bool {
 
 // ttl returns the TTL that an object asks for, in seconds.
 func (r *objectReader) ttl(o object, names []rota.Name) uint32 {
+	ttl, refused := r.annotatedTTL(o)
+	if refused {
+		return r.oldTTL(names...)
+	}
+	return cmp.Or(ttl, r.source.Service.TTL)
+}
+
+// annotatedTTL returns the seconds in the annotation of an object, or 0 if it has none or if that is refused.
+func (r *objectReader) annotatedTTL(o object) (ttl uint32, refused bool) {
 	key, value := annotation(r.source, o, AnnotationTTL)
 	if value == "" {
-		return r.source.Service.TTL
+		return 0, false
 	}
 	seconds, err := strconv.ParseUint(value, 10, 32)
 	if err != nil {
@@ -163,13 +175,18 @@ func (r *objectReader) ttl(o object, names []rota.Name) uint32 {
 		seconds = uint64(max(0, d) / time.Second)
 	}
 	if err == nil && seconds > 0 && seconds <= math.MaxInt32 {
-		return uint32(seconds)
+		return uint32(seconds), false
 	}
 	r.notices.warn(o, "BadTTL", "annotation %s is refused: %q is neither seconds above 0 nor a time such as 1m. The TTL stays.", key, short(value))
+	return 0, true
+}
+
+// oldTTL returns the TTL that the first existing one of these names had, or else that of the configuration.
+func (in *input) oldTTL(names ...rota.Name) uint32 {
 	for _, n := range names {
-		if old := r.before[n]; old != nil {
+		if old := in.before[n]; old != nil {
 			return old.TTL
 		}
 	}
-	return r.source.Service.TTL
+	return in.source.Service.TTL
 }

@@ -3,7 +3,6 @@ package kube
 import (
 	"cmp"
 	"maps"
-	"reflect"
 	"slices"
 	"time"
 
@@ -18,6 +17,14 @@ type claim struct {
 	service  rota.Service // what the name would be, without Name
 	backends []backend    // of the application
 	unknown  bool         // its addresses are not known now, so the name stays as it was
+	obstacle obstacle     // why they are unknown, if no other warning says that
+	drains   bool         // the Gateway does not serve the name, so other clusters that share it should get the clients
+	web      *webClaim    // nil unless the name is behind an ingress controller or a Gateway
+}
+
+// isUnattached reports whether rota knows that no Gateway serves the name for this object.
+func (c *claim) isUnattached() bool {
+	return c.obstacle.kind == rejected || c.obstacle.kind == notAttached
 }
 
 // claim notes that an object asks for a name. assignNames decides.
@@ -69,25 +76,28 @@ func (t *translation) assignNames() {
 }
 
 // ownersOf returns the claims that count for a name, that of its owner first. Who has the name keeps it. If it becomes free, it stays in its
-// namespace if possible, and goes to the oldest object. Others count, too, if they share the name, or have the same addresses, as routes for different
-// paths do.
+// namespace if possible, and goes to the oldest object. Others count, too, if they share the name. Objects with the same addresses, such as
+// routes for different paths, are no conflict. It also sorts the claims of the name.
 func (t *translation) ownersOf(n rota.Name) []claim {
 	all := t.claims[n]
 	if len(all) == 1 {
 		return all
 	}
 	rank := func(c claim) int {
-		switch old := t.before[n]; {
-		case c.key.namespace == t.cluster.taken[n].Namespace: // it may share the name with another cluster
+		old := t.before[n]
+		sameNamespace := old != nil && old.Labels[namespaceLabel] == c.key.namespace
+		switch {
+		case c.key.namespace == t.cluster.taken[n].Namespace && !c.unknown: // it may share the name with another cluster
 			return 0
-		case slices.Contains(t.oldNames[c.key], n):
+		case slices.Contains(t.oldNames[c.key], n) && !t.yieldsName(&c, old):
 			return 1
-		case c.unknown: // it has nothing to publish
-			return 4
-		case old != nil && old.Labels[namespaceLabel] == c.key.namespace:
-			return 2
+		case sameNamespace:
+			return 2 + rota.OneIf(c.unknown)
+		case c.unknown:
+			return 6
 		}
-		return 3
+		// Clusters share a name by the namespace of its owner, and another cluster may still have an Ingress and no redirect.
+		return 4 + rota.OneIf(isListenerRedirect(c.object, n))
 	}
 	created := func(c claim) time.Time {
 		if c.object == nil {
@@ -97,37 +107,48 @@ func (t *translation) ownersOf(n rota.Name) []claim {
 	}
 	slices.SortStableFunc(all, func(a, b claim) int { return cmp.Or(rank(a)-rank(b), created(a).Compare(created(b))) })
 	first, shared := all[0], t.reader.isShared(n, all[0].key.namespace)
-	return slices.DeleteFunc(all, func(c claim) bool {
+	published := &first.service
+	if first.unknown {
+		published = cmp.Or(t.before[n], published)
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(c claim) bool {
 		if c.key == first.key || shared && c.key.namespace == first.key.namespace {
 			return false
 		}
-		if !c.unknown && !sameEndpoints(&first.service, &c.service) {
+		if !c.unknown && !sameAddresses(published, &c.service) {
 			t.notices.warn(c.object, "NameTaken", "%s belongs to %s", n.Short(), first.key)
 		}
 		return true
 	})
 }
 
-func sameEndpoints(a, b *rota.Service) bool {
-	return a.SameAs == b.SameAs && reflect.DeepEqual(a.Endpoints, b.Endpoints) && reflect.DeepEqual(a.ByName, b.ByName)
+// sameAddresses reports whether two services lead clients to the same place, whatever their checks are.
+func sameAddresses(a, b *rota.Service) bool {
+	if a.SameAs != "" || b.SameAs != "" {
+		return a.SameAs == b.SameAs
+	}
+	same := func(x, y rota.Endpoint) bool { return x.Address == y.Address && x.Name == y.Name }
+	return slices.EqualFunc(a.Endpoints, b.Endpoints, same) && slices.EqualFunc(a.ByName, b.ByName, same)
 }
 
 // serviceOf returns the service of a name, and false if it has none.
 func (t *translation) serviceOf(n rota.Name, owners []claim) (rota.Service, bool) {
-	key, old := owners[0].key, t.before[n]
+	key, old := t.ownerKey(n, owners), t.before[n]
 	known := slices.DeleteFunc(slices.Clone(owners), func(c claim) bool { return c.unknown })
 	if len(known) == 0 {
-		c, ok := t.asBefore(old, owners[0])
+		c, ok := t.keptClaim(n, owners)
 		if !ok {
 			return rota.Service{}, false
 		}
 		known = []claim{c}
 	}
+	t.completeWebClaims(n, known, key.namespace)
 	shared := t.reader.isShared(n, key.namespace)
 	parts := make([]*rota.Service, len(known))
-	for i, c := range known {
+	for i := range known {
+		c := &known[i]
 		if parts[i] = &c.service; shared {
-			t.share(parts[i], t.isUnready(c, owners, old))
+			t.share(c, t.isUnready(n, c, known, owners))
 		}
 		t.delayRemovals(c.service.SameAs, c.service.TTL)
 	}
@@ -147,21 +168,8 @@ func (t *translation) serviceOf(n rota.Name, owners []claim) (rota.Service, bool
 	if old != nil {
 		v.Endpoints = reuse(old.Endpoints, v.Endpoints)
 	}
+	t.noteActed(&v, known)
 	return v, true
-}
-
-// asBefore returns a claim for a name as it was, with what its Service has now. It returns false if the name is new, or its Service is gone.
-func (t *translation) asBefore(old *rota.Service, c claim) (claim, bool) {
-	if old == nil {
-		return c, false
-	}
-	c.service = *old
-	if s := t.served[old.SameAs]; s != nil {
-		c.service.Endpoints = s.endpoints
-		return c, true
-	}
-	namespace, _, ofService := objectName(t.source, old.SameAs)
-	return c, !ofService || t.cluster.isUnread(serviceLabel, namespace)
 }
 
 func byAddress(a, b rota.Endpoint) int { return a.Address.Compare(b.Address) }

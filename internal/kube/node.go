@@ -97,6 +97,7 @@ func short(s string) string {
 type nodeSet struct {
 	*input
 	notices  *noticeList
+	acted    actedAnnotations
 	byName   map[string]*node
 	owner    map[netip.Addr]string // the node that has an address
 	anyReady bool                  // apart from a control plane that is not published
@@ -144,6 +145,7 @@ func (ns *nodeSet) read() {
 			ns.notices.warn(o, "BadAddress", "annotation %s is refused: %v. %s", key, err, kept(n.addresses != families{}, "The node keeps its addresses.", "The node gets no address."))
 			continue
 		}
+		ns.acted.note(o, key)
 		for _, a := range given {
 			if !slices.Contains(n.all, a) && !ns.proxy {
 				ns.notices.inform(o, "AddressOfRouter",

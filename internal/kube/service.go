@@ -18,6 +18,7 @@ type namedService struct {
 	service     *corev1.Service
 	endpoints   []rota.Endpoint
 	index       int  // of its own service in translation.out
+	atNodes     bool // its addresses are those of nodes
 	needsStatus bool // an address works only while rota has it in the status
 }
 
@@ -56,6 +57,7 @@ func (t *translation) service(s *corev1.Service) {
 	if elsewhere {
 		c = t.claimOfTargets(to, t.checks.ofService(s, hostOf(names), nil, false))
 	}
+	t.acted.note(s, AnnotationCheck)
 	c.service.TTL, c.backends = t.reader.ttl(s, names), []backend{{service: keyOf(s)}}
 	for _, n := range names {
 		t.claim(s, n, c)
@@ -106,14 +108,17 @@ func (t *translation) addService(s *corev1.Service, managed bool, host string) *
 		v.Safety.MinHold = 0
 	}
 	old := cmp.Or(t.before[v.Name], &rota.Service{})
-	nameChecks := t.checks.ofService(s, host, t.checks.checkedBefore(s), managed || s.Spec.Type == corev1.ServiceTypeNodePort)
+	atNodes := managed || s.Spec.Type == corev1.ServiceTypeNodePort
+	nameChecks := t.checks.ofService(s, host, t.checks.checkedBefore(s), atNodes)
 	checks := nameChecks
 	switch {
 	case !managed || t.proxy:
 	case t.cluster.inside:
 		checks, nameChecks = t.checks.fromInside(s, nameChecks)
 	default:
-		if checks = t.checks.withoutStatus(s, nameChecks); !t.checks.choseChecks(s) {
+		chosen := t.checks.choseChecks(s)
+		checks = t.checks.withoutStatus(s, nameChecks, chosen)
+		if !chosen {
 			nameChecks = checks
 		}
 	}
@@ -125,7 +130,7 @@ func (t *translation) addService(s *corev1.Service, managed bool, host string) *
 	if !ok {
 		return nil
 	}
-	own := &namedService{service: s, index: len(t.out), needsStatus: managed && !t.proxy && len(v.Publish) > 0}
+	own := &namedService{service: s, index: len(t.out), atNodes: atNodes, needsStatus: managed && !t.proxy && len(v.Publish) > 0}
 	if v.Endpoints = t.endpoints(at, checks); len(at) == 0 {
 		v.Endpoints = t.nodes.keep(s, old, checks)
 	} else {

@@ -138,6 +138,7 @@ func (ns *nodeSet) nodesOf(s *corev1.Service, checked bool) []*node {
 		}
 	}
 	slices.SortFunc(found, func(a, b *node) int { return cmp.Compare(a.name, b.name) })
+	ns.acted.note(s, AnnotationNodes)
 	inPool, err := ns.poolOf(s)
 	if err != nil {
 		ns.notices.warn(s, "BadNodes", "annotation %s is refused: %s. The Service gets no further nodes.", AnnotationNodes, text.CleanReason("%v", err))

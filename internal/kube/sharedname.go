@@ -18,8 +18,9 @@ type backend struct {
 	root    bool      // it serves the path /
 }
 
-// share makes a service this cluster's part of a shared name.
-func (t *translation) share(v *rota.Service, unready bool) {
+// share makes the service of a claim this cluster's part of a shared name.
+func (t *translation) share(c *claim, unready bool) {
+	v := &c.service
 	v.Endpoints, v.ByName = slices.Clone(v.Endpoints), slices.Clone(v.ByName)
 	entry := t.served[v.SameAs]
 	unready = unready || entry != nil && !t.hasReadyPod(keyOf(entry.service))
@@ -27,7 +28,9 @@ func (t *translation) share(v *rota.Service, unready bool) {
 		for i := range all {
 			e := &all[i]
 			e.Site, e.Priority, e.Weight, e.Conditions.Unready = t.source.Site, t.source.Priority, t.source.Weight, unready || entry != nil && e.Conditions.Unready
-			if entry != nil && t.nodes.nodeOf(e) != nil && !t.checks.choseChecks(entry.service) {
+			e.Conditions.Draining = e.Conditions.Draining || c.drains
+			ofService := entry != nil && c.key.kind == serviceLabel // setProxyChecks has set the checks of the others
+			if ofService && t.nodes.nodeOf(e) != nil && !t.checks.choseChecks(entry.service) {
 				if checks := t.checks.clientCheck(entry.service, e); checks != nil {
 					e.Checks = checks
 				}
@@ -39,23 +42,56 @@ func (t *translation) share(v *rota.Service, unready bool) {
 	}
 }
 
-// isUnready reports whether the application of a claim has no ready pod. Ingresses and routes of one name count together: the backends of / decide, or
-// else any backend. If objects cannot be read, it is as it was.
-func (t *translation) isUnready(c claim, all []claim, old *rota.Service) bool {
-	backends := c.backends
-	if c.key.kind != serviceLabel {
-		backends = nil
-		for _, x := range all {
-			if x.key.kind != serviceLabel {
-				backends = append(backends, x.backends...)
+// proxyID is equal for the claims at one Gateway, and for those of all Ingresses.
+func (c *claim) proxyID() string {
+	if c.web == nil {
+		return ""
+	}
+	return c.web.proxy.id
+}
+
+// decidingBackends returns the backends of which one must have a ready pod. Ingresses and routes of one name count
+// together: the backends of / at the claim's own proxy decide, or else those at any proxy, or else all backends.
+func decidingBackends(c *claim, parts, owners []claim) []backend {
+	if c.key.kind == serviceLabel {
+		return c.backends
+	}
+	var ownRoots, roots, all []backend
+	for _, claims := range [][]claim{parts, owners} { // Ingresses without an address are only among the owners
+		for i := range claims {
+			x := &claims[i]
+			for _, b := range x.backends {
+				switch {
+				case x.key.kind == serviceLabel:
+				case b.root && x.proxyID() == c.proxyID():
+					ownRoots = append(ownRoots, b)
+				case b.root:
+					roots = append(roots, b)
+				default:
+					all = append(all, b)
+				}
 			}
 		}
 	}
-	if slices.ContainsFunc(backends, func(b backend) bool { return b.root }) {
-		backends = slices.DeleteFunc(backends, func(b backend) bool { return !b.root })
+	switch {
+	case len(ownRoots) > 0:
+		return ownRoots
+	case len(roots) > 0:
+		return roots
+	}
+	return all
+}
+
+// isUnready reports whether the application of a claim has no ready pod. If objects cannot be read, it is as it was.
+func (t *translation) isUnready(n rota.Name, c *claim, parts, owners []claim) bool {
+	backends := decidingBackends(c, parts, owners)
+	if len(backends) == 0 { // the application's route may belong to a parent that rota may not read
+		unread := slices.DeleteFunc(slices.Clone(t.claims[n]), func(x claim) bool { return x.obstacle.kind != parentUnread })
+		backends = backendsOfRoutes(n, unread, c.key.namespace)
 	}
 	if c.object == nil || slices.ContainsFunc(backends, func(b backend) bool { return t.cluster.isUnread(serviceLabel, b.service.namespace) }) {
-		return old != nil && !slices.ContainsFunc(slices.Concat(old.Endpoints, old.ByName), func(e rota.Endpoint) bool { return !e.Conditions.Unready })
+		old := t.before[n]
+		return old != nil && isAllUnready(old)
 	}
 	return len(backends) > 0 && !slices.ContainsFunc(backends, func(b backend) bool { return t.hasReadyPod(b.service) })
 }
@@ -63,7 +99,7 @@ func (t *translation) isUnready(c claim, all []claim, old *rota.Service) bool {
 // hasReadyPod reports whether a Service has a ready pod, or rota cannot know it. If no node is ready, the control plane is the likelier fault, and the
 // pods count as ready.
 func (t *translation) hasReadyPod(k objectKey) bool {
-	s, watched := t.services[k], len(t.source.Namespaces) == 0 || slices.Contains(t.source.Namespaces, k.namespace)
+	s, watched := t.services[k], t.watches(k.namespace)
 	if k.name == "" || !watched || s != nil && s.Spec.Type == corev1.ServiceTypeExternalName {
 		return true
 	}

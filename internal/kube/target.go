@@ -3,6 +3,7 @@ package kube
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -15,6 +16,24 @@ import (
 type targets struct {
 	addresses []serving   // sorted
 	hosts     []rota.Name // whose addresses are looked up
+}
+
+// targetKey is an address or a host name.
+type targetKey struct {
+	address netip.Addr
+	host    rota.Name
+}
+
+func (k targetKey) String() string { return cmp.Or(string(k.host), k.address.String()) }
+
+func (t targets) keys() (out []targetKey) {
+	for _, s := range t.addresses {
+		out = append(out, targetKey{address: s.address})
+	}
+	for _, n := range t.hosts {
+		out = append(out, targetKey{host: n})
+	}
+	return out
 }
 
 // maxTargets limits the targets of one name. An annotation has no room for more.

@@ -20,13 +20,15 @@ import (
 
 // cluster is what the API server has said. The objects are trimmed, and must not be changed.
 type cluster struct {
-	services  []*corev1.Service
-	slices    []*discoveryv1.EndpointSlice
-	nodes     []*corev1.Node
-	ingresses []*networkingv1.Ingress
-	gateways  []*gateway
-	routes    []*gatewayRoute
-	records   []*dnsEndpoint
+	services     []*corev1.Service
+	slices       []*discoveryv1.EndpointSlice
+	nodes        []*corev1.Node
+	ingresses    []*networkingv1.Ingress
+	gateways     []*gateway
+	listenerSets []*listenerSet
+	routes       []*gatewayRoute
+	records      []*dnsEndpoint
+	annotated    []object // those of the above whose annotations people write
 
 	unread map[part]bool                 // their services stay as they were
 	recent map[statusAddress]bool        // kube-proxy may not know them yet
@@ -45,16 +47,22 @@ func (c *cluster) add(trimmed any) {
 		c.services = append(c.services, o)
 	case *discoveryv1.EndpointSlice:
 		c.slices = append(c.slices, o)
+		return
 	case *corev1.Node:
 		c.nodes = append(c.nodes, o)
 	case *networkingv1.Ingress:
 		c.ingresses = append(c.ingresses, o)
 	case *gateway:
 		c.gateways = append(c.gateways, o)
+	case *listenerSet:
+		c.listenerSets = append(c.listenerSets, o)
 	case *gatewayRoute:
 		c.routes = append(c.routes, o)
 	case *dnsEndpoint:
 		c.records = append(c.records, o)
+	}
+	if o, ok := trimmed.(object); ok && len(o.GetAnnotations()) > 0 && o.GetDeletionTimestamp() == nil {
+		c.annotated = append(c.annotated, o)
 	}
 }
 
@@ -95,6 +103,11 @@ func (in *input) oldService(s *corev1.Service) *rota.Service {
 	return in.before[serviceName(in.source, s.Namespace, s.Name)]
 }
 
+// watches reports whether the configuration lets rota read a namespace.
+func (in *input) watches(namespace string) bool {
+	return len(in.source.Namespaces) == 0 || slices.Contains(in.source.Namespaces, namespace)
+}
+
 // translation is one run of translate. It makes the services, and decides which object gets a name.
 type translation struct {
 	*input
@@ -110,6 +123,13 @@ type translation struct {
 	claims    map[rota.Name][]claim
 	elsewhere []string // the publishers of names without rota's own name server
 	out       []rota.Service
+
+	byTarget map[targetKey][]*corev1.Service // nil until servicesAt needs it
+	parents  map[objectKey]*parent
+	attached map[string][]attachment // accepted routes, by the host name that they have in common with the listener
+
+	acted        actedAnnotations
+	publishedFor map[object]rota.Name // for objects with annotations, a name that has the addresses they ask for
 }
 
 // translate decides which services rota has for the objects of a cluster: for each Service its own, such as web.default.kubernetes, and one for
@@ -120,11 +140,12 @@ func translate(source *rota.KubernetesSource, parseCheck func(string) (*rota.Che
 		cluster: c, slices: make(map[objectKey][]*discoveryv1.EndpointSlice, len(c.slices)),
 		before: make(map[rota.Name]*rota.Service, len(before)), oldNames: map[objectKey][]rota.Name{},
 	}
-	notices := new(noticeList)
+	notices, acted := new(noticeList), actedAnnotations{}
 	t := &translation{
-		input: in, notices: notices,
+		input: in, notices: notices, acted: acted, publishedFor: map[object]rota.Name{},
+		parents: map[objectKey]*parent{}, attached: map[string][]attachment{},
 		reader:   &objectReader{input: in, notices: notices},
-		nodes:    &nodeSet{input: in, notices: notices, byName: make(map[string]*node, len(c.nodes)), owner: map[netip.Addr]string{}},
+		nodes:    &nodeSet{input: in, notices: notices, acted: acted, byName: make(map[string]*node, len(c.nodes)), owner: map[netip.Addr]string{}},
 		checks:   &checkMaker{input: in, notices: notices, parseCheck: parseCheck},
 		ports:    &portGuard{input: in, notices: notices, owner: map[portAt]objectKey{}},
 		services: make(map[objectKey]*corev1.Service, len(c.services)),
@@ -153,6 +174,7 @@ func translate(source *rota.KubernetesSource, parseCheck func(string) (*rota.Che
 		t.dnsEndpoint(d)
 	}
 	t.assignNames()
+	t.warnOfIgnoredAnnotations()
 	slices.SortFunc(t.out, func(a, b rota.Service) int { return cmp.Compare(a.Name, b.Name) })
 	return t.out, *notices
 }

@@ -549,7 +549,7 @@ func TestIngresses(t *testing.T) {
 	all := append(slices.Clone(base), "www.lb.test: 10.0.0.1 10.0.0.2 by dns")
 	w.want(t, "a controller behind rota", all...)
 	w.set(append(controller, ingress("", "www.lb.test"))...)
-	w.want(t, "its status is lost", all...)
+	w.want(t, "its status is lost", append(slices.Clone(all), "NameKept")...)
 	w.set(controller...)
 	w.cluster.unread = map[part]bool{{kind: ingressLabel}: true}
 	w.want(t, "Ingresses cannot be read", all...)

@@ -39,7 +39,8 @@ func newTrimmer(s *rota.KubernetesSource) *trimmer {
 	by := selectorsOf(s)
 	return &trimmer{
 		annotations: slices.Concat([]string{metalLBSign, oldMetalLBSign, ingressClassAnnotation}, s.AddressAnnotations, keysOf(by.annotations)),
-		prefixes:    append(externalPrefixes(s), ownPrefix), labels: keysOf(by.labels),
+		prefixes:    externalPrefixes(s),
+		labels:      slices.Concat(keysOf(by.labels), keysOf(by.gateways), gatewayNameLabels),
 	}
 }
 
@@ -58,7 +59,8 @@ func (t *trimmer) trim(obj any) (any, error) {
 			LoadBalancerIP: o.Spec.LoadBalancerIP, ExternalIPs: o.Spec.ExternalIPs,
 		}
 		for _, p := range o.Spec.Ports {
-			s.Spec.Ports = append(s.Spec.Ports, corev1.ServicePort{Protocol: p.Protocol, Port: p.Port, NodePort: p.NodePort})
+			p.AppProtocol = nil
+			s.Spec.Ports = append(s.Spec.Ports, p)
 		}
 		s.Status.LoadBalancer = o.Status.LoadBalancer
 		return s, nil
@@ -93,6 +95,13 @@ func (t *trimmer) custom(o *unstructured.Unstructured) any {
 			g.Spec.Listeners = nil
 		}
 		return g
+	case listenerSetLabel:
+		s := &listenerSet{}
+		if !read(s, &s.ObjectMeta) {
+			s.Spec.Listeners = nil
+		}
+		s.Spec.ParentRef.setDefaults(s.Namespace)
+		return s
 	case dnsEndpointLabel:
 		d := &dnsEndpoint{}
 		if !read(d, &d.ObjectMeta) {
@@ -119,7 +128,8 @@ func (t *trimmer) meta(o *metav1.ObjectMeta, labels ...string) metav1.ObjectMeta
 		CreationTimestamp: o.CreationTimestamp, DeletionTimestamp: o.DeletionTimestamp,
 	}
 	for k, v := range o.Annotations {
-		if slices.Contains(t.annotations, k) || slices.ContainsFunc(t.prefixes, func(p string) bool { return strings.HasPrefix(k, p) }) {
+		external := slices.ContainsFunc(t.prefixes, func(p string) bool { return strings.HasPrefix(k, p) })
+		if external || looksOwn(k) || slices.Contains(t.annotations, k) {
 			if m.Annotations == nil {
 				m.Annotations = map[string]string{}
 			}

@@ -48,6 +48,11 @@ type KubernetesSource struct {
 	Selector           string // label selector
 	AnnotationSelector string // the same for annotations
 
+	// Which Gateways give their addresses to names. Empty: all.
+	Gateways        []string // patterns of NAMESPACE/NAME, such as infra/*
+	GatewayClasses  []string
+	GatewaySelector string // label selector
+
 	AnnotationPrefix string // of the annotations of external-dns; empty: both that it has had by default
 
 	// Of the cluster's endpoints in shared names.

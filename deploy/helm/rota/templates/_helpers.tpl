@@ -199,7 +199,7 @@ In mode kubernetes, dns.domain needs no name, because a DaemonSet then replaces 
 {{- range include "rota.ownBlocks" . | fromJsonArray }}{{ $names = or $names .hostnames }}{{ end }}
 {{- if $names }}
 - {apiGroups: [networking.k8s.io], resources: [ingresses], verbs: [list, watch]}
-- {apiGroups: [gateway.networking.k8s.io], resources: [gateways, httproutes, grpcroutes, tlsroutes], verbs: [list, watch]}
+- {apiGroups: [gateway.networking.k8s.io], resources: [gateways, listenersets, httproutes, grpcroutes, tlsroutes], verbs: [list, watch]}
 - {apiGroups: [externaldns.k8s.io], resources: [dnsendpoints], verbs: [list, watch]}
 {{- end }}
 {{- end }}

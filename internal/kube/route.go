@@ -1,0 +1,145 @@
+package kube
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// attachment connects one host name of a route with a listener.
+type attachment struct {
+	route    *gatewayRoute
+	host     string // as in the route; empty: any
+	parent   *parent
+	listener *listener
+	port     uint16 // at which clients reach the listener
+	obstacle obstacle
+}
+
+// route claims the names of a route. Its rules also count for the names of other objects, even if it asks for none.
+func (t *translation) route(r *gatewayRoute) {
+	attachments, why := t.attach(r)
+	for _, a := range attachments {
+		host := commonHost(a.listener.Hostname, a.host)
+		overlaps := host != "" || a.host == ""
+		if overlaps && a.obstacle.kind == noObstacle {
+			t.attached[host] = append(t.attached[host], a)
+		}
+	}
+	names := t.reader.hostnames(r, t.routeHosts(r, attachments, why)...)
+	if len(names) == 0 {
+		return
+	}
+	if why.kind == notSelected {
+		t.notices.inform(r, "NotSelected", "its names are not published, because %s", why.text)
+		return
+	}
+	own := []*webSettings{t.webSettings(r)}
+	for _, n := range names {
+		var serving []*parent
+		for _, a := range attachments {
+			serves := a.obstacle.kind == noObstacle && covers(a.listener.Hostname, n.Short())
+			if serves && !slices.Contains(serving, a.parent) {
+				serving = append(serving, a.parent)
+				settings := slices.Concat(own, a.parent.settings)
+				t.claimBehindProxy(n, &webClaim{proxy: a.parent.proxy, port: a.port, settings: settings, names: names})
+			}
+		}
+		if len(serving) == 0 {
+			t.claimUnattached(r, n, why)
+		}
+	}
+}
+
+// attach returns the listeners that a route refers to, whether they have accepted it or not. why applies to the names
+// of the route that none of them serves.
+func (t *translation) attach(r *gatewayRoute) (out []attachment, why obstacle) {
+	for _, ref := range r.Spec.ParentRefs {
+		p := t.parentOf(ref)
+		ofParent := cmp.Or(p.obstacle, acceptanceObstacle(r.acceptedBy(ref), keyOf(r), ref.key()))
+		for i := range p.listeners {
+			l := &p.listeners[i]
+			if !l.takes(r, ref) {
+				continue
+			}
+			for _, host := range r.hosts() {
+				out = append(out, attachment{r, host, p, l, p.proxy.clientPort(l), ofParent})
+			}
+		}
+		noListener := obstacle{rejected, "no listener of " + ref.key().String() + " allows this route and this host name"}
+		if o := cmp.Or(ofParent, noListener); o.kind > why.kind {
+			why = o
+		}
+	}
+	return out, cmp.Or(why, obstacle{notSelected, "the route has no parentRefs"})
+}
+
+// routeHosts returns the host names that a route asks for. Listeners narrow its wildcards, and give their own host
+// names to a route that has none. While the listeners are unknown, the route asks for the names that it had.
+func (t *translation) routeHosts(r *gatewayRoute, attachments []attachment, why obstacle) (hosts []string) {
+	listenersUnknown := len(attachments) == 0 || why.kind == parentUnread
+	for _, own := range r.hosts() {
+		before := len(hosts)
+		for _, a := range attachments {
+			if a.host != own {
+				continue
+			}
+			if host := commonHost(a.listener.Hostname, own); host != "" {
+				hosts = append(hosts, host)
+			}
+		}
+		for _, n := range t.oldNames[keyOf(r)] {
+			if listenersUnknown && covers(own, n.Short()) {
+				hosts = append(hosts, n.Short())
+			}
+		}
+		if len(hosts) == before {
+			hosts = append(hosts, own)
+		}
+	}
+	return hosts
+}
+
+// claimUnattached notes that an object asks for a name that no Gateway serves for it. Such a claim can keep a name
+// that exists, but cannot create one.
+func (t *translation) claimUnattached(o object, n rota.Name, why obstacle) {
+	if t.before[n] != nil {
+		t.claim(o, n, claim{unknown: true, obstacle: why})
+	}
+	tell := t.notices.inform // every new route is unattached for a moment
+	inAnnotation := slices.ContainsFunc(words(o.GetAnnotations()[AnnotationHostname]), func(host string) bool {
+		asked, err := parseHostname(host)
+		return err == nil && asked == n
+	})
+	if inAnnotation || why.kind == parentUnread {
+		tell = t.notices.warn
+	}
+	tell(o, "NotAccepted", "%s gets no addresses from this object, because %s", n.Short(), why.text)
+}
+
+// attachedAt returns the accepted routes that get requests for a host at the addresses of a proxy.
+func (t *translation) attachedAt(p *proxy, host string) (out []attachment) {
+	patterns := []string{host}
+	for rest := host; strings.Contains(rest, "."); {
+		_, rest, _ = strings.Cut(rest, ".")
+		patterns = append(patterns, "*."+rest)
+	}
+	for _, pattern := range append(slices.Compact(patterns), "") {
+		for _, a := range t.attached[pattern] {
+			if a.parent.proxy.id == p.id {
+				out = append(out, a)
+			}
+		}
+	}
+	return out
+}
+
+// seesAllRoutes reports whether rota reads every route of the cluster.
+func (in *input) seesAllRoutes() bool {
+	isHidden := func(k kind) bool {
+		return k.group == gatewayGroup && (!k.isNeeded(in.source) || in.cluster.isUnread(k.label, ""))
+	}
+	return len(in.source.Namespaces) == 0 && !slices.ContainsFunc(kinds, isHidden)
+}

@@ -1,0 +1,226 @@
+package kube
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// Several Ingresses and routes can serve one name behind a proxy. So the backends, the check and the TTL of the name
+// are chosen only when all claims and the owner are known.
+
+// webClaim is the part of a claim that only names behind a proxy have.
+type webClaim struct {
+	proxy    *proxy
+	port     uint16         // that clients use
+	settings []*webSettings // of the object, and then of its ListenerSet and its Gateway
+	names    []rota.Name    // all names of the object
+}
+
+// webSettings are the annotations of an Ingress, a route, a ListenerSet or a Gateway.
+type webSettings struct {
+	object    object
+	ttl       uint32     // 0 without the annotation
+	badTTL    bool       // the annotation is refused, so names keep their TTL
+	checkText string     // empty without a valid annotation
+	checks    []rota.Use // none for the text "none"
+}
+
+func (t *translation) webSettings(o object) *webSettings {
+	s := &webSettings{object: o}
+	s.ttl, s.badTTL = t.reader.annotatedTTL(o)
+	if checks, ok := t.checks.annotated(o); ok {
+		s.checkText, s.checks = o.GetAnnotations()[AnnotationCheck], checks
+	}
+	return s
+}
+
+// claimBehindProxy notes that the first object in w.settings asks for a name with the addresses of a proxy.
+func (t *translation) claimBehindProxy(n rota.Name, w *webClaim, backends ...backend) {
+	var c claim
+	if w.proxy.served != nil {
+		c = t.claimOfService(w.proxy.served)
+	} else {
+		c = t.claimOfTargets(w.proxy.targets, nil)
+	}
+	o := w.settings[0].object
+	if c.unknown && !w.proxy.annotated {
+		c.obstacle = obstacle{noAddress, keyOf(w.proxy.from).String() + " has no address in its status; check its controller"}
+		if n == w.names[0] {
+			t.notices.inform(o, "NoAddress", "its names stay as they are, and new ones wait, because %s", c.obstacle.text)
+		}
+	}
+	c.web, c.backends = w, backends
+	t.claim(o, n, c)
+}
+
+// completeWebClaims sets the backends, the checks and the TTL of the claims that give a name its addresses. owner is
+// the namespace that owns the name.
+func (t *translation) completeWebClaims(n rota.Name, parts []claim, owner string) {
+	type site struct {
+		application
+		peers   []claim
+		deadEnd bool
+	}
+	sites := map[*proxy]site{} // a host may have hundreds of routes at one Gateway
+	for i := range parts {
+		c := &parts[i]
+		if c.web == nil {
+			continue
+		}
+		s, known := sites[c.web.proxy]
+		if !known {
+			attached := t.attachedAt(c.web.proxy, n.Short())
+			s.application = t.applicationAt(n, attached, owner)
+			s.peers = t.peersOf(n, c, s.route, owner)
+			s.deadEnd = s.route == nil && t.isDeadEnd(n, attached)
+			sites[c.web.proxy] = s
+		}
+		if c.key.kind != ingressLabel {
+			c.backends = s.backends
+		}
+		if r, ok := c.object.(*gatewayRoute); ok && s.route == nil && !coversAny(r.hosts(), n) {
+			c.backends = backendsOfRoutes(n, []claim{*c}, owner) // the name is an alias from the route's annotation
+		}
+		if s.deadEnd && t.reader.isShared(n, owner) {
+			c.drains = true
+			t.notices.warn(c.object, "NoBackend", "%s only redirects to itself here, so its other clusters get the clients; "+
+				"check that the Gateway has accepted the route of the application", n.Short())
+		}
+		t.applySettings(n, c, s.peers, owner)
+	}
+}
+
+func coversAny(hosts []string, n rota.Name) bool {
+	return slices.ContainsFunc(hosts, func(host string) bool { return covers(host, n.Short()) })
+}
+
+// applicationAt ignores the routes of namespaces to which the configuration does not grant the name.
+func (t *translation) applicationAt(n rota.Name, attached []attachment, owner string) application {
+	isStranger := func(a attachment) bool { return !t.reader.allowed(n, a.route.Namespace) }
+	return applicationOf(hostRules(slices.DeleteFunc(slices.Clone(attached), isStranger), n.Short()), owner)
+}
+
+// backendsOfRoutes returns the backends that the routes of some claims would have if one listener served them all.
+func backendsOfRoutes(n rota.Name, claims []claim, owner string) []backend {
+	var all []attachment
+	for _, c := range claims {
+		if r, ok := c.object.(*gatewayRoute); ok {
+			all = append(all, attachment{route: r, listener: &listener{}})
+		}
+	}
+	return applicationOf(hostRules(all, n.Short()), owner).backends
+}
+
+// isListenerRedirect reports whether an object is a route that only redirects to another scheme or port.
+func isListenerRedirect(o object, n rota.Name) bool {
+	r, ok := o.(*gatewayRoute)
+	return ok && onlyChangeListener(hostRules([]attachment{{route: r, listener: &listener{}}}, n.Short()))
+}
+
+// isDeadEnd reports whether only the redirect to HTTPS is left of a host, as when its application was deleted.
+func (t *translation) isDeadEnd(n rota.Name, attached []attachment) bool {
+	hasIngress := slices.ContainsFunc(t.claims[n], func(c claim) bool { return c.key.kind == ingressLabel })
+	askedByRoute := slices.ContainsFunc(t.claims[n], func(c claim) bool {
+		_, ok := c.object.(*gatewayRoute)
+		return ok
+	})
+	wildcard := strings.HasPrefix(string(n), "*") // its hosts have routes of their own
+	return onlyChangeListener(hostRules(attached, n.Short())) && !hasIngress && askedByRoute && !wildcard && t.seesAllRoutes()
+}
+
+// peersOf returns the claims whose annotations apply to the addresses of c: first that of the application's route, and
+// then the others of its namespace and of the owner's. If there is none, it returns c.
+func (t *translation) peersOf(n rota.Name, c *claim, serving *gatewayRoute, owner string) (out []claim) {
+	for _, x := range t.claims[n] {
+		trusted := x.key.namespace == owner || serving != nil && x.key.namespace == serving.Namespace
+		switch {
+		case x.web == nil || !trusted || !sameAddresses(&c.service, &x.service):
+		case x.object == object(serving):
+			out = slices.Insert(out, 0, x)
+		default:
+			out = append(out, x)
+		}
+	}
+	if len(out) == 0 {
+		return []claim{*c}
+	}
+	return out
+}
+
+// applySettings gives a claim the first check and the first TTL that its peers ask for, or else their parents. Its own
+// TTL comes first, because a shared name gets the lowest TTL of its owners.
+func (t *translation) applySettings(n rota.Name, c *claim, peers []claim, owner string) {
+	first := peers[0].web
+	var settings []*webSettings
+	for _, x := range peers {
+		settings = append(settings, x.web.settings[0])
+	}
+	settings = append(settings, first.settings[1:]...)
+
+	for _, s := range slices.Concat(c.web.settings[:1], settings) {
+		if s.ttl > 0 || s.badTTL {
+			c.service.TTL = cmp.Or(s.ttl, t.oldTTL(n))
+			break
+		}
+	}
+	check := proxyCheck{
+		host:   cmp.Or(hostOf([]rota.Name{n}), hostOf(first.names)),
+		port:   first.port,
+		shared: t.reader.isShared(n, owner),
+	}
+	for _, s := range settings {
+		if s.checkText == "" {
+			continue
+		}
+		check.annotated = cmp.Or(check.annotated, s)
+		if s.checkText == check.annotated.checkText {
+			t.acted.note(s.object, AnnotationCheck)
+		}
+	}
+	t.setProxyChecks(&c.service, c.web.proxy.served, check)
+}
+
+// proxyCheck says how a name behind a proxy is checked.
+type proxyCheck struct {
+	annotated *webSettings // nil: the default check
+	host      string
+	port      uint16 // of the default check
+	shared    bool
+}
+
+// setProxyChecks sets the checks of a name behind a proxy. served is the controller's Service, or nil.
+func (t *translation) setProxyChecks(v *rota.Service, served *namedService, c proxyCheck) {
+	forAll := func(checks []rota.Use) { setChecks(v, func(*rota.Endpoint) []rota.Use { return checks }) }
+	atNodes := served != nil && served.atNodes
+	switch {
+	case c.annotated != nil && atNodes:
+		setChecks(v, t.checks.throughNodes(served.service, c.annotated.checks, c.host))
+	case c.annotated != nil:
+		forAll(t.checks.chosen(c.annotated.checks, nil, c.host, false))
+	case served == nil:
+		forAll(t.checks.byDefault(c.host, c.port))
+	case t.checks.choseChecks(served.service): // the name has the checks of the Service
+	case !atNodes:
+		forAll(t.checks.byDefault(c.host, uint16(tcpPort(served.service, c.port).Port)))
+	case c.shared:
+		setChecks(v, func(e *rota.Endpoint) []rota.Use {
+			if checks := t.checks.portCheck(served.service, e, c.port); checks != nil {
+				return checks
+			}
+			return e.Checks
+		})
+	}
+}
+
+// setChecks replaces the checks of all endpoints. It copies them first, because services share their endpoints.
+func setChecks(v *rota.Service, of func(*rota.Endpoint) []rota.Use) {
+	v.Endpoints, v.ByName = slices.Clone(v.Endpoints), slices.Clone(v.ByName)
+	for _, all := range [][]rota.Endpoint{v.Endpoints, v.ByName} {
+		for i := range all {
+			all[i].Checks = of(&all[i])
+		}
+	}
+}
