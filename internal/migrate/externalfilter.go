@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"maps"
 	"regexp"
 	"slices"
@@ -31,7 +32,10 @@ var (
 
 // resolveFilters replaces $(NAME) in the filters, as Kubernetes does. Other flags keep it, because their variables may hold secrets.
 func (e *externalFlags) resolveFilters() {
-	for _, name := range []string{"namespace", "domain-filter", "rfc2136-zone", "source", "ingress-class", "label-filter", "annotation-filter", "annotation-prefix"} {
+	for _, name := range []string{
+		"namespace", "domain-filter", "rfc2136-zone", "source", "ingress-class", "label-filter", "annotation-filter",
+		"annotation-prefix", "gateway-name", "gateway-namespace", "gateway-label-filter",
+	} {
 		unknown := false
 		for i := range e.settings[name] {
 			v := &e.settings[name][i]
@@ -89,7 +93,32 @@ func (e *externalFlags) filters(out *object) error {
 	if v := strings.TrimSpace(e.one("annotation-filter").text); v != "" {
 		out.add("annotation_selector", quote(v), "--annotation-filter")
 	}
+	e.gatewayFilters(out)
 	return nil
+}
+
+// gatewayFilters adds which Gateways give their addresses to routes.
+func (e *externalFlags) gatewayFilters(out *object) {
+	namespace, name := e.one("gateway-namespace").text, e.one("gateway-name").text
+	if namespace != "" || name != "" {
+		pattern := cmp.Or(namespace, "*") + "/" + cmp.Or(name, "*")
+		out.add("gateways", list{quote(pattern)}, "--gateway-namespace, --gateway-name")
+	}
+	if v := strings.TrimSpace(e.one("gateway-label-filter").text); v != "" {
+		out.add("gateway_selector", quote(v), "--gateway-label-filter")
+	}
+	listenerSets := e.on("gateway-listener-sets")
+	readsRoutes := slices.ContainsFunc(e.all("source"), func(s string) bool { return strings.HasPrefix(s, "gateway-") })
+	if !readsRoutes {
+		return
+	}
+	if !listenerSets {
+		e.doc.differ("rota also publishes the routes of ListenerSets. external-dns does that only with --gateway-listener-sets.")
+	}
+	if watched := e.all("namespace"); len(watched) > 0 && !slices.Contains(watched, namespace) {
+		e.doc.change("rota reads Gateways only in `namespaces`. If yours are in another namespace, add it there, and add "+
+			"`namespaces: [%s]` to the entry of `hostnames`, so that no further objects get names.", strings.Join(watched, ", "))
+	}
 }
 
 // annotationPrefix adds the prefix that external-dns read. Without the key, rota reads the new and the old one.
