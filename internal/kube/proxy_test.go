@@ -10,6 +10,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
+	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/apimachinery/pkg/util/yaml"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -150,4 +151,31 @@ func TestControllerShapesWithAPIServer(t *testing.T) {
 	allHave("192.0.2.%d tcp:443")
 	k.Do(http.MethodDelete, slicesPath+"/"+live.Name, nil, nil)
 	allHave("192.0.2.%d tcp:443 unready")
+}
+
+func TestServiceOfAGateway(t *testing.T) {
+	const web = `"name": "web", "port": 8000, "protocol": "HTTP", ` + allowAll
+	forwardsTo := func(port intstr.IntOrString) *corev1.Service {
+		return service("a", 80, func(s *corev1.Service) { s.Spec.Ports[0].TargetPort = port })
+	}
+	own := service("b", 8000, func(s *corev1.Service) { s.Labels = map[string]string{gatewayNameLabels[0]: "main"} })
+	for name, c := range map[string]struct {
+		services []any
+		want     string
+	}{
+		"a targetPort":         {[]any{forwardsTo(intstr.FromInt32(8000))}, "tcp:80"},
+		"a name without pods":  {[]any{forwardsTo(intstr.FromString("web"))}, "tcp:80"},
+		"an unrelated Service": {[]any{forwardsTo(intstr.FromInt32(1))}, "tcp:8000"},
+		"the label decides":    {[]any{forwardsTo(intstr.FromInt32(8000)), own}, "tcp:8000"},
+	} {
+		w := newWorldWithNames()
+		w.source.Class = rota.KubernetesClass
+		for _, s := range c.services {
+			s.(*corev1.Service).Spec.ExternalIPs = []string{"192.0.2.1"}
+		}
+		w.set(append(c.services, gatewayAt("main", "192.0.2.1", web), testRoute{}.object())...)
+		if got := w.shop(t); got != "192.0.2.1 "+c.want {
+			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+	}
 }

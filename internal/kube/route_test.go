@@ -64,6 +64,7 @@ const (
 	apiPath   = "path: {type: PathPrefix, value: /api}"
 	canary    = "headers: [{name: canary, value: a}]"
 	anyHTTPS  = `"name": "https", "port": 443, "protocol": "HTTPS", ` + allowAll
+	onlyShop  = `"name": "shop", "port": 443, "protocol": "HTTPS", "hostname": "shop.lb.test", ` + allowAll
 	setParent = "kind: ListenerSet, name: extra"
 )
 
@@ -152,34 +153,38 @@ func TestBackendOfAnOrdinaryRequest(t *testing.T) {
 		routes  routes
 		unready bool
 	}{
-		"a redirect owns the name":  {routes{httpsRedirect, {listener: "https", rules: toDead}}, down},
-		"a redirect to a live host": {routes{httpsRedirect, {listener: "https", rules: toLive}}, up},
-		"HTTPS before HTTP":         {routes{{listener: "http", rules: toLive}, {key: "default/a", listener: "https", rules: toDead}}, down},
-		"another team has /":        {routes{{key: "team/api", rules: forward("live", apiPath)}, {rules: toDead}}, down},
-		"only /api is dead":         {one(forward("dead", apiPath), toLive), up},
-		"a canary by header":        {one(forward("live", canary), toDead), down},
-		"a canary by query":         {one(forward("live", "queryParams: [{name: a, value: b}]"), toDead), down},
-		"POST":                      {one(forward("live", "method: POST"), toDead), down},
-		"GET before any method":     {one(toLive, forward("dead", "method: GET")), down},
-		"Exact before a prefix":     {one(toLive, forward("dead", exactRoot)), down},
-		"a regular expression":      {one(forward("live", apiPath), forward("dead", "path: {type: RegularExpression, value: '/.*'}")), down},
-		"the first rule":            {one(toDead, toLive), down},
-		"the older route":           {routes{{rules: toDead}, second(toLive)}, down},
-		"weight 0":                  {one("{backendRefs: [{name: live, weight: 0}, {name: dead}]}"), down},
-		"one of two backends":       {one("{backendRefs: [{name: live}, {name: dead}]}"), up},
-		"a backend of another kind": {one("{backendRefs: [{group: serving.knative.dev, kind: Service, name: dead}]}"), up},
-		"a redirect to a path":      {one(redirectRule(exactRoot, "path: {replaceFullPath: /api/a}"), toLive, forward("dead", apiPath)), down},
-		"a redirect to a prefix":    {one(redirectRule("", "path: {replacePrefixMatch: /api}"), toLive, forward("dead", apiPath)), down},
-		"a loop of redirects":       {one(redirectRule("", "path: {replaceFullPath: /}")), up},
-		"an API with a canary":      {one(forward("dead", apiPath), forward("live", canary)), down},
-		"a wildcard serves":         {routes{httpsRedirect, {hosts: wildcard, rules: toDead}}, down},
-		"a route without hosts":     {routes{httpsRedirect, {hosts: "[]", rules: toDead}}, down},
-		"the longer wildcard":       {routes{httpsRedirect, {hosts: "['*.test']", rules: toLive}, {key: "team/a", hosts: wildcard, rules: toDead}}, down},
-		"an API and a default page": {routes{{hosts: wildcard, rules: toLive}, second(forward("dead", apiPath))}, down},
-		"a redirect to elsewhere":   {routes{{hosts: wildcard, rules: toDead}, second(redirectRule("", "hostname: a.test"))}, up},
-		"an ACME solver":            {routes{httpsRedirect, second(forward("dead", "path: {value: /.well-known/acme-challenge/a}"))}, up},
-		"gRPC methods":              {routes{{kind: "GRPCRoute", rules: forward("dead", "method: {service: a}")}}, down},
-		"an alias":                  {routes{{hosts: "[a.test]", rules: toDead, annotations: map[string]string{AnnotationHostname: shop.Short()}}}, down},
+		"a redirect owns the name":    {routes{httpsRedirect, {listener: "https", rules: toDead}}, down},
+		"a redirect to a live host":   {routes{httpsRedirect, {listener: "https", rules: toLive}}, up},
+		"HTTPS before HTTP":           {routes{{listener: "http", rules: toLive}, {key: "default/a", listener: "https", rules: toDead}}, down},
+		"the usual port":              {routes{{parent: setParent, rules: toLive}, {key: "default/a", listener: "http", rules: toDead}}, down},
+		"the listener for the host":   {routes{{listener: "https", rules: toLive}, {key: "default/a", listener: "shop", rules: toDead}}, down},
+		"the route with the host":     {routes{{listener: "shop", hosts: "[]", rules: toLive}, second(toDead)}, down},
+		"a redirect at all listeners": {one(httpsRedirect.rules, toDead, forward("live", apiPath)), down},
+		"another team has /":          {routes{{key: "team/api", rules: forward("live", apiPath)}, {rules: toDead}}, down},
+		"only /api is dead":           {one(forward("dead", apiPath), toLive), up},
+		"a canary by header":          {one(forward("live", canary), toDead), down},
+		"a canary by query":           {one(forward("live", "queryParams: [{name: a, value: b}]"), toDead), down},
+		"POST":                        {one(forward("live", "method: POST"), toDead), down},
+		"GET before any method":       {one(toLive, forward("dead", "method: GET")), down},
+		"Exact before a prefix":       {one(toLive, forward("dead", exactRoot)), down},
+		"a regular expression":        {one(forward("live", apiPath), forward("dead", "path: {type: RegularExpression, value: '/.*'}")), down},
+		"the first rule":              {one(toDead, toLive), down},
+		"the older route":             {routes{{rules: toDead}, second(toLive)}, down},
+		"weight 0":                    {one("{backendRefs: [{name: live, weight: 0}, {name: dead}]}"), down},
+		"one of two backends":         {one("{backendRefs: [{name: live}, {name: dead}]}"), up},
+		"a backend of another kind":   {one("{backendRefs: [{group: serving.knative.dev, kind: Service, name: dead}]}"), up},
+		"a redirect to a path":        {one(redirectRule(exactRoot, "path: {replaceFullPath: /api/a}"), toLive, forward("dead", apiPath)), down},
+		"a redirect to a prefix":      {one(redirectRule("", "path: {replacePrefixMatch: /api}"), toLive, forward("dead", apiPath)), down},
+		"a loop of redirects":         {one(redirectRule("", "path: {replaceFullPath: /}")), up},
+		"an API with a canary":        {one(forward("dead", apiPath), forward("live", canary)), down},
+		"a wildcard serves":           {routes{httpsRedirect, {hosts: wildcard, rules: toDead}}, down},
+		"a route without hosts":       {routes{httpsRedirect, {hosts: "[]", rules: toDead}}, down},
+		"the longer wildcard":         {routes{httpsRedirect, {hosts: "['*.test']", rules: toLive}, {key: "team/a", hosts: wildcard, rules: toDead}}, down},
+		"an API and a default page":   {routes{{hosts: wildcard, rules: toLive}, second(forward("dead", apiPath))}, down},
+		"a redirect to elsewhere":     {routes{{hosts: wildcard, rules: toDead}, second(redirectRule("", "hostname: a.test"))}, up},
+		"an ACME solver":              {routes{httpsRedirect, second(forward("dead", "path: {value: /.well-known/acme-challenge/a}"))}, up},
+		"gRPC methods":                {routes{{kind: "GRPCRoute", rules: forward("dead", "method: {service: a}")}}, down},
+		"an alias":                    {routes{{hosts: "[a.test]", rules: toDead, annotations: map[string]string{AnnotationHostname: shop.Short()}}}, down},
 		"a route that asks for no name": {
 			routes{httpsRedirect, {rules: toDead, annotations: map[string]string{"external-dns.kubernetes.io/controller": "none"}}}, down,
 		},
@@ -195,7 +200,11 @@ func TestBackendOfAnOrdinaryRequest(t *testing.T) {
 		w.source.Hostnames[0].Shared, w.source.Hostnames[0].Namespaces = true, []string{"default", "infra", "team"}
 		w.set(gatewayCluster(c.routes[0])...)
 		w.translate() // the first route owns its name
-		w.set(gatewayCluster(c.routes...)...)
+		objects := append(gatewayCluster(c.routes...), listenerSetOf("main", "True"))
+		if slices.ContainsFunc(c.routes, func(r testRoute) bool { return r.listener == "shop" }) {
+			objects[0] = gatewayAt("main", "10.0.0.1", anyHost, anyHTTPS, onlyShop)
+		}
+		w.set(objects...)
 		if got := w.shop(t); !strings.HasPrefix(got, "10.0.0.1") || strings.Contains(got, "unready") != c.unready {
 			t.Errorf("%s: %s, want unready: %t", name, got, c.unready)
 		}
@@ -261,6 +270,11 @@ func TestNameStaysWhileAnObjectAsks(t *testing.T) {
 			is(old+", NameTaken web", ingress, testRoute{}, nginx, pods("nginx", "n2")),
 			is(old+", NameTaken web, NameKept shop", ingressTo("live", ""), testRoute{}, nginx, pods("nginx", "n2")),
 			is(now, ingressTo("live", ""), testRoute{}),
+		},
+		"the application is still followed when its redirect is rejected": {
+			is(now, httpsRedirect),
+			is("10.0.0.1 tcp:443, NameKept redirect",
+				testRoute{key: httpsRedirect.key, accepted: "False"}, testRoute{listener: "https", rules: toLive}),
 		},
 		"a stranger cannot use the gap": {
 			is(old, ingress),
