@@ -26,7 +26,7 @@ func (c Conditions) Overrule(checked Status) (health Status, reason string) {
 	case c.Unready:
 		return Down, "no pod of the application is ready there"
 	case c.Draining && checked != Down:
-		return Draining, "its node is drained by an annotation or a cordon, or its pods have moved"
+		return Draining, "its node is drained by an annotation or a cordon, its pods have moved, or no route serves the name"
 	}
 	return checked, ""
 }
