@@ -28,12 +28,13 @@ type obstacle struct {
 type obstacleKind int
 
 const (
-	noObstacle   obstacleKind = iota
-	notSelected               // the configuration leaves the Gateway out, so its routes ask for no names
-	rejected                  // the controller has set Accepted to False
-	notAttached               // the parent is missing, or its controller has not answered
-	parentUnread              // rota cannot read the parent
-	noAddress                 // the controller has written no address into the status
+	noObstacle    obstacleKind = iota
+	notSelected                // the configuration leaves the Gateway out, so its routes ask for no names
+	rejected                   // the controller has set Accepted to False
+	parentMissing              // the parent does not exist, or is of an unknown kind
+	notAttached                // the parent's controller has not answered
+	parentUnread               // rota cannot read the parent
+	noAddress                  // the controller has written no address into the status
 )
 
 // acceptanceObstacle returns the obstacle that follows from the condition Accepted of a route or a ListenerSet.
@@ -109,13 +110,13 @@ func (t *translation) parentOf(ref parentRef) *parent {
 	case ref.Kind == serviceType:
 		return missing(notSelected, "is a parent in a service mesh, and not a Gateway")
 	case ref.Group != gatewayGroup || key.kind != gatewayLabel && key.kind != listenerSetLabel:
-		return missing(notAttached, "is of a kind that rota does not read; use a Gateway or ListenerSet of "+gatewayGroup)
+		return missing(parentMissing, "is of a kind that rota does not read; use a Gateway or ListenerSet of "+gatewayGroup)
 	case !t.watches(key.namespace):
 		return missing(notSelected, fmt.Sprintf("is not in `namespaces:` of discover %q", t.source.Name))
 	case t.cluster.isUnread(key.kind, key.namespace):
 		return missing(parentUnread, "cannot be read; allow rota to list and watch "+kindOf(key.kind).plural)
 	case t.parents[key] == nil:
-		return missing(notAttached, "was not found; create it, or correct the reference")
+		return missing(parentMissing, "was not found; create it, or correct the reference")
 	}
 	return t.parents[key]
 }

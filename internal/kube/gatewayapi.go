@@ -165,6 +165,16 @@ func (r *gatewayRoute) acceptedBy(p parentRef) (out condition) {
 	return out
 }
 
+// isAccepted reports whether the status of a route says that one of its parents has accepted it.
+func (r *gatewayRoute) isAccepted() bool {
+	for _, ref := range r.Spec.ParentRefs {
+		if r.acceptedBy(ref).Status == metav1.ConditionTrue {
+			return true
+		}
+	}
+	return false
+}
+
 // hosts returns the host names of a route, where "" stands for all names.
 func (r *gatewayRoute) hosts() []string {
 	if len(r.Spec.Hostnames) == 0 {

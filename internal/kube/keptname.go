@@ -22,7 +22,9 @@ func (t *translation) keptClaim(n rota.Name, owners []claim) (claim, bool) {
 		}
 	}
 	c.service, c.web = *old, nil
-	c.drains = !slices.ContainsFunc(owners, func(x claim) bool { return x.obstacle.kind != rejected })
+	// The drain lasts until an object has addresses again, because the next translation no longer knows a deleted owner.
+	drained := wasDrained(old, old)
+	c.drains = drained || !t.mayStillBeServed(n)
 	if kindOf(c.key.kind).group == gatewayGroup {
 		c.backends = backendsOfRoutes(n, t.claims[n], c.key.namespace)
 	}
@@ -34,14 +36,42 @@ func (t *translation) keptClaim(n rota.Name, owners []claim) (claim, bool) {
 		return c, true
 	}
 	if !t.hasLostService(old) {
+		c.unready = drained && isAllUnready(old) // only these conditions remain of a Service that was lost earlier
 		return c, true
 	}
 	// The controller's Service is gone. A check of its nodes would still pass, but the name must not look healthy.
+	c.unready, c.drains = true, true
 	c.service.SameAs, c.service.Endpoints = "", slices.Clone(old.Endpoints)
 	for i := range c.service.Endpoints {
 		c.service.Endpoints[i].Conditions = rota.Conditions{Unready: true}
 	}
 	return c, c.key.kind != serviceLabel
+}
+
+// mayStillBeServed reports whether the previous owner of a name still asks for it, and may only have lost its status.
+func (t *translation) mayStillBeServed(n rota.Name) bool {
+	return slices.ContainsFunc(t.claims[n], func(c claim) bool {
+		wasOwner := slices.Contains(t.oldNames[c.key], n)
+		return wasOwner && !c.isRefused()
+	})
+}
+
+// wasDrained reports whether the previous service of a name, which may be nil, drained the addresses of one of its parts.
+func wasDrained(old, part *rota.Service) bool {
+	if old == nil {
+		return false
+	}
+	current := slices.Concat(part.Endpoints, part.ByName)
+	drained := false
+	for _, e := range slices.Concat(old.Endpoints, old.ByName) {
+		isSame := func(x rota.Endpoint) bool { return x.Address == e.Address && x.Name == e.Name }
+		if e.Conditions.Draining {
+			drained = true
+		} else if slices.ContainsFunc(current, isSame) {
+			return false
+		}
+	}
+	return drained
 }
 
 // hasLostService reports whether a name had the addresses of a Service that is gone now.

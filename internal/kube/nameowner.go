@@ -19,12 +19,18 @@ type claim struct {
 	unknown  bool         // its addresses are not known now, so the name stays as it was
 	obstacle obstacle     // why they are unknown, if no other warning says that
 	drains   bool         // the Gateway does not serve the name, so other clusters that share it should get the clients
+	unready  bool         // the addresses of a kept name are down, whatever pods the application has
 	web      *webClaim    // nil unless the name is behind an ingress controller or a Gateway
 }
 
 // isUnattached reports whether rota knows that no Gateway serves the name for this object.
 func (c *claim) isUnattached() bool {
-	return c.obstacle.kind == rejected || c.obstacle.kind == notAttached
+	return c.isRefused() || c.obstacle.kind == notAttached
+}
+
+// isRefused reports whether the object is unattached for a reason that a lost status cannot explain.
+func (c *claim) isRefused() bool {
+	return c.obstacle.kind == rejected || c.obstacle.kind == parentMissing
 }
 
 // claim notes that an object asks for a name. assignNames decides.
@@ -144,12 +150,13 @@ func (t *translation) serviceOf(n rota.Name, owners []claim) (rota.Service, bool
 	}
 	t.completeWebClaims(n, known, key.namespace)
 	shared := t.reader.isShared(n, key.namespace)
+	if shared {
+		t.shareAll(n, known, owners)
+	}
 	parts := make([]*rota.Service, len(known))
 	for i := range known {
 		c := &known[i]
-		if parts[i] = &c.service; shared {
-			t.share(c, t.isUnready(n, c, known, owners))
-		}
+		parts[i] = &c.service
 		t.delayRemovals(c.service.SameAs, c.service.TTL)
 	}
 	v := *parts[0]

@@ -100,16 +100,21 @@ func (t *translation) gatewayProxy(g *gateway) *proxy {
 	if keys := p.targets.keys(); len(keys) > 0 {
 		p.id = fmt.Sprint(keys)
 	}
+	atNodes := slices.ContainsFunc(p.targets.addresses, func(s serving) bool { return t.nodes.owner[s.address] != "" })
 	var best []int
 	for _, s := range t.servicesAt(p.targets) {
 		ports, served := t.servicePorts(s), t.served[serviceName(t.source, s.Namespace, s.Name)]
+		labeled := slices.ContainsFunc(gatewayNameLabels, func(key string) bool { return s.Labels[key] == g.Name })
+		mayBeUnrelated := atNodes && !labeled
+		if mayBeUnrelated && !hasUsualPort(g, ports) {
+			ports = nil
+		}
 		listeners := countListeners(g, ports)
 		forWeb := isPortOf(s, httpPort) || isPortOf(s, httpsPort)
 		if plausible := listeners > 0 || forWeb && served != nil; !plausible {
 			continue
 		}
-		labeled := slices.ContainsFunc(gatewayNameLabels, func(key string) bool { return s.Labels[key] == g.Name })
-		fit := []int{listeners, rota.OneIf(labeled), rota.OneIf(s.Namespace == g.Namespace), rota.OneIf(forWeb)}
+		fit := []int{listeners, rota.OneIf(labeled), rota.OneIf(forWeb), rota.OneIf(s.Namespace == g.Namespace)}
 		if slices.Compare(fit, best) > 0 {
 			best, p.ports, p.served = fit, ports, served
 		}
@@ -118,6 +123,21 @@ func (t *translation) gatewayProxy(g *gateway) *proxy {
 		p.id = keyOf(p.served.service).String()
 	}
 	return t.withAnnotatedTargets(p, g)
+}
+
+// hasUsualPort reports whether a Service leads to a listener from the listener's own port, or from 80 or 443. An equal
+// targetPort alone says little, because the pods of many applications listen on 80 or 8000.
+func hasUsualPort(g *gateway, ports []servicePort) bool {
+	for i := range g.Spec.Listeners {
+		l := &g.Spec.Listeners[i]
+		for _, p := range ports {
+			isUsual := int32(p.port) == l.Port || isWebPort(p.port)
+			if isUsual && p.leadsTo(l) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // countListeners returns to how many listeners of a Gateway the ports of a Service lead.

@@ -179,3 +179,35 @@ func TestServiceOfAGateway(t *testing.T) {
 		}
 	}
 }
+
+func TestUnrelatedServiceOnTheNodesOfAGateway(t *testing.T) {
+	forwarding := func(namespace, name string, port, target int32) []any {
+		s, slice := service(name, port), pods(name, "n1")
+		s.Namespace, slice.Namespace = namespace, namespace
+		s.Spec.Ports[0].TargetPort = intstr.FromInt32(target)
+		return []any{s, slice}
+	}
+	traefik := forwarding("traefik", "traefik", 80, 8000)
+	const ofTraefik = "traefik.traefik.kubernetes."
+	for name, c := range map[string]struct {
+		listener int
+		services []any
+		want     rota.Name
+	}{
+		"the same targetPort": {8000, append(forwarding("infra", "api", 9000, 8000), traefik...), ofTraefik},
+		"the listener's port": {8000, append(forwarding("infra", "api", 8000, 8000), traefik...), ofTraefik},
+		"hostNetwork":         {80, forwarding("infra", "api", 9000, 80), ""},
+	} {
+		listener := fmt.Sprintf(`"name": "web", "port": %d, "protocol": "HTTP", %s`, c.listener, allowAll)
+		w := newWorldWithNames()
+		w.set(append(c.services, n1, gatewayAt("main", "10.0.0.1", listener), testRoute{}.object())...)
+		if got := w.shop(t); got != "10.0.0.1 tcp:80" {
+			t.Errorf("%s: %s", name, got)
+		}
+		for _, v := range w.before {
+			if v.Name == shop && v.SameAs != c.want {
+				t.Errorf("%s: the name follows %q, want %q", name, v.SameAs, c.want)
+			}
+		}
+	}
+}

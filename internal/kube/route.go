@@ -48,6 +48,7 @@ func (t *translation) route(r *gatewayRoute) {
 			}
 		}
 		if len(serving) == 0 {
+			t.unattached[n] = append(t.unattached[n], claim{object: r, obstacle: why})
 			t.claimUnattached(r, n, why)
 		}
 	}
@@ -136,10 +137,19 @@ func (t *translation) attachedAt(p *proxy, host string) (out []attachment) {
 	return out
 }
 
-// seesAllRoutes reports whether rota reads every route of the cluster.
-func (in *input) seesAllRoutes() bool {
-	isHidden := func(k kind) bool {
-		return k.group == gatewayGroup && (!k.isNeeded(in.source) || in.cluster.isUnread(k.label, ""))
+// watchesAllRoutes reports whether the configuration lets rota read every route of the cluster.
+func (in *input) watchesAllRoutes() bool {
+	isLeftOut := func(k kind) bool { return k.group == gatewayGroup && !k.isNeeded(in.source) }
+	return len(in.source.Namespaces) == 0 && !slices.ContainsFunc(kinds, isLeftOut)
+}
+
+// hasUnreadGatewayKinds reports whether rota still waits for objects of the Gateway API. After each start, it also
+// waits a few seconds for kinds whose CRD is missing.
+func (c *cluster) hasUnreadGatewayKinds() bool {
+	for p := range c.unread {
+		if slices.ContainsFunc(kinds, func(k kind) bool { return k.label == p.kind && k.group == gatewayGroup }) {
+			return true
+		}
 	}
-	return len(in.source.Namespaces) == 0 && !slices.ContainsFunc(kinds, isHidden)
+	return false
 }

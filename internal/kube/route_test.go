@@ -3,6 +3,7 @@ package kube
 import (
 	"cmp"
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -276,6 +277,13 @@ func TestNameStaysWhileAnObjectAsks(t *testing.T) {
 			is("10.0.0.1 tcp:443, NameKept redirect",
 				testRoute{key: httpsRedirect.key, accepted: "False"}, testRoute{listener: "https", rules: toLive}),
 		},
+		"the move is undone while the route still serves": {
+			is(now, testRoute{}),
+			is(now+", NameTaken shop", ingressTo("live", "10.0.0.2"), testRoute{}),
+			is(old, ingress, testRoute{annotations: map[string]string{
+				"external-dns.kubernetes.io/gateway-hostname-source": "annotation-only",
+			}}),
+		},
 		"a stranger cannot use the gap": {
 			is(old, ingress),
 			is(old+", NameTaken a"+kept, testRoute{key: "team/a"}, pending),
@@ -337,4 +345,26 @@ func TestFailoverBehindGateways(t *testing.T) {
 	step("the route is rejected", "2", testRoute{accepted: "False", rules: toLive})
 	fra.objects = nil
 	x.after(5, "no other cluster is left", shop, "1")
+}
+
+// The test counts allocated bytes, because time depends on the load of the machine.
+func TestCostOfManyPaths(t *testing.T) {
+	cost := func(paths int) uint64 {
+		var routes []testRoute
+		for i := range paths {
+			match := fmt.Sprintf("path: {value: /p%d}", i)
+			routes = append(routes, testRoute{key: fmt.Sprint("default/p", i), listener: "http", rules: forward("live", match)})
+		}
+		w := newWorldWithNames()
+		w.source.Hostnames[0].Shared = true
+		w.set(gatewayCluster(routes...)...)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		w.translate()
+		runtime.ReadMemStats(&after)
+		return after.TotalAlloc - before.TotalAlloc
+	}
+	if few, many := cost(20), cost(80); many > 25*few {
+		t.Errorf("four times as many routes take %d times as much memory", many/few)
+	}
 }

@@ -18,6 +18,23 @@ type backend struct {
 	root    bool      // it serves the path /
 }
 
+// shareAll makes the services of some claims this cluster's parts of a shared name.
+func (t *translation) shareAll(n rota.Name, parts, owners []claim) {
+	unreadyAt := map[string]bool{} // by proxy, because a host may have hundreds of routes with the same deciding backends
+	for i := range parts {
+		c := &parts[i]
+		if c.web == nil {
+			t.share(c, c.unready || t.isUnready(n, c, parts, owners))
+			continue
+		}
+		id := c.proxyID()
+		if _, known := unreadyAt[id]; !known {
+			unreadyAt[id] = t.isUnready(n, c, parts, owners)
+		}
+		t.share(c, unreadyAt[id])
+	}
+}
+
 // share makes the service of a claim this cluster's part of a shared name.
 func (t *translation) share(c *claim, unready bool) {
 	v := &c.service

@@ -128,6 +128,8 @@ type translation struct {
 	parents  map[objectKey]*parent
 	attached map[string][]attachment // accepted routes, by the host name that they have in common with the listener
 
+	unattached map[rota.Name][]claim // of routes; unlike claims, also for names that do not exist yet
+
 	acted        actedAnnotations
 	publishedFor map[object]rota.Name // for objects with annotations, a name that has the addresses they ask for
 }
@@ -143,7 +145,7 @@ func translate(source *rota.KubernetesSource, parseCheck func(string) (*rota.Che
 	notices, acted := new(noticeList), actedAnnotations{}
 	t := &translation{
 		input: in, notices: notices, acted: acted, publishedFor: map[object]rota.Name{},
-		parents: map[objectKey]*parent{}, attached: map[string][]attachment{},
+		parents: map[objectKey]*parent{}, attached: map[string][]attachment{}, unattached: map[rota.Name][]claim{},
 		reader:   &objectReader{input: in, notices: notices},
 		nodes:    &nodeSet{input: in, notices: notices, acted: acted, byName: make(map[string]*node, len(c.nodes)), owner: map[netip.Addr]string{}},
 		checks:   &checkMaker{input: in, notices: notices, parseCheck: parseCheck},

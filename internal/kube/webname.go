@@ -75,7 +75,7 @@ func (t *translation) completeWebClaims(n rota.Name, parts []claim, owner string
 			attached := t.attachedAt(c.web.proxy, n.Short())
 			s.application = t.applicationAt(n, attached, owner)
 			s.peers = t.peersOf(n, c, s.route, owner)
-			s.deadEnd = s.route == nil && t.isDeadEnd(n, attached)
+			s.deadEnd = s.route == nil && t.isDeadEnd(n, c, attached)
 			sites[c.web.proxy] = s
 		}
 		if c.key.kind != ingressLabel {
@@ -121,14 +121,33 @@ func isListenerRedirect(o object, n rota.Name) bool {
 }
 
 // isDeadEnd reports whether only the redirect to HTTPS is left of a host, as when its application was deleted.
-func (t *translation) isDeadEnd(n rota.Name, attached []attachment) bool {
+func (t *translation) isDeadEnd(n rota.Name, part *claim, attached []attachment) bool {
 	hasIngress := slices.ContainsFunc(t.claims[n], func(c claim) bool { return c.key.kind == ingressLabel })
 	askedByRoute := slices.ContainsFunc(t.claims[n], func(c claim) bool {
 		_, ok := c.object.(*gatewayRoute)
 		return ok
 	})
 	wildcard := strings.HasPrefix(string(n), "*") // its hosts have routes of their own
-	return onlyChangeListener(hostRules(attached, n.Short())) && !hasIngress && askedByRoute && !wildcard && t.seesAllRoutes()
+	onlyRedirects := onlyChangeListener(hostRules(attached, n.Short()))
+	return onlyRedirects && !hasIngress && askedByRoute && !wildcard && t.lacksApplication(n, part)
+}
+
+// lacksApplication decides for a host without an attached application whether it has none, or rota only cannot see it.
+func (t *translation) lacksApplication(n rota.Name, part *claim) bool {
+	routes := t.unattached[n]
+	isServedUnseen := func(c claim) bool {
+		return c.obstacle.kind == parentUnread && c.object.(*gatewayRoute).isAccepted()
+	}
+	hasUnattachedApplication := len(backendsOfRoutes(n, routes, part.key.namespace)) > 0
+	switch {
+	case slices.ContainsFunc(routes, isServedUnseen):
+		return false
+	case hasUnattachedApplication:
+		return true
+	case t.cluster.hasUnreadGatewayKinds():
+		return wasDrained(t.before[n], &part.service)
+	}
+	return t.watchesAllRoutes()
 }
 
 // peersOf returns the claims whose annotations apply to the addresses of c: first that of the application's route, and
