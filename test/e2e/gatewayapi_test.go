@@ -246,6 +246,11 @@ func TestMoveToGatewayAPI(t *testing.T) {
 	l.answers(www, ingressAddress)
 	l.follow("Move the name")
 	l.answers(www, gatewayAddress)
+	l.follow("Undo the move")
+	l.answers(www, ingressAddress)
+	l.api.Kubectl("", "annotate", "httproute", "web", "external-dns.kubernetes.io/gateway-hostname-source-")
+	l.follow("Move the name")
+	l.answers(www, gatewayAddress)
 	l.follow("Delete the Ingress")
 
 	l.answers(shopName, gatewayAddress) // the default check passes only at the port of Traefik's Service
