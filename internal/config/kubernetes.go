@@ -18,6 +18,8 @@ const serviceStatusType = "kubernetes-service"
 
 var namespace = scalar{want: "a namespace", json: "string", parse: parseNamespace}
 
+var gatewayClass = scalar{want: "the name of a GatewayClass", json: "string", parse: parseKubernetesName(253)}
+
 // kubernetesKeys are the keys of a Kubernetes cluster as a source of services, beside those of its services.
 var kubernetesKeys = []field{
 	{
@@ -120,7 +122,7 @@ var kubernetesKeys = []field{
 	},
 	{
 		key: "gateway_classes", doc: "Only Gateways of these classes, and their routes, get names. Default: all.",
-		shape: list{of: required, single: true, least: 1, most: 100},
+		shape: list{of: gatewayClass, single: true, least: 1, most: 100},
 		bind:  bindTexts(func(k *rota.KubernetesSource) *[]string { return &k.GatewayClasses }),
 	},
 	{
@@ -201,7 +203,7 @@ var gatewayPattern = regexp.MustCompile(`^[a-z0-9*-]+/[a-z0-9*.-]+$`)
 
 func parseGatewayPattern(s string) error {
 	if !gatewayPattern.MatchString(s) {
-		return fmt.Errorf("%q does not name a Gateway: want NAMESPACE/NAME, such as infra/public, infra/* or */public", short(s))
+		return fmt.Errorf("%q does not name a Gateway: want NAMESPACE/NAME in lower case, such as infra/public, infra/* or */public", short(s))
 	}
 	return nil
 }
