@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -212,15 +213,14 @@ func (s *scheduler) shareFailures(port *closedPort, places []int) (waiting []int
 	return waiting
 }
 
-// failByProof marks a target down without a probe of its own. The reason names no other target, so that reports and
-// verdicts can store it once for all targets.
+// failByProof marks a target down without a probe of its own.
 func (s *scheduler) failByProof(e *entry, proof *failedConnects) {
 	c := timeBase{s.base, time.Now()}
 	was := e.streak(c)
 	is := was.Observe(rota.Observation{
 		Status: rota.Down,
 		Class:  proof.class,
-		Reason: text.CleanReason("%s (found by other checks of this address and port)", proof.reason),
+		Reason: text.CleanReason("%s", explain.SharedReason(proof.reason)),
 		Sure:   true,
 		At:     c.now,
 	}, e.plan.check.Timing)

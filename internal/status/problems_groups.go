@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -132,8 +133,10 @@ func downReason(votes []rota.Vote) string {
 	most, count := "", map[string]int{}
 	for i := range votes {
 		if v := &votes[i]; v.Status == rota.Down || v.Status == rota.Draining {
-			if count[v.Reason]++; most == "" || count[v.Reason] > count[most] {
-				most = v.Reason
+			reason := explain.FailureOf(*v)
+			count[reason]++
+			if most == "" || count[reason] > count[most] {
+				most = reason
 			}
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -79,8 +80,10 @@ func (v *evidence) sight(e *rota.Endpoint, worst rota.Verdict, votes []rota.Vote
 		switch {
 		case isDown(x):
 			s.by = append(s.by, x.Vantage)
-			if count[x.Reason]++; count[x.Reason] > count[s.reason] || s.reason == "" {
-				s.class, s.reason = x.Class, x.Reason
+			reason := explain.FailureOf(x)
+			count[reason]++
+			if count[reason] > count[s.reason] || s.reason == "" {
+				s.class, s.reason = x.Class, reason
 			}
 		case x.Status == rota.Up && !stored && v.hearsFrom(x.Vantage): // a verdict is often taken before the last vantages notice the fault
 			s.against = append(s.against, x.Vantage)
