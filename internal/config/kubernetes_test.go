@@ -11,7 +11,7 @@ func TestBadKubernetesBlock(t *testing.T) {
 	o := Options{Selector: func(string) error { return errors.New("found '('") }}
 	for in, want := range map[string]string{
 		"nodes: {selector: 'a ('}":                              `2:49: "a (" is no selector: found '('`,
-		"gateway_classes: 'envoy, cilium'":                      `"envoy, cilium"`,
+		"gateway_classes: 'envoy, cilium'":                      "has to be lower-case letters",
 		"gateways: public":                                      "want NAMESPACE/NAME",
 		"gateways: ['infra/[a']":                                "want NAMESPACE/NAME",
 		"gateway_selector: 'a ('":                               "is no selector",
