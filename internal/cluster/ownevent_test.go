@@ -3,6 +3,7 @@ package cluster
 import (
 	"testing"
 
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
@@ -12,7 +13,8 @@ func TestOwnConfigurationIsNotDecoded(t *testing.T) {
 	waitForLeader(t, n)
 	before, large := n.State(), spec(1001, 1)
 	applied := mustAppend(t, n, state.Event{Kind: state.EventSpec, Spec: large})
-	if applied.Spec != large || len(large.Services) != 1001 {
+	firstCheck := func(s *rota.Spec) *rota.Check { return s.Services[0].Endpoints[0].Checks[0].Check }
+	if firstCheck(applied.Spec) != firstCheck(large) || len(large.Services) != 1001 {
 		t.Fatal("the state machine has decoded or changed the configuration")
 	}
 
