@@ -194,7 +194,9 @@ func (l *listener) takes(r *gatewayRoute, p parentRef) bool {
 	if r.Kind == tlsRouteType {
 		protocolFits = l.Protocol == "TLS"
 	}
-	referenced := (p.SectionName == "" || p.SectionName == l.Name) && (p.Port == 0 || p.Port == l.Port)
+	sectionFits := p.SectionName == "" || p.SectionName == l.Name
+	portFits := p.Port == 0 || p.Port == l.Port
+	referenced := sectionFits && portFits
 	namespaceAllowed := cmp.Or(l.AllowedRoutes.Namespaces.From, "Same") != "Same" || p.Namespace == r.Namespace
 	kindAllowed := len(l.AllowedRoutes.Kinds) == 0 || slices.Contains(l.AllowedRoutes.Kinds, allowedKind{r.Kind})
 	return protocolFits && referenced && namespaceAllowed && kindAllowed

@@ -146,7 +146,9 @@ func (t *translation) warnOfIgnoredAnnotations() {
 func (in *input) alwaysActs(o object, key string) bool {
 	_, isService := o.(*corev1.Service)
 	_, isNode := o.(*corev1.Node)
-	if isService && key == AnnotationStatusBy || isNode && key == AnnotationDrain {
+	marksStatus := isService && key == AnnotationStatusBy
+	drainsNode := isNode && key == AnnotationDrain
+	if marksStatus || drainsNode {
 		return true
 	}
 	if _, own := annotationRules[key]; own {

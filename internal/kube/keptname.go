@@ -17,7 +17,8 @@ func (t *translation) keptClaim(n rota.Name, owners []claim) (claim, bool) {
 		t.notices.warn(c.object, "NameKept", "%s keeps its last addresses, because %s", n.Short(), c.obstacle.text)
 	}
 	for _, other := range t.claims[n] { // such as the application's route, if the owner is only a redirect
-		if c.isUnattached() && other.web != nil && !other.unknown && sameAddresses(old, &other.service) {
+		servedByProxy := other.web != nil && !other.unknown
+		if c.isUnattached() && servedByProxy && sameAddresses(old, &other.service) {
 			return other, true
 		}
 	}
@@ -83,7 +84,8 @@ func (t *translation) hasLostService(old *rota.Service) bool {
 // yieldsName reports whether the owner of a name gives way to an object of its namespace that has addresses. An empty
 // status is not enough for that, because a controller may clear it while it restarts.
 func (t *translation) yieldsName(c *claim, old *rota.Service) bool {
-	return c.isUnattached() || c.obstacle.kind == noAddress && (t.hasLostService(old) || isAllUnready(old))
+	lostController := c.obstacle.kind == noAddress && (t.hasLostService(old) || isAllUnready(old))
+	return c.isUnattached() || lostController
 }
 
 func isAllUnready(v *rota.Service) bool {

@@ -51,7 +51,9 @@ type servicePort struct {
 // leadsTo reports whether a port belongs to a listener. Most controllers give a listener the port of the Service.
 // Traefik's chart gives it the number and the name of the container's port.
 func (p servicePort) leadsTo(l *listener) bool {
-	return int32(p.port) == l.Port || p.target == l.Port || p.target == 0 && p.targetName == l.Name
+	byNumber := int32(p.port) == l.Port || p.target == l.Port
+	byName := p.target == 0 && p.targetName == l.Name
+	return byNumber || byName
 }
 
 // clientPort returns the port at which clients reach a listener.
