@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/text"
+	"github.com/rota-dns/rota/internal/witness"
 )
 
 // failoverFacts returns what this node knows now, for the judge of readiness. It sends no request.
@@ -30,18 +31,40 @@ func (n *Node) failoverFacts(st *state.State) *readiness.Facts {
 		facts.SilentVantages = silentVantages(leader.NewBallot(st, own.raft.Reports(), own.raft.Clock()))
 	}
 	configured := evidence.Publishers(context.Background(), now.cfg, n.machines.lastResolved)
-	facts.Publishers = evidence.WithZones(now.cfg, configured, n.dnsWatch.Status(), self.Addresses)
-	if !n.Leads() {
-		dropPending(facts.Publishers)
-	}
+	seen := n.dnsWatch.Status()
+	facts.Publishers = evidence.WithZones(now.cfg, configured, seen, self.Addresses)
 	for _, running := range now.publishers {
 		i := slices.IndexFunc(facts.Publishers, func(p readiness.Publisher) bool { return p.Name == running.Name() })
 		if s := running.Status(); s.Leading {
 			nodeIsAtFault := self.Writes[s.Publisher].Result == readiness.Fails
 			addWrittenZones(now.cfg, &facts.Publishers[i], s, nodeIsAtFault)
+			awaitWitness(now.cfg, &facts.Publishers[i], s, seen)
 		}
 	}
+	if !n.Leads() {
+		dropPending(facts.Publishers)
+	}
 	return facts
+}
+
+// awaitWitness applies evidence.AwaitWitness to the zones of a running publisher.
+func awaitWitness(cfg *config.Config, p *readiness.Publisher, s publish.Status, seen []witness.ZoneStatus) {
+	if publisherNamed(cfg, p.Name).Proof.Off {
+		return
+	}
+	reaches := map[rota.Name]witness.Reach{}
+	for _, z := range seen {
+		if z.Publisher == p.Name {
+			reaches[z.Name] = z.Reach
+		}
+	}
+	fences := map[rota.Name]string{}
+	for _, z := range s.Zones {
+		fences[z.Zone] = z.Fence
+	}
+	for i, z := range p.Zones {
+		evidence.AwaitWitness(&p.Zones[i], reaches[z.Name], fences[z.Name])
+	}
 }
 
 // dropPending leaves it to the leader's report to say that a name server is pending. Only the leader knows which servers

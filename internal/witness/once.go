@@ -44,11 +44,11 @@ func (w *Witness) Once(ctx context.Context) []ZoneStatus {
 func (z *zone) hasResult() bool {
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	if len(z.servers) == 0 {
-		return z.searchError != ""
+	if !z.wasAsked() {
+		return false
 	}
 	for _, s := range z.servers {
-		if s.round == 0 || z.fenceDiffers(s) && !z.fenceIsOverdue(s) {
+		if z.fenceDiffers(s) && !z.fenceIsOverdue(s) {
 			return false
 		}
 	}

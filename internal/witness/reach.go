@@ -25,6 +25,9 @@ type Reach struct {
 	// delegation.
 	Servers []SeenServer
 
+	// Asked means that the search for the servers of a publisher's zone has ended, and that each server was asked.
+	Asked bool
+
 	Fence       string // the data of the fence record in the DNS that the publisher writes; empty: none, or unknown
 	WasFollowed bool   // some server has been Followed, although it may have left the delegation since
 
@@ -180,6 +183,7 @@ func (z *zone) reach(servers []*serverState) Reach {
 	}
 	d := &z.delegation
 	out := Reach{Parent: d.Parent, NS: d.NS, Missing: d.Missing, Fence: z.wantedFence(), WasFollowed: z.wasFollowed}
+	out.Asked = z.wasAsked()
 	for _, s := range servers {
 		seen := SeenServer{
 			Server: s.Server, Primary: slices.Contains(d.Origins, s.Addr),
@@ -199,6 +203,19 @@ func (z *zone) reach(servers []*serverState) Reach {
 		out.Servers = append(out.Servers, seen)
 	}
 	return out
+}
+
+// wasAsked reports whether the search for the servers has ended, and each server was asked. The caller holds z.mu.
+func (z *zone) wasAsked() bool {
+	if len(z.servers) == 0 {
+		return z.searchError != ""
+	}
+	for _, s := range z.servers {
+		if s.round == 0 {
+			return false
+		}
+	}
+	return true
 }
 
 // describeRefusal describes the answer of a server that does not have a zone.

@@ -64,7 +64,13 @@ func (z publishedZone) awaited() []witness.SeenServer {
 	if z.shared || !canBeSettled {
 		return nil
 	}
-	return only(z.related(unproven), func(s witness.SeenServer) bool { return !z.hasFence(s) })
+	wasWritten := z.Reach.Fence != "" || z.Reach.Keyed.AreNew
+	return only(z.related(unproven), func(s witness.SeenServer) bool {
+		if s.Primary && !wasWritten { // every new installation looks like this, so it is only "not tried"
+			return false
+		}
+		return !z.hasFence(s)
+	})
 }
 
 const noChangeShown = "the name server %s of %s has not yet shown any of rota's changes"
@@ -81,6 +87,20 @@ func (z publishedZone) pending(awaited []witness.SeenServer) readiness.Evidence 
 		out.Cure = "`rota doctor --write`, or the first write of a running rota, shows whether changes reach that server"
 	}
 	return out
+}
+
+// AwaitWitness marks a zone of a running publisher as pending, until the witness has asked its name servers and knows
+// the fence that they must show. Otherwise a domain that has moved would be called ready after each start. fence is the
+// fence that the publisher has read, if any.
+func AwaitWitness(z *readiness.Zone, seen witness.Reach, fence string) {
+	knowsFence := fence == "" || seen.Fence != ""
+	hasCompared := seen.Asked && (knowsFence || len(seen.Servers) == 0)
+	hasFailed := z.Delegation.Result == readiness.Fails || z.Secondaries.Result == readiness.Fails
+	if hasCompared || hasFailed {
+		return
+	}
+	z.Secondaries = notTried("rota is still querying the name servers of %s", z.Name.Short())
+	z.Secondaries.Pending = true
 }
 
 const movedCure = "let rota publish in the DNS that clients ask, or correct the delegation; " +
@@ -213,10 +233,10 @@ func (z publishedZone) relationOf(s witness.SeenServer) relation {
 	switch {
 	case s.Followed:
 		proven = true
-	case s.Primary: // with views, even the primary can hide rota's writes from clients
-		proven = z.Reach.Fence == "" || z.hasFence(s)
 	case z.Reach.Keyed.Include(s.SOA.Serial) && z.Reach.Keyed.AreNew:
 		proven = true
+	case s.Primary: // with views, even the primary can hide rota's writes from clients
+		proven = z.hasFence(s)
 	case z.primary != nil:
 		proven = sameOrigin && !isNewer && !disjoint(z.Reach.NS, z.primary.NS) && z.hasFence(s)
 	case len(z.host.marks) > 0:

@@ -102,12 +102,13 @@ func TestDelegationOfAPublishersZone(t *testing.T) {
 		"a secondary before any write":      {bind, []seen{server(ns1, unfenced)}, beforeFirstWrite(5, false), "not_tried not_tried..."},
 		"a secondary has the trial":         {bind, []seen{server(ns1, unfenced)}, beforeFirstWrite(5, true), "holds holds"},
 		"a secondary lacks the trial":       {bind, []seen{server(ns1, unfenced)}, beforeFirstWrite(7, true), "not_tried not_tried..."},
-		"a wildcard answers for the fence":  {bind, []seen{viewed}, func(z *witness.ZoneStatus) { z.Reach.Fence = `"v=spf1 -all"` }, "holds holds"},
+		"a wildcard answers for the fence":  {bind, []seen{viewed}, func(z *witness.ZoneStatus) { z.Reach.Fence = `"v=spf1 -all"` }, "not_tried not_tried"},
 		"a primary that needs the key": {bind, []seen{server(ns1, unfenced)}, func(z *witness.ZoneStatus) {
 			beforeFirstWrite(5, true)(z)
 			refusing(&z.Reach.Servers[1])
 		}, "holds not_tried"},
-		"the key selects the same view": {bind, []seen{viewed}, beforeFirstWrite(5, false), "holds holds"},
+		"the key selects the same view": {bind, []seen{viewed}, beforeFirstWrite(5, true), "holds holds"},
+		"views may have equal serials":  {bind, []seen{viewed}, beforeFirstWrite(5, false), "not_tried not_tried"},
 		"the key selects a newer view":  {bind, []seen{viewed}, beforeFirstWrite(7, false), "fails not_tried"},
 		"the key selects an older view": {bind, []seen{viewed}, beforeFirstWrite(3, false), "fails not_tried"},
 
@@ -131,6 +132,28 @@ func TestDelegationOfAPublishersZone(t *testing.T) {
 		}
 		if got := Zone(&config.Config{Publishers: []config.Publisher{c.p}}, z, nil); results(got) != c.want {
 			t.Errorf("%s: %s, want %s: %+v", name, results(got), c.want, got)
+		}
+	}
+}
+
+func TestAZoneIsPendingUntilTheWitnessCanCompareIt(t *testing.T) {
+	servers := []witness.SeenServer{server("ns1.example.org", nil)}
+	for name, c := range map[string]struct {
+		seen    witness.Reach
+		fence   string
+		pending bool
+	}{
+		"not watched yet":          {witness.Reach{}, "", true},
+		"a server was not asked":   {witness.Reach{Servers: servers, Fence: fence(5)}, fence(5), true},
+		"the fence is not known":   {witness.Reach{Asked: true, Servers: servers}, fence(5), true},
+		"all is known":             {witness.Reach{Asked: true, Servers: servers, Fence: fence(5)}, fence(5), false},
+		"the DNS has no fence":     {witness.Reach{Asked: true, Servers: servers}, "", false},
+		"no server has been found": {witness.Reach{Asked: true}, fence(5), false},
+	} {
+		z := readiness.Zone{Name: zone, Delegation: holds, Secondaries: holds}
+		AwaitWitness(&z, c.seen, c.fence)
+		if z.Secondaries.Pending != c.pending {
+			t.Errorf("%s: %+v", name, z.Secondaries)
 		}
 	}
 }
