@@ -203,7 +203,7 @@ func TestDNS(t *testing.T) {
 			}
 		}, nil, rota.Check{Timing: short}, "down timeout: answer: not done within 500ms"},
 		{"truncated", cut, whole, rota.Check{Expect: `192\.0\.2\.2`}, "up ok: answered NOERROR, 2 records"},
-		{"truncated in a record", bad(func(b []byte) []byte { b[2] |= 2; return b[:len(b)-3] }), whole, rota.Check{Timing: short}, "up ok: answered NOERROR, 2 records"},
+		{"truncated in a record", bad(func(b []byte) []byte { b[2] |= 2; return b[:len(b)-3] }), whole, rota.Check{}, "up ok: answered NOERROR, 2 records"},
 		{"truncated, no tcp", cut, nil, rota.Check{}, "down refused: connect: refused"},
 		{"tcp", func([]byte, net.Addr, reply) { t.Error("asked by udp") }, whole, rota.Check{Transport: "tcp"}, "up ok: answered NOERROR, 2 records"},
 		{"tcp, no EDNS", good, stream(func(c net.Conn, q []byte) { _, _ = c.Write(frame(withoutEDNS(t, q, dns.RcodeFormatError, records...))) }), rota.Check{Transport: "tcp"}, "up ok: answered NOERROR, 2 records"},

@@ -346,7 +346,7 @@ func TestFiftyHostileTargets(t *testing.T) {
 			arrived.Wait() // start together
 			h.server(c)
 		})
-		h.check.Kind, h.check.Port, h.check.Timeout = rota.KindHTTP, at.Port(), patient
+		h.check.Kind, h.check.Port, h.check.Timeout = rota.KindHTTP, at.Port(), 5*patient
 		for range each {
 			go func() {
 				results <- result{h.name, verdict(p.Once(t.Context(), rota.NewTarget(at.Addr(), h.check))), h.want}

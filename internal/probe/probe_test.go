@@ -121,7 +121,7 @@ func expect(t *testing.T, o Options, at netip.AddrPort, c rota.Check, want strin
 	t.Helper()
 	for range 5 {
 		tr := ask(t, o, at, c)
-		if strings.Contains(tr.Observation.Reason, "held up") {
+		if strings.Contains(tr.Observation.Reason, "was delayed") {
 			continue
 		}
 		if got := verdict(tr); got != want {
