@@ -138,6 +138,7 @@ var requestCases = map[error][]string{
 		newWith("check: {type: exec, command: [/bin/true]}"), newWith("check: script"), newWith("checks: [web, admin]"), newWith("check: {use: keyed}"), newWith("check: query"),
 		newWith("check: {use: login, verify: none}"), newWith("check: {use: web, path: {file: /token}}"), newWith("check: {type: http, header: {A: {env: HOME}}}"),
 		newWith("check: {type: https, ca: /token}"), newWith("check: {type: https, auth: {bearer: {file: /token}}}"), newWith("check: {type: tcp, port: 1, send: {credential: a}}"),
+		newWith("check: {type: https, header: {Authorization: Bearer a}}"), newWith("check: {type: http, header: {cookie: a=b}}"),
 		newWith("publish: other"), newWith("publish: 'rfc2136://192.0.2.9/example.org?key=file:/token'"), newWith("safety: {max_change: {records: 100%}}"), newWith("<<: {shared: true}"),
 		"www/192.0.2.2 check: admin", "admin/192.0.2.2", "inline/192.0.2.2", "www/198.51.100.1", "www/192.0.2.2 monitor: 198.51.100.1", "www/host.example.net",
 	},

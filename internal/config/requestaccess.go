@@ -72,7 +72,7 @@ func (r *request) allowService(n *syntax.Node) {
 }
 
 func (r *request) allowChecks(of *syntax.Node) {
-	const hint = "define the check in the configuration file, and offer it"
+	const hint = "define the check in the configuration file, and offer it in the discover block of type api; then write check: NAME"
 	for _, n := range slices.Concat(elements(of.Get("check")), elements(of.Get("checks"))) {
 		if name := textOr(n.Get("use"), n.Text); r.isPrivateName(name) {
 			r.needsOffer(n.At, name)
@@ -80,6 +80,11 @@ func (r *request) allowChecks(of *syntax.Node) {
 			continue
 		}
 		r.only(n, anyCheckKeys, hint)
+		for _, e := range anyKey.entries(n.Get("header")) {
+			if isSecretHeader(e.Key) && !isReference(e.Value) {
+				r.Fail(e.At, hint, "a request cannot set the header %s, because the secret would be stored on every node", e.Key)
+			}
+		}
 		for _, e := range slices.Concat(n.Entries, anyKey.entries(n.Get("header"))) {
 			if isReference(e.Value) && e.Value != n.Get("header") && e.Value != n.Get("expect_header") {
 				r.Fail(e.At, hint, "a request cannot read %q from a file, a variable or a credential", short(e.Key))

@@ -48,14 +48,18 @@ func (b *checkBuilder) sentHeaders(n *syntax.Node) []rota.Header {
 			hs[i].From = b.sendable("header", e.Value)
 			continue
 		}
-		switch strings.ToLower(e.Key) {
-		case "authorization":
+		switch {
+		case strings.EqualFold(e.Key, "authorization"):
 			b.Fail(e.At, "", "header Authorization would show a secret: write auth: {user: NAME, password: {file: PATH}}, auth: {bearer: {file: PATH}}, or header: {Authorization: {file: PATH}}")
-		case "proxy-authorization", "cookie":
+		case isSecretHeader(e.Key):
 			b.Fail(e.At, "", "header %s would show a secret: write header: {%s: {file: PATH}}", e.Key, e.Key)
 		}
 	}
 	return hs
+}
+
+func isSecretHeader(name string) bool {
+	return slices.Contains([]string{"authorization", "proxy-authorization", "cookie"}, strings.ToLower(name))
 }
 
 // told finds a secret in text that no name says to be one: NAME=VALUE and "NAME": VALUE, and commands that log in.
