@@ -147,6 +147,12 @@ var kubernetesKeys = []field{
 		shape: scalar{want: "a prefix such as external-dns.kubernetes.io/", json: "string", parse: parseAnnotationPrefix},
 		bind:  to(func(k *rota.KubernetesSource) any { return &k.AnnotationPrefix }),
 	},
+	{
+		key:   "foreign_annotations",
+		doc:   "Annotations of other tools that set the weight or the priority in shared names. Default: none.",
+		shape: list{of: word(rota.ForeignAnnotations...), single: true, most: 100},
+		bind:  bindTexts(func(k *rota.KubernetesSource) *[]string { return &k.ForeignAnnotations }),
+	},
 	{key: "site", doc: "Of the cluster, in shared names. Default: as cluster.", shape: required, bind: to(func(k *rota.KubernetesSource) any { return &k.Site })},
 	{
 		key: "priority", doc: "Of the cluster, in shared names; lower is preferred. Default: 1.", shape: integer(0, 65535), zero: true,
@@ -316,6 +322,10 @@ func (b *serviceBuilder) kubernetes(n *syntax.Node, name string, others []rota.K
 		if v := n.Get(key); v != nil && !k.SharesNames() && (k.Site != name || k.Priority != 1 || k.Weight != 1) {
 			b.Warn(v.At, "write shared: true in hostnames", "%s: %s has no effect, because the cluster shares no name", what, key)
 		}
+	}
+	if len(k.ForeignAnnotations) > 0 && !k.SharesNames() {
+		b.Warn(n.Get("foreign_annotations").At, "write shared: true in hostnames",
+			"%s: foreign_annotations has no effect, because the cluster shares no name", what)
 	}
 	own := false
 	for _, at := range append(withFaults(n.Get("alias")), n.Get("name")) {

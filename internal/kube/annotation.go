@@ -28,7 +28,9 @@ const (
 	AnnotationTarget   = ownPrefix + "target"   // addresses or host names instead of the addresses of the nodes
 	AnnotationCheck    = ownPrefix + "check"    // a URL with {} for the address, or none
 	AnnotationNodes    = ownPrefix + "nodes"    // of a Service: a label selector of the nodes that may be published
-	AnnotationDrain    = ownPrefix + "drain"    // of a Node: any value but false
+	AnnotationDrain    = ownPrefix + "drain"    // of a Node, or of an object with a shared name: any value but false
+	AnnotationWeight   = ownPrefix + "weight"   // of an object's part of a shared name
+	AnnotationPriority = ownPrefix + "priority" // of an object's part of a shared name
 	annotationAddress  = ownPrefix + "address"  // of a Node, unless the configuration names other annotations
 )
 
@@ -68,7 +70,14 @@ func externalAnnotation(source *rota.KubernetesSource, o object, name string) (k
 func (r *objectReader) noticeIgnored(o object) {
 	for _, key := range slices.Sorted(maps.Keys(o.GetAnnotations())) {
 		for _, prefix := range externalPrefixes(r.source) {
-			if name, ok := strings.CutPrefix(key, prefix); ok && prefix != ownPrefix && !slices.Contains(externalAnnotations, name) {
+			name, isExternal := strings.CutPrefix(key, prefix)
+			isObeyed := slices.Contains(externalAnnotations, name) || slices.Contains(r.source.ForeignAnnotations, name)
+			switch {
+			case !isExternal || prefix == ownPrefix || isObeyed:
+			case slices.Contains(rota.ForeignAnnotations, name):
+				r.notices.warn(o, "AnnotationIgnored", "annotation %s has no effect: add %s to `foreign_annotations:` of discover %q",
+					key, name, r.source.Name)
+			default:
 				r.notices.warn(o, "AnnotationIgnored", "annotation %s has no effect: of those of external-dns, rota knows %s", key, strings.Join(externalAnnotations, ", "))
 			}
 		}

@@ -36,6 +36,7 @@ func TestAnnotationActsOrWarns(t *testing.T) {
 		AnnotationHostname + "=new.lb.test", AnnotationTTL + "=5", AnnotationTarget + "=192.0.2.9", AnnotationNodes + "=a",
 		AnnotationCheck + "=http://{}:80", AnnotationCheck + "=none", AnnotationDrain + "=yes", annotationAddress + "=192.0.2.9",
 		AnnotationCheck + "=nonsense", AnnotationTTL + "=soon", AnnotationCheck + "=", AnnotationHostname + "=,",
+		AnnotationWeight + "=5", AnnotationPriority + "=5", AnnotationWeight + "=5%", AnnotationPriority + "=",
 		"rota-dns.org/chek=none", "rota-dns.org/TTL=5", "rota-dns.io/ttl=5", "rota-dsn.org/ttl=5", "rota/ttl=5",
 	} {
 		key, value, _ := strings.Cut(annotation, "=")

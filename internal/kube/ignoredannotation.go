@@ -87,18 +87,24 @@ type annotationRule struct {
 var (
 	kindsWithAddresses = []string{serviceLabel, ingressLabel, gatewayLabel, listenerSetLabel}
 	kindsWithHosts     = slices.Concat(kindsWithAddresses, []string{httpRouteLabel, grpcRouteLabel, tlsRouteLabel})
+	kindsWithNames     = slices.Concat(kindsWithHosts, []string{dnsEndpointLabel})
 )
 
 const withoutName = "rota publishes no DNS name with this object's setting; give the object a name, or remove the annotation"
+
+const withoutSharedName = "the object is no part of a shared name; set the annotation on the object that has the name, " +
+	"and write `shared: true` in `hostnames:`"
 
 var annotationRules = map[string]annotationRule{
 	AnnotationHostname: {kindsWithHosts, "BadHostname", "none of its names is published; check its value"},
 	AnnotationTTL:      {kindsWithHosts, "BadTTL", withoutName},
 	AnnotationTarget:   {kindsWithAddresses, "BadTarget", withoutName},
-	AnnotationCheck:    {slices.Concat(kindsWithHosts, []string{dnsEndpointLabel}), "BadCheck", withoutName},
+	AnnotationCheck:    {kindsWithNames, "BadCheck", withoutName},
 	AnnotationNodes:    {[]string{serviceLabel}, "BadNodes", "rota does not choose the nodes of this Service; remove the annotation"},
 	AnnotationStatusBy: {kinds: []string{serviceLabel}},
-	AnnotationDrain:    {kinds: []string{nodeLabel}},
+	AnnotationDrain:    {slices.Concat(kindsWithNames, []string{nodeLabel}), "", withoutSharedName},
+	AnnotationWeight:   {kindsWithNames, "BadWeight", withoutSharedName},
+	AnnotationPriority: {kindsWithNames, "BadPriority", withoutSharedName},
 	annotationAddress: {
 		[]string{nodeLabel}, "BadAddress", "`node_address.annotation:` does not list it, or prefers another annotation of this Node",
 	},
@@ -184,7 +190,11 @@ func (t *translation) whyIgnored(o object, key string, told []notice) string {
 	if !hasValue(o, key) {
 		return "its value is empty; give it a value, or remove it"
 	}
-	if n, ok := t.publishedFor[o]; ok && why == withoutName {
+	n, isOverruled := t.overruledAt[annotationAt{o, key}]
+	if why == withoutName {
+		n, isOverruled = t.publishedFor[o]
+	}
+	if isOverruled {
 		return fmt.Sprintf("another object with the name %s takes precedence; set the annotation on the object "+
 			"that serves the path /, and remove it from the others", n.Short())
 	}

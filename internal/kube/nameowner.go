@@ -21,6 +21,8 @@ type claim struct {
 	drains   bool         // the Gateway does not serve the name, so other clusters that share it should get the clients
 	unready  bool         // the addresses of a kept name are down, whatever pods the application has
 	web      *webClaim    // nil unless the name is behind an ingress controller or a Gateway
+
+	settingsFrom []object // with web: the objects whose annotations apply, in the order of their precedence
 }
 
 // isUnattached reports whether rota knows that no Gateway serves the name for this object.

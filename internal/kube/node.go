@@ -223,8 +223,7 @@ func inControlPlane(o *corev1.Node) bool {
 }
 
 func (ns *nodeSet) isDrained(o *corev1.Node) bool {
-	value, annotated := o.Annotations[AnnotationDrain]
-	return annotated && !strings.EqualFold(strings.TrimSpace(value), "false") || o.Spec.Unschedulable && ns.source.DrainCordoned
+	return isDrainedByAnnotation(o) || o.Spec.Unschedulable && ns.source.DrainCordoned
 }
 
 // nodeOf returns the node whose address an endpoint has, or nil.

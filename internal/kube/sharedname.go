@@ -33,6 +33,10 @@ func (t *translation) shareAll(n rota.Name, parts, owners []claim) {
 		}
 		t.share(c, unreadyAt[id])
 	}
+	annotated := slices.DeleteFunc(slices.Clone(parts), func(c claim) bool { return !maySteer(c.object) })
+	for i := range parts {
+		t.steer(n, &parts[i], steeringObjects(&parts[i], annotated))
+	}
 }
 
 // share makes the service of a claim this cluster's part of a shared name.

@@ -131,7 +131,8 @@ type translation struct {
 	unattached map[rota.Name][]claim // of routes; unlike claims, also for names that do not exist yet
 
 	acted        actedAnnotations
-	publishedFor map[object]rota.Name // for objects with annotations, a name that has the addresses they ask for
+	publishedFor map[object]rota.Name       // for objects with annotations, a name that has the addresses they ask for
+	overruledAt  map[annotationAt]rota.Name // a name whose weight or priority another object has set
 }
 
 // translate decides which services rota has for the objects of a cluster: for each Service its own, such as web.default.kubernetes, and one for
@@ -145,7 +146,8 @@ func translate(source *rota.KubernetesSource, parseCheck func(string) (*rota.Che
 	notices, acted := new(noticeList), actedAnnotations{}
 	t := &translation{
 		input: in, notices: notices, acted: acted, publishedFor: map[object]rota.Name{},
-		parents: map[objectKey]*parent{}, attached: map[string][]attachment{}, unattached: map[rota.Name][]claim{},
+		overruledAt: map[annotationAt]rota.Name{},
+		parents:     map[objectKey]*parent{}, attached: map[string][]attachment{}, unattached: map[rota.Name][]claim{},
 		reader:   &objectReader{input: in, notices: notices},
 		nodes:    &nodeSet{input: in, notices: notices, acted: acted, byName: make(map[string]*node, len(c.nodes)), owner: map[netip.Addr]string{}},
 		checks:   &checkMaker{input: in, notices: notices, parseCheck: parseCheck},

@@ -38,9 +38,10 @@ const autoscalerTaint = "ToBeDeletedByClusterAutoscaler"
 func newTrimmer(s *rota.KubernetesSource) *trimmer {
 	by := selectorsOf(s)
 	return &trimmer{
-		annotations: slices.Concat([]string{metalLBSign, oldMetalLBSign, ingressClassAnnotation}, s.AddressAnnotations, keysOf(by.annotations)),
-		prefixes:    externalPrefixes(s),
-		labels:      slices.Concat(keysOf(by.labels), keysOf(by.gateways), gatewayNameLabels),
+		annotations: slices.Concat([]string{metalLBSign, oldMetalLBSign, ingressClassAnnotation, rota.K8gbGeotag, k8gbStrategy},
+			s.AddressAnnotations, keysOf(by.annotations)),
+		prefixes: externalPrefixes(s),
+		labels:   slices.Concat(keysOf(by.labels), keysOf(by.gateways), gatewayNameLabels),
 	}
 }
 

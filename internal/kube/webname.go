@@ -178,6 +178,9 @@ func (t *translation) applySettings(n rota.Name, c *claim, peers []claim, owner 
 		settings = append(settings, x.web.settings[0])
 	}
 	settings = append(settings, first.settings[1:]...)
+	for _, s := range settings {
+		c.settingsFrom = append(c.settingsFrom, s.object)
+	}
 
 	for _, s := range slices.Concat(c.web.settings[:1], settings) {
 		if s.ttl > 0 || s.badTTL {

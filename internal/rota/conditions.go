@@ -26,7 +26,7 @@ func (c Conditions) Overrule(checked Status) (health Status, reason string) {
 	case c.Unready:
 		return Down, "no pod of the application is ready there"
 	case c.Draining && checked != Down:
-		return Draining, "its node is drained by an annotation or a cordon, its pods have moved, or no route serves the name"
+		return Draining, "an annotation or a cordon drains it, its pods have moved, or no route serves the name"
 	}
 	return checked, ""
 }
@@ -54,3 +54,7 @@ func WithoutConditions(endpoints []Endpoint) []Endpoint {
 
 // ClusterLabel is the label with the Kubernetes cluster of an endpoint of a shared name.
 const ClusterLabel = "cluster"
+
+// WeightOfLabel names the Kubernetes object that has set the weight of an endpoint. The endpoints of that object share
+// the weight. Without the label, the endpoints of a cluster do.
+const WeightOfLabel = "weight_of"

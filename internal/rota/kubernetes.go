@@ -55,6 +55,8 @@ type KubernetesSource struct {
 
 	AnnotationPrefix string // of the annotations of external-dns; empty: both that it has had by default
 
+	ForeignAnnotations []string // those of the variable ForeignAnnotations that rota obeys
+
 	// Of the cluster's endpoints in shared names.
 	Site     string
 	Priority uint16
@@ -74,6 +76,16 @@ func (k *KubernetesSource) SharesNames() bool {
 
 // KubernetesSources are the kinds of objects that can ask for names, as external-dns calls them.
 var KubernetesSources = []string{"service", "ingress", "gateway-httproute", "gateway-grpcroute", "gateway-tlsroute", "crd"}
+
+// Annotations of other tools that can set a weight or a priority. Those of external-dns lack their prefix.
+const (
+	AWSWeight   = "aws-weight"
+	AWSFailover = "aws-failover"
+	K8gbGeotag  = "k8gb.io/primary-geotag"
+)
+
+// ForeignAnnotations lists these annotations.
+var ForeignAnnotations = []string{AWSWeight, AWSFailover, K8gbGeotag}
 
 // LeaseTiming has the times of the election by a Lease, with the meanings that they have in client-go.
 type LeaseTiming struct {

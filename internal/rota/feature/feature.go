@@ -113,8 +113,9 @@ const (
 	TellsOfCopy          Feature = 9 // a node tells the leader whether it still decides alone
 )
 
-// Format 10 also has Service.AcceptRisks.
+// Format 10 also has Service.AcceptRisks, Endpoint.State and Check.UnknownIfSilent.
 const (
+	ObjectWeights  Feature = 10 // WeightOfLabel
 	Disputes       Feature = 10 // Verdict.Disputed
 	StrictFailback Feature = 10 // FailbackStrict; the state notes when a manual failback has ended without a person
 )

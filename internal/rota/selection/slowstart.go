@@ -113,6 +113,8 @@ func (f *family) divideWeights() {
 		switch e := f.endpoints[i].Endpoint; {
 		case e.Flattened:
 			return string(e.Name)
+		case f.shared && feature.ObjectWeights.In(f.Format):
+			return e.Labels[rota.ClusterLabel] + e.Labels[rota.WeightOfLabel]
 		case f.shared:
 			return e.Labels[rota.ClusterLabel]
 		}
