@@ -115,7 +115,7 @@ func eachEndpoint[T any](list []T, endpoint func(T) rota.EndpointID, text func(T
 
 // drainingText continues a sentence about an endpoint without overrides, if something drains it that `rota ready` cannot end.
 func drainingText(e status.EndpointView) string {
-	if e.Cause != selection.CauseAnnounced {
+	if e.Cause != selection.CauseAnnounced && !e.Override.IsConfigured() {
 		return ""
 	}
 	return ", but is still " + e.Why

@@ -344,7 +344,8 @@ func (s *Writer) LiftOverride(ctx context.Context, in LiftRequest) (*OverrideRep
 		e.Author, ids = rota.PlannedAuthor, overriddenBy(v.State, overridden, rota.PlannedAuthor)
 	}
 	if len(ids) == 0 {
-		return nil, nothingToLift(in.Match, author, standingOverrides(v.State, v.Now, overridden, author))
+		others := standingOverrides(v.State, v.Now, overridden, author)
+		return nil, nothingToLift(in.Match, author, others, firstConfigured(v.State, matched))
 	}
 	if e.Lift == nil {
 		e.Lift = ids
@@ -372,8 +373,22 @@ func (s *Writer) liftWaitingOverrides(ctx context.Context, e state.Event, here b
 	_, _ = s.append(ctx, e)
 }
 
+// firstConfigured returns the override of the first endpoint that its key `state` takes out, or nil.
+func firstConfigured(st *state.State, ids []rota.EndpointID) *rota.Override {
+	for _, id := range ids {
+		if o := st.Override(id); o.IsConfigured() {
+			return o
+		}
+	}
+	return nil
+}
+
 // nothingToLift is the reply to an author who has no override. others are those of other authors.
-func nothingToLift(match, author string, others []rota.Override) error {
+func nothingToLift(match, author string, others []rota.Override, configured *rota.Override) error {
+	if len(others) == 0 && configured != nil {
+		return problem(http.StatusConflict, "held: %s has `state: %s`, which no command ends; %s",
+			configured.Endpoint, configured.Action, rota.EndConfiguredAdvice)
+	}
 	if len(others) == 0 {
 		return problem(http.StatusNotFound, "%q has no override; `rota get overrides` lists them", match)
 	}

@@ -353,6 +353,9 @@ func (s *scope) finish(at *syntax.Node, c rota.Check, from []*syntax.Node) (rota
 	if u.MonitorName != "" {
 		name = u.MonitorName.Short()
 	}
+	if c.UnknownIfSilent && !s.configured {
+		s.Fail(at.At, "remove on_error, or write the check in a service", "%s: `on_error: unknown` needs a monitor", s.what)
+	}
 	kind, known := s.b.format.kind(c.Kind)
 	if s.ports != nil && !kind.NoPort {
 		s.ports[c.Kind] = kind.Port

@@ -198,7 +198,7 @@ func TestBadChecks(t *testing.T) {
 		"{type: http, http2: true, reuse: true}":                                             "reuse and watch are for HTTP/1.1",
 		"{type: http, json: {" + manyRules(17) + "}}":                                        "17 values: want at most 16",
 		"{type: grpc, port: 1, auth: {bearer: {file: token}}}":                               "credentials are sent to a gRPC server only over TLS (write tls: true)",
-		"{type: dns, query: a.b, on_error: down}":                                            `unknown key "on_error"`,
+		"{type: tcp, port: 1, on_error: down}":                                               `unknown key "on_error"`,
 		"{type: http, auth: {}}":                                                             "auth needs {user: NAME, password: {file: PATH}} or {bearer: {file: PATH}}",
 		"{type: http, auth: {user: a}}":                                                      ": auth needs both user and password",
 		"{type: http, auth: {user: 'a:b', password: {file: pw}}}":                            `"a:b" is no user name`,

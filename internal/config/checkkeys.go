@@ -276,6 +276,7 @@ var checkKeys = slices.Concat([]field{
 			return c.OnError.String()
 		}),
 	},
+	monitorErrorKey,
 	{
 		key: "ping", request: allowed,
 		doc: "false: the exporter is asked although the machine answers no ICMP. Default: true.", shape: boolean, zero: true, only: exporters,

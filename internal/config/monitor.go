@@ -64,3 +64,34 @@ func (s *scope) checksOf(n *syntax.Node, e *rota.Endpoint) []rota.Use {
 	}
 	return inherited
 }
+
+// monitorKinds are the kinds of checks that can tell a monitor's bad answer from its silence.
+var monitorKinds = []rota.Kind{rota.KindHTTP, rota.KindHTTPS, rota.KindGRPC, rota.KindDNS}
+
+// monitorErrorKey is on_error for monitorKinds.
+var monitorErrorKey = field{
+	key: "on_error", request: allowed, shape: word("unknown", "down"), only: monitorKinds,
+	doc: "State of the endpoint when its monitor does not answer. Default: down.",
+	bind: by(func(_ *scope, n *syntax.Node, c *rota.Check) {
+		c.UnknownIfSilent = n.Text == rota.Unknown.String()
+	}, func(c *rota.Check) any {
+		if c.UnknownIfSilent {
+			return rota.Unknown.String()
+		}
+		return nil
+	}),
+}
+
+// requireMonitors refuses `on_error: unknown` in a check that asks the endpoint itself.
+func requireMonitors(r *syntax.Report, v *rota.Service, at syntax.Place, what string) {
+	lacksMonitor := func(u rota.Use) bool { return u.Check.UnknownIfSilent && !u.HasMonitor() }
+	for _, all := range [][]rota.Endpoint{v.Endpoints, v.ByName} {
+		for i := range all {
+			if e := &all[i]; !e.Monitor.IsValid() && slices.ContainsFunc(e.Checks, lacksMonitor) {
+				r.Fail(at, "remove on_error, or add monitor",
+					"%s: a check of %s has `on_error: unknown` but no monitor, so a dead endpoint would keep its clients", what, e.Key())
+				return
+			}
+		}
+	}
+}

@@ -97,6 +97,8 @@ func (b *serviceBuilder) service(name rota.Name, e syntax.Entry, named bool) rot
 		b.Warn(e.At, "add check: https://{}/health or another", "service %q has no check: its endpoints always count as up", name.Short())
 	}
 	policyFits(b.Report, &v, n, what)
+	warnIfAllAreOut(b.Report, &v, e.At, what)
+	requireMonitors(b.Report, &v, e.At, what)
 	if v.Safety.MinPublished > len(v.Endpoints) && v.Policy.ExpectUp == 0 && len(v.Endpoints) > 0 && len(v.ByName) == 0 {
 		b.Warn(n.Get("safety").Get("min_published").PlaceOr(e.At), "", "service %q: min_published %d is above its %d endpoints: it is always in panic",
 			name.Short(), v.Safety.MinPublished, len(v.Endpoints))
@@ -115,6 +117,27 @@ func (b *serviceBuilder) service(name rota.Name, e syntax.Entry, named bool) rot
 		b.sites.servesAll(&v, n.Get("policy").Get("place").At, what)
 	}
 	return v
+}
+
+// warnIfAllAreOut warns if the key `state` takes out all endpoints of an address family.
+func warnIfAllAreOut(r *syntax.Report, v *rota.Service, at syntax.Place, what string) {
+	inUse := func(e rota.Endpoint) bool { return e.State == "" }
+	if v.Shared || slices.ContainsFunc(v.ByName, inUse) {
+		return
+	}
+	for _, family := range []rota.Type{rota.TypeA, rota.TypeAAAA} {
+		var all, out int
+		for i := range v.Endpoints {
+			if e := &v.Endpoints[i]; rota.AddressType(e.Address) == family {
+				all++
+				out += rota.OneIf(e.State != "")
+			}
+		}
+		if out > 0 && out == all {
+			r.Warn(at, "remove `state` from an endpoint, or remove these endpoints",
+				"%s: all endpoints for its %v records have `state`, so their clients have no endpoint to move to", what, family)
+		}
+	}
 }
 
 // answerable checks the policy and the records of a service or template against those who answer for it.

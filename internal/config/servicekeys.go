@@ -55,6 +55,12 @@ var endpointKeys = []field{
 		key: "site", request: allowed, doc: "Its site, such as a data centre.", shape: required,
 		bind: to(func(e *rota.Endpoint) any { return &e.Site }),
 	},
+	{
+		key: "state", request: allowed, shape: word(string(rota.ActionDrain), string(rota.ActionMaintenance)),
+		doc:  "Keeps the endpoint out of the answers. With drain, it still serves if no other endpoint is up.",
+		bind: to(func(e *rota.Endpoint) any { return &e.State }),
+	},
+	{key: "disabled", hint: "write state: maintenance"},
 	{key: "place", hint: "write site: NAME, and its clients in sites.NAME.serves"},
 	{key: "capacity", hint: "write weight, or let policy.balance find the weights"},
 	{

@@ -98,6 +98,6 @@ func (p *closedPort) proofFor(t rota.Timing) *failedConnects {
 func (p *compiledCheck) needsNewConnection() bool {
 	c := &p.check
 	keepsConnection := c.Reuse || c.Watch
-	toleratesFailure := c.AcceptRefused || c.Count > 1
+	toleratesFailure := c.AcceptRefused || c.Count > 1 || c.UnknownIfSilent
 	return kindsByName[c.Kind].needsTCP && !keepsConnection && !toleratesFailure
 }

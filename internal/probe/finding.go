@@ -79,6 +79,15 @@ func (p *compiledCheck) applyOnError(f finding) finding {
 	return f
 }
 
+// excuseSilence applies Check.UnknownIfSilent.
+func (p *compiledCheck) excuseSilence(f finding) finding {
+	hasLostRoute := p.check.UnknownIfSilent && f.noRoute
+	if p.check.ExcusesFailure(f.class) || hasLostRoute {
+		return unknown(rota.ClassExporter, "the monitor does not answer: %s", f.reason)
+	}
+	return f
+}
+
 // noCapacity is the result of a command that could not run because others were running. It does not count as a loss of
 // visibility: the other commands probably wait for endpoints that do not answer.
 func noCapacity(format string, args ...any) finding {

@@ -91,6 +91,7 @@ func (p *Prober) runJob(parent context.Context, j job, ping *pinger, loop loopIO
 		f = r.runCheck(ctx)
 		cancel()
 	}
+	f = plan.excuseSilence(f)
 	f.sure = f.sure || f.status == rota.Down && r.afterDisconnect
 	end := r.answered
 	if end.IsZero() {

@@ -206,6 +206,7 @@ func TestWhichTargetsShareFailures(t *testing.T) {
 		"a kept connection":         {serverRefuses, func(x *rota.Target) { x.Check.Reuse = true }, false},
 		"accept_refused":            {serverRefuses, func(x *rota.Target) { x.Check.AcceptRefused = true }, false},
 		"several attempts":          {serverRefuses, func(x *rota.Target) { x.Check.Count = 3 }, false},
+		"on_error: unknown":         {serverRefuses, func(x *rota.Target) { x.Check.UnknownIfSilent = true }, false},
 		"own probes":                {serverRefuses, func(x *rota.Target) { x.OwnProbes = true }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -289,4 +290,21 @@ func TestFailuresOfTheVantageAreNotShared(t *testing.T) {
 			t.Errorf("%d names are down after new failures, want all", all)
 		}
 	})
+}
+
+func TestSilenceOfAMonitorCanBeUnknown(t *testing.T) {
+	for mode, want := range map[serverMode]rota.Status{
+		serverRefuses: rota.Unknown, serverIsSilent: rota.Unknown, serverHangs: rota.Unknown,
+		serverAnswers500: rota.Down, serverWorks: rota.Up,
+	} {
+		check := nameCheck(1)
+		check.UnknownIfSilent = true
+		target := rota.NewTarget(crowdedPort.Addr(), check)
+		withCrowdedServer(t, []rota.Target{target}, func(t *testing.T, s *crowdedServer) {
+			s.runs(mode, 5*time.Minute)
+			if o := s.prober.Report().Opinion(target.ID); o.Status != want {
+				t.Errorf("mode %v: the vote is %v (%s), want %v", mode, o.Status, o.Reason, want)
+			}
+		})
+	}
 }

@@ -180,6 +180,9 @@ type Check struct {
 
 	ProxyProtocol ProxyProtocol `json:"proxy_protocol,omitempty"` // http, https, tcp, tls and grpc: how each connection begins; empty: without it
 
+	// UnknownIfSilent is `on_error: unknown` of a check that asks a monitor. See ExcusesFailure.
+	UnknownIfSilent bool `json:"unknown_if_silent,omitempty"`
+
 	// Where to read the path with its query, the data, and what is sent, instead of Path, Data and Send.
 	PathFrom SecretSource `json:"path_from,omitempty"`
 	DataFrom SecretSource `json:"data_from,omitempty"`

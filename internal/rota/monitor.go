@@ -112,3 +112,10 @@ func (e *Endpoint) IsDependency(u Use) bool {
 	elsewhere := func(u Use) bool { return u.HasMonitor() && (u.MonitorName == "" || u.MonitorName != e.MonitorName) }
 	return elsewhere(u) && slices.ContainsFunc(e.Checks, func(o Use) bool { return !o.Observe && !elsewhere(o) })
 }
+
+// ExcusesFailure reports whether a failure says nothing about the endpoint, because the monitor has given no answer.
+// An expired certificate of the monitor is such a failure, but the status 503 is an answer.
+func (c *Check) ExcusesFailure(class Class) bool {
+	gaveNoAnswer := class.Unreachable() || class == ClassReset || class == ClassTLS || class == ClassCertificate
+	return c.UnknownIfSilent && gaveNoAnswer
+}

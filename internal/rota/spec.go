@@ -91,12 +91,15 @@ type Endpoint struct {
 
 	// MonitorName is the host that is configured as monitor. Each check that it counts for has it, too.
 	MonitorName Name `json:"monitor_name,omitempty"`
+
+	// State is ActionDrain or ActionMaintenance if the definition takes the endpoint out. See ConfiguredOverride.
+	State Action `json:"state,omitempty"`
 }
 
 // SameSettings compares all fields but Address and Checks.
 func (e *Endpoint) SameSettings(o *Endpoint) bool {
 	return e.Name == o.Name && e.Monitor == o.Monitor && e.Weight == o.Weight && e.Priority == o.Priority &&
-		e.Flattened == o.Flattened && e.MonitorName == o.MonitorName &&
+		e.Flattened == o.Flattened && e.MonitorName == o.MonitorName && e.State == o.State &&
 		e.Site == o.Site && e.Agent == o.Agent && e.Alias == o.Alias && e.Conditions == o.Conditions && maps.Equal(e.Labels, o.Labels)
 }
 

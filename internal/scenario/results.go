@@ -61,6 +61,9 @@ func (v Verb) Fails(c *rota.Check) bool { return resultOf(v, c).Status == rota.D
 // resultOf returns what a check finds at an endpoint with a fault.
 func resultOf(fault Verb, c *rota.Check) rota.Observation {
 	failed := func(class rota.Class, reason string) rota.Observation {
+		if c.ExcusesFailure(class) {
+			return rota.Observation{Class: rota.ClassExporter, Reason: "the monitor does not answer"}
+		}
 		return rota.Observation{Status: rota.Down, Class: class, Reason: reason + " (" + simulated + ")"}
 	}
 	onlyMachine := c.Kind == rota.KindICMP || c.Kind == rota.KindNodeExporter

@@ -191,6 +191,8 @@ func (v *View) keeperInSelection(svc *rota.Service, sel *selection.Selection, pa
 	case sel.OnlyHeldAreUp():
 		k.why, k.advice = "the standby is down, and failback: strict keeps clients from the former main server", strictAdvice(svc)
 		k.next = "rota explain " + text.ShellWord(svc.Name.Short()) // no command is right without a look at the data
+	case p != nil && p.Up == 0 && p.Drained > 0 && slices.ContainsFunc(svc.Endpoints, rota.HasState):
+		k.why, k.advice = "the endpoints that are up are switched off", "To use such an endpoint, "+rota.EndConfiguredAdvice+"."
 	case p != nil && p.Up == 0 && p.Drained > 0:
 		k.why, k.next, k.ends = "the endpoints that are up are drained", "rota ready "+text.ShellWord(svc.Name.Short())+" --everyone", true
 	case p != nil && p.Up == 0:

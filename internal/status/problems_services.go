@@ -471,7 +471,9 @@ func (in *situation) writeTakenOut(p *Problem, t *serviceTrouble) {
 		last := lastTaken(t.taken)
 		p.By, p.Since = last.Author, last.Set
 		who = last.Author + " took out the last endpoint" + inQuotes(last.Reason)
-		p.Next = "rota ready " + text.ShellWord(t.Name.Short())
+		if !last.IsConfigured() {
+			p.Next = "rota ready " + text.ShellWord(t.Name.Short())
+		}
 	}
 	records := in.state.Records(t.Name)
 	if places := t.panicked.places; places != nil {

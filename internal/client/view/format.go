@@ -94,7 +94,7 @@ func ExpiryText(o rota.Override) string {
 	if o.Expires.Sub(o.Set) < time.Hour {
 		layout = "2006-01-02 15:04:05Z"
 	}
-	return o.Expires.UTC().Format(layout)
+	return o.EndText(layout)
 }
 
 // DurationText writes the duration of a probe in ms or s.

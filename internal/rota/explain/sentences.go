@@ -127,7 +127,7 @@ func describeOverride(action string) sentence {
 		if o == nil {
 			return action
 		}
-		text := fmt.Sprintf("%s by %s until %s: %s", action, o.Author, o.Expires.UTC().Format(time.DateTime+"Z"), o.Reason)
+		text := fmt.Sprintf("%s by %s until %s: %s", action, o.Author, o.EndText(time.DateTime+"Z"), o.Reason)
 		if m.Health != rota.Unknown {
 			text += "; its checks say " + m.Health.String()
 		}

@@ -90,7 +90,7 @@ func (c check) failsOnSilence() bool {
 	case rota.KindNodeExporter:
 		return !c.Check.NoPing || c.Check.OnError == rota.Down
 	}
-	return true
+	return !c.Check.UnknownIfSilent
 }
 
 // reach says how close a check gets to the application. A higher value is closer.

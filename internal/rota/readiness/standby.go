@@ -71,8 +71,11 @@ func (s *service) judgeFailure(m *machine) bool {
 	supposed = supposed.After(func(_ int, e *selection.EndpointState) { e.Override = nil })
 	if s.moves(supposed, lost) {
 		subject := listed(s.labelsWhere(func(e *endpoint) bool { return e.override != nil }))
-		s.add(risk(StandbyDown, subject, "the override of "+subject+" would keep clients from moving to another endpoint",
-			"when the work is done, end the override with `rota ready`"))
+		cure := "when the work is done, end the override with `rota ready`"
+		if slices.ContainsFunc(s.Endpoints, rota.HasState) {
+			cure = rota.EndConfiguredAdvice + ", or add another standby"
+		}
+		s.add(risk(StandbyDown, subject, "the override of "+subject+" would keep clients from moving to another endpoint", cure))
 		return true
 	}
 	return false

@@ -151,10 +151,12 @@ func (t *transaction) endpointStates(p *packedService, health *Health) []selecti
 		if x, _ := balance.Share(a); x.Percent() < 100 {
 			out[i].LoadShare = x.Percent()
 		}
-		if t.state.overrides.strictest.Len() == 0 {
+		if t.state.overrides.strictest.Len() == 0 && !p.kind.hasStates() {
 			continue
 		}
-		if o := t.state.Override(rota.EndpointID{Service: p.name, Address: a}); t.state.IsActive(o, t.state.at) {
+		id := rota.EndpointID{Service: p.name, Address: a}
+		o := withState(t.state.overrides.strictest.Value(id), id, v.Endpoints[i].State)
+		if t.state.IsActive(o, t.state.at) {
 			out[i].Override = o
 			out[i].ServesAsLast = o.Action == rota.ActionDrain && t.state.Format() > 1
 		}

@@ -48,7 +48,9 @@ func selectionNeedsFormat10(stored selection.Selection) bool {
 }
 
 func specNeedsFormat10(s *rota.Spec) bool {
-	inTemplate := func(r rota.RegisterTemplate) bool { return needsFormat10(r.Service) }
+	inTemplate := func(r rota.RegisterTemplate) bool {
+		return needsFormat10(r.Service) || endpointNeedsFormat10(r.Endpoint)
+	}
 	return slices.ContainsFunc(s.Services, needsFormat10) || slices.ContainsFunc(s.Registers, inTemplate)
 }
 
@@ -56,13 +58,39 @@ func discoveredNeedsFormat10(x DiscoveredService) bool { return needsFormat10(x.
 
 // needsFormat10 reports whether a service has settings that nodes before format 10 do not know.
 func needsFormat10(v rota.Service) bool {
-	return len(v.AcceptRisks) > 0 || v.Policy.Failback.IsStrict()
+	inEndpoints := slices.ContainsFunc(v.Endpoints, endpointNeedsFormat10) || slices.ContainsFunc(v.ByName, endpointNeedsFormat10)
+	return len(v.AcceptRisks) > 0 || v.Policy.Failback.IsStrict() || inEndpoints
+}
+
+func endpointNeedsFormat10(e rota.Endpoint) bool {
+	return e.State != "" || slices.ContainsFunc(e.Checks, useNeedsFormat10)
+}
+
+func useNeedsFormat10(u rota.Use) bool { return u.Check != nil && u.Check.UnknownIfSilent }
+
+// endpointsBeforeFormat10 returns the endpoints as older nodes read them.
+func endpointsBeforeFormat10(endpoints ...rota.Endpoint) []rota.Endpoint {
+	out := slices.Clone(endpoints)
+	for i := range out {
+		e := &out[i]
+		e.State = ""
+		e.Checks = slices.Clone(e.Checks)
+		for j, u := range e.Checks {
+			if useNeedsFormat10(u) {
+				e.Checks[j].Check = new(*u.Check)
+				e.Checks[j].Check.UnknownIfSilent = false
+			}
+		}
+	}
+	return out
 }
 
 func verdictNeedsFormat10(v rota.Verdict) bool { return v.Disputed }
 
 func forgetFormat10OfService(v *rota.Service) {
 	v.AcceptRisks = nil
+	v.Endpoints = endpointsBeforeFormat10(v.Endpoints...)
+	v.ByName = endpointsBeforeFormat10(v.ByName...)
 	if v.Policy.Failback.IsStrict() {
 		v.Policy.Failback = rota.FailbackManual
 	}
@@ -118,6 +146,7 @@ func (c configuration) withoutFormat10() (configuration, error) {
 	c.spec.Registers = slices.Clone(c.spec.Registers)
 	for i := range c.spec.Registers {
 		forgetFormat10OfService(&c.spec.Registers[i].Service)
+		c.spec.Registers[i].Endpoint = endpointsBeforeFormat10(c.spec.Registers[i].Endpoint)[0]
 	}
 	return c.edit(func(v *rota.Service) bool { return needsFormat10(*v) }, forgetFormat10OfService)
 }

@@ -57,6 +57,7 @@ var lossTitles = map[string]string{
 	"updates.records":   "records from dynamic updates",
 	"signed":            "DNSSEC, so stop signing first: resolvers with a DS record refuse unsigned answers",
 	"by_name":           "endpoints by host name",
+	"endpoints.state":   "the key `state` of endpoints, which then get clients again",
 	"weaker_overrides":  "further overrides of an endpoint",
 	"ended_maintenance": "early ends of maintenance",
 	"leftovers":         "the list of records to remove",

@@ -19,7 +19,7 @@ func (s *State) FailedAddresses() map[netip.Addr]bool {
 			continue
 		}
 		for _, m := range cmp.Or(s.Selection(p.name), &selection.Selection{}).Candidates() {
-			if s.Override(rota.EndpointID{Service: p.name, Address: m.Address}) != nil {
+			if s.overrides.strictest.Value(rota.EndpointID{Service: p.name, Address: m.Address}) != nil {
 				overridden = append(overridden, m.Address)
 			} else if m.Health == rota.Down && m.Cause != selection.CauseRemoved {
 				failed[m.Address] = true

@@ -22,9 +22,9 @@ type overrideSet struct {
 }
 
 // Override returns the strictest override of an endpoint, which is the one that counts, or nil. It may have expired since the last event; see
-// State.IsActive.
+// State.IsActive. It may also stand for the endpoint's key `state`, which OverridesOf and Overrides leave out.
 func (s *State) Override(e rota.EndpointID) *rota.Override {
-	return s.overrides.strictest.Value(e)
+	return s.OverrideRules().overrideOf(e)
 }
 
 // OverridesOf returns all overrides of an endpoint, the strictest first.
@@ -242,7 +242,7 @@ func (r OverrideRules) OnlyDownLeft(overrides []rota.Override, author string, no
 		}
 		lost, dead, isHeld := false, false, sel.KeptOutByHold()
 		for _, a := range group {
-			m, o := sel.Candidate(a), r.overrides.strictest.Value(rota.EndpointID{Service: n, Address: a})
+			m, o := sel.Candidate(a), r.overrideOf(rota.EndpointID{Service: n, Address: a})
 			switch {
 			case m == nil:
 			case keepsHolds && isHeld(m):
@@ -279,6 +279,9 @@ func (r OverrideRules) servicesLosing(overrides []rota.Override, author string, 
 		}
 		in := func(a netip.Addr) bool {
 			id := rota.EndpointID{Service: v.Name, Address: a}
+			if r.catalog.stateOf(id) != "" {
+				return false
+			}
 			if n, ok := set[id]; ok {
 				return !slices.ContainsFunc(r.overridesWith(n, author), (*rota.Override).TakesOut)
 			}

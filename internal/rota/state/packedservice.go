@@ -29,7 +29,8 @@ type serviceKind struct {
 	checks [][]*keyedCheck // for each endpoint, also those that only observe
 	keys   []string        // of the required checks, sorted
 
-	observes bool // some check has the role observe
+	observes  bool  // some check has the role observe
+	withState []int // positions of the endpoints that have a State
 }
 
 // keyedCheck is a check with its key. It never changes.
@@ -229,6 +230,9 @@ func (b *servicePacker) kindOf(v *rota.Service) *serviceKind {
 	for i := range k.like.Endpoints {
 		e := &k.like.Endpoints[i]
 		e.Address = addrlist.Unpackable(e.Address)
+		if e.State != "" {
+			k.withState = append(k.withState, i)
+		}
 		for _, u := range e.Checks {
 			c := b.keyed(u.Check)
 			k.checks[i] = append(k.checks[i], c)

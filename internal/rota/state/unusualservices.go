@@ -38,6 +38,7 @@ func (s *State) UnusualServices() iter.Seq[*UnusualService] {
 			v, sel := &p.kind.like, s.selections.Value(p.name)
 			outline := find.outlines.Of(sel)
 			isSpecial := special[p.name] || v.Policy.ExpectUp > 0 || s.health.freeze != nil && slices.ContainsFunc(v.Endpoints, hasConditions)
+			isSpecial = isSpecial || p.kind.hasStates()
 			if !isSpecial && outline.AllUp && !(p.kind.observes && find.anyDown(p)) {
 				continue
 			}
@@ -181,7 +182,8 @@ func (s *State) CountEndpoints(v *rota.Service, now time.Time) (health rota.Stat
 			}
 			health.Add(m.Health)
 			health.ExpectedDown += rota.OneIf(expected.Down(&m))
-			if s.overrides.strictest.Len() > 0 && s.Override(rota.EndpointID{Service: v.Name, Address: all[i].Address}).ActiveAt(now) {
+			mayBeOverridden := s.overrides.strictest.Len() > 0 || e.State != ""
+			if mayBeOverridden && s.Override(rota.EndpointID{Service: v.Name, Address: all[i].Address}).ActiveAt(now) {
 				overridden++
 			}
 		}

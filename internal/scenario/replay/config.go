@@ -95,7 +95,7 @@ func (r *replay) outlineService(v *rota.Service) rota.Service {
 func (r *replay) outlineEndpoint(e rota.Endpoint) rota.Endpoint {
 	out := rota.Endpoint{
 		Address: r.names.address(e.Address), Name: r.names.domain(e.Name), Monitor: r.names.address(e.Monitor), Site: r.names.site(e.Site),
-		Weight: e.Weight, Priority: e.Priority, Alias: e.Alias, Flattened: e.Flattened,
+		Weight: e.Weight, Priority: e.Priority, Alias: e.Alias, Flattened: e.Flattened, State: e.State,
 	}
 	if e.Alias { // the test lets its addresses fail
 		out.Monitor = netip.Addr{}
