@@ -60,29 +60,43 @@ func newDrainCommand(ui *console, g *globals) *cobra.Command {
 	w.add(c, "wait until all name servers have removed the addresses, and the TTL has passed")
 	c.Long += "\n\nWith --wait the command reports three steps: rota has removed the address from its answer, all name servers have removed it, and its TTL in\n" +
 		"resolvers has expired. Then it prints DRAINED. Open connections, client-side caches, and resolvers that ignore TTLs can\n" +
-		"still use the address, so wait before you stop the server: see docs/guides/clients.md."
+		"still use the address, so wait before you stop the server: see docs/guides/clients.md.\n\n" +
+		"With --until the command then also waits for a number that a check of the endpoint reads, such as its open connections.\n" +
+		"Name a JSON pointer of an HTTP check, or a rule of a node_exporter check."
+	var until string
+	c.Flags().StringVar(&until, "until", "", `with --wait: also wait for this condition, such as "/connections < 5"`)
 	set := c.RunE
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := w.check(cmd, cmd.Flags().Changed("dry-run"), "rota propagation NAME"); err != nil {
 			return err
+		}
+		hasCondition := cmd.Flags().Changed("until")
+		if hasCondition && !w.wait {
+			return exitcode.Usagef("--until can only be used with --wait")
 		}
 		if !w.wait {
 			return set(cmd, args)
 		}
 		ctx, cancel := w.context(cmd.Context())
 		defer cancel()
-		if err := client.OrderThroughRestart(ctx, func() error { return set(cmd, args) }); err != nil {
-			return err
-		}
 		cl, err := g.client()
 		if err != nil {
 			return err
 		}
-		err = await.Drained(ctx, cl, args[0], func(line string) { _ = ui.println(line) })
+		drain := await.Drain{Client: cl, Match: args[0]}
+		if hasCondition {
+			if err := drain.Until(ctx, until); err != nil {
+				return err
+			}
+		}
+		if err := client.OrderThroughRestart(ctx, func() error { return set(cmd, args) }); err != nil {
+			return err
+		}
+		err = drain.Wait(ctx, func(line string) { _ = ui.println(line) })
 		if ctx.Err() != nil && cmd.Context().Err() == nil {
 			return fmt.Errorf("not drained within %v, as far as rota can tell; the override stays in effect", w.timeout)
 		}
-		if err == nil {
+		if err == nil && !hasCondition {
 			noteOpenConnections(ui)
 		}
 		return err

@@ -117,6 +117,8 @@ type Options struct {
 	// Propagation queries every server for a name. If gone is set, it also checks that this address is no longer
 	// answered. It wraps ErrUnseen.
 	Propagation func(ctx context.Context, name rota.Name, gone string) ([]witness.Propagation, error)
+	// ProofIsOff reports whether the configuration says not to query the name servers of a publisher.
+	ProofIsOff func(publisher string) bool
 	// ParentDS asks the servers of a zone's parent for its DS records.
 	ParentDS func(context.Context, rota.Name) dnssec.ParentView
 

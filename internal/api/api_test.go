@@ -533,6 +533,7 @@ func TestAccess(t *testing.T) {
 		"GET /openapi.json":            auth.AccessPublic, "GET /livez": auth.AccessPublic, "GET /readyz": auth.AccessPublic, "GET /startupz": auth.AccessPublic,
 		"GET /health": auth.AccessPublic, "GET /healthz": auth.AccessPublic, "GET /-/healthy": auth.AccessPublic, "GET /-/ready": auth.AccessPublic,
 	}
+	want["GET "+ProgressPath] = auth.AccessKnown
 	want["POST /api/v1/failover"], want["DELETE /api/v1/failover"], want["GET /api/v1/config/services"] = auth.AccessOperator, auth.AccessOperator, auth.AccessKnown
 	for _, path := range []string{"/api/v1/config/services/{name}", "/api/v1/config/services/{name}/endpoints/{endpoint}"} {
 		want["GET "+path], want["PUT "+path], want["DELETE "+path] = auth.AccessKnown, auth.AccessOperator, auth.AccessOperator

@@ -85,7 +85,7 @@ type changeInput struct {
 	DefinitionInput
 	Reason string `query:"reason" maxLength:"200"`
 	Author string `query:"author" maxLength:"64" doc:"Who says so; believed only over the unix socket."`
-	DryRun bool   `query:"dry_run" doc:"Change nothing, and answer what would be."`
+	DryRun bool   `query:"dry_run" doc:"Change nothing, and answer what would be. A viewer may send such a PUT."`
 
 	TakeOver bool `query:"take_over" doc:"Only for the PUT of a service: accept it although the configuration file has the name. It counts when the file drops that."`
 }
@@ -104,6 +104,7 @@ type changeOutput struct {
 func (s *Server) definitionRoutes(a huma.API) {
 	d := &definitions{s.log, s.o.Source, s.o.AwaitConfirmed, s.Writer.takesOrders, s.o.ChangeService, s.o.Definition}
 	register(s, a, route{http.MethodGet, DefinitionsPath, "list-definitions", auth.AccessKnown, "What the API has added, and who did", nil}, d.list)
+	s.progressRoute(a, d)
 	text, bodyOf := &huma.Schema{Type: huma.TypeString}, s.addDefinitionSchemas(a.OpenAPI().Components.Schemas.Map())
 	for _, x := range []struct {
 		path, what, body string
@@ -232,6 +233,9 @@ func (d *definitions) get(ctx context.Context, in *DefinitionInput) (*definition
 // change answers PUT and DELETE. A client that got no answer sends either again, so it is no error if there is nothing to do.
 func (d *definitions) change(ctx context.Context, in *changeInput) (*changeOutput, error) {
 	c := auth.CallerOf(ctx)
+	if !in.DryRun && !auth.AccessOperator.Allows(c.Role) { // huma and accessTo have different parsers for the query
+		return nil, problem(http.StatusForbidden, "a change needs the role operator; a viewer may only use dry_run=true")
+	}
 	q, when, err := in.parse(c)
 	if err := cmp.Or(err, d.takesOrders()); err != nil {
 		return nil, err

@@ -52,9 +52,6 @@ const (
 
 // ProbeNow probes endpoints once from this node. The results change no verdict.
 func (s *Diagnostics) ProbeNow(ctx context.Context, in *FilterInput) (*List[ProbedNow], error) {
-	if s.probeOnce == nil {
-		return nil, problem(http.StatusNotFound, "this node probes nothing")
-	}
 	v := s.view()
 	wanted, err := wantedTargets(v.State, in)
 	if err != nil {
@@ -71,6 +68,18 @@ func (s *Diagnostics) ProbeNow(ctx context.Context, in *FilterInput) (*List[Prob
 		}
 		targets = append(targets, t)
 	}
+	out, err := s.probeAll(ctx, targets)
+	if err != nil {
+		return nil, err
+	}
+	return list(v.State, out), nil
+}
+
+// probeAll probes each target once, within the limits for probes that somebody asked for.
+func (s *Diagnostics) probeAll(ctx context.Context, targets []rota.Target) ([]ProbedNow, error) {
+	if s.probeOnce == nil {
+		return nil, problem(http.StatusNotFound, "this node probes nothing")
+	}
 	if len(targets) > maxProbedNow {
 		return nil, problem(http.StatusUnprocessableEntity, "%d probes are too many at once: match at most %d", len(targets), maxProbedNow)
 	}
@@ -86,7 +95,7 @@ func (s *Diagnostics) ProbeNow(ctx context.Context, in *FilterInput) (*List[Prob
 		all.Go(func() { out[i] = ProbedNow{t.Check.Name, t.Address, s.probeOnce(ctx, t)} })
 	}
 	all.Wait()
-	return list(v.State, out), nil
+	return out, nil
 }
 
 // ReceiverTest is what came of a test message to a receiver of notifications.

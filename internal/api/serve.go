@@ -52,7 +52,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	c, bad := s.Auth.Check(r, auth.Route{Access: s.access[pattern], Page: s.pages[pattern], Limited: s.limited[pattern], BodyTypes: s.bodyTypes(pattern)})
+	c, bad := s.Auth.Check(r, auth.Route{Access: s.accessTo(pattern, r), Page: s.pages[pattern], Limited: s.limited[pattern], BodyTypes: s.bodyTypes(pattern)})
 	if bad != nil {
 		if bad.Status == http.StatusUnauthorized {
 			h.Set("WWW-Authenticate", `Bearer realm="rota"`)
@@ -83,6 +83,14 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		describeState(h, st)
 	}
 	s.mux.ServeHTTP(w, r)
+}
+
+// accessTo returns who may send a request. A viewer may try a definition, so that a pull request can show its plan.
+func (s *Server) accessTo(pattern string, r *http.Request) auth.Access {
+	if strings.HasPrefix(pattern, "PUT "+DefinitionsPath) && r.URL.Query().Get("dry_run") == "true" {
+		return auth.AccessKnown
+	}
+	return s.access[pattern]
 }
 
 // staleHeader says since when the state of an answer may be older than the cluster's.

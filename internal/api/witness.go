@@ -54,13 +54,7 @@ func (s *Diagnostics) propagation(ctx context.Context, in *propagationInput) (*L
 	if s.queryServers == nil {
 		return nil, problem(http.StatusNotFound, "nothing is watched from outside")
 	}
-	select {
-	case s.asking <- struct{}{}: // one at a time: each queries all servers
-		defer func() { <-s.asking }()
-	case <-ctx.Done():
-		return nil, problem(http.StatusServiceUnavailable, "the servers are being asked for another name")
-	}
-	out, err := s.queryServers(ctx, name, gone)
+	out, err := s.askServers(ctx, name, gone)
 	switch {
 	case errors.Is(err, ErrUnseen) && v.State.Service(name) == nil:
 		return nil, noMatch(v.State, in.Name, err)
@@ -70,4 +64,18 @@ func (s *Diagnostics) propagation(ctx context.Context, in *propagationInput) (*L
 		return nil, problem(http.StatusServiceUnavailable, "%v", err)
 	}
 	return list(v.State, out), nil
+}
+
+// askServers is Options.Propagation for one caller at a time, because each call queries all servers.
+func (s *Diagnostics) askServers(ctx context.Context, name rota.Name, gone string) ([]witness.Propagation, error) {
+	if s.queryServers == nil {
+		return nil, ErrUnseen
+	}
+	select {
+	case s.asking <- struct{}{}:
+		defer func() { <-s.asking }()
+	case <-ctx.Done():
+		return nil, errors.New("the servers are being asked for another name")
+	}
+	return s.queryServers(ctx, name, gone)
 }

@@ -1,4 +1,5 @@
-// Package await asks the API again and again until a change has its effect, and decides from the answers what is still missing.
+// Package await asks the API again and again until a change has its effect. The rules that commands share with
+// the Terraform provider are in internal/api/progress.
 //
 // # Files
 //

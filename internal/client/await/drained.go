@@ -5,57 +5,98 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/http"
 	"net/url"
 	"slices"
-	"time"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/progress"
 	"github.com/rota-dns/rota/internal/client"
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
+	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/witness"
 )
 
-// Drained waits until all endpoints that match are drained, and reports each step once.
-func Drained(ctx context.Context, c *client.Client, match string, tell func(string)) error {
-	last, said := map[string]string{}, map[string]bool{}
+// Drain follows the drain of the endpoints that match a pattern.
+type Drain struct {
+	Client *client.Client
+	Match  string
+
+	until      string
+	unmeasured map[string]bool // SERVICE/ENDPOINT of those whose number only another service reads
+}
+
+// Until adds a condition to the wait. Call it before the drain is ordered, so that a mistake in it moves no client.
+// A machine may be in several services, and it is enough that the checks of one service read the number.
+func (d *Drain) Until(ctx context.Context, condition string) error {
+	if _, err := progress.ParseCondition(condition); err != nil {
+		return exitcode.Usagef("--until %q: %v", condition, err)
+	}
+	endpoints, err := d.endpoints(ctx)
+	if err != nil {
+		return err
+	}
+	d.until = condition
+	d.unmeasured = map[string]bool{}
+	measured, advice := map[string]bool{}, ""
+	for _, e := range endpoints {
+		step, err := d.askCondition(ctx, e)
+		switch {
+		case isOlderNode(err):
+			return errors.New("this node is too old for --until: upgrade it, or leave out the flag")
+		case err != nil:
+			return err
+		case step.Failed:
+			d.unmeasured[nameOf(e)] = true
+			advice = step.Text
+		default:
+			measured[e.AnsweredAs()] = true
+		}
+	}
+	for _, e := range endpoints {
+		if !measured[e.AnsweredAs()] {
+			return exitcode.Usagef("--until: at %s, %s", nameOf(e), advice)
+		}
+	}
+	return nil
+}
+
+// Wait waits until all endpoints are drained, and reports each step once.
+func (d *Drain) Wait(ctx context.Context, tell func(string)) error {
+	last, wasTakenOut := map[string]progress.Step{}, map[string]bool{}
 	for {
-		var endpoints api.List[status.EndpointView]
-		if err := c.GetThroughRestart(ctx, "/api/v1/endpoints", url.Values{"match": {match}}, &endpoints); err != nil {
+		endpoints, err := d.endpoints(ctx)
+		if err != nil {
 			return err
 		}
 		all, left := true, maps.Clone(last)
-		sameAlias := func(a, b status.EndpointView) bool { return a.Service == b.Service && a.AnsweredAs() == b.AnsweredAs() }
-		for _, e := range slices.CompactFunc(endpoints.Items, sameAlias) {
-			who := e.Service + "/" + e.AnsweredAs()
+		for _, e := range endpoints {
+			who := nameOf(e)
 			delete(left, who)
-			taken := e.Override != nil && e.Override.Action != rota.ActionForceUp
-			if said[who] && !taken {
+			if wasTakenOut[who] && !progress.IsTakenOut(e) {
 				return fmt.Errorf("%s is no longer set to drain: somebody ended the override, or it expired", who)
 			}
-			said[who] = taken
-			if last[who] == stepDrained {
+			wasTakenOut[who] = progress.IsTakenOut(e)
+			if last[who].Done {
 				continue
 			}
-			step, detail, err := drainStep(ctx, c, e)
+			step, err := d.step(ctx, e)
 			if err != nil {
 				return err
 			}
-			if step != last[who] {
-				tell(who + ": " + step + detail)
-				last[who] = step
+			if step.Text != last[who].Text {
+				tell(who + ": " + step.Text + step.Detail)
 			}
-			all = all && step == stepDrained
+			last[who] = step
+			all = all && step.Done
 		}
-		maps.DeleteFunc(left, func(_, step string) bool { return step == stepDrained })
+		maps.DeleteFunc(left, func(_ string, step progress.Step) bool { return step.Done })
 		switch {
 		case len(left) > 0: // rota no longer checks the DNS for them
 			return fmt.Errorf("cannot check whether it is drained: %s is no longer an endpoint", humanize.Few(slices.Sorted(maps.Keys(left)), ", "))
 		case len(last) == 0:
-			return fmt.Errorf("cannot check whether it is drained: %s is no longer an endpoint", match)
+			return fmt.Errorf("cannot check whether it is drained: %s is no longer an endpoint", d.Match)
 		case all:
 			return nil
 		}
@@ -65,75 +106,72 @@ func Drained(ctx context.Context, c *client.Client, match string, tell func(stri
 	}
 }
 
-const stepDrained = "DRAINED"
+func nameOf(e status.EndpointView) string { return e.Service + "/" + e.AnsweredAs() }
 
-// drainStep returns how far the drain of an endpoint has come. detail is printed together with a new step, but a new detail alone is not printed.
-func drainStep(ctx context.Context, c *client.Client, e status.EndpointView) (step, detail string, err error) {
+// endpoints lists an alias only once, although it has an endpoint for each of its addresses.
+func (d *Drain) endpoints(ctx context.Context) ([]status.EndpointView, error) {
+	var list api.List[status.EndpointView]
+	err := d.Client.GetThroughRestart(ctx, "/api/v1/endpoints", url.Values{"match": {d.Match}}, &list)
+	return slices.CompactFunc(list.Items, func(a, b status.EndpointView) bool { return nameOf(a) == nameOf(b) }), err
+}
+
+// step looks at the condition last, because new clients arrive as long as resolvers have the address.
+func (d *Drain) step(ctx context.Context, e status.EndpointView) (progress.Step, error) {
 	if e.InAnswer {
-		return "still in the answer: " + e.Why, "", nil
+		return progress.StillAnswered(e), nil
 	}
+	drained, err := d.ask(ctx, e, url.Values{"goal": {"drained"}})
+	if isOlderNode(err) {
+		drained, err = d.askOlderNode(ctx, e)
+	}
+	hasCondition := d.until != "" && !d.unmeasured[nameOf(e)]
+	if err != nil || !drained.Done || !hasCondition {
+		return drained, err
+	}
+	condition, err := d.askCondition(ctx, e)
+	switch {
+	case err != nil:
+		return condition, err
+	case condition.Failed:
+		return condition, fmt.Errorf("%s: %s", nameOf(e), condition.Text)
+	case !condition.Done:
+		return progress.Waiting("expired in caches; waiting for the condition: %s", condition.Text), nil
+	}
+	drained.Detail += "; " + d.until
+	return drained, nil
+}
+
+func (d *Drain) askCondition(ctx context.Context, e status.EndpointView) (progress.Step, error) {
+	return d.ask(ctx, e, url.Values{"goal": {"condition"}, "until": {d.until}})
+}
+
+func (d *Drain) ask(ctx context.Context, e status.EndpointView, query url.Values) (progress.Step, error) {
+	query.Set("name", e.Service)
+	query.Set("endpoint", e.AnsweredAs())
+	var out api.Progress
+	err := d.Client.GetThroughRestart(ctx, api.ProgressPath, query, &out)
+	return out.Step, err
+}
+
+func isOlderNode(err error) bool {
+	p, ok := errors.AsType[*client.Problem](err)
+	return ok && p.Detail == api.NoSuchPath
+}
+
+// askOlderNode gathers the facts from a node that lacks api.ProgressPath, and applies the same rule to them.
+func (d *Drain) askOlderNode(ctx context.Context, e status.EndpointView) (progress.Step, error) {
 	var svc status.ServiceDetail
-	if err := c.Get(ctx, "/api/v1/services/"+url.PathEscape(e.Service), nil, &svc); err != nil {
-		return "", "", err
+	if err := d.Client.Get(ctx, "/api/v1/services/"+url.PathEscape(e.Service), nil, &svc); err != nil {
+		return progress.Step{}, err
 	}
 	var seen api.List[witness.Propagation]
-	err = c.Get(ctx, "/api/v1/propagation", url.Values{"name": {e.Service}, "gone": {e.RecordData()}}, &seen)
-	if p, ok := errors.AsType[*client.Problem](err); ok && p.Status == http.StatusNotFound {
+	err := d.Client.Get(ctx, "/api/v1/propagation", url.Values{"name": {e.Service}, "gone": {e.RecordData()}}, &seen)
+	facts := progress.DrainFacts{Publish: svc.Service.Publish, Seen: seen.Items}
+	if client.NotFound(err) {
+		facts.Unwatched = err.Error()
 		var publishers api.List[status.PublisherStatus]
-		err := c.Get(ctx, "/api/v1/publishers", nil, &publishers)
-		if step, known := kubernetesDrainStep(svc.Service, e, publishers.Items); known || err != nil {
-			return step, "", err
-		}
-		return "removed from the answer; " + p.Detail, "", nil
+		err = d.Client.Get(ctx, "/api/v1/publishers", nil, &publishers)
+		facts.Publishers = publishers.Items
 	}
-	step, detail = propagationStep(svc.Service, e, seen.Items)
-	return step, detail, err
-}
-
-// propagationStep is drainStep for an endpoint that has left rota's answer, by what the name servers answer.
-func propagationStep(svc status.ServiceView, e status.EndpointView, seen []witness.Propagation) (step, detail string) {
-	for _, name := range svc.Publish {
-		if !slices.ContainsFunc(seen, func(p witness.Propagation) bool { return p.Publisher == name }) {
-			return fmt.Sprintf("removed from the answer; rota does not check the name servers of publisher %s (proof: off, or its zone is not known yet)", name), ""
-		}
-	}
-	var until, now time.Time
-	for _, p := range seen {
-		i := slices.IndexFunc(p.Leaving, func(l witness.LeavingData) bool { return l.Data == e.RecordData() })
-		if i < 0 {
-			return fmt.Sprintf("removed from the answer; publisher %s has not removed it yet", p.Publisher), ""
-		}
-		l := p.Leaving[i]
-		if !l.Proven {
-			return "removed from the answer; not confirmed by " + humanize.Few(l.Unseen, ", "), ""
-		}
-		if now = p.At; l.Until.After(until) {
-			until = l.Until
-		}
-	}
-	if until.After(now) {
-		return "removed from all name servers; caches may have it until " + until.UTC().Format("15:04:05Z"), " (in " + humanize.Span(until.Sub(now)) + ")"
-	}
-	return stepDrained, ": removed from all name servers, and expired in caches since " + until.UTC().Format("15:04:05Z")
-}
-
-// kubernetesDrainStep is drainStep for a service that is only in the status of a Kubernetes Service, which no name server answers.
-func kubernetesDrainStep(svc status.ServiceView, e status.EndpointView, publishers []status.PublisherStatus) (step string, known bool) {
-	for _, p := range publishers {
-		if !slices.Contains(svc.Publish, p.Publisher) {
-			continue
-		}
-		if p.Type != "kubernetes-service" {
-			return "", false
-		}
-		known = true
-		for _, z := range p.Zones {
-			for _, r := range z.Records {
-				if r.Name.Short() == svc.Service && slices.Contains(r.Data, e.Endpoint.String()) {
-					return "removed from the answer; still in the status of the Service", true
-				}
-			}
-		}
-	}
-	return stepDrained + ": removed from the status of the Service", known
+	return facts.Drained(e), err
 }

@@ -3,15 +3,11 @@ package await
 import (
 	"net/http"
 	"net/http/httptest"
-	"net/netip"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
-	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/status"
-	"github.com/rota-dns/rota/internal/witness"
 )
 
 // If an endpoint is removed from the configuration during `rota drain --wait`, the command fails.
@@ -35,45 +31,37 @@ func TestDrainOfRemovedEndpoint(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := Drained(t.Context(), c, "192.0.2.1", func(string) {}); err == nil || !strings.Contains(err.Error(), "no longer an endpoint") {
+		drain := Drain{Client: c, Match: "192.0.2.1"}
+		if err := drain.Wait(t.Context(), func(string) {}); err == nil || !strings.Contains(err.Error(), "no longer an endpoint") {
 			t.Errorf("from %d: %v", from, err)
 		}
 	}
 }
 
-func TestPropagationStep(t *testing.T) {
-	e := status.EndpointView{Endpoint: netip.MustParseAddr("192.0.2.1")}
-	now := time.Unix(0, 0)
-	for i, c := range []struct {
-		publisher string
-		leaving   witness.LeavingData
-		want      string
-	}{
-		{"knot", witness.LeavingData{}, "does not check the name servers of publisher bind"},
-		{"bind", witness.LeavingData{Data: "192.0.2.2", Proven: true}, "bind has not removed it yet"},
-		{"bind", witness.LeavingData{Data: "192.0.2.1", Unseen: []string{"ns2"}}, "not confirmed by ns2"},
-		{"bind", witness.LeavingData{Data: "192.0.2.1", Proven: true, Until: now.Add(time.Second)}, "caches may have it until 00:00:01Z"},
-		{"bind", witness.LeavingData{Data: "192.0.2.1", Proven: true, Until: now}, stepDrained},
-	} {
-		seen := []witness.Propagation{{Publisher: c.publisher, At: now, Leaving: []witness.LeavingData{c.leaving}}}
-		if got, _ := propagationStep(status.ServiceView{Publish: []string{"bind"}}, e, seen); !strings.Contains(got, c.want) {
-			t.Errorf("case %d: got %q, want %q", i, got, c.want)
-		}
+// A released node lacks the path of the progress, and the command still follows the drain.
+func TestDrainAtOlderNode(t *testing.T) {
+	replies := map[string]string{
+		"/api/v1/endpoints":              `{"items": [{"service": "a.example.org", "endpoint": "192.0.2.1"}]}`,
+		"/api/v1/services/a.example.org": `{"service": {"publish": ["bind"]}}`,
+		"/api/v1/propagation":            `{"items": [{"publisher": "bind", "leaving": [{"data": "192.0.2.1", "proven": true}]}]}`,
 	}
-}
-
-func TestKubernetesDrainStep(t *testing.T) {
-	e := status.EndpointView{Endpoint: netip.MustParseAddr("192.0.2.1")}
-	for i, c := range []struct {
-		kind, has, want string
-	}{
-		{"rfc2136", "192.0.2.2", ""},
-		{"kubernetes-service", "192.0.2.1", "removed from the answer; still in the status of the Service"},
-		{"kubernetes-service", "192.0.2.2", "DRAINED: removed from the status of the Service"},
-	} {
-		publishers := []status.PublisherStatus{{Publisher: "p", Type: c.kind, Zones: []status.PublishedZone{{Records: []rota.RRset{{Name: "web.", Data: []string{c.has}}}}}}}
-		if got, known := kubernetesDrainStep(status.ServiceView{Service: "web", Publish: []string{"p"}}, e, publishers); got != c.want || known != (got != "") {
-			t.Errorf("case %d: got %q, want %q", i, got, c.want)
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if reply, known := replies[r.URL.Path]; known {
+			_, _ = w.Write([]byte(reply))
+		} else {
+			api.Refuse(w, r, http.StatusNotFound, api.NoSuchPath)
 		}
+	}))
+	defer srv.Close()
+	c, err := client.New(client.Options{Addr: srv.URL, Getenv: func(string) string { return "" }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	drain, said := Drain{Client: c, Match: "192.0.2.1"}, ""
+	if err := drain.Wait(t.Context(), func(line string) { said += line }); err != nil || !strings.Contains(said, "DRAINED") {
+		t.Errorf("%q, %v", said, err)
+	}
+	if err := drain.Until(t.Context(), "/connections < 5"); err == nil || !strings.Contains(err.Error(), "too old") {
+		t.Errorf("with a condition: %v", err)
 	}
 }

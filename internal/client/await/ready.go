@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/progress"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/rota"
@@ -35,7 +36,7 @@ func Ready(ctx context.Context, cl *client.Client, match string, timeout time.Du
 		all := true
 		for _, e := range endpoints.Items {
 			who := e.Service + "/" + e.Endpoint.String()
-			if o := e.Override; o != nil && o.Action != rota.ActionForceUp {
+			if o := e.Override; progress.IsTakenOut(e) {
 				return exitcode.With(exitcode.Held, fmt.Errorf("%s still has the override %s by %s until %s: %s", who, o.Action, o.Author, view.ExpiryText(*o), o.Reason))
 			}
 			if _, ok := known[who]; !ok {
@@ -69,20 +70,16 @@ func Ready(ctx context.Context, cl *client.Client, match string, timeout time.Du
 // readyStep returns what an endpoint is waiting for, and whether it is ready. A verdict may be older than the last restart of the host, so the endpoint
 // must pass a probe later than known, the last successful probe when the command began. planOf returns the plan of a publisher for a service, or nil.
 func readyStep(e status.EndpointView, known time.Time, planOf func(publisher, service string) *api.Plan) (step string, done bool) {
-	switch probed := !e.Passed.IsZero() || e.Last != rota.Unknown; {
-	case e.Override != nil: // forced up
-	case e.Verdict != rota.Up:
-		return "not up yet: " + e.Why, false
-	case probed && e.Passed.IsZero():
+	probed := !e.Passed.IsZero() || e.Last != rota.Unknown
+	needsProbe := probed && e.Override == nil && e.Verdict == rota.Up
+	serving := progress.Serving(e)
+	switch {
+	case needsProbe && e.Passed.IsZero():
 		return "not up yet: the last probe failed", false
-	case probed && !e.Passed.After(known):
+	case needsProbe && !e.Passed.After(known):
 		return "waiting for the next probe", false
-	}
-	if !e.InAnswer {
-		if e.Step.StandsBy() {
-			return "READY, but not in the answer now: " + e.Why, true
-		}
-		return "not in the answer yet: " + e.Why, false
+	case !serving.Done || !e.InAnswer:
+		return serving.Text, serving.Done
 	}
 	idle := ""
 	for _, p := range e.Published {
@@ -106,7 +103,7 @@ func readyStep(e status.EndpointView, known time.Time, planOf func(publisher, se
 		}
 		return text, false
 	}
-	return "READY: " + e.Why + idle, true
+	return serving.Text + idle, true
 }
 
 // planHas reports whether the DNS had an endpoint when the plan was made.
@@ -117,9 +114,6 @@ func planHas(p *api.Plan, e status.EndpointView) bool {
 	return slices.ContainsFunc(p.Unchanged, has) || slices.ContainsFunc(p.Changes, func(c rota.Change) bool { return has(c.Old) })
 }
 
-// planEvery is the time between two requests for a plan. Each one reads the DNS, and providers limit requests.
-const planEvery = 10 * time.Second
-
 // planCache keeps plans for some time. A plan shows what is in the DNS. The node's own status does not, if another node leads or in a dry run.
 type planCache struct {
 	client *client.Client
@@ -127,7 +121,7 @@ type planCache struct {
 	plans  []api.Plan
 }
 
-// refresh requests new plans if planEvery has passed and it is unknown whether some endpoint is in the DNS.
+// refresh requests new plans if api.PlanEvery has passed and it is unknown whether some endpoint is in the DNS.
 func (p *planCache) refresh(ctx context.Context, endpoints []status.EndpointView) {
 	var publishers []string
 	for _, e := range endpoints {
@@ -146,7 +140,7 @@ func (p *planCache) refresh(ctx context.Context, endpoints []status.EndpointView
 			p.plans = append(p.plans, plans...)
 		}
 	}
-	p.next = time.Now().Add(planEvery)
+	p.next = time.Now().Add(api.PlanEvery)
 }
 
 // of returns a publisher's plan for the zone of a service, or nil if there is none yet.

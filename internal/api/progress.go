@@ -1,0 +1,232 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/rota-dns/rota/internal/api/auth"
+	"github.com/rota-dns/rota/internal/api/progress"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status"
+)
+
+// ProgressPath is where commands and the Terraform provider ask how far a change has come.
+const ProgressPath = "/api/v1/progress"
+
+type progressInput struct {
+	RawInput
+	Name     string `query:"name" required:"true" minLength:"1" maxLength:"300" doc:"Domain name of a service, which may have been deleted."`
+	Goal     string `query:"goal" default:"answered" enum:"stored,answered,drained,condition" doc:"stored: this node has all confirmed changes; answered: changed endpoints are up, and every DNS has the answer; drained: the endpoint has left all name servers and caches; condition: until holds for the endpoint."`
+	Endpoint string `query:"endpoint" maxLength:"300" doc:"Address or host name. Required for drained and condition; for answered, no other endpoint has to be up."`
+	After    uint64 `query:"after" doc:"For answered: the endpoints have to be up that requests have added or edited after the event with this index."`
+	Until    string `query:"until" maxLength:"1000" doc:"For condition: a number that a check reads, and its limit. The node probes once, so this needs an operator." example:"/connections < 5"`
+}
+
+// Progress says how far a change has come.
+type Progress struct {
+	progress.Step
+	Index     uint64        `json:"index" doc:"Index of the last event in the state."`
+	Exists    bool          `json:"exists" doc:"rota has a service with this name."`
+	TTL       uint32        `json:"ttl,omitempty" doc:"Of the service, in seconds."`
+	Answer    []string      `json:"answer,omitempty" doc:"For stored and answered: the addresses and aliases that rota wants clients to get."`
+	Endpoints []string      `json:"endpoints,omitempty" doc:"For stored and answered: the addresses and host names of all endpoints."`
+	CachedFor time.Duration `json:"cached_for_ns,omitempty" doc:"When answered is reached: how much longer resolvers may have records whose removal this node has watched."`
+}
+
+// progressReader gathers the facts for package progress. It remembers nothing about a caller, so each request of one
+// wait may reach another node.
+type progressReader struct {
+	*Diagnostics
+	definitions *definitions
+	proofIsOff  func(publisher string) bool // nil: never
+	readings    *planCache
+}
+
+func (s *Server) progressRoute(a huma.API, d *definitions) {
+	r := &progressReader{s.Diagnostics, d, s.o.ProofIsOff, newPlanCache(s.Diagnostics, s.o.Now)}
+	const summary = "How far a change of a service has come on its way to the clients; asks their DNS"
+	register(s, a, route{http.MethodGet, ProgressPath, "get-progress", auth.AccessKnown, summary, []int{403, 404, 503}}, r.get)
+}
+
+func (r *progressReader) get(ctx context.Context, in *progressInput) (*Progress, error) {
+	name, err := rota.ParseName(in.Name)
+	if err != nil {
+		return nil, problem(http.StatusUnprocessableEntity, "%v", err)
+	}
+	if err := auth.CallerOf(ctx).CheckName(name); err != nil {
+		return nil, err
+	}
+	if in.Until != "" && in.Goal != "condition" {
+		return nil, problem(http.StatusUnprocessableEntity, "until needs goal=condition")
+	}
+	in.Endpoint = state.EndpointKey(in.Endpoint)
+	ctx, cancel := context.WithTimeout(ctx, maxProbeTime) // silent servers must leave time for the reply
+	defer cancel()
+	if in.Goal == "stored" || in.Goal == "answered" {
+		return r.ofDefinition(ctx, name, in)
+	}
+	return r.ofEndpoint(ctx, name, in)
+}
+
+// ofDefinition asks the leader first: the state before a change would look as if nothing were left to do.
+func (r *progressReader) ofDefinition(ctx context.Context, name rota.Name, in *progressInput) (*Progress, error) {
+	if _, unconfirmed := r.definitions.read(ctx, in.writer.Header()); unconfirmed != nil {
+		return nil, retryLater(problem(http.StatusServiceUnavailable, "this node may lack the change, so ask again: %v", unconfirmed))
+	}
+	v := r.view()
+	svc := v.State.Service(name)
+	out := &Progress{Step: progress.Reached("stored"), Index: v.State.Index(), Exists: svc != nil}
+	if svc != nil {
+		out.TTL = svc.TTL
+		out.Answer = progress.Answer(v.State, svc)
+		for i := range svc.Endpoints {
+			out.Endpoints = append(out.Endpoints, svc.Endpoints[i].Key())
+		}
+	}
+	if in.Goal == "stored" {
+		return out, nil
+	}
+	out.Step = r.removed(ctx, v.State, name)
+	if !out.Done || svc == nil {
+		return out, nil
+	}
+	keys := progress.ChangedEndpoints(v.State, name, in.After)
+	if in.Endpoint != "" {
+		keys = keep(keys, func(key string) bool { return key == in.Endpoint })
+	}
+	out.Step = progress.Decided(v, svc, keys)
+	if out.Done {
+		out.Step = r.written(ctx, v, svc)
+	}
+	if out.Done {
+		out.Step, out.CachedFor = r.visible(ctx, v.State, svc)
+	}
+	return out, nil
+}
+
+// removed is done when the publishers have removed, and read back, the records that a service has left behind.
+func (r *progressReader) removed(ctx context.Context, st *state.State, name rota.Name) progress.Step {
+	for _, left := range st.Publishing().Leftovers() {
+		if left.Service() != name {
+			continue
+		}
+		reading := r.readings.of(ctx, left.Publisher)
+		step := reading.obstacle(name, auth.CallerOf(ctx).Names)
+		if reading.unknownZone(name) != nil {
+			step.Failed = false // the publisher forgets the records once it is sure that their zone does not exist
+		}
+		return step
+	}
+	return progress.Reached("no publisher has records left to remove")
+}
+
+// written is done when the DNS of each publisher was read with the wanted records. The name servers alone do not show
+// that: a provider may answer with its proxy, or with only a part of the records.
+func (r *progressReader) written(ctx context.Context, v *status.View, svc *rota.Service) progress.Step {
+	done := progress.Reached("all publishers have written the change")
+	view := v.Services(svc)[0]
+	if view.Blocked == "" { // the leader knows this without asking
+		return done
+	}
+	changed := max(view.Event, v.State.Catalog().Added().Named(svc.Name).VersionOf(""))
+	for _, publisher := range svc.Publish {
+		if publisher == rota.Embedded {
+			continue
+		}
+		reading := r.readings.of(ctx, publisher)
+		have, inStep := reading.recordsOf(svc.Name)
+		isComplete := len(progress.Missing(v.State, svc, publisher, have)) == 0
+		if reading.index < changed || !inStep || !isComplete {
+			return reading.obstacle(svc.Name, auth.CallerOf(ctx).Names)
+		}
+	}
+	return done
+}
+
+// visible asks the name servers of a service, except those that the configuration excludes with `proof: off`.
+func (r *progressReader) visible(ctx context.Context, st *state.State, svc *rota.Service) (_ progress.Step, cachedFor time.Duration) {
+	seen, err := r.askServers(ctx, svc.Name, "")
+	if err != nil && !errors.Is(err, ErrUnseen) {
+		return progress.Waiting("rota could not ask the name servers: %v", err), 0
+	}
+	for _, publisher := range svc.Publish {
+		if r.proofIsOff != nil && r.proofIsOff(publisher) {
+			continue
+		}
+		if step := progress.Visible(st, svc, publisher, seen); !step.Done {
+			return step, 0
+		}
+	}
+	return progress.Reached("every DNS has the change"), progress.CachedFor(seen)
+}
+
+// ofEndpoint needs no leader, because its caller has already seen the override in this node's state.
+func (r *progressReader) ofEndpoint(ctx context.Context, name rota.Name, in *progressInput) (*Progress, error) {
+	v := r.view()
+	svc := v.State.Service(name)
+	isMeant := func(e *rota.Endpoint) bool { return e.Key() == in.Endpoint || e.Address.String() == in.Endpoint }
+	if svc == nil || !slices.ContainsFunc(svc.Endpoints, func(e rota.Endpoint) bool { return isMeant(&e) }) {
+		return nil, problem(http.StatusNotFound, "%q is not an endpoint of %s", in.Endpoint, name.Short())
+	}
+	out := &Progress{Index: v.State.Index(), Exists: true, TTL: svc.TTL}
+	if in.Goal == "condition" {
+		var err error
+		out.Step, err = r.condition(ctx, svc, isMeant, in.Until)
+		return out, err
+	}
+	for _, e := range v.Endpoints(svc, isMeant) {
+		if out.Step = r.drained(ctx, v, svc, e); !out.Done {
+			break
+		}
+	}
+	return out, nil
+}
+
+func (r *progressReader) drained(ctx context.Context, v *status.View, svc *rota.Service, e status.EndpointView) progress.Step {
+	if e.InAnswer {
+		return progress.StillAnswered(e)
+	}
+	seen, err := r.askServers(ctx, svc.Name, e.RecordData())
+	facts := progress.DrainFacts{Publish: svc.Publish, Seen: seen, Publishers: v.Publishers}
+	if err != nil {
+		facts.Unwatched = err.Error()
+	}
+	return facts.Drained(e)
+}
+
+// condition probes now, because the last regular probe of a drained endpoint may be older than its last client.
+func (r *progressReader) condition(ctx context.Context, svc *rota.Service, isMeant func(*rota.Endpoint) bool, until string) (progress.Step, error) {
+	if !auth.AccessOperator.Allows(auth.CallerOf(ctx).Role) {
+		return progress.Step{}, problem(http.StatusForbidden, "until sends probes, so it needs the role operator")
+	}
+	condition, err := progress.ParseCondition(until)
+	if err != nil {
+		return progress.Step{}, problem(http.StatusUnprocessableEntity, "until: %v", err)
+	}
+	var targets []rota.Target
+	for i := range svc.Endpoints {
+		if e := &svc.Endpoints[i]; isMeant(e) {
+			targets = append(targets, condition.Targets(e)...)
+		}
+	}
+	if len(targets) == 0 {
+		return progress.Failure("no check reads %s: add it to `json` of an HTTP check, or to `rules` of a node_exporter check",
+			condition.Number), nil
+	}
+	probes, err := r.probeAll(ctx, targets)
+	if err != nil {
+		return progress.Step{}, err
+	}
+	for _, p := range probes {
+		if p.Status != rota.Up {
+			return progress.Waiting("%s", p.Reason), nil
+		}
+	}
+	return progress.Reached("the condition holds"), nil
+}

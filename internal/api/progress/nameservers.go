@@ -1,0 +1,85 @@
+package progress
+
+import (
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/witness"
+)
+
+// Missing returns the addresses and aliases that a publisher should have for a service, and that have lacks.
+func Missing(st *state.State, svc *rota.Service, publisher string, have []string) []string {
+	var wanted []string
+	for _, w := range st.WantsOf(svc, st.Catalog().SiteMap().OfPublisher(publisher)) {
+		if !w.Derived {
+			wanted = append(wanted, w.Set.Data...)
+		}
+	}
+	return without(wanted, have)
+}
+
+// Visible is done when all name servers of a publisher answer for a service as the state says.
+func Visible(st *state.State, svc *rota.Service, publisher string, seen []witness.Propagation) Step {
+	p := seenOf(seen, publisher)
+	if p == nil || !expectsState(st, svc, p) {
+		return Waiting("rota has not asked the name servers of publisher %s for the change yet", publisher)
+	}
+	if p.Everywhere {
+		return Reached("all name servers have the change")
+	}
+	var causes []string
+	for _, v := range p.Views {
+		if v.Trouble != "" {
+			causes = append(causes, v.Server+" does not answer")
+		} else if !v.Agrees && !v.Cut {
+			causes = append(causes, v.Server+" has other records")
+		}
+	}
+	causes = append(causes, p.Blind...)
+	for _, f := range p.Findings {
+		causes = append(causes, f.Text)
+	}
+	causes = append(slices.Compact(causes), "see `rota propagation`")
+	return Waiting("not all name servers of publisher %s have confirmed the change: %s",
+		publisher, humanize.Few(causes, "; "))
+}
+
+// expectsState reports whether the name servers were compared with this state. The witness follows the state with a
+// delay, in which it finds the old records correct.
+func expectsState(st *state.State, svc *rota.Service, p *witness.Propagation) bool {
+	var expected []string
+	for _, w := range p.Want {
+		if slices.Contains(answerTypes, w.Type) {
+			expected = append(expected, w.Data...)
+		}
+	}
+	outdated := without(expected, Answer(st, svc))
+	return len(outdated) == 0 && len(Missing(st, svc, p.Publisher, expected)) == 0
+}
+
+// CachedFor returns how much longer resolvers may have records that the name servers were seen to drop.
+func CachedFor(seen []witness.Propagation) (longest time.Duration) {
+	for _, p := range seen {
+		for _, l := range p.Leaving {
+			if l.Proven {
+				longest = max(longest, l.Until.Sub(p.At))
+			} else {
+				longest = max(longest, time.Duration(l.TTL)*time.Second)
+			}
+		}
+	}
+	return longest
+}
+
+// seenOf returns nil if the name servers of a publisher were not asked.
+func seenOf(seen []witness.Propagation, publisher string) *witness.Propagation {
+	for i := range seen {
+		if seen[i].Publisher == publisher {
+			return &seen[i]
+		}
+	}
+	return nil
+}

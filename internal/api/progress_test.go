@@ -1,0 +1,113 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/statustest"
+	"github.com/rota-dns/rota/internal/witness"
+)
+
+func callAsViewer(s *Server, method, target string) *httptest.ResponseRecorder {
+	r := httptest.NewRequest(method, target, nil)
+	r.Header.Set("Content-Type", "application/json")
+	r.Header.Set("Authorization", "Bearer "+viewerToken)
+	return call(s, r)
+}
+
+// A change is answered only if both the publisher and the name servers were seen with the answer of the current state.
+func TestProgressInTheDNS(t *testing.T) {
+	now := statustest.Addresses(statustest.API, "192.0.2.20", "192.0.2.21")
+	change := rota.Change{Old: statustest.Addresses(statustest.API, "192.0.2.9"), New: now}
+	written := Plan{Unchanged: []rota.RRset{now}}
+	for _, c := range []struct {
+		plan            Plan
+		expected        []string // by the witness
+		lags, isOff     bool
+		done, hasFailed bool
+		text            string
+	}{
+		{plan: written, expected: now.Data, done: true},
+		{plan: written, isOff: true, done: true},
+		{plan: written, expected: now.Data, lags: true, text: "ns2 has other records"},
+		{plan: written, expected: now.Data[:1], text: "has not asked"},
+		{plan: written, expected: append([]string{"192.0.2.9"}, now.Data...), text: "has not asked"},
+		{plan: Plan{Changes: []rota.Change{change}}, expected: now.Data, text: "does not have the change"},
+		{plan: Plan{Unchanged: []rota.RRset{change.Old}}, isOff: true, text: "does not have the change"},
+		{plan: Plan{Held: []rota.HeldChange{{Change: change, Why: "max_change"}}}, text: "max_change"},
+		{plan: Plan{Reasons: []PlanReason{{Code: "dry-run"}}}, hasFailed: true, text: "writes nothing"},
+	} {
+		o := optionsOf(statustest.WithPolicy(t, rota.Policy{}))
+		readings := 0
+		o.Plan = func(context.Context, string) ([]Plan, error) {
+			readings++
+			c.plan.Zone = "example.org."
+			return []Plan{c.plan}, nil
+		}
+		o.Publishers = func() []status.PublisherStatus { return []status.PublisherStatus{{Publisher: "cf"}} }
+		o.ProofIsOff = func(string) bool { return c.isOff }
+		o.Propagation = func(context.Context, rota.Name, string) ([]witness.Propagation, error) {
+			return []witness.Propagation{{
+				Publisher: "cf", Everywhere: !c.lags, Want: []witness.Wanted{{Type: rota.TypeA, Data: c.expected}},
+				Views: []witness.ServerView{{Server: "ns2", Agrees: !c.lags}},
+			}}, nil
+		}
+		s := server(t, o)
+		for range 3 {
+			got := decode[Progress](t, callAsViewer(s, "GET", ProgressPath+"?name="+statustest.API))
+			if got.Done != c.done || got.Failed != c.hasFailed || !strings.Contains(got.Text, c.text) || readings != 1 {
+				t.Fatalf("%+v: got %+v after %d readings of the DNS", c, got.Step, readings)
+			}
+		}
+	}
+}
+
+func TestProgressWhileARemovedEndpointServes(t *testing.T) {
+	x := statustest.Newest(t)
+	x.Edit(time.Minute, func(svc *rota.Service, _ *rota.Spec) {
+		svc.Endpoints = statustest.Service(statustest.API, "192.0.2.99").Endpoints
+	})
+	got := decode[Progress](t, callAsViewer(server(t, optionsOf(x)), "GET", ProgressPath+"?name="+statustest.API))
+	if got.Done || !strings.Contains(got.Text, "still answers with the removed") {
+		t.Errorf("%+v", got)
+	}
+}
+
+// A node that lacks a new service must not say that nothing is left to do.
+func TestProgressWithoutLeader(t *testing.T) {
+	o := optionsOf(statustest.Newest(t))
+	o.AwaitConfirmed = func(context.Context) error { return errors.New("no leader") }
+	if w := callAsViewer(server(t, o), "GET", ProgressPath+"?name=new.example.org"); w.Code != 503 {
+		t.Errorf("%d %s", w.Code, w.Body)
+	}
+}
+
+func TestViewerOnlyPlans(t *testing.T) {
+	o := optionsOf(statustest.Newest(t))
+	o.ChangeService = func(_ context.Context, q state.ServiceRequest) (state.ServiceResult, error) {
+		if !q.DryRun {
+			t.Error("a viewer has changed a service")
+		}
+		return state.ServiceResult{}, nil
+	}
+	s := server(t, o)
+	for rest, want := range map[string]int{
+		"?dry_run=true": 200, "/endpoints/192.0.2.1?dry_run=true": 200,
+		"": 403, "?dry_run=false": 403, "?dry_run=false&dry_run=true": 403,
+	} {
+		if w := callAsViewer(s, "PUT", DefinitionsPath+"/new.example.org"+rest); w.Code != want {
+			t.Errorf("%q: %d %s", rest, w.Code, w.Body)
+		}
+	}
+	probe := ProgressPath + "?goal=condition&endpoint=192.0.2.20&until=cpu%3C5%25&name=" + statustest.API
+	if w := callAsViewer(s, "GET", probe); w.Code != 403 {
+		t.Errorf("a condition: %d %s", w.Code, w.Body)
+	}
+}
