@@ -36,6 +36,7 @@ func TestTokenLimitedToNames(t *testing.T) {
 		"POST what-if":  `{"override":{"match":"{name}","action":"force-up"}}`,
 		"POST failover": `{"match":"{name}","reason":"x"}`, "DELETE failover": "?match={name}", "POST failback": `{"services":["api.example.org","{name}"]}`,
 	}
+	inputs["GET progress"] = "?name={name}"
 	for pattern, access := range s.access {
 		input := inputs[strings.Replace(pattern, "/api/v1/", "", 1)]
 		for name, foreign := range map[string]bool{

@@ -140,6 +140,7 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 	if own := n.own.Load(); own != nil && own.net != nil {
 		o.Operator = own.members
 	}
+	o.ProofIsOff = func(publisher string) bool { return publisherNamed(n.current.config(), publisher).Proof.Off }
 	o.SiteCountries = func() map[string]rota.Area { return n.current.config().SiteCountries }
 	if hasLocalDecider(n.current.config()) {
 		o.DecidesHere, o.Append = n.mayDecideAlone, n.orderAndApply
