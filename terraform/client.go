@@ -27,15 +27,17 @@ type client struct {
 	base          *url.URL
 	token, reason string
 	timeout       time.Duration // of all tries
+	waitTimeout   time.Duration // of the attribute wait, for each resource
 	http          *http.Client
 }
 
-// request is about one service.
+// request is a call of the API.
 type request struct {
-	method, name string
-	query        url.Values
-	header       http.Header
-	body         []byte
+	method string
+	path   string // below /api/v1, escaped
+	query  url.Values
+	header http.Header
+	body   []byte
 
 	tries int // so far
 }
@@ -91,7 +93,7 @@ func isLasting(err error) bool {
 }
 
 func (c *client) try(ctx context.Context, q *request, out any) (http.Header, error) {
-	u := c.base.JoinPath("api/v1/config/services", url.PathEscape(q.name))
+	u := c.base.JoinPath("api/v1", q.path)
 	u.RawQuery = q.query.Encode()
 	req, err := http.NewRequestWithContext(ctx, q.method, u.String(), bytes.NewReader(q.body))
 	if err != nil {

@@ -69,13 +69,13 @@ func TestAnswers(t *testing.T) {
 			c.http.Transport = &x.answers
 			switch strings.Fields(x.what)[0] {
 			case "read":
-				got = fmt.Sprint(c.read(t.Context(), "www"))
+				got = fmt.Sprint(c.read(t.Context(), subject{service: "www"}))
 			case "create":
-				got = fmt.Sprint(c.write(t.Context(), definition{name: "www"}, ""))
+				got = fmt.Sprint(c.write(t.Context(), definition{subject: subject{service: "www"}}, ""))
 			case "change":
-				got = fmt.Sprint(c.write(t.Context(), definition{name: "www"}, "7"))
+				got = fmt.Sprint(c.write(t.Context(), definition{subject: subject{service: "www"}}, "7"))
 			case "delete":
-				got = fmt.Sprint(c.delete(t.Context(), "www"))
+				got = fmt.Sprint(c.delete(t.Context(), subject{service: "www"}))
 			}
 			if !strings.Contains(got, x.want) {
 				t.Errorf("%s: got %s, want %s", x.what, got, x.want)
@@ -90,28 +90,66 @@ func TestOwnAuthorityAndPath(t *testing.T) {
 	}))
 	defer server.Close()
 	caFile := filepath.Join(t.TempDir(), "ca.crt")
-	if err := os.WriteFile(caFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600); err != nil {
+	authority := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	if err := os.WriteFile(caFile, authority, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	out, err := clientFor(t, server.URL+"/rota/", caFile).dryRun(t.Context(), definition{name: "a/b"})
+	out, err := clientFor(t, server.URL+"/rota/", caFile).dryRun(t.Context(), definition{subject: subject{service: "a/b"}})
 	if want := "/rota/api/v1/config/services/a%2Fb Bearer secret"; out.Result != want {
 		t.Errorf("got %q, %v; want %s", out.Result, err, want)
 	}
-	if _, err := clientFor(t, server.URL, "").dryRun(t.Context(), definition{name: "a"}); !isLasting(err) {
+	if _, err := clientFor(t, server.URL, "").dryRun(t.Context(), definition{subject: subject{service: "a"}}); !isLasting(err) {
 		t.Error("an unknown authority: ", err)
+	}
+	env := map[string]string{"ROTA_ADDR": server.URL, "ROTA_TOKEN": "secret", "ROTA_CA": "go.mod"}
+	c, err := settings{CAPEM: types.StringValue(string(authority))}.client(func(name string) string { return env[name] })
+	if err == nil {
+		_, err = c.dryRun(t.Context(), definition{})
+	}
+	if err != nil {
+		t.Error("an authority as text: ", err)
 	}
 }
 
 func TestWrongSettings(t *testing.T) {
 	address, word := types.StringValue("https://rota.invalid"), types.StringValue("word")
 	for want, s := range map[string]settings{
-		"set address": {Address: word, Token: word},
-		"set token":   {Address: address},
-		"timeout":     {Address: address, Token: word, Timeout: word},
-		"ca_file":     {Address: address, Token: word, CAFile: types.StringValue("go.mod")},
+		"set address":  {Address: word, Token: word},
+		"set token":    {Address: address},
+		"timeout":      {Address: address, Token: word, Timeout: word},
+		"wait_timeout": {Address: address, Token: word, WaitTimeout: word},
+		"ca_pem":       {Address: address, Token: word, CAPEM: word},
+		"set either":   {Address: address, Token: word, CAPEM: word, CAFile: word},
+		"ca_file":      {Address: address, Token: word, CAFile: types.StringValue("go.mod")},
 	} {
 		if _, err := s.client(func(string) string { return "" }); err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+}
+
+func TestTokenFile(t *testing.T) {
+	env := map[string]string{"ROTA_TOKEN_FILE": filepath.Join(t.TempDir(), "token")}
+	for content, want := range map[string]string{
+		"secret": "secret", "\ufeffsecret\r\n": "secret", "\n": "", "one\ntwo\n": "", "\xff\xfes\x00e\x00": "",
+	} {
+		if err := os.WriteFile(env["ROTA_TOKEN_FILE"], []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		got, err := settings{}.token(func(name string) string { return env[name] })
+		if got != want || (err != nil) != (want == "") {
+			t.Errorf("%q: got %q, %v", content, got, err)
+		}
+	}
+}
+
+func TestExposesToken(t *testing.T) {
+	for address, want := range map[string]bool{
+		"http://127.0.0.1:8080": false, "http://[::1]": false, "http://localhost": false, "https://rota.invalid": false,
+		"http://192.0.2.1:8080": true, "HTTP://rota.invalid": true, "http://localhost.invalid": true,
+	} {
+		if exposesToken(clientFor(t, address, "").base) != want {
+			t.Errorf("%s: want %v", address, want)
 		}
 	}
 }

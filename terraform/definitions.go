@@ -10,10 +10,32 @@ import (
 	"strings"
 )
 
-// definition is a service as a resource describes it.
+// subject names a service, or one of its endpoints.
+type subject struct{ service, endpoint string }
+
+func (s subject) String() string {
+	if s.endpoint == "" {
+		return "service " + s.service
+	}
+	return "endpoint " + s.id()
+}
+
+// id is the name for an import.
+func (s subject) id() string { return strings.TrimSuffix(s.service+"/"+s.endpoint, "/") }
+
+func (s subject) path() string {
+	path := "config/services/" + url.PathEscape(s.service)
+	if s.endpoint != "" {
+		path += "/endpoints/" + url.PathEscape(s.endpoint)
+	}
+	return path
+}
+
+// definition is a service or an endpoint as a resource describes it.
 type definition struct {
-	name     string
+	subject
 	takeOver bool
+	wait     string
 	keys     map[string]any
 }
 
@@ -25,25 +47,31 @@ type reply struct {
 }
 
 var (
-	errGone    = errors.New("rota's API has no such service")
-	errExists  = errors.New("rota has this service already: import it, with its name as the id")
-	errChanged = errors.New("somebody has changed or deleted the service since the plan was made: make a new plan")
+	errGone           = errors.New("rota's API has no such service or endpoint")
+	errExists         = errors.New("rota has this service already: import it, with its name as the id")
+	errEndpointExists = errors.New("rota has this endpoint already: import it, with SERVICE/ADDRESS as the id")
+	errChanged        = errors.New("somebody has changed or deleted it since the plan was made: make a new plan")
 )
 
-// read returns the keys of a service, with *** in place of secrets.
-func (c *client) read(ctx context.Context, name string) (keys map[string]any, etag string, err error) {
-	header, err := c.send(ctx, &request{method: http.MethodGet, name: name}, &keys)
+// isNotAdded tells rota's own 404 from that of a wrong address.
+func isNotAdded(err error) bool {
+	return hasStatus(err, http.StatusNotFound) && strings.Contains(err.Error(), "not added by the API")
+}
+
+// read returns the keys of a definition, with *** in place of secrets.
+func (c *client) read(ctx context.Context, s subject) (keys map[string]any, etag string, err error) {
+	header, err := c.send(ctx, &request{method: http.MethodGet, path: s.path()}, &keys)
 	switch etag = header.Get("ETag"); {
-	case hasStatus(err, http.StatusNotFound) && strings.Contains(err.Error(), "not added by the API"): // a wrong address gets 404, too
+	case isNotAdded(err):
 		err = errGone
 	case err == nil && etag == "":
-		err = fmt.Errorf("the answer for %q has no ETag: check the name, the address and the proxy", name)
+		err = fmt.Errorf("the answer for %q has no ETag: check the name, the address and the proxy", s.id())
 	}
 	return keys, etag, err
 }
 
 func (c *client) putRequest(d definition) *request {
-	q := &request{method: http.MethodPut, name: d.name, query: url.Values{"reason": {c.reason}}, header: http.Header{}}
+	q := &request{method: http.MethodPut, path: d.path(), query: url.Values{"reason": {c.reason}}, header: http.Header{}}
 	q.body, _ = json.Marshal(d.keys) // it has only results of toJSON
 	if d.takeOver {
 		q.query.Set("take_over", "true")
@@ -59,7 +87,7 @@ func (c *client) dryRun(ctx context.Context, d definition) (out reply, err error
 	return out, err
 }
 
-// write replaces the version with an ETag, or with "" creates the service. It returns the new ETag.
+// write replaces the version with an ETag, or with "" creates the definition. It returns the new ETag.
 func (c *client) write(ctx context.Context, d definition, etag string) (string, error) {
 	q, conflict := c.putRequest(d), errChanged
 	if etag != "" {
@@ -67,6 +95,9 @@ func (c *client) write(ctx context.Context, d definition, etag string) (string, 
 	} else {
 		q.header.Set("If-None-Match", "*")
 		conflict = errExists
+		if d.endpoint != "" {
+			conflict = errEndpointExists
+		}
 	}
 	var out reply
 	_, err := c.send(ctx, q, &out)
@@ -87,10 +118,13 @@ func (c *client) write(ctx context.Context, d definition, etag string) (string, 
 	return out.ETag, err
 }
 
-func (c *client) delete(ctx context.Context, name string) error {
-	_, err := c.send(ctx, &request{method: http.MethodDelete, name: name, query: url.Values{"reason": {c.reason}}}, new(reply))
+func (c *client) delete(ctx context.Context, s subject) error {
+	_, err := c.send(ctx, &request{method: http.MethodDelete, path: s.path(), query: url.Values{"reason": {c.reason}}}, new(reply))
+	if isNotAdded(err) { // an endpoint has gone with its service
+		return nil
+	}
 	if hasStatus(err, http.StatusConflict) { // a second try gets this if the name has moved to the file
-		if _, _, now := c.read(ctx, name); errors.Is(now, errGone) {
+		if _, _, now := c.read(ctx, s); errors.Is(now, errGone) {
 			return nil
 		}
 	}

@@ -2,7 +2,7 @@
 
 package main
 
-var serviceKeys = []serviceKey{
+var serviceKeys = []configKey{
 	{"accept_risks", false, "Conditions of a failover whose risks you have chosen, so that rota does not count them. Replaces the list in defaults."},
 	{"check", false, "One check: a name, or a URL with {} for the address."},
 	{"checks", false, "Checks, in order."},
@@ -23,4 +23,17 @@ var serviceKeys = []serviceKey{
 	{"timeout", false, "Of one probe, from the first packet to the last byte. Default: 3s, or the interval when that is less."},
 	{"ttl", false, "Of the records, in seconds or as a duration. Default: 30s."},
 	{"zone", false, "Zone that holds the name. Default: found."},
+}
+
+var endpointKeys = []configKey{
+	{"address", false, "The address, or a host name whose addresses are looked up. With a zone id it is probed and never published."},
+	{"agent", false, "Name of the token by which the endpoint reports its own state, with a check of type agent."},
+	{"alias", false, "Instead of address: a host name, such as that of a CDN. Its addresses are probed, and clients get a CNAME to it; at the apex of a zone, those that are up."},
+	{"check", false, "One check, instead of the service's."},
+	{"checks", false, "Checks, instead of the service's."},
+	{"labels", false, "For matching."},
+	{"monitor", false, "An address or a host name that is probed instead of the endpoint."},
+	{"priority", false, "Lower is preferred. Default: 1."},
+	{"site", false, "Its site, such as a data centre."},
+	{"weight", false, "Share of the answers within its priority. Default: 1."},
 }

@@ -1,4 +1,4 @@
-// Command terraform-provider-rota is the provider for Terraform and OpenTofu. It manages services by rota's API, and leaves all rules about them to rota.
+// Command terraform-provider-rota is the provider for Terraform and OpenTofu. It manages services and endpoints by rota's API, and leaves all rules about them to rota.
 // It is a module of its own, so that rota does not depend on the plugin framework. See DESIGN.md.
 package main
 
@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/providerserver"
 )
 
-//go:generate go run ./generate ../config/rota.schema.json keys.go
+//go:generate go run ./generate ../config/rota.schema.json keys.go docs/resources
 
 // source is the provider's name in required_providers. Its host is no registry, so nobody else can publish a provider under this name.
 const source = "rota.invalid/rota-dns/rota"

@@ -102,8 +102,37 @@ resource "rota_service" "late" {
 	l.apply(text, `- "127.0.0.4"`, "1 changed")
 
 	l.tofu("state rm rota_service.typed", 0)
-	// Terraform tells a null with a type from one without, and an import cannot know the type.
-	l.apply(strings.Replace(text, "= var.unset", "= null", 1)+"import {\nto = rota_service.typed\nid = \"typed.lb.example.org\"\n}\n", "1 imported, 0 added, 0 changed, 0 destroyed")
+	// An import cannot know the form of the values, so the first apply writes that into the state.
+	l.apply(text+"import {\nto = rota_service.typed\nid = \"typed.lb.example.org\"\n}\n", "1 imported, 0 added, 1 changed, 0 destroyed")
+}
+
+// After an import, a resource has the form of its configuration, although rota stores equal values in another form.
+func TestTerraformFormAfterImport(t *testing.T) {
+	testhelp.Full(t)
+	t.Parallel()
+	l := newTofuLab(t)
+	l.initialize()
+	const text = `
+resource "terraform_data" "machine" {
+  input            = "127.0.0.2"
+  triggers_replace = "first image"
+}
+resource "rota_service" "shop" {
+  name      = "shop.lb.example.org"
+  endpoints = toset([{ address = terraform_data.machine.output }])
+  labels    = tomap({ host = terraform_data.machine.output })
+}
+`
+	importAgain := func() {
+		l.tofu("state rm rota_service.shop", 0)
+		l.tofu("import rota_service.shop "+tofuShop, 0)
+	}
+	l.apply(text, "2 added")
+	importAgain()
+	replaced := strings.Replace(text, "first", "second", 1) // the address is unknown in the plan, and then the same
+	l.apply(replaced, "1 added, 1 changed, 1 destroyed")
+	importAgain()
+	l.apply(replaced+`output "all" { value = join(" ", rota_service.shop.endpoints[*].address) }`, `all = "127.0.0.2"`)
 }
 
 // While 200 services are created, changed and destroyed, the leader dies each time, and every 20th reply is lost.

@@ -30,15 +30,28 @@ type tofuLab struct {
 	files        map[*node]string // without services
 
 	loseReply atomic.Pointer[func() bool] // is asked after each successful change
+	onLine    func(string)                // gets each line of OpenTofu's output at once; may be nil
 }
 
-func newTofuLab(t *testing.T) *tofuLab {
-	const token = "terraform-0123456789abcdef"
-	l := &tofuLab{cluster: &cluster{testNetwork: &testNetwork{t: t}}, dir: t.TempDir(), program: peers.OpenTofu(t), files: map[*node]string{}}
+const tofuToken = "terraform-0123456789abcdef"
+
+// newTofuDirectory builds the provider, and prepares OpenTofu for a cluster. The caller adds ROTA_ADDR.
+func newTofuDirectory(t *testing.T, c *cluster) *tofuLab {
+	l := &tofuLab{cluster: c, dir: t.TempDir(), program: peers.OpenTofu(t), files: map[*node]string{}}
 	plugins := filepath.Join(l.dir, "plugins")
 	if out, err := exec.Command("../../scripts/provider", plugins).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+	l.save("tofurc", fmt.Sprintf("provider_installation {\n  filesystem_mirror { path = %q }\n}\n", plugins)) // without `direct`, tofu asks no registry
+	l.env = []string{
+		"HOME=" + l.dir, "PATH=" + os.Getenv("PATH"), "ROTA_TOKEN=" + tofuToken,
+		"TF_CLI_CONFIG_FILE=" + filepath.Join(l.dir, "tofurc"), "TF_CLI_ARGS=-no-color", "TF_INPUT=0",
+	}
+	return l
+}
+
+func newTofuLab(t *testing.T) *tofuLab {
+	l := newTofuDirectory(t, &cluster{testNetwork: &testNetwork{t: t}})
 	free := func() string { return fmt.Sprint("127.0.0.1:", peers.FreePort(t)) }
 	apis := []string{free(), free(), free()}
 	for i, api := range apis {
@@ -48,15 +61,14 @@ api: {listen: %q, tokens: [{name: terraform, role: operator, token: %s, names: "
 cluster: {election: raft, listen: %q}
 dns: {listen: "DNS", zones: {lb.example.org: {ns: [ns.example.net], delegated: false}}}
 discover: [{type: api, networks: 127.0.0.0/8}]
-`, i, api, token, free())
+`, i, api, tofuToken, free())
 		n := newNode(t, text)
 		n.name, l.files[n], l.nodes = fmt.Sprint("n", i), text, append(l.nodes, n)
 	}
 	l.bootstrap()
 	l.join(l.nodes[1])
 	l.join(l.nodes[2])
-	l.save("tofurc", fmt.Sprintf("provider_installation {\n  filesystem_mirror { path = %q }\n}\n", plugins)) // without `direct`, tofu asks no registry
-	l.env = []string{"HOME=" + l.dir, "TF_CLI_CONFIG_FILE=" + filepath.Join(l.dir, "tofurc"), "TF_CLI_ARGS=-no-color", "TF_INPUT=0", "ROTA_ADDR=" + l.startProxy(apis), "ROTA_TOKEN=" + token}
+	l.env = append(l.env, "ROTA_ADDR="+l.startProxy(apis))
 	return l
 }
 
@@ -110,15 +122,41 @@ func (l *tofuLab) tofu(command string, code int, want ...string) {
 	l.t.Helper()
 	c := exec.CommandContext(l.t.Context(), l.program, strings.Fields(command)...)
 	c.Dir, c.Env = l.dir, l.env
-	out, err := c.CombinedOutput()
+	out := &lineWriter{onLine: l.onLine}
+	c.Stdout, c.Stderr = out, out
+	var err error
+	run := func() { err = c.Run() }
+	if l.client != nil {
+		l.client.within(run)
+	} else {
+		run()
+	}
 	if c.ProcessState.ExitCode() != code {
-		l.t.Fatalf("tofu %s: %v, want exit code %d\n%s", command, err, code, out)
+		l.t.Fatalf("tofu %s: %v, want exit code %d\n%s", command, err, code, out.text)
 	}
 	for _, w := range want {
-		if !strings.Contains(strings.Join(strings.Fields(string(out)), " "), w) {
-			l.t.Fatalf("tofu %s does not say %q:\n%s", command, w, out)
+		if !strings.Contains(strings.Join(strings.Fields(out.text), " "), w) {
+			l.t.Fatalf("tofu %s does not say %q:\n%s", command, w, out.text)
 		}
 	}
+}
+
+// lineWriter collects an output, and reports each line as soon as that is complete.
+type lineWriter struct {
+	text     string
+	reported int // bytes
+	onLine   func(string)
+}
+
+func (w *lineWriter) Write(b []byte) (int, error) {
+	w.text += string(b)
+	for line := range strings.Lines(w.text[w.reported:]) {
+		if w.onLine != nil && strings.HasSuffix(line, "\n") {
+			w.onLine(line)
+			w.reported += len(line)
+		}
+	}
+	return len(b), nil
 }
 
 // apply applies resources. The next plan must be empty.
