@@ -16,7 +16,7 @@ jobs:
   test:
     uses: ./.github/workflows/nightly.yml
 
-  # The job that runs the build tools has no right to publish. It has only the key of the APT repository.
+  # The job that runs the build tools has no right to publish. It has only the signing key.
   build:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
@@ -29,8 +29,8 @@ jobs:
           persist-credentials: false
       - name: Let root use git in a clone of another user
         run: git config --global --add safe.directory '*'
-      - run: apt-get update && apt-get install -y --no-install-recommends dpkg-dev gnupg mkdocs mkdocs-material
-      - name: Import the key of the APT repository
+      - run: apt-get update && apt-get install -y --no-install-recommends dpkg-dev gnupg mkdocs mkdocs-material zip
+      - name: Import the key that signs the APT repository and the provider
         env:
           KEY: ${{ secrets.SIGN_KEY }}
         run: |
@@ -73,7 +73,7 @@ jobs:
         run: |
           mapfile -t files < <(awk '{ print $2 }' SHA256SUMS)
           gh release create "$VERSION" --verify-tag --prerelease="$PRERELEASE" \
-            --notes "[Changes]($GITHUB_SERVER_URL/$GH_REPO/blob/$VERSION/CHANGELOG.md)" SHA256SUMS "${files[@]}"
+            --notes "[Changes]($GITHUB_SERVER_URL/$GH_REPO/blob/$VERSION/CHANGELOG.md)" SHA256SUMS "${files[@]}" registry/*
 
   site:
     needs: publish
