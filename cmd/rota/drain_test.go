@@ -77,3 +77,37 @@ services:
 		t.Errorf("%s\n%s", byJSON.String(), byMetric.String())
 	}
 }
+
+// A host that is switched off in one service can still be deployed for its other services.
+func TestDeployBesideASwitchedOffEndpoint(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	runNodeOf(t, `node: {name: a, data_dir: %q}
+api: {listen: ""}
+dns: {listen: "127.0.0.1:0", zones: {example.test: {ns: [ns.example.net]}}}
+services:
+  old.example.test: {endpoints: [{address: 127.0.0.1, state: maintenance}, 127.0.0.2]}
+  www.example.test: {endpoints: [127.0.0.1, 127.0.0.2]}
+`, dir)
+	testhelp.Until(t, "the name is answered", func() bool { _, everywhere := seenBy(t, dir, url.Values{}); return everywhere })
+	const key = "`state: maintenance`"
+	for _, c := range []struct {
+		command string
+		code    int
+		want    string
+	}{
+		{"drain 127.0.0.1 --reason deploy", 0, "www.example.test answers 127.0.0.2"},
+		{"ready 127.0.0.1 --wait", 0, "www.example.test/127.0.0.1: READY"},
+		{"ready 127.0.0.1 --wait", 0, "www.example.test/127.0.0.1: READY"},
+		{"ready 127.0.0.1", 0, key},
+		{"ready old.example.test/127.0.0.1", exitcode.Held, key},
+		{"force up old.example.test/127.0.0.1 --reason outage", 0, key},
+		{"ready old.example.test/127.0.0.1 --wait", exitcode.Held, "STILL OUT"},
+	} {
+		var out testhelp.Buffer
+		code := commanded(t.Context(), dir, &out, strings.Fields(c.command)...)
+		if code != c.code || !strings.Contains(out.String(), c.want) {
+			t.Errorf("%s: exit %d, want %d and %q:\n%s", c.command, code, c.code, c.want, out.String())
+		}
+	}
+}

@@ -122,6 +122,7 @@ func (s *Writer) setOverrides(ctx context.Context, v *status.View, e state.Event
 	}
 	reply := func(after *status.View, event uint64) *OverrideReply {
 		standing := slices.DeleteFunc(standingOverrides(after.State, after.Now, ids, ""), func(o rota.Override) bool { return o.Author == author && o.Action == action })
+		standing = append(standing, configuredOverrides(after.State, ids)...)
 		out := &OverrideReply{Event: event, Set: overrides, Replaced: replacedOverrides(v.State, v.Now, e), Standing: standing, Answers: servicesOf(after, ids)}
 		if action != rota.ActionForceUp {
 			out.StillAnswered = stillServing(after.State, ids)
@@ -345,7 +346,13 @@ func (s *Writer) LiftOverride(ctx context.Context, in LiftRequest) (*OverrideRep
 	}
 	if len(ids) == 0 {
 		others := standingOverrides(v.State, v.Now, overridden, author)
-		return nil, nothingToLift(in.Match, author, others, firstConfigured(v.State, matched))
+		configured := configuredOverrides(v.State, matched)
+		allAreSwitchedOff := len(configured) > 0 && len(configured) == len(matched)
+		if allAreSwitchedOff && len(others) == 0 {
+			return nil, problem(http.StatusConflict, "held: %s has `state: %s`, which no command ends; %s",
+				configured[0].Endpoint, configured[0].Action, rota.EndConfiguredAdvice)
+		}
+		return nil, nothingToLift(in.Match, author, others)
 	}
 	if e.Lift == nil {
 		e.Lift = ids
@@ -373,22 +380,18 @@ func (s *Writer) liftWaitingOverrides(ctx context.Context, e state.Event, here b
 	_, _ = s.append(ctx, e)
 }
 
-// firstConfigured returns the override of the first endpoint that its key `state` takes out, or nil.
-func firstConfigured(st *state.State, ids []rota.EndpointID) *rota.Override {
+// configuredOverrides returns the overrides that stand for the key `state` of these endpoints.
+func configuredOverrides(st *state.State, ids []rota.EndpointID) (out []rota.Override) {
 	for _, id := range ids {
 		if o := st.Override(id); o.IsConfigured() {
-			return o
+			out = append(out, *o)
 		}
 	}
-	return nil
+	return out
 }
 
 // nothingToLift is the reply to an author who has no override. others are those of other authors.
-func nothingToLift(match, author string, others []rota.Override, configured *rota.Override) error {
-	if len(others) == 0 && configured != nil {
-		return problem(http.StatusConflict, "held: %s has `state: %s`, which no command ends; %s",
-			configured.Endpoint, configured.Action, rota.EndConfiguredAdvice)
-	}
+func nothingToLift(match, author string, others []rota.Override) error {
 	if len(others) == 0 {
 		return problem(http.StatusNotFound, "%q has no override; `rota get overrides` lists them", match)
 	}
@@ -415,6 +418,7 @@ func (s *Writer) lift(ctx context.Context, v *status.View, e state.Event, ids []
 		return nil, appendProblem(err)
 	}
 	out := &OverrideReply{Event: e.Index, Local: local, Lifted: ids, Standing: standingOverrides(after.State, after.Now, ids, ""), Answers: servicesOf(after, ids)}
+	out.Standing = append(out.Standing, configuredOverrides(after.State, ids)...)
 	for _, id := range ids {
 		for _, o := range v.State.OverrideRules().Lifts(id, whose) {
 			out.Ended = append(out.Ended, *o)

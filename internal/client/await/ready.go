@@ -32,6 +32,7 @@ func Ready(ctx context.Context, cl *client.Client, match string, timeout time.Du
 		if len(endpoints.Items) == 0 {
 			return fmt.Errorf("%s is no longer an endpoint", match)
 		}
+		endpoints.Items = withoutSwitchedOff(endpoints.Items)
 		plans.refresh(ctx, endpoints.Items)
 		all := true
 		for _, e := range endpoints.Items {
@@ -65,6 +66,16 @@ func Ready(ctx context.Context, cl *client.Client, match string, timeout time.Du
 		return fmt.Errorf("not ready within %v; `rota explain %s` says why", timeout, text.ShellWord(late))
 	}
 	return err
+}
+
+// withoutSwitchedOff leaves out the endpoints that have the key `state`, unless no other endpoint would be left.
+// Otherwise one retired endpoint would fail every deploy of its host or site.
+func withoutSwitchedOff(all []status.EndpointView) []status.EndpointView {
+	inUse := slices.DeleteFunc(slices.Clone(all), func(e status.EndpointView) bool { return e.Override.IsConfigured() })
+	if len(inUse) == 0 {
+		return all
+	}
+	return inUse
 }
 
 // readyStep returns what an endpoint is waiting for, and whether it is ready. A verdict may be older than the last restart of the host, so the endpoint
