@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/witness"
@@ -62,23 +63,38 @@ func (f DrainFacts) Drained(e status.EndpointView) Step {
 
 // withoutNameServers can only be done for a service that is in the status of a Kubernetes Service, and in no DNS.
 func (f DrainFacts) withoutNameServers(e status.EndpointView) Step {
-	unknown := Waiting("removed from the answer; %s", f.Unwatched)
-	step := unknown
+	step := Waiting("removed from the answer; %s", f.Unwatched)
+	var statuses []status.PublisherStatus
 	for _, p := range f.Publishers {
-		if !slices.Contains(f.Publish, p.Publisher) {
-			continue
+		if p.Type == "kubernetes-service" && slices.Contains(f.Publish, p.Publisher) {
+			statuses = append(statuses, p)
 		}
-		if p.Type != "kubernetes-service" {
-			return unknown
+	}
+	if len(statuses) < len(f.Publish) {
+		return step
+	}
+	for _, p := range statuses {
+		if step = leftStatus(p, e); !step.Done {
+			break
 		}
-		for _, z := range p.Zones {
-			for _, r := range z.Records {
-				if r.Name.Short() == e.Service && slices.Contains(r.Data, e.Endpoint.String()) {
-					return Waiting("removed from the answer; still in the status of the Service")
-				}
-			}
+	}
+	return step
+}
+
+// leftStatus is done when a publisher has read the statuses of its Services, and has not found the endpoint.
+func leftStatus(p status.PublisherStatus, e status.EndpointView) Step {
+	hasEndpoint := func(r rota.RRset) bool {
+		return r.Name.Short() == e.Service && slices.Contains(r.Data, e.Endpoint.String())
+	}
+	step := Waiting("removed from the answer; this node has not read the status of the Service, which only the leader does")
+	for _, z := range p.Zones {
+		switch {
+		case z.State == "standby": // its records may be from an earlier term
+		case slices.ContainsFunc(z.Records, hasEndpoint):
+			return Waiting("removed from the answer; still in the status of the Service")
+		case z.State == "in-step" || len(z.Records) > 0:
+			step = Reached(drained + ": removed from the status of the Service")
 		}
-		step = Reached(drained + ": removed from the status of the Service")
 	}
 	return step
 }

@@ -49,3 +49,24 @@ func TestKubernetesDrainStep(t *testing.T) {
 		}
 	}
 }
+
+func TestUnreadIsNotDrained(t *testing.T) {
+	e := status.EndpointView{Service: "web", Endpoint: netip.MustParseAddr("192.0.2.1")}
+	others := []rota.RRset{{Name: "web.", Data: []string{"192.0.2.2"}}}
+	for what, c := range map[string]struct {
+		publish []string
+		zones   []status.PublishedZone
+	}{
+		"a follower":           {[]string{"p"}, nil},
+		"a former leader":      {[]string{"p"}, []status.PublishedZone{{State: "standby", Records: others}}},
+		"a new leader":         {[]string{"p"}, []status.PublishedZone{{State: "unread"}}},
+		"no API server":        {[]string{"p"}, []status.PublishedZone{{State: "failing"}}},
+		"unasked name servers": {[]string{"p", rota.Embedded}, []status.PublishedZone{{State: "in-step", Records: others}}},
+	} {
+		publishers := []status.PublisherStatus{{Publisher: "p", Type: "kubernetes-service", Zones: c.zones}}
+		facts := DrainFacts{Publish: c.publish, Unwatched: "not watched", Publishers: publishers}
+		if got := facts.Drained(e); got.Done {
+			t.Errorf("%s: %+v", what, got)
+		}
+	}
+}
