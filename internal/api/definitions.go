@@ -42,7 +42,7 @@ type definitions struct {
 
 // DefinitionReply says what a request has done to a service or an endpoint.
 type DefinitionReply struct {
-	Result   string   `json:"result" enum:"created,changed,deleted,unchanged" doc:"In a dry run: what it would be."`
+	Result   string   `json:"result" enum:"created,changed,deleted,unchanged" doc:"In a dry run: what it would be. A viewer never gets unchanged for a definition with a secret."`
 	ETag     string   `json:"etag,omitempty" doc:"For the next If-Match; absent in a dry run. It is no header, since the body is stored in another form (RFC 9110, 9.3.4)."`
 	Warnings []string `json:"warnings,omitempty"`
 }
@@ -233,7 +233,8 @@ func (d *definitions) get(ctx context.Context, in *DefinitionInput) (*definition
 // change answers PUT and DELETE. A client that got no answer sends either again, so it is no error if there is nothing to do.
 func (d *definitions) change(ctx context.Context, in *changeInput) (*changeOutput, error) {
 	c := auth.CallerOf(ctx)
-	if !in.DryRun && !auth.AccessOperator.Allows(c.Role) { // huma and accessTo have different parsers for the query
+	isOperator := auth.AccessOperator.Allows(c.Role)
+	if !in.DryRun && !isOperator { // huma and accessTo have different parsers for the query
 		return nil, problem(http.StatusForbidden, "a change needs the role operator; a viewer may only use dry_run=true")
 	}
 	q, when, err := in.parse(c)
@@ -259,6 +260,9 @@ func (d *definitions) change(ctx context.Context, in *changeInput) (*changeOutpu
 	if err := definitionProblem(d.source.State(), q, err); err != nil {
 		return nil, err
 	}
+	if !isOperator && d.hidesSecret(done.Added, q.Endpoint) {
+		done.Changed = true // "unchanged" would confirm a guess of the secret
+	}
 	out := &changeOutput{http.StatusOK, DefinitionReply{resultOf(q, done), etag(done.Added.VersionOf(q.Endpoint)), done.Warnings}}
 	if out.Body.Result == "created" {
 		out.Status = http.StatusCreated
@@ -267,6 +271,11 @@ func (d *definitions) change(ctx context.Context, in *changeInput) (*changeOutpu
 		out.Status, out.Body.ETag = http.StatusOK, ""
 	}
 	return out, nil
+}
+
+// hidesSecret reports whether a GET hides a part of the definition. a may be nil.
+func (d *definitions) hidesSecret(a *state.Added, endpoint string) bool {
+	return a != nil && d.text != nil && strings.Contains(string(d.text(a, endpoint)), text.Hidden)
 }
 
 // resultOf returns DefinitionReply.Result.
