@@ -191,7 +191,7 @@ func (v *View) keeperInSelection(svc *rota.Service, sel *selection.Selection, pa
 	case sel.OnlyHeldAreUp():
 		k.why, k.advice = "the standby is down, and failback: strict keeps clients from the former main server", strictAdvice(svc)
 		k.next = "rota explain " + text.ShellWord(svc.Name.Short()) // no command is right without a look at the data
-	case p != nil && p.Up == 0 && p.Drained > 0 && slices.ContainsFunc(svc.Endpoints, rota.HasState):
+	case p != nil && p.Up == 0 && p.Drained > 0 && onlySwitchedOffAreUp(svc, sel):
 		k.why, k.advice = "the endpoints that are up are switched off", "To use such an endpoint, "+rota.EndConfiguredAdvice+"."
 	case p != nil && p.Up == 0 && p.Drained > 0:
 		k.why, k.next, k.ends = "the endpoints that are up are drained", "rota ready "+text.ShellWord(svc.Name.Short())+" --everyone", true
@@ -377,4 +377,21 @@ func NextText(command string, ends bool) string {
 		return "to end it: `" + command + "`"
 	}
 	return "next: `" + command + "`"
+}
+
+// onlySwitchedOffAreUp reports whether some endpoints are up, and the key `state` takes out all of them. Then no
+// command brings an endpoint back.
+func onlySwitchedOffAreUp(svc *rota.Service, sel *selection.Selection) bool {
+	found := false
+	for i := range svc.Endpoints {
+		e := &svc.Endpoints[i]
+		if m := sel.Candidate(e.Address); m == nil || m.Health != rota.Up {
+			continue
+		}
+		if e.State == "" {
+			return false
+		}
+		found = true
+	}
+	return found
 }

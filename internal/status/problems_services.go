@@ -469,9 +469,10 @@ func (in *situation) writeTakenOut(p *Problem, t *serviceTrouble) {
 	who := "Every endpoint is draining"
 	if len(t.taken) > 0 {
 		last := lastTaken(t.taken)
-		p.By, p.Since = last.Author, last.Set
+		p.By = last.Author
 		who = last.Author + " took out the last endpoint" + inQuotes(last.Reason)
-		if !last.IsConfigured() {
+		if !last.IsConfigured() { // the key `state` has no time, and no command ends it
+			p.Since = last.Set
 			p.Next = "rota ready " + text.ShellWord(t.Name.Short())
 		}
 	}

@@ -73,7 +73,7 @@ func (s *service) judgeFailure(m *machine) bool {
 		subject := listed(s.labelsWhere(func(e *endpoint) bool { return e.override != nil }))
 		cure := "when the work is done, end the override with `rota ready`"
 		if slices.ContainsFunc(s.Endpoints, rota.HasState) {
-			cure = rota.EndConfiguredAdvice + ", or add another standby"
+			cure = rota.EndConfiguredAdvice + ", end other overrides with `rota ready`, or add another standby"
 		}
 		s.add(risk(StandbyDown, subject, "the override of "+subject+" would keep clients from moving to another endpoint", cure))
 		return true
