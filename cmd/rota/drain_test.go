@@ -86,6 +86,8 @@ func TestDeployBesideASwitchedOffEndpoint(t *testing.T) {
 api: {listen: ""}
 dns: {listen: "127.0.0.1:0", zones: {example.test: {ns: [ns.example.net]}}}
 services:
+  moved.example.test:
+    endpoints: [{address: 127.0.0.3, state: drain}, {address: 127.0.0.4, priority: 2}, {address: 127.0.0.5, priority: 3}]
   old.example.test: {endpoints: [{address: 127.0.0.1, state: maintenance}, 127.0.0.2]}
   www.example.test: {endpoints: [127.0.0.1, 127.0.0.2]}
 `, dir)
@@ -103,6 +105,7 @@ services:
 		{"ready old.example.test/127.0.0.1", exitcode.Held, key},
 		{"force up old.example.test/127.0.0.1 --reason outage", 0, key},
 		{"ready old.example.test/127.0.0.1 --wait", exitcode.Held, "STILL OUT"},
+		{"failover moved.example.test --reason rehearsal", 0, "answers 127.0.0.5"},
 	} {
 		var out testhelp.Buffer
 		code := commanded(t.Context(), dir, &out, strings.Fields(c.command)...)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"net/http"
 	"slices"
 	"strings"
@@ -126,8 +127,13 @@ func bestPriority(st *state.State, ids []rota.EndpointID) (out []rota.EndpointID
 		if len(ids) < n || ids[n-1].Service != svc.Name {
 			return nil, problem(http.StatusUnprocessableEntity, "a failover moves a SERVICE or site:NAME; for single endpoints use `rota drain`")
 		}
-		best := slices.MinFunc(svc.Endpoints, func(a, b rota.Endpoint) int { return cmp.Compare(a.Priority, b.Priority) }).Priority
-		for _, e := range keep(svc.Endpoints, func(e rota.Endpoint) bool { return e.Priority == best }) {
+		best := uint16(math.MaxUint16)
+		for _, e := range svc.Endpoints {
+			if !rota.HasState(e) { // an endpoint that is switched off has no clients to move
+				best = min(best, e.Priority)
+			}
+		}
+		for _, e := range keep(svc.Endpoints, func(e rota.Endpoint) bool { return e.Priority <= best }) {
 			out = append(out, rota.EndpointID{Service: svc.Name, Address: e.Address})
 		}
 		ids = ids[n:]

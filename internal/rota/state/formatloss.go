@@ -58,12 +58,16 @@ var lossTitles = map[string]string{
 	"signed":            "DNSSEC, so stop signing first: resolvers with a DS record refuse unsigned answers",
 	"by_name":           "endpoints by host name",
 	"endpoints.state":   "the key `state` of endpoints, which then get clients again",
+	"by_name.state":     "the key `state` of host names, which then get clients again",
 	"weaker_overrides":  "further overrides of an endpoint",
 	"ended_maintenance": "early ends of maintenance",
 	"leftovers":         "the list of records to remove",
 	"unmanaged":         "the list of removed services",
 	"joins":             "which certificates of agents were replaced",
 	"authority":         "the change of the cluster's CA",
+
+	"endpoints.checks.check.unknown_if_silent": "on_error of monitors",
+	"by_name.checks.check.unknown_if_silent":   "on_error of the monitors of host names",
 }
 
 // FormatLosses returns what the state would lose if its format fell to an older one, sorted. It applies the fall and compares both states.
