@@ -57,7 +57,11 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		if bad.Status == http.StatusUnauthorized {
 			h.Set("WWW-Authenticate", `Bearer realm="rota"`)
 		}
-		s.log.Info("request refused", "method", r.Method, "route", pattern, "status", bad.Status)
+		attrs := []any{"method", r.Method, "route", pattern, "status", bad.Status}
+		if c.Actor != "" {
+			attrs = append(attrs, "actor", c.Actor)
+		}
+		s.log.Info("request refused", attrs...)
 		if s.pages[pattern] {
 			refusePage(w, r, bad)
 			return

@@ -355,6 +355,7 @@ func readAPI(in *input, n, cluster *syntax.Node) API {
 		readAPITLS(in, tls, cluster, &a)
 	}
 	in.readMap(apiKeys, n, &a)
+	a.Proxy = readAPIProxy(in, n.Get("proxy"), a.Tokens)
 	if n.Get("dashboard").Get("anonymous") == nil {
 		a.AnonymousLocal = isLoopback(a.Listen)
 	} else if a.AnonymousRead && isLoopback(a.Listen) {
@@ -365,7 +366,11 @@ func readAPI(in *input, n, cluster *syntax.Node) API {
 		if cluster.Has("tls") {
 			hint = "add tls: {cert: FILE, key: FILE}"
 		}
-		in.Warn(n.At, hint, "api: tokens cross the network in the clear")
+		what := "tokens"
+		if a.Proxy != nil {
+			what = "the proxy's secret and any tokens"
+		}
+		in.Warn(n.At, hint, "api: %s cross the network in the clear", what)
 	}
 	return a
 }

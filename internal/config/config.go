@@ -163,11 +163,13 @@ type API struct {
 	AnonymousLocal bool  // requests on loopback whose Host header names this machine may look
 	AnonymousActs  bool  // such requests may do what an operator may; no key sets it, only `rota demo`
 	Tokens         []Token
+	Proxy          *APIProxy // nil: no proxy signs people in
 }
 
-// TokensInClear reports whether tokens cross the network without TLS.
+// TokensInClear reports whether tokens, or the secret of the proxy, cross the network without TLS.
 func (a API) TokensInClear() bool {
-	return len(a.Tokens) > 0 && a.Listen != "" && !isLoopback(a.Listen) && a.CertFile == "" && !a.AutoTLS && a.ACME == nil
+	hasSecrets := len(a.Tokens) > 0 || a.Proxy != nil
+	return hasSecrets && a.Listen != "" && !isLoopback(a.Listen) && a.CertFile == "" && !a.AutoTLS && a.ACME == nil
 }
 
 // Token lets its bearer in.

@@ -147,7 +147,7 @@ func TestFullExampleLoads(t *testing.T) {
 	files := tree{
 		"/etc/rota/ops.token": "ops-0123456789abcdef", "/etc/rota/xfr.key": bindKey, "/run/credentials/tsig.key": secret64,
 		"/etc/rota/cluster-ca.crt": certPEM, "/etc/rota/agents.crt": certPEM, "/etc/rota/agents.key": keyPEM, "/etc/rota/agents-ca.crt": certPEM,
-		"/etc/rota/dot.crt": certPEM, "/etc/rota/dot.key": keyPEM,
+		"/etc/rota/dot.crt": certPEM, "/etc/rota/dot.key": keyPEM, "/etc/rota/proxy.key": "proxy-0123456789abcdef",
 		"/etc/rota/autodns.pw": "a", "/etc/rota/dynu.token": "b", "/etc/rota/cf.token": "c", "/etc/rota/pdns.key": "d", "/etc/rota/desec.token": "g", "/etc/rota/hook.secret": secret64,
 		"/etc/rota/hetzner.token": "i", "/etc/rota/ovh.secret": "j", "/etc/rota/ovh.consumer": "k", "/etc/rota/telegram.token": "l", "/etc/rota/pagerduty.key": "m",
 		"/etc/rota/fra.nets": "192.0.2.0/24", "/etc/rota/probe.pw": "h", "/etc/rota/probe.crt": certPEM, "/etc/rota/probe.key": keyPEM, "/etc/rota/internal-ca.crt": certPEM,

@@ -5,7 +5,7 @@
 //   - The results, and how to get them: config.go, draft.go, nodeblock.go, positions.go, test*.go
 //   - What all builders share, and reloading in parts: input.go, limits.go, reader.go
 //   - Grammar and hints: grammar.go, shape.go, scalar.go, bind.go, habits.go, keyhint.go
-//   - The order of building, and the node's own sections: build.go, nodekeys.go, cluster*.go, receiver*.go, maintenance.go, timezone.go
+//   - The order of building, and the node's own sections: build.go, nodekeys.go, apiproxy.go, cluster*.go, receiver*.go, maintenance.go, timezone.go
 //   - Services, sites, checks and discovery: service*.go, acceptrisks.go, site*.go, alias.go, monitor.go, records*.go, policy.go, check*.go, sent.go, discover.go, kubernetes.go, targets*.go
 //   - Zones, publishers, and the keys that their types declare: zone*.go, dnssec*.go, publisher*.go, backend.go, declaredkeys.go, settingsreader.go
 //   - Rules across services, and services from the API: crosscheck.go, answers.go, budget.go, offer.go, unsupported.go, request*.go

@@ -27,6 +27,7 @@ func TestEveryFieldHasAKey(t *testing.T) {
 		{Log{}, "logKeys", logKeys, nil},
 		{Metrics{}, "metricsKeys", metricsKeys, nil},
 		{API{}, "apiKeys", apiKeys, []string{"AnonymousActs"}},
+		{APIProxy{}, "apiProxyKeys", apiProxyKeys, nil},
 		{Token{}, "tokenKeys", tokenKeys, nil},
 		{Cluster{}, "clusterKeys", clusterKeys, nil},
 		{Agent{}, "agentKeys", agentKeys, nil},
@@ -136,7 +137,7 @@ func TestEveryKeyIsDocumentedAndRead(t *testing.T) {
 		ofReceivers = append(ofReceivers, v.fields...)
 	}
 	for _, table := range [][]field{
-		nodeKeys, logKeys, metricsKeys, prometheusKeys, statsdKeys, apiKeys, apiTLSKeys, dashboardKeys,
+		nodeKeys, logKeys, metricsKeys, prometheusKeys, statsdKeys, apiKeys, apiTLSKeys, apiProxyKeys, dashboardKeys,
 		clusterKeys, leaseKeys, clusterTLSKeys, vantageKeys, uplinkKeys, agentsKeys, agentKeys, healthagentKeys, healthagentTLSKeys,
 		dnsKeys, zoneKeys, soaKeys, tsigKeys, commonPublisherKeys, proofKeys, ownershipKeys, registerKeys, hostRecordKeys, reverseKeys, fileKeys,
 		checkKeys, timingKeys, useKeys, endpointKeys, configuredKeys, serviceKeys, policyKeys, safetyKeys, maxChangeKeys,

@@ -111,6 +111,10 @@ var apiKeys = []field{
 		key: "tokens", doc: "Who may do what.", shape: list{of: object{fields: tokenKeys}},
 		bind: by(func(s *scope, n *syntax.Node, a *API) { a.Tokens = readTokens(s.input, n) }, func(a *API) any { return mapsOf(tokenKeys, a.Tokens) }),
 	},
+	{
+		key: "proxy", doc: "A reverse proxy that signs people in (single sign-on).", shape: object{fields: apiProxyKeys},
+		bind: writeOnly(apiProxyKeys, func(a *API) any { return a.Proxy }),
+	},
 }
 
 var apiTLSKeys = certificateKeys(func(a *API) *string { return &a.CertFile }, func(a *API) *string { return &a.KeyFile })

@@ -51,6 +51,7 @@ type quickCluster struct {
 
 	mu       sync.Mutex // guards the fields below
 	text     string     // the part of the configuration that all nodes share
+	api      string     // the value of the key api; empty: only the unix socket
 	servers  map[string]*madeUpServer
 	ill      map[string]error  // see setDialError
 	hosts    map[string]string // addresses of host names

@@ -65,13 +65,13 @@ func (m *quickNode) config() (*config.Config, error) {
 	}
 	bind := cmp.Or(m.publishers, quickPublisher("bind", cmp.Or(m.c.bind, quickBIND)))
 	return config.Parse("rota.yaml", fmt.Appendf(nil, `node: {name: %s, data_dir: %q}
-api: {listen: ""}
-%s
+api: %[7]s
+%[3]s
 publish:
 %[6]s  slow: {type: rfc2136, servers: 192.0.2.54, zone: %[4]s, read_every: 11m, proof: {servers: 192.0.2.54}}
   trial: {type: rfc2136, servers: 192.0.2.55, zone: %[4]s, dry_run: true}
 %[5]s`, m.name, m.dir, election[m.c.mode], quickZone, strings.ReplaceAll(cmp.Or(m.text, m.c.text), "{node}", m.name),
-		bind), build.WithKinds(config.Options{}))
+		bind, cmp.Or(m.c.api, `{listen: ""}`)), build.WithKinds(config.Options{}))
 }
 
 const quickBIND = "type: rfc2136, servers: 192.0.2.53"

@@ -10,12 +10,13 @@ import (
 	"github.com/rota-dns/rota/internal/node/configfile"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // reloaded has the fields of a configuration that need no restart, by what puts a new value in force. Lists count as a whole, since they are replaced as a whole.
 var reloaded = map[string]string{
 	"configfile.Next":       "Spec Services NodesVote Agents",
-	"fileUser.Admit":        "API.CertFile API.KeyFile API.AutoTLS API.ACME.Email API.ACME.Names API.ACME.Directory API.ACME.CAFile API.AnonymousRead API.AnonymousLocal API.Tokens Healthagent.CertFile Healthagent.KeyFile Healthagent.ClientCAFile",
+	"fileUser.Admit":        "API.CertFile API.KeyFile API.AutoTLS API.ACME.Email API.ACME.Names API.ACME.Directory API.ACME.CAFile API.AnonymousRead API.AnonymousLocal API.Tokens API.Proxy.Secret API.Proxy.UserHeader API.Proxy.GroupsHeader API.Proxy.Roles Healthagent.CertFile Healthagent.KeyFile Healthagent.ClientCAFile",
 	"reconfigureNameServer": "DNS.Zones DNS.Packed DNS.Earlier DNS.Keys DNS.RateLimit.PerSecond DNS.RateLimit.Slip DNS.ExemptClients DNS.NoCookies DNS.ECS DNS.GeoIP",
 	"a new activeConfig":    "Publishers Keys Ownership.Owner Ownership.Registry Ownership.Prefix Kubernetes TargetFiles Receivers",
 	"read at each use":      "Node.ProgramUser Uplink.Checks Uplink.Need Places Commands Offer.Publish Offer.Checks Offer.Networks",
@@ -30,7 +31,7 @@ func TestEachKeyIsReloadedOrNeedsARestart(t *testing.T) {
 	}
 	empty := func() *config.Config {
 		return &config.Config{
-			API: config.API{ACME: &config.ACME{}}, DNS: &config.DNS{DoT: &config.Encrypted{}, DoH: &config.Encrypted{}},
+			API: config.API{ACME: &config.ACME{}, Proxy: &config.APIProxy{}}, DNS: &config.DNS{DoT: &config.Encrypted{}, DoH: &config.Encrypted{}},
 			Healthagent: &config.Healthagent{}, Uplink: &config.Uplink{}, Offer: &config.Offer{},
 		}
 	}
@@ -86,6 +87,8 @@ func makeNonZero(t *testing.T, v reflect.Value) {
 	case v.Type() == reflect.TypeFor[state.ServiceList]():
 		list, _ := state.ListOf([]rota.Service{{Name: "www.example.org."}})
 		v.Set(reflect.ValueOf(list))
+	case v.Type() == reflect.TypeFor[config.Secret]():
+		v.Set(reflect.ValueOf(text.NewSecret("x", "")))
 	case v.Kind() == reflect.String:
 		v.SetString("x")
 	case v.Kind() == reflect.Bool:

@@ -252,6 +252,7 @@ func (c leaderClient) passOn(w http.ResponseWriter, r *http.Request) bool {
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.Out.Header.Del("Authorization")
 			p.Out.Header.Del("Cookie")
+			p.Out.Header.Del(auth.ProxyHeader)
 			p.Out.Header.Set(callerHeader, string(caller))
 		},
 		ModifyResponse: func(answer *http.Response) error {

@@ -262,6 +262,7 @@ func TestConfigurations(t *testing.T) {
 		for _, name := range []string{"ops.token", "provider.token", "probe.pw", "mail.pw", "deploy.token"} {
 			write(t, filepath.Join(dir, name), "0123456789abcdef0123456789abcdef\n")
 		}
+		write(t, filepath.Join(dir, "proxy.key"), "fedcba9876543210fedcba9876543210\n")
 		write(t, filepath.Join(dir, "chat.url"), "https://chat.example.org/hooks/x\n")
 		write(t, filepath.Join(dir, "probe.path"), "/health?token=0123456789abcdef\n")
 		write(t, filepath.Join(dir, "login.json"), `{"user": "probe", "password": "0123456789abcdef"}`)

@@ -20,8 +20,9 @@ import (
 // server runs.
 type Admission struct {
 	Tokens        []Token
-	AnonymousRead bool // all requests without a token may read
-	LocalRole     Role // role of requests without a token on loopback whose Host header names this machine
+	Proxy         *Proxy // nil: no proxy signs people in
+	AnonymousRead bool   // all requests without a token may read
+	LocalRole     Role   // role of requests without a token on loopback whose Host header names this machine
 
 	// A certificate turns TLS on. It is read from PEM files, and again when they change, or a function returns it at
 	// each handshake.
@@ -125,6 +126,8 @@ func (a *admission) stillAdmits(l *longRequest) bool {
 		return false
 	case c.session != nil:
 		return a.roleOf(c.session) >= c.SessionRole // WhileAdmitted ends it with the session
+	case c.person != nil:
+		return a.proxy.stillTrusts(c.person) && a.proxy.roleOf(c.person.groups) >= c.Role
 	case c.token == [sha256.Size]byte{}:
 		return a.anonymous(c.reach) >= c.Role
 	}

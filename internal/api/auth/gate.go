@@ -130,7 +130,7 @@ func (a Access) Allows(r Role) bool {
 // Caller is the sender of a request.
 type Caller struct {
 	Role  Role
-	Actor string // unix:UID, token:NAME, login:NAME or anonymous
+	Actor string // unix:UID, token:NAME, login:NAME, proxy:NAME or anonymous
 	Names NameLimit
 	Unix  bool
 	token [sha256.Size]byte // SHA-256 of the secret; zero: there was no token
@@ -140,6 +140,9 @@ type Caller struct {
 	session     *session // nil: not signed in with a browser
 	SessionRole Role     // what the session may do on pages
 	hasTab      bool     // the request has both secrets of the session
+
+	person *person  // nil: the role does not come from the proxy
+	noRole *Refusal // why a request through the proxy has got no role
 
 	viaStandby bool // see WithCallerOfStandby
 }
@@ -152,6 +155,9 @@ func (c Caller) Author(claimed string) string {
 	}
 	if c.session != nil {
 		return c.session.name
+	}
+	if name, ok := strings.CutPrefix(c.Actor, proxyActor); ok { // a standby passes on the Actor, but not the person
+		return name
 	}
 	if _, name, ok := strings.Cut(c.Actor, "token:"); ok {
 		return name
@@ -205,18 +211,19 @@ func WithCallerOfStandby(ctx context.Context, c Caller) context.Context {
 // guard decides whether a request is allowed, before its body is read. It is immutable.
 type guard struct {
 	tokens        []Token
-	remote, local Role // of TCP callers without a token
+	proxy         *Proxy // nil: none
+	remote, local Role   // of TCP callers without a token
 	hosts         []string
 	cross         *http.CrossOriginProtection
 }
 
 func newGuard(o Admission) (guard, error) {
-	g := guard{tokens: o.Tokens, hosts: hostNames(), cross: http.NewCrossOriginProtection()}
+	g := guard{tokens: o.Tokens, proxy: o.Proxy, hosts: hostNames(), cross: http.NewCrossOriginProtection()}
 	if o.AnonymousRead {
 		g.remote = RoleAnonymous
 	}
 	g.local = max(g.remote, o.LocalRole)
-	var errs []error
+	errs := []error{o.Proxy.validate()}
 	if o.LocalRole == RoleAgent || o.LocalRole > RoleAdmin {
 		errs = append(errs, fmt.Errorf("api: callers without a token cannot have the role %v", o.LocalRole))
 	}
@@ -262,6 +269,9 @@ func (s *Gate) identify(g guard, r *http.Request, page bool) (Caller, *Refusal) 
 		}
 		return Caller{Role: RoleAdmin, Actor: actor, Unix: true}, nil
 	}
+	if g.proxy != nil && len(r.Header.Values(ProxyHeader)) > 0 && !hasOwnToken(r) {
+		return s.throughProxy(r, g, page)
+	}
 	fields := r.Header.Values("Authorization")
 	scheme, secret, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if len(fields) == 0 || len(fields) == 1 && strings.EqualFold(scheme, "Basic") { // a proxy that asks for a password passes it on
@@ -288,21 +298,28 @@ func (g guard) tokenOf(secret string) (found Token, ok bool) {
 	return found, ok
 }
 
+func refuseOtherSite() *Refusal {
+	return &Refusal{http.StatusForbidden, "refused: sent for a page of another site"}
+}
+
 // origin refuses writes that a browser sends for another site, and bodies of another type than the route wants.
 //
 // Without TLS browsers send no Sec-Fetch-Site. Then Origin has to match Host, which proxies change. ownCheck leaves out this comparison, for forms that
 // need a secret which no other site has.
-func (g guard) origin(r *http.Request, want []string, ownCheck bool) *Refusal {
+func (g guard) origin(r *http.Request, route Route, c Caller) *Refusal {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead, http.MethodOptions:
 		return nil
 	}
+	ownCheck := route.Page && (c.hasTab || c.ByProxy() || route.Access == AccessPublic)
 	if (!ownCheck || r.Header.Get("Sec-Fetch-Site") != "") && g.cross.Check(r) != nil {
-		return &Refusal{http.StatusForbidden, "refused: sent for a page of another site"}
+		return refuseOtherSite()
 	}
 	ct, _, _ := strings.Cut(r.Header.Get("Content-Type"), ";")
-	if r.ContentLength != 0 && !slices.Contains(want, strings.ToLower(strings.TrimSpace(ct))) {
-		return &Refusal{http.StatusUnsupportedMediaType, "want Content-Type: " + strings.Join(want, " or ")}
+	// Any site can make a browser send an empty POST with the proxy's cookie, but not with a content type of the API.
+	needsType := r.ContentLength != 0 || c.ByProxy() && r.Method == http.MethodPost
+	if needsType && !slices.Contains(route.BodyTypes, strings.ToLower(strings.TrimSpace(ct))) {
+		return &Refusal{http.StatusUnsupportedMediaType, "want Content-Type: " + strings.Join(route.BodyTypes, " or ")}
 	}
 	if e := r.Header.Get("Content-Encoding"); e != "" && !strings.EqualFold(e, "identity") {
 		return &Refusal{http.StatusUnsupportedMediaType, "want a body without Content-Encoding"}
@@ -331,7 +348,7 @@ func (s *Gate) Check(r *http.Request, route Route) (Caller, *Refusal) {
 		}
 		c = Caller{} // public routes show more to who may read
 	}
-	return c, g.origin(r, route.BodyTypes, route.Page && (c.hasTab || route.Access == AccessPublic))
+	return c, g.origin(r, route, c)
 }
 
 // admit returns the caller, and a refusal if it may not use the route.
@@ -344,6 +361,8 @@ func (s *Gate) admit(g guard, r *http.Request, a Access, page bool) (Caller, *Re
 		return Caller{}, bad
 	case a.Allows(c.Role):
 		return c, nil
+	case c.noRole != nil:
+		return c, c.noRole
 	case c.reach == reachRebound && a.Allows(g.local):
 		return c, &Refusal{http.StatusMisdirectedRequest, "this host name is not one of this server's, so it needs a token: use the server's address"}
 	case c.Role == RoleNone || c.Role == RoleAnonymous:

@@ -54,18 +54,31 @@ func network(a netip.Addr) netip.Prefix {
 	return clientlimit.Source(net.TCPAddrFromAddrPort(netip.AddrPortFrom(a, 0)))
 }
 
-// checkToken returns the token with this secret. All secrets of the API and of the form for signing in are checked here.
+// checkToken returns the token with this secret.
 func (s *Gate) checkToken(r *http.Request, secret string) (Token, *Refusal) {
+	var t Token
+	right, bad := s.checkSecret(r, "wrong token", func(g guard) (ok bool) {
+		t, ok = g.tokenOf(secret)
+		return ok
+	})
+	if bad == nil && !right {
+		bad = &Refusal{http.StatusUnauthorized, "the token is not known here: api.tokens in the configuration has the tokens"}
+	}
+	return t, bad
+}
+
+// checkSecret limits the guesses at all configured secrets, and logs message for a wrong guess. matches gets the guard
+// that is in force after any delay. A refusal means that the secret was not compared.
+func (s *Gate) checkSecret(r *http.Request, message string, matches func(guard) bool) (right bool, bad *Refusal) {
 	from, g, now := senderOf(r), s.guesses, s.now()
 	peer := network(from.peer)
 	client := [2]netip.Prefix{peer, network(from.client)}
 	delayed := g.clients.wait(client, now) > 0 || g.peers.wait(peer, now) > 0
 	if delayed && !g.delay(r, peer) {
-		return Token{}, &Refusal{http.StatusTooManyRequests, "too many wrong tokens come from this address, so this one was not checked: try again in some seconds"}
+		return false, &Refusal{http.StatusTooManyRequests, "too many wrong tokens come from this address, so this one was not checked: try again in some seconds"}
 	}
-	t, ok := s.admission.Load().tokenOf(secret)
-	if ok {
-		return t, nil
+	if matches(s.admission.Load().guard) {
+		return true, nil
 	}
 	now = s.now()
 	if !delayed { // otherwise one client could use up what all of a proxy have
@@ -76,11 +89,11 @@ func (s *Gate) checkToken(r *http.Request, secret string) (Token, *Refusal) {
 		if n := g.unlogged.Swap(0); n > 0 {
 			attrs = append(attrs, "not_logged", n)
 		}
-		s.log.Warn("wrong token", attrs...)
+		s.log.Warn(message, attrs...)
 	} else {
 		g.unlogged.Add(1)
 	}
-	return Token{}, &Refusal{http.StatusUnauthorized, "the token is not known here: api.tokens in the configuration has the tokens"}
+	return false, nil
 }
 
 // delay waits for guessDelay. It returns false if too many wait already, or if the request ends first.

@@ -179,10 +179,13 @@ func (s *Gate) endSession(x *session) {
 }
 
 // FormToken returns the value for the field "form" of a form on a page for this caller. Another site cannot know it, so that it cannot send the form in the
-// caller's name. It is random: one for each session, and one for all callers that have no role of a session. See CheckForm.
+// caller's name. Each session and each person behind the proxy has its own value, and all other callers share a value. See CheckForm.
 func (s *Gate) FormToken(ctx context.Context) string {
-	if c := CallerOf(ctx); c.hasTab {
+	switch c := CallerOf(ctx); {
+	case c.hasTab:
 		return c.session.form
+	case c.person != nil:
+		return c.person.formToken()
 	}
 	return s.form
 }

@@ -66,7 +66,7 @@ func After(st *state.State, cfg *config.Config, backendOf func(config.Publisher,
 		}
 		b.Backends = append(b.Backends, backend)
 	}
-	_, err = tokensOf(cfg.API)
+	_, err = AdmissionOf(cfg.API)
 	return b, errors.Join(append(errs, err)...)
 }
 
@@ -88,6 +88,22 @@ func tokensOf(c config.API) ([]auth.Token, error) {
 	return out, errors.Join(errs...)
 }
 
+// proxyOf returns the proxy that signs people in, or nil if there is none.
+func proxyOf(c *config.APIProxy) (*auth.Proxy, error) {
+	if c == nil {
+		return nil, nil
+	}
+	roles := map[string]auth.Role{}
+	for group, name := range c.Roles {
+		role, err := auth.ParseRole(name)
+		if err != nil {
+			return nil, fmt.Errorf("api.proxy.roles: %w", err)
+		}
+		roles[group] = role
+	}
+	return &auth.Proxy{Secret: c.Secret, UserHeader: c.UserHeader, GroupsHeader: c.GroupsHeader, Roles: roles}, nil
+}
+
 // ConfiguredAddress returns the address that the configuration sets. If it is empty, the machine's address counts, with
 // this port.
 func ConfiguredAddress(c config.Cluster) (address, port string, err error) {
@@ -106,15 +122,16 @@ func ConfiguredAddress(c config.Cluster) (address, port string, err error) {
 
 // AdmissionOf returns who may use the API, without a certificate that rota makes.
 func AdmissionOf(c config.API) (auth.Admission, error) {
-	tokens, err := tokensOf(c)
-	a := auth.Admission{AnonymousRead: c.AnonymousRead, CertFile: c.CertFile, KeyFile: c.KeyFile, Tokens: tokens}
+	tokens, tokensErr := tokensOf(c)
+	proxy, proxyErr := proxyOf(c.Proxy)
+	a := auth.Admission{AnonymousRead: c.AnonymousRead, CertFile: c.CertFile, KeyFile: c.KeyFile, Tokens: tokens, Proxy: proxy}
 	switch {
 	case c.AnonymousActs:
 		a.LocalRole = auth.RoleOperator
 	case c.AnonymousLocal:
 		a.LocalRole = auth.RoleAnonymous
 	}
-	return a, err
+	return a, errors.Join(tokensErr, proxyErr)
 }
 
 // Version returns the version of the module in this build.

@@ -237,6 +237,9 @@ func secretFindings(cfg *config.Config) []firststeps.Finding {
 	for _, t := range cfg.API.Tokens {
 		sources = append(sources, t.Token.Source())
 	}
+	if p := cfg.API.Proxy; p != nil {
+		sources = append(sources, p.Secret.Source())
+	}
 	for _, z := range cmp.Or(cfg.DNS, new(config.DNS)).Zones {
 		if z.DNSSEC != nil {
 			sources = append(sources, z.DNSSEC.Key.Source())
