@@ -17,12 +17,15 @@ type Caller struct {
 	Role    auth.Role // in this request
 	Session auth.Role // with which the browser has signed in; RoleNone: it has not
 	Tab     string    // for TabParameter in the links of the page; empty: the request did not have it, so that it may only read
+
+	ByProxy   bool   // the proxy has signed the person in, so rota cannot sign them out
+	WhyNoRole string // why a request through the proxy has got no role, in sentences
 }
 
 // CallerOf returns the caller of the request that a handler works on.
 func CallerOf(ctx context.Context) Caller {
 	c := auth.CallerOf(ctx)
-	return Caller{Name: c.Author(""), Role: c.Role, Session: c.SessionRole, Tab: c.Tab()}
+	return Caller{Name: c.Author(""), Role: c.Role, Session: c.SessionRole, Tab: c.Tab(), ByProxy: c.ByProxy(), WhyNoRole: c.WhyNoRole()}
 }
 
 // Handle adds a web page, or a form that it sends, to the server. Call it after New and before Run. Requests pass the same checks as those of the API.

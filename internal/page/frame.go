@@ -52,7 +52,7 @@ func (f *frame) shownBy() string {
 // signIn returns the address of the form for signing in, which leads back here.
 func (f *frame) signIn() string { return f.file("/login?next=" + url.QueryEscape(f.Path)) }
 
-func (f *frame) signedIn() bool { return f.Caller.Session != auth.RoleNone }
+func (f *frame) signedIn() bool { return f.Caller.Session != auth.RoleNone || f.Caller.ByProxy }
 
 // onlyReads reports whether the session could change something if the address of the page had its secret.
 func (f *frame) onlyReads() bool { return auth.AccessOperator.Allows(f.Caller.Session) && f.Tab == "" }

@@ -28,6 +28,9 @@ func (s *Site) showLogin(w http.ResponseWriter, r *http.Request, p *login, statu
 	if f.onlyReads() {
 		p.Text = "This page is read-only, because you did not open it from a page where you were signed in. Sign in again to make changes."
 	}
+	if why := f.Caller.WhyNoRole; why != "" {
+		p.Text = why + " You can also sign in with a token."
+	}
 	if p.Code != "" {
 		p.Text = "This link signs you in without a token. It works only once."
 	}

@@ -22,8 +22,9 @@
       i.options ? [...i.options].some(o => o.selected != o.defaultSelected && o.index) : i.value != i.defaultValue);
 
   const show = async () => {
-    const answer = await fetch(location.href, {headers: {Accept: "text/html"}});
-    if (answer.redirected) return location.replace(answer.url); // the session is over, and the links of that page are relative to its own address
+    const answer = await fetch(location.href, {headers: {Accept: "text/html"}, redirect: "manual"});
+    // The session is over. A proxy's login page is on another site, to which only the browser itself may follow.
+    if (answer.type == "opaqueredirect") return location.replace(location.href.split("#")[0]);
     const next = new DOMParser().parseFromString(await answer.text(), "text/html");
     if (!find("main", next)) throw new Error("no page");
     const old = [...document.querySelectorAll("[data-part]")], parts = [...next.querySelectorAll("[data-part]")];
