@@ -85,6 +85,12 @@ func OpenTofu(t testing.TB) string {
 	return condaProgram(t, "tofu", "scripts/opentofu", "ROTA_OPENTOFU")
 }
 
+// OAuth2Proxy returns the path of oauth2-proxy. Without it the test is skipped, unless ROTA_OAUTH2_PROXY=required is set.
+func OAuth2Proxy(t testing.TB) string {
+	t.Helper()
+	return condaProgram(t, "oauth2-proxy", "scripts/oauth2-proxy", "ROTA_OAUTH2_PROXY")
+}
+
 func condaProgram(t testing.TB, name, script, variable string) string {
 	t.Helper()
 	testhelp.Uses(t, name)
