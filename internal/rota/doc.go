@@ -20,7 +20,7 @@
 //   - Checks: check*.go, gauge.go
 //   - Sources of endpoints: filesource.go, kubernetes.go, conditions.go, resolved.go, monitor.go, register.go, hostname.go
 //   - From probes to verdicts: status.go, streak.go, probe*.go, report.go, abstain.go, contact.go, verdict.go, load.go
-//   - What people decide: override.go, freeze.go
+//   - What people decide: override.go, shift.go, freeze.go
 //   - What nodes say about themselves: nodestatus.go, trouble.go, heldchange.go, histogram.go, signoflife.go
 //   - Helpers: compare.go
 package rota

@@ -184,7 +184,7 @@ func (v *explainedService) explainCandidate(m selection.Candidate) EndpointExpla
 // fullSummary adds to summary how many endpoints take turns, which checks are on trial, and whether a freeze or a disabled service keeps the
 // answer.
 func (v *explainedService) fullSummary(p *selection.FamilyPick) string {
-	text := v.summary(p) + describeLimits(v.IndexedService.Service, p) + v.describeBalance() + v.describeTrials()
+	text := v.summary(p) + describeLimits(v.IndexedService.Service, p) + v.describeBalance() + v.describeShift() + v.describeTrials()
 	if sel := v.selection; sel != nil && !sel.DisabledSince.IsZero() {
 		text = fmt.Sprintf("disabled since %s: the answer does not change automatically; %s", sel.DisabledSince.UTC().Format(time.DateTime+"Z"), text)
 	}
@@ -613,7 +613,7 @@ func shortNames(names []rota.Name) string {
 // describeLimits says how many of the serving addresses are in one answer, unless it holds all.
 func describeLimits(v *rota.Service, p *selection.FamilyPick) string {
 	all := p.Addresses(func(m selection.Candidate) bool { return m.Serves() && !m.IsAlias() })
-	if len(all) == 0 {
+	if percent := p.ShiftPercent(); len(all) == 0 || percent > 0 && percent < 100 { // each side of a shift has its own limit
 		return ""
 	}
 	text, t := "", rota.TypeA

@@ -115,6 +115,10 @@ var sentences = [...]sentence{
 	},
 	selection.CauseOtherType: says("not used: a name cannot have a CNAME and addresses at the same time"),
 	selection.CauseDisputed:  says("disputed: half of the vantages find it down, so clients get endpoints that are not disputed"),
+	selection.CauseShiftedTo: func(v *explainedService, m selection.Candidate) string {
+		return v.evidence(m, "up") + fmt.Sprintf("; it is in the target of a shift, which gets %d %% of the answers", m.Shift)
+	},
+	selection.CauseShiftedAway: says("not used while a shift sends all clients to other endpoints"),
 }
 
 func says(text string) sentence {

@@ -17,10 +17,12 @@ type Transition struct {
 	Mode    selection.Mode `json:"mode"` // after
 	Was     selection.Mode `json:"was"`  // before
 	Why     []string       `json:"why"`  // one sentence for each endpoint that was added, removed, or kept although it failed
+
+	Shift *rota.ClientShift `json:"shift,omitempty" doc:"The shift of the service, if the event has begun, advanced or ended it."`
 }
 
 // Transitions lists the differences between the answers of two states, sorted by service and type: other serving addresses, other published
-// addresses, or another mode. The cost depends on the number of changes.
+// addresses, another mode, or another share of a shift. The cost depends on the number of changes.
 func Transitions(prev, next *state.State) []Transition {
 	var out []Transition
 	for _, n := range state.ChangedSelections(prev, next) {
@@ -31,14 +33,20 @@ func Transitions(prev, next *state.State) []Transition {
 		if b == nil {
 			b = &selection.Selection{}
 		}
+		shift := shiftChange(prev, next, n)
 		for _, t := range []rota.Type{rota.TypeA, rota.TypeAAAA} {
 			p, q := a.Family(t), b.Family(t)
 			before, after := p.ServingTexts(), q.ServingTexts()
-			if slices.Equal(before, after) && slices.Equal(p.Published(), q.Published()) && p.Mode == q.Mode {
+			sameAddresses := slices.Equal(before, after) && slices.Equal(p.Published(), q.Published())
+			if sameAddresses && p.Mode == q.Mode && (shift == nil || len(after) == 0) {
 				continue
 			}
+			why := explained(next, n).describeChanges(p, q)
+			if shift != nil {
+				why = append(why, shift.Summary())
+			}
 			out = append(out, Transition{
-				Service: n, Type: t, Before: before, After: after, Was: p.Mode, Mode: q.Mode, Why: explained(next, n).describeChanges(p, q),
+				Service: n, Type: t, Before: before, After: after, Was: p.Mode, Mode: q.Mode, Why: why, Shift: shift,
 			})
 		}
 	}

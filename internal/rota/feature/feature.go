@@ -116,5 +116,6 @@ const (
 // Format 10 also has Service.AcceptRisks.
 const (
 	Disputes       Feature = 10 // Verdict.Disputed
+	Shifts         Feature = 10 // EventShift
 	StrictFailback Feature = 10 // FailbackStrict; the state notes when a manual failback has ended without a person
 )

@@ -160,10 +160,11 @@ func (v *serviceLoad) balance(s *state.State) (next rota.Balance, moved bool) {
 		site     string
 		priority uint16
 		is4      bool
+		shifted  bool // a shift fixes the ratio between its sides
 	}
 	tiers := map[tier][]*loadedEndpoint{}
 	for _, e := range endpoints {
-		t := tier{e.site, e.Priority, e.Address.Is4()}
+		t := tier{e.site, e.Priority, e.Address.Is4(), e.Shift != 0}
 		tiers[t] = append(tiers[t], e)
 	}
 	for _, together := range tiers {

@@ -201,9 +201,11 @@ func (s *Selection) sameAliases(o *Selection) bool {
 	return a == s && b == o || a.SameRecords(b) && slices.EqualFunc(s.servingAliases(), o.servingAliases(), func(x, y Candidate) bool { return x.Alias == y.Alias })
 }
 
-// heaviest returns the first candidate with the highest weight.
+// heaviest returns the first candidate with the highest weight. Of the sides of a shift it prefers SideRest.
 func heaviest(of []Candidate) Candidate {
-	return slices.MaxFunc(of, func(a, b Candidate) int { return cmp.Compare(a.Counts(), b.Counts()) })
+	return slices.MaxFunc(of, func(a, b Candidate) int {
+		return cmp.Or(cmp.Compare(b.Shift, a.Shift), cmp.Compare(a.Counts(), b.Counts()))
+	})
 }
 
 // WithAliasAddresses returns the selection of a place for people: each alias is replaced by its addresses, which all has with their own health.
@@ -255,7 +257,7 @@ func (s *Selection) aliasRecords(v *rota.Service, format int) Records {
 			// Basis looks for replaced endpoints at the end of a family. Here the aliases of the other family may follow.
 			cname.Basis = BasisNeverUp
 		}
-		cname.RRs = append(cname.RRs, RR{Target: m.Alias, Weight: m.Counts(), overLimit: m.Alias != heaviest(serving).Alias})
+		cname.RRs = append(cname.RRs, RR{Target: m.Alias, Weight: m.Counts(), Shift: m.dividingShift(), overLimit: m.Alias != heaviest(serving).Alias})
 	}
 	var out Records
 	for _, t := range rota.AddressTypes {

@@ -43,6 +43,8 @@ const (
 	CauseAliasDown            // its alias is down, by other addresses
 	CauseOtherType            // it is an address and an alias answers, or the other way round
 	CauseDisputed             // the vantages disagree about it, and all of them find another endpoint up
+	CauseShiftedTo            // kept because it is in the target of a shift
+	CauseShiftedAway          // a shift gives all its clients to other endpoints
 	numCauses                 // must be the last
 )
 
@@ -93,6 +95,8 @@ var causes = [numCauses]struct {
 	CauseAliasDown:      {"alias-down", ByHealth},
 	CauseOtherType:      {"other-type", ByPreference},
 	CauseDisputed:       {"disputed", ByHealth},
+	CauseShiftedTo:      {"shifted-to", ByConfiguration},
+	CauseShiftedAway:    {"shifted-away", ByPreference},
 }
 
 var causeNames = func() (names [numCauses]string) {
@@ -128,11 +132,11 @@ func (c *Cause) UnmarshalText(b []byte) error {
 // beforeFormat7 returns the nearest cause that older versions know.
 func (c Cause) beforeFormat7() Cause {
 	switch c {
-	case CauseReplaced, CauseHandingBack:
+	case CauseReplaced, CauseHandingBack, CauseShiftedTo:
 		return CauseNone
 	case CauseAliasDown:
 		return CauseDown
-	case CauseAwaitsFailback, CauseUnexpected, CauseFartherSite, CauseNoClients, CauseOtherType:
+	case CauseAwaitsFailback, CauseUnexpected, CauseFartherSite, CauseNoClients, CauseOtherType, CauseShiftedAway:
 		return CauseLowerPriority
 	case CausePending:
 		return CauseWaiting

@@ -70,7 +70,7 @@ type srvEntry struct {
 func srvEntries(v *rota.Service, r rota.SRVRecord, records Records, sel *Selection) []srvEntry {
 	switch {
 	case records.Alias() != "":
-		return []srvEntry{{target: records.Alias()}}
+		return []srvEntry{{target: records.OfSide(SideRest).Alias()}}
 	case len(sel.Replaced()) > 0, len(v.Endpoints) == 0: // these addresses have no names of their own
 		return []srvEntry{{target: v.Name}}
 	}
@@ -78,10 +78,7 @@ func srvEntries(v *rota.Service, r rota.SRVRecord, records Records, sel *Selecti
 	endpoints, hasIPv4, listed := v.Indexed().ByAddress, map[rota.Name]bool{}, map[rota.Name]bool{}
 	unit, most := uint64(100), uint64(0) // weights count in hundredths
 	for _, t := range rota.AddressTypes {
-		serving := map[netip.Addr]uint64{}
-		for _, rr := range records.Of(t).RRs {
-			serving[rr.Address] = rr.Weight
-		}
+		serving, inUse := srvWeights(v, records.Of(t)), sel.Family(t).priorityBeforeShift()
 		for _, m := range sel.Answered(t).Candidates {
 			weight, serves := serving[m.Address]
 			standsBy := m.Cause == CauseLowerPriority || m.Cause == CauseFartherSite || m.Cause == CauseNoWeight
@@ -99,6 +96,9 @@ func srvEntries(v *rota.Service, r rota.SRVRecord, records Records, sel *Selecti
 			if weight = cmp.Or(weight, m.Counts()); weight%100 != 0 {
 				unit = 1
 			}
+			if m.Shift != 0 { // clients use the weights only within a priority
+				m.Priority = inUse
+			}
 			out, most = append(out, srvEntry{m.Priority, weight, target}), max(most, weight)
 		}
 	}
@@ -111,4 +111,29 @@ func srvEntries(v *rota.Service, r rota.SRVRecord, records Records, sel *Selecti
 	}
 	slices.SortStableFunc(out, func(a, b srvEntry) int { return cmp.Compare(a.priority, b.priority) })
 	return out[:min(len(out), rota.MaxAnswer)]
+}
+
+// srvWeights returns the weights of the addresses that serve, in hundredths.
+func srvWeights(v *rota.Service, set RecordSet) map[netip.Addr]uint64 {
+	const perPercent = 100 * 100
+	rrs := set.RRs
+	if set.ShiftPercent() > 0 {
+		rrs = set.Apportioned(perPercent, v.Policy.Pick)
+	}
+	out := map[netip.Addr]uint64{}
+	for _, rr := range rrs {
+		out[rr.Address] = rr.Weight
+	}
+	return out
+}
+
+// priorityBeforeShift returns the best priority from which a shift takes clients.
+func (p *FamilyPick) priorityBeforeShift() uint16 {
+	best := uint16(math.MaxUint16)
+	for i := range p.Candidates {
+		if m := &p.Candidates[i]; m.Serves() && m.Shift == 0 || m.Cause == CauseShiftedAway {
+			best = min(best, m.Priority)
+		}
+	}
+	return best
 }

@@ -8,6 +8,7 @@
 //   - The steps: choose.go, steps.go, priorities.go, lostsites.go, trouble.go, hold.go, slowstart.go, failback.go, held.go,
 //     strict.go, disputes.go, replaced.go, conditions.go, expectup.go, hostnames.go, local.go
 //   - Places and aliases: place*.go, alias.go, routing.go, spill.go
+//   - Shifts: shift*.go
 //   - Records: records.go, answer.go, unproven.go, sticky.go, derived.go, wants.go
 //   - In memory and in snapshots: packed*.go, stored.go
 package selection

@@ -15,14 +15,25 @@ type Input struct {
 	Endpoints []EndpointState    // those of Service, in the same order
 	Sites     *rota.SiteMap      // that count for the service
 	Resolved  rota.ResolvedNames // addresses of aliases
+	Shift     *Shift             // nil: none runs
 }
 
 // Select returns the next selection. prev is the last one, or nil, and prevSites were the Sites for it.
 func (in Input) Select(prev *Selection, prevSites *rota.SiteMap) *Selection {
-	if !needsPlaces(in.Service, prev) {
-		return choose(in.Service, in.Endpoints, prev, in.Decision)
+	if !needsPlaces(in.Service, prev.Usual()) {
+		usual := choose(in.Service, in.Endpoints, prev.Usual(), in.Decision)
+		if shifted := in.shiftEach(usual); shifted != nil {
+			return shifted[0].over(usual)
+		}
+		return usual
 	}
-	return unite(in.Service, in.Endpoints, prev, in.Decision, in.placeChooser().chooseAll(prev, prevSites))
+	places := in.placeChooser().chooseAll(prev.Usual(), prevSites)
+	shifted := in.shiftEach(places...)
+	usual := unite(in.Service, in.Endpoints, prev.Usual(), in.Decision, places)
+	if shifted != nil {
+		return unite(in.Service, in.Endpoints, prev, in.Decision, shifted).over(usual)
+	}
+	return usual
 }
 
 // Decision is when and under which rules a service is decided.

@@ -87,8 +87,8 @@ func (s *Selection) WithFailures(endpoints []EndpointState) *Selection {
 
 // WithRemovalsOf returns a selection to continue from. The endpoints that health has taken out are as in another selection of the service.
 func (s *Selection) WithRemovalsOf(other *Selection) *Selection {
-	return s.withEachPlace(func(p rota.Place, t rota.Type, candidates []Candidate) {
-		of := other.OfPlace(p).Family(t).Index() // an alias has the same address in both families
+	return s.Usual().withEachPlace(func(p rota.Place, t rota.Type, candidates []Candidate) {
+		of := other.Usual().OfPlace(p).Family(t).Index() // an alias has the same address in both families
 		for i, m := range candidates {
 			if !m.Left.IsZero() {
 				candidates[i] = *cmp.Or(of.Find(m.Address), &m)
@@ -99,7 +99,7 @@ func (s *Selection) WithRemovalsOf(other *Selection) *Selection {
 
 // withEachPlace returns a copy, and lets change edit its candidates for each place and family. Those of the whole service count as the default place.
 func (s *Selection) withEachPlace(change func(rota.Place, rota.Type, []Candidate)) *Selection {
-	out := *s.ToStore().FromStored()
+	out := *s.Unpacked()
 	edit := func(p rota.Place, v4, v6 *FamilyPick) {
 		v4.Candidates, v6.Candidates = slices.Clone(v4.Candidates), slices.Clone(v6.Candidates)
 		change(p, rota.TypeA, v4.Candidates)

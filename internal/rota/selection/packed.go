@@ -30,6 +30,7 @@ type selectionKind struct {
 	at, next, disabledSince  time.Time
 	index                    uint64
 	lastFallback             rota.Name
+	usual                    *Packed // as in Selection; it is here because each service has a Packed, and few have a shift
 }
 
 // candidates returns the lists of candidates, in the order in which they are packed.
@@ -56,6 +57,9 @@ func (p Packed) unpack(of rota.Name) *Selection {
 		V4:   FamilyPick{Mode: k.mode4, Since: k.since4, FailedOverTo: k.failedOver4},
 		V6:   FamilyPick{Mode: k.mode6, Since: k.since6, FailedOverTo: k.failedOver6},
 		Next: k.next, LastFallback: k.lastFallback, DisabledSince: k.disabledSince, places: p.places,
+	}
+	if k.usual != nil {
+		s.usual = k.usual.Read(of)
 	}
 	all := make([]Candidate, k.counts[0]+k.counts[1]+k.counts[2])
 	candidates, addresses := k.candidates, p.addresses
@@ -90,6 +94,9 @@ func (p Packed) HasName() bool { return p.whole != nil }
 // Next returns Selection.Next.
 func (p Packed) Next() time.Time { return p.like.next }
 
+// IsShifted returns Selection.IsShifted.
+func (p Packed) IsShifted() bool { return p.like != nil && p.like.usual != nil }
+
 // WarmedUp reports whether there is a selection that is not WarmingUp.
 func (p Packed) WarmedUp() bool {
 	return p.like != nil && p.like.mode4 != ModeWarmup && p.like.mode6 != ModeWarmup
@@ -117,6 +124,9 @@ func (b *Packer) Pack(s *Selection, known addrlist.Packed) Packed {
 	k := selectionKind{
 		mode4: s.V4.Mode, mode6: s.V6.Mode, since4: s.V4.Since, since6: s.V6.Since, failedOver4: s.V4.FailedOverTo, failedOver6: s.V6.FailedOverTo,
 		at: s.At, next: s.Next, disabledSince: s.DisabledSince, index: s.Index, lastFallback: s.LastFallback,
+	}
+	if s.IsShifted() {
+		k.usual = new(b.Pack(s.usual, known))
 	}
 	n := len(s.V4.Candidates) + len(s.V6.Candidates) + len(s.Unpublishable)
 	candidates, addresses := slices.Grow(b.candidates[:0], n*packedCandidateSize), slices.Grow(b.addresses[:0], len(known))

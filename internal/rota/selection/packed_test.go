@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
@@ -81,7 +82,7 @@ func TestEveryFieldOfSelectionIsPacked(t *testing.T) {
 				return
 			}
 			for i := range v.NumField() { // panics for a new type of field
-				if name := v.Type().Field(i).Name; name != "byAddress" && name != "places" && name != "StoredCause" && name != "StoredDispute" { // they are made from the others
+				if name := v.Type().Field(i).Name; v.Field(i).CanSet() && !strings.HasPrefix(name, "Stored") { // they are made from the others
 					fill(v.Field(i))
 				}
 			}
@@ -89,6 +90,7 @@ func TestEveryFieldOfSelectionIsPacked(t *testing.T) {
 	}
 	var s Selection
 	fill(reflect.ValueOf(&s).Elem())
+	s.usual = &Selection{Service: s.Service, V4: s.V6}
 	got := new(Packer).Pack(&s, "").unpack(s.Service)
 	got.Places, got.places = []PlaceSelection{got.OfPlace(rota.DefaultPlace).asPlace()}, nil
 	if !reflect.DeepEqual(got, &s) {

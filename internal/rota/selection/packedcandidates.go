@@ -26,6 +26,7 @@ const (
 	candidateHasSiteLost
 	candidateHasUntil
 	candidateHasAlias // two bytes for its length, and its text
+	candidateHasShift
 )
 
 // Sizes in packedCandidates, in bytes.
@@ -61,6 +62,10 @@ func appendCandidate(to []byte, m *Candidate) []byte {
 	if m.Takes != 0 {
 		flags |= candidateHasTakes
 		to = binary.LittleEndian.AppendUint64(to, m.Takes)
+	}
+	if m.Shift != 0 {
+		flags |= candidateHasShift
+		to = append(to, m.Shift)
 	}
 	if m.Unreachable {
 		flags |= candidateIsUnreachable
@@ -110,6 +115,9 @@ func (p packedCandidates) next(m *Candidate) packedCandidates {
 	}
 	if flags&candidateHasTakes != 0 {
 		m.Takes, p = binary.LittleEndian.Uint64([]byte(p[:8])), p[8:]
+	}
+	if flags&candidateHasShift != 0 {
+		m.Shift, p = p[0], p[1:]
 	}
 	if flags&candidateHasAlias != 0 {
 		end := 2 + binary.LittleEndian.Uint16([]byte(p[:2]))

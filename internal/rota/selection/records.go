@@ -33,6 +33,7 @@ type RR struct {
 	Target  rota.Name
 	Weight  uint64 // Candidate.Counts
 	Last    bool   // it comes after the others, because its checks fail and only a panic keeps it
+	Shift   uint8  // with SideTarget: the percentage of the answers that this side gets, 1 to 99
 	Site    uint16 // only with PickSticky: a number that the addresses of one site share; 0: none
 
 	overLimit bool // it only takes turns in rota's own name server
@@ -173,7 +174,10 @@ func (s *Selection) addressSet(k rota.Key, v *rota.Service, p *FamilyPick, forma
 			if set.RRs == nil {
 				set.RRs = make([]RR, 0, len(p.Candidates))
 			}
-			set.RRs = append(set.RRs, RR{Address: m.Address, Weight: m.Counts(), Last: livingFirst && m.EffectiveHealth() == rota.Down, overLimit: m.Step == StepLimit})
+			set.RRs = append(set.RRs, RR{
+				Address: m.Address, Weight: m.Counts(), Shift: m.dividingShift(),
+				Last: livingFirst && m.EffectiveHealth() == rota.Down, overLimit: m.Step == StepLimit,
+			})
 		}
 	}
 	slices.Sort(set.Former)

@@ -56,6 +56,7 @@ type Candidate struct {
 	Asks     uint8       `json:"asks,omitempty"`  // percent of its weight that the endpoint asks for, 1 to 99; 0: all
 	Back     time.Time   `json:"back,omitzero"`   // when it came back into the answer, while its slow start lasts
 	Share    uint8       `json:"share,omitempty"` // percent of its weight that counts now, 1 to 99; 0: all
+	Shift    uint8       `json:"shift,omitempty"` // percent of the answers that it gets together with the rest of a shift's target
 	Takes    uint64      `json:"takes,omitempty"` // with CauseHandingBack: what counts instead of its weight, times 100
 	Until    time.Time   `json:"until,omitzero"`  // when it leaves, if only Service.RemovalDelay keeps it
 
@@ -158,6 +159,12 @@ type Selection struct {
 	Places []PlaceSelection `json:"places,omitempty"`
 	places *[]Packed
 
+	usual *Selection // see Usual; nil: no shift changes the answer
+
+	// StoredShift is only in a Snapshot, whose other fields then have the usual selection. Its first element is the
+	// shifted selection for all clients, and those of the places follow.
+	StoredShift []PlaceSelection `json:"shifted,omitempty"`
+
 	byAddress map[netip.Addr]*Candidate // only with manyEndpoints
 }
 
@@ -202,7 +209,7 @@ func (p *FamilyPick) same(o *FamilyPick, counts bool) bool {
 		return false
 	}
 	same := func(x, y *Candidate) bool {
-		return x.Serves() == y.Serves() && (x.Step == StepKept) == (y.Step == StepKept) && (!counts || !x.Serves() || x.Counts() == y.Counts())
+		return x.Serves() == y.Serves() && (x.Step == StepKept) == (y.Step == StepKept) && (!counts || !x.Serves() || x.Counts() == y.Counts() && x.Shift == y.Shift)
 	}
 	nobody := &Candidate{Step: StepEligible}
 	mine, others := p.Index(), o.Index()
@@ -226,6 +233,9 @@ func (p *FamilyPick) same(o *FamilyPick, counts bool) bool {
 
 // Equal reports whether a new selection differs in nothing from a stored one, except in At and Index.
 func (s *Selection) Equal(o *Selection) bool {
+	if s.IsShifted() != o.IsShifted() || s.IsShifted() && !s.usual.Equal(o.usual) {
+		return false
+	}
 	family := func(a, b *FamilyPick) bool {
 		return a.Mode == b.Mode && a.Since.Equal(b.Since) && a.FailedOverTo == b.FailedOverTo && slices.Equal(a.Candidates, b.Candidates)
 	}

@@ -22,7 +22,7 @@ type SpillingPlace struct {
 // Spilling returns where the clients of a place could go.
 func (r *Routing) Spilling(p rota.Place) SpillingPlace {
 	c := r.chooser
-	x := SpillingPlace{placeChooser: c, place: p, ordering: OrderingPlace(c.sites, c.service, p, c.Format), own: r.current.OfPlace(p), order: math.MaxInt}
+	x := SpillingPlace{placeChooser: c, place: p, ordering: OrderingPlace(c.sites, c.service, p, c.Format), own: r.current.Usual().OfPlace(p), order: math.MaxInt}
 	for _, site := range c.servingSites(x.own) {
 		switch order, _ := c.sites.Order(x.ordering, site, c.service.Policy.Stay); {
 		case order < x.order:

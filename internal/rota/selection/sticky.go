@@ -85,6 +85,12 @@ func (r *Rendezvous) Spills(percent int) bool {
 	return int(position) < percent
 }
 
+// Side returns the client's side of a shift. A client of the target stays there while the percentage grows.
+func (r *Rendezvous) Side(percent int) Side {
+	position, _ := bits.Mul64(mixBits(r.client), 100) // mixed again, so that it does not depend on Spills
+	return int(position) < percent
+}
+
 // StickyRR returns the record that a client gets from a service with PickSticky, or the zero value if there are none.
 func StickyRR(service rota.Name, client netip.Addr, rrs []RR) (best RR) {
 	r := NewRendezvous(StickyIDOf(service), client)
@@ -99,6 +105,10 @@ func StickyRR(service rota.Name, client netip.Addr, rrs []RR) (best RR) {
 // Stick reduces each RRset of a service with PickSticky to the record that a client gets. Its IPv6 address is at the site of its IPv4 address, if that has any,
 // because a client uses now one, now the other (RFC 8305).
 func Stick(service rota.Name, client netip.Addr, records Records) {
+	if percent := records.ShiftPercent(); percent > 0 {
+		r := NewRendezvous(StickyIDOf(service), client)
+		copy(records, records.OfSide(r.Side(percent)))
+	}
 	var site uint16
 	for i := range records {
 		set := &records[i]

@@ -11,6 +11,14 @@ import (
 // ToStore returns the selection for a snapshot. An older version ignores keys that it does not know, but not causes, and it has to open the state of a node
 // that is downgraded.
 func (s *Selection) ToStore() *Selection {
+	if s.IsShifted() {
+		stored := *s.Usual().ToStore()
+		stored.StoredShift = []PlaceSelection{s.asPlace()}
+		for p := range s.CountPlaces() {
+			stored.StoredShift = append(stored.StoredShift, s.OfPlace(p).asPlace())
+		}
+		return &stored
+	}
 	if s.places != nil {
 		stored := *s
 		for p := range s.CountPlaces() {
@@ -29,6 +37,14 @@ func (s *Selection) ToStore() *Selection {
 
 // FromStored undoes ToStore.
 func (s *Selection) FromStored() *Selection {
+	if len(s.StoredShift) > 0 {
+		usual := *s
+		usual.StoredShift = nil
+		shifted, all := usual, s.StoredShift[0]
+		shifted.V4, shifted.V6, shifted.LastFallback = all.V4, all.V6, all.LastFallback
+		shifted.Places, shifted.byAddress = s.StoredShift[1:], nil
+		return shifted.over(usual.FromStored())
+	}
 	if len(s.Places) > 0 {
 		read := *s
 		read.Places = make([]PlaceSelection, len(s.Places))
@@ -42,6 +58,9 @@ func (s *Selection) FromStored() *Selection {
 		return readDispute(m)
 	})
 }
+
+// Unpacked returns a selection of a State in the form that Packer.Pack takes.
+func (s *Selection) Unpacked() *Selection { return s.ToStore().FromStored() }
 
 // storeDispute replaces CauseDisputed. It cannot be the StoredCause, because the versions of formats 7 to 9 read that key.
 func storeDispute(m Candidate) Candidate {
@@ -95,7 +114,7 @@ func (p *FamilyPick) forgetFormat7() {
 
 // Restored returns the selection after the event that restores a backup. present is the one before it, or nil.
 func (s *Selection) Restored(at time.Time, index uint64, present *Selection) *Selection {
-	sel := *s.ToStore().FromStored()
+	sel := *s.Unpacked()
 	sel.At, sel.Index, sel.byAddress = at, index, nil
 	if present != nil {
 		if sel.keepWithdrawn(present); sel.SameAnswer(present) {
@@ -107,6 +126,9 @@ func (s *Selection) Restored(at time.Time, index uint64, present *Selection) *Se
 
 // keepWithdrawn takes over what publishers have to remove: the addresses of a family without endpoints, and the last CNAME.
 func (s *Selection) keepWithdrawn(other *Selection) {
+	if s.IsShifted() {
+		s.usual.keepWithdrawn(other)
+	}
 	for _, t := range rota.AddressTypes {
 		if p := s.Family(t); p.hasNoAnswerYet() && other.Family(t).Mode == ModeWithdrawn {
 			*p = *other.Family(t)

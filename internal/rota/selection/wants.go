@@ -35,8 +35,9 @@ func (w Want) Drops(data string) bool {
 	return slices.Contains(w.Drop, data)
 }
 
-// WithinLimit returns the records that other name servers get.
+// WithinLimit returns the records that other name servers get. Without weights they cannot follow a shift below 100 %.
 func (s RecordSet) WithinLimit(p rota.Policy) []RR {
+	s = s.OfSide(SideRest)
 	out := immutable.WithoutFunc(s.RRs, func(rr RR) bool { return rr.overLimit })
 	for _, rr := range s.RRs { // in a panic the limit may have chosen aliases, which do not answer
 		if rr.overLimit && s.Type != rota.TypeCNAME && len(out) < p.MaxInAnswer() {

@@ -204,6 +204,8 @@ func (t *transaction) apply(e Event) error {
 		return t.applyBalances(e.Balances)
 	case EventFailback:
 		return t.failBack(e)
+	case EventShift:
+		return t.applyShift(e)
 	case EventHold:
 		return t.hold(e.Failovers)
 	default:
@@ -340,6 +342,7 @@ func (t *transaction) useSpec(e *edit) {
 		}
 		t.state.selections = t.state.selections.Without(n)
 		t.state.waiting = t.state.waiting.Without(n)
+		t.state.shifts = t.state.shifts.Without(n)
 		health.trials = health.trials.Without(n)
 		t.advanceOf(t.before.service(n))
 	}
@@ -388,6 +391,7 @@ func (t *transaction) applyTick() {
 				t.mustDecide(id.Service)
 			}
 		}
+		t.advanceShifts()
 		t.expireLeases()
 		t.state.updates.expire(t)
 	}

@@ -21,6 +21,9 @@ func RestoreEvents(s, backup *State, own bool) ([]Event, error) {
 	}
 	snap := backup.Snapshot()
 	snap.LastOrders = nil
+	if !feature.Shifts.In(s.Format()) {
+		snap.EndedShifts = nil
+	}
 	if snap.LacksMarks = !feature.WrittenKeys.In(backup.Revision().MarksFormat()); !own {
 		snap.Removed = nil
 	}
@@ -139,6 +142,7 @@ func observe(s, present *State) error {
 	}
 	t.applyVerdicts(slices.DeleteFunc(collect(sortedVerdicts(present.health.verdicts)), func(v rota.Verdict) bool { return v.Status == rota.Unknown }))
 	t.followFailovers()
+	t.keepPresentShifts(present)
 	s.load.follow(t.before, s.Catalog(), t.respecified)
 	for _, n := range slices.AppendSeq(AffectedServices(&saved, s), ChangedServices(&saved, s)) {
 		t.mustDecide(n)

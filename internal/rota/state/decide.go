@@ -30,6 +30,7 @@ func (t *transaction) decideServices() {
 			t.state.waiting = t.state.waiting.Without(n)
 			continue
 		}
+		t.reviewShift(v, endpoints, prev)
 		d := t.decideOnce(decided, v, service, prev, endpoints)
 		if v.Policy.Failback.TakesPerson() {
 			held[n] = holdChange{prev.CountHeld(), d.movesClients}
@@ -130,7 +131,10 @@ func (t *transaction) input(v *rota.Service, endpoints []selection.EndpointState
 	if s.health.freeze != nil {
 		d.Now, d.Frozen = s.health.freeze.At, true
 	}
-	return selection.Input{Decision: d, Service: v, Endpoints: endpoints, Sites: s.Catalog().sitesOf(v), Resolved: s.resolved}
+	return selection.Input{
+		Decision: d, Service: v, Endpoints: endpoints, Sites: s.Catalog().sitesOf(v), Resolved: s.resolved,
+		Shift: s.shiftInForce(v, endpoints),
+	}
 }
 
 // endpointsToDecide returns the endpoints to choose from, and false if the service keeps its selection.

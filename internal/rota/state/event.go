@@ -41,6 +41,7 @@ const (
 	EventResolve  EventKind = "resolve"  // host names of endpoints have other addresses
 	EventFailback EventKind = "failback" // a person let services return to their best priority
 	EventHold     EventKind = "hold"     // a node has failed over services with manual failback, and could not commit that
+	EventShift    EventKind = "shift"    // a person began, changed or ended a shift
 	EventLoad     EventKind = "load"     // shares or spills that follow the load have moved
 )
 
@@ -49,7 +50,7 @@ func (k EventKind) Known() bool {
 	switch k {
 	case EventSpec, EventVerdicts, EventOverride, EventLift, EventTick, EventSerial, EventLead, EventPublished, EventUpdate, EventVantages, EventNodes, EventRestore,
 		EventFreeze, EventThaw, EventInstruct, EventRegister, EventDeregister, EventJoin, EventAuthority, EventDiscover, EventTold, EventResolve,
-		EventFailback, EventHold, EventLoad, EventService, EventDNSSEC:
+		EventFailback, EventHold, EventLoad, EventService, EventDNSSEC, EventShift:
 		return true
 	}
 	return false
@@ -104,6 +105,7 @@ type Event struct {
 	Told        *Told               `json:"told,omitempty"`
 	Resolved    []rota.ResolvedName `json:"resolved,omitempty"`
 	Failback    []rota.Name         `json:"failback,omitempty"`
+	Shift       *rota.ShiftOrder    `json:"shift,omitempty"`
 	Balances    []rota.Balance      `json:"balances,omitempty"`
 	Frozen      *rota.Freeze        `json:"frozen,omitempty"`      // of restore: the freeze in the backup
 	Instructed  []Instructed        `json:"instructed,omitempty"`  // of restore: the releases in the backup

@@ -11,6 +11,8 @@ import (
 // needsFormat10 reports whether nodes before format 10 would ignore a part of the event.
 func (e *Event) needsFormat10() bool {
 	switch {
+	case e.Kind == EventShift, e.Shift != nil:
+		return true
 	case slices.ContainsFunc(e.Verdicts, verdictNeedsFormat10):
 		return true
 	case e.Spec != nil && specNeedsFormat10(e.Spec):
@@ -31,6 +33,8 @@ func (x *SpecEdit) needsFormat10() bool {
 
 func (s *Snapshot) needsFormat10() bool {
 	switch {
+	case len(s.Shifts)+len(s.EndedShifts) > 0:
+		return true
 	case specNeedsFormat10(&s.Spec), slices.ContainsFunc(s.Discovered, discoveredNeedsFormat10):
 		return true
 	case slices.ContainsFunc(s.Verdicts, verdictNeedsFormat10), slices.ContainsFunc(s.FrozenVerdicts, verdictNeedsFormat10):
@@ -44,7 +48,8 @@ func selectionNeedsFormat10(stored selection.Selection) bool {
 	for _, p := range stored.Places {
 		all = slices.Concat(all, p.V4.Candidates, p.V6.Candidates)
 	}
-	return slices.ContainsFunc(all, func(m selection.Candidate) bool { return m.StoredDispute })
+	isNew := func(m selection.Candidate) bool { return m.StoredDispute || m.Shift != 0 }
+	return len(stored.StoredShift) > 0 || slices.ContainsFunc(all, isNew)
 }
 
 func specNeedsFormat10(s *rota.Spec) bool {
@@ -90,6 +95,7 @@ func (t *transaction) forgetDisputes() {
 // its hold.
 func (t *transaction) forgetFormat10() error {
 	t.forgetDisputes()
+	t.forgetShifts()
 	for n := range t.state.yieldedServices {
 		t.state.lastOrders = t.state.lastOrders.Without(Subject{Kind: subjectYielded, Service: n})
 	}

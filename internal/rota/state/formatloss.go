@@ -46,6 +46,8 @@ var noLoss = []string{
 	// They are measured, asked for or sent again.
 	"Snapshot.Resolved", "Snapshot.Balances", "Snapshot.Trials", "Snapshot.Keys", "Snapshot.Told", "Endpoint.Conditions", "Service.Namespace", "Service.RemovalDelay",
 	"SignedZone.Others", "SignedZone.OthersTTL", "ZoneKey.NoDS",
+	// It only tells people about the past.
+	"Snapshot.EndedShifts",
 	// They are details of something that stays.
 	"Override.Match", "Leftover.MaxChange", "Removed.GivenUp", "Instruction.Replace",
 }
@@ -59,6 +61,7 @@ var lossTitles = map[string]string{
 	"by_name":           "endpoints by host name",
 	"weaker_overrides":  "further overrides of an endpoint",
 	"ended_maintenance": "early ends of maintenance",
+	"shifts":            "running shifts, whose clients would return at once",
 	"leftovers":         "the list of records to remove",
 	"unmanaged":         "the list of removed services",
 	"joins":             "which certificates of agents were replaced",

@@ -75,7 +75,7 @@ func (t *transaction) applyThaw() {
 // ByPerson reports whether such events are changes of answers by a person, which count during a freeze, too.
 func (k EventKind) ByPerson() bool {
 	switch k {
-	case EventSpec, EventOverride, EventLift, EventRestore, EventFailback:
+	case EventSpec, EventOverride, EventLift, EventRestore, EventFailback, EventShift:
 		return true
 	}
 	return false

@@ -111,6 +111,7 @@ func (t *transaction) continueSelections(old *State) {
 				}
 			}
 		}
+		s.keepShiftEnded(n, old)
 		t.mustDecide(n)
 	}
 }
@@ -129,16 +130,21 @@ func (s *State) ApplyLocally(e Event) (*State, error) {
 // decidesLocally reports whether a local copy decides a service now, and returns the endpoints to choose from.
 func (t *transaction) decidesLocally(v *rota.Service, p *packedService, prev *selection.Selection) ([]selection.EndpointState, bool) {
 	s, automatic := t.state, v.Policy.FailsOverLocally()
-	health := &s.health
-	if !automatic {
-		health = &s.Committed().health
-	}
-	endpoints := t.endpointStates(p, health)
-	if !t.byPerson && !s.DecidedLocally(v.Name) && !(automatic && prev.CanFailOver(endpoints)) {
+	endpoints := t.endpointStates(p, s.healthFor(v))
+	failsOver := automatic && (prev.CanFailOver(endpoints) || s.shiftFailsLocally(v, endpoints, prev))
+	if !t.byPerson && !s.DecidedLocally(v.Name) && !failsOver {
 		return nil, false
 	}
 	s.local.services = s.local.services.With(v.Name, struct{}{})
 	return endpoints, true
+}
+
+// healthFor returns the verdicts that count for a service. In a local copy these may be the committed ones.
+func (s *State) healthFor(v *rota.Service) *Health {
+	if v.Policy.FailsOverLocally() {
+		return &s.health
+	}
+	return &s.Committed().health
 }
 
 // showOwnFailures marks in the selections of a local copy which endpoints outside the answer this node finds down. Where the committed verdicts

@@ -41,13 +41,13 @@ type Steering struct {
 }
 
 // Steering returns the Steering of a service, so that work for each of its places can be done once for many services. ok is false if the service has no places, or
-// if its answers also follow its own load.
+// if its answers also follow its own load or shift.
 func (s *State) Steering(n rota.Name) (_ Steering, ok bool) {
 	return s.steeringOf(serviceNamed(s.Catalog().services, n))
 }
 
 func (s *State) steeringOf(p *packedService) (Steering, bool) {
-	if p == nil || !p.kind.like.IsPlaced() || s.Balance(p.name) != nil {
+	if p == nil || !p.kind.like.IsPlaced() || s.Balance(p.name) != nil || s.Shift(p.name).Runs() {
 		return Steering{}, false
 	}
 	return Steering{p.kind, p.addresses, s.selections.Value(p.name)}, true
@@ -157,7 +157,11 @@ func (s *State) Routes(n rota.Name) []selection.Route {
 // SpillsFor returns which client networks of a place get other records than those of RecordsFor, and these. They have the same types.
 func (s *State) SpillsFor(n rota.Name, p rota.Place) (out []selection.Spilled) {
 	for _, x := range s.SpillsInForce(n, p) {
-		out = append(out, selection.Spilled{Percent: x.Percent, Records: x.Selection.RecordsOf(s.Service(n), s.Format(), false)})
+		records := x.Selection.RecordsOf(s.Service(n), s.Format(), false)
+		if s.IsShifted(n) {
+			records = records.WithTargetOf(s.RecordsFor(n, p))
+		}
+		out = append(out, selection.Spilled{Percent: x.Percent, Records: records})
 	}
 	return out
 }
@@ -167,6 +171,9 @@ func (s *State) SpillsInForce(n rota.Name, p rota.Place) []selection.SpillInForc
 	b, sites := s.Balance(n), s.Catalog().SiteMap()
 	if p >= sites.Places() || b.SpillsOf(sites.Name(p)) == nil || s.Selection(n) == nil {
 		return nil
+	}
+	if own := s.Selection(n).OfPlace(p); max(own.V4.ShiftPercent(), own.V6.ShiftPercent()) == 100 {
+		return nil // the clients have left the site that was full
 	}
 	return s.Routing(n).Spilling(p).InForce(b)
 }

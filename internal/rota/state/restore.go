@@ -105,6 +105,12 @@ func (r *Restorer) restore(snap *Snapshot) (*State, error) {
 		weaker, _ := s.overrides.weaker.Get(o.Endpoint)
 		s.overrides.weaker.Put(o.Endpoint, append(weaker, o))
 	}
+	for _, x := range slices.Concat(snap.Shifts, snap.EndedShifts) {
+		if x.Validate() != nil || x.Share < 1 || x.Share > 100 {
+			return nil, fmt.Errorf("the shift of %s has no valid target, share or time", x.Service.Short())
+		}
+		s.putShift(x)
+	}
 	if err := r.restoreSelections(s); err != nil {
 		return nil, err
 	}

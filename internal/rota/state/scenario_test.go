@@ -38,6 +38,9 @@ import (
 //	old LINE, new LINE                    only with the first format, or only with the newest
 //	release SERVICE                       as rota apply --force
 //	failback SERVICE                      for a service with the attribute manual; others: written (fail_open_below), expect_up N, max_sites N, together
+//	shift TARGET… P% [over=D] [for=D] ["part of the refusal"], shift back, expect shift "part"
+//	expect clients PLACE sides DATA[=P]…  P is the share of the target of a shift
+//	observed ADDRESS up|down              the verdict of the check that only observes
 //	load                                  apply the services and vantages as an event
 //	at D LINE                             go to D after the start, then LINE
 //	verdict ADDRESS[/PATH] up|down|unreachable|draining|unknown[/N]  of all services that ask it
@@ -189,6 +192,10 @@ func (w *scenario) do(line string) error {
 		return w.apply(state.Event{Kind: state.EventInstruct, Instruction: &state.Instruction{Verb: state.VerbApply, Publisher: "bind", Names: []rota.Name{rota.MustParseName(rest)}}})
 	case "failback":
 		return w.apply(state.Event{Kind: state.EventFailback, Failback: []rota.Name{rota.MustParseName(rest)}})
+	case "shift":
+		return w.shift(rest)
+	case "observed":
+		return w.apply(w.observed(args[0], args[1]))
 	case "restart":
 		return w.restart()
 	case "refuse":
@@ -564,6 +571,8 @@ func (w *scenario) expect(args []string, rest string) error {
 		return nil
 	}
 	switch what {
+	case "shift":
+		return w.expectShift(rest)
 	case "clients":
 		return w.expectOfPlace(more, rest)
 	case "causes": // that older versions know

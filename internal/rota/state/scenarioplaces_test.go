@@ -55,6 +55,8 @@ func (w *scenario) expectOfPlace(args []string, line string) error {
 		for _, set := range records {
 			got = append(got, set.Data()...)
 		}
+	case "sides":
+		got = []string{sidesText(records)}
 	case "standby":
 		got = w.state.Routes(n)[p].Standby
 	case "why":

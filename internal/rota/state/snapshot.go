@@ -45,6 +45,9 @@ type Snapshot struct {
 	Ended      []EndedByPerson `json:"ended_maintenance,omitempty"`
 	LastOrders []LastOrder     `json:"last_orders,omitempty"`
 
+	Shifts      []rota.ClientShift `json:"shifts,omitempty"` // those that run
+	EndedShifts []rota.ClientShift `json:"ended_shifts,omitempty"`
+
 	Trials        []Trial             `json:"trials,omitempty"`
 	Registrations []rota.Registration `json:"registrations,omitempty"`
 	Updates       Updates             `json:"updates,omitzero"`
@@ -110,6 +113,13 @@ func (s *State) SnapshotInParts() (Snapshot, LongLists) {
 	out.Inputs, out.SharedZones = s.inputs, s.zones
 	for _, n := range sortedKeys(s.load.balances) {
 		out.Balances = append(out.Balances, *s.load.balances.Value(n))
+	}
+	for x := range s.Shifts() {
+		if x.Runs() {
+			out.Shifts = append(out.Shifts, *x)
+		} else {
+			out.EndedShifts = append(out.EndedShifts, *x)
+		}
 	}
 	for _, h := range s.hosts.all {
 		out.Registrations = append(out.Registrations, h.Registration)

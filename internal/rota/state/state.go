@@ -29,6 +29,7 @@ type State struct {
 
 	health     Health
 	overrides  overrideSet
+	shifts     immutable.Map[rota.Name, *rota.ClientShift] // the running or last shift of each service
 	lastOrders immutable.Map[Subject, time.Time]
 	selections immutable.Map[rota.Name, selection.Packed]
 	waiting    immutable.Map[rota.Name, time.Time] // services to decide again, and when
@@ -170,6 +171,9 @@ func (s *State) Deadline() time.Time {
 	}
 	for _, o := range s.overrides.strictest.All() {
 		sooner(o.Expires)
+	}
+	for at := range s.shiftDeadlines {
+		sooner(at)
 	}
 	for i := range s.updates.Records {
 		if end := s.updates.Records[i].Expires; !end.IsZero() {

@@ -16,7 +16,7 @@ type Supposed struct {
 	selection *selection.Selection
 }
 
-// Suppose returns a service as it is now, except that a freeze is ignored. It returns false if the service has no
+// Suppose returns a service as it is now, except that a freeze and a shift are ignored. It returns false if the service has no
 // selection.
 func (s *State) Suppose(v *rota.Service) (Supposed, bool) {
 	service := serviceNamed(s.Catalog().services, v.Name)
@@ -27,7 +27,8 @@ func (s *State) Suppose(v *rota.Service) (Supposed, bool) {
 	t := &transaction{state: s, now: s.at}
 	input := t.input(v, t.endpointStates(service, &s.health))
 	input.Now, input.Frozen, input.Local = s.at, false, false
-	return Supposed{input, current}, true
+	input.Shift = nil
+	return Supposed{input, current.Usual()}, true
 }
 
 // Endpoints returns the endpoints in the order of the service. They must not be changed.

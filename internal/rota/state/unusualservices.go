@@ -56,7 +56,7 @@ func hasConditions(e rota.Endpoint) bool {
 	return e.Conditions.Unready || e.Conditions.Draining || e.Conditions.NameFails
 }
 
-// specialServices returns those with an override, with a trial, or with a verdict that their selection may not show.
+// specialServices returns those with an override, a trial or a recent shift, or with a verdict that their selection may not show.
 func (s *State) specialServices() map[rota.Name]bool {
 	out := map[rota.Name]bool{}
 	showsDown := s.health.freeze == nil && !s.IsLocal()
@@ -72,6 +72,11 @@ func (s *State) specialServices() map[rota.Name]bool {
 	}
 	for n := range s.health.trials.All() {
 		out[n] = true
+	}
+	for n, x := range s.shifts.All() {
+		if x.IsRecent(s.at) {
+			out[n] = true
+		}
 	}
 	for n := range s.yieldedServices {
 		if v := serviceNamed(s.Catalog().services, n); v != nil && v.kind.like.Policy.Failback.TakesPerson() {

@@ -5,6 +5,7 @@
 //
 //   - Services and events: randomstate.go
 //   - Answers that depend on the client: steered.go
+//   - Shifts: shifted.go
 //   - All features together: all.go
 package randomstate
 
@@ -31,10 +32,14 @@ func walk(t *rapid.T, format int, visit func(*state.State), change func(*state.E
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	lead := state.Lead{Node: "a", Term: 1, Format: format}
 	s, _ := new(state.State).Apply(state.Event{Index: 1, At: now, Kind: state.EventLead, Lead: &lead})
+	withShifts := format == rota.NewestFormat && rapid.Bool().Draw(t, "with shifts")
 	for range rapid.IntRange(20, 80).Draw(t, "events") {
 		now = now.Add(rapid.SampledFrom([]time.Duration{time.Second, 20 * time.Second, 5 * time.Minute}).Draw(t, "later"))
 		e := Event(t, s, false)
 		change(&e)
+		if withShifts {
+			addShifts(t, s, &e)
+		}
 		e.Index, e.At = s.Index()+1, now
 		for i := range e.Overrides {
 			e.Overrides[i].Set, e.Overrides[i].Expires = now, now.Add(time.Minute)

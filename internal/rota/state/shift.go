@@ -1,0 +1,252 @@
+package state
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/util/text"
+)
+
+// Shift returns the running shift of a service, or else its last one, or nil. It must not be changed.
+func (s *State) Shift(n rota.Name) *rota.ClientShift { return s.shifts.Value(n) }
+
+// Shifts yields the result of Shift for all services that have one, sorted by service.
+func (s *State) Shifts() iter.Seq[*rota.ClientShift] {
+	return func(yield func(*rota.ClientShift) bool) {
+		for _, n := range sortedKeys(s.shifts) {
+			if !yield(s.Shift(n)) {
+				return
+			}
+		}
+	}
+}
+
+// IsShifted reports whether a shift changes the answer of a service now. Unlike Selection it copies nothing.
+func (s *State) IsShifted(n rota.Name) bool { return s.selections.Value(n).IsShifted() }
+
+func (s *State) putShift(x rota.ClientShift) { s.shifts = s.shifts.With(x.Service, &x) }
+
+// applyShift applies an EventShift.
+func (t *transaction) applyShift(e Event) error {
+	switch {
+	case !feature.Shifts.In(t.state.Format()):
+		return errors.New("a shift needs a newer version of rota on all nodes: finish the upgrade, or use `rota failover`")
+	case e.Shift == nil:
+		return errors.New("names no shift")
+	case !t.state.ServiceList().Has(e.Shift.Service):
+		return fmt.Errorf("there is no service %s", e.Shift.Service.Short())
+	}
+	author, reason := text.CleanReason("%s", e.Actor), text.CleanReason("%s", e.Reason)
+	if e.Shift.Back {
+		t.shiftBack(e.Shift.Service, author)
+		return nil
+	}
+	return t.beginShift(rota.ClientShift{ShiftOrder: *e.Shift, Author: author, Reason: reason})
+}
+
+// shiftBack ends the shift of a service, or else the warning about a shift that rota has ended.
+func (t *transaction) shiftBack(n rota.Name, author string) {
+	switch x := t.state.Shift(n); {
+	case x.Runs():
+		t.endShift(*x, rota.ShiftEnded, author+" took it back")
+	case x.Aborted():
+		seen := *x
+		seen.Acknowledged = true
+		t.state.putShift(seen)
+	}
+}
+
+func (t *transaction) endShift(x rota.ClientShift, how rota.ShiftState, why string) {
+	x.State, x.Why = how, why
+	x.Ended, x.NextStep = t.now, time.Time{}
+	t.state.putShift(x)
+	t.mustDecide(x.Service)
+}
+
+// beginShift starts a shift. It replaces a running shift to the same target, and continues from its share.
+func (t *transaction) beginShift(x rota.ClientShift) error {
+	s, n := t.state, x.Service
+	v, current, running := s.Service(n), s.Selection(n), s.Shift(n)
+	if err := CheckShift(x.ShiftOrder); err != nil {
+		return err
+	}
+	switch obstacle, advice := obstacleToShift(v); {
+	case obstacle != "":
+		return fmt.Errorf("%s cannot be shifted, because %s: %s", n.Short(), obstacle, advice)
+	case s.Frozen() != nil:
+		return errors.New("rota is frozen, so a failed check could not end the shift: run `rota thaw` first")
+	case !s.WarmedUp(n):
+		return fmt.Errorf("%s is still waiting for its first verdicts: try again in a moment", n.Short())
+	case running.Runs() && !slices.Equal(running.To, x.To):
+		return fmt.Errorf("%s already has a shift to %s by %s: end it first with `%s`",
+			n.Short(), running.Target(), running.Author, ShiftBackCommand(n))
+	}
+	in := t.input(v, t.endpointStates(serviceNamed(s.Catalog().services, n), &s.health))
+	target := s.shiftTarget(x.To, v, in.Endpoints)
+	if err := target.checkReady(x.To); err != nil {
+		return err
+	}
+	in.Shift = &selection.Shift{Target: target.addresses()}
+	if running.Runs() {
+		x.Begin(t.now, running.Share)
+	} else {
+		x.Begin(t.now, in.UsualPercent(current))
+	}
+	if err := checkEffect(&x, in, current); err != nil {
+		return err
+	}
+	s.putShift(x)
+	t.mustDecide(n)
+	return nil
+}
+
+// ShiftBackCommand returns the command that ends the shift of a service.
+func ShiftBackCommand(n rota.Name) string {
+	return "rota shift " + text.ShellWord(n.Short()) + " --back"
+}
+
+// obstacleToShift says which setting of a service forbids a shift, and what to do. Both are empty if none does.
+func obstacleToShift(v *rota.Service) (obstacle, advice string) {
+	switch {
+	case v.Policy.Failback.TakesPerson():
+		return fmt.Sprintf("the service has `failback: %s`", v.Policy.Failback),
+			"a shift uses two sites at once, and returns clients without a person; use `rota failover`"
+	case v.Policy.ExpectUp > 0:
+		return "the service has `expect_up`", "its checks choose the primary, so switch over in the application"
+	case v.Disabled:
+		return "the service is disabled", "enable it, so that a failed check can end the shift"
+	case v.RemovalDelay > 0:
+		return "the service is the status of a Kubernetes Service", "shift its DNS name instead"
+	}
+	return "", ""
+}
+
+// checkEffect refuses a shift that would move no client. It changes the percentage of in.Shift.
+func checkEffect(x *rota.ClientShift, in selection.Input, current *selection.Selection) error {
+	movesAt := func(percent int) bool {
+		in.Shift.Percent = uint8(percent)
+		return in.Select(current, in.Sites).IsShifted()
+	}
+	switch name := x.Service.Short(); {
+	case movesAt(min(x.Share, x.Percent)):
+		return nil
+	case !movesAt(100):
+		return fmt.Errorf("the shift would move nobody, because %s already has all clients that may use it now: "+
+			"`rota explain %s` shows why", x.Target(), text.ShellWord(name))
+	case in.Service.HasAliases() && !current.Usual().HasPanicMode():
+		return fmt.Errorf("%s cannot have an alias and addresses at the same time: shift 100%% without --over", name)
+	default:
+		return fmt.Errorf("%s is in a panic or a slow start, which takes precedence: wait, or shift 100%% without --over", name)
+	}
+}
+
+// shiftInForce returns what the selection of a service needs to know of its shift, or nil if none runs.
+func (s *State) shiftInForce(v *rota.Service, endpoints []selection.EndpointState) *selection.Shift {
+	x := s.Shift(v.Name)
+	if !x.Runs() {
+		return nil
+	}
+	return &selection.Shift{Percent: uint8(x.Share), Target: s.shiftTarget(x.To, v, endpoints).addresses()}
+}
+
+// reviewShift ends the shift of a service if it must not go on. It runs before each selection, so the event that brings
+// a failure also returns the clients.
+func (t *transaction) reviewShift(v *rota.Service, endpoints []selection.EndpointState, prev *selection.Selection) {
+	if !t.state.Shift(v.Name).Runs() {
+		return
+	}
+	x := *t.state.Shift(v.Name)
+	target := t.state.shiftTarget(x.To, v, endpoints)
+	obstacle, _ := obstacleToShift(v)
+	switch failed, why := target.failureSince(prev); {
+	case obstacle != "":
+		t.endShift(x, rota.ShiftCanceled, obstacle)
+	case len(target.endpoints) == 0:
+		t.endShift(x, rota.ShiftCanceled, "the target was removed from the service")
+	case len(target.endpoints) == len(endpoints):
+		t.endShift(x, rota.ShiftEnded, "the service has no other endpoints any more")
+	case why != "":
+		x.Failed = failed
+		t.endShift(x, rota.ShiftFailed, why)
+	case !slices.ContainsFunc(target.endpoints, mayTakeClients):
+		t.endShift(x, rota.ShiftCanceled, "all endpoints of the target were drained or out of service")
+	}
+}
+
+// advanceShifts takes the steps that are due, and ends the shifts whose time is over.
+func (t *transaction) advanceShifts() {
+	isDue := func(at time.Time) bool { return !at.IsZero() && !at.After(t.now) }
+	for n, x := range t.state.shifts.All() {
+		switch {
+		case !x.Runs():
+		case isDue(x.Expires()):
+			t.endShift(*x, rota.ShiftEnded, "its time was over")
+		case isDue(x.NextStep):
+			next := *x
+			next.Advance(t.now)
+			t.state.putShift(next)
+			t.mustDecide(n)
+		}
+	}
+}
+
+// shiftDeadlines yields the times at which advanceShifts has something to do.
+func (s *State) shiftDeadlines(yield func(time.Time) bool) {
+	for _, x := range s.shifts.All() {
+		for _, at := range [...]time.Time{x.NextStep, x.Expires()} {
+			if x.Runs() && !at.IsZero() && !yield(at) {
+				return
+			}
+		}
+	}
+}
+
+// shiftFailsLocally reports whether a node that decides alone has a reason to end a shift. As for a failover, it must
+// find another endpoint up, or the fault may be its own.
+func (s *State) shiftFailsLocally(v *rota.Service, endpoints []selection.EndpointState, prev *selection.Selection) bool {
+	x := s.Shift(v.Name)
+	if !x.Runs() {
+		return false
+	}
+	target := s.shiftTarget(x.To, v, endpoints)
+	_, why := target.failureSince(prev)
+	inTarget := target.addresses()
+	isOtherUp := func(e selection.EndpointState) bool { return e.Health == rota.Up && !inTarget[e.Address] }
+	return why != "" && slices.ContainsFunc(endpoints, isOtherUp)
+}
+
+// keepShiftEnded lets a new local copy remember that the node has ended a shift in its old copy.
+func (s *State) keepShiftEnded(n rota.Name, old *State) {
+	committed, own := s.Shift(n), old.Shift(n)
+	if s.DecidesAlone() && committed.Runs() && own.Aborted() && own.Began.Equal(committed.Began) {
+		s.shifts = s.shifts.With(n, own)
+	}
+}
+
+// keepPresentShifts replaces the shifts of a backup by what the cluster knows now, so that an ended shift stays ended.
+func (t *transaction) keepPresentShifts(present *State) {
+	for n, x := range present.shifts.All() {
+		if t.state.ServiceList().Has(n) {
+			t.state.shifts = t.state.shifts.With(n, x)
+			t.mustDecide(n)
+		}
+	}
+}
+
+// forgetShifts removes all shifts for older nodes. It replaces the selections itself, because a freeze would keep them.
+func (t *transaction) forgetShifts() {
+	s := t.state
+	for n := range s.shifts.All() {
+		s.shifts = s.shifts.Without(n)
+		if s.IsShifted(n) {
+			s.selections = s.selections.With(n, t.selectionPacker.Pack(s.Selection(n).Usual().Unpacked(), ""))
+			t.advanceOf(s.Service(n))
+		}
+	}
+}
