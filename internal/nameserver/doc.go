@@ -12,7 +12,7 @@
 //   - Zones: zone.go, zonestate.go, zoneindex.go, zonerecords.go, derived.go
 //   - Finding an answer: message.go, client.go, lookup.go, names.go, pick*.go
 //   - DNSSEC: signzone.go, sign.go, signcache.go, nsec.go, nsecchain.go
-//   - Prepared answers: prepare.go, prepared.go, preparedalias.go, preparedtable.go, pagedlist.go, packedname.go, variants.go, wirename.go, preparesigned.go, preparedsigned.go, packedsigned.go
+//   - Prepared answers: prepare.go, prepared.go, preparedalias.go, preparedtable.go, pagedlist.go, packedname.go, variants.go, shift.go, wirename.go, preparesigned.go, preparedsigned.go, packedsigned.go
 //   - Sockets: listen.go, sockets*.go, udp*.go, worker.go, processors.go, unsent.go, tcp.go, accept*.go, transport.go, slow.go, dot.go, doh.go
 //   - Signed requests and updates: tsig.go, update*.go
 //   - Secondaries: transfer*.go, notify*.go

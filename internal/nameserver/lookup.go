@@ -323,6 +323,9 @@ func (l *search) service(n rota.Name) *rota.Service {
 func (l *search) records() selection.Records {
 	if l.last.records == nil {
 		l.last.records = l.client.records(l.data, l.last.service, l.clients.places)
+		if percent := l.last.records.ShiftPercent(); percent > 0 {
+			l.last.records = l.last.records.OfSide(drawSide(percent, l.draw))
+		}
 	}
 	return l.last.records
 }

@@ -18,6 +18,9 @@ type RecordShare struct {
 
 // Shares returns the records of a type that a service's answers can have.
 func Shares(s *rota.Service, records selection.Records, t rota.Type) []RecordShare {
+	if records.ShiftPercent() > 0 {
+		return sharesOfSides(s, records, t)
+	}
 	if t == rota.TypeCNAME {
 		return sharesOf(aliasesOf(s.Zone, s, records), 1)
 	}

@@ -238,7 +238,7 @@ func (s *source) prepareService(p *preparedName, v *view, service *rota.Service,
 	if !steered(service) {
 		records = s.state.Records(service.Name)
 	}
-	if steered(service) || hasHTTPS(service) || records.Alias() != "" {
+	if steered(service) || hasHTTPS(service) || records.Alias() != "" || records.ShiftPercent() > 0 {
 		p.variants = s.sharedVariants(v, service, g)
 		return p.variants != nil
 	}

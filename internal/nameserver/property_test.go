@@ -134,7 +134,7 @@ func checkNeverEmpty(t *rapid.T, c *zoneIndex, st *state.State, s rota.Service, 
 	}
 }
 
-// In every state lookup answers from State.Records: all its records, or as many as the policy allows.
+// In every state lookup answers from State.Records: all records of one side, or as many as the policy allows.
 func TestLookupAnswersRecords(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		rnd := seeded(rapid.Uint64().Draw(t, "seed"))
@@ -147,11 +147,15 @@ func TestLookupAnswersRecords(t *testing.T) {
 				}
 				records := st.Records(v.Name)
 				for _, typ := range []rota.Type{rota.TypeA, rota.TypeAAAA} {
-					want := records.Of(typ).Data()
+					got := ask(c, st, v.Name.String(), typ.String(), rnd).answer
+					isFirstOfTarget := func(rr selection.RR) bool {
+						return rr.Side() == selection.SideTarget && rr.String() == dns.Field(got[0], 1)
+					}
+					side := selection.Side(slices.ContainsFunc(records.Of(typ).RRs, isFirstOfTarget))
+					want := records.Of(typ).OfSide(side).Data()
 					if records.Alias() != "" {
 						want = records.Of(rota.TypeCNAME).Data()
 					}
-					got := ask(c, st, v.Name.String(), typ.String(), rnd).answer
 					foreign := func(rr dns.RR) bool { return !slices.Contains(want, dns.Field(rr, 1)) || rr.Header().Ttl != v.TTL }
 					if len(got) != min(len(want), v.Policy.MaxInAnswer()) || slices.ContainsFunc(got, foreign) {
 						t.Fatalf("%v %v is answered with %v, and has %v", v.Name, typ, got, want)

@@ -59,6 +59,7 @@ type storedRR struct {
 	Last     bool       `json:"last,omitzero"`
 	Replaced bool       `json:"replaced,omitzero"` // see selection.RecordSet
 	Site     uint16     `json:"s,omitzero"`
+	Shift    uint8      `json:"shift,omitzero"`
 }
 
 // maxSteerings limits the memory for services that are steered alike, if few are.
@@ -130,7 +131,7 @@ func (s *storedService) add(records selection.Records) int {
 	var all []storedRR
 	for _, set := range records {
 		for i, rr := range slices.Concat(set.RRs, set.Replaced) {
-			all = append(all, storedRR{uint16(set.Type), rr.Address, rr.Target, rr.Weight, rr.Last, i >= len(set.RRs), rr.Site})
+			all = append(all, storedRR{uint16(set.Type), rr.Address, rr.Target, rr.Weight, rr.Last, i >= len(set.RRs), rr.Site, rr.Shift})
 		}
 	}
 	if i := slices.IndexFunc(s.Answers, func(known []storedRR) bool { return slices.Equal(known, all) }); i >= 0 {
@@ -146,7 +147,7 @@ func (s *storedService) records(index int) (out selection.Records) {
 		if t := rota.Type(x.Type); len(out) == 0 || out[len(out)-1].Type != t {
 			out = append(out, selection.RecordSet{Key: rota.Key{Type: t}})
 		}
-		set, rr := &out[len(out)-1], selection.RR{Address: x.Address, Target: x.Target, Weight: x.Weight, Last: x.Last, Site: x.Site}
+		set, rr := &out[len(out)-1], selection.RR{Address: x.Address, Target: x.Target, Weight: x.Weight, Last: x.Last, Site: x.Site, Shift: x.Shift}
 		if x.Replaced {
 			set.Replaced = append(set.Replaced, rr)
 		} else {

@@ -13,7 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
-// packedVariants has the prepared answers of a service that is steered or answers with a CNAME record. Its parts, with numbers in little-endian order:
+// packedVariants has the prepared answers of a service that is steered, is shifted or answers with a CNAME record. Its parts, with numbers in little-endian order:
 //
 //   - its size (2 octets), flags, the StickyID of the service (8 octets)
 //   - for each place, or once without flagPlaced: the offset of its variant (2 octets); with flagSpills also the percentage that spills, and the offset
@@ -27,11 +27,12 @@ type packedVariants []byte
 const (
 	variantsStart = 11 // offset of the first place
 
-	flagPlaced = 1 << 0
-	flagSticky = 1 << 1
-	flagSpills = 1 << 2
-	flagHTTPS  = 1 << 3
-	flagRRSIG  = 1 << 4
+	flagPlaced  = 1 << 0
+	flagSticky  = 1 << 1
+	flagSpills  = 1 << 2
+	flagHTTPS   = 1 << 3
+	flagRRSIG   = 1 << 4
+	flagShifted = 1 << 5 // see sidesHeader
 )
 
 // packedChoice has records of which an answer has one: their size together (2 octets), and for each its weight and StickyID (8 octets each), its site and
@@ -80,12 +81,17 @@ func (s *source) prepareVariants(v *view, service *rota.Service, g *signing) pac
 		places = s.state.Catalog().SiteMap().Places()
 	}
 	b := packedVariants{0, 0, flag(placed(service), flagPlaced) | flag(sticky(service), flagSticky) | flag(hasHTTPS(service), flagHTTPS) |
-		flag(placed(service) && service.Policy.SpillAbove > 0, flagSpills) | flag(g != nil, flagRRSIG)}
+		flag(placed(service) && service.Policy.SpillAbove > 0, flagSpills) | flag(g != nil, flagRRSIG) |
+		flag(s.state.IsShifted(service.Name), flagShifted)}
 	b = binary.LittleEndian.AppendUint64(b, uint64(selection.StickyIDOf(service.Name)))
 	b = append(b, make([]byte, b.entry(places)-variantsStart)...)
 	offsets := map[string]int{}
+	prepare := s.prepareVariant
+	if b.has(flagShifted) {
+		prepare = s.prepareSides
+	}
 	add := func(at int, records selection.Records) bool {
-		variant := s.prepareVariant(v, service, records, g)
+		variant := prepare(v, service, records, g)
 		if offsets[string(variant)] == 0 {
 			offsets[string(variant)] = len(b)
 			b = append(b, variant...)
@@ -258,6 +264,9 @@ func (t *preparedTable) writeVariant(b []byte, q *preparedQuery, found packedNam
 		c = newClient(q.from, &q.subnet)
 	}
 	variant := v.variant(&c, t.clients.places)
+	if v.has(flagShifted) {
+		variant = v.chooseSide(variant, &c, p)
+	}
 	choice, rtype, site := packedChoice(variant), q.qtype, uint16(0)
 	switch {
 	case !choice.empty():
