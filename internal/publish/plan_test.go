@@ -159,7 +159,7 @@ func checkHasRecords(t *rapid.T, zone index, records selection.Records, policy r
 		if set.Basis != selection.BasisProven || set.Former != nil {
 			continue
 		}
-		got, want := zone[set.Key].Data, set.Data()
+		got, want := zone[set.Key].Data, set.OfSide(selection.SideRest).Data() // a partial shift needs weights
 		if set.Type == rota.TypeCNAME {
 			policy.Answers = 1
 		}

@@ -62,11 +62,11 @@ func memberOf(sel *selection.Selection, r record) *selection.Candidate {
 	return nil
 }
 
-// byPerson reports whether an operator has taken out the endpoint by an override, or whether rota.MaxAnswer leaves no
+// byPerson reports whether an operator has taken out the endpoint by an override or a shift, or whether rota.MaxAnswer leaves no
 // place for it.
 func (l *limiter) byPerson(r record) bool {
 	m := l.member(r)
-	return byPerson(m) || m != nil && m.Step == selection.StepKept && l.crowdedOut(r)
+	return byPerson(m) || l.byShift(r) || m != nil && m.Step == selection.StepKept && l.crowdedOut(r)
 }
 
 // crowdedOut reports whether a record is left out only because an RRset has at most rota.MaxAnswer records.

@@ -32,7 +32,11 @@ func withVariants(st *state.State, wants []selection.Want, limits *provider.Rout
 		case len(places) > 1:
 			w = withAreas(w, places, limits)
 		case !w.Derived && !w.Unproven:
-			w.Set = withWeights(w.Set, v.Policy, st.RecordsFor(v.Name, rota.DefaultPlace).Of(w.Set.Type).RRs, limits)
+			if records := st.RecordsFor(v.Name, rota.DefaultPlace).Of(w.Set.Type); records.ShiftPercent() > 0 {
+				w.Set = withShiftWeights(w.Set, v.Policy.Pick, records, limits)
+			} else {
+				w.Set = withWeights(w.Set, v.Policy, records.RRs, limits)
+			}
 		}
 		if w.Set.Type == rota.TypeHTTPS && len(w.Set.Data) > 0 {
 			w.Set = httpsFor(v, w.Set, out, sets)
