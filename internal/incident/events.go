@@ -68,6 +68,8 @@ func (e *entry) isOrderFor(st *state.State, x *state.Event) bool {
 		return slices.ContainsFunc(x.Lift, func(id rota.EndpointID) bool { return concerns(id.Service) })
 	case state.EventFailback:
 		return slices.ContainsFunc(x.Failback, concerns)
+	case state.EventShift:
+		return x.Shift != nil && concerns(x.Shift.Service)
 	case state.EventService:
 		return slices.ContainsFunc(x.Added, func(a state.AddedChange) bool { return concerns(a.Service.Name) })
 	case state.EventSpec:

@@ -76,6 +76,7 @@ const lateAfter = 5 * time.Second
 func EventText(r explain.Record) string {
 	e := r.Event
 	var out []string
+	shifts := shiftChanges(&r)
 	switch e.Kind {
 	case state.EventSpec:
 		if e.Zones != nil && e.Spec == nil {
@@ -141,6 +142,10 @@ func EventText(r explain.Record) string {
 		if len(e.Failback) > 0 { // a filter may have left none
 			out = append(out, "failback "+humanize.Few(ShortNames(e.Failback), ", "))
 		}
+	case state.EventShift:
+		if e.Shift != nil {
+			out = append(out, shiftOrderText(e.Shift))
+		}
 	case state.EventHold:
 		held := make([]string, len(e.Failovers))
 		for i, f := range e.Failovers {
@@ -163,7 +168,9 @@ func EventText(r explain.Record) string {
 			out = append(out, fmt.Sprintf("zone %s continues above serial %d", z.Zone.Short(), z.Serial))
 		}
 	case state.EventTick:
-		out = append(out, "an override or a waiting time has ended")
+		if len(shifts) == 0 {
+			out = append(out, "an override or a waiting time has ended")
+		}
 	case state.EventFreeze:
 		out = append(out, "FROZEN: answers no longer change automatically")
 	case state.EventThaw:
@@ -236,6 +243,7 @@ func EventText(r explain.Record) string {
 			}
 		}
 	}
+	out = append(out, humanize.Few(shifts, "; "))
 	out = slices.DeleteFunc(out, func(text string) bool { return text == "" })
 	if !e.Given.IsZero() && e.Kind != state.EventHold && e.At.Sub(e.Given) > lateAfter {
 		out = append(out, "given at "+e.Given.UTC().Format(time.DateTime+"Z"))
@@ -264,7 +272,8 @@ func EventText(r explain.Record) string {
 		out = append(out, "REFUSED: "+r.Refused)
 	}
 	switch e.Kind {
-	case state.EventOverride, state.EventLift, state.EventVantages, state.EventFreeze, state.EventThaw, state.EventInstruct, state.EventFailback, state.EventHold, state.EventService:
+	case state.EventOverride, state.EventLift, state.EventVantages, state.EventFreeze, state.EventThaw, state.EventInstruct, state.EventFailback, state.EventHold, state.EventService,
+		state.EventShift:
 		if e.Reason != "" {
 			return strings.TrimSpace(strings.Join(out, "; ") + " (" + e.Reason + ")")
 		}

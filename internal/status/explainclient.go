@@ -78,6 +78,10 @@ func (v *View) answerClient(svc *rota.Service, subnet netip.Prefix, clients func
 		c.follow(&routes[c.place])
 		c.spill()
 	}
+	if percent := c.records.ShiftPercent(); percent > 0 {
+		target := humanize.Names(answerOf(c.records.OfSide(selection.SideTarget)), maxNamed)
+		c.say("note", "a shift gives %d %% of the answers to %s", percent, target)
+	}
 	if svc.Policy.Pick == rota.PickSticky {
 		c.stick()
 	}

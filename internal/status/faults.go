@@ -42,7 +42,7 @@ type Faults []*Fault
 func (v *View) FaultsByCause(watched map[rota.Name]bool) (out []Faults) {
 	in := v.situation()
 	in.sample = &sample{watched: watched}
-	for _, symptoms := range in.byCause(where(in.problems(in.sampledClasses()), isFault)) {
+	for _, symptoms := range in.byCause(where(in.problems(in.sampledClasses()), in.isFault)) {
 		var all Faults
 		for _, s := range symptoms {
 			all = append(all, in.faultsOf(s)...)
@@ -52,7 +52,9 @@ func (v *View) FaultsByCause(watched map[rota.Name]bool) (out []Faults) {
 	return out
 }
 
-func isFault(f Finding) bool { return f.Kind != problemWarmup && f.Level != LevelNote }
+func (in *situation) isFault(f Finding) bool {
+	return f.Kind != problemWarmup && f.Level != LevelNote && !in.isOnlyReminder(&f)
+}
 
 func (in *situation) faultsOf(s symptom) (out Faults) {
 	if len(s.seen) == 0 {

@@ -21,6 +21,7 @@ const (
 	problemHeld        = "held"
 	problemFailback    = "failback"
 	problemReturned    = "returned"
+	problemAborted     = "aborted"
 	problemUnready     = "unready"
 	problemSilent      = "silent"
 	problemNode        = "node"
@@ -105,6 +106,10 @@ var kinds = []Kind{
 	{
 		Name: problemReturned, Level: LevelWarning, Scope: ScopeServices, On: []string{"failback_waits", "service_degraded"},
 		Title: "clients have returned without a failback", Is: "has failed back without a person", Was: "had failed back without a person",
+	},
+	{
+		Name: problemAborted, Level: LevelWarning, Scope: ScopeServices, On: []string{OnFailover, "service_degraded"},
+		Word: "shift ended", Title: "rota has ended a shift early", Is: "has an aborted shift", Was: "had an aborted shift",
 	},
 	{
 		Name: problemUnready, Level: LevelWarning, Scope: ScopeServices, On: []string{"failover_not_ready"}, Patience: 3 * time.Minute,

@@ -47,7 +47,7 @@ func latestChanges(st *state.State, records []explain.Record, service string, mo
 			if reasons == nil {
 				reasons = verdictReasons(st, e)
 			}
-			text, moved := transitionText(&t, cmp.Or(reasons[t.Service], eventCause(&records[i])))
+			text, moved := transitionText(&t, cmp.Or(shiftSummary(&t), reasons[t.Service], eventCause(&records[i])))
 			if text == "" {
 				continue
 			}

@@ -17,7 +17,7 @@ import (
 
 // Problem is something that is wrong, in words for people.
 type Problem struct {
-	Kind      string    `json:"kind" enum:"outdated,undecided,frozen,down,panic,dead,unexpected,failing,differs,unreachable,degraded,held,failback,returned,unready,silent,node,warmup,removed" doc:"outdated: the state of this node may be old; undecided: nothing can be decided now; frozen: somebody stopped all automatic changes; panic: too few endpoints of a service are up, so health is ignored; down: no endpoint of a service, or of one of its address families, is up, or it has none; dead: clients get an address that fails its checks, for another reason than these two; unexpected: more endpoints are up than expect_up; failing: a publisher cannot write; differs: name servers do not answer what is wanted; unreachable: a site is up, but the vantages of another one cannot reach it, or the votes on an endpoint are tied, or two nodes have lost only their connection; degraded: some endpoints are down; held: a safety limit delays a change, or removed addresses serve because no new one is up; failback: a better priority or a nearer site is up again, and waits for a person; returned: within the last hour, a manual failback has ended without a person because the standby failed; unready: something that the next failover needs does not work, or will soon stop working, and no other problem shows that; silent: a vantage does not vote; node: anything else that is wrong with a node, its GeoIP database, or the vantages of a site; warmup: there is no verdict yet; removed: a service was removed from the configuration, and its records stay in another DNS."`
+	Kind      string    `json:"kind" enum:"outdated,undecided,frozen,down,panic,dead,unexpected,failing,differs,unreachable,degraded,held,failback,returned,aborted,unready,silent,node,warmup,removed" doc:"outdated: the state of this node may be old; undecided: nothing can be decided now; frozen: somebody stopped all automatic changes; panic: too few endpoints of a service are up, so health is ignored; down: no endpoint of a service, or of one of its address families, is up, or it has none; dead: clients get an address that fails its checks, for another reason than these two; unexpected: more endpoints are up than expect_up; failing: a publisher cannot write; differs: name servers do not answer what is wanted; unreachable: a site is up, but the vantages of another one cannot reach it, or the votes on an endpoint are tied, or two nodes have lost only their connection; degraded: some endpoints are down; held: a safety limit delays a change, or removed addresses serve because no new one is up; failback: a better priority or a nearer site is up again, and waits for a person; returned: within the last hour, a manual failback has ended without a person because the standby failed; aborted: within the last hour, rota has ended a shift early, for example because a check of its target failed; unready: something that the next failover needs does not work, or will soon stop working, and no other problem shows that; silent: a vantage does not vote; node: anything else that is wrong with a node, its GeoIP database, or the vantages of a site; warmup: there is no verdict yet; removed: a service was removed from the configuration, and its records stay in another DNS."`
 	Subject   string    `json:"subject" doc:"What it is about, such as www.example.org, or bind example.org."`
 	Text      string    `json:"text" doc:"What happens, who sees it and what clients get meanwhile, in a few short sentences."`
 	Next      string    `json:"next,omitempty" doc:"A command that says more, or helps."`
@@ -158,13 +158,14 @@ type Finding struct {
 
 	OnlyContinues bool // receivers are not told of it, but the same problem is not over for those who were told before
 
-	incident   func() int     // nil: not known
-	title      func() string  // nil: none
-	state      *state.State   // nil: not known
-	write      func(*Problem) // nil: the texts are complete
-	group      *troubleGroup  // nil: it is not about the endpoints of services
-	writeError string         // why a publisher fails, as the heading of an incident
-	inDNS      bool           // another DNS keeps a dead address that rota does not want there
+	incident   func() int        // nil: not known
+	title      func() string     // nil: none
+	state      *state.State      // nil: not known
+	write      func(*Problem)    // nil: the texts are complete
+	group      *troubleGroup     // nil: it is not about the endpoints of services
+	shift      *rota.ClientShift // nil: it is not about the end of a shift
+	writeError string            // why a publisher fails, as the heading of an incident
+	inDNS      bool              // another DNS keeps a dead address that rota does not want there
 }
 
 // Urgent reports whether people must know of it at once, although most problems of its kind can wait.
@@ -284,7 +285,10 @@ func (v *View) situationOf(svc *rota.Service) *situation {
 // ownProblems returns the problems that are found by a look at each service.
 func (in *situation) ownProblems(of []*serviceClass) []Finding {
 	services := firstOfEach(of) // one with a problem of the other kinds has no others in its class
-	return withDefaults(in.serviceProblems(of), in.policyProblems(services), in.pathProblems(services), in.tieProblems(services))
+	return withDefaults(
+		in.serviceProblems(of), in.policyProblems(services), in.pathProblems(services), in.tieProblems(services),
+		in.shiftProblems(services),
+	)
 }
 
 // sharedFindings has the problems that are not found by a look at one service.

@@ -80,7 +80,7 @@ func (f *Finding) stoppedPublisher() string {
 	return ""
 }
 
-// byCause groups problems that share a fault or a stopped publisher, or whose endpoints began to fail in the same way at the same moment. It keeps their order.
+// byCause groups problems that share a fault, a shift or a stopped publisher, or whose endpoints began to fail in the same way at the same moment. It keeps their order.
 func (in *situation) byCause(found []Finding) [][]symptom {
 	type onset struct {
 		*sight
@@ -101,6 +101,9 @@ func (in *situation) byCause(found []Finding) [][]symptom {
 			s := &symptoms[i].seen[j]
 			share(i, s.fault())
 			onsets = append(onsets, onset{s, i})
+		}
+		for _, n := range in.abortedShifts(&found[i]) {
+			share(i, "shift "+n.Short())
 		}
 		if p := found[i].stoppedPublisher(); p != "" {
 			share(i, "publisher "+p)

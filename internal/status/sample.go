@@ -35,7 +35,7 @@ func (s *sample) takesSingle(in *situation, n rota.Name) bool {
 		s.skipped = true
 		return false
 	case s.singles >= sampledClasses:
-		if !in.state.WarmedUp(n) || !slices.ContainsFunc(in.ownProblems(classOf(in.state.Service(n))), isFault) {
+		if !in.state.WarmedUp(n) || !slices.ContainsFunc(in.ownProblems(classOf(in.state.Service(n))), in.isFault) {
 			return false
 		}
 	}

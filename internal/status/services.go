@@ -103,6 +103,9 @@ func (v *View) setNotes(svc *rota.Service, sel *selection.Selection, out *Servic
 	}
 	note(v.aloneNote(svc))
 	note(v.standbyNote(svc, sel))
+	if out.Shift = v.ShiftOf(svc); out.Shift != nil && out.Shift.Runs() {
+		note(out.Shift.Text)
+	}
 	panicked := panicOf(v.State, svc, sel)
 	out.PanicFor = panicked.who
 	note(selection.PanicKey(svc, panicked.sel))

@@ -24,7 +24,7 @@ func servesInPlaceOf(svc *rota.Service, sel *selection.Selection, failing []*rot
 	best := slices.MinFunc(failing, func(a, b *rota.Endpoint) int { return cmp.Compare(a.Priority, b.Priority) }).Priority
 	return slices.ContainsFunc(svc.Endpoints, func(e rota.Endpoint) bool {
 		m := sel.Candidate(e.Address)
-		return e.Priority > best && m != nil && m.Serves()
+		return e.Priority > best && m != nil && m.Serves() && m.Shift == 0
 	})
 }
 

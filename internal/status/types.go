@@ -53,6 +53,8 @@ type ServiceView struct {
 	Event     uint64            `json:"event,omitempty" doc:"Index of the event that last changed the answer."`
 	Similar   int               `json:"similar,omitempty" doc:"With brief, and in the overview: so many more services are not listed. They are wholly up, with as many endpoints and the same publishers; in the overview they may also have the same problem and the same counts."`
 
+	Shift *ShiftView `json:"shift,omitempty" doc:"The running shift, or else the last one."`
+
 	FailedOverTo   uint16   `json:"failed_over_to,omitempty" doc:"With manual failback: the priority at which it stays until a failback."`
 	AwaitsFailback bool     `json:"awaits_failback,omitempty" doc:"A better priority is up again, and would serve at once after a failback."`
 	ExpectUp       int      `json:"expect_up,omitempty" doc:"As configured: so many endpoints of each address family are up when all is well."`

@@ -186,6 +186,16 @@ var cases = []testCase{
 		},
 	},
 	{
+		name: "the target of a shift has failed", kind: "aborted", level: warning, says: "ended at 100 %",
+		start: withPolicy(rota.Policy{}),
+		do: func(x *cluster) {
+			order := rota.ShiftOrder{Service: name + ".", To: []string{c}, Percent: 100}
+			x.Must(x.T, state.Event{At: statustest.Start, Kind: state.EventShift, Actor: "ann", Shift: &order})
+			fail(c)(x)
+			x.Recover(5*time.Minute, c)
+		},
+	},
+	{
 		name: "a vantage is silent", kind: "silent", level: warning, service: ok, says: "has stopped sending reports", do: silence("fra"),
 		alerts: "RotaVantageStale RotaVantageAbstains RotaVantageBlind",
 	},

@@ -5,7 +5,7 @@
 //
 //   - The first two lines during an outage: headline.go
 //   - The status of all services, and of some: overview.go, selection.go
-//   - Parts of a status: service.go, problems.go, failover.go, proof.go, freeze.go, dnssec.go
+//   - Parts of a status: service.go, problems.go, failover.go, proof.go, freeze.go, shift.go, dnssec.go
 //   - Sites and clients in an explanation: places.go
 //   - What clients would get: forecast.go
 //   - Plans of publishers: plan.go, replacements.go

@@ -180,6 +180,8 @@ func (o *Overview) listed() []status.ServiceView {
 			return 1
 		case IsBad(s), failsOnTrial(s):
 			return 0
+		case s.Shift != nil && s.Shift.Runs():
+			return 1
 		}
 		return 2
 	}

@@ -1,0 +1,47 @@
+package incident
+
+import (
+	"testing"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status/statustest"
+)
+
+func (n *night) shiftToStandby() {
+	order := rota.ShiftOrder{Service: statustest.API + ".", To: []string{standby}, Percent: 30}
+	n.Must(n.T, state.Event{At: n.now(), Kind: state.EventShift, Actor: "ann", Reason: "canary", Shift: &order})
+	n.wait(time.Minute)
+	n.want(0)
+}
+
+func TestFailureEndsShift(t *testing.T) {
+	n := newNight(t)
+	n.shiftToStandby()
+	n.fail(0, standby)
+	n.wait(time.Minute)
+	n.repair(4*time.Minute, standby)
+	n.want(1, standby+" failed", "ann: shift 30 % of api.example.org", "ended at 30 %", "does not resume", "Duration: 5m\n")
+}
+
+func TestObservedFailureEndsShift(t *testing.T) {
+	n := newNight(t)
+	spec := n.State().Spec()
+	e := &spec.Services[0].Endpoints[2]
+	check := *e.Checks[0].Check
+	check.Name, check.Port = "errors", 9100
+	observing := rota.Use{Check: &check, Observe: true}
+	e.Checks = []rota.Use{e.Checks[0], observing}
+	n.Must(t, state.Event{At: n.now(), Kind: state.EventSpec, Spec: &spec})
+	observe := func(s rota.Status) {
+		n.Must(t, state.Event{At: n.now(), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{{Target: e.Target(observing).ID, Status: s}}})
+		n.wait(0)
+	}
+	n.shiftToStandby()
+	observe(rota.Down)
+	n.wait(5 * time.Minute)
+	n.want(1, "ended at 30 %", "failed the check errors", "not over")
+	observe(rota.Up)
+	n.want(1, "Duration: 5m\n")
+}
