@@ -27,6 +27,9 @@ func (o *Outage) command(s Step) error {
 		}
 		ids = append(ids, some...)
 	}
+	if s.Verb == Shift {
+		return o.shift(s.Shift, ids)
+	}
 	for _, e := range o.eventsFor(s, ids) {
 		e.Actor, e.Reason = operator, simulated
 		if err := o.Order(e); err != nil {

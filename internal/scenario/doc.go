@@ -12,6 +12,6 @@
 //   - Probes and reports: vantage.go, contact.go, uplink.go
 //   - Publishers: publisher.go, pair.go
 //   - From a configuration to an outage: installation.go, machines.go, outage.go
-//   - What happens: step.go, environment.go, targets.go, faults.go, results.go, commands.go
+//   - What happens: step.go, environment.go, targets.go, faults.go, results.go, commands.go, shift.go
 //   - What clients get: answer.go, routing.go, effects.go
 package scenario

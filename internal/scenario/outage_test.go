@@ -222,12 +222,15 @@ func FuzzParseStep(f *testing.F) {
 	for _, text := range []string{"down site:ams, 192.0.2.1 from node:a", "force down * for 1d --force", "reload my file.yaml", "apply --force", `down "site:a, b"`} {
 		f.Add(text)
 	}
+	f.Add("shift www.example.org --to site:fra --to 192.0.2.1 5% --over 10m --for 1h")
 	f.Fuzz(func(t *testing.T, text string) {
 		s, err := ParseStep(text)
 		if err != nil {
 			return
 		}
-		if again, err := ParseStep(s.String()); err != nil || again.Verb != s.Verb || !slices.Equal(again.Targets, s.Targets) || !slices.Equal(again.From, s.From) {
+		again, err := ParseStep(s.String())
+		sameOrder := again.Verb == s.Verb && slices.Equal(shiftWords(again.Shift), shiftWords(s.Shift))
+		if err != nil || !sameOrder || !slices.Equal(again.Targets, s.Targets) || !slices.Equal(again.From, s.From) {
 			t.Errorf("%q is written as %q, which is read as %q, %v", text, s, again, err)
 		}
 	})

@@ -34,6 +34,7 @@ const (
 	ForceDown        = Verb(rota.ActionForceDown)
 	Ready       Verb = "ready"
 	Failback    Verb = "failback"
+	Shift       Verb = "shift"
 	Apply       Verb = "apply"
 	Freeze      Verb = "freeze"
 	Thaw        Verb = "thaw"
@@ -75,6 +76,7 @@ var verbs = []syntax{
 	{ForceDown, "192.0.2.10", takesEndpoints | takesFor},
 	{Ready, "192.0.2.10", takesEndpoints},
 	{Failback, "www.example.org", takesEndpoints},
+	{Shift, "www.example.org --to site:fra 5%", takesEndpoints},
 	{Apply, "", 0},
 	{Freeze, "", 0},
 	{Thaw, "", 0},
@@ -104,6 +106,8 @@ type Step struct {
 	From    []string      // only these vantages see the fault; empty: all, and the clients
 	For     time.Duration // of an override; 0: rota.DefaultOverride
 	Force   bool          // an override may take out the last endpoint that serves
+
+	Shift rota.ShiftOrder // with the verb Shift; its services are Targets
 }
 
 // ParseStep reads VERB TARGET... [from VANTAGE...] [for DURATION] [--force].
@@ -122,6 +126,9 @@ func ParseStep(text string) (Step, error) {
 	}
 	if strings.Contains(strings.Join(words, " "), ";") { // as in the pairs of `rota test`
 		return Step{}, errors.New("a step has one action: put what follows `;` into another step, or another --if")
+	}
+	if s.Verb == Shift {
+		return parseShift(words)
 	}
 	if s.Verb == "maint" { // as the command
 		s.Verb = Maintenance
@@ -227,7 +234,7 @@ func kindOf(target string) arguments {
 
 // String returns what ParseStep reads.
 func (s Step) String() string {
-	words := append([]string{string(s.Verb)}, s.Targets...)
+	words := slices.Concat([]string{string(s.Verb)}, s.Targets, shiftWords(s.Shift))
 	if len(s.From) > 0 {
 		words = append(append(words, "from"), s.From...)
 	}

@@ -9,7 +9,7 @@
 //
 //   - Input and output: replay.go, verify.go
 //   - The configuration of that time: services.go, config.go
-//   - Steps: failures.go, silences.go, orders.go
+//   - Steps: failures.go, silences.go, orders.go, shifts.go
 //   - Expectations: answers.go
 //   - The text: text.go, names.go
 package replay

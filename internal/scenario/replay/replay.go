@@ -87,6 +87,7 @@ func Write(p Past, o Options) (Files, error) {
 	if err := r.addOrders(); err != nil {
 		return Files{}, err
 	}
+	r.addShifts()
 	r.dropOldSteps()
 	r.addExpectations()
 	if err := r.checkSize(); err != nil {

@@ -61,7 +61,8 @@ func (r *replay) dropOldSteps() {
 		if l.service != nil {
 			policy = l.service.Policy
 		}
-		isNormal := l.step.Verb == scenario.Up && policy.ExpectUp == 0 || l.step.Verb == scenario.Ready || l.step.Verb == scenario.Thaw
+		isNormal := l.step.Verb == scenario.Up && policy.ExpectUp == 0 || l.step.Verb == scenario.Ready || l.step.Verb == scenario.Thaw ||
+			l.step.Shift.Back
 		if policy.Failback.TakesPerson() && !failedBack[l.service] { // it remembers failures that are over
 			kept, failedBack[l.service] = append(kept, l), l.step.Verb == scenario.Failback
 			continue
