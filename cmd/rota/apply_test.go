@@ -147,6 +147,7 @@ func TestNoWriteInADryRun(t *testing.T) {
 		"drain www.example.org/192.0.2.10 --dry-run": 0, "maint www.example.org/192.0.2.10 --reason x --dry-run": 0, "ready www.example.org --dry-run": 0,
 		"force up www.example.org --dry-run": 0, "remove www.example.org --dry-run": 1, "get removed-services": 0, "failback www.example.org --dry-run": 0,
 		"failover www.example.org --dry-run": 4, "reload --dry-run": 0,
+		"shift www.example.org --to 198.51.100.10 100% --dry-run": 4,
 	}
 	for _, c := range a.root(a.parts()).Commands() {
 		here := func(line string) bool {
@@ -167,7 +168,9 @@ func TestNoWriteInADryRun(t *testing.T) {
 		}
 		for _, x := range sent {
 			asks := strings.HasPrefix(x, "GET ") || x == "POST /api/v1/what-if"
-			if !asks && !strings.HasSuffix(x, " /api/v1/overrides") && !strings.HasSuffix(x, " /api/v1/failback") && x != "POST /api/v1/failover" { // these have dry_run
+			_, route, _ := strings.Cut(x, " /api/v1/")
+			hasDryRun := slices.Contains([]string{"overrides", "failback", "failover", "shift"}, route)
+			if !asks && !hasDryRun {
 				t.Errorf("%s sends %s", line, x)
 			}
 		}

@@ -168,6 +168,7 @@ func TestNoCommandWritesNull(t *testing.T) {
 		"force up www.example.org --reason x", "get ep", "get svc", "maintenance", "members", "maint www.example.org/192.0.2.10 --reason x", "notify test", "plan", "propagation www.example.org", "ready www.example.org", "records", "report www.example.org up",
 		"status", "status www.example.org", "version", "failback www.example.org", "dnssec status",
 		"failover www.example.org --back", "service put www.example.org/192.0.2.9", "service delete www.example.org/192.0.2.9", "reload --dry-run",
+		"shift www.example.org",
 	}
 	for _, r := range resources() {
 		lines = append(lines, "get "+r.name)

@@ -130,7 +130,7 @@ func (f *eventFilter) pick(records []explain.Record, limit int) []explain.Record
 func concerns(r *explain.Record) bool {
 	e := &r.Event
 	return len(e.Verdicts)+len(e.Overrides)+len(e.Lift)+len(e.Failback)+len(e.Failovers)+len(e.Added)+len(e.Balances)+len(r.Transitions) > 0 || e.Published != nil && len(e.Published.Changes) > 0 ||
-		e.Edit != nil && len(e.Edit.Services)+len(e.Edit.Gone) > 0
+		e.Edit != nil && len(e.Edit.Services)+len(e.Edit.Gone) > 0 || e.Shift != nil
 }
 
 // part returns the part of a record that is about the selected endpoints.
@@ -145,6 +145,9 @@ func (f *eventFilter) part(r explain.Record) explain.Record {
 	e.Added = keep(e.Added, func(x state.AddedChange) bool { return selected(x.Service.Name) })
 	e.Balances = keep(e.Balances, func(b rota.Balance) bool { return selected(b.Service) })
 	r.Transitions = keep(r.Transitions, func(t explain.Transition) bool { return f.moved(t.Service, t.Before, t.After) })
+	if e.Shift != nil && !selected(e.Shift.Service) {
+		e.Shift = nil
+	}
 	if e.Edit != nil {
 		x := *e.Edit
 		x.Services = keep(x.Services, func(v rota.Service) bool { return selected(v.Name) })

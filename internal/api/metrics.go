@@ -206,6 +206,7 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	w.Gauge("rota_endpoints", "Endpoints of all services.", float64(endpoints))
 	w.Bool("rota_metrics_reduced", "1 while there are so many endpoints that they have no series of their own, and services only while not all of their endpoints are up.", reduced)
 	failoverMetrics(v.Failover(), w)
+	shiftMetrics(v, w)
 	disputed := map[rota.Name]bool{}
 	for _, d := range disagreements {
 		disputed[d.Service] = d.Split > 0

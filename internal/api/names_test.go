@@ -35,6 +35,7 @@ func TestTokenLimitedToNames(t *testing.T) {
 		"POST overrides": `{"match":"{name}","action":"force-up","reason":"x"}`, "DELETE overrides": "?everyone=true&match={name}",
 		"POST what-if":  `{"override":{"match":"{name}","action":"force-up"}}`,
 		"POST failover": `{"match":"{name}","reason":"x"}`, "DELETE failover": "?match={name}", "POST failback": `{"services":["api.example.org","{name}"]}`,
+		"POST shift": `{"service":"{name}","to":["192.0.2.20"],"percent":5,"reason":"x"}`, "DELETE shift": "?service={name}",
 	}
 	for pattern, access := range s.access {
 		input := inputs[strings.Replace(pattern, "/api/v1/", "", 1)]

@@ -100,9 +100,15 @@ func TestMetricsAreOnThePage(t *testing.T) {
 	placed := spec.Services[0]
 	placed.Name, placed.Policy = "www2.example.test.", rota.Policy{Place: rota.PlaceNearest}
 	placed.Endpoints = statustest.Service("www2.example.test", "192.0.2.1").Endpoints // with a check
-	spec.Services = append(spec.Services, placed)
+	shifted := spec.Services[0]
+	shifted.Name, shifted.Policy = "www3.example.test.", rota.Policy{}
+	spec.Services = append(spec.Services, placed, shifted)
 	spec.Sites = []rota.Site{{Name: "fra", Areas: []rota.Area{rota.AreaDefault}, Vantages: []string{"a", "fra"}}}
 	if _, err := n.own.Load().raft.AppendLocal(t.Context(), state.Event{Kind: state.EventSpec, Actor: "a", Spec: &spec}); err != nil {
+		t.Fatal(err)
+	}
+	order := rota.ShiftOrder{Service: shifted.Name, To: []string{"192.0.2.2"}, Percent: 5}
+	if _, err := n.own.Load().raft.AppendLocal(t.Context(), state.Event{Kind: state.EventShift, Actor: "a", Shift: &order}); err != nil {
 		t.Fatal(err)
 	}
 	there := metricsOf(t, n.registry())
