@@ -41,6 +41,13 @@ var ranByGo = map[string]string{
 	"propagation --watch":           "cmd.TestDrainWaits",
 	"ready --timeout":               "cmd.TestReadyAsksTheDNS",
 	"report --every":                "cmd.TestReportTooSeldom",
+	"shift":                         "e2e.TestShiftEndsWhenTargetFails",
+	"shift --to":                    "e2e.TestShiftEndsWhenTargetFails",
+	"shift --for":                   "e2e.TestShiftEndsWhenTargetFails",
+	"shift --reason":                "e2e.TestShiftEndsWhenTargetFails",
+	"shift --dry-run":               "e2e.TestShiftEndsWhenTargetFails",
+	"shift --back":                  "e2e.TestShiftEndsWhenTargetFails",
+	"shift --over":                  "e2e.TestGradualShiftSurvivesLeader",
 }
 
 // everywhere has the flags that all commands share.
