@@ -86,7 +86,7 @@ func runInstead(c *cobra.Command, args []string, path ...string) error {
 // completed lists the commands whose first argument is a service, or an endpoint as SERVICE/ADDRESS.
 var completed = []string{
 	"explain", "drain", "maint", "force up", "force down", "ready", "failback", "check", "get services", "get endpoints", "get checks", "refresh", "propagation", "report", "status", "events", "top",
-	"failover", "service put", "service delete",
+	"failover", "shift", "service put", "service delete",
 }
 
 // addCompletion lets shells complete names of services and endpoints of the running rota.

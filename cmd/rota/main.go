@@ -149,7 +149,8 @@ func (a *app) commands(ui *console, g *globals) []commandGroup {
 		}},
 		{"Take endpoints out of the DNS, and bring them back:", []*cobra.Command{
 			newDrainCommand(ui, g), newOverrideCommand(ui, g, "maint", "Take endpoints out of the DNS for maintenance", rota.ActionMaintenance),
-			newForceCommand(ui, g), newReadyCommand(ui, g), newFailoverCommand(ui, g), newFailbackCommand(ui, g), newFreezeCommand(ui, g), newThawCommand(ui, g),
+			newForceCommand(ui, g), newReadyCommand(ui, g), newFailoverCommand(ui, g), newFailbackCommand(ui, g), newShiftCommand(ui, g),
+			newFreezeCommand(ui, g), newThawCommand(ui, g),
 		}},
 		{"Configuration:", []*cobra.Command{
 			newValidateCommand(ui, g), newTestCommand(ui, g), newReloadCommand(ui, g), newConfigCommand(ui, g), newServiceCommand(ui, g), newNotifyCommand(ui, g),
