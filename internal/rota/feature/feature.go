@@ -117,5 +117,6 @@ const (
 const (
 	ObjectWeights  Feature = 10 // WeightOfLabel
 	Disputes       Feature = 10 // Verdict.Disputed
+	Shifts         Feature = 10 // EventShift
 	StrictFailback Feature = 10 // FailbackStrict; the state notes when a manual failback has ended without a person
 )
