@@ -16,11 +16,12 @@ const maxCompactChanges = 10
 
 // commonPast is what compact services have in common.
 type commonPast struct {
-	service           // without endpoints
+	service           // without endpoints and account
 	votes      string // the endpoints and the votes on them, encoded without what the text of each service has
 	number     uint32 // position in commonPasts.byNumber
 	members    int    // one service, its endpoints and the votes on them
 	changes    int    // of these members, their beginnings included
+	answered   int    // endpoints of which it is recorded whether they are in the answer
 	pasts      int    // votes with earlier probe times
 	references int    // how many services have this past
 }
@@ -70,7 +71,7 @@ func (c *commonPasts) of(text *string) *commonPast { return c.byNumber[readNumbe
 // hasChanges reports whether a state of the service with this text has changed.
 func (c *commonPasts) hasChanges(text string) bool {
 	p := c.of(&text)
-	return p.changes > p.members
+	return p.changes > p.members+p.answered
 }
 
 func (p *commonPast) key() commonKey { return p.service.commonKey(p.votes) }
@@ -82,6 +83,9 @@ func (x *service) commonKey(votes string) commonKey {
 // fitsCompact reports whether a service and its endpoints exist, and all their states and votes have changed only a few times.
 func (x *service) fitsCompact() bool {
 	return x.states.fitsCompact() && !slices.ContainsFunc(x.endpoints, func(e endpoint) bool {
+		if len(e.answered) > 0 && !e.answered.isShort() {
+			return true
+		}
 		return !e.states.fitsCompact() || slices.ContainsFunc(e.votes, func(v vote) bool { return !v.states.isShort() })
 	})
 }
@@ -95,13 +99,19 @@ func (s *Store) encodeService(x *service) string {
 	// own is what only this service has, and votes that of the commonPast. For most services these lengths are enough, and need no heap.
 	own, votes := make([]byte, 0, 64), make([]byte, 0, 256)
 	members, changes, pasts := 1+len(x.endpoints), len(x.states), 0
+	answered := 0
 	votes = binary.AppendUvarint(votes, uint64(len(x.endpoints)))
 	for _, e := range x.endpoints {
 		before := len(own)
 		own, _ = e.address.AppendBinary(own) // it never fails
 		votes = binary.AppendUvarint(votes, uint64(len(own)-before))
 		votes, own = appendSeries(votes, own, e.states)
-		changes += len(e.states)
+		changes += len(e.states) + len(e.answered)
+		votes = appendFlag(votes, len(e.answered) > 0)
+		if len(e.answered) > 0 {
+			votes, own = appendSeries(votes, own, e.answered)
+			answered++
+		}
 		votes = binary.AppendUvarint(votes, uint64(len(e.votes)))
 		members += len(e.votes)
 		for _, v := range e.votes {
@@ -123,9 +133,11 @@ func (s *Store) encodeService(x *service) string {
 			}
 		}
 	}
+	votes, own = x.appendAccounts(votes, own)
 	p := s.services.common.newest[x.commonKey(string(votes))]
 	if p == nil || p.counted != x.counted || !slices.Equal(p.days, x.days) {
-		p = &commonPast{service: *x, votes: string(votes), members: members, changes: changes, pasts: pasts}
+		p = &commonPast{service: *x, votes: string(votes), members: members, changes: changes, answered: answered, pasts: pasts}
+		p.account = nameAccount{}
 		p.states, p.endpoints = slices.Clip(x.states), nil // services that change append to a copy
 		s.services.common.add(p)
 	}
@@ -147,6 +159,9 @@ func (s *Store) decodeService(text string) *service {
 		e := &x.endpoints[i]
 		_ = e.address.UnmarshalBinary([]byte(readText(&text, readNumber(&votes)))) // AppendBinary wrote it
 		e.states = s.readSeries(&votes, &text)
+		if readFlag(&votes) {
+			e.answered = s.readSeries(&votes, &text)
+		}
 		n := readNumber(&votes)
 		e.votes = make([]vote, 0, n)
 		for range n {
@@ -163,6 +178,7 @@ func (s *Store) decodeService(text string) *service {
 			}
 		}
 	}
+	x.readAccounts(&votes, &text)
 	return &x
 }
 

@@ -25,10 +25,20 @@ func recordUp(s *testStore, vote State, longest rota.ProbeTime, first int, names
 			endpoints = append(endpoints, Endpoint{netip.AddrFrom4([4]byte{10 + j, byte(i >> 16), byte(i >> 8), byte(i)}), Up})
 		}
 		s.SetService(n, Up, true, endpoints)
+		s.SetAnswer(n, answerWith(endpoints))
 		for _, e := range endpoints {
 			s.SetVote(n, e.Address, "ams", vote, longest-rota.ProbeTime(i%20))
 		}
 	}
+}
+
+// answerWith returns an answer in which the endpoints have equal shares.
+func answerWith(endpoints []Endpoint) Answer {
+	a := Answer{TTL: 30}
+	for _, e := range endpoints {
+		a.Endpoints = append(a.Endpoints, Answered{Address: e.Address, Health: e.State, Share: 1 / float64(len(endpoints))})
+	}
+	return a
 }
 
 // A service that seldom changes needs little more than its place in a map, also after a restart and after a failure of all.
@@ -82,6 +92,7 @@ func TestMemoryOfCompactServices(t *testing.T) {
 			endpoints = append(endpoints, Endpoint{netip.AddrFrom4([4]byte{10 + j, byte(i >> 16), byte(i >> 8), byte(i)}), Down})
 		}
 		s.SetService(n, Down, false, endpoints)
+		s.SetAnswer(n, answerWith(endpoints))
 	}
 	s.Trim()
 	check("after all have failed", before, 160)
@@ -178,6 +189,7 @@ func TestServicesDoNotAffectEachOther(t *testing.T) {
 				n := rota.Name(fmt.Sprintf("s%d.", i))
 				for _, s := range []*testStore{all, alone[i]} {
 					s.SetService(n, state, state == Up, []Endpoint{{one, Up}, {two, state}})
+					s.SetAnswer(n, answerWith([]Endpoint{{one, Up}, {two, state}}))
 					s.SetVote(n, two, "ams", state, took)
 					s.SetVote(n, two, "fra", Up, took)
 				}
@@ -188,6 +200,9 @@ func TestServicesDoNotAffectEachOther(t *testing.T) {
 			got, want := all.Strips(n, true, all.at.Add(-Kept), time.Hour, 7*24), s.Strips(n, true, all.at.Add(-Kept), time.Hour, 7*24)
 			if !reflect.DeepEqual(got, want) {
 				t.Fatalf("seed %d: %s was\n%+v, want\n%+v", seed, n, got, want)
+			}
+			if got, want := all.Availability(n, true, Kept), s.Availability(n, true, Kept); !reflect.DeepEqual(got, want) {
+				t.Fatalf("seed %d: the availability of %s is\n%+v, want\n%+v", seed, n, got, want)
 			}
 			if got, want := all.Days(n), s.Days(n); !reflect.DeepEqual(got, want) {
 				t.Fatalf("seed %d: the days of %s are\n%+v, want\n%+v", seed, n, got, want)

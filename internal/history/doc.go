@@ -1,13 +1,17 @@
 // Package history remembers for some days which state services, endpoints and the votes of vantages had, how long probes took, and for how long
 // services were up. It stores what it is told and answers questions about it; internal/node observes the states.
 //
+// It also calculates availability. An endpoint is unavailable while it is down. A name is unavailable for the share of its
+// clients that have such an endpoint, or no endpoint, from the name servers or from a cache. Only the last change of an
+// answer is remembered for this. If several changes follow within one TTL, the caches seem to expire a little later.
+//
 // It stores changes, and services that had the same states at the same times share the memory for them. Limits:
 //
-//   - States are kept for 7 days (Kept), with one second's resolution, but at most 1,048,576 changes of all states together. If there are more,
+//   - States are kept for 7 days (Kept), with one second's resolution, but at most 1,500,000 changes of all states together. If there are more,
 //     the oldest are forgotten first.
 //   - Probe times are kept by the minute for an hour, and by the hour for 7 days, for up to 100,000 pairs of vantage and endpoint. Of further
 //     ones only the present time is known.
-//   - The days of a service are kept for 90 days (KeptDays).
+//   - The days of a service are kept for 90 days (KeptDays). So is availability, in 12 to 256 pieces for each name and endpoint.
 //   - Of services and endpoints that no longer exist, at most the last 5,000 are kept.
 //   - Together there may be 500,000 services, endpoints and votes. If there are more, those that no longer exist are forgotten first; if this is
 //     not enough, new ones are not recorded.
@@ -18,6 +22,6 @@
 // # Files
 //
 //   - The store: store.go, limits.go, file.go
-//   - What it keeps: services.go, compact.go, series.go, times.go, days.go
-//   - What it shows: strips.go, contacts.go
+//   - What it keeps: services.go, compact*.go, series.go, times.go, days.go, answers.go, meter.go
+//   - What it shows: strips.go, contacts.go, availability.go
 package history

@@ -19,6 +19,7 @@ import (
 )
 
 // The file has a line with its format, and then, compressed with gzip, a storedHead and a storedService for each service, as encoding/gob writes them.
+// gob ignores unknown fields and leaves missing fields zero, so a new field needs no new format.
 const fileFormat = "rota history 1\n"
 
 // maxFile limits how many bytes of a file are read, without compression. A store with all limits reached has less.
@@ -30,6 +31,7 @@ const maxAhead = time.Hour
 type storedHead struct {
 	Until    uint32
 	Running  series
+	Observed series
 	Vantages []storedVantage
 	Services int
 }
@@ -46,12 +48,15 @@ type storedService struct {
 	Days      days
 	Counted   uint32
 	Up        bool
+	Account   nameAccount
 }
 
 type storedEndpoint struct {
-	Address netip.Addr
-	States  series
-	Votes   []storedVote
+	Address  netip.Addr
+	States   series
+	Votes    []storedVote
+	Answered series
+	Account  endpointAccount
 }
 
 type storedVote struct {
@@ -90,7 +95,7 @@ func (s *Store) encode(to *bytes.Buffer) error {
 	e := gob.NewEncoder(w)
 	s.mu.Lock()
 	names := s.serviceNames()
-	head := storedHead{Until: s.clock(), Running: s.running, Services: len(names)}
+	head := storedHead{Until: s.clock(), Running: s.running, Observed: s.observed, Services: len(names)}
 	position := map[*vantage]int{}
 	for _, v := range s.vantages {
 		position[v] = len(head.Vantages)
@@ -118,9 +123,9 @@ func (s *Store) stored(name rota.Name, position map[*vantage]int) *storedService
 	if s.running.last() == Up {
 		x.count(s.clock())
 	}
-	out := &storedService{Name: name, States: x.states, Days: x.days, Counted: x.counted, Up: x.up}
+	out := &storedService{Name: name, States: x.states, Days: x.days, Counted: x.counted, Up: x.up, Account: x.account}
 	for _, e := range x.endpoints {
-		y := storedEndpoint{Address: e.address, States: e.states}
+		y := storedEndpoint{Address: e.address, States: e.states, Answered: e.answered, Account: e.account}
 		for _, v := range e.votes {
 			at, known := position[v.vantage]
 			if !known { // a new vantage
@@ -159,6 +164,7 @@ func (s *Store) Load(path string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.until, s.running, s.vantages, s.services, s.counts = read.until, read.running, read.vantages, read.services, read.counts
+	s.observed = read.observed
 	return nil
 }
 
@@ -182,6 +188,7 @@ func (s *Store) decode(from io.Reader) error {
 		return fmt.Errorf("it was written %v in the future: the clock was or is wrong", ahead.Round(time.Second))
 	}
 	s.until, s.running = head.Until, head.Running
+	s.observed = head.Observed
 	vantages := make([]*vantage, len(head.Vantages))
 	for i, v := range head.Vantages {
 		vantages[i] = &vantage{v.Name, v.States, v.Timed}
@@ -200,14 +207,15 @@ func (s *Store) decode(from io.Reader) error {
 		return errors.Join(errors.New("it does not end where it should"), err)
 	}
 	s.running.set(s.until, None)
+	s.observed.set(s.until, None)
 	s.removeGone(0, false)
 	return nil
 }
 
 func (s *Store) restore(x storedService, vantages []*vantage) error {
-	out := &service{states: x.States, days: x.Days, counted: x.Counted, up: x.Up}
+	out := &service{states: x.States, days: x.Days, counted: x.Counted, up: x.Up, account: x.Account}
 	for _, e := range x.Endpoints {
-		y := endpoint{address: e.Address, states: e.States}
+		y := endpoint{address: e.Address, states: e.States, answered: e.Answered, account: e.Account}
 		for _, v := range e.Votes {
 			if v.Vantage < 0 || v.Vantage >= len(vantages) {
 				return fmt.Errorf("a vote on %s/%v has no vantage", x.Name.Short(), e.Address)

@@ -17,7 +17,17 @@ type limits struct {
 	vantages int
 }
 
-var defaultLimits = limits{changes: 1 << 20, pasts: 100_000, members: 500_000, gone: 5000, vantages: 1024}
+var defaultLimits = limits{changes: 1_500_000, pasts: 100_000, members: 500_000, gone: 5000, vantages: 1024}
+
+// maxObservedChanges limits Store.observed. It is enough for 20 interruptions on each of the KeptDays.
+const maxObservedChanges = 4096
+
+// mostPieces returns the limit for the pieces of each meter, which is lower in a large store. A failover takes two
+// pieces. The caller holds mu.
+func (s *Store) mostPieces() int {
+	const fewest, most, together = 12, 256, 2_000_000
+	return min(max(together/max(s.counts.members, 1), fewest), most)
+}
 
 // counts is how much there is of what limits limits.
 type counts struct{ changes, pasts, members int }
@@ -120,6 +130,7 @@ func (x *service) each(f func(*series)) {
 	for i := range x.endpoints {
 		e := &x.endpoints[i]
 		f(&e.states)
+		f(&e.answered)
 		for j := range e.votes {
 			f(&e.votes[j].states)
 		}
@@ -180,7 +191,7 @@ func (s *Store) recount() {
 		s.counts.changes += len(x.states)
 		for _, e := range x.endpoints {
 			s.counts.members += 1 + len(e.votes)
-			s.counts.changes += len(e.states)
+			s.counts.changes += len(e.states) + len(e.answered)
 			for _, v := range e.votes {
 				s.counts.changes += len(v.states)
 				if v.took.past != "" {

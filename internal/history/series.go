@@ -111,3 +111,18 @@ func walk(from, to uint32, visit func(from, to uint32, states [4]State), all ...
 		from = next
 	}
 }
+
+// eachUp calls visit for each part of a time in which the state is Up.
+func (s series) eachUp(from, to uint32, visit func(from, to uint32)) {
+	walk(from, to, func(from, to uint32, states [4]State) {
+		if states[0] == Up {
+			visit(from, to)
+		}
+	}, s)
+}
+
+// secondsUp returns for how much of a time the state is Up.
+func (s series) secondsUp(from, to uint32) (sum uint32) {
+	s.eachUp(from, to, func(from, to uint32) { sum += to - from })
+	return sum
+}

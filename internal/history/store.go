@@ -22,6 +22,8 @@ type Store struct {
 	mu       sync.Mutex // guards the fields below
 	until    uint32     // seconds since 1970: nothing later is recorded, except ends of states
 	running  series     // Up while the states are known
+	observed series     // Up while they are known and a vantage votes; it reaches back further than running
+	blind    bool       // no vantage votes
 	vantages map[string]*vantage
 	services services
 	counts   counts
@@ -44,12 +46,16 @@ type service struct {
 	days      days
 	counted   uint32 // seconds since 1970: days has the time before
 	up        bool   // at least one endpoint is up
+	account   nameAccount
 }
 
 type endpoint struct {
 	address netip.Addr
 	states  series
 	votes   []vote // sorted by vantage
+
+	answered series // inAnswer or leftOut
+	account  endpointAccount
 }
 
 type vote struct {
@@ -102,6 +108,7 @@ func (s *Store) Pause() {
 	at := s.clock()
 	s.eachDays(func(x *service) { x.count(at) })
 	s.set(&s.running, at, None)
+	s.updateObserved()
 }
 
 // Resume says that the states are known from now on.
@@ -114,6 +121,7 @@ func (s *Store) Resume() {
 	at := s.clock()
 	s.eachDays(func(x *service) { x.counted = at })
 	s.set(&s.running, at+1, Up) // until then the states are those of before
+	s.updateObserved()
 }
 
 // count adds the time until now to the days.
@@ -257,6 +265,16 @@ func (s *Store) Services() []rota.Name {
 		}
 	}
 	return out
+}
+
+// Began returns the time from which on states are recorded, or the present if there are none.
+func (s *Store) Began() time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.running) == 0 {
+		return s.now()
+	}
+	return time.Unix(int64(s.running[0].At), 0)
 }
 
 // Has reports whether something is recorded of a service.

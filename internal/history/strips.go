@@ -13,6 +13,7 @@ type Strip struct {
 	Vantage  string     // empty: the verdict of all vantages
 	States   []string   // the worst state in each step, oldest first; empty: nothing was recorded
 	Took     []float64  // how long the vantage's probes took in each step, in milliseconds; 0: nothing was recorded
+	Answered []string   // whether clients got the endpoint in each step: out, in or failing; empty: nothing was recorded
 }
 
 // window is a time in steps of equal length. It ends now at the latest.
@@ -49,7 +50,7 @@ func (s *Store) Strips(name rota.Name, endpoints bool, from time.Time, step time
 		if !some {
 			continue
 		}
-		out = append(out, Strip{Endpoint: e.address, States: states})
+		out = append(out, Strip{Endpoint: e.address, States: states, Answered: w.answered(e, s.running)})
 		for j := range e.votes {
 			v := &e.votes[j]
 			if states, some := w.states(voted, v.states, s.running, e.states, v.vantage.states); some {
@@ -100,6 +101,44 @@ func (w *window) states(combine func([4]State) State, all ...series) (names []st
 		}
 	}, all...)
 	return names, some
+}
+
+// answered returns whether clients got an endpoint at some time in each step, and whether it failed meanwhile.
+func (w *window) answered(e *endpoint, running series) []string {
+	if len(e.answered) == 0 {
+		return nil
+	}
+	const unrecorded, out, in, failing = 0, 1, 2, 3
+	highest := make([]int, w.steps)
+	mark := func(from, to uint32, as int) {
+		first, end := w.position(from, to)
+		for i := first; i < end; i++ {
+			highest[i] = max(highest[i], as)
+		}
+	}
+	last := unrecorded
+	walk(w.begin, w.end, func(from, to uint32, states [4]State) {
+		answered, health, runs := states[0], states[1], states[2]
+		if last == in && health == Down { // it had clients between its first failed probe and the verdict
+			mark(from, from+1, failing)
+		}
+		switch {
+		case answered == None || health == None || runs == None:
+			last = unrecorded
+		case answered == leftOut:
+			last = out
+		case health == Down:
+			last = failing
+		default:
+			last = in
+		}
+		mark(from, to, last)
+	}, e.answered, e.states, running)
+	names := make([]string, w.steps)
+	for i, x := range highest {
+		names[i] = [...]string{out: "out", in: "in", failing: "failing"}[x]
+	}
+	return names
 }
 
 // position returns the steps in which a part of the time is, and the step after them.

@@ -1,0 +1,155 @@
+package history
+
+import (
+	"net/netip"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// Uptime is the availability of a name or of an endpoint in some period.
+type Uptime struct {
+	Observed    time.Duration
+	Unavailable time.Duration // for a name, each moment counts with the share of the clients that it affects
+	Assumed     bool          // Unavailable may be too small, because this node did not read the DNS during a failure
+}
+
+// Availability has an Uptime for each period that was asked for.
+type Availability struct {
+	Endpoint netip.Addr // zero: the name
+	Periods  []Uptime
+}
+
+// Availability returns the availability of a name in periods that end now, and if endpoints is set, also that of its
+// present endpoints. The name is first and always there.
+func (s *Store) Availability(name rota.Name, endpoints bool, periods ...time.Duration) []Availability {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := s.clock()
+	x := s.service(name)
+	if x == nil {
+		x = &service{}
+	}
+	sums := func(m meter, assumedUntil uint32) []Uptime {
+		out := make([]Uptime, len(periods))
+		for i, length := range periods {
+			from := now - min(seconds(length), now)
+			out[i] = m.since(from, s.observed)
+			out[i].Assumed = assumedUntil > from
+		}
+		return out
+	}
+	out := []Availability{{Periods: sums(x.meterUntil(now, s.observed), x.account.lastAssumed(now))}}
+	for i := range x.endpoints {
+		if e := &x.endpoints[i]; endpoints && e.states.last() != None {
+			out = append(out, Availability{e.address, sums(e.account.meterUntil(now, s.observed), 0)})
+		}
+	}
+	return out
+}
+
+// SetBlind says whether all vantages have lost their votes. The verdicts then stay as they are, but that time does not
+// count as observed.
+func (s *Store) SetBlind(blind bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.blind = blind
+	s.updateObserved()
+}
+
+// updateObserved is called after a change of running or blind. The caller holds mu.
+func (s *Store) updateObserved() {
+	state := s.running.last()
+	if s.blind {
+		state = None
+	}
+	s.observed.set(s.clock(), state)
+	s.observed = s.observed[max(len(s.observed)-maxObservedChanges, 0):]
+}
+
+// meterUntil returns the meter of an endpoint with the time since its last change.
+func (e *endpointAccount) meterUntil(at uint32, observed series) meter {
+	m := e.Meter
+	if m.Start == 0 || at <= m.end() {
+		return m
+	}
+	p := piece{End: at}
+	switch e.Health {
+	case Up:
+	case Down:
+		p.Lost = 1000 * uint64(observed.secondsUp(m.end(), at))
+	default:
+		p.Unknown = observed.secondsUp(m.end(), at)
+	}
+	m.add(p)
+	return m
+}
+
+// meterUntil returns the meter of a name with the time since its last change.
+func (x *service) meterUntil(at uint32, observed series) meter {
+	m := x.account.Meter
+	if m.Start == 0 || at <= m.end() {
+		return m
+	}
+	failing := x.sharesWhere(func(health State) bool { return health == Down })
+	checked := x.sharesWhere(func(health State) bool { return health != None })
+	extend := func(end uint32, known bool) {
+		switch {
+		case end <= m.end():
+		case known:
+			m.add(piece{End: end, Lost: x.clientTime(failing, m.end(), end, observed)})
+		default:
+			m.add(piece{End: end, Unknown: observed.secondsUp(m.end(), end)})
+		}
+	}
+	cachesExpire := x.account.Changed + x.account.TTL
+	extend(min(cachesExpire, at), checked.Now+checked.Before > 0)
+	extend(at, checked.Now > 0)
+	return m
+}
+
+// sharesWhere adds up the shares of some endpoints, and that of the clients that get no endpoint.
+func (x *service) sharesWhere(wanted func(health State) bool) share {
+	sum := x.account.Nothing
+	for i := range x.endpoints {
+		if e := &x.endpoints[i].account; wanted(e.Health) {
+			sum.add(e.Share)
+		}
+	}
+	return sum
+}
+
+func (x *service) allShares() share { return x.sharesWhere(func(State) bool { return true }) }
+
+// clientTime returns the observed milliseconds between two times, each multiplied by a share of the clients.
+func (x *service) clientTime(of share, from, to uint32, observed series) uint64 {
+	if of == (share{}) {
+		return 0
+	}
+	all := x.allShares()
+	now := float64(of.Now) / float64(max(all.Now, 1))
+	before := float64(of.Before) / float64(max(all.Before, 1))
+	sum := 0.0
+	observed.eachUp(from, to, func(from, to uint32) {
+		cached := x.account.cachedUntil(to) - x.account.cachedUntil(from)
+		sum += before*cached + now*(float64(to-from)-cached)
+	})
+	return milliseconds(sum)
+}
+
+// cachedAt returns the part of the clients that still have the answer from before the last change.
+func (a *nameAccount) cachedAt(at uint32) float64 {
+	if at >= a.Changed+a.TTL {
+		return 0
+	}
+	return 1 - float64(at-a.Changed)/float64(a.TTL)
+}
+
+// cachedUntil returns the integral of cachedAt from the last change to a time. It is negative for an earlier time.
+func (a *nameAccount) cachedUntil(at uint32) float64 {
+	passed := min(float64(at)-float64(a.Changed), float64(a.TTL))
+	if passed <= 0 {
+		return passed
+	}
+	return passed - passed*passed/(2*float64(a.TTL))
+}

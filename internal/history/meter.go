@@ -1,0 +1,103 @@
+package history
+
+import (
+	"math"
+	"slices"
+	"time"
+)
+
+// meter adds up for how long a name or an endpoint was unavailable. It has the time up to the last change, so a meter
+// of something that never changes needs no memory and no work.
+type meter struct {
+	Start  uint32 // seconds since 1970; 0: nothing was recorded
+	Pieces []piece
+}
+
+// piece is the time from the end of the piece before it. Its sums include only time that the store has observed. A
+// piece without a length has a loss that rota learned of afterwards.
+type piece struct {
+	End     uint32 // seconds since 1970
+	Unknown uint32 // seconds without a verdict
+	Lost    uint64 // milliseconds
+}
+
+// shortOutage is the length, in seconds, up to which the steps of an outage are stored as a single piece.
+const shortOutage = 600
+
+func (p piece) isClean() bool { return p.Unknown == 0 && p.Lost == 0 }
+
+func (m *meter) begin(i int) uint32 {
+	if i == 0 {
+		return m.Start
+	}
+	return m.Pieces[i-1].End
+}
+
+func (m *meter) end() uint32 { return m.begin(len(m.Pieces)) }
+
+// add appends a piece that does not end before the meter does.
+func (m *meter) add(p piece) {
+	if p.End == m.end() && p.isClean() {
+		return
+	}
+	m.Pieces = append(slices.Clip(m.Pieces), p) // readers add the present to a copy of the meter
+	before := len(m.Pieces) - 2
+	if before < 0 {
+		return
+	}
+	bothClean := p.isClean() && m.Pieces[before].isClean()
+	sameOutage := p.Lost > 0 && m.Pieces[before].Lost > 0 && p.End-m.begin(before) <= shortOutage
+	if bothClean || sameOutage {
+		m.join(before)
+	}
+}
+
+// join makes one piece of a piece and its successor.
+func (m *meter) join(i int) {
+	m.Pieces[i+1].Unknown += m.Pieces[i].Unknown
+	m.Pieces[i+1].Lost += m.Pieces[i].Lost
+	m.Pieces = slices.Delete(m.Pieces, i, i+1)
+}
+
+// limit forgets the pieces that are too old. Of too many pieces, it joins those that are shortest for their age. That
+// keeps the sums, and makes only the time of an old loss less exact.
+func (m *meter) limit(most int, now uint32) {
+	for len(m.Pieces) > 0 && m.Pieces[0].End+KeptDays*secondsPerDay < now {
+		m.Start = m.Pieces[0].End
+		m.Pieces = m.Pieces[1:]
+	}
+	for len(m.Pieces) > most {
+		best, least := 0, math.Inf(1)
+		for i := range len(m.Pieces) - 1 {
+			end := m.Pieces[i+1].End
+			blur := float64(end-m.begin(i)) / (float64(now-end) + 1)
+			if blur < least {
+				best, least = i, blur
+			}
+		}
+		m.join(best)
+	}
+}
+
+// since returns the sums from a time on. A piece that began earlier counts in proportion.
+func (m *meter) since(from uint32, observed series) Uptime {
+	var known, lost float64 // seconds
+	for i, p := range m.Pieces {
+		if p.End < from {
+			continue
+		}
+		inside := float64(observed.secondsUp(max(from, m.begin(i)), p.End))
+		part := 1.0
+		if m.begin(i) < from {
+			part = inside / float64(max(observed.secondsUp(m.begin(i), p.End), 1))
+		}
+		known += max(inside-part*float64(p.Unknown), 0)
+		lost += part * float64(p.Lost) / 1000
+	}
+	return Uptime{
+		Observed:    time.Duration(milliseconds(known)) * time.Millisecond,
+		Unavailable: time.Duration(milliseconds(min(lost, known))) * time.Millisecond,
+	}
+}
+
+func milliseconds(seconds float64) uint64 { return uint64(math.Round(1000 * max(seconds, 0))) }
