@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api/auth"
+	"github.com/rota-dns/rota/internal/history"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -18,6 +19,66 @@ type History interface {
 	Strips(service rota.Name, endpoints bool, from time.Time, step time.Duration, steps int) []Strip
 	// Days returns for how long a service was up on each of the last 90 days, oldest first, today included; nil if the service is unknown.
 	Days(service rota.Name) []Day
+	// Availability returns the availability of a name in periods that end now, and if endpoints is true, also that of its
+	// endpoints. The name is first and always there.
+	Availability(service rota.Name, endpoints bool, periods ...time.Duration) []Availability
+	// Began returns the time from which on states are recorded.
+	Began() time.Time
+}
+
+// AvailabilityPeriods are the periods for which the API and the pages give the availability.
+var AvailabilityPeriods = []time.Duration{day, 7 * day, 90 * day}
+
+// Availability says for how long a name, or one of its endpoints alone, has worked.
+type Availability struct {
+	Endpoint netip.Addr `json:"endpoint,omitzero" doc:"Absent: the name, with the effect of its failovers."`
+	Periods  []Uptime   `json:"periods" nullable:"false" doc:"The last 24 hours, 7 days and 90 days."`
+}
+
+// Uptime is the availability in one period.
+type Uptime struct {
+	Period      time.Duration `json:"period_ns"`
+	Observed    time.Duration `json:"observed_ns" doc:"The part of the period for which this node has results of checks."`
+	Unavailable time.Duration `json:"unavailable_ns" doc:"Calculated from checks and TTLs. For a name, each moment counts with the share of the clients that had no working endpoint."`
+	Percent     *float64      `json:"percent,omitempty" doc:"The available part of the observed time. Absent: nothing was observed."`
+	Assumed     bool          `json:"assumed,omitempty" doc:"This node did not read the DNS during a failure, so the real availability may be lower."`
+}
+
+// StoredHistory is the History in a store.
+type StoredHistory struct{ *history.Store }
+
+// Strips implements History.
+func (h StoredHistory) Strips(service rota.Name, endpoints bool, from time.Time, step time.Duration, steps int) []Strip {
+	all := h.Store.Strips(service, endpoints, from, step, steps)
+	out := make([]Strip, len(all))
+	for i, x := range all {
+		out[i] = Strip(x)
+	}
+	return out
+}
+
+// Days implements History.
+func (h StoredHistory) Days(service rota.Name) (out []Day) {
+	for _, x := range h.Store.Days(service) {
+		out = append(out, Day(x))
+	}
+	return out
+}
+
+// Availability implements History.
+func (h StoredHistory) Availability(service rota.Name, endpoints bool, periods ...time.Duration) (out []Availability) {
+	for _, x := range h.Store.Availability(service, endpoints, periods...) {
+		a := Availability{Endpoint: x.Endpoint}
+		for i, p := range x.Periods {
+			u := Uptime{Period: periods[i], Observed: p.Observed, Unavailable: p.Unavailable, Assumed: p.Assumed}
+			if p.Observed > 0 {
+				u.Percent = new(100 * (1 - p.Unavailable.Seconds()/p.Observed.Seconds()))
+			}
+			a.Periods = append(a.Periods, u)
+		}
+		out = append(out, a)
+	}
+	return out
 }
 
 // Strip is the past of a service, of an endpoint, or of what a vantage found of an endpoint, in steps of equal length.
@@ -26,6 +87,7 @@ type Strip struct {
 	Vantage  string     `json:"vantage,omitempty" doc:"Absent: the verdict of all vantages."`
 	States   []string   `json:"states" nullable:"false" doc:"The worst state in each step, oldest first: panic, down, degraded, draining, unknown, up. Empty: nothing was recorded, because rota did not run or had no contact with its cluster, or the service was disabled or did not exist."`
 	Took     []float64  `json:"took_ms,omitempty" doc:"How long the vantage's probes took in each step, in milliseconds; 0: nothing was recorded."`
+	Answered []string   `json:"answered,omitempty" doc:"Of an endpoint, for each step. in: clients got it at some time; failing: they got it while it failed; out: they did not get it. Empty: nothing was recorded."`
 }
 
 // Day says for how long a service was up on one day (UTC).
@@ -42,6 +104,8 @@ type HistoryView struct {
 	Step    time.Duration `json:"step_ns"`
 	Strips  []Strip       `json:"strips" nullable:"false" doc:"The service, then each endpoint, followed by the votes on it."`
 	Days    []Day         `json:"days" nullable:"false" doc:"The last 90 days, oldest first."`
+
+	Availability []Availability `json:"availability" nullable:"false" doc:"The name, then each endpoint."`
 }
 
 // maxPastStates limits the states in one answer, to some megabytes.
@@ -76,5 +140,6 @@ func (s *Reader) getHistory(ctx context.Context, in *historyInput) (*HistoryView
 	step := length / time.Duration(in.Steps)
 	out := &HistoryView{Service: svc.Name.Short(), Step: step, From: v.Now.Truncate(step).Add(step - time.Duration(in.Steps)*step).UTC()}
 	out.Strips, out.Days = s.o.History.Strips(svc.Name, true, out.From, step, in.Steps), s.o.History.Days(svc.Name)
+	out.Availability = s.o.History.Availability(svc.Name, true, AvailabilityPeriods...)
 	return out, nil
 }

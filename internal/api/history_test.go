@@ -28,6 +28,10 @@ func (h *askedHistory) Strips(service rota.Name, endpoints bool, from time.Time,
 
 func (h *askedHistory) Days(rota.Name) []Day { return nil }
 
+func (h *askedHistory) Availability(rota.Name, bool, ...time.Duration) []Availability { return nil }
+
+func (h *askedHistory) Began() time.Time { return time.Time{} }
+
 func TestHistory(t *testing.T) {
 	o, h := options(t, statustest.Night(t)), &askedHistory{}
 	o.History = h

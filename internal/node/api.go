@@ -39,7 +39,9 @@ func (n *Node) openAPI(cfg *config.Config) error {
 	if n.api, err = api.New(options); err != nil {
 		return err
 	}
-	n.Pages = page.Add(page.Options{API: n.api, History: options.History, Node: n.name, Version: build.Version(), Now: n.mode.Now})
+	n.Pages = page.Add(page.Options{
+		API: n.api, History: options.History, Probe: n.prober.Evidence, Node: n.name, Version: build.Version(), Now: n.mode.Now,
+	})
 	return n.api.Listen(context.Background())
 }
 
@@ -95,7 +97,7 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 		Probes:      n.probes,
 		ProbeOnce:   func(ctx context.Context, t rota.Target) status.Probe { return build.APIProbe(n.prober.Once(ctx, t)) },
 		Replay:      n.replay,
-		History:     pastStates{n.history.Store},
+		History:     api.StoredHistory{Store: n.history.Store},
 		Config:      func() []byte { return n.current.config().WithAdded(n.mode.State()).Effective() },
 		ReadsConfig: func() bool { return n.current.Load().file.Reading },
 		Reload: func(ctx context.Context) error {

@@ -11,13 +11,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/history"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
@@ -45,6 +45,7 @@ type historyKeeper struct {
 	leads            func() bool
 	decisionsChanged *lifecycle.Signal
 	reports          func() []*rota.Report
+	publishers       func() []status.PublisherStatus
 }
 
 // run reads the file, records, and writes the file when something has changed, and when ctx ends.
@@ -86,6 +87,8 @@ type historyRecorder struct {
 	state   *state.State            // that was recorded last
 	reports map[string]*rota.Report // by vantage, that were recorded last
 	leads   time.Time               // since when this node leads; zero: it does not
+	served  servedAnswers           // that were recorded last
+	looked  time.Time               // when that was
 
 	incomplete map[rota.Name]bool // new services that are not recorded yet, because an endpoint has no verdict
 	since      time.Time          // when the first of them was found
@@ -102,7 +105,7 @@ func (k *historyKeeper) record(ctx context.Context) {
 	}
 	for _, name := range k.Services() { // those that were removed while rota did not run
 		if !k.committed().ServiceList().Has(name) {
-			k.SetService(name, history.None, false, nil)
+			r.removed(name)
 		}
 	}
 	var looked time.Time
@@ -112,7 +115,7 @@ func (k *historyKeeper) record(ctx context.Context) {
 			return
 		}
 		changed, began := k.decisionsChanged.Wait(), time.Now()
-		r.record(k.decided(), k.reports(), k.leads(), k.events.Now())
+		r.record(k.decided(), k.served(), k.reports(), k.leads(), k.events.Now())
 		if time.Since(looked) >= historyLookEvery {
 			looked = time.Now()
 			k.pauseIfOutdated()
@@ -122,6 +125,15 @@ func (k *historyKeeper) record(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// served returns what this node knows of the records that clients get.
+func (k *historyKeeper) served() servedAnswers {
+	var frozen *state.State
+	if k.freeze.frozen.Load() != nil {
+		frozen = k.answered()
+	}
+	return newServedAnswers(frozen, k.publishers(), k.leads())
 }
 
 // pauseIfOutdated stops recording while this node's state may be outdated.
@@ -134,8 +146,13 @@ func (k *historyKeeper) pauseIfOutdated() {
 }
 
 // record records what differs from the last call. leading says whether reports has those of all vantages; otherwise it has only this node's own.
-func (r *historyRecorder) record(st *state.State, reports []*rota.Report, leading bool, now time.Time) {
-	changed := map[rota.Name]bool{}
+func (r *historyRecorder) record(st *state.State, served servedAnswers, reports []*rota.Report, leading bool, now time.Time) {
+	changed := map[rota.Name]bool{} // false: only votes or probe times have changed
+	for _, name := range served.changedSince(r.served, st) {
+		changed[name] = true
+	}
+	looked := cmp.Or(r.looked, now)
+	r.served, r.looked = served, now
 	if st != r.state {
 		for _, name := range state.AffectedServices(r.state, st) {
 			changed[name] = true
@@ -165,13 +182,15 @@ func (r *historyRecorder) record(st *state.State, reports []*rota.Report, leadin
 		was := r.reports[x.Vantage]
 		for _, target := range slices.Concat(rota.ChangedOpinions(was, x), rota.ChangedTimes(was, x)) {
 			for _, name := range st.Catalog().ServicesWith(target) {
-				changed[name] = true
+				changed[name] = changed[name] || r.incomplete[name]
 			}
 		}
 		r.reports[x.Vantage] = x
 	}
 	silent := leading && now.Sub(r.leads) > maxAge // before, a vantage may not have reported to this leader yet
 	vantages := r.vantages(spec.Vantages, heard, silent)
+	someoneVotes := slices.ContainsFunc(spec.Vantages, func(v rota.Vantage) bool { return heard[v.Name] != nil })
+	r.store.SetBlind(silent && !someoneVotes)
 	late := len(r.incomplete) > 0 && now.Sub(r.since) >= historyPatience
 	if late {
 		maps.Copy(changed, r.incomplete)
@@ -186,7 +205,15 @@ func (r *historyRecorder) record(st *state.State, reports []*rota.Report, leadin
 			continue
 		}
 		delete(r.incomplete, name)
-		r.service(st, name, vantages, heard, now)
+		svc := st.Service(name)
+		if svc == nil {
+			r.removed(name)
+			continue
+		}
+		r.service(st, svc, vantages, heard, now)
+		if changed[name] {
+			r.store.SetAnswer(svc.Name, served.answer(st, svc, looked))
+		}
 	}
 	if n := len(r.incomplete); n == 0 {
 		r.incomplete = nil
@@ -231,13 +258,15 @@ func (r *historyRecorder) vantages(configured []rota.Vantage, heard map[string]*
 	return names
 }
 
+// removed records that a service no longer exists.
+func (r *historyRecorder) removed(name rota.Name) {
+	r.store.SetService(name, history.None, false, nil)
+	r.store.SetAnswer(name, history.Answer{})
+}
+
 // service records a service with its endpoints and the votes on them. Votes that are not in a report are those of the time of the verdict.
-func (r *historyRecorder) service(st *state.State, name rota.Name, vantages []string, heard map[string]*rota.Report, now time.Time) {
-	svc := st.Service(name)
-	if svc == nil {
-		r.store.SetService(name, history.None, false, nil)
-		return
-	}
+func (r *historyRecorder) service(st *state.State, svc *rota.Service, vantages []string, heard map[string]*rota.Report, now time.Time) {
+	name := svc.Name
 	required, endpoints := st.RequiredTargets(name), make([]history.Endpoint, len(svc.Endpoints))
 	for i, e := range svc.Endpoints {
 		status, checked := required.WorstStatus(i, func(id rota.TargetID) (rota.Status, bool) { return st.Verdict(id).Status, true })
@@ -308,26 +337,6 @@ func pastServiceState(st *state.State, svc *rota.Service, sel *selection.Selecti
 		state = history.Unknown
 	}
 	return state, health.Up > 0
-}
-
-// pastStates gives the history to the API.
-type pastStates struct{ *history.Store }
-
-func (p pastStates) Strips(service rota.Name, endpoints bool, from time.Time, step time.Duration, steps int) []api.Strip {
-	all := p.Store.Strips(service, endpoints, from, step, steps)
-	out := make([]api.Strip, len(all))
-	for i, x := range all {
-		out[i] = api.Strip(x)
-	}
-	return out
-}
-
-func (p pastStates) Days(service rota.Name) []api.Day {
-	var out []api.Day
-	for _, x := range p.Store.Days(service) {
-		out = append(out, api.Day(x))
-	}
-	return out
 }
 
 // maxLoggedAnswers is how many changed answers of one event have a line each. More have one cause, such as the first start, an edit or a failed network, and

@@ -27,6 +27,7 @@ type pastTest struct {
 	targets []rota.Target
 	reports []*rota.Report
 	leading bool
+	dns     servedAnswers
 	*historyRecorder
 }
 
@@ -87,7 +88,7 @@ func (p *pastTest) next() {
 	if !p.leading {
 		reports = slices.DeleteFunc(slices.Clone(reports), func(x *rota.Report) bool { return x.Vantage != "ams" })
 	}
-	p.record(p.state, reports, p.leading, p.at)
+	p.record(p.state, p.dns, reports, p.leading, p.at)
 	p.at = p.at.Add(2 * time.Minute)
 }
 
@@ -208,7 +209,7 @@ func TestNewServiceIsRecordedAtOnce(t *testing.T) {
 			p.report("ams", targets)
 			p.report("fra", targets)
 			p.judge(p.reports)
-			p.record(p.state, p.reports, true, p.at)
+			p.record(p.state, p.dns, p.reports, true, p.at)
 		}
 		record("--")
 		record("u-")
@@ -273,7 +274,7 @@ func TestHistoryOfFailedEndpoint(t *testing.T) {
 		m := f.members[0]
 		past := func(state string) func() bool { // the service, its endpoint and the vote all had this state
 			return func() bool {
-				all := pastStates{m.history.Store}.Strips("www.example.test.", true, time.Now().Add(-59*time.Minute), time.Hour, 1)
+				all := m.history.Strips("www.example.test.", true, time.Now().Add(-59*time.Minute), time.Hour, 1)
 				return len(all) == 3 && all[0].States[0] == state && all[1].States[0] == state && all[2].Vantage == "n0" && all[2].States[0] == state
 			}
 		}
@@ -283,7 +284,7 @@ func TestHistoryOfFailedEndpoint(t *testing.T) {
 		m.end()
 		m.start()
 		f.await("the file was read", past("down"))
-		if d := (pastStates{m.history.Store}).Days("www.example.test."); len(d) != history.KeptDays {
+		if d := m.history.Days("www.example.test."); len(d) != history.KeptDays {
 			t.Errorf("%d days", len(d))
 		}
 	})

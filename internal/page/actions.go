@@ -15,28 +15,53 @@ import (
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// order is what the form of a service's page says of an endpoint.
+// subject is what an order applies to: an endpoint of a service, a host or a site.
+type subject struct {
+	Match string // as in the API
+	Name  string // in a sentence
+}
+
+// order is what a form says of a subject. Endpoint is only set on the page of a service.
 type order struct{ Endpoint, Action, For, Reason string }
 
-var orders = []struct{ Action, Text, Button string }{
-	{string(rota.ActionDrain), "Drain: no new clients", "Drain it"},
-	{string(rota.ActionMaintenance), "Maintenance: the server is being worked on", "Take it out"},
-	{string(rota.ActionForceDown), "Treat it as down", "Treat it as down"},
-	{string(rota.ActionForceUp), "Treat it as up", "Treat it as up"},
+// orderOf reads the form of a request. A drain button sends no details, because its preview asks for them.
+func orderOf(r *http.Request) order {
+	return order{
+		Endpoint: r.PostFormValue("endpoint"),
+		Action:   cmp.Or(r.PostFormValue("action"), string(rota.ActionDrain)),
+		For:      cmp.Or(r.PostFormValue("for"), "2h"),
+		Reason:   strings.TrimSpace(r.PostFormValue("reason")),
+	}
 }
+
+func (o order) request(of subject) api.OverrideRequest {
+	return api.OverrideRequest{Match: of.Match, Action: o.Action, For: o.For, Reason: o.Reason}
+}
+
+// orderKind has the words for an action: Text on the button that leads to its preview, and Button on the preview.
+type orderKind struct{ Action, Text, Button string }
+
+var orders = []orderKind{
+	{string(rota.ActionDrain), "Drain…", "Drain it"},
+	{string(rota.ActionMaintenance), "Maintenance…", "Take it out for maintenance"},
+	{string(rota.ActionForceDown), "Treat as down…", "Treat it as down"},
+	{string(rota.ActionForceUp), "Treat as up…", "Treat it as up"},
+}
+
+var unknownAction = &notice{Bad: true, Text: "The form asked for an unknown action. Reload the page and try again."}
 
 var lengths = []string{"30m", "2h", "24h", "7d"}
 
 // command returns the same order for a shell.
-func (o order) command(service string) string {
+func (o order) command(match string) string {
 	verb := map[string]string{
 		string(rota.ActionDrain): "drain", string(rota.ActionMaintenance): "maint", string(rota.ActionForceDown): "force down", string(rota.ActionForceUp): "force up",
 	}[o.Action]
 	reason := text.ShellWord(o.Reason)
-	if o.Reason == "…" {
+	if o.Reason == "" {
 		reason = `"…"`
 	}
-	return strings.Join([]string{"rota", verb, text.ShellWord(service + "/" + o.Endpoint), "--for", text.ShellWord(o.For), "--reason", reason}, " ")
+	return strings.Join([]string{"rota", verb, text.ShellWord(match), "--for", text.ShellWord(o.For), "--reason", reason}, " ")
 }
 
 // field is a field of a form.
@@ -50,6 +75,7 @@ type outcome struct {
 	Button  string
 	Fields  []field // of the form that gives the order
 	Consent field   // a checkbox with its label, without which the order is refused; zero: there is none
+	Order   *order  // whose reason and duration the form asks for; may be nil
 
 	Forecast *api.Forecast // may be nil
 }
@@ -61,18 +87,17 @@ func (s *Site) changeService(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	name, p := r.PathValue("name"), &service{}
-	p.Asked = order{r.PostFormValue("endpoint"), r.PostFormValue("action"), r.PostFormValue("for"), strings.TrimSpace(r.PostFormValue("reason"))}
-	match := name + "/" + p.Asked.Endpoint
-	request := api.OverrideRequest{Match: match, Action: p.Asked.Action, For: p.Asked.For, Reason: p.Asked.Reason, Force: r.PostFormValue("force") == "1"}
+	asked := orderOf(r)
+	endpoint := subject{name + "/" + asked.Endpoint, asked.Endpoint}
 	p.AskedFailover = api.FailoverRequest{Match: r.PostFormValue("match"), Reason: strings.TrimSpace(r.PostFormValue("why")), Partial: r.PostFormValue("partial") == "1"}
 	var err error
 	switch r.PostFormValue("do") {
 	case "preview":
-		p.Preview, err = s.preview(r, name, p.Asked, request)
+		p.Preview, err = s.preview(r, endpoint, asked)
 	case "order":
-		_, err = s.api.Writer.SetOverride(r.Context(), request)
+		err = s.giveOrder(r, endpoint)
 	case "ready":
-		_, err = s.api.Writer.LiftOverride(r.Context(), api.LiftRequest{Match: match, Everyone: true})
+		_, err = s.api.Writer.LiftOverride(r.Context(), api.LiftRequest{Match: endpoint.Match, Everyone: true})
 	case "preview-failover":
 		p.Preview, err = s.previewFailover(r, p.AskedFailover)
 	case "failover":
@@ -84,11 +109,11 @@ func (s *Site) changeService(w http.ResponseWriter, r *http.Request) {
 	case "preview-failback":
 		p.Preview, err = s.previewFailback(r, name)
 	case "failback":
-		_, err = s.api.Writer.Failback(r.Context(), api.FailbackRequest{Services: []string{name}, Reason: p.Asked.Reason})
+		_, err = s.api.Writer.Failback(r.Context(), api.FailbackRequest{Services: []string{name}, Reason: asked.Reason})
 	case "probe":
 		p.Notice = s.probeNow(r, name)
 	default:
-		p.Notice = &notice{Bad: true, Text: "The form asked for an unknown action. Reload the page and try again."}
+		p.Notice = unknownAction
 	}
 	switch {
 	case err != nil:
@@ -97,20 +122,29 @@ func (s *Site) changeService(w http.ResponseWriter, r *http.Request) {
 	case p.Preview != nil || p.Notice != nil:
 		s.showService(w, r, p, http.StatusOK)
 	default: // the order was given
-		placeOf(r).redirect(w, servicePath(name))
+		placeOf(r).redirect(w, api.PagePath(r))
 	}
+}
+
+// giveOrder sets the overrides that the form of a preview asks for.
+func (s *Site) giveOrder(r *http.Request, of subject) error {
+	request := orderOf(r).request(of)
+	request.Force = r.PostFormValue("force") == "1"
+	_, err := s.api.Writer.SetOverride(r.Context(), request)
+	return err
 }
 
 // previewWithin limits the simulation of an order, which may be urgent.
 const previewWithin = 2 * time.Second
 
 // preview returns what would follow from an order. An order that is refused can be given by force.
-func (s *Site) preview(r *http.Request, name string, o order, request api.OverrideRequest) (*outcome, error) {
-	out := &outcome{Command: o.command(name), Button: "Do it", Title: "Change " + o.Endpoint}
-	out.Fields = []field{{"do", "order"}, {"endpoint", o.Endpoint}, {"action", o.Action}, {"for", o.For}, {"reason", o.Reason}}
-	if i := slices.IndexFunc(orders, func(x struct{ Action, Text, Button string }) bool { return x.Action == o.Action }); i >= 0 {
-		out.Button, out.Title = orders[i].Button, strings.Replace(orders[i].Button, " it", " "+o.Endpoint, 1)
+func (s *Site) preview(r *http.Request, of subject, o order) (*outcome, error) {
+	out := &outcome{Command: o.command(of.Match), Button: "Do it", Title: "Change " + of.Name, Order: &o}
+	out.Fields = []field{{"do", "order"}, {"endpoint", o.Endpoint}, {"action", o.Action}}
+	if i := slices.IndexFunc(orders, func(x orderKind) bool { return x.Action == o.Action }); i >= 0 {
+		out.Button, out.Title = orders[i].Button, strings.Replace(orders[i].Button, " it", " "+of.Name, 1)
 	}
+	request := o.request(of)
 	request.DryRun = true
 	reply, err := s.api.Writer.SetOverride(r.Context(), request)
 	if statusOf(err) == http.StatusConflict {
@@ -120,7 +154,7 @@ func (s *Site) preview(r *http.Request, name string, o order, request api.Overri
 			return nil, err
 		}
 		out.Consent, out.Command = field{"force", "Proceed anyway"}, out.Command+" --force"
-		out.Text = strings.ToUpper(refused[:1]) + refused[1:] + ". "
+		out.Text = capitalized(refused) + ". "
 	}
 	if err != nil {
 		return nil, err
@@ -132,7 +166,7 @@ func (s *Site) preview(r *http.Request, name string, o order, request api.Overri
 
 // answersText says what the clients of the first services get after an order.
 func answersText(services []status.ServiceView) (out string) {
-	const most = 5
+	const most = 3 // so that the button of a preview is on the first screen of a phone
 	for _, x := range services[:min(len(services), most)] {
 		out += "Clients then get " + cmp.Or(humanize.Few(x.Answer, ", "), "no address") + " for " + x.Service + status.ByPlace(x.Place, x.Answer) + ". "
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 	"time"
 
@@ -16,8 +15,6 @@ import (
 
 // answers is the part of a page with the counted answers of a service.
 type answers struct {
-	Choices [][]pageLink
-	Fast    bool   // it changes each second
 	Chart   *chart // nil: there are no answers
 	Layers  []layer
 	Total   uint64
@@ -26,76 +23,60 @@ type answers struct {
 	Notes   []string
 }
 
-// option is a value of a parameter of the page, with the text of its link.
-type option struct{ value, text string }
-
-var (
-	spanOptions  = []option{{"2m", "2 min"}, {"2h", "2 h"}, {"24h", "24 h"}}
-	layerOptions = []option{{"endpoint", "By endpoint"}, {"site", "By site"}}
-)
+// The names of layers and lanes that are no endpoint and no site.
+const noSite, removedEarlier = "no site", "removed earlier"
 
 // mostLayers is the number of colors in the style sheet.
 const mostLayers = 8
 
-// choose returns the value of a parameter, and adds the links to all its options.
-func (p *answers) choose(r *http.Request, parameter string, options []option, usual string) string {
-	page, err := url.Parse(api.PagePath(r))
-	if err != nil {
-		return usual
-	}
-	query := page.Query()
-	chosen := query.Get(parameter)
-	if !slices.ContainsFunc(options, func(o option) bool { return o.value == chosen }) {
-		chosen = usual
-	}
-	var links []pageLink
-	for _, o := range options {
-		query.Set(parameter, o.value)
-		page.RawQuery, page.Fragment = query.Encode(), "answers"
-		links = append(links, pageLink{page.String(), o.text, o.value == chosen})
-	}
-	p.Choices = append(p.Choices, links)
-	return chosen
-}
-
-func (s *Site) answers(r *http.Request, d *status.ServiceDetail) *answers {
-	p, usualSpan := new(answers), "2h"
-	if s.demo != nil {
-		usualSpan = "2m"
-	}
-	counts, err := s.api.Diagnostics.Answers(r.Context(), &api.AnswersInput{Name: d.Service.Service, For: p.choose(r, "span", spanOptions, usualSpan)})
+func (s *Site) answers(r *http.Request, d *status.ServiceDetail, in period, bySite bool) *answers {
+	p := new(answers)
+	counts, err := s.api.Diagnostics.Answers(r.Context(), &api.AnswersInput{Name: d.Service.Service, For: in.counts})
 	if err != nil {
 		p.Instead = "The counts cannot be shown: " + err.Error() + "."
 		return p
 	}
-	since := p.describeNodes(counts)
+	since := p.describeNodes(counts, in)
 	p.Notes = append(p.Notes, uncounted(counts, d)...)
 	if since.IsZero() {
-		p.Choices = nil
 		return p
 	}
-	p.Fast, p.Layers = counts.Step < time.Minute, colored(p.group(r, endpointLayers(counts, d.Members), len(d.Routes) > 0))
+	if in.length > day {
+		p.Notes = append(p.Notes, "rota keeps the counts for 24 hours.")
+	}
+	layers := endpointLayers(counts, d.Members)
+	if bySite {
+		layers = siteLayers(layers)
+	}
+	if in.from.After(since) {
+		since = in.from
+	}
+	stepsBefore := max(int(in.from.Sub(counts.From)/counts.Step), 0)
+	for _, l := range layers {
+		clear(l.counts[:min(stepsBefore, len(l.counts))])
+	}
+	p.Layers = colored(layers)
 	for _, l := range p.Layers {
 		p.Total += l.total()
 	}
 	if p.Total == 0 {
 		p.Instead = "No answers were counted in this period."
 	} else {
-		p.Chart = newChart(p.Layers, timeAxis{counts.From, since, counts.Until, counts.Step})
+		p.Chart = newChart(p.Layers, timeAxis{counts.From, since, counts.Until, counts.Step}, in)
 	}
 	return p
 }
 
 // describeNodes says whose answers the chart has. It returns since when it has any; zero: no node counts.
-func (p *answers) describeNodes(c *api.AnswerCounts) (since time.Time) {
+func (p *answers) describeNodes(c *api.AnswerCounts, in period) (since time.Time) {
 	var counting, missing []string
 	for _, n := range c.Nodes {
 		switch {
 		case n.Error != "":
 			missing = append(missing, n.Node)
 			continue
-		case n.Since.After(c.From):
-			counting = append(counting, n.Node+" (since "+timeAxis{step: c.Step}.label(n.Since)+" UTC)")
+		case n.Since.After(c.From) && n.Since.After(in.from):
+			counting = append(counting, n.Node+" (since "+in.label(n.Since)+")")
 		default:
 			counting = append(counting, n.Node)
 		}
@@ -131,7 +112,7 @@ func uncounted(c *api.AnswerCounts, d *status.ServiceDetail) (notes []string) {
 
 // endpointLayers begins with all configured endpoints, so that a failover changes no color. The addresses of an alias count for the alias.
 func endpointLayers(c *api.AnswerCounts, members []status.EndpointView) (layers []layer) {
-	shownAs := map[string]string{"": "removed earlier"}
+	shownAs := map[string]string{"": removedEarlier}
 	for _, i := range balancingOrder(members) {
 		e := &members[i]
 		layers = append(layers, layer{Name: e.AnsweredAs(), Site: e.Site})
@@ -160,20 +141,11 @@ func joined(layers []layer) (out []layer) {
 	return out
 }
 
-// group offers layers by site, if there are several.
-func (p *answers) group(r *http.Request, endpoints []layer, byPlace bool) []layer {
-	var sites []layer
+func siteLayers(endpoints []layer) (sites []layer) {
 	for _, l := range endpoints {
-		sites = append(sites, layer{Name: cmp.Or(l.Site, "no site"), counts: l.counts})
+		sites = append(sites, layer{Name: cmp.Or(l.Site, noSite), counts: l.counts})
 	}
-	sites, usual := joined(sites), "endpoint"
-	if byPlace || len(endpoints) > mostLayers {
-		usual = "site"
-	}
-	if len(sites) > 1 && p.choose(r, "by", layerOptions, usual) == "site" {
-		return sites
-	}
-	return endpoints
+	return joined(sites)
 }
 
 // colored gives each layer a color. Of too many, the smallest share the last one.

@@ -47,7 +47,16 @@ func TestCountedAnswers(t *testing.T) {
 			}, true
 		}
 	})
-	wantAnswers(t, h, "?span=never&by=", "1,500 75 %", "sorry.example.net 500 25 %", "Counted by ams and fra (since 01:14 UTC).", "The answers of nyc are missing", "not clients")
+	wantAnswers(t, h, "?span=2h&by=", "1,500 75 %", "sorry.example.net 500 25 %", "Counted by ams and fra (since 01:14:00).", "The answers of nyc are missing", "not clients")
+	wantAnswers(t, h, "?span=7d", "1,500 75 %", "keeps the counts for 24 hours")
+	endpoints[1].Answers[0] = 1000 // two hours ago
+	wantAnswers(t, h, "?span=never", "1,500 75 %")
+	endpoints[1].Answers[0] = 0
+	twoSites := src.State().Spec()
+	twoSites.Services[0].Endpoints[1].Site = "fra"
+	if _, err := src.Append(t.Context(), state.Event{At: start, Kind: state.EventSpec, Spec: &twoSites}); err != nil {
+		t.Fatal(err)
+	}
 	wantAnswers(t, h, "?span=2m&by=site", "no site 500 25 %", "Counted by ams and fra.")
 	for i := range 10 {
 		endpoints = append(endpoints, traffic.EndpointAnswers{Endpoint: fmt.Sprint("198.51.100.", i), Answers: lastSteps(100)})
@@ -61,25 +70,25 @@ func TestCountedAnswers(t *testing.T) {
 	if _, err := src.Append(t.Context(), state.Event{At: start, Kind: state.EventSpec, Spec: &rota.Spec{Vantages: spec.Vantages, Services: spec.Services}}); err != nil {
 		t.Fatal(err)
 	}
-	wantAnswers(t, h, "", "Counted answers rota cannot count the answers of external name servers: bind.")
+	wantAnswers(t, h, "", "rota cannot count the answers of external name servers: bind.")
 }
 
 // Four answers a second move from a to b. Only a half of the first and of the last step is known.
 func TestChartOfAFailover(t *testing.T) {
 	a := timeAxis{from: start.Add(-117 * time.Minute), since: start.Add(30 * time.Second), until: start.Add(150 * time.Second), step: time.Minute}
 	layers := []layer{{Name: "a", counts: lastSteps(120, 60, 0)}, {Name: "b", counts: lastSteps(0, 180, 120)}}
+	hour := periodUntil(a.until, "1h")
 	want := &chart{
-		ViewBox: "0 0 30 1000", Unit: "per second", Unknown: 27,
-		Paths:    []string{"M27 1000V200h1V800h1V1000h1V1000h-1V1000h-1V1000h-1z", "M27 200V200h1V200h1V200h1V1000h-1V800h-1V200h-1z"},
+		ViewBox: "60 0 60 1000", Unit: "per second", Unknown: 95,
+		Paths:    []string{"M117 1000V200h1V800h1V1000h1V1000h-1V1000h-1V1000h-1z", "M117 200V200h1V200h1V200h1V1000h-1V800h-1V200h-1z"},
 		Rates:    []mark{{"100.0%", "0"}, {"80.0%", "1"}, {"60.0%", "2"}, {"40.0%", "3"}, {"20.0%", "4"}, {"0.0%", "5"}},
-		Times:    []mark{{"10.0%", "01:50"}, {"43.3%", "02:00"}, {"76.7%", "02:10"}},
-		Tooltips: []mark{{"27", "02:14 UTC, in 30 s\na: 120"}, {"28", "02:15 UTC, in 1 min\nb: 180\na: 60"}, {"29", "02:16 UTC, in 30 s\nb: 120"}},
+		Tooltips: []mark{{"117", "02:14:00, in 30 s\na: 120"}, {"118", "02:15:00, in 1 min\nb: 180\na: 60"}, {"119", "02:16:00, in 30 s\nb: 120"}},
 	}
-	if diff := cmp.Diff(want, newChart(layers, a)); diff != "" {
+	if diff := cmp.Diff(want, newChart(layers, a, hour)); diff != "" {
 		t.Error(diff)
 	}
 	a.until = start.Add(121 * time.Second)
-	if diff := cmp.Diff(want.Rates, newChart(layers, a).Rates); diff != "" {
+	if diff := cmp.Diff(want.Rates, newChart(layers, a, hour).Rates); diff != "" {
 		t.Errorf("a step that has just begun changes the scale: %s", diff)
 	}
 }

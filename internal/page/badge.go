@@ -4,25 +4,50 @@ import (
 	"fmt"
 	"html"
 	"net/http"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/rota"
 )
 
-// badge sends a small picture with the state of a service, for documents elsewhere.
+// badge sends a small picture with the state of a service, or with its availability, for documents elsewhere.
 func (s *Site) badge(w http.ResponseWriter, r *http.Request) {
 	name := strings.TrimSuffix(r.PathValue("name"), ".svg")
 	word, color, status := "unknown", iconColors["unknown"], http.StatusNotFound
 	if d, err := s.api.Reader.Service(r.Context(), &api.NameInput{Name: name}); err == nil {
 		l := summaryLook(&d.Service)
 		name, word, color, status = d.Service.Service, l.Word, iconColors[l.Icon], http.StatusOK
+		if r.URL.Query().Has("availability") {
+			word, color, status = s.availabilityBadge(name, r.FormValue("availability"))
+		}
 	}
 	h := w.Header()
 	h.Set("Content-Type", "image/svg+xml")
 	h.Set("Cache-Control", "max-age=30")
 	w.WriteHeader(status)
 	_, _ = w.Write([]byte(badgeSVG(name, word, color)))
+}
+
+// availabilityBadge returns the right half of the badge for one of availabilityPeriods.
+func (s *Site) availabilityBadge(service, period string) (word, color string, status int) {
+	i := slices.IndexFunc(availabilityPeriods, func(o option) bool { return o.value == period })
+	if i < 0 {
+		return "use availability=24h, 7d or 90d", iconColors["unknown"], http.StatusUnprocessableEntity
+	}
+	u := s.history.Availability(rota.Name(service+"."), false, api.AvailabilityPeriods[i])[0].Periods[0]
+	l := lookDown
+	switch {
+	case u.Percent == nil:
+		return uptimeText(u), iconColors["unknown"], http.StatusOK
+	case *u.Percent >= 99.9:
+		l = lookUp
+	case *u.Percent >= 99:
+		l = lookPart
+	}
+	// The badge names the observed time, so that a new node does not claim 90 days.
+	return uptimeText(u) + " of " + lengthText(u.Observed), iconColors[l.Icon], http.StatusOK
 }
 
 // badgeSVG draws the badge. The width of a letter is an estimate, so the text is stretched to it.

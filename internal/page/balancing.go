@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -30,6 +31,10 @@ type balancingRow struct {
 	Counts                       string // how much of the weight counts now, if not all
 	Shares                       []shareLine
 	Why                          string
+
+	Host     string // empty if it is no endpoint
+	Checks   []checkLine
+	Override *rota.Override // nil: there is none, or it belongs to a failover, which has its own button
 }
 
 // shareLine is the share that an endpoint has of some clients.
@@ -38,10 +43,13 @@ type shareLine struct {
 	Of          string // empty: all clients
 }
 
+// columns returns the number of columns before that of the shares.
+func (b balancing) columns() int { return 4 + rota.OneIf(b.HasSites) + rota.OneIf(b.By != "") }
+
 // mostGroupsNamed limits the groups of clients in one shareLine.
 const mostGroupsNamed = 4
 
-func newBalancing(d *status.ServiceDetail) balancing {
+func newBalancing(d *status.ServiceDetail, checks map[netip.Addr][]checkLine) balancing {
 	out := balancing{By: d.Balancing.By, Notes: slices.Concat(shareNotes(d), d.Balancing.Notes)}
 	shares, names := shareLines(d.Balancing.Answers)
 	rowOf := map[string]int{}
@@ -50,6 +58,10 @@ func newBalancing(d *status.ServiceDetail) balancing {
 		row := balancingRow{
 			Look: endpointLook(e), Name: e.AnsweredAs(), Site: e.Site, Priority: fmt.Sprint(e.Priority), Weight: fmt.Sprint(e.Weight),
 			Load: cmp.Or(b.LoadText, "unknown"), Shares: shares[e.AnsweredAs()], Why: b.Why,
+			Host: cmp.Or(e.Name, e.Endpoint.String()), Checks: checks[e.Endpoint],
+		}
+		if e.Override != nil && e.Override.Author != rota.FailoverAuthor {
+			row.Override = e.Override
 		}
 		if e.Share != 0 {
 			row.Counts = fmt.Sprintf("× %d %%", e.Share)

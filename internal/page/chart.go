@@ -15,9 +15,8 @@ type chart struct {
 	Unit     string   // of the rates: "per second"
 	Paths    []string // by layer
 	Rates    []mark
-	Times    []mark
 	Tooltips []mark
-	Unknown  int // steps at the beginning that were not recorded
+	Unknown  float64 // percent of the width, at the beginning, that were not recorded
 }
 
 // mark is a text at a position on an axis.
@@ -43,10 +42,7 @@ type timeAxis struct {
 	step               time.Duration
 }
 
-const (
-	chartHeight = 1000
-	fewestSteps = 30
-)
+const chartHeight = 1000
 
 func (a timeAxis) begin(step int) time.Time { return a.from.Add(time.Duration(step) * a.step) }
 
@@ -68,34 +64,13 @@ func (a timeAxis) drawn() (first, last int) {
 	return first, last
 }
 
-func (a timeAxis) label(t time.Time) string {
-	if a.step < time.Minute {
-		return t.UTC().Format(time.TimeOnly)
-	}
-	return t.UTC().Format("15:04")
-}
-
-// marks returns round times between two steps: so few, and so far from the edges, that they fit on a phone.
-func (a timeAxis) marks(first, end int) (out []mark) {
-	left, length := a.begin(first), time.Duration(end-first)*a.step
-	every := 6 * time.Hour
-	for _, d := range []time.Duration{3 * time.Hour, 2 * time.Hour, 30 * time.Minute, 15 * time.Minute, 10 * time.Minute, 30 * time.Second, 15 * time.Second, 10 * time.Second} {
-		if 4*d >= length {
-			every = d
-		}
-	}
-	for t := left.Truncate(every); t.Sub(left) < length; t = t.Add(every) {
-		if at := 100 * float64(t.Sub(left)) / float64(length); at >= 2 && at <= 94 {
-			out = append(out, mark{fmt.Sprintf("%.1f%%", at), a.label(t)})
-		}
-	}
-	return out
-}
-
-func newChart(layers []layer, a timeAxis) *chart {
+// newChart places the steps of the counts on the axis of a period, whose steps may be longer.
+func newChart(layers []layer, a timeAxis, in period) *chart {
 	first, last := a.drawn()
-	left := min(first, last+1-fewestSteps)
-	c := &chart{ViewBox: fmt.Sprintf("0 0 %d %d", last+1-left, chartHeight), Times: a.marks(left, last+1), Unknown: first - left}
+	c := &chart{
+		ViewBox: fmt.Sprintf("%d 0 %d %d", in.from.Sub(a.from)/a.step, in.length/a.step, chartHeight),
+		Unknown: in.percent(a.begin(first)),
+	}
 	edges := [][]float64{make([]float64, last+1-first)} // between the layers, per second
 	for i, l := range layers {
 		edge := slices.Clone(edges[i])
@@ -106,10 +81,10 @@ func newChart(layers []layer, a timeAxis) *chart {
 	}
 	top := c.scale(slices.Max(edges[len(layers)]))
 	for i := range layers {
-		c.Paths = append(c.Paths, area(edges[i], edges[i+1], c.Unknown, top))
+		c.Paths = append(c.Paths, area(edges[i], edges[i+1], first, top))
 	}
 	for step := first; step <= last; step++ {
-		c.Tooltips = append(c.Tooltips, mark{strconv.Itoa(step - left), tooltip(layers, a, step)})
+		c.Tooltips = append(c.Tooltips, mark{strconv.Itoa(step), tooltip(layers, a, step, in)})
 	}
 	return c
 }
@@ -150,8 +125,8 @@ func area(lower, upper []float64, left int, top float64) string {
 }
 
 // tooltip lists the counts of a step, the top layer first.
-func tooltip(layers []layer, a timeAxis, step int) string {
-	lines := []string{fmt.Sprintf("%s UTC, in %s", a.label(a.begin(step)), span(a.known(step)))}
+func tooltip(layers []layer, a timeAxis, step int, in period) string {
+	lines := []string{fmt.Sprintf("%s, in %s", in.label(a.begin(step)), span(a.known(step)))}
 	for _, l := range slices.Backward(layers) {
 		if n := l.counts[step]; n > 0 {
 			lines = append(lines, l.Name+": "+longNumber(n))

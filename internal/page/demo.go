@@ -44,11 +44,11 @@ func (s *Site) switchDemo(w http.ResponseWriter, r *http.Request) {
 	placeOf(r).redirect(w, "/")
 }
 
-// demoAnswers returns the chart for the overview, where the demo's buttons are. It is nil until there is a service.
-func (s *Site) demoAnswers(r *http.Request) *answers {
+// demoPast returns the charts for the overview, where the demo's buttons are. It is nil until there is a service.
+func (s *Site) demoPast(r *http.Request, in period) *past {
 	d, err := s.api.Reader.Service(r.Context(), &api.NameInput{Name: s.demo.Service})
 	if err != nil {
 		return nil
 	}
-	return s.answers(r, d)
+	return s.past(r, d, in, s.strips(d.Service.Service, true, in))
 }

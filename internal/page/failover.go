@@ -19,15 +19,16 @@ type failover struct {
 	ByHand  []rota.Override // one drain of each failover by hand; `rota failover --back` ends it
 	Held    string          // how manual failback holds the clients, until `rota failback`; empty: it does not
 	Targets []failoverTarget
+
+	Premature bool // the main servers are still down, so their failure matters more than the failback
 }
 
 // failoverTarget is what a failover can drain.
 type failoverTarget struct{ Match, Text string }
 
-func (f *failover) isEmpty() bool { return len(f.ByHand) == 0 && f.Held == "" && len(f.Targets) == 0 }
-
 func newFailover(d *status.ServiceDetail, overrides []rota.Override) failover {
 	x, out := &d.Service, failover{Held: heldText(&d.Service)}
+	out.Premature = out.Held != "" && !x.AwaitsFailback
 	begun := func(match string) bool {
 		return slices.ContainsFunc(out.ByHand, func(o rota.Override) bool { return o.Match == match })
 	}

@@ -28,6 +28,9 @@ func siteWithStandby(t *testing.T, verdicts []rota.Status, change ...func(*api.O
 	t.Helper()
 	src, h := siteWith(t, 2, append(change, func(o *api.Options) {
 		o.WhatIf = func(_ context.Context, q api.Question) (*api.Forecast, error) {
+			if q.Event == nil {
+				return &api.Forecast{}, nil
+			}
 			return &api.Forecast{Notes: []string{fmt.Sprint("simulated: ", q.Event.Kind)}}, nil
 		}
 	})...)

@@ -19,7 +19,7 @@ type frame struct {
 	Name     string // of the node; empty for callers who may not read
 	Node     string
 	Version  string
-	Now      time.Time
+	Now      time.Time // in the reader's time zone
 	Caller   api.Caller
 	Operates bool   // the caller may change something
 	Form     string // has to come back with each form
@@ -34,7 +34,7 @@ type pageLink struct {
 }
 
 func (f *frame) links() []pageLink {
-	links := []pageLink{{Path: "/", Text: "Services"}, {Path: "/cluster", Text: "Cluster"}, {Path: "/events", Text: "Events"}}
+	links := []pageLink{{Path: "/", Text: "Services"}, {Path: "/hosts", Text: "Hosts"}, {Path: "/cluster", Text: "Cluster"}, {Path: "/events", Text: "Events"}}
 	for i := range links {
 		links[i].Here = links[i].Path == f.Section
 	}

@@ -11,6 +11,7 @@ var icons = []struct{ Name, Path string }{
 	{"drain", "M1 2h2v5h10V2h2v12H1z"},
 	{"unknown", "M8 1a7 7 0 1 0 .01 0zM8 3a5 5 0 1 1-.01 0z"},
 	{"held", "M2 1h4.5v14H2zM9.5 1H14v14H9.5z"},
+	{"person", "M8 0a3.8 3.8 0 1 0 .01 0zM1 16a7 7 0 0 1 14 0z"},
 	{"fail", "M8 0l8 15H0zM7 5h2v5H7zM7 11.2h2v2H7z"},
 }
 

@@ -44,7 +44,7 @@ func TestLinks(t *testing.T) {
 	if at.Path != "/a/b/events" || at.Query().Get("q") != "a" || tab == "" {
 		t.Fatalf("signing in leads to %s", at)
 	}
-	for _, path := range []string{"", "dash", "services/s00000.example.org", "services/none.example", "cluster", "events", "login"} {
+	for _, path := range []string{"", "dash", "services/s00000.example.org", "services/none.example", "hosts", "hosts/192.0.2.1", "cluster", "events", "login"} {
 		at, page := read(c.Get(base + path + "?tab=" + tab))
 		for _, m := range addressInPage.FindAllStringSubmatch(page, -1) {
 			to, err := at.Parse(html.UnescapeString(m[2]))

@@ -33,7 +33,8 @@ type overview struct {
 	First       bool // there is no service yet
 	Demo        []DemoServer
 	DemoClients []DemoClient
-	DemoAnswers *answers
+	DemoPast    *past
+	Period      period
 	Problems    problemList
 	Readiness   readinessPart
 	Changes     []status.LatestChange
@@ -52,6 +53,7 @@ type serviceRow struct {
 	Name        string
 	Up          string
 	Past        strip
+	Uptime      api.Uptime
 	First, More string // of what clients get
 	Agree       string
 	Changed     time.Time
@@ -59,9 +61,9 @@ type serviceRow struct {
 
 func (s *Site) overview(w http.ResponseWriter, r *http.Request) {
 	ctx, f := r.Context(), s.frame(r, "/")
-	p := &overview{Query: r.FormValue("q")}
+	p := &overview{Query: r.FormValue("q"), Period: s.period(r, f.Now)}
 	if !f.Embed && s.demo != nil {
-		p.Demo, p.DemoClients, p.DemoAnswers = s.demo.Servers(), s.demo.Clients(ctx), s.demoAnswers(r)
+		p.Demo, p.DemoClients, p.DemoPast = s.demo.Servers(), s.demo.Clients(ctx), s.demoPast(r, p.Period)
 	}
 	after, _ := strconv.Atoi(r.FormValue("after"))
 	summary, err := s.api.Reader.Summary("")
@@ -107,13 +109,16 @@ func (s *Site) addServices(ctx context.Context, p *overview, summary *status.Sum
 	rows := all[after:min(after+rowsOnPage, total)]
 	for _, n := range rows {
 		x, impact := summary.Describe(n)
-		p.Rows = append(p.Rows, s.serviceRow(&x, impact))
+		row := newServiceRow(&x, impact)
+		row.Past = newStrip(s.strips(x.Service, false, p.Period)[0].States, p.Period.step)
+		row.Uptime = s.history.Availability(n, false, p.Period.length)[0].Periods[0]
+		p.Rows = append(p.Rows, row)
 	}
 	if total == 0 {
 		p.Nothing = "No service matches."
 	}
 	if end := after + len(rows); end < total {
-		next := url.Values{"after": {strconv.Itoa(end)}}
+		next := url.Values{"after": {strconv.Itoa(end)}, "span": {p.Period.value}}
 		if p.Query != "" {
 			next.Set("q", p.Query)
 		}
@@ -177,7 +182,7 @@ func (s *Site) findAddresses(ctx context.Context, f *filter) {
 	}
 }
 
-func (s *Site) serviceRow(x *status.ServiceView, impact status.Impact) serviceRow {
+func newServiceRow(x *status.ServiceView, impact status.Impact) serviceRow {
 	r := serviceRow{Look: summaryLook(x), Name: x.Service, Up: of(x.Up, x.Endpoints), Changed: x.Changed}
 	switch {
 	case impact == status.ImpactUnknown && x.Status != "warmup":
@@ -208,21 +213,7 @@ func (s *Site) serviceRow(x *status.ServiceView, impact status.Impact) serviceRo
 	if x.Servers > 0 {
 		r.Agree = of(x.Agreeing, x.Servers)
 	}
-	r.Past = newStrip(s.pastHour(x.Service), "min")
 	return r
-}
-
-// pastHour returns the states of a service in the last 60 minutes.
-func (s *Site) pastHour(service string) []string {
-	n, err := rota.ParseName(service)
-	if s.history == nil || err != nil {
-		return nil
-	}
-	strips := s.history.Strips(n, false, s.now().Add(-time.Hour), time.Minute, 60)
-	if len(strips) == 0 {
-		return nil
-	}
-	return strips[0].States
 }
 
 func servicePath(name string) string { return "/services/" + url.PathEscape(name) }

@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -29,14 +30,14 @@ func TestParts(t *testing.T) {
 }
 
 func TestStrip(t *testing.T) {
-	s := newStrip([]string{"up", "up", "down", "", "unknown", "panic"}, "min")
-	want := strip{Steps: 6, Label: "up 2 min, unknown 1 min, panic 1 min, down 1 min", Paths: []stripPath{
+	s := newStrip([]string{"up", "up", "down", "", "unknown", "panic"}, time.Minute)
+	want := strip{Steps: 6, Label: "up for at most 2 min, unknown for at most 60 s, panic for at most 60 s, down for at most 60 s", Paths: []stripPath{
 		{"up", "M0 9h2v3H0z"}, {"unknown", "M4 9h.4v3h-.4z"}, {"panic", "M5 12l.5-12 .5 12z"}, {"down", "M2 0h1v12H2z"},
 	}}
 	if diff := cmp.Diff(want, s); diff != "" {
 		t.Error(diff)
 	}
-	if s := newStrip(nil, "min"); s.Label != "not recorded" || len(s.Paths) != 0 {
+	if s := newStrip(nil, time.Minute); s.Label != "not recorded" || len(s.Paths) != 0 {
 		t.Errorf("without records: %+v", s)
 	}
 }
@@ -113,7 +114,7 @@ func TestHeadlineKnowsAllKinds(t *testing.T) {
 
 // `rota maintenance` only lists windows.
 func TestCommandOfMaintenance(t *testing.T) {
-	if got := (order{"192.0.2.1", "maintenance", "2h", "disk"}).command("www"); got != "rota maint www/192.0.2.1 --for 2h --reason disk" {
+	if got := (order{"192.0.2.1", "maintenance", "2h", "disk"}).command("www/192.0.2.1"); got != "rota maint www/192.0.2.1 --for 2h --reason disk" {
 		t.Error(got)
 	}
 }
@@ -130,7 +131,7 @@ func TestRowHasTheColorOfItsLevel(t *testing.T) {
 		{"panic", status.LevelWarning, lookPart.as("panic")}, // a person has drained all
 		{"panic", status.LevelOutage, lookDown.as("panic")},
 	} {
-		row := new(Site).serviceRow(&status.ServiceView{Status: c.status, Level: c.level}, status.ImpactDown)
+		row := newServiceRow(&status.ServiceView{Status: c.status, Level: c.level}, status.ImpactDown)
 		if row.Look != c.want {
 			t.Errorf("%s with the level %s looks like %v, want %v", c.status, c.level, row.Look, c.want)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/incident"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
@@ -20,31 +21,28 @@ import (
 
 // service is the page of one service.
 type service struct {
-	Name      string
-	Heading   heading
-	Notice    *notice
-	Chain     []link
-	Problems  problemList
-	Decide    string // how many votes a verdict needs
-	Answers   *answers
-	Balancing balancing
-	Failover  failover
-	Readiness readinessPart
-	Routes    []status.RouteView
-	Client    *clientForm // nil: all clients get the same
-	Derived   []string
-	Endpoints []endpointRow
-	Choices   []string // addresses and aliases that the form can take out
-	Servers   []serverRow
-	Days      days
-	Overrides []overrideRow
-	Incidents []incident.Incident
-	Changes   []status.LatestChange
-	Command   string // an example of what the form does, for a shell
+	Name         string
+	Heading      heading
+	Notice       *notice
+	Chain        []link
+	Problems     problemList
+	Decide       string // how many votes a verdict needs
+	Past         *past
+	Availability availability
+	Balancing    balancing
+	Failover     failover
+	Readiness    readinessPart
+	Routes       []status.RouteView
+	Client       *clientForm // nil: all clients get the same
+	Derived      []string
+	Endpoints    []endpointRow
+	Choices      []string // addresses and aliases whose failure can be simulated
+	Servers      []serverRow
+	Incidents    []incident.Incident
+	Changes      []status.LatestChange
 
-	Asked         order               // what the form has
-	AskedFailover api.FailoverRequest // the same of the form for a failover
-	Preview       *outcome            // what would follow from it; nil: nothing was asked
+	AskedFailover api.FailoverRequest // what the form for a failover has
+	Preview       *outcome            // what would follow from an order; nil: nothing was asked
 }
 
 // link is a step on the way from a check to the answers of the name servers.
@@ -58,10 +56,10 @@ type link struct {
 type endpointRow struct {
 	Look          look
 	Address, Site string
-	Alias         string // that has the address
-	Note          string // whether clients get it
-	Expected      bool   // it is down as expected
-	Past          strip
+	Alias         string   // that has the address
+	Note          string   // whether clients get it
+	Expected      bool     // it is down as expected
+	states        []string // in the period of the page
 	Votes         []voteRow
 }
 
@@ -69,19 +67,13 @@ type voteRow struct {
 	Vantage string
 	Look    look
 	Text    string
-	Past    strip
-	Took    latency
+	states  []string
+	took    []float64
 }
 
 type serverRow struct {
 	Look                  look
 	Name, Publisher, Text string
-}
-
-type overrideRow struct {
-	Look                    look
-	Address, Reason, Author string
-	Set, Expires            time.Time
 }
 
 // serviceData is what the API knows of a service.
@@ -93,11 +85,11 @@ type serviceData struct {
 	vantages  *status.VantageList
 	proof     *status.Proof
 	changes   []status.LatestChange
-	days      []api.Day
 	overrides []rota.Override // of all services
 
-	checksOf map[netip.Addr][]*status.CheckView
-	strips   map[stripKey]api.Strip
+	checksOf   map[netip.Addr][]*status.CheckView
+	checkLines map[netip.Addr][]checkLine
+	strips     map[stripKey]api.Strip
 }
 
 type stripKey struct {
@@ -112,7 +104,7 @@ func (s *Site) service(w http.ResponseWriter, r *http.Request) {
 // showService shows the page of the service in the path, with what an action has put into p.
 func (s *Site) showService(w http.ResponseWriter, r *http.Request, p *service, status int) {
 	f := s.frame(r, "/")
-	d, err := s.serviceData(r)
+	d, err := s.serviceData(r, f.Now)
 	switch {
 	case err != nil && statusOf(err) == http.StatusNotFound:
 		f.Title, f.Icon = "No such service", "unknown"
@@ -124,17 +116,27 @@ func (s *Site) showService(w http.ResponseWriter, r *http.Request, p *service, s
 		s.fail(w, r, err)
 		return
 	}
+	name, in := rota.Name(d.detail.Service.Service+"."), s.period(r, f.Now)
+	strips := s.strips(name.Short(), true, in)
+	for _, x := range strips {
+		d.strips[stripKey{x.Endpoint, x.Vantage}] = x
+	}
 	p.fill(d)
-	p.Answers = s.answers(r, d.detail)
-	p.Incidents = s.incidents(r.Context(), p.Name, incidentsBeside)
+	incidents := s.incidents(r.Context(), p.Name, 0)
+	p.Incidents = incidents[:min(len(incidents), incidentsBeside)]
+	p.Past = s.past(r, d.detail, in, strips)
+	p.Past.Moments = newMoments(name, incidents, s.api.Reader.Records(), in.from, f.Now)
+	p.Past.Checks = newCheckCharts(p.Endpoints, in)
+	p.Availability = newAvailability(s.history.Availability(name, true, api.AvailabilityPeriods...), d.detail.Members)
+	p.Availability.Days = newDays(s.history.Days(name))
 	s.askClient(r, p, &d.detail.Service)
 	f.Title, f.Icon = p.Heading.Title, p.Heading.Look.Icon
 	s.renderStatus(w, r, f, servicePage(f, p), status)
 }
 
-func (s *Site) serviceData(r *http.Request) (*serviceData, error) {
+func (s *Site) serviceData(r *http.Request, now time.Time) (*serviceData, error) {
 	ctx, name := r.Context(), r.PathValue("name")
-	d := &serviceData{now: s.now(), checksOf: map[netip.Addr][]*status.CheckView{}, strips: map[stripKey]api.Strip{}}
+	d := &serviceData{now: now, checksOf: map[netip.Addr][]*status.CheckView{}, strips: map[stripKey]api.Strip{}}
 	var err error
 	if d.detail, err = s.api.Reader.Service(ctx, &api.NameInput{Name: name}); err != nil {
 		return nil, err
@@ -147,7 +149,7 @@ func (s *Site) serviceData(r *http.Request) (*serviceData, error) {
 	if err == nil { // a service without endpoints has none
 		d.checks = checks.Items
 	}
-	d.assignChecks(s.api.Reader.View().State)
+	d.assignChecks(s.api.Reader.View().State, s.probe)
 	overrides, err := s.api.Reader.Overrides(ctx, nil)
 	if err != nil {
 		return nil, err
@@ -158,18 +160,13 @@ func (s *Site) serviceData(r *http.Request) (*serviceData, error) {
 		d.proof = &status.Proof{} // this node does not watch name servers
 	}
 	d.changes = s.api.Reader.View().LatestChanges(name, 10)
-	if n, err := rota.ParseName(name); err == nil && s.history != nil {
-		for _, x := range s.history.Strips(n, true, d.now.Add(-time.Hour), time.Minute, 60) {
-			d.strips[stripKey{x.Endpoint, x.Vantage}] = x
-		}
-		d.days = s.history.Days(n)
-	}
 	return d, nil
 }
 
 // assignChecks finds the checks of each endpoint. The address of a check does not tell its endpoint: with `monitor`,
 // rota probes another host.
-func (d *serviceData) assignChecks(st *state.State) {
+func (d *serviceData) assignChecks(st *state.State, probe func(rota.TargetID) readiness.Probe) {
+	d.checkLines = map[netip.Addr][]checkLine{}
 	svc := st.Service(rota.Name(d.detail.Service.Service + "."))
 	if svc == nil { // the service was removed a moment ago
 		return
@@ -181,6 +178,8 @@ func (d *serviceData) assignChecks(st *state.State) {
 	for _, e := range svc.Endpoints {
 		e.Checks = st.Health().BestChecks(&e)
 		for target := range e.Targets() {
+			line := newCheckLine(target, probe(target.ID).Certificate, d.now)
+			d.checkLines[e.Address] = append(d.checkLines[e.Address], line)
 			if c := byTarget[target.ID]; c != nil {
 				d.checksOf[e.Address] = append(d.checksOf[e.Address], c)
 			}
@@ -194,11 +193,10 @@ func (p *service) fill(d *serviceData) {
 	p.Problems = newProblemList(withoutUnready(d.summary))
 	p.Readiness = serviceReadiness(d.detail.Failover)
 	p.Decide = decideText(d.vantages)
-	p.Balancing, p.Failover = newBalancing(d.detail), newFailover(d.detail, d.overrides)
-	for i := range d.detail.Members {
+	p.Balancing, p.Failover = newBalancing(d.detail, d.checkLines), newFailover(d.detail, d.overrides)
+	for _, i := range balancingOrder(d.detail.Members) {
 		p.Endpoints = append(p.Endpoints, d.endpointRow(&d.detail.Members[i]))
 	}
-	slices.SortStableFunc(p.Endpoints, func(a, b endpointRow) int { return cmp.Compare(healthRank(a.Look), healthRank(b.Look)) })
 	for _, e := range p.Endpoints {
 		if e.Alias == "" || !slices.Contains(p.Choices, e.Alias) {
 			p.Choices = append(p.Choices, cmp.Or(e.Alias, e.Address))
@@ -211,25 +209,7 @@ func (p *service) fill(d *serviceData) {
 	for _, o := range p.Failover.ByHand {
 		p.Heading.Text = strings.TrimSpace(p.Heading.Text + " Somebody has manually failed over from " + failoverSubject(o.Match) + ".")
 	}
-	p.Days = newDays(d.days)
 	p.Changes = d.changes
-	for i := range d.detail.Members {
-		if o := d.detail.Members[i].Override; o != nil && o.Author != rota.FailoverAuthor {
-			p.Overrides = append(p.Overrides, overrideRow{actionLook(o.Action), d.detail.Members[i].AnsweredAs(), o.Reason, o.Author, o.Set, o.Expires})
-		}
-	}
-	p.Overrides = slices.Compact(p.Overrides) // of the addresses of an alias
-	example := order{Endpoint: "ADDRESS", Action: string(rota.ActionDrain), For: "2h", Reason: "…"}
-	if len(p.Endpoints) > 0 {
-		example.Endpoint = p.Choices[0]
-	}
-	p.Command = example.command(p.Name)
-	p.Asked.For = cmp.Or(p.Asked.For, "2h")
-}
-
-// healthRank orders endpoints, worst first.
-func healthRank(l look) int {
-	return slices.Index([]string{lookDown.Class, lookDraining.Class, lookUnknown.Class, lookUp.Class}, l.Class)
 }
 
 func (d *serviceData) heading() heading {
@@ -353,7 +333,7 @@ func (d *serviceData) asked() string {
 }
 
 func (d *serviceData) endpointRow(e *status.EndpointView) endpointRow {
-	out := endpointRow{Look: endpointLook(e), Address: e.Endpoint.String(), Site: e.Site, Expected: e.Expected, Past: newStrip(d.past(e.Endpoint, ""), "min")}
+	out := endpointRow{Look: endpointLook(e), Address: e.Endpoint.String(), Site: e.Site, Expected: e.Expected, states: d.strip(e.Endpoint, "").States}
 	if e.Alias {
 		out.Alias = e.Name
 	}
@@ -369,12 +349,12 @@ func (d *serviceData) endpointRow(e *status.EndpointView) endpointRow {
 	}
 	for _, v := range d.votes(e.Endpoint) {
 		strip := d.strip(e.Endpoint, v.Vantage)
-		row := voteRow{Vantage: v.Vantage, Look: healthLook(v.Status), Text: v.Reason, Past: newStrip(strip.States, "min"), Took: newLatency(strip.Took)}
+		row := voteRow{Vantage: v.Vantage, Look: healthLook(v.Status), Text: v.Reason, states: strip.States, took: strip.Took}
 		if v.Status == rota.Up || row.Text == "" {
 			row.Text = row.Look.Word
 		}
-		if v.Status == rota.Up && row.Took.Last != "" {
-			row.Text += ", " + row.Took.Last
+		if v.Status == rota.Up && v.Took > 0 {
+			row.Text += ", " + milliseconds(v.Took)
 		}
 		out.Votes = append(out.Votes, row)
 	}
@@ -403,7 +383,9 @@ func (d *serviceData) votes(a netip.Addr) []status.VoteView {
 			if c.Address != a { // the endpoint itself may be healthy
 				v.Reason = "monitor " + c.Address.String() + ": " + cmp.Or(v.Reason, healthLook(v.Status).Word)
 			}
-			if old, ok := worst[v.Vantage]; !ok || rank(v.Status) > rank(old.Status) {
+			old, ok := worst[v.Vantage]
+			slower := v.Status == old.Status && v.Took > old.Took
+			if !ok || slower || rank(v.Status) > rank(old.Status) {
 				worst[v.Vantage] = v
 			}
 		}
@@ -419,8 +401,6 @@ func (d *serviceData) votes(a netip.Addr) []status.VoteView {
 func (d *serviceData) strip(a netip.Addr, vantage string) api.Strip {
 	return d.strips[stripKey{a, vantage}]
 }
-
-func (d *serviceData) past(a netip.Addr, vantage string) []string { return d.strip(a, vantage).States }
 
 // servers returns the name servers of the service's zones, those with trouble first.
 func (d *serviceData) servers() []serverRow {

@@ -15,6 +15,9 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/api/auth"
+	"github.com/rota-dns/rota/internal/history"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/readiness"
 )
 
 //go:generate go tool -modfile=../../tools/go.mod templ generate -path .
@@ -25,7 +28,8 @@ var static embed.FS
 // Options configure the pages.
 type Options struct {
 	API     *api.Server
-	History api.History // nil: strips of the past are empty
+	History api.History                         // nil: nothing is recorded
+	Probe   func(rota.TargetID) readiness.Probe // what this node's last probe of a target found; may be nil
 	Node    string
 	Version string
 	Now     func() time.Time // default time.Now
@@ -35,6 +39,7 @@ type Options struct {
 type Site struct {
 	api     *api.Server
 	history api.History
+	probe   func(rota.TargetID) readiness.Probe
 	node    string
 	version string
 	now     func() time.Time
@@ -44,15 +49,27 @@ type Site struct {
 
 // Add adds the pages to the API's server. Call it before the server runs.
 func Add(o Options) *Site {
-	s := &Site{api: o.API, history: o.History, node: o.Node, version: o.Version, now: o.Now}
+	s := &Site{api: o.API, history: o.History, probe: o.Probe, node: o.Node, version: o.Version, now: o.Now}
 	if s.now == nil {
 		s.now = time.Now
+	}
+	if s.history == nil {
+		s.history = api.StoredHistory{Store: history.New(s.now)}
+	}
+	if s.probe == nil {
+		s.probe = func(rota.TargetID) readiness.Probe { return readiness.Probe{} }
 	}
 	s.changed.read = s.fingerprint
 	s.api.Handle("GET /{$}", auth.AccessRead, s.overview)
 	s.api.Handle("GET /dash", auth.AccessRead, s.overview) // rrdnsd's path
 	s.api.Handle("GET /services/{name}", auth.AccessRead, s.service)
 	s.api.Handle("POST /services/{name}", auth.AccessOperator, s.changeService)
+	s.api.Handle("GET /hosts", auth.AccessRead, s.hosts)
+	for _, path := range []string{"/hosts/{host}", "/sites/{site}"} {
+		s.api.Handle("GET "+path, auth.AccessRead, s.group)
+		s.api.Handle("POST "+path, auth.AccessOperator, s.changeGroup)
+	}
+	s.api.Handle("POST /time-zone", auth.AccessPublic, s.setZone)
 	s.api.Handle("GET /what-if", auth.AccessKnown, s.whatIf)
 	s.api.Handle("GET /cluster", auth.AccessRead, s.cluster)
 	s.api.Handle("POST /cluster", auth.AccessOperator, s.changeCluster)
@@ -77,7 +94,7 @@ const (
 
 func (s *Site) frame(r *http.Request, section string) *frame {
 	f := &frame{
-		place: placeOf(r), Section: section, Path: api.PagePath(r), Version: s.version, Now: s.now(), Caller: api.CallerOf(r.Context()),
+		place: placeOf(r), Section: section, Path: api.PagePath(r), Version: s.version, Now: s.now().In(zoneOf(r)), Caller: api.CallerOf(r.Context()),
 		Embed: r.FormValue("embed") == "1", Icon: "up",
 	}
 	if auth.AccessRead.Allows(f.Caller.Role) {
@@ -119,9 +136,16 @@ func statusOf(err error) int {
 
 // fail shows an error of the API as a page.
 func (s *Site) fail(w http.ResponseWriter, r *http.Request, err error) {
+	s.failWith(w, r, err, statusOf(err))
+}
+
+func (s *Site) failWith(w http.ResponseWriter, r *http.Request, err error, status int) {
 	f := s.frame(r, "")
+	if r.Method == http.MethodPost { // the address of the form may have no page to return to
+		f.Path, f.Static = api.LocalPath(r.PostFormValue("next")), true
+	}
 	f.Title, f.Icon = "Error", "fail"
-	s.renderStatus(w, r, f, errorPage(f, heading{Look: lookFailing, Title: "This cannot be shown", Text: err.Error()}), statusOf(err))
+	s.renderStatus(w, r, f, errorPage(f, heading{Look: lookFailing, Title: "This cannot be shown", Text: err.Error()}), status)
 }
 
 // assets are the embedded files that pages load, by name, with their addresses. The address has a hash of the content, so browsers may keep the file.

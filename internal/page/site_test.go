@@ -114,7 +114,7 @@ func siteWith(t testing.TB, services int, change ...func(*api.Options)) (*source
 	if err != nil {
 		t.Fatal(err)
 	}
-	Add(Options{API: server, Node: "ams", Version: "v1", Now: now})
+	Add(Options{API: server, History: o.History, Node: "ams", Version: "v1", Now: now})
 	return src, server.Handler()
 }
 
@@ -144,7 +144,7 @@ func TestDrainByForm(t *testing.T) {
 	form := url.Values{"form": token[1:], "do": {"preview"}, "endpoint": {"192.0.2.3"}, "action": {"drain"}, "for": {"2h"}, "reason": {words}}
 	before := src.State().Index()
 	w := ask(h, http.MethodPost, path, form)
-	if body := w.Body.String(); w.Code != http.StatusOK || !strings.Contains(body, "What clients will get") || !strings.Contains(body, "192.0.2.4") || strings.Contains(body, "<script>alert") {
+	if body := w.Body.String(); w.Code != http.StatusOK || !strings.Contains(body, "Nothing has changed yet") || !strings.Contains(body, "192.0.2.4") || strings.Contains(body, "<script>alert") {
 		t.Errorf("preview: %d\n%s", w.Code, body)
 	}
 	form.Set("do", "order")
@@ -223,7 +223,8 @@ func TestPagesAreSafe(t *testing.T) {
 	_, h := siteWith(t, 2)
 	for _, path := range []string{
 		"/", "/dash", "/?q=" + url.QueryEscape(words), "/services/s00000.example.org", "/services/" + url.PathEscape(words), "/cluster",
-		"/events?q=" + url.QueryEscape(words), "/login?next=" + url.QueryEscape("//example.net/"+words), "/?embed=1", "/badge/s00000.example.org.svg", "/badge/" + url.PathEscape(words),
+		"/events?q=" + url.QueryEscape(words), "/login?next=" + url.QueryEscape("//example.net/"+words), "/?embed=1", "/hosts?embed=1", "/hosts/192.0.2.1?embed=1", hostPath(words),
+		"/badge/s00000.example.org.svg", "/badge/" + url.PathEscape(words),
 	} {
 		w := ask(h, http.MethodGet, path, nil)
 		body := w.Body.String()
@@ -392,7 +393,7 @@ func TestPagesHideSecrets(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, path := range []string{"/", "/services/www.example.org", "/cluster", "/events"} {
+	for _, path := range []string{"/", "/services/www.example.org", "/hosts/192.0.2.1", "/cluster", "/events"} {
 		body := ask(h, http.MethodGet, path, nil).Body.String()
 		if i := strings.Index(body, secret); i >= 0 {
 			t.Errorf("%s shows a secret: %s", path, body[max(i-200, 0):min(i+50, len(body))])

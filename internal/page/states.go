@@ -21,6 +21,7 @@ var (
 	lookUnknown  = look{"unknown", "unknown", "unknown"}
 	lookHeld     = look{"held", "held", "held"}
 	lookFailing  = look{"failing", "fail", "fail"}
+	lookAction   = look{"action", "person", "drain"}
 )
 
 // as returns the look with another word.

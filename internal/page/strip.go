@@ -2,7 +2,9 @@ package page
 
 import (
 	"fmt"
+	"iter"
 	"strings"
+	"time"
 )
 
 // A strip shows the past in steps from left to right, 12 units high. The taller a step, the worse was its state; so it can be read without color.
@@ -46,22 +48,15 @@ type strip struct {
 }
 
 // newStrip draws states, one for each step, oldest first. Steps with an empty state were not recorded and stay empty.
-func newStrip(states []string, unit string) strip {
+func newStrip(states []string, step time.Duration) strip {
 	s := strip{Steps: max(len(states), 1)}
 	var words []string
 	for _, shape := range stripShapes {
 		var d strings.Builder
 		count := 0
-		for i := 0; i < len(states); {
-			j := i
-			for j < len(states) && states[j] == shape.state {
-				j++
-			}
-			if j > i {
-				shape.draw(&d, i, j)
-				count += j - i
-			}
-			i = max(j, i+1)
+		for from, to := range runsOf(states, shape.state) {
+			shape.draw(&d, from, to)
+			count += to - from
 		}
 		if count == 0 {
 			continue
@@ -70,7 +65,7 @@ func newStrip(states []string, unit string) strip {
 		if count == len(states) {
 			words = append(words, shape.look.Word+" all the time")
 		} else {
-			words = append(words, fmt.Sprintf("%s %d %s", shape.look.Word, count, unit))
+			words = append(words, shape.look.Word+" "+stepsText(count, step))
 		}
 	}
 	s.Label = strings.Join(words, ", ")
@@ -78,4 +73,25 @@ func newStrip(states []string, unit string) strip {
 		s.Label = "not recorded"
 	}
 	return s
+}
+
+// stepsText says for how long a state has lasted. A step also has a state that lasted only for a part of it.
+func stepsText(steps int, step time.Duration) string {
+	return "for at most " + lengthText(time.Duration(steps)*step)
+}
+
+// runsOf yields the first step and the end of each run of steps that have a state.
+func runsOf(states []string, state string) iter.Seq2[int, int] {
+	return func(yield func(from, to int) bool) {
+		for from := 0; from < len(states); from++ {
+			to := from
+			for to < len(states) && states[to] == state {
+				to++
+			}
+			if to > from && !yield(from, to) {
+				return
+			}
+			from = to
+		}
+	}
 }

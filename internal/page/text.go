@@ -51,3 +51,6 @@ func parts(s string) []part {
 func hasLongWord(title string) bool {
 	return slices.ContainsFunc(strings.Fields(title), func(w string) bool { return len(w) > 20 })
 }
+
+// capitalized makes the beginning of a sentence from a text that begins with a word of rota.
+func capitalized(s string) string { return strings.ToUpper(s[:1]) + s[1:] }

@@ -3,6 +3,8 @@ package page
 import (
 	"fmt"
 	"time"
+
+	"github.com/rota-dns/rota/internal/incident"
 )
 
 // span returns a duration in one unit, which is enough at a glance. The exact time is in the title of the element.
@@ -20,4 +22,19 @@ func span(d time.Duration) string {
 	return fmt.Sprintf("%d d", int(d.Hours())/24)
 }
 
-func exact(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
+const exactLayout = "2006-01-02 15:04:05 MST"
+
+// exact writes a time in the reader's time zone.
+func (f *frame) exact(t time.Time) string { return t.In(f.Now.Location()).Format(exactLayout) }
+
+// stepTime is Incident.When in the reader's time zone.
+func (f *frame) stepTime(x *incident.Incident, s incident.Step) string {
+	if s.At.IsZero() || s.Kind == "omitted" {
+		return x.When(s)
+	}
+	at, began := s.At.In(f.Now.Location()), x.Began.In(f.Now.Location())
+	if at.Format(time.DateOnly) != began.Format(time.DateOnly) {
+		return at.Format(time.DateTime)
+	}
+	return at.Format(time.TimeOnly)
+}

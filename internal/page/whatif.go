@@ -19,15 +19,30 @@ const maxFailures = 12
 func (p *service) failures() []string {
 	var sites []string
 	for _, e := range p.Endpoints {
-		if strings.ContainsAny(e.Site, " ,") { // they separate targets
-			sites = append(sites, strconv.Quote("site:"+e.Site))
-		} else if e.Site != "" {
-			sites = append(sites, "site:"+e.Site)
+		if e.Site != "" {
+			sites = append(sites, stepTarget("site:"+e.Site))
 		}
 	}
 	slices.Sort(sites)
 	all := append(slices.Compact(sites), p.Choices...)
 	return all[:min(len(all), maxFailures)]
+}
+
+// stepTarget writes a pattern as the target of a step, in which blanks and commas separate targets.
+func stepTarget(match string) string {
+	if strings.ContainsAny(match, " ,") {
+		return strconv.Quote(match)
+	}
+	return match
+}
+
+// firstAnswers shortens a forecast to its worst answers.
+func firstAnswers(f *api.Forecast) *api.Forecast {
+	const most = 5
+	out := *f
+	out.Answers = f.Answers[:min(len(f.Answers), most)]
+	out.More += len(f.Answers) - len(out.Answers)
+	return &out
 }
 
 func whatIfPath(service, step string) string {

@@ -37,7 +37,7 @@ await page.locator(".slab.warn").getByText("1 host is out").waitFor();
 const looker = await open({});
 await signIn(looker);
 const tab = new URL(looker.url()).searchParams.get("tab");
-for (const path of ["/", service, "/cluster", "/events", "/login", "/services/none.example", "/?q=health:none"]) {
+for (const path of ["/", service, "/hosts", "/hosts/" + failed, "/cluster", "/events", "/login", "/services/none.example", "/?q=health:none"]) {
   const to = new URL(nodes[0] + path);
   to.searchParams.set("tab", tab);
   await looker.goto(to.href);
@@ -67,19 +67,40 @@ await page.goto(nodes[0] + service);
 await signIn(page);
 check(new URL(page.url()).pathname == service, "signing in does not lead back to the page");
 const drained = await ask("name the second endpoint");
-await page.locator("select[name=endpoint]").selectOption(drained);
-await page.locator("#actions input[name=reason]").fill(evil);
-await clickAndLoad(page.getByRole("button", {name: "See what clients will get"}));
+await clickAndLoad(page.getByRole("button", {name: "Drain " + drained}));
+await accessible(page, "the preview of a drain");
+await page.getByLabel("Reason, for the event log").fill(evil);
 await page.getByRole("heading", {name: "What clients will get"}).waitFor();
 await ask("wait until all answer all endpoints"); // nothing has changed yet
 await clickAndLoad(page.getByRole("button", {name: "Drain it"}));
-await page.locator("#actions").getByText("alert(1)").waitFor();
+await page.locator("#balancing").getByText("alert(1)").first().waitFor();
 await ask("wait until all answer without the second endpoint");
 await clickAndLoad(page.getByRole("button", {name: "Bring it back"}));
 await page.getByRole("button", {name: "Bring it back"}).waitFor({state: "detached"});
 await ask("wait until all answer all endpoints");
 
-// The same without script, and by the keyboard alone.
+// On a phone, three taps drain a host, and none of them needs scrolling.
+const phone = await open({viewport: {width: 375, height: 667}, hasTouch: true, isMobile: true, timezoneId: "Asia/Tokyo"}, "/hosts/" + drained);
+await signIn(phone);
+const tap = async element => {
+  const box = await element.boundingBox();
+  check(box.y >= 0 && box.y + box.height <= 667, `${element} is not on the screen`);
+  await element.tap();
+};
+const tapAndLoad = name => Promise.all([phone.waitForNavigation(), tap(phone.getByRole("button", {name}))]);
+await tapAndLoad("Drain this host everywhere");
+await tap(phone.getByLabel("Reason, for the event log"));
+await phone.keyboard.type("new disk");
+await tapAndLoad("Drain it");
+await ask("wait until all answer without the second endpoint");
+await clickAndLoad(phone.getByRole("button", {name: "Use Asia/Tokyo"}));
+await phone.locator("#actions").getByText("JST").waitFor();
+await tapAndLoad("Bring this host back");
+await tapAndLoad("Bring it back");
+await ask("wait until all answer all endpoints");
+await phone.context().close();
+
+// A drain without script, and by the keyboard alone.
 const plain = await open({javaScriptEnabled: false}, service);
 const to = async name => {
   for (let i = 0; i < 200; i++) {
@@ -94,11 +115,10 @@ await to(plain.getByLabel("Token"));
 await plain.keyboard.type(token);
 await pressEnterAndLoad(plain);
 await plain.getByRole("button", {name: "Sign out"}).waitFor();
-await to(plain.locator("select[name=endpoint]"));
-await plain.keyboard.type(drained);
-await to(plain.locator("#actions input[name=reason]"));
-await plain.keyboard.type("kernel update");
+await to(plain.getByRole("button", {name: "Drain " + drained}));
 await pressEnterAndLoad(plain);
+await to(plain.getByLabel("Reason, for the event log"));
+await plain.keyboard.type("kernel update");
 await to(plain.getByRole("button", {name: "Drain it"}));
 await pressEnterAndLoad(plain);
 await ask("wait until all answer without the second endpoint");

@@ -18,9 +18,9 @@ const open = async (options, address) => {
   return page;
 };
 const drain = async page => {
-  await page.locator("select[name=endpoint]").selectOption({index: 1});
-  await page.locator("#actions input[name=reason]").fill("kernel update");
-  await clickAndLoad(page.getByRole("button", {name: "See what clients will get"}));
+  await page.getByRole("button", {name: "Drain"}).first().waitFor();
+  await clickAndLoad(page.getByRole("button", {name: "Drain"}).first());
+  await page.getByLabel("Reason, for the event log").fill("kernel update");
   await clickAndLoad(page.getByRole("button", {name: "Drain it"}));
   await page.getByRole("button", {name: "Bring it back"}).waitFor();
 };

@@ -1,19 +1,74 @@
-// Takes the pictures of the documentation. Run by TestScreenshots in test/e2e.
-import {ask, start} from "./browser.mjs";
+// Takes the pictures of the documentation. With REVIEW, it also takes every page before, during and after an outage, in two
+// widths and both color schemes. Run by TestScreenshots in test/e2e.
+import {ask, check, clickAndLoad, start} from "./browser.mjs";
 
+const {NODE: node, DIR: dir, REVIEW: review, TOKEN: token, MAIN: main} = process.env;
 const browser = await start();
-const page = await (await browser.newContext({viewport: {width: 1280, height: 640}})).newPage();
+const page = await (await browser.newContext()).newPage();
 page.setDefaultTimeout(120_000);
-await page.goto(process.env.NODE);
+const click = name => clickAndLoad(page.getByRole("button", {name}));
+
+await page.goto(node + "/login");
+await page.getByLabel("Token").fill(token);
+await click("Sign in");
 await page.getByRole("heading", {name: /^All names work$/}).waitFor();
-const address = await ask("let two of three vantages lose an endpoint");
-await page.locator("#problems").getByText(address).first().waitFor();
-await ask("wait until all is quiet");
-await page.reload();
-await page.screenshot({path: process.env.DIR + "/overview.png"});
-await page.setViewportSize({width: 1280, height: 1240});
-await page.goto(process.env.NODE + "/services/www.example.org");
-await page.screenshot({path: process.env.DIR + "/service.png"});
+const tab = new URL(page.url()).searchParams.get("tab");
+await page.route("**/rota.js*", script => script.abort()); // so that no page changes while its picture is taken
+
+const open = async (path, height = 800) => {
+  const to = new URL(node + path);
+  to.searchParams.set("tab", tab);
+  await page.emulateMedia({colorScheme: "light"});
+  await page.setViewportSize({width: 1280, height});
+  await page.goto(to.href);
+};
+
+const reviewPage = async name => {
+  if (!review) return;
+  for (const width of [375, 1366]) {
+    await page.setViewportSize({width, height: 700});
+    for (const colorScheme of ["dark", "light"]) {
+      await page.emulateMedia({colorScheme});
+      await page.screenshot({path: `${review}/${name}-${width}-${colorScheme}.png`, fullPage: true});
+    }
+    check(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} is wider than ${width} px`);
+  }
+};
+
+const paths = {
+  overview: "/", bind: "/services/www.example.org", own: "/services/app.example.net?span=2m",
+  hosts: "/hosts", host: "/hosts/" + main, site: "/sites/ams", events: "/events", cluster: "/cluster",
+};
+const reviewAll = async when => {
+  if (!review) return;
+  for (const [name, path] of Object.entries(paths)) {
+    await open(path);
+    await reviewPage(`${when}-${name}`);
+  }
+};
+
+await reviewAll("before");
+await open(paths.host, 720);
+await page.screenshot({path: dir + "/host.png"});
+await open(paths.bind, 1226);
+await page.screenshot({path: dir + "/service.png"});
+
+await ask("let two of three vantages lose the main server");
+await open("/", 712);
+await page.screenshot({path: dir + "/overview.png"});
+await reviewAll("during");
+
+await ask("repair the network");
+await open(paths.own);
+await clickAndLoad(page.getByRole("button", {name: "Drain"}).last());
+await reviewPage("preview");
+await page.getByLabel("Reason, for the event log").fill("kernel update");
+await click("Drain it");
+await ask("wait");
+await open(paths.own);
+await page.locator("#history").screenshot({path: dir + "/answers.png"});
+await reviewAll("after");
+
 await browser.close();
 console.log("DONE");
 process.exit(0);

@@ -180,7 +180,7 @@ func (v *visitor) send(action, fields, want string) {
 func (v *visitor) use(base string) {
 	v.load(http.MethodGet, strings.TrimSuffix(base, "/"), nil, "You need a token to see these pages")
 	v.load(http.MethodGet, base+"services/www.lb.test", nil, "You need a token to see these pages")
-	v.send(v.find(`action="([^"]*)"`), "token="+proxyToken+"&next="+v.find(`name="next" value="([^"]*)"`), "See what clients will get")
+	v.send(v.find(`action="([^"]*)"`), "token="+proxyToken+"&next="+v.find(`name="next" value="([^"]*)"`), "Drain…")
 	plain := *v.at
 	plain.Scheme = "http"
 	if sent := len(v.client.Jar.Cookies(&plain)) > 0; sent != (v.at.Scheme == "http") {

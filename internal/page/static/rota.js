@@ -16,18 +16,28 @@
     }
   } catch {} // storage may be forbidden
 
+  // The server cannot know the time zone of the browser, so the script offers it.
+  const zone = find("#zone [name=zone]"), ownZone = Intl.DateTimeFormat().resolvedOptions().timeZone;
+  if (zone && ownZone && zone.defaultValue != ownZone) {
+    const button = find("#own-zone");
+    button.textContent = "Use " + ownZone;
+    button.hidden = false;
+    button.addEventListener("click", () => { zone.value = ownZone; });
+  }
+
   // A part in which somebody types or has chosen something is left alone.
   const inUse = part => part.contains(document.activeElement) && document.activeElement !== document.body ||
+    part.querySelector("details[open]") ||
     [...part.querySelectorAll("input:not([type=hidden]),select")].some(i => i.type == "checkbox" ? i.checked != i.defaultChecked :
       i.options ? [...i.options].some(o => o.selected != o.defaultSelected && o.index) : i.value != i.defaultValue);
 
   const show = async () => {
-    const answer = await fetch(location.href, {headers: {Accept: "text/html"}});
+    const answer = await fetch(location.href, {headers: {Accept: "text/html", "Rota-Update": "1"}});
     if (answer.redirected) return location.replace(answer.url); // the session is over, and the links of that page are relative to its own address
     const next = new DOMParser().parseFromString(await answer.text(), "text/html");
     if (!find("main", next)) throw new Error("no page");
     const old = [...document.querySelectorAll("[data-part]")], parts = [...next.querySelectorAll("[data-part]")];
-    if (old.map(p => p.id).join() != parts.map(p => p.id).join() && !inUse(find("main"))) { // there are other parts than before
+    if (old.map(p => p.id).join() != parts.map(p => p.id).join() && !inUse(find("main")) && !find(".preview")) { // there are other parts than before
       find("main").replaceWith(find("main", next));
     } else {
       for (const part of old) {

@@ -1,0 +1,267 @@
+package node
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/history"
+	"github.com/rota-dns/rota/internal/nameserver"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status"
+)
+
+// longestDetection limits how long before its verdict a failure can have begun. A vantage may have voted against an
+// endpoint for days while the others reached it.
+const longestDetection = time.Minute
+
+// servedAnswers is what this node knows at one moment of the records that clients get. These can differ from the
+// records that rota has chosen, for example while a name server refuses updates.
+type servedAnswers struct {
+	frozen *state.State    // from which the own name server answers; nil: the node is not frozen
+	reads  map[string]bool // the publishers whose DNS this node reads
+	zones  map[servedZoneKey]servedZone
+}
+
+type servedZoneKey struct {
+	publisher string
+	zone      rota.Name
+}
+
+// servedZone is the last reading of a zone.
+type servedZone struct {
+	records []rota.RRset // sorted by name
+	written time.Time
+	whole   bool // rota keeps all its names in this zone, so a name without records has lost them
+}
+
+func newServedAnswers(frozen *state.State, publishers []status.PublisherStatus, leading bool) servedAnswers {
+	out := servedAnswers{frozen: frozen, reads: map[string]bool{}, zones: map[servedZoneKey]servedZone{}}
+	for _, p := range publishers {
+		out.reads[p.Publisher] = leading || p.Alone
+		for _, z := range p.Zones {
+			wasRead := !z.Read.IsZero() || len(z.Records) > 0
+			if wasRead && z.State != "released" {
+				whole := !p.Alone && z.State != "dry-run"
+				out.zones[servedZoneKey{p.Publisher, z.Zone}] = servedZone{z.Records, z.Written, whole}
+			}
+		}
+	}
+	return out
+}
+
+// changedSince returns the names whose records may have changed without a change of the state.
+func (s servedAnswers) changedSince(before servedAnswers, st *state.State) (names []rota.Name) {
+	if s.frozen != before.frozen {
+		names = state.AffectedServices(cmp.Or(before.frozen, st), cmp.Or(s.frozen, st))
+	}
+	if before.reads != nil && !maps.Equal(s.reads, before.reads) {
+		return slices.Collect(st.ServiceList().Names())
+	}
+	for key, z := range s.zones {
+		names = append(names, differingNames(before.zones[key].records, z.records)...)
+	}
+	return names
+}
+
+// differingNames compares two readings of a zone.
+func differingNames(a, b []rota.RRset) (names []rota.Name) {
+	if len(a) > 0 && len(a) == len(b) && &a[0] == &b[0] { // a publisher never changes a reading
+		return nil
+	}
+	for len(a)+len(b) > 0 {
+		switch {
+		case len(a) > 0 && len(b) > 0 && a[0].Equal(b[0]):
+			a, b = a[1:], b[1:]
+		case len(b) == 0 || len(a) > 0 && a[0].Name <= b[0].Name:
+			names = append(names, a[0].Name)
+			a = a[1:]
+		default:
+			names = append(names, b[0].Name)
+			b = b[1:]
+		}
+	}
+	return names
+}
+
+// reading returns the part of a publisher's last reading that has the records of a name.
+func (s servedAnswers) reading(publisher string, name rota.Name) (z servedZone, ok bool) {
+	for zone := name; !ok && zone.Labels() > 0; zone = zone.Parent() {
+		z, ok = s.zones[servedZoneKey{publisher, zone}]
+	}
+	first, _ := slices.BinarySearchFunc(z.records, name, func(set rota.RRset, n rota.Name) int {
+		return cmp.Compare(set.Name, n)
+	})
+	end := first
+	for end < len(z.records) && z.records[end].Name == name {
+		end++
+	}
+	z.records = z.records[first:end]
+	return z, ok
+}
+
+// recordShares has the share of the clients for the data of each record. Each DNS and each type of record adds 1.
+type recordShares map[string]float64
+
+// noRecord is the key for the clients of a DNS that has no address and no alias for the name.
+const noRecord = ""
+
+var answerTypes = []rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME}
+
+func (r recordShares) addOwn(svc *rota.Service, records selection.Records) {
+	empty := true
+	for _, t := range answerTypes {
+		if set := records.Of(t); len(set.RRs)+len(set.Replaced) == 0 {
+			continue
+		}
+		for _, x := range nameserver.Shares(svc, records, t) {
+			r[x.String()] += x.Shuffled
+			empty = false
+		}
+	}
+	if empty {
+		r[noRecord]++
+	}
+}
+
+func (r recordShares) addPublished(sets []rota.RRset) {
+	empty := true
+	for _, set := range sets {
+		if !slices.Contains(answerTypes, set.Type) {
+			continue
+		}
+		for _, data := range set.Data {
+			r[data] += 1 / float64(len(set.Data))
+			empty = false
+		}
+	}
+	if empty {
+		r[noRecord]++
+	}
+}
+
+// answer returns what the clients of a service get. looked is when the recorder last saw the service unchanged. In a
+// surge that is up to a minute ago, so the time of the change is taken from the state.
+func (s servedAnswers) answer(st *state.State, svc *rota.Service, looked time.Time) history.Answer {
+	sel := st.Selection(svc.Name)
+	if sel == nil {
+		return history.Answer{}
+	}
+	out := history.Answer{At: latestTime(looked, sel.At), TTL: svc.TTL}
+	shares := recordShares{}
+	for _, publisher := range svc.Publish {
+		z, isRead := s.reading(publisher, svc.Name)
+		if len(z.records) == 0 && (!z.whole || sel.WarmingUp()) { // a publisher reads only the names that it would write
+			isRead = false
+		}
+		switch {
+		case publisher == rota.Embedded:
+			shares.addOwn(svc, cmp.Or(s.frozen, st).Records(svc.Name))
+		case isRead:
+			shares.addPublished(z.records)
+			out.At = latestTime(out.At, z.written)
+			for _, set := range z.records {
+				out.TTL = max(out.TTL, set.TTL)
+			}
+		case s.reads[publisher] || sel.WarmingUp():
+			out.Assumed = true
+		default:
+			shares.addPublished(wantedRecords(st.Committed(), svc, publisher))
+			out.Assumed = true
+		}
+	}
+	out.Unread = out.Assumed && len(shares) == 0
+	for i := range svc.Endpoints {
+		e, since := pastHealth(st, sel, &svc.Endpoints[i])
+		out.Endpoints = append(out.Endpoints, e)
+		out.At = latestTime(out.At, since)
+	}
+	shares.divide(svc, &out)
+	return out
+}
+
+func wantedRecords(st *state.State, svc *rota.Service, publisher string) (sets []rota.RRset) {
+	for _, w := range st.WantsOf(svc, st.Catalog().SiteMap().OfPublisher(publisher)) {
+		if !w.Derived {
+			sets = append(sets, w.Set)
+		}
+	}
+	return sets
+}
+
+// divide sets the shares of an answer. The addresses of an alias have equal parts of its share.
+func (r recordShares) divide(svc *rota.Service, out *history.Answer) {
+	total := 0.0
+	for _, share := range r {
+		total += share
+	}
+	total = max(math.Round(total), 1) // the order of a map must not change the last digits
+	data := make([]string, len(svc.Endpoints))
+	addresses := map[string]float64{}
+	for i := range svc.Endpoints {
+		e := &svc.Endpoints[i]
+		data[i] = e.Address.String()
+		if e.Alias {
+			data[i] = e.Name.String()
+		}
+		addresses[data[i]]++
+	}
+	for i, d := range data {
+		out.Endpoints[i].Share = r[d] / addresses[d] / total
+	}
+	out.Nothing = r[noRecord] / total
+	if fallback := svc.Safety.Fallback; fallback != "" && addresses[fallback.String()] == 0 {
+		out.Nothing += r[fallback.String()] / total
+	}
+}
+
+// pastHealth returns whether an endpoint works, and since when its verdict says so. An endpoint with tied votes counts
+// as down only if rota has moved its clients away for that reason.
+func pastHealth(st *state.State, sel *selection.Selection, e *rota.Endpoint) (out history.Answered, since time.Time) {
+	out.Address = e.Address
+	verdict, onTrial, checked := st.DecidingVerdict(sel.Service, e)
+	candidate := sel.Candidate(e.Address)
+	switch {
+	case !checked || onTrial || verdict.Status == rota.Unknown:
+	case verdict.Status == rota.Down:
+		out.Health = history.Down
+		out.Failed = firstFailedProbe(st, verdict, verdict.Since)
+	case candidate != nil && candidate.Cause == selection.CauseDisputed:
+		out.Health = history.Down
+		out.Failed = firstFailedProbe(st, verdict, sel.At)
+	case !verdict.Disputed:
+		out.Health = history.Up
+	}
+	return out, verdict.Since
+}
+
+// firstFailedProbe calculates when the vantage whose vote decided a failure sent its first failed probe. Reports do not
+// have that time.
+func firstFailedProbe(st *state.State, verdict rota.Verdict, decided time.Time) time.Time {
+	var last rota.Vote
+	for _, vote := range verdict.Votes {
+		if vote.Status == rota.Down && vote.Since.After(last.Since) {
+			last = vote
+		}
+	}
+	target, known := st.Target(verdict.Target)
+	if !known || last.Since.IsZero() {
+		return decided
+	}
+	probing := time.Duration(target.Check.Fall-1) * target.Check.FastInterval
+	if last.Class == rota.ClassTimeout {
+		probing += target.Check.Timeout
+	}
+	return latestTime(last.Since, decided.Add(-longestDetection)).Add(-probing)
+}
+
+func latestTime(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}

@@ -1,0 +1,68 @@
+package node
+
+import (
+	"testing"
+	"time"
+
+	"github.com/rota-dns/rota/internal/history"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status"
+)
+
+// One of two servers fails. Its clients lose 2 seconds of probing and half the TTL, and any time for which the DNS keeps
+// its address. The steps of the test are two minutes long.
+func TestAvailabilityFollowsTheDNS(t *testing.T) {
+	const prompt, late = 8500 * time.Millisecond, 68500 * time.Millisecond
+	bind := func(p *pastTest, addresses ...string) servedAnswers {
+		zone := status.PublishedZone{Zone: "example.org.", Read: p.at, Written: p.at, Records: []rota.RRset{
+			{Name: "api.example.org.", Type: rota.TypeA, TTL: 30, Data: []string{"192.0.2.11"}},
+			{Name: "www.example.org.", Type: rota.TypeA, TTL: 30, Data: addresses},
+		}}
+		return newServedAnswers(nil, []status.PublisherStatus{{Publisher: "bind", Zones: []status.PublishedZone{zone}}}, true)
+	}
+	writtenIn := func(step int) func(*pastTest, int) {
+		return func(p *pastTest, now int) {
+			switch now {
+			case 0:
+				p.dns = bind(p, "192.0.2.10", "192.0.2.11")
+			case step:
+				p.dns = bind(p, "192.0.2.10")
+			}
+		}
+	}
+	frozen := func(p *pastTest, step int) {
+		if step == 0 {
+			p.dns.frozen = p.state
+		}
+	}
+	for _, c := range []struct {
+		what, publisher string
+		serve           func(p *pastTest, step int)
+		want            history.Uptime
+	}{
+		{"the own name server", rota.Embedded, func(*pastTest, int) {}, history.Uptime{Unavailable: prompt}},
+		{"a frozen node", rota.Embedded, frozen, history.Uptime{Unavailable: 121 * time.Second}},
+		{"BIND", "bind", writtenIn(1), history.Uptime{Unavailable: prompt}},
+		{"BIND refuses the update at first", "bind", writtenIn(2), history.Uptime{Unavailable: late}},
+		{"a follower", "bind", func(*pastTest, int) {}, history.Uptime{Unavailable: prompt, Assumed: true}},
+	} {
+		p := newPastTest(t, true)
+		spec := p.state.Spec()
+		spec.Services[0].Publish = []string{c.publisher}
+		p.apply(state.Event{Kind: state.EventSpec, Spec: &spec})
+		for step, votes := range []string{"uu", "ud", "ud"} {
+			p.report("ams", votes)
+			p.report("fra", votes)
+			p.judge(p.reports)
+			c.serve(p, step)
+			p.next()
+		}
+		p.next() // all reports are too old now, so only the first second of this step is observed
+		c.want.Observed = 361 * time.Second
+		got := p.store.Availability("www.example.org.", false, time.Hour)[0].Periods[0]
+		if (got.Unavailable-c.want.Unavailable).Abs() >= time.Second || got.Observed != c.want.Observed || got.Assumed != c.want.Assumed {
+			t.Errorf("%s: got %+v, want %+v", c.what, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,113 @@
+package page
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/status"
+)
+
+// availability compares a name with its endpoints. The difference is what the failover has achieved.
+type availability struct {
+	Name      []api.Uptime
+	Alone     sum // the figure of the main servers; zero: there is none
+	Endpoints []availabilityRow
+	Assumed   bool
+	Days      days
+}
+
+type availabilityRow struct {
+	Name    string
+	Periods []api.Uptime
+}
+
+// availabilityPeriods names api.AvailabilityPeriods.
+var availabilityPeriods = []option{{"24h", "24 h"}, {"7d", "7 days"}, {"90d", "90 days"}}
+
+// newAvailability takes what the history has for api.AvailabilityPeriods.
+func newAvailability(all []api.Availability, members []status.EndpointView) availability {
+	out := availability{Name: all[0].Periods}
+	out.Assumed = slices.ContainsFunc(out.Name, func(u api.Uptime) bool { return u.Assumed })
+	if len(members) == 0 {
+		return out
+	}
+	ofEndpoint := map[netip.Addr][]api.Uptime{}
+	for _, x := range all[1:] {
+		ofEndpoint[x.Endpoint] = x.Periods
+	}
+	best := slices.MinFunc(members, func(a, b status.EndpointView) int { return cmp.Compare(a.Priority, b.Priority) })
+	var mainServers []api.Uptime
+	for _, i := range balancingOrder(members) {
+		e := &members[i]
+		periods := ofEndpoint[e.Endpoint]
+		if periods == nil {
+			continue
+		}
+		out.Endpoints = append(out.Endpoints, availabilityRow{e.Endpoint.String(), periods})
+		if e.Priority == best.Priority && !e.Expected && periods[0].Percent != nil {
+			mainServers = append(mainServers, periods[0])
+		}
+	}
+	if len(members) > 1 {
+		out.Alone = withoutFailover(mainServers)
+	}
+	return out
+}
+
+// withoutFailover returns what the clients would have had if the main servers had always been in the answer.
+func withoutFailover(mainServers []api.Uptime) sum {
+	mean := 0.0
+	for _, u := range mainServers {
+		mean += *u.Percent
+	}
+	mean /= float64(len(mainServers))
+	switch len(mainServers) {
+	case 0:
+		return sum{}
+	case 1:
+		return sum{"its main server alone", percentText(mean)}
+	}
+	return sum{"its average main server", percentText(mean)}
+}
+
+// percentText rounds down, so that an outage never reads as 100 %.
+func percentText(percent float64) string {
+	const noise = 1e-6 // of floating point numbers
+	switch {
+	case percent >= 100 || percent <= 0:
+		return fmt.Sprintf("%.0f %%", percent)
+	case percent >= 99.999:
+		return "99.999 %"
+	}
+	return fmt.Sprintf("%.2f %%", math.Floor(100*percent+noise)/100)
+}
+
+func uptimeText(u api.Uptime) string {
+	switch {
+	case u.Percent == nil:
+		return "no data"
+	case u.Assumed:
+		return "≤ " + percentText(*u.Percent)
+	}
+	return percentText(*u.Percent)
+}
+
+// lengthText writes a sum of times in one unit. Unlike span, it rounds, and keeps small units for longer.
+func lengthText(d time.Duration) string {
+	switch {
+	case d == 0:
+		return "0 s"
+	case d < 2*time.Minute:
+		return fmt.Sprintf("%.0f s", max(d.Seconds(), 1))
+	case d < 3*time.Hour:
+		return fmt.Sprintf("%.0f min", d.Minutes())
+	case d < 3*day:
+		return fmt.Sprintf("%.0f h", d.Hours())
+	}
+	return fmt.Sprintf("%.0f d", d.Hours()/24)
+}

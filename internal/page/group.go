@@ -1,0 +1,272 @@
+package page
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/auth"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
+)
+
+// group is the page of a host or of a site: of endpoints that fail together, in whatever services they are.
+type group struct {
+	subject
+	Kind    string // host or site
+	Path    string
+	Notice  *notice
+	Preview *outcome
+
+	tally
+	Period    period
+	Names     int
+	Unspared  int // names that have no other endpoint that is up
+	lost      int // those of them whose endpoints here are all down
+	Rows      []dependent
+	More      pageLink
+	Related   []*groupRow     // the hosts of a site, or the sites of a host
+	Overrides []rota.Override // one of each order
+	Forecast  *api.Forecast   // of its failure; nil: it was not simulated
+}
+
+// dependent is a name that has endpoints in a group.
+type dependent struct {
+	name         rota.Name
+	addresses    []netip.Addr // in the group
+	Here, Others tally
+
+	// The rest is only set for the rows that are shown.
+	Answered string
+	Past     strip
+	Uptime   api.Uptime
+}
+
+// overridesListed limits the orders that the page of a group describes.
+const overridesListed = 5
+
+// groupOf returns the host or the site in the path of a request.
+func groupOf(r *http.Request) *group {
+	if site := r.PathValue("site"); site != "" {
+		return &group{subject: subject{"site:" + site, "site " + site}, Kind: "site", Path: sitePath(site)}
+	}
+	host := r.PathValue("host")
+	match := host
+	if _, err := netip.ParseAddr(host); err != nil {
+		match = "*/" + host // a service may have the same name
+	}
+	return &group{subject: subject{match, host}, Kind: "host", Path: hostPath(host)}
+}
+
+func (s *Site) group(w http.ResponseWriter, r *http.Request) {
+	s.showGroup(w, r, groupOf(r), http.StatusOK)
+}
+
+func (s *Site) showGroup(w http.ResponseWriter, r *http.Request, p *group, code int) {
+	f, v := s.frame(r, "/hosts"), s.api.Reader.View()
+	ids, err := v.State.Matcher().Match(p.Match)
+	if err != nil {
+		s.failWith(w, r, fmt.Errorf("no service has an endpoint at %.300s", p.Name), http.StatusNotFound)
+		return
+	}
+	p.Period = s.period(r, f.Now)
+	p.Rows, p.More = onePage(r, p.count(v.State, ids, f.Now), "more name")
+	for i := range p.Rows {
+		s.describeDependent(v, &p.Rows[i], p.Period)
+	}
+	f.Static = v.State.ServiceList().Len() > manyServices
+	// A node runs one simulation at a time, so a page that updates itself must not delay the preview of an order.
+	openedByReader := r.Method == http.MethodGet && r.Header.Get("Rota-Update") == ""
+	if openedByReader && !f.Static && auth.AccessKnown.Allows(f.Caller.Role) {
+		p.Forecast = s.simulate(r, api.WhatIfRequest{If: []string{p.failure()}})
+	}
+	h := p.heading()
+	f.Title, f.Icon = h.Title, h.Look.Icon
+	s.renderStatus(w, r, f, groupPage(f, h, p), code)
+}
+
+// count adds up the endpoints of the group, which are sorted. It returns their names, those that need attention first.
+func (p *group) count(st *state.State, ids []rota.EndpointID, now time.Time) (names []dependent) {
+	for i, id := range ids {
+		if i == 0 || ids[i-1].Service != id.Service {
+			names = append(names, dependent{name: id.Service})
+		}
+		last := &names[len(names)-1]
+		last.addresses = append(last.addresses, id.Address)
+		p.noteOverrides(st, id, now)
+	}
+	related := groupRows{}
+	for i := range names {
+		d := &names[i]
+		svc, sel := st.Service(d.name), st.Selection(d.name)
+		for j := range svc.Endpoints {
+			e := &svc.Endpoints[j]
+			var t tally
+			t.add(st, svc, sel, e, now)
+			if !d.has(e.Address) {
+				d.Others.include(t)
+				continue
+			}
+			d.Here.include(t)
+			if p.Kind == "site" {
+				related.add(hostOf(e), svc, e, t)
+			} else if e.Site != "" {
+				related.add(e.Site, svc, e, t)
+			}
+		}
+		p.include(d.Here)
+		p.Unspared += rota.OneIf(d.Others.up == 0)
+		p.lost += rota.OneIf(d.Others.up == 0 && d.Here.down == d.Here.all)
+	}
+	p.Names, p.Related = len(names), related.sorted()
+	slices.SortFunc(names, func(a, b dependent) int {
+		return cmp.Or(a.Here.compare(b.Here), min(a.Others.up, 1)-min(b.Others.up, 1), cmp.Compare(a.name, b.name))
+	})
+	return names
+}
+
+func (d *dependent) has(a netip.Addr) bool {
+	_, found := slices.BinarySearchFunc(d.addresses, a, netip.Addr.Compare)
+	return found
+}
+
+func (p *group) noteOverrides(st *state.State, id rota.EndpointID, now time.Time) {
+	for _, o := range st.OverridesOf(id) {
+		listed := slices.ContainsFunc(p.Overrides, func(x rota.Override) bool { return orderText(x) == orderText(o) })
+		if !listed && len(p.Overrides) < overridesListed && st.IsActive(&o, now) {
+			p.Overrides = append(p.Overrides, o)
+		}
+	}
+}
+
+// orderText describes the order that an override belongs to.
+func orderText(o rota.Override) string {
+	what := cmp.Or(strings.TrimPrefix(o.Match, "*/"), o.Endpoint.String())
+	return string(o.Action) + " of " + what + " by " + o.Author + humanize.InBrackets(o.Reason)
+}
+
+func (s *Site) describeDependent(v *status.View, d *dependent, in period) {
+	endpoints := v.Endpoints(v.State.Service(d.name), func(e *rota.Endpoint) bool { return d.has(e.Address) })
+	d.Answered = answeredText(endpoints)
+	d.Uptime = s.history.Availability(d.name, false, in.length)[0].Periods[0]
+	worst := make([]string, in.steps())
+	for _, x := range s.strips(d.name.Short(), true, in) {
+		if x.Vantage != "" || !d.has(x.Endpoint) {
+			continue
+		}
+		for i, state := range x.States {
+			if state == "down" || worst[i] == "" {
+				worst[i] = state
+			}
+		}
+	}
+	d.Past = newStrip(worst, in.step)
+}
+
+// answeredText says whether clients get one of these endpoints. It goes by the DNS, which may lag behind rota's choice.
+func answeredText(endpoints []status.EndpointView) string {
+	out := "not in the answer"
+	for _, e := range endpoints {
+		for _, at := range e.Published {
+			switch {
+			case at.State == "in":
+				return "in the answer"
+			case !e.InAnswer:
+				return "still in the DNS"
+			}
+			out = "chosen for the answer"
+		}
+	}
+	return out
+}
+
+// failure returns the step of a simulation in which the group fails.
+func (p *group) failure() string { return "down " + stepTarget(p.Match) }
+
+func (p *group) heading() heading {
+	h := heading{Look: p.look(), Title: p.Name + " is " + p.look().Word}
+	if p.Kind == "site" {
+		h.Title = capitalized(h.Title)
+	}
+	if p.lost > 0 {
+		h.Tone = toneAlarm
+	} else if p.down > 0 {
+		h.Tone = toneWarn
+	}
+	h.Sums = []sum{{"names", strconv.Itoa(p.Names)}, {"endpoints up", of(p.up, p.all)}}
+	switch {
+	case p.Unspared == 0:
+		h.Text = "Every name that uses this " + p.Kind + " has a working endpoint elsewhere."
+	case p.Unspared == 1:
+		h.Text = "1 name has no working endpoint elsewhere."
+	default:
+		h.Text = fmt.Sprintf("%d names have no working endpoint elsewhere.", p.Unspared)
+	}
+	return h
+}
+
+// changeGroup does what a form on the page of a host or a site asks for.
+func (s *Site) changeGroup(w http.ResponseWriter, r *http.Request) {
+	p := groupOf(r)
+	err := s.api.Auth.CheckForm(r)
+	switch do := r.PostFormValue("do"); {
+	case err != nil:
+	case do == "preview":
+		p.Preview, err = s.preview(r, p.subject, orderOf(r))
+	case do == "order":
+		err = s.giveOrder(r, p.subject)
+	case do == "preview-ready":
+		p.Preview, err = s.previewReady(r, p.subject)
+	case do == "ready":
+		request := api.LiftRequest{Match: p.Match, Everyone: r.PostFormValue("everyone") == "1"}
+		_, err = s.api.Writer.LiftOverride(r.Context(), request)
+	default:
+		p.Notice = unknownAction
+	}
+	switch {
+	case err != nil:
+		p.Notice = &notice{Bad: true, Text: err.Error()}
+		s.showGroup(w, r, p, statusOf(err))
+	case p.Preview != nil || p.Notice != nil:
+		s.showGroup(w, r, p, http.StatusOK)
+	default:
+		placeOf(r).redirect(w, api.PagePath(r))
+	}
+}
+
+// previewReady offers to end the reader's own overrides. A colleague may still be working on a host of the same site, so
+// the overrides of others are only offered when the reader has none, and need consent.
+func (s *Site) previewReady(r *http.Request, of subject) (*outcome, error) {
+	out := &outcome{
+		Title:   "Bring " + of.Name + " back",
+		Button:  "Bring it back",
+		Command: "rota ready " + text.ShellWord(of.Match),
+		Fields:  []field{{"do", "ready"}},
+	}
+	request := api.LiftRequest{Match: of.Match, DryRun: true}
+	reply, err := s.api.Writer.LiftOverride(r.Context(), request)
+	if statusOf(err) == http.StatusConflict {
+		request.Everyone = true
+		out.Command += " --everyone"
+		out.Consent = field{"everyone", "End the overrides of other people"}
+		reply, err = s.api.Writer.LiftOverride(r.Context(), request)
+	}
+	if err != nil {
+		return nil, err
+	}
+	var ended []string
+	for _, o := range reply.Ended {
+		ended = append(ended, "the "+orderText(o))
+	}
+	out.Text = "This ends " + humanize.Names(humanize.Distinct(ended), overridesListed) + ". " + answersText(reply.Answers)
+	return out, nil
+}
