@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -16,14 +17,18 @@ import (
 
 var (
 	full = flag.Bool("full", false, "measure all outages, for some minutes; else two for a moment, to see that everything runs")
-	only = flag.String("only", "", "with -full: only the outages with this text in their name")
+	only = flag.String("only", "", "with -full: only the outages whose names match this regular expression")
 	logs = flag.Bool("logs", false, "print how the answers changed, and what the nodes logged meanwhile")
 )
 
 // BenchmarkOutages runs the outages side by side, each in its own network.
 func BenchmarkOutages(b *testing.B) {
 	calm, length, resolvers := ttl+rand.N(timing.Interval), 90*time.Second, 5 // an outage comes at any time between two probes
-	chosen := func(o outage) bool { return strings.Contains(o.name, *only) }
+	wanted, err := regexp.Compile(*only)
+	if err != nil {
+		b.Fatalf("-only: %v", err)
+	}
+	chosen := func(o outage) bool { return wanted.MatchString(o.name) }
 	if !*full {
 		calm, length, resolvers = 0, time.Second, 1
 		chosen = func(o outage) bool { return o.name == ofHosts[5].name || o.name == ofSites[2].name }
@@ -50,6 +55,9 @@ func BenchmarkOutages(b *testing.B) {
 			if *full {
 				missed = append(missed, t.judge(byTable[i])...)
 			}
+		}
+		if wrong := compareAvailability(slices.Concat(byTable...)); *full {
+			missed = append(missed, wrong...)
 		}
 	}
 }

@@ -5,6 +5,7 @@ package outage
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -77,6 +78,9 @@ func (l *lab) startClients(length time.Duration) {
 				serving[name] = hosts
 			}
 		}
+	}
+	if len(l.rota.resolvers) > 0 {
+		l.clients.Go(func() { l.countUnavailable(slices.Collect(maps.Keys(cached)), length) })
 	}
 	for _, in := range []installation{l.rota, l.gdnsd} {
 		for _, s := range l.reachedOf(in) {

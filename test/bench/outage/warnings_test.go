@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -43,7 +44,7 @@ func BenchmarkWarnings(b *testing.B) {
 	for i := range *randomOutages {
 		all = append(all, randomOutage(rand.New(rand.NewPCG(*seed, uint64(i))), i))
 	}
-	if all = slices.DeleteFunc(all, func(o checkedOutage) bool { return !strings.Contains(o.name, *only) }); !*full {
+	if all = slices.DeleteFunc(all, func(o checkedOutage) bool { return !regexp.MustCompile(*only).MatchString(o.name) }); !*full {
 		all = all[len(all)-1:]
 	}
 	binary := rotaBinary(b)

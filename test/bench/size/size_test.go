@@ -5,6 +5,7 @@ package size
 import (
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -74,6 +75,10 @@ var afterStart = []measurement{
 	{"explain one name", cost(explanation)},
 	{"100 endpoints of the list", func(n *node) string { return n.get("/api/v1/endpoints?limit=100") }},
 	{"metrics", func(n *node) string { return n.get("/metrics") }},
+	{"the overview page", page("/")},
+	{"the page of a service", page("/services/" + name(1))},
+	{"the page of all hosts", page("/hosts")},
+	{"the page of a host", page("/hosts/" + address(1, 1))},
 	{"one drain", cost(override)},
 	{"one registration", cost(registration)},
 	{"reload, one line edited", cost(editedLine)},
@@ -84,9 +89,23 @@ var afterStart = []measurement{
 	{"a site answers 500, likewise", (*node).siteAnswers500},
 	{"status during this outage", cost(func(*node) []string { return []string{"status"} })},
 	{"status --nagios, likewise", cost(func(*node) []string { return []string{"status", "--nagios"} })},
-	{"the overview page, likewise", func(n *node) string { return n.get("/") }},
+	{"the overview page, likewise", page("/")},
+	{"the page of a service, likewise", page("/services/" + name(1))},
 	{"restart, until an answer", (*node).restart},
 	{"the same, until the API answers", (*node).waitForAPI},
+}
+
+// page returns the median of several requests, because the probes make single requests vary.
+func page(path string) func(*node) string {
+	return func(n *node) string {
+		results := map[time.Duration]string{}
+		for range 5 {
+			begun := time.Now()
+			result := n.get(path)
+			results[time.Since(begun)] = result
+		}
+		return results[slices.Sorted(maps.Keys(results))[len(results)/2]]
+	}
 }
 
 // chosenSetups returns the columns that the flags ask for.
