@@ -90,6 +90,7 @@ func (s *Site) changeService(w http.ResponseWriter, r *http.Request) {
 	asked := orderOf(r)
 	endpoint := subject{name + "/" + asked.Endpoint, asked.Endpoint}
 	p.AskedFailover = api.FailoverRequest{Match: r.PostFormValue("match"), Reason: strings.TrimSpace(r.PostFormValue("why")), Partial: r.PostFormValue("partial") == "1"}
+	p.AskedShift = shiftFormOf(r)
 	var err error
 	switch r.PostFormValue("do") {
 	case "preview":
@@ -110,6 +111,12 @@ func (s *Site) changeService(w http.ResponseWriter, r *http.Request) {
 		p.Preview, err = s.previewFailback(r, name)
 	case "failback":
 		_, err = s.api.Writer.Failback(r.Context(), api.FailbackRequest{Services: []string{name}, Reason: asked.Reason})
+	case "preview-shift":
+		p.Preview, err = s.previewShift(r, name, p.AskedShift)
+	case "shift":
+		_, err = s.api.Writer.Shift(r.Context(), p.AskedShift.request(name))
+	case "end-shift":
+		_, err = s.api.Writer.EndShift(r.Context(), api.EndShiftRequest{Service: name})
 	case "probe":
 		p.Notice = s.probeNow(r, name)
 	default:

@@ -43,6 +43,9 @@ func newFailover(d *status.ServiceDetail, overrides []rota.Override) failover {
 	var priorities []uint16
 	var sites []string
 	for _, e := range d.Members {
+		if e.Override.IsConfigured() { // it has no clients, and can take none
+			continue
+		}
 		priorities, sites = append(priorities, e.Priority), append(sites, e.Site)
 	}
 	if priorities = slices.Compact(slices.Sorted(slices.Values(priorities))); len(priorities) > 1 && !begun(x.Service) {

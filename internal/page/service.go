@@ -31,6 +31,7 @@ type service struct {
 	Availability availability
 	Balancing    balancing
 	Failover     failover
+	Shift        shiftPart
 	Readiness    readinessPart
 	Routes       []status.RouteView
 	Client       *clientForm // nil: all clients get the same
@@ -42,7 +43,8 @@ type service struct {
 	Changes      []status.LatestChange
 
 	AskedFailover api.FailoverRequest // what the form for a failover has
-	Preview       *outcome            // what would follow from an order; nil: nothing was asked
+	AskedShift    shiftForm
+	Preview       *outcome // what would follow from an order; nil: nothing was asked
 }
 
 // link is a step on the way from a check to the answers of the name servers.
@@ -192,6 +194,7 @@ func (p *service) fill(d *serviceData) {
 	p.Name = x.Service
 	p.Problems = newProblemList(withoutUnready(d.summary))
 	p.Readiness = serviceReadiness(d.detail.Failover)
+	p.Shift = newShiftPart(d.detail, d.now)
 	p.Decide = decideText(d.vantages)
 	p.Balancing, p.Failover = newBalancing(d.detail, d.checkLines), newFailover(d.detail, d.overrides)
 	for _, i := range balancingOrder(d.detail.Members) {

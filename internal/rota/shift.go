@@ -118,6 +118,11 @@ func (s *ClientShift) IsRecent(now time.Time) bool {
 	return s.Runs() || s != nil && now.Sub(s.Ended) < time.Hour
 }
 
+// Warns reports whether there is a shift and it is still a problem that rota has ended it early.
+func (s *ClientShift) Warns(now time.Time) bool {
+	return s.Aborted() && !s.Acknowledged && s.IsRecent(now)
+}
+
 // Expires returns when the shift ends as planned, or zero if it has no limit.
 func (s *ClientShift) Expires() time.Time {
 	if s.For == 0 {

@@ -45,7 +45,7 @@ func (v *View) PlannedShares(svc *rota.Service) []AnswerShares { return ownShare
 
 // WarnsOfShift reports whether it is still a problem that rota has ended a shift early. x may be nil.
 func (v *View) WarnsOfShift(x *rota.ClientShift) bool {
-	return x.Aborted() && !x.Acknowledged && x.IsRecent(v.Now)
+	return x.Warns(v.Now)
 }
 
 // shiftProblems tells of the shifts that rota has ended early.
