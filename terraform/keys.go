@@ -35,5 +35,6 @@ var endpointKeys = []configKey{
 	{"monitor", false, "An address or a host name that is probed instead of the endpoint."},
 	{"priority", false, "Lower is preferred. Default: 1."},
 	{"site", false, "Its site, such as a data centre."},
+	{"state", false, "Keeps the endpoint out of the answers. With drain, it still serves if no other endpoint is up."},
 	{"weight", false, "Share of the answers within its priority. Default: 1."},
 }
