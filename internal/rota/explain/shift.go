@@ -31,7 +31,17 @@ func Shift(s *state.State, n rota.Name) string {
 			text += "; it ends at " + end.Format(layout)
 		}
 	}
-	return fmt.Sprintf("%s (%s: %s)%s", text, x.Author, x.Reason, describeUnshifted(s, x))
+	text += fmt.Sprintf(" (%s: %s)", x.Author, x.Reason)
+	return text + describeUnshifted(s, x) + describeHiddenPanic(s.Selection(n))
+}
+
+// describeHiddenPanic warns, as the end of a sentence, if only the shift keeps a service out of a panic. Nothing else
+// shows that, and a single failed check of the target ends the shift.
+func describeHiddenPanic(sel *selection.Selection) string {
+	if !sel.IsShifted() || sel.HasPanicMode() || !sel.Usual().HasPanicMode() {
+		return ""
+	}
+	return "; when the shift ends, the service will panic and clients may get failed endpoints, so repair or remove those first"
 }
 
 // describeUnshifted says which clients a running shift does not move, as the end of a sentence.
