@@ -31,6 +31,11 @@ func (t *transaction) rememberRemoved(before *State) {
 		others := len(left)
 		for _, publisher := range v.Publish {
 			for _, w := range before.WantsOf(v, before.Catalog().SiteMap().OfPublisher(publisher)) {
+				if before.IsShifted(n) && slices.Contains(rota.AddressTypes[:], w.Set.Type) { // a DNS with weights also has the target
+					bothSides := slices.Concat(w.Set.Data, before.Records(n).Of(w.Set.Type).Data())
+					slices.Sort(bothSides)
+					w.Set.Data = slices.Compact(bothSides)
+				}
 				// If no endpoint was ever up, publishers may have kept the records of somebody else.
 				if len(w.Set.Data) > 0 && !w.Unproven && !w.Derived {
 					left = append(left, leave([]string{publisher}, t.now, Leftover{Zone: v.Zone, Key: w.Set.Key(), TTL: v.TTL, Data: w.Set.Data})...)

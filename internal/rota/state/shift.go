@@ -89,7 +89,8 @@ func (t *transaction) beginShift(x rota.ClientShift) error {
 	}
 	in := t.input(v, t.endpointStates(serviceNamed(s.Catalog().services, n), &s.health))
 	target := s.shiftTarget(x.To, v, in.Endpoints)
-	if err := target.checkReady(x.To); err != nil {
+	addsClients := !running.Runs() || x.Percent > running.Share // a booting machine must not prevent a retreat
+	if err := target.checkReady(x.To); err != nil && addsClients {
 		return err
 	}
 	in.Shift = &selection.Shift{Target: target.addresses()}

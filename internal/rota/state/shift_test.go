@@ -113,6 +113,16 @@ func TestShiftInBackupAndDowngrade(t *testing.T) {
 	}
 }
 
+func TestRemovedServiceRemembersTheTargetOfItsShift(t *testing.T) {
+	w := withShift(t, "30%")
+	w.spec.Services[0].Publish = []string{"route53"}
+	w.play("load")
+	w.spec.Services = nil
+	if left := fmt.Sprint(w.play("load").Snapshot().Unmanaged); !strings.Contains(left, "192.0.2.1 192.0.2.2") {
+		t.Errorf("`rota remove` would remove only %s", left)
+	}
+}
+
 func TestShiftWithoutLeader(t *testing.T) {
 	const www = "www.test."
 	w := withShift(t, "100% over=99m for=2h")
