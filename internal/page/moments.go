@@ -55,6 +55,9 @@ func personOf(e *state.Event) string {
 	if e.Author != "" && e.Author != rota.FailoverAuthor && e.Kind == state.EventOverride {
 		return status.ActorText(e.Author)
 	}
+	if person, byProxy := strings.CutPrefix(e.Actor, "proxy:"); byProxy {
+		return person
+	}
 	return status.ActorText(strings.TrimPrefix(cmp.Or(e.Actor, "rota"), "token:"))
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/history"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/readiness"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -131,4 +132,12 @@ func TestActionsAreMarked(t *testing.T) {
 	}
 	statustest.Mentions(t, load(h, standbyPath), "02:15:00: drain of 192.0.2.3 by", "192.0.2.3 brought back by", "!<img")
 	statustest.Mentions(t, load(h, "/services/s00000.example.org"), "!drain of")
+}
+
+func TestMarksNameThePerson(t *testing.T) {
+	for actor, want := range map[string]string{"proxy:u@example.org": "u@example.org", "token:ops": "ops", "unix:0": "root"} {
+		if got := personOf(&state.Event{Kind: state.EventLift, Actor: actor}); got != want {
+			t.Errorf("%s: got %s, want %s", actor, got, want)
+		}
+	}
 }
