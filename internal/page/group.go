@@ -108,12 +108,15 @@ func (p *group) count(st *state.State, ids []rota.EndpointID, now time.Time) (na
 	for i := range names {
 		d := &names[i]
 		svc, sel := st.Service(d.name), st.Selection(d.name)
+		servesIPv4 := slices.ContainsFunc(d.addresses, netip.Addr.Is4)
 		for j := range svc.Endpoints {
 			e := &svc.Endpoints[j]
 			var t tally
 			t.add(st, svc, sel, e, now)
 			if !d.has(e.Address) {
-				d.Others.include(t)
+				if e.Address.Is4() || !servesIPv4 { // many clients cannot use an IPv6 address instead
+					d.Others.include(t)
+				}
 				continue
 			}
 			d.Here.include(t)

@@ -99,3 +99,16 @@ func TestHostForReaders(t *testing.T) {
 		}
 	}
 }
+
+func TestIPv6IsNoSpareForIPv4(t *testing.T) {
+	src, h := siteWith(t, 2)
+	const noOthers = `<span class="s part">none</span>`
+	statustest.Mentions(t, load(h, "/hosts/"+active), "!"+noOthers)
+	spec := src.State().Spec()
+	spec.Services[1].Endpoints[1].Address = netip.MustParseAddr("2001:db8::3")
+	if _, err := src.Append(t.Context(), state.Event{At: start, Kind: state.EventSpec, Spec: &spec}); err != nil {
+		t.Fatal(err)
+	}
+	statustest.Mentions(t, load(h, "/hosts/"+active), noOthers, "1 name has no working endpoint elsewhere")
+	statustest.Mentions(t, load(h, "/hosts/2001:db8::3"), "Every name that uses this host")
+}
