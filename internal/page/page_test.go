@@ -31,7 +31,7 @@ func TestParts(t *testing.T) {
 
 func TestStrip(t *testing.T) {
 	s := newStrip([]string{"up", "up", "down", "", "unknown", "panic"}, time.Minute)
-	want := strip{Steps: 6, Label: "up for at most 2 min, unknown for at most 60 s, panic for at most 60 s, down for at most 60 s", Paths: []stripPath{
+	want := strip{Steps: 6, Label: "up for about 2 min, unknown for at most 60 s, panic for at most 60 s, down for at most 60 s", Paths: []stripPath{
 		{"up", "M0 9h2v3H0z"}, {"unknown", "M4 9h.4v3h-.4z"}, {"panic", "M5 12l.5-12 .5 12z"}, {"down", "M2 0h1v12H2z"},
 	}}
 	if diff := cmp.Diff(want, s); diff != "" {

@@ -141,7 +141,7 @@ func (l lane) picture(in period) strip {
 		}
 		if count > 0 {
 			out.Paths = append(out.Paths, stripPath{shape.class, d.String()})
-			words = append(words, shape.words+" "+stepsText(count, in.step))
+			words = append(words, shape.words+" "+stepsText(shape.state, count, in.step))
 			out.Label = strings.Join(words, ", ")
 		}
 	}

@@ -65,7 +65,7 @@ func newStrip(states []string, step time.Duration) strip {
 		if count == len(states) {
 			words = append(words, shape.look.Word+" all the time")
 		} else {
-			words = append(words, shape.look.Word+" "+stepsText(count, step))
+			words = append(words, shape.look.Word+" "+stepsText(shape.state, count, step))
 		}
 	}
 	s.Label = strings.Join(words, ", ")
@@ -75,9 +75,15 @@ func newStrip(states []string, step time.Duration) strip {
 	return s
 }
 
-// stepsText says for how long a state has lasted. A step also has a state that lasted only for a part of it.
-func stepsText(steps int, step time.Duration) string {
-	return "for at most " + lengthText(time.Duration(steps)*step)
+// stepsText says for how long a state has lasted. A step has the worst of its states, so trouble may have been shorter
+// than its steps, and an ordinary state may have been longer.
+func stepsText(state string, steps int, step time.Duration) string {
+	length := lengthText(time.Duration(steps) * step)
+	switch state {
+	case "up", "in", "out":
+		return "for about " + length
+	}
+	return "for at most " + length
 }
 
 // runsOf yields the first step and the end of each run of steps that have a state.
