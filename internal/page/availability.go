@@ -97,6 +97,14 @@ func uptimeText(u api.Uptime) string {
 	return percentText(*u.Percent)
 }
 
+// dayCaption names the time that the figure for 24 hours covers, so that a node that has just started claims no whole day.
+func dayCaption(u api.Uptime) string {
+	if observed := lengthText(u.Observed); observed != lengthText(day) {
+		return "this name, " + observed + " observed"
+	}
+	return "this name, past 24 h"
+}
+
 // lengthText writes a sum of times in one unit. Unlike span, it rounds, and keeps small units for longer.
 func lengthText(d time.Duration) string {
 	switch {
