@@ -3,9 +3,12 @@ package api
 import (
 	"context"
 	"net/http"
+	"slices"
 
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/incident"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // IncidentsInput selects incidents.
@@ -16,15 +19,19 @@ type IncidentsInput struct {
 }
 
 // Incidents returns what went wrong: those that last first, and then the newest.
-func (s *Reader) Incidents(_ context.Context, in *IncidentsInput) (_ *List[incident.Incident], err error) {
+func (s *Reader) Incidents(ctx context.Context, in *IncidentsInput) (_ *List[incident.Incident], err error) {
 	st := s.o.LocalState()
+	caller := auth.CallerOf(ctx)
 	var svc *rota.Service
 	if in.Service != "" {
+		if err = caller.CheckService(st, in.Service); err != nil {
+			return nil, err
+		}
 		if svc, err = serviceNamed(st, in.Service); err != nil {
 			return nil, err
 		}
 	}
-	out := s.o.Incidents.List(svc, s.o.Now())
+	out := s.incidentsWithin(caller.Names, st, svc)
 	if in.ID != "" {
 		if out = keep(out, func(x incident.Incident) bool { return x.ID == in.ID }); len(out) == 0 {
 			return nil, problem(http.StatusNotFound, "no incident has the id %q: it may be forgotten, or be a part of another one now; `rota get incidents` lists them", in.ID)
@@ -34,6 +41,26 @@ func (s *Reader) Incidents(_ context.Context, in *IncidentsInput) (_ *List[incid
 		out = out[:min(len(out), in.Limit)]
 	}
 	return list(st, out), nil
+}
+
+// incidentsWithin returns what a caller may know of the incidents of a service, or of all services if svc is nil.
+func (s *Reader) incidentsWithin(limit auth.NameLimit, st *state.State, svc *rota.Service) []incident.Incident {
+	journal, now := s.o.Incidents, s.o.Now()
+	if limit == nil {
+		return journal.List(svc, now)
+	}
+	if svc == nil {
+		return journal.ListWithin(incident.Scope{Allows: limit.Allows, Services: st.ServiceList().All()}, now)
+	}
+	out := journal.ListWithin(incident.Scope{
+		Allows:   func(n rota.Name) bool { return n == svc.Name },
+		Services: slices.Values([]*rota.Service{svc}),
+	}, now)
+	for i := range out {
+		out[i].ServiceImpact = &out[i].Impacts[0]
+		out[i].AtLeast = false // the scope has no further service
+	}
+	return out
 }
 
 // IncidentsEdition returns a text that changes when an incident does.

@@ -37,6 +37,7 @@ func TestTokenLimitedToNames(t *testing.T) {
 		"POST failover": `{"match":"{name}","reason":"x"}`, "DELETE failover": "?match={name}", "POST failback": `{"services":["api.example.org","{name}"]}`,
 		"POST shift": `{"service":"{name}","to":["192.0.2.20"],"percent":5,"reason":"x"}`, "DELETE shift": "?service={name}",
 	}
+	inputs["GET incidents"] = "?service={name}"
 	inputs["GET progress"] = "?name={name}"
 	for pattern, access := range s.access {
 		input := inputs[strings.Replace(pattern, "/api/v1/", "", 1)]

@@ -32,6 +32,7 @@ type entry struct {
 	Episodes []episode    `json:"episodes"` // at least one, oldest first
 	Notes    []Step       `json:"notes,omitempty"`
 	NotesCut bool         `json:"notes_cut,omitempty"`
+	Parts    *parts       `json:"parts,omitempty"` // nil: an older release recorded it, or there was no room
 
 	seen    time.Time // when this process last saw it last
 	read    uint64    // index of the last event that was read for it
@@ -107,6 +108,9 @@ func (e *entry) concerns(svc *rota.Service) bool {
 	if svc == nil {
 		return false
 	}
+	if e.Parts.of(svc.Name.Short()) != nil {
+		return true
+	}
 	return slices.Contains(e.Services, svc.Name.Short()) || e.Count > len(e.Services) && slices.ContainsFunc(svc.Endpoints, func(x rota.Endpoint) bool {
 		return slices.Contains(e.Sites, x.Site) || slices.ContainsFunc(e.Members, func(m member) bool { return m.Endpoint.Address == x.Address })
 	})
@@ -121,6 +125,7 @@ func (e *entry) isSame(o *entry) bool {
 
 // merge adds what another entry knows of the same incident. An older copy of e changes nothing.
 func (e *entry) merge(o *entry) {
+	before := e.extent()
 	if o.Size > e.Size {
 		e.Title, e.Cause, e.Size = o.Title, o.Cause, o.Size
 	}
@@ -141,6 +146,7 @@ func (e *entry) merge(o *entry) {
 		e.Episodes[i].follow(&e.Episodes[i-1])
 	}
 	e.Episodes = withoutMiddle(e.Episodes, maxEpisodes)
+	e.mergeParts(o, before)
 }
 
 func (e *entry) mergeEpisode(p episode) {

@@ -33,6 +33,11 @@ func (all Entries) decode() (out []*entry, _ error) {
 		if e.ID == "" || len(e.Episodes) == 0 {
 			return nil, errors.New("an incident has no id or no time")
 		}
+		for _, part := range e.Parts.all() {
+			if part == nil || len(part.Episodes) == 0 || part.Parts != nil {
+				return nil, errors.New("incident " + e.ID + " has a damaged record of a service")
+			}
+		}
 		out = append(out, e)
 	}
 	return out, nil
@@ -124,7 +129,9 @@ func (j *Journal) AddFirstProbes(view func() *status.View, now time.Time) {
 		return e.isOpen() && e.ofEndpoints() && e.last().FirstProbe.IsZero() && now.Sub(e.last().Down) < settling
 	}
 	j.mu.Lock()
-	needed := slices.ContainsFunc(j.entries, lacksProbe)
+	needed := slices.ContainsFunc(j.entries, func(e *entry) bool {
+		return lacksProbe(e) || slices.ContainsFunc(e.Parts.all(), lacksProbe)
+	})
 	j.mu.Unlock()
 	if !needed {
 		return
@@ -133,14 +140,20 @@ func (j *Journal) AddFirstProbes(view func() *status.View, now time.Time) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, e := range j.entries {
-		if !lacksProbe(e) {
-			continue
-		}
-		p, lastEnd := e.last(), e.Episodes[max(0, len(e.Episodes)-2)].Ended
-		for _, m := range e.Members {
-			if at := v.FirstFailedProbe(m.Endpoint, p.Down); at.After(lastEnd) {
-				p.FirstProbe, p.ProbedBy, e.encoded = earlier(p.FirstProbe, at), v.Node(), nil
+		for _, record := range append(e.Parts.all(), e) {
+			if lacksProbe(record) {
+				record.addFirstProbe(v)
+				e.encoded = nil
 			}
+		}
+	}
+}
+
+func (e *entry) addFirstProbe(v *status.View) {
+	p, lastEnd := e.last(), e.Episodes[max(0, len(e.Episodes)-2)].Ended
+	for _, m := range e.Members {
+		if at := v.FirstFailedProbe(m.Endpoint, p.Down); at.After(lastEnd) {
+			p.FirstProbe, p.ProbedBy = earlier(p.FirstProbe, at), v.Node()
 		}
 	}
 }

@@ -53,10 +53,32 @@ func digest(parts ...[]byte) string {
 	return fmt.Sprintf("%016x", h.Sum64())
 }
 
+// dropOldParts makes room by forgetting details before whole incidents. The newest entries, which come first, keep
+// up to a quarter of the room in any case, so that a full journal still has the details of last night.
+func (j *Journal) dropOldParts() {
+	size := 0
+	for _, e := range j.entries {
+		size += len(e.json())
+	}
+	newer := size
+	for _, e := range slices.Backward(j.entries) {
+		before := len(e.json())
+		newer -= before
+		if size <= MaxBytes || newer+before <= MaxBytes/4 {
+			return
+		}
+		if e.Parts != nil {
+			e.Parts, e.encoded = nil, nil
+			size -= before - len(e.json())
+		}
+	}
+}
+
 // trim applies the limits after a change. The caller holds mu.
 func (j *Journal) trim(now time.Time) {
 	end := func(e *entry) time.Time { return cmp.Or(e.last().Ended, now) }
 	slices.SortStableFunc(j.entries, func(a, b *entry) int { return end(b).Compare(end(a)) })
+	j.dropOldParts()
 	size := 0
 	for i, e := range j.entries {
 		if size += len(e.json()); i == maxEntries || size > MaxBytes || now.Sub(end(e)) > keptFor {

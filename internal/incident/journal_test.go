@@ -360,7 +360,7 @@ func loseSite(t *testing.T, services int, policy rota.Policy) (_ *night, repair 
 func TestLostSiteIsOneSmallIncident(t *testing.T) {
 	n, repair := loseSite(t, 2000, rota.Policy{})
 	n.want(1, "Site ams failed", "and 1980 more", "at least 60s")
-	if size, examined := len(n.journal.Entries()[0]), len(slices.Concat(n.Sources.View().FaultsByCause(nil)...)); size > 5000 || examined > 250 {
+	if size, examined := len(n.journal.Entries()[0]), len(slices.Concat(n.Sources.View().FaultsByCause(nil)...)); size > 25000 || examined > 250 {
 		t.Errorf("%d bytes, and %d services are examined", size, examined)
 	}
 	if n.journal.List(n.State().Service("s01999.example.org."), n.now()) == nil {
@@ -392,7 +392,7 @@ func TestLookDuringTheWarmUpCopiesFewServices(t *testing.T) {
 }
 
 func FuzzAdd(f *testing.F) {
-	for _, s := range []string{`null`, `{"id":"a"}`, `{"id":"a","episodes":[{},{"number":9,"down":"2026-01-01T00:00:00Z"}],"members":[{}],"later":1}`} {
+	for _, s := range []string{`null`, `{"id":"a","episodes":[{}],"parts":{"by_name":{"a":null},"rest":{}}}`, `{"id":"a"}`, `{"id":"a","episodes":[{},{"number":9,"down":"2026-01-01T00:00:00Z"}],"members":[{}],"later":1}`} {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -17,7 +17,38 @@ const (
 
 // Observe records one moment. Only one goroutine may call it.
 func (j *Journal) Observe(v *status.View) {
-	causes := v.FaultsByCause(j.watched()) // it takes the longest, and readers need not wait for it
+	l := &look{watched: j.watched()}
+	j.observe(v, l)
+	if len(l.missing) == 0 {
+		return
+	}
+	for _, name := range l.missing {
+		l.watched[name] = true
+	}
+	l.final = true
+	j.observe(v, l)
+}
+
+// look says which services status examines one by one.
+type look struct {
+	watched map[rota.Name]bool
+	missing []rota.Name // they need a second look at the same view
+	final   bool
+}
+
+// askFor reports whether some of the services need a second look, and will get it.
+func (l *look) askFor(services map[string]bool) bool {
+	before := len(l.missing)
+	for name := range services {
+		if !l.final && !l.watched[fullName(name)] {
+			l.missing = append(l.missing, fullName(name))
+		}
+	}
+	return len(l.missing) > before
+}
+
+func (j *Journal) observe(v *status.View, l *look) {
+	causes := v.FaultsByCause(l.watched) // it takes the longest, and readers need not wait for it
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.started = cmp.Or(j.started, v.Now); j.since.IsZero() || j.leads && !v.HasAllReports {
@@ -27,6 +58,7 @@ func (j *Journal) Observe(v *status.View) {
 		j.since, j.leads = v.Now, v.HasAllReports
 	}
 	m := newMoment(j, v)
+	m.look = l
 	for _, faults := range causes {
 		m.assign(faults)
 	}
@@ -41,20 +73,27 @@ func (j *Journal) Observe(v *status.View) {
 			continue
 		}
 		m.noteReturn(e)
+		m.updateParts(e, m.faults[e])
 		e.readEvents(v.State, records)
 		e.encoded = nil
 	}
 	j.trim(v.Now)
 }
 
-// watched returns the services by which lasting incidents are recognized.
+// watched returns the services by which lasting incidents are recognized, and those that have a part in them.
 func (j *Journal) watched() map[rota.Name]bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	out := map[rota.Name]bool{}
 	for _, e := range j.entries {
+		if !e.isOpen() {
+			continue
+		}
+		for _, name := range e.Parts.names() {
+			out[fullName(name)] = true
+		}
 		for _, m := range e.Members {
-			if e.isOpen() && m.isEndpoint() {
+			if m.isEndpoint() {
 				out[m.Endpoint.Service] = true
 			}
 		}
@@ -66,6 +105,7 @@ func (j *Journal) watched() map[rota.Name]bool {
 type moment struct {
 	*Journal
 	view   *status.View
+	look   *look
 	waited map[string]time.Time // Journal.waiting of the moment before
 	byKey  map[string]*entry
 	faults map[*entry]status.Faults
@@ -132,6 +172,7 @@ func (m *moment) entryFor(faults status.Faults) *entry {
 	}
 	first := newEpisode(m.view, faults, time.Time{})
 	e := &entry{ID: digest([]byte(m.view.Now.String()), []byte(faults[0].Key))[:idLength], Episodes: []episode{first}}
+	e.Parts = new(parts)
 	m.entries, m.open = append(m.entries, e), m.open+1
 	return e
 }
@@ -179,20 +220,35 @@ func (m *moment) join(all []*entry) *entry {
 func (m *moment) isSettled() bool { return m.leads && m.view.Now.Sub(m.since) >= settling }
 
 func (m *moment) update(e *entry, faults status.Faults) {
+	e.describe(faults)
+	e.Sites = firstNames(e.Sites, faults.LostSites())
+	e.addServices(faults.Services())
+	m.follow(e, faults)
+	e.noteProblem(faults)
+}
+
+// describe takes the title and the cause from the moment with the most faults.
+func (e *entry) describe(faults status.Faults) {
+	size := 0
+	for _, f := range faults {
+		size += f.Services
+	}
+	if size > e.Size || e.Title == "" && len(faults) > 0 {
+		e.Title, e.Cause = faults.Describe()
+		e.Size = size
+	}
+}
+
+// follow brings the members and episodes of an incident or a part up to date.
+func (m *moment) follow(e *entry, faults status.Faults) {
 	returned := !e.isOpen()
 	if returned {
 		m.reopen(e, faults)
 	}
-	p, size := e.last(), 0
 	for _, f := range faults {
-		size, e.Level = size+f.Services, e.Level.Worse(f.Level)
+		e.Level = e.Level.Worse(f.Level)
 	}
-	if size > e.Size || e.Title == "" {
-		e.Title, e.Cause = faults.Describe()
-		e.Size = size
-	}
-	e.Sites = firstNames(e.Sites, faults.LostSites())
-	e.addServices(faults.Services())
+	p := e.last()
 	m.updateMembers(e, faults, returned)
 	p.observeFailover(m.view, faults.Endpoints(), e.Services)
 	p.observeHarm(m.view.Now, e.seen, faults, m.isSettled() || !p.Harm.From.Before(stamp(m.knowsSince)))
@@ -232,6 +288,10 @@ func (m *moment) updateMembers(e *entry, faults status.Faults, returned bool) {
 	for _, f := range faults {
 		e.addMember(member{Key: f.Key, Endpoint: f.Endpoint})
 	}
+}
+
+// noteProblem notes a problem that accompanies failed endpoints.
+func (e *entry) noteProblem(faults status.Faults) {
 	if i := slices.IndexFunc(faults, func(f *status.Fault) bool { return !f.IsEndpoint() }); i >= 0 && e.ofEndpoints() {
 		if at := stamp(faults[i].Since); !slices.ContainsFunc(e.Notes, func(s Step) bool { return s.Kind == stepProblem && s.At.Equal(at) }) {
 			title, cause := faults[i : i+1].Describe()

@@ -23,9 +23,12 @@ const (
 	ImpactOutage   Impact = "outage"
 )
 
+func (i Impact) rank() int {
+	return slices.Index([]Impact{ImpactNone, ImpactUnknown, ImpactFailover, ImpactOutage}, i)
+}
+
 func (i Impact) worse(other Impact) Impact {
-	order := []Impact{ImpactNone, ImpactUnknown, ImpactFailover, ImpactOutage}
-	if slices.Index(order, other) > slices.Index(order, i) {
+	if other.rank() > i.rank() {
 		return other
 	}
 	return i
@@ -40,6 +43,9 @@ type Incident struct {
 	Impact   Impact        `json:"impact" enum:"outage,failover,unknown,none" doc:"outage: failing addresses stayed in an answer, or none was left; failover: rota removed them; none: they were in no answer."`
 	Clients  string        `json:"clients" doc:"The impact in words."`
 	Affected time.Duration `json:"affected_ns,omitempty" doc:"For how long name servers are known to have given such answers. Caches add the TTL."`
+
+	ServiceImpact *ServiceImpact  `json:"service_impact,omitempty" doc:"The impact on the service that the request names."`
+	Impacts       []ServiceImpact `json:"impacts,omitempty" doc:"The impact on each of up to 40 services, the worst first."`
 
 	Sites        []string `json:"sites,omitempty" doc:"Sites that at least one of the services has lost."`
 	Services     []string `json:"services" nullable:"false" doc:"The first 20."`
@@ -91,19 +97,28 @@ func (j *Journal) List(svc *rota.Service, now time.Time) (out []Incident) {
 			out = append(out, e.report(svc, now))
 		}
 	}
-	slices.SortStableFunc(out, func(a, b Incident) int { return rota.OneIf(b.Ended.IsZero()) - rota.OneIf(a.Ended.IsZero()) })
+	slices.SortStableFunc(out, lastingFirst)
 	return out
+}
+
+func lastingFirst(a, b Incident) int {
+	return rota.OneIf(b.Ended.IsZero()) - rota.OneIf(a.Ended.IsZero())
 }
 
 func (e *entry) report(svc *rota.Service, now time.Time) Incident {
 	p := e.last()
 	t := p.totals(now)
-	return Incident{
+	x := Incident{
 		ID: e.ID, Title: e.Title, Cause: e.Cause, Level: e.Level, Impact: t.Impact, Clients: e.clientsText(t), Affected: t.Affected,
 		Sites: e.Sites, Services: e.Services, ServiceCount: e.Count, AtLeast: e.AtLeast,
 		Began: e.began(), Ended: p.Ended, EndUnseen: p.EndUnseen, Duration: shownLength(e.began(), cmp.Or(p.Ended, now)),
-		Failures: p.Number, Failed: t.Failed, Timeline: e.timeline(svc),
+		Failures: p.Number, Failed: t.Failed, Timeline: e.timeline(svc), Impacts: e.impacts(now),
 	}
+	if svc != nil {
+		own := e.impactOn(svc.Name.Short(), now)
+		x.ServiceImpact = &own
+	}
+	return x
 }
 
 // shownLength returns the difference of two times as a report shows them, so that its figures add up.
@@ -161,7 +176,7 @@ func (l *timeline) addIfPast(at time.Time, kind, text string) {
 	}
 }
 
-// timeline shows the new answer of svc if it is known, and otherwise that of the last service that changed.
+// timeline has the failures of svc if it has a part, and otherwise those of the whole incident.
 func (e *entry) timeline(svc *rota.Service) (out []Step) {
 	var l timeline
 	for i, s := range e.Notes { // first, because an order has the same time as its effect
@@ -170,13 +185,17 @@ func (e *entry) timeline(svc *rota.Service) (out []Step) {
 		}
 		l.add(s.At, s.Kind, s.Text)
 	}
+	record := e
+	if svc != nil {
+		record = cmp.Or(e.Parts.of(svc.Name.Short()), e)
+	}
 	number := 0
-	for i := range e.Episodes {
-		p := &e.Episodes[i]
+	for i := range record.Episodes {
+		p := &record.Episodes[i]
 		if n := p.Number - number - 1; n > 0 {
 			l.add(time.Time{}, stepOmitted, "Not listed: "+humanize.Count(n, "more failure")+".")
 		}
-		if number, l.at = p.Number, p.Down; e.ofEndpoints() {
+		if number, l.at = p.Number, p.Down; record.ofEndpoints() {
 			l.addFailure(p)
 			l.addFailover(&p.Failover, svc)
 		} else {
@@ -310,7 +329,12 @@ func (x *Incident) Text() string {
 	line("Duration:", x.Length()+humanize.InBrackets(x.Flapping()))
 	line("Cause:", x.Cause)
 	line("Services:", x.ServicesText(maxNames))
-	line("Impact:", x.Clients)
+	line("Impact:", x.Shown().Clients)
+	label := "By name:"
+	for _, g := range x.ImpactGroups() {
+		line(label, g.line())
+		label = ""
+	}
 	b.WriteByte('\n')
 	for _, s := range x.Timeline {
 		line(x.When(s), s.Text)

@@ -3,6 +3,7 @@ package page
 import (
 	"context"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -34,7 +35,8 @@ func matchingIncidents(all []incident.Incident, query string) []incident.Inciden
 }
 
 func (s *Site) incident(w http.ResponseWriter, r *http.Request) {
-	list, err := s.api.Reader.Incidents(r.Context(), &api.IncidentsInput{ID: r.PathValue("id")})
+	in := &api.IncidentsInput{ID: r.PathValue("id"), Service: r.FormValue("service")}
+	list, err := s.api.Reader.Incidents(r.Context(), in)
 	if err != nil {
 		s.fail(w, r, err)
 		return
@@ -42,6 +44,15 @@ func (s *Site) incident(w http.ResponseWriter, r *http.Request) {
 	f, x := s.frame(r, "/events"), &list.Items[0]
 	f.Title = x.Title
 	s.render(w, r, f, incidentPage(f, x))
+}
+
+// incidentPath keeps the service for which an incident is shown, so that a link leads to the same impact.
+func incidentPath(x *incident.Incident) string {
+	path := "/incidents/" + x.ID
+	if x.ServiceImpact != nil {
+		path += "?service=" + url.QueryEscape(x.ServiceImpact.Service)
+	}
+	return path
 }
 
 func impactLook(i incident.Impact) look {

@@ -1,0 +1,120 @@
+package incident
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// ServiceImpact says what an incident meant for the clients of one service.
+type ServiceImpact struct {
+	Service  string        `json:"service"`
+	Impact   Impact        `json:"impact" enum:"outage,failover,unknown,none"`
+	Clients  string        `json:"clients" doc:"The impact in words."`
+	Affected time.Duration `json:"affected_ns,omitempty" doc:"For how long name servers gave a failing address, or none."`
+	AtLeast  bool          `json:"at_least,omitempty" doc:"It may have been longer than affected_ns."`
+	Shared   bool          `json:"shared,omitempty" doc:"The service has no record of its own. This is the worst case among such services."`
+}
+
+const notRecorded = "rota has no separate record of this service in this incident"
+
+// recordOf returns the entry that is about one service alone, or nil.
+func (e *entry) recordOf(name string) *entry {
+	if part := e.Parts.of(name); part != nil {
+		return part
+	}
+	if e.Count == 1 && !e.AtLeast && slices.Contains(e.Services, name) {
+		return e
+	}
+	return nil
+}
+
+// ownImpact returns the impact of an entry as that on a service.
+func (e *entry) ownImpact(name string, now time.Time) ServiceImpact {
+	t := e.last().totals(now)
+	return ServiceImpact{
+		Service: name, Impact: t.Impact, Clients: e.clientsText(t), Affected: min(t.Affected, t.Failed), AtLeast: t.AtLeast,
+	}
+}
+
+// impactOn never blames a service for an outage that may have been that of another service.
+func (e *entry) impactOn(name string, now time.Time) ServiceImpact {
+	if own := e.recordOf(name); own != nil {
+		return own.ownImpact(name, now)
+	}
+	group := e
+	if e.Parts != nil && e.Parts.Rest != nil {
+		group = e.Parts.Rest
+	}
+	worst := group.ownImpact(name, now)
+	if worst.Impact == ImpactOutage || worst.Impact == ImpactUnknown || e.AtLeast {
+		text := notRecorded + ", so it is not known whether its clients were affected."
+		return ServiceImpact{Service: name, Impact: ImpactUnknown, Clients: text, Shared: true}
+	}
+	worst.Shared = true
+	worst.Clients += " This is the worst case, because " + notRecorded + "."
+	return worst
+}
+
+// impacts returns the impact on each service that has a part.
+func (e *entry) impacts(now time.Time) (out []ServiceImpact) {
+	for _, name := range e.Parts.names() {
+		out = append(out, e.impactOn(name, now))
+	}
+	slices.SortStableFunc(out, worstFirst)
+	return out
+}
+
+func worstFirst(a, b ServiceImpact) int {
+	return cmp.Or(cmp.Compare(b.Impact.rank(), a.Impact.rank()), cmp.Compare(b.Affected, a.Affected))
+}
+
+func (s ServiceImpact) brief() string {
+	length := span(s.Affected)
+	if s.AtLeast {
+		length = "at least " + length
+	}
+	switch s.Impact {
+	case ImpactOutage:
+		return "Outage for " + length
+	case ImpactFailover:
+		return "Failover after " + length
+	case ImpactNone:
+		return "No impact"
+	}
+	return "No known impact"
+}
+
+// Shown returns the impact that the reader has asked for: that on one service, or else that of the whole incident.
+func (x *Incident) Shown() ServiceImpact {
+	if x.ServiceImpact != nil {
+		return *x.ServiceImpact
+	}
+	return ServiceImpact{Impact: x.Impact, Clients: x.Clients, Affected: x.Affected}
+}
+
+// ImpactGroup is the services for which an incident had the same result.
+type ImpactGroup struct {
+	Text     string
+	Services []string
+}
+
+// ImpactGroups returns the results for the services, the worst first. It is empty if there is only one service.
+func (x *Incident) ImpactGroups() (out []ImpactGroup) {
+	if len(x.Impacts) < 2 {
+		return nil
+	}
+	for _, s := range x.Impacts {
+		text := s.brief()
+		i := slices.IndexFunc(out, func(g ImpactGroup) bool { return g.Text == text })
+		if i < 0 {
+			i = len(out)
+			out = append(out, ImpactGroup{Text: text})
+		}
+		out[i].Services = append(out[i].Services, s.Service)
+	}
+	return out
+}
+
+func (g ImpactGroup) line() string { return g.Text + ": " + strings.Join(g.Services, ", ") }
