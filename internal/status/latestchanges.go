@@ -92,6 +92,11 @@ func transitionText(t *explain.Transition, reason string) (s string, moved []str
 		reason, moved = "", []string{"mode"}
 	}
 	c := rota.Change{Old: rota.RRset{Data: t.Before}, New: rota.RRset{Data: t.After}}
+	changed := slices.Concat(c.Removed(), c.Added())
+	if t.Was == selection.ModeWarmup && len(changed) > 0 { // rota had not chosen the addresses before, so it removes none
+		parts = append(parts, "first checked answer: "+cmp.Or(humanize.Names(t.After, maxNamed), "no address"))
+		return text.Clean(strings.Join(parts, ", ")), slices.Concat(moved, changed)
+	}
 	if gone := c.Removed(); len(gone) > 0 {
 		parts = append(parts, humanize.Names(gone, maxNamed)+" removed")
 	}
@@ -101,7 +106,7 @@ func transitionText(t *explain.Transition, reason string) (s string, moved []str
 	if len(parts) == 0 {
 		return "", nil
 	}
-	return text.Clean(strings.Join(parts, ", ") + humanize.InBrackets(reason)), slices.Concat(moved, c.Removed(), c.Added())
+	return text.Clean(strings.Join(parts, ", ") + humanize.InBrackets(reason)), slices.Concat(moved, changed)
 }
 
 // verdictReasons returns, by service, what the checks have found that got a verdict in an event. A failure comes before a success.

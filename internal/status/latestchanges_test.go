@@ -9,6 +9,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
@@ -27,6 +28,15 @@ func TestLatestChanges(t *testing.T) {
 		if diff := cmp.Diff(want[:most], latestChanges(&state.State{}, records, "", most)); diff != "" {
 			t.Error(diff)
 		}
+	}
+}
+
+func TestFirstStartRemovesNoStandby(t *testing.T) {
+	change := explain.Transition{
+		Was: selection.ModeWarmup, Mode: selection.ModeNormal, Before: []string{"main", "standby"}, After: []string{"main"},
+	}
+	if got, _ := transitionText(&change, "checks pass"); got != "first checked answer: main" {
+		t.Error(got)
 	}
 }
 
