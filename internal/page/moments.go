@@ -31,9 +31,9 @@ func newMoments(service rota.Name, incidents []incident.Incident, records []expl
 	var out []moment
 	for _, x := range incidents {
 		if until := cmp.Or(x.Ended, now); !until.Before(from) {
-			l := impactLook(x.Impact)
+			l := impactLook(x.Shown().Impact)
 			l.Icon = lookFailing.Icon
-			out = append(out, moment{x.Began, until, l, text.Hide(x.Title), "/incidents/" + x.ID})
+			out = append(out, moment{x.Began, until, l, text.Hide(x.Title), incidentPath(&x)})
 		}
 	}
 	for i := range records {
