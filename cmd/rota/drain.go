@@ -188,7 +188,7 @@ func writeNothingToEnd(b *strings.Builder, match string, endpoints []status.Endp
 		return
 	}
 	eachEndpoint(draining, endpointID, drainingText, func(who, text string) { fmt.Fprintf(b, "%s has no override%s\n", who, text) })
-	b.WriteString("This command only cancels overrides. The drain shown above is not an override, so remove it where it was set.\n")
+	b.WriteString("This command only cancels overrides. Remove the cause shown above where it was set.\n")
 }
 
 // endOverrides ends the overrides that a query names, and shows the result.

@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -32,6 +33,7 @@ type group struct {
 	Names     int
 	Unspared  int // names that have no other endpoint that is up
 	lost      int // those of them whose endpoints here are all down
+	answering int // endpoints that are in an answer
 	Rows      []dependent
 	More      pageLink
 	Related   []*groupRow     // the hosts of a site, or the sites of a host
@@ -120,6 +122,7 @@ func (p *group) count(st *state.State, ids []rota.EndpointID, now time.Time) (na
 				continue
 			}
 			d.Here.include(t)
+			p.answering += rota.OneIf(isAnswered(sel, e.Address))
 			if p.Kind == "site" {
 				related.add(hostOf(e), svc, e, t)
 			} else if e.Site != "" {
@@ -135,6 +138,14 @@ func (p *group) count(st *state.State, ids []rota.EndpointID, now time.Time) (na
 		return cmp.Or(a.Here.compare(b.Here), min(a.Others.up, 1)-min(b.Others.up, 1), cmp.Compare(a.name, b.name))
 	})
 	return names
+}
+
+func isAnswered(sel *selection.Selection, a netip.Addr) bool {
+	if sel == nil {
+		return false
+	}
+	candidate := sel.Candidate(a)
+	return candidate != nil && candidate.Serves()
 }
 
 func (d *dependent) has(a netip.Addr) bool {
@@ -197,6 +208,10 @@ func (p *group) failure() string { return "down " + stepTarget(p.Match) }
 
 func (p *group) heading() heading {
 	h := heading{Look: p.look(), Title: p.Name + " is " + p.look().Word}
+	if p.out == p.all && p.answering > 0 { // "taken out" alone would invite a reboot
+		h.Title = p.Name + " still gets clients, although it is taken out"
+		h.Tone = toneWarn
+	}
 	if p.Kind == "site" {
 		h.Title = capitalized(h.Title)
 	}

@@ -112,3 +112,16 @@ func TestIPv6IsNoSpareForIPv4(t *testing.T) {
 	statustest.Mentions(t, load(h, "/hosts/"+active), noOthers, "1 name has no working endpoint elsewhere")
 	statustest.Mentions(t, load(h, "/hosts/2001:db8::3"), "Every name that uses this host")
 }
+
+func TestDrainedHostThatStillServesSaysSo(t *testing.T) {
+	_, h := siteWithStandby(t, nil)
+	for host, want := range map[string]string{"192.0.2.1": "192.0.2.1 still gets clients", active: active + " is taken out"} {
+		path := hostPath(host)
+		preview := ask(h, http.MethodPost, path, formWith(t, load(h, path), "Drain this host everywhere…"))
+		form := formWith(t, preview.Body.String(), "Drain it")
+		form.Set("reason", "reboot")
+		form.Set("force", "1")
+		ask(h, http.MethodPost, path, form)
+		statustest.Mentions(t, textOf(load(h, path)), want)
+	}
+}

@@ -64,7 +64,7 @@ func impactLook(i incident.Impact) look {
 	case incident.ImpactNone:
 		return lookUp.as("no impact")
 	}
-	return lookUnknown.as("no known impact")
+	return lookUnknown.as("impact unknown")
 }
 
 // stepClasses gives a color to some kinds of steps.
