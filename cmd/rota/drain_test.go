@@ -73,7 +73,8 @@ services:
 		})
 	}
 	connections.Store("4")
-	if <-ended != 0 || <-ended != 0 || !strings.Contains(byJSON.String(), "www.example.test/127.0.0.1: DRAINED") {
+	codes := [2]int{<-ended, <-ended}
+	if codes != [2]int{} || !strings.Contains(byJSON.String(), "www.example.test/127.0.0.1: DRAINED") {
 		t.Errorf("%s\n%s", byJSON.String(), byMetric.String())
 	}
 }
