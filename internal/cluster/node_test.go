@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"go.uber.org/goleak"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -100,7 +101,8 @@ func wantEqual(t testing.TB, want, got *state.State) {
 	if reflect.DeepEqual(want.Snapshot(), got.Snapshot()) { // stricter than cmp.Diff, and much faster
 		return
 	}
-	if d := cmp.Diff(want.Snapshot(), got.Snapshot(), cmp.AllowUnexported(selection.Selection{}), cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); d != "" {
+	if d := cmp.Diff(want.Snapshot(), got.Snapshot(), cmp.AllowUnexported(selection.Selection{}),
+		cmpopts.EquateComparable(netip.Addr{}, (*selection.Selection)(nil))); d != "" {
 		t.Fatalf("the state differs (-want +got):\n%s", d)
 	}
 }

@@ -67,3 +67,20 @@ func TestOnErrorNeedsAMonitor(t *testing.T) {
 		}
 	}
 }
+
+// Without these keys the text would send clients to other endpoints, so a downgrade keeps the text and reports it.
+func TestStateAndOnErrorAfterDowngrade(t *testing.T) {
+	for _, keys := range []string{"state: drain", "check: {type: https, on_error: unknown, monitor: 192.0.2.9}"} {
+		r := newRequester(t)
+		r.do("new {endpoints: [192.0.2.1, {address: 192.0.2.2, " + keys + "}]}")
+		for _, format := range []int{9, 10} {
+			r.check(r.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: format}}))
+			next, err := r.c.RebuildForAllNodes(r.st, r.added("new"))
+			needs := (&state.Event{Spec: &rota.Spec{Services: []rota.Service{next.Service}}}).Format()
+			isOld := format == 9
+			if errors.Is(err, errNeedsNewerNodes) != isOld || (needs < 10) != isOld {
+				t.Errorf("%s in format %d: the service needs format %d (%v)", keys, format, needs, err)
+			}
+		}
+	}
+}

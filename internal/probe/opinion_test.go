@@ -58,7 +58,8 @@ func TestScheduleSlowAfterLongDown(t *testing.T) {
 			if g := w.gaps(target.ID, 13*time.Minute, back); !all(g, 28, 32) {
 				t.Fatalf("long down: %v", g)
 			}
-			if g := w.gaps(target.ID, back, back+35*time.Second); !slices.Contains(g, 1) {
+			// A probe that begins just before the target is back can already succeed.
+			if g := w.gaps(target.ID, back-time.Second, back+35*time.Second); !slices.Contains(g, 1) {
 				t.Fatalf("back: %v, want the fast interval while that is proven", g)
 			}
 			if g := w.gaps(target.ID, back+45*time.Second, 45*time.Minute); !all(g, 9, 11) {

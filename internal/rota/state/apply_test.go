@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
@@ -40,7 +41,8 @@ func TestApplyRefuses(t *testing.T) {
 		}
 		want := s.Snapshot()
 		want.Index = 6
-		if d := cmp.Diff(want, next.Snapshot(), cmp.AllowUnexported(selection.Selection{}), cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); d != "" {
+		if d := cmp.Diff(want, next.Snapshot(), cmp.AllowUnexported(selection.Selection{}),
+			cmpopts.EquateComparable(netip.Addr{}, (*selection.Selection)(nil))); d != "" {
 			t.Errorf("%s changed more than the index:\n%s", e.Kind, d)
 		}
 	}

@@ -227,6 +227,7 @@ func TestEventFormatKnowsEachField(t *testing.T) {
 func TestNewerKeysLeaveAddedServices(t *testing.T) {
 	// Without one of these the text would mean something else. It stays, and is reported: see config.TestMonitorsAfterDowngrade.
 	reported := []string{"Endpoint.flattened", "Endpoint.monitor_name", "Use.monitor", "Use.monitor_name", "SRVRecord.domain", "SRVRecord.to_hosts"}
+	reported = append(reported, "Endpoint.state", "Check.unknown_if_silent") // see config.TestStateAndOnErrorAfterDowngrade
 	listed := listedFormats()
 	for _, p := range jsonPaths(reflect.TypeFor[rota.Service](), jsonPath{}) {
 		format := listed[p.keys[len(p.keys)-1]]

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/rota"
@@ -328,7 +329,8 @@ func (w *simulation) settle() {
 	for _, m := range w.nodes {
 		if s := m.running().State(); s.Index() != st.Index() {
 			w.violated("%s is at event %d, the leader at %d", m.machineState().address, s.Index(), st.Index())
-		} else if d := cmp.Diff(st.Snapshot(), s.Snapshot(), cmp.AllowUnexported(selection.Selection{}), cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); d != "" {
+		} else if d := cmp.Diff(st.Snapshot(), s.Snapshot(), cmp.AllowUnexported(selection.Selection{}),
+			cmpopts.EquateComparable(netip.Addr{}, (*selection.Selection)(nil))); d != "" {
 			w.violated("%s holds another state at event %d:\n%s", m.machineState().address, s.Index(), d)
 		}
 	}
