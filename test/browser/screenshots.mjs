@@ -47,6 +47,14 @@ const reviewAll = async when => {
   }
 };
 
+// After a start, rota needs some seconds to query the name servers.
+for (let tries = 0; ; tries++) {
+  await open(paths.bind);
+  if (await page.getByRole("heading", {name: "Failover: ready"}).count()) break;
+  if (tries == 30) throw new Error("the failover does not become ready");
+  await page.waitForTimeout(2000);
+}
+
 await reviewAll("before");
 await open(paths.host, 720);
 await page.screenshot({path: dir + "/host.png"});
