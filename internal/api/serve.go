@@ -52,7 +52,12 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	c, bad := s.Auth.Check(r, auth.Route{Access: s.accessTo(pattern, r), Page: s.pages[pattern], Limited: s.limited[pattern], BodyTypes: s.bodyTypes(pattern)})
+	c, bad := s.Auth.Check(r, auth.Route{
+		Access:    s.accessTo(pattern, r),
+		Page:      s.pages[pattern],
+		Limited:   s.limited[pattern],
+		BodyTypes: s.bodyTypes(pattern),
+	})
 	if bad != nil {
 		if bad.Status == http.StatusUnauthorized {
 			h.Set("WWW-Authenticate", `Bearer realm="rota"`)

@@ -311,7 +311,8 @@ func (g guard) origin(r *http.Request, route Route, c Caller) *Refusal {
 	case http.MethodGet, http.MethodHead, http.MethodOptions:
 		return nil
 	}
-	ownCheck := route.Page && (c.hasTab || c.ByProxy() || route.Access == AccessPublic)
+	hasFormToken := c.hasTab || c.ByProxy()
+	ownCheck := route.Page && (hasFormToken || route.Access == AccessPublic)
 	if (!ownCheck || r.Header.Get("Sec-Fetch-Site") != "") && g.cross.Check(r) != nil {
 		return refuseOtherSite()
 	}
