@@ -421,104 +421,126 @@ func (w watched) Write(ctx context.Context, b provider.Batch) (int, error) {
 // rota has its registry record unless the zone is being released, and released zones are not written. At the end all
 // records are right.
 func TestOracleOfInstructions(t *testing.T) {
-	pool := []string{"192.0.2.1", "192.0.2.2", "192.0.2.3"}
-	names := []rota.Name{"app.example.test.", "www.example.test."}
 	rapid.Check(t, func(rt *rapid.T) {
 		steps := rapid.SliceOfN(rapid.Custom(func(rt *rapid.T) [3]int {
 			return [3]int{rapid.IntRange(0, 9).Draw(rt, "what"), rapid.IntRange(0, 9).Draw(rt, "which"), rapid.IntRange(0, 5000).Draw(rt, "ms")}
 		}), 1, 25).Draw(rt, "steps")
-		synctest.Test(t, func(t *testing.T) {
-			var services []rota.Service
-			for _, n := range names {
-				v := publishtest.Service(n.Short(), pool...)
-				v.Safety.OnAllDown, v.Safety.Fallback = rota.OnAllDownFallback, "sorry.example.test."
-				v.Safety.MaxChange = rota.MaxChange{Share: 0.5, Per: 20 * time.Second, MinRecords: 1}
-				services = append(services, v)
-			}
-			w := publishtest.NewSource(t, services...).Up(pool...)
-			var asked, given bool // the zone is to be given up, and is
-			struck := false       // records of the registry may be gone for that
-			f := newFake(t)
-			back := watched{f, func(b provider.Batch) {
-				if given {
-					t.Errorf("a write to a zone that was given up: %v", b)
-				}
-				given = asked && len(f.zone[provider.FenceKey(b.Zone)].Data) == 0
-				bare := false
-				for _, n := range names {
-					answers := 0
-					for _, at := range []rota.Type{rota.TypeA, rota.TypeCNAME} {
-						s := f.zone[rota.Key{Name: n, Type: at}]
-						answers += min(len(s.Data), 1)
-						key, err := registry{prefix: DefaultPrefix, zone: b.Zone}.key(rota.Key{Name: n, Type: at})
-						if err != nil || len(s.Data) > 0 && len(f.zone[key].Data) == 0 {
-							bare = true
-						}
-					}
-					if answers != 1 && len(f.writes) > 1 {
-						t.Errorf("%s has %d kinds of answers after %v", n, answers, b.Changes)
-					}
-				}
-				if bare && !struck {
-					t.Errorf("an RRset has no record that says whose it is: %v", b.Changes)
-				}
-				struck = struck && (asked || bare)
-			}}
-			var past []PastWrite
-			o := registered(w, back)
-			o.Record = func(_ context.Context, p state.Published) error {
-				past = append(past, PastWrite{time.Now(), p})
-				return nil
-			}
-			o.Recent = func(rota.Name) []PastWrite { return slices.Clone(past) }
-			p := run(t, o, 1)
-			time.Sleep(2 * time.Second)
-			term := uint64(1)
-			for _, s := range steps {
-				switch a := pool[s[1]%len(pool)]; s[0] {
-				case 0, 1:
-					w.Down(a)
-				case 2:
-					w.Up(a)
-				case 3:
-					w.Down(pool...)
-				case 4:
-					f.set(func() { f.faults = append(f.faults, fault(s[1]%7)) })
-				case 5:
-					f.release()
-				case 6:
-					p.stop()
-					term++
-					p = run(t, o, term)
-				case 7:
-					w.Order(state.Instruction{Verb: state.VerbRefresh, Names: names[s[1]%2:][:1]})
-				case 8:
-					f.set(func() { asked, struck = true, true })
-					w.Order(state.Instruction{Verb: state.VerbRelease})
-				case 9:
-					f.set(func() { asked, given = false, false })
-					w.Order(state.Instruction{Verb: state.VerbImport})
-				}
-				time.Sleep(time.Duration(s[2]) * time.Millisecond)
-			}
-			f.set(func() { f.faults, asked, given = nil, false, false })
-			w.Order(state.Instruction{Verb: state.VerbImport})
-			w.Up(pool...)
-			time.Sleep(5 * time.Minute)
-			f.release()
-			time.Sleep(2 * time.Minute)
-			synctest.Wait()
-			for _, n := range names {
-				if got := f.data(string(n), rota.TypeA); !slices.Equal(got, pool) {
-					t.Errorf("%s is %v", n, got)
-				}
-			}
-			if s := p.Status().Zones[0]; len(s.Reasons) > 0 || s.Drift != 0 || len(f.zone) != 5 {
-				t.Errorf("%d RRsets, reasons %v, drift %d", len(f.zone), s.Reasons, s.Drift)
-			}
-		})
+		playInstructions(t, steps)
 		if t.Failed() {
 			rt.Fatalf("steps %v", steps)
+		}
+	})
+}
+
+// A write that takes the zone can arrive after the zone was released. The fence is then back, and rota removes it again.
+func TestLateFenceInAReleasedZone(t *testing.T) {
+	playInstructions(t, [][3]int{
+		{8, 0, 4000},      // release
+		{4, int(late), 0}, // the next write is delayed
+		{9, 0, 5000},      // import
+		{8, 0, 5000},      // release
+		{5, 0, 1},         // the delayed write arrives
+		{6, 0, 5000},      // another leader
+	})
+}
+
+// playInstructions checks the rules of TestOracleOfInstructions. A step is an action, its argument, and a pause in ms.
+func playInstructions(t *testing.T, steps [][3]int) {
+	pool := []string{"192.0.2.1", "192.0.2.2", "192.0.2.3"}
+	names := []rota.Name{"app.example.test.", "www.example.test."}
+	synctest.Test(t, func(t *testing.T) {
+		var services []rota.Service
+		for _, n := range names {
+			v := publishtest.Service(n.Short(), pool...)
+			v.Safety.OnAllDown, v.Safety.Fallback = rota.OnAllDownFallback, "sorry.example.test."
+			v.Safety.MaxChange = rota.MaxChange{Share: 0.5, Per: 20 * time.Second, MinRecords: 1}
+			services = append(services, v)
+		}
+		w := publishtest.NewSource(t, services...).Up(pool...)
+		var asked, given bool // the zone is to be given up, and is
+		struck := false       // records of the registry may be gone for that
+		f := newFake(t)
+		hasFence := func() bool { return len(f.zone[provider.FenceKey("example.test.")].Data) > 0 }
+		back := watched{f, func(b provider.Batch) {
+			if given {
+				t.Errorf("a write to a zone that was given up: %v", b)
+			}
+			removesFence := len(b.Fence.New.Data) == 0
+			given = asked && removesFence && !hasFence()
+			bare := false
+			for _, n := range names {
+				answers := 0
+				for _, at := range []rota.Type{rota.TypeA, rota.TypeCNAME} {
+					s := f.zone[rota.Key{Name: n, Type: at}]
+					answers += min(len(s.Data), 1)
+					key, err := registry{prefix: DefaultPrefix, zone: b.Zone}.key(rota.Key{Name: n, Type: at})
+					if err != nil || len(s.Data) > 0 && len(f.zone[key].Data) == 0 {
+						bare = true
+					}
+				}
+				if answers != 1 && len(f.writes) > 1 {
+					t.Errorf("%s has %d kinds of answers after %v", n, answers, b.Changes)
+				}
+			}
+			if bare && !struck {
+				t.Errorf("an RRset has no record that says whose it is: %v", b.Changes)
+			}
+			struck = struck && (asked || bare)
+		}}
+		var past []PastWrite
+		o := registered(w, back)
+		o.Record = func(_ context.Context, p state.Published) error {
+			past = append(past, PastWrite{time.Now(), p})
+			return nil
+		}
+		o.Recent = func(rota.Name) []PastWrite { return slices.Clone(past) }
+		p := run(t, o, 1)
+		time.Sleep(2 * time.Second)
+		term := uint64(1)
+		for _, s := range steps {
+			switch a := pool[s[1]%len(pool)]; s[0] {
+			case 0, 1:
+				w.Down(a)
+			case 2:
+				w.Up(a)
+			case 3:
+				w.Down(pool...)
+			case 4:
+				f.set(func() { f.faults = append(f.faults, fault(s[1]%7)) })
+			case 5:
+				synctest.Wait()
+				f.release()
+				f.set(func() { given = given && !hasFence() }) // a late fence must be removed again
+			case 6:
+				p.stop()
+				term++
+				p = run(t, o, term)
+			case 7:
+				w.Order(state.Instruction{Verb: state.VerbRefresh, Names: names[s[1]%2:][:1]})
+			case 8:
+				synctest.Wait() // the publisher may still be following an import of the same instant
+				f.set(func() { asked, struck = true, true })
+				w.Order(state.Instruction{Verb: state.VerbRelease})
+			case 9:
+				f.set(func() { asked, given = false, false })
+				w.Order(state.Instruction{Verb: state.VerbImport})
+			}
+			time.Sleep(time.Duration(s[2]) * time.Millisecond)
+		}
+		f.set(func() { f.faults, asked, given = nil, false, false })
+		w.Order(state.Instruction{Verb: state.VerbImport})
+		w.Up(pool...)
+		time.Sleep(5 * time.Minute)
+		f.release()
+		time.Sleep(2 * time.Minute)
+		synctest.Wait()
+		for _, n := range names {
+			if got := f.data(string(n), rota.TypeA); !slices.Equal(got, pool) {
+				t.Errorf("%s is %v", n, got)
+			}
+		}
+		if s := p.Status().Zones[0]; len(s.Reasons) > 0 || s.Drift != 0 || len(f.zone) != 5 {
+			t.Errorf("%d RRsets, reasons %v, drift %d", len(f.zone), s.Reasons, s.Drift)
 		}
 	})
 }
