@@ -166,3 +166,10 @@ func colored(layers []layer) []layer {
 
 // share returns the part that a layer has of all answers in the chart.
 func (p *answers) share(l layer) string { return api.ShareText(float64(l.total()) / float64(p.Total)) }
+
+func answerCount(n uint64) string {
+	if n == 1 {
+		return "1 answer"
+	}
+	return longNumber(n) + " answers"
+}

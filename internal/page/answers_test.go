@@ -47,21 +47,21 @@ func TestCountedAnswers(t *testing.T) {
 			}, true
 		}
 	})
-	wantAnswers(t, h, "?span=2h&by=", "1,500 75 %", "sorry.example.net 500 25 %", "Counted by ams and fra (since 01:14:00).", "The answers of nyc are missing", "not clients")
-	wantAnswers(t, h, "?span=7d", "1,500 75 %", "keeps the counts for 24 hours")
+	wantAnswers(t, h, "?span=2h&by=", "75 % (1,500 answers)", "sorry.example.net : 25 % (500 answers)", "Counted by ams and fra (since 01:14:00).", "The answers of nyc are missing", "not clients")
+	wantAnswers(t, h, "?span=7d", "75 % (1,500 answers)", "keeps the counts for 24 hours")
 	endpoints[1].Answers[0] = 1000 // two hours ago
-	wantAnswers(t, h, "?span=never", "1,500 75 %")
+	wantAnswers(t, h, "?span=never", "75 % (1,500 answers)")
 	endpoints[1].Answers[0] = 0
 	twoSites := src.State().Spec()
 	twoSites.Services[0].Endpoints[1].Site = "fra"
 	if _, err := src.Append(t.Context(), state.Event{At: start, Kind: state.EventSpec, Spec: &twoSites}); err != nil {
 		t.Fatal(err)
 	}
-	wantAnswers(t, h, "?span=2m&by=site", "no site 500 25 %", "Counted by ams and fra.")
+	wantAnswers(t, h, "?span=2m&by=site", "no site : 25 % (500 answers)", "Counted by ams and fra.")
 	for i := range 10 {
 		endpoints = append(endpoints, traffic.EndpointAnswers{Endpoint: fmt.Sprint("198.51.100.", i), Answers: lastSteps(100)})
 	}
-	wantAnswers(t, h, "?by=endpoint", "6 others 1,000 25 %")
+	wantAnswers(t, h, "?by=endpoint", "6 others : 25 % (1,000 answers)")
 	endpoints = nil
 	wantAnswers(t, h, "", "No answers were counted")
 

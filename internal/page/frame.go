@@ -25,6 +25,7 @@ type frame struct {
 	Form     string // has to come back with each form
 	Seen     string // what the stream of changes said when the page was made
 	Static   bool   // it is costly to make, so no script loads it again
+	IsLogin  bool   // it has the form for signing in, and so needs no link to it
 	Embed    bool   // shown inside another page: without navigation and forms
 }
 

@@ -14,6 +14,7 @@ import (
 
 const (
 	incidentsBeside = 3 // on the overview, and on the page of a service
+	impactsBeside   = 3 // of each incident on the overview, the worst first
 	incidentsOnPage = 5 // before the events; the others are behind a link
 )
 

@@ -2,6 +2,7 @@ package page
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -28,5 +29,26 @@ func TestIncidentsOnPages(t *testing.T) {
 		"incidents/0":                        {"no incident has the id"},
 	} {
 		statustest.Mentions(t, ask(h, http.MethodGet, "/"+path, nil).Body, append(texts, "!<script>alert")...)
+	}
+}
+
+func TestListedIncidentNamesItsServices(t *testing.T) {
+	shop := incident.ServiceImpact{Service: "shop.test", Impact: incident.ImpactOutage, Affected: time.Minute}
+	www := incident.ServiceImpact{Service: "www.test", Impact: incident.ImpactNone}
+	both := []incident.ServiceImpact{shop, www}
+	for _, c := range []struct {
+		listed incident.Incident
+		want   []string
+	}{
+		{incident.Incident{Services: []string{"shop.test"}, ServiceCount: 1}, []string{"shop.test"}},
+		{incident.Incident{Impacts: both}, []string{"Outage for", ": shop.test", "No impact: www.test", "!more names"}},
+		{incident.Incident{Impacts: both, ServiceCount: 50}, []string{"more names"}},
+		{incident.Incident{Impacts: both, ServiceImpact: &www}, []string{"!shop.test"}},
+	} {
+		var page strings.Builder
+		if err := latestIncidents(&frame{}, []incident.Incident{c.listed}).Render(t.Context(), &page); err != nil {
+			t.Fatal(err)
+		}
+		statustest.Mentions(t, textOf(page.String()), c.want...)
 	}
 }

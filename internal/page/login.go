@@ -22,6 +22,7 @@ func (s *Site) loginPage(w http.ResponseWriter, r *http.Request) {
 func (s *Site) showLogin(w http.ResponseWriter, r *http.Request, p *login, status int) {
 	f := s.frame(r, "")
 	f.Title, f.Icon = "Sign in", "unknown"
+	f.IsLogin = true
 	if p.Text = "Sign in with a token to make changes. The token's role decides what you may change."; !auth.AccessRead.Allows(f.Caller.Role) {
 		p.Text = "You need a token to see these pages."
 	}

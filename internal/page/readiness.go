@@ -3,6 +3,7 @@ package page
 import (
 	"slices"
 
+	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -27,6 +28,9 @@ func serviceReadiness(s *status.ServiceFailover) (out readinessPart) {
 		return out
 	}
 	out.Heading = s.Heading()
+	if s.State == readiness.NoFailover {
+		out.Heading = "Failover: none, because this name has no second server"
+	}
 	for _, l := range s.Lines() {
 		switch l.Level {
 		case status.LevelUnknown:
