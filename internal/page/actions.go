@@ -28,10 +28,19 @@ type order struct{ Endpoint, Action, For, Reason string }
 func orderOf(r *http.Request) order {
 	return order{
 		Endpoint: r.PostFormValue("endpoint"),
-		Action:   cmp.Or(r.PostFormValue("action"), string(rota.ActionDrain)),
+		Action:   cmp.Or(r.PostFormValue("instead"), r.PostFormValue("action"), string(rota.ActionDrain)),
 		For:      cmp.Or(r.PostFormValue("for"), "2h"),
 		Reason:   strings.TrimSpace(r.PostFormValue("reason")),
 	}
+}
+
+// stepOf returns what a form asks for. The buttons that preview another action are in the form of the order, so that
+// they keep the typed reason.
+func stepOf(r *http.Request) string {
+	if r.PostFormValue("instead") != "" {
+		return "preview"
+	}
+	return r.PostFormValue("do")
 }
 
 func (o order) request(of subject) api.OverrideRequest {
@@ -52,16 +61,12 @@ var unknownAction = &notice{Bad: true, Text: "The form asked for an unknown acti
 
 var lengths = []string{"30m", "2h", "24h", "7d"}
 
-// command returns the same order for a shell.
+// command returns the same order for a shell, without the duration and the reason, which the reader can still change.
 func (o order) command(match string) string {
 	verb := map[string]string{
 		string(rota.ActionDrain): "drain", string(rota.ActionMaintenance): "maint", string(rota.ActionForceDown): "force down", string(rota.ActionForceUp): "force up",
 	}[o.Action]
-	reason := text.ShellWord(o.Reason)
-	if o.Reason == "" {
-		reason = `"…"`
-	}
-	return strings.Join([]string{"rota", verb, text.ShellWord(match), "--for", text.ShellWord(o.For), "--reason", reason}, " ")
+	return "rota " + verb + " " + text.ShellWord(match)
 }
 
 // field is a field of a form.
@@ -76,23 +81,36 @@ type outcome struct {
 	Fields  []field // of the form that gives the order
 	Consent field   // a checkbox with its label, without which the order is refused; zero: there is none
 	Order   *order  // whose reason and duration the form asks for; may be nil
+	Retry   bool    // the order has failed once; after a timeout, it may still take effect
 
 	Forecast *api.Forecast // may be nil
 }
 
 // changeService does what a form on the page of a service asks for. Nothing is changed before the reader has seen what would follow.
 func (s *Site) changeService(w http.ResponseWriter, r *http.Request) {
-	if err := s.api.Auth.CheckForm(r); err != nil {
-		s.showService(w, r, &service{Notice: &notice{Bad: true, Text: err.Error()}}, http.StatusForbidden)
-		return
+	err := s.api.Auth.CheckForm(r)
+	p := &service{AskedFailover: failoverOf(r), AskedShift: shiftFormOf(r)}
+	address := r.PostFormValue("endpoint")
+	endpoint := subject{r.PathValue("name") + "/" + address, address}
+	if err == nil {
+		err = s.takeStep(r, p, endpoint)
 	}
-	name, p := r.PathValue("name"), &service{}
-	asked := orderOf(r)
-	endpoint := subject{name + "/" + asked.Endpoint, asked.Endpoint}
-	p.AskedFailover = api.FailoverRequest{Match: r.PostFormValue("match"), Reason: strings.TrimSpace(r.PostFormValue("why")), Partial: r.PostFormValue("partial") == "1"}
-	p.AskedShift = shiftFormOf(r)
-	var err error
-	switch r.PostFormValue("do") {
+	switch {
+	case err != nil:
+		p.Notice = refusal(err)
+		p.Preview = s.refusedOrder(r, endpoint)
+		s.showService(w, r, p, statusOf(err))
+	case p.Preview != nil || p.Notice != nil:
+		s.showService(w, r, p, http.StatusOK)
+	default: // the order was given
+		placeOf(r).redirect(w, api.PagePath(r))
+	}
+}
+
+// takeStep gives the order of a checked form, or puts a preview or a notice into p.
+func (s *Site) takeStep(r *http.Request, p *service, endpoint subject) (err error) {
+	name, asked := r.PathValue("name"), orderOf(r)
+	switch stepOf(r) {
 	case "preview":
 		p.Preview, err = s.preview(r, endpoint, asked)
 	case "order":
@@ -116,21 +134,13 @@ func (s *Site) changeService(w http.ResponseWriter, r *http.Request) {
 	case "shift":
 		_, err = s.api.Writer.Shift(r.Context(), p.AskedShift.request(name))
 	case "end-shift":
-		_, err = s.api.Writer.EndShift(r.Context(), api.EndShiftRequest{Service: name})
+		err = s.endShift(r, name)
 	case "probe":
 		p.Notice = s.probeNow(r, name)
 	default:
 		p.Notice = unknownAction
 	}
-	switch {
-	case err != nil:
-		p.Notice = &notice{Bad: true, Text: err.Error()}
-		s.showService(w, r, p, statusOf(err))
-	case p.Preview != nil || p.Notice != nil:
-		s.showService(w, r, p, http.StatusOK)
-	default: // the order was given
-		placeOf(r).redirect(w, api.PagePath(r))
-	}
+	return err
 }
 
 // giveOrder sets the overrides that the form of a preview asks for.
@@ -144,18 +154,39 @@ func (s *Site) giveOrder(r *http.Request, of subject) error {
 // previewWithin limits the simulation of an order, which may be urgent.
 const previewWithin = 2 * time.Second
 
-// preview returns what would follow from an order. An order that is refused can be given by force.
-func (s *Site) preview(r *http.Request, of subject, o order) (*outcome, error) {
+// refusedOrder returns the form of a refused order with what was typed into it, or nil if the request had another form.
+// The preview is made anew, because the order may need consent by now.
+func (s *Site) refusedOrder(r *http.Request, of subject) *outcome {
+	if r.PostFormValue("do") != "order" {
+		return nil
+	}
+	asked := orderOf(r)
+	out, err := s.preview(r, of, asked)
+	if err != nil {
+		out = asked.form(of)
+	}
+	out.Retry = true
+	return out
+}
+
+// form returns the preview of an order without its effects.
+func (o order) form(of subject) *outcome {
 	out := &outcome{Command: o.command(of.Match), Button: "Do it", Title: "Change " + of.Name, Order: &o}
 	out.Fields = []field{{"do", "order"}, {"endpoint", o.Endpoint}, {"action", o.Action}}
 	if i := slices.IndexFunc(orders, func(x orderKind) bool { return x.Action == o.Action }); i >= 0 {
 		out.Button, out.Title = orders[i].Button, strings.Replace(orders[i].Button, " it", " "+of.Name, 1)
 	}
+	return out
+}
+
+// preview returns what would follow from an order. An order that is refused can be given by force.
+func (s *Site) preview(r *http.Request, of subject, o order) (*outcome, error) {
+	out := o.form(of)
 	request := o.request(of)
 	request.DryRun = true
 	reply, err := s.api.Writer.SetOverride(r.Context(), request)
 	if statusOf(err) == http.StatusConflict {
-		refused := err.Error()
+		refused := refusalText(err)
 		request.Force = true
 		if reply, err = s.api.Writer.SetOverride(r.Context(), request); err != nil {
 			return nil, err

@@ -28,6 +28,8 @@ type cluster struct {
 	Nodes    []nodeRow
 	Majority string
 	Frozen   string // by whom and why; empty: nothing is frozen
+
+	FreezeReason string // as typed into a refused form
 }
 
 type zoneRow struct {
@@ -39,6 +41,7 @@ type zoneRow struct {
 type heldRow struct {
 	Publisher, Zone, Text, Command string
 	Names                          []string
+	Reason                         string // as typed into a refused form
 }
 
 type vantageRow struct {
@@ -89,9 +92,23 @@ func (s *Site) showCluster(w http.ResponseWriter, r *http.Request, n *notice, st
 		p.addNodes(c)
 	}
 	p.Frozen = frozenText(freeze)
+	p.keepReason(r)
 	p.Heading = p.heading(found.Items, vantages)
 	f.Title, f.Icon = strings.TrimSuffix(p.Heading.Title, "."), p.Heading.Look.Icon
 	s.renderStatus(w, r, f, clusterPage(f, p), status)
+}
+
+// keepReason puts the reason of a refused request back into the form that sent it.
+func (p *cluster) keepReason(r *http.Request) {
+	reason := r.PostFormValue("reason")
+	if r.PostFormValue("do") == "freeze" {
+		p.FreezeReason = reason
+	}
+	for i, h := range p.Held {
+		if h.Publisher == r.PostFormValue("publisher") && h.Zone == r.PostFormValue("zone") {
+			p.Held[i].Reason = reason
+		}
+	}
 }
 
 func frozenText(x *status.FreezeView) string {
@@ -256,7 +273,7 @@ func (p *cluster) addNodes(c *status.ClusterStatus) {
 // changeCluster does what a form on the page of the cluster asks for.
 func (s *Site) changeCluster(w http.ResponseWriter, r *http.Request) {
 	if err := s.api.Auth.CheckForm(r); err != nil {
-		s.showCluster(w, r, &notice{Bad: true, Text: err.Error()}, http.StatusForbidden)
+		s.showCluster(w, r, refusal(err), http.StatusForbidden)
 		return
 	}
 	ctx, reason := r.Context(), strings.TrimSpace(r.PostFormValue("reason"))
@@ -275,7 +292,7 @@ func (s *Site) changeCluster(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if err != nil {
-		s.showCluster(w, r, &notice{Bad: true, Text: err.Error()}, statusOf(err))
+		s.showCluster(w, r, refusal(err), statusOf(err))
 		return
 	}
 	placeOf(r).redirect(w, "/cluster")

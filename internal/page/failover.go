@@ -78,6 +78,15 @@ func failoverSubject(match string) string {
 	return "the main endpoints of " + match
 }
 
+// failoverOf reads the form for a failover.
+func failoverOf(r *http.Request) api.FailoverRequest {
+	return api.FailoverRequest{
+		Match:   r.PostFormValue("match"),
+		Reason:  strings.TrimSpace(r.PostFormValue("why")),
+		Partial: r.PostFormValue("partial") == "1",
+	}
+}
+
 func failbackCommand(service string) string { return "rota failback " + text.ShellWord(service) }
 
 // previewFailover returns what would follow from a failover. If only some of its services have a standby, it offers to move those.

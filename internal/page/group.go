@@ -236,7 +236,7 @@ func (p *group) heading() heading {
 func (s *Site) changeGroup(w http.ResponseWriter, r *http.Request) {
 	p := groupOf(r)
 	err := s.api.Auth.CheckForm(r)
-	switch do := r.PostFormValue("do"); {
+	switch do := stepOf(r); {
 	case err != nil:
 	case do == "preview":
 		p.Preview, err = s.preview(r, p.subject, orderOf(r))
@@ -252,7 +252,8 @@ func (s *Site) changeGroup(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case err != nil:
-		p.Notice = &notice{Bad: true, Text: err.Error()}
+		p.Notice = refusal(err)
+		p.Preview = s.refusedOrder(r, p.subject)
 		s.showGroup(w, r, p, statusOf(err))
 	case p.Preview != nil || p.Notice != nil:
 		s.showGroup(w, r, p, http.StatusOK)

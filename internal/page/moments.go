@@ -89,7 +89,7 @@ func actionText(service rota.Name, r *explain.Record) string {
 	case e.Kind == state.EventLift && addresses != nil:
 		return named + " brought back"
 	case e.Shift != nil && e.Shift.Service == service:
-		return shiftMoment(e.Shift)
+		return shiftMoment(r)
 	case e.Kind == state.EventFreeze, e.Kind == state.EventThaw, slices.Contains(e.Failback, service):
 		return string(e.Kind)
 	case (e.Kind == state.EventSpec || e.Kind == state.EventService) && changesAnswer():

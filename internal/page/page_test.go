@@ -114,7 +114,7 @@ func TestHeadlineKnowsAllKinds(t *testing.T) {
 
 // `rota maintenance` only lists windows.
 func TestCommandOfMaintenance(t *testing.T) {
-	if got := (order{"192.0.2.1", "maintenance", "2h", "disk"}).command("www/192.0.2.1"); got != "rota maint www/192.0.2.1 --for 2h --reason disk" {
+	if got := (order{"192.0.2.1", "maintenance", "2h", "disk"}).command("www/192.0.2.1"); got != "rota maint www/192.0.2.1" {
 		t.Error(got)
 	}
 }

@@ -124,6 +124,7 @@ func (s *Site) showService(w http.ResponseWriter, r *http.Request, p *service, s
 		d.strips[stripKey{x.Endpoint, x.Vantage}] = x
 	}
 	p.fill(d)
+	p.Shift = newShiftPart(s.api.Reader.View(), d.detail)
 	incidents := s.incidents(r.Context(), p.Name, 0)
 	p.Incidents = incidents[:min(len(incidents), incidentsBeside)]
 	p.Past = s.past(r, d.detail, in, strips)
@@ -194,7 +195,6 @@ func (p *service) fill(d *serviceData) {
 	p.Name = x.Service
 	p.Problems = newProblemList(withoutUnready(d.summary))
 	p.Readiness = serviceReadiness(d.detail.Failover)
-	p.Shift = newShiftPart(d.detail, d.now)
 	p.Decide = decideText(d.vantages)
 	p.Balancing, p.Failover = newBalancing(d.detail, d.checkLines), newFailover(d.detail, d.overrides)
 	for _, i := range balancingOrder(d.detail.Members) {
@@ -238,6 +238,8 @@ func clientsGet(x *status.ServiceView) string {
 	}
 	return "Clients get " + cmp.Or(humanize.Few(x.Answer, ", "), "no address") + status.ByPlace(x.Place, x.Answer) + "."
 }
+
+var lookNotAsked = lookUnknown.as("not asked yet")
 
 // changeTakes is how long name servers may take to have a change before the page says that they differ.
 const changeTakes = 5 * time.Second
@@ -307,7 +309,7 @@ func (d *serviceData) chain(p *service) []link {
 	servers := link{Name: "Name servers", Look: lookUp.as(of(x.Agreeing, x.Servers) + " in sync"), Text: "The name servers give this answer."}
 	switch {
 	case x.Servers == 0:
-		servers.Look, servers.Text = lookUnknown.as("not asked yet"), "rota will query the name servers after the next change."
+		servers.Look, servers.Text = lookNotAsked, "This node has not yet queried the name servers for this name."
 	case x.Agreeing < x.Servers && d.now.Sub(x.Changed) < changeTakes:
 		servers.Look, servers.Text = lookUnknown.as(of(x.Agreeing, x.Servers)+" in sync"), "The answer has just changed."
 	case x.Agreeing < x.Servers:
@@ -420,6 +422,9 @@ func (d *serviceData) servers() []serverRow {
 			}
 			switch server.State {
 			case "in-step":
+				if x.Servers == 0 { // the state only compares the serial numbers of the zone
+					r.Look, r.Text = lookNotAsked, "it serves the zone, but this node has not yet queried it for this name"
+				}
 			case "behind":
 				r.Look, r.Text = lookFailing.as("not in sync"), "older records than the others"
 			case "lame":

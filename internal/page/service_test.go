@@ -6,8 +6,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/statustest"
+	"github.com/rota-dns/rota/internal/witness"
 )
 
 // If a monitor fails, its endpoint may be healthy. So the results of the checks name the monitor.
@@ -56,5 +61,31 @@ func TestHeadlineNamesAFailover(t *testing.T) {
 				t.Errorf("%s, with priority %d at the working server:\n%s", path, priority, headline)
 			}
 		}
+	}
+}
+
+func TestNameWithoutFailoverSaysSo(t *testing.T) {
+	_, h := siteWith(t, 2, func(o *api.Options) {
+		o.Judge = func(*state.State, *rota.Service) readiness.Service {
+			return readiness.Service{State: readiness.NoFailover}
+		}
+	})
+	statustest.Mentions(t, load(h, standbyPath), "Failover: none")
+}
+
+// The serial number of a zone does not prove what a server answers for a name.
+func TestNameServerIsInSyncOnlyAfterAQuery(t *testing.T) {
+	zone := witness.ProofZone{
+		Publisher: rota.Embedded, Zone: "example.org", Servers: []witness.ProofServer{{Server: "ns1", State: "in-step"}},
+	}
+	for asked, want := range [][]string{
+		{"ns1", "not asked yet", "!in sync", "!the current answer"},
+		{"ns1", "!not asked yet", "1 of 1 in sync", "the current answer"},
+	} {
+		_, h := siteWith(t, 2, func(o *api.Options) {
+			o.Proof = func() status.Proof { return status.Proof{Zones: []witness.ProofZone{zone}} }
+			o.Agreement = func(rota.Name) witness.Agreement { return witness.Agreement{Servers: asked, Agreeing: asked} }
+		})
+		statustest.Mentions(t, textOf(load(h, standbyPath)), want...)
 	}
 }

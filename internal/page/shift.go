@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -19,29 +19,49 @@ type shiftPart struct {
 	Running *status.ShiftView // may be nil
 	Warns   bool              // rota has ended a shift early, and the page lists that as a problem
 	Targets []string          // as in --to; none: the service has only one endpoint
+	AllOnly bool              // a DNS of the service has no weights, so all clients must move together
 }
 
-func newShiftPart(d *status.ServiceDetail, now time.Time) (out shiftPart) {
+func newShiftPart(v *status.View, d *status.ServiceDetail) (out shiftPart) {
 	if x := d.Service.Shift; x != nil {
-		out.Warns = x.Warns(now)
+		out.Warns = x.Warns(v.Now)
 		if x.Runs() {
 			out.Running = x
 		}
 	}
-	var sites, endpoints []string
-	for _, e := range d.Members {
-		endpoints = append(endpoints, e.AnsweredAs())
-		if e.Site != "" {
-			sites = append(sites, "site:"+e.Site)
-		}
-	}
-	for _, targets := range [][]string{sites, endpoints} {
-		slices.Sort(targets)
-		if distinct := slices.Compact(targets); len(distinct) > 1 {
-			out.Targets = append(out.Targets, distinct...)
-		}
+	if svc := v.State.Service(rota.Name(d.Service.Service + ".")); svc != nil {
+		out.Targets = shiftTargets(svc)
+		out.AllOnly = v.CheckShiftDNS(svc, rota.ShiftOrder{Percent: 1}) != nil
 	}
 	return out
+}
+
+// shiftTargets returns the sites and the hosts that have some endpoints of a service, but not all. A host name moves
+// the clients of IPv4 and of IPv6 together. Its addresses are only offered if the service has no other host.
+func shiftTargets(svc *rota.Service) []string {
+	var sites, hosts, addresses []string
+	for i := range svc.Endpoints {
+		e := &svc.Endpoints[i]
+		sites = append(sites, "site:"+e.Site)
+		hosts = append(hosts, hostOf(e))
+		if !e.Alias {
+			addresses = append(addresses, e.Address.String())
+		}
+	}
+	sites = slices.DeleteFunc(alternatives(sites), func(site string) bool { return site == "site:" })
+	if hosts = alternatives(hosts); hosts == nil {
+		hosts = alternatives(addresses)
+	}
+	return append(sites, hosts...)
+}
+
+// alternatives returns the distinct values, or nil if they leave no choice.
+func alternatives(values []string) []string {
+	distinct := slices.Compact(slices.Sorted(slices.Values(values)))
+	if len(distinct) < 2 {
+		return nil
+	}
+	return distinct
 }
 
 // shiftForm has the fields of the form as they were typed, so that a refused form loses nothing.
@@ -93,10 +113,30 @@ func (s *Site) previewShift(r *http.Request, service string, form shiftForm) (*o
 	}, nil
 }
 
-// shiftMoment names an order in the chart.
-func shiftMoment(o *rota.ShiftOrder) string {
-	if o.Back {
+// endShift stops the shift that the page has shown, or dismisses a warning. The API has one order for both, so the
+// button of an old page would otherwise stop a shift that a colleague has started since.
+func (s *Site) endShift(r *http.Request, service string) error {
+	d, err := s.api.Reader.Service(r.Context(), &api.NameInput{Name: service})
+	if err != nil {
+		return err
+	}
+	if x := d.Service.Shift; x != nil && x.Runs() && x.Target() != r.PostFormValue("shown") {
+		return conflictError("Nothing was changed, because a shift to " + x.Target() +
+			" has started since you loaded the page. You can stop that shift below.")
+	}
+	_, err = s.api.Writer.EndShift(r.Context(), api.EndShiftRequest{Service: service})
+	return err
+}
+
+// shiftMoment names an order in the chart. It returns "" if the order has only dismissed a warning.
+func shiftMoment(r *explain.Record) string {
+	o := r.Event.Shift
+	stops := func(t explain.Transition) bool { return t.Shift != nil && t.Shift.State == rota.ShiftEnded }
+	switch {
+	case o.Back && slices.ContainsFunc(r.Transitions, stops):
 		return "shift stopped"
+	case o.Back:
+		return ""
 	}
 	return fmt.Sprintf("shift of %d %% to %s", o.Percent, o.Target())
 }

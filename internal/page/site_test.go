@@ -258,6 +258,10 @@ func TestHeldChangeLeadsToItsRelease(t *testing.T) {
 	if body := ask(h, http.MethodGet, "/cluster", nil).Body.String(); strings.Contains(body, "The DNS is in sync") || !strings.Contains(body, "Write these changes") {
 		t.Errorf("the page of the cluster:\n%s", body)
 	}
+	form := formWith(t, load(h, "/cluster"), "Write these changes")
+	form.Set("reason", words)
+	form.Set("form", "old")
+	wantReasonKept(t, ask(h, http.MethodPost, "/cluster", form).Body.String())
 }
 
 // Only the leader knows whether the DNS is in sync, so no other node says so.
@@ -318,6 +322,15 @@ func TestLoginPageTellsNothing(t *testing.T) {
 	}
 	if w := ask(h, http.MethodGet, "/", nil); w.Code != http.StatusUnauthorized {
 		t.Errorf("the overview: %d", w.Code)
+	}
+}
+
+func TestLoginPageOffersToSignInOnce(t *testing.T) {
+	_, h := siteWith(t, 1, func(o *api.Options) { o.Admission = auth.Admission{} })
+	for _, path := range []string{"/login", "/login?code=ABCDEF"} {
+		if n := strings.Count(load(h, path), ">Sign in<"); n != 1 {
+			t.Errorf("%s says Sign in %d times", path, n)
+		}
 	}
 }
 

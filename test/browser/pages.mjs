@@ -69,6 +69,16 @@ check(new URL(page.url()).pathname == service, "signing in does not lead back to
 const drained = await ask("name the second endpoint");
 await clickAndLoad(page.getByRole("button", {name: "Drain " + drained}));
 await accessible(page, "the preview of a drain");
+const command = page.locator(".preview pre");
+await command.filter({hasText: "--for 2h --reason TEXT"}).waitFor();
+await page.locator("select[name=for]").selectOption("24h");
+await page.getByLabel("Reason, for the event log").fill("it's $HOME");
+const typed = String.raw`--for 24h --reason 'it'\''s $HOME'`;
+await command.filter({hasText: typed}).waitFor();
+for (const [name, verb] of [["Maintenance…", "rota maint"], ["Drain…", "rota drain"]]) {
+  await clickAndLoad(page.locator(".instead").getByRole("button", {name}));
+  await command.filter({hasText: verb}).filter({hasText: typed}).waitFor();
+}
 await page.getByLabel("Reason, for the event log").fill(evil);
 await page.getByRole("heading", {name: "What clients will get"}).waitFor();
 await ask("wait until all answer all endpoints"); // nothing has changed yet
@@ -78,6 +88,15 @@ await ask("wait until all answer without the second endpoint");
 await clickAndLoad(page.getByRole("button", {name: "Bring it back"}));
 await page.getByRole("button", {name: "Bring it back"}).waitFor({state: "detached"});
 await ask("wait until all answer all endpoints");
+
+// The reason of a refused form also survives the updates of the page.
+const refused = await open({}, "/cluster");
+await signIn(refused);
+const freezeReason = refused.locator("#freeze [name=reason]");
+await freezeReason.fill("new router");
+await refused.locator("#freeze [name=form]").evaluate(field => { field.value = "old"; });
+await clickAndLoad(refused.getByRole("button", {name: "Freeze"}));
+const clockBefore = await refused.locator("#at").elementHandle();
 
 // On a phone, three taps drain a host, and none of them needs scrolling.
 const phone = await open({viewport: {width: 375, height: 667}, hasTouch: true, isMobile: true, timezoneId: "Asia/Tokyo"}, "/hosts/" + drained);
@@ -99,6 +118,10 @@ await tapAndLoad("Bring this host back");
 await tapAndLoad("Bring it back");
 await ask("wait until all answer all endpoints");
 await phone.context().close();
+
+await clockBefore.waitForElementState("hidden"); // the drain has updated the page
+check(await freezeReason.inputValue() == "new router", "a refused form has lost its reason");
+await refused.context().close();
 
 // A drain without script, and by the keyboard alone.
 const plain = await open({javaScriptEnabled: false}, service);

@@ -77,6 +77,18 @@ await open(paths.own);
 await page.locator("#history").screenshot({path: dir + "/answers.png"});
 await reviewAll("after");
 
+await open("/services/shop.example.org");
+await page.locator("summary", {hasText: "Shift clients"}).click();
+await page.getByLabel("Send clients to").selectOption("site:fra");
+await page.getByLabel("Reason for the shift").fill("rehearsal");
+await reviewPage("shift-form");
+await click("Preview the shift");
+await reviewPage("shift-preview");
+await click("Start the shift");
+await reviewPage("shift-running");
+await click("Stop the shift");
+await page.getByText("Clients are shifted").waitFor({state: "detached"});
+
 await browser.close();
 console.log("DONE");
 process.exit(0);

@@ -25,9 +25,20 @@
     button.addEventListener("click", () => { zone.value = ownZone; });
   }
 
-  // A part in which somebody types or has chosen something is left alone.
+  // The command below a preview follows the fields of its form.
+  const shellWord = text => /^[\w.:/@%+=-]+$/.test(text) ? text : "'" + text.replaceAll("'", "'\\''") + "'";
+  for (const word of document.querySelectorAll(".preview [data-field]")) {
+    const field = find(`.preview [name=${word.dataset.field}]`);
+    const placeholder = word.textContent;
+    const update = () => { word.textContent = shellWord(field.value.trim() || placeholder); };
+    field.addEventListener("input", update);
+    addEventListener("pageshow", update); // by then the browser has restored what was typed before
+  }
+
+  // A part in which somebody types or has chosen something is left alone, and so is a refused form with its reason.
   const inUse = part => part.contains(document.activeElement) && document.activeElement !== document.body ||
     part.querySelector("details[open]") ||
+    [...part.querySelectorAll("[name=reason]")].some(i => i.value) ||
     [...part.querySelectorAll("input:not([type=hidden]),select")].some(i => i.type == "checkbox" ? i.checked != i.defaultChecked :
       i.options ? [...i.options].some(o => o.selected != o.defaultSelected && o.index) : i.value != i.defaultValue);
 

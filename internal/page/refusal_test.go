@@ -1,0 +1,104 @@
+package page
+
+import (
+	"context"
+	"html"
+	"net/http"
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status/statustest"
+)
+
+// wantReasonKept checks that exactly one text field has the value words.
+func wantReasonKept(t *testing.T, page string) {
+	t.Helper()
+	if n := strings.Count(page, `maxlength="200" value="`+html.EscapeString(words)+`"`); n != 1 {
+		t.Errorf("%d fields have the typed reason:\n%s", n, textOf(page))
+	}
+}
+
+// filledForm returns a valid form with the fields of a query. WORDS in the query stands for words.
+func filledForm(t *testing.T, h http.Handler, query string) url.Values {
+	t.Helper()
+	form, err := url.ParseQuery(strings.ReplaceAll(query, "WORDS", url.QueryEscape(words)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	form.Set("form", formToken.FindStringSubmatch(load(h, "/cluster"))[1])
+	return form
+}
+
+func TestRefusedFormKeepsItsReason(t *testing.T) {
+	_, h := siteWithStandby(t, nil, func(o *api.Options) {
+		o.Append = func(_ context.Context, e state.Event) (state.Event, error) { return e, api.ErrNoLeader }
+	})
+	for _, c := range []struct{ path, query, want string }{
+		{standbyPath, "do=order&reason=WORDS&for=7d&endpoint=" + active, "<option selected>7d"},
+		{standbyPath, "do=order&reason=WORDS&for=soon&endpoint=" + active, "Drain it"},
+		{hostPath("192.0.2.1"), "do=order&reason=WORDS", "Proceed anyway"},
+		{sitePath("fra"), "do=order&reason=WORDS&action=maintenance", "Take it out for maintenance"},
+		{standbyPath, "do=failover&why=WORDS&match=s00001.example.org", "<details open>"},
+		{standbyPath, "do=shift&purpose=WORDS&to=site:fra&percent=7", `value="7"`},
+		{"/cluster", "do=freeze&reason=WORDS", "Freeze"},
+	} {
+		t.Run(c.query, func(t *testing.T) {
+			form := filledForm(t, h, c.query)
+			for token, advice := range map[string]string{form.Get("form"): "result bad", "old": "send it again"} {
+				form.Set("form", token)
+				page := ask(h, http.MethodPost, c.path, form).Body.String()
+				wantReasonKept(t, page)
+				statustest.Mentions(t, page, c.want, advice, "!<img", "!Nothing has changed yet")
+			}
+		})
+	}
+}
+
+func TestOtherActionKeepsTheReason(t *testing.T) {
+	src, h := siteWithStandby(t, nil)
+	form := filledForm(t, h, "do=order&action=drain&instead=maintenance&reason=WORDS&endpoint="+active)
+	for _, path := range []string{standbyPath, hostPath(active)} {
+		page := ask(h, http.MethodPost, path, form).Body.String()
+		wantReasonKept(t, page)
+		statustest.Mentions(t, textOf(page), "rota maint ", active+" --for DURATION --reason TEXT")
+	}
+	if len(src.State().Overrides()) > 0 {
+		t.Error("the preview of another action has given an order")
+	}
+}
+
+// This test fails if the API rewords a message that formWords knows.
+func TestWarningsNameNoFlags(t *testing.T) {
+	edited := func(edit func(*rota.Service)) http.Handler {
+		_, h := siteWithEdit(t, func(v *rota.Service) {
+			v.Policy.Failback = rota.FailbackAutomatic
+			edit(v)
+		})
+		return h
+	}
+	alone := edited(func(v *rota.Service) { v.Endpoints = v.Endpoints[:1] })
+	emptied := edited(func(v *rota.Service) { v.Endpoints, v.Safety.OnAllDown = v.Endpoints[:1], rota.OnAllDownNone })
+	atBIND := edited(func(v *rota.Service) { v.Publish = []string{"bind"} })
+	_, failedOver := siteWithStandby(t, []rota.Status{rota.Down, rota.Up})
+	const shift = "do=preview-shift&to=site:fra&percent=5"
+	for _, c := range []struct {
+		site              http.Handler
+		path, query, want string
+	}{
+		{alone, hostPath(active), "do=preview", "If you proceed anyway, the last answer is kept"},
+		{alone, sitePath(words), "do=order&reason=x", "If you proceed anyway, the last answer is kept"},
+		{alone, hostPath("192.0.2.1"), "do=preview", "If you proceed anyway, the chosen endpoints"},
+		{emptied, hostPath(active), "do=preview", "If you proceed anyway, the answer is emptied"},
+		{failedOver, hostPath(standby), "do=preview", "If you proceed anyway, a drained standby"},
+		{atBIND, standbyPath, shift, "shift 100% at once"},
+		{atBIND, standbyPath, shift + "&over=2h&lasts=1h", "“End after” counts"},
+	} {
+		page := ask(c.site, http.MethodPost, c.path, filledForm(t, c.site, c.query)).Body.String()
+		beforeForms, _, _ := strings.Cut(page, `<form class="act"`)
+		statustest.Mentions(t, textOf(beforeForms), c.want, "!--for", "!--over", "!Held:")
+	}
+}
