@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
@@ -18,6 +19,7 @@ import (
 type failover struct {
 	ByHand  []rota.Override // one drain of each failover by hand; `rota failover --back` ends it
 	Held    string          // how manual failback holds the clients, until `rota failback`; empty: it does not
+	Since   time.Time       // when the main servers recovered; may be zero
 	Targets []failoverTarget
 
 	Premature bool // the main servers are still down, so their failure matters more than the failback

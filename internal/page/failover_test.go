@@ -169,6 +169,7 @@ func TestFailoverForReaders(t *testing.T) {
 	src, h := siteWithStandby(t, []rota.Status{rota.Down, rota.Up}, func(o *api.Options) { o.Admission = auth.Admission{AnonymousRead: true} })
 	before, page := src.State(), ask(h, http.MethodGet, standbyPath, nil).Body.String()
 	statustest.Mentions(t, textOf(page), "a failback is waiting", "Waiting for a failback", "Not in the answer: priority 1 can serve again", "!Preview the")
+	statustest.Mentions(t, textOf(page), "!What is wrong", "are up again", "Clients get "+standby)
 	for _, do := range []string{"preview-failover", "failover", "preview-end-failover", "end-failover", "preview-failback", "failback"} {
 		if w := ask(h, http.MethodPost, standbyPath, url.Values{"do": {do}, "match": {"s00001.example.org"}, "why": {"x"}}); w.Code != http.StatusUnauthorized || src.State() != before {
 			t.Errorf("%s without a token: %d", do, w.Code)

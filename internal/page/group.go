@@ -31,10 +31,12 @@ type group struct {
 	tally
 	Period    period
 	Names     int
-	Unspared  int // names that have no other endpoint that is up
+	Unspared  int // names that have no other endpoint that is up and in service
+	spareOut  int // those of them that have another endpoint that is taken out
 	lost      int // those of them whose endpoints here are all down
 	answering int // endpoints that are in an answer
 	Rows      []dependent
+	Failed    []failedCheck // the first ones, of the rows that are shown
 	More      pageLink
 	Related   []*groupRow     // the hosts of a site, or the sites of a host
 	Overrides []rota.Override // one of each order
@@ -52,6 +54,14 @@ type dependent struct {
 	Past     strip
 	Uptime   api.Uptime
 }
+
+// failedCheck says why and since when an address is down.
+type failedCheck struct {
+	Text  string
+	Since time.Time
+}
+
+const failuresListed = 5
 
 // overridesListed limits the orders that the page of a group describes.
 const overridesListed = 5
@@ -84,11 +94,12 @@ func (s *Site) showGroup(w http.ResponseWriter, r *http.Request, p *group, code 
 	p.Rows, p.More = onePage(r, p.count(v.State, ids, f.Now), "more name")
 	for i := range p.Rows {
 		s.describeDependent(v, &p.Rows[i], p.Period)
+		p.noteFailures(v.State, &p.Rows[i])
 	}
 	f.Static = v.State.ServiceList().Len() > manyServices
 	// A node runs one simulation at a time, so a page that updates itself must not delay the preview of an order.
 	openedByReader := r.Method == http.MethodGet && r.Header.Get("Rota-Update") == ""
-	if openedByReader && !f.Static && auth.AccessKnown.Allows(f.Caller.Role) {
+	if openedByReader && !f.Static && !p.isDown() && auth.AccessKnown.Allows(f.Caller.Role) {
 		p.Forecast = s.simulate(r, api.WhatIfRequest{If: []string{p.failure()}})
 	}
 	h := p.heading()
@@ -131,6 +142,7 @@ func (p *group) count(st *state.State, ids []rota.EndpointID, now time.Time) (na
 		}
 		p.include(d.Here)
 		p.Unspared += rota.OneIf(d.Others.up == 0)
+		p.spareOut += rota.OneIf(d.Others.up == 0 && d.Others.out > 0)
 		p.lost += rota.OneIf(d.Others.up == 0 && d.Here.down == d.Here.all)
 	}
 	p.Names, p.Related = len(names), related.sorted()
@@ -159,6 +171,57 @@ func (p *group) noteOverrides(st *state.State, id rota.EndpointID, now time.Time
 		if !listed && len(p.Overrides) < overridesListed && st.IsActive(&o, now) {
 			p.Overrides = append(p.Overrides, o)
 		}
+	}
+}
+
+func (p *group) isDown() bool { return p.down == p.all }
+
+// noteFailures adds the failed checks of a name. A failure that several names share is listed once.
+func (p *group) noteFailures(st *state.State, d *dependent) {
+	svc := st.Service(d.name)
+	for i := range svc.Endpoints {
+		e := &svc.Endpoints[i]
+		if !d.has(e.Address) || len(p.Failed) == failuresListed {
+			continue
+		}
+		verdict, _, checked := st.DecidingVerdict(d.name, e)
+		if !checked || verdict.Status != rota.Down {
+			continue
+		}
+		words := e.Address.String() + " fails its check" + failureReason(verdict.Votes) + "."
+		if !slices.ContainsFunc(p.Failed, func(x failedCheck) bool { return x.Text == words }) {
+			p.Failed = append(p.Failed, failedCheck{words, verdict.Since})
+		}
+	}
+}
+
+// failureReason says who has found a failure, and what they saw, as the end of a sentence.
+func failureReason(votes []rota.Vote) string {
+	var vantages []string
+	reason := ""
+	for _, v := range votes {
+		if v.Status == rota.Down {
+			vantages = append(vantages, v.Vantage)
+			reason = cmp.Or(reason, v.Reason)
+		}
+	}
+	if vantages == nil {
+		return ""
+	}
+	return " from " + humanize.Names(vantages, namesInRow) + humanize.InBrackets(text.Clean(reason))
+}
+
+// othersText describes the endpoints of a name outside the group. An endpoint that is taken out may well be up.
+func (d *dependent) othersText() string {
+	switch o := d.Others; {
+	case o.all == 0:
+		return "none"
+	case o.out == 0:
+		return of(o.up, o.all) + " up"
+	case o.out == o.all:
+		return fmt.Sprintf("%d taken out", o.out)
+	default:
+		return fmt.Sprintf("%s up, %d more taken out", of(o.up, o.all-o.out), o.out)
 	}
 }
 
@@ -221,15 +284,23 @@ func (p *group) heading() heading {
 		h.Tone = toneWarn
 	}
 	h.Sums = []sum{{"names", strconv.Itoa(p.Names)}, {"endpoints up", of(p.up, p.all)}}
-	switch {
-	case p.Unspared == 0:
-		h.Text = "Every name that uses this " + p.Kind + " has a working endpoint elsewhere."
-	case p.Unspared == 1:
-		h.Text = "1 name has no working endpoint elsewhere."
-	default:
-		h.Text = fmt.Sprintf("%d names have no working endpoint elsewhere.", p.Unspared)
-	}
+	h.Text = p.sparesText()
 	return h
+}
+
+// sparesText says whether the names could do without the group.
+func (p *group) sparesText() string {
+	if p.Unspared == 0 {
+		return "Every name that uses this " + p.Kind + " has a working endpoint elsewhere."
+	}
+	var sentences []string
+	if n := p.Unspared - p.spareOut; n > 0 {
+		sentences = append(sentences, counted(n, "name", "has", "have")+" no working endpoint elsewhere.")
+	}
+	if p.spareOut > 0 {
+		sentences = append(sentences, humanize.Count(p.spareOut, "name")+" would depend on an endpoint that is taken out.")
+	}
+	return strings.Join(sentences, " ")
 }
 
 // changeGroup does what a form on the page of a host or a site asks for.

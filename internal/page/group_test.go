@@ -125,3 +125,20 @@ func TestDrainedHostThatStillServesSaysSo(t *testing.T) {
 		statustest.Mentions(t, textOf(load(h, path)), want)
 	}
 }
+
+func TestFailedHostSaysWhyAndSinceWhen(t *testing.T) {
+	_, h := siteWith(t, 300)
+	page := textOf(load(h, "/hosts/192.0.2.2"))
+	statustest.Mentions(t, page, "Down for 1 min, since", "!What if")
+	if n := strings.Count(page, "192.0.2.2 fails its check from ams ("+words); n != 1 {
+		t.Errorf("the reason is there %d times:\n%s", n, page)
+	}
+	statustest.Mentions(t, textOf(load(h, "/hosts/192.0.2.1")), "!fails its check", "What if")
+}
+
+func TestDrainedSpareIsNotCalledDown(t *testing.T) {
+	_, h := siteWithStandby(t, nil)
+	ask(h, http.MethodPost, hostPath(standby), filledForm(t, h, "do=order&reason=x"))
+	page := textOf(load(h, hostPath(active)))
+	statustest.Mentions(t, page, "1 taken out", "an endpoint that is taken out", "!0 of 1 up", "!no working endpoint")
+}

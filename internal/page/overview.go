@@ -74,7 +74,7 @@ func (s *Site) overview(w http.ResponseWriter, r *http.Request) {
 	p.First, p.Problems, p.Heading = len(summary.Services) == 0, newProblemList(summary), overviewHeading(summary)
 	f.Title, f.Icon = p.Heading.Title, p.Heading.Look.Icon
 	if !p.First {
-		p.Readiness = overviewReadiness(s.api.Reader.View().Failover())
+		p.Readiness = overviewReadiness(s.api.Reader.View().Failover(), summary.Problems)
 		s.addServices(ctx, p, summary, max(after, 0))
 		if !f.Embed {
 			p.Changes = s.api.Reader.View().LatestChanges("", 8)
@@ -184,6 +184,9 @@ func (s *Site) findAddresses(ctx context.Context, f *filter) {
 
 func newServiceRow(x *status.ServiceView, impact status.Impact) serviceRow {
 	r := serviceRow{Look: summaryLook(x), Name: x.Service, Up: of(x.Up, x.Endpoints), Changed: x.Changed}
+	if r.Look == lookUp.as(lookPart.Word) && x.Held+x.Draining > 0 { // nothing has failed
+		r.Look = lookDraining.as(lookPart.Word)
+	}
 	switch {
 	case impact == status.ImpactUnknown && x.Status != "warmup":
 		r.Note = lookUnknown.as("not confirmed")

@@ -16,6 +16,7 @@ func TestParts(t *testing.T) {
 		"fra1 cannot connect to 198.51.100.10, ams1 can.": {{"fra1 cannot connect to ", false}, {"198.51.100.10", true}, {", ams1 can.", false}},
 		"www.example.org: 1 of 5 endpoints is down":       {{"www.example.org", true}, {": 1 of 5 endpoints is down", false}},
 		"ns1.example.org/example.org":                     {{"ns1.example.org/example.org", true}},
+		"see docs/guides/clients.md":                      {{"see ", false}, {"docs/guides/clients.md", true}},
 		"2001:db8:a::10 left":                             {{"2001:db8:a::10", true}, {" left", false}},
 		"at 12:30:11, see `rota plan` for 3.5 s":          {{"at 12:30:11, see ", false}, {"rota plan", true}, {" for 3.5 s", false}},
 		"www.example.org/192.0.2.10 and *.example.org.":   {{"www.example.org/192.0.2.10", true}, {" and ", false}, {"*.example.org", true}, {".", false}},
@@ -125,13 +126,13 @@ func TestRowHasTheColorOfItsLevel(t *testing.T) {
 		level  status.Level
 		want   look
 	}{
-		{"up", status.LevelOutage, lookDown.as("outage")},    // as with a wrong DS record
-		{"up", status.LevelWarning, lookPart.as("warning")},  // a publisher fails
-		{"degraded", status.LevelOK, lookUp.as("degraded")},  // a person has drained an endpoint
-		{"panic", status.LevelWarning, lookPart.as("panic")}, // a person has drained all
+		{"up", status.LevelOutage, lookDown.as("outage")},         // as with a wrong DS record
+		{"up", status.LevelWarning, lookPart.as("warning")},       // a publisher fails
+		{"degraded", status.LevelOK, lookDraining.as("degraded")}, // a person has drained an endpoint
+		{"panic", status.LevelWarning, lookPart.as("panic")},      // a person has drained all
 		{"panic", status.LevelOutage, lookDown.as("panic")},
 	} {
-		row := newServiceRow(&status.ServiceView{Status: c.status, Level: c.level}, status.ImpactDown)
+		row := newServiceRow(&status.ServiceView{Status: c.status, Level: c.level, Held: 1}, status.ImpactDown)
 		if row.Look != c.want {
 			t.Errorf("%s with the level %s looks like %v, want %v", c.status, c.level, row.Look, c.want)
 		}

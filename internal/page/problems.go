@@ -78,3 +78,14 @@ func newEffectRow(e status.Problem, hasCause bool) effectRow {
 	}
 	return r
 }
+
+func isWaitingFailback(p status.Problem) bool { return p.Kind == "failback" }
+
+// withoutOwnSections returns the summary of a service without the problems that have their own section on its page.
+func withoutOwnSections(s *status.Summary) *status.Summary {
+	out := *s
+	out.Incidents = slices.DeleteFunc(slices.Clone(s.Incidents), func(x status.Incident) bool {
+		return x.Effects[0].IsUnready() || len(x.Effects) == 1 && isWaitingFailback(x.Effects[0])
+	})
+	return &out
+}

@@ -1,11 +1,15 @@
 package page
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // readinessPart says whether the next failover would work.
@@ -13,7 +17,7 @@ type readinessPart struct {
 	Heading  string // empty: there is nothing to say
 	Failures []readinessRow
 	Untried  []status.FailoverLine
-	Notes    []effectRow // the risks of all services
+	Notes    []effectRow // the reasons and risks of all services
 	Rest     string      // how many are left out
 }
 
@@ -44,10 +48,17 @@ func serviceReadiness(s *status.ServiceFailover) (out readinessPart) {
 	return out
 }
 
-// overviewReadiness returns the part for the first page. The defects are in its list of problems.
-func overviewReadiness(r status.FailoverReport) readinessPart {
-	out := readinessPart{Heading: r.Heading()}
+// overviewReadiness returns the part for the first page, which also lists the given problems.
+func overviewReadiness(r status.FailoverReport, problems []status.Problem) readinessPart {
+	out := readinessPart{Heading: cmp.Or(r.Heading(), readyHeading(r, problems))}
 	notes, more := r.Notes()
+	told := slices.Clone(notes)
+	for i := range problems {
+		if problems[i].IsUnready() {
+			told = append(told, problems[i])
+		}
+	}
+	out.Notes = untoldReasons(r, told)
 	for _, p := range notes {
 		p.Advice = "" // it is in the text
 		out.Notes = append(out.Notes, newEffectRow(p, false))
@@ -58,9 +69,47 @@ func overviewReadiness(r status.FailoverReport) readinessPart {
 	return out
 }
 
-// withoutUnready returns the summary of a service without the problems that its readinessPart shows.
-func withoutUnready(s *status.Summary) *status.Summary {
-	out := *s
-	out.Incidents = slices.DeleteFunc(slices.Clone(s.Incidents), func(x status.Incident) bool { return x.Effects[0].IsUnready() })
-	return &out
+// readyHeading is the heading while no condition fails. It is empty if no name has a failover.
+func readyHeading(r status.FailoverReport, problems []status.Problem) string {
+	mayBeOld := slices.ContainsFunc(problems, func(p status.Problem) bool { return p.StopsVerdicts() })
+	switch {
+	case r.Ready+r.Unknown == 0:
+		return ""
+	case r.Ready == 0 || mayBeOld:
+		return "Failover: unknown"
+	}
+	out := "Failover: ready for " + humanize.Count(r.Ready, "name")
+	if r.Unknown > 0 {
+		out += fmt.Sprintf(", unknown for %d", r.Unknown)
+	}
+	if r.NoFailover > 0 {
+		out += "; " + counted(r.NoFailover, "name", "has", "have") + " no second server"
+	}
+	return out
+}
+
+// untoldReasons returns the first reasons why names are not ready, apart from those that the page tells already.
+func untoldReasons(r status.FailoverReport, told []status.Problem) (out []effectRow) {
+	const most = 3
+	for _, e := range r.Entries {
+		if !e.Counts() || len(out) == most {
+			continue
+		}
+		evidence := strings.TrimSuffix(e.Evidence, ".")
+		tells := func(p status.Problem) bool {
+			return strings.Contains(strings.ToLower(p.Text), strings.ToLower(evidence))
+		}
+		if slices.ContainsFunc(told, tells) {
+			continue
+		}
+		row := effectRow{Look: lookPart.as("not ready"), Names: status.ShortNames(e.Names[:min(len(e.Names), namesInRow)])}
+		row.Text = "Reason: " + text.Clean(evidence) + "."
+		if len(row.Names) == 0 {
+			row.Subject = humanize.Count(e.Count, "name")
+		} else if more := e.Count - len(row.Names); more > 0 {
+			row.More = fmt.Sprintf("and %d more", more)
+		}
+		out = append(out, row)
+	}
+	return out
 }

@@ -193,10 +193,13 @@ func (d *serviceData) assignChecks(st *state.State, probe func(rota.TargetID) re
 func (p *service) fill(d *serviceData) {
 	x := &d.detail.Service
 	p.Name = x.Service
-	p.Problems = newProblemList(withoutUnready(d.summary))
+	p.Problems = newProblemList(withoutOwnSections(d.summary))
 	p.Readiness = serviceReadiness(d.detail.Failover)
 	p.Decide = decideText(d.vantages)
 	p.Balancing, p.Failover = newBalancing(d.detail, d.checkLines), newFailover(d.detail, d.overrides)
+	if i := slices.IndexFunc(d.summary.Problems, isWaitingFailback); i >= 0 { // its text also warns of a strict failback
+		p.Failover.Held, p.Failover.Since = d.summary.Problems[i].Text, d.summary.Problems[i].Since
+	}
 	for _, i := range balancingOrder(d.detail.Members) {
 		p.Endpoints = append(p.Endpoints, d.endpointRow(&d.detail.Members[i]))
 	}

@@ -16,8 +16,9 @@ type part struct {
 	Mono bool
 }
 
-// names matches commands in backquotes, URLs, IP addresses with the sign of a change, and domain names.
+// names matches commands in backquotes, pages of the manual, URLs, IP addresses with the sign of a change, and domain names.
 var names = regexp.MustCompile("`[^`]+`" +
+	`|\bdocs/[\w/-]+\.md(?:#[\w-]+)?` +
 	`|\b[a-z]+://[^\s;,)]*[^\s;,).:]` +
 	`|[+-]?[0-9a-fA-F]{0,4}(?::[0-9a-fA-F]{0,4}){2,7}(?:/\d+)?` +
 	`|[+-]?\b\d{1,3}(?:\.\d{1,3}){3}(?:[:/]\d+)?\b` +

@@ -89,6 +89,17 @@ await reviewPage("shift-running");
 await click("Stop the shift");
 await page.getByText("Clients are shifted").waitFor({state: "detached"});
 
+await open("/what-if?name=api.example.org&if=down+site:ams");
+await reviewPage("simulation");
+await open(paths.events);
+await page.setViewportSize({width: 375, height: 700});
+check(await page.locator(".events .by", {hasText: "ops"}).first().isVisible(), "a phone does not show who acted");
+await clickAndLoad(page.locator(".incident h3 a").last());
+await reviewPage("incident");
+await click("Sign out");
+await page.goto(node + "/login");
+await reviewPage("login");
+
 await browser.close();
 console.log("DONE");
 process.exit(0);
