@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
@@ -18,6 +19,7 @@ import (
 type failover struct {
 	ByHand  []rota.Override // one drain of each failover by hand; `rota failover --back` ends it
 	Held    string          // how manual failback holds the clients, until `rota failback`; empty: it does not
+	Since   time.Time       // when the main servers recovered; may be zero
 	Targets []failoverTarget
 
 	Premature bool // the main servers are still down, so their failure matters more than the failback
@@ -76,6 +78,15 @@ func failoverSubject(match string) string {
 		return "site " + site
 	}
 	return "the main endpoints of " + match
+}
+
+// failoverOf reads the form for a failover.
+func failoverOf(r *http.Request) api.FailoverRequest {
+	return api.FailoverRequest{
+		Match:   r.PostFormValue("match"),
+		Reason:  strings.TrimSpace(r.PostFormValue("why")),
+		Partial: r.PostFormValue("partial") == "1",
+	}
 }
 
 func failbackCommand(service string) string { return "rota failback " + text.ShellWord(service) }

@@ -62,7 +62,7 @@ await open(paths.bind, 1226);
 await page.screenshot({path: dir + "/service.png"});
 
 await ask("let two of three vantages lose the main server");
-await open("/", 712);
+await open("/", 766);
 await page.screenshot({path: dir + "/overview.png"});
 await reviewAll("during");
 
@@ -76,6 +76,29 @@ await ask("wait");
 await open(paths.own);
 await page.locator("#history").screenshot({path: dir + "/answers.png"});
 await reviewAll("after");
+
+await open("/services/shop.example.org");
+await page.locator("summary", {hasText: "Shift clients"}).click();
+await page.getByLabel("Send clients to").selectOption("site:fra");
+await page.getByLabel("Reason for the shift").fill("rehearsal");
+await reviewPage("shift-form");
+await click("Preview the shift");
+await reviewPage("shift-preview");
+await click("Start the shift");
+await reviewPage("shift-running");
+await click("Stop the shift");
+await page.getByText("Clients are shifted").waitFor({state: "detached"});
+
+await open("/what-if?name=api.example.org&if=down+site:ams");
+await reviewPage("simulation");
+await open(paths.events);
+await page.setViewportSize({width: 375, height: 700});
+check(await page.locator(".events .by", {hasText: "ops"}).first().isVisible(), "a phone does not show who acted");
+await clickAndLoad(page.locator(".incident h3 a").last());
+await reviewPage("incident");
+await click("Sign out");
+await page.goto(node + "/login");
+await reviewPage("login");
 
 await browser.close();
 console.log("DONE");
