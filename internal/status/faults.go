@@ -41,7 +41,7 @@ type Faults []*Fault
 // FaultsByCause groups all faults as Finding.Incident does. Of very many services it examines a sample, which has the watched ones.
 func (v *View) FaultsByCause(watched map[rota.Name]bool) (out []Faults) {
 	in := v.situation()
-	in.sample = &sample{watched: watched}
+	in.sample = &sample{watched: watched, siteMayWork: map[string]bool{}}
 	for _, symptoms := range in.byCause(where(in.problems(in.sampledClasses()), in.isFault)) {
 		var all Faults
 		for _, s := range symptoms {
@@ -133,7 +133,7 @@ func (all Faults) Describe() (title, cause string) {
 	if (in.sample.folded || in.sample.skipped) && len(seen) > maxNamed { // their number is not known
 		title, seen, cause = strings.Join(addresses[:maxNamed], ", ")+" and more", seen[:maxNamed], "For example, "
 	}
-	if sites := all.LostSites(); sites != nil && !in.worksInOneOf(sites) {
+	if sites := all.LostSites(); sites != nil && !slices.ContainsFunc(sites, in.siteMayWork) {
 		title = "S" + sitesText(sites)[1:]
 	}
 	if cause += strings.Join(sightSentences(groupSights(seen)), " "); in.view.alone {
@@ -155,23 +155,33 @@ func failedMonitors(seen []sight) []string {
 	return humanize.Distinct(all)
 }
 
-// worksInOneOf reports whether a service still has a working endpoint in sites that another one has lost. It reads only the first services, and none
-// if hundreds fail.
-func (in *situation) worksInOneOf(sites []string) bool {
-	read := 0
-	for svc := range in.state.ServiceList().All() {
-		if read++; read > maxSampled || in.sample.folded || in.sample.skipped {
-			break
-		}
+// siteMayWork reports whether any service has an endpoint in a site that is not known to be down. One service can lose a
+// site in which the hosts of other services work. The search is long if the site has failed, so its result is kept.
+func (in *situation) siteMayWork(site string) bool {
+	mayWork, known := in.sample.siteMayWork[site]
+	if !known {
+		mayWork = !in.isAllDown(site)
+		in.sample.siteMayWork[site] = mayWork
+	}
+	return mayWork
+}
+
+func (in *situation) isAllDown(site string) bool {
+	usesSite := func(svc *rota.Service) bool {
+		return slices.ContainsFunc(svc.Endpoints, func(e rota.Endpoint) bool { return e.Site == site })
+	}
+	for svc := range in.state.ServiceList().Like(usesSite) {
 		for i := range svc.Endpoints {
-			if e := &svc.Endpoints[i]; slices.Contains(sites, e.Site) {
-				if d, _, checked := in.state.DecidingVerdict(svc.Name, e); checked && d.Status == rota.Up {
-					return true
-				}
+			e := &svc.Endpoints[i]
+			if e.Site != site {
+				continue
+			}
+			if verdict, _, _ := in.state.DecidingVerdict(svc.Name, e); verdict.Status != rota.Down {
+				return false
 			}
 		}
 	}
-	return false
+	return true
 }
 
 // Services returns some names of the services, sorted, and how many there are. atLeast means that not all could be examined.

@@ -22,6 +22,8 @@ type sample struct {
 	newest  map[*serviceClass]rota.Name // of the others of a class, the one that failed last
 	folded  bool                        // a class has services with different addresses
 	skipped bool                        // services are in no class
+
+	siteMayWork map[string]bool // results of situation.siteMayWork
 }
 
 func (s *sample) watches(n rota.Name) bool { return s != nil && s.watched[n] }
