@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"net/http"
-	"slices"
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/incident"
@@ -50,11 +49,11 @@ func (s *Reader) incidentsWithin(limit auth.NameLimit, st *state.State, svc *rot
 		return journal.List(svc, now)
 	}
 	if svc == nil {
-		return journal.ListWithin(incident.Scope{Allows: limit.Allows, Services: st.ServiceList().All()}, now)
+		return journal.ListWithin(incident.Scope{Allows: limit.Allows, Services: st.ServiceList()}, now)
 	}
 	out := journal.ListWithin(incident.Scope{
 		Allows:   func(n rota.Name) bool { return n == svc.Name },
-		Services: slices.Values([]*rota.Service{svc}),
+		Services: st.ServiceList(),
 	}, now)
 	for i := range out {
 		out[i].ServiceImpact = &out[i].Impacts[0]

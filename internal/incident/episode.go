@@ -200,6 +200,15 @@ type totals struct {
 	Impact   Impact        `json:"impact,omitempty"`
 }
 
+// shownAffected returns Affected for a report. Failed is made of whole seconds, so an outage that lasted all the time
+// would otherwise seem to be a second shorter or longer than its incident.
+func (t totals) shownAffected() time.Duration {
+	if t.Impact == ImpactOutage && t.Failed-t.Affected < time.Second {
+		return t.Failed
+	}
+	return min(t.Affected, t.Failed)
+}
+
 // totals returns those of this episode and all before it.
 func (p *episode) totals(now time.Time) totals {
 	t, end := p.Before, cmp.Or(p.Ended, now)

@@ -2,6 +2,7 @@ package incident
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +15,7 @@ type ServiceImpact struct {
 	Clients  string        `json:"clients" doc:"The impact in words."`
 	Affected time.Duration `json:"affected_ns,omitempty" doc:"For how long name servers gave a failing address, or none."`
 	AtLeast  bool          `json:"at_least,omitempty" doc:"It may have been longer than affected_ns."`
+	Failures int           `json:"failures,omitempty" doc:"The number of failures that affected_ns adds up."`
 	Shared   bool          `json:"shared,omitempty" doc:"The service has no record of its own. This is the worst case among such services."`
 }
 
@@ -30,11 +32,20 @@ func (e *entry) recordOf(name string) *entry {
 	return nil
 }
 
+// sharedRecord returns the narrowest entry that covers the services without a part.
+func (e *entry) sharedRecord() *entry {
+	if e.Parts != nil && e.Parts.Rest != nil {
+		return e.Parts.Rest
+	}
+	return e
+}
+
 // ownImpact returns the impact of an entry as that on a service.
 func (e *entry) ownImpact(name string, now time.Time) ServiceImpact {
 	t := e.last().totals(now)
 	return ServiceImpact{
-		Service: name, Impact: t.Impact, Clients: e.clientsText(t), Affected: min(t.Affected, t.Failed), AtLeast: t.AtLeast,
+		Service: name, Impact: t.Impact, Clients: e.clientsText(t), Affected: t.shownAffected(), AtLeast: t.AtLeast,
+		Failures: e.last().Number,
 	}
 }
 
@@ -43,11 +54,7 @@ func (e *entry) impactOn(name string, now time.Time) ServiceImpact {
 	if own := e.recordOf(name); own != nil {
 		return own.ownImpact(name, now)
 	}
-	group := e
-	if e.Parts != nil && e.Parts.Rest != nil {
-		group = e.Parts.Rest
-	}
-	worst := group.ownImpact(name, now)
+	worst := e.sharedRecord().ownImpact(name, now)
 	if worst.Impact == ImpactOutage || worst.Impact == ImpactUnknown || e.AtLeast {
 		text := notRecorded + ", so it is not known whether its clients were affected."
 		return ServiceImpact{Service: name, Impact: ImpactUnknown, Clients: text, Shared: true}
@@ -74,6 +81,9 @@ func (s ServiceImpact) brief() string {
 	length := span(s.Affected)
 	if s.AtLeast {
 		length = "at least " + length
+	}
+	if s.Failures > 1 {
+		length += fmt.Sprintf(" in total (%d failures)", s.Failures)
 	}
 	switch s.Impact {
 	case ImpactOutage:

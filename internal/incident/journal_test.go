@@ -190,6 +190,53 @@ func TestSiteWithAWorkingHostHasNotFailed(t *testing.T) {
 	n.want(1, "10.0.0.3 failed")
 }
 
+func TestOneHostIsNotItsSite(t *testing.T) {
+	for _, c := range []struct {
+		what     string
+		services int
+		other    rota.Status // of the last host in the site
+	}{
+		{"the other host is up", 4, rota.Up},
+		{"it has no verdict", 4, rota.Unknown},
+		{"it asks for a drain", 4, rota.Draining},
+		{"it belongs to the last of many services", 600, rota.Up},
+	} {
+		t.Run(c.what, func(t *testing.T) {
+			const other = "10.9.9.9"
+			n, _ := loseSite(t, c.services, rota.Policy{})
+			spec := n.State().Spec()
+			spec.Services = append(spec.Services, statustest.Service("z.example.org", other))
+			n.Must(t, state.Event{At: n.now(), Kind: state.EventSpec, Spec: &spec})
+			if c.other != rota.Unknown {
+				verdicts := []rota.Verdict{statustest.Verdict(other, c.other, "")}
+				n.Must(t, state.Event{At: n.now(), Kind: state.EventVerdicts, Verdicts: verdicts})
+			}
+			n.journal = new(Journal)
+			n.wait(0)
+			n.want(1, "more failed", "!Site ams")
+		})
+	}
+}
+
+// Parts multiply the size of a large incident, but a full journal drops them before it drops incidents.
+func TestRoomForLargeIncidents(t *testing.T) {
+	n, repair := loseSite(t, 40, rota.Policy{})
+	repair(0, 40)
+	var copies Entries
+	for i := range maxEntries {
+		e := *n.journal.entries[0]
+		e.ID, e.encoded = fmt.Sprintf("%08x", i), nil
+		copies = append(copies, e.json())
+	}
+	bare := len(n.withoutParts()[0])
+	n.restartWith(copies)
+	kept := len(n.journal.entries)
+	t.Logf("%d incidents of %d bytes, or %d bytes without parts", kept, len(copies[0]), bare)
+	if kept < MaxBytes/bare*3/4 || bare > 6000 {
+		t.Error("the journal keeps too few incidents")
+	}
+}
+
 func TestOutage(t *testing.T) {
 	n := newNight(t)
 	n.fail(0, first, second, standby)

@@ -2,19 +2,19 @@ package incident
 
 import (
 	"cmp"
-	"iter"
 	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 )
 
 // Scope is the services about which a reader may learn.
 type Scope struct {
 	Allows   func(rota.Name) bool
-	Services iter.Seq[*rota.Service] // has at least the allowed ones; it is read only if there is a large incident
+	Services state.ServiceList // read only if there is a large incident
 }
 
 // ListWithin is List for a reader who may learn nothing about other services. Each incident is written from the parts
@@ -43,20 +43,21 @@ func (j *Journal) ListWithin(scope Scope, now time.Time) (out []Incident) {
 // examples returns an allowed service for each address and site of the incidents that do not list all their services.
 func (j *Journal) examples(scope Scope) (out []*rota.Service) {
 	addresses, sites := j.placesOfLargeEntries()
-	if len(addresses)+len(sites) == 0 {
-		return nil
-	}
-	for svc := range scope.Services {
-		if !scope.Allows(svc.Name) {
+	for name := range scope.Services.Names() {
+		before := len(addresses) + len(sites)
+		if before == 0 {
+			break
+		}
+		if !scope.Allows(name) {
 			continue
 		}
-		before := len(addresses) + len(sites)
+		svc := scope.Services.Service(name) // a copy, which costs far more than the check of the name
 		for i := range svc.Endpoints {
 			delete(addresses, svc.Endpoints[i].Address)
 			delete(sites, svc.Endpoints[i].Site)
 		}
 		if len(addresses)+len(sites) < before {
-			out = append(out, &rota.Service{Name: svc.Name, Endpoints: slices.Clone(svc.Endpoints)})
+			out = append(out, svc)
 		}
 	}
 	return out
@@ -71,7 +72,9 @@ func (j *Journal) placesOfLargeEntries() (addresses map[netip.Addr]bool, sites m
 			continue
 		}
 		for _, m := range e.Members {
-			addresses[m.Endpoint.Address] = true
+			if m.isEndpoint() {
+				addresses[m.Endpoint.Address] = true
+			}
 		}
 		for _, site := range e.Sites {
 			sites[site] = true

@@ -90,18 +90,18 @@ func (p *parts) choose(shares []share) map[string]bool {
 	for name := range p.ByName {
 		chosen[name] = true
 	}
-	for _, s := range shares {
-		room := maxNames
-		if s.harms {
-			room = maxParts
-		}
-		for _, name := range s.names {
-			if len(chosen) >= room {
-				break
+	fill := func(harms bool, room int) {
+		for _, s := range shares {
+			for _, name := range s.names {
+				if s.harms != harms || len(chosen) >= room {
+					break
+				}
+				chosen[name] = true
 			}
-			chosen[name] = true
 		}
 	}
+	fill(false, maxNames) // first, so that many outages leave room for the services that have failed over
+	fill(true, maxParts)
 	return chosen
 }
 
@@ -152,14 +152,25 @@ func (m *moment) updateParts(e *entry, faults status.Faults) {
 		if part == nil {
 			continue
 		}
-		if e.Parts.of(name) == nil && e.Parts.Rest != nil && e.last().Number > 1 {
-			part.last().AtLeast = true // its earlier failures are recorded in Rest
+		if e.Parts.of(name) == nil && e.Parts.Rest != nil {
+			part.last().leaveRest(e.last().Number)
 		}
 		part.describe(own[name].Endpoints()) // the texts of other problems may name other services
 		e.Parts.set(name, part)
 	}
 	e.Parts.Rest = m.updatePart(e.Parts.Rest, rest)
 	e.endParts()
+}
+
+// leaveRest corrects the first episode of a service whose past is recorded in parts.Rest. Such a service gets its part
+// when its outage begins, which can be long after its first endpoint has failed. failures is that of the incident.
+func (p *episode) leaveRest(failures int) {
+	p.AtLeast = p.AtLeast || failures > 1
+	beforeOutage := p.Harm.From.Sub(p.Down)
+	if p.Calm == 0 && beforeOutage >= settling {
+		p.Calm = beforeOutage
+		p.AtLeast = true
+	}
 }
 
 // updatePart returns the part after this moment. A part is nil until it has had a fault.

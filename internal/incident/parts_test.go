@@ -1,8 +1,10 @@
 package incident
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -14,8 +16,8 @@ import (
 const www, wiki, spare = "s00000.example.org", "wiki.example.org", "spare.example.org"
 
 // sharedHost has some services that can fail over from the first host, wiki, which cannot, and spare, which has that
-// host as its standby.
-func sharedHost(t *testing.T, services int) *night {
+// host as its standby. The further names are like wiki.
+func sharedHost(t *testing.T, services int, further ...string) *night {
 	n := newNight(t)
 	spec := &rota.Spec{Vantages: statustest.Vantages}
 	add := func(name string, addresses ...string) {
@@ -30,7 +32,10 @@ func sharedHost(t *testing.T, services int) *night {
 		add(fmt.Sprintf("s%05d.example.org", i), first, second)
 	}
 	add(spare, standby, first)
-	add(wiki, first)
+	for _, name := range append(further, wiki) {
+		add(name, first)
+	}
+	slices.SortFunc(spec.Services, func(a, b rota.Service) int { return cmp.Compare(a.Name, b.Name) })
 	n.Must(t, state.Event{At: n.now(), Kind: state.EventSpec, Spec: spec})
 	n.wait(time.Hour)
 	return n
@@ -74,7 +79,7 @@ func TestEachServiceHasItsOwnImpact(t *testing.T) {
 	n.wantImpact(www, ImpactFailover, "!did not protect", "!no endpoint is up")
 	n.wantImpact(wiki, ImpactOutage, "6m in total: failover did not protect")
 	n.wantImpact(spare, ImpactNone)
-	n.want(1, "Outage for at least 6m: "+wiki, "No impact: "+spare)
+	n.want(1, "Outage for at least 6m in total (6 failures): "+wiki, "No impact: "+spare)
 }
 
 func TestOutagesOfDifferentLengths(t *testing.T) {
@@ -93,8 +98,50 @@ func TestOneOutageAmongManyFailovers(t *testing.T) {
 	n.wait(time.Minute)
 	n.repair(time.Minute, first)
 	n.wantImpact(www, ImpactFailover, "!worst case")
-	n.wantImpact("s01999.example.org", ImpactFailover, "worst case")
+	n.wantImpact("s01999.example.org", ImpactFailover, "worst case", "!no endpoint is up")
 	n.wantImpact(wiki, ImpactOutage)
+}
+
+func TestOneFailoverAmongManyOutages(t *testing.T) {
+	var withoutStandby []string
+	for i := range 2 * maxParts {
+		withoutStandby = append(withoutStandby, fmt.Sprintf("a%d.example.org", i))
+	}
+	n := sharedHost(t, 1, withoutStandby...)
+	n.fail(0, first)
+	n.wait(time.Minute)
+	n.repair(time.Minute, first)
+	n.wantImpact(www, ImpactFailover)
+	n.wantImpact(spare, ImpactNone)
+}
+
+// The last services get a part only when their second host fails too. The panic then puts the first host back.
+func TestLatePartCountsNoTimeWithAWorkingHost(t *testing.T) {
+	n := sharedHost(t, 30)
+	spec := n.State().Spec()
+	for i := range 30 {
+		svc := &spec.Services[i]
+		svc.Endpoints = slices.Clone(svc.Endpoints)
+		svc.Endpoints[1].Priority = 1
+		svc.Safety.OnAllDown = rota.OnAllDownAll
+	}
+	n.Must(t, state.Event{At: n.now(), Kind: state.EventSpec, Spec: &spec})
+	n.wait(time.Hour)
+	n.fail(0, first)
+	n.fail(9*time.Minute, second)
+	n.repair(3*time.Minute, first, second)
+	n.wantImpact(www, ImpactOutage, "affected for at least 3m:")
+	n.wantImpact("s00029.example.org", ImpactOutage, "affected for at least 3m:")
+}
+
+func TestOutageOfTheWholeTimeHasOneLength(t *testing.T) {
+	for _, start := range []time.Duration{100 * time.Millisecond, 900 * time.Millisecond} {
+		n := sharedHost(t, 1)
+		n.fail(start, first)
+		n.repair(48*time.Second-2*start, first)
+		n.wantImpact(wiki, ImpactOutage, "Duration: 47s", "affected for at least 47s:", "Outage for at least 47s:")
+		n.want(1, "affected for at least 47s:", "The impact counts only")
+	}
 }
 
 func TestPartsGiveWayToIncidents(t *testing.T) {
@@ -139,7 +186,7 @@ func TestScopeHidesOtherServices(t *testing.T) {
 	n.fail(time.Second, first)
 	within := func(name string) string {
 		allows := func(n rota.Name) bool { return n.Short() == name }
-		b, err := json.Marshal(n.journal.ListWithin(Scope{allows, n.State().ServiceList().All()}, n.now()))
+		b, err := json.Marshal(n.journal.ListWithin(Scope{allows, n.State().ServiceList()}, n.now()))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -153,5 +200,15 @@ func TestScopeHidesOtherServices(t *testing.T) {
 		}
 		statustest.Mentions(t, within("else.example.org"), "!id")
 		n.restartWith(n.withoutParts())
+	}
+}
+
+func TestScopeCopiesOnlyItsOwnServices(t *testing.T) {
+	const services = 1000
+	n := sharedHost(t, services)
+	n.fail(0, first)
+	scope := Scope{func(name rota.Name) bool { return name.Short() == wiki }, n.State().ServiceList()}
+	if got := testing.AllocsPerRun(1, func() { n.journal.ListWithin(scope, n.now()) }); got > services/2 {
+		t.Errorf("a request for one name takes %.0f allocations", got)
 	}
 }

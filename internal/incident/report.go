@@ -129,7 +129,7 @@ func shownLength(from, until time.Time) time.Duration {
 func span(d time.Duration) string { return humanize.Span(max(d.Round(time.Second), time.Second)) }
 
 func (e *entry) clientsText(t totals) string {
-	p, length, caches := e.last(), span(min(t.Affected, t.Failed)), ""
+	p, length, caches := e.last(), span(t.shownAffected()), ""
 	if t.AtLeast {
 		length = "at least " + length
 	}
@@ -176,7 +176,7 @@ func (l *timeline) addIfPast(at time.Time, kind, text string) {
 	}
 }
 
-// timeline has the failures of svc if it has a part, and otherwise those of the whole incident.
+// timeline has the failures by which the impact on svc is judged, or those of the whole incident if svc is nil.
 func (e *entry) timeline(svc *rota.Service) (out []Step) {
 	var l timeline
 	for i, s := range e.Notes { // first, because an order has the same time as its effect
@@ -187,7 +187,7 @@ func (e *entry) timeline(svc *rota.Service) (out []Step) {
 	}
 	record := e
 	if svc != nil {
-		record = cmp.Or(e.Parts.of(svc.Name.Short()), e)
+		record = cmp.Or(e.Parts.of(svc.Name.Short()), e.sharedRecord())
 	}
 	number := 0
 	for i := range record.Episodes {
@@ -313,6 +313,10 @@ func (x *Incident) ServicesText(most int) string {
 	return strings.TrimSpace(strings.Join(names, ", ") + " " + more)
 }
 
+// lengthsNote explains why one failure has several lengths.
+const lengthsNote = "The duration runs from the first failure to the last recovery. The impact counts only the time in " +
+	"which name servers gave a failing address, or none. A name's availability also considers caches and the share of clients."
+
 // Text returns the incident as plain text for a report.
 func (x *Incident) Text() string {
 	const layout = time.DateTime + " UTC"
@@ -334,6 +338,9 @@ func (x *Incident) Text() string {
 	for _, g := range x.ImpactGroups() {
 		line(label, g.line())
 		label = ""
+	}
+	if x.Shown().Affected > 0 {
+		line("Note:", lengthsNote)
 	}
 	b.WriteByte('\n')
 	for _, s := range x.Timeline {
