@@ -75,6 +75,14 @@ func (p *Publisher) Wants(st *state.State) []selection.Want {
 	return adaptWants(p.o.Backend.Capabilities(), st, slices.Collect(st.Wants(p.o.Name)))
 }
 
+// WantsOfService returns what a publisher would write for the name of a service, without the derived records. routes is
+// nil if its DNS cannot choose by area or weight.
+func WantsOfService(st *state.State, v *rota.Service, publisher string, routes *provider.RouteLimits) []selection.Want {
+	wants := st.WantsOf(v, st.Catalog().SiteMap().OfPublisher(publisher))
+	wants = slices.DeleteFunc(wants, func(w selection.Want) bool { return w.Derived })
+	return adaptWants(provider.Capabilities{Routes: routes != nil, RouteLimits: routes}, st, wants)
+}
+
 // adaptWants leaves out the derived records that a DNS cannot have, and adds the variants that it can. It may change wants.
 func adaptWants(c provider.Capabilities, st *state.State, wants []selection.Want) []selection.Want {
 	if c.Routes && feature.RecordVariants.In(st.Format()) { // older nodes cannot read events with variants
