@@ -17,6 +17,7 @@ type Answer struct {
 	TTL       uint32    // seconds
 	Endpoints []Answered
 	Nothing   float64 // the share of the clients that get no address, or the fallback
+	Unlisted  float64 // the share that gets records of no present endpoint, which nobody checks
 	Assumed   bool    // the shares are those that rota wants in a DNS which this node does not read
 	Unread    bool    // the shares are not known, so the last shares stay
 }
@@ -50,10 +51,11 @@ func (s *share) move(to uint32, cached float64) {
 
 // nameAccount is what the availability of a name is calculated from.
 type nameAccount struct {
-	Meter   meter
-	Changed uint32 // when the shares changed last; 0: never
-	TTL     uint32 // at that time
-	Nothing share
+	Meter    meter
+	Changed  uint32 // when the shares changed last; 0: never
+	TTL      uint32 // at that time
+	Nothing  share
+	Unlisted share
 
 	AssumesSince uint32 // an endpoint is down, and this node does not see what the DNS answers; 0: that is not so
 	AssumedUntil uint32 // when that was last so
@@ -163,12 +165,15 @@ func (x *service) setShares(a Answer, next []Answered, at uint32, observed serie
 		nothing = 0
 	}
 	sameShare := func(e endpoint, n Answered) bool { return e.account.Share.Now == storedShare(n.Share) }
-	if nothing == x.account.Nothing.Now && slices.EqualFunc(x.endpoints, next, sameShare) {
+	unlisted := storedShare(a.Unlisted)
+	sameRest := nothing == x.account.Nothing.Now && unlisted == x.account.Unlisted.Now
+	if sameRest && slices.EqualFunc(x.endpoints, next, sameShare) {
 		return
 	}
 	x.account.Meter = x.meterUntil(at, observed)
 	cached := x.account.cachedAt(at)
 	x.account.Nothing.move(nothing, cached)
+	x.account.Unlisted.move(unlisted, cached)
 	for i := range x.endpoints {
 		x.endpoints[i].account.Share.move(storedShare(next[i].Share), cached)
 	}

@@ -85,7 +85,8 @@ func (e *endpointAccount) meterUntil(at uint32, observed series) meter {
 	return m
 }
 
-// meterUntil returns the meter of a name with the time since its last change.
+// meterUntil returns the meter of a name with the time since its last change. Clients at an address without a verdict
+// are neither served nor lost, so their share of the time is not observed.
 func (x *service) meterUntil(at uint32, observed series) meter {
 	m := x.account.Meter
 	if m.Start == 0 || at <= m.end() {
@@ -93,22 +94,22 @@ func (x *service) meterUntil(at uint32, observed series) meter {
 	}
 	failing := x.sharesWhere(func(health State) bool { return health == Down })
 	checked := x.sharesWhere(func(health State) bool { return health != None })
-	extend := func(end uint32, known bool) {
-		switch {
-		case end <= m.end():
-		case known:
-			m.add(piece{End: end, Lost: x.clientTime(failing, m.end(), end, observed)})
-		default:
-			m.add(piece{End: end, Unknown: observed.secondsUp(m.end(), end)})
+	extend := func(end uint32) {
+		from := m.end()
+		if end <= from {
+			return
 		}
+		running := observed.secondsUp(from, end)
+		known := uint32((x.clientTime(checked, from, end, observed) + 999) / 1000) // rounded up, so that it covers the loss
+		m.add(piece{End: end, Unknown: running - min(known, running), Lost: x.clientTime(failing, from, end, observed)})
 	}
 	cachesExpire := x.account.Changed + x.account.TTL
-	extend(min(cachesExpire, at), checked.Now+checked.Before > 0)
-	extend(at, checked.Now > 0)
+	extend(min(cachesExpire, at))
+	extend(at)
 	return m
 }
 
-// sharesWhere adds up the shares of some endpoints, and that of the clients that get no endpoint.
+// sharesWhere adds up the shares of some endpoints, and that of the clients that get no address.
 func (x *service) sharesWhere(wanted func(health State) bool) share {
 	sum := x.account.Nothing
 	for i := range x.endpoints {
@@ -119,7 +120,11 @@ func (x *service) sharesWhere(wanted func(health State) bool) share {
 	return sum
 }
 
-func (x *service) allShares() share { return x.sharesWhere(func(State) bool { return true }) }
+func (x *service) allShares() share {
+	sum := x.sharesWhere(func(State) bool { return true })
+	sum.add(x.account.Unlisted)
+	return sum
+}
 
 // clientTime returns the observed milliseconds between two times, each multiplied by a share of the clients.
 func (x *service) clientTime(of share, from, to uint32, observed series) uint64 {

@@ -77,7 +77,14 @@ func TestAvailability(t *testing.T) {
 		}, 1004, 1004, 2000},
 		{"the standby has no check", 1, func(s *testStore) {
 			s.answer(Down, 0, func(a *Answer) { a.Endpoints[1].Health = None })
-		}, 19, 1004, 1030},
+		}, 19, 1004, 1015},
+		{"a server with a quarter of the clients has no verdict", 0.25, func(s *testStore) { s.answer(None, 0.25) }, 0, 0, 1750},
+		{"one server is down, and the other has no verdict", 0.5, func(s *testStore) {
+			s.answer(Down, 0.5, func(a *Answer) { a.Endpoints[1].Health = None })
+		}, 502, 1004, 1500},
+		{"a deleted server stays in the DNS", 0.5, func(s *testStore) {
+			s.answer(Down, 0.5, func(a *Answer) { a.Endpoints, a.Unlisted = a.Endpoints[:1], 0.5 })
+		}, 502, 1004, 1500},
 		{"rota stops during an outage", 1, func(s *testStore) {
 			s.answer(Down, 1)
 			s.wait(99 * second)

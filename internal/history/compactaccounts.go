@@ -24,6 +24,7 @@ func (x *service) appendAccounts(common, own []byte) ([]byte, []byte) {
 func (x *service) appendAccountValues(to []byte) []byte {
 	a := &x.account
 	to = appendNumbers(to, a.Changed, a.TTL, a.Nothing.Now, a.Nothing.Before, a.AssumesSince, a.AssumedUntil)
+	to = appendNumbers(to, a.Unlisted.Now, a.Unlisted.Before)
 	to = a.Meter.appendPieces(to)
 	for i := range x.endpoints {
 		e := &x.endpoints[i].account
@@ -45,6 +46,7 @@ func (x *service) readAccounts(common, own *string) {
 		from = own
 	}
 	readNumbers(from, &a.Changed, &a.TTL, &a.Nothing.Now, &a.Nothing.Before, &a.AssumesSince, &a.AssumedUntil)
+	readNumbers(from, &a.Unlisted.Now, &a.Unlisted.Before)
 	a.Meter.readPieces(from)
 	for i := range x.endpoints {
 		e := &x.endpoints[i].account

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/history"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/selection"
@@ -46,6 +47,7 @@ type historyKeeper struct {
 	decisionsChanged *lifecycle.Signal
 	reports          func() []*rota.Report
 	publishers       func() []status.PublisherStatus
+	routeLimits      func() map[string]*provider.RouteLimits
 }
 
 // run reads the file, records, and writes the file when something has changed, and when ctx ends.
@@ -133,7 +135,9 @@ func (k *historyKeeper) served() servedAnswers {
 	if k.freeze.frozen.Load() != nil {
 		frozen = k.answered()
 	}
-	return newServedAnswers(frozen, k.publishers(), k.leads())
+	out := newServedAnswers(frozen, k.publishers(), k.leads())
+	out.routes = k.routeLimits()
+	return out
 }
 
 // pauseIfOutdated stops recording while this node's state may be outdated.

@@ -9,6 +9,8 @@ import (
 
 	"github.com/rota-dns/rota/internal/history"
 	"github.com/rota-dns/rota/internal/nameserver"
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -25,6 +27,7 @@ type servedAnswers struct {
 	frozen *state.State    // from which the own name server answers; nil: the node is not frozen
 	reads  map[string]bool // the publishers whose DNS this node reads
 	zones  map[servedZoneKey]servedZone
+	routes map[string]*provider.RouteLimits // of the publishers whose DNS chooses by area or weight
 }
 
 type servedZoneKey struct {
@@ -131,16 +134,34 @@ func (r recordShares) addOwn(svc *rota.Service, records selection.Records) {
 func (r recordShares) addPublished(sets []rota.RRset) {
 	empty := true
 	for _, set := range sets {
-		if !slices.Contains(answerTypes, set.Type) {
-			continue
-		}
-		for _, data := range set.Data {
-			r[data] += 1 / float64(len(set.Data))
+		if slices.Contains(answerTypes, set.Type) && len(set.Data) > 0 {
+			r.addSet(set)
 			empty = false
 		}
 	}
 	if empty {
 		r[noRecord]++
+	}
+}
+
+// addSet divides the clients of an RRset by its weights, or equally if it has none.
+func (r recordShares) addSet(set rota.RRset) {
+	weights := 0.0
+	for _, v := range set.Variants {
+		weights += float64(v.Weight)
+	}
+	if weights == 0 {
+		r.addEqually(set.Data, 1)
+		return
+	}
+	for _, v := range set.Variants {
+		r.addEqually(v.Data, float64(v.Weight)/weights)
+	}
+}
+
+func (r recordShares) addEqually(records []string, share float64) {
+	for _, data := range records {
+		r[data] += share / float64(len(records))
 	}
 }
 
@@ -170,7 +191,7 @@ func (s servedAnswers) answer(st *state.State, svc *rota.Service, looked time.Ti
 		case s.reads[publisher] || sel.WarmingUp():
 			out.Assumed = true
 		default:
-			shares.addPublished(wantedRecords(st.Committed(), svc, publisher))
+			shares.addPublished(s.wantedRecords(st.Committed(), svc, publisher))
 			out.Assumed = true
 		}
 	}
@@ -184,11 +205,9 @@ func (s servedAnswers) answer(st *state.State, svc *rota.Service, looked time.Ti
 	return out
 }
 
-func wantedRecords(st *state.State, svc *rota.Service, publisher string) (sets []rota.RRset) {
-	for _, w := range st.WantsOf(svc, st.Catalog().SiteMap().OfPublisher(publisher)) {
-		if !w.Derived {
-			sets = append(sets, w.Set)
-		}
+func (s servedAnswers) wantedRecords(st *state.State, svc *rota.Service, publisher string) (sets []rota.RRset) {
+	for _, w := range publish.WantsOfService(st, svc, publisher, s.routes[publisher]) {
+		sets = append(sets, w.Set)
 	}
 	return sets
 }
@@ -213,9 +232,19 @@ func (r recordShares) divide(svc *rota.Service, out *history.Answer) {
 	for i, d := range data {
 		out.Endpoints[i].Share = r[d] / addresses[d] / total
 	}
-	out.Nothing = r[noRecord] / total
-	if fallback := svc.Safety.Fallback; fallback != "" && addresses[fallback.String()] == 0 {
-		out.Nothing += r[fallback.String()] / total
+	var others []string
+	for d := range r {
+		if addresses[d] == 0 {
+			others = append(others, d)
+		}
+	}
+	slices.Sort(others)
+	for _, d := range others {
+		if d == noRecord || d == svc.Safety.Fallback.String() {
+			out.Nothing += r[d] / total
+		} else {
+			out.Unlisted += r[d] / total
+		}
 	}
 }
 

@@ -1,10 +1,13 @@
 package node
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/rota-dns/rota/internal/history"
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/publish/publishtest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
@@ -63,6 +66,37 @@ func TestAvailabilityFollowsTheDNS(t *testing.T) {
 		got := p.store.Availability("www.example.org.", false, time.Hour)[0].Periods[0]
 		if (got.Unavailable-c.want.Unavailable).Abs() >= time.Second || got.Observed != c.want.Observed || got.Assumed != c.want.Assumed {
 			t.Errorf("%s: got %+v, want %+v", c.what, got, c.want)
+		}
+	}
+}
+
+// A shift gives 5 % of the clients to the second endpoint.
+func TestSharesInAnotherDNS(t *testing.T) {
+	const usual, canary, deleted = "192.0.2.1", "192.0.2.2", "192.0.2.3"
+	svc := publishtest.Service("www.example.org.", usual, canary)
+	w := publishtest.NewestState(t, svc).Up(usual, canary)
+	w.Apply(state.Event{Kind: state.EventShift, Shift: &rota.ShiftOrder{Service: svc.Name, To: []string{canary}, Percent: 5}})
+	publisher := svc.Publish[0]
+	read := func(set rota.RRset) servedAnswers {
+		set.Name, set.Type = svc.Name, rota.TypeA
+		zones := []status.PublishedZone{{Zone: "example.org.", Records: []rota.RRset{set}}}
+		return newServedAnswers(nil, []status.PublisherStatus{{Publisher: publisher, Zones: zones}}, true)
+	}
+	weights := []rota.Variant{{Weight: 95, Data: []string{usual}}, {Weight: 5, Data: []string{canary}}}
+	routes := map[string]*provider.RouteLimits{publisher: {Variants: 100}}
+	for _, c := range []struct {
+		what   string
+		served servedAnswers
+		want   string // the shares of both endpoints and of other records
+	}{
+		{"the leader reads weights", read(rota.RRset{}.WithVariants(weights)), "0.95 0.05 0.00"},
+		{"a follower assumes weights", servedAnswers{routes: routes}, "0.95 0.05 0.00"},
+		{"the DNS has no weights", servedAnswers{}, "1.00 0.00 0.00"},
+		{"a deleted endpoint stays", read(rota.RRset{Data: []string{usual, deleted}}), "0.50 0.00 0.50"},
+	} {
+		a := c.served.answer(w.State(), w.State().Service(svc.Name), time.Time{})
+		if got := fmt.Sprintf("%.2f %.2f %.2f", a.Endpoints[0].Share, a.Endpoints[1].Share, a.Unlisted); got != c.want {
+			t.Errorf("%s: got %s, want %s", c.what, got, c.want)
 		}
 	}
 }

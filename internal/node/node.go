@@ -239,6 +239,7 @@ func (n *Node) makeParts(keys *zonekeys.Store, isReplica bool) {
 	n.history = &historyKeeper{
 		Store: history.New(events.Now), log: log, name: n.name, dir: n.dir, states: &n.states,
 		leads: n.Leads, decisionsChanged: changed, reports: n.knownReports, surge: busy, publishers: n.publisherStatus,
+		routeLimits: n.routeLimits,
 	}
 	n.incidents = &incidentKeeper{
 		log: log, path: filepath.Join(n.dir, incidentsFile), states: &n.states, leads: n.Leads, leader: n.mode.leader,

@@ -154,6 +154,17 @@ func (c *currentConfig) publisherStatus() []status.PublisherStatus {
 	return out
 }
 
+// routeLimits returns the limits of the publishers whose DNS chooses by area or weight.
+func (n *Node) routeLimits() map[string]*provider.RouteLimits {
+	out := map[string]*provider.RouteLimits{}
+	for _, p := range n.current.Load().cfg.Publishers {
+		if routing, canRoute := p.Settings.(settings.Routing); canRoute && routing.Routes() {
+			out[p.Name] = routing.RouteLimits()
+		}
+	}
+	return out
+}
+
 // publisherNamed returns the settings of a publisher, which are zero if there is none.
 func publisherNamed(cfg *config.Config, name string) config.Publisher {
 	i := slices.IndexFunc(cfg.Publishers, func(p config.Publisher) bool { return p.Name == name })
