@@ -76,6 +76,9 @@ func suggestions(c *cobra.Command, arg string) string {
 		if slices.ContainsFunc(sub.SuggestFor, func(word string) bool { return strings.EqualFold(word, arg) }) {
 			meant = append(meant, sub.Name())
 		}
+		if sub.Name() == "get" {
+			meant = append(meant, listsNamed(sub, arg)...)
+		}
 	}
 	if len(meant) > 0 {
 		return " (did you mean " + strings.Join(meant, " or ") + "?)"
@@ -87,6 +90,16 @@ func suggestions(c *cobra.Command, arg string) string {
 		return " (did you mean " + strings.Join(near, " or ") + "?)"
 	}
 	return ""
+}
+
+// listsNamed returns the commands below `rota get` that list what a word names, in the singular or the plural.
+func listsNamed(get *cobra.Command, word string) (out []string) {
+	for _, list := range get.Commands() {
+		if strings.EqualFold(list.Name(), word) || strings.EqualFold(list.Name(), word+"s") {
+			out = append(out, "`"+list.CommandPath()+"`")
+		}
+	}
+	return out
 }
 
 // usageError returns the RunE of a command that only has subcommands.
