@@ -53,7 +53,7 @@ func (v *View) describe(svc *rota.Service) ServiceView {
 		return out
 	}
 	out.ModeA, out.ModeAAAA, out.Changed, out.Event = sel.Family(rota.TypeA).Mode, sel.Family(rota.TypeAAAA).Mode, sel.At, sel.Index
-	health, held := v.State.CountEndpoints(svc, v.Now)
+	word, health, held := OfService(v.State, svc, sel, v.Now)
 	out.Held = held
 	waits := func(m selection.Candidate) bool {
 		return m.Cause == selection.CauseHeld || m.Cause == selection.CauseDisputed
@@ -64,7 +64,7 @@ func (v *View) describe(svc *rota.Service) ServiceView {
 	v.setNotes(svc, sel, &out)
 	v.setPolicy(svc, sel, health, &out)
 	expected := selection.ExpectationOf(svc, sel)
-	out.Status, out.Disabled, out.Trials = selection.ServiceStatus(sel, health, out.Held), sel.DisabledSince, checksOnTrial(v.State, svc)
+	out.Status, out.Disabled, out.Trials = word, sel.DisabledSince, checksOnTrial(v.State, svc)
 	var unprobed, unsaid, undecided, observed, unstable, failing endpointNotes
 	trouble := out.Down+out.Draining+len(out.Trials) > 0 || slices.ContainsFunc(sel.Candidates(), waits)
 	for i := range svc.Endpoints {
@@ -138,6 +138,7 @@ func (v *View) setNotes(svc *rota.Service, sel *selection.Selection, out *Servic
 	if len(standby) > 0 {
 		note("some clients stay with the standby " + humanize.Names(standby, maxNamed) + " during the slow start of the main servers")
 	}
+	out.Notes = append(out.Notes, switchedOffNotes(svc)...)
 }
 
 // checksOnTrial returns the names of the service's checks that no endpoint has passed yet.
