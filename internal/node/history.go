@@ -319,8 +319,8 @@ func pastServiceState(st *state.State, svc *rota.Service, sel *selection.Selecti
 	if sel == nil {
 		return history.None, false
 	}
-	health, overridden := st.CountEndpoints(svc, now)
-	switch selection.ServiceStatus(sel, health, overridden) {
+	word, health, _ := status.OfService(st, svc, sel, now)
+	switch word {
 	case "up":
 		state = history.Up
 	case "degraded":
