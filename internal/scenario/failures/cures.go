@@ -180,6 +180,20 @@ var (
 		func(_ *cureInput, e *rota.Endpoint) {
 			e.Checks = append(slices.Clip(e.Checks), rota.Use{Check: &httpsCheck})
 		})
+	failIfSilent = ofEndpoints("remove `on_error: unknown`", func(_ *cureInput, e *rota.Endpoint) {
+		e.Checks = slices.Clone(e.Checks)
+		for i, u := range e.Checks {
+			check := *u.Check
+			check.UnknownIfSilent = false
+			e.Checks[i].Check = &check
+		}
+	})
+	drainInstead = ofEndpoints("write `state: drain` for an endpoint that may serve when no other endpoint is up",
+		func(_ *cureInput, e *rota.Endpoint) {
+			if e.State == rota.ActionMaintenance {
+				e.State = rota.ActionDrain
+			}
+		})
 	enable = ofServices("remove `disabled`", func(_ *cureInput, v *rota.Service) { v.Disabled = false })
 )
 

@@ -14,6 +14,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/scenario"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // settleTime is how long a failure is watched after the slowest check and the slowest publisher could have acted.
@@ -98,6 +99,7 @@ func newSurvey(c *config.Config, nodes []scenario.Node) (_ *survey, err error) {
 	if slices.ContainsFunc(s.parts, (*part).leftOut) {
 		s.assume(fmt.Sprintf("Of a name with more than %d endpoints, only the first ones are tried.", manyEndpoints))
 	}
+	s.assumeSwitchedOff()
 	s.in.Assumed = append(s.in.Assumed, slices.Concat(s.in.NodesElsewhere(), s.in.SharedMachines())...)
 	if unsited := slices.DeleteFunc(slices.Clone(s.parts), func(p *part) bool { return p.class != Endpoint || len(p.sites) > 0 }); len(unsited) > 2 {
 		s.assume("Endpoints without a `site` do not fail together.")
@@ -131,6 +133,21 @@ func (s *survey) begin() (err error) {
 }
 
 func (s *survey) assume(sentence string) { s.in.Assumed = appendNew(s.in.Assumed, sentence) }
+
+// assumeSwitchedOff names the endpoints with the key `state`, because the results would differ without that key.
+func (s *survey) assumeSwitchedOff() {
+	var keys []string
+	for _, v := range s.in.Spec.Services {
+		for _, e := range slices.Concat(v.Endpoints, v.ByName) {
+			if rota.HasState(e) {
+				keys = append(keys, v.Name.Short()+"/"+e.Key())
+			}
+		}
+	}
+	if len(keys) > 0 {
+		s.assume("The key `state` keeps " + humanize.Names(humanize.Distinct(keys), 3) + " switched off.")
+	}
+}
 
 // slowestFailover returns a time that no failover exceeds unless something prevents it.
 func slowestFailover(in scenario.Installation, st *state.State) time.Duration {

@@ -187,6 +187,31 @@ func TestNotes(t *testing.T) {
 	}
 }
 
+func TestReportNamesTheKeyThatPreventsAFailover(t *testing.T) {
+	two := www("", "..", "")
+	monitored := edit(two, ".0.1}", ".0.1, monitor: 10.0.1.1}", ".0.2}", ".0.2, monitor: 10.0.1.2}")
+	for _, c := range []struct {
+		text   string
+		faults int
+		want   []string
+	}{
+		{edit(two, ".0.2}", ".0.2, state: drain}"), 0, []string{"`state` keeps www.test/10.0.0.2 switched off"}},
+		{edit(two, ".0.2}", ".0.2, state: maintenance}"), 1, []string{"`state: maintenance` (no-spare) write `state: drain`"}},
+		{
+			edit(monitored, "type: https", "type: https, on_error: unknown"), 1,
+			[]string{"ignores a monitor that does not answer (unnoticed)", "remove `on_error: unknown`"},
+		},
+	} {
+		r := run(t, c.text, Options{})
+		unwrapped := strings.Join(strings.Fields(screen(r)), " ")
+		for _, want := range c.want {
+			if r.Faults() != c.faults || !strings.Contains(unwrapped, want) {
+				t.Errorf("want %d findings and %q:\n%s", c.faults, want, screen(r))
+			}
+		}
+	}
+}
+
 // Advice that does not help is not given.
 func TestCuresAreTried(t *testing.T) {
 	for _, c := range []struct{ text, not string }{

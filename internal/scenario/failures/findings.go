@@ -123,7 +123,7 @@ func (t *trial) serviceFinding(f *Finding, e scenario.Effect) *Finding {
 	case NoSpare:
 		keys = t.describeNoSpare(f, e)
 	case Unnoticed:
-		f.Text, f.cures = "keeps a dead address that no check finds"+unnoticedBecause[t.fault], []*cure{addCheck}
+		t.describeUnnoticed(f, v)
 	case Panic:
 		f.Text = "panics and keeps dead addresses"
 		keys, f.cures = t.panicCures(v, e, f.shown.family)
@@ -149,11 +149,26 @@ var unnoticedBecause = map[scenario.Verb]string{
 	scenario.Error:  ": its checks pass as long as the port is open",
 }
 
+// describeUnnoticed sets text and cures.
+func (t *trial) describeUnnoticed(f *Finding, v *rota.Service) {
+	const text = "keeps a dead address that no check finds"
+	f.Text, f.cures = text+unnoticedBecause[t.fault], []*cure{addCheck}
+	excusesFault := func(u rota.Use) bool { return !u.Observe && u.Check.UnknownIfSilent && !t.fault.Fails(u.Check) }
+	for _, e := range v.Endpoints {
+		if t.failure.includes(t.byAddress[e.Address]) && slices.ContainsFunc(e.Checks, excusesFault) {
+			f.Text = text + " if its monitor fails too: `on_error: unknown` ignores a monitor that does not answer"
+			f.cures = []*cure{failIfSilent, addCheck}
+			return
+		}
+	}
+}
+
 // describeNoSpare sets text and cures, and returns the key of the service that is to be changed.
 func (t *trial) describeNoSpare(f *Finding, e scenario.Effect) (keys []string) {
 	v, family := t.services[e.Name], f.shown.family
 	f.Text, f.cures = "has no endpoint left", []*cure{addStandby}
-	if slices.ContainsFunc(t.after.State().Selection(v.Name).Family(family).Candidates, t.survives) {
+	pick := t.after.State().Selection(v.Name).Family(family)
+	if t.hasSpare(v.Name, pick) {
 		sites := t.after.State().Catalog().SiteMap()
 		f.Text, f.cures = f.Text+" for the clients of "+sites.Name(e.Client.Place), []*cure{addNextSite}
 		if f.shown.sites = sites.SitesOf(e.Client.Place); len(f.shown.sites) > 0 {
@@ -162,6 +177,10 @@ func (t *trial) describeNoSpare(f *Finding, e scenario.Effect) (keys []string) {
 	} else if slices.ContainsFunc(e.After.Records, func(r scenario.Record) bool { return !r.Dead }) {
 		f.Text += " for " + map[rota.Type]string{rota.TypeA: "IPv4", rota.TypeAAAA: "IPv6"}[family]
 		f.Note = family == rota.TypeAAAA // nearly all such clients have IPv4, too
+	}
+	if !t.hasSpare(v.Name, pick) && slices.ContainsFunc(pick.Candidates, t.survives) {
+		f.Text += ", because the other endpoints have `state: maintenance`"
+		f.cures = []*cure{drainInstead, addStandby}
 	}
 	if v.Shared || t.failure.class() == Endpoint && slices.ContainsFunc(v.ByName, func(e rota.Endpoint) bool { return !e.WrittenAsAlias() && e.Name.Short() == t.failure[0].target }) {
 		f.Note = true // a node may know more addresses

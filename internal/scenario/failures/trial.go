@@ -45,6 +45,17 @@ func (t *trial) survives(m selection.Candidate) bool {
 	return !t.failure.includes(t.byAddress[m.Address])
 }
 
+// hasSpare reports whether an endpoint survives that may get clients. With `state: drain` it may, as the last resort.
+func (t *trial) hasSpare(n rota.Name, pick *selection.FamilyPick) bool {
+	return slices.ContainsFunc(pick.Candidates, func(m selection.Candidate) bool {
+		if !t.survives(m) {
+			return false
+		}
+		e := t.services[n].Endpoint(m.Address)
+		return e == nil || e.State != rota.ActionMaintenance
+	})
+}
+
 func (t *trial) isWronglyUp(m selection.Candidate) bool { return m.Health == rota.Up && !t.survives(m) }
 
 // lastingLosses returns for each name the largest share of some clients that get nothing that works in the end.
@@ -141,7 +152,7 @@ func (t *trial) cause(e scenario.Effect) (Kind, rota.Type) {
 	switch pick := selection.Family(family); {
 	case t.services[e.Name].Disabled:
 		return Disabled, family
-	case !slices.ContainsFunc(pick.Candidates, t.survives):
+	case !t.hasSpare(e.Name, pick):
 		return NoSpare, family
 	case t.after.LacksPrimary(e.Client.Publisher):
 		return NoPrimary, family
