@@ -75,6 +75,12 @@ func (p *Publisher) Wants(st *state.State) []selection.Want {
 	return adaptWants(p.o.Backend.Capabilities(), st, slices.Collect(st.Wants(p.o.Name)))
 }
 
+// WantsOf returns State.WantsOf for one service, as the DNS of the publisher can have it.
+func (p *Publisher) WantsOf(st *state.State, v *rota.Service) []selection.Want {
+	place := st.Catalog().SiteMap().OfPublisher(p.o.Name)
+	return adaptWants(p.o.Backend.Capabilities(), st, st.WantsOf(v, place))
+}
+
 // adaptWants leaves out the derived records that a DNS cannot have, and adds the variants that it can. It may change wants.
 func adaptWants(c provider.Capabilities, st *state.State, wants []selection.Want) []selection.Want {
 	if c.Routes && feature.RecordVariants.In(st.Format()) { // older nodes cannot read events with variants

@@ -1,6 +1,7 @@
 package route53
 
 import (
+	"reflect"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,7 +17,7 @@ func TestRoute53Shift(t *testing.T) {
 		v := publishtest.Service(string(publishtest.AppName), all...)
 		v.Endpoints[2].Weight, v.Endpoints[3].Weight = 0, 0
 		f, w := newFakeRoute53(t).(*fakeRoute53), publishtest.NewestState(t, v).Up(all...)
-		runRouting(t, w, f, true)
+		p := runRouting(t, w, f, true)
 		time.Sleep(time.Minute)
 		shift := func(percent int) func() {
 			order := rota.ShiftOrder{Service: v.Name, To: all[2:], Percent: percent, Back: percent == 0}
@@ -39,6 +40,9 @@ func TestRoute53Shift(t *testing.T) {
 			time.Sleep(time.Minute)
 			if got := f.routes(); got != step.want || f.batches() != before+1 {
 				t.Fatalf("%s: %d batches made\n%s, want\n%s", step.name, f.batches()-before, got, step.want)
+			}
+			if one, all := p.WantsOf(w.State(), &v), p.Wants(w.State()); !reflect.DeepEqual(one, all) {
+				t.Errorf("%s: a deploy would wait for %v, but the publisher writes %v", step.name, one, all)
 			}
 		}
 	})
