@@ -99,6 +99,76 @@ func TestServiceRequests(t *testing.T) {
 	}
 }
 
+func TestDryRunConfirmsNoSecretToAViewer(t *testing.T) {
+	const viewerToken, limitedToken = "viewer-0123456789abcdef", "limited-0123456789abcdef"
+	t.Setenv("LIMITED_TOKEN", limitedToken)
+	t.Setenv("DEPLOY_TOKEN", deployToken)
+	t.Setenv("VIEWER_TOKEN", viewerToken)
+	h := &home{t: t, dir: t.TempDir()}
+	h.n = runNodeOf(t, `node: {name: a, data_dir: %q}
+api:
+  listen: "127.0.0.1:0"
+  tokens:
+    - {name: deploy, role: operator, token: {env: DEPLOY_TOKEN}}
+    - {name: plan, role: viewer, token: {env: VIEWER_TOKEN}}
+    - {name: limited, role: viewer, token: {env: LIMITED_TOKEN}, names: srv.lb.test}
+dns: {listen: "127.0.0.1:0", zones: {lb.test: {ns: [ns.example.net]}}}
+discover: [{type: api, networks: 127.0.0.0/8}]
+services: {file.lb.test: {endpoints: [127.0.0.2]}}`, h.dir)
+	testhelp.Until(t, "the node leads", func() bool {
+		return h.n.Leads() && h.n.State().ServiceList().Len() > 0 && h.n.PageAddress() != ""
+	})
+	put := func(token, path, body string) string {
+		target := "http://" + h.n.PageAddress() + api.DefinitionsPath + "/" + path
+		r, err := http.NewRequestWithContext(t.Context(), http.MethodPut, target, strings.NewReader(body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Close = true
+		r.Header = http.Header{"Authorization": {"Bearer " + token}, "Content-Type": {"application/yaml"}}
+		resp, err := http.DefaultClient.Do(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		reply, _ := io.ReadAll(resp.Body)
+		_ = resp.Body.Close()
+		return resp.Status + " " + string(reply)
+	}
+	expect := func(reply, want string) {
+		t.Helper()
+		if !strings.Contains(reply, want) {
+			t.Errorf("want %s: %s", want, reply)
+		}
+	}
+	const plain, dryRun = "endpoints: [127.0.0.1]\n", "?dry_run=true"
+	check := "check: http://" + h.n.PageAddress() + "/?token=right\n"
+	check = strings.Replace(check, "127.0.0.1", "{}", 1)
+	cases := []struct{ token, path, body, unfrozen string }{
+		{viewerToken, "new.lb.test", plain + check, `"changed"`},
+		{viewerToken, "file.lb.test/endpoints/127.0.0.1", check, `"changed"`},
+		{limitedToken, "srv.lb.test", plain + check + "records: {srv: {name: _sip._tcp, port: 5060}}", "403"},
+	}
+	expect(put(deployToken, "plain.lb.test", plain), "created")
+	for _, c := range cases {
+		expect(put(deployToken, c.path, c.body), "created")
+		expect(put(c.token, c.path+dryRun, c.body), c.unfrozen)
+	}
+	compareGuesses := func() {
+		expect(put(viewerToken, "plain.lb.test"+dryRun, plain), "unchanged")
+		for _, c := range cases {
+			expect(put(deployToken, c.path+dryRun, c.body), "unchanged") // the provider's retries need it
+			right := put(c.token, c.path+dryRun, c.body)
+			wrong := put(c.token, c.path+dryRun, strings.Replace(c.body, "right", "wrong", 1))
+			if right != wrong {
+				t.Errorf("%s: the right guess gets %s, and a wrong guess %s", c.path, right, wrong)
+			}
+		}
+	}
+	compareGuesses()
+	h.does("freeze", "--reason", "an audit")
+	compareGuesses()
+}
+
 func TestServiceAndFailoverCommands(t *testing.T) {
 	h, file := newOfferingHome(t), filepath.Join(t.TempDir(), "a.yaml")
 	write := func(text string) {

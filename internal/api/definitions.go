@@ -233,8 +233,7 @@ func (d *definitions) get(ctx context.Context, in *DefinitionInput) (*definition
 // change answers PUT and DELETE. A client that got no answer sends either again, so it is no error if there is nothing to do.
 func (d *definitions) change(ctx context.Context, in *changeInput) (*changeOutput, error) {
 	c := auth.CallerOf(ctx)
-	isOperator := auth.AccessOperator.Allows(c.Role)
-	if !in.DryRun && !isOperator { // huma and accessTo have different parsers for the query
+	if !in.DryRun && !auth.AccessOperator.Allows(c.Role) { // huma and accessTo have different parsers for the query
 		return nil, problem(http.StatusForbidden, "a change needs the role operator; a viewer may only use dry_run=true")
 	}
 	q, when, err := in.parse(c)
@@ -260,9 +259,6 @@ func (d *definitions) change(ctx context.Context, in *changeInput) (*changeOutpu
 	if err := definitionProblem(d.source.State(), q, err); err != nil {
 		return nil, err
 	}
-	if !isOperator && d.hidesSecret(done.Added, q.Endpoint) {
-		done.Changed = true // "unchanged" would confirm a guess of the secret
-	}
 	out := &changeOutput{http.StatusOK, DefinitionReply{resultOf(q, done), etag(done.Added.VersionOf(q.Endpoint)), done.Warnings}}
 	if out.Body.Result == "created" {
 		out.Status = http.StatusCreated
@@ -271,11 +267,6 @@ func (d *definitions) change(ctx context.Context, in *changeInput) (*changeOutpu
 		out.Status, out.Body.ETag = http.StatusOK, ""
 	}
 	return out, nil
-}
-
-// hidesSecret reports whether a GET hides a part of the definition. a may be nil.
-func (d *definitions) hidesSecret(a *state.Added, endpoint string) bool {
-	return a != nil && d.text != nil && strings.Contains(string(d.text(a, endpoint)), text.Hidden)
 }
 
 // resultOf returns DefinitionReply.Result.

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"net/http/httptest"
 	"strings"
@@ -110,28 +109,5 @@ func TestViewerOnlyPlans(t *testing.T) {
 	probe := ProgressPath + "?goal=condition&endpoint=192.0.2.20&until=cpu%3C5%25&name=" + statustest.API
 	if w := callAsViewer(s, "GET", probe); w.Code != 403 {
 		t.Errorf("a condition: %d %s", w.Code, w.Body)
-	}
-}
-
-func TestDryRunConfirmsNoSecretToAViewer(t *testing.T) {
-	const target = DefinitionsPath + "/new.example.org?dry_run=true"
-	for shown, want := range map[string]string{
-		`{"check": "https://{}/"}`:           "unchanged",
-		`{"check": "https://{}/?token=***"}`: "changed",
-	} {
-		o := optionsOf(statustest.Newest(t))
-		o.Definition = func(*state.Added, string) json.RawMessage { return json.RawMessage(shown) }
-		o.ChangeService = func(context.Context, state.ServiceRequest) (state.ServiceResult, error) {
-			return state.ServiceResult{Added: &state.Added{}}, nil
-		}
-		s := server(t, o)
-		if got := decode[DefinitionReply](t, callAsViewer(s, "PUT", target)); got.Result != want {
-			t.Errorf("%s: a viewer gets %q, want %q", shown, got.Result, want)
-		}
-		byAdmin := asUnix(httptest.NewRequest("PUT", target, nil))
-		byAdmin.Header.Set("Content-Type", "application/json")
-		if got := decode[DefinitionReply](t, call(s, byAdmin)); got.Result != "unchanged" { // the provider's retries need it
-			t.Errorf("%s: an admin gets %q", shown, got.Result)
-		}
 	}
 }

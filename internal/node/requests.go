@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/link"
@@ -23,6 +25,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // requests changes services and endpoints for the API, and builds them again when the configuration changes.
@@ -57,7 +60,7 @@ func (r *requests) change(ctx context.Context, q state.ServiceRequest) (state.Se
 	}
 	for current := r.net == nil; ; current = true {
 		st := r.raft.State()
-		out, e, err := r.plan(st, q)
+		out, e, err := r.plan(st, q, auth.CallerOf(ctx))
 		switch {
 		case err == nil && out.Changed && !q.DryRun:
 			if e, err = r.order(ctx, e); !errors.Is(err, state.ErrAddedChanged) {
@@ -79,7 +82,7 @@ func (r *requests) change(ctx context.Context, q state.ServiceRequest) (state.Se
 }
 
 // plan returns the result that a request would have, without new stamps, and its event.
-func (r *requests) plan(st *state.State, q state.ServiceRequest) (out state.ServiceResult, e state.Event, err error) {
+func (r *requests) plan(st *state.State, q state.ServiceRequest, by auth.Caller) (out state.ServiceResult, e state.Event, err error) {
 	cfg, was := r.current.config(), st.Catalog().Added().Named(q.Service)
 	// A deletion needs nothing from the file, and it is the way out if the file contradicts the service.
 	deletesService := q.Delete && q.Endpoint == ""
@@ -94,6 +97,9 @@ func (r *requests) plan(st *state.State, q state.ServiceRequest) (out state.Serv
 		return out, e, fmt.Errorf("%w: the configuration file of this node is not the one in force: ask another node, or edit and reload this file", api.ErrBusy)
 	}
 	next, warnings, err := cfg.Change(st.Catalog(), q)
+	if err == nil && mayGuessSecret(by, q, was) {
+		next.Stamp = state.Stamp{} // a correct guess then gets the result and all refusals of a wrong guess
+	}
 	if err != nil || next.Version != 0 {
 		return state.ServiceResult{Added: was, Warnings: warnings}, e, err
 	}
@@ -114,6 +120,15 @@ func (r *requests) plan(st *state.State, q state.ServiceRequest) (out state.Serv
 		return out, e, err
 	}
 	return state.ServiceResult{Added: next, Created: was.VersionOf(q.Endpoint) == 0, Changed: true, Keys: config.ChangedDefinitionKeys(was, next), Warnings: warnings}, e, nil
+}
+
+// mayGuessSecret reports whether a request compares its body with a secret that the caller may neither read nor
+// replace. stored may be nil.
+func mayGuessSecret(by auth.Caller, q state.ServiceRequest, stored *state.Added) bool {
+	if stored == nil || !q.DryRun || q.Delete || auth.AccessOperator.Allows(by.Role) {
+		return false
+	}
+	return strings.Contains(string(config.DefinitionOf(stored, q.Endpoint)), text.Hidden)
 }
 
 func hasOfferInForce(cfg *config.Config, st *state.State) bool {

@@ -157,7 +157,7 @@ func TestRequestsThatMustBeRepeated(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		f.beginWithAddedService(1)
 		m, q := f.leader().own.Load().requests, state.ServiceRequest{Service: requested, Delete: true}
-		if _, _, err := m.plan(new(state.State), q); !errors.Is(err, api.ErrNoLeader) {
+		if _, _, err := m.plan(new(state.State), q, auth.Caller{}); !errors.Is(err, api.ErrNoLeader) {
 			t.Error("at the first start: ", err)
 		}
 		if _, err := m.change(t.Context(), q); err != nil {
