@@ -51,7 +51,10 @@ services:
 		return commanded(t.Context(), dir, out, "drain", "127.0.0.1", "--reason", "a deploy", "--wait", "--until", until)
 	}
 
-	for until, want := range map[string]string{"/other < 5": "no check reads /other", "/connections": "with a limit", "": "with a limit"} {
+	for until, want := range map[string]string{
+		"/other < 5": "no check reads /other", "/connections": "with a limit", "": "with a limit",
+		"connections<5": `write "/connections <5"`, "open_files < 5": `write "/open_files < 5"`,
+	} {
 		var out testhelp.Buffer
 		if code := drain(&out, until); code != exitcode.Usage || !strings.Contains(out.String(), want) {
 			t.Errorf("%q: exit %d:\n%s", until, code, out.String())
@@ -99,6 +102,7 @@ services:
 		code    int
 		want    string
 	}{
+		{"status --detailed-exitcode", 0, key},
 		{"drain 127.0.0.1 --reason deploy", 0, "www.example.test answers 127.0.0.2"},
 		{"ready 127.0.0.1 --wait", 0, "www.example.test/127.0.0.1: READY"},
 		{"ready 127.0.0.1 --wait", 0, "www.example.test/127.0.0.1: READY"},

@@ -91,6 +91,9 @@ func writeShiftReply(b *strings.Builder, reply api.ShiftReply, dryRun bool, hint
 	if x := reply.Shift; x != nil && x.Runs() && !dryRun {
 		fmt.Fprintf(b, "Clients return if a check of the target fails, or after `%s`\n", hints.Command(state.ShiftBackCommand(x.Service)))
 	}
+	if x := reply.Shift; x != nil && x.Acknowledged {
+		b.WriteString("The warning about this shift is cleared. No client moves, because the shift had already ended.\n")
+	}
 }
 
 func showShift(ctx context.Context, ui *console, g *globals, f format, service string) error {

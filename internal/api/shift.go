@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -122,7 +123,8 @@ func (s *Writer) orderShift(ctx context.Context, order rota.ShiftOrder, in Shift
 		Actor: caller.Author(in.Author), Reason: text.CleanReason("%s", strings.TrimSpace(in.Reason)),
 	}
 	after, err := viewAfter(v, e)
-	if err := cmp.Or(errors.Unwrap(err), err, v.CheckShiftDNS(svc, order)); err != nil { // without the number of the event
+	refusal := cmp.Or(errors.Unwrap(err), err) // without the number of the event
+	if err := cmp.Or(checkSitePrefix(v.State, svc, order), refusal, v.CheckShiftDNS(svc, order)); err != nil {
 		return nil, huma.NewError(http.StatusConflict, text.Clean(humanize.CheckText(err.Error())))
 	}
 	if !in.DryRun {
@@ -131,6 +133,20 @@ func (s *Writer) orderShift(ctx context.Context, order rota.ShiftOrder, in Shift
 		}
 	}
 	return &ShiftReply{Event: e.Index, Service: svc.Name.Short(), Shift: after.ShiftOf(svc), Answers: after.PlannedShares(svc)}, nil
+}
+
+// checkSitePrefix returns an error if a target names no endpoint, but would with "site:" before it.
+func checkSitePrefix(st *state.State, svc *rota.Service, order rota.ShiftOrder) error {
+	namesEndpoint := func(to string) bool {
+		inTarget := st.Matcher().InShiftTarget([]string{to}, svc)
+		return slices.ContainsFunc(svc.Endpoints, func(e rota.Endpoint) bool { return inTarget(&e) })
+	}
+	for _, to := range order.To {
+		if !namesEndpoint(to) && namesEndpoint("site:"+to) {
+			return fmt.Errorf("%q names no endpoint of %s: for the site, write site:%s", to, svc.Name.Short(), to)
+		}
+	}
+	return nil
 }
 
 func shiftNotAppended(err error, order rota.ShiftOrder) error {

@@ -2,6 +2,7 @@ package progress
 
 import (
 	"errors"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -32,13 +33,30 @@ func ParseCondition(text string) (Condition, error) {
 	}
 	parsed, err := rule.Parse(rule.Rule{Name: c.Number, Want: c.limit})
 	if err != nil {
-		return Condition{}, err
+		return Condition{}, fmt.Errorf("%w%s", err, c.pointerHint())
 	}
 	c.Number = parsed.Name()
 	return c, nil
 }
 
 func (c Condition) isJSON() bool { return strings.HasPrefix(c.Number, "/") }
+
+// pointerHint continues an error if the condition may be a JSON pointer without its first slash.
+func (c Condition) pointerHint() string {
+	if c.isJSON() || strings.ContainsAny(c.Number, "{(") {
+		return ""
+	}
+	if _, err := rule.ParseJSON(rule.JSONRule{Pointer: "/" + c.Number, Want: c.limit}); err != nil {
+		return ""
+	}
+	return fmt.Sprintf("; for a field of a JSON response, write %q", "/"+c.Number+" "+c.limit)
+}
+
+// Unread is the step of a condition that has no Targets.
+func (c Condition) Unread() Step {
+	return Failure("no check reads %s: add it to `json` of an HTTP check, or to `rules` of a node_exporter check%s",
+		c.Number, c.pointerHint())
+}
 
 // Targets returns a target for each check of an endpoint that reads the number. A probe of such a target is up only
 // if the condition holds. Other numbers cannot be asked for, so a caller learns nothing else about the endpoint.
