@@ -23,6 +23,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/dnssec"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/readiness"
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clientlimit"
@@ -119,6 +120,8 @@ type Options struct {
 	Propagation func(ctx context.Context, name rota.Name, gone string) ([]witness.Propagation, error)
 	// ProofIsOff reports whether the configuration says not to query the name servers of a publisher.
 	ProofIsOff func(publisher string) bool
+	// WantsOf returns what a publisher writes for a service. It returns false if this node has no such publisher.
+	WantsOf func(st *state.State, svc *rota.Service, publisher string) ([]selection.Want, bool)
 	// ParentDS asks the servers of a zone's parent for its DS records.
 	ParentDS func(context.Context, rota.Name) dnssec.ParentView
 

@@ -12,6 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/api/progress"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 )
@@ -46,10 +47,12 @@ type progressReader struct {
 	definitions *definitions
 	proofIsOff  func(publisher string) bool // nil: never
 	readings    *planCache
+
+	publisherWants func(*state.State, *rota.Service, string) ([]selection.Want, bool) // may be nil
 }
 
 func (s *Server) progressRoute(a huma.API, d *definitions) {
-	r := &progressReader{s.Diagnostics, d, s.o.ProofIsOff, newPlanCache(s.Diagnostics, s.o.Now)}
+	r := &progressReader{s.Diagnostics, d, s.o.ProofIsOff, newPlanCache(s.Diagnostics, s.o.Now), s.o.WantsOf}
 	const summary = "How far a change of a service has come on its way to the clients; asks their DNS"
 	register(s, a, route{http.MethodGet, ProgressPath, "get-progress", auth.AccessKnown, summary, []int{403, 404, 503}}, r.get)
 }
@@ -131,7 +134,9 @@ func (r *progressReader) removed(ctx context.Context, st *state.State, name rota
 func (r *progressReader) written(ctx context.Context, v *status.View, svc *rota.Service) progress.Step {
 	done := progress.Reached("all publishers have written the change")
 	view := v.Services(svc)[0]
-	if view.Blocked == "" { // the leader knows this without asking
+	// The leader knows this without asking. But in a DNS with weights or areas, Blocked overlooks missing records.
+	routes := func(p status.PublisherStatus) bool { return p.Routes && slices.Contains(svc.Publish, p.Publisher) }
+	if view.Blocked == "" && !slices.ContainsFunc(v.Publishers, routes) {
 		return done
 	}
 	changed := max(view.Event, v.State.Catalog().Added().Named(svc.Name).VersionOf(""))
@@ -141,12 +146,23 @@ func (r *progressReader) written(ctx context.Context, v *status.View, svc *rota.
 		}
 		reading := r.readings.of(ctx, publisher)
 		have, inStep := reading.recordsOf(svc.Name)
-		isComplete := len(progress.Missing(v.State, svc, publisher, have)) == 0
+		isComplete := len(progress.Missing(r.wants(v.State, svc, publisher), have)) == 0
 		if reading.index < changed || !inStep || !isComplete {
 			return reading.obstacle(svc.Name, auth.CallerOf(ctx).Names)
 		}
 	}
 	return done
+}
+
+// wants returns the records that a DNS should have. Only its publisher knows which further records it writes with
+// weights or areas, such as the target of a partial shift.
+func (r *progressReader) wants(st *state.State, svc *rota.Service, publisher string) []selection.Want {
+	if r.publisherWants != nil {
+		if wants, known := r.publisherWants(st, svc, publisher); known {
+			return wants
+		}
+	}
+	return st.WantsOf(svc, st.Catalog().SiteMap().OfPublisher(publisher))
 }
 
 // visible asks the name servers of a service, except those that the configuration excludes with `proof: off`.
@@ -159,7 +175,7 @@ func (r *progressReader) visible(ctx context.Context, st *state.State, svc *rota
 		if r.proofIsOff != nil && r.proofIsOff(publisher) {
 			continue
 		}
-		if step := progress.Visible(st, svc, publisher, seen); !step.Done {
+		if step := progress.Visible(st, svc, publisher, r.wants(st, svc, publisher), seen); !step.Done {
 			return step, 0
 		}
 	}
@@ -216,8 +232,7 @@ func (r *progressReader) condition(ctx context.Context, svc *rota.Service, isMea
 		}
 	}
 	if len(targets) == 0 {
-		return progress.Failure("no check reads %s: add it to `json` of an HTTP check, or to `rules` of a node_exporter check",
-			condition.Number), nil
+		return condition.Unread(), nil
 	}
 	probes, err := r.probeAll(ctx, targets)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/statustest"
@@ -65,6 +66,43 @@ func TestProgressInTheDNS(t *testing.T) {
 			if got.Done != c.done || got.Failed != c.hasFailed || !strings.Contains(got.Text, c.text) || readings != 1 {
 				t.Fatalf("%+v: got %+v after %d readings of the DNS", c, got.Step, readings)
 			}
+		}
+	}
+}
+
+// A DNS with weights also gets the target of a partial shift, which other publishers leave out.
+func TestProgressWaitsForAllThatAPublisherWrites(t *testing.T) {
+	rest := statustest.Addresses(statustest.API, "192.0.2.20", "192.0.2.21")
+	both := statustest.Addresses(statustest.API, "192.0.2.20", "192.0.2.21", "192.0.2.22")
+	for _, c := range []struct {
+		written, expected rota.RRset
+		text              string
+	}{
+		{rest, both, "does not have the change"},
+		{both, rest, "has not asked"},
+		{both, both, "every DNS has the change"},
+	} {
+		x := statustest.WithPolicy(t, rota.Policy{})
+		order := &rota.ShiftOrder{Service: both.Name, To: []string{"192.0.2.22"}, Percent: 5}
+		x.Must(t, state.Event{At: statustest.Start, Kind: state.EventShift, Shift: order, Actor: "tom", Reason: "canary"})
+		zone := status.PublishedZone{Zone: "example.org.", State: "in-step", Records: []rota.RRset{c.written}}
+		o := optionsOf(x)
+		o.Publishers = func() []status.PublisherStatus {
+			return []status.PublisherStatus{{Publisher: "cf", Routes: true, Zones: []status.PublishedZone{zone}}}
+		}
+		o.WantsOf = func(*state.State, *rota.Service, string) ([]selection.Want, bool) {
+			return []selection.Want{{Set: both}}, true
+		}
+		o.Plan = func(context.Context, string) ([]Plan, error) {
+			return []Plan{{Zone: zone.Zone, Unchanged: zone.Records}}, nil
+		}
+		o.Propagation = func(context.Context, rota.Name, string) ([]witness.Propagation, error) {
+			want := []witness.Wanted{{Type: rota.TypeA, Data: c.expected.Data}}
+			return []witness.Propagation{{Publisher: "cf", Everywhere: true, Want: want}}, nil
+		}
+		got := decode[Progress](t, callAsViewer(server(t, o), "GET", ProgressPath+"?name="+statustest.API))
+		if !strings.Contains(got.Text, c.text) {
+			t.Errorf("got %+v, want %q", got.Step, c.text)
 		}
 	}
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
@@ -133,6 +134,16 @@ func (pb *publishing) namedBy(services state.ServiceList) []string {
 		pb.named.Store(named)
 	}
 	return named.names
+}
+
+// wantsOf is api.Options.WantsOf.
+func (c *currentConfig) wantsOf(st *state.State, svc *rota.Service, publisher string) ([]selection.Want, bool) {
+	for _, p := range c.Load().publishers {
+		if p.Name() == publisher {
+			return p.WantsOf(st, svc), true
+		}
+	}
+	return nil, false
 }
 
 func (c *currentConfig) publisherStatus() []status.PublisherStatus {

@@ -5,15 +5,16 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/witness"
 )
 
-// Missing returns the addresses and aliases that a publisher should have for a service, and that have lacks.
-func Missing(st *state.State, svc *rota.Service, publisher string, have []string) []string {
+// Missing returns the addresses and aliases among the wants of a publisher that have lacks.
+func Missing(wants []selection.Want, have []string) []string {
 	var wanted []string
-	for _, w := range st.WantsOf(svc, st.Catalog().SiteMap().OfPublisher(publisher)) {
+	for _, w := range wants {
 		if !w.Derived {
 			wanted = append(wanted, w.Set.Data...)
 		}
@@ -22,9 +23,9 @@ func Missing(st *state.State, svc *rota.Service, publisher string, have []string
 }
 
 // Visible is done when all name servers of a publisher answer for a service as the state says.
-func Visible(st *state.State, svc *rota.Service, publisher string, seen []witness.Propagation) Step {
+func Visible(st *state.State, svc *rota.Service, publisher string, wants []selection.Want, seen []witness.Propagation) Step {
 	p := seenOf(seen, publisher)
-	if p == nil || !expectsState(st, svc, p) {
+	if p == nil || !expectsState(st, svc, wants, p) {
 		return Waiting("rota has not asked the name servers of publisher %s for the change yet", publisher)
 	}
 	if p.Everywhere {
@@ -49,7 +50,7 @@ func Visible(st *state.State, svc *rota.Service, publisher string, seen []witnes
 
 // expectsState reports whether the name servers were compared with this state. The witness follows the state with a
 // delay, in which it finds the old records correct.
-func expectsState(st *state.State, svc *rota.Service, p *witness.Propagation) bool {
+func expectsState(st *state.State, svc *rota.Service, wants []selection.Want, p *witness.Propagation) bool {
 	var expected []string
 	for _, w := range p.Want {
 		if slices.Contains(answerTypes, w.Type) {
@@ -57,7 +58,7 @@ func expectsState(st *state.State, svc *rota.Service, p *witness.Propagation) bo
 		}
 	}
 	outdated := without(expected, Answer(st, svc))
-	return len(outdated) == 0 && len(Missing(st, svc, p.Publisher, expected)) == 0
+	return len(outdated) == 0 && len(Missing(wants, expected)) == 0
 }
 
 // CachedFor returns how much longer resolvers may have records that the name servers were seen to drop.
