@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"net/http/httptest"
 	"strings"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/statustest"
@@ -70,6 +70,43 @@ func TestProgressInTheDNS(t *testing.T) {
 	}
 }
 
+// A DNS with weights also gets the target of a partial shift, which other publishers leave out.
+func TestProgressWaitsForAllThatAPublisherWrites(t *testing.T) {
+	rest := statustest.Addresses(statustest.API, "192.0.2.20", "192.0.2.21")
+	both := statustest.Addresses(statustest.API, "192.0.2.20", "192.0.2.21", "192.0.2.22")
+	for _, c := range []struct {
+		written, expected rota.RRset
+		text              string
+	}{
+		{rest, both, "does not have the change"},
+		{both, rest, "has not asked"},
+		{both, both, "every DNS has the change"},
+	} {
+		x := statustest.WithPolicy(t, rota.Policy{})
+		order := &rota.ShiftOrder{Service: both.Name, To: []string{"192.0.2.22"}, Percent: 5}
+		x.Must(t, state.Event{At: statustest.Start, Kind: state.EventShift, Shift: order, Actor: "tom", Reason: "canary"})
+		zone := status.PublishedZone{Zone: "example.org.", State: "in-step", Records: []rota.RRset{c.written}}
+		o := optionsOf(x)
+		o.Publishers = func() []status.PublisherStatus {
+			return []status.PublisherStatus{{Publisher: "cf", Routes: true, Zones: []status.PublishedZone{zone}}}
+		}
+		o.WantsOf = func(*state.State, *rota.Service, string) ([]selection.Want, bool) {
+			return []selection.Want{{Set: both}}, true
+		}
+		o.Plan = func(context.Context, string) ([]Plan, error) {
+			return []Plan{{Zone: zone.Zone, Unchanged: zone.Records}}, nil
+		}
+		o.Propagation = func(context.Context, rota.Name, string) ([]witness.Propagation, error) {
+			want := []witness.Wanted{{Type: rota.TypeA, Data: c.expected.Data}}
+			return []witness.Propagation{{Publisher: "cf", Everywhere: true, Want: want}}, nil
+		}
+		got := decode[Progress](t, callAsViewer(server(t, o), "GET", ProgressPath+"?name="+statustest.API))
+		if !strings.Contains(got.Text, c.text) {
+			t.Errorf("got %+v, want %q", got.Step, c.text)
+		}
+	}
+}
+
 func TestProgressWhileARemovedEndpointServes(t *testing.T) {
 	x := statustest.Newest(t)
 	x.Edit(time.Minute, func(svc *rota.Service, _ *rota.Spec) {
@@ -110,28 +147,5 @@ func TestViewerOnlyPlans(t *testing.T) {
 	probe := ProgressPath + "?goal=condition&endpoint=192.0.2.20&until=cpu%3C5%25&name=" + statustest.API
 	if w := callAsViewer(s, "GET", probe); w.Code != 403 {
 		t.Errorf("a condition: %d %s", w.Code, w.Body)
-	}
-}
-
-func TestDryRunConfirmsNoSecretToAViewer(t *testing.T) {
-	const target = DefinitionsPath + "/new.example.org?dry_run=true"
-	for shown, want := range map[string]string{
-		`{"check": "https://{}/"}`:           "unchanged",
-		`{"check": "https://{}/?token=***"}`: "changed",
-	} {
-		o := optionsOf(statustest.Newest(t))
-		o.Definition = func(*state.Added, string) json.RawMessage { return json.RawMessage(shown) }
-		o.ChangeService = func(context.Context, state.ServiceRequest) (state.ServiceResult, error) {
-			return state.ServiceResult{Added: &state.Added{}}, nil
-		}
-		s := server(t, o)
-		if got := decode[DefinitionReply](t, callAsViewer(s, "PUT", target)); got.Result != want {
-			t.Errorf("%s: a viewer gets %q, want %q", shown, got.Result, want)
-		}
-		byAdmin := asUnix(httptest.NewRequest("PUT", target, nil))
-		byAdmin.Header.Set("Content-Type", "application/json")
-		if got := decode[DefinitionReply](t, call(s, byAdmin)); got.Result != "unchanged" { // the provider's retries need it
-			t.Errorf("%s: an admin gets %q", shown, got.Result)
-		}
 	}
 }

@@ -206,8 +206,12 @@ func (s servedAnswers) answer(st *state.State, svc *rota.Service, looked time.Ti
 }
 
 func (s servedAnswers) wantedRecords(st *state.State, svc *rota.Service, publisher string) (sets []rota.RRset) {
-	for _, w := range publish.WantsOfService(st, svc, publisher, s.routes[publisher]) {
-		sets = append(sets, w.Set)
+	limits := s.routes[publisher]
+	caps := provider.Capabilities{Routes: limits != nil, RouteLimits: limits}
+	for _, w := range publish.WantsOfService(st, svc, publisher, caps) {
+		if !w.Derived {
+			sets = append(sets, w.Set)
+		}
 	}
 	return sets
 }

@@ -75,12 +75,15 @@ func (p *Publisher) Wants(st *state.State) []selection.Want {
 	return adaptWants(p.o.Backend.Capabilities(), st, slices.Collect(st.Wants(p.o.Name)))
 }
 
-// WantsOfService returns what a publisher would write for the name of a service, without the derived records. routes is
-// nil if its DNS cannot choose by area or weight.
-func WantsOfService(st *state.State, v *rota.Service, publisher string, routes *provider.RouteLimits) []selection.Want {
-	wants := st.WantsOf(v, st.Catalog().SiteMap().OfPublisher(publisher))
-	wants = slices.DeleteFunc(wants, func(w selection.Want) bool { return w.Derived })
-	return adaptWants(provider.Capabilities{Routes: routes != nil, RouteLimits: routes}, st, wants)
+// WantsOf returns State.WantsOf for one service, as the DNS of the publisher can have it.
+func (p *Publisher) WantsOf(st *state.State, v *rota.Service) []selection.Want {
+	return WantsOfService(st, v, p.o.Name, p.o.Backend.Capabilities())
+}
+
+// WantsOfService is Publisher.WantsOf for callers that know only the capabilities of the DNS.
+func WantsOfService(st *state.State, v *rota.Service, publisher string, caps provider.Capabilities) []selection.Want {
+	place := st.Catalog().SiteMap().OfPublisher(publisher)
+	return adaptWants(caps, st, st.WantsOf(v, place))
 }
 
 // adaptWants leaves out the derived records that a DNS cannot have, and adds the variants that it can. It may change wants.
