@@ -147,10 +147,34 @@ func (s disjointSets) join(i, j int) {
 	s[max(i, j)] = min(i, j)
 }
 
+// lostSitesText says which sites have failed, or returns "". It also says for which services, because the hosts of
+// other services may still work in those sites.
+func lostSitesText(groups []*troubleGroup) string {
+	var sites []string
+	var losers troubleGroup
+	for _, g := range groups {
+		for _, t := range g.services {
+			if lost := selection.LostSitesOf(t.Service, t.sel); len(lost) > 0 {
+				sites = append(sites, lost...)
+				losers.services = append(losers.services, t)
+			}
+		}
+	}
+	if len(sites) == 0 {
+		return ""
+	}
+	whom := humanize.Count(losers.size(), "service")
+	if losers.size() == 1 {
+		whom = losers.services[0].Name.Short()
+	}
+	slices.Sort(sites)
+	return sentence(sitesText(slices.Compact(sites)) + " failed for " + whom)
+}
+
 // incident puts problems with one cause into words. Services whose clients notice the same are one effect.
 func (in *situation) incident(symptoms []symptom) Incident {
 	var seen []sight
-	var sites, writeErrors []string
+	var writeErrors []string
 	var groups []*troubleGroup
 	var others []Problem
 	byOutcome := map[string]*troubleGroup{}
@@ -173,13 +197,9 @@ func (in *situation) incident(symptoms []symptom) Incident {
 				byOutcome[key], groups = g, append(groups, g)
 			}
 			g.since, g.services = laterOf(g.since, s.Since), append(g.services, t)
-			sites = append(sites, selection.LostSitesOf(t.Service, t.sel)...)
 		}
 	}
-	cause := strings.Join(sightSentences(groupSights(distinctFaults(seen))), " ")
-	if slices.Sort(sites); len(sites) > 0 {
-		cause = sentence(sitesText(slices.Compact(sites))+" failed") + " " + cause
-	}
+	cause := lostSitesText(groups) + " " + strings.Join(sightSentences(groupSights(distinctFaults(seen))), " ")
 	out := Incident{Cause: text.Clean(strings.TrimSpace(cause))}
 	for _, g := range groups {
 		out.Effects = append(out.Effects, in.effect(g, len(others) > 0))

@@ -23,6 +23,32 @@ func TestRememberedVerdictIsNoKnowledge(t *testing.T) {
 	}
 }
 
+// A service can lose its only host in a site while the other hosts of that site work.
+func TestLostSiteNamesItsServices(t *testing.T) {
+	const host = "192.0.2.20"
+	for want, names := range map[string][]string{
+		"Site ams failed for a.example.org.": {"a.example.org"},
+		"Site ams failed for 2 services.":    {"a.example.org", "b.example.org"},
+	} {
+		x := statustest.Newest(t)
+		spec := x.Spec()
+		for _, name := range names {
+			svc := statustest.Service(name, host, "192.0.2.21")
+			svc.Endpoints[1].Site = "fra"
+			spec.Services = append(spec.Services, svc)
+		}
+		x.Must(t, state.Event{At: statustest.Start, Kind: state.EventSpec, Spec: spec})
+		down := statustest.Verdict(host, rota.Down, "")
+		down.Since = statustest.Start.Add(time.Minute)
+		down.Unreachable = true
+		x.Down[host] = map[string]string{"ams": statustest.Refused, "fra": statustest.Refused}
+		x.Must(t, state.Event{At: down.Since, Kind: state.EventVerdicts, Verdicts: []rota.Verdict{down}})
+		if got := x.Sources.View().Summary(nil).Incidents[0].Cause; !strings.HasPrefix(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 func TestIncidents(t *testing.T) {
 	for name, c := range map[string]struct {
 		do   func(x *statustest.Cluster)
