@@ -217,7 +217,9 @@ func (r *progressReader) drained(ctx context.Context, v *status.View, svc *rota.
 }
 
 // condition probes now, because the last regular probe of a drained endpoint may be older than its last client.
-func (r *progressReader) condition(ctx context.Context, svc *rota.Service, isMeant func(*rota.Endpoint) bool, until string) (progress.Step, error) {
+func (r *progressReader) condition(
+	ctx context.Context, svc *rota.Service, isMeant func(*rota.Endpoint) bool, until string,
+) (progress.Step, error) {
 	if !auth.AccessOperator.Allows(auth.CallerOf(ctx).Role) {
 		return progress.Step{}, problem(http.StatusForbidden, "until sends probes, so it needs the role operator")
 	}

@@ -175,8 +175,10 @@ func (s *Server) routes(a huma.API) {
 	register(s, a, post("failover", "failover", auth.AccessOperator, "Move services or a site to the standby, if that is up", 403, 404, 409, 415, 503), fromBody(s.Writer.Failover))
 	register(s, a, remove("failover", "end-failover", auth.AccessOperator, "End the drains of a failover", 403, 404, 409, 503), fromQuery(s.Writer.EndFailover))
 	register(s, a, post("failback", "failback", auth.AccessOperator, "Let services with manual failback return to their best priority", 403, 404, 409, 422, 503), fromBody(s.Writer.Failback))
-	register(s, a, post("shift", "shift", auth.AccessOperator, "Send a share of a service's clients to a site or an endpoint", 403, 404, 409, 415, 422, 503), fromBody(s.Writer.Shift))
-	register(s, a, remove("shift", "end-shift", auth.AccessOperator, "End the shift of a service", 403, 404, 409, 422, 503), fromQuery(s.Writer.EndShift))
+	register(s, a, post("shift", "shift", auth.AccessOperator, "Send a share of a service's clients to a site or an endpoint",
+		403, 404, 409, 415, 422, 503), fromBody(s.Writer.Shift))
+	register(s, a, remove("shift", "end-shift", auth.AccessOperator, "End the shift of a service",
+		403, 404, 409, 422, 503), fromQuery(s.Writer.EndShift))
 	register(s, a, post("dnssec/roll", "roll-key", auth.AccessAdmin, "Begin to replace the key of a zone", 403, 404, 409, 415, 422, 503), fromBody(s.Writer.rollKey))
 	register(s, a, post("dnssec/start", "start-signing", auth.AccessAdmin, "Sign and transfer a zone without the key that resolvers may expect", 403, 404, 409, 415, 422, 503), fromBody(s.Writer.startSigning))
 	register(s, a, post("dnssec/confirm", "confirm-parent", auth.AccessAdmin, "Say that DS record, trust anchors or delegated servers are ready", 403, 404, 409, 415, 422, 503), fromBody(s.Writer.confirmParent))

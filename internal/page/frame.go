@@ -35,7 +35,12 @@ type pageLink struct {
 }
 
 func (f *frame) links() []pageLink {
-	links := []pageLink{{Path: "/", Text: "Services"}, {Path: "/hosts", Text: "Hosts"}, {Path: "/cluster", Text: "Cluster"}, {Path: "/events", Text: "Events"}}
+	links := []pageLink{
+		{Path: "/", Text: "Services"},
+		{Path: "/hosts", Text: "Hosts"},
+		{Path: "/cluster", Text: "Cluster"},
+		{Path: "/events", Text: "Events"},
+	}
 	for i := range links {
 		links[i].Here = links[i].Path == f.Section
 	}

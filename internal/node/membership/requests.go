@@ -462,7 +462,8 @@ func (ms *Members) describe(ctx context.Context, _ link.Identity, _ struct{}) (d
 // IsPersonsOrder reports whether an event is an order that is confirmed only after it is stored for the next leader.
 func IsPersonsOrder(k state.EventKind) bool {
 	switch k {
-	case state.EventOverride, state.EventLift, state.EventFreeze, state.EventThaw, state.EventInstruct, state.EventRestore, state.EventFailback, state.EventHold, state.EventDNSSEC, state.EventService,
+	case state.EventOverride, state.EventLift, state.EventFreeze, state.EventThaw, state.EventInstruct,
+		state.EventRestore, state.EventFailback, state.EventHold, state.EventDNSSEC, state.EventService,
 		state.EventShift:
 		return true
 	}
