@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
@@ -202,7 +203,7 @@ func failureReason(votes []rota.Vote) string {
 	for _, v := range votes {
 		if v.Status == rota.Down {
 			vantages = append(vantages, v.Vantage)
-			reason = cmp.Or(reason, v.Reason)
+			reason = cmp.Or(reason, explain.FailureOf(v))
 		}
 	}
 	if vantages == nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
@@ -134,6 +135,14 @@ func TestFailedHostSaysWhyAndSinceWhen(t *testing.T) {
 		t.Errorf("the reason is there %d times:\n%s", n, page)
 	}
 	statustest.Mentions(t, textOf(load(h, "/hosts/192.0.2.1")), "!fails its check", "What if")
+}
+
+// Otherwise the page of a dead host would list its failure twice.
+func TestFailureFoundByAnotherCheckHasTheSameReason(t *testing.T) {
+	vote := rota.Vote{Vantage: "ams", Status: rota.Down, Reason: explain.SharedReason("refused")}
+	if got := failureReason([]rota.Vote{vote}); got != " from ams (refused)" {
+		t.Error(got)
+	}
 }
 
 func TestDrainedSpareIsNotCalledDown(t *testing.T) {

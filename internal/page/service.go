@@ -427,6 +427,8 @@ func (d *serviceData) servers() []serverRow {
 			case "in-step":
 				if x.Servers == 0 { // the state only compares the serial numbers of the zone
 					r.Look, r.Text = lookNotAsked, "it serves the zone, but this node has not yet queried it for this name"
+				} else if x.Agreeing == 0 {
+					r.Look, r.Text = lookUnknown.as("not confirmed"), "it has not yet been seen to give the new answer"
 				}
 			case "behind":
 				r.Look, r.Text = lookFailing.as("not in sync"), "older records than the others"

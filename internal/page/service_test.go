@@ -78,13 +78,14 @@ func TestNameServerIsInSyncOnlyAfterAQuery(t *testing.T) {
 	zone := witness.ProofZone{
 		Publisher: rota.Embedded, Zone: "example.org", Servers: []witness.ProofServer{{Server: "ns1", State: "in-step"}},
 	}
-	for asked, want := range [][]string{
-		{"ns1", "not asked yet", "!in sync", "!the current answer"},
-		{"ns1", "!not asked yet", "1 of 1 in sync", "the current answer"},
+	for agreement, want := range map[witness.Agreement][]string{
+		{}:                        {"ns1", "not asked yet", "!in sync", "!the current answer"},
+		{Servers: 1}:              {"ns1", "not confirmed", "!the current answer"},
+		{Servers: 1, Agreeing: 1}: {"ns1", "!not asked yet", "1 of 1 in sync", "the current answer"},
 	} {
 		_, h := siteWith(t, 2, func(o *api.Options) {
 			o.Proof = func() status.Proof { return status.Proof{Zones: []witness.ProofZone{zone}} }
-			o.Agreement = func(rota.Name) witness.Agreement { return witness.Agreement{Servers: asked, Agreeing: asked} }
+			o.Agreement = func(rota.Name) witness.Agreement { return agreement }
 		})
 		statustest.Mentions(t, textOf(load(h, standbyPath)), want...)
 	}
