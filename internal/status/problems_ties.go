@@ -59,7 +59,6 @@ func (t *tie) isOwnProblem(v *evidence) bool {
 
 // tieProblems returns one problem for each address that is disputed, or that stays in answers because of a tie.
 func (in *situation) tieProblems(services iter.Seq[*rota.Service]) (out []Finding) {
-	mayBeTied := in.view.anyVoteAgainstUp()
 	position := map[netip.Addr]int{}
 	for svc := range services {
 		sel := in.state.Selection(svc.Name)
@@ -70,8 +69,8 @@ func (in *situation) tieProblems(services iter.Seq[*rota.Service]) (out []Findin
 				continue
 			}
 			t := in.view.disputeOf(e)
-			if t == nil && mayBeTied && m.Serves() {
-				t = in.view.lastingTieOf(e)
+			if t == nil && m.Serves() {
+				t = in.lastingTieOf(e)
 			}
 			if t == nil {
 				continue
@@ -89,8 +88,15 @@ func (in *situation) tieProblems(services iter.Seq[*rota.Service]) (out []Findin
 	return out
 }
 
-func (v *evidence) lastingTieOf(e *rota.Endpoint) *tie {
-	if t := v.tieIn(v.votesByCheck(e)); t != nil && t.isOwnProblem(v) {
+// lastingTieOf makes the cheaper test first. anyVoteAgainstUp reads all reports once, which saves time for a list of
+// services, but would take most of the time of a single service's page during a large outage.
+func (in *situation) lastingTieOf(e *rota.Endpoint) *tie {
+	v := &in.view.evidence
+	if in.subject == nil && !v.anyVoteAgainstUp() {
+		return nil
+	}
+	t := v.tieIn(v.votesByCheck(e))
+	if t != nil && t.isOwnProblem(v) && v.anyVoteAgainstUp() {
 		return t
 	}
 	return nil
