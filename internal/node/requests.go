@@ -125,7 +125,9 @@ func (r *requests) plan(st *state.State, q state.ServiceRequest, by auth.Caller)
 // mayGuessSecret reports whether a request compares its body with a secret that the caller may neither read nor
 // replace. stored may be nil.
 func mayGuessSecret(by auth.Caller, q state.ServiceRequest, stored *state.Added) bool {
-	if stored == nil || !q.DryRun || q.Delete || auth.AccessOperator.Allows(by.Role) {
+	comparesBody := stored != nil && q.DryRun && !q.Delete
+	mayReplace := auth.AccessOperator.Allows(by.Role)
+	if !comparesBody || mayReplace {
 		return false
 	}
 	return strings.Contains(string(config.DefinitionOf(stored, q.Endpoint)), text.Hidden)

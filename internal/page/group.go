@@ -100,7 +100,8 @@ func (s *Site) showGroup(w http.ResponseWriter, r *http.Request, p *group, code 
 	f.Static = v.State.ServiceList().Len() > manyServices
 	// A node runs one simulation at a time, so a page that updates itself must not delay the preview of an order.
 	openedByReader := r.Method == http.MethodGet && r.Header.Get("Rota-Update") == ""
-	if openedByReader && !f.Static && !p.isDown() && auth.AccessKnown.Allows(f.Caller.Role) {
+	maySimulate := !f.Static && auth.AccessKnown.Allows(f.Caller.Role)
+	if openedByReader && maySimulate && !p.isDown() {
 		p.Forecast = s.simulate(r, api.WhatIfRequest{If: []string{p.failure()}})
 	}
 	h := p.heading()
