@@ -20,7 +20,6 @@ type loopConn struct {
 	kept       *keptConn // set if it may stay open after the probe
 	handoff    *handoff  // set while a goroutine uses it
 	peerClosed bool      // closed or reset by the target
-	urgent     bool      // urgent data has arrived (RFC 9293 §3.8.5), at which a read ends
 	drained    bool      // everything that arrived was read
 	newEvent   bool      // an event came after the last system call on the socket began
 	fd         int       // -1: closed
@@ -31,6 +30,9 @@ type loopConn struct {
 	deadline   int64 // nanoseconds since the loop's base
 	writes     int
 	reads      int // since the task last waited
+
+	// Urgent data has arrived (RFC 9293 §3.8.5), at which a read ends. The goroutine of a handoff reads this field.
+	urgent atomic.Bool
 }
 
 // maxReads is how many reads and writes a probe may do before other probes run.
@@ -162,7 +164,13 @@ func (t *task) offloadConn(c net.Conn, f func()) error {
 }
 
 func (c *loopConn) handleEvent(mask uint32) {
-	c.peerClosed, c.urgent, c.newEvent = c.peerClosed || mask&closeEvents != 0, c.urgent || mask&unix.EPOLLPRI != 0, true
+	c.newEvent = true
+	if mask&closeEvents != 0 {
+		c.peerClosed = true
+	}
+	if mask&unix.EPOLLPRI != 0 {
+		c.urgent.Store(true)
+	}
 	if c.handoff != nil {
 		c.handoff.notify()
 		return
@@ -247,12 +255,13 @@ func (c *loopConn) Read(b []byte) (int, error) {
 			}
 		}
 		c.newEvent = false
-		n, errno := read(c.fd, b)
+		n, errno := c.readOnce(b)
 		switch {
 		case errno == 0 && n == 0:
 			return 0, io.EOF
 		case errno == 0:
-			c.drained = c.watched && !c.peerClosed && !c.urgent && n < len(b) // edge-triggered: a short read has emptied the socket (epoll(7))
+			emptied := n < len(b) && !c.urgent.Load() // a short read has emptied the socket (epoll(7))
+			c.drained = emptied && c.watched && !c.peerClosed
 			return n, nil
 		case errno == unix.EINTR:
 			if err := c.expired(); err != nil {
@@ -266,10 +275,22 @@ func (c *loopConn) Read(b []byte) (int, error) {
 	}
 }
 
+// readOnce reads without waiting. After EAGAIN, the caller can wait for an event.
+//
+// At an urgent byte, Linux also returns EAGAIN if a signal is pending, such as Go's signal for preemption. No further
+// event would announce the data behind that byte, so readOnce reports this case as EINTR.
+func (c *loopConn) readOnce(b []byte) (int, syscall.Errno) {
+	n, errno := read(c.fd, b)
+	if errno == unix.EAGAIN && c.urgent.Load() && readable(c.fd) {
+		return 0, unix.EINTR
+	}
+	return n, errno
+}
+
 // readHandoff is Read for a goroutine that uses the connection.
 func (c *loopConn) readHandoff(b []byte) (int, error) {
 	for {
-		n, errno := read(c.fd, b)
+		n, errno := c.readOnce(b)
 		switch {
 		case errno == 0 && n == 0:
 			return 0, io.EOF

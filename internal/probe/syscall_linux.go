@@ -125,10 +125,17 @@ func nothingToRead(fd int) bool {
 }
 
 // peerHungUp reports whether a connection was ended by the target or the network.
-func peerHungUp(fd int) bool {
-	p, limit := unix.PollFd{Fd: int32(fd), Events: unix.POLLRDHUP}, unix.Timespec{}
-	n, _, _ := unix.RawSyscall6(unix.SYS_PPOLL, uintptr(unsafe.Pointer(&p)), 1, uintptr(unsafe.Pointer(&limit)), 0, 0, 0)
-	return n == 1
+func peerHungUp(fd int) bool { return poll(fd, unix.POLLRDHUP) != 0 }
+
+// readable reports whether a connection has data to read, or has ended.
+func readable(fd int) bool { return poll(fd, unix.POLLIN)&unix.POLLIN != 0 }
+
+// poll returns those of the events that hold now. POLLERR and POLLHUP are returned without being asked for.
+func poll(fd int, events int16) int16 {
+	p := unix.PollFd{Fd: int32(fd), Events: events}
+	var noWait unix.Timespec
+	_, _, _ = unix.RawSyscall6(unix.SYS_PPOLL, uintptr(unsafe.Pointer(&p)), 1, uintptr(unsafe.Pointer(&noWait)), 0, 0, 0)
+	return p.Revents
 }
 
 // write sends data; a closed connection causes an error and no SIGPIPE.

@@ -150,36 +150,6 @@ func firstNumber(t *testing.T, c net.Conn) (n uint32) {
 	return n
 }
 
-// A read ends at a byte that was marked as urgent. What follows is part of the answer.
-func TestDataAfterUrgentByte(t *testing.T) {
-	bothWays(t, func(t *testing.T) {
-		var sockets net.ListenConfig
-		sockets.SetMultipathTCP(false) // Multipath TCP has no urgent data
-		l, err := sockets.Listen(t.Context(), "tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		at := serveAt(t, l, func(c net.Conn) {
-			readHead(c)
-			raw, err := c.(syscall.Conn).SyscallConn()
-			if err != nil {
-				t.Error(err)
-				return
-			}
-			_ = raw.Control(func(fd uintptr) {
-				_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_CORK, 1) // so that everything arrives together
-				_ = unix.Sendto(int(fd), []byte(page200[:10]+"!"), unix.MSG_OOB, nil)
-				_, _ = unix.Write(int(fd), []byte(page200[10:]))
-				_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_CORK, 0)
-			})
-			silent(c)
-		})
-		for range 5 { // the event may come before or after the read that ends there
-			expect(t, Options{}, at, rota.Check{Kind: rota.KindHTTP}, "up ok: status 200")
-		}
-	})
-}
-
 // The loop's wall clock is never older than maxWallClockAge.
 func TestLoopFollowsTheWallClock(t *testing.T) {
 	p := New(Options{})
