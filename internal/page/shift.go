@@ -10,6 +10,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -20,6 +21,7 @@ type shiftPart struct {
 	Warns   bool              // rota has ended a shift early, and the page lists that as a problem
 	Targets []string          // as in --to; none: the service has only one endpoint
 	AllOnly bool              // a DNS of the service has no weights, so all clients must move together
+	Refusal string            // why the settings of the service allow no shift, and what to do; empty: they allow it
 }
 
 func newShiftPart(v *status.View, d *status.ServiceDetail) (out shiftPart) {
@@ -32,6 +34,9 @@ func newShiftPart(v *status.View, d *status.ServiceDetail) (out shiftPart) {
 	if svc := v.State.Service(rota.Name(d.Service.Service + ".")); svc != nil {
 		out.Targets = shiftTargets(svc)
 		out.AllOnly = v.CheckShiftDNS(svc, rota.ShiftOrder{Percent: 1}) != nil
+		if err := state.CheckShiftable(svc); err != nil {
+			out.Refusal = refusalText(err) + "."
+		}
 	}
 	return out
 }

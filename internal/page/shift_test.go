@@ -129,8 +129,26 @@ func TestShiftFormFitsTheDNS(t *testing.T) {
 		rota.Embedded: {`required value="5"`, `name="over"`},
 		"bind":        {`readonly value="100"`, `!name="over"`, "all clients move together"},
 	} {
-		_, h := siteWithEdit(t, func(v *rota.Service) { v.Publish = []string{publisher} })
+		_, h := siteWithEdit(t, func(v *rota.Service) {
+			allowShifts(v)
+			v.Publish = []string{publisher}
+		})
 		statustest.Mentions(t, load(h, standbyPath), want...)
+	}
+}
+
+func TestShiftFormIsReplacedByItsObstacle(t *testing.T) {
+	for why, edit := range map[string]func(*rota.Service){
+		"failback: manual":        func(v *rota.Service) { v.Policy.Failback = rota.FailbackManual },
+		"failback: strict":        func(v *rota.Service) { v.Policy.Failback = rota.FailbackStrict },
+		"expect_up":               func(v *rota.Service) { v.Policy.ExpectUp = 1 },
+		"the service is disabled": func(v *rota.Service) { v.Disabled = true },
+	} {
+		_, h := siteWithEdit(t, func(v *rota.Service) {
+			allowShifts(v)
+			edit(v)
+		})
+		statustest.Mentions(t, textOf(load(h, standbyPath)), "cannot be shifted, because", why, "!Preview the shift")
 	}
 }
 

@@ -76,9 +76,10 @@ func (t *transaction) beginShift(x rota.ClientShift) error {
 	if err := CheckShift(x.ShiftOrder); err != nil {
 		return err
 	}
-	switch obstacle, advice := obstacleToShift(v); {
-	case obstacle != "":
-		return fmt.Errorf("%s cannot be shifted, because %s: %s", n.Short(), obstacle, advice)
+	if err := CheckShiftable(v); err != nil {
+		return err
+	}
+	switch {
 	case s.Frozen() != nil:
 		return errors.New("rota is frozen, so a failed check could not end the shift: run `rota thaw` first")
 	case !s.WarmedUp(n):
@@ -110,6 +111,14 @@ func (t *transaction) beginShift(x rota.ClientShift) error {
 // ShiftBackCommand returns the command that ends the shift of a service.
 func ShiftBackCommand(n rota.Name) string {
 	return "rota shift " + text.ShellWord(n.Short()) + " --back"
+}
+
+// CheckShiftable returns an error if the settings of a service forbid every shift.
+func CheckShiftable(v *rota.Service) error {
+	if obstacle, advice := obstacleToShift(v); obstacle != "" {
+		return fmt.Errorf("%s cannot be shifted, because %s: %s", v.Name.Short(), obstacle, advice)
+	}
+	return nil
 }
 
 // obstacleToShift says which setting of a service forbids a shift, and what to do. Both are empty if none does.
