@@ -69,12 +69,12 @@ func (in *situation) list(classes []*serviceClass, found []Finding, alwaysListed
 	var out []listed
 	groups := map[similarity][]int{} // positions in out
 	compare := in.view.mayDifferInDNS()
-	for svc := range in.state.ServiceList().All() {
+	for svc := range in.state.ServiceList().Scan() { // only the listed services are copied
 		var s similarity
 		c := classAt[0]
 		switch classAt = classAt[1:]; {
 		case alwaysListed(svc, c != nil), c != nil && c.pattern.ofState == 0, in.shared().named[svc.Name.Short()]:
-			out = append(out, listed{Service: svc})
+			out = append(out, listed{Service: in.state.Service(svc.Name)})
 			continue
 		case c != nil:
 			s = similarity{pattern: c.pattern, problem: problemOf[c]}
@@ -85,7 +85,8 @@ func (in *situation) list(classes []*serviceClass, found []Finding, alwaysListed
 			last := &out[at[BriefListed-1]]
 			last.unlisted = append(last.unlisted, svc.Name)
 		} else {
-			groups[s], out = append(at, len(out)), append(out, listed{Service: svc})
+			groups[s] = append(at, len(out))
+			out = append(out, listed{Service: in.state.Service(svc.Name)})
 		}
 	}
 	return out

@@ -51,12 +51,18 @@ func (p *packedService) unpack() *rota.Service {
 	if p == nil {
 		return nil
 	}
-	v := p.kind.like
-	v.Name, v.Endpoints = p.name, slices.Clone(v.Endpoints)
+	var v rota.Service
+	p.unpackInto(&v, slices.Clone(p.kind.like.Endpoints))
+	return &v
+}
+
+// unpackInto overwrites v with the service. endpoints is a copy of the endpoints of its kind, and gets the addresses.
+func (p *packedService) unpackInto(v *rota.Service, endpoints []rota.Endpoint) {
+	*v = p.kind.like
+	v.Name, v.Endpoints = p.name, endpoints
 	for i, a := range p.endpoints() {
 		v.Endpoints[i].Address = a
 	}
-	return &v
 }
 
 // countEndpoints returns how many endpoints the service has, or 0 for nil.

@@ -69,6 +69,20 @@ func (l ServiceList) Names() iter.Seq[rota.Name] {
 // All yields copies of the services one after the other, which needs less memory than Services.
 func (l ServiceList) All() iter.Seq[*rota.Service] { return l.Like(nil) }
 
+// Scan is like All, but writes each service into the memory of the previous service. The caller must therefore keep
+// neither the service nor its endpoints.
+func (l ServiceList) Scan() iter.Seq[*rota.Service] {
+	return func(yield func(*rota.Service) bool) {
+		var v rota.Service
+		for p := range l.list.All() {
+			p.unpackInto(&v, append(v.Endpoints[:0], p.kind.like.Endpoints...))
+			if !yield(&v) {
+				return
+			}
+		}
+	}
+}
+
 // Like yields the services for which wanted returns true; nil wants all. wanted gets a service without its name and the addresses of its endpoints, and
 // decides for all services that differ only in these. The others are not copied.
 func (l ServiceList) Like(wanted func(*rota.Service) bool) iter.Seq[*rota.Service] {

@@ -65,6 +65,20 @@ func TestServiceListEdits(t *testing.T) {
 		if !reflect.DeepEqual(list.Services(), want) || !reflect.DeepEqual(scanned, short) {
 			t.Fatalf("round %d: the list has other services", round)
 		}
+		position := 0
+		for v := range list.Scan() {
+			got := *v
+			if len(got.Endpoints) == 0 {
+				got.Endpoints = nil // the reused slice is empty instead of nil
+			}
+			if !reflect.DeepEqual(got, want[position]) {
+				t.Fatalf("round %d: Scan yields %+v, want %+v", round, got, want[position])
+			}
+			position++
+		}
+		if position != len(want) {
+			t.Fatalf("round %d: Scan yields %d of %d services", round, position, len(want))
+		}
 
 		for old, now := range was.Changes(list) {
 			if reflect.DeepEqual(old, now) {
