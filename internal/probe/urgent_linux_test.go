@@ -34,14 +34,37 @@ func TestDataAfterUrgentByte(t *testing.T) {
 			check := rota.Check{Kind: kind, Port: at.Port(), Verify: rota.VerifyNone, Timing: timing}
 			target := rota.NewTarget(at.Addr(), check)
 			signalAllThreads(t)
-			for i := range 30 { // the event and the signal may each come before or after the read
-				tr := byEngine(t, New(Options{}), target)
-				if got := verdict(tr); got != "up ok: status 200" {
-					t.Fatalf("probe %d: %s; received %q", i, got, tr.Received)
+			for range 15 { // the event and the signal may each come before or after the read
+				for _, tr := range probeTogether(t, target, 20) {
+					if got := verdict(tr); got != "up ok: status 200" {
+						t.Fatalf("%s; received %q", got, tr.Received)
+					}
 				}
 			}
 		})
 	}
+}
+
+// probeTogether runs several probes of a target at the same time in a new event loop.
+func probeTogether(t *testing.T, x rota.Target, count int) (traces []Trace) {
+	p := New(Options{})
+	loop, err := newEventLoop(p, newPinger(p.log), time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer loop.close()
+	for range count {
+		if !loop.start(&entry{}, job{id: x.ID, addr: x.Address, plan: newCheckPlan(*x.Check)}) {
+			t.Fatal("the probe does not run in the event loop")
+		}
+	}
+	for len(traces) < count {
+		loop.wait(never)
+		for _, finished := range loop.handleEvents() {
+			traces = append(traces, finished.trace.expanded())
+		}
+	}
+	return traces
 }
 
 // serveWithUrgentByte starts a server that puts an urgent byte into its first write on each connection.
