@@ -96,7 +96,9 @@ func TestDNS(t *testing.T) {
 	records := []string{www + " 30 IN A 192.0.2.2", www + " 30 IN A 192.0.2.1"}
 	truncate := func(m *dns.Msg) { m.Truncated, m.Answer = true, nil }
 	rcode := func(n int) func(*dns.Msg) { return func(m *dns.Msg) { m.Rcode = n } }
-	short := rota.Timing{Timeout: hasty}
+	// The second query is sent after half of the timeout, and a busy machine must still answer it in time.
+	short := rota.Timing{Timeout: 2 * time.Second}
+	var heldBack []byte // the reply of the case "a late answer"
 	type reply = func([]byte)
 	good := func(q []byte, _ net.Addr, r reply) { r(replyTo(t, q, nil, records...)) }
 	with := func(change func(*dns.Msg), records ...string) func([]byte, net.Addr, reply) {
@@ -114,7 +116,7 @@ func TestDNS(t *testing.T) {
 	cut := with(truncate)
 	whole := stream(func(c net.Conn, q []byte) { _, _ = c.Write(frame(replyTo(t, q, nil, records...))) })
 	ignored := func(why string) string {
-		return "down protocol: answer: none that fits within 500ms; 2 ignored, the last " + why
+		return "down protocol: answer: none that fits within 2s; 2 ignored, the last " + why
 	}
 	for _, c := range []struct {
 		name   string
@@ -135,7 +137,7 @@ func TestDNS(t *testing.T) {
 		{"NXDOMAIN", with(rcode(dns.RcodeNameError)), nil, rota.Check{RCode: "NOERROR,REFUSED"}, "down dns: answered NXDOMAIN, want NOERROR or REFUSED"},
 		{"unknown code", with(rcode(14)), nil, rota.Check{}, "down dns: answered RCODE14, want NOERROR"},
 		{"other case", with(func(m *dns.Msg) { m.Question[0].Name = "WwW.eXample.ORG." }, records...), nil, rota.Check{}, "up ok: answered NOERROR, 2 records"},
-		{"silent", func([]byte, net.Addr, reply) {}, nil, rota.Check{Timing: short}, "down timeout: answer: not done within 500ms"},
+		{"silent", func([]byte, net.Addr, reply) {}, nil, rota.Check{Timing: short}, "down timeout: answer: not done within 2s"},
 		{"other id", bad(func(b []byte) []byte { b[1]++; return b }), nil, rota.Check{Timing: short}, ignored("has another id")},
 		{"other name", with(func(m *dns.Msg) { m.Question[0].Name = "db.example.org." }), nil, rota.Check{Timing: short}, ignored("answers another question, with NOERROR")},
 		{"other type", with(func(m *dns.Msg) { m.Question[0].Qtype = dns.TypeAAAA }), nil, rota.Check{Timing: short}, ignored("answers another question, with NOERROR")},
@@ -151,9 +153,10 @@ func TestDNS(t *testing.T) {
 		}, nil, rota.Check{Expect: "^A ", Timing: short}, "up ok: answered NOERROR, 2 records"},
 		{"a late answer", func(q []byte, _ net.Addr, r reply) {
 			if q[11] != 0 {
-				time.Sleep(hasty * 3 / 4)
-				r(replyTo(t, q, nil, records...))
+				heldBack = replyTo(t, q, nil, records...)
+				return
 			}
+			r(heldBack) // the first query is answered only after the second query has arrived
 		}, nil, rota.Check{Expect: "^A ", Timing: short}, "up ok: answered NOERROR, 2 records"},
 		{"a long text", with(nil, www+` 30 IN TXT "v=DKIM1; p=abc" "def"`), nil, rota.Check{QueryType: "TXT", Expect: "p=abcdef"}, "up ok: answered NOERROR, 1 record"},
 		{"its strings", with(nil, www+` 30 IN TXT "v=DKIM1; p=abc" "def"`), nil, rota.Check{QueryType: "TXT", Expect: `abc" "def`}, "up ok: answered NOERROR, 1 record"},
@@ -201,7 +204,7 @@ func TestDNS(t *testing.T) {
 				_, _ = c.WriteTo(replyTo(t, q, nil, records...), from)
 				c.Close()
 			}
-		}, nil, rota.Check{Timing: short}, "down timeout: answer: not done within 500ms"},
+		}, nil, rota.Check{Timing: short}, "down timeout: answer: not done within 2s"},
 		{"truncated", cut, whole, rota.Check{Expect: `192\.0\.2\.2`}, "up ok: answered NOERROR, 2 records"},
 		{"truncated in a record", bad(func(b []byte) []byte { b[2] |= 2; return b[:len(b)-3] }), whole, rota.Check{}, "up ok: answered NOERROR, 2 records"},
 		{"truncated, no tcp", cut, nil, rota.Check{}, "down refused: connect: refused"},
@@ -212,16 +215,16 @@ func TestDNS(t *testing.T) {
 		{"tcp truncated", good, stream(func(c net.Conn, q []byte) { _, _ = c.Write(frame(replyTo(t, q, truncate))) }), rota.Check{Transport: "tcp"}, "down protocol: answer: cut off (TC) although it came by TCP"},
 		{"tcp, other id", good, stream(func(c net.Conn, q []byte) { q[0]++; _, _ = c.Write(frame(replyTo(t, q, nil))) }), rota.Check{Transport: "tcp"}, "down protocol: answer: it has another id"},
 		{"tcp, nothing", good, stream(func(c net.Conn, _ []byte) { _, _ = c.Write(frame(nil)) }), rota.Check{Transport: "tcp"}, "down protocol: answer: it has 0 bytes"},
-		{"tcp, not dns", good, answers("HTTP/1.1 400 Bad Request\r\n\r\n"), rota.Check{Transport: "tcp", Timing: short}, "down timeout: answer: not done within 500ms"},
-		{"tcp silent", good, silent, rota.Check{Transport: "tcp", Timing: short}, "down timeout: answer: not done within 500ms"},
+		{"tcp, not dns", good, answers("HTTP/1.1 400 Bad Request\r\n\r\n"), rota.Check{Transport: "tcp", Timing: short}, "down timeout: answer: not done within 2s"},
+		{"tcp silent", good, silent, rota.Check{Transport: "tcp", Timing: short}, "down timeout: answer: not done within 2s"},
 		{"tcp drips", good, stream(func(c net.Conn, q []byte) {
 			for _, b := range frame(replyTo(t, q, nil, records...)) {
-				time.Sleep(10 * time.Millisecond)
+				time.Sleep(short.Timeout / 50) // the reply has about 100 bytes
 				if _, err := c.Write([]byte{b}); err != nil {
 					return
 				}
 			}
-		}), rota.Check{Transport: "tcp", Timing: short}, "down timeout: answer: not done within 500ms"},
+		}), rota.Check{Transport: "tcp", Timing: short}, "down timeout: answer: not done within 2s"},
 		{"tcp, many", good, stream(func(c net.Conn, q []byte) {
 			// 4,000 records whose names point to the longest possible name: 64 KiB that become megabytes as text.
 			m := replyTo(t, q, nil)[:len(q)-11] // without the OPT record

@@ -49,8 +49,12 @@ await ask("repair the main site");
 await page.getByText("3 of 3 up").waitFor();
 await look("a failback that waits");
 await page.setViewportSize({width: 375, height: 667});
-const button = await page.getByRole("button", {name: "Preview the failback"}).boundingBox();
-check(button.y + button.height + await page.evaluate(() => scrollY) <= 667, "on a phone, the failback is not on the first screen");
+// A live update can replace the button at any time, so one call both finds and measures it.
+const bottom = await page.evaluate(() => {
+  const button = [...document.querySelectorAll("button")].find(b => b.innerText === "Preview the failback");
+  return button.checkVisibility() ? button.getBoundingClientRect().bottom + scrollY : Infinity;
+});
+check(bottom <= 667, "on a phone, the failback is not on the first screen");
 await click("Preview the failback");
 await page.locator(".forecast").getByText("75 %").waitFor();
 await ask("answer 127.0.0.23");
