@@ -16,6 +16,17 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
+// An urgent byte is not part of the answer, whichever way the probe runs. The server keeps sending, so that package net
+// continues to read after a signal.
+func TestUrgentByteIsSkipped(t *testing.T) {
+	bothWays(t, func(t *testing.T) {
+		at := serveWithUrgentByte(t, drip(page200, "\n"))
+		for range 5 {
+			expect(t, Options{}, at, rota.Check{Kind: rota.KindHTTP}, "up ok: status 200")
+		}
+	})
+}
+
 // A read ends at a byte that was marked as urgent. What follows is part of the answer, also if a signal arrives during
 // the next read. Only the event loop is tested: package net waits for more data after such a signal.
 func TestDataAfterUrgentByte(t *testing.T) {
