@@ -6,6 +6,7 @@
 //
 //   - Waiting and collecting: testhelp.go
 //   - Skipping: skip.go
+//   - Random choices: seed.go
 //   - The two runs of test/all, and the race detector: runs.go
 //   - What only Linux has: system_linux.go, system_other.go
 package testhelp
