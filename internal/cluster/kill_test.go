@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"strconv"
@@ -12,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // childEnv contains the data directory for the child process of TestKill.
@@ -64,6 +64,7 @@ func TestKill(t *testing.T) {
 		rounds = 2
 	}
 	acknowledged := map[uint64]string{}
+	random := testhelp.Rand(t)
 	for round := range rounds {
 		c := exec.Command(os.Args[0])
 		c.Env = append(os.Environ(), childEnv+"="+dir)
@@ -74,7 +75,7 @@ func TestKill(t *testing.T) {
 		if err := c.Start(); err != nil {
 			t.Fatal(err)
 		}
-		kill := 20 + rand.IntN(400) // acknowledgements
+		kill := 20 + random.IntN(400) // acknowledgements
 		lines := bufio.NewScanner(out)
 		seen := 0
 		for lines.Scan() {

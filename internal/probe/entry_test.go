@@ -2,7 +2,6 @@ package probe
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"testing"
 	"time"
 	"unsafe"
@@ -10,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // If 100,000 targets fail, entries are most of the prober's memory.
@@ -120,8 +120,9 @@ func TestFindTarget(t *testing.T) {
 	for i, t := range ts {
 		l.opinions[i] = &rota.Opinion{Target: t.ID}
 	}
+	random := testhelp.Rand(t)
 	for range 200 {
-		i := rand.IntN(220)
+		i := random.IntN(220)
 		place, found := l.find(rota.TargetID(fmt.Sprintf("%03d", i)))
 		if found != (i%2 == 0 && i < 200) || found && place != i/2 {
 			t.Errorf("%d: %d, %v", i, place, found)

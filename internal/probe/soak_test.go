@@ -2,8 +2,8 @@ package probe
 
 import (
 	"context"
+	"encoding/binary"
 	"flag"
-	"hash/maphash"
 	"log/slog"
 	"math"
 	"math/rand/v2"
@@ -160,7 +160,7 @@ func TestSoak(t *testing.T) {
 		var now atomic.Pointer[behavior]
 		var salt atomic.Uint64 // selects the targets that fail
 		var flying, most, probes atomic.Int64
-		hashes := maphash.MakeSeed()
+		perProbe := testhelp.Rand(t)
 		p.probe = func(ctx context.Context, j job, _ *pinger) *Trace {
 			tr := &Trace{Target: j.id, Kind: j.plan.check.Kind, Started: time.Now()}
 			probes.Add(1)
@@ -168,7 +168,9 @@ func TestSoak(t *testing.T) {
 				most.Store(n)
 			}
 			defer flying.Add(-1)
-			f, took := now.Load().find(int((maphash.String(hashes, string(j.id))^salt.Load()*0x9e3779b97f4a7c15)>>32%100), rand.IntN(100))
+			address := uint64(binary.BigEndian.Uint32(j.addr.AsSlice()))
+			perTarget := rand.NewPCG(testhelp.Seed(), salt.Load()<<32|address)
+			f, took := now.Load().find(int(perTarget.Uint64()%100), perProbe.IntN(100))
 			end := tr.Started.Add(took + grid).Truncate(grid) // those of one period end together, in one report
 			select {
 			case <-time.After(end.Sub(tr.Started)):

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // shown returns the states of all targets in order, for reading. It makes no entries.
@@ -38,7 +39,7 @@ func (s *scheduler) entries() []*entry {
 func (s *scheduler) dueAt(e *entry) int64 { return s.queue.due[e.place] }
 
 // probeOnce runs the next probe of the only target, with this result.
-func probeOnce(s *scheduler, f finding) *entry {
+func probeOnce(s *scheduler, random *rand.Rand, f finding) *entry {
 	time.Sleep(time.Duration(s.queue.first() - s.now()))
 	s.p.mu.Lock()
 	e, _ := s.popDue(s.now())
@@ -46,7 +47,7 @@ func probeOnce(s *scheduler, f finding) *entry {
 	s.inFlight++
 	e.inFlight = true
 	began := time.Now()
-	time.Sleep(time.Duration(1+rand.IntN(50)) * time.Millisecond)
+	time.Sleep(time.Duration(1+random.IntN(50)) * time.Millisecond)
 	s.handleFinished([]finishedProbe{{e, &Trace{Target: e.id(), Kind: rota.KindTCP, Started: began, Observation: rota.Observation{
 		Status: f.status, Class: f.class, Reason: f.reason, Sure: f.sure, At: time.Now(), Took: time.Since(began),
 	}}}})
@@ -57,9 +58,10 @@ func probeOnce(s *scheduler, f finding) *entry {
 // entries.
 func TestSummaryRestoresEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		random := testhelp.Rand(t)
 		for range 50 {
 			ts := targets(1)
-			ts[0].Check.Rise, ts[0].Check.OK, ts[0].Check.Fall = 1+rand.IntN(3), 1+rand.IntN(3), 1+rand.IntN(3)
+			ts[0].Check.Rise, ts[0].Check.OK, ts[0].Check.Fall = 1+random.IntN(3), 1+random.IntN(3), 1+random.IntN(3)
 			p := New(Options{})
 			p.Set(ts)
 			s := newScheduler(p, nil)
@@ -68,8 +70,8 @@ func TestSummaryRestoresEntry(t *testing.T) {
 				t.Fatal("a target that was never probed has an entry")
 			}
 			for range 100 {
-				f := []finding{up("fine"), up("fine"), up("fine"), up("fine"), down(rota.ClassRefused, "refused"), draining("said"), unknown(rota.ClassResource, "no memory")}[rand.IntN(7)]
-				e := probeOnce(s, f)
+				f := []finding{up("fine"), up("fine"), up("fine"), up("fine"), down(rota.ClassRefused, "refused"), draining("said"), unknown(rota.ClassResource, "no memory")}[random.IntN(7)]
+				e := probeOnce(s, random, f)
 				p.history.drop(e)
 				before := e.entryState
 				s.list.summarize(0)
@@ -95,17 +97,18 @@ func TestSummaryRestoresEntry(t *testing.T) {
 // A report stays as it is when opinions change. If none changes, the next report has the same slice, also after Set.
 func TestReportsShareOpinions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		random := testhelp.Rand(t)
 		ts := targets(1)
 		p := New(Options{})
 		p.Set(ts)
 		s := newScheduler(p, nil)
 		s.applyTargets()
 		for range 3 {
-			probeOnce(s, up("fine"))
+			probeOnce(s, random, up("fine"))
 		}
 		s.publishReport()
 		first := p.Report()
-		probeOnce(s, up("fine"))
+		probeOnce(s, random, up("fine"))
 		lazy := slices.Clone(ts)
 		lazy[0].Lazy = true
 		p.Set(lazy)
@@ -114,7 +117,7 @@ func TestReportsShareOpinions(t *testing.T) {
 		if &p.Report().Opinions[0] != &first.Opinions[0] {
 			t.Error("another slice, and no opinion has changed")
 		}
-		probeOnce(s, down(rota.ClassRefused, "refused"))
+		probeOnce(s, random, down(rota.ClassRefused, "refused"))
 		if o := first.Opinions[0]; o.Class != rota.ClassOK {
 			t.Errorf("the report now says %+v", o)
 		}
