@@ -130,9 +130,10 @@ services: {www.example.test: {ttl: 1, endpoints: [192.0.2.1, 192.0.2.2], publish
 	if code != exitcode.Failed || strings.Contains(out.String(), "DRAINED") || !strings.Contains(out.String(), "not drained within") {
 		t.Fatalf("exit %d:\n%s", code, out.String())
 	}
-	if all, _ := seenBy(t, dir, url.Values{"gone": {"192.0.2.2"}}); len(all) != 2 || !all[0].Everywhere || !all[0].Leaving[0].Proven {
-		t.Errorf("BIND waited for Knot: %+v", all)
-	}
+	testhelp.Until(t, "BIND has the change without Knot", func() bool {
+		all, _ := seenBy(t, dir, url.Values{"gone": {"192.0.2.2"}})
+		return len(all) == 2 && all[0].Everywhere && all[0].Leaving[0].Proven
+	})
 }
 
 // `rota propagation` shows all data, with all problems.

@@ -17,6 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/node"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/testutil/timeouts"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
@@ -166,7 +167,7 @@ func TestRegisterDirect(t *testing.T) {
 			if kind == peers.BIND {
 				firsts := map[string]bool{}
 				for range 50 {
-					answer, _, err := new(dns.Client).Exchange(new(dns.Msg).SetQuestion("web.skynet.test.", dns.TypeA), x.Addr())
+					answer, _, err := (&dns.Client{Timeout: timeouts.Patient}).Exchange(new(dns.Msg).SetQuestion("web.skynet.test.", dns.TypeA), x.Addr())
 					if err != nil || len(answer.Answer) != 2 {
 						t.Fatalf("%v %v", answer, err)
 					}
@@ -296,7 +297,7 @@ func (h *home) does(args ...string) string {
 // answers returns the sorted answers of rota's own name server.
 func (h *home) answers(name string, t uint16) []string {
 	h.t.Helper()
-	in, _, err := new(dns.Client).Exchange(new(dns.Msg).SetQuestion(name, t), h.n.NameServer().Addrs()[0].String())
+	in, _, err := (&dns.Client{Timeout: timeouts.Patient}).Exchange(new(dns.Msg).SetQuestion(name, t), h.n.NameServer().Addrs()[0].String())
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -349,7 +350,7 @@ func TestRegisterEmbedded(t *testing.T) {
 	h.says("3.0.37.13.in-addr.arpa.", dns.TypePTR, "NXDOMAIN")
 	firsts := map[string]bool{}
 	for range 50 {
-		in, _, err := new(dns.Client).Exchange(new(dns.Msg).SetQuestion("web.skynet.test.", dns.TypeA), h.n.NameServer().Addrs()[0].String())
+		in, _, err := (&dns.Client{Timeout: timeouts.Patient}).Exchange(new(dns.Msg).SetQuestion("web.skynet.test.", dns.TypeA), h.n.NameServer().Addrs()[0].String())
 		if err != nil || len(in.Answer) != 2 {
 			t.Fatalf("%v %v", in, err)
 		}

@@ -22,6 +22,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/testutil/timeouts"
 )
 
 // healthagent behaves like NectGmbH's, with ticks for seconds. It gets the monitors from the first upstream that works.
@@ -32,6 +33,7 @@ type healthagent struct {
 	upstreams []string
 	client    *http.Client
 	tick      time.Duration
+	random    *rand.Rand
 
 	mu       sync.Mutex
 	monitors []string
@@ -73,14 +75,14 @@ func (a *healthagent) check(monitor string) status {
 	s := status{IP: parts[0], Port: port, Healthy: true, Message: "success"}
 	switch proto {
 	case "tcp":
-		c, err := net.DialTimeout("tcp", rest, time.Second)
+		c, err := net.DialTimeout("tcp", rest, timeouts.Patient)
 		if err != nil {
 			s.Healthy, s.Message = false, err.Error()
 		} else {
 			_ = c.Close()
 		}
 	case "http":
-		c := http.Client{Timeout: time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
+		c := http.Client{Timeout: timeouts.Patient, Transport: &http.Transport{DisableKeepAlives: true}}
 		resp, err := c.Get("http://" + rest + "/healthz")
 		switch {
 		case err != nil:
@@ -95,6 +97,10 @@ func (a *healthagent) check(monitor string) status {
 		panic("healthagent does not know " + monitor)
 	}
 	return s
+}
+
+func (a *healthagent) upTo(limit time.Duration) time.Duration {
+	return time.Duration(a.random.Int64N(int64(limit)))
 }
 
 // run ends with ctx, or if the first GET fails.
@@ -129,7 +135,7 @@ func (a *healthagent) run(ctx context.Context) error {
 		a.mu.Unlock()
 		for i, m := range monitors {
 			checks.Go(func() {
-				sleep(cctx, rand.N(a.tick))
+				sleep(cctx, a.upTo(a.tick))
 				for cctx.Err() == nil {
 					s := a.check(m)
 					a.mu.Lock()
@@ -142,7 +148,7 @@ func (a *healthagent) run(ctx context.Context) error {
 						default:
 						}
 					}
-					sleep(cctx, a.tick+rand.N(a.tick/2))
+					sleep(cctx, a.tick+a.upTo(a.tick/2))
 				}
 			})
 		}
@@ -334,8 +340,10 @@ func TestHealthagentsReport(t *testing.T) {
 	defer wg.Wait()
 	defer cancel()
 	agents := map[string]*healthagent{}
+	random := testhelp.Rand(t)
 	for _, n := range []string{"foo", "bar", "baz"} {
 		a := &healthagent{name: n, upstreams: []string{"https://127.0.0.1:1/", url}, client: client(t, d.ca, d.ca.issue(t, n, time.Hour)), tick: 20 * time.Millisecond}
+		a.random = random
 		agents[n] = a
 		wg.Go(func() {
 			if err := a.run(ctx); err != nil {
@@ -374,6 +382,7 @@ func TestHealthagentsReport(t *testing.T) {
 func TestHealthagentBeforeTargets(t *testing.T) {
 	d := newHealthdTest(t, nil)
 	a := &healthagent{name: "foo", upstreams: []string{d.run(t)}, client: client(t, d.ca, d.ca.issue(t, "foo", time.Hour)), tick: time.Millisecond}
+	a.random = testhelp.Rand(t)
 	if err := a.run(t.Context()); err == nil || !strings.Contains(err.Error(), "500") {
 		t.Errorf("it got %v", err)
 	}

@@ -190,11 +190,16 @@ func (c *CA) signAnything(t testing.TB, id Identity, change func(*x509.Certifica
 
 // rawCall connects without the checks of a Dialer, and returns what the port has sent.
 func rawCall(addr string, conf *tls.Config, cluster string, then []byte) (said []byte, welcomed bool, err error) {
-	conf.InsecureSkipVerify = true
 	raw, err := net.DialTimeout("tcp", addr, waitLimit)
 	if err != nil {
 		return nil, false, err
 	}
+	return rawCallOver(raw, conf, cluster, then)
+}
+
+// rawCallOver does the same over a connection, and closes it.
+func rawCallOver(raw net.Conn, conf *tls.Config, cluster string, then []byte) (said []byte, welcomed bool, err error) {
+	conf.InsecureSkipVerify = true
 	defer raw.Close()
 	_ = raw.SetDeadline(time.Now().Add(waitLimit))
 	c := tls.Client(raw, conf)

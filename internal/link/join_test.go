@@ -18,6 +18,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rota-dns/rota/internal/testutil/timeouts"
 	"github.com/rota-dns/rota/internal/util/clientlimit"
 )
 
@@ -558,12 +559,15 @@ func TestJoinWithSmallMTU(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-	defer cancel()
-	_, err = joinAt(ctx, nil, l.Addr().String(), Token{}, nil)
-	if err == nil || !strings.Contains(err.Error(), "path MTU") || !strings.Contains(err.Error(), "`ping -c 3 -M do -s 1472 127.0.0.1`") {
-		t.Errorf("%v", err)
-	}
+	timeouts.Grow(t, func(timeout time.Duration) error {
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		defer cancel()
+		_, err := joinAt(ctx, nil, l.Addr().String(), Token{}, nil)
+		if err == nil || !strings.Contains(err.Error(), "path MTU") || !strings.Contains(err.Error(), "`ping -c 3 -M do -s 1472 127.0.0.1`") {
+			return fmt.Errorf("no advice about the MTU in %v", err)
+		}
+		return nil
+	})
 	l.Close()
 	if _, err = joinAt(t.Context(), nil, l.Addr().String(), Token{}, nil); err == nil || strings.Contains(err.Error(), "MTU") {
 		t.Errorf("where nobody listens: %v", err)

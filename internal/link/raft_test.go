@@ -8,11 +8,13 @@ import (
 	"io"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/rota-dns/rota/internal/testutil/sim"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -43,25 +45,48 @@ func (l *logFSM) Restore(io.ReadCloser) error         { return errors.New("none 
 // voter is a node that runs raft over its port.
 type voter struct {
 	*process
-	raft *raft.Raft
-	fsm  *logFSM
+	raft      *raft.Raft
+	transport raft.Transport
+	fsm       *logFSM
+}
+
+// realVoters starts three nodes in real time. Their timeouts are so long that a busy machine causes no election, so the
+// first election is requested.
+func realVoters(t *testing.T, w *testCluster) []*voter {
+	c := raft.DefaultConfig()
+	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = waitLimit, waitLimit, waitLimit
+	vs := voters(t, *c, func(name string) *process { return w.node(name) })
+	request := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: c.ProtocolVersion}}
+	id, address := raft.ServerID(vs[0].id.ID), raft.ServerAddress(vs[0].addr)
+	if err := vs[1].transport.TimeoutNow(id, address, request, &raft.TimeoutNowResponse{}); err != nil {
+		t.Fatal(err)
+	}
+	return vs
+}
+
+// virtualVoters starts three nodes in virtual time. They have the usual timeouts, so a break of a second changes the term.
+func virtualVoters(t *testing.T, w *testCluster, network *sim.Network) []*voter {
+	t.Cleanup(func() { time.Sleep(time.Minute) }) // until the ends of connections have arrived
+	hosts := map[string]string{"a": "192.0.2.1", "b": "192.0.2.2", "c": "192.0.2.3"}
+	return voters(t, *raft.DefaultConfig(), func(name string) *process {
+		return w.node(name, func(o *PortOptions) { o.Network, o.Listen = network.Process(hosts[name]), hosts[name]+":3648" })
+	})
 }
 
 // voters starts three nodes; the first one bootstraps the cluster.
-func voters(t *testing.T, w *testCluster) []*voter {
+func voters(t *testing.T, c raft.Config, start func(name string) *process) []*voter {
 	var out []*voter
 	var conf raft.Configuration
 	for _, name := range []string{"a", "b", "c"} {
-		p := w.node(name)
+		p := start(name)
 		trans := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-			Stream: NewStreamLayer[raft.ServerAddress](p.port), MaxPool: 3, Timeout: 5 * time.Second, Logger: hclog.NewNullLogger(),
+			Stream: NewStreamLayer[raft.ServerAddress](p.port), MaxPool: 3, Timeout: waitLimit, Logger: hclog.NewNullLogger(),
 		})
-		c := raft.DefaultConfig()
 		c.LocalID = raft.ServerID(p.id.ID)
 		c.Logger = hclog.NewNullLogger()
-		v := &voter{process: p, fsm: &logFSM{}}
+		v := &voter{process: p, transport: trans, fsm: &logFSM{}}
 		store := raft.NewInmemStore()
-		v.raft = must(raft.NewRaft(c, v.fsm, store, store, raft.NewInmemSnapshotStore(), trans))(t)
+		v.raft = must(raft.NewRaft(&c, v.fsm, store, store, raft.NewInmemSnapshotStore(), trans))(t)
 		t.Cleanup(func() {
 			if err := v.raft.Shutdown().Error(); err != nil {
 				t.Error(err)
@@ -112,7 +137,7 @@ func terms(vs []*voter) (out []uint64) {
 func TestRaftOverThePort(t *testing.T) {
 	w := newTestCluster(t, "ourcluster")
 	banned(w)
-	vs := voters(t, w)
+	vs := realVoters(t, w)
 	appendEntry(t, vs, "one")
 	before := fmt.Sprint(terms(vs))
 	for _, o := range refusedCallers(w) {
@@ -139,8 +164,12 @@ func TestRaftOverThePort(t *testing.T) {
 // L17: the certificate of each node is replaced, then the CA, while the cluster works. The term shows that the leader
 // did not change.
 func TestRotationAndRolloverKeepQuorum(t *testing.T) {
-	w := newTestCluster(t, "ourcluster")
-	vs := voters(t, w)
+	synctest.Test(t, testRotationAndRolloverKeepQuorum)
+}
+
+func testRotationAndRolloverKeepQuorum(t *testing.T) {
+	w, network := newTestCluster(t, "ourcluster"), sim.NewNetwork(1)
+	vs := virtualVoters(t, w, network)
 	appendEntry(t, vs, "begin")
 	first := leader(t, vs)
 	term := first.raft.CurrentTerm()
@@ -180,16 +209,19 @@ func TestRotationAndRolloverKeepQuorum(t *testing.T) {
 	// Connections with certificates of the old CA were closed and opened again.
 	before := vs[0].port.Stats().Refused[BadCertificate]
 	stale := old.signAnything(t, w.identity(Node, "late"), nil)
-	if _, in, _ := rawCall(vs[0].addr, &tls.Config{Certificates: []tls.Certificate{stale}, NextProtos: []string{ProtocolPeer}}, "ourcluster", nil); in {
+	raw := must(network.Process("192.0.2.9").DialContext(t.Context(), "tcp", vs[0].addr))(t)
+	if _, in, _ := rawCallOver(raw, &tls.Config{Certificates: []tls.Certificate{stale}, NextProtos: []string{ProtocolPeer}}, "ourcluster", nil); in {
 		t.Error("a certificate of the removed CA was accepted")
 	}
 	testhelp.Until(t, "refused for its certificate", func() bool { return vs[0].port.Stats().Refused[BadCertificate] > before })
 }
 
 // A removed node receives nothing and cannot disturb the others.
-func TestRemovedVoterIsDisconnected(t *testing.T) {
-	w := newTestCluster(t, "ourcluster")
-	vs := voters(t, w)
+func TestRemovedVoterIsDisconnected(t *testing.T) { synctest.Test(t, testRemovedVoterIsDisconnected) }
+
+func testRemovedVoterIsDisconnected(t *testing.T) {
+	w, network := newTestCluster(t, "ourcluster"), sim.NewNetwork(1)
+	vs := virtualVoters(t, w, network)
 	appendEntry(t, vs, "begin")
 	l := leader(t, vs)
 	var gone *voter

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/timeouts"
 )
 
 // TestStoringGathersGroups: after many changes, a Journal replaces the table by a gathered one. Queries may still read the old one, so it stays as it is.
@@ -106,16 +107,20 @@ func TestInterimStopsSoon(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer interim.Stop()
+	interim.end()
+	interim.ended.Wait()
+	interim.server.opts.IOTimeout = time.Hour // so that this timeout cannot end the wait
+	interim.start()
 	c := dialTCP(t, interim.server.Addrs()[0].String())
 	queries := bytes.Repeat(frame(packed(t, "www.example.org.", dns.TypeA)), 1000)
 	for err == nil { // until the server waits for the client
 		c.SetWriteDeadline(time.Now().Add(100 * time.Millisecond))
 		_, err = c.Write(queries)
 	}
-	begun := time.Now()
+	clientLeaves := time.AfterFunc(timeouts.Patient, func() { c.Close() })
 	interim.Stop()
-	if took := time.Since(begun); took >= DefaultIOTimeout/2 {
-		t.Errorf("nobody answered for %v", took)
+	if !clientLeaves.Stop() {
+		t.Error("the interim did not stop before the client had left")
 	}
 	if s := interim.server; s.source.Load() != nil || s.guards.Load() != nil {
 		t.Error("the answers or the rate limit still need memory")

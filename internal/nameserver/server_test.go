@@ -24,6 +24,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/testutil/timeouts"
 )
 
 func exampleZone() Zone { return zoneOf("example.org.", "") }
@@ -46,7 +47,7 @@ func TestServe(t *testing.T) {
 			to = netip.AddrPortFrom(netip.IPv6Loopback(), a.Port())
 		}
 		for _, network := range []string{"udp", "tcp"} {
-			c := dns.Client{Net: network, Timeout: 5 * time.Second}
+			c := dns.Client{Net: network, Timeout: timeouts.Patient}
 			r, _, err := c.Exchange(new(dns.Msg).SetQuestion("wWw.example.org.", dns.TypeA), to.String())
 			if err != nil {
 				t.Fatalf("%s %s: %v", network, to, err)
@@ -94,7 +95,7 @@ func TestServicesChange(t *testing.T) {
 
 func exchangeUDP(t testing.TB, addr, name string) *dns.Msg {
 	t.Helper()
-	c := dns.Client{Timeout: 5 * time.Second}
+	c := dns.Client{Timeout: timeouts.Patient}
 	r, _, err := c.Exchange(new(dns.Msg).SetQuestion(name, dns.TypeA), addr)
 	if err != nil {
 		t.Fatal(err)
@@ -386,7 +387,7 @@ func TestRunStops(t *testing.T) {
 
 func dialTCP(t testing.TB, addr string) *net.TCPConn {
 	t.Helper()
-	c, err := net.DialTimeout("tcp", addr, 5*time.Second)
+	c, err := net.DialTimeout("tcp", addr, timeouts.Patient)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -466,9 +467,10 @@ func TestTCPCounts(t *testing.T) {
 // TestTCPSlow: a query that arrives byte by byte is answered. The connection is closed if the query does not arrive
 // in time, or if the client sends nothing or invalid data, or never reads.
 func TestTCPSlow(t *testing.T) {
-	s, addr := start(t, Options{
-		Zones: []Zone{exampleZone()}, State: fixed(&state.State{}), IdleTimeout: 300 * time.Millisecond, IOTimeout: 300 * time.Millisecond,
-	})
+	startWith := func(timeout time.Duration) (*Server, string) {
+		return start(t, Options{Zones: []Zone{exampleZone()}, State: fixed(&state.State{}), IdleTimeout: timeout, IOTimeout: timeout})
+	}
+	_, addr := startWith(timeouts.Patient)
 	c := dialTCP(t, addr)
 	c.SetNoDelay(true)
 	for _, b := range frame(packed(t, "example.org.", dns.TypeSOA)) {
@@ -479,6 +481,8 @@ func TestTCPSlow(t *testing.T) {
 	if _, err := readFrame(c); err != nil {
 		t.Fatal(err)
 	}
+
+	s, addr := startWith(timeouts.Short)
 	ended := func(what string, send []byte) {
 		t.Helper()
 		c := dialTCP(t, addr)
@@ -495,20 +499,28 @@ func TestTCPSlow(t *testing.T) {
 	ended("length of 0", []byte{0, 0})
 	ended("junk", []byte("GET / HTTP/1.1\r\n\r\n"))
 	ended("an answer", frame([]byte{0, 1, 0x80, 0, 0, 0, 0, 0, 0, 0, 0, 0}))
+	testhelp.Until(t, "no connection is left", func() bool { return s.conns.open() == 0 })
+	if got := s.Stats().SendErrors["tcp"]; got != 0 {
+		t.Errorf("%d connections without an answer are counted as errors of sending", got)
+	}
 
-	deaf := dialTCP(t, addr)
-	deaf.SetReadBuffer(4096)
-	p := frame(packed(t, "example.org.", dns.TypeSOA))
-	for err := error(nil); err == nil; { // ends when the server gives up
-		_, err = deaf.Write(bytes.Repeat(p, 1000))
-		if errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Fatal("a client that never reads is never given up")
+	queries := bytes.Repeat(frame(packed(t, "example.org.", dns.TypeSOA)), 1000)
+	timeouts.Grow(t, func(timeout time.Duration) error { // a slow client is closed for its silence instead
+		s, addr := startWith(timeout)
+		deaf := dialTCP(t, addr)
+		deaf.SetReadBuffer(4096)
+		for err := error(nil); err == nil; { // ends when the server gives up
+			_, err = deaf.Write(queries)
+			if errors.Is(err, os.ErrDeadlineExceeded) {
+				t.Fatal("a client that never reads is never given up")
+			}
 		}
-	}
-	testhelp.Until(t, "no connection is left", func() bool { return s.conns.open() <= 1 })
-	if got := s.Stats().SendErrors["tcp"]; got != 1 {
-		t.Errorf("%d connections with answers that were not sent are counted, want 1", got)
-	}
+		testhelp.Until(t, "the connection has ended", func() bool { return s.conns.open() == 0 })
+		if got := s.Stats().SendErrors["tcp"]; got != 1 {
+			return fmt.Errorf("%d connections with answers that were not sent are counted, want 1", got)
+		}
+		return nil
+	})
 }
 
 // TestTCPLimits: each client has a maximum number of connections, unless it is exempt, and new ones replace idle ones.
@@ -519,7 +531,7 @@ func TestTCPLimits(t *testing.T) {
 	})
 	_, port, _ := net.SplitHostPort(addr)
 	dial := func(from string) *net.TCPConn {
-		d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}, Timeout: 5 * time.Second}
+		d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}, Timeout: timeouts.Patient}
 		c, err := d.Dial("tcp", "127.0.0.1:"+port)
 		if err != nil {
 			t.Fatal(err)

@@ -6,12 +6,12 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/timeouts"
 )
 
 // TestPickTurns: if an answer does not have all addresses, each is in it, and first in it, as often as its weight
@@ -86,7 +86,7 @@ func TestThroughBIND(t *testing.T) {
 		for tries := 0; len(seen) < 150; tries++ {
 			m := new(dns.Msg).SetQuestion("www.example.org.", qtype)
 			m.SetEdns0(1232, false)
-			r, _, err := (&dns.Client{Timeout: 5 * time.Second}).Exchange(m, resolver)
+			r, _, err := (&dns.Client{Timeout: timeouts.Patient}).Exchange(m, resolver)
 			if err != nil {
 				t.Fatal(err)
 			}

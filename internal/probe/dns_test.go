@@ -96,8 +96,7 @@ func TestDNS(t *testing.T) {
 	records := []string{www + " 30 IN A 192.0.2.2", www + " 30 IN A 192.0.2.1"}
 	truncate := func(m *dns.Msg) { m.Truncated, m.Answer = true, nil }
 	rcode := func(n int) func(*dns.Msg) { return func(m *dns.Msg) { m.Rcode = n } }
-	// The second query is sent after half of the timeout, and a busy machine must still answer it in time.
-	short := rota.Timing{Timeout: 2 * time.Second}
+	short := rota.Timing{Timeout: hasty}
 	var heldBack []byte // the reply of the case "a late answer"
 	type reply = func([]byte)
 	good := func(q []byte, _ net.Addr, r reply) { r(replyTo(t, q, nil, records...)) }
@@ -116,7 +115,7 @@ func TestDNS(t *testing.T) {
 	cut := with(truncate)
 	whole := stream(func(c net.Conn, q []byte) { _, _ = c.Write(frame(replyTo(t, q, nil, records...))) })
 	ignored := func(why string) string {
-		return "down protocol: answer: none that fits within 2s; 2 ignored, the last " + why
+		return "down protocol: answer: none that fits within 100ms; 2 ignored, the last " + why
 	}
 	for _, c := range []struct {
 		name   string
@@ -137,7 +136,7 @@ func TestDNS(t *testing.T) {
 		{"NXDOMAIN", with(rcode(dns.RcodeNameError)), nil, rota.Check{RCode: "NOERROR,REFUSED"}, "down dns: answered NXDOMAIN, want NOERROR or REFUSED"},
 		{"unknown code", with(rcode(14)), nil, rota.Check{}, "down dns: answered RCODE14, want NOERROR"},
 		{"other case", with(func(m *dns.Msg) { m.Question[0].Name = "WwW.eXample.ORG." }, records...), nil, rota.Check{}, "up ok: answered NOERROR, 2 records"},
-		{"silent", func([]byte, net.Addr, reply) {}, nil, rota.Check{Timing: short}, "down timeout: answer: not done within 2s"},
+		{"silent", func([]byte, net.Addr, reply) {}, nil, rota.Check{Timing: short}, "down timeout: answer: not done within 100ms"},
 		{"other id", bad(func(b []byte) []byte { b[1]++; return b }), nil, rota.Check{Timing: short}, ignored("has another id")},
 		{"other name", with(func(m *dns.Msg) { m.Question[0].Name = "db.example.org." }), nil, rota.Check{Timing: short}, ignored("answers another question, with NOERROR")},
 		{"other type", with(func(m *dns.Msg) { m.Question[0].Qtype = dns.TypeAAAA }), nil, rota.Check{Timing: short}, ignored("answers another question, with NOERROR")},
@@ -204,7 +203,7 @@ func TestDNS(t *testing.T) {
 				_, _ = c.WriteTo(replyTo(t, q, nil, records...), from)
 				c.Close()
 			}
-		}, nil, rota.Check{Timing: short}, "down timeout: answer: not done within 2s"},
+		}, nil, rota.Check{Timing: short}, "down timeout: answer: not done within 100ms"},
 		{"truncated", cut, whole, rota.Check{Expect: `192\.0\.2\.2`}, "up ok: answered NOERROR, 2 records"},
 		{"truncated in a record", bad(func(b []byte) []byte { b[2] |= 2; return b[:len(b)-3] }), whole, rota.Check{}, "up ok: answered NOERROR, 2 records"},
 		{"truncated, no tcp", cut, nil, rota.Check{}, "down refused: connect: refused"},
@@ -215,16 +214,11 @@ func TestDNS(t *testing.T) {
 		{"tcp truncated", good, stream(func(c net.Conn, q []byte) { _, _ = c.Write(frame(replyTo(t, q, truncate))) }), rota.Check{Transport: "tcp"}, "down protocol: answer: cut off (TC) although it came by TCP"},
 		{"tcp, other id", good, stream(func(c net.Conn, q []byte) { q[0]++; _, _ = c.Write(frame(replyTo(t, q, nil))) }), rota.Check{Transport: "tcp"}, "down protocol: answer: it has another id"},
 		{"tcp, nothing", good, stream(func(c net.Conn, _ []byte) { _, _ = c.Write(frame(nil)) }), rota.Check{Transport: "tcp"}, "down protocol: answer: it has 0 bytes"},
-		{"tcp, not dns", good, answers("HTTP/1.1 400 Bad Request\r\n\r\n"), rota.Check{Transport: "tcp", Timing: short}, "down timeout: answer: not done within 2s"},
-		{"tcp silent", good, silent, rota.Check{Transport: "tcp", Timing: short}, "down timeout: answer: not done within 2s"},
-		{"tcp drips", good, stream(func(c net.Conn, q []byte) {
-			for _, b := range frame(replyTo(t, q, nil, records...)) {
-				time.Sleep(short.Timeout / 50) // the reply has about 100 bytes
-				if _, err := c.Write([]byte{b}); err != nil {
-					return
-				}
-			}
-		}), rota.Check{Transport: "tcp", Timing: short}, "down timeout: answer: not done within 2s"},
+		{"tcp, not dns", good, answers("HTTP/1.1 400 Bad Request\r\n\r\n"), rota.Check{Transport: "tcp", Timing: short}, "down timeout: answer: not done within 100ms"},
+		{"tcp silent", good, silent, rota.Check{Transport: "tcp", Timing: short}, "down timeout: answer: not done within 100ms"},
+		{"tcp drips", good, stream(func(c net.Conn, _ []byte) {
+			dripTo(c, "\xff\xff", "x") // the longest possible message
+		}), rota.Check{Transport: "tcp", Timing: short}, "down timeout: answer: not done within 100ms"},
 		{"tcp, many", good, stream(func(c net.Conn, q []byte) {
 			// 4,000 records whose names point to the longest possible name: 64 KiB that become megabytes as text.
 			m := replyTo(t, q, nil)[:len(q)-11] // without the OPT record
@@ -340,7 +334,7 @@ func TestDNSPeers(t *testing.T) {
 			}
 			s.Signal(syscall.SIGSTOP) // which takes a moment to stop all threads
 			stopped := dns("www.example.org.", func(c *rota.Check) { c.Timeout = hasty })
-			for deadline := time.Now().Add(patient); verdict(ask(t, Options{}, at, stopped)) != "down timeout: answer: not done within 500ms"; {
+			for deadline := time.Now().Add(patient); verdict(ask(t, Options{}, at, stopped)) != "down timeout: answer: not done within 100ms"; {
 				if time.Now().After(deadline) {
 					t.Fatal("a name server that is stopped is not seen as that")
 				}

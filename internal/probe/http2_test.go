@@ -110,8 +110,8 @@ func TestHTTP2(t *testing.T) {
 			{"/big", rota.Check{MaxBody: rota.LimitMaxBody}, "up ok: status 200"},
 			{"/endless", rota.Check{}, "up ok: status 200"},
 			{"/stream", rota.Check{MaxBody: rota.NoBody}, "up ok: status 200"},
-			{"/stream", rota.Check{Timing: rota.Timing{Timeout: hasty}}, "down timeout: body: not done within 500ms"},
-			{"/never", rota.Check{Timing: rota.Timing{Timeout: hasty}}, "down timeout: answer: not done within 500ms"},
+			{"/stream", rota.Check{Timing: rota.Timing{Timeout: hasty}}, "down timeout: body: not done within 100ms"},
+			{"/never", rota.Check{Timing: rota.Timing{Timeout: hasty}}, "down timeout: answer: not done within 100ms"},
 		} {
 			c.check.Kind, c.check.Path, c.check.HTTP2 = kind, c.path, true
 			if kind == rota.KindHTTPS {
@@ -236,7 +236,7 @@ func TestHTTP2Hostile(t *testing.T) {
 		}, rota.Check{Body: "^ok$"}, "up ok: status 200"},
 		{"closing after it", func(w *http2.Framer, _ io.Writer) { _ = w.WriteGoAway(1, 0, nil); head(w, true) }, rota.Check{}, "up ok: status 200"},
 		{"only settings", func(*http2.Framer, io.Writer) {}, rota.Check{}, "down protocol: answer: cut off in the head"},
-		{"silent", func(*http2.Framer, io.Writer) {}, rota.Check{Timing: short}, "down timeout: answer: not done within 500ms"},
+		{"silent", func(*http2.Framer, io.Writer) {}, rota.Check{Timing: short}, "down timeout: answer: not done within 100ms"},
 		{"settings flood", func(w *http2.Framer, _ io.Writer) { ever(func() error { return w.WriteSettings() }) }, rota.Check{}, "down protocol: answer: more than 256 frames without data"},
 		{"ping flood", func(w *http2.Framer, _ io.Writer) { ever(func() error { return w.WritePing(false, [8]byte{}) }) }, rota.Check{}, "down protocol: answer: more than 256 frames without data"},
 		{"window flood", func(w *http2.Framer, _ io.Writer) { ever(func() error { return w.WriteWindowUpdate(1, 1) }) }, rota.Check{}, "down protocol: answer: more than 256 frames without data"},
@@ -321,15 +321,15 @@ func TestHTTP2Hostile(t *testing.T) {
 			head(w, false)
 			ever(func() error { return w.WriteData(1, false, make([]byte, 10_000)) })
 		}, rota.Check{}, "up ok: status 200"},
-		{"drips settings", func(w *http2.Framer, _ io.Writer) { slowly(func() error { return w.WriteSettings() }) }, rota.Check{Timing: short}, "down timeout: answer: not done within 500ms"},
+		{"drips settings", func(w *http2.Framer, _ io.Writer) { slowly(func() error { return w.WriteSettings() }) }, rota.Check{Timing: short}, "down timeout: answer: not done within 100ms"},
 		{"drips a head", func(w *http2.Framer, raw io.Writer) {
 			_, _ = raw.Write([]byte{0, 0x40, 0, 1, 4, 0, 0, 0, 1})
 			slowly(func() error { _, err := raw.Write([]byte{0}); return err })
-		}, rota.Check{Timing: short}, "down timeout: answer: not done within 500ms"},
+		}, rota.Check{Timing: short}, "down timeout: answer: not done within 100ms"},
 		{"drips a body", func(w *http2.Framer, _ io.Writer) {
 			head(w, false)
 			slowly(func() error { return w.WriteData(1, false, []byte("x")) })
-		}, rota.Check{Timing: short}, "down timeout: body: not done within 500ms"},
+		}, rota.Check{Timing: short}, "down timeout: body: not done within 100ms"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

@@ -107,7 +107,7 @@ func testHTTPWithoutBody(t *testing.T) {
 		_, _ = conn.Read(make([]byte, 1))
 	})
 	check.Timeout = hasty
-	expect(t, Options{}, at, check, "down timeout: answer: not done within 500ms")
+	expect(t, Options{}, at, check, "down timeout: answer: not done within 100ms")
 }
 
 // A trace of Once shows an unexpected body, without credentials. Traces in the history have only the head.
@@ -413,7 +413,7 @@ func testHTTP(t *testing.T) {
 	z := gzip.NewWriter(&zipped)
 	_, _ = z.Write(bytes.Repeat([]byte("status: up\n"), 1<<20))
 	_ = z.Close()
-	late := func(phase string) string { return "down timeout: " + phase + ": not done within 500ms" }
+	late := func(phase string) string { return "down timeout: " + phase + ": not done within 100ms" }
 	const wrongChunk = "down protocol: body: chunked body: a chunk has another size than it says, or does not say one"
 	for _, c := range []struct {
 		name   string

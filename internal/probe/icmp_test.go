@@ -18,12 +18,9 @@ func TestPingLoopback(t *testing.T) {
 	needPing(t)
 	for _, addr := range []string{"127.0.0.1", "::1", "::ffff:127.0.0.1"} {
 		for _, count := range []int{1, 5} {
-			tr := New(Options{}).Once(t.Context(), rota.NewTarget(netip.MustParseAddr(addr), rota.Check{
-				Kind: rota.KindICMP, Count: count, Timing: rota.Timing{Timeout: 3 * time.Second},
-			}))
-			if verdict(tr) != "up ok: reply" {
-				t.Errorf("%s: %s; %q", addr, verdict(tr), tr.Received)
-			}
+			// The requests are spread over half of the timeout.
+			check := rota.Check{Kind: rota.KindICMP, Count: count, Timing: rota.Timing{Timeout: hasty}}
+			expect(t, Options{}, netip.AddrPortFrom(netip.MustParseAddr(addr), 0), check, "up ok: reply")
 		}
 	}
 }

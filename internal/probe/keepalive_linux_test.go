@@ -90,7 +90,7 @@ func reuseChecks(ca *authority) (o Options, checks map[string]rota.Check) {
 	}
 }
 
-var quick = rota.Timing{Interval: 5 * time.Millisecond, FastInterval: 5 * time.Millisecond}
+var quick = rota.Timing{Interval: 5 * time.Millisecond, FastInterval: 5 * time.Millisecond, Timeout: patient}
 
 func TestReuse(t *testing.T) {
 	ca := newAuthority(t)

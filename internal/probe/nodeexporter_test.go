@@ -20,6 +20,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/rule"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/testutil/timeouts"
 )
 
 // okHead is the head of an exporter's answer that ends with the connection.
@@ -105,11 +106,11 @@ func testExporterHostile(t *testing.T) {
 		{"two lengths", answers(head("Content-Length: 5\r\nContent-Length: 6\r\n") + page), 0, "answer: "},
 		{"endless page", flood(okHead, "node_other 1\n"), 0, "page: larger than 4194304 bytes"},
 		{"endless comment lines", flood(okHead, "#\n"), 0, "page: larger than 4194304 bytes"},
-		{"drip without end", drip(okHead, "node_other 1\n"), hasty, "body: not done within 500ms"},
-		{"drip of the head", drip("HTTP/1.1 200 OK\r\n", "X-A: b\r\n"), hasty, "answer: not done within 500ms"},
+		{"drip without end", drip(okHead, "node_other 1\n"), hasty, "body: not done within 100ms"},
+		{"drip of the head", drip("HTTP/1.1 200 OK\r\n", "X-A: b\r\n"), hasty, "answer: not done within 100ms"},
 		{"head without end", flood("HTTP/1.1 200 OK\r\n", "X-A: b\r\n"), 0, "answer: head larger than 64 KiB"},
 		{"informational answers without end", flood("", "HTTP/1.1 100 Continue\r\n\r\n"), 0, "answer: more than 8 informational answers"},
-		{"silent", silent, hasty, "answer: not done within 500ms"},
+		{"silent", silent, hasty, "answer: not done within 100ms"},
 		{"closes", func(c net.Conn) { readHead(c) }, 0, "closed by the target before an answer"},
 		{"resets", reset, 0, "answer: reset by the target"},
 		{"a page without a head", answers(page), 0, "answer: not HTTP: "},
@@ -124,14 +125,9 @@ func testExporterHostile(t *testing.T) {
 			at := serve(t, c.serve)
 			check := exporterCheck(rules("load1", "<= cores", "mem_free", "> 5%"))
 			check.Timeout = c.timeout
-			o := ask(t, Options{}, at, check).Observation
-			if o.Status != rota.Unknown || o.Class != rota.ClassExporter || !strings.HasPrefix(o.Reason, "exporter: "+c.want) {
-				t.Errorf("%v %s %q; want unknown exporter %q", o.Status, o.Class, o.Reason, "exporter: "+c.want)
-			}
+			expectMatch(t, Options{}, at, check, "unknown exporter: exporter: "+c.want, strings.HasPrefix)
 			check.OnError = rota.Down
-			if o := ask(t, Options{}, at, check).Observation; o.Status != rota.Down || o.Class != rota.ClassExporter {
-				t.Errorf("on_error down: %v %s %q", o.Status, o.Class, o.Reason)
-			}
+			expectMatch(t, Options{}, at, check, "down exporter: ", strings.HasPrefix)
 		})
 	}
 }
@@ -241,19 +237,22 @@ func testExporterPingsFirst(t *testing.T) {
 
 	// The same exporter behind an ICMP socket that loses everything.
 	q := check
-	q.Port, q.Timeout = f.at.Port(), 400*time.Millisecond
+	q.Port = f.at.Port()
 	p := New(Options{})
-	lost := newPinger(p.log)
-	defer lost.close()
-	s := &icmpSocket{conn: losing{}, raw: true, pending: map[uint64]pendingEcho{}}
-	lost.sockets[0] = s
 	before := f.asked.Load()
-	if o := p.observe(t.Context(), "", f.at.Addr(), newCheckPlan(q), nil, lost).Observation; o.Status != rota.Down || o.Class != rota.ClassTimeout {
-		t.Errorf("without a reply: %v %s %q", o.Status, o.Class, o.Reason)
-	}
-	if s.number != pings {
-		t.Errorf("%d echo requests, want %d", s.number, pings)
-	}
+	timeouts.Grow(t, func(timeout time.Duration) error {
+		lost := newPinger(p.log)
+		defer lost.close()
+		s := &icmpSocket{conn: losing{}, raw: true, pending: map[uint64]pendingEcho{}}
+		lost.sockets[0] = s
+		q.Timeout = timeout
+		tr := *p.observe(t.Context(), "", f.at.Addr(), newCheckPlan(q), nil, lost)
+		if outcome(tr) != "down timeout" || s.number != pings {
+			return fmt.Errorf("without a reply: %s after %d echo requests, want a timeout after %d", verdict(tr), s.number, pings)
+		}
+		return nil
+	})
+	q.Timeout = patient
 	for _, c := range []struct {
 		err  error
 		want rota.Class

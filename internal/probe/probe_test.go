@@ -12,11 +12,12 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/timeouts"
 )
 
 const (
-	patient = 20 * time.Second // for probes that must not reach their deadline, on any machine
-	hasty   = 500 * time.Millisecond
+	patient = timeouts.Patient // for probes that must not reach their deadline, on any machine
+	hasty   = timeouts.Short   // for probes that wait for their deadline; expect extends it on a busy machine
 )
 
 // probeBy probes a target once: like Prober.Once, unless bothWays changes it.
@@ -99,11 +100,7 @@ func ask(t *testing.T, o Options, at netip.AddrPort, c rota.Check) Trace {
 	if c.Timeout == 0 {
 		c.Timeout = patient
 	}
-	begin := time.Now()
 	tr := probeBy(t, New(o), rota.NewTarget(at.Addr(), c))
-	if took := time.Since(begin); took > c.Timeout+5*time.Second {
-		t.Errorf("the probe took %v with a timeout of %v", took, c.Timeout)
-	}
 	if len(tr.Sent) > maxHead+50 || len(tr.Received) > maxHead+50 || len(tr.Steps) > maxSteps {
 		t.Errorf("trace is not bounded: %d, %d bytes, %d steps", len(tr.Sent), len(tr.Received), len(tr.Steps))
 	}
@@ -115,22 +112,47 @@ func verdict(tr Trace) string {
 	return fmt.Sprintf("%v %s: %s", o.Status, o.Class, o.Reason)
 }
 
-// expect checks the result of a probe. On a very busy machine a probe may overrun its deadline; the result is then
-// "unknown resource", and the probe is repeated.
+// expect checks the result of a probe.
 func expect(t *testing.T, o Options, at netip.AddrPort, c rota.Check, want string) Trace {
 	t.Helper()
-	for range 5 {
-		tr := ask(t, o, at, c)
-		if strings.Contains(tr.Observation.Reason, "was delayed") {
-			continue
+	return expectMatch(t, o, at, c, want, func(got, want string) bool { return got == want })
+}
+
+// expectMatch checks the result of a probe with a function.
+//
+// If a probe with the timeout hasty reaches its deadline and has a wrong result, the machine may have been too busy for
+// the steps before the deadline. The probe is then repeated with a longer timeout, which also replaces hasty in want.
+func expectMatch(t *testing.T, o Options, at netip.AddrPort, c rota.Check, want string, matches func(got, want string) bool) Trace {
+	t.Helper()
+	var tr Trace
+	compare := func(want string) error {
+		if got := verdict(tr); !matches(got, want) {
+			return fmt.Errorf("got  %s\nwant %s\nsteps %+v\nreceived %q", got, want, tr.Steps, tr.Received)
 		}
-		if got := verdict(tr); got != want {
-			t.Errorf("got  %s\nwant %s\nsteps %+v\nreceived %q", got, want, tr.Steps, tr.Received)
+		return nil
+	}
+	if c.Timeout != hasty {
+		tr = ask(t, o, at, c)
+		if err := compare(want); err != nil {
+			t.Error(err)
 		}
 		return tr
 	}
-	t.Fatal("this machine is too busy to keep a deadline")
-	return Trace{}
+	timeouts.Grow(t, func(timeout time.Duration) error {
+		c.Timeout = timeout
+		begin := time.Now()
+		tr = ask(t, o, at, c)
+		took := time.Since(begin)
+		if took > timeout+timeout/2 {
+			return fmt.Errorf("the probe took %v with a timeout of %v", took, timeout)
+		}
+		err := compare(strings.ReplaceAll(want, hasty.String(), timeout.String()))
+		if err != nil && took < timeout {
+			t.Fatal(err)
+		}
+		return err
+	})
+	return tr
 }
 
 func TestNeverProbed(t *testing.T) { bothWays(t, testNeverProbed) }

@@ -56,7 +56,8 @@ func testTCP(t *testing.T) {
 		}
 		silent(c)
 	}
-	behind := func(header string) func(net.Conn) { // a server that wants the PROXY protocol
+	hangsUp := func(c net.Conn) { _, _ = c.Read(make([]byte, 1)) } // the same server while its greeting is not due
+	behind := func(header string) func(net.Conn) {                 // a server that wants the PROXY protocol
 		return func(c net.Conn) {
 			b := make([]byte, len(header))
 			if _, err := io.ReadFull(c, b); err == nil && string(b) == header {
@@ -76,7 +77,7 @@ func testTCP(t *testing.T) {
 		{"send and expect", redis, rota.Check{Send: "PING\r\n", Expect: `\+PONG`}, "up ok: answer matches"},
 		{"greeting first", mail, rota.Check{Greeting: "^220 ", Send: "EHLO rota\r\n", Expect: "^250 "}, "up ok: answer matches"},
 		{"greeting only", mail, rota.Check{Greeting: "^220 "}, "up ok: greeting matches"},
-		{"without waiting", mail, rota.Check{Send: "EHLO rota\r\n", Expect: "^250 "}, "down reset: expect: reset by the target"},
+		{"without waiting", hangsUp, rota.Check{Send: "EHLO rota\r\n", Expect: "^250 "}, "down reset: expect: reset by the target"},
 		{"wrong greeting", banner("554 no\r\n"), rota.Check{Greeting: "^220 ", Send: "EHLO rota\r\n", Timing: short}, "down body: greeting: the answer does not match"},
 		{"PROXY protocol 1", func(c net.Conn) {
 			behind(fmt.Sprintf("PROXY TCP4 127.0.0.1 127.0.0.1 %d %d\r\n", c.RemoteAddr().(*net.TCPAddr).Port, localEnd(c).Port()))(c)
@@ -85,7 +86,7 @@ func testTCP(t *testing.T) {
 		{"PROXY protocol 3", silent, rota.Check{ProxyProtocol: "v3"}, `unknown : the check cannot run: proxy_protocol "v3": want v1 or v2`},
 		{"send only", silent, rota.Check{Send: "x"}, "up ok: connected and sent"},
 		{"wrong banner", banner("554 no\r\n"), rota.Check{Expect: "^220 ", Timing: short}, "down body: expect: the answer does not match"},
-		{"silent", silent, rota.Check{Expect: "^220 ", Timing: short}, "down timeout: expect: not done within 500ms"},
+		{"silent", silent, rota.Check{Expect: "^220 ", Timing: short}, "down timeout: expect: not done within 100ms"},
 		{"closes", func(net.Conn) {}, rota.Check{Expect: "^220 "}, "down reset: expect: closed by the target"},
 		{"floods", flood("", "x"), rota.Check{Send: "\r\n", Expect: "y", MaxBody: 1 << 20}, "down body: expect: no match in the first 1048576 bytes; raise max_body to search more"},
 		{"drips", drip("", "x"), rota.Check{Send: "\r\n", Expect: "y", Timing: short}, "down body: expect: the answer does not match"},

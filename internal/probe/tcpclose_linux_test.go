@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // A trace has the request and both addresses, whichever way the probe ran.
@@ -60,28 +61,39 @@ func TestTargetSeesNoReset(t *testing.T) {
 	} {
 		for _, kind := range []rota.Kind{rota.KindHTTP, rota.KindHTTPS} {
 			t.Run(string(kind)+"/"+name, func(t *testing.T) {
-				ended := make(chan error, 9)
+				type ending struct {
+					err  error
+					late bool // the probe may have stopped waiting for the target to close
+				}
+				ended := make(chan ending, 1)
 				handler := func(conn net.Conn) {
 					readHead(conn)
+					begin := time.Now()
 					_, _ = io.WriteString(conn, c.answer)
+					var e ending
 					if c.closeFirst > 0 {
 						time.Sleep(c.closeFirst)
-						if err := conn.(interface{ CloseWrite() error }).CloseWrite(); err != nil {
-							ended <- err
-							return
-						}
+						e.err = conn.(interface{ CloseWrite() error }).CloseWrite()
+						e.late = time.Since(begin) >= maxCloseWait
 					}
-					_, err := conn.Read(make([]byte, 1))
-					ended <- err
+					if e.err == nil {
+						_, e.err = conn.Read(make([]byte, 1))
+					}
+					ended <- e
 				}
 				if kind == rota.KindHTTPS {
 					handler = tlsServer(&tls.Config{Certificates: []tls.Certificate{cert}}, handler)
 				}
 				at := serve(t, handler)
-				tr := byEngine(t, New(Options{}), rota.NewTarget(at.Addr(), rota.Check{Kind: kind, Port: at.Port(), Verify: rota.VerifyNone, Timing: rota.Timing{Timeout: patient}}))
-				if err := <-ended; err != io.EOF {
-					t.Errorf("the target saw %v; the probe: %s", err, verdict(tr))
-				}
+				check := rota.Check{Kind: kind, Port: at.Port(), Verify: rota.VerifyNone, Timing: rota.Timing{Timeout: patient}}
+				testhelp.Until(t, "the target closes in time", func() bool {
+					tr := byEngine(t, New(Options{}), rota.NewTarget(at.Addr(), check))
+					e := <-ended
+					if e.err != io.EOF && !e.late {
+						t.Fatalf("the target saw %v; the probe: %s", e.err, verdict(tr))
+					}
+					return e.err == io.EOF
+				})
 			})
 		}
 	}

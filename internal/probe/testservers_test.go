@@ -93,11 +93,16 @@ func answers(text string) func(net.Conn) {
 func drip(text, more string) func(net.Conn) {
 	return func(c net.Conn) {
 		readHead(c)
-		_, err := io.WriteString(c, text)
-		for err == nil {
-			time.Sleep(5 * time.Millisecond)
-			_, err = io.WriteString(c, more)
-		}
+		dripTo(c, text, more)
+	}
+}
+
+// dripTo does the same without waiting for a request.
+func dripTo(c net.Conn, text, more string) {
+	_, err := io.WriteString(c, text)
+	for err == nil {
+		time.Sleep(5 * time.Millisecond)
+		_, err = io.WriteString(c, more)
 	}
 }
 

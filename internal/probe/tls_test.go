@@ -350,7 +350,7 @@ func TestOpenSSL(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, kind := range []rota.Kind{rota.KindHTTPS, rota.KindTLS} {
-			expect(t, Options{Roots: ca.roots}, at, rota.Check{Kind: kind, Host: "www.example.org", Timing: rota.Timing{Timeout: hasty}}, "down timeout: tls: not done within 500ms")
+			expect(t, Options{Roots: ca.roots}, at, rota.Check{Kind: kind, Host: "www.example.org", Timing: rota.Timing{Timeout: hasty}}, "down timeout: tls: not done within 100ms")
 		}
 	})
 }
@@ -442,7 +442,7 @@ func testTLS(t *testing.T) {
 		{"RSA key exchange, ca", card(tls.TLS_RSA_WITH_AES_256_CBC_SHA), rota.Check{Host: host, Verify: rota.VerifyCA}, "down tls: tls: alert 40 (handshake failure)", ""},
 		{"RSA key exchange, none", card(tls.TLS_RSA_WITH_AES_256_CBC_SHA), rota.Check{Host: host, Verify: rota.VerifyNone}, "up ok: status 200", "up ok: handshake, TLS 1.2"},
 		{"3DES, none", card(tls.TLS_RSA_WITH_3DES_EDE_CBC_SHA), rota.Check{Host: host, Verify: rota.VerifyNone}, "up ok: status 200", "up ok: handshake, TLS 1.2"},
-		{"stall", silent, rota.Check{Host: host, Timing: rota.Timing{Timeout: hasty}}, "down timeout: tls: not done within 500ms", ""},
+		{"stall", silent, rota.Check{Host: host, Timing: rota.Timing{Timeout: hasty}}, "down timeout: tls: not done within 100ms", ""},
 		{"plain", func(c net.Conn) {
 			_, _ = c.Read(make([]byte, 4096))
 			_, _ = io.WriteString(c, "HTTP/1.1 400 Bad Request\r\n\r\n")

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -20,13 +19,15 @@ func serveDatagrams(t *testing.T, lost int, answers ...string) netip.AddrPort {
 	var wg sync.WaitGroup
 	t.Cleanup(func() { c.Close(); wg.Wait() })
 	wg.Go(func() {
-		for b := make([]byte, 10); ; lost-- {
+		received := map[string]int{} // by sender, so that a repeated probe loses as many questions
+		for b := make([]byte, 10); ; {
 			n, from, err := c.ReadFrom(b)
 			if err != nil {
 				return
 			}
+			received[from.String()]++
 			for _, a := range answers {
-				if lost <= 0 && string(b[:n]) == "\xff?" {
+				if received[from.String()] > lost && string(b[:n]) == "\xff?" {
 					_, _ = c.WriteTo([]byte(a), from)
 				}
 			}
@@ -46,8 +47,8 @@ func TestUDP(t *testing.T) {
 		"second answer": {serveDatagrams(t, 0, "wait", "ok"), rota.Check{Expect: "^ok$"}, "up ok: answer matches"},
 		"bytes":         {serveDatagrams(t, 0, "\x1d\x2f"), rota.Check{ExpectHex: "^1d..$"}, "up ok: answer matches"},
 		"half bytes":    {serveDatagrams(t, 0, slices.Repeat([]string{"\x1d\x2f"}, 16)...), rota.Check{ExpectHex: "d2"}, "down body: expect: no match in 16 datagrams"},
-		"lost question": {serveDatagrams(t, 1, "ok"), rota.Check{Timing: rota.Timing{Timeout: 8 * time.Second}}, "up ok: answered"},
-		"silent":        {serveDatagrams(t, 0), rota.Check{Timing: rota.Timing{Timeout: hasty}}, "down timeout: answer: not done within 500ms"},
+		"lost question": {serveDatagrams(t, 1, "ok"), rota.Check{Timing: rota.Timing{Timeout: hasty}}, "up ok: answered"},
+		"silent":        {serveDatagrams(t, 0), rota.Check{Timing: rota.Timing{Timeout: hasty}}, "down timeout: answer: not done within 100ms"},
 		"closed":        {nobody(t), rota.Check{}, "down refused: answer: refused"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -17,6 +17,8 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/testutil/timeouts"
 	"github.com/rota-dns/rota/internal/util/process"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -106,8 +108,7 @@ func said(tr probe.Trace) string {
 func TestExecChecks(t *testing.T) {
 	dir := t.TempDir()
 	exec := ExecRunner(anyCommand, sameUser)
-	const patient, hasty = 30 * time.Second, 400 * time.Millisecond
-	const copyTimeout = 10 * time.Minute // a busy machine needs more than 30 s to copy a gigabyte
+	const patient, hasty = timeouts.Patient, timeouts.Short
 	for _, c := range []struct {
 		name, script string
 		args         []string
@@ -123,27 +124,31 @@ func TestExecChecks(t *testing.T) {
 		{"no shell", `echo "$#: $1"`, []string{"$(id); {} *"}, patient, "up ok: exit 0: 1: $(id); 192.0.2.7 *"},
 		{"no input", `read x; echo "[$x]"; exit 2`, nil, patient, "down exit: exit 2: []"},
 		{"a signal", "kill -9 $$", nil, patient, "unknown exporter: command: "},
-		{"late", "echo waiting; sleep 1000", nil, hasty, "down timeout: command: not done within 400ms: waiting"},
-		{"late and deaf", "trap '' TERM; echo deaf; while :; do sleep 0.05; done", nil, hasty, "down timeout: command: not done within 400ms: deaf"},
-		{"late in another group", "echo waiting; timeout 3 sleep 3", nil, hasty, "down timeout: command: not done within 400ms: waiting"},
-		{"a gigabyte", "head -c 1073741824 /dev/zero; exit 2", nil, copyTimeout, "down exit: exit 2: " + strings.Repeat("?", text.MaxReason-len("exit 2: "))},
-		{"a gigabyte of errors", "head -c 1073741824 /dev/zero >&2; echo x; exit 2", nil, copyTimeout, "down exit: exit 2: x"},
-		{"for ever", "yes", nil, hasty, "down timeout: command: not done within 400ms: y"},
+		{"late", "echo waiting; sleep 1000", nil, hasty, "down timeout: command: not done within 100ms: waiting"},
+		{"late and deaf", "trap '' TERM; echo deaf; while :; do sleep 0.05; done", nil, hasty, "down timeout: command: not done within 100ms: deaf"},
+		{"late in another group", "echo waiting; timeout 3 sleep 3; sleep 1000", nil, hasty, "down timeout: command: not done within 100ms: waiting"},
+		{"much output", "head -c 67108864 /dev/zero; exit 2", nil, patient, "down exit: exit 2: " + strings.Repeat("?", text.MaxReason-len("exit 2: "))},
+		{"many errors", "head -c 67108864 /dev/zero >&2; echo x; exit 2", nil, patient, "down exit: exit 2: x"},
+		{"for ever", "yes", nil, hasty, "down timeout: command: not done within 100ms: y"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			path := plugin(t, dir, strings.ReplaceAll(c.name, " ", "-"), c.script)
-			var tr probe.Trace
-			for range 10 { // a very busy machine may not keep the limit, and the result says so
-				if tr = execOnce(t, exec, c.timeout, append([]string{path}, c.args...)...); tr.Observation.Class != rota.ClassResource {
-					break
+			try := func(timeout time.Duration) error {
+				tr := execOnce(t, exec, timeout, append([]string{path}, c.args...)...)
+				if n := len(tr.Received); n > 3<<10 {
+					t.Errorf("%d bytes were kept", n)
 				}
+				want := strings.ReplaceAll(c.want, hasty.String(), timeout.String())
+				if got := said(tr); got != want && !(strings.HasSuffix(want, ": ") && strings.HasPrefix(got, want)) {
+					return fmt.Errorf("got  %s\nwant %s", got, want)
+				}
+				return nil
 			}
-			if got := said(tr); got != c.want && !(strings.HasSuffix(c.want, ": ") && strings.HasPrefix(got, c.want)) {
-				t.Errorf("got  %s\nwant %s", got, c.want)
-			}
-			if n := len(tr.Received); n > 3<<10 {
-				t.Errorf("%d bytes were kept", n)
+			if c.timeout == hasty {
+				timeouts.Grow(t, try)
+			} else if err := try(c.timeout); err != nil {
+				t.Error(err)
 			}
 		})
 	}
@@ -161,29 +166,33 @@ sh -c 'sh -c "echo \$\$ >>` + pids + `; sleep 1000; sleep 1000" & echo $$ >>` + 
 while [ "$(wc -l <` + pids + `)" -lt 3 ]; do sleep 0.01; done
 `
 	exec := ExecRunner(anyCommand, sameUser)
-	for name, end := range map[string]string{"by itself": "exit 0", "at its limit": "wait"} {
+	var children []string
+	try := func(end string, timeout time.Duration, want rota.Class) error {
 		if err := os.WriteFile(pids, nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		tr := execOnce(t, exec, 2*time.Second, plugin(t, dir, "fork", fork+end))
-		if s := tr.Observation.Status; s == rota.Unknown && tr.Observation.Class != rota.ClassResource {
-			t.Errorf("%s: %s", name, said(tr))
-		}
+		tr := execOnce(t, exec, timeout, plugin(t, dir, "fork", fork+end))
 		b, err := os.ReadFile(pids)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, pid := range strings.Fields(string(b)) {
-			for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(5 * time.Millisecond) {
-				stat, err := os.ReadFile("/proc/" + pid + "/stat")
-				if _, state, _ := strings.Cut(string(stat), ") "); err != nil || strings.HasPrefix(state, "Z") || strings.HasPrefix(state, "X") {
-					break
-				}
-				if time.Now().After(deadline) {
-					t.Fatalf("%s: process %s is still there", name, pid)
-				}
-			}
+		begun := strings.Fields(string(b))
+		children = append(children, begun...)
+		if tr.Observation.Class != want || len(begun) != 3 {
+			return fmt.Errorf("with %q at its end, the command had %d of 3 children: %s", end, len(begun), said(tr))
 		}
+		return nil
+	}
+	if err := try("exit 0", timeouts.Patient, rota.ClassOK); err != nil {
+		t.Error(err)
+	}
+	timeouts.Grow(t, func(timeout time.Duration) error { return try("wait", timeout, rota.ClassTimeout) })
+	for _, pid := range children {
+		testhelp.Until(t, "process "+pid+" has ended", func() bool {
+			stat, err := os.ReadFile("/proc/" + pid + "/stat")
+			_, state, _ := strings.Cut(string(stat), ") ")
+			return err != nil || strings.HasPrefix(state, "Z") || strings.HasPrefix(state, "X")
+		})
 	}
 }
 

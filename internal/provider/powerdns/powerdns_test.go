@@ -33,8 +33,7 @@ var www = rota.Key{Name: "www.example.test.", Type: rota.TypeA}
 // realPowerDNS is a PowerDNS server with a providertest.Front.
 type realPowerDNS struct {
 	*providertest.Front
-	server  *peers.NameServer
-	timeout time.Duration // of a request
+	server *peers.NameServer
 }
 
 func newRealPowerDNS(t testing.TB) providertest.API {
@@ -52,14 +51,17 @@ func newRealPowerDNS(t testing.TB) providertest.API {
 	t.Cleanup(carrier.CloseIdleConnections)
 	proxy.Transport = carrier
 	return &realPowerDNS{
-		Front:   &providertest.Front{Handler: proxy, Changes: func(r *http.Request, _ []byte) bool { return r.Method != http.MethodGet }},
-		server:  s,
-		timeout: 500 * time.Millisecond,
+		Front: &providertest.Front{
+			Handler:    proxy,
+			Changes:    func(r *http.Request, _ []byte) bool { return r.Method != http.MethodGet },
+			MaxSilence: 500 * time.Millisecond,
+		},
+		server: s,
 	}
 }
 
 func (p *realPowerDNS) Backend(t testing.TB) provider.Backend {
-	b, err := New(Options{URL: p.server.API(), Key: providertest.Secret(peers.APIKey), Timeout: p.timeout, Client: p.Front})
+	b, err := New(Options{URL: p.server.API(), Key: providertest.Secret(peers.APIKey), Timeout: time.Minute, Client: p.Front})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -409,11 +411,7 @@ func TestAcceptance(t *testing.T) {
 }
 
 func onRealPowerDNS(t *testing.T) *providertest.DNS {
-	d := providertest.OnAPI(func(t testing.TB) providertest.API {
-		f := newRealPowerDNS(t).(*realPowerDNS)
-		f.timeout = time.Minute
-		return f
-	})(t)
+	d := providertest.OnAPI(newRealPowerDNS)(t)
 	d.AddUnknown = func() { d.Edit([]string{providertest.RareRecord}, nil) }
 	return d
 }

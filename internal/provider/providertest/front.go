@@ -72,6 +72,9 @@ type Front struct {
 	Handler http.Handler
 	Changes func(r *http.Request, body []byte) bool // whether a request would change something
 	After   func()                                  // called after a request that may have changed records; may be nil
+	// MaxSilence, unless 0, is the time after which a request without an answer is dropped. A test in real time then
+	// needs no short timeout, which other requests could miss on a busy machine.
+	MaxSilence time.Duration
 
 	ZoneID   string // stands for example.test in the paths of requests; empty: they have its name
 	XMLError string // an error of the API, with %s for its text; empty: the API uses JSON
@@ -181,6 +184,17 @@ func (f *Front) front() *Front { return f }
 // Watch sets After.
 func (f *Front) Watch(look func()) { f.After = look }
 
+// keepSilent waits until the sender gives up, or until MaxSilence has passed.
+func (f *Front) keepSilent(ctx context.Context) error {
+	if f.MaxSilence > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, f.MaxSilence)
+		defer cancel()
+	}
+	<-ctx.Done()
+	return ctx.Err()
+}
+
 // answer is the part of RoundTrip behind the network.
 func (f *Front) answer(r *http.Request) (*http.Response, error) {
 	var body []byte
@@ -239,8 +253,7 @@ func (f *Front) answer(r *http.Request) (*http.Response, error) {
 	case FaultDropped:
 		return nil, errors.New("connection reset by peer")
 	case FaultSilent:
-		<-r.Context().Done()
-		return nil, r.Context().Err()
+		return nil, f.keepSilent(r.Context())
 	case FaultHTML:
 		return Response(r, 200, "text/html", "<html><body>Welcome to our hotel</body></html>"), nil
 	case FaultTruncated:

@@ -24,6 +24,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/testutil/timeouts"
 )
 
 func TestMain(m *testing.M) { providertest.Main(m) }
@@ -34,6 +35,8 @@ type testServer struct {
 	server  *peers.NameServer
 	proxy   *peers.Proxy
 	backend func(...func(*Options)) provider.Backend
+
+	writeTimeout time.Duration // of the backends that are made from now on; their reads stay patient
 }
 
 const foreign = `; what others keep in the zone
@@ -52,11 +55,11 @@ func newTestServer(t testing.TB, kind peers.Kind) *testServer {
 	s := peers.Start(t, kind, peers.Config{Zones: []peers.Zone{
 		{Name: "example.test.", Text: foreign}, {Name: "closed.test.", Closed: true},
 	}})
-	x := &testServer{t: t, server: s, proxy: peers.NewProxy(t, s.Addr())}
+	x := &testServer{t: t, server: s, proxy: peers.NewProxy(t, s.Addr()), writeTimeout: timeouts.Patient}
 	x.backend = func(change ...func(*Options)) provider.Backend {
 		k := peers.DefaultKey()
 		o := Options{
-			Servers: []string{x.proxy.Addr()}, Key: &provider.TSIGKey{Name: k.Name, Algorithm: k.Algorithm, Secret: k.Secret}, Timeout: 2 * time.Second,
+			Servers: []string{x.proxy.Addr()}, Key: &provider.TSIGKey{Name: k.Name, Algorithm: k.Algorithm, Secret: k.Secret}, Timeout: timeouts.Patient,
 		}
 		for _, f := range change {
 			f(&o)
@@ -65,10 +68,17 @@ func newTestServer(t testing.TB, kind peers.Kind) *testServer {
 		if err != nil {
 			t.Fatal(err)
 		}
+		for _, conn := range b.writes {
+			conn.timeout = min(conn.timeout, x.writeTimeout)
+		}
 		return b
 	}
 	return x
 }
+
+// lostAfter is the timeout for messages that a scenario drops. On a busy machine other messages can miss it too, so
+// they must come from a publisher, which repeats what has failed.
+const lostAfter = 2 * time.Second
 
 func (x *testServer) holds(name string, t uint16, want ...string) func() bool {
 	slices.Sort(want)
@@ -247,14 +257,14 @@ func wrongKeys(t *testing.T, x *testServer) {
 	m := new(dns.Msg)
 	m.SetUpdate("example.test.")
 	key := provider.TSIGKey{Name: good.Name, Secret: good.Secret}
-	r := &serverConn{server: x.server.Addr(), key: &key, timeout: 2 * time.Second}
+	r := &serverConn{server: x.server.Addr(), key: &key, timeout: timeouts.Patient}
 	signed := m.Copy()
 	signed.SetTsig(key.CanonicalName(), key.CanonicalAlgorithm(), fudge, time.Now().Add(-time.Hour).Unix())
 	wire, mac, err := dns.TsigGenerateWithProvider(signed, &key, "", false)
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), timeouts.Patient)
 	defer cancel()
 	_, err = (&addressConn{serverConn: r, known: &knownServers{}, at: netip.MustParseAddrPort(r.server)}).exchangeOver(ctx, true, signedRequest{m, wire, mac})
 	switch got := provider.ReasonOf(err); {
@@ -372,6 +382,7 @@ func downAndBack(t *testing.T, x *testServer) {
 }
 
 func lostAnswer(t *testing.T, x *testServer) {
+	x.writeTimeout = lostAfter
 	w := publishtest.NewSource(t, publishtest.Service("www.example.test", "192.0.2.1", "192.0.2.2")).Up("192.0.2.1", "192.0.2.2")
 	p := providertest.Run(t, providertest.FastOptions(w, x.backend()), 1)
 	testhelp.Until(t, "first write", func() bool { return providertest.Settled(p.Publisher, w.State().At()) })
@@ -461,6 +472,7 @@ func (c *updateRecorder) messages() (all, held [][]byte) {
 // staleWriter repeats the race in DynamoDB of October 2025: the message of leader A is delayed, B becomes the leader
 // and writes, then the message of A arrives.
 func staleWriter(t *testing.T, x *testServer) {
+	x.writeTimeout = lostAfter
 	a := publishtest.NewSource(t, publishtest.Service("www.example.test", "192.0.2.1", "192.0.2.2", "192.0.2.3")).Up("192.0.2.1", "192.0.2.2", "192.0.2.3")
 	o := providertest.FastOptions(a, x.backend())
 	o.Confirm = func(context.Context, uint64) error {
@@ -537,6 +549,7 @@ func replay(t *testing.T, x *testServer) {
 
 // lateMessage delays an update until the decision behind it has been reversed.
 func lateMessage(t *testing.T, x *testServer) {
+	x.writeTimeout = lostAfter
 	w := publishtest.NewSource(t, publishtest.Service("www.example.test", "192.0.2.1", "192.0.2.2")).Up("192.0.2.1", "192.0.2.2")
 	p := providertest.Run(t, providertest.FastOptions(w, x.backend()), 1)
 	testhelp.Until(t, "first write", func() bool { return providertest.Settled(p.Publisher, w.State().At()) })
@@ -704,29 +717,33 @@ func badAnswers(t *testing.T, x *testServer) {
 			return nil
 		}, provider.CodeUnreachable},
 	}
-	patient, brief := x.backend(), x.backend(func(o *Options) { o.Timeout = 300 * time.Millisecond })
+	patient := x.backend()
 	key := []rota.Key{{Name: "mail.example.test.", Type: rota.TypeA}}
 	for _, c := range cases {
 		x.proxy.Set(c.rule)
-		b := patient
-		if c.code == provider.CodeUnreachable {
-			b = brief
-		}
-		got, err := b.Read(t.Context(), "example.test.", key)
-		switch {
-		case c.code == "" && (err != nil || len(got.Sets) != 1 || got.Sets[0].Data[0] != "198.51.100.25"):
-			t.Errorf("%s: read gives %+v, %v", c.name, got, err)
-		case c.code != "" && (err == nil || provider.ReasonOf(err).Code != c.code):
-			t.Errorf("%s: read gives %+v, %v, want %s", c.name, got, err, c.code)
-		}
-		if c.code != "" {
-			_, err := b.Write(t.Context(), provider.Batch{Zone: "example.test.", Fence: rota.Change{
+		try := func(b provider.Backend) error {
+			got, err := b.Read(t.Context(), "example.test.", key)
+			switch {
+			case c.code == "" && (err != nil || len(got.Sets) != 1 || got.Sets[0].Data[0] != "198.51.100.25"):
+				return fmt.Errorf("%s: read gives %+v, %v", c.name, got, err)
+			case c.code == "":
+				return nil
+			case err == nil || provider.ReasonOf(err).Code != c.code:
+				return fmt.Errorf("%s: read gives %+v, %v, want %s", c.name, got, err, c.code)
+			}
+			_, err = b.Write(t.Context(), provider.Batch{Zone: "example.test.", Fence: rota.Change{
 				Old: rota.RRset{Name: "nothing.example.test.", Type: rota.TypeTXT, Data: []string{`"x"`}},
 				New: rota.RRset{Name: "nothing.example.test.", Type: rota.TypeTXT, TTL: 1, Data: []string{`"x"`}},
 			}})
 			if r := provider.ReasonOf(err); !r.InDoubt || errors.Is(err, provider.ErrChanged) {
-				t.Errorf("%s: write gives %v, want it to be in doubt", c.name, err)
+				return fmt.Errorf("%s: write gives %v, want it to be in doubt", c.name, err)
 			}
+			return nil
+		}
+		if c.code == provider.CodeUnreachable {
+			timeouts.Grow(t, func(timeout time.Duration) error { return try(x.backend(func(o *Options) { o.Timeout = timeout })) })
+		} else if err := try(patient); err != nil {
+			t.Error(err)
 		}
 	}
 	// TC: the answer comes over TCP.

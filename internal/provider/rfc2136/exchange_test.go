@@ -16,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/timeouts"
 )
 
 // keysAndLarge are the keys that these tests read, and a large RRset that they write.
@@ -104,8 +105,9 @@ func TestSilentServer(t *testing.T) {
 	dead := func(peers.Packet) [][]byte { asked.Add(1); return nil }
 	silent.Set(dead)
 	b := x.backend(func(o *Options) {
-		o.Servers, o.Timeout, o.NoTransfer = []string{silent.Addr(), x.proxy.Addr()}, 2*time.Second, true
+		o.Servers, o.NoTransfer = []string{silent.Addr(), x.proxy.Addr()}, true
 	}).(*Backend)
+	b.reads[0].timeout = lostAfter
 	keys, _ := keysAndLarge()
 	read := func() {
 		t.Helper()
@@ -204,7 +206,7 @@ func TestOneNameFails(t *testing.T) {
 	done := make(chan struct{})
 	go func() { defer close(done); _ = s.ActivateAndServe() }()
 	defer func() { conn.Close(); <-done }()
-	b, err := New(Options{Servers: []string{conn.LocalAddr().String()}, NoTransfer: true})
+	b, err := New(Options{Servers: []string{conn.LocalAddr().String()}, NoTransfer: true, Timeout: timeouts.Patient})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -241,7 +243,7 @@ func TestOldServer(t *testing.T) {
 		})}
 		done := make(chan struct{})
 		go func() { defer close(done); _ = s.ActivateAndServe() }()
-		b, err := New(Options{Servers: []string{conn.LocalAddr().String()}, NoTransfer: true})
+		b, err := New(Options{Servers: []string{conn.LocalAddr().String()}, NoTransfer: true, Timeout: timeouts.Patient})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -32,6 +32,7 @@ func ours(k peers.Key) *provider.TSIGKey {
 // spoiltUpdates is U8: answers to updates are truncated, invalid or late. Each change is made once, and no wrong
 // record stays.
 func spoiltUpdates(t *testing.T, x *testServer) {
+	x.writeTimeout = lostAfter
 	type answer func([]byte) [][]byte
 	for name, spoil := range map[string]answer{
 		"cut":  func(w []byte) [][]byte { return [][]byte{w[:len(w)/2]} },
@@ -135,7 +136,7 @@ func twoTargets(t *testing.T, x *testServer) {
 	w := publishtest.NewSource(t, v).Up("192.0.2.1", "192.0.2.2")
 	other := newTestServer(t, x.server.Kind)
 	alive := providertest.Run(t, providertest.FastOptions(w, x.backend()), 1)
-	o := providertest.FastOptions(w, other.backend())
+	o := providertest.FastOptions(w, other.backend(func(o *Options) { o.Timeout = lostAfter }))
 	o.Name = "q"
 	dead := providertest.Run(t, o, 1)
 	both := func(want ...string) func() bool {

@@ -16,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/provider/providertest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/timeouts"
 	"github.com/rota-dns/rota/internal/util/process"
 )
 
@@ -56,8 +57,8 @@ func TestNSUpdate(t *testing.T) {
 						x := newTestServer(t, kind)
 						k := peers.DefaultKey()
 						x.backend = func(change ...func(*Options)) provider.Backend {
-							o := NSUpdateOptions{Command: []string{command}, Timeout: 2 * time.Second, Run: providertest.RunCommand, Servers: Options{
-								Servers: []string{x.proxy.Addr()}, Key: &provider.TSIGKey{Name: k.Name, Algorithm: k.Algorithm, Secret: k.Secret}, Timeout: 2 * time.Second,
+							o := NSUpdateOptions{Command: []string{command}, Timeout: x.writeTimeout, Run: providertest.RunCommand, Servers: Options{
+								Servers: []string{x.proxy.Addr()}, Key: &provider.TSIGKey{Name: k.Name, Algorithm: k.Algorithm, Secret: k.Secret}, Timeout: timeouts.Patient,
 							}}
 							for _, f := range change {
 								f(&o.Servers)
@@ -105,6 +106,10 @@ func programWords(t *testing.T, x *testServer) {
 		},
 	} {
 		x.proxy.Set(c.rule)
+		x.writeTimeout = timeouts.Patient
+		if slices.Contains(c.codes, provider.CodeUnreachable) {
+			x.writeTimeout = lostAfter
+		}
 		b := x.backend(func(o *Options) { o.Key = c.key })
 		_, err := b.Write(t.Context(), first(c.zone))
 		r := provider.ReasonOf(err)

@@ -14,6 +14,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/testutil/timeouts"
 )
 
 // TestServerPolicies publishes to servers that do not apply updates exactly: they show them late because of inline
@@ -38,7 +39,7 @@ func TestServerPolicies(t *testing.T) {
 			}
 			w := publishtest.NewSource(t, services...).Up("192.0.2.1", "192.0.2.2")
 			k := peers.DefaultKey()
-			b, err := New(Options{Servers: []string{s.Addr()}, Key: ours(k), Timeout: 5 * time.Second})
+			b, err := New(Options{Servers: []string{s.Addr()}, Key: ours(k), Timeout: timeouts.Patient})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -25,6 +25,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/testutil/timeouts"
 	"github.com/rota-dns/rota/internal/util/process"
 )
 
@@ -169,7 +170,7 @@ func simpleStore(t *testing.T) (st *providertest.Store) {
 		Backend: func() provider.Backend {
 			b, err := NewExec(ExecOptions{
 				Name: "script", Command: []string{example(t, "publish-simple"), host, port, keyfile}, Run: st.Run,
-				Mode: ExecSimple, Servers: rfc2136.Options{Servers: []string{s.Addr()}, Timeout: 2 * time.Second},
+				Mode: ExecSimple, Servers: rfc2136.Options{Servers: []string{s.Addr()}, Timeout: timeouts.Patient},
 			})
 			if err != nil {
 				t.Fatal(err)

@@ -24,6 +24,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/testutil/timeouts"
 	"github.com/rota-dns/rota/internal/util/process"
 )
 
@@ -358,14 +359,21 @@ func TestZoneFileOnDisk(t *testing.T) {
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
 	next := provider.Batch{Zone: "example.test.", Fence: rota.Change{
 		Old: provider.Fence{Owner: "test", Epoch: 1, By: "00"}.RRset("example.test."), New: provider.Fence{Owner: "test", Epoch: 1, Seq: 1, By: "00"}.RRset("example.test."),
 	}}
-	if _, err := z.Write(ctx, next); err == nil || provider.ReasonOf(err).InDoubt || !strings.Contains(err.Error(), "lock") {
-		t.Errorf("beside another writer: %v", err)
-	}
+	timeouts.Grow(t, func(timeout time.Duration) error {
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		defer cancel()
+		_, err := z.Write(ctx, next)
+		if err == nil || provider.ReasonOf(err).InDoubt {
+			t.Fatalf("beside another writer: %v", err)
+		}
+		if !strings.Contains(err.Error(), "lock") {
+			return fmt.Errorf("the error does not name the lock: %w", err)
+		}
+		return nil
+	})
 	lock.Close()
 
 	if err := os.WriteFile(real, []byte("<html>\n"), 0o640); err != nil {
@@ -587,7 +595,7 @@ zone:
 	ask := func(name string, typ uint16) *dns.Msg {
 		m := new(dns.Msg)
 		m.SetQuestion(name, typ)
-		answer, _, err := (&dns.Client{Timeout: time.Second}).Exchange(m, fmt.Sprintf("127.0.0.1:%d", port))
+		answer, _, err := (&dns.Client{Timeout: timeouts.Patient}).Exchange(m, fmt.Sprintf("127.0.0.1:%d", port))
 		if err != nil {
 			return new(dns.Msg)
 		}

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/testutil/timeouts"
 )
 
 // The first process of a container becomes the parent of all orphans. No process of a command may stay in the table of
@@ -29,13 +30,21 @@ func TestReapOrphans(t *testing.T) {
 	defer wg.Wait()
 	defer stop()
 	wg.Go(func() { _ = ReapOrphans(collecting) })
-	for name, c := range map[string]Command{
-		"left behind":     shell("sleep 1000 & echo $!"),
-		"ended together":  {Argv: []string{"/bin/sh", "-c", "sleep 1000 & echo $!; wait"}, Timeout: shortTimeout},
-		"its own group":   {Argv: []string{"/bin/sh", "-c", "timeout 0.5 sleep 1000 & echo $!; wait"}, Timeout: shortTimeout},
-		"its own session": shell("setsid sleep 0.2 >&- 2>&- & echo $!"),
+	for name, c := range map[string]struct {
+		script string
+		hangs  bool
+	}{
+		"left behind":     {script: "sleep 1000 & echo $!"},
+		"ended together":  {script: "sleep 1000 & echo $!; wait", hangs: true},
+		"its own group":   {script: "timeout 0.5 sleep 1000 & echo $!; wait", hangs: true},
+		"its own session": {script: "setsid sleep 0.2 >&- 2>&- & echo $!"},
 	} {
-		out, _ := New(1, 50*time.Millisecond).Run(t.Context(), c)
+		var out Output
+		if c.hangs {
+			out, _ = runToTimeout(t, shell(c.script))
+		} else {
+			out, _ = New(1, timeouts.Patient).Run(t.Context(), shell(c.script))
+		}
 		pid := pidOf(t, out)
 		testhelp.Until(t, "the process is no longer listed: "+name, func() bool {
 			_, err := os.Stat("/proc/" + strconv.Itoa(pid))
@@ -148,7 +157,7 @@ func TestAnotherUser(t *testing.T) {
 	if err := os.WriteFile(private, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	r := New(1, 50*time.Millisecond)
+	r := New(1, timeouts.Patient)
 	for _, name := range []string{"nobody", "65534"} {
 		c := shell(`id -u; id -G; echo said >/dev/stderr; cat "$1" || echo "may not"`)
 		c.Argv, c.User = append(c.Argv, "sh", private), name
@@ -157,8 +166,8 @@ func TestAnotherUser(t *testing.T) {
 			t.Errorf("%s: %v\nstdout %q, stderr %q", name, err, out.Stdout, out.Stderr)
 		}
 	}
-	late := Command{Argv: []string{"/bin/sh", "-c", "trap '' TERM; sleep 1000 & echo $!; wait; sleep 1000"}, User: "nobody", Timeout: shortTimeout}
-	out, err := r.Run(t.Context(), late)
+	late := Command{Argv: []string{"/bin/sh", "-c", "trap '' TERM; sleep 1000 & echo $!; wait; sleep 1000"}, User: "nobody"}
+	out, err := runToTimeout(t, late)
 	if !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("at its time limit: %v", err)
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -15,26 +16,60 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/testutil/timeouts"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // shell returns a command that runs a script with /bin/sh.
 func shell(script string) Command {
-	return Command{Argv: []string{"/bin/sh", "-c", script}, Timeout: 30 * time.Second}
+	return Command{Argv: []string{"/bin/sh", "-c", script}, Timeout: timeouts.Patient}
 }
 
-// shortTimeout is for commands that exceed it.
-const shortTimeout = 300 * time.Millisecond
+// runToTimeout runs a command that does not end by itself. The command must print a line when it is ready for the
+// timeout, which grows if the machine is too busy for that.
+func runToTimeout(t *testing.T, c Command) (out Output, err error) {
+	t.Helper()
+	timeouts.Grow(t, func(timeout time.Duration) error {
+		c.Timeout = timeout
+		out, err = New(1, timeout).Run(t.Context(), c)
+		if len(out.Stdout) == 0 {
+			return fmt.Errorf("the command has printed nothing: %v", err)
+		}
+		return nil
+	})
+	return out, err
+}
+
+func TestTimeout(t *testing.T) {
+	for name, c := range map[string]struct{ script, stdout string }{
+		"hangs":                {"echo begun; exec sleep 1000", "begun\n"},
+		"ignores SIGTERM":      {"trap '' TERM; echo deaf; while :; do sleep 0.05; done", "deaf\n"},
+		"ends well at SIGTERM": {"trap 'echo tidy; exit 0' TERM; while :; do sleep 0.05 2>&-; done 2>&-", "tidy\n"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			timeouts.Grow(t, func(timeout time.Duration) error {
+				command := shell(c.script)
+				command.Timeout = timeout
+				out, err := New(1, timeout).Run(t.Context(), command)
+				ended := errors.Is(err, context.DeadlineExceeded) &&
+					strings.Contains(err.Error(), "was ended: it did not end within "+timeout.String())
+				complete := string(out.Stdout) == c.stdout && len(out.Stderr) == 0 && !out.Truncated
+				inTime := out.Took < 3*timeout // the timeout, the grace time and a margin
+				if !ended || !complete || !inTime || !out.Started || out.Code != -1 {
+					return fmt.Errorf("error %v, output %+v\nstdout %q, stderr %q", err, out, out.Stdout, out.Stderr)
+				}
+				return nil
+			})
+		})
+	}
+}
 
 func TestRun(t *testing.T) {
 	plain := filepath.Join(t.TempDir(), "plain")
 	if err := os.WriteFile(plain, []byte("#!/bin/sh\nexit 0\n"), 0o600); err != nil {
 		t.Fatal(err)
-	}
-	limited := func(c Command) Command {
-		c.Timeout = shortTimeout
-		return c
 	}
 	with := func(c Command, stdin []byte, env ...string) Command {
 		c.Stdin, c.Env = stdin, env
@@ -52,9 +87,6 @@ func TestRun(t *testing.T) {
 	}{
 		{name: "succeeds", command: shell("echo out; echo err >&2"), stdout: "out\n", stderr: "err\n"},
 		{name: "exits 1", command: shell("echo no >&2; exit 1"), code: 1, stderr: "no\n"},
-		{name: "hangs", command: limited(shell("echo begun; exec sleep 1000")), code: -1, stdout: "begun\n", err: "did not end within 300ms"},
-		{name: "ignores SIGTERM", command: limited(shell("trap '' TERM; while :; do sleep 0.05; done")), code: -1, err: "did not end"},
-		{name: "ends well at SIGTERM", command: limited(shell("trap 'echo tidy; exit 0' TERM; while :; do sleep 0.05 2>&-; done 2>&-")), code: -1, stdout: "tidy\n", err: "did not end"},
 		{name: "killed", command: shell("kill -KILL $$"), code: -1, err: "killed"},
 		{name: "reads stdin", command: with(shell("cat"), []byte("hello")), stdout: "hello"},
 		{name: "reads much", command: with(shell("wc -c"), large), stdout: "4194304\n"},
@@ -77,15 +109,11 @@ func TestRun(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			start := time.Now()
-			out, err := New(1, 100*time.Millisecond).Run(t.Context(), c.command)
-			if took := time.Since(start); took > 20*time.Second {
-				t.Errorf("took %v", took)
-			}
+			out, err := New(1, timeouts.Patient).Run(t.Context(), c.command)
 			if (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(), c.err) {
 				t.Fatalf("error %v, want %q", err, c.err)
 			}
-			if errors.Is(err, context.DeadlineExceeded) != strings.Contains(c.err, "did not end") {
+			if errors.Is(err, context.DeadlineExceeded) {
 				t.Errorf("error %v", err)
 			}
 			if out.Code != c.code || string(out.Stdout) != c.stdout || string(out.Stderr) != c.stderr || out.Truncated || out.Started == c.idle {
@@ -127,25 +155,33 @@ func pidOf(t *testing.T, out Output) int {
 
 // Processes in the group of a command end with it, whether it ends by itself or is ended.
 func TestChildrenAreEnded(t *testing.T) {
-	for name, c := range map[string]Command{
-		"left behind":    shell("sleep 1000 & echo $!"),
-		"ended together": {Argv: []string{"/bin/sh", "-c", "trap '' TERM; sh -c 'trap \"\" TERM; sleep 1000; sleep 1000' & echo $!; wait; wait"}, Timeout: shortTimeout},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			out, err := New(1, 50*time.Millisecond).Run(t.Context(), c)
-			if (err != nil) != (c.Timeout == shortTimeout) {
-				t.Errorf("error %v", err)
-			}
-			waitForEnd(t, pidOf(t, out))
-		})
-	}
+	t.Run("left behind", func(t *testing.T) {
+		t.Parallel()
+		out, err := New(1, timeouts.Patient).Run(t.Context(), shell("sleep 1000 & echo $!"))
+		if err != nil {
+			t.Error(err)
+		}
+		waitForEnd(t, pidOf(t, out))
+	})
+	t.Run("ended together", func(t *testing.T) {
+		t.Parallel()
+		out, err := runToTimeout(t, shell(`trap '' TERM; sh -c 'trap "" TERM; sleep 1000; sleep 1000' & echo $!; wait; wait`))
+		if err == nil {
+			t.Error("the command has ended by itself")
+		}
+		waitForEnd(t, pidOf(t, out))
+	})
 }
 
 // A process that has left the group is not ended. It does not delay Run although it keeps the output open.
 func TestProcessInOtherSession(t *testing.T) {
 	t.Parallel()
-	out, err := New(1, 50*time.Millisecond).Run(t.Context(), shell("setsid sh -c 'echo $$; exec sleep 1000' & sleep 0.3; exit 0"))
+	hasLeft := filepath.Join(t.TempDir(), "left")
+	if err := syscall.Mkfifo(hasLeft, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	script := fmt.Sprintf("setsid sh -c 'echo $$; : >%[1]s; exec sleep 1000' & cat %[1]s", hasLeft)
+	out, err := New(1, timeouts.Patient).Run(t.Context(), shell(script))
 	if err != nil || !out.Truncated {
 		t.Errorf("%+v, %v", out, err)
 	}
@@ -156,7 +192,7 @@ func TestProcessInOtherSession(t *testing.T) {
 
 func TestLargeOutput(t *testing.T) {
 	t.Parallel()
-	c := Command{Argv: []string{"/usr/bin/head", "-c", "1G", "/dev/zero"}, Timeout: time.Minute}
+	c := Command{Argv: []string{"/usr/bin/head", "-c", "64M", "/dev/zero"}, Timeout: time.Minute}
 	out, err := New(1, time.Second).Run(t.Context(), c)
 	if err != nil || len(out.Stdout) != DefaultKeep || !out.Truncated || cap(out.Stdout) > 4*DefaultKeep {
 		t.Errorf("kept %d of %d bytes, cut %v: %v", len(out.Stdout), cap(out.Stdout), out.Truncated, err)
