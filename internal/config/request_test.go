@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 const offering = `
@@ -325,6 +326,7 @@ func TestAddedServicesAreShown(t *testing.T) {
 }
 
 func TestEachRequestCostsTheSame(t *testing.T) {
+	testhelp.NoRace(t)
 	r, n := newRequester(t), 0
 	cost := func() (count, bytes uint64) {
 		var before, after runtime.MemStats
@@ -338,7 +340,7 @@ func TestEachRequestCostsTheSame(t *testing.T) {
 	}
 	cost()
 	count, bytes := cost()
-	for n < 10_000 {
+	for n < testhelp.Size(3_000, 10_000) {
 		if c, b := cost(); c > count*5/4 || b > bytes*3/2 {
 			t.Fatalf("with %d services: %d allocations and %d bytes, after %d and %d", n, c, b, count, bytes)
 		}

@@ -163,8 +163,8 @@ func TestEffectiveOfExamples(t *testing.T) {
 func TestEffectiveOfVariations(t *testing.T) {
 	testhelp.NoRace(t)
 	testhelp.Long(t)
-	read := 0
-	for seed := range uint64(150) {
+	read, variations := 0, testhelp.Size(50, 150)
+	for seed := range uint64(variations) {
 		var doc yaml.Node
 		if err := yaml.Load([]byte([]string{sound, rich}[seed%2]), &doc); err != nil {
 			t.Fatal(err)
@@ -184,7 +184,7 @@ func TestEffectiveOfVariations(t *testing.T) {
 			return
 		}
 	}
-	if read < 30 {
+	if read < variations/5 {
 		t.Errorf("only %d variations can be read", read)
 	}
 }

@@ -253,9 +253,10 @@ func TestManyNames(t *testing.T) {
 			if endpoints, most, events := w.counts(); endpoints != 500 || most > 2*parallel || events > 10 {
 				t.Errorf("%d endpoints, %d lookups at once, %d events", endpoints, most, events)
 			}
-			time.Sleep(time.Hour)
-			if _, _, events := w.counts(); events > 10 {
-				t.Errorf("%d events although nothing changes", events)
+			_, _, before := w.counts()
+			time.Sleep(leastStay + time.Minute) // for more lookups of each name, and until an old address would leave
+			if _, _, events := w.counts(); events != before {
+				t.Errorf("%d events although nothing changes", events-before)
 			}
 		})
 	})

@@ -44,14 +44,14 @@ func answerWith(endpoints []Endpoint) Answer {
 // A service that seldom changes needs little more than its place in a map, also after a restart and after a failure of all.
 func TestMemoryOfCompactServices(t *testing.T) {
 	testhelp.NoRace(t)
-	const services = 100_000
+	services := testhelp.Size(25_000, 100_000)
 	names := make([]rota.Name, services) // the state has them, too
 	for i := range names {
 		names[i] = rota.Name(fmt.Sprintf("service-%d.example.org.", i))
 	}
 	check := func(when string, before uint64, most float64) {
 		t.Helper()
-		if each := (float64(heap()) - float64(before)) / services; each > most {
+		if each := (float64(heap()) - float64(before)) / float64(services); each > most {
 			t.Errorf("%s a service needs %.0f bytes, want at most %.0f", when, each, most)
 		} else {
 			t.Logf("%s a service needs %.0f bytes", when, each)
