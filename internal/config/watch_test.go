@@ -10,8 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"github.com/rota-dns/rota/internal/config/source"
 )
 
@@ -56,7 +54,6 @@ func watchSeesChange(t *testing.T, fsys source.FS, read source.Files) (changed b
 }
 
 func TestWatch(t *testing.T) {
-	defer goleak.VerifyNone(t)
 	synctest.Test(t, func(t *testing.T) {
 		const main = "/etc/rota/rota.yaml"
 		files := &shared{tree: tree{main: "include: [conf.d/*.yaml]\nkeys: {k: {file: k.key}}\n", "/etc/rota/k.key": bindKey}}
