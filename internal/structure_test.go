@@ -3,6 +3,7 @@ package internal_test
 import (
 	"go/ast"
 	"go/doc/comment"
+	"go/types"
 	"maps"
 	"path"
 	"regexp"
@@ -45,6 +46,26 @@ func TestPackingDoesNotChangeRecords(t *testing.T) {
 		ast.Inspect(f.ast, func(n ast.Node) bool {
 			if s, ok := n.(*ast.SelectorExpr); ok && s.Sel.Name == "PackRR" {
 				t.Errorf("%v: dns.PackRR changes the record; pack a dns.Msg", fset.Position(s.Pos()))
+			}
+			return true
+		})
+	}
+}
+
+// A property test with a new seed in each run can fail for a change that is correct.
+func TestPropertiesHaveFixedSeeds(t *testing.T) {
+	files, fset := source(t)
+	for _, f := range files {
+		if f.dir == "internal/testutil/property" {
+			continue
+		}
+		ast.Inspect(f.ast, func(n ast.Node) bool {
+			call, ok := n.(*ast.CallExpr)
+			if !ok {
+				return true
+			}
+			if name := types.ExprString(call.Fun); name == "rapid.Check" || name == "rapid.MakeCheck" {
+				t.Errorf("%v: %s draws a new seed in each run; call property.Check", fset.Position(call.Pos()), name)
 			}
 			return true
 		})

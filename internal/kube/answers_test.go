@@ -18,6 +18,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/property"
 )
 
 // installation connects translate with rota's real state, and writes the status of Services back. Time is a variable.
@@ -149,7 +150,7 @@ func (x *installation) after(seconds int, what string, n rota.Name, want string)
 
 // However pods move and nodes are drained, a client that keeps an answer for its TTL has only addresses that kube-proxy knows.
 func TestCachedAddressesStayInStatus(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		x := newInstallation(t, rota.NewestFormat)
 		s := service("web", 8000, cluster1, named, annotated(AnnotationTTL, "10"))
 		c := x.cluster("kubernetes", 0, s, n1, n2, n3, pods("web", "n1"))
@@ -361,7 +362,7 @@ func TestFailoverBetweenClusters(t *testing.T) {
 
 // From outside, the port of a new node is refused until the status has it, and its check needs some more time. That is no reason for a failover.
 func TestRolloutStaysInItsCluster(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		x := newInstallation(t, rota.NewestFormat)
 		s := service("web", 80, cluster1, named)
 		ams := x.cluster("ams", 1, pods("web", "n1"), n1, n2, n3, s)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/property"
 )
 
 // drawObjects returns any nodes, Services and pods. Each Service has a port of its own.
@@ -60,7 +61,7 @@ func drawObjects(t *rapid.T) (objects []any, barred map[string]bool) {
 
 // Whatever the API server says, rota's state can use the result, and no service loses its last address unless a person has barred its node.
 func TestTranslateAnything(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		w := newWorld()
 		w.source.Hostnames = []rota.NameGrant{{Domains: []rota.Name{"lb.test."}}}
 		w.source.AllReadyNodes = rapid.Bool().Draw(t, "all ready nodes")

@@ -16,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/clients"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/property"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
 )
 
@@ -487,7 +488,7 @@ func TestAliasesByWeight(t *testing.T) {
 // TestPreparedSteered: after any events, prepared answers are those of lookup for each client, and those of a server that has just started.
 func TestPreparedSteered(t *testing.T) {
 	subnets := []string{"", "0.0.0.0/0", "203.0.113.0/24", "::ffff:203.0.113.7/128", "10.1.0.0/16", "9.9.9.0/24", "2001:db8::/56"}
-	rapid.Check(t, func(rt *rapid.T) {
+	property.Check(t, func(rt *rapid.T) {
 		st, names, rnd := &state.State{}, []rota.Name{}, seeded(rapid.Uint64().Draw(rt, "seed"))
 		o := Options{ECS: true, Zones: []Zone{exampleZone()}, State: func() *state.State { return st }}
 		s := serverOf(rt, o)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/property"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -95,7 +96,7 @@ func TestStoredNamesWithAnyOctet(t *testing.T) {
 func TestJournalFollowsEvents(t *testing.T) {
 	testhelp.NoRace(t)
 	subnets, path := []string{"", "203.0.113.0/24", "10.1.0.0/16", "9.9.9.0/24", "2001:db8::/56"}, journalOf(t, nil).Path
-	rapid.Check(t, func(rt *rapid.T) {
+	property.Check(t, func(rt *rapid.T) {
 		st, names, rnd := &state.State{}, []rota.Name{"example.org."}, seeded(rapid.Uint64().Draw(rt, "seed"))
 		s := serverOf(rt, Options{ECS: true, Zones: []Zone{exampleZone()}, State: func() *state.State { return st }})
 		j := &Journal{Server: s, Path: path}

@@ -21,6 +21,7 @@ import (
 	"github.com/rota-dns/rota/internal/nameserver/traffic"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/property"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -201,7 +202,7 @@ func TestPreparedAnswers(t *testing.T) {
 // TestPreparedChanges: after any events, prepared answers are still those of lookup, also if only what changed was prepared again.
 func TestPreparedChanges(t *testing.T) {
 	testhelp.NoRace(t)
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		names := []string{"example.org", "www.example.org", "*.example.org", "a.b.example.org", "*.b.example.org", "mail.example.org"}
 		services := func(label string) []rota.Service {
 			var out []rota.Service

@@ -13,13 +13,14 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/property"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
 )
 
 // TestNeverEmpty: after any sequence of events, each type with a configured endpoint is answered, unless the operator
 // chose none. Only configured addresses are answered.
 func TestNeverEmpty(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		apex := rapid.Bool().Draw(t, "apex")
 		name := "www.example.org"
 		if apex {
@@ -136,7 +137,7 @@ func checkNeverEmpty(t *rapid.T, c *zoneIndex, st *state.State, s rota.Service, 
 
 // In every state lookup answers from State.Records: all records of one side, or as many as the policy allows.
 func TestLookupAnswersRecords(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		rnd := seeded(rapid.Uint64().Draw(t, "seed"))
 		randomstate.Walk(t, func(st *state.State) {
 			c := newZoneIndex(indexZones([]Zone{exampleZone()}))

@@ -15,6 +15,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/property"
 )
 
 // answered reports whether a query by UDP gets an answer. All queries arrive in the same second.
@@ -114,7 +115,7 @@ func TestNetworkSet(t *testing.T) {
 		a, _ := netip.AddrFromSlice(rapid.SliceOfN(rapid.SampledFrom([]byte{0, 1, 0x80, 0xfe}), size, size).Draw(t, "octets"))
 		return a
 	})
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		var networks []netip.Prefix
 		asked := rapid.SliceOfN(address, 1, 8).Draw(t, "addresses")
 		for _, a := range slices.Clone(asked) {

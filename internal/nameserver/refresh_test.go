@@ -15,6 +15,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/property"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -45,7 +46,7 @@ func TestRefreshIsAsNew(t *testing.T) {
 	templates := [][]rota.RegisterTemplate{
 		{template("a", "{host}.child.example.org")}, {template("a", "{host}.example.org")}, {template("a", "{host}.child.example.org"), template("b", "{host}.example.org")},
 	}
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		st, present := &state.State{}, zones[0]
 		s, err := New(Options{Zones: present, State: func() *state.State { return st }})
 		if err != nil {

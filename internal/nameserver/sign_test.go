@@ -18,6 +18,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/dnssec"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/property"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -58,7 +59,7 @@ func checkSigned(t rapid.TB, s, restarted *Server, rnd draw, name func() string)
 func TestSignedAnswersOfRandomStates(t *testing.T) {
 	testhelp.NoRace(t)
 	zone := zoneOf("example.org.", "@ MX 1 s0\ns1 TXT x\nto CNAME s2\n")
-	rapid.Check(t, func(rt *rapid.T) {
+	property.Check(t, func(rt *rapid.T) {
 		st, rnd := &state.State{}, seeded(rapid.Uint64().Draw(rt, "seed"))
 		s, compact := signingServer(rt, &st), rnd(4) == 0
 		randomstate.WalkSteered(rt, func(next *state.State) {

@@ -24,6 +24,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/dnssec"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/property"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -198,7 +199,7 @@ func (p *primary) randomEvent(t *rapid.T) {
 // An earlier zone with the IXFR since then is the AXFR. For the same serial the IXFR is empty, so other records need a higher one.
 func TestOldZoneWithIXFRIsAXFR(t *testing.T) {
 	testhelp.NoRace(t)
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		p := newPrimary(t, rapid.Bool().Draw(t, "signed"))
 		var serials []uint32
 		var zones [][]string

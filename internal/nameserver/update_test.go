@@ -17,6 +17,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/property"
 )
 
 var tsigSecret = base64.StdEncoding.EncodeToString([]byte("secret"))
@@ -259,7 +260,7 @@ func TestChallengeKeepsWildcard(t *testing.T) {
 // TestUpdatesInAllAnswers: after any changes, a new server, the prepared answers and the journal agree with lookup.
 func TestUpdatesInAllAnswers(t *testing.T) {
 	names, path := []string{"*", "shop", "*.shop", "a.shop", "x.alias", "www"}, journalOf(t, nil).Path
-	rapid.Check(t, func(rt *rapid.T) {
+	property.Check(t, func(rt *rapid.T) {
 		u, name := newUpdatable(rt), rapid.SampledFrom(names)
 		j := &Journal{Server: u.Server, Path: path}
 		for range 8 {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/testutil/property"
 )
 
 var t0 = time.Date(2026, 11, 21, 2, 14, 0, 0, time.UTC)
@@ -169,7 +170,7 @@ func TestWhatIsTold(t *testing.T) {
 
 // Whatever happens, also when other nodes take over: what lasts is told, what is over is told as over, and there are few messages.
 func TestToldAndOver(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		var s situation
 		const end = 3 * time.Hour
 		names := []string{"down a", "panic a", "down b", "failing bind a", "node b1: slow", "undecided the cluster", "warmup a"}

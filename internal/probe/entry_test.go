@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/property"
 )
 
 // If 100,000 targets fail, entries are most of the prober's memory.
@@ -21,7 +22,7 @@ func TestEntryIsSmall(t *testing.T) {
 
 // An entry stores less than rota.Streak and must count the same.
 func TestEntryCountsLikeStreak(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		few := rapid.IntRange(1, 4)
 		plan := newCheckPlan(rota.Check{Kind: rota.KindTCP, Port: 80, Timing: rota.Timing{
 			Interval: 10 * time.Second, FastInterval: time.Second, SlowInterval: 30 * time.Second,

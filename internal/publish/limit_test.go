@@ -18,6 +18,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/property"
 )
 
 // third is the usual budget.
@@ -367,7 +368,7 @@ func TestBudgetSurvivesLeaders(t *testing.T) {
 func TestBudgetOracle(t *testing.T) {
 	const services, each = 5, 4
 	addr := func(i, j int) string { return fmt.Sprintf("192.0.2.%d", i*16+j+1) }
-	rapid.Check(t, func(rt *rapid.T) {
+	property.Check(t, func(rt *rapid.T) {
 		share := rapid.SampledFrom([]float64{0.1, 0.3, 0.5}).Draw(rt, "share")
 		steps := rapid.SliceOfN(rapid.Custom(func(rt *rapid.T) [3]int {
 			return [3]int{rapid.IntRange(0, 4).Draw(rt, "what"), rapid.IntRange(0, services*each-1).Draw(rt, "which"), rapid.IntRange(0, 200).Draw(rt, "s")}

@@ -16,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/property"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -98,7 +99,7 @@ func TestPlansOfRandomStates(t *testing.T) {
 }
 
 func checkRandomPlans(t *testing.T, walk func(*rapid.T, func(*state.State)), caps provider.Capabilities) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		zone := index{}
 		walk(t, func(st *state.State) {
 			if rapid.IntRange(0, 3).Draw(t, "the publisher misses this state") == 3 {

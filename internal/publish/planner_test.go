@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/property"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -18,7 +19,7 @@ import (
 // A planner compares only some services, and a publisher all.
 func TestPlannerAgreesWithWholePlans(t *testing.T) {
 	testhelp.NoRace(t)
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		p := Planner{Publisher: randomstate.Publisher, ZoneOf: func(rota.Name) rota.Name { return "example.org." }}
 		p.Load(nil, nil)
 		randomstate.WalkSteered(t, func(st *state.State) {

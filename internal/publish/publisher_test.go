@@ -18,6 +18,7 @@ import (
 	"github.com/rota-dns/rota/internal/publish/publishtest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/testutil/property"
 )
 
 func TestFaultsOfOneWrite(t *testing.T) {
@@ -380,7 +381,7 @@ func TestWithdrawn(t *testing.T) {
 // plans, computes which records may and must exist.
 func TestOracle(t *testing.T) {
 	pool := []string{"192.0.2.1", "192.0.2.2", "192.0.2.3", "2001:db8::1", "2001:db8::2"}
-	rapid.Check(t, func(rt *rapid.T) {
+	property.Check(t, func(rt *rapid.T) {
 		steps := rapid.SliceOfN(rapid.Custom(func(rt *rapid.T) [3]int {
 			return [3]int{rapid.IntRange(0, 7).Draw(rt, "what"), rapid.IntRange(0, 9).Draw(rt, "which"), rapid.IntRange(0, 5000).Draw(rt, "ms")}
 		}), 1, 25).Draw(rt, "steps")

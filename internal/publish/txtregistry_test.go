@@ -15,6 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/publish/publishtest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/property"
 )
 
 func TestRegistryKey(t *testing.T) {
@@ -421,7 +422,7 @@ func (w watched) Write(ctx context.Context, b provider.Batch) (int, error) {
 // rota has its registry record unless the zone is being released, and released zones are not written. At the end all
 // records are right.
 func TestOracleOfInstructions(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
+	property.Check(t, func(rt *rapid.T) {
 		steps := rapid.SliceOfN(rapid.Custom(func(rt *rapid.T) [3]int {
 			return [3]int{rapid.IntRange(0, 9).Draw(rt, "what"), rapid.IntRange(0, 9).Draw(rt, "which"), rapid.IntRange(0, 5000).Draw(rt, "ms")}
 		}), 1, 25).Draw(rt, "steps")

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/rota-dns/rota/internal/testutil/property"
 )
 
 func TestRoundWeight(t *testing.T) {
@@ -23,7 +25,7 @@ func TestRoundWeight(t *testing.T) {
 
 // Compares ChangedOpinions with a simple implementation.
 func TestMovedReports(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		a, b := &Report{Vantage: "a"}, &Report{Vantage: "a"}
 		want := []TargetID{}
 		if rapid.IntRange(0, 4).Draw(t, "abstain") == 0 {

@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/statustest"
+	"github.com/rota-dns/rota/internal/testutil/property"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
 )
 
@@ -36,7 +37,7 @@ func TestProblemsOfGeoIP(t *testing.T) {
 func TestRoutesInRandomStates(t *testing.T) {
 	var st *state.State
 	s := status.Sources{State: func() *state.State { return st }, Now: func() time.Time { return st.At() }}
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		randomstate.WalkSteered(t, func(next *state.State) { st = next })
 		v, cs := s.View(), clients.NewMap(st.Catalog().SiteMap(), nil)
 		v.Summary(nil)

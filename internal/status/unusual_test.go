@@ -12,6 +12,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/property"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
 )
 
@@ -79,7 +80,7 @@ func drawZone(t *rapid.T, states ...*state.State) []PublisherStatus {
 // What is said of similar services after a look at the first one is what a look at each would say.
 func TestSimilarServicesAreToldAsIfEachWasExamined(t *testing.T) {
 	examinedOnce := 0
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		st, before := new(state.State), new(state.State)
 		apply := func(e state.Event) {
 			e.Index, e.At = st.Index()+1, time.Date(2026, 1, 1, 0, int(st.Index()), 0, 0, time.UTC)

@@ -6,12 +6,13 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/property"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
 )
 
 // Problems, metrics and brief lists do not look at other services than the unusual ones.
 func TestUsualServicesHaveNoProblem(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		walk := randomstate.Walk
 		if rapid.Bool().Draw(t, "steered") {
 			walk = randomstate.WalkSteered

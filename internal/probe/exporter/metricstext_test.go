@@ -14,6 +14,8 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 	"pgregory.net/rapid"
+
+	"github.com/rota-dns/rota/internal/testutil/property"
 )
 
 // picks parses a page with metricSelector and returns the values of the wanted metrics by series, such as NAME{a="b"}.
@@ -67,7 +69,7 @@ var wantedNames = []string{"node_cpu_seconds_total", "node_load1", "node_memory_
 
 // Both parsers find the same values in random pages.
 func TestMetricsTextLikePrometheus(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		blank := func(least string) string {
 			return least + rapid.SampledFrom([]string{"", "", "", " ", "\t", "  \t"}).Draw(t, "blank")
 		}

@@ -20,6 +20,7 @@ import (
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/provider/providertest"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/property"
 )
 
 func TestMain(m *testing.M) { providertest.Main(m) }
@@ -279,7 +280,7 @@ func take(d Driver, owner string, term uint64, data string) error {
 // If several writers start from the same fence, at most one continues, wherever they are stopped and whatever arrives
 // late. The others change nothing. The name always has records, and the next leader corrects the rest.
 func TestStepwiseRace(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		first := provider.Fence{Owner: "test", Epoch: 1, By: "00"}
 		s := newMemoryDriver(append(on(first.RRset(memoryZone)), on(at(www, "192.0.2.1"))...)...)
 		q := &requestOrder{t: t, want: make(chan orderedRequest), done: make(chan int)}

@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/property"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -78,7 +79,7 @@ func TestPrioritiesInAnyOrder(t *testing.T) {
 	want := []priorityState{{priority: 2, up: 1, down: 2}, {priority: 5}, {priority: 7, up: 2, down: 1, enough: true}}
 	f := family{safety: rota.Safety{FailOpenBelow: 0.5, MinHold: time.Minute}, Decision: Decision{Now: epoch, Format: rota.NewestFormat}}
 	f.endpoints = slices.Repeat([]*EndpointState{{Endpoint: &rota.Endpoint{}}}, len(candidates))
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		f.candidates = rapid.Permutation(candidates).Draw(t, "order")
 		f.assessPriorities()
 		if got := f.priorities; !slices.Equal(got, want) {

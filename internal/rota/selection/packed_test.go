@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/property"
 )
 
 var oddAddresses = []netip.Addr{
@@ -21,7 +22,7 @@ var oddAddresses = []netip.Addr{
 
 // A packed selection is read as it was, also after others with which it shares memory.
 func TestPackedSelections(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		candidates := func(of string) []Candidate {
 			var out []Candidate
 			for range rapid.IntRange(0, 3).Draw(t, of) {

@@ -14,6 +14,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/property"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
 )
 
@@ -117,7 +118,7 @@ func someStates(t *rapid.T) (earlier, last *state.State) {
 }
 
 func TestRestoreOnAnEmptyMachine(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		_, old := someStates(t)
 		old = withEvents(t, old, state.Event{Kind: state.EventTick})
 		s := emptyMachine(t, old.At(), rota.NewestFormat)
@@ -139,7 +140,7 @@ func TestRestoreOnAnEmptyMachine(t *testing.T) {
 
 // A node that has restarted gets the same state as the others, and what was observed or stopped since the backup still counts.
 func TestRestoreOverALaterState(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		backup, present := someStates(t)
 		restarted := func(s *state.State) *state.State {
 			s, err := state.Restore(throughJSON(t, s.Snapshot()))

@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/property"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
 	"github.com/rota-dns/rota/internal/testutil/statetest"
 )
@@ -33,7 +34,7 @@ func shownStatus(s *state.State, n rota.Name, now time.Time) string {
 
 // After random events, every service with another status is in the list, and a state has no changes to itself.
 func TestAffectedServicesAreComplete(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		s, now := &state.State{}, statetest.Epoch
 		for range rapid.IntRange(1, 40).Draw(t, "events") {
 			now = now.Add(rapid.SampledFrom([]time.Duration{0, time.Second, 5 * time.Minute}).Draw(t, "later"))
@@ -88,7 +89,7 @@ func TestServiceWithAnotherCheckIsChanged(t *testing.T) {
 
 // The worst of several checks counts, as for verdicts.
 func TestWorstStatusIsThatOfTheDecidingVerdict(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		s := &state.State{}
 		for i := range 20 {
 			e := randomstate.Event(t, s, false)

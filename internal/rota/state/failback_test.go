@@ -11,12 +11,13 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/property"
 	"github.com/rota-dns/rota/internal/testutil/statetest"
 )
 
 // After a failover, no failure or drain brings clients to the main site while the last standby is up.
 func TestOnlyAPersonEndsAFailover(t *testing.T) {
-	rapid.Check(t, func(r *rapid.T) {
+	property.Check(t, func(r *rapid.T) {
 		one := func(of ...string) string { return rapid.SampledFrom(of).Draw(r, "word") }
 		w := &scenario{t: t, now: statetest.Epoch, state: &state.State{}}
 		do := func(lines ...string) {

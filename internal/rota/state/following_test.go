@@ -14,10 +14,11 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/property"
 )
 
 func TestOrdersTogetherEndAsOneByOne(t *testing.T) {
-	rapid.Check(t, func(r *rapid.T) {
+	property.Check(t, func(r *rapid.T) {
 		one := func(of ...string) string { return rapid.SampledFrom(of).Draw(r, "") }
 		n := newLocalNode(t, "192.0.2.3,priority=3 "+one("", "manual", "hold 10m"), failOverAlone)
 		n.commit("verdict 192.0.2.3 up")
@@ -64,7 +65,7 @@ func TestOrdersTogetherEndAsOneByOne(t *testing.T) {
 
 // People give orders at the leader and at two nodes that are cut off. A lift waits even if its node knows no override.
 func TestOrdersAtThreePlacesEndAsWithoutAPartition(t *testing.T) {
-	rapid.Check(t, func(r *rapid.T) {
+	property.Check(t, func(r *rapid.T) {
 		one := func(of ...string) string { return rapid.SampledFrom(of).Draw(r, "") }
 		n := newLocalNode(t, "192.0.2.3,priority=3", failOverAlone)
 		n.commit("verdict 192.0.2.3 up")

@@ -10,13 +10,14 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/reportwire"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/property"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
 	"github.com/rota-dns/rota/internal/testutil/statetest"
 )
 
 // A state takes over what an event did not change. So it must have the same indexes as one that is made from its snapshot.
 func TestIndexesAreAsFromScratch(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		s, now := &state.State{}, statetest.Epoch
 		s, _ = s.Apply(state.Event{Index: 1, At: now, Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}})
 		for range rapid.IntRange(1, 40).Draw(t, "events") {
@@ -75,7 +76,7 @@ func compareIndexes(t *rapid.T, got, want *state.State) {
 
 // A new configuration decides only the services again that it changes. The answers are those of deciding all, as older formats do.
 func TestUnchangedServicesNeedNoDecision(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		s, now := &state.State{}, statetest.Epoch
 		lead := &state.Lead{Node: "a", Term: 1, Format: 5}
 		s, _ = s.Apply(state.Event{Index: 1, At: now, Kind: state.EventLead, Lead: lead})

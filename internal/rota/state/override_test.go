@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/property"
 	"github.com/rota-dns/rota/internal/testutil/statetest"
 )
 
@@ -161,7 +162,7 @@ func TestDrainedServesAsTheLast(t *testing.T) {
 // whose drain was accepted is out until it ends its drain; there is always an answer with an endpoint that is up; and at the end everything is
 // as before.
 func TestDeploy(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		h := newRollout(t, 10)
 		atOnce := rapid.SampledFrom([]int{1, 2, 5, 9, 10}).Draw(t, "hosts at once")
 		inWork := rapid.IntRange(0, 9).Draw(t, "host under maintenance")

@@ -9,13 +9,14 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/property"
 )
 
 // A packed service is read as it was, whatever it shares with others.
 func TestPackedServices(t *testing.T) {
 	checks := []*rota.Check{{Kind: rota.KindTCP, Port: 80}, {Kind: rota.KindTCP, Port: 80}, {Kind: rota.KindHTTP, Path: "/a"}, {Name: "other", Kind: rota.KindTCP, Port: 80}}
 	shared := 0
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		var b servicePacker
 		var same definitions
 		var all []rota.Service

@@ -14,6 +14,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/property"
 	"github.com/rota-dns/rota/internal/testutil/statetest"
 )
 
@@ -32,7 +33,7 @@ type pastCheck struct {
 // results of the checks alone, and from the little of the past that pastCheck has. The other property tests only find harmful answers; they
 // would not notice if endpoints never returned.
 func TestPastDoesNotCount(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		l := &pastCheck{t: t, s: &state.State{}, now: statetest.Epoch, withoutResult: map[rota.TargetID]bool{}}
 		l.s, _ = l.s.Apply(state.Event{Index: 1, At: statetest.Epoch, Kind: state.EventLead, Lead: &state.Lead{Format: rapid.SampledFrom([]int{1, rota.NewestFormat}).Draw(t, "format")}})
 		for i := range 2 {

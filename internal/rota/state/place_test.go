@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/property"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
 )
 
@@ -32,7 +33,7 @@ func answersOf(s *state.State, v *rota.Service) (out [][]rota.RRset) {
 }
 
 func TestEachPlaceHasAnAnswer(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		before := &state.State{}
 		randomstate.WalkSteered(t, func(s *state.State) {
 			changed := slices.Collect(state.ChangedServices(before, s))

@@ -16,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/property"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
 	"github.com/rota-dns/rota/internal/testutil/statetest"
 	"github.com/rota-dns/rota/internal/util/text"
@@ -144,7 +145,7 @@ func names(states ...*state.State) []rota.Name {
 
 // TestInvariants applies random events and checks after each what must always be true.
 func TestInvariants(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		s, now := &state.State{}, statetest.Epoch
 		var log [][]byte
 		answered := map[rota.Key]bool{} // families that were published before

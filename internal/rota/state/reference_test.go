@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/property"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
 	"github.com/rota-dns/rota/internal/testutil/statetest"
 )
@@ -28,7 +29,7 @@ type referenceFamily struct {
 // TestReference compares the answers with those of a second implementation, of the rules of format 1, which a cluster with older nodes needs. It has no steps,
 // priorities, weights, holds, limits and fallbacks.
 func TestReference(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		s, now := &state.State{}, statetest.Epoch
 		books := map[rota.Key]*referenceFamily{}
 		verdicts := map[rota.TargetID]rota.Status{}

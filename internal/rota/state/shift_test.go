@@ -14,6 +14,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/property"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
 	"github.com/rota-dns/rota/internal/testutil/statetest"
 )
@@ -163,7 +164,7 @@ func TestShiftAlsoMovesSpilledClients(t *testing.T) {
 // In any state, a shift gives clients only endpoints that are up, both of its sides have records, and a restart keeps it.
 func TestShiftsInRandomStates(t *testing.T) {
 	shifted := 0
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		randomstate.WalkAll(t, func(s *state.State) {
 			for n := range s.ServiceList().Names() {
 				if s.IsShifted(n) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/property"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
 	"github.com/rota-dns/rota/internal/testutil/statetest"
 )
@@ -21,7 +22,7 @@ import (
 // An edit gives the same state as the whole configuration, byte for byte.
 func TestEditIsLikeTheWholeConfiguration(t *testing.T) {
 	edits := 0
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		s, now := &state.State{}, statetest.Epoch
 		s, _ = s.Apply(state.Event{Index: 1, At: now, Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}})
 		for range rapid.IntRange(1, 30).Draw(t, "events") {
@@ -75,7 +76,7 @@ func eventFor(s *state.State, next rota.Spec) (*state.Event, error) {
 // A state finds the same contradictions in the next configuration as without the one in force.
 func TestValidateAfterTheOneInForce(t *testing.T) {
 	valid, wrong := 0, 0
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		s, _ := new(state.State).Apply(state.Event{Index: 1, At: statetest.Epoch, Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}})
 		for i := range uint64(4) {
 			s, _ = s.Apply(state.Event{Index: 2 + i, At: statetest.Epoch, Kind: state.EventSpec, Spec: new(drawEdited(t, s))})

@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/property"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
 )
 
@@ -20,7 +21,7 @@ import (
 func TestSharedDecisionsAreThoseOfTheServiceAlone(t *testing.T) {
 	const original, copied, alone rota.Name = "s0.example.org.", "t0.example.org.", "u0.example.org."
 	shared := 0
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 		s, _ := new(state.State).Apply(state.Event{Index: 1, At: now, Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}})
 		for range 30 {

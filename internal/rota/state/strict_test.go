@@ -12,6 +12,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/property"
 	"github.com/rota-dns/rota/internal/testutil/statetest"
 )
 
@@ -20,7 +21,7 @@ func priorityOf(a netip.Addr) byte { return a.As16()[15] }
 
 // Once a standby that is not down has been in the answer, no better priority is answered before a failback.
 func TestStrictHoldNeverYields(t *testing.T) {
-	rapid.Check(t, func(r *rapid.T) {
+	property.Check(t, func(r *rapid.T) {
 		one := func(of ...string) string { return rapid.SampledFrom(of).Draw(r, "word") }
 		w := &scenario{t: t, now: statetest.Epoch, state: &state.State{}}
 		do := func(lines ...string) {

@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/reportwire"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/property"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
 	"github.com/rota-dns/rota/internal/testutil/statetest"
 )
@@ -19,7 +20,7 @@ import (
 func TestTargetsFollowFromDifferences(t *testing.T) {
 	type settings struct{ lazy, ownProbes bool }
 	onlyLazy := 0
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		s, seen, has := &state.State{}, state.TargetSet{}, map[rota.TargetID]settings{}
 		for i := range rapid.Uint64Range(1, 40).Draw(t, "events") {
 			e := randomstate.Event(t, s, false)

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/rota-dns/rota/internal/testutil/property"
 )
 
 //rota:norace the package has no goroutines
@@ -14,7 +16,7 @@ func TestPmap(t *testing.T) { checkPmap(t) }
 
 func checkPmap(t *testing.T) {
 	const keys = 3 * pfull // so that nodes are split
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		type version struct {
 			m    Map[int, int]
 			want map[int]int

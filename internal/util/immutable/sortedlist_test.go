@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/rota-dns/rota/internal/testutil/property"
 )
 
 type numberedItem struct{ key, value int }
@@ -17,7 +19,7 @@ func (x numberedItem) SortKey() string { return strconv.Itoa(2_000_000 + x.key) 
 func TestSortedList(t *testing.T) {
 	type item = numberedItem
 	order := func(a, b *item) int { return cmp.Compare(a.key, b.key) }
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		type version struct {
 			list List[item]
 			want []item
