@@ -187,7 +187,9 @@ type Server struct {
 	uploads map[string]bool        // mux patterns whose request body is a snapshot
 	pages   map[string]bool        // mux patterns of web pages
 	limited map[string]bool        // mux patterns of limitedOperations
-	openapi []byte
+
+	declared []func(huma.API)       // each adds one operation; see declare
+	openapi  func() ([]byte, error) // makes the document once, because everybody may ask for it
 
 	started atomic.Bool   // Ready has returned nil once
 	panics  atomic.Uint64 // requests that panicked
@@ -259,11 +261,8 @@ func newServer(o Options) (*Server, error) {
 		now: o.Now, log: o.Log, auth: s.Auth, open: clientlimit.NewCounter(maxStreams), closing: make(chan struct{}),
 	}
 	s.admin = &clusterAdmin{operator: o.Operator, downgrader: o.Downgrade, backups: o.Backups, source: o.Source, now: o.Now, log: o.Log, auth: s.Auth, costly: make(chan struct{}, 1)}
-	a := s.newAPI()
-	s.routes(a)
-	if s.openapi, err = document(a); err != nil {
-		return nil, err
-	}
+	s.openapi = sync.OnceValues(s.document)
+	s.routes()
 	return s, nil
 }
 
@@ -273,7 +272,7 @@ func OpenAPI(version string, schemas func(prefix string) map[string]any) ([]byte
 	if err != nil {
 		return nil, err
 	}
-	return s.openapi, nil
+	return s.openapi()
 }
 
 // Panics returns how many requests panicked since the start.

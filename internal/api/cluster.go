@@ -216,13 +216,13 @@ type clusterAdmin struct {
 	downgrader Downgrader
 }
 
-func (s *Server) clusterRoutes(a huma.API) {
+func (s *Server) clusterRoutes() {
 	const base = "/api/v1/cluster/"
 	failures := []int{403, 404, 409, 422, 501, 503}
 	admin := func(method, path, id, summary string) route {
 		return route{method, base + path, id, auth.AccessAdmin, summary, failures}
 	}
-	registerAdmin(s, a, admin(http.MethodPost, "members", "add-member", "Take a node in, or say that a member has another address"),
+	registerAdmin(s, admin(http.MethodPost, "members", "add-member", "Take a node in, or say that a member has another address"),
 		func(ctx context.Context, in *struct{ Body MemberRequest }) (*ClusterChanged, error) {
 			b := in.Body
 			return s.admin.change(ctx, ClusterChange{
@@ -239,38 +239,43 @@ func (s *Server) clusterRoutes(a huma.API) {
 		{OpDemote, http.MethodPost, "members/{node}/demote", "Take a node's vote"},
 		{OpRemove, http.MethodDelete, "members/{node}", "Take a node out of the cluster, permanently"},
 	} {
-		registerAdmin(s, a, admin(x.method, x.path, string(x.op)+"-member", x.summary), func(ctx context.Context, in *nodeInput) (*ClusterChanged, error) {
+		registerAdmin(s, admin(x.method, x.path, string(x.op)+"-member", x.summary), func(ctx context.Context, in *nodeInput) (*ClusterChanged, error) {
 			return s.admin.change(ctx, ClusterChange{Op: x.op, Node: in.Node, Author: in.Author})
 		})
 	}
-	registerAdmin(s, a, admin(http.MethodPost, "transfer", "transfer", "Hand over leadership"),
+	registerAdmin(s, admin(http.MethodPost, "transfer", "transfer", "Hand over leadership"),
 		func(ctx context.Context, in *transferInput) (*ClusterChanged, error) {
 			return s.admin.change(ctx, ClusterChange{Op: OpTransfer, Node: in.To, Author: in.Author})
 		})
-	registerAdmin(s, a, admin(http.MethodPost, "leave", "leave", "Take the node that is asked out of the cluster, permanently"),
+	registerAdmin(s, admin(http.MethodPost, "leave", "leave", "Take the node that is asked out of the cluster, permanently"),
 		func(ctx context.Context, in *authorInput) (*ClusterChanged, error) {
 			return s.admin.change(ctx, ClusterChange{Op: OpLeave, Author: in.Author})
 		})
-	register(s, a, admin(http.MethodPost, "downgrade", "downgrade", "Remove from the state what an older version does not know"), s.admin.downgrade)
-	registerAdmin(s, a, admin(http.MethodPost, "tokens", "make-token", "Make a token that lets a newcomer in"), s.admin.makeToken)
-	registerAdmin(s, a, admin(http.MethodGet, "tokens", "list-tokens", "Tokens that are kept"), s.admin.listTokens)
-	registerAdmin(s, a, admin(http.MethodDelete, "tokens/{id}", "revoke-token", "End a token"), s.admin.revokeToken)
-	registerAdmin(s, a, admin(http.MethodPost, "authority", "rotate-ca", "Replace the cluster's CA"), s.admin.rotateCA)
-	registerAdmin(s, a, admin(http.MethodGet, "authority", "authority", "Whose certificates count in the cluster"), s.admin.authority)
-	registerAdmin(s, a, admin(http.MethodGet, "verify", "verify", "Ask every member how it is"), s.admin.verify)
+	register(s, admin(http.MethodPost, "downgrade", "downgrade", "Remove from the state what an older version does not know"), s.admin.downgrade)
+	registerAdmin(s, admin(http.MethodPost, "tokens", "make-token", "Make a token that lets a newcomer in"), s.admin.makeToken)
+	registerAdmin(s, admin(http.MethodGet, "tokens", "list-tokens", "Tokens that are kept"), s.admin.listTokens)
+	registerAdmin(s, admin(http.MethodDelete, "tokens/{id}", "revoke-token", "End a token"), s.admin.revokeToken)
+	registerAdmin(s, admin(http.MethodPost, "authority", "rotate-ca", "Replace the cluster's CA"), s.admin.rotateCA)
+	registerAdmin(s, admin(http.MethodGet, "authority", "authority", "Whose certificates count in the cluster"), s.admin.authority)
+	registerAdmin(s, admin(http.MethodGet, "verify", "verify", "Ask every member how it is"), s.admin.verify)
 
-	save := s.operation(admin(http.MethodGet, "snapshot", "save-snapshot", "The confirmed state, to be kept and restored"))
-	save.Responses = map[string]*huma.Response{"200": {Description: "OK", Content: map[string]*huma.MediaType{octetStream: {Schema: binary()}}}}
-	huma.Register(a, save, s.admin.saveSnapshot)
+	save := admin(http.MethodGet, "snapshot", "save-snapshot", "The confirmed state, to be kept and restored")
+	s.declare(save, func(a huma.API, op huma.Operation) {
+		op.Responses = map[string]*huma.Response{"200": {Description: "OK", Content: binaryContent()}}
+		huma.Register(a, op, s.admin.saveSnapshot)
+	})
 	load := admin(http.MethodPost, "snapshot", "restore-snapshot", "Replace the state by a saved one")
 	load.errors = append(load.errors, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType)
-	s.uploads[load.method+" "+load.path] = true
-	op := s.operation(load)
-	op.RequestBody = &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{octetStream: {Schema: binary()}}}
-	huma.Register(a, op, withBody(s.admin.restoreSnapshot))
+	s.uploads[load.pattern()] = true
+	s.declare(load, func(a huma.API, op huma.Operation) {
+		op.RequestBody = &huma.RequestBody{Required: true, Content: binaryContent()}
+		huma.Register(a, op, withBody(s.admin.restoreSnapshot))
+	})
 }
 
-func binary() *huma.Schema { return &huma.Schema{Type: huma.TypeString, Format: "binary"} }
+func binaryContent() map[string]*huma.MediaType {
+	return map[string]*huma.MediaType{octetStream: {Schema: &huma.Schema{Type: huma.TypeString, Format: "binary"}}}
+}
 
 // available returns an error if this node runs alone.
 func (s *clusterAdmin) available() error {
@@ -282,8 +287,8 @@ func (s *clusterAdmin) available() error {
 }
 
 // registerAdmin is register for a handler that needs the Operator. Its context ends before the client stops waiting.
-func registerAdmin[I, O any](s *Server, a huma.API, r route, h func(context.Context, *I) (*O, error)) {
-	register(s, a, r, func(ctx context.Context, in *I) (*O, error) {
+func registerAdmin[I, O any](s *Server, r route, h func(context.Context, *I) (*O, error)) {
+	register(s, r, func(ctx context.Context, in *I) (*O, error) {
 		if err := s.admin.available(); err != nil {
 			return nil, err
 		}

@@ -101,46 +101,81 @@ type changeOutput struct {
 	Body   DefinitionReply
 }
 
-func (s *Server) definitionRoutes(a huma.API) {
-	d := &definitions{s.log, s.o.Source, s.o.AwaitConfirmed, s.Writer.takesOrders, s.o.ChangeService, s.o.Definition}
-	register(s, a, route{http.MethodGet, DefinitionsPath, "list-definitions", auth.AccessKnown, "What the API has added, and who did", nil}, d.list)
-	s.progressRoute(a, d)
-	text, bodyOf := &huma.Schema{Type: huma.TypeString}, s.addDefinitionSchemas(a.OpenAPI().Components.Schemas.Map())
-	for _, x := range []struct {
-		path, what, body string
-		params           []*huma.Param
-	}{
-		{"/{name}", "service", "The map under services.NAME in the configuration: see `rota schema`. Without endpoints, a service keeps those that it has.", nil},
-		{
-			"/{name}/endpoints/{endpoint}", "endpoint", "The keys of an endpoint in the configuration, such as weight.",
-			[]*huma.Param{{Name: "endpoint", In: "path", Required: true, Schema: text, Description: "Address or host name."}},
-		},
-	} {
-		operation := func(method string, access auth.Access, verb string, errs ...int) huma.Operation {
-			id := strings.ToLower(method) + "-" + x.what + "-definition"
-			op := s.operation(route{method, DefinitionsPath + x.path, id, access, verb + " one " + x.what + " of the API", append(errs, 400, 403, 404, 412)})
-			op.Responses, op.Parameters = map[string]*huma.Response{}, slices.Concat(x.params, []*huma.Param{
-				{Name: "If-Match", In: "header", Schema: text, Description: "Only if it has one of these ETags; *: only if it exists."},
-				{Name: "If-None-Match", In: "header", Schema: text, Description: "Only if it has none of these ETags; *: only if it does not exist."},
-			})
-			return op
-		}
-		get, put := operation(http.MethodGet, auth.AccessKnown, "Read", 503), operation(http.MethodPut, auth.AccessOperator, "Create or replace", 409, 413, 415, 503)
-		huma.Register(a, get, d.get)
-		huma.Register(a, put, d.change)
-		huma.Register(a, operation(http.MethodDelete, auth.AccessOperator, "Delete", 409, 503), d.change)
+// definitionKind is what the API can define: a service or an endpoint.
+type definitionKind struct {
+	path, what string
+	body       string // describes the body of a PUT
+	isEndpoint bool
+}
 
-		// Only now, so that huma does not read the body.
-		described := &huma.RequestBody{Description: x.body, Required: x.params == nil, Content: map[string]*huma.MediaType{}}
-		for _, t := range definitionTypes {
-			described.Content[t] = &huma.MediaType{Schema: bodyOf("request." + x.what)}
+var definitionKinds = []definitionKind{
+	{
+		path: "/{name}", what: "service",
+		body: "The map under services.NAME in the configuration: see `rota schema`. Without endpoints, a service keeps those that it has.",
+	},
+	{
+		path: "/{name}/endpoints/{endpoint}", what: "endpoint", isEndpoint: true,
+		body: "The keys of an endpoint in the configuration, such as weight.",
+	},
+}
+
+func (k definitionKind) route(method string, access auth.Access, verb string, errs ...int) route {
+	id := strings.ToLower(method) + "-" + k.what + "-definition"
+	summary := verb + " one " + k.what + " of the API"
+	return route{method, DefinitionsPath + k.path, id, access, summary, append(errs, 400, 403, 404, 412)}
+}
+
+// withParameters adds the parameters that the handlers read from the request themselves.
+func (k definitionKind) withParameters(op huma.Operation) huma.Operation {
+	text := &huma.Schema{Type: huma.TypeString}
+	if k.isEndpoint {
+		op.Parameters = []*huma.Param{
+			{Name: "endpoint", In: "path", Required: true, Schema: text, Description: "Address or host name."},
 		}
-		path := a.OpenAPI().Paths[put.Path]
-		path.Put = new(*path.Put)
-		path.Put.RequestBody = described
-		put.Responses["201"] = &huma.Response{Description: "Created", Content: put.Responses["200"].Content}
-		get.Responses["304"] = &huma.Response{Description: "Not Modified"}
 	}
+	op.Parameters = append(op.Parameters, []*huma.Param{
+		{Name: "If-Match", In: "header", Schema: text, Description: "Only if it has one of these ETags; *: only if it exists."},
+		{Name: "If-None-Match", In: "header", Schema: text, Description: "Only if it has none of these ETags; *: only if it does not exist."},
+	}...)
+	op.Responses = map[string]*huma.Response{}
+	return op
+}
+
+func (s *Server) definitionRoutes() {
+	d := &definitions{s.log, s.o.Source, s.o.AwaitConfirmed, s.Writer.takesOrders, s.o.ChangeService, s.o.Definition}
+	register(s, route{http.MethodGet, DefinitionsPath, "list-definitions", auth.AccessKnown, "What the API has added, and who did", nil}, d.list)
+	s.progressRoute(d)
+	for _, kind := range definitionKinds {
+		s.declare(kind.route(http.MethodGet, auth.AccessKnown, "Read", 503), func(a huma.API, op huma.Operation) {
+			op = kind.withParameters(op)
+			huma.Register(a, op, d.get)
+			op.Responses["304"] = &huma.Response{Description: "Not Modified"}
+		})
+		put := kind.route(http.MethodPut, auth.AccessOperator, "Create or replace", 409, 413, 415, 503)
+		s.declare(put, func(a huma.API, op huma.Operation) {
+			op = kind.withParameters(op)
+			huma.Register(a, op, d.change)
+			op.Responses["201"] = &huma.Response{Description: "Created", Content: op.Responses["200"].Content}
+			s.describeBody(a, op.Path, kind)
+		})
+		remove := kind.route(http.MethodDelete, auth.AccessOperator, "Delete", 409, 503)
+		s.declare(remove, func(a huma.API, op huma.Operation) {
+			huma.Register(a, kind.withParameters(op), d.change)
+		})
+	}
+}
+
+// describeBody adds the body of a PUT to the document. It changes a copy of the registered operation, so that huma does
+// not read the body.
+func (s *Server) describeBody(a huma.API, path string, kind definitionKind) {
+	bodyOf := s.addDefinitionSchemas(a.OpenAPI().Components.Schemas.Map())
+	body := &huma.RequestBody{Description: kind.body, Required: !kind.isEndpoint, Content: map[string]*huma.MediaType{}}
+	for _, t := range definitionTypes {
+		body.Content[t] = &huma.MediaType{Schema: bodyOf("request." + kind.what)}
+	}
+	item := a.OpenAPI().Paths[path]
+	item.Put = new(*item.Put)
+	item.Put.RequestBody = body
 }
 
 // addDefinitionSchemas adds the schemas of the configuration to those of the API, and returns a function that refers to one.

@@ -8,7 +8,7 @@
 //
 // # Files
 //
-//   - Server, which listens and routes: api.go, listen.go, spare.go, peer_*.go, serve.go, routes.go, operations.go, pages.go
+//   - Server, which listens and routes: api.go, listen.go, spare.go, peer_*.go, serve.go, routes.go, declare.go, operations.go, pages.go
 //   - Callers: logins.go, names.go
 //   - JSON: types.go, json.go, output.go, faults.go
 //   - Reader: reader.go, lists.go, match.go, history.go, incidents.go, readiness.go, witness.go

@@ -53,11 +53,7 @@ type eventsInput struct {
 	Accept      string `header:"Accept" doc:"text/event-stream follows; anything else lists."`
 }
 
-func (s *Server) registerEvents(a huma.API) {
-	op := s.operation(route{
-		method: http.MethodGet, path: "/api/v1/events", id: "list-events", access: auth.AccessRead,
-		summary: "Events and what came of them: a list, or a stream that goes on", errors: []int{503},
-	})
+func (s *Server) defineEvents(a huma.API, op huma.Operation) {
 	op.Description += " As text/event-stream each event has the event's index as its id; a stream resumes by Last-Event-ID or after, else it begins with the newest `limit` events. " +
 		"History is bounded: a client that was away for long should read the state again."
 	schemas := a.OpenAPI().Components.Schemas

@@ -87,7 +87,11 @@ func TestEveryOperationDeclaresTheToken(t *testing.T) {
 	var document struct {
 		Paths map[string]map[string]struct{ Security []map[string][]string }
 	}
-	if err := json.Unmarshal(s.openapi, &document); err != nil || len(document.Paths) == 0 {
+	text, err := s.openapi()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := json.Unmarshal(text, &document); err != nil || len(document.Paths) == 0 {
 		t.Fatal(len(document.Paths), err)
 	}
 	for path, operations := range document.Paths {

@@ -70,12 +70,10 @@ func nulls(b []byte) []string {
 // No type of the API's answers has null instead of an empty list, at any depth.
 func TestListsAreNeverNull(t *testing.T) {
 	s := server(t, options(t, statustest.Night(t)))
-	s.mux = http.NewServeMux() // register the routes again to get the types in their schemas
-	a := s.newAPI()
-	s.routes(a)
+	schemas := s.describe().Components.Schemas
 	found := 0
-	for name := range a.OpenAPI().Components.Schemas.Map() {
-		typ := a.OpenAPI().Components.Schemas.TypeFromRef("#/components/schemas/" + name)
+	for name := range schemas.Map() {
+		typ := schemas.TypeFromRef("#/components/schemas/" + name)
 		if typ == nil {
 			t.Errorf("%s: no such type", name)
 			continue

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/api/progress"
 	"github.com/rota-dns/rota/internal/rota"
@@ -51,10 +49,10 @@ type progressReader struct {
 	publisherWants func(*state.State, *rota.Service, string) ([]selection.Want, bool) // may be nil
 }
 
-func (s *Server) progressRoute(a huma.API, d *definitions) {
+func (s *Server) progressRoute(d *definitions) {
 	r := &progressReader{s.Diagnostics, d, s.o.ProofIsOff, newPlanCache(s.Diagnostics, s.o.Now), s.o.WantsOf}
 	const summary = "How far a change of a service has come on its way to the clients; asks their DNS"
-	register(s, a, route{http.MethodGet, ProgressPath, "get-progress", auth.AccessKnown, summary, []int{403, 404, 503}}, r.get)
+	register(s, route{http.MethodGet, ProgressPath, "get-progress", auth.AccessKnown, summary, []int{403, 404, 503}}, r.get)
 }
 
 func (r *progressReader) get(ctx context.Context, in *progressInput) (*Progress, error) {

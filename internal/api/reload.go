@@ -37,9 +37,8 @@ type ReloadProgress struct {
 	Error *huma.ErrorModel `json:"error,omitempty" doc:"The last line after a failure."`
 }
 
-// registerReload adds the route with both kinds of responses.
-func (s *Server) registerReload(a huma.API, r route) {
-	op := s.operation(r)
+// defineReload registers the operation with both kinds of responses.
+func (s *Server) defineReload(a huma.API, op huma.Operation) {
 	op.Middlewares = huma.Middlewares{func(c huma.Context, next func(huma.Context)) {
 		if !strings.Contains(c.Header("Accept"), ProgressType) {
 			next(c)
@@ -52,7 +51,7 @@ func (s *Server) registerReload(a huma.API, r route) {
 		return s.Writer.reload(ctx, operationTimeout)
 	}))
 	line := a.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[ReloadProgress](), true, "")
-	a.OpenAPI().Paths[r.path].Post.Responses["200"].Content[ProgressType] = &huma.MediaType{Schema: line}
+	a.OpenAPI().Paths[op.Path].Post.Responses["200"].Content[ProgressType] = &huma.MediaType{Schema: line}
 }
 
 // reload waits for a reload, which goes on if it takes longer than the caller can wait.
