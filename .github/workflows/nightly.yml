@@ -26,7 +26,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3 # for the programs of Kubernetes
         with:
           init-shell: none
-      - run: scripts/kubelet --delegate && ./test/all --nightly # includes --full
+      - run: scripts/kubelet --delegate && .ci/run --nightly # includes lint and --full
         env:
           ROTA_KUBERNETES: required
       - name: Keep the inputs on which a fuzz target has failed

@@ -19,6 +19,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // clusterOptions says what a cluster has.
@@ -118,7 +119,7 @@ func (c *cluster) add(name, site string) *node {
 		t: c.t, name: name, config: filepath.Join(dir, "rota.yaml"), data: filepath.Join(dir, "data"),
 		dns: p.addr + ":53", machine: p,
 	}
-	if c.shape.race {
+	if c.shape.race && testhelp.RaceRun() {
 		n.command = buildWithRaceDetector(c.t)
 	}
 	n.write(c.configOf(n, site))

@@ -25,6 +25,14 @@ func run(t *testing.T, args ...string) (output string, ran []string, err error) 
 	return string(out), strings.Fields(string(names)), err
 }
 
+// needRaceDetector skips a test that would compile the standard library for the detector in a run that does not use it.
+func needRaceDetector(t *testing.T) {
+	t.Helper()
+	if !testhelp.RaceRun() {
+		t.Skip("it needs the race detector: run .ci/run")
+	}
+}
+
 func wantTexts(t *testing.T, output string, texts ...string) {
 	t.Helper()
 	for _, text := range texts {
@@ -36,11 +44,17 @@ func wantTexts(t *testing.T, output string, texts ...string) {
 
 func TestEachTestRunsOnceOrIsNamed(t *testing.T) {
 	const marks = "test/run/testdata/marks"
-	for _, c := range []struct{ flag, want, leftOut string }{
-		{"-full=false", "TestAlone TestDirective TestNoRace TestRace+race TestSize/few TestUnmarked", "only with --full\n\t" + marks + ": TestFull TestLarge TestSteps/later\n"},
-		{"-full=true", "TestAlone TestDirective TestFull+race TestLarge TestNoRace TestRace+race TestSize/many+race TestSteps+race TestUnmarked+race", ""},
+	const onlyFull = "only with --full\n\t" + marks + ": TestFull TestLarge TestSteps/later\n"
+	for _, c := range []struct{ flag, race, want, leftOut string }{
+		{"-full=false", "no", "TestAlone TestDirective TestNoRace TestRace TestSize/few TestUnmarked", onlyFull},
+		{"-full=false", "yes", "TestAlone TestDirective TestNoRace TestRace+race TestSize/few TestUnmarked", onlyFull},
+		{"-full=true", "no", "TestAlone TestDirective TestFull+race TestLarge TestNoRace TestRace+race TestSize/many+race TestSteps+race TestUnmarked+race", ""},
 	} {
-		t.Run(c.flag, func(t *testing.T) {
+		t.Run(c.flag+",race="+c.race, func(t *testing.T) {
+			if c.race == "yes" || c.flag == "-full=true" {
+				needRaceDetector(t)
+			}
+			t.Setenv(testhelp.RaceVariable, c.race)
 			output, ran, err := run(t, c.flag, "./testdata/marks", "./testdata/norace")
 			if err != nil {
 				t.Fatalf("%v:\n%s", err, output)
@@ -76,6 +90,7 @@ func TestFailuresAreShown(t *testing.T) {
 }
 
 func TestVirtualTimersDoNotCrashTheRaceDetector(t *testing.T) {
+	needRaceDetector(t)
 	if output, _, err := run(t, "-full", "./testdata/timers"); err != nil {
 		t.Errorf("%v:\n%s", err, output)
 	}

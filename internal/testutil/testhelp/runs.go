@@ -56,10 +56,19 @@ func Size[T any](short, full T) T {
 	return short
 }
 
-// Race marks a test that needs the race detector in the short run, too. The full run uses the detector without a mark.
+// RaceVariable is the environment variable with which .ci/run asks for the race detector in the short run.
+const RaceVariable = "ROTA_TESTS_RACE"
+
+// RaceRun reports whether this run uses the race detector. A plain `test/all` does not, because Go would have to compile
+// all packages a second time.
+func RaceRun() bool { return FullRun() || os.Getenv(RaceVariable) == "yes" }
+
+// Race marks a test that .ci/run runs under the race detector. The full run uses the detector without a mark.
 func Race(t *testing.T) {
 	t.Helper()
-	needPass(t, PassRace)
+	if RaceRun() {
+		needPass(t, PassRace)
+	}
 }
 
 // NoRace marks a test that test/all never runs under the race detector, which makes computing ten times slower. The same code should have a smaller
