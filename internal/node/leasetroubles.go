@@ -17,6 +17,8 @@ type announcedTrouble struct {
 	Kind    string `json:"kind"`
 	Subject string `json:"subject,omitempty"`
 	Text    string `json:"text"`
+
+	rota.TroubleFacts // older replicas write none of these, and ignore them
 }
 
 // maxAnnouncedTroubles keeps the Lease small.
@@ -28,17 +30,24 @@ func (m *leaseMode) troublesForStandbys() string {
 	if t == nil {
 		return ""
 	}
+	return troublesToAnnounce(slices.Concat(m.node.LeaderTroubles(), t.own.trials.troubles()))
+}
+
+// troublesToAnnounce returns the text of the Lease's annotation.
+func troublesToAnnounce(all []rota.Trouble) string {
 	var out []announcedTrouble
-	for _, trouble := range slices.Concat(m.node.LeaderTroubles(), t.own.trials.troubles()) {
+	for _, trouble := range all {
 		standbysKnow := trouble.Kind == rota.TroubleNoQuorum // see holderAbstains
 		if !standbysKnow && len(out) < maxAnnouncedTroubles {
-			out = append(out, announcedTrouble{Kind: trouble.Kind, Subject: trouble.Subject, Text: trouble.Text()})
+			out = append(out, announcedTrouble{
+				Kind: trouble.Kind, Subject: trouble.Subject, Text: trouble.Text(), TroubleFacts: trouble.Facts,
+			})
 		}
 	}
 	if out == nil {
 		return ""
 	}
-	text, _ := json.Marshal(out) // strings cause no error
+	text, _ := json.Marshal(out) // these types cause no error
 	return string(text)
 }
 
@@ -48,11 +57,16 @@ func (m *leaseMode) troublesOfHolder() []rota.Trouble {
 	if holder == "" || time.Since(renewal.Seen) >= m.follower.renewalTimeout {
 		return nil
 	}
+	return announcedTroubles(holder, renewal.Troubles)
+}
+
+// announcedTroubles is the reverse of troublesToAnnounce.
+func announcedTroubles(holder, annotation string) []rota.Trouble {
 	var announced []announcedTrouble
-	_ = json.Unmarshal([]byte(renewal.Troubles), &announced) // without the annotation, there are none
+	_ = json.Unmarshal([]byte(annotation), &announced) // without the annotation, there are none
 	var out []rota.Trouble
 	for _, t := range announced {
-		out = append(out, rota.Trouble{Kind: t.Kind, Node: holder, Subject: t.Subject, Cause: t.Text})
+		out = append(out, rota.Trouble{Kind: t.Kind, Node: holder, Subject: t.Subject, Cause: t.Text, Facts: t.TroubleFacts})
 	}
 	return out
 }

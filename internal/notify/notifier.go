@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -421,7 +420,7 @@ func (n *Notifier) Troubles() []rota.Trouble {
 // isAboutReceiver reports whether the problem is that a receiver cannot be told. When it can, that is over, so it is told nothing about it.
 func (p *Notice) isAboutReceiver(name string) bool {
 	if p.Kind == "node" && p.TroubleKind == "" { // from an older node
-		return strings.HasPrefix(p.Text, fmt.Sprintf("Receiver %q of notifications", name))
+		return p.olderIsAboutReceiver(name)
 	}
 	return p.TroubleKind == troubleReceiver && p.TroubleSubject == name
 }

@@ -176,15 +176,14 @@ func workingHeading(s *status.Summary) heading {
 	return h
 }
 
-// failedOverText names the services whose standby serves, or returns "". Their status is only "degraded", so it relies on
-// their notes, which speak of a failover only when the DNS is known to have the standby.
+// failedOverText names the services whose standby serves, or returns "". Their status is only "degraded".
 func failedOverText(services []status.ServiceView) string {
 	const failedOver = "failed over to the standby"
 	var names []string
 	count := 0
 	for i := range services {
 		x := &services[i]
-		if slices.ContainsFunc(x.Notes, func(note string) bool { return strings.Contains(note, failedOver) }) {
+		if x.FailedOver {
 			names = append(names, x.Service)
 			count += 1 + x.Similar
 		}

@@ -1,7 +1,6 @@
 package rota
 
 import (
-	"encoding/json"
 	"testing"
 )
 
@@ -31,15 +30,6 @@ func TestTroubleString(t *testing.T) {
 	} {
 		if got := trouble.String(); got != want {
 			t.Errorf("got %q, want %q", got, want)
-		}
-	}
-}
-
-func TestHeldChangeFromJSON(t *testing.T) {
-	for why, want := range map[string]bool{"too many; rota apply --force releases it": true, "these are the last records": false} {
-		var h HeldChange
-		if err := json.Unmarshal([]byte(`{"why":"`+why+`"}`), &h); err != nil || h.Why != why || h.Forceable != want {
-			t.Errorf("%q: got %+v, %v", why, h, err)
 		}
 	}
 }

@@ -13,6 +13,16 @@ type Trouble struct {
 	Subject string // such as a zone, if a node can have several troubles of this kind
 	Cause   string // what is wrong and what follows from it, without the node
 	Advice  string // what helps, unless Cause has it: that may quote an error, or be the whole text of another node
+
+	Facts TroubleFacts // zero unless a leader of this release has reported a trouble with a DNS
+}
+
+// TroubleFacts has the values from which another node describes a leader's trouble with a DNS in its own words.
+type TroubleFacts struct {
+	Publisher string `json:"publisher,omitempty"` // that cannot write
+	Reason    string `json:"reason,omitempty"`    // the publisher's error, or which dead address clients get and why
+	Command   string `json:"command,omitempty"`   // to run on the leader
+	Ends      bool   `json:"ends,omitempty"`      // Command ends the trouble, instead of showing more about it
 }
 
 // The kinds that several packages know. Any other kind is named only by the code that finds it, and is a warning.
@@ -39,22 +49,6 @@ const (
 	TwoClustersPrefix = "there are two clusters with the same id"
 	ClockPrefix       = "the clocks of nodes differ"
 )
-
-// ParseTrouble returns the trouble of which an older node has sent only the text.
-func ParseTrouble(text string) Trouble {
-	for _, x := range []struct{ prefix, kind string }{
-		{NoQuorumPrefix, TroubleNoQuorum},
-		{UndecidedPrefix, TroubleUndecided},
-		{DeadPrefix, TroubleDead},
-		{TwoClustersPrefix, TroubleTwoClusters},
-		{ClockPrefix, TroubleClock},
-	} {
-		if strings.HasPrefix(text, x.prefix) {
-			return Trouble{Kind: x.kind, Cause: text}
-		}
-	}
-	return Trouble{Cause: text}
-}
 
 // Troublef returns a trouble with a formatted cause.
 func Troublef(kind, format string, args ...any) Trouble {

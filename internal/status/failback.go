@@ -98,8 +98,7 @@ func (f Failover) upAgainText() string {
 }
 
 // failbackNote says that a service stays at its standby until a person comes, or is empty.
-// written is as View.isWritten returns it.
-func failbackNote(s *ServiceView, written bool) string {
+func failbackNote(s *ServiceView) string {
 	if !s.AwaitsFailback && s.FailedOverTo == 0 {
 		return ""
 	}
@@ -111,7 +110,7 @@ func failbackNote(s *ServiceView, written bool) string {
 	if len(s.FailedOverSites) > 0 {
 		return fmt.Sprintf("some clients have failed over to %s, and stay there until you run %s", standby, command)
 	}
-	return fmt.Sprintf("%s (%s); this lasts until you run %s", standbyText("the service", written), standby, command)
+	return fmt.Sprintf("%s (%s); this lasts until you run %s", standbyText("the service", s.FailedOver), standby, command)
 }
 
 // strictAdvice says what to do if a strict hold keeps clients at a standby that is down.

@@ -1,7 +1,6 @@
 package status
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -16,6 +15,8 @@ const (
 	troubleLeaderCannotWrite = "leader_cannot_write"
 	troubleLeaderLacks       = "leader_lacks_publisher"
 )
+
+// Older followers take the texts of these troubles apart, as older.go does, so the texts stay as they were released.
 
 // The troubles are part of a node's health, which must also pass a network that loses large packets.
 const (
@@ -65,11 +66,13 @@ func (in *situation) deadTroubles() []rota.Trouble {
 		}
 	}
 	p := found[0].Complete()
+	reason := p.Subject + ": " + strings.TrimSuffix(p.Effect, ".")
 	return []rota.Trouble{{
 		Kind:    rota.TroubleDead,
 		Subject: strings.TrimSpace(services),
-		Cause:   fmt.Sprintf("%s: %s: %s;", rota.DeadPrefix, p.Subject, strings.TrimSuffix(p.Effect, ".")),
+		Cause:   rota.DeadPrefix + ": " + reason + ";",
 		Advice:  "on this node, " + NextText(p.Next, p.Ends),
+		Facts:   rota.TroubleFacts{Reason: reason, Command: p.Next, Ends: p.Ends},
 	}}
 }
 
@@ -82,9 +85,10 @@ func (v *View) writeTroubles() []rota.Trouble {
 			continue
 		}
 		z := &failing[0]
-		why := strings.TrimPrefix(z.Error, shortName(z.Zone)+": ")
+		why := text.CleanReason("%s", strings.TrimPrefix(z.Error, shortName(z.Zone)+": "))
 		t := rota.Trouble{Kind: troubleLeaderCannotWrite, Subject: p.Publisher}
-		t.Cause = "rota cannot write to " + p.Publisher + ": " + text.CleanReason("%s", why)
+		t.Cause = "rota cannot write to " + p.Publisher + ": " + why
+		t.Facts = rota.TroubleFacts{Publisher: p.Publisher, Reason: why}
 		if z.Code == codeMissing {
 			t.Kind = troubleLeaderLacks
 		}
@@ -108,19 +112,27 @@ func zonesForSubject(zones []PublishedZone) (names string) {
 
 // deadAtLeader returns the problem for a trouble of deadTroubles, in words for another node.
 func deadAtLeader(leader string, t rota.Trouble) Problem {
-	said := strings.TrimPrefix(strings.TrimSuffix(t.Text(), "."), rota.DeadPrefix+": ")
 	p := Problem{Kind: problemDead, Scope: ScopePublisher, Subject: "the leader " + leader, Node: leader}
 	if t.Subject != "" { // an older leader names no services
 		p.Services = strings.Fields(t.Subject)
 	}
-	p.addEffect(strings.Replace(said, "; on this node", "; on "+leader, 1) + ".")
+	if f := t.Facts; f.Reason != "" {
+		p.addEffect(f.Reason + "; on " + leader + ", " + NextText(f.Command, f.Ends) + ".")
+	} else {
+		p.addEffect(olderDeadEffect(leader, t))
+	}
 	return p
 }
 
 // failingAtLeader returns the problem for a trouble of writeTroubles. It has the same kind, subject and level as on the
 // leader.
 func (v *View) failingAtLeader(leader string, t rota.Trouble) Problem {
-	publisher, zones, _ := strings.Cut(t.Subject, " ")
+	facts := t.Facts
+	if facts.Publisher == "" {
+		facts = olderWriteFacts(t)
+	}
+	publisher := facts.Publisher
+	zones := strings.TrimSpace(strings.TrimPrefix(t.Subject, publisher))
 	p := Problem{Kind: problemFailing, Subject: t.Subject, Publisher: publisher, Node: leader, Next: "rota cluster status"}
 	affected := "this DNS"
 	if zones != "" {
@@ -130,8 +142,7 @@ func (v *View) failingAtLeader(leader string, t rota.Trouble) Problem {
 	if len(p.Zones) == 1 {
 		p.Zone = zones
 	}
-	why := strings.TrimPrefix(t.Text(), "rota cannot write to "+publisher+": ")
-	p.addCause("It cannot write: " + strings.TrimSuffix(why, ".") + ".")
+	p.addCause("It cannot write: " + strings.TrimSuffix(facts.Reason, ".") + ".")
 	p.addEffect("No failover reaches " + affected + " while the leader " + leader + " cannot write.")
 	if t.Kind == troubleLeaderLacks && v.Publishers.Has(publisher) {
 		p.addAdvice("The file of " + v.node + " has the publisher.")

@@ -31,22 +31,19 @@ func (v *evidence) votesByCheck(e *rota.Endpoint) []checkVotes {
 	return out
 }
 
-// OnTrial is part of a text of ServiceView.Failing if the check that fails is on trial.
-const OnTrial = "(on trial)"
-
 // downReason returns why an endpoint is down or draining, by the current votes or else by those of the verdict. It
-// returns "" if it is neither, or if it has an override.
-func (v *evidence) downReason(n rota.Name, e *rota.Endpoint) string {
+// returns "" if it is neither, or if it has an override. onTrial means that the check which says so is on trial.
+func (v *evidence) downReason(n rota.Name, e *rota.Endpoint) (reason string, onTrial bool) {
 	if v.OverrideAction(n, e.Address) != "" {
-		return ""
+		return "", false
 	}
 	worst, trial, _ := v.State.DecidingVerdict(n, e)
 	if worst.Status != rota.Down && worst.Status != rota.Draining {
-		return ""
+		return "", false
 	}
 	text := worst.Status.String()
 	if trial {
-		text += " " + OnTrial
+		text += " (on trial)" // older commands search for these words
 	}
 	if at := worst.Since.UTC(); !worst.Since.IsZero() { // to the minute, so that endpoints that failed together get the same text
 		layout := "15:04Z"
@@ -61,7 +58,7 @@ func (v *evidence) downReason(n rota.Name, e *rota.Endpoint) string {
 	if at := askedAt(e, worst.Target); at != e.Address.String() {
 		text += " (at its monitor " + at + ")"
 	}
-	return text
+	return text, trial
 }
 
 // askedAt returns the host that a target of an endpoint probes, as it is configured.

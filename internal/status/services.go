@@ -82,7 +82,11 @@ func (v *View) describe(svc *rota.Service) ServiceView {
 		case m != nil && waits(*m):
 			failing.add(e, explain.Why(v.State, rota.EndpointID{Service: svc.Name, Address: e.Address}))
 		default:
-			failing.add(e, v.downReason(svc.Name, e))
+			reason, onTrial := v.downReason(svc.Name, e)
+			failing.add(e, reason)
+			if onTrial && out.Status == "up" {
+				out.FailsOnTrial = true
+			}
 		}
 	}
 	out.Unprobed, out.Unsaid, out.Undecided, out.Observed, out.Failing = unprobed.list(), unsaid.list(), undecided.list(), observed.list(), failing.list()
@@ -102,7 +106,10 @@ func (v *View) setNotes(svc *rota.Service, sel *selection.Selection, out *Servic
 		note("clients " + d.text() + "; " + NextText(d.command(out.Service), d.ends))
 	}
 	note(v.aloneNote(svc))
-	note(v.standbyNote(svc, sel))
+	if usesStandby(svc, sel) {
+		out.FailedOver = v.isWritten(svc)
+		note(standbyText("the service", out.FailedOver))
+	}
 	if out.Shift = v.ShiftOf(svc); out.Shift != nil && out.Shift.Runs() {
 		note(out.Shift.Text)
 	}

@@ -41,11 +41,11 @@ func standbyText(services string, written bool) string {
 	return "rota has chosen the standby for " + services
 }
 
-// standbyNote says that the standby of a service serves because other endpoints are down, or is empty. With manual
-// failback, failbackNote says so.
-func (v *View) standbyNote(svc *rota.Service, sel *selection.Selection) string {
+// usesStandby reports whether the standby of a service serves because other endpoints are down. It leaves the hold of
+// a manual failback to View.setPolicy.
+func usesStandby(svc *rota.Service, sel *selection.Selection) bool {
 	if sel.Panic() != nil || sel.FailedOverTo() != 0 {
-		return ""
+		return false
 	}
 	var down []*rota.Endpoint
 	for i := range svc.Endpoints {
@@ -55,10 +55,7 @@ func (v *View) standbyNote(svc *rota.Service, sel *selection.Selection) string {
 	}
 	expected := selection.ExpectationOf(svc, sel)
 	down = slices.DeleteFunc(down, func(e *rota.Endpoint) bool { return expected.Down(sel.Candidate(e.Address)) })
-	if !servesInPlaceOf(svc, sel, down) {
-		return ""
-	}
-	return standbyText("the service", v.isWritten(svc))
+	return servesInPlaceOf(svc, sel, down)
 }
 
 // failoverTitle returns the title of a notification about services whose standbys serve, or "" for another problem.

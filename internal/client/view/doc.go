@@ -11,4 +11,5 @@
 //   - Plans of publishers: plan.go, replacements.go
 //   - Suggested commands: hints.go
 //   - Tables, times and names: format.go
+//   - Facts that older nodes send only as text: older.go
 package view

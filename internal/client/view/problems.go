@@ -77,5 +77,5 @@ func RememberedText(problems []status.Problem) string {
 
 // failsOnTrial reports whether a service is up only because a check that fails is on trial.
 func failsOnTrial(s status.ServiceView) bool {
-	return s.Status == "up" && len(s.Trials) > 0 && slices.ContainsFunc(s.Failing, func(text string) bool { return strings.Contains(text, status.OnTrial) })
+	return s.FailsOnTrial || olderFailsOnTrial(s)
 }

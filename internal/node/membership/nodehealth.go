@@ -90,13 +90,35 @@ func (ms *Members) Troubles() []rota.Trouble {
 type troubleKind struct {
 	Kind    string `json:"kind"`
 	Subject string `json:"subject,omitempty"`
+
+	// Older nodes send none of these, and ignore them.
+	rota.TroubleFacts
+	ReasonAt [2]int `json:"reason_at,omitzero"` // in place of Reason: the bytes at which it begins and ends in the text
+}
+
+// kindToSend returns what is sent beside the text of a trouble.
+func kindToSend(t rota.Trouble) troubleKind {
+	k := troubleKind{Kind: t.Kind, Subject: t.Subject, TroubleFacts: t.Facts}
+	if from := strings.Index(t.Text(), k.Reason); from >= 0 {
+		k.ReasonAt = [2]int{from, from + len(k.Reason)}
+		k.Reason = ""
+	}
+	return k
+}
+
+// trouble is the reverse of kindToSend.
+func (k troubleKind) trouble(text string) rota.Trouble {
+	if from, to := k.ReasonAt[0], k.ReasonAt[1]; 0 <= from && from < to && to <= len(text) {
+		k.Reason = text[from:to]
+	}
+	return rota.Trouble{Kind: k.Kind, Subject: k.Subject, Cause: text, Facts: k.TroubleFacts}
 }
 
 // troublesToSend returns troubles as a reply has them. That a node abstains is left out, because its reports say so.
 func troublesToSend(all []rota.Trouble) (texts []string, kinds []troubleKind) {
 	for _, t := range all {
 		if t.Kind != rota.TroubleAbstains {
-			texts, kinds = append(texts, t.Text()), append(kinds, troubleKind{t.Kind, t.Subject})
+			texts, kinds = append(texts, t.Text()), append(kinds, kindToSend(t))
 		}
 	}
 	return texts, kinds
@@ -107,7 +129,7 @@ func receivedTroubles(node string, texts []string, kinds []troubleKind) []rota.T
 	out := make([]rota.Trouble, len(texts))
 	for i, text := range texts {
 		if len(kinds) == len(texts) {
-			out[i] = rota.Trouble{Kind: kinds[i].Kind, Subject: kinds[i].Subject, Cause: text}
+			out[i] = kinds[i].trouble(text)
 		} else {
 			out[i] = rota.ParseTrouble(text)
 		}
