@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -45,6 +46,7 @@ type request struct {
 // refusal is an answer with a status other than 2xx (RFC 9457).
 type refusal struct {
 	status int
+	Code   string // empty for most errors
 	Detail string
 	Errors []struct{ Location, Message string }
 }
@@ -60,6 +62,19 @@ func (r *refusal) Error() string {
 func hasStatus(err error, status int) bool {
 	r, ok := errors.AsType[*refusal](err)
 	return ok && r.status == status
+}
+
+// The codes of rota's errors and warnings that the provider knows.
+const (
+	codeNotAdded         = "not_added"
+	codeNoSuchPath       = "no_such_path"
+	codeEndpointsRemoved = "endpoints_removed"
+)
+
+// isNotFound reports whether an error is a 404 with this code. A proxy or a wrong address also answers with 404.
+func isNotFound(err error, code string) bool {
+	r, ok := errors.AsType[*refusal](err)
+	return ok && r.status == http.StatusNotFound && cmp.Or(r.Code, olderCode(r.Detail)) == code
 }
 
 var position = regexp.MustCompile(`\brequest(:\d+)*: `)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -44,6 +45,24 @@ type reply struct {
 	Result   string // created, changed, deleted or unchanged
 	ETag     string
 	Warnings []string
+
+	WarningDetails []warning `json:"warning_details"` // the same warnings; an older node leaves it out
+}
+
+type warning struct{ Code, Text string }
+
+// warningsToShow returns the warnings of a reply, except that endpoints are removed: the plan shows that.
+func (r reply) warningsToShow() (texts []string) {
+	all := r.WarningDetails
+	if all == nil {
+		all = olderWarnings(r.Warnings)
+	}
+	for _, w := range all {
+		if cmp.Or(w.Code, olderCode(w.Text)) != codeEndpointsRemoved {
+			texts = append(texts, withoutPositions(w.Text))
+		}
+	}
+	return texts
 }
 
 var (
@@ -54,9 +73,7 @@ var (
 )
 
 // isNotAdded tells rota's own 404 from that of a wrong address.
-func isNotAdded(err error) bool {
-	return hasStatus(err, http.StatusNotFound) && strings.Contains(err.Error(), "not added by the API")
-}
+func isNotAdded(err error) bool { return isNotFound(err, codeNotAdded) }
 
 // read returns the keys of a definition, with *** in place of secrets.
 func (c *client) read(ctx context.Context, s subject) (keys map[string]any, etag string, err error) {

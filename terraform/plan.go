@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/path"
@@ -84,10 +83,8 @@ func (r *definitionResource) check(ctx context.Context, d definition, isNew bool
 		found.AddWarning("The "+r.kind.name+" exists",
 			d.id()+" cannot be created unless this plan destroys it first. To keep it, import it.")
 	}
-	for _, w := range out.Warnings {
-		if !strings.Contains(w, "this request removes") { // the plan shows that
-			found.AddWarning("Warning of rota", d.id()+": "+withoutPositions(w))
-		}
+	for _, w := range out.warningsToShow() {
+		found.AddWarning("Warning of rota", d.id()+": "+w)
 	}
 	return found
 }

@@ -8,7 +8,6 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 )
 
@@ -67,7 +66,7 @@ func (c *client) progress(ctx context.Context, s subject, goal string, after uin
 		query.Set("endpoint", s.endpoint)
 	}
 	_, err = c.send(ctx, &request{method: http.MethodGet, path: "progress", query: query}, &out)
-	if hasStatus(err, http.StatusNotFound) && strings.Contains(err.Error(), "no such path") {
+	if isNotFound(err, codeNoSuchPath) {
 		err = errors.New("this node of rota is too old for the attribute wait: upgrade all nodes, or remove the attribute")
 	}
 	return out, err

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -23,7 +22,7 @@ func askWhatIf(ctx context.Context, g *globals, in api.WhatIfRequest) (*api.Fore
 
 // explainOldNode replaces the error of a node that does not know an operation.
 func explainOldNode(err error, operation string) error {
-	if p, ok := errors.AsType[*client.Problem](err); ok && p.Detail == api.NoSuchPath {
+	if client.NoSuchPath(err) {
 		return fmt.Errorf("this node is too old to %s: upgrade it, or ask another node", operation)
 	}
 	return err

@@ -45,6 +45,8 @@ type DefinitionReply struct {
 	Result   string   `json:"result" enum:"created,changed,deleted,unchanged" doc:"In a dry run: what it would be. A viewer never gets unchanged for a definition with a secret."`
 	ETag     string   `json:"etag,omitempty" doc:"For the next If-Match; absent in a dry run. It is no header, since the body is stored in another form (RFC 9110, 9.3.4)."`
 	Warnings []string `json:"warnings,omitempty"`
+
+	WarningDetails []state.Warning `json:"warning_details,omitempty" doc:"The same warnings with their codes. Older nodes leave it out."`
 }
 
 // addedView returns nil if nothing was added to the name.
@@ -256,7 +258,7 @@ func (d *definitions) get(ctx context.Context, in *DefinitionInput) (*definition
 	case version == 0 && unconfirmed != nil: // clients take 404 for "deleted"
 		return nil, retryLater(problem(http.StatusServiceUnavailable, "%s may exist, so ask again: %v", matchOf(q), unconfirmed))
 	case version == 0 || d.text == nil:
-		return nil, problem(http.StatusNotFound, "%s: %v", matchOf(q), state.ErrNotAdded)
+		return nil, codedError(http.StatusNotFound, CodeNotAdded, text.CleanReason("%s: %v", matchOf(q), state.ErrNotAdded))
 	case !when.matches(version):
 		return nil, problem(http.StatusPreconditionFailed, "%s: %v", matchOf(q), state.ErrPrecondition)
 	case when.excludes(version):
@@ -294,7 +296,11 @@ func (d *definitions) change(ctx context.Context, in *changeInput) (*changeOutpu
 	if err := definitionProblem(d.source.State(), q, err); err != nil {
 		return nil, err
 	}
-	out := &changeOutput{http.StatusOK, DefinitionReply{resultOf(q, done), etag(done.Added.VersionOf(q.Endpoint)), done.Warnings}}
+	reply := DefinitionReply{Result: resultOf(q, done), ETag: etag(done.Added.VersionOf(q.Endpoint)), WarningDetails: done.Warnings}
+	for _, w := range done.Warnings {
+		reply.Warnings = append(reply.Warnings, w.Text)
+	}
+	out := &changeOutput{http.StatusOK, reply}
 	if out.Body.Result == "created" {
 		out.Status = http.StatusCreated
 	}
@@ -343,6 +349,7 @@ func definitionProblem(st *state.State, q state.ServiceRequest, err error) error
 		case q.Delete && (svc == nil || q.Endpoint != "" && !slices.ContainsFunc(svc.Endpoints, has)):
 			return nil
 		}
+		return codedError(status, CodeNotAdded, text.Clean(err.Error()))
 	case errors.Is(err, state.ErrNameTaken), errors.Is(err, state.ErrAddedLimit), errors.Is(err, state.ErrFrozen):
 	case errors.Is(err, state.ErrNotOffered), errors.Is(err, state.ErrOtherNames):
 		status = http.StatusForbidden

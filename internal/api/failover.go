@@ -9,8 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
@@ -110,13 +108,13 @@ func (s *Writer) requestedFailover(c auth.Caller, v *status.View, in FailoverReq
 
 // noStandby refuses a failover because of these services. others says that it names more, which could move.
 func noStandby(lacking []rota.Name, others bool) error {
-	advice := "`rota drain` with --force needs no standby"
+	cause := fmt.Sprintf("no standby is up for all clients of %s, so nothing was changed; a standby has a higher number "+
+		"as priority, or for site:NAME another site. `rota explain %s` shows the endpoints",
+		humanize.Names(status.ShortNames(lacking), 3), text.ShellWord(lacking[0].Short()))
 	if others {
-		advice = "--partial moves the other services"
+		return refusedOrder(&rota.Refusal{Held: true, Cause: cause, Remedy: rota.FailOverPartly})
 	}
-	return huma.NewError(http.StatusConflict, fmt.Sprintf("held: no standby is up for all clients of %s, so nothing was changed; a standby has a higher number "+
-		"as priority, or for site:NAME another site. `rota explain %s` shows the endpoints, and %s",
-		humanize.Names(status.ShortNames(lacking), 3), text.ShellWord(lacking[0].Short()), advice))
+	return refusedOrder(&rota.Refusal{Held: true, Cause: cause + ", and `rota drain` with --force needs no standby"})
 }
 
 // bestPriority returns the endpoints that a failover of whole services drains. It does not ask which ones serve, so a second failover changes nothing.

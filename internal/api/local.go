@@ -12,8 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/danielgtaylor/huma/v2"
-
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
@@ -59,23 +58,25 @@ func (s *Writer) order(ctx context.Context, e state.Event, here bool) (state.Eve
 	switch {
 	case err == nil, !errors.Is(err, ErrNoLeader) && (s.cluster == nil || s.cluster().Decides):
 	case takesHere:
-		err = advisedError{err, "With --here it counts at once for what this node answers or writes"}
+		err = advisedError{error: err, remedy: rota.OrderHere}
 	case here:
-		err = advisedError{err, "--here does not help, because this node decides for no name server of its own"}
+		err = advisedError{error: err, advice: ". --here does not help, because this node decides for no name server of its own"}
 	}
 	return e, nil, err
 }
 
-// advisedError has a sentence that must remain when the text of the error is shortened.
+// advisedError has a remedy or a sentence that must remain when the text of the error is shortened.
 type advisedError struct {
 	error
-	advice string
+	remedy rota.Remedy
+	advice string // as rota.Refusal.Addition
 }
 
 func (e advisedError) Unwrap() error { return e.error }
 
 func (e advisedError) problem() error {
-	return retryLater(huma.NewError(http.StatusServiceUnavailable, appendProblem(e.error).Error()+". "+e.advice))
+	refusal := &rota.Refusal{Cause: appendProblem(e.error).Error(), Remedy: e.remedy, Addition: e.advice}
+	return retryLater(newError(http.StatusServiceUnavailable, refusal.Error(), refusal))
 }
 
 // withLocalRecords adds the changes that this node has made alone to the records after an index.

@@ -11,8 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/feature"
@@ -90,8 +88,8 @@ func (s *Writer) requestedOverride(c auth.Caller, v *status.View, req OverrideRe
 	}
 	e = overrideEvent(v.State, c, o, ids)
 	if o.Action != rota.ActionForceUp && !req.Force {
-		if held := refusalReason(v.State, e, e.At); held != "" {
-			return e, huma.NewError(http.StatusConflict, held) // not shortened, whatever its length
+		if held := refusalOf(v.State, e, e.At); held != nil {
+			return e, refusedOrder(held)
 		}
 		e.Guarded = keepsEachAuthor(v.State)
 	}
@@ -138,7 +136,8 @@ func (s *Writer) setOverrides(ctx context.Context, v *status.View, e state.Event
 	}
 	e, local, err := s.order(ctx, e, here)
 	if errors.Is(err, state.ErrHeld) { // another override was set at the same time
-		return nil, huma.NewError(http.StatusConflict, cmp.Or(refusalReason(s.view().State, e, now), "held: no address that serves would be left; with --force they are taken out"))
+		general := &rota.Refusal{Held: true, Cause: "no address that serves would be left", Remedy: rota.ForceTakesOut}
+		return nil, refusedOrder(cmp.Or(refusalOf(s.view().State, e, now), general))
 	}
 	if err != nil {
 		return nil, appendProblem(err)
@@ -182,18 +181,14 @@ func replacedOverrides(st *state.State, now time.Time, e state.Event) []rota.Ove
 	return out
 }
 
-// refusalReason returns why overrides would be refused: a service would have no endpoint left to answer with. It
-// returns "" if they would not.
-func refusalReason(st *state.State, e state.Event, now time.Time) string {
-	if text := cmp.Or(leftEmpty(st, e.Overrides, e.Author, now), leftAllDown(st, e.Overrides, e.Author, now)); text != "" {
-		return "held: " + text
-	}
-	return ""
+// refusalOf returns why overrides would be refused: a service would have no endpoint left to answer with. It
+// returns nil if they would not.
+func refusalOf(st *state.State, e state.Event, now time.Time) *rota.Refusal {
+	return cmp.Or(leftEmpty(st, e.Overrides, e.Author, now), leftAllDown(st, e.Overrides, e.Author, now))
 }
 
-// leftEmpty returns a text about services of which an address family would have no endpoint left, and what happens if
-// the user forces it; "": there are none.
-func leftEmpty(st *state.State, overrides []rota.Override, author string, now time.Time) string {
+// leftEmpty returns the refusal for services of which an address family would have no endpoint left, or nil.
+func leftEmpty(st *state.State, overrides []rota.Override, author string, now time.Time) *rota.Refusal {
 	var what []string
 	kept, none, fallback := false, false, false
 	for _, family := range []string{"IPv4", "IPv6"} {
@@ -213,22 +208,23 @@ func leftEmpty(st *state.State, overrides []rota.Override, author string, now ti
 	if n := len(what) - most; n > 0 {
 		what = append(what[:most], fmt.Sprintf("and so on, %d more", n))
 	}
+	refusal := &rota.Refusal{Held: true, Cause: strings.Join(what, "; ")}
 	switch {
 	case len(what) == 0:
-		return ""
+		return nil
 	case kept && none:
-		what = append(what, "with --force they are marked, and the last answer is kept until another endpoint serves, or emptied where on_all_down is none")
+		refusal.Remedy = rota.ForceMarksOrEmpties
 	case none:
-		what = append(what, "with --force the answer is emptied, since on_all_down is none")
+		refusal.Remedy = rota.ForceEmpties
 	case len(overrides) == 1:
-		what = append(what, "with --force it is marked, and the last answer is kept until another endpoint serves")
+		refusal.Remedy = rota.ForceMarksOne
 	default:
-		what = append(what, "with --force they are marked, and the last answer is kept until another endpoint serves")
+		refusal.Remedy = rota.ForceMarksAll
 	}
 	if fallback {
-		what = append(what, "but if the other address family is down, the fallback answers")
+		refusal.Addition = "; but if the other address family is down, the fallback answers"
 	}
-	return strings.Join(what, "; ")
+	return refusal
 }
 
 // overridesOfFamily returns the overrides of one address family, and those of aliases, which serve both.
@@ -257,22 +253,23 @@ func noneLeftText(svc *rota.Service, family string) string {
 	return fmt.Sprintf("no %s of %s would be left%s", what, svc.Name.Short(), whom)
 }
 
-// leftAllDown returns a text about services of which an address family would have only endpoints left that are down;
-// "": there are none.
-func leftAllDown(st *state.State, overrides []rota.Override, author string, now time.Time) string {
+// leftAllDown returns the refusal for services of which an address family would have only endpoints left that are down,
+// or nil.
+func leftAllDown(st *state.State, overrides []rota.Override, author string, now time.Time) *rota.Refusal {
 	var names []string
 	for _, is4 := range []bool{true, false} {
 		of := overridesOfFamily(st, overrides, is4)
 		for _, n := range st.OverrideRules().OnlyDownLeft(of, author, now) {
 			name := n.Short()
 			if st.Selection(n).AwaitsFailback() && st.Service(n).Policy.Failback.IsStrict() {
-				return fmt.Sprintf("the other addresses of %s are down or wait for a strict failback. Run `rota failback %s` "+
-					"first, but only if the former main server has the current data. Even with --force, clients do not return to it",
-					name, text.ShellWord(name))
+				cause := fmt.Sprintf("the other addresses of %s are down or wait for a strict failback. Run `rota failback %s` "+
+					"first, but only if the former main server has the current data", name, text.ShellWord(name))
+				return &rota.Refusal{Held: true, Cause: cause, Remedy: rota.ForceDoesNotFailBack}
 			}
 			if st.Selection(n).AwaitsFailback() {
-				return fmt.Sprintf("the other addresses of %s are down or wait for `rota failback %s`: run that first. "+
-					"With --force, a drained standby serves on while it is up, and one in maintenance does not", name, text.ShellWord(name))
+				cause := fmt.Sprintf("the other addresses of %s are down or wait for `rota failback %s`: run that first",
+					name, text.ShellWord(name))
+				return &rota.Refusal{Held: true, Cause: cause, Remedy: rota.ForceKeepsStandby}
 			}
 			if st.Service(n).Policy.Stay {
 				name += " (policy.stay keeps clients at their site and its next)"
@@ -281,13 +278,14 @@ func leftAllDown(st *state.State, overrides []rota.Override, author string, now 
 		}
 	}
 	if names = humanize.Distinct(names); len(names) == 0 {
-		return ""
+		return nil
 	}
 	const most = 4
 	if n := len(names) - most; n > 0 {
 		names = append(names[:most], fmt.Sprintf("%d more", n))
 	}
-	return "only addresses that are down would be left of " + strings.Join(names, ", ") + "; with --force they are taken out, and on_all_down decides the answer"
+	cause := "only addresses that are down would be left of " + strings.Join(names, ", ")
+	return &rota.Refusal{Held: true, Cause: cause, Remedy: rota.ForceLeavesAllDown}
 }
 
 // stillServing returns those of the endpoints that stay in the answer, with or without an override.
@@ -349,8 +347,9 @@ func (s *Writer) LiftOverride(ctx context.Context, in LiftRequest) (*OverrideRep
 		configured := configuredOverrides(v.State, matched)
 		allAreSwitchedOff := len(configured) > 0 && len(configured) == len(matched)
 		if allAreSwitchedOff && len(others) == 0 {
-			return nil, problem(http.StatusConflict, "held: %s has `state: %s`, which no command ends; %s",
+			cause := text.CleanReason("%s has `state: %s`, which no command ends; %s",
 				configured[0].Endpoint, configured[0].Action, rota.EndConfiguredAdvice)
+			return nil, refusedOrder(&rota.Refusal{Held: true, Cause: cause})
 		}
 		return nil, nothingToLift(in.Match, author, others)
 	}
@@ -396,9 +395,10 @@ func nothingToLift(match, author string, others []rota.Override) error {
 		return problem(http.StatusNotFound, "%q has no override; `rota get overrides` lists them", match)
 	}
 	o := others[0]
-	return huma.NewError(http.StatusConflict, text.Clean(fmt.Sprintf(
-		"held: %s has no override here; %s is under %s by %s until %s: %s. `rota ready %s --everyone` also ends the overrides of others",
-		author, o.Endpoint, o.Action, o.Author, o.Expires.UTC().Format(time.DateTime+"Z"), o.Reason, text.ShellWord(match))))
+	cause := fmt.Sprintf(
+		"%s has no override here; %s is under %s by %s until %s: %s. `rota ready %s --everyone` also ends the overrides of others",
+		author, o.Endpoint, o.Action, o.Author, o.Expires.UTC().Format(time.DateTime+"Z"), o.Reason, text.ShellWord(match))
+	return refusedOrder(&rota.Refusal{Held: true, Cause: text.Clean(cause)})
 }
 
 // maxLiftWithoutOverride keeps the event for a large site small, and leaves room among the orders that the state remembers.

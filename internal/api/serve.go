@@ -8,8 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
@@ -42,7 +40,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, sent, maxBody)
 	_, pattern := s.mux.Handler(r)
 	if pattern == "" {
-		refuse(w, r, s.unrouted(w, r))
+		writeError(w, r, s.unrouted(w, r))
 		return
 	}
 	if s.pages[pattern] {
@@ -135,18 +133,18 @@ func (s *Server) bodyTypes(pattern string) []string {
 
 // unrouted returns the error for a request without a route: no such path, or another method. The mux knows which, but
 // answers in plain text.
-func (s *Server) unrouted(w http.ResponseWriter, r *http.Request) *auth.Refusal {
+func (s *Server) unrouted(w http.ResponseWriter, r *http.Request) *ErrorModel {
 	rec := &statusOnly{header: http.Header{}}
 	s.mux.ServeHTTP(rec, r)
 	if rec.status == http.StatusMethodNotAllowed {
 		w.Header().Set("Allow", rec.header.Get("Allow"))
-		return &auth.Refusal{Status: rec.status, Detail: "this path knows the methods " + rec.header.Get("Allow")}
+		return newError(rec.status, "this path knows the methods "+rec.header.Get("Allow"), nil)
 	}
-	return &auth.Refusal{Status: http.StatusNotFound, Detail: NoSuchPath}
+	return codedError(http.StatusNotFound, CodeNoSuchPath, noSuchPath)
 }
 
-// NoSuchPath is the detail of the error for an unknown path. It is the same in all versions, so it tells commands that a node is too old.
-const NoSuchPath = "no such path; /openapi.json lists them"
+// noSuchPath is the detail of the error for an unknown path. Older commands compare it instead of the code.
+const noSuchPath = "no such path; /openapi.json lists them"
 
 // statusOnly is a response without its body.
 type statusOnly struct {
@@ -176,12 +174,16 @@ func (s *Server) recover(w http.ResponseWriter, r *http.Request) {
 
 // refuse answers with an error in the format of RFC 9457.
 func refuse(w http.ResponseWriter, r *http.Request, bad *auth.Refusal) {
+	writeError(w, r, newError(bad.Status, bad.Detail, nil))
+}
+
+func writeError(w http.ResponseWriter, r *http.Request, bad *ErrorModel) {
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.WriteHeader(bad.Status)
 	if r.Method == http.MethodHead {
 		return
 	}
-	_ = json.NewEncoder(w).Encode(&huma.ErrorModel{Status: bad.Status, Title: http.StatusText(bad.Status), Detail: bad.Detail})
+	_ = json.NewEncoder(w).Encode(bad)
 }
 
 // Refuse answers a request of Options.ToLeader with an error.

@@ -10,8 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -91,7 +89,7 @@ func (in ShiftRequest) order() (o rota.ShiftOrder, err error) {
 		return o, err
 	}
 	if err := state.CheckShift(o); err != nil {
-		return o, problem(http.StatusUnprocessableEntity, "%v", err)
+		return o, newError(http.StatusUnprocessableEntity, text.CleanReason("%v", err), err)
 	}
 	return o, nil
 }
@@ -125,7 +123,7 @@ func (s *Writer) orderShift(ctx context.Context, order rota.ShiftOrder, in Shift
 	after, err := viewAfter(v, e)
 	refusal := cmp.Or(errors.Unwrap(err), err) // without the number of the event
 	if err := cmp.Or(checkSitePrefix(v.State, svc, order), refusal, v.CheckShiftDNS(svc, order)); err != nil {
-		return nil, huma.NewError(http.StatusConflict, text.Clean(humanize.CheckText(err.Error())))
+		return nil, newError(http.StatusConflict, text.Clean(humanize.CheckText(err.Error())), err)
 	}
 	if !in.DryRun {
 		if e, err = s.append(ctx, e); err != nil {
@@ -151,7 +149,7 @@ func checkSitePrefix(st *state.State, svc *rota.Service, order rota.ShiftOrder) 
 
 func shiftNotAppended(err error, order rota.ShiftOrder) error {
 	if order.Back && errors.Is(err, ErrNoLeader) {
-		err = advisedError{err, "Without a leader, `rota drain --here` takes the target out of this node's answers"}
+		err = advisedError{error: err, advice: ". Without a leader, `rota drain --here` takes the target out of this node's answers"}
 	}
 	return appendProblem(err)
 }

@@ -59,7 +59,7 @@ func appendProblem(err error) error {
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return problem(http.StatusServiceUnavailable, "no leader confirmed this in time; it may still be done: look with `rota events` before trying again")
 	}
-	return problem(http.StatusUnprocessableEntity, "%v", err)
+	return newError(http.StatusUnprocessableEntity, text.CleanReason("%v", err), err)
 }
 
 // InstructionRequest asks something of publishers.

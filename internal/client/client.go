@@ -174,6 +174,7 @@ type Problem struct {
 	Status int    `json:"status"`
 	Title  string `json:"title"`
 	Detail string `json:"detail"`
+	Code   string `json:"code"`
 	Errors []struct {
 		Message  string `json:"message"`
 		Location string `json:"location"`
@@ -194,6 +195,12 @@ func (p *Problem) Error() string {
 func NotFound(err error) bool {
 	p, ok := errors.AsType[*Problem](err)
 	return ok && p.Status == http.StatusNotFound
+}
+
+// NoSuchPath reports whether an error is the API's answer that it lacks an operation. Then the node is too old for it.
+func NoSuchPath(err error) bool {
+	p, ok := errors.AsType[*Problem](err)
+	return ok && cmp.Or(p.Code, olderCode(p)) == api.CodeNoSuchPath
 }
 
 func (p *Problem) code() int {

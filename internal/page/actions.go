@@ -97,7 +97,7 @@ func (s *Site) changeService(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case err != nil:
-		p.Notice = refusal(err)
+		p.Notice = formError(err)
 		p.Preview = s.refusedOrder(r, endpoint)
 		s.showService(w, r, p, statusOf(err))
 	case p.Preview != nil || p.Notice != nil:
@@ -186,7 +186,7 @@ func (s *Site) preview(r *http.Request, of subject, o order) (*outcome, error) {
 	request.DryRun = true
 	reply, err := s.api.Writer.SetOverride(r.Context(), request)
 	if statusOf(err) == http.StatusConflict {
-		refused := refusalText(err)
+		refused := formErrorText(err)
 		request.Force = true
 		if reply, err = s.api.Writer.SetOverride(r.Context(), request); err != nil {
 			return nil, err

@@ -273,7 +273,7 @@ func (p *cluster) addNodes(c *status.ClusterStatus) {
 // changeCluster does what a form on the page of the cluster asks for.
 func (s *Site) changeCluster(w http.ResponseWriter, r *http.Request) {
 	if err := s.api.Auth.CheckForm(r); err != nil {
-		s.showCluster(w, r, refusal(err), http.StatusForbidden)
+		s.showCluster(w, r, formError(err), http.StatusForbidden)
 		return
 	}
 	ctx, reason := r.Context(), strings.TrimSpace(r.PostFormValue("reason"))
@@ -292,7 +292,7 @@ func (s *Site) changeCluster(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if err != nil {
-		s.showCluster(w, r, refusal(err), statusOf(err))
+		s.showCluster(w, r, formError(err), statusOf(err))
 		return
 	}
 	placeOf(r).redirect(w, "/cluster")

@@ -325,7 +325,7 @@ func (s *Site) changeGroup(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case err != nil:
-		p.Notice = refusal(err)
+		p.Notice = formError(err)
 		p.Preview = s.refusedOrder(r, p.subject)
 		s.showGroup(w, r, p, statusOf(err))
 	case p.Preview != nil || p.Notice != nil:

@@ -35,7 +35,7 @@ func newShiftPart(v *status.View, d *status.ServiceDetail) (out shiftPart) {
 		out.Targets = shiftTargets(svc)
 		out.AllOnly = v.CheckShiftDNS(svc, rota.ShiftOrder{Percent: 1}) != nil
 		if err := state.CheckShiftable(svc); err != nil {
-			out.Refusal = refusalText(err) + "."
+			out.Refusal = err.Error() + "."
 		}
 	}
 	return out
@@ -117,6 +117,14 @@ func (s *Site) previewShift(r *http.Request, service string, form shiftForm) (*o
 		Fields:  form.fields(),
 	}, nil
 }
+
+// conflictError refuses a form because the state has changed since its page was made.
+type conflictError string
+
+func (e conflictError) Error() string { return string(e) }
+
+// GetStatus is for statusOf.
+func (conflictError) GetStatus() int { return http.StatusConflict }
 
 // endShift stops the shift that the page has shown, or dismisses a warning. The API has one order for both, so the
 // button of an old page would otherwise stop a shift that a colleague has started since.

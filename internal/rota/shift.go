@@ -41,7 +41,7 @@ func (o ShiftOrder) Validate() error {
 	case min(o.Over, o.For) < 0 || max(o.Over, o.For) > MaxOverride:
 		return errors.New("--over and --for must be above 0 and at most 366d")
 	case o.For != 0 && o.For <= o.Over:
-		return errors.New("--for counts from the beginning of the shift, so it must be longer than --over")
+		return &Refusal{Remedy: ShiftForLonger}
 	}
 	return nil
 }
@@ -53,8 +53,8 @@ func (o ShiftOrder) CheckDNS(v *Service, routes func(publisher string) bool, has
 		return nil
 	}
 	refuse := func(why, otherWay string) error {
-		return fmt.Errorf("%s, so only all clients of %s can move together: shift 100%% without --over, or %s",
-			why, v.Name.Short(), otherWay)
+		cause := fmt.Sprintf("%s, so only all clients of %s can move together", why, v.Name.Short())
+		return &Refusal{Cause: cause, Remedy: ShiftAtOnce, Addition: ", or " + otherWay}
 	}
 	const delegate = "delegate the name to rota's own name server"
 	for _, p := range v.Publish {

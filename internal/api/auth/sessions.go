@@ -190,6 +190,12 @@ func (s *Gate) FormToken(ctx context.Context) string {
 	return s.form
 }
 
+// OldFormCause says why a form with the wrong token is refused.
+const OldFormCause = "nothing was changed, because this page was loaded before you signed in, before rota started, or from another node"
+
+// ErrOldForm is the error of CheckForm for a wrong token. A page that shows the form again gives other advice.
+var ErrOldForm = httpError(http.StatusForbidden, "%s: load it again", OldFormCause)
+
 // CheckForm reads the form of a request. It returns an error for people if its field "form" is not the FormToken of the caller, for example because the
 // caller has signed in again since the page was loaded.
 func (s *Gate) CheckForm(r *http.Request) error {
@@ -197,7 +203,7 @@ func (s *Gate) CheckForm(r *http.Request) error {
 		return httpError(http.StatusBadRequest, "the form cannot be read: %v", err)
 	}
 	if subtle.ConstantTimeCompare([]byte(r.PostForm.Get("form")), []byte(s.FormToken(r.Context()))) != 1 {
-		return httpError(http.StatusForbidden, "nothing was changed, because this page was loaded before you signed in, before rota started, or from another node: load it again")
+		return ErrOldForm
 	}
 	return nil
 }

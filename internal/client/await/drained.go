@@ -43,7 +43,7 @@ func (d *Drain) Until(ctx context.Context, condition string) error {
 	for _, e := range endpoints {
 		step, err := d.askCondition(ctx, e)
 		switch {
-		case isOlderNode(err):
+		case client.NoSuchPath(err):
 			return errors.New("this node is too old for --until: upgrade it, or leave out the flag")
 		case err != nil:
 			return err
@@ -121,7 +121,7 @@ func (d *Drain) step(ctx context.Context, e status.EndpointView) (progress.Step,
 		return progress.StillAnswered(e), nil
 	}
 	drained, err := d.ask(ctx, e, url.Values{"goal": {"drained"}})
-	if isOlderNode(err) {
+	if client.NoSuchPath(err) {
 		drained, err = d.askOlderNode(ctx, e)
 	}
 	hasCondition := d.until != "" && !d.unmeasured[nameOf(e)]
@@ -151,11 +151,6 @@ func (d *Drain) ask(ctx context.Context, e status.EndpointView, query url.Values
 	var out api.Progress
 	err := d.Client.GetThroughRestart(ctx, api.ProgressPath, query, &out)
 	return out.Step, err
-}
-
-func isOlderNode(err error) bool {
-	p, ok := errors.AsType[*client.Problem](err)
-	return ok && p.Detail == api.NoSuchPath
 }
 
 // askOlderNode gathers the facts from a node that lacks api.ProgressPath, and applies the same rule to them.

@@ -49,7 +49,7 @@ func TestDrainAtOlderNode(t *testing.T) {
 		if reply, known := replies[r.URL.Path]; known {
 			_, _ = w.Write([]byte(reply))
 		} else {
-			api.Refuse(w, r, http.StatusNotFound, api.NoSuchPath)
+			api.Refuse(w, r, http.StatusNotFound, "no such path; /openapi.json lists them")
 		}
 	}))
 	defer srv.Close()

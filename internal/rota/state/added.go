@@ -30,7 +30,7 @@ var (
 	ErrOtherNames   = errors.New("the token is limited to other names")
 	ErrBadService   = errors.New("the definition is not valid")
 	ErrNameTaken    = errors.New("the API cannot change it")
-	ErrNotAdded     = errors.New("it was not added by the API")
+	ErrNotAdded     = errors.New("it was not added by the API") // older Terraform providers search for these words
 	ErrPrecondition = errors.New("it does not have the expected version")
 	ErrAddedLimit   = errors.New("a limit is reached")
 )
@@ -79,7 +79,24 @@ type ServiceResult struct {
 	Created, Changed bool
 	Keys             []string // that have changed
 	Event            uint64   // its index; 0: none
-	Warnings         []string
+	Warnings         []Warning
+}
+
+// Warning is something doubtful about a ServiceRequest that rota has accepted.
+type Warning struct {
+	Code string `json:"code,omitempty" doc:"Names the warning for programs: endpoints_removed. Most warnings have no code."`
+	Text string `json:"text" doc:"For people. Its wording may change."`
+}
+
+// WarningEndpointsRemoved is the code of the warning that a new definition lacks endpoints of the former definition.
+const WarningEndpointsRemoved = "endpoints_removed"
+
+// PlainWarnings returns warnings without codes.
+func PlainWarnings(texts ...string) (out []Warning) {
+	for _, text := range texts {
+		out = append(out, Warning{Text: text})
+	}
+	return out
 }
 
 // Added is what requests have made of one name: a service, or endpoints for a service of the configuration. It never changes.

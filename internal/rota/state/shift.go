@@ -150,9 +150,9 @@ func checkEffect(x *rota.ClientShift, in selection.Input, current *selection.Sel
 		return fmt.Errorf("the shift would move nobody, because %s already has all clients that may use it now: "+
 			"`rota explain %s` shows why", x.Target(), text.ShellWord(name))
 	case in.Service.HasAliases() && !current.Usual().HasPanicMode():
-		return fmt.Errorf("%s cannot have an alias and addresses at the same time: shift 100%% without --over", name)
+		return &rota.Refusal{Cause: name + " cannot have an alias and addresses at the same time", Remedy: rota.ShiftAtOnce}
 	default:
-		return fmt.Errorf("%s is in a panic or a slow start, which takes precedence: wait, or shift 100%% without --over", name)
+		return &rota.Refusal{Cause: name + " is in a panic or a slow start, which takes precedence", Remedy: rota.WaitOrShiftAll}
 	}
 }
 

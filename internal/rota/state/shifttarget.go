@@ -104,8 +104,8 @@ func (x shiftTarget) checkReady(to []string) error {
 		inService := slices.ContainsFunc(x.service.Endpoints, func(e rota.Endpoint) bool { return rota.AddressType(e.Address) == t })
 		inTarget := slices.ContainsFunc(x.endpoints, func(e selection.EndpointState) bool { return e.Family == t || e.Endpoint.Alias })
 		if x.service.Policy.Families == rota.FamiliesTogether && inService && !inTarget {
-			return fmt.Errorf("%s has `families: together`, but the target has no %s address: add one with another --to",
-				name, rota.FamilyName(t))
+			cause := fmt.Sprintf("%s has `families: together`, but the target has no %s address", name, rota.FamilyName(t))
+			return &rota.Refusal{Cause: cause, Remedy: rota.AddOtherFamily}
 		}
 	}
 	return nil

@@ -2,9 +2,11 @@ package page
 
 import (
 	"context"
+	"fmt"
 	"html"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -71,7 +73,20 @@ func TestOtherActionKeepsTheReason(t *testing.T) {
 	}
 }
 
-// This test fails if the API rewords a message that formWords knows.
+func TestEachRemedyHasWords(t *testing.T) {
+	quotedCommand := regexp.MustCompile("`[^`]*`")
+	for remedy := rota.NoRemedy + 1; remedy < rota.NumberOfRemedies; remedy++ {
+		refusal := &rota.Refusal{Remedy: remedy}
+		onPage := formErrorText(fmt.Errorf("wrapped: %w", refusal))
+		if refusal.Error() == "" || onPage == "" {
+			t.Errorf("remedy %d lacks words: %q in the API, %q on the page", remedy, refusal, onPage)
+		}
+		if strings.Contains(quotedCommand.ReplaceAllString(onPage, ""), "--") {
+			t.Errorf("the page names a flag: %s", onPage)
+		}
+	}
+}
+
 func TestWarningsNameNoFlags(t *testing.T) {
 	edited := func(edit func(*rota.Service)) http.Handler {
 		_, h := siteWithEdit(t, func(v *rota.Service) {
