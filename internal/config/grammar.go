@@ -3,7 +3,6 @@ package config
 import (
 	"errors"
 	"fmt"
-	"math"
 	"strings"
 	"time"
 
@@ -388,10 +387,5 @@ func parseQuorum(s string) error {
 	if s == "" {
 		return errors.New("is empty")
 	}
-	// Votes judges the form; with no bound on the voices it cannot find a count too large.
-	_, err := rota.Quorum{Need: s}.Needed(math.MaxInt32)
-	if err != nil {
-		return errors.New(strings.TrimPrefix(err.Error(), "quorum "))
-	}
-	return nil
+	return rota.Quorum{Need: s}.CheckNeed()
 }

@@ -36,6 +36,20 @@ func (q Quorum) Needed(n int) (int, error) {
 	if n == 0 {
 		return 0, fmt.Errorf("quorum: no vantage is configured")
 	}
+	k, err := q.neededOf(n)
+	if err != nil {
+		return k, fmt.Errorf("quorum %w", err)
+	}
+	return k, nil
+}
+
+// CheckNeed returns an error if Need has none of the known forms. The caller says where Need is written.
+func (q Quorum) CheckNeed() error {
+	_, err := q.neededOf(math.MaxInt32)
+	return err
+}
+
+func (q Quorum) neededOf(n int) (int, error) {
 	switch q.Need {
 	case "", "majority":
 		return n/2 + 1, nil
@@ -47,16 +61,16 @@ func (q Quorum) Needed(n int) (int, error) {
 	if share, ok := strings.CutSuffix(q.Need, "%"); ok {
 		p, err := strconv.ParseFloat(share, 64)
 		if err != nil || !(p > 0 && p <= 100) {
-			return 0, fmt.Errorf("quorum %q: want a share above 0%% and up to 100%%", q.Need)
+			return 0, fmt.Errorf("%q: want a share above 0%% and up to 100%%", q.Need)
 		}
 		return max(1, int(math.Ceil(float64(n)*p/100-1e-9))), nil
 	}
 	k, err := strconv.Atoi(q.Need)
 	if err != nil || k < 1 {
-		return 0, fmt.Errorf("quorum %q: want any, majority, all, a count or a share such as 60%%", q.Need)
+		return 0, fmt.Errorf("%q: want any, majority, all, a count or a share such as 60%%", q.Need)
 	}
 	if k > n {
-		return k, fmt.Errorf("quorum %d is larger than the %d configured %s: %w", k, n, q.of(), ErrTooFewVantages)
+		return k, fmt.Errorf("%d is larger than the %d configured %s: %w", k, n, q.of(), ErrTooFewVantages)
 	}
 	return k, nil
 }
