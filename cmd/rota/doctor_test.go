@@ -169,8 +169,8 @@ func probeByAddress(_ context.Context, _ *config.Config, t rota.Target) status.P
 		{Observation: rota.Observation{Status: rota.Down, Class: rota.ClassCertificate, Reason: "self-signed"}, Evidence: selfSigned},
 		{Observation: rota.Observation{Class: rota.ClassUnroutable, Reason: "no route"}},
 		{Observation: rota.Observation{Status: rota.Up}, Evidence: readiness.Probe{Redirect: "https://a.test/"}},
-		{Observation: rota.Observation{Status: rota.Down, Class: rota.ClassStatus, Reason: "status 502"}},
-		{Observation: rota.Observation{Status: rota.Down, Class: rota.ClassStatus, Reason: "status 404"}},
+		{Observation: rota.Observation{Status: rota.Down, Class: rota.ClassStatus, Reason: "status 502"}, Evidence: readiness.Probe{HTTPStatus: 502}},
+		{Observation: rota.Observation{Status: rota.Down, Class: rota.ClassStatus, Reason: "status 404"}, Evidence: readiness.Probe{HTTPStatus: 404}},
 		{Observation: rota.Observation{Status: rota.Up}, Evidence: expiring},
 	}[t.Address.As16()[15]/10]
 }

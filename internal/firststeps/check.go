@@ -20,6 +20,7 @@ type Answer struct {
 	Redirect string // where a page redirects to
 	Took     time.Duration
 
+	HTTPStatus  int                        // that the check does not accept, with rota.ClassStatus
 	FollowedTo  string                     // the path and query at which the check has ended, if it follows redirects
 	Certificate readiness.CertificateFault // why the certificate was refused, with rota.ClassCertificate
 }

@@ -162,9 +162,12 @@ type visit struct {
 	Trial
 }
 
+const statusNotFound = 404
+
 // hasErrors reports whether the site is there, and answers only with errors. A server that has neither a certificate nor a page for the name is another site.
 func (v visit) hasErrors() bool {
-	return v.failsBy(rota.ClassStatus) && !(v.page.unverified && v.has(func(a Answer) bool { return strings.HasPrefix(a.Reason, "status 404") }))
+	isOtherSite := v.page.unverified && v.has(func(a Answer) bool { return a.HTTPStatus == statusNotFound })
+	return v.failsBy(rota.ClassStatus) && !isOtherSite
 }
 
 func (s *search) choice(v visit) Choice {

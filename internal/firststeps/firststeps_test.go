@@ -162,7 +162,7 @@ func TestChooseCheck(t *testing.T) {
 	siteOf := func(host rota.Name, try Try) Site {
 		return Site{Name: "a.test.", Host: host, Try: try, SameServers: func(n rota.Name) bool { return n.In("a.test.") }}
 	}
-	status := func(code string) Answer { return Answer{Class: rota.ClassStatus, Reason: "status " + code} }
+	status := func(code int) Answer { return Answer{Class: rota.ClassStatus, HTTPStatus: code} }
 	to := func(location string) Answer { return Answer{Up: true, Redirect: location} }
 	for name, c := range map[string]struct {
 		site       site
@@ -172,19 +172,19 @@ func TestChooseCheck(t *testing.T) {
 		"only http":                 {site{http: up}, http, ""},
 		"private certificate":       {site{https: private, unverified: up, http: to("https://a.test/")}, unverified, noteUnverified},
 		"and a page on port 80":     {site{https: private, unverified: up, http: up}, "[" + unverified + `, "http://{}/"]`, noteBoth},
-		"another site on port 443":  {site{https: private, unverified: status("404"), http: up}, http, ""},
-		"dead application":          {site{https: status("502"), http: up}, "", ""},
-		"password":                  {site{https: private, unverified: status("401"), http: up}, "", ""},
+		"another site on port 443":  {site{https: private, unverified: status(404), http: up}, http, ""},
+		"dead application":          {site{https: status(502), http: up}, "", ""},
+		"password":                  {site{https: private, unverified: status(401), http: up}, "", ""},
 		"redirect to a closed port": {site{http: to("https://A.test:443/")}, "", ""},
 		"redirect to another port":  {site{http: to("https://192.0.2.1:8006/ui?once=1"), "https://{}:8006/ui": up}, "https://{}:8006/ui", ""},
 		"redirect to a path":        {site{https: to("/app"), follow: up}, follow, ""},
-		"redirect to a dead path":   {site{https: to("/app"), follow: status("502")}, "", ""},
+		"redirect to a dead path":   {site{https: to("/app"), follow: status(502)}, "", ""},
 		"loop":                      {site{https: to("http://a.test/"), http: to("https://a.test/")}, "", ""},
 		"only redirects":            {site{http: to("https://b.test/")}, http, noteRedirect},
 		"redirects twice":           {site{https: to("/app"), follow: {Class: rota.ClassRedirect, Redirect: "https://b.test/"}}, https, noteRedirect},
 		"redirect to www":           {site{https: to("https://WWW.a.test/"), www: up}, www, "a.test redirects to www.a.test"},
 		"by http to www":            {site{http: to("https://www.a.test/"), www: up}, www, "a.test redirects to www.a.test"},
-		"to a dead www":             {site{https: to("https://www.a.test/"), www: status("502")}, https, noteRedirect},
+		"to a dead www":             {site{https: to("https://www.a.test/"), www: status(502)}, https, noteRedirect},
 		"loop through www":          {site{https: to("https://www.a.test/"), www: to("https://a.test/")}, www, noteRedirect},
 		"www on other servers":      {site{https: to("https://b.test/"), "{type: https, host: b.test}": up}, https, noteRedirect},
 		"login on the same servers": {site{https: to("https://www.a.test/?rd=https://a.test/"), www: up}, https, noteLoginRedirect},

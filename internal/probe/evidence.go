@@ -29,7 +29,10 @@ func (p *Prober) Evidence(id rota.TargetID) readiness.Probe {
 
 // Evidence returns what this one probe has seen.
 func (t *Trace) Evidence() readiness.Probe {
-	return readiness.Probe{Last: t.Observation, Redirect: t.redirect, Unexamined: t.unexamined, Certificate: t.certificate}
+	return readiness.Probe{
+		Last: t.Observation, HTTPStatus: t.httpStatus,
+		Redirect: t.redirect, Unexamined: t.unexamined, Certificate: t.certificate,
+	}
 }
 
 // storedEvidence is readiness.Probe without Last, in 16 bytes. Each service may have its own certificate, so the
@@ -41,6 +44,7 @@ type storedEvidence struct {
 
 // evidenceDetails is the part of the evidence that targets share.
 type evidenceDetails struct {
+	httpStatus  int
 	redirect    redirectTemplate
 	unexamined  string
 	certificate readiness.Certificate // if it was refused, or if its times do not fit storedEvidence
@@ -72,6 +76,7 @@ func (t redirectTemplate) url(host string) string {
 func (s storedEvidence) unpack(host string) readiness.Probe {
 	var out readiness.Probe
 	if d := s.details; d != nil {
+		out.HTTPStatus = d.httpStatus
 		out.Redirect, out.Unexamined, out.Certificate = d.redirect.url(host), d.unexamined, d.certificate
 	}
 	if s.notAfter != 0 {
@@ -104,7 +109,8 @@ func (l *evidenceList) changePlaces(c placeChange) {
 }
 
 // observe adds a probe of e to the evidence; targets is the length of the list. A probe replaces only what it has seen:
-// the certificate if it made a handshake, and the redirect and the unexamined part if it was a success.
+// the certificate if it made a handshake, and the redirect and the unexamined part if it was a success. The HTTP
+// status belongs to the newest result, so every probe replaces it.
 func (l *evidenceList) observe(e *entry, t *Trace, targets int) {
 	old := l.at(int(e.place))
 	next := old
@@ -113,6 +119,7 @@ func (l *evidenceList) observe(e *entry, t *Trace, targets int) {
 		oldDetails = *old.details
 	}
 	details := oldDetails
+	details.httpStatus = t.httpStatus
 	if t.Observation.Status == rota.Up {
 		details.redirect, details.unexamined = newRedirectTemplate(t.redirect, e.plan.host), t.unexamined
 	}

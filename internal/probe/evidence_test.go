@@ -34,6 +34,17 @@ func askEachParser(t *testing.T, check rota.Check, h http.HandlerFunc, judge fun
 	})
 }
 
+func TestEvidenceHasTheUnwantedStatus(t *testing.T) {
+	for status, want := range map[int]int{http.StatusOK: 0, http.StatusNotFound: 404, http.StatusBadGateway: 502} {
+		answer := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }
+		askEachParser(t, rota.Check{}, answer, func(t *testing.T, got readiness.Probe) {
+			if got.HTTPStatus != want {
+				t.Errorf("after status %d, the evidence is %+v", status, got)
+			}
+		})
+	}
+}
+
 func TestAcceptedRedirect(t *testing.T) {
 	const host = "example.org"
 	token := []rota.Header{{Name: "X-Token", Value: "letmeinplease"}}
@@ -221,7 +232,7 @@ func finishProbe(s *scheduler, id rota.TargetID, status rota.Status, seen readin
 	e.inFlight = true
 	s.handleFinished([]finishedProbe{{e, &Trace{
 		Target: id, Kind: rota.KindHTTPS, Started: time.Now(), Observation: rota.Observation{Status: status, At: time.Now()},
-		redirect: seen.Redirect, unexamined: seen.Unexamined, certificate: seen.Certificate,
+		httpStatus: seen.HTTPStatus, redirect: seen.Redirect, unexamined: seen.Unexamined, certificate: seen.Certificate,
 	}}})
 }
 
@@ -234,12 +245,15 @@ func TestProbeReplacesOnlyWhatItHasSeen(t *testing.T) {
 	first := readiness.Probe{Redirect: "https://www.s0.example.org/", Unexamined: "the rest", Certificate: good}
 	refused := first
 	refused.Certificate = expired
+	notFound := first
+	notFound.HTTPStatus = 404
 	for _, c := range []struct {
 		name       string
 		status     rota.Status
 		seen, want readiness.Probe
 	}{
 		{"first success", rota.Up, first, first},
+		{"unwanted status", rota.Down, readiness.Probe{HTTPStatus: 404}, notFound},
 		{"no connection", rota.Down, readiness.Probe{}, first},
 		{"refused certificate", rota.Down, readiness.Probe{Certificate: expired}, refused},
 		{"renewal", rota.Up, readiness.Probe{Certificate: good}, readiness.Probe{Certificate: good}},

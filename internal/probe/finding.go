@@ -18,6 +18,7 @@ type finding struct {
 	noRoute       bool  // of unknown: the target is down if it had a route before; see applyLostRoute
 	limitStatus   int   // of down: the HTTP status, if servers use it to limit requests; see badStatus
 
+	httpStatus int    // of down: readiness.Probe.HTTPStatus
 	redirect   string // of up: readiness.Probe.Redirect
 	unexamined string // of up: readiness.Probe.Unexamined; see withUnexamined
 }
@@ -104,5 +105,12 @@ func badStatus(status int, retryAfter bool, format string, args ...any) finding 
 	if status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable || retryAfter && status >= 400 {
 		f.limitStatus = status
 	}
+	return f
+}
+
+// unwantedStatus is badStatus for a check that asks for a page. want describes the statuses that the check accepts.
+func unwantedStatus(status int, retryAfter bool, want string) finding {
+	f := badStatus(status, retryAfter, "status %d, want %s", status, want)
+	f.httpStatus = status
 	return f
 }

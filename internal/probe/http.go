@@ -315,7 +315,7 @@ func (p *compiledCheck) matchExpectations(a httpResponse) finding {
 		ok = ok || (s.From <= a.status && a.status <= s.To)
 	}
 	if !ok {
-		return badStatus(a.status, a.value("Retry-After") != "", "status %d, want %s", a.status, formatRanges(p.status))
+		return unwantedStatus(a.status, a.value("Retry-After") != "", formatRanges(p.status))
 	}
 	for i, h := range p.check.ExpectHeader {
 		values := a.values(h.Name)

@@ -96,9 +96,6 @@ func probeExporter(ctx context.Context, r *run) finding {
 	return r.plan.judgeRules(&j)
 }
 
-// NotMeasured is in the reason of a probe that is up although some of its rules have no number.
-const NotMeasured = "not measured"
-
 // judgeRules makes one finding of the results of all rules. A rule whose number the machine does not have is left out: otherwise the other rules could take
 // an endpoint out, but never bring it back. A written on_error decides in this case, too.
 func (p *compiledCheck) judgeRules(j *exporter.Results) finding {
@@ -112,8 +109,8 @@ func (p *compiledCheck) judgeRules(j *exporter.Results) finding {
 	case j.Incomplete != "":
 		return unknown(rota.ClassExporter, "%s", j.Incomplete)
 	case j.Unusable != "":
-		const format = "some rules are %s: %s; remove such a rule, or let the exporter provide its metric"
-		return up("the other rules hold").withUnexamined(fmt.Sprintf(format, NotMeasured, j.Unusable))
+		const format = "some rules are not measured: %s; remove such a rule, or let the exporter provide its metric"
+		return up("the other rules hold").withUnexamined(fmt.Sprintf(format, j.Unusable))
 	case len(p.check.Rules) == 1:
 		return up("the rule holds")
 	}
@@ -179,7 +176,7 @@ func (r *run) scrape(ctx context.Context, e *exporter.Rules, auth string) (*expo
 		return fail(r.secrets.withoutSecrets(r.classifyResponse(ctx, a), a))
 	case a.status != http.StatusOK:
 		showPage()
-		return fail(badStatus(a.status, a.value("Retry-After") != "", "status %d, want 200%s", a.status, r.plan.statusHint(a.status)))
+		return fail(unwantedStatus(a.status, a.value("Retry-After") != "", "200"+r.plan.statusHint(a.status)))
 	}
 	if err := validateExporterHead(a.header); err != nil {
 		showPage()

@@ -105,7 +105,7 @@ func (p *Prober) runJob(parent context.Context, j job, ping *pinger, loop loopIO
 		Status: f.status, Class: f.class, Reason: f.reason, Sure: f.sure, Weight: f.weight, At: end, Took: took,
 	}
 	t.onlyThisCheck, t.limitStatus = f.onlyThisCheck, f.limitStatus
-	t.redirect, t.unexamined = f.redirect, f.unexamined
+	t.httpStatus, t.redirect, t.unexamined = f.httpStatus, f.redirect, f.unexamined
 	if f.noRoute {
 		t.noRouteFrom = new(r.from)
 	}

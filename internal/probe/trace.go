@@ -37,6 +37,7 @@ type Trace struct {
 	loads []rota.Measurement
 
 	// See Evidence.
+	httpStatus  int                   // of the finding
 	redirect    string                // of the finding
 	unexamined  string                // of the finding
 	certificate readiness.Certificate // zero: the probe has verified no certificate

@@ -16,7 +16,6 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/firststeps"
 	"github.com/rota-dns/rota/internal/node/build"
-	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
@@ -59,7 +58,8 @@ func probeAll(ctx context.Context, cfg *config.Config, targets []rota.Target, on
 	_ = group.Wait() // they return no error
 	out := make(map[rota.TargetID]firststeps.Result, len(targets))
 	for i, p := range probes {
-		out[targets[i].ID] = firststeps.Result{Observation: p.Observation, Evidence: p.Evidence, Partial: strings.Contains(p.Reason, probe.NotMeasured)}
+		lacksMetrics := targets[i].Check.Kind == rota.KindNodeExporter && p.Evidence.Unexamined != ""
+		out[targets[i].ID] = firststeps.Result{Observation: p.Observation, Evidence: p.Evidence, Partial: lacksMetrics}
 	}
 	return out
 }

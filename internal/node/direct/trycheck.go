@@ -51,6 +51,7 @@ func TryCheck(ctx context.Context, s firststeps.Service, check, dir string, once
 func answerOf(t rota.Target, p status.Probe) firststeps.Answer {
 	a := firststeps.Answer{
 		Address: t.Address, Up: p.Status == rota.Up, Class: p.Class, Reason: p.Reason, Redirect: redirectIn(p.Received), Took: p.Took,
+		HTTPStatus: p.Evidence.HTTPStatus,
 	}
 	if request := strings.Fields(p.Sent); t.Check.Follow && len(request) > 1 { // the trace has the last request
 		a.FollowedTo = request[1]

@@ -71,7 +71,7 @@ func (s *service) judgeFailingChecks() bool {
 // the server or its application is started.
 func (c check) isRefused() bool {
 	last := c.probe.Last
-	isClientError := last.Class == rota.ClassStatus && strings.HasPrefix(last.Reason, "status 4")
+	isClientError := last.Class == rota.ClassStatus && c.probe.HTTPStatus/100 == 4
 	return last.Status == rota.Down && (last.Class == rota.ClassRedirect || isClientError)
 }
 

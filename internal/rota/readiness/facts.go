@@ -64,6 +64,10 @@ type Evidence struct {
 type Probe struct {
 	Last rota.Observation // of the newest probe; its Status is Unknown if there was none
 
+	// HTTPStatus is the status for which the newest probe has failed, or 0. It is also 0 for a gRPC check, whose
+	// statuses have other meanings. It stays in this process: votes and events do not have it.
+	HTTPStatus int
+
 	// Redirect is the absolute URL to which the last successful probe was redirected, if the check accepted that
 	// redirect as its result. It is empty if the check followed the redirect to a page, unless that page is a login,
 	// which a proxy may serve by itself.
