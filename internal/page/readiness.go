@@ -52,13 +52,7 @@ func serviceReadiness(s *status.ServiceFailover) (out readinessPart) {
 func overviewReadiness(r status.FailoverReport, problems []status.Problem) readinessPart {
 	out := readinessPart{Heading: cmp.Or(r.Heading(), readyHeading(r, problems))}
 	notes, more := r.Notes()
-	told := slices.Clone(notes)
-	for i := range problems {
-		if problems[i].IsUnready() {
-			told = append(told, problems[i])
-		}
-	}
-	out.Notes = untoldReasons(r, told)
+	out.Notes = untoldReasons(r, slices.Concat(notes, problems))
 	for _, p := range notes {
 		p.Advice = "" // it is in the text
 		out.Notes = append(out.Notes, newEffectRow(p, false))
@@ -95,15 +89,12 @@ func untoldReasons(r status.FailoverReport, told []status.Problem) (out []effect
 		if !e.Counts() || len(out) == most {
 			continue
 		}
-		evidence := strings.TrimSuffix(e.Evidence, ".")
-		tells := func(p status.Problem) bool {
-			return strings.Contains(strings.ToLower(p.Text), strings.ToLower(evidence))
-		}
+		tells := func(p status.Problem) bool { return p.Judged != nil && *p.Judged == e.Finding }
 		if slices.ContainsFunc(told, tells) {
 			continue
 		}
 		row := effectRow{Look: lookPart.as("not ready"), Names: status.ShortNames(e.Names[:min(len(e.Names), namesInRow)])}
-		row.Text = "Reason: " + text.Clean(evidence) + "."
+		row.Text = "Reason: " + text.Clean(strings.TrimSuffix(e.Evidence, ".")) + "."
 		if len(row.Names) == 0 {
 			row.Subject = humanize.Count(e.Count, "name")
 		} else if more := e.Count - len(row.Names); more > 0 {

@@ -30,7 +30,7 @@ func TestOverviewSaysWhetherAFailoverWouldWork(t *testing.T) {
 		{Cause: readiness.CertificateEnds, Severity: readiness.Defect},
 		{Cause: readiness.CertificateEnds, Severity: readiness.Risk},
 	} {
-		f.Result, f.Evidence = readiness.Fails, "the spare is broken"
+		f.Result, f.Evidence = readiness.Fails, "the spare is broken\t" // the status and the page clean it differently
 		entry := readiness.Entry{Finding: f, Count: 1, Names: []rota.Name{"s00001.example.org."}}
 		page := overview(readiness.Report{NotReady: 1, Entries: []readiness.Entry{entry}})
 		if n := strings.Count(page, "spare is broken"); n != 1 {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
@@ -41,6 +42,9 @@ type Problem struct {
 	Cause  string   `json:"cause,omitempty" doc:"The part of the text that says what is broken."`
 	Effect string   `json:"effect,omitempty" doc:"The part of the text that says what follows from that."`
 	Advice string   `json:"advice,omitempty" doc:"The part of the text that says what helps."`
+
+	// Judged is the finding of readiness, with its cause and subject, that the problem puts into words. It may be nil.
+	Judged *readiness.Finding `json:"-"`
 }
 
 // SetDefaults sets the level and the scope from the kind, unless they are set.

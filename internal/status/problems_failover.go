@@ -98,7 +98,7 @@ func aboutFinding(f readiness.Finding) string {
 // entryProblem puts a failing condition of some services into words.
 func entryProblem(e readiness.Entry) Problem {
 	names := ShortNames(e.Names)
-	p := Problem{Kind: problemUnready, Subject: someOf(names, e.Count), Services: names}
+	p := Problem{Kind: problemUnready, Subject: someOf(names, e.Count), Services: names, Judged: &e.Finding}
 	if len(names) > 0 {
 		p.Next = "rota status " + text.ShellWord(names[0])
 	}
