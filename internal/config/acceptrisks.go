@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/rota-dns/rota/internal/config/syntax"
@@ -26,6 +27,16 @@ func readAcceptedRisks(_ *scope, n *syntax.Node, v *rota.Service) {
 			v.AcceptRisks = append(v.AcceptRisks, c)
 		}
 	}
+}
+
+// warnOfRisk warns of a row of rota.Risks. If the risk is accepted, it gives a note, which `rota validate --strict` does
+// not count.
+func warnOfRisk(r *syntax.Report, accepted bool, at syntax.Place, hint, format string, args ...any) {
+	if accepted {
+		r.Note(at, rota.RiskIsAccepted, fmt.Sprintf(format, args...))
+		return
+	}
+	r.Warn(at, hint, format, args...)
 }
 
 func conditionWords(conditions []rota.FailoverCondition) (words []string) {

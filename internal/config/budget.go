@@ -31,11 +31,24 @@ func (x *crossChecker) budgets(root *syntax.Node) {
 			continue
 		}
 		at := root.Get("safety").Get("max_change").PlaceOr(root.Child("services").PlaceOr(root.At))
-		x.Warn(at, fmt.Sprintf("remove max_change, write records: %d%%, or use rota apply --force when it happens",
-			int(math.Ceil(100*float64(worst.records)/float64(total)))),
+		hint := fmt.Sprintf("remove max_change, write records: %d%%, or use rota apply --force when it happens",
+			int(math.Ceil(100*float64(worst.records)/float64(total))))
+		warnOfRisk(x.Report, allAcceptHolds(x.c.Services, p.Name), at, hint,
 			"publisher %q: when %s dies, %d of %d records should leave, and max_change lets %d go: the others stay for %s",
 			p.Name, worst.what, worst.records, total, allowed, formatDuration(m.Per))
 	}
+}
+
+// allAcceptHolds reports whether every service of a publisher accepts a held change. The services share the budget, so
+// any of them may be the one that waits.
+func allAcceptHolds(services state.ServiceList, publisher string) bool {
+	condition := rota.RiskInValidate(rota.WarnMaxChange).Condition
+	for v := range services.All() {
+		if slices.Contains(v.Publish, publisher) && !v.AcceptsRisk(condition) {
+			return false
+		}
+	}
+	return true
 }
 
 // lossOf counts the records that a publisher keeps, finds the address or site whose death takes most of them out, and returns the smallest

@@ -29,6 +29,8 @@ func TestBudgetIsBigEnough(t *testing.T) {
 		{"one machine is one cause by default", services(12, three), ""},
 		{"a third on one machine", written + services(12, three), `publisher "p": when 192.0.2.1 dies, 12 of 36 records should leave, and max_change lets 10 go: the others stay for 10m`},
 		{"two sites", written + services(6, two), `publisher "p": when site ams dies, 12 of 24 records should leave, and max_change lets 7 go`},
+		{"accepted", written + "defaults: {accept_risks: standby}\n" + services(12, three), ""},
+		{"one service does not accept it", written + "defaults: {accept_risks: standby}\n" + services(12, three) + "  z.example.org: {publish: p, endpoints: [192.0.2.9], accept_risks: []}\n", `publisher "p"`},
 		{"few records", written + services(3, three), ""},
 		{"a larger budget", "safety: {max_change: {records: 34%}}\n" + services(12, three), ""},
 		{"no limit", "safety: {max_change: {records: 100%}}\n" + services(12, three), ""},

@@ -94,7 +94,9 @@ func (b *serviceBuilder) service(name rota.Name, e syntax.Entry, named bool) rot
 	s.warnLoopback("clients on other machines would connect to themselves")
 	checked := func(ep rota.Endpoint) bool { return len(ep.Checks) > 0 }
 	if len(v.Endpoints)+len(v.ByName) > 0 && !slices.ContainsFunc(v.Endpoints, checked) && !slices.ContainsFunc(v.ByName, checked) && !s.refused {
-		b.Warn(e.At, "add check: https://{}/health or another", "service %q has no check: its endpoints always count as up", name.Short())
+		risk := rota.RiskInValidate(rota.WarnNoCheck)
+		warnOfRisk(b.Report, v.AcceptsRisk(risk.Condition), e.At, risk.Cure,
+			"service %q has no check: its endpoints always count as up", name.Short())
 	}
 	policyFits(b.Report, &v, n, what)
 	warnIfAllAreOut(b.Report, &v, e.At, what)
@@ -134,7 +136,8 @@ func warnIfAllAreOut(r *syntax.Report, v *rota.Service, at syntax.Place, what st
 			}
 		}
 		if out > 0 && out == all {
-			r.Warn(at, "remove `state` from an endpoint, or remove these endpoints",
+			accepted := v.AcceptsRisk(rota.RiskInValidate(rota.WarnAllOut).Condition)
+			warnOfRisk(r, accepted, at, "remove `state` from an endpoint, or remove these endpoints",
 				"%s: all endpoints for its %v records have `state`, so their clients have no endpoint to move to", what, family)
 		}
 	}
@@ -161,11 +164,12 @@ func (b *serviceBuilder) common(v *rota.Service, n *syntax.Node, what string, at
 		b.Fail(n.Get("check").PlaceOr(at), "", "%s has both check and checks", what)
 	}
 	at = n.Get("ttl").PlaceOr(at)
-	switch {
+	switch risk := rota.RiskOfTTL(v.TTL); {
 	case v.TTL == 0:
 		b.Warn(at, "", "%s: TTL 0 makes every client ask for every connection", what)
-	case v.TTL > 3600:
-		b.Warn(at, "30s is usual", "%s: with a TTL of %s clients keep a dead address that long", what, formatDuration(time.Duration(v.TTL)*time.Second))
+	case risk.Validate.Counts:
+		warnOfRisk(b.Report, v.AcceptsRisk(risk.Condition), at, risk.Cure,
+			"%s: with a TTL of %s clients keep a dead address that long", what, formatDuration(time.Duration(v.TTL)*time.Second))
 	}
 }
 

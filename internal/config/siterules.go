@@ -200,7 +200,9 @@ func (b *siteBuilder) wantsSecondSite(v *rota.Service, sites map[string]bool, at
 	}
 	for p := range b.siteMap.Places() {
 		if own := b.siteMap.SitesOf(p); len(own) > 0 && once.Bit(int(p)) == 1 && twice.Bit(int(p)) == 0 && b.siteMap.PlaceIn(v, p) == p {
-			b.Warn(at, "add one of its other sites to sites."+own[0]+".next", "%s has no second site for the clients of %s: its other sites serve only networks", what, b.siteMap.Name(p))
+			accepted := v.AcceptsRisk(rota.RiskInValidate(rota.WarnNoSecondSite).Condition)
+			warnOfRisk(b.Report, accepted, at, "add one of its other sites to sites."+own[0]+".next",
+				"%s has no second site for the clients of %s: its other sites serve only networks", what, b.siteMap.Name(p))
 			return
 		}
 	}

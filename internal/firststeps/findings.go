@@ -31,6 +31,8 @@ type Finding struct {
 	Cause     readiness.Cause        `json:"cause,omitempty"`
 	Severity  readiness.Severity     `json:"severity,omitempty"`
 	NotTried  bool                   `json:"not_tried,omitempty"`
+
+	delegation readiness.Evidence // that the finding shows; see evidence
 }
 
 // String returns the finding in one line, without its Steps.

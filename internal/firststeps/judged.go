@@ -13,15 +13,15 @@ import (
 // Judged returns the findings of `rota doctor`: those that it has made while it gathered the facts, followed by the
 // report of the judge.
 //
-// A gathered finding with a Condition was also given to the judge as evidence. If an entry quotes it, the two become one
-// finding. Otherwise it stays as it is: the judge is silent about a name with a single endpoint, but that name still
+// A gathered finding with a Condition was also given to the judge as evidence. If an entry comes from it, the two become
+// one finding. Otherwise it stays as it is: the judge is silent about a name with a single endpoint, but that name still
 // needs a key that may write it.
 func Judged(gathered []Finding, report *readiness.Report) []Finding {
 	out := slices.Clone(gathered)
 	var judged []Finding
 	for _, e := range report.Entries {
 		f := findingOf(e)
-		i := slices.IndexFunc(out, func(g Finding) bool { return g.Condition == e.Condition && strings.Contains(e.Evidence, g.Text) })
+		i := slices.IndexFunc(gathered, func(g Finding) bool { return g.isSourceOf(e.Finding) })
 		if i < 0 {
 			judged = append(judged, f)
 			continue
@@ -45,6 +45,27 @@ func Judged(gathered []Finding, report *readiness.Report) []Finding {
 	return out
 }
 
+// isSourceOf reports whether the judge has made a finding of the evidence that f shows.
+func (f Finding) isSourceOf(judged readiness.Finding) bool {
+	hasEvidence := judged.From != readiness.Evidence{}
+	return hasEvidence && f.Condition == judged.Condition && f.evidence() == judged.From
+}
+
+// evidence returns what a gathered finding tells the judge. It is zero if the finding says nothing against a failover.
+func (f Finding) evidence() readiness.Evidence {
+	switch {
+	case f.Condition != rota.ConditionWrite:
+		return f.delegation
+	case f.Fault:
+		return readiness.Evidence{Result: readiness.Fails, Text: f.Text, Cure: f.Cure}
+	case f.Doubt && f.Cause != "":
+		return readiness.Evidence{Result: readiness.Fails, Text: f.Text, Cure: f.Cure, Passing: true}
+	case f.Doubt:
+		return readiness.Evidence{Result: readiness.NotTried, Text: f.Text}
+	}
+	return readiness.Evidence{}
+}
+
 func findingOf(e readiness.Entry) Finding {
 	failsForGood := e.Counts() && e.Never
 	failsForNow := e.Counts() && !e.Never
@@ -54,7 +75,7 @@ func findingOf(e readiness.Entry) Finding {
 		Condition: e.Condition, Cause: e.Cause, Severity: e.Severity,
 	}
 	if e.Accepted {
-		f.Cure = "accept_risks accepts this"
+		f.Cure = rota.RiskIsAccepted
 	}
 	return f
 }
@@ -72,13 +93,16 @@ func namesOf(e readiness.Entry) string {
 	return humanize.Names(names, shown)
 }
 
-// OfEvidence returns the finding for evidence that fails, or that gives a reason to suspect a failure.
-func OfEvidence(about string, condition rota.FailoverCondition, e readiness.Evidence) []Finding {
+// OfDelegation returns the finding for a delegation that fails, or whose evidence gives a reason to suspect a failure.
+func OfDelegation(about string, e readiness.Evidence) []Finding {
 	if e.Result != readiness.Fails && e.Cure == "" {
 		return nil
 	}
 	fault := e.Result == readiness.Fails && !e.Passing
-	return []Finding{{Fault: fault, Doubt: !fault, About: about, Text: e.Text, Cure: e.Cure, Condition: condition}}
+	return []Finding{{
+		Fault: fault, Doubt: !fault, About: about, Text: e.Text, Cure: e.Cure,
+		Condition: rota.ConditionDelegation, delegation: e,
+	}}
 }
 
 // WriteEvidence returns what the findings of the trials say about the right to write. A fault comes first, then a doubt
@@ -86,14 +110,12 @@ func OfEvidence(about string, condition rota.FailoverCondition, e readiness.Evid
 func WriteEvidence(findings []Finding) readiness.Evidence {
 	out := readiness.Evidence{Result: readiness.Holds}
 	for _, f := range findings {
-		switch {
+		switch e := f.evidence(); {
 		case f.Condition != rota.ConditionWrite:
-		case f.Fault:
-			return readiness.Evidence{Result: readiness.Fails, Text: f.Text, Cure: f.Cure}
-		case f.Doubt && f.Cause != "":
-			out = readiness.Evidence{Result: readiness.Fails, Text: f.Text, Cure: f.Cure, Passing: true}
-		case f.Doubt && out.Result == readiness.Holds:
-			out = readiness.Evidence{Result: readiness.NotTried, Text: f.Text}
+		case e.Result == readiness.Fails && !e.Passing:
+			return e
+		case e.Result == readiness.Fails, e.Result == readiness.NotTried && out.Result == readiness.Holds:
+			out = e
 		}
 	}
 	return out

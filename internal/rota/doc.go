@@ -16,7 +16,8 @@
 // # Files
 //
 //   - Names and records: name.go, rrset.go, answer.go, derived.go, zones.go
-//   - Configuration: spec.go, service.go, sites.go, area.go, maintenance.go, failovercondition.go, format.go
+//   - Configuration: spec.go, service.go, sites.go, area.go, maintenance.go, format.go
+//   - What a failover depends on, and how the commands count its risks: failovercondition.go, risks.go
 //   - Checks: check*.go, gauge.go
 //   - Sources of endpoints: filesource.go, kubernetes.go, conditions.go, resolved.go, monitor.go, register.go, hostname.go
 //   - From probes to verdicts: status.go, streak.go, probe*.go, report.go, abstain.go, contact.go, verdict.go, load.go

@@ -148,7 +148,7 @@ func (z triedZone) tryDelegation(ctx context.Context, o DoctorOptions, suspicion
 func delegationFindings(publishers []readiness.Publisher) (out []firststeps.Finding) {
 	for _, p := range publishers {
 		for _, z := range p.Zones {
-			for _, f := range firststeps.OfEvidence("zone "+z.Name.Short(), rota.ConditionDelegation, z.Delegation) {
+			for _, f := range firststeps.OfDelegation("zone "+z.Name.Short(), z.Delegation) {
 				// A zone below another own zone has the evidence of that zone.
 				if !slices.ContainsFunc(out, func(known firststeps.Finding) bool { return known.Text == f.Text }) {
 					out = append(out, f)

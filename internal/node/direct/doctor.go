@@ -78,7 +78,7 @@ func Doctor(ctx context.Context, cfg *config.Config, o DoctorOptions) ([]firstst
 	}
 
 	report := readiness.NewJudge(facts).All(nil)
-	report.Entries = append(o.Running.onlyKnownToNode(report), report.Entries...)
+	report.Entries = append(o.Running.onlyKnownToNode(report, out), report.Entries...)
 	return firststeps.Judged(append(out, dryRunFindings(cfg, report)...), report), nil
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/firststeps"
 	"github.com/rota-dns/rota/internal/node/evidence"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/readiness"
@@ -129,9 +130,9 @@ func publisherFacts(ctx context.Context, cfg *config.Config, o DoctorOptions, tr
 }
 
 // onlyKnownToNode returns the findings of the running node that a command cannot make by itself, unless the command's own
-// report has them. Only the node knows of a freeze, of the credentials that the nodes have loaded, and of all addresses of
-// the other nodes.
-func (r RunningNode) onlyKnownToNode(own *readiness.Report) []readiness.Entry {
+// report or the gathered findings have them. Only the node knows of a freeze, of the credentials that the nodes have
+// loaded, and of all addresses of the other nodes.
+func (r RunningNode) onlyKnownToNode(own *readiness.Report, gathered []firststeps.Finding) []readiness.Entry {
 	// The node's report may be some seconds old, as right after a join. So the command's own judgment comes first.
 	cannotLocateNodes := slices.ContainsFunc(own.Entries, func(e readiness.Entry) bool {
 		return e.Condition == rota.ConditionNode && e.Result == readiness.NotTried
@@ -142,6 +143,10 @@ func (r RunningNode) onlyKnownToNode(own *readiness.Report) []readiness.Entry {
 		isPlacement := e.Cause == readiness.NodeOnEndpoint && cannotLocateNodes
 		ofOtherNode := slices.ContainsFunc(r.Members, func(m cluster.Member) bool { return !m.Self && m.Label() == e.Subject })
 		isKnown := slices.ContainsFunc(own.Entries, func(o readiness.Entry) bool { return o.Cause == e.Cause })
-		return !isFreeze && !(isTrial && ofOtherNode) && (isKnown || !isTrial && !isPlacement)
+		// What a publisher's plan refuses is only among the gathered findings. A doubt there must not hide a fault.
+		isGathered := slices.ContainsFunc(gathered, func(g firststeps.Finding) bool {
+			return g.Cause == e.Cause && (g.Fault || !e.Never)
+		})
+		return !isFreeze && !(isTrial && ofOtherNode) && (isKnown || isGathered || !isTrial && !isPlacement)
 	})
 }

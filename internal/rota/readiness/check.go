@@ -22,8 +22,7 @@ func (s *service) judgeChecks() {
 	unwatched := s.labelsWhere(func(e *endpoint) bool { return e.answered && !e.noticesDeath() })
 	if len(unwatched) > 0 {
 		subject := listed(unwatched)
-		s.add(risk(NoCheck, subject, "no required check would fail if "+subject+" stopped answering",
-			"add a check that rota sends to the application, such as `check: https://{}/`"))
+		s.add(risk(NoCheck, subject, "no required check would fail if "+subject+" stopped answering", NoCheck.row().Cure))
 	}
 	// The endpoints of a service usually share their checks, so the first finding of each cause stands for all of them.
 	for i := range s.endpoints {
@@ -130,7 +129,7 @@ func (e *endpoint) blindness() Finding {
 	switch reach := best.reach(); {
 	case reach == reachesMachine:
 		return risk(OnlyMachine, "", "the check asks only the machine, so it would pass even if the application were down",
-			"add a check of the application, such as `check: https://{}/`")
+			OnlyMachine.row().Cure)
 	case reach <= reachesPort && redirected >= 0: // an open port beside it belongs to the same proxy
 		return redirectFinding(own[redirected])
 	case reach == reachesPort:

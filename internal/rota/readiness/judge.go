@@ -121,34 +121,12 @@ func (f Finding) rank() int {
 	return 0
 }
 
-// conditionOf has the condition that each cause breaks.
-var conditionOf = map[Cause]rota.FailoverCondition{
-	NoCheck:            rota.ConditionCheck,
-	OnlyMachine:        rota.ConditionCheck,
-	OnlyRedirect:       rota.ConditionCheck,
-	PartlyExamined:     rota.ConditionCheck,
-	CheckNeverPasses:   rota.ConditionCheck,
-	StandbyDown:        rota.ConditionStandby,
-	NoStandby:          rota.ConditionStandby,
-	CertificateEnds:    rota.ConditionStandby,
-	CertificateRefused: rota.ConditionStandby,
-	NodeOnEndpoint:     rota.ConditionNode,
-	NodesDown:          rota.ConditionNode,
-	UplinkNeverUp:      rota.ConditionNode,
-	Frozen:             rota.ConditionNode,
-	PrimaryOnEndpoint:  rota.ConditionDNS,
-	ServersOnEndpoint:  rota.ConditionDNS,
-	CannotWrite:        rota.ConditionWrite,
-	NotPublished:       rota.ConditionWrite,
-	UnmanagedRecord:    rota.ConditionWrite,
-	NotDelegated:       rota.ConditionDelegation,
-	SecondaryBehind:    rota.ConditionDelegation,
-	LongTTL:            rota.ConditionTTL,
-}
+// row returns what the table of risks says about the cause.
+func (c Cause) row() rota.Risk { return rota.RiskInDoctor(string(c)) }
 
 func risk(cause Cause, subject, evidence, cure string) Finding {
 	return Finding{
-		Condition: conditionOf[cause], Result: Fails, Severity: Risk, Cause: cause,
+		Condition: cause.row().Condition, Result: Fails, Severity: Risk, Cause: cause,
 		Subject: subject, Evidence: evidence, Cure: cure,
 	}
 }
@@ -161,6 +139,12 @@ func defect(cause Cause, subject, evidence, cure string) Finding {
 
 func notTried(c rota.FailoverCondition, subject, why string) Finding {
 	return Finding{Condition: c, Result: NotTried, Subject: subject, Evidence: why}
+}
+
+// from notes the evidence that a finding repeats.
+func (f Finding) from(e Evidence) Finding {
+	f.From = e
+	return f
 }
 
 // plannedIf turns a defect into a risk if it is or may be intended, because a person's choice must not page anybody.

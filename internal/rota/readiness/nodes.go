@@ -34,7 +34,7 @@ func (s *service) judgeFreeze() {
 		s.add(defect(Frozen, "", "a freeze stops all automatic changes", "end the freeze with `rota thaw`"))
 	}
 	if s.Disabled {
-		s.add(risk(Frozen, "", "the service is disabled, so its answer does not change", "remove `disabled: true`"))
+		s.add(risk(Frozen, "", "the service is disabled, so its answer does not change", Frozen.row().Cure))
 	}
 }
 

@@ -125,28 +125,31 @@ func (j *Judge) writeFindings(o *outlet) (out []Finding) {
 	}
 	if e := o.zone.Write; e.Result == Fails {
 		evidence := withDetail("rota cannot write to "+o.label(), e.Text)
-		out = append(out, defect(CannotWrite, o.zone.Name.Short(), evidence, e.Cure).neverIf(!e.Passing))
+		out = append(out, defect(CannotWrite, o.zone.Name.Short(), evidence, e.Cure).neverIf(!e.Passing).from(e))
 	}
 	voters := slices.DeleteFunc(slices.Clone(j.facts.Nodes), func(n Node) bool { return n.Nonvoter })
 	someoneMayWrite := slices.ContainsFunc(voters, func(n Node) bool {
 		return n.Writes[o.Name].Result != Fails || n.Writes[o.Name].Passing
 	})
 	var untried []string
-	var why string
+	var why Evidence // the first that gives a reason
 	for _, n := range voters {
 		switch e := n.Writes[o.Name]; e.Result {
 		case Holds:
 		case Fails:
 			evidence := withDetail("node "+n.Name+" cannot write with publisher "+o.Name, e.Text)
 			cure := cmp.Or(e.Cure, "correct the credentials on that node, or the permissions at the DNS")
-			out = append(out, defect(CannotWrite, n.Name, evidence, cure).neverIf(!someoneMayWrite))
+			out = append(out, defect(CannotWrite, n.Name, evidence, cure).neverIf(!someoneMayWrite).from(e))
 		default:
-			untried, why = append(untried, n.Name), cmp.Or(why, e.Text)
+			untried = append(untried, n.Name)
+			if why.Text == "" {
+				why = e
+			}
 		}
 	}
 	if len(untried) > 0 {
 		text := "node " + listed(untried) + " has not written with publisher " + o.Name
-		out = append(out, notTried(rota.ConditionWrite, o.Name, withDetail(text, why)))
+		out = append(out, notTried(rota.ConditionWrite, o.Name, withDetail(text, why.Text)).from(why))
 	}
 	if j.facts.OtherNodesUnknown {
 		out = append(out, notTried(rota.ConditionWrite, "", "the other nodes have their own credentials; run `rota doctor` on each node"))
@@ -160,10 +163,11 @@ func (o *outlet) delegationFindings() (out []Finding) {
 	case Holds:
 	case Fails:
 		evidence := cmp.Or(e.Text, "clients of "+o.label()+" do not ask the DNS that rota writes")
-		out = append(out, defect(NotDelegated, subject, evidence, e.Cure).neverIf(!e.Passing).plannedIf(e.MayBeIntended))
+		f := defect(NotDelegated, subject, evidence, e.Cure).from(e)
+		out = append(out, f.neverIf(!e.Passing).plannedIf(e.MayBeIntended))
 	default:
 		why := cmp.Or(e.Text, "the delegation of "+o.label()+" was not checked")
-		out = append(out, notTried(rota.ConditionDelegation, subject, why))
+		out = append(out, notTried(rota.ConditionDelegation, subject, why).from(e))
 	}
 	switch e := o.zone.Secondaries; {
 	case e.Result == Fails:
@@ -181,16 +185,15 @@ func (o *outlet) delegationFindings() (out []Finding) {
 	return out
 }
 
-// LongestTTL is the longest TTL, in seconds, that is not a risk. It is the lowest TTL that many DNS hosts allow.
-const LongestTTL = 300
-
 func (s *service) judgeTTL(o *outlet) {
+	row := rota.RiskOfTTL(max(s.TTL, o.MinTTL))
 	switch {
-	case o.MinTTL > max(s.TTL, LongestTTL):
+	case !row.Doctor.Counts:
+	case o.MinTTL > s.TTL:
 		s.add(risk(LongTTL, o.Name, cachedFor(o.MinTTL)+", because publisher "+o.Name+" takes no shorter TTL",
 			"lower min_ttl if the DNS host allows it, or delegate the name to rota's own name server"))
-	case s.TTL > LongestTTL:
-		s.add(risk(LongTTL, "", cachedFor(s.TTL), "set `ttl` to 60s or less"))
+	default:
+		s.add(risk(LongTTL, "", cachedFor(s.TTL), row.Cure))
 	}
 }
 

@@ -24,7 +24,7 @@ const (
 // Cause is the stable code of a finding.
 type Cause string
 
-// The causes of failing conditions. A finding about a condition that was not tried has no cause.
+// The causes of failing conditions. Each has a row in rota.Risks. A finding about a condition that was not tried has no cause.
 const (
 	NoCheck            Cause = "no_check"            // check: an endpoint in the answer has no required check
 	OnlyMachine        Cause = "only_machine"        // check: it asks only the machine, as a ping does
@@ -62,6 +62,10 @@ type Finding struct {
 	Never     bool                   `json:"never,omitempty" doc:"The name could never fail over, even if all servers were running."`
 	Accepted  bool                   `json:"accepted,omitempty" doc:"The service accepts this risk with accept_risks."`
 	Pending   bool                   `json:"pending,omitempty" doc:"The result is still open, and the condition may turn out to fail. Until then, the service is not called ready."`
+
+	// From is the evidence about a write or a delegation that the finding repeats, so that whoever has gathered that
+	// evidence can recognize it. It is zero for other findings, and is not sent to other processes.
+	From Evidence `json:"-"`
 }
 
 // Counts reports whether the finding keeps a service from being ready.

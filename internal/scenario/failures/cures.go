@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/scenario"
 )
 
@@ -118,8 +119,8 @@ var (
 	noSecondaries = &cure{"use a zone without `transfer`, which only nodes answer", func(x *cureInput) { x.setTransferred(false) }}
 
 	movePrimary = &cure{"run the primary on a machine of its own, outside the sites of the endpoints", func(x *cureInput) { x.publisher().Primaries = nil }}
-	lowerMinTTL = &cure{"ask the provider for a lower `min_ttl`", func(x *cureInput) { x.publisher().MinTTL = usualTTL }}
-	lowerTTL    = ofServices("write `ttl: 60s` or less", func(_ *cureInput, v *rota.Service) { v.TTL = usualTTL })
+	lowerMinTTL = &cure{"ask the provider for a lower `min_ttl`", func(x *cureInput) { x.publisher().MinTTL = rota.UsualTTL }}
+	lowerTTL    = ofServices(LongTTL.risk().Cure, func(_ *cureInput, v *rota.Service) { v.TTL = rota.UsualTTL })
 )
 
 func (x *cureInput) setTransferred(transferred bool) {
@@ -176,11 +177,9 @@ var (
 		}
 		e.Monitor, e.MonitorName, e.Checks = netip.Addr{}, "", checks
 	})
-	addCheck = ofEndpoints("give each endpoint a required check that connects to it and reads an answer, such as `check: https://{}/`, or for a database a plugin that logs in (`type: exec`)",
-		func(_ *cureInput, e *rota.Endpoint) {
-			e.Checks = append(slices.Clip(e.Checks), rota.Use{Check: &httpsCheck})
-		})
-	failIfSilent = ofEndpoints("remove `on_error: unknown`", func(_ *cureInput, e *rota.Endpoint) {
+	addCheck       = ofEndpoints(Unnoticed.risk().Cure, addHTTPSCheck)
+	addDeeperCheck = ofEndpoints(rota.RiskInDoctor(string(readiness.OnlyMachine)).Cure, addHTTPSCheck)
+	failIfSilent   = ofEndpoints("remove `on_error: unknown`", func(_ *cureInput, e *rota.Endpoint) {
 		e.Checks = slices.Clone(e.Checks)
 		for i, u := range e.Checks {
 			check := *u.Check
@@ -194,7 +193,7 @@ var (
 				e.State = rota.ActionDrain
 			}
 		})
-	enable = ofServices("remove `disabled`", func(_ *cureInput, v *rota.Service) { v.Disabled = false })
+	enable = ofServices(Disabled.risk().Cure, func(_ *cureInput, v *rota.Service) { v.Disabled = false })
 )
 
 func count(is bool) int {
@@ -205,6 +204,10 @@ func count(is bool) int {
 }
 
 var httpsCheck = rota.Check{Name: "another-check", Kind: rota.KindHTTPS, Port: 443, Timing: rota.DefaultTiming()}
+
+func addHTTPSCheck(_ *cureInput, e *rota.Endpoint) {
+	e.Checks = append(slices.Clip(e.Checks), rota.Use{Check: &httpsCheck})
+}
 
 // addEndpoint adds an endpoint like the first one, with an address for benchmarks (RFC 2544, RFC 5180).
 func (x *cureInput) addEndpoint(v *rota.Service, site string) *rota.Endpoint {

@@ -152,7 +152,8 @@ func TestFindingsAndTheirCures(t *testing.T) {
 		{want: "no-majority 1 down 10.0.0.1", cure: "three nodes", wrong: edit(www("", "..", ""), "[ns.example.org]", "[ns.test], records: ns A 10.0.0.1")[1:] + "\n", cured: www("", "..", "")},
 		{want: "no-majority 1 down site:a", cure: "without `transfer`", wrong: withSecondary(www(raft, "ab", "")), cured: www(uplink, "ab", "")},
 		{want: "no-uplink 1 lose-uplink site:a", cure: "`vantage.uplink`", wrong: www(raft, "ab", ""), cured: www(uplink, "ab", "")},
-		{want: "long-ttl 1 down 10.0.0.1", cure: "ttl: 60s", wrong: www("defaults: {ttl: 5m}", "..", ""), cured: www("defaults: {ttl: 60s}", "..", "")},
+		{want: "note long-ttl 1 down 10.0.0.1", cure: "ttl: 60s", wrong: www("defaults: {ttl: 5m}", "..", ""), cured: www("defaults: {ttl: 60s}", "..", "")},
+		{want: "long-ttl 1 down 10.0.0.1", cure: "ttl: 60s", wrong: www("defaults: {ttl: 301s}", "..", ""), cured: www("defaults: {ttl: 60s}", "..", "")},
 		{want: "long-ttl 7 down 10.0.0.1", cure: "min_ttl", wrong: www("", "..", "publish: slow"), cured: edit(www("", "..", "publish: slow"), "desec", "desec, min_ttl: 60s")},
 	} {
 		t.Run(c.want, func(t *testing.T) {
@@ -433,8 +434,8 @@ func TestAcceptedRisks(t *testing.T) {
 
 func TestEachKindHasACondition(t *testing.T) {
 	for _, k := range Kinds {
-		if known := slices.Contains(rota.FailoverConditions(), conditionOf[k]); known == (k == Unsupported) {
-			t.Errorf("%s has the condition %q", k, conditionOf[k])
+		if known := slices.Contains(rota.FailoverConditions(), k.risk().Condition); known == (k == Unsupported) {
+			t.Errorf("%s has the condition %q", k, k.risk().Condition)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/rota"
@@ -36,15 +37,24 @@ const (
 	notWritten Kind = "not-written"
 )
 
+// words returns the kind as a part of a sentence.
+func (k Kind) words() string { return strings.ReplaceAll(string(k), "-", " ") }
+
 // Kinds has the kinds of findings, the worst first.
 var Kinds = []Kind{NoMajority, NoPrimary, NoUplink, NoSpare, Unnoticed, Panic, Held, Overload, LongTTL, NoServer, Disabled, Unsupported}
 
-// A TTL is too long if it exceeds usualTTL and the failover, and is ttlFactor times the failover or usualFailover. Times are in seconds.
+// A TTL above rota.UsualTTL is reported if it exceeds the time of the failover, and is ttlFactor times that time or
+// usualFailover. The table of risks says whether it counts. Times are in seconds.
 const (
-	usualTTL      = 60
 	ttlFactor     = 10
 	usualFailover = 30
 )
+
+// delaysFailover reports whether clients wait far longer for the TTL than for rota.
+func delaysFailover(e scenario.Effect) bool {
+	ttl, failover := int(e.Before.TTL), secondsOf(e)
+	return ttl > max(rota.UsualTTL, failover) && ttl/ttlFactor >= min(failover, usualFailover)
+}
 
 // lostMajority finds a failure after which rota decides nothing, although there is something left to decide.
 func (t *trial) lostMajority() *Finding {
@@ -105,7 +115,7 @@ func (t *trial) finding(e scenario.Effect, cause Kind, family rota.Type) *Findin
 		f.Position = cmp.Or(at("vantage"), at("cluster", "election"), at())
 		f.Text, f.cures = "the vantages of that site still vote for its endpoints, which no client reaches", []*cure{checkUplink, spreadVotes}
 	case cause == NoServer && t.failure.class() == Node: // otherwise it is a lost majority
-		f.Note, f.Position = true, cmp.Or(at("dns"), at())
+		f.Position = cmp.Or(at("dns"), at())
 		f.Text, f.cures = "no name server answers", []*cure{threeNodes, addSecondary}
 	case t.fault == scenario.LoseUplink: // the other causes are those of a site that is down
 		return nil
@@ -131,9 +141,9 @@ func (t *trial) serviceFinding(f *Finding, e scenario.Effect) *Finding {
 		f.Text = "has its change held by publisher " + e.Client.Publisher
 		keys, f.cures = t.heldCures(v)
 	case Disabled:
-		f.Text, f.Note, f.cures, keys = "is disabled, so it keeps a dead address", true, []*cure{enable}, []string{"disabled"}
+		f.Text, f.cures, keys = "is disabled, so it keeps a dead address", []*cure{enable}, []string{"disabled"}
 	case "":
-		if ttl := e.Before.TTL; int(ttl) <= max(usualTTL, secondsOf(e)) || int(ttl)/ttlFactor < min(secondsOf(e), usualFailover) {
+		if !delaysFailover(e) {
 			return nil
 		}
 		keys = t.describeLongTTL(f, e)
@@ -153,6 +163,9 @@ var unnoticedBecause = map[scenario.Verb]string{
 func (t *trial) describeUnnoticed(f *Finding, v *rota.Service) {
 	const text = "keeps a dead address that no check finds"
 	f.Text, f.cures = text+unnoticedBecause[t.fault], []*cure{addCheck}
+	if unnoticedBecause[t.fault] != "" {
+		f.cures = []*cure{addDeeperCheck}
+	}
 	excusesFault := func(u rota.Use) bool { return !u.Observe && u.Check.UnknownIfSilent && !t.fault.Fails(u.Check) }
 	for _, e := range v.Endpoints {
 		if t.failure.includes(t.byAddress[e.Address]) && slices.ContainsFunc(e.Checks, excusesFault) {
@@ -223,6 +236,7 @@ func (t *trial) heldCures(v *rota.Service) (keys []string, cures []*cure) {
 // describeLongTTL is like describeNoSpare.
 func (t *trial) describeLongTTL(f *Finding, e scenario.Effect) (keys []string) {
 	f.Kind, f.cures = LongTTL, []*cure{lowerTTL}
+	f.Note = f.Note || !rota.RiskOfTTL(e.Before.TTL).Test.Counts
 	f.Text = fmt.Sprintf("changes in %s, but resolvers keep the dead address for %s", span(secondsOf(e)), span(e.Before.TTL))
 	for _, p := range t.in.Publishers {
 		if p.Name == e.Client.Publisher && p.MinTTL == e.Before.TTL {

@@ -9,27 +9,14 @@ import (
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
-// conditionOf has the condition of a failover that each kind of finding breaks, which is its word in accept_risks.
-// Unsupported has none, because it does not concern a failover.
-var conditionOf = map[Kind]rota.FailoverCondition{
-	Unnoticed:  rota.ConditionCheck,
-	NoSpare:    rota.ConditionStandby,
-	Panic:      rota.ConditionStandby,
-	Held:       rota.ConditionStandby,
-	Overload:   rota.ConditionStandby,
-	NoMajority: rota.ConditionNode,
-	NoUplink:   rota.ConditionNode,
-	Disabled:   rota.ConditionNode,
-	NoPrimary:  rota.ConditionDNS,
-	NoServer:   rota.ConditionDNS,
-	LongTTL:    rota.ConditionTTL,
-}
+// risk returns the row of a kind in the table of risks. Unsupported has none, because it does not concern a failover.
+func (k Kind) risk() rota.Risk { return rota.RiskInTest(string(k)) }
 
 // accepts reports whether the service that shows a finding has accepted its risk. A lost majority is shown by no
 // service and concerns all, so all must accept it.
 func (s *survey) accepts(f *Finding) bool {
-	condition, known := conditionOf[f.Kind]
-	if !known || s.neverFailsOver(f) {
+	condition := f.Kind.risk().Condition
+	if condition == "" || s.neverFailsOver(f) {
 		return false
 	}
 	if name := cmp.Or(f.Name, f.shown.name); name != "" {
@@ -54,7 +41,7 @@ func (s *survey) howToAccept(f *Finding) string {
 	if s.neverFailsOver(f) {
 		return ""
 	}
-	text := fmt.Sprintf("; to accept the risk, write `accept_risks: [%s]`", conditionOf[f.Kind])
+	text := fmt.Sprintf("; to accept the risk, write `accept_risks: [%s]`", f.Kind.risk().Condition)
 	if f.Name == "" {
 		return text + " in `defaults`"
 	}

@@ -99,7 +99,7 @@ func (c Case) failoverText() string {
 	case c.Cause == Held:
 		return "held"
 	}
-	return "none: " + strings.ReplaceAll(string(c.Cause), "-", " ")
+	return "none: " + c.Cause.words()
 }
 
 func span[T int | uint32](seconds T) string {

@@ -90,7 +90,11 @@ func (t *trial) result() result {
 	r := result{worst: Case{Class: t.failure.class(), Steps: t.stepsFor("")}}
 	losses := t.lastingLosses()
 	add := func(f *Finding) {
-		if f != nil && (len(r.findings) == 0 || !t.repeats(f, &r.findings[len(r.findings)-1])) {
+		if f == nil {
+			return
+		}
+		f.Note = f.Note || !f.Kind.risk().Test.Counts
+		if len(r.findings) == 0 || !t.repeats(f, &r.findings[len(r.findings)-1]) {
 			f.Steps, f.shown.failure, f.shown.fault, f.shown.lost = t.stepsFor(f.Name), t.failure, t.fault, losses[f.shown.name]
 			r.findings = append(r.findings, *f)
 		}
@@ -124,7 +128,8 @@ func (t *trial) result() result {
 
 // repeats reports whether a finding adds nothing to an earlier one.
 func (t *trial) repeats(f, earlier *Finding) bool {
-	return f.key() == earlier.key() && t.accepts(f) == t.accepts(earlier)
+	passesLimit := f.Kind == LongTTL && earlier.Note && !f.Note // another publisher has raised the TTL
+	return f.key() == earlier.key() && t.accepts(f) == t.accepts(earlier) && !passesLimit
 }
 
 // stepsFor returns the steps that matter for one name.
