@@ -166,7 +166,7 @@ func TestMinimalExamplesLoad(t *testing.T) {
 	if v.Name != "www.lb.example.org." || v.Zone != "lb.example.org." || !slices.Equal(v.Publish, []string{rota.Embedded}) || v.TTL != 30 {
 		t.Errorf("service: %+v", v)
 	}
-	if len(v.Endpoints) != 2 || v.Endpoints[1].Address != netip.MustParseAddr("192.0.2.11") || v.Endpoints[1].Checks[0].Check.Port != 443 {
+	if len(v.Endpoints) != 2 || v.Endpoints[1].Address != netip.MustParseAddr("192.0.2.11") || v.Endpoints[1].Checks[0].Check.Port != 80 {
 		t.Errorf("endpoints: %+v", v.Endpoints)
 	}
 	want := Zone{

@@ -2,5 +2,6 @@ dns: {zones: {example.org: {ns: [ns1.example.net, ns2.example.net]}}}
 services:
   app.example.org:
     endpoints: [192.0.2.10]
+    accept_risks: [standby] # the application has only this address
     check: {type: https, path: /health}
     safety: {on_all_down: keep} # the default

@@ -1,4 +1,5 @@
 cluster: {election: raft}
+vantage: {uplink: {checks: ["icmp://203.0.113.1"]}} # a node that is cut off abstains
 dns: {zones: {example.org: {ns: [ns1.example.net, ns2.example.net]}}}
 services:
   www.example.org:

@@ -1,4 +1,4 @@
-dns: {zones: {example.org: {ns: [ns1.example.net, ns2.example.net]}}}
+dns: {ecs: true, zones: {example.org: {ns: [ns1.example.net, ns2.example.net]}}}
 sites:
   florida: {serves: [default], next: [europe]}
   europe: {serves: [203.0.113.0/24], next: [florida]}
