@@ -78,6 +78,7 @@ func (s *Server) describe() *huma.OpenAPI {
 	for _, addTo := range s.declared {
 		addTo(a)
 	}
+	describeErrorCode(a.OpenAPI())
 	return a.OpenAPI()
 }
 

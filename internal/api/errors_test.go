@@ -14,7 +14,7 @@ import (
 )
 
 // errorOf returns the answer of a server without added services.
-func errorOf(t *testing.T, method, path string) (out ErrorModel) {
+func errorOf(t *testing.T, method, path string) (out errorAnswer) {
 	t.Helper()
 	o := optionsOf(statustest.Newest(t))
 	o.ChangeService = func(context.Context, state.ServiceRequest) (state.ServiceResult, error) {

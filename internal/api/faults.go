@@ -15,7 +15,7 @@ const maxFaults = 20
 // fault together with the value in which it has found the fault. For an unknown key that is the whole object, so the
 // list would grow with the square of the body.
 func shortenFaults(_ huma.Context, _ string, response any) (any, error) {
-	refusal, ok := response.(*ErrorModel)
+	refusal, ok := response.(*huma.ErrorModel)
 	if !ok || len(refusal.Errors) == 0 {
 		return response, nil
 	}

@@ -32,9 +32,9 @@ type ReloadReply struct {
 
 // ReloadProgress says what a reload is doing, or how it has ended. Exactly one field is set.
 type ReloadProgress struct {
-	Step  string       `json:"step,omitempty" doc:"What the node is doing, in words for people."`
-	Done  *ReloadReply `json:"done,omitempty" doc:"The last line after a success."`
-	Error *ErrorModel  `json:"error,omitempty" doc:"The last line after a failure."`
+	Step  string           `json:"step,omitempty" doc:"What the node is doing, in words for people."`
+	Done  *ReloadReply     `json:"done,omitempty" doc:"The last line after a success."`
+	Error *huma.ErrorModel `json:"error,omitempty" doc:"The last line after a failure."`
 }
 
 // defineReload registers the operation with both kinds of responses.
@@ -87,7 +87,7 @@ func (s *Writer) reloadWithProgress(ctx context.Context, w http.ResponseWriter) 
 	result := make(chan ReloadProgress, 1)
 	go func() {
 		done, err := s.reload(ctx, maxReloadWait)
-		failure, _ := errors.AsType[*ErrorModel](err) // reload returns no other errors
+		failure, _ := errors.AsType[*huma.ErrorModel](err) // reload returns no other errors
 		result <- ReloadProgress{Done: done, Error: failure}
 	}()
 	write := beginStream(ctx, w)

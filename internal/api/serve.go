@@ -133,7 +133,7 @@ func (s *Server) bodyTypes(pattern string) []string {
 
 // unrouted returns the error for a request without a route: no such path, or another method. The mux knows which, but
 // answers in plain text.
-func (s *Server) unrouted(w http.ResponseWriter, r *http.Request) *ErrorModel {
+func (s *Server) unrouted(w http.ResponseWriter, r *http.Request) *errorAnswer {
 	rec := &statusOnly{header: http.Header{}}
 	s.mux.ServeHTTP(rec, r)
 	if rec.status == http.StatusMethodNotAllowed {
@@ -177,7 +177,7 @@ func refuse(w http.ResponseWriter, r *http.Request, bad *auth.Refusal) {
 	writeError(w, r, newError(bad.Status, bad.Detail, nil))
 }
 
-func writeError(w http.ResponseWriter, r *http.Request, bad *ErrorModel) {
+func writeError(w http.ResponseWriter, r *http.Request, bad *errorAnswer) {
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.WriteHeader(bad.Status)
 	if r.Method == http.MethodHead {
