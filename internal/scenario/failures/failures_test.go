@@ -144,7 +144,7 @@ func TestFindingsAndTheirCures(t *testing.T) {
 		{want: "unnoticed 3 refuse 10.0.0.1", cure: "https", wrong: edit(www("", "..", ""), "type: https", "type: icmp"), cured: www("", "..", "")},
 		{want: "unnoticed 3 error 10.0.0.1", cure: "reads an answer", wrong: edit(www("", "..", ""), "https", "tcp, port: 25"), cured: edit(www("", "..", ""), "https", "tcp, port: 25, expect: ^220")},
 		{want: "unnoticed 3 error 10.0.0.1", cure: "logs in", wrong: edit(www("", "..", ""), "https", "tcp, port: 3306"), cured: edit(www("", "..", ""), "https", "exec, command: [check_mysql]")},
-		{want: "note disabled 6 down 10.0.0.1", cure: "`disabled`", wrong: www("", "..", "disabled: true"), cured: www("", "..", "")},
+		{want: "note disabled 6 down 10.0.0.1", cure: "`disabled: true`", wrong: www("", "..", "disabled: true"), cured: www("", "..", "")},
 		{want: "no-primary 7 down 10.0.0.2", cure: "of its own, outside the sites of the endpoints; or delegate", wrong: edit(www("", "..", bind), "192.0.2.53", "10.0.0.2"), cured: www("", "..", bind)},
 		{want: "no-primary 7 down b.example.org", cure: "the primary", wrong: edit(edit(www("", "..", bind), "192.0.2.53", "b.example.org"), "10.0.0.2", "b.example.org"), cured: www("", "..", bind)},
 		{want: "no-primary 7 down site:b", cure: "the primary", wrong: edit(www("", "ab", bind), "10.0.0.2", "192.0.2.2"), cured: www("", "ab", bind)},
