@@ -1,8 +1,10 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -48,6 +50,9 @@ type quickCluster struct {
 	bind       string    // the type of that publisher with its keys; its DNS is a mock in any case
 	realTiming bool      // of raft, which makes long tests slow
 	logs       io.Writer // of all nodes; nil: none
+	machines   []string  // the addresses of the first nodes, for nodes that share their machines with endpoints
+	onlyBIND   bool      // leaves out the publishers slow and trial
+	endpoints  quickDial // connects to endpoints; nil: see setDialError
 
 	mu       sync.Mutex // guards the fields below
 	text     string     // the part of the configuration that all nodes share
@@ -59,6 +64,9 @@ type quickCluster struct {
 	messages []notify.Message  // to the receivers of notifications
 	told     []string          // their titles, with the node that sent them
 }
+
+// quickDial opens a connection from one machine to another.
+type quickDial func(ctx context.Context, from, to string) (net.Conn, error)
 
 const quickZone = "example.test"
 
@@ -120,6 +128,9 @@ func (c *quickCluster) await(what string, holds func() bool) {
 func (c *quickCluster) add() *quickNode {
 	name := string(rune('a' + len(c.nodes)))
 	m := &quickNode{c: c, name: name, host: fmt.Sprint("192.0.2.", 101+len(c.nodes)), dir: filepath.Join(c.dir, name)}
+	if len(c.nodes) < len(c.machines) {
+		m.host = c.machines[len(c.nodes)]
+	}
 	c.nodes = append(c.nodes, m)
 	quickDirs.Store(m.dir, m)
 	c.t.Cleanup(func() { quickDirs.Delete(m.dir) })

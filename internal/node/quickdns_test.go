@@ -33,6 +33,7 @@ type madeUpServer struct {
 
 	onlyKey    string // the name of the only TSIG key that may write; empty: any key, or none
 	knowsOther bool   // other keys may still read
+	refusesAll bool   // it answers REFUSED to every request, also to the queries of clients
 }
 
 func (s *madeUpServer) set(f func()) {
@@ -61,6 +62,8 @@ func (w madeUpBackend) checkKey(zone rota.Name, writes bool) error {
 	defer w.mu.Unlock()
 	accepted := w.onlyKey == "" || len(w.keys) > 0 && w.keys[0].Name.Short() == w.onlyKey
 	switch {
+	case w.refusesAll:
+		return &provider.Reason{Code: provider.CodeRefused, Zone: zone, Text: "the server refuses the request"}
 	case accepted:
 		return nil
 	case !w.knowsOther:
@@ -115,9 +118,13 @@ func (m *quickNode) exchange(ctx context.Context, _ string, server netip.AddrPor
 		return nil, fmt.Errorf("nobody answers at %v", server)
 	}
 	var unseen error
-	s.set(func() { unseen = s.unread["world"] })
+	var refuses bool
+	s.set(func() { unseen, refuses = s.unread["world"], s.refusesAll })
 	if unseen != nil {
 		return nil, unseen
+	}
+	if refuses {
+		return new(dns.Msg).SetRcode(q, dns.RcodeRefused), nil
 	}
 	a := new(dns.Msg).SetReply(q)
 	a.Authoritative = true

@@ -63,16 +63,21 @@ func (m *quickNode) config() (*config.Config, error) {
 		modeRaft:  `cluster: {election: raft, listen: "` + m.host + `:3648"}`,
 		modeLease: "cluster: {election: kubernetes, lease: {namespace: rota}}",
 	}
-	bind := cmp.Or(m.publishers, quickPublisher("bind", cmp.Or(m.c.bind, quickBIND)))
+	publishers := cmp.Or(m.publishers, quickPublisher("bind", cmp.Or(m.c.bind, quickBIND)))
+	if !m.c.onlyBIND {
+		publishers += quickOtherPublishers
+	}
 	return config.Parse("rota.yaml", fmt.Appendf(nil, `node: {name: %s, data_dir: %q}
-api: %[7]s
-%[3]s
+api: %s
+%s
 publish:
-%[6]s  slow: {type: rfc2136, servers: 192.0.2.54, zone: %[4]s, read_every: 11m, proof: {servers: 192.0.2.54}}
-  trial: {type: rfc2136, servers: 192.0.2.55, zone: %[4]s, dry_run: true}
-%[5]s`, m.name, m.dir, election[m.c.mode], quickZone, strings.ReplaceAll(cmp.Or(m.text, m.c.text), "{node}", m.name),
-		bind, cmp.Or(m.c.api, `{listen: ""}`)), build.WithKinds(config.Options{}))
+%s%s`, m.name, m.dir, cmp.Or(m.c.api, `{listen: ""}`), election[m.c.mode], publishers,
+		strings.ReplaceAll(cmp.Or(m.text, m.c.text), "{node}", m.name)), build.WithKinds(config.Options{}))
 }
+
+const quickOtherPublishers = `  slow: {type: rfc2136, servers: 192.0.2.54, zone: ` + quickZone + `, read_every: 11m, proof: {servers: 192.0.2.54}}
+  trial: {type: rfc2136, servers: 192.0.2.55, zone: ` + quickZone + `, dry_run: true}
+`
 
 const quickBIND = "type: rfc2136, servers: 192.0.2.53"
 

@@ -89,6 +89,9 @@ func (p *quickProcess) DialContext(ctx context.Context, network, address string)
 		return p.Process.DialContext(ctx, network, address)
 	}
 	c, host := p.node.c, to.Addr().String()
+	if c.endpoints != nil {
+		return c.endpoints(ctx, p.node.host, host)
+	}
 	for c.net.Link(p.node.host, host) == sim.Broken {
 		if err := clock.Pause(ctx, time.Second, nil); err != nil { // TCP repeats the handshake
 			return nil, syscall.ETIMEDOUT

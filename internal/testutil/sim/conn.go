@@ -48,7 +48,14 @@ func (n *Network) packetDelay(from, to string) time.Duration {
 // losesPacket draws whether a packet is lost now. n.mu is held.
 func (n *Network) losesPacket(from, to string) bool {
 	now := time.Now()
-	return from != to && (n.blocks(from, to) || n.paused[from].After(now) || n.paused[to].After(now) || n.packets.Float64() < n.loss)
+	return from != to && (n.blocks(from, to) || n.paused[from].After(now) || n.paused[to].After(now) || n.packets.Float64() < n.lossBetween(from, to))
+}
+
+// LosesPacket draws whether a packet is lost now. It is for tests that simulate a server without a Process.
+func (n *Network) LosesPacket(from, to string) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.losesPacket(from, to)
 }
 
 func hasPassed(deadline time.Time) bool { return !deadline.IsZero() && time.Until(deadline) <= 0 }

@@ -40,6 +40,7 @@ type Network struct {
 	paused    map[string]time.Time // stopped addresses, and until when
 	delay     time.Duration        // maximum additional delay in each direction
 	loss      float64              // probability of losing a message in each direction
+	lossAt    map[string]float64   // see SetLossAt
 	listeners map[socketName]*listener
 	ports     int        // how many ephemeral ones were used
 	packets   *rand.Rand // for the delays and losses of connections
@@ -53,6 +54,7 @@ func NewNetwork(seed uint64) *Network {
 	return &Network{
 		Timeout: time.Second, seed: seed, ends: map[string]*Transport{}, cut: map[[2]string]bool{}, noLookups: map[string]bool{}, paused: map[string]time.Time{},
 		firewalls: map[[2]string]bool{}, isolated: map[string][]string{}, listeners: map[socketName]*listener{}, packets: rand.New(rand.NewPCG(seed, 1)),
+		lossAt: map[string]float64{},
 	}
 }
 
@@ -126,7 +128,7 @@ func (n *Network) Link(from, to string) Link {
 		return Good
 	case n.noLookups[from], n.firewalls[[2]string{from, to}], n.blocks(from, to), n.blocks(to, from):
 		return Broken
-	case n.loss > 0, n.delay > 0:
+	case n.lossBetween(from, to) > 0, n.delay > 0:
 		return Unreliable
 	}
 	return Good
@@ -157,6 +159,18 @@ func (n *Network) SetQuality(delay time.Duration, loss float64) {
 	n.delay, n.loss = delay, loss
 }
 
+// SetLossAt sets the probability of losing a packet on the path to one address, in each direction.
+func (n *Network) SetLossAt(addr string, loss float64) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.lossAt[addr] = loss
+}
+
+// lossBetween returns the probability of losing a packet, which is that of the worst part of its path. n.mu is held.
+func (n *Network) lossBetween(from, to string) float64 {
+	return max(n.loss, n.lossAt[from], n.lossAt[to])
+}
+
 // Pause stops an address for a while, like a stopped machine: its messages are sent later, arriving ones wait, and its
 // timeouts are extended.
 func (n *Network) Pause(addr string, d time.Duration) {
@@ -174,6 +188,7 @@ func (n *Network) RepairAll() {
 	clear(n.isolated)
 	clear(n.noLookups)
 	clear(n.paused)
+	clear(n.lossAt)
 	n.delay, n.loss = 0, 0
 }
 
@@ -224,7 +239,7 @@ func (c *call) travel(from, to string) error {
 	n.mu.Lock()
 	d, storm, luck := 1+time.Duration(r.Int64N(int64(goodDelay))), r.Float64(), r.Float64()
 	d += time.Duration(storm * float64(n.delay))
-	lost := n.blocks(from, to) || luck < n.loss
+	lost := n.blocks(from, to) || luck < n.lossBetween(from, to)
 	n.mu.Unlock()
 	if !lost && time.Until(c.deadline) >= d {
 		if err := c.sleep(d); err != nil {

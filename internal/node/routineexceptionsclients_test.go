@@ -1,0 +1,22 @@
+package node
+
+// clientExceptions are the goals for clients that rota misses. See routineException.
+var clientExceptions = []routineException{
+	// The failed connections of a few names count for all names after two seconds.
+	{"2/*/*", namesMovedByOthers, 62, inEveryRun},
+
+	// Each shared failure doubles the hold, until the names stay away from one restart to the next.
+	{"3/*/*", backAfterIfMovedByOthers, 350, inEveryRun},
+
+	// The change limit keeps the old machines in the DNS for ten minutes.
+	{"10/*/*", oldAddressesStay, 620, inEveryRun},
+	{"10/*/*", lostSeconds, 300, inEveryRun},
+
+	// If a node tries its publisher during the refusal, the result stays until its next try.
+	{"12/*/*", namesUnready, 62, inSomeRuns},
+
+	// If the main server is found down a moment before the standby, names move to the standby. The change limit can then
+	// hold their return. With three nodes no leader is left to move them.
+	{"*/one/*", namesChangedInOutage, 62, inSomeRuns},
+	{"*/two/*", namesChangedInOutage, 62, inSomeRuns},
+}
