@@ -12,7 +12,7 @@ var clientExceptions = []routineException{
 	{"10/*/*", oldAddressesStay, 620, inEveryRun},
 	{"10/*/*", lostSeconds, 300, inEveryRun},
 
-	// If a node tries its publisher during the refusal, the result stays until its next try.
+	// In some runs, no name is ready a minute after the refusal.
 	{"12/*/*", namesUnready, 62, inSomeRuns},
 
 	// If the main server is found down a moment before the standby, names move to the standby. The change limit can then

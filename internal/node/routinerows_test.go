@@ -85,8 +85,8 @@ var routineTable = []routineCase{
 var (
 	someLoss    = routineValues{lostSeconds: 0, namesMoved: 2, messagesSent: 2}
 	heavyLossIn = map[string]routineValues{
-		"one":   {namesMoved: 45, messagesSent: 7},
-		"two":   {namesMoved: 62, messagesSent: 9},
+		"one":   {namesMoved: 48, messagesSent: 7},
+		"two":   {namesMoved: 35, messagesSent: 7},
 		"three": {namesMoved: 15, messagesSent: 4},
 	}
 )
