@@ -69,7 +69,7 @@ probes, and the most recent failures. Failures are kept longer than successes. W
 			"  rota check www.example.org/192.0.2.10 web\n  rota check www.example.org/192.0.2.10 --last",
 	}
 	c.Flags().BoolVar(&last, "last", false, "show the daemon's most recent probes instead of probing")
-	o.verbose = ui.verboseFlag(c, "also show the phases of each probe, the certificates, the request and the response")
+	o.verbose = ui.verboseFlag(c, "the phases of each probe, the certificates, the request and the response")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
 		name := strings.Join(args[1:], "")
 		if last && strings.Contains(args[0], "://") {

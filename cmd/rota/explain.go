@@ -40,7 +40,7 @@ func newExplainCommand(ui *console, g *globals) *cobra.Command {
 	c.Flags().StringVar(&typ, "type", "", "A or AAAA (default: the type of ADDRESS; without ADDRESS both)")
 	c.Flags().StringVar(&asker, "client", "", "explain the answer for a client with this address or subnet")
 	c.Flags().StringArrayVar(&steps, "if", nil, "simulate an event, such as down=site:ams, without changing anything; takes the steps of a test file, and may be repeated")
-	verbose := ui.verboseFlag(c, "also show the votes, the probes and each step in selecting the answer")
+	verbose := ui.verboseFlag(c, "the votes, the probes and each step in selecting the answer")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
 		args = withoutKind(args)
 		if name, address, ok := strings.Cut(args[0], "/"); ok && len(args) == 1 {

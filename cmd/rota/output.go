@@ -130,7 +130,7 @@ func withFormat(c *cobra.Command, run func(cmd *cobra.Command, args []string, f 
 
 // verboseFlag adds -v to a command. The result reports whether details are wanted. Scripts read them, so only a terminal gets none by default.
 func (ui *console) verboseFlag(c *cobra.Command, details string) func() bool {
-	verbose := c.Flags().BoolP("verbose", "v", false, "show "+details+" (default if the output is not a terminal)")
+	verbose := c.Flags().BoolP("verbose", "v", false, "also show "+details+" (default if the output is not a terminal)")
 	return func() bool { return *verbose || !ui.terminal && !c.Flags().Changed("verbose") }
 }
 
