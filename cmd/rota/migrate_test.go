@@ -250,11 +250,12 @@ discover:
  "services": [{"fqdn": "www.example.org", "healthcheck": "https:\/\/{}\/", "ipaddrs": ["192.0.2.1"], "probe_interval_ms": 5000}]}`, fromRrdnsd + `
 log: {level: warn}
 cluster: {election: raft, advertise: "192.0.2.7:3333", listen: ":3333", join: ["192.0.2.8:3333"]}
-safety: {fail_open_below: 0%}
+safety: {fail_open_below: 0%, min_hold: 0s}
 publish: {dynu: {type: dynu, token: {file: dynu.token}}}
 services: {www.example.org: {endpoints: [192.0.2.1], check: "https://{}/", interval: 5s, publish: dynu}}
 `},
 		{"a key for Knot", "rrdnsd", `{"update_method": "knsupdate", "update_resolvers": ["192.0.2.53:53"], "update_credentials": "hmac-sha1:lb.:c2VjcmV0", "services": []}`, fromRrdnsd + `
+safety: {min_hold: 0s}
 keys: {lb: {algorithm: hmac-sha1, allow_weak: true, secret: {file: tsig.key}}}
 publish: {ns: {type: rfc2136, servers: "192.0.2.53:53", key: lb}}
 services: {}
@@ -306,7 +307,7 @@ func TestMigrateUsers(t *testing.T) {
 		"nect-flags-raft": {`, join: ["10.0.0.1:3648", "10.0.0.2:3648", "10.0.0.3:3648"]`, ""},
 		"hiveary-leases":  {"expire_after: 1d", "", `check: "tcp://{}:22"`, ""},
 		"loadworks-nginx": {"resync:", "ttl: 5s\n    resync:"},
-		"rrdnsd-single":   {`"services":`, `"metrics": {"statsd": {"address": "127.0.0.1:8125", "compat": "rrdnsd"}}, "defaults": {"fall": 1, "rise": 1}, "services":`},
+		"rrdnsd-single":   {`"services":`, `"metrics": {"statsd": {"address": "127.0.0.1:8125", "compat": "rrdnsd"}}, "defaults": {"fall": 1, "rise": 1}, "safety": {"min_hold": "0s"}, "services":`},
 	}
 	for _, user := range users {
 		t.Run(user.Name(), func(t *testing.T) {

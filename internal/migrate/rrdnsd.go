@@ -132,17 +132,19 @@ func (r *rrdnsdFile) convert() error {
 		defaults.add("interval", every, "probe_interval_ms: "+t.text)
 	}
 	d.fields.add("defaults", defaults, "")
+	safety := object{{"min_hold", scalar("0s"), "an address returns as soon as it is up, as in rrdnsd"}}
 	if t := r.root.get("enable_fail_open"); t != nil {
 		switch t.text {
 		case "true": // rota's default, which makes no exception for a lost site if it is written
 		case "false":
-			d.fields.add("safety", object{{"fail_open_below", scalar("0%"), ""}}, "enable_fail_open: "+t.text)
+			safety.add("fail_open_below", scalar("0%"), "enable_fail_open: "+t.text)
 		default:
 			return r.errorf(t.line, "enable_fail_open is %s; want true or false", t)
 		}
 	} else {
-		d.differ("If fewer than half of the addresses of a name are up, rota keeps the last good answer. rrdnsd removed them: for the same, add `safety: {fail_open_below: 0%%}`.")
+		d.differ("If fewer than half of the addresses of a name are up, rota keeps the last good answer. rrdnsd removed them: for the same, add `fail_open_below: 0%%` to `safety`.")
 	}
+	d.fields.add("safety", safety, "")
 	if err := r.services(publisher); err != nil {
 		return err
 	}

@@ -17,6 +17,8 @@ defaults:
   fall: 1  # one probe decides, as in rrdnsd
   rise: 1
   interval: 2s  # probe_interval_ms: 2000
+safety:
+  min_hold: 0s  # an address returns as soon as it is up, as in rrdnsd
 services:
   www.example.org:
     endpoints: [192.0.2.10, 192.0.2.11]
@@ -32,7 +34,7 @@ services:
 # - The nodes always use TLS with certificates of their own, so nodes_protocol has no equivalent, and no reverse proxy
 #   may be between them. One of them leads, and only it updates the DNS.
 # - If fewer than half of the addresses of a name are up, rota keeps the last good answer. rrdnsd removed them: for the
-#   same, add `safety: {fail_open_below: 0%}`.
+#   same, add `fail_open_below: 0%` to `safety`.
 # - An answer with a status from 200 to 399 is up. The check sends the service's name as Host.
 # - rota also writes the record _rota.ZONE TXT, with which it owns the zone.
 # - /dash and /health are on 127.0.0.1:8080, not at local_node, unless you set `api: {listen: …}`.
