@@ -153,6 +153,7 @@ func TestInitAdd(t *testing.T) {
 	named := "keys: {rota: {file: " + key + "}}\npublish:\n  ns: {type: rfc2136, servers: [\"" + b.Addr() + "\"], key: rota}\n" + strings.Replace(www, url, "ns", 1)
 	own := "dns:\n  listen: \":53\"\n  zones:\n    lb.example.org: {ns: [ns.example.org]}\n"
 	const three = "a.example.org b.example.org c.example.org"
+	const reload, restart = "\nrota reload\n", "\nsystemctl restart rota\n"
 	for name, c := range map[string]struct {
 		file, included, args string
 		has, lacks           string // of the new file; has is empty: the command fails
@@ -172,6 +173,11 @@ func TestInitAdd(t *testing.T) {
 		"an invalid file":   {file: www + "mistake: 1\n", args: "a.example.org" + signed, says: "needs a valid configuration"},
 		"an invalid result": {file: strings.Replace(own, "]}", "], records: a CNAME b.test.}", 1), args: "a.lb.example.org", says: "would not be valid"},
 		"x-shared is last":  {file: www + "x-shared:\n  a: 1\n", args: three + signed, has: "c.example.org", lacks: "*servers"},
+
+		"systemd, the same publisher":   {file: www, args: "a.example.org --systemd" + signed, has: "a.example.org:", says: reload},
+		"systemd, the same name server": {file: own, args: "a.lb.example.org --systemd", has: "a.lb.example.org:", says: reload},
+		"systemd, a new publisher":      {file: own, args: "a.example.org --systemd" + signed, has: "credential:", says: restart},
+		"systemd, a new name server":    {file: www, args: "a.example.org --systemd --delegate", has: "listen:", says: restart},
 	} {
 		dir := t.TempDir()
 		path := filepath.Join(dir, "rota.yaml")
@@ -189,6 +195,8 @@ func TestInitAdd(t *testing.T) {
 			}
 		case code != 0, !strings.Contains(text, c.has), c.lacks != "" && strings.Contains(text, c.lacks):
 			t.Errorf("%s: exit %d, want %q and not %q:\n%s\n%s", name, code, c.has, c.lacks, &out, text)
+		case !strings.Contains(out.String(), c.says):
+			t.Errorf("%s: want %q in the output:\n%s", name, c.says, &out)
 		case a.main(t.Context(), []string{"validate", "--no-secrets", path}) != 0:
 			t.Errorf("%s: the file is not valid:\n%s\n%s", name, &out, text)
 		}

@@ -135,6 +135,15 @@ func (e *existingConfig) reference(p config.Publisher) string {
 	return ""
 }
 
+// needsRestart reports whether a reload of the systemd unit is not enough for a new service. The name server starts only
+// with the process, and systemd passes the secret of a new publisher only at a start.
+func (e *existingConfig) needsRestart(s firststeps.Service) bool {
+	if s.Delegated() {
+		return !e.NameServer
+	}
+	return s.Publisher == ""
+}
+
 // addServices replaces the file in one step, and only if the result is valid.
 func (e *existingConfig) addServices(services []firststeps.Service) error {
 	const otherwise = "To edit the file yourself, replace --add with `--output -`, which prints the new settings"
@@ -170,8 +179,12 @@ func (o *initOptions) addToConfig(services []firststeps.Service) error {
 	}
 	path := text.ShellWord(o.output)
 	o.ui.say("%s now also has %s. Nothing was changed in the DNS.", path, serviceNames(services))
-	if o.systemd { // a new secret needs a restart
+	if o.systemd && slices.ContainsFunc(services, o.existing.needsRestart) {
 		return o.ui.note("\n" + o.nextSteps(services))
+	}
+	if o.systemd {
+		steps := firststeps.SystemdReloadSteps(services, absolutePath(o.output))
+		return o.ui.note("\n" + steps + firststeps.DryRunSteps(services, firststeps.UnitConfig))
 	}
 	steps := fmt.Sprintf("\n# Next:\n%s --config %s\nrota reload --config %[2]s\n", firststeps.DoctorCommand(services), path)
 	return o.ui.note(steps + firststeps.DryRunSteps(services, path))

@@ -176,15 +176,26 @@ func UnitReads(path string, mode fs.FileMode) []Finding {
 // SystemdSteps says how to run a configuration file with the unit rota.service. key is a file with a secret that the unit does not pass yet; empty: none.
 func SystemdSteps(services []Service, config, key string) string {
 	var b strings.Builder
-	b.WriteString("# Next, as root:\n")
-	if config != UnitConfig {
-		fmt.Fprintf(&b, "install -D -m 0644 %s /etc/rota/rota.yaml\n", text.ShellWord(config))
-	}
+	b.WriteString(installSteps(config))
 	if key != "" && key != UnitKey && slices.ContainsFunc(services, func(s Service) bool { return s.Key != "" }) {
 		fmt.Fprintf(&b, "rota secret add %s <%s\n", text.ShellWord(filepath.Base(key)), text.ShellWord(key))
 	}
 	b.WriteString(DoctorCommand(services) + "\nrota test\nsystemctl enable rota\nsystemctl restart rota\nrota status\n")
 	return b.String()
+}
+
+// SystemdReloadSteps says how to apply an edited configuration file to the running unit, if that needs no restart.
+func SystemdReloadSteps(services []Service, config string) string {
+	return installSteps(config) + DoctorCommand(services) + "\nrota test\nrota reload\nrota status\n"
+}
+
+// installSteps begins the steps for the unit, which reads only UnitConfig.
+func installSteps(config string) string {
+	steps := "# Next, as root:\n"
+	if config != UnitConfig {
+		steps += fmt.Sprintf("install -D -m 0644 %s /etc/rota/rota.yaml\n", text.ShellWord(config))
+	}
+	return steps
 }
 
 // DoctorCommand returns the command that tries a new configuration. Only a write shows whether the token of a provider may write.
