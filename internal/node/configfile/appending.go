@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -31,7 +32,8 @@ func (k *Keeper) startAppend(ctx context.Context, v *version, s Step, before *st
 	e := *s.Event
 	a := attempt{applies: s.Due, before: before}
 	if a.applies {
-		e.Actor = cmp.Or(api.CallerName(v.request.caller), v.Config.Node.Name)
+		author := cmp.Or(api.CallerName(v.request.caller), v.Config.Node.Name)
+		e.Actor = auth.CallerOf(v.request.caller).EventActor(author)
 		a.differences = !v.sendWhole && (e.Edit != nil || e.Zones != nil)
 	}
 	if !v.InUse {
