@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -47,8 +48,8 @@ func (o ShiftOrder) Validate() error {
 }
 
 // CheckDNS returns an error if a DNS of the service cannot divide its answers as the order needs it. routes reports
-// whether the DNS of a publisher chooses among records by weight or area.
-func (o ShiftOrder) CheckDNS(v *Service, routes func(publisher string) bool, hasSecondaries bool) error {
+// whether the DNS of a publisher chooses among records by weight or area. zones has the known zones of the publishers.
+func (o ShiftOrder) CheckDNS(v *Service, routes func(publisher string) bool, zones []Name, hasSecondaries bool) error {
 	if o.Back || o.Percent == 100 && o.Over == 0 { // this only replaces records
 		return nil
 	}
@@ -56,16 +57,20 @@ func (o ShiftOrder) CheckDNS(v *Service, routes func(publisher string) bool, has
 		return fmt.Errorf("%s, so only all clients of %s can move together: shift 100%% without --over, or %s",
 			why, v.Name.Short(), otherWay)
 	}
-	const delegate = "delegate the name to rota's own name server"
+	move := "delegate the name to rota's own name server"
+	if v.Name == v.Zone || slices.Contains(zones, v.Name) { // the apex of a zone cannot be delegated alone
+		move = "move the whole zone to rota's own name server"
+	}
+	move += ", as docs/guides/publishing.md describes"
 	for _, p := range v.Publish {
 		switch {
 		case p == Embedded && hasSecondaries:
 			return refuse("secondary name servers get no weights", "put the name into a zone without `transfer`")
 		case p == Embedded:
 		case !routes(p):
-			return refuse("publisher "+p+" writes no weights", delegate+" (at Route 53, set `routing: true` instead)")
+			return refuse("publisher "+p+" writes no weights", move+" (at Route 53, set `routing: true` instead)")
 		case v.IsPlaced():
-			return refuse("publisher "+p+" cannot combine weights with `place`", delegate)
+			return refuse("publisher "+p+" cannot combine weights with `place`", move)
 		}
 	}
 	return nil

@@ -91,13 +91,17 @@ func (o *Outage) shift(order rota.ShiftOrder, ids []rota.EndpointID) error {
 	routes := func(name string) bool {
 		return slices.ContainsFunc(o.publishers, func(p *publisher) bool { return p.Name == name && p.Routes != nil })
 	}
+	var zones []rota.Name
+	for _, p := range o.publishers {
+		zones = append(zones, p.Zones...)
+	}
 	var names []rota.Name
 	for _, id := range ids {
 		names = append(names, id.Service)
 	}
 	for _, order.Service = range sortedSet(names) {
 		v := o.state.Service(order.Service)
-		if err := order.CheckDNS(v, routes, hasSecondaries(o.env.zones, v)); err != nil {
+		if err := order.CheckDNS(v, routes, zones, hasSecondaries(o.env.zones, v)); err != nil {
 			return &RefusedError{err}
 		}
 		if err := o.Order(state.Event{Kind: state.EventShift, Actor: operator, Reason: simulated, Shift: new(order)}); err != nil {

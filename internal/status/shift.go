@@ -37,7 +37,13 @@ func (v *View) CheckShiftDNS(svc *rota.Service, o rota.ShiftOrder) error {
 	routes := func(name string) bool {
 		return slices.ContainsFunc(v.Publishers, func(p PublisherStatus) bool { return p.Publisher == name && p.Routes })
 	}
-	return o.CheckDNS(svc, routes, isTransferred(v.State, svc))
+	var zones []rota.Name
+	for _, p := range v.Publishers {
+		for _, z := range p.Zones {
+			zones = append(zones, z.Zone)
+		}
+	}
+	return o.CheckDNS(svc, routes, zones, isTransferred(v.State, svc))
 }
 
 // PlannedShares returns the shares that rota wants the records of a service to have, for each place.

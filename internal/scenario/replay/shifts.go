@@ -44,7 +44,7 @@ func (r *replay) addShiftBeginning(x *rota.ClientShift) {
 	}
 	noWeights := func(string) bool { return false }
 	switch {
-	case len(order.To) > 0 && order.CheckDNS(v.Service, noWeights, false) == nil:
+	case len(order.To) > 0 && order.CheckDNS(v.Service, noWeights, nil, false) == nil:
 		r.addShiftStep(line{at: at}, order)
 	case x.Runs() || r.isRecent(x.Ended):
 		r.note("A shift is left out, because %s lacks its target or the weights of its publisher.", ConfigFile)

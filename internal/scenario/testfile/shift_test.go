@@ -11,7 +11,7 @@ const shifted = `cluster: {election: raft}
 dns: {zones: {example.org: {ns: ns.example.net}}}
 publish:
   aws: {type: route53, routing: true}
-  bind: {type: rfc2136, servers: 192.0.2.53}
+  bind: {type: rfc2136, servers: 192.0.2.53, zones: [example.org]}
 sites: {ams: {serves: [default]}, fra: {serves: [europe]}}
 x-both: &both
   check: http://{}/
@@ -20,6 +20,7 @@ services:
   www.example.org: {<<: *both, publish: [dns, aws]}
   geo.example.org: {<<: *both, publish: aws, policy: {place: nearest}}
   plain.example.org: {<<: *both, publish: bind}
+  example.org: {<<: *both, publish: bind}
 `
 
 func TestShifts(t *testing.T) {
@@ -44,6 +45,8 @@ func TestShifts(t *testing.T) {
 		{"0s: down node:n1 node:n2; 1m: shift www.example.org --to site:fra 5%; 1m: {WWW, answer: site:ams}", "no leader"},
 		{"0s: shift * --to site:fra 100%; 10s: {expect: '*', answer: site:fra}; 1m: error site:fra; 1m: {expect: '*', answer: site:ams, within: 19s}", passed},
 		{"0s: shift plain.example.org --to site:fra 5%; 0s: {WWW, answer: site:ams}", "publisher bind writes no weights"},
+		{"0s: shift plain.example.org --to site:fra 100% --over 1m; 0s: {WWW, answer: site:ams}", "delegate the name"},
+		{"0s: shift example.org --to site:fra 5%; 0s: {WWW, answer: site:ams}", "move the whole zone"},
 		{"0s: shift geo.example.org --to site:fra 100% --over 1m; 0s: {WWW, answer: site:ams}", "cannot combine weights"},
 		{toFra + "5; 0s: {WWW, answer: site:ams}", "write a share as 5%"},
 		{toFra + "5% --back; 0s: {WWW, answer: site:ams}", "takes no share"},
