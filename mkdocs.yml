@@ -1,4 +1,4 @@
-# `make docs` builds the site. Its menu is the table "Manual" of README.md.
+# `make docs` builds the site. Its menu is the index in docs/README.md.
 site_name: rota
 site_description: DNS failover and load balancing
 docs_dir: !ENV ROTA_DOCUMENTS

@@ -12,6 +12,8 @@ from mkdocs.structure.pages import Page
 
 log = logging.getLogger("mkdocs.hooks")  # a warning fails a strict build
 
+INDEX = "docs/README.md"
+
 CODE_BLOCK = re.compile(r"(^```.*?^```$)", re.MULTILINE | re.DOTALL)
 
 # Words for which the search should offer a page first, although its title lacks them. For example, "backup server" would
@@ -22,12 +24,13 @@ html_by_url: dict[str, str] = {}
 
 
 def on_config(config: MkDocsConfig) -> None:
-    """Make the menu from the README's table of pages."""
-    readme = Path(config.docs_dir, "README.md").read_text(encoding="utf-8")
-    table = readme.split("\n## Manual\n")[1].split("\n## ")[0]
-    config.nav = [{"Overview": "README.md"}]
-    for section, links in re.findall(r"^\| (.+?) \| (\[.+) \|$", table, re.MULTILINE):
-        config.nav.append({section: [{title: path} for title, path in re.findall(r"\[(.+?)\]\((.+?)\)", links)]})
+    """Make the menu from the index of the manual. Each heading is a section, and each item below it is a page."""
+    index = Path(config.docs_dir, INDEX).read_text(encoding="utf-8")
+    config.nav = [{"Overview": "README.md"}, {"All pages": INDEX}]
+    for section in index.split("\n## ")[1:]:
+        heading = section.splitlines()[0]
+        links = re.findall(r"^- \[(.+?)\]\((.+?)\)$", section, re.MULTILINE)
+        config.nav.append({heading: [{title: urljoin(INDEX, path)} for title, path in links]})
 
 
 def on_page_markdown(markdown: str, **_: object) -> str:

@@ -58,7 +58,7 @@ func (b block) at() string { return fmt.Sprintf("%s:%d", b.page, b.line) }
 // pages returns all documents.
 func pages(t *testing.T) []string {
 	t.Helper()
-	return files(t, "*.md", "docs/*/*.md", "contributing/*.md")
+	return files(t, "*.md", "docs/*.md", "docs/*/*.md", "contributing/*.md")
 }
 
 // files returns the paths that match the patterns, from the root.
@@ -318,10 +318,13 @@ func write(t *testing.T, path, text string) {
 	}
 }
 
-func TestReadmeListsEveryPage(t *testing.T) {
+// The site builds its menu from the items of the index, so a link in a sentence is not enough.
+func TestIndexListsEveryPage(t *testing.T) {
+	index := read(t, "docs/README.md")
 	for _, page := range files(t, "docs/*/*.md") {
-		if !strings.Contains(read(t, "README.md"), "]("+page+")") {
-			t.Errorf("README.md has no link to %s", page)
+		path := regexp.QuoteMeta(strings.TrimPrefix(page, "docs/"))
+		if !regexp.MustCompile(`(?m)^- \[.+\]\(` + path + `\)$`).MatchString(index) {
+			t.Errorf("docs/README.md has no item for %s", page)
 		}
 	}
 }
