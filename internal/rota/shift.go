@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -41,31 +42,35 @@ func (o ShiftOrder) Validate() error {
 	case min(o.Over, o.For) < 0 || max(o.Over, o.For) > MaxOverride:
 		return errors.New("--over and --for must be above 0 and at most 366d")
 	case o.For != 0 && o.For <= o.Over:
-		return errors.New("--for counts from the beginning of the shift, so it must be longer than --over")
+		return &Refusal{Remedy: ShiftForLonger}
 	}
 	return nil
 }
 
 // CheckDNS returns an error if a DNS of the service cannot divide its answers as the order needs it. routes reports
-// whether the DNS of a publisher chooses among records by weight or area.
-func (o ShiftOrder) CheckDNS(v *Service, routes func(publisher string) bool, hasSecondaries bool) error {
+// whether the DNS of a publisher chooses among records by weight or area. zones has the known zones of the publishers.
+func (o ShiftOrder) CheckDNS(v *Service, routes func(publisher string) bool, zones []Name, hasSecondaries bool) error {
 	if o.Back || o.Percent == 100 && o.Over == 0 { // this only replaces records
 		return nil
 	}
 	refuse := func(why, otherWay string) error {
-		return fmt.Errorf("%s, so only all clients of %s can move together: shift 100%% without --over, or %s",
-			why, v.Name.Short(), otherWay)
+		cause := fmt.Sprintf("%s, so only all clients of %s can move together", why, v.Name.Short())
+		return &Refusal{Cause: cause, Remedy: ShiftAtOnce, Addition: ", or " + otherWay}
 	}
-	const delegate = "delegate the name to rota's own name server"
+	move := "delegate the name to rota's own name server"
+	if v.Name == v.Zone || slices.Contains(zones, v.Name) { // the apex of a zone cannot be delegated alone
+		move = "move the whole zone to rota's own name server"
+	}
+	move += ", as docs/guides/publishing.md describes"
 	for _, p := range v.Publish {
 		switch {
 		case p == Embedded && hasSecondaries:
 			return refuse("secondary name servers get no weights", "put the name into a zone without `transfer`")
 		case p == Embedded:
 		case !routes(p):
-			return refuse("publisher "+p+" writes no weights", delegate+" (at Route 53, set `routing: true` instead)")
+			return refuse("publisher "+p+" writes no weights", move+" (at Route 53, set `routing: true` instead)")
 		case v.IsPlaced():
-			return refuse("publisher "+p+" cannot combine weights with `place`", delegate)
+			return refuse("publisher "+p+" cannot combine weights with `place`", move)
 		}
 	}
 	return nil

@@ -144,7 +144,7 @@ func TestFindingsAndTheirCures(t *testing.T) {
 		{want: "unnoticed 3 refuse 10.0.0.1", cure: "https", wrong: edit(www("", "..", ""), "type: https", "type: icmp"), cured: www("", "..", "")},
 		{want: "unnoticed 3 error 10.0.0.1", cure: "reads an answer", wrong: edit(www("", "..", ""), "https", "tcp, port: 25"), cured: edit(www("", "..", ""), "https", "tcp, port: 25, expect: ^220")},
 		{want: "unnoticed 3 error 10.0.0.1", cure: "logs in", wrong: edit(www("", "..", ""), "https", "tcp, port: 3306"), cured: edit(www("", "..", ""), "https", "exec, command: [check_mysql]")},
-		{want: "note disabled 6 down 10.0.0.1", cure: "`disabled`", wrong: www("", "..", "disabled: true"), cured: www("", "..", "")},
+		{want: "note disabled 6 down 10.0.0.1", cure: "`disabled: true`", wrong: www("", "..", "disabled: true"), cured: www("", "..", "")},
 		{want: "no-primary 7 down 10.0.0.2", cure: "of its own, outside the sites of the endpoints; or delegate", wrong: edit(www("", "..", bind), "192.0.2.53", "10.0.0.2"), cured: www("", "..", bind)},
 		{want: "no-primary 7 down b.example.org", cure: "the primary", wrong: edit(edit(www("", "..", bind), "192.0.2.53", "b.example.org"), "10.0.0.2", "b.example.org"), cured: www("", "..", bind)},
 		{want: "no-primary 7 down site:b", cure: "the primary", wrong: edit(www("", "ab", bind), "10.0.0.2", "192.0.2.2"), cured: www("", "ab", bind)},
@@ -152,7 +152,8 @@ func TestFindingsAndTheirCures(t *testing.T) {
 		{want: "no-majority 1 down 10.0.0.1", cure: "three nodes", wrong: edit(www("", "..", ""), "[ns.example.org]", "[ns.test], records: ns A 10.0.0.1")[1:] + "\n", cured: www("", "..", "")},
 		{want: "no-majority 1 down site:a", cure: "without `transfer`", wrong: withSecondary(www(raft, "ab", "")), cured: www(uplink, "ab", "")},
 		{want: "no-uplink 1 lose-uplink site:a", cure: "`vantage.uplink`", wrong: www(raft, "ab", ""), cured: www(uplink, "ab", "")},
-		{want: "long-ttl 1 down 10.0.0.1", cure: "ttl: 60s", wrong: www("defaults: {ttl: 5m}", "..", ""), cured: www("defaults: {ttl: 60s}", "..", "")},
+		{want: "note long-ttl 1 down 10.0.0.1", cure: "ttl: 60s", wrong: www("defaults: {ttl: 5m}", "..", ""), cured: www("defaults: {ttl: 60s}", "..", "")},
+		{want: "long-ttl 1 down 10.0.0.1", cure: "ttl: 60s", wrong: www("defaults: {ttl: 301s}", "..", ""), cured: www("defaults: {ttl: 60s}", "..", "")},
 		{want: "long-ttl 7 down 10.0.0.1", cure: "min_ttl", wrong: www("", "..", "publish: slow"), cured: edit(www("", "..", "publish: slow"), "desec", "desec, min_ttl: 60s")},
 	} {
 		t.Run(c.want, func(t *testing.T) {
@@ -433,8 +434,8 @@ func TestAcceptedRisks(t *testing.T) {
 
 func TestEachKindHasACondition(t *testing.T) {
 	for _, k := range Kinds {
-		if known := slices.Contains(rota.FailoverConditions(), conditionOf[k]); known == (k == Unsupported) {
-			t.Errorf("%s has the condition %q", k, conditionOf[k])
+		if known := slices.Contains(rota.FailoverConditions(), k.risk().Condition); known == (k == Unsupported) {
+			t.Errorf("%s has the condition %q", k, k.risk().Condition)
 		}
 	}
 }
