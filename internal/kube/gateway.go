@@ -33,9 +33,13 @@ const (
 	rejected                   // the controller has set Accepted to False
 	parentMissing              // the parent does not exist, or is of an unknown kind
 	notAttached                // the parent's controller has not answered
+	parentAwaited              // the API server has not yet answered the first request for the parent
 	parentUnread               // rota cannot read the parent
 	noAddress                  // the controller has written no address into the status
 )
+
+// hidesParent reports whether rota does not know the parent, which may exist and serve the route.
+func (o obstacle) hidesParent() bool { return o.kind == parentAwaited || o.kind == parentUnread }
 
 // acceptanceObstacle returns the obstacle that follows from the condition Accepted of a route or a ListenerSet.
 func acceptanceObstacle(c condition, child, parent objectKey) obstacle {
@@ -113,6 +117,8 @@ func (t *translation) parentOf(ref parentRef) *parent {
 		return missing(parentMissing, "is of a kind that rota does not read; use a Gateway or ListenerSet of "+gatewayGroup)
 	case !t.watches(key.namespace):
 		return missing(notSelected, fmt.Sprintf("is not in `namespaces:` of discover %q", t.source.Name))
+	case t.cluster.isAwaited(key.kind, key.namespace):
+		return missing(parentAwaited, "has not been read yet")
 	case t.cluster.isUnread(key.kind, key.namespace):
 		return missing(parentUnread, "cannot be read; allow rota to list and watch "+kindOf(key.kind).plural)
 	case t.parents[key] == nil:

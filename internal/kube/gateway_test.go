@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -231,6 +233,7 @@ func (l *lockedLog) String() string {
 // gatewayServer is an API server whose CRDs and rights a test changes.
 type gatewayServer struct {
 	installed, forbidden atomic.Bool
+	lacksGateways        atomic.Bool  // it knows only the CRD of the routes
 	requests             atomic.Int32 // for objects of the Gateway API
 }
 
@@ -240,7 +243,8 @@ func (g *gatewayServer) follow(t *testing.T, h *hub, test func(*Source, *lockedL
 	synctest.Test(t, func(t *testing.T) {
 		client := kubetest.NewServer(service("envoy", 443), n1, pods("envoy", "n1")).Client()
 		client.Intercept(func(r kubetest.Request) error {
-			if r.Verb == "discover" && !(g.installed.Load() && (r.Resource == gatewayResource.Resource || r.Resource == routeResource.Resource)) {
+			known := r.Resource == routeResource.Resource || r.Resource == gatewayResource.Resource && !g.lacksGateways.Load()
+			if r.Verb == "discover" && !(g.installed.Load() && known) {
 				return apierrors.NewNotFound(schema.GroupResource{}, "")
 			}
 			return nil
@@ -343,6 +347,56 @@ func TestGatewayNamesStayAfterRestart(t *testing.T) {
 	}
 }
 
+// A route that is read before its Gateway gets an Event only if the Gateway then turns out to be unreadable.
+func TestRouteIsReadBeforeItsGateway(t *testing.T) {
+	for name, c := range map[string]struct {
+		restart   bool // rota has the name from an earlier run
+		forbidden bool // when the API server knows the Gateways
+		addresses string
+		events    []string
+	}{
+		"a new name":          {addresses: "10.0.0.1"},
+		"a published name":    {restart: true, addresses: "10.0.0.1"},
+		"a forbidden Gateway": {forbidden: true, addresses: "no service", events: []string{"Warning NotAccepted"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			g, h := &gatewayServer{}, &hub{}
+			g.installed.Store(true)
+			if c.restart {
+				g.follow(t, h, func(*Source, *lockedLog, *dynamicfake.FakeDynamicClient) { time.Sleep(time.Second) })
+				h.services = stored(t, h.services)
+			}
+			g.lacksGateways.Store(true)
+			g.follow(t, h, func(s *Source, _ *lockedLog, _ *dynamicfake.FakeDynamicClient) {
+				time.Sleep(discoveryTime / 2)
+				if got := routeEvents(t, s); len(got) > 0 {
+					t.Errorf("before the Gateway is read, the route has the Events %q", got)
+				}
+				g.lacksGateways.Store(false)
+				g.forbidden.Store(c.forbidden)
+				time.Sleep(discoveryTime)
+				h.wantName(t, "in the end", c.addresses)
+				if got := routeEvents(t, s); !slices.Equal(got, c.events) {
+					t.Errorf("the route has the Events %q, want %q", got, c.events)
+				}
+			})
+		})
+	}
+}
+
+// routeEvents returns the type and reason of each Event in the namespace of the route.
+func routeEvents(t *testing.T, s *Source) (found []string) {
+	t.Helper()
+	all, err := s.client.Events("shop").List(context.Background(), metav1.ListOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, e := range all.Items {
+		found = append(found, e.Type+" "+e.Reason)
+	}
+	return found
+}
+
 // Without the right to read Gateways, the log says so once, and everything else works.
 func TestForbiddenGateways(t *testing.T) {
 	g, h := &gatewayServer{}, &hub{}
@@ -396,17 +450,27 @@ func gatewaysWithAPIServer(t *testing.T, k *peers.KubernetesAPI) {
 		t.Errorf("without CRDs:\n%s%s", log, deniedLog)
 	}
 	k.InstallGatewayAPI("gateways", "httproutes")
-	k.Kubectl("", "create", "namespace", "infra")
-	k.Kubectl("", "create", "namespace", "shop")
+	k.CreateNamespaces("infra", "shop")
+	events := func(eventType string) (found []string) {
+		var all corev1.EventList
+		k.Do(http.MethodGet, "/api/v1/namespaces/shop/events?fieldSelector=type="+eventType, nil, &all)
+		for _, e := range all.Items {
+			found = append(found, e.InvolvedObject.Kind+" "+e.Reason)
+		}
+		return found
+	}
+	// The route comes first, so that rota certainly sees it without its Gateway. That is no reason for a warning.
 	site := testRoute{key: "shop/site", hosts: "[www.shop.test]", rules: toLive}
-	applyObjects(k,
-		gatewayYAML("Gateway", "infra/main", "gatewayClassName: x, listeners: [{"+anyHost+"}]", "addresses: [{value: 192.0.2.1}]"),
-		withAnnotation(site.object(), AnnotationHostname, "www.other.test"))
-	testhelp.Until(t, "the name is there", func() bool { got, _ := h.addresses(www); return got == "192.0.2.1" })
-	testhelp.Until(t, "an Event tells about the other name", func() bool {
-		// If the route is read before its Gateway, there is also an Event that it is not accepted.
-		return k.Kubectl("", "get", "events", "--namespace=shop", "--field-selector=type=Warning,reason!=NotAccepted", "-o", "jsonpath={.items[*]['involvedObject.kind','reason']}") == "HTTPRoute BadHostname"
+	applyObjects(k, withAnnotation(site.object(), AnnotationHostname, "www.other.test"))
+	testhelp.Until(t, "a normal Event says that the route waits", func() bool {
+		return slices.Contains(events(corev1.EventTypeNormal), "HTTPRoute NotAccepted")
 	})
+	applyObjects(k, gatewayYAML("Gateway", "infra/main", "gatewayClassName: x, listeners: [{"+anyHost+"}]", "addresses: [{value: 192.0.2.1}]"))
+	testhelp.Until(t, "the name is there", func() bool { got, _ := h.addresses(www); return got == "192.0.2.1" })
+	testhelp.Until(t, "an Event tells about the other name", func() bool { return len(events(corev1.EventTypeWarning)) > 0 })
+	if got := events(corev1.EventTypeWarning); !slices.Equal(got, []string{"HTTPRoute BadHostname"}) {
+		t.Errorf("the warnings are %q, want only that about the other name", got)
+	}
 	testhelp.Until(t, "a missing right is reported", func() bool {
 		return strings.Contains(deniedLog.String(), "kind=Gateways") && strings.Contains(deniedLog.String(), "kind=HTTPRoutes")
 	})

@@ -112,6 +112,17 @@ func (s *Source) hasReadEnough(r *run) bool {
 	})
 }
 
+// awaited returns the parts that were not read yet, although no request for them has failed.
+func (s *Source) awaited(r *run) map[part]bool {
+	out := map[part]bool{}
+	for _, i := range r.informers {
+		if !i.HasSynced() && !s.fails(i.watcher.kind) {
+			out[i.part] = true
+		}
+	}
+	return out
+}
+
 // objects returns what the informers know.
 func (r *run) objects() *cluster {
 	c := &cluster{unread: r.unread()}

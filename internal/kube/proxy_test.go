@@ -114,7 +114,7 @@ func TestControllerShapesWithAPIServer(t *testing.T) {
 	t.Parallel()
 	k := peers.StartKubernetesAPI(t, peers.Place{})
 	k.InstallGatewayAPI("gateways", "httproutes", "listenersets")
-	k.Kubectl("", "create", "namespace", "infra")
+	k.CreateNamespaces("infra")
 	k.Kubectl("", "create", "service", "clusterip", "live", "--tcp=80")
 	const slicesPath = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
 	live := pods("live", "n1")

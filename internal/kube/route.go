@@ -80,7 +80,7 @@ func (t *translation) attach(r *gatewayRoute) (out []attachment, why obstacle) {
 // routeHosts returns the host names that a route asks for. Listeners narrow its wildcards, and give their own host
 // names to a route that has none. While the listeners are unknown, the route asks for the names that it had.
 func (t *translation) routeHosts(r *gatewayRoute, attachments []attachment, why obstacle) (hosts []string) {
-	listenersUnknown := len(attachments) == 0 || why.kind == parentUnread
+	listenersUnknown := len(attachments) == 0 || why.hidesParent()
 	for _, own := range r.hosts() {
 		before := len(hosts)
 		for _, a := range attachments {
@@ -108,6 +108,9 @@ func (t *translation) routeHosts(r *gatewayRoute, attachments []attachment, why 
 func (t *translation) claimUnattached(o object, n rota.Name, why obstacle) {
 	if t.before[n] != nil {
 		t.claim(o, n, claim{unknown: true, obstacle: why})
+	}
+	if why.kind == parentAwaited {
+		t.undecided[o] = true
 	}
 	tell := t.notices.inform // every new route is unattached for a moment
 	inAnnotation := slices.ContainsFunc(words(o.GetAnnotations()[AnnotationHostname]), func(host string) bool {

@@ -107,7 +107,7 @@ func decidingBackends(c *claim, parts, owners []claim) []backend {
 func (t *translation) isUnready(n rota.Name, c *claim, parts, owners []claim) bool {
 	backends := decidingBackends(c, parts, owners)
 	if len(backends) == 0 { // the application's route may belong to a parent that rota may not read
-		unread := slices.DeleteFunc(slices.Clone(t.claims[n]), func(x claim) bool { return x.obstacle.kind != parentUnread })
+		unread := slices.DeleteFunc(slices.Clone(t.claims[n]), func(x claim) bool { return !x.obstacle.hidesParent() })
 		backends = backendsOfRoutes(n, unread, c.key.namespace)
 	}
 	if c.object == nil || slices.ContainsFunc(backends, func(b backend) bool { return t.cluster.isUnread(serviceLabel, b.service.namespace) }) {

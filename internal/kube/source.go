@@ -172,7 +172,9 @@ func sleepUntil(ctx context.Context, t <-chan time.Time) bool {
 
 // apply translates the objects of the cluster and applies the differences to before. It returns the services as they are now.
 func (s *Source) apply(ctx context.Context, r *run, before []rota.Service) ([]rota.Service, error) {
+	awaited := s.awaited(r) // first, or a part that arrives in between would look as if its request had failed
 	c := r.objects()
+	c.awaited = awaited
 	c.inside, c.ipvs, c.taken, c.state = s.inside, r.ipvs, r.taken, s.options.State()
 	c.now = time.Now()
 	c.recent = r.statusTimes.update(c.services, c.now)
@@ -275,6 +277,9 @@ func (s *Source) report(kind string, err error) {
 	s.failing[kind] = apierrors.ReasonForError(err)
 	s.status.Errors++
 	s.status.Error, s.status.ErrorAt = fmt.Sprintf("%s: %v", kind, err), time.Now()
+	if !failed {
+		s.run.wake() // objects that have waited for this kind get their notices now
+	}
 	if !failed || before != s.failing[kind] {
 		s.run.log.Warn("requests to a Kubernetes cluster fail", "kind", kind, "err", err)
 	}

@@ -30,11 +30,12 @@ type cluster struct {
 	records      []*dnsEndpoint
 	annotated    []object // those of the above whose annotations people write
 
-	unread map[part]bool                 // their services stay as they were
-	recent map[statusAddress]bool        // kube-proxy may not know them yet
-	taken  map[rota.Name]state.NameOwner // by others than this cluster
-	inside bool                          // the vantages are in the cluster
-	ipvs   bool                          // kube-proxy runs in IPVS mode
+	unread  map[part]bool                 // their services stay as they were
+	awaited map[part]bool                 // those of the unread parts for which no request has failed
+	recent  map[statusAddress]bool        // kube-proxy may not know them yet
+	taken   map[rota.Name]state.NameOwner // by others than this cluster
+	inside  bool                          // the vantages are in the cluster
+	ipvs    bool                          // kube-proxy runs in IPVS mode
 
 	state *state.State // of rota
 	now   time.Time
@@ -68,6 +69,10 @@ func (c *cluster) add(trimmed any) {
 
 func (c *cluster) isUnread(kind, namespace string) bool {
 	return c.unread[part{kind, namespace}] || c.unread[part{kind, metav1.NamespaceAll}]
+}
+
+func (c *cluster) isAwaited(kind, namespace string) bool {
+	return c.awaited[part{kind, namespace}] || c.awaited[part{kind, metav1.NamespaceAll}]
 }
 
 // object is an object of the API server.
@@ -130,6 +135,10 @@ type translation struct {
 
 	unattached map[rota.Name][]claim // of routes; unlike claims, also for names that do not exist yet
 
+	// The API server answers for each kind separately, so a route may be read before its parent. Such an object gets
+	// no notices until the parent was read or the request has failed, because nothing is known to be wrong before.
+	undecided map[object]bool
+
 	acted        actedAnnotations
 	publishedFor map[object]rota.Name       // for objects with annotations, a name that has the addresses they ask for
 	overruledAt  map[annotationAt]rota.Name // a name whose weight or priority another object has set
@@ -147,6 +156,7 @@ func translate(source *rota.KubernetesSource, parseCheck func(string) (*rota.Che
 	t := &translation{
 		input: in, notices: notices, acted: acted, publishedFor: map[object]rota.Name{},
 		overruledAt: map[annotationAt]rota.Name{},
+		undecided:   map[object]bool{},
 		parents:     map[objectKey]*parent{}, attached: map[string][]attachment{}, unattached: map[rota.Name][]claim{},
 		reader:   &objectReader{input: in, notices: notices},
 		nodes:    &nodeSet{input: in, notices: notices, acted: acted, byName: make(map[string]*node, len(c.nodes)), owner: map[netip.Addr]string{}},
@@ -180,7 +190,7 @@ func translate(source *rota.KubernetesSource, parseCheck func(string) (*rota.Che
 	t.assignNames()
 	t.warnOfIgnoredAnnotations()
 	slices.SortFunc(t.out, func(a, b rota.Service) int { return cmp.Compare(a.Name, b.Name) })
-	return t.out, *notices
+	return t.out, slices.DeleteFunc(*notices, func(n notice) bool { return t.undecided[n.object] })
 }
 
 // readBefore notes the services as they were, and keeps those whose objects cannot be read.

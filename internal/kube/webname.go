@@ -136,7 +136,7 @@ func (t *translation) isDeadEnd(n rota.Name, part *claim, attached []attachment)
 func (t *translation) lacksApplication(n rota.Name, part *claim) bool {
 	routes := t.unattached[n]
 	isServedUnseen := func(c claim) bool {
-		return c.obstacle.kind == parentUnread && c.object.(*gatewayRoute).isAccepted()
+		return c.obstacle.hidesParent() && c.object.(*gatewayRoute).isAccepted()
 	}
 	hasUnattachedApplication := len(backendsOfRoutes(n, routes, part.key.namespace)) > 0
 	switch {

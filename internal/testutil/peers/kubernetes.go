@@ -229,6 +229,14 @@ func (k *KubernetesAPI) Kubectl(input string, args ...string) string {
 	return out.String()
 }
 
+// CreateNamespaces creates namespaces, without the cost of starting kubectl.
+func (k *KubernetesAPI) CreateNamespaces(names ...string) {
+	k.t.Helper()
+	for _, name := range names {
+		k.Do(http.MethodPost, "/api/v1/namespaces", map[string]any{"metadata": map[string]string{"name": name}}, nil)
+	}
+}
+
 // Do sends a request as the administrator, see [KubernetesClient.Do].
 func (k *KubernetesAPI) Do(method, path string, body, into any) {
 	k.t.Helper()
