@@ -176,22 +176,26 @@ func TestChart(t *testing.T) {
 	}
 }
 
-// A real API server takes everything that the chart makes, and the plain manifests. It has no CRDs of the Prometheus operator and cert-manager.
-func TestAPIServerTakesObjects(t *testing.T) {
+// The subtests share an API server, and use different namespaces.
+func TestWithAPIServer(t *testing.T) {
 	t.Parallel()
 	k := peers.StartKubernetesAPI(t, peers.Place{})
-	for _, n := range []string{"rota", "shop", "blog", "dnslb"} {
-		k.Kubectl("", "create", "namespace", n)
-	}
+	t.Run("it takes the objects", func(t *testing.T) { apiServerTakesObjects(t, k) })
+	t.Run("Helm installs and upgrades", func(t *testing.T) { helmInstallsAndUpgrades(t, k) })
+}
+
+// A real API server takes everything that the chart makes, and the plain manifests. It has no CRDs of the Prometheus operator and cert-manager.
+func apiServerTakesObjects(t *testing.T, k *peers.KubernetesAPI) {
+	k.CreateNamespaces("rota", "shop", "blog", "dnslb")
+	distinct := map[string]bool{} // most objects are the same in many combinations
 	for _, c := range combinations() {
-		var text []string
 		for _, o := range objects(t, template(t, c.values)) {
-			if !strings.Contains(o.APIVersion, "monitoring.coreos.com") && !strings.Contains(o.APIVersion, "cert-manager.io") {
-				text = append(text, o.text)
+			if group, _, _ := strings.Cut(o.APIVersion, "/"); !slices.Contains(customGroups, group) {
+				distinct[o.text] = true
 			}
 		}
-		k.Kubectl(strings.Join(text, "\n---\n"), "apply", "--dry-run=server", "-f", "-")
 	}
+	k.Kubectl(strings.Join(slices.Sorted(maps.Keys(distinct)), "\n---\n"), "apply", "--dry-run=server", "-f", "-")
 	for _, file := range []string{"rota.yaml", "addresses-only.yaml", "coredns.yaml"} {
 		k.Kubectl("", "apply", "--dry-run=server", "-f", root+"/deploy/kubernetes/"+file)
 	}

@@ -32,9 +32,7 @@ func chartWithVersions(t *testing.T, version, appVersion string) string {
 	return dir
 }
 
-func TestHelmInstallsAndUpgrades(t *testing.T) {
-	t.Parallel()
-	k := peers.StartKubernetesAPI(t, peers.Place{})
+func helmInstallsAndUpgrades(t *testing.T, k *peers.KubernetesAPI) {
 	// No kubelet runs here, so the pod of the hook would never end.
 	install := func(t *testing.T, dir, release, namespace, values string) {
 		t.Helper()
