@@ -26,7 +26,7 @@ export const pressEnterAndLoad = page => Promise.all([page.waitForNavigation(), 
 
 // accessible finds what people with bad eyes, or without a mouse, could not read or use.
 export const accessible = async (page, what) => {
-  await page.evaluate(axe);
+  if (!await page.evaluate(() => "axe" in window)) await page.evaluate(axe);
   const {violations} = await page.evaluate(() => window.axe.run(document, {runOnly: ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa", "best-practice"]}));
   for (const v of violations) console.log(`axe: ${what}: ${v.id}: ${v.help}: ${v.nodes.map(n => n.target.join(" ") + " " + (n.any[0]?.message ?? "")).slice(0, 3).join(" | ")}`);
   check(!violations.length, `axe finds ${violations.length} mistakes on ${what}`);

@@ -8,6 +8,15 @@ page.setDefaultTimeout(120_000);
 page.on("request", request => check(request.url().startsWith(site), `the site loads ${request.url()}`));
 page.on("response", response => check(response.status() < 400, `the site lacks ${response.url()}`));
 
+// The page is loaded once, because each load builds the index of the search again, which takes seconds.
+const field = page.locator(".md-search__input"), results = page.locator(".md-search-result__link");
+const type = async words => {
+  await field.fill(words);
+  await field.press("End"); // the search reacts to keys
+};
+await page.goto(`${site}/?q=failover`);
+await results.first().waitFor();
+
 for (const [words, want] of [
   ["standby", "docs/guides/recipes.html"],
   ["self-signed", "docs/guides/recipes.html"],
@@ -20,8 +29,10 @@ for (const [words, want] of [
   ["GSLB", "docs/guides/sites.html"],
   ["two servers", "docs/start/two-servers.html"],
 ]) {
-  await page.goto(`${site}/?q=${encodeURIComponent(words)}`);
-  const first = await page.locator(".md-search-result__link").first().getAttribute("href");
+  await type("");
+  await results.first().waitFor({state: "detached"});
+  await type(words);
+  const first = await results.first().getAttribute("href");
   check(first.includes(want), `the search for "${words}" leads to ${first}, want ${want}`);
   const pages = await page.locator(".md-search-result__item > .md-search-result__link:first-child").evaluateAll(links => links.map(a => a.href));
   const forContributors = pages.slice(0, 3).find(url => /\/contributing/i.test(url));
