@@ -22,6 +22,14 @@ import (
 // others before they answer.
 const longSilence = 10 * time.Second
 
+// A watcher asks often around a restart, a change of the answer or a change of what the test expects, because a wrong
+// answer may last only for a moment then. At other times that pace would cost more processor time than the nodes need.
+const (
+	alertPause = 5 * time.Millisecond
+	calmPause  = 40 * time.Millisecond
+	alertTime  = 250 * time.Millisecond // how long after such an event the watcher asks often
+)
+
 // manyRepeats is how many repeated queries can make a server limit its rate. A server that was stopped with SIGSTOP gets them all at once, and by default gives one
 // network 1,000 equal answers a second.
 const manyRepeats = 400
@@ -33,6 +41,7 @@ type watcher struct {
 	timeout      time.Duration // of one query
 	lastID       uint16        // of a query; only exchange uses it
 	repeats      int           // of all queries; only exchange uses it
+	serial       uint32        // of the newest SOA record; only checkSerial uses it
 
 	stop chan struct{}
 	done chan struct{}
@@ -44,11 +53,13 @@ type watcher struct {
 	asked   int        // number of answers
 	wrong   []string
 	banned  string
-	only    []string     // the only right answer; nil: every allowed one
-	answers []seenAnswer // without repetitions
-	last    time.Time    // time of the newest answer, or since when answers are expected again
-	excused bool         // the server is dead or stopped on purpose
-	silence time.Duration
+	only    []string      // the only right answer; nil: every allowed one
+	answers []seenAnswer  // without repetitions
+	excused bool          // the server is dead or stopped on purpose
+	silence time.Duration // the longest value of unanswered
+
+	unanswered time.Duration // how long the watcher has asked in vain since the newest answer
+	alerted    time.Time     // of the last event that makes the watcher ask often
 }
 
 // seenAnswer is an answer and when it was first seen.
@@ -68,7 +79,7 @@ func watch(t testing.TB, server, name string, allowed ...string) *watcher {
 // watchFrom is watch from a simulated machine. Here no answer is an error too, unless the server is excused.
 func watchFrom(t testing.TB, p *machine, server, name string, allowed ...string) *watcher {
 	t.Helper()
-	w := &watcher{server: server, name: name, allowed: allowed, timeout: 500 * time.Millisecond, stop: make(chan struct{}), done: make(chan struct{}), last: time.Now()}
+	w := &watcher{server: server, name: name, allowed: allowed, timeout: 500 * time.Millisecond, stop: make(chan struct{}), done: make(chan struct{})}
 	var c net.Conn
 	var err error
 	if p == nil {
@@ -87,8 +98,7 @@ func watchFrom(t testing.TB, p *machine, server, name string, allowed ...string)
 func (w *watcher) run(c *dns.Conn) {
 	defer close(w.done)
 	defer c.Close()
-	var serial uint32
-	pace := time.NewTicker(5 * time.Millisecond)
+	pace := time.NewTimer(0)
 	defer pace.Stop()
 	for {
 		select {
@@ -96,21 +106,35 @@ func (w *watcher) run(c *dns.Conn) {
 			return
 		case <-pace.C:
 		}
-		if !w.checkAddresses(c) {
-			continue
+		if w.checkAddresses(c) {
+			w.checkSerial(c)
 		}
-		in, err := w.exchange(c, dns.TypeSOA)
-		if err != nil {
-			continue
-		}
-		for _, rr := range slices.Concat(in.Answer, in.Ns) {
-			if soa, ok := rr.(*dns.SOA); ok {
-				wentBack := serial != 0 && int32(soa.Serial-serial) < 0
-				if wentBack && !w.downgraded.Load() {
-					w.note(fmt.Sprintf("the serial went back from %d to %d", serial, soa.Serial))
-				}
-				serial = soa.Serial
+		pace.Reset(w.pause())
+	}
+}
+
+func (w *watcher) pause() time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if time.Since(w.alerted) < alertTime {
+		return alertPause
+	}
+	return calmPause
+}
+
+// checkSerial asks for the SOA record once, and notes a serial that went back.
+func (w *watcher) checkSerial(c *dns.Conn) {
+	in, err := w.exchange(c, dns.TypeSOA)
+	if err != nil {
+		return
+	}
+	for _, rr := range slices.Concat(in.Answer, in.Ns) {
+		if soa, ok := rr.(*dns.SOA); ok {
+			wentBack := w.serial != 0 && int32(soa.Serial-w.serial) < 0
+			if wentBack && !w.downgraded.Load() {
+				w.note(fmt.Sprintf("the serial went back from %d to %d", w.serial, soa.Serial))
 			}
+			w.serial = soa.Serial
 		}
 	}
 }
@@ -120,9 +144,10 @@ func (w *watcher) checkAddresses(c *dns.Conn) bool {
 	w.mu.Lock()
 	banned, only := w.banned, w.only
 	w.mu.Unlock()
+	begun := time.Now()
 	in, err := w.exchange(c, dns.TypeA)
 	if err != nil {
-		w.silent()
+		w.silent(time.Since(begun))
 		return false
 	}
 	w.judge(in, banned, only)
@@ -146,11 +171,15 @@ func (w *watcher) exchange(c *dns.Conn, qtype uint16) (*dns.Msg, error) {
 	}
 }
 
-func (w *watcher) silent() {
+// silent counts a query without an answer. Time beyond the timeout does not count: the watcher itself did not get a
+// processor then, so the server may not have had one either.
+func (w *watcher) silent(waited time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.alerted = time.Now()
 	if !w.excused {
-		w.silence = max(w.silence, time.Since(w.last))
+		w.unanswered += min(waited, w.timeout) + alertPause
+		w.silence = max(w.silence, w.unanswered)
 	}
 }
 
@@ -168,7 +197,7 @@ func (w *watcher) judge(in *dns.Msg, banned string, only []string) {
 	slices.Sort(got)
 	w.mu.Lock()
 	w.asked++
-	w.last = time.Now()
+	w.unanswered = 0
 	if banned != w.banned {
 		banned = ""
 	}
@@ -176,7 +205,8 @@ func (w *watcher) judge(in *dns.Msg, banned string, only []string) {
 		only = nil
 	}
 	if n := len(w.answers); n == 0 || !slices.Equal(w.answers[n-1].addresses, got) {
-		w.answers = append(w.answers, seenAnswer{w.last, got})
+		w.alerted = time.Now()
+		w.answers = append(w.answers, seenAnswer{w.alerted, got})
 	}
 	w.mu.Unlock()
 	if in.Rcode != dns.RcodeSuccess || len(in.Answer) == 0 {
@@ -199,21 +229,21 @@ func (w *watcher) judge(in *dns.Msg, banned string, only []string) {
 func (w *watcher) ban(address string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.banned = address
+	w.banned, w.alerted = address, time.Now()
 }
 
 // hold makes every other answer an error for all later queries; without addresses it ends this.
 func (w *watcher) hold(only ...string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.only = only
+	w.only, w.alerted = only, time.Now()
 }
 
 // excuse sets whether the server may be silent.
 func (w *watcher) excuse(excused bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.excused, w.last = excused, time.Now()
+	w.excused, w.unanswered, w.alerted = excused, 0, time.Now()
 }
 
 // since returns when the answer was exactly want for the first time after at, or the zero time.
