@@ -121,7 +121,7 @@ Y
 }
 run() { rota run --config $1.yaml "${@:2}" 2>>$1.log & }
 end() { local p=$(cat $1/lock); kill ${2:-} $p; while kill -0 $p 2>/dev/null; do sleep .1; done; }
-await() { for _ in $(seq 300); do "$@" >/dev/null 2>&1 && return; sleep .2; done; echo "in vain: $*"; tail -n 3 *.log; return 1; }
+await() { for _ in $(seq 500); do "$@" >/dev/null 2>&1 && return; sleep .4; done; echo "in vain: $*"; tail -n 3 *.log; return 1; }
 leads() { rota cluster status --config $1.yaml >/dev/null 2>&1; }
 says() { rota cluster status --config $1.yaml | grep -Eq "$2"; }
 votes() { says $2 "^$1 .* (voter|leader) "; }

@@ -69,7 +69,7 @@ func TestDashboardAndAlerts(t *testing.T) {
 	}
 	client := &http.Client{Transport: &http.Transport{DialContext: func(_ context.Context, network, address string) (net.Conn, error) {
 		return c.client.dial(network, address)
-	}}, Timeout: 10 * time.Second}
+	}}, Timeout: patience}
 	defer client.CloseIdleConnections()
 	defer func() {
 		if t.Failed() {

@@ -4,9 +4,9 @@ package e2e
 
 import (
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -20,8 +20,9 @@ import (
 
 const www = "www.lb.test"
 
-// fast makes verdicts quick but allows long answer times, so that a busy machine does not matter.
-const fast = "interval: 300ms, timeout: 250ms, fast_interval: 100ms, fall: 2, rise: 2, ok: 2"
+// fast makes verdicts quick. An endpoint that works goes down only if a busy machine delays two probes in a row by a
+// second. A longer timeout would need a longer interval.
+const fast = "interval: 1s, timeout: 1s, fast_interval: 100ms, fall: 2, rise: 2, ok: 2"
 
 // embedded is the configuration of a node with its own name server and three endpoints.
 func embedded(port int, extra string) string {
@@ -167,7 +168,7 @@ func TestEmbeddedReload(t *testing.T) {
 	if out, err := n.try("reload"); err == nil || !strings.Contains(out, "tll") {
 		t.Errorf("reload of a broken file: %v\n%s", err, out)
 	}
-	if got, err := ask(n.dns, www, dns.TypeA); err != nil || len(got) != 3 {
+	if got, err := askPatiently(nil, n.dns, www, dns.TypeA); err != nil || len(got) != 3 {
 		t.Errorf("after a refused reload: %v, %v", got, err)
 	}
 	n.write(strings.Replace(embedded(port, ""), "127.0.0.2, ", "", 1))
@@ -194,48 +195,42 @@ func TestMinimalEmbedded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	script := fmt.Sprintf(`
-set -e
-ip link set lo up
-cd %q
-%q run --config %q &
-rota=$!
-trap 'kill -KILL $rota' EXIT
-for i in $(seq 300); do
-  answer=$(dig +short +timeout=1 +tries=1 @127.0.0.1 www.lb.example.org A 2>/dev/null | sort | tr '\n' ' ')
-  [ "$answer" = "192.0.2.10 192.0.2.11 " ] && break
-  sleep 0.1
-done
-echo "ANSWER $answer"
-dig +short +timeout=1 @127.0.0.1 lb.example.org NS | sort | tr '\n' ' '
-kill -TERM $rota
-wait $rota
-echo "EXIT $?"
-trap - EXIT
-`, t.TempDir(), binary, file)
-	out, err := exec.Command("unshare", "--net", "bash", "-c", script).CombinedOutput()
-	if err != nil {
-		t.Fatalf("%v\n%s", err, out)
+	host := &machine{namespace: newNamespace(t)}
+	host.run(t, "", "ip", "link", "set", "lo", "up")
+	c, log := exec.Command(binary, "run", "--config", file), &testhelp.Buffer{}
+	c.Dir, c.Stdout, c.Stderr = t.TempDir(), log, log
+	n := &node{t: t, log: log, process: launch(t, host, c)}
+	n.ends()
+	eventually(t, "both addresses are answered", func() bool {
+		n.alive()
+		got, _ := askFrom(host, "127.0.0.1:53", "www.lb.example.org", dns.TypeA)
+		return slices.Equal(got, []string{"192.0.2.10", "192.0.2.11"})
+	})
+	servers := strings.Fields(host.run(t, "", "dig", "+short", "+timeout=60", "@127.0.0.1", "lb.example.org", "NS"))
+	if slices.Sort(servers); !slices.Equal(servers, []string{"ns1.example.org.", "ns2.example.org."}) {
+		t.Errorf("the name servers are %q", servers)
 	}
-	for _, want := range []string{"ANSWER 192.0.2.10 192.0.2.11", "ns1.example.org. ns2.example.org.", "EXIT 0"} {
-		if !strings.Contains(string(out), want) {
-			t.Errorf("output lacks %q:\n%s", want, out)
-		}
+	if s := n.stop(); !s.Success() {
+		t.Errorf("SIGTERM: %v", s)
 	}
 }
 
-// The demo shows its steps and ends.
+// The demo shows its steps, and ends at Ctrl-C. demo.TestDemoRunsForItsWholeLength lets it end by itself.
 func TestDemo(t *testing.T) {
 	t.Parallel()
-	c := exec.Command(binary, "demo", "--for", "18s")
-	c.Env = append(os.Environ(), "NO_COLOR=1")
-	out, err := c.CombinedOutput()
-	if err != nil {
-		t.Fatalf("%v\n%s", err, out)
+	tooShort := begin(t, &testhelp.Buffer{}, nil, "demo", "--for", "1s")
+	if code := tooShort.wait(t); code == 0 || !strings.Contains(tooShort.log.String(), "--for 1s is too short") {
+		t.Errorf("a demo of one second ended with %d:\n%s", code, tooShort.log)
 	}
-	for _, want := range []string{"dig @127.0.0.1", "KILL", "it has left the answer", "refused", "START", "it is back", "127.0.0.3 failed (incident "} {
-		if !strings.Contains(string(out), want) {
-			t.Errorf("the demo does not say %q:\n%s", want, out)
-		}
+
+	demo := begin(t, &testhelp.Buffer{}, []string{"NO_COLOR=1"}, "demo", "--for", "1h")
+	defer func() { t.Log(demo.log) }()
+	steps := []string{"dig @127.0.0.1", "KILL", "it has left the answer", "refused", "START", "it is back", "127.0.0.3 failed (incident "}
+	for _, want := range steps {
+		eventually(t, "the demo says "+want, func() bool { return strings.Contains(demo.log.String(), want) })
+	}
+	demo.signal(t, syscall.SIGINT)
+	if code := demo.wait(t); code != 0 {
+		t.Errorf("the demo ended with %d at Ctrl-C", code)
 	}
 }

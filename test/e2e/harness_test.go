@@ -35,7 +35,7 @@ var binary string
 func TestMain(m *testing.M) {
 	peers.InMemory()
 	// Tests of a cluster wait most of the time. The command line still decides when it says something.
-	if err := flag.Set("test.parallel", "4"); err != nil {
+	if err := flag.Set("test.parallel", "8"); err != nil {
 		panic(err)
 	}
 	flag.Parse()
@@ -67,10 +67,20 @@ const patience = 3 * time.Minute
 // eventually waits until ok returns true.
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+	poll(t, what, 50*time.Millisecond, ok)
+}
+
+// poll is eventually with another pause between the calls. The pause grows with the duration of the last call, because a
+// condition that starts a process would otherwise take the processor from the programs for which it waits.
+func poll(t testing.TB, what string, pause time.Duration, ok func() bool) {
+	t.Helper()
+	const longestExtra = 500 * time.Millisecond
+	for end := time.Now().Add(patience); time.Now().Before(end); {
+		begun := time.Now()
 		if ok() {
 			return
 		}
+		time.Sleep(pause + min(4*time.Since(begun), longestExtra))
 	}
 	t.Fatalf("gave up after %v waiting until %s", patience, what)
 }
@@ -302,6 +312,16 @@ func askFrom(p *machine, server, name string, qtype uint16) ([]string, error) {
 	}
 	slices.Sort(out)
 	return out, nil
+}
+
+// askPatiently is askFrom for a test that judges a single answer. It repeats the query while the server is silent.
+func askPatiently(p *machine, server, name string, qtype uint16) ([]string, error) {
+	for end := time.Now().Add(patience); ; {
+		got, err := askFrom(p, server, name, qtype)
+		if !os.IsTimeout(err) || time.Now().After(end) {
+			return got, err
+		}
+	}
 }
 
 // answers returns a function that reports whether server answers exactly want.

@@ -35,6 +35,7 @@ type manual struct {
 
 func newManual(t *testing.T, nodes int) *manual {
 	t.Helper()
+	helm := peers.Helm(t) // first, so that no cluster idles while Go compiles it
 	m := &manual{kubernetes: startKubernetes(t, nodes)}
 	page, err := os.ReadFile(repository + "/docs/guides/kubernetes.md")
 	if err != nil {
@@ -47,7 +48,7 @@ func newManual(t *testing.T, nodes int) *manual {
 	}
 	m.page, m.home, m.node = string(page), home, m.workers[0]
 	m.env = []string{"HOME=" + home, "KUBECONFIG=" + m.api.Admin(), "PATH=" + home + ":" + os.Getenv("PATH")}
-	for name, to := range map[string]string{"deploy": deploy, "kubectl": peers.KubernetesProgram(t, "kubectl"), "helm": peers.Helm(t)} {
+	for name, to := range map[string]string{"deploy": deploy, "kubectl": peers.KubernetesProgram(t, "kubectl"), "helm": helm} {
 		if err := os.Symlink(to, filepath.Join(home, name)); err != nil {
 			t.Fatal(err)
 		}
@@ -144,8 +145,7 @@ func (m *manual) follow(domain string, commands []string) {
 // spread waits until each node has a pod of a Deployment in the namespace default. The scheduler only prefers that.
 func (k *kubernetes) spread(name string) {
 	k.t.Helper()
-	eventually(k.t, "each node has a pod of "+name, func() bool {
-		time.Sleep(500 * time.Millisecond)
+	poll(k.t, "each node has a pod of "+name, kubernetesPause, func() bool {
 		taken := map[*worker]bool{}
 		for _, p := range k.podsOf("default", name) {
 			if taken[p.node] && p.DeletionTimestamp == nil {
@@ -175,10 +175,7 @@ func (m *manual) awaitPods(namespace string, count int) {
 func (m *manual) until(what string, ok func() bool) {
 	m.t.Helper()
 	begun := time.Now()
-	eventually(m.t, what, func() bool {
-		time.Sleep(300 * time.Millisecond)
-		return ok()
-	})
+	poll(m.t, what, kubernetesPause, ok)
 	m.t.Logf("%s: after %v", what, time.Since(begun).Round(time.Second))
 }
 

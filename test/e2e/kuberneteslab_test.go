@@ -46,6 +46,9 @@ type worker struct {
 
 const kubeletScript = repository + "/scripts/kubelet"
 
+// kubernetesPause is the pause between requests to the API server while a test waits. Each needs a TLS handshake.
+const kubernetesPause = 300 * time.Millisecond
+
 // startKubernetes starts a cluster with some nodes: n1, n2, …
 func startKubernetes(t testing.TB, nodes int) *kubernetes {
 	t.Helper()
@@ -93,8 +96,7 @@ volumeBindingMode: WaitForFirstConsumer
 	}
 	k.api.Kubectl(objects, "create", "--validate=false", "-f", "-")
 	for _, w := range k.workers {
-		eventually(t, w.name+" takes pods, and its kube-proxy works", func() bool {
-			time.Sleep(500 * time.Millisecond)
+		poll(t, w.name+" takes pods, and its kube-proxy works", kubernetesPause, func() bool {
 			var all corev1.NodeList
 			k.api.Do(http.MethodGet, "/api/v1/nodes?fieldSelector=metadata.name="+w.name, nil, &all)
 			if len(all.Items) == 0 || len(all.Items[0].Spec.Taints) > 0 {

@@ -196,7 +196,8 @@ discover: [{type: api}]
 services:
   www.example.test:
     ttl: 1s
-    endpoints: [%s, %s, %s]
+    # The first endpoint has no check. If a probe of it were late, rota would rightly publish the drained address.
+    endpoints: [{address: %s, checks: []}, %s, %s]
     check: {type: http, port: %d, path: /healthz, interval: 200ms, timeout: 190ms, fast_interval: 100ms, fall: 1, rise: 1, ok: 1}
     safety: {min_hold: 0s, max_change: {records: 100%%}}
     publish: [hook, dns]

@@ -130,20 +130,20 @@ func TestNetworkFaults(t *testing.T) {
 	if reaches(a, b, false) {
 		t.Error("one way: a hears the answers of b")
 	}
-	if heard[b].Load() == before {
-		t.Error("one way: b does not hear a")
-	}
+	eventually(t, "one way: b hears a", func() bool { return heard[b].Load() > before })
 	w.heal()
 
 	web := w.endpoint("web")
 	w.worsen(a, b, 100*time.Millisecond, 0)
 	w.worsen(a, web.machine, 100*time.Millisecond, 0)
-	back, shortest := ping(t, a, b, 5, 5*time.Second)
+	back, shortest := ping(t, a, b, 5, patience)
 	if back != 5 || shortest < 200*time.Millisecond {
 		t.Errorf("slow: %d of 5 came back, the fastest after %v; want all, none before 200ms", back, shortest)
 	}
 	begin := time.Now()
-	if conn, err := a.dial("tcp", web.addr+":80"); err != nil {
+	var conn net.Conn
+	var err error
+	if a.within(func() { conn, err = net.DialTimeout("tcp", web.addr+":80", patience) }); err != nil {
 		t.Errorf("slow: no connection: %v", err)
 	} else {
 		conn.Close()
@@ -151,9 +151,10 @@ func TestNetworkFaults(t *testing.T) {
 			t.Errorf("slow: a connection took %v only", took)
 		}
 	}
-	if _, fast := ping(t, a, c, 5, 5*time.Second); fast >= 100*time.Millisecond {
-		t.Errorf("slow: a and c, who are not, need %v", fast)
-	}
+	eventually(t, "a packet between a and c, which have no delay, is quicker than the delay", func() bool {
+		_, took := ping(t, a, c, 1, patience)
+		return took < 100*time.Millisecond
+	})
 	w.worsen(a, b, 0, 20)
 	if back, _ := ping(t, a, b, 40, 200*time.Millisecond); back == 0 || back == 40 {
 		t.Errorf("a fifth of the packets lost each way: %d of 40 came back", back)
@@ -194,7 +195,7 @@ func TestNetworkWithBind(t *testing.T) {
 		t.Error("an endpoint answers DNS")
 	}
 	back := peers.NewProxyAt(t, w.machine("road1").at(), b.Addr())
-	if got, err := askFrom(w.client, back.Addr(), service, dns.TypeA); err != nil || len(got) != 2 {
+	if got, err := askPatiently(w.client, back.Addr(), service, dns.TypeA); err != nil || len(got) != 2 {
 		t.Errorf("over a road: %v, %v", got, err)
 	}
 }

@@ -229,6 +229,7 @@ type delayer struct {
 	held   list.List     // of heldPacket, in the order of their time
 	late   time.Duration // the most by which a packet was returned after its time
 	wake   chan struct{}
+	random *rand.Rand
 }
 
 type heldPacket struct {
@@ -238,7 +239,7 @@ type heldPacket struct {
 
 func newDelayer(t testing.TB, router namespace) *delayer {
 	t.Helper()
-	r := &delayer{wake: make(chan struct{}, 1)}
+	r := &delayer{wake: make(chan struct{}, 1), random: rand.New(rand.NewPCG(1, 0))}
 	router.within(func() {
 		fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 		if err != nil {
@@ -302,7 +303,7 @@ func (r *delayer) take() {
 			if k[0].Contains(from) && k[1].Contains(to) {
 				delay = d.delay
 				if d.vary > 0 {
-					delay += rand.N(2*d.vary) - d.vary
+					delay += time.Duration(r.random.Int64N(int64(2*d.vary))) - d.vary
 				}
 			}
 		}

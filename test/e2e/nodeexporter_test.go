@@ -148,7 +148,7 @@ services:
 		story := n.rota("explain", login)
 		return strings.Contains(story, "PANIC") && strings.Count(story, "mem_free 4.0 %, want > 5 %") >= 3
 	})
-	if got, err := ask(b.Addr(), login, dns.TypeA); err != nil || len(got) < 2 {
+	if got, err := askPatiently(nil, b.Addr(), login, dns.TypeA); err != nil || len(got) < 2 {
 		t.Errorf("the peak shed all but %v (%v)", got, err)
 	}
 	for _, h := range hosts {

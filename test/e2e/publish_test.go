@@ -204,7 +204,7 @@ func TestFreezeByHand(t *testing.T) {
 		serial := b.Serial(zoneName + ".")
 		n.rota("get", "publishers")
 		for _, at := range []string{b.Addr(), n.dns} {
-			if got, err := ask(at, service, dns.TypeA); err != nil || !slices.Equal(got, three) {
+			if got, err := askPatiently(nil, at, service, dns.TypeA); err != nil || !slices.Equal(got, three) {
 				t.Errorf("%s: %v, %v", when, got, err)
 			}
 		}
@@ -239,7 +239,7 @@ func TestFreezeByHand(t *testing.T) {
 		out, _ := n.try("status")
 		return strings.Contains(strings.ToLower(out), "frozen")
 	})
-	if got, err := ask(b.Addr(), service, dns.TypeA); err != nil || !slices.Equal(got, []string{three[0], three[2]}) {
+	if got, err := askPatiently(nil, b.Addr(), service, dns.TypeA); err != nil || !slices.Equal(got, []string{three[0], three[2]}) {
 		t.Errorf("frozen by the file: %v, %v", got, err)
 	}
 	n.rota("thaw")
@@ -365,7 +365,7 @@ func TestRegistry(t *testing.T) {
 		out, _ := n.try("status")
 		return strings.Contains(out, "somebody") && strings.Contains(out, "rota import")
 	})
-	if got, _ := ask(b.Addr(), service, dns.TypeA); !slices.Equal(got, []string{"127.0.0.9"}) {
+	if got, _ := askPatiently(nil, b.Addr(), service, dns.TypeA); !slices.Equal(got, []string{"127.0.0.9"}) {
 		t.Errorf("www is %v before the import", got)
 	}
 	n.try("import", zoneName, "--reason", "they are ours", "--yes", "--wait", "5s") // ends with an error for records of others

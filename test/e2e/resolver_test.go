@@ -39,7 +39,7 @@ func TestResolversFollow(t *testing.T) {
 		}
 		for kind, at := range resolvers {
 			eventually(t, string(kind)+" has the new answer", answers(at, www, dns.TypeA, want...))
-			m, _, err := new(dns.Client).Exchange(new(dns.Msg).SetQuestion(www+".", dns.TypeA), at)
+			m, _, err := (&dns.Client{Timeout: patience}).Exchange(new(dns.Msg).SetQuestion(www+".", dns.TypeA), at)
 			if err != nil {
 				t.Fatalf("%s: %v", kind, err)
 			}

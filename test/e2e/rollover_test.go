@@ -133,10 +133,9 @@ func awaitOutput(t *testing.T, n *node, command string, texts ...string) {
 func awaitCommand(t *testing.T, n *node, command string, ok func(out string) bool) {
 	t.Helper()
 	var out string
-	tick := time.Tick(500 * time.Millisecond) // each try starts a process
 	defer func() { t.Logf("rota %s:\n%s", command, out) }()
-	eventually(t, "rota "+command+" prints what is expected", func() bool {
-		<-tick
+	const pause = 300 * time.Millisecond // each try starts a process
+	poll(t, "rota "+command+" prints what is expected", pause, func() bool {
 		out, _ = n.try(strings.Fields(command)...)
 		return ok(out)
 	})

@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -232,9 +233,6 @@ func everyAnswer(t *testing.T, n *node, base string) map[string]string {
 	read := func(c *http.Client, url, accept string) string {
 		ctx, cancel := context.WithTimeout(t.Context(), apiLimit)
 		defer cancel()
-		if accept != "" { // a stream: its first events come at once
-			time.AfterFunc(2*time.Second, cancel)
-		}
 		r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 		if err != nil {
 			t.Fatal(err)
@@ -245,9 +243,14 @@ func everyAnswer(t *testing.T, n *node, base string) map[string]string {
 			t.Fatal(err)
 		}
 		defer resp.Body.Close()
-		body, err := io.ReadAll(resp.Body)
-		if err != nil && accept == "" {
-			t.Fatal(url, err)
+		var body []byte
+		if accept == "" {
+			body, err = io.ReadAll(resp.Body)
+		} else {
+			body, err = readStream(resp.Body, "event: verdicts", cancel)
+		}
+		if err != nil {
+			t.Fatalf("%s: %v\n%s", url, err, body)
 		}
 		out[fmt.Sprintf("GET %s %s: %d", url, accept, resp.StatusCode)] = string(body)
 		return string(body)
@@ -275,8 +278,21 @@ func everyAnswer(t *testing.T, n *node, base string) map[string]string {
 		}
 	}
 	read(http.DefaultClient, base+"/metrics", "")
-	if stream := read(http.DefaultClient, base+"/api/v1/events", "text/event-stream"); !strings.Contains(stream, "event: verdicts") {
-		t.Errorf("the stream has no verdicts: %s", stream)
-	}
+	read(http.DefaultClient, base+"/api/v1/events", "text/event-stream")
 	return out
+}
+
+// readStream returns the events of a stream up to a line, and those that follow within a second. Then it calls end.
+func readStream(stream io.Reader, line string, end func()) ([]byte, error) {
+	var all bytes.Buffer
+	stream = io.TeeReader(stream, &all)
+	lines := bufio.NewScanner(stream)
+	for lines.Scan() {
+		if lines.Text() == line {
+			time.AfterFunc(time.Second, end)
+			_, _ = io.Copy(io.Discard, stream) // end makes it fail
+			return all.Bytes(), nil
+		}
+	}
+	return all.Bytes(), fmt.Errorf("the stream has no line %q: %v", line, lines.Err())
 }

@@ -72,7 +72,7 @@ services:
 		t.Errorf("explain does not say who said so:\n%s", story)
 	}
 	eventually(t, "silence is seen", func() bool { return strings.Contains(n.rota("explain", www), "no report for 3s") })
-	if got, err := ask(n.dns, www, dns.TypeA); err != nil || strings.Join(got, " ") != three[0]+" "+three[1] {
+	if got, err := askPatiently(nil, n.dns, www, dns.TypeA); err != nil || strings.Join(got, " ") != three[0]+" "+three[1] {
 		t.Errorf("silence changed the answer to %v, %v", got, err)
 	}
 	if out, err := n.as(t, port, web1, "report", www+"/"+three[1], "down"); err == nil || !strings.Contains(out, "no permission for this endpoint") {

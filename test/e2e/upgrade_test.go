@@ -22,8 +22,8 @@ const (
 // wrong, and after each direction all nodes have the same state.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
+	// This subtest is not parallel, because it would then wait behind all other tests, and end long after them.
 	t.Run("from the last release", func(t *testing.T) {
-		t.Parallel()
 		if edits := upgradeAndGoBack(t, buildReleased(t, lastRelease)); edits > 0 {
 			t.Errorf("no file was edited, but %d events have changed the configuration", edits)
 		}

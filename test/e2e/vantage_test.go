@@ -130,6 +130,7 @@ func TestVantages(t *testing.T) {
 // nothing. In both cases clients get all endpoints.
 func TestNetworkLost(t *testing.T) {
 	testhelp.Full(t)
+	t.Parallel()
 	for name, uplink := range map[string]bool{"with-uplink-checks": true, "without": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -202,6 +203,7 @@ func (c *cluster) verdict(e *endpoint) string {
 // disputed, so clients get the other endpoint.
 func TestVotesNeeded(t *testing.T) {
 	testhelp.Full(t)
+	t.Parallel()
 	for _, x := range []struct {
 		name  string
 		of    string

@@ -98,13 +98,15 @@ func (p *process) kill() {
 }
 
 // startLimit is how long a server may need to start on a busy machine.
-const startLimit = 2 * time.Minute
+const startLimit = 5 * time.Minute
 
-// await calls ready until it returns nil.
+// await calls ready until it returns nil. The pauses grow, because each call takes processor time from a server that is
+// slow already: for the API server of Kubernetes it is a TLS handshake.
 func (p *process) await(ready func() error) {
 	p.t.Helper()
 	deadline := time.Now().Add(startLimit)
-	for {
+	const firstPause, longestPause = 20 * time.Millisecond, 500 * time.Millisecond
+	for pause := firstPause; ; pause = min(pause*5/4, longestPause) {
 		err := ready()
 		if err == nil {
 			return
@@ -112,7 +114,7 @@ func (p *process) await(ready func() error) {
 		select {
 		case <-p.done:
 			p.t.Fatalf("%s ended before it answered:\n%s", p.name, p.out)
-		case <-time.After(20 * time.Millisecond):
+		case <-time.After(pause):
 		}
 		if time.Now().After(deadline) {
 			p.t.Fatalf("%s does not answer after %v: %v\n%s", p.name, startLimit, err, p.out)
@@ -190,7 +192,7 @@ func (n *Nginx) Signal(sig syscall.Signal) {
 
 // Get requests a path and returns the status code.
 func (n *Nginx) Get(path string) (int, error) {
-	c := http.Client{Timeout: 3 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
+	c := http.Client{Timeout: askLimit, Transport: &http.Transport{DisableKeepAlives: true}}
 	resp, err := c.Get("http://" + n.addr + path)
 	if err != nil {
 		return 0, err
