@@ -74,8 +74,14 @@ install_packages() { # install_packages PACKAGE…
 	fi
 }
 
+# compiling runs a command that mostly compiles or analyzes Go code. Fewer collections of garbage save about an eighth of
+# its time. Tests must not inherit the setting, because rota obeys it and would not run with its defaults.
+compiling() {
+	GOGC=400 "$@"
+}
+
 # Left to the tests, this would run beside `go test -race`, and both would compile the same packages.
 build_with_race_detector() {
-	CGO_ENABLED=1 go build -race -ldflags=-w -o "$work/race/rota" ./cmd/rota
+	CGO_ENABLED=1 compiling go build -race -ldflags=-w -o "$work/race/rota" ./cmd/rota
 	export ROTA_E2E_BINARY_RACE=$work/race/rota
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/rota-dns/rota/internal/util/files"
 )
 
-//rota:split under the race detector, these tests need 40 minutes of processor time
+//rota:split these tests take longest, and most of them run in virtual time
 
 func TestMain(m *testing.M) {
 	peers.InMemory()

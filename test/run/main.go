@@ -5,7 +5,7 @@
 //
 // All tests of a package start in one pass: without the race detector, or with -full under it. A test that needs another pass says so and is started again
 // there. A line "//rota:norace REASON" in a test file lets its package start without the detector with -full, too. A line "//rota:split REASON"
-// divides the tests of a package between two processes in the race pass, where a package with virtual time has only one thread.
+// divides the tests of a package between several processes with one thread each.
 package main
 
 import (

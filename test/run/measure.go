@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+	"slices"
 	"time"
 )
 
@@ -34,12 +35,21 @@ func measure(file string, command []string) error {
 		return err
 	}
 	test := exec.Command(command[0], append(flags, command[1:]...)...)
+	test.Env = withoutCompilerSettings(os.Environ())
 	test.Stdout, test.Stderr = os.Stdout, os.Stderr
 	begin := time.Now()
 	if err = test.Run(); test.ProcessState == nil {
 		return err
 	}
 	return errors.Join(err, json.NewEncoder(times).Encode(usage{dir, time.Since(begin), processorTime(test.ProcessState)}))
+}
+
+// compilerGC saves the compiler and the linker about an eighth of their time.
+const compilerGC = "GOGC=400"
+
+// withoutCompilerSettings returns the environment for a test. rota obeys GOGC, but must be tested with its defaults.
+func withoutCompilerSettings(environment []string) []string {
+	return slices.DeleteFunc(environment, func(variable string) bool { return variable == compilerGC })
 }
 
 // readUsage returns the sums of what measure wrote, by directory.

@@ -16,7 +16,7 @@ type testPackage struct {
 	dir    string // absolute
 	tests  []string
 	noRace bool
-	split  bool // its race pass runs in two processes
+	split  bool // its tests are divided between processes
 }
 
 var (

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"os"
 	"os/exec"
+	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -19,6 +21,13 @@ const (
 	fullRacePackages  = 3
 	fullPlainPackages = 2
 	secondPackages    = 2
+)
+
+// How a package with the directive split is divided.
+const (
+	minParts     = 2
+	maxParts     = 8
+	testsPerPart = 2 // at once, so that a test that waits in real time does not leave the thread idle
 )
 
 // runner starts `go test` for each pass, and collects the results.
@@ -76,10 +85,10 @@ func (r *runner) runPasses(packages []testPackage) {
 	var plain, race []string
 	for _, p := range packages {
 		switch {
-		case !r.full || p.noRace:
-			plain = append(plain, p.path)
 		case p.split:
-			r.startHalves(p)
+			r.running.Go(func() { r.runInParts(p) })
+		case r.firstPass(p) == testhelp.PassPlain:
+			plain = append(plain, p.path)
 		default:
 			race = append(race, p.path)
 		}
@@ -96,20 +105,38 @@ func (r *runner) runPasses(packages []testPackage) {
 	}
 }
 
+// firstPass returns the pass in which all tests of a package start.
+func (r *runner) firstPass(p testPackage) testhelp.Pass {
+	if r.full && !p.noRace {
+		return testhelp.PassRace
+	}
+	return testhelp.PassPlain
+}
+
 func (r *runner) startFirst(pass testhelp.Pass, packages []string, atOnce int) {
 	if len(packages) > 0 {
 		r.running.Go(func() { r.goTest(pass, append([]string{fmt.Sprint("-p=", atOnce)}, packages...), r.firstEnded) })
 	}
 }
 
-// startHalves starts every second test of a package in one process, and all other tests in another process.
-func (r *runner) startHalves(p testPackage) {
-	var half []string
-	for i := 0; i < len(p.tests); i += 2 {
-		half = append(half, p.tests[i])
+// runInParts divides the tests of a package between processes with one thread each. In virtual time, goroutines mostly
+// wake each other, and that costs a fifth less if they share a thread.
+func (r *runner) runInParts(p testPackage) {
+	pass := r.firstPass(p)
+	// Otherwise each process would compile the package for itself.
+	r.goTest(pass, []string{"-c", "-o", os.DevNull, p.path}, r.firstEnded)
+
+	parts := make([][]string, min(max(runtime.NumCPU(), minParts), maxParts))
+	for i, test := range p.tests {
+		parts[i%len(parts)] = append(parts[i%len(parts)], test)
 	}
-	for _, flag := range []string{"-run=", "-skip="} {
-		r.running.Go(func() { r.goTest(testhelp.PassRace, []string{flag + exactly(half), p.path}, r.firstEnded) })
+	for i, part := range parts {
+		selection := "-run=" + exactly(part)
+		if i == 0 { // this part also gets what testFunction does not find, such as examples
+			selection = "-skip=" + exactly(slices.Concat(parts[1:]...))
+		}
+		args := []string{"-cpu=1", fmt.Sprint("-parallel=", testsPerPart), selection, p.path}
+		r.running.Go(func() { r.goTest(pass, args, r.firstEnded) })
 	}
 }
 
@@ -184,7 +211,7 @@ func (r *runner) command(pass testhelp.Pass, args []string) *exec.Cmd {
 	if r.full {
 		run = "all"
 	}
-	cmd.Env = append(os.Environ(), "ROTA_TESTS="+run, testhelp.PassVariable+"="+string(pass))
+	cmd.Env = append(os.Environ(), compilerGC, "ROTA_TESTS="+run, testhelp.PassVariable+"="+string(pass))
 	if pass == testhelp.PassRace {
 		cmd.Args = append(cmd.Args, "-race")
 		cmd.Env = append(cmd.Env, "CGO_ENABLED=1")

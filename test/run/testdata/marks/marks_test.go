@@ -7,7 +7,7 @@ import (
 	"github.com/rota-dns/rota/test/run/testdata/record"
 )
 
-//rota:split so that each test must be in exactly one half
+//rota:split so that each test must be in exactly one part
 
 func TestSteps(t *testing.T) {
 	if testhelp.Continues(t, "later") {

@@ -15,6 +15,9 @@ func Ran(t *testing.T) {
 	if info, _ := debug.ReadBuildInfo(); slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
 		name += "+race"
 	}
+	if os.Getenv("GOGC") == "400" {
+		t.Error("the test has inherited the compiler's setting of the garbage collector")
+	}
 	file, err := os.OpenFile(os.Getenv("RECORD"), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
 	if err != nil {
 		t.Fatal(err)
