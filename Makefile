@@ -1,6 +1,6 @@
 # What one does here. `make` alone lists it.
 .DEFAULT_GOAL := help
-.PHONY: help run demo build provider test test-all test-full nightly race bench bench-publish bench-dns bench-probe bench-size bench-restart bench-outage bench-clients bench-warnings bench-kubernetes chart-operations two-clusters soak outages forecasts fuzz sim screenshots docs lint fmt generate package image release install clean
+.PHONY: help run demo build provider test ci test-all test-full nightly race bench bench-publish bench-dns bench-probe bench-size bench-restart bench-outage bench-clients bench-warnings bench-kubernetes chart-operations two-clusters soak outages forecasts fuzz sim screenshots docs lint fmt generate package image release install clean
 
 TOOL    := go tool -modfile=tools/go.mod
 # The time limit only ends a hang, so a busy machine must not reach it.
@@ -38,14 +38,17 @@ test: ## the quick tests, and a list of those that were skipped
 	./scripts/quick
 	go -C terraform test ./...
 
-test-all: ## what each change needs: lint, most tests, the Debian package (as root on Debian)
+ci: ## what each change needs: lint, generated files, and test-all with some tests under the race detector
+	.ci/run
+
+test-all: ## most tests, with real servers and the Debian package (as root on Debian)
 	./test/all
 
 test-full: ## all tests, with the race detector, and all packages and the image
 	./test/all --full
 
-nightly: ## the same, and vet for ARM, macOS and FreeBSD, every fuzz target and a trial of every benchmark
-	./test/all --nightly
+nightly: ## the same with new seeds, lint, vet for ARM, macOS and FreeBSD, every fuzz target and a trial of every benchmark
+	.ci/run --nightly
 
 race: ## all tests, under the race detector where there are goroutines (as root)
 	go run ./test/run -full

@@ -15,7 +15,8 @@ const (
 	releaseOfFormat6 = "1118d54d"
 	releaseOfFormat7 = "d2cfa608"
 	releaseOfFormat8 = "583a5539"
-	lastRelease      = "66201d41"
+	releaseOfFormat9 = "66201d41"
+	lastRelease      = "6300c5d8"
 )
 
 // A cluster of a release is upgraded node by node and then downgraded again, while endpoints die, return and are drained. No answer is
@@ -29,6 +30,11 @@ func TestUpgrade(t *testing.T) {
 		}
 	})
 	t.Run("from the last release with another format", func(t *testing.T) {
+		testhelp.Full(t)
+		t.Parallel()
+		upgradeAndGoBack(t, buildReleased(t, releaseOfFormat9))
+	})
+	t.Run("from the release of format 8", func(t *testing.T) {
 		testhelp.Full(t)
 		t.Parallel()
 		upgradeAndGoBack(t, buildReleased(t, releaseOfFormat8))
