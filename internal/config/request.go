@@ -16,7 +16,7 @@ import (
 
 // Change returns what a name has after a request: without endpoints if nothing is left, and without stamps where something has changed. It reads no file
 // and no variable.
-func (c *Config) Change(in *state.Catalog, q state.ServiceRequest) (next *state.Added, warnings []string, err error) {
+func (c *Config) Change(in *state.Catalog, q state.ServiceRequest) (next *state.Added, warnings []state.Warning, err error) {
 	was, configured := in.Added().Named(q.Service), in.ConfiguredServices().Service(q.Service)
 	q.Endpoint = state.EndpointKey(q.Endpoint)
 	if was == nil && configured == nil && in.SourceOf(q.Service) == state.AddedSource && (q.Delete || q.Endpoint != "") {
@@ -27,7 +27,8 @@ func (c *Config) Change(in *state.Catalog, q state.ServiceRequest) (next *state.
 			return nil, nil, fmt.Errorf("requests have added endpoints to service %s of the configuration file, so %w: first write them into the file, and delete them by the API",
 				q.Service.Short(), state.ErrNameTaken)
 		}
-		configured, warnings = nil, []string{"the configuration file has this service, too: this definition counts when you remove it there"}
+		configured = nil
+		warnings = state.PlainWarnings("the configuration file has this service, too: this definition counts when you remove it there")
 	}
 	if err := whoseIs(q, was, configured); err != nil {
 		return nil, nil, err
@@ -65,9 +66,9 @@ func (c *Config) Change(in *state.Catalog, q state.ServiceRequest) (next *state.
 		err = checkHiddenHosts(&next.Service, in.ConfiguredServices().Service(q.Service))
 	}
 	if err == nil && was != nil && q.Endpoint == "" {
-		r.warnRemoved(was, next)
+		warnings = append(warnings, removalWarnings(was, next)...)
 	}
-	return next, append(warnings, sentences(r.Warnings())...), err
+	return next, append(warnings, state.PlainWarnings(sentences(r.Warnings())...)...), err
 }
 
 // checkHiddenHosts refuses endpoints that would have no addresses when the file drops its service: the host names of a hidden one are not looked up.
@@ -93,8 +94,8 @@ func (r *request) defaultPublisher(service *syntax.Node) {
 	}
 }
 
-// warnRemoved names the endpoints that a new definition lacks, because somebody else may have added them.
-func (r *request) warnRemoved(was, next *state.Added) {
+// removalWarnings names the endpoints that a new definition lacks, because somebody else may have added them.
+func removalWarnings(was, next *state.Added) []state.Warning {
 	kept := map[string]bool{}
 	for _, e := range next.Endpoints {
 		kept[e.Key] = true
@@ -105,9 +106,12 @@ func (r *request) warnRemoved(was, next *state.Added) {
 			removed = append(removed, e.Key)
 		}
 	}
-	if len(removed) > 0 {
-		r.Warn(syntax.Place{}, "a request without the key endpoints removes none", "this request removes %s", humanize.Few(removed, ", "))
+	if len(removed) == 0 {
+		return nil
 	}
+	// Older Terraform providers search for the first three words.
+	text := "this request removes " + humanize.Few(removed, ", ") + " (a request without the key endpoints removes none)"
+	return []state.Warning{{Code: state.WarningEndpointsRemoved, Text: text}}
 }
 
 // whoseIs refuses a request for something that belongs to the file, that does not exist, or that has another version.

@@ -325,6 +325,21 @@ func TestAddedServicesAreShown(t *testing.T) {
 	}
 }
 
+// Terraform hides this warning by its code. Older providers know no codes, and search for its words.
+func TestRemovalOfEndpointsHasACode(t *testing.T) {
+	r := newRequester(t)
+	r.do("new {endpoints: [192.0.2.1, 192.0.2.2], check: web}")
+	q := state.ServiceRequest{Service: "new.example.org.", Body: []byte("{endpoints: [192.0.2.1], check: web}")}
+	_, warnings, err := r.c.Change(r.st.Catalog(), q)
+	r.check(err)
+	if len(warnings) != 1 || warnings[0].Code != state.WarningEndpointsRemoved {
+		t.Fatalf("the warnings are %+v", warnings)
+	}
+	if !strings.HasPrefix(warnings[0].Text, "this request removes 192.0.2.2 ") {
+		t.Errorf("the text is %q", warnings[0].Text)
+	}
+}
+
 func TestEachRequestCostsTheSame(t *testing.T) {
 	testhelp.NoRace(t)
 	r, n := newRequester(t), 0

@@ -96,8 +96,7 @@ func (r *requests) plan(st *state.State, q state.ServiceRequest, by auth.Caller)
 	case !deletesService && !hasOfferInForce(cfg, st): // as while a new file reaches one node after the other, so clients should try again
 		return out, e, fmt.Errorf("%w: the configuration file of this node is not the one in force: ask another node, or edit and reload this file", api.ErrBusy)
 	}
-	next, texts, err := cfg.Change(st.Catalog(), q)
-	warnings := state.PlainWarnings(texts...)
+	next, warnings, err := cfg.Change(st.Catalog(), q)
 	if err == nil && mayGuessSecret(by, q, was) {
 		next.Stamp = state.Stamp{} // a correct guess then gets the result and all refusals of a wrong guess
 	}
