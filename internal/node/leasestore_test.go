@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"testing"
@@ -26,9 +25,10 @@ func TestStoredState(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer raft.Close()
+	random := testhelp.Rand(t)
 	nodes := make([]netip.Addr, 50)
 	for i := range nodes {
-		nodes[i] = netip.AddrFrom4([4]byte{10, 0, byte(i), byte(rand.N(250) + 1)})
+		nodes[i] = netip.AddrFrom4([4]byte{10, 0, byte(i), byte(random.IntN(250) + 1)})
 	}
 	spec := rota.Spec{Vantages: []rota.Vantage{{Name: "rota-7c9d8b6f5-x2x4z", Site: "rota-7c9d8b6f5-x2x4z"}}}
 	for i := range 1000 {
@@ -83,9 +83,10 @@ func TestStoredState(t *testing.T) {
 
 // The newest writes are kept when there are too many.
 func TestStoredWrites(t *testing.T) {
+	random := testhelp.Rand(t)
 	var events []state.Event
 	for i := range 20_000 {
-		old := netip.AddrFrom4([4]byte{byte(rand.N(256)), byte(rand.N(256)), byte(rand.N(256)), byte(i)})
+		old := netip.AddrFrom4([4]byte{byte(random.IntN(256)), byte(random.IntN(256)), byte(random.IntN(256)), byte(i)})
 		events = append(events, state.Event{Index: uint64(i + 1), At: time.Unix(int64(i), 0).UTC(), Published: &state.Published{
 			Publisher: "p", Zone: "example.org.", Changes: []rota.Change{{Old: rota.RRset{Name: "www.example.org.", Type: rota.TypeA, Data: []string{old.String()}}}},
 		}})
