@@ -39,13 +39,13 @@ test: ## the quick tests, and a list of those that were skipped
 	go -C terraform test ./...
 
 test-all: ## what each change needs: lint, most tests, the Debian package (as root on Debian)
-	./test/all
+	.ci/run
 
 test-full: ## all tests, with the race detector, and all packages and the image
-	./test/all --full
+	.ci/run --full
 
 nightly: ## the same, and vet for ARM, macOS and FreeBSD, every fuzz target and a trial of every benchmark
-	./test/all --nightly
+	.ci/run --nightly
 
 race: ## all tests, under the race detector where there are goroutines (as root)
 	go run ./test/run -full
