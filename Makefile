@@ -45,7 +45,7 @@ test-all: ## most tests, with real servers and the Debian package (as root on De
 	./test/all
 
 test-full: ## all tests, with the race detector, and all packages and the image
-	./test/all --full
+	.ci/run --full
 
 nightly: ## the same with new seeds, lint, vet for ARM, macOS and FreeBSD, every fuzz target and a trial of every benchmark
 	.ci/run --nightly
