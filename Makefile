@@ -44,7 +44,7 @@ ci: ## what each change needs: lint, generated files, and test-all with some tes
 test-all: ## most tests, with real servers and the Debian package (as root on Debian)
 	./test/all
 
-test-full: ## all tests, with the race detector, and all packages and the image
+test-full: ## lint and all tests, with the race detector, and all packages and the image
 	.ci/run --full
 
 nightly: ## the same with new seeds, lint, vet for ARM, macOS and FreeBSD, every fuzz target and a trial of every benchmark
