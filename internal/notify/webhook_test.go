@@ -188,6 +188,8 @@ func TestProblemsInBodiesKeepTheirFields(t *testing.T) {
 			v.SetBool(true)
 		case reflect.Slice:
 			v.Set(reflect.ValueOf([]string{"x"}))
+		case reflect.Pointer:
+			v.Set(reflect.New(v.Type().Elem()))
 		default:
 			v.Set(reflect.ValueOf(t0))
 		}
