@@ -33,7 +33,7 @@ func (s *service) judgeNameServersOn(m *machine, o *outlet) {
 		evidence := "the primary name server of publisher " + o.Name + " runs on " + m.label +
 			", so rota could not write the failure of that server"
 		s.add(risk(PrimaryOnEndpoint, m.label, evidence,
-			"move the primary to the standby or to another machine, or delegate the name to rota's own name server"))
+			"move the primary to the standby or to another machine, or move the name or its whole zone to rota's own name server"))
 	}
 	mayHostAllNodes := true
 	for i := range s.facts.Nodes {

@@ -114,7 +114,7 @@ func (x *cureInput) setNodes(nodes []scenario.Node) {
 
 // Cures for name servers.
 var (
-	ownNameServer = ofServices("delegate the names to rota's own name server", func(_ *cureInput, v *rota.Service) { v.Publish = []string{rota.Embedded} })
+	ownNameServer = ofServices("move the names or their whole zones to rota's own name server", func(_ *cureInput, v *rota.Service) { v.Publish = []string{rota.Embedded} })
 	addSecondary  = &cure{"give the zone a secondary, with `transfer`", func(x *cureInput) { x.setTransferred(true) }}
 	noSecondaries = &cure{"use a zone without `transfer`, which only nodes answer", func(x *cureInput) { x.setTransferred(false) }}
 
