@@ -14,6 +14,8 @@ type change struct {
 	Before   snapshot `json:"before"` // empty unless it waits
 	Deleted  bool     `json:"deleted"`
 	Replaced []string `json:"replaced"` // former addresses of a rota_endpoint that rota still has
+
+	notTried string // what rota could not confirm when the wait ended
 }
 
 // version is what the state knows about a definition in rota.

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"strings"
 
+	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/path"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
@@ -60,6 +61,7 @@ func (r *definitionResource) Create(ctx context.Context, req resource.CreateRequ
 		resp.Diagnostics.AddError("The creation of "+d.String()+" is not complete", err.Error()+
 			"\n\nThe resource is tainted, so the next apply deletes it and creates it again. To only wait again, untaint it first.")
 	}
+	warnIfNotTried(&resp.Diagnostics, d, x)
 }
 
 func (r *definitionResource) Update(ctx context.Context, req resource.UpdateRequest, resp *resource.UpdateResponse) {
@@ -79,6 +81,7 @@ func (r *definitionResource) Update(ctx context.Context, req resource.UpdateRequ
 		resp.Diagnostics.AddError("The change of "+d.String()+" is not complete", err.Error()+
 			"\n\nrota has stored the change. The next apply continues to wait for it.")
 	}
+	warnIfNotTried(&resp.Diagnostics, d, x)
 }
 
 func (r *definitionResource) Delete(ctx context.Context, req resource.DeleteRequest, resp *resource.DeleteResponse) {
@@ -100,6 +103,7 @@ func (r *definitionResource) Delete(ctx context.Context, req resource.DeleteRequ
 		resp.Diagnostics.AddError("The deletion of "+d.String()+" is not complete", err.Error()+
 			"\n\nClients may still get its addresses. The next run continues to wait, unless you remove the resource with `state rm`.")
 	}
+	warnIfNotTried(&resp.Diagnostics, d, x)
 }
 
 // finish completes a change that rota has stored. After an error it marks the state, so that the next plan has an
@@ -114,6 +118,13 @@ func (r *definitionResource) finish(ctx context.Context, x *change, etag string,
 		setText(ctx, state, "wait", waitUnfinished)
 	}
 	return err
+}
+
+// warnIfNotTried says that a wait has ended without a confirmation by the name servers.
+func warnIfNotTried(found *diag.Diagnostics, d definition, x *change) {
+	if x.notTried != "" {
+		found.AddWarning("The name servers were not checked", d.id()+": "+x.notTried+".")
+	}
 }
 
 // setText sets an attribute of a state that is not null. The attribute may be a string or dynamic.

@@ -37,6 +37,7 @@ type progress struct {
 	snapshot
 	Done, Failed, Exists bool
 	Text                 string
+	NotTried             string        `json:"not_tried"`
 	CachedFor            time.Duration `json:"cached_for_ns"`
 }
 
@@ -85,6 +86,7 @@ func (c *client) awaitAnswered(ctx context.Context, s subject, x *change, deadli
 		case now.Done && !isPresent && !x.Deleted:
 			return now, fmt.Errorf("somebody has deleted the %s during the wait", s)
 		case now.Done:
+			x.notTried = now.NotTried
 			return now, nil
 		case !time.Now().Before(deadline):
 			return now, fmt.Errorf("after %v (wait_timeout), %s", c.waitTimeout, now.Text)

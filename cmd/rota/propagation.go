@@ -73,7 +73,11 @@ func writePropagation(b *strings.Builder, p witness.Propagation) {
 		if v.Origin {
 			server += " (origin)"
 		}
-		t.Add(server, v.Transport, v.Type.String(), serial, answerOf(v), ttlOf(v), view.DurationText(v.RTT), yesNo(v.Agrees))
+		agrees := yesNo(v.Agrees)
+		if p.Hidden && v.Trouble != "" {
+			agrees = "unknown"
+		}
+		t.Add(server, v.Transport, v.Type.String(), serial, answerOf(v), ttlOf(v), view.DurationText(v.RTT), agrees)
 	}
 	for _, v := range p.Public {
 		t.Add(v.Server+" (resolver)", v.Transport, v.Type.String(), "", answerOf(v), ttlOf(v), view.DurationText(v.RTT), yesNo(v.Agrees))
@@ -92,7 +96,9 @@ func writePropagation(b *strings.Builder, p witness.Propagation) {
 		fmt.Fprintf(b, "cannot be checked: %s\n", text)
 	}
 	for _, c := range p.Changes {
-		fmt.Fprintf(b, "%s\n", changeLine(c))
+		if !p.Hidden { // nobody knows which name servers have the change
+			fmt.Fprintf(b, "%s\n", changeLine(c))
+		}
 	}
 	for _, l := range p.Leaving {
 		fmt.Fprintf(b, "%s\n", leavingLine(l, p.At))

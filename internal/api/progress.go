@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -44,13 +45,14 @@ type progressReader struct {
 	*Diagnostics
 	definitions *definitions
 	proofIsOff  func(publisher string) bool // nil: never
+	proof       func() status.Proof         // nil: this node queries no name servers
 	readings    *planCache
 
 	publisherWants func(*state.State, *rota.Service, string) ([]selection.Want, bool) // may be nil
 }
 
 func (s *Server) progressRoute(d *definitions) {
-	r := &progressReader{s.Diagnostics, d, s.o.ProofIsOff, newPlanCache(s.Diagnostics, s.o.Now), s.o.WantsOf}
+	r := &progressReader{s.Diagnostics, d, s.o.ProofIsOff, s.o.Proof, newPlanCache(s.Diagnostics, s.o.Now), s.o.WantsOf}
 	const summary = "How far a change of a service has come on its way to the clients; asks their DNS"
 	register(s, route{http.MethodGet, ProgressPath, "get-progress", auth.AccessKnown, summary, []int{403, 404, 503}}, r.get)
 }
@@ -169,15 +171,18 @@ func (r *progressReader) visible(ctx context.Context, st *state.State, svc *rota
 	if err != nil && !errors.Is(err, ErrUnseen) {
 		return progress.Waiting("rota could not ask the name servers: %v", err), 0
 	}
+	done := progress.Reached("every DNS has the change")
 	for _, publisher := range svc.Publish {
 		if r.proofIsOff != nil && r.proofIsOff(publisher) {
 			continue
 		}
-		if step := progress.Visible(st, svc, publisher, r.wants(st, svc, publisher), seen); !step.Done {
+		step := progress.Visible(st, svc, publisher, r.wants(st, svc, publisher), seen)
+		if !step.Done {
 			return step, 0
 		}
+		done.NotTried = cmp.Or(done.NotTried, step.NotTried)
 	}
-	return progress.Reached("every DNS has the change"), progress.CachedFor(seen)
+	return done, progress.CachedFor(seen)
 }
 
 // ofEndpoint needs no leader, because its caller has already seen the override in this node's state.
@@ -206,12 +211,42 @@ func (r *progressReader) drained(ctx context.Context, v *status.View, svc *rota.
 	if e.InAnswer {
 		return progress.StillAnswered(e)
 	}
+	hidden := r.hiddenPublishers(svc)
+	for _, publisher := range hidden {
+		if step := r.readBackWithout(ctx, v, svc, publisher, e.RecordData()); !step.Done {
+			step.Text = "removed from the answer; " + step.Text
+			return step
+		}
+	}
 	seen, err := r.askServers(ctx, svc.Name, e.RecordData())
-	facts := progress.DrainFacts{Publish: svc.Publish, Seen: seen, Publishers: v.Publishers}
+	facts := progress.DrainFacts{Publish: svc.Publish, Seen: seen, ReadBack: hidden, Publishers: v.Publishers}
 	if err != nil {
 		facts.Unwatched = err.Error()
 	}
 	return facts.Drained(e)
+}
+
+// hiddenPublishers returns the publishers of a service whose name servers this node cannot query.
+func (r *progressReader) hiddenPublishers(svc *rota.Service) (out []string) {
+	if r.proof == nil {
+		return nil
+	}
+	for _, z := range r.proof().Zones {
+		if z.Hidden && slices.Contains(svc.Publish, z.Publisher) && svc.Name.In(rota.Name(z.Zone+".")) {
+			out = append(out, z.Publisher)
+		}
+	}
+	return out
+}
+
+// readBackWithout is done when the DNS of a publisher was read without some data, after the last change of the answer.
+func (r *progressReader) readBackWithout(ctx context.Context, v *status.View, svc *rota.Service, publisher, data string) progress.Step {
+	reading := r.readings.of(ctx, publisher)
+	have, inStep := reading.recordsOf(svc.Name)
+	if reading.index < v.Services(svc)[0].Event || !inStep || slices.Contains(have, data) {
+		return reading.obstacle(svc.Name, auth.CallerOf(ctx).Names)
+	}
+	return progress.Reached("the publisher has read the removal back")
 }
 
 // condition probes now, because the last regular probe of a drained endpoint may be older than its last client.

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -16,12 +17,20 @@ import (
 // maxUnanswered is the number of queries after which Await gives up a server that has answered none.
 const maxUnanswered = 2
 
+// HiddenError says that Await cannot see the name servers of a zone, which work nevertheless.
+type HiddenError struct{ Zone rota.Name }
+
+func (e *HiddenError) Error() string { return HiddenText(e.Zone.Short()) }
+
 // Await asks the servers of a subject until all answer as expected, and says which did. It needs no Run. It fails if a server still has other records
-// after Subject.Within, or if none answers to which clients are sent.
+// after Subject.Within, or if none answers to which clients are sent. For a hidden zone it returns a *HiddenError.
 func (w *Witness) Await(ctx context.Context, subject Subject, e Expect) (string, error) {
 	servers, delegation, err := w.findServers(ctx, subject)
 	if err != nil {
 		return "", err
+	}
+	if w.findsHidden(ctx, subject, servers) {
+		return "", &HiddenError{subject.Zone}
 	}
 	within := cmp.Or(subject.Within, DefaultWithin)
 	waiting, cancel := context.WithTimeout(ctx, within)

@@ -33,6 +33,7 @@ type removedData struct {
 	ttlChanged bool // the data stays; only its TTL changed
 	byRequest  bool // from Ask, which checks that data is gone although no change removed it
 	goneAt     map[path]time.Time
+	writtenAt  time.Time // when the publisher was known to have removed it; zero: unknown. For hidden zones
 }
 
 // track asks the servers for changes until all show them. Of many at once a sample is asked for, those with a reason
@@ -68,10 +69,13 @@ func (z *zone) track(changes []Change, now time.Time) {
 			_, stays := slices.BinarySearch(c.Expect.Data, d)
 			if i := slices.IndexFunc(earlier, func(l *removedData) bool { return l.data == d && !l.ttlChanged }); i >= 0 && !stays {
 				f.removed[i].ttl = max(f.removed[i].ttl, c.Old.TTL)
+				f.removed[i].writtenAt = now
 				continue
 			}
 			if !stays || c.Old.TTL != c.Expect.TTL {
-				f.removed = append(f.removed, &removedData{data: d, ttl: c.Old.TTL, ttlChanged: stays, goneAt: map[path]time.Time{}})
+				f.removed = append(f.removed, &removedData{
+					data: d, ttl: c.Old.TTL, ttlChanged: stays, goneAt: map[path]time.Time{}, writtenAt: now,
+				})
 			}
 		}
 		z.tracked[k] = f
@@ -137,6 +141,14 @@ func (z *zone) await(f *trackedChange) {
 		z.unsampled[f.Event] = map[*trackedChange]bool{}
 	}
 	z.unsampled[f.Event][f] = true
+}
+
+// awaited returns the pending changes, unless the zone is hidden: then no answer can show them. The caller holds z.mu.
+func (z *zone) awaited() []*trackedChange {
+	if z.isHidden() {
+		return nil
+	}
+	return z.pending
 }
 
 // endWait undoes await, if the change still waits.

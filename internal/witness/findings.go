@@ -70,6 +70,7 @@ type view struct {
 	expected   func(rota.Key) *Expect
 	pending    []*trackedChange
 	within     time.Duration
+	hidden     []*serverState // whose missing answers say nothing
 	problems   map[problem]description
 }
 
@@ -78,6 +79,9 @@ func (z *zone) updateFindings(now time.Time) {
 	v := view{
 		zone: z.id.zone, delegation: &z.delegation, expected: z.expected, pending: z.pending, within: z.subject.Within,
 		servers: slices.SortedFunc(maps.Values(z.servers), func(a, b *serverState) int { return a.Addr.Compare(b.Addr) }),
+	}
+	if z.mayBeHidden() {
+		v.hidden = z.publicServers()
 	}
 	v.findProblems()
 	maps.Copy(v.problems, z.parent.problems)
@@ -209,7 +213,7 @@ func (v *view) newest() (best *serverState, top uint32) {
 // no problem of the server.
 func (v *view) checkReachable(s *serverState) {
 	udp, tcp := s.replies[UDP], s.replies[TCP]
-	if udp.At.IsZero() || tcp.At.IsZero() || s.mayBeOutOfReach() {
+	if udp.At.IsZero() || tcp.At.IsZero() || s.mayBeOutOfReach() || slices.Contains(v.hidden, s) {
 		return
 	}
 	here := problem{addr: s.Addr}
@@ -377,6 +381,9 @@ func (v *view) checkMissing() {
 			text:   "the parent says that there is no " + v.zone.Short(),
 			advice: "delegate the zone: resolvers cannot find it now",
 		})
+		return
+	}
+	if len(v.hidden) > 0 {
 		return
 	}
 	answered := false

@@ -11,6 +11,7 @@ type ProofZone struct {
 	Blind     []string       `json:"blind,omitempty" doc:"What cannot be seen from here, which is not said to be wrong."`
 	Notes     []string       `json:"notes,omitempty" doc:"What was seen and may be as it is meant to be."`
 	Denials   []Denial       `json:"denials,omitempty" doc:"What caches may still hold of names that were empty for a time."`
+	Hidden    bool           `json:"hidden,omitempty" doc:"The zone resolves, but none of its name servers has ever given this node an authoritative answer. The proof is not tried."`
 	Pending   int            `json:"pending" doc:"Changes that not every server shows yet."`
 	Oldest    time.Time      `json:"oldest,omitzero" doc:"Since when the oldest of them is waited for."`
 }

@@ -22,7 +22,8 @@ var ErrUnwatched = errors.New("no watched zone has this name")
 
 // Ask asks all servers for a name now, over UDP and TCP, and the configured public resolvers. If gone is set, such as
 // to an address, it checks that no server answers this data any more. If nobody has watched that data before, it counts
-// as removed now, so the result is never too early for caches. The error is ErrUnwatched or that of ctx.
+// as removed now, so the result is never too early for caches. In a hidden zone no server can confirm that, so the
+// caller must have read the publisher's DNS first. The error is ErrUnwatched or that of ctx.
 func (w *Witness) Ask(ctx context.Context, name rota.Name, gone string) ([]Propagation, error) {
 	var out []Propagation
 	for _, z := range w.watched() {
@@ -67,8 +68,7 @@ func (z *zone) trackForAsk(keys []rota.Key, gone string) {
 		if f.sampled = true; f.visible.IsZero() {
 			z.await(f)
 		}
-		known := slices.ContainsFunc(f.removed, func(l *removedData) bool { return l.data == gone && !l.ttlChanged })
-		if gone == "" || known || !fitsType(k.Type, gone) || slices.Contains(f.Expect.Data, gone) {
+		if gone == "" || f.removal(gone) != nil || !fitsType(k.Type, gone) || slices.Contains(f.Expect.Data, gone) {
 			continue
 		}
 		if len(f.removed) >= maxRemoved { // data that was only added by Ask may be forgotten
@@ -79,6 +79,29 @@ func (z *zone) trackForAsk(keys []rota.Key, gone string) {
 			f.removed = slices.Delete(f.removed, i, i+1)
 		}
 		f.removed = append(f.removed, &removedData{data: gone, ttl: f.Expect.TTL, byRequest: true, goneAt: map[path]time.Time{}})
+	}
+}
+
+// removal returns the removal of some data, or nil.
+func (f *trackedChange) removal(data string) *removedData {
+	for _, l := range f.removed {
+		if l.data == data && !l.ttlChanged {
+			return l
+		}
+	}
+	return nil
+}
+
+// assumeWritten counts data as removed by the publisher from now on, if the zone is hidden and no earlier time is known.
+func (z *zone) assumeWritten(keys []rota.Key, gone string) {
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	for _, k := range keys {
+		if f := z.tracked[k]; f != nil && z.isHidden() {
+			if l := f.removal(gone); l != nil && l.writtenAt.IsZero() {
+				l.writtenAt = time.Now()
+			}
+		}
 	}
 }
 
@@ -98,6 +121,7 @@ func fitsType(t rota.Type, data string) bool {
 
 func (z *zone) ask(ctx context.Context, name rota.Name, keys []rota.Key, gone string) Propagation {
 	z.trackForAsk(keys, gone)
+	z.assumeWritten(keys, gone)
 	z.askParentSoon()
 	z.mu.Lock()
 	out := Propagation{Name: name.Short(), Publisher: z.id.publisher, Zone: z.id.zone.Short(), At: time.Now()}
@@ -128,7 +152,11 @@ func (z *zone) ask(ctx context.Context, name rota.Name, keys []rota.Key, gone st
 	}
 	wg.Wait()
 	out.Views, out.Public = slices.Concat(views...), slices.Concat(public...)
+	z.checkResolver(ctx)
 	status := z.status()
+	if out.Hidden = status.Hidden; out.Hidden {
+		hideAnswers(out.Views)
+	}
 	out.Findings, out.Blind, out.Notes = status.Findings, status.Blind, status.Notes
 	out.Denials = slices.DeleteFunc(status.Denials, func(d Denial) bool { return d.Name != out.Name })
 	z.mu.Lock()
@@ -240,8 +268,24 @@ func (z *zone) describeChange(f *trackedChange, out *Propagation) {
 				}
 			}
 		}
+		if out.Hidden {
+			x.AssumedUntil = f.assumedUntil(l)
+		}
 		out.Leaving = append(out.Leaving, x)
 	}
+}
+
+// assumedUntil returns when caches have dropped removed data, if the name servers follow the publisher at once.
+func (f *trackedChange) assumedUntil(l *removedData) (until time.Time) {
+	if l.writtenAt.IsZero() {
+		return time.Time{}
+	}
+	for _, o := range f.removed { // the same data may have had a longer TTL before
+		if end := o.writtenAt.Add(time.Duration(o.ttl) * time.Second); o.data == l.data && end.After(until) {
+			until = end
+		}
+	}
+	return until
 }
 
 // askServer asks one server over one transport for the zone and the keys.
@@ -320,6 +364,7 @@ type Propagation struct {
 	Zone       string         `json:"zone"`
 	At         time.Time      `json:"at"`
 	Everywhere bool           `json:"everywhere" doc:"Every server says what is wanted, over every transport that it answers."`
+	Hidden     bool           `json:"hidden,omitempty" doc:"The zone resolves, but none of its name servers has ever given this node an authoritative answer. The proof is not tried."`
 	Want       []Wanted       `json:"want" nullable:"false"`
 	Views      []ServerView   `json:"views" nullable:"false" doc:"A server and transport each, for each type."`
 	Public     []ServerView   `json:"public,omitempty" doc:"What the resolvers that are configured say; the TTL is what remains."`
@@ -384,6 +429,8 @@ type LeavingData struct {
 	Proven bool      `json:"proven" doc:"Every server was seen without it."`
 	Until  time.Time `json:"until,omitzero" doc:"When it has expired in all caches that respect the TTL; only if all name servers have confirmed the removal."`
 	Unseen []string  `json:"unseen,omitempty" doc:"Servers that still answer it, or of which that cannot be said."`
+
+	AssumedUntil time.Time `json:"assumed_until,omitzero" doc:"Only in a hidden zone: when the TTL has passed since the publisher removed the data."`
 }
 
 // Denial is a negative answer that resolvers may have cached while a name had no records of a type.

@@ -22,10 +22,11 @@ func (z *zone) askRound(ctx context.Context, s *serverState, audit bool) {
 		z.askOver(ctx, TCP, s, audit)
 	}
 	z.askFence(ctx, s, audit)
+	alone := !z.w.answeredSince(s.Addr.Addr(), begin)
+	z.checkResolver(ctx)
 	if ctx.Err() != nil {
 		return
 	}
-	alone := !z.w.answeredSince(s.Addr.Addr(), begin)
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	s.round++
@@ -137,6 +138,9 @@ func (z *zone) askSOA(ctx context.Context, t Transport, s Server) Reply {
 		return out
 	}
 	out.Rcode, out.AA, out.Cut = answer.Rcode, answer.Authoritative, answer.Truncated && t == UDP
+	if answer.Authoritative {
+		z.w.authoritative.Store(s.Addr, true)
+	}
 	out.Resolver = !answer.Authoritative && answer.RecursionAvailable
 	for _, rr := range answer.Answer {
 		if soa, ok := rr.(*dns.SOA); ok && canonical(soa.Hdr.Name) == z.id.zone.String() {

@@ -184,6 +184,7 @@ func (z *zone) reach(servers []*serverState) Reach {
 	d := &z.delegation
 	out := Reach{Parent: d.Parent, NS: d.NS, Missing: d.Missing, Fence: z.wantedFence(), WasFollowed: z.wasFollowed}
 	out.Asked = z.wasAsked()
+	mayBeHidden := z.mayBeHidden()
 	for _, s := range servers {
 		seen := SeenServer{
 			Server: s.Server, Primary: slices.Contains(d.Origins, s.Addr),
@@ -196,7 +197,8 @@ func (z *zone) reach(servers []*serverState) Reach {
 			if len(reply.NS) > 0 {
 				seen.NS = reply.NS
 			}
-			if reply.Trouble == "" && s.hasNoAnswer() && !reply.Cut && !reply.Resolver {
+			mayBeFromRouter := reply.Resolver || mayBeHidden
+			if reply.Trouble == "" && s.hasNoAnswer() && !reply.Cut && !mayBeFromRouter {
 				seen.Refusal = describeRefusal(reply.Rcode)
 			}
 		}

@@ -30,9 +30,12 @@ func (z *zone) status() ZoneStatus {
 	out.Visible.Counts = slices.Clone(z.took.Counts)
 	out.ProofZone = ProofZone{
 		Publisher: z.id.publisher, Zone: z.id.zone.Short(), Findings: slices.Clone(z.findings), Blind: slices.Clone(z.delegation.Blind),
-		Notes: slices.Clone(z.parent.notes), Pending: len(z.pending),
+		Notes: slices.Clone(z.parent.notes), Pending: len(z.awaited()), Hidden: z.isHidden(),
 	}
-	for _, f := range z.pending {
+	if out.Hidden {
+		out.Blind = append(out.Blind, HiddenText(out.Zone))
+	}
+	for _, f := range z.awaited() {
 		if out.Oldest.IsZero() || f.heardAt.Before(out.Oldest) {
 			out.Oldest = f.heardAt
 		}
@@ -48,6 +51,9 @@ func (z *zone) status() ZoneStatus {
 	v := view{servers: slices.SortedFunc(maps.Values(z.servers), func(a, b *serverState) int { return a.Addr.Compare(b.Addr) })}
 	out.Reach = z.reach(v.servers)
 	_, top := v.newest()
+	if z.mayBeHidden() {
+		v.hidden = z.publicServers()
+	}
 	for _, s := range v.servers {
 		serial, known := s.lastSerial()
 		x := ProofServer{
@@ -57,6 +63,8 @@ func (z *zone) status() ZoneStatus {
 		quiet := func(x *Reply) bool { return x.Trouble == Silent || x.Trouble == Blind }
 		switch {
 		case udp.At.IsZero():
+		case slices.Contains(v.hidden, s):
+			x.State = "blind"
 		case s.mayBeOutOfReach():
 			x.State = "blind"
 			out.Blind = append(out.Blind, fmt.Sprintf("%s has never answered this node for the zone, so its state is unknown", s))

@@ -13,6 +13,8 @@ const ShortNegativeTTL = time.Minute
 // Summary says whether the name servers have the wanted records of a name, and how certain that is.
 func Summary(p Propagation) string {
 	switch {
+	case p.Hidden:
+		return "not tried, because this node cannot query the name servers"
 	case p.Everywhere && p.Publisher == rota.Embedded && len(p.Notes)+len(p.Blind) > 0:
 		return "rota's name server has the wanted records; it is not certain that resolvers find this name server"
 	case p.Everywhere:
@@ -27,6 +29,9 @@ func Summary(p Propagation) string {
 
 // Differs reports whether a name server was seen without the wanted records.
 func Differs(p Propagation) bool {
+	if p.Hidden {
+		return false
+	}
 	agree := len(p.Views) > 0 && !slices.ContainsFunc(p.Views, func(v ServerView) bool { return !v.Agrees })
 	return !p.Everywhere && (!agree || slices.ContainsFunc(p.Findings, func(f ProofFinding) bool { return misleadsClients(f, p) }))
 }

@@ -145,6 +145,10 @@ type Witness struct {
 	subjectsChanged chan struct{} // the subjects changed
 	parentDue       chan struct{} // a parent may have to be asked
 
+	// authoritative has each netip.AddrPort that has ever answered with authority, for any zone. It outlives the zones,
+	// so that a reload during an outage does not turn dead servers into hidden servers.
+	authoritative sync.Map
+
 	mu          sync.Mutex // guards what follows
 	zones       map[id]*zone
 	limits      map[netip.AddrPort]*rate.Limiter

@@ -34,6 +34,7 @@ type zone struct {
 	servers     map[netip.AddrPort]*serverState
 	delegation  Delegation
 	parent      parentResult
+	resolver    resolverResult
 	written     string // see Witness.Written
 	writtenAt   time.Time
 	wasFollowed bool   // see Reach
@@ -369,7 +370,10 @@ func (z *zone) urgency(s *serverState) urgency {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	now, within, out := time.Now(), z.subject.Within, idle
-	for _, f := range z.pending {
+	if z.doubtsResolver() {
+		out = broken
+	}
+	for _, f := range z.awaited() {
 		if f.shownBy(s) {
 			continue
 		}

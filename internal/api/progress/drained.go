@@ -17,6 +17,9 @@ type DrainFacts struct {
 	Publish []string              // the publishers of its service
 	Seen    []witness.Propagation // asked with the endpoint as gone
 
+	// ReadBack has the publishers with a hidden zone whose DNS was read without the endpoint, before Seen was asked.
+	ReadBack []string
+
 	Unwatched  string                   // why no name server can be asked; empty: they were asked
 	Publishers []status.PublisherStatus // only needed with Unwatched
 }
@@ -24,7 +27,8 @@ type DrainFacts struct {
 // StillAnswered is the step of an endpoint that should leave rota's answer, and has not.
 func StillAnswered(e status.EndpointView) Step { return Waiting("still in the answer: %s", e.Why) }
 
-// Drained is done when an endpoint has left all name servers, and its TTL has passed since.
+// Drained is done when an endpoint has left all name servers, and its TTL has passed since. In a hidden zone, the
+// TTL counts from the read-back.
 func (f DrainFacts) Drained(e status.EndpointView) Step {
 	if f.Unwatched != "" {
 		return f.withoutNameServers(e)
@@ -36,13 +40,19 @@ func (f DrainFacts) Drained(e status.EndpointView) Step {
 		}
 	}
 	var until, now time.Time
+	var notTried string
 	for _, p := range f.Seen {
 		i := slices.IndexFunc(p.Leaving, func(l witness.LeavingData) bool { return l.Data == e.RecordData() })
 		if i < 0 {
 			return Waiting("removed from the answer; publisher %s has not removed it yet", p.Publisher)
 		}
 		l := p.Leaving[i]
-		if !l.Proven {
+		switch {
+		case p.Hidden && (l.AssumedUntil.IsZero() || !slices.Contains(f.ReadBack, p.Publisher)):
+			return Waiting("removed from the answer; rota has not read the DNS of publisher %s yet", p.Publisher)
+		case p.Hidden:
+			l.Until, notTried = l.AssumedUntil, reliesOnReadBack(&p)
+		case !l.Proven:
 			return Waiting("removed from the answer; not confirmed by %s", humanize.Few(l.Unseen, ", "))
 		}
 		now = p.At
@@ -51,13 +61,21 @@ func (f DrainFacts) Drained(e status.EndpointView) Step {
 		}
 	}
 	end := until.UTC().Format("15:04:05Z")
+	removed := "removed from all name servers"
+	if notTried != "" {
+		removed = "removed from the DNS, but the name servers were not checked"
+	}
 	if until.After(now) {
-		step := Waiting("removed from all name servers; caches may have it until %s", end)
+		step := Waiting("%s; caches may have it until %s", removed, end)
 		step.Detail = " (in " + humanize.Span(until.Sub(now)) + ")"
 		return step
 	}
 	step := Reached(drained)
 	step.Detail = ": removed from all name servers, and expired in caches since " + end
+	if notTried != "" {
+		step.NotTried = notTried
+		step.Detail = " since " + end + ": " + notTried
+	}
 	return step
 }
 

@@ -22,7 +22,8 @@ func Missing(wants []selection.Want, have []string) []string {
 	return without(wanted, have)
 }
 
-// Visible is done when all name servers of a publisher answer for a service as the state says.
+// Visible is done when all name servers of a publisher answer for a service as the state says. In a hidden zone it relies
+// on the read-back, which the caller must have confirmed.
 func Visible(st *state.State, svc *rota.Service, publisher string, wants []selection.Want, seen []witness.Propagation) Step {
 	p := seenOf(seen, publisher)
 	if p == nil || !expectsState(st, svc, wants, p) {
@@ -30,6 +31,11 @@ func Visible(st *state.State, svc *rota.Service, publisher string, wants []selec
 	}
 	if p.Everywhere {
 		return Reached("all name servers have the change")
+	}
+	if p.Hidden {
+		step := Reached("the publisher has read the change back")
+		step.NotTried = reliesOnReadBack(p)
+		return step
 	}
 	var causes []string
 	for _, v := range p.Views {
@@ -46,6 +52,12 @@ func Visible(st *state.State, svc *rota.Service, publisher string, wants []selec
 	causes = append(slices.Compact(causes), "see `rota propagation`")
 	return Waiting("not all name servers of publisher %s have confirmed the change: %s",
 		publisher, humanize.Few(causes, "; "))
+}
+
+// reliesOnReadBack returns the Step.NotTried of a hidden zone.
+func reliesOnReadBack(p *witness.Propagation) string {
+	return "rota has relied on the records that publisher " + p.Publisher + " has read back, and on the TTL, because " +
+		witness.HiddenText(p.Zone)
 }
 
 // expectsState reports whether the name servers were compared with this state. The witness follows the state with a

@@ -8,6 +8,8 @@ type Step struct {
 	Failed bool   `json:"failed,omitempty" doc:"The goal cannot be reached until somebody acts, so stop waiting."`
 	Text   string `json:"text" doc:"What is still missing, or what was reached, in words for people."`
 	Detail string `json:"detail,omitempty" doc:"Continues the text with times, which may differ in each reply."`
+
+	NotTried string `json:"not_tried,omitempty" doc:"With done: what rota could not confirm, and on what it has relied instead."`
 }
 
 // Waiting returns a step that may end without help.

@@ -3,11 +3,13 @@ package direct
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/rota-dns/rota/internal/firststeps"
+	"github.com/rota-dns/rota/internal/node/evidence"
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/publish/writetrial"
@@ -34,8 +36,11 @@ func (p *Provider) TryWrites(ctx context.Context, z *ProviderZone) {
 	t := p.trial(z, checkLabel)
 	if !p.Proof.Off {
 		t.Await = func(ctx context.Context, s rota.RRset) (string, error) {
-			subject := witness.Subject{Zone: z.Zone, Servers: p.Proof.Servers, Origins: p.Primaries(), Resolvers: p.Proof.Resolvers, Within: p.Proof.Within}
+			subject := evidence.Subject(&p.Publisher, z.Zone)
 			seen, err := witness.New(witness.Options{}).Await(ctx, subject, witness.Expect{Key: s.Key(), TTL: s.TTL, Data: s.Data})
+			if _, isHidden := errors.AsType[*witness.HiddenError](err); isHidden {
+				return "only read back, because " + err.Error(), writetrial.ErrNotTried
+			}
 			if err != nil {
 				err = fmt.Errorf("%w; check that the zone is delegated to this DNS, or name its servers in proof.servers", err)
 			}

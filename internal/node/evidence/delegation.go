@@ -45,7 +45,7 @@ func (s sighting) publishedZone(p *config.Publisher) readiness.Zone {
 		z.primary = &found[0]
 	}
 	out := readiness.Zone{Name: s.Name, NameServers: nameServers(z.public), Delegation: z.delegation()}
-	if out.Delegation.Result == readiness.Fails || len(z.public) == 0 { // one cause is one finding
+	if out.Delegation.Result == readiness.Fails || len(z.public) == 0 || z.Hidden { // one cause is one finding
 		out.Secondaries = readiness.Evidence{Result: readiness.NotTried, Text: out.Delegation.Text}
 	} else {
 		out.Secondaries = z.secondaries()
@@ -119,6 +119,8 @@ func (z publishedZone) delegation() readiness.Evidence {
 			"%s does not delegate %s, so resolvers do not find it", z.parent(), z.Zone)
 	case len(z.public) == 0:
 		return notTried("the name servers of %s have not been found", z.Zone)
+	case z.Hidden:
+		return notTried("%s", witness.HiddenText(z.Zone))
 	case len(z.related(follows)) > 0:
 		return holds
 	case len(others) > 0:

@@ -25,6 +25,7 @@ type Trial struct {
 	Name    rota.Name // must have no records, except those of an earlier trial
 
 	// Await waits until the name servers answer with an RRset, and describes them. Nil: this step is left out.
+	// If it returns ErrNotTried, the step is skipped, and the text says why.
 	Await func(context.Context, rota.RRset) (string, error)
 }
 
@@ -63,6 +64,9 @@ const (
 	tries       = 6               // of a request with a transient fault; more than rest.Backend needs to believe an empty list
 	shownWithin = 5 * time.Second // for a server that shows an update late, such as BIND with inline-signing
 )
+
+// ErrNotTried is the error of a Trial.Await that cannot see the name servers.
+var ErrNotTried = errors.New("not tried")
 
 var (
 	errInterrupted = errors.New("interrupted")
@@ -108,6 +112,9 @@ func (r *run) step(ctx context.Context, name string, do func(context.Context) (s
 	s, start := Step{Name: name, Result: Passed, Err: ctx.Err()}, time.Now()
 	if s.Err == nil {
 		s.Text, s.Err = do(ctx)
+	}
+	if errors.Is(s.Err, ErrNotTried) {
+		s.Result, s.Err = Skipped, nil
 	}
 	if s.Took = time.Since(start); s.Err != nil {
 		if ctx.Err() != nil {
