@@ -101,8 +101,8 @@ func describer(problems []status.Problem) func(*status.ServiceView) string {
 				continue
 			}
 			remembered = remembered || p.StopsVerdicts() && !p.Alone
-			ofEndpoints := p.Scope == status.ScopeServices && status.KindOf(p.Kind).Rank > 0
-			if !ofEndpoints || len(s.Failing) == 0 { // Failing says more, and the API lists only the worst problems
+			ofEndpoints := p.Scope == status.ScopeServices && status.KindOf(p.Kind).Rank > 0 && p.Node == "" // not the leader's report
+			if !ofEndpoints || len(s.Failing) == 0 {                                                         // Failing says more, and the API lists only the worst problems
 				why = append(why, p.Brief())
 			}
 		}

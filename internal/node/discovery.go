@@ -129,29 +129,38 @@ const maxTroubles = 3
 
 // hostNameTroubles says which host names of endpoints the leader cannot look up.
 func (ds *discovery) hostNameTroubles() []rota.Trouble {
-	var down, failed, refused []string
+	var down, failed, refused []discover.Trouble
 	for _, t := range ds.hostNames.Troubles() {
-		text := t.Name.Short() + ": " + t.Text
 		switch {
 		case t.Failed && ds.raft.State().Resolved().Of(t.Name).Failing:
-			down = append(down, text)
+			down = append(down, t)
 		case t.Failed:
-			failed = append(failed, text)
+			failed = append(failed, t)
 		default:
-			refused = append(refused, text)
+			refused = append(refused, t)
 		}
 	}
-	var out []rota.Trouble
-	if len(down) > 0 {
-		out = append(out, rota.Troublef("aliases_down", "%s cannot be looked up while others can, so these aliases are down: %s", humanize.Count(len(down), "host name"), listed(down)))
+	return slices.Concat(
+		troubleOfHostNames("aliases_down", "cannot be looked up while others can, so these aliases are down", down),
+		troubleOfHostNames("lookup_failed", "cannot be looked up, so any known addresses stay", failed),
+		troubleOfHostNames("unusable_addresses", "with addresses that cannot be used", refused),
+	)
+}
+
+// troubleOfHostNames returns one trouble for some host names, or none if there are no host names.
+func troubleOfHostNames(kind, what string, found []discover.Trouble) []rota.Trouble {
+	if len(found) == 0 {
+		return nil
 	}
-	if len(failed) > 0 {
-		out = append(out, rota.Troublef("lookup_failed", "%s cannot be looked up, so any known addresses stay: %s", humanize.Count(len(failed), "host name"), listed(failed)))
+	var texts []string
+	concerns := &rota.Concerned{}
+	for _, t := range found {
+		texts = append(texts, t.Name.Short()+": "+t.Text)
+		concerns.HostNames = append(concerns.HostNames, t.Name)
 	}
-	if len(refused) > 0 {
-		out = append(out, rota.Troublef("unusable_addresses", "%s with addresses that cannot be used: %s", humanize.Count(len(refused), "host name"), listed(refused)))
-	}
-	return out
+	trouble := rota.Troublef(kind, "%s %s: %s", humanize.Count(len(found), "host name"), what, listed(texts))
+	trouble.Concerns = concerns
+	return []rota.Trouble{trouble}
 }
 
 // listed joins the first texts and the number of the others.
@@ -203,7 +212,10 @@ func (f *fileTroubles) all() []rota.Trouble {
 	var out []rota.Trouble
 	for _, source := range slices.Sorted(maps.Keys(f.text)) {
 		if text := f.text[source]; text != "" {
-			out = append(out, rota.Trouble{Kind: "target_files", Subject: source, Cause: fmt.Sprintf("discover %q: %s", source, text)})
+			out = append(out, rota.Trouble{
+				Kind: "target_files", Subject: source, Concerns: &rota.Concerned{Source: source},
+				Cause: fmt.Sprintf("discover %q: %s", source, text),
+			})
 		}
 	}
 	return out
@@ -329,7 +341,7 @@ func kubernetesTroubles(k *build.Kubernetes, state *state.State) []rota.Trouble 
 	for _, s := range k.All() {
 		if st := s.Status(); !st.Connected && st.Error != "" {
 			out = append(out, rota.Trouble{
-				Kind: "kubernetes_unreadable", Subject: st.Source,
+				Kind: "kubernetes_unreadable", Subject: st.Source, Concerns: &rota.Concerned{Source: st.Source},
 				Cause: fmt.Sprintf("the Kubernetes cluster %q cannot be read, so the services concerned stay as they were: %s", st.Source, st.Error),
 			})
 		}

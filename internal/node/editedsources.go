@@ -244,7 +244,10 @@ func (ds *discovery) sourceDifferences() []rota.Trouble {
 			}
 		}
 		if len(texts) > 0 {
-			out = append(out, rota.Trouble{Kind: "source_differs", Subject: block.Source, Cause: fmt.Sprintf("discover %q: %s", block.Source, listed(texts))})
+			out = append(out, rota.Trouble{
+				Kind: "source_differs", Subject: block.Source, Concerns: &rota.Concerned{Source: block.Source},
+				Cause: fmt.Sprintf("discover %q: %s", block.Source, listed(texts)),
+			})
 		}
 	}
 	s.differs = differs

@@ -91,7 +91,7 @@ func silentVantages(b *leader.Ballot) (names []string) {
 func (n *Node) ownFacts() readiness.Node {
 	self := readiness.Node{
 		Name: n.name, Addresses: n.machines.ownAddresses(), Uplink: n.probing.uplink.evidence(),
-		Writes: map[string]readiness.Evidence{},
+		Writes: map[string]readiness.Evidence{}, UnwritableZones: map[string][]rota.Name{},
 	}
 	own := n.own.Load()
 	if own == nil {
@@ -106,12 +106,13 @@ func (n *Node) ownFacts() readiness.Node {
 	}
 	for _, report := range tried.Publishers {
 		self.Writes[report.Publisher] = writeEvidence(report, n.Leads())
+		self.UnwritableZones[report.Publisher] = unwritableZones(report)
 	}
 	return self
 }
 
-// writeEvidence says whether this node could write with a publisher. That counts for all services of the publisher. So
-// if the running publisher fails in only some zones, these faults are left to addWrittenZones.
+// writeEvidence says whether this node could write with a publisher. A failure counts for the zones of unwritableZones.
+// If the running publisher fails in only some zones, these faults are left to addWrittenZones.
 func writeEvidence(report publish.AccessReport, leads bool) readiness.Evidence {
 	for _, f := range report.Faults {
 		isOfOneZone := leads && f.Source == publish.FoundByRound && !report.FailsEverywhere()

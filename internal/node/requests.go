@@ -295,16 +295,22 @@ func (r *requests) troubles() []rota.Trouble {
 
 func findTroubles(in *state.Catalog, misfits map[rota.Name]misfit) []rota.Trouble {
 	var out []string
+	concerns := &rota.Concerned{}
 	for a := range in.Added().All() {
 		n := a.Service.Name
 		if m, ok := misfits[n]; ok && a.Version == m.version {
 			out = append(out, n.Short()+" stays as it was, because "+m.why)
 		} else if why := in.WhyUnused(a); why != "" {
 			out = append(out, n.Short()+": "+why)
+		} else {
+			continue
 		}
+		concerns.Services = append(concerns.Services, n)
 	}
 	if slices.Sort(out); out == nil {
 		return nil
 	}
-	return []rota.Trouble{rota.Troublef("added_misfits", "what the API has added does not fit the configuration file; edit the file, or change or delete it by the API: %s", listed(out))}
+	t := rota.Troublef("added_misfits", "what the API has added does not fit the configuration file; edit the file, or change or delete it by the API: %s", listed(out))
+	t.Concerns = concerns
+	return []rota.Trouble{t}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/leader"
@@ -35,7 +36,7 @@ func (r trialResults) troubles(node string, leads bool) (out []rota.Trouble) {
 	if !leads {
 		for _, name := range r.Missing {
 			out = append(out, rota.Trouble{
-				Kind: troublePublisherMissing, Subject: name,
+				Kind: troublePublisherMissing, Subject: name, Concerns: &rota.Concerned{Publisher: name},
 				Cause: fmt.Sprintf("node %s would be unable to write a failover, because services name the publisher %s, "+
 					"which its configuration lacks", node, name),
 				Advice: "copy the newest configuration file to that node, and run `rota reload` there",
@@ -48,10 +49,32 @@ func (r trialResults) troubles(node string, leads bool) (out []rota.Trouble) {
 			continue
 		}
 		if isFailingZone := leads && faults[0].Source == publish.FoundByRound; !isFailingZone {
-			out = append(out, cannotWrite(node, report.Publisher, faults, leads))
+			trouble := cannotWrite(node, report.Publisher, faults, leads)
+			trouble.Concerns = &rota.Concerned{Publisher: report.Publisher, Zones: unwritableZones(report)}
+			out = append(out, trouble)
 		}
 	}
 	return out
+}
+
+// unwritableZones returns the zones with a confirmed fault, sorted. It returns nil if the other zones are no better:
+// trials take one zone after the other, so most zones have not yet shown a fault of the key or of the network.
+func unwritableZones(report publish.AccessReport) (zones []rota.Name) {
+	if report.FailsEverywhere() {
+		return nil
+	}
+	for _, f := range report.Faults {
+		if !f.Confirmed {
+			continue
+		}
+		switch f.Reason.Code {
+		case provider.CodeUnreachable, provider.CodeBadKey, provider.CodeBadSig, provider.CodeBadTime:
+			return nil
+		}
+		zones = append(zones, f.Zone)
+	}
+	slices.Sort(zones)
+	return zones
 }
 
 // cannotWrite describes the first of the faults in the provider's words.
@@ -89,7 +112,7 @@ func differenceTroubles(self string, voters map[string]leader.PublisherModes) []
 			continue
 		}
 		out = append(out, rota.Trouble{
-			Kind: troublePublisherDiffers, Subject: d.Publisher + " " + d.Key,
+			Kind: troublePublisherDiffers, Subject: d.Publisher + " " + d.Key, Concerns: &rota.Concerned{Publisher: d.Publisher},
 			Cause: fmt.Sprintf("publisher %s has `%s: %s` on %s, but not on %s, so a failover depends on which node has to write it",
 				d.Publisher, d.Key, d.Value, humanize.Names(d.With, 10), humanize.Names(d.Without, 10)),
 			Advice: "write the same value into the configuration of every node, and run `rota reload` there",

@@ -25,6 +25,7 @@ type Listed struct {
 func newListed(f *status.Finding, ids []string, isNew bool) Listed {
 	p := f.Complete()
 	p.Scope, p.Zones, p.Cause, p.Effect, p.Advice = "", nil, "", "", ""
+	p.ExceptZones = nil
 	return Listed{Problem: p, IDs: ids, New: isNew, title: f.Title()}
 }
 

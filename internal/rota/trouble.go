@@ -15,6 +15,18 @@ type Trouble struct {
 	Advice  string // what helps, unless Cause has it: that may quote an error, or be the whole text of another node
 
 	Facts TroubleFacts // zero unless a leader of this release has reported a trouble with a DNS
+
+	Concerns *Concerned // nil: the trouble is not limited to a part of the configuration, or another node has sent it
+}
+
+// Concerned is the part of the configuration that a trouble is about. It has a publisher, or some of the other fields.
+type Concerned struct {
+	Publisher string
+	Zones     []Name // of the publisher; none: all its zones
+
+	Services  []Name
+	Source    string // of discovered services
+	HostNames []Name // of endpoints
 }
 
 // TroubleFacts has the values from which another node describes a leader's trouble with a DNS in its own words.
@@ -23,6 +35,7 @@ type TroubleFacts struct {
 	Reason    string `json:"reason,omitempty"`    // the publisher's error, or which dead address clients get and why
 	Command   string `json:"command,omitempty"`   // to run on the leader
 	Ends      bool   `json:"ends,omitempty"`      // Command ends the trouble, instead of showing more about it
+	NamesAll  bool   `json:"names_all,omitempty"` // the subject has every service with a dead address
 }
 
 // The kinds that several packages know. Any other kind is named only by the code that finds it, and is a warning.

@@ -58,10 +58,13 @@ func (in *situation) deadTroubles() []rota.Trouble {
 		return nil
 	}
 	var services string
+	namesAll := true
 	for i := range found {
 		for _, name := range found[i].Named() {
 			if len(services)+len(name) <= maxSubjectBytes {
 				services += name + " "
+			} else {
+				namesAll = false
 			}
 		}
 	}
@@ -72,7 +75,7 @@ func (in *situation) deadTroubles() []rota.Trouble {
 		Subject: strings.TrimSpace(services),
 		Cause:   rota.DeadPrefix + ": " + reason + ";",
 		Advice:  "on this node, " + NextText(p.Next, p.Ends),
-		Facts:   rota.TroubleFacts{Reason: reason, Command: p.Next, Ends: p.Ends},
+		Facts:   rota.TroubleFacts{Reason: reason, Command: p.Next, Ends: p.Ends, NamesAll: namesAll},
 	}}
 }
 
@@ -115,6 +118,9 @@ func deadAtLeader(leader string, t rota.Trouble) Problem {
 	p := Problem{Kind: problemDead, Scope: ScopePublisher, Subject: "the leader " + leader, Node: leader}
 	if t.Subject != "" { // an older leader names no services
 		p.Services = strings.Fields(t.Subject)
+	}
+	if t.Facts.NamesAll {
+		p.Scope = ScopeServices
 	}
 	if f := t.Facts; f.Reason != "" {
 		p.addEffect(f.Reason + "; on " + leader + ", " + NextText(f.Command, f.Ends) + ".")

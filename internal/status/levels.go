@@ -43,16 +43,16 @@ type Scope string
 const (
 	ScopeServices  Scope = "services"  // Service or Services
 	ScopeZones     Scope = "zones"     // those in Zones; of Publisher if there is one, unless the zones are Bogus
-	ScopePublisher Scope = "publisher" // those of Publisher, and if there are Zones, in these
+	ScopePublisher Scope = "publisher" // those of Publisher, and if there are Zones, in these and not in ExceptZones
 	ScopeAll       Scope = "all"
-	ScopeCluster   Scope = "cluster" // none: a node or a vantage has a problem, and the others do its work
+	ScopeCluster   Scope = "cluster" // none: other nodes or vantages do the work, or the problem harms no name
 )
 
 // Affects returns a function that reports whether the problem affects a service. It is fast also if the problem names
 // many thousands.
 func (p *Problem) Affects() func(*ServiceView) bool {
 	inZones := func(s *ServiceView) bool {
-		return slices.ContainsFunc(p.Zones, func(z string) bool { return s.Service == z || strings.HasSuffix(s.Service, "."+z) })
+		return closestLength(p.Zones, s.Service) > closestLength(p.ExceptZones, s.Service)
 	}
 	switch p.Scope {
 	case ScopeServices:
@@ -71,6 +71,16 @@ func (p *Problem) Affects() func(*ServiceView) bool {
 		}
 	}
 	return func(*ServiceView) bool { return p.Scope == ScopeAll }
+}
+
+// closestLength returns the length of the longest of these zones that has a name, or 0.
+func closestLength(zones []string, name string) (length int) {
+	for _, z := range zones {
+		if name == z || strings.HasSuffix(name, "."+z) {
+			length = max(length, len(z))
+		}
+	}
+	return length
 }
 
 // ServiceLevels returns a function that gives a service the worst level of the problems that affect it.
@@ -93,8 +103,8 @@ func ServiceLevels(problems []Problem) func(*ServiceView) Level {
 	}
 }
 
-// levelOfService returns the level of a service that the problem affects. A node that does not lead only hears that
-// some publisher keeps a dead address, so only the services that the leader has named are known to have that outage.
+// levelOfService returns the level of a service that the problem affects. A node that does not lead may hear only
+// of some services with a dead address, and then any other published service may have that outage too.
 func (p *Problem) levelOfService(s *ServiceView) Level {
 	if p.Scope == ScopePublisher && p.Publisher == "" && !slices.Contains(p.Services, s.Service) {
 		return LevelWarning

@@ -43,6 +43,8 @@ type Problem struct {
 	Effect string   `json:"effect,omitempty" doc:"The part of the text that says what follows from that."`
 	Advice string   `json:"advice,omitempty" doc:"The part of the text that says what helps."`
 
+	ExceptZones []string `json:"except_zones,omitempty" doc:"Zones below those in zones that are not in the scope."`
+
 	// Judged is the finding of readiness, with its cause and subject, that the problem puts into words. It may be nil.
 	Judged *readiness.Finding `json:"-"`
 }
@@ -316,7 +318,8 @@ func (in *situation) sharedProblems() *sharedFindings {
 		for _, name := range out.found[i].Named() {
 			out.named[name] = true
 		}
-		for _, z := range out.found[i].Zones {
+		out.found[i].spareSubzones(in.publishers)
+		for _, z := range slices.Concat(out.found[i].Zones, out.found[i].ExceptZones) {
 			out.zones = append(out.zones, rota.Name(z+"."))
 		}
 	}

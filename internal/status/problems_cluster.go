@@ -93,8 +93,8 @@ func (v *View) nodeTrouble(c *ClusterStatus, silent []cluster.Member) []Finding 
 			}
 		default:
 			p := Problem{Kind: problemNode, Subject: cmp.Or(node, "the cluster"), Node: node, Next: next}
-			if node == c.Node { // it answers and probes for all services
-				p.Scope = ScopeAll
+			if node == c.Node {
+				p.setHarm(v.State, t)
 			}
 			p.addCause(sentence(text))
 			out = append(out, Finding{Problem: p, TroubleKind: t.Kind, TroubleSubject: t.Subject})

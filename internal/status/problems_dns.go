@@ -218,6 +218,9 @@ func (in *situation) nameServerProblems() []Finding {
 		witness.ProofFinding
 		publisher string
 		zones     []string
+		services  []string // at whose names it shows
+
+		inSeveralDNS, inWholeZone bool
 	}
 	var order []cause
 	found := map[cause]*seen{}
@@ -236,13 +239,19 @@ func (in *situation) nameServerProblems() []Finding {
 			}
 			if found[k] == nil {
 				order = append(order, k)
-				found[k] = &seen{f, z.Publisher, nil}
+				found[k] = &seen{ProofFinding: f, publisher: z.Publisher}
 			}
 			s := found[k]
 			if !slices.Contains(s.zones, z.Zone) {
 				s.zones = append(s.zones, z.Zone)
 			}
 			s.Since = laterOf(f.Since, s.Since)
+			s.inSeveralDNS = s.inSeveralDNS || z.Publisher != s.publisher
+			if f.Name != "" && in.state.ServiceList().Has(rota.Name(f.Name+".")) {
+				s.services = append(s.services, f.Name)
+			} else {
+				s.inWholeZone = true
+			}
 		}
 	}
 	var out []Finding
@@ -263,9 +272,16 @@ func (in *situation) nameServerProblems() []Finding {
 		}
 		if s.Name != "" {
 			p.Next = "rota propagation " + text.ShellWord(s.Name)
-			if in.state.Service(rota.Name(s.Name+".")) != nil {
-				p.Subject, p.Service = s.Name, s.Name
-			}
+		}
+		switch services := humanize.Distinct(s.services); {
+		case s.inWholeZone:
+		case len(services) == 1:
+			p.Subject, p.Service = services[0], services[0]
+		default:
+			p.Subject, p.Services = humanize.Names(services, maxNamed), services
+		}
+		if s.inSeveralDNS {
+			p.Publisher = ""
 		}
 		text := strings.TrimSpace(s.Server + " " + s.Text)
 		if s.Server == "" {
@@ -334,6 +350,7 @@ func signatureProblems(signed dnssec.SignedZones, now time.Time) []Finding {
 		return nil
 	}
 	p := Problem{Kind: problemNode, Scope: ScopeZones, Subject: "the cluster", Zones: zones, Since: first.Add(-signatureWarning), Next: "rota cluster status"}
+	p.Publisher = rota.Embedded // another DNS with the same zone has its own signatures
 	p.addCause("The signatures of " + humanize.Names(zones, maxNamed) + " are not renewed: there is no leader, or a clock is wrong.")
 	p.addEffect("Each node renews its own signatures, but the signatures on secondary name servers are valid only until " + first.Format(time.DateOnly) + ".")
 	return []Finding{{Problem: p, TroubleKind: "signatures"}}

@@ -20,6 +20,7 @@ const (
 	maxWrites       = 16 // publishers
 	maxTexts        = 2  // of failed writes
 	maxEvidenceText = 160
+	maxZoneBytes    = 80 // of a failed write with a text; without its zones, a failure counts for all zones
 )
 
 // nodeFacts is the part of a readiness.Node that the node itself sends.
@@ -34,6 +35,7 @@ type evidence struct {
 	Result  readiness.Result `json:"result"`
 	Text    string           `json:"text,omitempty"`
 	Passing bool             `json:"passing,omitempty"`
+	Zones   []rota.Name      `json:"zones,omitempty"` // see readiness.Node.UnwritableZones
 }
 
 // factsToSend limits the facts of this node. Public addresses come first, because a host for containers has many
@@ -53,12 +55,25 @@ func factsToSend(own readiness.Node) *nodeFacts {
 			}
 			sent := evidence{Result: result, Passing: w.Passing}
 			if result == readiness.Fails && len(out.Writes) < maxTexts {
+				sent.Zones = zonesToSend(own.UnwritableZones[publisher])
 				sent.Text = humanize.Shorten(w.Text, maxEvidenceText)
 			}
 			out.Writes[publisher] = sent
 		}
 	}
 	return out
+}
+
+// zonesToSend returns the zones if all of them fit, and otherwise none.
+func zonesToSend(zones []rota.Name) []rota.Name {
+	size := 0
+	for _, z := range zones {
+		size += len(z) + len(`"",`)
+	}
+	if size > maxZoneBytes {
+		return nil
+	}
+	return zones
 }
 
 // received returns evidence of another node.
@@ -97,6 +112,13 @@ func otherNodeFacts(m cluster.Member, sent *nodeFacts) readiness.Node {
 	}
 	for publisher, e := range sent.Writes {
 		out.Writes[publisher] = e.received()
+		if len(e.Zones) == 0 {
+			continue
+		}
+		if out.UnwritableZones == nil {
+			out.UnwritableZones = map[string][]rota.Name{}
+		}
+		out.UnwritableZones[publisher] = e.Zones
 	}
 	return out
 }

@@ -290,8 +290,9 @@ func (s *Store) Troubles(st *state.State) []rota.Trouble {
 		if static, _ := st.Revision().Zones().Zone(z.Name); static.Transferred && z.HoldsTransfers() && (z.DSTTL > 0 || time.Since(since[z.Name]) > usualHold) {
 			out = append(out, rota.Trouble{
 				Kind: "transfers_held", Subject: z.Name.Short(),
-				Cause:  fmt.Sprintf("the secondaries of zone %s get no changes, because resolvers may expect a DNSSEC key that rota lacks", z.Name.Short()),
-				Advice: "see `rota dnssec status`",
+				Concerns: &rota.Concerned{Publisher: rota.Embedded, Zones: []rota.Name{z.Name}},
+				Cause:    fmt.Sprintf("the secondaries of zone %s get no changes, because resolvers may expect a DNSSEC key that rota lacks", z.Name.Short()),
+				Advice:   "see `rota dnssec status`",
 			})
 		}
 	}

@@ -122,6 +122,10 @@ type Node struct {
 	// Writes has the result of the node's own trial of each publisher, by the publisher's name. Holds needs an accepted
 	// write, or a name server that has confirmed the right.
 	Writes map[string]Evidence
+
+	// UnwritableZones limits a failure in Writes to some zones, by the publisher's name. A name whose zone was not found
+	// stands for that zone. Without an entry, the failure counts for all zones.
+	UnwritableZones map[string][]rota.Name
 }
 
 // PublisherKind says where the DNS of a publisher runs.

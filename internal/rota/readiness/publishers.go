@@ -60,8 +60,13 @@ func (s *service) zoneIn(publisher string) rota.Name {
 	if s.zones[zoneKey{publisher, s.Zone}] != nil {
 		return s.Zone
 	}
-	for name := s.Name; name != "."; name = name.Parent() {
-		if s.zones[zoneKey{publisher, name}] != nil {
+	return s.closestZone(publisher, s.Name)
+}
+
+// closestZone returns the longest known zone of a publisher that has a name, or "".
+func (j *Judge) closestZone(publisher string, name rota.Name) rota.Name {
+	for ; name != "." && name != ""; name = name.Parent() {
+		if j.zones[zoneKey{publisher, name}] != nil {
 			return name
 		}
 	}
@@ -129,7 +134,7 @@ func (j *Judge) writeFindings(o *outlet) (out []Finding) {
 	}
 	voters := slices.DeleteFunc(slices.Clone(j.facts.Nodes), func(n Node) bool { return n.Nonvoter })
 	someoneMayWrite := slices.ContainsFunc(voters, func(n Node) bool {
-		return n.Writes[o.Name].Result != Fails || n.Writes[o.Name].Passing
+		return n.Writes[o.Name].Result != Fails || n.Writes[o.Name].Passing || j.failsOnlyElsewhere(&n, o)
 	})
 	var untried []string
 	var why Evidence // the first that gives a reason
@@ -137,6 +142,11 @@ func (j *Judge) writeFindings(o *outlet) (out []Finding) {
 		switch e := n.Writes[o.Name]; e.Result {
 		case Holds:
 		case Fails:
+			if j.failsOnlyElsewhere(&n, o) {
+				text := "node " + n.Name + " cannot write another zone of publisher " + o.Name + ", but has no such fault in " + o.label()
+				out = append(out, notTried(rota.ConditionWrite, n.Name, text))
+				continue
+			}
 			evidence := withDetail("node "+n.Name+" cannot write with publisher "+o.Name, e.Text)
 			cure := cmp.Or(e.Cure, "correct the credentials on that node, or the permissions at the DNS")
 			out = append(out, defect(CannotWrite, n.Name, evidence, cure).neverIf(!someoneMayWrite).from(e))
@@ -155,6 +165,13 @@ func (j *Judge) writeFindings(o *outlet) (out []Finding) {
 		out = append(out, notTried(rota.ConditionWrite, "", "the other nodes have their own credentials; run `rota doctor` on each node"))
 	}
 	return out
+}
+
+// failsOnlyElsewhere reports whether the failed writes of a node are limited to other zones of the publisher.
+func (j *Judge) failsOnlyElsewhere(n *Node, o *outlet) bool {
+	failing := n.UnwritableZones[o.Name]
+	isThisZone := func(name rota.Name) bool { return j.closestZone(o.Name, name) == o.zone.Name }
+	return len(failing) > 0 && o.zone.Name != "" && !slices.ContainsFunc(failing, isThisZone)
 }
 
 func (o *outlet) delegationFindings() (out []Finding) {
@@ -191,7 +208,7 @@ func (s *service) judgeTTL(o *outlet) {
 	case !row.Doctor.Counts:
 	case o.MinTTL > s.TTL:
 		s.add(risk(LongTTL, o.Name, cachedFor(o.MinTTL)+", because publisher "+o.Name+" takes no shorter TTL",
-			"lower min_ttl if the DNS host allows it, or delegate the name to rota's own name server"))
+			"lower min_ttl if the DNS host allows it, or move the name or its whole zone to rota's own name server"))
 	default:
 		s.add(risk(LongTTL, "", cachedFor(s.TTL), row.Cure))
 	}
