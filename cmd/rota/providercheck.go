@@ -73,7 +73,7 @@ func showProviderCheck(ui *console, p *direct.Provider, zones []*direct.Provider
 	for _, z := range zones {
 		if z.Error != "" || writetrial.Failed.In(z.Trial) {
 			failed++
-		} else if writetrial.Skipped.In(z.Trial) {
+		} else if len(z.Trial) > 0 && z.Trial[0].Result == writetrial.Skipped { // a later step is not needed to prove writes
 			skipped++
 		}
 	}

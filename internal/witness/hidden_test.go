@@ -49,7 +49,9 @@ func (o *office) exchange(ctx context.Context, network string, at netip.AddrPort
 	respond := o.router
 	if at.String() == officeResolver {
 		respond = o.resolver
-		o.names = append(o.names, m.Question[0].Name)
+		if isFirstTry := network == "udp" && m.IsEdns0() != nil; isFirstTry {
+			o.names = append(o.names, m.Question[0].Name)
+		}
 	}
 	o.mu.Unlock()
 	if respond == nil {
