@@ -64,7 +64,7 @@ func Try(ctx context.Context, c *config.Config, o Options) (*Report, error) {
 	if err := g.Wait(); err != nil {
 		return nil, err
 	}
-	r := newReport(slices.Concat(results...), s.unsupported(c), o.Ignore, s.accepts)
+	r := newReport(slices.Concat(results...), slices.Concat(s.disabled(), s.unsupported(c)), o.Ignore, s.accepts)
 	if err := s.tryCures(ctx, r.Findings); err != nil {
 		return nil, err
 	}

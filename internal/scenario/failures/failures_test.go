@@ -188,6 +188,27 @@ func TestNotes(t *testing.T) {
 	}
 }
 
+func TestDisabledServiceGetsOneNote(t *testing.T) {
+	for keys, want := range map[string]int{
+		"disabled: true":                                              1,
+		"disabled: true\n    publish: bind":                           1,
+		"disabled: true\n    publish: [bind, dns]":                    1,
+		"disabled: true\n    publish: bind\n    accept_risks: [node]": 0,
+		"publish: bind":                                               0,
+	} {
+		r := run(t, www("", "..", keys), Options{})
+		found := ownFindings(r)
+		if len(found) != want {
+			t.Errorf("%s: want %d notes:\n%s", keys, want, screen(r))
+		}
+		for _, f := range found {
+			if f.Kind != Disabled || !f.Note || f.Line != 6 || !strings.Contains(f.Cure, "remove `disabled: true`") {
+				t.Errorf("%s: want the note `disabled` in line 6, with its cure:\n%s", keys, screen(r))
+			}
+		}
+	}
+}
+
 func TestReportNamesTheKeyThatPreventsAFailover(t *testing.T) {
 	two := www("", "..", "")
 	monitored := edit(two, ".0.1}", ".0.1, monitor: 10.0.1.1}", ".0.2}", ".0.2, monitor: 10.0.1.2}")

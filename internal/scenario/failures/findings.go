@@ -247,6 +247,21 @@ func (t *trial) describeLongTTL(f *Finding, e scenario.Effect) (keys []string) {
 	return []string{"ttl"}
 }
 
+// disabled returns a note for each disabled service. The trials cannot show all of them: the simulated DNS of a
+// publisher begins empty, and gets no records for a disabled service, so no failure loses a client there.
+func (s *survey) disabled() (out []Finding) {
+	for v := range s.whole.State().ServiceList().Like(func(v *rota.Service) bool { return v.Disabled }) {
+		f := Finding{
+			Kind: Disabled, Note: !Disabled.risk().Test.Counts, Name: v.Name, Steps: []string{},
+			Position: cmp.Or(s.positions.OfService(v.Name, "disabled"), s.positions.OfService(v.Name)),
+			Text:     v.Name.Short() + " is disabled, so it would keep a dead address",
+		}
+		f.Cure = enable.text + s.howToAccept(&f)
+		out = append(out, f)
+	}
+	return out
+}
+
 // unsupported returns a note for each service with settings that have no effect in one of its name servers.
 func (s *survey) unsupported(c *config.Config) (out []Finding) {
 	for v := range s.whole.State().ServiceList().All() {

@@ -91,11 +91,15 @@ func CheckIgnore(text string) error {
 	return nil
 }
 
-func newReport(results []result, all []Finding, ignore []string, accepts func(*Finding) bool) *Report {
+// newReport joins the results of the trials with the notes that need no failure. If both have the same finding, the
+// report keeps that of the trial, because it names the steps.
+func newReport(results []result, notes []Finding, ignore []string, accepts func(*Finding) bool) *Report {
 	r := &Report{Findings: []Finding{}, Assumed: []string{}}
+	var all []Finding
 	for _, x := range results {
 		r.Cases, all = append(r.Cases, x.worst), append(all, x.findings...)
 	}
+	all = append(all, notes...)
 	// A finding without a name can be shown by several services. It counts unless all of them accept it.
 	all = slices.Concat(
 		slices.DeleteFunc(slices.Clone(all), func(f Finding) bool { return accepts(&f) }),
