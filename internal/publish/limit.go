@@ -10,6 +10,7 @@ import (
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // HeldChange is what a safety limit keeps from being written until a person says so.
@@ -274,11 +275,15 @@ func (l *limiter) reason(held []HeldChange) *provider.Reason {
 		}
 	}
 	r := &provider.Reason{Code: provider.CodeHeld, Advice: "see rota plan for what is held"}
+	count, verb := humanize.Count(records, "record"), "are"
+	if records == 1 {
+		verb = "is"
+	}
 	if len(names) == 1 {
 		r.Name = names[0]
-		r.Text = fmt.Sprintf("%d records are held: %s", records, held[0].Why)
+		r.Text = fmt.Sprintf("%s %s held: %s", count, verb, held[0].Why)
 	} else {
-		r.Text = fmt.Sprintf("%d records of %d names are held, the first %s: %s", records, len(names), names[0].Short(), held[0].Why)
+		r.Text = fmt.Sprintf("%s of %d names %s held, the first %s: %s", count, len(names), verb, names[0].Short(), held[0].Why)
 	}
 	return r
 }

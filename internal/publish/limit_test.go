@@ -150,6 +150,9 @@ func TestLimit(t *testing.T) {
 			if held := len(p.Reasons) > 0 && p.Reasons[0].Code == provider.CodeHeld; held != (x.held > 0) {
 				t.Errorf("reasons %v", p.Reasons)
 			}
+			if x.held == 1 && !strings.HasPrefix(p.Reasons[0].Text, "1 record is held: ") {
+				t.Errorf("the reason for one record is %q", p.Reasons[0].Text)
+			}
 		})
 	}
 }
