@@ -294,6 +294,14 @@ func (x *crossChecker) collide(z *zone, v *rota.Service, byName map[rota.Name][]
 	}
 }
 
+// kubernetesMayAnswer reports whether a name template can give a Service this name in one of rota's own zones.
+func (x *crossChecker) kubernetesMayAnswer(n, zone rota.Name) bool {
+	return slices.ContainsFunc(x.c.Kubernetes, func(k rota.KubernetesSource) bool {
+		fits := func(t rota.NameTemplate) bool { return templateFits(t, n) }
+		return answeredIn(&k.Service, zone) && slices.ContainsFunc(k.Names, fits)
+	})
+}
+
 // glue warns of name servers inside the zone that have no address.
 func (x *crossChecker) glue(z *zone, byName map[rota.Name][]rota.Type) {
 	for _, ns := range z.NS {
@@ -302,7 +310,13 @@ func (x *crossChecker) glue(z *zone, byName map[rota.Name][]rota.Type) {
 		}
 		has := slices.ContainsFunc(byName[ns], func(t rota.Type) bool { return t == rota.TypeA || t == rota.TypeAAAA }) ||
 			x.c.Services.Has(ns)
-		if !has {
+		switch {
+		case has:
+		case x.kubernetesMayAnswer(ns, z.Name): // the file cannot show whether that Service exists
+			x.Note(z.at, "if the cluster has no such Service, add the name server to records", fmt.Sprintf(
+				"zone %s: name server %s gets its address from a Kubernetes Service of type LoadBalancer",
+				z.Name.Short(), ns.Short()))
+		default:
 			x.Warn(z.at, "add it to records", "zone %s: name server %s lies in the zone and has no address there", z.Name.Short(), ns.Short())
 		}
 	}

@@ -363,6 +363,19 @@ func (b *serviceBuilder) kubernetes(n *syntax.Node, name string, others []rota.K
 	return k
 }
 
+// templateFits reports whether a template makes this name for some Service in some namespace.
+func templateFits(t rota.NameTemplate, n rota.Name) bool {
+	const anyLabel = "[a-z0-9-]+"
+	namespaces := anyLabel
+	if t.Namespace != "" {
+		namespaces = regexp.QuoteMeta(t.Namespace)
+	}
+	literal := regexp.QuoteMeta(strings.TrimSuffix(t.Name, "."))
+	pattern := strings.NewReplacer(`\{service\}`, anyLabel, `\{namespace\}`, namespaces).Replace(literal)
+	fits, err := regexp.MatchString("(?i)^"+pattern+"$", n.Short())
+	return err == nil && fits
+}
+
 // checkSharedSettings refuses clusters that could share a name and have different settings for it. The name is one service.
 func (b *serviceBuilder) checkSharedSettings(n *syntax.Node, what string, k *rota.KubernetesSource, others []rota.KubernetesSource) {
 	domains := func(k *rota.KubernetesSource) (out []rota.Name) {

@@ -26,6 +26,30 @@ func TestBadKubernetesBlock(t *testing.T) {
 	}
 }
 
+func TestNameServerThatIsAKubernetesService(t *testing.T) {
+	const general = "name: '{service}.{namespace}.lb.test'"
+	const publishers = "publish: {other: {type: rfc2136, servers: 192.0.2.53}}\n"
+	for _, c := range []struct {
+		keys, server string
+		discovered   bool
+	}{
+		{general, "rota-dns.rota.lb.test", true},
+		{general, "ns1.lb.test", false},
+		{general, "a.rota-dns.rota.lb.test", false},
+		{general + ", publish: other", "rota-dns.rota.lb.test", false},
+		{"name: '{service}-{namespace}.LB.test.'", "dns-rota.lb.test", true},
+		{"alias: {namespace: rota, name: '{service}.{namespace}.lb.test'}", "dns.rota.lb.test", true},
+		{"alias: {namespace: web, name: '{service}.{namespace}.lb.test'}", "dns.rota.lb.test", false},
+	} {
+		got := parse(t, publishers+"dns: {zones: {lb.test: {ns: ["+c.server+"]}}}\ndiscover: [{type: kubernetes, "+c.keys+"}]")
+		warned := strings.Contains(said(got.Warnings), "name server "+c.server)
+		noted := strings.Contains(said(got.Notes), "name server "+c.server)
+		if warned == c.discovered || noted != c.discovered {
+			t.Errorf("%s with %s:\nwarnings: %s\nnotes: %s", c.server, c.keys, said(got.Warnings), said(got.Notes))
+		}
+	}
+}
+
 func TestSelectorFault(t *testing.T) {
 	cause := `Invalid value: "app:": ` + strings.Repeat("long ", 50) + "rule"
 	if got := selectorFault(errors.New("unable to parse requirement: <nil>: " + cause + " (e.g. 'a', regex used for validation is '(a)?')")); got != cause {
