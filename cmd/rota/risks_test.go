@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -13,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"go.yaml.in/yaml/v4"
 
 	"github.com/rota-dns/rota/internal/firststeps"
 	"github.com/rota-dns/rota/internal/rota"
@@ -120,6 +121,8 @@ func TestCommandsFollowTheTableOfRisks(t *testing.T) {
 		out   = "{address: 192.0.2.2, state: maintenance}"
 		sited = "endpoints: [{address: 192.0.2.1, site: a}, {address: 192.0.2.2, site: b}], policy: {place: nearest}"
 	)
+	all := rota.Risks()
+	noSpareForIPv6 := all[slices.IndexFunc(all, func(r rota.Risk) bool { return r.Test == rota.RiskReport{Code: "no-spare"} })]
 	for _, c := range []struct {
 		keys string
 		row  rota.Risk
@@ -131,6 +134,10 @@ func TestCommandsFollowTheTableOfRisks(t *testing.T) {
 		{web + "ttl: 600s", rota.RiskOfTTL(600), "test doctor"},
 		{web + "ttl: 1h", rota.RiskOfTTL(3600), "test doctor"},
 		{web + "ttl: 2h", rota.RiskOfTTL(7200), "validate test doctor"},
+		{web + "ttl: 301s, interval: 10m", riskWith(t, "", "long_ttl"), "doctor"},
+		{web + "ttl: 169s", rota.Risk{Condition: rota.ConditionTTL}, ""},
+		{web + "ttl: 170s", rota.RiskOfTTL(170), ""},
+		{check + "endpoints: [192.0.2.1, 192.0.2.2, '2001:db8::1']", noSpareForIPv6, "doctor"},
 		{web + "disabled: true", riskWith(t, "disabled", "frozen"), "doctor"},
 		{two + "check: 'tcp://{}:443'", riskWith(t, "unnoticed", "not_tried"), "test"},
 		{two + "ttl: 30s", rota.RiskInValidate(rota.WarnNoCheck), "validate test doctor"},
@@ -183,10 +190,9 @@ func TestShippedConfigurationsPass(t *testing.T) {
 	if len(paths) == 0 {
 		t.Fatal("no examples were found")
 	}
-	for _, name := range []string{"min-embedded.yaml", "min-rfc2136.yaml"} {
+	for _, name := range []string{"min-embedded.yaml", "min-rfc2136.yaml", "full.yaml"} {
 		paths = append(paths, "../../config/"+name)
 	}
-	paths = append(paths, fullExample(t))
 	j := judges{t: t}
 	for _, path := range paths {
 		for _, args := range [][]string{{"validate", "--strict", "--no-secrets", path}, {"test", "--config", path}} {
@@ -197,24 +203,52 @@ func TestShippedConfigurationsPass(t *testing.T) {
 	}
 }
 
-// fullExample copies config/full.yaml into a directory with the files that it needs besides its secrets.
-func fullExample(t *testing.T) string {
+// These files have no services, so `rota test` has nothing to simulate.
+func TestShippedManifestsAreValid(t *testing.T) {
+	t.Parallel()
+	manifests, _ := filepath.Glob("../../deploy/kubernetes/*.yaml")
+	j := judges{t: t, path: filepath.Join(t.TempDir(), "rota.yaml")}
+	checked := 0
+	for _, manifest := range manifests {
+		for _, text := range configurationsIn(t, manifest) {
+			checked++
+			j.write(text)
+			if code, out, errs := j.run("validate", "--strict", "--no-secrets", j.path); code != exitcode.OK {
+				t.Errorf("%s: exit %d\n%s%s", manifest, code, out, errs)
+			}
+		}
+	}
+	if checked < 2 {
+		t.Errorf("found %d configurations, want at least those of rota.yaml and addresses-only.yaml", checked)
+	}
+}
+
+// configurationsIn returns each rota.yaml in the ConfigMaps of a Kubernetes manifest.
+func configurationsIn(t *testing.T, manifest string) (out []string) {
 	t.Helper()
-	text, err := os.ReadFile("../../config/full.yaml")
+	text, err := os.ReadFile(manifest)
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir := t.TempDir()
-	path := filepath.Join(dir, "full.yaml")
-	err = errors.Join(
-		os.WriteFile(path, text, 0o600),
-		os.WriteFile(filepath.Join(dir, "fra.nets"), []byte("192.0.2.0/24\n"), 0o600),
-		os.Mkdir(filepath.Join(dir, "conf.d"), 0o700),
-	)
-	if err != nil {
-		t.Fatal(err)
+	for document := range strings.SplitSeq(string(text), "\n---\n") {
+		var object struct{ Data map[string]string }
+		if err := yaml.Unmarshal([]byte(document), &object); err != nil {
+			t.Fatalf("%s: %v", manifest, err)
+		}
+		if configuration, ok := object.Data["rota.yaml"]; ok {
+			out = append(out, configuration)
+		}
 	}
-	return path
+	return out
+}
+
+// The file of the Linux packages is empty on purpose, and its only warning tells the operator to add a service.
+func TestPackagedConfigurationOnlyLacksAService(t *testing.T) {
+	t.Parallel()
+	code, _, errs := judges{t: t}.run("validate", "../../deploy/linux/rota.yaml")
+	if code != exitcode.OK || strings.Count(errs, "warning:") != 1 || !strings.Contains(errs, "no service is configured") {
+		t.Errorf("exit %d\n%s", code, errs)
+	}
 }
 
 func TestFileOfInitPassesAllCommands(t *testing.T) {

@@ -81,6 +81,10 @@ var risks = []Risk{
 		Test: counted("no-spare"), Doctor: counted("no_standby"),
 	},
 	{
+		Cause: "No other endpoint can take over IPv6, but IPv4 still works.", Condition: ConditionStandby,
+		Test: noted("no-spare"), Doctor: counted("no_standby"),
+	},
+	{
 		Cause: "Some clients have no second site, because the other sites serve only networks.", Condition: ConditionStandby,
 		Validate: counted(WarnNoSecondSite), Test: counted("no-spare"), Doctor: counted("no_standby"),
 	},
@@ -93,9 +97,12 @@ var risks = []Risk{
 		Validate: counted(WarnMaxChange), Test: counted("held"), Doctor: noted("not_tried"),
 	},
 	{Cause: "A failover overloads a site.", Condition: ConditionStandby, Test: counted("overload")},
-	{Cause: "The standby is down, or a command keeps it out.", Condition: ConditionStandby, Doctor: counted("standby_down")},
 	{
-		Cause: "The standby has `state: maintenance`.", Condition: ConditionStandby,
+		Cause: "The next failover needs a standby that is down, or that a command keeps out.", Condition: ConditionStandby,
+		Doctor: counted("standby_down"),
+	},
+	{
+		Cause: "The next failover needs a standby that has `state: maintenance`.", Condition: ConditionStandby,
 		Test: counted("no-spare"), Doctor: counted("standby_down"),
 	},
 	{
@@ -132,17 +139,21 @@ var risks = []Risk{
 	{Cause: "Clients ask another DNS.", Condition: ConditionDelegation, Doctor: counted("not_delegated")},
 	{Cause: "A secondary gets no changes.", Condition: ConditionDelegation, Doctor: counted("secondary_behind")},
 
-	// RiskOfTTL needs the highest limit first.
+	// RiskOfTTL needs the highest limit first. It knows no failover time, so it finds the first row of each limit.
 	{
-		Cause: "The TTL is very long.", Condition: ConditionTTL, Limit: 3600, Cure: cureLongTTL,
+		Cause: "The TTL is very long, and longer than the failover.", Condition: ConditionTTL, Limit: 3600, Cure: cureLongTTL,
 		Validate: counted(WarnLongTTL), Test: counted("long-ttl"), Doctor: counted("long_ttl"),
 	},
 	{
-		Cause: "The TTL is long.", Condition: ConditionTTL, Limit: LongestTTL, Cure: cureLongTTL,
+		Cause: "The TTL is long, and longer than the failover.", Condition: ConditionTTL, Limit: LongestTTL, Cure: cureLongTTL,
 		Test: counted("long-ttl"), Doctor: counted("long_ttl"),
 	},
 	{
-		Cause: "The TTL is far longer than the failover.", Condition: ConditionTTL, Limit: UsualTTL, Cure: cureLongTTL,
+		Cause: "The TTL is long, but the failover takes at least as long.", Condition: ConditionTTL, Limit: LongestTTL,
+		Cure: cureLongTTL, Doctor: counted("long_ttl"),
+	},
+	{
+		Cause: "The TTL is at least ten times the failover time.", Condition: ConditionTTL, Limit: UsualTTL, Cure: cureLongTTL,
 		Test: noted("long-ttl"),
 	},
 }

@@ -62,7 +62,7 @@ func manualRows() string {
 	for _, r := range rota.Risks() {
 		cause := r.Cause
 		if r.Limit > 0 {
-			cause += fmt.Sprintf(" It is above %d seconds.", r.Limit)
+			cause += fmt.Sprintf(" The TTL is above %d seconds.", r.Limit)
 		}
 		cells := []string{cause, "`" + string(r.Condition) + "`", outcome(r.Validate), withCode(r.Test), withCode(r.Doctor)}
 		rows = append(rows, "| "+strings.Join(cells, " | ")+" |")
