@@ -168,8 +168,9 @@ func EventText(r explain.Record) string {
 			out = append(out, fmt.Sprintf("zone %s continues above serial %d", z.Zone.Short(), z.Serial))
 		}
 	case state.EventTick:
-		if len(shifts) == 0 {
-			out = append(out, "an override or a waiting time has ended")
+		out = timerTexts(&r)
+		if len(out)+len(shifts) == 0 {
+			out = append(out, unknownTimerText)
 		}
 	case state.EventFreeze:
 		out = append(out, "FROZEN: answers no longer change automatically")
@@ -279,6 +280,16 @@ func EventText(r explain.Record) string {
 		}
 	}
 	return strings.Join(out, "; ")
+}
+
+// timerTexts says which time limits have changed answers in a tick.
+func timerTexts(r *explain.Record) (out []string) {
+	for i := range r.Transitions {
+		if text := r.Transitions[i].Timer.Text(); text != "" && !slices.Contains(out, text) {
+			out = append(out, text)
+		}
+	}
+	return out
 }
 
 // addedText says what a request has made of a name.

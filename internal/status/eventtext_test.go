@@ -20,7 +20,7 @@ func TestActorText(t *testing.T) {
 
 // An event of this kind has no content, and its name alone says nothing.
 func TestTickHasAText(t *testing.T) {
-	if got := EventText(explain.Record{Event: state.Event{Kind: state.EventTick}}); got != "an override or a waiting time has ended" {
+	if got := EventText(explain.Record{Event: state.Event{Kind: state.EventTick}}); got != "a time limit ended" {
 		t.Errorf("%q", got)
 	}
 }

@@ -47,7 +47,7 @@ func latestChanges(st *state.State, records []explain.Record, service string, mo
 			if reasons == nil {
 				reasons = verdictReasons(st, e)
 			}
-			text, moved := transitionText(&t, cmp.Or(shiftSummary(&t), reasons[t.Service], eventCause(&records[i])))
+			text, moved := transitionText(&t, cmp.Or(shiftSummary(&t), reasons[t.Service], timerText(e, &t), eventCause(&records[i])))
 			if text == "" {
 				continue
 			}
@@ -125,6 +125,14 @@ func verdictReasons(st *state.State, e *state.Event) map[rota.Name]string {
 	return out
 }
 
+// timerText says which time limit has changed an answer, or returns "". Other events than ticks have a cause of their own.
+func timerText(e *state.Event, t *explain.Transition) string {
+	if e.Kind != state.EventTick {
+		return ""
+	}
+	return t.Timer.Text()
+}
+
 // eventCause says in a few words why an event without verdicts changed answers.
 func eventCause(r *explain.Record) string {
 	e := &r.Event
@@ -144,10 +152,13 @@ func eventCause(r *explain.Record) string {
 	return eventCauses[e.Kind]
 }
 
+// unknownTimerText explains a tick without an explain.Timer, such as one that an older release has recorded.
+const unknownTimerText = "a time limit ended"
+
 var eventCauses = map[state.EventKind]string{
 	state.EventSpec:       "configuration changed",
 	state.EventRestore:    "backup restored",
-	state.EventTick:       "an override or a waiting time ended",
+	state.EventTick:       unknownTimerText,
 	state.EventThaw:       "freeze ended",
 	state.EventFailback:   "failback",
 	state.EventRegister:   "host registered",

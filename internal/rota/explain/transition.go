@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -19,6 +20,7 @@ type Transition struct {
 	Why     []string       `json:"why"`  // one sentence for each endpoint that was added, removed, or kept although it failed
 
 	Shift *rota.ClientShift `json:"shift,omitempty" doc:"The shift of the service, if the event has begun, advanced or ended it."`
+	Timer Timer             `json:"timer,omitempty" enum:"min_hold,override,maintenance_end,maintenance_begin,slow_start,removal_delay" doc:"The rule with a time limit that has begun or ceased to apply to an endpoint. In an event of the kind tick, it is the reason for the change."`
 }
 
 // Transitions lists the differences between the answers of two states, sorted by service and type: other serving addresses, other published
@@ -47,6 +49,7 @@ func Transitions(prev, next *state.State) []Transition {
 			}
 			out = append(out, Transition{
 				Service: n, Type: t, Before: before, After: after, Was: p.Mode, Mode: q.Mode, Why: why, Shift: shift,
+				Timer: cmp.Or(timerBetween(p, q), timerBetween(&a.V4, &b.V4), timerBetween(&a.V6, &b.V6)),
 			})
 		}
 	}
