@@ -53,6 +53,14 @@ func (e *entry) began() time.Time  { return e.Episodes[0].began() }
 func (e *entry) isOpen() bool      { return e.last().Ended.IsZero() }
 func (e *entry) ofEndpoints() bool { return slices.ContainsFunc(e.Members, member.isEndpoint) }
 
+// previousEnd returns the end of the episode before the last, or zero.
+func (e *entry) previousEnd() time.Time {
+	if len(e.Episodes) < 2 {
+		return time.Time{}
+	}
+	return e.Episodes[len(e.Episodes)-2].Ended
+}
+
 // takesFaultsAt reports whether a fault that returns at this time is still this incident.
 func (e *entry) takesFaultsAt(t time.Time) bool {
 	return e.isOpen() || t.Sub(e.last().Ended) < returnsWithin

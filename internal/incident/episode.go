@@ -41,6 +41,7 @@ type failover struct {
 	TTL     time.Duration `json:"ttl_ns,omitempty"`
 	Visible time.Time     `json:"visible,omitzero"`
 	Unseen  string        `json:"unseen,omitempty"` // name servers
+	Share   int           `json:"share,omitempty"`  // percent of the answers that the target of a shift had when it failed
 
 	Answers map[string]string `json:"answers,omitempty"` // at Last, of the listed services
 }
@@ -135,6 +136,30 @@ func (p *episode) observeFailover(v *status.View, faults status.Faults, services
 	}
 }
 
+// observeShift notes that the end of a failed shift has taken clients away from its target. If endpoints fail as well,
+// observeFailover has the times.
+func (p *episode) observeShift(v *status.View, faults status.Faults, notBefore time.Time) {
+	x, shift := &p.Failover, faults.FailedShift()
+	if shift == nil || stamp(shift.Ended).Before(notBefore) {
+		return
+	}
+	x.Share, x.TTL = max(x.Share, shift.Share), max(x.TTL, shift.TTL)
+	if stamp(shift.Ended).After(x.Last) {
+		p.affectAgain(cmp.Or(shift.FirstProbe, shift.Ended))
+		x.First, x.Last = earlier(x.First, shift.Ended), stamp(shift.Ended)
+		x.Answer, x.Visible, x.Unused = shift.Answer, time.Time{}, false
+	}
+	if len(faults.Endpoints()) > 0 {
+		return
+	}
+	if p.FirstProbe.IsZero() && shift.FirstProbe.After(notBefore) {
+		p.FirstProbe, p.ProbedBy = stamp(shift.FirstProbe), v.Node()
+	}
+	if x.Visible.IsZero() && x.Last.Equal(stamp(shift.Ended)) {
+		x.Visible, x.Unseen = stamp(shift.Removal.Visible), humanize.Names(shift.Removal.Unseen, 3)
+	}
+}
+
 // observeHarm notes whether clients fail. lastLook is zero if this process has had none. mayEnd is false on a node that may not know why they did.
 func (p *episode) observeHarm(now, lastLook time.Time, faults status.Faults, mayEnd bool) {
 	for _, f := range faults {
@@ -181,7 +206,7 @@ func (p *episode) merge(o *episode) {
 
 // merge prefers the more complete failover, and then the one that was first.
 func (x *failover) merge(o failover) {
-	first, ttl := earlier(x.First, o.First), max(x.TTL, o.TTL)
+	first, ttl, share := earlier(x.First, o.First), max(x.TTL, o.TTL), max(x.Share, o.Share)
 	sooner := !o.Last.IsZero() && (x.Last.IsZero() || o.Last.Before(x.Last))
 	if o.Out > x.Out || o.Out == x.Out && sooner {
 		*x, o = o, *x
@@ -190,6 +215,7 @@ func (x *failover) merge(o failover) {
 		x.Visible, x.Unseen = o.Visible, o.Unseen
 	}
 	x.First, x.Last, x.TTL, x.Unused = first, later(x.Last, first), ttl, x.Unused && first.IsZero()
+	x.Share = share
 }
 
 // totals sums up episodes.

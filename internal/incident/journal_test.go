@@ -81,6 +81,7 @@ func (n *night) follow(j *Journal) {
 
 func TestFailoverFromProbeToReturn(t *testing.T) {
 	n := newNight(t)
+	n.InStep("cf")
 	began := n.now()
 	n.Sources.Probes = func(rota.TargetID) (status.TargetProbes, bool) { return status.TargetProbes{FirstFailure: began}, true }
 	n.fail(4*time.Second, first)
@@ -367,15 +368,20 @@ func TestLimits(t *testing.T) {
 	n.want(1, standby+" failed")
 }
 
-// loseSite lets the first endpoint of many services fail within a minute. All have different addresses.
-func loseSite(t *testing.T, services int, policy rota.Policy) (_ *night, repair func(from, to int)) {
-	n := newNight(t)
+// reportNoOpinions lets all vantages send empty reports, so that the votes in the verdicts describe a failure.
+func (n *night) reportNoOpinions() {
 	n.Sources.Reports = func() (out []*rota.Report) {
 		for _, v := range statustest.Vantages {
 			out = append(out, &rota.Report{Vantage: v.Name, At: n.now()})
 		}
 		return out
 	}
+}
+
+// loseSite lets the first endpoint of many services fail within a minute. All have different addresses.
+func loseSite(t *testing.T, services int, policy rota.Policy) (_ *night, repair func(from, to int)) {
+	n := newNight(t)
+	n.reportNoOpinions()
 	address := func(site, i int) string {
 		return netip.AddrFrom4([4]byte{10, byte(site), byte(i >> 8), byte(i)}).String()
 	}

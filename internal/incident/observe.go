@@ -72,8 +72,8 @@ func (j *Journal) observe(v *status.View, l *look) {
 		case !e.takesFaultsAt(v.Now):
 			continue
 		}
-		m.noteReturn(e)
 		m.updateParts(e, m.faults[e])
+		m.noteReturn(e)
 		e.readEvents(v.State, records)
 		e.encoded = nil
 	}
@@ -179,7 +179,10 @@ func (m *moment) entryFor(faults status.Faults) *entry {
 
 // counts reports whether a fault has lasted long enough for an incident.
 func (m *moment) counts(f *status.Fault) bool {
-	return f.IsEndpoint() || m.view.Now.Sub(f.Since) >= f.Patience && m.view.Now.Sub(m.waiting[f.Key]) >= seenFor
+	if f.IsEndpoint() || f.IsFailedShift() { // clients may have noticed it
+		return true
+	}
+	return m.view.Now.Sub(f.Since) >= f.Patience && m.view.Now.Sub(m.waiting[f.Key]) >= seenFor
 }
 
 // largeEntryFor returns an entry that has no room for all its faults, if these are some of the others: of its sites, or from the time of its failover.
@@ -251,6 +254,7 @@ func (m *moment) follow(e *entry, faults status.Faults) {
 	p := e.last()
 	m.updateMembers(e, faults, returned)
 	p.observeFailover(m.view, faults.Endpoints(), e.Services)
+	p.observeShift(m.view, faults, e.previousEnd())
 	p.observeHarm(m.view.Now, e.seen, faults, m.isSettled() || !p.Harm.From.Before(stamp(m.knowsSince)))
 	e.seen = m.view.Now
 }
@@ -294,8 +298,7 @@ func (m *moment) updateMembers(e *entry, faults status.Faults, returned bool) {
 func (e *entry) noteProblem(faults status.Faults) {
 	if i := slices.IndexFunc(faults, func(f *status.Fault) bool { return !f.IsEndpoint() }); i >= 0 && e.ofEndpoints() {
 		if at := stamp(faults[i].Since); !slices.ContainsFunc(e.Notes, func(s Step) bool { return s.Kind == stepProblem && s.At.Equal(at) }) {
-			title, cause := faults[i : i+1].Describe()
-			e.note(at, stepProblem, title+". "+cause)
+			e.note(at, stepProblem, faults[i].Account())
 		}
 	}
 }
@@ -331,13 +334,21 @@ func (m *moment) end(e *entry) {
 	}
 }
 
-// noteReturn notes when the endpoints that left the answers are in them again.
+// noteReturn notes when the DNS has the endpoints again that left the answers. A member stands for all services with the
+// same check, and these can return at different times. So an incident also waits for its parts.
 func (m *moment) noteReturn(e *entry) {
 	p := e.last()
-	if e.isOpen() || !p.Back.IsZero() || p.Failover.Last.IsZero() {
+	if e.isOpen() || !p.Back.IsZero() || p.Failover.Last.IsZero() || !e.ofEndpoints() {
 		return
 	}
 	var back time.Time
+	for _, part := range e.Parts.all() {
+		own := part.last()
+		if own.Back.IsZero() && !own.Failover.Last.IsZero() {
+			return
+		}
+		back = later(back, own.Back)
+	}
 	for _, x := range e.Members {
 		if !x.isEndpoint() {
 			continue

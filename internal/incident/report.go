@@ -144,6 +144,9 @@ func (e *entry) clientsText(t totals) string {
 		return "If the checks are right, clients are affected now. " + cmp.Or(p.Harm.Last, p.Harm.Text)
 	case t.Impact == ImpactOutage:
 		return "Clients were affected for " + length + ": failover did not protect them in that time." + caches
+	case t.Impact == ImpactFailover && p.Failover.Share > 0 && !e.ofEndpoints():
+		return fmt.Sprintf("The target of a shift had %d %% of the answers when it failed a check. ", p.Failover.Share) +
+			"It kept this share for " + length + ", until rota ended the shift." + caches
 	case t.Impact == ImpactFailover:
 		return "Clients could get a failing address for " + length + ", from the first failed probe until the failover." + caches
 	case t.Impact == ImpactNone:
@@ -195,7 +198,7 @@ func (e *entry) timeline(svc *rota.Service) (out []Step) {
 		if n := p.Number - number - 1; n > 0 {
 			l.add(time.Time{}, stepOmitted, "Not listed: "+humanize.Count(n, "more failure")+".")
 		}
-		if number, l.at = p.Number, p.Down; record.ofEndpoints() {
+		if number, l.at = p.Number, p.Down; record.ofEndpoints() || p.Failover.Share > 0 {
 			l.addFailure(p)
 			l.addFailover(&p.Failover, svc)
 		} else {

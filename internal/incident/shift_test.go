@@ -25,17 +25,23 @@ func TestFailureEndsShift(t *testing.T) {
 	n.want(1, standby+" failed", "ann: shift 30 % of api.example.org", "ended at 30 %", "does not resume", "Duration: 5m\n")
 }
 
-func TestObservedFailureEndsShift(t *testing.T) {
-	n := newNight(t)
+// addObservingCheck gives the standby a check that only observes, and returns its target.
+func (n *night) addObservingCheck() rota.TargetID {
 	spec := n.State().Spec()
 	e := &spec.Services[0].Endpoints[2]
 	check := *e.Checks[0].Check
 	check.Name, check.Port = "errors", 9100
 	observing := rota.Use{Check: &check, Observe: true}
 	e.Checks = []rota.Use{e.Checks[0], observing}
-	n.Must(t, state.Event{At: n.now(), Kind: state.EventSpec, Spec: &spec})
+	n.Must(n.T, state.Event{At: n.now(), Kind: state.EventSpec, Spec: &spec})
+	return e.Target(observing).ID
+}
+
+func TestObservedFailureEndsShift(t *testing.T) {
+	n := newNight(t)
+	target := n.addObservingCheck()
 	observe := func(s rota.Status) {
-		n.Must(t, state.Event{At: n.now(), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{{Target: e.Target(observing).ID, Status: s}}})
+		n.Must(t, state.Event{At: n.now(), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{{Target: target, Status: s}}})
 		n.wait(0)
 	}
 	n.shiftToStandby()

@@ -9,7 +9,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
-	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 	"github.com/rota-dns/rota/internal/witness"
@@ -142,6 +142,15 @@ func (all Faults) Describe() (title, cause string) {
 	return text.Clean(title + " failed"), text.Clean(humanize.CheckText(cause))
 }
 
+// Account is Describe as one text. It leaves out a title that the cause only repeats.
+func (f *Fault) Account() string {
+	title, cause := Faults{f}.Describe()
+	if f.finding.Alone {
+		return cause
+	}
+	return title + ". " + cause
+}
+
 // failedMonitors returns the monitors of some sights, or nil if an endpoint itself fails in one of them.
 func failedMonitors(seen []sight) []string {
 	var all []string
@@ -236,12 +245,16 @@ func (f *Fault) Answer() string {
 
 // answerWithSites names the answer that rota has chosen for a service.
 func (f *Fault) answerWithSites(n rota.Name) string {
-	answer := answerOf(f.in.state.Records(n))
+	return f.withSites(newAnswerText(f.in.state, f.in.state.Service(n)), n)
+}
+
+func newAnswerText(st *state.State, svc *rota.Service) string {
+	answer := answerOf(st.Records(svc.Name))
 	addresses := cmp.Or(humanize.Names(answer, maxNamed), "empty")
-	if ByPlace(f.trouble.Policy.Place, answer) != "" {
+	if ByPlace(svc.Policy.Place, answer) != "" {
 		addresses += ", depending on the client's site"
 	}
-	return f.withSites("the new answer is "+addresses, n)
+	return "the new answer is " + addresses
 }
 
 // withSites adds to a text about an answer which sites serve, if the site of the failed endpoint does not.
@@ -362,7 +375,7 @@ func (all Faults) Visible() (out witness.Removal) {
 type Recovery struct {
 	At       time.Time // zero: not known
 	Text     string    // empty: there is no verdict, so it may still fail
-	Answered time.Time // the last change of the answer, if that has the endpoint
+	Answered time.Time // since when every DNS of the service has the endpoint; zero: one lacks it, or this node does not know
 }
 
 // RecoveryOf returns what became of an endpoint.
@@ -381,9 +394,6 @@ func (v *View) RecoveryOf(id rota.EndpointID) (out Recovery) {
 	case d.Status != rota.Unknown || !checked:
 		out.Text = id.Address.String() + " is not up again, but no longer counts as failed."
 	}
-	sel := cmp.Or(v.State.Selection(svc.Name), &selection.Selection{})
-	if m := sel.Candidate(id.Address); m != nil && m.Serves() {
-		out.Answered = sel.At
-	}
+	out.Answered = v.inDNSSince(svc, id.Address)
 	return out
 }

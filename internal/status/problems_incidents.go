@@ -3,10 +3,13 @@ package status
 import (
 	"cmp"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
@@ -28,14 +31,18 @@ type symptom struct {
 	seen []sight
 }
 
+// host names the machine that the failing check asks.
+func (s *sight) host() string {
+	e := s.endpoints[0]
+	return cmp.Or(s.monitor, cmp.Or(e.Monitor, e.Address).String())
+}
+
 // fault names what is broken. All checks that do not reach a host have one fault, whatever their protocols.
 func (s *sight) fault() string {
-	e := s.endpoints[0]
-	host := cmp.Or(s.monitor, cmp.Or(e.Monitor, e.Address).String())
 	if s.class.Unreachable() {
-		return host
+		return s.host()
 	}
-	return host + " " + s.reason
+	return s.host() + " " + s.reason
 }
 
 // distinctFaults keeps the first sight of each fault. It changes all.
@@ -80,12 +87,51 @@ func (f *Finding) stoppedPublisher() string {
 	return ""
 }
 
-// byCause groups problems that share a fault, a shift or a stopped publisher, or whose endpoints began to fail in the same way at the same moment. It keeps their order.
-func (in *situation) byCause(found []Finding) [][]symptom {
-	type onset struct {
-		*sight
-		problem int
+// onset is the beginning of a fault, with the position of its problem.
+type onset struct {
+	*sight
+	problem int
+}
+
+// joinOnsets joins the problems whose faults have the same key, and began within some time of each other.
+func joinOnsets(sets disjointSets, all []onset, key func(*sight) string, within time.Duration) {
+	byKey := map[string][]onset{}
+	for _, o := range all {
+		k := key(o.sight)
+		byKey[k] = append(byKey[k], o)
 	}
+	for _, alike := range byKey {
+		slices.SortFunc(alike, func(a, b onset) int { return a.since.Compare(b.since) })
+		for i := 1; i < len(alike); i++ {
+			if a, b := alike[i-1], alike[i]; b.since.Sub(a.since) <= within {
+				sets.join(a.problem, b.problem)
+			}
+		}
+	}
+}
+
+// missingNodes returns the nodes whose silence is all that a problem reports.
+func (in *situation) missingNodes(f *Finding) []cluster.Member {
+	isSilence := f.Kind == problemSilent || f.TroubleKind == rota.TroubleSilent
+	if in.cluster == nil || !f.Alone && !isSilence {
+		return nil
+	}
+	return where(silentNodes(in.cluster), func(m cluster.Member) bool { return f.Alone || m.Label() == f.Node })
+}
+
+// fellWith reports whether a silent node seems to run on a host that cannot be reached. Nodes often talk over another
+// network than clients use, so it is enough that both failed at the same moment.
+func fellWith(m cluster.Member, host *sight) bool {
+	address, _, _ := net.SplitHostPort(m.Address) // empty if it has no port
+	return host.class.Unreachable() && (address == host.host() || host.since.Sub(m.SilentSince).Abs() <= sameMoment)
+}
+
+// byCause groups the problems that have one cause, and keeps their order. These are problems
+//   - that share a fault, a shift or a stopped publisher;
+//   - whose endpoints began to fail in the same way at the same moment;
+//   - of one host whose checks began to fail one after another, in whatever way;
+//   - of a dead host and of the node that ran on it.
+func (in *situation) byCause(found []Finding) [][]symptom {
 	var onsets []onset
 	symptoms, sets, first := make([]symptom, len(found)), newDisjointSets(len(found)), map[string]int{}
 	share := func(i int, cause string) {
@@ -109,10 +155,13 @@ func (in *situation) byCause(found []Finding) [][]symptom {
 			share(i, "publisher "+p)
 		}
 	}
-	slices.SortFunc(onsets, func(a, b onset) int { return cmp.Or(cmp.Compare(a.reason, b.reason), a.since.Compare(b.since)) })
-	for i := 1; i < len(onsets); i++ {
-		if a, b := onsets[i-1], onsets[i]; a.reason == b.reason && b.since.Sub(a.since) <= sameMoment {
-			sets.join(a.problem, b.problem)
+	joinOnsets(sets, onsets, func(s *sight) string { return s.reason }, sameMoment)
+	joinOnsets(sets, onsets, (*sight).host, JoinWithin)
+	for i := range found {
+		for _, m := range in.missingNodes(&found[i]) {
+			if j := slices.IndexFunc(onsets, func(o onset) bool { return fellWith(m, o.sight) }); j >= 0 {
+				sets.join(i, onsets[j].problem)
+			}
 		}
 	}
 	out := make([][]symptom, len(found))
@@ -176,7 +225,7 @@ func (in *situation) incident(symptoms []symptom) Incident {
 	var seen []sight
 	var writeErrors []string
 	var groups []*troubleGroup
-	var others []Problem
+	var others, ofNodes []Problem
 	byOutcome := map[string]*troubleGroup{}
 	for _, s := range symptoms {
 		if len(s.seen) == 0 {
@@ -185,7 +234,11 @@ func (in *situation) incident(symptoms []symptom) Incident {
 			if len(groups) > 0 && s.writeError != "" {
 				writeErrors, p.Text = append(writeErrors, s.writeError), "The old records stay in the DNS."
 			}
-			others = append(others, p)
+			if len(in.missingNodes(s.Finding)) > 0 {
+				ofNodes = append(ofNodes, p)
+			} else {
+				others = append(others, p)
+			}
 			continue
 		}
 		seen = append(seen, s.seen...)
@@ -213,6 +266,7 @@ func (in *situation) incident(symptoms []symptom) Incident {
 		at = len(out.Effects)
 	}
 	out.Effects = slices.Insert(out.Effects, at, others...)
+	out.Effects = append(out.Effects, ofNodes...) // what clients get comes before rota's own state
 	return out
 }
 
