@@ -48,10 +48,11 @@ func (s *Site) answers(r *http.Request, d *status.ServiceDetail, in period, bySi
 	if bySite {
 		layers = siteLayers(layers)
 	}
-	if in.from.After(since) {
-		since = in.from
-	}
 	stepsBefore := max(int(in.from.Sub(counts.From)/counts.Step), 0)
+	// The period may begin within a step, whose rate must still be calculated from all of its time.
+	if first := counts.From.Add(time.Duration(stepsBefore) * counts.Step); first.After(since) {
+		since = first
+	}
 	for _, l := range layers {
 		clear(l.counts[:min(stepsBefore, len(l.counts))])
 	}
@@ -75,7 +76,7 @@ func (p *answers) describeNodes(c *api.AnswerCounts, in period) (since time.Time
 		case n.Error != "":
 			missing = append(missing, n.Node)
 			continue
-		case n.Since.After(c.From) && n.Since.After(in.from):
+		case n.Since.After(c.From) && n.Since.After(in.begin(1)):
 			counting = append(counting, n.Node+" (since "+in.label(n.Since)+")")
 		default:
 			counting = append(counting, n.Node)

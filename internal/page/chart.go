@@ -46,6 +46,8 @@ const chartHeight = 1000
 
 func (a timeAxis) begin(step int) time.Time { return a.from.Add(time.Duration(step) * a.step) }
 
+func (a timeAxis) inSteps(d time.Duration) float64 { return d.Seconds() / a.step.Seconds() }
+
 // known returns for how much of a step there are counts.
 func (a timeAxis) known(step int) time.Duration {
 	return min(a.until.Sub(a.begin(step)), a.step) - max(a.since.Sub(a.begin(step)), 0)
@@ -64,11 +66,11 @@ func (a timeAxis) drawn() (first, last int) {
 	return first, last
 }
 
-// newChart places the steps of the counts on the axis of a period, whose steps may be longer.
+// newChart places the steps of the counts on the axis of a period, whose steps may be longer or shorter.
 func newChart(layers []layer, a timeAxis, in period) *chart {
 	first, last := a.drawn()
 	c := &chart{
-		ViewBox: fmt.Sprintf("%d 0 %d %d", in.from.Sub(a.from)/a.step, in.length/a.step, chartHeight),
+		ViewBox: fmt.Sprintf("%.5g 0 %.5g %d", a.inSteps(in.from.Sub(a.from)), a.inSteps(in.length), chartHeight),
 		Unknown: in.percent(a.begin(first)),
 	}
 	edges := [][]float64{make([]float64, last+1-first)} // between the layers, per second

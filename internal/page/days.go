@@ -2,15 +2,16 @@ package page
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
 )
 
-// days shows on which days a service had no endpoint that was up.
+// days shows on which days a service had no endpoint that was up. It begins with the first recorded day.
 type days struct {
 	States  []string
-	Picture strip
+	Picture bars
 	Text    string
 }
 
@@ -33,7 +34,8 @@ func newDays(list []api.Day) days {
 	if known == 0 {
 		return days{}
 	}
-	d.Picture = newStrip(d.States, day)
+	d.States = d.States[slices.IndexFunc(d.States, func(state string) bool { return state != "" }):]
+	d.Picture = joinedBars(d.States, 1, day, func(int, int) string { return "" })
 	if d.Text = "At least one endpoint was up for the whole recorded time."; down > 0 {
 		d.Text = fmt.Sprintf("All endpoints were down for %s.", lengthText(down))
 	}

@@ -9,5 +9,5 @@
 //   - Forms: actions.go, failover.go, shift.go, formerrors.go, login.go, timezone.go, demo.go
 //   - Words: headline.go, problems.go, states.go, text.go, times.go
 //   - Charts with a common time axis: period.go, past.go, moments.go, answers.go, chart.go, responsetimes.go
-//   - Small pictures: icons.go, days.go, strip.go
+//   - Small pictures: icons.go, bars.go, days.go, strip.go
 package page

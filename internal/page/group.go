@@ -52,7 +52,7 @@ type dependent struct {
 
 	// The rest is only set for the rows that are shown.
 	Answered string
-	Past     strip
+	Past     bars
 	Uptime   api.Uptime
 }
 
@@ -91,7 +91,7 @@ func (s *Site) showGroup(w http.ResponseWriter, r *http.Request, p *group, code 
 		s.failWith(w, r, fmt.Errorf("no service has an endpoint at %.300s", p.Name), http.StatusNotFound)
 		return
 	}
-	p.Period = s.period(r, f.Now)
+	p.Period = s.nodePeriod(r, f.Now)
 	p.Rows, p.More = onePage(r, p.count(v.State, ids, f.Now), "more name")
 	for i := range p.Rows {
 		s.describeDependent(v, &p.Rows[i], p.Period)
@@ -248,7 +248,7 @@ func (s *Site) describeDependent(v *status.View, d *dependent, in period) {
 			}
 		}
 	}
-	d.Past = newStrip(worst, in.step)
+	d.Past = newBars(worst, in)
 }
 
 // answeredText says whether clients get one of these endpoints. It goes by the DNS, which may lag behind rota's choice.

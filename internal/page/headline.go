@@ -90,6 +90,7 @@ func troubleHeadings(s *status.Summary) []heading {
 	}
 	for i := range s.Problems {
 		switch p := &s.Problems[i]; {
+		case p.Level == status.LevelNote, p.Alone && isAloneAfterFailure(s):
 		case p.Level == status.LevelOutage && len(outages) == 0: // no impact says it
 			outages = append(outages, problemHeading(p))
 		case p.Level != status.LevelOutage && status.KindOf(p.Kind).Doubt && len(doubt) == 0:
@@ -97,6 +98,14 @@ func troubleHeadings(s *status.Summary) []heading {
 		}
 	}
 	return slices.Concat(outages, harm, doubt, rest)
+}
+
+// isAloneAfterFailure reports whether this node decides alone because the other nodes failed with their servers. Then the
+// headline is about the clients, and rota's own state comes second.
+func isAloneAfterFailure(s *status.Summary) bool {
+	return slices.ContainsFunc(s.Incidents, func(x status.Incident) bool {
+		return x.Cause != "" && slices.ContainsFunc(x.Effects, isAlone)
+	})
 }
 
 func impactHeading(impact status.Impact, services []*status.ServiceView) heading {
@@ -150,12 +159,17 @@ func workingHeading(s *status.Summary) heading {
 		h.Title = "All checked names work"
 	}
 	h.Text = cmp.Or(h.Text, failedOverText(s.Services))
+	if isAloneAfterFailure(s) {
+		h.Text = strings.TrimSpace(h.Text + " This node decides alone.")
+	}
 	note := ""
 	for i := range s.Problems {
-		if kind := s.Problems[i].Kind; kind == "degraded" && s.HostsDown > 0 {
+		switch p := &s.Problems[i]; {
+		case p.Level == status.LevelNote, p.Alone && isAloneAfterFailure(s):
+		case p.Kind == "degraded" && s.HostsDown > 0:
 			note = cmp.Or(note, counted(s.HostsDown, "host", "is", "are")+" out")
-		} else {
-			note = cmp.Or(note, status.KindOf(kind).Title)
+		default:
+			note = cmp.Or(note, status.KindOf(p.Kind).Title)
 		}
 	}
 	if unpublished > 0 {

@@ -52,7 +52,7 @@ type serviceRow struct {
 	Note        look // what the status does not say
 	Name        string
 	Up          string
-	Past        strip
+	Past        bars
 	Uptime      api.Uptime
 	First, More string // of what clients get
 	Agree       string
@@ -61,7 +61,7 @@ type serviceRow struct {
 
 func (s *Site) overview(w http.ResponseWriter, r *http.Request) {
 	ctx, f := r.Context(), s.frame(r, "/")
-	p := &overview{Query: r.FormValue("q"), Period: s.period(r, f.Now)}
+	p := &overview{Query: r.FormValue("q"), Period: s.nodePeriod(r, f.Now)}
 	if !f.Embed && s.demo != nil {
 		p.Demo, p.DemoClients, p.DemoPast = s.demo.Servers(), s.demo.Clients(ctx), s.demoPast(r, p.Period)
 	}
@@ -110,7 +110,7 @@ func (s *Site) addServices(ctx context.Context, p *overview, summary *status.Sum
 	for _, n := range rows {
 		x, impact := summary.Describe(n)
 		row := newServiceRow(&x, impact)
-		row.Past = newStrip(s.strips(x.Service, false, p.Period)[0].States, p.Period.step)
+		row.Past = newBars(s.strips(x.Service, false, p.Period)[0].States, p.Period)
 		row.Uptime = s.history.Availability(n, false, p.Period.length)[0].Periods[0]
 		p.Rows = append(p.Rows, row)
 	}
@@ -196,6 +196,8 @@ func newServiceRow(x *status.ServiceView, impact status.Impact) serviceRow {
 		r.Note = lookDown.as("not in sync")
 	case len(x.Dead) > 0 && x.Status != "down" && x.Status != "panic":
 		r.Note = lookDown.as("dead address")
+	case x.FailedOver:
+		r.Note = lookPart.as("failed over")
 	}
 	if x.Level != status.LevelOutage {
 		r.Note = r.Note.harmless()

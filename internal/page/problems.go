@@ -53,6 +53,16 @@ func newProblemList(s *status.Summary) problemList {
 	return out
 }
 
+// heading does not call it wrong if the list has only notes.
+func (l problemList) heading() string {
+	for _, row := range l.Rows {
+		if slices.ContainsFunc(row.Effects, func(e effectRow) bool { return e.Level != status.LevelNote }) {
+			return "What is wrong"
+		}
+	}
+	return "Notes"
+}
+
 func newEffectRow(e status.Problem, hasCause bool) effectRow {
 	r := effectRow{Problem: e, Look: levelLook(e.Level).as(e.Word())}
 	if e.Level == status.LevelNote { // no problem is green
@@ -78,6 +88,8 @@ func newEffectRow(e status.Problem, hasCause bool) effectRow {
 	}
 	return r
 }
+
+func isAlone(p status.Problem) bool { return p.Alone }
 
 func isWaitingFailback(p status.Problem) bool { return p.Kind == "failback" }
 

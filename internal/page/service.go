@@ -118,7 +118,8 @@ func (s *Site) showService(w http.ResponseWriter, r *http.Request, p *service, s
 		s.fail(w, r, err)
 		return
 	}
-	name, in := rota.Name(d.detail.Service.Service+"."), s.period(r, f.Now)
+	name := rota.Name(d.detail.Service.Service + ".")
+	in := s.servicePeriod(r, name.Short(), f.Now)
 	strips := s.strips(name.Short(), true, in)
 	for _, x := range strips {
 		d.strips[stripKey{x.Endpoint, x.Vantage}] = x

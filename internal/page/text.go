@@ -48,6 +48,33 @@ func parts(s string) []part {
 	return out
 }
 
+// withoutNesting turns a remark in parentheses within another one into a part of that remark. A headline quotes reasons
+// that have parentheses of their own. Those that belong to a word, as in net(eth0), stay.
+func withoutNesting(s string) string {
+	var out []byte
+	var dropped []bool // for each open parenthesis
+	for i := range len(s) {
+		c := s[i]
+		switch {
+		case c == '(':
+			isInnerRemark := len(dropped) > 0 && s[i-1] == ' '
+			dropped = append(dropped, isInnerRemark)
+			if isInnerRemark {
+				out = append(out[:len(out)-1], ", "...)
+				continue
+			}
+		case c == ')' && len(dropped) > 0:
+			wasDropped := dropped[len(dropped)-1]
+			dropped = dropped[:len(dropped)-1]
+			if wasDropped {
+				continue
+			}
+		}
+		out = append(out, c)
+	}
+	return string(out)
+}
+
 // hasLongWord reports whether a headline needs smaller letters on a phone, so that a name fits on one line.
 func hasLongWord(title string) bool {
 	return slices.ContainsFunc(strings.Fields(title), func(w string) bool { return len(w) > 20 })

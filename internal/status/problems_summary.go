@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -116,13 +117,13 @@ func Totals(all []ServiceView) (services, endpoints Total) {
 		word string
 	}
 	list := func(up int, others []state) string {
-		out := []string{fmt.Sprintf("%d up", up)}
-		for _, x := range others {
+		var out []string
+		for _, x := range append([]state{{up, "up"}}, others...) {
 			if x.n > 0 {
 				out = append(out, fmt.Sprintf("%d %s", x.n, x.word))
 			}
 		}
-		return strings.Join(out, ", ")
+		return cmp.Or(strings.Join(out, ", "), "0 up")
 	}
 	services = Total{humanize.Count(CountServices(all), "service"), list(count["up"], []state{
 		{count["degraded"], "degraded"},
