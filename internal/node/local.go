@@ -33,10 +33,11 @@ type localDecider struct {
 	replica      *state.Node // as in leader.LocalInput
 	started      time.Time
 
-	current  atomic.Pointer[localCopy]        // nil: there is none
-	records  atomic.Pointer[[]explain.Record] // see Records
-	resuming atomic.Bool                      // the decisions of the last process wait for the first state
-	changed  lifecycle.Signal                 // fired when current was replaced
+	current   atomic.Pointer[localCopy]        // nil: there is none
+	records   atomic.Pointer[[]explain.Record] // see Records
+	lastStall atomic.Pointer[time.Time]        // see stalledUntil
+	resuming  atomic.Bool                      // the decisions of the last process wait for the first state
+	changed   lifecycle.Signal                 // fired when current was replaced
 
 	mu           sync.Mutex // guards the fields below
 	local        leader.Local
@@ -68,6 +69,14 @@ func (l *localDecider) aloneSince() time.Time {
 		return time.Time{}
 	}
 	return c.since
+}
+
+// stalledUntil returns when this node was last unable to commit, or zero.
+func (l *localDecider) stalledUntil() time.Time {
+	if at := l.lastStall.Load(); at != nil {
+		return *at
+	}
+	return time.Time{}
 }
 
 // Records is api.Options.LocalRecords.
@@ -118,6 +127,7 @@ func (l *localDecider) decide(change func()) (wake time.Time) {
 	in := leader.LocalInput{Committed: l.events.State(), Report: l.report, Replica: l.replica, Started: l.started, Now: l.clock.Now(), EventTime: l.events.Now()}
 	if l.stalled = !since.IsZero(); l.stalled {
 		in.StalledSince, l.confirmation = in.Now.Add(-time.Since(since)), confirmation{}
+		l.lastStall.Store(new(in.EventTime))
 	} else {
 		in.Confirmed = l.confirmation.covers(l.local.Differing(), in.Committed)
 	}

@@ -23,7 +23,7 @@ func (n *Node) clusterStatus() status.ClusterStatus {
 		Healthy: s.Healthy, Advice: advice(n.current.config()), Decides: undecided == "", Members: []cluster.Member{}, AloneSince: n.local.aloneSince(),
 	}}
 	if !out.AloneSince.IsZero() {
-		out.AloneFor = n.aloneFor()
+		out.AloneFor, out.StalledUntil = n.aloneFor(), n.local.stalledUntil()
 	}
 	others := n.mode.troublesOfHolder()
 	if own := n.own.Load(); own != nil {

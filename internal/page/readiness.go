@@ -52,7 +52,7 @@ func serviceReadiness(s *status.ServiceFailover) (out readinessPart) {
 func overviewReadiness(r status.FailoverReport, problems []status.Problem) readinessPart {
 	out := readinessPart{Heading: cmp.Or(r.Heading(), readyHeading(r, problems))}
 	notes, more := r.Notes()
-	out.Notes = untoldReasons(r, slices.Concat(notes, problems))
+	out.Notes = untoldReasons(*r.WithoutRepeats(), slices.Concat(notes, problems))
 	for _, p := range notes {
 		p.Advice = "" // it is in the text
 		out.Notes = append(out.Notes, newEffectRow(p, false))

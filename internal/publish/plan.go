@@ -31,6 +31,8 @@ type ZonePlan struct {
 	Owner     string             `json:"owner,omitempty"` // whose the zone is, by its fence record; empty: nobody's, or it could not be read
 	Offer     string             `json:"offer,omitempty"` // to whom the owner offers it
 
+	Settling map[rota.Key]bool `json:"-"` // those of Held that only wait for new probes, and so need no person
+
 	// Unmanaged has the records at managed names that lead clients to an address, but that rota does not change. Only Publisher.Plan sets it.
 	Unmanaged []rota.RRset `json:"unmanaged,omitempty"`
 	// Replacements is what an import would do with routing records. Only Publisher.Plan sets it.
@@ -216,6 +218,7 @@ func (d desire) plan(zone rota.Name, have provider.Reading) ZonePlan {
 		sets, working := d.keepWorking(name, held, sets)
 		sets, waits := d.keepUnconfirmed(name, held, sets)
 		sets, last := keepLastRecords(wants, index, held, sets)
+		p.noteSettling(slices.Concat(working, waits))
 		if waits = slices.Concat(working, waits, last); len(waits) > 0 {
 			p.Held = append(p.Held, waits...)
 			p.Reasons = append(p.Reasons, &provider.Reason{Code: provider.CodeHeld, Name: name, Text: waits[0].Why})
@@ -491,4 +494,14 @@ func whyRecord(st *state.State, ofPlace []explain.EndpointExplanation, k rota.Ke
 		return ""
 	}
 	return "is not an endpoint of the service"
+}
+
+// noteSettling records that some held changes only wait for new probes.
+func (p *ZonePlan) noteSettling(waits []HeldChange) {
+	for _, h := range waits {
+		if p.Settling == nil {
+			p.Settling = map[rota.Key]bool{}
+		}
+		p.Settling[h.Change.Key()] = true
+	}
 }

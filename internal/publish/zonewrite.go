@@ -141,7 +141,7 @@ func (z *zone) plan(d desire, have provider.Reading) ZonePlan {
 			h.Since = since[h.Change.Key()]
 		}
 	}
-	z.status.Drift, z.status.Held = plan.drift(), plan.Held
+	z.status.Drift, z.status.Held, z.status.Settling = plan.drift(), plan.Held, plan.Settling
 	z.setNotes(&z.status.Notes, append(notesOn(plan.strangers), d.notesOnAliases(z.name, d.refusedAliases(have))...))
 	return plan
 }

@@ -159,6 +159,8 @@ func (v *View) obstacle(publisher string, z *PublishedZone, svc *rota.Service, h
 		return z.State, publisher + " has not been read yet"
 	case hasWanted(v.State, svc, publisher, have):
 		return "", ""
+	case z.State != "failing" && z.settlingLevel(z.HeldOf(svc.Name), v.Now) == LevelNote:
+		return "pending", publisher + " gets the change as soon as new probes have confirmed the verdicts"
 	case len(z.HeldOf(svc.Name)) > 0:
 		return "held", fmt.Sprintf("a safety limit of %s delays the change", publisher)
 	case z.State == "failing" && (len(z.Names) == 0 || slices.Contains(z.Names, svc.Name)):

@@ -14,6 +14,8 @@ type FailoverReport struct {
 	Node    string    `json:"node,omitempty" doc:"The leader that has judged the services. Absent: this node has no report yet."`
 	Changed time.Time `json:"changed,omitzero" doc:"When the report last changed."`
 
+	Repeats []readiness.Cause `json:"repeats,omitempty" doc:"The causes that only repeat the problem behind a failover that has just happened. Summaries leave them out."`
+
 	readiness.Report
 }
 
@@ -22,6 +24,7 @@ type ServiceFailover struct {
 	State    readiness.State     `json:"state" enum:"ready,not_ready,no_failover,unknown" doc:"ready: no condition fails, apart from accepted risks; no_failover: the service has only one endpoint; unknown: see why_unknown."`
 	Why      string              `json:"why_unknown,omitempty" doc:"Why this node cannot call the service ready, although it knows of no failing condition."`
 	Findings []readiness.Finding `json:"findings,omitempty" doc:"The conditions that fail, followed by those that were not tried. All other conditions hold."`
+	Repeats  []readiness.Cause   `json:"repeats,omitempty" doc:"The causes that only repeat the problem behind a failover that has just happened. Summaries leave them out."`
 }
 
 // Failover returns the report on all services.
@@ -35,7 +38,38 @@ func (v *View) Failover() FailoverReport {
 		out.Entries = slices.Concat([]readiness.Entry{cannotDecide}, out.Entries)
 		out.Ready, out.NotReady = 0, affected
 	}
+	if v.anyUsesStandby(out.Entries) {
+		out.Repeats = afterFailover
+	}
 	return out
+}
+
+// afterFailover has the causes that a failover brings along: the main server is down, and perhaps the node on it too.
+// Both have their own problems, and the standby works, so "not ready" would be a second entry for one cause.
+var afterFailover = []readiness.Cause{readiness.StandbyDown, readiness.NodesDown}
+
+// isRepeat reports whether a finding only repeats the problem behind a failover.
+func isRepeat(f readiness.Finding, repeats []readiness.Cause) bool {
+	return f.Counts() && slices.Contains(repeats, f.Cause)
+}
+
+// hasFailedOver reports whether the standby of a service serves, with or without a manual failback.
+func (v *View) hasFailedOver(n rota.Name) bool {
+	svc, sel := v.State.Service(n), v.State.Selection(n)
+	if svc == nil || sel == nil {
+		return false
+	}
+	return usesStandby(svc, sel) || sel.FailedOverTo() != 0 && sel.Panic() == nil
+}
+
+// anyUsesStandby reports whether a service has failed over that lacks an endpoint, or for which this node decides alone.
+func (v *View) anyUsesStandby(entries []readiness.Entry) bool {
+	for _, e := range entries {
+		if e.Cause == readiness.StandbyDown && slices.ContainsFunc(e.Names, v.hasFailedOver) {
+			return true
+		}
+	}
+	return v.alone && slices.ContainsFunc(v.State.LocalServices(), v.hasFailedOver)
 }
 
 // cannotDecide is the finding of all services while no verdict can change. The judge does not find it, because its facts
@@ -72,6 +106,9 @@ func (v *View) FailoverOf(svc *rota.Service) *ServiceFailover {
 		out.addFailure(v.cannotDecide())
 	}
 	if out.State == readiness.NotReady {
+		if v.hasFailedOver(svc.Name) {
+			out.Repeats = afterFailover
+		}
 		return out
 	}
 	if out.Why = v.whyNotCalledReady(out); out.Why != "" {

@@ -13,8 +13,12 @@ import (
 
 // The commands and the pages say the same about the next failover, so its words are here.
 
-// Heading returns the state for people, or "" for a service that has no failover.
+// Heading returns the state for people, or "" for a service that has no failover, or that is not ready only because it
+// has just failed over.
 func (s *ServiceFailover) Heading() string {
+	if s.onlyRepeats() {
+		return ""
+	}
 	switch s.State {
 	case readiness.NoFailover:
 		return ""
@@ -26,6 +30,12 @@ func (s *ServiceFailover) Heading() string {
 	return "Failover: unknown, because " + s.Why
 }
 
+// onlyRepeats reports whether all failing conditions repeat the problem behind a failover.
+func (s *ServiceFailover) onlyRepeats() bool {
+	isOther := func(f readiness.Finding) bool { return f.Counts() && !isRepeat(f, s.Repeats) }
+	return len(s.Repeats) > 0 && !slices.ContainsFunc(s.Findings, isOther)
+}
+
 // FailoverLine is a failing condition, or the conditions that were not tried, in words for people.
 type FailoverLine struct {
 	Level Level  // warning for a defect, note for a risk, and unknown for what was not tried
@@ -35,12 +45,17 @@ type FailoverLine struct {
 
 // Lines returns a line for each failing condition, followed by a line for each condition that was not tried.
 func (s *ServiceFailover) Lines() []FailoverLine {
+	if s.onlyRepeats() {
+		return nil
+	}
 	var out []FailoverLine
 	untried := map[rota.FailoverCondition][]string{}
 	for _, f := range s.Findings {
-		if f.Result == readiness.Fails {
+		switch {
+		case isRepeat(f, s.Repeats):
+		case f.Result == readiness.Fails:
 			out = append(out, failureLine(f))
-		} else {
+		default:
 			untried[f.Condition] = append(untried[f.Condition], f.Evidence)
 		}
 	}
@@ -82,15 +97,27 @@ func findingSentence(s string) string {
 
 // Heading counts the services that are not ready, or is "" if there are none.
 func (r *FailoverReport) Heading() string {
-	if r.NotReady == 0 {
+	withFailover := humanize.Count(r.Ready+r.NotReady+r.Unknown, "name")
+	if r = r.WithoutRepeats(); r.NotReady == 0 {
 		return ""
 	}
-	withFailover := humanize.Count(r.Ready+r.NotReady+r.Unknown, "name")
 	out := fmt.Sprintf("Failover: not ready for %d of %s", r.NotReady, withFailover)
 	if names := r.NotReadyNames(); len(names) > 0 {
 		out += " (" + someOf(ShortNames(names), r.NotReady) + ")"
 	}
 	return out
+}
+
+// WithoutRepeats returns the report without the entries that only repeat the problem behind a failover. If an entry
+// lists only some of its names, the number of the others that are not ready is unknown, so NotReady stays as it is.
+func (r *FailoverReport) WithoutRepeats() *FailoverReport {
+	out := *r
+	out.Entries = where(r.Entries, func(e readiness.Entry) bool { return !isRepeat(e.Finding, r.Repeats) })
+	isShortened := func(e readiness.Entry) bool { return e.Counts() && e.Count > len(e.Names) }
+	if len(out.Entries) < len(r.Entries) && !slices.ContainsFunc(out.Entries, isShortened) {
+		out.NotReady = len(out.NotReadyNames())
+	}
+	return &out
 }
 
 // maxNotes limits the risks in a summary.

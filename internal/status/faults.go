@@ -64,7 +64,7 @@ func (in *situation) faultsOf(s symptom) (out Faults) {
 		}
 		for _, subject := range about {
 			key := strings.Join([]string{s.Kind, subject, s.TroubleKind, s.TroubleSubject}, " ")
-			out = append(out, &Fault{Key: key, Since: s.Since, Level: s.Level, Patience: KindOf(s.Kind).Patience, in: in, finding: s.Finding})
+			out = append(out, &Fault{Key: key, Since: s.Since, Level: s.Level, Patience: s.incidentPatience(), in: in, finding: s.Finding})
 		}
 		return out
 	}

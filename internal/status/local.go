@@ -18,12 +18,13 @@ import (
 const EventLocal state.EventKind = "local"
 
 // aloneProblem says that this node decides alone, and why.
-func aloneProblem(c *ClusterStatus, silent []cluster.Member) *Finding {
+func aloneProblem(c *ClusterStatus, silent []cluster.Member, now time.Time) *Finding {
 	p := &Finding{Problem: Problem{Kind: problemUndecided, Subject: c.Node, Node: c.Node, Since: c.AloneSince, Alone: true, Next: "rota cluster status"}}
 	var why string
 	switch {
 	case c.Decides && c.StaleSince.IsZero():
 		p.Kind, p.Scope, p.TroubleKind = problemNode, ScopeAll, "still_alone"
+		p.markAsWait(waitLevel(laterOf(c.AloneSince, c.StalledUntil), now, settledWithin))
 		if c.Leader == c.Node {
 			p.addCause(c.Node + " is the leader again, but still decides alone for " + describeAloneFor(c.AloneFor) + ", until new probes confirm the verdicts.")
 		} else {
@@ -39,7 +40,7 @@ func aloneProblem(c *ClusterStatus, silent []cluster.Member) *Finding {
 	case c.Leader != "":
 		why = "it receives nothing new from the leader " + c.Leader
 	default:
-		why = "it reaches no leader"
+		why, p.lacksOnlyLeader = "it reaches no leader", true
 	}
 	p.addCause(c.Node + " decides alone for " + describeAloneFor(c.AloneFor) + ", because " + why + ".")
 	if len(c.AloneFor) > 0 { // the secondaries of that DNS follow it as usual

@@ -90,6 +90,11 @@ func (p *Problem) StopsVerdicts() bool {
 	return p.Kind == problemOutdated || p.Kind == problemUndecided
 }
 
+// IsOwnState reports whether the problem is about rota's nodes and vantages, and not about services or their DNS.
+func (p *Problem) IsOwnState() bool {
+	return p.StopsVerdicts() || p.Kind == problemSilent || p.Kind == problemNode
+}
+
 // ClientsFail reports whether clients get an address that fails its checks.
 func (p *Problem) ClientsFail() bool { return len(p.Dead) > 0 || p.Kind == problemDead }
 
@@ -162,6 +167,7 @@ type Finding struct {
 
 	OnlyContinues bool // receivers are not told of it, but the same problem is not over for those who were told before
 
+	patience   *time.Duration    // nil: it follows from the kind and the level
 	incident   func() int        // nil: not known
 	title      func() string     // nil: none
 	state      *state.State      // nil: not known
@@ -170,6 +176,8 @@ type Finding struct {
 	shift      *rota.ClientShift // nil: it is not about the end of a shift
 	writeError string            // why a publisher fails, as the heading of an incident
 	inDNS      bool              // another DNS keeps a dead address that rota does not want there
+
+	lacksOnlyLeader bool // this node decides alone, and neither its disk nor its votes are the reason
 }
 
 // Urgent reports whether people must know of it at once, although most problems of its kind can wait.
@@ -237,7 +245,8 @@ func (v *View) ProblemsOf(svc *rota.Service) []Problem {
 // Findings returns all that is wrong, the worst first, for notifications.
 func (v *View) Findings() []Finding {
 	in := v.situation()
-	found := append(in.problems(in.classes()), in.expiredCertificates()...)
+	classes := in.classes()
+	found := slices.Concat(in.problems(classes), in.heldFailovers(classes), in.expiredCertificates())
 	incidents := sync.OnceValue(func() map[*Finding]int { // it looks at each failing endpoint, and is only needed for a message
 		out := map[*Finding]int{}
 		for i, symptoms := range in.byCause(found) {
@@ -250,7 +259,9 @@ func (v *View) Findings() []Finding {
 	for i := range found {
 		f := &found[i]
 		f.state, f.incident = v.State, func() int { return incidents()[f] }
-		f.title = func() string { return in.failoverTitle(f.group) }
+		if f.title == nil {
+			f.title = func() string { return in.failoverTitle(f.group) }
+		}
 		switch {
 		case f.Kind == problemNode: // a node may have several at the same time
 			f.About = []string{f.Subject + ": " + f.Text}

@@ -24,6 +24,9 @@ func (in *situation) clusterProblems() []Finding {
 		silent := silentNodes(c)
 		state, _ := nodeState(c, silent, in.now)
 		if state != nil {
+			if state.lacksOnlyLeader && in.protectsEveryName() { // most likely the other machine only reboots
+				state.patience = new(KindOf(problemSilent).Patience)
+			}
 			out = append(out, *state)
 		}
 		for _, m := range silent {
@@ -138,7 +141,7 @@ func nodeState(c *ClusterStatus, silent []cluster.Member, now time.Time) (_ *Fin
 		p.Kind, p.Scope, p.Subject, p.TroubleKind = problemNode, ScopeAll, "the cluster", rota.TroubleTwoClusters
 		p.addCause(cmp.Or(twoClusters, "There are two clusters with the same id."))
 	case !c.AloneSince.IsZero():
-		return aloneProblem(c, silent), false
+		return aloneProblem(c, silent, now), false
 	case stale && c.Leader == "" && len(silent) > 0 && len(silent) == len(c.Members)-1:
 		p.Kind = problemOutdated
 		p.addCause(c.Node + " reaches no other node: it is cut off, or the others have stopped.")

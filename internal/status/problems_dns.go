@@ -27,7 +27,11 @@ func (in *situation) publisherProblems() []Finding {
 		for j := range p.Zones {
 			z := &p.Zones[j]
 			if isHeld(in.now, z) {
-				out = append(out, in.heldProblem(p.Publisher, z))
+				held := in.heldProblem(p.Publisher, z)
+				if level := z.settlingLevel(z.Held, in.now); level != "" {
+					held.markAsWait(level)
+				}
+				out = append(out, held)
 			}
 			if z.State != "failing" {
 				if z.Damage != "" {

@@ -128,6 +128,15 @@ func addressesOf(endpoints []*rota.Endpoint) []string {
 	return out
 }
 
+// wayOfFailing returns a text that is equal for verdicts with one cause. A dead host refuses one check, lets a second
+// check time out, and loses the packets of a third.
+func wayOfFailing(d rota.Verdict) string {
+	if d.Unreachable {
+		return "unreachable"
+	}
+	return downReason(d.Votes)
+}
+
 // downReason returns the reason that most votes against an endpoint have.
 func downReason(votes []rota.Vote) string {
 	most, count := "", map[string]int{}

@@ -30,7 +30,7 @@ type serviceTrouble struct {
 	alsoDown []*rota.Endpoint // of these: those that fail their checks, too
 	up       int
 	since    time.Time // when the last of the failing ones failed
-	seen     []string  // of each failing endpoint: the address that is probed, and the reason of the verdict
+	seen     []string  // of each failing endpoint: the address that is probed, and wayOfFailing
 
 	failsOnTrial bool // one of those without a verdict fails a check that is on trial
 }
@@ -51,6 +51,9 @@ func (in *situation) serviceProblems(classes []*serviceClass) []Finding {
 			continue
 		}
 		t.level = t.levelOf(kind)
+		if kind == problemHeld {
+			t.level = waitLevel(since, in.now, replacedWithin)
+		}
 		cause := t.cause(kind)
 		if cause != "" {
 			cause += string(t.level)
@@ -89,7 +92,14 @@ func (in *situation) troubleProblem(g *troubleGroup) Finding {
 	if t.dead != nil {
 		p.Dead, p.Next, p.Ends = g.deadAddresses(), t.dead.command(name), t.dead.ends
 	}
-	return Finding{Problem: p, group: g, About: []string{name}, LostSite: g.lostSite, FailedOver: g.failedOver(), inDNS: t.dead != nil && t.dead.inDNS, write: func(p *Problem) { in.writeService(p, t) }}
+	f := Finding{
+		Problem: p, group: g, About: []string{name}, LostSite: g.lostSite, FailedOver: g.failedOver(),
+		inDNS: t.dead != nil && t.dead.inDNS, write: func(p *Problem) { in.writeService(p, t) },
+	}
+	if g.kind == problemHeld {
+		f.markAsWait(t.level)
+	}
+	return f
 }
 
 // serviceTrouble counts the endpoints of a service.
@@ -131,7 +141,7 @@ func (in *situation) serviceTrouble(c *serviceClass) serviceTrouble {
 			}
 			if health == rota.Down {
 				t.since = laterOf(t.since, d.Since)
-				t.seen = append(t.seen, askedAt(e, d.Target)+" "+downReason(d.Votes))
+				t.seen = append(t.seen, askedAt(e, d.Target)+" "+wayOfFailing(d))
 			}
 		}
 		switch health {

@@ -7,6 +7,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // The status of a service whose standby serves is "degraded", as when one of many servers fails. People must see the
@@ -41,8 +42,8 @@ func standbyText(services string, written bool) string {
 	return "rota has chosen the standby for " + services
 }
 
-// usesStandby reports whether the standby of a service serves because other endpoints are down. It leaves the hold of
-// a manual failback to View.setPolicy.
+// usesStandby reports whether the standby of a service serves because other endpoints are down, or are held after a
+// failure. It leaves the hold of a manual failback to View.setPolicy.
 func usesStandby(svc *rota.Service, sel *selection.Selection) bool {
 	if sel.Panic() != nil || sel.FailedOverTo() != 0 {
 		return false
@@ -55,19 +56,70 @@ func usesStandby(svc *rota.Service, sel *selection.Selection) bool {
 	}
 	expected := selection.ExpectationOf(svc, sel)
 	down = slices.DeleteFunc(down, func(e *rota.Endpoint) bool { return expected.Down(sel.Candidate(e.Address)) })
-	return servesInPlaceOf(svc, sel, down)
+	return servesInPlaceOf(svc, sel, append(down, heldAfterFailure(svc, sel)...))
+}
+
+// heldAfterFailure returns the endpoints that are up again, but that min_hold still keeps out of the answer.
+func heldAfterFailure(svc *rota.Service, sel *selection.Selection) (held []*rota.Endpoint) {
+	for i := range svc.Endpoints {
+		m := sel.Candidate(svc.Endpoints[i].Address)
+		if m == nil || m.Cause != selection.CauseHeld {
+			continue
+		}
+		if leftByFailing := m.Left.Sub(m.Fell) < FailoverAfter; leftByFailing { // otherwise it has announced a drain
+			held = append(held, &svc.Endpoints[i])
+		}
+	}
+	return held
+}
+
+// heldFailovers continues the failover of services while their main server is up but held. A server that fails again
+// and again is up most of the time, so receivers would otherwise never learn that its clients are at the standby.
+// Nothing fails at the moment, so the status shows this only as a note of each service.
+func (in *situation) heldFailovers(classes []*serviceClass) []Finding {
+	g := &troubleGroup{kind: problemDegraded}
+	for _, c := range classes {
+		sel := in.state.Selection(c.Name)
+		if sel == nil || !servesInPlaceOf(c.Service, sel, heldAfterFailure(c.Service, sel)) || !usesStandby(c.Service, sel) {
+			continue
+		}
+		if t := in.serviceTrouble(c); !t.standbyServes() {
+			g.services = append(g.services, t)
+		}
+	}
+	if len(g.services) == 0 {
+		return nil
+	}
+	names := g.names(in.state)
+	p := Problem{Kind: problemDegraded, Subject: names[0], Service: names[0], Next: "rota explain " + text.ShellWord(names[0])}
+	p.addCause("The main server is up again, but it has failed recently.")
+	p.addEffect("rota keeps the standby in the answer until min_hold has passed.")
+	if len(names) > 1 {
+		p.Subject, p.Service, p.Services = humanize.Count(len(names), "service"), "", names
+		p.addServices()
+	}
+	title := func() string { return movedTitle(p.Subject, in.view.areWritten(g)) }
+	return withDefaults([]Finding{{Problem: p, About: names, FailedOver: true, patience: new(FailoverAfter), title: title}})
 }
 
 // failoverTitle returns the title of a notification about services whose standbys serve, or "" for another problem.
 func (in *situation) failoverTitle(g *troubleGroup) string {
-	if g == nil || !g.onStandby() {
+	if g == nil || g.kind != problemDegraded {
 		return ""
 	}
-	services := humanize.Count(g.size(), "service")
-	if g.size() == 1 {
-		services = g.services[0].Name.Short()
+	moved := &troubleGroup{services: where(g.services, func(t serviceTrouble) bool { return t.standbyServes() })}
+	switch moved.size() {
+	case 0:
+		return ""
+	case 1:
+		return movedTitle(moved.services[0].Name.Short(), in.view.areWritten(moved))
 	}
-	if in.view.areWritten(g) {
+	return movedTitle(humanize.Count(moved.size(), "service"), in.view.areWritten(moved))
+}
+
+// movedTitle says that services use their standby. written is as View.isWritten returns it.
+func movedTitle(services string, written bool) string {
+	if written {
 		return services + " " + failedOverText
 	}
 	return humanize.Clause(services, "is failing over to the standby")

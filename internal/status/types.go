@@ -280,6 +280,7 @@ type PublishedZone struct {
 	Notes    []string          `json:"notes,omitempty" doc:"What else is to be known of the zone there. Records are written all the same."`
 
 	Unmanaged []rota.RRset         `json:"-"` // lead clients to an address, and rota does not change them; sorted by name
+	Settling  map[rota.Key]bool    `json:"-"` // those of Held that only wait for new probes
 	Waits     map[rota.Name]string `json:"-"` // without a leader: why names keep records that this node would change
 
 	SignsOfLife []rota.SignOfLife `json:"-"` // without a leader
@@ -322,7 +323,8 @@ type ClusterHealth struct {
 
 	Members []cluster.Member `json:"members" nullable:"false" doc:"The nodes of the cluster as this node knows them, sorted by name."`
 
-	Troubles []rota.Trouble `json:"-"` // Trouble and Others as values; only inside the node
+	Troubles     []rota.Trouble `json:"-"` // Trouble and Others as values; only inside the node
+	StalledUntil time.Time      `json:"-"` // when this node was last unable to commit; likewise
 }
 
 // SetTroubles sets what is wrong with this node and with the others.

@@ -1,0 +1,99 @@
+package status
+
+import (
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+)
+
+// A wait that is part of the design is no problem until it is overdue. Until then it is a note, which changes no exit
+// code, opens no incident and is sent to nobody. This file says how long such waits and other problems may last.
+
+const (
+	// settledWithin limits the waits for new probes after a start, an election, or a time in which a node has decided
+	// alone. With the default timing, they take about 40 seconds.
+	settledWithin = 3 * time.Minute
+
+	// replacedWithin is how long removed addresses may serve while their replacements boot. It is short, because nobody
+	// checks the removed addresses.
+	replacedWithin = time.Minute
+
+	// refusalPatience is how long name servers may deny a zone, as they do while they load it or a key is replaced.
+	refusalPatience = time.Minute
+
+	// FailoverAfter is how long clients must stay at a standby until that counts as a failover, even if the main server
+	// is up again.
+	FailoverAfter = time.Minute
+)
+
+// waitLevel returns the level of a wait that has begun at a time.
+func waitLevel(since, now time.Time, limit time.Duration) Level {
+	if now.Sub(since) < limit {
+		return LevelNote
+	}
+	return LevelWarning
+}
+
+// markAsWait gives a finding the level of a wait. Once the wait is overdue, people need no further patience.
+func (f *Finding) markAsWait(level Level) {
+	f.Level, f.OnlyContinues, f.patience = level, level == LevelNote, new(time.Duration(0))
+}
+
+// Patience returns how long the problem must last before people are told.
+func (f *Finding) Patience() time.Duration {
+	switch {
+	case f.patience != nil:
+		return *f.patience
+	case f.Kind == problemDiffers && f.Escalated() && !f.Bogus:
+		return refusalPatience
+	case f.Urgent():
+		return 0
+	}
+	return KindOf(f.Kind).Patience
+}
+
+// incidentPatience returns how long the problem must last before it opens an incident.
+func (f *Finding) incidentPatience() time.Duration {
+	if f.patience != nil {
+		return *f.patience
+	}
+	return KindOf(f.Kind).Patience
+}
+
+// settlingLevel returns the level of held changes if all of them only wait for new probes, or else "".
+func (z *PublishedZone) settlingLevel(held []rota.HeldChange, now time.Time) Level {
+	var level Level
+	for _, h := range held {
+		if !z.Settling[h.Change.Key()] {
+			return ""
+		}
+		level = waitLevel(h.Since, now, settledWithin).Worse(level)
+	}
+	return level
+}
+
+// protectsEveryName reports whether a node without a leader would still move the clients of every failed endpoint.
+func (in *situation) protectsEveryName() bool {
+	c := in.cluster
+	isBlind := slices.ContainsFunc(c.Troubles, func(t rota.Trouble) bool { return t.Kind == rota.TroubleAbstains && t.Node == "" })
+	if isBlind || in.freeze.Cluster != nil || in.freeze.Node != nil {
+		return false
+	}
+	hasSecondaries := slices.ContainsFunc(in.state.Revision().Zones(), func(z state.SharedZone) bool { return z.Transferred })
+	follows := func(publisher string) bool {
+		if publisher == rota.Embedded {
+			return in.hasNameServer && !hasSecondaries
+		}
+		fails := slices.ContainsFunc(in.publishers.zonesOf(publisher), func(z PublishedZone) bool { return z.State == "failing" })
+		return slices.Contains(c.AloneFor, publisher) && !fails
+	}
+	isUnprotected := func(svc *rota.Service) bool {
+		return !svc.Policy.FailsOverLocally() || slices.ContainsFunc(svc.Publish, func(p string) bool { return !follows(p) })
+	}
+	for range in.state.ServiceList().Like(isUnprotected) {
+		return false
+	}
+	return true
+}
