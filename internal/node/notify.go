@@ -35,7 +35,7 @@ type notifications struct {
 	shared      bool // see notify.Topic.Shared
 	current     *currentConfig
 	leadingTerm *atomic.Uint64
-	findings    func() []status.Finding
+	status      func() *status.View
 
 	elections electionWatch
 }
@@ -52,6 +52,8 @@ func (n *notifications) view() notify.View {
 	all := sync.OnceValue(n.problemsToTell)
 	if term != 0 {
 		v.All = notify.Topic{Keeper: fmt.Sprintf("term %d", term), Problems: all, Memory: n.committed().Told, Store: n.storeTold}
+		commands := sync.OnceValue(func() status.Commands { return n.status().Commands() })
+		v.All.LastCommand = func(kind, about string) time.Time { return commands().Last(kind, about) }
 	}
 	stalled := s.StaleSince
 	v.Own = notify.Topic{
@@ -74,7 +76,7 @@ func ownProblems(all []notify.Notice, st *state.State, node string) (out []notif
 	for _, p := range all {
 		ownFileIsDamaged := p.TroubleKind == damaged.TroubleKind && p.Node == node // it may have lost commands with --here
 		if services := p.Named(); services != nil || p.StopsVerdicts() || ownFileIsDamaged {
-			p.Muted = p.IsUnready() || services != nil && p.Kind != "dead" && !slices.ContainsFunc(services, alone)
+			p.Muted = p.Muted || p.IsUnready() || services != nil && p.Kind != "dead" && !slices.ContainsFunc(services, alone)
 			out = append(out, p)
 		}
 	}
@@ -82,7 +84,7 @@ func ownProblems(all []notify.Notice, st *state.State, node string) (out []notif
 }
 
 func (n *notifications) problemsToTell() []notify.Notice {
-	found := n.findings()
+	found := n.status().Findings()
 	out := make([]notify.Notice, len(found))
 	for i := range found {
 		out[i] = notify.Notice{Finding: &found[i], Muted: found[i].OnlyContinues}

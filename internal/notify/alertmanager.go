@@ -63,6 +63,9 @@ func allAlerts(m Message) []alert {
 			alerts = append(alerts, resolvedAlert(p, sent))
 		}
 	}
+	for _, p := range m.Missed {
+		alerts = append(alerts, missedAlert(p))
+	}
 	if m.Event == EventTest {
 		alerts = append(alerts, testAlert(m, testAlertLasts))
 	}

@@ -32,7 +32,7 @@ func newPagers() *pagers {
 
 // tell lets the problems last for some time, and sends the message that is due then. It may arrive without a confirmation, or not at all.
 func (p *pagers) tell(found []Notice, lasts time.Duration, arrives, confirmed bool) {
-	p.memory, p.now = p.memory.Look(p.now, found), p.now.Add(lasts)
+	p.memory, p.now = p.memory.Look(p.now, found, timing), p.now.Add(lasts)
 	news := p.memory.Next(p.now, found, Timing{Wait: timing.Wait})
 	if news == nil {
 		return

@@ -269,7 +269,7 @@ func mailText(m Message, from *mail.Address, to []*mail.Address) []byte {
 	_, domain, _ := strings.Cut(from.Address, "@")
 	field("From", from.String())
 	field("To", strings.Join(all, ",\r\n "))
-	field("Subject", mime.QEncoding.Encode("utf-8", cut("[rota] "+m.Title, maxSubject)))
+	field("Subject", mime.QEncoding.Encode("utf-8", cutAtSpace("[rota] "+m.Title, maxSubject)))
 	field("Date", m.At.Format(time.RFC1123Z))
 	field("Message-ID", "<"+rand.Text()+"@"+domain+">")
 	field("Auto-Submitted", "auto-generated") // no reply by a machine (RFC 3834)

@@ -103,7 +103,7 @@ func (h *HTTP) post(ctx context.Context, r request) error {
 	if class == 3 {
 		s += ": it redirects elsewhere, which rota does not follow"
 	} else if len(said) > 0 {
-		s += ": " + cut(h.withoutSecrets(strings.TrimSpace(string(said)), req.URL, r.secret), maxReply)
+		s += ": " + cutAtSpace(h.withoutSecrets(strings.TrimSpace(string(said)), req.URL, r.secret), maxReply)
 	}
 	if err = errors.New(text.CleanReason("%s", s)); pause > 0 {
 		return &retryLater{err, min(pause, maxRetryAfter)}

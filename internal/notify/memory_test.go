@@ -68,7 +68,7 @@ func (s situation) run(t interface{ Fatal(...any) }, until time.Duration, change
 			m = m.Resume(at)
 		}
 		found := s.at(now)
-		m = m.Look(at, found)
+		m = m.Look(at, found, timing)
 		if n := m.Next(at, found, timing); n != nil {
 			x := compose(at, n, found, false)
 			out = append(out, fmt.Sprintf("%v %s (%d, %d over)", now, x.Title, len(x.Problems), len(x.Over)))
@@ -210,15 +210,15 @@ func TestManyProblems(t *testing.T) {
 		found = append(found, problem(fmt.Sprintf("undecided %d%s", i, strings.Repeat("x", 400))))
 	}
 	var m Memory
-	m = m.Look(t0, found)
-	m = m.Look(t0.Add(time.Minute), found)
+	m = m.Look(t0, found, timing)
+	m = m.Look(t0.Add(time.Minute), found, timing)
 	n := m.Next(t0.Add(time.Minute), found, timing)
 	x := compose(t0, n, found, false)
 	if len(x.Problems) != maxListed || x.More != len(found)-maxListed || len(x.Text) > 40000 {
 		t.Errorf("%d problems, %d more, %d bytes", len(x.Problems), x.More, len(x.Text))
 	}
 	m = m.After(t0.Add(time.Minute), n)
-	ending, _ := m.Before(m.Look(t0.Add(time.Hour), nil).Next(t0.Add(2*time.Hour), nil, timing))
+	ending, _ := m.Before(m.Look(t0.Add(time.Hour), nil, timing).Next(t0.Add(2*time.Hour), nil, timing))
 	if size := len(encode(ending)); size > state.MaxToldMemory {
 		t.Errorf("the memory takes %d bytes", size)
 	}
@@ -238,7 +238,7 @@ func TestEndOfTooManyProblems(t *testing.T) {
 	firing, status := map[string]bool{}, ""
 	for now := time.Duration(0); now < 20*time.Minute; now += 15 * time.Second {
 		at, found := t0.Add(now), s.at(now)
-		m = m.Look(at, found)
+		m = m.Look(at, found, timing)
 		n := m.Next(at, found, timing)
 		if n == nil {
 			continue
@@ -268,7 +268,7 @@ func TestStoredForm(t *testing.T) {
 		t.Fatalf("%v: %s", err, encode(m))
 	}
 	now, found := t0.Add(time.Hour), []Notice{problem("down b")}
-	m = m.Resume(now).Look(now, found)
+	m = m.Resume(now).Look(now, found, timing)
 	n := m.Next(now.Add(settling), found, timing)
 	if n == nil || len(n.Over) != 1 || len(n.New) != 1 {
 		t.Fatalf("%+v", n)
@@ -286,7 +286,7 @@ func TestBogusZoneIsToldAtOnce(t *testing.T) {
 		if bogus {
 			found[0].Level = status.LevelOutage
 		}
-		if n := (Memory{}).Look(t0, found).Next(t0.Add(timing.Wait), found, timing); (n != nil) != bogus {
+		if n := (Memory{}).Look(t0, found, timing).Next(t0.Add(timing.Wait), found, timing); (n != nil) != bogus {
 			t.Errorf("bogus %v: %+v", bogus, n)
 		}
 	}
@@ -301,7 +301,7 @@ func TestWorseLevelIsTold(t *testing.T) {
 		if now >= 20*time.Minute && now < 40*time.Minute {
 			found[0].Level = status.LevelOutage
 		}
-		m = m.Look(at, found)
+		m = m.Look(at, found, timing)
 		if n := m.Next(at, found, timing); n != nil {
 			for _, e := range pagerEvents(compose(at, n, found, false)) {
 				got = append(got, fmt.Sprint(now, " ", e.Action, " ", cmp.Or(e.Payload, &pagerPayload{}).Severity))

@@ -49,7 +49,8 @@ type Message struct {
 	More     int       `json:"more"`     // problems that are not listed, also those that are away and not over yet
 	Open     []Open    `json:"open"`
 	Over     []Past    `json:"over"`
-	AllClear bool      `json:"all_clear"` // nothing is wrong that the receiver wants to know
+	Missed   []Past    `json:"missed,omitempty"` // as in News
+	AllClear bool      `json:"all_clear"`        // nothing is wrong that the receiver wants to know
 
 	own       bool     // it is about the node's own lack of a leader, and says nothing about other problems
 	shared    bool     // as in Topic
@@ -85,7 +86,7 @@ func (p *Listed) phrase() string {
 
 func (p *Past) phrase() string {
 	if p.Kind == "node" {
-		return p.Name // with the problem
+		return strings.TrimSuffix(p.Name, ".") // with the problem
 	}
 	return phraseOr(p.Name, status.KindOf(p.Kind).Was, p.Kind)
 }
@@ -94,7 +95,7 @@ func (p *Past) phrase() string {
 func compose(now time.Time, n *News, found []Notice, own bool) Message {
 	m := Message{
 		Version: 1, At: now, Problems: []Listed{}, More: n.More, Open: append([]Open{}, n.Open...), Over: append([]Past{}, n.Over...),
-		AllClear: len(n.Open) == 0 && !own, own: own, untracked: n.More,
+		Missed: n.Missed, AllClear: len(n.Open) == 0 && !n.untold && !own, own: own, untracked: n.More,
 	}
 	for k, of := range [][]int{n.New, n.Known} {
 		for _, i := range of {
@@ -110,23 +111,36 @@ func compose(now time.Time, n *News, found []Notice, own bool) Message {
 	switch {
 	case len(n.New) > 0:
 		m.Event = EventProblem
-		m.Title = m.Problems[0].phrase()
-		if n.Better {
-			m.Title = "Better: " + m.Title
-		} else if n.Times > 2 {
-			m.Title += ", again"
-		}
-		m.Title += andMore(len(n.New)-1, "other new problem")
-	case len(n.Over) > 0:
+	case len(n.Over)+len(n.Missed) > 0:
 		m.Event = EventOver
-		m.Title = "Over: " + m.Over[0].phrase() + andMore(len(m.Over)-1, "other problem")
 	default:
 		m.Event = EventReminder
-		m.Title = "Still: " + m.Problems[0].phrase() + andMore(len(n.Known)-1, "other problem")
 	}
-	m.Title = text.Clean(m.Title)
+	m.Title = text.Clean(m.title(n, found))
 	m.Text = m.write(maxWritten, maxNames)
 	return m
+}
+
+// title names the worst thing that has happened to clients.
+func (m *Message) title(n *News, found []Notice) string {
+	missedIsWorst := len(n.Missed) > 0 && (len(n.New) == 0 || n.Missed[0].harm > harmOf(found[n.New[0]].Finding))
+	switch {
+	case missedIsWorst:
+		return "Already over: " + pastTitle(n.Missed, true) + andMore(len(n.New), "new problem")
+	case len(n.New) > 0:
+		title := m.Problems[0].phrase()
+		if n.Better {
+			title = "Better: " + title
+		} else if n.Times > 2 {
+			title += ", again"
+		}
+		return title + andMore(len(n.New)-1, "other new problem")
+	case len(n.Over) > 0:
+		return "Over: " + pastTitle(n.Over, len(n.Open) == 0)
+	case len(m.Problems) == 0: // all that is left is an end that waits
+		return "Not seen now: " + m.away()[0]
+	}
+	return "Still: " + m.Problems[0].phrase() + andMore(len(n.Known)-1, "other problem")
 }
 
 // group names the problems that a message is about. One that does not know all problems has a group of its own, so that it ends no other incident.
@@ -175,7 +189,7 @@ func (m *Message) shortened(most int) string {
 	if len(text) > most {
 		text = m.write(0, 1)
 	}
-	return cut(text, most)
+	return cutAtSpace(text, most)
 }
 
 func andMore(n int, what string) string {
@@ -207,7 +221,7 @@ func (m *Message) write(detailed, named int) string {
 			written++
 			b.WriteString(title)
 			title = ""
-			b.WriteString(p.phrase() + since(m.At, p.Since) + ".\n  " + cut(p.Text, maxDetail) + "\n")
+			b.WriteString(p.phrase() + since(m.At, p.Since) + ".\n  " + cutAtSpace(p.Text, maxDetail) + "\n")
 			if p.Ends {
 				b.WriteString("  To end it: " + p.Next + "\n")
 			} else if p.Next != "" {
@@ -229,17 +243,11 @@ func (m *Message) write(detailed, named int) string {
 	if len(away) > 0 {
 		b.WriteString("Not seen now, but not confirmed as resolved:\n\n" + lines(away, named) + "\n")
 	}
+	if len(m.Missed) > 0 {
+		b.WriteString("Began and ended since the last message:\n\n" + lines(missedLines(m.Missed), named) + "\n")
+	}
 	if len(m.Over) > 0 {
-		b.WriteString("Over:\n\n")
-		var over []string
-		for _, p := range m.Over {
-			text := p.phrase()
-			if !p.Since.IsZero() {
-				text += ", after " + humanize.Span(p.Until.Sub(p.Since))
-			}
-			over = append(over, text)
-		}
-		b.WriteString(lines(over, named) + "\n")
+		b.WriteString("Over:\n\n" + lines(overLines(m.Over), named) + "\n")
 	}
 	if m.AllClear {
 		b.WriteString("Nothing else is wrong that this receiver is set up to report.\n\n")

@@ -54,6 +54,8 @@ type Topic struct {
 	// Shared is for View.Own, if many nodes tell the same at once, as replicas do that have lost the API server. Pagers then get the same keys from all
 	// nodes of the cluster, and one incident for each level.
 	Shared bool
+	// LastCommand is as status.Commands.Last. It may be nil.
+	LastCommand func(kind, about string) time.Time
 	// Memory returns what was stored for a receiver.
 	Memory func(receiver string) string
 	// Store stores what a receiver knows. title says what it is told. It may take long, and is tried again after an error.
@@ -94,6 +96,7 @@ type receiver struct {
 // talk is the state of one Topic for one receiver, under one keeper.
 type talk struct {
 	keeper string
+	begun  time.Time
 	memory Memory
 	stop   context.CancelFunc // ends what is being sent; nil: nothing was
 	ended  bool               // somebody else may have begun to tell the receiver
@@ -244,7 +247,7 @@ func (n *Notifier) resume(t *talk, topic *Topic, receiver string, now time.Time)
 		return nil
 	}
 	m := n.decode(receiver, topic.Memory(receiver))
-	return &talk{keeper: topic.Keeper, memory: m.Resume(now), stored: m}
+	return &talk{keeper: topic.Keeper, begun: now, memory: m.Resume(now), stored: m}
 }
 
 // next looks at a topic, and returns what is to be done for a receiver now, or nil.
@@ -263,7 +266,16 @@ func (n *Notifier) next(v *View, topic *Topic, to Receiver, r *receiver, t *talk
 			shareIDs(found)
 		}
 	}
-	t.memory = t.memory.Look(v.Now, found)
+	if t == r.all && r.own != nil && v.Now.Sub(t.begun) < settling {
+		r.own.memory.muteToldAlone(found)
+	}
+	if topic.Muted {
+		t.memory = t.memory.withoutEpisodes()
+	}
+	t.memory = t.memory.Look(v.Now, found, to.Timing)
+	if topic.LastCommand != nil {
+		t.memory = t.memory.NoteCommands(topic.LastCommand)
+	}
 	if r.busy {
 		return nil
 	}

@@ -291,7 +291,7 @@ func TestMutedProblems(t *testing.T) {
 	} {
 		v := View{Match: func(p []string) map[string]bool { return map[string]bool{p[0]: true} }}
 		found := c.to.notices(&v, &Topic{Problems: func() []Notice { return []Notice{problem(c.is), problem("panic b")} }})
-		m := Memory{Told: t0, Entries: []Entry{{ID: "service a", Name: "a", Told: "panic"}}}.Resume(t0).Look(t0, found)
+		m := Memory{Told: t0, Entries: []Entry{{ID: "service a", Name: "a", Told: "panic"}}}.Resume(t0).Look(t0, found, timing)
 		n := m.Next(t0.Add(time.Hour), found, timing)
 		if over := n != nil && len(n.Over) > 0; over != c.over {
 			t.Errorf("%s for %+v: %+v", c.is, c.to, n)

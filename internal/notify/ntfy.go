@@ -27,7 +27,7 @@ func (n *Ntfy) Keys(k settings.ReceiverKeys) {
 
 // Send sends a message. The title is in the query, because ntfy would decode a header (RFC 2047). A configured header Priority wins over the query.
 func (n *Ntfy) Send(ctx context.Context, m Message) (string, error) {
-	query := map[string]string{"title": cut(m.Title, maxTitle)}
+	query := map[string]string{"title": cutAtSpace(m.Title, maxTitle)}
 	if m.Event == EventProblem {
 		query["priority"] = "high"
 	}

@@ -128,6 +128,13 @@ func pagerEvents(m Message) (out []pagerEvent) {
 	for _, p := range m.Over {
 		resolve(p.ID, p.Since, p.alerts)
 	}
+	if len(m.Missed) > 0 { // nothing is left to repair, but the incident stays in the records of PagerDuty
+		worst := m.Missed[0]
+		severity := pagerSeverities[worst.harm.level()]
+		details := map[string]string{"description": lines(missedLines(m.Missed), maxNames)}
+		add("trigger", "missed", worst.Since, &pagerPayload{cutAtSpace(pastTitle(m.Missed, true), maxSummary), m.Node, severity, details})
+		add("resolve", "missed", worst.Since, nil)
+	}
 	return out
 }
 
@@ -155,5 +162,5 @@ func incidentPayload(m Message, members []int, alerts []alert) *pagerPayload {
 			summary = details["summary"] // it names the cause
 		}
 	}
-	return &pagerPayload{cut(summary, maxSummary), m.Node, pagerSeverities[level], details}
+	return &pagerPayload{cutAtSpace(summary, maxSummary), m.Node, pagerSeverities[level], details}
 }

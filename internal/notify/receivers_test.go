@@ -81,7 +81,7 @@ func TestTextStaysText(t *testing.T) {
 	for i := range 60 {
 		found = append(found, problem(fmt.Sprint("down ", markup, strings.Repeat(`"`, 100), i)))
 	}
-	m := compose(t0, Memory{}.Look(t0, found).Next(t0.Add(time.Hour), found, timing), found, false)
+	m := compose(t0, Memory{}.Look(t0, found, timing).Next(t0.Add(time.Hour), found, timing), found, false)
 
 	_, card := requestOf(t, "teams", m, new(any))
 	if len(card) > maxTeams || strings.Contains(card, `"TextBlock"`) || strings.Contains(card, "{{") || !strings.Contains(card, "*.a_b_[x](y)<b>") {
@@ -158,7 +158,7 @@ func TestPagerDuty(t *testing.T) {
 		for name := range strings.FieldsSeq(names) {
 			found = append(found, problem("down "+name))
 		}
-		memory, now = memory.Look(now, found), now.Add(10*time.Minute)
+		memory, now = memory.Look(now, found, timing), now.Add(10*time.Minute)
 		for range 2 {
 			x.most = len(x.bodies) + 2
 			news := memory.Next(now, found, timing)

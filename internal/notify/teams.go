@@ -42,7 +42,7 @@ func teamsCard(title, text string) []byte {
 		line = strings.ReplaceAll(line, "{{", "{ { ") // {{DATE(…)}} is a function
 		blocks = append(blocks, object{"type": "RichTextBlock", "spacing": spacing, "inlines": []object{{"type": "TextRun", "text": line, "weight": weight}}})
 	}
-	add(cut(title, maxTitle), "bolder", "none")
+	add(cutAtSpace(title, maxTitle), "bolder", "none")
 	for paragraph := range strings.SplitSeq(text, "\n\n") {
 		spacing := "medium"
 		for line := range strings.Lines(paragraph) {

@@ -100,7 +100,7 @@ var inChat = strings.NewReplacer("<", "‹", ">", "›", "`", "'")
 // chatText returns the title, and all other text in a code block, so that names such as *.example.org look as they are.
 func chatText(m Message, most int) string {
 	const begin, end = "\n```\n", "\n```"
-	title := cut(inChat.Replace(m.Title), maxTitle)
+	title := cutAtSpace(inChat.Replace(m.Title), maxTitle)
 	room := most - len(title) - len(begin) - len(end)
 	text := inChat.Replace(m.Text)
 	for fit := room; len(text) > room; fit = fit * 9 / 10 { // the replaced characters are longer
@@ -114,6 +114,9 @@ func alertmanagerBody(m Message) map[string]any {
 	alerts, status := firingAlerts(m), "resolved"
 	for _, p := range m.Over { // all alerts of a problem have the same fingerprint
 		alerts = append(alerts, resolvedAlert(p, p.alerts[len(p.alerts)-1]))
+	}
+	for _, p := range m.Missed {
+		alerts = append(alerts, missedAlert(p))
 	}
 	if len(m.Open) > 0 {
 		status = "firing"

@@ -21,7 +21,7 @@ import (
 // sample returns a message with everything in it.
 func sample() Message {
 	found := []Notice{problem("down *.example.org"), problem("failing bind <!channel> `x`")}
-	m := Memory{}.Look(t0, found)
+	m := Memory{}.Look(t0, found, timing)
 	m.Entries = append(m.Entries, Entry{ID: "service old", Name: "old", Told: "down", Since: t0, Changed: t0})
 	now := t0.Add(2 * time.Hour)
 	n := m.Next(now, found, timing)
@@ -97,7 +97,7 @@ func TestLongTextInChat(t *testing.T) {
 			found = append(found, p)
 		}
 		m.Entries = []Entry{{ID: "service old", Name: "old", Told: "down"}, {ID: "service recent", Name: "recent", Told: "down", Changed: t0.Add(time.Hour)}}
-		x := compose(t0, m.Look(t0, found).Next(t0.Add(time.Hour), found, timing), found, false)
+		x := compose(t0, m.Look(t0, found, timing).Next(t0.Add(time.Hour), found, timing), found, false)
 		for format, most := range map[string]int{FormatSlack: 4000, FormatDiscord: 2000} {
 			var body struct{ Text, Content string }
 			if err := json.Unmarshal((&Webhook{Format: format}).body(x), &body); err != nil {

@@ -1,0 +1,94 @@
+package notify
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/status"
+)
+
+// harm is what clients notice of a problem. Higher is worse.
+type harm int
+
+const (
+	noHarm harm = iota
+	failover
+	outage
+)
+
+func harmOf(f *status.Finding) harm { return harmAt(f.Level, f.FailedOver) }
+
+func harmAt(level status.Level, failedOver bool) harm {
+	switch {
+	case level == status.LevelOutage:
+		return outage
+	case failedOver:
+		return failover
+	}
+	return noHarm
+}
+
+func (h harm) level() status.Level {
+	if h == outage {
+		return status.LevelOutage
+	}
+	return status.LevelWarning
+}
+
+// toldHarm returns what the last message has said about clients. Below the level outage, only a failover is urgent.
+func (e *Entry) toldHarm() harm {
+	if e.Told == "" {
+		return noHarm
+	}
+	return harmAt(cmp.Or(e.toldLevel, status.KindOf(e.Told).Level), e.toldUrgent)
+}
+
+// knownHarm is toldHarm, unless a person has since ended the problem that was told.
+func (e *Entry) knownHarm() harm {
+	if e.again || e.byCommand {
+		return noHarm
+	}
+	return e.toldHarm()
+}
+
+// episode is a time in which clients have noticed the same harm. It is not stored, so it ends with the term of a leader.
+type episode struct {
+	harm         harm
+	kind         string
+	since, until time.Time // the first and the last look that found it
+	felt         bool      // it has lasted so long that it is told, even if it ends before a message can leave
+}
+
+// followHarm continues or ends the present episode.
+func (e *Entry) followHarm(now time.Time, x sighting, wait time.Duration) {
+	present := noHarm
+	if x.worst != nil {
+		present = harmOf(x.worst)
+	}
+	if last := e.harm; last.harm != present {
+		isTold := last.harm <= e.knownHarm() || rank(e.Tried) >= rank(last.kind)
+		if last.felt && !isTold && last.harm > present && last.harm >= e.missed.harm && !x.hides(last.kind) {
+			e.missed = last
+		}
+		e.harm = episode{harm: present, since: now}
+	}
+	if present == noHarm {
+		return
+	}
+	feltAfter := e.patience + wait
+	if present == failover {
+		feltAfter = max(status.FailoverAfter, wait)
+	}
+	e.harm.kind, e.harm.until = x.kind(), now
+	e.harm.felt = e.harm.felt || now.Sub(e.harm.since) >= feltAfter
+}
+
+// withoutEpisodes is for a topic that is muted. Its problems are then out of sight, but not known to be over.
+func (m Memory) withoutEpisodes() Memory {
+	m.Entries = slices.Clone(m.Entries)
+	for i := range m.Entries {
+		m.Entries[i].harm = episode{}
+	}
+	return m
+}

@@ -1,0 +1,138 @@
+package notify
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/status"
+)
+
+// sighting is what one look has found of one id.
+type sighting struct {
+	worst *status.Finding // of those that the receiver wants to know; nil: there is none
+	name  string
+	muted string // the kind of a problem that it does not want to know
+}
+
+func (x sighting) kind() string {
+	if x.worst == nil {
+		return ""
+	}
+	return x.worst.Kind
+}
+
+// hides reports whether the look cannot tell that a problem of a kind is over.
+func (x sighting) hides(kind string) bool {
+	return x.worst == nil && (x.muted == warmup || kind != "" && rank(x.muted) >= rank(kind))
+}
+
+// sightings returns the problems by their ids, and the ids of the wanted problems in their order.
+func (m Memory) sightings(found []Notice) (seen map[string]sighting, order []string) {
+	seen = map[string]sighting{}
+	anyKnown := m.anyOpen() || slices.ContainsFunc(m.Entries, func(e Entry) bool { return e.harm.harm != noHarm })
+	for i := range found {
+		p := &found[i]
+		if p.Muted && !anyKnown {
+			continue
+		}
+		for j, id := range p.IDs() {
+			x := seen[id]
+			switch {
+			case p.Muted || p.Kind == warmup:
+				x.muted = p.Kind
+			case x.worst == nil:
+				order = append(order, id)
+				fallthrough
+			case cmp.Or(rank(p.Kind)-rank(x.kind()), int(harmOf(p.Finding)-harmOf(x.worst))) > 0:
+				x.worst, x.name = p.Finding, cutAtSpace(p.About[j], maxName)
+			}
+			seen[id] = x
+		}
+	}
+	return seen, order
+}
+
+// Look returns the memory after a look at all problems. Those that are muted, or of the kind warmup, only keep what is known.
+func (m Memory) Look(now time.Time, found []Notice, timing Timing) Memory {
+	seen, order := m.sightings(found)
+	entries := make([]Entry, 0, len(m.Entries))
+	for _, e := range m.Entries {
+		e.see(now, seen[e.ID], timing.Wait)
+		delete(seen, e.ID)
+		if e.isWorthKeeping(now) {
+			entries = append(entries, e)
+		}
+	}
+	order = slices.DeleteFunc(order, func(id string) bool { return seen[id].worst == nil })
+	if len(entries)+len(order) > maxEntries { // never one that is open: its end has to be told
+		entries = slices.DeleteFunc(entries, func(e Entry) bool { return !e.present() && e.open() == "" })
+	}
+	for _, id := range order {
+		if x := seen[id]; len(entries) < maxEntries+reserve*weight(x.kind()) {
+			e := Entry{ID: id}
+			e.see(now, x, timing.Wait)
+			entries = append(entries, e)
+		}
+	}
+	m.Entries = entries
+	return m
+}
+
+// see updates an entry with what a look has found.
+func (e *Entry) see(now time.Time, x sighting, wait time.Duration) {
+	kind, open := x.kind(), e.open()
+	if e.held = x.hides(open); e.held {
+		kind = cmp.Or(e.Now, open)
+	}
+	if open == "" { // a trouble may have another text by now
+		e.Name = cmp.Or(x.name, e.Name)
+	}
+	wasWorse := e.worsened()
+	if f := x.worst; f != nil {
+		e.level, e.urgent, e.patience = f.Level, f.Urgent(), f.Patience()
+	}
+	if e.toldLevel == "" {
+		e.toldLevel, e.toldUrgent = e.level, e.urgent
+	}
+	switch {
+	case kind != e.Now:
+		e.change(now, kind)
+	case e.Now == e.Told && e.worsened() && !wasWorse:
+		e.Changed = now
+	}
+	e.followHarm(now, x, wait)
+}
+
+// change notes that the problem has another kind now, or has come or gone.
+func (e *Entry) change(now time.Time, kind string) {
+	if e.Now == "" && (e.open() == "" || e.byCommand) {
+		e.Since, e.again, e.byCommand = now, e.open() != "", false
+	}
+	staysUntold := rank(kind) > rank(e.Told) && rank(e.Now) > rank(e.Told)
+	if !staysUntold { // a problem that only gets worse is told no later
+		e.Changed = now
+	}
+	e.Now = kind
+}
+
+// isWorthKeeping reports whether there is still something to tell of the problem, or whether it may turn out to flap.
+func (e *Entry) isWorthKeeping(now time.Time) bool {
+	wasTold := e.Times > 0 || e.ended != ""
+	return e.Now != "" || e.open() != "" || e.missed.harm != noHarm || wasTold && now.Sub(e.Changed) <= forget
+}
+
+// commandWorksWithin is how long a problem may outlast the command that ends it, because the DNS has to be written first.
+const commandWorksWithin = 10 * time.Second
+
+// NoteCommands returns the memory that knows which problems a person has ended. last is as Topic.LastCommand.
+func (m Memory) NoteCommands(last func(kind, about string) time.Time) Memory {
+	m.Entries = slices.Clone(m.Entries)
+	for i := range m.Entries {
+		if e := &m.Entries[i]; e.Now == "" && e.open() != "" {
+			at := last(e.open(), e.Name)
+			e.byCommand = e.byCommand || at.After(e.Since) && e.Changed.Sub(at) <= commandWorksWithin
+		}
+	}
+	return m
+}

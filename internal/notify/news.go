@@ -1,0 +1,135 @@
+package notify
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/status"
+)
+
+// News is what a message says: everything that has been wrong for long enough, and everything that is not known to be over. Timers only decide when a message is due.
+type News struct {
+	New    []int  // problems that the receiver may not know as they are, as indexes
+	Known  []int  // the others
+	More   int    // problems that the memory has no room for
+	Open   []Open // all that the receiver is to regard as lasting
+	Over   []Past // problems that are over
+	Missed []Past // outages and failovers that were over before a message could leave
+	Times  int    // the highest number of times that one of the new problems began; 1: none is known from before
+	Better bool   // all new problems are less severe than the receiver knows them
+
+	at     time.Time
+	untold bool              // something is wrong that has not lasted long enough for a message
+	told   map[string]string // by id, the kind that the receiver knows after the message
+}
+
+// Open is a problem that is not over.
+type Open struct {
+	ID    string    `json:"id"`
+	Name  string    `json:"name"`
+	Kind  string    `json:"kind"`
+	Since time.Time `json:"since,omitzero"`
+
+	Level    status.Level      `json:"level,omitempty"`    // empty: not known
+	Incident string            `json:"incident,omitempty"` // as in Alert
+	Labels   map[string]string `json:"labels,omitempty"`   // likewise
+
+	alert    Alert
+	replaced []Alert // by that one
+	away     bool    // it is not seen now
+	changed  bool    // the receiver may not know it as it is
+}
+
+// Past is a problem that is over.
+type Past struct {
+	ID    string    `json:"id"`
+	Name  string    `json:"name"`
+	Kind  string    `json:"kind"`
+	Since time.Time `json:"since,omitzero"`
+	Until time.Time `json:"until"`
+
+	alerts []Alert // the newest last
+	harm   harm    // as the receiver knows it
+}
+
+// Next returns what to tell the receiver now, or nil. found is the same as in the last Look.
+func (m Memory) Next(now time.Time, found []Notice, timing Timing) *News {
+	if !m.isMessageDue(now, timing) {
+		return nil
+	}
+	out := &News{at: now, told: map[string]string{}, Better: true}
+	young := m.leftForLater(now, found)
+	for i := range m.Entries {
+		e := &m.Entries[i]
+		switch {
+		case young[e.ID]:
+		case e.present():
+			out.addPresent(e)
+		case e.open() == "":
+		case m.isOver(e, now):
+			out.Over = append(out.Over, Past{ID: e.ID, Name: e.Name, Kind: e.open(), Since: e.Since, Until: e.Changed, harm: e.toldHarm()})
+		default:
+			out.Open = append(out.Open, Open{ID: e.ID, Name: e.Name, Kind: e.open(), Since: e.Since, Level: e.level, away: true, changed: e.Tried != ""})
+		}
+		if x := e.missed; x.harm > e.harm.harm {
+			out.Missed = append(out.Missed, Past{ID: e.ID, Name: e.Name, Kind: x.kind, Since: x.since, Until: x.until, harm: x.harm})
+		}
+	}
+	out.addProblems(found, young)
+	if out.More+len(young) > 0 && len(out.Open) == 0 && len(out.Over) > 0 {
+		out.keepLastEnd()
+	}
+	out.untold = len(young) > 0
+	worstFirst := func(a, b Past) int { return cmp.Compare(b.harm, a.harm) }
+	slices.SortStableFunc(out.Over, worstFirst)
+	slices.SortStableFunc(out.Missed, worstFirst)
+	for _, p := range out.Open {
+		out.told[p.ID] = p.Kind
+	}
+	for _, p := range out.Over {
+		out.told[p.ID] = ""
+	}
+	m.setAlerts(now, out, found)
+	return out
+}
+
+// addPresent adds a problem that was seen at the last look.
+func (n *News) addPresent(e *Entry) {
+	isNew := e.Now != e.Told || e.Tried != "" || e.worsened() || e.again
+	if isNew {
+		n.Times = max(n.Times, e.Times+count(e.Told == ""))
+		n.Better = n.Better && rank(e.Now) < rank(e.Told) && !e.worsened()
+	}
+	n.Open = append(n.Open, Open{ID: e.ID, Name: e.Name, Kind: e.Now, Since: e.Since, Level: e.level, changed: isNew})
+}
+
+// addProblems finds the texts for Open. What clients notice comes first, because the first problem makes the title.
+func (n *News) addProblems(found []Notice, young map[string]bool) {
+	open := n.openByID()
+	isPresent := func(id string) bool { return open[id] != nil && !open[id].away }
+	isNew := func(id string) bool { return isPresent(id) && open[id].changed }
+	for i := range found {
+		p := &found[i]
+		if p.Muted || p.Kind == warmup {
+			continue
+		}
+		switch ids := p.IDs(); {
+		case slices.ContainsFunc(ids, isNew):
+			n.New = append(n.New, i)
+		case slices.ContainsFunc(ids, isPresent):
+			n.Known = append(n.Known, i)
+		case !slices.ContainsFunc(ids, func(id string) bool { return young[id] }):
+			n.More++
+		}
+	}
+	worstFirst := func(a, b int) int { return cmp.Compare(harmOf(found[b].Finding), harmOf(found[a].Finding)) }
+	slices.SortStableFunc(n.New, worstFirst)
+	slices.SortStableFunc(n.Known, worstFirst)
+}
+
+// keepLastEnd leaves one end for a later message, which can then say that nothing is wrong any more.
+func (n *News) keepLastEnd() {
+	p := n.Over[0]
+	n.Open, n.Over = []Open{{ID: p.ID, Name: p.Name, Kind: p.Kind, Since: p.Since, away: true, changed: true}}, n.Over[1:]
+}

@@ -1,0 +1,114 @@
+package notify
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/humanize"
+)
+
+// This file puts problems that are over into words.
+
+// maxApart is the number of services with one cause that still get a line each.
+const maxApart = 3
+
+// pastGroup is one problem that is over, or the same problem of many services.
+type pastGroup []Past
+
+// groupPast combines the services that had the same problem in the same incident. It keeps the order.
+func groupPast(all []Past) []pastGroup {
+	type key struct {
+		kind, incident string
+		harm           harm
+	}
+	keyOf := func(p Past) key {
+		k := key{kind: p.Kind, harm: p.harm}
+		if len(p.alerts) > 0 { // those that were never told have none
+			k.incident = p.alerts[len(p.alerts)-1].Incident
+		}
+		return k
+	}
+	alike := map[key]pastGroup{}
+	for _, p := range all {
+		alike[keyOf(p)] = append(alike[keyOf(p)], p)
+	}
+	var out []pastGroup
+	for _, p := range all {
+		switch g := alike[keyOf(p)]; {
+		case len(g) <= maxApart || !isOfService(p.Kind):
+			out = append(out, pastGroup{p})
+		case g[0].ID == p.ID:
+			out = append(out, g)
+		}
+	}
+	return out
+}
+
+// phrase names the first services, and says what was wrong.
+func (g pastGroup) phrase() string {
+	if len(g) == 1 {
+		return g[0].phrase()
+	}
+	var names []string
+	for _, p := range g {
+		names = append(names, p.Name)
+	}
+	return humanize.Clause(humanize.Names(names, maxApart), status.KindOf(g[0].Kind).Was)
+}
+
+// longest returns the problem that has lasted longest.
+func (g pastGroup) longest() Past {
+	out := g[0]
+	for _, p := range g {
+		if !p.Since.IsZero() && p.lasted() > out.lasted() {
+			out = p
+		}
+	}
+	return out
+}
+
+func (p *Past) lasted() time.Duration { return p.Until.Sub(p.Since) }
+
+// pastTitle names the first of some problems that are over, and counts the others. A failover is called over only if
+// nothingOpen holds, because clients may still be waiting at the standby for a manual failback.
+func pastTitle(all []Past, nothingOpen bool) string {
+	g := groupPast(all)[0]
+	more := andMore(len(all)-len(g), "other problem")
+	isFailover, many := g[0].harm == failover && nothingOpen, humanize.Count(len(g), "service")
+	switch {
+	case isFailover && len(g) == 1:
+		return "the failover that affected " + g[0].Name + more
+	case isFailover:
+		return "the failover that affected " + many + more
+	case len(g) == 1:
+		return g.phrase() + more
+	}
+	return humanize.Clause(many, status.KindOf(g[0].Kind).Was) + more
+}
+
+func overLines(all []Past) (out []string) {
+	for _, g := range groupPast(all) {
+		line := g.phrase()
+		if p := g.longest(); !p.Since.IsZero() {
+			line += ", after " + humanize.Span(p.lasted())
+		}
+		out = append(out, line)
+	}
+	return out
+}
+
+func missedLines(all []Past) (out []string) {
+	for _, g := range groupPast(all) {
+		p := g.longest()
+		out = append(out, fmt.Sprintf("For %s from %s UTC, %s", humanize.Span(p.lasted()), p.Since.UTC().Format(time.TimeOnly), g.phrase()))
+	}
+	return out
+}
+
+// missedAlert returns the alert of a problem that was never told. Its id is not that of the problem, which may be open
+// with a lower level.
+func missedAlert(p Past) alert {
+	p.ID = "missed " + p.ID
+	return resolvedAlert(p, Alert{Incident: newIncident("missed", map[string]bool{}), Kind: p.Kind, Level: p.harm.level()})
+}

@@ -1,0 +1,151 @@
+package notify
+
+import (
+	"slices"
+	"time"
+)
+
+// This file has the rules that decide when a message leaves, and which problems wait for a later message.
+
+// Timing says how long to wait for further problems before a message, and after which time lasting problems are told again; 0: never.
+type Timing struct{ Wait, Repeat time.Duration }
+
+// isMessageDue reports whether there is news that has waited for the pause that applies to it.
+func (m Memory) isMessageDue(now time.Time, timing Timing) bool {
+	isDue, worst := false, noHarm
+	endsWait := m.allClearMustWait(now)
+	for i := range m.Entries {
+		e := &m.Entries[i]
+		isEndDue := m.isOver(e, now) && now.Sub(e.Changed) >= e.quiet()+timing.Wait && !endsWait
+		isReminderDue := e.present() && e.Told != "" && timing.Repeat > 0 && now.Sub(m.Told) >= timing.Repeat
+		isChangeDue := e.isChangeDue(now, timing.Wait)
+		if isChangeDue && e.harm.harm > e.knownHarm() {
+			worst = max(worst, e.harm.harm)
+		}
+		worst = max(worst, e.missed.harm)
+		isDue = isDue || isChangeDue || isEndDue || isReminderDue || e.missed.harm != noHarm
+	}
+	return isDue && (m.Told.IsZero() || now.Sub(m.Told) >= m.pause(worst))
+}
+
+// pause returns how long after the last message some news may leave. Bad news does not wait for the growing pause.
+func (m Memory) pause(news harm) time.Duration {
+	switch {
+	case news == outage && !m.knowsOfOutage():
+		return 0
+	case news != noHarm:
+		return minPause
+	case !m.anyOpen(): // an all-clear must not stay the last message for long while something is wrong
+		return minPause
+	}
+	return doubled(minPause, m.Burst, maxPause)
+}
+
+// knowsOfOutage reports whether the receiver was told of an outage, and not of its end.
+func (m Memory) knowsOfOutage() bool {
+	return slices.ContainsFunc(m.Entries, func(e Entry) bool { return e.knownHarm() == outage })
+}
+
+// isChangeDue reports whether the problem is not as the receiver knows it, and has been so for long enough.
+func (e *Entry) isChangeDue(now time.Time, wait time.Duration) bool {
+	age := now.Sub(e.Changed)
+	switch {
+	case !e.present():
+		return false
+	case e.Tried != "": // the last message may not have arrived
+		return true
+	case e.harm.felt && e.harm.harm > e.knownHarm():
+		return true
+	case rank(e.Now) > rank(e.Told), e.worsened(), e.again:
+		return age >= e.patience+wait
+	case e.Now != e.Told: // it is better
+		return age >= e.quiet()+wait
+	}
+	return false
+}
+
+// quiet is how long the problem must be away, or less severe, before that counts.
+func (e *Entry) quiet() time.Duration {
+	if e.byCommand {
+		return 0
+	}
+	return doubled(minQuiet, e.Times-1, maxQuiet)
+}
+
+// isOver reports whether a problem that the receiver may know has been away for long enough.
+func (m Memory) isOver(e *Entry, now time.Time) bool {
+	isAway := e.Now == "" && e.open() != ""
+	return isAway && now.Sub(e.Changed) >= e.quiet() && !now.Before(m.noEnds)
+}
+
+// isYoung reports whether the problem is still within its patience, so that it may end without anybody being told.
+func (e *Entry) isYoung(now time.Time) bool {
+	isFelt := e.harm.felt || e.missed.harm != noHarm
+	return e.present() && e.open() == "" && now.Sub(e.Changed) < e.patience && !isFelt
+}
+
+// allClearMustWait reports whether a message would end all that the receiver knows, although a young problem is there.
+// The ends wait until that problem is told or gone, because an all-clear would be wrong.
+func (m Memory) allClearMustWait(now time.Time) bool {
+	anyYoung := false
+	for i := range m.Entries {
+		e := &m.Entries[i]
+		switch {
+		case e.isYoung(now):
+			anyYoung = true
+		case e.open() != "" && !m.isOver(e, now):
+			return false
+		}
+	}
+	return anyYoung
+}
+
+// leftForLater returns the ids of the young problems that a message leaves out. Otherwise every message would tell of
+// whatever happens to be there, and a further message of its end. But one cause is one message: a young problem of
+// services or their DNS goes along with an older problem that has the same cause.
+func (m Memory) leftForLater(now time.Time, found []Notice) map[string]bool {
+	young, told := map[string]bool{}, map[string]bool{}
+	for i := range m.Entries {
+		if e := &m.Entries[i]; e.isYoung(now) {
+			young[e.ID] = true
+		} else if e.present() {
+			told[e.ID] = true
+		}
+	}
+	if len(young) == 0 {
+		return young
+	}
+	toldCauses := map[int]bool{}
+	for i := range found {
+		if p := &found[i]; !p.Muted && slices.ContainsFunc(p.IDs(), func(id string) bool { return told[id] }) {
+			toldCauses[p.Incident()] = p.Incident() >= 0
+		}
+	}
+	for i := range found {
+		if p := &found[i]; !p.Muted && !p.IsOwnState() && toldCauses[p.Incident()] {
+			for _, id := range p.IDs() {
+				delete(young, id)
+			}
+		}
+	}
+	return young
+}
+
+// muteToldAlone mutes the problems that this node has already told without a leader, and that are no worse now. A new
+// leader often sees the last seconds of such a failover, and must not tell it as news.
+func (m Memory) muteToldAlone(found []Notice) {
+	told := map[string]*Entry{}
+	for i := range m.Entries {
+		if e := &m.Entries[i]; e.Told != "" && isOfService(e.Told) {
+			told[e.ID] = e
+		}
+	}
+	for i := 0; i < len(found) && len(told) > 0; i++ {
+		p := &found[i]
+		isNews := func(id string) bool {
+			e := told[id]
+			return e == nil || rank(p.Kind) > rank(e.Told) || harmOf(p.Finding) > e.toldHarm()
+		}
+		p.Muted = p.Muted || !slices.ContainsFunc(p.IDs(), isNews)
+	}
+}
