@@ -206,3 +206,17 @@ func TestNodeAloneIsToldOnceInTheIncidentOfItsPeer(t *testing.T) {
 	n.wait(5 * time.Minute)
 	n.want(1, first+" failed", "ams decides alone", "!decided alone")
 }
+
+func TestSilentNodeMovesNoTimeOfItsHost(t *testing.T) {
+	n := newNight(t)
+	stopped := n.now()
+	n.ChangeStatus(func(c *status.ClusterStatus) {
+		c.Members = slices.Concat(c.Members, []cluster.Member{{Name: "lon", SilentSince: stopped}})
+	})
+	n.wait(20 * time.Second)
+	n.refuse(first)
+	n.repair(5*time.Minute, first)
+	n.want(1, "lon had a problem", "Duration: 5m\n", "address for at least 1s,")
+	n.wait(time.Minute)
+	n.want(2, "lon had a problem (incident") // the host was not the reason, or not the only reason
+}

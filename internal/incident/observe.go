@@ -130,6 +130,9 @@ func newMoment(j *Journal, v *status.View) *moment {
 func (m *moment) assign(faults status.Faults) {
 	for _, f := range faults {
 		f.Key = digest([]byte(f.Key)) // the key of a check is long, and may have a secret
+	}
+	faults, silences := m.withoutSilences(faults)
+	for _, f := range faults {
 		if !f.IsEndpoint() || f.Since.IsZero() {
 			m.waiting[f.Key] = cmp.Or(m.waited[f.Key], m.view.Now)
 			f.Since = later(stamp(m.started), cmp.Or(f.Since, m.waiting[f.Key])) // after a start, a node counts as out of date since its last event
@@ -143,9 +146,29 @@ func (m *moment) assign(faults status.Faults) {
 		}
 		if e := m.entryFor(faults[:n]); e != nil {
 			m.faults[e] = append(m.faults[e], faults[:n]...)
+			e.noteSilences(silences)
 		}
 		faults = faults[n:]
 	}
+}
+
+// withoutSilences separates the nodes that have stopped with a host from the other faults of that cause. They get only
+// a line in the time line, so that the incident has the times of the host. A node that has an incident already keeps it.
+func (m *moment) withoutSilences(all status.Faults) (faults, silences status.Faults) {
+	if len(all.Endpoints()) == 0 {
+		return all, nil
+	}
+	for _, f := range all {
+		switch own := m.byKey[f.Key]; {
+		case !f.IsSilentNode():
+			faults = append(faults, f)
+		case own != nil && own.isOpen():
+			m.faults[own] = append(m.faults[own], f)
+		default:
+			silences = append(silences, f)
+		}
+	}
+	return faults, silences
 }
 
 // entryFor returns the entry of faults that belong together, or nil if they get none yet.
@@ -297,9 +320,26 @@ func (m *moment) updateMembers(e *entry, faults status.Faults, returned bool) {
 // noteProblem notes a problem that accompanies failed endpoints.
 func (e *entry) noteProblem(faults status.Faults) {
 	if i := slices.IndexFunc(faults, func(f *status.Fault) bool { return !f.IsEndpoint() }); i >= 0 && e.ofEndpoints() {
-		if at := stamp(faults[i].Since); !slices.ContainsFunc(e.Notes, func(s Step) bool { return s.Kind == stepProblem && s.At.Equal(at) }) {
-			e.note(at, stepProblem, faults[i].Account())
-		}
+		e.noteOnce(faults[i])
+	}
+}
+
+// noteSilences notes the first node that has stopped with a host.
+func (e *entry) noteSilences(silences status.Faults) {
+	if len(silences) > 0 && !silences[0].Since.IsZero() {
+		e.noteOnce(silences[0])
+	}
+}
+
+// noteOnce notes the beginning of a problem, unless an earlier look or another node has.
+// Nodes differ in the time at which they see it begin, and its text may change.
+func (e *entry) noteOnce(f *status.Fault) {
+	at, text := stamp(f.Since), f.Account()
+	isKnown := func(s Step) bool {
+		return s.Kind == stepProblem && (s.At.Equal(at) || s.Text == text && !s.At.Before(e.last().began().Add(-settling)))
+	}
+	if !slices.ContainsFunc(e.Notes, isKnown) {
+		e.note(at, stepProblem, text)
 	}
 }
 

@@ -12,6 +12,9 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/history"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/readiness"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
@@ -139,4 +142,31 @@ func TestFailoverIsTheHeadlineOfANodeThatIsLeftAlone(t *testing.T) {
 	}
 	s.Impacts["a"] = status.ImpactDead
 	statustest.Mentions(t, summaryHeading(s).Title, "a fails for some clients")
+}
+
+func TestFailoverBetweenTwoServersIsOneEntry(t *testing.T) {
+	down := readiness.Finding{Cause: readiness.StandbyDown, Severity: readiness.Defect, Result: readiness.Fails, Evidence: "too few"}
+	for _, priority := range []uint16{1, 2} { // of the other server
+		src, h := siteWith(t, 2, func(o *api.Options) {
+			entry := readiness.Entry{Finding: down, Count: 1, Names: []rota.Name{"s00001.example.org."}}
+			report := readiness.Report{NotReady: 1, Entries: []readiness.Entry{entry}}
+			o.Failover = func() *status.FailoverReport { return &status.FailoverReport{Node: "ams", Report: report} }
+		})
+		spec := src.State().Spec()
+		spec.Services = spec.Services[1:]
+		spec.Services[0].Endpoints[0].Priority, spec.Services[0].Endpoints[1].Priority = 1, priority
+		verdict := rota.Verdict{Target: rota.NewTarget(netip.MustParseAddr(active), check()).ID, Status: rota.Down, Since: start}
+		for _, e := range []state.Event{
+			{At: start, Kind: state.EventSpec, Spec: &spec},
+			{At: start, Kind: state.EventVerdicts, Verdicts: []rota.Verdict{verdict}},
+		} {
+			if _, err := src.Append(t.Context(), e); err != nil {
+				t.Fatal(err)
+			}
+		}
+		page := load(h, "/")
+		if entries := strings.Count(page, `class="effect"`); entries != 1 || strings.Contains(page, "Failover: ") {
+			t.Errorf("priority %d: %d entries in %s", priority, entries, textOf(page))
+		}
+	}
 }

@@ -50,6 +50,10 @@ func serviceReadiness(s *status.ServiceFailover) (out readinessPart) {
 
 // overviewReadiness returns the part for the first page, which also lists the given problems.
 func overviewReadiness(r status.FailoverReport, problems []status.Problem) readinessPart {
+	isReason := func(e readiness.Entry) bool { return e.Counts() }
+	if len(r.Repeats) > 0 && !slices.ContainsFunc(r.WithoutRepeats().Entries, isReason) { // the failover has its entry
+		return readinessPart{}
+	}
 	out := readinessPart{Heading: cmp.Or(r.Heading(), readyHeading(r, problems))}
 	notes, more := r.Notes()
 	out.Notes = untoldReasons(*r.WithoutRepeats(), slices.Concat(notes, problems))

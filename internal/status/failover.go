@@ -6,6 +6,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/readiness"
+	"github.com/rota-dns/rota/internal/rota/selection"
 )
 
 // FailoverReport says for all services whether the next failover would work. The leader judges them, and the other
@@ -53,13 +54,16 @@ func isRepeat(f readiness.Finding, repeats []readiness.Cause) bool {
 	return f.Counts() && slices.Contains(repeats, f.Cause)
 }
 
-// hasFailedOver reports whether the standby of a service serves, with or without a manual failback.
+// hasFailedOver reports whether the standby of a service serves, with or without a manual failback, or whether
+// one of its active servers has taken over from another.
 func (v *View) hasFailedOver(n rota.Name) bool {
 	svc, sel := v.State.Service(n), v.State.Selection(n)
 	if svc == nil || sel == nil {
 		return false
 	}
-	return usesStandby(svc, sel) || sel.FailedOverTo() != 0 && sel.Panic() == nil
+	hasLeft := func(m selection.Candidate) bool { return m.Health == rota.Down && !m.Serves() && !m.Left.IsZero() }
+	hasMoved := sel.FailedOverTo() != 0 || slices.ContainsFunc(sel.Candidates(), hasLeft)
+	return usesStandby(svc, sel) || hasMoved && sel.Panic() == nil
 }
 
 // anyUsesStandby reports whether a service has failed over that lacks an endpoint, or for which this node decides alone.

@@ -92,6 +92,9 @@ func (in *situation) faultsOf(s symptom) (out Faults) {
 // IsEndpoint reports whether the fault is an endpoint that fails.
 func (f *Fault) IsEndpoint() bool { return f.endpoint != nil }
 
+// IsSilentNode reports whether the fault says only that other nodes do not answer.
+func (f *Fault) IsSilentNode() bool { return !f.IsEndpoint() && len(f.in.missingNodes(f.finding)) > 0 }
+
 // Endpoints returns the faults of endpoints.
 func (all Faults) Endpoints() Faults { return where(all, (*Fault).IsEndpoint) }
 
