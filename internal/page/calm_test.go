@@ -165,8 +165,18 @@ func TestFailoverBetweenTwoServersIsOneEntry(t *testing.T) {
 			}
 		}
 		page := load(h, "/")
+		if strings.Contains(page, "failed over</span>") != (priority == 2) {
+			t.Errorf("priority %d: the row has the wrong state: %s", priority, textOf(page))
+		}
 		if entries := strings.Count(page, `class="effect"`); entries != 1 || strings.Contains(page, "Failover: ") {
 			t.Errorf("priority %d: %d entries in %s", priority, entries, textOf(page))
 		}
+	}
+}
+
+func TestNodeAloneHasNoSecondEntryForReadiness(t *testing.T) {
+	unknown := status.FailoverReport{Report: readiness.Report{Unknown: 2}}
+	if p := overviewReadiness(unknown, []status.Problem{{Kind: "undecided", Alone: true}}); p.Heading != "" {
+		t.Error(p.Heading)
 	}
 }

@@ -187,6 +187,9 @@ func newServiceRow(x *status.ServiceView, impact status.Impact) serviceRow {
 	if r.Look == lookUp.as(lookPart.Word) && x.Held+x.Draining > 0 { // nothing has failed
 		r.Look = lookDraining.as(lookPart.Word)
 	}
+	if r.Look == lookPart && x.FailedOver {
+		r.Look = lookPart.as("failed over")
+	}
 	switch {
 	case impact == status.ImpactUnknown && x.Status != "warmup":
 		r.Note = lookUnknown.as("not confirmed")
@@ -196,8 +199,6 @@ func newServiceRow(x *status.ServiceView, impact status.Impact) serviceRow {
 		r.Note = lookDown.as("not in sync")
 	case len(x.Dead) > 0 && x.Status != "down" && x.Status != "panic":
 		r.Note = lookDown.as("dead address")
-	case x.FailedOver:
-		r.Note = lookPart.as("failed over")
 	}
 	if x.Level != status.LevelOutage {
 		r.Note = r.Note.harmless()

@@ -51,7 +51,8 @@ func serviceReadiness(s *status.ServiceFailover) (out readinessPart) {
 // overviewReadiness returns the part for the first page, which also lists the given problems.
 func overviewReadiness(r status.FailoverReport, problems []status.Problem) readinessPart {
 	isReason := func(e readiness.Entry) bool { return e.Counts() }
-	if len(r.Repeats) > 0 && !slices.ContainsFunc(r.WithoutRepeats().Entries, isReason) { // the failover has its entry
+	hasOwnEntry := len(r.Repeats) > 0 || slices.ContainsFunc(problems, isAlone) // why rota is not ready, or cannot tell
+	if hasOwnEntry && !slices.ContainsFunc(r.WithoutRepeats().Entries, isReason) {
 		return readinessPart{}
 	}
 	out := readinessPart{Heading: cmp.Or(r.Heading(), readyHeading(r, problems))}
