@@ -116,7 +116,7 @@ func TestWhatIsTold(t *testing.T) {
 			"an outage soon after an all-clear",
 			situation{{0, 30 * time.Second, "down a"}, {0, 2 * m, "down b"}, {4 * m, 6 * m, "down c"}},
 			6 * m, nil,
-			"15s a is DOWN, and 1 other new problem (2, 0 over)\n1m45s Over: a was down (1, 1 over)\n3m45s Over: b was down (0, 1 over)\n4m45s c is DOWN (1, 0 over)",
+			"15s a is DOWN, and 1 other new problem (2, 0 over)\n1m45s Over: a was down (1, 1 over)\n3m45s Over: b was down (0, 1 over)\n4m15s c is DOWN (1, 0 over)",
 		},
 		{"it lasts", situation{{0, 9 * h, "down a"}}, 9 * h, nil, "15s a is DOWN (1, 0 over)\n4h0m15s Still: a is DOWN (1, 0 over)\n8h0m15s Still: a is DOWN (1, 0 over)"},
 		{
@@ -135,7 +135,7 @@ func TestWhatIsTold(t *testing.T) {
 			"one ends while another one is young",
 			situation{{0, 10 * m, "down a"}, {11 * m, 12 * m, "silent fra"}},
 			h, nil,
-			"15s a is DOWN (1, 0 over)\n11m15s fra is silent (1, 1 over)\n13m15s Over: fra was silent (0, 1 over)",
+			"15s a is DOWN (1, 0 over)\n12m0s Over: a was down (0, 1 over)",
 		},
 		{"a publisher that fails once", situation{{0, 50 * time.Second, "failing bind example.org"}}, h, nil, ""},
 		{"another zone fails", situation{{0, h, "failing bind a"}, {10 * m, h, "failing bind b"}}, 30 * m, nil, "1m15s bind a cannot be written (1, 0 over)\n11m15s bind b cannot be written (2, 0 over)"},
@@ -284,11 +284,22 @@ func TestBogusZoneIsToldAtOnce(t *testing.T) {
 	for _, bogus := range []bool{false, true} {
 		found := []Notice{problem("differs example.org")}
 		if bogus {
-			found[0].Level = status.LevelOutage
+			found[0].Level, found[0].Bogus = status.LevelOutage, true
 		}
 		if n := (Memory{}).Look(t0, found, timing).Next(t0.Add(timing.Wait), found, timing); (n != nil) != bogus {
 			t.Errorf("bogus %v: %+v", bogus, n)
 		}
+	}
+}
+
+// Name servers deny a zone for a moment while they load it. That is told only if it lasts.
+func TestDeniedZoneHasAMinute(t *testing.T) {
+	found := []Notice{problem("differs example.org")}
+	found[0].Level = status.LevelOutage
+	m := (Memory{}).Look(t0, found, timing)
+	due := t0.Add(time.Minute + timing.Wait)
+	if m.Next(due.Add(-time.Second), found, timing) != nil || m.Next(due, found, timing) == nil {
+		t.Errorf("it is not told at %v", due)
 	}
 }
 
