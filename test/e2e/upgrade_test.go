@@ -15,20 +15,26 @@ const (
 	releaseOfFormat6 = "1118d54d"
 	releaseOfFormat7 = "d2cfa608"
 	releaseOfFormat8 = "583a5539"
-	lastRelease      = "66201d41"
+	releaseOfFormat9 = "66201d41"
+	lastRelease      = "6300c5d8"
 )
 
 // A cluster of a release is upgraded node by node and then downgraded again, while endpoints die, return and are drained. No answer is
 // wrong, and after each direction all nodes have the same state.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
+	// This subtest is not parallel, because it would then wait behind all other tests, and end long after them.
 	t.Run("from the last release", func(t *testing.T) {
-		t.Parallel()
 		if edits := upgradeAndGoBack(t, buildReleased(t, lastRelease)); edits > 0 {
 			t.Errorf("no file was edited, but %d events have changed the configuration", edits)
 		}
 	})
 	t.Run("from the last release with another format", func(t *testing.T) {
+		testhelp.Full(t)
+		t.Parallel()
+		upgradeAndGoBack(t, buildReleased(t, releaseOfFormat9))
+	})
+	t.Run("from the release of format 8", func(t *testing.T) {
 		testhelp.Full(t)
 		t.Parallel()
 		upgradeAndGoBack(t, buildReleased(t, releaseOfFormat8))
