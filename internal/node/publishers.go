@@ -203,7 +203,7 @@ func failingNames(reasons []*provider.Reason) []rota.Name {
 func publishedZone(s publish.Status, z publish.ZoneStatus) status.PublishedZone {
 	view := status.PublishedZone{
 		Zone: z.Zone, Failures: z.Failures, Drift: z.Drift, Epoch: s.Term, Read: z.LastSuccess, Written: z.LastWrite, Took: z.Lag,
-		Records: z.Records, Notes: z.Notes, Held: z.Held, Settling: z.Settling, Waits: z.Waits, Unmanaged: z.Unmanaged,
+		Records: z.Records, Notes: z.Notes, Held: z.Held, Settling: z.Settling, Unproven: z.Unproven, Waits: z.Waits, Unmanaged: z.Unmanaged,
 		SignsOfLife: z.SignsOfLife,
 	}
 	if z.Damage != nil && s.Leading {

@@ -85,7 +85,7 @@ func TestTroubleReturnsWithAnotherText(t *testing.T) {
 				time.Sleep(10 * time.Minute)
 			}
 		})
-		if len(w.sent) != 4 || !strings.HasSuffix(w.sent[3], "It has stopped.") {
+		if len(w.sent) != 4 || !strings.HasSuffix(w.sent[3], "It has stopped") {
 			t.Errorf("sent %q", w.sent)
 		}
 	})

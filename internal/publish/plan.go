@@ -32,6 +32,7 @@ type ZonePlan struct {
 	Offer     string             `json:"offer,omitempty"` // to whom the owner offers it
 
 	Settling map[rota.Key]bool `json:"-"` // those of Held that only wait for new probes, and so need no person
+	Unproven map[rota.Key]bool `json:"-"` // those of Held that wait until a new endpoint is up
 
 	// Unmanaged has the records at managed names that lead clients to an address, but that rota does not change. Only Publisher.Plan sets it.
 	Unmanaged []rota.RRset `json:"unmanaged,omitempty"`
@@ -204,7 +205,8 @@ func (d desire) plan(zone rota.Name, have provider.Reading) ZonePlan {
 			case w.Unproven && !d.instructions.released[name] && (index.answers(name) || slices.ContainsFunc(wants, func(o selection.Want) bool { return !o.Unproven && len(o.Set.Data) > 0 })):
 				if !s.Equal(w.Set) {
 					why := "no configured endpoint was ever up, so the records stay: are the addresses and the check right? rota apply --force releases it"
-					p.Held = append(p.Held, HeldChange{Change: rota.Change{Old: s, New: w.Set}, Why: why, Forceable: true})
+					h := HeldChange{Change: rota.Change{Old: s, New: w.Set}, Why: why, Forceable: true}
+					p.Held, p.Unproven = append(p.Held, h), withKeysOf(p.Unproven, h)
 					p.Reasons = append(p.Reasons, &provider.Reason{Code: provider.CodeHeld, Name: name, Text: why})
 				}
 				w.Set = s
@@ -218,7 +220,7 @@ func (d desire) plan(zone rota.Name, have provider.Reading) ZonePlan {
 		sets, working := d.keepWorking(name, held, sets)
 		sets, waits := d.keepUnconfirmed(name, held, sets)
 		sets, last := keepLastRecords(wants, index, held, sets)
-		p.noteSettling(slices.Concat(working, waits))
+		p.Settling = withKeysOf(p.Settling, slices.Concat(working, waits)...)
 		if waits = slices.Concat(working, waits, last); len(waits) > 0 {
 			p.Held = append(p.Held, waits...)
 			p.Reasons = append(p.Reasons, &provider.Reason{Code: provider.CodeHeld, Name: name, Text: waits[0].Why})
@@ -496,12 +498,13 @@ func whyRecord(st *state.State, ofPlace []explain.EndpointExplanation, k rota.Ke
 	return "is not an endpoint of the service"
 }
 
-// noteSettling records that some held changes only wait for new probes.
-func (p *ZonePlan) noteSettling(waits []HeldChange) {
-	for _, h := range waits {
-		if p.Settling == nil {
-			p.Settling = map[rota.Key]bool{}
+// withKeysOf adds the keys of held changes to a set, which may be nil.
+func withKeysOf(set map[rota.Key]bool, held ...HeldChange) map[rota.Key]bool {
+	for _, h := range held {
+		if set == nil {
+			set = map[rota.Key]bool{}
 		}
-		p.Settling[h.Change.Key()] = true
+		set[h.Change.Key()] = true
 	}
+	return set
 }

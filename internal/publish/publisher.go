@@ -601,6 +601,7 @@ type ZoneStatus struct {
 
 	Unmanaged []rota.RRset         `json:"-"` // as in ZonePlan, sorted by name; do not change it
 	Settling  map[rota.Key]bool    `json:"-"` // as in ZonePlan; do not change it
+	Unproven  map[rota.Key]bool    `json:"-"` // likewise
 	Waits     map[rota.Name]string `json:"-"` // without a leader: why names keep records that this node would change; do not change it
 
 	SignsOfLife []rota.SignOfLife `json:"-"` // without a leader; do not change it

@@ -141,7 +141,8 @@ func (z *zone) plan(d desire, have provider.Reading) ZonePlan {
 			h.Since = since[h.Change.Key()]
 		}
 	}
-	z.status.Drift, z.status.Held, z.status.Settling = plan.drift(), plan.Held, plan.Settling
+	z.status.Drift, z.status.Held = plan.drift(), plan.Held
+	z.status.Settling, z.status.Unproven = plan.Settling, plan.Unproven
 	z.setNotes(&z.status.Notes, append(notesOn(plan.strangers), d.notesOnAliases(z.name, d.refusedAliases(have))...))
 	return plan
 }

@@ -159,7 +159,7 @@ func (v *View) obstacle(publisher string, z *PublishedZone, svc *rota.Service, h
 		return z.State, publisher + " has not been read yet"
 	case hasWanted(v.State, svc, publisher, have):
 		return "", ""
-	case z.State != "failing" && z.settlingLevel(z.HeldOf(svc.Name), v.Now) == LevelNote:
+	case z.State != "failing" && z.isSettling(svc.Name, v.Now):
 		return "pending", publisher + " gets the change as soon as new probes have confirmed the verdicts"
 	case len(z.HeldOf(svc.Name)) > 0:
 		return "held", fmt.Sprintf("a safety limit of %s delays the change", publisher)

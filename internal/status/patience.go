@@ -62,16 +62,29 @@ func (f *Finding) incidentPatience() time.Duration {
 	return KindOf(f.Kind).Patience
 }
 
-// settlingLevel returns the level of held changes if all of them only wait for new probes, or else "".
-func (z *PublishedZone) settlingLevel(held []rota.HeldChange, now time.Time) Level {
+// levelOfWaits returns the level of the held changes if all of them are waits that end by themselves, or else "".
+func (z *PublishedZone) levelOfWaits(now time.Time) Level {
 	var level Level
-	for _, h := range held {
-		if !z.Settling[h.Change.Key()] {
+	for _, h := range z.Held {
+		switch key := h.Change.Key(); {
+		case z.Unproven[key]:
+			level = waitLevel(h.Since, now, replacedWithin).Worse(level)
+		case z.Settling[key]:
+			level = waitLevel(h.Since, now, settledWithin).Worse(level)
+		default:
 			return ""
 		}
-		level = waitLevel(h.Since, now, settledWithin).Worse(level)
 	}
 	return level
+}
+
+// isSettling reports whether the changes of a name are held only for new probes, which are not overdue.
+func (z *PublishedZone) isSettling(n rota.Name, now time.Time) bool {
+	isOther := func(h rota.HeldChange) bool {
+		return !z.Settling[h.Change.Key()] || waitLevel(h.Since, now, settledWithin) != LevelNote
+	}
+	held := z.HeldOf(n)
+	return len(held) > 0 && !slices.ContainsFunc(held, isOther)
 }
 
 // protectsEveryName reports whether a node without a leader would still move the clients of every failed endpoint.

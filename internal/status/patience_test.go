@@ -40,6 +40,11 @@ func TestWaitIsANoteUntilItIsOverdue(t *testing.T) {
 				State: "held", Held: []rota.HeldChange{{Change: removal, Since: at}}, Settling: map[rota.Key]bool{removal.Key(): true},
 			})
 		}},
+		{"records that stay until a new endpoint is up", "held", time.Minute, func(x *statustest.Cluster, at time.Time) {
+			x.InBind(status.PublishedZone{
+				State: "held", Held: []rota.HeldChange{{Change: removal, Since: at}}, Unproven: map[rota.Key]bool{removal.Key(): true},
+			})
+		}},
 		{"replacements that boot", "held", time.Minute, func(x *statustest.Cluster, at time.Time) {
 			after := at.Sub(statustest.Start)
 			x.Edit(after, func(api *rota.Service, _ *rota.Spec) {
@@ -78,7 +83,9 @@ func TestLimitIsNoWait(t *testing.T) {
 
 func TestPatienceOfANodeWithoutLeader(t *testing.T) {
 	edit := func(change func(*rota.Service)) func(*statustest.Cluster) {
-		return func(x *statustest.Cluster) { x.Edit(0, func(api *rota.Service, all *rota.Spec) { publishInBind(all); change(api) }) }
+		return func(x *statustest.Cluster) {
+			x.Edit(0, func(api *rota.Service, all *rota.Spec) { publishInBind(all); change(api) })
+		}
 	}
 	for _, c := range []struct {
 		name string

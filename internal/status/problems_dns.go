@@ -28,7 +28,7 @@ func (in *situation) publisherProblems() []Finding {
 			z := &p.Zones[j]
 			if isHeld(in.now, z) {
 				held := in.heldProblem(p.Publisher, z)
-				if level := z.settlingLevel(z.Held, in.now); level != "" {
+				if level := z.levelOfWaits(in.now); level != "" {
 					held.markAsWait(level)
 				}
 				out = append(out, held)

@@ -281,6 +281,7 @@ type PublishedZone struct {
 
 	Unmanaged []rota.RRset         `json:"-"` // lead clients to an address, and rota does not change them; sorted by name
 	Settling  map[rota.Key]bool    `json:"-"` // those of Held that only wait for new probes
+	Unproven  map[rota.Key]bool    `json:"-"` // those of Held that wait until a new endpoint is up
 	Waits     map[rota.Name]string `json:"-"` // without a leader: why names keep records that this node would change
 
 	SignsOfLife []rota.SignOfLife `json:"-"` // without a leader
