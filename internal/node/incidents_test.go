@@ -83,7 +83,7 @@ func TestIncidentOfANodeThatDecidesAlone(t *testing.T) {
 		end := last.stall()
 		time.Sleep(15 * time.Second)
 		c.setStatus(rota.Down, mainSite)
-		time.Sleep(time.Minute)
+		time.Sleep(3 * time.Minute) // a node that protects every name opens no incident before that
 		statustest.Mentions(t, last.incidents(""), mainSite+" failed", last.name+" decided alone", "Node "+last.name+", which decides alone")
 		end()
 		time.Sleep(untilAgreed)

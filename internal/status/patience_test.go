@@ -93,6 +93,11 @@ func TestPatienceOfANodeWithoutLeader(t *testing.T) {
 		do   func(*statustest.Cluster)
 	}{
 		{"it protects every name", 3 * time.Minute, func(*statustest.Cluster) {}},
+		{"it has just found a leader", 3 * time.Minute, func(x *statustest.Cluster) {
+			x.ChangeStatus(func(s *status.ClusterStatus) {
+				s.Leader, s.Decides, s.Voters, s.StaleSince = "fra", true, 2, ago(time.Minute)
+			})
+		}},
 		{"a name waits for a person", 0, edit(func(s *rota.Service) { s.Policy.WithoutLeader = rota.WithoutLeaderKeep })},
 		{"a name is in another DNS", 0, edit(func(s *rota.Service) { s.Publish = []string{"cf"} })},
 		{"it cannot write", 0, func(x *statustest.Cluster) {
