@@ -39,6 +39,7 @@ func aloneProblem(c *ClusterStatus, silent []cluster.Member, now time.Time) *Fin
 		why = "new events cannot be stored"
 	case c.Leader != "":
 		why = "it receives nothing new from the leader " + c.Leader
+		p.lacksOnlyLeader = c.Voters > 1 // each return of the other nodes passes through this state
 	default:
 		why, p.lacksOnlyLeader = "it reaches no leader", true
 	}

@@ -40,6 +40,11 @@ func TestWaitIsANoteUntilItIsOverdue(t *testing.T) {
 				State: "held", Held: []rota.HeldChange{{Change: removal, Since: at}}, Settling: map[rota.Key]bool{removal.Key(): true},
 			})
 		}},
+		{"records that stay until a new endpoint is up", "held", time.Minute, func(x *statustest.Cluster, at time.Time) {
+			x.InBind(status.PublishedZone{
+				State: "held", Held: []rota.HeldChange{{Change: removal, Since: at}}, Unproven: map[rota.Key]bool{removal.Key(): true},
+			})
+		}},
 		{"replacements that boot", "held", time.Minute, func(x *statustest.Cluster, at time.Time) {
 			after := at.Sub(statustest.Start)
 			x.Edit(after, func(api *rota.Service, _ *rota.Spec) {
@@ -78,7 +83,9 @@ func TestLimitIsNoWait(t *testing.T) {
 
 func TestPatienceOfANodeWithoutLeader(t *testing.T) {
 	edit := func(change func(*rota.Service)) func(*statustest.Cluster) {
-		return func(x *statustest.Cluster) { x.Edit(0, func(api *rota.Service, all *rota.Spec) { publishInBind(all); change(api) }) }
+		return func(x *statustest.Cluster) {
+			x.Edit(0, func(api *rota.Service, all *rota.Spec) { publishInBind(all); change(api) })
+		}
 	}
 	for _, c := range []struct {
 		name string
@@ -86,6 +93,11 @@ func TestPatienceOfANodeWithoutLeader(t *testing.T) {
 		do   func(*statustest.Cluster)
 	}{
 		{"it protects every name", 3 * time.Minute, func(*statustest.Cluster) {}},
+		{"it has just found a leader", 3 * time.Minute, func(x *statustest.Cluster) {
+			x.ChangeStatus(func(s *status.ClusterStatus) {
+				s.Leader, s.Decides, s.Voters, s.StaleSince = "fra", true, 2, ago(time.Minute)
+			})
+		}},
 		{"a name waits for a person", 0, edit(func(s *rota.Service) { s.Policy.WithoutLeader = rota.WithoutLeaderKeep })},
 		{"a name is in another DNS", 0, edit(func(s *rota.Service) { s.Publish = []string{"cf"} })},
 		{"it cannot write", 0, func(x *statustest.Cluster) {
