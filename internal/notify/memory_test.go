@@ -68,7 +68,7 @@ func (s situation) run(t interface{ Fatal(...any) }, until time.Duration, change
 			m = m.Resume(at)
 		}
 		found := s.at(now)
-		m = m.Look(at, found)
+		m = m.Look(at, found, timing)
 		if n := m.Next(at, found, timing); n != nil {
 			x := compose(at, n, found, false)
 			out = append(out, fmt.Sprintf("%v %s (%d, %d over)", now, x.Title, len(x.Problems), len(x.Over)))
@@ -116,7 +116,7 @@ func TestWhatIsTold(t *testing.T) {
 			"an outage soon after an all-clear",
 			situation{{0, 30 * time.Second, "down a"}, {0, 2 * m, "down b"}, {4 * m, 6 * m, "down c"}},
 			6 * m, nil,
-			"15s a is DOWN, and 1 other new problem (2, 0 over)\n1m45s Over: a was down (1, 1 over)\n3m45s Over: b was down (0, 1 over)\n4m45s c is DOWN (1, 0 over)",
+			"15s a is DOWN, and 1 other new problem (2, 0 over)\n1m45s Over: a was down (1, 1 over)\n3m45s Over: b was down (0, 1 over)\n4m15s c is DOWN (1, 0 over)",
 		},
 		{"it lasts", situation{{0, 9 * h, "down a"}}, 9 * h, nil, "15s a is DOWN (1, 0 over)\n4h0m15s Still: a is DOWN (1, 0 over)\n8h0m15s Still: a is DOWN (1, 0 over)"},
 		{
@@ -135,7 +135,7 @@ func TestWhatIsTold(t *testing.T) {
 			"one ends while another one is young",
 			situation{{0, 10 * m, "down a"}, {11 * m, 12 * m, "silent fra"}},
 			h, nil,
-			"15s a is DOWN (1, 0 over)\n11m15s fra is silent (1, 1 over)\n13m15s Over: fra was silent (0, 1 over)",
+			"15s a is DOWN (1, 0 over)\n12m0s Over: a was down (0, 1 over)",
 		},
 		{"a publisher that fails once", situation{{0, 50 * time.Second, "failing bind example.org"}}, h, nil, ""},
 		{"another zone fails", situation{{0, h, "failing bind a"}, {10 * m, h, "failing bind b"}}, 30 * m, nil, "1m15s bind a cannot be written (1, 0 over)\n11m15s bind b cannot be written (2, 0 over)"},
@@ -210,15 +210,15 @@ func TestManyProblems(t *testing.T) {
 		found = append(found, problem(fmt.Sprintf("undecided %d%s", i, strings.Repeat("x", 400))))
 	}
 	var m Memory
-	m = m.Look(t0, found)
-	m = m.Look(t0.Add(time.Minute), found)
+	m = m.Look(t0, found, timing)
+	m = m.Look(t0.Add(time.Minute), found, timing)
 	n := m.Next(t0.Add(time.Minute), found, timing)
 	x := compose(t0, n, found, false)
 	if len(x.Problems) != maxListed || x.More != len(found)-maxListed || len(x.Text) > 40000 {
 		t.Errorf("%d problems, %d more, %d bytes", len(x.Problems), x.More, len(x.Text))
 	}
 	m = m.After(t0.Add(time.Minute), n)
-	ending, _ := m.Before(m.Look(t0.Add(time.Hour), nil).Next(t0.Add(2*time.Hour), nil, timing))
+	ending, _ := m.Before(m.Look(t0.Add(time.Hour), nil, timing).Next(t0.Add(2*time.Hour), nil, timing))
 	if size := len(encode(ending)); size > state.MaxToldMemory {
 		t.Errorf("the memory takes %d bytes", size)
 	}
@@ -238,7 +238,7 @@ func TestEndOfTooManyProblems(t *testing.T) {
 	firing, status := map[string]bool{}, ""
 	for now := time.Duration(0); now < 20*time.Minute; now += 15 * time.Second {
 		at, found := t0.Add(now), s.at(now)
-		m = m.Look(at, found)
+		m = m.Look(at, found, timing)
 		n := m.Next(at, found, timing)
 		if n == nil {
 			continue
@@ -268,7 +268,7 @@ func TestStoredForm(t *testing.T) {
 		t.Fatalf("%v: %s", err, encode(m))
 	}
 	now, found := t0.Add(time.Hour), []Notice{problem("down b")}
-	m = m.Resume(now).Look(now, found)
+	m = m.Resume(now).Look(now, found, timing)
 	n := m.Next(now.Add(settling), found, timing)
 	if n == nil || len(n.Over) != 1 || len(n.New) != 1 {
 		t.Fatalf("%+v", n)
@@ -284,11 +284,22 @@ func TestBogusZoneIsToldAtOnce(t *testing.T) {
 	for _, bogus := range []bool{false, true} {
 		found := []Notice{problem("differs example.org")}
 		if bogus {
-			found[0].Level = status.LevelOutage
+			found[0].Level, found[0].Bogus = status.LevelOutage, true
 		}
-		if n := (Memory{}).Look(t0, found).Next(t0.Add(timing.Wait), found, timing); (n != nil) != bogus {
+		if n := (Memory{}).Look(t0, found, timing).Next(t0.Add(timing.Wait), found, timing); (n != nil) != bogus {
 			t.Errorf("bogus %v: %+v", bogus, n)
 		}
+	}
+}
+
+// Name servers deny a zone for a moment while they load it. That is told only if it lasts.
+func TestDeniedZoneHasAMinute(t *testing.T) {
+	found := []Notice{problem("differs example.org")}
+	found[0].Level = status.LevelOutage
+	m := (Memory{}).Look(t0, found, timing)
+	due := t0.Add(time.Minute + timing.Wait)
+	if m.Next(due.Add(-time.Second), found, timing) != nil || m.Next(due, found, timing) == nil {
+		t.Errorf("it is not told at %v", due)
 	}
 }
 
@@ -301,7 +312,7 @@ func TestWorseLevelIsTold(t *testing.T) {
 		if now >= 20*time.Minute && now < 40*time.Minute {
 			found[0].Level = status.LevelOutage
 		}
-		m = m.Look(at, found)
+		m = m.Look(at, found, timing)
 		if n := m.Next(at, found, timing); n != nil {
 			for _, e := range pagerEvents(compose(at, n, found, false)) {
 				got = append(got, fmt.Sprint(now, " ", e.Action, " ", cmp.Or(e.Payload, &pagerPayload{}).Severity))

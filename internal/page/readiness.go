@@ -50,9 +50,14 @@ func serviceReadiness(s *status.ServiceFailover) (out readinessPart) {
 
 // overviewReadiness returns the part for the first page, which also lists the given problems.
 func overviewReadiness(r status.FailoverReport, problems []status.Problem) readinessPart {
+	isReason := func(e readiness.Entry) bool { return e.Counts() }
+	hasOwnEntry := len(r.Repeats) > 0 || slices.ContainsFunc(problems, isAlone) // why rota is not ready, or cannot tell
+	if hasOwnEntry && !slices.ContainsFunc(r.WithoutRepeats().Entries, isReason) {
+		return readinessPart{}
+	}
 	out := readinessPart{Heading: cmp.Or(r.Heading(), readyHeading(r, problems))}
 	notes, more := r.Notes()
-	out.Notes = untoldReasons(r, slices.Concat(notes, problems))
+	out.Notes = untoldReasons(*r.WithoutRepeats(), slices.Concat(notes, problems))
 	for _, p := range notes {
 		p.Advice = "" // it is in the text
 		out.Notes = append(out.Notes, newEffectRow(p, false))

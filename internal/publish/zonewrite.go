@@ -142,6 +142,7 @@ func (z *zone) plan(d desire, have provider.Reading) ZonePlan {
 		}
 	}
 	z.status.Drift, z.status.Held = plan.drift(), plan.Held
+	z.status.Settling, z.status.Unproven = plan.Settling, plan.Unproven
 	z.setNotes(&z.status.Notes, append(notesOn(plan.strangers), d.notesOnAliases(z.name, d.refusedAliases(have))...))
 	return plan
 }

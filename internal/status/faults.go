@@ -9,7 +9,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
-	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 	"github.com/rota-dns/rota/internal/witness"
@@ -64,7 +64,7 @@ func (in *situation) faultsOf(s symptom) (out Faults) {
 		}
 		for _, subject := range about {
 			key := strings.Join([]string{s.Kind, subject, s.TroubleKind, s.TroubleSubject}, " ")
-			out = append(out, &Fault{Key: key, Since: s.Since, Level: s.Level, Patience: KindOf(s.Kind).Patience, in: in, finding: s.Finding})
+			out = append(out, &Fault{Key: key, Since: s.Since, Level: s.Level, Patience: s.incidentPatience(), in: in, finding: s.Finding})
 		}
 		return out
 	}
@@ -91,6 +91,9 @@ func (in *situation) faultsOf(s symptom) (out Faults) {
 
 // IsEndpoint reports whether the fault is an endpoint that fails.
 func (f *Fault) IsEndpoint() bool { return f.endpoint != nil }
+
+// IsSilentNode reports whether the fault says only that other nodes do not answer.
+func (f *Fault) IsSilentNode() bool { return !f.IsEndpoint() && len(f.in.missingNodes(f.finding)) > 0 }
 
 // Endpoints returns the faults of endpoints.
 func (all Faults) Endpoints() Faults { return where(all, (*Fault).IsEndpoint) }
@@ -140,6 +143,15 @@ func (all Faults) Describe() (title, cause string) {
 		cause += " Only " + in.view.node + " has seen this failure, so the cause may be its network path to the endpoint."
 	}
 	return text.Clean(title + " failed"), text.Clean(humanize.CheckText(cause))
+}
+
+// Account is Describe as one text. It leaves out a title that the cause only repeats.
+func (f *Fault) Account() string {
+	title, cause := Faults{f}.Describe()
+	if f.finding.Alone {
+		return cause
+	}
+	return title + ". " + cause
 }
 
 // failedMonitors returns the monitors of some sights, or nil if an endpoint itself fails in one of them.
@@ -236,12 +248,16 @@ func (f *Fault) Answer() string {
 
 // answerWithSites names the answer that rota has chosen for a service.
 func (f *Fault) answerWithSites(n rota.Name) string {
-	answer := answerOf(f.in.state.Records(n))
+	return f.withSites(newAnswerText(f.in.state, f.in.state.Service(n)), n)
+}
+
+func newAnswerText(st *state.State, svc *rota.Service) string {
+	answer := answerOf(st.Records(svc.Name))
 	addresses := cmp.Or(humanize.Names(answer, maxNamed), "empty")
-	if ByPlace(f.trouble.Policy.Place, answer) != "" {
+	if ByPlace(svc.Policy.Place, answer) != "" {
 		addresses += ", depending on the client's site"
 	}
-	return f.withSites("the new answer is "+addresses, n)
+	return "the new answer is " + addresses
 }
 
 // withSites adds to a text about an answer which sites serve, if the site of the failed endpoint does not.
@@ -362,7 +378,7 @@ func (all Faults) Visible() (out witness.Removal) {
 type Recovery struct {
 	At       time.Time // zero: not known
 	Text     string    // empty: there is no verdict, so it may still fail
-	Answered time.Time // the last change of the answer, if that has the endpoint
+	Answered time.Time // since when every DNS of the service has the endpoint; zero: one lacks it, or this node does not know
 }
 
 // RecoveryOf returns what became of an endpoint.
@@ -381,9 +397,6 @@ func (v *View) RecoveryOf(id rota.EndpointID) (out Recovery) {
 	case d.Status != rota.Unknown || !checked:
 		out.Text = id.Address.String() + " is not up again, but no longer counts as failed."
 	}
-	sel := cmp.Or(v.State.Selection(svc.Name), &selection.Selection{})
-	if m := sel.Candidate(id.Address); m != nil && m.Serves() {
-		out.Answered = sel.At
-	}
+	out.Answered = v.inDNSSince(svc, id.Address)
 	return out
 }
