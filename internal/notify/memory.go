@@ -184,7 +184,10 @@ func (m Memory) After(now time.Time, n *News) Memory {
 				e.Times, e.byCommand = 0, false
 			}
 		}
-		e.Told, e.Tried = kind, ""
+		if o := open[e.ID]; o == nil || !o.away { // "not seen now" does not replace a lost message, so a return is news
+			e.Tried = ""
+		}
+		e.Told = kind
 		if e.missed.harm <= e.knownHarm() { // it has ended while this message about it was on its way
 			e.missed = episode{}
 		}
