@@ -102,11 +102,11 @@ func (m Memory) allClearMustWait(now time.Time) bool {
 
 // leftForLater returns the ids of the young problems that a message leaves out. Otherwise every message would tell of
 // whatever happens to be there, and a further message of its end. But one cause is one message: a young problem of
-// services or their DNS goes along with an older problem that has the same cause.
+// services or their DNS goes along with an older problem that has the same cause. An outage is never left out.
 func (m Memory) leftForLater(now time.Time, found []Notice) map[string]bool {
 	young, told := map[string]bool{}, map[string]bool{}
 	for i := range m.Entries {
-		if e := &m.Entries[i]; e.isYoung(now) {
+		if e := &m.Entries[i]; e.isYoung(now) && e.harm.harm != outage {
 			young[e.ID] = true
 		} else if e.present() {
 			told[e.ID] = true

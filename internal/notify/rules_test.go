@@ -144,7 +144,12 @@ func TestRulesOfMessages(t *testing.T) {
 			"15s a is degraded\n3m15s Over: the failover that affected a",
 		},
 		{
-			"but it is told if it lasts",
+			"a young outage goes along with any message",
+			play{problems: situation{{0, h, "outdated c"}, {6 * s, h, "dead a"}}, until: 30 * m},
+			"15s a has a dead address in the answer, and 1 other new problem",
+		},
+		{
+			"a young problem is told if it lasts",
 			play{problems: situation{{0, h, "failover a"}, {0, h, "silent b"}}, until: 30 * m},
 			"15s a is degraded\n3m15s b is silent",
 		},
