@@ -332,7 +332,7 @@ func TestIndexListsEveryPage(t *testing.T) {
 // Pages that messages, comments and shipped files name exist.
 func TestPagesNamedInSource(t *testing.T) {
 	named := regexp.MustCompile(`\b(?:docs|contributing)/[a-z/-]+\.md\b`)
-	for _, file := range files(t, "cmd/rota/*.go", "internal/*/*.go", "internal/*/*/*.go", "internal/*/*.md", "internal/*/*/*.md", "config/*.*", "deploy/*/*.yaml", "deploy/helm/rota/*.yaml", "docs/examples/publish-*", "docs/examples/tests/*/*") {
+	for _, file := range files(t, "cmd/rota/*.go", "internal/*/*.go", "internal/*/*/*.go", "internal/*/*.md", "internal/*/*/*.md", "config/*.yaml", "config/*.json", "config/*.service", "config/*.nets", "config/conf.d/*", "deploy/*/*.yaml", "deploy/helm/rota/*.yaml", "docs/examples/publish-*", "docs/examples/tests/*/*") {
 		for _, page := range named.FindAllString(read(t, file), -1) {
 			if _, err := os.Stat(filepath.Join(root, page)); err != nil {
 				t.Errorf("%s names %s, which does not exist", file, page)
