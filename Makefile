@@ -75,7 +75,7 @@ bench-size: ## start, memory and single changes with SERVICES=1000,10000,100000,
 bench-restart: package ## how long queries wait during each kind of restart, with the package under systemd (as root, 3 minutes)
 	./scripts/installed '$(VERSION)' restarts
 
-bench-outage: ## what clients lose in 27 outages, beside gdnsd and behind Unbound; fails if it is more than allowed, or if an incident or the availability tells it wrongly (as root, 5 to 10 minutes)
+bench-outage: ## what clients lose in 27 outages, beside gdnsd and behind Unbound; fails if it is more than allowed, if an incident or the availability tells it wrongly, or if nobody is told (as root, 5 to 10 minutes)
 	$(TEST) ./test/bench/outage -run='^$$' -bench=Outages -benchtime=1x -full
 
 bench-warnings: ## in 17 of those and 50 random outages: if clients stay lost, `rota test` and `rota status` must have said so (as root, 10 minutes)

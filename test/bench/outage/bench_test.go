@@ -58,6 +58,7 @@ func BenchmarkOutages(b *testing.B) {
 		}
 		if wrong := compareAvailability(slices.Concat(byTable...)); *full {
 			missed = append(missed, wrong...)
+			missed = append(missed, judgeMessages(slices.Concat(byTable...))...)
 		}
 	}
 }

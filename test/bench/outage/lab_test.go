@@ -37,6 +37,7 @@ type lab struct {
 	failed  chan struct{} // closed when began is set
 	began   time.Time
 	clients sync.WaitGroup
+	inbox   inbox
 	counted []float64 // seconds of the outage that each reached node shows as unavailable
 }
 

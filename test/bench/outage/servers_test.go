@@ -118,7 +118,7 @@ func (l *lab) lists(what, key, value string, want int) error {
 	return nil
 }
 
-// startRota starts the nodes as the manual says. They have no settings but addresses, sites, priorities, the check, and in one outage `vantage.uplink`.
+// startRota starts the nodes as the manual says. They have no settings but addresses, sites, priorities, the check, a receiver, and in one outage `vantage.uplink`.
 func (l *lab) startRota() {
 	publish := ""
 	if l.bind {
@@ -159,6 +159,7 @@ func (l *lab) startRota() {
 		dir := l.dir()
 		l.nodeDirs = append(l.nodeDirs, dir)
 		config := fmt.Sprintf("node: {name: n%d, data_dir: data}\napi: {listen: \"\"}\n", i)
+		config += fmt.Sprintf("notify: [{type: webhook, url: %q}]\n", l.startReceiver(site))
 		s := l.serverOn("rota", site, i == 0 && l.nodeOnHost)
 		if !l.bind {
 			l.rota.servers = append(l.rota.servers, s)
