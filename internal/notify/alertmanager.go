@@ -16,8 +16,8 @@ import (
 
 // Alertmanager resolves an alert at its endsAt. That is far ahead, because a problem is not over when rota has no leader or cannot reach Alertmanager.
 const (
-	alertLasts     = 24 * time.Hour
-	testAlertLasts = 2 * time.Minute // longer than the usual group_wait
+	alertLasts      = 24 * time.Hour
+	briefAlertLasts = 2 * time.Minute // longer than the usual group_wait
 )
 
 // Alertmanager posts an alert for each problem to the API v2 of Prometheus' Alertmanager.
@@ -64,10 +64,12 @@ func allAlerts(m Message) []alert {
 		}
 	}
 	for _, p := range m.Missed {
-		alerts = append(alerts, missedAlert(p))
+		a := missedAlert(p)
+		a.EndsAt = m.At.Add(briefAlertLasts) // Alertmanager tells nobody of an alert that has ended before it arrives
+		alerts = append(alerts, a)
 	}
 	if m.Event == EventTest {
-		alerts = append(alerts, testAlert(m, testAlertLasts))
+		alerts = append(alerts, testAlert(m, briefAlertLasts))
 	}
 	for _, a := range alerts {
 		a.Labels["rota_cluster"] = m.Cluster

@@ -67,7 +67,9 @@ func (e *Entry) followHarm(now time.Time, x sighting, wait time.Duration) {
 		present = harmOf(x.worst)
 	}
 	if last := e.harm; last.harm != present {
-		isTold := last.harm <= e.knownHarm() || rank(e.Tried) >= rank(last.kind)
+		// After an attempt that may have failed, the end names the harm. But no end is told while a lesser problem remains.
+		endWillTell := x.worst == nil && rank(e.Tried) >= rank(last.kind)
+		isTold := last.harm <= e.knownHarm() || endWillTell
 		if last.felt && !isTold && last.harm > present && last.harm >= e.missed.harm && !x.hides(last.kind) {
 			e.missed = last
 		}

@@ -24,6 +24,8 @@ type play struct {
 	deafUntil   time.Duration
 	until       time.Duration
 	lastMessage *Message
+
+	failsFrom, failsUntil time.Duration // attempts in this time fail, so nobody knows whether they have arrived
 }
 
 // run returns the time and the title of each message.
@@ -42,6 +44,9 @@ func (p play) run() string {
 			m = m.NoteCommands(func(string, string) time.Time { return t0.Add(p.commandAt) })
 		}
 		if n := m.Next(at, found, timing); n != nil && now >= p.deafUntil {
+			if m, _ = m.Before(n); now >= p.failsFrom && now < p.failsUntil {
+				continue
+			}
 			x := compose(at, n, found, false)
 			out, m = append(out, fmt.Sprint(now, " ", x.Title)), m.After(at, n)
 			if p.lastMessage != nil {
@@ -160,7 +165,7 @@ func TestRulesOfMessages(t *testing.T) {
 	}
 }
 
-// Pagers have no text to read, so they get an outage that is already over as an alert that is resolved at once.
+// Pagers have no text to read, so they get an outage that is already over as an alert that ends by itself.
 func TestMissedOutageReachesPagers(t *testing.T) {
 	var many situation
 	for i := range 10 {
@@ -175,8 +180,17 @@ func TestMissedOutageReachesPagers(t *testing.T) {
 	if len(events) != 2 || events[0].Payload.Severity != "critical" || events[1].Action != "resolve" || events[0].Key != events[1].Key {
 		t.Errorf("PagerDuty gets %+v", events)
 	}
-	if alerts := allAlerts(m); len(alerts) != 10 || alerts[0].Status != "resolved" {
+	if alerts := allAlerts(m); len(alerts) != 10 || !alerts[0].EndsAt.Equal(m.At.Add(2*time.Minute)) {
 		t.Errorf("Alertmanager gets %+v", alerts)
+	}
+}
+
+// The message about an outage cannot be delivered, and the service then works again at its standby.
+func TestOutageIsToldAfterItsMessageWasLost(t *testing.T) {
+	problems := situation{{0, time.Hour, "failover a"}, {time.Minute, 2 * time.Minute, "down a"}}
+	p := play{problems: problems, failsFrom: time.Minute, failsUntil: 3 * time.Minute, until: 30 * time.Minute}
+	if got, want := p.run(), "15s a is degraded\n3m0s Already over: a was down, and 1 new problem"; got != want {
+		t.Errorf("told\n%s\nwant\n%s", got, want)
 	}
 }
 
