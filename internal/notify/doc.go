@@ -4,7 +4,7 @@
 // # Files
 //
 //   - What is sent, and when: notifier.go, memory.go, look.go, harm.go, rules.go, news.go, alerts.go, unstored.go, ids.go, older.go, renewal.go
-//   - The texts: message.go, past.go, cut.go
+//   - The texts: message.go, past.go, chat.go, cut.go
 //   - Sending: sender.go, http.go
 //   - The list of the types of receivers: kinds.go. Each type has a file of its name, with its keys and its Sender: *.go
 package notify

@@ -67,6 +67,13 @@ const (
 	maxDetail  = 700 // bytes of the text of one problem in Text
 )
 
+// Headings in Text.
+const (
+	knownHeading  = "Already reported:\n\n"
+	missedHeading = "Began and ended since the last message:\n\n"
+	overHeading   = "Over:\n\n"
+)
+
 // phrase says what is wrong with a subject.
 func phrase(subject, kind string) string { return phraseOr(subject, status.KindOf(kind).Is, kind) }
 
@@ -207,7 +214,7 @@ func (m *Message) write(detailed, named int) string {
 	for _, part := range []struct {
 		title string
 		isNew bool
-	}{{"", true}, {"Already reported:\n\n", false}} {
+	}{{"", true}, {knownHeading, false}} {
 		var rest []string
 		title := part.title
 		for i := range m.Problems {
@@ -245,10 +252,10 @@ func (m *Message) write(detailed, named int) string {
 		b.WriteString("Not seen now, but not confirmed as resolved:\n\n" + lines(away, named) + "\n")
 	}
 	if len(m.Missed) > 0 {
-		b.WriteString("Began and ended since the last message:\n\n" + lines(missedLines(m.Missed), named) + "\n")
+		b.WriteString(missedHeading + lines(missedLines(m.Missed), named) + "\n")
 	}
 	if len(m.Over) > 0 {
-		b.WriteString("Over:\n\n" + lines(overLines(m.Over), named) + "\n")
+		b.WriteString(overHeading + lines(overLines(m.Over), named) + "\n")
 	}
 	if m.AllClear {
 		b.WriteString("Nothing else is wrong that this receiver is set up to report.\n\n")
@@ -260,7 +267,11 @@ func since(now, t time.Time) string {
 	if t.IsZero() {
 		return ""
 	}
-	return fmt.Sprintf(" since %s (%s)", t.UTC().Format("2006-01-02 15:04:05 UTC"), humanize.Span(max(0, now.Sub(t))))
+	return " since " + timeAndAge(now, t)
+}
+
+func timeAndAge(now, t time.Time) string {
+	return fmt.Sprintf("%s (%s)", t.UTC().Format("2006-01-02 15:04:05 UTC"), humanize.Span(max(0, now.Sub(t))))
 }
 
 // lines writes a list, one item a line, and only the first ones of a long list.

@@ -31,5 +31,5 @@ func (n *Ntfy) Send(ctx context.Context, m Message) (string, error) {
 	if m.Event == EventProblem {
 		query["priority"] = "high"
 	}
-	return "", n.post(ctx, request{query: query, header: map[string]string{"Content-Type": "text/plain; charset=utf-8"}, body: []byte(m.shortened(maxChat))})
+	return "", n.post(ctx, request{query: query, header: map[string]string{"Content-Type": "text/plain; charset=utf-8"}, body: []byte(m.belowTitle(maxChat))})
 }

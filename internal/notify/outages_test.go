@@ -258,7 +258,7 @@ func (o *outages) Send(ctx context.Context, m Message) (_ string, err error) {
 	}
 }
 
-var chatLine = regexp.MustCompile(`(?m)^ *(\w+) (is DOWN|is in PANIC|cannot be written|is silent|may be outdated|was|could not|may have been|\()`)
+var chatLine = regexp.MustCompile(`(?m)^(?:Better: |Still: |Over: | *)(\w+) (is DOWN|is in PANIC|cannot be written|is silent|may be outdated|was|could not|may have been|\()`)
 
 // read reads a message in each format.
 func (o *outages) read(m Message) {

@@ -70,6 +70,11 @@ func (g pastGroup) longest() Past {
 
 func (p *Past) lasted() time.Duration { return p.Until.Sub(p.Since) }
 
+// period says how long the problem has lasted, and when it began.
+func (p *Past) period() string {
+	return fmt.Sprintf("%s from %s UTC", humanize.Span(p.lasted()), p.Since.UTC().Format(time.TimeOnly))
+}
+
 // pastTitle names the first of some problems that are over, and counts the others. A failover is called over only if
 // nothingOpen holds, because clients may still be waiting at the standby for a manual failback.
 func pastTitle(all []Past, nothingOpen bool) string {
@@ -101,7 +106,7 @@ func overLines(all []Past) (out []string) {
 func missedLines(all []Past) (out []string) {
 	for _, g := range groupPast(all) {
 		p := g.longest()
-		out = append(out, fmt.Sprintf("For %s from %s UTC, %s", humanize.Span(p.lasted()), p.Since.UTC().Format(time.TimeOnly), g.phrase()))
+		out = append(out, "For "+p.period()+", "+g.phrase())
 	}
 	return out
 }

@@ -101,7 +101,7 @@ func TestTextStaysText(t *testing.T) {
 	}
 
 	r, body = requestOf(t, "ntfy", m, nil)
-	if len(body) >= 4096 || !strings.HasPrefix(body, markup) || r.URL.Query().Get("title") != m.Title || !strings.HasPrefix(r.Header.Get("Content-Type"), "text/plain") {
+	if len(body) >= 4096 || !strings.Contains(body, markup) || r.URL.Query().Get("title") != m.Title || !strings.HasPrefix(r.Header.Get("Content-Type"), "text/plain") {
 		t.Errorf("ntfy gets %s, %v: %s", r.URL, r.Header, body)
 	}
 }

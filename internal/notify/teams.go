@@ -25,9 +25,9 @@ func (t *Teams) Keys(k settings.ReceiverKeys) {
 
 // Send sends a message.
 func (t *Teams) Send(ctx context.Context, m Message) (string, error) {
-	body := teamsCard(m.Title, m.shortened(maxChat))
+	body := teamsCard(m.Title, m.belowTitle(maxChat))
 	for fit := maxChat; len(body) > maxTeams; fit = fit * 9 / 10 {
-		body = teamsCard(m.Title, m.shortened(fit))
+		body = teamsCard(m.Title, m.belowTitle(fit))
 	}
 	return "", t.post(ctx, request{body: body, judge: func(_ int, said []byte) (bool, time.Duration) {
 		return bytes.Contains(said, []byte("returned HTTP error")), 0 // a connector says this with the status 200

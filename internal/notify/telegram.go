@@ -36,7 +36,7 @@ func (t *Telegram) Keys(k settings.ReceiverKeys) {
 // Send sends a message. All of it is preformatted, because Telegram finds mentions, commands and links also in plain text.
 func (t *Telegram) Send(ctx context.Context, m Message) (string, error) {
 	title := cutAtSpace(m.Title, maxTitle) + "\n\n"
-	text := strings.TrimSpace(title + m.shortened(maxChat-len(title)))
+	text := strings.TrimSpace(title + m.belowTitle(maxChat-len(title)))
 	return "", t.post(ctx, request{path: "/bot" + t.Bot.Reveal() + "/sendMessage", secret: t.Bot, judge: judgeTelegram, body: encode(map[string]any{
 		"chat_id": t.Chat, "text": text, "link_preview_options": map[string]bool{"is_disabled": true},
 		"entities": []map[string]any{{"type": "pre", "offset": 0, "length": len(utf16.Encode([]rune(text)))}},

@@ -102,9 +102,9 @@ func chatText(m Message, most int) string {
 	const begin, end = "\n```\n", "\n```"
 	title := cutAtSpace(inChat.Replace(m.Title), maxTitle)
 	room := most - len(title) - len(begin) - len(end)
-	text := inChat.Replace(m.Text)
+	text := inChat.Replace(m.belowTitle(len(m.Text)))
 	for fit := room; len(text) > room; fit = fit * 9 / 10 { // the replaced characters are longer
-		text = inChat.Replace(m.shortened(fit))
+		text = inChat.Replace(m.belowTitle(fit))
 	}
 	return title + begin + strings.TrimSpace(text) + end
 }

@@ -1,0 +1,51 @@
+package notify
+
+import (
+	"strings"
+
+	"github.com/rota-dns/rota/internal/util/humanize"
+)
+
+// A chat shows the title directly above the text. Message.Text must be complete without the title, because scripts may
+// pass on only the text. So only the text for a chat leaves out what the title has just said.
+
+// opening is a possible beginning of Message.Text.
+type opening struct {
+	phrase string // which the title may have too
+	full   string
+	short  string // the same without the phrase
+}
+
+func (m *Message) openings() (out []opening) {
+	if len(m.Problems) > 0 {
+		p := &m.Problems[0]
+		o := opening{phrase: p.phrase(), full: p.phrase() + since(m.At, p.Since) + ".\n"}
+		if !p.Since.IsZero() {
+			o.short = "Since " + timeAndAge(m.At, p.Since) + ".\n"
+		}
+		if !p.New {
+			o.full, o.short = knownHeading+o.full, knownHeading+o.short
+		}
+		out = append(out, o)
+	}
+	if len(m.Missed) == 1 {
+		p := &m.Missed[0]
+		out = append(out, opening{p.phrase(), missedHeading + lines(missedLines(m.Missed), 1), "It lasted for " + p.period() + ".\n"})
+	}
+	if len(m.Over) == 1 && !m.Over[0].Since.IsZero() {
+		p := &m.Over[0]
+		out = append(out, opening{p.phrase(), overHeading + lines(overLines(m.Over), 1), "It lasted for " + humanize.Span(p.lasted()) + ".\n"})
+	}
+	return out
+}
+
+// belowTitle returns the text for a chat in at most so many bytes.
+func (m *Message) belowTitle(most int) string {
+	text, title := m.shortened(most), cutAtSpace(m.Title, maxTitle)
+	for _, o := range m.openings() {
+		if rest, found := strings.CutPrefix(text, o.full); found && strings.Contains(title, o.phrase) {
+			return o.short + rest
+		}
+	}
+	return text
+}
