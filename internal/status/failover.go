@@ -39,7 +39,7 @@ func (v *View) Failover() FailoverReport {
 		out.Entries = slices.Concat([]readiness.Entry{cannotDecide}, out.Entries)
 		out.Ready, out.NotReady = 0, affected
 	}
-	if v.anyUsesStandby(out.Entries) {
+	if v.followsFromFailovers(out.Entries) {
 		out.Repeats = afterFailover
 	}
 	return out
@@ -66,14 +66,15 @@ func (v *View) hasFailedOver(n rota.Name) bool {
 	return usesStandby(svc, sel) || hasMoved && sel.Panic() == nil
 }
 
-// anyUsesStandby reports whether a service has failed over that lacks an endpoint, or for which this node decides alone.
-func (v *View) anyUsesStandby(entries []readiness.Entry) bool {
-	for _, e := range entries {
-		if e.Cause == readiness.StandbyDown && slices.ContainsFunc(e.Names, v.hasFailedOver) {
-			return true
-		}
+// followsFromFailovers reports whether a failover explains each lack of an endpoint, or has happened while this node
+// decides alone. Repeats are left out by their cause, so one failover would otherwise hide the dead standby of another name.
+func (v *View) followsFromFailovers(entries []readiness.Entry) bool {
+	lacks := where(entries, func(e readiness.Entry) bool { return e.Cause == readiness.StandbyDown && e.Counts() })
+	if len(lacks) == 0 {
+		return v.alone && slices.ContainsFunc(v.State.LocalServices(), v.hasFailedOver)
 	}
-	return v.alone && slices.ContainsFunc(v.State.LocalServices(), v.hasFailedOver)
+	isUnexplained := func(e readiness.Entry) bool { return !slices.ContainsFunc(e.Names, v.hasFailedOver) }
+	return !slices.ContainsFunc(lacks, isUnexplained)
 }
 
 // cannotDecide is the finding of all services while no verdict can change. The judge does not find it, because its facts

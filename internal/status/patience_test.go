@@ -208,6 +208,23 @@ func TestNotReadyDoesNotRepeatAFailover(t *testing.T) {
 	}
 }
 
+func TestFailoverHidesNoStandbyOfAnotherName(t *testing.T) {
+	lacks := func(address string, name rota.Name) readiness.Entry {
+		f := readiness.Finding{
+			Condition: rota.ConditionStandby, Result: readiness.Fails, Severity: readiness.Defect, Cause: readiness.StandbyDown, Subject: address,
+		}
+		return readiness.Entry{Finding: f, Count: 1, Names: []rota.Name{name}}
+	}
+	x := withStandby(t)
+	x.FailAll(time.Minute, "192.0.2.20")
+	x.Judged()
+	report := x.Sources.Failover()
+	report.NotReady = 2
+	report.Entries = []readiness.Entry{lacks("192.0.2.20", statustest.API+"."), lacks("192.0.2.99", "www.example.org.")}
+	got := x.Sources.View().Failover()
+	statustest.Mentions(t, got.Heading(), "not ready", "www.example.org")
+}
+
 func TestDeadHostIsOneProblem(t *testing.T) {
 	const host = "192.0.2.20"
 	for _, unreachable := range []bool{true, false} {
