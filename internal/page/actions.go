@@ -47,14 +47,15 @@ func (o order) request(of subject) api.OverrideRequest {
 	return api.OverrideRequest{Match: of.Match, Action: o.Action, For: o.For, Reason: o.Reason}
 }
 
-// orderKind has the words for an action: Text on the button that leads to its preview, and Button on the preview.
-type orderKind struct{ Action, Text, Button string }
+// orderKind has the words for an action: Text on the button that leads to its preview, Button on the preview, and Noun
+// in a sentence.
+type orderKind struct{ Action, Text, Button, Noun string }
 
 var orders = []orderKind{
-	{string(rota.ActionDrain), "Drain…", "Drain it"},
-	{string(rota.ActionMaintenance), "Maintenance…", "Take it out for maintenance"},
-	{string(rota.ActionForceDown), "Treat as down…", "Treat it as down"},
-	{string(rota.ActionForceUp), "Treat as up…", "Treat it as up"},
+	{string(rota.ActionDrain), "Drain…", "Drain it", "drain"},
+	{string(rota.ActionMaintenance), "Maintenance…", "Take it out for maintenance", "maintenance"},
+	{string(rota.ActionForceDown), "Treat as down…", "Treat it as down", "override"},
+	{string(rota.ActionForceUp), "Treat as up…", "Treat it as up", "override"},
 }
 
 var unknownAction = &notice{Bad: true, Text: "The form asked for an unknown action. Reload the page and try again."}
@@ -83,6 +84,8 @@ type outcome struct {
 	Order   *order  // whose reason and duration the form asks for; may be nil
 	Retry   bool    // the order has failed once; after a timeout, it may still take effect
 
+	refusal string // why the order needs consent; Text begins with it
+
 	Forecast *api.Forecast // may be nil
 }
 
@@ -97,8 +100,8 @@ func (s *Site) changeService(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case err != nil:
-		p.Notice = formError(err)
 		p.Preview = s.refusedOrder(r, endpoint)
+		p.Notice = orderError(err, p.Preview)
 		s.showService(w, r, p, statusOf(err))
 	case p.Preview != nil || p.Notice != nil:
 		s.showService(w, r, p, http.StatusOK)
@@ -169,6 +172,29 @@ func (s *Site) refusedOrder(r *http.Request, of subject) *outcome {
 	return out
 }
 
+// orderError returns the notice for a form that has failed. retry is the result of refusedOrder. Only a conflict is called
+// a refusal, because an order may still take effect after a timeout.
+func orderError(err error, retry *outcome) *notice {
+	out := formError(err)
+	if retry == nil || statusOf(err) != http.StatusConflict {
+		return out
+	}
+	refused := "The " + retry.Order.noun() + " was refused"
+	if out.Text == retry.refusal { // the reason stands next to the checkbox that overrules it
+		out.Text = refused + ", so nothing has changed."
+	} else {
+		out.Text = refused + ": " + out.Text
+	}
+	return out
+}
+
+func (o order) noun() string {
+	if i := slices.IndexFunc(orders, func(x orderKind) bool { return x.Action == o.Action }); i >= 0 {
+		return orders[i].Noun
+	}
+	return "change"
+}
+
 // form returns the preview of an order without its effects.
 func (o order) form(of subject) *outcome {
 	out := &outcome{Command: o.command(of.Match), Button: "Do it", Title: "Change " + of.Name, Order: &o}
@@ -186,13 +212,13 @@ func (s *Site) preview(r *http.Request, of subject, o order) (*outcome, error) {
 	request.DryRun = true
 	reply, err := s.api.Writer.SetOverride(r.Context(), request)
 	if statusOf(err) == http.StatusConflict {
-		refused := formErrorText(err)
+		out.refusal = formErrorText(err)
 		request.Force = true
 		if reply, err = s.api.Writer.SetOverride(r.Context(), request); err != nil {
 			return nil, err
 		}
 		out.Consent, out.Command = field{"force", "Proceed anyway"}, out.Command+" --force"
-		out.Text = capitalized(refused) + ". "
+		out.Text = capitalized(out.refusal) + ". "
 	}
 	if err != nil {
 		return nil, err

@@ -60,6 +60,19 @@ func TestRefusedFormKeepsItsReason(t *testing.T) {
 	}
 }
 
+func TestRefusedDrainGivesItsReasonOnce(t *testing.T) {
+	_, h := siteWithEdit(t, func(v *rota.Service) {
+		v.Policy.Failback, v.Endpoints = rota.FailbackAutomatic, v.Endpoints[:1]
+	})
+	form := filledForm(t, h, "do=order&action=drain&reason=x&endpoint="+active)
+	for _, path := range []string{standbyPath, hostPath(active)} {
+		page := textOf(ask(h, http.MethodPost, path, form).Body.String())
+		if strings.Count(page, "If you proceed anyway") != 1 || !strings.Contains(page, "The drain was refused") {
+			t.Errorf("%s shows:\n%s", path, page)
+		}
+	}
+}
+
 func TestOtherActionKeepsTheReason(t *testing.T) {
 	src, h := siteWithStandby(t, nil)
 	form := filledForm(t, h, "do=order&action=drain&instead=maintenance&reason=WORDS&endpoint="+active)

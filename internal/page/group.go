@@ -325,8 +325,8 @@ func (s *Site) changeGroup(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case err != nil:
-		p.Notice = formError(err)
 		p.Preview = s.refusedOrder(r, p.subject)
+		p.Notice = orderError(err, p.Preview)
 		s.showGroup(w, r, p, statusOf(err))
 	case p.Preview != nil || p.Notice != nil:
 		s.showGroup(w, r, p, http.StatusOK)
