@@ -4,6 +4,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/rota"
@@ -45,7 +46,7 @@ func factsToSend(own readiness.Node) *nodeFacts {
 	slices.SortStableFunc(addresses, func(a, b netip.Addr) int { return rota.OneIf(a.IsPrivate()) - rota.OneIf(b.IsPrivate()) })
 	out := &nodeFacts{Addresses: addresses[:min(len(addresses), maxAddresses)], Writes: map[string]evidence{}}
 	if u := own.Uplink; u != nil {
-		out.Uplink = &evidence{Result: u.Result, Text: humanize.Shorten(u.Text, maxEvidenceText)}
+		out.Uplink = &evidence{Result: u.Result, Text: textToSend(u.Text)}
 	}
 	for _, result := range []readiness.Result{readiness.Fails, readiness.Holds} {
 		for _, publisher := range slices.Sorted(maps.Keys(own.Writes)) {
@@ -56,12 +57,21 @@ func factsToSend(own readiness.Node) *nodeFacts {
 			sent := evidence{Result: result, Passing: w.Passing}
 			if result == readiness.Fails && len(out.Writes) < maxTexts {
 				sent.Zones = zonesToSend(own.UnwritableZones[publisher])
-				sent.Text = humanize.Shorten(w.Text, maxEvidenceText)
+				sent.Text = textToSend(w.Text)
 			}
 			out.Writes[publisher] = sent
 		}
 	}
 	return out
+}
+
+// textToSend limits a text. The leader shows it to people, so it ends with a whole word unless it has no space.
+func textToSend(s string) string {
+	short := humanize.Shorten(s, maxEvidenceText)
+	if lastSpace := strings.LastIndexByte(short, ' '); short != s && lastSpace > 0 {
+		return short[:lastSpace] + " …"
+	}
+	return short
 }
 
 // zonesToSend returns the zones if all of them fit, and otherwise none.

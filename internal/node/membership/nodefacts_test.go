@@ -30,6 +30,16 @@ func TestLimitsOfFactsHideNoFailure(t *testing.T) {
 	}
 }
 
+func TestLongFactEndsWithAWholeWord(t *testing.T) {
+	long := readiness.Evidence{Result: readiness.Fails, Text: strings.Repeat("denied ", 200)}
+	sent := factsToSend(readiness.Node{Uplink: &long, Writes: map[string]readiness.Evidence{"bind": long}})
+	for _, text := range []string{sent.Uplink.Text, sent.Writes["bind"].Text} {
+		if !strings.HasSuffix(text, " denied …") {
+			t.Errorf("another node receives %q", text)
+		}
+	}
+}
+
 func TestOnlyTheClusterAddressOfAnOlderNodeIsKnown(t *testing.T) {
 	older := otherNodeFacts(cluster.Member{Name: "fra"}, nil)
 	for address, want := range map[string]string{"192.0.2.2:3648": "[192.0.2.2]", "127.0.0.1:3648": "[]", "fra.example.org:3648": "[]"} {
