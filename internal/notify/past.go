@@ -16,26 +16,34 @@ const maxApart = 3
 // pastGroup is one problem that is over, or the same problem of many services.
 type pastGroup []Past
 
-// groupPast combines the services that had the same problem in the same incident. It keeps the order.
-func groupPast(all []Past) []pastGroup {
-	type key struct {
-		kind, incident string
-		harm           harm
+// pastKey is equal for services that had the same problem in the same incident.
+type pastKey struct {
+	kind, incident string
+	harm           harm
+}
+
+func (p *Past) key() pastKey {
+	k := pastKey{kind: p.Kind, harm: p.harm}
+	if len(p.alerts) > 0 { // those that were never told have none
+		k.incident = p.alerts[len(p.alerts)-1].Incident
 	}
-	keyOf := func(p Past) key {
-		k := key{kind: p.Kind, harm: p.harm}
-		if len(p.alerts) > 0 { // those that were never told have none
-			k.incident = p.alerts[len(p.alerts)-1].Incident
-		}
-		return k
-	}
-	alike := map[key]pastGroup{}
+	return k
+}
+
+func alikeInPast(all []Past) map[pastKey]pastGroup {
+	alike := map[pastKey]pastGroup{}
 	for _, p := range all {
-		alike[keyOf(p)] = append(alike[keyOf(p)], p)
+		alike[p.key()] = append(alike[p.key()], p)
 	}
+	return alike
+}
+
+// groupPast combines many services with the same key. It keeps the order.
+func groupPast(all []Past) []pastGroup {
+	alike := alikeInPast(all)
 	var out []pastGroup
 	for _, p := range all {
-		switch g := alike[keyOf(p)]; {
+		switch g := alike[p.key()]; {
 		case len(g) <= maxApart || !isOfService(p.Kind):
 			out = append(out, pastGroup{p})
 		case g[0].ID == p.ID:
@@ -78,9 +86,13 @@ func (p *Past) period() string {
 // pastTitle names the first of some problems that are over, and counts the others. A failover is called over only if
 // nothingOpen holds, because clients may still be waiting at the standby for a manual failback.
 func pastTitle(all []Past, nothingOpen bool) string {
-	g := groupPast(all)[0]
+	g := alikeInPast(all)[all[0].key()]
+	isFailover := g[0].harm == failover && nothingOpen
+	if !isFailover { // a failover is one event, even if it has affected so few services that each gets a line
+		g = groupPast(all)[0]
+	}
 	more := andMore(len(all)-len(g), "other problem")
-	isFailover, many := g[0].harm == failover && nothingOpen, humanize.Count(len(g), "service")
+	many := humanize.Count(len(g), "service")
 	switch {
 	case isFailover && len(g) == 1:
 		return "the failover that affected " + g[0].Name + more
@@ -96,7 +108,7 @@ func overLines(all []Past) (out []string) {
 	for _, g := range groupPast(all) {
 		line := g.phrase()
 		if p := g.longest(); !p.Since.IsZero() {
-			line += ", after " + humanize.Span(p.lasted())
+			line += " (for " + humanize.Span(p.lasted()) + ")"
 		}
 		out = append(out, line)
 	}
