@@ -44,6 +44,10 @@ type member struct {
 	Key      string          `json:"key"`
 	Endpoint rota.EndpointID `json:"endpoint,omitzero"`
 	Gone     time.Time       `json:"gone,omitzero"`
+	Unused   bool            `json:"unused,omitempty"` // the endpoint was in no answer, as a standby is, so it need not come back
+	Alone    bool            `json:"alone,omitempty"`  // a node saw this failure while it decided alone
+
+	missed time.Time // the first look that lacked the fault, while the member awaits a verdict
 }
 
 func (m member) isEndpoint() bool { return m.Endpoint.Service != "" }

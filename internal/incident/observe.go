@@ -13,6 +13,7 @@ const (
 	returnsWithin = 15 * time.Minute // a fault that returns so soon is the same incident
 	settling      = 30 * time.Second // until probes and publishers have found what is true after a change
 	seenFor       = 10 * time.Second // a problem without endpoints counts only then: each start and election has some for a moment
+	verdictWithin = 10 * time.Second // until a leader has a verdict on what a node has seen alone
 )
 
 // Observe records one moment. Only one goroutine may call it.
@@ -303,18 +304,54 @@ func (m *moment) updateMembers(e *entry, faults status.Faults, returned bool) {
 		x := &e.Members[i]
 		f := present[x.Key]
 		if f == nil {
-			x.Gone = cmp.Or(x.Gone, stamp(m.view.Now))
+			if x.Gone.IsZero() && !m.awaitsVerdict(x, e.last()) {
+				x.leave(stamp(cmp.Or(x.missed, m.view.Now)))
+			}
 			continue
 		}
 		if !returned && f.IsEndpoint() && x.Gone.After(e.last().Down) && f.Since.After(x.Gone) {
 			e.note(f.Since, stepDown, f.Endpoint.Address.String()+" was up, and is down again.")
 			e.last().AtLeast = true // see observeFailover
 		}
-		x.Gone = time.Time{}
+		x.Gone, x.missed = time.Time{}, time.Time{}
 	}
 	for _, f := range faults {
-		e.addMember(member{Key: f.Key, Endpoint: f.Endpoint})
+		e.addMember(member{Key: f.Key, Endpoint: f.Endpoint, Unused: f.IsUnused()})
 	}
+	for _, f := range faults.Endpoints() {
+		if i := slices.IndexFunc(e.Members, func(x member) bool { return x.Endpoint == f.Endpoint }); i >= 0 {
+			e.Members[i].observe(f)
+		}
+	}
+}
+
+// observe notes what the present fault of its endpoint says about a member.
+func (x *member) observe(f *status.Fault) {
+	x.Alone = x.Alone || f.IsSeenAlone()
+	if x.Unused {
+		removed, _ := f.Removed()
+		x.Unused = f.Out && removed.IsZero()
+	}
+}
+
+// leave notes that the fault of a member is over.
+func (x *member) leave(at time.Time) {
+	x.Gone, x.Alone, x.missed = at, false, time.Time{}
+}
+
+// awaitsVerdict reports whether a member without a fault may still fail, and notes when its fault was first missed.
+// A node that stops deciding alone returns to the cluster's verdict from before the failure, which proves no recovery.
+// The wait is limited, because that verdict never changes if the cluster does not see the failure.
+func (m *moment) awaitsVerdict(x *member, p *episode) bool {
+	if !x.Alone {
+		return false
+	}
+	if at := m.view.RecoveryOf(x.Endpoint).At; at.IsZero() || !at.Before(p.Down) {
+		x.missed = time.Time{}
+		return false
+	}
+	x.missed = cmp.Or(x.missed, m.view.Now)
+	return m.view.Now.Sub(x.missed) < verdictWithin
 }
 
 // noteProblem notes a problem that accompanies failed endpoints.
@@ -346,6 +383,15 @@ func (e *entry) noteOnce(f *status.Fault) {
 // end ends an entry that has no faults now, if that proves that they are over.
 func (m *moment) end(e *entry) {
 	p, now, watched := e.last(), m.view.Now, !e.seen.Before(m.knowsSince)
+	awaited := false
+	for i := range e.Members {
+		if x := &e.Members[i]; x.Gone.IsZero() && m.awaitsVerdict(x, p) {
+			awaited = true
+		}
+	}
+	if awaited {
+		return
+	}
 	var last status.Recovery
 	for _, x := range e.Members {
 		r := status.Recovery{Text: "The problem is over."}
@@ -361,7 +407,7 @@ func (m *moment) end(e *entry) {
 			return
 		}
 		if r.At.Before(p.Down) {
-			r.At = now
+			r.At = cmp.Or(x.missed, now)
 		}
 		if r.At.After(last.At) {
 			last = r
@@ -370,7 +416,7 @@ func (m *moment) end(e *entry) {
 	remembered := p.Down.Before(stamp(m.started)) && now.Sub(m.started) < settling // the verdict may be from before a restart
 	p.end(cmp.Or(last.At, now), last.Text, !watched || remembered)
 	for i := range e.Members {
-		e.Members[i].Gone = cmp.Or(e.Members[i].Gone, p.Ended)
+		e.Members[i].leave(cmp.Or(e.Members[i].Gone, p.Ended))
 	}
 }
 
@@ -390,7 +436,7 @@ func (m *moment) noteReturn(e *entry) {
 		back = later(back, own.Back)
 	}
 	for _, x := range e.Members {
-		if !x.isEndpoint() {
+		if !x.isEndpoint() || x.Unused {
 			continue
 		}
 		at := m.view.RecoveryOf(x.Endpoint).Answered
@@ -399,5 +445,7 @@ func (m *moment) noteReturn(e *entry) {
 		}
 		back = later(back, at)
 	}
-	p.Back = later(back, p.Ended)
+	if !back.IsZero() {
+		p.Back = later(back, p.Ended)
+	}
 }

@@ -92,6 +92,9 @@ func (in *situation) faultsOf(s symptom) (out Faults) {
 // IsEndpoint reports whether the fault is an endpoint that fails.
 func (f *Fault) IsEndpoint() bool { return f.endpoint != nil }
 
+// IsSeenAlone reports whether this node decides alone, so that the cluster may have no verdict on the fault.
+func (f *Fault) IsSeenAlone() bool { return f.in.view.alone }
+
 // IsSilentNode reports whether the fault says only that other nodes do not answer.
 func (f *Fault) IsSilentNode() bool { return !f.IsEndpoint() && len(f.in.missingNodes(f.finding)) > 0 }
 
@@ -317,13 +320,22 @@ func (v *View) firstFailure(id rota.TargetID, down time.Time) time.Time {
 	return time.Time{}
 }
 
+// IsUnused reports whether the fault is an endpoint that is known to have been in no answer when it failed.
+func (f *Fault) IsUnused() bool {
+	if !f.IsEndpoint() || !f.Out {
+		return false
+	}
+	sel := f.trouble.sel
+	return sel.At.Before(f.Since) && !(f.endpoint.Alias && aliasServes(sel, f.endpoint.Name))
+}
+
 // Removed returns when the endpoint left the answer; zero: it has not, or that is not known. unused means that it was not in the answer when it failed.
 func (f *Fault) Removed() (at time.Time, unused bool) {
 	sel, data := f.trouble.sel, answeredAs(f.endpoint)
 	if !f.Out || f.endpoint.Alias && aliasServes(sel, f.endpoint.Name) {
 		return time.Time{}, false
 	}
-	if sel.At.Before(f.Since) {
+	if f.IsUnused() {
 		return time.Time{}, true
 	}
 	records := f.in.history()
