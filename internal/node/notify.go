@@ -36,6 +36,7 @@ type notifications struct {
 	current     *currentConfig
 	leadingTerm *atomic.Uint64
 	status      func() *status.View
+	cluster     func() status.ClusterStatus
 
 	elections electionWatch
 }
@@ -55,10 +56,11 @@ func (n *notifications) view() notify.View {
 		commands := sync.OnceValue(func() status.Commands { return n.status().Commands() })
 		v.All.LastCommand = func(kind, about string) time.Time { return commands().Last(kind, about) }
 	}
-	stalled := s.StaleSince
+	isStale := !s.StaleSince.IsZero() && time.Since(s.StaleSince) >= electedWithin
+	leaderCannotTell := term == 0 && (isStale || n.decidesBesideLeader())
 	v.Own = notify.Topic{
 		Keeper: "this node", Memory: n.file.memory, Store: n.storeToldHere, Shared: n.shared,
-		Muted:    term != 0 || stalled.IsZero() || time.Since(stalled) < electedWithin || n.mode.anotherNotifies(),
+		Muted:    !leaderCannotTell || n.mode.anotherNotifies(),
 		Problems: func() []notify.Notice { return ownProblems(all(), n.decided(), n.name) },
 	}
 	if since := n.elections.stalledSince(v.Now, s); !since.IsZero() {
@@ -68,6 +70,14 @@ func (n *notifications) view() notify.View {
 		}
 	}
 	return v
+}
+
+// decidesBesideLeader reports whether this node decides alone although it follows a leader, because the leader gets too
+// few votes. For example, a firewall lets no connection reach the leader's server. The leader then never learns of this
+// node's failover, so this node must tell it.
+func (n *notifications) decidesBesideLeader() bool {
+	lacksVotes := func(t rota.Trouble) bool { return t.Kind == rota.TroubleMissingVotes }
+	return n.decided().DecidesAlone() && slices.ContainsFunc(n.cluster().Troubles, lacksVotes)
 }
 
 // ownProblems returns what a node without a leader tells. Other problems of services are muted, or they would seem to be over when a leader is back.

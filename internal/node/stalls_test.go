@@ -11,6 +11,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/kube/kubetest"
+	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -42,6 +43,18 @@ func TestLeaderWithoutVotes(t *testing.T) {
 		c.nodes[0].reconnect()
 		time.Sleep(untilAgreed)
 		c.agree("db0", standbySite)
+	})
+	withDefaultTiming(t, "the follower tells its failover", modeRaft, 2, func(c *quickCluster) {
+		c.edit("services:\n", "notify: [{type: webhook, url: \"https://hooks.example.test\"}]\nservices:\n")
+		c.nodes[0].blockIncoming()
+		c.setDialError(syscall.ETIMEDOUT, "b "+mainSite)
+		time.Sleep(maxOutage + time.Minute)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		isFailover := func(m notify.Message) bool { return m.Node == "b" && strings.Contains(m.Text, "to the standby") }
+		if !slices.ContainsFunc(c.messages, isFailover) {
+			c.t.Errorf("b has failed over, but the receiver was told %q", c.told)
+		}
 	})
 	withDefaultTiming(t, "old votes of unheard nodes", modeRaft, 3, func(c *quickCluster) {
 		for _, m := range c.nodes[1:] {
