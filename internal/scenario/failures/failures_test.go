@@ -117,7 +117,7 @@ func TestFindingsAndTheirCures(t *testing.T) {
 			want: "no-majority 1 down node:n1", cure: "the publisher `without_leader", wrong: www(raft, "..", bind), nodes: "ab",
 			cured: edit(www(raft, "..", bind), "192.0.2.53", "192.0.2.53, without_leader: failover"),
 		},
-		{want: "no-majority 1 down site:a", cure: "delegate", wrong: www(raft, "ab", bind), cured: www(uplink, "ab", "")},
+		{want: "no-majority 1 down site:a", cure: "own name server", wrong: www(raft, "ab", bind), cured: www(uplink, "ab", "")},
 		{want: "no-majority 1 down site:a", cure: "without_leader: failover", wrong: www(raft, "ab", "policy: {without_leader: keep}"), cured: www(uplink, "ab", "policy: {without_leader: failover}")},
 		{want: "no-majority 1 down site:a", cure: "remove `vantage.quorum`", wrong: www(raft+"\nvantage: {quorum: majority}", "ab", ""), cured: www(uplink, "ab", "")},
 		{want: "no-majority 1 down site:a", cure: "three nodes", wrong: www("node: {site: a}", "ab", bind), cured: www(raft, "ab", bind), curedNodes: "abc"},
@@ -145,7 +145,7 @@ func TestFindingsAndTheirCures(t *testing.T) {
 		{want: "unnoticed 3 error 10.0.0.1", cure: "reads an answer", wrong: edit(www("", "..", ""), "https", "tcp, port: 25"), cured: edit(www("", "..", ""), "https", "tcp, port: 25, expect: ^220")},
 		{want: "unnoticed 3 error 10.0.0.1", cure: "logs in", wrong: edit(www("", "..", ""), "https", "tcp, port: 3306"), cured: edit(www("", "..", ""), "https", "exec, command: [check_mysql]")},
 		{want: "note disabled 6 down 10.0.0.1", cure: "`disabled: true`", wrong: www("", "..", "disabled: true"), cured: www("", "..", "")},
-		{want: "no-primary 7 down 10.0.0.2", cure: "of its own, outside the sites of the endpoints; or delegate", wrong: edit(www("", "..", bind), "192.0.2.53", "10.0.0.2"), cured: www("", "..", bind)},
+		{want: "no-primary 7 down 10.0.0.2", cure: "of its own, outside the sites of the endpoints; or move the names", wrong: edit(www("", "..", bind), "192.0.2.53", "10.0.0.2"), cured: www("", "..", bind)},
 		{want: "no-primary 7 down b.example.org", cure: "the primary", wrong: edit(edit(www("", "..", bind), "192.0.2.53", "b.example.org"), "10.0.0.2", "b.example.org"), cured: www("", "..", bind)},
 		{want: "no-primary 7 down site:b", cure: "the primary", wrong: edit(www("", "ab", bind), "10.0.0.2", "192.0.2.2"), cured: www("", "ab", bind)},
 		{want: "no-majority 9 down 10.0.0.2", cure: "a machine of its own", wrong: edit(www("", "..", ""), "dns: {", "dns: {listen: '10.0.0.2:53', "), cured: www("", "..", "")},
@@ -410,7 +410,7 @@ func TestNodeOnAnEndpoint(t *testing.T) {
 // With rota's own name server, the clients of a node beside the primary would get no answer at all.
 func TestCureThatLosesMoreClients(t *testing.T) {
 	got := screen(run(t, strings.Replace(www("node: {site: a}", "ab", "publish: bind"), "10.0.0.1", "192.0.2.1", 1), Options{}))
-	if !strings.Contains(got, "(no-primary)") || strings.Contains(got, "delegate") {
+	if !strings.Contains(got, "(no-primary)") || strings.Contains(got, "own name server") {
 		t.Error(got)
 	}
 }
