@@ -118,7 +118,7 @@ func (s *Writer) orderShift(ctx context.Context, order rota.ShiftOrder, in Shift
 	order.Service = svc.Name
 	e := state.Event{
 		At: v.Now.UTC().Round(0), Kind: state.EventShift, Shift: &order,
-		Actor: caller.EventActor(caller.Author(in.Author)), Reason: text.CleanReason("%s", strings.TrimSpace(in.Reason)),
+		Actor: caller.Author(in.Author), Reason: text.CleanReason("%s", strings.TrimSpace(in.Reason)),
 	}
 	after, err := viewAfter(v, e)
 	refusal := cmp.Or(errors.Unwrap(err), err) // without the number of the event

@@ -134,7 +134,7 @@ func (s *Writer) Instruct(ctx context.Context, in InstructionRequest) (*Instruct
 	if p := x.Publisher; p != "" && !v.Publishers.Has(p) {
 		return nil, problem(http.StatusNotFound, "no publisher %q; `rota get publishers` lists them", p)
 	}
-	e := state.Event{At: now, Kind: state.EventInstruct, Actor: c.EventActor(c.Author(in.Author)), Reason: reason, Instruction: &x}
+	e := state.Event{At: now, Kind: state.EventInstruct, Actor: c.Author(in.Author), Reason: reason, Instruction: &x}
 	if _, err := viewAfter(v, e); err != nil { // do not append what no node could apply
 		return nil, problem(http.StatusUnprocessableEntity, "%v", err)
 	}
@@ -169,8 +169,7 @@ func (s *Writer) Freeze(ctx context.Context, in FreezeRequest) (*status.FreezeVi
 	if err := s.takesOrders(); err != nil && !in.Here {
 		return nil, err
 	}
-	caller := auth.CallerOf(ctx)
-	who := caller.EventActor(caller.Author(in.Author))
+	who := auth.CallerOf(ctx).Author(in.Author)
 	reason := text.CleanReason("%s", strings.TrimSpace(in.Reason))
 	if reason == "" {
 		return nil, problem(http.StatusUnprocessableEntity, "say why: a freeze needs a reason")
@@ -217,8 +216,7 @@ func (s *Writer) Thaw(ctx context.Context, in ThawRequest) (*status.FreezeView, 
 	if err := s.takesOrders(); err != nil && !in.Here {
 		return nil, err
 	}
-	caller := auth.CallerOf(ctx)
-	who := caller.EventActor(caller.Author(in.Author))
+	who := auth.CallerOf(ctx).Author(in.Author)
 	reason := cmp.Or(text.CleanReason("%s", strings.TrimSpace(in.Reason)), "thawed by "+who)
 	var trouble []string
 	if s.thawNode != nil {

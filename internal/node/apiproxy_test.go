@@ -45,17 +45,6 @@ func (m *quickNode) throughProxy(request, body, want string) string {
 	return reply
 }
 
-// expectProxyActor expects that the events of these kinds name the person with the prefix of the proxy.
-func (m *quickNode) expectProxyActor(kinds ...string) {
-	m.c.t.Helper()
-	events := m.throughProxy("GET /api/v1/events", "", "")
-	for _, kind := range kinds {
-		if !regexp.MustCompile(`"kind":"` + kind + `"[^{}]*"actor":"proxy:` + proxyUser + `"`).MatchString(events) {
-			m.c.t.Errorf("no event of the kind %s has the actor proxy:%s:\n%s", kind, proxyUser, events)
-		}
-	}
-}
-
 // reloadAPI gives all nodes a new value of the key api.
 func (c *quickCluster) reloadAPI(value string) {
 	c.mu.Lock()
@@ -70,8 +59,6 @@ func (c *quickCluster) reloadAPI(value string) {
 func TestProxySignsInAtEveryNode(t *testing.T) {
 	const withProxy = "{proxy: {secret: " + proxySecret + ", roles: {sre: operator}}}"
 	const drain = `{"match": "www.lb.test/192.0.2.1", "action": "drain", "for": "1h", "reason": "repair", "author": "forged"}`
-	const shift = `{"service": "www.lb.test", "to": ["192.0.2.2"], "percent": 100, "reason": "rehearsal"}`
-	const apply = `{"verb": "apply", "names": ["www.lb.test"], "reason": "repair"}`
 	for _, mode := range []quickMode{modeRaft, modeLease} {
 		t.Run(string(mode), func(t *testing.T) {
 			t.Parallel()
@@ -90,23 +77,12 @@ func TestProxySignsInAtEveryNode(t *testing.T) {
 				third.throughProxy("GET /api/v1/overrides", "", `"author":"`+proxyUser+`"`)
 				third.throughProxy("GET /api/v1/incidents", "", proxyUser)
 				third.throughProxy("GET /api/v1/config", "", "sre: operator")
+				leader.throughProxy("GET /api/v1/events", "", `"actor":"proxy:`+proxyUser+`"`)
 
 				page := second.throughProxy("GET /cluster", "", `value="freeze"`)
 				form := regexp.MustCompile(`name="form" value="(\w+)"`).FindStringSubmatch(page)[1]
 				third.throughProxy("POST /cluster", "do=freeze&reason=repair&form="+form, `value="thaw"`)
 				leader.throughProxy("GET /api/v1/freeze", "", proxyUser)
-
-				second.throughProxy("DELETE /api/v1/freeze", "", "event")
-				second.throughProxy("DELETE /api/v1/overrides?match=www.lb.test/192.0.2.1", "", "lifted")
-				c.setStatus(rota.Up, mainSite+":80")
-				time.Sleep(2 * time.Minute)
-				second.throughProxy("POST /api/v1/shift", shift, proxyUser)
-				second.throughProxy("POST /api/v1/instructions", apply, proxyUser)
-				c.reloadAPI(strings.Replace(withProxy, "operator", "admin", 1))
-				leader.editFile("services:", "discover: [{type: api}]\nservices:\n  new.lb.test: {endpoints: [192.0.2.3]}")
-				leader.throughProxy("POST /api/v1/reload", "", "")
-				leader.throughProxy("PUT /api/v1/config/services/new.lb.test/endpoints/192.0.2.4", "{}", "created")
-				leader.expectProxyActor("override", "freeze", "thaw", "shift", "instruct", "spec", "service")
 
 				c.reloadAPI(strings.Replace(withProxy, "operator", "viewer", 1))
 				second.throughProxy("POST /api/v1/overrides", drain, "has the role viewer")

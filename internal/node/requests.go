@@ -112,8 +112,7 @@ func (r *requests) plan(st *state.State, q state.ServiceRequest, by auth.Caller)
 	if err := r.storage.checkRoom(next.Size); err != nil && !q.Delete {
 		return out, e, err
 	}
-	actor := by.EventActor(q.Author)
-	e = state.Event{Kind: state.EventService, At: r.raft.Now(), Actor: actor, Reason: q.Reason, Added: []state.AddedChange{st.Revision().ChangeTo(next)}}
+	e = state.Event{Kind: state.EventService, At: r.raft.Now(), Actor: q.Author, Reason: q.Reason, Added: []state.AddedChange{st.Revision().ChangeTo(next)}}
 	if len(next.Endpoints) == 0 {
 		next = nil
 	}

@@ -165,15 +165,6 @@ func (c Caller) Author(claimed string) string {
 	return c.Actor
 }
 
-// EventActor returns the actor for an event that has no separate field for its author. This is the author, unless the
-// proxy has signed the person in: the prefix then tells the person from a token or an account with the same name.
-func (c Caller) EventActor(author string) string {
-	if strings.HasPrefix(c.Actor, proxyActor) {
-		return c.Actor
-	}
-	return author
-}
-
 // Tab returns the value for TabParameter in the links of a page. It is empty if the request did not have it.
 func (c Caller) Tab() string {
 	if !c.hasTab {

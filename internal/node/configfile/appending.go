@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
-	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -32,8 +31,7 @@ func (k *Keeper) startAppend(ctx context.Context, v *version, s Step, before *st
 	e := *s.Event
 	a := attempt{applies: s.Due, before: before}
 	if a.applies {
-		author := cmp.Or(api.CallerName(v.request.caller), v.Config.Node.Name)
-		e.Actor = auth.CallerOf(v.request.caller).EventActor(author)
+		e.Actor = cmp.Or(api.CallerName(v.request.caller), v.Config.Node.Name)
 		a.differences = !v.sendWhole && (e.Edit != nil || e.Zones != nil)
 	}
 	if !v.InUse {
