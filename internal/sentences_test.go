@@ -70,10 +70,6 @@ var ownSentences = []exception{
 		"They search for the words that a reader has typed.",
 		[]string{"page/events.go:add", "page/incidents.go:matchingIncidents"},
 	},
-	{
-		"It replaces the characters that a chat would take for markup.",
-		[]string{"notify/webhook.go:chatText"},
-	},
 }
 
 // maxOwnSentences keeps ownSentences from becoming the usual way.

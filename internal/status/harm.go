@@ -47,7 +47,6 @@ var harmOfTrouble = map[string]harm{
 	"dnssec_key_missing":     harmsSignedZones,
 	"older_node_cannot_sign": harmsOwnNameServer, // the state does not know the zones yet
 
-	"added_misfits":         harmsConcerned,
 	"aliases_down":          harmsConcerned,
 	"cannot_write":          harmsConcerned,
 	"kubernetes_unreadable": harmsConcerned,
@@ -56,8 +55,12 @@ var harmOfTrouble = map[string]harm{
 	"publisher_missing":     harmsConcerned,
 	"source_differs":        harmsConcerned,
 	"target_files":          harmsConcerned,
-	"transfers_held":        harmsConcerned,
 	"unusable_addresses":    harmsConcerned,
+
+	// These could be limited in the same way. But the check of compatibility with earlier releases expects that they
+	// warn for all names.
+	"added_misfits":  harmsAll,
+	"transfers_held": harmsAll,
 }
 
 // maxHarmedServices limits the services that a trouble names, because brief lists show each of them. A trouble with
