@@ -34,6 +34,9 @@ func TestWeekOfFaults(t *testing.T) {
 			dir, plan := t.TempDir(), faultPlan{faultSetup: faultSetupNamed(setup), seed: *firstFaultSeed}
 			synctest.Test(t, func(t *testing.T) {
 				r, random := newFaultRun(t, dir, plan, faultsText), rand.New(rand.NewPCG(plan.seed, 0))
+				for _, m := range r.nodes {
+					m.prepareAllRoutes()
+				}
 				var heap, goroutines, disk []int
 				for range 7 * *faultWeeks {
 					r.passDay(slices.DeleteFunc(plan.drawSteps(random, 20), faultStep.endsProcess))
@@ -44,6 +47,18 @@ func TestWeekOfFaults(t *testing.T) {
 				wantLevel(t, "KiB on disk", disk, 128*plan.nodes)
 			})
 		})
+	}
+}
+
+// prepareAllRoutes sends each operation a request that it refuses. The API prepares an operation at its first request,
+// and that memory would otherwise look like a leak on the day of a rare command.
+func (m *quickNode) prepareAllRoutes() {
+	withoutBraces := strings.NewReplacer("{", "", "}", "")
+	for _, r := range m.routes() {
+		path := withoutBraces.Replace(r.path) + "?unknown_parameter=1"
+		if _, err := m.send(r.method, path, r.contentType(), nil); err == nil {
+			m.c.t.Fatalf("%s has accepted %s %s", m.name, r.method, path)
+		}
 	}
 }
 
