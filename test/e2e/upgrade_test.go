@@ -11,12 +11,13 @@ import (
 
 // The commits of the releases. Every later version must work with their configuration, their data and their nodes.
 const (
-	releaseOfFormat1 = "7923747"
-	releaseOfFormat6 = "1118d54d"
-	releaseOfFormat7 = "d2cfa608"
-	releaseOfFormat8 = "583a5539"
-	releaseOfFormat9 = "66201d41"
-	lastRelease      = "6300c5d8"
+	releaseOfFormat1  = "7923747"
+	releaseOfFormat6  = "1118d54d"
+	releaseOfFormat7  = "d2cfa608"
+	releaseOfFormat8  = "583a5539"
+	releaseOfFormat9  = "66201d41"
+	releaseOfFormat10 = "6300c5d8"
+	lastRelease       = "92ff4be3"
 )
 
 // A cluster of a release is upgraded node by node and then downgraded again, while endpoints die, return and are drained. No answer is
@@ -28,6 +29,11 @@ func TestUpgrade(t *testing.T) {
 		if edits := upgradeAndGoBack(t, buildReleased(t, lastRelease)); edits > 0 {
 			t.Errorf("no file was edited, but %d events have changed the configuration", edits)
 		}
+	})
+	t.Run("from the release of format 10", func(t *testing.T) {
+		testhelp.Full(t)
+		t.Parallel()
+		upgradeAndGoBack(t, buildReleased(t, releaseOfFormat10))
 	})
 	t.Run("from the release of format 9", func(t *testing.T) {
 		testhelp.Full(t)
