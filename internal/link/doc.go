@@ -5,7 +5,7 @@
 // certificates, Credentials renews those of a process, Tokens are for new nodes and agents, Port accepts connections
 // and Dialer opens them.
 //
-// See DESIGN.md for all checks and the reasons.
+// See DESIGN.md for the order of the checks, and their reasons.
 //
 // # Files
 //

@@ -1,5 +1,5 @@
 // Package node runs a node of rota. It connects the other packages, which do not know each other, starts and stops them, reloads the
-// configuration, runs the tasks of the leader, and reports the status. The commands are in cmd/rota. DESIGN.md lists the parts.
+// configuration, runs the tasks of the leader, and reports the status. The commands are in cmd/rota. DESIGN.md explains how a node runs.
 //
 // # Files
 //
