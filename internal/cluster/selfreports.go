@@ -108,7 +108,7 @@ func (k *SelfReports) Receive(x state.EndpointReport) (rota.Target, error) {
 		kind := "before"
 		if errors.Is(err, ErrDuplicateSelfReporter) {
 			kind, k.duplicateAt = "twice", now
-			k.trouble = rota.Trouble{Kind: "duplicate_reporter", Cause: fmt.Sprintf("two processes report as %s about %s", x.By, t.ID), Advice: "stop one of them"}
+			k.trouble = rota.Trouble{Kind: rota.TroubleDuplicateReporter, Cause: fmt.Sprintf("two processes report as %s about %s", x.By, t.ID), Advice: "stop one of them"}
 		}
 		k.refused[kind]++
 		k.node.log.Warn("a report about an endpoint was refused", "target", t.ID, "by", x.By, "err", err)

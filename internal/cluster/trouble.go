@@ -11,21 +11,24 @@ import (
 )
 
 // troubleKind is the name of a kind of rota.Trouble, and the beginning of its cause.
-type troubleKind struct{ name, text string }
+type troubleKind struct {
+	name rota.TroubleKind
+	text string
+}
 
 // Problems with which a node continues to answer queries.
 var (
-	troubleLog         = troubleKind{"event_log", "the event log cannot be written, so this node stores no new events"}
+	troubleLog         = troubleKind{rota.TroubleEventLog, "the event log cannot be written, so this node stores no new events"}
 	troubleOrder       = troubleKind{rota.TroubleUndecided, rota.UndecidedPrefix}
-	troubleState       = troubleKind{"state_file", "the state file cannot be written, so a restart takes longer"}
-	troubleDuplicateID = troubleKind{"duplicate_id", "two nodes have the same id, so one of them is ignored"}
-	troubleMember      = troubleKind{"member_data", "the cluster has outdated data about this node"}
-	troubleIdentity    = troubleKind{"identity_file", "the identity file cannot be written, so after a restart this node would not answer from its state"}
-	troubleSnapshot    = troubleKind{"snapshot", "no snapshot can be taken, so the event log grows"}
+	troubleState       = troubleKind{rota.TroubleStateFile, "the state file cannot be written, so a restart takes longer"}
+	troubleDuplicateID = troubleKind{rota.TroubleDuplicateID, "two nodes have the same id, so one of them is ignored"}
+	troubleMember      = troubleKind{rota.TroubleMemberData, "the cluster has outdated data about this node"}
+	troubleIdentity    = troubleKind{rota.TroubleIdentityFile, "the identity file cannot be written, so after a restart this node would not answer from its state"}
+	troubleSnapshot    = troubleKind{rota.TroubleSnapshot, "no snapshot can be taken, so the event log grows"}
 	troubleClock       = troubleKind{rota.TroubleClock, rota.ClockPrefix}
-	troubleTooOld      = troubleKind{"older_node", "a node may not lead or change anything, and its answers may differ"}
-	troubleDowngrade   = troubleKind{"downgrade", "a downgrade is prepared"}
-	troubleUnfit       = troubleKind{"unfit_leader", "this node leads but is not fit to, and no other node is"}
+	troubleTooOld      = troubleKind{rota.TroubleOlderNode, "a node may not lead or change anything, and its answers may differ"}
+	troubleDowngrade   = troubleKind{rota.TroubleDowngrade, "a downgrade is prepared"}
+	troubleUnfit       = troubleKind{rota.TroubleUnfitLeader, "this node leads but is not fit to, and no other node is"}
 )
 
 // trouble contains the current problems. It logs when one begins, changes or ends.

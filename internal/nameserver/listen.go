@@ -227,7 +227,7 @@ func (s *Server) Local() []netip.AddrPort {
 func (s *Server) Troubles() (out []rota.Trouble) {
 	for _, a := range s.Absent() {
 		out = append(out, rota.Trouble{
-			Kind: "dns_address_absent", Subject: a.Addr().String(),
+			Kind: rota.TroubleDNSAddressAbsent, Subject: a.Addr().String(),
 			Cause: fmt.Sprintf("this machine has no address %s, on which dns.listen wants answers: they begin when it comes (see ip address)", a.Addr()),
 		})
 	}

@@ -96,9 +96,9 @@ func (c *acmeCertificate) troubles() []rota.Trouble {
 	case err == nil || c.current.config().API.ACME == nil:
 		return nil
 	case cert == nil:
-		return []rota.Trouble{rota.Troublef("acme_no_certificate", "api.tls.acme has no certificate yet: %v", err)}
+		return []rota.Trouble{rota.Troublef(rota.TroubleACMENoCertificate, "api.tls.acme has no certificate yet: %v", err)}
 	default:
-		return []rota.Trouble{rota.Troublef("acme_renewal", "api.tls.acme cannot replace the certificate that is valid until %s: %v", cert.Leaf.NotAfter.UTC().Format(time.DateOnly), err)}
+		return []rota.Trouble{rota.Troublef(rota.TroubleACMERenewal, "api.tls.acme cannot replace the certificate that is valid until %s: %v", cert.Leaf.NotAfter.UTC().Format(time.DateOnly), err)}
 	}
 }
 

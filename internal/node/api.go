@@ -268,9 +268,9 @@ func (n *Node) probes(id rota.TargetID) (status.TargetProbes, bool) {
 }
 
 func (n *Node) apiTroubles() []rota.Trouble {
-	out := rota.TroublesOf("api_listen", n.api.Missing())
+	out := rota.TroublesOf(rota.TroubleAPIListen, n.api.Missing())
 	if n.current.config().API.AutoTLS {
-		out = append(out, rota.TroublesOf("api_certificate", n.apiCertificate.RenewalError())...)
+		out = append(out, rota.TroublesOf(rota.TroubleAPICertificate, n.apiCertificate.RenewalError())...)
 	}
 	return out
 }

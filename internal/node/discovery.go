@@ -142,14 +142,14 @@ func (ds *discovery) hostNameTroubles() []rota.Trouble {
 		}
 	}
 	return slices.Concat(
-		troubleOfHostNames("aliases_down", "cannot be looked up while others can, so these aliases are down", down),
-		troubleOfHostNames("lookup_failed", "cannot be looked up, so any known addresses stay", failed),
-		troubleOfHostNames("unusable_addresses", "with addresses that cannot be used", refused),
+		troubleOfHostNames(rota.TroubleAliasesDown, "cannot be looked up while others can, so these aliases are down", down),
+		troubleOfHostNames(rota.TroubleLookupFailed, "cannot be looked up, so any known addresses stay", failed),
+		troubleOfHostNames(rota.TroubleUnusableAddresses, "with addresses that cannot be used", refused),
 	)
 }
 
 // troubleOfHostNames returns one trouble for some host names, or none if there are no host names.
-func troubleOfHostNames(kind, what string, found []discover.Trouble) []rota.Trouble {
+func troubleOfHostNames(kind rota.TroubleKind, what string, found []discover.Trouble) []rota.Trouble {
 	if len(found) == 0 {
 		return nil
 	}
@@ -214,7 +214,7 @@ func (f *fileTroubles) all() []rota.Trouble {
 	for _, source := range slices.Sorted(maps.Keys(f.text)) {
 		if text := f.text[source]; text != "" {
 			out = append(out, rota.Trouble{
-				Kind: "target_files", Subject: source, Concerns: &rota.Concerned{Source: source},
+				Kind: rota.TroubleTargetFiles, Subject: source, Concerns: &rota.Concerned{Source: source},
 				Cause: fmt.Sprintf("discover %q: %s", source, text),
 			})
 		}
@@ -308,7 +308,7 @@ func (ds *discovery) targetTroubles() []rota.Trouble {
 	}
 	out := ds.fileTroubles.all()
 	if unused := build.UnusedTargets(ds.raft.State(), ds.current.config().TargetFiles); len(unused) > 0 {
-		out = append(out, rota.Troublef("unused_targets", "discovered endpoints are not used: %s", listed(unused)))
+		out = append(out, rota.Troublef(rota.TroubleUnusedTargets, "discovered endpoints are not used: %s", listed(unused)))
 	}
 	return out
 }
@@ -342,7 +342,7 @@ func kubernetesTroubles(k *build.Kubernetes, state *state.State) []rota.Trouble 
 	for _, s := range k.All() {
 		if st := s.Status(); !st.Connected && st.Error != "" {
 			out = append(out, rota.Trouble{
-				Kind: "kubernetes_unreadable", Subject: st.Source, Concerns: &rota.Concerned{Source: st.Source},
+				Kind: rota.TroubleKubernetesUnreadable, Subject: st.Source, Concerns: &rota.Concerned{Source: st.Source},
 				Cause: fmt.Sprintf("the Kubernetes cluster %q cannot be read, so the services concerned stay as they were: %s", st.Source, st.Error),
 			})
 		}
@@ -353,7 +353,7 @@ func kubernetesTroubles(k *build.Kubernetes, state *state.State) []rota.Trouble 
 	}
 	if slices.Sort(taken); len(taken) > 0 {
 		out = append(out, rota.Trouble{
-			Kind: "kubernetes_names_taken", Cause: "Kubernetes objects do not get their names: " + listed(taken) + ";",
+			Kind: rota.TroubleKubernetesNamesTaken, Cause: "Kubernetes objects do not get their names: " + listed(taken) + ";",
 			Advice: "rename them, or use shared: true and namespaces of the same name",
 		})
 	}

@@ -245,7 +245,7 @@ func (ds *discovery) sourceDifferences() []rota.Trouble {
 		}
 		if len(texts) > 0 {
 			out = append(out, rota.Trouble{
-				Kind: "source_differs", Subject: block.Source, Concerns: &rota.Concerned{Source: block.Source},
+				Kind: rota.TroubleSourceDiffers, Subject: block.Source, Concerns: &rota.Concerned{Source: block.Source},
 				Cause: fmt.Sprintf("discover %q: %s", block.Source, listed(texts)),
 			})
 		}

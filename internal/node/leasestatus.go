@@ -92,13 +92,13 @@ func (m *leaseMode) troubles() (out []rota.Trouble) {
 		return t.parts.Troubles()
 	}
 	if err := m.follower.current.Load().err; err != nil {
-		out = append(out, rota.Troublef("state_unreadable", "this replica may answer with old addresses: %v", err))
+		out = append(out, rota.Troublef(rota.TroubleStateUnreadable, "this replica may answer with old addresses: %v", err))
 	}
 	if err := m.election.Err(); err != nil {
 		out = append(out, rota.Troublef(rota.TroubleLease, "this replica cannot lead: the Lease %s cannot be read: %v", m.election.Lease(), err))
 	}
 	if err := m.whyCannotLead(); err != nil {
-		out = append(out, rota.Troublef("lead_failed", "this replica could not lead: %v", err))
+		out = append(out, rota.Troublef(rota.TroubleLeadFailed, "this replica could not lead: %v", err))
 	}
 	return out
 }

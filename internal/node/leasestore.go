@@ -244,9 +244,9 @@ func (u *leaseStorage) troubles() []rota.Trouble {
 	defer u.mu.Unlock()
 	switch {
 	case u.err != nil:
-		return []rota.Trouble{rota.Troublef("state_not_stored", "the state cannot be stored for the next leader, which would not know new overrides: %v", u.err)}
+		return []rota.Trouble{rota.Troublef(rota.TroubleStateNotStored, "the state cannot be stored for the next leader, which would not know new overrides: %v", u.err)}
 	case u.detail > cluster.DetailAll:
-		return []rota.Trouble{rota.Troublef("state_too_large", "the state is too large for the ConfigMap %s: the next leader will know %s", u.object.Name(), u.detail)}
+		return []rota.Trouble{rota.Troublef(rota.TroubleStateTooLarge, "the state is too large for the ConfigMap %s: the next leader will know %s", u.object.Name(), u.detail)}
 	}
 	return nil
 }

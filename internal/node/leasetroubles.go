@@ -14,9 +14,9 @@ import (
 
 // announcedTrouble is a trouble as the Lease has it. Replicas of different releases read it.
 type announcedTrouble struct {
-	Kind    string `json:"kind"`
-	Subject string `json:"subject,omitempty"`
-	Text    string `json:"text"`
+	Kind    rota.TroubleKind `json:"kind"`
+	Subject string           `json:"subject,omitempty"`
+	Text    string           `json:"text"`
 
 	rota.TroubleFacts // older replicas write none of these, and ignore them
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/link"
-	"github.com/rota-dns/rota/internal/node/damaged"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/rota"
@@ -96,7 +95,7 @@ func (n *notifications) decidesBesideLeader() bool {
 func ownProblems(all []notify.Notice, st *state.State, node string) (out []notify.Notice) {
 	alone := func(service string) bool { return st.DecidesAlone() && st.DecidedLocally(rota.Name(service+".")) }
 	for _, p := range all {
-		ownFileIsDamaged := p.TroubleKind == damaged.TroubleKind && p.Node == node // it may have lost commands with --here
+		ownFileIsDamaged := p.TroubleKind == rota.TroubleDamagedFile && p.Node == node // it may have lost commands with --here
 		isOfServices := p.Named() != nil
 		if !isOfServices && !p.StopsVerdicts() && !ownFileIsDamaged {
 			continue

@@ -85,7 +85,7 @@ func (own *ownLog) parts() (parts lifecycle.Parts) {
 	if own.healthd != nil {
 		parts.Add("healthagents", own.healthagents)
 	} else {
-		parts.Add("healthagents", nil).Troubles(func() []rota.Trouble { return rota.TroublesOf("healthd", own.healthdError) })
+		parts.Add("healthagents", nil).Troubles(func() []rota.Trouble { return rota.TroublesOf(rota.TroubleHealthd, own.healthdError) })
 	}
 	parts.Add("trials of publishers", own.trials.run).Troubles(own.trials.troubles)
 	parts.Add("leader", own.lead) // runs the tasks of the next three

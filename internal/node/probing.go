@@ -76,7 +76,7 @@ func (p *probing) troubles() []rota.Trouble {
 	if !late {
 		return nil
 	}
-	t := rota.Troublef("probes_late",
+	t := rota.Troublef(rota.TroubleProbesLate,
 		"probes start up to %v late, so this node may need %v instead of %v to notice a failure and begin the failover;",
 		worst.Delay.Round(time.Second), worst.Expected.Round(time.Second), worst.Usual.Round(time.Second))
 	t.Advice = "give rota more processor time, or raise the interval of the checks"

@@ -55,7 +55,7 @@ func (n *Node) accessTroubles() []rota.Trouble {
 	if n.Leads() {
 		return nil
 	}
-	return rota.TroublesOf("kubernetes_access", n.access.missing(n.State(), n.current.config()))
+	return rota.TroublesOf(rota.TroubleKubernetesAccess, n.access.missing(n.State(), n.current.config()))
 }
 
 // whyNoAnswers returns what a state lacks to answer for a configuration, or nil.

@@ -313,7 +313,7 @@ func findTroubles(in *state.Catalog, misfits map[rota.Name]misfit) []rota.Troubl
 	if slices.Sort(out); out == nil {
 		return nil
 	}
-	t := rota.Troublef("added_misfits", "what the API has added does not fit the configuration file; edit the file, or change or delete it by the API: %s", listed(out))
+	t := rota.Troublef(rota.TroubleAddedMisfits, "what the API has added does not fit the configuration file; edit the file, or change or delete it by the API: %s", listed(out))
 	t.Concerns = concerns
 	return []rota.Trouble{t}
 }

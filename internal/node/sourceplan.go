@@ -87,7 +87,7 @@ func (ds *discovery) unfollowedBlocks() (out []rota.Trouble) {
 	for _, name := range blocksOf(now.cfg) {
 		if ds.leads() && !ds.hasOlderBlock(name) && !ds.mayFollow(now, name) {
 			out = append(out, rota.Trouble{
-				Kind: "source_differs", Subject: name, Concerns: &rota.Concerned{Source: name},
+				Kind: rota.TroubleSourceDiffers, Subject: name, Concerns: &rota.Concerned{Source: name},
 				Cause: fmt.Sprintf("discover %q: the leader does not use this block, because its configuration file "+
 					"is not in force, so the services of the block stay as they are", name),
 				Advice: "correct that file, or replace it by the file that was edited last",

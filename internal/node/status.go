@@ -46,7 +46,7 @@ func (n *Node) Troubles() []rota.Trouble { return n.parts.Troubles() }
 func (p *Process) logTroubles() []rota.Trouble {
 	if p.LogTrouble != nil {
 		if why := p.LogTrouble(); why != "" {
-			return []rota.Trouble{{Kind: "log_file", Cause: why}}
+			return []rota.Trouble{{Kind: rota.TroubleLogFile, Cause: why}}
 		}
 	}
 	return nil

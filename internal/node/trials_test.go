@@ -96,10 +96,10 @@ func (m *member) reloadWith(text string) {
 }
 
 // warnsOf returns the nodes of which this node shows a trouble of a kind that has these words, sorted.
-func (m *member) warnsOf(kind, words string) string {
+func (m *member) warnsOf(kind rota.TroubleKind, words string) string {
 	var nodes []string
 	for _, t := range m.clusterStatus().Troubles {
-		isOfLeader := kind == troubleCannotWrite && t.Kind == "leader_cannot_write" // it has a failing zone
+		isOfLeader := kind == rota.TroubleCannotWrite && t.Kind == "leader_cannot_write" // it has a failing zone
 		if (t.Kind != kind && !isOfLeader) || !strings.Contains(t.Text(), words) {
 			continue
 		}
@@ -113,7 +113,7 @@ func (m *member) warnsOf(kind, words string) string {
 }
 
 // awaitWarning waits until all nodes show a trouble for exactly these nodes, and fails if that takes too long.
-func (f *fleet) awaitWarning(within time.Duration, kind, words string, of ...*member) {
+func (f *fleet) awaitWarning(within time.Duration, kind rota.TroubleKind, words string, of ...*member) {
 	f.t.Helper()
 	var names []string
 	for _, m := range of {
@@ -150,11 +150,11 @@ func TestEveryNodeWarnsOfRevokedToken(t *testing.T) {
 			}
 		}
 		hosted.revoked.Store(&[]string{follower.name})
-		f.awaitWarning(70*time.Second, troubleCannotWrite, "Invalid access token", follower)
+		f.awaitWarning(70*time.Second, rota.TroubleCannotWrite, "Invalid access token", follower)
 		follower.reloadWith(hostedConfig("hosted", "renewed", ""))
-		f.awaitWarning(6*time.Second, troubleCannotWrite, "")
+		f.awaitWarning(6*time.Second, rota.TroubleCannotWrite, "")
 		follower.reloadWith(hostedConfig("hosted", follower.name, ""))
-		f.awaitWarning(10*time.Second, troubleCannotWrite, "Invalid access token", follower)
+		f.awaitWarning(10*time.Second, rota.TroubleCannotWrite, "Invalid access token", follower)
 		if f.leader() != first {
 			t.Error("a leader that can write has handed over")
 		}
@@ -176,7 +176,7 @@ func TestLeaderAsksAgainBeforeHandover(t *testing.T) {
 		if f.leader().State().Lead().Term != term {
 			t.Fatal("the lead has moved although no node is better")
 		}
-		if got := followers[0].warnsOf(troubleCannotWrite, "Invalid access token"); got != "n0 n1 n2" {
+		if got := followers[0].warnsOf(rota.TroubleCannotWrite, "Invalid access token"); got != "n0 n1 n2" {
 			t.Errorf("a follower warns of %q", got)
 		}
 		hosted.revoked.Store(&[]string{first.name, followers[0].name})
@@ -200,12 +200,12 @@ func TestRefusedWriteDoesNotSendTheLeadRound(t *testing.T) {
 		if moves := f.leader().State().Lead().Term - term; moves != 2 {
 			t.Fatalf("the lead has moved %d times, want twice", moves)
 		}
-		if got := former.warnsOf(troubleCannotWrite, "This token may not write"); got != "n0 n1 n2" {
+		if got := former.warnsOf(rota.TroubleCannotWrite, "This token may not write"); got != "n0 n1 n2" {
 			t.Errorf("a follower warns of %q", got)
 		}
 		former.reloadWith(hostedConfig("hosted", "renewed", ""))
 		f.await("the node with new credentials leads", func() bool { return f.leader() == former })
-		f.awaitWarning(10*time.Second, troubleCannotWrite, "", f.others(former)...)
+		f.awaitWarning(10*time.Second, rota.TroubleCannotWrite, "", f.others(former)...)
 
 		hosted.readOnly.Store(nil)
 		next := f.follower()
@@ -213,7 +213,7 @@ func TestRefusedWriteDoesNotSendTheLeadRound(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
-		if f.leader() != next || strings.Contains(next.warnsOf(troubleCannotWrite, ""), next.name) {
+		if f.leader() != next || strings.Contains(next.warnsOf(rota.TroubleCannotWrite, ""), next.name) {
 			t.Errorf("a write has not ended the refusal: %s leads, and %s has %v", f.leader().name, next.name, next.Troubles())
 		}
 	})
@@ -224,7 +224,7 @@ func TestLeadGoesToNodeWithEditedPublisher(t *testing.T) {
 		f.beginHosted(3)
 		edited := f.follower()
 		edited.reloadWith(hostedConfig("renamed", edited.name, ""))
-		f.awaitWarning(dnsLostAfter+10*time.Second, troublePublisherMissing, "renamed", f.others(edited)...)
+		f.awaitWarning(dnsLostAfter+10*time.Second, rota.TroublePublisherMissing, "renamed", f.others(edited)...)
 		if f.leader() != edited {
 			t.Errorf("%s leads, although only %s has the publisher", f.leader().name, edited.name)
 		}
@@ -242,7 +242,7 @@ func TestLeadGoesToNodeWithEditedPublisher(t *testing.T) {
 		for _, m := range f.others(edited) {
 			m.reloadWith(hostedConfig("renamed", m.name, ""))
 		}
-		f.awaitWarning(6*time.Second, troublePublisherMissing, "")
+		f.awaitWarning(6*time.Second, rota.TroublePublisherMissing, "")
 	})
 }
 
@@ -252,10 +252,10 @@ func TestEveryNodeWarnsOfDifferentPublishers(t *testing.T) {
 		odd := f.follower()
 		for _, key := range []string{"dry_run: true", "without_leader: failover"} {
 			odd.reloadWith(hostedConfig("hosted", odd.name, ", "+key))
-			f.awaitWarning(10*time.Second, troublePublisherDiffers, fmt.Sprintf("`%s` on %s, but not on %s", key, odd.name, f.leader().name), odd)
+			f.awaitWarning(10*time.Second, rota.TroublePublisherDiffers, fmt.Sprintf("`%s` on %s, but not on %s", key, odd.name, f.leader().name), odd)
 		}
 		f.leader().reloadWith(hostedConfig("hosted", f.leader().name, ", without_leader: failover"))
-		f.awaitWarning(10*time.Second, troublePublisherDiffers, "")
+		f.awaitWarning(10*time.Second, rota.TroublePublisherDiffers, "")
 	})
 }
 
@@ -278,13 +278,13 @@ services: {www.example.test: {endpoints: [127.0.0.1, 127.0.0.2], check: {type: t
 	oldKey := withKey(key)
 	f.begin(3, func(int) string { return oldKey })
 	f.await("both addresses are written", func() bool { return len(bind.Lookup("www.example.test.", dns.TypeA)) == 2 })
-	f.awaitWarning(0, troubleCannotWrite, "")
+	f.awaitWarning(0, rota.TroubleCannotWrite, "")
 
 	renewed := f.follower()
 	key.Secret = "c2Vjb25kIHNlY3JldCBvZiB0aGlzIHRlc3QsIDMyIGI="
 	bind.SetKeys(key)
 	renewed.reloadWith(withKey(key))
-	f.awaitWarning(readEvery+dnsLostAfter+10*time.Second, troubleCannotWrite, "BADSIG", f.others(renewed)...)
+	f.awaitWarning(readEvery+dnsLostAfter+10*time.Second, rota.TroubleCannotWrite, "BADSIG", f.others(renewed)...)
 
 	died := time.Now()
 	if err := dying.Close(); err != nil {

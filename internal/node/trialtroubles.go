@@ -13,13 +13,6 @@ import (
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// The kinds of troubles with publishers. The subject of each begins with the publisher's name.
-const (
-	troubleCannotWrite      = "cannot_write"
-	troublePublisherMissing = "publisher_missing"
-	troublePublisherDiffers = "publisher_differs"
-)
-
 // troubles says why this node would be unable to write a failover.
 func (t *trials) troubles() []rota.Trouble {
 	out := t.results().troubles(t.name, t.leads())
@@ -36,7 +29,7 @@ func (r trialResults) troubles(node string, leads bool) (out []rota.Trouble) {
 	if !leads {
 		for _, name := range r.Missing {
 			out = append(out, rota.Trouble{
-				Kind: troublePublisherMissing, Subject: name, Concerns: &rota.Concerned{Publisher: name},
+				Kind: rota.TroublePublisherMissing, Subject: name, Concerns: &rota.Concerned{Publisher: name},
 				Cause: fmt.Sprintf("node %s would be unable to write a failover, because services name the publisher %s, "+
 					"which its configuration lacks", node, name),
 				Advice: "copy the newest configuration file to that node, and run `rota reload` there",
@@ -84,7 +77,7 @@ func cannotWrite(node, publisher string, faults []publish.Fault, leads bool) rot
 		where += " for several names, for example"
 	}
 	trouble := rota.Trouble{
-		Kind: troubleCannotWrite, Subject: publisher,
+		Kind: rota.TroubleCannotWrite, Subject: publisher,
 		Cause: fmt.Sprintf("node %s would be unable to write a failover with %s: %s", node, where, text.Clean(faults[0].Reason.Error())),
 	}
 	if faults[0].Source == publish.FoundByTrial && faults[0].Reason.RefusesCredentials() {
@@ -112,7 +105,7 @@ func differenceTroubles(self string, voters map[string]leader.PublisherModes) []
 			continue
 		}
 		out = append(out, rota.Trouble{
-			Kind: troublePublisherDiffers, Subject: d.Publisher + " " + d.Key, Concerns: &rota.Concerned{Publisher: d.Publisher},
+			Kind: rota.TroublePublisherDiffers, Subject: d.Publisher + " " + d.Key, Concerns: &rota.Concerned{Publisher: d.Publisher},
 			Cause: fmt.Sprintf("publisher %s has `%s: %s` on %s, but not on %s, so a failover depends on which node has to write it",
 				d.Publisher, d.Key, d.Value, humanize.Names(d.With, 10), humanize.Names(d.Without, 10)),
 			Advice: "write the same value into the configuration of every node, and run `rota reload` there",

@@ -21,7 +21,7 @@ func (p *Notice) IDs() []string {
 			cause, _ := humanize.CauseOf(strings.TrimPrefix(name, p.Subject), true)
 			out[i] = "node " + p.Subject + cause
 		default:
-			out[i] = strings.TrimSpace("node " + p.Subject + " " + p.TroubleKind + " " + p.TroubleSubject)
+			out[i] = strings.TrimSpace("node " + p.Subject + " " + string(p.TroubleKind) + " " + p.TroubleSubject)
 		}
 		out[i] = cut(out[i], maxName)
 	}

@@ -434,16 +434,13 @@ func (r *receiver) count(err error, now time.Time) time.Duration {
 	return pause
 }
 
-// troubleReceiver is the kind of trouble of a receiver that cannot be told.
-const troubleReceiver = "receiver"
-
 // Troubles says which receivers cannot be told. A single failure is none.
 func (n *Notifier) Troubles() []rota.Trouble {
 	var out []rota.Trouble
 	for _, r := range n.Status() {
 		if r.Failures > 1 {
 			out = append(out, rota.Trouble{
-				Kind: troubleReceiver, Subject: r.Name,
+				Kind: rota.TroubleReceiver, Subject: r.Name,
 				Cause: fmt.Sprintf("receiver %q of notifications has not been notified since %s: %s", r.Name, r.Since.UTC().Format("15:04 UTC"), r.Error),
 			})
 		}
@@ -456,7 +453,7 @@ func (p *Notice) isAboutReceiver(name string) bool {
 	if p.Kind == "node" && p.TroubleKind == "" { // from an older node
 		return p.olderIsAboutReceiver(name)
 	}
-	return p.TroubleKind == troubleReceiver && p.TroubleSubject == name
+	return p.TroubleKind == rota.TroubleReceiver && p.TroubleSubject == name
 }
 
 // TestResult is what came of a test message.

@@ -6,7 +6,7 @@ import (
 
 // The texts are those that released versions send.
 func TestParseTrouble(t *testing.T) {
-	for text, kind := range map[string]string{
+	for text, kind := range map[string]TroubleKind{
 		"nothing new can be decided: this node leads, and its disk does not answer":     TroubleUndecided,
 		"nothing new can be decided: too few vantages vote, 1 of the 2 that are needed": TroubleNoQuorum,
 		"clients get a dead address: www.example.org":                                   TroubleDead,

@@ -9,7 +9,10 @@ import (
 
 // ParseTrouble returns the trouble of which an older node has sent only the text.
 func ParseTrouble(text string) Trouble {
-	for _, x := range []struct{ prefix, kind string }{
+	for _, x := range []struct {
+		prefix string
+		kind   TroubleKind
+	}{
 		{NoQuorumPrefix, TroubleNoQuorum},
 		{UndecidedPrefix, TroubleUndecided},
 		{DeadPrefix, TroubleDead},

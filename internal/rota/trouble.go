@@ -5,14 +5,14 @@ import (
 	"strings"
 )
 
-// Trouble is something that is wrong with a node although it works. Kind, Node and Subject identify it, also in alerts, so a released kind keeps its name.
+// Trouble is something that is wrong with a node although it works. Kind, Node and Subject identify it, also in alerts.
 // It has no level: internal/status decides that.
 type Trouble struct {
-	Kind    string // such as "log_file"; empty only if an older node has sent it
-	Node    string // empty: this node, or the whole cluster
-	Subject string // such as a zone, if a node can have several troubles of this kind
-	Cause   string // what is wrong and what follows from it, without the node
-	Advice  string // what helps, unless Cause has it: that may quote an error, or be the whole text of another node
+	Kind    TroubleKind // empty only if an older node has sent it
+	Node    string      // empty: this node, or the whole cluster
+	Subject string      // such as a zone, if a node can have several troubles of this kind
+	Cause   string      // what is wrong and what follows from it, without the node
+	Advice  string      // what helps, unless Cause has it: that may quote an error, or be the whole text of another node
 
 	Facts TroubleFacts // zero unless a leader of this release has reported a trouble with a DNS
 
@@ -38,22 +38,6 @@ type TroubleFacts struct {
 	NamesAll  bool   `json:"names_all,omitempty"` // the subject has every service with a dead address
 }
 
-// The kinds that several packages know. Any other kind is named only by the code that finds it, and is a warning.
-const (
-	TroubleUndecided    = "undecided"
-	TroubleNoQuorum     = "no_quorum"
-	TroubleDead         = "dead"
-	TroubleAbstains     = "abstains"
-	TroubleTwoClusters  = "two_clusters"
-	TroubleClock        = "clocks_differ"
-	TroubleMissingVotes = "missing_votes"
-	TroubleLease        = "lease_unreadable"
-
-	// A node notices these of another one. Their causes continue its name.
-	TroubleSilent = "silent"
-	TroubleStale  = "stale"
-)
-
 // Older nodes send and read no kinds. They know these by the first words of the text.
 const (
 	UndecidedPrefix   = "nothing new can be decided"
@@ -64,12 +48,12 @@ const (
 )
 
 // Troublef returns a trouble with a formatted cause.
-func Troublef(kind, format string, args ...any) Trouble {
+func Troublef(kind TroubleKind, format string, args ...any) Trouble {
 	return Trouble{Kind: kind, Cause: fmt.Sprintf(format, args...)}
 }
 
 // TroublesOf returns one trouble whose cause is the error, or none for nil.
-func TroublesOf(kind string, err error) []Trouble {
+func TroublesOf(kind TroubleKind, err error) []Trouble {
 	if err == nil {
 		return nil
 	}

@@ -63,7 +63,7 @@ func (in *situation) faultsOf(s symptom) (out Faults) {
 			about = []string{s.Subject}
 		}
 		for _, subject := range about {
-			key := strings.Join([]string{s.Kind, subject, s.TroubleKind, s.TroubleSubject}, " ")
+			key := strings.Join([]string{s.Kind, subject, string(s.TroubleKind), s.TroubleSubject}, " ")
 			out = append(out, &Fault{Key: key, Since: s.Since, Level: s.Level, Patience: s.incidentPatience(), in: in, finding: s.Finding})
 		}
 		return out

@@ -24,43 +24,43 @@ const (
 
 // harmOfTrouble has the kinds of troubles that do not harm all names. The others are about the node's probes, clock,
 // state, configuration file or membership. A kind that is missing here therefore warns too much, and never too little.
-var harmOfTrouble = map[string]harm{
-	"acme_no_certificate":    harmsNone,
-	"acme_renewal":           harmsNone,
-	"api_certificate":        harmsNone,
-	"api_listen":             harmsNone,
-	"ca_change":              harmsNone,
-	"ca_change_interrupted":  harmsNone,
-	"ca_files":               harmsNone, // only nodes and agents that want to join need them
-	"kubernetes_names_taken": harmsNone, // the objects get no service, and the owner of each name is not disturbed
-	"log_file":               harmsNone,
-	"receiver":               harmsNone,
-	"snapshot":               harmsNone, // a disk that fills up becomes the trouble event_log
-	"state_file":             harmsNone,
-	"unused_targets":         harmsNone, // another definition of each name is in force
+var harmOfTrouble = map[rota.TroubleKind]harm{
+	rota.TroubleACMENoCertificate:    harmsNone,
+	rota.TroubleACMERenewal:          harmsNone,
+	rota.TroubleAPICertificate:       harmsNone,
+	rota.TroubleAPIListen:            harmsNone,
+	rota.TroubleCAChange:             harmsNone,
+	rota.TroubleCAChangeInterrupted:  harmsNone,
+	rota.TroubleCAFiles:              harmsNone, // only nodes and agents that want to join need them
+	rota.TroubleKubernetesNamesTaken: harmsNone, // the objects get no service, and the owner of each name is not disturbed
+	rota.TroubleLogFile:              harmsNone,
+	rota.TroubleReceiver:             harmsNone,
+	rota.TroubleSnapshot:             harmsNone, // a disk that fills up becomes the trouble event_log
+	rota.TroubleStateFile:            harmsNone,
+	rota.TroubleUnusedTargets:        harmsNone, // another definition of each name is in force
 
-	"dns_address_absent":  harmsOwnNameServer,
-	"zone_awaits_upgrade": harmsOwnNameServer, // a node reports only the first such zone
-	"zone_differs":        harmsOwnNameServer, // likewise
+	rota.TroubleDNSAddressAbsent:  harmsOwnNameServer,
+	rota.TroubleZoneAwaitsUpgrade: harmsOwnNameServer, // a node reports only the first such zone
+	rota.TroubleZoneDiffers:       harmsOwnNameServer, // likewise
 
-	"dnssec_key_file":        harmsSignedZones,
-	"dnssec_key_missing":     harmsSignedZones,
-	"older_node_cannot_sign": harmsOwnNameServer, // the state does not know the zones yet
+	rota.TroubleDNSSECKeyFile:       harmsSignedZones,
+	rota.TroubleDNSSECKeyMissing:    harmsSignedZones,
+	rota.TroubleOlderNodeCannotSign: harmsOwnNameServer, // the state does not know the zones yet
 
-	"aliases_down":          harmsConcerned,
-	"cannot_write":          harmsConcerned,
-	"kubernetes_unreadable": harmsConcerned,
-	"lookup_failed":         harmsConcerned,
-	"publisher_differs":     harmsConcerned,
-	"publisher_missing":     harmsConcerned,
-	"source_differs":        harmsConcerned,
-	"target_files":          harmsConcerned,
-	"unusable_addresses":    harmsConcerned,
+	rota.TroubleAliasesDown:          harmsConcerned,
+	rota.TroubleCannotWrite:          harmsConcerned,
+	rota.TroubleKubernetesUnreadable: harmsConcerned,
+	rota.TroubleLookupFailed:         harmsConcerned,
+	rota.TroublePublisherDiffers:     harmsConcerned,
+	rota.TroublePublisherMissing:     harmsConcerned,
+	rota.TroubleSourceDiffers:        harmsConcerned,
+	rota.TroubleTargetFiles:          harmsConcerned,
+	rota.TroubleUnusableAddresses:    harmsConcerned,
 
 	// These could be limited in the same way. But the check of compatibility with earlier releases expects that they
 	// warn for all names.
-	"added_misfits":  harmsAll,
-	"transfers_held": harmsAll,
+	rota.TroubleAddedMisfits:  harmsAll,
+	rota.TroubleTransfersHeld: harmsAll,
 }
 
 // maxHarmedServices limits the services that a trouble names, because brief lists show each of them. A trouble with

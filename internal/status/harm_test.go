@@ -71,7 +71,7 @@ func TestTroubleHarmsOnlySomeNames(t *testing.T) {
 	const all = "api cdn db found www"
 	inBind := func(zones ...rota.Name) *rota.Concerned { return &rota.Concerned{Publisher: "bind", Zones: zones} }
 	for _, c := range []struct {
-		kind     string
+		kind     rota.TroubleKind
 		concerns *rota.Concerned
 		want     string
 	}{
@@ -98,7 +98,7 @@ func TestTroubleHarmsOnlySomeNames(t *testing.T) {
 		{"config_refused", nil, all},
 		{"a new kind", nil, all},
 	} {
-		t.Run(c.kind, func(t *testing.T) {
+		t.Run(string(c.kind), func(t *testing.T) {
 			x := mixedNames(t)
 			withBind(x)
 			x.ChangeStatus(func(s *status.ClusterStatus) {

@@ -9,14 +9,6 @@ import (
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// The kinds of troubles with which a leader says that it cannot write. Their subject is the publisher, followed by
-// the first failing zones unless several zones fail and none works.
-const (
-	troubleLeaderCannotWrite = "leader_cannot_write"
-	troubleOverwritten       = "records_overwritten"
-	troubleLeaderLacks       = "leader_lacks_publisher"
-)
-
 // Older followers take the texts of these troubles apart, as older.go does, so the texts stay as they were released.
 
 // The troubles are part of a node's health, which must also pass a network that loses large packets.
@@ -39,7 +31,7 @@ func (v *View) LeaderTroubles() []rota.Trouble {
 	}
 	if v.anyVoteAgainstUp() {
 		if ties := in.tieProblems(ServicesAmong(v.State, v.disputedServices())); len(ties) > 0 {
-			out = append(out, rota.Trouble{Kind: "tied_votes", Cause: strings.TrimSuffix(ties[0].Complete().Cause, ".")})
+			out = append(out, rota.Trouble{Kind: rota.TroubleTiedVotes, Cause: strings.TrimSuffix(ties[0].Complete().Cause, ".")})
 		}
 	}
 	out = append(out, in.foreignTroubles()...)
@@ -81,7 +73,8 @@ func (in *situation) deadTroubles() []rota.Trouble {
 	}}
 }
 
-// writeTroubles returns a trouble for each of the first publishers that cannot write a whole zone.
+// writeTroubles returns a trouble for each of the first publishers that cannot write a whole zone. Its subject is the
+// publisher, followed by the first failing zones unless several zones fail and none works.
 func (v *View) writeTroubles() []rota.Trouble {
 	var out []rota.Trouble
 	for _, p := range v.Publishers {
@@ -91,11 +84,11 @@ func (v *View) writeTroubles() []rota.Trouble {
 		}
 		z := &failing[0]
 		why := text.CleanReason("%s", strings.TrimPrefix(z.Error, shortName(z.Zone)+": "))
-		t := rota.Trouble{Kind: troubleLeaderCannotWrite, Subject: p.Publisher}
+		t := rota.Trouble{Kind: rota.TroubleLeaderCannotWrite, Subject: p.Publisher}
 		t.Cause = "rota cannot write to " + p.Publisher + ": " + why
 		t.Facts = rota.TroubleFacts{Publisher: p.Publisher, Reason: why}
 		if z.Code == codeMissing {
-			t.Kind = troubleLeaderLacks
+			t.Kind = rota.TroubleLeaderLacksPublisher
 		}
 		if len(failing) == 1 || len(failing) < len(p.Zones) {
 			t.Subject += zonesForSubject(failing)
@@ -152,7 +145,7 @@ func (v *View) failingAtLeader(leader string, t rota.Trouble) Problem {
 	}
 	p.addCause("It cannot write: " + strings.TrimSuffix(facts.Reason, ".") + ".")
 	p.addEffect("No failover reaches " + affected + " while the leader " + leader + " cannot write.")
-	if t.Kind == troubleLeaderLacks && v.Publishers.Has(publisher) {
+	if t.Kind == rota.TroubleLeaderLacksPublisher && v.Publishers.Has(publisher) {
 		p.addAdvice("The file of " + v.node + " has the publisher.")
 	}
 	return p

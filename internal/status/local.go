@@ -23,7 +23,7 @@ func aloneProblem(c *ClusterStatus, silent []cluster.Member, now time.Time) *Fin
 	var why string
 	switch {
 	case c.Decides && c.StaleSince.IsZero():
-		p.Kind, p.Scope, p.TroubleKind = problemNode, ScopeAll, "still_alone"
+		p.Kind, p.Scope, p.TroubleKind = problemNode, ScopeAll, rota.TroubleStillAlone
 		p.markAsWait(waitLevel(laterOf(c.AloneSince, c.StalledUntil), now, settledWithin))
 		if c.Leader == c.Node {
 			p.addCause(c.Node + " is the leader again, but still decides alone for " + describeAloneFor(c.AloneFor) + ", until new probes confirm the verdicts.")

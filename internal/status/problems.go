@@ -173,7 +173,8 @@ type Finding struct {
 	About []string // each thing that it is about, where the subject names only some
 
 	// These tell apart the problems of the kind node that have one subject, as Kind and Subject of rota.Trouble do.
-	TroubleKind, TroubleSubject string
+	TroubleKind    rota.TroubleKind
+	TroubleSubject string
 
 	LostSite   bool // a whole site is down
 	FailedOver bool // that, or a standby serves

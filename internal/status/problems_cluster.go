@@ -90,7 +90,7 @@ func (v *View) nodeTrouble(c *ClusterStatus, silent []cluster.Member) []Finding 
 		case t.Undecided(), t.Kind == rota.TroubleTwoClusters, t.Kind == rota.TroubleAbstains, slices.Contains(labels(silent), t.Node):
 		case t.Kind == rota.TroubleDead:
 			out = append(out, Finding{Problem: deadAtLeader(node, t)})
-		case t.Kind == troubleLeaderCannotWrite, t.Kind == troubleLeaderLacks:
+		case t.Kind == rota.TroubleLeaderCannotWrite, t.Kind == rota.TroubleLeaderLacksPublisher:
 			if !c.Leading { // otherwise it is the last word of the former leader
 				out = append(out, Finding{Problem: v.failingAtLeader(node, t)})
 			}
@@ -107,7 +107,7 @@ func (v *View) nodeTrouble(c *ClusterStatus, silent []cluster.Member) []Finding 
 }
 
 // firstTrouble returns the kind of the first trouble that is wanted, and a sentence about it. Both are empty if there is none.
-func firstTrouble(c *ClusterStatus, wanted func(rota.Trouble) bool) (kind, text string) {
+func firstTrouble(c *ClusterStatus, wanted func(rota.Trouble) bool) (kind rota.TroubleKind, text string) {
 	for _, t := range c.Troubles {
 		if wanted(t) {
 			return t.Kind, sentence(strings.TrimSuffix(t.String(), "."))

@@ -360,5 +360,5 @@ func signatureProblems(signed dnssec.SignedZones, now time.Time) []Finding {
 	p.Publisher = rota.Embedded // another DNS with the same zone has its own signatures
 	p.addCause("The signatures of " + humanize.Names(zones, maxNamed) + " are not renewed: there is no leader, or a clock is wrong.")
 	p.addEffect("Each node renews its own signatures, but the signatures on secondary name servers are valid only until " + first.Format(time.DateOnly) + ".")
-	return []Finding{{Problem: p, TroubleKind: "signatures"}}
+	return []Finding{{Problem: p, TroubleKind: rota.TroubleSignatures}}
 }

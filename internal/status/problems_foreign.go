@@ -99,7 +99,7 @@ func foreignChangeText(c rota.ForeignChange) string {
 func (in *situation) foreignTroubles() []rota.Trouble {
 	for _, f := range in.foreignProblems() {
 		if f.Level != LevelNote {
-			return []rota.Trouble{{Kind: troubleOverwritten, Cause: f.Title()}}
+			return []rota.Trouble{{Kind: rota.TroubleOverwritten, Cause: f.Title()}}
 		}
 	}
 	return nil

@@ -51,7 +51,7 @@ func (in *situation) geoIPProblems() []Finding {
 	default:
 		return nil
 	}
-	return []Finding{{Problem: p, TroubleKind: "geoip"}}
+	return []Finding{{Problem: p, TroubleKind: rota.TroubleGeoIP}}
 }
 
 // siteVantageProblems returns the sites whose vantages can never agree, because too few of them are vantages of the cluster.
@@ -66,7 +66,7 @@ func (in *situation) siteVantageProblems() []Finding {
 			p.addCause(fmt.Sprintf("It has %s with a vote, and needs %d.", humanize.Count(voters, "vantage"), rota.MinRegionVantages))
 			p.addEffect("As a result, rota cannot detect an outage that affects only this site's clients, and will not send them elsewhere.")
 			p.addAdvice(fmt.Sprintf("Add %s to the cluster, or correct sites.%s.vantages.", humanize.Names(unknown, maxNamed), site.Name))
-			out = append(out, Finding{Problem: p, TroubleKind: "site_vantages"})
+			out = append(out, Finding{Problem: p, TroubleKind: rota.TroubleSiteVantages})
 		}
 	}
 	return out

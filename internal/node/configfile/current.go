@@ -52,16 +52,19 @@ const (
 )
 
 // flawTroubles has the kind of trouble for each kind of flaw, and the beginning of its text.
-var flawTroubles = map[FlawKind]struct{ kind, text string }{
-	Invalid: {"config_refused", "the newest configuration file is not in force, and with it this node may not start"},
+var flawTroubles = map[FlawKind]struct {
+	kind rota.TroubleKind
+	text string
+}{
+	Invalid: {rota.TroubleConfigRefused, "the newest configuration file is not in force, and with it this node may not start"},
 	IncludeMissing: {
-		"config_include_missing",
+		rota.TroubleConfigIncludeMissing,
 		"the newest configuration file is not in force, and a restart would take the services of that folder out",
 	},
-	NeedsRestart: {"config_needs_restart", "the newest configuration file is in force after a restart only"},
-	Partial:      {"config_partial", "a part of the newest configuration file is not in force"},
-	Contradicts:  {"config_refused", "the newest configuration file is not in force"},
-	NotStored:    {"config_refused", "the newest configuration file is not in force yet"},
+	NeedsRestart: {rota.TroubleConfigNeedsRestart, "the newest configuration file is in force after a restart only"},
+	Partial:      {rota.TroubleConfigPartial, "a part of the newest configuration file is not in force"},
+	Contradicts:  {rota.TroubleConfigRefused, "the newest configuration file is not in force"},
+	NotStored:    {rota.TroubleConfigRefused, "the newest configuration file is not in force yet"},
 }
 
 const unstoredText = "the services and zones of the configuration file are not in force, so the stored ones stay"
@@ -76,7 +79,7 @@ func (c Current) Troubles() []rota.Trouble {
 		return []rota.Trouble{{Kind: about.kind, Cause: about.text + ": " + FirstError(c.Flaw.Err)}}
 	}
 	if c.unstored != nil {
-		return []rota.Trouble{{Kind: "config_refused", Cause: unstoredText + ": " + FirstError(c.unstored)}}
+		return []rota.Trouble{{Kind: rota.TroubleConfigRefused, Cause: unstoredText + ": " + FirstError(c.unstored)}}
 	}
 	return nil
 }
@@ -88,9 +91,9 @@ func (c Current) Differences(st *state.State, zones Zones) []rota.Trouble {
 	}
 	switch {
 	case c.differs:
-		return []rota.Trouble{{Kind: "config_differs", Cause: differsText}}
+		return []rota.Trouble{{Kind: rota.TroubleConfigDiffers, Cause: differsText}}
 	case c.Standing == Waiting && !c.EditWaitsSince.IsZero() && c.Flaw.Err == nil:
-		return []rota.Trouble{{Kind: "config_differs", Cause: editWaitsText}}
+		return []rota.Trouble{{Kind: rota.TroubleConfigDiffers, Cause: editWaitsText}}
 	}
 	return nil
 }

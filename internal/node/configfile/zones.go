@@ -138,18 +138,18 @@ func zonesChange(st *state.State, file state.NodeZones) *state.NodeZones {
 // zoneTroubles says why a zone of the file is not in force. The comparison of services does not see dnssec and transfer.
 func zoneTroubles(st *state.State, file state.NodeZones) []rota.Trouble {
 	if err := st.CheckZones(zonesChange(st, file)); err != nil {
-		return rota.TroublesOf("zones_refused", err)
+		return rota.TroublesOf(rota.TroubleZonesRefused, err)
 	}
 	for _, z := range file.Zones {
 		switch in, known := st.Revision().Zones().Zone(z.Name); {
 		case z.HasOneView() && st.Lead().Term > 0 && !st.Revision().KnowsZones():
 			return []rota.Trouble{{
-				Kind: "zone_awaits_upgrade", Subject: z.Name.Short(),
+				Kind: rota.TroubleZoneAwaitsUpgrade, Subject: z.Name.Short(),
 				Cause: fmt.Sprintf("zone %s: transfers and changes of DNSSEC keys begin when all nodes are upgraded", z.Name.Short()),
 			}}
 		case known && in.Hash != z.Hash && (z.HasOneView() || in.HasOneView()):
 			return []rota.Trouble{{
-				Kind: "zone_differs", Subject: z.Name.Short(),
+				Kind: rota.TroubleZoneDiffers, Subject: z.Name.Short(),
 				Cause:  fmt.Sprintf("zone %s in the file of this node differs from the one in force", z.Name.Short()),
 				Advice: "copy the file that was edited last to this node, or edit this file to put it in force",
 			}}

@@ -16,9 +16,6 @@ import (
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
-// TroubleKind is the rota.Trouble.Kind of a damaged file.
-const TroubleKind = "damaged_file"
-
 // lookEvery is how often a node looks whether a person has removed the damaged files. Without such files it never looks.
 const lookEvery = 2 * time.Second
 
@@ -85,7 +82,7 @@ func (f *Files) isUnmoved(name string) bool {
 
 func (l Loss) trouble(kept []string) rota.Trouble {
 	return rota.Trouble{
-		Kind: TroubleKind, Subject: l.File,
+		Kind: rota.TroubleDamagedFile, Subject: l.File,
 		Cause:  fmt.Sprintf("the file %s was damaged or unreadable when this node started, so %s.", l.File, l.Effect),
 		Advice: fmt.Sprintf("%s. To end this warning, delete or move away %s", l.Advice, humanize.Few(kept, " and ")),
 	}

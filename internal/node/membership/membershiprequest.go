@@ -68,7 +68,7 @@ func (ms *Members) requestMembershipOnce(ctx context.Context, me cluster.Status,
 			ms.log.Info("this node waits until it is added to a cluster", "address", w.Address)
 		}
 		return &rota.Trouble{
-			Kind: "not_added", Cause: "this node is not in a cluster yet, and does not know the address of another node",
+			Kind: rota.TroubleNotAdded, Cause: "this node is not in a cluster yet, and does not know the address of another node",
 			Advice: "run `rota cluster add` on another node, with the address " + w.Address + ", or set cluster.join here",
 		}
 	}
@@ -90,12 +90,12 @@ func (ms *Members) requestMembershipOnce(ctx context.Context, me cluster.Status,
 			if done.Waits == "" {
 				return nil
 			}
-			return &rota.Trouble{Kind: "awaits_vote", Cause: done.Waits}
+			return &rota.Trouble{Kind: rota.TroubleAwaitsVote, Cause: done.Waits}
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", at, err))
 	}
 	ms.log.Warn("this node could not join the cluster yet; it tries again", "err", errors.Join(errs...))
-	return &rota.Trouble{Kind: "join_failed", Cause: "this node could not join the cluster yet; it tries again: " + text.Clean(strings.ReplaceAll(errors.Join(errs...).Error(), "\n", "; "))}
+	return &rota.Trouble{Kind: rota.TroubleJoinFailed, Cause: "this node could not join the cluster yet; it tries again: " + text.Clean(strings.ReplaceAll(errors.Join(errs...).Error(), "\n", "; "))}
 }
 
 // confirmEvery is how often other nodes are asked whether this one is a member, while a request to add it runs.

@@ -103,9 +103,9 @@ func (w *Network) renew(ctx context.Context, csr []byte) (link.Grant, error) {
 
 // Troubles returns what is wrong with this node's certificate or CA and what repairs it.
 func (w *Network) Troubles() []rota.Trouble {
-	kind, err, lost := "node_certificate", w.Credentials.CertificateError(), "other nodes refuse connections of this node"
+	kind, err, lost := rota.TroubleNodeCertificate, w.Credentials.CertificateError(), "other nodes refuse connections of this node"
 	if err == nil {
-		kind, err = "certificate_files", w.Credentials.ReloadError()
+		kind, err = rota.TroubleCertificateFiles, w.Credentials.ReloadError()
 		lost = fmt.Sprintf("the newest certificate files cannot be used. The certificate in use expires at %s; after a restart other nodes would refuse this node",
 			w.Credentials.Expires().UTC().Format("2006-01-02 15:04Z"))
 	}
@@ -113,7 +113,7 @@ func (w *Network) Troubles() []rota.Trouble {
 		if e := w.caError.Load(); e != nil {
 			err = *e
 		}
-		kind, lost = "ca_files", "no node or agent can join at this node"
+		kind, lost = rota.TroubleCAFiles, "no node or agent can join at this node"
 	}
 	if err == nil {
 		return nil
@@ -121,7 +121,7 @@ func (w *Network) Troubles() []rota.Trouble {
 	do := w.newFilesAdvice(len(w.members()))
 	switch {
 	case errors.Is(err, errCAChanged):
-		kind, lost = "ca_replaced", "other nodes refuse connections of this node"
+		kind, lost = rota.TroubleCAReplaced, "other nodes refuse connections of this node"
 	case !w.ownCA || w.Credentials.CertificateError() != nil || w.Credentials.ReloadError() != nil:
 	case len(w.members()) > 1:
 		do = "This node asks the other voters for the key again. If none of them has it, run `rota cluster rotate-ca` for a new CA"

@@ -88,8 +88,8 @@ func (ms *Members) Troubles() []rota.Trouble {
 
 // troubleKind is sent beside the text of a trouble. It does not repeat the text, because the health must also pass a network that loses large packets.
 type troubleKind struct {
-	Kind    string `json:"kind"`
-	Subject string `json:"subject,omitempty"`
+	Kind    rota.TroubleKind `json:"kind"`
+	Subject string           `json:"subject,omitempty"`
 
 	// Older nodes send none of these, and ignore them.
 	rota.TroubleFacts
@@ -385,7 +385,7 @@ func (o *otherNodes) missingEvents(than cluster.Status, members []cluster.Member
 	}
 	for _, m := range members {
 		if x := o.get(m.ID); !m.Self && x.silentSince.IsZero() && x.earlierEvent > than.Applied {
-			t := rota.Troublef("missing_events", "this node lacks events that %s has, so its name server may answer with old addresses", m.Label())
+			t := rota.Troublef(rota.TroubleMissingEvents, "this node lacks events that %s has, so its name server may answer with old addresses", m.Label())
 			if than.Unwritten {
 				t.Cause += ": its event log cannot be written"
 			} else {

@@ -65,7 +65,7 @@ type ClusterWatch struct {
 // troubleWith says which clusters there are, which one writes to the DNS, and how to make them one.
 func (w *ClusterWatch) troubleWith(r otherCluster) rota.Trouble {
 	if r.Of != "" {
-		t := rota.Troublef("foreign_cluster", "cluster.join has the address %s, but the node there is in another cluster, %s.", r.At, r.Of)
+		t := rota.Troublef(rota.TroubleForeignCluster, "cluster.join has the address %s, but the node there is in another cluster, %s.", r.At, r.Of)
 		t.Advice = "To join that cluster: " + w.joinText()
 		if nodes := len(w.raft.Members()); nodes > 1 { // the size of the other cluster cannot be proven, so nobody is told to give up several nodes
 			t.Cause += fmt.Sprintf(" This cluster has %d nodes.", nodes)

@@ -440,7 +440,7 @@ func (ms *Members) describe(ctx context.Context, _ link.Identity, _ struct{}) (d
 	troubles := ms.node.Troubles()
 	if f := ms.node.Frozen(); f != nil {
 		troubles = append(troubles, rota.Trouble{
-			Kind: "frozen", Cause: "FROZEN: it writes to no DNS, and the answers of its name server do not change, " + f.String() + ";",
+			Kind: rota.TroubleFrozen, Cause: "FROZEN: it writes to no DNS, and the answers of its name server do not change, " + f.String() + ";",
 			Advice: "`rota thaw` on this node ends the freeze",
 		})
 	}

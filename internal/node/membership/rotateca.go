@@ -177,7 +177,7 @@ func (au *Authority) troubles() []rota.Trouble {
 		return nil
 	case a == nil && len(au.net.Credentials.Roots()) > 1: // a node of an older version joined during the change, and older versions know no changes
 		return []rota.Trouble{{
-			Kind: "ca_change_interrupted", Cause: "a node with an older version joined during a change of the CA, so the old CA is still trusted.",
+			Kind: rota.TroubleCAChangeInterrupted, Cause: "a node with an older version joined during a change of the CA, so the old CA is still trusted.",
 			Advice: "Upgrade all nodes, then run `rota cluster rotate-ca`",
 		}}
 	case !a.Changing():
@@ -193,7 +193,7 @@ func (au *Authority) troubles() []rota.Trouble {
 	if len(who) > 0 {
 		text += "; this waits for " + humanize.Few(who, ", ")
 	}
-	return []rota.Trouble{{Kind: "ca_change", Cause: text, Advice: "`rota cluster rotate-ca` shows the progress"}}
+	return []rota.Trouble{{Kind: rota.TroubleCAChange, Cause: text, Advice: "`rota cluster rotate-ca` shows the progress"}}
 }
 
 // RotateCA changes the cluster's CA, or continues the current change.

@@ -171,7 +171,7 @@ func (d *Check) Troubles() (out []rota.Trouble) {
 
 func ignoredClock(s clock.WallClock) rota.Trouble {
 	return rota.Trouble{
-		Kind:   "wall_clock",
+		Kind:   rota.TroubleWallClock,
 		Cause:  fmt.Sprintf("the wall clock differs by %v from the clock for decisions, which does not follow it", s.Ahead.Round(time.Second)),
 		Advice: "correct the wall clock, or restart rota if the wall clock is right now",
 	}

@@ -284,12 +284,12 @@ func (s *Store) heldSince(st *state.State) map[rota.Name]time.Time {
 
 // Troubles returns what is wrong with the keys for a state.
 func (s *Store) Troubles(st *state.State) []rota.Trouble {
-	out := rota.TroublesOf("dnssec_key_missing", s.Missing(st))
+	out := rota.TroublesOf(rota.TroubleDNSSECKeyMissing, s.Missing(st))
 	since := s.heldSince(st)
 	for _, z := range st.Revision().Signed() {
 		if static, _ := st.Revision().Zones().Zone(z.Name); static.Transferred && z.HoldsTransfers() && (z.DSTTL > 0 || time.Since(since[z.Name]) > usualHold) {
 			out = append(out, rota.Trouble{
-				Kind: "transfers_held", Subject: z.Name.Short(),
+				Kind: rota.TroubleTransfersHeld, Subject: z.Name.Short(),
 				Concerns: &rota.Concerned{Publisher: rota.Embedded, Zones: []rota.Name{z.Name}},
 				Cause:    fmt.Sprintf("the secondaries of zone %s get no changes, because resolvers may expect a DNSSEC key that rota lacks", z.Name.Short()),
 				Advice:   "see `rota dnssec status`",
@@ -301,10 +301,10 @@ func (s *Store) Troubles(st *state.State) []rota.Trouble {
 		if st.Lead().Downgrade {
 			cause, advice = "the older version cannot sign, so resolvers that know a DS record will refuse its answers", "cancel the downgrade, and stop signing first"
 		}
-		out = append(out, rota.Trouble{Kind: "older_node_cannot_sign", Cause: cause, Advice: advice})
+		out = append(out, rota.Trouble{Kind: rota.TroubleOlderNodeCannotSign, Cause: cause, Advice: advice})
 	}
 	if err := s.failed.Load(); err != nil {
-		out = append(out, rota.TroublesOf("dnssec_key_file", *err)...)
+		out = append(out, rota.TroublesOf(rota.TroubleDNSSECKeyFile, *err)...)
 	}
 	return out
 }
