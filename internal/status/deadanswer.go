@@ -18,9 +18,6 @@ import (
 // One rule finds all cases in which clients get an address that does not work: it compares what they get with what the checks find, and asks for the
 // reason only afterwards. So a new guard cannot keep such an address without anybody being told.
 
-// passingFor is how long it may take in an ordinary failover until votes are a verdict, or until a verdict is in the DNS.
-const passingFor = 10 * time.Second
-
 // failure is an endpoint that fails its checks.
 type failure struct {
 	*rota.Endpoint

@@ -77,9 +77,6 @@ func zonesText(file *state.NodeZones) string {
 	return "static records of " + humanize.Few(names, ", ")
 }
 
-// lateAfter is a delay that an order has only if it has waited for a leader.
-const lateAfter = 5 * time.Second
-
 // EventText writes in one line what an event did.
 func EventText(r explain.Record) string {
 	e := r.Event
@@ -129,7 +126,7 @@ func EventText(r explain.Record) string {
 		verdicts := make([]string, len(e.Verdicts))
 		for i, v := range e.Verdicts {
 			verdicts[i] = v.Target.Question() + " " + humanize.Emphasized(v.Status.String())
-			if !v.Since.IsZero() && e.At.Sub(v.Since) > 2*time.Second && v.Status == rota.Down { // it is no new fall: only the kind of failure has changed
+			if !v.Since.IsZero() && e.At.Sub(v.Since) > lateAfter && v.Status == rota.Down { // it is no new fall: only the kind of failure has changed
 				verdicts[i] += " since " + v.Since.UTC().Format(time.DateTime+"Z")
 			}
 		}

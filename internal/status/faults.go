@@ -15,9 +15,6 @@ import (
 	"github.com/rota-dns/rota/internal/witness"
 )
 
-// JoinWithin is how long an incident takes further problems. Somebody has acknowledged an older one, so nobody would notice them there.
-const JoinWithin = 10 * time.Minute
-
 // Fault is an endpoint that fails in a service, or a problem without such endpoints. internal/incident follows faults over time.
 type Fault struct {
 	Key      string          // the same as long as it lasts, and in all services with the same check of the host

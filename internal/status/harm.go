@@ -10,58 +10,17 @@ import (
 
 // A problem changes the level only of the names that it can harm. The level of the whole node counts every problem.
 
-// harm says which names a trouble of the answering node can harm. A trouble of another node harms none, because the
+// troubleScope says which names a trouble of the answering node can harm. A trouble of another node harms none, because the
 // remaining nodes do its work.
-type harm int
+type troubleScope int
 
 const (
-	harmsAll           harm = iota // the node probes, decides and writes for every name
-	harmsNone                      // checks, decisions and answers work as before
-	harmsOwnNameServer             // the names that rota's own name server answers
-	harmsSignedZones               // those of them that are in a zone with DNSSEC
-	harmsConcerned                 // the names that follow from rota.Trouble.Concerns
+	harmsAll           troubleScope = iota // the node probes, decides and writes for every name
+	harmsNone                              // checks, decisions and answers work as before
+	harmsOwnNameServer                     // the names that rota's own name server answers
+	harmsSignedZones                       // those of them that are in a zone with DNSSEC
+	harmsConcerned                         // the names that follow from rota.Trouble.Concerns
 )
-
-// harmOfTrouble has the kinds of troubles that do not harm all names. The others are about the node's probes, clock,
-// state, configuration file or membership. A kind that is missing here therefore warns too much, and never too little.
-var harmOfTrouble = map[rota.TroubleKind]harm{
-	rota.TroubleACMENoCertificate:    harmsNone,
-	rota.TroubleACMERenewal:          harmsNone,
-	rota.TroubleAPICertificate:       harmsNone,
-	rota.TroubleAPIListen:            harmsNone,
-	rota.TroubleCAChange:             harmsNone,
-	rota.TroubleCAChangeInterrupted:  harmsNone,
-	rota.TroubleCAFiles:              harmsNone, // only nodes and agents that want to join need them
-	rota.TroubleKubernetesNamesTaken: harmsNone, // the objects get no service, and the owner of each name is not disturbed
-	rota.TroubleLogFile:              harmsNone,
-	rota.TroubleReceiver:             harmsNone,
-	rota.TroubleSnapshot:             harmsNone, // a disk that fills up becomes the trouble event_log
-	rota.TroubleStateFile:            harmsNone,
-	rota.TroubleUnusedTargets:        harmsNone, // another definition of each name is in force
-
-	rota.TroubleDNSAddressAbsent:  harmsOwnNameServer,
-	rota.TroubleZoneAwaitsUpgrade: harmsOwnNameServer, // a node reports only the first such zone
-	rota.TroubleZoneDiffers:       harmsOwnNameServer, // likewise
-
-	rota.TroubleDNSSECKeyFile:       harmsSignedZones,
-	rota.TroubleDNSSECKeyMissing:    harmsSignedZones,
-	rota.TroubleOlderNodeCannotSign: harmsOwnNameServer, // the state does not know the zones yet
-
-	rota.TroubleAliasesDown:          harmsConcerned,
-	rota.TroubleCannotWrite:          harmsConcerned,
-	rota.TroubleKubernetesUnreadable: harmsConcerned,
-	rota.TroubleLookupFailed:         harmsConcerned,
-	rota.TroublePublisherDiffers:     harmsConcerned,
-	rota.TroublePublisherMissing:     harmsConcerned,
-	rota.TroubleSourceDiffers:        harmsConcerned,
-	rota.TroubleTargetFiles:          harmsConcerned,
-	rota.TroubleUnusableAddresses:    harmsConcerned,
-
-	// These could be limited in the same way. But the check of compatibility with earlier releases expects that they
-	// warn for all names.
-	rota.TroubleAddedMisfits:  harmsAll,
-	rota.TroubleTransfersHeld: harmsAll,
-}
 
 // maxHarmedServices limits the services that a trouble names, because brief lists show each of them. A trouble with
 // more services counts for all.
@@ -70,7 +29,7 @@ const maxHarmedServices = 1000
 // setHarm sets the scope of a problem to the names that a trouble of this node can harm.
 func (p *Problem) setHarm(st *state.State, t rota.Trouble) {
 	p.Scope = ScopeAll
-	switch harmOfTrouble[t.Kind] {
+	switch troubleRowOf(t.Kind).scope {
 	case harmsNone:
 		p.Scope = ScopeCluster
 	case harmsOwnNameServer:

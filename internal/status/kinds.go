@@ -73,7 +73,7 @@ var kinds = []Kind{
 		Title: "a service is in panic", Is: "is in PANIC", Was: "was in panic",
 	},
 	{
-		Name: problemDead, Level: LevelOutage, Scope: ScopePublisher, Rank: 2, On: []string{"service_panic", "service_degraded"}, Patience: 15 * time.Second,
+		Name: problemDead, Level: LevelOutage, Scope: ScopePublisher, Rank: 2, On: []string{"service_panic", "service_degraded"}, Patience: electionTime,
 		Title: "some clients get a dead address", Is: "has a dead address in the answer", Was: "had a dead address in the answer",
 	},
 	{
@@ -81,11 +81,11 @@ var kinds = []Kind{
 		Word: "too many up", Title: "too many endpoints are up", Is: "has too many endpoints up", Was: "had too many endpoints up",
 	},
 	{
-		Name: problemFailing, Level: LevelWarning, Scope: ScopePublisher, On: []string{"publish_failed"}, Doubt: true, Patience: time.Minute,
+		Name: problemFailing, Level: LevelWarning, Scope: ScopePublisher, On: []string{"publish_failed"}, Doubt: true, Patience: doubtPatience,
 		Title: "DNS updates fail", Is: "cannot be written", Was: "could not be written",
 	},
 	{
-		Name: problemDiffers, Level: LevelWarning, Scope: ScopeZones, On: []string{"dns_differs"}, Doubt: true, Patience: 5 * time.Minute,
+		Name: problemDiffers, Level: LevelWarning, Scope: ScopeZones, On: []string{"dns_differs"}, Doubt: true, Patience: transferTime,
 		Title: "name servers have a problem", Is: "has a name server problem", Was: "had a name server problem",
 	},
 	{
@@ -97,7 +97,7 @@ var kinds = []Kind{
 		Title: "some vantages cannot reach an endpoint", Is: "is unreachable", Was: "was unreachable",
 	},
 	{
-		Name: problemDegraded, Level: LevelWarning, Scope: ScopeServices, Rank: 1, On: []string{"service_degraded"}, Patience: time.Minute,
+		Name: problemDegraded, Level: LevelWarning, Scope: ScopeServices, Rank: 1, On: []string{"service_degraded"}, Patience: restartTime,
 		Title: "too few endpoints are up", Is: "is degraded", Was: "was degraded",
 	},
 	{
@@ -117,15 +117,15 @@ var kinds = []Kind{
 		Word: "shift ended", Title: "rota has ended a shift early", Is: "has an aborted shift", Was: "had an aborted shift",
 	},
 	{
-		Name: problemUnready, Level: LevelWarning, Scope: ScopeServices, On: []string{"failover_not_ready"}, Patience: 3 * time.Minute,
+		Name: problemUnready, Level: LevelWarning, Scope: ScopeServices, On: []string{"failover_not_ready"}, Patience: doubtPatience,
 		Word: "not ready", Title: "the next failover may not work", Is: "is not ready for a failover", Was: "was not ready for a failover",
 	},
 	{
-		Name: problemSilent, Level: LevelWarning, Scope: ScopeCluster, On: []string{"vantage_silent"}, Patience: 3 * time.Minute,
+		Name: problemSilent, Level: LevelWarning, Scope: ScopeCluster, On: []string{"vantage_silent"}, Patience: doubtPatience,
 		Title: "a vantage does not vote", Is: "is silent", Was: "was silent",
 	},
 	{
-		Name: problemNode, Level: LevelWarning, Scope: ScopeCluster, On: []string{"node_trouble"}, Patience: 3 * time.Minute,
+		Name: problemNode, Level: LevelWarning, Scope: ScopeCluster, On: []string{"node_trouble"}, Patience: doubtPatience,
 		Title: "a node has a problem", Is: "has a problem", Was: "had a problem",
 	},
 	{Name: problemWarmup, Level: LevelUnknown, Scope: ScopeServices, Title: "an endpoint has no verdict yet"},

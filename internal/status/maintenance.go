@@ -61,9 +61,6 @@ func maintenanceViews(st *state.State, now time.Time) []MaintenanceView {
 	return out
 }
 
-// maintenanceNotice is how long before its beginning a window that cannot take out everything is a problem.
-const maintenanceNotice = 24 * time.Hour
-
 // maintenanceProblems returns the windows that cannot take out everything that they match.
 func maintenanceProblems(st *state.State, now time.Time) []Finding {
 	var out []Finding

@@ -24,9 +24,6 @@ type outlet struct {
 	server    string    // it is only this name server, which does not follow the others
 }
 
-// lagNoticedWithin is the time from a verdict until a server is seen to lack it.
-const lagNoticedWithin = time.Minute
-
 func (v *View) outlets(svc *rota.Service) []outlet {
 	var out []outlet
 	for _, publisher := range svc.Publish {

@@ -9,24 +9,7 @@ import (
 )
 
 // A wait that is part of the design is no problem until it is overdue. Until then it is a note, which changes no exit
-// code, opens no incident and is sent to nobody. This file says how long such waits and other problems may last.
-
-const (
-	// settledWithin limits the waits for new probes after a start, an election, or a time in which a node has decided
-	// alone. With the default timing, they take about 40 seconds.
-	settledWithin = 3 * time.Minute
-
-	// replacedWithin is how long removed addresses may serve while their replacements boot. It is short, because nobody
-	// checks the removed addresses.
-	replacedWithin = time.Minute
-
-	// refusalPatience is how long name servers may deny a zone, as they do while they load it or a key is replaced.
-	refusalPatience = time.Minute
-
-	// FailoverAfter is how long clients must stay at a standby until that counts as a failover, even if the main server
-	// is up again.
-	FailoverAfter = time.Minute
-)
+// code, opens no incident and is sent to nobody. This file applies the times in durations.go to waits and problems.
 
 // waitLevel returns the level of a wait that has begun at a time.
 func waitLevel(since, now time.Time, limit time.Duration) Level {
@@ -47,17 +30,20 @@ func (f *Finding) Patience() time.Duration {
 	case f.patience != nil:
 		return *f.patience
 	case f.Kind == problemDiffers && f.Escalated() && !f.Bogus:
-		return refusalPatience
+		return restartTime // name servers deny a zone while they load it, or while a key is replaced
 	case f.Urgent():
 		return 0
 	}
-	return KindOf(f.Kind).Patience
+	return f.incidentPatience()
 }
 
 // incidentPatience returns how long the problem must last before it opens an incident.
 func (f *Finding) incidentPatience() time.Duration {
-	if f.patience != nil {
+	switch {
+	case f.patience != nil:
 		return *f.patience
+	case f.Kind == problemNode:
+		return troubleRowOf(f.TroubleKind).patience
 	}
 	return KindOf(f.Kind).Patience
 }
@@ -68,9 +54,9 @@ func (z *PublishedZone) levelOfWaits(now time.Time) Level {
 	for _, h := range z.Held {
 		switch key := h.Change.Key(); {
 		case z.Unproven[key]:
-			level = waitLevel(h.Since, now, replacedWithin).Worse(level)
+			level = waitLevel(h.Since, now, restartTime).Worse(level) // nobody checks the removed addresses that serve meanwhile
 		case z.Settling[key]:
-			level = waitLevel(h.Since, now, settledWithin).Worse(level)
+			level = waitLevel(h.Since, now, doubtPatience).Worse(level)
 		default:
 			return ""
 		}
@@ -81,7 +67,7 @@ func (z *PublishedZone) levelOfWaits(now time.Time) Level {
 // isSettling reports whether the changes of a name are held only for new probes, which are not overdue.
 func (z *PublishedZone) isSettling(n rota.Name, now time.Time) bool {
 	isOther := func(h rota.HeldChange) bool {
-		return !z.Settling[h.Change.Key()] || waitLevel(h.Since, now, settledWithin) != LevelNote
+		return !z.Settling[h.Change.Key()] || waitLevel(h.Since, now, doubtPatience) != LevelNote
 	}
 	held := z.HeldOf(n)
 	return len(held) > 0 && !slices.ContainsFunc(held, isOther)

@@ -353,7 +353,11 @@ func (in *situation) sharedProblems() *sharedFindings {
 func withDefaults(lists ...[]Finding) []Finding {
 	found := slices.Concat(lists...)
 	for i := range found {
-		found[i].SetDefaults()
+		f := &found[i]
+		if f.Kind == problemNode {
+			f.Level = cmp.Or(f.Level, troubleRowOf(f.TroubleKind).level)
+		}
+		f.SetDefaults()
 	}
 	return found
 }

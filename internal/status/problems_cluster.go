@@ -13,9 +13,6 @@ import (
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
-// electionTime is how long a node may be without a leader before that is a problem.
-const electionTime = 15 * time.Second
-
 // clusterProblems returns what is wrong with this node, the other nodes and the vantages.
 func (in *situation) clusterProblems() []Finding {
 	var out []Finding
@@ -25,7 +22,7 @@ func (in *situation) clusterProblems() []Finding {
 		state, _ := nodeState(c, silent, in.now)
 		if state != nil {
 			if state.lacksOnlyLeader && in.protectsEveryName() { // most likely the other machine only reboots
-				state.patience, state.ProtectsAll = new(KindOf(problemSilent).Patience), true
+				state.patience, state.ProtectsAll = new(doubtPatience), true
 			}
 			out = append(out, *state)
 		}
@@ -86,15 +83,15 @@ func (v *View) nodeTrouble(c *ClusterStatus, silent []cluster.Member) []Finding 
 		if t.Kind == rota.TroubleStale {
 			text = "it " + text
 		}
-		switch {
-		case t.Undecided(), t.Kind == rota.TroubleTwoClusters, t.Kind == rota.TroubleAbstains, slices.Contains(labels(silent), t.Node):
-		case t.Kind == rota.TroubleDead:
+		switch shownAs := troublesShownAs[t.Kind]; {
+		case t.Kind == rota.TroubleTwoClusters, slices.Contains(labels(silent), t.Node): // nodeState and clusterProblems tell these
+		case shownAs == problemDead:
 			out = append(out, Finding{Problem: deadAtLeader(node, t)})
-		case t.Kind == rota.TroubleLeaderCannotWrite, t.Kind == rota.TroubleLeaderLacksPublisher:
+		case shownAs == problemFailing:
 			if !c.Leading { // otherwise it is the last word of the former leader
 				out = append(out, Finding{Problem: v.failingAtLeader(node, t)})
 			}
-		default:
+		case shownAs == "":
 			p := Problem{Kind: problemNode, Subject: cmp.Or(node, "the cluster"), Node: node, Next: next}
 			if node == c.Node {
 				p.setHarm(v.State, t)

@@ -61,12 +61,9 @@ func damageProblem(publisher string, z *PublishedZone) Finding {
 	return Finding{Problem: p}
 }
 
-// heldAfter is how long a change may wait for other reasons than a safety limit, such as missing verdicts after a start.
-const heldAfter = time.Minute
-
 // isHeld reports whether a change waits for too long, or for a person. While a change that was released is written, the state is still held, but nothing is.
 func isHeld(now time.Time, z *PublishedZone) bool {
-	return z.State == "held" && len(z.Held) > 0 || slices.ContainsFunc(z.Held, func(h rota.HeldChange) bool { return now.Sub(h.Since) > heldAfter })
+	return z.State == "held" && len(z.Held) > 0 || slices.ContainsFunc(z.Held, func(h rota.HeldChange) bool { return now.Sub(h.Since) > restartTime })
 }
 
 func (in *situation) failingProblem(publisher string, zones []*PublishedZone) Finding {
@@ -338,9 +335,6 @@ func (in *situation) keepsOld(publisher string, t *serviceTrouble) bool {
 	read := slices.ContainsFunc(have, func(s rota.RRset) bool { return len(s.Data) > 0 })
 	return !read || hasUnwanted(in.state, t.Service, publisher, have)
 }
-
-// signatureWarning is reached after five days without a renewal. The alert RotaSigningFails has the same limit.
-const signatureWarning = 10 * 24 * time.Hour
 
 // signatureProblems returns the zones whose signatures the leader has not renewed, as one problem.
 func signatureProblems(signed dnssec.SignedZones, now time.Time) []Finding {

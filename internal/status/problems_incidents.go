@@ -22,9 +22,6 @@ type Incident struct {
 	Effects []Problem // at least one, the worst first. Their texts repeat neither Cause nor their Advice
 }
 
-// sameMoment is how far apart failures or changes of the same kind may be, and count as one.
-const sameMoment = 30 * time.Second
-
 // symptom is a problem with what is seen of its failing endpoints, one sight for each fault. Other problems than those of endpoints have none.
 type symptom struct {
 	*Finding

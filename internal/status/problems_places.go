@@ -28,7 +28,7 @@ func (in *situation) geoIPProblems() []Finding {
 		return nil
 	}
 	const unlocated = "This node cannot tell which country a client is in. A client therefore gets the default answer, unless its network is listed for a site."
-	p := Problem{Kind: problemNode, Level: LevelNote, Subject: in.cluster.Node, Node: in.cluster.Node, OnlyPlace: true}
+	p := Problem{Kind: problemNode, Subject: in.cluster.Node, Node: in.cluster.Node, OnlyPlace: true}
 	switch db := in.cluster.GeoIP; {
 	case db == nil && in.hasNameServer && servesAreas(in.state.Catalog().SiteMap()):
 		p.addCause("It has no GeoIP database, but some sites are configured to serve countries or continents.")
@@ -62,7 +62,7 @@ func (in *situation) siteVantageProblems() []Finding {
 			return !slices.ContainsFunc(in.vantages.Items, func(v VantageView) bool { return v.Vantage == name })
 		})
 		if voters := len(site.Vantages) - len(unknown); len(unknown) > 0 && voters < rota.MinRegionVantages {
-			p := Problem{Kind: problemNode, Level: LevelNote, Subject: "site " + site.Name, Next: "rota get vantages", OnlyPlace: true}
+			p := Problem{Kind: problemNode, Subject: "site " + site.Name, Next: "rota get vantages", OnlyPlace: true}
 			p.addCause(fmt.Sprintf("It has %s with a vote, and needs %d.", humanize.Count(voters, "vantage"), rota.MinRegionVantages))
 			p.addEffect("As a result, rota cannot detect an outage that affects only this site's clients, and will not send them elsewhere.")
 			p.addAdvice(fmt.Sprintf("Add %s to the cluster, or correct sites.%s.vantages.", humanize.Names(unknown, maxNamed), site.Name))

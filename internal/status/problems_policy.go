@@ -31,7 +31,7 @@ func (in *situation) policyProblems(services iter.Seq[*rota.Service]) []Finding 
 		if sel.AwaitsFailback() {
 			waiting, since = append(waiting, svc.Name), laterOf(since, waitsSince(in.state, svc))
 		}
-		if at := in.state.YieldedAt(svc.Name); !at.IsZero() && in.now.Sub(at) < returnedLasts {
+		if at := in.state.YieldedAt(svc.Name); !at.IsZero() && in.now.Sub(at) < PastShownFor {
 			out = append(out, returnedProblem(in.view, svc, at))
 		}
 		name := svc.Name.Short()
@@ -56,10 +56,6 @@ func (in *situation) policyProblems(services iter.Seq[*rota.Service]) []Finding 
 	}
 	return out
 }
-
-// returnedLasts is how long it is a problem that a manual failback has ended by itself. It is longer than the longest
-// pause between two notifications, and the incident keeps the fact afterwards.
-const returnedLasts = time.Hour
 
 // returnedProblem says that clients have left a failed standby for an endpoint that was waiting for a failback.
 func returnedProblem(v *View, svc *rota.Service, at time.Time) Finding {

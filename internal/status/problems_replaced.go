@@ -31,7 +31,7 @@ func (v *View) newEndpointsAreOverdue(n rota.Name) bool {
 		return false
 	}
 	failed := v.lastFailure(svc)
-	return !failed.IsZero() && waitLevel(laterOf(failed, sel.At), v.Now, replacedWithin) != LevelNote
+	return !failed.IsZero() && waitLevel(laterOf(failed, sel.At), v.Now, restartTime) != LevelNote
 }
 
 // withoutReplacements returns a zone without the held changes that a problem of their service already reports.

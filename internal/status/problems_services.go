@@ -53,7 +53,7 @@ func (in *situation) serviceProblems(classes []*serviceClass) []Finding {
 		t.level = t.levelOf(kind)
 		if kind == problemHeld {
 			since = laterOf(since, in.view.lastFailure(c.Service))
-			t.level = waitLevel(since, in.now, replacedWithin)
+			t.level = waitLevel(since, in.now, restartTime)
 		}
 		cause := t.cause(kind)
 		if cause != "" {
