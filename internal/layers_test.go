@@ -37,7 +37,7 @@ var layers = []layer{
 	{name: "decisions", separate: true, folders: []string{"rota/leader", "rota/reportwire"}},
 	{name: "decisions", folders: []string{"rota/state"}},
 	{name: "decisions", folders: []string{"rota/selection"}},
-	{name: "decisions", separate: true, folders: []string{"rota/dnssec", "rota/clients", "rota/settings"}},
+	{name: "decisions", separate: true, folders: []string{"rota/dnssec", "rota/clients", "rota/settings", "rota/patience"}},
 	{name: "decisions", folders: []string{"rota"}},
 	{name: "decisions", folders: []string{"rota/rule", "rota/feature"}},
 	{name: "utilities", folders: []string{"util"}},

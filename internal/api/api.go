@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -112,6 +113,8 @@ type Options struct {
 	Removal  func(publisher string, key rota.Key, data string) witness.Removal
 	Unstable func() map[rota.TargetID]int
 	OldTTLs  func() readiness.OldTTLs
+
+	Repeating func() map[netip.Addr]bool // as in status.Sources
 
 	SiteCountries func() map[string]rota.Area // as in config.Config
 	Failover      func() *status.FailoverReport

@@ -12,6 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/patience"
 	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -290,9 +291,9 @@ func firstFailedProbe(st *state.State, verdict rota.Verdict, decided time.Time) 
 	if !known || last.Since.IsZero() {
 		return decided
 	}
-	probing := time.Duration(target.Check.Fall-1) * target.Check.FastInterval
+	probing := patience.Confirmation(target.Check.Timing)
 	if last.Class == rota.ClassTimeout {
-		probing += target.Check.Timeout
+		probing = time.Duration(target.Check.Fall-1)*target.Check.FastInterval + target.Check.Timeout
 	}
 	return latestTime(last.Since, decided.Add(-longestDetection)).Add(-probing)
 }

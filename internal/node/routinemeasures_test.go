@@ -24,8 +24,6 @@ const (
 	namesMoved      routineMeasure = "names moved"             // their records have changed
 	backAfter       routineMeasure = "seconds until back"      // the needless seconds of the longest single absence
 
-	// The names that have left in a restart in which their own probes have not failed fall times.
-	namesMovedByOthers routineMeasure = "names moved without own failures"
 	// backAfter, for names whose own probes have not failed fall times in any restart so far.
 	backAfterIfMovedByOthers routineMeasure = "seconds until back without own failures"
 
@@ -65,7 +63,7 @@ func (r *routineRun) calmDown() {
 // measureClients takes the values of the meter.
 func (r *routineRun) measureClients() {
 	raise := func(m routineMeasure, d time.Duration) { r.measured[m] = max(r.measured[m], d.Seconds()) }
-	for _, m := range []routineMeasure{backAfter, backAfterIfMovedByOthers, namesMovedByOthers} {
+	for _, m := range []routineMeasure{backAfter, backAfterIfMovedByOthers} {
 		r.measured[m] = 0
 	}
 	for name, n := range r.meter.read() {
@@ -73,27 +71,14 @@ func (r *routineRun) measureClients() {
 		raise(needlessSeconds, n.needless)
 		raise(emptySeconds, n.empty)
 		r.measured[namesMoved] += float64(rota.OneIf(n.moved))
-		movedByOthers := false
 		for _, a := range n.absences {
 			raise(backAfter, a.needless)
-			sinceOwnFall, hasFallen := r.sinceOwnFall(name, a.began)
-			if !hasFallen {
+			fellBefore := func(restart time.Time) bool { return !restart.After(a.began) }
+			if !slices.ContainsFunc(r.ownFalls[name], fellBefore) {
 				raise(backAfterIfMovedByOthers, a.needless)
 			}
-			movedByOthers = movedByOthers || !hasFallen || sinceOwnFall > failoverBound*time.Second
-		}
-		r.measured[namesMovedByOthers] += float64(rota.OneIf(movedByOthers))
-	}
-}
-
-// sinceOwnFall returns the time since the last restart in which the own probes of a name failed fall times.
-func (r *routineRun) sinceOwnFall(name string, at time.Time) (_ time.Duration, hasFallen bool) {
-	for _, began := range slices.Backward(r.ownFalls[name]) {
-		if !began.After(at) {
-			return at.Sub(began), true
 		}
 	}
-	return 0, false
 }
 
 func (r *routineRun) measureMessages() {

@@ -11,6 +11,14 @@ const (
 	electionBound = 6  // in addition, if the nodes lose their leader
 	minHoldBound  = 45 // min_hold + 15 s
 	toldBound     = 40 // wait + 25 s
+
+	// The bounds for needless seconds.
+	returnBound     = 60                    // for a server that is up again: min_hold, and the time to find it up
+	pairReturnBound = 90                    // the same if two nodes must first find each other again
+	drainBound      = 60                    // a drained server still serves until its clients have left
+	fourHoldsBound  = 30 + 60 + 120 + 240   // min_hold doubles with each of four failures
+	longestHold     = 10*60 + failoverBound // after many failures, with the time to find the server up
+	lossDuration    = 5 * 60
 )
 
 // routineCase is a row of the table, or one of several ways in which the row can happen.
@@ -27,9 +35,11 @@ type routineCase struct {
 	interrupted bool // both servers die before the nodes have calmed down
 }
 
-// everyGoal holds in all cases. Each case ends with the death of both servers, which is row 13.
+// everyGoal holds in all cases. Each case ends with the death of both servers, which is row 13. A case in which
+// names may move needs its own bound for needless seconds.
 var everyGoal = routineValues{
 	emptySeconds: 0, neverCalm: 0, outageToldAfter: toldBound, namesEmptyInOutage: 0, namesChangedInOutage: 0,
+	needlessSeconds: 0,
 }
 
 // unnoticed is the goal of work that neither clients nor people should notice.
@@ -38,19 +48,20 @@ var unnoticed = routineValues{namesMoved: 0, messagesSent: 0}
 // routineTable has the goals. Where rota misses a goal, do not change it here, but add a routineException.
 var routineTable = []routineCase{
 	{row: 1, variant: "restart-in-1s", happens: restarts(1, time.Second), goal: unnoticed, short: "one"},
-	{
-		row: 2, variant: "restarts-in-4s", happens: restarts(4, 4*time.Second),
-		goal: routineValues{namesMovedByOthers: 0, messagesSent: 2}, short: "one",
-	},
+	{row: 2, variant: "restarts-in-4s", happens: restarts(4, 4*time.Second), goal: unnoticed, short: "one"},
 	{
 		row: 3, variant: "restarts-in-6s", happens: restarts(4, 6*time.Second),
-		goal: routineValues{backAfterIfMovedByOthers: minHoldBound, messagesSent: 2}, short: "one",
+		goal:  routineValues{backAfterIfMovedByOthers: minHoldBound, needlessSeconds: fourHoldsBound, messagesSent: 2},
+		short: "one",
 	},
 	{row: 4, variant: "rota-restarts", happens: restartNodes, goal: unnoticed, short: "three"},
 	{
 		row: 5, variant: "standby-reboots", happens: rebootStandby,
-		goal:  routineValues{namesMoved: 1, lostSeconds: failoverBound / 2.0, messagesSent: 0}, // half of its clients fail
-		short: "two",
+		goal: routineValues{
+			namesMoved: 1, needlessSeconds: returnBound, messagesSent: 0,
+			lostSeconds: failoverBound / 2.0, // half of its clients fail
+		},
+		goalIn: pairReturnsIn, short: "two",
 	},
 	{
 		row: 6, variant: "main-reboots", happens: rebootMain((*routineRun).shutDown),
@@ -67,19 +78,22 @@ var routineTable = []routineCase{
 	},
 	{
 		row: 7, variant: "main-stays-away", happens: stayAwayWithUnit, only: "one",
-		goal: routineValues{lostSeconds: 0, absenceTold: 15*60 + 60 + toldBound, failoverUntold: 0, messagesSent: 2},
+		goal: routineValues{
+			lostSeconds: 0, needlessSeconds: drainBound + returnBound,
+			absenceTold: 15*60 + 60 + toldBound, failoverUntold: 0, messagesSent: 2,
+		},
 	},
 	{
 		row: 7, variant: "standby-dies-meanwhile", happens: loseStandbyDuringReboot, only: "two",
-		goal: routineValues{lostSeconds: failoverBound + electionBound},
+		goal: routineValues{lostSeconds: failoverBound + electionBound, needlessSeconds: drainBound + pairReturnBound},
 	},
 	{
 		row: 7, variant: "both-at-once", happens: stopBothUnits, only: "two",
-		goal: routineValues{serversDrained: 1, lostSeconds: 0, messagesSent: 0},
+		goal: routineValues{serversDrained: 1, lostSeconds: 0, needlessSeconds: drainBound + pairReturnBound, messagesSent: 0},
 	},
 	{row: 8, variant: "loss-of-2-percent", happens: losePackets(0.02), goal: unnoticed, only: "two"},
 	{row: 8, variant: "loss-of-10-percent", happens: losePackets(0.10), goal: someLoss},
-	{row: 9, variant: "loss-of-30-percent", happens: losePackets(0.30), goal: routineValues{lostSeconds: 0}, goalIn: heavyLossIn},
+	{row: 9, variant: "loss-of-30-percent", happens: losePackets(0.30), goal: heavyLoss, goalIn: heavyLossIn},
 	{row: 10, variant: "replaced-by-edit", happens: replaceMachines(editServices), goal: machinesReplaced},
 	{
 		row: 10, variant: "replaced-by-api", happens: replaceMachines(putServices),
@@ -90,15 +104,19 @@ var routineTable = []routineCase{
 	{row: 12, variant: "dns-refuses-at-start", happens: refuseRequests(restartAllNodes), goal: dnsRefuses, short: "one"},
 
 	// In the cases above, both servers die when all is calm again. In these cases they die while rota is still busy.
-	{row: 13, variant: "after-restarts", happens: restarts(4, 6*time.Second), interrupted: true, only: "one"},
-	{row: 13, variant: "after-standby-reboots", happens: rebootStandby, interrupted: true, only: "two"},
-	{row: 13, variant: "after-main-reboots", happens: rebootMain((*routineRun).shutDown), interrupted: true},
+	{
+		row: 13, variant: "after-restarts", happens: restarts(4, 6*time.Second),
+		goal: routineValues{needlessSeconds: fourHoldsBound - 240 + routineInterruption.Seconds()}, interrupted: true, only: "one",
+	},
+	{row: 13, variant: "after-standby-reboots", happens: rebootStandby, goal: returnInterrupted, interrupted: true, only: "two"},
+	{row: 13, variant: "after-main-reboots", happens: rebootMain((*routineRun).shutDown), goal: returnInterrupted, interrupted: true},
 }
 
 // With packet loss, the goal is that the results do not get worse. The seed decides which packets are lost, but not when
 // probes are sent, so the results vary. These bounds are above the worst results of repeated runs.
 var (
-	someLoss    = routineValues{lostSeconds: 0, namesMoved: 2, messagesSent: 2}
+	someLoss    = routineValues{lostSeconds: 0, namesMoved: 2, needlessSeconds: lossDuration + returnBound, messagesSent: 2}
+	heavyLoss   = routineValues{lostSeconds: 0, needlessSeconds: lossDuration + longestHold}
 	heavyLossIn = map[string]routineValues{
 		"one":   {namesMoved: 48, messagesSent: 7},
 		"two":   {namesMoved: 35, messagesSent: 7},
@@ -108,14 +126,20 @@ var (
 
 var (
 	mainReboots = routineValues{
-		lostSeconds: failoverBound + electionBound, backAfter: 60, messagesSent: 2, failoverUntold: 0,
+		lostSeconds: failoverBound + electionBound, backAfter: returnBound, needlessSeconds: returnBound,
+		messagesSent: 2, failoverUntold: 0,
 	}
-	mainRebootsIn = map[string]routineValues{"one": {lostSeconds: failoverBound}, "two": {backAfter: 90}}
+	mainRebootsIn = map[string]routineValues{"one": {lostSeconds: failoverBound}, "two": pairReturnsIn["two"]}
+	pairReturnsIn = map[string]routineValues{"two": {backAfter: pairReturnBound, needlessSeconds: pairReturnBound}}
 
-	drainedReboot = routineValues{lostSeconds: 0, messagesSent: 0, shutdownDelay: 60, backAfter: 90}
+	returnInterrupted = routineValues{needlessSeconds: routineInterruption.Seconds()}
+
+	drainedReboot = routineValues{
+		lostSeconds: 0, messagesSent: 0, shutdownDelay: drainBound, backAfter: pairReturnBound, needlessSeconds: pairReturnBound,
+	}
 
 	// The nodes find a new machine up as fast as they find a machine down.
-	machinesReplaced = routineValues{oldAddressesStay: failoverBound, lostSeconds: 0, messagesSent: 0}
+	machinesReplaced = routineValues{oldAddressesStay: failoverBound, needlessSeconds: failoverBound, lostSeconds: 0, messagesSent: 0}
 
 	dnsRefuses = routineValues{namesMoved: 0, namesUnready: 0, messagesSent: 0}
 )
@@ -170,7 +194,7 @@ func rebootMain(stop func(r *routineRun, machine string)) func(*routineRun) {
 func losePackets(share float64) func(*routineRun) {
 	return func(r *routineRun) {
 		r.net.SetLossAt(r.main, share)
-		time.Sleep(5 * time.Minute)
+		time.Sleep(lossDuration * time.Second)
 		r.net.SetLossAt(r.main, 0)
 	}
 }

@@ -19,6 +19,8 @@ type webServers struct {
 
 	mu      sync.Mutex      // guards running
 	running map[string]bool // by address; other machines refuse connections, unless the network isolates them
+
+	badGateway sync.Map // by address: true while the server answers with status 502
 }
 
 // The times after which TCP sends a lost packet again. The second time doubles with each try.
@@ -32,6 +34,8 @@ func (w *webServers) setRunning(address string, running bool) {
 	defer w.mu.Unlock()
 	w.running[address] = running
 }
+
+func (w *webServers) setBadGateway(address string, fails bool) { w.badGateway.Store(address, fails) }
 
 func (w *webServers) isRunning(address string) bool {
 	w.mu.Lock()
@@ -61,7 +65,11 @@ func (w *webServers) answer(ctx context.Context, conn net.Conn, client, server s
 		return
 	}
 	if w.deliver(ctx, client, server) && w.deliver(ctx, server, client) {
-		_, _ = io.WriteString(conn, "HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
+		status := "200 OK"
+		if fails, _ := w.badGateway.Load(server); fails == true {
+			status = "502 Bad Gateway"
+		}
+		_, _ = io.WriteString(conn, "HTTP/1.1 "+status+"\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
 		return
 	}
 	_, _ = io.Copy(io.Discard, conn) // the probe must see its timeout, and not a closed connection

@@ -99,7 +99,7 @@ func TestSharedAddressIsFoundDownInTime(t *testing.T) {
 			w.always(up("fine"))
 			expect(rota.Up, 2*time.Minute)
 			w.always(down(rota.ClassRefused, "refused"))
-			expect(rota.Down, timing.Interval+time.Duration(timing.Fall)*timing.FastInterval)
+			expect(rota.Down, timing.DetectionTime())
 		})
 	}
 }
@@ -127,8 +127,8 @@ func TestEarlyProbesOfAnAddressKeepApart(t *testing.T) {
 			}
 			w.mu.Unlock()
 			time.Sleep(30 * time.Second)
-			// Half a fast interval, less up to 50 ms of jitter for each of two regular and two fast probes.
-			if got := w.leastGap(t, all, 90*time.Second); got < 300*time.Millisecond {
+			// A fast probe moves by half a fast interval at most, which leaves a quarter, less the jitter of a regular probe.
+			if got := w.leastGap(t, all, 90*time.Second); got < 180*time.Millisecond {
 				t.Errorf("%d targets: while one fails two probes are %v apart", count, got)
 			}
 		})

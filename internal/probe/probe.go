@@ -26,7 +26,7 @@ type Options struct {
 	Roots       *x509.CertPool  // trusted certificate authorities; nil: the system's
 	UserAgent   string          // in HTTP requests; empty: "rota"
 	History     int             // maximum of traces kept for all targets; 0: DefaultHistory
-	SeenFile    string          // tells the next process which targets this machine could probe; empty: nothing is stored
+	SeenFile    string          // tells the next process which targets this machine could probe, and a file beside it which have failed; empty: nothing is stored
 	Uplink      bool            // the targets test the network of this machine, so they also fail if it has lost all routes
 	Network     sockets.Network // for the checks that use TCP; nil: that of the operating system
 
@@ -58,7 +58,6 @@ type Prober struct {
 	concurrency int
 	roots       *x509.CertPool
 	userAgent   string
-	seenFile    string
 	uplink      bool
 	network     sockets.Network
 	secret      func(rota.SecretSource) ([]byte, error)
@@ -76,7 +75,7 @@ type Prober struct {
 
 	evidenceChanges atomic.Uint64
 
-	seenOutdated chan struct{} // has an element if seenFile must be written
+	seenFile, failuresFile keptFile
 
 	mu         sync.Mutex             // guards what follows
 	edits      []pendingEdit          // not yet applied by the scheduler, oldest first
@@ -90,6 +89,7 @@ type Prober struct {
 	base       time.Time        // of the offsets in list
 	visibility visibilityCounts // sums over list
 	seen       seenTargets      // as in seenFile; replaced, never changed
+	allowances allowances
 }
 
 // New returns a prober without targets. It does nothing before Run.
@@ -106,9 +106,15 @@ func New(o Options) *Prober {
 	p := &Prober{
 		vantage: o.Vantage, log: o.Log, concurrency: o.Concurrency, roots: o.Roots, network: o.Network,
 		userAgent: cmp.Or(o.UserAgent, "rota"), secret: newSecretCache(o.Secret).get, exec: o.Exec,
-		changed: make(chan struct{}), uplink: o.Uplink, seenFile: o.SeenFile, seenOutdated: make(chan struct{}, 1),
+		changed: make(chan struct{}), uplink: o.Uplink,
 		history: newHistory(o.History), stats: newCounters(), list: &targetList{},
 		maxKeptConns: int64(max(DescriptorLimit()/4*3-o.Concurrency, 0)),
+	}
+	p.seenFile = newKeptFile(o.SeenFile, p.encodeSeen,
+		"cannot store which targets were probed: after a restart, those without a route may be unknown, not down")
+	if o.SeenFile != "" {
+		p.failuresFile = newKeptFile(o.SeenFile+failuresSuffix, p.encodeAllowances,
+			"cannot store the recent failures of targets: after a restart, a crash loop is noticed later")
 	}
 	p.report.Store(&rota.Report{Vantage: p.vantage, Opinions: []*rota.Opinion{}})
 	return p
@@ -199,13 +205,14 @@ func (p *Prober) Run(ctx context.Context) error {
 		return errors.New("probe: already running")
 	}
 	defer p.running.Store(false)
-	if p.seenFile != "" {
+	if p.seenFile.path != "" {
 		p.readSeen()
 		var storing sync.WaitGroup
 		defer storing.Wait()
 		storeCtx, stop := context.WithCancel(ctx)
 		defer stop() // also if the scheduler panics
-		storing.Go(func() { p.storeSeen(storeCtx) })
+		storing.Go(func() { p.seenFile.store(storeCtx, p.log) })
+		storing.Go(func() { p.failuresFile.store(storeCtx, p.log) })
 	}
 	ping := newPinger(p.log)
 	defer ping.close()

@@ -88,6 +88,10 @@ func newScheduler(p *Prober, ping *pinger) *scheduler {
 func (s *scheduler) now() int64 { return int64(time.Since(s.base)) }
 
 func (s *scheduler) run(ctx context.Context) {
+	stored := s.p.readAllowances(s.base)
+	s.p.mu.Lock()
+	s.p.allowances = stored
+	s.p.mu.Unlock()
 	s.engine = s.newEngine()
 	s.watcher, _ = s.engine.(connWatcher)
 	defer s.cleanUp()
@@ -370,6 +374,7 @@ func (s *scheduler) handleFinished(fs []finishedProbe) {
 		s.handleResult(f, now)
 	}
 	s.summarizeForgotten()
+	s.p.allowances.sweep(time.Duration(now))
 	s.p.mu.Unlock()
 	s.logChanges()
 }
@@ -427,7 +432,7 @@ func (s *scheduler) handleResult(f finishedProbe, now int64) {
 		} else {
 			timing := e.plan.check.Timing
 			timing.Interval = e.interval(was)
-			is = e.observeOwn(was, t, began, timing)
+			is = s.observeOwn(e, was, t, timing)
 		}
 		e.setStreak(c, is)
 		t.Streak = is
@@ -442,7 +447,7 @@ func (s *scheduler) handleResult(f finishedProbe, now int64) {
 				s.p.noteSeen(e.id())
 			}
 			s.p.visibility.observe(e, c.offset(o.At), o)
-			s.observePort(e, t, was.Status)
+			s.observePort(e, t, was)
 		}
 		if o.Status == rota.Up {
 			before := e.took.rounded()

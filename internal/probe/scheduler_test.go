@@ -257,12 +257,12 @@ func TestScheduleFastWhilePending(t *testing.T) {
 		w.mu.Lock()
 		at := w.started[ts[0].ID]
 		w.mu.Unlock()
-		for i := 6; i <= 7; i++ {
-			if gap := at[i] - at[i-1]; gap > 1100*time.Millisecond {
+		for i := 6; i <= 10; i++ { // the last probe is at the end of the wait for a restart
+			if gap := at[i] - at[i-1]; gap > 1250*time.Millisecond {
 				t.Errorf("probe %d came %v after a failure, want the fast interval", i, gap)
 			}
 		}
-		if gap := at[9] - at[8]; gap < 9500*time.Millisecond {
+		if gap := at[12] - at[11]; gap < 9500*time.Millisecond {
 			t.Errorf("once down, a probe came after %v, want the interval", gap)
 		}
 	})

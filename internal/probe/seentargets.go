@@ -1,29 +1,18 @@
 package probe
 
 import (
-	"bytes"
-	"context"
 	"encoding/binary"
 	"errors"
 	"hash/fnv"
 	"io/fs"
 	"os"
 	"slices"
-	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/util/files"
 )
 
 // SeenFile is the usual name of Options.SeenFile in a data directory.
 const SeenFile = "seen-targets"
-
-// When the file is written.
-const (
-	seenGather    = time.Second      // after a target was first seen
-	seenTargetGap = time.Millisecond // for each target, between two writes
-	seenRetry     = time.Minute      // after a write has failed
-)
 
 // seenTargets has the sorted hashes of the targets that this machine could probe, also in an earlier process. Without them, a restart during an outage
 // would take a lost route for one that was never there. The file has the same numbers, big-endian.
@@ -42,7 +31,7 @@ func (s seenTargets) has(id rota.TargetID) bool {
 
 // readSeen reads the file. The damaged parts of one match no target.
 func (p *Prober) readSeen() {
-	data, err := os.ReadFile(p.seenFile)
+	data, err := os.ReadFile(p.seenFile.path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		p.log.Warn("cannot read which targets were probed before: those without a route are unknown, not down", "err", err)
 	}
@@ -58,48 +47,16 @@ func (p *Prober) readSeen() {
 
 // noteSeen says that this process could probe a target for the first time. The caller holds the prober's mu.
 func (p *Prober) noteSeen(id rota.TargetID) {
-	if p.seenFile != "" && !p.seen.has(id) {
-		p.wantSeenStored()
+	if p.seenFile.path != "" && !p.seen.has(id) {
+		p.seenFile.wantStored()
 	}
 }
 
-func (p *Prober) wantSeenStored() {
-	select {
-	case p.seenOutdated <- struct{}{}:
-	default:
-	}
-}
-
-// storeSeen keeps the file up to date until ctx ends.
-func (p *Prober) storeSeen(ctx context.Context) {
-	var next time.Time
-	for failed := false; ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-p.seenOutdated:
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(max(seenGather, time.Until(next))):
-		}
-		select {
-		case <-p.seenOutdated: // this write has these targets too
-		default:
-		}
-		seen := p.updateSeen()
-		data, _ := binary.Append(nil, binary.BigEndian, []uint64(seen)) // numbers have a fixed size
-		_, err := files.Write(p.seenFile, bytes.NewReader(data))
-		if err != nil && !failed {
-			p.log.Warn("cannot store which targets were probed: after a restart, those without a route may be unknown, not down", "err", err)
-		}
-		next = time.Now().Add(time.Duration(len(seen)) * seenTargetGap)
-		if failed = err != nil; failed {
-			next = next.Add(seenRetry)
-			p.wantSeenStored()
-		}
-	}
+// encodeSeen returns the content of the file, and the number of its targets.
+func (p *Prober) encodeSeen() ([]byte, int) {
+	seen := p.updateSeen()
+	data, _ := binary.Append(nil, binary.BigEndian, []uint64(seen)) // numbers have a fixed size
+	return data, len(seen)
 }
 
 // updateSeen adds the targets that this process has seen, and forgets those that it no longer has.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/patience"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -69,11 +70,11 @@ func (l *targetList) port(i int) portKey {
 	return portKey{netip.AddrPortFrom(l.addresses.at(i), plan.check.Port), plan.source}
 }
 
-// observePort records whether a probe of e could connect. was is the status of e before that probe.
-func (s *scheduler) observePort(e *entry, t *Trace, was rota.Status) {
+// observePort records whether a probe of e could connect. was is the streak of e before that probe.
+func (s *scheduler) observePort(e *entry, t *Trace, was rota.Streak) {
 	switch t.connect {
 	case connectSucceeded:
-		s.observeOpenPort(e, t.Observation.Status)
+		s.observeOpenPort(e, t)
 	case connectFailed:
 		s.observeClosedPort(e, t, was)
 	}
@@ -81,13 +82,17 @@ func (s *scheduler) observePort(e *entry, t *Trace, was rota.Status) {
 
 // observeOpenPort asks for early probes at the first connection, and again when the first check passes. After a reboot,
 // a proxy often answers with status 502 for some seconds, so the first round of early probes may come too soon.
-func (s *scheduler) observeOpenPort(e *entry, result rota.Status) {
-	f := &s.shared
+func (s *scheduler) observeOpenPort(e *entry, t *Trace) {
+	f, result := &s.shared, t.Observation.Status
 	if len(f.closed)+len(f.starting) == 0 {
 		return
 	}
 	key := s.list.port(int(e.place))
 	port := f.closed[key]
+	if port != nil && t.Started.Sub(s.base) < port.Began() {
+		// A server that shuts down still finishes its slow requests. They must not split one failure into several.
+		return
+	}
 	if port == nil && result == rota.Up {
 		port = f.starting[key]
 	}
@@ -110,12 +115,12 @@ func (f *sharedFailures) noteRemoval(key portKey) {
 	}
 }
 
-func (s *scheduler) observeClosedPort(e *entry, t *Trace, was rota.Status) {
+func (s *scheduler) observeClosedPort(e *entry, t *Trace, was rota.Streak) {
 	o := t.Observation
 	unreachable := o.Status == rota.Down && o.Class.Unreachable()
-	began := int64(t.Started.Sub(s.base))
-	outdated := began < s.shared.validFrom
-	if !unreachable || outdated || !e.plan.needsNewConnection() {
+	began := t.Started.Sub(s.base)
+	outdated := int64(began) < s.shared.validFrom
+	if !unreachable || outdated || !NeedsNewConnection(&e.plan.check) {
 		return
 	}
 	if s.shared.closed == nil {
@@ -127,12 +132,15 @@ func (s *scheduler) observeClosedPort(e *entry, t *Trace, was rota.Status) {
 		port = &closedPort{}
 		s.shared.closed[key] = port
 	}
-	port.add(o, e.plan.check.Timeout, began, int64(o.At.Sub(s.base)))
-	if port.settled && was == rota.Down {
+	failed := patience.Connect{Result: o, Before: was, Timeout: e.plan.check.Timeout, Began: began, Ended: o.At.Sub(s.base)}
+	allowance := s.p.allowances.byKey[key.allowance()]
+	port.Add(failed, &allowance)
+	s.p.setAllowance(key.allowance(), allowance)
+	if port.settled && was.Status == rota.Down {
 		return
 	}
 	news := s.shared.newsOf(key)
-	if was != rota.Down && t.Streak.Status == rota.Down {
+	if was.Status != rota.Down && t.Streak.Status == rota.Down {
 		news.targetFell = true
 	}
 }
@@ -163,7 +171,7 @@ func (s *scheduler) reviewPorts(now int64) {
 			waiting := s.shareFailures(port, places)
 			port.settled = len(waiting) == 0
 			if news.targetFell {
-				s.recruit(waiting, max(now, port.decisiveStart()))
+				s.recruit(waiting, max(now, int64(port.DecisiveStart())))
 			}
 		}
 		s.p.mu.Unlock()
@@ -190,7 +198,7 @@ func (s *scheduler) targetsWithNews() map[portKey][]int {
 
 // sharesFailures reports whether the failed connections of other targets count for the target at i.
 func (l *targetList) sharesFailures(i int) bool {
-	if l.ownProbes(i) || l.lazy(i) || !l.plan(i).needsNewConnection() {
+	if l.ownProbes(i) || l.lazy(i) || !NeedsNewConnection(&l.plan(i).check) {
 		return false
 	}
 	// A check that cannot run here, for example without its secret, could never find the target up again.
@@ -206,8 +214,8 @@ func (s *scheduler) shareFailures(port *closedPort, places []int) (waiting []int
 		if s.list.opinions[i].Status == rota.Down || !s.list.sharesFailures(i) {
 			continue
 		}
-		if proof := port.proofFor(s.list.plan(i).check.Timing); proof != nil {
-			s.failByProof(s.list.needEntry(i), proof)
+		if proof := port.ProofFor(s.list.plan(i).check.Timing); proof != nil {
+			s.failByProof(s.list.needEntry(i), proof, port.Repeated())
 		} else {
 			waiting = append(waiting, i)
 		}
@@ -215,35 +223,45 @@ func (s *scheduler) shareFailures(port *closedPort, places []int) (waiting []int
 	return waiting
 }
 
-// failByProof marks a target down without a probe of its own.
-func (s *scheduler) failByProof(e *entry, proof *failedConnects) {
+// failByProof marks a target down without a probe of its own. If the port fails repeatedly, the vote is not marked as
+// a shared failure, so that the hold of the endpoint grows.
+func (s *scheduler) failByProof(e *entry, proof *patience.FailedConnects, repeated bool) {
+	reason := proof.Reason
+	if !repeated {
+		reason = text.CleanReason("%s", explain.SharedReason(reason))
+	}
 	c := timeBase{s.base, time.Now()}
 	was := e.streak(c)
 	is := was.Observe(rota.Observation{
 		Status: rota.Down,
-		Class:  proof.class,
-		Reason: text.CleanReason("%s", explain.SharedReason(proof.reason)),
+		Class:  proof.Class,
+		Reason: reason,
 		Sure:   true,
 		At:     c.now,
 	}, e.plan.check.Timing)
 	e.setStreak(c, is)
 	s.p.evidenceChanges.Add(1)
 	e.sharedFailure = was.Failures == 0
-	e.missingFailures = uint8(min(e.plan.check.Fall-was.Failures, math.MaxUint8))
+	if !repeated {
+		e.missingFailures = uint8(min(e.plan.check.Fall-was.Failures, math.MaxUint8))
+	}
 	s.updateOpinion(e, was, is)
 }
 
 // observeOwn adds the result of e's own probe to its streak. The vote stays a shared failure until the target's own
-// probes have failed fall times, because the leader needs to know that: see rota.Vote.IsShared.
-func (e *entry) observeOwn(was rota.Streak, t *Trace, began int64, timing rota.Timing) rota.Streak {
+// probes would have taken it down, because the leader needs to know that: see rota.Vote.IsShared.
+func (s *scheduler) observeOwn(e *entry, was rota.Streak, t *Trace, timing rota.Timing) rota.Streak {
 	o := t.Observation
-	is := e.withdrawSharedFailure(was, o.Status, began).Observe(o, timing)
+	is := s.observeWithAllowance(e, e.withdrawSharedFailure(was, o.Status, int64(t.Started.Sub(s.base))), o, timing)
 	switch {
 	case e.missingFailures == 0:
 	case is.Status != rota.Down:
 		e.missingFailures = 0
 	case o.Status == rota.Down:
-		e.missingFailures--
+		_, wouldForgive := s.p.allowances.byKey[s.targetAllowance(e)].WaitsUntil(timing, o.At.Sub(s.base))
+		if e.missingFailures > 1 || !wouldForgive {
+			e.missingFailures--
+		}
 		if e.missingFailures > 0 && t.connect == connectFailed {
 			is.Last.Reason = text.CleanReason("%s", explain.SharedReason(o.Reason))
 		}
@@ -286,7 +304,7 @@ func (s *scheduler) probeAgain(was *closedPort, places []int, now int64) {
 			continue
 		}
 		timing := e.plan.check.Timing
-		proven := s.list.sharesFailures(i) && was.proofFor(timing) != nil
+		proven := s.list.sharesFailures(i) && was.ProofFor(timing) != nil
 		downWithPort := proven || e.sharedFailure
 		if !downWithPort || e.onlyRegular() {
 			continue

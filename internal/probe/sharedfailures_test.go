@@ -141,9 +141,9 @@ func TestClosedPortIsDownForAllNames(t *testing.T) {
 		within time.Duration
 		probes int32
 	}{
-		"refused":              {200, serverRefuses, 6 * time.Second, 80},
+		"refused":              {200, serverRefuses, 6 * time.Second, 130},
 		"silent":               {200, serverIsSilent, 6 * time.Second, 70},
-		"ten times the names":  {2000, serverRefuses, 6 * time.Second, 800},
+		"ten times the names":  {2000, serverRefuses, 6 * time.Second, 1200},
 		"four names, refused":  {4, serverRefuses, 15 * time.Second, 14},
 		"four names, silent":   {4, serverIsSilent, 21 * time.Second, 14},
 		"twenty names, silent": {20, serverIsSilent, 12 * time.Second, 25},
@@ -192,14 +192,14 @@ func TestFailuresThatAreNotShared(t *testing.T) {
 	}
 }
 
-// A name with a short interval falls in every restart. It must not drag other names along by having them probed early.
+// A name with a short interval and a low fall falls in every restart. It must not drag other names along by having them probed early.
 func TestQuickNameFallsAloneInAShortRestart(t *testing.T) {
 	all := namesOnServer(10)
 	for i := range all {
 		all[i].Check.Interval = 24 * time.Hour
 	}
 	quick := nameCheck(-1)
-	quick.Interval = time.Second
+	quick.Interval, quick.Fall = time.Second, 2
 	withCrowdedServer(t, append(all, rota.NewTarget(crowdedPort.Addr(), quick)), func(t *testing.T, s *crowdedServer) {
 		s.runs(serverRefuses, 4900*time.Millisecond)
 		if down, _ := s.countDown(); down != 1 {
@@ -217,7 +217,7 @@ func TestFailureIsSharedUntilOwnProbesConfirmIt(t *testing.T) {
 		s.runs(serverRefuses, 6*time.Second)
 		_, atFirst := s.countDown()
 		s.runs(serverRefuses, 40*time.Second)
-		if _, shared := s.countDown(); shared < atFirst-15 || atFirst < 170 {
+		if _, shared := s.countDown(); shared < atFirst-30 || atFirst < 170 {
 			t.Errorf("%d failures were shared, and %d still are after one probe of each name", atFirst, shared)
 		}
 		s.runs(serverRefuses, 10*time.Minute)

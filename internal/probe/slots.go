@@ -58,10 +58,12 @@ func (s *scheduler) nextDue(e *entry, streak rota.Streak, began, now int64) int6
 	useFast := !e.lazy && streak.Urgent(t) && !e.onlyRegular()
 	if s.pacer.setFast(e, useFast); useFast {
 		fast := int64(s.pacer.fastInterval(t))
+		at := s.betweenSlots(e, began+jittered(fast), fast)
 		if streak.Status == rota.Up { // the pacer may delay the probes that confirm a failure
 			s.p.lateness.waited(&t, time.Duration(fast)-t.FastInterval, now)
+			at = s.atEndOfWait(e, at, now)
 		}
-		return max(s.betweenSlots(e, began+jittered(fast), fast), now)
+		return max(at, now)
 	}
 	period := e.interval(streak)
 	if e.early && e.state != nil && e.state.rateLimit.moved {
@@ -85,6 +87,20 @@ func (s *scheduler) betweenSlots(e *entry, wanted, fast int64) int64 {
 	sooner := wanted - min(sinceSlot(wanted+enough), fast/2)
 	if distance(wanted) < enough && distance(sooner) > distance(wanted) {
 		return sooner
+	}
+	return wanted
+}
+
+// afterSlot is betweenSlots for a probe that must not come sooner. It comes up to a fast interval later instead.
+func (s *scheduler) afterSlot(e *entry, wanted, fast int64) int64 {
+	p, interval := s.list.phases[e.place], e.plan.check.Interval
+	spacing := p.spacing(interval)
+	if p.alone() || spacing == 0 {
+		return wanted
+	}
+	enough := min(fast, spacing) * 2 / 5
+	if intoZone := mod(wanted+enough-p.offset(interval), spacing); intoZone < 2*enough {
+		return wanted + 2*enough - intoZone
 	}
 	return wanted
 }

@@ -5,6 +5,7 @@
 //
 //   - rule, settings: the languages of rules, and the declared keys of publishers and receivers
 //   - clients, dnssec: which place a client belongs to, and the steps of a zone's keys
+//   - patience: which failures of a server a vantage forgives
 //   - selection: from endpoints and health to an answer and its records
 //   - state: events, and the state that they make
 //   - reportwire: reports as bytes

@@ -9,7 +9,7 @@
 //   - A run, its time and its events: scenario.go, timeline.go, chance.go, resume.go
 //   - Elections and the leader: leader.go, handover.go
 //   - A node that cannot commit: local.go
-//   - Probes and reports: vantage.go, contact.go, uplink.go
+//   - Probes and reports: vantage.go, ports.go, contact.go, uplink.go
 //   - Publishers: publisher.go, pair.go
 //   - From a configuration to an outage: installation.go, machines.go, outage.go
 //   - What happens: step.go, environment.go, targets.go, faults.go, results.go, commands.go, shift.go

@@ -77,6 +77,7 @@ func (env *environment) setFault(s Step) error {
 			v.wakeUplink()
 		}
 	}
+	env.wakePorts(s.Verb, x.faults)
 	return nil
 }
 

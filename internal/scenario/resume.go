@@ -99,6 +99,7 @@ func (r *Run) fork() *Run {
 
 func forkVantage(v vantage, r *Run) *vantage {
 	old := v.process
+	v.allowances = maps.Clone(v.allowances)
 	if v.run = r; old == nil {
 		return &v
 	}
@@ -117,5 +118,6 @@ func forkVantage(v vantage, r *Run) *vantage {
 	for _, id := range slices.Sorted(maps.Keys(old.probing)) {
 		v.probeSoon(v.beginProbing(old.probing[id].Target, old.probing[id].streak))
 	}
+	v.forkPorts(old.ports)
 	return &v
 }

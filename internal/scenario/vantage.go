@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/rota/patience"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
@@ -22,6 +24,8 @@ type vantage struct {
 	diskFull  bool
 	stored    leader.LocalDecisions
 	*process  // nil: it is stopped
+
+	allowances map[string]patience.Allowance // by target and by port; a node stores them too
 }
 
 // process is what a vantage loses when it stops.
@@ -29,7 +33,8 @@ type process struct {
 	opinions  []*rota.Opinion           // on all targets, sorted
 	shared    bool                      // a report has the memory of opinions
 	probing   map[rota.TargetID]*probed // with skipRepeats only the targets whose opinion may change
-	starting  bool                      // its name server does not answer yet
+	ports     map[string]*watchedPort
+	starting  bool // its name server does not answer yet
 	reportDue bool
 	reported  time.Time
 	retryAt   time.Time // it sends no report before
@@ -53,6 +58,8 @@ type probed struct {
 	offset   float64 // of its regular probes, as a part of the interval
 	ended    bool    // it is no longer in probing
 	withheld bool    // until a probe begins that fails
+
+	sharedFailure bool // it is down because of the refused connections of its port
 }
 
 func (v *vantage) reaches(o *vantage) bool {
@@ -75,7 +82,7 @@ func (v *vantage) start() {
 
 // startWith starts a process that has opinions already, and probes nothing yet.
 func (v *vantage) startWith(opinions []*rota.Opinion) {
-	p := &process{opinions: opinions, shared: true, probing: map[rota.TargetID]*probed{}}
+	p := &process{opinions: opinions, shared: true, probing: map[rota.TargetID]*probed{}, ports: map[string]*watchedPort{}}
 	v.process = p
 	var regular action
 	regular = action{routine: true, do: func() {
@@ -238,7 +245,12 @@ func (v *vantage) observe(p *probed, o rota.Observation) {
 	}
 	o.At = v.run.Now()
 	was, timing := p.streak, p.Check.Timing
-	p.streak = was.Observe(o, timing)
+	if p.sharedFailure = p.sharedFailure && o.Class == rota.ClassRefused; p.sharedFailure {
+		o.Reason = explain.SharedReason(o.Reason)
+	}
+	allowance := v.allowances[string(p.ID)]
+	p.streak = allowance.Observe(was, o, timing, v.run.elapsed)
+	v.setAllowance(string(p.ID), allowance)
 	i, _ := v.position(p.ID)
 	v.setOpinion(i, v.opinions[i].Next(was, p.streak))
 	switch {
@@ -250,6 +262,16 @@ func (v *vantage) observe(p *probed, o rota.Observation) {
 	default:
 		v.planRegularProbe(p)
 	}
+}
+
+func (v *vantage) setAllowance(key string, a patience.Allowance) {
+	if v.allowances[key] == a {
+		return
+	}
+	if v.allowances == nil {
+		v.allowances = map[string]patience.Allowance{}
+	}
+	v.allowances[key] = a
 }
 
 func (v *vantage) setOpinion(position int, o *rota.Opinion) {

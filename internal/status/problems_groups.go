@@ -233,6 +233,7 @@ func (in *situation) writeGroup(p *Problem, g *troubleGroup) {
 		p.addCause(fmt.Sprintf(form, p.Subject,
 			areCount(len(g.distinct((*serviceTrouble).failingAddresses))), cmp.Or(in.moves(g.services...), in.othersText(g))))
 		p.addSights(in.view.sights(first.Name, first.failing))
+		in.addRepeated(p, first.failing)
 	case len(first.failing) == 0:
 		last := lastTaken(first.taken)
 		p.By, p.Since = last.Author, last.Set
@@ -243,6 +244,7 @@ func (in *situation) writeGroup(p *Problem, g *troubleGroup) {
 		}
 	default:
 		p.addSights(in.view.sights(first.Name, first.failing))
+		in.addRepeated(p, first.failing)
 		p.addEffect(in.groupOutcome(g) + in.movedText(g.services...))
 		p.addText(in.expiredText(first))
 	}

@@ -260,6 +260,7 @@ func (in *situation) writeService(p *Problem, t *serviceTrouble) {
 	default:
 		seen := in.view.sights(t.Name, t.failing)
 		p.addSights(seen)
+		in.addRepeated(p, t.failing)
 		p.addEffect(in.outcome(t, &seen[0]) + in.movedText(*t))
 		if len(t.taken) > 0 {
 			p.addText("An override keeps " + humanize.Count(len(t.taken), "more endpoint") + " out of the answer.")

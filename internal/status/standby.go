@@ -133,7 +133,7 @@ func (in *situation) heldFailovers(classes []*serviceClass) []Finding {
 	}
 	names := g.names(in.state)
 	p := Problem{Kind: problemDegraded, Subject: names[0], Service: names[0], Next: "rota explain " + text.ShellWord(names[0])}
-	p.addCause("The main server is up again, but it has failed recently.")
+	p.addCause(cmp.Or(in.repeatedText(g.heldEndpoints()), "The main server is up again, but it has failed recently."))
 	p.addEffect("rota keeps the standby in the answer until min_hold has passed.")
 	if len(names) > 1 {
 		p.Subject, p.Service, p.Services = humanize.Count(len(names), "service"), "", names

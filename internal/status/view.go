@@ -2,6 +2,7 @@ package status
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -51,6 +52,8 @@ type Sources struct {
 	Unstable   func() map[rota.TargetID]int // targets that are up, and of which this node has seen many probes fail lately
 	Probes     func(rota.TargetID) (TargetProbes, bool)
 
+	Repeating func() map[netip.Addr]bool // the addresses that have failed more often than this node forgives
+
 	Frozen   func() *rota.Freeze // the freeze of this node alone, or nil
 	Answered func() *state.State // with such a freeze: the state from which its name server answers
 
@@ -74,6 +77,8 @@ type View struct {
 
 	failover *FailoverReport // nil: there is none yet
 
+	repeating func() map[netip.Addr]bool // as in Sources
+
 	rewrites func() map[rota.Name]time.Time // see lastRewrites
 
 	nodeFreeze *rota.Freeze // of this node alone
@@ -87,6 +92,9 @@ func (s *Sources) View() *View {
 	v := &View{evidence: evidence{State: s.State(), Now: s.Now(), node: s.Node}, sources: s}
 	if v.unstable = func() map[rota.TargetID]int { return nil }; s.Unstable != nil {
 		v.unstable = sync.OnceValue(s.Unstable)
+	}
+	if v.repeating = func() map[netip.Addr]bool { return nil }; s.Repeating != nil {
+		v.repeating = sync.OnceValue(s.Repeating)
 	}
 	v.proof = sync.OnceValue(func() *Proof {
 		if s.Proof == nil {

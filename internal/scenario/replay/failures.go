@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/patience"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/scenario"
 )
@@ -158,7 +159,7 @@ func verdictDelay(c *rota.Check, was rota.Verdict, next verdict) time.Duration {
 	case faultsFor(next.Verdict)[0] == scenario.Down:
 		return interval + time.Duration(c.Fall)*c.FastInterval + c.Timeout
 	}
-	return interval + time.Duration(c.Fall-1)*c.FastInterval
+	return interval + patience.Confirmation(c.Timing)
 }
 
 // stepFor returns the step after which the checks of an endpoint have these verdicts, or as near to them as possible.

@@ -1,0 +1,165 @@
+package probe
+
+import (
+	"encoding/binary"
+	"errors"
+	"io/fs"
+	"maps"
+	"net/netip"
+	"os"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/patience"
+)
+
+// failuresSuffix turns Options.SeenFile into the name of the file with the allowances. Without that file, every restart
+// of rota would send clients back to a server in a crash loop, and forgive four more crashes.
+const failuresSuffix = "-failures"
+
+// allowanceSweep is the time between two searches for allowances that are whole again.
+const allowanceSweep = time.Minute
+
+// allowanceKey identifies a target or a port. It has a fixed size, because it is stored.
+type allowanceKey struct {
+	Address [16]byte
+	Hash    uint64 // of the target's id, or of the port and the source
+}
+
+func (s *scheduler) targetAllowance(e *entry) allowanceKey {
+	return allowanceKey{s.list.addresses.at(int(e.place)).As16(), textHash(string(e.id()))}
+}
+
+func (k portKey) allowance() allowanceKey {
+	return allowanceKey{k.to.Addr().As16(), textHash(k.source) + uint64(k.to.Port())}
+}
+
+// allowances has the targets and ports that have failed recently. They are kept apart from the entries, so that a target
+// that is up again needs no entry. The prober's mu guards them.
+type allowances struct {
+	base    time.Time // of the offsets
+	byKey   map[allowanceKey]patience.Allowance
+	sweptAt time.Duration
+}
+
+// setAllowance stores an allowance that may have changed. The caller holds mu.
+func (p *Prober) setAllowance(key allowanceKey, a patience.Allowance) {
+	all := &p.allowances
+	if all.byKey[key] == a {
+		return
+	}
+	if all.byKey == nil {
+		all.byKey = map[allowanceKey]patience.Allowance{}
+	}
+	all.byKey[key] = a
+	p.failuresFile.wantStored()
+}
+
+// sweep removes the allowances without a recent failure, if that is due.
+func (all *allowances) sweep(now time.Duration) {
+	if len(all.byKey) == 0 || now-all.sweptAt < allowanceSweep {
+		return
+	}
+	all.sweptAt = now
+	maps.DeleteFunc(all.byKey, func(_ allowanceKey, a patience.Allowance) bool { return a.Unused(now) })
+	if len(all.byKey) == 0 {
+		all.byKey = nil // a map keeps the memory of a large outage
+	}
+}
+
+// observeWithAllowance adds the result of e's own probe to a streak. The caller holds the prober's mu.
+func (s *scheduler) observeWithAllowance(e *entry, was rota.Streak, o rota.Observation, t rota.Timing) rota.Streak {
+	if o.Status != rota.Down { // nearly all probes, so they are spared the hash
+		return was.Observe(o, t)
+	}
+	key := s.targetAllowance(e)
+	allowance := s.p.allowances.byKey[key]
+	is := allowance.Observe(was, o, t, o.At.Sub(s.base))
+	s.p.setAllowance(key, allowance)
+	return is
+}
+
+// atEndOfWait returns the time for a fast probe of e that is wanted at a time. If the wait for a forgiven failure ends
+// about then, the probe starts at that end, or just after another target's slot. Otherwise the jitter could delay a
+// failover by a whole fast interval. The caller holds the prober's mu.
+func (s *scheduler) atEndOfWait(e *entry, wanted, now int64) int64 {
+	t := e.plan.check.Timing
+	end, waits := s.p.allowances.byKey[s.targetAllowance(e)].WaitsUntil(t, time.Duration(now))
+	if waits && (end-time.Duration(wanted)).Abs() <= t.FastInterval*3/5 {
+		return s.afterSlot(e, int64(end), int64(t.FastInterval))
+	}
+	return wanted
+}
+
+// FailingRepeatedly returns the addresses at which a target or a port has failed more often than this vantage forgives.
+func (p *Prober) FailingRepeatedly() map[netip.Addr]bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now, out := time.Since(p.allowances.base), map[netip.Addr]bool{}
+	for key, a := range p.allowances.byKey {
+		if a.UsedUp(now) {
+			out[netip.AddrFrom16(key.Address).Unmap()] = true
+		}
+	}
+	return out
+}
+
+// storedAllowance is a record of the file, big-endian.
+type storedAllowance struct {
+	Key      allowanceKey
+	Expiries [patience.Forgiven + 1]int64 // in Unix milliseconds
+}
+
+// encodeAllowances returns the content of the file, and the number of its records.
+func (p *Prober) encodeAllowances() ([]byte, int) {
+	p.mu.Lock()
+	byKey, base := maps.Clone(p.allowances.byKey), p.allowances.base
+	p.mu.Unlock()
+	now := time.Now()
+	var data []byte
+	for key, a := range byKey {
+		record := storedAllowance{Key: key}
+		for i, expiry := range a.Expiries {
+			record.Expiries[i] = now.Add(expiry - now.Sub(base)).UnixMilli() // the clock may have been set since base
+		}
+		data, _ = binary.Append(data, binary.BigEndian, record) // it has a fixed size
+	}
+	return data, len(byKey)
+}
+
+// readAllowances returns what the last process has stored.
+func (p *Prober) readAllowances(base time.Time) allowances {
+	if p.failuresFile.path == "" {
+		return allowances{base: base}
+	}
+	data, err := os.ReadFile(p.failuresFile.path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		p.log.Warn("cannot read the recent failures of targets: a crash loop is noticed later", "err", err)
+	}
+	return decodeAllowances(data, base)
+}
+
+// decodeAllowances leaves out the failures that have expired, and those that lie in the future because the clock was
+// set or the file is damaged.
+func decodeAllowances(data []byte, base time.Time) allowances {
+	all := allowances{base: base, byKey: map[allowanceKey]patience.Allowance{}}
+	for {
+		var record storedAllowance
+		size, err := binary.Decode(data, binary.BigEndian, &record)
+		if err != nil {
+			return all
+		}
+		data = data[size:]
+		var a patience.Allowance
+		for i, expiry := range record.Expiries {
+			left := time.UnixMilli(expiry).Sub(base)
+			if left <= 0 || left > patience.Window {
+				break
+			}
+			a.Expiries[i] = left
+		}
+		if !a.Unused(0) {
+			all.byKey[record.Key] = a
+		}
+	}
+}

@@ -1,0 +1,111 @@
+package probe
+
+import (
+	"testing"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/patience"
+)
+
+func quickName() []rota.Target {
+	quick := nameCheck(-1)
+	quick.Interval, quick.Timeout = 2*time.Second, 2*time.Second
+	return []rota.Target{rota.NewTarget(crowdedPort.Addr(), quick)}
+}
+
+// mostDown lets some time pass, and returns the highest counts of countDown.
+func (s *crowdedServer) mostDown(mode serverMode, d time.Duration) (all, shared int) {
+	const step = 100 * time.Millisecond
+	for range d / step {
+		s.runs(mode, step)
+		nowAll, nowShared := s.countDown()
+		all, shared = max(all, nowAll), max(shared, nowShared)
+	}
+	return all, shared
+}
+
+func TestFifthFailureIsNotForgiven(t *testing.T) {
+	for name, c := range map[string]struct {
+		targets []rota.Target
+		mode    serverMode
+	}{
+		"many names, refused": {namesOnServer(200), serverRefuses},
+		"one name, refused":   {quickName(), serverRefuses},
+		"one name, errors":    {quickName(), serverAnswers500},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withCrowdedServer(t, c.targets, func(t *testing.T, s *crowdedServer) {
+				for i := 1; i <= 6; i++ {
+					repeats := i > patience.Forgiven
+					all, shared := s.mostDown(c.mode, 4900*time.Millisecond)
+					if want := rota.OneIf(repeats) * len(c.targets); all != want || shared > 0 {
+						t.Errorf("failure %d: %d targets are down, want %d; %d would get no longer hold", i, all, want, shared)
+					}
+					if got := s.prober.FailingRepeatedly()[crowdedPort.Addr()]; got != repeats {
+						t.Errorf("failure %d: fails repeatedly: %v", i, got)
+					}
+					s.runs(serverWorks, time.Minute)
+				}
+				s.runs(serverWorks, patience.Window)
+				s.prober.mu.Lock()
+				defer s.prober.mu.Unlock()
+				if left := len(s.prober.allowances.byKey); left > 0 {
+					t.Errorf("%d allowances are still in memory", left)
+				}
+			})
+		})
+	}
+}
+
+// The jitter of probes must not add a fast interval to the wait.
+func TestForgivingKeepsTheDetectionTime(t *testing.T) {
+	withCrowdedServer(t, quickName(), func(t *testing.T, s *crowdedServer) {
+		limit := quickName()[0].Check.DetectionTime() + 150*time.Millisecond // the jitter of the regular probe
+		for range 100 {
+			s.runs(serverAnswers500, limit)
+			if all, _ := s.countDown(); all != 1 {
+				t.Fatalf("the target is still up after %v", limit)
+			}
+			s.runs(serverWorks, 4*time.Minute+123*time.Millisecond)
+		}
+	})
+}
+
+func TestSlowSuccessDoesNotSplitAFailure(t *testing.T) {
+	withCrowdedServer(t, namesOnServer(200), func(t *testing.T, s *crowdedServer) {
+		s.runs(serverHangs, 3*time.Second) // these probes have connected, and end during the restart
+		s.runs(serverRefuses, 4*time.Second)
+		if len(s.prober.FailingRepeatedly()) > 0 {
+			t.Error("one restart has used up the allowance of the port")
+		}
+	})
+}
+
+func TestAllowancesOutlastARestart(t *testing.T) {
+	withCrowdedServer(t, quickName(), func(t *testing.T, s *crowdedServer) {
+		for range 5 {
+			s.runs(serverRefuses, 4*time.Second)
+			s.runs(serverWorks, 20*time.Second)
+		}
+		data, _ := s.prober.encodeAllowances()
+		for after, want := range map[time.Duration]bool{0: true, 12 * time.Minute: true, 14 * time.Minute: false, -time.Hour: false} {
+			read := decodeAllowances(data, time.Now().Add(after))
+			if got := read.byKey[portKey{to: crowdedPort}.allowance()].UsedUp(0); got != want {
+				t.Errorf("after %v: used up: %v", after, got)
+			}
+		}
+	})
+}
+
+func FuzzStoredAllowances(f *testing.F) {
+	f.Add(make([]byte, 100))
+	f.Add([]byte("an address, 16 b and 8 B" + "\x00\x00\x00\x00\x00\x00\x10\x00" + "\x7f234567812345678123456781234567 and a rest"))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		for _, a := range decodeAllowances(data, time.Unix(0, 0)).byKey {
+			if a.Unused(0) || !a.Unused(patience.Window) || a.UsedUp(patience.Window) {
+				t.Errorf("%v counts for too short or too long a time", a)
+			}
+		}
+	})
+}

@@ -1,0 +1,40 @@
+package status
+
+import (
+	"fmt"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/patience"
+	"github.com/rota-dns/rota/internal/util/humanize"
+)
+
+// A server in a crash loop is up most of the time. Whoever reads of its failover and finds it working needs to be told
+// what rota has seen.
+
+// repeatedText names those of the endpoints that fail again and again. It returns "" if none does.
+func (in *situation) repeatedText(endpoints []*rota.Endpoint) string {
+	repeats := func(e *rota.Endpoint) bool { return in.view.repeating()[e.Address.WithZone("")] }
+	servers := humanize.Distinct(addressesOf(where(endpoints, repeats)))
+	if len(servers) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s %s again and again: at least %d times in the last %.0f minutes.",
+		humanize.Names(servers, maxNamed), verb("fail", len(servers) > 1), patience.Forgiven+1, patience.Window.Minutes())
+}
+
+// addRepeated adds repeatedText to the cause of a problem.
+func (in *situation) addRepeated(p *Problem, failing []*rota.Endpoint) {
+	if text := in.repeatedText(failing); text != "" {
+		p.addCause(text)
+	}
+}
+
+// heldEndpoints returns heldAfterFailure for all services of the group.
+func (g *troubleGroup) heldEndpoints() []*rota.Endpoint {
+	var held []*rota.Endpoint
+	for i := range g.services {
+		t := &g.services[i]
+		held = append(held, heldAfterFailure(t.Service, t.sel)...)
+	}
+	return held
+}
