@@ -14,6 +14,7 @@ import (
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/util/chance"
 	"github.com/rota-dns/rota/internal/util/process"
 	"github.com/rota-dns/rota/internal/util/sockets"
 	"github.com/rota-dns/rota/internal/witness"
@@ -33,6 +34,7 @@ type environment struct {
 	disk       func(cluster.Store) cluster.Store                                          // see cluster.Options.Disk
 	kubernetes kube.API                                                                   // has the Lease; nil: the API server of the pod
 	restart    *Restart                                                                   // nil: the node takes over nothing, and cannot be replaced
+	jitter     chance.Seed                                                                // of probes, and of queries to name servers; 0: random
 }
 
 var realEnvironment = environment{

@@ -214,7 +214,10 @@ func (n *Node) openStates(cfg *config.Config, replica *state.Node) {
 // makeParts gives each part what it needs.
 func (n *Node) makeParts(keys *zonekeys.Store, isReplica bool) {
 	log, events, current, changed := n.log, n.mode, &n.current, &n.decisionsChanged
-	n.prober = build.NewProber(probe.Options{Vantage: n.name, Network: n.environment.network, Log: log.With("component", "probe"), SeenFile: filepath.Join(n.dir, probe.SeenFile)}, n.current.config)
+	n.prober = build.NewProber(probe.Options{
+		Vantage: n.name, Network: n.environment.network, Jitter: n.environment.jitter,
+		Log: log.With("component", "probe"), SeenFile: filepath.Join(n.dir, probe.SeenFile),
+	}, n.current.config)
 	n.selfCheck = &selfcheck.Check{
 		Clocks: n.clock.FollowWallClock, Log: log.With("component", "vantage"), Targets: func() []rota.Target { return n.State().Targets() }, Prober: n.prober,
 	}
@@ -236,6 +239,7 @@ func (n *Node) makeParts(keys *zonekeys.Store, isReplica bool) {
 	n.dnsWatch = &dnsWatch{
 		Witness: witness.New(witness.Options{
 			Exchange: n.environment.exchange, Log: log.With("component", "witness"), OtherAnswer: passOtherAnswer(current),
+			Jitter: n.environment.jitter,
 		}),
 		log: log, states: &n.states, dns: n.dns, current: current, leads: n.Leads, surge: busy,
 	}

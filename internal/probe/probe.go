@@ -14,6 +14,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/chance"
 	"github.com/rota-dns/rota/internal/util/process"
 	"github.com/rota-dns/rota/internal/util/sockets"
 )
@@ -29,6 +30,7 @@ type Options struct {
 	SeenFile    string          // tells the next process which targets this machine could probe, and a file beside it which have failed; empty: nothing is stored
 	Uplink      bool            // the targets test the network of this machine, so they also fail if it has lost all routes
 	Network     sockets.Network // for the checks that use TCP; nil: that of the operating system
+	Jitter      chance.Seed     // only tests set it
 
 	// Secret reads the secret at a place. It must refuse places that the configuration of this machine does not name.
 	// Nil: no secrets are read.
@@ -59,6 +61,7 @@ type Prober struct {
 	roots       *x509.CertPool
 	userAgent   string
 	uplink      bool
+	jitter      chance.Seed
 	network     sockets.Network
 	secret      func(rota.SecretSource) ([]byte, error)
 	exec        Exec
@@ -106,7 +109,7 @@ func New(o Options) *Prober {
 	p := &Prober{
 		vantage: o.Vantage, log: o.Log, concurrency: o.Concurrency, roots: o.Roots, network: o.Network,
 		userAgent: cmp.Or(o.UserAgent, "rota"), secret: newSecretCache(o.Secret).get, exec: o.Exec,
-		changed: make(chan struct{}), uplink: o.Uplink,
+		changed: make(chan struct{}), uplink: o.Uplink, jitter: o.Jitter,
 		history: newHistory(o.History), stats: newCounters(), list: &targetList{},
 		maxKeptConns: int64(max(DescriptorLimit()/4*3-o.Concurrency, 0)),
 	}

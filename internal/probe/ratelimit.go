@@ -1,7 +1,6 @@
 package probe
 
 import (
-	"math/rand/v2"
 	"net/http"
 	"time"
 
@@ -96,7 +95,7 @@ func (e *entry) onlyRegular() bool { return e.state != nil && e.state.rateLimit.
 func (s *scheduler) afterRefusal(e *entry, streak rota.Streak, began, now int64) int64 {
 	periods := 1.0
 	if !e.early {
-		periods = 1.25 + rand.Float64()/10
+		periods = 1.25 + s.draw(e)/10
 	}
 	return s.moveSlot(e, e.interval(streak), periods, began, now)
 }

@@ -3,7 +3,6 @@ package probe
 import (
 	"cmp"
 	"math"
-	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -58,7 +57,7 @@ func (s *scheduler) nextDue(e *entry, streak rota.Streak, began, now int64) int6
 	useFast := !e.lazy && streak.Urgent(t) && !e.onlyRegular()
 	if s.pacer.setFast(e, useFast); useFast {
 		fast := int64(s.pacer.fastInterval(t))
-		at := s.betweenSlots(e, began+jittered(fast), fast)
+		at := s.betweenSlots(e, began+jittered(fast, s.draw(e)), fast)
 		if streak.Status == rota.Up { // the pacer may delay the probes that confirm a failure
 			s.p.lateness.waited(&t, time.Duration(fast)-t.FastInterval, now)
 			at = s.atEndOfWait(e, at, now)
@@ -67,10 +66,10 @@ func (s *scheduler) nextDue(e *entry, streak rota.Streak, began, now int64) int6
 	}
 	period := e.interval(streak)
 	if e.early && e.state != nil && e.state.rateLimit.moved {
-		return s.moveSlot(e, period, 1+rand.Float64()/2, began, now)
+		return s.moveSlot(e, period, 1+s.draw(e)/2, began, now)
 	}
 	slot := s.nextSlot(e, period, max(began+int64(period)/20, now)) // not the slot of the last probe, which the jitter may have brought forward
-	return max(slot+int64(float64(s.list.phases[e.place].spacing(t.Interval))*jitter*(2*rand.Float64()-1)), now)
+	return max(slot+int64(float64(s.list.phases[e.place].spacing(t.Interval))*jitter*(2*s.draw(e)-1)), now)
 }
 
 // betweenSlots returns the time for a fast probe that is wanted at a time. It keeps away from the slots of the other targets of the address, by coming up to
@@ -138,9 +137,12 @@ func (e *entry) interval(streak rota.Streak) time.Duration {
 	return e.plan.check.Interval
 }
 
-// jittered returns a period changed by up to 5 %.
-func jittered(period int64) int64 {
-	return period + int64(float64(period)*2*jitter*(2*rand.Float64()-1))
+// draw returns a random number from 0 up to 1 for the next probe of a target.
+func (s *scheduler) draw(e *entry) float64 { return s.p.jitter.Float64(uint64(e.place)) }
+
+// jittered returns a period changed by up to 5 %, depending on a number from draw.
+func jittered(period int64, drawn float64) int64 {
+	return period + int64(float64(period)*2*jitter*(2*drawn-1))
 }
 
 // setLazy changes whether a target is lazy. If it no longer is, its next probe comes within the normal interval.

@@ -146,7 +146,7 @@ func (z *zone) askParent(ctx context.Context) {
 	if _, broken := says.problems[problem{code: CodeWrongDS}]; broken {
 		wait = min(wait, wrongDSRetry)
 	}
-	z.parentSchedule.next = now.Add(jittered(wait))
+	z.parentSchedule.next = now.Add(z.w.jittered(wait))
 }
 
 // askParentSoon asks the parent again, for somebody who looks at the zone now.

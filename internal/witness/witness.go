@@ -14,6 +14,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/util/chance"
 )
 
 // Subject is a zone that a publisher writes, and how it is checked.
@@ -120,6 +121,7 @@ type Options struct {
 	Port     uint16          // of servers found by delegation; 0: 53
 	Visible  func(Visible)   // called once for each change; must not block
 	Log      *slog.Logger
+	Jitter   chance.Seed // only tests set it
 
 	// OtherAnswer is called when a server with the newest serial begins to answer an RRset with unexpected data, and no
 	// change of rota explains that. It must not block, and may be nil.

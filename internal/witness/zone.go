@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"sync"
@@ -203,9 +202,9 @@ func (z *zone) run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		wait := jittered(subject.Every)
+		wait := z.w.jittered(subject.Every)
 		if err != nil || len(delegation.Blind) > 0 && (len(subject.Servers) == 0 || len(subject.NS) > 0) {
-			wait, again = min(jittered(again), wait), min(again*2, subject.Every)
+			wait, again = min(z.w.jittered(again), wait), min(again*2, subject.Every)
 		} else {
 			again = searchRetry
 		}
@@ -254,8 +253,8 @@ func (z *zone) search(ctx context.Context, subject Subject) ([]Server, Delegatio
 // searchRetry is when a failed search is repeated, doubled each time.
 const searchRetry = 5 * time.Second
 
-func jittered(d time.Duration) time.Duration {
-	return d + time.Duration((rand.Float64()*0.2-0.1)*float64(d))
+func (w *Witness) jittered(d time.Duration) time.Duration {
+	return d + time.Duration((w.o.Jitter.Float64(uint64(d))*0.2-0.1)*float64(d))
 }
 
 // updateServers stores the result of a search and returns the new servers. If the search failed, the old servers stay.
@@ -329,7 +328,7 @@ func (z *zone) watchServer(ctx context.Context, s *serverState) {
 		if ctx.Err() != nil {
 			return
 		}
-		wait := jittered(every)
+		wait := z.w.jittered(every)
 		switch z.urgency(s) {
 		case changeExpected:
 			wait, pace = pace, min(pace*2, fastPace)
@@ -337,7 +336,7 @@ func (z *zone) watchServer(ctx context.Context, s *serverState) {
 			wait, pace = fastPace, fastPace
 		case slow:
 			pace = min(max(pace, fastPace)*2, every)
-			wait = jittered(pace)
+			wait = z.w.jittered(pace)
 		case idle:
 			pace = firstPace
 		}
