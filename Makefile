@@ -1,6 +1,6 @@
 # What one does here. `make` alone lists it.
 .DEFAULT_GOAL := help
-.PHONY: help run demo build provider test ci test-all test-full nightly race bench bench-publish bench-dns bench-probe bench-size bench-small bench-restart bench-outage bench-clients bench-warnings bench-kubernetes chart-operations two-clusters soak outages forecasts fuzz sim screenshots docs lint fmt generate package image release install clean
+.PHONY: help run demo build provider test ci test-all test-full nightly race bench bench-publish bench-dns bench-probe bench-size bench-small bench-restart bench-outage bench-clients bench-warnings bench-kubernetes chart-operations two-clusters soak outages forecasts stories fuzz sim screenshots docs lint fmt generate package image release install clean
 
 TOOL    := go tool -modfile=tools/go.mod
 # The time limit only ends a hang, so a busy machine must not reach it.
@@ -14,6 +14,7 @@ COUNT   ?= 1
 SECONDS ?= 10
 SERVICES ?= 1000,10000,100000
 NIGHTS  ?= 400
+STORIES ?= all
 PREFIX  ?= /usr
 DESTDIR ?=
 BINARY  ?= bin/rota
@@ -104,6 +105,9 @@ outages: ## what clients lose in all simulated outages with 2,000 addresses too,
 
 forecasts: ## 50 random configurations and outages: real processes must answer as `rota test` has foretold (as root, 9 minutes; `make test-full` has two, without times)
 	$(TEST) ./test/e2e -run=TestForecastTimes -forecasts=50 -v
+
+stories: ## pairs of ordinary events, and a table of the broken promises (15 minutes); STORIES=two/drain+api-fails prints one time line
+	cd internal/node && $(TEST) -run='TestStories$$' -stories='$(STORIES)'
 
 fuzz: ## every fuzz target for SECONDS=10
 	./scripts/fuzz $(SECONDS)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miekg/dns"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rota-dns/rota/internal/api"
@@ -47,12 +49,16 @@ type quickCluster struct {
 	// Set by options.
 	mode       quickMode
 	size       int
-	bind       string    // the type of that publisher with its keys; its DNS is a mock in any case
-	realTiming bool      // of raft, which makes long tests slow
-	logs       io.Writer // of all nodes; nil: none
-	machines   []string  // the addresses of the first nodes, for nodes that share their machines with endpoints
-	onlyBIND   bool      // leaves out the publishers slow and trial
-	endpoints  quickDial // connects to endpoints; nil: see setDialError
+	bind       string                                                  // the type of that publisher with its keys; its DNS is a mock in any case
+	realTiming bool                                                    // of raft, which makes long tests slow
+	logs       io.Writer                                               // of all nodes; nil: none
+	machines   []string                                                // the addresses of the first nodes, for nodes that share their machines with endpoints
+	onlyBIND   bool                                                    // leaves out the publishers slow and trial
+	endpoints  quickDial                                               // connects to endpoints; nil: see setDialError
+	names      []string                                                // of the first nodes, in place of a, b, c
+	publishers string                                                  // the block publish of all nodes, in place of bind
+	exchange   quickExchange                                           // answers queries to other machines; nil: the publishers' servers do
+	receiver   func(context.Context, *quickNode, notify.Message) error // accepts or refuses a message; nil: accepts all
 
 	mu       sync.Mutex // guards the fields below
 	text     string     // the part of the configuration that all nodes share
@@ -67,6 +73,9 @@ type quickCluster struct {
 
 // quickDial opens a connection from one machine to another.
 type quickDial func(ctx context.Context, from, to string) (net.Conn, error)
+
+// quickExchange sends a query from a node to a name server.
+type quickExchange func(ctx context.Context, from *quickNode, server netip.Addr, q *dns.Msg) (*dns.Msg, error)
 
 const quickZone = "example.test"
 
@@ -127,6 +136,9 @@ func (c *quickCluster) await(what string, holds func() bool) {
 // add makes a node and does not start it.
 func (c *quickCluster) add() *quickNode {
 	name := string(rune('a' + len(c.nodes)))
+	if len(c.nodes) < len(c.names) {
+		name = c.names[len(c.nodes)]
+	}
 	m := &quickNode{c: c, name: name, host: fmt.Sprint("192.0.2.", 101+len(c.nodes)), dir: filepath.Join(c.dir, name)}
 	if len(c.nodes) < len(c.machines) {
 		m.host = c.machines[len(c.nodes)]

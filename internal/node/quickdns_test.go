@@ -113,10 +113,18 @@ func (m *quickNode) exchange(ctx context.Context, _ string, server netip.AddrPor
 	if server.Addr().IsLoopback() && !q.RecursionDesired { // /etc/resolv.conf may name that address, too
 		return m.query(q)
 	}
+	if m.c.exchange != nil {
+		return m.c.exchange(ctx, m, server.Addr(), q)
+	}
 	s := m.c.servers[map[string]string{"192.0.2.53": "bind", "192.0.2.54": "slow"}[server.Addr().String()]]
 	if s == nil {
 		return nil, fmt.Errorf("nobody answers at %v", server)
 	}
+	return s.answer(ctx, q)
+}
+
+// answer returns the authoritative answer to a query.
+func (s *madeUpServer) answer(ctx context.Context, q *dns.Msg) (*dns.Msg, error) {
 	var unseen error
 	var refuses bool
 	s.set(func() { unseen, refuses = s.unread["world"], s.refusesAll })
@@ -164,6 +172,12 @@ func (m *quickNode) exchange(ctx context.Context, _ string, server netip.AddrPor
 // changeRecord changes a record at a publisher's name server, as somebody outside rota would.
 func (c *quickCluster) changeRecord(publisher string, key rota.Key, data ...string) {
 	c.t.Helper()
+	c.editRecord(publisher, key, func(set *rota.RRset) { set.Data = data })
+}
+
+// editRecord is changeRecord for any edit, such as that of the TTL.
+func (c *quickCluster) editRecord(publisher string, key rota.Key, edit func(*rota.RRset)) {
+	c.t.Helper()
 	back, fence := c.servers[publisher].Backend, provider.FenceKey(quickZone+".")
 	have, err := back.Read(c.t.Context(), quickZone+".", []rota.Key{key, fence})
 	if err != nil {
@@ -173,7 +187,7 @@ func (c *quickCluster) changeRecord(publisher string, key rota.Key, data ...stri
 	for _, set := range have.Sets {
 		change := rota.Change{Old: set, New: set}
 		if set.Key() == key {
-			change.New.Data = data
+			edit(&change.New)
 		}
 		if set.Key() == fence {
 			b.Fence = change

@@ -63,7 +63,7 @@ func (m *quickNode) config() (*config.Config, error) {
 		modeRaft:  `cluster: {election: raft, listen: "` + m.host + `:3648"}`,
 		modeLease: "cluster: {election: kubernetes, lease: {namespace: rota}}",
 	}
-	publishers := cmp.Or(m.publishers, quickPublisher("bind", cmp.Or(m.c.bind, quickBIND)))
+	publishers := cmp.Or(m.publishers, m.c.publishers, quickPublisher("bind", cmp.Or(m.c.bind, quickBIND)))
 	if !m.c.onlyBIND {
 		publishers += quickOtherPublishers
 	}

@@ -23,6 +23,8 @@ import (
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/testutil/sim"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/util/chance"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
@@ -42,6 +44,7 @@ type quickProcess struct {
 func (p *quickProcess) environment() environment {
 	m, e := p.node, simulatedEnvironment(p)
 	e.exchange, e.lookup, e.kubernetes = m.exchange, m.lookup, p.kubernetes
+	e.jitter = chance.Seed(testhelp.Seed()<<8 | uint64(netip.MustParseAddr(m.host).As16()[15]))
 	e.addresses = func(*config.Config) []netip.Addr { return []netip.Addr{netip.MustParseAddr(m.host)} }
 	e.disk = func(s cluster.Store) cluster.Store { return smallDisk{s, p} }
 	e.sender = func(settings.Receiver, notify.Run) notify.Sender { return p }
@@ -111,11 +114,16 @@ func (p *quickProcess) DialContext(ctx context.Context, network, address string)
 }
 
 // Send notes what the node tells a receiver.
-func (p *quickProcess) Send(_ context.Context, x notify.Message) (string, error) {
+func (p *quickProcess) Send(ctx context.Context, x notify.Message) (string, error) {
 	if p.killed.Load() {
 		return "", net.ErrClosed
 	}
 	c := p.node.c
+	if c.receiver != nil {
+		if err := c.receiver(ctx, p.node, x); err != nil {
+			return "", err
+		}
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.messages = append(c.messages, x)

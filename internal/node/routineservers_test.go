@@ -16,6 +16,8 @@ import (
 // one target. The servers do not use net/http, which would take most of the test's processor time.
 type webServers struct {
 	net *sim.Network
+	// refuses reports whether a server that runs answers a request with 503. It may be nil.
+	refuses func(server string, request []byte) bool
 
 	mu      sync.Mutex      // guards running
 	running map[string]bool // by address; other machines refuse connections, unless the network isolates them
@@ -61,11 +63,15 @@ func (w *webServers) dial(ctx context.Context, from, to string) (net.Conn, error
 // answer serves one request.
 func (w *webServers) answer(ctx context.Context, conn net.Conn, client, server string) {
 	defer conn.Close()
-	if _, err := conn.Read(make([]byte, 512)); err != nil {
+	request := make([]byte, 512)
+	if _, err := conn.Read(request); err != nil {
 		return
 	}
+	status := "200 OK"
+	if w.refuses != nil && w.refuses(server, request) {
+		status = "503 Service Unavailable"
+	}
 	if w.deliver(ctx, client, server) && w.deliver(ctx, server, client) {
-		status := "200 OK"
 		if fails, _ := w.badGateway.Load(server); fails == true {
 			status = "502 Bad Gateway"
 		}
