@@ -2,6 +2,7 @@ package status
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/patience"
@@ -37,4 +38,14 @@ func (g *troubleGroup) heldEndpoints() []*rota.Endpoint {
 		held = append(held, heldAfterFailure(t.Service, t.sel)...)
 	}
 	return held
+}
+
+// heldPatience returns how long the services of a group must be held at their standbys before people are told. A crash
+// loop needs no patience. Otherwise its names would be told in two messages: first those that happen to be down, and a
+// minute later those that were held at that moment.
+func (in *situation) heldPatience(g *troubleGroup) time.Duration {
+	if in.repeatedText(g.heldEndpoints()) != "" {
+		return 0
+	}
+	return FailoverAfter
 }

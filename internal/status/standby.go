@@ -140,7 +140,7 @@ func (in *situation) heldFailovers(classes []*serviceClass) []Finding {
 		p.addServices()
 	}
 	title := func() string { return movedTitle(p.Subject, in.view.areWritten(g)) }
-	return withDefaults([]Finding{{Problem: p, About: names, FailedOver: true, patience: new(FailoverAfter), title: title}})
+	return withDefaults([]Finding{{Problem: p, About: names, FailedOver: true, patience: new(in.heldPatience(g)), title: title}})
 }
 
 // failoverTitle returns the title of a notification about services whose standbys serve, or "" for another problem.
