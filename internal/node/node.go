@@ -40,40 +40,41 @@ const ReloadEvery = 5 * time.Second
 // Node is a running node, in any mode: the parts that last as long as the process, and what connects them.
 type Node struct {
 	// Set by New, never changed later.
-	log         *slog.Logger
-	name        string // of the node
-	dir         string // its data directory
-	environment environment
-	mode        mode
-	states      states
-	parts       lifecycle.Parts
-	quit        func()           // stops the process as a signal does
-	stopping    context.Context  // ends before the first part is stopped
-	clock       *clock.Clock     // gives the time for decisions
-	selfCheck   *selfcheck.Check // says why this vantage abstains
-	prober      *probe.Prober
-	probing     *probing
-	dns         *nameserver.Server // nil: answers no queries
-	geoIP       *geo.File          // with dns
-	dnsWatch    *dnsWatch
-	api         *api.Server
-	Pages       *page.Site // web pages of the API's server
-	history     *historyKeeper
-	incidents   *incidentKeeper
-	failover    *failoverKeeper
-	oldTTLs     *oldTTLs
-	machines    *machines
-	notifier    *notifications
-	damaged     *damaged.Files
-	freeze      *freezer
-	local       *localDecider
-	localFile   *localFile
-	localSync   *localSync
-	answerer    *answerer
-	file        *configfile.Keeper
-	zones       configfile.Zones
-	keys        *zonekeys.Keeper
-	access      kubernetesAccess
+	log             *slog.Logger
+	name            string // of the node
+	dir             string // its data directory
+	environment     environment
+	mode            mode
+	states          states
+	parts           lifecycle.Parts
+	quit            func()           // stops the process as a signal does
+	stopping        context.Context  // ends before the first part is stopped
+	clock           *clock.Clock     // gives the time for decisions
+	selfCheck       *selfcheck.Check // says why this vantage abstains
+	prober          *probe.Prober
+	probing         *probing
+	dns             *nameserver.Server // nil: answers no queries
+	geoIP           *geo.File          // with dns
+	nameServersFile *nameServersFile
+	dnsWatch        *dnsWatch
+	api             *api.Server
+	Pages           *page.Site // web pages of the API's server
+	history         *historyKeeper
+	incidents       *incidentKeeper
+	failover        *failoverKeeper
+	oldTTLs         *oldTTLs
+	machines        *machines
+	notifier        *notifications
+	damaged         *damaged.Files
+	freeze          *freezer
+	local           *localDecider
+	localFile       *localFile
+	localSync       *localSync
+	answerer        *answerer
+	file            *configfile.Keeper
+	zones           configfile.Zones
+	keys            *zonekeys.Keeper
+	access          kubernetesAccess
 
 	apiCertificate *membership.APICertificate // for `api: {tls: auto}`, which a replica cannot have
 	acme           *acmeCertificate
@@ -243,6 +244,7 @@ func (n *Node) makeParts(keys *zonekeys.Store, isReplica bool) {
 		}),
 		log: log, states: &n.states, dns: n.dns, current: current, leads: n.Leads, surge: busy,
 	}
+	n.nameServersFile = openNameServersFile(log, n.dir, n.dnsWatch.Witness)
 	n.oldTTLs = &oldTTLs{events: events}
 	n.history = &historyKeeper{
 		Store: history.New(events.Now), log: log, name: n.name, dir: n.dir, states: &n.states,
@@ -261,6 +263,7 @@ func (n *Node) makeParts(keys *zonekeys.Store, isReplica bool) {
 	n.notifier = &notifications{
 		log: log, name: n.name, file: openToldFile(log, n.dir, current), mode: n.mode, states: &n.states, current: current, leadingTerm: &n.leadingTerm, shared: isReplica,
 		status: func() *status.View { return n.api.Reader.View() }, cluster: n.clusterStatus, local: n.local,
+		line: ownLine{state: n.states.decided, lastProbes: n.prober.LastProbes, ownAddresses: n.machines.ownAddresses},
 	}
 	n.notifier.Notifier = notify.New(n.notifier.view, log.With("component", "notify"))
 	n.acme = newACMECertificate(n)

@@ -37,6 +37,7 @@ type notifications struct {
 	status      func() *status.View
 	cluster     func() status.ClusterStatus
 	local       *localDecider
+	line        ownLine
 
 	elections electionWatch
 }
@@ -49,7 +50,7 @@ func (n *notifications) view() notify.View {
 		return v
 	}
 	s, term := n.events.Status(), n.leadingTerm.Load()
-	v.Cluster = s.Cluster
+	v.Cluster, v.Line = s.Cluster, n.line
 	all := sync.OnceValue(n.problemsToTell)
 	commands := sync.OnceValue(n.commands)
 	lastCommand := func(kind, about string) time.Time { return commands().Last(kind, about) }
@@ -183,7 +184,17 @@ func (n *notifications) testReceivers(ctx context.Context, name, by string) []ap
 	return out
 }
 
-func (n *notifications) metrics(m api.MetricWriter) { notifyMetrics(m, n.Status()) }
+func (n *notifications) metrics(m api.MetricWriter) {
+	notifyMetrics(m, n.Status())
+	problemMetrics(m, n.status().CountProblems())
+}
+
+func problemMetrics(m api.MetricWriter, counts map[status.ProblemClass]int) {
+	for c, count := range counts {
+		m.Gauge("rota_problems", "Problems that rota status lists now.", float64(count),
+			"kind", c.Kind, "level", string(c.Level), "trouble", string(c.Trouble))
+	}
+}
 
 func notifyMetrics(m api.MetricWriter, all []notify.Status) {
 	for _, s := range all {

@@ -41,6 +41,7 @@ func (n *Node) processParts(first, last lifecycle.Parts) (parts lifecycle.Parts)
 		})
 		parts.Add("end of local decisions", n.localSync.run).Troubles(n.localSync.troubles)
 	}
+	parts.Add("file of name servers", n.nameServersFile.run)
 	parts.Add("witness", n.dnsWatch.Run)
 	parts.Add("addresses of machines", n.machines.run)
 	parts.Add("next failover", n.failover.run)

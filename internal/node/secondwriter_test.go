@@ -42,7 +42,7 @@ func TestSecondWriter(t *testing.T) {
 			t.Fatalf("want one message, got %+v", told)
 		}
 		t.Log(told[0].Text)
-		for _, want := range []string{"another program overwrites www." + quickZone, routineMain, "ddclient"} {
+		for _, want := range []string{"another program overwrites www." + quickZone, routineMain, "ddclient", "To end it: rota apply bind/" + quickZone} {
 			if !strings.Contains(told[0].Text, want) {
 				t.Errorf("the message lacks %q", want)
 			}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/promises"
@@ -29,7 +30,7 @@ const (
 var (
 	errServerFails     = errors.New("the server answers SERVFAIL")
 	errReceiverRefuses = errors.New("hooks.example.test: HTTP 503 Service Unavailable")
-	errNoConnection    = &net.OpError{Op: "dial", Net: "tcp", Err: os.ErrDeadlineExceeded}
+	errNoConnection    = &notify.UnreachableError{Err: &net.OpError{Op: "dial", Net: "tcp", Err: os.ErrDeadlineExceeded}}
 )
 
 func (w *storyWorld) connectDNS(c *quickCluster) {

@@ -14,12 +14,6 @@ import (
 	"github.com/rota-dns/rota/internal/status"
 )
 
-// Alertmanager resolves an alert at its endsAt. That is far ahead, because a problem is not over when rota has no leader or cannot reach Alertmanager.
-const (
-	alertLasts      = 24 * time.Hour
-	briefAlertLasts = 2 * time.Minute // longer than the usual group_wait
-)
-
 // Alertmanager posts an alert for each problem to the API v2 of Prometheus' Alertmanager.
 type Alertmanager struct{ HTTP }
 
@@ -32,8 +26,7 @@ func (s *Alertmanager) Keys(k settings.ReceiverKeys) {
 	s.headerAndCA(k)
 }
 
-// renewEvery is there because Alertmanager keeps alerts only in memory.
-func (*Alertmanager) renewEvery() time.Duration { return time.Minute }
+func (*Alertmanager) renewEvery() time.Duration { return renewAlertsEvery }
 
 // Send sends all alerts of a message in one request.
 func (s *Alertmanager) Send(ctx context.Context, m Message) (string, error) {

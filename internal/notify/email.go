@@ -154,7 +154,7 @@ func (e *Email) connect(ctx context.Context) (c *smtp.Client, done func(), err e
 	ctx, attempt := hosts.Begin(ctx)
 	conn, err := hosts.DialContext(ctx, "tcp", e.Server)
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, dialError(err, err)
 	}
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	end := func() {

@@ -30,7 +30,7 @@ func TestEndOfAFailoverWaitsForItsOtherNames(t *testing.T) {
 		{"a person has ended it", []Entry{failedBack, told("b", "degraded", "main")}, 2 * time.Minute, true},
 	} {
 		m := Memory{Told: t0.Add(-time.Hour), Entries: c.entries}
-		if due := m.isMessageDue(t0.Add(c.after), Timing{Wait: 15 * time.Second}); due != c.due {
+		if due := m.whatIsDue(t0.Add(c.after), Timing{Wait: 15 * time.Second}).reason == reasonOver; due != c.due {
 			t.Errorf("%s: a message is due: %t, want %t", c.name, due, c.due)
 		}
 	}

@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota/settings"
@@ -19,9 +21,8 @@ import (
 )
 
 const (
-	maxRead       = 64 << 10 // bytes of a receiver's answer that are read; some repeat the message
-	maxReply      = 200      // bytes of it that an error repeats
-	maxRetryAfter = time.Hour
+	maxRead  = 64 << 10 // bytes of a receiver's answer that are read; some repeat the message
+	maxReply = 200      // bytes of it that an error repeats
 )
 
 // hosts knows the addresses of all receivers, also after a reload. So a message needs no working resolver if an earlier
@@ -75,12 +76,18 @@ func (h *HTTP) post(ctx context.Context, r request) error {
 		}),
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
-	answer, err := client.Do(req)
+	var isConnected atomic.Bool
+	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { isConnected.Store(true) }}
+	answer, err := client.Do(req.WithContext(httptrace.WithClientTrace(ctx, trace)))
 	if err != nil {
 		if u, ok := errors.AsType[*url.Error](err); ok {
 			err = u.Err // without the URL
 		}
-		return fmt.Errorf("%s: %s", req.URL.Host, h.withoutSecrets(humanize.NetworkError(err), req.URL, r.secret)) // it quotes an answer that is not HTTP
+		shown := fmt.Errorf("%s: %s", req.URL.Host, h.withoutSecrets(humanize.NetworkError(err), req.URL, r.secret)) // it quotes an answer that is not HTTP
+		if !isConnected.Load() {
+			return dialError(err, shown)
+		}
+		return shown
 	}
 	defer answer.Body.Close()
 	class := answer.StatusCode / 100

@@ -84,7 +84,10 @@ func (m Memory) Look(now time.Time, found []Notice, timing Timing) Memory {
 // see updates an entry with what a look has found.
 func (e *Entry) see(now time.Time, x sighting, wait time.Duration) {
 	kind, open := x.kind(), e.open()
-	if e.held = x.hides(open); e.held {
+	if x.worst != nil && !e.inherited.IsZero() {
+		e.inherited, e.foundAgain = time.Time{}, now
+	}
+	if e.held = x.hides(open) || e.mayBeUnnoticed(now); e.held {
 		kind = cmp.Or(e.Now, open)
 	}
 	if open == "" { // a trouble may have another text by now
@@ -104,6 +107,7 @@ func (e *Entry) see(now time.Time, x sighting, wait time.Duration) {
 		e.Changed = now
 	}
 	e.followHarm(now, x, wait)
+	e.notePatience(now, wait)
 }
 
 // change notes that the problem has another kind now, or has come or gone.
@@ -121,23 +125,26 @@ func (e *Entry) change(now time.Time, kind string) {
 // isWorthKeeping reports whether there is still something to tell of the problem, or whether it may turn out to flap.
 func (e *Entry) isWorthKeeping(now time.Time) bool {
 	wasTold := e.Times > 0 || e.ended != ""
-	mayFlap := wasTold && now.Sub(e.Changed) <= forget
+	mayFlap := wasTold && now.Sub(e.Changed) <= 2*maxQuiet
 	return e.Now != "" || e.owesMessage() || mayFlap
 }
 
 // owesMessage reports whether the receiver must still learn of the problem's end, or of a harm that it has missed.
 func (e *Entry) owesMessage() bool { return e.open() != "" || e.missed.harm != noHarm }
 
-// commandWorksWithin is how long a problem may outlast the command that ends it, because the DNS has to be written first.
-const commandWorksWithin = 10 * time.Second
-
 // NoteCommands returns the memory that knows which problems a person has ended. last is as Topic.LastCommand.
 func (m Memory) NoteCommands(last func(kind, about string) time.Time) Memory {
 	m.Entries = slices.Clone(m.Entries)
 	for i := range m.Entries {
-		if e := &m.Entries[i]; e.Now == "" && e.open() != "" {
+		e := &m.Entries[i]
+		if e.isForgottenPast() {
+			if at := last(e.open(), e.Name); at.After(e.Since) {
+				e.Now, e.Changed, e.inherited, e.held = "", at, time.Time{}, false
+			}
+		}
+		if e.Now == "" && e.open() != "" {
 			at := last(e.open(), e.Name)
-			e.byCommand = e.byCommand || at.After(e.Since) && e.Changed.Sub(at) <= commandWorksWithin
+			e.byCommand = e.byCommand || at.After(e.Since) && e.Changed.Sub(at) <= passingFor
 		}
 	}
 	return m

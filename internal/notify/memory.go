@@ -28,13 +28,6 @@ func rank(kind string) int {
 const warmup = "warmup"
 
 const (
-	minQuiet = time.Minute     // how long a problem must be away before it is over; doubled each time it returns
-	maxQuiet = time.Hour       //
-	forget   = 2 * time.Hour   // a problem that returns after this time is a new one
-	minPause = time.Minute     // between two messages to a receiver; see Memory.pause
-	maxPause = 5 * time.Minute //
-	settling = 2 * time.Minute // in which a new leader ends no problem that its predecessor told: it does not know everything yet
-
 	maxEntries = 500 // and reserve more for each step of weight, so that many problems of one kind hide no worse one
 	reserve    = 30
 	maxName    = 300 // bytes
@@ -62,6 +55,7 @@ type Entry struct {
 	Now         string       `json:"-"`                // present kind; empty: it is away
 	Changed     time.Time    `json:"changed,omitzero"` // when Now became worse or better than Told, or the node took over
 	Alerts      []Alert      `json:"alerts,omitempty"` // that the receiver may have, the newest last
+	Waits       string       `json:"waits,omitempty"`  // kind of an untold problem whose patience has begun at Changed; see restart.go
 	held        bool         // the service has no verdicts, or the problem is muted, so Now is as it was before
 	level       status.Level // when it was last seen; empty: not by this node
 	toldLevel   status.Level // in the last message; if an older release has sent that, the first one that this node has seen
@@ -70,11 +64,13 @@ type Entry struct {
 	ended       string       // kind whose end this node has told
 	endedAlerts []Alert      // with that
 
-	patience  time.Duration // like level
-	harm      episode       // what clients notice now
-	missed    episode       // the worst that they have noticed since the last message, if it is over and was never told
-	byCommand bool          // it is away, and a person has ended it
-	again     bool          // it has returned after that, before its end was told
+	inherited  time.Time     // when this keeper took it over; zero: it has seen the problem itself
+	foundAgain time.Time     // when it came into sight again, after a change of the keeper or a cutOff
+	patience   time.Duration // like level
+	harm       episode       // what clients notice now
+	missed     episode       // the worst that they have noticed since the last message, if it is over and was never told
+	byCommand  bool          // it is away, and a person has ended it
+	again      bool          // it has returned after that, before its end was told
 }
 
 // open returns the kind of problem that the receiver may believe to last, or "".
@@ -103,7 +99,8 @@ func (m Memory) Resume(now time.Time) Memory {
 	m.noEnds, m.Entries = now.Add(settling), slices.Clone(m.Entries)
 	for i := range m.Entries {
 		e := &m.Entries[i]
-		if e.Now = e.open(); e.Now != "" {
+		e.Now, e.inherited = cmp.Or(e.open(), e.Waits), now
+		if e.open() != "" {
 			e.Changed = now
 		}
 		if len(e.Alerts) > 0 {

@@ -19,6 +19,7 @@ type News struct {
 	Times  int    // the highest number of times that one of the new problems began; 1: none is known from before
 	Better bool   // all new problems are less severe than the receiver knows them
 
+	due    due
 	at     time.Time
 	untold bool              // something is wrong that has not lasted long enough for a message
 	told   map[string]string // by id, the kind that the receiver knows after the message
@@ -60,10 +61,11 @@ type Past struct {
 
 // Next returns what to tell the receiver now, or nil. found is the same as in the last Look.
 func (m Memory) Next(now time.Time, found []Notice, timing Timing) *News {
-	if !m.isMessageDue(now, timing) {
+	d := m.whatIsDue(now, timing)
+	if d.reason == notDue {
 		return nil
 	}
-	out := &News{at: now, told: map[string]string{}, Better: true}
+	out := &News{due: d, at: now, told: map[string]string{}, Better: true}
 	young := m.leftForLater(now, found)
 	for i := range m.Entries {
 		e := &m.Entries[i]

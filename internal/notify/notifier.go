@@ -48,6 +48,7 @@ type View struct {
 	Leader *Topic
 
 	Unstored *Unstored // nil: they are not kept
+	Line     Line      // nil: this node never takes itself for cut off
 }
 
 // Topic is a set of problems that are told together. A message is about one topic, and says nothing about the other.
@@ -69,14 +70,6 @@ type Topic struct {
 	Store func(ctx context.Context, receiver, memory, title string) error
 }
 
-const (
-	lookEvery    = 3 * time.Second
-	sendTimeout  = 30 * time.Second
-	storeTimeout = 5 * time.Second
-	minRetry     = 10 * time.Second // after the first failure; doubled for each further one
-	maxRetry     = 10 * time.Minute
-)
-
 // Notifier tells receivers what is wrong. It looks every few seconds, and sends at most one message to a receiver at the same time. If that fails, the next
 // try has a new message with what is wrong then. So there is no queue, and a receiver that was away for long gets one message.
 type Notifier struct {
@@ -93,7 +86,9 @@ type receiver struct {
 	edited   time.Time // View.Edited of the last look
 	all, own *talk     // nil: another node tells the topic
 	busy     bool      // something is being sent or stored
-	wait     time.Time // earliest next try to send
+	overtake func()    // aborts that, if it hangs
+	retry    retry
+	cutOff   *cutOff // nil: the checks of this node can be trusted
 
 	former       Memory    // unstored alerts of earlier terms
 	kept         string    // as in Unstored.Memory
@@ -112,6 +107,9 @@ type talk struct {
 	ahead     bool      // the receiver may have alerts that stored lacks
 	unstored  *record   // nil: all is stored
 	storeWait time.Time // earliest next try; zero: the last one did not fail
+
+	patienceStored time.Time // see storePatience
+	unsent         *Memory   // from before the last attempts, if none of them got a connection
 
 	owed     *Message // the last message, while some of its recipients are deferred
 	owedWait time.Time
@@ -136,6 +134,15 @@ func (t *talk) end() {
 
 // task sends or stores something. What it returns is run by Run, which alone touches receivers.
 type task func(context.Context) (after func())
+
+// within returns the task with a time limit.
+func (do task) within(limit time.Duration) task {
+	return func(ctx context.Context) func() {
+		limited, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		return do(limited)
+	}
+}
 
 // Status is what became of the messages to a receiver.
 type Status struct {
@@ -178,6 +185,12 @@ func (n *Notifier) Run(ctx context.Context) error {
 		within, stop := context.WithCancel(ctx)
 		if r.busy = true; t != nil {
 			t.stop = stop
+		}
+		begun := time.Now()
+		r.overtake = func() {
+			if time.Since(begun) > storeTimeout { // a quick task ends sooner by itself
+				stop()
+			}
 		}
 		tasks.Go(func() {
 			defer stop()
@@ -223,7 +236,7 @@ func (n *Notifier) step(begin func(*receiver, *talk, task)) {
 		}
 		r.Type = to.Type
 		if !r.edited.Equal(v.Edited) {
-			r.edited, r.wait = v.Edited, time.Time{}
+			r.edited, r.retry = v.Edited, retry{}
 		}
 		if r.all != nil && v.All.Keeper == "" { // the next leader tries, so no success would end the failures here
 			r.Failures, r.Since, r.Error = 0, time.Time{}, ""
@@ -232,6 +245,7 @@ func (n *Notifier) step(begin func(*receiver, *talk, task)) {
 			r.former = r.former.with(r.all.unstoredAlerts())
 		}
 		r.all, r.own = n.resume(r.all, &v.All, to.Name, v.Now), n.resume(r.own, &v.Own, to.Name, v.Now)
+		r.followCutOff(&v)
 		if do := n.nextOfAll(&v, to, r); do != nil {
 			begin(r, r.all, do)
 		}
@@ -257,9 +271,10 @@ func (n *Notifier) resume(t *talk, topic *Topic, receiver string, now time.Time)
 	return &talk{keeper: topic.Keeper, begun: now, memory: m.Resume(now), stored: m}
 }
 
-// next looks at a topic, and returns what is to be done for a receiver now, or nil.
-func (n *Notifier) next(v *View, topic *Topic, to Receiver, r *receiver, t *talk) task {
-	if t == nil {
+// look updates the memory of a talk, and returns the problems of its topic.
+func (t *talk) look(v *View, topic *Topic, to Receiver, r *receiver) []Notice {
+	if r.cutOff != nil {
+		t.memory = t.memory.blindSince(r.cutOff.since, v.Now)
 		return nil
 	}
 	if !t.memory.anyOpen() { // an alert must be ended with the keys that it was sent with
@@ -283,34 +298,35 @@ func (n *Notifier) next(v *View, topic *Topic, to Receiver, r *receiver, t *talk
 	if topic.LastCommand != nil {
 		t.memory = t.memory.NoteCommands(topic.LastCommand)
 	}
+	return found
+}
+
+// next looks at a topic, and returns what is to be done for a receiver now, or nil.
+func (n *Notifier) next(v *View, topic *Topic, to Receiver, r *receiver, t *talk) task {
+	if t == nil {
+		return nil
+	}
+	found := t.look(v, topic, to, r)
+	overtakes := r.retry.yieldsTo(t.memory.whatIsDue(v.Now, to.Timing))
 	if r.busy {
+		if overtakes {
+			r.overtake()
+		}
 		return nil
 	}
 	now := time.Now()
+	t.storePatience(now)
 	if t.unstored != nil && !now.Before(t.storeWait) {
 		return n.store(v, topic, r, t, nil)
 	}
-	if now.Before(r.wait) {
+	if now.Before(r.retry.notBefore) && !overtakes {
 		return nil
 	}
 	if news := t.memory.Next(v.Now, found, to.Timing); news != nil {
-		news.noteReturns(v.ReturnOf)
-		news.othersClear = t == r.own && len(news.Open) == 0 && n.leaderHasNothingToTell(v, to, r)
-		m := compose(v.Now.UTC().Round(0), news, found, topic == &v.Own)
-		m.Cluster, m.Node, m.shared = v.Cluster, v.Node, t.memory.Shared
-		t.renewed = now
-		before, changed := t.memory.Before(news)
-		t.memory, t.owed = before, nil // the new message has all that is open, but not the ends that an older one owes
-		send := n.send(to, r, t, m, func() { t.memory = t.memory.After(v.Now, news) })
-		if changed {
-			if t.unstored = (&record{before, "not confirmed yet: " + m.Title}); t.storeWait.IsZero() {
-				return n.store(v, topic, r, t, send)
-			}
-		}
-		return send
+		return n.tell(v, topic, to, r, t, news, found)
 	}
 	if t.owed != nil && !now.Before(t.owedWait) && !t.memory.anyUntold() {
-		return n.send(to, r, t, *t.owed, func() {})
+		return n.send(to, r, t, *t.owed, due{reason: reasonRetry}, func(error) {})
 	}
 	if s, ok := to.Sender.(renewer); ok && now.Sub(t.renewed) >= s.renewEvery() {
 		m := t.memory.renewal(v.Now, found)
@@ -318,6 +334,42 @@ func (n *Notifier) next(v *View, topic *Topic, to Receiver, r *receiver, t *talk
 		return n.renew(to, r, t, m)
 	}
 	return nil
+}
+
+// tell returns the task that stores and sends some news.
+func (n *Notifier) tell(v *View, topic *Topic, to Receiver, r *receiver, t *talk, news *News, found []Notice) task {
+	news.noteReturns(v.ReturnOf)
+	news.othersClear = t == r.own && len(news.Open) == 0 && n.leaderHasNothingToTell(v, to, r)
+	m := compose(v.Now.UTC().Round(0), news, found, topic == &v.Own)
+	m.Cluster, m.Node, m.shared = v.Cluster, v.Node, t.memory.Shared
+	t.renewed = time.Now()
+	r.retry.begin(news.due, t.renewed)
+	t.unsent = cmp.Or(t.unsent, new(t.memory))
+	before, changed := t.memory.Before(news)
+	t.memory, t.owed = before, nil // the new message has all that is open, but not the ends that an older one owes
+	mayBeCutOff := r.cutOff == nil && v.Line != nil && v.Line.ReachesNobody()
+	send := n.send(to, r, t, m, news.due, func(err error) {
+		_, isUnreachable := errors.AsType[*UnreachableError](err)
+		switch {
+		case !isUnreachable:
+			t.unsent = nil
+			r.cutOff.noteAnswer(v.Now.Add(time.Since(t.renewed)))
+		case mayBeCutOff:
+			r.beginCutOff(t, news)
+		}
+		if err == nil {
+			t.memory = t.memory.After(v.Now, news)
+		}
+	})
+	if mayBeCutOff && r.Failures == 0 {
+		send = send.within(passingFor) // a connection that waits for the line would deliver the doubtful news after all
+	}
+	if changed {
+		if t.unstored = (&record{before, "not confirmed yet: " + m.Title}); t.storeWait.IsZero() {
+			return n.store(v, topic, r, t, send)
+		}
+	}
+	return send
 }
 
 // leaderHasNothingToTell reports whether the last end of a node's own problems is also an all-clear. Receivers resolve
@@ -350,8 +402,8 @@ func (to *Receiver) notices(v *View, topic *Topic) []Notice {
 	return out
 }
 
-// send sends a message. taken is called if some recipient has taken it.
-func (n *Notifier) send(to Receiver, r *receiver, t *talk, m Message, taken func()) task {
+// send sends a message. done gets its error, or nil if some recipient has taken it.
+func (n *Notifier) send(to Receiver, r *receiver, t *talk, m Message, news due, done func(error)) task {
 	return func(ctx context.Context) func() {
 		within, cancel := context.WithTimeout(ctx, sendTimeout)
 		defer cancel()
@@ -370,16 +422,18 @@ func (n *Notifier) send(to Receiver, r *receiver, t *talk, m Message, taken func
 				if warning != "" {
 					n.log.Warn("a receiver was notified, but not completely", "receiver", to.Name, "err", warning)
 				}
-				n.log.Info("notified", "receiver", to.Name, "message", m.Title)
-				t.owed = nil
-				taken()
+				n.log.Info("notified", "receiver", to.Name, "message", m.Title, "why", string(news.reason))
+				t.owed, r.retry = nil, retry{}
+				done(nil)
 				t.unstored = &record{t.memory, m.Title}
 				return
 			case m.only != nil: // the others do not wait for these. Nothing is stored, so that the next keeper tells everybody again
-				t.owed, t.owedWait = &m, time.Now().Add(pause)
-				taken()
+				t.owed, t.owedWait, r.retry = &m, time.Now().Add(pause), retry{}
+				done(nil)
 			default:
-				r.wait = time.Now().Add(pause)
+				done(err)
+				isUrgent := news.higher && news.level == status.LevelOutage || r.cutOff != nil // an outage may wait behind a cutOff
+				pause = r.retry.fail(err, pause, isUrgent, time.Now())
 			}
 			n.log.Warn("a receiver could not be notified", "receiver", to.Name, "again_in", pause.Round(time.Second), "err", err)
 		}

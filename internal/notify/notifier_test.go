@@ -31,6 +31,8 @@ type world struct {
 	begun    time.Time
 	edited   time.Time
 	sender   Sender // nil: the world itself
+	line     Line
+	command  time.Time // of the last command
 }
 
 func (w *world) set(do func()) {
@@ -48,7 +50,7 @@ func (w *world) view() View {
 	}
 	stored := w.stored
 	v := View{
-		Now: time.Now(), Node: "ams", Edited: w.edited, Receivers: []Receiver{{Name: "ops", Kinds: []string{"down", "node"}, Timing: timing, Sender: cmp.Or[Sender](w.sender, w)}},
+		Now: time.Now(), Node: "ams", Edited: w.edited, Line: w.line, Receivers: []Receiver{{Name: "ops", Kinds: []string{"down", "node", "failing", "overwritten"}, Timing: timing, Sender: cmp.Or[Sender](w.sender, w)}},
 		All: Topic{
 			Keeper: w.keeper, Problems: func() []Notice { return found }, Memory: func(string) string { return stored },
 			Store: func(_ context.Context, _, memory, _ string) error {
@@ -62,6 +64,8 @@ func (w *world) view() View {
 			},
 		},
 	}
+	command := w.command
+	v.All.LastCommand = func(string, string) time.Time { return command }
 	kept := w.kept
 	v.Unstored = &Unstored{
 		Memory:   func(string) string { return kept },
@@ -196,11 +200,11 @@ func TestFailingReceiver(t *testing.T) {
 			time.Sleep(time.Minute)
 			w.set(func() { w.fail = nil })
 			time.Sleep(15 * time.Minute)
-			if s := n.Status(); len(n.Troubles()) != 0 || s[0].Failed != 4 || s[0].Sent != 1 || s[0].Failures != 0 {
+			if s := n.Status(); len(n.Troubles()) != 0 || s[0].Failed != 5 || s[0].Sent != 1 || s[0].Failures != 0 {
 				t.Errorf("%+v", s)
 			}
 		})
-		w.expect(t, "15s a is DOWN FAILED", "27s a is DOWN FAILED", "48s a is DOWN FAILED", "1m30s b is DOWN FAILED", "11m30s b is DOWN")
+		w.expect(t, "15s a is DOWN FAILED", "27s a is DOWN FAILED", "39s a is DOWN FAILED", "51s a is DOWN FAILED", "1m18s b is DOWN FAILED", "11m18s b is DOWN")
 	})
 }
 

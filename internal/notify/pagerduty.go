@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -68,7 +69,7 @@ func (p *PagerDuty) Send(ctx context.Context, m Message) (string, error) {
 	for _, e := range events {
 		final[e.Key] = e.version()
 	}
-	for _, e := range events {
+	for i, e := range events {
 		version := e.version()
 		if was, _ := p.taken.Load(e.Key); was == version || was == final[e.Key] {
 			continue
@@ -76,6 +77,9 @@ func (p *PagerDuty) Send(ctx context.Context, m Message) (string, error) {
 		p.taken.Delete(e.Key) // a request that fails may have arrived
 		e.RoutingKey = p.Key.Reveal()
 		if err := p.post(ctx, request{path: "/v2/enqueue", body: encode(e), secret: p.Key, judge: judgePagerDuty}); err != nil {
+			if x, ok := errors.AsType[*UnreachableError](err); ok && i > 0 {
+				err = x.Err // a part of the message has arrived
+			}
 			return "", err
 		}
 		p.taken.Store(e.Key, version)
@@ -88,7 +92,7 @@ func (p *PagerDuty) Send(ctx context.Context, m Message) (string, error) {
 
 func judgePagerDuty(status int, _ []byte) (refused bool, pause time.Duration) {
 	if status == http.StatusTooManyRequests {
-		pause = time.Minute // in which PagerDuty counts events
+		pause = pagerDutyWindow
 	}
 	return false, pause
 }

@@ -11,9 +11,6 @@ type renewer interface {
 	renewEvery() time.Duration
 }
 
-// renewEndsFor is how long the end of a problem is repeated, as Alertmanager expects of its clients.
-const renewEndsFor = 5 * time.Minute
-
 // renewal returns a message with what the receiver was told, and nothing new. found is the same as in the last Look.
 func (m Memory) renewal(now time.Time, found []Notice) Message {
 	out := Message{Version: 1, Event: EventReminder, At: now.UTC().Round(0)}

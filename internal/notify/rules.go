@@ -1,8 +1,11 @@
 package notify
 
 import (
+	"cmp"
 	"slices"
 	"time"
+
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // This file has the rules that decide when a message leaves, and which problems wait for a later message.
@@ -10,60 +13,108 @@ import (
 // Timing says how long to wait for further problems before a message, and after which time lasting problems are told again; 0: never.
 type Timing struct{ Wait, Repeat time.Duration }
 
-// isMessageDue reports whether there is news that has waited for the pause that applies to it.
-func (m Memory) isMessageDue(now time.Time, timing Timing) bool {
-	isDue, worst := false, noHarm
+// reason says why a message is due. The log shows it.
+type reason string
+
+const (
+	notDue         reason = ""
+	reasonLasts    reason = "a problem has outlasted its patience"
+	reasonFelt     reason = "clients have felt a problem"
+	reasonMissed   reason = "a problem was over before it could be told"
+	reasonRetry    reason = "the last message may not have arrived"
+	reasonBetter   reason = "a problem is less severe"
+	reasonOver     reason = "a problem is over"
+	reasonReminder reason = "a reminder is due"
+)
+
+// due describes the news that is ready for a message.
+type due struct {
+	reason reason       // of its most important part
+	level  status.Level // the worst; empty: it has only ends and reminders
+	harm   harm         // the worst that the receiver does not know
+	higher bool         // the level is higher than all that the receiver knows, so the news waits for no earlier message
+}
+
+// add adds a part of the news. why may be notDue.
+func (d *due) add(why reason, level status.Level) {
+	if why != notDue && (d.reason == notDue || isHigher(level, d.level)) {
+		d.reason, d.level = why, level
+	}
+}
+
+// isHigher compares levels. The empty level is the lowest.
+func isHigher(a, b status.Level) bool { return a.Compare(b) < 0 }
+
+// whatIsDue returns the news that has waited for the pause that applies to it. Without such news, its reason is notDue.
+func (m Memory) whatIsDue(now time.Time, timing Timing) due {
+	var d due
 	endsWait := m.allClearMustWait(now)
 	lasting := m.lastingFailovers(now)
 	for i := range m.Entries {
 		e := &m.Entries[i]
-		hasStayedOver := m.isOver(e, now) && now.Sub(e.Changed) >= e.quiet()+timing.Wait
-		isEndDue := hasStayedOver && !endsWait && !e.endsWithOthers(now, lasting)
-		isReminderDue := e.present() && e.Told != "" && timing.Repeat > 0 && now.Sub(m.Told) >= timing.Repeat
-		isChangeDue := e.isChangeDue(now, timing.Wait)
-		if isChangeDue && e.harm.harm > e.knownHarm() {
-			worst = max(worst, e.harm.harm)
+		change := e.whyChangeIsDue(now, timing.Wait)
+		d.add(change, e.level)
+		if change != notDue && e.harm.harm > e.knownHarm() {
+			d.harm = max(d.harm, e.harm.harm)
 		}
-		worst = max(worst, e.missed.harm)
-		isDue = isDue || isChangeDue || isEndDue || isReminderDue || e.missed.harm != noHarm
+		if e.missed.harm != noHarm {
+			d.add(reasonMissed, e.missed.harm.level())
+			d.harm = max(d.harm, e.missed.harm)
+		}
+		hasStayedOver := m.isOver(e, now) && now.Sub(e.Changed) >= e.quiet()+timing.Wait
+		if hasStayedOver && !endsWait && !e.endsWithOthers(now, lasting) {
+			d.add(reasonOver, "")
+		}
+		if e.present() && e.Told != "" && timing.Repeat > 0 && now.Sub(m.Told) >= timing.Repeat {
+			d.add(reasonReminder, "")
+		}
 	}
-	return isDue && (m.Told.IsZero() || now.Sub(m.Told) >= m.pause(worst))
+	d.higher = isHigher(d.level, m.knownLevel())
+	if !m.Told.IsZero() && now.Sub(m.Told) < m.pause(d) {
+		return due{}
+	}
+	return d
 }
 
 // pause returns how long after the last message some news may leave. Bad news does not wait for the growing pause.
-func (m Memory) pause(news harm) time.Duration {
+func (m Memory) pause(news due) time.Duration {
 	switch {
-	case news == outage && !m.knowsOfOutage():
+	case news.higher:
 		return 0
-	case news != noHarm:
-		return minPause
-	case !m.anyOpen(): // an all-clear must not stay the last message for long while something is wrong
+	case news.harm != noHarm:
 		return minPause
 	}
 	return doubled(minPause, m.Burst, maxPause)
 }
 
-// knowsOfOutage reports whether the receiver was told of an outage, and not of its end.
-func (m Memory) knowsOfOutage() bool {
-	return slices.ContainsFunc(m.Entries, func(e Entry) bool { return e.knownHarm() == outage })
+// knownLevel returns the worst level that the receiver believes to last. It is at least a note, because a note is never urgent.
+func (m Memory) knownLevel() status.Level {
+	known := status.LevelNote
+	for i := range m.Entries {
+		if e := &m.Entries[i]; e.Told != "" && !e.again && !e.byCommand {
+			known = known.Worse(cmp.Or(e.toldLevel, status.KindOf(e.Told).Level))
+		}
+	}
+	return known
 }
 
-// isChangeDue reports whether the problem is not as the receiver knows it, and has been so for long enough.
-func (e *Entry) isChangeDue(now time.Time, wait time.Duration) bool {
+// whyChangeIsDue returns a reason if the problem is not as the receiver knows it, and has been so for long enough.
+func (e *Entry) whyChangeIsDue(now time.Time, wait time.Duration) reason {
 	age := now.Sub(e.Changed)
+	isWorse := rank(e.Now) > rank(e.Told) || e.worsened() || e.again
 	switch {
 	case !e.present():
-		return false
-	case e.Tried != "": // the last message may not have arrived
-		return true
+		return notDue
+	case e.Tried != "":
+		return reasonRetry
 	case e.harm.felt && e.harm.harm > e.knownHarm():
-		return true
-	case rank(e.Now) > rank(e.Told), e.worsened(), e.again:
-		return age >= e.patience+wait
-	case e.Now != e.Told: // it is better
-		return age >= e.quiet()+wait
+		return reasonFelt
+	case isWorse && age >= e.patience+wait && now.Sub(e.foundAgain) >= passingFor:
+		return reasonLasts
+	case !isWorse && e.Now != e.Told && age >= e.quiet()+wait:
+		return reasonBetter
 	}
-	return false
+	return notDue
 }
 
 // quiet is how long the problem must be away, or less severe, before that counts.
@@ -71,7 +122,7 @@ func (e *Entry) quiet() time.Duration {
 	if e.byCommand {
 		return 0
 	}
-	return doubled(minQuiet, e.Times-1, maxQuiet)
+	return doubled(minPause, e.Times-1, maxQuiet)
 }
 
 // isOver reports whether a problem that the receiver may know has been away for long enough.

@@ -4,7 +4,9 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
+	"syscall"
 	"time"
 
 	"github.com/rota-dns/rota/internal/util/files"
@@ -23,6 +25,20 @@ type retryLater struct {
 }
 
 func (e *retryLater) Unwrap() error { return e.error }
+
+// UnreachableError is the error of an attempt that got no reply to its connection, so that nothing can have arrived.
+type UnreachableError struct{ Err error }
+
+func (e *UnreachableError) Error() string { return e.Err.Error() }
+func (e *UnreachableError) Unwrap() error { return e.Err }
+
+// dialError returns shown as the error of a connection that has failed with cause. A refusal proves that the line works.
+func dialError(cause, shown error) error {
+	if errors.Is(cause, syscall.ECONNREFUSED) {
+		return shown
+	}
+	return &UnreachableError{shown}
+}
 
 // deferred is the error of a message that some recipients have. The others are to be tried again.
 type deferred struct {

@@ -128,8 +128,11 @@ func withForeignChange(all []rota.ForeignChange, found rota.ForeignChange) []rot
 // shownForeignChanges returns the changes that the status shows now. z.mu must be held.
 func (z *zone) shownForeignChanges() []rota.ForeignChange {
 	now := z.o.Now()
+	isShown := func(c rota.ForeignChange) bool {
+		return now.Sub(c.Last) <= foreignShownFor && !c.Last.Before(z.foreignEnded)
+	}
 	shown := 0
-	for shown < len(z.foreignChanges) && now.Sub(z.foreignChanges[shown].Last) <= foreignShownFor {
+	for shown < len(z.foreignChanges) && isShown(z.foreignChanges[shown]) {
 		shown++
 	}
 	return z.foreignChanges[:shown:shown]

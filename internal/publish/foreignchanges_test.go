@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/publish/publishtest"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 const (
@@ -328,6 +329,24 @@ func TestOtherAnswerCausesRead(t *testing.T) {
 		time.Sleep(time.Second)
 		if got := w.dns.data("www.example.test.", rota.TypeA); len(got) != 2 {
 			t.Errorf("a second after another answer, the DNS has %v", got)
+		}
+	})
+}
+
+func TestApplyEndsTheWarningAboutAForeignChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newGuardedWorld(t, pricedDNS{}, false)
+		for times := 1; times <= 2; times++ {
+			w.overwrite(30, "203.0.113.9")
+			time.Sleep(6 * time.Minute)
+			if all := w.foreign(); len(all) != 1 || all[0].Times != times {
+				t.Fatalf("after change %d, the status has %+v", times, all)
+			}
+			w.source.Order(state.Instruction{Verb: state.VerbApply})
+			time.Sleep(10 * time.Second)
+			if all := w.foreign(); len(all) > 0 {
+				t.Fatalf("after rota apply, the status has %+v", all)
+			}
 		}
 	})
 }

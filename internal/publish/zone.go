@@ -31,6 +31,7 @@ type zone struct {
 	status         ZoneStatus
 	unmanagedNotes []string
 	foreignChanges []rota.ForeignChange // the newest first; replaced, never changed
+	foreignEnded   time.Time            // when an operator last ended the warning about them
 	recentRemovals removals             // records that left the DNS recently; nil until run has started
 
 	// Only run uses the fields below.
@@ -125,6 +126,7 @@ func (z *zone) run(ctx context.Context) error {
 		if d.instructions.index > z.lastTried.instructions.index { // an operator may have corrected the cause
 			clear(z.refused)
 			z.ignored.endPause()
+			z.endWarningsAboutPast()
 		}
 		z.lastTried = desire{wants: d.wants, caps: d.caps, instructions: d.instructions, registry: d.registry, unconfirmed: d.unconfirmed, unsettled: d.unsettled}
 		z.leftover = ZonePlan{}

@@ -19,6 +19,15 @@ func (z *zone) Status() ZoneStatus {
 	return s
 }
 
+// endWarningsAboutPast stops showing what rota has already repaired, because an operator has seen it. A further foreign
+// change still counts as a repetition.
+func (z *zone) endWarningsAboutPast() {
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	z.foreignEnded = z.o.Now()
+	z.status.Damage, z.status.Damaged = nil, time.Time{}
+}
+
 // setNotes replaces a list of notes, and logs the new ones. z.mu must be held.
 func (z *zone) setNotes(list *[]string, notes []string) {
 	for _, text := range notes {

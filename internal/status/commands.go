@@ -58,6 +58,8 @@ func (c Commands) Last(kind, about string) time.Time {
 	switch kind {
 	case problemFrozen:
 		return c.thaw
+	case problemOverwritten:
+		return c.instruction
 	case problemHeld, problemDead:
 		return laterOf(c.instruction, c.byService[about])
 	}

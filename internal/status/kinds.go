@@ -43,11 +43,12 @@ type Kind struct {
 	// Patience is how long it must last before people are told. Short problems of some kinds are normal, for example while a machine restarts.
 	Patience time.Duration
 
-	On      []string // the words of notify.on that select it
-	Word    string   // for lists; empty: Name
-	Title   string   // for the headline of a page
-	Is, Was string   // follow the subject in a notification; empty: Name does
-	Doubt   bool     // while it lasts, nobody can say that names work, or will after the next failure
+	On       []string // the words of notify.on that select it
+	Word     string   // for lists; empty: Name
+	Title    string   // for the headline of a page
+	Is, Was  string   // follow the subject in a notification; empty: Name does
+	InMemory bool     // it is about a past event that only the process of the leader remembers
+	Doubt    bool     // while it lasts, nobody can say that names work, or will after the next failure
 }
 
 // kinds has all kinds. Problems of the same level are listed in this order.
@@ -89,7 +90,7 @@ var kinds = []Kind{
 		Title: "name servers have a problem", Is: "has a name server problem", Was: "had a name server problem",
 	},
 	{
-		Name: problemOverwritten, Level: LevelWarning, Scope: ScopeZones, On: []string{"dns_differs"},
+		Name: problemOverwritten, Level: LevelWarning, Scope: ScopeZones, On: []string{"dns_differs"}, InMemory: true,
 		Title: "another program changes rota's records", Is: "has another writer", Was: "had another writer",
 	},
 	{

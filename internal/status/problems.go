@@ -256,6 +256,23 @@ func (v *View) ProblemsOf(svc *rota.Service) []Problem {
 	return limited(v.situationOf(svc).problems(classOf(svc)))
 }
 
+// ProblemClass is what the metric of problems tells apart.
+type ProblemClass struct {
+	Kind    string
+	Level   Level
+	Trouble rota.TroubleKind // of the kind node
+}
+
+// CountProblems counts all problems, without writing their texts.
+func (v *View) CountProblems() map[ProblemClass]int {
+	in := v.situation()
+	counts := map[ProblemClass]int{}
+	for _, f := range in.problems(in.classes()) {
+		counts[ProblemClass{f.Kind, f.Level, f.TroubleKind}]++
+	}
+	return counts
+}
+
 // Findings returns all that is wrong, the worst first, for notifications.
 func (v *View) Findings() []Finding {
 	in := v.situation()

@@ -55,8 +55,8 @@ func (in *situation) publisherProblems() []Finding {
 // damageProblem is a write that has damaged a name. It was repaired, but the next write may do the same.
 func damageProblem(publisher string, z *PublishedZone) Finding {
 	subject := publisher + " " + z.Zone.Short()
-	p := Problem{Kind: problemFailing, Publisher: publisher, Subject: subject, Zone: z.Zone.Short(), Since: z.Damaged, Next: "rota status"}
-	p.Zones = []string{p.Zone}
+	p := Problem{Kind: problemFailing, Publisher: publisher, Subject: subject, Zone: z.Zone.Short(), Since: z.Damaged}
+	p.Zones, p.Next, p.Ends = []string{p.Zone}, applyCommand(publisher, p.Zone), true
 	p.addCause(z.Damage + ".")
 	return Finding{Problem: p}
 }

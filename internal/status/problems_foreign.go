@@ -25,6 +25,11 @@ func (in *situation) foreignProblems() []Finding {
 	return out
 }
 
+// applyCommand returns the command that ends the warnings about what rota has already repaired in a zone.
+func applyCommand(publisher, zone string) string {
+	return "rota apply " + text.ShellWord(publisher+"/"+zone)
+}
+
 // isHarmful reports whether a foreign change needs a person. A single harmless change is usually a person's mistake,
 // which is over. A repeated change comes from a program, which would also undo the next failover.
 func isHarmful(c rota.ForeignChange) bool { return len(c.BroughtBack) > 0 || c.Times > 1 }
@@ -33,7 +38,7 @@ func (in *situation) foreignProblem(publisher string, z *PublishedZone) Finding 
 	zone := z.Zone.Short()
 	p := Problem{
 		Kind: problemOverwritten, Subject: publisher + " " + zone, Publisher: publisher, Zone: zone, Zones: []string{zone},
-		Next: "rota events",
+		Next: applyCommand(publisher, zone), Ends: true,
 	}
 	changes := where(z.Foreign, isHarmful)
 	if len(changes) == 0 {
@@ -99,7 +104,7 @@ func foreignChangeText(c rota.ForeignChange) string {
 func (in *situation) foreignTroubles() []rota.Trouble {
 	for _, f := range in.foreignProblems() {
 		if f.Level != LevelNote {
-			return []rota.Trouble{{Kind: rota.TroubleOverwritten, Cause: f.Title()}}
+			return []rota.Trouble{{Kind: rota.TroubleOverwritten, Cause: f.Title(), Advice: "when it has stopped, `" + f.Next + "` ends this warning"}}
 		}
 	}
 	return nil

@@ -3,6 +3,7 @@ package witness
 import (
 	"context"
 	"crypto/rand"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -44,6 +45,36 @@ func (r *resolverResult) record(fresh bool, now time.Time) {
 		r.failingSince = time.Time{}
 	}
 }
+
+// noteAuthority notes that a server has answered with authority.
+func (w *Witness) noteAuthority(at netip.AddrPort) {
+	if _, isKnown := w.authoritative.LoadOrStore(at, true); isKnown {
+		return
+	}
+	select {
+	case w.newAnswerer <- struct{}{}:
+	default:
+	}
+}
+
+// Answered returns the servers that have ever given this machine an authoritative answer, sorted.
+func (w *Witness) Answered() (servers []netip.AddrPort) {
+	for at := range w.authoritative.Range {
+		servers = append(servers, at.(netip.AddrPort))
+	}
+	slices.SortFunc(servers, netip.AddrPort.Compare)
+	return servers
+}
+
+// SetAnswered adds what Answered has returned in an earlier process.
+func (w *Witness) SetAnswered(servers []netip.AddrPort) {
+	for _, at := range servers {
+		w.authoritative.Store(at, true)
+	}
+}
+
+// NewAnswerer receives when a server has answered for the first time. It is for one goroutine.
+func (w *Witness) NewAnswerer() <-chan struct{} { return w.newAnswerer }
 
 // canReach reports whether queries of this machine are known to arrive at a server. No router stands before loopback.
 func (w *Witness) canReach(s Server) bool {

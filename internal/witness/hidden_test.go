@@ -323,3 +323,20 @@ func TestRemovalInAHiddenZoneCountsFromTheWrite(t *testing.T) {
 		wantUntil("192.0.2.3", late.At.Add(30*time.Second))
 	})
 }
+
+func TestDeadServersStayAnOutageAfterARestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := newOffice(t, nil, fresh)
+		before := o.watch(t, officeSubject())
+		<-before.NewAnswerer()
+		time.Sleep(time.Minute)
+		o.set(refuses, fresh)
+
+		forgetful, restarted := o.watch(t, officeSubject()), o.watch(t, officeSubject())
+		restarted.SetAnswered(before.Answered())
+		time.Sleep(time.Minute)
+		if !isBroken(restarted) || isBroken(forgetful) {
+			t.Errorf("the findings are %q with the stored servers, and %q without them", codes(restarted), codes(forgetful))
+		}
+	})
+}

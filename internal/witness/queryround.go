@@ -139,7 +139,7 @@ func (z *zone) askSOA(ctx context.Context, t Transport, s Server) Reply {
 	}
 	out.Rcode, out.AA, out.Cut = answer.Rcode, answer.Authoritative, answer.Truncated && t == UDP
 	if answer.Authoritative {
-		z.w.authoritative.Store(s.Addr, true)
+		z.w.noteAuthority(s.Addr)
 	}
 	out.Resolver = !answer.Authoritative && answer.RecursionAvailable
 	for _, rr := range answer.Answer {

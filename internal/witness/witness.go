@@ -154,6 +154,7 @@ type Witness struct {
 	// authoritative has each netip.AddrPort that has ever answered with authority, for any zone. It outlives the zones,
 	// so that a reload during an outage does not turn dead servers into hidden servers.
 	authoritative sync.Map
+	newAnswerer   chan struct{} // an address was added to it
 
 	mu          sync.Mutex // guards what follows
 	zones       map[id]*zone
@@ -186,7 +187,7 @@ func New(o Options) *Witness {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
 	return &Witness{
-		o: o, slots: make(chan struct{}, maxQuestions), searches: make(chan struct{}, maxSearches), subjectsChanged: make(chan struct{}, 1), parentDue: make(chan struct{}, 1), zones: map[id]*zone{},
+		o: o, slots: make(chan struct{}, maxQuestions), searches: make(chan struct{}, maxSearches), subjectsChanged: make(chan struct{}, 1), newAnswerer: make(chan struct{}, 1), parentDue: make(chan struct{}, 1), zones: map[id]*zone{},
 		limits: map[netip.AddrPort]*rate.Limiter{}, queues: map[netip.AddrPort]*addressQueue{},
 	}
 }

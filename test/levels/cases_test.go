@@ -109,12 +109,12 @@ var cases = []testCase{
 		x.Sources.Publishers = nil
 		follow(ofLeader(said[0]))(x)
 	}},
-	{name: "another writer, once", kind: "overwritten", level: note, newer: true, do: overwritten(1)},
-	{name: "another writer, again", kind: "overwritten", level: warning, says: "203.0.113.9", do: overwritten(2)},
+	{name: "another writer, once", kind: "overwritten", level: note, alerts: "RotaNote", newer: true, do: overwritten(1)},
+	{name: "another writer, again", kind: "overwritten", level: warning, says: "203.0.113.9", alerts: "RotaWarning", do: overwritten(2)},
 	{name: "another writer brings an address back", kind: "overwritten", level: warning, says: a, do: overwritten(1, a)},
 	{name: "a wrong DS record", kind: "differs", level: outage, says: "wrong-ds", alerts: "RotaZoneBroken", do: found("wrong-ds", "in-step")},
 	{name: "no server has the zone", kind: "differs", level: outage, says: "missing-zone", alerts: "RotaZoneBroken", newer: true, do: found("missing-zone", "lame")},
-	{name: "all name servers are lame", kind: "differs", level: outage, says: "lame", newer: true, do: found("lame", "lame", "silent")},
+	{name: "all name servers are lame", kind: "differs", level: outage, says: "lame", alerts: "RotaOutage", newer: true, do: found("lame", "lame", "silent")},
 	{
 		name: "one name server is lame", kind: "differs", level: warning, says: "lame", do: found("lame", "in-step", "silent"),
 		alerts: "RotaNameServerFinding RotaNotVisible RotaPublishersDisagree",

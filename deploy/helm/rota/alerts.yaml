@@ -131,7 +131,10 @@ groups:
     labels: {severity: warning}
     annotations: {summary: "Too few vantage points vote: verdicts are held"}
   - alert: RotaPublishFailing
-    expr: rota_publish_consecutive_failures > 3 unless ignoring (reason) rota_publish_stopped{reason="dry-run"} == 1
+    expr: | # while no client gets a dead address, the fault may pass within three minutes
+      rota_publish_consecutive_failures > 3
+      and (min_over_time(rota_publish_consecutive_failures[2m]) > 0 or rota_publish_consecutive_failures and on (job) rota_problems{level="outage"})
+      unless ignoring (reason) rota_publish_stopped{reason="dry-run"} == 1
     for: 1m
     labels: {severity: warning}
     annotations: {summary: "{{ $labels.publisher }}: updates fail ({{ $labels.zone }})"}
@@ -224,3 +227,34 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations: {summary: "Over 5 % of the name server's answers are SERVFAIL or REFUSED"}
+  # The last three rules alert for every problem of `rota status` that the rules above miss. A kind that has a rule above is
+  # left out only while such a rule is pending or firing, because that rule may not cover every cause.
+  - alert: RotaOutage
+    expr: |
+      max by (job, kind, trouble) (
+        rota_problems{level="outage"}
+        unless (rota_problems{kind=~"dead|differs|down|panic|unexpected"} and on () ALERTS{alertname=~"Rota.+",alertname!="RotaOutage",severity="critical"})
+      )
+    for: 1m
+    labels: {severity: critical}
+    annotations: {summary: "Clients fail because of a problem of the kind {{ $labels.kind }}: rota status says why"}
+  - alert: RotaWarning # followers repeat two of the leader's problems as troubles
+    expr: |
+      max by (job, kind, trouble) (
+        rota_problems{level="warning",trouble!~"records_overwritten|tied_votes"}
+        unless (
+          (
+            rota_problems{kind=~"degraded|differs|failback|failing|frozen|held|outdated|silent|undecided|unreachable|unready"}
+            or rota_problems{trouble=~"cannot_write|clocks_differ|config_.*|dnssec_key_missing|frozen|signatures|silent|stale|wall_clock"}
+          )
+          and on () ALERTS{alertname=~"Rota.+",alertname!="RotaWarning",severity="warning"}
+        )
+      )
+    for: 5m
+    labels: {severity: warning}
+    annotations: {summary: "rota has a problem of the kind {{ or $labels.trouble $labels.kind }}: rota status says what helps"}
+  - alert: RotaNote
+    expr: max by (job, kind, trouble) (rota_problems{level="note"} unless (rota_problems{trouble="geoip"} and on () ALERTS{alertname="RotaGeoIPUnusable"}))
+    for: 15m
+    labels: {severity: info}
+    annotations: {summary: "rota has a note of the kind {{ or $labels.trouble $labels.kind }}: rota status shows it"}
