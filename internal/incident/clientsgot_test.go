@@ -220,3 +220,29 @@ func TestSilentNodeMovesNoTimeOfItsHost(t *testing.T) {
 	n.wait(time.Minute)
 	n.want(2, "lon had a problem (incident") // the host was not the reason, or not the only reason
 }
+
+// rota undoes the change within the round that reads it, so no look sees the dead address in the DNS.
+func TestUndoneChangeOfAnotherWriterCounts(t *testing.T) {
+	n := newNight(t)
+	n.InStep("cf")
+	live := n.Sources.Publishers
+	undo := func(times int, dead ...string) {
+		change := rota.ForeignChange{
+			Key: statustest.Addresses(statustest.API).Key(), Data: []string{first}, TTL: 600, BroughtBack: []string{first}, Dead: dead,
+			Times: times, First: statustest.Start.Add(time.Hour), Since: n.now().Add(-40 * time.Second), Last: n.now(),
+		}
+		n.Sources.Publishers = func() []status.PublisherStatus {
+			all := live()
+			all[0].Zones[1].Foreign = []rota.ForeignChange{change}
+			return all
+		}
+		n.wait(time.Second)
+		n.wait(5 * time.Minute)
+	}
+	undo(1) // the server is only drained
+	n.want(1, "No effect on clients")
+	undo(2, first)
+	n.want(1, "affected for at least 40s:", "cached that answer for 10m")
+	undo(3, first)
+	n.want(1, "affected for at least 80s:")
+}

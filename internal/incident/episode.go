@@ -160,6 +160,19 @@ func (p *episode) observeShift(v *status.View, faults status.Faults, notBefore t
 	}
 }
 
+// observeUndone notes the outages that began and ended between two looks, because rota has undone another writer's change.
+func (p *episode) observeUndone(faults status.Faults) {
+	for _, f := range faults {
+		x := f.Undone
+		if x == nil || p.Harm.lasts() || !stamp(x.Until).After(p.Harm.Until) {
+			continue
+		}
+		p.Calm += max(0, stamp(x.From).Sub(later(p.began(), p.affectedUntil())))
+		p.Harm.note(x.From, x.Text)
+		p.Harm.Until, p.Failover.TTL = stamp(x.Until), max(p.Failover.TTL, x.TTL)
+	}
+}
+
 // observeHarm notes whether clients fail. lastLook is zero if this process has had none. mayEnd is false on a node that may not know why they did.
 func (p *episode) observeHarm(now, lastLook time.Time, faults status.Faults, mayEnd bool) {
 	for _, f := range faults {

@@ -279,6 +279,7 @@ func (m *moment) follow(e *entry, faults status.Faults) {
 	m.updateMembers(e, faults, returned)
 	p.observeFailover(m.view, faults.Endpoints(), e.Services)
 	p.observeShift(m.view, faults, e.previousEnd())
+	p.observeUndone(faults)
 	p.observeHarm(m.view.Now, e.seen, faults, m.isSettled() || !p.Harm.From.Before(stamp(m.knowsSince)))
 	e.seen = m.view.Now
 }

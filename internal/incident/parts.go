@@ -66,11 +66,11 @@ type share struct {
 func sharesOf(faults status.Faults) (out []share) {
 	var problems status.Faults
 	for _, f := range faults {
-		if !f.IsEndpoint() {
+		if !f.IsEndpoint() && f.Undone == nil {
 			problems = append(problems, f)
 			continue
 		}
-		s := share{faults: status.Faults{f}, harms: f.Harm() != "", alike: f.Services > 1}
+		s := share{faults: status.Faults{f}, harms: f.Harm() != "" || f.Undone != nil, alike: f.Services > 1}
 		s.names, _, _ = s.faults.Services()
 		out = append(out, s)
 	}

@@ -149,6 +149,7 @@ func addWrittenZones(cfg *config.Config, p *readiness.Publisher, s publish.Statu
 	}
 	p.Refused = map[rota.Name]readiness.Evidence{}
 	p.Unmanaged = map[rota.Name]rota.Type{}
+	p.Overwritten = map[rota.Name]bool{}
 	note := func(r *provider.Reason, zone rota.Name) {
 		switch e := refusedWrite(r); {
 		case e.Result != readiness.Fails, nodeIsAtFault && (publish.Fault{Reason: r}).MayBeLocal():
@@ -167,6 +168,9 @@ func addWrittenZones(cfg *config.Config, p *readiness.Publisher, s publish.Statu
 		written.FixedTTLs, written.ChangedTTLs = z.AnyTTL, z.ChangedTTLs
 		for _, set := range z.Unmanaged {
 			p.Unmanaged[set.Name] = set.Type
+		}
+		for _, c := range z.Foreign {
+			p.Overwritten[c.Key.Name] = p.Overwritten[c.Key.Name] || c.IsRepeated()
 		}
 		for _, r := range z.Reasons {
 			note(r, z.Zone)

@@ -158,6 +158,12 @@ func (r *historyRecorder) record(st *state.State, served servedAnswers, reports 
 	for _, name := range served.changedSince(r.served, st) {
 		changed[name] = true
 	}
+	undone := served.undoneSince(r.served)
+	for name := range undone {
+		if st.ServiceList().Has(name) {
+			changed[name] = true
+		}
+	}
 	looked := cmp.Or(r.looked, now)
 	r.served, r.looked = served, now
 	if st != r.state {
@@ -218,7 +224,11 @@ func (r *historyRecorder) record(st *state.State, served servedAnswers, reports 
 			continue
 		}
 		r.service(st, svc, vantages, heard, now)
-		if changed[name] {
+		if c, found := undone[name]; found {
+			foreign, restored := served.aroundUndone(st, svc, c)
+			r.store.SetAnswer(name, foreign)
+			r.store.SetAnswer(name, restored)
+		} else if changed[name] {
 			r.store.SetAnswer(svc.Name, served.answer(st, svc, looked))
 		}
 	}

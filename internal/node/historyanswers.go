@@ -44,6 +44,8 @@ type servedZone struct {
 	records []rota.RRset // sorted by name
 	written time.Time
 	whole   bool // rota keeps all its names in this zone, so a name without records has lost them
+
+	foreign []rota.ForeignChange // the newest first
 }
 
 func newServedAnswers(frozen *state.State, publishers []status.PublisherStatus, leading bool) servedAnswers {
@@ -54,7 +56,7 @@ func newServedAnswers(frozen *state.State, publishers []status.PublisherStatus, 
 			wasRead := !z.Read.IsZero() || len(z.Records) > 0
 			if wasRead && z.State != "released" {
 				whole := !p.Alone && z.State != "dry-run"
-				out.zones[servedZoneKey{p.Publisher, z.Zone}] = servedZone{z.Records, z.Written, whole}
+				out.zones[servedZoneKey{p.Publisher, z.Zone}] = servedZone{z.Records, z.Written, whole, z.Foreign}
 			}
 		}
 	}
@@ -73,6 +75,46 @@ func (s servedAnswers) changedSince(before servedAnswers, st *state.State) (name
 		names = append(names, differingNames(before.zones[key].records, z.records)...)
 	}
 	return names
+}
+
+// undoneChange is a change of another writer at a publisher.
+type undoneChange struct {
+	rota.ForeignChange
+	zone servedZoneKey
+}
+
+// undoneSince returns a change of another writer for each name that has had one since an earlier moment. rota undoes such
+// a change as soon as it reads it, so the recorder sees no reading that has it.
+func (s servedAnswers) undoneSince(before servedAnswers) map[rota.Name]undoneChange {
+	out := map[rota.Name]undoneChange{}
+	for key, z := range s.zones {
+		var known time.Time
+		if old := before.zones[key].foreign; len(old) > 0 {
+			known = old[0].Last
+		}
+		for _, c := range z.foreign {
+			if c.Last.After(known) && slices.Contains(answerTypes, c.Key.Type) {
+				out[c.Key.Name] = undoneChange{c, key}
+			}
+		}
+	}
+	return out
+}
+
+// aroundUndone returns the answer that another writer gave the clients, and the answer with which rota has replaced it.
+// Caches give up each answer within its own TTL.
+func (s servedAnswers) aroundUndone(st *state.State, svc *rota.Service, c undoneChange) (foreign, restored history.Answer) {
+	restored = s.answer(st, svc, c.Last)
+	restored.TTL = max(restored.TTL, c.TTL)
+
+	z, _ := s.reading(c.zone.publisher, svc.Name)
+	z.records = slices.DeleteFunc(slices.Clone(z.records), func(set rota.RRset) bool { return set.Type == c.Key.Type })
+	z.records = append(z.records, rota.RRset{Name: svc.Name, Type: c.Key.Type, Data: c.Data})
+	s.zones = maps.Clone(s.zones)
+	s.zones[c.zone] = z
+	foreign = s.answer(st, svc, c.Since)
+	foreign.At, foreign.TTL = c.Since, svc.TTL
+	return foreign, restored
 }
 
 // differingNames compares two readings of a zone.

@@ -34,6 +34,19 @@ func TestAvailabilityFollowsTheDNS(t *testing.T) {
 			}
 		}
 	}
+	// Another writer has put the dead address alone into the answer for a minute, with a TTL of 60 s.
+	overwritten := func(p *pastTest, step int) {
+		writtenIn(1)(p, step)
+		if step == 2 {
+			p.dns = bind(p, "192.0.2.10")
+			key := servedZoneKey{"bind", "example.org."}
+			z := p.dns.zones[key]
+			z.foreign = []rota.ForeignChange{{
+				Key: z.records[1].Key(), Data: []string{"192.0.2.11"}, TTL: 60, Since: p.at.Add(-time.Minute), Last: p.at,
+			}}
+			p.dns.zones[key] = z
+		}
+	}
 	frozen := func(p *pastTest, step int) {
 		if step == 0 {
 			p.dns.frozen = p.state
@@ -48,6 +61,7 @@ func TestAvailabilityFollowsTheDNS(t *testing.T) {
 		{"a frozen node", rota.Embedded, frozen, history.Uptime{Unavailable: 121 * time.Second}},
 		{"BIND", "bind", writtenIn(1), history.Uptime{Unavailable: prompt}},
 		{"BIND refuses the update at first", "bind", writtenIn(2), history.Uptime{Unavailable: late}},
+		{"another writer", "bind", overwritten, history.Uptime{Unavailable: prompt + (60-30/2+60/2)*time.Second}},
 		{"a follower", "bind", func(*pastTest, int) {}, history.Uptime{Unavailable: prompt, Assumed: true}},
 	} {
 		p := newPastTest(t, true)

@@ -60,6 +60,9 @@ func (n *notifications) view() notify.View {
 	}
 	present := sync.OnceValue(n.status)
 	v.ReturnOf = func(service string) status.Return { return present().ReturnOf(service) }
+	v.Briefing = func(only map[string]bool, told []*status.Finding) status.Briefing {
+		return present().Briefing(only, told)
+	}
 	if s.StaleSince.IsZero() && !n.decided().DecidesAlone() {
 		v.Leader = &notify.Topic{Problems: all, Memory: n.committed().Told}
 	}

@@ -61,6 +61,7 @@ func allAlerts(m Message) []alert {
 	}
 	for _, p := range m.Missed {
 		a := missedAlert(p)
+		a.Annotations["description"] = m.answers(lines(missedLines([]Past{p}), 1))
 		a.EndsAt = m.At.Add(briefAlertLasts) // Alertmanager tells nobody of an alert that has ended before it arrives
 		alerts = append(alerts, a)
 	}
@@ -121,9 +122,9 @@ func firingAlerts(m Message) []alert {
 		a.StartsAt, a.Annotations["summary"] = o.Since, phrase(o.Name, o.Kind)
 		if p, ok := listed[o.ID]; ok {
 			a.StartsAt = cmp.Or(p.Since, o.Since)
-			a.Annotations = map[string]string{"summary": p.phrase(), "description": p.Text, "command": p.Next}
+			a.Annotations = map[string]string{"summary": p.phrase(), "description": m.answers(p.Text), "command": p.Next}
 		} else if o.away {
-			a.Annotations["description"] = "It is not known to be over."
+			a.Annotations["description"] = m.answers("It is not known to be over.")
 		}
 		alerts = append(alerts, a)
 	}

@@ -9,7 +9,7 @@ import (
 // A chat shows the title directly above the text. Message.Text must be complete without the title, because scripts may
 // pass on only the text. So only the text for a chat leaves out what the title has just said.
 
-// opening is a possible beginning of Message.Text.
+// opening is a possible beginning of the problems in Message.Text.
 type opening struct {
 	phrase string // which the title may have too
 	full   string
@@ -43,8 +43,9 @@ func (m *Message) openings() (out []opening) {
 func (m *Message) belowTitle(most int) string {
 	text, title := m.shortened(most), cutAtSpace(m.Title, maxTitle)
 	for _, o := range m.openings() {
-		if rest, found := strings.CutPrefix(text, o.full); found && strings.Contains(title, o.phrase) {
-			return o.short + rest
+		clients, rest, found := strings.Cut(text, o.full)
+		if found && strings.TrimSpace(clients) == m.Clients && strings.Contains(title, o.phrase) {
+			return clients + o.short + rest
 		}
 	}
 	return text

@@ -18,7 +18,8 @@ type Listed struct {
 	IDs []string `json:"ids"` // as in Past
 	New bool     `json:"new"` // the receiver may not know it as it is now
 
-	title string // as status.Finding.Title
+	title   string // as status.Finding.Title
+	finding *status.Finding
 }
 
 // newListed returns a problem with the fields that a message has.
@@ -26,7 +27,7 @@ func newListed(f *status.Finding, ids []string, isNew bool) Listed {
 	p := f.Complete()
 	p.Scope, p.Zones, p.Cause, p.Effect, p.Advice = "", nil, "", "", ""
 	p.ExceptZones, p.ProtectsAll, p.OnStandby = nil, false, false
-	return Listed{Problem: p, IDs: ids, New: isNew, title: f.Title()}
+	return Listed{Problem: p, IDs: ids, New: isNew, title: f.Title(), finding: f}
 }
 
 // The values of Message.Event.
@@ -52,6 +53,8 @@ type Message struct {
 	Over     []Past    `json:"over"`
 	Missed   []Past    `json:"missed,omitempty"` // as in News
 	AllClear bool      `json:"all_clear"`        // nothing is wrong that the receiver wants to know
+
+	status.Briefing
 
 	own       bool     // it is about the node's own lack of a leader, and says nothing about other problems
 	shared    bool     // as in Topic
@@ -128,6 +131,26 @@ func compose(now time.Time, n *News, found []Notice, own bool) Message {
 	m.Title = text.Clean(m.title(n, found))
 	m.Text = m.write(maxWritten, maxNames)
 	return m
+}
+
+// brief adds what clients get, which other servers are down, and whether the next failover would work.
+func (m *Message) brief(v *View, to *Receiver) {
+	if v.Briefing == nil {
+		return
+	}
+	var told []*status.Finding
+	for _, p := range m.Problems {
+		told = append(told, p.finding)
+	}
+	m.Briefing = v.Briefing(to.services(v), told)
+	m.Text = m.write(maxWritten, maxNames)
+}
+
+// answers returns the text of a message or an alert. Every type of receiver gets the same answers in the same order:
+// what clients get, what is broken, and whether the next failover would work.
+func (m *Message) answers(broken string) string {
+	paragraphs := []string{m.Clients, strings.TrimRight(broken, "\n"), m.AlsoDown, m.Failover}
+	return strings.Join(slices.DeleteFunc(paragraphs, func(p string) bool { return p == "" }), "\n\n")
 }
 
 // title names the worst thing that has happened to clients.
@@ -258,10 +281,11 @@ func (m *Message) write(detailed, named int) string {
 	if len(m.Over) > 0 {
 		b.WriteString(overHeading + lines(overLines(m.Over), named) + "\n")
 	}
+	text := m.answers(b.String())
 	if m.AllClear {
-		b.WriteString("Nothing else is wrong that this receiver is set up to report.\n\n")
+		text += "\n\nNothing else is wrong that this receiver is set up to report."
 	}
-	return strings.TrimRight(b.String(), "\n") + "\n"
+	return text + "\n"
 }
 
 func since(now, t time.Time) string {

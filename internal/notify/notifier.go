@@ -40,6 +40,9 @@ type View struct {
 	// ReturnOf is as status.View.ReturnOf. It may be nil.
 	ReturnOf func(service string) status.Return
 
+	// Briefing is as status.View.Briefing. It may be nil.
+	Briefing func(only map[string]bool, told []*status.Finding) status.Briefing
+
 	All Topic // all problems, which the leader tells
 	Own Topic // that this node has no leader
 
@@ -331,6 +334,9 @@ func (n *Notifier) next(v *View, topic *Topic, to Receiver, r *receiver, t *talk
 	if s, ok := to.Sender.(renewer); ok && now.Sub(t.renewed) >= s.renewEvery() {
 		m := t.memory.renewal(v.Now, found)
 		m.Cluster, m.Node, m.own, m.shared, t.renewed = v.Cluster, v.Node, topic == &v.Own, t.memory.Shared, now
+		if len(m.Open) > 0 {
+			m.brief(v, &to)
+		}
 		return n.renew(to, r, t, m)
 	}
 	return nil
@@ -342,6 +348,9 @@ func (n *Notifier) tell(v *View, topic *Topic, to Receiver, r *receiver, t *talk
 	news.othersClear = t == r.own && len(news.Open) == 0 && n.leaderHasNothingToTell(v, to, r)
 	m := compose(v.Now.UTC().Round(0), news, found, topic == &v.Own)
 	m.Cluster, m.Node, m.shared = v.Cluster, v.Node, t.memory.Shared
+	if r.cutOff == nil { // otherwise this node does not know what clients get
+		m.brief(v, &to)
+	}
 	t.renewed = time.Now()
 	r.retry.begin(news.due, t.renewed)
 	t.unsent = cmp.Or(t.unsent, new(t.memory))
@@ -385,12 +394,17 @@ func (n *Notifier) leaderHasNothingToTell(v *View, to Receiver, r *receiver) boo
 	return !slices.ContainsFunc(to.notices(v, v.Leader), func(p Notice) bool { return !p.Muted })
 }
 
+// services returns the services that the receiver is limited to, or nil if it has no limit.
+func (to *Receiver) services(v *View) map[string]bool {
+	if to.Match == nil {
+		return nil
+	}
+	return v.Match(to.Match)
+}
+
 // notices returns the problems of a topic. Those that the receiver does not want to know are muted.
 func (to *Receiver) notices(v *View, topic *Topic) []Notice {
-	var services map[string]bool
-	if to.Match != nil {
-		services = v.Match(to.Match)
-	}
+	services := to.services(v)
 	out := slices.Clone(topic.Problems())
 	for i := range out {
 		p := &out[i]

@@ -157,7 +157,7 @@ func pagerEvents(m Message) (out []pagerEvent) {
 
 // pastPayload describes problems that are over, and of which PagerDuty may not know. The worst comes first.
 func pastPayload(m Message, all []Past) *pagerPayload {
-	details := map[string]string{"description": lines(missedLines(all), maxNames)}
+	details := map[string]string{"description": m.answers(lines(missedLines(all), maxNames))}
 	return &pagerPayload{cutAtSpace(pastTitle(all, true), maxSummary), m.Node, pagerSeverities[all[0].harm.level()], details}
 }
 

@@ -198,7 +198,7 @@ func TestProblemsInBodiesKeepTheirFields(t *testing.T) {
 	if err := json.Unmarshal(encode(newListed(&f, nil, true)), &fields); err != nil {
 		t.Fatal(err)
 	}
-	const want = "alone bogus by dead ends ids kind level new next node only_place publisher service services since subject text vantage zone"
+	const want = "alone bogus by dead ends gets ids kind level new next node only_place publisher service services since subject text vantage zone"
 	if got := strings.Join(slices.Sorted(maps.Keys(fields)), " "); got != want {
 		t.Errorf("the fields are %s", got)
 	}

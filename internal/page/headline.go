@@ -117,8 +117,8 @@ func impactHeading(impact status.Impact, services []*status.ServiceView) heading
 	if names > 1 {
 		title = humanize.Count(names, "name") + " " + p.many
 	}
-	if family := services[0].Lost; impact == status.ImpactFamilyDown {
-		if slices.ContainsFunc(services, func(x *status.ServiceView) bool { return x.Lost != family }) {
+	if family := services[0].Served.Family; impact == status.ImpactFamilyDown {
+		if slices.ContainsFunc(services, func(x *status.ServiceView) bool { return x.Served.Family != family }) {
 			family = "IPv4 or IPv6"
 		}
 		title += family

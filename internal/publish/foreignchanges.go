@@ -39,6 +39,9 @@ func (z *zone) noteForeignSets(before lastRead, now provider.Reading) {
 	for _, p := range z.unverified {
 		unverified[p.change.Key()] = true
 	}
+	if len(z.foreignSets) == 0 {
+		z.foreignSince = z.o.Now().Add(-time.Since(before.at))
+	}
 	for _, k := range before.keys {
 		_, damaged := z.repairs[k]
 		_, noted := z.foreignSets[k]
@@ -75,10 +78,20 @@ func (z *zone) noteUndone(d desire, written []rota.Change) (hasUndone bool) {
 			continue // rota accepts the foreign change, and has written for a reason of its own
 		}
 		found := rota.ForeignChange{Key: k, Data: c.Old.Data, TTL: c.Old.TTL, OnlyTTL: !undoesData, Last: now}
+		var failed []time.Time
 		for _, data := range c.Removed() {
-			if !slices.Contains(own.Data, data) && isTakenOut(d.member(record{k, data})) {
-				found.BroughtBack = append(found.BroughtBack, data)
+			m := d.member(record{k, data})
+			if slices.Contains(own.Data, data) || !isTakenOut(m) {
+				continue
 			}
+			found.BroughtBack = append(found.BroughtBack, data)
+			if isDown(m) {
+				found.Dead, failed = append(found.Dead, data), append(failed, m.Fell)
+			}
+		}
+		found.Since = z.foreignSince
+		if len(failed) > 0 {
+			found.Since = slices.MaxFunc([]time.Time{found.Since, slices.MinFunc(failed, time.Time.Compare)}, time.Time.Compare)
 		}
 		z.o.Log.Warn(repairedMessage, "publisher", z.o.Name, "zone", z.name.Short(),
 			"record", k.String(), "foreign", c.Old.Data, "foreign_ttl", c.Old.TTL)

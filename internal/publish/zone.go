@@ -64,8 +64,9 @@ type zone struct {
 	urgency   roundUrgency
 	unmanaged unmanagedSearch
 
-	guarded     bool  // see guardreads.go
-	foreignSets index // RRsets that somebody else has changed, as they were before
+	guarded      bool      // see guardreads.go
+	foreignSince time.Time // of the last read without foreignSets
+	foreignSets  index     // RRsets that somebody else has changed, as they were before
 	writeBehavior
 }
 

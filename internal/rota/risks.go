@@ -146,6 +146,7 @@ var risks = []Risk{
 	{Cause: "A node cannot write to the DNS.", Condition: ConditionWrite, Doctor: counted("cannot_write")},
 	{Cause: "The publisher is a dry run, or there is none.", Condition: ConditionWrite, Doctor: counted("not_published")},
 	{Cause: "rota does not manage an address record.", Condition: ConditionWrite, Doctor: counted("unmanaged_record")},
+	{Cause: "Another program keeps overwriting the records.", Condition: ConditionWrite, Doctor: counted("overwritten")},
 
 	{Cause: "Clients ask another DNS.", Condition: ConditionDelegation, Doctor: counted("not_delegated")},
 	{Cause: "A secondary gets no changes.", Condition: ConditionDelegation, Doctor: counted("secondary_behind")},

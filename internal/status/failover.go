@@ -6,7 +6,6 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/readiness"
-	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -58,13 +57,12 @@ func isRepeat(f readiness.Finding, repeats []readiness.Cause) bool {
 // hasFailedOver reports whether the standby of a service serves, with or without a manual failback, or whether
 // one of its active servers has taken over from another.
 func (v *View) hasFailedOver(n rota.Name) bool {
-	svc, sel := v.State.Service(n), v.State.Selection(n)
-	if svc == nil || sel == nil {
+	svc := v.State.Service(n)
+	if svc == nil {
 		return false
 	}
-	hasLeft := func(m selection.Candidate) bool { return m.Health == rota.Down && !m.Serves() && !m.Left.IsZero() }
-	hasMoved := sel.FailedOverTo() != 0 || slices.ContainsFunc(sel.Candidates(), hasLeft)
-	return usesStandby(svc, sel) || hasMoved && sel.Panic() == nil
+	s := v.examine(&serviceClass{Service: svc}).served
+	return s.Gets == GetsFewer || s.Gets == GetsStandby && !s.IsLastResort()
 }
 
 // followsFromFailovers reports whether a failover explains each lack of an endpoint, or has happened while this node
@@ -173,7 +171,7 @@ func (v *View) cachedFor(svc *rota.Service, others []member) time.Duration {
 	for _, m := range others {
 		left = max(left, old.Longest(m.name, svc.Publish, v.Now).Left(v.Now))
 	}
-	return readiness.Delay{TTL: svc.TTL, OldTTLLeft: left}.Total()
+	return readiness.Delay{TTL: v.answerTTL(svc), OldTTLLeft: left}.Total()
 }
 
 // NotReadyNames returns the services that the report lists as not ready, sorted. NotReady also counts the others.

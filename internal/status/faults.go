@@ -24,6 +24,7 @@ type Fault struct {
 	Patience time.Duration // if it is shorter, it is normal
 	Out      bool          // the endpoint is not in the answer that rota wants
 	Services int           // for how many services it stands
+	Undone   *UndoneOutage // nil: it is no outage that is already over
 
 	in       *situation
 	finding  *Finding
@@ -50,7 +51,7 @@ func (v *View) FaultsByCause(watched map[rota.Name]bool) (out []Faults) {
 }
 
 func (in *situation) isFault(f Finding) bool {
-	return f.Kind != problemWarmup && f.Level != LevelNote && !in.isOnlyReminder(&f)
+	return f.Kind != problemWarmup && f.Level != LevelNote && !in.isOnlyReminder(&f) || len(f.undone) > 0
 }
 
 func (in *situation) faultsOf(s symptom) (out Faults) {
@@ -62,6 +63,9 @@ func (in *situation) faultsOf(s symptom) (out Faults) {
 		for _, subject := range about {
 			key := strings.Join([]string{s.Kind, subject, string(s.TroubleKind), s.TroubleSubject}, " ")
 			out = append(out, &Fault{Key: key, Since: s.Since, Level: s.Level, Patience: s.incidentPatience(), in: in, finding: s.Finding})
+		}
+		for _, x := range s.undone {
+			out = append(out, &Fault{Key: s.Kind + " " + x.Service, Since: x.From, Level: LevelOutage, Undone: &x, in: in, finding: s.Finding})
 		}
 		return out
 	}
@@ -79,7 +83,8 @@ func (in *situation) faultsOf(s symptom) (out Faults) {
 		}
 		for _, x := range cmp.Or(t.dead, &deadAnswer{}).failures {
 			if !slices.Contains(t.failing, x.Endpoint) {
-				add(x.Endpoint, x.verdict, x.since)
+				// A drained server or a replica may have been down for long. It is a fault only since clients get it.
+				add(x.Endpoint, x.verdict, laterOf(x.since, t.sel.At))
 			}
 		}
 	}
@@ -202,6 +207,8 @@ func (all Faults) Services() (names []string, count int, atLeast bool) {
 	for _, f := range all {
 		atLeast = f.in.sample.skipped
 		switch t := f.trouble; {
+		case f.Undone != nil:
+			names = append(names, f.Undone.Service)
 		case t == nil && !findings[f.finding]:
 			findings[f.finding], names = true, append(names, f.finding.Named()...)
 		case t != nil && !classes[t]:
@@ -219,26 +226,17 @@ func (all Faults) Services() (names []string, count int, atLeast bool) {
 // Harm says why clients fail because of this fault, or is empty.
 func (f *Fault) Harm() string {
 	switch t := f.trouble; {
-	case f.Level != LevelOutage:
+	case f.Level != LevelOutage, f.Undone != nil:
 		return ""
 	case t == nil:
 		p := f.finding.Complete()
 		return cmp.Or(p.Effect, p.Cause)
-	case t.dead == nil && t.allClientsGetEndpoints(): // such as a drained one that passes its checks
-		return ""
 	case t.dead == nil:
 		return t.Name.Short() + ": " + f.withSites(f.in.answer(t), t.Name) + "."
 	case slices.ContainsFunc(t.dead.failures, func(x *failure) bool { return x.Endpoint == f.endpoint }):
 		return text.Clean(t.Name.Short() + ": clients " + t.dead.text() + ".")
 	}
 	return ""
-}
-
-// allClientsGetEndpoints reports whether an endpoint that does not fail serves, and no address family or place is left without one.
-func (t *serviceTrouble) allClientsGetEndpoints() bool {
-	return t.sel.LostFamily() == "" && t.panicked.who == "" && slices.ContainsFunc(t.Endpoints, func(e rota.Endpoint) bool {
-		return t.serves(&e) && t.sel.Candidate(e.Address).Health != rota.Down
-	})
 }
 
 // Answer says which answer rota has chosen for the service of an endpoint. Visible says when a DNS had it.
@@ -296,6 +294,9 @@ func (f *Fault) TTL() time.Duration { return f.in.view.cachedFor(f.trouble.Servi
 
 // FirstFailedProbe returns when this node first saw the endpoint fail after it was up, or zero.
 func (f *Fault) FirstFailedProbe() time.Time {
+	if f.verdict.Status == rota.Down && f.Since.After(f.verdict.Since) { // no client got it at that time
+		return time.Time{}
+	}
 	return f.in.view.firstFailure(f.verdict.Target, f.Since)
 }
 

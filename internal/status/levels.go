@@ -132,8 +132,14 @@ func CompareServices(a, b ServiceView) int {
 // serviceViews returns a function that describes a service, with its level.
 func (in *situation) serviceViews() func(*rota.Service) ServiceView {
 	shared := ServiceLevels(problemsIn(in.shared().found))
+	failingZones := where(problemsIn(in.shared().found), func(p Problem) bool { return p.ZonesFail() })
 	return func(svc *rota.Service) ServiceView {
 		s := in.view.describe(svc)
+		for i := range failingZones {
+			if p := &failingZones[i]; p.Affects()(&s) {
+				s.Served = Served{Gets: GetsNothing, Read: true, Since: p.Since, TTL: s.Served.TTL}
+			}
+		}
 		s.Level = shared(&s).Worse(WorstLevel(nil, problemsIn(in.ownProblems(classOf(svc)))))
 		return s
 	}

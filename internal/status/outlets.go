@@ -123,12 +123,16 @@ func (o *outlet) isSeen() bool {
 	return o.lags == "" && (o.known || o.publisher == rota.Embedded && !o.stale)
 }
 
+func (o *outlet) hasRecordOf(m *selection.Candidate) bool {
+	_, data := recordOf(m)
+	return o.has[data]
+}
+
 // gives reports whether clients of this DNS get an endpoint. Another DNS is not expected to have one that was never up.
 func (o *outlet) gives(m *selection.Candidate, downSince func() time.Time) bool {
 	switch {
 	case o.known:
-		_, data := recordOf(m)
-		return o.has[data]
+		return o.hasRecordOf(m)
 	case o.stale && m.Health == rota.Down:
 		return !m.New && !downSince().Before(o.since)
 	}

@@ -22,6 +22,7 @@ var shownElsewhere = map[readiness.Cause]string{
 	readiness.Frozen:             "the problem frozen, or the status disabled",
 	readiness.CannotWrite:        "the problem failing, or the trouble cannot_write of a node",
 	readiness.UnmanagedRecord:    "the note on records without failover",
+	readiness.Overwritten:        "the problem overwritten",
 	readiness.NotPublished:       "the state dry-run, or a service without a publisher",
 }
 

@@ -1,8 +1,10 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -32,7 +34,7 @@ func applyCommand(publisher, zone string) string {
 
 // isHarmful reports whether a foreign change needs a person. A single harmless change is usually a person's mistake,
 // which is over. A repeated change comes from a program, which would also undo the next failover.
-func isHarmful(c rota.ForeignChange) bool { return len(c.BroughtBack) > 0 || c.Times > 1 }
+func isHarmful(c rota.ForeignChange) bool { return len(c.BroughtBack) > 0 || c.IsRepeated() }
 
 func (in *situation) foreignProblem(publisher string, z *PublishedZone) Finding {
 	zone := z.Zone.Short()
@@ -67,6 +69,9 @@ func (in *situation) foreignProblem(publisher string, z *PublishedZone) Finding 
 	if len(broughtBack) > 0 {
 		addresses := humanize.Names(humanize.Distinct(broughtBack), maxNamed)
 		p.addEffect("Until rota undid the change, clients got " + addresses + ", which rota had taken out.")
+		if ttl := longestTTL(changes); ttl > 0 {
+			p.addText("Resolvers may keep that answer for " + humanize.Span(ttl) + ".")
+		}
 	} else {
 		p.addEffect("rota has restored its records.")
 	}
@@ -74,13 +79,41 @@ func (in *situation) foreignProblem(publisher string, z *PublishedZone) Finding 
 		"It is usually a dynamic DNS client such as ddclient, or Terraform, octoDNS or DNSControl.")
 	slices.Sort(names)
 	title := func() string { return "another program overwrites " + humanize.Names(slices.Compact(names), 2) }
-	f := Finding{Problem: p, title: title}
+	f := Finding{Problem: p, title: title, undone: in.undoneOutages(z)}
 	if p.Level == LevelNote {
 		// The note has an identity of its own. Otherwise it would keep an earlier warning of the zone open, and
 		// receivers would not be told of the next warning.
 		f.OnlyContinues, f.About = true, []string{p.Subject + " (single change)"}
 	}
 	return f
+}
+
+func longestTTL(changes []rota.ForeignChange) time.Duration {
+	longest := slices.MaxFunc(changes, func(a, b rota.ForeignChange) int { return cmp.Compare(a.TTL, b.TTL) })
+	return time.Duration(longest.TTL) * time.Second
+}
+
+// UndoneOutage is a time in which another writer's records gave the clients of a service a dead address, or none. rota
+// undoes such a change as soon as it reads it, so no look at the present would find the outage.
+type UndoneOutage struct {
+	Service     string
+	From, Until time.Time // From is the earliest possible time, because rota does not see the write itself
+	TTL         time.Duration
+	Text        string
+}
+
+func (in *situation) undoneOutages(z *PublishedZone) (out []UndoneOutage) {
+	for _, c := range z.Foreign {
+		if !in.state.ServiceList().Has(c.Key.Name) || !isAnswerType(c.Key.Type) || len(c.Dead) == 0 && len(c.Data) > 0 {
+			continue
+		}
+		name := c.Key.Name.Short()
+		out = append(out, UndoneOutage{
+			Service: name, From: cmp.Or(c.Since, c.Last), Until: c.Last, TTL: time.Duration(c.TTL) * time.Second,
+			Text: foreignChangeText(c) + " That happened at this time or later, and clients of " + name + " failed until rota undid it.",
+		})
+	}
+	return out
 }
 
 func foreignChangeText(c rota.ForeignChange) string {

@@ -61,11 +61,12 @@ func (t *serviceTrouble) cause(kind string) string {
 		return kind
 	case kind == problemDead:
 		return fmt.Sprint(kind, t.dead.keeper)
-	case kind == problemDegraded && t.onlySitesLost():
+	case kind == problemDegraded && t.onlySitesLost() && !t.served.IsLastResort():
 		return "sites " + strings.Join(selection.LostSitesOf(t.Service, t.sel), " ")
 	case len(t.failing) > 0:
 		slices.Sort(t.seen)
 		cause := kind + t.panicked.who + " " + selection.PanicKey(t.Service, t.panicked.sel) + strings.Join(t.seen, ", ")
+		cause += strings.Join(t.served.Drained, " ")
 		if t.sel.LostFamily() != "" {
 			cause += lostFamilyText(t.sel)
 		}
@@ -86,11 +87,6 @@ func (t *serviceTrouble) onlySitesLost() bool {
 		m := t.sel.Candidate(e.Address)
 		return m == nil || !m.SiteLost
 	})
-}
-
-// failedOver reports whether services work only because they have left a whole site, or moved to a standby.
-func (g *troubleGroup) failedOver() bool {
-	return g.lostSite || g.anyOnStandby()
 }
 
 // title returns the title of a notification about several services with the same failing endpoints, or "". The subject
@@ -175,7 +171,7 @@ func downReason(votes []rota.Vote) string {
 
 // groupProblem returns one problem for services that have the same trouble.
 func (in *situation) groupProblem(g *troubleGroup) Finding {
-	p := Problem{Kind: g.kind, Level: g.services[0].level, Since: g.since, Services: g.names(in.state), OnStandby: g.anyOnStandby()}
+	p := Problem{Kind: g.kind, Level: g.services[0].level, Since: g.since, Services: g.names(in.state)}
 	first := &g.services[0]
 	many := humanize.Count(g.size(), "service")
 	switch {
@@ -198,9 +194,10 @@ func (in *situation) groupProblem(g *troubleGroup) Finding {
 		p.Next, p.Ends = first.dead.command("*"), first.dead.ends
 	}
 	f := Finding{
-		Problem: p, group: g, About: p.Services, LostSite: g.lostSite, FailedOver: g.failedOver(),
+		Problem: p, group: g, About: p.Services, LostSite: g.lostSite,
 		inDNS: first.dead != nil && first.dead.inDNS, write: func(p *Problem) { in.writeGroup(p, g) },
 	}
+	f.setServed(g)
 	if g.kind == problemHeld {
 		f.markAsWait(first.level)
 	}
@@ -271,6 +268,8 @@ func (in *situation) groupOutcome(g *troubleGroup) string {
 		they, theyAre, them = "They", "They are", "them"
 	}
 	switch first := &g.services[0]; {
+	case first.served.IsLastResort():
+		return sentence(lastResortText(first.served.Drained, in.view.areWritten(g)))
 	case g.kind == problemDown && first.sel.LostFamily() != "":
 		return "No " + strings.TrimPrefix(lostFamilyText(first.sel), "no ") + "."
 	case g.kind == problemDown && first.dead != nil: // the first sentence says why

@@ -10,7 +10,7 @@ import (
 )
 
 // Impact is what clients of a service notice. The status of a service does not say it: a degraded one works, unless a DNS keeps its dead address.
-// It chooses the words of a headline; how bad that is, the level says.
+// It chooses the words of a headline: from Served, or else from the doubts about it.
 type Impact int
 
 // The impacts, the worst first.
@@ -90,29 +90,23 @@ func (v *View) impact(svc *rota.Service, s *ServiceView, faults dnsFaults) Impac
 
 // impactOf returns the impact on a service whose name is answered. checked is what evidence.checked returns; stale means that a name server of its zone has wrong records.
 func impactOf(s *ServiceView, checked Impact, stale bool) Impact {
-	alive := func(a string) bool { return !slices.Contains(s.Dead, a) }
 	inSync := s.Blocked == "" || s.Blocked == "standby" || s.Blocked == "pending"
-	clients := s.Clients
-	if len(clients) == 0 {
-		clients = s.Answer
-	}
 	stale = stale && s.Agreeing < s.Servers
-	switch {
-	case len(s.Dead) > 0 && slices.ContainsFunc(clients, alive):
-		return ImpactDead
-	case len(s.Dead) > 0, len(clients) == 0 && s.Status != "warmup" && s.Status != "disabled":
-		return ImpactDown
-	case inSync && !stale && (s.ModeA == selection.ModeFallback || s.ModeAAAA == selection.ModeFallback):
+	usesFallback := s.ModeA == selection.ModeFallback || s.ModeAAAA == selection.ModeFallback
+	switch served := &s.Served; {
+	case served.Gets == GetsNothing && usesFallback && len(s.Dead) == 0 && inSync && !stale:
 		return ImpactFallback
+	case served.Gets == GetsNothing && served.Family != "":
+		return ImpactFamilyDown
+	case served.Gets == GetsNothing && served.Place == "":
+		return ImpactDown
+	case served.Gets.IsOutage():
+		return ImpactDead
 	case len(s.Replaced) > 0:
 		return ImpactUnknown
-	case s.Status == "down", s.Status == "empty":
-		return ImpactDown
-	case s.Lost != "":
-		return ImpactFamilyDown
 	case s.Down > s.ExpectedDown && (stale || s.Blocked == "failing" && len(s.Clients) == 0):
 		return ImpactMaybeDead
-	case s.Status == "panic":
+	case s.Status == "panic" && !served.IsLastResort():
 		return ImpactPanic
 	case s.Status == "warmup", s.Blocked == "unread":
 		return ImpactUnknown

@@ -270,6 +270,7 @@ func (in *situation) incident(symptoms []symptom) Incident {
 // outcomeKey is equal for services of which the same can be said: what clients get, and what helps.
 func (t *serviceTrouble) outcomeKey(kind string) string {
 	key := fmt.Sprint(kind, t.level, selection.PanicKey(t.Service, t.panicked.sel), t.sel.LostFamily(), t.sel.Fallback(), t.panicked.who, t.onlyPartsOfAliases())
+	key += strings.Join(t.served.Drained, " ")
 	if t.dead != nil {
 		key += fmt.Sprint(t.dead.keeper, len(t.dead.healthy) > 0)
 	}
@@ -289,7 +290,7 @@ func (in *situation) effect(g *troubleGroup, withPublisher bool) Problem {
 		}
 	case t.dead != nil:
 		out.Text, out.Advice = "Clients "+g.deadText()+", because "+t.dead.why+".", t.dead.advice
-	case g.kind == problemDegraded && !t.onlyPartsOfAliases() && in.handled(g):
+	case g.kind == problemDegraded && !t.onlyPartsOfAliases() && !t.served.IsLastResort() && in.handled(g):
 		out.Text = "rota leaves out " + humanize.Names(g.distinct((*serviceTrouble).failingAddresses), maxNamed) + ". "
 		switch {
 		case single && t.standbyServes():

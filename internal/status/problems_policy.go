@@ -155,8 +155,6 @@ func unexpectedNote(svc *rota.Service, sel *selection.Selection) string {
 func (v *View) setPolicy(svc *rota.Service, sel *selection.Selection, health rota.StatusCounts, out *ServiceView) {
 	if f := failoverOf(v.State, svc, sel); f.Priority != 0 {
 		out.FailedOverTo, out.FailedOverSites, out.AwaitsFailback = f.Priority, f.Sites, sel.AwaitsFailback()
-		allClientsMoved := len(f.Sites) == 0
-		out.FailedOver = allClientsMoved && !out.AwaitsFailback && v.isWritten(svc)
 	}
 	out.ExpectUp, out.ExpectedDown, out.Unexpected = svc.Policy.ExpectUp, health.ExpectedDown, stringsOf(sel.Unexpected())
 	for _, note := range []string{failbackNote(out, svc.Policy.Failback.IsStrict()), unexpectedNote(svc, sel)} {

@@ -48,12 +48,11 @@ func (in *situation) withoutReplacements(z *PublishedZone) *PublishedZone {
 }
 
 func (in *situation) hasFailingReplacements(n rota.Name) bool {
-	svc, sel := in.state.Service(n), in.state.Selection(n)
-	if svc == nil || sel == nil {
+	svc := in.state.Service(n)
+	if svc == nil {
 		return false
 	}
-	t := in.serviceTrouble(&serviceClass{Service: svc})
-	t.dead = in.view.deadAnswer(svc, sel)
+	t := in.view.examine(&serviceClass{Service: svc})
 	kind, _ := t.judge()
 	return kind == problemHeld
 }

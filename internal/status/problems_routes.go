@@ -5,6 +5,7 @@ import (
 	"iter"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -23,9 +24,8 @@ const warningEventsCommand = "`kubectl get events -A --field-selector type=Warni
 
 // unroutedGroup is the services that lack a route at the same addresses.
 type unroutedGroup struct {
-	Problem
+	troubleGroup
 	addresses []string
-	written   bool // as View.isWritten returns it, for all services
 }
 
 // routeProblems returns a problem for each set of addresses that clients avoid because no route works there.
@@ -37,23 +37,21 @@ func (in *situation) routeProblems(services iter.Seq[*rota.Service]) []Finding {
 		if len(unrouted) == 0 {
 			continue
 		}
-		sel := in.state.Selection(svc.Name)
-		addresses, onStandby := addressesOf(unrouted), servesInPlaceOf(svc, sel, unrouted)
-		cause := fmt.Sprint(addresses, onStandby)
+		t, addresses := in.view.examine(&serviceClass{Service: svc}), addressesOf(unrouted)
+		cause := fmt.Sprint(addresses, t.standbyServes())
 		g := byCause[cause]
 		if g == nil {
-			g = &unroutedGroup{Problem: Problem{Kind: problemDegraded, OnStandby: onStandby}, addresses: addresses, written: true}
+			g = &unroutedGroup{troubleGroup{kind: problemDegraded}, addresses}
 			groups, byCause[cause] = append(groups, g), g
 		}
-		g.Services = append(g.Services, svc.Name.Short())
-		g.written = g.written && in.view.isWritten(svc)
+		g.services = append(g.services, t)
 		for _, e := range unrouted {
-			g.Since = laterOf(g.Since, sel.Candidate(e.Address).Left)
+			g.since = laterOf(g.since, t.sel.Candidate(e.Address).Left)
 		}
 	}
 	var out []Finding
 	for _, g := range groups {
-		out = append(out, g.finding())
+		out = append(out, in.routeProblem(g))
 	}
 	return out
 }
@@ -67,36 +65,30 @@ func (in *situation) unroutedEndpoints(svc *rota.Service) (out []*rota.Endpoint)
 	}
 	for i := range svc.Endpoints {
 		e := &svc.Endpoints[i]
-		if !e.Conditions.Draining || e.Labels[pathsLabel] != noPaths {
-			continue
-		}
-		m := sel.Candidate(e.Address)
-		isDrained := m != nil && m.Health == rota.Draining && !m.Serves()
-		override := in.state.Override(rota.EndpointID{Service: svc.Name, Address: e.Address})
-		if isDrained && !in.state.IsActive(override, in.now) {
+		if isUnrouted(e, sel.Candidate(e.Address)) && !in.view.isTakenOut(svc.Name, e) {
 			out = append(out, e)
 		}
 	}
 	return out
 }
 
-func (g *unroutedGroup) finding() Finding {
-	p, names := g.Problem, g.Services
-	p.Subject, p.Next = humanize.Count(len(names), "service"), "rota explain "+text.ShellWord(names[0])
-	whom := "the services"
+// isUnrouted reports whether an endpoint is out of the answer because no route works there. m may be nil.
+func isUnrouted(e *rota.Endpoint, m *selection.Candidate) bool {
+	return e.Conditions.Draining && e.Labels[pathsLabel] == noPaths && m != nil && m.Health == rota.Draining && !m.Serves()
+}
+
+func (in *situation) routeProblem(g *unroutedGroup) Finding {
+	names := g.names(in.state)
+	p := Problem{Kind: g.kind, Subject: g.subject(), Services: names, Since: g.since, Next: "rota explain " + text.ShellWord(names[0])}
 	if len(names) == 1 {
-		p.Subject, p.Service, p.Services, whom = names[0], names[0], nil, "the service"
+		p.Service, p.Services = names[0], nil
 	}
 	p.addCause("No working route serves " + humanize.Names(names, maxNamed) + " at " + humanize.Names(g.addresses, maxNamed) + ".")
-	// A new route needs some seconds to be accepted, so a short gap is told to nobody.
-	f := Finding{About: names, FailedOver: g.OnStandby, patience: new(FailoverAfter)}
-	if g.OnStandby {
-		p.addEffect(sentence(standbyText(whom, g.written)))
-		f.title = func() string { return movedTitle(p.Subject, g.written) }
-	} else {
-		p.addEffect(sentence(getOrWant(g.written, "the other endpoints")))
-	}
+	p.addEffect(sentence(in.othersText(&g.troubleGroup)))
 	p.addAdvice("Repair the route or its listener; " + warningEventsCommand + " shows the cause.")
-	f.Problem = p
+	// A new route needs some seconds to be accepted, so a short gap is told to nobody.
+	f := Finding{Problem: p, About: names, patience: new(FailoverAfter)}
+	f.title = func() string { return in.failoverTitle(&g.troubleGroup) }
+	f.setServed(&g.troubleGroup)
 	return f
 }

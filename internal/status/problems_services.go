@@ -23,6 +23,9 @@ type serviceTrouble struct {
 	panicked placePanic
 	level    Level
 
+	served     Served // without the fields of View.withReading
+	allStalled bool   // no DNS follows rota's answer, so served judges their last readings
+
 	failing  []*rota.Endpoint // down, and no person has spoken of them
 	waiting  []*rota.Endpoint // without a verdict
 	draining int              // announce themselves that they drain
@@ -42,10 +45,7 @@ func (in *situation) serviceProblems(classes []*serviceClass) []Finding {
 	var groups []*troubleGroup
 	byCause := map[string]*troubleGroup{}
 	for _, c := range classes {
-		t := in.serviceTrouble(c)
-		if t.sel != nil {
-			t.dead = in.view.deadAnswer(c.Service, t.sel)
-		}
+		t := in.view.examine(c)
 		kind, since := t.judge()
 		if kind == "" {
 			continue
@@ -64,7 +64,7 @@ func (in *situation) serviceProblems(classes []*serviceClass) []Finding {
 		}
 		g := byCause[cause]
 		if g == nil {
-			g = &troubleGroup{kind: kind, lostSite: kind == problemDegraded && t.onlySitesLost()}
+			g = &troubleGroup{kind: kind, lostSite: kind == problemDegraded && t.onlySitesLost() && !t.served.IsLastResort()}
 			groups = append(groups, g)
 		}
 		if cause != "" {
@@ -93,37 +93,45 @@ func (in *situation) troubleProblem(g *troubleGroup) Finding {
 	if t.dead != nil {
 		p.Dead, p.Next, p.Ends = g.deadAddresses(), t.dead.command(name), t.dead.ends
 	}
-	p.OnStandby = g.anyOnStandby()
 	f := Finding{
-		Problem: p, group: g, About: []string{name}, LostSite: g.lostSite, FailedOver: g.failedOver(),
+		Problem: p, group: g, About: []string{name}, LostSite: g.lostSite,
 		inDNS: t.dead != nil && t.dead.inDNS, write: func(p *Problem) { in.writeService(p, t) },
 	}
+	f.setServed(g)
 	if g.kind == problemHeld {
 		f.markAsWait(t.level)
 	}
 	return f
 }
 
-// serviceTrouble counts the endpoints of a service.
-func (in *situation) serviceTrouble(c *serviceClass) serviceTrouble {
-	svc := c.Service
-	t := serviceTrouble{serviceClass: c, sel: in.state.Selection(svc.Name), since: c.othersSince}
-	t.panicked = panicOf(in.state, svc, t.sel)
-	if t.sel == nil || !t.sel.DisabledSince.IsZero() {
-		return t
+// examine finds out what is wrong with the endpoints of a service, and what its clients get.
+func (v *View) examine(c *serviceClass) serviceTrouble {
+	t := serviceTrouble{serviceClass: c, sel: v.State.Selection(c.Name), since: c.othersSince}
+	t.panicked = panicOf(v.State, c.Service, t.sel)
+	if t.sel != nil {
+		t.dead = v.deadAnswer(c.Service, t.sel)
 	}
-	expected := selection.ExpectationOf(svc, t.sel)
+	if t.sel != nil && t.sel.DisabledSince.IsZero() {
+		v.countEndpoints(&t)
+	}
+	v.judgeServed(&t)
+	return t
+}
+
+func (v *evidence) countEndpoints(t *serviceTrouble) {
+	svc := t.Service
+	isReplica := replicas(svc, t.sel)
 	for i := range svc.Endpoints {
 		e := &svc.Endpoints[i]
 		m := t.sel.Candidate(e.Address)
-		o := in.state.Override(rota.EndpointID{Service: svc.Name, Address: e.Address})
+		o := v.State.Override(rota.EndpointID{Service: svc.Name, Address: e.Address})
 		switch {
-		case in.state.IsActive(o, in.now) && o.Action == rota.ActionForceUp:
+		case v.State.IsActive(o, v.Now) && o.Action == rota.ActionForceUp:
 			t.up++
 			continue
-		case in.state.IsActive(o, in.now):
+		case v.State.IsActive(o, v.Now):
 			t.taken = append(t.taken, o)
-			if d, trial, ok := in.state.DecidingVerdict(svc.Name, e); ok && d.Status == rota.Down && !trial {
+			if d, trial, ok := v.State.DecidingVerdict(svc.Name, e); ok && d.Status == rota.Down && !trial {
 				t.alsoDown = append(t.alsoDown, e)
 			}
 			continue
@@ -132,13 +140,13 @@ func (in *situation) serviceTrouble(c *serviceClass) serviceTrouble {
 		if m != nil {
 			health = m.Health
 		}
-		if health != rota.Up || in.state.Frozen() != nil {
-			d, trial, ok := in.state.DecidingVerdict(svc.Name, e)
+		if health != rota.Up || v.State.Frozen() != nil {
+			d, trial, ok := v.State.DecidingVerdict(svc.Name, e)
 			if ok && d.Status != rota.Unknown && !trial { // a freeze keeps the health of its beginning in the selection
 				health = d.Status
 			}
 			t.failsOnTrial = t.failsOnTrial || trial
-			if health == rota.Down && expected.Down(m) {
+			if health == rota.Down && isReplica(m) {
 				continue
 			}
 			if health == rota.Down {
@@ -157,7 +165,6 @@ func (in *situation) serviceTrouble(c *serviceClass) serviceTrouble {
 			t.waiting = append(t.waiting, e)
 		}
 	}
-	return t
 }
 
 // judge returns the kind of the problem and since when there is one; an empty kind: there is none.
@@ -172,8 +179,10 @@ func (t *serviceTrouble) judge() (kind string, since time.Time) {
 		return problemDown, sel.At
 	case len(sel.Replaced()) > 0 && t.dead == nil && (len(t.failing) > 0 || t.failsOnTrial):
 		return problemHeld, laterOf(t.since, sel.At)
-	case len(t.failing) > 0 && (t.up == 0 || sel.OnlyHeldAreUp()):
+	case t.hasNoneToChoose() && t.served.Gets == GetsNothing:
 		return problemDown, t.since
+	case t.hasNoneToChoose() && !t.served.Gets.IsOutage(): // for example, a drained server has the clients
+		return problemDegraded, t.since
 	}
 	switch p := sel.Panic(); {
 	case p != nil && sel.DisabledSince.IsZero():
@@ -192,17 +201,21 @@ func (t *serviceTrouble) judge() (kind string, since time.Time) {
 	return "", time.Time{}
 }
 
-// levelOf returns the level of the service's problem.
+// hasNoneToChoose reports whether failures have left no endpoint that rota would normally put into the answer.
+func (t *serviceTrouble) hasNoneToChoose() bool {
+	return len(t.failing) > 0 && (t.up == 0 || t.sel.OnlyHeldAreUp())
+}
+
+// levelOf returns the level of the service's problem. Only what clients get makes it an outage.
 func (t *serviceTrouble) levelOf(kind string) Level {
+	isAsWanted := kind == problemPanic && t.dead == nil && len(t.taken) == len(t.Endpoints) // such as a fallback for a maintenance
 	switch {
-	case t.dead != nil:
+	case t.served.Gets.IsOutage() && !isAsWanted && kind != problemWarmup:
 		return LevelOutage
-	case kind == problemPanic && len(t.taken) == len(t.Endpoints): // as a person wants it
-		return LevelWarning
-	case kind == problemWarmup && (t.up > 0 || t.failsOnTrial):
-		return LevelWarning
+	case kind == problemWarmup && t.up == 0 && !t.failsOnTrial:
+		return LevelUnknown
 	}
-	return KindOf(kind).Level
+	return LevelWarning
 }
 
 func laterOf(a, b time.Time) time.Time {
@@ -262,7 +275,7 @@ func (in *situation) writeService(p *Problem, t *serviceTrouble) {
 		p.addSights(seen)
 		in.addRepeated(p, t.failing)
 		p.addEffect(in.outcome(t, &seen[0]) + in.movedText(*t))
-		if len(t.taken) > 0 {
+		if len(t.taken) > 0 && !t.served.IsLastResort() {
 			p.addText("An override keeps " + humanize.Count(len(t.taken), "more endpoint") + " out of the answer.")
 		}
 		p.addText(in.expiredText(t))
@@ -381,13 +394,18 @@ func (in *situation) outcome(t *serviceTrouble, s *sight) string {
 		they = "they"
 	}
 	switch p := t.panicked.sel.Panic(); {
+	case t.served.IsLastResort():
+		return sentence(lastResortText(t.served.Drained, in.view.isWritten(t.Service)))
+	case t.allStalled && t.dead == nil:
+		seen := in.view.clientsView(t.Service)
+		return "Clients still get " + humanize.Names(seen.Clients, maxNamed) + humanize.InBrackets(seen.Obstacle) + "."
 	case t.panicked.who != "":
 		return in.placePanicText(t)
 	case p != nil && p.Up == 0 && t.dead != nil: // the first sentence says why
 		return sentence(in.answer(t))
 	case t.sel.OnlyHeldAreUp():
 		return "Only endpoints that wait for a failback are up, so " + in.answer(t) + "."
-	case p != nil && t.up == 0:
+	case p != nil && t.up == 0 && len(t.served.Drained) == 0:
 		return "No endpoint is up, so " + in.answer(t) + "."
 	case p != nil && p.Up == 0:
 		return fmt.Sprintf("No %s is up, so %s.", strings.TrimSpace(p.Family+" endpoint"), in.answer(t))
@@ -500,6 +518,9 @@ func (in *situation) writeTakenOut(p *Problem, t *serviceTrouble) {
 		records = in.state.RecordsFor(t.Name, places[0])
 	}
 	p.addCause(who + t.panicked.forWhom() + ", so " + t.answerText(records, in.view.isWritten(t.Service)) + ".")
+	if t.served.IsLastResort() {
+		p.addAdvice("Do not stop " + humanize.Names(t.served.Drained, maxNamed) + ".")
+	}
 	if len(t.alsoDown) > 0 {
 		p.addCause("The checks fail, too: " + in.view.sights(t.Name, t.alsoDown)[0].sentence() + ".")
 	}

@@ -73,12 +73,8 @@ func (v *View) Summary(svc *rota.Service) *Summary {
 // impactViews returns a function that describes a service, with its level and its impact.
 func (in *situation) impactViews() func(*rota.Service) (ServiceView, Impact) {
 	viewOf := in.serviceViews()
-	failingZones := ServiceLevels(where(problemsIn(in.shared().found), func(p Problem) bool { return p.ZonesFail() }))
 	return func(svc *rota.Service) (ServiceView, Impact) {
 		x := viewOf(svc)
-		if failingZones(&x) == LevelOutage {
-			return x, ImpactDown
-		}
 		return x, in.view.impact(svc, &x, in.faults)
 	}
 }

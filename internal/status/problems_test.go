@@ -74,7 +74,7 @@ degraded www.example.org, for 9m0s: ams, fra and nyc cannot connect to 198.51.10
 			func(x *statustest.Cluster) {
 				x.Override(time.Minute, "mira", "kernel", rota.ActionDrain, "cdn.example.net", "203.0.113.24")
 			},
-			`panic cdn.example.net, for 9m0s, by mira: mira took out the last endpoint (“kernel”), so the last good answer stays: 203.0.113.24. [rota ready cdn.example.net]
+			`panic cdn.example.net, for 9m0s, by mira: mira took out the last endpoint (“kernel”), so the last good answer stays: 203.0.113.24. Do not stop 203.0.113.24. [rota ready cdn.example.net]
 `,
 		},
 		"the last one drained, and its checks fail": {

@@ -60,7 +60,7 @@ func (t *tie) isOwnProblem(v *evidence) bool {
 // tieProblems returns one problem for each address that is disputed, or that stays in answers because of a tie.
 func (in *situation) tieProblems(services iter.Seq[*rota.Service]) (out []Finding) {
 	position := map[netip.Addr]int{}
-	moved := map[netip.Addr][]*rota.Service{} // the services whose standby serves in place of the address
+	moved := map[netip.Addr][]serviceTrouble{} // the services whose standby serves in place of the address
 	for svc := range services {
 		sel := in.state.Selection(svc.Name)
 		for i := 0; sel != nil && i < len(svc.Endpoints); i++ {
@@ -84,28 +84,20 @@ func (in *situation) tieProblems(services iter.Seq[*rota.Service]) (out []Findin
 				out[at].write = t.finding(svc, m).write
 			}
 			out[at].Services = append(out[at].Services, svc.Name.Short())
-			if m.Cause == selection.CauseDisputed && servesInPlaceOf(svc, sel, []*rota.Endpoint{e}) {
-				moved[e.Address] = append(moved[e.Address], svc)
+			if m.Cause != selection.CauseDisputed {
+				continue
+			}
+			if x := in.view.examine(&serviceClass{Service: svc}); x.standbyServes() {
+				moved[e.Address] = append(moved[e.Address], x)
 			}
 		}
 	}
-	for address, services := range moved {
-		in.markAsFailover(&out[position[address]], services)
+	for address, services := range moved { // the failover matters more to people than the tie
+		f, g := &out[position[address]], &troubleGroup{kind: problemDegraded, services: services}
+		f.setServed(g)
+		f.title = func() string { return in.failoverTitle(g) }
 	}
 	return out
-}
-
-// markAsFailover notes that a tie has moved some services to their standbys. That matters more to people than the tie.
-func (in *situation) markAsFailover(f *Finding, moved []*rota.Service) {
-	f.FailedOver, f.OnStandby = true, true
-	f.title = func() string {
-		subject := moved[0].Name.Short()
-		if len(moved) > 1 {
-			subject = humanize.Count(len(moved), "service")
-		}
-		anyUnwritten := slices.ContainsFunc(moved, func(svc *rota.Service) bool { return !in.view.isWritten(svc) })
-		return movedTitle(subject, !anyUnwritten)
-	}
 }
 
 // lastingTieOf makes the cheaper test first. anyVoteAgainstUp reads all reports once, which saves time for a list of

@@ -30,12 +30,16 @@ func (in *situation) addRepeated(p *Problem, failing []*rota.Endpoint) {
 	}
 }
 
-// heldEndpoints returns heldAfterFailure for all services of the group.
+// heldEndpoints returns the endpoints of all services of the group that min_hold keeps out after a failure.
 func (g *troubleGroup) heldEndpoints() []*rota.Endpoint {
 	var held []*rota.Endpoint
 	for i := range g.services {
 		t := &g.services[i]
-		held = append(held, heldAfterFailure(t.Service, t.sel)...)
+		for j := range t.Endpoints {
+			if m := t.sel.Candidate(t.Endpoints[j].Address); m != nil && isHeldAfterFailure(m) {
+				held = append(held, &t.Endpoints[j])
+			}
+		}
 	}
 	return held
 }

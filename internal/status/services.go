@@ -48,8 +48,10 @@ func (v *View) describe(svc *rota.Service) ServiceView {
 		a := v.sources.Agreement(svc.Name)
 		out.Servers, out.Agreeing = a.Servers, a.Agreeing
 	}
-	sel := v.State.Selection(svc.Name)
+	t := v.examine(&serviceClass{Service: svc})
+	sel := t.sel
 	if sel == nil {
+		out.Served = v.withReading(&t, false)
 		return out
 	}
 	out.ModeA, out.ModeAAAA, out.Changed, out.Event = sel.Family(rota.TypeA).Mode, sel.Family(rota.TypeAAAA).Mode, sel.At, sel.Index
@@ -65,9 +67,11 @@ func (v *View) describe(svc *rota.Service) ServiceView {
 	records := v.State.Records(svc.Name)
 	out.Answer, out.Untouched = answerOf(records), untouchedTypes(svc, records)
 	v.setClients(svc, &out)
-	v.setNotes(svc, sel, &out)
+	out.Served = v.withReading(&t, v.isWrittenUnless(svc, out.Blocked))
+	out.FailedOver = out.Served.IsOnStandby() && out.Served.Read && !sel.AwaitsFailback()
+	v.setNotes(&t, &out)
 	v.setPolicy(svc, sel, health, &out)
-	expected := selection.ExpectationOf(svc, sel)
+	isReplica := replicas(svc, sel)
 	out.Status, out.Disabled, out.Trials = word, sel.DisabledSince, checksOnTrial(v.State, svc)
 	var unprobed, unsaid, undecided, observed, unstable, failing endpointNotes
 	trouble := out.Down+out.Draining+len(out.Trials) > 0 || slices.ContainsFunc(sel.Candidates(), waits)
@@ -82,7 +86,7 @@ func (v *View) describe(svc *rota.Service) ServiceView {
 		observed.add(e, v.ObservedReason(e))
 		unstable.add(e, v.unstableReason(e))
 		switch m := sel.Candidate(e.Address); {
-		case !trouble, expected.Down(m):
+		case !trouble, isReplica(m):
 		case m != nil && waits(*m):
 			failing.add(e, explain.Why(v.State, rota.EndpointID{Service: svc.Name, Address: e.Address}))
 		default:
@@ -99,27 +103,29 @@ func (v *View) describe(svc *rota.Service) ServiceView {
 }
 
 // setNotes sets what is unusual about the answer of a service.
-func (v *View) setNotes(svc *rota.Service, sel *selection.Selection, out *ServiceView) {
+func (v *View) setNotes(t *serviceTrouble, out *ServiceView) {
+	svc, sel := t.Service, t.sel
 	note := func(text string) {
 		if text != "" {
 			out.Notes = append(out.Notes, text)
 		}
 	}
-	if d := v.deadAnswer(svc, sel); d != nil {
+	if d := t.dead; d != nil {
 		out.Dead = d.addresses()
 		note("clients " + d.text() + "; " + NextText(d.command(out.Service), d.ends))
 	}
 	note(v.aloneNote(svc))
-	if usesStandby(svc, sel) {
-		out.FailedOver = v.isWritten(svc)
-		note(standbyText("the service", out.FailedOver))
+	switch s := &out.Served; {
+	case s.IsLastResort():
+		note(lastResortText(s.Drained, s.Read))
+	case s.IsOnStandby() && sel.FailedOverTo() == 0: // otherwise failbackNote says it
+		note(standbyText("the service", s.Read))
 	}
 	if out.Shift = v.ShiftOf(svc); out.Shift != nil && out.Shift.Runs() {
 		note(out.Shift.Text)
 	}
-	panicked := panicOf(v.State, svc, sel)
-	out.PanicFor = panicked.who
-	note(selection.PanicKey(svc, panicked.sel))
+	out.PanicFor = t.panicked.who
+	note(selection.PanicKey(svc, t.panicked.sel))
 	for _, b := range v.brokenPaths(svc) {
 		if text := b.String(); !slices.Contains(out.Unreachable, text) {
 			out.Unreachable = append(out.Unreachable, text)

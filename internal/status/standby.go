@@ -15,28 +15,24 @@ import (
 
 const failedOverText = "failed over to the standby"
 
-// standbyServes reports whether an endpoint serves whose priority is worse than that of a failing one.
-func (t *serviceTrouble) standbyServes() bool { return servesInPlaceOf(t.Service, t.sel, t.failing) }
-
-func servesInPlaceOf(svc *rota.Service, sel *selection.Selection, failing []*rota.Endpoint) bool {
-	if len(failing) == 0 {
-		return false
-	}
-	best := slices.MinFunc(failing, func(a, b *rota.Endpoint) int { return cmp.Compare(a.Priority, b.Priority) }).Priority
-	return slices.ContainsFunc(svc.Endpoints, func(e rota.Endpoint) bool {
-		m := sel.Candidate(e.Address)
-		return e.Priority > best && m != nil && m.Serves() && m.Shift == 0
-	})
-}
+// standbyServes reports whether the clients of the service have failed over to a standby.
+func (t *serviceTrouble) standbyServes() bool { return t.served.IsOnStandby() }
 
 // onStandby reports whether all services of a group work because their standbys serve.
-func (g *troubleGroup) onStandby() bool {
-	return g.kind == problemDegraded && g.count((*serviceTrouble).standbyServes) == g.size()
-}
+func (g *troubleGroup) onStandby() bool { return g.count((*serviceTrouble).standbyServes) == g.size() }
 
-// anyOnStandby is onStandby for at least one service.
-func (g *troubleGroup) anyOnStandby() bool {
-	return g.kind == problemDegraded && g.count((*serviceTrouble).standbyServes) > 0
+// setServed gives a finding the worst that the clients of its services get. The loss of a whole site counts as a
+// failover, even if the other sites were serving before.
+func (f *Finding) setServed(g *troubleGroup) {
+	f.Gets = GetsPlanned
+	for i := range g.services {
+		s := &g.services[i].served
+		if s.Gets.Compare(f.Gets) < 0 {
+			f.Gets = s.Gets
+		}
+		f.OnStandby = f.OnStandby || s.IsOnStandby()
+	}
+	f.FailedOver = f.Gets == GetsStandby || f.LostSite
 }
 
 // Return says what is known about the clients of a service whose failover is over.
@@ -67,7 +63,7 @@ func (v *View) ReturnOf(service string) Return {
 		}
 	}
 	switch {
-	case len(v.describe(svc).FailedOverSites) > 0: // each site serves, but not its own clients
+	case v.Served(svc).Gets == GetsStandby: // each site serves, but not its own clients
 		return ReturnUnknown
 	case v.isWritten(svc):
 		return ReturnWritten
@@ -83,35 +79,13 @@ func standbyText(services string, written bool) string {
 	return "rota has chosen the standby for " + services
 }
 
-// usesStandby reports whether the standby of a service serves because other endpoints are down, or are held after a
-// failure. It leaves the hold of a manual failback to View.setPolicy.
-func usesStandby(svc *rota.Service, sel *selection.Selection) bool {
-	if sel.Panic() != nil || sel.FailedOverTo() != 0 {
-		return false
+// lastResortText warns that clients depend on drained endpoints. written is as View.isWritten returns it.
+func lastResortText(drained []string, written bool) string {
+	rest := ", which is drained but works: do not stop it"
+	if len(drained) > 1 {
+		rest = ", which are drained but work: do not stop them"
 	}
-	var down []*rota.Endpoint
-	for i := range svc.Endpoints {
-		if m := sel.Candidate(svc.Endpoints[i].Address); m != nil && m.Health == rota.Down && !m.Serves() {
-			down = append(down, &svc.Endpoints[i])
-		}
-	}
-	expected := selection.ExpectationOf(svc, sel)
-	down = slices.DeleteFunc(down, func(e *rota.Endpoint) bool { return expected.Down(sel.Candidate(e.Address)) })
-	return servesInPlaceOf(svc, sel, append(down, heldAfterFailure(svc, sel)...))
-}
-
-// heldAfterFailure returns the endpoints that are up again, but that min_hold still keeps out of the answer.
-func heldAfterFailure(svc *rota.Service, sel *selection.Selection) (held []*rota.Endpoint) {
-	for i := range svc.Endpoints {
-		m := sel.Candidate(svc.Endpoints[i].Address)
-		if m == nil || m.Cause != selection.CauseHeld {
-			continue
-		}
-		if leftByFailing := m.Left.Sub(m.Fell) < FailoverAfter; leftByFailing { // otherwise it has announced a drain
-			held = append(held, &svc.Endpoints[i])
-		}
-	}
-	return held
+	return "no other endpoint is left, so clients " + getOrShouldGet(written) + " " + humanize.Names(drained, maxNamed) + rest
 }
 
 // heldFailovers continues the failover of services while their main server is up but held. A server that fails again
@@ -121,10 +95,10 @@ func (in *situation) heldFailovers(classes []*serviceClass) []Finding {
 	g := &troubleGroup{kind: problemDegraded}
 	for _, c := range classes {
 		sel := in.state.Selection(c.Name)
-		if sel == nil || !servesInPlaceOf(c.Service, sel, heldAfterFailure(c.Service, sel)) || !usesStandby(c.Service, sel) {
+		if sel == nil || !slices.ContainsFunc(sel.Candidates(), func(m selection.Candidate) bool { return isHeldAfterFailure(&m) }) {
 			continue
 		}
-		if t := in.serviceTrouble(c); !t.standbyServes() {
+		if t := in.view.examine(c); t.standbyServes() && len(t.failing) == 0 && sel.FailedOverTo() == 0 {
 			g.services = append(g.services, t)
 		}
 	}
@@ -139,8 +113,9 @@ func (in *situation) heldFailovers(classes []*serviceClass) []Finding {
 		p.Subject, p.Service, p.Services = humanize.Count(len(names), "service"), "", names
 		p.addServices()
 	}
-	title := func() string { return movedTitle(p.Subject, in.view.areWritten(g)) }
-	return withDefaults([]Finding{{Problem: p, About: names, FailedOver: true, patience: new(in.heldPatience(g)), title: title}})
+	f := Finding{Problem: p, About: names, patience: new(in.heldPatience(g)), title: func() string { return in.failoverTitle(g) }}
+	f.setServed(g)
+	return withDefaults([]Finding{f})
 }
 
 // failoverTitle returns the title of a notification about services whose standbys serve, or "" for another problem.
@@ -148,20 +123,24 @@ func (in *situation) failoverTitle(g *troubleGroup) string {
 	if g == nil || g.kind != problemDegraded {
 		return ""
 	}
-	moved := &troubleGroup{services: where(g.services, func(t serviceTrouble) bool { return t.standbyServes() })}
-	switch moved.size() {
-	case 0:
-		return ""
-	case 1:
-		return movedTitle(moved.services[0].Name.Short(), in.view.areWritten(moved))
+	if first := &g.services[0]; first.served.IsLastResort() {
+		drained := humanize.Names(first.served.Drained, maxNamed)
+		return humanize.Clause(g.subject(), "is served only by a drained server") + ": do not stop " + drained
 	}
-	return movedTitle(humanize.Count(moved.size(), "service"), in.view.areWritten(moved))
+	moved := &troubleGroup{services: where(g.services, func(t serviceTrouble) bool { return t.standbyServes() })}
+	switch {
+	case moved.size() == 0:
+		return ""
+	case in.view.areWritten(moved):
+		return moved.subject() + " " + failedOverText
+	}
+	return humanize.Clause(moved.subject(), "is failing over to the standby")
 }
 
-// movedTitle says that services use their standby. written is as View.isWritten returns it.
-func movedTitle(services string, written bool) string {
-	if written {
-		return services + " " + failedOverText
+// subject names the service of a group, or counts several services.
+func (g *troubleGroup) subject() string {
+	if g.size() == 1 {
+		return g.services[0].Name.Short()
 	}
-	return humanize.Clause(services, "is failing over to the standby")
+	return humanize.Count(g.size(), "service")
 }

@@ -54,6 +54,8 @@ type ServiceView struct {
 	Event     uint64            `json:"event,omitempty" doc:"Index of the event that last changed the answer."`
 	Similar   int               `json:"similar,omitempty" doc:"With brief, and in the overview: so many more services are not listed. They are wholly up, with as many endpoints and the same publishers; in the overview they may also have the same problem and the same counts."`
 
+	Served Served `json:"served,omitzero" doc:"What its clients get. Older nodes leave it out."`
+
 	Shift *ShiftView `json:"shift,omitempty" doc:"The running shift, or else the last one."`
 
 	Rewritten time.Time `json:"rewritten,omitzero" doc:"When rota last changed the addresses in a DNS, if that was after changed, as far as history reaches back. For example, a node has failed over without a leader, and the leader has written the old answer again."`

@@ -13,8 +13,12 @@ import (
 
 // isWritten reports whether this node knows that every DNS of a service has the answer that rota wants there.
 func (v *View) isWritten(svc *rota.Service) bool {
-	seen := v.clientsView(svc)
-	if len(svc.Publish) == 0 || seen.Blocked != "" {
+	return v.isWrittenUnless(svc, v.clientsView(svc).Blocked)
+}
+
+// isWrittenUnless is isWritten for a caller that has ServiceView.Blocked already.
+func (v *View) isWrittenUnless(svc *rota.Service, blocked string) bool {
+	if len(svc.Publish) == 0 || blocked != "" {
 		return false
 	}
 	for _, publisher := range svc.Publish {

@@ -222,6 +222,9 @@ func TestInstallations(t *testing.T) {
 		{name: "a refused name", want: "not_ready cannot_write!", edits: edits(func(f *readiness.Facts) {
 			f.Publishers[0].Refused = map[rota.Name]readiness.Evidence{www: {Result: readiness.Fails}}
 		})},
+		{name: "another program keeps overwriting the name", want: "not_ready overwritten", edits: edits(func(f *readiness.Facts) {
+			f.Publishers[0].Overwritten = map[rota.Name]bool{"www.example.org.": true}
+		})},
 		{name: "an AAAA record that rota does not manage", want: "not_ready unmanaged_record", edits: edits(func(f *readiness.Facts) {
 			f.Publishers[0].Unmanaged = map[rota.Name]rota.Type{www: rota.TypeAAAA}
 		})},

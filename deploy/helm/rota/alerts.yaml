@@ -10,10 +10,15 @@ groups:
     labels: {severity: critical}
     annotations: {summary: "No rota instance is being scraped"}
   - alert: RotaServiceDown
-    expr: rota_service_available_endpoints == 0 and rota_service_expected_endpoints > 0 unless ignoring (policy) rota_service_disabled == 1
+    expr: rota_service_available_endpoints == 0 and rota_service_expected_endpoints > 0 unless ignoring (policy) (rota_service_disabled == 1 or rota_service_last_resort == 1)
     for: 1m
     labels: {severity: critical}
     annotations: {summary: "{{ or $labels.exported_service $labels.service }}: no healthy endpoint", description: "Published set is held by on_all_down={{ $labels.policy }}."}
+  - alert: RotaLastResort
+    expr: rota_service_last_resort == 1
+    for: 1m
+    labels: {severity: warning}
+    annotations: {summary: "{{ or $labels.exported_service $labels.service }}: only a drained server is left to serve the clients, so do not stop it"}
   - alert: RotaServicePanic # without a healthy endpoint it is RotaServiceDown
     expr: rota_service_panic == 1 and ignoring (policy) rota_service_available_endpoints > 0 unless rota_service_disabled == 1
     for: 1m
@@ -67,7 +72,7 @@ groups:
   - alert: RotaFailoverNotReady # risks call nobody, and the causes that are left out have other alerts or are somebody's choice
     expr: |
       max by (job, cause) (
-        rota_failover_not_ready_services{severity="defect",cause!~"cannot_write|certificate_refused|check_never_passes|frozen|nodes_down|not_published|standby_down|unmanaged_record"}
+        rota_failover_not_ready_services{severity="defect",cause!~"cannot_write|certificate_refused|check_never_passes|frozen|nodes_down|not_published|overwritten|standby_down|unmanaged_record"}
           unless (rota_failover_not_ready_services{condition="delegation"} and on (job) rota_proof_findings{code!~"unreachable-.*|wildcard"} > 0)
         or rota_failover_not_ready_services{severity="defect",cause="cannot_write"}
           unless on (job) (rota_publish_consecutive_failures > 0 or rota_publish_stopped{reason="released"})

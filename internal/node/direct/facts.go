@@ -152,7 +152,7 @@ func (r RunningNode) onlyKnownToNode(own *readiness.Report, gathered []firststep
 		isPlacement := e.Cause == readiness.NodeOnEndpoint && cannotLocateNodes
 		ofOtherNode := slices.ContainsFunc(r.Members, func(m cluster.Member) bool { return !m.Self && m.Label() == e.Subject })
 		isOldTTL := e.Condition == rota.ConditionTTL && e.Result == readiness.NotTried
-		alwaysCounts := isFreeze || isOldTTL || isTrial && ofOtherNode
+		alwaysCounts := isFreeze || e.Cause == readiness.Overwritten || isOldTTL || isTrial && ofOtherNode
 		countsIfNew := isTrial || isPlacement
 		isWanted := alwaysCounts || countsIfNew && !isRepeated(e, own, gathered)
 		return !isWanted

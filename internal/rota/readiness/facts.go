@@ -175,6 +175,9 @@ type Publisher struct {
 	// Unmanaged has the names that also have a record of this type, which leads clients to an address and which rota does
 	// not change. An example is an AAAA record at a service with only IPv4 endpoints.
 	Unmanaged map[rota.Name]rota.Type
+
+	// Overwritten has the names whose records another program has changed again and again, and lately.
+	Overwritten map[rota.Name]bool
 }
 
 // Server is a name server, or the server of an API.

@@ -117,6 +117,10 @@ func (s *service) judgePublishers() {
 			evidence := fmt.Sprintf("the name also has a record of type %v at publisher %s, which gets no failover", t, o.Name)
 			s.add(risk(UnmanagedRecord, o.Name, evidence, "remove that record, or let rota manage it; `rota plan` has details"))
 		}
+		if o.Overwritten[s.Name] {
+			evidence := "another program keeps overwriting the records at publisher " + o.Name + ", and would undo a failover"
+			s.add(defect(Overwritten, o.Name, evidence, "stop that program, or exclude rota's names there; `rota events` shows its changes"))
+		}
 		if limited := s.Safety.MaxChangeSet && s.Safety.MaxChange.Share < 1; limited && o.Kind != OwnNameServer {
 			s.add(notTried(rota.ConditionWrite, "", "max_change may hold back a failover of many names; `rota test` simulates that"))
 		}

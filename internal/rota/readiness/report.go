@@ -46,6 +46,7 @@ const (
 	CannotWrite        Cause = "cannot_write"        // write: see Node.Writes and Zone.Write
 	NotPublished       Cause = "not_published"       // write: a dry run, or no publisher
 	UnmanagedRecord    Cause = "unmanaged_record"    // write: see Publisher.Unmanaged; also a name to which the service redirects
+	Overwritten        Cause = "overwritten"         // write: see Publisher.Overwritten
 	NotDelegated       Cause = "not_delegated"       // delegation: see Zone.Delegation
 	SecondaryBehind    Cause = "secondary_behind"    // delegation: see Zone.Secondaries
 	LongTTL            Cause = "long_ttl"            // ttl

@@ -1,0 +1,225 @@
+package status
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/readiness"
+	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
+)
+
+// Briefing has what a person on call must know besides the problems of a message. It describes the present, so it is
+// the same whichever problem has caused the message, and whether or not this node leads.
+type Briefing struct {
+	Clients  string `json:"clients,omitempty"`       // what they get
+	AlsoDown string `json:"also_down,omitempty"`     // servers that fail their checks, and that no problem of the message names
+	Failover string `json:"next_failover,omitempty"` // whether it would work
+}
+
+// Briefing describes some services, or all if only is nil. told has the problems that the message lists.
+func (v *View) Briefing(only map[string]bool, told []*Finding) Briefing {
+	in := v.situation()
+	classes, total := in.classes(), v.State.ServiceList().Len()
+	if only != nil {
+		classes, total = restrictedTo(in, classes, only), len(only)
+	}
+	if total == 0 {
+		return Briefing{}
+	}
+	examined := make([]serviceTrouble, len(classes))
+	for i, c := range classes {
+		examined[i] = v.examine(c)
+	}
+	slices.SortStableFunc(examined, func(a, b serviceTrouble) int { return a.served.Gets.Compare(b.served.Gets) })
+	return Briefing{
+		Clients:  text.Clean(in.clientsBriefing(examined, only, total)),
+		AlsoDown: text.Clean(v.downBriefing(examined, told)),
+		Failover: text.Clean(in.failoverBriefing(examined, only)),
+	}
+}
+
+// restrictedTo returns the classes with only the wanted members.
+func restrictedTo(in *situation, classes []*serviceClass, only map[string]bool) (out []*serviceClass) {
+	for _, c := range classes {
+		members := where(c.appendMembers(nil, in.state), func(m member) bool { return only[m.name.Short()] })
+		if len(members) > 0 {
+			out = append(out, &serviceClass{Service: in.state.Service(members[0].name), others: members[1:]})
+		}
+	}
+	return out
+}
+
+// getsTexts complete the sentence "Clients of www.example.org get …".
+var getsTexts = map[Gets]string{
+	GetsNothing:  "no working server",
+	GetsSomeDead: "working and dead addresses",
+	GetsStandby:  "the standby",
+	GetsFewer:    "the remaining servers",
+	GetsUnknown:  "addresses without a verdict",
+}
+
+// getsText says what clients get. It is empty if that is what was planned.
+func (s *Served) getsText() string {
+	switch {
+	case s.IsLastResort():
+		return "a drained server that works (do not stop " + humanize.Names(s.Drained, maxNamed) + ")"
+	case s.Family != "":
+		return getsTexts[s.Gets] + " over " + s.Family
+	case s.Gets == GetsStandby && s.Place != "":
+		return "another site in place of the site that has failed"
+	case s.Place != "":
+		return getsTexts[s.Gets] + " in some places"
+	}
+	return getsTexts[s.Gets]
+}
+
+// clientsBriefing has a sentence for each kind of answer, the worst first.
+func (in *situation) clientsBriefing(examined []serviceTrouble, only map[string]bool, total int) string {
+	sentences, unresolvable := in.unresolvableBriefing(only)
+	var order []string
+	groups := map[string]*troubleGroup{}
+	for _, t := range examined {
+		gets := t.served.getsText()
+		if gets == "" || unresolvable[t.Name] {
+			continue
+		}
+		if groups[gets] == nil {
+			order, groups[gets] = append(order, gets), &troubleGroup{}
+		}
+		groups[gets].services = append(groups[gets].services, t)
+	}
+	rest := total - len(unresolvable)
+	for _, gets := range order {
+		g := groups[gets]
+		verb := " get "
+		if !in.view.areRead(g) {
+			verb = " probably get "
+		}
+		sentences = append(sentences, "Clients of "+humanize.Names(g.names(in.state), maxNamed)+verb+gets+".")
+		rest -= g.size()
+	}
+	whose := "All clients"
+	if len(sentences) > 0 {
+		whose = "All other clients"
+	}
+	switch v := in.view; {
+	case rest <= 0:
+	case v.undecided != "" && !v.alone:
+		sentences = append(sentences, whose+" got working servers at the last verdict.")
+	case !v.HasAllReports || v.mayDifferInDNS():
+		sentences = append(sentences, whose+" get working servers, as far as this node knows.")
+	default:
+		sentences = append(sentences, whose+" get working servers.")
+	}
+	return strings.Join(sentences, " ")
+}
+
+// unresolvableBriefing names the services whose zones fail. Their records do not matter then.
+func (in *situation) unresolvableBriefing(only map[string]bool) (sentences []string, services map[rota.Name]bool) {
+	services = map[rota.Name]bool{}
+	for _, p := range where(problemsIn(in.shared().found), func(p Problem) bool { return p.ZonesFail() }) {
+		var names []string
+		affects := p.Affects()
+		for svc := range in.state.ServiceList().Scan() {
+			name := svc.Name.Short()
+			if (only == nil || only[name]) && !services[svc.Name] && affects(&ServiceView{Service: name, Publish: svc.Publish}) {
+				names, services[svc.Name] = append(names, name), true
+			}
+		}
+		if len(names) > 0 {
+			sentences = append(sentences, "Clients cannot resolve "+humanize.Names(names, maxNamed)+".")
+		}
+	}
+	return sentences, services
+}
+
+// areRead is Served.Read for all services of a group.
+func (v *View) areRead(g *troubleGroup) bool {
+	unsure := troubleGroup{services: where(g.services, func(t serviceTrouble) bool { return !t.isFromReading() })}
+	return v.areWritten(&unsure)
+}
+
+// downBriefing names the servers that fail their checks, unless a told problem does. A drain excuses a dead server, and
+// many receivers do not ask for a failed standby. But whoever is woken for another reason must know of both.
+func (v *View) downBriefing(examined []serviceTrouble, told []*Finding) string {
+	named := map[string]bool{}
+	for _, f := range told {
+		for _, address := range cmp.Or(f.group, &troubleGroup{}).distinct((*serviceTrouble).failingAddresses) {
+			named[address] = true
+		}
+	}
+	var down []string
+	add := func(e *rota.Endpoint, remark string) {
+		if address := e.Address.String(); !named[address] {
+			named[address], down = true, append(down, address+humanize.InBrackets(remark))
+		}
+	}
+	for i := range examined {
+		t := &examined[i]
+		for _, e := range t.failing {
+			add(e, "")
+		}
+		for _, o := range t.taken {
+			e := t.Endpoint(o.Endpoint.Address)
+			if e != nil && !o.IsConfigured() && v.failure(e) != nil {
+				add(e, string(o.Action)+" by "+o.Author)
+			}
+		}
+	}
+	if len(down) == 0 {
+		return ""
+	}
+	return "Also down: " + humanize.Names(down, maxNamed) + "."
+}
+
+// maxJudgedNow limits the services whose next failover a briefing judges itself. The leader's report has the others, but
+// it can be some seconds old, and a node without a leader has none.
+const maxJudgedNow = 20
+
+// failoverBriefing says whether the next failover would work. It names the first obstacles.
+func (in *situation) failoverBriefing(examined []serviceTrouble, only map[string]bool) string {
+	v := in.view
+	if v.undecided != "" && !v.alone {
+		return "No failover is possible now, because " + v.undecided + "."
+	}
+	var obstacles []string
+	names := map[string][]string{}
+	add := func(f readiness.Finding, services ...string) {
+		services = where(services, func(name string) bool { return only == nil || only[name] })
+		if isObstacle := f.Counts() && (f.Severity == readiness.Defect || f.Cause == readiness.StandbyDown); !isObstacle || len(services) == 0 {
+			return
+		}
+		if names[f.Evidence] == nil {
+			obstacles = append(obstacles, f.Evidence)
+		}
+		names[f.Evidence] = append(names[f.Evidence], services...)
+	}
+	for i := 0; v.sources.Judge != nil && i < min(len(examined), maxJudgedNow); i++ {
+		class := troubleGroup{services: examined[i : i+1]}
+		for _, f := range v.sources.Judge(v.State, examined[i].Service).Findings {
+			add(f, class.names(v.State)...)
+		}
+	}
+	report := cmp.Or(v.failover, &FailoverReport{})
+	for _, e := range report.Entries {
+		add(e.Finding, ShortNames(e.Names)...)
+	}
+	var sentences []string
+	for _, why := range obstacles[:min(len(obstacles), maxReasons)] {
+		whom := humanize.Names(humanize.Distinct(names[why]), maxNamed)
+		sentences = append(sentences, "The next failover of "+whom+" may not work: "+strings.TrimSuffix(why, ".")+".")
+	}
+	switch {
+	case v.alone && !in.protectsEveryName():
+		sentences = append(sentences, "Some names do not fail over while "+v.node+" decides alone.")
+	case len(sentences) > 0:
+	case v.failover == nil && !v.alone, report.Unknown > 0:
+		return "It is not known yet whether the next failover would work."
+	default:
+		return "rota knows of no defect that would stop the next failover."
+	}
+	return strings.Join(sentences, " ")
+}

@@ -1,0 +1,80 @@
+package status_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/readiness"
+	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/statustest"
+	"github.com/rota-dns/rota/internal/witness"
+)
+
+func TestBriefing(t *testing.T) {
+	lacksServer := readiness.Finding{
+		Result: readiness.Fails, Severity: readiness.Risk, Cause: readiness.StandbyDown, Evidence: "too few endpoints are up",
+	}
+	for _, c := range []struct {
+		name string
+		only map[string]bool
+		told bool // the message lists all problems
+		do   func(*statustest.Cluster)
+		want []string
+	}{
+		{
+			name: "all is well", do: func(x *statustest.Cluster) { x.Judged(statustest.NodeOnEndpoint) },
+			want: []string{"All clients get working servers.", "!down", "no defect"},
+		},
+		{
+			name: "a failover", told: true, do: func(x *statustest.Cluster) { x.FailAll(time.Minute, first); x.Judged(lacksServer) },
+			want: []string{
+				"Clients of api.example.org get the standby. All other clients get working servers.", "!Also down",
+				"The next failover of api.example.org may not work: too few endpoints are up.",
+			},
+		},
+		{
+			name: "the DNS was not read", do: func(x *statustest.Cluster) { x.FailAll(time.Minute, first); x.Sources.Publishers = nil },
+			want: []string{"probably get the standby", "Also down: 192.0.2.20.", "not known yet"},
+		},
+		{
+			name: "a server does not return from its reboot", told: true, do: func(x *statustest.Cluster) {
+				x.Override(time.Minute, status.RebootAuthor, "", rota.ActionDrain, statustest.API, first)
+				x.FailAll(2*time.Minute, first)
+			},
+			want: []string{"All clients get working servers.", "Also down: 192.0.2.20 (drain by rota reboot)."},
+		},
+		{
+			name: "a receiver for other services", only: map[string]bool{"www.example.org": true},
+			do:   func(x *statustest.Cluster) { x.FailAll(time.Minute, first, second); x.Judged(lacksServer) },
+			want: []string{"!api.example.org", "!192.0.2.2"},
+		},
+		{
+			name: "too few vantages vote", do: func(x *statustest.Cluster) {
+				x.ChangeStatus(func(s *status.ClusterStatus) { s.Leader, s.Leading, s.StaleSince = "", false, statustest.Start })
+			},
+			want: []string{"at the last verdict", "No failover is possible now"},
+		},
+		{
+			name: "the name servers are dead", do: func(x *statustest.Cluster) {
+				z := witness.ProofZone{Publisher: "cf", Zone: "example.org", Findings: []witness.ProofFinding{{Code: "missing-zone", Text: "fails"}}}
+				x.Sources.Proof = func() status.Proof { return status.Proof{Zones: []witness.ProofZone{z}} }
+				x.FailAll(time.Minute, first)
+			},
+			want: []string{"Clients cannot resolve api.example.org and www.example.org. All other clients", "!standby"},
+		},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			x := withLayout(t, withBackup)
+			c.do(x)
+			v := x.Sources.View()
+			var told []*status.Finding
+			for _, f := range v.Findings() {
+				if c.told {
+					told = append(told, &f)
+				}
+			}
+			statustest.Mentions(t, v.Briefing(c.only, told), c.want...)
+		})
+	}
+}
