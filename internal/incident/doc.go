@@ -4,7 +4,7 @@
 // # Files
 //
 //   - What is remembered: journal.go, entry.go
-//   - From moments to entries: observe.go, episode.go, events.go, parts.go
+//   - From moments to entries: observe.go, durations.go, episode.go, events.go, parts.go
 //   - Between nodes, and over a restart: exchange.go
 //   - What people read: report.go, impacts.go, limited.go
 package incident

@@ -48,9 +48,6 @@ type failover struct {
 
 func (x *failover) done() time.Time { return later(x.Last, x.Visible) }
 
-// endsWithFailover is how long status may need to see that a failover has ended a harm.
-const endsWithFailover = 5 * time.Second
-
 // harm is the time from the first to the last moment at which status said that clients fail.
 type harm struct {
 	From  time.Time `json:"from,omitzero"`

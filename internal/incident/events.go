@@ -13,9 +13,6 @@ import (
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// ordersBefore is from how long before an incident orders are listed: one of them may be its cause.
-const ordersBefore = 5 * time.Minute
-
 // readEvents notes what people did, and changes of the leader.
 func (e *entry) readEvents(st *state.State, records []explain.Record) {
 	p := e.last()
@@ -45,7 +42,7 @@ const maxOrderText = 300
 // beginsTerm reports whether an event has only the settings of a new leader. Under a Lease they name it as the vantage, which no person has edited.
 func beginsTerm(x *state.Event, before []explain.Record) bool {
 	return x.Edit != nil && len(x.Edit.Services)+len(x.Edit.Gone) == 0 && slices.ContainsFunc(before, func(r explain.Record) bool {
-		return r.Event.Lead != nil && r.Event.Lead.Node == x.Actor && x.At.Sub(r.Event.At) < seenFor
+		return r.Event.Lead != nil && r.Event.Lead.Node == x.Actor && x.At.Sub(r.Event.At) < passingFor
 	})
 }
 

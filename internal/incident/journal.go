@@ -15,7 +15,6 @@ const (
 	MaxBytes   = 512 << 10 // of JSON
 	maxEntries = 200
 	maxOpen    = maxEntries / 2 // so that one bad day leaves room for the days before
-	keptFor    = 90 * 24 * time.Hour
 )
 
 // Journal has the incidents that a node knows. The zero value is empty. Its methods are safe for concurrent use.

@@ -9,13 +9,6 @@ import (
 	"github.com/rota-dns/rota/internal/status"
 )
 
-const (
-	returnsWithin = 15 * time.Minute // a fault that returns so soon is the same incident
-	settling      = 30 * time.Second // until probes and publishers have found what is true after a change
-	seenFor       = 10 * time.Second // a problem without endpoints counts only then: each start and election has some for a moment
-	verdictWithin = 10 * time.Second // until a leader has a verdict on what a node has seen alone
-)
-
 // Observe records one moment. Only one goroutine may call it.
 func (j *Journal) Observe(v *status.View) {
 	l := &look{watched: j.watched()}
@@ -206,7 +199,7 @@ func (m *moment) counts(f *status.Fault) bool {
 	if f.IsEndpoint() || f.IsFailedShift() { // clients may have noticed it
 		return true
 	}
-	return m.view.Now.Sub(f.Since) >= f.Patience && m.view.Now.Sub(m.waiting[f.Key]) >= seenFor
+	return m.view.Now.Sub(f.Since) >= f.Patience && m.view.Now.Sub(m.waiting[f.Key]) >= passingFor
 }
 
 // largeEntryFor returns an entry that has no room for all its faults, if these are some of the others: of its sites, or from the time of its failover.
@@ -352,7 +345,7 @@ func (m *moment) awaitsVerdict(x *member, p *episode) bool {
 		return false
 	}
 	x.missed = cmp.Or(x.missed, m.view.Now)
-	return m.view.Now.Sub(x.missed) < verdictWithin
+	return m.view.Now.Sub(x.missed) < passingFor
 }
 
 // noteProblem notes a problem that accompanies failed endpoints.

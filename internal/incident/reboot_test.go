@@ -61,7 +61,7 @@ func TestVerdictFromBeforeTheFailureIsNoRecovery(t *testing.T) {
 		},
 		"the leader never sees the failure": func(n *night) {
 			failAlone(n, standby)
-			n.wait(verdictWithin)
+			n.wait(passingFor)
 			n.want(1, "Duration: 60s\n")
 		},
 	} {

@@ -334,7 +334,7 @@ func (n *Notifier) next(v *View, topic *Topic, to Receiver, r *receiver, t *talk
 	if s, ok := to.Sender.(renewer); ok && now.Sub(t.renewed) >= s.renewEvery() {
 		m := t.memory.renewal(v.Now, found)
 		m.Cluster, m.Node, m.own, m.shared, t.renewed = v.Cluster, v.Node, topic == &v.Own, t.memory.Shared, now
-		if len(m.Open) > 0 {
+		if len(m.Open) > 0 && r.cutOff == nil {
 			m.brief(v, &to)
 		}
 		return n.renew(to, r, t, m)

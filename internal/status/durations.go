@@ -13,6 +13,9 @@ const (
 	// passingFor is how long an ordinary failover may need until votes are a verdict, or a verdict is in the DNS.
 	passingFor = 10 * time.Second
 
+	// PassingFor is the same for the packages that follow problems over time.
+	PassingFor = passingFor
+
 	// electionTime is how long a cluster may be without a leader. A dead address can stay in the DNS for that long.
 	electionTime = 15 * time.Second
 
