@@ -58,6 +58,22 @@ func TestFifthFailureIsNotForgiven(t *testing.T) {
 	}
 }
 
+// Only a new failure renews the hold of an endpoint, so every target must be found up between the crashes now and then.
+func TestQuickCrashLoopRenewsEveryHold(t *testing.T) {
+	const minHold = 30 * time.Second
+	withCrowdedServer(t, namesOnServer(60), func(t *testing.T, s *crowdedServer) {
+		for crash := range 20 {
+			s.runs(serverRefuses, 4*time.Second)
+			for _, o := range s.prober.Report().Opinions {
+				if crash > patience.Forgiven && (o.Status != rota.Down || time.Since(o.Since) >= minHold) {
+					t.Fatalf("in crash %d, %s has been %v for %v", crash, o.Target, o.Status, time.Since(o.Since))
+				}
+			}
+			s.runs(serverWorks, 3*time.Second)
+		}
+	})
+}
+
 // The jitter of probes must not add a fast interval to the wait.
 func TestForgivingKeepsTheDetectionTime(t *testing.T) {
 	withCrowdedServer(t, quickName(), func(t *testing.T, s *crowdedServer) {

@@ -3,6 +3,7 @@ package probe
 import (
 	"math"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -296,7 +297,11 @@ func (s *scheduler) recruit(places []int, from int64) {
 
 // probeAgain starts early probes of the targets that were down because of a port that is open again. An open port does
 // not prove that the application works, so each target needs a success of its own. The caller holds the prober's mu.
+//
+// The targets that have been down the longest come first. In a quick crash loop, the last targets of a fixed order would
+// never be found up, so no new failure would renew their hold, and they would return as soon as a probe happens to pass.
 func (s *scheduler) probeAgain(was *closedPort, places []int, now int64) {
+	slices.SortStableFunc(places, func(a, b int) int { return s.list.opinions[a].Since.Compare(s.list.opinions[b].Since) })
 	at := now
 	for _, i := range places {
 		e := s.list.entry(i) // a target that is down has one

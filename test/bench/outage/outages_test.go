@@ -19,7 +19,7 @@ type table struct {
 }
 
 var tables = []table{
-	{"the nodes stay well", "tcp", 1.0 / 3, ofHosts},
+	{"the nodes stay well", "tcp", 2.0 / 5, ofHosts}, // the wait for a restart makes it nearly a third on average
 	{"the nodes stand in the sites", "http", 1.0 / 2, ofSites},
 }
 
