@@ -13,7 +13,8 @@ import (
 type forwarding struct {
 	from     object // nil for the name of a Service
 	backends []backend
-	root     bool // it serves the path /
+	root     bool        // it serves the path /
+	path     ingressPath // only for an Ingress
 }
 
 // backend is a Service to which requests go.
@@ -32,17 +33,28 @@ const noReadyPod = "has no ready pod"
 
 // fails reports whether more than half of the weight of a rule is dead. A rule without any weight serves nobody.
 func (t *translation) fails(f forwarding) bool {
-	var all, dead int64
-	for _, b := range f.backends {
-		all += b.weight
-		if b.refused || t.faultOfBackend(b) != "" {
-			dead += b.weight
-		}
-	}
+	dead, all := f.weightOf(func(b backend) bool { return b.refused || t.faultOfBackend(b) != "" })
 	return all == 0 || 2*dead > all
 }
 
-// warnOfBackends says why requests for a host fail at a rule. An application without any pod may be intended, so that
+// lacksPods reports whether a rule would fail even without a mistake in its objects.
+func (t *translation) lacksPods(f forwarding) bool {
+	dead, all := f.weightOf(func(b backend) bool { return t.faultOfBackend(b) == noReadyPod })
+	return 2*dead > all
+}
+
+// weightOf returns the weight of the selected backends of a rule, and that of all.
+func (f forwarding) weightOf(selects func(backend) bool) (selected, all int64) {
+	for _, b := range f.backends {
+		all += b.weight
+		if selects(b) {
+			selected += b.weight
+		}
+	}
+	return selected, all
+}
+
+// warnOfBackends says why requests for a host may fail at a rule. An application without any pod may be intended, so that
 // causes no Event.
 func (t *translation) warnOfBackends(host string, f forwarding) {
 	const reason = "BackendBroken"
@@ -53,7 +65,8 @@ func (t *translation) warnOfBackends(host string, f forwarding) {
 	hasPods := slices.ContainsFunc(used, func(b backend) bool { return t.faultOfBackend(b) != noReadyPod })
 	for _, b := range used {
 		if why := t.faultOfBackend(b); why != "" && hasPods {
-			t.notices.warn(f.from, reason, "requests for %s fail at %s, which %s; repair or replace this backend", host, b.service, why)
+			const form = "requests for %s may fail at %s, which %s; repair or replace this backend"
+			t.notices.warn(f.from, reason, form, host, b.service, why)
 		}
 	}
 }
@@ -78,6 +91,9 @@ func (t *translation) faultOfBackend(b backend) string {
 	s := t.visibleService(k)
 	if s == nil {
 		return ""
+	}
+	if len(t.slices[k]) == 0 { // a new Service; one whose pods are gone keeps an empty EndpointSlice
+		return "has no EndpointSlice"
 	}
 	if !t.hasReadyPod(t.slices[k]) {
 		return noReadyPod

@@ -6,8 +6,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// coverage says which requests for a host reach an application at an address, if its backends work. An address drains
-// only in favor of an address that covers more. So a host with only /api, or without a certificate, keeps its name.
+// coverage says which requests for a host reach an application at an address, if its backends work.
 type coverage string
 
 const (
@@ -17,24 +16,13 @@ const (
 	coversNothing coverage = "none" // at most ACME challenges
 )
 
-// coverageLabel has the coverage of an endpoint of a shared name. The other clusters read it there. They could not use
-// the drain itself: two clusters would drain in favor of each other, return, and drain again. Package status
-// reads it too, to tell a broken route from a planned drain.
+// coverageLabel has the coverage of an endpoint of a shared name. An address that serves nothing drains only if
+// another address serves something, so that a new host can get its first certificate. The clusters could not read that
+// from the drain itself: two clusters would drain in favor of each other, return, and drain again. Package status
+// reads the label too, to tell a broken route from a planned drain.
 const coverageLabel = "paths"
 
 func coverageOf(e *rota.Endpoint) coverage { return coverage(e.Labels[coverageLabel]) }
-
-// yieldsTo reports whether clients should rather get an address with the other coverage. A server about which nothing
-// is known may have only /api as well, so it replaces only an address that serves nothing.
-func (c coverage) yieldsTo(other coverage) bool {
-	switch c {
-	case coversNothing:
-		return other != coversNothing
-	case coversSome:
-		return other == coversRoot
-	}
-	return false
-}
 
 // wider returns the coverage of an address at which two objects serve a host.
 func wider(a, b coverage) coverage {
@@ -44,14 +32,8 @@ func wider(a, b coverage) coverage {
 
 // lastCoverage returns the coverage that the addresses of a claim had in the last translation.
 func (in *input) lastCoverage(n rota.Name, c *claim) coverage {
-	old, now := in.before[n], slices.Concat(c.service.Endpoints, c.service.ByName)
-	if old == nil {
-		return coversUnknown
-	}
-	for _, e := range slices.Concat(old.Endpoints, old.ByName) {
-		if slices.ContainsFunc(now, func(x rota.Endpoint) bool { return x.Address == e.Address && x.Name == e.Name }) {
-			return coverageOf(&e)
-		}
+	if last := in.lastEndpoints(n, c); len(last) > 0 {
+		return coverageOf(&last[0])
 	}
 	return coversUnknown
 }

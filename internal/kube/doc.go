@@ -15,7 +15,7 @@
 //   - Watching objects: kube.go, source.go, watch.go, informers.go, kind.go, trim.go
 //   - The translation of each kind: translate.go, service.go, ingress.go, gateway.go, route.go, dnsendpoint.go
 //   - Names behind an ingress controller or a Gateway: webname.go, proxy.go, precedence.go, gatewayapi.go
-//   - Whether an address serves a host: verdict.go, coverage.go, backend.go, routestatus.go
+//   - Whether an address serves a host: verdict.go, coverage.go, backend.go, routestatus.go, lastingfault.go, checkrequest.go
 //   - What an object asks for: annotation.go, ignoredannotation.go, name.go, target.go
 //   - Nodes and their checks: node.go, servingnodes.go, handover.go, check.go
 //   - Who gets a name, a port or a status: nameowner.go, keptname.go, orphan.go, sharedname.go, steering.go, guard.go, owner.go

@@ -32,7 +32,7 @@ const (
 	notSelected                // the configuration leaves the Gateway out, so its routes ask for no names
 	rejected                   // the controller has set Accepted to False
 	parentMissing              // the parent does not exist, or is of an unknown kind
-	notAttached                // the parent's controller has not answered
+	notAttached                // the parent's controller has not answered, or has not applied its latest change
 	parentAwaited              // the API server has not yet answered the first request for the parent
 	parentUnread               // rota cannot read the parent
 	noAddress                  // the controller has written no address into the status
@@ -46,6 +46,8 @@ func acceptanceObstacle(c condition, child, parent objectKey) obstacle {
 	switch {
 	case c.isTrue():
 		return obstacle{}
+	case c.Reason == notProgrammedReason:
+		return obstacle{notAttached, fmt.Sprintf("%s could not apply its latest change; see the status of that object", parent)}
 	case c.isFalse():
 		const text = "%s has rejected %s with the reason %q; see the status of that object"
 		return obstacle{rejected, fmt.Sprintf(text, parent, child, short(c.Reason))}

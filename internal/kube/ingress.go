@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"regexp"
 	"slices"
+	"strings"
 
 	networkingv1 "k8s.io/api/networking/v1"
 )
@@ -52,7 +53,8 @@ func ingressApplication(i *networkingv1.Ingress, host string) application {
 				solvesChallenges = true
 				continue
 			}
-			*to = append(*to, ingressForwarding(i, &p.Backend, takesRoot(&p)))
+			isExact := p.PathType != nil && *p.PathType == networkingv1.PathTypeExact
+			*to = append(*to, ingressForwarding(i, &p.Backend, ingressPath{p.Path, isExact}))
 		}
 	}
 	out := application{rules: others}
@@ -62,7 +64,7 @@ func ingressApplication(i *networkingv1.Ingress, host string) application {
 	case len(wildcard) > 0:
 		out.rules = wildcard
 	case i.Spec.DefaultBackend != nil:
-		out.rules = []forwarding{ingressForwarding(i, i.Spec.DefaultBackend, true)}
+		out.rules = []forwarding{ingressForwarding(i, i.Spec.DefaultBackend, ingressPath{})}
 	}
 	out.rules = withoutSideActions(out.rules)
 	switch {
@@ -77,14 +79,14 @@ func ingressApplication(i *networkingv1.Ingress, host string) application {
 	return out
 }
 
-func ingressForwarding(i *networkingv1.Ingress, to *networkingv1.IngressBackend, root bool) forwarding {
+func ingressForwarding(i *networkingv1.Ingress, to *networkingv1.IngressBackend, path ingressPath) forwarding {
 	b := backend{weight: 1, mayNameTargetPort: true}
 	const action = "use-annotation" // the port with which the load balancer controller of AWS names no Service
 	b.isAction = to.Service != nil && to.Service.Port.Name == action
 	if to.Service != nil && !b.isAction {
 		b.service, b.port = objectKey{serviceLabel, i.Namespace, to.Service.Name}, to.Service.Port
 	}
-	return forwarding{i, []backend{b}, root}
+	return forwarding{from: i, backends: []backend{b}, root: path.takes("/"), path: path}
 }
 
 // withoutSideActions leaves out the actions that stand beside an application, such as a redirect to HTTPS before the
@@ -97,14 +99,23 @@ func withoutSideActions(rules []forwarding) []forwarding {
 	return slices.DeleteFunc(rules, func(f forwarding) bool { return f.backends[0].isAction && hasBackend[f.root] })
 }
 
-// takesRoot reports whether a path of an Ingress matches /. Controllers also take patterns such as /* and /(.*).
-func takesRoot(p *networkingv1.HTTPIngressPath) bool {
-	if p.Path == "/" || p.Path == "" {
+// ingressPath is the path of a rule of an Ingress. The zero value takes all requests.
+type ingressPath struct {
+	value   string
+	isExact bool
+}
+
+// takes reports whether a path matches a request. Controllers also take patterns such as /* and /(.*).
+func (p ingressPath) takes(requested string) bool {
+	if p.isExact {
+		return requested == p.value
+	}
+	if strings.HasPrefix(requested+"/", strings.TrimSuffix(p.value, "/")+"/") {
 		return true
 	}
-	if regexp.QuoteMeta(p.Path) == p.Path {
+	if regexp.QuoteMeta(p.value) == p.value {
 		return false
 	}
-	matches, _ := regexp.MatchString("^(?:"+p.Path+")$", "/") // another dialect matches nothing
+	matches, _ := regexp.MatchString("^(?:"+p.value+")$", requested) // another dialect matches nothing
 	return matches
 }

@@ -6,27 +6,21 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// keptClaim returns the claim for a name whose owners have no addresses for it now. It returns false if the name is
-// new, or if it belonged to a Service that is gone.
-func (t *translation) keptClaim(n rota.Name, owners []claim) (claim, bool) {
-	old, c := t.before[n], owners[0]
-	if old == nil {
-		return c, false
-	}
-	kept, ok := t.lastAddresses(n, c, old)
-	if c.obstacle.kind == noObstacle {
-		return kept, ok
+// warnOfKeptName says why the owner of a name has no addresses for it, unless another notice does.
+func (t *translation) warnOfKeptName(n rota.Name, owner *claim, isDrained bool) {
+	if owner.obstacle.kind == noObstacle {
+		return
 	}
 	what := "keeps its last addresses"
-	if kept.drains && t.reader.isShared(n, t.ownerKey(n, owners).namespace) {
+	if isDrained {
 		what = "is drained in this cluster, and its clients get other addresses if any are up"
 	}
-	t.notices.warn(c.object, "NameKept", "%s %s, because %s", n.Short(), what, c.obstacle.text)
-	return kept, ok
+	t.notices.warn(owner.object, "NameKept", "%s %s, because %s", n.Short(), what, owner.obstacle.text)
 }
 
-// lastAddresses is keptClaim for the first owner c of a name whose previous service was old.
-func (t *translation) lastAddresses(n rota.Name, c claim, old *rota.Service) (claim, bool) {
+// keptClaim returns the claim for a name whose owners have no addresses for it now. c is the first owner, and old is the
+// previous service. It returns false if the name belonged to a Service that is gone.
+func (t *translation) keptClaim(n rota.Name, c claim, old *rota.Service) (claim, bool) {
 	for _, other := range t.claims[n] { // such as the application's route, if the owner is only a redirect
 		servedByProxy := other.web != nil && !other.unknown
 		if c.isUnattached() && servedByProxy && sameAddresses(old, &other.service) {
@@ -36,7 +30,10 @@ func (t *translation) lastAddresses(n rota.Name, c claim, old *rota.Service) (cl
 	c.service, c.web = *old, nil
 	// The drain lasts until an object has addresses again, because the next translation no longer knows a deleted owner.
 	drained := wasDrained(old, old)
-	c.drains = drained || !t.mayStillBeServed(n)
+	formerOwners := keepOnly(t.claims[n], func(x claim) bool { return slices.Contains(t.oldNames[x.key], n) })
+	mayHaveLostStatus := func(x claim) bool { return !x.isRefused() }
+	c.drains = drained || len(formerOwners) == 0
+	c.unrouted = !slices.ContainsFunc(formerOwners, mayHaveLostStatus)
 	if kindOf(c.key.kind).group == gatewayGroup {
 		c.application = applicationOfRoutes(n, t.claims[n], c.key.namespace)
 	}
@@ -58,14 +55,6 @@ func (t *translation) lastAddresses(n rota.Name, c claim, old *rota.Service) (cl
 		c.service.Endpoints[i].Conditions = rota.Conditions{Unready: true}
 	}
 	return c, c.key.kind != serviceLabel
-}
-
-// mayStillBeServed reports whether the previous owner of a name still asks for it, and may only have lost its status.
-func (t *translation) mayStillBeServed(n rota.Name) bool {
-	return slices.ContainsFunc(t.claims[n], func(c claim) bool {
-		wasOwner := slices.Contains(t.oldNames[c.key], n)
-		return wasOwner && !c.isRefused()
-	})
 }
 
 // wasDrained reports whether the previous service of a name, which may be nil, drained the addresses of one of its parts.

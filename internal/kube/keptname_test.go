@@ -90,6 +90,7 @@ func TestRejectedRouteSaysWhereClientsGo(t *testing.T) {
 		w.set(gatewayCluster(testRoute{listener: "https", rules: toLive})...)
 		w.shop(t)
 		w.set(gatewayCluster(testRoute{accepted: "False", rules: toLive})...)
+		w.letFaultsLast()
 		services, notices := translate(&w.source, parseCheck, &w.cluster, w.before)
 		saysIt := func(n notice) bool { return n.reason == "NameKept" && strings.Contains(n.text, want) }
 		if !slices.ContainsFunc(notices, saysIt) {

@@ -20,6 +20,7 @@ type claim struct {
 	unknown  bool         // its addresses are not known now, so the name stays as it was
 	obstacle obstacle     // why they are unknown, if no other warning says that
 	drains   bool         // the Gateway does not serve the name, so other clusters that share it should get the clients
+	unrouted bool         // like drains, but as a fault of the configuration, which has to last
 	unready  bool         // the addresses of a kept name are down, whatever pods the application has
 	web      *webClaim    // nil unless the name is behind an ingress controller or a Gateway
 
@@ -169,8 +170,12 @@ func sameAddresses(a, b *rota.Service) bool {
 func (t *translation) serviceOf(n rota.Name, owners []claim) (rota.Service, bool) {
 	key, old := t.ownerKey(n, owners), t.before[n]
 	known := slices.DeleteFunc(slices.Clone(owners), func(c claim) bool { return c.unknown })
-	if len(known) == 0 {
-		c, ok := t.keptClaim(n, owners)
+	isKept := len(known) == 0
+	if isKept {
+		if old == nil {
+			return rota.Service{}, false
+		}
+		c, ok := t.keptClaim(n, owners[0], old)
 		if !ok {
 			return rota.Service{}, false
 		}
@@ -183,6 +188,9 @@ func (t *translation) serviceOf(n rota.Name, owners []claim) (rota.Service, bool
 		t.shareAll(n, known, t.verdicts(n, known, owners))
 	case kindOf(known[0].key.kind).group == gatewayGroup:
 		drainFailingParts(known, t.verdicts(n, known, owners))
+	}
+	if isKept {
+		t.warnOfKeptName(n, &owners[0], shared && known[0].drains)
 	}
 	parts := make([]*rota.Service, len(known))
 	for i := range known {

@@ -31,6 +31,7 @@ type hostRule struct {
 type application struct {
 	route         *gatewayRoute // nil if no route has a backend
 	rules         []forwarding  // one of them must work
+	routing       []hostRule    // all rules for the host at a Gateway, in the order in which a request tries them
 	coverage      coverage
 	listenerFails bool // the listener that a browser would use
 }
@@ -157,7 +158,9 @@ func (r *hostRule) servesApplication() bool {
 	return len(r.backends) > 0 && !isChallengePath(r.match.Path.Value)
 }
 
-func (r *hostRule) forwarding(root bool) forwarding { return forwarding{r.route, r.backends, root} }
+func (r *hostRule) forwarding(root bool) forwarding {
+	return forwarding{from: r.route, backends: r.backends, root: root}
+}
 
 // reachedBackend returns the rule that passes an ordinary request to a backend, or nil.
 func reachedBackend(rules []hostRule) *hostRule {

@@ -85,7 +85,7 @@ func clusterIP(s *corev1.Service) { s.Spec.Type = corev1.ServiceTypeClusterIP }
 func gatewayCluster[T any](more ...T) []any {
 	out := []any{
 		gatewayAt("main", "10.0.0.1", anyHost, anyHTTPS), gatewayAt("private", "10.0.0.7", anyHost),
-		n1, n2, service("live", 80, clusterIP), pods("live", "n1"), service("dead", 80, clusterIP),
+		n1, n2, service("live", 80, clusterIP), pods("live", "n1"), service("dead", 80, clusterIP), pods("dead"),
 	}
 	for i, o := range more {
 		if r, ok := any(o).(testRoute); ok {
@@ -124,13 +124,22 @@ func describe(all []rota.Service, n rota.Name) string {
 	return strings.Join(out, " ")
 }
 
-// shop describes that name and the warnings. It translates again as a new leader would, which must change nothing.
+// letFaultsLast makes the next translation count the faults of the configuration.
+func (w *world) letFaultsLast() {
+	translate(&w.source, parseCheck, &w.cluster, w.before)
+	w.cluster.now = w.cluster.now.Add(faultTime)
+}
+
+// shop describes that name and the warnings when faults have lasted. It translates again as a new leader would, which
+// must change nothing.
 func (w *world) shop(t *testing.T) string {
 	t.Helper()
+	w.letFaultsLast()
 	first, _ := translate(&w.source, parseCheck, &w.cluster, w.before)
 	if err := state.ValidateSpec(rota.Spec{Services: first}); err != nil {
 		t.Error(err)
 	}
+	w.cluster.faults = nil
 	now, notices := translate(&w.source, parseCheck, &w.cluster, stored(t, first))
 	if changes := state.Differences("kubernetes", first, now); len(changes) > 0 {
 		t.Errorf("a new leader changes %+v", changes)

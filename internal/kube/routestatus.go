@@ -23,6 +23,10 @@ const (
 	partiallyInvalidType = "PartiallyInvalid"
 )
 
+// notProgrammedReason is the reason with which older versions of NGINX Gateway Fabric set Accepted to False in all routes
+// after a failed reload.
+const notProgrammedReason = "GatewayNotProgrammed"
+
 type condition struct {
 	Type               string                 `json:"type"`
 	Status             metav1.ConditionStatus `json:"status"`
@@ -64,6 +68,9 @@ type listenerStatus struct {
 
 // faultOf returns the condition that says that a listener does not work, or nil. The conditions of the Gateway itself
 // do not count, because Traefik rejects the whole Gateway for one invalid listener, and still serves the others.
+//
+// Programmed=False alone is no fault. It says that the latest change was not applied, as after a failed reload of NGINX,
+// and the proxy goes on with its previous configuration.
 func (p *parent) faultOf(l *listener) *condition {
 	status := p.statusOf(l).Conditions
 	if status.get(programmedType).isTrue() { // also if one of several certificates or kinds of routes is invalid
@@ -72,7 +79,7 @@ func (p *parent) faultOf(l *listener) *condition {
 	if c := status.get(conflictedType); c.isTrue() {
 		return &c
 	}
-	for _, conditionType := range []string{acceptedType, resolvedRefsType, programmedType} {
+	for _, conditionType := range []string{acceptedType, resolvedRefsType} {
 		if c := status.get(conditionType); c.isFalse() {
 			return &c
 		}
@@ -207,9 +214,10 @@ func (t *translation) warnOfStatus(r *gatewayRoute, attachments []attachment) {
 	const reason = "RouteBroken"
 	var texts []string
 	for _, a := range attachments {
-		if a.fault != nil && a.overlaps() && !a.parent.selectsNoRoute(a.listener) {
-			const form = "requests at the listener %s of %s fail, because it reports %s; repair that listener"
-			texts = append(texts, fmt.Sprintf(form, short(a.listener.Name), a.parentKey, a.fault))
+		c := a.parent.statusOf(a.listener).Conditions.get(programmedType)
+		if (a.fault != nil || c.isFalse()) && a.overlaps() && !a.parent.selectsNoRoute(a.listener) {
+			const form = "requests at the listener %s of %s may fail, because it reports %s; repair that listener"
+			texts = append(texts, fmt.Sprintf(form, short(a.listener.Name), a.parentKey, cmp.Or(a.fault, &c)))
 		}
 	}
 	for _, ref := range r.Spec.ParentRefs {

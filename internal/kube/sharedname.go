@@ -12,37 +12,33 @@ import (
 
 // shareAll makes the services of some claims this cluster's parts of a shared name.
 func (t *translation) shareAll(n rota.Name, parts []claim, verdicts []verdict) {
-	var offered []coverage
+	offered := map[coverage]bool{}
 	for _, v := range verdicts {
-		offered = append(offered, v.coverage)
+		offered[v.coverage] = true
 	}
 	for _, e := range t.endpointsOfOthers(n) {
-		offered = append(offered, coverageOf(&e))
+		offered[coverageOf(&e)] = true
 	}
-	slices.Sort(offered)
-	offered = slices.Compact(offered)
+	delete(offered, coversNothing)
+	hasRoot := slices.ContainsFunc(verdicts, verdict.servesRoot)
 	for i, v := range verdicts {
+		const cure = "check that the Ingress or the route for / exists, is accepted, and has a backend"
 		c := &parts[i]
-		yields := slices.ContainsFunc(offered, v.coverage.yieldsTo)
-		t.warnOfCoverage(n, c, v.coverage, yields)
-		c.drains = c.drains || yields
+		yields := v.coverage == coversNothing && len(offered) > 0 || v.coverage == coversSome && hasRoot
+		switch {
+		case v.drains || c.listenerFails: // another notice has the cause
+		case yields:
+			t.notices.warn(c.object, "NoBackend", "nothing serves %s/ here, so other addresses get the clients; %s", n.Short(), cure)
+		case v.coverage == coversSome && (offered[coversRoot] || t.lastCoverage(n, c) == coversRoot):
+			const form = "only other paths than / serve %s here, which moves no clients; unless that is intended, %s"
+			t.notices.warn(c.object, "NoBackend", form, n.Short(), cure)
+		}
+		c.drains = v.drains || yields
 		t.share(c, v)
 	}
 	annotated := slices.DeleteFunc(slices.Clone(parts), func(c claim) bool { return !maySteer(c.object) })
 	for i := range parts {
 		t.steer(n, &parts[i], steeringObjects(&parts[i], annotated))
-	}
-}
-
-// warnOfCoverage says that clients of a shared name avoid the addresses of a claim, or that they have lost the path /.
-func (t *translation) warnOfCoverage(n rota.Name, c *claim, now coverage, yields bool) {
-	const cure = "check that the Ingress or the route for / exists, is accepted, and has a backend"
-	switch {
-	case c.drains || c.listenerFails: // another notice has the cause
-	case yields:
-		t.notices.warn(c.object, "NoBackend", "nothing serves %s/ here, so other addresses get the clients; %s", n.Short(), cure)
-	case now == coversSome && t.lastCoverage(n, c) == coversRoot:
-		t.notices.warn(c.object, "NoBackend", "nothing serves %s/ any more; unless that is intended, %s", n.Short(), cure)
 	}
 }
 

@@ -37,6 +37,7 @@ type run struct {
 
 	statusTimes statusTimes
 	orphans     orphans
+	faults      faultTimes
 	recheck     <-chan time.Time // when to translate again without a change; nil: never
 	taken       map[rota.Name]state.NameOwner
 
@@ -177,9 +178,10 @@ func (s *Source) apply(ctx context.Context, r *run, before []rota.Service) ([]ro
 	c := r.objects()
 	c.awaited = awaited
 	c.inside, c.ipvs, c.taken, c.state = s.inside, r.ipvs, r.taken, s.options.State()
-	c.now, c.warningsOf = time.Now(), s.options.Warnings
+	c.now, c.warningsOf, c.faults = time.Now(), s.options.Warnings, r.faults
 	c.recent = r.statusTimes.update(c.services, c.now)
 	now, notices := r.orphans.translate(&s.options.Source, s.options.ParseCheck, c, before)
+	r.faults = c.faults
 	if r.recheck == nil && (len(c.recent) > 0 || c.waits) {
 		r.recheck = time.After(proxySyncTime)
 	}

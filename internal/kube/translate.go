@@ -39,9 +39,10 @@ type cluster struct {
 
 	warningsOf func(*rota.Service) []string // as Options.Warnings
 
-	state *state.State // of rota
-	now   time.Time
-	waits bool // set by translate: the result changes with the state or the time
+	state  *state.State // of rota
+	now    time.Time
+	faults faultTimes // of the last translation; translate replaces them
+	waits  bool       // set by translate: the result changes with the state or the time
 }
 
 func (c *cluster) add(trimmed any) {
@@ -128,6 +129,7 @@ type translation struct {
 	served    map[rota.Name]*namedService
 	byTCPPort map[uint16][]*namedService // of type LoadBalancer
 	claims    map[rota.Name][]claim
+	faults    faultTimes
 	out       []rota.Service
 
 	byTarget map[targetKey][]*corev1.Service // nil until servicesAt needs it
@@ -158,6 +160,7 @@ func translate(source *rota.KubernetesSource, parseCheck func(string) (*rota.Che
 		input: in, notices: notices, acted: acted, publishedFor: map[object]rota.Name{},
 		overruledAt: map[annotationAt]rota.Name{},
 		undecided:   map[object]bool{},
+		faults:      faultTimes{},
 		parents:     map[objectKey]*parent{}, attached: map[string][]attachment{}, unattached: map[rota.Name][]claim{},
 		reader:   &objectReader{input: in, notices: notices},
 		nodes:    &nodeSet{input: in, notices: notices, acted: acted, byName: make(map[string]*node, len(c.nodes)), owner: map[netip.Addr]string{}},
@@ -188,6 +191,7 @@ func translate(source *rota.KubernetesSource, parseCheck func(string) (*rota.Che
 		t.dnsEndpoint(d)
 	}
 	t.assignNames()
+	c.faults = t.faults
 	t.warnOfIgnoredAnnotations()
 	slices.SortFunc(t.out, func(a, b rota.Service) int { return cmp.Compare(a.Name, b.Name) })
 	return t.out, slices.DeleteFunc(*notices, func(n notice) bool { return t.undecided[n.object] })

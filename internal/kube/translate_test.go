@@ -44,7 +44,11 @@ func parseCheck(text string) (*rota.Check, error) {
 	if !ok || err != nil {
 		return nil, errors.New("want a URL with {}")
 	}
-	return &rota.Check{Name: text, Kind: rota.Kind(kind), Port: uint16(port)}, nil
+	c := &rota.Check{Name: text, Kind: rota.Kind(kind), Port: uint16(port)}
+	if c.Kind == rota.KindHTTP || c.Kind == rota.KindHTTPS {
+		c.Host = rota.NameOfService
+	}
+	return c, nil
 }
 
 // service returns a Service of type LoadBalancer, an hour older than the one after it in the alphabet.
@@ -137,7 +141,7 @@ func newWorld(objects ...any) *world {
 // set replaces all objects.
 func (w *world) set(objects ...any) {
 	t := newTrimmer(&w.source)
-	w.cluster = cluster{state: &state.State{}, inside: w.cluster.inside, ipvs: w.cluster.ipvs}
+	w.cluster = cluster{state: &state.State{}, inside: w.cluster.inside, ipvs: w.cluster.ipvs, faults: w.cluster.faults}
 	for _, o := range objects {
 		trimmed, _ := t.trim(o)
 		w.cluster.add(trimmed)

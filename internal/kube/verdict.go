@@ -12,8 +12,15 @@ import (
 // verdict says how well the addresses of a claim serve its name.
 type verdict struct {
 	unready  bool // the backends fail
+	drains   bool // no route serves the name
 	coverage coverage
 }
+
+func (v verdict) works() bool { return !v.unready && v.coverage != coversNothing }
+
+// servesRoot reports whether an address can replace the addresses of its cluster that have only special paths, as when
+// an Ingress for /api is left at the old controller. Other clusters cannot, because their / may be a page for outages.
+func (v verdict) servesRoot() bool { return v.works() && v.coverage == coversRoot }
 
 // verdicts returns the verdict for each of the claims that give a name its addresses.
 func (t *translation) verdicts(n rota.Name, parts, owners []claim) []verdict {
@@ -23,8 +30,7 @@ func (t *translation) verdicts(n rota.Name, parts, owners []claim) []verdict {
 		c := &parts[i]
 		v, known := byProxy[c.proxyID()]
 		if !known {
-			neighbors := neighborsOf(c, parts, owners)
-			v = verdict{c.unready || t.isUnready(n, c, decidingRules(c, neighbors, parts)), t.coverageAt(n, c, neighbors)}
+			v = t.verdictOf(n, c, neighborsOf(c, parts, owners), parts)
 		}
 		if c.web != nil {
 			byProxy[c.proxyID()] = v
@@ -32,6 +38,29 @@ func (t *translation) verdicts(n rota.Name, parts, owners []claim) []verdict {
 		out[i] = v
 	}
 	return out
+}
+
+// verdictOf judges the addresses of one claim. Missing pods count at once. A fault of the configuration counts only if it
+// lasts, and if no check would notice it.
+func (t *translation) verdictOf(n rota.Name, c *claim, neighbors []*claim, parts []claim) verdict {
+	noPods, brokenBackends := t.judgeBackends(n, c, decidingRules(c, neighbors, parts))
+	certain := verdict{unready: c.unready || noPods, drains: c.drains}
+	inferred := verdict{unready: certain.unready || brokenBackends, drains: c.drains || c.unrouted, coverage: coversNothing}
+	if !inferred.drains {
+		inferred.coverage = t.coverageAt(n, c, neighbors)
+	}
+	if !inferred.drains && inferred.coverage == coversNothing && c.isCheckedAtBrokenRule(n) {
+		inferred.coverage = coversUnknown
+		if !c.listenerFails { // which has its own warning
+			t.notices.warn(c.object, "NoBackend", "requests for %s may fail, because their rule has no backend", n.Short())
+		}
+	}
+	hasFault := brokenBackends || inferred.coverage == coversNothing
+	if !hasFault || c.drains || t.faultCounts(n, c) {
+		return inferred
+	}
+	certain.coverage = t.lastCoverage(n, c)
+	return certain
 }
 
 // proxyID is equal for the claims at one Gateway, and for those at one ingress controller.
@@ -95,8 +124,9 @@ func decidingRules(c *claim, neighbors []*claim, parts []claim) []forwarding {
 	return roots
 }
 
-// isUnready reports whether all deciding rules of a claim fail. If objects cannot be read, it is as it was.
-func (t *translation) isUnready(n rota.Name, c *claim, rules []forwarding) bool {
+// judgeBackends reports whether all deciding rules of a claim lack pods, or whether all fail for any reason that no check
+// would notice. If objects cannot be read, the claim is as it was.
+func (t *translation) judgeBackends(n rota.Name, c *claim, rules []forwarding) (noPods, broken bool) {
 	if len(rules) == 0 { // the application's route may belong to a parent that rota may not read
 		unread := keepOnly(t.claims[n], func(x claim) bool { return x.obstacle.hidesParent() })
 		rules = applicationOfRoutes(n, unread, c.key.namespace).rules
@@ -105,22 +135,22 @@ func (t *translation) isUnready(n rota.Name, c *claim, rules []forwarding) bool 
 	hasUnreadBackend := func(f forwarding) bool { return slices.ContainsFunc(f.backends, isUnread) }
 	if c.object == nil || slices.ContainsFunc(rules, hasUnreadBackend) {
 		old := t.before[n]
-		return old != nil && isAllUnready(old)
+		return old != nil && isAllUnready(old), false
 	}
-	works := false
 	for _, f := range rules {
 		t.warnOfBackends(n.Short(), f)
-		works = works || !t.fails(f)
 	}
-	return len(rules) > 0 && !works
+	withPods := keepOnly(rules, func(f forwarding) bool { return !t.lacksPods(f) })
+	if len(withPods) == 0 {
+		return len(rules) > 0, false
+	}
+	mayWork := func(f forwarding) bool { return !t.fails(f) || t.isCheckedAtBackends(n, c, f) }
+	return false, !slices.ContainsFunc(withPods, mayWork)
 }
 
 // coverageAt returns what the addresses of a claim serve of its name.
 func (t *translation) coverageAt(n rota.Name, c *claim, neighbors []*claim) coverage {
-	switch {
-	case c.drains:
-		return coversNothing
-	case c.unknown:
+	if c.unknown {
 		return t.lastCoverage(n, c)
 	}
 	out := coversNothing
@@ -149,13 +179,13 @@ func (t *translation) hasForeignRoot(n rota.Name, c *claim) bool {
 
 // drainFailingParts lets the clients of a name that is not shared use the Gateways that work, if its route has several.
 func drainFailingParts(parts []claim, verdicts []verdict) {
-	works := func(v verdict) bool { return !v.unready && v.coverage != coversNothing }
-	if !slices.ContainsFunc(verdicts, works) {
+	if !slices.ContainsFunc(verdicts, verdict.works) {
 		return
 	}
+	hasRoot := slices.ContainsFunc(verdicts, verdict.servesRoot)
 	for i, own := range verdicts {
-		isBetter := func(other verdict) bool { return works(other) && own.coverage.yieldsTo(other.coverage) }
-		if works(own) && !slices.ContainsFunc(verdicts, isBetter) {
+		yields := own.coverage == coversSome && hasRoot
+		if own.works() && !yields {
 			continue
 		}
 		v := &parts[i].service

@@ -215,7 +215,7 @@ func TestListenerThatABrowserUses(t *testing.T) {
 	}{
 		"no certificate":       {both, notForWeb, "https", noCertificate, moves},
 		"a conflict":           {both, notForWeb, "https", "{type: Conflicted, status: 'True'}", moves},
-		"not programmed":       {both, notForWeb, "https", "{type: Programmed, status: 'False', reason: Invalid}", moves},
+		"not programmed":       {both, notForWeb, "https", "{type: Programmed, status: 'False', reason: Invalid}", stays},
 		"not programmed yet":   {both, notForWeb, "https", "{type: Programmed, status: 'False', reason: Pending}", "1"},
 		"programmed in part":   {both, notForWeb, "https", noCertificate + ", {type: Programmed, status: 'True'}", "1"},
 		"only HTTP is broken":  {both, notForWeb, "http", "{type: Accepted, status: 'False'}", stays},
@@ -255,17 +255,19 @@ func TestSpecialPaths(t *testing.T) {
 		ams, fra objects
 		want     string
 	}{
-		"only /api is left":         {objects{api}, objects{at("/", "2")}, "2 NoBackend"},
-		"only a canary is left":     {objects{testRoute{rules: forward("live", canary)}}, objects{at("/(.*)", "2")}, "2 NoBackend"},
+		"only /api is left":         {objects{api}, objects{at("/", "2")}, "1 NoBackend"},
+		"only a canary is left":     {objects{testRoute{rules: forward("live", canary)}}, objects{at("/(.*)", "2")}, "1 NoBackend"},
 		"only a solver is left":     {objects{solver}, objects{at("/api", "2")}, "2 NoBackend"},
 		"a solver and the redirect": {objects{solver, httpsRedirect}, objects{at("/", "2")}, "2 NoBackend"},
 		"the solver of an Ingress":  {objects{at(challenge, "1")}, objects{at("/", "2")}, "2 NoBackend"},
 		"a solver beside /":         {objects{solver, root}, objects{at("/", "2")}, "1"},
 		"an Ingress beside /":       {objects{at("/api", "1"), root}, objects{at("/", "2")}, "1"},
 		"/ in another namespace":    {objects{at("/api", "1"), ofTeam("/", "1")}, objects{at("/", "2")}, "1"},
-		"/ at another address":      {objects{at("/api", "1"), ofTeam("/", "5")}, objects{at("/", "2")}, "2 NameTaken NoBackend"},
+		"/ at another address":      {objects{at("/api", "1"), ofTeam("/", "5")}, objects{at("/", "2")}, "1 NameTaken NoBackend"},
 		"two controllers":           {objects{at("/", "5"), api}, nil, "5 NoBackend"},
 		"a dead stable Ingress":     {objects{at("/", "5"), ingressWithPath("b", "/", "dead", "10.0.0.1")}, nil, "5"},
+		"a dead / elsewhere":        {objects{api}, objects{ingressWithPath("b", "/", "dead", "10.0.0.2")}, "1 NoBackend"},
+		"a dead / beside":           {objects{ingressWithPath("b", "/", "dead", "10.0.0.5"), api}, objects{at("/", "2")}, "1 NoBackend"},
 		"an API everywhere":         {objects{api}, objects{at("/api", "2")}, "1"},
 		"/ leads to another host":   {objects{api, testRoute{rules: redirectRule("", "hostname: a.test")}}, objects{at("/", "2")}, "1"},
 		"a first certificate":       {objects{solver}, nil, "1"},
@@ -314,7 +316,7 @@ func TestAddressesOfANameThatIsNotShared(t *testing.T) {
 	ams := x.cluster("ams", 0, gatewayCluster(twice)...)
 	x.after(5, "two Gateways", shop, "1 7")
 	ams.objects = withListenerStatus(gatewayCluster(twice), notForWeb, "https", noCertificate)
-	x.after(1, "one has no certificate", shop, "7")
+	x.after(6, "one has no certificate", shop, "7")
 
 	solver := ingressWithPath("solver", "/.well-known/acme-challenge/a", "live", "10.0.0.5")
 	api := ingressWithPath("api", "/api", "live", "10.0.0.6")

@@ -84,12 +84,12 @@ func (t *translation) completeWebClaims(n rota.Name, parts []claim, owner string
 		if r, ok := c.object.(*gatewayRoute); ok && s.route == nil && !coversAny(r.hosts(), n) {
 			c.application = applicationOfRoutes(n, []claim{*c}, owner) // the name is an alias from the route's annotation
 		}
+		t.applySettings(n, c, s.peers, owner)
 		if s.deadEnd && t.reader.isShared(n, owner) {
-			c.drains = true
-			t.notices.warn(c.object, "NoBackend", "%s only redirects to itself here, so its other clusters get the clients; "+
+			c.unrouted = !c.isCheckedByHTTPS(n) // a custom resource of the controller may serve HTTPS
+			t.notices.warn(c.object, "NoBackend", "no route serves %s here, except its redirect to itself; "+
 				"check that the Gateway has accepted the route of the application", n.Short())
 		}
-		t.applySettings(n, c, s.peers, owner)
 	}
 }
 
@@ -100,7 +100,9 @@ func coversAny(hosts []string, n rota.Name) bool {
 // applicationAt ignores the routes of namespaces to which the configuration does not grant the name.
 func (t *translation) applicationAt(n rota.Name, attached []attachment, owner string) application {
 	isStranger := func(a attachment) bool { return !t.reader.allowed(n, a.route.Namespace) }
-	return applicationOf(hostRules(slices.DeleteFunc(slices.Clone(attached), isStranger), n.Short()), owner)
+	out := applicationOf(hostRules(slices.DeleteFunc(slices.Clone(attached), isStranger), n.Short()), owner)
+	out.routing = hostRules(attached, n.Short()) // the proxy sends a check to their routes, too
+	return out
 }
 
 // applicationOfRoutes returns what the routes of some claims would serve if one listener took them all.

@@ -137,7 +137,7 @@ func TestFaultsBehindTraefik(t *testing.T) {
 		if f.moves {
 			l.answers(f.host(), standbyAddress)
 		} else {
-			time.Sleep(5 * time.Second) // long enough for the checks to fail
+			time.Sleep(8 * time.Second) // long enough for the checks to fail, and for a fault to count
 		}
 		for j, other := range gatewayFaults {
 			want := gatewayAddress
