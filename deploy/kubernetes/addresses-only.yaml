@@ -178,14 +178,16 @@ spec:
     spec:
       serviceAccountName: rota
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
         sysctls:
-          - {name: net.ipv4.ping_group_range, value: 65532 65532} # for ICMP checks
+        - name: net.ipv4.ping_group_range
+          value: 65532 65532
       containers:
         - name: rota
           ports:
@@ -209,8 +211,10 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
           securityContext:
             allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
             readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           resources:
             limits:
               memory: 256Mi

@@ -193,14 +193,16 @@ spec:
     spec:
       serviceAccountName: rota
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
         sysctls:
-          - {name: net.ipv4.ping_group_range, value: 65532 65532} # for ICMP checks
+        - name: net.ipv4.ping_group_range
+          value: 65532 65532
       containers:
         - name: rota
           ports:
@@ -227,8 +229,10 @@ spec:
             - {name: ROTA_SHUTDOWN_DELAY, value: 10s} # until the readiness probe has failed, and kube-proxy knows it
           securityContext:
             allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
             readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           resources:
             limits:
               memory: 256Mi

@@ -286,7 +286,11 @@ func TestRightsOnlyInNamedNamespaces(t *testing.T) {
 }
 
 func TestChartRefusesUnknownValues(t *testing.T) {
-	for _, values := range []string{"mode: cluster", "replica: 3", "dns: {domain: 'lb example'}", "raft: {replicas: many}"} {
+	for _, values := range []string{
+		"mode: cluster", "replica: 3", "dns: {domain: 'lb example'}", "raft: {replicas: many}",
+		"kubernetes: {intervall: 2s}", "kubernetes: {nodes: {drain_cordonned: true}}", "kubernetes: {hostnames: [{domain: a.test}]}",
+		"image: {digest: abc}", "serviceAccount: {create: false}",
+	} {
 		if out, err := helm(t, values, "template", chart, "--kube-version", "1.36"); err == nil {
 			t.Errorf("%s is accepted:\n%s", values, out)
 		}

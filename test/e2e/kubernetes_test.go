@@ -223,6 +223,7 @@ func TestKubernetesChart(t *testing.T) {
 		return
 	}
 
+	m.checkTheApplication()
 	load := m.startQueries(name)
 	m.mistakeInTheValues()
 	m.changeOfValues()
@@ -239,11 +240,25 @@ func TestKubernetesChart(t *testing.T) {
 	m.aloneThenRaft(steps[1])
 }
 
+// checkTheApplication makes the names ready for a failover, and then returns to the default check for the later steps.
+func (m *manual) checkTheApplication() {
+	m.t.Helper()
+	const status, notReady = "kubectl exec -n rota ds/rota -- rota status", "Failover: not ready"
+	m.await(status, notReady)
+	m.run(m.commands("Check the application")[0])
+	m.until("the names are ready", func() bool {
+		out, err := m.try(status)
+		return err == nil && !strings.Contains(out, notReady)
+	})
+	m.run("kubectl annotate service web rota-dns.org/check-")
+	m.await(status, notReady)
+}
+
 const helmUpgrade = "helm upgrade rota deploy/helm/rota --namespace rota --reuse-values --wait "
 
 func (m *manual) mistakeInTheValues() {
 	m.t.Helper()
-	if _, err := m.try(helmUpgrade + "--set kubernetes.intervall=2s"); err == nil {
+	if _, err := m.try(helmUpgrade + "--set config.defaults.intervall=2s"); err == nil {
 		m.t.Error("an upgrade with a misspelt key succeeds")
 	}
 	m.await(m.commands("Upgrade rota or change its values")[1], "intervall", "did you mean")

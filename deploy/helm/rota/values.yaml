@@ -9,6 +9,7 @@ replicas: 2
 image:
   repository: ghcr.io/rota-dns/rota
   tag: "" # the chart's appVersion
+  digest: "" # as in sha256:…; it pins the image, whatever the tag is
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
@@ -60,10 +61,26 @@ service:
   annotations: {}
 
 serviceAccount:
-  name: "" # empty: one is made
+  name: "" # of an existing account; empty: the chart creates an account
+  create: null # true: the chart also creates an account that you have named
   annotations: {}
 rbac:
   create: true
+
+# Your keys are merged into these, and null removes a key. If the platform chooses the user, as OpenShift does, set
+# runAsUser, runAsGroup and fsGroup to null. Unless you set sysctls, the chart sets net.ipv4.ping_group_range for ICMP checks.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+# Of rota's container
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
 
 podAnnotations: {}
 podLabels: {}

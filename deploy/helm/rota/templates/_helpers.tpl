@@ -229,17 +229,42 @@ subjects:
 {{- toJson $secrets }}
 {{- end }}
 
+{{/*
+The security contexts. They repeat the defaults of values.yaml, because `helm upgrade --reuse-values` takes the defaults
+of the installed chart, which may lack these values.
+*/}}
+{{- define "rota.podSecurityContext" -}}
+{{- $default := dict "runAsNonRoot" true "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532
+      "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") -}}
+{{- $context := .Values.podSecurityContext | default $default | deepCopy -}}
+{{- if not (hasKey $context "sysctls") -}}
+{{- /* ICMP checks need the container's group in this range. If the platform chooses the group, the range has all groups. */ -}}
+{{- $group := (.Values.securityContext | default dict).runAsGroup | default $context.runAsGroup | int64 -}}
+{{- $range := ternary "0 2147483647" (printf "%d %d" $group $group) (eq $group 0) -}}
+{{- $_ := set $context "sysctls" (list (dict "name" "net.ipv4.ping_group_range" "value" $range)) -}}
+{{- end -}}
+{{- toYaml $context }}
+{{- end }}
+
+{{- define "rota.securityContext" -}}
+{{- $default := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) -}}
+{{- .Values.securityContext | default $default | toYaml }}
+{{- end }}
+
+{{/* A digest gets no default tag, which could name another version than the digest does. */}}
+{{- define "rota.image" -}}
+{{- $image := .Values.image -}}
+{{- if $image.digest -}}
+{{ $image.repository }}{{ with $image.tag }}:{{ . }}{{ end }}@{{ $image.digest }}
+{{- else -}}
+{{ $image.repository }}:{{ $image.tag | default (.Chart.AppVersion | splitList "+" | first) }}
+{{- end -}}
+{{- end }}
+
 {{/* What the pods of rota and the pod that validates an upgrade have in common: of the pod, of its container, and of its volumes. */}}
 {{- define "rota.pod" -}}
 securityContext:
-  runAsNonRoot: true
-  runAsUser: 65532
-  runAsGroup: 65532
-  fsGroup: 65532
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile: {type: RuntimeDefault}
-  sysctls:
-    - {name: net.ipv4.ping_group_range, value: 65532 65532} # for ICMP checks
+  {{- include "rota.podSecurityContext" . | nindent 2 }}
 {{- with .Values.imagePullSecrets }}
 imagePullSecrets:
   {{- toYaml . | nindent 2 }}
@@ -258,7 +283,7 @@ tolerations:
 {{- end }}
 
 {{- define "rota.container" -}}
-image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default (.Chart.AppVersion | splitList "+" | first)) }}
+image: {{ include "rota.image" . }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 env:
   - name: POD_NAME
@@ -274,9 +299,7 @@ envFrom:
   {{- toYaml . | nindent 2 }}
 {{- end }}
 securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities: {drop: [ALL]}
+  {{- include "rota.securityContext" . | nindent 2 }}
 resources:
   {{- toYaml .Values.resources | nindent 2 }}
 volumeMounts:

@@ -1,10 +1,14 @@
 {{- $name := include "rota.fullname" . -}}
 {{- $ns := .Release.Namespace -}}
-{{- if not .Values.serviceAccount.name }}
+{{- $account := .Values.serviceAccount -}}
+{{- if and (eq (toString $account.create) "false") (not $account.name) -}}
+{{- fail "serviceAccount.create is false, so set serviceAccount.name to the name of an existing account" -}}
+{{- end -}}
+{{- if or $account.create (not $account.name) }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: {{ $name }}
+  name: {{ include "rota.serviceAccount" . }}
   namespace: {{ toYaml $ns }}
   labels:
     {{- include "rota.labels" . | nindent 4 }}
