@@ -74,9 +74,17 @@ func (s *Reader) overview(context.Context, *noInput) (*Overview, error) {
 	return &Overview{*list(v.State, services), *list(v.State, problems)}, nil
 }
 
+type endpointsInput struct {
+	PageInput
+	Reboot bool `query:"reboot" doc:"List what a drain with reboot would match: a token that is limited to some names may then match an address or a label. Older nodes refuse this parameter."`
+}
+
 // listEndpoints returns all endpoints of a service on the same page, so a page may have some more than the limit.
-func (s *Reader) listEndpoints(ctx context.Context, in *PageInput) (*List[status.EndpointView], error) {
+func (s *Reader) listEndpoints(ctx context.Context, in *endpointsInput) (*List[status.EndpointView], error) {
 	v := s.View()
+	if in.Reboot {
+		return endpointsForReboot(v, auth.CallerOf(ctx), &in.PageInput)
+	}
 	if err := auth.CallerOf(ctx).CheckMatch(v.State, in.Match); err != nil {
 		return nil, err
 	}

@@ -319,6 +319,9 @@ func (s *Writer) LiftOverride(ctx context.Context, in LiftRequest) (*OverrideRep
 	if err := cmp.Or(checkLengths(in), s.takesOrders()); err != nil {
 		return nil, err
 	}
+	if in.Reboot {
+		return s.endRebootDrains(ctx, in)
+	}
 	c, v := auth.CallerOf(ctx), s.view()
 	if err := c.CheckMatch(v.State, in.Match); err != nil {
 		return nil, err
@@ -328,9 +331,6 @@ func (s *Writer) LiftOverride(ctx context.Context, in LiftRequest) (*OverrideRep
 		if matched = overriddenNamed(v.State, in.Match); len(matched) == 0 {
 			return nil, noMatch(v.State, in.Match, err)
 		}
-	}
-	if in.Reboot {
-		return s.endRebootDrains(ctx, v, in, matched)
 	}
 	overridden := keep(matched, func(id rota.EndpointID) bool {
 		return slices.ContainsFunc(v.State.OverridesOf(id), func(o rota.Override) bool { return v.State.IsActive(&o, v.Now) })

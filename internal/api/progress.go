@@ -22,8 +22,8 @@ const ProgressPath = "/api/v1/progress"
 type progressInput struct {
 	RawInput
 	Name     string `query:"name" required:"true" minLength:"1" maxLength:"300" doc:"Domain name of a service, which may have been deleted."`
-	Goal     string `query:"goal" default:"answered" enum:"stored,answered,drained,condition" doc:"stored: this node has all confirmed changes; answered: changed endpoints are up, and every DNS has the answer; drained: the endpoint has left all name servers and caches; condition: until holds for the endpoint."`
-	Endpoint string `query:"endpoint" maxLength:"300" doc:"Address or host name. Required for drained and condition; for answered, no other endpoint has to be up."`
+	Goal     string `query:"goal" default:"answered" enum:"stored,answered,drained,condition,passing" doc:"stored: this node has all confirmed changes; answered: changed endpoints are up, and every DNS has the answer; drained: the endpoint has left all name servers and caches; condition: until holds for the endpoint; passing: the endpoint passes a new probe of each check that is up, which needs an operator."`
+	Endpoint string `query:"endpoint" maxLength:"300" doc:"Address or host name. Required for drained, condition and passing; for answered, no other endpoint has to be up."`
 	After    uint64 `query:"after" doc:"For answered: the endpoints have to be up that requests have added or edited after the event with this index."`
 	ReadBack bool   `query:"read_back" doc:"For drained: rely on the read-back and the TTL for publishers with proof: off. Otherwise their drains never finish."`
 	Until    string `query:"until" maxLength:"1000" doc:"For condition: a number that a check reads, and its limit. The node probes once, so this needs an operator." example:"/connections < 5"`
@@ -219,6 +219,11 @@ func (r *progressReader) ofEndpoint(ctx context.Context, name rota.Name, in *pro
 		out.Step, err = r.condition(ctx, svc, isMeant, in.Until)
 		return out, err
 	}
+	if in.Goal == "passing" {
+		var err error
+		out.Step, err = r.passing(ctx, v.State, svc, isMeant)
+		return out, err
+	}
 	var withoutProof []string
 	if in.ReadBack && r.proofIsOff != nil {
 		withoutProof = keep(svc.Publish, r.proofIsOff)
@@ -322,4 +327,39 @@ func (r *progressReader) condition(
 		}
 	}
 	return progress.Reached("the condition holds"), nil
+}
+
+// passing probes now, because a drain can be over before the next regular probe. It leaves out the checks that are not
+// up: their verdicts already tell the caller, or do not count.
+func (r *progressReader) passing(
+	ctx context.Context, st *state.State, svc *rota.Service, isMeant func(*rota.Endpoint) bool,
+) (progress.Step, error) {
+	if !auth.AccessOperator.Allows(auth.CallerOf(ctx).Role) {
+		return progress.Step{}, problem(http.StatusForbidden, "passing sends probes, so it needs the role operator")
+	}
+	var targets []rota.Target
+	for i := range svc.Endpoints {
+		e := &svc.Endpoints[i]
+		if !isMeant(e) {
+			continue
+		}
+		for _, use := range st.Health().BestChecks(e) {
+			if use.Observe || use.Unresolved() || use.Check.Kind == rota.KindAgent {
+				continue
+			}
+			if target := e.Target(use); st.Verdict(target.ID).Status == rota.Up {
+				targets = append(targets, target)
+			}
+		}
+	}
+	probes, err := r.probeAll(ctx, targets)
+	if err != nil {
+		return progress.Step{}, err
+	}
+	for _, p := range probes {
+		if p.Status == rota.Down {
+			return progress.Waiting("%s", p.Reason), nil
+		}
+	}
+	return progress.Reached("no check fails"), nil
 }

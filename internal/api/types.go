@@ -77,6 +77,7 @@ type OverrideReply struct {
 	StillAnswered []rota.EndpointID `json:"still_answered,omitempty" doc:"Endpoints that were taken out and are answered all the same, as nobody else can serve and on_all_down is not none."`
 
 	LeftOut []LeftOut `json:"left_out,omitempty" doc:"With reboot: the endpoints that were not drained. If no endpoint was drained, there is no event."`
+	Limited bool      `json:"limited,omitempty" doc:"With reboot: the token is limited to some names, so the endpoints of other names are neither drained nor listed."`
 
 	Consequences []explain.Consequence `json:"consequences,omitempty" doc:"What stays after the override has ended."`
 

@@ -131,6 +131,9 @@ func New(o Options) (*Client, error) {
 	return c, nil
 }
 
+// Close closes the idle connections. Only a process that makes ever new clients has to call it.
+func (c *Client) Close() { c.http.CloseIdleConnections() }
+
 // Servers are the hosts that the client asks, none for a socket: the route to them shows this machine's addresses.
 func (c *Client) Servers() []string {
 	if u, err := url.Parse(c.base); err == nil && u.Host != "rota" {

@@ -70,6 +70,21 @@ func rebootMainWithUnit(away, startsIn time.Duration) func(*routineRun) {
 	}
 }
 
+// rebootInTurn shuts the second server down as soon as the first answers again, as Ansible does with `serial: 1`.
+func rebootInTurn(first, second string) func(*routineRun) {
+	return func(r *routineRun) {
+		r.shutDownWithUnit(first)
+		time.Sleep(time.Minute)
+		r.boot(first)
+		unit, returned := r.drainUnit(first), make(chan error)
+		go func() { returned <- unit.Return(r.t.Context()) }()
+		r.shutDownWithUnit(second)
+		time.Sleep(time.Minute)
+		r.bootWithUnit(second, 0)
+		r.must(<-returned)
+	}
+}
+
 // stayAwayWithUnit lets the main server return only when people have been told that its names have failed over.
 func stayAwayWithUnit(r *routineRun) {
 	drained := time.Now()

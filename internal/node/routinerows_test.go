@@ -16,6 +16,7 @@ const (
 	returnBound     = 60                    // for a server that is up again: min_hold, and the time to find it up
 	pairReturnBound = 90                    // the same if two nodes must first find each other again
 	drainBound      = 60                    // a drained server still serves until its clients have left
+	shutdownBound   = 90                    // the longest that rota-drain@ delays a shutdown
 	fourHoldsBound  = 30 + 60 + 120 + 240   // min_hold doubles with each of four failures
 	longestHold     = 10*60 + failoverBound // after many failures, with the time to find the server up
 	lossDuration    = 5 * 60
@@ -89,8 +90,10 @@ var routineTable = []routineCase{
 	},
 	{
 		row: 7, variant: "both-at-once", happens: stopBothUnits, only: "two",
-		goal: routineValues{serversDrained: 1, lostSeconds: 0, needlessSeconds: drainBound + pairReturnBound, messagesSent: 0},
+		goal: routineValues{serversDrained: 1, lostSeconds: 0, needlessSeconds: shutdownBound + pairReturnBound, messagesSent: 0},
 	},
+	{row: 7, variant: "main-then-standby", happens: rebootInTurn(routineMain, routineStandby), goal: rebootsInTurn},
+	{row: 7, variant: "standby-then-main", happens: rebootInTurn(routineStandby, routineMain), goal: rebootsInTurn},
 	{row: 8, variant: "loss-of-2-percent", happens: losePackets(0.02), goal: unnoticed, only: "two"},
 	{row: 8, variant: "loss-of-10-percent", happens: losePackets(0.10), goal: someLoss},
 	{row: 9, variant: "loss-of-30-percent", happens: losePackets(0.30), goal: heavyLoss, goalIn: heavyLossIn},
@@ -136,6 +139,10 @@ var (
 
 	drainedReboot = routineValues{
 		lostSeconds: 0, messagesSent: 0, shutdownDelay: drainBound, backAfter: pairReturnBound, needlessSeconds: pairReturnBound,
+	}
+	// The second shutdown also waits for the first server.
+	rebootsInTurn = routineValues{
+		lostSeconds: 0, messagesSent: 0, shutdownDelay: shutdownBound - 10, needlessSeconds: 2 * (drainBound + pairReturnBound),
 	}
 
 	// The nodes find a new machine up as fast as they find a machine down.

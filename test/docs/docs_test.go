@@ -259,7 +259,7 @@ func TestConfigurations(t *testing.T) {
 		for _, name := range []string{"tsig.key", "pdns.key", "acme.key", "xfr.key"} {
 			write(t, filepath.Join(dir, name), tsigKey)
 		}
-		for _, name := range []string{"ops.token", "provider.token", "probe.pw", "mail.pw", "deploy.token"} {
+		for _, name := range []string{"ops.token", "provider.token", "probe.pw", "mail.pw", "deploy.token", "web1.token"} {
 			write(t, filepath.Join(dir, name), "0123456789abcdef0123456789abcdef\n")
 		}
 		write(t, filepath.Join(dir, "proxy.key"), "fedcba9876543210fedcba9876543210\n")

@@ -25,16 +25,6 @@ for server in web1 web2; do
 	eventually 'a shutdown would drain .*' unit_log $server
 done
 
-# The client looks the name up and opens a new connection five times a second, even if earlier requests still wait.
-client() {
-	until [[ -e /tmp/enough ]]; do
-		{ curl -fs --max-time 10 http://www.example.org/ || echo lost; } &
-		sleep 0.2
-	done
-	wait
-}
-requests() { grep -cx "$1" /tmp/requests || true; }
-
 # reboot_main TEXT keeps web1 away for long enough that a failover is told.
 reboot_main() {
 	rm -f /tmp/enough
@@ -59,12 +49,16 @@ unit_log web1
 (($(requests lost) == 0 && $(messages) == 0)) || fail 'somebody has noticed the reboot'
 [[ $(on web1 rota get overrides) != *reboot* ]] || fail 'the drain has not ended'
 
+step 'one server reboots after the other, and nobody notices'
+reboot_in_turn 'a node on each server' web1 web2
+reboot_in_turn 'a node on each server' web2 web1
+
 step 'without the unit, requests are lost and a message is sent'
 on web1 systemctl disable --now rota-drain@192.0.2.10
 reboot_main 'without the unit'
 (($(requests lost) > 0 && $(messages) > 0)) || fail 'nobody has noticed the reboot, so the test proves nothing'
 
-step 'of two servers that reboot at once, exactly one is drained'
+step 'of two servers that reboot at once, exactly one is drained, and the other waits for it'
 on web1 systemctl enable --now rota-drain@192.0.2.10
 forget_log web1
 forget_log web2
@@ -74,6 +68,8 @@ wait $!
 { unit_log web1 && unit_log web2; } | tee /tmp/both
 drained=$(grep -c '^draining' /tmp/both || true)
 ((drained == 1)) || fail "$drained servers were drained"
+waiting=$(grep -c '^waiting for .* to return from its reboot' /tmp/both || true)
+((waiting == 1)) || fail "$waiting servers have waited"
 boot web1
 boot web2
 eventually 'a shutdown would .*' unit_log web1

@@ -122,6 +122,41 @@ forget_log() { forgotten[$1]=$(whole_unit_log "$1" | wc -l); }
 whole_unit_log() { journalctl --directory "/srv/$1/var/log/journal" --quiet --output cat --identifier rota-drain; }
 declare -A forgotten
 
+# The client looks the name up and opens a new connection five times a second, even if earlier requests still wait.
+client() {
+	until [[ -e /tmp/enough ]]; do
+		{ curl -fs --max-time 10 http://www.example.org/ || echo lost; } &
+		sleep 0.2
+	done
+	wait
+}
+requests() { grep -cx "$1" /tmp/requests || true; }
+
+# reboot_in_turn TEXT SERVER… reboots each server as soon as the previous one answers, as Ansible does with `serial: 1`.
+reboot_in_turn() {
+	local server times=''
+	rm -f /tmp/enough
+	client >/tmp/requests &
+	local client=$!
+	eventually web1 cat /tmp/requests
+	for server in "${@:2}"; do
+		forget_log "$server"
+		shut_down "$server"
+		times+=" $server in $took s"
+		sleep 20 # the firmware
+		boot "$server"
+		eventually "$server" curl -fs "http://${address_of[$server]}/"
+	done
+	eventually 'ready for the next shutdown' unit_log "$server"
+	eventually web1 tail -n 1 /tmp/requests
+	sleep 90 # for late messages, and for the end of deciding alone
+	touch /tmp/enough
+	wait $client
+	unit_log "$server"
+	echo "RESULT reboots in turn with $1: $(requests lost) of $(requests '.*') requests lost, $(messages) messages, shutdown of$times"
+	(($(requests lost) == 0 && $(messages) == 0)) || fail 'somebody has noticed the reboots'
+}
+
 show_logs() {
 	journalctl --no-pager -q -n 20 -u rota
 	for server in /srv/web?; do

@@ -17,6 +17,11 @@ func (l NameLimit) Allows(n rota.Name) bool {
 	return l == nil || slices.ContainsFunc(l, func(p rota.Name) bool { return n == p || p.Label() == "*" && n.Parent().In(p.Parent()) })
 }
 
+// AllowsService reports whether all names of a service are among them. An override counts for all these names.
+func (l NameLimit) AllowsService(st *state.State, service rota.Name) bool {
+	return !slices.ContainsFunc(st.Catalog().NamesOf(service), func(n rota.Name) bool { return !l.Allows(n) })
+}
+
 // LimitText says that the caller has a NameLimit, for the beginning of an error.
 func (c Caller) LimitText() string {
 	return c.Actor + " is limited to some names, which /api/v1/whoami lists"
@@ -48,8 +53,8 @@ func (c Caller) CheckMatch(st *state.State, pattern string) error {
 	if len(matched) == 0 {
 		return httpError(http.StatusNotFound, "%q names no endpoint", pattern)
 	}
-	for _, m := range matched { // the pattern may be a host, and an override counts for all names of a service
-		if slices.ContainsFunc(st.Catalog().NamesOf(m), func(n rota.Name) bool { return !c.Names.Allows(n) }) {
+	for _, m := range matched { // the pattern may be a host
+		if !c.Names.AllowsService(st, m) {
 			return httpError(http.StatusForbidden, "%s: %q also stands for other names", c.LimitText(), pattern)
 		}
 	}

@@ -23,7 +23,11 @@ import (
 type Drain struct {
 	Client *client.Client
 	Match  string
-	Only   map[rota.EndpointID]bool // the matching endpoints that were drained; nil: all
+
+	// List replaces the request for all matching endpoints. It may be nil.
+	List func(context.Context) ([]status.EndpointView, error)
+	// Review sees each step of an endpoint until its last, and may change the text. It may be nil.
+	Review func(context.Context, status.EndpointView, progress.Step) progress.Step
 
 	// TrustsReadBack lets the drain finish with `proof: off`, although a slow secondary may still have the address.
 	TrustsReadBack bool
@@ -90,6 +94,9 @@ func (d *Drain) Wait(ctx context.Context, tell func(string)) error {
 			if err != nil {
 				return err
 			}
+			if d.Review != nil {
+				step = d.Review(ctx, e, step)
+			}
 			if step.Text != last[who].Text {
 				tell(who + ": " + step.Text + step.Detail)
 			}
@@ -120,12 +127,18 @@ func nameOf(e status.EndpointView) string { return e.Service + "/" + e.AnsweredA
 
 // endpoints lists an alias only once, although it has an endpoint for each of its addresses.
 func (d *Drain) endpoints(ctx context.Context) ([]status.EndpointView, error) {
+	list := d.List
+	if list == nil {
+		list = d.allMatching
+	}
+	endpoints, err := list(ctx)
+	return slices.CompactFunc(endpoints, func(a, b status.EndpointView) bool { return nameOf(a) == nameOf(b) }), err
+}
+
+func (d *Drain) allMatching(ctx context.Context) ([]status.EndpointView, error) {
 	var list api.List[status.EndpointView]
 	err := d.Client.GetThroughRestart(ctx, "/api/v1/endpoints", url.Values{"match": {d.Match}}, &list)
-	if d.Only != nil {
-		list.Items = slices.DeleteFunc(list.Items, func(e status.EndpointView) bool { return !d.Only[EndpointID(e)] })
-	}
-	return slices.CompactFunc(list.Items, func(a, b status.EndpointView) bool { return nameOf(a) == nameOf(b) }), err
+	return list.Items, err
 }
 
 // step looks at the condition last, because new clients arrive as long as resolvers have the address.

@@ -7,8 +7,9 @@
 // # Files
 //
 //   - What both steps share: reboot.go
-//   - The shutdown: leave.go
+//   - The shutdown: leave.go, clients.go
 //   - The boot: return.go
+//   - The running unit, and the order in which systemd stops services: unit.go, stoporder.go
 package reboot
 
 import (
@@ -18,6 +19,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -26,6 +28,7 @@ import (
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/await"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -47,7 +50,7 @@ func (s Server) Preview(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.report("a shutdown would drain", "a shutdown would leave out", reply)
+	s.report(previewWords, reply)
 	return nil
 }
 
@@ -60,16 +63,35 @@ func (s Server) drain(ctx context.Context, dryRun bool) (reply api.OverrideReply
 	return reply, s.explainOlderNode(err)
 }
 
+// getter is client.Client.Get, or a method like it.
+type getter func(ctx context.Context, path string, query url.Values, out any) error
+
+// endpoints returns the endpoints of the server, as far as the token may see them.
+func (s Server) endpoints(ctx context.Context, get getter) ([]status.EndpointView, error) {
+	var list api.List[status.EndpointView]
+	err := get(ctx, "/api/v1/endpoints", url.Values{"match": {s.Match}, "reboot": {"true"}}, &list)
+	if refusesReboot(err) {
+		err = get(ctx, "/api/v1/endpoints", url.Values{"match": {s.Match}}, &list)
+	}
+	return list.Items, err
+}
+
+// refusesReboot reports whether an error says that the node does not know the field or parameter reboot.
+func refusesReboot(err error) bool {
+	if p, ok := errors.AsType[*client.Problem](err); ok {
+		for _, e := range p.Errors {
+			if e.Location == "body.reboot" || e.Location == "query.reboot" {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // explainOlderNode replaces the error of a node that does not know a request. An ordinary drain is no substitute,
 // because it would also move databases.
 func (s Server) explainOlderNode(err error) error {
-	isTooOld := client.NoSuchPath(err)
-	if p, ok := errors.AsType[*client.Problem](err); ok {
-		for _, e := range p.Errors {
-			isTooOld = isTooOld || e.Location == "body.reboot" || e.Location == "query.reboot"
-		}
-	}
-	if isTooOld {
+	if client.NoSuchPath(err) || refusesReboot(err) {
 		return exitcode.With(exitcode.Usage, fmt.Errorf("the node at %s is too old for --reboot: upgrade it", s.Client.Where))
 	}
 	return err
@@ -82,31 +104,74 @@ var leftOutReasons = map[api.LeftOutCause]string{
 	api.LeftOutDown:            ", because the checks already fail",
 }
 
+// words begin the lines of a report.
+type words struct{ drains, leavesOut, awaits string }
+
+var (
+	shutdownWords = words{"draining", "leaving out", "waiting for"}
+	previewWords  = words{"a shutdown would drain", "a shutdown would leave out", "a shutdown would wait for"}
+)
+
 // report names the drained endpoints briefly, and each endpoint that was left out, because its clients may notice.
-func (s Server) report(drains, leavesOut string, reply api.OverrideReply) {
+func (s Server) report(w words, reply api.OverrideReply) {
 	if len(reply.Set) > 0 {
-		var names []string
-		for _, o := range reply.Set {
-			names = append(names, o.Endpoint.String())
-		}
-		s.Tell(drains + " " + humanize.Few(names, ", "))
+		s.Tell(w.drains + " " + few(drainedBy(reply)))
 	}
 	var causes []api.LeftOutCause
 	names := map[api.LeftOutCause][]string{}
+	var substitutes []string
 	for _, left := range reply.LeftOut {
+		if left.Awaits.IsValid() {
+			substitutes = append(substitutes, left.Awaits.String())
+			continue
+		}
 		if !slices.Contains(causes, left.Cause) {
 			causes = append(causes, left.Cause)
 		}
 		names[left.Cause] = append(names[left.Cause], left.Endpoint.String())
 	}
 	for _, cause := range causes {
-		s.Tell(leavesOut + " " + strings.Join(names[cause], ", ") + leftOutReasons[cause])
+		s.Tell(w.leavesOut + " " + strings.Join(names[cause], ", ") + leftOutReasons[cause])
+	}
+	if len(substitutes) > 0 {
+		s.Tell(fmt.Sprintf("%s %s to return from its reboot, because no other endpoint can take the clients of %s",
+			w.awaits, humanize.Few(humanize.Distinct(substitutes), ", "), few(awaiting(reply))))
+	}
+	if reply.Limited {
+		s.Tell("the token is limited to some names; if other names use this server, add them to the token's names")
 	}
 	if names := drainedInOneFamily(reply); len(names) > 0 {
 		s.Tell(fmt.Sprintf("warning: %s selects only one address family of %s; if the server has both IPv4 and IPv6 endpoints, "+
 			"give them a label, and use label:KEY=VALUE instead", s.Match, humanize.Few(names, ", ")))
 	}
 }
+
+// drainedBy returns the endpoints that a request has drained.
+func drainedBy(reply api.OverrideReply) (ids []rota.EndpointID) {
+	for _, o := range reply.Set {
+		ids = append(ids, o.Endpoint)
+	}
+	return ids
+}
+
+// awaiting returns the endpoints that were left out only because their substitute reboots.
+func awaiting(reply api.OverrideReply) (ids []rota.EndpointID) {
+	for _, left := range reply.LeftOut {
+		if left.Awaits.IsValid() {
+			ids = append(ids, left.Endpoint)
+		}
+	}
+	return ids
+}
+
+func namesOf(ids []rota.EndpointID) (names []string) {
+	for _, id := range ids {
+		names = append(names, id.String())
+	}
+	return names
+}
+
+func few(ids []rota.EndpointID) string { return humanize.Few(namesOf(ids), ", ") }
 
 // drainedInOneFamily returns the services that answer with an address family of which the match has no endpoint.
 // rota cannot know which addresses belong to one machine, so this is only a reason for a warning.

@@ -29,14 +29,18 @@ func (l pipeListener) Addr() net.Addr { return &net.UnixAddr{} }
 
 // serverWithReplies returns a Server whose node has fixed replies for "METHOD PATH", and refuses all other requests.
 func serverWithReplies(t *testing.T, replies map[string]string) (Server, *strings.Builder) {
-	listener := make(pipeListener)
-	node := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return serverWithNode(t, func(w http.ResponseWriter, r *http.Request) {
 		reply, isKnown := replies[r.Method+" "+r.URL.Path]
 		if !isKnown {
 			w.WriteHeader(http.StatusInternalServerError)
 		}
 		fmt.Fprint(w, reply)
-	})}
+	})
+}
+
+func serverWithNode(t *testing.T, handler http.HandlerFunc) (Server, *strings.Builder) {
+	listener := make(pipeListener)
+	node := &http.Server{Handler: handler}
 	go func() { _ = node.Serve(listener) }()
 	t.Cleanup(func() { _ = node.Close() })
 	cl, err := client.New(client.Options{

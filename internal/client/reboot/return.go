@@ -100,18 +100,17 @@ func (r *returning) step(ctx context.Context) error {
 
 // drainedEndpoints returns the endpoints of the server that have a drain from a reboot.
 func (r *returning) drainedEndpoints(ctx context.Context) ([]status.EndpointView, error) {
-	var endpoints api.List[status.EndpointView]
-	err := r.Client.Get(ctx, "/api/v1/endpoints", url.Values{"match": {r.Match}}, &endpoints)
+	endpoints, err := r.endpoints(ctx, r.Client.Get)
 	if client.NotFound(err) {
 		if notReady := r.Client.Get(ctx, "/readyz", nil, nil); notReady != nil { // it may not know its services yet
 			return nil, notReady
 		}
 	}
-	if err != nil || len(endpoints.Items) == 0 {
+	if err != nil || len(endpoints) == 0 {
 		return nil, err
 	}
 	// A node that has just started may not have the drain yet. This request fails until the node is up to date.
-	isStored := url.Values{"name": {endpoints.Items[0].Service}, "goal": {"stored"}}
+	isStored := url.Values{"name": {endpoints[0].Service}, "goal": {"stored"}}
 	if err := r.Client.Get(ctx, api.ProgressPath, isStored, nil); err != nil {
 		return nil, err
 	}
@@ -126,7 +125,7 @@ func (r *returning) drainedEndpoints(ctx context.Context) ([]status.EndpointView
 			isDrained[o.Endpoint] = true
 		}
 	}
-	return slices.DeleteFunc(endpoints.Items, func(e status.EndpointView) bool { return !isDrained[await.EndpointID(e)] }), nil
+	return slices.DeleteFunc(endpoints, func(e status.EndpointView) bool { return !isDrained[await.EndpointID(e)] }), nil
 }
 
 // works reports whether an endpoint is up, and has passed a probe that began after the boot.

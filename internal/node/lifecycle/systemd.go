@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
@@ -31,6 +32,9 @@ func NotifyReloading() (done func()) {
 	sdNotify(daemon.SdNotifyReloading + "\n" + monotonicUsec())
 	return func() { sdNotify(daemon.SdNotifyReady) }
 }
+
+// NotifyStatus sets the line that `systemctl status` shows as Status.
+func NotifyStatus(line string) { sdNotify("STATUS=" + strings.ReplaceAll(line, "\n", " ")) }
 
 // sdNotify sends a message to systemd. Without systemd it does nothing.
 func sdNotify(state string) { _, _ = daemon.SdNotify(false, state) }

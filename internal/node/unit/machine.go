@@ -81,20 +81,30 @@ func parse(text []byte) (*config.Config, error) {
 	return cfg, nil
 }
 
-func systemctl(ctx context.Context, args ...string) error {
+// Systemctl runs systemctl, and returns its output.
+func Systemctl(ctx context.Context, args ...string) (string, error) {
 	argv, err := build.CommandOf(append([]string{"systemctl"}, args...))
 	if err != nil {
-		return err
+		return "", err
 	}
-	out, err := process.New(1, time.Second).Run(ctx, process.Command{Argv: argv, Timeout: process.MaxTimeout})
-	if err == nil && out.Code == 0 {
-		return nil
-	}
-	if err == nil {
+	command := process.Command{Argv: argv, Timeout: process.MaxTimeout, Keep: process.MaxKeep}
+	out, err := process.New(1, time.Second).Run(ctx, command)
+	if err == nil && out.Code != 0 {
 		line, _, _ := strings.Cut(string(out.Stderr), "\n")
 		err = errors.New(strings.TrimSuffix(line, "."))
 	}
-	return fmt.Errorf("systemctl %s: %w; `journalctl -u rota` says why", strings.Join(args, " "), err)
+	if err != nil {
+		return "", fmt.Errorf("systemctl %s: %w", strings.Join(args, " "), err)
+	}
+	return string(out.Stdout), nil
+}
+
+// systemctl gives systemd an order that concerns rota.service.
+func systemctl(ctx context.Context, args ...string) error {
+	if _, err := Systemctl(ctx, args...); err != nil {
+		return fmt.Errorf("%w; `journalctl -u rota` says why", err)
+	}
+	return nil
 }
 
 // withPort adds a port to an address or host name that has none.

@@ -47,6 +47,11 @@ type LastOrder struct {
 	Given time.Time `json:"given"`
 }
 
+// LastOverrideOrder returns when an author last set or ended an override of an endpoint, or the zero time.
+func (s *State) LastOverrideOrder(author string, id rota.EndpointID) time.Time {
+	return s.lastOrders.Value(overridesBy(author, id))
+}
+
 func (s *State) sortedOrders() (out []LastOrder) {
 	for subject, given := range s.lastOrders.All() {
 		out = append(out, LastOrder{subject, given})
