@@ -411,6 +411,9 @@ func (to *Receiver) notices(v *View, topic *Topic) []Notice {
 		matches := services == nil || slices.ContainsFunc(p.Named(), func(s string) bool { return services[s] })
 		wanted := slices.Contains(to.Kinds, p.Kind) || p.FailedOver && slices.Contains(to.Kinds, status.OnFailover) ||
 			(p.LostSite || p.Escalated()) && slices.Contains(to.Kinds, "down")
+		if lost := p.AsLostProtection(); !wanted && lost != nil && slices.Contains(to.Kinds, "unready") {
+			p.Finding, wanted = lost, true
+		}
 		p.Muted = p.Muted || topic.Muted || p.Kind != warmup && !wanted || !matches || p.isAboutReceiver(to.Name)
 	}
 	return out

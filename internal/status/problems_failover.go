@@ -72,6 +72,24 @@ func (in *situation) unreadyProblems() []Finding {
 	return out
 }
 
+// AsLostProtection returns the finding for a receiver that asks only whether the next failover would work, or nil if it
+// says nothing about that. A dead standby moves nobody, but the next failure would be an outage.
+func (f *Finding) AsLostProtection() *Finding {
+	if f.Kind != problemDegraded || f.group == nil || f.group.count((*serviceTrouble).leavesNoStandby) == 0 {
+		return nil
+	}
+	lasting := *f
+	lasting.patience = new(doubtPatience)
+	return &lasting
+}
+
+// leavesNoStandby reports whether a failure has left an address family with at most one endpoint that is up.
+func (t *serviceTrouble) leavesNoStandby() bool {
+	return slices.ContainsFunc(t.failing, func(e *rota.Endpoint) bool {
+		return t.up <= 1 || t.sel.Family(rota.AddressType(e.Address)).Count().Up <= 1
+	})
+}
+
 // expiredCertificates continues the problem of a certificate after the certificate has expired. From then on the status
 // shows an endpoint that is down, which receivers are not told by default. They would only hear that the warning is over.
 func (in *situation) expiredCertificates() []Finding {

@@ -156,3 +156,16 @@ func TestUnreadAnswerIsMarked(t *testing.T) {
 		t.Errorf("got %+v", s)
 	}
 }
+
+func TestDeadServerThatLeavesNoStandbyIsALostProtection(t *testing.T) {
+	x := withLayout(t, withBackup)
+	x.FailAll(time.Minute, second)
+	if f := findingOf(x, "degraded").AsLostProtection(); f == nil || f.Patience() != 3*time.Minute {
+		t.Errorf("without a standby, got %+v", f)
+	}
+	x = statustest.Newest(t)
+	x.FailAll(time.Minute, second)
+	if f := findingOf(x, "degraded").AsLostProtection(); f != nil {
+		t.Errorf("with three servers left, got %+v", f)
+	}
+}
