@@ -54,7 +54,8 @@ func (j *judge) checkNeedlessMessages() {
 }
 
 // firstReason returns the start of the first trouble that is worth a message: clients felt it, it moved them, or it
-// lasted. A drained server that keeps its clients is worth a message too, because a person is about to stop it.
+// lasted. A drained server that keeps its clients is worth a message too, because a person is about to stop it, and so
+// is a strict name that waits for its failback after a drain.
 func (j *judge) firstReason() time.Duration {
 	var reasons times
 	for _, n := range j.Names {
@@ -64,6 +65,9 @@ func (j *judge) firstReason() time.Duration {
 			if n.Plan != Database {
 				reasons = reasons.or(drainedInUse.longerThan(wait))
 			}
+		}
+		if n.Plan == Strict {
+			reasons = reasons.or(j.inAnswer(n, j.Standby).without(j.when(j.Main, Drained)))
 		}
 		answers := j.answersOf(n)
 		for i, next := range answers[1:] {
