@@ -87,7 +87,8 @@ func (j *judge) mayLeave(n Name, server string, next Answer) bool {
 		since = longAgo
 	}
 	unfit := j.serves(n, server).not().or(j.when(server, Drained), j.when(server, Rebooting))
-	mainIsFit := j.serves(n, j.Main).without(j.when(j.Main, Drained))
-	returns := n.Plan == MainFirst && slices.Contains(next.Addresses, j.Main) && mainIsFit.touches(since, next.At)
+	mainHasServed := j.serves(n, j.Main).touches(since, next.At)
+	mainWasReady := j.when(j.Main, Drained).not().touches(since, next.At)
+	returns := n.Plan == MainFirst && slices.Contains(next.Addresses, j.Main) && mainHasServed && mainWasReady
 	return returns || unfit.touches(since, next.At)
 }
