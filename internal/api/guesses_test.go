@@ -17,7 +17,7 @@ import (
 
 const wrongToken = "wrong-0123456789abcdef"
 
-// The limits as docs/repair/security.md has them.
+// The limits as auth/guesses.go has them.
 const (
 	guessBurst, guessClients   = 10, 10
 	guessEvery, guessDelay     = 6 * time.Second, 2 * time.Second
