@@ -77,8 +77,12 @@ func worstFirst(a, b ServiceImpact) int {
 	return cmp.Or(cmp.Compare(b.Impact.rank(), a.Impact.rank()), cmp.Compare(b.Affected, a.Affected))
 }
 
-func (s ServiceImpact) brief() string {
+// brief describes the impact on a group of services. s lasted longest, and shortest is the shortest time in the group.
+func (s ServiceImpact) brief(shortest time.Duration) string {
 	length := span(s.Affected)
+	if span(shortest) != length {
+		length = span(shortest) + " to " + length
+	}
 	if s.AtLeast {
 		length = "at least " + length
 	}
@@ -115,16 +119,33 @@ func (x *Incident) ImpactGroups() (out []ImpactGroup) {
 	if len(x.Impacts) < 2 {
 		return nil
 	}
+	var longest []ServiceImpact // of each group; Impacts has the longest first
 	for _, s := range x.Impacts {
-		text := s.brief()
-		i := slices.IndexFunc(out, func(g ImpactGroup) bool { return g.Text == text })
+		i := slices.IndexFunc(longest, s.isLike)
 		if i < 0 {
 			i = len(out)
-			out = append(out, ImpactGroup{Text: text})
+			out, longest = append(out, ImpactGroup{}), append(longest, s)
 		}
+		out[i].Text = longest[i].brief(s.Affected)
 		out[i].Services = append(out[i].Services, s.Service)
 	}
+	for _, g := range out {
+		slices.Sort(g.Services)
+	}
 	return out
+}
+
+// isLike reports whether one range of times describes both impacts. The names of a dead host fail over some seconds
+// apart, as their probes happen to run, but an outage of an hour must not hide in a range that begins at 5 seconds.
+func (s ServiceImpact) isLike(other ServiceImpact) bool {
+	if s.Impact != other.Impact {
+		return false
+	}
+	if s.Impact != ImpactOutage && s.Impact != ImpactFailover { // their texts have no time
+		return true
+	}
+	isClose := (s.Affected - other.Affected).Abs() <= time.Minute
+	return isClose && s.AtLeast == other.AtLeast && max(s.Failures, 1) == max(other.Failures, 1)
 }
 
 func (g ImpactGroup) line() string { return g.Text + ": " + strings.Join(g.Services, ", ") }
