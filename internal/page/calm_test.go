@@ -63,7 +63,7 @@ func TestNotesLeaveThePageCalm(t *testing.T) {
 
 func TestTotalsCountNothingThatIsAbsent(t *testing.T) {
 	_, h := siteWith(t, 1)
-	statustest.Mentions(t, load(h, "/"), "works; 1 host is out", "<dd>1 degraded</dd>", "!0 up")
+	statustest.Mentions(t, load(h, "/"), "works; ", " is down</h1>", "<dd>1 degraded</dd>", "!0 up")
 }
 
 func TestShortFailureFillsABar(t *testing.T) {
@@ -132,12 +132,12 @@ func TestFailoverIsTheHeadlineOfANodeThatIsLeftAlone(t *testing.T) {
 	s := summaryOf("undecided", "degraded")
 	s.Problems[0].Alone = true
 	s.Services = []status.ServiceView{{Service: "a", Publish: []string{"bind"}, FailedOver: true}}
-	s.Impacts, s.HostsDown = map[string]status.Impact{"a": status.ImpactNone}, 1
+	s.Impacts, s.HostsDown = map[string]status.Impact{"a": status.ImpactNone}, []string{"192.0.2.1"}
 	statustest.Mentions(t, summaryHeading(s).Title, "This node decides alone")
 
 	s.Incidents = []status.Incident{{Cause: "The other server is down.", Effects: s.Problems}}
 	h := summaryHeading(s)
-	if h.Title != "a works; 1 host is out" || h.Text != "a failed over to the standby. This node decides alone." {
+	if h.Title != "a works; 192.0.2.1 is down" || h.Text != "a failed over to the standby. This node decides alone." {
 		t.Errorf("%+v", h)
 	}
 	s.Impacts["a"] = status.ImpactDead

@@ -135,7 +135,7 @@ func (p *cluster) heading(found []status.Problem, v *status.VantageList) heading
 	}
 	for _, x := range found {
 		if !slices.Contains([]string{"panic", "down", "dead", "degraded", "warmup", "unexpected", "failback", "aborted", "removed"}, x.Kind) {
-			h = problemHeading(&x)
+			h = newHeading(x.Headline())
 			if x.Kind != "failing" && (x.Kind != "held" || x.Publisher == "") { // else a section of the page has the details
 				h.Text = x.Subject + ": " + x.Text
 			}
@@ -143,7 +143,7 @@ func (p *cluster) heading(found []status.Problem, v *status.VantageList) heading
 		}
 	}
 	if i := slices.IndexFunc(found, func(x status.Problem) bool { return x.Kind == "dead" }); i >= 0 { // what keeps it there is on this page
-		dead := problemHeading(&found[i])
+		dead := newHeading(found[i].Headline())
 		h.Look, h.Tone, h.Title = dead.Look, dead.Tone, dead.Title
 	}
 	fine := 0

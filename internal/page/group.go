@@ -302,7 +302,7 @@ func (p *group) sparesText() string {
 	}
 	var sentences []string
 	if n := p.Unspared - p.spareOut; n > 0 {
-		sentences = append(sentences, counted(n, "name", "has", "have")+" no working endpoint elsewhere.")
+		sentences = append(sentences, humanize.Counted(n, "name", "has", "have")+" no working endpoint elsewhere.")
 	}
 	if p.spareOut > 0 {
 		sentences = append(sentences, humanize.Count(p.spareOut, "name")+" would depend on an endpoint that is taken out.")

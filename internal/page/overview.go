@@ -55,7 +55,7 @@ type serviceRow struct {
 	Past        bars
 	Uptime      api.Uptime
 	First, More string // of what clients get
-	Agree       string
+	InSync      inSync
 	Changed     time.Time
 }
 
@@ -85,11 +85,10 @@ func (s *Site) overview(w http.ResponseWriter, r *http.Request) {
 }
 
 func overviewHeading(s *status.Summary) heading {
-	if len(s.Services) == 0 && len(troubleHeadings(s)) == 0 {
-		return heading{Look: lookUnknown, Title: "No services yet", Text: "rota is running, but no service is configured. Add a service and its addresses to see them on this page."}
-	}
 	h := summaryHeading(s)
-	h.Sums = totals(s)
+	if len(s.Services) > 0 {
+		h.Sums = totals(s)
+	}
 	return h
 }
 
@@ -107,9 +106,11 @@ func (s *Site) addServices(ctx context.Context, p *overview, summary *status.Sum
 		after = 0
 	}
 	rows := all[after:min(after+rowsOnPage, total)]
+	hasServerProblem := nameServerProblems(summary.Problems)
 	for _, n := range rows {
 		x, impact := summary.Describe(n)
 		row := newServiceRow(&x, impact)
+		row.InSync = newInSync(&x, hasServerProblem(&x))
 		row.Past = newBars(s.strips(x.Service, false, p.Period)[0].States, p.Period)
 		row.Uptime = s.history.Availability(n, false, p.Period.length)[0].Periods[0]
 		p.Rows = append(p.Rows, row)
@@ -215,9 +216,6 @@ func newServiceRow(x *status.ServiceView, impact status.Impact) serviceRow {
 	}
 	if len(clients) > 0 && x.ClientsUnknown() {
 		r.More += " (wanted)"
-	}
-	if x.Servers > 0 {
-		r.Agree = of(x.Agreeing, x.Servers)
 	}
 	return r
 }

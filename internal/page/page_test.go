@@ -78,21 +78,21 @@ func TestHeadline(t *testing.T) {
 		tone           tone
 		want           string
 	}{
-		{fine, fine, "removed", "", toneCalm, "All names work"},
+		{fine, fine, "removed", "", toneCalm, "Both names work"},
 		{fine, status.ImpactUnchecked, "", "", toneCalm, "All checked names work"},
 		{fine, fine, "", "standby", toneCalm, "No outage is known / Only the leader knows whether the DNS is in sync."},
-		{fine, fine, "degraded silent", "", toneWarn, "All names work; 1 host is out"},
-		{fine, fine, "failing", "", toneWarn, "DNS updates fail"},
-		{fine, fine, "frozen", "", toneWarn, "Failover is frozen"},
+		{fine, fine, "degraded silent", "", toneWarn, "Both names work; 192.0.2.1 is down"},
+		{fine, fine, "failing", "", toneWarn, "DNS updates fail / No outage is known."},
+		{fine, fine, "frozen", "", toneWarn, "Failover is frozen / No outage is known."},
 		{status.ImpactFallback, fine, "down", "", toneAlarm, "a uses its fallback"},
-		{fine, fine, "undecided degraded", "", toneWarn, "State unknown: failover has stopped"},
+		{fine, fine, "undecided degraded", "", toneWarn, "State unknown: failover has stopped / No outage is known."},
 		{fine, status.ImpactUnknown, "", "", toneUnsure, "b is not known to work"},
 		{status.ImpactDead, status.ImpactDown, "down panic", "", toneAlarm, "b is down / a fails for some clients."},
 		{status.ImpactDead, status.ImpactDead, "dead failing", "", toneAlarm, "2 names fail for some clients / DNS updates fail."},
 		{fine, fine, "dead", "standby", toneAlarm, "Some clients get a dead address"},
 	} {
 		s := summaryOf(strings.Fields(c.kinds)...)
-		s.Impacts, s.HostsDown = map[string]status.Impact{"a": c.a, "b": c.b}, 1
+		s.Impacts, s.HostsDown = map[string]status.Impact{"a": c.a, "b": c.b}, []string{"192.0.2.1"}
 		for _, name := range []string{"a", "b"} {
 			s.Services = append(s.Services, status.ServiceView{Service: name, Level: s.Level, Blocked: c.blocked, Publish: []string{"bind"}})
 		}
@@ -106,7 +106,9 @@ func TestHeadline(t *testing.T) {
 func TestHeadlineKnowsAllKinds(t *testing.T) {
 	field, _ := reflect.TypeFor[status.Problem]().FieldByName("Kind")
 	for kind := range strings.SplitSeq(field.Tag.Get("enum"), ",") {
-		h := summaryHeading(summaryOf(kind))
+		s := summaryOf(kind)
+		s.Services, s.Impacts = []status.ServiceView{{Service: "a", Publish: []string{"bind"}}}, map[string]status.Impact{"a": status.ImpactNone}
+		h := summaryHeading(s)
 		if h.Tone == toneCalm && kind != "removed" { // a note
 			t.Errorf("%s: %+v", kind, h)
 		}

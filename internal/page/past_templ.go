@@ -68,7 +68,7 @@ func pastPart(f *frame, p *past) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = choices(f, "Time range", p.Period.Links).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = choices(f, "Time range", p.Period.Choices()).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

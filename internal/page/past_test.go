@@ -50,7 +50,7 @@ func TestLastNight(t *testing.T) {
 			"The past 24 hours", "failing while in the answer for at most 12 min", "checks took up to 10 ms", "tcp://192.0.2.3:443",
 		},
 		standbyPath + "?span=1h":         {"The past hour", "!failing while in the answer", "95.83 %"},
-		standbyPath + "?span=7d&by=site": {"The past 48 h", `<span class="m">fra</span>`, "!<img"},
+		standbyPath + "?span=7d&by=site": {"The past 48 h", ">All 48 h</a>", ">24 h</a>", "!>7 days</a>", `<span class="m">fra</span>`, "!<img"},
 		"/":                              {"99.98 %", "no data"},
 		"/?span=1h":                      {">100 %", "!99.98 %"},
 		"/hosts/" + active:               {"99.98 %", "down for at most 72 min"},

@@ -67,7 +67,7 @@ var timeRanges = []timeRange{
 type period struct {
 	timeRange
 	from      time.Time // in the reader's time zone
-	Links     []pageLink
+	links     []pageLink // one for each of timeRanges
 	Shortened bool // the record is shorter than the chosen range, so the period begins with the record
 }
 
@@ -107,7 +107,7 @@ func (s *Site) period(r *http.Request, now time.Time) period {
 	}
 	chosen, links := choose(r, "span", options, usual)
 	p := periodUntil(now, chosen)
-	p.Links = links
+	p.links = links
 	return p
 }
 
@@ -132,6 +132,25 @@ func (p period) since(began, now time.Time) period {
 	p.length = now.Truncate(p.step).Add(p.step).Sub(from)
 	p.Words = lengthText(recorded)
 	return p
+}
+
+// Choices returns the links to the time ranges. While the period is the whole record, all ranges that are longer than
+// the record would show the same, so one link with the real length replaces them.
+func (p period) Choices() []pageLink {
+	if !p.Shortened {
+		return p.links
+	}
+	var out []pageLink
+	for i, l := range p.links {
+		switch {
+		case l.Here:
+			l.Text = "All " + p.Words
+			out = append(out, l)
+		case timeRanges[i].length < p.length:
+			out = append(out, l)
+		}
+	}
+	return out
 }
 
 // nodePeriod returns the period of a page about many services, which begins with the record of this node.

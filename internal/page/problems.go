@@ -89,8 +89,6 @@ func newEffectRow(e status.Problem, hasCause bool) effectRow {
 	return r
 }
 
-func isAlone(p status.Problem) bool { return p.Alone }
-
 func isWaitingFailback(p status.Problem) bool { return p.Kind == "failback" }
 
 // withoutOwnSections returns the summary of a service without the problems that have their own section on its page.

@@ -1,7 +1,6 @@
 package page
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -50,12 +49,10 @@ func serviceReadiness(s *status.ServiceFailover) (out readinessPart) {
 
 // overviewReadiness returns the part for the first page, which also lists the given problems.
 func overviewReadiness(r status.FailoverReport, problems []status.Problem) readinessPart {
-	isReason := func(e readiness.Entry) bool { return e.Counts() }
-	hasOwnEntry := len(r.Repeats) > 0 || slices.ContainsFunc(problems, isAlone) // why rota is not ready, or cannot tell
-	if hasOwnEntry && !slices.ContainsFunc(r.WithoutRepeats().Entries, isReason) {
-		return readinessPart{}
+	out := readinessPart{Heading: r.Outlook(problems)}
+	if out.Heading == "" {
+		return out
 	}
-	out := readinessPart{Heading: cmp.Or(r.Heading(), readyHeading(r, problems))}
 	notes, more := r.Notes()
 	out.Notes = untoldReasons(*r.WithoutRepeats(), slices.Concat(notes, problems))
 	for _, p := range notes {
@@ -64,25 +61,6 @@ func overviewReadiness(r status.FailoverReport, problems []status.Problem) readi
 	}
 	if more > 0 {
 		out.Rest = "This list leaves out " + humanize.Count(more, "more risk") + ": see `rota status -o json`."
-	}
-	return out
-}
-
-// readyHeading is the heading while no condition fails. It is empty if no name has a failover.
-func readyHeading(r status.FailoverReport, problems []status.Problem) string {
-	mayBeOld := slices.ContainsFunc(problems, func(p status.Problem) bool { return p.StopsVerdicts() })
-	switch {
-	case r.Ready+r.Unknown == 0:
-		return ""
-	case r.Ready == 0 || mayBeOld:
-		return "Failover: unknown"
-	}
-	out := "Failover: ready for " + humanize.Count(r.Ready, "name")
-	if r.Unknown > 0 {
-		out += fmt.Sprintf(", unknown for %d", r.Unknown)
-	}
-	if r.NoFailover > 0 {
-		out += "; " + counted(r.NoFailover, "name", "has", "have") + " no second server"
 	}
 	return out
 }

@@ -39,7 +39,7 @@ func TestFailedMonitorIsNamed(t *testing.T) {
 	}
 }
 
-// "1 host is out" alone would not tell a failover from the loss of one of several equal servers.
+// "192.0.2.1 is down" alone would not tell a failover from the loss of one of several equal servers.
 func TestHeadlineNamesAFailover(t *testing.T) {
 	for _, priority := range []uint16{1, 2} {
 		src, h := siteWith(t, 1)

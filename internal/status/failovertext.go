@@ -102,6 +102,32 @@ func (r *FailoverReport) Heading() string {
 	return out
 }
 
+// Outlook says in one line whether the next failover would work. It is "" if no name has a failover, or if one of the
+// problems already says why rota is not ready or cannot tell.
+func (r *FailoverReport) Outlook(problems []Problem) string {
+	isExplained := len(r.Repeats) > 0 || slices.ContainsFunc(problems, func(p Problem) bool { return p.Alone })
+	hasOtherReason := slices.ContainsFunc(r.WithoutRepeats().Entries, func(e readiness.Entry) bool { return e.Counts() })
+	mayBeOld := slices.ContainsFunc(problems, func(p Problem) bool { return p.StopsVerdicts() })
+	switch notReady := r.Heading(); {
+	case isExplained && !hasOtherReason:
+		return ""
+	case notReady != "":
+		return notReady
+	case r.Ready+r.Unknown == 0:
+		return ""
+	case r.Ready == 0 || mayBeOld:
+		return "Failover: unknown"
+	}
+	out := "Failover: ready for " + humanize.Count(r.Ready, "name")
+	if r.Unknown > 0 {
+		out += fmt.Sprintf(", unknown for %d", r.Unknown)
+	}
+	if r.NoFailover > 0 {
+		out += "; " + humanize.Counted(r.NoFailover, "name", "has", "have") + " no second server"
+	}
+	return out
+}
+
 // WithoutRepeats returns the report without the entries that only repeat the problem behind a failover. If an entry
 // lists only some of its names, the number of the others that are not ready is unknown, so NotReady stays as it is.
 func (r *FailoverReport) WithoutRepeats() *FailoverReport {

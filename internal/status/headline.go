@@ -1,88 +1,95 @@
-package page
+package status
 
 import (
 	"cmp"
 	"slices"
 	"strings"
 
-	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
-// tone is the color of a headline, as a class of the style sheet.
-type tone string
+// Headline says in a few words whether clients are served. The web page and `rota status` begin with it.
+type Headline struct {
+	Title string `json:"title" doc:"The worst that clients notice, or that names work."`
+	Text  string `json:"text,omitempty" doc:"The next worst, or what limits the title, in whole sentences."`
 
-const (
-	toneCalm   tone = ""
-	toneAlarm  tone = "bad"    // red: an outage
-	toneWarn   tone = "warn"   // amber: a warning
-	toneUnsure tone = "unsure" // gray: rota does not know
-)
-
-// levelHeading returns a headline about something that is not in order. Without an outage or a warning, it is gray.
-func levelHeading(l status.Level, title string) heading {
-	switch l {
-	case status.LevelOutage:
-		return heading{Look: lookDown, Tone: toneAlarm, Title: title}
-	case status.LevelWarning:
-		return heading{Look: lookPart, Tone: toneWarn, Title: title}
-	}
-	return heading{Look: lookUnknown, Tone: toneUnsure, Title: title}
+	Level Level `json:"-"`
+	Mood  Mood  `json:"-"`
+	Named bool  `json:"-"` // the title names a service
 }
 
-// problemHeading names the kind of a problem.
-func problemHeading(p *status.Problem) heading {
-	title := cmp.Or(status.KindOf(p.Kind).Title, p.Word())
+// Mood is the kind of statement that a headline makes.
+type Mood int
+
+// The moods.
+const (
+	MoodTrouble   Mood = iota // nobody can say that names work
+	MoodWorking               // names work, although a server may be down
+	MoodPlanned               // names work, and people have taken endpoints out
+	MoodUnchecked             // no check says whether names work
+)
+
+// Headline returns the worst that clients notice as the title, and the next worst as the text.
+func (s *Summary) Headline() Headline {
+	all := s.troubleHeadlines()
+	switch {
+	case len(all) == 0 && len(s.Services) == 0:
+		return Headline{
+			Title: "No services yet", Text: "rota is running, but no service is configured.",
+			Level: LevelOK, Mood: MoodUnchecked,
+		}
+	case len(all) == 0:
+		return s.workingHeadline()
+	}
+	h := all[0]
+	if len(all) > 1 && (needsAttention(all[0].Level) || needsAttention(all[1].Level)) {
+		h.Text = all[1].Title + "."
+	}
+	h.Level = s.Level
+	return h
+}
+
+func needsAttention(l Level) bool { return l == LevelOutage || l == LevelWarning }
+
+// Headline names the kind of the problem.
+func (p *Problem) Headline() Headline {
+	title := cmp.Or(KindOf(p.Kind).Title, p.Word())
 	if p.Alone {
 		title = "this node decides alone"
 	}
-	return levelHeading(p.Level, strings.ToUpper(title[:1])+title[1:])
+	return Headline{Title: strings.ToUpper(title[:1]) + title[1:], Level: p.Level}
 }
 
 // impactPhrases follow the name of one service, or the number of several.
 var impactPhrases = [...]struct{ one, many string }{
-	status.ImpactDown:       {"is down", "are down"},
-	status.ImpactDead:       {"fails for some clients", "fail for some clients"},
-	status.ImpactFamilyDown: {"is down over ", "are down over "},
-	status.ImpactMaybeDead:  {"may fail for some clients", "may fail for some clients"},
-	status.ImpactFallback:   {"uses its fallback", "use their fallback"},
-	status.ImpactPanic:      {"is in panic", "are in panic"},
-	status.ImpactNotInSync:  {"is not in sync in the DNS", "are not in sync in the DNS"},
-	status.ImpactUnknown:    {"is not known to work", "are not known to work"},
-	status.ImpactUpdating:   {"is being updated in the DNS", "are being updated in the DNS"},
+	ImpactDown:       {"is down", "are down"},
+	ImpactDead:       {"fails for some clients", "fail for some clients"},
+	ImpactFamilyDown: {"is down over ", "are down over "},
+	ImpactMaybeDead:  {"may fail for some clients", "may fail for some clients"},
+	ImpactFallback:   {"uses its fallback", "use their fallback"},
+	ImpactPanic:      {"is in panic", "are in panic"},
+	ImpactNotInSync:  {"is not in sync in the DNS", "are not in sync in the DNS"},
+	ImpactUnknown:    {"is not known to work", "are not known to work"},
+	ImpactUpdating:   {"is being updated in the DNS", "are being updated in the DNS"},
 }
 
-// summaryHeading says in a few words what clients notice: the worst as the title, and the next worst below it. The reasons are in the list of problems.
-func summaryHeading(s *status.Summary) heading {
-	all := troubleHeadings(s)
-	if len(all) == 0 {
-		return workingHeading(s)
-	}
-	h := levelHeading(s.Level, all[0].Title)
-	h.Named = all[0].Named
-	if len(all) > 1 && (all[1].Tone != toneUnsure || all[0].Tone != toneUnsure) {
-		h.Text = all[1].Title + "."
-	}
-	return h
-}
-
-// troubleHeadings returns all that forbids to say that names work, the worst first.
-func troubleHeadings(s *status.Summary) []heading {
-	var hit [len(impactPhrases)][]*status.ServiceView
+// troubleHeadlines returns all that forbids saying that names work, the worst first.
+func (s *Summary) troubleHeadlines() []Headline {
+	var hit [len(impactPhrases)][]*ServiceView
 	for i := range s.Services {
 		if impact := s.Impacts[s.Services[i].Service]; int(impact) < len(hit) {
 			hit[impact] = append(hit[impact], &s.Services[i])
 		}
 	}
-	var outages, harm, doubt, rest []heading
+	var outages, harm, doubt, rest []Headline
 	for i, services := range hit {
 		if len(services) == 0 {
 			continue
 		}
-		switch h := impactHeading(status.Impact(i), services); {
-		case h.Tone == toneAlarm && status.Impact(i) <= status.ImpactPanic:
+		switch h := impactHeadline(Impact(i), services); {
+		case h.Level == LevelOutage && Impact(i) <= ImpactPanic:
 			outages = append(outages, h)
-		case status.Impact(i).Harms():
+		case Impact(i).Harms():
 			harm = append(harm, h)
 		default:
 			rest = append(rest, h)
@@ -90,141 +97,128 @@ func troubleHeadings(s *status.Summary) []heading {
 	}
 	for i := range s.Problems {
 		switch p := &s.Problems[i]; {
-		case p.Level == status.LevelNote, p.Alone && isAloneAfterFailure(s):
-		case p.Level == status.LevelOutage && len(outages) == 0: // no impact says it
-			outages = append(outages, problemHeading(p))
-		case p.Level != status.LevelOutage && status.KindOf(p.Kind).Doubt && len(doubt) == 0:
-			doubt = append(doubt, problemHeading(p))
+		case p.Level == LevelNote, s.isHarmlessAlone(p):
+		case p.Level == LevelOutage && len(outages) == 0: // no impact says it
+			outages = append(outages, p.Headline())
+		case p.Level != LevelOutage && KindOf(p.Kind).Doubt && len(doubt) == 0:
+			h := p.Headline()
+			h.Text = "No outage is known." // the title alone does not say whether clients are served
+			doubt = append(doubt, h)
 		}
 	}
 	return slices.Concat(outages, harm, doubt, rest)
 }
 
-// isAloneAfterFailure reports whether this node decides alone because the other nodes failed with their servers. Then the
-// headline is about the clients, and rota's own state comes second.
-func isAloneAfterFailure(s *status.Summary) bool {
-	return slices.ContainsFunc(s.Incidents, func(x status.Incident) bool {
-		return x.Cause != "" && slices.ContainsFunc(x.Effects, isAlone)
-	})
+// isHarmlessAlone reports whether a problem only says that this node decides alone, while it protects every name, or
+// after the other nodes failed with their servers. Then the headline is about the clients, and rota's own state comes second.
+func (s *Summary) isHarmlessAlone(p *Problem) bool {
+	if !p.Alone {
+		return false
+	}
+	fellWithServer := func(x Incident) bool {
+		return x.Cause != "" && slices.ContainsFunc(x.Effects, func(e Problem) bool { return e.Alone })
+	}
+	return p.ProtectsAll || slices.ContainsFunc(s.Incidents, fellWithServer)
 }
 
-func impactHeading(impact status.Impact, services []*status.ServiceView) heading {
-	p := impactPhrases[impact]
-	title, names := services[0].Service+" "+p.one, 0
+func impactHeadline(impact Impact, services []*ServiceView) Headline {
+	h, names := Headline{Level: LevelOK}, 0
 	for _, x := range services {
 		names += 1 + x.Similar
+		h.Level = h.Level.Worse(x.Level)
 	}
+	h.Title, h.Named = services[0].Service+" "+impactPhrases[impact].one, names == 1
 	if names > 1 {
-		title = humanize.Count(names, "name") + " " + p.many
+		h.Title = humanize.Count(names, "name") + " " + impactPhrases[impact].many
 	}
-	if family := services[0].Served.Family; impact == status.ImpactFamilyDown {
-		if slices.ContainsFunc(services, func(x *status.ServiceView) bool { return x.Served.Family != family }) {
+	if family := services[0].Served.Family; impact == ImpactFamilyDown {
+		if slices.ContainsFunc(services, func(x *ServiceView) bool { return x.Served.Family != family }) {
 			family = "IPv4 or IPv6"
 		}
-		title += family
+		h.Title += family
 	}
-	level := status.LevelOK
-	for _, x := range services {
-		level = level.Worse(x.Level)
-	}
-	h := levelHeading(level, title)
-	h.Named = names == 1
 	return h
 }
 
-// workingHeading is the headline while no client is affected. It claims no more than this node knows.
-func workingHeading(s *status.Summary) heading {
-	unchecked, unpublished, overridden, draining, follows := 0, 0, 0, 0, false
-	for i := range s.Services {
-		x := &s.Services[i]
-		if s.Impacts[x.Service] == status.ImpactUnchecked {
-			unchecked++
+// workingHeadline is the headline while no client is affected. Its title ends with what is broken all the same.
+func (s *Summary) workingHeadline() Headline {
+	h := s.workingClaim()
+	h.Level = s.Level
+	remark := s.brokenText()
+	if remark == "" {
+		if remark = s.takenOutText(); remark != "" {
+			h.Mood = MoodPlanned
 		}
-		if len(x.Publish) == 0 {
-			unpublished += 1 + x.Similar
-		}
-		overridden, draining, follows = overridden+x.Held, draining+x.Draining, follows || x.Blocked == "standby"
 	}
-	h := heading{Look: lookUp, Title: "All names work"}
-	switch single := len(s.Services) == 1; {
-	case single && s.Services[0].Status == "disabled":
-		h = heading{Look: lookUnknown, Title: s.Services[0].Service + " is disabled", Named: true, Text: "Its DNS answer does not change automatically, even if a check fails."}
+	isAlone := slices.ContainsFunc(s.Problems, func(p Problem) bool { return p.Level != LevelNote && s.isHarmlessAlone(&p) })
+	switch {
+	case isAlone && remark == "":
+		remark = "this node decides alone"
+	case isAlone:
+		h.Text = joinSentences(h.Text, "This node decides alone.")
+	}
+	if remark != "" {
+		h.Title += "; " + remark
+	}
+	return h
+}
+
+// workingClaim says that names work, but claims no more than this node knows.
+func (s *Summary) workingClaim() Headline {
+	unchecked := len(where(s.Services, func(x ServiceView) bool { return s.Impacts[x.Service] == ImpactUnchecked }))
+	follows := slices.ContainsFunc(s.Services, func(x ServiceView) bool { return x.Blocked == "standby" })
+	first, names := &s.Services[0], CountServices(s.Services)
+	switch {
+	case names == 1 && first.Status == "disabled":
+		text := "Its DNS answer does not change automatically, even if a check fails."
+		return Headline{Title: first.Service + " is disabled", Text: text, Mood: MoodUnchecked, Named: true}
 	case unchecked == len(s.Services):
-		h = heading{Look: lookUnknown, Title: "No failure is known", Text: "No health check is in use."}
+		return Headline{Title: "No failure is known", Text: "No health check is in use.", Mood: MoodUnchecked}
 	case follows:
-		h.Title, h.Text = "No outage is known", "Only the leader knows whether the DNS is in sync."
-	case single:
-		h.Title, h.Named = s.Services[0].Service+" works", true
+		return Headline{Title: "No outage is known", Text: "Only the leader knows whether the DNS is in sync.", Mood: MoodWorking}
+	case names == 1:
+		return Headline{Title: first.Service + " works", Mood: MoodWorking, Named: true}
 	case unchecked > 0:
-		h.Title = "All checked names work"
+		return Headline{Title: "All checked names work", Mood: MoodWorking}
+	case names == 2:
+		return Headline{Title: "Both names work", Mood: MoodWorking}
 	}
-	h.Text = cmp.Or(h.Text, failedOverText(s.Services))
-	if isAloneAfterFailure(s) {
-		h.Text = strings.TrimSpace(h.Text + " This node decides alone.")
-	}
-	note := ""
+	return Headline{Title: "All " + humanize.Count(names, "name") + " work", Mood: MoodWorking}
+}
+
+// brokenText names the worst that is wrong although names work, or returns "".
+func (s *Summary) brokenText() string {
 	for i := range s.Problems {
 		switch p := &s.Problems[i]; {
-		case p.Level == status.LevelNote, p.Alone && isAloneAfterFailure(s):
-		case p.Kind == "degraded" && s.HostsDown > 0:
-			note = cmp.Or(note, counted(s.HostsDown, "host", "is", "are")+" out")
-		default:
-			note = cmp.Or(note, status.KindOf(p.Kind).Title)
+		case p.Level == LevelNote, s.isHarmlessAlone(p):
+		case p.Kind == problemDegraded && len(s.HostsDown) == 1:
+			return s.HostsDown[0] + " is down"
+		case p.Kind == problemDegraded && len(s.HostsDown) > 1:
+			return humanize.Count(len(s.HostsDown), "host") + " are down"
+		case KindOf(p.Kind).Title != "":
+			return KindOf(p.Kind).Title
 		}
 	}
+	unpublished := CountServices(where(s.Services, func(x ServiceView) bool { return len(x.Publish) == 0 }))
 	if unpublished > 0 {
-		note = cmp.Or(note, counted(unpublished, "name", "is", "are")+" published nowhere")
+		return humanize.Counted(unpublished, "name", "is", "are") + " published nowhere"
+	}
+	return ""
+}
+
+// takenOutText counts the endpoints that are out because a person or the endpoint itself wants that, or returns "".
+func (s *Summary) takenOutText() string {
+	overridden, draining := 0, 0
+	for i := range s.Services {
+		x := &s.Services[i]
+		overridden += x.Held * (1 + x.Similar)
+		draining += x.Draining * (1 + x.Similar)
 	}
 	switch {
-	case note != "":
-		h.Title += "; " + note
-	case overridden > 0: // a person wants it
-		h.Look, h.Title = lookDraining, h.Title+"; "+counted(overridden, "endpoint", "has", "have")+" an override"
+	case overridden > 0:
+		return humanize.Counted(overridden, "endpoint", "has", "have") + " an override"
 	case draining > 0:
-		h.Look, h.Title = lookDraining, h.Title+"; "+counted(draining, "endpoint", "is", "are")+" draining"
+		return humanize.Counted(draining, "endpoint", "is", "are") + " draining"
 	}
-	if s.Level.Compare(status.LevelNote) < 0 {
-		colored := levelHeading(s.Level, "")
-		h.Look, h.Tone = colored.Look, colored.Tone
-	}
-	return h
-}
-
-// failedOverText names the services whose standby serves, or returns "". Their status is only "degraded".
-func failedOverText(services []status.ServiceView) string {
-	const failedOver = "failed over to the standby"
-	var names []string
-	count := 0
-	for i := range services {
-		x := &services[i]
-		if x.FailedOver {
-			names = append(names, x.Service)
-			count += 1 + x.Similar
-		}
-	}
-	switch count {
-	case 0:
-		return ""
-	case 1:
-		return names[0] + " " + failedOver + "."
-	}
-	return humanize.Count(count, "name") + " " + failedOver + "."
-}
-
-// counted returns a number with a noun and the verb that fits.
-func counted(n int, noun, one, many string) string {
-	if n == 1 {
-		many = one
-	}
-	return humanize.Count(n, noun) + " " + many
-}
-
-// totals returns the numbers that `rota status` begins with.
-func totals(s *status.Summary) []sum {
-	old := ""
-	if slices.ContainsFunc(s.Problems, func(p status.Problem) bool { return p.StopsVerdicts() && !p.Alone }) {
-		old = ", last known"
-	}
-	services, endpoints := status.Totals(s.Services)
-	return []sum{{services.Of + old, services.States}, {endpoints.Of + old, endpoints.States}}
+	return ""
 }

@@ -3,6 +3,7 @@ package status
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -18,7 +19,7 @@ type Summary struct {
 	Problems  []Problem         // all, the worst first; their texts may be missing
 	Incidents []Incident        // the worst ones
 	Omitted   int               // number of the other incidents
-	HostsDown int               // different addresses that fail their checks and have no override
+	HostsDown []string          // the addresses that fail their checks and have no override, sorted
 
 	Unlisted map[string][]rota.Name // sorted, by the service that counts them as similar. They have its level, impact and status
 	Describe func(rota.Name) (ServiceView, Impact)
@@ -63,7 +64,7 @@ func (v *View) Summary(svc *rota.Service) *Summary {
 		}
 	}
 	causes := in.byCause(found)
-	out.HostsDown, out.Omitted = len(hosts), max(len(causes)-maxIncidents, 0)
+	out.HostsDown, out.Omitted = slices.Sorted(maps.Keys(hosts)), max(len(causes)-maxIncidents, 0)
 	for _, c := range causes[:len(causes)-out.Omitted] {
 		out.Incidents = append(out.Incidents, in.incident(c))
 	}

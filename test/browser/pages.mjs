@@ -32,7 +32,7 @@ await page.locator("#problems").getByText(failed).first().waitFor();
 console.log(`the page shows a failure after ${Date.now() - before} ms`);
 check(await page.evaluate(() => window.sameDocument), "the page was loaded again");
 check(/refused|connect/.test(await page.locator("#problems").innerText()), "the page does not say why");
-await page.locator(".slab.warn").getByText("1 host is out").waitFor();
+await page.locator(".slab.warn").getByRole("heading", {name: /works?; .* is down$/}).waitFor();
 
 const looker = await open({});
 await signIn(looker);

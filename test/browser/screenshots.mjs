@@ -11,7 +11,7 @@ const click = name => clickAndLoad(page.getByRole("button", {name}));
 await page.goto(node + "/login");
 await page.getByLabel("Token").fill(token);
 await click("Sign in");
-await page.getByRole("heading", {name: /^All names work$/}).waitFor();
+await page.getByRole("heading", {name: /^All \d+ names work$/}).waitFor();
 const tab = new URL(page.url()).searchParams.get("tab");
 await page.route("**/rota.js*", script => script.abort()); // so that no page changes while its picture is taken
 

@@ -24,6 +24,14 @@ func Count(n int, what string) string {
 	return fmt.Sprintf("%d %ss", n, what)
 }
 
+// Counted returns a number with a noun and the verb that fits, such as "2 names have".
+func Counted(n int, noun, singularVerb, pluralVerb string) string {
+	if n == 1 {
+		return Count(n, noun) + " " + singularVerb
+	}
+	return Count(n, noun) + " " + pluralVerb
+}
+
 // Few joins a list. If it is long, it joins only the first elements and adds the total number.
 func Few(list []string, sep string) string {
 	const most, shown = 4, 2
