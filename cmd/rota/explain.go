@@ -81,6 +81,9 @@ func newExplainCommand(ui *console, g *globals) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		warnUnless := deferStaleWarning(ui, cl)
+		var first view.Headline
+		defer func() { warnUnless(first.ProtectsAll()) }()
 		describe := briefExplanationText
 		if verbose() {
 			describe = explanationText
@@ -110,7 +113,8 @@ func newExplainCommand(ui *console, g *globals) *cobra.Command {
 			if shown {
 				text.WriteByte('\n')
 			} else {
-				first := view.ReadHeadline(cmd.Context(), cl, x.Service.Short(), "rota explain")
+				first = view.ReadHeadline(cmd.Context(), cl, x.Service.Short(), "rota explain")
+				first.ForPeople = ui.terminal
 				first.Write(&text, ui.hints())
 				view.WriteRoutes(&text, &x, ui.hints())
 				view.WriteClient(&text, x.ForClient)
@@ -126,7 +130,8 @@ func newExplainCommand(ui *console, g *globals) *cobra.Command {
 		}
 		view.WriteDerived(&text, last)
 		writeAdded(&text, last, only, ui.now())
-		if p, err := cl.Proof(cmd.Context()); err == nil { // the explanation is complete without it
+		repeatsHeadline := !verbose() && first.ZoneFails()
+		if p, err := cl.Proof(cmd.Context()); err == nil && !repeatsHeadline { // the explanation is complete without it
 			view.WriteServiceProof(&text, p, last.Service.Short(), ui.now())
 		}
 		if verbose() {

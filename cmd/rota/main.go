@@ -36,6 +36,7 @@ type app struct {
 	out, err io.Writer
 	in       io.Reader
 	terminal bool
+	screen   view.Screen
 	getenv   func(string) string
 	now      func() time.Time
 	version  string
@@ -54,6 +55,9 @@ func main() {
 		a.in = os.Stdin
 	}
 	a.terminal = term.IsTerminal(int(os.Stdout.Fd()))
+	if width, height, err := term.GetSize(int(os.Stdout.Fd())); err == nil {
+		a.screen = view.Screen{Width: width, Height: height}
+	}
 	os.Exit(a.main(ctx, os.Args[1:]))
 }
 
@@ -89,7 +93,7 @@ func (a *app) main(ctx context.Context, args []string) int {
 // parts returns what the commands of one command line share.
 func (a *app) parts() (*console, *globals) {
 	g := &globals{Options: client.Options{Getenv: a.getenv, Now: a.now, Publishers: all.Kinds()}}
-	ui := &console{out: a.out, err: a.err, in: a.in, terminal: a.terminal, now: a.now}
+	ui := &console{out: a.out, err: a.err, in: a.in, terminal: a.terminal, screen: a.screen, now: a.now}
 	ui.hints = func() view.Hints { return view.Hints{Config: g.Config, Addr: g.Addr, DataDir: g.DataDir} }
 	g.Warn = func(text string) { ui.say("rota: %s", ui.hints().InText(text)) }
 	return ui, g
@@ -184,6 +188,22 @@ func (g *globals) client() (*client.Client, error) {
 		g.staleWarning.Do(func() { g.Warn("STALE: " + client.StaleText(since, g.Now())) })
 	}
 	return cl, nil
+}
+
+// deferStaleWarning delays the warning that the node's state may be old, if a person reads the output. The result prints
+// that warning, unless the node decides alone and protects every name: its own verdicts are current then.
+func deferStaleWarning(ui *console, cl *client.Client) (warnUnless func(protectsAll bool)) {
+	if !ui.terminal {
+		return func(bool) {}
+	}
+	warn := cl.Stale
+	var staleSince time.Time
+	cl.Stale = func(since time.Time) { staleSince = since }
+	return func(protectsAll bool) {
+		if !protectsAll && !staleSince.IsZero() {
+			warn(staleSince)
+		}
+	}
 }
 
 // ask sends a request to the API, and decodes the answer into out.

@@ -25,6 +25,7 @@ type console struct {
 	out, err io.Writer
 	in       io.Reader // for answers of the user; nil: not a terminal
 	terminal bool      // out is a terminal
+	screen   view.Screen
 	now      func() time.Time
 	hints    func() view.Hints // known when the flags are parsed
 }

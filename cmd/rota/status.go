@@ -20,7 +20,7 @@ import (
 )
 
 func newStatusCommand(ui *console, g *globals) *cobra.Command {
-	var detailed bool
+	var detailed, verbose bool
 	var nagios pluginFlag
 	c := &cobra.Command{
 		Use: "status [MATCH]", Short: "Show current problems and the status of the services",
@@ -30,7 +30,8 @@ func newStatusCommand(ui *console, g *globals) *cobra.Command {
 			}
 			return cobra.NoArgs(c, args)
 		},
-		Long: "Show current problems, starting with the most serious. Then show the status of the node and its services.\n\n" +
+		Long: "Say whether clients are served, what is broken, and which command to run next. Then list the services, the worst first.\n" +
+			"If the output is not a terminal, it always has the details of -v, in a layout that stays the same for scripts.\n\n" +
 			"The exit code is 0 if the status could be read. With --detailed-exitcode it is 3 if a service is not up or has an\n" +
 			"outage, if a failing or stopped publisher leaves wrong records, or if another installation owns a zone. With --nagios\n" +
 			"it is 0 OK, 1 WARNING, 2 CRITICAL or 3 UNKNOWN.\n\n" +
@@ -41,6 +42,7 @@ func newStatusCommand(ui *console, g *globals) *cobra.Command {
 	c.Flags().Var(&nagios, "nagios", "act as a Nagios plugin: print one line about one service or all services, and exit with a Nagios code")
 	c.Flags().Lookup("nagios").NoOptDefVal = "true"
 	c.Flags().BoolVar(&detailed, "detailed-exitcode", false, "exit with 3 if a service is not up or has an outage, or if the records in the DNS are out of sync")
+	c.Flags().BoolVarP(&verbose, "verbose", "v", false, "also show the nodes, the votes, the publishers and the reasons for each service")
 	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
 		if nagios.on {
 			return pluginStatus(cmd.Context(), ui, g, strings.Join(append(args, nagios.name), ""))
@@ -49,30 +51,78 @@ func newStatusCommand(ui *console, g *globals) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		warnUnless := deferStaleWarning(ui, cl)
 		if err := await.FirstState(cmd.Context(), cl, ui.now); errors.Is(err, await.ErrNoState) && len(args) == 0 && !detailed {
 			g.Warn(err.Error()) // the status of its cluster may show the cause
 		} else if err != nil {
 			return duringOutage(err)
 		}
+		s := statusRequest{ui: ui, client: cl, format: f, verbose: verbose, detailed: detailed, warnUnless: warnUnless}
 		if len(args) == 1 {
-			s, err := view.ReadSelection(cmd.Context(), cl, args[0])
-			if err != nil {
-				return duringOutage(err)
-			}
-			err = ui.show(f, s, func(b *strings.Builder) { s.Write(b, args[0], ui.hints(), ui.now()) })
-			return cmp.Or(err, exitIf(detailed && slices.ContainsFunc(s.Services, view.IsBad), exitcode.Found))
+			return s.showSome(cmd.Context(), args[0])
 		}
-		o, err := view.ReadOverview(cmd.Context(), cl, f == formatTable)
-		if err != nil {
-			return duringOutage(err)
-		}
-		o.Terminal = ui.terminal
-		err = ui.show(f, o, func(b *strings.Builder) { o.Write(b, ui.hints(), ui.now()) })
-		return cmp.Or(err, exitIf(detailed && o.Bad(), exitcode.Found))
+		return s.showAll(cmd.Context())
 	})
 	c.MarkFlagsMutuallyExclusive("nagios", "output")
 	c.MarkFlagsMutuallyExclusive("nagios", "detailed-exitcode")
 	return c
+}
+
+// statusRequest is one run of `rota status`.
+type statusRequest struct {
+	ui         *console
+	client     *client.Client
+	format     format
+	verbose    bool
+	detailed   bool // --detailed-exitcode
+	warnUnless func(protectsAll bool)
+}
+
+func (r *statusRequest) showSome(ctx context.Context, match string) error {
+	ui := r.ui
+	s, err := view.ReadSelection(ctx, r.client, match)
+	if err != nil {
+		return duringOutage(err)
+	}
+	r.warnUnless(status.ProtectsAll(s.Problems))
+	if ui.terminal {
+		s.Screen = &ui.screen
+	}
+	err = ui.show(r.format, s, func(b *strings.Builder) { s.Write(b, match, ui.hints(), ui.now()) })
+	return cmp.Or(err, exitIf(r.detailed && slices.ContainsFunc(s.Services, view.IsBad), exitcode.Found))
+}
+
+func (r *statusRequest) showAll(ctx context.Context) error {
+	ui := r.ui
+	shown, err := r.showGlance(ctx)
+	if err != nil || shown && !r.detailed {
+		return err
+	}
+	o, err := view.ReadOverview(ctx, r.client, r.format == formatTable)
+	if err != nil {
+		return duringOutage(err)
+	}
+	if !shown {
+		r.warnUnless(false)
+		o.Terminal = ui.terminal
+		err = ui.show(r.format, o, func(b *strings.Builder) { o.Write(b, ui.hints(), ui.now()) })
+	}
+	return cmp.Or(err, exitIf(r.detailed && o.Bad(), exitcode.Found))
+}
+
+// showGlance shows the status for people. It shows nothing if a script may read the output, or if the node is too old.
+func (r *statusRequest) showGlance(ctx context.Context) (shown bool, err error) {
+	ui := r.ui
+	if !ui.terminal || r.format != formatTable {
+		return false, nil
+	}
+	glance, err := view.ReadGlance(ctx, r.client)
+	if err != nil || glance == nil {
+		return false, duringOutage(err)
+	}
+	r.warnUnless(glance.Digest.ProtectsAll)
+	glance.Screen, glance.Verbose = ui.screen, r.verbose
+	return true, ui.print(func(b *strings.Builder) { glance.Write(b, ui.hints(), ui.now()) })
 }
 
 // pluginTimeout is shorter than that of NRPE, which kills a plugin after 10 s, before it prints anything.

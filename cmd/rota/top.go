@@ -20,6 +20,7 @@ import (
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // Timing of `rota top`.
@@ -34,6 +35,7 @@ type screen struct {
 	failure error // of the last request; nil: none
 	all     bool  // also show services and endpoints that are up
 	byName  bool  // sort by name, not by severity
+	live    bool  // a person watches, so the states have the words for people
 }
 
 func newTopCommand(ui *console, g *globals) *cobra.Command {
@@ -57,6 +59,7 @@ func newTopCommand(ui *console, g *globals) *cobra.Command {
 			_, err := io.WriteString(ui.out, strings.Join(s.lines(0, 0, ui.now()), "\n")+"\n")
 			return err
 		}
+		s.live = true
 		return runTop(cmd.Context(), ui, cl, match, s, out)
 	}
 	return c
@@ -160,6 +163,10 @@ func readKeys(ctx context.Context, in io.Reader, keys chan<- byte) {
 // lines returns the screen as lines that fit into a window. A width or height of 0 has no limit.
 func (s *screen) lines(width, height int, now time.Time) []string {
 	head := view.RememberedText(s.state.Problems) + view.TotalsText(s.state.Services)
+	if s.live {
+		services := humanize.Count(len(s.state.Services), "service")
+		head = view.RememberedText(s.state.Problems) + services + ": " + status.CountLabels(s.state.Services)
+	}
 	if s.failure != nil {
 		head = "NO ANSWER, this may be out of date: " + s.failure.Error()
 	}
@@ -197,7 +204,11 @@ func (s *screen) lines(width, height int, now time.Time) []string {
 func (s *screen) problemLines(now time.Time) []string {
 	var out []string
 	for _, p := range s.state.Problems {
-		line := fmt.Sprintf("%-11s %s", p.Word(), p.Subject)
+		word := p.Word()
+		if s.live {
+			word = p.Label()
+		}
+		line := fmt.Sprintf("%-11s %s", word, p.Subject)
 		if !p.Since.IsZero() {
 			line += ", for " + view.Age(p.Since, now)
 		}
@@ -220,7 +231,11 @@ func (s *screen) serviceLines(now time.Time) []string {
 	t := &view.Table{Head: []string{"SERVICE", "STATUS", "UP", "CHANGED", "ANSWER"}}
 	for _, x := range services {
 		answer := strings.Join(view.ClientsOf(&x), " ") + view.WantedMark(&x)
-		t.Add(x.Service, view.ServiceStatusText(x), fmt.Sprintf("%d/%d", x.Up, x.Endpoints), view.Age(x.LastChange(), now), answer)
+		state := view.ServiceStatusText(x)
+		if s.live {
+			state = x.Label()
+		}
+		t.Add(x.Service, state, fmt.Sprintf("%d/%d", x.Up, x.Endpoints), view.Age(x.LastChange(), now), answer)
 	}
 	return t.Lines()
 }

@@ -512,7 +512,7 @@ func TestAccess(t *testing.T) {
 		"GET /api/v1/incidents": auth.AccessRead,
 		"GET /api/v1/events":    auth.AccessRead, "GET /metrics": auth.AccessRead,
 		"GET /api/v1/problems": auth.AccessRead, "GET /api/v1/overview": auth.AccessRead, "GET /api/v1/proof": auth.AccessRead, "GET /api/v1/propagation": auth.AccessKnown,
-		"GET /api/v1/freeze": auth.AccessRead, "GET /api/v1/instructions": auth.AccessRead,
+		"GET /api/v1/digest": auth.AccessRead, "GET /api/v1/freeze": auth.AccessRead, "GET /api/v1/instructions": auth.AccessRead,
 		"GET /api/v1/maintenance": auth.AccessRead, "POST /api/v1/failback": auth.AccessOperator,
 		"POST /api/v1/shift": auth.AccessOperator, "DELETE /api/v1/shift": auth.AccessOperator,
 		"GET /api/v1/dnssec": auth.AccessKnown, "POST /api/v1/dnssec/roll": auth.AccessAdmin, "POST /api/v1/dnssec/start": auth.AccessAdmin, "POST /api/v1/dnssec/confirm": auth.AccessAdmin,

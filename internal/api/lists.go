@@ -79,6 +79,10 @@ type endpointsInput struct {
 	Reboot bool `query:"reboot" doc:"List what a drain with reboot would match: a token that is limited to some names may then match an address or a label. Older nodes refuse this parameter."`
 }
 
+func (s *Reader) digest(context.Context, *noInput) (*status.Digest, error) {
+	return s.View().Digest(), nil
+}
+
 // listEndpoints returns all endpoints of a service on the same page, so a page may have some more than the limit.
 func (s *Reader) listEndpoints(ctx context.Context, in *endpointsInput) (*List[status.EndpointView], error) {
 	v := s.View()

@@ -93,6 +93,7 @@ func (s *Server) routes() {
 	register(s, get("problems", "list-problems", auth.AccessRead, "What is wrong, the worst first"), s.Reader.listProblems)
 	register(s, get("readiness", "get-readiness", auth.AccessRead, "Whether the next failover of each service would work, by cause"), s.Reader.Readiness)
 	register(s, get("overview", "get-overview", auth.AccessRead, "What is wrong, and a short list of all services"), s.Reader.overview)
+	register(s, get("digest", "get-digest", auth.AccessRead, "A headline, each cause once, and the worst services"), s.Reader.digest)
 	register(s, get("maintenance", "list-maintenance", auth.AccessRead, "Planned maintenance, as configured"), s.Reader.Maintenance)
 	register(s, get("history", "get-history", auth.AccessRead, "The past states of a service, its endpoints and the votes on them", 404), s.Reader.getHistory)
 	register(s, get("replay", "get-replay", auth.AccessKnown, "The history of a time as a test file, with a configuration", 404, 422, 503), s.Diagnostics.replay)

@@ -17,7 +17,7 @@ func (s *Site) badge(w http.ResponseWriter, r *http.Request) {
 	name := strings.TrimSuffix(r.PathValue("name"), ".svg")
 	word, color, status := "unknown", iconColors["unknown"], http.StatusNotFound
 	if d, err := s.api.Reader.Service(r.Context(), &api.NameInput{Name: name}); err == nil {
-		l := summaryLook(&d.Service)
+		l := badgeLook(&d.Service)
 		name, word, color, status = d.Service.Service, l.Word, iconColors[l.Icon], http.StatusOK
 		if r.URL.Query().Has("availability") {
 			word, color, status = s.availabilityBadge(name, r.FormValue("availability"))

@@ -176,7 +176,7 @@ func TestFailoverBetweenTwoServersIsOneEntry(t *testing.T) {
 
 func TestNodeAloneHasNoSecondEntryForReadiness(t *testing.T) {
 	unknown := status.FailoverReport{Report: readiness.Report{Unknown: 2}}
-	if p := overviewReadiness(unknown, []status.Problem{{Kind: "undecided", Alone: true}}); p.Heading != "" {
+	if p := overviewReadiness(unknown, &status.Summary{Problems: []status.Problem{{Kind: "undecided", Alone: true}}}); p.Heading != "" {
 		t.Error(p.Heading)
 	}
 }

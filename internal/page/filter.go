@@ -78,7 +78,7 @@ func (f filter) matches(s *status.ServiceView) bool {
 	}
 	for _, w := range f.words {
 		has := func(text string) bool { return strings.Contains(strings.ToLower(text), w) }
-		if !has(s.Service) && !slices.ContainsFunc(s.Answer, has) && !has(s.Zone) && !slices.ContainsFunc(s.Publish, has) && !has(serviceLook(s.Status).Word) && !has(summaryLook(s).Word) &&
+		if !has(s.Service) && !slices.ContainsFunc(s.Answer, has) && !has(s.Zone) && !slices.ContainsFunc(s.Publish, has) && !has(s.Status) && !has(s.Label()) &&
 			!f.owners[ownedAddress{w, s.Service}] {
 			return false
 		}

@@ -73,5 +73,5 @@ func totals(s *status.Summary) []sum {
 		old = ", last known"
 	}
 	services, endpoints := status.Totals(s.Services)
-	return []sum{{services.Of + old, services.States}, {endpoints.Of + old, endpoints.States}}
+	return []sum{{services.Of + old, status.CountLabels(s.Services)}, {endpoints.Of + old, endpoints.States}}
 }

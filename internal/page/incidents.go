@@ -61,7 +61,7 @@ func impactLook(i incident.Impact) look {
 	case incident.ImpactOutage:
 		return lookDown.as("outage")
 	case incident.ImpactFailover:
-		return lookPart.as("failover")
+		return lookPart.as("failed over")
 	case incident.ImpactNone:
 		return lookUp.as("no impact")
 	}

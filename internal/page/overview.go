@@ -74,7 +74,7 @@ func (s *Site) overview(w http.ResponseWriter, r *http.Request) {
 	p.First, p.Problems, p.Heading = len(summary.Services) == 0, newProblemList(summary), overviewHeading(summary)
 	f.Title, f.Icon = p.Heading.Title, p.Heading.Look.Icon
 	if !p.First {
-		p.Readiness = overviewReadiness(s.api.Reader.View().Failover(), summary.Problems)
+		p.Readiness = overviewReadiness(s.api.Reader.View().Failover(), summary)
 		s.addServices(ctx, p, summary, max(after, 0))
 		if !f.Embed {
 			p.Changes = s.api.Reader.View().LatestChanges("", 8)
@@ -184,13 +184,7 @@ func (s *Site) findAddresses(ctx context.Context, f *filter) {
 }
 
 func newServiceRow(x *status.ServiceView, impact status.Impact) serviceRow {
-	r := serviceRow{Look: summaryLook(x), Name: x.Service, Up: of(x.Up, x.Endpoints), Changed: x.Changed}
-	if r.Look == lookUp.as(lookPart.Word) && x.Held+x.Draining > 0 { // nothing has failed
-		r.Look = lookDraining.as(lookPart.Word)
-	}
-	if r.Look == lookPart && x.FailedOver {
-		r.Look = lookPart.as("failed over")
-	}
+	r := serviceRow{Look: rowLook(x), Name: x.Service, Up: of(x.Up, x.Endpoints), Changed: x.Changed}
 	switch {
 	case impact == status.ImpactUnknown && x.Status != "warmup":
 		r.Note = lookUnknown.as("not confirmed")
@@ -198,8 +192,10 @@ func newServiceRow(x *status.ServiceView, impact status.Impact) serviceRow {
 		r.Note = lookHeld.as("not in sync")
 	case impact == status.ImpactMaybeDead:
 		r.Note = lookDown.as("not in sync")
-	case len(x.Dead) > 0 && x.Status != "down" && x.Status != "panic":
-		r.Note = lookDown.as("dead address")
+	case x.Held > 0:
+		r.Note = lookDraining.as("override")
+	case x.Draining > 0:
+		r.Note = lookDraining
 	}
 	if x.Level != status.LevelOutage {
 		r.Note = r.Note.harmless()

@@ -125,16 +125,18 @@ func TestCommandOfMaintenance(t *testing.T) {
 func TestRowHasTheColorOfItsLevel(t *testing.T) {
 	for _, c := range []struct {
 		status string
+		gets   status.Gets
 		level  status.Level
 		want   look
 	}{
-		{"up", status.LevelOutage, lookDown.as("outage")},         // as with a wrong DS record
-		{"up", status.LevelWarning, lookPart.as("warning")},       // a publisher fails
-		{"degraded", status.LevelOK, lookDraining.as("degraded")}, // a person has drained an endpoint
-		{"panic", status.LevelWarning, lookPart.as("panic")},      // a person has drained all
-		{"panic", status.LevelOutage, lookDown.as("panic")},
+		{"up", status.GetsNothing, status.LevelOutage, lookDown},                // as with a wrong DS record
+		{"up", status.GetsPlanned, status.LevelWarning, lookPart.as("up")},      // a publisher fails
+		{"degraded", status.GetsPlanned, status.LevelOK, lookDraining.as("up")}, // a person has drained an endpoint
+		{"degraded", status.GetsStandby, status.LevelWarning, lookPart.as("failed over")},
+		{"panic", status.GetsSomeDead, status.LevelOutage, lookDown.as("outage")},
 	} {
-		row := newServiceRow(&status.ServiceView{Status: c.status, Level: c.level, Held: 1}, status.ImpactDown)
+		x := &status.ServiceView{Status: c.status, Served: status.Served{Gets: c.gets}, Level: c.level, Held: 1}
+		row := newServiceRow(x, status.ImpactDown)
 		if row.Look != c.want {
 			t.Errorf("%s with the level %s looks like %v, want %v", c.status, c.level, row.Look, c.want)
 		}

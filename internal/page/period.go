@@ -66,9 +66,9 @@ var timeRanges = []timeRange{
 // period is the time axis that all charts of a page share. Its last step contains the present.
 type period struct {
 	timeRange
-	from      time.Time // in the reader's time zone
+	from      time.Time  // in the reader's time zone
 	links     []pageLink // one for each of timeRanges
-	Shortened bool // the record is shorter than the chosen range, so the period begins with the record
+	Shortened bool       // the record is shorter than the chosen range, so the period begins with the record
 }
 
 // option is a value of a parameter of the page, with the text of its link.

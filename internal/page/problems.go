@@ -64,9 +64,9 @@ func (l problemList) heading() string {
 }
 
 func newEffectRow(e status.Problem, hasCause bool) effectRow {
-	r := effectRow{Problem: e, Look: levelLook(e.Level).as(e.Word())}
+	r := effectRow{Problem: e, Look: levelLook(e.Level).as(e.Label())}
 	if e.Level == status.LevelNote { // no problem is green
-		r.Look = lookUnknown.as(e.Word())
+		r.Look = lookUnknown.as(e.Label())
 	}
 	services := e.Named()
 	if hasCause || e.Service != "" {

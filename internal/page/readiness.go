@@ -47,14 +47,14 @@ func serviceReadiness(s *status.ServiceFailover) (out readinessPart) {
 	return out
 }
 
-// overviewReadiness returns the part for the first page, which also lists the given problems.
-func overviewReadiness(r status.FailoverReport, problems []status.Problem) readinessPart {
-	out := readinessPart{Heading: r.Outlook(problems)}
+// overviewReadiness returns the part for the first page, which also lists the problems of the summary.
+func overviewReadiness(r status.FailoverReport, s *status.Summary) readinessPart {
+	out := readinessPart{Heading: r.Outlook(s)}
 	if out.Heading == "" {
 		return out
 	}
 	notes, more := r.Notes()
-	out.Notes = untoldReasons(*r.WithoutRepeats(), slices.Concat(notes, problems))
+	out.Notes = untoldReasons(*r.WithoutRepeats(), slices.Concat(notes, s.Problems))
 	for _, p := range notes {
 		p.Advice = "" // it is in the text
 		out.Notes = append(out.Notes, newEffectRow(p, false))

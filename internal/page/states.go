@@ -38,39 +38,29 @@ func (l look) harmless() look {
 	return l
 }
 
-// serviceLook returns the look of a service's status, as status.ServiceView has it.
-func serviceLook(status string) look {
-	switch status {
-	case "up":
-		return lookUp
-	case "degraded":
-		return lookPart
-	case "down":
-		return lookDown
-	case "empty":
-		return lookDown.as("empty")
-	case "panic":
-		return lookPanic
-	case "draining":
-		return lookDraining
-	case "warmup":
-		return lookUnknown.as("warmup")
-	case "disabled":
-		return lookUnknown.as("disabled")
-	}
-	return lookUnknown
-}
-
-// summaryLook shows a service in a row or a badge, in the color of its level. The word is the status, or the level if the status would sound better.
-func summaryLook(s *status.ServiceView) look {
-	l, own := levelLook(s.Level), serviceLook(s.Status)
+// rowLook shows a service with its word for people, in the color of its level.
+func rowLook(s *status.ServiceView) look {
+	l := levelLook(s.Level)
 	switch {
 	case l == lookUp && s.Status == "disabled":
-		return own
-	case l != lookUp && (s.Status == "up" || s.Status == "disabled"), s.Level == status.LevelOutage && s.Status == "degraded":
+		l = lookUnknown
+	case l == lookUp && s.Held+s.Draining > 0: // nothing has failed
+		l = lookDraining
+	}
+	return l.as(s.Label())
+}
+
+// badgeLook is rowLook for a badge, which has no room for a problem beside it. If the word would sound better than the
+// level, the badge shows the level.
+func badgeLook(s *status.ServiceView) look {
+	l := levelLook(s.Level)
+	if l != lookUp && (s.Served.Gets == status.GetsPlanned || s.Status == "disabled") {
 		return l
 	}
-	return l.as(own.Word)
+	if l == lookUp && s.Status == "disabled" {
+		l = lookUnknown
+	}
+	return l.as(s.Label())
 }
 
 // healthLook returns the look of a verdict or a vote.

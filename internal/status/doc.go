@@ -10,7 +10,7 @@
 //   - The rest of the cluster: vantages.go, zones.go, missingpublishers.go, leadertroubles.go, older.go, maintenance.go, removed.go
 //   - Problems: problems*.go; their kinds and how bad they are: kinds.go, troubles.go, levels.go, harm.go; when they are due and over: durations.go, patience.go, commands.go
 //   - What a message says besides its problems: briefing.go
-//   - What the page and `rota status` begin with: headline.go
+//   - What the page and `rota status` begin with: headline.go, digest.go; their words for the states: words.go
 //   - Shifts, and endpoints with the key `state`: shift.go, switchedoff.go
 //   - Whether the next failover would work: failover.go, failovertext.go, problems_failover.go
 //   - What incidents are made from: faults.go, clientsgot.go, sample.go

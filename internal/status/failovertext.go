@@ -102,11 +102,25 @@ func (r *FailoverReport) Heading() string {
 	return out
 }
 
-// Outlook says in one line whether the next failover would work. It is "" if no name has a failover, or if one of the
-// problems already says why rota is not ready or cannot tell.
-func (r *FailoverReport) Outlook(problems []Problem) string {
-	isExplained := len(r.Repeats) > 0 || slices.ContainsFunc(problems, func(p Problem) bool { return p.Alone })
-	hasOtherReason := slices.ContainsFunc(r.WithoutRepeats().Entries, func(e readiness.Entry) bool { return e.Counts() })
+// Outlook says in one line whether the next failover would work. It is "" if no name has a failover, or if a problem
+// in the summary already says why rota is not ready or cannot tell.
+func (r *FailoverReport) Outlook(s *Summary) string {
+	problems := s.Problems
+	isDown := map[rota.Name]bool{}
+	for i := range s.Services {
+		if x := &s.Services[i]; x.Served.Gets.IsOutage() {
+			isDown[rota.Name(x.Service+".")] = true
+			for _, similar := range s.Unlisted[x.Service] {
+				isDown[similar] = true
+			}
+		}
+	}
+	tellsMore := func(e readiness.Entry) bool {
+		onlyDownNames := len(e.Names) > 0 && !slices.ContainsFunc(e.Names, func(n rota.Name) bool { return !isDown[n] })
+		return e.Counts() && !onlyDownNames
+	}
+	isExplained := len(r.Repeats)+len(isDown) > 0 || slices.ContainsFunc(problems, func(p Problem) bool { return p.Alone })
+	hasOtherReason := slices.ContainsFunc(r.WithoutRepeats().Entries, tellsMore)
 	mayBeOld := slices.ContainsFunc(problems, func(p Problem) bool { return p.StopsVerdicts() })
 	switch notReady := r.Heading(); {
 	case isExplained && !hasOtherReason:

@@ -294,7 +294,7 @@ func (v *View) Findings() []Finding {
 		f := &found[i]
 		f.state, f.incident = v.State, func() int { return incidents()[f] }
 		if f.title == nil {
-			f.title = func() string { return cmp.Or(in.failoverTitle(f.group), f.group.title()) }
+			f.title = func() string { return cmp.Or(in.failoverTitle(f.group), f.outageTitle(), f.group.title()) }
 		}
 		switch {
 		case f.Kind == problemNode: // a node may have several at the same time

@@ -19,6 +19,7 @@ import (
 // because alerts select problems by their kind. To a person it is one thing to repair.
 type Incident struct {
 	Cause   string    // what to repair first; empty: the text of the effect says it
+	Hosts   []string  // whose failures Cause describes
 	Effects []Problem // at least one, the worst first. Their texts repeat neither Cause nor their Advice
 }
 
@@ -249,13 +250,21 @@ func (in *situation) incident(symptoms []symptom) Incident {
 			g.since, g.services = laterOf(g.since, s.Since), append(g.services, t)
 		}
 	}
+	out := Incident{Hosts: hostsOf(seen)}
 	cause := lostSitesText(groups) + " " + strings.Join(sightSentences(groupSights(distinctFaults(seen))), " ")
-	out := Incident{Cause: text.Clean(strings.TrimSpace(cause))}
+	out.Cause = text.Clean(strings.TrimSpace(cause))
 	for _, g := range groups {
 		out.Effects = append(out.Effects, in.effect(g, len(others) > 0))
 	}
+	slices.SortStableFunc(out.Effects, func(a, b Problem) int {
+		if a.Level != b.Level || a.Level == LevelOutage { // the problems are in this order already
+			return a.Level.Compare(b.Level)
+		}
+		return a.Gets.Compare(b.Gets)
+	})
 	if len(writeErrors) > 0 { // rota would handle the failed endpoints if it could write
 		first := &out.Effects[0]
+		out.Hosts = nil
 		out.Cause, first.Text = text.Clean(strings.Join(writeErrors, " ")), text.Clean(out.Cause+" "+first.Text)
 	}
 	at := slices.IndexFunc(out.Effects, func(e Problem) bool { return !e.ClientsFail() }) // a publisher stands below the dead addresses that it keeps
@@ -267,10 +276,17 @@ func (in *situation) incident(symptoms []symptom) Incident {
 	return out
 }
 
+func hostsOf(seen []sight) (hosts []string) {
+	for i := range seen {
+		hosts = append(hosts, seen[i].host())
+	}
+	return humanize.Distinct(hosts)
+}
+
 // outcomeKey is equal for services of which the same can be said: what clients get, and what helps.
 func (t *serviceTrouble) outcomeKey(kind string) string {
 	key := fmt.Sprint(kind, t.level, selection.PanicKey(t.Service, t.panicked.sel), t.sel.LostFamily(), t.sel.Fallback(), t.panicked.who, t.onlyPartsOfAliases())
-	key += strings.Join(t.served.Drained, " ")
+	key += fmt.Sprint(t.served.Gets, t.served.Drained)
 	if t.dead != nil {
 		key += fmt.Sprint(t.dead.keeper, len(t.dead.healthy) > 0)
 	}
@@ -291,18 +307,7 @@ func (in *situation) effect(g *troubleGroup, withPublisher bool) Problem {
 	case t.dead != nil:
 		out.Text, out.Advice = "Clients "+g.deadText()+", because "+t.dead.why+".", t.dead.advice
 	case g.kind == problemDegraded && !t.onlyPartsOfAliases() && !t.served.IsLastResort() && in.handled(g):
-		out.Text = "rota leaves out " + humanize.Names(g.distinct((*serviceTrouble).failingAddresses), maxNamed) + ". "
-		switch {
-		case single && t.standbyServes():
-			out.Text += sentence(in.othersText(g)) + " "
-			fallthrough
-		case single:
-			out.Text += sentence(clientsGetText(in.view, t.Name) + in.view.butObstacle(t.Service))
-		case g.onStandby():
-			out.Text += sentence(in.othersText(g))
-		default:
-			out.Text += sentence(getOrWant(in.view.areWritten(g), "the healthy endpoints"))
-		}
+		out.Text = in.handledText(g)
 	case single:
 		out.Text = in.outcome(t, &sight{})
 	default:
@@ -313,6 +318,43 @@ func (in *situation) effect(g *troubleGroup, withPublisher bool) Problem {
 	}
 	out.Text, out.Advice = text.Clean(out.Text+in.movedText(g.services...)+in.expiredText(t)+in.unmanagedText(&out)), text.Clean(strings.TrimSpace(out.Advice))
 	return out
+}
+
+// handledText says who serves the clients after the failing endpoints have left the answers.
+func (in *situation) handledText(g *troubleGroup) string {
+	t, written := &g.services[0], in.view.areWritten(g)
+	if g.onStandby() && written {
+		names := t.Name.Short()
+		if g.size() > 1 {
+			names = humanize.Count(g.size(), "name")
+		}
+		return names + " failed over to " + in.standbysText(g) + "."
+	}
+	text := "rota leaves out " + humanize.Names(g.distinct((*serviceTrouble).failingAddresses), maxNamed) + ". "
+	if g.onStandby() {
+		text += sentence(in.othersText(g)) + " "
+	}
+	switch {
+	case g.size() == 1:
+		text += sentence(clientsGetText(in.view, t.Name) + in.view.butObstacle(t.Service))
+	case !g.onStandby():
+		text += sentence(getOrWant(written, "the healthy endpoints"))
+	}
+	return strings.TrimSpace(text)
+}
+
+// standbysText names the addresses that the clients of some services get, unless there are too many to look at.
+func (in *situation) standbysText(g *troubleGroup) string {
+	const mostExamined = 1000
+	if g.size() > mostExamined {
+		return "their standbys"
+	}
+	var addresses []string
+	for _, name := range g.names(in.state) {
+		svc := in.state.Service(rota.Name(name + "."))
+		addresses = append(addresses, answerOf(in.view.givenRecords(svc))...)
+	}
+	return humanize.Names(humanize.Distinct(addresses), maxNamed)
 }
 
 // handled reports whether the failing endpoints have left the answers, and no publisher keeps them.

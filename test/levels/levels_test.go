@@ -65,6 +65,7 @@ func TestEveryOutputHasTheSameLevel(t *testing.T) {
 				t.Run("older node", func(t *testing.T) { c.checkCommands(t, withoutLevels(t, node)) })
 			}
 			c.checkPages(t, node)
+			c.checkTerminal(t, node)
 			if len(status.KindOf(c.kind).On) > 0 {
 				equal(t, "the severity for PagerDuty", pagerSeverity(t, x), outputs[c.level].pager)
 			}

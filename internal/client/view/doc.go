@@ -4,7 +4,8 @@
 // # Files
 //
 //   - The first two lines during an outage: headline.go
-//   - The status of all services, and of some: overview.go, selection.go
+//   - The status of all services for people, and for scripts: terminal.go, overview.go, servicetable.go
+//   - The status of some services: selection.go
 //   - Parts of a status: service.go, problems.go, failover.go, proof.go, freeze.go, shift.go, dnssec.go
 //   - Sites and clients in an explanation: places.go
 //   - What clients would get: forecast.go

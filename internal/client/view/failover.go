@@ -40,11 +40,19 @@ func writeFailoverReport(b *strings.Builder, r *status.FailoverReport, hints Hin
 		return
 	}
 	fmt.Fprintf(b, "%s; `%s` says why\n\n", r.Heading(), hints.Command("rota status NAME"))
+	writeRisks(b, r, problemWidth, hints, now)
+}
+
+// writeRisks writes the risks that nobody has accepted. r may be nil.
+func writeRisks(b *strings.Builder, r *status.FailoverReport, width int, hints Hints, now time.Time) {
+	if r == nil || r.Heading() == "" {
+		return
+	}
 	notes, more := r.Notes()
 	for i := range notes {
 		notes[i].Next = "" // the line above has it
 	}
-	writeProblems(b, notes, hints, now)
+	writeCauses(b, asCauses(notes), width, hints, now)
 	if more > 0 {
 		fmt.Fprintf(b, "%s: `%s` lists them\n\n", humanize.Count(more, "more risk"), hints.Command("rota status -o json"))
 	}

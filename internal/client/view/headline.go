@@ -22,6 +22,21 @@ type Headline struct {
 	overrides []rota.Override
 	Plans     []api.Plan // what `rota plan` shows below it
 	shown     string     // the command that shows the headline, which must not name itself as the next one
+
+	ForPeople bool // use the words for people instead of those that scripts know
+}
+
+// ProtectsAll is status.ProtectsAll for the problems of the headline.
+func (h *Headline) ProtectsAll() bool { return status.ProtectsAll(h.problems) }
+
+// ZoneFails reports whether the headline says that a zone does not resolve.
+func (h *Headline) ZoneFails() bool { return len(h.problems) > 0 && h.problems[0].ZonesFail() }
+
+func (h *Headline) word(p *status.Problem) string {
+	if h.ForPeople {
+		return p.Label()
+	}
+	return p.Word()
 }
 
 // ReadHeadline reads what a headline needs. With a name it has only what concerns this service. Without an answer the headline is empty: the command shows
@@ -62,7 +77,10 @@ func (h *Headline) Write(b *strings.Builder, hints Hints) {
 		return
 	}
 	problems := slices.DeleteFunc(slices.Clone(h.problems), func(p status.Problem) bool { return p.Level == status.LevelNote })
-	if len(problems) > 0 && writeFailure(b, &problems[0], h.shown, hints) {
+	if h.ForPeople {
+		problems = clientsFirst(problems)
+	}
+	if len(problems) > 0 && writeFailure(b, &problems[0], h.word(&problems[0]), h.shown, hints) {
 		return
 	}
 	var concerned []status.ServiceView
@@ -79,7 +97,7 @@ func (h *Headline) Write(b *strings.Builder, hints Hints) {
 			p = &problems[j] // the reason why clients still get what is down
 		}
 		concerned, named = affected(p, h.services), p.Scope == status.ScopeServices
-		what, next = p.Brief(), p.Next
+		what, next = h.word(p)+strings.TrimPrefix(p.Brief(), p.Word()), p.Next
 		if trouble, ok := strings.CutPrefix(what, "node: "); ok && p.Node != "" { // "this node" may be another node
 			what = "node " + p.Node + ": " + trouble
 		}
@@ -118,7 +136,7 @@ func (h *Headline) Write(b *strings.Builder, hints Hints) {
 
 // writeFailure writes the headline of a problem because of which clients get a dead address, or none. It reports whether
 // the problem is one of these. The first line has all that somebody needs to act; the second one says who sees what.
-func writeFailure(b *strings.Builder, p *status.Problem, shown string, hints Hints) bool {
+func writeFailure(b *strings.Builder, p *status.Problem, word, shown string, hints Hints) bool {
 	var effect string
 	switch {
 	case p.ClientsFail():
@@ -139,7 +157,7 @@ func writeFailure(b *strings.Builder, p *status.Problem, shown string, hints Hin
 		b.WriteString("; " + status.NextText(hints.Command(next), p.Ends))
 	}
 	if p.Cause != "" {
-		b.WriteString("\n" + p.Word() + ": " + strings.TrimSuffix(p.Cause, "."))
+		b.WriteString("\n" + word + ": " + strings.TrimSuffix(p.Cause, "."))
 	}
 	b.WriteString("\n\n")
 	return true

@@ -36,14 +36,19 @@ type Overview struct {
 
 // ReadOverview reads the status of a node and of all services. brief leaves out what Write and Bad do not need.
 func ReadOverview(ctx context.Context, c *client.Client, brief bool) (*Overview, error) {
-	var short url.Values
-	if brief {
-		short = url.Values{"brief": {"true"}}
-	}
 	var o Overview
 	var err error
 	if o.Services, o.Problems, err = c.Services(ctx, brief); err != nil {
 		return nil, err
+	}
+	return &o, o.readNode(ctx, c, brief)
+}
+
+// readNode reads all parts but the services and the problems.
+func (o *Overview) readNode(ctx context.Context, c *client.Client, brief bool) (err error) {
+	var short url.Values
+	if brief {
+		short = url.Values{"brief": {"true"}}
 	}
 	for _, x := range []struct {
 		path  string
@@ -51,34 +56,28 @@ func ReadOverview(ctx context.Context, c *client.Client, brief bool) (*Overview,
 		into  any
 	}{{"vantages", nil, &o.Vantages}, {"publishers", short, &o.Publishers}, {"overrides", nil, &o.Overrides}, {"freeze", nil, &o.Freeze}} {
 		if err := c.GetShort(ctx, "/api/v1/"+x.path, x.query, x.into); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	if o.Cluster, err = c.Cluster(ctx); err != nil {
-		return nil, err
+		return err
 	}
 	if o.Proof, err = c.Proof(ctx); err != nil {
-		return nil, err
+		return err
 	}
 	if o.Failover, err = client.Optional[status.FailoverReport](ctx, c, "/api/v1/readiness", nil); err != nil {
-		return nil, err
+		return err
 	}
 	o.Maintenance, err = client.Optional[api.List[status.MaintenanceView]](ctx, c, "/api/v1/maintenance", nil)
-	return &o, err
+	return err
 }
-
-// maxFailing is the number of reasons of one kind that `rota status` shows for a service. Each endpoint can have its own: they may contain numbers.
-const maxFailing = 3
 
 // MaxListed is the number of services that `rota status` lists.
 const MaxListed = status.BriefListed
 
-// Write writes the overview for people.
+// Write writes the overview in the form that scripts know. People get a Glance, unless the node is too old for that.
 func (o *Overview) Write(b *strings.Builder, hints Hints, now time.Time) {
-	first := Headline{services: o.Services.Items, overrides: o.Overrides.Items, shown: "rota status"}
-	if o.Problems != nil {
-		first.problems = o.Problems.Items
-	}
+	first := Headline{services: o.Services.Items, overrides: o.Overrides.Items, problems: o.problems(), shown: "rota status"}
 	first.Write(b, hints)
 	WriteFreeze(b, &o.Freeze) // first, because it explains why all else stays as it is
 	b.WriteString(RememberedText(first.problems) + TotalsText(o.Services.Items) + "\n\n")
@@ -86,10 +85,23 @@ func (o *Overview) Write(b *strings.Builder, hints Hints, now time.Time) {
 		writeProblems(b, slices.DeleteFunc(slices.Clone(o.Problems.Items), func(p status.Problem) bool { return p.Kind == "frozen" }), hints, now)
 	}
 	writeFailoverReport(b, o.Failover, hints, now)
+	o.writeNode(b, hints, now)
+	b.WriteByte('\n')
+	items := o.listed()
+	if len(items) > 0 {
+		o.writeServices(b, items, hints, now)
+	}
+	if hidden := status.CountServices(o.Services.Items) - len(items); hidden > 0 {
+		fmt.Fprintf(b, "%s not listed here: `%s` lists all, and `rota status NAME` shows one\n", humanize.Count(hidden, "service"), hints.Command("rota get services"))
+	}
+}
+
+// writeNode writes the state of the node, the votes, the publishers and the name servers.
+func (o *Overview) writeNode(b *strings.Builder, hints Hints, now time.Time) {
 	if c := o.Cluster; c != nil {
 		leader := cmp.Or(c.Leader, "NONE")
 		fmt.Fprintf(b, "node %s, leader %s, term %d, event %d\n", c.Node, leader, c.Term, c.Applied)
-		WriteWarnings(b, withoutLackOfLeader(*c, first.problems))
+		WriteWarnings(b, withoutLackOfLeader(*c, o.problems()))
 	}
 	votes, inSync := "voices heard", "in-step" // scripts look for these words
 	if o.Terminal {
@@ -126,7 +138,7 @@ func (o *Overview) Write(b *strings.Builder, hints Hints, now time.Time) {
 			if z.State == "in-step" {
 				z.State = inSync
 			}
-			if z.State == "held" && onlyWaits(p.Publisher, z.Zone, first.problems) {
+			if z.State == "held" && onlyWaits(p.Publisher, z.Zone, o.problems()) {
 				fmt.Fprintf(b, "publisher %s: %s waiting\n", p.Publisher, z.Zone.Short())
 				continue
 			}
@@ -148,6 +160,18 @@ func (o *Overview) Write(b *strings.Builder, hints Hints, now time.Time) {
 	if n := len(slices.CompactFunc(slices.Clone(o.Overrides.Items), sameEndpoint)); n > 0 {
 		fmt.Fprintf(b, "%s with an override: see `%s`\n", humanize.Count(n, "endpoint"), hints.Command("rota get overrides"))
 	}
+	o.writeMaintenance(b, now)
+}
+
+func (o *Overview) problems() []status.Problem {
+	if o.Problems == nil {
+		return nil
+	}
+	return o.Problems.Items
+}
+
+// writeMaintenance writes the planned maintenance that runs, or begins within a day.
+func (o *Overview) writeMaintenance(b *strings.Builder, now time.Time) {
 	if o.Maintenance != nil {
 		for _, m := range o.Maintenance.Items {
 			switch {
@@ -158,20 +182,12 @@ func (o *Overview) Write(b *strings.Builder, hints Hints, now time.Time) {
 			}
 		}
 	}
-	b.WriteByte('\n')
-	items := o.listed()
-	if len(items) > 0 {
-		o.writeServices(b, items, hints, now)
-	}
-	if hidden := status.CountServices(o.Services.Items) - len(items); hidden > 0 {
-		fmt.Fprintf(b, "%s not listed here: `%s` lists all, and `rota status NAME` shows one\n", humanize.Count(hidden, "service"), hints.Command("rota get services"))
-	}
 }
 
 // withoutLackOfLeader leaves out the troubles that only repeat why a node decides alone, if that node still protects
 // every name. They would say that nothing can be decided. `rota cluster status` has all troubles.
 func withoutLackOfLeader(c status.ClusterStatus, problems []status.Problem) *status.ClusterStatus {
-	if slices.ContainsFunc(problems, func(p status.Problem) bool { return p.ProtectsAll }) {
+	if status.ProtectsAll(problems) {
 		c.Trouble = slices.DeleteFunc(slices.Clone(c.Trouble), func(t string) bool { return rota.ParseTrouble(t).Undecided() })
 		c.Others = nil // the problems name the silent nodes, and the troubles of the others
 	}
@@ -236,37 +252,32 @@ func TotalsText(all []status.ServiceView) string {
 	return text
 }
 
-// writeServices writes a table of services, each with the reasons for its status.
+// writeServices writes a table of services, each with the reasons for its status. If several services have one problem,
+// its sentences stand only below the first of them.
 func (o *Overview) writeServices(b *strings.Builder, items []status.ServiceView, hints Hints, now time.Time) {
 	overrides := map[string][]string{}
 	for _, v := range o.Overrides.Items {
 		name := v.Endpoint.Service.Short()
 		overrides[name] = append(overrides[name], strings.TrimSuffix(fmt.Sprintf("%s: %s by %s: %s", v.Endpoint.Address, humanize.Emphasized(string(v.Action)), v.Author, v.Reason), ": "))
 	}
-	t := &Table{Head: []string{"SERVICE", "STATUS", "UP", "ANSWER", "CHANGED"}}
+	type toldNote struct {
+		problem int
+		text    string
+	}
+	t, told := newServiceTable(), map[toldNote]bool{}
 	for _, s := range items {
-		answer := humanize.Few(ClientsOf(&s), " ") + WantedMark(&s)
-		t.Add(s.Service, ServiceStatusText(s), fmt.Sprintf("%d/%d", s.Up, s.Endpoints), answer, Age(s.LastChange(), now))
-		if getOther(&s) {
-			t.Note(fmt.Sprintf("rota wants %s: %s", cmp.Or(humanize.Few(wantedOf(&s), " "), "no address"), s.Obstacle))
+		addServiceRow(t, &s, ServiceStatusText(s), now)
+		shared := slices.IndexFunc(o.problems(), func(p status.Problem) bool { return slices.Contains(p.Services, s.Service) })
+		notes := slices.DeleteFunc(failureNotes(&s, hints), func(text string) bool {
+			repeats := shared >= 0 && told[toldNote{shared, text}]
+			told[toldNote{shared, text}] = true
+			return repeats
+		})
+		for _, reasons := range [][]string{s.Unstable, s.Observed, overrides[s.Service]} {
+			notes = append(notes, firstReasons(reasons, &s, hints)...)
 		}
-		if text := panicText(&s); text != "" {
-			t.Note(text)
-		}
-		for _, reasons := range [][]string{otherNotes(&s), s.Failing, s.Undecided, s.Unstable, s.Observed, overrides[s.Service]} {
-			for i, r := range reasons {
-				if i == maxFailing {
-					t.Note(fmt.Sprintf("%s: see `%s`", humanize.Count(len(reasons)-i, "more reason"), hints.Command("rota explain "+s.Service)))
-					break
-				}
-				t.Note(r)
-			}
-		}
-		for _, u := range slices.Concat(s.Unprobed, s.Unsaid) {
-			t.Note(u)
-		}
-		if len(s.Trials) > 0 {
-			t.Note("checks on trial (ignored until an endpoint passes them): " + strings.Join(s.Trials, ", "))
+		for _, note := range slices.Concat(wantedNote(&s), notes, untestedNotes(&s)) {
+			t.Note(note)
 		}
 	}
 	t.Write(b, true, true)

@@ -24,6 +24,8 @@ type Selection struct {
 	Problems  []status.Problem      `json:"problems"`
 
 	Failover *status.ServiceFailover `json:"failover,omitempty"` // nil: several services match, or the node is of an earlier version
+
+	Screen *Screen `json:"-"` // of the person who reads the text; nil: a script may read it
 }
 
 // ReadSelection reads what matches, or everything if match is empty.
@@ -72,61 +74,111 @@ func ReadSelection(ctx context.Context, cl *client.Client, match string) (*Selec
 	return s, nil
 }
 
-// Write writes the selection for people. match is what the user asked for.
+// Write writes the selection. match is what the user asked for.
 func (s *Selection) Write(b *strings.Builder, match string, hints Hints, now time.Time) {
+	if s.Screen != nil {
+		s.writeForPeople(b, match, hints, now)
+	} else {
+		s.writeForScripts(b, match, hints, now)
+	}
+	s.writeDrainAdvice(b, match, hints)
+}
+
+// writeForPeople says each thing once: what clients get, what is wrong, and then the endpoints.
+func (s *Selection) writeForPeople(b *strings.Builder, match string, hints Hints, now time.Time) {
+	if !status.ProtectsAll(s.Problems) {
+		b.WriteString(RememberedText(s.Problems))
+	}
+	if len(s.Services) == 1 {
+		x := &s.Services[0]
+		writeAnswer(b, x, x.Label(), now)
+		if explained := slices.ContainsFunc(s.Problems, func(p status.Problem) bool { return p.Gets != "" }); !explained {
+			writeNotes(b, x, hints)
+		} else if x.Shift != nil && x.Shift.Runs() {
+			b.WriteString(x.Shift.Text + "\n")
+		}
+	} else {
+		services := humanize.Count(len(s.Services), "service")
+		fmt.Fprintf(b, "%s is in %s: %s\n", match, services, status.CountLabels(s.Services))
+	}
+	b.WriteByte('\n')
+	writeCauses(b, asCauses(clientsFirst(s.listedProblems())), s.Screen.textWidth(), hints, now)
+	writeEndpoints(b, s.Endpoints, len(s.Services) > 1, hints, now)
+	if len(s.Services) == 1 && !s.Services[0].Served.Gets.IsOutage() { // during an outage, "not ready" repeats its cause
+		writeFailover(b, s.Failover)
+	}
+}
+
+func (s *Selection) writeForScripts(b *strings.Builder, match string, hints Hints, now time.Time) {
 	if len(s.Problems) > 0 {
-		writeFailure(b, &s.Problems[0], "rota status", hints)
+		writeFailure(b, &s.Problems[0], s.Problems[0].Word(), "rota status", hints)
 	}
 	b.WriteString(RememberedText(s.Problems))
 	if len(s.Services) == 1 {
-		x := &s.Services[0]
-		answer := "clients get " + status.WithUntouched(humanize.Few(ClientsOf(x), " "), x.Untouched) + status.ByPlace(x.Place, ClientsOf(x))
-		if x.ClientsUnknown() {
-			answer = status.WantedText(cmp.Or(humanize.Few(wantedOf(x), " "), "no address"))
-		}
-		fmt.Fprintf(b, "%s: %s, %d of %s up\n%s (ttl %d)", x.Service, ServiceStatusText(*x), x.Up, humanize.Count(x.Endpoints, "endpoint"), answer, x.TTL)
-		if !x.Changed.IsZero() && !getOther(x) {
-			fmt.Fprintf(b, " for %s", Age(x.LastChange(), now))
-		}
-		b.WriteByte('\n')
-		if x.ClientsUnknown() {
-			b.WriteString(x.Obstacle + "\n")
-		} else if getOther(x) {
-			fmt.Fprintf(b, "rota wants %s: %s\n", cmp.Or(humanize.Few(wantedOf(x), " "), "no address"), x.Obstacle)
-		}
-		if text := panicText(x); text != "" {
-			b.WriteString(text + "\n")
-		}
-		for _, note := range otherNotes(x) {
-			b.WriteString(note + "\n")
-		}
-		if failsOnTrial(*x) {
-			fmt.Fprintf(b, "%s; next: `%s`\n", trialText(x), hints.Command("rota check "+text.ShellWord(x.Service)))
-			for _, reason := range x.Failing[:min(len(x.Failing), maxFailing)] {
-				b.WriteString("  " + reason + "\n")
-			}
-		}
+		writeAnswer(b, &s.Services[0], ServiceStatusText(s.Services[0]), now)
+		writeNotes(b, &s.Services[0], hints)
 	} else {
 		fmt.Fprintf(b, "%s is in %s\n", match, TotalsText(s.Services))
 	}
 	b.WriteByte('\n')
 	writeEndpoints(b, s.Endpoints, len(s.Services) > 1, hints, now)
+	if problems := s.listedProblems(); len(problems) > 0 {
+		var text strings.Builder
+		writeProblems(&text, problems, hints, now)
+		b.WriteString("\n" + strings.TrimSuffix(text.String(), "\n"))
+	}
+	writeFailover(b, s.Failover)
+}
+
+// writeAnswer writes the state of a service, and what its clients get.
+func writeAnswer(b *strings.Builder, x *status.ServiceView, state string, now time.Time) {
+	answer := "clients get " + status.WithUntouched(humanize.Few(ClientsOf(x), " "), x.Untouched) + status.ByPlace(x.Place, ClientsOf(x))
+	if x.ClientsUnknown() {
+		answer = status.WantedText(cmp.Or(humanize.Few(wantedOf(x), " "), "no address"))
+	}
+	fmt.Fprintf(b, "%s: %s, %d of %s up\n%s (ttl %d)", x.Service, state, x.Up, humanize.Count(x.Endpoints, "endpoint"), answer, x.TTL)
+	if !x.Changed.IsZero() && !getOther(x) {
+		fmt.Fprintf(b, " for %s", Age(x.LastChange(), now))
+	}
+	b.WriteByte('\n')
+}
+
+// writeNotes writes what is unusual about the answer of a service.
+func writeNotes(b *strings.Builder, x *status.ServiceView, hints Hints) {
+	notes := wantedNote(x)
+	if x.ClientsUnknown() {
+		notes = []string{x.Obstacle}
+	}
+	if text := panicText(x); text != "" {
+		notes = append(notes, text)
+	}
+	for _, note := range append(notes, otherNotes(x)...) {
+		b.WriteString(note + "\n")
+	}
+	if failsOnTrial(*x) {
+		fmt.Fprintf(b, "%s; next: `%s`\n", trialText(x), hints.Command("rota check "+text.ShellWord(x.Service)))
+		for _, reason := range x.Failing[:min(len(x.Failing), maxFailing)] {
+			b.WriteString("  " + reason + "\n")
+		}
+	}
+}
+
+// listedProblems returns the problems that no other part of the output shows.
+func (s *Selection) listedProblems() []status.Problem {
 	problems := slices.Clone(s.Problems)
 	if s.Failover != nil { // it shows the same
 		problems = slices.DeleteFunc(problems, func(p status.Problem) bool { return p.IsUnready() })
 	}
-	if len(problems) > 0 {
-		b.WriteByte('\n')
-		for i := range problems {
-			if p := &problems[i]; strings.HasPrefix(p.Next, "rota status ") { // which this is
-				p.Next = "rota explain " + text.ShellWord(s.Services[0].Service)
-			}
+	for i := range problems {
+		if p := &problems[i]; strings.HasPrefix(p.Next, "rota status ") { // which this is
+			p.Next = "rota explain " + text.ShellWord(s.Services[0].Service)
 		}
-		var text strings.Builder
-		writeProblems(&text, problems, hints, now)
-		b.WriteString(strings.TrimSuffix(text.String(), "\n"))
 	}
-	writeFailover(b, s.Failover)
+	return problems
+}
+
+// writeDrainAdvice suggests a drain if all selected endpoints have failed and are out of the answers.
+func (s *Selection) writeDrainAdvice(b *strings.Builder, match string, hints Hints) {
 	down := func(e status.EndpointView) bool {
 		return e.Verdict == rota.Down && !e.Expected && e.Override == nil && !e.InAnswer
 	}
