@@ -144,3 +144,16 @@ func TestUnescapeInstance(t *testing.T) {
 		}
 	}
 }
+
+func TestWithEdits(t *testing.T) {
+	getenv := withEdits(
+		func(string) string { return "from systemd" },
+		map[string]string{"KEPT": "old", "CHANGED": "old", "REMOVED": "old"},
+		map[string]string{"KEPT": "old", "CHANGED": "new", "ADDED": "new"},
+	)
+	for name, want := range map[string]string{"KEPT": "from systemd", "OTHER": "from systemd", "CHANGED": "new", "ADDED": "new", "REMOVED": ""} {
+		if got := getenv(name); got != want {
+			t.Errorf("%s is %q, want %q", name, got, want)
+		}
+	}
+}
