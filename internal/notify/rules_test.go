@@ -76,7 +76,7 @@ func TestRulesOfMessages(t *testing.T) {
 		{
 			"an outage waits for the patience of its kind",
 			play{problems: afterWarnings(situation{{198 * s, h, "dead a"}}), until: 5 * m},
-			warned + "3m48s a has a dead address in the answer",
+			warned + "3m45s a has a dead address in the answer",
 		},
 		{
 			"a failover becomes an outage",

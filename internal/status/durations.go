@@ -16,7 +16,7 @@ const (
 	// PassingFor is the same for the packages that follow problems over time.
 	PassingFor = passingFor
 
-	// electionTime is how long a cluster may be without a leader. A dead address can stay in the DNS for that long.
+	// electionTime is how long a cluster may be without a leader before that is a problem.
 	electionTime = 15 * time.Second
 
 	// restartTime is how long a program needs to restart or to load its data, be it an application, a name server or rota.

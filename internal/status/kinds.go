@@ -74,7 +74,7 @@ var kinds = []Kind{
 		Title: "a service is in panic", Is: "is in PANIC", Was: "was in panic",
 	},
 	{
-		Name: problemDead, Level: LevelOutage, Scope: ScopePublisher, Rank: 2, On: []string{"service_panic", "service_degraded"}, Patience: electionTime,
+		Name: problemDead, Level: LevelOutage, Scope: ScopePublisher, Rank: 2, On: []string{"service_panic", "service_degraded"}, Patience: passingFor,
 		Title: "some clients get a dead address", Is: "has a dead address in the answer", Was: "had a dead address in the answer",
 	},
 	{

@@ -97,7 +97,8 @@ func (v *View) nodeTrouble(c *ClusterStatus, silent []cluster.Member) []Finding 
 				p.setHarm(v.State, t)
 			}
 			p.addCause(sentence(text))
-			out = append(out, Finding{Problem: p, TroubleKind: t.Kind, TroubleSubject: t.Subject})
+			isSymptom := t.Kind == rota.TroubleCannotWrite && v.Publishers.failsEverywhere(t.Subject)
+			out = append(out, Finding{Problem: p, TroubleKind: t.Kind, TroubleSubject: t.Subject, OnlyContinues: isSymptom})
 		}
 	}
 	return out

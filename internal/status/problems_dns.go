@@ -225,6 +225,7 @@ func (in *situation) nameServerProblems() []Finding {
 		services  []string // at whose names it shows
 
 		inSeveralDNS, inWholeZone bool
+		isPublic                  bool // clients are sent to the server
 	}
 	var order []cause
 	found := map[cause]*seen{}
@@ -249,6 +250,8 @@ func (in *situation) nameServerProblems() []Finding {
 			if !slices.Contains(s.zones, z.Zone) {
 				s.zones = append(s.zones, z.Zone)
 			}
+			isHiddenPrimary := func(x witness.ProofServer) bool { return x.Origin && x.Server == f.Server }
+			s.isPublic = s.isPublic || !slices.ContainsFunc(z.Servers, isHiddenPrimary)
 			s.Since = laterOf(f.Since, s.Since)
 			s.inSeveralDNS = s.inSeveralDNS || z.Publisher != s.publisher
 			if f.Name != "" && in.state.ServiceList().Has(rota.Name(f.Name+".")) {
@@ -299,7 +302,8 @@ func (in *situation) nameServerProblems() []Finding {
 		for i, z := range s.zones {
 			about[i] = strings.TrimSpace(z + " " + s.Name + " " + s.Server + " " + s.Code)
 		}
-		out = append(out, Finding{Problem: p, About: about})
+		isSymptom := !s.isPublic && !k.unresolvable && in.publishers.failsEverywhere(s.publisher)
+		out = append(out, Finding{Problem: p, About: about, OnlyContinues: isSymptom})
 	}
 	for _, d := range in.proof.Disagreements {
 		if slices.ContainsFunc(d.Publishers, func(p string) bool { return in.publishers.writesNot(p, d.Service) }) {

@@ -108,6 +108,14 @@ func (pubs publishers) writesNot(publisher, name string) bool {
 	})
 }
 
+// failsEverywhere reports whether a publisher can write none of its zones. Receivers are told of that one cause, and not
+// also of its symptoms: that each node's trial fails, and that the primary does not answer queries.
+func (pubs publishers) failsEverywhere(publisher string) bool {
+	zones := pubs.zonesOf(publisher)
+	works := func(z PublishedZone) bool { return z.State != "failing" || len(z.Names) > 0 }
+	return len(zones) > 0 && !slices.ContainsFunc(zones, works)
+}
+
 // recordsOf returns the addresses and aliases of a name that the publisher read last.
 func (z *PublishedZone) recordsOf(n rota.Name) []rota.RRset {
 	if z == nil {
