@@ -25,6 +25,8 @@ func TestBadInput(t *testing.T) {
 	for _, c := range []struct{ name, in, want string }{
 		// YAML
 		{"duplicate key", "node: {name: a, name: b}", `1:17: key "name" appears twice in one map: first at line 1`},
+		{"duplicate key with another list", "x-a: [1, 2]\nx-a: [1, 3]", `key "x-a" appears twice`},
+		{"duplicate key with another map", "node: {name: a}\nnode: {site: a}", `key "node" appears twice`},
 		{"duplicate service", "services: {a.example.org: {endpoints: [192.0.2.1], publish: b}, A.Example.ORG.: {endpoints: [192.0.2.1], publish: b}}\npublish: {b: {type: rfc2136, servers: 192.0.2.53}}", `1:65: service "a.example.org" appears twice`},
 		{"tab", "node:\n\tname: x\n", "2:1: a tab indents this line (YAML needs spaces)"},
 		{"indented too much", with("endpoints: [192.0.2.1]\n ttl: 30"), "5:6: this line is not indented like the lines above it (all keys of one map begin in the same column)"},
@@ -361,5 +363,15 @@ func TestFilesThatAreNone(t *testing.T) {
 	}
 	if d := cmp.Diff(want, z.Records); d != "" || z.NS[0] != "ns1.example.org." || z.RName != "ops.example.org." || z.Refresh != 3600 {
 		t.Errorf("%s %+v", d, z)
+	}
+}
+
+func TestKeyRepeatedWithTheSameValue(t *testing.T) {
+	for _, repeated := range []string{"ttl: 20s\nttl: '20s'", "ttl: 20s\nendpoints: [192.0.2.1]"} {
+		c := parse(t, with("endpoints: [192.0.2.1]\ncheck: tcp://{}:80\n"+repeated))
+		v := c.Services.Services()[0]
+		if v.TTL != 20 || len(v.Endpoints) != 1 || len(c.Warnings) > 0 || !strings.Contains(said(c.Notes), "repeated with the same value") {
+			t.Errorf("%q: got %+v with the warnings %q and the notes %q", repeated, v, said(c.Warnings), said(c.Notes))
+		}
 	}
 }

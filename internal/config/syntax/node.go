@@ -90,6 +90,15 @@ func (n *Node) AddMissing(more []Entry) {
 	}
 }
 
+// equals reports whether two values are the same, apart from their places and quotes. Two variables are different even
+// if they have the same value here, because another machine may set them differently.
+func (n *Node) equals(other *Node) bool {
+	sameVariable := n.HasVariable == other.HasVariable && n.WholeVariable == other.WholeVariable
+	sameEntry := func(a, b Entry) bool { return a.Key == b.Key && a.Value.equals(b.Value) }
+	return n.Kind == other.Kind && n.Text == other.Text && sameVariable &&
+		slices.EqualFunc(n.Items, other.Items, (*Node).equals) && slices.EqualFunc(n.Entries, other.Entries, sameEntry)
+}
+
 // PlaceOr returns where n stands, or def when there is no n.
 func (n *Node) PlaceOr(def Place) Place {
 	if n == nil {

@@ -1,6 +1,7 @@
 package syntax
 
 import (
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -64,19 +65,25 @@ func (p *Parser) Parse(src *File) *Node {
 	return p.yaml(src)
 }
 
-// unique notes keys that stand twice in one map and drops the later ones.
+// unique drops the later ones of keys that stand twice in one map. That is an error, unless the values are equal: a script
+// may add a setting that a newer `rota init` has written already, and the file still has only one meaning.
 func (p *Parser) unique(n *Node) {
-	if len(n.Entries) <= 16 && !hasTwice(n.Entries) { // most maps are small, and a map of places takes longer
+	if len(n.Entries) <= 16 && !hasTwice(n.Entries) { // most maps are small, and a map of entries takes longer
 		return
 	}
-	first := make(map[string]Place, len(n.Entries))
+	seen := make(map[string]Entry, len(n.Entries))
 	n.Entries = slices.DeleteFunc(n.Entries, func(e Entry) bool {
-		if at, twice := first[e.Key]; twice {
-			p.in.Fail(e.At, "", "key %q appears twice in one map: first at %s", e.Key, at.SeenFrom(e.At))
-			return true
+		first, twice := seen[e.Key]
+		switch {
+		case !twice:
+			seen[e.Key] = e
+		case first.Value.equals(e.Value):
+			message := fmt.Sprintf("key %q is repeated with the same value: first at %s", e.Key, first.At.SeenFrom(e.At))
+			p.in.Note(e.At, "remove one of them", message)
+		default:
+			p.in.Fail(e.At, "", "key %q appears twice in one map: first at %s", e.Key, first.At.SeenFrom(e.At))
 		}
-		first[e.Key] = e.At
-		return false
+		return twice
 	})
 }
 
