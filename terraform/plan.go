@@ -32,6 +32,7 @@ func (r *definitionResource) ValidateConfig(_ context.Context, req resource.Vali
 // equal ones in another form: other expressions rely on that form, and so does Terraform when it plans a second time.
 func (r *definitionResource) ModifyPlan(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
 	if req.Plan.Raw.IsNull() {
+		r.warnOfRemoval(req.State.Raw, &resp.Diagnostics)
 		return
 	}
 	isNew := req.State.Raw.IsNull()
@@ -41,6 +42,9 @@ func (r *definitionResource) ModifyPlan(ctx context.Context, req resource.Modify
 		was, planned := attributesOf(req.State.Raw), attributesOf(req.Plan.Raw)
 		if name := r.kind.serviceAttribute; !sameName(was[name], planned[name]) {
 			resp.RequiresReplace.Append(path.Root(name)) // Terraform then plans it again as a new one
+			if planned[name].IsKnown() {                 // otherwise the new name may be the old one
+				r.warnOfRemoval(req.State.Raw, &resp.Diagnostics)
+			}
 			return
 		}
 		if r.meansTheSame(was, planned) {
@@ -53,6 +57,18 @@ func (r *definitionResource) ModifyPlan(ctx context.Context, req resource.Modify
 	if r.client != nil && resp.Plan.Raw.IsFullyKnown() { // otherwise Terraform calls again during the apply
 		resp.Diagnostics.Append(r.check(ctx, r.kind.definitionOf(resp.Plan.Raw), isNew)...)
 	}
+}
+
+// warnOfRemoval is for a plan that destroys a resource. A renamed resource looks harmless in a plan, but Terraform
+// destroys the old resource independently of the new one, and so takes a name in use out of the DNS.
+func (r *definitionResource) warnOfRemoval(state tftypes.Value, found *diag.Diagnostics) {
+	if r.kind != serviceKind || state.IsNull() {
+		return
+	}
+	name := canonical(as[string](attributesOf(state)[r.kind.serviceAttribute]))
+	found.AddWarning("A name will be removed from the DNS",
+		"This plan destroys the service "+name+", so rota will remove the records of that name, unless rota's configuration "+
+			"file also defines it. If you have only renamed the resource or moved it to a module, add a `moved` block.")
 }
 
 // plannedID returns the canonical id of a planned resource, or "" if the id is not known yet.

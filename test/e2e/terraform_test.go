@@ -50,7 +50,7 @@ func TestTerraform(t *testing.T) {
 		l.reloadWith("")
 		l.apply(shop, "1 changed")
 	})
-	l.tofu("destroy -auto-approve", 0, "1 destroyed")
+	l.tofu("destroy -auto-approve", 0, "1 destroyed", "will remove the records of that name", "add a `moved` block")
 	l.wantServices(0)
 }
 
