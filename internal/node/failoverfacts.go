@@ -172,6 +172,9 @@ func addWrittenZones(cfg *config.Config, p *readiness.Publisher, s publish.Statu
 		for _, c := range z.Foreign {
 			p.Overwritten[c.Key.Name] = p.Overwritten[c.Key.Name] || c.IsRepeated()
 		}
+		for name, r := range z.Foreseen {
+			p.Refused[name] = readiness.Evidence{Result: readiness.Fails, Text: text.Clean(publish.DescribeForeseen(r)), Passing: true}
+		}
 		for _, r := range z.Reasons {
 			note(r, z.Zone)
 		}

@@ -73,6 +73,7 @@ func (pb *publishing) newPublishers(b *build.Built) []*publish.Publisher {
 			DryRun: p.DryRun, MinGap: p.MinGap, ReadEvery: p.ReadEvery, Registry: build.RegistryOf(cfg.Ownership),
 			Owner: func() string { return pb.owner(cfg) }, ID: pb.installationID, FormerOwners: func() []string { return pb.previousOwners(cfg) },
 			FixedReadEvery: p.ReadEveryWritten,
+			MaxRecords:     p.MaxRecords,
 			SameType:       build.SameType(cfg, p),
 			Successor:      pb.members.Others.NoteOwner,
 			OnlyWriter:     pb.members.WritesAlone, WrittenFences: &pb.writtenFences, Access: pb.access.of(cfg, p),
@@ -207,7 +208,7 @@ func publishedZone(s publish.Status, z publish.ZoneStatus) status.PublishedZone 
 	view := status.PublishedZone{
 		Zone: z.Zone, Failures: z.Failures, Drift: z.Drift, Epoch: s.Term, Read: z.LastSuccess, Written: z.LastWrite, Took: z.Lag,
 		Records: z.Records, Notes: z.Notes, Held: z.Held, Settling: z.Settling, Unproven: z.Unproven, Waits: z.Waits, Unmanaged: z.Unmanaged,
-		SignsOfLife: z.SignsOfLife, Foreign: z.Foreign,
+		SignsOfLife: z.SignsOfLife, Foreign: z.Foreign, AddressLimit: s.Capabilities.Addresses,
 	}
 	if z.Damage != nil && s.Leading {
 		view.Damage, view.Damaged = text.Clean(z.Damage.Error()), z.Damaged

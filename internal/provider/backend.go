@@ -84,6 +84,9 @@ type Capabilities struct {
 	MinTTL uint32      `json:"min_ttl,omitempty"` // seconds; lower TTLs are raised to this
 	Types  []rota.Type `json:"types,omitempty"`   // record types that can be written; nil: all
 
+	// Addresses limits the records of a name. A backend sets only AtApex, because the other limit is configured.
+	Addresses AddressLimit `json:"-"`
+
 	// Unordered means that a write is one request to a program that may remove records before it adds others.
 	Unordered bool `json:"unordered,omitempty"`
 
@@ -121,6 +124,8 @@ type Reading struct {
 	Listed  time.Time             // when the records were listed, if zones share their lists (rest.SharedList); otherwise zero
 	Pending bool                  // Sets may show a write that the DNS undoes later
 	Failed  *Reason               // why an accepted write has failed; only one Read returns it
+
+	Unwritable []Unwritable // at the names that were asked for, as far as is known
 
 	Routed []RoutedRRset // of the Blocked names that could be written without them
 

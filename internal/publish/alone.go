@@ -400,7 +400,7 @@ func (m *aloneMemory) putsBack(st *state.State, s *aloneService, added []record)
 // wants returns the wanted records as far as a node may write them alone: it adds only what it finds up, and changes an RRset only if the new one,
 // or the type that replaces it, has such a record.
 func (s *aloneService) wants(d desire, have index) (out []selection.Want) {
-	all := slices.DeleteFunc(adaptWants(d.caps, d.state, d.state.WantsOf(s.Service, d.place)), func(w selection.Want) bool {
+	all := slices.DeleteFunc(d.fitWants(adaptWants(d.caps, d.state, d.state.WantsOf(s.Service, d.place))), func(w selection.Want) bool {
 		_, read := d.want(w.Set.Key())
 		return !read
 	})

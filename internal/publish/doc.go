@@ -8,7 +8,8 @@
 // # Files
 //
 //   - The publisher: publisher.go, loopsteps.go, instructions.go, whichzone.go, leftovers.go
-//   - What to write: wanted.go, plan.go, planner.go, rrsetindex.go, unconfirmedhealth.go, foreignpointer.go, derived.go, variants.go, shift.go
+//   - What to write: wanted.go, plan.go, planner.go, rrsetindex.go, unconfirmedhealth.go, foreignpointer.go, derived.go, variants.go, shift.go,
+//     fixedlimits.go
 //   - Safety limits: limit.go, budget.go, removals.go, removalcause.go, explainedremovals.go, returninoutage.go, replacedaddresses.go, writestop.go
 //   - The loop of one zone: zone.go, zoneneedsround.go, zonewrite.go, zonereadback.go, zonerepair.go, zonepause.go, zonestatus.go,
 //     lastread.go, ignoredwrites.go, derivedwrite.go, namesearch.go, refusalretry.go, failoverfirst.go, unmanaged.go,

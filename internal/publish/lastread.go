@@ -85,6 +85,8 @@ func (l *lastRead) add(keys []rota.Key, r provider.Reading) {
 	next.Sets = append(next.Sets, r.Sets...)
 	next.Beside = append(slices.DeleteFunc(slices.Clone(l.have.Beside), func(s rota.RRset) bool { return names[s.Name] }), r.Beside...)
 	next.Routed = append(slices.DeleteFunc(slices.Clone(l.have.Routed), func(s provider.RoutedRRset) bool { return names[s.Name] }), r.Routed...)
+	wasReadAgain := func(x provider.Unwritable) bool { return asked[x.Key] }
+	next.Unwritable = append(slices.DeleteFunc(slices.Clone(l.have.Unwritable), wasReadAgain), r.Unwritable...)
 	next.OnlyAsked = r.OnlyAsked
 	maps.Copy(next.Blocked, l.have.Blocked)
 	maps.DeleteFunc(next.Blocked, func(n rota.Name, _ *provider.Reason) bool { return names[n] })

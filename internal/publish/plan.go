@@ -36,6 +36,8 @@ type ZonePlan struct {
 
 	// Unmanaged has the records at managed names that lead clients to an address, but that rota does not change. Only Publisher.Plan sets it.
 	Unmanaged []rota.RRset `json:"unmanaged,omitempty"`
+	// Foreseen has the names at which the DNS would refuse a record that is needed only in an outage, such as a fallback.
+	Foreseen map[rota.Name]*provider.Reason `json:"-"`
 	// Replacements is what an import would do with routing records. Only Publisher.Plan sets it.
 	Replacements []Replacement `json:"-"`
 
@@ -47,6 +49,7 @@ type ZonePlan struct {
 // desire has the wanted records of one zone.
 type desire struct {
 	state        *state.State
+	zone         rota.Name
 	place        rota.Place       // whose answers the publisher gets, unless caps.Routes
 	wants        []selection.Want // sorted by service; TTLs fit caps
 	caps         provider.Capabilities
@@ -64,7 +67,9 @@ type desire struct {
 func (d desire) decideUnblocked(zone rota.Name, have provider.Reading, left removals, now time.Time) ZonePlan {
 	some := d.toChange() // the limits count the whole zone
 	p := d.limit(some.plan(zone, have), indexOf(have.Sets), left, now)
-	return some.register(some.derive(some.route(p), have), have)
+	p = some.register(some.derive(some.route(d.fitChanges(p)), have), have)
+	p.Foreseen = d.foreseenRefusals(have)
+	return p
 }
 
 // selection returns the decisions behind the wanted records of a service.

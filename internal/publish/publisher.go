@@ -84,6 +84,8 @@ type Options struct {
 	Pair *Pair
 	// Access collects what shows whether this node can write. Nil: this publisher gets its own.
 	Access *Access
+	// MaxRecords is how many addresses of one IP version the DNS takes at a name. 0: any number.
+	MaxRecords int
 	// DryRun means that the publisher only reads, and shows what it would write.
 	DryRun bool
 	Log    *slog.Logger
@@ -254,15 +256,17 @@ func newestInstruction(st *state.State) uint64 {
 func (p *Publisher) desires(st *state.State) (map[rota.Name]desire, []rota.Name) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	caps := p.o.Backend.Capabilities()
+	caps := p.o.capabilities()
 	p.wanted.caps = caps
 	wants := p.wanted.update(st, p.o.Name)
 	if p.byZone == nil || p.byZone.open || p.byZone.minTTL != caps.MinTTL || !sameSlice(p.byZone.wants, wants) {
-		p.byZone = p.assignZones(wants, caps.MinTTL)
+		p.byZone = p.assignZones(st, wants, caps.MinTTL)
 	}
 	out := make(map[rota.Name]desire, len(p.byZone.zones))
 	for zone, w := range p.byZone.zones {
-		out[zone] = desire{state: st, place: st.Catalog().SiteMap().OfPublisher(p.o.Name), caps: caps, wants: w.wants, unconfirmed: w.unconfirmed}
+		d := p.desireFor(st, zone)
+		d.wants, d.unconfirmed = w.wants, w.unconfirmed
+		out[zone] = d
 	}
 	for _, x := range st.Publishing().Instructed() {
 		if _, ok := out[x.Zone]; !ok && x.Verb == state.VerbRelease && x.Publisher == p.o.Name {
@@ -282,8 +286,13 @@ func (p *Publisher) desires(st *state.State) (map[rota.Name]desire, []rota.Name)
 	return out, lost
 }
 
+// desireFor returns the desire for a zone, without its records.
+func (p *Publisher) desireFor(st *state.State, zone rota.Name) desire {
+	return desire{state: st, zone: zone, place: st.Catalog().SiteMap().OfPublisher(p.o.Name), caps: p.o.capabilities()}
+}
+
 // assignZones finds the zone of each wanted record, and forgets the zones of names that are no longer wanted. p.mu must be held.
-func (p *Publisher) assignZones(wants []selection.Want, minTTL uint32) *wantedByZone {
+func (p *Publisher) assignZones(st *state.State, wants []selection.Want, minTTL uint32) *wantedByZone {
 	out := &wantedByZone{wants: wants, minTTL: minTTL, zones: map[rota.Name]*zoneWants{}}
 	homeless, missing := map[rota.Name]bool{}, map[rota.Name]bool{} // names without a configured zone; names whose zone is not known
 	ttlsFit := true
@@ -318,8 +327,11 @@ func (p *Publisher) assignZones(wants []selection.Want, minTTL uint32) *wantedBy
 		w.Set.TTL = max(w.Set.TTL, minTTL)
 		z.wants = append(z.wants, w)
 	}
-	for _, z := range out.zones {
-		if ttlsFit && len(z.wants) == len(wants) {
+	for zone, z := range out.zones {
+		d := p.desireFor(st, zone)
+		if slices.ContainsFunc(z.wants, func(w selection.Want) bool { return d.exceedsLimit(w.Set) }) {
+			z.wants = d.fitWants(z.wants)
+		} else if ttlsFit && len(z.wants) == len(wants) {
 			z.wants = wants // the same, so keep only one
 		}
 	}
@@ -609,6 +621,8 @@ type ZoneStatus struct {
 	Notes        []string           `json:"notes,omitempty"` // further notes for the operator
 	Lag          time.Duration      `json:"lag_ns"`          // time from the last decision until its change was read again
 
+	Foreseen map[rota.Name]*provider.Reason `json:"-"` // as in ZonePlan; do not change it
+
 	Unmanaged []rota.RRset         `json:"-"` // as in ZonePlan, sorted by name; do not change it
 	Settling  map[rota.Key]bool    `json:"-"` // as in ZonePlan; do not change it
 	Unproven  map[rota.Key]bool    `json:"-"` // likewise
@@ -630,7 +644,7 @@ func (p *Publisher) Status() Status {
 	defer p.mu.Unlock()
 	out := Status{
 		Publisher: p.o.Name, Leading: p.leading, Alone: p.alone != nil, Term: p.term, DryRun: p.o.DryRun, Frozen: p.o.Frozen(),
-		Capabilities: p.o.Backend.Capabilities(), Zones: []ZoneStatus{}, Lost: []*provider.Reason{},
+		Capabilities: p.o.capabilities(), Zones: []ZoneStatus{}, Lost: []*provider.Reason{},
 	}
 	for _, n := range slices.Sorted(maps.Keys(p.zones)) {
 		z := p.zones[n].Status()

@@ -72,12 +72,29 @@ func sameOutsideServices(a, b *state.State) bool {
 
 // Wants returns State.Wants as the DNS of the publisher can have them.
 func (p *Publisher) Wants(st *state.State) []selection.Want {
-	return adaptWants(p.o.Backend.Capabilities(), st, slices.Collect(st.Wants(p.o.Name)))
+	return p.fitWants(st, adaptWants(p.o.Backend.Capabilities(), st, slices.Collect(st.Wants(p.o.Name))))
 }
 
 // WantsOf returns State.WantsOf for one service, as the DNS of the publisher can have it.
 func (p *Publisher) WantsOf(st *state.State, v *rota.Service) []selection.Want {
-	return WantsOfService(st, v, p.o.Name, p.o.Backend.Capabilities())
+	return p.fitWants(st, WantsOfService(st, v, p.o.Name, p.o.Backend.Capabilities()))
+}
+
+// fitWants is desire.fitWants for the wants of any zones.
+func (p *Publisher) fitWants(st *state.State, wants []selection.Want) []selection.Want {
+	d := p.desireFor(st, "")
+	for i, w := range wants {
+		if len(w.Set.Data) < 2 {
+			continue
+		}
+		if d.zone = w.Zone; d.zone == "" && d.caps.Addresses.AtApex > 0 {
+			p.mu.Lock()
+			d.zone = p.zoneOf[w.Service]
+			p.mu.Unlock()
+		}
+		d.fitWants(wants[i : i+1])
+	}
+	return wants
 }
 
 // WantsOfService is Publisher.WantsOf for callers that know only the capabilities of the DNS.

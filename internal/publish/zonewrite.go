@@ -143,7 +143,7 @@ func (z *zone) plan(d desire, have provider.Reading) ZonePlan {
 		}
 	}
 	z.status.Drift, z.status.Held = plan.drift(), plan.Held
-	z.status.Settling, z.status.Unproven = plan.Settling, plan.Unproven
+	z.status.Settling, z.status.Unproven, z.status.Foreseen = plan.Settling, plan.Unproven, plan.Foreseen
 	z.setNotes(&z.status.Notes, append(notesOn(plan.strangers), d.notesOnAliases(z.name, d.refusedAliases(have))...))
 	return plan
 }

@@ -157,7 +157,7 @@ func (v *View) obstacle(publisher string, z *PublishedZone, svc *rota.Service, h
 		return z.State, cannotWrite(publisher, z)
 	case z.State == "unread":
 		return z.State, publisher + " has not been read yet"
-	case hasWanted(v.State, svc, publisher, have):
+	case hasWanted(v.State, svc, publisher, have), z.isFull(svc.Name) && !hasUnwanted(v.State, svc, publisher, have):
 		return "", ""
 	case z.State != "failing" && z.isSettling(svc.Name, v.Now):
 		return "pending", publisher + " gets the change as soon as new probes have confirmed the verdicts"

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/readiness"
@@ -291,6 +292,8 @@ type PublishedZone struct {
 	Settling  map[rota.Key]bool    `json:"-"` // those of Held that only wait for new probes
 	Unproven  map[rota.Key]bool    `json:"-"` // those of Held that wait until a new endpoint is up
 	Waits     map[rota.Name]string `json:"-"` // without a leader: why names keep records that this node would change
+
+	AddressLimit provider.AddressLimit `json:"-"`
 
 	SignsOfLife []rota.SignOfLife    `json:"-"` // without a leader
 	Foreign     []rota.ForeignChange `json:"-"` // that rota has undone lately, the newest first

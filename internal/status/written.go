@@ -32,13 +32,24 @@ func (v *View) isWrittenUnless(svc *rota.Service, blocked string) bool {
 // hasAllWanted reports whether the last reading of a DNS had all wanted records. A zone can be in step without them,
 // because a publisher replaces no record by an endpoint that was never up.
 func (v *View) hasAllWanted(svc *rota.Service, publisher string) bool {
-	has := v.Publishers.zoneOf(publisher, svc).dataOf(svc.Name)
+	z := v.Publishers.zoneOf(publisher, svc)
+	has := z.dataOf(svc.Name)
 	for _, want := range wantsOf(v.State, svc, publisher) {
-		if slices.ContainsFunc(want.Set.Data, func(data string) bool { return !has[data] }) {
+		lacksSome := slices.ContainsFunc(want.Set.Data, func(data string) bool { return !has[data] })
+		hasSome := slices.ContainsFunc(want.Set.Data, func(data string) bool { return has[data] })
+		if lacksSome && !(hasSome && z.isFull(svc.Name)) {
 			return false
 		}
 	}
 	return true
+}
+
+// isFull reports whether a name has as many addresses as the DNS takes, so that it may lack other wanted addresses.
+func (z *PublishedZone) isFull(name rota.Name) bool {
+	return slices.ContainsFunc(z.recordsOf(name), func(set rota.RRset) bool {
+		most := z.AddressLimit.Of(z.Zone, set.Key())
+		return most > 0 && len(set.Data) >= most
+	})
 }
 
 // clientsView returns a view of a service that has only its answer and the fields of setClients.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -99,7 +100,8 @@ func planFindings(ctx context.Context, cfg *config.Config, p *Provider, zones []
 	}
 	plan, err := publish.New(publish.Options{
 		Name: p.Name, Backend: p.Backend, Source: fixedState{st}, Registry: p.registry, SameType: build.SameType(cfg, p.Publisher),
-		Owner: func() string { return cmp.Or(cfg.Ownership.Owner, cfg.Node.Name) }, FormerOwners: func() []string { return owners },
+		MaxRecords: p.MaxRecords,
+		Owner:      func() string { return cmp.Or(cfg.Ownership.Owner, cfg.Node.Name) }, FormerOwners: func() []string { return owners },
 	}).Plan(ctx)
 	about := "publisher " + p.Name
 	if err != nil {
@@ -125,6 +127,9 @@ func zonePlanFindings(about string, z publish.ZonePlan, st *state.State) (out []
 		v := st.Service(s.Name)
 		isAccepted := v != nil && v.AcceptsRisk(rota.RiskInDoctor(string(readiness.UnmanagedRecord)).Condition)
 		out = append(out, firststeps.Finding{Doubt: !isAccepted, About: about, Text: publish.DescribeUnmanaged(s)})
+	}
+	for _, name := range slices.Sorted(maps.Keys(z.Foreseen)) {
+		out = append(out, firststeps.CannotWrite(about, text.Clean(publish.DescribeForeseen(z.Foreseen[name])), "").Passing())
 	}
 	for _, r := range z.Reasons {
 		// These end by themselves, or by a command that needs a running rota.

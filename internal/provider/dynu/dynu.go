@@ -57,6 +57,7 @@ type driver struct {
 
 	mu  sync.Mutex // guards what follows
 	ids map[rota.Name]int64
+	off map[rota.Name][]provider.Unwritable // by zone, as of the last list
 }
 
 // New returns a Backend for the zones of an account.
@@ -77,7 +78,7 @@ func New(o Options) (provider.Backend, error) {
 		return nil, err
 	}
 	r.SetLimits(token, rest.LimitedTo(rest.Limit{Most: 5, Per: time.Second})) // Dynu documents none
-	return rest.NewBackend(&driver{rest: r, ids: map[rota.Name]int64{}}, rest.DefaultSettle), nil
+	return rest.NewBackend(&driver{rest: r, ids: map[rota.Name]int64{}, off: map[rota.Name][]provider.Unwritable{}}, rest.DefaultSettle), nil
 }
 
 // NamesAtOnce uses up the limit of requests: with 5 a second and up to 2.4 s for a write, 12 are open at a time. One more is for the lists.
@@ -109,7 +110,7 @@ func (*driver) Pack(changes []rota.Change) int {
 
 func (d *driver) Capabilities() provider.Capabilities {
 	return provider.Capabilities{
-		Fence: provider.FenceCompare, Batch: dynuRequests / 2, MinTTL: dynuMinTTL,
+		Fence: provider.FenceCompare, Batch: dynuRequests / 2, MinTTL: dynuMinTTL, Addresses: provider.AddressLimit{AtApex: 1},
 		Types: []rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME, rota.TypeTXT, rota.TypeSRV, rota.TypeHTTPS},
 	}
 }
@@ -415,7 +416,35 @@ func (d *driver) domain(ctx context.Context, zone rota.Name) (dynuDomain, error)
 
 func (d *driver) List(ctx context.Context, zone rota.Name, names []rota.Name) ([]rest.Record, error) {
 	out, err := d.all(ctx, zone, slices.Contains(names, zone))
-	return slices.DeleteFunc(out, func(e rest.Record) bool { return strings.HasPrefix(e.ID, dynuOff) }), err
+	if err != nil {
+		return nil, err
+	}
+	isOff := func(e rest.Record) bool { return strings.HasPrefix(e.ID, dynuOff) }
+	var off []provider.Unwritable
+	for _, e := range out {
+		if isOff(e) && !dynuApex(zone, e.Key) { // the addresses of the apex are no records
+			off = append(off, provider.Unwritable{Key: e.Key, Data: e.Data, Reason: d.switchedOff(zone, e)})
+		}
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.off[zone] = off
+	return slices.DeleteFunc(out, isOff), nil
+}
+
+// Unwritable returns the records that are switched off, because Dynu refuses to create them a second time.
+func (d *driver) Unwritable(zone rota.Name) []provider.Unwritable {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.Clone(d.off[zone])
+}
+
+func (d *driver) switchedOff(zone rota.Name, e rest.Record) *provider.Reason {
+	return &provider.Reason{
+		Code: provider.CodeOther, Zone: zone, Name: e.Key.Name, Server: d.rest.Server,
+		Text:   fmt.Sprintf("its %s record %s is there and switched off", e.Key.Type, e.Data),
+		Advice: "remove that record at Dynu, or switch it on",
+	}
 }
 
 // dynuOff marks records that are switched off at Dynu. Dynu does not answer with them, and rota does not remove them.
@@ -486,7 +515,7 @@ func (d *driver) Commit(ctx context.Context, b provider.Batch, held []rest.Recor
 		if text != "" {
 			return &provider.Reason{
 				Code: provider.CodeUnsupported, Zone: b.Zone, Name: k.Name, Server: d.rest.Server, Text: text,
-				Advice: "give the service a name below the zone, or at the apex the policy failover with a limit of 1",
+				Advice: "give the service a name below the zone",
 			}
 		}
 	}
@@ -529,10 +558,7 @@ func (d *driver) Create(ctx context.Context, zone rota.Name, e rest.Record) erro
 		case !strings.HasPrefix(o.ID, dynuOff):
 			return nil
 		default:
-			return &provider.Reason{
-				Code: provider.CodeOther, Zone: zone, Name: e.Key.Name, Server: d.rest.Server,
-				Text: fmt.Sprintf("its %s record %s is there and switched off", e.Key.Type, e.Data), Advice: "remove that record at Dynu, or switch it on",
-			}
+			return d.switchedOff(zone, e)
 		}
 	}
 	return err

@@ -90,6 +90,9 @@ func (x *acceptance) outageIsAsNoted(writable bool) {
 			return strings.Contains(note, "cannot be written when it is needed: "+rota.Name(x.name).Short()+": ")
 		})
 	})
+	if isForeseen := x.status().Foreseen[rota.Name(x.name)] != nil; isForeseen == writable {
+		x.t.Errorf("the refusal of the fallback is foreseen: %v", isForeseen)
+	}
 	x.set(func() { x.stay = nil }) // without transactions the name is empty between its address and its CNAME
 	if !writable {
 		x.keep(Addr1)

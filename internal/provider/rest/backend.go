@@ -176,6 +176,10 @@ func (l *Backend) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (pr
 	if d, ok := l.Driver.(RoutingDriver); ok {
 		d.AddVariants(have.Sets, entries)
 	}
+	if d, ok := l.Driver.(RefusingDriver); ok {
+		isOfOtherName := func(x provider.Unwritable) bool { return !slices.Contains(keys, x.Key) }
+		have.Unwritable = slices.DeleteFunc(d.Unwritable(zone), isOfOtherName)
+	}
 	if d, ok := l.Driver.(SharedListDriver); ok {
 		have.Listed = d.ListedAt(zone)
 	}
@@ -183,6 +187,12 @@ func (l *Backend) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (pr
 		have.Pending, have.Failed = d.FollowWrites(ctx, zone)
 	}
 	return have, nil
+}
+
+// RefusingDriver is a Driver whose lists show that some records could not be created.
+type RefusingDriver interface {
+	// Unwritable returns a new slice with what the last List of a zone has shown.
+	Unwritable(zone rota.Name) []provider.Unwritable
 }
 
 // ListZone returns the records of a zone that have one of the types, each as an RRset of its own. The list may be

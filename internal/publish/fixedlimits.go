@@ -1,0 +1,110 @@
+package publish
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+)
+
+// What a DNS is known to refuse must not first show in a failover. If an answer has too many addresses, the DNS gets the
+// best of them. If it could not get a record at all, the plan says so while that record is not needed yet.
+
+// capabilities returns those of the backend, with the limit of the configuration.
+func (o *Options) capabilities() provider.Capabilities {
+	caps := o.Backend.Capabilities()
+	caps.Addresses.AtAnyName = o.MaxRecords
+	return caps
+}
+
+// fitWants cuts the addresses of each want to the limit of the DNS. It may change wants.
+func (d desire) fitWants(wants []selection.Want) []selection.Want {
+	for i, w := range wants {
+		wants[i].Set = d.fit(w.Set, w.Set.Data)
+	}
+	return wants
+}
+
+// fitChanges cuts the changes that have grown past the limit, because an old address has to stay beside the wanted ones.
+func (d desire) fitChanges(p ZonePlan) ZonePlan {
+	changes := p.Changes[:0]
+	for _, c := range p.Changes {
+		if d.exceedsLimit(c.New) {
+			w, _ := d.want(c.Key())
+			c.New = d.fit(c.New, w.Set.Data)
+			if c.Old.Equal(c.New) {
+				continue
+			}
+		}
+		changes = append(changes, c)
+	}
+	p.Changes = changes
+	return p
+}
+
+func (d desire) exceedsLimit(set rota.RRset) bool {
+	most := d.caps.Addresses.Of(d.zone, set.Key())
+	return most > 0 && len(set.Data) > most && set.Variants == nil // variants have limits of their own
+}
+
+// fit returns an RRset with as many of its addresses as the DNS takes. The choice depends only on the state, so that
+// every node expects the same records. In a panic, for example, the answer also has endpoints that are down.
+func (d desire) fit(set rota.RRset, wanted []string) rota.RRset {
+	if !d.exceedsLimit(set) {
+		return set
+	}
+	const (
+		isUp   = iota
+		isKept // no longer wanted, but clients use it, and a safety rule keeps it
+		isNotUp
+	)
+	sel := d.selection(set.Name)
+	rank := func(data string) (class int, priority uint16) {
+		m := memberOf(sel, record{set.Key(), data})
+		switch {
+		case !slices.Contains(wanted, data):
+			return isKept, 0
+		case m == nil: // a registered host
+			return isUp, 0
+		case m.Health == rota.Up, m.Cause == selection.CauseForcedUp:
+			return isUp, m.Priority
+		}
+		return isNotUp, m.Priority
+	}
+	best := slices.SortedFunc(slices.Values(set.Data), func(a, b string) int {
+		classOfA, priorityOfA := rank(a)
+		classOfB, priorityOfB := rank(b)
+		return cmp.Or(cmp.Compare(classOfA, classOfB), cmp.Compare(priorityOfA, priorityOfB), cmp.Compare(a, b))
+	})
+	set.Data = slices.Sorted(slices.Values(best[:d.caps.Addresses.Of(d.zone, set.Key())]))
+	return set
+}
+
+// foreseenRefusals returns why the DNS would refuse a record that a service may need in an outage.
+func (d desire) foreseenRefusals(have provider.Reading) map[rota.Name]*provider.Reason {
+	out := maps.Clone(d.refusedAliases(have))
+	maps.DeleteFunc(out, func(name rota.Name, _ *provider.Reason) bool {
+		v := d.state.Service(name)
+		return v == nil || len(CNAMETargets(v)) == 0 // its CNAME is only read, so that a former fallback is removed
+	})
+	for _, x := range have.Unwritable {
+		v := d.state.Service(x.Key.Name)
+		isNeeded := func(e rota.Endpoint) bool { return !e.Alias && e.Address.String() == x.Data }
+		if v == nil || !slices.ContainsFunc(v.Endpoints, isNeeded) {
+			continue
+		}
+		if out == nil {
+			out = map[rota.Name]*provider.Reason{}
+		}
+		out[x.Key.Name] = x.Reason
+	}
+	return out
+}
+
+// DescribeForeseen returns the text for one of ZonePlan.Foreseen.
+func DescribeForeseen(r *provider.Reason) string {
+	return "a record that a failover needs would be refused: " + r.Error()
+}
