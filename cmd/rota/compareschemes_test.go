@@ -71,16 +71,16 @@ func TestComparisonOfSchemes(t *testing.T) {
 		"self-signed main":        {main: self, standby: valid, check: unverified},
 		"unverified welcome":      {main: self, standby: webServer{welcome, self.certificate}, check: unverified, says: "welcome", doubt: true},
 		"proxied, Origin CA":      {main: valid, standby: origin, check: unverified, proxied: true},
-		"proxied, self-signed":    {main: valid, standby: self, check: unverified, proxied: true, says: "if Cloudflare's proxy"},
+		"proxied, self-signed":    {main: valid, standby: self, check: unverified, proxied: true, says: "what Cloudflare's proxy needs"},
 		"private main":            {main: private, standby: webServer{shop, nil}, check: "http://{}/", says: "cannot tell whether clients"},
-		"private standby":         {main: valid, standby: private, check: unverified, says: "if clients do not know"},
+		"private standby":         {main: valid, standby: private, check: unverified, says: "intermediate", doubt: true},
 		"redirect on port 80":     {main: redirects, standby: valid, check: https, closed: true, says: "set up HTTP on", doubt: true},
 		"rota on the main server": {main: redirects, standby: valid, check: https, closed: true, onMain: true, says: "its firewall"},
 		"the site on port 80":     {main: valid, standby: valid, check: https, closed: true, says: "set up HTTP on", doubt: true},
 		"a blog on port 80":       {main: onPort80(frontPage(200, "My blog")), standby: valid, check: https, closed: true, says: "another site"},
 		"welcome on port 80":      {main: onPort80(welcome), standby: valid, check: https, closed: true},
 		"an error on port 80":     {main: onPort80(frontPage(404, "")), standby: valid, check: https, closed: true},
-		"a slow page at port 80":  {main: valid, standby: slow, check: https},
+		"a slow page at port 80":  {main: valid, standby: slow, check: https, says: "port 80, 192.0.2.2 fails", doubt: true},
 	} {
 		once := probesOf(t, ca, c.main, c.standby)
 		if c.closed {
@@ -92,7 +92,7 @@ func TestComparisonOfSchemes(t *testing.T) {
 		if c.onMain {
 			machine = s.Addresses
 		}
-		got := direct.CompareNewServers(t.Context(), []firststeps.Service{s}, t.TempDir(), machine, once)
+		got := direct.CompareNewServers(t.Context(), []firststeps.Service{s}, t.TempDir(), machine, nil, once)
 		isRight := len(got) == 1 && strings.Contains(got[0].String(), c.says) && got[0].Doubt == c.doubt
 		if c.says == "" && len(got) > 0 || c.says != "" && !isRight {
 			t.Errorf("%s: want %q with doubt %v, got %v", name, c.says, c.doubt, got)
@@ -110,7 +110,7 @@ func TestComparisonTrustsTheCAOfAnotherCheck(t *testing.T) {
 			return status.Probe{}
 		}
 		s := serviceWithStandby(fmt.Sprintf(`["http://{}/", {type: https, port: %d, ca: ca.pem}]`, port))
-		direct.CompareNewServers(t.Context(), []firststeps.Service{s}, t.TempDir(), nil, once)
+		direct.CompareNewServers(t.Context(), []firststeps.Service{s}, t.TempDir(), nil, nil, once)
 	}
 }
 

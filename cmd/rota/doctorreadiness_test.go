@@ -169,6 +169,27 @@ func TestDoctorReportsTheKeyOfASingleEndpoint(t *testing.T) {
 	}
 }
 
+// The zone's list gives the other names of a service, and shows that the DNS would refuse a fallback.
+func TestDoctorUsesTheRecordsOfTheZone(t *testing.T) {
+	t.Parallel()
+	const records = "www 30 A 192.0.2.1\nwww TXT beside\nshop CNAME www\n"
+	b := peers.Start(t, peers.BIND, peers.Config{Zones: []peers.Zone{{Name: "example.org.", Text: records}}})
+	lacksShop := func(_ context.Context, _ *config.Config, target rota.Target) status.Probe {
+		p := status.Probe{Observation: rota.Observation{Status: rota.Up}, Received: "HTTP/1.1 200 OK"}
+		if target.Address.String() == "192.0.2.2" && target.Check.Host == "shop.example.org" {
+			p.Received = "HTTP/1.1 404 Not Found"
+		}
+		return p
+	}
+	text := twoNames(t, b, "example.org", "192.0.2.1", "192.0.2.2", "safety: {on_all_down: fallback, fallback: {cname: b.example}}")
+	out, code := doctorWith(t, b, lacksShop, strings.ReplaceAll(text, "https:", "http:"), "--strict")
+	for _, want := range []string{"shop.example.org: for / on port 80, 192.0.2.2 answers with status 404", "would be refused: www.example.org"} {
+		if code != exitcode.Found || !strings.Contains(out, want) || strings.Contains(out, "refused: api") {
+			t.Errorf("want %q, got exit %d with\n%s", want, code, out)
+		}
+	}
+}
+
 // What this machine cannot see of the clients' way to a service is listed, and is no doubt.
 func TestDoctorListsGapsInTheWayOfClients(t *testing.T) {
 	t.Parallel()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/firststeps"
 	"github.com/rota-dns/rota/internal/node/direct"
 	"github.com/rota-dns/rota/internal/rota"
@@ -29,6 +30,7 @@ const initOutput = "rota.yaml"
 type initOptions struct {
 	ui   *console
 	once onceFunc
+	node client.Options // finds the node that uses the output file
 
 	machine []netip.Addr        // the addresses of this machine; nil: not looked up yet
 	summary *firststeps.Summary // collects the lines about each name, if there are many names
@@ -38,10 +40,12 @@ type initOptions struct {
 	endpoints, standbys                             serverList
 	force, add, delegate, systemd, dryRun, insecure bool
 
-	existing        existingConfig         // with --add
-	hosted          *direct.Provider       // with --provider, after the first lookup
-	zones           map[rota.Name]zoneList // that were listed
-	redirectTargets []rota.RRset           // the addresses of other host names on the same servers, to which a site redirects
+	existing        existingConfig             // with --add
+	hosted          *direct.Provider           // with --provider, after the first lookup
+	zones           map[rota.Name]zoneList     // that were listed
+	redirectTargets []rota.RRset               // the addresses of other host names on the same servers, to which a site redirects
+	addressesInDNS  map[rota.Name][]netip.Addr // of the services, before rota changes them
+	moment          moment                     // at which the written file takes effect
 
 	names       []string
 	asked       bool // for the key
@@ -93,11 +97,12 @@ func (o *initOptions) commandLine() string {
 	return strings.Join(words, " ")
 }
 
-func newInitCommand(ui *console, once onceFunc, network doctorNetwork) *cobra.Command {
+func newInitCommand(ui *console, g *globals, once onceFunc, network doctorNetwork) *cobra.Command {
 	o := initOptions{ui: ui, once: once, machine: network.Addresses, zones: map[rota.Name]zoneList{}}
 	c := &cobra.Command{
 		Use: "init NAME...", Short: "Write a configuration file for a name and its servers", Args: cobra.MinimumNArgs(1),
-		Long: `Look up the addresses of each name, find a check that reaches the application, and write a configuration file. Nothing is changed in the DNS.
+		Long: `Look up the addresses of each name, find a check that reaches the application, and write a configuration file.
+The command does not change the DNS itself, but a running node applies its file within 10 seconds after the command has written it.
 If the name is new, or should point to other servers, list the servers with --endpoint. If a server has both an IPv4 and an IPv6 address, list both.
 If the name is an alias (CNAME), the command sets up its target. To add names to an existing file, use --add.
 
@@ -124,6 +129,7 @@ For a hosted DNS or the API of PowerDNS, use --provider. With --delegate, rota's
 	f.BoolVar(&o.systemd, "systemd", false, "write the configuration for the systemd service, and print the commands that start the service")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		o.names, o.key, o.check = args, strings.TrimPrefix(o.key, "file:"), strings.TrimSpace(o.check)
+		o.node = g.Options
 		if err := o.checkFlags(); err != nil {
 			return err
 		}
@@ -161,7 +167,8 @@ func (o *initOptions) run(ctx context.Context) error {
 	if len(refused) > 0 {
 		return o.explainRefusal(ctx, refused)
 	}
-	for _, f := range direct.CompareNewServers(ctx, services, filepath.Dir(o.output), o.machineAddresses(), o.once) {
+	records := o.recordsOfZones(ctx, services)
+	for _, f := range direct.CompareNewServers(ctx, services, filepath.Dir(o.output), o.machineAddresses(), records, o.once) {
 		o.ui.say("%s", f)
 	}
 	o.prepareSecondNode(ctx, services)
@@ -172,9 +179,9 @@ func (o *initOptions) run(ctx context.Context) error {
 	}
 	o.sayOtherRecords(ctx, services)
 	if o.add {
-		return o.addToConfig(services)
+		return o.addToConfig(ctx, services)
 	}
-	return o.writeFirstConfig(services)
+	return o.writeFirstConfig(ctx, services)
 }
 
 // chooseServices returns the services, and those among the names whose name server has to allow updates first.
@@ -186,7 +193,9 @@ func (o *initOptions) chooseServices(ctx context.Context) (services, refused []f
 	if err := o.lookUpServers(ctx, wanted); err != nil {
 		return nil, nil, err
 	}
+	o.addressesInDNS = map[rota.Name][]netip.Addr{}
 	for _, w := range wanted {
+		o.addressesInDNS[w.name] = w.found.Addresses
 		s, accepted, err := o.chooseService(ctx, w)
 		switch {
 		case err != nil:
@@ -308,7 +317,7 @@ func (o *initOptions) warnOfEach(name rota.Name, lines []string) {
 }
 
 // writeFirstConfig checks and writes the configuration, and says what to do next.
-func (o *initOptions) writeFirstConfig(services []firststeps.Service) error {
+func (o *initOptions) writeFirstConfig(ctx context.Context, services []firststeps.Service) error {
 	str := firststeps.Configuration(services)
 	if _, err := parseWithoutSecrets(cmp.Or(strings.TrimPrefix(o.output, "-"), initOutput), str); err != nil {
 		return fmt.Errorf("the configuration would not be valid: %w\n%s", err, str)
@@ -319,7 +328,7 @@ func (o *initOptions) writeFirstConfig(services []firststeps.Service) error {
 			return err
 		}
 	case err == nil && o.force:
-		if err := o.replaceConfig(str, services); err != nil {
+		if err := o.replaceConfig(ctx, str, services); err != nil {
 			return err
 		}
 	default:
@@ -339,9 +348,9 @@ func (o *initOptions) writeFirstConfig(services []firststeps.Service) error {
 				return err
 			}
 		}
-		o.ui.say("%s is written. Nothing was changed in the DNS.", text.ShellWord(o.output))
+		o.ui.say("%s is written. %s", text.ShellWord(o.output), o.moment.effect())
 	}
-	return o.ui.note("\n" + o.nextSteps(services))
+	return o.sayNextSteps(services)
 }
 
 func (o *initOptions) sayDelegations(services []firststeps.Service) {

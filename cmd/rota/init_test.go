@@ -153,7 +153,7 @@ func TestInitAdd(t *testing.T) {
 	named := "keys: {rota: {file: " + key + "}}\npublish:\n  ns: {type: rfc2136, servers: [\"" + b.Addr() + "\"], key: rota}\n" + strings.Replace(www, url, "ns", 1)
 	own := "dns:\n  listen: \":53\"\n  zones:\n    lb.example.org: {ns: [ns.example.org]}\n"
 	const three = "a.example.org b.example.org c.example.org"
-	const reload, restart = "\nrota reload\n", "\nsystemctl restart rota\n"
+	const restart = "\nsystemctl restart rota\n"
 	for name, c := range map[string]struct {
 		file, included, args string
 		has, lacks           string // of the new file; has is empty: the command fails
@@ -174,13 +174,11 @@ func TestInitAdd(t *testing.T) {
 		"an invalid result": {file: strings.Replace(own, "]}", "], records: a CNAME b.test.}", 1), args: "a.lb.example.org", says: "would not be valid"},
 		"x-shared is last":  {file: www + "x-shared:\n  a: 1\n", args: three + signed, has: "c.example.org", lacks: "*servers"},
 
-		"a new publisher":   {file: own, args: "a.example.org" + signed, has: "rfc2136", says: "\nrota reload --config"},
+		"a new publisher":   {file: own, args: "a.example.org" + signed, has: "rfc2136", says: "No running node was found."},
 		"a new name server": {file: www, args: "a.example.org --delegate", has: "listen:", says: "\nrota run --config"},
 
-		"systemd, the same publisher":   {file: www, args: "a.example.org --systemd" + signed, has: "a.example.org:", says: reload},
-		"systemd, the same name server": {file: own, args: "a.lb.example.org --systemd", has: "a.lb.example.org:", says: reload},
-		"systemd, a new publisher":      {file: own, args: "a.example.org --systemd" + signed, has: "credential:", says: restart},
-		"systemd, a new name server":    {file: www, args: "a.example.org --systemd --delegate", has: "listen:", says: restart},
+		"systemd, the same publisher": {file: www, args: "a.example.org --systemd" + signed, has: "a.example.org:", says: "within 10 seconds.\ninstall"},
+		"systemd, a new publisher":    {file: own, args: "a.example.org --systemd" + signed, has: "credential:", says: restart},
 	} {
 		dir := t.TempDir()
 		path := filepath.Join(dir, "rota.yaml")

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -138,43 +139,45 @@ func (e *existingConfig) reference(p config.Publisher) string {
 	return ""
 }
 
-// needsRestart reports whether a reload is not enough for the new services. The name server starts only with the
-// process, and systemd passes the secret of a new publisher only at a start.
-func (o *initOptions) needsRestart(services []firststeps.Service) bool {
-	return slices.ContainsFunc(services, func(s firststeps.Service) bool {
-		if s.Delegated() {
-			return !o.existing.NameServer
-		}
-		return o.systemd && s.Publisher == ""
-	})
-}
-
-// addServices replaces the file in one step, and only if the result is valid.
-func (e *existingConfig) addServices(services []firststeps.Service) error {
+// withServices returns the text of the file with the new services, if that is valid.
+func (e *existingConfig) withServices(services []firststeps.Service) (string, error) {
 	const otherwise = "To edit the file yourself, replace --add with `--output -`, which prints the new settings"
 	next := e.text
 	for _, section := range firststeps.Sections(services, e.Existing) {
 		var err error
 		if next, err = syntax.AddEntries(next, section.Path, section.Entries); err != nil {
-			return fmt.Errorf("%s was not changed: %w. %s", e.path, err, otherwise)
+			return "", fmt.Errorf("%s was not changed: %w. %s", e.path, err, otherwise)
 		}
 	}
 	if _, err := parseWithoutSecrets(e.path, next); err != nil {
-		return fmt.Errorf("%s was not changed, because it would not be valid. %s:\n%w", e.path, otherwise, err)
+		return "", fmt.Errorf("%s was not changed, because it would not be valid. %s:\n%w", e.path, otherwise, err)
 	}
+	return next, nil
+}
+
+// checkUnchanged returns an error if somebody has edited the file since it was read. Probing many names takes minutes.
+func (e *existingConfig) checkUnchanged() error {
 	now, err := files.Read(e.path, source.MaxSize)
+	if err == nil && string(now) != e.text {
+		return fmt.Errorf("%s was edited while this command ran, so nothing was added: run the command again", e.path)
+	}
+	return err
+}
+
+// addToConfig adds the services to the existing file in one step, and says what to do next.
+func (o *initOptions) addToConfig(ctx context.Context, services []firststeps.Service) error {
+	next, err := o.existing.withServices(services)
 	if err != nil {
 		return err
 	}
-	if string(now) != e.text { // probing many names takes minutes
-		return fmt.Errorf("%s was edited while this command ran, so nothing was added: run the command again", e.path)
+	o.moment = o.momentOf(ctx, next, services)
+	if err := o.existing.checkUnchanged(); err != nil {
+		return err
 	}
-	return files.Replace(e.path, []byte(next))
-}
-
-// addToConfig adds the services to the existing file, and says what to do next.
-func (o *initOptions) addToConfig(services []firststeps.Service) error {
-	if err := o.existing.addServices(services); err != nil {
+	if o.moment == atOnce {
+		o.warnOfLiveChange(services)
+	}
+	if err := files.Replace(o.output, []byte(next)); err != nil {
 		return err
 	}
 	o.sayDelegations(services)
@@ -182,19 +185,6 @@ func (o *initOptions) addToConfig(services []firststeps.Service) error {
 	if len(reusing) > 0 {
 		o.ui.say("The file's existing publisher will also write %s, with the key that is configured there.", serviceNames(reusing))
 	}
-	path := text.ShellWord(o.output)
-	o.ui.say("%s now also has %s. Nothing was changed in the DNS.", path, serviceNames(services))
-	if o.systemd && o.needsRestart(services) {
-		return o.ui.note("\n" + o.nextSteps(services))
-	}
-	if o.systemd {
-		steps := firststeps.SystemdReloadSteps(services, absolutePath(o.output))
-		return o.ui.note("\n" + steps + firststeps.DryRunSteps(services, firststeps.UnitConfig))
-	}
-	apply := "rota reload"
-	if o.needsRestart(services) {
-		apply = "# A reload does not start the name server. Stop rota, and start it again with:\nrota run"
-	}
-	steps := fmt.Sprintf("\n# Next:\n%[1]s --config %[3]s\n%[2]s --config %[3]s\n", firststeps.DoctorCommand(services), apply, path)
-	return o.ui.note(steps + firststeps.DryRunSteps(services, path))
+	o.ui.say("%s now also has %s. %s", text.ShellWord(o.output), serviceNames(services), o.moment.effect())
+	return o.sayNextSteps(services)
 }

@@ -182,6 +182,18 @@ func (o *initOptions) listZone(ctx context.Context, s firststeps.Service) zoneLi
 	return list
 }
 
+// recordsOfZones returns the records in the zones of the services, as far as the zones can be listed.
+func (o *initOptions) recordsOfZones(ctx context.Context, services []firststeps.Service) (records []rota.RRset) {
+	done := map[rota.Name]bool{"": true}
+	for _, s := range services {
+		if !done[s.Zone] && !s.Delegated() {
+			done[s.Zone] = true
+			records = append(records, o.listZone(ctx, s).records...)
+		}
+	}
+	return records
+}
+
 // nameServers returns the name servers of a service's zone, as far as the zone can be listed.
 func (o *initOptions) nameServers(ctx context.Context, s firststeps.Service) (servers []string) {
 	for _, set := range o.listZone(ctx, s).records {

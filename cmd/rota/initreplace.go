@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -19,13 +20,16 @@ import (
 var emptyConfig = regexp.MustCompile(`^(\s|#.*|services: \{\})*$`)
 
 // replaceConfig replaces the existing file. If that has settings, it keeps a copy, and names the services that are no longer configured.
-func (o *initOptions) replaceConfig(next string, services []firststeps.Service) error {
+func (o *initOptions) replaceConfig(ctx context.Context, next string, services []firststeps.Service) error {
 	if _, err := files.Target(o.output); err != nil { // a pipe must not be read
 		return err
 	}
 	old, err := files.Read(o.output, source.MaxSize)
 	if err != nil {
 		return err
+	}
+	if o.moment = o.momentOf(ctx, next, services); o.moment == atOnce {
+		o.warnOfLiveChange(services)
 	}
 	if string(old) != next && !emptyConfig.Match(old) {
 		kept, err := keepCopy(o.output, old)
@@ -34,7 +38,9 @@ func (o *initOptions) replaceConfig(next string, services []firststeps.Service) 
 		}
 		o.ui.say("The old configuration is now %s.", text.ShellWord(kept))
 		if gone := droppedServices(o.output, old, services); len(gone) > 0 {
-			o.ui.say("warning: the new file lacks %s. To keep a service, copy its definition from the old file to the new file. Do this before rota loads the new file.", humanize.Names(gone, 8))
+			const lacks = "warning: the new file lacks %s. Such a name loses its failover as soon as a node loads the file. " +
+				"To keep a service, copy its definition from the old file to the new file."
+			o.ui.say(lacks, humanize.Names(gone, 8))
 		}
 	}
 	return files.Replace(o.output, []byte(next))

@@ -146,7 +146,7 @@ type commandGroup struct {
 // commands lists the commands in groups, those that are rarely used last.
 func (a *app) commands(ui *console, g *globals) []commandGroup {
 	return []commandGroup{
-		{"Start:", []*cobra.Command{newDemoCommand(ui, g), newInitCommand(ui, a.once, a.network), newDoctorCommand(ui, g, a.once, a.network), newRunCommand(ui, g), newMigrateCommand(ui)}},
+		{"Start:", []*cobra.Command{newDemoCommand(ui, g), newInitCommand(ui, g, a.once, a.network), newDoctorCommand(ui, g, a.once, a.network), newRunCommand(ui, g), newMigrateCommand(ui)}},
 		{"What is wrong, and why:", []*cobra.Command{
 			newStatusCommand(ui, g), newExplainCommand(ui, g), newCheckCommand(ui, g, a.once), newTopCommand(ui, g), newGetCommand(ui, g),
 			newEventsCommand(ui, g), newReplayCommand(ui, g), newPropagationCommand(ui, g), newLoginCommand(ui, g),

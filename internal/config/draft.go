@@ -9,9 +9,9 @@ import (
 	"github.com/rota-dns/rota/internal/config/source"
 )
 
-// draftSuffix ends the name of a draft. A node applies an edited file by itself, so an edit that is only to be tried needs another name.
+// DraftSuffix ends the name of a draft. A node applies an edited file by itself, so an edit that is only to be tried needs another name.
 // Patterns of files leave out names that end in .tmp.
-const draftSuffix = ".draft.tmp"
+const DraftSuffix = ".draft.tmp"
 
 // LoadDraft reads the configuration as it would be if each draft had replaced its file. It returns the drafts that it found, also with an error.
 // Load does not wait for it.
@@ -31,8 +31,8 @@ type withDrafts struct {
 }
 
 func (d *withDrafts) Read(path string, limit int) (string, fs.FileMode, error) {
-	if _, err := d.Version(path + draftSuffix); err == nil {
-		path += draftSuffix
+	if _, err := d.Version(path + DraftSuffix); err == nil {
+		path += DraftSuffix
 		d.mu.Lock()
 		d.found[path] = true
 		d.mu.Unlock()

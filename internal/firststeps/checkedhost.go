@@ -3,7 +3,6 @@ package firststeps
 import (
 	"net/netip"
 	"slices"
-	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/readiness"
@@ -63,21 +62,18 @@ func (h LooseHost) endpointReached() (netip.Addr, bool) {
 // OwnFrontPages returns the requests that show where the web servers of a service send clients who ask for the service's
 // own name. They have none of the check's header fields and credentials, which are meant for another host.
 func OwnFrontPages(v *rota.Service) (out []rota.Target) {
-	const minTimeout = 3 * time.Second // a front page may be slower than a health page
 	servers, c := readiness.WebServers(v)
 	if c == nil {
 		return nil
 	}
-	kinds := map[uint16]rota.Kind{readiness.HTTPPort: rota.KindHTTP, readiness.HTTPSPort: rota.KindHTTPS}
+	front := frontPage(c, v.Name.Short())
+	kinds := webSchemes
 	if kinds[c.Port] == "" {
 		kinds = map[uint16]rota.Kind{c.Port: c.Kind}
 	}
 	for port, kind := range kinds {
-		page := rota.Check{
-			Kind: kind, Port: port, Path: "/", Host: v.Name.Short(), Timing: c.Timing, Source: c.Source,
-			Status: []rota.StatusRange{{From: 200, To: 599}}, DrainHeader: "-", Follow: true, ProxyProtocol: c.ProxyProtocol,
-		}
-		page.Timeout = max(page.Timeout, minTimeout)
+		page := front
+		page.Kind, page.Port = kind, port
 		if kind == c.Kind {
 			page.Verify, page.CA = c.Verify, c.CA
 		}

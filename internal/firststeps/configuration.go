@@ -210,7 +210,7 @@ func DryRunSteps(services []Service, config string) string {
 		return ""
 	}
 	return fmt.Sprintf("# This is a dry run: rota writes nothing to the DNS. `rota plan` shows what it would write.\n"+
-		"# To end the dry run, set dry_run to false in %s, and run `rota reload`.\n", config)
+		"# To end the dry run, set dry_run to false in %s. A running node applies that within 10 seconds.\n", config)
 }
 
 // nameServer returns the name under which rota's name server is found from the zone above.

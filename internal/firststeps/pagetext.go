@@ -50,6 +50,10 @@ func (p pageText) differsFrom(other pageText) bool {
 		}
 	}
 	most := max(len(p.words), len(other.words))
+	hasTitle := p.title != "" || other.title != ""
+	if hasTitle && most > 1 && shared == 0 { // such as a short notice, or the empty page of a crashed application
+		return true
+	}
 	return most-shared > fewWords && 3*shared < most
 }
 

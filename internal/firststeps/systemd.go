@@ -184,15 +184,11 @@ func SystemdSteps(services []Service, config, key string) string {
 	return b.String()
 }
 
-// SystemdReloadSteps says how to apply an edited configuration file to the running unit, if that needs no restart.
-func SystemdReloadSteps(services []Service, config string) string {
-	return installSteps(config) + DoctorCommand(services) + "\nrota test\nrota reload\nrota status\n"
-}
-
 // installSteps begins the steps for the unit, which reads only UnitConfig.
 func installSteps(config string) string {
 	steps := "# Next, as root:\n"
 	if config != UnitConfig {
+		steps += "# If the service runs, it loads the installed file within 10 seconds.\n"
 		steps += fmt.Sprintf("install -D -m 0644 %s /etc/rota/rota.yaml\n", text.ShellWord(config))
 	}
 	return steps

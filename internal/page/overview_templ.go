@@ -162,7 +162,7 @@ func firstSteps() templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 9, "</pre></li><li><h2>Check it</h2><p>Each error is shown with its line number. Nothing is written to the DNS yet.</p><pre>rota validate</pre></li><li><h2>Load it</h2><p>The first checks take a few seconds. rota does not change the DNS until they have finished.</p><pre>rota reload</pre></li></ol><p class=\"dim\">Do you just want to try rota? <code>rota demo</code> runs three small web servers on this machine, and shows what happens when one fails.</p></section>")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 9, "</pre></li><li><h2>Check it</h2><p>Each error is shown with its line number. rota loads a valid file within 10 seconds after you save it.</p><pre>rota validate</pre></li><li><h2>Confirm that it is loaded</h2><p>The first checks take a few seconds. rota does not change the DNS until they have finished.</p><pre>rota reload</pre></li></ol><p class=\"dim\">Do you just want to try rota? <code>rota demo</code> runs three small web servers on this machine, and shows what happens when one fails.</p></section>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

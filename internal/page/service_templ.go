@@ -381,7 +381,7 @@ func unknownService(f *frame, h heading) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 24, "</pre></li><li><h2>Try its check once</h2><p>This command shows every step of one probe, and changes nothing.</p><pre>rota check https://192.0.2.10/health</pre></li><li><h2>Load the configuration</h2><pre>rota reload</pre></li></ol></section></div>")
+			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 24, "</pre></li><li><h2>Try its check once</h2><p>This command shows every step of one probe, and changes nothing.</p><pre>rota check https://192.0.2.10/health</pre></li><li><h2>Confirm that rota has loaded the saved file</h2><pre>rota reload</pre></li></ol></section></div>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

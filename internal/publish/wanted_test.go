@@ -25,13 +25,13 @@ func TestWantsOfOneZoneAreKeptOnce(t *testing.T) {
 		minTTL uint32
 		once   bool
 	}{{0, true}, {ttl, true}, {ttl + 1, false}} {
-		got := p.assignZones(new(state.State), wants, tt.minTTL).zones["example.test."].wants
+		got := p.assignZones(w.State(), wants, tt.minTTL).zones["example.test."].wants
 		if sameSlice(got, wants) != tt.once || len(got) != len(wants) || got[0].Set.TTL != max(ttl, tt.minTTL) || wants[0].Set.TTL != ttl {
 			t.Errorf("at least %d seconds: %v, want %v", tt.minTTL, got, wants)
 		}
 	}
 	wants[1].Zone = "b.example.test."
-	if got := p.assignZones(new(state.State), wants, 0).zones; len(got) != 2 || len(got["example.test."].wants)+len(got["b.example.test."].wants) != len(wants) {
+	if got := p.assignZones(w.State(), wants, 0).zones; len(got) != 2 || len(got["example.test."].wants)+len(got["b.example.test."].wants) != len(wants) {
 		t.Errorf("two zones: %v", got)
 	}
 }

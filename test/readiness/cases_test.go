@@ -168,6 +168,7 @@ func TestInstallations(t *testing.T) {
 
 		{name: "a node compares no pages", edits: asNode, want: "ready ?standby"},
 		{name: "the port of a web server", check: "{type: tcp, port: 443}", edits: asNode, want: "ready ?check ?standby"},
+		{name: "a node does not know the port of the clients", check: "{type: http, port: 8080}", edits: asNode, want: "ready ?check ?standby"},
 		{name: "a mail server has no pages", check: "{type: tcp, port: 25, greeting: '220'}", edits: asNode, want: "ready"},
 		{name: "a node looks up no host", check: otherHost, edits: asNode, want: "ready ?standby ?write"},
 		{name: "the host was looked up", check: otherHost, want: "ready"},

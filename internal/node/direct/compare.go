@@ -21,34 +21,40 @@ import (
 const (
 	maxComparedPages = 2000
 	comparingTime    = 15 * time.Second
+
+	pauseBeforeRepeat = time.Second     // lets a rate limit recover
+	repeatedTimeout   = 6 * time.Second // for an application that was idle
 )
 
 // CompareNewServers compares the servers of services that are not in a configuration yet. Files that their checks name
-// are looked for in dir. machine has the addresses of this machine.
+// are looked for in dir. machine has the addresses of this machine, and records has those of the services' zones.
 func CompareNewServers(
-	ctx context.Context, services []firststeps.Service, dir string, machine []netip.Addr, once Once,
+	ctx context.Context, services []firststeps.Service, dir string, machine []netip.Addr, records []rota.RRset, once Once,
 ) []firststeps.Finding {
 	cfg, err := probedConfig(services, dir)
 	if err != nil {
 		return nil // the caller reports it when it validates the file
 	}
+	byName := map[rota.Name]*firststeps.Service{}
+	for i, s := range services {
+		byName[s.Name] = &services[i]
+	}
+	around := firststeps.Surroundings{
+		IsProxied: func(v *rota.Service) bool { return byName[v.Name].Proxied },
+		Machine:   machine,
+		Aliases:   firststeps.FindAliases(records, func(name rota.Name) bool { return byName[name] != nil }),
+	}
 	var comparisons []*firststeps.Comparison
 	for _, v := range cfg.Services.Services() {
-		comparisons = append(comparisons, firststeps.NewComparison(&v))
+		if c := firststeps.NewComparison(&v, around); c != nil {
+			comparisons = append(comparisons, c)
+		}
 	}
-	proxied := map[rota.Name]bool{}
-	for _, s := range services {
-		proxied[s.Name] = s.Proxied
-	}
-	around := firststeps.Surroundings{IsProxied: func(v *rota.Service) bool { return proxied[v.Name] }, Machine: machine}
-	return compareServers(ctx, cfg, comparisons, around, once)
+	return compareServers(ctx, cfg, comparisons, once)
 }
 
-// compareServers requests the pages, and returns how the servers differ. It ignores comparisons that are nil.
-func compareServers(
-	ctx context.Context, cfg *config.Config, all []*firststeps.Comparison, around firststeps.Surroundings, once Once,
-) []firststeps.Finding {
-	all = slices.DeleteFunc(all, func(c *firststeps.Comparison) bool { return c == nil })
+// compareServers requests the pages, and returns how the servers differ.
+func compareServers(ctx context.Context, cfg *config.Config, all []*firststeps.Comparison, once Once) []firststeps.Finding {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer time.AfterFunc(comparingTime, cancel).Stop()
@@ -56,27 +62,24 @@ func compareServers(
 	var targets []rota.Target
 	begun := 0
 	for ; begun < len(all) && len(targets) < maxComparedPages; begun++ {
-		all[begun].SetSurroundings(around)
 		targets = append(targets, all[begun].Targets()...)
 	}
-	var mu sync.Mutex // guards responses
-	responses := map[rota.TargetID]firststeps.PageResponse{}
-	probeAll(ctx, cfg, targets, func(ctx context.Context, cfg *config.Config, t rota.Target) status.Probe {
-		p := once(ctx, cfg, t)
-		mu.Lock()
-		defer mu.Unlock()
-		if ctx.Err() == nil {
-			responses[t.ID] = pageResponseOf(p)
-		}
-		return p
-	})
+	pages := pageRequests{
+		once: once, responses: map[rota.TargetID]firststeps.PageResponse{},
+		filtered: map[netip.AddrPort]status.Probe{}, reached: map[netip.AddrPort]bool{},
+	}
+	probeAll(ctx, cfg, targets, pages.send)
+
+	var failed []rota.Target
+	for _, c := range all[:begun] {
+		failed = append(failed, c.ToRepeat(pages.responseTo)...)
+	}
+	pages.repeat(ctx, cfg, failed)
+
 	complete := slices.DeleteFunc(slices.Clone(all[:begun]), func(c *firststeps.Comparison) bool {
-		return slices.ContainsFunc(c.Targets(), func(t rota.Target) bool {
-			_, ended := responses[t.ID]
-			return !ended
-		})
+		return slices.ContainsFunc(c.Targets(), pages.isOpen)
 	})
-	out := firststeps.ComparisonFindings(complete, func(id rota.TargetID) firststeps.PageResponse { return responses[id] })
+	out := firststeps.ComparisonFindings(complete, pages.responseTo, time.Now())
 	if left := len(all) - len(complete); left > 0 {
 		out = append(out, firststeps.Finding{
 			NotTried: true, Condition: rota.ConditionStandby, About: humanize.Count(left, "name"),
@@ -86,20 +89,92 @@ func compareServers(
 	return out
 }
 
+// pageRequests sends the requests of comparisons, and keeps the responses.
+type pageRequests struct {
+	once Once
+
+	mu        sync.Mutex // guards what follows while requests are sent
+	responses map[rota.TargetID]firststeps.PageResponse
+	filtered  map[netip.AddrPort]status.Probe // ports that ignore connections, so that each costs only one timeout
+	reached   map[netip.AddrPort]bool         // the other ports, at which a timeout may be a lost packet
+}
+
+// send is a Once that keeps the response.
+func (r *pageRequests) send(ctx context.Context, cfg *config.Config, t rota.Target) status.Probe {
+	port := netip.AddrPortFrom(t.Address, t.Check.Port)
+	r.mu.Lock()
+	p, isFiltered := r.filtered[port]
+	r.mu.Unlock()
+	if !isFiltered {
+		p = r.once(ctx, cfg, t)
+	}
+	if ctx.Err() != nil {
+		return p
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.responses[t.ID] = pageResponseOf(p)
+	if isIgnored := p.Class == rota.ClassTimeout && p.Sent == ""; !isIgnored {
+		r.reached[port] = true
+		delete(r.filtered, port)
+	} else if !r.reached[port] {
+		r.filtered[port] = p
+	}
+	return p
+}
+
+// repeat sends requests again, each after a pause. Once a server has repeated a failure, its other responses with that
+// failure stand, because hundreds of names would use up the time.
+func (r *pageRequests) repeat(ctx context.Context, cfg *config.Config, targets []rota.Target) {
+	type failure struct {
+		address netip.Addr
+		status  int // 0: too slow
+	}
+	isReal := map[failure]bool{}
+	for _, t := range targets {
+		f := failure{t.Address, r.responses[t.ID].Status}
+		if isReal[f] {
+			continue
+		}
+		delete(r.responses, t.ID) // if the time ends now, the first failure alone proves nothing
+		select {
+		case <-ctx.Done():
+			continue
+		case <-time.After(pauseBeforeRepeat):
+		}
+		patient := *t.Check
+		patient.Timeout = max(patient.Timeout, repeatedTimeout)
+		second := pageResponseOf(r.once(ctx, cfg, rota.NewTarget(t.Address, patient)))
+		if ctx.Err() == nil {
+			r.responses[t.ID], isReal[f] = second, second.Status == f.status
+		}
+	}
+}
+
+func (r *pageRequests) responseTo(id rota.TargetID) firststeps.PageResponse { return r.responses[id] }
+
+func (r *pageRequests) isOpen(t rota.Target) bool {
+	_, ended := r.responses[t.ID]
+	return !ended
+}
+
 func pageResponseOf(p status.Probe) firststeps.PageResponse {
-	r := firststeps.PageResponse{Body: p.Page, OffersTLS: p.TLS != nil, WrongCertificate: p.Class == rota.ClassCertificate}
-	r.PrivateIssuer = r.WrongCertificate && p.Evidence.Certificate.Fault == readiness.CertificateUnknownIssuer
-	r.OriginCA = hasOriginCertificate(p)
-	r.Redirect = redirectIn(p.Received)
+	if p.Class == rota.ClassRedirect && strings.HasPrefix(p.Reason, "more than") {
+		return firststeps.EndlessRedirects
+	}
+	r := firststeps.PageResponse{
+		Body: p.Page, Redirect: redirectIn(p.Received), Slow: p.Class == rota.ClassTimeout && p.Sent != "",
+		OffersTLS: p.TLS != nil, WrongCertificate: p.Class == rota.ClassCertificate,
+		Certificate: p.Evidence.Certificate, OriginCA: hasOriginCertificate(p),
+	}
 	// A redirect to another site is a response too, although the probe does not follow it.
 	if statusLine := strings.Fields(p.Received); len(statusLine) > 1 && (p.Status == rota.Up || p.Class == rota.ClassRedirect) {
 		r.Status, _ = strconv.Atoi(statusLine[1])
 	}
-	isOnlySlow := p.Class == rota.ClassTimeout && p.Sent != ""
-	if r.Status == 0 && p.Status == rota.Down && !isOnlySlow {
+	if r.Status == 0 && p.Status == rota.Down {
 		r.Failure = p.Reason
 	}
-	if p.Evidence.Certificate.Fault == readiness.CertificateSelfSigned {
+	if r.Certificate.Fault == readiness.CertificateSelfSigned {
 		r.Failure = firststeps.ReasonSelfSigned
 	}
 	return r

@@ -74,8 +74,10 @@ func Doctor(ctx context.Context, cfg *config.Config, o DoctorOptions) ([]firstst
 		}
 	}
 	facts.Publishers = publisherFacts(ctx, cfg, o, tried, self.Addresses)
-	around := firststeps.Surroundings{IsProxied: readiness.NewJudge(facts).IsProxied, Machine: self.Addresses}
-	out = append(out, compareServers(ctx, cfg, round.Comparisons(), around, o.Once)...)
+	aliases, unlisted := findAliases(ctx, o.Resolver, round.State, tried)
+	around := firststeps.Surroundings{IsProxied: readiness.NewJudge(facts).IsProxied, Machine: self.Addresses, Aliases: aliases}
+	out = append(out, compareServers(ctx, cfg, round.Comparisons(around), o.Once)...)
+	out = append(out, unlisted...)
 	facts.PagesCompared = true
 	facts.OldTTLs = ttlsInDNS(tried)
 	out = append(out, delegationFindings(facts.Publishers)...)

@@ -64,6 +64,9 @@ type ProviderZone struct {
 	anyTTL map[rota.Key]bool // RRsets whose TTL the provider chooses
 
 	fixedSerial provider.FixedSerial
+
+	listed   []rota.RRset // the result of ListZone
+	isListed bool
 }
 
 // setsWithOwnTTL returns the RRsets whose TTL rota would set. For example, a name that Cloudflare proxies is left out:

@@ -87,6 +87,19 @@ func UnitReads(configFile string) func(path string, asCredential bool) bool {
 	}
 }
 
+// UnitLacksCredential reports whether the running systemd service has started without the secret in a file. The unit
+// passes a blank line in place of a missing file. If its credentials cannot be read, the age of the file has to tell.
+func UnitLacksCredential(path string) bool {
+	const passed = "/run/credentials/rota.service"
+	if entries, err := os.ReadDir(passed); err != nil || len(entries) == 0 {
+		start, startErr := os.Lstat("/run/systemd/units/invocation:rota.service")
+		file, fileErr := os.Stat(path)
+		return startErr == nil && fileErr == nil && file.ModTime().After(start.ModTime())
+	}
+	secret, err := os.ReadFile(filepath.Join(passed, filepath.Base(path)))
+	return errors.Is(err, os.ErrNotExist) || err == nil && strings.TrimSpace(string(secret)) == ""
+}
+
 // ReadAll returns the text of the files that match a pattern, as far as they can be read, and whether it could read all.
 func ReadAll(pattern string) (string, bool) {
 	paths, _ := filepath.Glob(pattern)

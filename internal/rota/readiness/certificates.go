@@ -100,7 +100,11 @@ func renewal(e *endpoint) string {
 	if e.answered {
 		return "renew the certificate, and reload the server"
 	}
-	return "renew the certificate with a DNS challenge, or copy it from the main server; HTTP challenges do not reach a standby"
+	return RenewalOnStandby
 }
+
+// RenewalOnStandby is the cure for a certificate of a server that clients do not get.
+const RenewalOnStandby = "renew the certificate with a DNS challenge, or copy it from the main server; " +
+	"HTTP challenges do not reach a standby"
 
 func dateOf(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }

@@ -15,8 +15,12 @@ import (
 // listOmittedTrials adds the trials that apply to the service, and that the caller has not made.
 func (s *service) listOmittedTrials() {
 	const byDoctor = "; `rota doctor` does that for the services in the configuration file"
-	if servers, _ := WebServers(s.Service); len(servers) > 1 && !s.facts.PagesCompared {
+	if servers, _ := ComparedServers(s.Service); servers != nil && !s.facts.PagesCompared {
 		s.add(notTried(rota.ConditionStandby, "", "a running node does not compare the pages and the HTTPS of the servers"+byDoctor))
+		asksHTTPS := func(u rota.Use) bool { return !u.Observe && u.Check.Port == HTTPSPort }
+		if !slices.ContainsFunc(servers[0].Checks, asksHTTPS) {
+			s.add(notTried(rota.ConditionCheck, "", "a running node does not find out whether clients use another port than the check"+byDoctor))
+		}
 	}
 	isNoService := func(host rota.Name) bool { return s.facts.State.Service(host) == nil }
 	if slices.ContainsFunc(CheckedHosts(s.Service), isNoService) && !s.facts.HostsLookedUp {
@@ -29,27 +33,34 @@ func (s *service) listOmittedTrials() {
 // The ports at which a check that only connects shows that the endpoint is a web server.
 const HTTPPort, HTTPSPort = 80, 443
 
-// WebServers returns the endpoints that should show the same pages, in the order of their priority, and the check of
-// the first of them. It leaves out the endpoints that are meant to look different or are not asked directly: aliases,
-// endpoints in maintenance, and endpoints with another check.
+// WebServers returns the endpoints that are web servers, in the order of their priority, and the check of the first of
+// them. It leaves out the endpoints that are meant to look different or are not asked directly: aliases, endpoints in
+// maintenance, and endpoints with a monitor.
 func WebServers(v *rota.Service) (servers []rota.Endpoint, first *rota.Check) {
-	endpoints := slices.Clone(v.Endpoints)
-	slices.SortStableFunc(endpoints, func(a, b rota.Endpoint) int { return cmp.Compare(a.Priority, b.Priority) })
-	for _, e := range endpoints {
-		check := webCheckOf(&e)
-		if check == nil || e.Alias || e.State != "" {
-			continue
-		}
-		first = cmp.Or(first, check)
-		if check.Kind == first.Kind && check.Port == first.Port && check.Host == first.Host {
+	for _, e := range v.Endpoints {
+		if WebCheckOf(&e) != nil && !e.Alias && e.State == "" {
 			servers = append(servers, e)
 		}
+	}
+	if len(servers) == 0 {
+		return nil, nil
+	}
+	slices.SortStableFunc(servers, func(a, b rota.Endpoint) int { return cmp.Compare(a.Priority, b.Priority) })
+	return servers, WebCheckOf(&servers[0])
+}
+
+// ComparedServers returns the WebServers whose pages `rota doctor` compares, or nil. With expect_up, the replicas are
+// meant to refuse the clients.
+func ComparedServers(v *rota.Service) (servers []rota.Endpoint, first *rota.Check) {
+	servers, first = WebServers(v)
+	if len(servers) < 2 || v.Policy.ExpectUp > 0 {
+		return nil, nil
 	}
 	return servers, first
 }
 
-// webCheckOf returns the first required check that shows that an endpoint is a web server, or nil.
-func webCheckOf(e *rota.Endpoint) *rota.Check {
+// WebCheckOf returns the first required check that shows that an endpoint is a web server, or nil.
+func WebCheckOf(e *rota.Endpoint) *rota.Check {
 	for _, u := range e.Checks {
 		c := u.Check
 		isPage := c.Kind == rota.KindHTTP || c.Kind == rota.KindHTTPS

@@ -23,7 +23,7 @@ type Facts struct {
 	Probe func(rota.TargetID) Probe
 
 	// These say that the caller has made the trials of clientpath.go, and reports their results itself.
-	PagesCompared bool // of the WebServers of each service
+	PagesCompared bool // of the ComparedServers of each service
 	HostsLookedUp bool // the CheckedHosts of each service
 
 	Election Election

@@ -1,0 +1,162 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rota-dns/rota/internal/client"
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/firststeps"
+	"github.com/rota-dns/rota/internal/node/configfile"
+	"github.com/rota-dns/rota/internal/node/direct"
+	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
+)
+
+// A running node loads its file by itself. So writing that file is the step that changes the DNS, and `rota init` must
+// say so before it writes, instead of listing a reload as a later step.
+
+// moment says when a file that `rota init` writes takes effect.
+type moment int
+
+const (
+	atFirstStart moment = iota // the file is new, so no node uses it
+	whenRenamed                // the file is a draft
+	whenLoaded                 // no node was found, but one may use the file with another data directory
+	atRestart                  // a node uses the file, and cannot apply the change while it runs
+	atOnce                     // a node uses the file
+)
+
+// momentOf finds out when next would take effect as the new content of the output file.
+func (o *initOptions) momentOf(ctx context.Context, next string, services []firststeps.Service) moment {
+	if strings.HasSuffix(o.output, config.DraftSuffix) {
+		return whenRenamed
+	}
+	content, err := os.ReadFile(o.output)
+	if err != nil {
+		return atFirstStart
+	}
+	old, err := parseWithoutSecrets(o.output, string(content))
+	if err != nil { // the node runs with an earlier content, which is unknown
+		old = nil
+	}
+	if !o.isUsedByNode(ctx, old) {
+		return whenLoaded
+	}
+	if o.lacksCredential(services) {
+		return atRestart
+	}
+	if edited, err := parseWithoutSecrets(o.output, next); err == nil && old != nil {
+		if _, isHeld, _ := configfile.UntilRestart(old, edited); isHeld {
+			return atRestart
+		}
+	}
+	return atOnce
+}
+
+// isUsedByNode reports whether a node answers in the data directory of the output file, and seems to run with that file.
+// A node does not tell the path of its file, so it must at least have one of the services that the file has now.
+func (o *initOptions) isUsedByNode(ctx context.Context, old *config.Config) bool {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	find := o.node
+	find.Config, find.Warn = o.output, func(string) {}
+	dir, err := find.DataDirectory()
+	if err != nil || o.isForOtherFile(dir, old) {
+		return false
+	}
+	find.Addr, find.DataDir = "", dir.Path
+	find.Getenv = func(string) string { return "" } // ROTA_ADDR may name a node on another machine
+	cl, err := client.New(find)
+	if err != nil {
+		return false
+	}
+	if old != nil {
+		if names := slices.Collect(old.Services.Names()); len(names) > 0 {
+			return cl.Get(ctx, "/api/v1/services/"+url.PathEscape(names[0].Short()), nil, new(struct{})) == nil
+		}
+	}
+	_, err = cl.Cluster(ctx)
+	return err == nil
+}
+
+// isForOtherFile reports whether the directory is that of the systemd service only because no other node was found.
+func (o *initOptions) isForOtherFile(dir client.Directory, old *config.Config) bool {
+	isOfService := filepath.Base(dir.Path) == "rota" && strings.HasPrefix(dir.Path, "/var/lib/")
+	isConfigured := old != nil && old.Node.DataDir == dir.Path || o.node.DataDir != ""
+	return isOfService && !isConfigured && !o.writesUnitConfig()
+}
+
+func (o *initOptions) writesUnitConfig() bool { return absolutePath(o.output) == firststeps.UnitConfig }
+
+// lacksCredential reports whether a new publisher needs a secret that systemd has not passed to the running node.
+func (o *initOptions) lacksCredential(services []firststeps.Service) bool {
+	hasNewKey := slices.ContainsFunc(services, func(s firststeps.Service) bool { return s.Key != "" && s.Publisher == "" })
+	return hasNewKey && o.writesUnitConfig() && direct.UnitLacksCredential(o.key)
+}
+
+// warnOfLiveChange says what the running node will do with the file that is about to be written.
+func (o *initOptions) warnOfLiveChange(services []firststeps.Service) {
+	o.ui.say("warning: a running node uses %s, and applies the new content without a reload.", text.ShellWord(o.output))
+	var moves []string
+	for _, s := range services {
+		now, next := o.addressesInDNS[s.Name], s.Addresses
+		isSame := len(now) == len(next) && !slices.ContainsFunc(now, func(a netip.Addr) bool { return !slices.Contains(next, a) })
+		if len(now) > 0 && !isSame && !s.DryRun && !s.Delegated() {
+			from, to := humanize.Names(humanize.Addresses(now), 4), humanize.Names(humanize.Addresses(next), 4)
+			moves = append(moves, fmt.Sprintf("%s from %s to %s", s.Name.Short(), from, to))
+		}
+	}
+	if len(moves) > 0 {
+		o.ui.say("warning: the node will move the clients of %s.", humanize.Names(moves, 8))
+	}
+}
+
+// effect follows the sentence that says that the file is written.
+func (m moment) effect() string {
+	switch m {
+	case atOnce:
+		return "The change is live: the running node loads the file within 10 seconds."
+	case whenLoaded:
+		return "No running node was found. A node that uses this file loads it within 10 seconds."
+	}
+	return "Nothing was changed in the DNS."
+}
+
+// stepsAfterEdit says what to do after a file has changed that a node uses, or a draft of such a file. It returns "" if
+// a node has to be started first.
+func (o *initOptions) stepsAfterEdit(services []firststeps.Service) string {
+	path := text.ShellWord(o.output)
+	doctor := firststeps.DoctorCommand(services)
+	switch {
+	case o.moment == whenRenamed:
+		target := text.ShellWord(strings.TrimSuffix(o.output, config.DraftSuffix))
+		return fmt.Sprintf("# Next. The last command applies the draft:\n%s --config %s\nrota reload --dry-run --config %s\nmv %[2]s %[3]s\n",
+			doctor, path, target) + firststeps.DryRunSteps(services, target)
+	case o.moment == atOnce && o.writesUnitConfig():
+		return "# Next, as root:\n" + doctor + "\nrota status\n" + o.pair.SystemdSteps(services) + firststeps.DryRunSteps(services, path)
+	case o.moment == atOnce:
+		return fmt.Sprintf("# Next:\n%s --config %s\nrota status --config %[2]s\n", doctor, path) +
+			o.pair.ManualSteps(path) + firststeps.DryRunSteps(services, path)
+	}
+	return ""
+}
+
+// sayNextSteps ends the output for a file that was written.
+func (o *initOptions) sayNextSteps(services []firststeps.Service) error {
+	if o.moment == atRestart {
+		o.ui.say("The running node needs a restart to apply the file.")
+	}
+	steps := o.stepsAfterEdit(services)
+	if steps == "" {
+		steps = o.nextSteps(services)
+	}
+	return o.ui.note("\n" + steps)
+}

@@ -1,0 +1,93 @@
+package firststeps
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/readiness"
+)
+
+// blindCheck returns a risk if the responses show that the checks of the main server would not notice the failure of
+// what clients use. A standby with a failing site proves nothing about the check, because it may be meant as a notice.
+func (c compared) blindCheck() []Finding {
+	if slices.Contains(c.failing, c.servers[0].Address) {
+		return nil
+	}
+	f := c.unnoticedFailure()
+	if f.Text == "" {
+		f = c.uncheckedPort()
+	}
+	if f.Text == "" {
+		return nil
+	}
+	f.Doubt, f.Condition, f.About = true, rota.ConditionCheck, c.service.Name.Short()
+	return []Finding{f}
+}
+
+// unnoticedFailure describes a main server that passes its check now, although its site is down and that of a standby
+// works. Without that standby the error proves nothing: a health port of HAProxy answers / with 503.
+func (c compared) unnoticedFailure() Finding {
+	for page, main := range c.shown[0] {
+		if main.Status < http.StatusInternalServerError || main.page.Path != "/" {
+			continue
+		}
+		for server, standby := range c.shown {
+			isStandby := c.servers[server].Priority > c.servers[0].Priority // an equal server has a finding as a standby
+			if isStandby && standby[page].hasText() && standby[page].isSite() && c.usageOf(standby[page], standby).isCertain() {
+				return Finding{
+					Text: fmt.Sprintf("for / on port %d, %s answers with status %d, and the check does not notice that",
+						main.page.Port, main.address, main.Status),
+					Cure: "check a page that the application itself answers",
+				}
+			}
+		}
+	}
+	return Finding{}
+}
+
+// uncheckedPort describes a site on the ports of the web, of which the checks ask none. One of these ports is enough,
+// because a single web server usually has both.
+func (c compared) uncheckedPort() Finding {
+	main := c.shown[0]
+	var ports []uint16 // at which clients arrive
+	for _, r := range main {
+		landing := main.landing(r)
+		isWebPort := webSchemes[r.page.Port] != ""
+		if isWebPort && r.page.Path == "/" && landing.isSite() && c.usageOf(r, main).isCertain() {
+			ports = append(ports, landing.port())
+		}
+	}
+	asksSite := func(u rota.Use) bool { return !u.Observe && slices.Contains(ports, u.Check.Port) }
+	if len(ports) == 0 || slices.ContainsFunc(c.servers[0].Checks, asksSite) {
+		return Finding{}
+	}
+	port := slices.Max(ports)
+	mayBePortOfProxy := c.proxied && webSchemes[c.check.Port] != ""
+	if webSchemes[port] == "" || mayBePortOfProxy || c.checkSeesOnlyRedirect() {
+		return Finding{}
+	}
+	return Finding{
+		Text: fmt.Sprintf("clients use port %d, but the check asks port %d, and would pass even if the web server "+
+			"or its certificate failed", port, c.check.Port),
+		Cure: fmt.Sprintf("add the check `%s://{}/`; if clients do not use that port, write `accept_risks: [check]`", webSchemes[port]),
+	}
+}
+
+// port returns the port at which a client ends up, also if a redirect to HTTPS was not followed.
+func (r *response) port() uint16 {
+	target := r.redirectTarget()
+	if target != nil && target.Scheme == "https" && target.Port() == "" && target.Hostname() == r.page.Host {
+		return readiness.HTTPSPort
+	}
+	return r.page.Port
+}
+
+// checkSeesOnlyRedirect reports whether the page of the check is a redirect, which is a finding of its own.
+func (c compared) checkSeesOnlyRedirect() bool {
+	return isWeb(string(c.check.Kind)) && slices.ContainsFunc(c.shown[0], func(r *response) bool {
+		isOfCheck := r.page.likeCheck && r.page.Host == c.pages[0].Host && r.page.Path == c.checkedPath()
+		return isOfCheck && r.Redirect != ""
+	})
+}

@@ -1,0 +1,242 @@
+package firststeps
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/readiness"
+	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
+)
+
+// compared is a comparison with the responses of its servers, in their order.
+type compared struct {
+	*Comparison
+	shown []serverResponses
+}
+
+func (c *Comparison) with(responses Responses) compared {
+	out := compared{Comparison: c}
+	for i := range c.servers {
+		out.shown = append(out.shown, c.responsesOf(&c.servers[i], responses))
+	}
+	return out
+}
+
+// pair is the responses of two servers to one request.
+type pair struct {
+	main, standby *response
+	usage         usage
+
+	// Where clients arrive after the redirects.
+	mainLanding, standbyLanding *response
+}
+
+// pairOf compares a response of a server with the best response of the servers whose clients it may have to take.
+// It returns false if clients use that page at none of those servers.
+func (c compared) pairOf(server, page int) (best pair, found bool) {
+	standby := c.shown[server][page]
+	if standby.grade() == gradeUnknown {
+		return pair{}, false
+	}
+	for i, main := range c.shown {
+		if c.servers[i].Priority > c.servers[server].Priority { // a failover does not lead from there to this server
+			break
+		}
+		p := pair{main: main[page], mainLanding: main.landing(main[page]), usage: c.usageOf(main[page], main)}
+		if p.usage.isPossible && (!found || p.hasBetterMainThan(best)) {
+			best, found = p, true
+		}
+	}
+	best.standby, best.standbyLanding = standby, c.shown[server].landing(standby)
+	return best, found && best.main != standby
+}
+
+func (p pair) hasBetterMainThan(other pair) bool {
+	if p.usage.isCertain() != other.usage.isCertain() {
+		return p.usage.isCertain()
+	}
+	return p.mainLanding.grade() > other.mainLanding.grade()
+}
+
+// ToRepeat returns the requests that deserve a second try before their failure becomes a finding.
+func (c *Comparison) ToRepeat(responses Responses) (out []rota.Target) {
+	all := c.with(responses)
+	for server, e := range c.servers {
+		for page, r := range all.shown[server] {
+			if !r.mayPass() || slices.Contains(c.failing, e.Address) {
+				continue
+			}
+			isServed := func(other serverResponses) bool { return !other[page].mayPass() && other[page].Status != 0 }
+			if slices.ContainsFunc(all.shown, isServed) {
+				out = append(out, rota.NewTarget(e.Address, r.page.Check))
+			}
+		}
+	}
+	return out
+}
+
+// ComparisonFindings returns the differences between servers. Names with the same difference share a finding.
+func ComparisonFindings(comparisons []*Comparison, responses Responses, now time.Time) []Finding {
+	var out []Finding
+	for _, c := range comparisons {
+		all := c.with(responses)
+		var found []Finding
+		for server := range c.servers {
+			found = append(found, all.differences(server, now)...)
+		}
+		found = append(found, all.blindCheck()...)
+		for _, f := range found {
+			if f.Doubt && c.service.AcceptsRisk(f.Condition) {
+				f.Doubt, f.Cure = false, rota.RiskIsAccepted
+			}
+			out = append(out, f)
+		}
+		if c.aliasesLeftOut > 0 {
+			out = append(out, Finding{
+				NotTried: true, Condition: rota.ConditionStandby, About: c.service.Name.Short(),
+				Text: "the servers were not compared under " + humanize.Count(c.aliasesLeftOut, "further name") +
+					", because that would take too many requests",
+			})
+		}
+	}
+	return merged(out, (*Finding).setAbout)
+}
+
+// differences returns what clients would lose at a server: each port that fails, and for each name the most serious
+// difference of a page. The pages of a server that fails its check are left to that check.
+func (c compared) differences(server int, now time.Time) []Finding {
+	isFailing := slices.Contains(c.failing, c.servers[server].Address)
+	responds := slices.ContainsFunc(c.shown[server], func(r *response) bool { return r.Status != 0 })
+	front := c.shown[server][0]
+	refusesCheck := isWeb(string(c.check.Kind)) && front.Failure != "" && !front.Slow && !front.Loops
+	if !responds && (isFailing || refusesCheck) { // `rota init` has said that already, but does not set failing
+		return nil
+	}
+	var ports, pages []Finding
+	for page := range c.pages {
+		p, found := c.pairOf(server, page)
+		switch {
+		case !found:
+		case p.standby.Status == 0 && !p.standby.Slow && !p.standby.Loops:
+			f := c.failingPort(p)
+			f.Doubt = f.Doubt && !isFailing // the failing check is a finding of its own
+			ports = withMostSerious(ports, f, func(o Finding) bool { return o.About == f.About && o.Text == f.Text })
+		case !isFailing:
+			f := c.worsePage(p, c.shown[server], now)
+			pages = withMostSerious(pages, f, func(o Finding) bool { return o.About == f.About })
+		}
+	}
+	return append(ports, pages...)
+}
+
+// withMostSerious adds a finding that is not empty. Of those that are alike, it keeps the first doubt, or else the first.
+func withMostSerious(all []Finding, f Finding, isAlike func(Finding) bool) []Finding {
+	switch i := slices.IndexFunc(all, isAlike); {
+	case f.Text == "":
+	case i < 0:
+		return append(all, f)
+	case f.Doubt && !all[i].Doubt:
+		all[i] = f
+	}
+	return all
+}
+
+// finding returns a risk if clients certainly use the page, and otherwise a note that says why it is none.
+func (p pair) finding(difference, repair string) Finding {
+	f := Finding{Condition: rota.ConditionStandby, About: p.standby.page.name.Short(), Text: difference}
+	if p.usage.isCertain() {
+		f.Doubt, f.Cure = true, repair+"; if the difference is intended, write `accept_risks: [standby]`"
+	} else {
+		f.Cure = p.usage.unless + "; if clients need that page, " + repair
+	}
+	return f
+}
+
+// failingPort describes a standby that refuses the connection, or whose certificate is refused.
+func (c compared) failingPort(p pair) Finding {
+	page := p.standby.page
+	hidesPage := p.main.hasPrivateIssuer() // clients may trust that issuer, and then get the page
+	isBetter := p.mainLanding.grade() > gradeBroken || hidesPage && !p.standby.hasPrivateIssuer()
+	if !isBetter || p.standby.OriginCA && c.proxied {
+		return Finding{}
+	}
+	switch {
+	case c.proxied:
+		p.usage.unless = "the encryption mode of your zone decides what Cloudflare's proxy needs"
+	case page.Kind == rota.KindHTTP && !page.likeCheck && slices.Contains(c.machine, p.main.address):
+		p.usage.unless = fmt.Sprintf("%s is this machine, so its firewall may still close that port for clients", p.main.address)
+	}
+	scheme := strings.ToUpper(string(page.Kind))
+	if webSchemes[page.Port] != page.Kind {
+		scheme += fmt.Sprintf(" on port %d", page.Port)
+	}
+	repair := fmt.Sprintf("set up %s on %s", scheme, p.standby.address)
+	if p.standby.WrongCertificate {
+		repair = fmt.Sprintf("install a valid certificate and its intermediate certificates on %s", p.standby.address)
+	}
+	return p.finding(fmt.Sprintf("%s offers %s, but %s does not (%s)", p.main.address, scheme, p.standby.address, p.standby.Failure), repair)
+}
+
+// worsePage describes a standby that takes the request, and gives clients less than the main server does. It returns
+// the zero value if the standby is as good.
+func (c compared) worsePage(p pair, all serverResponses, now time.Time) Finding {
+	main, standby, page := p.mainLanding, p.standbyLanding, p.standby.page
+	isRedirected := standby != p.standby && !standby.Loops
+	if isRedirected && standby.page.origin() == main.page.origin() && main.isSite() {
+		return Finding{} // both lead to the same page, which has its own finding
+	}
+	where := fmt.Sprintf("for %s on port %d, %s", text.HidePath(page.Path), page.Port, standby.address)
+	if isRedirected {
+		where += fmt.Sprintf(" redirects to %s, and there", standby.page.origin())
+	}
+	install := fmt.Sprintf("install the site on %s", standby.address)
+	isFront := page.Path == "/" // for its own page, the check says which responses are right
+	isWorse := standby.grade() < main.grade()
+	switch software := standby.text.defaultPageOf(); {
+	case isWorse && software != "":
+		return p.finding(fmt.Sprintf("%s shows the welcome page of %s, but %s does not", where, software, main.address),
+			install+", and add `body: TEXT` to the check, with a text that only your site has")
+	case isWorse && isFront && standby.Status == 0:
+		return p.finding(fmt.Sprintf("%s fails (%s), but %s answers with %d", where, standby.Failure, main.address, main.Status),
+			fmt.Sprintf("repair the site on %s", standby.address))
+	case isWorse && isFront:
+		repair := install
+		if standby.Status >= http.StatusInternalServerError {
+			repair = fmt.Sprintf("start the application on %s, and check a page that the application itself answers", standby.address)
+		}
+		return p.finding(fmt.Sprintf("%s answers with status %d, but %s with %d", where, standby.Status, main.address, main.Status), repair)
+	case main.hasText() && main.isSite() && c.leavesService(standby):
+		target := standby.redirectTarget()
+		return p.finding(fmt.Sprintf("%s redirects to %s, but %s shows a page", where, text.Clean(target.Host), main.address), install)
+	case standby.showsOtherSiteThan(main) && (isFront || main.text.title != ""):
+		return p.finding(fmt.Sprintf("%s seems to show another page than %s", where, main.address), install)
+	}
+	return c.endingCertificate(p, all, now)
+}
+
+// endingCertificate describes a certificate that is about to expire, and that the judge of readiness does not get from
+// the check. The standby serves as well as the main server now, but soon will not.
+func (c compared) endingCertificate(p pair, all serverResponses, now time.Time) Finding {
+	certificate := p.standby.Certificate
+	isSeenByCheck := c.check.Kind == rota.KindHTTPS && all[0].Certificate == certificate
+	if isSeenByCheck || !certificate.AboutToExpire(now) || p.main.Certificate.AboutToExpire(now) {
+		return Finding{}
+	}
+	return p.finding(
+		fmt.Sprintf("the certificate of %s on port %d expires on %s", p.standby.address, p.standby.page.Port,
+			certificate.NotAfter.UTC().Format(time.DateOnly)),
+		readiness.RenewalOnStandby)
+}
+
+// origin returns the URL of a page without its path.
+func (p pageRequest) origin() string {
+	if webSchemes[p.Port] == p.Kind {
+		return fmt.Sprintf("%s://%s", p.Kind, p.Host)
+	}
+	return fmt.Sprintf("%s://%s:%d", p.Kind, p.Host, p.Port)
+}

@@ -1,0 +1,142 @@
+package firststeps
+
+import (
+	"net/http"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/readiness"
+)
+
+// PageResponse is how a server has answered the request for a page. It is zero if the page was not requested.
+type PageResponse struct {
+	Status   int // 0: there was no response
+	Body     string
+	Redirect string // the Location of a redirect that was not followed
+
+	Failure string // why there was no response, if the server is to blame
+	Slow    bool   // the server has taken the request, and has not responded in time
+	Loops   bool   // its redirects do not end
+
+	OffersTLS        bool                  // a handshake has shown a certificate
+	WrongCertificate bool                  // that certificate was refused
+	OriginCA         bool                  // because its issuer is Cloudflare's Origin CA
+	Certificate      readiness.Certificate // zero if the request does not verify it
+}
+
+// EndlessRedirects is the response of a server whose redirects form a loop.
+var EndlessRedirects = PageResponse{Loops: true, Failure: "the redirects do not end"}
+
+// Responses returns the response to one of Comparison.Targets.
+type Responses func(rota.TargetID) PageResponse
+
+// response is one page as one server shows it.
+type response struct {
+	PageResponse
+	page    pageRequest
+	address netip.Addr
+	text    pageText
+}
+
+// grade orders the responses by their use to a client.
+type grade int
+
+const (
+	gradeUnknown grade = iota // the request was not sent, or has failed on this machine
+	gradeBroken               // no response, a server error, or the welcome page of the web server
+	gradeRefused              // a client error, which is also what an API has at /
+	gradeLocked               // the server asks for a password
+	gradeServed               // a page or a redirect
+)
+
+func (r *response) grade() grade {
+	switch {
+	case r.Status == 0 && r.Failure == "":
+		return gradeUnknown
+	case r.Status == 0, r.Status >= http.StatusInternalServerError, r.text.defaultPageOf() != "":
+		return gradeBroken
+	case r.Status == http.StatusUnauthorized:
+		return gradeLocked
+	case r.Status >= http.StatusBadRequest:
+		return gradeRefused
+	}
+	return gradeServed
+}
+
+// isSite reports whether the response may be what clients are meant to get.
+func (r *response) isSite() bool { return r.grade() >= gradeLocked }
+
+func (r *response) hasText() bool { return r.Status/100 == 2 && !strings.Contains(r.Body, "\x00") }
+
+// showsOtherSiteThan reports whether both responses are pages, and seem to belong to different sites.
+func (r *response) showsOtherSiteThan(other *response) bool {
+	return r.isSite() && other.isSite() && r.hasText() && other.hasText() && r.text.differsFrom(other.text)
+}
+
+// hasPrivateIssuer reports whether the certificate was refused only because this machine does not know its issuer.
+func (r *response) hasPrivateIssuer() bool {
+	return r.WrongCertificate && r.Certificate.Fault == readiness.CertificateUnknownIssuer
+}
+
+// mayPass reports whether the failure may come from the comparison itself, whose requests arrive together: they may
+// exceed a rate limit, or wait for an application that was idle.
+func (r *response) mayPass() bool {
+	return r.Slow || r.Status == http.StatusTooManyRequests || r.Status == http.StatusServiceUnavailable
+}
+
+// redirectTarget returns nil unless the response is a redirect to a URL with a host.
+func (r *response) redirectTarget() *url.URL {
+	target, err := url.Parse(r.Redirect)
+	if err != nil || target.Host == "" {
+		return nil
+	}
+	return target
+}
+
+// serverResponses has the responses of one server, in the order of Comparison.pages.
+type serverResponses []*response
+
+func (c *Comparison) responsesOf(server *rota.Endpoint, of Responses) serverResponses {
+	out := make(serverResponses, len(c.pages))
+	for i, p := range c.pages {
+		r := of(rota.NewTarget(server.Address, p.Check).ID)
+		out[i] = &response{PageResponse: r, page: p, address: server.Address, text: textOfPage(r.Body)}
+	}
+	return out
+}
+
+// landing returns the response at which a client arrives, as far as the redirects lead to other pages of the
+// comparison. For example, a redirect from port 80 is worth only as much as the response on port 443.
+func (s serverResponses) landing(r *response) *response {
+	for range s {
+		target := r.redirectTarget()
+		i := slices.IndexFunc(s, func(next *response) bool { return target != nil && next.page.isAt(target) })
+		if i < 0 || s[i].grade() == gradeUnknown {
+			return r
+		}
+		if s[i].hasPrivateIssuer() || s[i].Certificate.Fault == readiness.CertificateSelfSigned {
+			return r // clients may accept the certificate that hides the page from rota
+		}
+		r = s[i]
+	}
+	loop := *r
+	loop.PageResponse = EndlessRedirects
+	return &loop
+}
+
+// isAt reports whether p is the front page that a URL names.
+func (p pageRequest) isAt(u *url.URL) bool {
+	hasPort := u.Port() == strconv.Itoa(int(p.Port)) || u.Port() == "" && webSchemes[p.Port] == p.Kind
+	isFront := p.Path == "/" && strings.TrimPrefix(u.Path, "/") == ""
+	return isFront && hasPort && u.Scheme == string(p.Kind) && strings.EqualFold(u.Hostname(), p.Host)
+}
+
+// leavesService reports whether a response is a redirect to a host name that does not lead to the service.
+func (c *Comparison) leavesService(r *response) bool {
+	target := r.redirectTarget()
+	return target != nil && !slices.ContainsFunc(c.pages, func(p pageRequest) bool { return strings.EqualFold(p.Host, target.Hostname()) })
+}
