@@ -23,7 +23,7 @@
 //   - Sources of endpoints: filesource.go, kubernetes.go, conditions.go, resolved.go, monitor.go, register.go, hostname.go
 //   - From probes to verdicts: status.go, streak.go, sharedfailure.go, probe*.go, report.go, abstain.go, contact.go, verdict.go, load.go
 //   - What people decide: override.go, endpointstate.go, shift.go, freeze.go, refusal.go
-//   - What nodes say about themselves: nodestatus.go, trouble.go, heldchange.go, foreignchange.go, histogram.go, signoflife.go
+//   - What nodes say about themselves: nodestatus.go, trouble.go, troublekinds.go, heldchange.go, foreignchange.go, histogram.go, signoflife.go
 //   - Facts that older nodes send only as text: older.go
 //   - Helpers: compare.go
 package rota

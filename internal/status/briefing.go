@@ -213,7 +213,7 @@ func (in *situation) failoverBriefing(examined []serviceTrouble, only map[string
 		sentences = append(sentences, "The next failover of "+whom+" may not work: "+strings.TrimSuffix(why, ".")+".")
 	}
 	switch {
-	case v.alone && !in.protectsEveryName():
+	case v.alone && (!in.canMoveEveryName() || in.anyNameWaitsForLeader()):
 		sentences = append(sentences, "Some names do not fail over while "+v.node+" decides alone.")
 	case len(sentences) > 0:
 	case v.failover == nil && !v.alone, report.Unknown > 0:

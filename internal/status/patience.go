@@ -73,8 +73,17 @@ func (z *PublishedZone) isSettling(n rota.Name, now time.Time) bool {
 	return len(held) > 0 && !slices.ContainsFunc(held, isOther)
 }
 
-// protectsEveryName reports whether a node without a leader would still move the clients of every failed endpoint.
-func (in *situation) protectsEveryName() bool {
+// anyNameWaitsForLeader reports whether the configuration forbids a failover without a leader for some name. That is
+// somebody's choice, so it does not make a reboot urgent. If the server of such a name fails, its dead address is reported.
+func (in *situation) anyNameWaitsForLeader() bool {
+	for range in.state.ServiceList().Like(func(svc *rota.Service) bool { return !svc.Policy.FailsOverLocally() }) {
+		return true
+	}
+	return false
+}
+
+// canMoveEveryName reports whether a node without a leader can still see failures, and change every name in its DNS.
+func (in *situation) canMoveEveryName() bool {
 	c := in.cluster
 	isBlind := slices.ContainsFunc(c.Troubles, func(t rota.Trouble) bool { return t.Kind == rota.TroubleAbstains && t.Node == "" })
 	if isBlind || in.freeze.Cluster != nil || in.freeze.Node != nil {
@@ -89,7 +98,7 @@ func (in *situation) protectsEveryName() bool {
 		return slices.Contains(c.AloneFor, publisher) && !fails
 	}
 	isUnprotected := func(svc *rota.Service) bool {
-		return !svc.Policy.FailsOverLocally() || slices.ContainsFunc(svc.Publish, func(p string) bool { return !follows(p) })
+		return slices.ContainsFunc(svc.Publish, func(p string) bool { return !follows(p) })
 	}
 	for range in.state.ServiceList().Like(isUnprotected) {
 		return false

@@ -98,7 +98,7 @@ func TestPatienceOfANodeWithoutLeader(t *testing.T) {
 				s.Leader, s.Decides, s.Voters, s.StaleSince = "fra", true, 2, ago(time.Minute)
 			})
 		}},
-		{"a name waits for a person", 0, edit(func(s *rota.Service) { s.Policy.WithoutLeader = rota.WithoutLeaderKeep })},
+		{"a name waits for a person", 3 * time.Minute, edit(func(s *rota.Service) { s.Policy.WithoutLeader = rota.WithoutLeaderKeep })},
 		{"a name is in another DNS", 0, edit(func(s *rota.Service) { s.Publish = []string{"cf"} })},
 		{"it cannot write", 0, func(x *statustest.Cluster) {
 			x.Publisher("bind", status.PublishedZone{Zone: "example.org.", State: "failing", Error: "timed out"})
@@ -111,6 +111,9 @@ func TestPatienceOfANodeWithoutLeader(t *testing.T) {
 			s.Leader, s.Leading, s.Decides, s.AloneSince, s.AloneFor = "", false, false, ago(time.Minute), []string{"bind"}
 		})
 		c.do(x)
+		if f := findingOf(x, "undecided"); f.ProtectsAll != (c.want > 0 && c.name != "a name waits for a person") {
+			t.Errorf("%s: protects all: %v", c.name, f.ProtectsAll)
+		}
 		if got := findingOf(x, "undecided").Patience(); got != c.want {
 			t.Errorf("%s: the patience is %v, want %v", c.name, got, c.want)
 		}

@@ -21,8 +21,8 @@ func (in *situation) clusterProblems() []Finding {
 		silent := silentNodes(c)
 		state, _ := nodeState(c, silent, in.now)
 		if state != nil {
-			if state.lacksOnlyLeader && in.protectsEveryName() { // most likely the other machine only reboots
-				state.patience, state.ProtectsAll = new(doubtPatience), true
+			if state.lacksOnlyLeader && in.canMoveEveryName() { // most likely the other machine only reboots
+				state.patience, state.ProtectsAll = new(doubtPatience), !in.anyNameWaitsForLeader()
 			}
 			out = append(out, *state)
 		}
