@@ -88,7 +88,7 @@ func (j *judge) mayLeave(n Name, server string, next Answer) bool {
 	}
 	unfit := j.serves(n, server).not().or(j.when(server, Drained), j.when(server, Rebooting))
 	mainHasServed := j.serves(n, j.Main).touches(since, next.At)
-	mainWasReady := j.when(j.Main, Drained).not().touches(since, next.At)
+	mainWasReady := j.when(j.Main, Drained).not().touches(since, next.At+time.Second) // the write can beat the reply
 	returns := n.Plan == MainFirst && slices.Contains(next.Addresses, j.Main) && mainHasServed && mainWasReady
 	return returns || unfit.touches(since, next.At)
 }

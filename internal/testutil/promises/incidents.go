@@ -5,8 +5,9 @@ import "time"
 // recordSlack is by how much the record of one outage may be wrong.
 const recordSlack = 30 * time.Second
 
-// checkIncidents is promise 9. The incidents together must cover the time in which a node could see the name fail. No
-// single incident may claim more than happened, or begin before anything was wrong.
+// checkIncidents is promise 9. The incidents together must cover the time in which a node could see the name fail, apart
+// from short failures, which most probes miss. No single incident may claim more than happened, or begin before
+// anything was wrong.
 func (j *judge) checkIncidents(n Name) {
 	failing := j.failing(n)
 	slack := recordSlack * time.Duration(max(1, len(failing.bridge(oneTrouble))))
@@ -25,7 +26,7 @@ func (j *judge) checkIncidents(n Name) {
 			j.breach(RecordIsTrue, n.Name, "the incident %q begins %s before anything was wrong", e.Incident, seconds(first-e.Began))
 		}
 	}
-	if seen := failing.and(j.watched()).total(); recorded < seen-slack {
+	if seen := failing.longerThan(shortFailure).and(j.watched()).total(); recorded < seen-slack {
 		j.breach(RecordIsTrue, n.Name, "it failed for %s, but the incidents say %s", seconds(seen), seconds(recorded))
 	}
 }

@@ -1,4 +1,5 @@
-// Package chance draws the jitter of timers, in a way that tests can repeat.
+// Package chance draws the jitter of timers, in a way that tests can repeat. Its numbers are not for secrets or
+// for ids, because they are easy to guess.
 package chance
 
 import (
