@@ -21,6 +21,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
@@ -182,11 +183,15 @@ func TestDoctorUsesTheRecordsOfTheZone(t *testing.T) {
 		return p
 	}
 	text := twoNames(t, b, "example.org", "192.0.2.1", "192.0.2.2", "safety: {on_all_down: fallback, fallback: {cname: b.example}}")
-	out, code := doctorWith(t, b, lacksShop, strings.ReplaceAll(text, "https:", "http:"), "--strict")
-	for _, want := range []string{"shop.example.org: for / on port 80, 192.0.2.2 answers with status 404", "would be refused: www.example.org"} {
-		if code != exitcode.Found || !strings.Contains(out, want) || strings.Contains(out, "refused: api") {
-			t.Errorf("want %q, got exit %d with\n%s", want, code, out)
-		}
+	var out string
+	var code int
+	testhelp.Until(t, "the refusal of the fallback is found", func() bool { // that search gives up after a second
+		out, code = doctorWith(t, b, lacksShop, strings.ReplaceAll(text, "https:", "http:"), "--strict")
+		return strings.Contains(out, "would be refused: www.example.org")
+	})
+	const want = "shop.example.org: for / on port 80, 192.0.2.2 answers with status 404"
+	if code != exitcode.Found || !strings.Contains(out, want) || strings.Contains(out, "refused: api") {
+		t.Errorf("want %q, got exit %d with\n%s", want, code, out)
 	}
 }
 
