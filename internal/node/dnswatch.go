@@ -170,7 +170,7 @@ func (f *dnsExpectations) subjects(st *state.State, now *activeConfig) []witness
 	f.zonesAdded = false
 	for _, running := range now.publishers {
 		p := publisherNamed(now.cfg, running.Name())
-		if p.Proof.Off || p.DryRun || st.DecidesAlone() && running.WritesAlone() { // neither node knows what the other one will write
+		if p.Proof.Off || p.DryRun {
 			continue
 		}
 		byZone := map[rota.Name][]witness.Expect{}
@@ -192,7 +192,10 @@ func (f *dnsExpectations) subjects(st *state.State, now *activeConfig) []witness
 				continue
 			}
 			subject := evidence.Subject(&p, zone)
-			subject.Expects = byZone[zone]
+			subject.OnlyServers = st.DecidesAlone() && running.WritesAlone() // neither node knows what the other one will write
+			if !subject.OnlyServers {
+				subject.Expects = byZone[zone]
+			}
 			out = append(out, subject)
 		}
 	}

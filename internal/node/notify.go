@@ -101,7 +101,8 @@ func ownProblems(all []notify.Notice, st *state.State, node string) (out []notif
 	for _, p := range all {
 		ownFileIsDamaged := p.TroubleKind == rota.TroubleDamagedFile && p.Node == node // it may have lost commands with --here
 		isOfServices := p.Named() != nil
-		if !isOfServices && !p.StopsVerdicts() && !ownFileIsDamaged {
+		zoneFails := p.ZonesFail() && st.DecidesAlone() // an outage cannot wait for the next leader
+		if !isOfServices && !p.StopsVerdicts() && !ownFileIsDamaged && !zoneFails {
 			continue
 		}
 		isAboutOwnAnswers := p.Kind == "dead" || slices.ContainsFunc(p.Named(), alone)

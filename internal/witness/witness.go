@@ -49,6 +49,10 @@ type Subject struct {
 	// for commands that work without a node.
 	Configured *OwnZone
 
+	// OnlyServers means that nobody knows which records the zone should have, so it has no Expects. The witness forgets the
+	// changes that it has followed, and only watches whether the servers answer for the zone.
+	OnlyServers bool
+
 	// Fence is the record that changes with each write of the publisher. Zero: it is not asked for.
 	Fence rota.Key
 
@@ -202,7 +206,7 @@ func (w *Witness) Set(subjects []Subject) {
 		k := id{s.Publisher, s.Zone}
 		wanted[k] = true
 		z := w.zones[k]
-		if z == nil {
+		if z == nil || z.watchesOnlyServers() != s.OnlyServers {
 			z = newZone(w, s)
 			w.zones[k] = z
 		} else if z.setSubject(s) {

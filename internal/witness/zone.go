@@ -133,6 +133,12 @@ func (z *zone) setSubject(s Subject) (moved bool) {
 	return moved
 }
 
+func (z *zone) watchesOnlyServers() bool {
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	return z.subject.OnlyServers
+}
+
 // keysAreCurrent reports whether z.keys has exactly the keys of the subject and the expected ones, so that it need not be made again: that takes megabytes with
 // 100,000 services. oldKeys are those of the subject before.
 func (z *zone) keysAreCurrent(oldKeys, expected []rota.Key) bool {
