@@ -86,6 +86,10 @@ func TestComparison(t *testing.T) {
 			check: https, main: site{":80": toHTTPS, ":443": shop}, standby: site{":80": toHTTPS, ":443": status(500)},
 			want: []string{"risk example.org: for / on port 443"},
 		},
+		"a loop on one port": {
+			check: http, main: site{":80": shop}, standby: site{":80": redirect("/login")},
+			want: []string{"risk example.org: for / on port 80, 192.0.2.2 fails (the redirects do not end)"},
+		},
 		"a loop": {
 			check: https, main: site{":80": toHTTPS, ":443": shop}, standby: site{":80": toHTTPS, ":443": redirect("http://example.org/")},
 			want: []string{"risk example.org: for / on port 443, 192.0.2.2 fails (the redirects do not end)"},

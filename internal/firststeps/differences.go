@@ -113,7 +113,7 @@ func (c compared) differences(server int, now time.Time) []Finding {
 	isFailing := slices.Contains(c.failing, c.servers[server].Address)
 	responds := slices.ContainsFunc(c.shown[server], func(r *response) bool { return r.Status != 0 })
 	front := c.shown[server][0]
-	refusesCheck := isWeb(string(c.check.Kind)) && front.Failure != "" && !front.Slow && !front.Loops
+	refusesCheck := isWeb(string(c.check.Kind)) && front.Failure != "" && !front.Slow && !front.loops
 	if !responds && (isFailing || refusesCheck) { // `rota init` has said that already, but does not set failing
 		return nil
 	}
@@ -122,7 +122,7 @@ func (c compared) differences(server int, now time.Time) []Finding {
 		p, found := c.pairOf(server, page)
 		switch {
 		case !found:
-		case p.standby.Status == 0 && !p.standby.Slow && !p.standby.Loops:
+		case p.standby.Status == 0 && !p.standby.Slow && !p.standby.loops:
 			f := c.failingPort(p)
 			f.Doubt = f.Doubt && !isFailing // the failing check is a finding of its own
 			ports = withMostSerious(ports, f, func(o Finding) bool { return o.About == f.About && o.Text == f.Text })
@@ -186,7 +186,7 @@ func (c compared) failingPort(p pair) Finding {
 // the zero value if the standby is as good.
 func (c compared) worsePage(p pair, all serverResponses, now time.Time) Finding {
 	main, standby, page := p.mainLanding, p.standbyLanding, p.standby.page
-	isRedirected := standby != p.standby && !standby.Loops
+	isRedirected := standby != p.standby && !standby.loops
 	if isRedirected && standby.page.origin() == main.page.origin() && main.isSite() {
 		return Finding{} // both lead to the same page, which has its own finding
 	}

@@ -20,16 +20,17 @@ type PageResponse struct {
 
 	Failure string // why there was no response, if the server is to blame
 	Slow    bool   // the server has taken the request, and has not responded in time
-	Loops   bool   // its redirects do not end
 
 	OffersTLS        bool                  // a handshake has shown a certificate
 	WrongCertificate bool                  // that certificate was refused
 	OriginCA         bool                  // because its issuer is Cloudflare's Origin CA
 	Certificate      readiness.Certificate // zero if the request does not verify it
+
+	loops bool // the redirects do not end
 }
 
-// EndlessRedirects is the response of a server whose redirects form a loop.
-var EndlessRedirects = PageResponse{Loops: true, Failure: "the redirects do not end"}
+// endlessRedirects is the response of a server whose redirects form a loop.
+var endlessRedirects = PageResponse{loops: true, Failure: "the redirects do not end"}
 
 // Responses returns the response to one of Comparison.Targets.
 type Responses func(rota.TargetID) PageResponse
@@ -104,6 +105,9 @@ func (c *Comparison) responsesOf(server *rota.Endpoint, of Responses) serverResp
 	out := make(serverResponses, len(c.pages))
 	for i, p := range c.pages {
 		r := of(rota.NewTarget(server.Address, p.Check).ID)
+		if r.Redirect != "" && p.hasOriginOf(r.Redirect) { // the request follows such redirects until it gives up
+			r = endlessRedirects
+		}
 		out[i] = &response{PageResponse: r, page: p, address: server.Address, text: textOfPage(r.Body)}
 	}
 	return out
@@ -124,15 +128,23 @@ func (s serverResponses) landing(r *response) *response {
 		r = s[i]
 	}
 	loop := *r
-	loop.PageResponse = EndlessRedirects
+	loop.PageResponse = endlessRedirects
 	return &loop
 }
 
-// isAt reports whether p is the front page that a URL names.
-func (p pageRequest) isAt(u *url.URL) bool {
+// hasOriginOf reports whether the Location of a redirect keeps the scheme, the host and the port of p.
+func (p pageRequest) hasOriginOf(location string) bool {
+	u, err := url.Parse(location)
+	if err != nil {
+		return false
+	}
 	hasPort := u.Port() == strconv.Itoa(int(p.Port)) || u.Port() == "" && webSchemes[p.Port] == p.Kind
-	isFront := p.Path == "/" && strings.TrimPrefix(u.Path, "/") == ""
-	return isFront && hasPort && u.Scheme == string(p.Kind) && strings.EqualFold(u.Hostname(), p.Host)
+	return u.Host == "" || hasPort && u.Scheme == string(p.Kind) && strings.EqualFold(u.Hostname(), p.Host)
+}
+
+// isAt reports whether p is the front page that an absolute URL names.
+func (p pageRequest) isAt(u *url.URL) bool {
+	return p.Path == "/" && strings.TrimPrefix(u.Path, "/") == "" && p.hasOriginOf(u.String())
 }
 
 // leavesService reports whether a response is a redirect to a host name that does not lead to the service.

@@ -159,9 +159,6 @@ func (r *pageRequests) isOpen(t rota.Target) bool {
 }
 
 func pageResponseOf(p status.Probe) firststeps.PageResponse {
-	if p.Class == rota.ClassRedirect && strings.HasPrefix(p.Reason, "more than") {
-		return firststeps.EndlessRedirects
-	}
 	r := firststeps.PageResponse{
 		Body: p.Page, Redirect: redirectIn(p.Received), Slow: p.Class == rota.ClassTimeout && p.Sent != "",
 		OffersTLS: p.TLS != nil, WrongCertificate: p.Class == rota.ClassCertificate,
