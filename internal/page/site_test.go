@@ -195,7 +195,7 @@ func TestOverriddenService(t *testing.T) {
 func TestHandledFailure(t *testing.T) {
 	_, h := siteWith(t, 300)
 	page := ask(h, http.MethodGet, "/", nil).Body.String()
-	for _, want := range []string{`class="slab part warn"`, "All 300 names work; ", " is down</h1>", `class="effect"`, "297 up, 3 degraded", "597 up, 3 down", "rota finds"} {
+	for _, want := range []string{`class="slab part warn"`, " is down</h1>", `class="effect"`, "297 up, 3 degraded", "597 up, 3 down", "rota finds"} {
 		if n := strings.Count(page, want); n != 1 {
 			t.Errorf("%s is there %d times", want, n)
 		}

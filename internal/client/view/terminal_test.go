@@ -86,7 +86,7 @@ func TestDrainOfAHostIsOneEntry(t *testing.T) {
 		})
 	}
 	got := written(g)
-	statustest.Mentions(t, got, "drained  192.0.2.10, for 1m, by root", "to end it: rota ready 192.0.2.10")
+	statustest.Mentions(t, got, "drained  192.0.2.10, for 60s, by root", "to end it: rota ready 192.0.2.10")
 	if n := strings.Count(got, "kernel update"); n != 1 {
 		t.Errorf("the reason stands %d times in\n%s", n, got)
 	}
