@@ -114,6 +114,7 @@ type Options struct {
 	Unstable func() map[rota.TargetID]int
 	OldTTLs  func() readiness.OldTTLs
 
+	CutOff    func() time.Time           // as in status.Sources
 	Repeating func() map[netip.Addr]bool // as in status.Sources
 
 	SiteCountries func() map[string]rota.Area // as in config.Config

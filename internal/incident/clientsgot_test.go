@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/statustest"
+	"github.com/rota-dns/rota/internal/witness"
 )
 
 const backText = "back in the answers"
@@ -245,4 +246,57 @@ func TestUndoneChangeOfAnotherWriterCounts(t *testing.T) {
 	n.want(1, "affected for at least 40s:", "cached that answer for 10m")
 	undo(3, first)
 	n.want(1, "affected for at least 80s:")
+}
+
+func TestNodeThatIsCutOffRecordsNoOutage(t *testing.T) {
+	for afterwards, want := range map[time.Duration]string{
+		5 * time.Second: "not known what clients got",
+		5 * time.Minute: "affected for at least 5m:", // the servers still fail when the line is back
+	} {
+		n := newNight(t)
+		since := n.now()
+		n.Sources.CutOff = func() time.Time { return since }
+		n.fail(0, first, second, standby)
+		n.wait(80 * time.Second)
+		since = time.Time{}
+		n.repair(afterwards, first, second, standby)
+		n.want(1, want)
+	}
+}
+
+func TestTimeBetweenCrashesIsNoOutage(t *testing.T) {
+	n := newNight(t)
+	n.edit(func(s *rota.Spec) {
+		s.Services[0].Endpoints = slices.Delete(slices.Clone(s.Services[0].Endpoints), 1, 2)
+	})
+	n.fail(0, standby)
+	n.wait(2 * time.Minute)
+	affected := func() time.Duration { return n.journal.List(nil, n.now())[0].Affected }
+	before := affected()
+	for range 10 {
+		n.fail(20*time.Second, first)
+		n.repair(4*time.Second, first)
+	}
+	if got := affected() - before; got != 40*time.Second {
+		t.Errorf("ten crashes of 4 s count as %v", got)
+	}
+}
+
+func TestDeadNameServersAreOneOutageOfTheirNames(t *testing.T) {
+	n := newNight(t)
+	zone := witness.ProofZone{Publisher: "cf", Zone: "example.org", Servers: []witness.ProofServer{{State: "silent"}, {State: "silent"}}}
+	for _, server := range []string{"ns1", "ns2"} {
+		zone.Findings = append(zone.Findings, witness.ProofFinding{Code: "lame", Server: server, Text: "is silent", Since: n.now()})
+	}
+	n.Sources.Proof = func() status.Proof { return status.Proof{Zones: []witness.ProofZone{zone}} }
+	for range 60 {
+		n.wait(10 * time.Second)
+	}
+	n.want(1)
+	if got := n.journal.List(n.State().Service(statustest.API+"."), n.now()); len(got) != 1 || got[0].ServiceImpact.Affected != 10*time.Minute {
+		t.Errorf("a name in the zone has the incidents %+v", got)
+	}
+	if got := n.journal.List(n.State().Service("cdn.example.net."), n.now()); len(got) > 0 {
+		t.Errorf("a name in another zone has the incidents %+v", got)
+	}
 }

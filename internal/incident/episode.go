@@ -21,8 +21,9 @@ type episode struct {
 	Failover failover `json:"failover,omitzero"`
 	Harm     harm     `json:"harm,omitzero"`
 
-	Calm    time.Duration `json:"calm_ns,omitempty"`  // between its harms and failovers, when clients had working answers
-	AtLeast bool          `json:"at_least,omitempty"` // clients may have been affected for longer than the times say
+	Calm    time.Duration `json:"calm_ns,omitempty"`    // between its harms and failovers, when clients had working answers
+	AtLeast bool          `json:"at_least,omitempty"`   // clients may have been affected for longer than the times say
+	CutOff  time.Duration `json:"cut_off_ns,omitempty"` // the part of its harm in which the node reached nobody, and so could not see clients fail
 
 	Ended     time.Time `json:"ended,omitzero"`
 	EndText   string    `json:"end_text,omitempty"`
@@ -176,6 +177,9 @@ func (p *episode) observeHarm(now, lastLook time.Time, faults status.Faults, may
 		if text := f.Harm(); text != "" {
 			p.affectAgain(now)
 			p.Harm.note(now, text)
+			if since := f.CutOffSince(); !since.IsZero() {
+				p.CutOff = max(p.CutOff, stamp(now).Sub(later(p.began(), since)))
+			}
 			return
 		}
 	}
@@ -201,6 +205,7 @@ func (p *episode) merge(o *episode) {
 	}
 	p.Down, p.Back = earlier(p.Down, o.Down), cmp.Or(p.Back, o.Back)
 	p.Calm, p.AtLeast = max(p.Calm, o.Calm), p.AtLeast || o.AtLeast
+	p.CutOff = max(p.CutOff, o.CutOff)
 	p.Failover.merge(o.Failover)
 	from := earlier(p.Harm.From, o.Harm.From)
 	if p.Harm.From.IsZero() || !p.Harm.lasts() && later(o.Harm.From, o.Harm.Until).After(p.Harm.Until) {
@@ -249,9 +254,14 @@ func (t totals) shownAffected() time.Duration {
 func (p *episode) totals(now time.Time) totals {
 	t, end := p.Before, cmp.Or(p.Ended, now)
 	impact, until, known := p.impact(end)
-	if t.Failed, t.Impact = t.Failed+shownLength(p.began(), end), t.Impact.worse(impact); !until.IsZero() {
-		t.Affected += max(0, earlier(until, end).Sub(p.began())-p.Calm)
-		t.AtLeast = t.AtLeast || p.AtLeast || !known || p.FirstProbe.IsZero()
+	affected := max(0, earlier(until, end).Sub(p.began())-p.Calm-p.CutOff)
+	if p.CutOff > 0 && affected < settling { // the rest is the time in which the probes noticed the loss and the return of the line
+		impact, until = ImpactUnknown, time.Time{}
+	}
+	t.Failed, t.Impact = t.Failed+shownLength(p.began(), end), t.Impact.worse(impact)
+	if !until.IsZero() {
+		t.Affected += affected
+		t.AtLeast = t.AtLeast || p.AtLeast || !known || p.FirstProbe.IsZero() || p.CutOff > 0
 	}
 	return t
 }
@@ -267,7 +277,10 @@ func (p *episode) affectAgain(at time.Time) {
 	if from.IsZero() && x.Unused {
 		from = p.began()
 	}
-	if !from.IsZero() && !p.Harm.lasts() && at.Sub(from) >= settling {
+	// Before the first harm, a short gap is part of one failure, as when the hosts of a site fail one by one. After a harm
+	// it is real, as between the crashes of the last server.
+	isGap := at.Sub(from) >= settling || !p.Harm.Until.IsZero() && at.After(from)
+	if !from.IsZero() && !p.Harm.lasts() && isGap {
 		p.Calm += stamp(at).Sub(from)
 		p.AtLeast = p.AtLeast || !x.Last.IsZero() && x.Visible.IsZero()
 	}

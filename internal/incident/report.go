@@ -151,6 +151,8 @@ func (e *entry) clientsText(t totals) string {
 		return "Clients could get a failing address for " + length + ", from the first failed probe until the failover." + caches
 	case t.Impact == ImpactNone:
 		return "Clients were not affected, because the failed endpoints were not in any DNS answer."
+	case p.CutOff > 0:
+		return "It is not known what clients got, because rota's node reached neither its endpoints nor a receiver."
 	case !e.ofEndpoints():
 		return "No effect on clients is known."
 	}

@@ -87,6 +87,7 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 		Removal:     n.dnsWatch.Removal,
 		Incidents:   &n.incidents.Journal,
 		Unstable:    n.prober.Unstable,
+		CutOff:      func() time.Time { return n.notifier.CutOffSince() },
 		Repeating:   n.prober.FailingRepeatedly,
 		Failover:    n.failover.report,
 		Judge:       n.failover.judgeService,

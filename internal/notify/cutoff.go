@@ -105,3 +105,13 @@ func (m Memory) blindSince(since, now time.Time) Memory {
 	}
 	return m
 }
+
+// CutOffSince returns since when this node has reached neither its endpoints nor a receiver, or zero.
+func (n *Notifier) CutOffSince() (since time.Time) {
+	for _, s := range n.Status() {
+		if s.cutOffSince.After(since) {
+			since = s.cutOffSince
+		}
+	}
+	return since
+}

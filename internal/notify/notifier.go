@@ -156,6 +156,8 @@ type Status struct {
 	Failures int       // in a row
 	Since    time.Time // of the first of these
 	Error    string    // of the last try; empty: it did not fail
+
+	cutOffSince time.Time // zero: this node is not cut off
 }
 
 // New returns a Notifier. look is called every few seconds while it runs.
@@ -174,7 +176,11 @@ func (n *Notifier) Status() []Status {
 func (n *Notifier) publishStatus() {
 	var out []Status
 	for _, r := range n.receivers {
-		out = append(out, r.Status)
+		s := r.Status
+		if r.cutOff != nil {
+			s.cutOffSince = r.cutOff.since
+		}
+		out = append(out, s)
 	}
 	slices.SortFunc(out, func(a, b Status) int { return cmp.Compare(a.Name, b.Name) })
 	n.status.Store(&out)

@@ -122,11 +122,9 @@ func (in *situation) unresolvableBriefing(only map[string]bool) (sentences []str
 	services = map[rota.Name]bool{}
 	for _, p := range where(problemsIn(in.shared().found), func(p Problem) bool { return p.ZonesFail() }) {
 		var names []string
-		affects := p.Affects()
-		for svc := range in.state.ServiceList().Scan() {
-			name := svc.Name.Short()
-			if (only == nil || only[name]) && !services[svc.Name] && affects(&ServiceView{Service: name, Publish: svc.Publish}) {
-				names, services[svc.Name] = append(names, name), true
+		for n := range in.servicesAffectedBy(&p) {
+			if (only == nil || only[n.Short()]) && !services[n] {
+				names, services[n] = append(names, n.Short()), true
 			}
 		}
 		if len(names) > 0 {
@@ -184,6 +182,9 @@ func (in *situation) failoverBriefing(examined []serviceTrouble, only map[string
 	v := in.view
 	if v.undecided != "" && !v.alone {
 		return "No failover is possible now, because " + v.undecided + "."
+	}
+	if _, unresolvable := in.unresolvableBriefing(only); len(unresolvable) > 0 {
+		return "A failover cannot help the names that do not resolve."
 	}
 	var obstacles []string
 	names := map[string][]string{}

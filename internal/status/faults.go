@@ -97,6 +97,15 @@ func (f *Fault) IsEndpoint() bool { return f.endpoint != nil }
 // IsSeenAlone reports whether this node decides alone, so that the cluster may have no verdict on the fault.
 func (f *Fault) IsSeenAlone() bool { return f.in.view.alone }
 
+// CutOffSince returns since when this node reaches neither its endpoints nor a receiver, or zero. The failure of an
+// endpoint then says nothing about clients.
+func (f *Fault) CutOffSince() time.Time {
+	if since := f.in.view.sources.CutOff; since != nil && f.IsEndpoint() {
+		return since()
+	}
+	return time.Time{}
+}
+
 // IsSilentNode reports whether the fault says only that other nodes do not answer.
 func (f *Fault) IsSilentNode() bool { return !f.IsEndpoint() && len(f.in.missingNodes(f.finding)) > 0 }
 
@@ -204,11 +213,14 @@ func (in *situation) isAllDown(site string) bool {
 // Services returns some names of the services, sorted, and how many there are. atLeast means that not all could be examined.
 func (all Faults) Services() (names []string, count int, atLeast bool) {
 	classes, findings := map[*serviceTrouble]bool{}, map[*Finding]bool{}
+	var inZones []zoneServices
 	for _, f := range all {
 		atLeast = f.in.sample.skipped
 		switch t := f.trouble; {
 		case f.Undone != nil:
 			names = append(names, f.Undone.Service)
+		case t == nil && f.finding.ZonesFail():
+			inZones = append(inZones, f.in.servicesInFailingZones(f.finding))
 		case t == nil && !findings[f.finding]:
 			findings[f.finding], names = true, append(names, f.finding.Named()...)
 		case t != nil && !classes[t]:
@@ -218,9 +230,33 @@ func (all Faults) Services() (names []string, count int, atLeast bool) {
 			}
 		}
 	}
+	unlisted := 0
+	for _, z := range inZones { // each name server of a zone has a fault, with the same services
+		names, unlisted = append(names, z.first...), max(unlisted, z.unlisted)
+	}
 	slices.Sort(names)
 	names = slices.Compact(names)
-	return names, count + len(names), atLeast
+	return names, count + unlisted + len(names), atLeast
+}
+
+// zoneServices are the services that do not resolve because of one problem.
+type zoneServices struct {
+	first    []string
+	unlisted int
+}
+
+func (in *situation) servicesInFailingZones(f *Finding) zoneServices {
+	if f.inZones == nil {
+		f.inZones = new(zoneServices)
+		for n := range in.servicesAffectedBy(&f.Problem) {
+			if len(f.inZones.first) < 2*sampledNames { // as many as an incident follows separately
+				f.inZones.first = append(f.inZones.first, n.Short())
+			} else {
+				f.inZones.unlisted++
+			}
+		}
+	}
+	return *f.inZones
 }
 
 // Harm says why clients fail because of this fault, or is empty.

@@ -2,6 +2,7 @@ package status
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 	"strings"
 
@@ -71,6 +72,20 @@ func (p *Problem) Affects() func(*ServiceView) bool {
 		}
 	}
 	return func(*ServiceView) bool { return p.Scope == ScopeAll }
+}
+
+// servicesAffectedBy yields the services that a problem affects, sorted. It reads the whole list of services.
+func (in *situation) servicesAffectedBy(p *Problem) iter.Seq[rota.Name] {
+	return func(yield func(rota.Name) bool) {
+		affects := p.Affects()
+		var s ServiceView
+		for svc := range in.state.ServiceList().Scan() {
+			s.Service, s.Publish = svc.Name.Short(), svc.Publish
+			if affects(&s) && !yield(svc.Name) {
+				return
+			}
+		}
+	}
 }
 
 // closestLength returns the length of the longest of these zones that has a name, or 0.

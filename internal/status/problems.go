@@ -39,7 +39,7 @@ type Problem struct {
 	ProtectsAll bool `json:"protects_all,omitempty" doc:"With alone: the node only lacks a leader, and every name still fails over."`
 	OnStandby   bool `json:"on_standby,omitempty" doc:"rota has chosen the standby for some of the services."`
 
-	Gets Gets `json:"gets,omitempty" enum:"planned,unknown,fewer,standby,some_dead,nothing" doc:"For a problem of endpoints: the worst that the clients of its services get, as in the field served of a service."`
+	Gets Gets `json:"gets,omitempty" enum:"planned,unknown,fewer,standby,some_dead,nothing" doc:"For a problem of endpoints, or of a zone that does not resolve: the worst that the clients of its services get, as in the field served of a service."`
 
 	Level  Level    `json:"level,omitempty" enum:"outage,warning,unknown,note" doc:"How bad it is. outage: clients fail, or their answer does not follow the checks; warning: something is broken or waits for a person; unknown: there is no verdict yet; note: failover works, and nothing is urgent."`
 	Scope  Scope    `json:"scope,omitempty" enum:"services,zones,publisher,all,cluster" doc:"The services that it affects. services: those in service or services; zones: those in zones, and unless they are bogus, of the publisher if one is named; publisher: those of the publisher, or of any if none is named, and with zones only in these; cluster: none."`
@@ -191,6 +191,7 @@ type Finding struct {
 	group      *troubleGroup     // nil: it is not about the endpoints of services
 	shift      *rota.ClientShift // nil: it is not about the end of a shift
 	undone     []UndoneOutage    // by another writer
+	inZones    *zoneServices     // with ZonesFail; nil: not needed yet
 	writeError string            // why a publisher fails, as the heading of an incident
 	inDNS      bool              // another DNS keeps a dead address that rota does not want there
 

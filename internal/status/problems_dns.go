@@ -303,7 +303,12 @@ func (in *situation) nameServerProblems() []Finding {
 			about[i] = strings.TrimSpace(z + " " + s.Name + " " + s.Server + " " + s.Code)
 		}
 		isSymptom := !s.isPublic && !k.unresolvable && in.publishers.failsEverywhere(s.publisher)
-		out = append(out, Finding{Problem: p, About: about, OnlyContinues: isSymptom})
+		f := Finding{Problem: p, About: about, OnlyContinues: isSymptom}
+		if k.unresolvable {
+			f.Gets = GetsNothing
+			f.title = func() string { return humanize.Clause(p.Subject, KindOf(p.Kind).Is) + ", and cannot be resolved" }
+		}
+		out = append(out, f)
 	}
 	for _, d := range in.proof.Disagreements {
 		if slices.ContainsFunc(d.Publishers, func(p string) bool { return in.publishers.writesNot(p, d.Service) }) {

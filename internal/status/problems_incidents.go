@@ -125,7 +125,7 @@ func fellWith(m cluster.Member, host *sight) bool {
 }
 
 // byCause groups the problems that have one cause, and keeps their order. These are problems
-//   - that share a fault, a shift or a stopped publisher;
+//   - that share a fault, a shift, a stopped publisher or zones that do not resolve;
 //   - whose endpoints began to fail in the same way at the same moment;
 //   - of one host whose checks began to fail one after another, in whatever way;
 //   - of a dead host and of the node that ran on it.
@@ -148,6 +148,9 @@ func (in *situation) byCause(found []Finding) [][]symptom {
 		}
 		for _, n := range in.abortedShifts(&found[i]) {
 			share(i, "shift "+n.Short())
+		}
+		if found[i].ZonesFail() {
+			share(i, "zones "+found[i].Subject)
 		}
 		if p := found[i].stoppedPublisher(); p != "" {
 			share(i, "publisher "+p)

@@ -88,10 +88,14 @@ func waitsSince(st *state.State, svc *rota.Service) (since time.Time) {
 			since = laterOf(since, upSince(st, svc, st.SelectionFor(svc.Name, p), selection.CauseAwaitsFailback))
 		}
 	}
-	if slices.ContainsFunc(st.Selection(svc.Name).Candidates(), func(m selection.Candidate) bool { return m.Fell.After(since) }) {
+	sel := st.Selection(svc.Name)
+	if isPlaced(svc) && slices.ContainsFunc(sel.Candidates(), func(m selection.Candidate) bool { return m.Fell.After(since) }) {
 		return since // the failover of another site does not begin this wait again
 	}
-	f, _ := st.FailoverOf(svc.Name) // no verdict shows one that a node has made alone
+	f, _ := st.FailoverOf(svc.Name)         // no verdict shows one that a node has made alone
+	if f.Began.IsZero() && !isPlaced(svc) { // after a drain, the main server may have been up for weeks
+		return laterOf(since, sel.At)
+	}
 	return laterOf(since, f.Began)
 }
 

@@ -52,6 +52,7 @@ type Sources struct {
 	Unstable   func() map[rota.TargetID]int // targets that are up, and of which this node has seen many probes fail lately
 	Probes     func(rota.TargetID) (TargetProbes, bool)
 
+	CutOff    func() time.Time           // as notify.Notifier.CutOffSince
 	Repeating func() map[netip.Addr]bool // the addresses that have failed more often than this node forgives
 
 	Frozen   func() *rota.Freeze // the freeze of this node alone, or nil
