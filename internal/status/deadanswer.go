@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -92,6 +93,7 @@ func (v *View) deadAnswerExcept(svc *rota.Service, sel *selection.Selection, may
 	var wanted []netip.Addr
 	var others []*rota.Endpoint
 	outlets, panicked := v.outlets(svc), panicOf(v.State, svc, sel)
+	inUse := sync.OnceValue(func() *rota.Endpoint { return preferredInUse(svc, sel) })
 	for i := range svc.Endpoints {
 		e := &svc.Endpoints[i]
 		m := sel.Candidate(e.Address)
@@ -102,7 +104,11 @@ func (v *View) deadAnswerExcept(svc *rota.Service, sel *selection.Selection, may
 			verdict, _, _ := v.State.DecidingVerdict(svc.Name, e)
 			return verdict.Since
 		}
-		at := slices.IndexFunc(outlets, func(o outlet) bool { return o.gives(m, downSince) })
+		// A DNS that cannot be read may still have what has left the answer, but not a standby that was never in it.
+		isIdleStandby := func() bool { return !m.Serves() && m.Left.IsZero() && inUse() != nil && preference(inUse(), e) < 0 }
+		at := slices.IndexFunc(outlets, func(o outlet) bool {
+			return o.gives(m, downSince) && !(o.stale && o.server == "" && isIdleStandby())
+		})
 		if at < 0 {
 			continue
 		}
@@ -153,6 +159,17 @@ func (v *View) deadAnswerExcept(svc *rota.Service, sel *selection.Selection, may
 		v.chooseRemedy(d, svc, sel, wanted, outlets)
 	}
 	return d
+}
+
+// preferredInUse returns the most preferred endpoint that is in the answer, or nil.
+func preferredInUse(svc *rota.Service, sel *selection.Selection) (best *rota.Endpoint) {
+	for i := range svc.Endpoints {
+		e := &svc.Endpoints[i]
+		if m := sel.Candidate(e.Address); m != nil && m.Serves() && (best == nil || preference(e, best) < 0) {
+			best = e
+		}
+	}
+	return best
 }
 
 // DeadAddresses returns the addresses and aliases that clients of a service get although they fail their checks.

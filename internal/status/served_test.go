@@ -169,3 +169,15 @@ func TestDeadServerThatLeavesNoStandbyIsALostProtection(t *testing.T) {
 		t.Errorf("with three servers left, got %+v", f)
 	}
 }
+
+func TestUnreadableDNSHasNoIdleStandby(t *testing.T) {
+	for dead, want := range map[string]bool{first: true, second: false} {
+		x := withLayout(t, withBackup)
+		x.Sources.Publishers = nil
+		x.Publisher("cf", status.PublishedZone{Zone: "example.org.", State: "failing", Error: "SERVFAIL"})
+		x.FailAll(time.Minute, dead)
+		if s := viewOfAPI(x).Served; s.Gets.IsOutage() != want {
+			t.Errorf("%s is dead: got %+v", dead, s)
+		}
+	}
+}
