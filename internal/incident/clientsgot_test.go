@@ -243,9 +243,9 @@ func TestUndoneChangeOfAnotherWriterCounts(t *testing.T) {
 	undo(1) // the server is only drained
 	n.want(1, "No effect on clients")
 	undo(2, first)
-	n.want(1, "affected for at least 40s:", "cached that answer for 10m")
+	n.want(1, "affected for up to 40s:", "cached that answer for 10m")
 	undo(3, first)
-	n.want(1, "affected for at least 80s:")
+	n.want(1, "affected for up to 80s:")
 }
 
 func TestNodeThatIsCutOffRecordsNoOutage(t *testing.T) {

@@ -23,6 +23,7 @@ type episode struct {
 
 	Calm    time.Duration `json:"calm_ns,omitempty"`    // between its harms and failovers, when clients had working answers
 	AtLeast bool          `json:"at_least,omitempty"`   // clients may have been affected for longer than the times say
+	AtMost  bool          `json:"at_most,omitempty"`    // its harm may have begun later than the times say
 	CutOff  time.Duration `json:"cut_off_ns,omitempty"` // the part of its harm in which the node reached nobody, and so could not see clients fail
 
 	Ended     time.Time `json:"ended,omitzero"`
@@ -106,10 +107,14 @@ func failedFrom(faults status.Faults, leftAfter time.Time) (from time.Time) {
 // alone moves no time.
 func (p *episode) observeFailover(v *status.View, faults status.Faults, services []string) {
 	x, out := &p.Failover, 0
+	var ttl time.Duration
 	for _, f := range faults {
-		if x.TTL = max(x.TTL, f.TTL()); f.Out {
+		if ttl = max(ttl, f.TTL()); f.Out {
 			out += f.Services
 		}
+	}
+	if isComplete := !x.Visible.IsZero() && out <= x.Out && !p.Harm.lasts(); !isComplete { // later answers have no failed address
+		x.TTL = max(x.TTL, ttl)
 	}
 	if out > x.Out || x.Unused && !failedFrom(faults, x.Last).IsZero() {
 		p.affectAgain(failedFrom(faults, x.Last))
@@ -167,6 +172,7 @@ func (p *episode) observeUndone(faults status.Faults) {
 		}
 		p.Calm += max(0, stamp(x.From).Sub(later(p.began(), p.affectedUntil())))
 		p.Harm.note(x.From, x.Text)
+		p.AtMost = true
 		p.Harm.Until, p.Failover.TTL = stamp(x.Until), max(p.Failover.TTL, x.TTL)
 	}
 }
@@ -205,7 +211,7 @@ func (p *episode) merge(o *episode) {
 	}
 	p.Down, p.Back = earlier(p.Down, o.Down), cmp.Or(p.Back, o.Back)
 	p.Calm, p.AtLeast = max(p.Calm, o.Calm), p.AtLeast || o.AtLeast
-	p.CutOff = max(p.CutOff, o.CutOff)
+	p.CutOff, p.AtMost = max(p.CutOff, o.CutOff), p.AtMost || o.AtMost
 	p.Failover.merge(o.Failover)
 	from := earlier(p.Harm.From, o.Harm.From)
 	if p.Harm.From.IsZero() || !p.Harm.lasts() && later(o.Harm.From, o.Harm.Until).After(p.Harm.Until) {
@@ -261,7 +267,7 @@ func (p *episode) totals(now time.Time) totals {
 	t.Failed, t.Impact = t.Failed+shownLength(p.began(), end), t.Impact.worse(impact)
 	if !until.IsZero() {
 		t.Affected += affected
-		t.AtLeast = t.AtLeast || p.AtLeast || !known || p.FirstProbe.IsZero() || p.CutOff > 0
+		t.AtLeast = t.AtLeast || p.AtLeast || !known || p.FirstProbe.IsZero() && !p.AtMost || p.CutOff > 0
 	}
 	return t
 }

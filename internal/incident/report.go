@@ -132,6 +132,8 @@ func (e *entry) clientsText(t totals) string {
 	p, length, caches := e.last(), span(t.shownAffected()), ""
 	if t.AtLeast {
 		length = "at least " + length
+	} else if p.AtMost {
+		length = "up to " + length
 	}
 	if p.Number > 1 {
 		length += " in total"

@@ -111,7 +111,7 @@ func TestLastResortSaysDoNotStopIt(t *testing.T) {
 	x.Override(time.Minute, "mira", "deploy", rota.ActionDrain, statustest.API, first)
 	x.FailAll(2*time.Minute, second)
 	v := x.Sources.View()
-	statustest.Mentions(t, v.Findings()[0].Title(), "api.example.org is served only by a drained server: do not stop 192.0.2.20")
+	statustest.Mentions(t, v.Findings()[0].Title(), "Do not stop 192.0.2.20: api.example.org is served only by a drained server")
 	for _, said := range []any{x.List(), viewOfAPI(x).Notes, v.Summary(nil).Incidents} {
 		statustest.Mentions(t, said, "clients get 192.0.2.20, which is drained but works: do not stop it", "!No endpoint is up")
 	}

@@ -125,7 +125,7 @@ func (in *situation) failoverTitle(g *troubleGroup) string {
 	}
 	if first := &g.services[0]; first.served.IsLastResort() {
 		drained := humanize.Names(first.served.Drained, maxNamed)
-		return humanize.Clause(g.subject(), "is served only by a drained server") + ": do not stop " + drained
+		return "Do not stop " + drained + ": " + humanize.Clause(g.subject(), "is served only by a drained server")
 	}
 	moved := &troubleGroup{services: where(g.services, func(t serviceTrouble) bool { return t.standbyServes() })}
 	switch {
