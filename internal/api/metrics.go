@@ -378,10 +378,8 @@ func (c *Collector) service(v *status.View, svc *rota.Service, disputed bool, un
 	}
 	w.Gauge("rota_service_dead_addresses", "Addresses that clients get although they fail their checks.", float64(len(v.DeadAddresses(svc))), "service", name)
 	w.Bool("rota_service_panic", "1 while health is not believed.", sel.HasPanicMode(), "service", name)
-	if sel.HasPanicMode() {
-		served := v.Served(svc)
-		w.Bool("rota_service_last_resort", "1 while clients are served, but only by endpoints that are drained; only in a panic.", served.IsLastResort(), "service", name)
-	}
+	isLastResort := sel.HasPanicMode() && new(v.Served(svc)).IsLastResort() // only a panic uses drained endpoints
+	w.Bool("rota_service_last_resort", "1 while clients are served, but only by endpoints that are drained.", isLastResort, "service", name)
 }
 
 func configured(sel *selection.Selection, a netip.Addr) bool {

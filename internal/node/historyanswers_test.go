@@ -13,10 +13,10 @@ import (
 	"github.com/rota-dns/rota/internal/status"
 )
 
-// One of two servers fails. Its clients lose 2 seconds of probing and half the TTL, and any time for which the DNS keeps
+// One of two servers fails. Its clients lose 5 seconds of probing and half the TTL, and any time for which the DNS keeps
 // its address. The steps of the test are two minutes long.
 func TestAvailabilityFollowsTheDNS(t *testing.T) {
-	const prompt, late = 8500 * time.Millisecond, 68500 * time.Millisecond
+	const prompt, late = 10 * time.Second, 70 * time.Second
 	bind := func(p *pastTest, addresses ...string) servedAnswers {
 		zone := status.PublishedZone{Zone: "example.org.", Read: p.at, Written: p.at, Records: []rota.RRset{
 			{Name: "api.example.org.", Type: rota.TypeA, TTL: 30, Data: []string{"192.0.2.11"}},
@@ -58,7 +58,7 @@ func TestAvailabilityFollowsTheDNS(t *testing.T) {
 		want            history.Uptime
 	}{
 		{"the own name server", rota.Embedded, func(*pastTest, int) {}, history.Uptime{Unavailable: prompt}},
-		{"a frozen node", rota.Embedded, frozen, history.Uptime{Unavailable: 121 * time.Second}},
+		{"a frozen node", rota.Embedded, frozen, history.Uptime{Unavailable: 123 * time.Second}},
 		{"BIND", "bind", writtenIn(1), history.Uptime{Unavailable: prompt}},
 		{"BIND refuses the update at first", "bind", writtenIn(2), history.Uptime{Unavailable: late}},
 		{"another writer", "bind", overwritten, history.Uptime{Unavailable: prompt + (60-30/2+60/2)*time.Second}},

@@ -306,7 +306,6 @@ func (in *situation) nameServerProblems() []Finding {
 		f := Finding{Problem: p, About: about, OnlyContinues: isSymptom}
 		if k.unresolvable {
 			f.Gets = GetsNothing
-			f.title = func() string { return humanize.Clause(p.Subject, KindOf(p.Kind).Is) + ", and cannot be resolved" }
 		}
 		out = append(out, f)
 	}
