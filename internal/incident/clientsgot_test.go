@@ -269,7 +269,7 @@ func TestTimeBetweenCrashesIsNoOutage(t *testing.T) {
 	n.edit(func(s *rota.Spec) {
 		s.Services[0].Endpoints = slices.Delete(slices.Clone(s.Services[0].Endpoints), 1, 2)
 	})
-	n.fail(0, standby)
+	n.fail(time.Minute, standby)
 	n.wait(2 * time.Minute)
 	affected := func() time.Duration { return n.journal.List(nil, n.now())[0].Affected }
 	before := affected()
