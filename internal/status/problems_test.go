@@ -118,7 +118,7 @@ degraded www.example.org, for 8m0s: ams, fra and nyc cannot connect to 198.51.10
 			func(x *statustest.Cluster) {
 				x.Publisher("cf", status.PublishedZone{Zone: "example.org.", State: "in-step", Damage: "www.example.org: a write left it empty", Damaged: statustest.Start.Add(8 * time.Minute)})
 			},
-			`failing cf example.org, for 2m0s: www.example.org: a write left it empty. [rota status]
+			`failing cf example.org, for 2m0s: www.example.org: a write left it empty. [rota apply cf/example.org]
 `,
 		},
 		"a publisher is refused everywhere": {
