@@ -138,7 +138,7 @@ type routineException struct {
 	missed  howOften
 }
 
-// howOften says in which runs a goal is missed. No seed decides the order of goroutines and the jitter of probes.
+// howOften says in which runs a goal is missed. No seed decides the order of goroutines and raft's elections.
 type howOften int
 
 const (

@@ -115,8 +115,8 @@ var routineTable = []routineCase{
 	{row: 13, variant: "after-main-reboots", happens: rebootMain((*routineRun).shutDown), goal: returnInterrupted, interrupted: true},
 }
 
-// With packet loss, the goal is that the results do not get worse. The seed decides which packets are lost, but not when
-// probes are sent, so the results vary. These bounds are above the worst results of repeated runs.
+// With packet loss, the goal is that the results do not get worse. The seed decides which packets are lost, but not the
+// order of goroutines, so the results vary. These bounds are above the worst results of repeated runs.
 var (
 	someLoss    = routineValues{lostSeconds: 0, namesMoved: 2, needlessSeconds: lossDuration + returnBound, messagesSent: 2}
 	heavyLoss   = routineValues{lostSeconds: 0, needlessSeconds: lossDuration + longestHold}

@@ -148,7 +148,7 @@ func (w *storyWorld) settle() {
 	waitFor(isSettled, 10*time.Second, promises.Aftermath-least)
 }
 
-// finishRecord adds what the incidents say about the first names, and returns the record.
+// finishRecord adds what the incidents say about each name, and returns the record.
 func (w *storyWorld) finishRecord() (record promises.Record) {
 	w.write(func(r *promises.Record, now time.Duration) {
 		r.Length = now

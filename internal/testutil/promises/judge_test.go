@@ -77,6 +77,24 @@ func drain() *script {
 	return newScript().state(mainServer, Drained, 0, 300).answer(1, standby).answer(301, mainServer)
 }
 
+// withPlan changes the plan of the only name.
+func (s *script) withPlan(plan Plan) *script {
+	s.Names[0].Plan = plan
+	return s
+}
+
+// staysAway is a drained reboot after which the main server is off for 20 minutes.
+func staysAway() *script {
+	s := newScript().state(mainServer, Rebooting, 0, 1250).state(mainServer, MachineDown, 40, 1240)
+	return s.answer(1, standby).answer(1251, mainServer)
+}
+
+// promotion is the death of a database's primary. The replica is promoted after 10 s, and gets the clients some seconds later.
+func promotion(after int) *script {
+	s := newScript().withPlan(Database).state(standby, Replica, -60, 10).state(mainServer, ApplicationDown, 0, 120)
+	return s.answer(10+after, standby).incident(0, 10+after)
+}
+
 // Each promise has a story that breaks it, beside a similar story that does not.
 func TestJudge(t *testing.T) {
 	const fails = mainServer + " fails"
@@ -92,6 +110,12 @@ func TestJudge(t *testing.T) {
 		},
 		"five crashes":   {crashes(5), kept},
 		"twelve crashes": {crashes(12), ClientsAreServed},
+		"a strict name that stays": {
+			newScript().withPlan(Strict).state(mainServer, Drained, 0, 300).answer(1, standby), kept,
+		},
+		"a strict name that returns": {drain().withPlan(Strict).state(standby, ApplicationDown, 290, 320), ClientsAreServed},
+		"a promotion":                {promotion(19), kept},
+		"a promotion followed late":  {promotion(20), ClientsAreServed},
 
 		"a drain":                 {drain(), kept},
 		"a move without a reason": {newScript().answer(1, standby).answer(301, mainServer), NobodyMovesNeedlessly},
@@ -107,6 +131,9 @@ func TestJudge(t *testing.T) {
 		"a failover called an outage": {failover(10).tell(25, levelOutage, fails).allClear(550), NothingIsInvented},
 		"a short failure of the DNS":  {drain().state("", DNSFails, 30, 150).tell(100, "warning", "bind").allClear(200), NothingIsInvented},
 		"a long failure of the DNS":   {drain().state("", DNSFails, 30, 250).tell(220, "warning", "bind").allClear(300), kept},
+
+		"a server that stays away":            {staysAway().tell(1000, "warning", fails).allClear(1300), kept},
+		"a server that stays away, told late": {staysAway().tell(1030, "warning", fails).allClear(1300), LostProtectionIsTold},
 
 		"a dead standby in silence": {newScript().state(standby, MachineDown, 0, 480), LostProtectionIsTold},
 		"a dead standby named as a node": {
