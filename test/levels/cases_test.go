@@ -76,7 +76,7 @@ var cases = []testCase{
 	}), verdicts(rota.Up, "2001:db8::1"), fail("2001:db8::1"))},
 	{name: "no endpoint", kind: "down", level: outage, says: "has no endpoint", do: endpoints()},
 	{name: "a panic", kind: "panic", level: outage, says: "too few endpoints are up", alerts: "RotaServicePanic", do: fail(a, b, c)},
-	{name: "all drain", kind: "panic", level: warning, says: "draining", do: verdicts(rota.Draining, a, b, c, d)},
+	{name: "all drain", kind: "panic", level: warning, says: "draining", newer: true, do: verdicts(rota.Draining, a, b, c, d)},
 	{name: "all are taken out", kind: "panic", level: warning, says: "took out the last", do: override(rota.ActionMaintenance, a, b, c, d)},
 	{name: "disabled, and down", kind: "dead", level: outage, says: "the service is disabled", do: all(edit(func(s *rota.Service) { s.Disabled = true }), fail(a))},
 	{name: "a publisher keeps a dead address", kind: "dead", level: outage, says: "REFUSED", alerts: "RotaDeadAddress", do: all(inBind(refused), fail(a))},
@@ -162,7 +162,7 @@ var cases = []testCase{
 	{name: "one vantage is outvoted", level: ok, says: "4 of 4 endpoints up", do: func(x *cluster) { x.Fail(0, a, statustest.Refused, "ams") }},
 
 	{name: "one is down", kind: "degraded", level: warning, says: "refused", alerts: "RotaEndpointDown RotaServiceDegraded", do: fail(a)},
-	{name: "a drained server is the last resort", kind: "degraded", level: warning, says: "refused", alerts: "RotaLastResort", do: all(override(rota.ActionDrain, a), fail(b, c, d))},
+	{name: "a drained server is the last resort", kind: "degraded", level: warning, says: "refused", alerts: "RotaLastResort", newer: true, do: all(override(rota.ActionDrain, a), fail(b, c, d))},
 	{name: "one is down, one forced up", kind: "degraded", level: warning, says: "refused", do: all(override(rota.ActionForceUp, b), fail(a))},
 	{name: "a route is rejected", kind: "degraded", level: warning, says: "route serves", do: edit(func(s *rota.Service) {
 		s.Endpoints[0].Conditions.Draining, s.Endpoints[0].Labels = true, map[string]string{"paths": "none"}
