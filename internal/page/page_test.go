@@ -135,7 +135,7 @@ func TestRowHasTheColorOfItsLevel(t *testing.T) {
 		{"degraded", status.GetsStandby, status.LevelWarning, lookPart.as("failed over")},
 		{"panic", status.GetsSomeDead, status.LevelOutage, lookDown.as("outage")},
 	} {
-		x := &status.ServiceView{Status: c.status, Served: status.Served{Gets: c.gets}, Level: c.level, Held: 1}
+		x := &status.ServiceView{Status: c.status, Served: status.Served{Gets: c.gets, Read: true}, Level: c.level, Held: 1}
 		row := newServiceRow(x, status.ImpactDown)
 		if row.Look != c.want {
 			t.Errorf("%s with the level %s looks like %v, want %v", c.status, c.level, row.Look, c.want)

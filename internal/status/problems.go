@@ -39,6 +39,8 @@ type Problem struct {
 	ProtectsAll bool `json:"protects_all,omitempty" doc:"With alone: the node only lacks a leader, and every name still fails over."`
 	OnStandby   bool `json:"on_standby,omitempty" doc:"rota has chosen the standby for some of the services."`
 
+	StandbyUnread bool `json:"standby_unread,omitempty" doc:"With gets standby: this node has not read the standby in every DNS."`
+
 	Gets Gets `json:"gets,omitempty" enum:"planned,unknown,fewer,standby,some_dead,nothing" doc:"For a problem of endpoints, or of a zone that does not resolve: the worst that the clients of its services get, as in the field served of a service."`
 
 	Level  Level    `json:"level,omitempty" enum:"outage,warning,unknown,note" doc:"How bad it is. outage: clients fail, or their answer does not follow the checks; warning: something is broken or waits for a person; unknown: there is no verdict yet; note: failover works, and nothing is urgent."`

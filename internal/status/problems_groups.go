@@ -197,7 +197,7 @@ func (in *situation) groupProblem(g *troubleGroup) Finding {
 		Problem: p, group: g, About: p.Services, LostSite: g.lostSite,
 		inDNS: first.dead != nil && first.dead.inDNS, write: func(p *Problem) { in.writeGroup(p, g) },
 	}
-	f.setServed(g)
+	f.setServed(in.view, g)
 	if g.kind == problemHeld {
 		f.markAsWait(first.level)
 	}

@@ -89,6 +89,6 @@ func (in *situation) routeProblem(g *unroutedGroup) Finding {
 	// A new route needs some seconds to be accepted, so a short gap is told to nobody.
 	f := Finding{Problem: p, About: names, patience: new(FailoverAfter)}
 	f.title = func() string { return in.failoverTitle(&g.troubleGroup) }
-	f.setServed(&g.troubleGroup)
+	f.setServed(in.view, &g.troubleGroup)
 	return f
 }

@@ -97,7 +97,7 @@ func (in *situation) troubleProblem(g *troubleGroup) Finding {
 		Problem: p, group: g, About: []string{name}, LostSite: g.lostSite,
 		inDNS: t.dead != nil && t.dead.inDNS, write: func(p *Problem) { in.writeService(p, t) },
 	}
-	f.setServed(g)
+	f.setServed(in.view, g)
 	if g.kind == problemHeld {
 		f.markAsWait(t.level)
 	}

@@ -94,7 +94,7 @@ func (in *situation) tieProblems(services iter.Seq[*rota.Service]) (out []Findin
 	}
 	for address, services := range moved { // the failover matters more to people than the tie
 		f, g := &out[position[address]], &troubleGroup{kind: problemDegraded, services: services}
-		f.setServed(g)
+		f.setServed(in.view, g)
 		f.title = func() string { return in.failoverTitle(g) }
 	}
 	return out

@@ -23,7 +23,7 @@ func (g *troubleGroup) onStandby() bool { return g.count((*serviceTrouble).stand
 
 // setServed gives a finding the worst that the clients of its services get. The loss of a whole site counts as a
 // failover, even if the other sites were serving before.
-func (f *Finding) setServed(g *troubleGroup) {
+func (f *Finding) setServed(v *View, g *troubleGroup) {
 	f.Gets = GetsPlanned
 	for i := range g.services {
 		s := &g.services[i].served
@@ -32,6 +32,7 @@ func (f *Finding) setServed(g *troubleGroup) {
 		}
 		f.OnStandby = f.OnStandby || s.IsOnStandby()
 	}
+	f.StandbyUnread = f.Gets == GetsStandby && !v.areRead(g)
 	f.FailedOver = f.Gets == GetsStandby || f.LostSite
 }
 
@@ -114,7 +115,7 @@ func (in *situation) heldFailovers(classes []*serviceClass) []Finding {
 		p.addServices()
 	}
 	f := Finding{Problem: p, About: names, patience: new(in.heldPatience(g)), title: func() string { return in.failoverTitle(g) }}
-	f.setServed(g)
+	f.setServed(in.view, g)
 	return withDefaults([]Finding{f})
 }
 

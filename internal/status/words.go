@@ -21,10 +21,16 @@ var getsWords = map[Gets]string{
 	GetsNothing:  "down",
 }
 
+// failingOver replaces "failed over" until this node has read the standby in the DNS, because the write may still fail.
+const failingOver = "failing over"
+
 // Label returns the word for people that says what the clients of the service get.
 func (s *ServiceView) Label() string {
 	if s.Status == "disabled" && !s.Served.Gets.IsOutage() {
 		return s.Status
+	}
+	if s.Served.Gets == GetsStandby && !s.Served.Read {
+		return failingOver
 	}
 	return cmp.Or(getsWords[s.Served.Gets], s.Status) // an older node sends only the status
 }
@@ -35,8 +41,12 @@ func (p *Problem) Label() string {
 	switch {
 	case p.ZonesFail():
 		return getsWords[GetsNothing]
-	case isAboutEndpoints && p.Gets == GetsPlanned && p.Kind == problemDegraded: // a standby, for example
+	case p.StandbyUnread && (isAboutEndpoints || p.OnStandby):
+		return failingOver
+	case p.Gets == GetsPlanned && p.Kind == problemDegraded: // a standby, for example
 		return "host down"
+	case p.Gets == GetsPlanned && p.Kind == problemPanic: // all endpoints are drained, and still work
+		return "last resort"
 	case isAboutEndpoints && p.Gets != GetsPlanned && getsWords[p.Gets] != "":
 		return getsWords[p.Gets]
 	case p.OnStandby:

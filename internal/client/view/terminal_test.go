@@ -23,7 +23,7 @@ func deadHost(names int) *Glance {
 	}}}
 	for i := range min(names, MaxListed) {
 		d.Services = append(d.Services, status.DigestEntry{Explained: true, Service: status.ServiceView{
-			Service: fmt.Sprintf("w%d.example.org", i), Status: "degraded", Served: status.Served{Gets: status.GetsStandby},
+			Service: fmt.Sprintf("w%d.example.org", i), Status: "degraded", Served: status.Served{Gets: status.GetsStandby, Read: true},
 			Up: 1, Endpoints: 2, Answer: []string{"192.0.2.11"}, Changed: t0.Add(-7 * time.Second),
 			Failing: []string{"192.0.2.10: down, connect: refused"},
 		}})
