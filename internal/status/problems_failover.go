@@ -85,6 +85,9 @@ func (f *Finding) AsLostProtection() *Finding {
 
 // leavesNoStandby reports whether a failure has left an address family with at most one endpoint that is up.
 func (t *serviceTrouble) leavesNoStandby() bool {
+	if t.refusedCertificates == len(t.failing) { // expiredCertificates continues the warning that receivers already have
+		return false
+	}
 	return slices.ContainsFunc(t.failing, func(e *rota.Endpoint) bool {
 		return t.up <= 1 || t.sel.Family(rota.AddressType(e.Address)).Count().Up <= 1
 	})

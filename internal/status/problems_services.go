@@ -35,6 +35,8 @@ type serviceTrouble struct {
 	since    time.Time // when the last of the failing ones failed
 	seen     []string  // of each failing endpoint: the address that is probed, and wayOfFailing
 
+	refusedCertificates int // so many of the failing ones answer, but with a certificate that the check refuses
+
 	failsOnTrial bool // one of those without a verdict fails a check that is on trial
 }
 
@@ -152,6 +154,8 @@ func (v *evidence) countEndpoints(t *serviceTrouble) {
 			if health == rota.Down {
 				t.since = laterOf(t.since, d.Since)
 				t.seen = append(t.seen, askedAt(e, d.Target)+" "+wayOfFailing(d))
+				refusesCertificate := func(x rota.Vote) bool { return x.Class == rota.ClassCertificate }
+				t.refusedCertificates += rota.OneIf(slices.ContainsFunc(d.Votes, refusesCertificate))
 			}
 		}
 		switch health {
