@@ -59,7 +59,8 @@ func TestOutageIsRetriedSoonButNotForEver(t *testing.T) {
 func TestReasonsOfMessages(t *testing.T) {
 	const s, m = time.Second, time.Minute
 	problems := situation{
-		{0, 5 * m, "down a"}, {5 * m, 5 * time.Hour, "degraded a"},
+		{0, 5 * m, "down a"},
+		{5 * m, 5 * time.Hour, "degraded a"},
 		{18 * s, 45 * s, "down b"},
 	}
 	want := []reason{reasonFelt, reasonMissed, reasonBetter, reasonReminder, reasonOver}
