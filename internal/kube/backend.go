@@ -33,9 +33,11 @@ const noReadyPod = "has no ready pod"
 
 // fails reports whether more than half of the weight of a rule is dead. A rule without any weight serves nobody.
 func (t *translation) fails(f forwarding) bool {
-	dead, all := f.weightOf(func(b backend) bool { return b.refused || t.faultOfBackend(b) != "" })
+	dead, all := f.weightOf(t.isDead)
 	return all == 0 || 2*dead > all
 }
+
+func (t *translation) isDead(b backend) bool { return b.refused || t.faultOfBackend(b) != "" }
 
 // lacksPods reports whether a rule would fail even without a mistake in its objects.
 func (t *translation) lacksPods(f forwarding) bool {

@@ -98,8 +98,12 @@ func (t *translation) backendsFor(n rota.Name, c *claim, r checkRequest) []backe
 	return longest.backends
 }
 
-// isCheckedAtBackends reports whether a check of a claim uses the backends of a rule.
+// isCheckedAtBackends reports whether a check of a claim has to use a dead backend of a rule. A working backend beside
+// it would hide the fault: with 40 % of the weight, it lets every second or third probe pass while most clients fail.
 func (t *translation) isCheckedAtBackends(n rota.Name, c *claim, f forwarding) bool {
+	if dead, all := f.weightOf(t.isDead); dead < all {
+		return false
+	}
 	return c.isCheckedBy(n, func(r checkRequest) bool { return slices.Equal(t.backendsFor(n, c, r), f.backends) })
 }
 

@@ -27,6 +27,7 @@ func TestCheckOutranksAnInference(t *testing.T) {
 	withHealth := append(slices.Clone(plain), ingressWithPath("health", "/health", "live", "10.0.0.1"))
 
 	gone := gatewayCluster(atHTTP(toGone))
+	mostlyGone := gatewayCluster(atHTTP("{backendRefs: [{name: live, weight: 40}, {name: gone, weight: 60}]}"))
 	withCanary := gatewayCluster(atHTTP(forward("live", canary), toGone))
 	noSecret := withListenerStatus(gatewayCluster(testRoute{rules: toLive}), notForWeb, "https", noCertificate)
 	defaultPage := testRoute{key: "infra/page", listener: "https", hosts: "['*.lb.test']", rules: toLive}
@@ -52,6 +53,7 @@ func TestCheckOutranksAnInference(t *testing.T) {
 		"another host":                {plain, rota.Check{Kind: rota.KindHTTP, Port: 80, Host: "a.test"}, isOverruled},
 		"the controller's own port":   {plain, rota.Check{Kind: rota.KindHTTP, Port: 10254, Host: rota.NameOfService}, isOverruled},
 		"a route":                     {gone, http("/"), decides},
+		"a working backend hides it":  {mostlyGone, http("/"), isOverruled},
 		"another listener":            {gone, https, isOverruled},
 		"another rule":                {gatewayCluster(atHTTP(toGone, forward("live", health))), http("/health"), isOverruled},
 		"beside a canary":             {withCanary, http("/"), decides},
