@@ -29,6 +29,9 @@ func TestHTTPStatusReachesTheCommands(t *testing.T) {
 		at := netip.MustParseAddrPort(web.Listener.Addr().String())
 		check := fmt.Sprintf("http://{}:%d/", at.Port())
 		once := func(ctx context.Context, cfg *config.Config, target rota.Target) status.Probe {
+			if target.Check.Port != at.Port() { // the comparison also asks ports 80 and 443, which are not this test's
+				return status.Probe{Observation: rota.Observation{Status: rota.Down, Class: rota.ClassRefused, Reason: "connect: refused"}}
+			}
 			target.Address = at.Addr() // one server stands for all endpoints
 			return direct.ProbeOnce(ctx, cfg, target)
 		}

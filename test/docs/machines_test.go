@@ -92,7 +92,7 @@ func (m machines) follow(t *testing.T, page string) {
 		}
 		switch {
 		case file != "":
-			m[machine].must(t, b.at(), fmt.Sprintf("save %s <<'END OF FILE'\n%sEND OF FILE", file, b.text))
+			m[machine].must(t, b.at(), fmt.Sprintf("save '%s' <<'END OF FILE'\n%sEND OF FILE", file, b.text))
 		case machinePrompt.MatchString(b.text):
 			m.do(t, b)
 		}

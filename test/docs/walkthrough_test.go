@@ -91,7 +91,7 @@ func TestWalkthroughs(t *testing.T) {
 func (s *session) typeBlock(t *testing.T, b block) int {
 	t.Helper()
 	if b.file != "" {
-		s.must(t, b.at(), fmt.Sprintf("save %s <<'END OF FILE'\n%sEND OF FILE", b.file, b.text))
+		s.must(t, b.at(), fmt.Sprintf("save '%s' <<'END OF FILE'\n%sEND OF FILE", b.file, b.text))
 	}
 	if !strings.HasPrefix(b.text, "$ ") {
 		return 0
