@@ -62,7 +62,7 @@ await open(paths.bind, 1226);
 await page.screenshot({path: dir + "/service.png"});
 
 await ask("let two of three vantages lose the main server");
-await open("/", 766);
+await open("/", 822);
 await page.screenshot({path: dir + "/overview.png"});
 await reviewAll("during");
 
