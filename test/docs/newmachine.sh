@@ -2,6 +2,13 @@
 # A further machine for the guides about clusters, inside of scripts/boot: rota as its package leaves it. Its resolver is on the machine of start.sh.
 [[ -e /run/test-boot ]] || { echo 'run TestSeveralMachines: this script changes files of the system' >&2; exit 2; }
 
+# People read the status on a terminal, where it has another layout.
+rota() (
+	[[ $1 == status ]] || exec rota "$@"
+	set -o pipefail
+	NO_COLOR=1 script -qec "rota ${*@Q}" /dev/null | tr -d '\r'
+)
+
 cd ~ || exit
 (
 	set -e
