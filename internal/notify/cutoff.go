@@ -106,6 +106,17 @@ func (m Memory) blindSince(since, now time.Time) Memory {
 	return m
 }
 
+// mayReachAReceiver reports whether some receiver has taken an ordinary message since a time, or is being tried. For example,
+// a site may die with all servers and the mail server, while the chat gets the news. That outage is real.
+func (n *Notifier) mayReachAReceiver(since time.Time) bool {
+	for _, r := range n.receivers {
+		if r.cutOff == nil && (r.busy || r.taken.After(since)) {
+			return true
+		}
+	}
+	return false
+}
+
 // CutOffSince returns since when this node has reached neither its endpoints nor a receiver, or zero.
 func (n *Notifier) CutOffSince() (since time.Time) {
 	for _, s := range n.Status() {

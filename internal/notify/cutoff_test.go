@@ -1,11 +1,16 @@
 package notify
 
 import (
+	"context"
 	"errors"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // timedLine is a Line whose probes fail until a time, and whose verdicts are current from a later time.
@@ -56,5 +61,35 @@ func TestNodeThatWasCutOff(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+type workingSender struct{}
+
+func (workingSender) Send(context.Context, Message) (string, error) { return "", nil }
+
+// Incidents leave out the time of a cut-off. One receiver that has died with the servers must not hide their outage.
+func TestNodeIsNotCutOffIfAnotherReceiverAnswers(t *testing.T) {
+	chat := Receiver{Name: "chat", Kinds: []string{"down"}, Timing: timing, Sender: workingSender{}}
+	for _, others := range [][]Receiver{nil, {chat}} {
+		inWorld(t, func(t *testing.T, w *world) {
+			w.problems, w.fail, w.others = []string{"down a"}, &UnreachableError{errors.New("timeout")}, others
+			w.line = timedLine{silentUntil: w.begun.Add(time.Hour)}
+			w.run(t, func(n *Notifier) {
+				time.Sleep(5 * time.Minute)
+				if isCutOff := !n.CutOffSince().IsZero(); isCutOff != (len(others) == 0) {
+					t.Errorf("with %d working receivers, cut off: %v", len(others), isCutOff)
+				}
+			})
+		})
+	}
+}
+
+func TestRefusedCertificateIsNoLostLine(t *testing.T) {
+	server := httptest.NewTLSServer(http.NotFoundHandler())
+	defer server.Close()
+	err := (&HTTP{URL: text.NewSecret(server.URL, "")}).post(t.Context(), request{})
+	if _, isUnreachable := errors.AsType[*UnreachableError](err); isUnreachable || err == nil {
+		t.Errorf("got %T: %v", err, err)
 	}
 }

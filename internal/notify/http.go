@@ -77,7 +77,10 @@ func (h *HTTP) post(ctx context.Context, r request) error {
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	var isConnected atomic.Bool
-	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { isConnected.Store(true) }}
+	trace := &httptrace.ClientTrace{
+		GotConn:           func(httptrace.GotConnInfo) { isConnected.Store(true) },
+		TLSHandshakeStart: func() { isConnected.Store(true) }, // a refused certificate also proves that the line works
+	}
 	answer, err := client.Do(req.WithContext(httptrace.WithClientTrace(ctx, trace)))
 	if err != nil {
 		if u, ok := errors.AsType[*url.Error](err); ok {

@@ -91,7 +91,8 @@ type receiver struct {
 	busy     bool      // something is being sent or stored
 	overtake func()    // aborts that, if it hangs
 	retry    retry
-	cutOff   *cutOff // nil: the checks of this node can be trusted
+	cutOff   *cutOff   // nil: the checks of this node can be trusted
+	taken    time.Time // Message.At of the last message that it has taken
 
 	former       Memory    // unstored alerts of earlier terms
 	kept         string    // as in Unstored.Memory
@@ -177,7 +178,7 @@ func (n *Notifier) publishStatus() {
 	var out []Status
 	for _, r := range n.receivers {
 		s := r.Status
-		if r.cutOff != nil {
+		if r.cutOff != nil && !n.mayReachAReceiver(r.cutOff.since) {
 			s.cutOffSince = r.cutOff.since
 		}
 		out = append(out, s)
@@ -373,7 +374,7 @@ func (n *Notifier) tell(v *View, topic *Topic, to Receiver, r *receiver, t *talk
 			r.beginCutOff(t, news)
 		}
 		if err == nil {
-			t.memory = t.memory.After(v.Now, news)
+			t.memory, r.taken = t.memory.After(v.Now, news), m.At
 		}
 	})
 	if mayBeCutOff && r.Failures == 0 {

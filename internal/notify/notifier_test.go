@@ -31,6 +31,7 @@ type world struct {
 	begun    time.Time
 	edited   time.Time
 	sender   Sender // nil: the world itself
+	others   []Receiver
 	line     Line
 	command  time.Time // of the last command
 }
@@ -64,6 +65,7 @@ func (w *world) view() View {
 			},
 		},
 	}
+	v.Receivers = append(v.Receivers, w.others...)
 	command := w.command
 	v.All.LastCommand = func(string, string) time.Time { return command }
 	kept := w.kept
