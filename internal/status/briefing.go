@@ -188,31 +188,32 @@ func (in *situation) failoverBriefing(examined []serviceTrouble, only map[string
 	}
 	var obstacles []string
 	names := map[string][]string{}
-	add := func(f readiness.Finding, services ...string) {
+	add := func(why string, services []string) {
 		services = where(services, func(name string) bool { return only == nil || only[name] })
-		if isObstacle := f.Counts() && (f.Severity == readiness.Defect || f.Cause == readiness.StandbyDown); !isObstacle || len(services) == 0 {
+		if why == "" || len(services) == 0 {
 			return
 		}
-		if names[f.Evidence] == nil {
-			obstacles = append(obstacles, f.Evidence)
+		if names[why] == nil {
+			obstacles = append(obstacles, why)
 		}
-		names[f.Evidence] = append(names[f.Evidence], services...)
+		names[why] = append(names[why], services...)
 	}
-	for i := 0; v.sources.Judge != nil && i < min(len(examined), maxJudgedNow); i++ {
+	for i := range min(len(examined), maxJudgedNow) {
 		class := troubleGroup{services: examined[i : i+1]}
+		services := class.names(v.State)
+		add(in.unreliableStandbyText(&examined[i]), services)
+		if v.sources.Judge == nil {
+			continue
+		}
 		for _, f := range v.sources.Judge(v.State, examined[i].Service).Findings {
-			add(f, class.names(v.State)...)
+			add(obstacleText(f), services)
 		}
 	}
 	report := cmp.Or(v.failover, &FailoverReport{})
 	for _, e := range report.Entries {
-		add(e.Finding, ShortNames(e.Names)...)
+		add(obstacleText(e.Finding), ShortNames(e.Names))
 	}
-	var sentences []string
-	for _, why := range obstacles[:min(len(obstacles), maxReasons)] {
-		whom := humanize.Names(humanize.Distinct(names[why]), maxNamed)
-		sentences = append(sentences, "The next failover of "+whom+" may not work: "+strings.TrimSuffix(why, ".")+".")
-	}
+	sentences := obstacleSentences(obstacles[:min(len(obstacles), maxReasons)], names)
 	switch {
 	case v.alone && (!in.canMoveEveryName() || in.anyNameWaitsForLeader()):
 		sentences = append(sentences, "Some names do not fail over while "+v.node+" decides alone.")
@@ -223,4 +224,27 @@ func (in *situation) failoverBriefing(examined []serviceTrouble, only map[string
 		return "rota knows of no defect that would stop the next failover."
 	}
 	return strings.Join(sentences, " ")
+}
+
+// obstacleText returns the evidence of a finding that may stop the next failover, or "".
+func obstacleText(f readiness.Finding) string {
+	if f.Counts() && (f.Severity == readiness.Defect || f.Cause == readiness.StandbyDown) {
+		return f.Evidence
+	}
+	return ""
+}
+
+// obstacleSentences has a sentence for each obstacle. names has the services of each obstacle, which are not repeated if
+// the obstacle before has the same services.
+func obstacleSentences(obstacles []string, names map[string][]string) (sentences []string) {
+	var before []string
+	for _, why := range obstacles {
+		services := slices.Compact(slices.Sorted(slices.Values(names[why])))
+		opening := "The next failover of " + humanize.Names(services, maxNamed) + " may not work: "
+		if slices.Equal(services, before) {
+			opening = "In addition, "
+		}
+		sentences, before = append(sentences, opening+strings.TrimSuffix(why, ".")+"."), services
+	}
+	return sentences
 }

@@ -1,6 +1,7 @@
 package status_test
 
 import (
+	"net/netip"
 	"testing"
 	"time"
 
@@ -32,6 +33,23 @@ func TestBriefing(t *testing.T) {
 				"Clients of api.example.org get the standby. All other clients get working servers.", "!Also down",
 				"The next failover of api.example.org may not work: too few endpoints are up.",
 			},
+		},
+		{
+			name: "two obstacles of the same name", do: func(x *statustest.Cluster) {
+				lacksKey := lacksServer
+				lacksKey.Evidence = "the key is refused"
+				x.Judged(lacksServer, lacksKey)
+			},
+			want: []string{"may not work: too few endpoints are up. In addition, the key is refused."},
+		},
+		{
+			name: "the other server is in a crash loop", do: func(x *statustest.Cluster) {
+				x.FailAll(8*time.Minute, first)
+				x.Recover(9*time.Minute, first)
+				x.Judged()
+				x.Sources.Repeating = func() map[netip.Addr]bool { return map[netip.Addr]bool{netip.MustParseAddr(first): true} }
+			},
+			want: []string{"the only other choice is 192.0.2.20, which fails again and again.", "!no defect"},
 		},
 		{
 			name: "the DNS was not read", do: func(x *statustest.Cluster) { x.FailAll(time.Minute, first); x.Sources.Publishers = nil },

@@ -12,10 +12,13 @@ import (
 // A server in a crash loop is up most of the time. Whoever reads of its failover and finds it working needs to be told
 // what rota has seen.
 
+func (in *situation) repeats(e *rota.Endpoint) bool {
+	return in.view.repeating()[e.Address.WithZone("")]
+}
+
 // repeatedText names those of the endpoints that fail again and again. It returns "" if none does.
 func (in *situation) repeatedText(endpoints []*rota.Endpoint) string {
-	repeats := func(e *rota.Endpoint) bool { return in.view.repeating()[e.Address.WithZone("")] }
-	servers := humanize.Distinct(addressesOf(where(endpoints, repeats)))
+	servers := humanize.Distinct(addressesOf(where(endpoints, in.repeats)))
 	if len(servers) == 0 {
 		return ""
 	}
@@ -42,6 +45,18 @@ func (g *troubleGroup) heldEndpoints() []*rota.Endpoint {
 		}
 	}
 	return held
+}
+
+// unreliableStandbyText says that the next failover could only go to servers in a crash loop, or returns "". Such a server
+// passes its checks most of the time, so it counts as ready.
+func (in *situation) unreliableStandbyText(t *serviceTrouble) string {
+	class := troubleGroup{services: []serviceTrouble{*t}}
+	unreliable := where(class.heldEndpoints(), in.repeats)
+	if len(unreliable) == 0 || t.up-len(unreliable) > 1 {
+		return ""
+	}
+	return "the only other choice is " + humanize.Names(addressesOf(unreliable), maxNamed) + ", which " +
+		verb("fail", len(unreliable) > 1) + " again and again"
 }
 
 // heldPatience returns how long the services of a group must be held at their standbys before people are told. A crash
