@@ -55,8 +55,10 @@ func (c compared) uncheckedPort() Finding {
 	for _, r := range main {
 		landing := main.landing(r)
 		isWebPort := webSchemes[r.page.Port] != ""
-		if isWebPort && r.page.Path == "/" && landing.isSite() && c.usageOf(r, main).isCertain() {
-			ports = append(ports, landing.port())
+		// The web server itself sends a redirect to another site, so a check of either port sees its failure.
+		isSeenByCheck := c.leavesService(landing) && webSchemes[c.check.Port] != ""
+		if isWebPort && r.page.Path == "/" && landing.isSite() && !isSeenByCheck && c.usageOf(r, main).isCertain() {
+			ports = append(ports, c.portOf(landing))
 		}
 	}
 	asksSite := func(u rota.Use) bool { return !u.Observe && slices.Contains(ports, u.Check.Port) }
@@ -75,10 +77,11 @@ func (c compared) uncheckedPort() Finding {
 	}
 }
 
-// port returns the port at which a client ends up, also if a redirect to HTTPS was not followed.
-func (r *response) port() uint16 {
+// portOf returns the port at which a client ends up, also if a redirect to HTTPS was not followed. That redirect may lead
+// to any name of the service.
+func (c *Comparison) portOf(r *response) uint16 {
 	target := r.redirectTarget()
-	if target != nil && target.Scheme == "https" && target.Port() == "" && target.Hostname() == r.page.Host {
+	if target != nil && target.Scheme == "https" && target.Port() == "" && !c.leavesService(r) {
 		return readiness.HTTPSPort
 	}
 	return r.page.Port

@@ -86,6 +86,25 @@ func TestComparison(t *testing.T) {
 			check: https, main: site{":80": toHTTPS, ":443": shop}, standby: site{":80": toHTTPS, ":443": status(500)},
 			want: []string{"risk example.org: for / on port 443"},
 		},
+		"a redirect to the port of the application": {
+			check: https, main: site{":443": shop}, standby: site{":443": redirect("https://example.org:8443/app/")},
+			want: []string{"risk example.org: for / on port 443, 192.0.2.2 redirects to example.org:8443"},
+		},
+		"the same login service": {
+			check: https, main: site{":443": redirect("https://login.test/?a")}, standby: site{":443": redirect("https://login.test/?b")},
+		},
+		"another login service": {
+			check: https, main: site{":443": redirect("https://login.test/")}, standby: site{":443": redirect("https://old.test/")},
+			want: []string{"note example.org: for / on port 443, 192.0.2.2 redirects to old.test"},
+		},
+		"port 80 of an API redirects to its manual": {
+			check: https, main: site{":80": redirect("https://docs.test/"), ":443": status(404)},
+			standby: site{":80": redirect("https://docs.test/"), ":443": status(404)},
+		},
+		"port 80 redirects to the host of the check": {
+			check: rota.Check{Kind: rota.KindHTTPS, Port: 443, Host: "www.example.org"},
+			main:  site{":80": redirect("https://www.example.org/a")}, standby: site{":80": redirect("https://www.example.org/a")},
+		},
 		"a loop on one port": {
 			check: http, main: site{":80": shop}, standby: site{":80": redirect("/login")},
 			want: []string{"risk example.org: for / on port 80, 192.0.2.2 fails (the redirects do not end)"},

@@ -197,6 +197,7 @@ func (c compared) worsePage(p pair, all serverResponses, now time.Time) Finding 
 	install := fmt.Sprintf("install the site on %s", standby.address)
 	isFront := page.Path == "/" // for its own page, the check says which responses are right
 	isWorse := standby.grade() < main.grade()
+	mainExit, standbyExit := c.exitOf(main), c.exitOf(standby)
 	switch software := standby.text.defaultPageOf(); {
 	case isWorse && software != "":
 		return p.finding(fmt.Sprintf("%s shows the welcome page of %s, but %s does not", where, software, main.address),
@@ -210,9 +211,11 @@ func (c compared) worsePage(p pair, all serverResponses, now time.Time) Finding 
 			repair = fmt.Sprintf("start the application on %s, and check a page that the application itself answers", standby.address)
 		}
 		return p.finding(fmt.Sprintf("%s answers with status %d, but %s with %d", where, standby.Status, main.address, main.Status), repair)
-	case main.hasText() && main.isSite() && c.leavesService(standby):
-		target := standby.redirectTarget()
-		return p.finding(fmt.Sprintf("%s redirects to %s, but %s shows a page", where, text.Clean(target.Host), main.address), install)
+	case main.grade() == gradeServed && standbyExit != "" && standbyExit != mainExit:
+		if mainExit != "" {
+			p.usage.unless = fmt.Sprintf("%s redirects to %s, and rota cannot tell whether both work", main.address, text.Clean(mainExit))
+		}
+		return p.finding(fmt.Sprintf("%s redirects to %s, but %s does not", where, text.Clean(standbyExit), main.address), install)
 	case standby.showsOtherSiteThan(main) && (isFront || main.text.title != ""):
 		return p.finding(fmt.Sprintf("%s seems to show another page than %s", where, main.address), install)
 	}

@@ -152,3 +152,13 @@ func (c *Comparison) leavesService(r *response) bool {
 	target := r.redirectTarget()
 	return target != nil && !slices.ContainsFunc(c.pages, func(p pageRequest) bool { return strings.EqualFold(p.Host, target.Hostname()) })
 }
+
+// exitOf returns the host and port to which a response redirects, if the comparison requests no page there. That may be
+// another site, or the port of an application behind the proxy. For all other responses, it returns "".
+func (c *Comparison) exitOf(r *response) string {
+	target := r.redirectTarget()
+	if target == nil || slices.ContainsFunc(c.pages, func(p pageRequest) bool { return p.hasOriginOf(r.Redirect) }) {
+		return ""
+	}
+	return strings.ToLower(target.Host)
+}
