@@ -454,6 +454,9 @@ func gatewaysWithAPIServer(t *testing.T, k *peers.KubernetesAPI) {
 	k.InstallGatewayAPI("gateways", "httproutes")
 	k.CreateNamespaces("infra", "shop")
 	k.Kubectl("", "create", "service", "clusterip", "live", "--tcp=80") // a missing backend would cause a warning
+	// No controller runs here, so the test gives the Service its empty EndpointSlice.
+	k.Kubectl(`{"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4", "endpoints": [],
+		"metadata": {"name": "live", "labels": {"kubernetes.io/service-name": "live"}}}`, "create", "-f", "-")
 	events := func(eventType string) (found []string) {
 		var all corev1.EventList
 		k.Do(http.MethodGet, "/api/v1/namespaces/shop/events?fieldSelector=type="+eventType, nil, &all)

@@ -31,7 +31,8 @@ func TestApexFailsOverToOneOfTwoStandbys(t *testing.T) {
 
 func TestSwitchedOffStandbyIsKnownBeforeTheFailover(t *testing.T) {
 	for off, isForeseen := range map[string]bool{"192.0.2.2": true, "192.0.2.9": false} {
-		f := newFakeDynu(t, "www.example.test. 60 IN A 192.0.2.1")
+		f := newFakeDynu(t)
+		f.Put(providertest.Record{Name: "www.example.test.", TTL: 60, Type: "A", Data: "192.0.2.1"})
 		f.Put(providertest.Record{Name: "www.example.test.", TTL: 60, Type: "A", Data: off, Off: true})
 		v := publishtest.Service("www.example.test", "192.0.2.1", "192.0.2.2")
 		v.Endpoints[0].Priority, v.Endpoints[1].Priority = 1, 2
