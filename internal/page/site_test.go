@@ -185,7 +185,7 @@ func TestOverriddenService(t *testing.T) {
 	}
 	page := ask(h, http.MethodGet, path, nil).Body.String()
 	slab := regexp.MustCompile(`(?s)<div class="slab.*?</h1>.*?</p>`).FindString(page)
-	if text := regexp.MustCompile(`<[^>]*>`).ReplaceAllString(slab, ""); !strings.Contains(text, "1 endpoint has an override") ||
+	if text := regexp.MustCompile(`<[^>]*>`).ReplaceAllString(slab, ""); !strings.Contains(text, "192.0.2.3 is drained") ||
 		!strings.Contains(text, "Clients get 192.0.2.4.") || strings.Contains(slab, ` bad"`) {
 		t.Errorf("the headline is %s", slab)
 	}
@@ -288,7 +288,7 @@ func TestHeadingOfDrain(t *testing.T) {
 	}}}); err != nil {
 		t.Fatal(err)
 	}
-	if body := ask(h, http.MethodGet, "/", nil).Body.String(); !strings.Contains(body, "works; 1 endpoint has an override") || strings.Contains(body, " warn\"") {
+	if body := ask(h, http.MethodGet, "/", nil).Body.String(); !strings.Contains(body, " is drained</h1>") || strings.Contains(body, " warn\"") {
 		t.Errorf("the overview:\n%s", body)
 	}
 }

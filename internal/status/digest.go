@@ -43,11 +43,15 @@ type DigestEntry struct {
 func (v *View) Digest() *Digest {
 	s, failover := v.Summary(nil), v.Failover()
 	d := &Digest{
-		Headline: s.Headline(), Causes: []Cause{}, Omitted: s.Omitted, Failover: failover.Outlook(s),
+		Headline: s.Headline(), Causes: []Cause{}, Omitted: s.Omitted,
+		Failover: cmp.Or(failover.Outlook(s), failover.awaitedRepair(s)),
 		Services: s.worstServices(), Total: CountServices(s.Services), ProtectsAll: ProtectsAll(s.Problems),
 	}
 	for i := range s.Incidents {
 		d.Causes = append(d.Causes, s.Incidents[i].condensed())
+	}
+	if s.CrashLoop != nil {
+		d.Causes = append(d.Causes, s.CrashLoop.Cause)
 	}
 	return d
 }
@@ -104,7 +108,8 @@ func (s *Summary) worstServices() []DigestEntry {
 	out := []DigestEntry{}
 	for _, x := range all[:min(len(all), BriefListed)] {
 		explains := func(p Problem) bool { return p.Gets != "" && slices.Contains(p.Named(), x.Service) }
-		entry := DigestEntry{Service: *x, Explained: slices.ContainsFunc(s.Problems, explains)}
+		inCrashLoop := s.CrashLoop != nil && slices.Contains(s.CrashLoop.Services, x.Service)
+		entry := DigestEntry{Service: *x, Explained: inCrashLoop || slices.ContainsFunc(s.Problems, explains)}
 		entry.Service.Similar = 0
 		out = append(out, entry)
 	}

@@ -1,10 +1,12 @@
 package status_test
 
 import (
+	"net/netip"
 	"testing"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
@@ -59,4 +61,48 @@ func TestOneStateHasOneWord(t *testing.T) {
 			statustest.Mentions(t, v.Findings()[0].Title(), c.title)
 		})
 	}
+}
+
+func TestDigestNamesACrashLoop(t *testing.T) {
+	x := withLayout(t, withBackup)
+	x.Sources.Repeating = func() map[netip.Addr]bool { return map[netip.Addr]bool{netip.MustParseAddr(first): true} }
+	const loop = first + " fails again and again"
+	x.FailAll(8*time.Minute, first)
+	x.InStep("cf")
+	statustest.Mentions(t, x.Sources.View().Digest().Causes[0].Text, loop)
+
+	x.Recover(9*time.Minute, first)
+	d := x.Sources.View().Digest()
+	if len(d.Causes) != 1 || d.Causes[0].Label != "failed over" || !d.Services[0].Explained {
+		t.Fatalf("while the server is up: %+v", d)
+	}
+	statustest.Mentions(t, d.Headline.Title, loop)
+	statustest.Mentions(t, d.Services[0].Service.Notes, loop)
+
+	x.Sources.Repeating = nil
+	if d := x.Sources.View().Digest(); len(d.Causes) > 0 {
+		t.Errorf("one failure is no crash loop: %+v", d.Causes)
+	}
+}
+
+func TestHeadlineNamesADrainedServer(t *testing.T) {
+	x := withLayout(t, withBackup)
+	x.Override(time.Minute, "tom", "deploy", rota.ActionDrain, statustest.API, first)
+	x.InStep("cf")
+	statustest.Mentions(t, x.Sources.View().Digest().Headline.Title, first+" is drained")
+
+	x.FailAll(2*time.Minute, second)
+	x.InStep("cf")
+	d := x.Sources.View().Digest()
+	statustest.Mentions(t, d.Headline.Title, "do not stop "+first)
+	statustest.Mentions(t, d.Causes[0].Label, "last resort")
+	statustest.Mentions(t, d.Services[0].Service.Label(), "last resort")
+}
+
+func TestDigestSaysThatNoServerIsLeft(t *testing.T) {
+	x := withLayout(t, withBackup)
+	x.FailAll(time.Minute, first)
+	x.InStep("cf")
+	x.Judged(readiness.Finding{Result: readiness.Fails, Severity: readiness.Risk, Cause: readiness.StandbyDown})
+	statustest.Mentions(t, x.Sources.View().Digest().Failover, "not ready for 1 name while "+first+" is down")
 }

@@ -120,6 +120,7 @@ func (r *FailoverReport) Outlook(s *Summary) string {
 		return e.Counts() && !onlyDownNames
 	}
 	isExplained := len(r.Repeats)+len(isDown) > 0 || slices.ContainsFunc(problems, func(p Problem) bool { return p.Alone })
+	isExplained = isExplained || s.CrashLoop != nil
 	hasOtherReason := slices.ContainsFunc(r.WithoutRepeats().Entries, tellsMore)
 	mayBeOld := slices.ContainsFunc(problems, func(p Problem) bool { return p.StopsVerdicts() })
 	switch notReady := r.Heading(); {
@@ -140,6 +141,18 @@ func (r *FailoverReport) Outlook(s *Summary) string {
 		out += "; " + humanize.Counted(r.NoFailover, "name", "has", "have") + " no second server"
 	}
 	return out
+}
+
+// awaitedRepair says that names cannot fail over again until the dead hosts work, or returns "". The page leaves this
+// out, because it would be a second entry for one cause.
+func (r *FailoverReport) awaitedRepair(s *Summary) string {
+	lacksServer := func(e readiness.Entry) bool {
+		return isRepeat(e.Finding, r.Repeats) && e.Cause == readiness.StandbyDown
+	}
+	if len(s.HostsDown) == 0 || !slices.ContainsFunc(r.Entries, lacksServer) {
+		return ""
+	}
+	return "Failover: not ready for " + humanize.Count(r.NotReady, "name") + " while " + hostsAre(s.HostsDown, "down")
 }
 
 // WithoutRepeats returns the report without the entries that only repeat the problem behind a failover. If an entry

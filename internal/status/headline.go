@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -145,6 +146,10 @@ func (s *Summary) workingHeadline() Headline {
 	h := s.workingClaim()
 	h.Level = s.Level
 	remark := s.brokenText()
+	if drained := s.lastResorts(); len(drained) > 0 {
+		remark = "do not stop " + humanize.Names(drained, maxNamed)
+		h.Text = joinSentences("No other server is left, so the drain has no effect.", h.Text)
+	}
 	if remark == "" {
 		if remark = s.takenOutText(); remark != "" {
 			h.Mood = MoodPlanned
@@ -186,18 +191,28 @@ func (s *Summary) workingClaim() Headline {
 	return Headline{Title: "All " + humanize.Count(names, "name") + " work", Mood: MoodWorking}
 }
 
+// lastResorts returns the drained servers on which clients depend.
+func (s *Summary) lastResorts() []string {
+	var drained []string
+	for i := range s.Services {
+		drained = append(drained, s.Services[i].Served.Drained...)
+	}
+	return humanize.Distinct(drained)
+}
+
 // brokenText names the worst that is wrong although names work, or returns "".
 func (s *Summary) brokenText() string {
 	for i := range s.Problems {
 		switch p := &s.Problems[i]; {
 		case p.Level == LevelNote, s.isHarmlessAlone(p):
-		case p.Kind == problemDegraded && len(s.HostsDown) == 1:
-			return s.HostsDown[0] + " is down"
-		case p.Kind == problemDegraded && len(s.HostsDown) > 1:
-			return humanize.Count(len(s.HostsDown), "host") + " are down"
+		case p.Kind == problemDegraded && len(s.HostsDown) > 0:
+			return hostsAre(s.HostsDown, "down")
 		case KindOf(p.Kind).Title != "":
 			return KindOf(p.Kind).Title
 		}
+	}
+	if loop := s.CrashLoop; loop != nil {
+		return humanize.Names(loop.Servers, maxNamed) + " " + verb("fail", len(loop.Servers) > 1) + " again and again"
 	}
 	unpublished := CountServices(where(s.Services, func(x ServiceView) bool { return len(x.Publish) == 0 }))
 	if unpublished > 0 {
@@ -206,8 +221,23 @@ func (s *Summary) brokenText() string {
 	return ""
 }
 
-// takenOutText counts the endpoints that are out because a person or the endpoint itself wants that, or returns "".
+// hostsAre gives the state of one host, or of a number of hosts.
+func hostsAre(addresses []string, state string) string {
+	if len(addresses) == 1 {
+		return addresses[0] + " is " + state
+	}
+	return humanize.Count(len(addresses), "host") + " are " + state
+}
+
+var overrideStates = map[rota.Action]string{rota.ActionDrain: "drained", rota.ActionMaintenance: "in maintenance"}
+
+// takenOutText says which endpoints are out because a person or the endpoint itself wants that, or returns "".
 func (s *Summary) takenOutText() string {
+	for action, state := range overrideStates {
+		if addresses := s.Overridden[action]; len(addresses) > 0 && len(s.Overridden) == 1 { // a mix is only counted
+			return hostsAre(addresses, state)
+		}
+	}
 	overridden, draining := 0, 0
 	for i := range s.Services {
 		x := &s.Services[i]

@@ -38,6 +38,7 @@ type Problem struct {
 
 	ProtectsAll bool `json:"protects_all,omitempty" doc:"With alone: the node only lacks a leader, and every name still fails over."`
 	OnStandby   bool `json:"on_standby,omitempty" doc:"rota has chosen the standby for some of the services."`
+	LastResort  bool `json:"last_resort,omitempty" doc:"Some of the services work only because a drained endpoint serves."`
 
 	StandbyUnread bool `json:"standby_unread,omitempty" doc:"With gets standby: this node has not read the standby in every DNS."`
 

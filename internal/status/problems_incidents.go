@@ -254,8 +254,12 @@ func (in *situation) incident(symptoms []symptom) Incident {
 		}
 	}
 	out := Incident{Hosts: hostsOf(seen)}
+	var failing []*rota.Endpoint
+	for i := range seen {
+		failing = append(failing, seen[i].endpoints...)
+	}
 	cause := lostSitesText(groups) + " " + strings.Join(sightSentences(groupSights(distinctFaults(seen))), " ")
-	out.Cause = text.Clean(strings.TrimSpace(cause))
+	out.Cause = text.Clean(strings.TrimSpace(cause + " " + in.view.repeatedText(failing)))
 	for _, g := range groups {
 		out.Effects = append(out.Effects, in.effect(g, len(others) > 0))
 	}

@@ -13,13 +13,15 @@ import (
 
 // Summary is what clients notice and why. All of it is from one state, so that the parts of a page do not contradict each other.
 type Summary struct {
-	Level     Level             // of the one service, or of the whole installation
-	Services  []ServiceView     // a brief list
-	Impacts   map[string]Impact // of these, by service
-	Problems  []Problem         // all, the worst first; their texts may be missing
-	Incidents []Incident        // the worst ones
-	Omitted   int               // number of the other incidents
-	HostsDown []string          // the addresses that fail their checks and have no override, sorted
+	Level      Level                    // of the one service, or of the whole installation
+	Services   []ServiceView            // a brief list
+	Impacts    map[string]Impact        // of these, by service
+	Problems   []Problem                // all, the worst first; their texts may be missing
+	Incidents  []Incident               // the worst ones
+	Omitted    int                      // number of the other incidents
+	HostsDown  []string                 // the addresses that fail their checks and have no override, sorted
+	Overridden map[rota.Action][]string // the addresses that have an override, sorted
+	CrashLoop  *CrashLoop               // may be nil
 
 	Unlisted map[string][]rota.Name // sorted, by the service that counts them as similar. They have its level, impact and status
 	Describe func(rota.Name) (ServiceView, Impact)
@@ -54,7 +56,8 @@ func (v *View) Summary(svc *rota.Service) *Summary {
 		out.Level = out.Services[0].Level
 		found = slices.DeleteFunc(found, func(f Finding) bool { return !f.Affects()(&out.Services[0]) })
 	}
-	out.Problems = problemsIn(found)
+	out.Problems, out.CrashLoop = problemsIn(found), in.crashLoop(classes)
+	out.Overridden = v.overriddenAddresses(svc)
 	hosts := map[string]bool{}
 	for i := range found {
 		if g := found[i].group; g != nil {
@@ -67,6 +70,30 @@ func (v *View) Summary(svc *rota.Service) *Summary {
 	out.HostsDown, out.Omitted = slices.Sorted(maps.Keys(hosts)), max(len(causes)-maxIncidents, 0)
 	for _, c := range causes[:len(causes)-out.Omitted] {
 		out.Incidents = append(out.Incidents, in.incident(c))
+	}
+	return out
+}
+
+// overriddenAddresses returns the addresses that have an override in a service, or in any service if svc is nil.
+func (v *View) overriddenAddresses(svc *rota.Service) map[rota.Action][]string {
+	var overrides []rota.Override
+	if svc == nil {
+		overrides = v.State.Overrides()
+	} else {
+		for i := range svc.Endpoints {
+			id := rota.EndpointID{Service: svc.Name, Address: svc.Endpoints[i].Address}
+			overrides = append(overrides, v.State.OverridesOf(id)...)
+		}
+	}
+	out := map[rota.Action][]string{}
+	for i := range overrides {
+		if o := &overrides[i]; v.State.IsActive(o, v.Now) {
+			out[o.Action] = append(out[o.Action], o.Endpoint.Address.String())
+		}
+	}
+	for action, addresses := range out {
+		slices.Sort(addresses)
+		out[action] = slices.Compact(addresses)
 	}
 	return out
 }

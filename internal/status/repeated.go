@@ -2,6 +2,7 @@ package status
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -12,13 +13,18 @@ import (
 // A server in a crash loop is up most of the time. Whoever reads of its failover and finds it working needs to be told
 // what rota has seen.
 
-func (in *situation) repeats(e *rota.Endpoint) bool {
-	return in.view.repeating()[e.Address.WithZone("")]
+func (v *View) repeats(e *rota.Endpoint) bool {
+	return v.repeating()[e.Address.WithZone("")]
+}
+
+// repeatingServers returns the addresses of those of the endpoints that fail again and again.
+func (v *View) repeatingServers(endpoints []*rota.Endpoint) []string {
+	return humanize.Distinct(addressesOf(where(endpoints, v.repeats)))
 }
 
 // repeatedText names those of the endpoints that fail again and again. It returns "" if none does.
-func (in *situation) repeatedText(endpoints []*rota.Endpoint) string {
-	servers := humanize.Distinct(addressesOf(where(endpoints, in.repeats)))
+func (v *View) repeatedText(endpoints []*rota.Endpoint) string {
+	servers := v.repeatingServers(endpoints)
 	if len(servers) == 0 {
 		return ""
 	}
@@ -28,7 +34,7 @@ func (in *situation) repeatedText(endpoints []*rota.Endpoint) string {
 
 // addRepeated adds repeatedText to the cause of a problem.
 func (in *situation) addRepeated(p *Problem, failing []*rota.Endpoint) {
-	if text := in.repeatedText(failing); text != "" {
+	if text := in.view.repeatedText(failing); text != "" {
 		p.addCause(text)
 	}
 }
@@ -47,11 +53,50 @@ func (g *troubleGroup) heldEndpoints() []*rota.Endpoint {
 	return held
 }
 
+// CrashLoop describes servers that are up at the moment, but stay out of answers because they fail again and again.
+// It is no Problem, because no check fails, and so it changes no level.
+type CrashLoop struct {
+	Servers  []string
+	Services []string
+	Cause    Cause
+}
+
+// crashLoop returns nil if no such server exists.
+func (in *situation) crashLoop(classes []*serviceClass) *CrashLoop {
+	v := in.view
+	if len(v.repeating()) == 0 {
+		return nil
+	}
+	g := in.heldServices(classes)
+	g.services = where(g.services, func(t serviceTrouble) bool { return v.crashLoopNote(&t) != "" })
+	if len(g.services) == 0 {
+		return nil
+	}
+	held := g.heldEndpoints()
+	loop := &CrashLoop{Servers: v.repeatingServers(held), Services: g.names(in.state)}
+	p := Problem{Kind: problemDegraded, Gets: GetsStandby, StandbyUnread: !v.areRead(g)}
+	loop.Cause = Cause{
+		Label: p.Label(), Level: LevelNote, Subject: humanize.Names(loop.Servers, maxNamed),
+		Text: joinSentences(v.repeatedText(held), "rota keeps the standby in the answer while the failures continue."),
+		Next: "rota status " + loop.Servers[0],
+	}
+	return loop
+}
+
+// crashLoopNote names the held endpoints of a service that fail again and again, or returns "".
+func (v *View) crashLoopNote(t *serviceTrouble) string {
+	if len(v.repeating()) == 0 {
+		return ""
+	}
+	class := troubleGroup{services: []serviceTrouble{*t}}
+	return strings.TrimSuffix(v.repeatedText(class.heldEndpoints()), ".")
+}
+
 // unreliableStandbyText says that the next failover could only go to servers in a crash loop, or returns "". Such a server
 // passes its checks most of the time, so it counts as ready.
 func (in *situation) unreliableStandbyText(t *serviceTrouble) string {
 	class := troubleGroup{services: []serviceTrouble{*t}}
-	unreliable := where(class.heldEndpoints(), in.repeats)
+	unreliable := where(class.heldEndpoints(), in.view.repeats)
 	if len(unreliable) == 0 || t.up-len(unreliable) > 1 {
 		return ""
 	}
@@ -63,7 +108,7 @@ func (in *situation) unreliableStandbyText(t *serviceTrouble) string {
 // loop needs no patience. Otherwise its names would be told in two messages: first those that happen to be down, and a
 // minute later those that were held at that moment.
 func (in *situation) heldPatience(g *troubleGroup) time.Duration {
-	if in.repeatedText(g.heldEndpoints()) != "" {
+	if in.view.repeatedText(g.heldEndpoints()) != "" {
 		return 0
 	}
 	return FailoverAfter

@@ -31,6 +31,7 @@ func (f *Finding) setServed(v *View, g *troubleGroup) {
 			f.Gets = s.Gets
 		}
 		f.OnStandby = f.OnStandby || s.IsOnStandby()
+		f.LastResort = f.LastResort || s.IsLastResort()
 	}
 	f.StandbyUnread = f.Gets == GetsStandby && !v.areRead(g)
 	f.FailedOver = f.Gets == GetsStandby || f.LostSite
@@ -89,10 +90,8 @@ func lastResortText(drained []string, written bool) string {
 	return "no other endpoint is left, so clients " + getOrShouldGet(written) + " " + humanize.Names(drained, maxNamed) + rest
 }
 
-// heldFailovers continues the failover of services while their main server is up but held. A server that fails again
-// and again is up most of the time, so receivers would otherwise never learn that its clients are at the standby.
-// Nothing fails at the moment, so the status shows this only as a note of each service.
-func (in *situation) heldFailovers(classes []*serviceClass) []Finding {
+// heldServices returns the services that stay at their standbys only because min_hold keeps the main server out.
+func (in *situation) heldServices(classes []*serviceClass) *troubleGroup {
 	g := &troubleGroup{kind: problemDegraded}
 	for _, c := range classes {
 		sel := in.state.Selection(c.Name)
@@ -103,12 +102,20 @@ func (in *situation) heldFailovers(classes []*serviceClass) []Finding {
 			g.services = append(g.services, t)
 		}
 	}
+	return g
+}
+
+// heldFailovers continues the failover of services while their main server is up but held. A server that fails again
+// and again is up most of the time, so receivers would otherwise never learn that its clients are at the standby.
+// Nothing fails at the moment, so the status shows this only as a note of each service, and as a CrashLoop.
+func (in *situation) heldFailovers(classes []*serviceClass) []Finding {
+	g := in.heldServices(classes)
 	if len(g.services) == 0 {
 		return nil
 	}
 	names := g.names(in.state)
 	p := Problem{Kind: problemDegraded, Subject: names[0], Service: names[0], Next: "rota explain " + text.ShellWord(names[0])}
-	p.addCause(cmp.Or(in.repeatedText(g.heldEndpoints()), "The main server is up again, but it has failed recently."))
+	p.addCause(cmp.Or(in.view.repeatedText(g.heldEndpoints()), "The main server is up again, but it has failed recently."))
 	p.addEffect("rota keeps the standby in the answer until min_hold has passed.")
 	if len(names) > 1 {
 		p.Subject, p.Service, p.Services = humanize.Count(len(names), "service"), "", names

@@ -24,6 +24,9 @@ var getsWords = map[Gets]string{
 // failingOver replaces "failed over" until this node has read the standby in the DNS, because the write may still fail.
 const failingOver = "failing over"
 
+// lastResort replaces "failed over" if clients get a drained endpoint, because nobody may stop that server.
+const lastResort = "last resort"
+
 // Label returns the word for people that says what the clients of the service get.
 func (s *ServiceView) Label() string {
 	if s.Status == "disabled" && !s.Served.Gets.IsOutage() {
@@ -31,6 +34,9 @@ func (s *ServiceView) Label() string {
 	}
 	if s.Served.Gets == GetsStandby && !s.Served.Read {
 		return failingOver
+	}
+	if s.Served.Gets == GetsStandby && s.Served.IsLastResort() {
+		return lastResort
 	}
 	return cmp.Or(getsWords[s.Served.Gets], s.Status) // an older node sends only the status
 }
@@ -46,7 +52,9 @@ func (p *Problem) Label() string {
 	case p.Gets == GetsPlanned && p.Kind == problemDegraded: // a standby, for example
 		return "host down"
 	case p.Gets == GetsPlanned && p.Kind == problemPanic: // all endpoints are drained, and still work
-		return "last resort"
+		return lastResort
+	case p.Gets == GetsStandby && p.LastResort:
+		return lastResort
 	case isAboutEndpoints && p.Gets != GetsPlanned && getsWords[p.Gets] != "":
 		return getsWords[p.Gets]
 	case p.OnStandby:

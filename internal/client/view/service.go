@@ -72,7 +72,8 @@ func clientsGet(s *status.ServiceView) string {
 
 // panicText says in plain words whom a service answers whose status is PANIC, and why.
 func panicText(s *status.ServiceView) string {
-	if s.Lost != "" || len(s.Replaced) > 0 { // its notes say it
+	movedToDrained := s.Served.Gets == status.GetsStandby && s.Served.IsLastResort()
+	if s.Lost != "" || len(s.Replaced) > 0 || movedToDrained { // its notes say it
 		return ""
 	}
 	why := "too few endpoints are up (panic mode)"

@@ -153,20 +153,24 @@ func (g *Glance) table(rows int, hints Hints, now time.Time) string {
 	if rows == 0 {
 		return ""
 	}
-	t := newServiceTable()
-	told := map[string]bool{}
-	for _, entry := range g.Digest.Services[:rows] {
-		s := &entry.Service
-		addServiceRow(t, s, s.Label(), now)
-		notes := checkNotes(s, hints)
-		if g.Verbose || !entry.Explained {
-			notes = slices.Concat(wantedNote(s), failureNotes(s, hints), notes)
-		} else if s.Shift != nil && s.Shift.Runs() {
-			notes = append(notes, s.Shift.Text)
+	entries := g.Digest.Services[:rows]
+	notes, rowsWith := make([][]string, rows), map[string]int{}
+	for i := range entries {
+		notes[i] = humanize.Distinct(g.notesOf(&entries[i], hints))
+		for _, note := range notes[i] {
+			rowsWith[note]++
 		}
-		for _, note := range notes {
-			if g.Verbose || !told[note] {
+	}
+	t, told := newServiceTable(), map[string]bool{}
+	for i := range entries {
+		s := &entries[i].Service
+		addServiceRow(t, s, s.Label(), now)
+		for _, note := range notes[i] {
+			switch others := rowsWith[note] - 1; {
+			case g.Verbose || others == 0:
 				t.Note(note)
+			case !told[note]:
+				t.Note(note + " (also for " + humanize.Count(others, "name") + " below)")
 			}
 			told[note] = true
 		}
@@ -177,6 +181,19 @@ func (g *Glance) table(rows int, hints Hints, now time.Time) string {
 		fmt.Fprintf(&b, "%s: `%s` lists all\n", humanize.Count(hidden, "more service"), hints.Command("rota get services"))
 	}
 	return b.String()
+}
+
+// notesOf returns what is unusual about a service, without what a cause already says.
+func (g *Glance) notesOf(entry *status.DigestEntry, hints Hints) []string {
+	s := &entry.Service
+	notes := checkNotes(s, hints)
+	if g.Verbose || !entry.Explained {
+		return slices.Concat(wantedNote(s), failureNotes(s, hints), notes)
+	}
+	if s.Shift != nil && s.Shift.Runs() {
+		return append(notes, s.Shift.Text)
+	}
+	return notes
 }
 
 // mostOrders limits the orders of people that are described one by one.

@@ -53,7 +53,9 @@ w1.example.org  failed over  1/2  192.0.2.11  7s
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 	g.Digest.Services[1].Explained = false
-	statustest.Mentions(t, written(g), "w1.example.org  failed over  1/2  192.0.2.11  7s\n  192.0.2.10: down")
+	statustest.Mentions(t, written(g), "w1.example.org  failed over  1/2  192.0.2.11  7s\n  192.0.2.10: down", "!also for")
+	g.Digest.Services[0].Explained = false
+	statustest.Mentions(t, written(g), "connect: refused (also for 1 name below)\nw1.example.org")
 }
 
 func TestHeadlineStaysOnTheScreen(t *testing.T) {
