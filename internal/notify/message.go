@@ -27,6 +27,7 @@ func newListed(f *status.Finding, ids []string, isNew bool) Listed {
 	p := f.Complete()
 	p.Scope, p.Zones, p.Cause, p.Effect, p.Advice = "", nil, "", "", ""
 	p.ExceptZones, p.ProtectsAll, p.OnStandby = nil, false, false
+	p.LastResort, p.StandbyUnread = false, false
 	return Listed{Problem: p, IDs: ids, New: isNew, title: f.Title(), finding: f}
 }
 

@@ -162,7 +162,10 @@ var cases = []testCase{
 	{name: "one vantage is outvoted", level: ok, says: "4 of 4 endpoints up", do: func(x *cluster) { x.Fail(0, a, statustest.Refused, "ams") }},
 
 	{name: "one is down", kind: "degraded", level: warning, says: "refused", alerts: "RotaEndpointDown RotaServiceDegraded", do: fail(a)},
-	{name: "a drained server is the last resort", kind: "degraded", level: warning, says: "refused", alerts: "RotaLastResort", newer: true, do: all(override(rota.ActionDrain, a), fail(b, c, d))},
+	{
+		name: "a drained server is the last resort", kind: "degraded", level: warning, says: "refused", alerts: "RotaLastResort",
+		newer: true, do: all(endpoints(a, b), override(rota.ActionDrain, a), fail(b)),
+	},
 	{name: "one is down, one forced up", kind: "degraded", level: warning, says: "refused", do: all(override(rota.ActionForceUp, b), fail(a))},
 	{name: "a route is rejected", kind: "degraded", level: warning, says: "route serves", do: edit(func(s *rota.Service) {
 		s.Endpoints[0].Conditions.Draining, s.Endpoints[0].Labels = true, map[string]string{"paths": "none"}
