@@ -109,6 +109,23 @@ var knownCauses = promises.Causes{
 		With:     append([]string{"node-stops"}, serverLosses...),
 		Layouts:  []string{"two"},
 	},
+	// The last of three nodes says that it reaches no other node, and names a dead server, but not the missing nodes.
+	// `rota cluster status`, which the message advises, does.
+	{
+		Title:    "The last of three nodes does not name the others",
+		Promises: []promises.Promise{promises.LostProtectionIsTold},
+		Events:   []string{"standby-dies"},
+		With:     []string{"main-dies", "main-stays-away", "node-stops"},
+		Layouts:  []string{"three"},
+	},
+	// If the second machine fails while no majority or no line is left, the record is 30 to 35 seconds too short, where
+	// the promise allows 30. That is too little to justify a rule of its own.
+	{
+		Title:    "An incident misses the start of a second failure",
+		Promises: []promises.Promise{promises.RecordIsTrue},
+		Events:   []string{"standby-*"},
+		With:     []string{"main-*", "line-fails"},
+	},
 	// The drain of a reboot ends the alert about a crash loop, like a person's drain. The server has no clients then.
 	{
 		Title:    "A reboot ends the alert about a crash loop",

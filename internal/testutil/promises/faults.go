@@ -42,7 +42,7 @@ func (f fault) isNamedIn(m Message) bool { return mentions(m.Title+"\n"+m.Text, 
 // isToldBy reports whether an alert tells of the fault, which has lasted since a given time.
 func (f fault) isToldBy(a alert, since time.Duration) bool {
 	if slices.Contains(f.kinds, a.kind) {
-		return true
+		return a.kind != "silent" || mentions(a.text, f.words...) // another node may be the silent node
 	}
 	return f.kinds == nil && a.described >= since && mentions(a.text, f.words...)
 }
