@@ -109,7 +109,8 @@ func (o *initOptions) warnOfLiveChange(services []firststeps.Service) {
 	for _, s := range services {
 		now, next := o.addressesInDNS[s.Name], s.Addresses
 		isSame := len(now) == len(next) && !slices.ContainsFunc(now, func(a netip.Addr) bool { return !slices.Contains(next, a) })
-		if len(now) > 0 && !isSame && !s.DryRun && !s.Delegated() {
+		isWritten := !s.DryRun && !s.Delegated()
+		if isWritten && len(now) > 0 && !isSame {
 			from, to := humanize.Names(humanize.Addresses(now), 4), humanize.Names(humanize.Addresses(next), 4)
 			moves = append(moves, fmt.Sprintf("%s from %s to %s", s.Name.Short(), from, to))
 		}

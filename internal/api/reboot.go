@@ -61,7 +61,8 @@ func matchForReboot(st *state.State, c auth.Caller, match string) ([]rota.Endpoi
 
 // endpointsForReboot lists the endpoints of matchForReboot.
 func endpointsForReboot(v *status.View, c auth.Caller, in *PageInput) (*List[status.EndpointView], error) {
-	if in.Match == "" || len(in.Label) > 0 || in.Limit > 0 || in.After != "" {
+	isPaged := in.Limit > 0 || in.After != ""
+	if in.Match == "" || len(in.Label) > 0 || isPaged {
 		return nil, problem(http.StatusUnprocessableEntity, "reboot needs match, and cannot be used with label, limit or after")
 	}
 	matched, err := matchForReboot(v.State, c, in.Match)

@@ -35,7 +35,8 @@ func (c compared) unnoticedFailure() Finding {
 		}
 		for server, standby := range c.shown {
 			isStandby := c.servers[server].Priority > c.servers[0].Priority // an equal server has a finding as a standby
-			if isStandby && standby[page].hasText() && standby[page].isSite() && c.usageOf(standby[page], standby).isCertain() {
+			standbyShowsSite := isStandby && standby[page].hasText() && standby[page].isSite()
+			if standbyShowsSite && c.usageOf(standby[page], standby).isCertain() {
 				return Finding{
 					Text: fmt.Sprintf("for / on port %d, %s answers with status %d, and the check does not notice that",
 						main.page.Port, main.address, main.Status),
@@ -57,7 +58,8 @@ func (c compared) uncheckedPort() Finding {
 		isWebPort := webSchemes[r.page.Port] != ""
 		// The web server itself sends a redirect to another site, so a check of either port sees its failure.
 		isSeenByCheck := c.leavesService(landing) && webSchemes[c.check.Port] != ""
-		if isWebPort && r.page.Path == "/" && landing.isSite() && !isSeenByCheck && c.usageOf(r, main).isCertain() {
+		isFrontOfSite := isWebPort && r.page.Path == "/" && landing.isSite()
+		if isFrontOfSite && !isSeenByCheck && c.usageOf(r, main).isCertain() {
 			ports = append(ports, c.portOf(landing))
 		}
 	}
