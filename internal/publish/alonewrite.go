@@ -137,7 +137,7 @@ func (z *zone) attemptAlone(ctx context.Context, d desire, start time.Time) (*pr
 
 // followFence accepts the fence of a read, whoever of the installation wrote it, or returns why this node may not write.
 func (z *zone) followFence(d desire, have provider.Reading) *provider.Reason {
-	f, conflict := heldBy(z.name, &z.o, nil, have.Sets)
+	f, conflict := fenceOfZone(z.name, &z.o, nil, have.Sets)
 	switch {
 	case conflict != nil:
 		return conflict
@@ -220,7 +220,7 @@ func (z *zone) renewPermit(ctx context.Context) (whole *provider.Reason, err err
 // withdrawWhileFrozen takes the permit out of the fence for a leader that writes no records. Clients notice nothing of that, and the cluster may need
 // its third voter. After a write it returns ErrChanged, so that the next attempt reads the result.
 func (z *zone) withdrawWhileFrozen(ctx context.Context, sets []rota.RRset) (*provider.Reason, error) {
-	f, conflict := heldBy(z.name, &z.o, nil, sets)
+	f, conflict := fenceOfZone(z.name, &z.o, nil, sets)
 	if z.o.Pair == nil || !z.o.Pair.Withdraws() || conflict != nil {
 		return nil, nil
 	}

@@ -297,7 +297,7 @@ func TestGuardedZonesShareTheLimit(t *testing.T) {
 	guarded := new(atomic.Int64)
 	zones := make([]*zone, 3)
 	for i := range zones {
-		zones[i] = &zone{dns: &lastRead{cost: 10 * time.Second}, guardedZones: guarded}
+		zones[i] = &zone{readState: readState{dns: &lastRead{cost: 10 * time.Second}}, guardedZones: guarded}
 		zones[i].setGuarded(true)
 	}
 	zones[2].setGuarded(false)

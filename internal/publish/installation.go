@@ -102,9 +102,9 @@ func (o *Options) hasSameName(f provider.Fence) bool {
 	return f.Owner == o.Owner() || slices.Contains(o.formerOwners(), f.Owner)
 }
 
-// heldBy returns the fence of the zone, or the zero Fence if there is none. It also returns a reason if this
+// fenceOfZone returns the fence of the zone, or the zero Fence if there is none. It also returns a reason if this
 // installation may not write the zone. It may if the owner is in from, which lists owners that an operator has named.
-func heldBy(zone rota.Name, o *Options, from []string, sets []rota.RRset) (provider.Fence, *provider.Reason) {
+func fenceOfZone(zone rota.Name, o *Options, from []string, sets []rota.RRset) (provider.Fence, *provider.Reason) {
 	set := provider.FindRRset(sets, provider.FenceKey(zone))
 	if len(set.Data) == 0 {
 		return provider.Fence{}, nil
@@ -217,7 +217,7 @@ func (z *zone) askOwner(ctx context.Context, sets []rota.RRset, f provider.Fence
 // answerQuestion answers another installation that asks for the zone, while an operator has stopped this one from
 // writing records. It changes only the fence.
 func (z *zone) answerQuestion(ctx context.Context, sets []rota.RRset) {
-	f, conflict := heldBy(z.name, &z.o, nil, sets)
+	f, conflict := fenceOfZone(z.name, &z.o, nil, sets)
 	if conflict != nil || f.Ask == "" || z.o.DryRun {
 		return
 	}

@@ -27,7 +27,7 @@ type interruption struct {
 	at      time.Time
 	term    uint64
 	changes []unverifiedChange
-	ttls    map[uint32]uint32 // see writeBehavior; without them, a change whose TTL the DNS limits looks unapplied
+	ttls    map[uint32]uint32 // see readBackState; without them, a change whose TTL the DNS limits looks unapplied
 }
 
 // adoptWithin is how long interrupted writes wait for a publisher. If a reload removes the publisher and a much later

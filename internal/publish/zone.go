@@ -12,87 +12,139 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// zone writes the wanted records to one zone.
+// zone keeps one DNS zone up to date. Its loop is in zoneloop.go, and the steps of a round are in zoneround.go.
 type zone struct {
-	o              Options // its Backend is dns
-	name           rota.Name
-	term           uint64
-	newDesire      chan struct{} // receives when desired has changed
-	newInstruction chan struct{} // receives when an operator has given an instruction
-	otherAnswer    chan struct{} // receives when a name server's answer differs from the last read
-	guardedZones   *atomic.Int64 // how many zones of the publisher are guarded
-	steps          loopSteps
-	alone          *aloneZone  // nil: this node leads
-	withoutPermit  atomic.Bool // the fence is known to have no permit
+	o     Options // o.Backend is readState.dns
+	name  rota.Name
+	term  uint64
+	alone *aloneZone // nil if this node is the leader
 
-	mu             sync.Mutex // guards this block
+	// Other goroutines use these fields without a lock.
+	newDesire      chan struct{} // signals that the desire has changed
+	newInstruction chan struct{} // signals that an operator has given an instruction
+	otherAnswer    chan struct{} // signals that a name server's answer differs from the last read
+	guardedZones   *atomic.Int64 // how many zones of the publisher are guarded; see guardreads.go
+	withoutPermit  atomic.Bool   // the fence is known not to permit writes without a leader
+	steps          loopSteps
+
+	mu sync.Mutex // protects sharedState
+	sharedState
+
+	// Only the goroutine of the loop uses the remaining fields.
+	loopState
+	fenceState
+	readState
+	planState
+	writeState
+	readBackState
+}
+
+// sharedState contains the input and the results of the loop, which other goroutines set or read.
+type sharedState struct {
 	desired        desire
-	asked          uint64 // newest instruction in desired
+	asked          uint64 // the index of the newest instruction that the zone has received
 	status         ZoneStatus
 	unmanagedNotes []string
-	foreignChanges []rota.ForeignChange // the newest first; replaced, never changed
-	foreignEnded   time.Time            // when an operator last ended the warning about them
-	recentRemovals removals             // records that left the DNS recently; nil until run has started
+	foreignChanges []rota.ForeignChange // newest first; readers share the slice, so do not modify it
+	foreignEnded   time.Time            // when an operator last dismissed the warning about foreign changes
+	recentRemovals removals             // the removals that the safety limits count; nil until the loop starts
+}
 
-	// Only run uses the fields below.
-	dns             *lastRead
-	ignored         *ignoredWrites // behind dns
-	lastTried       desire         // desire of the last round, without its state
-	leftover        ZonePlan       // changes that the last round did not make
-	wasStopped      bool           // the last round was not allowed to write
-	writeRefused    bool           // the last write of this round was refused because of the credentials
-	checksRight     bool           // trials ask this DNS for the right to write
-	fence           provider.Fence
-	permit          provider.Permit // for the fences of this round
-	ownsFence       bool            // fence was in the zone when it was last read or written
-	inDoubt         bool            // one of our messages may still arrive, so the fence must be changed before the records can be trusted
-	staleReads      int             // reads in a row that returned an older fence than the one written
-	fenceLosses     int             // how often in a row another writer took the fence
-	lateWritesSince time.Time       // when a late write became possible: the fence was taken from another writer, or a request got no answer
-	lastDone        desire          // last desire that the DNS had completely; only its wants
-	created         time.Time
-	unverified      []unverifiedChange      // written, but not read again; or in doubt
-	refused         map[unit]*refusal       // what the server refuses
-	failedSearches  int                     // rounds in a row that failed as a whole, although the fault may be in single names
-	repairs         map[rota.Key]rota.RRset // records that were written again at once, and are still not in the DNS
-	refreshed       uint64                  // newest refresh whose new records were added
-	longStops       uint64                  // CountLongStops when the leadership was last confirmed
-	// imported is the newest instruction when the zone was last taken over.
-	imported  uint64
-	replaces  map[rota.Key][]provider.RoutedRRset // of the plan that is being written
-	question  ownerQuestion
-	urgency   roundUrgency
-	unmanaged unmanagedSearch
+// loopState is what the loop remembers in order to decide when the next round is needed.
+type loopState struct {
+	lastTried  desire   // the desire of the last round, without its state
+	unwritten  ZonePlan // the changes that the last round did not make
+	wasStopped bool     // a freeze or a dry run kept the last round from writing
+	guarded    bool     // the zone is read more often than usual; see guardreads.go
+}
 
-	guarded      bool      // see guardreads.go
-	foreignSince time.Time // of the last read without foreignSets
-	foreignSets  index     // RRsets that somebody else has changed, as they were before
-	writeBehavior
+// fenceState is what this node knows about the fence record, which says who may write the zone.
+type fenceState struct {
+	fence       provider.Fence
+	ownsFence   bool            // the zone had this node's fence at the last read or write
+	unseenFence provider.Fence  // a fence that the DNS has accepted, but has not shown yet
+	permit      provider.Permit // the permit that this round writes into the fence
+	staleReads  int             // how many consecutive reads have returned an outdated fence
+	fenceLosses int             // how many consecutive attempts have lost the fence to another writer
+	longStops   uint64          // the result of CountLongStops when the leadership was last confirmed
+	imported    uint64          // the index of the newest instruction when this node last took over the zone
+	question    ownerQuestion
+}
+
+// readState is what the reads have found in the zone.
+type readState struct {
+	dns          *lastRead
+	unmanaged    unmanagedSearch
+	foreignSets  index     // the former content of the RRsets that somebody else has changed
+	foreignSince time.Time // the time of the last read before those changes
+}
+
+// planState is what the zone remembers from its plans.
+type planState struct {
+	lastDone desire                              // the last desire that was completely published; only its field wants is set
+	replaces map[rota.Key][]provider.RoutedRRset // the provider's routing records that the current plan replaces
+}
+
+// writeState is what the zone remembers from its writes.
+type writeState struct {
+	ignored        *ignoredWrites
+	urgency        roundUrgency
+	refused        map[unit]*refusal
+	failedSearches int       // how many consecutive rounds have given up the search for refused names
+	refreshed      uint64    // the index of the newest refresh instruction whose records have been added
+	lastAccepted   time.Time // when the DNS last accepted a write
+	writeRefused   bool      // the DNS has refused the credentials for the last write of this round
+	checksRight    bool      // the backend can test its right to write without changing a record
+
+	// inDoubt is true while an unanswered request may still reach the DNS. Changing the fence ends the doubt.
+	inDoubt bool
+	// lateWritesSince is when a request last went unanswered, or this node took the fence from another writer.
+	// In both cases, an old write may still arrive.
+	lateWritesSince time.Time
+}
+
+// readBackState is what the zone needs in order to check and count the results of its writes.
+type readBackState struct {
+	unverified []unverifiedChange
+	repairs    map[rota.Key]rota.RRset // RRsets that were written a second time, and have not appeared yet
+	ttls       map[uint32]uint32       // maps a requested TTL to the TTL that the DNS stores instead
+	created    time.Time               // decisions from before this time do not count for ZoneStatus.Lag
 }
 
 func newZone(o Options, name rota.Name, term uint64) *zone {
-	_, checksRight := provider.RightCheckerOf(o.Backend)
-	ignored := &ignoredWrites{Backend: o.Backend, pause: o.ignoredPause()}
-	dns := &lastRead{Backend: ignored}
-	o.Backend = dns
-	return &zone{
-		o: o, name: name, term: term, newDesire: make(chan struct{}, 1), newInstruction: make(chan struct{}, 1), refused: map[unit]*refusal{}, created: o.Now(),
-		dns: dns, ignored: ignored, repairs: map[rota.Key]rota.RRset{}, status: ZoneStatus{Zone: name, Reasons: []*provider.Reason{}, Held: []HeldChange{}},
-		checksRight: checksRight, otherAnswer: make(chan struct{}, 1), guardedZones: new(atomic.Int64), foreignSets: index{},
+	z := &zone{
+		o:              o,
+		name:           name,
+		term:           term,
+		newDesire:      make(chan struct{}, 1),
+		newInstruction: make(chan struct{}, 1),
+		otherAnswer:    make(chan struct{}, 1),
+		guardedZones:   new(atomic.Int64),
 	}
+	z.status = ZoneStatus{Zone: name, Reasons: []*provider.Reason{}, Held: []HeldChange{}}
+	z.foreignSets = index{}
+	z.refused = map[unit]*refusal{}
+	z.repairs = map[rota.Key]rota.RRset{}
+	z.created = o.Now()
+	_, z.checksRight = provider.RightCheckerOf(o.Backend)
+
+	// Every request passes through lastRead and ignoredWrites before it reaches the real backend.
+	z.ignored = &ignoredWrites{Backend: o.Backend, pause: o.ignoredPause()}
+	z.dns = &lastRead{Backend: z.ignored}
+	z.o.Backend = z.dns
+	return z
 }
 
-// setDesire replaces the desire and wakes run.
+// setDesire replaces the desire and wakes the loop.
 func (z *zone) setDesire(d desire) {
+	signal := z.newDesire
 	z.mu.Lock()
 	z.desired = d
-	asked := d.instructions.index > z.asked
-	z.asked = max(z.asked, d.instructions.index)
-	z.mu.Unlock()
-	signal := z.newDesire
-	if asked {
+	if d.instructions.index > z.asked {
+		z.asked = d.instructions.index
 		signal = z.newInstruction
 	}
+	z.mu.Unlock()
 	select {
 	case signal <- struct{}{}:
 	default:
@@ -130,7 +182,7 @@ func (z *zone) run(ctx context.Context) error {
 			z.endWarningsAboutPast()
 		}
 		z.lastTried = desire{wants: d.wants, caps: d.caps, instructions: d.instructions, registry: d.registry, unconfirmed: d.unconfirmed, unsettled: d.unsettled}
-		z.leftover = ZonePlan{}
+		z.unwritten = ZonePlan{}
 		next := pause{max: -1} // no records are wanted: wait for a new desire
 		if len(d.wants) > 0 || d.instructions.release != nil {
 			start := time.Now()
@@ -155,7 +207,7 @@ func (z *zone) run(ctx context.Context) error {
 			transient := slices.ContainsFunc(reasons, func(r *provider.Reason) bool { return r.Transient })
 			due = !transient && !w.retry.retrying || z.dns.routine
 			z.wasStopped = z.writeStop() != nil || slices.ContainsFunc(reasons, func(r *provider.Reason) bool { return r.Code == provider.CodeFrozen })
-			if z.updateLeftover(d, reasons) && !transient {
+			if z.updateUnwritten(d, reasons) && !transient {
 				next.max, due = z.o.MinGap, false
 			}
 			z.steps.waits()

@@ -32,7 +32,7 @@ func (z *zone) release(ctx context.Context, d desire) (*provider.Reason, []*prov
 	if err != nil {
 		return z.reasonOf(err), nil, nil
 	}
-	f, conflict := heldBy(z.name, &z.o, nil, have.Sets)
+	f, conflict := fenceOfZone(z.name, &z.o, nil, have.Sets)
 	if conflict != nil || f.Owner == "" || to != "" && f.Offer == to && f.Owner == z.o.Owner() {
 		z.ownsFence, z.unverified, z.inDoubt = false, nil, false
 		return done, nil, nil
@@ -106,7 +106,7 @@ func (z *zone) takeFence(ctx context.Context, d desire) (*provider.Reason, error
 	if err == nil || errors.Is(err, provider.ErrChanged) || provider.ReasonOf(err).InDoubt {
 		agreed := err == nil
 		if agreed {
-			z.agreed, z.unseenFence = time.Now(), mine
+			z.lastAccepted, z.unseenFence = time.Now(), mine
 		}
 		// Read the fence to find out who has the zone: the answer may be lost, or another writer may have been faster.
 		have, rerr := z.readUntil(ctx, []rota.Key{provider.FenceKey(z.name)}, func(have provider.Reading) time.Duration {
@@ -148,7 +148,7 @@ func (z *zone) takeFence(ctx context.Context, d desire) (*provider.Reason, error
 // checkFence returns a reason if the fence in sets is not the one of this writer. If one of our late writes has
 // changed it, checkFence accepts the new one.
 func (z *zone) checkFence(sets []rota.RRset) *provider.Reason {
-	now, conflict := heldBy(z.name, &z.o, nil, sets)
+	now, conflict := fenceOfZone(z.name, &z.o, nil, sets)
 	switch {
 	case conflict != nil:
 		z.ownsFence = false
@@ -211,11 +211,11 @@ func (z *zone) fenceRecord(f provider.Fence) rota.RRset {
 	return s
 }
 
-// fenceOwner is heldBy, but accepts a zone that an operator told this installation to take over. done is the index of
+// fenceOwner is fenceOfZone, but accepts a zone that an operator told this installation to take over. done is the index of
 // the newest such instruction that was carried out.
 func (d desire) fenceOwner(zone rota.Name, o *Options, sets []rota.RRset, done uint64) (provider.Fence, *provider.Reason) {
 	open := d.instructions.withoutImportsUpTo(done)
-	f, r := heldBy(zone, o, open.importOwners(), sets)
+	f, r := fenceOfZone(zone, o, open.importOwners(), sets)
 	if r != nil && len(open.imports) > 0 && f.Offer != "" && (f.Offer == o.Owner() || f.Offer == o.id()) {
 		return f, nil
 	}

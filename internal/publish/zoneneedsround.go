@@ -7,16 +7,16 @@ import (
 	"github.com/rota-dns/rota/internal/provider"
 )
 
-// updateLeftover plans again after a round and stores the changes that are left. It returns true if a safety limit
+// updateUnwritten plans again after a round and stores the changes that are left. It returns true if a safety limit
 // now allows more changes than before the round, because removed records have come back.
-func (z *zone) updateLeftover(d desire, reasons []*provider.Reason) bool {
+func (z *zone) updateUnwritten(d desire, reasons []*provider.Reason) bool {
 	if len(reasons) == 0 || d.instructions.release != nil || !z.dns.knows(d.keysToRead()) {
 		return false
 	}
 	held := ZonePlan{Held: z.status.Held}
-	z.leftover = z.plan(d, z.dns.have)
-	z.updateHeldReasons(z.leftover)
-	return !held.same(ZonePlan{Held: z.leftover.Held})
+	z.unwritten = z.plan(d, z.dns.have)
+	z.updateHeldReasons(z.unwritten)
+	return !held.same(ZonePlan{Held: z.unwritten.Held})
 }
 
 // needsRound reports whether the new desire d needs a round now. It does if its plan differs from the changes that
@@ -46,16 +46,16 @@ func (z *zone) planChanged(d desire) bool {
 		return len(d.wants) > 0
 	case z.lastTried.unsettled && !d.unsettled: // the other node may have written since the last read
 		return true
-	case same && len(z.leftover.Held) == 0 && z.alone == nil:
+	case same && len(z.unwritten.Held) == 0 && z.alone == nil:
 		return false
 	case len(d.wants) == 0 || !z.dns.knows(d.keysToRead()):
 		return !same
 	}
 	p := z.plan(d, z.dns.have)
-	if !p.same(z.leftover) {
+	if !p.same(z.unwritten) {
 		return true
 	}
-	z.leftover = p
+	z.unwritten = p
 	z.lastTried.wants, z.lastTried.unconfirmed = d.wants, d.unconfirmed
 	z.updateRecords(nil, d.keys(), z.dns.have.Sets)
 	z.updateHeldReasons(p)

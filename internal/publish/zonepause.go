@@ -105,8 +105,8 @@ func (z *zone) sleep(ctx context.Context, p pause) (due, ok bool) {
 	}
 	postponed := false // a desire has come before p.min
 	for called := false; !called; {
-		if freed == nil && firm == nil && !z.leftover.freed.IsZero() {
-			freed = time.After(max(z.leftover.freed.Sub(z.o.Now()), z.o.MinGap))
+		if freed == nil && firm == nil && !z.unwritten.freed.IsZero() {
+			freed = time.After(max(z.unwritten.freed.Sub(z.o.Now()), z.o.MinGap))
 		}
 		select {
 		case <-ctx.Done():

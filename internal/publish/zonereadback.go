@@ -18,17 +18,10 @@ const (
 	lookSeldom   = 250 * time.Millisecond // lookAgain is doubled up to this
 )
 
-// writeBehavior has what a zone has learned about the way in which its DNS applies writes.
-type writeBehavior struct {
-	agreed      time.Time         // time of the last write that the DNS accepted
-	unseenFence provider.Fence    // accepted by the DNS, but not visible in time
-	ttls        map[uint32]uint32 // TTLs that the DNS changes, with the new values
-}
-
 // readBack reads the keys, with the fence, until they show the last write or it is too late.
 func (z *zone) readBack(ctx context.Context, keys []rota.Key) (provider.Reading, error) {
 	return z.readUntil(ctx, keys, func(have provider.Reading) time.Duration {
-		now, conflict := heldBy(z.name, &z.o, nil, have.Sets)
+		now, conflict := fenceOfZone(z.name, &z.o, nil, have.Sets)
 		if conflict == nil && z.alone != nil && z.fence.Newer(now) { // the write may also have taken the fence
 			return fenceWithin
 		}
@@ -63,7 +56,7 @@ func (z *zone) readUntil(ctx context.Context, keys []rota.Key, missing func(prov
 			return have, err
 		}
 		within := missing(have)
-		if time.Since(z.agreed) >= within {
+		if time.Since(z.lastAccepted) >= within {
 			return have, nil
 		}
 		select {

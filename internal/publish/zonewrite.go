@@ -490,7 +490,7 @@ func (z *zone) transact(ctx context.Context, changes []rota.Change, start time.T
 
 // markWritten stores changes that the server has accepted.
 func (z *zone) markWritten(changes []rota.Change, next provider.Fence, start time.Time) {
-	z.fence, z.agreed = next, time.Now()
+	z.fence, z.lastAccepted = next, time.Now()
 	z.inDoubt = false // older messages require an older fence, so they are refused
 	z.remember(changes, start, false)
 	if z.alone != nil {
