@@ -65,9 +65,13 @@ type desire struct {
 
 // decideUnblocked returns the changes that may be written now at the names that are not blocked.
 func (d desire) decideUnblocked(zone rota.Name, have provider.Reading, left removals, now time.Time) ZonePlan {
-	some := d.toChange() // the limits count the whole zone
-	p := d.limit(some.plan(zone, have), indexOf(have.Sets), left, now)
-	p = some.register(some.derive(some.route(d.fitChanges(p)), have), have)
+	changeable := d.toChange()
+	p := changeable.plan(zone, have)
+	p = d.limit(p, indexOf(have.Sets), left, now) // The limits count the records of the whole zone.
+	p = d.fitChanges(p)
+	p = changeable.route(p)
+	p = changeable.derive(p, have)
+	p = changeable.register(p, have)
 	p.Foreseen = d.foreseenRefusals(have)
 	return p
 }

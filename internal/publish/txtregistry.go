@@ -75,6 +75,9 @@ func (g registry) subject(k rota.Key) rota.Name {
 	return k.Name
 }
 
+// isOwnershipRecord reports whether the key belongs to a TXT record of the registry.
+func (g registry) isOwnershipRecord(k rota.Key) bool { return g.subject(k) != k.Name }
+
 // bySubject yields the changes of each name together with those of its derived records and registry records.
 func (g registry) bySubject(changes []rota.Change) func(func([]rota.Change) bool) {
 	return provider.GroupNeighbors(changes, func(c rota.Change) rota.Name { return cmp.Or(c.DerivedFrom, g.subject(c.Key())) })

@@ -24,6 +24,7 @@ type pause struct {
 
 	failoverEnds    bool // a failover need not wait for min, because only other changes have failed
 	allowsExtraRead bool // the pause is not one after a failure of the whole zone, or one that the provider has asked for
+	routineFollows  bool // if the pause runs to its end, the next read is routine
 }
 
 // pauseAfter returns the pause after a round that started at start and ended with these reasons. whole is the reason

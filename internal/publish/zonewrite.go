@@ -1,7 +1,6 @@
 package publish
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +12,23 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
+
+// writePlanAndReadBack writes the changes of a plan, except those that the DNS has refused recently.
+func (z *zone) writePlanAndReadBack(
+	ctx context.Context, d desire, plan ZonePlan, start time.Time,
+) (whole *provider.Reason, names []*provider.Reason, err error) {
+	changes, names := z.withoutRefused(plan, d.registry)
+	whole, err = z.endDoubt(ctx)
+	if whole != nil || err != nil {
+		return whole, names, err
+	}
+	whole, failed, err := z.addRefreshedRecords(ctx, d, changes, start)
+	if whole != nil || err != nil || len(failed) > 0 {
+		return whole, append(names, failed...), err
+	}
+	whole, failed, err = z.writeFailoversFirst(ctx, d, changes, plan.freed, start)
+	return whole, append(names, failed...), err
+}
 
 // unverifiedChange is a change that was sent and not yet seen in the DNS.
 type unverifiedChange struct {
@@ -29,39 +45,6 @@ type refusal struct {
 	reason  *provider.Reason
 	changes string
 	until   time.Time
-}
-
-// refreshAdditions returns the new records of names for which an operator asked for a refresh after done, and the
-// index of the newest such instruction. The caller adds them first and removes old records only when the new ones are
-// in the DNS. With a CNAME or variants, all changes of the name have to be made together, so it is left out
-// here.
-func (d desire) refreshAdditions(todo []rota.Change, done uint64) (add []rota.Change, newest uint64) {
-	for _, index := range d.instructions.refresh {
-		if index > done {
-			newest = max(newest, index)
-		}
-	}
-	if newest == 0 {
-		return nil, 0
-	}
-	for changes := range d.registry.bySubject(todo) {
-		together := slices.ContainsFunc(changes, func(c rota.Change) bool {
-			return c.Key().Type == rota.TypeCNAME || c.Old.Variants != nil || c.New.Variants != nil
-		})
-		if together || d.instructions.refresh[d.registry.unitOf(changes[0]).service] <= done {
-			continue
-		}
-		own, _ := partition(changes, isDerived)
-		for _, c := range own {
-			if d.registry.subject(c.Key()) == c.Key().Name { // a registry record is replaced as a whole
-				c.New.Data = slices.Compact(slices.Sorted(slices.Values(slices.Concat(c.Old.Data, c.New.Data))))
-			}
-			if len(c.New.Data) > 0 && !c.New.Equal(c.Old) {
-				add = append(add, c)
-			}
-		}
-	}
-	return add, newest
 }
 
 func (z *zone) writeAndReadBack(ctx context.Context, d desire, changes []rota.Change, start time.Time) (whole *provider.Reason, names []*provider.Reason, err error) {
@@ -101,106 +84,6 @@ func (z *zone) writeAndReadBack(ctx context.Context, d desire, changes []rota.Ch
 		return nil, nil, provider.ErrChanged // plan again at once
 	}
 	return whole, append(names, missed...), nil
-}
-
-// plan returns the changes to write now, and updates the status.
-func (z *zone) plan(d desire, have provider.Reading) ZonePlan {
-	if z.alone != nil && d.alone == nil {
-		d = z.aloneDesire(d, have)
-	}
-	now := z.o.Now()
-	d.lastDone = z.lastDone.wants
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	if len(z.unverified) == 0 && len(z.recentRemovals) > 0 {
-		z.recentRemovals.forget(indexOf(have.Sets), now)
-	}
-	ttls := z.changedTTLs(d, have)
-	z.status.AnyTTL, z.status.ChangedTTLs = have.AnyTTL, ttls
-	if len(ttls) > 0 {
-		have.AnyTTL = maps.Clone(have.AnyTTL)
-		if have.AnyTTL == nil {
-			have.AnyTTL = map[rota.Key]bool{}
-		}
-		for k := range ttls {
-			have.AnyTTL[k] = true
-		}
-	}
-	plan := d.decide(z.name, have, z.recentRemovals, now)
-	for i, c := range plan.Changes {
-		if ttl, ok := ttls[c.Key()]; ok {
-			plan.Changes[i].Old.TTL = ttl // the TTL that caches have seen
-		}
-	}
-	since := make(map[rota.Key]time.Time, len(z.status.Held))
-	for _, h := range z.status.Held {
-		since[h.Change.Key()] = h.Since
-	}
-	for i := range plan.Held {
-		h := &plan.Held[i]
-		if h.Since = now; !since[h.Change.Key()].IsZero() {
-			h.Since = since[h.Change.Key()]
-		}
-	}
-	z.status.Drift, z.status.Held = plan.drift(), plan.Held
-	z.status.Settling, z.status.Unproven, z.status.Foreseen = plan.Settling, plan.Unproven, plan.Foreseen
-	z.setNotes(&z.status.Notes, append(notesOn(plan.strangers), d.notesOnAliases(z.name, d.refusedAliases(have))...))
-	return plan
-}
-
-// refusedAliases returns the names that could not get a CNAME. If the DNS takes none, these are all that may need one.
-func (d desire) refusedAliases(have provider.Reading) map[rota.Name]*provider.Reason {
-	if d.caps.Takes(rota.TypeCNAME) {
-		return have.NoAlias
-	}
-	out := map[rota.Name]*provider.Reason{}
-	for _, w := range d.wants {
-		if w.Set.Type == rota.TypeCNAME {
-			out[w.Service] = typeNotTaken(w)
-		}
-	}
-	return out
-}
-
-// notesOnAliases says which names would not get their fallback or alias in an outage.
-func (d desire) notesOnAliases(zone rota.Name, refusals map[rota.Name]*provider.Reason) []string {
-	if len(refusals) == 0 {
-		return nil
-	}
-	names := slices.Sorted(maps.Keys(refusals))
-	text := "a fallback or an alias cannot be written when it is needed: " + refusals[names[0]].Error()
-	if len(names) > 1 {
-		text += fmt.Sprintf("; the same at %d more names", len(names)-1)
-	}
-	if v := d.state.Service(zone); refusals[zone] != nil && v != nil && v.HasAliases() && v.Zone == "" {
-		text += fmt.Sprintf("; write `zone: %s` in service %[1]s, and it gets the addresses of its aliases", zone.Short())
-	}
-	return []string{text}
-}
-
-// updateRecords replaces the records of these keys in the status. before has the records of other keys.
-func (z *zone) updateRecords(before []rota.RRset, keys []rota.Key, sets []rota.RRset) {
-	asked := make(map[rota.Key]bool, len(keys))
-	for _, k := range keys {
-		asked[k] = true
-	}
-	now := make([]rota.RRset, 0, len(before)+len(keys))
-	for _, s := range before {
-		if !asked[s.Key()] {
-			now = append(now, s)
-		}
-	}
-	for _, s := range sets {
-		if asked[s.Key()] && len(s.Data) > 0 {
-			now = append(now, s)
-		}
-	}
-	slices.SortFunc(now, func(a, b rota.RRset) int {
-		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Type, b.Type))
-	})
-	z.mu.Lock()
-	z.status.Records = now
-	z.mu.Unlock()
 }
 
 // withoutRefused leaves out names whose changes the server has refused recently, if the changes are still the same.

@@ -1,0 +1,110 @@
+package publish
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/rota-dns/rota/internal/provider"
+)
+
+// A round and its steps report failures in up to three results:
+//
+//   - whole is a problem of the whole zone, such as an unreachable server. It ends the attempt.
+//   - names lists the problems of single names. The other names are still written.
+//   - err interrupts the attempt. provider.ErrChanged asks for another attempt, and errNewerDesire for a new round.
+//     Any other error means that this node must stop leading.
+
+// maxAttempts limits the attempts of a round, because another writer could keep changing the zone forever.
+const maxAttempts = 3
+
+// round brings the zone in line with the desire. It starts again if the records or the fence change in the meantime.
+func (z *zone) round(ctx context.Context, d desire) (whole *provider.Reason, names []*provider.Reason, err error) {
+	for range maxAttempts {
+		whole, names, err = z.attempt(ctx, d)
+		if errors.Is(err, provider.ErrChanged) {
+			continue
+		}
+		lostFence := whole != nil && whole.Code == provider.CodeFenced
+		if !lostFence {
+			z.fenceLosses = 0
+			return whole, names, err
+		}
+		// Another attempt is safe, because takeFence first confirms that this node still leads.
+		z.fenceLosses++
+		if z.fenceLosses >= maxAttempts {
+			return whole, names, nil
+		}
+	}
+	return &provider.Reason{
+		Code: provider.CodeMoving, Transient: true, Zone: z.name,
+		Text:   "records change between reading and writing them",
+		Advice: "find out who else changes these names",
+	}, nil, nil
+}
+
+// attempt tries once to update the zone, in the way that suits this node's role and the operator's instructions.
+func (z *zone) attempt(ctx context.Context, d desire) (whole *provider.Reason, names []*provider.Reason, err error) {
+	start := time.Now()
+	z.urgency = roundUrgency{}
+	if z.alone != nil {
+		return z.attemptAlone(ctx, d, start)
+	}
+	z.withoutPermit.Store(false)
+	z.permit = z.o.Pair.permit()
+	if d.instructions.release != nil {
+		return z.release(ctx, d)
+	}
+	return z.attemptAsLeader(ctx, d, start)
+}
+
+// attemptAsLeader reads the zone, plans the changes, limits them, writes them, and reads them back.
+func (z *zone) attemptAsLeader(
+	ctx context.Context, d desire, start time.Time,
+) (whole *provider.Reason, names []*provider.Reason, err error) {
+	stopped := z.writeStop()
+	mayWrite := stopped == nil
+
+	have, whole, err := z.read(ctx, d, mayWrite)
+	if whole != nil || err != nil {
+		return whole, nil, err
+	}
+
+	plan := z.planAndLimit(d, have)
+	if !mayWrite {
+		whole, err = z.finishWithoutWriting(ctx, d, have, plan, stopped)
+		return whole, plan.Reasons, err
+	}
+
+	whole, names, err = z.writePlanAndReadBack(ctx, d, plan, start)
+	if whole != nil || err != nil {
+		return whole, names, err
+	}
+
+	z.reportGone(ctx, d, have, names)
+	whole, err = z.renewPermit(ctx)
+	return whole, names, err
+}
+
+// finishWithoutWriting ends an attempt during a freeze or a dry run, and reports the changes that remain unwritten.
+// A frozen leader still maintains the fence, because the fence does not affect clients.
+func (z *zone) finishWithoutWriting(
+	ctx context.Context, d desire, have provider.Reading, plan ZonePlan, stopped *provider.Reason,
+) (whole *provider.Reason, err error) {
+	whole, err = z.withdrawWhileFrozen(ctx, have.Sets)
+	if whole != nil || err != nil {
+		return whole, err
+	}
+	z.answerQuestion(ctx, have.Sets)
+	if _, conflict := d.fenceOwner(z.name, &z.o, have.Sets, z.imported); conflict != nil {
+		return conflict, nil
+	}
+	return withUnwritten(stopped, plan.Changes), nil
+}
+
+// reasonOf returns the Reason of an error, with the name of the zone.
+func (z *zone) reasonOf(err error) *provider.Reason {
+	r := *provider.ReasonOf(err)
+	r.Zone = z.name
+	return &r
+}
