@@ -13,7 +13,7 @@
 //   - Safety limits: limit.go, budget.go, removals.go, removalcause.go, explainedremovals.go, returninoutage.go, replacedaddresses.go, writestop.go
 //   - The loop of one zone: zone.go, zoneneedsround.go, zonewrite.go, zonereadback.go, zonerepair.go, zonepause.go, zonestatus.go,
 //     lastread.go, ignoredwrites.go, derivedwrite.go, namesearch.go, refusalretry.go, failoverfirst.go, unmanaged.go,
-//     interruptedwrites.go, zoneloop.go, zoneround.go, zoneread.go, zoneplan.go, aliasnotes.go, refresh.go
+//     interruptedwrites.go, changedttls.go, zoneverify.go, zonereport.go, transaction.go, zoneloop.go, zoneround.go, zoneread.go, zoneplan.go, aliasnotes.go, refresh.go
 //   - Other writers of the same records: guardreads.go, foreignchanges.go
 //   - Two voters without a leader: alone.go, alonewrite.go, aloneend.go
 //   - Whether this node could write: access.go, trial.go, trialrights.go, rights.go, trialschedule.go

@@ -1,6 +1,7 @@
 package publish
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +11,6 @@ import (
 
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // writePlanAndReadBack writes the changes of a plan, except those that the DNS has refused recently.
@@ -30,13 +30,40 @@ func (z *zone) writePlanAndReadBack(
 	return whole, append(names, failed...), err
 }
 
-// unverifiedChange is a change that was sent and not yet seen in the DNS.
-type unverifiedChange struct {
-	change rota.Change
-	start  time.Time
-	epoch  uint64
-	doubt  bool // the server has not confirmed it
-	begun  bool // it is in doubt, but the fence of its write is in the DNS
+// writeAndReadBack writes the changes, and checks that they have taken effect. It also checks after a failed or
+// interrupted write, because some of the changes may have been applied.
+func (z *zone) writeAndReadBack(
+	ctx context.Context, d desire, changes []rota.Change, start time.Time,
+) (whole *provider.Reason, names []*provider.Reason, err error) {
+	if len(changes) == 0 {
+		z.failedSearches = 0
+		return nil, nil, nil
+	}
+	z.unverified = slices.Grow(z.unverified, len(changes))
+	whole, names, err = z.write(ctx, d, changes, start)
+	interrupted := errors.Is(err, errNewerDesire)
+	mustAbort := err != nil && !interrupted
+	if mustAbort || len(z.unverified) == 0 {
+		return whole, names, err
+	}
+
+	keys := z.keysToReadBack()
+	have, err := z.readBack(ctx, keys)
+	if err != nil {
+		return cmp.Or(whole, z.reasonOf(err)), names, nil
+	}
+	if fenced := z.checkFence(have.Sets); fenced != nil {
+		return fenced, names, nil
+	}
+	z.showReadBack(d.registry, keys, have)
+	notApplied, needsRepair := z.verifyChanges(ctx, d, have)
+	switch {
+	case interrupted:
+		return nil, nil, errNewerDesire
+	case needsRepair:
+		return nil, nil, provider.ErrChanged
+	}
+	return whole, append(names, notApplied...), nil
 }
 
 // refusal is a name that the server refuses to change. It is left out for some time, so that the others can be
@@ -45,45 +72,6 @@ type refusal struct {
 	reason  *provider.Reason
 	changes string
 	until   time.Time
-}
-
-func (z *zone) writeAndReadBack(ctx context.Context, d desire, changes []rota.Change, start time.Time) (whole *provider.Reason, names []*provider.Reason, err error) {
-	if len(changes) == 0 {
-		z.failedSearches = 0
-		return nil, nil, nil
-	}
-	z.unverified = slices.Grow(z.unverified, len(changes))
-	whole, names, err = z.write(ctx, d, changes, start)
-	cut := errors.Is(err, errNewerDesire)
-	if err != nil && !cut || len(z.unverified) == 0 {
-		return whole, names, err
-	}
-	keys := []rota.Key{provider.FenceKey(z.name)}
-	for _, p := range z.unverified {
-		keys = append(keys, p.change.Key())
-	}
-	back, err := z.readBack(ctx, keys)
-	if err != nil {
-		if whole == nil {
-			whole = z.reasonOf(err)
-		}
-		return whole, names, nil
-	}
-	if fenced := z.checkFence(back.Sets); fenced != nil {
-		return fenced, names, nil
-	}
-	z.mu.Lock()
-	before := z.status.Records
-	z.mu.Unlock()
-	z.updateRecords(before, slices.DeleteFunc(keys, func(k rota.Key) bool { return k == provider.FenceKey(z.name) || d.registry.subject(k) != k.Name }), back.Sets)
-	missed, repair := z.verifyChanges(ctx, d, back)
-	switch {
-	case cut:
-		return nil, nil, errNewerDesire
-	case repair:
-		return nil, nil, provider.ErrChanged // plan again at once
-	}
-	return whole, append(names, missed...), nil
 }
 
 // withoutRefused leaves out names whose changes the server has refused recently, if the changes are still the same.
@@ -313,243 +301,4 @@ func refuseOnlyName(r *provider.Reason) {
 
 func (z *zone) refuse(u unit, changes []rota.Change, r *provider.Reason, pause time.Duration) {
 	z.refused[u] = &refusal{reason: r, changes: fmt.Sprint(changes), until: time.Now().Add(pause)}
-}
-
-// transact writes one transaction and finds out whether it was applied. It returns ErrChanged if somebody changed an
-// RRset, ErrFenced if somebody took the fence, or another *Reason. If the result is unknown, it sets z.inDoubt.
-func (z *zone) transact(ctx context.Context, changes []rota.Change, start time.Time) (int, error) {
-	next, g := z.nextFence(), z.o.registry(z.name)
-	n, err := z.send(ctx, provider.Batch{
-		Zone: z.name, Fence: rota.Change{Old: z.fenceRecord(z.fence), New: z.fenceRecord(next)}, Changes: changes,
-		Replaces: z.replaces, Retires: z.retires, Subject: g.subject, Interruption: z.interruptionFor(g, changes),
-	})
-	if err == nil {
-		z.markWritten(changes[:n], next, start)
-		return n, nil
-	}
-	moved := errors.Is(err, provider.ErrChanged)
-	if !moved && !provider.ReasonOf(err).InDoubt {
-		return n, err
-	}
-	// The transaction may have been applied although the answer was lost, or although a repeated message was refused. The fence shows it.
-	have, rerr := z.o.Backend.Read(ctx, z.name, []rota.Key{provider.FenceKey(z.name)})
-	if rerr != nil {
-		z.markInDoubt(changes[:n], start)
-		r := *provider.ReasonOf(rerr)
-		r.InDoubt = true // this is the error of the read; the result of the write is still unknown
-		return n, &r
-	}
-	was := z.fence
-	if fenced := z.checkFence(have.Sets); fenced != nil {
-		return n, fenced
-	}
-	switch applied := z.fence.SameWriter(next) && z.fence.Seq == next.Seq; {
-	case applied && err != nil && !moved && !z.o.Backend.Capabilities().Atomic:
-		// The fence was written, and a later step failed. The next read shows which records were written.
-		z.remember(changes[:n], start, true)
-		for i := len(z.unverified) - n; i < len(z.unverified); i++ {
-			z.unverified[i].begun = true
-		}
-		z.lateWritesSince = time.Now()
-		z.inDoubt = z.inDoubt || z.o.Backend.Capabilities().Fence == provider.FenceServer // then the next change of the fence ends the later steps
-		if refusals, ok := errors.AsType[provider.NamesRefused](err); ok {
-			return n, refusals
-		}
-		r := *provider.ReasonOf(err)
-		r.InDoubt = false
-		return n, &r
-	case applied:
-		z.markWritten(changes[:n], next, start)
-		return n, nil
-	case moved || z.fence.Seq != was.Seq:
-		if z.fence.Seq == was.Seq { // it may have been applied, and not be visible yet
-			z.remember(changes[:n], start, true)
-		}
-		return n, provider.ErrChanged
-	}
-	z.markInDoubt(changes[:n], start)
-	return n, provider.ReasonOf(err)
-}
-
-// markWritten stores changes that the server has accepted.
-func (z *zone) markWritten(changes []rota.Change, next provider.Fence, start time.Time) {
-	z.fence, z.lastAccepted = next, time.Now()
-	z.inDoubt = false // older messages require an older fence, so they are refused
-	z.remember(changes, start, false)
-	if z.alone != nil {
-		z.alone.noteWrite(changes, z.o.Now())
-	}
-	if len(changes) == 0 {
-		return
-	}
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	z.status.LastWrite = time.Now()
-	z.status.Writes++
-}
-
-// markInDoubt stores changes that may have been written.
-func (z *zone) markInDoubt(changes []rota.Change, start time.Time) {
-	z.inDoubt, z.lateWritesSince = true, time.Now()
-	z.remember(changes, start, true)
-}
-
-func (z *zone) remember(changes []rota.Change, start time.Time, doubt bool) {
-	again := make(map[rota.Key]bool, len(changes))
-	z.mu.Lock()
-	for _, c := range changes {
-		z.recentRemovals.note(c, z.o.Now())
-		again[c.Key()] = true
-	}
-	z.mu.Unlock()
-	z.unverified = slices.DeleteFunc(z.unverified, func(p unverifiedChange) bool { return again[p.change.Key()] })
-	for _, c := range changes {
-		z.unverified = append(z.unverified, unverifiedChange{change: c, start: start, epoch: z.fence.Epoch, doubt: doubt})
-	}
-}
-
-// verifyChanges looks for the written changes in the records that were read, and records those that it finds. A
-// change that the server accepted and did not apply becomes a reason, or sets repair if it has to be written again at
-// once. A change in doubt that was not applied is dropped, because the next plan has it again.
-func (z *zone) verifyChanges(ctx context.Context, d desire, have provider.Reading) (names []*provider.Reason, repair bool) {
-	if len(z.unverified) == 0 {
-		return nil, false
-	}
-	index := indexOf(have.Sets)
-	effects := z.effects(index)
-	var missed []rota.Change
-	out := state.Published{Publisher: z.o.Name, Zone: z.name, Changes: make([]rota.Change, 0, len(z.unverified))}
-	start := time.Now()
-	var open []unverifiedChange
-	for _, p := range z.unverified {
-		c := p.change
-		now, ok := index[c.Key()]
-		if !ok {
-			now = rota.RRset{Name: c.Key().Name, Type: c.Key().Type}
-		}
-		if have.AnyTTL[c.Key()] {
-			now.TTL = c.New.TTL
-		}
-		if slices.Equal(now.Data, c.New.Data) && len(now.Data) > 0 && (!p.doubt || z.sameTTL(have, c.New, now.TTL)) {
-			if !p.doubt {
-				z.learnTTL(c.New, now.TTL)
-			}
-			c.New.TTL = now.TTL
-		}
-		if now.Equal(c.New) && have.Blocked[c.Key().Name] == nil {
-			delete(z.repairs, c.Key())
-			if c.New.Equal(c.Old) {
-				continue // only the TTL should change, and the DNS uses its own
-			}
-			out.Changes = append(out.Changes, c)
-			out.Epoch = p.epoch
-			start = minTime(start, p.start)
-			continue
-		}
-		if p.doubt && effects[c.Key().Name] < provider.EffectDamaged {
-			if z.inDoubt {
-				open = append(open, p)
-			}
-			continue
-		}
-		if r := have.Blocked[c.Key().Name]; r != nil {
-			if !slices.Contains(names, r) {
-				names = append(names, r)
-			}
-			continue
-		}
-		missed = append(missed, rota.Change{Old: now, New: c.New, DerivedFrom: c.DerivedFrom})
-	}
-	z.unverified = open
-	for u, changes := range d.registry.byUnit(missed) {
-		worst := provider.EffectOld
-		for _, c := range changes {
-			worst = max(worst, effects[c.Key().Name])
-		}
-		if r := z.repairOrPause(u, changes, worst); r != nil {
-			names = append(names, r)
-		} else {
-			repair = true
-		}
-	}
-	if len(out.Changes) == 0 {
-		return names, repair
-	}
-	out.Took = time.Since(start)
-	isRepairLogged := z.noteUndone(d, out.Changes)
-	z.countWrite(d, out, isRepairLogged)
-	if err := z.recordWrite(ctx, out); err != nil {
-		z.o.Log.Warn("the DNS was changed, but the event could not be recorded", "publisher", z.o.Name, "zone", z.name.Short(),
-			"changes", fmt.Sprint(out.Changes), "err", err)
-	}
-	return names, repair
-}
-
-// reportGone reports leftovers that were not in the DNS when the round began, so that nobody waits for their removal, and the same records stay
-// if a person adds them later. names has the reasons of this round.
-func (z *zone) reportGone(ctx context.Context, d desire, have provider.Reading, names []*provider.Reason) {
-	index := indexOf(have.Sets)
-	out := state.Published{Publisher: z.o.Name, Zone: z.name, Epoch: z.fence.Epoch}
-	for _, l := range d.state.Publishing().Leftovers() {
-		w, ok := d.want(l.Key)
-		if l.Publisher != z.o.Name || !ok || have.Blocked[l.Key.Name] != nil || len(affectedData(w, index[l.Key])) > 0 ||
-			slices.ContainsFunc(names, func(r *provider.Reason) bool { return r.Name == l.Key.Name }) {
-			continue
-		}
-		s := index[l.Key]
-		s.Name, s.Type = l.Key.Name, l.Key.Type
-		out.Changes = append(out.Changes, rota.Change{Old: s, New: s})
-	}
-	if len(out.Changes) == 0 {
-		return
-	}
-	if err := z.o.Record(ctx, out); err != nil {
-		z.o.Log.Warn("records are gone from the DNS, but the event could not be recorded", "publisher", z.o.Name, "zone", z.name.Short(), "err", err)
-	}
-}
-
-func minTime(a, b time.Time) time.Time {
-	if b.Before(a) {
-		return b
-	}
-	return a
-}
-
-// countWrite counts changes that were seen in the DNS. The lag starts with the newest decision among them, if it was
-// made after this node began to lead. If the same records were already wanted and present before, somebody else had
-// changed the DNS. That also holds for repairs that noteUndone cannot attribute, such as those of ownership records.
-func (z *zone) countWrite(d desire, out state.Published, isRepairLogged bool) {
-	var decided time.Time
-	edited := z.alone == nil
-	for _, c := range out.Changes {
-		if d.registry.subject(c.Key()) != c.Key().Name {
-			edited = edited && len(c.Old.Data) > 0 && len(c.New.Data) > 0
-			continue
-		}
-		was, known := z.lastDone.want(c.Key())
-		if is, _ := d.want(c.Key()); known && was.Set.Equal(is.Set) && slices.Equal(was.Drop, is.Drop) && was.Unproven == is.Unproven {
-			continue
-		}
-		edited = false
-		if sel := d.state.Selection(serviceOf(c)); sel != nil && sel.At.After(decided) {
-			decided = sel.At
-		}
-	}
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	z.status.Changes += uint64(len(out.Changes))
-	z.status.Drift = max(0, z.status.Drift-len(out.Changes))
-	if edited {
-		z.status.Repairs++
-	}
-	if decided.After(z.created) {
-		z.status.Lag = z.o.Now().Sub(decided)
-	}
-	if edited && !isRepairLogged {
-		z.o.Log.Warn(repairedMessage, "publisher", z.o.Name, "zone", z.name.Short(), "repairs", z.status.Repairs)
-	}
-	for _, c := range out.Changes {
-		z.o.Log.Info("changed the DNS", "publisher", z.o.Name, "zone", z.name.Short(), "change", c.String(), "why", c.Why,
-			"epoch", out.Epoch, "took", out.Took)
-	}
 }
