@@ -93,7 +93,7 @@ func (z *zone) writeDerived(ctx context.Context, d desire, changes []rota.Change
 		for u, some := range g.byUnit(part) {
 			one := derivedRefusal(u, *r)
 			names = append(names, one)
-			z.refuse(u, some, one, z.o.MaxBackoff/2)
+			z.refuse(u, some, one, z.o.refusalPause())
 		}
 	}
 	return nil, names, nil

@@ -11,9 +11,12 @@
 //   - What to write: wanted.go, plan.go, planner.go, rrsetindex.go, unconfirmedhealth.go, foreignpointer.go, derived.go, variants.go, shift.go,
 //     fixedlimits.go
 //   - Safety limits: limit.go, budget.go, removals.go, removalcause.go, explainedremovals.go, returninoutage.go, replacedaddresses.go, writestop.go
-//   - The loop of one zone: zone.go, zoneneedsround.go, zonewrite.go, zonereadback.go, zonerepair.go, zonepause.go, zonestatus.go,
-//     lastread.go, ignoredwrites.go, derivedwrite.go, namesearch.go, refusalretry.go, failoverfirst.go, unmanaged.go,
-//     interruptedwrites.go, changedttls.go, zoneverify.go, zonereport.go, transaction.go, zoneloop.go, zoneround.go, zoneread.go, zoneplan.go, aliasnotes.go, refresh.go
+//   - The loop of one zone: zone.go, zoneloop.go, zoneround.go, zoneneedsround.go, zonepause.go, zonestatus.go
+//   - Reading a zone: zoneread.go, lastread.go, unmanaged.go
+//   - Planning a round: zoneplan.go, aliasnotes.go
+//   - Writing: zonewrite.go, refresh.go, failoverfirst.go, writeorder.go, writequeue.go, transaction.go, derivedwrite.go
+//   - Failed writes: namesearch.go, refusednames.go, refusalretry.go, ignoredwrites.go
+//   - Reading back: zonereadback.go, zoneverify.go, changedttls.go, zonerepair.go, zonereport.go, interruptedwrites.go
 //   - Other writers of the same records: guardreads.go, foreignchanges.go
 //   - Two voters without a leader: alone.go, alonewrite.go, aloneend.go
 //   - Whether this node could write: access.go, trial.go, trialrights.go, rights.go, trialschedule.go

@@ -31,7 +31,7 @@ func TestOnlyNewRefusalsAreRetriedAtOnce(t *testing.T) {
 
 func TestRefusedNameKeepsTheWords(t *testing.T) {
 	r := provider.Reason{Code: provider.CodeRefused, Text: "locked by ticket 7"}
-	if refuseOnlyName(&r); !strings.HasSuffix(r.Text, ": locked by ticket 7") {
+	if rewordAsRefusedName(&r); !strings.HasSuffix(r.Text, ": locked by ticket 7") {
 		t.Error(r.Text)
 	}
 }

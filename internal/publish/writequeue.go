@@ -1,0 +1,132 @@
+package publish
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// writeQueue contains the batches of changes that zone.write still has to send, and the results so far.
+type writeQueue struct {
+	zone     *zone
+	registry registry
+	start    time.Time // when the attempt began
+
+	batches   [][]rota.Change
+	postponed []rota.Change // derived records that are written last, so that they cannot delay the addresses
+	search    nameSearch
+
+	failedNames   []*provider.Reason
+	hasWritten    bool
+	desireChecked time.Time // when the queue last looked for a newer desire
+}
+
+func (z *zone) newWriteQueue(g registry, changes []rota.Change, start time.Time) *writeQueue {
+	q := &writeQueue{zone: z, registry: g, start: start, search: newNameSearch(z.failedSearches)}
+	caps := z.o.Backend.Capabilities()
+	if !caps.Atomic {
+		// This backend may apply a part of a refused batch, so the batch could not be repeated without its derived records.
+		changes, q.postponed = partition(changes, isDerived)
+	}
+	q.batches = z.writeOrder(g, changes, caps.Batch)
+	providerMayBeDown := z.failedSearches > 0 && !q.search.mayHalve
+	if providerMayBeDown && len(q.batches) > 0 {
+		q.splitOffSample()
+	}
+	q.desireChecked = time.Now()
+	return q
+}
+
+func (q *writeQueue) pushFront(batches ...[]rota.Change) {
+	q.batches = slices.Insert(q.batches, 0, batches...)
+}
+
+// mustGiveWay reports whether the round should end before the next batch, because a failover is waiting or the desire
+// is outdated.
+func (q *writeQueue) mustGiveWay(d desire) bool {
+	// Each round must make some progress, or a flapping endpoint would block all other changes.
+	madeProgress := q.hasWritten || len(q.failedNames) > 0
+	if madeProgress && q.zone.canWait(q.registry, q.batches[0]) && q.zone.failoverWaits() {
+		return true
+	}
+	if time.Since(q.desireChecked) < freshEvery {
+		return false
+	}
+	q.desireChecked = time.Now()
+	return q.zone.hasNewerDesire(d)
+}
+
+// sendNext sends the first batch. Changes that need another try return to the queue.
+func (q *writeQueue) sendNext(ctx context.Context) (whole *provider.Reason, err error) {
+	batch := q.batches[0]
+	q.batches = q.batches[1:]
+	n, err := q.zone.transact(ctx, batch, q.start)
+	refusals, onlySomeRefused := errors.AsType[provider.NamesRefused](err)
+	switch {
+	case err == nil:
+		q.noteWritten(batch[:n])
+	case onlySomeRefused:
+		q.notePartlyRefused(batch[:n], refusals)
+	case errors.Is(err, provider.ErrChanged):
+		return nil, err
+	case errors.Is(err, provider.ErrFenced):
+		return provider.ReasonOf(err), nil
+	default:
+		return q.handleFailure(ctx, batch, q.zone.reasonOf(err))
+	}
+	if n < len(batch) {
+		q.pushFront(batch[n:])
+	}
+	return nil, nil
+}
+
+func (q *writeQueue) noteWritten(changes []rota.Change) {
+	for _, c := range changes {
+		delete(q.zone.refused, q.registry.unitOf(c))
+	}
+	q.hasWritten = true
+	q.search.noteSuccess()
+}
+
+// notePartlyRefused handles a batch in which the backend has refused some names, and has written all other names.
+func (q *writeQueue) notePartlyRefused(changes []rota.Change, refusals provider.NamesRefused) {
+	batch := provider.Batch{Changes: changes, Subject: q.registry.subject}
+	written, changesByRefusal := batch.SplitRefused(refusals)
+	q.noteWritten(written)
+	for _, refusal := range refusals {
+		refused := changesByRefusal[refusal]
+		if refused == nil {
+			continue
+		}
+		reason := q.zone.reasonOf(refusal)
+		reason.Name = q.registry.subject(refused[0].Key())
+		reason.InDoubt = false
+		q.failedNames = append(q.failedNames, reason)
+		// A transient fault needs no pause, because a retry at this backend does not delay the other names.
+		if !reason.Transient {
+			q.zone.refuse(q.registry.unitOf(refused[0]), refused, reason, q.zone.o.refusalPause())
+		}
+	}
+}
+
+// handleFailure narrows down the cause of a failed batch. It suspects the derived records first, and then single names.
+func (q *writeQueue) handleFailure(
+	ctx context.Context, batch []rota.Change, fault *provider.Reason,
+) (whole *provider.Reason, err error) {
+	others, derived := partition(batch, isDerived)
+	if len(derived) > 0 && mayBeAboutType(fault) {
+		q.postponed = append(q.postponed, derived...)
+		if len(others) > 0 {
+			q.pushFront(others)
+		}
+		return q.zone.endDoubt(ctx)
+	}
+	if fault.MayBeAboutNames() {
+		return q.searchBadNames(ctx, batch, fault)
+	}
+	return fault, nil
+}
