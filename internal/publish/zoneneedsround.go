@@ -7,23 +7,26 @@ import (
 	"github.com/rota-dns/rota/internal/provider"
 )
 
-// updateUnwritten plans again after a round and stores the changes that are left. It returns true if a safety limit
-// now allows more changes than before the round, because removed records have come back.
+// updateUnwritten plans again after a round, and stores the changes that remain. It reports whether the held changes
+// are different now. That happens when the round has restored records, so that a safety limit allows more removals.
 func (z *zone) updateUnwritten(d desire, reasons []*provider.Reason) bool {
 	if len(reasons) == 0 || d.instructions.release != nil || !z.dns.knows(d.keysToRead()) {
 		return false
 	}
-	held := ZonePlan{Held: z.status.Held}
+	heldBefore := ZonePlan{Held: z.status.Held}
 	z.unwritten = z.plan(d, z.dns.have)
 	z.updateHeldReasons(z.unwritten)
-	return !held.same(ZonePlan{Held: z.unwritten.Held})
+	heldNow := ZonePlan{Held: z.unwritten.Held}
+	return !heldBefore.same(heldNow)
 }
 
-// needsRound reports whether the new desire d needs a round now. It does if its plan differs from the changes that
-// the last round left. A newer state alone is no reason. If it returns false, the records that were read last already
-// match d.
+// needsRound reports whether a new desire needs a round. It sends no request, because most new states change no record.
+// If no round is needed, needsRound brings the status up to date.
 func (z *zone) needsRound(d desire) bool {
-	if z.planChanged(d) {
+	if d.unsettled { // Remember this, because a round is needed when the other node stops deciding alone.
+		z.lastTried.unsettled = true
+	}
+	if z.hasNewWork(d) {
 		return true
 	}
 	z.mu.Lock()
@@ -34,38 +37,57 @@ func (z *zone) needsRound(d desire) bool {
 	return false
 }
 
-func (z *zone) planChanged(d desire) bool {
-	same := d.sameWants(z.lastTried)
-	z.lastTried.unsettled = z.lastTried.unsettled || d.unsettled
-	switch {
-	case d.instructions.index > z.lastTried.instructions.index:
+// hasNewWork reports whether a round would do anything that the last round has not already tried.
+func (z *zone) hasNewWork(d desire) bool {
+	if d.instructions.index > z.lastTried.instructions.index {
 		return true
-	case d.instructions.release != nil || z.lastTried.instructions.release != nil:
-		return d.instructions.release == nil || z.lastTried.instructions.release == nil
-	case z.wasStopped && z.writeStop() == nil, z.alone == nil && z.permit != z.o.Pair.permit():
+	}
+	isReleased := d.instructions.release != nil
+	wasReleased := z.lastTried.instructions.release != nil
+	if isReleased || wasReleased {
+		return isReleased != wasReleased
+	}
+	mayWriteAgain := z.wasStopped && z.writeStop() == nil
+	permitChanged := z.alone == nil && z.permit != z.o.Pair.permit()
+	if mayWriteAgain || permitChanged {
 		return len(d.wants) > 0
-	case z.lastTried.unsettled && !d.unsettled: // the other node may have written since the last read
-		return true
-	case same && len(z.unwritten.Held) == 0 && z.alone == nil:
+	}
+	otherNodeMayHaveWritten := z.lastTried.unsettled && !d.unsettled
+	return otherNodeMayHaveWritten || z.planChanged(d)
+}
+
+// planChanged plans the desire against the last reading, and compares the plan with the changes that the last round
+// left unwritten. If they are the same, the zone accepts the desire without a round.
+func (z *zone) planChanged(d desire) bool {
+	sameWants := d.sameWants(z.lastTried)
+	dependsOnlyOnWants := len(z.unwritten.Held) == 0 && z.alone == nil
+	if sameWants && dependsOnlyOnWants {
 		return false
-	case len(d.wants) == 0 || !z.dns.knows(d.keysToRead()):
-		return !same
 	}
-	p := z.plan(d, z.dns.have)
-	if !p.same(z.unwritten) {
+	canPlan := len(d.wants) > 0 && z.dns.knows(d.keysToRead())
+	if !canPlan {
+		return !sameWants
+	}
+	plan := z.plan(d, z.dns.have)
+	if !plan.same(z.unwritten) {
 		return true
 	}
-	z.unwritten = p
-	z.lastTried.wants, z.lastTried.unconfirmed = d.wants, d.unconfirmed
+	z.acceptWithoutRound(d, plan)
+	return false
+}
+
+func (z *zone) acceptWithoutRound(d desire, plan ZonePlan) {
+	z.unwritten = plan
+	z.lastTried.wants = d.wants
+	z.lastTried.unconfirmed = d.unconfirmed
 	z.updateRecords(nil, d.keys(), z.dns.have.Sets)
-	z.updateHeldReasons(p)
+	z.updateHeldReasons(plan)
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	z.status.RRsets = len(d.wants)
 	if len(z.status.Reasons) == 0 {
 		z.lastDone = desire{wants: d.wants}
 	}
-	return false
 }
 
 // errNewerDesire means that a round stopped before it had written all changes, because there is a newer desire.
@@ -75,8 +97,11 @@ var errNewerDesire = errors.New("something else is wanted now")
 // changes.
 const freshEvery = 30 * time.Second
 
-// hasNewerDesire reports whether other records than those of d are wanted now.
+// hasNewerDesire reports whether the wanted records or the instructions have changed since d.
 func (z *zone) hasNewerDesire(d desire) bool {
-	now := z.newestDesire()
-	return now.state != d.state && (now.instructions.index != d.instructions.index || !now.sameWants(d))
+	newest := z.newestDesire()
+	if newest.state == d.state {
+		return false
+	}
+	return newest.instructions.index != d.instructions.index || !newest.sameWants(d)
 }
