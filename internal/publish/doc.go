@@ -1,7 +1,7 @@
 // Package publish writes the records that the state wants to other DNS servers. A Publisher runs while this node is
-// the leader, with one goroutine for each zone: it reads the zone, plans the changes, writes them and reads them
-// again. A provider.Backend writes to one kind of DNS. Each round reads the DNS first, and each write succeeds only if
-// the RRsets and the zone's fence record are still as they were read.
+// the leader, with one goroutine for each zone: it reads the zone, plans the changes, limits them, writes them and reads
+// them back. A provider.Backend writes to one kind of DNS. Each write requires that the RRsets and the zone's fence
+// record are still as they were read.
 //
 // DESIGN.md explains the fence record, the failures that it prevents, and the trade-offs.
 //
