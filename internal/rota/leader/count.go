@@ -13,11 +13,6 @@ import (
 // ContactTimeout is how long a node must not have answered the leader before it is out of contact: see Report.OutOfContact.
 const ContactTimeout = 5 * time.Second
 
-// isAbsent reports whether the vantage of a report is known to have no vote at all. r may be nil.
-func isAbsent(r *rota.Report, fresh bool) bool {
-	return r != nil && (r.OutOfContact || fresh && r.Abstain != "")
-}
-
 // Reasons of the votes of absent vantages. Verdicts store them, so that their votes can be counted again.
 const (
 	OutOfContactReason = "out of contact"

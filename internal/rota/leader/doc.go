@@ -4,7 +4,8 @@
 //
 // # Files
 //
-//   - The next events, and who leads: leader.go, handover.go, publishermodes.go
+//   - The next events: leader.go, changedtargets.go, seenreports.go
+//   - Who leads: handover.go, publishermodes.go
 //   - Votes: ballot.go, count.go, confirm.go, disputes.go, lonevote.go, missingvotes.go, regions.go, vantagecomparison.go,
 //     starting.go, withdrawn.go
 //   - Load: loadreports.go, balance.go, spill.go

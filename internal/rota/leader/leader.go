@@ -1,9 +1,7 @@
 package leader
 
 import (
-	"cmp"
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -11,23 +9,25 @@ import (
 )
 
 const (
-	maxLeaderSleep  = 30 * time.Second // the system clock may be changed, so deadlines are checked at least this often
-	minTickInterval = time.Second      // between two ticks that change nothing
+	// maxLeaderSleep limits the time between two calls of Next, because somebody may change the system clock.
+	maxLeaderSleep = 30 * time.Second
+	// minTickInterval prevents a flood of ticks if a tick does not move the deadline of the state.
+	minTickInterval = time.Second
 )
 
-// Leader finds out what a leader has to order. It remembers what it has judged, so that a call costs only what has changed. Use a new one for each term;
-// the zero value is ready.
+// Leader decides which events the leader of the cluster appends. It remembers its last input, so that it only has to
+// examine what has changed. Use a new Leader for each term. The zero value is ready to use.
 type Leader struct {
-	state  *state.State
-	due    time.Time // deadline of state
-	ticked time.Time // time of the last tick
-	judged map[string]judgedReport
+	state    *state.State // the state at the last call of Next
+	reports  seenReports  // the reports at the last call of Next
+	deadline time.Time    // caches state.Deadline()
+	lastTick time.Time
 
 	disputes disputeTimers
 	balancer balancer
 }
 
-// Clone returns a leader that continues independently. It measures loads anew.
+// Clone returns an independent copy of the leader. The copy starts without measurements of load.
 func (l *Leader) Clone() Leader {
 	out := *l
 	out.disputes = maps.Clone(l.disputes)
@@ -35,55 +35,101 @@ func (l *Leader) Clone() Leader {
 	return out
 }
 
-// judgedReport is the report of a vantage that was judged last.
-type judgedReport struct {
-	report *rota.Report
-	fresh  bool
+// Next returns the events to append now, without their index and time. Call Next again when the state or a report has
+// changed, and no later than wake. Each vantage may have at most one report.
+//
+// now comes from the clock that stamps the reports. eventTime is the time that a new event would get. It is later than
+// now if the clock of a former leader was ahead.
+func (l *Leader) Next(
+	s *state.State, reports []*rota.Report, now, eventTime time.Time,
+) (events []state.Event, wake time.Time) {
+	var disputeDue, sharesDue time.Time
+	seen := newSeenReports(s, reports, now)
+
+	// Disputes and shares depend on the verdicts. If a verdict changes, they wait for the next call.
+	events = l.nextVerdicts(s, reports, l.changedTargets(s, seen), now)
+	if len(events) == 0 {
+		events, disputeDue = l.nextDisputes(s, reports, now)
+	}
+	if len(events) == 0 {
+		events, sharesDue = l.nextShares(s, reports, now)
+	}
+	l.remember(s, seen)
+	tick, tickDue := l.nextTick(now, eventTime)
+	events = append(events, tick...)
+
+	return events, wakeTime(now, nextReportExpiry(s, reports, now), disputeDue, sharesDue, tickDue)
 }
 
-func (j judgedReport) absent() bool { return isAbsent(j.report, j.fresh) }
+// nextVerdicts counts the votes on the targets, and returns an event if a verdict changes.
+func (l *Leader) nextVerdicts(
+	s *state.State, reports []*rota.Report, targets []rota.TargetID, now time.Time,
+) []state.Event {
+	if len(targets) == 0 {
+		return nil
+	}
+	ballot := NewBallot(s, reports, now)
+	ballot.disputes = &l.disputes
+	return verdictEvents(ballot.Judge(targets))
+}
 
-// Next returns the events to order now, without index and time: the verdicts that new reports have changed, shares that load has moved, and a tick when the deadline of the state is reached.
-// Call it again after the state or a report has changed, and at wake at the latest.
-//
-// now is the time by the clock that stamps reports. eventTime is the time that a new event would get, which is later if a former leader's clock was ahead.
-func (l *Leader) Next(s *state.State, reports []*rota.Report, now, eventTime time.Time) (events []state.Event, wake time.Time) {
-	targets, wake := l.changedTargets(s, reports, now)
-	if len(targets) > 0 {
-		ballot := NewBallot(s, reports, now)
-		ballot.disputes = &l.disputes
-		if verdicts := ballot.Judge(targets); len(verdicts) > 0 {
-			events = append(events, state.Event{Kind: state.EventVerdicts, Verdicts: verdicts})
-		}
+// nextDisputes returns an event if a dispute begins or ends now, and the time at which the next dispute timer expires.
+func (l *Leader) nextDisputes(s *state.State, reports []*rota.Report, now time.Time) ([]state.Event, time.Time) {
+	if len(l.disputes) == 0 {
+		return nil, time.Time{}
 	}
-	if len(events) == 0 && len(l.disputes) > 0 { // otherwise the next call does this, with the new verdicts
-		verdicts, next := l.disputes.due(NewBallot(s, reports, now))
-		if len(verdicts) > 0 {
-			events = append(events, state.Event{Kind: state.EventVerdicts, Verdicts: verdicts})
-		}
-		if !next.IsZero() {
-			wake = earlier(wake, next)
-		}
+	verdicts, due := l.disputes.due(NewBallot(s, reports, now))
+	return verdictEvents(verdicts), due
+}
+
+// nextShares returns the events that adapt the shares to the load, and the time of the next measurement.
+// A node that decides on a local copy of the state leaves the shares unchanged.
+func (l *Leader) nextShares(s *state.State, reports []*rota.Report, now time.Time) ([]state.Event, time.Time) {
+	if s.IsLocal() {
+		return nil, time.Time{}
 	}
-	if len(events) == 0 && !s.IsLocal() { // new verdicts may begin a panic
-		var sample time.Time
-		if events, sample = l.balancer.next(s, reports, now); !sample.IsZero() {
-			wake = earlier(wake, sample)
-		}
+	return l.balancer.next(s, reports, now)
+}
+
+// nextTick returns a tick if the state has reached its deadline. Otherwise it returns when the next tick is due.
+func (l *Leader) nextTick(now, eventTime time.Time) ([]state.Event, time.Time) {
+	if l.deadline.IsZero() {
+		return nil, time.Time{}
 	}
+	if l.deadline.After(eventTime) {
+		return nil, l.deadline
+	}
+	if earliest := l.lastTick.Add(minTickInterval); earliest.After(now) {
+		return nil, earliest
+	}
+	l.lastTick = now
+	return []state.Event{{Kind: state.EventTick}}, time.Time{}
+}
+
+func (l *Leader) remember(s *state.State, reports seenReports) {
+	l.reports = reports
 	if l.state != s {
-		l.state, l.due = s, s.Deadline()
+		l.state = s
+		l.deadline = s.Deadline()
 	}
-	switch next := l.ticked.Add(minTickInterval); {
-	case l.due.IsZero():
-	case l.due.After(eventTime):
-		wake = earlier(wake, l.due)
-	case next.After(now):
-		wake = earlier(wake, next)
-	default:
-		l.ticked, events = now, append(events, state.Event{Kind: state.EventTick})
+}
+
+func verdictEvents(verdicts []rota.Verdict) []state.Event {
+	if len(verdicts) == 0 {
+		return nil
 	}
-	return events, wake
+	return []state.Event{{Kind: state.EventVerdicts, Verdicts: verdicts}}
+}
+
+// wakeTime returns the earliest deadline that is not zero, but no later than maxLeaderSleep from now.
+func wakeTime(now time.Time, deadlines ...time.Time) time.Time {
+	wake := now.Add(maxLeaderSleep)
+	for _, deadline := range deadlines {
+		if !deadline.IsZero() {
+			wake = earlier(wake, deadline)
+		}
+	}
+	return wake
 }
 
 func earlier(a, b time.Time) time.Time {
@@ -91,55 +137,4 @@ func earlier(a, b time.Time) time.Time {
 		return b
 	}
 	return a
-}
-
-// changedTargets returns the targets whose votes may have changed, and the time when the next report gets too old.
-func (l *Leader) changedTargets(s *state.State, reports []*rota.Report, now time.Time) (targets []rota.TargetID, wake time.Time) {
-	wake = now.Add(maxLeaderSleep)
-	maxAge := cmp.Or(s.SpecWithoutServices().Quorum.MaxAge, rota.DefaultMaxAge)
-	next := make(map[string]judgedReport, len(reports))
-	for _, r := range reports {
-		h := judgedReport{r, now.Sub(r.At) <= maxAge}
-		if h.fresh {
-			wake = earlier(wake, r.At.Add(maxAge+1))
-		}
-		next[r.Vantage] = h
-		switch was := l.judged[r.Vantage]; {
-		case was == h:
-		case was.fresh != h.fresh, !slices.Equal(was.starting(), h.starting()):
-			for _, o := range r.Opinions {
-				targets = append(targets, o.Target)
-			}
-			fallthrough // also the targets that are no longer in the report
-		case h.fresh:
-			targets = append(targets, rota.ChangedOpinions(was.report, r)...)
-		}
-	}
-	otherTotal := slices.ContainsFunc(s.SpecWithoutServices().Vantages, func(v rota.Vantage) bool { return l.judged[v.Name].absent() != next[v.Name].absent() })
-	l.judged = next
-	switch {
-	case otherTotal || l.state == nil || !sameVoters(l.state, s) || l.state.Catalog().SiteMap() != s.Catalog().SiteMap() || l.state.Format() != s.Format():
-		targets = targets[:0]
-		for _, t := range s.Targets() {
-			targets = append(targets, t.ID)
-		}
-		return targets, wake
-	case !s.SameServices(l.state):
-		for n := range state.ChangedServices(l.state, s) {
-			if v := s.Service(n); v != nil {
-				for i := range v.Endpoints {
-					for t := range v.Endpoints[i].Targets() {
-						targets = append(targets, t.ID)
-					}
-				}
-			}
-		}
-	}
-	slices.Sort(targets)
-	return slices.Compact(targets), wake
-}
-
-// sameVoters reports whether two states have the same vantages and the same quorum. Otherwise every verdict may change.
-func sameVoters(a, b *state.State) bool {
-	return a.SameServices(b) || a.SpecWithoutServices().Quorum == b.SpecWithoutServices().Quorum && slices.Equal(a.SpecWithoutServices().Vantages, b.SpecWithoutServices().Vantages)
 }

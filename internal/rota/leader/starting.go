@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"cmp"
 	"net/netip"
 	"slices"
 	"time"
@@ -12,7 +11,7 @@ import (
 
 // startingAddresses returns the addresses of the servers whose nodes say that they have just started.
 func startingAddresses(s rota.Spec, reports []*rota.Report, now time.Time) (out []netip.Addr) {
-	maxAge := cmp.Or(s.Quorum.MaxAge, rota.DefaultMaxAge)
+	maxAge := maxReportAge(s.Quorum)
 	for _, r := range reports {
 		if r == nil || len(r.Starting) == 0 || r.OutOfContact || now.Sub(r.At) > maxAge {
 			continue
@@ -52,12 +51,4 @@ func (b *Ballot) hasJustStarted(id rota.TargetID) bool {
 // awaitsFirstReport reports whether a node has not yet told this leader whether it is starting.
 func (b *Ballot) awaitsFirstReport() bool {
 	return slices.ContainsFunc(b.vantages, func(v voter) bool { return !v.Agent && v.why == silentReason })
-}
-
-// starting returns Report.Starting, if there is a report.
-func (j judgedReport) starting() []netip.Addr {
-	if j.report == nil || j.report.OutOfContact {
-		return nil
-	}
-	return j.report.Starting
 }
