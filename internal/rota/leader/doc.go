@@ -6,8 +6,9 @@
 //
 //   - The next events: leader.go, changedtargets.go, seenreports.go
 //   - Who leads: handover.go, publishermodes.go
-//   - Votes: ballot.go, count.go, confirm.go, disputes.go, lonevote.go, missingvotes.go, regions.go, vantagecomparison.go,
-//     starting.go, withdrawn.go
+//   - From votes to a verdict: ballot.go, voter.go, count.go, lonevote.go, verdict.go
+//   - Details of a verdict: disputes.go, regions.go, starting.go, withdrawn.go
+//   - Other questions about votes: confirm.go, missingvotes.go, vantagecomparison.go
 //   - Load: loadreports.go, balance.go, spill.go
 //   - A node that cannot commit: local.go, localorders.go, proposal.go, withheld.go
 package leader

@@ -14,8 +14,8 @@ type LoadReports struct{ vantages, agent []*rota.Report }
 // NewLoadReports chooses those that count. Its arguments are as for NewBallot.
 func NewLoadReports(s *state.State, reports []*rota.Report, now time.Time) (out LoadReports) {
 	votes := map[string]bool{}
-	for _, v := range withReports(s.SpecWithoutServices(), reports, now, false) {
-		votes[v.Name] = v.why == ""
+	for _, v := range newVoters(s.SpecWithoutServices(), reports, now, false) {
+		votes[v.Name] = v.whyNoVote == ""
 	}
 	for _, r := range reports {
 		if r.Vantage == rota.OwnAgent {

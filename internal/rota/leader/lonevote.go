@@ -29,12 +29,12 @@ func (b *Ballot) discountLoneVote(votes []rota.Vote) {
 		return
 	}
 	v := &votes[i]
-	alone, known := b.alone[v.Vantage]
+	alone, known := b.failsAlone[v.Vantage]
 	if !known {
-		if alone = aloneSeesMostFail(slices.Clone(b.vantages), i); b.alone == nil {
-			b.alone = map[string]bool{}
+		if alone = aloneSeesMostFail(slices.Clone(b.vantages), i); b.failsAlone == nil {
+			b.failsAlone = map[string]bool{}
 		}
-		b.alone[v.Vantage] = alone
+		b.failsAlone[v.Vantage] = alone
 	}
 	if alone {
 		*v = rota.Vote{Vantage: v.Vantage, Site: v.Site, Reason: LoneFailuresReason}

@@ -69,7 +69,7 @@ func (b *Ballot) CompareVantages() VantageComparison {
 	held := make([]rota.Status, len(voters))
 	vantages := make([]VantageDisagreement, len(voters))
 	for i, v := range voters {
-		vantages[i] = VantageDisagreement{Vantage: v.Name, Site: v.Site, Why: v.why}
+		vantages[i] = VantageDisagreement{Vantage: v.Name, Site: v.Site, Why: v.whyNoVote}
 	}
 	split := map[rota.Name]int{}
 	for id := range b.state.TargetSet().IDs() {

@@ -1,0 +1,129 @@
+package leader
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// voter is a vantage together with the opinions from its report.
+type voter struct {
+	rota.Vantage
+	opinions  []*rota.Opinion // sorted by target
+	whyNoVote string          // empty if the vantage can vote
+	cursor    int             // the position in opinions at which the next lookup begins
+}
+
+// These reasons explain why a vote is missing. Verdicts store the texts, and cannotVote recognizes the first two, so
+// do not reword them.
+const (
+	OutOfContactReason = "out of contact"
+	abstainsPrefix     = "abstains: "
+	silentReason       = "silent" // the vantage has not reported to this leader
+	agentSilentReason  = "nothing was said"
+)
+
+// newVoters returns a voter for each configured vantage, sorted by name. decidesAlone means that this node cannot
+// receive the reports of other vantages.
+func newVoters(spec rota.Spec, reports []*rota.Report, now time.Time, decidesAlone bool) []voter {
+	reportOf := make(map[string]*rota.Report, len(reports))
+	for _, r := range reports {
+		if r != nil && reportOf[r.Vantage] == nil {
+			reportOf[r.Vantage] = r
+		}
+	}
+	voters := make([]voter, 0, len(spec.Vantages))
+	for _, vantage := range spec.Vantages {
+		report := reportOf[vantage.Name]
+		v := voter{Vantage: vantage, whyNoVote: whyNoVote(report, spec.Quorum, now, decidesAlone)}
+		if v.whyNoVote == "" {
+			v.opinions = report.Opinions
+		}
+		voters = append(voters, v)
+	}
+	slices.SortFunc(voters, func(a, b voter) int { return cmp.Compare(a.Name, b.Name) })
+	return voters
+}
+
+// whyNoVote returns why a vantage with this report cannot vote, or an empty string if it can.
+func whyNoVote(report *rota.Report, q rota.Quorum, now time.Time, decidesAlone bool) string {
+	if report == nil {
+		if decidesAlone {
+			return OutOfContactReason
+		}
+		return silentReason
+	}
+	maxAge := maxReportAge(q)
+	expired := now.Sub(report.At) > maxAge
+	switch {
+	case report.OutOfContact && (q.Dynamic || expired): // With a fixed quorum, the last report counts until it expires.
+		return OutOfContactReason
+	case expired:
+		return "report is older than " + maxAge.String()
+	case report.Abstain != "":
+		return abstainsPrefix + report.Abstain
+	}
+	return ""
+}
+
+// newAgentVoter returns the voter for the targets whose health is reported by the endpoint's own agent.
+func newAgentVoter(reports []*rota.Report) voter {
+	agent := voter{Vantage: rota.Vantage{Name: rota.OwnAgent}, whyNoVote: agentSilentReason}
+	for _, r := range reports {
+		if r != nil && r.Vantage == rota.OwnAgent {
+			agent.opinions = r.Opinions
+			agent.whyNoVote = ""
+		}
+	}
+	return agent
+}
+
+// opinion returns the voter's opinion on a target, or nil. It needs no search if the caller asks for the targets in order.
+func (v *voter) opinion(id rota.TargetID) *rota.Opinion {
+	isAtCursor := v.cursor < len(v.opinions) && v.opinions[v.cursor].Target == id
+	if !isAtCursor {
+		var found bool
+		v.cursor, found = slices.BinarySearchFunc(v.opinions, id, compareTarget)
+		if !found {
+			return nil
+		}
+	}
+	opinion := v.opinions[v.cursor]
+	v.cursor++
+	return opinion
+}
+
+func compareTarget(o *rota.Opinion, id rota.TargetID) int { return cmp.Compare(o.Target, id) }
+
+// vote returns the voter's vote on a target. A missing vote has the status Unknown, and a reason.
+func (v *voter) vote(id rota.TargetID) rota.Vote {
+	vote := rota.Vote{Vantage: v.Name, Site: v.Site, Reason: v.whyNoVote}
+	if v.whyNoVote != "" {
+		return vote
+	}
+	opinion := v.opinion(id)
+	if opinion == nil {
+		vote.Reason = rota.NotProbedReason
+		if v.Name == rota.OwnAgent {
+			vote.Reason = agentSilentReason
+		}
+		return vote
+	}
+	if opinion.Status <= rota.Draining { // A status that this release does not know counts as Unknown.
+		vote.Status = opinion.Status
+	}
+	vote.Class = opinion.Class
+	vote.Weight = opinion.Weight
+
+	// Reports lose detail when they are packed for the network: a success loses its reason and its time, and other times
+	// are cut to milliseconds. The leader's own report is not packed, so the same detail is dropped here.
+	isDetailedSuccess := rota.PlainlyUp(opinion.Status, opinion.Class) && opinion.Reason != ""
+	if isDetailedSuccess && v.Name != rota.OwnAgent {
+		return vote
+	}
+	vote.Reason = opinion.Reason
+	vote.Since = rota.TimeOfMillis(opinion.Since.UnixMilli())
+	return vote
+}
