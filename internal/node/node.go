@@ -218,6 +218,7 @@ func (n *Node) makeParts(keys *zonekeys.Store, isReplica bool) {
 	n.prober = build.NewProber(probe.Options{
 		Vantage: n.name, Network: n.environment.network, Jitter: n.environment.jitter,
 		Log: log.With("component", "probe"), SeenFile: filepath.Join(n.dir, probe.SeenFile),
+		Alternatives: func(id rota.TargetID) []rota.TargetID { return events.State().Catalog().Alternatives(id) },
 	}, n.current.config)
 	n.selfCheck = &selfcheck.Check{
 		Clocks: n.clock.FollowWallClock, Log: log.With("component", "vantage"), Targets: func() []rota.Target { return n.State().Targets() }, Prober: n.prober,

@@ -171,8 +171,9 @@ func (ds *doubts) refutes(e *entry, began int64) bool {
 // observeDoubted takes in a result, before the opinion of e follows it. is includes it. The caller holds the prober's mu.
 func (s *scheduler) observeDoubted(e *entry, began int64, is rota.Streak) {
 	d, result := s.doubts.of[e.id()], is.Last.Status
-	if o := e.opinion; s.p.contact.lost && result == rota.Up && o.Status == rota.Down && (d == nil || d.failed) {
-		s.doubts.targetReturned = s.doubts.targetReturned || o.Class.Unreachable() && o.Class != rota.ClassRefused
+	answersAgain := result == rota.Up && isSilence(e.opinion.Status, e.opinion.Class)
+	if s.p.contact.lost && answersAgain && (d == nil || d.failed) {
+		s.doubts.targetReturned = true
 	}
 	if d == nil {
 		return

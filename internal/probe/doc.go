@@ -14,7 +14,7 @@
 // # Files
 //
 //   - The Prober and what it tells: probe.go, lastprobes.go, evidence.go, stats.go, lateness.go, visibility.go, history.go, trace.go, votelog.go
-//   - When to probe: scheduler.go, queue.go, slots.go, phases.go, pacer.go, overlap.go, contact.go, ratelimit.go
+//   - When to probe: scheduler.go, queue.go, slots.go, phases.go, pacer.go, overlap.go, contact.go, alternatives.go, ratelimit.go
 //   - The state of targets: target*.go, entry.go, addresslist.go, places.go, opinion.go, typicaltime.go, loads.go, routes.go
 //   - What outlasts a restart: seentargets.go, allowances.go, keptfile.go
 //   - Targets with the same port: closedport.go, sharedfailures.go

@@ -32,6 +32,10 @@ type Options struct {
 	Network     sockets.Network // for the checks that use TCP; nil: that of the operating system
 	Jitter      chance.Seed     // only tests set it
 
+	// Alternatives returns the targets that may get the clients of a target for good; see alternatives.go. It must not
+	// block, and may be nil.
+	Alternatives func(rota.TargetID) []rota.TargetID
+
 	// Secret reads the secret at a place. It must refuse places that the configuration of this machine does not name.
 	// Nil: no secrets are read.
 	Secret func(rota.SecretSource) ([]byte, error)
@@ -55,17 +59,18 @@ var metadataServices = []netip.Addr{netip.MustParseAddr("169.254.169.254"), neti
 // Prober probes targets and has opinions about them. Its methods may be called from any goroutine.
 type Prober struct {
 	// Immutable.
-	vantage     string
-	log         *slog.Logger
-	concurrency int
-	roots       *x509.CertPool
-	userAgent   string
-	uplink      bool
-	jitter      chance.Seed
-	network     sockets.Network
-	secret      func(rota.SecretSource) ([]byte, error)
-	exec        Exec
-	probe       func(context.Context, job, *pinger) *Trace // replaces observe in tests; else nil
+	vantage      string
+	log          *slog.Logger
+	concurrency  int
+	roots        *x509.CertPool
+	userAgent    string
+	uplink       bool
+	jitter       chance.Seed
+	network      sockets.Network
+	secret       func(rota.SecretSource) ([]byte, error)
+	exec         Exec
+	alternatives func(rota.TargetID) []rota.TargetID
+	probe        func(context.Context, job, *pinger) *Trace // replaces observe in tests; else nil
 
 	maxKeptConns int64 // maximum of connections that stay open after a probe; a quarter of the descriptors is left for other uses
 
@@ -109,7 +114,7 @@ func New(o Options) *Prober {
 	p := &Prober{
 		vantage: o.Vantage, log: o.Log, concurrency: o.Concurrency, roots: o.Roots, network: o.Network,
 		userAgent: cmp.Or(o.UserAgent, "rota"), secret: newSecretCache(o.Secret).get, exec: o.Exec,
-		changed: make(chan struct{}), uplink: o.Uplink, jitter: o.Jitter,
+		changed: make(chan struct{}), uplink: o.Uplink, jitter: o.Jitter, alternatives: o.Alternatives,
 		history: newHistory(o.History), stats: newCounters(), list: &targetList{},
 		maxKeptConns: int64(max(DescriptorLimit()/4*3-o.Concurrency, 0)),
 	}

@@ -65,6 +65,7 @@ type scheduler struct {
 	voteLog           voteLog
 	damped            dampedFlapping
 	doubts            doubts
+	joint             jointVotes
 	shared            sharedFailures
 	pacer             pacer
 	routes4, routes6  familyRoutes
@@ -81,6 +82,7 @@ func newScheduler(p *Prober, ping *pinger) *scheduler {
 		removedInFlight: map[rota.TargetID]*entry{}, plans: map[planKey]*checkPlan{}, compiled: map[string]*compiledCheck{}, reasons: reasonInterner{},
 		list: &targetList{}, measured: measuredTargets{}, editsDue: never, resumedAt: -1, seq: p.report.Load().Seq,
 		doubts: doubts{of: map[rota.TargetID]*doubt{}, contactChanged: true},
+		joint:  jointVotes{of: map[rota.TargetID]*jointVote{}},
 		shared: sharedFailures{starting: map[portKey]*closedPort{}},
 	}
 }
@@ -140,6 +142,9 @@ func (s *scheduler) step(ctx context.Context) int64 {
 		s.reviewPorts(now)
 		now = s.now()
 	}
+	if now >= s.joint.due() {
+		s.endOverdueJointVotes(now)
+	}
 	s.startDue(ctx, now)
 	until := now + int64(time.Hour)
 	if s.inFlight > 0 {
@@ -155,7 +160,7 @@ func (s *scheduler) step(ctx context.Context) int64 {
 			until = min(until, now+int64(gap-since))
 		}
 	}
-	return min(until, s.editsDue, s.portsDue())
+	return min(until, s.editsDue, s.portsDue(), s.joint.due())
 }
 
 // nextReportGap returns the time between the last report and the next; 0: nothing has changed.
@@ -454,6 +459,7 @@ func (s *scheduler) handleResult(f finishedProbe, now int64) {
 			e.took = e.took.next(o.Took)
 			s.timesOutdated = s.timesOutdated || e.took.rounded() != before
 		}
+		s.observeJointly(e, is, began, now)
 		s.observeDoubted(e, began, is)
 		s.updateOpinion(e, was, is)
 		if e.inFlight {
@@ -492,5 +498,7 @@ func (s *scheduler) publishReport() {
 	}
 	s.list.reported = true
 	s.reportOutdated, s.firstOutdated, s.timesOutdated, s.reportedAt = false, false, false, time.Now()
-	s.p.publish(s.doubts.withhold(&rota.Report{Vantage: s.p.vantage, Seq: s.seq, Opinions: opinions, Times: times, Loads: s.measured.all()}), s.doubts.returns)
+	report := &rota.Report{Vantage: s.p.vantage, Seq: s.seq, Opinions: opinions, Times: times, Loads: s.measured.all()}
+	report = s.joint.withOldVotes(report)
+	s.p.publish(s.doubts.withhold(report), s.doubts.returns)
 }

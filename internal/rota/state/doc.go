@@ -16,7 +16,7 @@
 //   - Sources, requests and updates: added*.go, discover.go, sourceinput.go, sharedname.go, resolved.go, formeraddresses.go, srvowners.go, update*.go
 //   - Registered hosts: register*.go, claims.go, taken.go
 //   - Health and load: health.go, trial.go, endpointreport.go, load.go, balanced.go
-//   - What people decide: override.go, endpointstate.go, failover.go, failback.go, starting.go, keptholds.go, shift*.go,
+//   - What people decide: override.go, endpointstate.go, failover.go, failback.go, starting.go, alternatives.go, keptholds.go, shift*.go,
 //     lateorders.go, following.go, maintenance.go, freeze.go, instruction.go
 //   - Answers and records: decide.go, records.go, supposed.go, unusualservices.go, serial.go, transferred.go, leftovers*.go
 //   - The cluster: node*.go, authority.go, told.go
