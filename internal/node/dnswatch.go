@@ -112,6 +112,7 @@ func (w *dnsWatch) expect(ctx context.Context) error {
 		case <-later:
 		case <-look.C: // a publisher can find a zone without any event, if the records are right already
 			f.addZonesOf(now)
+			w.passFailures(now)
 			look.Reset(clock.Aligned(expectEvery))
 		case <-compare.C:
 			w.comparePublishers()
@@ -131,6 +132,17 @@ func (w *dnsWatch) passFences(now *activeConfig) {
 			}
 			w.Written(p.Name(), z.Zone, fence)
 			w.SetSerialCure(p.Name(), z.Zone, z.FixedSerial.Cure)
+		}
+	}
+}
+
+// passFailures lets the witness read the zones whose publishers fail. Only the name servers can then say what clients get.
+func (w *dnsWatch) passFailures(now *activeConfig) {
+	for _, p := range now.publishers {
+		for _, z := range p.Status().Zones {
+			if !z.FailingSince.IsZero() {
+				w.PublisherFails(p.Name(), z.Zone, z.FailingSince)
+			}
 		}
 	}
 }
@@ -193,9 +205,7 @@ func (f *dnsExpectations) subjects(st *state.State, now *activeConfig) []witness
 			}
 			subject := evidence.Subject(&p, zone)
 			subject.OnlyServers = st.DecidesAlone() && running.WritesAlone() // neither node knows what the other one will write
-			if !subject.OnlyServers {
-				subject.Expects = byZone[zone]
-			}
+			subject.Expects = byZone[zone]
 			out = append(out, subject)
 		}
 	}

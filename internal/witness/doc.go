@@ -11,7 +11,7 @@
 //
 //   - The loops: witness.go, zone.go, once.go
 //   - Finding the name servers: delegation.go, parent.go, ds.go, dnskey.go
-//   - Asking them: query.go, queryround.go, wildcard.go, hidden.go
+//   - Asking them: query.go, queryround.go, wildcard.go, hidden.go, onlyservers.go
 //   - Comparing answers: agreement.go, disagreement.go, reach.go, delegationadvice.go
 //   - Following changes: changes.go, propagation.go, await.go
 //   - Results: status.go, lastseen.go, removal.go, proof.go, findings.go, otheranswers.go, summary.go

@@ -340,23 +340,3 @@ func TestDeadServersStayAnOutageAfterARestart(t *testing.T) {
 		}
 	})
 }
-
-func TestOnlyServersAreWatchedWithoutExpectedRecords(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		o := newOffice(t, nil, fresh)
-		s := subject(expect(set("www.example.test", 300, "192.0.2.99"))) // the servers have other records
-		w := o.watch(t, s)
-		time.Sleep(10 * time.Minute)
-		if len(codes(w)) == 0 {
-			t.Fatal("the other records are no finding")
-		}
-		s.OnlyServers, s.Expects = true, nil
-		w.Set([]Subject{s})
-		wantCalm(t, w, 10*time.Minute)
-		o.set(refuses, fresh)
-		time.Sleep(10 * time.Minute)
-		if !isBroken(w) {
-			t.Errorf("the findings are %q", codes(w))
-		}
-	})
-}

@@ -16,6 +16,9 @@ import (
 // shows, or for everything if UDP does not answer.
 func (z *zone) askRound(ctx context.Context, s *serverState, audit bool) {
 	begin := time.Now()
+	z.mu.Lock()
+	discards := z.discards
+	z.mu.Unlock()
 	z.askOthers(s)
 	z.askOver(ctx, UDP, s, audit)
 	if audit || len(z.keysToAsk(s, TCP, false)) > 0 || z.hasProblem(s) {
@@ -30,6 +33,9 @@ func (z *zone) askRound(ctx context.Context, s *serverState, audit bool) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	s.round++
+	if audit && !s.hasNoAnswer() {
+		s.readAfter = discards
+	}
 	s.othersSilent = alone
 	z.updateFindings(time.Now())
 }
@@ -120,13 +126,17 @@ func (z *zone) keysToAsk(s *serverState, t Transport, audit bool) []rota.Key {
 
 // auditKeys returns the RRsets to audit in this period.
 func (z *zone) auditKeys() []rota.Key {
-	n := len(z.keys)
+	keys := z.keys
+	if z.subject.OnlyServers {
+		keys = z.unjudged
+	}
+	n := len(keys)
 	if n <= sampleSize {
-		return z.keys
+		return keys
 	}
 	first := int(time.Now().UnixNano()/int64(z.subject.Every)*sampleSize%int64(n)+int64(n)) % n
-	part := z.keys[first:min(first+sampleSize, n)]
-	return slices.Concat(part, z.keys[:sampleSize-len(part)])
+	part := keys[first:min(first+sampleSize, n)]
+	return slices.Concat(part, keys[:sampleSize-len(part)])
 }
 
 // askSOA asks for the SOA record.

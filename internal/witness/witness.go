@@ -49,8 +49,8 @@ type Subject struct {
 	// for commands that work without a node.
 	Configured *OwnZone
 
-	// OnlyServers means that nobody knows which records the zone should have, so it has no Expects. The witness forgets the
-	// changes that it has followed, and only watches whether the servers answer for the zone.
+	// OnlyServers means that nobody knows which records the zone should have. The witness forgets the changes that it
+	// has followed, and only judges whether the servers answer for the zone. It reads the RRsets of Expects for LastSeen.
 	OnlyServers bool
 
 	// Fence is the record that changes with each write of the publisher. Zero: it is not asked for.
@@ -145,6 +145,7 @@ const (
 	confirmTime        = 2 * time.Second // how long a problem must last before it is reported; at least two rounds
 	firstPace          = 10 * time.Millisecond
 	fastPace           = 1 * time.Second
+	outagePace         = 15 * time.Second // the slowest pace while a zone does not resolve, so that the all-clear is not late
 )
 
 // Witness checks subjects. Its methods are safe for concurrent use.
@@ -206,7 +207,7 @@ func (w *Witness) Set(subjects []Subject) {
 		k := id{s.Publisher, s.Zone}
 		wanted[k] = true
 		z := w.zones[k]
-		if z == nil || z.watchesOnlyServers() != s.OnlyServers {
+		if z == nil {
 			z = newZone(w, s)
 			w.zones[k] = z
 		} else if z.setSubject(s) {

@@ -30,6 +30,9 @@ type zone struct {
 	subject      Subject
 	expects      map[rota.Key]*Expect // those of the subject and of changes after it; see expected
 	keys         []rota.Key           // of all RRsets, sorted
+	unjudged     []rota.Key           // with Subject.OnlyServers: the RRsets that audits read, sorted
+	failingSince time.Time            // of the last call of Witness.PublisherFails
+	discards     int                  // counts the calls of discardAnswers
 	servers      map[netip.AddrPort]*serverState
 	delegation   Delegation
 	parent       parentResult
@@ -54,6 +57,7 @@ type zone struct {
 type serverState struct {
 	Server        // never changes
 	found         time.Time
+	readAfter     int // zone.discards at the start of the last audit in which it answered
 	fence         fenceSighting
 	askNow        chan struct{}
 	changePending chan struct{} // a change must be checked now
@@ -115,6 +119,14 @@ func (z *zone) setSubject(s Subject) (moved bool) {
 	if !s.Own && s.Signed == nil {
 		z.parent = parentResult{}
 	}
+	if s.OnlyServers != z.subject.OnlyServers {
+		z.forgetRecords()
+	}
+	z.unjudged = nil
+	if s.OnlyServers {
+		z.unjudged = sortedKeys(s.Expects)
+		s.Expects = nil
+	}
 	oldKeys := z.subject.Keys
 	z.subject = s
 	z.expects = make(map[rota.Key]*Expect, len(s.Expects))
@@ -131,12 +143,6 @@ func (z *zone) setSubject(s Subject) (moved bool) {
 		})
 	}
 	return moved
-}
-
-func (z *zone) watchesOnlyServers() bool {
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	return z.subject.OnlyServers
 }
 
 // keysAreCurrent reports whether z.keys has exactly the keys of the subject and the expected ones, so that it need not be made again: that takes megabytes with
@@ -323,7 +329,8 @@ func (z *zone) watchServer(ctx context.Context, s *serverState) {
 				return
 			}
 		}
-		audit := turn && (time.Since(audited) >= every*9/10 || level == unconfirmed)
+		isAuditDue := time.Since(audited) >= every*9/10 || level == unconfirmed || z.hasOutdatedAnswers(s)
+		audit := turn && isAuditDue
 		if audit {
 			audited = time.Now()
 		}
@@ -341,7 +348,7 @@ func (z *zone) watchServer(ctx context.Context, s *serverState) {
 		case unconfirmed, broken:
 			wait, pace = fastPace, fastPace
 		case slow:
-			pace = min(max(pace, fastPace)*2, every)
+			pace = min(max(pace, fastPace)*2, z.slowestPace())
 			wait = z.w.jittered(pace)
 		case idle:
 			pace = firstPace
@@ -360,6 +367,18 @@ func (z *zone) watchServer(ctx context.Context, s *serverState) {
 			return
 		}
 	}
+}
+
+// slowestPace returns the longest time between two rounds for a server that has a problem.
+func (z *zone) slowestPace() time.Duration {
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	answers := func(s *serverState) bool { return !s.hasNoAnswer() }
+	isOutage := len(z.findings) > 0 && !slices.ContainsFunc(z.publicServers(), answers)
+	if isOutage {
+		return min(z.subject.Every, outagePace)
+	}
+	return z.subject.Every
 }
 
 // urgency says how soon a server must be asked again.

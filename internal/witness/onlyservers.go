@@ -1,0 +1,71 @@
+package witness
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// While two nodes write without a leader, no event tells the witness of their changes; see Subject.OnlyServers. This
+// file keeps the witness from taking its earlier answers for the present records.
+
+// PublisherFails tells the witness that a publisher has failed since some time. If the witness does not follow the
+// changes of the zone, it reads the records again, once for each failure.
+func (w *Witness) PublisherFails(publisher string, zone rota.Name, since time.Time) {
+	w.mu.Lock()
+	z := w.zones[id{publisher, zone}]
+	w.mu.Unlock()
+	if z == nil {
+		return
+	}
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	if z.subject.OnlyServers && !z.failingSince.Equal(since) {
+		z.failingSince = since
+		z.discardAnswers()
+	}
+}
+
+// forgetRecords drops all that the witness knows about the records of a zone. The problems of whole servers stay,
+// because the loss or the return of a leader repairs no name server. The caller holds z.mu.
+func (z *zone) forgetRecords() {
+	clear(z.tracked)
+	clear(z.samples)
+	clear(z.unsampled)
+	z.pending = nil
+	z.otherAnswers = nil
+	z.written = ""
+	maps.DeleteFunc(z.problems, func(p problem, _ *activeProblem) bool { return p.key.Type != 0 })
+	z.findings = z.reported()
+	z.discardAnswers()
+}
+
+// discardAnswers forgets the records that the servers have given, and asks for them again. The caller holds z.mu.
+func (z *zone) discardAnswers() {
+	z.discards++
+	for _, s := range z.servers {
+		s.agreed = nil
+		for _, reply := range s.replies {
+			reply.Sets = nil
+		}
+		s.askSoon()
+	}
+}
+
+// hasOutdatedAnswers reports whether a server has answered no audit since discardAnswers.
+func (z *zone) hasOutdatedAnswers(s *serverState) bool {
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	return s.readAfter != z.discards
+}
+
+func sortedKeys(expects []Expect) []rota.Key {
+	keys := make([]rota.Key, len(expects))
+	for i := range expects {
+		keys[i] = expects[i].Key
+	}
+	slices.SortFunc(keys, compareKeys)
+	return keys
+}
