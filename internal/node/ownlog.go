@@ -152,7 +152,8 @@ func (own *ownLog) makeParts() {
 		addresses: func() []netip.Addr { return n.machines.ownAddresses() }, // n.machines may not exist yet
 	}
 	own.pairing = &pairing{raft: raft, net: own.net, current: current, local: n.local, report: n.probing.ownReport, decisionsChanged: changed}
-	own.pairing.startedAlone = func() bool { return n.mode.contact().StartedAlone() }
+	own.pairing.started = time.Now()
+	own.pairing.contact = func() rota.Contact { return n.mode.contact() }
 	own.publishing = &publishing{
 		log: log, raft: raft, current: current, members: own.members, clustered: clustered, storage: own.storage, freeze: n.freeze, clock: n.clock,
 		selfCheck: n.selfCheck, leads: n.Leads, decisionsChanged: changed, previousNames: previousNodeNames(raft), pairing: own.pairing,

@@ -30,6 +30,9 @@ import (
 const (
 	withdrawWithin = 8 * time.Second // how long a promotion waits for the fences
 	withdrawnFor   = time.Minute     // after this time a promotion has succeeded or failed
+
+	// firstReadWithin is how soon a node with a working line has read the DNS after it has lost the other node.
+	firstReadWithin = 2 * electedWithin
 )
 
 // pairing is for publishers with without_leader: failover. It says when one of two voters writes alone, and when a leader does again.
@@ -40,7 +43,8 @@ type pairing struct {
 	local            *localDecider
 	report           func() *rota.Report
 	decisionsChanged *lifecycle.Signal
-	startedAlone     func() bool // as in publish.Findings
+	contact          func() rota.Contact
+	started          time.Time
 
 	settled        atomic.Bool               // this node leads, and neither of the two decides alone
 	withdrawnUntil atomic.Pointer[time.Time] // the leader gives no permit, because a third node is about to vote
@@ -101,8 +105,17 @@ func (p *pairing) findings() (publish.Findings, bool) {
 		return publish.Findings{}, false
 	}
 	since := p.local.stalledSince() // a copy also outlasts the stall, and a restart
-	f := publish.Findings{State: c.state, Report: p.report(), StartedAlone: p.startedAlone()}
+	f := publish.Findings{State: c.state, Report: p.report(), LongApart: p.isLongApart()}
 	return f, !since.IsZero() && time.Since(since) >= leader.LocalAfter
+}
+
+// isLongApart returns publish.Findings.LongApart. A contact that ended right after this node's start does not count,
+// because no leader had the time to take the zones back.
+func (p *pairing) isLongApart() bool {
+	contact := p.contact()
+	endedLongAgo := time.Since(contact.Last) > firstReadWithin
+	endedAtStart := contact.Last.Sub(p.started) < leader.LocalAfter
+	return contact.Lost && (endedLongAgo || endedAtStart)
 }
 
 func (p *pairing) isAlone() bool {

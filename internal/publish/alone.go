@@ -33,8 +33,9 @@ type Findings struct {
 	State  *state.State // its local copy
 	Report *rota.Report // its own
 
-	// StartedAlone means that the process has never had a leader, so what it finds in the DNS may be very old.
-	StartedAlone bool
+	// LongApart means that the process has not reached the other node lately, or ever. What the first read finds in the
+	// DNS may then be old, and is no sign that the other node still runs.
+	LongApart bool
 }
 
 // ofService returns the endpoints of a service that the node itself finds up, and those whose health it has only from the last leader.
@@ -250,7 +251,7 @@ func (m *aloneMemory) desire(d desire, f Findings, have index, now time.Time) de
 	if m.unexplained {
 		m.noteMissing(d.wants, have)
 	}
-	m.noteSigns(services, f.StartedAlone, now)
+	m.noteSigns(services, f.LongApart, now)
 	m.endWaits(services, now)
 	d.alone, d.unconfirmed = &aloneDesire{waits: map[rota.Name]string{}}, map[rota.Name][]netip.Addr{}
 	working, ends := map[rota.Name][]netip.Addr{}, m.waitEnds().UTC().Format(time.TimeOnly)
@@ -279,14 +280,14 @@ func (m *aloneMemory) desire(d desire, f Findings, have index, now time.Time) de
 
 // noteSigns notes the addresses that the other node has written although this node does not find them up. A sign stays
 // when its record leaves the DNS, because it also tells about other services at that address.
-func (m *aloneMemory) noteSigns(services []*aloneService, startedAlone bool, now time.Time) {
+func (m *aloneMemory) noteSigns(services []*aloneService, longApart bool, now time.Time) {
 	ends := m.waitEnds()
 	for _, s := range services {
 		for i := range s.Endpoints {
 			e := &s.Endpoints[i]
 			r := record{rota.Key{Name: s.Name, Type: rota.AddressType(e.Address)}, e.Address.String()}
 			until, vouched := m.vouched[r]
-			if !vouched || startedAlone && m.undated[r] {
+			if !vouched || longApart && m.undated[r] {
 				continue
 			}
 			sign := m.signs[e.Address]
