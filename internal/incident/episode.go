@@ -274,6 +274,9 @@ func (p *episode) totals(now time.Time) totals {
 
 // affectedUntil returns the last time at which clients are known to have got a failing address, unless a harm lasts.
 func (p *episode) affectedUntil() time.Time {
+	if p.Failover.Alone != "" { // the name servers were asked only after the leader's return
+		return later(p.Failover.Last, p.Harm.Until)
+	}
 	return later(p.Failover.done(), p.Harm.Until)
 }
 
@@ -301,7 +304,7 @@ func (p *episode) impact(end time.Time) (_ Impact, until time.Time, known bool) 
 	case !h.From.IsZero() && (h.Until.Sub(x.done()) > endsWithFailover || h.Until.Sub(p.Down) > settling || !h.Until.Before(end) && !p.Ended.IsZero()):
 		return ImpactOutage, p.affectedUntil(), true
 	case x.Alone != "":
-		return ImpactFailover, later(x.Last, h.Until), false
+		return ImpactFailover, p.affectedUntil(), false
 	case !x.Last.IsZero():
 		return ImpactFailover, p.affectedUntil(), !x.Visible.IsZero()
 	case x.Unused:

@@ -83,12 +83,20 @@ func (in *situation) faultsOf(s symptom) (out Faults) {
 		}
 		for _, x := range cmp.Or(t.dead, &deadAnswer{}).failures {
 			if !slices.Contains(t.failing, x.Endpoint) {
-				// A drained server or a replica may have been down for long. It is a fault only since clients get it.
-				add(x.Endpoint, x.verdict, laterOf(x.since, t.sel.At))
+				add(x.Endpoint, x.verdict, in.view.harmfulSince(t, x))
 			}
 		}
 	}
 	return out
+}
+
+// harmfulSince returns since when clients get a dead endpoint that is drained or a replica, and may therefore have been
+// down for weeks. The time is zero for a replica that rota has not chosen, because another writer has published it.
+func (v *View) harmfulSince(t *serviceTrouble, x *failure) time.Time {
+	if !t.serves(x.Endpoint) && !v.isTakenOut(t.Name, x.Endpoint) {
+		return time.Time{}
+	}
+	return laterOf(x.since, t.sel.At)
 }
 
 // IsEndpoint reports whether the fault is an endpoint that fails.
