@@ -95,18 +95,21 @@ func (n *notifications) decidesBesideLeader() bool {
 	return n.decided().DecidesAlone() && slices.ContainsFunc(n.cluster().Troubles, lacksVotes)
 }
 
-// ownProblems returns what a node without a leader tells. Other problems of services are muted, or they would seem to be over when a leader is back.
+// ownProblems returns what a node without a leader tells. Other problems of services and of their DNS are muted,
+// or they would seem to be over when a leader is back.
 func ownProblems(all []notify.Notice, st *state.State, node string) (out []notify.Notice) {
 	alone := func(service string) bool { return st.DecidesAlone() && st.DecidedLocally(rota.Name(service+".")) }
 	for _, p := range all {
 		ownFileIsDamaged := p.TroubleKind == rota.TroubleDamagedFile && p.Node == node // it may have lost commands with --here
 		isOfServices := p.Named() != nil
-		zoneFails := p.ZonesFail() && st.DecidesAlone() // an outage cannot wait for the next leader
-		if !isOfServices && !p.StopsVerdicts() && !ownFileIsDamaged && !zoneFails {
+		isOfDNS := p.ZonesFail() || p.Kind == "failing"
+		isOfNode := p.StopsVerdicts() || ownFileIsDamaged
+		if !isOfServices && !isOfDNS && !isOfNode {
 			continue
 		}
 		isAboutOwnAnswers := p.Kind == "dead" || slices.ContainsFunc(p.Named(), alone)
-		isForLeader := p.IsUnready() || isOfServices && !isAboutOwnAnswers
+		isDNSForLeader := isOfDNS && !st.DecidesAlone()
+		isForLeader := p.IsUnready() || isDNSForLeader || isOfServices && !isAboutOwnAnswers
 		p.Muted = p.Muted || isForLeader
 		out = append(out, p)
 	}

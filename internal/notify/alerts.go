@@ -85,7 +85,7 @@ func (m Memory) setAlerts(now time.Time, n *News, found []Notice) {
 		a, known := entries[o.ID].alertFor(o)
 		p := notices[o.ID]
 		if !known && p != nil {
-			a.Labels = firstLabels(p.Labels(o.Name), maxName-(len(o.ID)+len(o.Name))/2) // a replaced alert is stored, too
+			a.Labels = firstLabels(p.Labels(o.Name), spareRoom(o.ID, o.Name))
 		}
 		if !known && m.Shared { // nodes find problems in different orders, so they would not group them alike
 			a.Incident, o.changed = newIncident(sharedNode+" "+string(a.Level), map[string]bool{}), true
@@ -133,6 +133,10 @@ func newIncident(id string, inUse map[string]bool) string {
 		}
 	}
 }
+
+// spareRoom returns how many bytes a stored entry has left for the labels of an alert, or for Entry.Was. It is half of
+// what the id and the name leave, because a replaced alert is stored too.
+func spareRoom(id, name string) int { return maxName - (len(id)+len(name))/2 }
 
 // firstLabels returns the labels that fit into so many bytes, by the order of their names. The size of a stored memory is limited.
 func firstLabels(all map[string]string, room int) map[string]string {

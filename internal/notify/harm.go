@@ -89,10 +89,11 @@ func (e *Entry) followHarm(now time.Time, x sighting, wait time.Duration) {
 	if present == noHarm {
 		return
 	}
-	feltAfter := e.patience + wait
+	patience := e.patience
 	if present == failover {
-		feltAfter = max(status.FailoverAfter, wait)
+		patience = status.FailoverAfter
 	}
+	feltAfter := max(patience, wait) // clients are affected, so the two delays run at the same time
 	e.harm.kind, e.harm.until = x.kind(), now
 	e.harm.felt = e.harm.felt || now.Sub(e.harm.since) >= feltAfter
 }

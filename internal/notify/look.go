@@ -12,6 +12,7 @@ import (
 type sighting struct {
 	worst *status.Finding // of those that the receiver wants to know; nil: there is none
 	name  string
+	about int    // the position of name in worst.About
 	muted string // the kind of a problem that it does not want to know
 }
 
@@ -47,7 +48,8 @@ func (m Memory) sightings(found []Notice) (seen map[string]sighting, order []str
 				order = append(order, id)
 				fallthrough
 			case cmp.Or(rank(p.Kind)-rank(x.kind()), int(harmOf(p.Finding)-harmOf(x.worst))) > 0:
-				x.worst, x.name = p.Finding, cutAtSpace(p.About[j], maxName)
+				x.worst, x.about = p.Finding, j
+				x.name = cutAtSpace(p.About[j], maxName)
 			}
 			seen[id] = x
 		}
@@ -96,6 +98,7 @@ func (e *Entry) see(now time.Time, x sighting, wait time.Duration) {
 	wasWorse := e.worsened()
 	if f := x.worst; f != nil {
 		e.level, e.urgent, e.patience = f.Level, f.Urgent(), f.Patience()
+		e.noteWordsForEnd(f, x.about)
 	}
 	if e.toldLevel == "" {
 		e.toldLevel, e.toldUrgent = e.level, e.urgent
@@ -108,6 +111,20 @@ func (e *Entry) see(now time.Time, x sighting, wait time.Duration) {
 	}
 	e.followHarm(now, x, wait)
 	e.notePatience(now, wait)
+}
+
+// noteWordsForEnd keeps what the message about the end will need, because the finding is gone by then.
+func (e *Entry) noteWordsForEnd(f *status.Finding, about int) {
+	if f.FailedOver {
+		e.lastResort = f.LastResort && !f.OnStandby
+	}
+	if e.open() != "" && isHigher(e.toldLevel, f.Level) {
+		return // the end is that of the worse problem, which the receiver knows
+	}
+	e.Was = f.PastTitle(about)
+	if len(e.Was) > spareRoom(e.ID, e.Name) {
+		e.Was = ""
+	}
 }
 
 // change notes that the problem has another kind now, or has come or gone.

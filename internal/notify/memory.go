@@ -56,6 +56,8 @@ type Entry struct {
 	Changed     time.Time    `json:"changed,omitzero"` // when Now became worse or better than Told, or the node took over
 	Alerts      []Alert      `json:"alerts,omitempty"` // that the receiver may have, the newest last
 	Waits       string       `json:"waits,omitempty"`  // kind of an untold problem whose patience has begun at Changed; see restart.go
+	Was         string       `json:"was,omitempty"`    // describes it once it is over; empty: its name and kind do
+	lastResort  bool         // in its last failover, clients got a drained server and no standby
 	held        bool         // the service has no verdicts, or the problem is muted, so Now is as it was before
 	level       status.Level // when it was last seen; empty: not by this node
 	toldLevel   status.Level // in the last message; if an older release has sent that, the first one that this node has seen

@@ -104,11 +104,11 @@ func TestWhatIsTold(t *testing.T) {
 		want    string
 	}{
 		{"a short problem", situation{{0, 10 * time.Second, "down a"}}, h, nil, ""},
-		{"a dead address for some seconds", situation{{0, 25 * time.Second, "dead a"}}, h, nil, ""},
+		{"a dead address for some seconds", situation{{0, 14 * time.Second, "dead a"}}, h, nil, ""},
 		{
 			"a dead address, and then all are down",
 			situation{{0, 5 * m, "dead a"}, {5 * m, h, "down a"}},
-			10 * m, nil, "27s a has a dead address in the answer (1, 0 over)\n5m15s a is DOWN (1, 0 over)",
+			10 * m, nil, "15s a has a dead address in the answer (1, 0 over)\n5m15s a is DOWN (1, 0 over)",
 		},
 		{"a problem and its end", situation{{0, 10 * m, "down a"}}, h, nil, "15s a is DOWN (1, 0 over)\n11m15s Over: a was down (0, 1 over)"},
 		{"a host with forty services", host, h, nil, "15s w00.example.org is DOWN, and 39 other new problems (40, 0 over)\n11m15s Over: w00.example.org was down, and 39 other problems (0, 40 over)"},

@@ -100,7 +100,7 @@ func (p *Past) phrase() string {
 	if p.Kind == "node" {
 		return strings.TrimSuffix(p.Name, ".") // with the problem
 	}
-	return phraseOr(p.Name, status.KindOf(p.Kind).Was, p.Kind)
+	return cmp.Or(p.was, phraseOr(p.Name, status.KindOf(p.Kind).Was, p.Kind))
 }
 
 // compose returns the message for what Memory.Next decided. own is as in Message.
@@ -254,7 +254,7 @@ func (m *Message) write(detailed, named int) string {
 			written++
 			b.WriteString(title)
 			title = ""
-			b.WriteString(p.phrase() + since(m.At, p.Since) + ".\n  " + cutAtSpace(p.Text, maxDetail) + "\n")
+			b.WriteString(p.phrase() + p.since(m.At) + ".\n  " + cutAtSpace(p.Text, maxDetail) + "\n")
 			if p.Ends {
 				b.WriteString("  To end it: " + p.Next + "\n")
 			} else if p.Next != "" {
@@ -289,11 +289,15 @@ func (m *Message) write(detailed, named int) string {
 	return text + "\n"
 }
 
-func since(now, t time.Time) string {
-	if t.IsZero() {
+// since says when the problem began, if that is known.
+func (p *Listed) since(now time.Time) string {
+	switch {
+	case p.Since.IsZero():
 		return ""
+	case status.KindOf(p.Kind).FoundLate:
+		return " since " + timeAndAge(now, p.Since) + " or earlier"
 	}
-	return " since " + timeAndAge(now, t)
+	return " since " + timeAndAge(now, p.Since)
 }
 
 func timeAndAge(now, t time.Time) string {

@@ -55,6 +55,8 @@ type Past struct {
 	alerts []Alert // the newest last
 	harm   harm    // the worst that the receiver may know
 
+	was         string        // as in Entry
+	lastResort  bool          // likewise
 	unconfirmed bool          // the receiver may never have got the message about that harm
 	back        status.Return // for a failover
 }
@@ -80,7 +82,8 @@ func (m Memory) Next(now time.Time, found []Notice, timing Timing) *News {
 			out.Open = append(out.Open, Open{ID: e.ID, Name: e.Name, Kind: e.open(), Since: e.Since, Level: e.level, away: true, changed: e.Tried != ""})
 		}
 		if x := e.missed; x.harm > e.harm.harm {
-			out.Missed = append(out.Missed, Past{ID: e.ID, Name: e.Name, Kind: x.kind, Since: x.since, Until: x.until, harm: x.harm})
+			missed := Past{ID: e.ID, Name: e.Name, Kind: x.kind, Since: x.since, Until: x.until, harm: x.harm, was: e.Was}
+			out.Missed = append(out.Missed, missed)
 		}
 	}
 	out.addProblems(found, young)
@@ -106,7 +109,7 @@ func (m Memory) Next(now time.Time, found []Notice, timing Timing) *News {
 // past returns the problem as one that is over.
 func (e *Entry) past() Past {
 	return Past{
-		ID: e.ID, Name: e.Name, Kind: e.open(), Since: e.Since, Until: e.Changed,
+		ID: e.ID, Name: e.Name, Kind: e.open(), Since: e.Since, Until: e.Changed, was: e.Was, lastResort: e.lastResort,
 		harm: max(e.toldHarm(), e.triedHarm()), unconfirmed: e.triedHarm() > e.toldHarm(),
 	}
 }

@@ -54,7 +54,9 @@ func groupPast(all []Past) []pastGroup {
 	return out
 }
 
-func (p *Past) isFailoverOfService() bool { return p.harm == failover && isOfService(p.Kind) }
+func (p *Past) isFailoverOfService() bool {
+	return p.harm == failover && isOfService(p.Kind) && !p.lastResort
+}
 
 // names returns the first names.
 func (g pastGroup) names() string {
@@ -126,6 +128,9 @@ func overLines(all []Past) (out []string) {
 		line, lasted := g.phrase(), "for "
 		if back := returnTexts[g[0].back]; back != "" {
 			line, lasted = g.names()+": "+back, "after "
+		}
+		if status.KindOf(g[0].Kind).FoundLate {
+			lasted = "seen for "
 		}
 		if p := g.longest(); !p.Since.IsZero() {
 			line += humanize.InBrackets(lasted + humanize.Span(p.lasted()))

@@ -74,9 +74,9 @@ func TestRulesOfMessages(t *testing.T) {
 			warned + "3m33s a is DOWN",
 		},
 		{
-			"an outage waits for the patience of its kind",
+			"the patience of an outage runs during the wait",
 			play{problems: afterWarnings(situation{{198 * s, h, "dead a"}}), until: 5 * m},
-			warned + "3m45s a has a dead address in the answer",
+			warned + "3m33s a has a dead address in the answer",
 		},
 		{
 			"a failover becomes an outage",

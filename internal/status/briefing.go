@@ -150,6 +150,7 @@ func (v *View) downBriefing(examined []serviceTrouble, told []*Finding) string {
 		}
 	}
 	var down []string
+	var drainedAndUp []*rota.Endpoint
 	add := func(e *rota.Endpoint, remark string) {
 		if address := e.Address.String(); !named[address] {
 			named[address], down = true, append(down, address+humanize.InBrackets(remark))
@@ -162,15 +163,20 @@ func (v *View) downBriefing(examined []serviceTrouble, told []*Finding) string {
 		}
 		for _, o := range t.taken {
 			e := t.Endpoint(o.Endpoint.Address)
-			if e != nil && !o.IsConfigured() && v.failure(e) != nil {
+			switch {
+			case e == nil || o.IsConfigured():
+			case v.failure(e) != nil:
 				add(e, string(o.Action)+" by "+o.Author)
+			default:
+				drainedAndUp = append(drainedAndUp, e)
 			}
 		}
 	}
+	crashLoops := v.repeatedText(drainedAndUp) // a drain ends their alerts, but repairs nothing
 	if len(down) == 0 {
-		return ""
+		return crashLoops
 	}
-	return "Also down: " + humanize.Names(down, maxNamed) + "."
+	return joinSentences("Also down: "+humanize.Names(down, maxNamed)+".", crashLoops)
 }
 
 // maxJudgedNow limits the services whose next failover a briefing judges itself. The leader's report has the others, but

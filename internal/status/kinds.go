@@ -43,12 +43,13 @@ type Kind struct {
 	// Patience is how long it must last before people are told. Short problems of some kinds are normal, for example while a machine restarts.
 	Patience time.Duration
 
-	On       []string // the words of notify.on that select it
-	Word     string   // for lists; empty: Name
-	Title    string   // for the headline of a page
-	Is, Was  string   // follow the subject in a notification; empty: Name does
-	InMemory bool     // it is about a past event that only the process of the leader remembers
-	Doubt    bool     // while it lasts, nobody can say that names work, or will after the next failure
+	On        []string // the words of notify.on that select it
+	Word      string   // for lists; empty: Name
+	Title     string   // for the headline of a page
+	Is, Was   string   // follow the subject in a notification; empty: Name does
+	InMemory  bool     // it is about a past event that only the process of the leader remembers
+	FoundLate bool     // rota finds it only with its next request to the DNS, which may be minutes away
+	Doubt     bool     // while it lasts, nobody can say that names work, or will after the next failure
 }
 
 // kinds has all kinds. Problems of the same level are listed in this order.
@@ -83,11 +84,11 @@ var kinds = []Kind{
 	},
 	{
 		Name: problemFailing, Level: LevelWarning, Scope: ScopePublisher, On: []string{"publish_failed"}, Doubt: true, Patience: doubtPatience,
-		Title: "DNS updates fail", Is: "cannot be written", Was: "could not be written",
+		Title: "DNS updates fail", Is: "cannot be written", Was: "could not be written", FoundLate: true,
 	},
 	{
 		Name: problemDiffers, Level: LevelWarning, Scope: ScopeZones, On: []string{"dns_differs"}, Doubt: true, Patience: transferTime,
-		Title: "name servers have a problem", Is: "has a name server problem", Was: "had a name server problem",
+		Title: "name servers have a problem", Is: "has a name server problem", Was: "had a name server problem", FoundLate: true,
 	},
 	{
 		Name: problemOverwritten, Level: LevelWarning, Scope: ScopeZones, On: []string{"dns_differs"}, InMemory: true,

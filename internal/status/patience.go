@@ -26,12 +26,7 @@ func (f *Finding) markAsWait(level Level) {
 
 // Patience returns how long the problem must last before people are told.
 func (f *Finding) Patience() time.Duration {
-	switch {
-	case f.patience != nil:
-		return *f.patience
-	case f.Kind == problemDiffers && f.Escalated() && !f.Bogus:
-		return restartTime // name servers deny a zone while they load it, or while a key is replaced
-	case f.Urgent():
+	if f.patience == nil && f.Urgent() && !f.zoneMayBeLoading() {
 		return 0
 	}
 	return f.incidentPatience()
@@ -42,10 +37,18 @@ func (f *Finding) incidentPatience() time.Duration {
 	switch {
 	case f.patience != nil:
 		return *f.patience
+	case f.zoneMayBeLoading():
+		return restartTime
 	case f.Kind == problemNode:
 		return troubleRowOf(f.TroubleKind).patience
 	}
 	return KindOf(f.Kind).Patience
+}
+
+// zoneMayBeLoading reports whether no name server answers for a zone. That also happens while they load the zone, or
+// while a key is replaced.
+func (f *Finding) zoneMayBeLoading() bool {
+	return f.Kind == problemDiffers && f.Escalated() && !f.Bogus
 }
 
 // levelOfWaits returns the level of the held changes if all of them are waits that end by themselves, or else "".
@@ -82,8 +85,16 @@ func (in *situation) anyNameWaitsForLeader() bool {
 	return false
 }
 
-// canMoveEveryName reports whether a node without a leader can still see failures, and change every name in its DNS.
+// canMoveEveryName is mayMoveEveryName, and also demands that no DNS fails at the moment.
 func (in *situation) canMoveEveryName() bool {
+	fails := func(publisher string) bool {
+		return slices.ContainsFunc(in.publishers.zonesOf(publisher), func(z PublishedZone) bool { return z.State == "failing" })
+	}
+	return in.mayMoveEveryName() && !slices.ContainsFunc(in.cluster.AloneFor, fails)
+}
+
+// mayMoveEveryName reports whether a node without a leader can still see failures, and is allowed to change every name.
+func (in *situation) mayMoveEveryName() bool {
 	c := in.cluster
 	isBlind := slices.ContainsFunc(c.Troubles, func(t rota.Trouble) bool { return t.Kind == rota.TroubleAbstains && t.Node == "" })
 	if isBlind || in.freeze.Cluster != nil || in.freeze.Node != nil {
@@ -94,8 +105,7 @@ func (in *situation) canMoveEveryName() bool {
 		if publisher == rota.Embedded {
 			return in.hasNameServer && !hasSecondaries
 		}
-		fails := slices.ContainsFunc(in.publishers.zonesOf(publisher), func(z PublishedZone) bool { return z.State == "failing" })
-		return slices.Contains(c.AloneFor, publisher) && !fails
+		return slices.Contains(c.AloneFor, publisher)
 	}
 	isUnprotected := func(svc *rota.Service) bool {
 		return slices.ContainsFunc(svc.Publish, func(p string) bool { return !follows(p) })

@@ -100,7 +100,7 @@ func TestPatienceOfANodeWithoutLeader(t *testing.T) {
 		}},
 		{"a name waits for a person", 3 * time.Minute, edit(func(s *rota.Service) { s.Policy.WithoutLeader = rota.WithoutLeaderKeep })},
 		{"a name is in another DNS", 0, edit(func(s *rota.Service) { s.Publish = []string{"cf"} })},
-		{"it cannot write", 0, func(x *statustest.Cluster) {
+		{"it cannot write", 3 * time.Minute, func(x *statustest.Cluster) {
 			x.Publisher("bind", status.PublishedZone{Zone: "example.org.", State: "failing", Error: "timed out"})
 		}},
 		{"its disk is full", 0, func(x *statustest.Cluster) { x.ChangeStatus(func(s *status.ClusterStatus) { s.Leader = "ams" }) }},
@@ -111,7 +111,8 @@ func TestPatienceOfANodeWithoutLeader(t *testing.T) {
 			s.Leader, s.Leading, s.Decides, s.AloneSince, s.AloneFor = "", false, false, ago(time.Minute), []string{"bind"}
 		})
 		c.do(x)
-		if f := findingOf(x, "undecided"); f.ProtectsAll != (c.want > 0 && c.name != "a name waits for a person") {
+		protectsAll := c.name == "it protects every name" || c.name == "it has just found a leader"
+		if f := findingOf(x, "undecided"); f.ProtectsAll != protectsAll {
 			t.Errorf("%s: protects all: %v", c.name, f.ProtectsAll)
 		}
 		if got := findingOf(x, "undecided").Patience(); got != c.want {

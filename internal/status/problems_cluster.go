@@ -21,8 +21,9 @@ func (in *situation) clusterProblems() []Finding {
 		silent := silentNodes(c)
 		state, _ := nodeState(c, silent, in.now)
 		if state != nil {
-			if state.lacksOnlyLeader && in.canMoveEveryName() { // most likely the other machine only reboots
-				state.patience, state.ProtectsAll = new(doubtPatience), !in.anyNameWaitsForLeader()
+			if state.lacksOnlyLeader && in.mayMoveEveryName() { // most likely the other machine only reboots
+				state.patience = new(doubtPatience)
+				state.ProtectsAll = in.canMoveEveryName() && !in.anyNameWaitsForLeader()
 			}
 			out = append(out, *state)
 		}
@@ -86,7 +87,8 @@ func (v *View) nodeTrouble(c *ClusterStatus, silent []cluster.Member) []Finding 
 		switch shownAs := troublesShownAs[t.Kind]; {
 		case t.Kind == rota.TroubleTwoClusters, slices.Contains(labels(silent), t.Node): // nodeState and clusterProblems tell these
 		case shownAs == problemDead:
-			out = append(out, Finding{Problem: deadAtLeader(node, t)})
+			p := deadAtLeader(node, t)
+			out = append(out, Finding{Problem: p, About: p.Services}) // the alerts of these services are not over
 		case shownAs == problemFailing:
 			if !c.Leading { // otherwise it is the last word of the former leader
 				out = append(out, Finding{Problem: v.failingAtLeader(node, t)})
@@ -144,6 +146,7 @@ func nodeState(c *ClusterStatus, silent []cluster.Member, now time.Time) (_ *Fin
 		p.Kind = problemOutdated
 		p.addCause(c.Node + " reaches no other node: it is cut off, or the others have stopped.")
 		p.addEffect("This node cannot make failover decisions. " + old)
+		p.addSilent(silent)
 	case stale && c.Leader != "":
 		p.Kind = problemOutdated
 		p.addCause(c.Node + " receives nothing new from the leader " + c.Leader + ".")

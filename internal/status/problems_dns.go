@@ -303,7 +303,7 @@ func (in *situation) nameServerProblems() []Finding {
 			about[i] = strings.TrimSpace(z + " " + s.Name + " " + s.Server + " " + s.Code)
 		}
 		isSymptom := !s.isPublic && !k.unresolvable && in.publishers.failsEverywhere(s.publisher)
-		f := Finding{Problem: p, About: about, OnlyContinues: isSymptom}
+		f := Finding{Problem: p, About: about, OnlyContinues: isSymptom, server: s.Server}
 		if k.unresolvable {
 			f.Gets = GetsNothing
 		}

@@ -195,7 +195,7 @@ failing cf example.org and example.net, for 5m0s: It cannot write: access denied
 					}
 				})
 			},
-			`outdated ams, for 2m0s: ams reaches no other node: it is cut off, or the others have stopped. This node cannot make failover decisions. Its status and its DNS answers may be out of date. [rota cluster status]
+			`outdated ams, for 2m0s: ams reaches no other node: it is cut off, or the others have stopped. This node cannot make failover decisions. Its status and its DNS answers may be out of date. These nodes do not answer: fra and nyc. [rota cluster status]
 `,
 		},
 		"an election": {

@@ -103,3 +103,23 @@ func (f *Finding) outageTitle() string {
 	}
 	return humanize.Clause(f.group.subject(), state) + humanize.InBrackets(cause)
 }
+
+// PastTitle describes the problem of one element of About after its end. It returns "" if that element and Kind.Was
+// are a good description.
+func (f *Finding) PastTitle(about int) string {
+	if f.Alone && f.StopsVerdicts() {
+		return f.Subject + " decided alone"
+	}
+	if f.Kind != problemDiffers || about >= len(f.Zones) {
+		return ""
+	}
+	subject := cmp.Or(f.Service, f.Zones[about])
+	what := "a name server problem"
+	if f.server != "" {
+		what += " at " + f.server
+	}
+	if f.ZonesFail() {
+		return subject + " was down because of " + what
+	}
+	return subject + " had " + what
+}

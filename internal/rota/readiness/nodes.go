@@ -67,7 +67,8 @@ func (s *service) judgeNodesOn(m *machine) {
 	silent := s.facts.SilentVantages
 	if o := s.obstacleWithout(lost, silent); o.exists() {
 		subject := listed(slices.Compact(slices.Sorted(slices.Values(append(down.names(), silent...)))))
-		s.add(defect(NodesDown, subject, "rota gets no votes from "+subject+", so in the next failover "+o.effect,
+		evidence := "rota gets no votes from " + subject + ", so if " + m.label + " fails, " + o.effect
+		s.add(defect(NodesDown, subject, evidence,
 			"start that node or agent, or repair its connection; `rota get vantages` has details"))
 		return
 	}

@@ -101,7 +101,7 @@ func (j *judge) wasVisible(trouble times, known span) bool {
 }
 
 // checkFaultsEndEarly is promise 6 for faults. The last alert about a fault must not end before the fault does. A
-// person's drain may end it, if the message still names the server.
+// drain, also that of a reboot, may end it, if the message still names the server.
 func (j *judge) checkFaultsEndEarly() {
 	for _, f := range append(j.faults(), j.deadNameServers()) {
 		for _, s := range f.lasts.bridge(oneTrouble) {
@@ -109,7 +109,8 @@ func (j *judge) checkFaultsEndEarly() {
 			for i, m := range j.Messages {
 				endsLastAlert := j.known[i].any(tells) && !j.known[i+1].any(tells) && j.endsAny(i, tells)
 				goesOn := s.from+noticeBound < m.Received && m.Received < s.to
-				isExcused := j.when(f.server, Drained).has(m.Received) && f.isNamedIn(m)
+				drained := j.when(f.server, Drained).or(j.when(f.server, Rebooting))
+				isExcused := drained.has(m.Received) && f.isNamedIn(m)
 				if endsLastAlert && goesOn && !isExcused {
 					j.breach(NothingEndsEarly, "", "the message at %s ends the last alert about %s", seconds(m.Received), f.what)
 				}
