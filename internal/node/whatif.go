@@ -24,7 +24,7 @@ func (n *Node) whatIf(ctx context.Context, q api.Question) (*api.Forecast, error
 	p := forecast.Present{
 		Now: n.mode.Now(), Config: n.current.config(), Leads: n.Leads(), Frozen: n.freeze.current() != nil && q.State.Frozen() == nil,
 		Members: own.members.List(), Reports: n.knownReports(), Publishers: n.current.publisherStatus(),
-		OldTTLs: n.oldTTLs.current(),
+		OldTTLs: n.oldTTLs.current(), Failures: n.prober.RecentFailures(),
 	}
 	for _, e := range pastWrites(own.storage, own.raft) {
 		p.Writes = append(p.Writes, publish.PastWrite{At: e.At, Published: *e.Published})

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/netip"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -102,6 +103,33 @@ func (p *Prober) FailingRepeatedly() map[netip.Addr]bool {
 		}
 	}
 	return out
+}
+
+// RecentFailures is a copy of a prober's allowances. Their times count from the moment of the copy.
+type RecentFailures struct {
+	byKey map[allowanceKey]patience.Allowance
+}
+
+// RecentFailures returns the failures that count now, so that a simulation can continue from them.
+func (p *Prober) RecentFailures() RecentFailures {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := time.Since(p.allowances.base)
+	byKey := map[allowanceKey]patience.Allowance{}
+	for key, a := range p.allowances.byKey {
+		for i, expiry := range a.Expiries {
+			a.Expiries[i] = max(0, expiry-now)
+		}
+		byKey[key] = a
+	}
+	return RecentFailures{byKey}
+}
+
+// Of returns the allowances of a target and of its port.
+func (f RecentFailures) Of(t rota.Target) (own, ofPort patience.Allowance) {
+	target := allowanceKey{t.Address.As16(), textHash(string(t.ID))}
+	port := portKey{netip.AddrPortFrom(t.Address, t.Check.Port), strings.Join(t.Check.Source, " ")}
+	return f.byKey[target], f.byKey[port.allowance()]
 }
 
 // storedAllowance is a record of the file, big-endian.

@@ -70,7 +70,7 @@ func sharedPorts(targets []rota.Target) (ports []*sharedPort) {
 	byKey := map[string][]rota.Target{}
 	for _, t := range targets {
 		if probe.NeedsNewConnection(t.Check) {
-			key := fmt.Sprint(netip.AddrPortFrom(t.Address, t.Check.Port), t.Check.Source)
+			key := portKeyOf(t)
 			byKey[key] = append(byKey[key], t)
 		}
 	}
@@ -80,6 +80,10 @@ func sharedPorts(targets []rota.Target) (ports []*sharedPort) {
 		}
 	}
 	return ports
+}
+
+func portKeyOf(t rota.Target) string {
+	return fmt.Sprint(netip.AddrPortFrom(t.Address, t.Check.Port), t.Check.Source)
 }
 
 // longestGap returns how long a port can go without a probe. The targets of an address that have the same interval divide

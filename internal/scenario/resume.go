@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -19,6 +20,8 @@ type Live struct {
 	Reports []*rota.Report          // a vantage without one agrees with the verdicts
 	Past    []publish.PastWrite     // for the change limit, sorted by time
 	Records map[string][]rota.RRset // by publisher: the RRsets that are not in sync
+
+	Failures probe.RecentFailures // of one vantage; the others are taken to have seen the same
 }
 
 // resume returns a run in which all vantages have their opinions, and the leader has their reports. It has planned nothing yet.
@@ -45,6 +48,7 @@ func resume(o Options, l Live) *Run {
 		v.uplink.abstention.Text = report.Abstain
 		v.deliverReport()
 	}
+	r.resumeAllowances(targets, l.Failures)
 	for _, p := range o.Publishers {
 		p.Records = nil
 		for _, w := range p.newPlanner().Wants(l.State) {
@@ -54,6 +58,20 @@ func resume(o Options, l Live) *Run {
 		r.addPublisher(p, l.Past)
 	}
 	return r
+}
+
+// resumeAllowances lets the vantages forgive only as many failures as the real ones still would.
+func (r *Run) resumeAllowances(targets []rota.Target, failures probe.RecentFailures) {
+	for _, t := range targets {
+		own, ofPort := failures.Of(t)
+		if own.Unused(0) && ofPort.Unused(0) {
+			continue
+		}
+		for _, v := range r.vantages {
+			v.setAllowance(string(t.ID), own)
+			v.setAllowance(portKeyOf(t), ofPort)
+		}
+	}
 }
 
 // opinionOn returns the opinion in a report. If it has none, it returns one that leaves the verdict as it is.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/readiness"
@@ -28,6 +29,7 @@ type Present struct {
 	Publishers []status.PublisherStatus
 	Writes     []publish.PastWrite // of all leaders, the oldest first
 	OldTTLs    readiness.OldTTLs
+	Failures   probe.RecentFailures
 
 	ReadEdit func() (Edit, error) // for a question about a reload
 }
@@ -38,7 +40,7 @@ func (s *simulation) resume(p Present) error {
 	s.facts = scenario.Facts{Nodes: p.nodes(), Addresses: p.addresses(), Hosts: st.Resolved()}
 	in := scenario.FromConfig(&config.Config{Cluster: p.Config.Cluster, Uplink: p.Config.Uplink, Publishers: p.Config.Publishers}, s.facts) // the rest is in the state
 	s.notes = in.Assumed
-	live := scenario.Live{State: st, Now: p.Now, Past: p.Writes, Records: map[string][]rota.RRset{}}
+	live := scenario.Live{State: st, Now: p.Now, Past: p.Writes, Failures: p.Failures, Records: map[string][]rota.RRset{}}
 	var faults []scenario.Step
 	for i := range in.Publishers {
 		x := &in.Publishers[i]
