@@ -46,12 +46,16 @@ type Server struct {
 
 // Preview reports what a shutdown would drain now, and changes nothing.
 func (s Server) Preview(ctx context.Context) error {
+	_, err := s.preview(ctx)
+	return err
+}
+
+func (s Server) preview(ctx context.Context) (api.OverrideReply, error) {
 	reply, err := s.drain(ctx, true)
-	if err != nil {
-		return err
+	if err == nil {
+		s.report(previewWords, reply)
 	}
-	s.report(previewWords, reply)
-	return nil
+	return reply, err
 }
 
 func (s Server) drain(ctx context.Context, dryRun bool) (reply api.OverrideReply, err error) {

@@ -31,13 +31,20 @@ const (
 //
 // At the end, Return does what Preview does, so that a wrong token or MATCH shows before the next shutdown.
 func (s Server) Return(ctx context.Context) error {
+	if err := s.endAllDrains(ctx); err != nil {
+		return err
+	}
+	return s.Preview(ctx)
+}
+
+func (s Server) endAllDrains(ctx context.Context) error {
 	r := &returning{Server: s, seen: map[rota.EndpointID]firstSight{}}
 	for {
 		if err := s.retry(ctx, drainLasts, r.step); err != nil {
 			return s.explainOlderNode(err)
 		}
 		if r.isOver {
-			return s.Preview(ctx)
+			return nil
 		}
 		if err := clock.Pause(ctx, await.Interval, nil); err != nil {
 			return err

@@ -3,11 +3,14 @@ package reboot
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -30,8 +33,8 @@ type Unit struct {
 	SetStatus func(line string)
 }
 
-// Run ends the drains of the last shutdown, and reports whether the next shutdown would work. With a remote node it
-// goes on until ctx ends, because a token can be revoked at any time.
+// Run ends the drains of the last shutdown, and reports whether the next shutdown would work. It goes on until ctx
+// ends, because a substitute can fail and a token can be revoked at any time.
 func (u Unit) Run(ctx context.Context) {
 	warning := u.checkStopOrder(ctx)
 	show := func(state string) { u.SetStatus(state + warning) }
@@ -48,13 +51,13 @@ func (u Unit) Run(ctx context.Context) {
 		if shown == "" {
 			tell = tellAndShow
 		}
-		err := u.attempt(ctx, hasReturned, tell)
+		preview, err := u.attempt(ctx, hasReturned, tell)
 		if ctx.Err() != nil {
 			return
 		}
 		hasReturned = hasReturned || err == nil
 
-		state := u.stateAfter(err)
+		state := u.stateAfter(preview, err)
 		if state != shown {
 			for _, line := range append(unlogged, state) {
 				u.Tell(line)
@@ -63,34 +66,60 @@ func (u Unit) Run(ctx context.Context) {
 		}
 		show(state)
 
-		if hasReturned && !u.HasRemoteNode || clock.Pause(ctx, testEvery, nil) != nil {
+		if clock.Pause(ctx, testEvery, nil) != nil {
 			return
 		}
 	}
 }
 
 // attempt only previews once the server has returned, because a later drain belongs to the next reboot.
-func (u Unit) attempt(ctx context.Context, hasReturned bool, tell func(string)) error {
+func (u Unit) attempt(ctx context.Context, hasReturned bool, tell func(string)) (api.OverrideReply, error) {
 	cl, err := u.Connect()
 	if err != nil {
-		return err
+		return api.OverrideReply{}, err
 	}
 	defer cl.Close()
 	server := Server{Client: cl, Match: u.Match, Tell: tell}
-	if hasReturned {
-		return server.Preview(ctx)
+	if !hasReturned {
+		if err := server.endAllDrains(ctx); err != nil {
+			return api.OverrideReply{}, err
+		}
 	}
-	return server.Return(ctx)
+	return server.preview(ctx)
 }
 
-func (u Unit) stateAfter(err error) string {
+func (u Unit) stateAfter(preview api.OverrideReply, err error) string {
 	switch {
 	case err == nil:
-		return "ready for the next shutdown"
+		return readinessOf(preview)
 	case exitcode.Of(err) == exitcode.Denied && u.HasRemoteNode:
 		return fmt.Sprintf("NOT WORKING: the node refuses the token, so a shutdown would drain nothing: %v", err)
 	}
 	return fmt.Sprintf("NOT WORKING: a shutdown would drain nothing: %v", err)
+}
+
+// readinessOf says how much of the server a shutdown would drain. An endpoint whose substitute reboots counts as
+// drained, because the shutdown waits for that substitute.
+func readinessOf(preview api.OverrideReply) string {
+	const ready = "ready for the next shutdown"
+	skipped := map[api.LeftOutCause][]rota.EndpointID{}
+	for _, left := range preview.LeftOut {
+		if !left.Awaits.IsValid() {
+			skipped[left.Cause] = append(skipped[left.Cause], left.Endpoint)
+		}
+	}
+	if len(skipped) == 0 {
+		return ready
+	}
+	var groups []string
+	for _, cause := range slices.Sorted(maps.Keys(skipped)) {
+		groups = append(groups, few(skipped[cause])+leftOutReasons[cause])
+	}
+	leftOut := strings.Join(groups, ", and ")
+	if len(preview.Set) == 0 && len(awaiting(preview)) == 0 {
+		return "NOT READY: a shutdown would drain nothing: it would leave out " + leftOut
+	}
+	return ready + ", which would leave out " + leftOut
 }
 
 // checkStopOrder logs the services that would stop too early, and returns a short warning for the end of the status.

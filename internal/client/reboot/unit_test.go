@@ -2,8 +2,10 @@ package reboot
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -11,7 +13,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -94,6 +98,56 @@ func TestUnitFollowsTheToken(t *testing.T) {
 		}
 		if strings.Count(log.String(), refused) != 2 || strings.Count(log.String(), "After=webshop.service\n") != 1 {
 			t.Errorf("each change should be logged once:\n%s", log.String())
+		}
+	})
+}
+
+// The node is on the same machine, and the substitutes come and go.
+func TestUnitSaysWhatAShutdownWouldSkip(t *testing.T) {
+	www := rota.EndpointID{Service: "www.example.org.", Address: netip.MustParseAddr("192.0.2.10")}
+	db := rota.EndpointID{Service: "db.example.org.", Address: www.Address}
+	drained := []rota.Override{{Endpoint: www, Action: rota.ActionDrain}}
+	manual := api.LeftOut{Endpoint: db, Cause: api.LeftOutWaitsForPerson}
+	alone := api.LeftOut{Endpoint: www, Cause: api.LeftOutNoOtherEndpoint}
+	waiting := alone
+	waiting.Awaits = netip.MustParseAddr("192.0.2.11")
+
+	const ready, notReady = "ready for the next shutdown", "NOT READY: a shutdown would drain nothing: it would leave out "
+	manualText := db.String() + ", because the failover or failback waits for a person"
+	aloneText := www.String() + ", because no other endpoint works"
+
+	synctest.Test(t, func(t *testing.T) {
+		var preview, status atomic.Value
+		preview.Store(api.OverrideReply{Set: drained})
+		server, _ := serverWithNode(t, func(w http.ResponseWriter, _ *http.Request) {
+			_ = json.NewEncoder(w).Encode(preview.Load())
+		})
+		unit := Unit{
+			Name: drainUnit, Match: "192.0.2.10",
+			Connect:   func() (*client.Client, error) { return server.Client, nil },
+			Systemctl: func(context.Context, ...string) (string, error) { return shownUnit(drainUnit), nil },
+			Tell:      func(string) {},
+			SetStatus: func(line string) { status.Store(line) },
+		}
+		go unit.Run(t.Context())
+
+		for _, c := range []struct {
+			set     []rota.Override
+			leftOut []api.LeftOut
+			want    string
+		}{
+			{drained, nil, ready},
+			{nil, []api.LeftOut{alone}, notReady + aloneText},
+			{nil, []api.LeftOut{manual, alone}, notReady + aloneText + ", and " + manualText},
+			{nil, []api.LeftOut{manual, waiting}, ready + ", which would leave out " + manualText},
+			{nil, []api.LeftOut{waiting}, ready},
+			{drained, []api.LeftOut{manual}, ready + ", which would leave out " + manualText},
+		} {
+			preview.Store(api.OverrideReply{Set: c.set, LeftOut: c.leftOut})
+			time.Sleep(testEvery + time.Second)
+			if got := status.Load(); got != c.want {
+				t.Errorf("the status is %q, want %q", got, c.want)
+			}
 		}
 	})
 }
