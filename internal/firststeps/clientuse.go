@@ -26,6 +26,9 @@ func (c *Comparison) usageOf(r *response, main serverResponses) usage {
 	if u.isCertain() && c.mayBeForOtherUse(r.page) && !main.knowsName(r) {
 		u.unless = fmt.Sprintf("%s may show its site under any name, so rota cannot tell whether clients use this name", r.address)
 	}
+	if u.isCertain() && c.mayBeBesideService(r.page) {
+		u.unless = "the name seems to be for another protocol, and no check asks port 80 or 443"
+	}
 	return u
 }
 
@@ -81,6 +84,16 @@ func (c *Comparison) mayBeForOtherUse(p pageRequest) bool {
 		return !strings.EqualFold(checked, "www."+p.Host)
 	}
 	return otherProtocol.MatchString(p.Host)
+}
+
+// mayBeBesideService reports whether a page may only share the machine with the service, as webmail does with a mail
+// server. An HTTP check of a health port does not make such a service a website.
+func (c *Comparison) mayBeBesideService(p pageRequest) bool {
+	asksWebPort := func(u rota.Use) bool { return webSchemes[u.Check.Port] != "" }
+	if p.Port == c.check.Port || slices.ContainsFunc(c.servers[0].Checks, asksWebPort) {
+		return false
+	}
+	return otherProtocol.MatchString(c.service.Name.Short()) && otherProtocol.MatchString(p.Host)
 }
 
 // knowsName reports whether a server has a site or a redirect of its own for the name of a response. Otherwise it

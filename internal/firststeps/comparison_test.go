@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -51,6 +52,7 @@ func TestComparison(t *testing.T) {
 	shop := PageResponse{Status: 200, Body: "<title>Shop</title>Fresh bread"}
 	blog := PageResponse{Status: 200, Body: "<title>Blog</title>My holidays"}
 	welcome := PageResponse{Status: 200, Body: "<title>Welcome to nginx!</title>"}
+	page := func(body string) site { return site{":80": {Status: 200, Body: body}} }
 	toHTTPS := redirect("https://example.org/")
 	expiring := shop
 	expiring.Certificate = readiness.Certificate{NotBefore: comparedAt.AddDate(0, -3, 0), NotAfter: comparedAt.AddDate(0, 0, 2)}
@@ -60,7 +62,7 @@ func TestComparison(t *testing.T) {
 	for name, c := range map[string]struct {
 		check         rota.Check
 		main, standby site
-		alias         rota.Name
+		name, alias   rota.Name
 		equals        bool
 		want          []string // the start of each finding
 	}{
@@ -119,6 +121,37 @@ func TestComparison(t *testing.T) {
 		},
 		"a certificate that the check sees": {check: https, main: site{":443": shop}, standby: site{":443": expiring}},
 
+		"an error under the site's title": {
+			check: http, main: page(framed(products)), standby: page(framed(apology)),
+			want: []string{"risk example.org: for / on port 80, 192.0.2.2 lacks much"},
+		},
+		"such an error on the first of two equals": {
+			check: http, main: page(framed(apology)), standby: page(framed(products)), equals: true,
+			want: []string{"risk example.org: for / on port 80, 192.0.2.1 lacks much"},
+		},
+		"such an error on the main server": {
+			check: http, main: page(framed(apology)), standby: page(framed(products)), want: []string{"note"},
+		},
+		"other words in the same markup": {
+			check: http, main: site{":80": shop}, standby: page("<title>Shop</title>The database is away"),
+			want: []string{"note example.org: for / on port 80, 192.0.2.2 shows other text"},
+		},
+		"a banner on one server": {check: http, main: page(framed(banner + products)), standby: page(framed(products))},
+
+		"webmail beside a mail server": {
+			name: "mail.example.org.", check: health, main: site{":8080": blog, ":443": shop}, standby: site{":8080": blog},
+			want: []string{"note mail.example.org: 192.0.2.1 offers HTTPS, but"},
+		},
+		"webmail with a name of its own": {
+			name: "mail.example.org.", alias: "webmail.example.org.", check: health,
+			main: site{":8080": blog, "webmail.example.org:443": shop}, standby: site{":8080": blog},
+			want: []string{"risk webmail.example.org:", "risk mail.example.org: clients use port 443"},
+		},
+		"webmail that is checked": {
+			name: "mail.example.org.", check: http, main: site{":80": shop, ":443": shop}, standby: site{":80": shop},
+			want: []string{"risk mail.example.org: 192.0.2.1 offers HTTPS, but"},
+		},
+
 		"no web server beside a health port": {
 			check: health, main: site{":8080": status(404), ":443": shop}, standby: site{":8080": status(404)},
 			want: []string{"risk example.org: 192.0.2.1 offers HTTPS, but", blind},
@@ -163,9 +196,13 @@ func TestComparison(t *testing.T) {
 		if c.equals {
 			v = serviceWith(c.check, 1)
 		}
+		if c.name != "" {
+			v.Name = c.name
+			v.Endpoints[0].Checks[0].Check.Host = c.name.Short()
+		}
 		around := surroundingsWith()
 		if c.alias != "" {
-			around = surroundingsWith(c.alias)
+			around.Aliases[v.Name] = []rota.Name{c.alias}
 		}
 		comparison := NewComparison(v, around)
 		sites := map[netip.Addr]site{v.Endpoints[0].Address: c.main, v.Endpoints[1].Address: c.standby}
@@ -233,5 +270,31 @@ func TestFindAliases(t *testing.T) {
 	got := FindAliases(records, func(name rota.Name) bool { return name == "a.test." || name == "fallback.a.test." })
 	if want := (Aliases{"a.test.": {"shop.b.test.", "www.a.test."}}); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestCertificatesAreVerifiedEvenIfTheCheckDoesNot(t *testing.T) {
+	v := serviceWith(rota.Check{Kind: rota.KindHTTPS, Port: 443, Verify: rota.VerifyNone}, 2)
+	verifies := func(target rota.Target) bool { return target.Check.Verify == rota.VerifyStrict }
+	if !slices.ContainsFunc(NewComparison(v, surroundingsWith()).Targets(), verifies) {
+		t.Error("no request verifies the certificate")
+	}
+}
+
+func TestOnlyPassingFailuresAreRepeated(t *testing.T) {
+	v := serviceWith(rota.Check{Kind: rota.KindHTTP, Port: 80}, 2)
+	c := NewComparison(v, surroundingsWith())
+	for status, want := range map[int]int{200: 0, 429: 1, 502: 0, 503: 1} {
+		sites := map[netip.Addr]site{
+			v.Endpoints[0].Address: {":80": {Status: 200}},
+			v.Endpoints[1].Address: {":80": {Status: status}},
+		}
+		responses := map[rota.TargetID]PageResponse{}
+		for _, target := range c.Targets() {
+			responses[target.ID] = sites[target.Address].responseTo(target.Check)
+		}
+		if got := c.ToRepeat(func(id rota.TargetID) PageResponse { return responses[id] }); len(got) != want {
+			t.Errorf("after status %d, %d requests are repeated, want %d", status, len(got), want)
+		}
 	}
 }

@@ -31,6 +31,7 @@ func (c *Comparison) with(responses Responses) compared {
 type pair struct {
 	main, standby *response
 	usage         usage
+	areEqual      bool // both servers have the same priority
 
 	// Where clients arrive after the redirects.
 	mainLanding, standbyLanding *response
@@ -48,6 +49,7 @@ func (c compared) pairOf(server, page int) (best pair, found bool) {
 			break
 		}
 		p := pair{main: main[page], mainLanding: main.landing(main[page]), usage: c.usageOf(main[page], main)}
+		p.areEqual = c.servers[i].Priority == c.servers[server].Priority
 		if p.usage.isPossible && (!found || p.hasBetterMainThan(best)) {
 			best, found = p, true
 		}
@@ -127,8 +129,9 @@ func (c compared) differences(server int, now time.Time) []Finding {
 			f.Doubt = f.Doubt && !isFailing // the failing check is a finding of its own
 			ports = withMostSerious(ports, f, func(o Finding) bool { return o.About == f.About && o.Text == f.Text })
 		case !isFailing:
-			f := c.worsePage(p, c.shown[server], now)
-			pages = withMostSerious(pages, f, func(o Finding) bool { return o.About == f.About })
+			for _, f := range []Finding{c.worsePage(p, c.shown[server], now), p.missingContent()} {
+				pages = withMostSerious(pages, f, func(o Finding) bool { return o.About == f.About })
+			}
 		}
 	}
 	return append(ports, pages...)
@@ -220,6 +223,31 @@ func (c compared) worsePage(p pair, all serverResponses, now time.Time) Finding 
 		return p.finding(fmt.Sprintf("%s seems to show another page than %s", where, main.address), install)
 	}
 	return c.endingCertificate(p, all, now)
+}
+
+// missingContent describes a front page that belongs to the right site, but may be an error with status 200.
+func (p pair) missingContent() Finding {
+	main, standby := p.mainLanding, p.standbyLanding
+	areFrontPages := standby.page.Path == "/" && main.isPage() && standby.isPage()
+	if !areFrontPages || standby.showsOtherSiteThan(main) {
+		return Finding{}
+	}
+	if p.areEqual && main.text.lacksContentOf(standby.text) {
+		main, standby = standby, main
+	}
+	where := fmt.Sprintf("for / on port %d, %s", standby.page.Port, standby.address)
+	switch {
+	case standby.text.lacksContentOf(main.text):
+		return p.finding(fmt.Sprintf("%s lacks much of the page that %s shows, and may show an error", where, main.address),
+			fmt.Sprintf("repair the site on %s", standby.address))
+	case standby.text.variesFrom(main.text):
+		return Finding{
+			Condition: rota.ConditionStandby, About: p.standby.page.name.Short(),
+			Text: fmt.Sprintf("%s shows other text than %s", where, main.address),
+			Cure: "look at both pages, because rota cannot tell varying content from an error with status 200",
+		}
+	}
+	return Finding{}
 }
 
 // endingCertificate describes a certificate that is about to expire, and that the judge of readiness does not get from

@@ -10,16 +10,20 @@ import (
 type pageText struct {
 	title string
 	words map[string]bool // in lower case, without those that change by themselves
+
+	markup map[string]bool // the kinds of elements, each with its first class, as in "div.price"
 }
 
 var (
 	titleElement = regexp.MustCompile(`(?is)<title[^>]*>(.*?)</title>`)
 	// The end may be missing, because only the start of a page is read.
 	invisible = regexp.MustCompile(`(?is)<script\b.*?(</script>|$)|<style\b.*?(</style>|$)|<!--.*?(-->|$)|<[^>]*(>|$)|&#?\w+;`)
+	// A class ends before its first digit, because the rest may number an article.
+	startTag = regexp.MustCompile(`(?i)^<([a-z][\w-]*)(?:[^>]*?\sclass=["']?([a-z_-]*))?`)
 )
 
 func textOfPage(body string) pageText {
-	out := pageText{words: map[string]bool{}}
+	out := pageText{words: map[string]bool{}, markup: map[string]bool{}}
 	if m := titleElement.FindStringSubmatch(body); m != nil {
 		out.title = strings.ToLower(strings.Join(strings.Fields(m[1]), " "))
 	}
@@ -33,28 +37,60 @@ func textOfPage(body string) pageText {
 			out.words[strings.ToLower(word)] = true
 		}
 	}
+	for _, part := range invisible.FindAllString(body, -1) {
+		if m := startTag.FindStringSubmatch(part); m != nil {
+			out.markup[strings.ToLower(m[1]+"."+m[2])] = true
+		}
+	}
 	return out
 }
+
+// fewDifferences is how many words or kinds of elements may differ between two pages without any meaning.
+const fewDifferences = 2
 
 // differsFrom guesses whether two pages belong to different sites. Pages of one site may differ in a few words, such as
 // the server's name. They may also differ in most words, as rotating articles do, but then have the same title.
 func (p pageText) differsFrom(other pageText) bool {
-	const fewWords = 2
-	if p.title != "" && p.title == other.title {
-		return false
-	}
-	shared := 0
-	for word := range p.words {
-		if other.words[word] {
-			shared++
-		}
-	}
+	hasSameTitle := p.title != "" && p.title == other.title
+	return !hasSameTitle && p.hasOtherWordsThan(other)
+}
+
+func (p pageText) hasOtherWordsThan(other pageText) bool {
+	shared := countShared(p.words, other.words)
 	most := max(len(p.words), len(other.words))
 	hasTitle := p.title != "" || other.title != ""
 	if hasTitle && most > 1 && shared == 0 { // such as a short notice, or the empty page of a crashed application
 		return true
 	}
-	return most-shared > fewWords && 3*shared < most
+	return most-shared > fewDifferences && 3*shared < most
+}
+
+// lacksContentOf guesses whether p is what remains of a page when its application fails. Varying content puts other
+// words into the same template. An error loses both the words and the markup that held them.
+func (p pageText) lacksContentOf(full pageText) bool {
+	return hasShrunk(full.words, p.words) && hasShrunk(full.markup, p.markup)
+}
+
+// variesFrom reports whether so much text differs that only a person can tell varying content from an error.
+func (p pageText) variesFrom(other pageText) bool {
+	return p.hasOtherWordsThan(other) || hasShrunk(other.words, p.words) || hasShrunk(p.words, other.words)
+}
+
+// hasShrunk reports whether a set has lost at least a third of its members, and has replaced at most half of those.
+func hasShrunk(from, to map[string]bool) bool {
+	shared := countShared(from, to)
+	lost, gained := len(from)-shared, len(to)-shared
+	hasLostMuch := lost > fewDifferences && 3*lost >= len(from)
+	return hasLostMuch && 2*gained <= lost
+}
+
+func countShared(a, b map[string]bool) (shared int) {
+	for member := range a {
+		if b[member] {
+			shared++
+		}
+	}
+	return shared
 }
 
 // defaultTitles match the titles of the pages that web servers show before a site is installed.

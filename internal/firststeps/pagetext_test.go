@@ -41,3 +41,38 @@ func TestWelcomePages(t *testing.T) {
 		}
 	}
 }
+
+const (
+	products = `<h2>Fresh today</h2><ul class="products"><li class="item-17"><img src="a.png"><h3>Rye bread</h3>
+		<p>Baked over night with sourdough, caraway and sea salt.<span class="price">four euros</span>
+		<form><button>Add to basket</button></form></ul>`
+	apology = `<div class="alert">Die Datenbank antwortet nicht.</div>`
+	banner  = `<aside><b>Sale!</b> <i>Everything</i> must <u>go</u></aside>`
+)
+
+func framed(content string) string {
+	return `<html><title>Shop</title><body><nav><a href="/">Home</a> <a href="/c">Contact</a></nav>` + content +
+		`<footer>Imprint, privacy, terms</footer>`
+}
+
+func TestWhichPagesLackContent(t *testing.T) {
+	const long = "It was the best of times, the age of wisdom, the epoch of belief, the season of light, the spring of hope"
+	for name, c := range map[string]struct {
+		main, standby string
+		lacks         bool
+	}{
+		"a bare error":          {framed(products), "<title>Shop</title><h1>Error establishing a database connection", true},
+		"an error in the frame": {framed(products), framed(apology), true},
+		"an empty frame":        {framed(products), framed(""), true},
+		"a shorter quote":       {framed("<q>" + long), framed("<q>Less is more"), false},
+		"a plainer article":     {framed(products), framed("<p>" + long), false},
+		"fewer products":        {framed(products + "<p>" + long + products), framed(products), false},
+		"no banner":             {framed(banner + products), framed(products), false},
+		"more content":          {framed(banner), framed(products), false},
+		"markup in a script":    {framed(long + "<script>" + products + "</script>"), framed("Less is more"), false},
+	} {
+		if got := textOfPage(c.standby).lacksContentOf(textOfPage(c.main)); got != c.lacks {
+			t.Errorf("%s: the standby lacks content: %v", name, got)
+		}
+	}
+}

@@ -73,9 +73,11 @@ func (r *response) isSite() bool { return r.grade() >= gradeLocked }
 
 func (r *response) hasText() bool { return r.Status/100 == 2 && !strings.Contains(r.Body, "\x00") }
 
+func (r *response) isPage() bool { return r.isSite() && r.hasText() }
+
 // showsOtherSiteThan reports whether both responses are pages, and seem to belong to different sites.
 func (r *response) showsOtherSiteThan(other *response) bool {
-	return r.isSite() && other.isSite() && r.hasText() && other.hasText() && r.text.differsFrom(other.text)
+	return r.isPage() && other.isPage() && r.text.differsFrom(other.text)
 }
 
 // hasPrivateIssuer reports whether the certificate was refused only because this machine does not know its issuer.
