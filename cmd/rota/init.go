@@ -332,6 +332,8 @@ func (o *initOptions) writeFirstConfig(ctx context.Context, services []firststep
 			return err
 		}
 	default:
+		o.moment = o.momentOf(ctx, str, services)
+		o.warnOfLiveChange(services)
 		f, err := os.OpenFile(o.output, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 		if err != nil {
 			return err

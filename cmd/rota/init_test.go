@@ -174,7 +174,7 @@ func TestInitAdd(t *testing.T) {
 		"an invalid result": {file: strings.Replace(own, "]}", "], records: a CNAME b.test.}", 1), args: "a.lb.example.org", says: "would not be valid"},
 		"x-shared is last":  {file: www + "x-shared:\n  a: 1\n", args: three + signed, has: "c.example.org", lacks: "*servers"},
 
-		"a new publisher":   {file: own, args: "a.example.org" + signed, has: "rfc2136", says: "No running node was found."},
+		"a new publisher":   {file: own, args: "a.example.org" + signed, has: "rfc2136", says: "cannot tell whether a node"},
 		"a new name server": {file: www, args: "a.example.org --delegate", has: "listen:", says: "\nrota run --config"},
 
 		"systemd, the same publisher": {file: www, args: "a.example.org --systemd" + signed, has: "a.example.org:", says: "within 10 seconds.\ninstall"},

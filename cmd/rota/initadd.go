@@ -174,9 +174,7 @@ func (o *initOptions) addToConfig(ctx context.Context, services []firststeps.Ser
 	if err := o.existing.checkUnchanged(); err != nil {
 		return err
 	}
-	if o.moment == atOnce {
-		o.warnOfLiveChange(services)
-	}
+	o.warnOfLiveChange(services)
 	if err := files.Replace(o.output, []byte(next)); err != nil {
 		return err
 	}

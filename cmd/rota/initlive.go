@@ -2,7 +2,9 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net/netip"
 	"net/url"
 	"os"
@@ -27,9 +29,9 @@ import (
 type moment int
 
 const (
-	atFirstStart moment = iota // the file is new, so no node uses it
+	atFirstStart moment = iota // the file is new, and no node was found
 	whenRenamed                // the file is a draft
-	whenLoaded                 // no node was found, but one may use the file with another data directory
+	whenLoaded                 // it is unknown whether a node uses the file
 	atRestart                  // a node uses the file, and cannot apply the change while it runs
 	atOnce                     // a node uses the file
 )
@@ -41,13 +43,20 @@ func (o *initOptions) momentOf(ctx context.Context, next string, services []firs
 	}
 	content, err := os.ReadFile(o.output)
 	if err != nil {
-		return atFirstStart
+		// A node keeps running after its file was removed, and loads the next file at that path.
+		if errors.Is(err, fs.ErrNotExist) && !o.isUsedByNode(ctx, nil) {
+			return atFirstStart
+		}
+		return whenLoaded
 	}
 	old, err := parseWithoutSecrets(o.output, string(content))
 	if err != nil { // the node runs with an earlier content, which is unknown
 		old = nil
 	}
 	if !o.isUsedByNode(ctx, old) {
+		if o.writesUnitConfig() && emptyConfig.Match(content) { // This is the package's file, and its service is stopped.
+			return atFirstStart
+		}
 		return whenLoaded
 	}
 	if o.lacksCredential(services) {
@@ -102,9 +111,21 @@ func (o *initOptions) lacksCredential(services []firststeps.Service) bool {
 	return hasNewKey && o.writesUnitConfig() && direct.UnitLacksCredential(o.key)
 }
 
-// warnOfLiveChange says what the running node will do with the file that is about to be written.
+// warnOfLiveChange says what a running node will do with the file that is about to be written. A node that was not
+// found may still run, for example in another directory.
 func (o *initOptions) warnOfLiveChange(services []firststeps.Service) {
-	o.ui.say("warning: a running node uses %s, and applies the new content without a reload.", text.ShellWord(o.output))
+	path := text.ShellWord(o.output)
+	var nodeMoves string
+	switch o.moment {
+	case atOnce:
+		o.ui.say("warning: a running node uses %s, and applies the new content without a reload.", path)
+		nodeMoves = "the node will move"
+	case whenLoaded:
+		o.ui.say("warning: if a running node uses %s, it applies the new content without a reload.", path)
+		nodeMoves = "such a node would move"
+	default:
+		return
+	}
 	var moves []string
 	for _, s := range services {
 		now, next := o.addressesInDNS[s.Name], s.Addresses
@@ -116,7 +137,7 @@ func (o *initOptions) warnOfLiveChange(services []firststeps.Service) {
 		}
 	}
 	if len(moves) > 0 {
-		o.ui.say("warning: the node will move the clients of %s.", humanize.Names(moves, 8))
+		o.ui.say("warning: %s the clients of %s.", nodeMoves, humanize.Names(moves, 8))
 	}
 }
 
@@ -126,7 +147,7 @@ func (m moment) effect() string {
 	case atOnce:
 		return "The change is live: the running node loads the file within 10 seconds."
 	case whenLoaded:
-		return "No running node was found. A node that uses this file loads it within 10 seconds."
+		return "rota cannot tell whether a node uses this file. If one does, the change is live within 10 seconds."
 	}
 	return "Nothing was changed in the DNS."
 }

@@ -28,9 +28,8 @@ func (o *initOptions) replaceConfig(ctx context.Context, next string, services [
 	if err != nil {
 		return err
 	}
-	if o.moment = o.momentOf(ctx, next, services); o.moment == atOnce {
-		o.warnOfLiveChange(services)
-	}
+	o.moment = o.momentOf(ctx, next, services)
+	o.warnOfLiveChange(services)
 	if string(old) != next && !emptyConfig.Match(old) {
 		kept, err := keepCopy(o.output, old)
 		if err != nil {
