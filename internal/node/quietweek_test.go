@@ -107,6 +107,9 @@ func (a *queriedServer) Collect(out chan<- prometheus.Metric) {
 // No alert fires in a week without faults, although there are deploys, restarts of endpoints and of nodes, a new
 // leader, edits, maintenance, a publisher in a dry run, a disabled service, and queries of strangers. The days are
 // short, since few rules look back for longer.
+//
+// There are three exceptions, which `rota status` also lists. The removed service and the edited record each leave a
+// note. The disabled service has an outage while its host is off, because clients still get that address.
 func TestNoAlertInQuietWeek(t *testing.T) {
 	testhelp.Full(t)
 	testhelp.NoRace(t)
@@ -175,6 +178,8 @@ func TestNoAlertInQuietWeek(t *testing.T) {
 			c.edit("disabled: false", "disabled: true")
 			c.advance(time.Minute)
 			c.setStatus(rota.Down, "192.0.2.30")
+			c.advance(17 * time.Minute)
+			c.setStatus(rota.Up, "192.0.2.30")
 		})
 		day("a host restarts, and somebody edits a record by hand", func() {
 			c.setStatus(rota.Down, "192.0.2.11")
@@ -193,5 +198,19 @@ func TestNoAlertInQuietWeek(t *testing.T) {
 		})
 		read = c.read
 	})
-	read.ask(t, asTheyAre, question{expr: `max_over_time(ALERTS{alertstate="firing"}[7d])`, at: read.end()})
+	allAlerts := question{
+		expr: `max by (alertname, kind) (max_over_time(ALERTS{alertstate="firing"}[7d]))`,
+		at:   read.end(),
+		want: []string{
+			`{alertname="RotaNote",kind="overwritten"}`,
+			`{alertname="RotaNote",kind="removed"}`,
+			`{alertname="RotaOutage",kind="dead"}`,
+		},
+	}
+	const (
+		outage    = `ALERTS{alertstate="firing",alertname="RotaOutage"}`
+		hostIsOff = `rota_service_dead_addresses{service="old.example.test"} > 0`
+	)
+	otherOutages := question{expr: "max_over_time((" + outage + " unless on () " + hostIsOff + ")[4h:1m])", at: read.end()}
+	read.ask(t, asTheyAre, allAlerts, otherOutages)
 }
