@@ -212,7 +212,7 @@ func newFamily(v *rota.Service, prev *FamilyPick, d Decision) *family {
 		f.policy.Failback, f.policy.ExpectUp = rota.FailbackAutomatic, 0
 	}
 	// A node that finds nothing up may have lost its own network, so alone it takes no family out of the answer.
-	if d.Local && f.safety.OnAllDown != rota.OnAllDownAll && !prev.Mode.withholdsAddresses() {
+	if d.Local && f.safety.OnAllDown != rota.OnAllDownAll && !prev.Mode.givesNoAddresses() {
 		f.safety.OnAllDown = rota.OnAllDownKeep
 	}
 	if f.policy.ExpectUp > 0 {

@@ -8,7 +8,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-func (m Mode) withholdsAddresses() bool { return m == ModeFallback || m == ModeNone }
+func (m Mode) givesNoAddresses() bool { return m == ModeFallback || m == ModeNone }
 
 // CanFailOver reports whether in one address family clients get an endpoint that fails, or none at all, while another one is
 // up; or one that a person took out, while another one can serve.
@@ -17,7 +17,7 @@ func (s *Selection) CanFailOver(endpoints []EndpointState) bool {
 		return false
 	}
 	for _, t := range rota.AddressTypes {
-		fails := s.Family(t).Mode.withholdsAddresses()
+		fails := s.Family(t).Mode.givesNoAddresses()
 		var up, drainedUp, servesTakenOut bool
 		for i := range endpoints {
 			e := &endpoints[i]

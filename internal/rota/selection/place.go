@@ -291,7 +291,7 @@ func (f *family) dropFailedSites() {
 	}
 	health := (*Candidate).EffectiveHealth
 	if findPriority(f.priorities, f.choice.priority).free { // the next step then drops those that are held
-		health = f.healthWithHolds
+		health = f.healthWithDelays
 	}
 	failed := f.failedSites(health, f.lostSites(health))
 	for i := range f.candidates {

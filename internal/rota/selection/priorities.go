@@ -28,12 +28,12 @@ func (f *family) assessPriorities() {
 	for i := range f.candidates {
 		m := &f.candidates[i]
 		m.SiteLost = m.EffectiveHealth() == rota.Down && f.isLost(i, lost)
-		anyHeld = anyHeld || m.Health == rota.Up && f.held(m)
+		anyHeld = anyHeld || m.Health == rota.Up && f.isDelayed(m)
 	}
 	f.priorities = f.countPriorities(f.priorities, (*Candidate).EffectiveHealth, lost)
 	withoutHeld := f.priorities
 	if anyHeld {
-		withoutHeld = f.countPriorities(nil, f.healthWithHolds, f.lostSites(f.healthWithHolds))
+		withoutHeld = f.countPriorities(nil, f.healthWithDelays, f.lostSites(f.healthWithDelays))
 	}
 	for i := range f.priorities {
 		x := &f.priorities[i]
@@ -65,9 +65,9 @@ func (f *family) countDrained() {
 	}
 }
 
-// healthWithHolds is the healthView in which an endpoint that min_hold delays is still down.
-func (f *family) healthWithHolds(m *Candidate) rota.Status {
-	if m.Health == rota.Up && f.held(m) {
+// healthWithDelays is the healthView in which an endpoint that min_hold delays is still down.
+func (f *family) healthWithDelays(m *Candidate) rota.Status {
+	if m.Health == rota.Up && f.isDelayed(m) {
 		return rota.Down
 	}
 	return m.EffectiveHealth()

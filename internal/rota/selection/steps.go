@@ -148,8 +148,8 @@ func (f *family) dropOtherPriorities() {
 		switch {
 		case m.Priority > best:
 			m.Step, m.Cause = StepPriority, CauseLowerPriority
-		case m.Priority < best && f.held(m):
-			f.hold(m)
+		case m.Priority < best && f.isDelayed(m):
+			f.dropAsDelayed(m)
 		case m.Priority < best && f.priorityKnown && m.Priority == f.choice.afterFailback:
 			m.Step, m.Cause = StepPriority, CauseAwaitsFailback
 		case m.Priority < best:
@@ -157,15 +157,15 @@ func (f *family) dropOtherPriorities() {
 		}
 	})
 	holds := false
-	f.eachKept(func(m *Candidate) { holds = holds || !f.held(m) })
+	f.eachKept(func(m *Candidate) { holds = holds || !f.isDelayed(m) })
 	if f.priorityKnown {
 		holds = findPriority(f.priorities, best).free
 	}
 	f.eachKept(func(m *Candidate) {
 		switch {
-		case !f.held(m):
+		case !f.isDelayed(m):
 		case holds:
-			f.hold(m)
+			f.dropAsDelayed(m)
 		default:
 			m.Cause = CauseHoldIgnored
 		}
@@ -176,7 +176,7 @@ func (f *family) dropOtherPriorities() {
 func (f *family) bestKeptPriority() uint16 {
 	best, free := uint16(math.MaxUint16), false
 	f.eachKept(func(m *Candidate) {
-		switch ok := !f.held(m); {
+		switch ok := !f.isDelayed(m); {
 		case ok && !free:
 			best, free = m.Priority, true
 		case ok == free:

@@ -8,9 +8,9 @@ import (
 
 // The hold of an endpoint doubles each time that it fails again soon, and is halved for each longer time without a failure.
 const (
-	flapWindow   = 20 // times min_hold: a failure within this time after the last one doubles the hold
-	maxFlaps     = 5
-	maxGrownHold = 10 * time.Minute // a longer min_hold does not grow
+	flapWindow    = 20 // times min_hold: a failure within this time after the last one doubles the hold
+	maxFlaps      = 5
+	maxGrownDelay = 10 * time.Minute // a longer min_hold does not grow
 )
 
 // countFlaps returns Candidate.Flaps after a new failure. One that was announced, or that happens during an override, does not add to it. Nor does one
@@ -31,14 +31,14 @@ func (m *Candidate) Hold(minHold time.Duration) (from time.Time, length time.Dur
 	if from, length = m.Left, minHold; m.Fell.After(from) {
 		from = m.Fell
 	}
-	if minHold < maxGrownHold {
-		length = min(minHold<<min(m.Flaps, maxFlaps), maxGrownHold)
+	if minHold < maxGrownDelay {
+		length = min(minHold<<min(m.Flaps, maxFlaps), maxGrownDelay)
 	}
 	return from, length
 }
 
-// held reports whether min_hold delays the return of an endpoint. If the clock went back since the endpoint was removed, it does not.
-func (f *family) held(m *Candidate) bool {
+// isDelayed reports whether min_hold delays the return of an endpoint. If the clock went back since the endpoint was removed, it does not.
+func (f *family) isDelayed(m *Candidate) bool {
 	if m.Cause == CauseForcedUp || m.Left.IsZero() {
 		return false
 	}
@@ -46,7 +46,7 @@ func (f *family) held(m *Candidate) bool {
 	return !f.Now.Before(from) && f.Now.Before(from.Add(length))
 }
 
-func (f *family) hold(m *Candidate) {
+func (f *family) dropAsDelayed(m *Candidate) {
 	m.Step, m.Cause = StepEligible, CauseHeld
 	from, length := m.Hold(f.safety.MinHold)
 	f.lookAgainAt(from.Add(length))
