@@ -145,6 +145,7 @@ func (p *FamilyPick) replaceByFallback(prev *FamilyPick, now time.Time) {
 // family selects endpoints of one address family.
 type family struct {
 	Decision
+	rules    rules
 	name     rota.Name
 	safety   rota.Safety
 	policy   rota.Policy
@@ -202,7 +203,7 @@ type family struct {
 // newFamily returns a family of a service, without endpoints yet.
 func newFamily(v *rota.Service, prev *FamilyPick, d Decision) *family {
 	f := &family{
-		Decision: d, name: v.Name, safety: v.Safety, policy: v.Policy, disabled: v.Disabled, all: v.Endpoints, prev: prev, before: prev.Index(),
+		Decision: d, rules: rulesOf(d.Format), name: v.Name, safety: v.Safety, policy: v.Policy, disabled: v.Disabled, all: v.Endpoints, prev: prev, before: prev.Index(),
 		candidates: make([]Candidate, 0, len(prev.Candidates)), endpoints: make([]*EndpointState, 0, len(prev.Candidates)),
 		hasNames: len(v.ByName) > 0,
 		shared:   v.Shared, removalDelay: v.RemovalDelay, byLoad: feature.LeastLoaded.In(d.Format) && v.IsBalanced() && v.PublishesElsewhere(),
@@ -287,7 +288,7 @@ func (f *family) add(s *EndpointState) {
 	if f.Failback && m.Health == rota.Up { // the person does not wait for min_hold
 		m.Left = time.Time{}
 	}
-	if feature.GrowingHold.In(f.Format) {
+	if f.rules.growingDelay {
 		f.noteFailure(&m, old, s)
 	}
 	f.noteConditions(&m, old, s)
@@ -361,7 +362,7 @@ func (f *family) run(againstFallback int) FamilyPick {
 			m.Left, m.Fell, m.Flaps = f.Now, f.Now, f.countFlaps(m, f.Now, false)
 		case (m.Cause == CauseDown || m.Cause == CauseAnnounced) && old != nil && old.Serves() && f.prev.Mode != ModeWarmup:
 			f.noteRemoval(m)
-		case m.Cause == CauseDown && old != nil && old.Cause == CausePriorityLost && feature.GrowingHold.In(f.Format): // its priority left a moment before it failed
+		case m.Cause == CauseDown && old != nil && old.Cause == CausePriorityLost && f.rules.growingDelay: // its priority left a moment before it failed
 			m.Left = m.Fell
 		}
 	}

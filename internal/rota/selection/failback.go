@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // followFailover keeps the hold with its endpoints if an edit has given them another priority. It ends if no priority is better than theirs.
@@ -32,19 +31,19 @@ func (f *family) followFailover() {
 
 // isHeld reports whether a priority waits for a person, and so serves only if no other can.
 func (f *family) isHeld(priority uint16) bool {
-	return priority < f.failedOverTo && feature.LastingHolds.In(f.Format)
+	return priority < f.failedOverTo && f.rules.lastingHolds
 }
 
 // isAvoided is isHeld, also for the ranks of endpoints that wait for the failback of another place.
 func (f *family) isAvoided(priority uint16) bool {
-	return f.isHeld(priority) || f.lastRank != 0 && priority >= f.lastRank && feature.LastingHolds.In(f.Format)
+	return f.isHeld(priority) || f.lastRank != 0 && priority >= f.lastRank && f.rules.lastingHolds
 }
 
 // chooseWithHold is choosePriority, but prefers each priority from failedOverTo on to the better ones. If only held priorities can serve, clients stay
 // where they are, or go to the worst one: the old main site comes last.
 func (f *family) chooseWithHold(failedOverTo uint16, first []priorityState, others ...[]priorityState) (priorityChoice, bool) {
 	c, found := choosePriority(failedOverTo, first, others...)
-	if c.priority < failedOverTo && feature.LastingHolds.In(f.Format) {
+	if c.priority < failedOverTo && f.rules.lastingHolds {
 		from, _ := slices.BinarySearchFunc(first, priorityState{priority: failedOverTo}, comparePriorities)
 		if standby, ok := choosePriority(0, first[from:], others...); ok {
 			c.priority = standby.priority
@@ -191,7 +190,7 @@ func (f *family) noteFailover() {
 	switch {
 	case !f.hasYieldingHold() || serving == f.failedOverTo:
 		return
-	case f.failedOverTo == 0 || !feature.LastingHolds.In(f.Format):
+	case f.failedOverTo == 0 || !f.rules.lastingHolds:
 		f.failedOverTo = 0
 	case f.holdStays(serving):
 		if f.isHeld(serving) {
@@ -205,7 +204,7 @@ func (f *family) noteFailover() {
 
 // noteFailoverInPanic is noteFailover for a panic that has moved all clients to a standby that works, such as a drained one.
 func (f *family) noteFailoverInPanic() {
-	if !f.hasYieldingHold() || f.priorityKnown || !feature.LastingHolds.In(f.Format) {
+	if !f.hasYieldingHold() || f.priorityKnown || !f.rules.lastingHolds {
 		return
 	}
 	serving, works := uint16(math.MaxUint16), false
@@ -231,7 +230,7 @@ func (f *family) holdIfFailed(serving uint16) {
 
 // staysBehind reports whether a hold keeps the family at a worse priority than a choice for both. It does unless the standby of the other family has failed.
 func (f *family) staysBehind(c priorityChoice, other *family) bool {
-	if !feature.LastingHolds.In(f.Format) {
+	if !f.rules.lastingHolds {
 		return f.failedOverTo > c.priority && findPriority(f.priorities, f.failedOverTo).enough && other.lacksStandby(f.failedOverTo)
 	}
 	isStandby := func(x priorityState) bool { return !f.isAvoided(x.priority) }
@@ -251,7 +250,7 @@ func (f *family) shareHold(p, other *FamilyPick) {
 	if hold == 0 || f.Failback || p.hasNoAnswerYet() || len(f.replaced) > 0 || !f.lacksStandby(hold) {
 		return
 	}
-	lasting := feature.LastingHolds.In(f.Format)
+	lasting := f.rules.lastingHolds
 	works := other.Mode == ModeNormal || lasting && slices.ContainsFunc(other.Candidates, func(m Candidate) bool { return m.Priority >= hold && m.Health == rota.Up })
 	standbyServes := works && slices.ContainsFunc(other.Candidates, func(m Candidate) bool { return m.Serves() && (m.Priority == hold || lasting && m.Priority > hold) })
 	fails := p.Mode.Panic() && f.down > 0

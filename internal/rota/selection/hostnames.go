@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // Each address of a host name or of a flattened alias is a candidate. But a person wrote one endpoint, and its owner chooses how many addresses it has.
@@ -36,7 +35,7 @@ func (f *family) writtenEndpoints(health healthView, lost map[siteKey]bool) (out
 //   - The failed addresses of a host name count once if all fail, or if another endpoint of their priority has no failure. Otherwise the name may be a
 //     whole pool with a broken check.
 func (f *family) uncounted(health healthView, lost map[siteKey]bool) map[int]bool {
-	if !f.hasNames || !feature.NamesFailAsOne.In(f.Format) {
+	if !f.hasNames || !f.rules.namesFailAsOne {
 		return nil
 	}
 	all, hasFaultless := f.writtenEndpoints(health, lost), map[uint16]bool{}
@@ -89,7 +88,7 @@ func (f *family) failedByMoving(i int) bool {
 
 // hostsWithinLimit returns the host names of which Policy.Answers has kept an address, after run.
 func (f *family) hostsWithinLimit() map[rota.Name]bool {
-	if !f.hasNames || f.policy.Answers == 0 || !feature.SameHostsInFamilies.In(f.Format) {
+	if !f.hasNames || f.policy.Answers == 0 || !f.rules.sameHostsInFamilies {
 		return nil
 	}
 	out := map[rota.Name]bool{}

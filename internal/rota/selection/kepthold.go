@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // FamilyPick.FailedOverTo expresses a hold only while the service has a standby and a better endpoint. But a hold belongs to
@@ -153,7 +152,7 @@ func (f *family) dropHeldInWarmUp() {
 	mayWork := func(m Candidate) bool {
 		return m.Serves() && !f.isHeld(m.Priority) && m.EffectiveHealth() != rota.Down
 	}
-	if !feature.KeptHolds.In(f.Format) || !slices.ContainsFunc(f.candidates, mayWork) {
+	if !f.rules.keptHolds || !slices.ContainsFunc(f.candidates, mayWork) {
 		return
 	}
 	f.eachKept(func(m *Candidate) {

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // fail_open_below protects against a check that fails although the endpoints serve. If one site fails, and the same check passes at
@@ -31,7 +30,7 @@ func (f *family) siteKey(i int) siteKey {
 
 // isLost reports whether the candidate at a position, if it is down, is down with its site.
 func (f *family) isLost(i int, lost map[siteKey]bool) bool {
-	return len(lost) > 0 && (feature.SitesLostByErrors.In(f.Format) || f.candidates[i].Unreachable) && lost[f.siteKey(i)]
+	return len(lost) > 0 && (f.rules.sitesLostByErrors || f.candidates[i].Unreachable) && lost[f.siteKey(i)]
 }
 
 // lostSites returns the sites that are lost. Another site reaches fail_open_below, and one of these is true:
@@ -40,9 +39,9 @@ func (f *family) isLost(i int, lost map[siteKey]bool) bool {
 //   - most fail, and it was lost before, so it stays lost while its first hosts return. After errors they return only beside another site of their priority.
 func (f *family) lostSites(health healthView) map[siteKey]bool {
 	hasFailed := func(m Candidate) bool {
-		return m.Unreachable || feature.SitesLostByErrors.In(f.Format) && (m.Health == rota.Down || !m.Left.IsZero())
+		return m.Unreachable || f.rules.sitesLostByErrors && (m.Health == rota.Down || !m.Left.IsZero())
 	}
-	if !feature.LostSites.In(f.Format) || !f.safety.ExceptsLostSites() || !slices.ContainsFunc(f.candidates, hasFailed) {
+	if !f.rules.lostSites || !f.safety.ExceptsLostSites() || !slices.ContainsFunc(f.candidates, hasFailed) {
 		return nil
 	}
 	sites := f.countSites(health)
@@ -93,7 +92,7 @@ func (f *family) countSites(health healthView) map[siteKey]siteState {
 			x.down++
 			if m.Unreachable {
 				x.unreachable++
-			} else if feature.SitesLostByErrors.In(f.Format) {
+			} else if f.rules.sitesLostByErrors {
 				if passing == nil {
 					passing = f.passingChecks(health)
 				}

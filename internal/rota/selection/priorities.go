@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // healthView gives the health with which a rule counts the endpoints.
@@ -39,7 +38,7 @@ func (f *family) assessPriorities() {
 		x := &f.priorities[i]
 		// A cluster that has served without its lost nodes can do so during their hold, too.
 		served := f.shared && slices.ContainsFunc(f.prev.Candidates, func(m Candidate) bool { return m.Priority == x.priority && m.Serves() })
-		if x.free = withoutHeld[i].enough; !feature.GrowingHold.In(f.Format) || served && f.prev.Mode == ModeNormal {
+		if x.free = withoutHeld[i].enough; !f.rules.growingDelay || served && f.prev.Mode == ModeNormal {
 			x.free = withoutHeld[i].up > 0
 		}
 	}
@@ -49,7 +48,7 @@ func (f *family) assessPriorities() {
 // countDrained prevents a panic that there would not be without a drain: a drained endpoint that is up shows that the check
 // works. It takes no clients, so it does not keep a priority from failing over to one that has enough endpoints.
 func (f *family) countDrained() {
-	if !feature.DrainedAgainstPanic.In(f.Format) || !f.safety.ExceptsLostSites() || slices.ContainsFunc(f.priorities, func(x priorityState) bool { return x.enough }) {
+	if !f.rules.drainedAgainstPanic || !f.safety.ExceptsLostSites() || slices.ContainsFunc(f.priorities, func(x priorityState) bool { return x.enough }) {
 		return
 	}
 	drained := map[uint16]int{}

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // replacedEndpoints returns the endpoints that serve on although they were removed from the configuration: they were up, no configured endpoint
@@ -15,7 +14,7 @@ func (f *family) replacedEndpoints() []Candidate {
 	if f.standbyIsGone {
 		return f.removedStandbys()
 	}
-	if !feature.ReplacedEndpointsServe.In(f.Format) || f.Released || f.up > 0 || f.prev.hasNoAnswerYet() || f.stillWorks() {
+	if !f.rules.replacedEndpointsServe || f.Released || f.up > 0 || f.prev.hasNoAnswerYet() || f.stillWorks() {
 		return nil
 	}
 	awaited := false

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // computeShares computes which percentage of their weight the remaining endpoints get: what they ask for, reduced during slow start. In a
@@ -43,7 +42,7 @@ func (f *family) returns(m, old *Candidate) bool {
 	case CauseHeld, CauseAwaitsFailback:
 		return true
 	}
-	return old.Cause == CausePriorityLost && feature.SlowStartAfterFailover.In(f.Format)
+	return old.Cause == CausePriorityLost && f.rules.slowStartAfterFailover
 }
 
 // slowStartPercent returns the percentage that an endpoint gets during its slow start. step is the duration of one of its ten steps. If the
@@ -61,7 +60,7 @@ func (f *family) slowStartPercent(m *Candidate, step time.Duration) uint64 {
 // handBack keeps the endpoints that served for a better priority while that one is in its slow start. Together they get the weight that it does not
 // have yet, also that of its endpoints that are still out. So none of its endpoints gets more clients than when all is well.
 func (f *family) handBack() {
-	if !feature.SlowStartAfterFailover.In(f.Format) || !f.priorityKnown || f.policy.SlowStart == 0 || f.policy.Pick == rota.PickRotate {
+	if !f.rules.slowStartAfterFailover || !f.priorityKnown || f.policy.SlowStart == 0 || f.policy.Pick == rota.PickRotate {
 		return
 	}
 	if f.policy.Failback.IsStrict() { // both servers would get writes
@@ -113,7 +112,7 @@ func (f *family) divideWeights() {
 		switch e := f.endpoints[i].Endpoint; {
 		case e.Flattened:
 			return string(e.Name)
-		case f.shared && feature.ObjectWeights.In(f.Format):
+		case f.shared && f.rules.objectWeights:
 			return e.Labels[rota.ClusterLabel] + e.Labels[rota.WeightOfLabel]
 		case f.shared:
 			return e.Labels[rota.ClusterLabel]

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // TroubleGap is the longest time between two failures that belong to one trouble.
@@ -43,7 +42,7 @@ func (f *family) noteFailure(m, old *Candidate, s *EndpointState) {
 //
 // When no endpoint passes, the checks tell nothing. The last answer would have only the endpoints that happened to be probed last.
 func (f *family) answerBeforeTrouble() func(*Candidate) bool {
-	if !feature.AnswerBeforeFailures.In(f.Format) || f.up > 0 || f.stillWorks() || f.policy.ExpectUp > 0 {
+	if !f.rules.answerBeforeFailures || f.up > 0 || f.stillWorks() || f.policy.ExpectUp > 0 {
 		return nil
 	}
 	// Endpoints that were never up count only if all are such: rota has started during the trouble.
@@ -78,7 +77,7 @@ func (f *family) answerBeforeTrouble() func(*Candidate) bool {
 	// The checks do tell that a site or priority is dead if another still answers, though with errors, or has passed a whole
 	// round of probes since. So the clients of an overloaded standby stay there.
 	failedLast := func(*Candidate) bool { return false }
-	if feature.EarlierLossesStay.In(f.Format) && len(proven) > 0 {
+	if f.rules.earlierLossesStay && len(proven) > 0 {
 		began := troubleBegan(proven, probeRound(f.all))
 		failedLast = func(m *Candidate) bool { return !m.Fell.Before(began) }
 	}
@@ -107,7 +106,7 @@ func (f *family) deadGroups(health healthView) map[netip.Addr]bool {
 	lost, gone := f.lostSites(health), map[netip.Addr]bool{}
 	priorities := f.countPriorities(nil, health, lost)
 	_, otherServes := choosePriority(0, priorities)
-	otherServes = otherServes && feature.EarlierLossesStay.In(f.Format) && f.safety.ExceptsLostSites()
+	otherServes = otherServes && f.rules.earlierLossesStay && f.safety.ExceptsLostSites()
 	for i := range f.candidates {
 		if m := &f.candidates[i]; health(m) != rota.Up && (f.isLost(i, lost) || otherServes && findPriority(priorities, m.Priority).up == 0) {
 			gone[m.Address] = true
@@ -133,7 +132,7 @@ func probeRound(endpoints []rota.Endpoint) (longest time.Duration) {
 // endpoints of the answer that still answer with errors get one round of probes. Their failures count from its beginning, as in noteRemoval.
 // Before a held priority gets clients, those that do not answer get that round, too.
 func (f *family) awaitRecovery() bool {
-	if !feature.AnswerBeforeFailures.In(f.Format) || f.prev.Mode != ModeKeep || f.policy.ExpectUp > 0 || f.Frozen {
+	if !f.rules.answerBeforeFailures || f.prev.Mode != ModeKeep || f.policy.ExpectUp > 0 || f.Frozen {
 		return false
 	}
 	var began time.Time
@@ -165,7 +164,7 @@ func (f *family) awaitRecovery() bool {
 func (f *family) noteRemoval(m *Candidate) {
 	switch m.Left = f.Now; {
 	case !f.prev.Mode.Panic() || m.Health != rota.Down || m.Fell.IsZero():
-	case f.noneWasUp && feature.EarlierLossesStay.In(f.Format) && m.Unreachable && (m.SiteLost || f.priorityKnown && m.Priority != f.choice.priority):
+	case f.noneWasUp && f.rules.earlierLossesStay && m.Unreachable && (m.SiteLost || f.priorityKnown && m.Priority != f.choice.priority):
 		m.Left = time.Time{} // its group is dead while another passes
 	case f.noneWasUp:
 		m.Left, m.Fell = time.Time{}, f.Now
