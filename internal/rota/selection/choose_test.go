@@ -77,7 +77,8 @@ func TestPrioritiesInAnyOrder(t *testing.T) {
 		{Priority: 5, Health: rota.Unknown},
 	}
 	want := []priorityState{{priority: 2, up: 1, down: 2}, {priority: 5}, {priority: 7, up: 2, down: 1, enough: true}}
-	f := family{rules: rulesOf(rota.NewestFormat), safety: rota.Safety{FailOpenBelow: 0.5, MinHold: time.Minute}, Decision: Decision{Now: epoch, Format: rota.NewestFormat}}
+	f := family{rules: rulesOf(rota.NewestFormat), safety: rota.Safety{FailOpenBelow: 0.5, MinHold: time.Minute}, Decision: &Decision{Now: epoch}}
+	f.service = new(rota.Service)
 	f.endpoints = slices.Repeat([]*EndpointState{{Endpoint: &rota.Endpoint{}}}, len(candidates))
 	property.Check(t, func(t *rapid.T) {
 		f.candidates = rapid.Permutation(candidates).Draw(t, "order")

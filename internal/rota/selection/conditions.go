@@ -20,7 +20,7 @@ func (s *EndpointState) ApplyConditions() {
 // on neither side of fail_open_below.
 func (f *family) explainedByConditions(i int) bool {
 	c := f.endpoints[i].Endpoint.Conditions
-	opening := f.shared && f.candidates[i].New // its port is closed until the status has it, and its check notices the change later
+	opening := f.service.Shared && f.candidates[i].New // its port is closed until the status has it, and its check notices the change later
 	return opening || c.NameFails || c.Unready || c.Draining || c.Lost && f.safety.ExceptsLostSites()
 }
 
@@ -32,10 +32,10 @@ func (f *family) noteConditions(m, old *Candidate, s *EndpointState) {
 		m.New = true
 	}
 	if c.Unready || c.NameFails {
-		if f.unready == nil {
-			f.unready = map[netip.Addr]bool{}
+		if f.facts.unready == nil {
+			f.facts.unready = map[netip.Addr]bool{}
 		}
-		f.unready[m.Address] = true
+		f.facts.unready[m.Address] = true
 	}
 }
 
@@ -48,36 +48,36 @@ func (f *family) dropPending() {
 			pending, up = append(pending, m), up+rota.OneIf(m.Health == rota.Up)
 		}
 	}
-	if len(pending) == 0 || up == f.up && !f.stillWorks() {
+	if len(pending) == 0 || up == f.count.up && !f.hasLastResort() {
 		return
 	}
 	for _, m := range pending {
 		m.Step, m.Cause = StepEligible, CausePending
 	}
-	f.up, f.unknown = f.up-up, f.unknown-(len(pending)-up)
+	f.count.up, f.count.unknown = f.count.up-up, f.count.unknown-(len(pending)-up)
 }
 
 // delayRemovals keeps endpoints that are drained and not down for Service.RemovalDelay.
 func (f *family) delayRemovals() {
-	if f.removalDelay <= 0 || f.prev.Mode == ModeWarmup || f.mode != ModeNormal && f.mode != ModeKeep {
+	if f.service.RemovalDelay <= 0 || f.prev.Mode == ModeWarmup || f.plan.mode != ModeNormal && f.plan.mode != ModeKeep {
 		return
 	}
 	for i := range f.candidates {
 		m := &f.candidates[i]
-		if f.isBarred(m) {
+		if f.hold.bars(m) {
 			continue
 		}
-		old := f.before.FindAt(i, m.Address)
+		old := f.prev.byAddress.FindAt(i, m.Address)
 		if m.Serves() || m.Health == rota.Down || old == nil || !old.Serves() || !slices.Contains([]Cause{CauseAnnounced, CauseDrained, CauseMaintenance}, m.Cause) {
 			continue
 		}
-		until := f.Now.Add(f.removalDelay)
+		until := f.Now.Add(f.service.RemovalDelay)
 		if !old.Until.IsZero() && old.Until.Before(until) {
 			until = old.Until
 		}
 		if f.Now.Before(until) {
 			m.Step, m.Until = StepKept, until
-			f.lookAgainAt(until)
+			f.decideAgainAt(until)
 		}
 	}
 }

@@ -53,41 +53,41 @@ func isAliasDisputed(addresses []EndpointState, health rota.Status) bool {
 // noteDispute notes whether the clients of an endpoint should leave it if they can. An override takes precedence.
 func (f *family) noteDispute(m, old *Candidate, s *EndpointState) {
 	disputed := s.Disputed
-	if f.disabled {
+	if f.service.Disabled {
 		disputed = old != nil && old.Cause == CauseDisputed
 	}
 	upByItsChecks := m.Health == rota.Up && s.Override == nil
 	if !disputed || !upByItsChecks || !f.policy.FailsOverLocally() {
 		return
 	}
-	if f.disputed == nil {
-		f.disputed = map[netip.Addr]bool{}
+	if f.disputes.addresses == nil {
+		f.disputes.addresses = map[netip.Addr]bool{}
 	}
-	f.disputed[m.Address] = true
+	f.disputes.addresses[m.Address] = true
 }
 
 // dropDisputed drops the disputed endpoints if a priority has enough other endpoints. It counts them as down, but takes
 // that back if the result would be a panic or a failback. For example, nothing changes if two of three endpoints are
 // disputed and there is no standby.
 func (f *family) dropDisputed() {
-	if len(f.disputed) == 0 {
+	if len(f.disputes.addresses) == 0 {
 		return
 	}
-	usual, found := f.chooseWithHold(f.failedOverTo, f.priorities)
+	usual, found := f.chooseWithHold(f.hold.standby, f.priorities)
 	var disputed []*Candidate
 	inUse := false
 	f.eachKept(func(m *Candidate) {
-		if f.disputed[m.Address] {
+		if f.disputes.addresses[m.Address] {
 			disputed = append(disputed, m)
 			inUse = inUse || m.Priority <= usual.priority
 		}
 	})
-	if !found || !inUse || f.up-len(disputed) < f.safety.MinPublished {
+	if !found || !inUse || f.count.up-len(disputed) < f.safety.MinPublished {
 		return
 	}
 	f.assessPrioritiesWith(true)
-	other, found := f.chooseWithHold(f.failedOverTo, f.priorities)
-	if !found || f.isAvoided(other.priority) {
+	other, found := f.chooseWithHold(f.hold.standby, f.priorities)
+	if !found || f.hold.avoids(other.priority) {
 		f.assessPrioritiesWith(false)
 		return
 	}
@@ -97,7 +97,7 @@ func (f *family) dropDisputed() {
 }
 
 func (f *family) assessPrioritiesWith(avoidsDispute bool) {
-	f.avoidsDispute, f.checkWorks = avoidsDispute, false
+	f.disputes.countAsDown, f.facts.checkWorks = avoidsDispute, false
 	f.assessPriorities()
 }
 
@@ -108,10 +108,15 @@ func (f *family) countsInDispute(i int) rota.Status {
 	isChecked := slices.ContainsFunc(s.Endpoint.Checks, func(u rota.Use) bool { return !u.Observe })
 	isTrusted := !s.Disputed || m.Cause == CauseForcedUp
 	switch {
-	case f.disputed[m.Address]:
+	case f.disputes.addresses[m.Address]:
 		return rota.Down
 	case isChecked && m.Health == rota.Up && isTrusted:
 		return rota.Up
 	}
 	return rota.Unknown
+}
+
+type disputes struct {
+	addresses   map[netip.Addr]bool
+	countAsDown bool
 }

@@ -2,7 +2,6 @@ package selection
 
 import (
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -90,27 +89,15 @@ func (s *Selection) KeptOutByHold() func(*Candidate) bool {
 	}
 }
 
-// learnHold moves the hold to the best priority that has none of Decision.Held, unless it is at a worse one.
-func (f *family) learnHold() {
-	i := slices.IndexFunc(f.Held, func(h Held) bool { return h.Place == f.place })
-	if i < 0 || !f.policy.Failback.TakesPerson() {
-		return
-	}
-	held, index := map[uint16]bool{}, (&FamilyPick{Candidates: f.candidates}).Index()
-	for _, a := range f.Held[i].Addresses {
-		if m := index.Find(a); m != nil {
-			held[m.Priority], f.wasHeld = true, true
+// FailedOverTo returns the priority at which the service stays until a failback, or 0 if the service has no hold.
+func (s *Selection) FailedOverTo() uint16 { return max(s.V4.FailedOverTo, s.V6.FailedOverTo) }
+
+// AwaitsFailback reports whether a better priority would serve at once after EventFailback.
+func (s *Selection) AwaitsFailback() bool {
+	for p := range s.CountPlaces() {
+		if s.OfPlace(p).AwaitsFailback() {
+			return true
 		}
 	}
-	all := f.countPriorities(nil, (*Candidate).EffectiveHealth, nil)
-	standby := slices.IndexFunc(all, func(x priorityState) bool { return !held[x.priority] })
-	if standby <= 0 || all[standby].priority <= f.failedOverTo {
-		return
-	}
-	f.failedOverTo = all[standby].priority
-	for i := range f.candidates {
-		if m := &f.candidates[i]; m.Priority == f.failedOverTo && m.Health == rota.Down && !f.Local {
-			m.Fell = f.Now // the verdict may be from the time of the partition: see holdStays
-		}
-	}
+	return s.V4.has(CauseAwaitsFailback) || s.V6.has(CauseAwaitsFailback)
 }

@@ -35,7 +35,7 @@ func (f *family) writtenEndpoints(health healthView, lost map[siteKey]bool) (out
 //   - The failed addresses of a host name count once if all fail, or if another endpoint of their priority has no failure. Otherwise the name may be a
 //     whole pool with a broken check.
 func (f *family) uncounted(health healthView, lost map[siteKey]bool) map[int]bool {
-	if !f.hasNames || !f.rules.namesFailAsOne {
+	if !f.hasHostNames() || !f.rules.namesFailAsOne {
 		return nil
 	}
 	all, hasFaultless := f.writtenEndpoints(health, lost), map[uint16]bool{}
@@ -88,7 +88,7 @@ func (f *family) failedByMoving(i int) bool {
 
 // hostsWithinLimit returns the host names of which Policy.Answers has kept an address, after run.
 func (f *family) hostsWithinLimit() map[rota.Name]bool {
-	if !f.hasNames || f.policy.Answers == 0 || !f.rules.sameHostsInFamilies {
+	if !f.hasHostNames() || f.policy.Answers == 0 || !f.rules.sameHostsInFamilies {
 		return nil
 	}
 	out := map[rota.Name]bool{}

@@ -132,38 +132,3 @@ func bestPriorityOf(addresses []netip.Addr, p *FamilyPick) (best uint16, found b
 	}
 	return best, found
 }
-
-// resumeHold puts a kept hold in force again if the family has an endpoint that is better than its standby.
-func (f *family) resumeHold(t rota.Type) {
-	i := slices.IndexFunc(f.KeptHolds, KeptHold{Place: f.place, IPv6: t == rota.TypeAAAA}.SameClients)
-	if i < 0 || !f.policy.Failback.TakesPerson() || f.KeptHolds[i].IsOver(f.Now) {
-		return
-	}
-	priority, _ := f.KeptHolds[i].priorityIn(&FamilyPick{Candidates: f.candidates})
-	isBetter := func(m Candidate) bool { return m.Priority < priority }
-	if priority > f.failedOverTo && slices.ContainsFunc(f.candidates, isBetter) {
-		f.failedOverTo, f.wasHeld = priority, true
-	}
-}
-
-// dropHeldInWarmUp keeps held endpoints out of the first answer of a service that has returned, unless all standbys have
-// failed. rota's own name server would otherwise answer with the best priority.
-func (f *family) dropHeldInWarmUp() {
-	mayWork := func(m Candidate) bool {
-		return m.Serves() && !f.isHeld(m.Priority) && m.EffectiveHealth() != rota.Down
-	}
-	if !f.rules.keptHolds || !slices.ContainsFunc(f.candidates, mayWork) {
-		return
-	}
-	f.eachKept(func(m *Candidate) {
-		switch {
-		case !f.isHeld(m.Priority):
-		case m.EffectiveHealth() == rota.Up:
-			m.Step, m.Cause = StepPriority, CauseAwaitsFailback
-		case m.EffectiveHealth() == rota.Down:
-			m.Step, m.Cause = StepEligible, CauseDown
-		default:
-			m.Step, m.Cause = StepEligible, CauseWaiting
-		}
-	})
-}

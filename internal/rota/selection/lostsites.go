@@ -83,7 +83,7 @@ func (f *family) countSites(health healthView) map[siteKey]siteState {
 		}
 		x := sites[k]
 		switch h := health(m); {
-		case f.servesAsLast(i), h == rota.Draining && !f.takenOut(i):
+		case f.isDrainedAndUp(i), h == rota.Draining && !f.takenOut(i):
 			x.draining++
 		case f.takenOut(i):
 		case h == rota.Up:
@@ -99,7 +99,7 @@ func (f *family) countSites(health healthView) map[siteKey]siteState {
 				x.errors += rota.OneIf(passing.hasAllOf(f.endpoints[i].Endpoint))
 			}
 		}
-		if old := f.before.FindAt(i, m.Address); old != nil && old.SiteLost {
+		if old := f.prev.byAddress.FindAt(i, m.Address); old != nil && old.SiteLost {
 			x.wasLost = true
 		}
 		sites[k] = x

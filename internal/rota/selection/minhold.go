@@ -6,79 +6,99 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// The hold of an endpoint doubles each time that it fails again soon, and is halved for each longer time without a failure.
+// min_hold delays the return of an endpoint that has failed. The delay doubles each time that the endpoint fails again
+// soon, and shrinks again while the endpoint works.
 const (
-	flapWindow    = 20 // times min_hold: a failure within this time after the last one doubles the hold
-	maxFlaps      = 5
-	maxGrownDelay = 10 * time.Minute // a longer min_hold does not grow
+	flapWindow    = 20               // The delay is halved for each period of 20 times min_hold without a failure.
+	maxFlaps      = 5                // The delay doubles at most five times.
+	maxGrownDelay = 10 * time.Minute // The delay does not grow beyond this time.
 )
 
-// countFlaps returns Candidate.Flaps after a new failure. One that was announced, or that happens during an override, does not add to it. Nor does one
-// within min_hold: the vantages see one short outage at different times, so it can change the verdict twice.
-func (f *family) countFlaps(m *Candidate, fell time.Time, planned bool) uint8 {
-	if m.Fell.IsZero() || f.safety.MinHold <= 0 || fell.Before(m.Fell) {
-		return 0
-	}
-	flaps := int64(m.Flaps) - int64(fell.Sub(m.Fell)/f.safety.MinHold/flapWindow)
-	if !planned && fell.Sub(m.Fell) >= f.safety.MinHold {
-		flaps++
-	}
-	return uint8(min(max(flaps, 0), maxFlaps))
-}
-
-// Hold returns from when and how long an endpoint that health took out stays out. A failure during the hold starts it again.
+// Hold returns the start and the length of the delay that min_hold puts on a failed endpoint. Another failure during
+// the delay restarts the delay.
 func (m *Candidate) Hold(minHold time.Duration) (from time.Time, length time.Duration) {
-	if from, length = m.Left, minHold; m.Fell.After(from) {
-		from = m.Fell
+	from = latest(m.Left, m.Fell)
+	if minHold >= maxGrownDelay {
+		return from, minHold
 	}
-	if minHold < maxGrownDelay {
-		length = min(minHold<<min(m.Flaps, maxFlaps), maxGrownDelay)
-	}
-	return from, length
+	doublings := min(m.Flaps, maxFlaps)
+	return from, min(minHold<<doublings, maxGrownDelay)
 }
 
-// isDelayed reports whether min_hold delays the return of an endpoint. If the clock went back since the endpoint was removed, it does not.
+// isDelayed reports whether min_hold still delays the return of a candidate.
 func (f *family) isDelayed(m *Candidate) bool {
 	if m.Cause == CauseForcedUp || m.Left.IsZero() {
 		return false
 	}
-	from, length := m.Hold(f.safety.MinHold)
-	return !f.Now.Before(from) && f.Now.Before(from.Add(length))
+	return f.isNowWithin(m.Hold(f.safety.MinHold))
 }
 
+// dropAsDelayed drops a candidate until its delay is over.
 func (f *family) dropAsDelayed(m *Candidate) {
-	m.Step, m.Cause = StepEligible, CauseHeld
+	m.drop(StepEligible, CauseHeld)
 	from, length := m.Hold(f.safety.MinHold)
-	f.lookAgainAt(from.Add(length))
+	f.decideAgainAt(from.Add(length))
 }
 
-// Withdrawals says when the verdicts on the required checks of an endpoint last changed their status. It is zero if no
-// verdict has Verdict.Withdrawn.
-type Withdrawals struct {
-	Marked time.Time // among the verdicts with Verdict.Withdrawn
-	Others time.Time
-}
-
-func (w Withdrawals) equal(o Withdrawals) bool {
-	return w.Marked.Equal(o.Marked) && w.Others.Equal(o.Others)
-}
-
-// cover reports whether the failure that began at a time was withdrawn for each check that has changed since then.
-func (w Withdrawals) cover(fell time.Time) bool { return w.Marked.After(fell) && w.Others.Before(fell) }
-
-// A shared failure that was withdrawn does not lengthen any hold. It is counted when it begins, because its length is
-// not known then. The next two functions correct that.
-
-// uncountWithdrawn takes back the doubling of the hold when such a failure ends.
-func uncountWithdrawn(m, old *Candidate, s *EndpointState) {
-	recovers := old != nil && old.Health == rota.Down && m.Health != rota.Down
-	if recovers && m.Flaps > 0 && s.Withdrawals.cover(m.Fell) {
-		m.Flaps--
+// inheritDelay continues the delay from the previous selection. A failback ends the delay of an endpoint that is up.
+func (f *family) inheritDelay(m, old *Candidate) {
+	endedByPerson := f.Failback && m.Health == rota.Up
+	if old != nil && !endedByPerson {
+		m.Left = old.Left
 	}
 }
 
-// followsOnlyWithdrawn reports whether a new failure counts as the first, because the last failure was withdrawn and
-// the hold has not grown before. m still has the last failure.
-func followsOnlyWithdrawn(m *Candidate, s *EndpointState) bool {
-	return m.Flaps == 0 && s.Withdrawals.cover(m.Fell)
+// noteRemovals starts the delay of each candidate that has just left the answer, and ends the delay of those that serve.
+func (f *family) noteRemovals() {
+	for i := range f.candidates {
+		m := &f.candidates[i]
+		if m.Serves() {
+			m.Left = time.Time{}
+			continue
+		}
+		// A pod that shuts down in an orderly way has not failed, so it gets no delay.
+		isPlanned := m.Cause == CauseAnnounced && f.endpoints[i].Endpoint.Conditions.Draining
+		if old := f.previous(i); old != nil && !isPlanned {
+			f.startDelay(m, old)
+		}
+	}
+}
+
+// startDelay starts the delay of a dropped candidate, if a new failure is the reason why it was dropped.
+func (f *family) startDelay(m, old *Candidate) {
+	isUnhealthy := m.Cause == CauseDown || m.Cause == CauseAnnounced
+	switch {
+	case m.Cause == CauseDisputed && old.Serves():
+		m.Flaps = f.countFlaps(m, f.Now, false)
+		m.Left, m.Fell = f.Now, f.Now
+	case isUnhealthy && old.Serves() && f.prev.Mode != ModeWarmup:
+		m.Left = f.Now
+		f.shortenDelayAfterPanic(m)
+	case m.Cause == CauseDown && old.Cause == CausePriorityLost && f.rules.growingDelay:
+		// The endpoint left the answer with the rest of its priority, just before its own failure was noticed.
+		m.Left = m.Fell
+	}
+}
+
+// shortenDelayAfterPanic corrects the delay of a dead endpoint that a panic has kept in the answer until now.
+func (f *family) shortenDelayAfterPanic(m *Candidate) {
+	if !f.prev.Mode.Panic() || m.Health != rota.Down || m.Fell.IsZero() {
+		return
+	}
+	if !f.prev.noneWasUp {
+		m.Left = m.Fell // The time of the panic counts as part of the delay.
+		return
+	}
+	// All endpoints were down, so the check may have been at fault, and the endpoint gets no delay.
+	m.Left = time.Time{}
+	if !f.isLostWithGroup(m) {
+		// If the panic returns soon, this recent time of failure puts the endpoint into the last good answer again.
+		m.Fell = f.Now
+	}
+}
+
+// isLostWithGroup reports whether a candidate is unreachable, and the clients have left its whole site or priority.
+func (f *family) isLostWithGroup(m *Candidate) bool {
+	otherPriorityServes := f.plan.priorityKnown && m.Priority != f.plan.choice.priority
+	return f.rules.earlierLossesStay && m.Unreachable && (m.SiteLost || otherPriorityServes)
 }

@@ -286,16 +286,16 @@ func (f *family) failedSites(health healthView, lost map[siteKey]bool) map[siteK
 // dropFailedSites drops what is left of the failed sites of the rank that serves. A site returns when it can do without the endpoints that
 // min_hold delays.
 func (f *family) dropFailedSites() {
-	if f.policy.Place == "" || !f.priorityKnown {
+	if f.policy.Place == "" || !f.plan.priorityKnown {
 		return
 	}
 	health := (*Candidate).EffectiveHealth
-	if findPriority(f.priorities, f.choice.priority).free { // the next step then drops those that are held
+	if findPriority(f.priorities, f.plan.choice.priority).free { // the next step then drops those that are held
 		health = f.healthWithDelays
 	}
 	failed := f.failedSites(health, f.lostSites(health))
 	for i := range f.candidates {
-		if m := &f.candidates[i]; m.Step == StepKept && m.Priority == f.choice.priority && failed[f.siteKey(i)] && health(m) == rota.Up {
+		if m := &f.candidates[i]; m.Step == StepKept && m.Priority == f.plan.choice.priority && failed[f.siteKey(i)] && health(m) == rota.Up {
 			m.Step, m.Cause = StepPlace, CausePriorityLost
 		}
 	}

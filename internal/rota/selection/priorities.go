@@ -2,6 +2,7 @@ package selection
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -37,7 +38,7 @@ func (f *family) assessPriorities() {
 	for i := range f.priorities {
 		x := &f.priorities[i]
 		// A cluster that has served without its lost nodes can do so during their hold, too.
-		served := f.shared && slices.ContainsFunc(f.prev.Candidates, func(m Candidate) bool { return m.Priority == x.priority && m.Serves() })
+		served := f.service.Shared && slices.ContainsFunc(f.prev.Candidates, func(m Candidate) bool { return m.Priority == x.priority && m.Serves() })
 		if x.free = withoutHeld[i].enough; !f.rules.growingDelay || served && f.prev.Mode == ModeNormal {
 			x.free = withoutHeld[i].up > 0
 		}
@@ -53,13 +54,13 @@ func (f *family) countDrained() {
 	}
 	drained := map[uint16]int{}
 	for i := range f.candidates {
-		if f.servesAsLast(i) {
+		if f.isDrainedAndUp(i) {
 			drained[f.candidates[i].Priority]++
 		}
 	}
 	for i := range f.priorities {
 		if x := &f.priorities[i]; f.safety.EnoughUp(x.up+drained[x.priority], x.down) {
-			x.enough, f.checkWorks = x.up > 0, true
+			x.enough, f.facts.checkWorks = x.up > 0, true
 		}
 	}
 }
@@ -112,7 +113,7 @@ func (f *family) countsAs(i int, health healthView, lost map[siteKey]bool) rota.
 	if f.takenOut(i) || m.Cause == CauseUnexpected || m.Cause == CausePending || h == rota.Down && (f.isLost(i, lost) || f.explainedByConditions(i)) {
 		return rota.Unknown
 	}
-	if f.avoidsDispute && h == rota.Up {
+	if f.disputes.countAsDown && h == rota.Up {
 		return f.countsInDispute(i)
 	}
 	return h
@@ -130,14 +131,6 @@ func findPriority(all []priorityState, priority uint16) priorityState {
 type priorityChoice struct {
 	priority      uint16
 	afterFailback uint16 // the one that would serve after EventFailback
-}
-
-// healthyPriority returns the priority that serves, and false if there is none.
-func (f *family) healthyPriority() (priorityChoice, bool) {
-	if f.common != nil {
-		return *f.common, true
-	}
-	return f.chooseWithHold(f.failedOverTo, f.priorities)
 }
 
 // choosePriority chooses among the priorities that have enough endpoints up in each of these families, and returns false if there is none.
@@ -159,4 +152,22 @@ func choosePriority(failedOverTo uint16, first []priorityState, others ...[]prio
 		c.priority = failedOverTo
 	}
 	return c, found
+}
+
+// prioritiesWith returns the state that each priority would have with another view of the health.
+func (f *family) prioritiesWith(health healthView) []priorityState {
+	return f.countPriorities(nil, health, f.lostSites(health))
+}
+
+// bestPriorityWhere returns the best priority of the candidates that meet a condition. If there are no such candidates,
+// it returns the worst possible priority and false.
+func bestPriorityWhere(candidates []Candidate, condition func(*Candidate) bool) (best uint16, found bool) {
+	best = math.MaxUint16
+	for i := range candidates {
+		if m := &candidates[i]; condition(m) {
+			best = min(best, m.Priority)
+			found = true
+		}
+	}
+	return best, found
 }

@@ -11,19 +11,19 @@ import (
 //
 // While health cannot change, no new endpoint can become up, so an edit counts at once.
 func (f *family) replacedEndpoints() []Candidate {
-	if f.standbyIsGone {
+	if f.joint.standbyIsGone {
 		return f.removedStandbys()
 	}
-	if !f.rules.replacedEndpointsServe || f.Released || f.up > 0 || f.prev.hasNoAnswerYet() || f.stillWorks() {
+	if !f.rules.replacedEndpointsServe || f.Released || f.count.up > 0 || f.prev.hasNoAnswerYet() || f.hasLastResort() {
 		return nil
 	}
 	awaited := false
 	for i := range f.candidates {
 		m := &f.candidates[i]
-		if f.isBarred(m) {
+		if f.hold.bars(m) {
 			continue
 		}
-		added := m.Health == rota.Unknown || f.before.FindAt(i, m.Address) == nil
+		added := m.Health == rota.Unknown || f.prev.byAddress.FindAt(i, m.Address) == nil
 		awaited = awaited || !m.proven() && (added || f.prev.ServesReplaced())
 	}
 	if !awaited {
@@ -32,7 +32,7 @@ func (f *family) replacedEndpoints() []Candidate {
 	var out []Candidate
 	configured := (&FamilyPick{Candidates: f.candidates}).Index()
 	for _, m := range f.prev.Candidates {
-		if f.isBarred(&m) {
+		if f.hold.bars(&m) {
 			continue
 		}
 		if m.Serves() && m.Health == rota.Up && (!f.Frozen || m.Cause == CauseReplaced) && configured.Find(m.Address) == nil {
@@ -53,12 +53,12 @@ func (f *family) serveReplaced() Mode {
 			m.Cause = CauseDown
 		}
 	})
-	f.candidates = append(f.candidates, f.replaced...)
+	f.candidates = append(f.candidates, f.facts.replaced...)
 	f.dropOverLimit()
 	for i := len(f.endpoints); i < len(f.candidates); i++ {
 		f.candidates[i].Cause = CauseReplaced
 	}
-	if f.down > 0 {
+	if f.count.down > 0 {
 		return ModeKeep
 	}
 	return ModeNormal

@@ -60,7 +60,7 @@ func (x *FullShift) failedWithoutClients(m *Candidate) bool {
 // shiftedAnswerBefore returns the answer from before a trouble that began while the shift had all clients: the best
 // priority of the target. It returns nil for any other trouble.
 func (f *family) shiftedAnswerBefore(inTrouble func(*Candidate) bool) func(*Candidate) bool {
-	x := f.fullShift
+	x := f.facts.fullShift
 	if x == nil {
 		return nil
 	}

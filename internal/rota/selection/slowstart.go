@@ -16,7 +16,7 @@ func (f *family) computeShares() {
 		if m.Step != StepKept {
 			continue
 		}
-		if old := f.before.FindAt(i, m.Address); old != nil && length > 0 {
+		if old := f.prev.byAddress.FindAt(i, m.Address); old != nil && length > 0 {
 			switch {
 			case old.Serves():
 				m.Back = old.Back
@@ -28,7 +28,7 @@ func (f *family) computeShares() {
 		if !m.Back.IsZero() {
 			slow = f.slowStartPercent(m, length/10)
 		}
-		if all := Percent(m.Asks) * slow / 100; f.mode.usesHealth() && all < 100 {
+		if all := Percent(m.Asks) * slow / 100; f.plan.mode.usesHealth() && all < 100 {
 			m.Share = uint8(max(all, 1))
 		}
 	}
@@ -53,14 +53,14 @@ func (f *family) slowStartPercent(m *Candidate, step time.Duration) uint64 {
 		m.Back = time.Time{}
 		return 100
 	}
-	f.lookAgainAt(m.Back.Add(steps * step))
+	f.decideAgainAt(m.Back.Add(steps * step))
 	return 10 * uint64(steps)
 }
 
 // handBack keeps the endpoints that served for a better priority while that one is in its slow start. Together they get the weight that it does not
 // have yet, also that of its endpoints that are still out. So none of its endpoints gets more clients than when all is well.
 func (f *family) handBack() {
-	if !f.rules.slowStartAfterFailover || !f.priorityKnown || f.policy.SlowStart == 0 || f.policy.Pick == rota.PickRotate {
+	if !f.rules.slowStartAfterFailover || !f.plan.priorityKnown || f.policy.SlowStart == 0 || f.policy.Pick == rota.PickRotate {
 		return
 	}
 	if f.policy.Failback.IsStrict() { // both servers would get writes
@@ -70,10 +70,10 @@ func (f *family) handBack() {
 	var missing, standbyWeight uint64
 	starting := false
 	for i := range f.candidates {
-		switch m, old := &f.candidates[i], f.before.FindAt(i, f.candidates[i].Address); {
+		switch m, old := &f.candidates[i], f.prev.byAddress.FindAt(i, f.candidates[i].Address); {
 		case m.Cause == CauseLowerPriority && old != nil && old.Serves():
 			standby, standbyWeight = append(standby, m), standbyWeight+uint64(max(m.Weight, 1))
-		case m.Priority != f.choice.priority || f.takenOut(i):
+		case m.Priority != f.plan.choice.priority || f.takenOut(i):
 		case m.Serves():
 			missing, starting = missing+uint64(m.Weight)*100-m.Counts(), starting || !m.Back.IsZero()
 		default:
@@ -105,16 +105,16 @@ const maxWeightScale = 1 << 16
 
 // divideWeights divides the weight of each cluster and flattened alias among its endpoints that serve. All weights are multiplied, so that they stay whole numbers.
 func (f *family) divideWeights() {
-	if !f.shared && !f.hasNames {
+	if !f.service.Shared && !f.hasHostNames() {
 		return
 	}
 	group := func(i int) string {
 		switch e := f.endpoints[i].Endpoint; {
 		case e.Flattened:
 			return string(e.Name)
-		case f.shared && f.rules.objectWeights:
+		case f.service.Shared && f.rules.objectWeights:
 			return e.Labels[rota.ClusterLabel] + e.Labels[rota.WeightOfLabel]
-		case f.shared:
+		case f.service.Shared:
 			return e.Labels[rota.ClusterLabel]
 		}
 		return ""

@@ -71,14 +71,14 @@ func (s *Step) UnmarshalText(b []byte) error {
 
 // dropIneligible drops endpoints that are down, and those without a verdict, unless none has one.
 func (f *family) dropIneligible() {
-	if !f.mode.usesHealth() {
+	if !f.plan.mode.usesHealth() {
 		return
 	}
 	f.eachKept(func(m *Candidate) {
 		switch {
 		case m.EffectiveHealth() == rota.Down:
 			m.Step, m.Cause = StepEligible, CauseDown
-		case m.EffectiveHealth() == rota.Unknown && f.up+f.down == 0:
+		case m.EffectiveHealth() == rota.Unknown && f.count.up+f.count.down == 0:
 			m.Cause = CauseUnproven
 		case m.EffectiveHealth() == rota.Unknown:
 			m.Step, m.Cause = StepEligible, CauseWaiting
@@ -86,37 +86,16 @@ func (f *family) dropIneligible() {
 	})
 }
 
-// dropInPanic drops all endpoints if the fallback answers. With the last good answer, it drops those that were not in it and are neither up
-// nor draining.
-func (f *family) dropInPanic() {
-	f.eachKept(func(m *Candidate) {
-		lives := m.EffectiveHealth() == rota.Up || m.EffectiveHealth() == rota.Draining
-		if f.recovering && f.policy.Failback.TakesPerson() { // clients must not go to the standby and back without a person
-			lives = false
-		}
-		switch {
-		case f.mode == ModeFallback:
-			m.Step, m.Cause = StepPanic, CauseFallback
-		case f.mode == ModeKeep && !lives && !f.lastGood(m):
-			m.Step, m.Cause = StepPanic, CauseNotLastGood
-		}
-	})
-	f.dropHeldInPanic()
-	if !f.mode.usesHealth() {
-		f.markUnproven()
-	}
-}
-
 // dropUnexpected drops the endpoints that are up beyond Policy.ExpectUp. Those stay that a person forces up, then those that served.
 func (f *family) dropUnexpected() {
-	if f.policy.ExpectUp == 0 || f.up <= f.policy.ExpectUp {
+	if f.policy.ExpectUp == 0 || f.count.up <= f.policy.ExpectUp {
 		return
 	}
 	rank := func(m *Candidate) int {
-		switch old := f.before.Find(m.Address); {
+		switch old := f.prev.byAddress.Find(m.Address); {
 		case m.Cause == CauseForcedUp:
 			return 0
-		case f.isHeld(m.Priority):
+		case f.hold.covers(m.Priority):
 			return 3
 		case old != nil && old.Serves():
 			return 1
@@ -137,11 +116,11 @@ func (f *family) dropUnexpected() {
 
 // dropOtherPriorities keeps one priority. It also drops endpoints that min_hold delays, unless the service cannot do without them.
 func (f *family) dropOtherPriorities() {
-	if !f.mode.usesHealth() {
+	if !f.plan.mode.usesHealth() {
 		return
 	}
-	best := f.choice.priority
-	if !f.priorityKnown {
+	best := f.plan.choice.priority
+	if !f.plan.priorityKnown {
 		best = f.bestKeptPriority()
 	}
 	f.eachKept(func(m *Candidate) {
@@ -150,7 +129,7 @@ func (f *family) dropOtherPriorities() {
 			m.Step, m.Cause = StepPriority, CauseLowerPriority
 		case m.Priority < best && f.isDelayed(m):
 			f.dropAsDelayed(m)
-		case m.Priority < best && f.priorityKnown && m.Priority == f.choice.afterFailback:
+		case m.Priority < best && f.plan.priorityKnown && m.Priority == f.plan.choice.afterFailback:
 			m.Step, m.Cause = StepPriority, CauseAwaitsFailback
 		case m.Priority < best:
 			m.Step, m.Cause = StepPriority, CausePriorityLost
@@ -158,7 +137,7 @@ func (f *family) dropOtherPriorities() {
 	})
 	holds := false
 	f.eachKept(func(m *Candidate) { holds = holds || !f.isDelayed(m) })
-	if f.priorityKnown {
+	if f.plan.priorityKnown {
 		holds = findPriority(f.priorities, best).free
 	}
 	f.eachKept(func(m *Candidate) {
@@ -203,7 +182,7 @@ func (f *family) markUnproven() {
 func (f *family) dropWeightless() {
 	some := false
 	f.eachKept(func(m *Candidate) {
-		some = some || m.Weight > 0 && (f.mode.usesHealth() || f.beforeTrouble != nil || m.EffectiveHealth() == rota.Up)
+		some = some || m.Weight > 0 && (f.plan.mode.usesHealth() || f.plan.beforeTrouble != nil || m.EffectiveHealth() == rota.Up)
 	})
 	f.eachKept(func(m *Candidate) {
 		if some && m.Weight == 0 {
@@ -225,7 +204,7 @@ func (f *family) dropOverLimit() {
 	for i := range f.candidates {
 		switch m := &f.candidates[i]; {
 		case m.Step != StepKept:
-		case i < len(f.endpoints) && f.preferredHosts[f.endpoints[i].Endpoint.Name] && m.EffectiveHealth() != rota.Down: // replaced ones have no endpoint
+		case i < len(f.endpoints) && f.joint.preferredHosts[f.endpoints[i].Endpoint.Name] && m.EffectiveHealth() != rota.Down: // replaced ones have no endpoint
 			preferred = append(preferred, m)
 		default:
 			others = append(others, m)
@@ -236,10 +215,10 @@ func (f *family) dropOverLimit() {
 }
 
 func (f *family) keepAtMost(in []*Candidate, n int) {
-	if f.byLoad && f.priorityKnown && len(in) > n && n > 0 {
+	if f.rules.leastLoaded && f.service.IsBalanced() && f.service.PublishesElsewhere() && f.plan.priorityKnown && len(in) > n && n > 0 {
 		f.dropByLoad(in, n)
 	} else {
-		dropByHash(f.name, in, n)
+		dropByHash(f.service.Name, in, n)
 	}
 }
 
@@ -251,11 +230,11 @@ func (f *family) dropByLoad(in []*Candidate, n int) {
 	shares, answered := map[*Candidate]uint64{}, map[*Candidate]int{}
 	for i := range f.candidates {
 		m := &f.candidates[i]
-		old := f.before.FindAt(i, m.Address)
+		old := f.prev.byAddress.FindAt(i, m.Address)
 		shares[m], answered[m] = Percent(f.endpoints[i].LoadShare), rota.OneIf(old != nil && old.Step == StepKept)
 	}
 	byShare := func(a, b *Candidate) int { return cmp.Compare(shares[b], shares[a]) }
-	sortByHash(f.name, in)
+	sortByHash(f.service.Name, in)
 	slices.SortStableFunc(in, func(a, b *Candidate) int { return cmp.Or(answered[b]-answered[a], byShare(a, b)) })
 	slices.SortStableFunc(in[:n], byShare)
 	slices.SortStableFunc(in[n:], byShare)
@@ -263,4 +242,10 @@ func (f *family) dropByLoad(in []*Candidate, n int) {
 		in[n], in[n-1] = in[n-1], in[n]
 	}
 	dropAsOverLimit(in[n:])
+}
+
+func (f *family) eachKept(visit func(*Candidate)) {
+	for m := range f.kept {
+		visit(m)
+	}
 }

@@ -1,0 +1,153 @@
+package selection
+
+import (
+	"slices"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// The hold of one address family can affect the other family. Suppose that the main site has IPv4 and IPv6, and that the
+// standby has only IPv4. After a failover, the AAAA record must stay away until the failback. Otherwise, clients would
+// return to the main site over IPv6.
+
+// sharesHolds reports whether the hold of one family also applies to the other family.
+func (c *chooser) sharesHolds() bool {
+	if c.service.Policy.Failback.IsStrict() {
+		return false // applyStrictHold has already given both families the same hold.
+	}
+	if c.rules.lastingHolds {
+		return true
+	}
+	return c.rules.holdForBothFamilies && !c.service.IsPlaced() && !c.service.HasAliases()
+}
+
+func (c *chooser) anyHoldYielded() bool { return c.v4.hold.yielded || c.v6.hold.yielded }
+
+// commonStandby returns the standby priority for two families that fail over together. A hold in either family counts
+// for both families, and so does the end of a hold.
+func (c *chooser) commonStandby() uint16 {
+	if c.anyHoldYielded() {
+		return min(c.v4.hold.standby, c.v6.hold.standby)
+	}
+	return max(c.v4.hold.standby, c.v6.hold.standby)
+}
+
+// holdForbids reports whether the hold of either family rules out a common priority.
+func (c *chooser) holdForbids(common uint16) bool {
+	if !c.sharesHolds() || c.prev.Fallback() {
+		return false
+	}
+	return c.v4.staysAtStandby(common, &c.v6) || c.v6.staysAtStandby(common, &c.v4)
+}
+
+// staysAtStandby reports whether the family refuses a common priority because that priority is held. The family gives
+// in if its own standby cannot serve, or if the standby of the other family has failed.
+func (f *family) staysAtStandby(common uint16, other *family) bool {
+	if !f.hold.lasting {
+		standby := f.hold.standby
+		standbyWorks := findPriority(f.priorities, standby).enough
+		return common < standby && standbyWorks && !hasStandby(other.candidates, standby)
+	}
+	_, ownWorks := f.hold.findStandby(f.priorities)
+	otherExists, otherWorks := f.hold.findStandby(other.priorities)
+	otherFailed := otherExists && !otherWorks
+	return f.hold.avoids(common) && ownWorks && !otherFailed
+}
+
+// findStandby reports whether any of the priorities is not held, and whether such a priority has enough endpoints up.
+func (h *failbackHold) findStandby(priorities []priorityState) (exists, works bool) {
+	for _, state := range priorities {
+		if !h.avoids(state.priority) {
+			exists = true
+			works = works || state.enough
+		}
+	}
+	return exists, works
+}
+
+// shareHolds applies the holds of the other family and of other places to the answer of each family.
+func (c *chooser) shareHolds() {
+	v4, v6 := &c.next.V4, &c.next.V6
+	if c.v4.joint.choice != nil {
+		standby := c.commonStandby()
+		v4.FailedOverTo, v6.FailedOverTo = standby, standby
+	}
+	if c.sharesHolds() && !c.next.Fallback() {
+		c.v4.adoptHold(v4, v6)
+		c.v6.adoptHold(v6, v4)
+	}
+	switch c.withheld {
+	case rota.TypeA:
+		c.v4.withhold(v4)
+	case rota.TypeAAAA:
+		c.v6.withhold(v6)
+	}
+}
+
+// adoptHold gives the hold of the other family to a family that has failed and has no standby. While the standby of the
+// other family serves, this family leaves the answer.
+func (f *family) adoptHold(own, other *FamilyPick) {
+	if !f.canAdoptHold(own, other.FailedOverTo) {
+		return
+	}
+	standbyServes := f.standbyServesIn(other)
+	fails := own.Mode.Panic() && f.count.down > 0
+	isHeld := f.hold.existed || (fails && standbyServes)
+	if !isHeld {
+		return
+	}
+	// A node without a leader may have lost its own connection in this family.
+	mayBeOwnFault := f.Local && fails && f.prev.serves()
+	leavesAnswer := standbyServes && !f.keepsFamilies && !mayBeOwnFault
+	if leavesAnswer {
+		f.withhold(own)
+	}
+	if leavesAnswer || f.hold.lasting {
+		own.FailedOverTo = other.FailedOverTo
+	}
+}
+
+// canAdoptHold reports whether a hold at the standby priority would cover all endpoints of a family that is in use.
+func (f *family) canAdoptHold(own *FamilyPick, standby uint16) bool {
+	if standby == 0 || f.Failback {
+		return false
+	}
+	isInUse := !own.hasNoAnswerYet() && len(f.facts.replaced) == 0
+	return isInUse && !hasStandby(f.candidates, standby)
+}
+
+// standbyServesIn reports whether the answer of the other family sends clients to a working standby.
+func (f *family) standbyServesIn(other *FamilyPick) bool {
+	if !f.hold.lasting {
+		isServingStandby := func(m Candidate) bool { return m.Priority == other.FailedOverTo && m.Serves() }
+		return other.Mode == ModeNormal && slices.ContainsFunc(other.Candidates, isServingStandby)
+	}
+	var serves, isUp bool
+	for _, m := range other.Candidates {
+		if m.Priority >= other.FailedOverTo {
+			serves = serves || m.Serves()
+			isUp = isUp || m.Health == rota.Up
+		}
+	}
+	return serves && (isUp || other.Mode == ModeNormal)
+}
+
+// withhold takes all endpoints out of the family's answer, because they wait for a failback.
+func (f *family) withhold(own *FamilyPick) {
+	own.Candidates = own.Candidates[:len(f.endpoints)] // This removes replaced endpoints, which come last.
+	for i := range own.Candidates {
+		m := &own.Candidates[i]
+		m.Share, m.Back = 0, time.Time{}
+		if f.takenOut(i) {
+			m.Step = StepEligible
+		} else {
+			m.dropAsHeld()
+		}
+	}
+	mode := ModeNone
+	if own.has(CauseAwaitsFailback) {
+		mode = ModeNormal // An endpoint works, so the empty answer is not a panic.
+	}
+	own.setMode(mode, f.prev.FamilyPick, f.Now)
+}

@@ -1,0 +1,80 @@
+package selection
+
+import (
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// A plan is what chooseMode decides, and what the steps then carry out.
+type plan struct {
+	mode          Mode
+	priorityKnown bool           // Enough endpoints are up to choose a priority.
+	choice        priorityChoice // The choice is valid only if priorityKnown is set.
+
+	// The remaining fields are for ModeKeep.
+	recovering    bool                  // Enough endpoints are up again, but the panic waits for the other endpoints.
+	standbyFailed bool                  // The standby has failed after `rota failover`, and the drained main site works.
+	beforeTrouble func(*Candidate) bool // If it is set, this function defines the last good answer.
+}
+
+// chooseMode decides between a normal answer and a panic. For a normal answer, it also chooses the priority.
+func (f *family) chooseMode() Mode {
+	if !f.count.anyUpOrDown() {
+		return ModeNormal // Without verdicts, all endpoints of the best priority serve.
+	}
+	choice, found := f.healthyPriority()
+	tooFewAreLeft := f.count.down > 0 && f.count.up < f.safety.MinPublished
+	if !found || tooFewAreLeft {
+		return f.choosePanicMode()
+	}
+	f.plan.choice = choice
+	if f.awaitRecovery() {
+		f.plan.recovering = true
+		return ModeKeep
+	}
+	f.plan.priorityKnown = true
+	f.noteFailover(choice.priority)
+	return ModeNormal
+}
+
+// healthyPriority returns the priority that should serve, and false if no priority has enough endpoints up.
+func (f *family) healthyPriority() (priorityChoice, bool) {
+	if f.joint.choice != nil {
+		return *f.joint.choice, true
+	}
+	return f.chooseAlone()
+}
+
+// choosePanicMode applies on_all_down when too few endpoints are up.
+func (f *family) choosePanicMode() Mode {
+	switch f.safety.OnAllDown {
+	case rota.OnAllDownNone:
+		if f.count.up > 0 {
+			return ModeNormal // The few endpoints that are up serve alone.
+		}
+		return ModeNone
+	case rota.OnAllDownAll:
+		f.readmitLastResort()
+		return ModeAll
+	case rota.OnAllDownFallback:
+		if f.joint.fallbackAllowed {
+			return ModeFallback
+		}
+		if f.joint.emptied {
+			return ModeNone
+		}
+	}
+	return f.keepLastGoodAnswer()
+}
+
+// usesHealth reports whether health decides which endpoints serve.
+func (m Mode) usesHealth() bool { return m == ModeNormal || m == ModeNone }
+
+// setMode sets the mode, and the time since which the family has been in that mode.
+func (p *FamilyPick) setMode(mode Mode, prev *FamilyPick, now time.Time) {
+	p.Mode, p.Since = mode, now
+	if mode == prev.Mode {
+		p.Since = prev.Since
+	}
+}
