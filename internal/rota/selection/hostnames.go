@@ -6,87 +6,128 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// Each address of a host name or of a flattened alias is a candidate. But a person wrote one endpoint, and its owner chooses how many addresses it has.
+// Each address of a host name or of a flattened alias is a candidate. But the configuration has only one endpoint for
+// the name, so a name with many addresses must not outvote the other endpoints.
 
-// writtenEndpoint has the positions of the candidates that one endpoint of the configuration has become.
+// A writtenEndpoint groups the candidates that come from one endpoint of the configuration.
 type writtenEndpoint struct {
 	priority  uint16
 	flattened bool
-	up, down  []int
+	up, down  []int // These are positions in family.candidates.
 }
 
-func (f *family) writtenEndpoints(health healthView, lost map[siteKey]bool) (out []writtenEndpoint) {
+// writtenEndpoints groups the candidates. It relies on the addresses of a name being adjacent.
+func (f *family) writtenEndpoints(health healthView, lost map[siteKey]bool) (all []writtenEndpoint) {
 	for i, s := range f.endpoints {
-		if e := s.Endpoint; i == 0 || e.Name == "" || e.Name != f.endpoints[i-1].Endpoint.Name || s.Priority != f.endpoints[i-1].Priority { // those of a name follow each other
-			out = append(out, writtenEndpoint{priority: s.Priority, flattened: e.Flattened})
+		if i == 0 || !s.isWrittenWith(f.endpoints[i-1]) {
+			all = append(all, writtenEndpoint{priority: s.Priority, flattened: s.Endpoint.Flattened})
 		}
-		switch w := &out[len(out)-1]; f.countsAs(i, health, lost) {
+		current := &all[len(all)-1]
+		switch f.countsAs(i, health, lost) {
 		case rota.Up:
-			w.up = append(w.up, i)
+			current.up = append(current.up, i)
 		case rota.Down:
-			w.down = append(w.down, i)
+			current.down = append(current.down, i)
 		}
 	}
-	return out
+	return all
 }
 
-// uncounted returns the positions of the candidates that count on neither side of fail_open_below because of their names:
-//   - A flattened alias counts once, by its best address. If all fail, it is lost like a site: a panic would give clients its dead addresses, but no dead CNAME.
-//   - The failed addresses of a host name count once if all fail, or if another endpoint of their priority has no failure. Otherwise the name may be a
-//     whole pool with a broken check.
-func (f *family) uncounted(health healthView, lost map[siteKey]bool) map[int]bool {
+// isWrittenWith reports whether two addresses come from the same endpoint of the configuration.
+func (s *EndpointState) isWrittenWith(other *EndpointState) bool {
+	return s.Endpoint.Name != "" && s.Endpoint.Name == other.Endpoint.Name && s.Priority == other.Priority
+}
+
+// uncounted returns the positions of the candidates that fail_open_below ignores, so that a failed name counts only once.
+func (f *family) uncounted(health healthView, lost map[siteKey]bool) positionSet {
 	if !f.hasHostNames() || !f.rules.namesFailAsOne {
 		return nil
 	}
-	all, hasFaultless := f.writtenEndpoints(health, lost), map[uint16]bool{}
+	all := f.writtenEndpoints(health, lost)
+	hasFaultless := map[uint16]bool{}
 	for _, w := range all {
-		hasFaultless[w.priority] = hasFaultless[w.priority] || len(w.up) > 0 && len(w.down) == 0
-	}
-	out := map[int]bool{}
-	countOnly := func(n int, positions []int) {
-		for _, i := range positions[min(n, len(positions)):] {
-			out[i] = true
+		if len(w.up) > 0 && len(w.down) == 0 {
+			hasFaultless[w.priority] = true
 		}
 	}
+	ignored := positionSet{}
 	for _, w := range all {
-		switch excepts := f.safety.ExceptsLostSites(); {
-		case w.flattened:
-			countOnly(1, w.up)
-			countOnly(rota.OneIf(len(w.up) == 0 && !excepts), w.down)
-		case excepts && (len(w.up) == 0 || hasFaultless[w.priority]):
-			countOnly(1, w.down)
+		if w.flattened {
+			f.countAliasOnce(w, ignored)
+			continue
+		}
+		// If only some addresses fail, and no other endpoint is healthy, the name may be a pool with a broken check.
+		// Each failed address then counts.
+		failsAsOne := len(w.up) == 0 || hasFaultless[w.priority]
+		if failsAsOne && f.safety.ExceptsLostSites() {
+			ignored.addAllButFirst(w.down)
 		}
 	}
-	return out
+	return ignored
 }
 
-// FollowIPv4 gives those IPv6 addresses of flattened aliases that have no verdict the health of their alias. Otherwise, with vantages that lack IPv6,
-// clients would never leave a dead alias.
+// countAliasOnce ignores all addresses of a flattened alias except its healthiest address. By default, a dead alias is
+// ignored completely, like a lost site.
+func (f *family) countAliasOnce(alias writtenEndpoint, ignored positionSet) {
+	ignored.addAllButFirst(alias.up)
+	if len(alias.up) > 0 || f.safety.ExceptsLostSites() {
+		ignored.addAll(alias.down)
+	} else {
+		ignored.addAllButFirst(alias.down)
+	}
+}
+
+type positionSet map[int]bool
+
+func (s positionSet) addAll(positions []int) {
+	for _, i := range positions {
+		s[i] = true
+	}
+}
+
+func (s positionSet) addAllButFirst(positions []int) {
+	if len(positions) > 0 {
+		s.addAll(positions[1:])
+	}
+}
+
+// FollowIPv4 handles the IPv6 addresses of a flattened alias that have no verdict. They get the health of the alias's
+// IPv4 addresses. Otherwise, if the vantages lack IPv6, clients would never leave a dead alias.
 func FollowIPv4(endpoints []EndpointState) {
 	ipv4 := map[rota.Name][]EndpointState{}
-	for i := range endpoints { // of each name, IPv4 comes first
-		switch s := &endpoints[i]; {
-		case !s.Endpoint.Flattened:
-		case s.Family == rota.TypeA:
-			ipv4[s.Endpoint.Name] = append(ipv4[s.Endpoint.Name], *s)
-		case s.Health == rota.Unknown:
-			alias := joinAddresses(s.Endpoint, ipv4[s.Endpoint.Name])
-			s.Health, s.Since, s.Unreachable = alias.Health, alias.Since, alias.Unreachable
-			s.Disputed = alias.Disputed
+	// One pass is enough, because the IPv4 addresses of a name come before its IPv6 addresses.
+	for i := range endpoints {
+		s := &endpoints[i]
+		if !s.Endpoint.Flattened {
+			continue
+		}
+		name := s.Endpoint.Name
+		if s.Family == rota.TypeA {
+			ipv4[name] = append(ipv4[name], *s)
+		} else if s.Health == rota.Unknown {
+			alias := joinAddresses(s.Endpoint, ipv4[name])
+			s.Health, s.Since = alias.Health, alias.Since
+			s.Unreachable, s.Disputed = alias.Unreachable, alias.Disputed
 		}
 	}
 }
 
-// failedByMoving reports whether the candidate at a position is a dead address of a flattened alias whose priority has served, perhaps with former addresses.
+// failedByMoving reports whether candidate i is a dead address to which a flattened alias has just moved. The new
+// address never had clients, but the alias had clients at its former address.
 func (f *family) failedByMoving(i int) bool {
 	m := &f.candidates[i]
-	return f.endpoints[i].Endpoint.Flattened && !f.takenOut(i) && m.EffectiveHealth() == rota.Down && f.prev.Mode == ModeNormal &&
-		slices.ContainsFunc(f.prev.Candidates, func(old Candidate) bool {
-			return old.Priority == m.Priority && old.Serves() && !slices.ContainsFunc(f.candidates, func(now Candidate) bool { return now.Address == old.Address })
-		})
+	isDeadAlias := f.endpoints[i].Endpoint.Flattened && !f.takenOut(i) && m.EffectiveHealth() == rota.Down
+	if !isDeadAlias || f.prev.Mode != ModeNormal {
+		return false
+	}
+	configured := indexOf(f.candidates)
+	isFormerAddress := func(old Candidate) bool {
+		return old.Priority == m.Priority && old.Serves() && configured.Find(old.Address) == nil
+	}
+	return slices.ContainsFunc(f.prev.Candidates, isFormerAddress)
 }
 
-// hostsWithinLimit returns the host names of which Policy.Answers has kept an address, after run.
+// hostsWithinLimit returns the host names that still have an address in the answer after the step "limit".
 func (f *family) hostsWithinLimit() map[rota.Name]bool {
 	if !f.hasHostNames() || f.policy.Answers == 0 || !f.rules.sameHostsInFamilies {
 		return nil

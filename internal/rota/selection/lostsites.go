@@ -6,65 +6,52 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// fail_open_below protects against a check that fails although the endpoints serve. If one site fails, and the same check passes at
-// another, the check is right: that site is lost. Its endpoints leave the answer and count neither as up nor as down.
+// fail_open_below protects against a check that fails although the endpoints work. But if one site fails while the same
+// check passes at another site, the check is right, and the site is "lost". Its dead endpoints leave the answer, and do
+// not count for fail_open_below.
 
-// siteKey names the endpoints of one priority at one site.
+// A siteKey identifies the endpoints of one priority at one site.
 type siteKey struct {
 	priority uint16
 	site     string
-}
-
-// siteState counts the endpoints of a siteKey that no person took out.
-type siteState struct {
-	up, down    int
-	unreachable int  // of those that are down
-	errors      int  // of the other ones that are down: those whose checks pass elsewhere
-	draining    int  // they still work; also those that a person drains
-	wasLost     bool // in the last selection
 }
 
 func (f *family) siteKey(i int) siteKey {
 	return siteKey{f.candidates[i].Priority, f.endpoints[i].Endpoint.Site}
 }
 
-// isLost reports whether the candidate at a position, if it is down, is down with its site.
-func (f *family) isLost(i int, lost map[siteKey]bool) bool {
-	return len(lost) > 0 && (f.rules.sitesLostByErrors || f.candidates[i].Unreachable) && lost[f.siteKey(i)]
+// siteState counts the endpoints of a siteKey.
+type siteState struct {
+	up, down    int
+	unreachable int  // These endpoints are down, and do not answer at all.
+	errors      int  // These endpoints answer with errors, while the same checks pass elsewhere.
+	draining    int  // These endpoints are drained or draining, and still work.
+	wasLost     bool // The site was lost in the previous selection.
 }
 
-// lostSites returns the sites that are lost. Another site reaches fail_open_below, and one of these is true:
-//   - all endpoints of the site fail;
-//   - most are unreachable, and another site of its priority has no failure at all, so a site that dies host by host causes no panic before its last host is gone;
-//   - most fail, and it was lost before, so it stays lost while its first hosts return. After errors they return only beside another site of their priority.
-func (f *family) lostSites(health healthView) map[siteKey]bool {
-	hasFailed := func(m Candidate) bool {
-		return m.Unreachable || f.rules.sitesLostByErrors && (m.Health == rota.Down || !m.Left.IsZero())
+// isLost reports whether the loss of its site explains a failure of candidate i.
+func (f *family) isLost(i int, lost map[siteKey]bool) bool {
+	if len(lost) == 0 || !lost[f.siteKey(i)] {
+		return false
 	}
-	if !f.rules.lostSites || !f.safety.ExceptsLostSites() || !slices.ContainsFunc(f.candidates, hasFailed) {
+	return f.candidates[i].Unreachable || f.rules.sitesLostByErrors
+}
+
+// lostSites returns the sites that are lost. If they are more than max_sites allows, no site counts as lost.
+func (f *family) lostSites(health healthView) map[siteKey]bool {
+	if !f.mayHaveLostSites() {
 		return nil
 	}
 	sites := f.countSites(health)
-	workingSite, severalWork, hasWorking, hasFaultless := "", false, map[uint16]bool{}, map[uint16]bool{}
-	for k, x := range sites {
-		if f.safety.EnoughUp(x.up+x.draining, x.down) {
-			workingSite, severalWork = k.site, severalWork || workingSite != "" && workingSite != k.site
-		}
-		if f.safety.EnoughUp(x.up, x.down) {
-			hasWorking[k.priority] = true
-		}
-		if x.up > 0 && x.down == 0 {
-			hasFaultless[k.priority] = true
-		}
+	alive := survivors{sites: map[string]bool{}, working: map[uint16]bool{}, faultless: map[uint16]bool{}}
+	for key, site := range sites {
+		alive.addIfWorking(key, site, &f.safety)
 	}
 	lost, names := map[siteKey]bool{}, map[string]bool{}
-	for k, x := range sites {
-		otherWorks := severalWork || workingSite != "" && workingSite != k.site
-		most := func(n int) bool { return 2*n > x.up+x.down }
-		whole := x.up+x.draining == 0 && x.down > 0 && x.unreachable+x.errors == x.down
-		returns := x.wasLost && (most(x.unreachable) || hasWorking[k.priority] && most(x.unreachable+x.errors))
-		if otherWorks && (whole || returns || most(x.unreachable) && hasFaultless[k.priority]) {
-			lost[k], names[k.site] = true, true
+	for key, site := range sites {
+		if alive.confirmLoss(key, site) {
+			lost[key] = true
+			names[key.site] = true
 		}
 	}
 	if f.safety.MaxSites > 0 && len(names) > f.safety.MaxSites {
@@ -73,43 +60,113 @@ func (f *family) lostSites(health healthView) map[siteKey]bool {
 	return lost
 }
 
+// mayHaveLostSites is a quick test that saves counting the sites of a healthy service.
+func (f *family) mayHaveLostSites() bool {
+	if !f.rules.lostSites || !f.safety.ExceptsLostSites() {
+		return false
+	}
+	return slices.ContainsFunc(f.candidates, func(m Candidate) bool {
+		return m.Unreachable || (f.rules.sitesLostByErrors && m.isDownOrReturning())
+	})
+}
+
+// isDownOrReturning reports whether the endpoint is down, or has not returned to the answer since its last failure.
+func (m Candidate) isDownOrReturning() bool { return m.Health == rota.Down || !m.Left.IsZero() }
+
+// survivors describes the sites that still work. They show that the check is right.
+type survivors struct {
+	sites     map[string]bool // These sites reach fail_open_below, if their draining endpoints count as up.
+	working   map[uint16]bool // These priorities have a site that reaches fail_open_below.
+	faultless map[uint16]bool // These priorities have a site without any failure.
+}
+
+func (s survivors) addIfWorking(key siteKey, site siteState, safety *rota.Safety) {
+	if safety.EnoughUp(site.up+site.draining, site.down) {
+		s.sites[key.site] = true
+	}
+	if safety.EnoughUp(site.up, site.down) {
+		s.working[key.priority] = true
+	}
+	if site.up > 0 && site.down == 0 {
+		s.faultless[key.priority] = true
+	}
+}
+
+// confirmLoss reports whether a site counts as lost.
+func (s survivors) confirmLoss(key siteKey, site siteState) bool {
+	otherSurvivors := len(s.sites) - rota.OneIf(s.sites[key.site])
+	if otherSurvivors == 0 {
+		return false
+	}
+	total := site.up + site.down
+	failed := site.unreachable + site.errors
+	allFailed := failed > 0 && failed == total && site.draining == 0
+	switch {
+	case allFailed:
+		return true
+	case site.unreachable > total/2:
+		// A site that dies or returns host by host must not cause a panic on the way.
+		return site.wasLost || s.faultless[key.priority]
+	case failed > total/2:
+		// Errors are weaker evidence, so they only keep a site lost that was already lost.
+		return site.wasLost && s.working[key.priority]
+	}
+	return false
+}
+
+// countSites counts the candidates of each site. Endpoints without a site are left out.
 func (f *family) countSites(health healthView) map[siteKey]siteState {
 	sites := map[siteKey]siteState{}
-	var passing checkSet // made when it is needed
+	var passing checkSet
 	for i := range f.candidates {
-		m, k := &f.candidates[i], f.siteKey(i)
-		if k.site == "" {
+		m, key := &f.candidates[i], f.siteKey(i)
+		if key.site == "" {
 			continue
 		}
-		x := sites[k]
-		switch h := health(m); {
-		case f.isDrainedAndUp(i), h == rota.Draining && !f.takenOut(i):
-			x.draining++
-		case f.takenOut(i):
-		case h == rota.Up:
-			x.up++
-		case h == rota.Down:
-			x.down++
-			if m.Unreachable {
-				x.unreachable++
-			} else if f.rules.sitesLostByErrors {
-				if passing == nil {
-					passing = f.passingChecks(health)
-				}
-				x.errors += rota.OneIf(passing.hasAllOf(f.endpoints[i].Endpoint))
+		site := sites[key]
+		status := f.statusAtSite(i, health)
+		site.add(status, m.Unreachable)
+		hasErrors := status == rota.Down && !m.Unreachable
+		if hasErrors && f.rules.sitesLostByErrors {
+			if passing == nil {
+				passing = f.passingChecks(health)
 			}
+			site.errors += rota.OneIf(passing.hasAllOf(f.endpoints[i].Endpoint))
 		}
-		if old := f.prev.byAddress.FindAt(i, m.Address); old != nil && old.SiteLost {
-			x.wasLost = true
+		if old := f.previous(i); old != nil && old.SiteLost {
+			site.wasLost = true
 		}
-		sites[k] = x
+		sites[key] = site
 	}
 	return sites
 }
 
-// checkSet has checks without what differs from host to host, such as the Host header of an endpoint with a host name.
+// statusAtSite returns how candidate i counts for its site. Unknown means that the candidate does not count.
+func (f *family) statusAtSite(i int, health healthView) rota.Status {
+	switch {
+	case f.isDrainedAndUp(i):
+		return rota.Draining
+	case f.takenOut(i):
+		return rota.Unknown
+	}
+	return health(&f.candidates[i])
+}
+
+func (s *siteState) add(status rota.Status, unreachable bool) {
+	switch status {
+	case rota.Up:
+		s.up++
+	case rota.Draining:
+		s.draining++
+	case rota.Down:
+		s.down++
+		s.unreachable += rota.OneIf(unreachable)
+	}
+}
+
 type checkSet map[checkOutline]bool
 
+// A checkOutline identifies a check. It omits the settings that differ from host to host, such as the Host header.
 type checkOutline struct {
 	name, path string
 	kind       rota.Kind
@@ -117,27 +174,35 @@ type checkOutline struct {
 
 func outlineOf(c *rota.Check) checkOutline { return checkOutline{c.Name, c.Path, c.Kind} }
 
+// hasAllOf reports whether the set contains all required checks of an endpoint.
 func (s checkSet) hasAllOf(e *rota.Endpoint) bool {
-	return !slices.ContainsFunc(e.Checks, func(u rota.Use) bool { return !u.Observe && !s[outlineOf(u.Check)] })
+	for _, use := range e.Checks {
+		if !use.Observe && !s[outlineOf(use.Check)] {
+			return false
+		}
+	}
+	return true
 }
 
-// passingChecks returns the required checks of the endpoints that are up, and not only by force.
+// passingChecks returns the required checks of the endpoints that are really up.
 func (f *family) passingChecks(health healthView) checkSet {
-	out := checkSet{}
+	passing := checkSet{}
 	for i := range f.candidates {
-		if m := &f.candidates[i]; health(m) != rota.Up || m.Cause == CauseForcedUp && m.Health != rota.Up {
+		m := &f.candidates[i]
+		isOnlyForcedUp := m.Cause == CauseForcedUp && m.Health != rota.Up
+		if health(m) != rota.Up || isOnlyForcedUp {
 			continue
 		}
-		for _, u := range f.endpoints[i].Endpoint.Checks {
-			if !u.Observe {
-				out[outlineOf(u.Check)] = true
+		for _, use := range f.endpoints[i].Endpoint.Checks {
+			if !use.Observe {
+				passing[outlineOf(use.Check)] = true
 			}
 		}
 	}
-	return out
+	return passing
 }
 
-// LostSites returns the sites that are lost in one address family of the service, sorted.
+// LostSites returns the sorted names of the sites that are lost in one address family of the service.
 func LostSites(v *rota.Service, p *FamilyPick) []string {
 	var out []string
 	endpoints := v.Indexed().ByAddress

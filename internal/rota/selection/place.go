@@ -259,48 +259,6 @@ func markOtherSites(p *FamilyPick, t rota.Type, endpoints []EndpointState) {
 	}
 }
 
-// failedSites returns the sites that have too few endpoints up, while another site of their rank has enough. Clients leave them as they leave a priority,
-// and they count on neither side of fail_open_below: a panic begins only when no site is left.
-func (f *family) failedSites(health healthView, lost map[siteKey]bool) map[siteKey]bool {
-	if f.policy.Place == "" || !slices.ContainsFunc(f.candidates, func(m Candidate) bool { return m.Health == rota.Down || !m.Left.IsZero() }) {
-		return nil
-	}
-	sites, uncounted := map[siteKey]rota.StatusCounts{}, f.uncounted(health, lost)
-	for i := range f.candidates {
-		x := sites[f.siteKey(i)]
-		if !uncounted[i] {
-			x.Add(f.countsAs(i, health, lost))
-		}
-		sites[f.siteKey(i)] = x
-	}
-	works, failed := map[uint16]bool{}, map[siteKey]bool{}
-	for k, x := range sites {
-		works[k.priority] = works[k.priority] || f.safety.EnoughUp(x.Up, x.Down)
-	}
-	for k, x := range sites {
-		failed[k] = works[k.priority] && !f.safety.EnoughUp(x.Up, x.Down)
-	}
-	return failed
-}
-
-// dropFailedSites drops what is left of the failed sites of the rank that serves. A site returns when it can do without the endpoints that
-// min_hold delays.
-func (f *family) dropFailedSites() {
-	if f.policy.Place == "" || !f.plan.priorityKnown {
-		return
-	}
-	health := (*Candidate).EffectiveHealth
-	if findPriority(f.priorities, f.plan.choice.priority).free { // the next step then drops those that are held
-		health = f.healthWithDelays
-	}
-	failed := f.failedSites(health, f.lostSites(health))
-	for i := range f.candidates {
-		if m := &f.candidates[i]; m.Step == StepKept && m.Priority == f.plan.choice.priority && failed[f.siteKey(i)] && health(m) == rota.Up {
-			m.Step, m.Cause = StepPlace, CausePriorityLost
-		}
-	}
-}
-
 // isUnreachableFrom reports whether the endpoint is up, but not for the vantages of one of these sites.
 func (s *EndpointState) isUnreachableFrom(sites []string) bool {
 	return s.Health == rota.Up && slices.ContainsFunc(s.UnreachableFrom, func(site string) bool { return slices.Contains(sites, site) })

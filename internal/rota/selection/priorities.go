@@ -8,48 +8,69 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// healthView gives the health with which a rule counts the endpoints.
+// A healthView returns the health with which a rule counts a candidate. Views let a rule ask, for example, which
+// priority could serve if the delayed endpoints were still down.
 type healthView func(*Candidate) rota.Status
 
-// priorityState is what is known of the endpoints of one priority in one address family.
+// priorityState describes the endpoints of one priority in one address family.
 type priorityState struct {
 	priority uint16
-	up, down int  // down: without those of lost sites and nodes
-	enough   bool // are up
-	free     bool // it can serve without the endpoints that min_hold delays
+	up, down int
+	enough   bool // Enough endpoints are up to reach fail_open_below.
+	stable   bool // The priority can serve without the endpoints that min_hold delays.
 }
 
 func comparePriorities(a, b priorityState) int { return cmp.Compare(a.priority, b.priority) }
 
-// assessPriorities finds out which sites are lost, and the state of each priority.
+// assessPriorities finds out which sites are lost, and which priorities can serve.
 func (f *family) assessPriorities() {
 	lost := f.lostSites((*Candidate).EffectiveHealth)
-	anyHeld := false
 	for i := range f.candidates {
 		m := &f.candidates[i]
 		m.SiteLost = m.EffectiveHealth() == rota.Down && f.isLost(i, lost)
-		anyHeld = anyHeld || m.Health == rota.Up && f.isDelayed(m)
 	}
 	f.priorities = f.countPriorities(f.priorities, (*Candidate).EffectiveHealth, lost)
-	withoutHeld := f.priorities
-	if anyHeld {
-		withoutHeld = f.countPriorities(nil, f.healthWithDelays, f.lostSites(f.healthWithDelays))
-	}
-	for i := range f.priorities {
-		x := &f.priorities[i]
-		// A cluster that has served without its lost nodes can do so during their hold, too.
-		served := f.service.Shared && slices.ContainsFunc(f.prev.Candidates, func(m Candidate) bool { return m.Priority == x.priority && m.Serves() })
-		if x.free = withoutHeld[i].enough; !f.rules.growingDelay || served && f.prev.Mode == ModeNormal {
-			x.free = withoutHeld[i].up > 0
-		}
-	}
+	f.markStablePriorities()
 	f.countDrained()
 }
 
-// countDrained prevents a panic that there would not be without a drain: a drained endpoint that is up shows that the check
-// works. It takes no clients, so it does not keep a priority from failing over to one that has enough endpoints.
+// markStablePriorities finds the priorities that can serve without the endpoints that min_hold delays.
+func (f *family) markStablePriorities() {
+	withoutDelayed := f.priorities
+	if f.anyUpButDelayed() {
+		withoutDelayed = f.prioritiesWith(f.healthWithDelays)
+	}
+	for i, rest := range withoutDelayed {
+		// A Kubernetes cluster that has served while some nodes were down can also serve while these nodes are delayed.
+		oneIsEnough := !f.rules.growingDelay || f.isServingCluster(rest.priority)
+		if oneIsEnough {
+			f.priorities[i].stable = rest.up > 0
+		} else {
+			f.priorities[i].stable = rest.enough
+		}
+	}
+}
+
+func (f *family) anyUpButDelayed() bool {
+	for i := range f.candidates {
+		if m := &f.candidates[i]; m.Health == rota.Up && f.isDelayed(m) {
+			return true
+		}
+	}
+	return false
+}
+
+// isServingCluster reports whether a priority belongs to a Kubernetes cluster that served in the previous answer.
+func (f *family) isServingCluster(priority uint16) bool {
+	served := func(old Candidate) bool { return old.Priority == priority && old.Serves() }
+	return f.service.Shared && f.prev.Mode == ModeNormal && slices.ContainsFunc(f.prev.Candidates, served)
+}
+
+// countDrained prevents a drain from causing a panic. If no priority has enough endpoints up, it also counts the drained
+// endpoints that are up, because they show that the check works.
 func (f *family) countDrained() {
-	if !f.rules.drainedAgainstPanic || !f.safety.ExceptsLostSites() || slices.ContainsFunc(f.priorities, func(x priorityState) bool { return x.enough }) {
+	anyCanServe := slices.ContainsFunc(f.priorities, func(state priorityState) bool { return state.enough })
+	if anyCanServe || !f.rules.drainedAgainstPanic || !f.safety.ExceptsLostSites() {
 		return
 	}
 	drained := map[uint16]int{}
@@ -58,14 +79,15 @@ func (f *family) countDrained() {
 			drained[f.candidates[i].Priority]++
 		}
 	}
-	for i := range f.priorities {
-		if x := &f.priorities[i]; f.safety.EnoughUp(x.up+drained[x.priority], x.down) {
-			x.enough, f.facts.checkWorks = x.up > 0, true
+	for i, state := range f.priorities {
+		if f.safety.EnoughUp(state.up+drained[state.priority], state.down) {
+			f.priorities[i].enough = state.up > 0
+			f.facts.checkWorks = true
 		}
 	}
 }
 
-// healthWithDelays is the healthView in which an endpoint that min_hold delays is still down.
+// healthWithDelays is the healthView in which an endpoint stays down while min_hold delays its return.
 func (f *family) healthWithDelays(m *Candidate) rota.Status {
 	if m.Health == rota.Up && f.isDelayed(m) {
 		return rota.Down
@@ -73,53 +95,70 @@ func (f *family) healthWithDelays(m *Candidate) rota.Status {
 	return m.EffectiveHealth()
 }
 
-// countPriorities returns the state of each priority that has endpoints, the best first, and without free. It may use the memory of parts.
-func (f *family) countPriorities(parts []priorityState, health healthView, lost map[siteKey]bool) []priorityState {
-	parts = parts[:0] // one for each sequence of candidates with the same priority
+// countPriorities counts the endpoints of each priority, and returns the best priority first. It reuses buffer.
+func (f *family) countPriorities(buffer []priorityState, health healthView, lost map[siteKey]bool) []priorityState {
 	failed, uncounted := f.failedSites(health, lost), f.uncounted(health, lost)
+	// Candidates of one priority are usually adjacent, so counting each run of them is faster than using a map.
+	runs := buffer[:0]
 	for i := range f.candidates {
-		m := &f.candidates[i]
-		if len(parts) == 0 || parts[len(parts)-1].priority != m.Priority {
-			parts = append(parts, priorityState{priority: m.Priority})
+		priority := f.candidates[i].Priority
+		if i == 0 || priority != f.candidates[i-1].Priority {
+			runs = append(runs, priorityState{priority: priority})
 		}
-		switch x, h := &parts[len(parts)-1], f.countsAs(i, health, lost); {
-		case len(failed) > 0 && failed[f.siteKey(i)], len(uncounted) > 0 && uncounted[i]:
-		case h == rota.Up:
-			x.up++
-		case h == rota.Down:
-			x.down++
+		atFailedSite := len(failed) > 0 && failed[f.siteKey(i)]
+		if !atFailedSite && !uncounted[i] {
+			runs[len(runs)-1].add(f.countsAs(i, health, lost))
 		}
 	}
-	slices.SortFunc(parts, comparePriorities)
-	all := parts[:0]
-	for _, part := range parts {
-		if last := len(all) - 1; last >= 0 && all[last].priority == part.priority {
-			all[last].up += part.up
-			all[last].down += part.down
-		} else {
-			all = append(all, part)
-		}
-	}
+	all := mergePriorities(runs)
 	for i := range all {
 		all[i].enough = f.safety.EnoughUp(all[i].up, all[i].down)
 	}
 	return all
 }
 
-// countsAs returns on which side of fail_open_below the candidate at a position counts: Up, Down, or with any other status on neither.
-func (f *family) countsAs(i int, health healthView, lost map[siteKey]bool) rota.Status {
-	m := &f.candidates[i]
-	h := health(m)
-	if f.takenOut(i) || m.Cause == CauseUnexpected || m.Cause == CausePending || h == rota.Down && (f.isLost(i, lost) || f.explainedByConditions(i)) {
-		return rota.Unknown
+func (s *priorityState) add(status rota.Status) {
+	switch status {
+	case rota.Up:
+		s.up++
+	case rota.Down:
+		s.down++
 	}
-	if f.disputes.countAsDown && h == rota.Up {
-		return f.countsInDispute(i)
-	}
-	return h
 }
 
-// findPriority returns the state of a priority; the zero value if it has no endpoints.
+// mergePriorities sorts the parts by priority, and adds up the parts with the same priority. It overwrites its argument.
+func mergePriorities(parts []priorityState) []priorityState {
+	slices.SortFunc(parts, comparePriorities)
+	merged := parts[:0]
+	for _, part := range parts {
+		last := len(merged) - 1
+		if last >= 0 && merged[last].priority == part.priority {
+			merged[last].up += part.up
+			merged[last].down += part.down
+		} else {
+			merged = append(merged, part)
+		}
+	}
+	return merged
+}
+
+// countsAs returns whether candidate i counts as Up or as Down for fail_open_below. Any other status does not count.
+func (f *family) countsAs(i int, health healthView, lost map[siteKey]bool) rota.Status {
+	m := &f.candidates[i]
+	if f.takenOut(i) || m.Cause == CauseUnexpected || m.Cause == CausePending {
+		return rota.Unknown
+	}
+	status := health(m)
+	if status == rota.Down && (f.isLost(i, lost) || f.explainedByConditions(i)) {
+		return rota.Unknown // A failure with a known cause casts no doubt on the check.
+	}
+	if status == rota.Up && f.disputes.countAsDown {
+		return f.countsInDispute(i)
+	}
+	return status
+}
+
+// findPriority returns the state of a priority, or the zero value if the priority has no endpoints.
 func findPriority(all []priorityState, priority uint16) priorityState {
 	if i, ok := slices.BinarySearchFunc(all, priorityState{priority: priority}, comparePriorities); ok {
 		return all[i]
@@ -127,31 +166,45 @@ func findPriority(all []priorityState, priority uint16) priorityState {
 	return priorityState{}
 }
 
-// priorityChoice says which priority serves.
-type priorityChoice struct {
-	priority      uint16
-	afterFailback uint16 // the one that would serve after EventFailback
+// priorityChoice says which priority serves now, and which priority would serve after a failback.
+type priorityChoice struct{ priority, afterFailback uint16 }
+
+// choosePriority chooses among the priorities that have enough endpoints up in all given families, and returns false if
+// there are none. It tries these priorities in turn:
+//  1. the preferred priority, unless that is 0
+//  2. the first stable priority
+//  3. the first priority that needs its delayed endpoints
+func choosePriority(preferred uint16, own []priorityState, others ...[]priorityState) (priorityChoice, bool) {
+	var best priorityState
+	var found, preferredCanServe bool
+	for _, state := range own {
+		state = state.combinedWith(others)
+		if !state.enough {
+			continue
+		}
+		isFirstStable := state.stable && !best.stable
+		if !found || isFirstStable {
+			best, found = state, true
+		}
+		if preferred != 0 && state.priority == preferred {
+			preferredCanServe = true
+		}
+	}
+	choice := priorityChoice{priority: best.priority, afterFailback: best.priority}
+	if preferredCanServe {
+		choice.priority = preferred
+	}
+	return choice, found
 }
 
-// choosePriority chooses among the priorities that have enough endpoints up in each of these families, and returns false if there is none.
-// It prefers failedOverTo, unless that is 0; then the best one that is free in each; then the best one.
-func choosePriority(failedOverTo uint16, first []priorityState, others ...[]priorityState) (c priorityChoice, found bool) {
-	stays, foundFree := false, false
-	for _, x := range first {
-		enough, free := x.enough, x.free
-		for _, other := range others {
-			y := findPriority(other, x.priority)
-			enough, free = enough && y.enough, free && y.free
-		}
-		if enough && (!found || free && !foundFree) {
-			c, found, foundFree = priorityChoice{x.priority, x.priority}, true, free
-		}
-		stays = stays || enough && failedOverTo != 0 && x.priority == failedOverTo
+// combinedWith returns a state in which the priority can serve only if it can also serve in the other families.
+func (s priorityState) combinedWith(families [][]priorityState) priorityState {
+	for _, priorities := range families {
+		other := findPriority(priorities, s.priority)
+		s.enough = s.enough && other.enough
+		s.stable = s.stable && other.stable
 	}
-	if stays {
-		c.priority = failedOverTo
-	}
-	return c, found
+	return s
 }
 
 // prioritiesWith returns the state that each priority would have with another view of the health.

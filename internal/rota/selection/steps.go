@@ -138,7 +138,7 @@ func (f *family) dropOtherPriorities() {
 	holds := false
 	f.eachKept(func(m *Candidate) { holds = holds || !f.isDelayed(m) })
 	if f.plan.priorityKnown {
-		holds = findPriority(f.priorities, best).free
+		holds = findPriority(f.priorities, best).stable
 	}
 	f.eachKept(func(m *Candidate) {
 		switch {
