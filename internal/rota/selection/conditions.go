@@ -2,34 +2,38 @@ package selection
 
 import (
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// ApplyConditions corrects the health that the checks gave.
+// Conditions are what rota knows about an endpoint apart from its checks, for example that a Kubernetes node has no
+// ready pod. An endpoint is "pending" while its address is missing from the status of its Kubernetes Service.
+
+// ApplyConditions lets the conditions of the endpoint overrule the result of its checks.
 func (s *EndpointState) ApplyConditions() {
-	if health, reason := s.Endpoint.Conditions.Overrule(s.Health); reason != "" {
-		s.Health, s.Since, s.Unreachable, s.Trial = health, time.Time{}, false, false
-		s.Disputed = false
+	health, reason := s.Endpoint.Conditions.Overrule(s.Health)
+	if reason == "" {
+		return
 	}
+	s.Health, s.Since = health, time.Time{}
+	s.Unreachable, s.Trial, s.Disputed = false, false, false
 }
 
-// explainedByConditions reports whether its conditions give a reason why the candidate at a position is down. Then its check is not at fault, and it counts
-// on neither side of fail_open_below.
+// explainedByConditions reports whether there is a known reason why candidate i is down.
 func (f *family) explainedByConditions(i int) bool {
 	c := f.endpoints[i].Endpoint.Conditions
-	opening := f.service.Shared && f.candidates[i].New // its port is closed until the status has it, and its check notices the change later
-	return opening || c.NameFails || c.Unready || c.Draining || c.Lost && f.safety.ExceptsLostSites()
+	// Kubernetes opens the port of a new node only after the status of the Service lists the node.
+	portIsOpening := f.service.Shared && f.candidates[i].New
+	nodeIsLost := c.Lost && f.safety.ExceptsLostSites()
+	return portIsOpening || nodeIsLost || c.NameFails || c.Unready || c.Draining
 }
 
-// noteConditions notes what later steps need of the conditions of an endpoint. One that has left the status for a known reason counts as new again.
+// noteConditions records what the later rules need to know about the conditions of an endpoint.
 func (f *family) noteConditions(m, old *Candidate, s *EndpointState) {
 	c := s.Endpoint.Conditions
-	explained := c.Draining || c.Unready || c.Lost || s.Override.TakesOut() || old != nil && (old.Health == rota.Draining || old.Cause == CausePending)
-	if c.Pending && m.Health == rota.Down && explained {
-		m.New = true
+	if c.Pending && m.Health == rota.Down && s.leftForKnownReason(old) {
+		m.New = true // The port is closed on purpose, so the endpoint counts as new instead of failed.
 	}
 	if c.Unready || c.NameFails {
 		if f.facts.unready == nil {
@@ -39,45 +43,57 @@ func (f *family) noteConditions(m, old *Candidate, s *EndpointState) {
 	}
 }
 
-// dropPending drops the pending endpoints that could serve, if another one works.
+// leftForKnownReason reports whether something other than a failed check has made the endpoint pending.
+func (s *EndpointState) leftForKnownReason(old *Candidate) bool {
+	c := s.Endpoint.Conditions
+	if c.Draining || c.Unready || c.Lost || s.Override.TakesOut() {
+		return true
+	}
+	return old != nil && (old.Health == rota.Draining || old.Cause == CausePending)
+}
+
+// dropPending drops the pending endpoints if another endpoint works.
 func (f *family) dropPending() {
 	var pending []*Candidate
-	up := 0
+	others := f.count
 	for i, s := range f.endpoints {
-		if m := &f.candidates[i]; s.Endpoint.Conditions.Pending && s.Override == nil && (m.Health == rota.Up || m.Health == rota.Unknown) {
-			pending, up = append(pending, m), up+rota.OneIf(m.Health == rota.Up)
+		m := &f.candidates[i]
+		couldServe := m.Health == rota.Up || m.Health == rota.Unknown
+		if s.Endpoint.Conditions.Pending && s.Override == nil && couldServe {
+			pending = append(pending, m)
+			others.remove(m.Health)
 		}
 	}
-	if len(pending) == 0 || up == f.count.up && !f.hasLastResort() {
+	if others.up == 0 && !f.hasLastResort() {
 		return
 	}
 	for _, m := range pending {
-		m.Step, m.Cause = StepEligible, CausePending
+		m.drop(StepEligible, CausePending)
 	}
-	f.count.up, f.count.unknown = f.count.up-up, f.count.unknown-(len(pending)-up)
+	f.count = others
 }
 
-// delayRemovals keeps endpoints that are drained and not down for Service.RemovalDelay.
+// delayRemovals keeps a drained endpoint in the answer until Service.RemovalDelay has passed.
 func (f *family) delayRemovals() {
-	if f.service.RemovalDelay <= 0 || f.prev.Mode == ModeWarmup || f.plan.mode != ModeNormal && f.plan.mode != ModeKeep {
+	modeAllowsDelay := f.plan.mode == ModeNormal || f.plan.mode == ModeKeep
+	if f.service.RemovalDelay <= 0 || !modeAllowsDelay || f.prev.Mode == ModeWarmup {
 		return
 	}
 	for i := range f.candidates {
 		m := &f.candidates[i]
-		if f.hold.bars(m) {
+		if !m.leavesAsPlanned() || !f.servedBefore(m) || f.hold.bars(m) {
 			continue
 		}
-		old := f.prev.byAddress.FindAt(i, m.Address)
-		if m.Serves() || m.Health == rota.Down || old == nil || !old.Serves() || !slices.Contains([]Cause{CauseAnnounced, CauseDrained, CauseMaintenance}, m.Cause) {
-			continue
-		}
-		until := f.Now.Add(f.service.RemovalDelay)
-		if !old.Until.IsZero() && old.Until.Before(until) {
-			until = old.Until
-		}
+		until := earliest(f.Now.Add(f.service.RemovalDelay), f.previous(i).Until)
 		if f.Now.Before(until) {
 			m.Step, m.Until = StepKept, until
 			f.decideAgainAt(until)
 		}
 	}
+}
+
+// leavesAsPlanned reports whether a drain or maintenance has dropped a candidate that is not down.
+func (m *Candidate) leavesAsPlanned() bool {
+	isPlanned := m.Cause == CauseAnnounced || m.Cause == CauseDrained || m.Cause == CauseMaintenance
+	return isPlanned && !m.Serves() && m.Health != rota.Down
 }

@@ -7,12 +7,19 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// An endpoint is disputed if half of the vantages find it up and the other half down. With two servers, a closed firewall
-// looks like this, because each node sees its own machine from inside. So clients prefer endpoints that are up and not
-// disputed, then disputed endpoints, and dead endpoints last. Services that wait for a person ignore disputes.
+// An endpoint is disputed if half of the vantages find it up, and the other half find it down. With two servers, a closed
+// firewall looks like this, because each node can still reach its own machine. rota prefers undisputed endpoints that
+// are up, then disputed endpoints, and dead endpoints last. Only services that may fail over without a leader act on
+// disputes.
 
-// preferDisputedToDead returns the endpoints with the health that the steps use. A disputed endpoint whose last verdict is
-// not up counts as up if no endpoint of its family is up, and another endpoint is dead.
+// disputes lists the disputed endpoints of a family.
+type disputes struct {
+	addresses   map[netip.Addr]bool // These endpoints are up, but disputed.
+	countAsDown bool                // The priorities are counted as if these endpoints were down.
+}
+
+// preferDisputedToDead treats disputed endpoints as up if the alternative in their family is a dead endpoint. It does
+// not change its argument.
 func preferDisputedToDead(v *rota.Service, endpoints []EndpointState) []EndpointState {
 	mayWork := func(s EndpointState) bool { return s.Disputed && (s.Health == rota.Down || s.Health == rota.Unknown) }
 	if !v.Policy.FailsOverLocally() || !slices.ContainsFunc(endpoints, mayWork) {
@@ -20,37 +27,47 @@ func preferDisputedToDead(v *rota.Service, endpoints []EndpointState) []Endpoint
 	}
 	anyUp, anyDead := map[rota.Type]bool{}, map[rota.Type]bool{}
 	for _, s := range endpoints {
+		mayServe := s.ServesAsLast || !s.Override.TakesOut()
 		switch {
-		case s.Health == rota.Up && (s.ServesAsLast || !s.Override.TakesOut()):
+		case s.Health == rota.Up && mayServe:
 			anyUp[s.Family] = true
 		case s.Health == rota.Down && !s.Disputed:
 			anyDead[s.Family] = true
 		}
 	}
 	out := slices.Clone(endpoints)
-	for i := range out {
-		if s := &out[i]; mayWork(*s) && anyDead[s.Family] && !anyUp[s.Family] {
-			s.Health, s.Unreachable = rota.Up, false
+	for i, s := range endpoints {
+		if mayWork(s) && anyDead[s.Family] && !anyUp[s.Family] {
+			out[i].Health = rota.Up
+			out[i].Unreachable = false
 		}
 	}
 	return out
 }
 
-// isAliasDisputed reports whether all addresses from which an alias has its health are disputed.
+// isAliasDisputed reports whether the health of an alias is in doubt. An alias that is up is disputed if all its working
+// addresses are disputed. For any other alias, one disputed address is enough.
 func isAliasDisputed(addresses []EndpointState, health rota.Status) bool {
 	if health != rota.Up {
 		return slices.ContainsFunc(addresses, func(s EndpointState) bool { return s.Disputed })
 	}
-	for _, t := range rota.AddressTypes { // as in aliasHealth, the first family decides
-		isUp := func(s EndpointState) bool { return s.Family == t && s.Health == rota.Up }
-		if slices.ContainsFunc(addresses, isUp) {
-			return !slices.ContainsFunc(addresses, func(s EndpointState) bool { return isUp(s) && !s.Disputed })
+	// IPv6 decides only if no IPv4 address is up.
+	for _, t := range rota.AddressTypes {
+		var up, disputed int
+		for _, s := range addresses {
+			if s.Family == t && s.Health == rota.Up {
+				up++
+				disputed += rota.OneIf(s.Disputed)
+			}
+		}
+		if up > 0 {
+			return disputed == up
 		}
 	}
 	return false
 }
 
-// noteDispute notes whether the clients of an endpoint should leave it if they can. An override takes precedence.
+// noteDispute remembers a candidate that is up but disputed. An override takes precedence over a dispute.
 func (f *family) noteDispute(m, old *Candidate, s *EndpointState) {
 	disputed := s.Disputed
 	if f.service.Disabled {
@@ -66,43 +83,48 @@ func (f *family) noteDispute(m, old *Candidate, s *EndpointState) {
 	f.disputes.addresses[m.Address] = true
 }
 
-// dropDisputed drops the disputed endpoints if a priority has enough other endpoints. It counts them as down, but takes
-// that back if the result would be a panic or a failback. For example, nothing changes if two of three endpoints are
-// disputed and there is no standby.
+// dropDisputed drops the disputed endpoints, unless the result would be a panic or a failback. For example, nothing
+// changes if two of three endpoints are disputed and there is no standby.
 func (f *family) dropDisputed() {
 	if len(f.disputes.addresses) == 0 {
 		return
 	}
-	usual, found := f.chooseWithHold(f.hold.standby, f.priorities)
 	var disputed []*Candidate
-	inUse := false
-	f.eachKept(func(m *Candidate) {
+	for m := range f.kept {
 		if f.disputes.addresses[m.Address] {
 			disputed = append(disputed, m)
-			inUse = inUse || m.Priority <= usual.priority
 		}
-	})
-	if !found || !inUse || f.count.up-len(disputed) < f.safety.MinPublished {
+	}
+	tooFewRemain := f.count.up-len(disputed) < f.safety.MinPublished
+	if tooFewRemain || !f.couldGetClients(disputed) {
 		return
 	}
-	f.assessPrioritiesWith(true)
-	other, found := f.chooseWithHold(f.hold.standby, f.priorities)
-	if !found || f.hold.avoids(other.priority) {
-		f.assessPrioritiesWith(false)
+	f.countDisputedAsDown(true)
+	choice, found := f.chooseAlone()
+	if !found || f.hold.avoids(choice.priority) {
+		f.countDisputedAsDown(false)
 		return
 	}
 	for _, m := range disputed {
-		m.Step, m.Cause = StepEligible, CauseDisputed
+		m.drop(StepEligible, CauseDisputed)
 	}
 }
 
-func (f *family) assessPrioritiesWith(avoidsDispute bool) {
-	f.disputes.countAsDown, f.facts.checkWorks = avoidsDispute, false
+// couldGetClients reports whether any of the candidates has the priority that should serve, or a better priority.
+func (f *family) couldGetClients(candidates []*Candidate) bool {
+	choice, found := f.chooseAlone()
+	return found && slices.ContainsFunc(candidates, func(m *Candidate) bool { return m.Priority <= choice.priority })
+}
+
+// countDisputedAsDown sets how disputed endpoints count, and assesses the priorities again.
+func (f *family) countDisputedAsDown(asDown bool) {
+	f.disputes.countAsDown = asDown
+	f.facts.checkWorks = false
 	f.assessPriorities()
 }
 
-// countsInDispute is countsAs for an endpoint that is up, while clients leave the disputed endpoints. An endpoint without a
-// check, or one that is forced up although it is down, is not known to be better, so it cannot be the reason for a move.
+// countsInDispute returns how a working candidate counts while clients leave the disputed endpoints. The candidate
+// counts as up only if it really passes a check, because otherwise it is not known to be the better choice.
 func (f *family) countsInDispute(i int) rota.Status {
 	m, s := &f.candidates[i], f.endpoints[i]
 	isChecked := slices.ContainsFunc(s.Endpoint.Checks, func(u rota.Use) bool { return !u.Observe })
@@ -114,9 +136,4 @@ func (f *family) countsInDispute(i int) rota.Status {
 		return rota.Up
 	}
 	return rota.Unknown
-}
-
-type disputes struct {
-	addresses   map[netip.Addr]bool
-	countAsDown bool
 }

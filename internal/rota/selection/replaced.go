@@ -1,62 +1,69 @@
 package selection
 
-import (
-	"slices"
+import "github.com/rota-dns/rota/internal/rota"
 
-	"github.com/rota-dns/rota/internal/rota"
-)
+// If an edit replaces all working endpoints, the old endpoints continue to serve until a new endpoint is up. A mistyped
+// address, or a host that is not running yet, therefore causes no outage.
 
-// replacedEndpoints returns the endpoints that serve on although they were removed from the configuration: they were up, no configured endpoint
-// works, and some have just been added and were never up. So an edit to wrong addresses, or to hosts that are not running yet, costs no clients.
-//
-// While health cannot change, no new endpoint can become up, so an edit counts at once.
-func (f *family) replacedEndpoints() []Candidate {
+// replacedEndpoints returns the endpoints that continue to serve although an edit has removed them.
+func (f *family) replacedEndpoints() (replaced []Candidate) {
 	if f.joint.standbyIsGone {
 		return f.removedStandbys()
 	}
-	if !f.rules.replacedEndpointsServe || f.Released || f.count.up > 0 || f.prev.hasNoAnswerYet() || f.hasLastResort() {
+	mayKeepOld := f.rules.replacedEndpointsServe && !f.Released && !f.prev.hasNoAnswerYet()
+	if !mayKeepOld || f.anyWorks() || !f.awaitsNewEndpoint() {
 		return nil
 	}
-	awaited := false
+	configured := indexOf(f.candidates)
+	for _, old := range f.prev.Candidates {
+		if f.Frozen && old.Cause != CauseReplaced {
+			continue // No new endpoint can become up during a freeze, so an edit takes effect at once.
+		}
+		worked := old.Serves() && old.Health == rota.Up
+		if worked && !f.hold.bars(&old) && configured.Find(old.Address) == nil {
+			replaced = append(replaced, asReplaced(old))
+		}
+	}
+	return replaced
+}
+
+// awaitsNewEndpoint reports whether an edit has added an endpoint that has not been up yet.
+func (f *family) awaitsNewEndpoint() bool {
+	alreadyWaits := f.prev.ServesReplaced()
 	for i := range f.candidates {
 		m := &f.candidates[i]
-		if f.hold.bars(m) {
+		if m.proven() || f.hold.bars(m) {
 			continue
 		}
-		added := m.Health == rota.Unknown || f.prev.byAddress.FindAt(i, m.Address) == nil
-		awaited = awaited || !m.proven() && (added || f.prev.ServesReplaced())
-	}
-	if !awaited {
-		return nil
-	}
-	var out []Candidate
-	configured := (&FamilyPick{Candidates: f.candidates}).Index()
-	for _, m := range f.prev.Candidates {
-		if f.hold.bars(&m) {
-			continue
-		}
-		if m.Serves() && m.Health == rota.Up && (!f.Frozen || m.Cause == CauseReplaced) && configured.Find(m.Address) == nil {
-			out = append(out, asReplaced(m))
+		justAdded := m.Health == rota.Unknown || f.previous(i) == nil
+		if justAdded || alreadyWaits {
+			return true
 		}
 	}
-	return out
+	return false
 }
 
 func asReplaced(m Candidate) Candidate {
-	return Candidate{Address: m.Address, Health: rota.Up, Cause: CauseReplaced, Weight: m.Weight, Priority: m.Priority, Alias: m.Alias}
+	return Candidate{
+		Address: m.Address, Alias: m.Alias, Weight: m.Weight, Priority: m.Priority,
+		Health: rota.Up, Cause: CauseReplaced,
+	}
 }
 
-// serveReplaced makes the answer of the replaced endpoints. It is a panic once a configured endpoint is down.
+// serveReplaced answers with the replaced endpoints. This counts as a panic once a configured endpoint is down.
 func (f *family) serveReplaced() Mode {
-	f.eachKept(func(m *Candidate) {
-		if m.Step, m.Cause = StepEligible, CauseWaiting; m.Health == rota.Down {
-			m.Cause = CauseDown
+	for m := range f.kept {
+		if m.Health == rota.Down {
+			m.drop(StepEligible, CauseDown)
+		} else {
+			m.drop(StepEligible, CauseWaiting)
 		}
-	})
+	}
+	firstReplaced := len(f.candidates)
 	f.candidates = append(f.candidates, f.facts.replaced...)
 	f.dropOverLimit()
-	for i := len(f.endpoints); i < len(f.candidates); i++ {
-		f.candidates[i].Cause = CauseReplaced
+	for i := firstReplaced; i < len(f.candidates); i++ {
+		f.candidates[i].Cause = CauseReplaced // The limit may have overwritten the cause.
 	}
 	if f.count.down > 0 {
 		return ModeKeep
@@ -64,29 +71,34 @@ func (f *family) serveReplaced() Mode {
 	return ModeNormal
 }
 
-// ServesReplaced reports whether the answer has only addresses that were removed from the configuration, because no configured endpoint is up yet.
+// ServesReplaced reports whether the answer consists of addresses that an edit has removed.
 func (p *FamilyPick) ServesReplaced() bool {
 	n := len(p.Candidates)
-	return n > 0 && p.Candidates[n-1].Cause == CauseReplaced // they are the last ones
+	return n > 0 && p.Candidates[n-1].Cause == CauseReplaced // Replaced endpoints are always at the end of the list.
 }
 
-// withoutReplaced returns the pick for other name servers: the configured endpoints of the best priority. Those servers have the old addresses
-// already, and keep them (BasisNeverUp) unless a person releases the name.
+// withoutReplaced returns an answer with the new endpoints of the best priority. Publishers write this answer if a
+// person releases the name. Until then, the other DNS keeps the old addresses that it already has.
 func (p *FamilyPick) withoutReplaced(service rota.Name, policy rota.Policy) *FamilyPick {
-	out := *p
-	out.Candidates = slices.DeleteFunc(slices.Clone(p.Candidates), func(m Candidate) bool { return m.Cause == CauseReplaced })
-	for i := range out.Candidates {
-		if m := &out.Candidates[i]; m.Cause.Origin() != ByPerson && !m.proven() && !p.bars(m, policy) {
+	configured := *p
+	configured.Candidates = make([]Candidate, 0, len(p.Candidates))
+	for _, m := range p.Candidates {
+		if m.Cause == CauseReplaced {
+			continue
+		}
+		mayServe := m.Cause.Origin() != ByPerson && !p.bars(&m, policy)
+		if mayServe && !m.proven() {
 			m.Step = StepKept
 		}
+		configured.Candidates = append(configured.Candidates, m)
 	}
-	best := out.bestPriority()
-	var in []*Candidate
+	best := configured.bestPriority()
+	var serving []*Candidate
 	for i := range best.Candidates {
 		if m := &best.Candidates[i]; m.Serves() {
-			in = append(in, m)
+			serving = append(serving, m)
 		}
 	}
-	dropByHash(service, in, policy.MaxInAnswer())
+	dropByHash(service, serving, policy.MaxInAnswer())
 	return best
 }
