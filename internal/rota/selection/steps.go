@@ -3,7 +3,6 @@ package selection
 import (
 	"cmp"
 	"iter"
-	"math"
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -13,29 +12,29 @@ import (
 // Step is a step of the selection. Each endpoint is dropped by exactly one step, or stays in the answer.
 type Step uint8
 
-// The steps, in their order.
+// The steps run in this order.
 const (
-	StepKept Step = iota // not dropped: it is in the answer
+	StepKept Step = iota // No step has dropped the endpoint, so it is in the answer.
 	StepEligible
 	StepPanic
 	StepPlace
 	StepPriority
 	StepWeight
-	StepLimit // in rota's own name server, endpoints take turns
-	numSteps  // must be the last
+	StepLimit // An endpoint over the limit still takes turns in the answers of rota's own name server.
+	numSteps  // This constant must come last.
 )
 
 // steps defines the steps. A new step needs a constant above, a row here and its function.
 var steps = [numSteps]struct {
 	name string
-	drop func(*family) // sets step and cause of the candidates that it drops; nil: drops none
+	drop func(*family) // The function calls Candidate.drop for each candidate that the step removes.
 }{
 	StepKept:     {name: "kept"},
 	StepEligible: {name: "eligible", drop: (*family).dropIneligible},
 	StepPanic:    {name: "panic", drop: (*family).dropInPanic},
-	StepPlace:    {name: "place", drop: (*family).dropFailedSites}, // see also markOtherSites
+	StepPlace:    {name: "place", drop: (*family).dropFailedSites}, // markOtherSites also assigns this step.
 	StepPriority: {name: "priority", drop: (*family).dropOtherPriorities},
-	StepWeight:   {name: "weight", drop: (*family).dropWeightless},
+	StepWeight:   {name: "weight", drop: (*family).applyWeights},
 	StepLimit:    {name: "limit", drop: (*family).dropOverLimit},
 }
 
@@ -56,7 +55,7 @@ func Steps() iter.Seq[Step] {
 
 func (s Step) String() string { return text.EnumName(stepNames[:], int(s)) }
 
-// StandsBy reports whether an endpoint that this step dropped could serve, but others are preferred.
+// StandsBy reports whether an endpoint that this step dropped could serve, but other endpoints are preferred.
 func (s Step) StandsBy() bool { return s > StepPanic }
 
 // MarshalText writes the step in words.
@@ -69,183 +68,116 @@ func (s *Step) UnmarshalText(b []byte) error {
 	return err
 }
 
-// dropIneligible drops endpoints that are down, and those without a verdict, unless none has one.
+// dropIneligible is the step "eligible". It drops the endpoints that are down. It also drops the endpoints without a
+// verdict, as soon as another endpoint has a verdict.
 func (f *family) dropIneligible() {
 	if !f.plan.mode.usesHealth() {
 		return
 	}
-	f.eachKept(func(m *Candidate) {
-		switch {
-		case m.EffectiveHealth() == rota.Down:
-			m.Step, m.Cause = StepEligible, CauseDown
-		case m.EffectiveHealth() == rota.Unknown && f.count.up+f.count.down == 0:
-			m.Cause = CauseUnproven
-		case m.EffectiveHealth() == rota.Unknown:
-			m.Step, m.Cause = StepEligible, CauseWaiting
-		}
-	})
-}
-
-// dropUnexpected drops the endpoints that are up beyond Policy.ExpectUp. Those stay that a person forces up, then those that served.
-func (f *family) dropUnexpected() {
-	if f.policy.ExpectUp == 0 || f.count.up <= f.policy.ExpectUp {
+	if !f.count.anyUpOrDown() {
+		f.markUnproven()
 		return
 	}
-	rank := func(m *Candidate) int {
-		switch old := f.prev.byAddress.Find(m.Address); {
-		case m.Cause == CauseForcedUp:
-			return 0
-		case f.hold.covers(m.Priority):
-			return 3
-		case old != nil && old.Serves():
-			return 1
+	for m := range f.kept {
+		switch m.EffectiveHealth() {
+		case rota.Down:
+			m.drop(StepEligible, CauseDown)
+		case rota.Unknown:
+			m.drop(StepEligible, CauseWaiting)
 		}
-		return 2
-	}
-	var up []*Candidate
-	f.eachKept(func(m *Candidate) {
-		if m.EffectiveHealth() == rota.Up {
-			up = append(up, m)
-		}
-	})
-	slices.SortStableFunc(up, func(a, b *Candidate) int { return cmp.Or(rank(a)-rank(b), cmp.Compare(a.Priority, b.Priority)) })
-	for _, m := range up[f.policy.ExpectUp:] {
-		m.Step, m.Cause = StepEligible, CauseUnexpected
 	}
 }
 
-// dropOtherPriorities keeps one priority. It also drops endpoints that min_hold delays, unless the service cannot do without them.
-func (f *family) dropOtherPriorities() {
-	if !f.plan.mode.usesHealth() {
-		return
-	}
-	best := f.plan.choice.priority
-	if !f.plan.priorityKnown {
-		best = f.bestKeptPriority()
-	}
-	f.eachKept(func(m *Candidate) {
-		switch {
-		case m.Priority > best:
-			m.Step, m.Cause = StepPriority, CauseLowerPriority
-		case m.Priority < best && f.isDelayed(m):
-			f.dropAsDelayed(m)
-		case m.Priority < best && f.plan.priorityKnown && m.Priority == f.plan.choice.afterFailback:
-			m.Step, m.Cause = StepPriority, CauseAwaitsFailback
-		case m.Priority < best:
-			m.Step, m.Cause = StepPriority, CausePriorityLost
-		}
-	})
-	holds := false
-	f.eachKept(func(m *Candidate) { holds = holds || !f.isDelayed(m) })
-	if f.plan.priorityKnown {
-		holds = findPriority(f.priorities, best).stable
-	}
-	f.eachKept(func(m *Candidate) {
-		switch {
-		case !f.isDelayed(m):
-		case holds:
-			f.dropAsDelayed(m)
-		default:
-			m.Cause = CauseHoldIgnored
-		}
-	})
-}
-
-// bestKeptPriority returns the best priority of the remaining candidates, if possible one with an endpoint that min_hold does not delay.
-func (f *family) bestKeptPriority() uint16 {
-	best, free := uint16(math.MaxUint16), false
-	f.eachKept(func(m *Candidate) {
-		switch ok := !f.isDelayed(m); {
-		case ok && !free:
-			best, free = m.Priority, true
-		case ok == free:
-			best = min(best, m.Priority)
-		}
-	})
-	return best
-}
-
-// markUnproven sets the cause of remaining candidates that are not known to be up.
+// markUnproven records why the remaining candidates serve although they are not known to be up.
 func (f *family) markUnproven() {
-	f.eachKept(func(m *Candidate) {
+	for m := range f.kept {
 		switch m.EffectiveHealth() {
 		case rota.Down:
 			m.Cause = CauseHealthIgnored
 		case rota.Unknown:
 			m.Cause = CauseUnproven
 		}
-	})
+	}
 }
 
-// dropWeightless drops endpoints of weight 0 if others have a weight, and computes the shares. In a panic it keeps them if all endpoints with
-// a weight are down, except in the answer from before the trouble.
-func (f *family) dropWeightless() {
-	some := false
-	f.eachKept(func(m *Candidate) {
-		some = some || m.Weight > 0 && (f.plan.mode.usesHealth() || f.plan.beforeTrouble != nil || m.EffectiveHealth() == rota.Up)
-	})
-	f.eachKept(func(m *Candidate) {
-		if some && m.Weight == 0 {
-			m.Step, m.Cause = StepWeight, CauseNoWeight
-		}
-	})
-	f.divideWeights()
-	f.computeShares()
-	f.handBack()
-}
-
-// dropOverLimit keeps as many endpoints as Policy.Answers allows.
-func (f *family) dropOverLimit() {
-	n := f.policy.Answers
-	if n <= 0 {
+// dropUnexpected drops the surplus endpoints if more endpoints are up than expect_up allows.
+func (f *family) dropUnexpected() {
+	expected := f.policy.ExpectUp
+	if expected == 0 || f.count.up <= expected {
 		return
 	}
-	var preferred, others []*Candidate
-	for i := range f.candidates {
-		switch m := &f.candidates[i]; {
-		case m.Step != StepKept:
-		case i < len(f.endpoints) && f.joint.preferredHosts[f.endpoints[i].Endpoint.Name] && m.EffectiveHealth() != rota.Down: // replaced ones have no endpoint
-			preferred = append(preferred, m)
-		default:
-			others = append(others, m)
+	var up []*Candidate
+	for m := range f.kept {
+		if m.EffectiveHealth() == rota.Up {
+			up = append(up, m)
 		}
 	}
-	f.keepAtMost(preferred, n)
-	f.keepAtMost(others, max(n-len(preferred), 0))
-}
-
-func (f *family) keepAtMost(in []*Candidate, n int) {
-	if f.rules.leastLoaded && f.service.IsBalanced() && f.service.PublishesElsewhere() && f.plan.priorityKnown && len(in) > n && n > 0 {
-		f.dropByLoad(in, n)
-	} else {
-		dropByHash(f.service.Name, in, n)
+	slices.SortStableFunc(up, func(a, b *Candidate) int {
+		return cmp.Or(cmp.Compare(f.expectedRank(a), f.expectedRank(b)), cmp.Compare(a.Priority, b.Priority))
+	})
+	for _, m := range up[expected:] {
+		m.drop(StepEligible, CauseUnexpected)
 	}
 }
 
-// swapFactor is how many times the load share of an endpoint in the answer another one needs to replace it. All clients of an address move with it, so that must be rare.
-const swapFactor = 2
-
-// dropByLoad keeps n candidates: those of the last answer, then those with the highest load share. It replaces at most one of the former by load.
-func (f *family) dropByLoad(in []*Candidate, n int) {
-	shares, answered := map[*Candidate]uint64{}, map[*Candidate]int{}
-	for i := range f.candidates {
-		m := &f.candidates[i]
-		old := f.prev.byAddress.FindAt(i, m.Address)
-		shares[m], answered[m] = Percent(f.endpoints[i].LoadShare), rota.OneIf(old != nil && old.Step == StepKept)
+// expectedRank orders the candidates for dropUnexpected. The candidates with the lowest rank stay in the answer.
+func (f *family) expectedRank(m *Candidate) int {
+	const forcedUp, serving, other, held = 0, 1, 2, 3
+	switch {
+	case m.Cause == CauseForcedUp:
+		return forcedUp
+	case f.hold.covers(m.Priority):
+		return held
+	case f.servedBefore(m):
+		return serving
 	}
-	byShare := func(a, b *Candidate) int { return cmp.Compare(shares[b], shares[a]) }
-	sortByHash(f.service.Name, in)
-	slices.SortStableFunc(in, func(a, b *Candidate) int { return cmp.Or(answered[b]-answered[a], byShare(a, b)) })
-	slices.SortStableFunc(in[:n], byShare)
-	slices.SortStableFunc(in[n:], byShare)
-	if shares[in[n]] >= swapFactor*shares[in[n-1]] {
-		in[n], in[n-1] = in[n-1], in[n]
-	}
-	dropAsOverLimit(in[n:])
+	return other
 }
 
-func (f *family) eachKept(visit func(*Candidate)) {
+// dropOtherPriorities is the step "priority". It keeps the endpoints of one priority. Among these, it drops the
+// endpoints that min_hold delays, unless the priority cannot serve without them.
+func (f *family) dropOtherPriorities() {
+	if !f.plan.mode.usesHealth() {
+		return
+	}
+	serving, isStable := f.servingPriority()
 	for m := range f.kept {
-		visit(m)
+		switch {
+		case m.Priority > serving:
+			m.drop(StepPriority, CauseLowerPriority)
+		case m.Priority < serving:
+			f.dropBetterPriority(m)
+		case isStable && f.isDelayed(m):
+			f.dropAsDelayed(m)
+		case !isStable && f.isDelayed(m):
+			m.Cause = CauseHoldIgnored
+		}
+	}
+}
+
+// servingPriority returns the priority that serves, and whether it can serve without its delayed endpoints. If the plan
+// has no priority, the best remaining candidate decides, preferably a candidate that is not delayed.
+func (f *family) servingPriority() (priority uint16, isStable bool) {
+	if f.plan.priorityKnown {
+		priority = f.plan.choice.priority
+		return priority, findPriority(f.priorities, priority).stable
+	}
+	isReady := func(m *Candidate) bool { return m.isKept() && !f.isDelayed(m) }
+	if best, found := bestPriorityWhere(f.candidates, isReady); found {
+		return best, true
+	}
+	priority, _ = bestPriorityWhere(f.candidates, (*Candidate).isKept)
+	return priority, false
+}
+
+// dropBetterPriority drops a working candidate whose clients are at a standby, and records why they do not return.
+func (f *family) dropBetterPriority(m *Candidate) {
+	switch {
+	case f.isDelayed(m):
+		f.dropAsDelayed(m)
+	case f.plan.priorityKnown && m.Priority == f.plan.choice.afterFailback:
+		m.drop(StepPriority, CauseAwaitsFailback)
+	default:
+		m.drop(StepPriority, CausePriorityLost)
 	}
 }
