@@ -11,76 +11,89 @@ import (
 // Input is everything from which the answer of a service is selected.
 type Input struct {
 	Decision
-	Service   *rota.Service      // needs no addresses
-	Endpoints []EndpointState    // those of Service, in the same order
-	Sites     *rota.SiteMap      // that count for the service
-	Resolved  rota.ResolvedNames // addresses of aliases
-	Shift     *Shift             // nil: none runs
+	Service   *rota.Service      // Its endpoints need no addresses, because Endpoints has them.
+	Endpoints []EndpointState    // The order is the same as in Service.Endpoints.
+	Sites     *rota.SiteMap      // The sites define the places of the service.
+	Resolved  rota.ResolvedNames // The selection looks up the addresses of aliases here.
+	Shift     *Shift             // It is nil unless a shift is running.
 }
 
-// Select returns the next selection. prev is the last one, or nil, and prevSites were the Sites for it.
+// Select returns the next selection. prev is the previous selection, or nil. prevSites are the sites with which prev
+// was selected.
 func (in Input) Select(prev *Selection, prevSites *rota.SiteMap) *Selection {
 	in.FullShift = in.FullShift.withAliases(in.Endpoints)
-	if !needsPlaces(in.Service, prev.Usual()) {
-		usual := choose(in.Service, in.Endpoints, prev.Usual(), in.Decision)
-		if shifted := in.shiftEach(usual); shifted != nil {
-			return shifted[0].over(usual)
-		}
-		return usual
+	if needsPlaces(in.Service, prev.Usual()) {
+		return in.selectForEachPlace(prev, prevSites)
 	}
-	places := in.placeChooser().chooseAll(prev.Usual(), prevSites)
-	shifted := in.shiftEach(places...)
-	usual := unite(in.Service, in.Endpoints, prev.Usual(), in.Decision, places)
-	if shifted != nil {
-		return unite(in.Service, in.Endpoints, prev, in.Decision, shifted).over(usual)
+	return in.selectForAllClients(prev)
+}
+
+// selectForAllClients selects one answer, and then applies a running shift.
+func (in Input) selectForAllClients(prev *Selection) *Selection {
+	usual := choose(in.Service, in.Endpoints, prev.Usual(), in.Decision)
+	if shifted := in.shiftEach(usual); shifted != nil {
+		return shifted[0].over(usual)
 	}
 	return usual
 }
 
-// Decision is when and under which rules a service is decided.
-type Decision struct {
-	Now      time.Time // during a freeze, its beginning
-	Index    uint64
-	Format   int  // of the events, because all nodes must choose the same
-	Frozen   bool // health does not change
-	Local    bool // as in State.IsLocal
-	Released bool // a person lets publishers write what they hold back
-	Failback bool // a person lets the service return to its best priority
-	Edited   bool // the definition of the service has just changed
-
-	Held     []Held // holds from another selection of the service
-	OnlyHeld bool   // they replace those of the last selection
-
-	KeptHolds []KeptHold // holds whose endpoints or service were missing
-	FullShift *FullShift // nil: the service has had none
-
-	strictHold uint16 // a strict hold that begins with this decision: see choose
-
-	// Set for the selection of a place.
-	place         string    // as in Held
-	keepsFamilies bool      // no hold takes a family out of the answer
-	withheld      rota.Type // the hold of another place takes this family out
+// selectForEachPlace selects an answer for each place, applies a running shift, and unites the answers.
+func (in Input) selectForEachPlace(prev *Selection, prevSites *rota.SiteMap) *Selection {
+	places := in.placeChooser().chooseAll(prev.Usual(), prevSites)
+	shiftedPlaces := in.shiftEach(places...)
+	usual := unite(in.Service, in.Endpoints, prev.Usual(), in.Decision, places)
+	if shiftedPlaces == nil {
+		return usual
+	}
+	shifted := unite(in.Service, in.Endpoints, prev, in.Decision, shiftedPlaces)
+	return shifted.over(usual)
 }
 
-// EndpointState is what is known of an endpoint when the selection begins. SelectsLike compares its fields.
+// Decision describes the circumstances in which an answer is selected.
+type Decision struct {
+	Now      time.Time // During a freeze, the time stays at the beginning of the freeze.
+	Index    uint64    // This is the index of the event that causes the decision.
+	Format   int       // The format of the events decides which rules apply.
+	Frozen   bool      // A freeze keeps the health of all endpoints as it is.
+	Local    bool      // This node decides without a leader.
+	Released bool      // A person has allowed publishers to write addresses that were never up.
+	Failback bool      // A person lets the service return to its best priority.
+	Edited   bool      // The definition of the service has just changed.
+
+	Held     []Held // These holds come from another state, such as that of a node without a leader.
+	OnlyHeld bool   // The field Held replaces the holds of the previous selection, instead of adding to them.
+
+	KeptHolds []KeptHold // The state has kept these holds while their endpoints or their service were missing.
+	FullShift *FullShift // It is nil unless the last shift of the service has reached 100 %.
+
+	strictHold uint16 // A strict hold begins at this priority. choose sets it before it repeats the selection.
+
+	// The remaining fields are set only for the selection of a place.
+	place         string    // The name is empty for the default place.
+	keepsFamilies bool      // No hold may take a whole address family out of the answer.
+	withheld      rota.Type // The hold of another place takes this family out of the answer.
+}
+
+// EndpointState is what is known about an endpoint when the selection begins. If you add a field, compare it in
+// SelectsLike.
 type EndpointState struct {
-	Endpoint     *rota.Endpoint // without its address
+	Endpoint     *rota.Endpoint // Services share this value, so its address may be missing.
 	Address      netip.Addr
 	Family       rota.Type
-	Priority     uint16 // for a place, its rank
-	order        int    // for a place, as in SiteMap.Order
+	Priority     uint16 // For a place, the priority also includes the distance of the site.
+	order        int    // For a place, this is the distance of the site, from SiteMap.Order.
 	Health       rota.Status
-	Since        time.Time      // of the verdict that decides the health
-	Unreachable  bool           // as in Verdict
-	Disputed     bool           // a check has Verdict.Disputed, and all checks without that mark are up
-	Recovered    bool           // a check is up, and the health is unknown only because other checks have no result
-	Weight       uint8          // percent that the endpoint asks for; 0: all
-	LoadShare    uint8          // percent that its load leaves it; 0: all
-	Trial        bool           // a check on trial is down, which does not count
-	Override     *rota.Override // nil if there is none now
-	ServesAsLast bool           // a person drains it, but if it is up and no other endpoint is, it serves
+	Since        time.Time      // The verdict that decides the health has existed since this time.
+	Unreachable  bool           // The endpoint is down, and does not even answer with an error.
+	Disputed     bool           // The vantages disagree about a check, and all undisputed checks are up.
+	Recovered    bool           // A check is up, and the health is unknown only because other checks have no result.
+	Weight       uint8          // The endpoint asks for this percentage of its weight. 0 means 100.
+	LoadShare    uint8          // The load reduces the weight to this percentage. 0 means 100.
+	Trial        bool           // A new check is down, but does not count until some endpoint has passed it.
+	Override     *rota.Override // It is nil unless an override is in force.
+	ServesAsLast bool           // The override is a drain, so the endpoint may still serve as a last resort.
 
-	UnreachableFrom []string // as in Verdict, of all required checks
+	UnreachableFrom []string // The vantages of these sites cannot reach the endpoint.
 	Withdrawals     Withdrawals
 }
 
@@ -90,26 +103,36 @@ func (s *EndpointState) setLost() {
 	s.Disputed = false
 }
 
-// fillHealth sets the health of m from its checks, and if they have no result, from old, its last known state.
+// fillHealth sets the health of a candidate, and marks it as new if it has a verdict but has never been up. old is the
+// candidate in the previous selection, or nil.
 func (s *EndpointState) fillHealth(m, old *Candidate) {
+	wasEverUp := old != nil && old.Health != rota.Unknown && !old.New
 	m.Health = s.Health
-	switch {
-	case old == nil:
-	case m.Health != rota.Unknown:
-	case !s.Recovered:
-		m.Health = old.Health
-	case old.Health != rota.Unknown && !old.New: // an endpoint that was never up stays new
-		m.Health = rota.Up
+	if s.Health == rota.Unknown && old != nil {
+		if !s.Recovered {
+			m.Health = old.Health // Without a result, the last known health stays.
+		} else if wasEverUp {
+			m.Health = rota.Up
+		}
 	}
-	m.New = (m.Health == rota.Down || m.Health == rota.Draining) && (old == nil || old.Health == rota.Unknown || old.New)
+	isOut := m.Health == rota.Down || m.Health == rota.Draining
+	m.New = isOut && !wasEverUp
 }
 
 // SelectsLike reports whether Select cannot tell two endpoints apart, although they belong to different services.
 func (s EndpointState) SelectsLike(o EndpointState) bool {
-	a, b := s.Override, o.Override
-	return (a == b || a != nil && b != nil && a.Action == b.Action && a.IsFailover() == b.IsFailover()) &&
-		s.Endpoint == o.Endpoint && s.Address == o.Address && s.Priority == o.Priority && s.Health == o.Health && s.Since.Equal(o.Since) &&
-		s.Unreachable == o.Unreachable && s.Recovered == o.Recovered && s.Weight == o.Weight && s.LoadShare == o.LoadShare && s.Trial == o.Trial &&
-		s.ServesAsLast == o.ServesAsLast && s.Disputed == o.Disputed && s.Withdrawals.equal(o.Withdrawals) &&
-		slices.Equal(s.UnreachableFrom, o.UnreachableFrom)
+	sameEndpoint := s.Endpoint == o.Endpoint && s.Address == o.Address && s.Priority == o.Priority
+	sameHealth := s.Health == o.Health && s.Since.Equal(o.Since) && s.Recovered == o.Recovered
+	sameReach := s.Unreachable == o.Unreachable && slices.Equal(s.UnreachableFrom, o.UnreachableFrom)
+	sameDoubts := s.Trial == o.Trial && s.Disputed == o.Disputed && s.Withdrawals.equal(o.Withdrawals)
+	sameWeight := s.Weight == o.Weight && s.LoadShare == o.LoadShare
+	sameOverride := s.ServesAsLast == o.ServesAsLast && haveSameEffect(s.Override, o.Override)
+	return sameEndpoint && sameHealth && sameReach && sameDoubts && sameWeight && sameOverride
+}
+
+func haveSameEffect(a, b *rota.Override) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return a.Action == b.Action && a.IsFailover() == b.IsFailover()
 }
