@@ -144,6 +144,12 @@ func (f *family) servedBefore(m *Candidate) bool {
 	return old != nil && old.Serves()
 }
 
+// servedBeforeAt reports whether candidate i was in the previous answer. It is faster than servedBefore.
+func (f *family) servedBeforeAt(i int) bool {
+	old := f.previous(i)
+	return old != nil && old.Serves()
+}
+
 // takenOut reports whether an override keeps candidate i out of the answer.
 func (f *family) takenOut(i int) bool { return f.endpoints[i].Override.TakesOut() }
 

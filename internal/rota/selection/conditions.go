@@ -81,7 +81,7 @@ func (f *family) delayRemovals() {
 	}
 	for i := range f.candidates {
 		m := &f.candidates[i]
-		if !m.leavesAsPlanned() || !f.servedBefore(m) || f.hold.bars(m) {
+		if !m.leavesAsPlanned() || !f.servedBeforeAt(i) || f.hold.bars(m) {
 			continue
 		}
 		until := earliest(f.Now.Add(f.service.RemovalDelay), f.previous(i).Until)

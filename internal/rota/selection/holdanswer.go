@@ -44,7 +44,7 @@ func (f *family) lastServingPriority() (worst uint16) {
 		return 0
 	}
 	for i := range f.candidates {
-		if m := &f.candidates[i]; f.servedBefore(m) {
+		if m := &f.candidates[i]; f.servedBeforeAt(i) {
 			worst = max(worst, m.Priority)
 		}
 	}

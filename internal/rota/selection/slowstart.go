@@ -65,7 +65,7 @@ func (f *family) handBack() {
 	var standbys []*Candidate
 	var totalWeight uint64
 	for i := range f.candidates {
-		if m := &f.candidates[i]; m.Cause == CauseLowerPriority && f.servedBefore(m) {
+		if m := &f.candidates[i]; m.Cause == CauseLowerPriority && f.servedBeforeAt(i) {
 			standbys = append(standbys, m)
 			totalWeight += uint64(max(m.Weight, 1))
 		}
