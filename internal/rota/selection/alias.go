@@ -11,7 +11,7 @@ import (
 )
 
 // The addresses of an alias are probed like those of any host name, and people see them. But rota can give clients only all of them or none, and a CDN
-// changes them often. So the selections of places have one candidate for each alias, which keeps its health and its hold when the addresses change.
+// changes them often. So the selections of places have one candidate for each alias, which keeps its health and its history when the addresses change.
 
 // aliasID returns what stands for the address in the candidate of an alias. It is in 100::/64, where no endpoint can be (RFC 6666).
 func aliasID(n rota.Name) netip.Addr {

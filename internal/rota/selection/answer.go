@@ -42,7 +42,7 @@ func LimitedPick(service rota.Name, p *FamilyPick) *FamilyPick {
 }
 
 // dropByHash keeps n candidates of a service: those that weighted rendezvous hashing prefers, so that the choice changes as little as possible
-// when endpoints come and go. In a panic it prefers endpoints that are up, then those that drain, so that a small answer does not hold only
+// when endpoints come and go. In a panic it prefers endpoints that are up, then those that drain, so that a small answer does not contain only
 // dead ones.
 func dropByHash(v rota.Name, members []*Candidate, n int) {
 	if len(members) > n {

@@ -89,7 +89,7 @@ func (f *family) adjustSettings() {
 	}
 }
 
-// assess finds out which priorities can serve. It also drops the working endpoints that must not count for that.
+// assess finds out which priorities can serve. On the way, it drops pending, surplus and disputed endpoints.
 func (f *family) assess() {
 	f.facts.fullShift = f.findFullShift()
 	f.dropPending()

@@ -11,14 +11,14 @@ import (
 // better priority. If the hold is at priority 2, for example, the endpoints of priority 1 are "held".
 type failbackHold struct {
 	failback rota.Failback
-	lasting  bool // In older formats, a hold ends as soon as its standby stops serving.
+	lasting  bool // The hold survives while its standby does not serve. This is false in older formats.
 
 	standby uint16 // The clients stay at this priority. It is 0 if there is no hold.
 	existed bool   // The family had a hold before this decision.
 	yielded bool   // This decision has moved or ended the hold, because the standby has failed.
 
-	// A place ranks those endpoints last that wait for the failback of another place. heldElsewhere is the best
-	// priority of such endpoints, or 0 if there are none.
+	// Endpoints that are held for the clients of another place get the worst priorities. These priorities begin at
+	// heldElsewhere, which is 0 if there are no such endpoints.
 	heldElsewhere uint16
 }
 

@@ -97,7 +97,7 @@ func (f *family) adoptHold(own, other *FamilyPick) {
 	if !isHeld {
 		return
 	}
-	// A node without a leader may have lost its own connection in this family.
+	// A node without a leader may have lost its own IPv4 or IPv6 connectivity.
 	mayBeOwnFault := f.Local && fails && f.prev.serves()
 	leavesAnswer := standbyServes && !f.keepsFamilies && !mayBeOwnFault
 	if leavesAnswer {
@@ -108,7 +108,8 @@ func (f *family) adoptHold(own, other *FamilyPick) {
 	}
 }
 
-// canAdoptHold reports whether a hold at the standby priority would cover all endpoints of a family that is in use.
+// canAdoptHold reports whether the other family has a hold for which this family lacks a standby. A family that is
+// still waiting for new endpoints adopts no hold.
 func (f *family) canAdoptHold(own *FamilyPick, standby uint16) bool {
 	if standby == 0 || f.Failback {
 		return false

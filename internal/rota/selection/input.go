@@ -84,7 +84,7 @@ type EndpointState struct {
 	order        int    // For a place, this is the distance of the site, from SiteMap.Order.
 	Health       rota.Status
 	Since        time.Time      // The verdict that decides the health has existed since this time.
-	Unreachable  bool           // The endpoint is down, and does not even answer with an error.
+	Unreachable  bool           // The endpoint is down because of a timeout or a failed connection.
 	Disputed     bool           // The vantages disagree about a check, and all undisputed checks are up.
 	Recovered    bool           // A check is up, and the health is unknown only because other checks have no result.
 	Weight       uint8          // The endpoint asks for this percentage of its weight. 0 means 100.

@@ -23,7 +23,7 @@ func (f *family) siteKey(i int) siteKey {
 // siteState counts the endpoints of a siteKey.
 type siteState struct {
 	up, down    int
-	unreachable int  // These endpoints are down, and do not answer at all.
+	unreachable int  // These endpoints are down because of a timeout or a failed connection.
 	errors      int  // These endpoints answer with errors, while the same checks pass elsewhere.
 	draining    int  // These endpoints are drained or draining, and still work.
 	wasLost     bool // The site was lost in the previous selection.

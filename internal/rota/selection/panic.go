@@ -67,7 +67,7 @@ func (f *family) dropInPanic() {
 		f.dropNotLastGood()
 		f.dropHeldInPanic()
 	case ModeNormal:
-		f.dropHeldInPanic()
+		f.dropHeldInPanic() // With `on_all_down: none`, the mode stays normal although too few endpoints are up.
 	}
 	if !f.plan.mode.usesHealth() {
 		f.markUnproven()
@@ -106,7 +106,8 @@ func (f *family) serveLeaving() Mode {
 	return mode
 }
 
-// readmitLeaving puts the leaving endpoints of the previous answer back. If there are none, it puts all of them back.
+// readmitLeaving lets the leaving endpoints serve that were in the previous answer. If none of them was in that answer,
+// all leaving endpoints serve.
 func (f *family) readmitLeaving() Mode {
 	usable := f.usableLeaving()
 	mode := ModeAll

@@ -12,7 +12,7 @@ import (
 )
 
 // A service with PlaceNearest has a selection for each place. It is made by the same steps as any other, from endpoints whose priority is their rank
-// for these clients: by site first, then by the configured priority. So holds, slow start, failback and panic work between sites without rules of their own.
+// for these clients: by site first, then by the configured priority. So min_hold, slow start, failback and panic work between sites without rules of their own.
 // A service with aliases and without PlaceNearest has one such selection.
 
 // placeChooser selects the answers of one service for its places.

@@ -11,7 +11,8 @@ import (
 
 // awaitRecovery reports whether a panic continues although enough endpoints are up again.
 func (f *family) awaitRecovery() bool {
-	if !f.rules.answerBeforeFailures || f.prev.Mode != ModeKeep || f.policy.ExpectUp > 0 || f.Frozen {
+	mayWait := f.rules.answerBeforeFailures && f.policy.ExpectUp <= 0 && !f.Frozen
+	if !mayWait || f.prev.Mode != ModeKeep {
 		return false
 	}
 	began, isRecovery := f.recoveryBegan()

@@ -111,7 +111,7 @@ func (p *FamilyPick) Published() []netip.Addr {
 	return p.Addresses(func(m Candidate) bool { return m.Step == StepKept && !m.IsAlias() })
 }
 
-// Serving lists the addresses for rota's own name server, sorted. If one answer cannot hold all, they take turns.
+// Serving lists the addresses for rota's own name server, sorted. If one answer cannot contain all, they take turns.
 func (p *FamilyPick) Serving() []netip.Addr { return p.Addresses(Candidate.Serves) }
 
 // ServingTexts is Serving for people: it has the name of an alias in place of its addresses.
