@@ -11,15 +11,16 @@ import (
 // might seem to be up, and a service with a manual failback would move there for good.
 //
 // When such a target falls silent or answers again, its alternatives are therefore probed at once, and all changed votes
-// appear in the same report. An ordinary failover loses no time, because the standby passes its probe long before the
-// main server has failed often enough.
+// appear in the same report. An ordinary failover loses no time, because the first answer of the standby ends the
+// wait, before the main server has failed often enough.
 
 // jointVote is a group of targets whose changed votes wait for each other. Times are offsets.
 type jointVote struct {
-	began    int64
-	ends     int64                           // the limit of the wait, for targets that get no result
-	oldVotes map[rota.TargetID]*rota.Opinion // what reports say during the wait
-	awaited  map[rota.TargetID]bool          // the targets whose votes are neither confirmed nor changed yet
+	began     int64
+	ends      int64                           // the limit of the wait, for targets that get no result
+	oldVotes  map[rota.TargetID]*rota.Opinion // what reports say during the wait
+	awaited   map[rota.TargetID]bool          // the targets whose votes are neither confirmed nor changed yet
+	hasChange bool                            // some vote differs from oldVotes
 }
 
 // jointVotes has all groups that are waiting.
@@ -41,34 +42,38 @@ func changesSilence(old *rota.Opinion, status rota.Status, class rota.Class) boo
 	return status == rota.Up && isSilence(old.Status, old.Class)
 }
 
-// observeJointly takes in the result of a probe, before the opinion of e follows it. The caller holds the prober's mu.
-func (s *scheduler) observeJointly(e *entry, is rota.Streak, began, now int64) {
+// observeJointly takes in the result of a probe, before the opinion of e follows it. was and is are the streaks before
+// and after that result. The caller holds the prober's mu.
+func (s *scheduler) observeJointly(e *entry, was, is rota.Streak, began, now int64) {
 	id := e.id()
-	mayChange := changesSilence(e.opinion, is.Last.Status, is.Last.Class)
+	showsChange := func(o rota.Observation) bool { return changesSilence(e.opinion, o.Status, o.Class) }
+	isFirstSign := showsChange(is.Last) && !showsChange(was.Last)
 	isDoubted := e.opinion.Status == rota.Down && (s.p.contact.lost || s.doubts.of[id] != nil)
-	if mayChange && !isDoubted && s.joint.of[id] == nil { // contact.go withholds doubted votes instead
+	if isFirstSign && !isDoubted && s.joint.of[id] == nil { // contact.go withholds doubted votes instead
 		s.beginJointVote(e, now)
 	}
 	group := s.joint.of[id]
-	if group == nil || !group.isAnsweredBy(id, is, began) {
+	if group == nil {
 		return
 	}
-	delete(group.awaited, id)
+	group.observe(id, is, began)
 	if len(group.awaited) == 0 {
 		s.endJointVote(group)
 	}
 }
 
-// isAnsweredBy reports whether the group need not wait for further probes of a target.
-func (group *jointVote) isAnsweredBy(id rota.TargetID, is rota.Streak, began int64) bool {
-	old := group.oldVotes[id].Status
+// observe notes for which targets the group need not wait any longer.
+func (group *jointVote) observe(id rota.TargetID, is rota.Streak, began int64) {
+	old, result := group.oldVotes[id].Status, is.Last.Status
+	lineWorks := old == rota.Up && result != rota.Unknown && !isSilence(result, is.Last.Class)
+	isStillDown := old == rota.Down && result == rota.Down && began >= group.began // an older probe proves nothing
 	switch {
-	case is.Status != old, is.Last.Status == rota.Unknown:
-		return true
-	case old == rota.Up:
-		return is.Last.Status == rota.Up
+	case lineWorks:
+		clear(group.awaited)
+	case is.Status != old, isStillDown, result == rota.Unknown:
+		delete(group.awaited, id)
 	}
-	return is.Last.Status == rota.Down && began >= group.began // an older probe may have started during the fault
+	group.hasChange = group.hasChange || is.Status != old
 }
 
 // beginJointVote probes those alternatives of first whose votes may change in the same way.
@@ -142,7 +147,7 @@ func (s *scheduler) endJointVote(group *jointVote) {
 	for id := range group.oldVotes {
 		delete(s.joint.of, id)
 	}
-	s.reportOutdated = true
+	s.reportOutdated = s.reportOutdated || group.hasChange
 }
 
 // endOverdueJointVotes ends the waits that have reached their limits.

@@ -99,3 +99,41 @@ func TestRemovedAlternativeHidesNoFailure(t *testing.T) {
 		}
 	})
 }
+
+func TestSlowCheckOfTheMainServerDelaysNoFailover(t *testing.T) {
+	all := targets(2)
+	slow := rota.Check{Kind: rota.KindTCP, Port: 443, Timing: rota.DefaultTiming()}
+	slow.Fall = 10
+	all = append(all, rota.NewTarget(all[0].Address, slow))
+	quickMain, standby, slowMain := all[0].ID, all[1].ID, all[2].ID
+	options := Options{Alternatives: func(rota.TargetID) []rota.TargetID { return []rota.TargetID{quickMain, standby, slowMain} }}
+	inBubble(t, options, func(p *Prober, w *fakeNetwork) {
+		p.Set(all)
+		time.Sleep(time.Minute)
+		w.silence(quickMain, slowMain)
+		if n := firstVotesFor(rota.Down, p); n != 1 {
+			t.Errorf("%d checks were reported down first, want only the quick check", n)
+		}
+	})
+}
+
+func TestMainServersFallNoSoonerThanTheirSharedStandby(t *testing.T) {
+	all := targets(40)
+	standby := all[0].ID
+	var ids []rota.TargetID
+	for _, target := range all {
+		ids = append(ids, target.ID)
+	}
+	options := Options{Alternatives: func(id rota.TargetID) []rota.TargetID { return []rota.TargetID{id, standby} }}
+	for phase := time.Duration(0); phase < rota.DefaultTiming().Interval; phase += time.Second {
+		inBubble(t, options, func(p *Prober, w *fakeNetwork) {
+			p.Set(slices.Clone(all))
+			time.Sleep(time.Minute + phase)
+			w.silence(ids...)
+			firstVotesFor(rota.Down, p)
+			if vote := p.Report().Opinion(standby); vote.Status != rota.Down {
+				t.Errorf("a main server is down, but the standby is %v", vote.Status)
+			}
+		})
+	}
+}

@@ -459,7 +459,7 @@ func (s *scheduler) handleResult(f finishedProbe, now int64) {
 			e.took = e.took.next(o.Took)
 			s.timesOutdated = s.timesOutdated || e.took.rounded() != before
 		}
-		s.observeJointly(e, is, began, now)
+		s.observeJointly(e, was, is, began, now)
 		s.observeDoubted(e, began, is)
 		s.updateOpinion(e, was, is)
 		if e.inFlight {

@@ -12,6 +12,9 @@ const maxAlternatives = 32
 // Alternatives returns all targets of the services that use a target, and whose failback needs a person. It returns nil
 // if there are more than maxAlternatives.
 func (c *Catalog) Alternatives(id rota.TargetID) (out []rota.TargetID) {
+	if !c.ownProbes.Value(id) { // saves a look at every service of the target
+		return nil
+	}
 	for _, name := range c.ServicesWith(id) {
 		service := serviceNamed(c.services, name)
 		if !service.kind.like.Policy.Failback.TakesPerson() {
