@@ -98,7 +98,6 @@ func (e *Entry) see(now time.Time, x sighting, wait time.Duration) {
 	wasWorse := e.worsened()
 	if f := x.worst; f != nil {
 		e.level, e.urgent, e.patience = f.Level, f.Urgent(), f.Patience()
-		e.noteWordsForEnd(f, x.about)
 	}
 	if e.toldLevel == "" {
 		e.toldLevel, e.toldUrgent = e.level, e.urgent
@@ -111,6 +110,9 @@ func (e *Entry) see(now time.Time, x sighting, wait time.Duration) {
 	}
 	e.followHarm(now, x, wait)
 	e.notePatience(now, wait)
+	if x.worst != nil {
+		e.noteWordsForEnd(x.worst, x.about)
+	}
 }
 
 // noteWordsForEnd keeps what the message about the end will need, because the finding is gone by then.
@@ -118,8 +120,8 @@ func (e *Entry) noteWordsForEnd(f *status.Finding, about int) {
 	if f.FailedOver {
 		e.lastResort = f.LastResort && !f.OnStandby
 	}
-	if e.open() != "" && isHigher(e.toldLevel, f.Level) {
-		return // the end is that of the worse problem, which the receiver knows
+	if e.owesMessage() && e.Was != "" {
+		return // a warning of three hours that ends in a short outage was no outage of three hours
 	}
 	e.Was = f.PastTitle(about)
 	if len(e.Was) > spareRoom(e.ID, e.Name) {

@@ -63,7 +63,7 @@ func (m Memory) with(other Memory) Memory {
 			continue
 		}
 		if at < 0 { // with Now, the next Look notes since when it is away
-			at, m.Entries = len(m.Entries), append(m.Entries, Entry{ID: e.ID, Name: e.Name, Since: e.Since, Now: e.open()})
+			at, m.Entries = len(m.Entries), append(m.Entries, Entry{ID: e.ID, Name: e.Name, Since: e.Since, Was: e.Was, Now: e.open()})
 		}
 		own := &m.Entries[at]
 		own.Alerts, own.Tried = slices.Concat(own.alerts(), alerts), e.open()

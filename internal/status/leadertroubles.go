@@ -150,3 +150,20 @@ func (v *View) failingAtLeader(leader string, t rota.Trouble) Problem {
 	}
 	return p
 }
+
+// aboutFailingZones returns Finding.About for a result of failingAtLeader, as the leader has it. The alerts that this node
+// has sent without a leader then stay open. A problem without zones concerns all zones of its publisher.
+func (v *View) aboutFailingZones(p *Problem) (about []string) {
+	for _, zone := range p.Zones {
+		about = append(about, p.Publisher+" "+zone)
+	}
+	if len(about) > 0 {
+		return about
+	}
+	for _, z := range v.Publishers.zonesOf(p.Publisher) {
+		if z.Zone != "" {
+			about = append(about, p.Publisher+" "+z.Zone.Short())
+		}
+	}
+	return about
+}

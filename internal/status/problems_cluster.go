@@ -91,7 +91,8 @@ func (v *View) nodeTrouble(c *ClusterStatus, silent []cluster.Member) []Finding 
 			out = append(out, Finding{Problem: p, About: p.Services}) // the alerts of these services are not over
 		case shownAs == problemFailing:
 			if !c.Leading { // otherwise it is the last word of the former leader
-				out = append(out, Finding{Problem: v.failingAtLeader(node, t)})
+				p := v.failingAtLeader(node, t)
+				out = append(out, Finding{Problem: p, About: v.aboutFailingZones(&p)})
 			}
 		case shownAs == "":
 			p := Problem{Kind: problemNode, Subject: cmp.Or(node, "the cluster"), Node: node, Next: next}
