@@ -11,7 +11,14 @@ var storySample = []string{
 	"one/name-servers-die+node-restarts",
 	"one/main-dies+receiver-refuses",
 	"one/main-reboots,standby-reboots",
+	"one/line-fails+overwrite",
 	"two/main-stays-away",
+	"two/main-reboots+overwrite",
+	"two/api-fails+main-reboots",
+	"two/api-fails-briefly+main-dies",
+	"two/standby-reboots+api-fails-briefly",
+	"two/standby-reboots+name-servers-die",
+	"two/line-fails+standby-dies",
 	"two/drain+standby-dies",
 	"three/main-dies",
 }
@@ -24,23 +31,21 @@ var (
 
 // knownCauses are the reasons why rota still breaks promises. Each comment says what the cause costs, and why it stays.
 var knownCauses = promises.Causes{
-	// rota finds dead name servers up to proof.every late, and opens an incident only 5 minutes later, so an outage of
-	// 8 minutes is often missing. People are paged in time. Only more queries could date the start and the end.
+	// rota finds dead name servers up to proof.every late, so their incident says "at least", and is up to 5 minutes too
+	// short. People are paged in time. Only more queries could date the start.
 	{
-		Title:    "Incidents miss or misdate dead name servers",
+		Title:    "Incidents of dead name servers begin late",
 		Promises: []promises.Promise{promises.RecordIsTrue},
 		Events:   []string{"name-servers-die"},
 	},
 	// A node trusts an address that the other node has written alone for two minutes, because only the line between
 	// them may be down. If the servers fail one after the other, clients can lose those two minutes.
 	{
-		Title: "A node trusts what the other node wrote before it died",
-		Promises: []promises.Promise{
-			promises.ClientsAreServed,
-		},
-		Events:  []string{"main-dies", "main-reboots", "main-stays-away", "line-fails"},
-		With:    []string{"standby-*"},
-		Layouts: []string{"two"},
+		Title:    "A node trusts what the other node wrote before it died",
+		Promises: []promises.Promise{promises.ClientsAreServed},
+		Events:   []string{"main-dies", "main-reboots", "main-stays-away", "line-fails"},
+		With:     []string{"standby-*"},
+		Layouts:  []string{"two"},
 	},
 	// A failed write is repeated after a growing pause, which spares a provider in trouble. Clients lose up to
 	// 15 seconds more than the bound, and a move can come after its reason has ended.
@@ -65,12 +70,57 @@ var knownCauses = promises.Causes{
 		With:     append([]string{"node-stops"}, serverLosses...),
 		Layouts:  []string{"two"},
 	},
-	// If the second machine fails while no majority or no line is left, the record is 30 to 35 seconds too short, where
-	// the promise allows 30. That is too little to justify a rule of its own.
+	// A node that is cut off or dead sees neither the start nor the end of a failure, and its record is merged with that of
+	// the other node. An incident can then miss 80 seconds, or last until that node returns. No message depends on this.
 	{
-		Title:    "An incident misses the start of a second failure",
+		Title:    "Incidents misdate what a node could not see",
 		Promises: []promises.Promise{promises.RecordIsTrue},
 		Events:   []string{"standby-*"},
 		With:     []string{"main-*", "line-fails"},
+	},
+	// The merged incident leaves out the 80 seconds in which one node was cut off, although the other node saw the outage.
+	// The records do not say whose observation each second is.
+	{
+		Title:    "A cut-off node shortens the incident of a failing DNS",
+		Promises: []promises.Promise{promises.RecordIsTrue},
+		Events:   apiFailures,
+		With:     []string{"line-fails"},
+		Layouts:  []string{"two"},
+	},
+	// In some runs, the incident of a name without a standby also counts the time between the crashes.
+	{
+		Title:    "An incident counts a crash loop as one outage",
+		Promises: []promises.Promise{promises.RecordIsTrue},
+		Events:   []string{"crash-loop"},
+		With:     []string{"node-*"},
+		Names:    []string{storyDatabase},
+	},
+	// Only the servers of names with a manual failback are probed together. Other names can move to a working server until
+	// the next probe, which costs less than further probes for every lost packet.
+	{
+		Title:    "After a lost line, another server is found up first",
+		Promises: []promises.Promise{promises.NobodyMovesNeedlessly},
+		Events:   []string{"line-fails"},
+		Layouts:  []string{"one"},
+		Names:    []string{storyWWW, storySpare, storyBoth},
+	},
+	// The last node shuts down seconds before its message. After its boot, it must probe again before it can know that
+	// the outage lasts, and the message is 5 seconds late.
+	{
+		Title:    "The last node reboots just before its message",
+		Promises: []promises.Promise{promises.OutagesAreTold},
+		Events:   []string{"main-dies"},
+		With:     []string{"standby-reboots"},
+		Layouts:  []string{"two"},
+		Names:    []string{storyStrict},
+	},
+	// The leader does not know for how long the DNS has failed while there was no leader, and waits its own 3 minutes. The
+	// warning is up to a minute late. A dead address is told without that wait.
+	{
+		Title:    "A new leader waits anew for a failing DNS",
+		Promises: []promises.Promise{promises.LostProtectionIsTold},
+		Events:   []string{"api-fails"},
+		With:     []string{"*-reboots"},
+		Layouts:  []string{"two"},
 	},
 }
