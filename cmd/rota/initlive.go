@@ -44,7 +44,7 @@ func (o *initOptions) momentOf(ctx context.Context, next string, services []firs
 	content, err := os.ReadFile(o.output)
 	if err != nil {
 		// A node keeps running after its file was removed, and loads the next file at that path.
-		if errors.Is(err, fs.ErrNotExist) && !o.isUsedByNode(ctx, nil) {
+		if errors.Is(err, fs.ErrNotExist) && o.isNodeStopped(nil) {
 			return atFirstStart
 		}
 		return whenLoaded
@@ -54,7 +54,8 @@ func (o *initOptions) momentOf(ctx context.Context, next string, services []firs
 		old = nil
 	}
 	if !o.isUsedByNode(ctx, old) {
-		if o.writesUnitConfig() && emptyConfig.Match(content) { // This is the package's file, and its service is stopped.
+		isPackagedFile := o.writesUnitConfig() && emptyConfig.Match(content)
+		if isPackagedFile && o.isNodeStopped(old) {
 			return atFirstStart
 		}
 		return whenLoaded
@@ -70,13 +71,29 @@ func (o *initOptions) momentOf(ctx context.Context, next string, services []firs
 	return atOnce
 }
 
+// nodeOfOutput returns the options that find the node of the output file.
+func (o *initOptions) nodeOfOutput() client.Options {
+	find := o.node
+	find.Config, find.Warn = o.output, func(string) {}
+	return find
+}
+
+// isNodeStopped reports whether no node listens in the data directory of the output file. A node may still run behind
+// a socket that is silent or forbidden.
+func (o *initOptions) isNodeStopped(old *config.Config) bool {
+	dir, err := o.nodeOfOutput().DataDirectory()
+	if err != nil {
+		return false
+	}
+	return o.isForOtherFile(dir, old) || dir.IsStopped()
+}
+
 // isUsedByNode reports whether a node answers in the data directory of the output file, and seems to run with that file.
 // A node does not tell the path of its file, so it must at least have one of the services that the file has now.
 func (o *initOptions) isUsedByNode(ctx context.Context, old *config.Config) bool {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
-	find := o.node
-	find.Config, find.Warn = o.output, func(string) {}
+	find := o.nodeOfOutput()
 	dir, err := find.DataDirectory()
 	if err != nil || o.isForOtherFile(dir, old) {
 		return false

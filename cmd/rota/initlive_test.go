@@ -2,12 +2,14 @@ package main
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -43,6 +45,12 @@ func TestInitSaysWhenTheFileApplies(t *testing.T) {
 	signed := " --key=" + key + " --server=" + b.Addr()
 	const warning, move = "warning: a running node uses", "shop.example.org from 192.0.2.9 to 192.0.2.1"
 	unknown := []string{"warning: if a running node uses", move, "cannot tell whether a node"}
+	silentPath := t.TempDir()
+	silent, err := net.Listen("unix", filepath.Join(silentPath, api.SocketName))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
 	elsewhere := strings.Replace(running, dataDir, "", 1)
 	for name, c := range map[string]struct {
 		file, text, flags string
@@ -55,6 +63,7 @@ func TestInitSaysWhenTheFileApplies(t *testing.T) {
 		"another file":  {"other.yaml", configuration("a.example.org"), "--add" + signed, unknown, "Nothing was changed"},
 		"a missed node": {"rota.yaml", elsewhere, "--add" + signed, unknown, "Nothing was changed"},
 		"a lost file":   {"lost.yaml", "", "--data-dir=" + dataPath + signed, unknown, "Nothing was changed"},
+		"a silent node": {"silent.yaml", "", "--data-dir=" + silentPath + signed, unknown, "Nothing was changed"},
 		"a first file":  {"first.yaml", "", signed, []string{"Nothing was changed"}, "running node"},
 		"a draft":       {"rota.yaml.draft.tmp", running, "--add" + signed, []string{"Nothing was changed", "--dry-run", "\nmv "}, warning},
 	} {

@@ -58,6 +58,12 @@ type Directory struct {
 	Guess error  // why the configuration does not say where it is; the usual places are tried then, for what is asked may not need it
 }
 
+// IsStopped reports whether the socket of the directory is missing or refuses connections.
+func (d Directory) IsStopped() bool {
+	p := presenceOf(d.Path)
+	return p == noNode || p == deadNode
+}
+
 // DataDirectory takes --data-dir, else what the configuration says, else that of the service or of a node of this user's in the current folder.
 func (o Options) DataDirectory() (Directory, error) {
 	d, err := o.namedDirectory()

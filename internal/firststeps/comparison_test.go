@@ -53,6 +53,8 @@ func TestComparison(t *testing.T) {
 	blog := PageResponse{Status: 200, Body: "<title>Blog</title>My holidays"}
 	welcome := PageResponse{Status: 200, Body: "<title>Welcome to nginx!</title>"}
 	page := func(body string) site { return site{":80": {Status: 200, Body: body}} }
+	cutInStyle := ("<title>Shop</title><style>" + strings.Repeat("p{}", rota.DefaultMaxBody))[:rota.DefaultMaxBody]
+	otherText := PageResponse{Status: 200, Body: "<title>Shop</title>The database is away"}
 	toHTTPS := redirect("https://example.org/")
 	expiring := shop
 	expiring.Certificate = readiness.Certificate{NotBefore: comparedAt.AddDate(0, -3, 0), NotAfter: comparedAt.AddDate(0, 0, 2)}
@@ -136,6 +138,14 @@ func TestComparison(t *testing.T) {
 			check: http, main: site{":80": shop}, standby: page("<title>Shop</title>The database is away"),
 			want: []string{"note example.org: for / on port 80, 192.0.2.2 shows other text"},
 		},
+		"a page that was cut": {check: http, main: page(framed(products)), standby: page(cutInStyle), want: []string{"note"}},
+		"an error beside a page that was cut": {
+			check: http, main: page(framed(products) + cutInStyle), standby: page(framed(apology)), want: []string{"risk"},
+		},
+		"other text before a more useful note": {
+			check: https, main: site{":443": shop, ":80": blog}, standby: site{":443": otherText, ":80": welcome},
+			want: []string{"note example.org: for / on port 80, 192.0.2.2 shows the welcome page"},
+		},
 		"a banner on one server": {check: http, main: page(framed(banner + products)), standby: page(framed(products))},
 
 		"webmail beside a mail server": {
@@ -218,12 +228,16 @@ func TestComparison(t *testing.T) {
 		for i, f := range got {
 			kind := map[bool]string{true: "risk", false: "note"}[f.Doubt]
 			isRight = isRight && strings.HasPrefix(kind+" "+f.About+": "+f.Text, c.want[i])
+			if strings.Contains(f.Text, "lacks much") && !strings.HasPrefix(f.Cure, "compare both pages") {
+				t.Errorf("%s: the cure is not neutral: %s", name, f.Cure)
+			}
 		}
 		if !isRight {
 			t.Errorf("%s: want %q, got %+v", name, c.want, got)
 		}
 		v.AcceptRisks = []rota.FailoverCondition{rota.ConditionCheck, rota.ConditionStandby}
-		if Doubtful(findings()) {
+		isOtherText := func(f Finding) bool { return strings.Contains(f.Text, "shows other text") }
+		if Doubtful(findings()) || slices.ContainsFunc(findings(), isOtherText) {
 			t.Errorf("%s: accept_risks does not accept %v", name, findings())
 		}
 	}
@@ -296,5 +310,15 @@ func TestOnlyPassingFailuresAreRepeated(t *testing.T) {
 		if got := c.ToRepeat(func(id rota.TargetID) PageResponse { return responses[id] }); len(got) != want {
 			t.Errorf("after status %d, %d requests are repeated, want %d", status, len(got), want)
 		}
+	}
+}
+
+func TestChoosingRepeatsParsesNoPage(t *testing.T) {
+	const elements = 5000
+	c := NewComparison(serviceWith(rota.Check{Kind: rota.KindHTTP, Port: 80}, 2), surroundingsWith())
+	page := PageResponse{Status: 200, Body: strings.Repeat("<p>", elements)}
+	responses := func(rota.TargetID) PageResponse { return page }
+	if got := testing.AllocsPerRun(1, func() { c.ToRepeat(responses) }); got >= elements {
+		t.Errorf("got %v allocations for pages with %d elements", got, elements)
 	}
 }

@@ -67,15 +67,17 @@ func (p pair) hasBetterMainThan(other pair) bool {
 
 // ToRepeat returns the requests that deserve a second try before their failure becomes a finding.
 func (c *Comparison) ToRepeat(responses Responses) (out []rota.Target) {
-	all := c.with(responses)
-	for server, e := range c.servers {
-		for page, r := range all.shown[server] {
-			if !r.mayPass() || slices.Contains(c.failing, e.Address) {
-				continue
+	for _, server := range c.servers {
+		if slices.Contains(c.failing, server.Address) {
+			continue
+		}
+		for _, page := range c.pages {
+			serves := func(other rota.Endpoint) bool {
+				r := responses.to(page, other.Address)
+				return r.Status != 0 && !r.mayPass()
 			}
-			isServed := func(other serverResponses) bool { return !other[page].mayPass() && other[page].Status != 0 }
-			if slices.ContainsFunc(all.shown, isServed) {
-				out = append(out, rota.NewTarget(e.Address, r.page.Check))
+			if responses.to(page, server.Address).mayPass() && slices.ContainsFunc(c.servers, serves) {
+				out = append(out, rota.NewTarget(server.Address, page.Check))
 			}
 		}
 	}
@@ -119,7 +121,7 @@ func (c compared) differences(server int, now time.Time) []Finding {
 	if !responds && (isFailing || refusesCheck) { // `rota init` has said that already, but does not set failing
 		return nil
 	}
-	var ports, pages []Finding
+	var ports, pages, otherTexts []Finding
 	for page := range c.pages {
 		p, found := c.pairOf(server, page)
 		switch {
@@ -132,9 +134,16 @@ func (c compared) differences(server int, now time.Time) []Finding {
 			for _, f := range []Finding{c.worsePage(p, c.shown[server], now), p.missingContent()} {
 				pages = withMostSerious(pages, f, func(o Finding) bool { return o.About == f.About })
 			}
+			if !c.service.AcceptsRisk(rota.ConditionStandby) {
+				otherTexts = append(otherTexts, p.otherText())
+			}
 		}
 	}
-	return append(ports, pages...)
+	all := slices.Concat(ports, pages)
+	for _, f := range otherTexts { // These notes say the least, so only a name without another finding gets one.
+		all = withMostSerious(all, f, func(o Finding) bool { return o.About == f.About })
+	}
+	return all
 }
 
 // withMostSerious adds a finding that is not empty. Of those that are alike, it keeps the first doubt, or else the first.
@@ -225,29 +234,41 @@ func (c compared) worsePage(p pair, all serverResponses, now time.Time) Finding 
 	return c.endingCertificate(p, all, now)
 }
 
-// missingContent describes a front page that belongs to the right site, but may be an error with status 200.
-func (p pair) missingContent() Finding {
+func (p pair) showsFrontPagesOfOneSite() bool {
 	main, standby := p.mainLanding, p.standbyLanding
 	areFrontPages := standby.page.Path == "/" && main.isPage() && standby.isPage()
-	if !areFrontPages || standby.showsOtherSiteThan(main) {
+	return areFrontPages && !standby.showsOtherSiteThan(main)
+}
+
+// missingContent describes a front page that belongs to the right site, but may be an error with status 200. The cure
+// blames neither server, because the richer page may be the faulty one, for example with a debug trace.
+func (p pair) missingContent() Finding {
+	if !p.showsFrontPagesOfOneSite() {
 		return Finding{}
 	}
-	if p.areEqual && main.text.lacksContentOf(standby.text) {
-		main, standby = standby, main
+	richer, poorer := p.mainLanding, p.standbyLanding
+	if p.areEqual && richer.text.lacksContentOf(poorer.text) {
+		richer, poorer = poorer, richer
 	}
-	where := fmt.Sprintf("for / on port %d, %s", standby.page.Port, standby.address)
-	switch {
-	case standby.text.lacksContentOf(main.text):
-		return p.finding(fmt.Sprintf("%s lacks much of the page that %s shows, and may show an error", where, main.address),
-			fmt.Sprintf("repair the site on %s", standby.address))
-	case standby.text.variesFrom(main.text):
-		return Finding{
-			Condition: rota.ConditionStandby, About: p.standby.page.name.Short(),
-			Text: fmt.Sprintf("%s shows other text than %s", where, main.address),
-			Cure: "look at both pages, because rota cannot tell varying content from an error with status 200",
-		}
+	if poorer.mayBeCut() || !poorer.text.lacksContentOf(richer.text) {
+		return Finding{}
 	}
-	return Finding{}
+	difference := fmt.Sprintf("for / on port %d, %s lacks much of the page that %s shows",
+		poorer.page.Port, poorer.address, richer.address)
+	return p.finding(difference, "compare both pages, because one of them may show an error")
+}
+
+// otherText returns a note if the front pages belong to the same site, but much of their text differs.
+func (p pair) otherText() Finding {
+	main, standby := p.mainLanding, p.standbyLanding
+	if !p.showsFrontPagesOfOneSite() || !standby.text.variesFrom(main.text) {
+		return Finding{}
+	}
+	return Finding{
+		Condition: rota.ConditionStandby, About: p.standby.page.name.Short(),
+		Text: fmt.Sprintf("for / on port %d, %s shows other text than %s", standby.page.Port, standby.address, main.address),
+		Cure: "look at both pages, because rota cannot tell varying content from an error with status 200",
+	}
 }
 
 // endingCertificate describes a certificate that is about to expire, and that the judge of readiness does not get from

@@ -27,19 +27,20 @@ func textOfPage(body string) pageText {
 	if m := titleElement.FindStringSubmatch(body); m != nil {
 		out.title = strings.ToLower(strings.Join(strings.Fields(m[1]), " "))
 	}
+	visible := invisible.ReplaceAllStringFunc(body, func(part string) string {
+		if m := startTag.FindStringSubmatch(part); m != nil {
+			out.markup[strings.ToLower(m[1]+"."+m[2])] = true
+		}
+		return " "
+	})
 	separates := func(r rune) bool {
 		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("-_.", r)
 	}
-	for _, word := range strings.FieldsFunc(invisible.ReplaceAllString(body, " "), separates) {
+	for _, word := range strings.FieldsFunc(visible, separates) {
 		word = strings.Trim(word, "-_.")
 		changes := strings.ContainsFunc(word, unicode.IsDigit) // as times, counters, tokens and most server names do
 		if word != "" && !changes {
 			out.words[strings.ToLower(word)] = true
-		}
-	}
-	for _, part := range invisible.FindAllString(body, -1) {
-		if m := startTag.FindStringSubmatch(part); m != nil {
-			out.markup[strings.ToLower(m[1]+"."+m[2])] = true
 		}
 	}
 	return out

@@ -35,6 +35,14 @@ var endlessRedirects = PageResponse{loops: true, Failure: "the redirects do not 
 // Responses returns the response to one of Comparison.Targets.
 type Responses func(rota.TargetID) PageResponse
 
+func (of Responses) to(page pageRequest, server netip.Addr) PageResponse {
+	r := of(rota.NewTarget(server, page.Check).ID)
+	if r.Redirect != "" && page.hasOriginOf(r.Redirect) { // the request follows such redirects until it gives up
+		return endlessRedirects
+	}
+	return r
+}
+
 // response is one page as one server shows it.
 type response struct {
 	PageResponse
@@ -75,6 +83,12 @@ func (r *response) hasText() bool { return r.Status/100 == 2 && !strings.Contain
 
 func (r *response) isPage() bool { return r.isSite() && r.hasText() }
 
+// mayBeCut reports whether the body is so long that the request may have read only its start.
+func (r *response) mayBeCut() bool {
+	const margin = 1 << 10 // The probe hides secrets after it has cut the body, which can shorten it further.
+	return len(r.Body) >= rota.DefaultMaxBody-margin
+}
+
 // showsOtherSiteThan reports whether both responses are pages, and seem to belong to different sites.
 func (r *response) showsOtherSiteThan(other *response) bool {
 	return r.isPage() && other.isPage() && r.text.differsFrom(other.text)
@@ -87,7 +101,7 @@ func (r *response) hasPrivateIssuer() bool {
 
 // mayPass reports whether the failure may come from the comparison itself, whose requests arrive together: they may
 // exceed a rate limit, or wait for an application that was idle.
-func (r *response) mayPass() bool {
+func (r PageResponse) mayPass() bool {
 	return r.Slow || r.Status == http.StatusTooManyRequests || r.Status == http.StatusServiceUnavailable
 }
 
@@ -106,10 +120,7 @@ type serverResponses []*response
 func (c *Comparison) responsesOf(server *rota.Endpoint, of Responses) serverResponses {
 	out := make(serverResponses, len(c.pages))
 	for i, p := range c.pages {
-		r := of(rota.NewTarget(server.Address, p.Check).ID)
-		if r.Redirect != "" && p.hasOriginOf(r.Redirect) { // the request follows such redirects until it gives up
-			r = endlessRedirects
-		}
+		r := of.to(p, server.Address)
 		out[i] = &response{PageResponse: r, page: p, address: server.Address, text: textOfPage(r.Body)}
 	}
 	return out

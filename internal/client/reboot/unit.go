@@ -99,7 +99,7 @@ func (u Unit) stateAfter(preview api.OverrideReply, err error) string {
 }
 
 // readinessOf says how much of the server a shutdown would drain. An endpoint whose substitute reboots counts as
-// drained, because the shutdown waits for that substitute.
+// drained, because the shutdown waits for that substitute. An endpoint that is left out as down has no clients to lose.
 func readinessOf(preview api.OverrideReply) string {
 	const ready = "ready for the next shutdown"
 	skipped := map[api.LeftOutCause][]rota.EndpointID{}
@@ -116,10 +116,15 @@ func readinessOf(preview api.OverrideReply) string {
 		groups = append(groups, few(skipped[cause])+leftOutReasons[cause])
 	}
 	leftOut := strings.Join(groups, ", and ")
-	if len(preview.Set) == 0 && len(awaiting(preview)) == 0 {
+	areAllDown := len(skipped) == 1 && len(skipped[api.LeftOutDown]) > 0
+	drainsNothing := len(preview.Set) == 0 && len(awaiting(preview)) == 0
+	switch {
+	case areAllDown:
+		return ready + ", which would leave out " + leftOut
+	case drainsNothing:
 		return "NOT READY: a shutdown would drain nothing: it would leave out " + leftOut
 	}
-	return ready + ", which would leave out " + leftOut
+	return "ONLY PARTLY READY: a shutdown would leave out " + leftOut
 }
 
 // checkStopOrder logs the services that would stop too early, and returns a short warning for the end of the status.

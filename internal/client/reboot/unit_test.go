@@ -109,10 +109,13 @@ func TestUnitSaysWhatAShutdownWouldSkip(t *testing.T) {
 	drained := []rota.Override{{Endpoint: www, Action: rota.ActionDrain}}
 	manual := api.LeftOut{Endpoint: db, Cause: api.LeftOutWaitsForPerson}
 	alone := api.LeftOut{Endpoint: www, Cause: api.LeftOutNoOtherEndpoint}
+	down := api.LeftOut{Endpoint: db, Cause: api.LeftOutDown}
 	waiting := alone
 	waiting.Awaits = netip.MustParseAddr("192.0.2.11")
 
 	const ready, notReady = "ready for the next shutdown", "NOT READY: a shutdown would drain nothing: it would leave out "
+	const partly = "ONLY PARTLY READY: a shutdown would leave out "
+	downText := db.String() + ", because the checks already fail"
 	manualText := db.String() + ", because the failover or failback waits for a person"
 	aloneText := www.String() + ", because no other endpoint works"
 
@@ -137,11 +140,14 @@ func TestUnitSaysWhatAShutdownWouldSkip(t *testing.T) {
 			want    string
 		}{
 			{drained, nil, ready},
+			{nil, []api.LeftOut{down}, ready + ", which would leave out " + downText},
+			{nil, []api.LeftOut{down, alone}, notReady + downText + ", and " + aloneText},
+			{drained, []api.LeftOut{alone}, partly + aloneText},
 			{nil, []api.LeftOut{alone}, notReady + aloneText},
 			{nil, []api.LeftOut{manual, alone}, notReady + aloneText + ", and " + manualText},
-			{nil, []api.LeftOut{manual, waiting}, ready + ", which would leave out " + manualText},
+			{nil, []api.LeftOut{manual, waiting}, partly + manualText},
 			{nil, []api.LeftOut{waiting}, ready},
-			{drained, []api.LeftOut{manual}, ready + ", which would leave out " + manualText},
+			{drained, []api.LeftOut{manual}, partly + manualText},
 		} {
 			preview.Store(api.OverrideReply{Set: c.set, LeftOut: c.leftOut})
 			time.Sleep(testEvery + time.Second)
