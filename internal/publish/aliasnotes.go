@@ -14,6 +14,7 @@ func (d desire) refusedAliases(have provider.Reading) map[rota.Name]*provider.Re
 	if d.caps.Takes(rota.TypeCNAME) {
 		return have.NoAlias
 	}
+	// This DNS takes no CNAME at all, so it would refuse every wanted CNAME.
 	out := map[rota.Name]*provider.Reason{}
 	for _, w := range d.wants {
 		if w.Set.Type == rota.TypeCNAME {
@@ -33,6 +34,7 @@ func (d desire) notesOnAliases(zone rota.Name, refusals map[rota.Name]*provider.
 	if len(names) > 1 {
 		text += fmt.Sprintf("; the same at %d more names", len(names)-1)
 	}
+	// The apex of a zone cannot have a CNAME. With the setting `zone`, rota knows that, and writes addresses instead.
 	apex := d.state.Service(zone)
 	apexNeedsZoneSetting := apex != nil && apex.HasAliases() && apex.Zone == ""
 	if refusals[zone] != nil && apexNeedsZoneSetting {

@@ -18,9 +18,12 @@ type unit struct {
 	derived rota.Type // as derivedType; 0: the addresses and the CNAME
 }
 
+// addressUnit returns the unit of a service's addresses and CNAME, as opposed to its derived records.
+func addressUnit(service rota.Name) unit { return unit{service: service} }
+
 func (g registry) unitOf(c rota.Change) unit {
 	if !isDerived(c) {
-		return unit{service: g.subject(c.Key())}
+		return addressUnit(g.subject(c.Key()))
 	}
 	return unit{c.DerivedFrom, derivedType(c.DerivedFrom, g.subject(c.Key()))}
 }

@@ -15,7 +15,8 @@ import (
 // rota then first sends a single name as a sample, and starts halving only if the provider accepts the sample.
 
 // searchLimit limits how often a round halves batches that have a transient fault or were refused before.
-// New refusals have no limit, because many bad names would otherwise block the good names behind them.
+// A batch that is refused for the first time may be halved any number of times, because many bad names would otherwise
+// block the good names behind them.
 const searchLimit = 40
 
 // searchAfter is the number of failed rounds after which halving starts even though all samples have failed.
@@ -41,11 +42,12 @@ func newNameSearch(failedRounds int) nameSearch {
 	return nameSearch{
 		halvingsLeft: searchLimit,
 		samplesLeft:  1,
-		sampleNumber: failedRounds + 1,
+		sampleNumber: failedRounds + 1, // The first round has used the numbers 0 and 1.
 		mayHalve:     failedRounds >= searchAfter,
 	}
 }
 
+// noteSuccess notes that a batch was written. An accepted sample shows that the provider is up, so halving may begin.
 func (s *nameSearch) noteSuccess() {
 	if s.sampling {
 		s.mayHalve = true
@@ -65,6 +67,7 @@ func (q *writeQueue) searchBadNames(
 	hasSeveralNames := len(second) > 0
 	refusedBefore := q.zone.refusalOf(q.registry, batch[0]) != nil
 	suspectsOutage := mayBeOutage(fault) && !refusedBefore && !q.search.mayHalve
+	// A batch with one name cannot be reduced to a sample. But if it was a sample itself, another name may be tried.
 	if suspectsOutage && (hasSeveralNames || q.search.sampling) {
 		return q.retryWithSample(ctx, batch, fault)
 	}
@@ -152,6 +155,7 @@ func (q *writeQueue) noteBadName(changes []rota.Change, fault *provider.Reason, 
 
 	u := q.registry.unitOf(changes[0])
 	if mayBeOutage(fault) && !refusedBefore {
+		// The provider may be at fault, so the name gets no pause. It is remembered only if an outage is no longer assumed.
 		if q.search.mayHalve {
 			q.zone.refuse(u, changes, fault, 0) // The next round tries this name again, but after the other names.
 		}
@@ -177,7 +181,8 @@ func rewordAsRefusedName(r *provider.Reason) {
 		"or see the server's log: it may not allow such a name (BIND: check-names)"
 }
 
-// countHalving ends the search when it has reached searchLimit.
+// countHalving counts a halving, and ends the search at searchLimit. If names remain that have not had their turn, it
+// then returns the fault as a problem of the whole zone.
 func (q *writeQueue) countHalving(fault *provider.Reason, refusedBefore bool) (whole *provider.Reason) {
 	q.search.hasHalved = true
 	if refusedBefore || fault.Transient {

@@ -52,7 +52,7 @@ func (d desire) refreshAdditions(changes []rota.Change, lastRefresh uint64) (add
 		}
 		for _, c := range ofService {
 			if isDerived(c) {
-				continue
+				continue // Derived records are written together with the removals.
 			}
 			if !d.registry.isOwnershipRecord(c.Key()) { // An ownership record can have only one value.
 				c.New.Data = sortedUnion(c.Old.Data, c.New.Data)

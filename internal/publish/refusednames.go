@@ -24,12 +24,13 @@ func (z *zone) refuse(u unit, changes []rota.Change, r *provider.Reason, pause t
 	z.refused[u] = &refusal{reason: r, changes: fmt.Sprint(changes), until: time.Now().Add(pause)}
 }
 
-// refusalOf returns the last refusal of the service that a change belongs to, or nil.
+// refusalOf returns the last refusal of the addresses of the service that a change belongs to, or nil.
 func (z *zone) refusalOf(g registry, c rota.Change) *refusal {
-	return z.refused[unit{service: g.unitOf(c).service}]
+	return z.refused[addressUnit(g.unitOf(c).service)]
 }
 
-// appliesTo reports whether the changes must still be skipped. The refusal may be nil.
+// appliesTo reports whether the changes must still be skipped. The refusal may be nil. Changes that differ from the
+// refused changes are tried at once, because the server may accept them.
 func (r *refusal) appliesTo(changes []rota.Change, now time.Time) bool {
 	return r != nil && now.Before(r.until) && r.changes == fmt.Sprint(changes)
 }
@@ -55,7 +56,7 @@ func (z *zone) withoutRefused(plan ZonePlan, g registry) (changes []rota.Change,
 		}
 		for _, c := range ofService {
 			u := g.unitOf(c)
-			addresses := unit{service: u.service} // Derived records also wait for the addresses of their service.
+			addresses := addressUnit(u.service) // Derived records also wait for the addresses of their service.
 			if !skipped[u] && !skipped[addresses] {
 				changes = append(changes, c)
 			}

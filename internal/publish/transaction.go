@@ -16,7 +16,7 @@ import (
 func (z *zone) transact(ctx context.Context, changes []rota.Change, start time.Time) (int, error) {
 	next := z.nextFence()
 	g := z.o.registry(z.name)
-	n, err := z.send(ctx, provider.Batch{
+	sent, err := z.send(ctx, provider.Batch{
 		Zone:         z.name,
 		Fence:        rota.Change{Old: z.fenceRecord(z.fence), New: z.fenceRecord(next)},
 		Changes:      changes,
@@ -26,14 +26,15 @@ func (z *zone) transact(ctx context.Context, changes []rota.Change, start time.T
 		Interruption: z.interruptionFor(g, changes),
 	})
 	if err == nil {
-		z.markWritten(changes[:n], next, start)
-		return n, nil
+		z.markWritten(changes[:sent], next, start)
+		return sent, nil
 	}
+	// ErrChanged can also mean that the server has applied the request, and has then refused a duplicate of it.
 	mayBeApplied := errors.Is(err, provider.ErrChanged) || provider.ReasonOf(err).InDoubt
 	if mayBeApplied {
-		return n, z.checkFailedWrite(ctx, changes[:n], next, start, err)
+		return sent, z.checkFailedWrite(ctx, changes[:sent], next, start, err)
 	}
-	return n, err
+	return sent, err
 }
 
 // checkFailedWrite reads the fence to find out whether a write was applied despite its error, and returns nil if so.
@@ -58,17 +59,19 @@ func (z *zone) checkFailedWrite(
 	refusedAsOutdated := errors.Is(writeErr, provider.ErrChanged)
 	switch {
 	case fenceWasWritten && (refusedAsOutdated || z.o.Backend.Capabilities().Atomic):
+		// The whole write was applied: either the server has refused only a duplicate, or it writes the fence and the
+		// records in one transaction.
 		z.markWritten(changes, sentFence, start)
 		return nil
 	case fenceWasWritten:
 		z.markPartlyWritten(changes, start)
 		return errorOfPartialWrite(writeErr)
-	case z.fence.Seq != previousSeq:
+	case z.fence.Seq != previousSeq: // A different write has changed the fence, so the plan is outdated.
 		return provider.ErrChanged
 	case refusedAsOutdated: // The server may have applied the write without showing it yet.
 		z.addUnverified(changes, unverifiedChange{start: start, doubt: true})
 		return provider.ErrChanged
-	default:
+	default: // The fence is unchanged, but the request may still be on its way.
 		z.markInDoubt(changes, start)
 		return provider.ReasonOf(writeErr)
 	}
@@ -95,7 +98,7 @@ func (z *zone) markWritten(changes []rota.Change, fence provider.Fence, start ti
 		z.alone.noteWrite(changes, z.o.Now())
 	}
 	if len(changes) == 0 {
-		return
+		return // The status does not count a write that changes only the fence.
 	}
 	z.mu.Lock()
 	defer z.mu.Unlock()

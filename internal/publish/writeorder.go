@@ -30,14 +30,14 @@ func (g registry) portions(changes []rota.Change, limit int) (batches [][]rota.C
 		return [][]rota.Change{changes}
 	}
 	rest := changes
-	size := 0
+	batchSize := 0
 	for ofName := range g.bySubject(changes) {
-		if size > 0 && size+len(ofName) > limit {
-			batches = append(batches, slices.Clip(rest[:size]))
-			rest = rest[size:]
-			size = 0
+		if batchSize > 0 && batchSize+len(ofName) > limit {
+			batches = append(batches, slices.Clip(rest[:batchSize]))
+			rest = rest[batchSize:]
+			batchSize = 0
 		}
-		size += len(ofName)
+		batchSize += len(ofName)
 	}
 	return append(batches, rest)
 }

@@ -64,13 +64,13 @@ func (q *writeQueue) mustGiveWay(d desire) bool {
 func (q *writeQueue) sendNext(ctx context.Context) (whole *provider.Reason, err error) {
 	batch := q.batches[0]
 	q.batches = q.batches[1:]
-	n, err := q.zone.transact(ctx, batch, q.start)
+	sent, err := q.zone.transact(ctx, batch, q.start)
 	refusals, onlySomeRefused := errors.AsType[provider.NamesRefused](err)
 	switch {
 	case err == nil:
-		q.noteWritten(batch[:n])
+		q.noteWritten(batch[:sent])
 	case onlySomeRefused:
-		q.notePartlyRefused(batch[:n], refusals)
+		q.notePartlyRefused(batch[:sent], refusals)
 	case errors.Is(err, provider.ErrChanged):
 		return nil, err
 	case errors.Is(err, provider.ErrFenced):
@@ -78,8 +78,8 @@ func (q *writeQueue) sendNext(ctx context.Context) (whole *provider.Reason, err 
 	default:
 		return q.handleFailure(ctx, batch, q.zone.reasonOf(err))
 	}
-	if n < len(batch) {
-		q.pushFront(batch[n:])
+	if sent < len(batch) {
+		q.pushFront(batch[sent:]) // The backend has sent only the first part of the batch.
 	}
 	return nil, nil
 }
@@ -104,7 +104,7 @@ func (q *writeQueue) notePartlyRefused(changes []rota.Change, refusals provider.
 		}
 		reason := q.zone.reasonOf(refusal)
 		reason.Name = q.registry.subject(refused[0].Key())
-		reason.InDoubt = false
+		reason.InDoubt = false // The backend has named this refusal, so the result is known.
 		q.failedNames = append(q.failedNames, reason)
 		// A transient fault needs no pause, because a retry at this backend does not delay the other names.
 		if !reason.Transient {

@@ -144,7 +144,7 @@ func (z *zone) setDesire(d desire) {
 	z.mu.Unlock()
 	select {
 	case signal <- struct{}{}:
-	default:
+	default: // A signal is already waiting for the loop.
 	}
 }
 

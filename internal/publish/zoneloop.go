@@ -10,6 +10,7 @@ import (
 )
 
 // run alternates between a round and a pause until ctx ends. It returns an error only if this node can no longer lead.
+// The calls of z.steps tell other goroutines whether the loop is computing, or is waiting for a request or a timer.
 func (z *zone) run(ctx context.Context) error {
 	z.loadRecentRemovals()
 	z.adoptInterruptedWrites()
@@ -47,6 +48,7 @@ func (z *zone) run(ctx context.Context) error {
 func (z *zone) loadRecentRemovals() {
 	past := removalsOf(z.o.Name, z.name, z.o.Recent(z.name))
 	if z.alone != nil && z.alone.inherited != nil {
+		// Without a leader, writes cannot be recorded as events, so a reload hands the removals over in memory.
 		past = z.alone.inherited
 	}
 	z.mu.Lock()
@@ -58,7 +60,8 @@ func (z *zone) loadRecentRemovals() {
 // A round is routine if it only checks that the records are still correct.
 func (z *zone) publish(ctx context.Context, d desire, isRoutine bool, backoffs *zoneBackoff) (pause, error) {
 	z.adoptDesire(d)
-	if len(d.wants) == 0 && d.instructions.release == nil {
+	hasNothingToDo := len(d.wants) == 0 && d.instructions.release == nil
+	if hasNothingToDo {
 		z.setGuarded(false)
 		z.clearStatus()
 		return pause{max: -1}, nil // Only a new desire ends this pause.
@@ -77,6 +80,7 @@ func (z *zone) publish(ctx context.Context, d desire, isRoutine bool, backoffs *
 		return pause{}, err
 	}
 
+	// Access collects the evidence on whether this node can write to the DNS.
 	z.o.Access.noteRound(z.name, roundEnd{whole: whole, writeRefused: z.writeRefused, endsTrial: !z.checksRight})
 	reasons := z.noteOutcome(d, whole, names)
 	next := z.scheduleNextRound(d, backoffs, start, whole, reasons)
@@ -116,7 +120,7 @@ func (z *zone) scheduleNextRound(
 	z.wasStopped = z.writeStop() != nil || slices.ContainsFunc(reasons, isFrozen)
 	limitsAllowMore := z.updateUnwritten(d, reasons)
 	if limitsAllowMore && !hasTransientFault {
-		next.max = z.o.MinGap
+		next.max = z.o.MinGap // The changes that are no longer held should be written as soon as possible.
 		next.routineFollows = false
 	}
 	return next

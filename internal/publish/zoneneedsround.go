@@ -10,7 +10,8 @@ import (
 // updateUnwritten plans again after a round, and stores the changes that remain. It reports whether the held changes
 // are different now. That happens when the round has restored records, so that a safety limit allows more removals.
 func (z *zone) updateUnwritten(d desire, reasons []*provider.Reason) bool {
-	if len(reasons) == 0 || d.instructions.release != nil || !z.dns.knows(d.keysToRead()) {
+	mayHaveUnwritten := len(reasons) > 0 && d.instructions.release == nil
+	if !mayHaveUnwritten || !z.dns.knows(d.keysToRead()) {
 		return false
 	}
 	heldBefore := ZonePlan{Held: z.status.Held}
@@ -45,7 +46,7 @@ func (z *zone) hasNewWork(d desire) bool {
 	isReleased := d.instructions.release != nil
 	wasReleased := z.lastTried.instructions.release != nil
 	if isReleased || wasReleased {
-		return isReleased != wasReleased
+		return isReleased != wasReleased // A released zone ignores the wanted records.
 	}
 	mayWriteAgain := z.wasStopped && z.writeStop() == nil
 	permitChanged := z.alone == nil && z.permit != z.o.Pair.permit()
@@ -60,6 +61,7 @@ func (z *zone) hasNewWork(d desire) bool {
 // left unwritten. If they are the same, the zone accepts the desire without a round.
 func (z *zone) planChanged(d desire) bool {
 	sameWants := d.sameWants(z.lastTried)
+	// With held changes, or without a leader, the plan can change although the wanted records stay the same.
 	dependsOnlyOnWants := len(z.unwritten.Held) == 0 && z.alone == nil
 	if sameWants && dependsOnlyOnWants {
 		return false
@@ -76,6 +78,8 @@ func (z *zone) planChanged(d desire) bool {
 	return false
 }
 
+// acceptWithoutRound updates the zone's memory and status as if a round had run for the desire, and had written
+// nothing.
 func (z *zone) acceptWithoutRound(d desire, plan ZonePlan) {
 	z.unwritten = plan
 	z.lastTried.wants = d.wants

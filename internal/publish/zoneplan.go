@@ -22,12 +22,15 @@ func (z *zone) planAndLimit(d desire, have provider.Reading) ZonePlan {
 // It sends no request, so the loop also uses it to find out whether a round is needed.
 func (z *zone) plan(d desire, have provider.Reading) ZonePlan {
 	if z.alone != nil && d.alone == nil {
+		// There is no leader, and the desire has not been adapted to that yet.
 		d = z.aloneDesire(d, have)
 	}
 	now := z.o.Now()
 	d.lastDone = z.lastDone.wants
 	z.mu.Lock()
 	defer z.mu.Unlock()
+	// Removals stop counting when their records have returned. While a write is unverified, however, the reading may
+	// still show the records that this write removes.
 	if len(z.unverified) == 0 && len(z.recentRemovals) > 0 {
 		z.recentRemovals.forget(indexOf(have.Sets), now)
 	}

@@ -27,6 +27,7 @@ func (z *zone) read(
 		z.showDamage("an accepted write has failed", have.Failed)
 	}
 	z.updateRecords(nil, d.keys(), have.Sets)
+	// A difference between the two reads is suspicious only if no other node was allowed to write in between.
 	if ownedFenceBefore {
 		z.noteForeignSets(previous, have)
 	}
@@ -53,6 +54,7 @@ func (z *zone) fetchRecords(ctx context.Context, d desire, mayWrite bool) (whole
 		}
 	}
 	if !z.dns.knows(keys) {
+		// The backend is z.dns, which remembers the result.
 		if _, err := z.o.Backend.Read(ctx, z.name, keys); err != nil {
 			return z.reasonOf(err), nil
 		}
@@ -67,8 +69,10 @@ func (z *zone) checkOwnership(d desire, have provider.Reading) (whole *provider.
 		return nil, nil
 	}
 	hasOtherOwner := whole.Code == provider.CodeConflict
-	_, conflictDespiteImport := d.fenceOwner(z.name, &z.o, have.Sets, z.imported)
-	if hasOtherOwner && conflictDespiteImport == nil {
+	// Unlike checkFence, fenceOwner takes the operator's imports into account.
+	_, conflict := d.fenceOwner(z.name, &z.o, have.Sets, z.imported)
+	mayTakeOver := conflict == nil
+	if hasOtherOwner && mayTakeOver {
 		return nil, provider.ErrChanged // An operator has run "rota import", so the next attempt takes the zone.
 	}
 	return whole, nil

@@ -37,14 +37,14 @@ func (z *zone) readBack(ctx context.Context, keys []rota.Key) (provider.Reading,
 func (z *zone) allowedDelay(have provider.Reading) time.Duration {
 	shown, conflict := fenceOfZone(z.name, &z.o, nil, have.Sets)
 	switch {
-	case conflict != nil:
+	case conflict != nil: // The zone has another owner.
 		return 0
 	case z.alone != nil && z.fence.Newer(shown):
 		// Without a leader, the write itself takes the fence, so the previous writer's fence may still be visible.
 		return fenceWithin
-	case !shown.SameWriter(z.fence):
+	case !shown.SameWriter(z.fence): // Another writer has taken the fence.
 		return 0
-	case shown.Seq < z.fence.Seq:
+	case shown.Seq < z.fence.Seq: // The DNS still shows an earlier fence of this node.
 		return fenceWithin
 	}
 
@@ -67,11 +67,13 @@ func (z *zone) isVisible(have provider.Reading, written, shown rota.RRset) bool 
 	if !slices.Equal(shown.Data, written.Data) {
 		return false
 	}
-	return len(shown.Data) == 0 || z.sameTTL(have, written, shown.TTL)
+	isDeleted := len(shown.Data) == 0
+	return isDeleted || z.sameTTL(have, written, shown.TTL)
 }
 
-// readUntil repeats a read until the last write is older than the delay that is allowed for the reading.
-// Only servers that enforce the fence themselves are read more than once.
+// readUntil repeats a read while the DNS may still be catching up with the last write. For each reading, allowedDelay
+// says how long after that write it is worth reading again; 0 accepts the reading at once. Only servers that enforce
+// the fence themselves are read more than once.
 func (z *zone) readUntil(
 	ctx context.Context, keys []rota.Key, allowedDelay func(provider.Reading) time.Duration,
 ) (provider.Reading, error) {

@@ -29,6 +29,7 @@ func (z *zone) countWrite(d desire, applied state.Published, isRepairLogged bool
 	defer z.mu.Unlock()
 	z.status.Changes += uint64(len(applied.Changes))
 	z.status.Drift = max(0, z.status.Drift-len(applied.Changes))
+	// A decision from before this zone's loop existed says nothing about the speed of the publisher.
 	if decided.After(z.created) {
 		z.status.Lag = z.o.Now().Sub(decided)
 	}
@@ -51,6 +52,7 @@ func (z *zone) isRepair(d desire, changes []rota.Change) bool {
 	}
 	for _, c := range changes {
 		if d.registry.isOwnershipRecord(c.Key()) {
+			// An ownership record comes or goes when rota claims or gives up an RRset, which is not a repair.
 			createsOrDeletes := len(c.Old.Data) == 0 || len(c.New.Data) == 0
 			if createsOrDeletes {
 				return false
@@ -81,8 +83,8 @@ func (z *zone) wasPublished(d desire, key rota.Key) bool {
 	if !found {
 		return false
 	}
-	now, _ := d.want(key)
-	return before.Set.Equal(now.Set) && slices.Equal(before.Drop, now.Drop) && before.Unproven == now.Unproven
+	current, _ := d.want(key)
+	return before.Set.Equal(current.Set) && slices.Equal(before.Drop, current.Drop) && before.Unproven == current.Unproven
 }
 
 // reportGone records an event for the leftovers, such as the records of a deleted service, that were already absent
@@ -103,7 +105,8 @@ func (z *zone) reportGone(ctx context.Context, d desire, have provider.Reading, 
 		if stillExists || have.Blocked[key.Name] != nil || slices.ContainsFunc(problems, isAboutName) {
 			continue
 		}
-		set.Name, set.Type = key.Name, key.Type
+		set.Name, set.Type = key.Name, key.Type // The set is the zero value if the DNS has no such RRset.
+		// Old and New are equal, because nothing was written. The event only ends the wait for the removal.
 		gone.Changes = append(gone.Changes, rota.Change{Old: set, New: set})
 	}
 	if len(gone.Changes) == 0 {

@@ -30,11 +30,13 @@ func (z *zone) round(ctx context.Context, d desire) (whole *provider.Reason, nam
 			z.fenceLosses = 0
 			return whole, names, err
 		}
-		// Another attempt is safe, because takeFence first confirms that this node still leads.
+		// The count carries over to later rounds. If another writer keeps taking the fence, these rounds therefore give up
+		// after their first loss.
 		z.fenceLosses++
 		if z.fenceLosses >= maxAttempts {
 			return whole, names, nil
 		}
+		// Another attempt is safe, because takeFence first confirms that this node still leads.
 	}
 	return &provider.Reason{
 		Code: provider.CodeMoving, Transient: true, Zone: z.name,
@@ -95,6 +97,7 @@ func (z *zone) finishWithoutWriting(
 	if whole != nil || err != nil {
 		return whole, err
 	}
+	// Another installation may have asked in the fence whether the owner of the zone is still running.
 	z.answerQuestion(ctx, have.Sets)
 	if _, conflict := d.fenceOwner(z.name, &z.o, have.Sets, z.imported); conflict != nil {
 		return conflict, nil

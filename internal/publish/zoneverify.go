@@ -57,6 +57,7 @@ func (z *zone) verifyChanges(
 	return names, needsRepair
 }
 
+// classifyUnverified decides for each unverified change whether it is applied, pending, blocked or missed.
 func (z *zone) classifyUnverified(
 	have provider.Reading, records index, effects map[rota.Name]provider.Effect,
 ) verification {
@@ -73,6 +74,7 @@ func (z *zone) classifyUnverified(
 			delete(z.repairs, key)
 			result.addApplied(c, sent.epoch, sent.start)
 		case sent.doubt && effects[key.Name] < provider.EffectDamaged:
+			// The server has never confirmed this change, and the name is intact, so there is nothing to repair.
 			// If the request can no longer arrive, the change is dropped here. The next plan will contain it again.
 			if z.inDoubt {
 				result.pending = append(result.pending, sent)
@@ -88,7 +90,8 @@ func (z *zone) classifyUnverified(
 	return result
 }
 
-// shownRRset returns the current content of the RRset that a change has written.
+// shownRRset returns the current content of the RRset that a change has written. If any TTL is acceptable for that
+// RRset, the result has the written TTL, so that a comparison ignores the TTL.
 func shownRRset(have provider.Reading, records index, c rota.Change) rota.RRset {
 	key := c.Key()
 	shown, exists := records[key]
@@ -110,6 +113,7 @@ func (z *zone) acceptTTL(have provider.Reading, sent unverifiedChange, shown rot
 		z.learnTTL(written, shown.TTL)
 		return shown.TTL
 	}
+	// After an unconfirmed write, the TTL may still be the old one, so the zone learns nothing from it.
 	if showsNewData && z.sameTTL(have, written, shown.TTL) {
 		return shown.TTL
 	}

@@ -11,7 +11,8 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// writePlanAndReadBack writes the changes of a plan, except those that the DNS has refused recently.
+// writePlanAndReadBack writes the changes of a plan, except those that the DNS has refused recently. It first calls
+// endDoubt, so that an unanswered earlier request cannot undo the new changes.
 func (z *zone) writePlanAndReadBack(
 	ctx context.Context, d desire, plan ZonePlan, start time.Time,
 ) (whole *provider.Reason, names []*provider.Reason, err error) {
@@ -59,7 +60,7 @@ func (z *zone) writeAndReadBack(
 	case interrupted:
 		return nil, nil, errNewerDesire
 	case needsRepair:
-		return nil, nil, provider.ErrChanged
+		return nil, nil, provider.ErrChanged // The next attempt writes the damaged names again.
 	}
 	return whole, append(names, notApplied...), nil
 }

@@ -60,7 +60,8 @@ func (b *Ballot) Judge(targets []rota.TargetID) []rota.Verdict {
 	return changed
 }
 
-// verdictOn returns the next verdict on a target, and whether that verdict needs an event.
+// verdictOn returns the next verdict on a target, and whether that verdict needs an event. votes has the votes of all
+// vantages, while count has only those that count for the quorum.
 func (b *Ballot) verdictOn(id rota.TargetID, votes []rota.Vote, count *Count) (next rota.Verdict, differs bool) {
 	last := b.state.Verdict(id)
 	next, differs = decide(count.Quorum, last, count.Votes, count.Voices, b.state.Format(), b.now)
@@ -85,6 +86,7 @@ func (b *Ballot) Votes(id rota.TargetID) []rota.Vote {
 func (b *Ballot) votesOn(id rota.TargetID, buffer []rota.Vote) ([]rota.Vote, Count) {
 	votes := buffer[:0]
 	if id.IsReported() {
+		// No vantage probes this target. The endpoint's own agent reports its health, and has the only vote.
 		votes = append(votes, b.agent.vote(id))
 		return votes, Count{Quorum: state.AgentQuorum, Votes: votes, Voices: 1}
 	}

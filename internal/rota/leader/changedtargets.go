@@ -82,6 +82,7 @@ func appendChangedVotes(targets []rota.TargetID, before, after seenReport) []rot
 			targets = append(targets, opinion.Target)
 		}
 	}
+	// If both reports are too old to count, their differences change no vote.
 	if affectsAllVotes || after.fresh {
 		// ChangedOpinions also finds the targets that the new report no longer contains.
 		targets = append(targets, rota.ChangedOpinions(before.report, after.report)...)

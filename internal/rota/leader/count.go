@@ -74,14 +74,17 @@ func cannotVote(v rota.Vote) bool {
 	switch {
 	case v.Status != rota.Unknown:
 		return false
-	case v.Class == rota.ClassNone:
+	case v.Class == rota.ClassNone: // There is no result of a probe, so only the reason tells why.
 		return v.Reason == OutOfContactReason || strings.HasPrefix(v.Reason, abstainsPrefix)
 	}
+	// The probe has failed because of the vantage itself. A cancelled probe does not show that the vantage is unable to
+	// vote.
 	return v.Class.OwnFailure() && v.Class != rota.ClassCancelled
 }
 
 // withoutRegionalFailure removes the votes of a region if only that region finds the target down, and most other
-// vantages find it up. Such a failure affects only the clients of that region; see Verdict.UnreachableFrom.
+// vantages find it up. Such a failure affects only the clients of that region; see Verdict.UnreachableFrom. A region
+// consists of the vantages that a site lists.
 func withoutRegionalFailure(votes []rota.Vote, q rota.Quorum, sites *rota.SiteMap) []rota.Vote {
 	isDown := func(v rota.Vote) bool { return v.Status == rota.Down }
 	if !slices.ContainsFunc(votes, isDown) {

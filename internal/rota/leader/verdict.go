@@ -17,7 +17,7 @@ func decide(
 ) (rota.Verdict, bool) {
 	need, err := q.Needed(voices)
 	if err != nil {
-		return last, false
+		return last, false // Without a valid quorum, the verdict stays.
 	}
 	quorumSaysUp := q.CountVotes(votes, rota.Up) >= need
 	quorumSaysDown := q.Agreeing(votes, rota.Down) >= need
@@ -53,8 +53,9 @@ func decide(
 // agreedUnreachable reports whether a failed target is unreachable, as opposed to responding with errors.
 // The result stays as it was unless only the opposite finding has a quorum.
 func agreedUnreachable(q rota.Quorum, wasUnreachable bool, votes []rota.Vote, need int) bool {
+	hasQuorum := func(unreachable bool) bool { return countFailures(q, votes, unreachable) >= need }
 	opposite := !wasUnreachable
-	if countFailures(q, votes, opposite) >= need && countFailures(q, votes, wasUnreachable) < need {
+	if hasQuorum(opposite) && !hasQuorum(wasUnreachable) {
 		return opposite
 	}
 	return wasUnreachable

@@ -15,7 +15,7 @@ func (f *family) add(s *EndpointState) {
 		old = nil // An endpoint that was removed and added again has no history.
 	}
 	if old != nil && f.service.Disabled {
-		m.Asks = old.Asks
+		m.Asks = old.Asks // A disabled service is frozen, so the endpoint keeps the weight that it last asked for.
 	}
 	s.fillHealth(&m, old)
 	f.inheritDelay(&m, old)
@@ -171,7 +171,8 @@ func (f *family) hasLastResort() bool {
 // anyWorks reports whether an endpoint is up, or could serve as a last resort.
 func (f *family) anyWorks() bool { return f.count.up > 0 || f.hasLastResort() }
 
-// isDead reports whether endpoints of the family have failed, and no endpoint is known to work.
+// isDead reports whether endpoints of the family have failed, and no endpoint is known to work. A replaced endpoint
+// that still serves counts as working.
 func (f *family) isDead() bool {
 	return f.count.down > 0 && !f.anyWorks() && len(f.facts.replaced) == 0
 }

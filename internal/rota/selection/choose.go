@@ -115,9 +115,11 @@ func (c *chooser) chooseCommonPriority() {
 		return
 	}
 	standby := c.commonStandby()
+	// If a hold has just moved or ended in one family, the other family follows.
 	if c.anyHoldYielded() {
 		c.v4.hold.standby, c.v6.hold.standby = standby, standby
 	}
+	// The priorities of both families take part in this choice, although IPv4 makes it.
 	choice, found := c.v4.chooseWithHold(standby, c.v4.priorities, c.v6.priorities)
 	if found && !c.holdForbids(choice.priority) {
 		common := new(choice)
@@ -125,6 +127,8 @@ func (c *chooser) chooseCommonPriority() {
 	}
 }
 
+// failsOverTogether reports whether both families must use the same priority. A family that stands by gives no answer,
+// so it must not restrict the choice of the other family.
 func (c *chooser) failsOverTogether() bool {
 	policy := &c.service.Policy
 	isConfigured := policy.Families == rota.FamiliesTogether || policy.Failback.IsStrict()

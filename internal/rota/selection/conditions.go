@@ -14,7 +14,7 @@ import (
 func (s *EndpointState) ApplyConditions() {
 	health, reason := s.Endpoint.Conditions.Overrule(s.Health)
 	if reason == "" {
-		return
+		return // No condition overrules the checks.
 	}
 	s.Health, s.Since = health, time.Time{}
 	s.Unreachable, s.Trial, s.Disputed = false, false, false
@@ -49,28 +49,29 @@ func (s *EndpointState) leftForKnownReason(old *Candidate) bool {
 	if c.Draining || c.Unready || c.Lost || s.Override.TakesOut() {
 		return true
 	}
+	// The reason may have ended by now, so the previous selection counts too.
 	return old != nil && (old.Health == rota.Draining || old.Cause == CausePending)
 }
 
 // dropPending drops the pending endpoints if another endpoint works.
 func (f *family) dropPending() {
 	var pending []*Candidate
-	others := f.count
+	withoutPending := f.count
 	for i, s := range f.endpoints {
 		m := &f.candidates[i]
 		couldServe := m.Health == rota.Up || m.Health == rota.Unknown
 		if s.Endpoint.Conditions.Pending && s.Override == nil && couldServe {
 			pending = append(pending, m)
-			others.remove(m.Health)
+			withoutPending.remove(m.Health)
 		}
 	}
-	if others.up == 0 && !f.hasLastResort() {
+	if withoutPending.up == 0 && !f.hasLastResort() {
 		return
 	}
 	for _, m := range pending {
 		m.drop(StepEligible, CausePending)
 	}
-	f.count = others
+	f.count = withoutPending
 }
 
 // delayRemovals keeps a drained endpoint in the answer until Service.RemovalDelay has passed.
@@ -84,6 +85,7 @@ func (f *family) delayRemovals() {
 		if !m.leavesAsPlanned() || !f.servedBeforeAt(i) || f.hold.bars(m) {
 			continue
 		}
+		// A delay that is already running keeps its end. Otherwise, each decision would prolong it.
 		until := earliest(f.Now.Add(f.service.RemovalDelay), f.previous(i).Until)
 		if f.Now.Before(until) {
 			m.Step, m.Until = StepKept, until

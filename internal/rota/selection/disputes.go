@@ -71,6 +71,7 @@ func isAliasDisputed(addresses []EndpointState, health rota.Status) bool {
 func (f *family) noteDispute(m, old *Candidate, s *EndpointState) {
 	disputed := s.Disputed
 	if f.service.Disabled {
+		// A disabled service is frozen, so the result of the previous selection stays.
 		disputed = old != nil && old.Cause == CauseDisputed
 	}
 	upByItsChecks := m.Health == rota.Up && s.Override == nil
@@ -99,6 +100,8 @@ func (f *family) dropDisputed() {
 	if tooFewRemain || !f.couldGetClients(disputed) {
 		return
 	}
+	// Try the choice without the disputed endpoints. Undo the attempt if no priority could serve (a panic), or if a held
+	// priority would serve (a failback).
 	f.countDisputedAsDown(true)
 	choice, found := f.chooseAlone()
 	if !found || f.hold.avoids(choice.priority) {
@@ -119,7 +122,7 @@ func (f *family) couldGetClients(candidates []*Candidate) bool {
 // countDisputedAsDown sets how disputed endpoints count, and assesses the priorities again.
 func (f *family) countDisputedAsDown(asDown bool) {
 	f.disputes.countAsDown = asDown
-	f.facts.checkWorks = false
+	f.facts.checkWorks = false // assessPriorities sets this fact again if it is still true.
 	f.assessPriorities()
 }
 

@@ -18,6 +18,7 @@ func (f *family) noteFailure(m, old *Candidate, s *EndpointState) {
 	case wasDown && !isDown:
 		m.forgiveWithdrawnFailure(s)
 	}
+	// m.Health may be inherited. Only a current verdict can tell whether the endpoint is unreachable.
 	if s.Health == rota.Down {
 		m.Unreachable = s.Unreachable
 	}
@@ -42,6 +43,8 @@ func (f *family) noteNewFailure(m, old *Candidate, s *EndpointState) {
 	}
 	wasDraining := old != nil && old.Health == rota.Draining
 	isPlanned := s.Override != nil || wasDraining
+	// m.Fell is still the time of the previous failure. If that failure was the only recent one, and the leader has
+	// withdrawn it, the new failure is not a flap.
 	isFirstRealFailure := m.Flaps == 0 && s.Withdrawals.cover(m.Fell)
 	if !isFirstRealFailure {
 		m.Flaps = f.countFlaps(m, fell, isPlanned)
@@ -60,6 +63,7 @@ func (f *family) countFlaps(m *Candidate, fell time.Time, planned bool) uint8 {
 		return 0
 	}
 	sinceLastFailure := fell.Sub(m.Fell)
+	// Each period of flapWindow times min_hold since the last failure takes back one doubling.
 	halvings := int64(sinceLastFailure / minHold / flapWindow)
 	flaps := int64(m.Flaps) - halvings
 	if !planned && sinceLastFailure >= minHold {
@@ -79,7 +83,8 @@ func (w Withdrawals) equal(o Withdrawals) bool {
 	return w.Marked.Equal(o.Marked) && w.Others.Equal(o.Others)
 }
 
-// cover reports whether the failure at the time fell was withdrawn for all checks that it affected.
+// cover reports whether the failure at the time fell was withdrawn for all checks that it affected. That is the case if
+// a withdrawal came after the failure, and no other verdict has changed since the failure.
 func (w Withdrawals) cover(fell time.Time) bool { return w.Marked.After(fell) && w.Others.Before(fell) }
 
 // forgiveWithdrawnFailure takes back the doubling of the delay if the failure that has just ended was withdrawn.

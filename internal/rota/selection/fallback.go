@@ -61,6 +61,7 @@ func (c *chooser) applyFallback() {
 	c.next.V6.replaceByFallback(&c.prev.V6, c.Now)
 }
 
+// replaceByFallback drops the addresses of a family, unless it has no endpoints or has chosen the fallback itself.
 func (p *FamilyPick) replaceByFallback(prev *FamilyPick, now time.Time) {
 	if p.Mode == ModeAbsent || p.Mode == ModeWithdrawn || p.Mode == ModeFallback {
 		return

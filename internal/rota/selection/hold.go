@@ -78,7 +78,8 @@ func (f *family) findHold(t rota.Type) {
 	if !f.policy.Failback.TakesPerson() {
 		return
 	}
-	if !f.Failback && !f.OnlyHeld {
+	discardsPreviousHold := f.Failback || f.OnlyHeld
+	if !discardsPreviousHold {
 		f.hold.inherit(&f.prev, f.candidates)
 	}
 	if kept, found := f.keptHoldFor(t); found {
@@ -155,7 +156,8 @@ func (h *failbackHold) extendOver(held []netip.Addr, candidates []Candidate) (mo
 		}
 	}
 	standby, found := bestPriorityWhere(candidates, func(m *Candidate) bool { return !isHeld[m.Priority] })
-	if !found || standby <= h.standby || !hasBetterPriority(candidates, standby) {
+	holdGrows := found && standby > h.standby && hasBetterPriority(candidates, standby)
+	if !holdGrows {
 		return false
 	}
 	h.standby = standby

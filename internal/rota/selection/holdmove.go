@@ -15,7 +15,7 @@ func (f *family) noteFailover(serving uint16) {
 		return
 	}
 	if !f.hold.lasting {
-		f.hold.standby = 0
+		f.hold.standby = 0 // In older formats, a hold ends as soon as another priority serves.
 	}
 	if f.hold.standby != 0 {
 		f.moveHoldFromLostStandby(serving)
@@ -33,6 +33,7 @@ func (f *family) moveHoldFromLostStandby(serving uint16) {
 	fell, failed := f.standbyFailure()
 	switch {
 	case failed && f.hold.covers(serving):
+		// The clients have returned to a held priority, such as the main server.
 		f.yieldAfterProbes(serving, fell)
 	case failed || wasRemoved:
 		f.hold.moveTo(serving, f.candidates)
@@ -65,11 +66,13 @@ func (f *family) yieldAfterProbes(serving uint16, standbyFell time.Time) {
 	if f.Local {
 		return // A node without a leader may only be cut off from the standby.
 	}
-	tookOver := f.Now
+	// The wait begins when the held priority takes over. If the previous mode was a panic or a warm-up, that happens now.
+	// Otherwise it happened when the standby failed or when the mode became normal, whichever was later.
+	takeoverTime := f.Now
 	if f.prev.Mode == ModeNormal {
-		tookOver = latest(standbyFell, f.prev.Since)
+		takeoverTime = latest(standbyFell, f.prev.Since)
 	}
-	f.hold.yielded = !f.awaitProbes(tookOver)
+	f.hold.yielded = !f.awaitProbes(takeoverTime)
 	if f.hold.yielded {
 		f.hold.moveTo(serving, f.candidates)
 	}
@@ -78,7 +81,8 @@ func (f *family) yieldAfterProbes(serving uint16, standbyFell time.Time) {
 // endHoldOnReturn handles a standby that recovers while yieldAfterProbes still waits. The main server has already taken
 // the clients, and has the newest data. The hold therefore yields at once, so that the clients do not move again.
 func (f *family) endHoldOnReturn() {
-	if !f.hold.canYield() || f.hold.standby == 0 || f.Local || !f.standbyJustLostClients() {
+	mayEndHold := f.hold.standby != 0 && f.hold.canYield() && !f.Local
+	if !mayEndHold || !f.standbyJustLostClients() {
 		return
 	}
 	serving := f.prev.worstServingPriority()
@@ -124,11 +128,13 @@ func (p *FamilyPick) worstServingPriority() (worst uint16) {
 // noteFailoverInPanic begins a hold if a panic has moved all clients to a working standby. That happens, for example,
 // if the main server fails while the standby is drained.
 func (f *family) noteFailoverInPanic() {
-	if !f.hold.canYield() || !f.hold.lasting || f.plan.priorityKnown {
+	tooFewAreUp := !f.plan.priorityKnown
+	if !tooFewAreUp || !f.hold.canYield() || !f.hold.lasting {
 		return
 	}
 	serving, _ := bestPriorityWhere(f.candidates, (*Candidate).isKept)
-	if serving > f.hold.standby && f.anyKept((*Candidate).passesChecks) {
+	isBeyondHold := serving > f.hold.standby // Without a hold, the standby is 0.
+	if isBeyondHold && f.anyKept((*Candidate).passesChecks) {
 		f.holdIfFailedOver(serving)
 	}
 }
@@ -153,6 +159,7 @@ func (f *family) hasFailed(i int) bool {
 	if m.Cause == CauseDisputed {
 		return true
 	}
+	// An endpoint that announces its own drain counts as failed, unless a person or Kubernetes has planned that drain.
 	isOut := m.EffectiveHealth() == rota.Down || m.EffectiveHealth() == rota.Draining
 	isPlanned := f.takenOut(i) || f.endpoints[i].Endpoint.Conditions.Draining
 	return isOut && !isPlanned && !m.New

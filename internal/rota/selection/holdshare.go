@@ -19,13 +19,14 @@ func (c *chooser) sharesHolds() bool {
 	if c.rules.lastingHolds {
 		return true
 	}
+	// Older formats share no holds, or only those of services without places and aliases.
 	return c.rules.holdForBothFamilies && !c.service.IsPlaced() && !c.service.HasAliases()
 }
 
 func (c *chooser) anyHoldYielded() bool { return c.v4.hold.yielded || c.v6.hold.yielded }
 
 // commonStandby returns the standby priority for two families that fail over together. A hold in either family counts
-// for both families, and so does the end of a hold.
+// for both families, and so does the end of a hold. A higher number holds more priorities, and 0 holds none.
 func (c *chooser) commonStandby() uint16 {
 	if c.anyHoldYielded() {
 		return min(c.v4.hold.standby, c.v6.hold.standby)
@@ -45,6 +46,7 @@ func (c *chooser) holdForbids(common uint16) bool {
 // in if its own standby cannot serve, or if the standby of the other family has failed.
 func (f *family) staysAtStandby(common uint16, other *family) bool {
 	if !f.hold.lasting {
+		// In older formats, the family stays only if the other family has no standby at all.
 		standby := f.hold.standby
 		standbyWorks := findPriority(f.priorities, standby).enough
 		return common < standby && standbyWorks && !hasStandby(other.candidates, standby)
@@ -69,7 +71,8 @@ func (h *failbackHold) findStandby(priorities []priorityState) (exists, works bo
 // shareHolds applies the holds of the other family and of other places to the answer of each family.
 func (c *chooser) shareHolds() {
 	v4, v6 := &c.next.V4, &c.next.V6
-	if c.v4.joint.choice != nil {
+	hasCommonPriority := c.v4.joint.choice != nil
+	if hasCommonPriority {
 		standby := c.commonStandby()
 		v4.FailedOverTo, v6.FailedOverTo = standby, standby
 	}
@@ -93,6 +96,7 @@ func (f *family) adoptHold(own, other *FamilyPick) {
 	}
 	standbyServes := f.standbyServesIn(other)
 	fails := own.Mode.Panic() && f.count.down > 0
+	// A family that was held before stays held, even if its endpoints have recovered.
 	isHeld := f.hold.existed || (fails && standbyServes)
 	if !isHeld {
 		return
@@ -103,6 +107,7 @@ func (f *family) adoptHold(own, other *FamilyPick) {
 	if leavesAnswer {
 		f.withhold(own)
 	}
+	// A lasting hold is recorded even while the family stays in the answer, so that the next decision inherits it.
 	if leavesAnswer || f.hold.lasting {
 		own.FailedOverTo = other.FailedOverTo
 	}
@@ -121,17 +126,20 @@ func (f *family) canAdoptHold(own *FamilyPick, standby uint16) bool {
 // standbyServesIn reports whether the answer of the other family sends clients to a working standby.
 func (f *family) standbyServesIn(other *FamilyPick) bool {
 	if !f.hold.lasting {
+		// In older formats, only the exact priority of the hold counts as the standby.
 		isServingStandby := func(m Candidate) bool { return m.Priority == other.FailedOverTo && m.Serves() }
 		return other.Mode == ModeNormal && slices.ContainsFunc(other.Candidates, isServingStandby)
 	}
-	var serves, isUp bool
+	var anyStandbyServes, anyStandbyIsUp bool
 	for _, m := range other.Candidates {
 		if m.Priority >= other.FailedOverTo {
-			serves = serves || m.Serves()
-			isUp = isUp || m.Health == rota.Up
+			anyStandbyServes = anyStandbyServes || m.Serves()
+			anyStandbyIsUp = anyStandbyIsUp || m.Health == rota.Up
 		}
 	}
-	return serves && (isUp || other.Mode == ModeNormal)
+	// A panic also answers with dead endpoints, so a standby must then be up. In the normal mode, a standby that serves
+	// is trusted, even if it is only forced up or has no verdict yet.
+	return anyStandbyServes && (anyStandbyIsUp || other.Mode == ModeNormal)
 }
 
 // withhold takes all endpoints out of the family's answer, because they wait for a failback.
@@ -139,9 +147,9 @@ func (f *family) withhold(own *FamilyPick) {
 	own.Candidates = own.Candidates[:len(f.endpoints)] // This removes replaced endpoints, which come last.
 	for i := range own.Candidates {
 		m := &own.Candidates[i]
-		m.Share, m.Back = 0, time.Time{}
+		m.Share, m.Back = 0, time.Time{} // This ends a slow start.
 		if f.takenOut(i) {
-			m.Step = StepEligible
+			m.Step = StepEligible // The candidate is dropped, but keeps its cause.
 		} else {
 			m.dropAsHeld()
 		}

@@ -44,6 +44,7 @@ func (f *family) uncounted(health healthView, lost map[siteKey]bool) positionSet
 		return nil
 	}
 	all := f.writtenEndpoints(health, lost)
+	// These priorities have a configured endpoint that works, and has no failed address.
 	hasFaultless := map[uint16]bool{}
 	for _, w := range all {
 		if len(w.up) > 0 && len(w.down) == 0 {

@@ -32,7 +32,7 @@ func (in Input) Select(prev *Selection, prevSites *rota.SiteMap) *Selection {
 func (in Input) selectForAllClients(prev *Selection) *Selection {
 	usual := choose(in.Service, in.Endpoints, prev.Usual(), in.Decision)
 	if shifted := in.shiftEach(usual); shifted != nil {
-		return shifted[0].over(usual)
+		return shifted[0].over(usual) // shiftEach returns one result for each argument.
 	}
 	return usual
 }
@@ -104,7 +104,8 @@ func (s *EndpointState) setLost() {
 }
 
 // fillHealth sets the health of a candidate, and marks it as new if it has a verdict but has never been up. old is the
-// candidate in the previous selection, or nil.
+// candidate in the previous selection, or nil. An endpoint that has only partly recovered (see Recovered) counts as up
+// if it was ever up before, and otherwise as unknown.
 func (s *EndpointState) fillHealth(m, old *Candidate) {
 	wasEverUp := old != nil && old.Health != rota.Unknown && !old.New
 	m.Health = s.Health

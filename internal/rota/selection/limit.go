@@ -7,7 +7,8 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// dropOverLimit is the step "limit". It keeps as many endpoints as Policy.Answers allows.
+// dropOverLimit is the step "limit". It keeps as many endpoints as Policy.Answers allows. Hosts that are in the answer
+// of the other family come first, and the other endpoints fill the remaining room.
 func (f *family) dropOverLimit() {
 	limit := f.policy.Answers
 	if limit <= 0 {
@@ -31,7 +32,7 @@ func (f *family) dropOverLimit() {
 
 // isPreferredHost reports whether the other family answers with the host of candidate i.
 func (f *family) isPreferredHost(i int) bool {
-	isReplaced := i >= len(f.endpoints)
+	isReplaced := i >= len(f.endpoints) // serveReplaced appends candidates that have no entry in f.endpoints.
 	return !isReplaced && f.joint.preferredHosts[f.endpoints[i].Endpoint.Name]
 }
 
@@ -65,6 +66,7 @@ func (f *family) dropByLoad(candidates []*Candidate, n int) {
 		shares[m] = Percent(f.endpoints[i].LoadShare)
 		wasKept[m] = rota.OneIf(old != nil && old.isKept())
 	}
+	// The load reduces the share, so the endpoint with the largest share is the least busy.
 	idleFirst := func(a, b *Candidate) int { return cmp.Compare(shares[b], shares[a]) }
 	keptFirst := func(a, b *Candidate) int { return cmp.Compare(wasKept[b], wasKept[a]) }
 	sortByHash(f.service.Name, candidates) // The hash breaks the ties of the next sort.

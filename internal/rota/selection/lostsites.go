@@ -34,6 +34,7 @@ func (f *family) isLost(i int, lost map[siteKey]bool) bool {
 	if len(lost) == 0 || !lost[f.siteKey(i)] {
 		return false
 	}
+	// In older formats, a lost site explains only unreachable endpoints, and not those that answer with errors.
 	return f.candidates[i].Unreachable || f.rules.sitesLostByErrors
 }
 
@@ -47,14 +48,15 @@ func (f *family) lostSites(health healthView) map[siteKey]bool {
 	for key, site := range sites {
 		alive.addIfWorking(key, site, &f.safety)
 	}
-	lost, names := map[siteKey]bool{}, map[string]bool{}
+	// A site has one key for each of its priorities, but counts only once for max_sites.
+	lost, lostNames := map[siteKey]bool{}, map[string]bool{}
 	for key, site := range sites {
 		if alive.confirmLoss(key, site) {
 			lost[key] = true
-			names[key.site] = true
+			lostNames[key.site] = true
 		}
 	}
-	if f.safety.MaxSites > 0 && len(names) > f.safety.MaxSites {
+	if f.safety.MaxSites > 0 && len(lostNames) > f.safety.MaxSites {
 		return nil
 	}
 	return lost
@@ -96,7 +98,7 @@ func (s survivors) addIfWorking(key siteKey, site siteState, safety *rota.Safety
 func (s survivors) confirmLoss(key siteKey, site siteState) bool {
 	otherSurvivors := len(s.sites) - rota.OneIf(s.sites[key.site])
 	if otherSurvivors == 0 {
-		return false
+		return false // No other site shows that the check is right.
 	}
 	total := site.up + site.down
 	failed := site.unreachable + site.errors
@@ -117,7 +119,7 @@ func (s survivors) confirmLoss(key siteKey, site siteState) bool {
 // countSites counts the candidates of each site. Endpoints without a site are left out.
 func (f *family) countSites(health healthView) map[siteKey]siteState {
 	sites := map[siteKey]siteState{}
-	var passing checkSet
+	var passing checkSet // The set is computed only when it is first needed.
 	for i := range f.candidates {
 		m, key := &f.candidates[i], f.siteKey(i)
 		if key.site == "" {
@@ -131,6 +133,7 @@ func (f *family) countSites(health healthView) map[siteKey]siteState {
 			if passing == nil {
 				passing = f.passingChecks(health)
 			}
+			// An error counts against the site only if other endpoints pass the same checks.
 			site.errors += rota.OneIf(passing.hasAllOf(f.endpoints[i].Endpoint))
 		}
 		if old := f.previous(i); old != nil && old.SiteLost {

@@ -64,12 +64,15 @@ func (f *family) noteRemovals() {
 	}
 }
 
-// startDelay starts the delay of a dropped candidate, if a new failure is the reason why it was dropped.
+// startDelay starts the delay of a dropped candidate, if a new failure is the reason why it was dropped. Setting m.Left
+// is what starts the delay.
 func (f *family) startDelay(m, old *Candidate) {
 	isUnhealthy := m.Cause == CauseDown || m.Cause == CauseAnnounced
 	switch {
 	case m.Cause == CauseDisputed && old.Serves():
-		m.Flaps = f.countFlaps(m, f.Now, false)
+		// A disputed endpoint is still up, so noteFailure has not recorded this failure.
+		const isPlanned = false
+		m.Flaps = f.countFlaps(m, f.Now, isPlanned)
 		m.Left, m.Fell = f.Now, f.Now
 	case isUnhealthy && old.Serves() && f.prev.Mode != ModeWarmup:
 		m.Left = f.Now
@@ -85,7 +88,8 @@ func (f *family) shortenDelayAfterPanic(m *Candidate) {
 	if !f.prev.Mode.Panic() || m.Health != rota.Down || m.Fell.IsZero() {
 		return
 	}
-	if !f.prev.noneWasUp {
+	anyWasUp := !f.prev.noneWasUp
+	if anyWasUp {
 		m.Left = m.Fell // The time of the panic counts as part of the delay.
 		return
 	}

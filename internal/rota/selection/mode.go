@@ -24,6 +24,7 @@ func (f *family) chooseMode() Mode {
 		return ModeNormal // Without verdicts, all endpoints of the best priority serve.
 	}
 	choice, found := f.healthyPriority()
+	// Drains alone cause no panic, so min_published applies only if an endpoint is down.
 	tooFewAreLeft := f.count.down > 0 && f.count.up < f.safety.MinPublished
 	if !found || tooFewAreLeft {
 		return f.choosePanicMode()
@@ -65,6 +66,7 @@ func (f *family) choosePanicMode() Mode {
 			return ModeNone
 		}
 	}
+	// This is the rule for `on_all_down: keep`, and for a fallback that may not answer.
 	return f.keepLastGoodAnswer()
 }
 

@@ -49,11 +49,14 @@ func (f *family) isFailureCredible(m *Candidate) bool {
 	if f.plan.standbyFailed || f.facts.fullShift.failedWithoutClients(m) {
 		return true
 	}
-	if f.facts.unready[m.Address] && f.anyWorks() {
+	// If the check passes although no endpoint counts as up, the endpoints that pass it are drained or draining. They are
+	// a better answer than this candidate.
+	checkPassesElsewhere := m.SiteLost || f.facts.checkWorks
+	if checkPassesElsewhere && f.count.up == 0 {
 		return true
 	}
-	checkPassesElsewhere := m.SiteLost || f.facts.checkWorks
-	return checkPassesElsewhere && f.count.up == 0
+	// This test comes last, because anyWorks may scan all candidates.
+	return f.facts.unready[m.Address] && f.anyWorks()
 }
 
 // dropInPanic is the step "panic". It reduces the candidates to the answer that the mode asks for.
@@ -99,6 +102,7 @@ func (f *family) serveLeaving() Mode {
 		return ModeFallback
 	}
 	mode := f.readmitLeaving()
+	// A new family still warms up, even if a person has taken out all its endpoints.
 	hasVerdict := func(m Candidate) bool { return m.Health != rota.Unknown }
 	if f.prev.hasNoAnswerYet() && !slices.ContainsFunc(f.candidates, hasVerdict) {
 		return ModeWarmup

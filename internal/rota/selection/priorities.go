@@ -40,8 +40,9 @@ func (f *family) markStablePriorities() {
 	if f.anyUpButDelayed() {
 		withoutDelayed = f.prioritiesWith(f.healthWithDelays)
 	}
-	for i, rest := range withoutDelayed {
+	for i, rest := range withoutDelayed { // Both lists have the same priorities in the same order.
 		// A Kubernetes cluster that has served while some nodes were down can also serve while these nodes are delayed.
+		// In older formats, one endpoint is enough for every service.
 		oneIsEnough := !f.rules.growingDelay || f.isServingCluster(rest.priority)
 		if oneIsEnough {
 			f.priorities[i].stable = rest.up > 0
@@ -81,7 +82,7 @@ func (f *family) countDrained() {
 	}
 	for i, state := range f.priorities {
 		if f.safety.EnoughUp(state.up+drained[state.priority], state.down) {
-			f.priorities[i].enough = state.up > 0
+			f.priorities[i].enough = state.up > 0 // Drained endpoints take no clients, so another endpoint must be up.
 			f.facts.checkWorks = true
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 // awaitRecovery reports whether a panic continues although enough endpoints are up again.
 func (f *family) awaitRecovery() bool {
+	// With expect_up, the other endpoints are meant to stay down. During a freeze, the wait would never end.
 	mayWait := f.rules.answerBeforeFailures && f.policy.ExpectUp <= 0 && !f.Frozen
 	if !mayWait || f.prev.Mode != ModeKeep {
 		return false

@@ -20,7 +20,10 @@ func (f *family) replacedEndpoints() (replaced []Candidate) {
 			continue // No new endpoint can become up during a freeze, so an edit takes effect at once.
 		}
 		worked := old.Serves() && old.Health == rota.Up
-		if worked && !f.hold.bars(&old) && configured.Find(old.Address) == nil {
+		if !worked || f.hold.bars(&old) {
+			continue
+		}
+		if wasRemoved := configured.Find(old.Address) == nil; wasRemoved {
 			replaced = append(replaced, asReplaced(old))
 		}
 	}
@@ -35,6 +38,7 @@ func (f *family) awaitsNewEndpoint() bool {
 		if m.proven() || f.hold.bars(m) {
 			continue
 		}
+		// An endpoint that has been down since an earlier edit starts no wait, but it continues a running wait.
 		justAdded := m.Health == rota.Unknown || f.previous(i) == nil
 		if justAdded || alreadyWaits {
 			return true
@@ -88,7 +92,7 @@ func (p *FamilyPick) withoutReplaced(service rota.Name, policy rota.Policy) *Fam
 		}
 		mayServe := m.Cause.Origin() != ByPerson && !p.bars(&m, policy)
 		if mayServe && !m.proven() {
-			m.Step = StepKept
+			m.Step = StepKept // serveReplaced has dropped this new endpoint, because it has not been up yet.
 		}
 		configured.Candidates = append(configured.Candidates, m)
 	}

@@ -46,7 +46,8 @@ func (f *family) findFullShift() *FullShift {
 	return f.FullShift
 }
 
-// wasDownBeforeEnd reports whether an endpoint failed before the shift ended, and is still down. x may be nil.
+// wasDownBeforeEnd reports whether an endpoint failed before the shift ended, and is still down. x may be nil. While
+// the shift runs, every failure counts.
 func (x *FullShift) wasDownBeforeEnd(m *Candidate) bool {
 	return x != nil && m.Health == rota.Down && (x.Ended.IsZero() || !m.Fell.After(x.Ended))
 }

@@ -11,6 +11,7 @@ import (
 const slowStartStages = 10
 
 // noteReturn begins the slow start of candidate i if it returns after a failure, or continues a running slow start.
+// Candidate.Back is the time at which the slow start began.
 func (f *family) noteReturn(i int) {
 	m, old := &f.candidates[i], f.previous(i)
 	if f.policy.SlowStart <= 0 || old == nil {
@@ -27,7 +28,7 @@ func (f *family) noteReturn(i int) {
 func (f *family) wasOutByFailure(m, old *Candidate) bool {
 	switch old.Cause {
 	case CauseDown, CauseAnnounced, CauseNotLastGood, CausePending, CauseDisputed:
-		return !m.Left.IsZero()
+		return !m.Left.IsZero() // Left is zero if the endpoint has never served, or has left without a delay.
 	case CauseHeld, CauseAwaitsFailback:
 		return true
 	case CausePriorityLost:
@@ -70,6 +71,7 @@ func (f *family) handBack() {
 			totalWeight += uint64(max(m.Weight, 1))
 		}
 	}
+	// The standbys divide the missing weight in proportion to their own weights, where a weight of 0 counts as 1.
 	for _, m := range standbys {
 		m.Step, m.Cause = StepKept, CauseHandingBack
 		m.Takes = fractionOf(missing, uint64(max(m.Weight, 1)), totalWeight)
@@ -84,8 +86,9 @@ func (f *family) mayHandBack() bool {
 	return hasSlowStart && usesWeights && f.plan.priorityKnown && !f.policy.Failback.IsStrict()
 }
 
-// missingWeight returns how much of its full weight the serving priority lacks, in hundredths. It also reports whether
-// an endpoint of that priority is in its slow start.
+// missingWeight returns the weight that the serving priority lacks, multiplied by 100. For example, an endpoint with
+// the weight 2 that has reached 30 % lacks 140. It also reports whether an endpoint of that priority is in its slow
+// start.
 func (f *family) missingWeight() (missing uint64, isStarting bool) {
 	for i := range f.candidates {
 		m := &f.candidates[i]

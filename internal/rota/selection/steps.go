@@ -48,7 +48,10 @@ var stepNames = func() (names [numSteps]string) {
 // Steps yields the steps that can drop an endpoint, in their order.
 func Steps() iter.Seq[Step] {
 	return func(yield func(Step) bool) {
-		for s := StepKept + 1; s < numSteps && yield(s); s++ {
+		for s := StepKept + 1; s < numSteps; s++ {
+			if !yield(s) {
+				return
+			}
 		}
 	}
 }

@@ -31,8 +31,8 @@ func (c *chooser) applyStrictHold() {
 	v6.holdStrictly(standby)
 	v4.joint.standsBy = v4.hasOnlyStandbysOf(v6)
 	v6.joint.standsBy = v6.hasOnlyStandbysOf(v4)
-	isGone := standby != 0 && !hasStandby(v4.candidates, standby) && !hasStandby(v6.candidates, standby)
-	v4.joint.standbyIsGone, v6.joint.standbyIsGone = isGone, isGone
+	standbyIsGone := standby != 0 && !hasStandby(v4.candidates, standby) && !hasStandby(v6.candidates, standby)
+	v4.joint.standbyIsGone, v6.joint.standbyIsGone = standbyIsGone, standbyIsGone
 }
 
 // commonStrictHold returns the standby priority for both families. A family without a standby follows the other family,
@@ -60,6 +60,7 @@ func (f *family) holdStrictly(standby uint16) {
 		return
 	}
 	f.hold.standby = standby
+	// The priorities are counted first, because barred endpoints no longer count.
 	priorities := f.prioritiesWith((*Candidate).EffectiveHealth)
 	for i := range f.candidates {
 		if m := &f.candidates[i]; f.hold.bars(m) {
@@ -146,8 +147,8 @@ func neededStrictHold(prev, next *Selection, d Decision) uint16 {
 	_, worstNow := next.prioritiesInUse()
 	bestBefore, _ := prev.prioritiesInUse()
 	standbyServes := worstNow > mainPriority
-	hadAllClients := bestBefore >= worstNow
-	if standbyServes && (!hadAllClients || d.Edited) {
+	standbyHadAllClients := bestBefore >= worstNow
+	if standbyServes && (!standbyHadAllClients || d.Edited) {
 		return worstNow
 	}
 	return 0

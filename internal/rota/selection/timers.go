@@ -41,15 +41,16 @@ func (f *family) awaitProbes(start time.Time) bool {
 	return true
 }
 
-// timeToPass returns how long the slowest required check may need to find a working endpoint up.
+// timeToPass returns how long the slowest required check may need to find a working endpoint up. That is one interval
+// until the next probe, plus the time for the fast probes that confirm a change.
 func (f *family) timeToPass() (longest time.Duration) {
 	for check := range f.requiredChecks {
-		retries := time.Duration(max(check.Fall, check.Rise)) * (check.Timeout + check.FastInterval)
+		retryTime := time.Duration(max(check.Fall, check.Rise)) * (check.Timeout + check.FastInterval)
 		if f.rules.shortWarmUp {
 			const probes = 3 // One success is enough, and two probes may be lost.
-			retries = min(retries, probes*(check.Timeout+rota.DefaultTiming().FastInterval))
+			retryTime = min(retryTime, probes*(check.Timeout+rota.DefaultTiming().FastInterval))
 		}
-		longest = max(longest, check.Interval+retries)
+		longest = max(longest, check.Interval+retryTime)
 	}
 	return longest
 }

@@ -31,13 +31,14 @@ func (f *family) answerBeforeTrouble() func(*Candidate) bool {
 	}
 	t := f.findTrouble()
 	if t.fromStart && f.count.unknown > 0 {
-		return nil
+		return nil // No failed endpoint has ever worked, and an endpoint without a verdict may still be up.
 	}
 	t.dead = f.findDeadIn(t)
 	if priority, found := f.shiftedPriorityBefore(t); found {
 		target := f.facts.fullShift.Target
 		return func(m *Candidate) bool { return m.Priority == priority && target[m.Address] && t.includes(m) }
 	}
+	// The earlier answer is not stored. It is chosen again, as if the failures of the trouble had not happened.
 	prioritiesBefore := f.prioritiesWith(upIf(t.includes))
 	choice, found := f.chooseWithHold(f.hold.standby, prioritiesBefore)
 	if !found {
@@ -46,6 +47,7 @@ func (f *family) answerBeforeTrouble() func(*Candidate) bool {
 	return func(m *Candidate) bool { return m.Priority == choice.priority && t.includes(m) }
 }
 
+// findTrouble finds the last series of failures. It ignores the endpoints that have never been up.
 func (f *family) findTrouble() *trouble {
 	var failures []time.Time
 	for m := range f.kept {
@@ -104,6 +106,8 @@ func (f *family) findDeadIn(t *trouble) map[netip.Addr]bool {
 	responds := func(m *Candidate) bool { return t.includes(m) && !m.Unreachable }
 	failedLast := func(m *Candidate) bool { return t.includes(m) && !m.Fell.Before(t.lastWave) }
 
+	// The endpoints that show such a sign are treated as up, and the usual rules then find the dead sites and priorities.
+	// The times of the failures are used only if the responses alone reveal no lost site.
 	responsesShowLoss := len(f.lostSites(upIf(responds))) > 0
 	canCompareTimes := f.rules.earlierLossesStay && !t.fromStart
 	if responsesShowLoss || !canCompareTimes {

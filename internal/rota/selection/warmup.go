@@ -12,10 +12,11 @@ func (f *family) awaitFirstVerdicts() bool {
 		return false
 	}
 	if f.hold.isStrict() {
-		return false // During a warm-up, another DNS would keep the barred addresses.
+		// Publishers write nothing during a warm-up, so the barred addresses would stay in the DNS that they update.
+		return false
 	}
 	if f.policy.ExpectUp > 0 && f.count.up >= f.policy.ExpectUp {
-		return false
+		return false // The remaining endpoints are expected to be down.
 	}
 	hasVerdict := f.count.anyUpOrDown() || f.count.draining > 0
 	if !hasVerdict {

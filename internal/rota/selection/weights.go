@@ -25,6 +25,7 @@ func (f *family) dropWeightless() {
 // canServeWithWeight reports whether a remaining candidate has a weight, and is expected to work. In a panic, the
 // candidate must be up, or belong to the answer from before the trouble.
 func (f *family) canServeWithWeight(m *Candidate) bool {
+	// If beforeTrouble is set, the step "panic" has already dropped the candidates outside that answer.
 	isTrusted := f.plan.mode.usesHealth() || m.EffectiveHealth() == rota.Up || f.plan.beforeTrouble != nil
 	return m.Weight > 0 && isTrusted
 }
@@ -53,6 +54,8 @@ func (f *family) divideWeights() {
 }
 
 // weightScale returns a factor for all weights, so that dividing them by the sizes of their groups gives whole numbers.
+// For example, groups of two and three addresses with the weight 1 need the factor 6. At maxWeightScale, the division
+// may leave a remainder.
 func (f *family) weightScale(groupSizes map[string]uint64) uint64 {
 	scale := uint64(1)
 	for i := range f.candidates {

@@ -11,8 +11,9 @@ import (
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
-// Records returns what the name of a service has now, or nil if there is no such service. Everything that answers, publishes or checks records
-// reads them here. If the answer depends on the place, these are the records that any client gets.
+// Records returns what the name of a service has now, or nil if there is no such service. The name server answers with
+// these records, while the publishers and the witness use Wants. If the answer depends on the place, these are the
+// records that any client gets.
 func (s *State) Records(n rota.Name) selection.Records {
 	v, sel := s.decidedService(n)
 	switch {
