@@ -33,9 +33,15 @@ func TestWordsOfStories(t *testing.T) {
 			story: "one/name-servers-die+node-restarts",
 			says: []string{
 				") or earlier.",
+				"incident  example.test had a name server problem: www.example.test for ",
 				"example.test was down because of a name server problem at 198.51.100.53:53 (seen for ",
 			},
 			untrue: "lame had",
+		},
+		{
+			story:  "one/api-fails-briefly+main-dies",
+			says:   []string{"failed over to the standby after a failure at "},
+			untrue: "to the standby since",
 		},
 		{
 			story:  "two/standby-dies+api-fails",

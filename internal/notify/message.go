@@ -294,6 +294,8 @@ func (p *Listed) since(now time.Time) string {
 	switch {
 	case p.Since.IsZero():
 		return ""
+	case p.Gets == status.GetsStandby && isOfService(p.Kind): // the DNS may have followed minutes later
+		return " after a failure at " + timeAndAge(now, p.Since)
 	case status.KindOf(p.Kind).FoundLate:
 		return " since " + timeAndAge(now, p.Since) + " or earlier"
 	}

@@ -178,11 +178,12 @@ func incidentPayload(m Message, members []int, alerts []alert) *pagerPayload {
 			details[name] = value
 		}
 	}
-	summary := phrase(o.Name, o.Kind)
+	summary := details["summary"] // the title that all other receivers get
 	if len(members) > 1 {
-		summary, details["affected"] = summary+andMore(len(members)-1, "other problem")+" with the same cause", humanize.Names(names, maxNames)
-		if !slices.ContainsFunc(members, func(i int) bool { return alerts[i].Annotations["summary"] != details["summary"] }) {
-			summary = details["summary"] // it names the cause
+		details["affected"] = humanize.Names(names, maxNames)
+		hasOtherTitle := func(i int) bool { return alerts[i].Annotations["summary"] != details["summary"] }
+		if slices.ContainsFunc(members, hasOtherTitle) {
+			summary = phrase(o.Name, o.Kind) + andMore(len(members)-1, "other problem") + " with the same cause"
 		}
 	}
 	return &pagerPayload{cutAtSpace(summary, maxSummary), m.Node, pagerSeverities[level], details}

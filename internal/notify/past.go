@@ -143,7 +143,11 @@ func overLines(all []Past) (out []string) {
 func missedLines(all []Past) (out []string) {
 	for _, g := range groupPast(all) {
 		p := g.longest()
-		out = append(out, "For "+p.period()+", "+g.phrase())
+		opening := "For "
+		if p.Kind == "node" { // the message about a lost line is written before its connection succeeds
+			opening = "For at least "
+		}
+		out = append(out, opening+p.period()+", "+g.phrase())
 	}
 	return out
 }

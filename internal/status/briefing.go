@@ -204,6 +204,7 @@ func (in *situation) failoverBriefing(examined []serviceTrouble, only map[string
 		}
 		names[why] = append(names[why], services...)
 	}
+	judgedNow := map[string]bool{}
 	for i := range min(len(examined), maxJudgedNow) {
 		class := troubleGroup{services: examined[i : i+1]}
 		services := class.names(v.State)
@@ -211,13 +212,15 @@ func (in *situation) failoverBriefing(examined []serviceTrouble, only map[string
 		if v.sources.Judge == nil {
 			continue
 		}
+		judgedNow[examined[i].Name.Short()] = true // similar services may have defects of their own
 		for _, f := range v.sources.Judge(v.State, examined[i].Service).Findings {
 			add(obstacleText(f), services)
 		}
 	}
 	report := cmp.Or(v.failover, &FailoverReport{})
 	for _, e := range report.Entries {
-		add(obstacleText(e.Finding), ShortNames(e.Names))
+		others := where(ShortNames(e.Names), func(name string) bool { return !judgedNow[name] })
+		add(obstacleText(e.Finding), others)
 	}
 	sentences := obstacleSentences(obstacles[:min(len(obstacles), maxReasons)], names)
 	switch {

@@ -26,7 +26,12 @@ func (f *Finding) markAsWait(level Level) {
 
 // Patience returns how long the problem must last before people are told.
 func (f *Finding) Patience() time.Duration {
-	if f.patience == nil && f.Urgent() && !f.zoneMayBeLoading() {
+	switch {
+	case f.patience != nil:
+		return *f.patience
+	case f.Kind == problemDiffers && f.Escalated() && !f.Bogus:
+		return restartTime // name servers deny a zone while they load it, or while a key is replaced
+	case f.Urgent():
 		return 0
 	}
 	return f.incidentPatience()
@@ -37,18 +42,12 @@ func (f *Finding) incidentPatience() time.Duration {
 	switch {
 	case f.patience != nil:
 		return *f.patience
-	case f.zoneMayBeLoading():
-		return restartTime
+	case f.ZonesFail(): // clients have felt it, like a failed endpoint
+		return 0
 	case f.Kind == problemNode:
 		return troubleRowOf(f.TroubleKind).patience
 	}
 	return KindOf(f.Kind).Patience
-}
-
-// zoneMayBeLoading reports whether no name server answers for a zone. That also happens while they load the zone, or
-// while a key is replaced.
-func (f *Finding) zoneMayBeLoading() bool {
-	return f.Kind == problemDiffers && f.Escalated() && !f.Bogus
 }
 
 // levelOfWaits returns the level of the held changes if all of them are waits that end by themselves, or else "".
