@@ -14,7 +14,7 @@ import (
 func (z *zone) read(
 	ctx context.Context, d desire, mayWrite bool,
 ) (have provider.Reading, whole *provider.Reason, err error) {
-	previous := *z.dns
+	previous := *z.dns // z.dns remembers the last reading, which fetchRecords replaces.
 	ownedFenceBefore := z.ownsFence
 	whole, err = z.fetchRecords(ctx, d, mayWrite)
 	if whole != nil || err != nil {
@@ -22,7 +22,7 @@ func (z *zone) read(
 	}
 
 	have = z.dns.have
-	z.unmanaged.read = &have
+	z.unmanaged.read = &have // After the round, the search for unmanaged records uses this reading.
 	if have.Failed != nil {
 		z.showDamage("an accepted write has failed", have.Failed)
 	}

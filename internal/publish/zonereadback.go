@@ -37,12 +37,12 @@ func (z *zone) readBack(ctx context.Context, keys []rota.Key) (provider.Reading,
 func (z *zone) allowedDelay(have provider.Reading) time.Duration {
 	shown, conflict := fenceOfZone(z.name, &z.o, nil, have.Sets)
 	switch {
-	case conflict != nil: // The zone has another owner.
+	case conflict != nil: // The zone has another owner, or its fence is invalid.
 		return 0
 	case z.alone != nil && z.fence.Newer(shown):
 		// Without a leader, the write itself takes the fence, so the previous writer's fence may still be visible.
 		return fenceWithin
-	case !shown.SameWriter(z.fence): // Another writer has taken the fence.
+	case !shown.SameWriter(z.fence): // The fence is gone, or another writer has taken it.
 		return 0
 	case shown.Seq < z.fence.Seq: // The DNS still shows an earlier fence of this node.
 		return fenceWithin

@@ -74,7 +74,7 @@ func (z *zone) classifyUnverified(
 			delete(z.repairs, key)
 			result.addApplied(c, sent.epoch, sent.start)
 		case sent.doubt && effects[key.Name] < provider.EffectDamaged:
-			// The server has never confirmed this change, and the name is intact, so there is nothing to repair.
+			// The server has never confirmed this change, and the name is at worst partly written, so it needs no repair.
 			// If the request can no longer arrive, the change is dropped here. The next plan will contain it again.
 			if z.inDoubt {
 				result.pending = append(result.pending, sent)

@@ -119,6 +119,7 @@ func (v *voter) vote(id rota.TargetID) rota.Vote {
 
 	// Reports lose detail when they are packed for the network: a success loses its reason and its time, and other times
 	// are cut to milliseconds. The leader's own report is not packed, so the same detail is dropped here.
+	// The endpoint's own agent keeps its details, and a success without a reason keeps its time until votesToStore.
 	isDetailedSuccess := rota.PlainlyUp(opinion.Status, opinion.Class) && opinion.Reason != ""
 	if isDetailedSuccess && v.Name != rota.OwnAgent {
 		return vote

@@ -119,7 +119,8 @@ func (c *chooser) chooseCommonPriority() {
 	if c.anyHoldYielded() {
 		c.v4.hold.standby, c.v6.hold.standby = standby, standby
 	}
-	// The priorities of both families take part in this choice, although IPv4 makes it.
+	// The chosen priority must work in both families. If only held priorities work, the priority of the previous IPv4
+	// answer is preferred.
 	choice, found := c.v4.chooseWithHold(standby, c.v4.priorities, c.v6.priorities)
 	if found && !c.holdForbids(choice.priority) {
 		common := new(choice)

@@ -130,12 +130,15 @@ func (f *family) countDisputedAsDown(asDown bool) {
 // counts as up only if it really passes a check, because otherwise it is not known to be the better choice.
 func (f *family) countsInDispute(i int) rota.Status {
 	m, s := &f.candidates[i], f.endpoints[i]
-	isChecked := slices.ContainsFunc(s.Endpoint.Checks, func(u rota.Use) bool { return !u.Observe })
-	isTrusted := !s.Disputed || m.Cause == CauseForcedUp
-	switch {
-	case f.disputes.addresses[m.Address]:
+	if f.disputes.addresses[m.Address] {
 		return rota.Down
-	case isChecked && m.Health == rota.Up && isTrusted:
+	}
+	// disputes.addresses omits some disputed endpoints, such as those with an override.
+	if s.Disputed && m.Cause != CauseForcedUp {
+		return rota.Unknown
+	}
+	hasRequiredCheck := slices.ContainsFunc(s.Endpoint.Checks, func(u rota.Use) bool { return !u.Observe })
+	if hasRequiredCheck && m.Health == rota.Up {
 		return rota.Up
 	}
 	return rota.Unknown

@@ -19,7 +19,7 @@ func (f *family) chooseWithHold(standby uint16, own []priorityState, others ...[
 	if choice.priority >= standby || !f.rules.lastingHolds {
 		return choice, found
 	}
-	// The priority of the hold cannot serve, so choosePriority has fallen back to the best priority, which is held. But
+	// The priority of the hold cannot serve, so choosePriority has chosen a held priority, or none. But
 	// there may be further standbys: with a hold at priority 2, priority 3 must be tried before priority 1.
 	firstStandby, _ := slices.BinarySearchFunc(own, priorityState{priority: standby}, comparePriorities)
 	held, standbys := own[:firstStandby], own[firstStandby:]
@@ -95,8 +95,7 @@ func (f *family) replaceOverride(i int, o *rota.Override) {
 // dropHeldInPanic keeps recovered held endpoints out of a panic's answer, as long as a standby is up.
 func (f *family) dropHeldInPanic() {
 	isWorkingStandby := func(m *Candidate) bool { return m.EffectiveHealth() == rota.Up && !f.hold.avoids(m.Priority) }
-	tooFewAreUp := !f.plan.priorityKnown
-	if !tooFewAreUp || !f.anyKept(isWorkingStandby) {
+	if f.plan.priorityKnown || !f.anyKept(isWorkingStandby) {
 		return
 	}
 	for m := range f.kept {

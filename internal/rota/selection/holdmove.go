@@ -128,8 +128,7 @@ func (p *FamilyPick) worstServingPriority() (worst uint16) {
 // noteFailoverInPanic begins a hold if a panic has moved all clients to a working standby. That happens, for example,
 // if the main server fails while the standby is drained.
 func (f *family) noteFailoverInPanic() {
-	tooFewAreUp := !f.plan.priorityKnown
-	if !tooFewAreUp || !f.hold.canYield() || !f.hold.lasting {
+	if f.plan.priorityKnown || !f.hold.canYield() || !f.hold.lasting {
 		return
 	}
 	serving, _ := bestPriorityWhere(f.candidates, (*Candidate).isKept)

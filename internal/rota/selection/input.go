@@ -108,13 +108,15 @@ func (s *EndpointState) setLost() {
 // if it was ever up before, and otherwise as unknown.
 func (s *EndpointState) fillHealth(m, old *Candidate) {
 	wasEverUp := old != nil && old.Health != rota.Unknown && !old.New
-	m.Health = s.Health
-	if s.Health == rota.Unknown && old != nil {
-		if !s.Recovered {
-			m.Health = old.Health // Without a result, the last known health stays.
-		} else if wasEverUp {
-			m.Health = rota.Up
-		}
+	switch {
+	case s.Health != rota.Unknown || old == nil:
+		m.Health = s.Health
+	case s.Recovered && wasEverUp:
+		m.Health = rota.Up
+	case s.Recovered:
+		m.Health = rota.Unknown // A new endpoint waits for the results of its other checks.
+	default:
+		m.Health = old.Health // Without a result, the last known health stays.
 	}
 	isOut := m.Health == rota.Down || m.Health == rota.Draining
 	m.New = isOut && !wasEverUp

@@ -9,7 +9,7 @@ import (
 // A plan is what chooseMode decides, and what the steps then carry out.
 type plan struct {
 	mode          Mode
-	priorityKnown bool           // Enough endpoints are up to choose a priority.
+	priorityKnown bool           // This is false without verdicts, if too few endpoints are up, and while recovering.
 	choice        priorityChoice // The choice is valid only if priorityKnown is set.
 
 	// The remaining fields are for ModeKeep.

@@ -49,8 +49,8 @@ func (f *family) isFailureCredible(m *Candidate) bool {
 	if f.plan.standbyFailed || f.facts.fullShift.failedWithoutClients(m) {
 		return true
 	}
-	// If the check passes although no endpoint counts as up, the endpoints that pass it are drained or draining. They are
-	// a better answer than this candidate.
+	// SiteLost and checkWorks both mean that other endpoints pass the check. If count.up is 0, those endpoints are
+	// drained or draining. They still work, so they are a better answer than this candidate.
 	checkPassesElsewhere := m.SiteLost || f.facts.checkWorks
 	if checkPassesElsewhere && f.count.up == 0 {
 		return true

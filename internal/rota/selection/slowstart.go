@@ -28,7 +28,7 @@ func (f *family) noteReturn(i int) {
 func (f *family) wasOutByFailure(m, old *Candidate) bool {
 	switch old.Cause {
 	case CauseDown, CauseAnnounced, CauseNotLastGood, CausePending, CauseDisputed:
-		return !m.Left.IsZero() // Left is zero if the endpoint has never served, or has left without a delay.
+		return !m.Left.IsZero() // Left is zero if no delay has begun, or if a failback has ended the delay.
 	case CauseHeld, CauseAwaitsFailback:
 		return true
 	case CausePriorityLost:

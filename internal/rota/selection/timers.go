@@ -30,8 +30,8 @@ func latest(a, b time.Time) time.Time {
 	return a
 }
 
-// awaitProbes reports whether the checks still need time to find an endpoint up that has worked since start. If so, it
-// asks for another decision when that time is over.
+// awaitProbes reports whether the checks need more time. If an endpoint began to work at start, they may take
+// timeToPass to notice. During that wait, awaitProbes asks for another decision at its end.
 func (f *family) awaitProbes(start time.Time) bool {
 	length := f.timeToPass()
 	if !f.isNowWithin(start, length) {
