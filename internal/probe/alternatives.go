@@ -1,6 +1,8 @@
 package probe
 
 import (
+	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -34,12 +36,18 @@ func isSilence(status rota.Status, class rota.Class) bool {
 	return status == rota.Down && class.Unreachable() && class != rota.ClassRefused
 }
 
+// mayBeSilence also counts a failed command, because its exit code does not say whether the server has answered.
+func mayBeSilence(status rota.Status, class rota.Class) bool {
+	commandFailed := status == rota.Down && class == rota.ClassExit
+	return commandFailed || isSilence(status, class)
+}
+
 // changesSilence reports whether a new vote or result says that a working target has fallen silent, or the reverse.
 func changesSilence(old *rota.Opinion, status rota.Status, class rota.Class) bool {
 	if old.Status == rota.Up {
-		return isSilence(status, class)
+		return mayBeSilence(status, class)
 	}
-	return status == rota.Up && isSilence(old.Status, old.Class)
+	return status == rota.Up && mayBeSilence(old.Status, old.Class)
 }
 
 // observeJointly takes in the result of a probe, before the opinion of e follows it. was and is are the streaks before
@@ -65,7 +73,7 @@ func (s *scheduler) observeJointly(e *entry, was, is rota.Streak, began, now int
 // observe notes for which targets the group need not wait any longer.
 func (group *jointVote) observe(id rota.TargetID, is rota.Streak, began int64) {
 	old, result := group.oldVotes[id].Status, is.Last.Status
-	lineWorks := old == rota.Up && result != rota.Unknown && !isSilence(result, is.Last.Class)
+	lineWorks := old == rota.Up && result != rota.Unknown && !mayBeSilence(result, is.Last.Class)
 	isStillDown := old == rota.Down && result == rota.Down && began >= group.began // an older probe proves nothing
 	switch {
 	case lineWorks:
@@ -84,8 +92,8 @@ func (s *scheduler) beginJointVote(first *entry, now int64) {
 	alternatives := s.p.alternatives(first.id())
 	others := s.ungroupedLike(first, alternatives)
 	group := s.joint.awaitingAnyOf(alternatives) // several main servers may share a standby
-	if group == nil && len(others) == 0 {
-		return
+	if group == nil && !s.anyAtOtherAddress(others, first) {
+		return // the checks of a single server need not wait for each other
 	}
 	if group == nil {
 		group = &jointVote{began: now, oldVotes: map[rota.TargetID]*rota.Opinion{}, awaited: map[rota.TargetID]bool{}}
@@ -107,9 +115,20 @@ func (s *scheduler) beginJointVote(first *entry, now int64) {
 	}
 }
 
+// anyAtOtherAddress reports whether one of the entries probes another address than first does.
+func (s *scheduler) anyAtOtherAddress(entries []*entry, first *entry) bool {
+	addressOf := func(e *entry) netip.Addr {
+		place, _ := s.list.find(e.id())
+		return s.list.addresses.at(place)
+	}
+	return slices.ContainsFunc(entries, func(e *entry) bool { return addressOf(e) != addressOf(first) })
+}
+
 // timeToChangeVote returns how long early probes may need to change a vote. The first timeout is for a probe in flight.
+// Each further probe may also need a whole timeout, because commands do not overlap.
 func timeToChangeVote(t rota.Timing) time.Duration {
-	return 2*t.Timeout + time.Duration(max(t.Fall, t.Rise))*t.FastInterval
+	probes := time.Duration(max(t.Fall, t.Rise))
+	return t.Timeout + probes*(t.Timeout+t.FastInterval)
 }
 
 // awaitingAnyOf returns a group that waits for one of the targets, or nil.
@@ -131,7 +150,7 @@ func (s *scheduler) ungroupedLike(first *entry, alternatives []rota.TargetID) (o
 		}
 		vote := s.list.opinions[place]
 		bothUp := vote.Status == rota.Up && first.opinion.Status == rota.Up
-		bothSilent := isSilence(vote.Status, vote.Class) && first.opinion.Status == rota.Down
+		bothSilent := mayBeSilence(vote.Status, vote.Class) && first.opinion.Status == rota.Down
 		if !bothUp && !bothSilent {
 			continue
 		}

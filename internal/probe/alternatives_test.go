@@ -9,12 +9,15 @@ import (
 )
 
 // silence lets the probes of some targets time out from now on, and all other probes pass.
-func (w *fakeNetwork) silence(silent ...rota.TargetID) {
+func (w *fakeNetwork) silence(silent ...rota.TargetID) { w.silenceAs(rota.ClassTimeout, silent...) }
+
+// silenceAs is like silence, but the probes report another class after their timeout.
+func (w *fakeNetwork) silenceAs(class rota.Class, silent ...rota.TargetID) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.answer = func(id rota.TargetID, _ int) finding {
 		if slices.Contains(silent, id) {
-			return down(rota.ClassTimeout, "no answer")
+			return down(class, "no answer")
 		}
 		return up("fine")
 	}
@@ -66,6 +69,21 @@ func TestAlternativesFallAndReturnTogether(t *testing.T) {
 	}
 }
 
+// A plugin for a database ends with an exit code if it cannot connect.
+func TestAlternativesWithCommandsFallAndReturnTogether(t *testing.T) {
+	withMainAndStandby(t, func(p *Prober, w *fakeNetwork, main, standby rota.TargetID) {
+		w.silenceAs(rota.ClassExit, main, standby)
+		if n := firstVotesFor(rota.Down, p); n != 2 {
+			t.Errorf("%d of 2 targets went down first", n)
+		}
+		time.Sleep(time.Minute)
+		w.silence()
+		if n := firstVotesFor(rota.Up, p); n != 2 {
+			t.Errorf("%d of 2 targets returned first", n)
+		}
+	})
+}
+
 func TestWorkingAlternativeDelaysNoFailover(t *testing.T) {
 	withMainAndStandby(t, func(p *Prober, w *fakeNetwork, main, _ rota.TargetID) {
 		w.silence(main)
@@ -106,15 +124,20 @@ func TestSlowCheckOfTheMainServerDelaysNoFailover(t *testing.T) {
 	slow.Fall = 10
 	all = append(all, rota.NewTarget(all[0].Address, slow))
 	quickMain, standby, slowMain := all[0].ID, all[1].ID, all[2].ID
-	options := Options{Alternatives: func(rota.TargetID) []rota.TargetID { return []rota.TargetID{quickMain, standby, slowMain} }}
-	inBubble(t, options, func(p *Prober, w *fakeNetwork) {
-		p.Set(all)
-		time.Sleep(time.Minute)
-		w.silence(quickMain, slowMain)
-		if n := firstVotesFor(rota.Down, p); n != 1 {
-			t.Errorf("%d checks were reported down first, want only the quick check", n)
-		}
-	})
+	for layout, alternatives := range map[string][]rota.TargetID{
+		"the standby has a check":  {quickMain, standby, slowMain},
+		"the standby has no check": {quickMain, slowMain},
+	} {
+		options := Options{Alternatives: func(rota.TargetID) []rota.TargetID { return alternatives }}
+		inBubble(t, options, func(p *Prober, w *fakeNetwork) {
+			p.Set(slices.Clone(all))
+			time.Sleep(time.Minute)
+			w.silence(quickMain, slowMain)
+			if n := firstVotesFor(rota.Down, p); n != 1 {
+				t.Errorf("%s: %d checks were reported down first, want only the quick check", layout, n)
+			}
+		})
+	}
 }
 
 func TestMainServersFallNoSoonerThanTheirSharedStandby(t *testing.T) {
