@@ -54,7 +54,24 @@ func (m Memory) sightings(found []Notice) (seen map[string]sighting, order []str
 			seen[id] = x
 		}
 	}
+	for i := range found {
+		if found[i].OmitsSome {
+			m.muteUnseen(seen, found[i].Kind)
+		}
+	}
 	return seen, order
+}
+
+// muteUnseen keeps all open problems of a kind open, because a finding may be about them without naming them.
+func (m Memory) muteUnseen(seen map[string]sighting, kind string) {
+	for i := range m.Entries {
+		e := &m.Entries[i]
+		x := seen[e.ID]
+		if e.open() == kind && rank(x.muted) < rank(kind) {
+			x.muted = kind
+			seen[e.ID] = x
+		}
+	}
 }
 
 // Look returns the memory after a look at all problems. Those that are muted, or of the kind warmup, only keep what is known.
@@ -120,10 +137,15 @@ func (e *Entry) noteWordsForEnd(f *status.Finding, about int) {
 	if f.FailedOver {
 		e.lastResort = f.LastResort && !f.OnStandby
 	}
-	if e.owesMessage() && e.Was != "" {
-		return // a warning of three hours that ends in a short outage was no outage of three hours
+	// The end names the whole duration, so it gets the mildest words that the receiver has known. A warning of three
+	// hours that begins or ends with a short outage was no outage of three hours.
+	was := f.PastTitle(about)
+	hasToldWords := e.open() != "" && e.Was != ""
+	isKnownAsWarning := f.Level != status.LevelOutage && e.toldLevel != status.LevelOutage
+	if hasToldWords && (was == "" || !isKnownAsWarning) {
+		return
 	}
-	e.Was = f.PastTitle(about)
+	e.Was = was
 	if len(e.Was) > spareRoom(e.ID, e.Name) {
 		e.Was = ""
 	}

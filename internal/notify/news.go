@@ -82,7 +82,7 @@ func (m Memory) Next(now time.Time, found []Notice, timing Timing) *News {
 			out.Open = append(out.Open, Open{ID: e.ID, Name: e.Name, Kind: e.open(), Since: e.Since, Level: e.level, away: true, changed: e.Tried != ""})
 		}
 		if x := e.missed; x.harm > e.harm.harm {
-			missed := Past{ID: e.ID, Name: e.Name, Kind: x.kind, Since: x.since, Until: x.until, harm: x.harm, was: e.Was}
+			missed := Past{ID: e.ID, Name: e.Name, Kind: x.kind, Since: x.since, Until: x.until, harm: x.harm, was: x.was}
 			out.Missed = append(out.Missed, missed)
 		}
 	}

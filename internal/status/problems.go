@@ -175,7 +175,8 @@ type situation struct {
 // Finding is a problem whose texts may be missing. They cost much more than finding it, so Complete writes only those that are shown.
 type Finding struct {
 	Problem
-	About []string // each thing that it is about, where the subject names only some
+	About     []string // each thing that it is about, where the subject names only some
+	OmitsSome bool     // About may be incomplete, because the leader's report has little room
 
 	// These tell apart the problems of the kind node that have one subject, as Kind and Subject of rota.Trouble do.
 	TroubleKind    rota.TroubleKind

@@ -88,7 +88,8 @@ func (v *View) nodeTrouble(c *ClusterStatus, silent []cluster.Member) []Finding 
 		case t.Kind == rota.TroubleTwoClusters, slices.Contains(labels(silent), t.Node): // nodeState and clusterProblems tell these
 		case shownAs == problemDead:
 			p := deadAtLeader(node, t)
-			out = append(out, Finding{Problem: p, About: p.Services}) // the alerts of these services are not over
+			// The alerts that this node has sent for these services without a leader are not over.
+			out = append(out, Finding{Problem: p, About: p.Services, OmitsSome: !t.Facts.NamesAll})
 		case shownAs == problemFailing:
 			if !c.Leading { // otherwise it is the last word of the former leader
 				p := v.failingAtLeader(node, t)
