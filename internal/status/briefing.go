@@ -219,8 +219,13 @@ func (in *situation) failoverBriefing(examined []serviceTrouble, only map[string
 	}
 	report := cmp.Or(v.failover, &FailoverReport{})
 	for _, e := range report.Entries {
-		others := where(ShortNames(e.Names), func(name string) bool { return !judgedNow[name] })
-		add(obstacleText(e.Finding), others)
+		services := ShortNames(e.Names)
+		// Every node knows the verdicts, but only the leader knows some other defects, such as silent vantages.
+		mayBeUnknownHere := v.hasCopyOfFailover() && e.Cause != readiness.StandbyDown
+		if !mayBeUnknownHere {
+			services = where(services, func(name string) bool { return !judgedNow[name] })
+		}
+		add(obstacleText(e.Finding), services)
 	}
 	sentences := obstacleSentences(obstacles[:min(len(obstacles), maxReasons)], names)
 	switch {

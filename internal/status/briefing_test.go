@@ -43,6 +43,18 @@ func TestBriefing(t *testing.T) {
 			want: []string{"may not work: too few endpoints are up. In addition, the key is refused."},
 		},
 		{
+			name: "only the leader sees a defect", do: func(x *statustest.Cluster) {
+				x.FailAll(time.Minute, first)
+				x.Judged()
+				silent := readiness.Finding{Result: readiness.Fails, Severity: readiness.Defect, Evidence: "two vantages are silent"}
+				entry := readiness.Entry{Finding: silent, Count: 1, Names: []rota.Name{statustest.API + "."}}
+				report := &status.FailoverReport{Node: "fra"}
+				report.NotReady, report.Entries = 1, []readiness.Entry{entry}
+				x.Sources.Failover = func() *status.FailoverReport { return report }
+			},
+			want: []string{"may not work: two vantages are silent.", "!no defect"},
+		},
+		{
 			name: "the other server is in a crash loop", do: func(x *statustest.Cluster) {
 				x.FailAll(8*time.Minute, first)
 				x.Recover(9*time.Minute, first)
