@@ -287,14 +287,15 @@ func (m *aloneMemory) noteSigns(services []*aloneService, longApart bool, now ti
 			e := &s.Endpoints[i]
 			r := record{rota.Key{Name: s.Name, Type: rota.AddressType(e.Address)}, e.Address.String()}
 			until, vouched := m.vouched[r]
-			if !vouched || longApart && m.undated[r] {
+			if !vouched {
 				continue
 			}
 			sign := m.signs[e.Address]
+			mayBeOld := longApart && m.undated[r]
 			switch {
 			case slices.Contains(s.up, e.Address):
 				delete(m.signs, e.Address)
-			case until.After(now) && ends.After(sign.Until):
+			case !mayBeOld && until.After(now) && ends.After(sign.Until):
 				m.signs[e.Address] = rota.SignOfLife{Address: e.Address, Site: e.Site, Seen: now, Until: ends}
 			}
 		}
