@@ -18,8 +18,8 @@ type episode struct {
 	ProbedBy   string    `json:"probed_by,omitempty"`
 	Down       time.Time `json:"down"`
 
-	Failover failover `json:"failover,omitzero"`
-	Harm     harm     `json:"harm,omitzero"`
+	Failover failover     `json:"failover,omitzero"`
+	Harm     outagePeriod `json:"harm,omitzero"`
 
 	Calm    time.Duration `json:"calm_ns,omitempty"`    // between its harms and failovers, when clients had working answers
 	AtLeast bool          `json:"at_least,omitempty"`   // clients may have been affected for longer than the times say
@@ -50,8 +50,8 @@ type failover struct {
 
 func (x *failover) done() time.Time { return later(x.Last, x.Visible) }
 
-// harm is the time from the first to the last moment at which status said that clients fail.
-type harm struct {
+// outagePeriod is the time from the first to the last moment at which status said that clients fail.
+type outagePeriod struct {
 	From  time.Time `json:"from,omitzero"`
 	Until time.Time `json:"until,omitzero"`
 	Text  string    `json:"text,omitempty"` // of its beginning
@@ -59,9 +59,9 @@ type harm struct {
 	Again time.Time `json:"again,omitzero"` // when it last began again
 }
 
-func (h *harm) lasts() bool { return !h.From.IsZero() && h.Until.IsZero() }
+func (h *outagePeriod) lasts() bool { return !h.From.IsZero() && h.Until.IsZero() }
 
-func (h *harm) note(now time.Time, text string) {
+func (h *outagePeriod) note(now time.Time, text string) {
 	if !h.Until.IsZero() && now.Sub(h.Until) >= settling {
 		h.Again = stamp(now)
 	}

@@ -130,7 +130,7 @@ func (t *translation) isHeld(status *rota.Service, a netip.Addr) bool {
 		if n == status.Name {
 			minHold = status.Safety.MinHold
 		}
-		from, length := m.Hold(minHold)
+		from, length := m.Delay(minHold)
 		return t.cluster.now.Before(from.Add(length))
 	})
 }

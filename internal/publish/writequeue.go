@@ -97,12 +97,12 @@ func (q *writeQueue) notePartlyRefused(changes []rota.Change, refusals provider.
 	batch := provider.Batch{Changes: changes, Subject: q.registry.subject}
 	written, changesByRefusal := batch.SplitRefused(refusals)
 	q.noteWritten(written)
-	for _, refusal := range refusals {
-		refused := changesByRefusal[refusal]
+	for _, nameError := range refusals {
+		refused := changesByRefusal[nameError]
 		if refused == nil {
 			continue
 		}
-		reason := q.zone.reasonOf(refusal)
+		reason := q.zone.reasonOf(nameError)
 		reason.Name = q.registry.subject(refused[0].Key())
 		reason.InDoubt = false // The backend has named this refusal, so the result is known.
 		q.failedNames = append(q.failedNames, reason)

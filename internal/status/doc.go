@@ -12,7 +12,7 @@
 //   - What a message says besides its problems: briefing.go
 //   - What the page and `rota status` begin with: headline.go, digest.go; their words for the states: words.go
 //   - Shifts, and endpoints with the key `state`: shift.go, switchedoff.go
-//   - Whether the next failover would work: failover.go, failovertext.go, problems_failover.go
+//   - Whether the next failover would work: readiness.go, failovertext.go, problems_failover.go
 //   - What incidents are made from: faults.go, clientsgot.go, sample.go
 //   - Past events: eventtext.go, changes.go, latestchanges.go
 package status

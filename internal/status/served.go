@@ -203,7 +203,7 @@ func (v *evidence) isTakenOut(n rota.Name, e *rota.Endpoint) bool {
 
 // isHeldAfterFailure reports whether min_hold keeps out an endpoint that has failed, rather than announced a drain.
 func isHeldAfterFailure(m *selection.Candidate) bool {
-	return m.Cause == selection.CauseHeld && m.Left.Sub(m.Fell) < FailoverAfter
+	return m.Cause == selection.CauseDelayed && m.Left.Sub(m.Fell) < FailoverAfter
 }
 
 // classify returns the worst that any clients get. It names their address family or place if other clients are better off.

@@ -61,7 +61,7 @@ func (v *View) describe(svc *rota.Service) ServiceView {
 	word, health, held := OfService(v.State, svc, sel, v.Now)
 	out.Held = held
 	waits := func(m selection.Candidate) bool {
-		return m.Cause == selection.CauseHeld || m.Cause == selection.CauseDisputed
+		return m.Cause == selection.CauseDelayed || m.Cause == selection.CauseDisputed
 	} // up, but not answered
 	out.Endpoints, out.Up, out.Down, out.Draining, out.Unknown = health.Total(), health.Up, health.Down, health.Draining, health.Unknown
 	records := v.State.Records(svc.Name)

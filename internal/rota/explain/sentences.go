@@ -40,8 +40,8 @@ var sentences = [...]sentence{
 	selection.CauseWaiting: func(v *explainedService, m selection.Candidate) string {
 		return "has no verdict yet" + v.describeMissing(m) + v.describeTrial(m)
 	},
-	selection.CauseHeld: func(v *explainedService, m selection.Candidate) string {
-		from, length := m.Hold(v.Safety.MinHold)
+	selection.CauseDelayed: func(v *explainedService, m selection.Candidate) string {
+		from, length := m.Delay(v.Safety.MinHold)
 		text := fmt.Sprintf("up again, held until %s (min_hold %v", from.Add(length).UTC().Format(time.TimeOnly+"Z"), v.Safety.MinHold)
 		if length > v.Safety.MinHold {
 			text += fmt.Sprintf(", raised to %v because it fails often", length)
@@ -76,7 +76,7 @@ var sentences = [...]sentence{
 	selection.CauseUnproven: func(v *explainedService, m selection.Candidate) string {
 		return "kept without a verdict: no check says down" + v.describeMissing(m) + v.describeTrial(m)
 	},
-	selection.CauseHoldIgnored: says("up again; min_hold does not apply because too few other endpoints can serve"),
+	selection.CauseDelayIgnored: says("up again; min_hold does not apply because too few other endpoints can serve"),
 	selection.CausePriorityLost: func(v *explainedService, m selection.Candidate) string {
 		if v.Policy.Families == rota.FamiliesTogether {
 			return fmt.Sprintf("too few endpoints of %s can serve by IPv4 or by IPv6, so both use another %s", v.groupOf(m), groupKind(m))

@@ -58,7 +58,7 @@ func timerOf(old, now *selection.Candidate) Timer {
 		return TimerMaintenanceBegin
 	}
 	switch old.Cause {
-	case selection.CauseHeld, selection.CauseHoldIgnored:
+	case selection.CauseDelayed, selection.CauseDelayIgnored:
 		return TimerMinHold
 	case selection.CauseMaintenance:
 		return TimerMaintenanceEnd

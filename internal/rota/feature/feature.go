@@ -63,7 +63,7 @@ const (
 	WrittenKeys            Feature = 7 // Safety.FailOpenBelowSet and MaxChangeSet
 	AnswerBeforeFailures   Feature = 7 // when no endpoint is up, the answer from before the first failure is kept
 	ReplacedEndpointsServe Feature = 7 // removed endpoints serve until a new one is up
-	GrowingHold            Feature = 7 // min_hold grows with repeated failures, and counts for whole priorities
+	GrowingDelay           Feature = 7 // min_hold grows with repeated failures, and counts for whole priorities
 	SlowStartAfterFailover Feature = 7 // slow start also applies between priorities
 	ShortWarmUp            Feature = 7 // a warm-up waits for three probes at most, and a fallback waits for it
 	ProvenFallback         Feature = 7 // a fallback or an empty answer needs verdicts on all endpoints

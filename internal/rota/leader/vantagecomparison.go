@@ -66,7 +66,7 @@ func share(part, whole int) float64 {
 // CompareVantages compares the reports.
 func (b *Ballot) CompareVantages() VantageComparison {
 	voters := b.vantages
-	held := make([]rota.Status, len(voters))
+	opinions := make([]rota.Status, len(voters))
 	vantages := make([]VantageDisagreement, len(voters))
 	for i, v := range voters {
 		vantages[i] = VantageDisagreement{Vantage: v.Name, Site: v.Site, Why: v.whyNoVote}
@@ -75,13 +75,13 @@ func (b *Ballot) CompareVantages() VantageComparison {
 	for id := range b.state.TargetSet().IDs() {
 		up, down := 0, 0
 		for i := range voters {
-			held[i] = rota.Unknown
+			opinions[i] = rota.Unknown
 			if o := voters[i].opinion(id); o != nil {
-				if held[i] = o.Status; held[i] == rota.Draining {
-					held[i] = rota.Down
+				if opinions[i] = o.Status; opinions[i] == rota.Draining {
+					opinions[i] = rota.Down
 				}
 			}
-			switch held[i] {
+			switch opinions[i] {
 			case rota.Up:
 				up++
 			case rota.Down:
@@ -96,9 +96,9 @@ func (b *Ballot) CompareVantages() VantageComparison {
 		if up+down < 2 {
 			continue
 		}
-		for i, h := range held {
+		for i, opinion := range opinions {
 			against := 0
-			switch h {
+			switch opinion {
 			case rota.Up:
 				against = down
 			case rota.Down:

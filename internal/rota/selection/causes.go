@@ -18,7 +18,7 @@ const (
 	CauseMaintenance          // an override
 	CauseForcedDown           // an override
 	CauseWaiting              // it has no verdict yet, and others can serve
-	CauseHeld                 // it is up again, but min_hold has not passed
+	CauseDelayed              // it is up again, but min_hold has not passed
 	CauseUnpublished          // its address has a zone id, which only this machine knows
 	CauseNotLastGood          // panic, and it was not in the last good answer
 	CauseLowerPriority        // a better priority serves
@@ -28,7 +28,7 @@ const (
 	CauseRemoved              // it was removed from the configuration
 	CauseHealthIgnored        // kept although it is down: panic
 	CauseUnproven             // kept without a verdict
-	CauseHoldIgnored          // kept although min_hold has not passed: too few others can serve
+	CauseDelayIgnored         // kept although min_hold has not passed: too few others can serve
 	CauseForcedUp             // kept by an override
 	CausePriorityLost         // too few of its priority are up, and another priority can serve
 	CauseAnnounced            // the endpoint announced draining
@@ -71,7 +71,7 @@ var causes = [numCauses]struct {
 	CauseForcedDown:     {"forced-down", ByPerson},
 	CauseForcedUp:       {"forced-up", ByConfiguration},
 	CauseWaiting:        {"waiting", ByConfiguration},
-	CauseHeld:           {"held", ByHealth},
+	CauseDelayed:        {"held", ByHealth},
 	CauseUnpublished:    {"unpublished", ByConfiguration},
 	CauseNotLastGood:    {"not-last-good", ByHealth},
 	CauseLowerPriority:  {"lower-tier", ByPreference},
@@ -81,7 +81,7 @@ var causes = [numCauses]struct {
 	CauseRemoved:        {"removed", ByConfiguration},
 	CauseHealthIgnored:  {"disbelieved", ByConfiguration},
 	CauseUnproven:       {"unproven", ByConfiguration},
-	CauseHoldIgnored:    {"hold-ignored", ByConfiguration},
+	CauseDelayIgnored:   {"hold-ignored", ByConfiguration},
 	CausePriorityLost:   {"tier-lost", ByHealth},
 	CauseAnnounced:      {"announced", ByHealth},
 	CauseTrial:          {"on-trial", ByConfiguration},
@@ -141,7 +141,7 @@ func (c Cause) beforeFormat7() Cause {
 	case CausePending:
 		return CauseWaiting
 	case CauseDisputed:
-		return CauseHeld
+		return CauseDelayed
 	}
 	return c
 }

@@ -72,7 +72,7 @@ func (f *family) yieldAfterProbes(serving uint16, standbyFell time.Time) {
 	if f.prev.Mode == ModeNormal {
 		takeoverTime = latest(standbyFell, f.prev.Since)
 	}
-	f.hold.yielded = !f.awaitProbes(takeoverTime)
+	f.hold.yielded = !f.stillAwaitsProbes(takeoverTime)
 	if f.hold.yielded {
 		f.hold.moveTo(serving, f.candidates)
 	}

@@ -55,7 +55,7 @@ func (s *Selection) IsAheadOf(other *Selection) bool {
 			}
 		}
 		for _, late := range other.OfPlace(p).Candidates() {
-			if own := shares[late.Address]; late.Cause == CauseHeld && own > 0 || !late.Back.IsZero() && own > Percent(late.Share) {
+			if own := shares[late.Address]; late.Cause == CauseDelayed && own > 0 || !late.Back.IsZero() && own > Percent(late.Share) {
 				return true
 			}
 		}

@@ -14,9 +14,9 @@ const (
 	maxGrownDelay = 10 * time.Minute // The delay does not grow beyond this time.
 )
 
-// Hold returns the start and the length of the delay that min_hold puts on a failed endpoint. Another failure during
+// Delay returns the start and the length of the delay that min_hold puts on a failed endpoint. Another failure during
 // the delay restarts the delay.
-func (m *Candidate) Hold(minHold time.Duration) (from time.Time, length time.Duration) {
+func (m *Candidate) Delay(minHold time.Duration) (from time.Time, length time.Duration) {
 	from = latest(m.Left, m.Fell)
 	if minHold >= maxGrownDelay {
 		return from, minHold
@@ -30,13 +30,13 @@ func (f *family) isDelayed(m *Candidate) bool {
 	if m.Cause == CauseForcedUp || m.Left.IsZero() {
 		return false
 	}
-	return f.isNowWithin(m.Hold(f.safety.MinHold))
+	return f.isNowWithin(m.Delay(f.safety.MinHold))
 }
 
 // dropAsDelayed drops a candidate until its delay is over.
 func (f *family) dropAsDelayed(m *Candidate) {
-	m.drop(StepEligible, CauseHeld)
-	from, length := m.Hold(f.safety.MinHold)
+	m.drop(StepEligible, CauseDelayed)
+	from, length := m.Delay(f.safety.MinHold)
 	f.decideAgainAt(from.Add(length))
 }
 

@@ -21,7 +21,7 @@ func (f *family) awaitRecovery() bool {
 		return false
 	}
 	awaited := f.expectedToRecover()
-	if len(awaited) == 0 || !f.awaitProbes(began) {
+	if len(awaited) == 0 || !f.stillAwaitsProbes(began) {
 		return false
 	}
 	for _, m := range awaited {

@@ -31,7 +31,7 @@ func rulesOf(format int) rules {
 		lostSites:               feature.LostSites.In(format),
 		answerBeforeFailures:    feature.AnswerBeforeFailures.In(format),
 		replacedEndpointsServe:  feature.ReplacedEndpointsServe.In(format),
-		growingDelay:            feature.GrowingHold.In(format),
+		growingDelay:            feature.GrowingDelay.In(format),
 		slowStartAfterFailover:  feature.SlowStartAfterFailover.In(format),
 		shortWarmUp:             feature.ShortWarmUp.In(format),
 		manualFailback:          feature.ManualFailback.In(format),

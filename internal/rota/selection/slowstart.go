@@ -29,7 +29,7 @@ func (f *family) wasOutByFailure(m, old *Candidate) bool {
 	switch old.Cause {
 	case CauseDown, CauseAnnounced, CauseNotLastGood, CausePending, CauseDisputed:
 		return !m.Left.IsZero() // Left is zero if no delay has begun, or if a failback has ended the delay.
-	case CauseHeld, CauseAwaitsFailback:
+	case CauseDelayed, CauseAwaitsFailback:
 		return true
 	case CausePriorityLost:
 		return f.rules.slowStartAfterFailover

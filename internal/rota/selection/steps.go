@@ -153,7 +153,7 @@ func (f *family) dropOtherPriorities() {
 		case isStable && f.isDelayed(m):
 			f.dropAsDelayed(m)
 		case !isStable && f.isDelayed(m):
-			m.Cause = CauseHoldIgnored
+			m.Cause = CauseDelayIgnored
 		}
 	}
 }

@@ -65,7 +65,7 @@ func (s *Selection) Unpacked() *Selection { return s.ToStore().FromStored() }
 // storeDispute replaces CauseDisputed. It cannot be the StoredCause, because the versions of formats 7 to 9 read that key.
 func storeDispute(m Candidate) Candidate {
 	if m.Cause == CauseDisputed {
-		m.Cause, m.StoredDispute = CauseHeld, true
+		m.Cause, m.StoredDispute = CauseDelayed, true
 	}
 	return m
 }

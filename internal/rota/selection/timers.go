@@ -30,9 +30,9 @@ func latest(a, b time.Time) time.Time {
 	return a
 }
 
-// awaitProbes reports whether the checks need more time. If an endpoint began to work at start, they may take
-// timeToPass to notice. During that wait, awaitProbes asks for another decision at its end.
-func (f *family) awaitProbes(start time.Time) bool {
+// stillAwaitsProbes reports whether the checks need more time. If an endpoint began to work at start, the checks may
+// take timeToPass to notice. Until then, stillAwaitsProbes also schedules a decision for the end of that time.
+func (f *family) stillAwaitsProbes(start time.Time) bool {
 	length := f.timeToPass()
 	if !f.isNowWithin(start, length) {
 		return false

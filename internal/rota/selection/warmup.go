@@ -26,7 +26,7 @@ func (f *family) awaitFirstVerdicts() bool {
 	if f.prev.Mode == ModeWarmup {
 		began = f.prev.Since
 	}
-	return f.awaitProbes(began)
+	return f.stillAwaitsProbes(began)
 }
 
 // warmUp makes the answer that rota's own name server gives until the verdicts arrive.
