@@ -17,13 +17,15 @@ import (
 
 // This file decides what one of two voters writes while they have no leader. It has no clock, and no input or output. DESIGN.md gives the reasons.
 
-// A record of the other node counts as up for shortestWait, and twice as long each time it is put back, up to maxWaitFactor times as long.
+// A record that the other node has written counts as up for at least shortestWait. The wait doubles each time the other
+// node changes the answer again after a wait has expired, up to maxWaitFactor times the first wait.
 const (
 	shortestWait  = 2 * time.Minute
 	maxWaitFactor = 8
 )
 
-// AloneReadEvery returns how often a node without a leader reads each of so many zones. gap is settings.PublisherKind.AloneReadGap.
+// AloneReadEvery returns the interval at which a node without a leader reads each zone. The interval grows with the
+// number of zones, but never exceeds readEvery. gap is settings.PublisherKind.AloneReadGap.
 func AloneReadEvery(gap, readEvery time.Duration, zones int) time.Duration {
 	return min(readEvery, max(2*time.Second, gap*time.Duration(zones)))
 }
@@ -38,7 +40,8 @@ type Findings struct {
 	LongApart bool
 }
 
-// ofService returns the endpoints of a service that the node itself finds up, and those whose health it has only from the last leader.
+// ofService returns two lists of a service's endpoints. The node itself finds the endpoints in up working. It knows the
+// health of the endpoints in unconfirmed only from the last leader.
 func (f Findings) ofService(v *rota.Service) (up, unconfirmed []netip.Addr) {
 	st := f.State
 	unconfirmed = leader.Unconfirmed(st, v.Name, st.Committed().At(), func(id rota.TargetID) bool {
@@ -101,7 +104,7 @@ type aloneWrite struct {
 	undone   int  // how often in a row that happened within the first wait
 }
 
-// newAloneMemory returns the memory for a zone that both nodes read so often.
+// newAloneMemory returns the memory for a zone that both nodes read at the interval readEvery.
 func newAloneMemory(readEvery time.Duration) *aloneMemory {
 	return &aloneMemory{
 		firstWait: max(shortestWait, 2*readEvery),
@@ -113,8 +116,9 @@ func newAloneMemory(readEvery time.Duration) *aloneMemory {
 	}
 }
 
-// assumeCommitted is called before observe if the other node has written the fence alone. At the first read, as after a restart, all that differs from
-// the committed records then counts as its work.
+// assumeCommitted assumes that the DNS had the committed records before the first read, for example after a restart.
+// Every difference in that read then counts as a write of the other node. Call assumeCommitted before observe if the
+// other node has written the fence without a leader.
 func (m *aloneMemory) assumeCommitted(wants []selection.Want) {
 	if m.seen != nil {
 		return
@@ -125,7 +129,7 @@ func (m *aloneMemory) assumeCommitted(wants []selection.Want) {
 	}
 }
 
-// observe takes in a read of the zone. byOther says that somebody else has written the fence.
+// observe updates the memory with a read of the zone. byOther says that another writer has written the fence.
 func (m *aloneMemory) observe(have index, byOther bool, now time.Time) {
 	before, isFirst := m.seen, m.assumed
 	m.assumed = false
@@ -143,7 +147,8 @@ func (m *aloneMemory) observe(have index, byOther bool, now time.Time) {
 		if m.expired {
 			m.expired, m.doubled = false, m.doubled+rota.OneIf(1<<m.doubled < maxWaitFactor)
 		}
-		// The writer has found up all that it added, and else at least one of those that it left.
+		// The other node adds only records that it finds up. If it has added no record, it has found at least one of
+		// the remaining records up.
 		for _, data := range firstWithData(c.Added(), set.Data) {
 			m.vouched[record{k, data}] = now.Add(m.firstWait << m.doubled)
 			m.undated[record{k, data}] = isFirst
@@ -177,7 +182,7 @@ func (m *aloneMemory) noteMissing(committed []selection.Want, have index) {
 
 func isAnswer(t rota.Type) bool { return t == rota.TypeA || t == rota.TypeAAAA || t == rota.TypeCNAME }
 
-// noteWrite takes in changes of the last plan that the DNS has accepted.
+// noteWrite updates the memory with the changes of the last plan that the DNS has accepted.
 func (m *aloneMemory) noteWrite(changes []rota.Change, now time.Time) {
 	for _, c := range changes {
 		name := c.Key().Name
@@ -189,7 +194,8 @@ func (m *aloneMemory) noteWrite(changes []rota.Change, now time.Time) {
 	}
 }
 
-// waitEnds returns when the records of the other node no longer count as up, or zero. All waits end with the first, so that one write tries all names.
+// waitEnds returns when the records of the other node stop counting as up, or zero if there is no wait. All waits end
+// together with the earliest wait, so that a single write can change all names.
 func (m *aloneMemory) waitEnds() (first time.Time) {
 	for _, until := range m.vouched {
 		if first.IsZero() || until.Before(first) {
@@ -307,7 +313,8 @@ func (m *aloneMemory) signsOfLife() []rota.SignOfLife {
 	return slices.SortedFunc(maps.Values(m.signs), func(a, b rota.SignOfLife) int { return a.Address.Compare(b.Address) })
 }
 
-// endWaits keeps only the waits for records that are in the DNS, and that this node does not find up. So a failure that it sees later counts at once.
+// endWaits ends the wait for each record that has left the DNS, or that this node finds up. If such a record fails
+// later, the failure therefore counts at once. When the earliest remaining wait expires, all waits end.
 func (m *aloneMemory) endWaits(services []*aloneService, now time.Time) {
 	needed := map[record]time.Time{}
 	for _, s := range services {
@@ -345,7 +352,8 @@ func (m *aloneMemory) planService(d desire, s *aloneService, have index) {
 	case better && s.findsAnswerUp() && m.putsBack(d.state, s, added):
 		d.alone.waits[s.Name] = "the other node has removed an address that it finds down, and the answer works without that address"
 	case change.cause != causeFailure && last.aloneChange == change && last.undone > rota.OneIf(change.cause == causeOrder):
-		// Health does not explain that, because the other node counts what this one writes as up. An order is repeated once, so it wins.
+		// Health cannot explain why the other node has undone the change, because that node counts this node's records
+		// as up. A change that a person has ordered is repeated once, so that the order wins.
 		d.alone.waits[s.Name] = "the other node has undone the change: it may have other orders"
 	default:
 		m.planned[s.Name], d.alone.wants = change, append(d.alone.wants, wants...)
@@ -364,8 +372,8 @@ func addedRecords(wants []selection.Want, have index) (out []record) {
 	return out
 }
 
-// hasBetterPriority reports whether one of the added records leads to a better priority than all present ones. That is a
-// failback.
+// hasBetterPriority reports whether an added record leads to a better priority than all present records do. Adding such
+// a record is a failback.
 func hasBetterPriority(v *rota.Service, added, present []record) bool {
 	best := func(records []record) (priority uint16, found bool) {
 		for _, r := range records {
@@ -399,8 +407,12 @@ func (m *aloneMemory) putsBack(st *state.State, s *aloneService, added []record)
 	})
 }
 
-// wants returns the wanted records as far as a node may write them alone: it adds only what it finds up, and changes an RRset only if the new one,
-// or the type that replaces it, has such a record.
+// wants returns the wanted RRsets of the service, reduced to what a node may write without a leader. It returns nil if
+// this node finds none of the wanted addresses or aliases up.
+//
+// The node adds an address or alias only if it finds that endpoint up. If no wanted address of a family is up, the
+// family keeps its present records, unless a working CNAME replaces them. For example, a node that has lost IPv6
+// changes the A records and leaves the AAAA records as they are.
 func (s *aloneService) wants(d desire, have index) (out []selection.Want) {
 	all := slices.DeleteFunc(d.fitWants(adaptWants(d.caps, d.state, d.state.WantsOf(s.Service, d.place))), func(w selection.Want) bool {
 		_, read := d.want(w.Set.Key())
@@ -424,7 +436,7 @@ func (s *aloneService) wants(d desire, have index) (out []selection.Want) {
 	return out
 }
 
-// change compares wants with the DNS.
+// change compares wants with the DNS. It returns the resulting change, and whether the change removes a record.
 func (s *aloneService) change(d desire, wants []selection.Want, have index) (out aloneChange, removes bool) {
 	own, _ := splitDerived(wants)
 	for _, w := range own {
@@ -460,7 +472,8 @@ func (s *aloneService) hasForeignRecord() bool {
 	})
 }
 
-// mayBeHeld reports whether the other node may have a hold of manual failback of which this one knows nothing.
+// mayBeHeld reports whether the other node may have begun a hold that this node does not know about. That is possible
+// if a failback needs a person, and neither the local nor the committed state has a hold.
 func (s *aloneService) mayBeHeld(st *state.State) bool {
 	return s.Policy.Failback.TakesPerson() && st.Selection(s.Name).FailedOverTo() == 0 && st.Committed().Selection(s.Name).FailedOverTo() == 0
 }
@@ -473,7 +486,8 @@ func (d desire) toChange() desire {
 	return d
 }
 
-// untouched returns ZonePlan.Unchanged for all services, also those that toChange leaves out.
+// untouched returns the existing RRsets of all services that the plan does not change. A node without a leader plans
+// only the services that toChange selects, so the plan's own list, ZonePlan.Unchanged, would omit the other services.
 func (d desire) untouched(p ZonePlan, sets []rota.RRset) []rota.RRset {
 	have := indexOf(sets)
 	for _, c := range p.Changes {

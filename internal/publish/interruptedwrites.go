@@ -43,7 +43,9 @@ func (w *InterruptedWrites) put(key publisherZone, left interruption) {
 	w.byZone[key] = left
 }
 
-// take finds nothing in a later term, because another leader may have written and recorded the same changes.
+// take removes and returns the interrupted writes of a zone. It reports false if there are none, or if they were left
+// more than adoptWithin (five minutes) ago. It also reports false for writes of another term, because another leader
+// may have written and recorded the same changes since then.
 func (w *InterruptedWrites) take(key publisherZone, term uint64) (interruption, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

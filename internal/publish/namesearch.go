@@ -58,8 +58,12 @@ func (s *nameSearch) noteSuccess() {
 // mayBeOutage reports whether a fault could mean that the whole provider is down.
 func mayBeOutage(r *provider.Reason) bool { return r.Transient && r.InDoubt }
 
-// searchBadNames takes the next step of the search after a batch has failed. If the search gives up, it returns the
-// fault as a problem of the whole zone.
+// searchBadNames takes the next step of the search after a batch has failed. The step has one of three outcomes:
+//   - If the fault may be an outage of the provider, a single name is sent next as a sample.
+//   - Otherwise, a batch with one name has revealed a bad name, which is reported.
+//   - A batch with several names is halved, and both halves return to the queue.
+//
+// If the search gives up instead, searchBadNames returns the fault as a problem of the whole zone.
 func (q *writeQueue) searchBadNames(
 	ctx context.Context, batch []rota.Change, fault *provider.Reason,
 ) (whole *provider.Reason, err error) {
@@ -67,8 +71,9 @@ func (q *writeQueue) searchBadNames(
 	hasSeveralNames := len(second) > 0
 	refusedBefore := q.zone.refusalOf(q.registry, batch[0]) != nil
 	suspectsOutage := mayBeOutage(fault) && !refusedBefore && !q.search.mayHalve
-	// A batch with one name cannot be reduced to a sample. But if it was a sample itself, another name may be tried.
-	if suspectsOutage && (hasSeveralNames || q.search.sampling) {
+	// A sample is either split off a batch with several names, or follows a sample that has just failed.
+	canSample := hasSeveralNames || q.search.sampling
+	if suspectsOutage && canSample {
 		return q.retryWithSample(ctx, batch, fault)
 	}
 

@@ -96,7 +96,9 @@ func (z *zone) takeFence(ctx context.Context, d desire) (*provider.Reason, error
 		}
 	}
 	mine := old
-	if z.unseenFence.Owner == "" || !old.SameWriter(z.unseenFence) { // otherwise our earlier fence has become visible
+	// The DNS may have accepted a fence in an earlier attempt, and show it only now. That fence is not written again.
+	earlierFenceAppeared := z.unseenFence.Owner != "" && old.SameWriter(z.unseenFence)
+	if !earlierFenceAppeared {
 		mine = z.o.sign(z.name, old.Take(z.o.Owner(), z.term), old)
 		mine.Permit = z.permit
 		_, err = z.send(ctx, provider.Batch{
@@ -145,8 +147,8 @@ func (z *zone) takeFence(ctx context.Context, d desire) (*provider.Reason, error
 	return r, nil
 }
 
-// checkFence returns a reason if the fence in sets is not the one of this writer. If one of our late writes has
-// changed it, checkFence accepts the new one.
+// checkFence returns a reason if the fence in sets does not belong to this writer, or is outdated. If a late write of
+// this writer has changed the fence, checkFence accepts the new fence.
 func (z *zone) checkFence(sets []rota.RRset) *provider.Reason {
 	now, conflict := fenceOfZone(z.name, &z.o, nil, sets)
 	switch {
@@ -163,8 +165,8 @@ func (z *zone) checkFence(sets []rota.RRset) *provider.Reason {
 		}
 		return &provider.Reason{Code: provider.CodeFenced, Transient: true, Zone: z.name, Text: text}
 	case now.Seq < z.fence.Seq && z.staleReads < maxStaleReads:
-		// The server shows an older fence of ours. If it is only late, the new one appears soon. If it was restored from a backup, the old
-		// one stays, and is accepted after some reads.
+		// The server shows an older fence of this writer. If the server is only lagging, the new fence appears soon. If
+		// the zone was restored from a backup, the old fence stays, and is accepted after maxStaleReads reads.
 		z.staleReads++
 		return &provider.Reason{
 			Code: provider.CodeMoving, Transient: true, Zone: z.name,
@@ -195,8 +197,8 @@ func (z *zone) moveFence(ctx context.Context) (*provider.Reason, error) {
 	return z.reasonOf(err), nil
 }
 
-// endDoubt moves the fence if a message may still arrive. This must come before the next write: both would have the same new fence, so the
-// fence could not show which of them was applied.
+// endDoubt moves the fence if an earlier write may still reach the server. Call endDoubt before the next write.
+// Otherwise both writes would set the same new fence, and the fence could not show which write was applied.
 func (z *zone) endDoubt(ctx context.Context) (*provider.Reason, error) {
 	if !z.inDoubt {
 		return nil, nil
@@ -211,8 +213,8 @@ func (z *zone) fenceRecord(f provider.Fence) rota.RRset {
 	return s
 }
 
-// fenceOwner is fenceOfZone, but accepts a zone that an operator told this installation to take over. done is the index of
-// the newest such instruction that was carried out.
+// fenceOwner works like fenceOfZone, but also accepts a zone that an operator has told this installation to take over.
+// done is the index of the newest such instruction that has been carried out.
 func (d desire) fenceOwner(zone rota.Name, o *Options, sets []rota.RRset, done uint64) (provider.Fence, *provider.Reason) {
 	open := d.instructions.withoutImportsUpTo(done)
 	f, r := fenceOfZone(zone, o, open.importOwners(), sets)

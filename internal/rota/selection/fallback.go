@@ -9,7 +9,9 @@ import (
 // The fallback is a CNAME. No other record can exist beside a CNAME (RFC 1034 §3.6.2), so the fallback always replaces
 // both address families.
 
-// prepareFallback tells the families whether the fallback may answer.
+// prepareFallback tells the families whether the fallback may answer. Normally the fallback is allowed only if neither
+// family prevents it. If one family is dead while the other works, a service with FamiliesTogether may use the fallback
+// anyway. For any other service, prepareFallback empties the dead family instead.
 func (c *chooser) prepareFallback() {
 	if c.service.Safety.OnAllDown != rota.OnAllDownFallback {
 		return

@@ -53,7 +53,7 @@ type facts struct {
 // jointDecisions are what the chooser decides for a family after it has looked at both families.
 type jointDecisions struct {
 	choice          *priorityChoice    // Both families use this priority. If it is nil, each family chooses alone.
-	fallbackAllowed bool               // The service has a fallback, and neither family prevents its use.
+	fallbackAllowed bool               // The fallback may answer; prepareFallback has the conditions.
 	emptied         bool               // This family is dead, and leaves its clients to the other family.
 	standsBy        bool               // With a strict failback, the other family serves from a better priority.
 	standbyIsGone   bool               // An edit has removed the last standby of a strict hold.

@@ -59,9 +59,11 @@ func (f *family) standbyFailure() (last time.Time, failed bool) {
 	return last, failed
 }
 
-// yieldAfterProbes moves the hold to a held priority that has taken over from the failed standby. It first waits for a
-// round of probes. If rota loses its own network, the standby may be found down just before the main server, and that
-// accident must not end the hold.
+// yieldAfterProbes makes the hold yield to a held priority that has taken over from the failed standby. That priority
+// becomes the standby. If no better priority exists, as with the main server, this same step ends the hold.
+//
+// The hold yields only in a decision that comes a round of probes after the takeover. If rota loses its own network,
+// the standby may be found down just before the main server, and that accident must not end the hold.
 func (f *family) yieldAfterProbes(serving uint16, standbyFell time.Time) {
 	if f.Local {
 		return // A node without a leader may only be cut off from the standby.

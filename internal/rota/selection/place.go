@@ -11,9 +11,10 @@ import (
 	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
-// A service with PlaceNearest has a selection for each place. It is made by the same steps as any other, from endpoints whose priority is their rank
-// for these clients: by site first, then by the configured priority. So min_hold, slow start, failback and panic work between sites without rules of their own.
-// A service with aliases and without PlaceNearest has one such selection.
+// A service with PlaceNearest has a selection for each place. These selections use the usual steps, but the priority of
+// each endpoint is replaced by its rank for the clients of the place. Endpoints are ranked by site first, and then by
+// their configured priority. min_hold, slow start, failback and panic therefore work between sites without separate
+// rules. A service with aliases and without PlaceNearest has a single selection of this kind.
 
 // placeChooser selects the answers of one service for its places.
 type placeChooser struct {
@@ -34,7 +35,8 @@ func needsPlaces(v *rota.Service, prev *Selection) bool {
 	return v.IsPlaced() || v.HasAliases() || prev != nil && prev.places != nil && len(prev.OfPlace(rota.DefaultPlace).servingAliases()) > 0
 }
 
-// chooseAll returns the selection of each place. prev is the last selection of the service, or nil, and before has its places.
+// chooseAll returns the selection of each place. prev is the last selection of the service, or nil. before is the map
+// of sites for which prev was made.
 func (c *placeChooser) chooseAll(prev *Selection, before *rota.SiteMap) []*Selection {
 	previous := func(p rota.Place) *Selection { return c.previous(p, prev, before) }
 	out := c.chooseEach(previous)
@@ -42,7 +44,8 @@ func (c *placeChooser) chooseAll(prev *Selection, before *rota.SiteMap) []*Selec
 		c.keepsFamilies, c.awaitFailback = true, nil
 		out = c.chooseEach(previous)
 	}
-	// Resolvers keep an empty answer for all clients (RFC 7871 §7.4), so no place gets one while another has addresses.
+	// Resolvers cache an empty answer for all clients (RFC 7871 §7.4), so no place gets an empty answer while another
+	// place has addresses.
 	keeping := *c.service
 	keeping.Safety.OnAllDown = rota.OnAllDownKeep
 	answered := map[rota.Type]bool{}
@@ -77,8 +80,9 @@ func (c *placeChooser) chooseEach(previous func(rota.Place) *Selection) []*Selec
 	return out
 }
 
-// withholdEverywhere takes a family out of all places if a hold has taken it out of one, because all clients must get the same types of records.
-// It returns false if that would cost some clients their last endpoint that works and is not held, or their last address.
+// withholdEverywhere removes an address family from all places if a hold has removed the family from any place, because
+// all clients must get the same types of records. It returns false if some clients would lose their last address, or
+// their last working endpoint that is not held.
 func (c *placeChooser) withholdEverywhere(places []*Selection, previous func(rota.Place) *Selection) bool {
 	if !feature.LastingHolds.In(c.Format) || !c.service.Policy.Failback.TakesPerson() {
 		return true
@@ -111,8 +115,8 @@ func (c *placeChooser) withholdEverywhere(places []*Selection, previous func(rot
 // lastOrder is the order of an endpoint that waits for a failback, for the clients of other sites.
 const lastOrder = math.MaxInt32
 
-// findAwaitingFailback finds the endpoints to which their own clients return only after EventFailback. They may need work first, so they get new clients of
-// other sites only if nothing else is left.
+// findAwaitingFailback finds the endpoints that are held for the clients of their own site. These endpoints may need
+// repairs before the failback, so they get new clients from other sites only if no other endpoint is left.
 func (c *placeChooser) findAwaitingFailback(selectionOf func(rota.Place) *Selection) {
 	if !c.service.Policy.Failback.TakesPerson() {
 		return
@@ -131,8 +135,9 @@ func (c *placeChooser) findAwaitingFailback(selectionOf func(rota.Place) *Select
 	}
 }
 
-// previous returns the selection that the next one of a place follows. A new place begins with what all places know, unless it has a site
-// of a former place that waited for a failback.
+// previous returns the previous selection of a place. A new place starts from the selection for all clients, without
+// its holds. However, if the new place shares a site with a former place that had a hold, the new place inherits the
+// selection of that former place.
 func (c *placeChooser) previous(p rota.Place, prev *Selection, before *rota.SiteMap) *Selection {
 	switch {
 	case prev == nil || prev.places == nil:
@@ -156,8 +161,9 @@ func (c *placeChooser) previous(p rota.Place, prev *Selection, before *rota.Site
 	return &all
 }
 
-// choose selects the answer for one place. What only its own vantages see counts in the families in which it leaves a site: if they reach none, the
-// fault is probably theirs.
+// choose selects the answer for one place. An endpoint counts as down if the vantages of the place cannot reach it. If
+// that leaves a family in a panic, the family is selected again without the view of these vantages, because the fault
+// is then probably in their own network.
 func (c *placeChooser) choose(v *rota.Service, p rota.Place, prev *Selection) *Selection {
 	endpoints, d := c.ranked(p, prev), c.Decision
 	d.place = placeOfHold(c.sites, p)
@@ -184,8 +190,12 @@ func OrderingPlace(sites *rota.SiteMap, v *rota.Service, p rota.Place, format in
 	return sites.PlaceIn(v, p)
 }
 
-// usable returns the endpoints that the clients of a place may use. If that leaves them without any, or with the addresses of only one family, they also get the
-// nearest others: all clients must have the same types of records. A configuration file with such a service is refused, but a source can make one.
+// usable returns the endpoints that the clients of a place may use. The setting `stay` limits clients to their own site
+// and its next sites, and a private site is closed to the clients of sites that do not list it as next.
+//
+// If these limits leave no endpoint, or addresses of only one family, usable adds the nearest excluded endpoints,
+// because all clients must get the same types of records. rota refuses such a service in a configuration file, but a
+// source of endpoints can still produce such a service.
 func (c *placeChooser) usable(p rota.Place) []EndpointState {
 	out := slices.Clone(c.endpoints)
 	p = OrderingPlace(c.sites, c.service, p, c.Format)
@@ -234,7 +244,8 @@ func (c *placeChooser) ranked(p rota.Place, prev *Selection) []EndpointState {
 	return withAliasesInFamilies(out)
 }
 
-// markOtherSites gives the step StepPlace to the candidates that were dropped for their rank, if their site made the difference.
+// markOtherSites changes the step of a dropped candidate from StepPriority to StepPlace if the candidate's site, and
+// not its configured priority, caused the worse rank.
 func markOtherSites(p *FamilyPick, t rota.Type, endpoints []EndpointState) {
 	if p.Mode != ModeNormal || p.ServesReplaced() {
 		return
@@ -264,7 +275,8 @@ func (s *EndpointState) isUnreachableFrom(sites []string) bool {
 	return s.Health == rota.Up && slices.ContainsFunc(s.UnreachableFrom, func(site string) bool { return slices.Contains(sites, site) })
 }
 
-// seenFrom returns endpoints with the health that they have for the clients of some sites, in the families that count, and whether any differs.
+// seenFrom returns the endpoints with the health that they have for the clients of some sites. It changes only the
+// families for which counts returns true. differs reports whether the health of any endpoint has changed.
 func seenFrom(sites []string, endpoints []EndpointState, counts func(rota.Type) bool) (out []EndpointState, differs bool) {
 	out = endpoints
 	for i := range endpoints {

@@ -60,7 +60,7 @@ type Candidate struct {
 	Takes    uint64      `json:"takes,omitempty"` // with CauseHandingBack: what counts instead of its weight, times 100
 	Until    time.Time   `json:"until,omitzero"`  // when it leaves, if only Service.RemovalDelay keeps it
 
-	// Of its last failure. They stay when it is up again.
+	// These fields describe the endpoint's last failure. They keep their values when the endpoint is up again.
 	Fell        time.Time `json:"fell,omitzero"`         // when it became down
 	Flaps       uint8     `json:"flaps,omitempty"`       // how often min_hold is doubled for it
 	Unreachable bool      `json:"unreachable,omitempty"` // as in Verdict
@@ -84,7 +84,8 @@ func Percent(p uint8) uint64 {
 	return uint64(p)
 }
 
-// Serves reports whether the endpoint can be in an answer. One that was dropped by the limit can: endpoints take turns.
+// Serves reports whether the endpoint can be in an answer. That includes an endpoint that the limit has dropped,
+// because the endpoints take turns.
 func (m Candidate) Serves() bool { return m.Step == StepKept || m.Step == StepLimit }
 
 // EffectiveHealth is the health that the steps use.
@@ -101,8 +102,9 @@ type FamilyPick struct {
 	Since      time.Time   `json:"since,omitzero"` // of the mode
 	Candidates []Candidate `json:"members,omitempty"`
 
-	// FailedOverTo is the priority to which health has moved the family, and where it stays until EventFailback; 0: none.
-	// It is set only if the failback takes a person.
+	// FailedOverTo is the priority of the standby at which a hold keeps the clients, or 0 if there is no hold. Only a
+	// service whose failback needs a person has holds. EventFailback ends the hold. The hold can also move or end
+	// without that event, for example when the standby fails or is removed (see holdmove.go).
 	FailedOverTo uint16 `json:"failed_over_to,omitempty"`
 }
 
@@ -111,10 +113,11 @@ func (p *FamilyPick) Published() []netip.Addr {
 	return p.Addresses(func(m Candidate) bool { return m.Step == StepKept && !m.IsAlias() })
 }
 
-// Serving lists the addresses for rota's own name server, sorted. If one answer cannot contain all, they take turns.
+// Serving lists the addresses for rota's own name server, sorted. If they do not all fit into one answer, the addresses
+// take turns.
 func (p *FamilyPick) Serving() []netip.Addr { return p.Addresses(Candidate.Serves) }
 
-// ServingTexts is Serving for people: it has the name of an alias in place of its addresses.
+// ServingTexts returns the result of Serving as text for people. The name of an alias replaces the alias's addresses.
 func (p *FamilyPick) ServingTexts() []string {
 	out := text.Strings(p.Addresses(func(m Candidate) bool { return m.Serves() && !m.IsAlias() }))
 	for _, m := range p.Candidates {
@@ -187,13 +190,13 @@ func (s *Selection) Family(t rota.Type) *FamilyPick {
 // Fallback reports whether the fallback answers instead of addresses.
 func (s *Selection) Fallback() bool { return s.V4.Mode == ModeFallback || s.V6.Mode == ModeFallback }
 
-// SameRecords reports whether both have the same records.
+// SameRecords reports whether both selections have the same records.
 func (s *Selection) SameRecords(o *Selection) bool { return s.same(o, false) }
 
-// SameAnswer reports whether both have the same records with the same weights.
+// SameAnswer reports whether both selections have the same records with the same weights.
 func (s *Selection) SameAnswer(o *Selection) bool { return s.same(o, true) }
 
-// same compares the records, and with counts also their weights.
+// same compares the records of two selections. If counts is true, it also compares the weights.
 func (s *Selection) same(o *Selection, counts bool) bool {
 	if o == nil || s.Fallback() != o.Fallback() || s.Fallback() && s.LastFallback != o.LastFallback {
 		return false
@@ -231,7 +234,7 @@ func (p *FamilyPick) same(o *FamilyPick, counts bool) bool {
 	return true
 }
 
-// Equal reports whether a new selection differs in nothing from a stored one, except in At and Index.
+// Equal reports whether a new selection equals a stored selection. It ignores At and Index.
 func (s *Selection) Equal(o *Selection) bool {
 	if s.IsShifted() != o.IsShifted() || s.IsShifted() && !s.usual.Equal(o.usual) {
 		return false
@@ -248,7 +251,8 @@ func (p *FamilyPick) Index() addrlist.Index[Candidate] {
 	return addrlist.NewIndex(p.Candidates, func(m *Candidate) netip.Addr { return m.Address })
 }
 
-// IsOut reports whether an endpoint is down or draining.
+// IsOut reports whether an endpoint is down or draining. It returns false for an address with an IPv6 zone, such as
+// fe80::1%eth0, because such an address is never published and so cannot leave the answer.
 func (s *Selection) IsOut(a netip.Addr) bool {
 	m := s.Candidate(a)
 	return m != nil && a.Zone() == "" && (m.Health == rota.Down || m.Health == rota.Draining)
