@@ -382,7 +382,11 @@ func (o *initOptions) nextSteps(services []firststeps.Service) string {
 		}
 		return firststeps.SystemdSteps(services, whole, key) + o.pair.SystemdSteps(services) + firststeps.DryRunSteps(services, firststeps.UnitConfig)
 	}
-	return fmt.Sprintf("# Next:\n%[2]s --config %[1]s\nrota test --config %[1]s\nrota run --config %[1]s\n", path, firststeps.DoctorCommand(services)) +
+	start := "rota run --config " + path + "\n"
+	if o.moment == whenLoaded { // a second node would compete with the first for its port and its zones
+		start = "# Only if no node uses this file yet:\n" + start
+	}
+	return fmt.Sprintf("# Next:\n%[2]s --config %[1]s\nrota test --config %[1]s\n", path, firststeps.DoctorCommand(services)) + start +
 		o.pair.ManualSteps(path) + firststeps.DryRunSteps(services, path)
 }
 

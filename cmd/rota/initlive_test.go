@@ -44,7 +44,7 @@ func TestInitSaysWhenTheFileApplies(t *testing.T) {
 	})
 	signed := " --key=" + key + " --server=" + b.Addr()
 	const warning, move = "warning: a running node uses", "shop.example.org from 192.0.2.9 to 192.0.2.1"
-	unknown := []string{"warning: if a running node uses", move, "cannot tell whether a node"}
+	unknown := []string{"warning: if a running node uses", move, "cannot tell whether a node", "# Only if no node uses"}
 	silentPath := t.TempDir()
 	silent, err := net.Listen("unix", filepath.Join(silentPath, api.SocketName))
 	if err != nil {
