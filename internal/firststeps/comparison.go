@@ -43,6 +43,8 @@ type pageRequest struct {
 
 	// likeCheck is set if the request has the scheme, the port and the TLS settings of the check.
 	likeCheck bool
+
+	isRedirectTarget bool // the main server sends clients to this port; see FollowRedirect
 }
 
 // Surroundings is what the configuration does not say about the way of the clients.
@@ -192,7 +194,7 @@ func (c *Comparison) isFor(p pageRequest, server *rota.Endpoint) bool {
 	isCheckedHost := p.Host == c.pages[0].Host
 	isNameOfClients := !isCheckedHost || strings.EqualFold(p.Host, p.name.Short())
 	hasHost := isNameOfClients || own.Host == c.check.Host
-	hasPort := webSchemes[p.Port] == p.Kind || own.Port == p.Port
+	hasPort := webSchemes[p.Port] == p.Kind || own.Port == p.Port || p.isRedirectTarget
 	hasPath := p.Path == "/" || own.Path == c.check.Path
 	return hasHost && hasPort && hasPath
 }
@@ -200,10 +202,15 @@ func (c *Comparison) isFor(p pageRequest, server *rota.Endpoint) bool {
 // Targets returns the requests to send.
 func (c *Comparison) Targets() (out []rota.Target) {
 	for _, p := range c.pages {
-		for i := range c.servers {
-			if c.isFor(p, &c.servers[i]) {
-				out = append(out, rota.NewTarget(c.servers[i].Address, p.Check))
-			}
+		out = append(out, c.targetsOf(p)...)
+	}
+	return out
+}
+
+func (c *Comparison) targetsOf(p pageRequest) (out []rota.Target) {
+	for i := range c.servers {
+		if c.isFor(p, &c.servers[i]) {
+			out = append(out, rota.NewTarget(c.servers[i].Address, p.Check))
 		}
 	}
 	return out

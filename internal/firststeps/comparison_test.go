@@ -56,6 +56,7 @@ func TestComparison(t *testing.T) {
 	cutInStyle := ("<title>Shop</title><style>" + strings.Repeat("p{}", rota.DefaultMaxBody))[:rota.DefaultMaxBody]
 	otherText := PageResponse{Status: 200, Body: "<title>Shop</title>The database is away"}
 	toHTTPS := redirect("https://example.org/")
+	to8443 := redirect("https://example.org:8443/")
 	expiring := shop
 	expiring.Certificate = readiness.Certificate{NotBefore: comparedAt.AddDate(0, -3, 0), NotAfter: comparedAt.AddDate(0, 0, 2)}
 	http, https := rota.Check{Kind: rota.KindHTTP, Port: 80}, rota.Check{Kind: rota.KindHTTPS, Port: 443}
@@ -93,6 +94,17 @@ func TestComparison(t *testing.T) {
 		"a redirect to the port of the application": {
 			check: https, main: site{":443": shop}, standby: site{":443": redirect("https://example.org:8443/app/")},
 			want: []string{"risk example.org: for / on port 443, 192.0.2.2 redirects to example.org:8443"},
+		},
+		"both redirect to a port that the standby lacks": {
+			check: https, main: site{":443": to8443, ":8443": shop}, standby: site{":443": to8443},
+			want: []string{"risk example.org: 192.0.2.1 offers HTTPS on port 8443, but"},
+		},
+		"both redirect to a port that both have": {
+			check: https, main: site{":443": to8443, ":8443": shop}, standby: site{":443": to8443, ":8443": shop},
+		},
+		"a port of another host": {
+			check: https, main: site{":443": redirect("https://login.test:8443/"), ":8443": shop},
+			standby: site{":443": redirect("https://login.test:8443/")},
 		},
 		"the same login service": {
 			check: https, main: site{":443": redirect("https://login.test/?a")}, standby: site{":443": redirect("https://login.test/?b")},
@@ -145,6 +157,13 @@ func TestComparison(t *testing.T) {
 		"other text before a more useful note": {
 			check: https, main: site{":443": shop, ":80": blog}, standby: site{":443": otherText, ":80": welcome},
 			want: []string{"note example.org: for / on port 80, 192.0.2.2 shows the welcome page"},
+		},
+		"a status that reports a failure": {
+			check: http, main: page(`{"status":"UP"}`), standby: page(`{"status":"DOWN"}`),
+			want: []string{`risk example.org: for / on port 80, 192.0.2.2 says "down"`},
+		},
+		"statuses of two hosts": {
+			check: http, main: page(`{"error":null,"host":"alpha"}`), standby: page(`{"error":null,"host":"beta"}`),
 		},
 		"a banner on one server": {check: http, main: page(framed(banner + products)), standby: page(framed(products))},
 
@@ -217,12 +236,15 @@ func TestComparison(t *testing.T) {
 		comparison := NewComparison(v, around)
 		sites := map[netip.Addr]site{v.Endpoints[0].Address: c.main, v.Endpoints[1].Address: c.standby}
 		responses := map[rota.TargetID]PageResponse{}
-		for _, target := range comparison.Targets() {
-			responses[target.ID] = sites[target.Address].responseTo(target.Check)
+		responseTo := func(id rota.TargetID) PageResponse { return responses[id] }
+		request := func(targets []rota.Target) {
+			for _, target := range targets {
+				responses[target.ID] = sites[target.Address].responseTo(target.Check)
+			}
 		}
-		findings := func() []Finding {
-			return ComparisonFindings([]*Comparison{comparison}, func(id rota.TargetID) PageResponse { return responses[id] }, comparedAt)
-		}
+		request(comparison.Targets())
+		request(comparison.FollowRedirect(responseTo))
+		findings := func() []Finding { return ComparisonFindings([]*Comparison{comparison}, responseTo, comparedAt) }
 		got := findings()
 		isRight := len(got) == len(c.want)
 		for i, f := range got {

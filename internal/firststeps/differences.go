@@ -210,6 +210,8 @@ func (c compared) worsePage(p pair, all serverResponses, now time.Time) Finding 
 	isFront := page.Path == "/" // for its own page, the check says which responses are right
 	isWorse := standby.grade() < main.grade()
 	mainExit, standbyExit := c.exitOf(main), c.exitOf(standby)
+	arePages := main.isPage() && standby.isPage()
+	failure := standby.text.failureUnlike(main.text)
 	switch software := standby.text.defaultPageOf(); {
 	case isWorse && software != "":
 		return p.finding(fmt.Sprintf("%s shows the welcome page of %s, but %s does not", where, software, main.address),
@@ -230,6 +232,9 @@ func (c compared) worsePage(p pair, all serverResponses, now time.Time) Finding 
 		return p.finding(fmt.Sprintf("%s redirects to %s, but %s does not", where, text.Clean(standbyExit), main.address), install)
 	case standby.showsOtherSiteThan(main) && (isFront || main.text.title != ""):
 		return p.finding(fmt.Sprintf("%s seems to show another page than %s", where, main.address), install)
+	case arePages && failure != "":
+		return p.finding(fmt.Sprintf("%s says %q with status %d, but %s does not", where, failure, standby.Status, main.address),
+			fmt.Sprintf("repair the application on %s, and add `body: TEXT` to the check", standby.address))
 	}
 	return c.endingCertificate(p, all, now)
 }

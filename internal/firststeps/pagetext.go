@@ -77,6 +77,25 @@ func (p pageText) variesFrom(other pageText) bool {
 	return p.hasOtherWordsThan(other) || hasShrunk(other.words, p.words) || hasShrunk(p.words, other.words)
 }
 
+// maxStatusWords is the size up to which a page without a title counts as a status, such as {"status":"UP"}.
+const maxStatusWords = 20
+
+var failureWords = []string{"down", "error", "fail", "failed", "unavailable", "unhealthy", "unreachable"}
+
+// failureUnlike returns the word with which a status reports a failure that the other status lacks, or "". The other
+// comparisons miss this, because they forgive a few different words.
+func (p pageText) failureUnlike(other pageText) string {
+	if p.title != "" || len(p.words) > maxStatusWords {
+		return ""
+	}
+	for _, word := range failureWords {
+		if p.words[word] && !other.words[word] {
+			return word
+		}
+	}
+	return ""
+}
+
 // hasShrunk reports whether a set has lost at least a third of its members, and has replaced at most half of those.
 func hasShrunk(from, to map[string]bool) bool {
 	shared := countShared(from, to)

@@ -70,6 +70,12 @@ func compareServers(ctx context.Context, cfg *config.Config, all []*firststeps.C
 	}
 	probeAll(ctx, cfg, targets, pages.send)
 
+	var redirected []rota.Target
+	for _, c := range all[:begun] {
+		redirected = append(redirected, c.FollowRedirect(pages.responseTo)...)
+	}
+	probeAll(ctx, cfg, redirected, pages.send)
+
 	var failed []rota.Target
 	for _, c := range all[:begun] {
 		failed = append(failed, c.ToRepeat(pages.responseTo)...)
