@@ -118,9 +118,13 @@ func ownProblems(all []notify.Notice, st *state.State, node string) (out []notif
 
 func (n *notifications) problemsToTell() []notify.Notice {
 	found := n.status().Findings()
-	out := make([]notify.Notice, len(found))
+	out := make([]notify.Notice, 0, len(found))
 	for i := range found {
-		out[i] = notify.Notice{Finding: &found[i], Muted: found[i].OnlyContinues}
+		f := &found[i]
+		out = append(out, notify.Notice{Finding: f, Muted: f.OnlyContinues})
+		if f.Prolongs != nil {
+			out = append(out, notify.Notice{Finding: f.Prolongs, Muted: true})
+		}
 	}
 	return out
 }

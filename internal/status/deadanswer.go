@@ -247,7 +247,7 @@ func (v *View) keeperInDNS(svc *rota.Service, o *outlet) (k keeper, passing bool
 	held := z.HeldOf(svc.Name)
 	switch {
 	case z.State == "failing" && (len(z.Names) == 0 || slices.Contains(z.Names, svc.Name)):
-		return keeper{why: cannotWrite(o.publisher, z), advice: "rota keeps retrying. Until a write succeeds, remove the record from that DNS by hand.", next: "rota get publishers", publisher: o.publisher}, false
+		return keeper{why: cannotWrite(o.publisher, z), advice: "rota keeps retrying. Until a write succeeds, point the name to a working address in that DNS by hand.", next: "rota get publishers", publisher: o.publisher}, false
 	case z.State == "released": // rota no longer reads the zone
 		const why = "somebody released %s in %s (rota assumes that the old records are still there)"
 		return keeper{

@@ -151,8 +151,8 @@ func (v *View) failingAtLeader(leader string, t rota.Trouble) Problem {
 	return p
 }
 
-// aboutFailingZones returns Finding.About for a result of failingAtLeader, as the leader has it. The alerts that this node
-// has sent without a leader then stay open. A problem without zones concerns all zones of its publisher.
+// aboutFailingZones returns the Finding.About that failingProblem would give to the zones of p, so that earlier alerts
+// about these zones stay open. A problem without zones concerns all zones of its publisher.
 func (v *View) aboutFailingZones(p *Problem) (about []string) {
 	for _, zone := range p.Zones {
 		about = append(about, p.Publisher+" "+zone)

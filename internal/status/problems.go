@@ -187,6 +187,9 @@ type Finding struct {
 
 	OnlyContinues bool // receivers are not told of it, but the same problem is not over for those who were told before
 
+	// Prolongs is another problem that is not over while this problem lasts, although it is no longer found. It may be nil.
+	Prolongs *Finding
+
 	patience   *time.Duration    // nil: it follows from the kind and the level
 	incident   func() int        // nil: not known
 	title      func() string     // nil: none

@@ -102,10 +102,24 @@ func (v *View) nodeTrouble(c *ClusterStatus, silent []cluster.Member) []Finding 
 			}
 			p.addCause(sentence(text))
 			isSymptom := t.Kind == rota.TroubleCannotWrite && v.Publishers.failsEverywhere(t.Subject)
-			out = append(out, Finding{Problem: p, TroubleKind: t.Kind, TroubleSubject: t.Subject, OnlyContinues: isSymptom})
+			f := Finding{Problem: p, TroubleKind: t.Kind, TroubleSubject: t.Subject, OnlyContinues: isSymptom}
+			if t.Kind == rota.TroubleCannotWrite && node == c.Node {
+				f.Prolongs = v.unwritableZones(t)
+			}
+			out = append(out, f)
 		}
 	}
 	return out
+}
+
+// unwritableZones returns the failing zones that a TroubleCannotWrite implies. A zone stops failing when it needs no
+// change, for example because the main server is back, but the DNS may still refuse every update.
+func (v *View) unwritableZones(t rota.Trouble) *Finding {
+	p := Problem{Kind: problemFailing, Level: LevelWarning, Subject: t.Subject, Publisher: t.Subject}
+	if t.Concerns != nil {
+		p.Zones = ShortNames(t.Concerns.Zones)
+	}
+	return &Finding{Problem: p, About: v.aboutFailingZones(&p)}
 }
 
 // firstTrouble returns the kind of the first trouble that is wanted, and a sentence about it. Both are empty if there is none.

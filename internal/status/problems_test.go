@@ -137,7 +137,7 @@ degraded www.example.org, for 8m0s: ams, fra and nyc cannot connect to 198.51.10
 					}}}}, Disagreements: []witness.Disagreement{{Service: "www.example.org", Publishers: []string{"cf", "bind"}, Text: "cf and bind differ"}}}
 				}
 			},
-			`dead www.example.org, for 4m0s: Clients get 198.51.100.11 (up), but also 198.51.100.10, which fails its checks, because rota cannot write to cf: access denied. fra and nyc cannot connect to 198.51.100.10 (refused), but ams still reaches it. rota keeps retrying. Until a write succeeds, remove the record from that DNS by hand. [rota get publishers]
+			`dead www.example.org, for 4m0s: Clients get 198.51.100.11 (up), but also 198.51.100.10, which fails its checks, because rota cannot write to cf: access denied. fra and nyc cannot connect to 198.51.100.10 (refused), but ams still reaches it. rota keeps retrying. Until a write succeeds, point the name to a working address in that DNS by hand. [rota get publishers]
 failing cf example.org and example.net, for 5m0s: It cannot write: access denied; renew the credentials. Clients of www.example.org may still get 198.51.100.10, which is down. [rota get publishers]
 `,
 		},
