@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"runtime"
+	"runtime/pprof"
 	"slices"
 	"strings"
 	"testing"
@@ -40,7 +41,9 @@ func TestWeekOfFaults(t *testing.T) {
 				var heap, goroutines, disk []int
 				for range 7 * *faultWeeks {
 					r.passDay(slices.DeleteFunc(plan.drawSteps(random, 20), faultStep.endsProcess))
-					heap, goroutines, disk = append(heap, liveHeap()>>10), append(goroutines, runtime.NumGoroutine()), append(disk, sizeOfFiles(t, dir)>>10)
+					heap = append(heap, (liveHeap()-raftBuffers())>>10)
+					goroutines = append(goroutines, runtime.NumGoroutine())
+					disk = append(disk, sizeOfFiles(t, dir)>>10)
 				}
 				wantLevel(t, "KiB of memory", heap, 256*plan.nodes)
 				wantLevel(t, "goroutines", goroutines, 2*plan.nodes)
@@ -113,6 +116,15 @@ func liveHeap() int {
 	var s runtime.MemStats
 	runtime.ReadMemStats(&s)
 	return int(s.HeapAlloc)
+}
+
+// raftBuffers returns the memory of raft's open connections. Their number varies with the elections of a day, and two
+// connections would already exceed the tolerance. A leak of connections still shows in the number of goroutines.
+func raftBuffers() int {
+	const perConnection = 2 * 256 << 10 // one buffer at each end
+	var stacks strings.Builder
+	_ = pprof.Lookup("goroutine").WriteTo(&stacks, 2) // a Builder returns no error
+	return perConnection * strings.Count(stacks.String(), "raft.(*NetworkTransport).handleConn(")
 }
 
 // fileLimits has the files that grow for more than a week before they reach their limits.
