@@ -11,9 +11,8 @@ import (
 // While two nodes write without a leader, no event tells the witness of their changes; see Subject.OnlyServers. This
 // file keeps the witness from taking its earlier answers for the present records.
 
-// PublisherFails tells the witness that a publisher has failed since some time. The witness then asks the name servers,
-// once for each failure, because the dead primary may also be the server that clients ask. If the witness does not follow
-// the changes of the zone, it reads the records again too.
+// PublisherFails tells the witness that a publisher has failed since some time. If the witness does not follow the
+// changes of the zone, it reads the records again, once for each failure.
 func (w *Witness) PublisherFails(publisher string, zone rota.Name, since time.Time) {
 	w.mu.Lock()
 	z := w.zones[id{publisher, zone}]
@@ -23,16 +22,9 @@ func (w *Witness) PublisherFails(publisher string, zone rota.Name, since time.Ti
 	}
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	if z.failingSince.Equal(since) {
-		return
-	}
-	z.failingSince = since
-	if z.subject.OnlyServers {
+	if z.subject.OnlyServers && !z.failingSince.Equal(since) {
+		z.failingSince = since
 		z.discardAnswers()
-		return
-	}
-	for _, s := range z.servers {
-		s.askSoon()
 	}
 }
 

@@ -50,26 +50,6 @@ func TestDeadServersStayDeadUntilTheyAnswer(t *testing.T) {
 	})
 }
 
-func TestFailingPublisherStartsAQueryOfTheServers(t *testing.T) {
-	for _, serversDie := range []bool{true, false} {
-		synctest.Test(t, func(t *testing.T) {
-			o := newOffice(t, nil, fresh)
-			s := officeSubject()
-			s.Every = 24 * time.Hour // no regular audit helps
-			w := o.watch(t, s)
-			time.Sleep(10 * time.Minute)
-			if serversDie {
-				o.set(refuses, fresh)
-			}
-			w.PublisherFails(s.Publisher, s.Zone, time.Now())
-			time.Sleep(time.Minute)
-			if isBroken(w) != serversDie {
-				t.Errorf("with dead servers %t, the findings are %q", serversDie, codes(w))
-			}
-		})
-	}
-}
-
 func TestRecordsAreReadOnceForEachFailureOfThePublisher(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		world := newWorld(t)
