@@ -55,7 +55,10 @@ func (s *Selection) IsAheadOf(other *Selection) bool {
 			}
 		}
 		for _, late := range other.OfPlace(p).Candidates() {
-			if own := shares[late.Address]; late.Cause == CauseDelayed && own > 0 || !late.Back.IsZero() && own > Percent(late.Share) {
+			own := shares[late.Address]
+			hasEndedDelay := late.Cause == CauseDelayed && own > 0
+			isFurtherInSlowStart := !late.Back.IsZero() && own > Percent(late.Share)
+			if hasEndedDelay || isFurtherInSlowStart {
 				return true
 			}
 		}
