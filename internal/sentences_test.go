@@ -27,7 +27,7 @@ var ownSentences = []exception{
 	{
 		"The reason of a vote is stored in events. A value would need a new format.",
 		[]string{
-			"rota/explain/sharedreason.go:FailureOf", "rota/leader/count.go:cannotVote", "rota/sharedfailure.go:IsShared",
+			"rota/explain/sharedreason.go:FailureOf", "rota/leader/count.go:cannotVote", "rota/vote.go:IsShared",
 			"scenario/replay/silences.go:isAbsent",
 		},
 	},

@@ -2,108 +2,14 @@ package rota
 
 import (
 	"fmt"
-	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota/rule"
+	"github.com/rota-dns/rota/internal/util/text"
 )
-
-// Kind is the type of a check. internal/probe lists the kinds and has a function for each: see CheckKind.
-type Kind string
-
-// Kinds of checks.
-const (
-	KindHTTP  Kind = "http"
-	KindHTTPS Kind = "https"
-	KindTCP   Kind = "tcp"
-	KindTLS   Kind = "tls"
-	KindUDP   Kind = "udp"
-	KindICMP  Kind = "icmp"
-
-	KindNodeExporter Kind = "node_exporter" // metrics of a machine, from its Prometheus node_exporter
-	KindDNS          Kind = "dns"           // a name server's answer
-	KindGRPC         Kind = "grpc"          // grpc.health.v1
-	KindExec         Kind = "exec"          // a command's exit code
-	KindAgentCheck   Kind = "agent-check"   // HAProxy's agent-check
-	KindAgent        Kind = "agent"         // not probed: the endpoint, or an agent for it, reports its status
-)
-
-// Verify says how the certificate of an endpoint is checked.
-type Verify string
-
-// The ways to check a certificate.
-const (
-	VerifyStrict Verify = "strict" // trusted by the system's roots, or those of Check.CA, and valid for the host name
-	VerifyCA     Verify = "ca"     // trusted, for any host name
-	VerifyNone   Verify = "none"   // not checked, except for CertDays
-)
-
-// ProxyProtocol is a version of the PROXY protocol, with which a proxy tells a server who its client is.
-type ProxyProtocol string
-
-// Versions of the PROXY protocol.
-const (
-	ProxyV1 ProxyProtocol = "v1" // one line of text
-	ProxyV2 ProxyProtocol = "v2" // binary
-)
-
-// Timing says how often a check probes, how long it waits, and how many results change an opinion.
-type Timing struct {
-	Interval     time.Duration `json:"interval_ns"`      // normal time between probes
-	FastInterval time.Duration `json:"fast_interval_ns"` // while the opinion may be about to change
-	SlowInterval time.Duration `json:"slow_interval_ns"` // for targets that have been down for SlowAfter, or are disabled; 0: that of DefaultTiming; never shorter than Interval
-	Timeout      time.Duration `json:"timeout_ns"`       // total, from the first packet to the last byte
-	Fall         int           `json:"fall"`             // failures that make a target down; at least 1
-	Rise         int           `json:"rise"`             // successes in a row that bring it up; at least 1
-	OK           int           `json:"ok"`               // successes in a row after which earlier failures do not count; at least 1
-}
-
-// SlowAfter is how long a target must be down before it is probed only every SlowInterval.
-const SlowAfter = 10 * time.Minute
-
-// DefaultTiming is the timing of a check without its own.
-func DefaultTiming() Timing {
-	return Timing{
-		Interval: 10 * time.Second, FastInterval: time.Second, SlowInterval: 30 * time.Second, Timeout: 3 * time.Second,
-		Fall: 3, Rise: 2, OK: 3,
-	}
-}
-
-// StatusRange is an inclusive range of HTTP status codes.
-type StatusRange struct {
-	From int `json:"from"`
-	To   int `json:"to"`
-}
-
-func (r StatusRange) String() string {
-	if r.From == r.To {
-		return strconv.Itoa(r.From)
-	}
-	return fmt.Sprintf("%d-%d", r.From, r.To)
-}
-
-// Header is a header field that is sent in an HTTP request or expected in the answer.
-type Header struct {
-	Name  string       `json:"name"`
-	Value string       `json:"value"`          // of an expected field a regular expression (RE2); empty: any value
-	From  SecretSource `json:"from,omitempty"` // of a sent field: where to read the value, instead of Value
-}
-
-// SecretSource says where a machine reads a secret or a certificate: file:PATH, env:NAME or credential:NAME (of systemd). Checks contain only
-// the source, never the secret. A machine reads only sources that its own configuration names.
-type SecretSource string
-
-// Auth is the authentication of an HTTP request or a gRPC call. The zero value means none.
-type Auth struct {
-	User   string       `json:"user,omitempty"` // with Secret the password: Basic (RFC 7617); without a user: Bearer (RFC 6750)
-	Secret SecretSource `json:"secret,omitempty"`
-}
-
-// DefaultDrainHeader is the header field by which an endpoint announces in an HTTP answer that it drains.
-const DefaultDrainHeader = "Rota-Drain"
 
 // Check is what to ask an endpoint, and which answer is right. Kind decides which fields are used; the others are zero.
 type Check struct {
@@ -207,23 +113,6 @@ const (
 	MaxSend        = 4 << 10  // bytes written after connecting
 )
 
-// CheckSet stores equal checks only once. The zero value is empty.
-type CheckSet struct {
-	of map[string]*Check // by name and key
-}
-
-// Share returns the check in the set that equals c, and adds c if there is none. The result must not be changed.
-func (s *CheckSet) Share(c Check) *Check {
-	if s.of == nil {
-		s.of = map[string]*Check{}
-	}
-	as := c.Name + "\x00" + c.Key()
-	if s.of[as] == nil {
-		s.of[as] = &c
-	}
-	return s.of[as]
-}
-
 // OnlyConnects reports whether a TCP check sends and reads nothing.
 func (c *Check) OnlyConnects() bool {
 	return c.Greeting == "" && !c.Sends() && c.Expect == "" && c.ExpectHex == "" && c.ProxyProtocol == ""
@@ -302,41 +191,181 @@ func (c *Check) WithHost(placeholder, host string) *Check {
 	return &out
 }
 
-// TargetID identifies a target by its check and address. It is the same on every node, also after a restart.
-type TargetID string
-
-// Target is an address with a check: what a vantage probes. Services with the same check of the same address share it.
-type Target struct {
-	ID      TargetID   `json:"id"`
-	Address netip.Addr `json:"address"`        // may carry a zone id
-	Check   *Check     `json:"check"`          // never nil; must not be changed, because targets share it
-	Lazy    bool       `json:"lazy,omitempty"` // no answer depends on it now, so it is probed every SlowInterval
-
-	// OwnProbes means that the failed connections of other targets with the same port do not count for this target.
-	OwnProbes bool `json:"own_probes,omitempty"`
-
-	Measures RuleSet `json:"measures,omitempty"` // rules whose loads belong in reports; no part of ID, so Policy.Balance changes no verdict
-}
-
-// NewTarget returns the target for a check of an address.
-func NewTarget(addr netip.Addr, c Check) Target { return NewTargetWithKey(addr, &c, c.Key()) }
-
-// NewTargetWithKey is NewTarget for a check with a known key.
-func NewTargetWithKey(addr netip.Addr, c *Check, key string) Target {
-	var room [128]byte
-	return Target{ID: TargetID(appendTargetID(room[:0], addr, key)), Address: addr, Check: c}
-}
-
-// appendTargetID adds the id of the target with an address and a check that has this key.
-func appendTargetID(to []byte, addr netip.Addr, key string) []byte {
-	before, after, _ := strings.Cut(key, "{}")
-	if to = append(to, before...); addr.Is6() {
-		to = append(addr.AppendTo(append(to, '[')), ']')
-	} else {
-		to = addr.AppendTo(to)
+// Shown returns the check with its secrets hidden.
+func (c Check) Shown() Check {
+	c.Name, c.Path = text.Hide(c.Name), text.HidePath(c.Path)
+	for _, sent := range []*string{&c.Data, &c.Send, &c.SendHex} {
+		if *sent != "" {
+			*sent = text.Hidden
+		}
 	}
-	return append(to, after...)
+	var fields []Header
+	for _, h := range c.Header {
+		h.Value = text.HideHeader(h.Name, h.Value)
+		fields = append(fields, h)
+	}
+	c.Header = fields
+	return c
 }
+
+// Secrets lists the secrets that Shown hides, to find them in an endpoint's answers.
+func (c *Check) Secrets() []string {
+	var out []string
+	for _, sent := range []string{c.Data, c.Send, c.SendHex} {
+		if sent = strings.TrimSpace(sent); sent != "" {
+			out = append(out, sent)
+		}
+	}
+	out = append(out, text.SecretsInPath(c.Path)...)
+	for _, h := range c.Header {
+		if text.HideHeader(h.Name, h.Value) != h.Value {
+			out = append(out, h.Value)
+		}
+	}
+	return out
+}
+
+// Kind is the type of a check. internal/probe lists the kinds and has a function for each: see CheckKind.
+type Kind string
+
+// Kinds of checks.
+const (
+	KindHTTP  Kind = "http"
+	KindHTTPS Kind = "https"
+	KindTCP   Kind = "tcp"
+	KindTLS   Kind = "tls"
+	KindUDP   Kind = "udp"
+	KindICMP  Kind = "icmp"
+
+	KindNodeExporter Kind = "node_exporter" // metrics of a machine, from its Prometheus node_exporter
+	KindDNS          Kind = "dns"           // a name server's answer
+	KindGRPC         Kind = "grpc"          // grpc.health.v1
+	KindExec         Kind = "exec"          // a command's exit code
+	KindAgentCheck   Kind = "agent-check"   // HAProxy's agent-check
+	KindAgent        Kind = "agent"         // not probed: the endpoint, or an agent for it, reports its status
+)
 
 // KindsWithConnectionCount are the kinds for which Check.Count is a number of connections.
 var KindsWithConnectionCount = []Kind{KindTCP, KindTLS, KindHTTP, KindHTTPS, KindGRPC}
+
+// CheckKind describes one kind of checks. internal/probe defines them; internal/config uses them to read, check and document the configuration.
+type CheckKind struct {
+	Kind   Kind
+	Port   uint16 // the usual one; 0: the configuration has to say it
+	NoPort bool   // the check connects to no port
+	TLS    TLSUse
+	NoURL  bool    // the check cannot be written as a URL
+	Path   URLPath // what may follow the port in the URL
+}
+
+// TLSUse says whether checks of a kind use TLS.
+type TLSUse int
+
+// The uses of TLS.
+const (
+	NeverTLS  TLSUse = iota
+	MaybeTLS         // with tls: true, or with an s at the end of the URL's scheme
+	AlwaysTLS        // without a key tls
+)
+
+// URLPath says what may follow the port in the URL of a check.
+type URLPath int
+
+// The paths of URLs.
+const (
+	NoPath      URLPath = iota
+	RequestPath         // Check.Path: path and query of an HTTP request
+	QueryPath           // Check.Query: the name to ask a name server for; required
+	ServicePath         // Check.Service: the name of a service
+)
+
+// Timing says how often a check probes, how long it waits, and how many results change an opinion.
+type Timing struct {
+	Interval     time.Duration `json:"interval_ns"`      // normal time between probes
+	FastInterval time.Duration `json:"fast_interval_ns"` // while the opinion may be about to change
+	SlowInterval time.Duration `json:"slow_interval_ns"` // for targets that have been down for SlowAfter, or are disabled; 0: that of DefaultTiming; never shorter than Interval
+	Timeout      time.Duration `json:"timeout_ns"`       // total, from the first packet to the last byte
+	Fall         int           `json:"fall"`             // failures that make a target down; at least 1
+	Rise         int           `json:"rise"`             // successes in a row that bring it up; at least 1
+	OK           int           `json:"ok"`               // successes in a row after which earlier failures do not count; at least 1
+}
+
+// SlowAfter is how long a target must be down before it is probed only every SlowInterval.
+const SlowAfter = 10 * time.Minute
+
+// DefaultTiming is the timing of a check without its own.
+func DefaultTiming() Timing {
+	return Timing{
+		Interval: 10 * time.Second, FastInterval: time.Second, SlowInterval: 30 * time.Second, Timeout: 3 * time.Second,
+		Fall: 3, Rise: 2, OK: 3,
+	}
+}
+
+// Verify says how the certificate of an endpoint is checked.
+type Verify string
+
+// The ways to check a certificate.
+const (
+	VerifyStrict Verify = "strict" // trusted by the system's roots, or those of Check.CA, and valid for the host name
+	VerifyCA     Verify = "ca"     // trusted, for any host name
+	VerifyNone   Verify = "none"   // not checked, except for CertDays
+)
+
+// ProxyProtocol is a version of the PROXY protocol, with which a proxy tells a server who its client is.
+type ProxyProtocol string
+
+// Versions of the PROXY protocol.
+const (
+	ProxyV1 ProxyProtocol = "v1" // one line of text
+	ProxyV2 ProxyProtocol = "v2" // binary
+)
+
+// StatusRange is an inclusive range of HTTP status codes.
+type StatusRange struct {
+	From int `json:"from"`
+	To   int `json:"to"`
+}
+
+func (r StatusRange) String() string {
+	if r.From == r.To {
+		return strconv.Itoa(r.From)
+	}
+	return fmt.Sprintf("%d-%d", r.From, r.To)
+}
+
+// Header is a header field that is sent in an HTTP request or expected in the answer.
+type Header struct {
+	Name  string       `json:"name"`
+	Value string       `json:"value"`          // of an expected field a regular expression (RE2); empty: any value
+	From  SecretSource `json:"from,omitempty"` // of a sent field: where to read the value, instead of Value
+}
+
+// SecretSource says where a machine reads a secret or a certificate: file:PATH, env:NAME or credential:NAME (of systemd). Checks contain only
+// the source, never the secret. A machine reads only sources that its own configuration names.
+type SecretSource string
+
+// Auth is the authentication of an HTTP request or a gRPC call. The zero value means none.
+type Auth struct {
+	User   string       `json:"user,omitempty"` // with Secret the password: Basic (RFC 7617); without a user: Bearer (RFC 6750)
+	Secret SecretSource `json:"secret,omitempty"`
+}
+
+// DefaultDrainHeader is the header field by which an endpoint announces in an HTTP answer that it drains.
+const DefaultDrainHeader = "Rota-Drain"
+
+// CheckSet stores equal checks only once. The zero value is empty.
+type CheckSet struct {
+	of map[string]*Check // by name and key
+}
+
+// Share returns the check in the set that equals c, and adds c if there is none. The result must not be changed.
+func (s *CheckSet) Share(c Check) *Check {
+	if s.of == nil {
+		s.of = map[string]*Check{}
+	}
+	as := c.Name + "\x00" + c.Key()
+	if s.of[as] == nil {
+		s.of[as] = &c
+	}
+	return s.of[as]
+}

@@ -1,43 +1,13 @@
 package rota
 
 import (
+	"math/rand/v2"
 	"net/netip"
-	"reflect"
-	"slices"
+	"strings"
 	"testing"
-)
 
-func TestCheckKey(t *testing.T) {
-	base := Check{Kind: KindHTTPS, Port: 443, Timing: DefaultTiming()}
-	if named := (Check{Name: "other", Kind: KindHTTPS, Port: 443, Timing: DefaultTiming()}); named.Key() != base.Key() {
-		t.Errorf("the name is not part of the question: %s", named.Key())
-	}
-	said := base
-	said.Path, said.Method, said.Verify, said.MaxBody, said.Count = "/", "GET", VerifyStrict, DefaultMaxBody, 1
-	said.Status = []StatusRange{{200, 399}}
-	if said.Key() != base.Key() {
-		t.Errorf("a default that is said asks another question: %s, %s", said.Key(), base.Key())
-	}
-	keys := map[string]string{base.Key(): "base"}
-	vary(t, reflect.TypeFor[Check](), nil, func(path []int, name string, value reflect.Value) {
-		if name == "Name" {
-			return
-		}
-		c := base
-		reflect.ValueOf(&c).Elem().FieldByIndex(path).Set(value)
-		if other, taken := keys[c.Key()]; taken {
-			t.Errorf("a check that differs in %s has the key of %s: %s", name, other, c.Key())
-		}
-		keys[c.Key()] = name
-	})
-	forged := base
-	forged.Path = `/#method="HEAD"`
-	head := base
-	head.Method = "HEAD"
-	if forged.Key() == head.Key() {
-		t.Errorf("a path passes for a method: %s", forged.Key())
-	}
-}
+	"github.com/rota-dns/rota/internal/util/text"
+)
 
 // Equal checks with the same name are stored once.
 func TestCheckSet(t *testing.T) {
@@ -62,49 +32,40 @@ func TestCheckSet(t *testing.T) {
 	}
 }
 
-// vary calls visit with another value for each field of a struct, also of embedded structs.
-func vary(t *testing.T, typ reflect.Type, path []int, visit func([]int, string, reflect.Value)) {
-	for i := range typ.NumField() {
-		f := typ.Field(i)
-		at := append(slices.Clone(path), i)
-		v := reflect.New(f.Type).Elem()
-		switch f.Type.Kind() {
-		case reflect.Struct:
-			vary(t, f.Type, at, visit)
-			continue
-		case reflect.String:
-			v.SetString("other-" + f.Name)
-		case reflect.Int, reflect.Int64:
-			v.SetInt(7)
-		case reflect.Uint8, reflect.Uint16:
-			v.SetUint(2)
-		case reflect.Float64:
-			v.SetFloat(0.25)
-		case reflect.Bool:
-			v.SetBool(true)
-		case reflect.Slice:
-			v = reflect.MakeSlice(f.Type, 1, 1)
-			e := v.Index(0)
-			if e.Kind() == reflect.Struct {
-				e = e.Field(0)
-			}
-			e.Set(reflect.ValueOf(map[reflect.Kind]any{reflect.Int: 7, reflect.String: "x"}[e.Kind()]))
-		default:
-			t.Fatalf("field %s: a %s, which this test cannot vary", f.Name, f.Type)
+// For every check, the id of its target is shown without secrets, and equals the id of the shown check.
+func TestTargetsAreShownLikeTheirChecks(t *testing.T) {
+	const secret = "q7Z9x2W4v6T8s1R3"
+	r := rand.New(rand.NewPCG(1, 2))
+	pick := func(of ...string) string { return of[r.IntN(len(of))] }
+	address := netip.MustParseAddr("2001:db8::1")
+	for range 5_000 {
+		c := Check{
+			Kind: KindHTTP, Port: uint16(r.IntN(2) * 80), Timing: DefaultTiming(), Host: pick("", "www.example.org"),
+			Path: pick("", "/", "/a", ":b", "\"/c", "/#d&e=f", "/?q={\"a\":1}&", "/<b>`'") + pick("", "?x=1", "?token="+secret, "?a=1&x="+secret, "/"+secret+"/b", "#token="+secret),
+			Data: pick("", "a", "\"&send=\"", secret), Send: pick("", "PING\r\n", "AUTH "+secret+"\r\n"),
+			Header: []Header{{Name: pick("X-Token", "Cookie", "a:b"), Value: pick("", secret)}, {Name: "Accept", Value: pick("*/*", "http://a/?pw="+secret, "\"#&")}},
+			Body:   pick("", "://", "https://a/?token="+secret+" \"x\"", "\"&data=\""),
 		}
-		visit(at, f.Name, v)
+		if strings.HasPrefix(c.Path, "/") { // as in the configuration
+			c.Name = c.Describe()
+		}
+		id := string(NewTarget(address, c).ID)
+		got, want := text.Hide(id), string(NewTarget(address, c.Shown()).ID)
+		if c.Body == "" && got != want {
+			t.Fatalf("%s\nis shown as %s\nand the check as %s", id, got, want)
+		}
+		if shown := c.Shown(); strings.Contains(got+shown.Name+shown.Path+shown.Data+shown.Send+shown.Header[0].Value+shown.Header[1].Value, secret) {
+			t.Fatalf("%s\nis shown as %s, and the check as %+v", id, got, shown)
+		}
+		if again := text.Hide(got); again != got {
+			t.Fatalf("%s\nis hidden again as %s", got, again)
+		}
 	}
 }
 
-func TestTargetID(t *testing.T) {
-	c := Check{Kind: KindHTTP, Port: 8778, Path: "/{}", Timing: DefaultTiming()}
-	for address, want := range map[string]TargetID{
-		"192.0.2.1":    "http://192.0.2.1:8778/{}",
-		"2001:db8::1":  "http://[2001:db8::1]:8778/{}",
-		"fe80::1%eth0": "http://[fe80::1%eth0]:8778/{}",
-	} {
-		if got := NewTarget(netip.MustParseAddr(address), c).ID; got != want {
-			t.Errorf("got %s, want %s", got, want)
-		}
+func TestSendHexIsHidden(t *testing.T) {
+	c := Check{Kind: KindUDP, Port: 1, SendHex: "c0ffee"}
+	if shown := text.Hide(string(NewTarget(netip.IPv6Loopback(), c).ID)) + c.Shown().SendHex; strings.Contains(shown, c.SendHex) {
+		t.Error(shown)
 	}
 }

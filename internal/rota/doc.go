@@ -16,14 +16,14 @@
 //
 // # Files
 //
-//   - Names and records: name.go, rrset.go, answer.go, derived.go, zones.go
-//   - Configuration: spec.go, service.go, sites.go, area.go, maintenance.go, format.go
-//   - What a failover depends on, and how the commands count its risks: failovercondition.go, risks.go
-//   - Checks: check*.go, gauge.go
-//   - Sources of endpoints: filesource.go, kubernetes.go, conditions.go, resolved.go, monitor.go, register.go, hostname.go
-//   - From probes to verdicts: status.go, streak.go, sharedfailure.go, probe*.go, report.go, abstain.go, contact.go, verdict.go, load.go
-//   - What people decide: override.go, endpointstate.go, shift.go, freeze.go, refusal.go
-//   - What nodes say about themselves: nodestatus.go, trouble.go, troublekinds.go, heldchange.go, foreignchange.go, histogram.go, signoflife.go
-//   - Facts that older nodes send only as text: older.go
-//   - Helpers: compare.go
+//   - Names and records: name.go, rrset*.go, answersize.go, srv_https.go, zones.go
+//   - The configuration: spec.go, service*.go, endpoint*.go, sites*.go, maintenance.go
+//   - Checks, and what they measure: check*.go, target.go, probe.go, load.go
+//   - From probes to verdicts: health.go, vote.go, vantage.go, abstain.go, report.go, verdict.go
+//   - Sources of endpoints: discover*.go, register*.go
+//   - What people decide: override.go, shift.go, freeze.go, refusal.go
+//   - What a failover depends on, and how the commands count its risks: risks.go
+//   - What nodes say about themselves: nodestatus.go, trouble.go, histogram.go
+//   - The newest format of events, and facts that older nodes send only as text: format.go, older.go
+//   - Counting and sorting by conditions: oneif.go
 package rota

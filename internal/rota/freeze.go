@@ -16,8 +16,3 @@ type Freeze struct {
 func (f Freeze) String() string {
 	return fmt.Sprintf("frozen by %s since %s: %s", f.Actor, f.At.UTC().Format(time.DateTime+"Z"), f.Reason)
 }
-
-// Counts reports whether the override is in force now. With lasting, it does not expire. o may be nil.
-func (o *Override) Counts(lasting bool, now time.Time) bool {
-	return o != nil && lasting || o.ActiveAt(now)
-}

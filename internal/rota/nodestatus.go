@@ -1,6 +1,9 @@
 package rota
 
-import "time"
+import (
+	"net/netip"
+	"time"
+)
 
 // NodeStatus is what a node knows of its cluster, and how far it has followed the log.
 type NodeStatus struct {
@@ -32,4 +35,13 @@ type GeoIPStatus struct {
 	Hash  string    `json:"hash,omitempty" doc:"SHA-256 of the database in use; empty: none is in use."`
 	Built time.Time `json:"built,omitzero" doc:"When the database in use was made."`
 	Error string    `json:"error,omitempty" doc:"Why the file cannot be used. The last good database stays in use."`
+}
+
+// SignOfLife is an address that this node finds down, and that the other of two nodes has written to a DNS while neither
+// had a leader. It proves that the other node was running at that time, and that it found the address up.
+type SignOfLife struct {
+	Address netip.Addr
+	Site    string    // of the endpoint; empty: it has none
+	Seen    time.Time // when this node read the record
+	Until   time.Time // the address counts as up until then
 }

@@ -1,22 +1,39 @@
 package rota
 
 import (
-	"cmp"
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 	"time"
 )
 
-// EndpointID identifies an endpoint by service and address.
-type EndpointID struct {
-	Service Name       `json:"service"`
-	Address netip.Addr `json:"address"`
+// Override is what a person decided for one endpoint. It stays until it expires or is lifted, also through restarts and changes of the leader.
+// A new override replaces only those of the same person; see OverrideRules.Replaces.
+type Override struct {
+	Endpoint EndpointID `json:"endpoint"`
+	Action   Action     `json:"action"`
+	Author   string     `json:"author"`
+	Reason   string     `json:"reason"`
+	Set      time.Time  `json:"set"`
+	Expires  time.Time  `json:"expires"`
+	Match    string     `json:"match,omitempty"` // the pattern by which it was set together with others
 }
 
-// String returns SERVICE/ADDRESS, as in commands.
-func (e EndpointID) String() string { return e.Service.Short() + "/" + e.Address.String() }
+// ActiveAt reports whether there is an override and it has not expired.
+func (o *Override) ActiveAt(now time.Time) bool { return o != nil && now.Before(o.Expires) }
+
+// SameOrder reports whether one command has set both.
+func (o *Override) SameOrder(other Override) bool {
+	return o.Action == other.Action && o.Author == other.Author && o.Set.Equal(other.Set)
+}
+
+// TakesOut reports whether the override removes the endpoint from the answer.
+func (o *Override) TakesOut() bool { return o != nil && o.Action != ActionForceUp }
+
+// Counts reports whether the override is in force now. With lasting, it does not expire. o may be nil.
+func (o *Override) Counts(lasting bool, now time.Time) bool {
+	return o != nil && lasting || o.ActiveAt(now)
+}
 
 // Action is what an override does.
 type Action string
@@ -49,29 +66,6 @@ const (
 	MaxOverride     = 366 * 24 * time.Hour
 )
 
-// Override is what a person decided for one endpoint. It stays until it expires or is lifted, also through restarts and changes of the leader.
-// A new override replaces only those of the same person; see OverrideRules.Replaces.
-type Override struct {
-	Endpoint EndpointID `json:"endpoint"`
-	Action   Action     `json:"action"`
-	Author   string     `json:"author"`
-	Reason   string     `json:"reason"`
-	Set      time.Time  `json:"set"`
-	Expires  time.Time  `json:"expires"`
-	Match    string     `json:"match,omitempty"` // the pattern by which it was set together with others
-}
-
-// ActiveAt reports whether there is an override and it has not expired.
-func (o *Override) ActiveAt(now time.Time) bool { return o != nil && now.Before(o.Expires) }
-
-// SameOrder reports whether one command has set both.
-func (o *Override) SameOrder(other Override) bool {
-	return o.Action == other.Action && o.Author == other.Author && o.Set.Equal(other.Set)
-}
-
-// TakesOut reports whether the override removes the endpoint from the answer.
-func (o *Override) TakesOut() bool { return o != nil && o.Action != ActionForceUp }
-
 // FailoverAuthor is the author of the drains of a failover by hand. So any operator can end them, and no `rota ready` of a deploy script does.
 const FailoverAuthor = "rota failover"
 
@@ -87,7 +81,33 @@ func (o *Override) Covers(e Endpoint, standby []Endpoint) bool {
 	return len(standby) > 0 && !slices.ContainsFunc(standby, func(s Endpoint) bool { return s.Priority <= e.Priority })
 }
 
-// CompareEndpoints orders endpoints by service, then by address.
-func CompareEndpoints(a, b EndpointID) int {
-	return cmp.Or(cmp.Compare(a.Service, b.Service), a.Address.Compare(b.Address))
+// The key `state` of an endpoint acts as an override that never expires. That override is derived from the endpoint and
+// is not stored, so no command can lift it, and it ends with the edit that removes the key.
+
+// configuredExpiry marks such an override. Clients of earlier releases show it as a date that is never reached.
+var configuredExpiry = time.Date(9999, time.January, 1, 0, 0, 0, 0, time.UTC)
+
+// HasState reports whether the definition of the endpoint takes it out of the answers.
+func HasState(e Endpoint) bool { return e.State != "" }
+
+// ConfiguredOverride returns the override that stands for Endpoint.State.
+func ConfiguredOverride(id EndpointID, state Action) *Override {
+	return &Override{
+		Endpoint: id, Action: state, Expires: configuredExpiry,
+		Author: "the configuration", Reason: "the endpoint has `state: " + string(state) + "`",
+	}
 }
+
+// IsConfigured reports whether there is an override and it stands for Endpoint.State.
+func (o *Override) IsConfigured() bool { return o != nil && o.Expires.Equal(configuredExpiry) }
+
+// EndText says when the override ends. The text follows the word "until".
+func (o *Override) EndText(layout string) string {
+	if o.IsConfigured() {
+		return "it is edited"
+	}
+	return o.Expires.UTC().Format(layout)
+}
+
+// EndConfiguredAdvice says how to end an override that stands for Endpoint.State.
+const EndConfiguredAdvice = "remove `state` from the definition of the endpoint"

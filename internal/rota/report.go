@@ -6,96 +6,8 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 )
-
-// OwnAgent is the name of the vantage in reports and votes for checks of KindAgent. No other vantage can have it.
-const OwnAgent = "(agent)"
-
-// IsReported reports whether nobody probes the target, because its status is reported (KindAgent).
-func (id TargetID) IsReported() bool { return strings.HasPrefix(string(id), string(KindAgent)+"://") }
-
-// Vantage is a node or an agent that probes endpoints.
-type Vantage struct {
-	Name string `json:"name"`
-	Site string `json:"site"`
-
-	Agent   bool `json:"agent,omitempty"` // it is an agent, not a node: it has no vote in elections
-	OwnSite bool `json:"said,omitempty"`  // the vantage itself reported its site, because none is configured
-}
-
-// Opinion is the opinion of one vantage on one target. It never changes: a new status, class or reason makes a new Opinion, so equal pointers
-// mean that nothing has changed. There may be several for each target, so the small fields are together.
-type Opinion struct {
-	Target TargetID  `json:"target"`
-	Since  time.Time `json:"since,omitzero"`
-	Class  Class     `json:"class,omitempty"`
-	Reason string    `json:"reason,omitempty"`
-	Status Status    `json:"status"`
-	Weight uint8     `json:"weight,omitempty"` // percent of its weight that the endpoint asks for, 1 to 100; 0: nothing was said
-}
-
-// Next returns the opinion after an observation; the same pointer if nothing in it has changed. The reason is
-// that of the observation that changed the status, of the last failure, or of the success that reset the failure count.
-// The weight is that of the last success.
-func (o *Opinion) Next(was, is Streak) *Opinion {
-	seen := is.Last
-	next := *o
-	next.Status, next.Since = is.Status, is.Since
-	switch {
-	case is.Status != was.Status,
-		seen.Status == Down,
-		is.Status == Unknown,
-		was.Failures > 0 && is.Failures == 0:
-		next.Class, next.Reason = seen.Class, seen.Reason
-	}
-	switch {
-	case next.Status != Up:
-		next.Weight = 0
-	case seen.Status == Up:
-		next.Weight = RoundWeight(o.Weight, seen.Weight)
-	}
-	if next.Status == o.Status && next.Class == o.Class && next.Reason == o.Reason && next.Weight == o.Weight {
-		return o
-	}
-	changed := next // declared here, so that an unchanged opinion needs no memory
-	return &changed
-}
-
-// weightStep is the step of weights in opinions, in percent. Measured weights always change a little, and each change of a verdict is an
-// event.
-const weightStep = 5
-
-// RoundWeight rounds a weight in percent to steps of 5. If it differs from the last one by less than a step, it stays the same, so that it
-// does not alternate between two steps. 0 means that no weight was reported, and stays 0. Weights above 100 become 100.
-func RoundWeight(last, weight uint8) uint8 {
-	if weight == 0 {
-		return 0
-	}
-	weight = min(weight, 100)
-	if d := int(weight) - int(last); last != 0 && -weightStep < d && d < weightStep {
-		return last
-	}
-	return max((weight+weightStep/2)/weightStep*weightStep, weightStep)
-}
-
-// NotProbed reports whether the vantage has not probed the target since it started.
-func (o *Opinion) NotProbed() bool {
-	return o.Status == Unknown && o.Class == ClassNone && o.Since.IsZero() && (o.Reason == NotProbedReason || o.Reason == "")
-}
-
-// When a vantage sends its report.
-const (
-	ReportInterval    = 10 * time.Second       // even if nothing has changed
-	MinReportInterval = 500 * time.Millisecond // between two reports
-	ReportGather      = 50 * time.Millisecond  // changes within this time are sent together
-)
-
-// StartGrace is how long a server whose own node has just started may take to start its application. Services that wait
-// for a person do not leave the server in this time. Otherwise a reboot would move them: the node returns before the
-// application, and brings back the leader whose absence had made them wait.
-const StartGrace = 2 * time.Minute
 
 // Report has all opinions of one vantage, never only the changes. So the next report replaces a lost one.
 type Report struct {
@@ -130,6 +42,31 @@ func (r *Report) Find(t TargetID) (*Opinion, ProbeTime) {
 		return nil, 0
 	}
 	return r.Opinions[i], r.TimeAt(i)
+}
+
+// TimeAt returns the probe time that belongs to the opinion at a position.
+func (r *Report) TimeAt(i int) ProbeTime {
+	if i < len(r.Times) {
+		return r.Times[i]
+	}
+	return 0
+}
+
+// Replace returns the report with the opinions that f returns; r itself if they are the same.
+func (r *Report) Replace(f func(*Opinion) *Opinion) *Report {
+	out := r
+	for i, o := range r.Opinions {
+		next := f(o)
+		if next == o {
+			continue
+		}
+		if out == r {
+			out = new(*r)
+			out.Opinions = slices.Clone(r.Opinions)
+		}
+		out.Opinions[i] = next
+	}
+	return out
 }
 
 // Validate returns an error if the report has no vantage, or if opinions are missing, without a target, not sorted or duplicate.
@@ -201,11 +138,56 @@ func ChangedOpinions(a, b *Report) []TargetID {
 	return moved
 }
 
-// Reasons of opinions that no probe has given.
+// ChangedTimes lists the targets with different probe times in a and b, sorted. Either may be nil.
+func ChangedTimes(a, b *Report) []TargetID {
+	if a == nil {
+		a = &Report{}
+	}
+	if b == nil {
+		b = &Report{}
+	}
+	if n := len(a.Times); n == len(b.Times) && len(a.Opinions) == len(b.Opinions) && (n == 0 || &a.Times[0] == &b.Times[0]) {
+		return nil // the same slice
+	}
+	var changed []TargetID
+	for i, j := 0, 0; i < len(a.Opinions) || j < len(b.Opinions); {
+		order := 0
+		switch {
+		case i == len(a.Opinions):
+			order = 1
+		case j == len(b.Opinions):
+			order = -1
+		case a.Opinions[i] != b.Opinions[j]:
+			order = cmp.Compare(a.Opinions[i].Target, b.Opinions[j].Target)
+		}
+		var was, is ProbeTime
+		var target TargetID
+		if order <= 0 {
+			target, was = a.Opinions[i].Target, a.TimeAt(i)
+			i++
+		}
+		if order >= 0 {
+			target, is = b.Opinions[j].Target, b.TimeAt(j)
+			j++
+		}
+		if was != is {
+			changed = append(changed, target)
+		}
+	}
+	return changed
+}
+
+// When a vantage sends its report.
 const (
-	NotProbedReason = "not probed yet"
-	NotToldReason   = "too many targets have different problems to report every reason"
+	ReportInterval    = 10 * time.Second       // even if nothing has changed
+	MinReportInterval = 500 * time.Millisecond // between two reports
+	ReportGather      = 50 * time.Millisecond  // changes within this time are sent together
 )
+
+// StartGrace is how long a server whose own node has just started may take to start its application. Services that wait
+// for a person do not leave the server in this time. Otherwise a reboot would move them: the node returns before the
+// application, and brings back the leader whose absence had made them wait.
+const StartGrace = 2 * time.Minute
 
 const (
 	msPerDay   = 24 * 60 * 60 * 1000

@@ -11,18 +11,6 @@ import (
 	"github.com/rota-dns/rota/internal/testutil/property"
 )
 
-func TestRoundWeight(t *testing.T) {
-	last := uint8(0)
-	var got []uint8
-	for _, w := range []uint8{50, 52, 54, 55, 53, 51, 50, 1, 2, 4, 6, 99, 97, 96, 95, 200, 0, 3} {
-		last = RoundWeight(last, w)
-		got = append(got, last)
-	}
-	if want := []uint8{50, 50, 50, 55, 55, 55, 50, 5, 5, 5, 5, 100, 100, 100, 95, 100, 0, 5}; fmt.Sprint(got) != fmt.Sprint(want) {
-		t.Errorf("got  %v\nwant %v", got, want)
-	}
-}
-
 // Compares ChangedOpinions with a simple implementation.
 func TestMovedReports(t *testing.T) {
 	property.Check(t, func(t *rapid.T) {

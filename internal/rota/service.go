@@ -4,17 +4,50 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/rota-dns/rota/internal/util/addrlist"
 )
 
-// Key returns the host name by which the endpoint is configured, or else its address.
-func (e *Endpoint) Key() string {
-	if e.Name != "" {
-		return e.Name.Short()
-	}
-	return e.Address.String()
+// Service is a domain name with the endpoints that may be in its answer.
+type Service struct {
+	Name      Name              `json:"name"`
+	TTL       uint32            `json:"ttl"` // seconds, 0 to 2^31-1 (RFC 2181 §8)
+	Endpoints []Endpoint        `json:"endpoints"`
+	Publish   []string          `json:"publish,omitempty"` // publishers by name; Embedded is rota's own name server
+	Zone      Name              `json:"zone,omitempty"`    // empty: found by the publisher
+	Safety    Safety            `json:"safety"`
+	Policy    Policy            `json:"policy"`
+	Labels    map[string]string `json:"labels,omitempty"`
+
+	Records *DerivedRecords `json:"records,omitempty"` // nil: none
+
+	// SameAs is another service with the same endpoints. Its overrides count for this service, too, and this one has none of its own.
+	SameAs Name `json:"same_as,omitempty"`
+
+	// Namespace is the Kubernetes namespace that asks for the name; empty: none does.
+	Namespace string `json:"namespace,omitempty"`
+
+	// Shared allows one service with the endpoints of all that ask for the name and have Shared, too.
+	Shared bool `json:"shared,omitempty"`
+
+	// RemovalDelay is how long an endpoint stays after it was drained. The status of a Kubernetes Service needs an address for as long as clients have it
+	// from a DNS name.
+	RemovalDelay time.Duration `json:"removal_delay_ns,omitempty"`
+
+	// ByName has the endpoints that are configured by host name, without Address. In a State, Endpoints has one for each address of the names.
+	ByName []Endpoint `json:"by_name,omitempty"`
+
+	// Disabled keeps the answer: neither verdicts nor time change it, and its targets are probed at the slow interval. Overrides and changes
+	// of its endpoints in the configuration still count.
+	Disabled bool `json:"disabled,omitempty"`
+
+	// AcceptRisks lists the conditions of a failover whose risks are not reported. It never changes an answer.
+	AcceptRisks []FailoverCondition `json:"accept_risks,omitempty"`
 }
+
+// Embedded is the publisher name of rota's own name server.
+const Embedded = "dns"
 
 // MaxEndpoints is how many endpoints a configuration or files with targets may give to one service. Each verdict selects among all of them again.
 const MaxEndpoints = 20_000
@@ -32,12 +65,6 @@ func (v *Service) Indexed() *IndexedService {
 
 // HasAliases reports whether clients may get an endpoint of the service as a CNAME.
 func (v *Service) HasAliases() bool { return slices.ContainsFunc(v.ByName, IsAlias) }
-
-// IsAlias reports whether clients get the endpoint as a CNAME.
-func IsAlias(e Endpoint) bool { return e.Alias }
-
-// WrittenAsAlias reports whether the endpoint is an alias, flattened or not.
-func (e *Endpoint) WrittenAsAlias() bool { return e.Alias || e.Flattened }
 
 // HasFlattened reports whether clients get the addresses of the service's aliases.
 func (v *Service) HasFlattened() bool {
@@ -60,20 +87,8 @@ func (v *Service) IsBalanced() bool { return v.Policy.Balance != "" }
 // HasSpill reports whether a full site passes some of its clients to other sites.
 func (v *Service) HasSpill() bool { return v.IsPlaced() && v.Policy.SpillAbove > 0 }
 
-// FailsOverLocally reports whether a node that cannot commit may change its answer without a person.
-func (p Policy) FailsOverLocally() bool {
-	return p.WithoutLeader == WithoutLeaderFailover || p.WithoutLeader == "" && !p.Failback.TakesPerson()
-}
-
 // IsPlaced reports whether the answer depends on the place of the client.
 func (v *Service) IsPlaced() bool { return v.Policy.Place == PlaceNearest }
-
-// EnoughUp reports whether so many endpoints that are up reach fail_open_below.
-func (s Safety) EnoughUp(up, down int) bool {
-	// Without the conversion, some machines would combine multiplication and subtraction and round differently.
-	need := float64(s.FailOpenBelow*float64(up+down)) - 1e-9
-	return up > 0 && float64(up) >= need
-}
 
 // HasHostNames reports whether a service has endpoints or monitors that are configured by host name.
 func (v *Service) HasHostNames() bool {
@@ -158,6 +173,9 @@ func (v *Service) Contradictions() []error {
 	}
 	return errs
 }
+
+// maxTTL is the largest TTL in seconds (RFC 2181 §8).
+const maxTTL = 1<<31 - 1
 
 // Unresolved reports whether the endpoints of a service are configured by host names that were never resolved. v may be nil.
 func (v *Service) Unresolved() bool { return v != nil && len(v.Endpoints) == 0 && len(v.ByName) > 0 }

@@ -28,12 +28,6 @@ type Site struct {
 // Private reports whether the site serves only networks. It gets other clients only through Next.
 func (s *Site) Private() bool { return len(s.Networks) > 0 && len(s.Areas) == 0 }
 
-// Area is a continent in words (europe), a country (GB, ISO 3166-1), a region (US-CA, ISO 3166-2), or AreaDefault.
-type Area string
-
-// AreaDefault has the clients that are in no other network or area.
-const AreaDefault Area = "default"
-
 // MaxPlaces limits the places of a SiteMap, because each service with PlaceNearest has a selection for each.
 const MaxPlaces = 255
 

@@ -9,7 +9,7 @@ import (
 )
 
 func TestEveryKindOfTroubleHasOneRow(t *testing.T) {
-	source, err := os.ReadFile("../rota/troublekinds.go")
+	source, err := os.ReadFile("../rota/trouble.go")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -107,16 +107,3 @@ func (f *FileSource) ServiceFor(labels map[string]string) (string, error) {
 	}
 	return out.String(), nil
 }
-
-// SourceInput is a version of something that each node has on its own disk, and of which the leader makes the services of a source: the discover block, or
-// a file with targets. As with configuration files, the one that was edited last counts. The event log says which that is, since clocks and the times of
-// files of different machines prove little.
-type SourceInput struct {
-	Source string `json:"source"`
-	File   string `json:"file,omitempty"` // see FileSource.NameOf; empty: the block
-	Path   string `json:"path,omitempty"` // of the file, as in FileLabel
-	Hash   string `json:"hash,omitempty"` // empty: there is no such block
-
-	// In the state: the event that put this version in force. On a node: its newest event when it found the edit; 0: it knows of no edit.
-	Index uint64 `json:"index,omitempty"`
-}

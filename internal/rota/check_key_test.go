@@ -1,11 +1,79 @@
 package rota
 
 import (
+	"reflect"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota/rule"
 )
+
+func TestCheckKey(t *testing.T) {
+	base := Check{Kind: KindHTTPS, Port: 443, Timing: DefaultTiming()}
+	if named := (Check{Name: "other", Kind: KindHTTPS, Port: 443, Timing: DefaultTiming()}); named.Key() != base.Key() {
+		t.Errorf("the name is not part of the question: %s", named.Key())
+	}
+	said := base
+	said.Path, said.Method, said.Verify, said.MaxBody, said.Count = "/", "GET", VerifyStrict, DefaultMaxBody, 1
+	said.Status = []StatusRange{{200, 399}}
+	if said.Key() != base.Key() {
+		t.Errorf("a default that is said asks another question: %s, %s", said.Key(), base.Key())
+	}
+	keys := map[string]string{base.Key(): "base"}
+	vary(t, reflect.TypeFor[Check](), nil, func(path []int, name string, value reflect.Value) {
+		if name == "Name" {
+			return
+		}
+		c := base
+		reflect.ValueOf(&c).Elem().FieldByIndex(path).Set(value)
+		if other, taken := keys[c.Key()]; taken {
+			t.Errorf("a check that differs in %s has the key of %s: %s", name, other, c.Key())
+		}
+		keys[c.Key()] = name
+	})
+	forged := base
+	forged.Path = `/#method="HEAD"`
+	head := base
+	head.Method = "HEAD"
+	if forged.Key() == head.Key() {
+		t.Errorf("a path passes for a method: %s", forged.Key())
+	}
+}
+
+// vary calls visit with another value for each field of a struct, also of embedded structs.
+func vary(t *testing.T, typ reflect.Type, path []int, visit func([]int, string, reflect.Value)) {
+	for i := range typ.NumField() {
+		f := typ.Field(i)
+		at := append(slices.Clone(path), i)
+		v := reflect.New(f.Type).Elem()
+		switch f.Type.Kind() {
+		case reflect.Struct:
+			vary(t, f.Type, at, visit)
+			continue
+		case reflect.String:
+			v.SetString("other-" + f.Name)
+		case reflect.Int, reflect.Int64:
+			v.SetInt(7)
+		case reflect.Uint8, reflect.Uint16:
+			v.SetUint(2)
+		case reflect.Float64:
+			v.SetFloat(0.25)
+		case reflect.Bool:
+			v.SetBool(true)
+		case reflect.Slice:
+			v = reflect.MakeSlice(f.Type, 1, 1)
+			e := v.Index(0)
+			if e.Kind() == reflect.Struct {
+				e = e.Field(0)
+			}
+			e.Set(reflect.ValueOf(map[reflect.Kind]any{reflect.Int: 7, reflect.String: "x"}[e.Kind()]))
+		default:
+			t.Fatalf("field %s: a %s, which this test cannot vary", f.Name, f.Type)
+		}
+		visit(at, f.Name, v)
+	}
+}
 
 // Ids of targets are made of keys and stored, so that no byte of a key may change.
 func TestCheckKeyIsExactly(t *testing.T) {

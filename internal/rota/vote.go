@@ -1,6 +1,9 @@
 package rota
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // Streak is the opinion of one vantage on one target, with the results that may change it.
 //
@@ -102,3 +105,91 @@ func (t Timing) OverlapInterval() time.Duration {
 func (s Streak) Slow() bool {
 	return s.Status == Down && s.Successes == 0 && s.Last.At.Sub(s.Since) >= SlowAfter
 }
+
+// Opinion is the opinion of one vantage on one target. It never changes: a new status, class or reason makes a new Opinion, so equal pointers
+// mean that nothing has changed. There may be several for each target, so the small fields are together.
+type Opinion struct {
+	Target TargetID  `json:"target"`
+	Since  time.Time `json:"since,omitzero"`
+	Class  Class     `json:"class,omitempty"`
+	Reason string    `json:"reason,omitempty"`
+	Status Status    `json:"status"`
+	Weight uint8     `json:"weight,omitempty"` // percent of its weight that the endpoint asks for, 1 to 100; 0: nothing was said
+}
+
+// Next returns the opinion after an observation; the same pointer if nothing in it has changed. The reason is
+// that of the observation that changed the status, of the last failure, or of the success that reset the failure count.
+// The weight is that of the last success.
+func (o *Opinion) Next(was, is Streak) *Opinion {
+	seen := is.Last
+	next := *o
+	next.Status, next.Since = is.Status, is.Since
+	switch {
+	case is.Status != was.Status,
+		seen.Status == Down,
+		is.Status == Unknown,
+		was.Failures > 0 && is.Failures == 0:
+		next.Class, next.Reason = seen.Class, seen.Reason
+	}
+	switch {
+	case next.Status != Up:
+		next.Weight = 0
+	case seen.Status == Up:
+		next.Weight = RoundWeight(o.Weight, seen.Weight)
+	}
+	if next.Status == o.Status && next.Class == o.Class && next.Reason == o.Reason && next.Weight == o.Weight {
+		return o
+	}
+	changed := next // declared here, so that an unchanged opinion needs no memory
+	return &changed
+}
+
+// weightStep is the step of weights in opinions, in percent. Measured weights always change a little, and each change of a verdict is an
+// event.
+const weightStep = 5
+
+// RoundWeight rounds a weight in percent to steps of 5. If it differs from the last one by less than a step, it stays the same, so that it
+// does not alternate between two steps. 0 means that no weight was reported, and stays 0. Weights above 100 become 100.
+func RoundWeight(last, weight uint8) uint8 {
+	if weight == 0 {
+		return 0
+	}
+	weight = min(weight, 100)
+	if d := int(weight) - int(last); last != 0 && -weightStep < d && d < weightStep {
+		return last
+	}
+	return max((weight+weightStep/2)/weightStep*weightStep, weightStep)
+}
+
+// NotProbed reports whether the vantage has not probed the target since it started.
+func (o *Opinion) NotProbed() bool {
+	return o.Status == Unknown && o.Class == ClassNone && o.Since.IsZero() && (o.Reason == NotProbedReason || o.Reason == "")
+}
+
+// IsPending reports whether the vantage has not finished its first probes of the target. o may be nil.
+func (o *Opinion) IsPending() bool { return o == nil || o.Status == Unknown && o.Since.IsZero() }
+
+// Reasons of opinions that no probe has given.
+const (
+	NotProbedReason = "not probed yet"
+	NotToldReason   = "too many targets have different problems to report every reason"
+)
+
+// Vote is the opinion of one vantage in a verdict. If the vantage is silent, its report is too old, or it abstains, the vote is Unknown and
+// Reason says why.
+type Vote struct {
+	Vantage string    `json:"vantage"`
+	Site    string    `json:"site"`
+	Status  Status    `json:"status"`
+	Class   Class     `json:"class,omitempty"`
+	Reason  string    `json:"reason,omitempty"`
+	Since   time.Time `json:"since,omitzero"`
+	Weight  uint8     `json:"weight,omitempty"` // percent of its weight that the endpoint asks for; 0: nothing was said
+}
+
+// FoundByOthers ends the reason of a vote that follows from the failed connections of other targets. It is part of the
+// reason, and not a field of the vote, so that older nodes store and show it too.
+const FoundByOthers = " (found by other checks of this address and port)"
+
+// IsShared reports whether the vote says down although the target's own probes have not failed Fall times.
+func (v Vote) IsShared() bool { return v.Status == Down && strings.HasSuffix(v.Reason, FoundByOthers) }

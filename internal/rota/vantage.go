@@ -1,9 +1,18 @@
 package rota
 
-import (
-	"slices"
-	"time"
-)
+import "time"
+
+// Vantage is a node or an agent that probes endpoints.
+type Vantage struct {
+	Name string `json:"name"`
+	Site string `json:"site"`
+
+	Agent   bool `json:"agent,omitempty"` // it is an agent, not a node: it has no vote in elections
+	OwnSite bool `json:"said,omitempty"`  // the vantage itself reported its site, because none is configured
+}
+
+// OwnAgent is the name of the vantage in reports and votes for checks of KindAgent. No other vantage can have it.
+const OwnAgent = "(agent)"
 
 // Contact says whether a vantage reaches the others. What cuts it off from them may also cut it off from endpoints that work. The zero value is that of a
 // vantage that needs nobody.
@@ -35,24 +44,4 @@ func (o *Opinion) Withheld() *Opinion {
 // IsWithheld reports whether the opinion is a result of Withheld. o may be nil.
 func (o *Opinion) IsWithheld() bool {
 	return o != nil && o.Status == Unknown && o.Reason == WithheldReason
-}
-
-// IsPending reports whether the vantage has not finished its first probes of the target. o may be nil.
-func (o *Opinion) IsPending() bool { return o == nil || o.Status == Unknown && o.Since.IsZero() }
-
-// Replace returns the report with the opinions that f returns; r itself if they are the same.
-func (r *Report) Replace(f func(*Opinion) *Opinion) *Report {
-	out := r
-	for i, o := range r.Opinions {
-		next := f(o)
-		if next == o {
-			continue
-		}
-		if out == r {
-			out = new(*r)
-			out.Opinions = slices.Clone(r.Opinions)
-		}
-		out.Opinions[i] = next
-	}
-	return out
 }

@@ -1,6 +1,7 @@
 package rota
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -106,4 +107,16 @@ func opinions(s string, timing Timing) (string, Streak) {
 		out = append(out, map[Status]string{Up: "u", Down: "d", Draining: "l", Unknown: "?"}[x.Status])
 	}
 	return strings.Join(out, " "), x
+}
+
+func TestRoundWeight(t *testing.T) {
+	last := uint8(0)
+	var got []uint8
+	for _, w := range []uint8{50, 52, 54, 55, 53, 51, 50, 1, 2, 4, 6, 99, 97, 96, 95, 200, 0, 3} {
+		last = RoundWeight(last, w)
+		got = append(got, last)
+	}
+	if want := []uint8{50, 50, 50, 55, 55, 55, 50, 5, 5, 5, 5, 100, 100, 100, 95, 100, 0, 5}; fmt.Sprint(got) != fmt.Sprint(want) {
+		t.Errorf("got  %v\nwant %v", got, want)
+	}
 }

@@ -5,6 +5,12 @@ import (
 	"strings"
 )
 
+// Area is a continent in words (europe), a country (GB, ISO 3166-1), a region (US-CA, ISO 3166-2), or AreaDefault.
+type Area string
+
+// AreaDefault has the clients that are in no other network or area.
+const AreaDefault Area = "default"
+
 // ParseArea reads a continent, a country, a region or "default", in upper or lower case. Two letters are always a country.
 func ParseArea(text string) (Area, error) {
 	if word := Area(strings.ToLower(text)); word == AreaDefault || word.ContinentCode() != "" {
