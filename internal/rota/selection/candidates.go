@@ -1,11 +1,67 @@
 package selection
 
 import (
+	"cmp"
+	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/addrlist"
 )
+
+// Candidate is an endpoint in a selection, with the reason why it is in the answer or not.
+type Candidate struct {
+	Address  netip.Addr  `json:"address"`
+	Health   rota.Status `json:"health"` // the worst of its required checks, without overrides; if this is unknown, the last known one
+	Step     Step        `json:"step"`   // that dropped it, or StepKept
+	Cause    Cause       `json:"cause,omitempty"`
+	Weight   uint32      `json:"weight"` // as configured; of a cluster or a flattened alias, its part
+	Priority uint16      `json:"priority"`
+	New      bool        `json:"new,omitempty"`   // it has a verdict and was never up
+	Left     time.Time   `json:"left,omitzero"`   // when health took it out of the answer
+	Asks     uint8       `json:"asks,omitempty"`  // percent of its weight that the endpoint asks for, 1 to 99; 0: all
+	Back     time.Time   `json:"back,omitzero"`   // when it came back into the answer, while its slow start lasts
+	Share    uint8       `json:"share,omitempty"` // percent of its weight that counts now, 1 to 99; 0: all
+	Shift    uint8       `json:"shift,omitempty"` // percent of the answers that it gets together with the rest of a shift's target
+	Takes    uint64      `json:"takes,omitempty"` // with CauseHandingBack: what counts instead of its weight, times 100
+	Until    time.Time   `json:"until,omitzero"`  // when it leaves, if only Service.RemovalDelay keeps it
+
+	// These fields describe the endpoint's last failure. They keep their values when the endpoint is up again.
+	Fell        time.Time `json:"fell,omitzero"`         // when it became down
+	Flaps       uint8     `json:"flaps,omitempty"`       // how often min_hold is doubled for it
+	Unreachable bool      `json:"unreachable,omitempty"` // as in Verdict
+
+	SiteLost bool `json:"site_lost,omitempty"` // it is down with its site, and counts on neither side of fail_open_below
+
+	Alias rota.Name `json:"alias,omitempty"` // what clients get instead of the address
+
+	StoredCause   Cause `json:"newer_cause,omitempty"` // only in a Snapshot: the cause, if older versions do not know it
+	StoredDispute bool  `json:"disputed,omitempty"`    // only in a Snapshot: the cause is CauseDisputed
+}
+
+// Counts returns the weight that counts now, times 100.
+func (m Candidate) Counts() uint64 { return cmp.Or(m.Takes, uint64(m.Weight)*Percent(m.Share)) }
+
+// Percent returns a percentage for which 0 means 100.
+func Percent(p uint8) uint64 {
+	if p == 0 {
+		return 100
+	}
+	return uint64(p)
+}
+
+// Serves reports whether the endpoint can be in an answer. That includes an endpoint that the limit has dropped,
+// because the endpoints take turns.
+func (m Candidate) Serves() bool { return m.Step == StepKept || m.Step == StepLimit }
+
+// EffectiveHealth is the health that the steps use.
+func (m *Candidate) EffectiveHealth() rota.Status {
+	if m.Cause == CauseForcedUp {
+		return rota.Up
+	}
+	return m.Health
+}
 
 // add makes an endpoint a candidate of the family. The candidate inherits its history from the previous selection.
 func (f *family) add(s *EndpointState) {

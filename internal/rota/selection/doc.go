@@ -4,18 +4,17 @@
 //
 // # Files
 //
-//   - Input and result: input.go, selection.go, causes.go, unusual.go, expectup.go, outline.go
-//   - The phases, for both address families: choose.go, fallback.go, rules.go
-//   - One address family: family.go, candidates.go, mode.go, timers.go
-//   - Which priorities can serve: priorities.go, lostsites.go, failedsites.go, hostnames.go, conditions.go, disputes.go
+//   - Input and result: input.go, selection.go, candidates.go, causes.go, status.go
+//   - The phases, for both address families: phases.go, formatrules.go
+//   - One address family: family.go, mode.go, timers.go
+//   - Which priorities can serve: priorities.go, lostsites.go, hostnames.go, kubernetes.go, disputes.go, expectup.go
 //   - The steps: steps.go, weights.go, slowstart.go, limit.go
-//   - New endpoints: warmup.go, replaced.go
-//   - Panic: panic.go, trouble.go, recovery.go
-//   - The delay after a failure: minhold.go, failures.go
-//   - The hold until a failback: hold*.go, strict.go, held.go, kepthold.go
-//   - A node without a leader: local.go
-//   - Places and aliases: place*.go, alias.go, routing.go, spill.go
-//   - Shifts: shift*.go
-//   - Records: records.go, answer.go, unproven.go, sticky.go, derived.go, wants.go
-//   - In memory and in snapshots: packed*.go, stored.go
+//   - New endpoints: warmup.go, replacedendpoints.go
+//   - Too few endpoints are up: panic.go, fallback.go
+//   - The delay after a failure: minhold.go
+//   - The hold until a failback: failback*.go
+//   - A node without a leader: withoutleader.go
+//   - Places, aliases and shifts: place*.go, alias.go, shift.go
+//   - Records for the name server and the publishers: records*.go, sticky.go
+//   - In memory and in snapshots: packed.go, snapshot.go
 package selection

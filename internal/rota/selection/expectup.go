@@ -1,10 +1,46 @@
 package selection
 
 import (
+	"cmp"
 	"net/netip"
+	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
+
+// dropUnexpected drops the surplus endpoints if more endpoints are up than expect_up allows.
+func (f *family) dropUnexpected() {
+	expected := f.policy.ExpectUp
+	if expected == 0 || f.count.up <= expected {
+		return
+	}
+	var up []*Candidate
+	for m := range f.kept {
+		if m.EffectiveHealth() == rota.Up {
+			up = append(up, m)
+		}
+	}
+	slices.SortStableFunc(up, func(a, b *Candidate) int {
+		return cmp.Or(cmp.Compare(f.expectedRank(a), f.expectedRank(b)), cmp.Compare(a.Priority, b.Priority))
+	})
+	for _, m := range up[expected:] {
+		m.drop(StepEligible, CauseUnexpected)
+	}
+}
+
+// expectedRank orders the candidates for dropUnexpected. The candidates with the lowest rank stay in the answer.
+func (f *family) expectedRank(m *Candidate) int {
+	const forcedUp, serving, other, held = 0, 1, 2, 3
+	switch {
+	case m.Cause == CauseForcedUp:
+		return forcedUp
+	case f.hold.covers(m.Priority):
+		return held
+	case f.servedBefore(m):
+		return serving
+	}
+	return other
+}
 
 // Expectation compares the endpoints of a service with Policy.ExpectUp. Without that key nothing is expected to be down, and nothing is missing.
 type Expectation struct {

@@ -4,7 +4,45 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
+
+// Mode says how one address family of a service got its answer.
+type Mode uint8
+
+// The modes. In ModeAbsent and ModeWarmup publishers get no records for the family and do not change the DNS.
+const (
+	ModeAbsent    Mode = iota // no endpoint of this family can be published
+	ModeWarmup                // too few endpoints have a verdict yet
+	ModeNormal                // health decides
+	ModeKeep                  // panic: the last good answer and all endpoints that are up, or draining if none is up
+	ModeAll                   // panic: all endpoints
+	ModeFallback              // panic: the service's CNAME
+	ModeNone                  // panic: an empty answer, as configured
+	ModeWithdrawn             // the last endpoint of this family was removed from the configuration
+)
+
+var modeNames = [...]string{"absent", "warmup", "normal", "panic-keep", "panic-all", "panic-fallback", "panic-none", "withdrawn"}
+
+func (m Mode) String() string { return text.EnumName(modeNames[:], int(m)) }
+
+// Panic reports whether health is ignored.
+func (m Mode) Panic() bool { return m >= ModeKeep && m <= ModeNone }
+
+// MarshalText writes the mode in words.
+func (m Mode) MarshalText() ([]byte, error) { return []byte(m.String()), nil }
+
+// UnmarshalText reads a mode in words.
+func (m *Mode) UnmarshalText(b []byte) error {
+	i, err := text.EnumValue(modeNames[:], string(b))
+	*m = Mode(i)
+	return err
+}
+
+// usesHealth reports whether health decides which endpoints serve.
+func (m Mode) usesHealth() bool { return m == ModeNormal || m == ModeNone }
+
+func (m Mode) givesNoAddresses() bool { return m == ModeFallback || m == ModeNone }
 
 // A plan is what chooseMode decides, and what the steps then carry out.
 type plan struct {
@@ -69,9 +107,6 @@ func (f *family) choosePanicMode() Mode {
 	// This is the rule for `on_all_down: keep`, and for a fallback that may not answer.
 	return f.keepLastGoodAnswer()
 }
-
-// usesHealth reports whether health decides which endpoints serve.
-func (m Mode) usesHealth() bool { return m == ModeNormal || m == ModeNone }
 
 // setMode sets the mode, and the time since which the family has been in that mode.
 func (p *FamilyPick) setMode(mode Mode, prev *FamilyPick, now time.Time) {

@@ -11,141 +11,6 @@ import (
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// Mode says how one address family of a service got its answer.
-type Mode uint8
-
-// The modes. In ModeAbsent and ModeWarmup publishers get no records for the family and do not change the DNS.
-const (
-	ModeAbsent    Mode = iota // no endpoint of this family can be published
-	ModeWarmup                // too few endpoints have a verdict yet
-	ModeNormal                // health decides
-	ModeKeep                  // panic: the last good answer and all endpoints that are up, or draining if none is up
-	ModeAll                   // panic: all endpoints
-	ModeFallback              // panic: the service's CNAME
-	ModeNone                  // panic: an empty answer, as configured
-	ModeWithdrawn             // the last endpoint of this family was removed from the configuration
-)
-
-var modeNames = [...]string{"absent", "warmup", "normal", "panic-keep", "panic-all", "panic-fallback", "panic-none", "withdrawn"}
-
-func (m Mode) String() string { return text.EnumName(modeNames[:], int(m)) }
-
-// Panic reports whether health is ignored.
-func (m Mode) Panic() bool { return m >= ModeKeep && m <= ModeNone }
-
-// MarshalText writes the mode in words.
-func (m Mode) MarshalText() ([]byte, error) { return []byte(m.String()), nil }
-
-// UnmarshalText reads a mode in words.
-func (m *Mode) UnmarshalText(b []byte) error {
-	i, err := text.EnumValue(modeNames[:], string(b))
-	*m = Mode(i)
-	return err
-}
-
-// Candidate is an endpoint in a selection, with the reason why it is in the answer or not.
-type Candidate struct {
-	Address  netip.Addr  `json:"address"`
-	Health   rota.Status `json:"health"` // the worst of its required checks, without overrides; if this is unknown, the last known one
-	Step     Step        `json:"step"`   // that dropped it, or StepKept
-	Cause    Cause       `json:"cause,omitempty"`
-	Weight   uint32      `json:"weight"` // as configured; of a cluster or a flattened alias, its part
-	Priority uint16      `json:"priority"`
-	New      bool        `json:"new,omitempty"`   // it has a verdict and was never up
-	Left     time.Time   `json:"left,omitzero"`   // when health took it out of the answer
-	Asks     uint8       `json:"asks,omitempty"`  // percent of its weight that the endpoint asks for, 1 to 99; 0: all
-	Back     time.Time   `json:"back,omitzero"`   // when it came back into the answer, while its slow start lasts
-	Share    uint8       `json:"share,omitempty"` // percent of its weight that counts now, 1 to 99; 0: all
-	Shift    uint8       `json:"shift,omitempty"` // percent of the answers that it gets together with the rest of a shift's target
-	Takes    uint64      `json:"takes,omitempty"` // with CauseHandingBack: what counts instead of its weight, times 100
-	Until    time.Time   `json:"until,omitzero"`  // when it leaves, if only Service.RemovalDelay keeps it
-
-	// These fields describe the endpoint's last failure. They keep their values when the endpoint is up again.
-	Fell        time.Time `json:"fell,omitzero"`         // when it became down
-	Flaps       uint8     `json:"flaps,omitempty"`       // how often min_hold is doubled for it
-	Unreachable bool      `json:"unreachable,omitempty"` // as in Verdict
-
-	SiteLost bool `json:"site_lost,omitempty"` // it is down with its site, and counts on neither side of fail_open_below
-
-	Alias rota.Name `json:"alias,omitempty"` // what clients get instead of the address
-
-	StoredCause   Cause `json:"newer_cause,omitempty"` // only in a Snapshot: the cause, if older versions do not know it
-	StoredDispute bool  `json:"disputed,omitempty"`    // only in a Snapshot: the cause is CauseDisputed
-}
-
-// Counts returns the weight that counts now, times 100.
-func (m Candidate) Counts() uint64 { return cmp.Or(m.Takes, uint64(m.Weight)*Percent(m.Share)) }
-
-// Percent returns a percentage for which 0 means 100.
-func Percent(p uint8) uint64 {
-	if p == 0 {
-		return 100
-	}
-	return uint64(p)
-}
-
-// Serves reports whether the endpoint can be in an answer. That includes an endpoint that the limit has dropped,
-// because the endpoints take turns.
-func (m Candidate) Serves() bool { return m.Step == StepKept || m.Step == StepLimit }
-
-// EffectiveHealth is the health that the steps use.
-func (m *Candidate) EffectiveHealth() rota.Status {
-	if m.Cause == CauseForcedUp {
-		return rota.Up
-	}
-	return m.Health
-}
-
-// FamilyPick is the result of the selection for one address family of a service.
-type FamilyPick struct {
-	Mode       Mode        `json:"mode"`
-	Since      time.Time   `json:"since,omitzero"` // of the mode
-	Candidates []Candidate `json:"members,omitempty"`
-
-	// FailedOverTo is the priority of the standby at which a hold keeps the clients, or 0 if there is no hold. Only a
-	// service whose failback needs a person has holds. EventFailback ends the hold. The hold can also move or end
-	// without that event, for example when the standby fails or is removed (see holdmove.go).
-	FailedOverTo uint16 `json:"failed_over_to,omitempty"`
-}
-
-// Published lists the addresses for other name servers, sorted.
-func (p *FamilyPick) Published() []netip.Addr {
-	return p.Addresses(func(m Candidate) bool { return m.Step == StepKept && !m.IsAlias() })
-}
-
-// Serving lists the addresses for rota's own name server, sorted. If they do not all fit into one answer, the addresses
-// take turns.
-func (p *FamilyPick) Serving() []netip.Addr { return p.Addresses(Candidate.Serves) }
-
-// ServingTexts returns the result of Serving as text for people. The name of an alias replaces the alias's addresses.
-func (p *FamilyPick) ServingTexts() []string {
-	out := text.Strings(p.Addresses(func(m Candidate) bool { return m.Serves() && !m.IsAlias() }))
-	for _, m := range p.Candidates {
-		if m.Serves() && m.IsAlias() && !slices.Contains(out, m.Alias.Short()) {
-			out = append(out, m.Alias.Short())
-		}
-	}
-	return out
-}
-
-// Addresses returns the addresses of the wanted candidates, sorted.
-func (p *FamilyPick) Addresses(want func(Candidate) bool) []netip.Addr {
-	var out []netip.Addr
-	for _, m := range p.Candidates {
-		if want(m) {
-			out = append(out, m.Address)
-		}
-	}
-	slices.SortFunc(out, netip.Addr.Compare)
-	return out
-}
-
-// Candidate returns the endpoint with an address, or nil.
-func (p *FamilyPick) Candidate(a netip.Addr) *Candidate {
-	x := p.Index()
-	return x.Find(a)
-}
-
 // Selection is the answer of a service and how it was chosen. It never changes.
 type Selection struct {
 	Service       rota.Name   `json:"service"`
@@ -189,6 +54,68 @@ func (s *Selection) Family(t rota.Type) *FamilyPick {
 
 // Fallback reports whether the fallback answers instead of addresses.
 func (s *Selection) Fallback() bool { return s.V4.Mode == ModeFallback || s.V6.Mode == ModeFallback }
+
+// IsOut reports whether an endpoint is down or draining. It returns false for an address with an IPv6 zone, such as
+// fe80::1%eth0, because such an address is never published and so cannot leave the answer.
+func (s *Selection) IsOut(a netip.Addr) bool {
+	m := s.Candidate(a)
+	return m != nil && a.Zone() == "" && (m.Health == rota.Down || m.Health == rota.Draining)
+}
+
+// FamilyPick is the result of the selection for one address family of a service.
+type FamilyPick struct {
+	Mode       Mode        `json:"mode"`
+	Since      time.Time   `json:"since,omitzero"` // of the mode
+	Candidates []Candidate `json:"members,omitempty"`
+
+	// FailedOverTo is the priority of the standby at which a hold keeps the clients, or 0 if there is no hold. Only a
+	// service whose failback needs a person has holds. EventFailback ends the hold. The hold can also move or end
+	// without that event, for example when the standby fails or is removed (see failback_manual.go).
+	FailedOverTo uint16 `json:"failed_over_to,omitempty"`
+}
+
+// Published lists the addresses for other name servers, sorted.
+func (p *FamilyPick) Published() []netip.Addr {
+	return p.Addresses(func(m Candidate) bool { return m.Step == StepKept && !m.IsAlias() })
+}
+
+// Serving lists the addresses for rota's own name server, sorted. If they do not all fit into one answer, the addresses
+// take turns.
+func (p *FamilyPick) Serving() []netip.Addr { return p.Addresses(Candidate.Serves) }
+
+// ServingTexts returns the result of Serving as text for people. The name of an alias replaces the alias's addresses.
+func (p *FamilyPick) ServingTexts() []string {
+	out := text.Strings(p.Addresses(func(m Candidate) bool { return m.Serves() && !m.IsAlias() }))
+	for _, m := range p.Candidates {
+		if m.Serves() && m.IsAlias() && !slices.Contains(out, m.Alias.Short()) {
+			out = append(out, m.Alias.Short())
+		}
+	}
+	return out
+}
+
+// Addresses returns the addresses of the wanted candidates, sorted.
+func (p *FamilyPick) Addresses(want func(Candidate) bool) []netip.Addr {
+	var out []netip.Addr
+	for _, m := range p.Candidates {
+		if want(m) {
+			out = append(out, m.Address)
+		}
+	}
+	slices.SortFunc(out, netip.Addr.Compare)
+	return out
+}
+
+// Candidate returns the endpoint with an address, or nil.
+func (p *FamilyPick) Candidate(a netip.Addr) *Candidate {
+	x := p.Index()
+	return x.Find(a)
+}
+
+// Index returns an index of the candidates by address.
+func (p *FamilyPick) Index() addrlist.Index[Candidate] {
+	return addrlist.NewIndex(p.Candidates, func(m *Candidate) netip.Addr { return m.Address })
+}
 
 // SameRecords reports whether both selections have the same records.
 func (s *Selection) SameRecords(o *Selection) bool { return s.same(o, false) }
@@ -244,16 +171,4 @@ func (s *Selection) Equal(o *Selection) bool {
 	}
 	return family(&s.V4, &o.V4) && family(&s.V6, &o.V6) && slices.Equal(s.Unpublishable, o.Unpublishable) && s.Next.Equal(o.Next) && s.LastFallback == o.LastFallback && s.DisabledSince.Equal(o.DisabledSince) &&
 		s.samePlaces(o, (*Selection).Equal)
-}
-
-// Index returns an index of the candidates by address.
-func (p *FamilyPick) Index() addrlist.Index[Candidate] {
-	return addrlist.NewIndex(p.Candidates, func(m *Candidate) netip.Addr { return m.Address })
-}
-
-// IsOut reports whether an endpoint is down or draining. It returns false for an address with an IPv6 zone, such as
-// fe80::1%eth0, because such an address is never published and so cannot leave the answer.
-func (s *Selection) IsOut(a netip.Addr) bool {
-	m := s.Candidate(a)
-	return m != nil && a.Zone() == "" && (m.Health == rota.Down || m.Health == rota.Draining)
 }

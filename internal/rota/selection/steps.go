@@ -1,9 +1,7 @@
 package selection
 
 import (
-	"cmp"
 	"iter"
-	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/text"
@@ -101,40 +99,6 @@ func (f *family) markUnproven() {
 			m.Cause = CauseUnproven
 		}
 	}
-}
-
-// dropUnexpected drops the surplus endpoints if more endpoints are up than expect_up allows.
-func (f *family) dropUnexpected() {
-	expected := f.policy.ExpectUp
-	if expected == 0 || f.count.up <= expected {
-		return
-	}
-	var up []*Candidate
-	for m := range f.kept {
-		if m.EffectiveHealth() == rota.Up {
-			up = append(up, m)
-		}
-	}
-	slices.SortStableFunc(up, func(a, b *Candidate) int {
-		return cmp.Or(cmp.Compare(f.expectedRank(a), f.expectedRank(b)), cmp.Compare(a.Priority, b.Priority))
-	})
-	for _, m := range up[expected:] {
-		m.drop(StepEligible, CauseUnexpected)
-	}
-}
-
-// expectedRank orders the candidates for dropUnexpected. The candidates with the lowest rank stay in the answer.
-func (f *family) expectedRank(m *Candidate) int {
-	const forcedUp, serving, other, held = 0, 1, 2, 3
-	switch {
-	case m.Cause == CauseForcedUp:
-		return forcedUp
-	case f.hold.covers(m.Priority):
-		return held
-	case f.servedBefore(m):
-		return serving
-	}
-	return other
 }
 
 // dropOtherPriorities is the step "priority". It keeps the endpoints of one priority. Among these, it drops the

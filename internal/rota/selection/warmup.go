@@ -1,5 +1,11 @@
 package selection
 
+import (
+	"slices"
+
+	"github.com/rota-dns/rota/internal/rota"
+)
+
 // hasNoAnswerYet reports whether the family has no endpoints, or still waits for their first verdicts.
 func (p *FamilyPick) hasNoAnswerYet() bool {
 	return p.Mode == ModeAbsent || p.Mode == ModeWarmup || p.Mode == ModeWithdrawn
@@ -34,4 +40,35 @@ func (f *family) warmUp() Mode {
 	f.dropHeldInWarmUp()
 	f.markUnproven()
 	return ModeWarmup
+}
+
+// Answered returns the pick for rota's own name server. During warm-up this is the best priority. This is not a step of choose, because older
+// nodes do not have it and must get the same state.
+func (s *Selection) Answered(t rota.Type) *FamilyPick {
+	if p := s.Family(t); p.Mode != ModeWarmup {
+		return p
+	}
+	return s.Family(t).bestPriority()
+}
+
+// bestPriority keeps the serving endpoints of the best priority, and of these the ones with a weight, if there are any.
+func (p *FamilyPick) bestPriority() *FamilyPick {
+	out := *p
+	out.Candidates = slices.Clone(p.Candidates)
+	keep := func(step Step, cause Cause, better func(a, b *Candidate) bool) {
+		var best *Candidate
+		for i := range out.Candidates {
+			if m := &out.Candidates[i]; m.Serves() && (best == nil || better(m, best)) {
+				best = m
+			}
+		}
+		for i := range out.Candidates {
+			if m := &out.Candidates[i]; m.Serves() && better(best, m) {
+				m.Step, m.Cause = step, cause
+			}
+		}
+	}
+	keep(StepPriority, CauseLowerPriority, func(a, b *Candidate) bool { return a.Priority < b.Priority })
+	keep(StepWeight, CauseNoWeight, func(a, b *Candidate) bool { return a.Weight > 0 && b.Weight == 0 })
+	return &out
 }

@@ -8,8 +8,6 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-func (m Mode) givesNoAddresses() bool { return m == ModeFallback || m == ModeNone }
-
 // CanFailOver reports whether in one address family clients get an endpoint that fails, or none at all, while another one is
 // up; or one that a person took out, while another one can serve.
 func (s *Selection) CanFailOver(endpoints []EndpointState) bool {
