@@ -3,8 +3,9 @@ package state_test
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"net/netip"
-	"slices"
 	"testing"
 	"time"
 
@@ -44,36 +45,6 @@ func TestApplyRefuses(t *testing.T) {
 		if d := cmp.Diff(want, next.Snapshot(), cmp.AllowUnexported(selection.Selection{}),
 			cmpopts.EquateComparable(netip.Addr{}, (*selection.Selection)(nil))); d != "" {
 			t.Errorf("%s changed more than the index:\n%s", e.Kind, d)
-		}
-	}
-}
-
-func TestOverrideBounds(t *testing.T) {
-	v := rota.Service{Name: "www.example.org.", TTL: 30, Safety: rota.DefaultSafety(), Endpoints: []rota.Endpoint{{Address: netip.MustParseAddr("192.0.2.1")}}}
-	s, err := (&state.State{}).Apply(state.Event{Index: 1, At: statetest.Epoch, Kind: state.EventSpec, Spec: &rota.Spec{Services: []rota.Service{v}}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, c := range []struct {
-		name         string
-		address      string
-		action       rota.Action
-		set, expires time.Time
-		ok           bool
-	}{
-		{"a day", "192.0.2.1", rota.ActionDrain, statetest.Epoch, statetest.Epoch.Add(rota.DefaultOverride), true},
-		{"the longest", "192.0.2.1", rota.ActionDrain, statetest.Epoch, statetest.Epoch.Add(rota.MaxOverride), true},
-		{"too long", "192.0.2.1", rota.ActionDrain, statetest.Epoch, statetest.Epoch.Add(rota.MaxOverride + 1), false},
-		{"short, but in far years", "192.0.2.1", rota.ActionDrain, statetest.Epoch.Add(2 * rota.MaxOverride), statetest.Epoch.Add(2*rota.MaxOverride + time.Hour), false},
-		{"nothing", "192.0.2.1", rota.ActionDrain, statetest.Epoch, statetest.Epoch, false},
-		{"no action", "192.0.2.1", "", statetest.Epoch, statetest.Epoch.Add(time.Hour), false},
-		{"no endpoint", "192.0.2.2", rota.ActionDrain, statetest.Epoch, statetest.Epoch.Add(time.Hour), false},
-	} {
-		id := rota.EndpointID{Service: v.Name, Address: netip.MustParseAddr(c.address)}
-		o := rota.Override{Endpoint: id, Action: c.action, Set: c.set, Expires: c.expires}
-		next, err := s.Apply(state.Event{Index: 2, At: statetest.Epoch, Kind: state.EventOverride, Overrides: []rota.Override{o}})
-		if ok := err == nil; ok != c.ok || ok != (next.Override(id) != nil) {
-			t.Errorf("%s: %v, override %v", c.name, err, next.Override(id))
 		}
 	}
 }
@@ -128,26 +99,80 @@ func FuzzApplyJSON(f *testing.F) {
 	})
 }
 
-// Changed static records increase the serial once.
-func TestSerialFollowsStaticRecords(t *testing.T) {
-	spec := func(static string) *rota.Spec {
-		return &rota.Spec{Static: static, Services: []rota.Service{{
-			Name: "www.example.org.", TTL: 30, Safety: rota.DefaultSafety(), Endpoints: []rota.Endpoint{{Address: netip.MustParseAddr("192.0.2.1"), Weight: 1}},
-		}}}
+func TestEventIDs(t *testing.T) {
+	s := &state.State{}
+	apply := func(id string) error {
+		next, err := s.Apply(state.Event{Index: s.Index() + 1, ID: id, Kind: state.EventTick})
+		s = next
+		return err
 	}
-	at := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	st := &state.State{}
-	var serials []uint32
-	for i, static := range []string{"a", "a", "b", "b", "a"} {
-		next, err := st.Apply(state.Event{Index: uint64(i + 1), At: at, Kind: state.EventSpec, Spec: spec(static)})
+	for i := range state.MaxSeen + 1 {
+		if err := apply(fmt.Sprint("id", i)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := apply("id7"); !errors.Is(err, state.ErrDuplicate) {
+		t.Errorf("the same id again: %v", err)
+	}
+	if at, ok := s.AppliedAt("id7"); !ok || at != 8 {
+		t.Errorf("id7 was event %d, %v", at, ok)
+	}
+	if err := apply("id0"); err != nil {
+		t.Errorf("the oldest is remembered beyond the limit: %v", err)
+	}
+	if len(s.Snapshot().Seen) != state.MaxSeen {
+		t.Errorf("%d ids remembered", len(s.Snapshot().Seen))
+	}
+	if err := apply(string(make([]byte, state.MaxEventID+1))); err == nil {
+		t.Error("an id of any length")
+	}
+	for range 2 {
+		if err := apply(""); err != nil {
+			t.Errorf("events without an id: %v", err)
+		}
+	}
+	again, err := state.Restore(s.Snapshot())
+	if _, ok := again.AppliedAt("id9"); err != nil || !ok {
+		t.Errorf("forgotten by a restart: %v", err)
+	}
+	if state.EventKind("nonsense").Known() || !state.EventRestore.Known() {
+		t.Error("known kinds")
+	}
+}
+
+// Nodes have different files, so the known services must not change the state.
+func TestKnownServicesOnlySaveMemory(t *testing.T) {
+	made := func(name rota.Name, address, path string) rota.Service {
+		check := &rota.Check{Kind: rota.KindHTTP, Port: 80, Host: name.Short(), Path: path, Timing: rota.DefaultTiming()}
+		return rota.Service{Name: name, TTL: 30, Endpoints: []rota.Endpoint{{Address: netip.MustParseAddr(address), Weight: 1, Checks: []rota.Use{{Check: check}}}}}
+	}
+	known, err := state.ListOf([]rota.Service{
+		made("address.test.", "192.0.2.2", "/"), made("check.test.", "192.0.2.1", "/other"), made("removed.test.", "192.0.2.1", "/"), made("same.test.", "192.0.2.1", "/"),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	e := state.Event{Index: 1, Kind: state.EventSpec, Spec: &rota.Spec{}}
+	for _, n := range []rota.Name{"address.test.", "check.test.", "new.test.", "same.test."} {
+		e.Spec.Services = append(e.Spec.Services, made(n, "192.0.2.1", "/"))
+	}
+	valid := func(s *state.State, err error) *state.State {
 		if err != nil {
 			t.Fatal(err)
 		}
-		st = next
-		serials = append(serials, st.Serial())
+		return s
 	}
-	first := serials[0]
-	if want := []uint32{first, first, first + 1, first + 1, first + 2}; !slices.Equal(serials, want) {
-		t.Errorf("serials %v, want %v", serials, want)
+	plain := valid(new(state.State).Apply(e))
+	want, _ := json.Marshal(plain.Snapshot())
+	for how, s := range map[string]*state.State{
+		"applied":  valid(new(state.State).ApplySharing(e, known)),
+		"restored": valid((&state.Restorer{Known: known}).Restore(plain.Snapshot())),
+	} {
+		if got, _ := json.Marshal(s.Snapshot()); string(got) != string(want) {
+			t.Errorf("%s:\n got %s\nwant %s", how, got, want)
+		}
+		if s.Service("same.test.").Endpoints[0].Checks[0].Check != known.Service("same.test.").Endpoints[0].Checks[0].Check {
+			t.Errorf("%s: the state has its own copy of an equal service", how)
+		}
 	}
 }

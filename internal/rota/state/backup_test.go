@@ -16,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/property"
 	"github.com/rota-dns/rota/internal/testutil/randomstate"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // notRestored are the fields of a Snapshot that stay those of the cluster. The property expects all others from the backup, also new ones.
@@ -255,5 +256,46 @@ func TestSerialIsAboveThatOfTheZoneFile(t *testing.T) {
 				t.Errorf("serial %d on a new disk, after %d", s.ZoneSerial(zone), first.ZoneSerial(zone))
 			}
 		}
+	}
+}
+
+func TestRestoreEvent(t *testing.T) {
+	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	at := func(i uint64, e state.Event) state.Event { e.Index, e.At = i, now; return e }
+	name := rota.MustParseName("www.example.org")
+	spec := func(as ...string) *rota.Spec {
+		v := rota.Service{Name: name, TTL: 30, Safety: rota.DefaultSafety()}
+		for _, a := range as {
+			v.Endpoints = append(v.Endpoints, rota.Endpoint{Address: netip.MustParseAddr(a), Weight: 1})
+		}
+		return &rota.Spec{Services: []rota.Service{v}}
+	}
+	o := rota.Override{Endpoint: rota.EndpointID{Service: name, Address: netip.MustParseAddr("192.0.2.1")}, Action: rota.ActionDrain, Set: now, Expires: now.Add(time.Hour)}
+	s := &state.State{}
+	for _, e := range []state.Event{
+		at(1, state.Event{Kind: state.EventSpec, Spec: spec("192.0.2.1", "192.0.2.2")}),
+		at(2, state.Event{Kind: state.EventOverride, Overrides: []rota.Override{o}}),
+	} {
+		var err error
+		if s, err = s.Apply(e); err != nil {
+			t.Fatal(err)
+		}
+	}
+	backup, serial := s.Snapshot(), s.Serial()
+	s, err := s.Apply(at(3, state.Event{Kind: state.EventSpec, Spec: spec("192.0.2.9")}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.Apply(at(4, state.Event{Kind: state.EventRestore})); err == nil {
+		t.Error("a restore of nothing")
+	}
+	if s, err = s.Apply(at(4, state.Event{Kind: state.EventRestore, Spec: &backup.Spec, Overrides: backup.Overrides})); err != nil {
+		t.Fatal(err)
+	}
+	if got := fmt.Sprint(text.Strings(s.Selection(name).V4.Published())); got != "[192.0.2.2]" || s.Override(o.Endpoint) == nil {
+		t.Errorf("after the restore: %s, override %v", got, s.Override(o.Endpoint))
+	}
+	if int32(s.Serial()-serial) < 2 {
+		t.Errorf("serial %d after %d: it must grow with every change", s.Serial(), serial)
 	}
 }

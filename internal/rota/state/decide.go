@@ -206,3 +206,22 @@ func (t *transaction) releaseReplaced(services []rota.Name) {
 		}
 	}
 }
+
+// decideDue decides the services again whose answer may depend on the time.
+func (t *transaction) decideDue() {
+	for n, at := range immutable.All(t.state.waiting) {
+		if !at.After(t.now) {
+			t.mustDecide(n)
+		}
+	}
+	for id := range immutable.All(t.state.overrides.strictest) {
+		t.mustDecide(id.Service)
+	}
+}
+
+// decideAll decides all services again.
+func (t *transaction) decideAll() {
+	for p := range immutable.Items(t.state.Catalog().services) {
+		t.mustDecide(p.name)
+	}
+}

@@ -7,17 +7,14 @@
 //
 // # Files
 //
-//   - The state and its events: state.go, event.go, actor.go, apply.go, changedservices.go, localstate.go, keptanswers.go, earlyreturns.go,
-//     localdns.go
-//   - Storing it: snapshot.go, restore.go, backup*.go, format*.go, writtenkeys.go, writtenonerror.go
-//   - The configuration: specedit.go, validate.go, differences.go, confighashes.go, zones.go, dnssec.go
-//   - The catalog of services and targets: compile*.go, definition.go, servicelist.go, targetset.go, lazytargets.go, ownprobes.go,
-//     packed*.go, match.go
-//   - Sources, requests and updates: added*.go, discover.go, sourceinput.go, sharedname.go, resolved.go, formeraddresses.go, srvowners.go, update*.go
-//   - Registered hosts: register*.go, claims.go, taken.go
-//   - Health and load: health.go, trial.go, endpointreport.go, load.go, balanced.go
-//   - What people decide: override.go, endpointstate.go, failover.go, failback.go, starting.go, alternatives.go, keptholds.go, shift*.go,
-//     lateorders.go, following.go, maintenance.go, freeze.go, instruction.go
-//   - Answers and records: decide.go, records.go, supposed.go, unusualservices.go, serial.go, transferred.go, leftovers*.go
-//   - The cluster: node*.go, authority.go, told.go
+//   - The state and its events: state.go, event.go, apply.go
+//   - From health to answers and records: health*.go, load.go, decide.go, records.go, withoutleader.go
+//   - The configuration, and the catalog of services and targets: config.go, catalog*.go, targets.go, packed.go
+//   - Other sources of services and addresses: apiservices.go, discover.go, register.go, hostnames.go
+//   - What people decide: override.go, maintenance.go, failback.go, shift.go, freeze.go, lateorders.go, patterns.go
+//   - rota's own name server: zones*.go, dynamicupdates.go
+//   - What publishers and receivers need: publishers*.go, notifications.go
+//   - The cluster: nodes*.go
+//   - Storing the state, upgrades and downgrades: snapshot.go, backup.go, format*.go
+//   - Questions about services: changedservices.go, unusualservices.go, whatif.go
 package state

@@ -1,10 +1,13 @@
 package state
 
 import (
+	"strings"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/rota/feature"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // EventKind is the type of an event.
@@ -130,4 +133,17 @@ type Published struct {
 	Epoch     uint64        `json:"epoch"` // of the fence record during the write
 	Changes   []rota.Change `json:"changes"`
 	Took      time.Duration `json:"took_ns"` // from the start of the round until the result was read
+}
+
+// ProxyActor begins the Actor of a person who has signed in through a proxy. The person's name follows.
+const ProxyActor = "proxy:"
+
+// orderedBy returns the name that a shift, a freeze or an instruction keeps. Like the author of an override, that name
+// does not say how the person has signed in.
+func (t *transaction) orderedBy(e Event) string {
+	name := e.Actor
+	if feature.ProxyActors.In(t.state.Format()) {
+		name = strings.TrimPrefix(name, ProxyActor)
+	}
+	return text.CleanReason("%s", name)
 }

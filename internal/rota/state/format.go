@@ -57,44 +57,6 @@ func (r Revision) UnknownServiceKeys() []string {
 	return slices.Concat(serviceKeysOf[min(r.format, rota.NewestFormat)+1:]...)
 }
 
-// needsFormat4 reports whether a service has host names, or uses one priority for both address families.
-func needsFormat4(v rota.Service) bool {
-	return len(v.ByName) > 0 || v.Policy.Families == rota.FamiliesTogether
-}
-
-// checkNeedsFormat4 reports whether vantages of older versions would ignore a part of the check.
-func checkNeedsFormat4(c *rota.Check) bool {
-	return c.BodyNot != "" || c.Greeting != "" || c.ProxyProtocol != ""
-}
-
-// stacked reports whether an endpoint has several overrides.
-func stacked(overrides []rota.Override) bool {
-	seen := map[rota.EndpointID]bool{}
-	for _, o := range overrides {
-		if seen[o.Endpoint] {
-			return true
-		}
-		seen[o.Endpoint] = true
-	}
-	return false
-}
-
-// specHas reports whether there is such a check.
-func specHas(s *rota.Spec, such func(*rota.Check) bool) bool {
-	hasOne := func(e rota.Endpoint) bool {
-		return slices.ContainsFunc(e.Checks, func(u rota.Use) bool { return u.Check != nil && such(u.Check) })
-	}
-	return slices.ContainsFunc(s.Services, func(v rota.Service) bool {
-		return slices.ContainsFunc(v.Endpoints, hasOne) || slices.ContainsFunc(v.ByName, hasOne)
-	}) ||
-		slices.ContainsFunc(s.Registers, func(r rota.RegisterTemplate) bool { return hasOne(r.Endpoint) })
-}
-
-// namesAgents reports whether a template says which hosts may register themselves.
-func namesAgents(s *rota.Spec) bool {
-	return slices.ContainsFunc(s.Registers, func(t rota.RegisterTemplate) bool { return t.Agents != nil })
-}
-
 // applyLead notes a new leader with its format, and removes from the state what nodes with this format do not know.
 func (t *transaction) applyLead(next *Lead) error {
 	s := t.state
@@ -153,48 +115,4 @@ func (t *transaction) applyLead(next *Lead) error {
 		return t.forgetFormat4()
 	}
 	return nil
-}
-
-func (m *Members) forgetFormat2() {
-	m.keys, m.joins, m.authority, m.removed = nil, nil, nil, slices.Clone(m.removed)
-	for i := range m.removed {
-		m.removed[i].GivenUp = false
-	}
-}
-
-// forgetFormat4 leaves in the state what nodes of an older version have there, too. The addresses of host names become configured ones, as these nodes read them.
-func (t *transaction) forgetFormat4() error {
-	t.state.told, t.state.overrides.ended, t.state.resolved, t.state.publishing.unmanaged = nil, nil, nil, nil
-	t.state.serials.unify()
-	needs := func(v *rota.Service) bool { return needsFormat4(*v) }
-	found := slices.ContainsFunc(t.state.Catalog().found, func(x DiscoveredService) bool {
-		return needs(&x.Service) && t.state.Catalog().own(x.Service.Name) != nil
-	})
-	configured := false
-	for p := range immutable.Items(t.state.Catalog().configured) {
-		configured = configured || needs(&p.kind.like)
-	}
-	if len(t.state.Catalog().spec.Maintenance) == 0 && !found && !configured {
-		return nil
-	}
-	plain := func(v *rota.Service) {
-		if v.Policy.Families != "" {
-			v.Policy.Families = ""
-			t.mustDecide(v.Name)
-		}
-		v.ByName, v.Endpoints = nil, slices.Clone(v.Endpoints)
-		for i := range v.Endpoints {
-			v.Endpoints[i].Name = ""
-		}
-	}
-	s, err := t.state.Catalog().edit(func(v *rota.Service) bool { return needs(v) || v.Policy.Families != "" }, plain)
-	if err != nil {
-		return err
-	}
-	s.spec.Maintenance = nil
-	discovered := slices.Clone(t.state.Catalog().found)
-	for i := range discovered {
-		plain(&discovered[i].Service)
-	}
-	return t.useServices(s, discovered, nil)
 }

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"errors"
 	"slices"
 	"time"
 
@@ -12,6 +13,24 @@ import (
 
 // Frozen returns the current freeze, or nil. It must not be changed.
 func (s *State) Frozen() *rota.Freeze { return s.health.freeze }
+
+// ErrFrozen says that hosts can neither register nor deregister during a freeze.
+var ErrFrozen = errors.New("all automatic changes are stopped")
+
+// freezeOrThaw applies an EventFreeze or an EventThaw.
+func (t *transaction) freezeOrThaw(e Event) error {
+	subject, freezes := Subject{Kind: subjectFreeze}, e.Kind == EventFreeze
+	switch {
+	case t.hasLater(subject) && freezes != (t.state.Frozen() != nil):
+		return ErrOutdated
+	case freezes:
+		t.applyFreeze(t.orderedBy(e), e.Reason)
+	default:
+		t.applyThaw()
+	}
+	t.noteOrder(subject, t.given)
+	return nil
+}
 
 // verdictsInForce returns the verdicts that decisions use: during a freeze those of its beginning.
 func (h *Health) verdictsInForce() immutable.Map[rota.TargetID, *rota.Verdict] {

@@ -2,6 +2,8 @@ package state
 
 import (
 	"cmp"
+	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -40,6 +42,39 @@ func verdictOn(verdicts immutable.Map[rota.TargetID, *rota.Verdict], t rota.Targ
 	}
 	out.Target = t
 	return out
+}
+
+func (t *transaction) applyVerdicts(verdicts []rota.Verdict) {
+	var decided []immutable.Entry[rota.TargetID, *rota.Verdict]
+	for i := range verdicts {
+		if i > 0 && verdicts[i].Target <= verdicts[i-1].Target { // one may depend on an earlier one
+			t.state.health.verdicts, decided = immutable.WithAll(t.state.health.verdicts, decided), nil
+		}
+		decided = t.applyVerdict(verdicts[i], decided)
+	}
+	t.state.health.verdicts = immutable.WithAll(t.state.health.verdicts, decided)
+}
+
+// applyVerdict adds a verdict to those that the event has decided.
+func (t *transaction) applyVerdict(v rota.Verdict, decided []immutable.Entry[rota.TargetID, *rota.Verdict]) []immutable.Entry[rota.TargetID, *rota.Verdict] {
+	health := &t.state.health
+	target := t.state.Catalog().usedTarget(v.Target)
+	if target == nil {
+		return decided // its service was removed from the configuration
+	}
+	last, ok := immutable.Get(health.verdicts, v.Target)
+	v.Awaited = ok && v.Status != rota.Up && (last.Awaited || v.Status == rota.Unknown && (last.Status == rota.Down || last.Status == rota.Draining))
+	if ok && v.Status == rota.Unknown {
+		v.Weight = last.Weight
+	}
+	decided = append(decided, immutable.Entry[rota.TargetID, *rota.Verdict]{Key: target.id, Value: t.verdictPacker.pack(&v)}) // the id shares the memory of the target's
+	if v.Status == rota.Up && health.trials.Len() > 0 && health.freeze == nil {                                               // trials do not end during a freeze
+		health.endTrials(target)
+	}
+	for _, n := range target.services() {
+		t.mustDecide(n)
+	}
+	return decided
 }
 
 // severity orders the results of an endpoint's required checks: the worst decides. A check on trial that is down counts like one without a
@@ -201,4 +236,65 @@ func (h *Health) CountDown() (n int) {
 		n += rota.OneIf(v.Status == rota.Down)
 	}
 	return n
+}
+
+// excuseStarting hides the verdicts with Verdict.Starting from a service that waits for a person, so that the endpoint
+// keeps its last health. It does so only for an endpoint that has the clients: a standby that is still starting must not
+// get them.
+func (s *State) excuseStarting(p *packedService, endpoint netip.Addr, asked []askedTarget) {
+	isStarting := func(a askedTarget) bool { return a.starting }
+	if !slices.ContainsFunc(asked, isStarting) || p.kind.like.Policy.FailsOverLocally() {
+		return
+	}
+	last := s.Selection(p.name)
+	if last == nil {
+		return
+	}
+	if m := last.Candidate(endpoint); m == nil || !m.Serves() {
+		return
+	}
+	for i := range asked {
+		if a := &asked[i]; a.starting {
+			a.status, a.awaited = rota.Unknown, true
+		}
+	}
+}
+
+// RequiredTargets are the targets of the required checks of a service.
+type RequiredTargets struct {
+	catalog *Catalog
+	asked   [][]rota.TargetID // for each endpoint
+	trials  []string
+	service *packedService
+}
+
+// RequiredTargets returns those of a service.
+func (s *State) RequiredTargets(n rota.Name) RequiredTargets {
+	return RequiredTargets{s.Catalog(), s.Catalog().RequiredOf(n), s.health.Trials(n), serviceNamed(s.Catalog().services, n)}
+}
+
+// WorstStatus returns the worst of the statuses that somebody has found in the required checks of an endpoint, in the same order as for verdicts:
+// see DecidingVerdict. endpoint is its position in the service. status returns false for a target of which nothing is known; ok is false if it
+// does so for all of them.
+func (r *RequiredTargets) WorstStatus(endpoint int, status func(rota.TargetID) (rota.Status, bool)) (worst rota.Status, ok bool) {
+	ids := r.asked[endpoint]
+	if p := r.service; p.kind.like.Endpoints[endpoint].HasMonitorNames() {
+		ids = p.kind.deciding(nil, endpoint, r.catalog.service(p.name).Endpoints[endpoint].Address, func(id rota.TargetID) rota.Status {
+			x, _ := status(id)
+			return x
+		})
+	}
+	for _, id := range ids {
+		x, known := status(id)
+		if !known {
+			continue
+		}
+		if x == rota.Down && len(r.trials) > 0 && r.catalog.isAmong(id, r.trials) {
+			x = rota.Unknown
+		}
+		if !ok || severity(x, false) > severity(worst, false) {
+			worst, ok = x, true
+		}
+	}
+	return worst, ok
 }

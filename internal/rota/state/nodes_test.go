@@ -3,13 +3,11 @@ package state_test
 import (
 	"errors"
 	"fmt"
-	"net/netip"
 	"testing"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
-	"github.com/rota-dns/rota/internal/util/text"
 )
 
 func TestNodes(t *testing.T) {
@@ -160,87 +158,5 @@ func TestNodesVote(t *testing.T) {
 	}
 	if err := apply(state.Event{Kind: state.EventNodes, Nodes: []state.Node{{ID: "4", Name: "far"}}}); err == nil || len(s.Members().Nodes()) != 3 {
 		t.Errorf("a node got the name of an agent: %v, %v", s.Members().Nodes(), err)
-	}
-}
-
-func TestEventIDs(t *testing.T) {
-	s := &state.State{}
-	apply := func(id string) error {
-		next, err := s.Apply(state.Event{Index: s.Index() + 1, ID: id, Kind: state.EventTick})
-		s = next
-		return err
-	}
-	for i := range state.MaxSeen + 1 {
-		if err := apply(fmt.Sprint("id", i)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := apply("id7"); !errors.Is(err, state.ErrDuplicate) {
-		t.Errorf("the same id again: %v", err)
-	}
-	if at, ok := s.AppliedAt("id7"); !ok || at != 8 {
-		t.Errorf("id7 was event %d, %v", at, ok)
-	}
-	if err := apply("id0"); err != nil {
-		t.Errorf("the oldest is remembered beyond the limit: %v", err)
-	}
-	if len(s.Snapshot().Seen) != state.MaxSeen {
-		t.Errorf("%d ids remembered", len(s.Snapshot().Seen))
-	}
-	if err := apply(string(make([]byte, state.MaxEventID+1))); err == nil {
-		t.Error("an id of any length")
-	}
-	for range 2 {
-		if err := apply(""); err != nil {
-			t.Errorf("events without an id: %v", err)
-		}
-	}
-	again, err := state.Restore(s.Snapshot())
-	if _, ok := again.AppliedAt("id9"); err != nil || !ok {
-		t.Errorf("forgotten by a restart: %v", err)
-	}
-	if state.EventKind("nonsense").Known() || !state.EventRestore.Known() {
-		t.Error("known kinds")
-	}
-}
-
-func TestRestoreEvent(t *testing.T) {
-	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	at := func(i uint64, e state.Event) state.Event { e.Index, e.At = i, now; return e }
-	name := rota.MustParseName("www.example.org")
-	spec := func(as ...string) *rota.Spec {
-		v := rota.Service{Name: name, TTL: 30, Safety: rota.DefaultSafety()}
-		for _, a := range as {
-			v.Endpoints = append(v.Endpoints, rota.Endpoint{Address: netip.MustParseAddr(a), Weight: 1})
-		}
-		return &rota.Spec{Services: []rota.Service{v}}
-	}
-	o := rota.Override{Endpoint: rota.EndpointID{Service: name, Address: netip.MustParseAddr("192.0.2.1")}, Action: rota.ActionDrain, Set: now, Expires: now.Add(time.Hour)}
-	s := &state.State{}
-	for _, e := range []state.Event{
-		at(1, state.Event{Kind: state.EventSpec, Spec: spec("192.0.2.1", "192.0.2.2")}),
-		at(2, state.Event{Kind: state.EventOverride, Overrides: []rota.Override{o}}),
-	} {
-		var err error
-		if s, err = s.Apply(e); err != nil {
-			t.Fatal(err)
-		}
-	}
-	backup, serial := s.Snapshot(), s.Serial()
-	s, err := s.Apply(at(3, state.Event{Kind: state.EventSpec, Spec: spec("192.0.2.9")}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := s.Apply(at(4, state.Event{Kind: state.EventRestore})); err == nil {
-		t.Error("a restore of nothing")
-	}
-	if s, err = s.Apply(at(4, state.Event{Kind: state.EventRestore, Spec: &backup.Spec, Overrides: backup.Overrides})); err != nil {
-		t.Fatal(err)
-	}
-	if got := fmt.Sprint(text.Strings(s.Selection(name).V4.Published())); got != "[192.0.2.2]" || s.Override(o.Endpoint) == nil {
-		t.Errorf("after the restore: %s, override %v", got, s.Override(o.Endpoint))
-	}
-	if int32(s.Serial()-serial) < 2 {
-		t.Errorf("serial %d after %d: it must grow with every change", s.Serial(), serial)
 	}
 }

@@ -258,3 +258,33 @@ func TestOverridesOfOneAuthor(t *testing.T) {
 		}
 	}
 }
+
+func TestOverrideBounds(t *testing.T) {
+	v := rota.Service{Name: "www.example.org.", TTL: 30, Safety: rota.DefaultSafety(), Endpoints: []rota.Endpoint{{Address: netip.MustParseAddr("192.0.2.1")}}}
+	s, err := (&state.State{}).Apply(state.Event{Index: 1, At: statetest.Epoch, Kind: state.EventSpec, Spec: &rota.Spec{Services: []rota.Service{v}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		name         string
+		address      string
+		action       rota.Action
+		set, expires time.Time
+		ok           bool
+	}{
+		{"a day", "192.0.2.1", rota.ActionDrain, statetest.Epoch, statetest.Epoch.Add(rota.DefaultOverride), true},
+		{"the longest", "192.0.2.1", rota.ActionDrain, statetest.Epoch, statetest.Epoch.Add(rota.MaxOverride), true},
+		{"too long", "192.0.2.1", rota.ActionDrain, statetest.Epoch, statetest.Epoch.Add(rota.MaxOverride + 1), false},
+		{"short, but in far years", "192.0.2.1", rota.ActionDrain, statetest.Epoch.Add(2 * rota.MaxOverride), statetest.Epoch.Add(2*rota.MaxOverride + time.Hour), false},
+		{"nothing", "192.0.2.1", rota.ActionDrain, statetest.Epoch, statetest.Epoch, false},
+		{"no action", "192.0.2.1", "", statetest.Epoch, statetest.Epoch.Add(time.Hour), false},
+		{"no endpoint", "192.0.2.2", rota.ActionDrain, statetest.Epoch, statetest.Epoch.Add(time.Hour), false},
+	} {
+		id := rota.EndpointID{Service: v.Name, Address: netip.MustParseAddr(c.address)}
+		o := rota.Override{Endpoint: id, Action: c.action, Set: c.set, Expires: c.expires}
+		next, err := s.Apply(state.Event{Index: 2, At: statetest.Epoch, Kind: state.EventOverride, Overrides: []rota.Override{o}})
+		if ok := err == nil; ok != c.ok || ok != (next.Override(id) != nil) {
+			t.Errorf("%s: %v, override %v", c.name, err, next.Override(id))
+		}
+	}
+}

@@ -188,3 +188,30 @@ func (s *State) SelectionFor(n rota.Name, p rota.Place) *selection.Selection {
 	}
 	return all.OfPlace(p).WithAliasAddresses(all)
 }
+
+// FixedRecords returns the RRsets of a service for secondaries: what a publisher gets for the default place. Where that would keep older records, they are those of
+// rota's own name server, because a transfer cannot leave a name as it is. None is empty. apex says that the name can have no CNAME record.
+//
+// A zone cannot hold SERVFAIL, so an unresolved service is an alias of itself. Resolvers answer SERVFAIL then, and do not cache that it has no addresses.
+func (s *State) FixedRecords(n rota.Name, apex bool) (out selection.Records) {
+	v, sel := s.decidedService(n)
+	if v == nil {
+		return nil
+	}
+	sel = sel.OfPlace(rota.DefaultPlace)
+	for _, set := range sel.RecordsOf(v, s.Format(), len(sel.Replaced()) == 0) {
+		if apex && (len(set.Replaced) > 0 || set.Type == rota.TypeCNAME) {
+			set.RRs = set.Replaced
+		}
+		if rrs := set.WithinLimit(v.Policy); len(rrs) > 0 {
+			out = append(out, selection.RecordSet{Key: set.Key, TTL: set.TTL, RRs: rrs[:min(len(rrs), v.Policy.MaxInAnswer())]})
+		}
+	}
+	if out == nil && v.Unresolved() && !apex {
+		return selection.Records{{Key: rota.Key{Name: n, Type: rota.TypeCNAME}, TTL: unresolvedTTL, RRs: []selection.RR{{Target: n}}}}
+	}
+	return out
+}
+
+// unresolvedTTL is short because a host name is usually resolved at once.
+const unresolvedTTL = 1

@@ -2,10 +2,16 @@ package state
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
+	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/util/immutable"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // Registered is a registration with the names that it got.
@@ -91,4 +97,490 @@ func (hs *Hosts) NeedsEvent(r rota.Registration, now time.Time) bool {
 	}
 	return !slices.Equal(h.Addresses, r.Sorted().Addresses) ||
 		h.template.ExpireAfter > 0 && now.Sub(h.Renewed) > h.template.ExpireAfter/3
+}
+
+// register adds hosts or renews their leases.
+func (t *transaction) register(e Event) error {
+	if t.state.health.freeze != nil {
+		return fmt.Errorf("%w: %v", ErrFrozen, t.state.health.freeze)
+	}
+	if len(e.Registrations) == 0 {
+		return errors.New("names no host")
+	}
+	if t.state.hosts.allLeasesEnded(t.now) {
+		t.state.hosts.leasesSince = t.now
+	}
+	next := slices.Clone(t.state.hosts.all)
+	for _, r := range e.Registrations {
+		r = r.Sorted()
+		host, err := rota.HostLabel(r.Host)
+		switch {
+		case err != nil:
+			return err
+		case host != r.Host:
+			return fmt.Errorf("host %q: want its first label in lower case", text.CleanReason("%s", r.Host))
+		case len(r.Addresses) == 0 || len(r.Addresses) > rota.MaxAddresses:
+			return fmt.Errorf("host %s has %d addresses, want 1 to %d", host, len(r.Addresses), rota.MaxAddresses)
+		}
+		for _, a := range r.Addresses {
+			if err := rota.CheckPublishable(a); err != nil {
+				return fmt.Errorf("host %s: %w", host, err)
+			}
+		}
+		r.Renewed, r.At, r.Actor = t.now, t.now, text.CleanReason("%s", e.Actor)
+		h := &registered{Registration: r}
+		i, ok := slices.BinarySearchFunc(next, h, compareHosts)
+		switch {
+		case !ok && len(next) >= rota.MaxRegistered:
+			return fmt.Errorf("%d hosts are registered, which is the limit: deregister those that are gone", len(next))
+		case !ok:
+			next = slices.Insert(next, i, h)
+		default:
+			if slices.Equal(next[i].Addresses, r.Addresses) {
+				h.At = next[i].At
+			}
+			next[i] = h
+		}
+	}
+	return t.applyHosts(next, e.Registrations)
+}
+
+// deregister removes hosts.
+func (t *transaction) deregister(e Event) error {
+	if t.state.health.freeze != nil {
+		return fmt.Errorf("%w: %v", ErrFrozen, t.state.health.freeze)
+	}
+	next := slices.Clone(t.state.hosts.all)
+	for _, r := range e.Registrations {
+		i, ok := slices.BinarySearchFunc(next, &registered{Registration: r}, compareHosts)
+		if !ok {
+			return fmt.Errorf("no host %s is registered with %q", text.CleanReason("%s", r.Host), text.CleanReason("%s", r.Template))
+		}
+		next = slices.Delete(next, i, i+1)
+	}
+	return t.applyHosts(next, nil)
+}
+
+// applyHosts replaces the registered hosts, and remembers the records that must be removed from the DNS. It returns an error if a host in
+// fresh does not get its records, or takes those of another host.
+func (t *transaction) applyHosts(hosts []*registered, fresh []rota.Registration) error {
+	now := t.state.Catalog().configuration
+	hosts = resolveClaims(now, t.state.Catalog().found, t.withoutExpired(hosts))
+	asks := make(map[[2]string]bool, len(fresh))
+	for _, r := range fresh {
+		asks[[2]string{r.Template, r.Host}] = true
+	}
+	for _, h := range hosts {
+		// A new host must get its records, and no other host may lose its own.
+		was := t.state.hosts.find(h.Template, h.Host)
+		if h.problem != "" && (asks[[2]string{h.Template, h.Host}] || len(fresh) > 0 && was != nil && was.problem == "") {
+			return fmt.Errorf("host %s: %s", h.Host, h.problem)
+		}
+	}
+	gone, came := differences(t.state.hosts.all, hosts)
+	if len(gone)+len(came) == 0 {
+		t.state.hosts.all = hosts // only leases changed
+		return nil
+	}
+	e, err := t.compile(now, t.state.Catalog().found, hosts)
+	if err != nil {
+		return err
+	}
+	left := t.leftoversOf(e.next, gone)
+	t.useSpec(e)
+	for _, h := range slices.Concat(gone, came) {
+		if h.service != "" {
+			t.mustDecide(h.service)
+		}
+	}
+	t.addLeftovers(left)
+	return nil
+}
+
+// setHosts puts hosts and their RRsets in force.
+func (t *transaction) setHosts(hosts []*registered) {
+	t.state.hosts.all, t.state.hosts.templates = hosts, t.state.spec.spec.Registers
+	claims := claimsOf(hosts)
+	if !slices.EqualFunc(claims, t.state.hosts.claims, func(a, b Claim) bool {
+		return a.Set.Equal(b.Set) && a.Zone == b.Zone && a.At.Equal(b.At) && slices.Equal(a.Publish, b.Publish) && slices.Equal(a.Hosts, b.Hosts)
+	}) {
+		t.advanceClaimed(t.state.hosts.claims, claims)
+		t.state.hosts.claims = claims
+	}
+	t.state.publishing.dropClaimedLeftovers(t.state.Catalog(), &t.state.hosts)
+	t.state.publishing.dropManaged(t.state.ServiceList(), &t.state.hosts)
+}
+
+// differences lists the hosts that are only in a or only in b, or differ between them. a and b are sorted.
+func differences(a, b []*registered) (onlyA, onlyB []*registered) {
+	for len(a) > 0 || len(b) > 0 {
+		switch {
+		case len(b) == 0 || len(a) > 0 && compareHosts(a[0], b[0]) < 0:
+			onlyA, a = append(onlyA, a[0]), a[1:]
+		case len(a) == 0 || compareHosts(a[0], b[0]) > 0:
+			onlyB, b = append(onlyB, b[0]), b[1:]
+		default:
+			if a[0].service != b[0].service || a[0].record != b[0].record || !slices.Equal(a[0].Addresses, b[0].Addresses) {
+				onlyA, onlyB = append(onlyA, a[0]), append(onlyB, b[0])
+			}
+			a, b = a[1:], b[1:]
+		}
+	}
+	return onlyA, onlyB
+}
+
+// leftoversOf returns the records that removed or changed hosts leave in the DNS: their claims, and the records of services that no longer
+// exist.
+func (t *transaction) leftoversOf(next *Catalog, gone []*registered) []Leftover {
+	var out []Leftover
+	ended := map[rota.Name]bool{}
+	for _, h := range gone {
+		for _, c := range h.claims {
+			out = append(out, leave(c.Publish, t.now, Leftover{Zone: c.Zone, Key: c.Set.Key(), TTL: c.Set.TTL, Data: c.Set.Data, Host: h.Host})...)
+		}
+		if ended[h.service] || !t.state.ServiceList().Has(h.service) || serviceNamed(next.services, h.service) != nil {
+			continue
+		}
+		v := t.state.Service(h.service)
+		ended[h.service] = true
+		out = append(out, leftoversOfService(v, t.state.Selection(v.Name), h.Host, t.now)...)
+	}
+	return out
+}
+
+// expireLeases removes the hosts whose lease has ended.
+func (t *transaction) expireLeases() {
+	if next := t.withoutExpired(t.state.hosts.all); len(next) < len(t.state.hosts.all) {
+		// This cannot fail: it is the current spec with fewer hosts.
+		_ = t.applyHosts(next, nil)
+	}
+}
+
+// withoutExpired returns the hosts without those whose lease has ended. If a service would lose all its endpoints, its hosts stay, so that no
+// name gets empty.
+func (t *transaction) withoutExpired(hosts []*registered) []*registered {
+	ended := func(h *registered) bool { return t.state.hosts.leaseEnded(h, t.now) }
+	if !slices.ContainsFunc(hosts, ended) {
+		return hosts
+	}
+	lives := map[rota.Name]bool{}
+	for _, h := range resolveClaims(t.state.Catalog().configuration, t.state.Catalog().found, hosts) {
+		if h.service != "" && !ended(h) {
+			lives[h.service] = true
+		}
+	}
+	for _, h := range hosts {
+		if own := t.state.Catalog().own(h.service); own != nil && len(own.Endpoints) > 0 {
+			lives[h.service] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(hosts), func(h *registered) bool { return ended(h) && (h.service == "" || lives[h.service]) })
+}
+
+func (hs *Hosts) leaseEnded(h *registered, now time.Time) bool {
+	end := hs.Expires(&h.Registration)
+	return !end.IsZero() && !now.Before(end)
+}
+
+// allLeasesEnded reports whether at least two hosts have leases and all leases have ended. Then the hosts could probably not reach this
+// cluster.
+func (hs *Hosts) allLeasesEnded(now time.Time) bool {
+	leased := 0
+	for _, h := range hs.all {
+		switch {
+		case hs.leaseEnded(h, now):
+			leased++
+		case !hs.Expires(&h.Registration).IsZero():
+			return false
+		}
+	}
+	return leased > 1
+}
+
+// hostsOf returns the registered hosts of a snapshot.
+func hostsOf(all []rota.Registration) []*registered {
+	out := make([]*registered, len(all))
+	for i := range all {
+		out[i] = &registered{Registration: all[i]}
+	}
+	return out
+}
+
+// with returns the hosts, and those of a backup that are not among them.
+func (hs *Hosts) with(saved []*registered) []*registered {
+	out := slices.Clone(hs.all)
+	for _, h := range saved {
+		if i, ok := slices.BinarySearchFunc(out, h, compareHosts); !ok && len(out) < rota.MaxRegistered {
+			out = slices.Insert(out, i, &registered{Registration: h.Sorted()})
+		}
+	}
+	return out
+}
+
+// restoreHosts adds the hosts of a backup that are not registered now. Their leases begin again.
+func (t *transaction) restoreHosts(all []rota.Registration) error {
+	t.state.hosts.leasesSince = t.now
+	next := t.state.hosts.with(hostsOf(all))
+	if len(next) == len(t.state.hosts.all) {
+		return nil
+	}
+	hosts := resolveClaims(t.state.Catalog().configuration, t.state.Catalog().found, next)
+	e, err := t.compile(t.state.Catalog().configuration, t.state.Catalog().found, hosts)
+	if err != nil {
+		return err
+	}
+	t.useSpec(e)
+	t.decideAll()
+	return nil
+}
+
+// TakenAddress is an address that a host wants to register and another host or a service has.
+type TakenAddress struct {
+	Address  netip.Addr
+	Host     string    // the host that has it; empty: Service has it
+	Template string    // template of Host
+	Service  rota.Name // the service that has it in the configuration
+}
+
+func (t TakenAddress) String() string {
+	if t.Host != "" {
+		return fmt.Sprintf("%s is an address of host %s", t.Address, t.Host)
+	}
+	return fmt.Sprintf("%s is an endpoint of %s", t.Address, t.Service.Short())
+}
+
+// Taken lists the addresses of a registration that another host or a service has. Addresses that the host itself has, or that the
+// configuration gives to its own service, are not listed. Hosts whose lease has ended have no addresses.
+//
+// Apply does not check this, because a person may allow two hosts to share an address. So if two hosts register the same address at the same
+// moment, both may get it.
+func (s *State) Taken(r rota.Registration, now time.Time) []TakenAddress {
+	var joins rota.Name
+	if t, err := rota.TemplateOf(s.Catalog().spec.Registers, r.Template); err == nil {
+		_, joins, _, _ = t.Names(r.Host)
+	}
+	var out []TakenAddress
+	for _, a := range r.Sorted().Addresses {
+		if slices.ContainsFunc(s.hosts.all, func(h *registered) bool { return h.Host == r.Host && slices.Contains(h.Addresses, a) }) {
+			continue
+		}
+		if i := slices.IndexFunc(s.hosts.all, func(h *registered) bool {
+			ends := s.hosts.Expires(&h.Registration)
+			return h.problem == "" && (ends.IsZero() || now.Before(ends)) && slices.Contains(h.Addresses, a)
+		}); i >= 0 {
+			out = append(out, TakenAddress{Address: a, Host: s.hosts.all[i].Host, Template: s.hosts.all[i].Template})
+			continue
+		}
+		if v := s.Catalog().configuredWith(a, joins); v != nil {
+			out = append(out, TakenAddress{Address: a, Service: v.name})
+		}
+	}
+	return out
+}
+
+// configuredWith returns the first service of the configuration that has an address, without the one named except, or nil.
+func (c *configuration) configuredWith(a netip.Addr, except rota.Name) *packedService {
+	for p := range immutable.Items(c.configured) {
+		for _, has := range p.endpoints() {
+			if has == a && p.name != except {
+				return p
+			}
+		}
+	}
+	return nil
+}
+
+// Claim is an RRset that registered hosts have besides their services: the addresses of a host's own name, or PTR records.
+type Claim struct {
+	Set     rota.RRset `json:"set"`
+	Zone    rota.Name  `json:"zone,omitempty"` // as configured; empty: found by the publisher
+	Publish []string   `json:"publish"`        // sorted; Embedded is rota's own name server
+	Hosts   []string   `json:"hosts"`          // with this record, sorted
+	At      time.Time  `json:"at"`             // when the newest of them registered it
+}
+
+// resolveClaims finds the names and records of hosts from the templates of a configuration. Hosts whose template did not change keep theirs.
+func resolveClaims(s configuration, found []DiscoveredService, hosts []*registered) []*registered {
+	if len(hosts) == 0 {
+		return nil
+	}
+	out := make([]*registered, len(hosts))
+	records := map[rota.Name]*registered{}
+	for i, h := range hosts {
+		n := &registered{Registration: h.Registration}
+		out[i] = n
+		at := slices.IndexFunc(s.spec.Registers, func(t rota.RegisterTemplate) bool { return t.Name == h.Template })
+		if at < 0 {
+			n.problem = fmt.Sprintf("there is no register block %q", h.Template)
+			continue
+		}
+		t := &s.spec.Registers[at]
+		var err error
+		if h.template == t {
+			n.template, n.service, n.record, n.claims = t, h.service, h.record, h.claims
+		} else if _, n.service, n.record, err = t.Names(h.Host); err != nil {
+			n.problem = text.CleanReason("%v", err)
+			continue
+		}
+		other := records[n.record]
+		switch {
+		case n.record != "" && other != nil:
+			n.problem = fmt.Sprintf("%s is the record of host %s", n.record.Short(), other.Host)
+		case serviceNamed(s.configured, n.record) != nil || s.added.hasService(n.record) || len(foundAs(found, n.record)) > 0:
+			n.problem = fmt.Sprintf("%s is a service", n.record.Short())
+		default:
+			if n.problem = t.Refuses(h.Addresses); n.problem == "" && n.service != "" && t.Service.Safety.Fallback == n.service {
+				n.problem = fmt.Sprintf("%s is its own fallback", n.service.Short())
+			}
+		}
+		if n.problem != "" {
+			n.template, n.service, n.record, n.claims = nil, "", "", nil
+			continue
+		}
+		if n.template == nil {
+			n.template = t
+			n.claims = n.claim()
+		}
+		records[n.record] = n
+	}
+	services := map[rota.Name]bool{}
+	for _, n := range out {
+		services[n.service] = true
+	}
+	for _, n := range out {
+		if n.record != "" && services[n.record] {
+			n.problem = fmt.Sprintf("%s is the service of other hosts", n.record.Short())
+			n.template, n.service, n.record, n.claims = nil, "", "", nil
+		}
+	}
+	return out
+}
+
+// endpoint returns the endpoint for an address of the host, with these checks.
+func (h *registered) endpoint(a netip.Addr, checks []rota.Use) rota.Endpoint {
+	e := h.template.Endpoint
+	e.Address, e.Checks = a, checks
+	labels := map[string]string{"host": h.Host}
+	for k, v := range e.Labels {
+		labels[k] = v
+	}
+	e.Labels = labels
+	return e
+}
+
+// addHosts adds the endpoints of registered hosts. It does not add an address twice.
+func addHosts(v *rota.Service, hosts []*registered) {
+	v.Endpoints = slices.Clone(v.Endpoints)
+	has := make(map[netip.Addr]bool, len(v.Endpoints))
+	for _, e := range v.Endpoints {
+		has[e.Address] = true
+	}
+	checks := map[*rota.RegisterTemplate][]rota.Use{}
+	for _, h := range hosts {
+		if _, made := checks[h.template]; !made {
+			checks[h.template] = h.template.Checks(v.Name)
+		}
+		for _, a := range h.Addresses {
+			if !has[a] {
+				has[a] = true
+				v.Endpoints = append(v.Endpoints, h.endpoint(a, checks[h.template]))
+			}
+		}
+	}
+}
+
+// claim returns the RRsets of a host.
+func (h *registered) claim() []Claim {
+	if h.record == "" {
+		return nil
+	}
+	t := h.template
+	var out []Claim
+	claim := func(k rota.Key, zone rota.Name, publish []string, data string) {
+		for i := range out {
+			if out[i].Set.Key() == k {
+				out[i].Set.Data = append(out[i].Set.Data, data)
+				return
+			}
+		}
+		out = append(out, Claim{
+			Set: rota.RRset{Name: k.Name, Type: k.Type, TTL: t.Service.TTL, Data: []string{data}}, Zone: zone, Publish: slices.Compact(slices.Sorted(slices.Values(publish))),
+			Hosts: []string{h.Host}, At: h.At,
+		})
+	}
+	for _, a := range h.Addresses {
+		typ := rota.TypeAAAA
+		if a.Is4() {
+			typ = rota.TypeA
+		}
+		claim(rota.Key{Name: h.record, Type: typ}, t.HostZone, t.HostPublish, a.String())
+		if r, n, ok := t.Pointer(a); ok {
+			claim(rota.Key{Name: n, Type: rota.TypePTR}, r.Zone, r.Publish, h.record.String())
+		}
+	}
+	for i := range out {
+		out[i].Set = out[i].Set.Normalized()
+	}
+	return out
+}
+
+func compareKeys(a, b rota.Key) int {
+	return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Type, b.Type))
+}
+
+// claimsOf returns the RRsets of all hosts, sorted by name and type. Hosts with the same address are in one PTR RRset.
+func claimsOf(hosts []*registered) []Claim {
+	var all []*Claim
+	for _, h := range hosts {
+		for i := range h.claims {
+			all = append(all, &h.claims[i])
+		}
+	}
+	slices.SortStableFunc(all, func(a, b *Claim) int { return compareKeys(a.Set.Key(), b.Set.Key()) })
+	out := make([]Claim, 0, len(all))
+	for _, c := range all {
+		if n := len(out); n > 0 && out[n-1].Set.Key() == c.Set.Key() {
+			o := &out[n-1]
+			o.Set.Data = slices.Concat(o.Set.Data, c.Set.Data)
+			o.Set = o.Set.Normalized()
+			o.Publish = slices.Compact(slices.Sorted(slices.Values(slices.Concat(o.Publish, c.Publish))))
+			o.Hosts = append(slices.Clone(o.Hosts), c.Hosts...)
+			if c.At.After(o.At) {
+				o.At = c.At
+			}
+		} else {
+			out = append(out, *c)
+		}
+	}
+	return out
+}
+
+// Claims returns the RRsets that hosts have besides their services, sorted by name and type. The slice must not be changed. It is the same
+// slice until something in it changes.
+func (hs *Hosts) Claims() []Claim { return hs.claims }
+
+// Claim returns the RRset that hosts have at a name and type, or nil. It must not be changed.
+func (hs *Hosts) Claim(k rota.Key) *Claim {
+	i, ok := slices.BinarySearchFunc(hs.claims, k, func(c Claim, k rota.Key) int { return compareKeys(c.Set.Key(), k) })
+	if !ok {
+		return nil
+	}
+	return &hs.claims[i]
+}
+
+// claimed returns what a publisher has to do for claims and leftovers, sorted by name and type.
+func claimed(publisher string, claims []Claim, leftovers []Leftover) []selection.Want {
+	var out []selection.Want
+	for _, c := range claims {
+		if slices.Contains(c.Publish, publisher) {
+			out = append(out, selection.Want{Service: c.Set.Name, Zone: c.Zone, Set: c.Set})
+		}
+	}
+	for _, l := range leftovers {
+		if l.Publisher == publisher {
+			out = append(out, selection.Want{Service: l.Key.Name, Zone: l.Zone, Set: rota.RRset{Name: l.Key.Name, Type: l.Key.Type, TTL: l.TTL}, Drop: l.Data, Empty: selection.EmptyConfigured})
+		}
+	}
+	slices.SortFunc(out, func(a, b selection.Want) int { return compareKeys(a.Set.Key(), b.Set.Key()) })
+	return out
 }
