@@ -82,9 +82,9 @@ var foreignSentences = []exception{
 		[]string{
 			"config/check.go:pair", "config/kubernetes.go:selectorFault", "config/pem.go:checkKeyPair",
 			"config/scalar.go:parseName", "config/scalar.go:parseRegexp", "config/syntax/json.go:json",
-			"config/zonereader.go:record", "migrate/tree.go:yamlError", "probe/certificate.go:explainRefusal",
-			"probe/classify.go:alertBy", "probe/classify.go:classify", "probe/classify.go:classifyTLS",
-			"probe/http2.go:classifyReadError", "probe/tlsfiles.go:parse",
+			"config/zonereader.go:record", "migrate/tree.go:yamlError", "probe/tls_certificates.go:explainRefusal",
+			"probe/result.go:alertBy", "probe/result.go:classify", "probe/result.go:classifyTLS",
+			"probe/check_http2.go:classifyReadError", "probe/tls_certificates.go:parse",
 		},
 	},
 	{

@@ -18,7 +18,7 @@ const smallPackage = 15
 // withUnsafe lists the source files that may import unsafe. They pass memory to the kernel, or read packets from it.
 var withUnsafe = []string{
 	"internal/nameserver/udp_linux.go",
-	"internal/probe/icmp_linux.go",
+	"internal/probe/check_icmp_linux.go",
 	"internal/probe/syscall_linux.go",
 	"internal/util/mmsg/mmsg_linux.go",
 }

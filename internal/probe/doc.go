@@ -13,16 +13,14 @@
 //
 // # Files
 //
-//   - The Prober and what it tells: probe.go, lastprobes.go, evidence.go, stats.go, lateness.go, visibility.go, history.go, trace.go, votelog.go
-//   - When to probe: scheduler.go, queue.go, slots.go, phases.go, pacer.go, overlap.go, contact.go, alternatives.go, ratelimit.go
-//   - The state of targets: target*.go, entry.go, addresslist.go, places.go, opinion.go, typicaltime.go, loads.go, routes.go
-//   - What outlasts a restart: seentargets.go, allowances.go, keptfile.go
-//   - Targets with the same port: closedport.go, sharedfailures.go
-//   - The event loop, and goroutines without it: engine.go, plainengine.go, eventloop*.go, loop*.go, task_linux.go, sleeper_linux.go
-//   - System calls: syscall_linux.go, sockopt*.go, descriptorlimit*.go
-//   - One probe: kinds.go, checkplan.go, proberun.go, finding.go, classify.go, sharedtext.go
-//   - Connections: dial.go, source*.go, quickack.go, keepalive.go, tcpclose.go, tls*.go, starttls.go, certificate.go, certcache.go
-//   - Secrets: secrets.go, redact.go
-//   - Kinds of checks: tcp.go, udp.go, http*.go, grpc.go, icmp*.go, dns.go, exec.go, agentcheck.go
-//   - The kind node_exporter: nodeexporter.go; the package exporter reads its pages and applies its rules
+//   - The Prober, and the state of its targets: prober.go, targets*.go
+//   - When probes start: scheduler*.go
+//   - From results to votes and reports: vote*.go; loads and response times: measurements.go
+//   - Faults of this machine: localfaults.go; missing routes: routes*.go
+//   - What outlasts a restart of rota: storage.go
+//   - One probe: run.go; its result, and the classes of errors: result.go
+//   - Compiling a check: check.go; the list of kinds: kinds.go; each kind: check_*.go
+//   - Connections: connection*.go, tls_*.go; reading and hiding credentials: secrets.go
+//   - What probes have seen: trace*.go, evidence.go, stats.go
+//   - The event loop, and goroutines without it: engine.go, eventloop*.go, syscall_linux.go, descriptorlimit*.go
 package probe

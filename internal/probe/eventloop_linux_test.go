@@ -494,3 +494,19 @@ func TestClockOnGoroutine(t *testing.T) {
 		t.Errorf("%+v", o)
 	}
 }
+
+// The loop's wall clock is never older than maxWallClockAge.
+func TestLoopFollowsTheWallClock(t *testing.T) {
+	p := New(Options{})
+	e, err := newEventLoop(p, newPinger(p.log), time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer e.close()
+	l := e.(*eventLoop)
+	l.wallClock = time.Now().Add(-time.Hour)
+	l.wait(0)
+	if age := time.Since(l.wallClock); age > time.Minute {
+		t.Errorf("it is %v old", age)
+	}
+}

@@ -151,3 +151,15 @@ func TestLostRouteFollowsOnError(t *testing.T) {
 		}
 	}
 }
+
+// This only reads the routing table. That differs between machines, so ip says what to expect.
+func TestLacksRoute(t *testing.T) {
+	if lacksRoute("lo", netip.MustParseAddr("127.0.0.1")) {
+		t.Error("lo has no route to its own address")
+	}
+	const far = "203.0.113.77"
+	said, _ := exec.CommandContext(t.Context(), "ip", "route", "get", "fibmatch", far, "oif", "lo").CombinedOutput()
+	if strings.Contains(string(said), "No route to host") && !lacksRoute("lo", netip.MustParseAddr(far)) {
+		t.Errorf("lo has a route to %s, but ip says: %s", far, said)
+	}
+}

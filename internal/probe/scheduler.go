@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -204,44 +205,6 @@ func (s *scheduler) popDue(now int64) (e *entry, due int64) {
 	return s.list.needEntry(i), due
 }
 
-// detectPause finds out whether the process was stopped: then it is much later than expected. If so, it spreads the
-// probes that became due during the pause over their intervals, and failures of probes in flight will not count. Targets
-// that were never probed, or may be about to change, do not wait for an interval that may be a day.
-func (s *scheduler) detectPause(expected int64) (now int64) {
-	now = s.now()
-	if now-max(expected, s.resumedAt) < int64(pauseThreshold) {
-		return now
-	}
-	s.resumedAt = now
-	s.p.mu.Lock()
-	s.p.stats.pauses++
-	n := 0
-	c := timeBase{s.base, time.Now()}
-	for i, due := range s.queue.due {
-		if due < now {
-			e := s.list.needEntry(i)
-			streak := e.streak(c)
-			period := e.interval(streak)
-			if s.needsFirstOpinion(e) {
-				period = s.pacer.fastInterval(e.plan.check.Timing)
-			} else if e.fast && !e.usesSlowInterval(streak) {
-				period = min(period, max(s.pacer.fastInterval(e.plan.check.Timing), pauseSpread))
-			}
-			at := s.within(e, period, now)
-			if !e.usesSlowInterval(streak) { // no failover waits for the others
-				s.p.lateness.postponed(&e.plan.check.Timing, time.Duration(at-due), now)
-			}
-			s.schedule(e, at)
-			s.list.summarize(i)
-			n++
-		}
-	}
-	s.p.mu.Unlock()
-	s.p.log.Warn("process was stopped for a while; probes continue at the normal rate",
-		"for", time.Duration(now-expected).Round(time.Millisecond), "overdue", n, "in_flight", s.inFlight)
-	return now
-}
-
 // schedule sets the time of the next probe of e. It marks that probe as early; handleResult corrects this.
 func (s *scheduler) schedule(e *entry, at int64) {
 	e.early = true
@@ -317,49 +280,6 @@ func (s *scheduler) cleanUp() {
 	}
 }
 
-// confirmDisconnect probes e soon because its watched connection has ended.
-func (s *scheduler) confirmDisconnect(e *entry) {
-	switch {
-	case e.removed, e.onlyRegular():
-	case e.inFlight:
-		e.disconnected = true
-	default:
-		s.bringForward(e, s.now())
-	}
-}
-
-// bringForward probes e now, but at most once in a fast interval: some servers close every idle connection.
-func (s *scheduler) bringForward(e *entry, now int64) {
-	at := now
-	if e.state.broughtForwardAt != 0 {
-		at = max(at, e.state.broughtForwardAt+int64(e.plan.check.FastInterval))
-	}
-	if at < s.queue.due[e.place] {
-		e.state.broughtForwardAt = at
-		s.schedule(e, at)
-	}
-}
-
-// recheck starts an early probe of each target that went down after since. For a target with a probe in flight, it does
-// so only if that probe finds the target down.
-func (s *scheduler) recheck(since time.Time) {
-	var failed []*entry
-	for _, e := range s.list.entries { // a target that is down has one
-		switch {
-		case e.inFlight:
-			e.recheck = true
-		case e.opinion.Status == rota.Down && e.opinion.Since.After(since):
-			s.pacer.setFast(e, true)
-			failed = append(failed, e)
-		}
-	}
-	now := s.now()
-	s.shared.discard(now)
-	for _, e := range failed {
-		s.bringForwardPaced(e, now)
-	}
-}
-
 // bringForwardPaced brings the next probe of e forward, so that it starts within the fast interval that the pacer
 // allows.
 func (s *scheduler) bringForwardPaced(e *entry, now int64) {
@@ -396,109 +316,107 @@ func (s *scheduler) summarizeForgotten() {
 	s.p.history.forgotten = forgotten[:0]
 }
 
-// handleResult handles one result. The caller holds the prober's mu.
-func (s *scheduler) handleResult(f finishedProbe, now int64) {
-	e, t := endProbe(f.e), f.trace
-	s.inFlight--
-	o := t.Observation
-	began := int64(t.Started.Sub(s.base))
-	// The pause may have caused the failure. An unknown result is ignored too: the last conclusive result seems old
-	// after a pause, and the opinion would become unknown.
-	ignored := began < s.resumedAt && (o.Status == rota.Down || o.Status == rota.Unknown)
-	if ignored && o.Status == rota.Down {
-		o = rota.Observation{
-			Status: rota.Unknown, Class: rota.ClassResource, Reason: "this process was stopped during the probe", At: o.At, Took: o.Took,
-		}
-		t.Observation = o
-	}
-	ignored = ignored || s.doubts.refutes(e, began)
-	refused := false
-	if !ignored && !e.removed && !e.restarted {
-		o, refused = s.applyRateLimit(e, t, s.applyLostRoute(e, t, o), f.e != e)
-		t.Observation = o
-	}
-	s.p.stats.ended(t.Kind, o)
-	switch {
-	case e.inFlight && (e.removed || e.restarted):
-		return
-	case e.removed:
-		s.removeEntry(e)
-		return
-	case e.restarted:
-		s.clearState(e)
-		e.restarted, e.disconnected = false, false
-		s.schedule(e, s.within(e, s.pacer.fastInterval(e.plan.check.Timing), now))
-	default:
-		c := timeBase{s.base, o.At}
-		was := e.streak(c)
-		is := was
-		if ignored {
-			is.Last = o
-		} else {
-			timing := e.plan.check.Timing
-			timing.Interval = e.interval(was)
-			is = s.observeOwn(e, was, t, timing)
-		}
-		e.setStreak(c, is)
-		t.Streak = is
-		s.timesOutdated = s.measured.observe(e.id(), t.loads) || s.timesOutdated
-		s.observeEvidence(e, t, was.Last.Status)
-		s.p.history.add(e, t)
-		if t.onlyThisCheck {
-			o.Class = rota.ClassNone
-		}
-		if !ignored {
-			if e.visibility == neverSeen && o.Status != rota.Unknown {
-				s.p.noteSeen(e.id())
-			}
-			s.p.visibility.observe(e, c.offset(o.At), o)
-			s.observePort(e, t, was)
-		}
-		if o.Status == rota.Up {
-			before := e.took.rounded()
-			e.took = e.took.next(o.Took)
-			s.timesOutdated = s.timesOutdated || e.took.rounded() != before
-		}
-		s.observeJointly(e, was, is, began, now)
-		s.observeDoubted(e, began, is)
-		s.updateOpinion(e, was, is)
-		if e.inFlight {
-			return
-		}
-		at := s.nextDue(e, is, began, now)
-		if refused {
-			at = s.afterRefusal(e, is, began, now)
-		} else if (ignored || o.Class == rota.ClassResource) && s.needsFirstOpinion(e) {
-			s.pacer.setFast(e, true)
-			at = min(at, now+int64(s.pacer.fastInterval(e.plan.check.Timing)))
-		}
-		s.schedule(e, at)
-		e.early = at-began < int64(e.plan.check.Interval)*9/10
-	}
-	if e.disconnected {
-		if e.disconnected = false; !e.onlyRegular() {
-			s.bringForward(e, now)
-		}
-	}
-	if e.recheck && e.opinion.Status == rota.Down {
-		s.pacer.setFast(e, true)
-		s.bringForwardPaced(e, now)
-	}
-	e.recheck = false
+// queue is a priority queue of targets by due time. A target is a number below the size of the queue: its place in the
+// targetList. The queue is a heap in which each node has four children, which are adjacent in memory.
+type queue struct {
+	due    []int64  // of each target; never: it is not in the queue
+	heap   []uint32 // targets
+	places []uint32 // of each target in heap, if it is there
 }
 
-func (s *scheduler) publishReport() {
-	s.seq++
-	opinions, times := s.list.opinions, make([]rota.ProbeTime, len(s.list.opinions))
-	for i, o := range opinions {
-		// A summary has a time only if the target is up. Not reading its opinion saves a cache miss for each target.
-		if s.list.entry(i) == nil || o.Status == rota.Up {
-			times[i] = s.list.took(i)
-		}
+const never = math.MaxInt64
+
+// changePlaces changes the numbers of the targets. Removed ones must not be in the queue, and new ones are not.
+func (q *queue) changePlaces(c placeChange) {
+	if c.isEmpty() {
+		return
 	}
-	s.list.reported = true
-	s.reportOutdated, s.firstOutdated, s.timesOutdated, s.reportedAt = false, false, false, time.Now()
-	report := &rota.Report{Vantage: s.p.vantage, Seq: s.seq, Opinions: opinions, Times: times, Loads: s.measured.all()}
-	report = s.joint.withOldVotes(report)
-	s.p.publish(s.doubts.withhold(report), s.doubts.returns)
+	q.due, q.places = changePlaces(q.due, c, never), changePlaces(q.places, c, 0)
+	for i, target := range q.heap {
+		q.heap[i] = c.after(target)
+	}
+	if cap(q.heap) != cap(q.places) {
+		q.heap = append(make([]uint32, 0, cap(q.places)), q.heap...)
+	}
 }
+
+// remove takes a target out of the queue, if it is there.
+func (q *queue) remove(target int) {
+	if q.due[target] != never {
+		q.set(target, math.MinInt64)
+		q.pop(math.MinInt64)
+	}
+}
+
+// set changes the due time of a target. If the target is not in the queue, it is added.
+func (q *queue) set(target int, due int64) {
+	was := q.due[target]
+	q.due[target] = due
+	if was == never {
+		q.heap = append(q.heap, uint32(target))
+		q.moveUp(len(q.heap)-1, uint32(target))
+		return
+	}
+	if at := int(q.places[target]); due < was {
+		q.moveUp(at, uint32(target))
+	} else {
+		q.moveDown(at, uint32(target))
+	}
+}
+
+// first returns the earliest due time, or never.
+func (q *queue) first() int64 {
+	if len(q.heap) == 0 {
+		return never
+	}
+	return q.due[q.heap[0]]
+}
+
+// pop removes the next target that is due and returns it with its due time. It returns false if none is due.
+func (q *queue) pop(now int64) (target int, due int64, ok bool) {
+	if len(q.heap) == 0 || q.first() > now {
+		return 0, 0, false
+	}
+	target, due = int(q.heap[0]), q.first()
+	q.due[target] = never
+	n := len(q.heap) - 1
+	last := q.heap[n]
+	if q.heap = q.heap[:n]; n > 0 {
+		q.moveDown(0, last)
+	}
+	return target, due, true
+}
+
+// moveUp puts a target at i, or above it if it is due before the targets there.
+func (q *queue) moveUp(i int, target uint32) {
+	due := q.due[target]
+	for i > 0 {
+		up := (i - 1) / 4
+		if q.due[q.heap[up]] <= due {
+			break
+		}
+		q.put(i, q.heap[up])
+		i = up
+	}
+	q.put(i, target)
+}
+
+// moveDown puts a target at i, or below it if targets there are due before it.
+func (q *queue) moveDown(i int, target uint32) {
+	for {
+		least, from, due := i, 4*i+1, q.due[target]
+		for j := from; j < min(from+4, len(q.heap)); j++ {
+			if d := q.due[q.heap[j]]; d < due {
+				least, due = j, d
+			}
+		}
+		if least == i {
+			break
+		}
+		q.put(i, q.heap[least])
+		i = least
+	}
+	q.put(i, target)
+}
+
+func (q *queue) put(i int, target uint32) { q.heap[i], q.places[target] = target, uint32(i) }

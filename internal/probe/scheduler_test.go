@@ -3,130 +3,19 @@ package probe
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"io"
 	"log/slog"
+	"math/rand/v2"
 	"net"
-	"net/netip"
-	"os"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
-
-func TestMain(m *testing.M) {
-	if speaks := os.Getenv(targetProcess); speaks != "" {
-		beTarget(speaks)
-		return
-	}
-	goleak.VerifyTestMain(m)
-}
-
-// fakeNetwork replaces the network: it decides the result of each probe and stores when it began.
-type fakeNetwork struct {
-	mu      sync.Mutex
-	took    time.Duration
-	wait    func(rota.TargetID) time.Duration     // used instead of took, unless nil
-	answer  func(id rota.TargetID, n int) finding // n counts the target's probes from 0
-	started map[rota.TargetID][]time.Duration
-	begin   time.Time
-	flying  map[rota.TargetID]int
-	most    int  // maximum of probes in flight
-	twice   bool // a probe began while another of its target was in flight, and not after a timeout
-	last    map[rota.TargetID]rota.Class
-
-	ignoresCancel bool // a cancelled probe takes its whole time
-}
-
-func newFakeNetwork() *fakeNetwork {
-	return &fakeNetwork{
-		begin: time.Now(), started: map[rota.TargetID][]time.Duration{}, flying: map[rota.TargetID]int{}, last: map[rota.TargetID]rota.Class{},
-		answer: func(rota.TargetID, int) finding { return up("fine") }, took: time.Millisecond,
-	}
-}
-
-// always sets one result for all probes that begin from now on.
-func (w *fakeNetwork) always(f finding) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.answer = func(rota.TargetID, int) finding { return f }
-}
-
-func (w *fakeNetwork) probe(ctx context.Context, j job, _ *pinger) *Trace {
-	start := time.Now()
-	w.mu.Lock()
-	w.flying[j.id]++
-	w.twice = w.twice || w.flying[j.id] > 1 && w.last[j.id] != rota.ClassTimeout
-	n := len(w.started[j.id])
-	w.started[j.id] = append(w.started[j.id], start.Sub(w.begin))
-	total := 0
-	for _, c := range w.flying {
-		total += c
-	}
-	w.most = max(w.most, total)
-	took, answer := w.took, w.answer
-	if w.ignoresCancel {
-		ctx = context.WithoutCancel(ctx)
-	}
-	if w.wait != nil {
-		took = w.wait(j.id)
-	}
-	w.mu.Unlock()
-	f := unknown(rota.ClassCancelled, "cancelled")
-	select {
-	case <-time.After(took):
-		f = answer(j.id, n)
-	case <-ctx.Done():
-	}
-	w.mu.Lock()
-	w.last[j.id] = f.class
-	if w.flying[j.id]--; w.flying[j.id] == 0 {
-		delete(w.flying, j.id)
-	}
-	w.mu.Unlock()
-	var loads []rota.Measurement
-	if j.measures != 0 {
-		loads = []rota.Measurement{{Target: j.id, Load: float32(n)}}
-	}
-	return &Trace{Target: j.id, Kind: j.plan.check.Kind, Started: start, Observation: rota.Observation{
-		Status: f.status, Class: f.class, Reason: f.reason, Sure: f.sure, Weight: f.weight, At: time.Now(), Took: time.Since(start),
-	}, onlyThisCheck: f.onlyThisCheck, limitStatus: f.limitStatus, loads: loads}
-}
-
-func targets(n int) []rota.Target {
-	ts := make([]rota.Target, n)
-	for i := range ts {
-		a := netip.AddrFrom4([4]byte{10, byte(i >> 16), byte(i >> 8), byte(i)})
-		ts[i] = rota.NewTarget(a, rota.Check{Kind: rota.KindTCP, Port: 80, Timing: rota.DefaultTiming()})
-	}
-	return ts
-}
-
-// inBubble runs a prober with a fakeNetwork under synctest.
-func inBubble(t *testing.T, o Options, f func(p *Prober, w *fakeNetwork)) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newFakeNetwork()
-		p := New(o)
-		p.probe = w.probe
-		ctx, cancel := context.WithCancel(t.Context())
-		var wg sync.WaitGroup
-		wg.Go(func() { _ = p.Run(ctx) })
-		f(p, w)
-		cancel()
-		wg.Wait()
-		if w.twice {
-			t.Error("a target had two probes in flight")
-		}
-	})
-}
 
 func TestScheduleKeepsIntervalAndSpread(t *testing.T) {
 	keepIntervalAndSpread(t, Options{})
@@ -514,48 +403,6 @@ func TestScheduleRunsAgain(t *testing.T) {
 	})
 }
 
-func TestHistoryKeepsFailuresLongest(t *testing.T) {
-	h := newHistory(100)
-	es := map[rota.TargetID]*entry{}
-	add := func(id rota.TargetID, s rota.Status) {
-		if es[id] == nil {
-			es[id] = named(id)
-		}
-		h.add(es[id], &Trace{Target: id, Observation: rota.Observation{Status: s}})
-	}
-	for range 5 {
-		add("a", rota.Down)
-	}
-	for i := range 1000 {
-		add("a", rota.Up)
-		add(rota.TargetID(fmt.Sprint("b", i%300)), rota.Up)
-	}
-	failures := 0
-	for _, x := range es["a"].history.traces() {
-		if x.Observation.Status == rota.Down {
-			failures++
-		}
-	}
-	if failures != 5 || len(es["a"].history.traces()) != 5+maxSuccesses {
-		t.Errorf("%d failures of %d traces kept", failures, len(es["a"].history.traces()))
-	}
-	for range 1000 {
-		add("c", rota.Down)
-	}
-	if n := len(es["c"].history.traces()); n != maxFailures {
-		t.Errorf("%d traces of a failing target, want %d", n, maxFailures)
-	}
-	live := 0
-	for _, r := range slices.Concat(h.successes.records, h.failures.records) {
-		if r.trace != nil {
-			live++
-		}
-	}
-	if live > 100 {
-		t.Errorf("%d traces kept in all, want at most 100", live)
-	}
-}
-
 // A target that was removed starts anew, even if its last probe ends after it was wanted again.
 func TestScheduleReaddedTargetStartsAnew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -646,6 +493,56 @@ func TestFirstOpinionsAreReportedTogether(t *testing.T) {
 		s.updateOpinion(e, rota.Streak{Status: e.opinion.Status}, rota.Streak{Status: step.status, Since: time.Now(), Last: rota.Observation{Status: step.status}})
 		if got := s.nextReportGap(); got != step.want {
 			t.Errorf("%v: the next report comes after %v, want %v", step.status, got, step.want)
+		}
+	}
+}
+
+// The queue returns targets by due time, each once and at its last due time, whatever was changed. A map gives the
+// expected order.
+func TestQueue(t *testing.T) {
+	for seed := range uint64(200) {
+		r := rand.New(rand.NewPCG(seed, 1))
+		const all = 60
+		var q queue
+		q.changePlaces(placeChange{added: make([]int, all)})
+		waits := map[int]int64{}
+		now := int64(0)
+		for range 400 {
+			if r.IntN(10) < 7 { // a target that did not wait, or gets another time
+				i := r.IntN(all)
+				waits[i] = now + r.Int64N(50)
+				q.set(i, waits[i])
+			} else {
+				now += r.Int64N(20)
+				for {
+					i, due, ok := q.pop(now)
+					if !ok {
+						break
+					}
+					at, waited := waits[i]
+					if !waited || at > now || due != at {
+						t.Fatalf("seed %d: a target that does not wait, or not yet, or until another time", seed)
+					}
+					for _, other := range waits {
+						if other < at {
+							t.Fatalf("seed %d: due at %d before one due at %d", seed, at, other)
+						}
+					}
+					delete(waits, i)
+				}
+				for _, at := range waits {
+					if at <= now {
+						t.Fatalf("seed %d: one due at %d is forgotten at %d", seed, at, now)
+					}
+				}
+			}
+			first := int64(never)
+			for _, at := range waits {
+				first = min(first, at)
+			}
+			if q.first() != first || len(q.heap) != len(waits) {
+				t.Fatalf("seed %d: first is %d of %d, want %d of %d", seed, q.first(), len(q.heap), first, len(waits))
+			}
 		}
 	}
 }
