@@ -8,14 +8,14 @@
 //
 // # Files
 //
-//   - The server: server.go, stats.go, counted.go
-//   - Zones: zone.go, zonestate.go, zoneindex.go, zonerecords.go, derived.go
-//   - Finding an answer: message.go, client.go, lookup.go, names.go, pick*.go
-//   - DNSSEC: signzone.go, sign.go, signcache.go, nsec.go, nsecchain.go
-//   - Prepared answers: prepare.go, prepared.go, preparedalias.go, preparedtable.go, pagedlist.go, packedname.go, variants.go, shift.go, wirename.go, preparesigned.go, preparedsigned.go, packedsigned.go
-//   - Sockets: listen.go, sockets*.go, udp*.go, worker.go, processors.go, unsent.go, tcp.go, accept*.go, transport.go, slow.go, dot.go, doh.go
-//   - Signed requests and updates: tsig.go, update*.go
-//   - Secondaries: transfer*.go, notify*.go
-//   - Forged queries: cookies.go, ratelimit.go, exempt.go
-//   - Answers during a start: journal.go, stored.go, interim.go
+//   - The server: server.go; following the State: refresh.go; counters: stats*.go
+//   - Sockets and transports: listen*.go, udp*.go, tcp*.go, dot.go, doh.go
+//   - From a packet to its reply: query*.go; reading and packing messages: message*.go
+//   - Finding an answer: lookup*.go; choosing its addresses: pick*.go, shift.go
+//   - Zones, and the names that services and registered hosts add to them: zone*.go
+//   - Answers that are packed when the State changes: prepared*.go
+//   - DNSSEC: dnssec*.go
+//   - Dynamic updates: update*.go; zone transfers and NOTIFY: transfer*.go; their signatures: tsig.go
+//   - Forged queries: cookies.go, ratelimit.go
+//   - Answers during a restart: restart_*.go
 package nameserver

@@ -1,12 +1,15 @@
 package nameserver
 
 import (
+	"bytes"
 	"encoding/binary"
+	"math"
 	"net/netip"
+	"slices"
+	"sort"
 
 	"github.com/miekg/dns"
 
-	"github.com/rota-dns/rota/internal/nameserver/traffic"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -78,356 +81,276 @@ type namePointer struct {
 	to int // offset in the name of the zone
 }
 
-// Offsets from the end of a SOA record, and sizes.
+// packedName is a preparedName in little memory, because there may be very many. It never changes. Its parts, with numbers in little-endian order:
+//
+//   - size of the name, flags, zone (4 octets), the name
+//   - for a service: TTL (4 octets), a packedSet for A, and one for AAAA
+//   - or, for a service that needs more: TTL and packedVariants
+//   - if there are fixed answers: their number (2 octets), and for each its type, numbers of answers and of additional records, size of the records (2 octets each),
+//     and the records
+//   - in a signed zone: a signedPart
+//
+// At least wordSize octets follow, which belong to others.
+type packedName []byte
+
 const (
-	serialFromEnd = 20
-	optSize       = 11
-	questionSize  = 4 // without the name
+	packedNameStart = 6 // offset of the name
+
+	flagsBelow   = 0b11 // has the belowName
+	flagService  = 1 << 2
+	flagApex     = 1 << 3
+	flagOthers   = 1 << 4
+	flagFixed    = 1 << 5
+	flagVariants = 1 << 6
+	flagSigned   = 1 << 7
 )
 
-// preparedQuery is what has to be read of a query to give a prepared answer.
-type preparedQuery struct {
-	hash  uint64 // of the name; after an answer from a wildcard: of the wildcard
-	name  int    // octets of the name
-	end   int    // of the question; 0: lookup has to answer
-	limit int    // octets of the answer
-	qtype uint16
-	edns  bool
-	do    bool
-	co    bool // as in question
+// packedSet is a preparedSet: the number of records in an answer, and unless it is 0: flags, the number of addresses (2 octets), the addresses, and their weights
+// (8 octets each) if they are needed. With flagSubsets, packedSubsets follow.
+type packedSet []byte
 
-	sentCookie, sentSubnet sentOption
+const (
+	packedSetStart = 4 // offset of the addresses
 
-	from    netip.Addr
-	cookie  [cookieSize]byte // of the answer, if the query has one
-	subnet  subnet           // of the answer
-	compact bool             // the answer is from a compact zone
-	counted traffic.Key      // the endpoint for which the answer counts; 0: none
+	flagFills    = 1 << 0
+	flagWeighted = 1 << 1
+	flagSubsets  = 1 << 2
+
+	maxPackedSet = math.MaxUint16 // addresses
+)
+
+// maxFixed limits the fixed answers of a name, so that preparedGroup has room for it. Real names have a few.
+const maxFixed = 1000
+
+func (n *preparedName) pack() packedName {
+	b := append(make([]byte, 0, 128), byte(len(n.name)), byte(n.below)|flag(n.service, flagService)|flag(n.apex, flagApex)|flag(n.others, flagOthers)|flag(n.fixed != nil, flagFixed))
+	b = binary.LittleEndian.AppendUint32(b, n.zone)
+	b = append(b, n.name...)
+	if n.service {
+		b = binary.LittleEndian.AppendUint32(b, n.ttl)
+		for i := range n.sets {
+			b = n.sets[i].appendTo(b)
+		}
+	}
+	if n.variants != nil {
+		b[1] |= flagVariants
+		b = append(binary.LittleEndian.AppendUint32(b, n.ttl), n.variants...)
+	}
+	if n.fixed != nil {
+		b = binary.LittleEndian.AppendUint16(b, uint16(len(n.fixed)))
+	}
+	for _, a := range n.fixed {
+		for _, x := range []uint16{a.qtype, a.answer, a.additional, uint16(len(a.records))} {
+			b = binary.LittleEndian.AppendUint16(b, x)
+		}
+		b = append(b, a.records...)
+	}
+	b[1] |= flag(n.signed != nil, flagSigned)
+	return slices.Grow(append(b, n.signed...), wordSize) // for hash
 }
 
-// family returns 0 if the question is for A, and 1 for AAAA.
-func (q *preparedQuery) family() int {
-	if q.qtype == dns.TypeAAAA {
-		return 1
+func (s *preparedSet) appendTo(b []byte) []byte {
+	if s.count == 0 {
+		return append(b, 0)
+	}
+	b = append(b, byte(s.count), flag(s.fills, flagFills)|flag(s.weighted, flagWeighted)|flag(s.subsets != nil, flagSubsets))
+	b = binary.LittleEndian.AppendUint16(b, uint16(len(s.addresses)))
+	for _, a := range s.addresses {
+		b = append(b, a.addr.AsSlice()...)
+	}
+	if s.weighted {
+		for _, a := range s.addresses {
+			b = binary.LittleEndian.AppendUint64(b, a.weight)
+		}
+	}
+	return append(b, s.subsets...)
+}
+
+func flag(set bool, f byte) byte {
+	if set {
+		return f
 	}
 	return 0
 }
 
-// asksForSOA reports whether the question for a name gets the SOA record of its zone.
-func (q *preparedQuery) asksForSOA(n packedName) bool {
-	return q.qtype == dns.TypeSOA && n.has(flagApex) && n.has(flagOthers)
+func (n packedName) size() int          { return int(n[0]) }
+func (n packedName) has(flag byte) bool { return n[1]&flag != 0 }
+func (n packedName) below() belowName   { return belowName(n[1] & flagsBelow) }
+func (n packedName) zone() uint32       { return binary.LittleEndian.Uint32(n[2:]) }
+func (n packedName) name() []byte       { return n[packedNameStart:][:n.size()] }
+
+func (n packedName) isWildcard() bool { return n[packedNameStart] == 1 && n[packedNameStart+1] == '*' }
+
+// hash returns the hash of the name.
+func (n packedName) hash() uint64 { return hashName(n[packedNameStart:cap(n)], n.size()) }
+
+// sameName reports whether both have the same name.
+func (n packedName) sameName(o packedName) bool { return bytes.Equal(n.name(), o.name()) }
+
+// is reports whether this is the name with this size at the beginning of p, in any letter case.
+func (n packedName) is(p []byte, size int) bool {
+	return n.size() == size && equalName(n[packedNameStart:], p, size)
 }
 
-// readPrepared reads the query in the first n octets of p. p must have wordSize more.
-func readPrepared(p []byte, n int, udp bool) (q preparedQuery) {
-	// A query with one question of opcode QUERY, no other records than OPT, and no flag but RD in the first octet of flags.
-	if n < headerSize+1+questionSize || p[2]&^bitRD != 0 || binary.BigEndian.Uint64(p[4:])&^1 != 1<<48 {
-		return q
+// ttl returns the TTL of the addresses of a service.
+func (n packedName) ttl() uint32 { return binary.LittleEndian.Uint32(n[packedNameStart+n.size():]) }
+
+// set returns the addresses of a service for A (0) or AAAA (1).
+func (n packedName) set(family int) packedSet {
+	s := packedSet(n[packedNameStart+n.size()+4:])
+	if family > 0 {
+		s = s[s.size(0):]
 	}
-	end := headerSize
-	for c := int(p[end]); c != 0; c = int(p[end]) {
-		if end += 1 + c; c >= 64 || end+1+questionSize > n {
-			return q
-		}
-	}
-	end++
-	q.name = end - headerSize
-	if q.name > maxName || binary.BigEndian.Uint16(p[end+2:]) != dns.ClassINET {
-		return q
-	}
-	q.qtype = binary.BigEndian.Uint16(p[end:])
-	end += questionSize
-	q.limit = maxSize
-	if udp {
-		q.limit = plainSize
-	}
-	after := end
-	if p[11] == 1 {
-		// An OPT record of version 0 (RFC 6891 §6.1.2).
-		if after+optSize > n || p[after] != 0 || binary.BigEndian.Uint16(p[after+1:]) != dns.TypeOPT || p[after+6] != 0 {
-			return q
-		}
-		q.edns, q.do, q.co = true, p[after+7]&bitDO != 0, p[after+7]&bitCO != 0
-		if udp {
-			q.limit = max(plainSize, min(int(binary.BigEndian.Uint16(p[after+3:])), ednsSize))
-		}
-		size := int(binary.BigEndian.Uint16(p[after+9:]))
-		after += optSize
-		if after+size > n {
-			return q
-		}
-		if size > 0 {
-			var ok bool
-			if q.sentCookie, q.sentSubnet, ok = readOptions(p[:after+size], after); !ok {
-				return q
-			}
-		}
-		after += size
-	}
-	if after != n {
-		return q
-	}
-	q.end, q.hash = end, hashName(p[headerSize:], q.name)
-	return q
+	return s
 }
 
-// find returns the name of a question, or nil if it does not exist or lookup has to answer.
-func (s *source) find(b []byte, q *preparedQuery) packedName {
-	if q.end == 0 {
-		return nil
-	}
-	return s.prepared.find(q.hash, b[headerSize:], q.name)
-}
+func (n packedName) variants() packedVariants { return packedVariants(n[packedNameStart+n.size()+4:]) }
 
-// write replaces the query in b by its answer, and returns its size. 0 means that lookup has to answer; then b is unchanged.
-func (t *preparedTable) write(b []byte, q *preparedQuery, found packedName, p *picker) (size, rcode int, zone *preparedZone) {
-	if q.sentSubnet.end > 0 && t.clients.ecs && !q.subnet.read(q.sentSubnet.in(b)) {
-		return 0, 0, nil
-	}
-	m := preparedMatch{name: found, exact: true}
-	if found == nil {
-		if m = t.matchMissing(b, q); m.name == nil {
-			return 0, 0, nil
-		}
-	}
-	zone = t.zones[m.name.zone()]
+// afterService returns what follows the answers of a service, or the name if there are none.
+func (n packedName) afterService() []byte {
 	switch {
-	case !m.name.has(flagSigned):
-	case signingType(q.qtype):
-		return 0, 0, nil
-	case q.do:
-		return t.writeSigned(b, q, m, p), m.rcode, zone
+	case n.has(flagService):
+		s := n.set(1)
+		return s[s.size(1):]
+	case n.has(flagVariants):
+		v := n.variants()
+		return v[v.size():]
 	}
-	if m.rcode == dns.RcodeSuccess {
-		size, noData := t.writeData(b, q, m.name, p)
-		switch {
-		case size > 0 || noData:
-		case q.asksForSOA(m.name):
-			size = t.writeSOA(b, q, zone)
-		default:
-			size = t.writeFollowed(b, q, m.name, zone, nil, p)
-		}
-		if !noData {
-			return size, m.rcode, zone
-		}
-	}
-	return t.writeNegative(b, q, zone, m.rcode), m.rcode, zone
+	return n[packedNameStart+n.size():]
 }
 
-// preparedMatch has the name that answers a question: its own, a wildcard, or with NXDOMAIN the closest one above it. Without one, lookup has to answer.
-type preparedMatch struct {
-	name  packedName
-	exact bool
-	rcode int
+// signed returns the last part of a name with flagSigned.
+func (n packedName) signed() signedPart {
+	if !n.has(flagFixed) {
+		return n.afterService()
+	}
+	size := 2
+	for a := range n.fixed {
+		size += 8 + len(a.records)
+	}
+	return n.afterService()[size:]
 }
 
-// matchMissing returns the match for a name that does not exist.
-func (t *preparedTable) matchMissing(b []byte, q *preparedQuery) preparedMatch {
-	switch above := t.closest(b, q); {
-	case above == nil:
-	case above.below() == belowNothing && ordinaryType(q.qtype):
-		return preparedMatch{name: above, rcode: dns.RcodeNameError}
-	case above.below() == belowWildcard:
-		return preparedMatch{name: t.wildcard(above, q)}
-	}
-	return preparedMatch{}
-}
-
-// writeData is write for the records of a name. noData says that it has none of this type; then nothing is written.
-func (t *preparedTable) writeData(b []byte, q *preparedQuery, found packedName, p *picker) (size int, noData bool) {
-	if found.has(flagService) && asksForAddress(q.qtype) {
-		if set := found.set(q.family()); set.count() > 0 {
-			return set.write(b, q, found, p), false
-		}
-	}
-	if found.has(flagVariants) && ordinaryType(q.qtype) {
-		if size, ok := t.writeVariant(b, q, found, p); ok {
-			return size, false
-		}
-	}
-	for a := range found.fixed {
-		if a.qtype == q.qtype {
-			if q.name != found.size() && !found.isWildcard() {
-				return 0, false // the compression pointers are for a question with this name
-			}
-			return a.write(b, q), false
-		}
-	}
-	ofZone := found.has(flagApex) && (q.qtype == dns.TypeSOA || q.qtype == dns.TypeDS)
-	return 0, found.has(flagOthers) && ordinaryType(q.qtype) && !ofZone
-}
-
-// ordinaryType reports whether a query with this type asks for the records of this type. The others are OPT, and those from 128 to 255 (RFC 6895 §3.1).
-func ordinaryType(t uint16) bool { return t != 0 && t != dns.TypeOPT && (t < 128 || t > 255) }
-
-// closest returns the longest existing name above the one of the question, or nil.
-func (t *preparedTable) closest(b []byte, q *preparedQuery) packedName {
-	for off := headerSize; b[off] != 0; { // the root itself has no name above it
-		off += 1 + int(b[off])
-		size := headerSize + q.name - off
-		if found := t.find(hashName(b[off:], size), b[off:], size); found != nil {
-			return found
-		}
-	}
-	return nil
-}
-
-// wildcard returns the wildcard below a name, and puts its hash into q.
-func (t *preparedTable) wildcard(n packedName, q *preparedQuery) packedName {
-	var buf [2 + 256 + wordSize]byte
-	buf[0], buf[1] = 1, '*'
-	size := 2 + copy(buf[2:], n.name())
-	q.hash = hashName(buf[:], size)
-	return t.find(q.hash, buf[:], size)
-}
-
-// kind returns the kind of the prepared answer to q.
-func (q *preparedQuery) kind(reply []byte) answerKind {
-	first := uint16(0)
-	if reply[7] > 0 { // the number of answers, which is below 256
-		first = binary.BigEndian.Uint16(reply[q.end+2:]) // after a pointer to the name of the question
-	}
-	return kindOf(int(reply[3]&0xf), q.hash, first)
-}
-
-// write writes the addresses of a service, each first as often as pick says.
-func (s packedSet) write(b []byte, q *preparedQuery, of packedName, p *picker) int {
-	family := q.family()
-	size, count := recordSizes[family], s.count()
-	end := q.end + count*size
-	room := q.optSize()
-	var signed packedSubsets
-	if s.has(flagSubsets) {
-		signed = s.subsets(family)
-		room += len(signed.at(0).octets())
-	}
-	if end+room > min(q.limit, len(b)) || s.has(flagFills) && q.name != of.size() {
-		return 0
-	}
-	record, addresses := newAddressRecord(family, of.ttl()), s[packedSetStart:]
-	if s.has(flagWeighted) {
-		p.candidates = s.candidates(family, p.candidates[:0])
-		for i, which := range p.byWeight(p.candidates, count) {
-			record.write(b[q.end+i*size:], addresses, which)
-		}
-	} else {
-		all := s.all()
-		which := p.start(all)
-		for off := q.end; off < end; off += size {
-			record.write(b[off:], addresses, which)
-			if which++; which == all {
-				which = 0
-			}
-		}
-	}
-	q.noteEndpoint(q.qtype, b[q.end+recordHeader:q.end+size])
-	if signed != nil {
-		rrsigs := signed.signatures(p.offset)
-		end += copy(b[end:], rrsigs.octets())
-		count += rrsigs.count()
-	}
-	return writeRest(b, q, end, dns.RcodeSuccess, uint64(count)<<32)
-}
-
-// addressRecord has the octets of an A or AAAA record before its address. It writes most of them at once, because each answer has several records.
-type addressRecord struct {
-	first uint64 // the name of the question, type, class, half of the TTL
-	next  uint32 // the other half, and the size of the address
-}
-
-func newAddressRecord(family int, ttl uint32) addressRecord {
-	return addressRecord{
-		first: (0xc000|headerSize)<<48 | uint64(addressTypes[family])<<32 | dns.ClassINET<<16 | uint64(ttl>>16),
-		next:  ttl<<16 | uint32(addressSizes[family]),
-	}
-}
-
-// write writes the record with one of the addresses.
-func (r addressRecord) write(b, addresses []byte, which int) {
-	if r.next&0xffff == 4 {
-		to := (*[16]byte)(b)
-		binary.BigEndian.PutUint64(to[:], r.first)
-		binary.BigEndian.PutUint64(to[8:], uint64(r.next)<<32|uint64(binary.BigEndian.Uint32(addresses[4*which:])))
+// fixed returns the fixed answers.
+func (n packedName) fixed(yield func(preparedAnswer) bool) {
+	if !n.has(flagFixed) {
 		return
 	}
-	to := (*[28]byte)(b)
-	binary.BigEndian.PutUint64(to[:], r.first)
-	binary.BigEndian.PutUint32(to[8:], r.next)
-	*(*[16]byte)(to[12:]) = [16]byte(addresses[16*which:])
-}
-
-func (a *preparedAnswer) write(b []byte, q *preparedQuery) int {
-	if a.answer == 0 || q.end+len(a.records)+q.optSize() > min(q.limit, len(b)) {
-		return 0
-	}
-	end := q.end + copy(b[q.end:], a.records)
-	return writeRest(b, q, end, dns.RcodeSuccess, uint64(a.answer)<<32|uint64(a.additional))
-}
-
-// writeNegative writes an answer that there is no such name or no such record (RFC 2308 §2).
-func (t *preparedTable) writeNegative(b []byte, q *preparedQuery, z *preparedZone, rcode int) int {
-	if q.end+len(z.soa)+q.optSize() > min(q.limit, len(b)) {
-		return 0
-	}
-	end := q.end + copy(b[q.end:], z.soa)
-	for _, p := range z.pointers {
-		binary.BigEndian.PutUint16(b[q.end+p.at:], 0xc000|uint16(headerSize+q.name-z.apex+p.to))
-	}
-	binary.BigEndian.PutUint32(b[end-serialFromEnd:], t.serials.get(int(z.index)))
-	return writeRest(b, q, end, rcode, 1<<16)
-}
-
-// writeSOA writes the SOA record as the answer.
-func (t *preparedTable) writeSOA(b []byte, q *preparedQuery, z *preparedZone) int {
-	size := t.writeNegative(b, q, z, dns.RcodeSuccess)
-	if size > 0 {
-		b[7], b[9] = 1, 0 // the numbers of answers and of authority records
-		binary.BigEndian.PutUint32(b[q.end+6:], z.soaTTL)
-	}
-	return size
-}
-
-// optSize returns the size of the OPT record of the answer.
-func (q *preparedQuery) optSize() int {
-	if !q.edns {
-		return 0
-	}
-	size := optSize
-	if q.sentCookie.end > 0 {
-		size += optionHeader + cookieSize
-	}
-	if q.subnet.size > 0 {
-		size += optionHeader + int(q.subnet.size)
-	}
-	return size
-}
-
-// writeOption writes an option at the beginning of b, and returns its size.
-func writeOption(b []byte, code uint16, data []byte) int {
-	binary.BigEndian.PutUint32(b, uint32(code)<<16|uint32(len(data)))
-	return optionHeader + copy(b[optionHeader:], data)
-}
-
-// writeRest writes the OPT record and the header. counts has the numbers of records, as in the header.
-func writeRest(b []byte, q *preparedQuery, end, rcode int, counts uint64) int {
-	if q.edns {
-		const opt = "\x00\x00\x29\x04\xd0\x00\x00\x00\x00\x00\x00" // UDP size ednsSize
-		copy(b[end:], opt)
-		if q.do {
-			b[end+7] = bitDO | flag(q.co && q.compact, bitCO)
+	rest := n.afterService()
+	number := binary.LittleEndian.Uint16(rest)
+	rest = rest[2:]
+	for range number {
+		u16 := binary.LittleEndian.Uint16
+		a, size := preparedAnswer{qtype: u16(rest), answer: u16(rest[2:]), additional: u16(rest[4:])}, int(u16(rest[6:]))
+		a.records, rest = rest[8:][:size], rest[8+size:]
+		if !yield(a) {
+			return
 		}
-		end += optSize
-		options := end
-		if q.sentCookie.end > 0 {
-			end += writeOption(b[end:], optionCookie, q.cookie[:])
-		}
-		if q.subnet.size > 0 {
-			end += writeOption(b[end:], optionSubnet, q.subnet.octets())
-		}
-		b[options-1] = byte(end - options)
-		counts++
 	}
-	b[2], b[3] = bitQR|bitAA|b[2]&bitRD, byte(rcode)
-	binary.BigEndian.PutUint64(b[4:], 1<<48|counts)
-	return end
+}
+
+func (s packedSet) count() int         { return int(s[0]) }
+func (s packedSet) has(flag byte) bool { return s[1]&flag != 0 }
+
+// all returns how many addresses there are. count must not be 0.
+func (s packedSet) all() int { return int(binary.LittleEndian.Uint16(s[2:])) }
+
+// candidates returns the addresses with their weights, if it has them. They are appended to some.
+func (s packedSet) candidates(family int, some []candidate) []candidate {
+	all, size := s.all(), addressSizes[family]
+	for i := range all {
+		address, _ := netip.AddrFromSlice(s[packedSetStart+i*size:][:size])
+		c := candidate{addr: address}
+		if s.has(flagWeighted) {
+			c.weight = binary.LittleEndian.Uint64(s[packedSetStart+all*size+8*i:])
+		}
+		some = append(some, c)
+	}
+	return some
+}
+
+// size returns the octets of the set.
+func (s packedSet) size(family int) int {
+	switch {
+	case s.count() == 0:
+		return 1
+	case s.has(flagSubsets):
+		return s.subsetsStart(family) + s.subsets(family).size()
+	}
+	return s.subsetsStart(family)
+}
+
+func (s packedSet) subsets(family int) packedSubsets {
+	return packedSubsets(s[s.subsetsStart(family):])
+}
+
+func (s packedSet) subsetsStart(family int) int {
+	size := addressSizes[family]
+	if s.has(flagWeighted) {
+		size += 8
+	}
+	return packedSetStart + s.all()*size
+}
+
+// signedPart is the end of a packedName in a signed zone. Its parts, with numbers in little-endian order:
+//
+//   - the version of the table for which it was made (8 octets)
+//   - the earliest expiration of its signatures (4 octets); 0: they are missing, and nothing follows
+//   - a bit for each address family that its NSEC record lists, and flagDeniesWildcard
+//   - a size (4 octets), and another packedName with the answers to queries with the DO bit
+//   - packedRecords with the NSEC record and its signatures, or with nothing
+type signedPart []byte
+
+const (
+	signedPartStart    = 17     // offset of the answers
+	flagDeniesWildcard = 1 << 2 // as in nsecChain
+)
+
+func newSignedPart(version uint64, expires uint32) signedPart {
+	return binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint64(nil, version), expires)
+}
+
+func (p signedPart) version() uint64       { return binary.LittleEndian.Uint64(p) }
+func (p signedPart) expires() uint32       { return binary.LittleEndian.Uint32(p[8:]) }
+func (p signedPart) lists(family int) bool { return p[12]>>family&1 != 0 }
+func (p signedPart) deniesWildcard() bool  { return p[12]&flagDeniesWildcard != 0 }
+func (p signedPart) answers() packedName   { return packedName(p[signedPartStart:]) }
+
+func (p signedPart) nsec() packedRecords {
+	return packedRecords(p[signedPartStart+binary.LittleEndian.Uint32(p[13:]):])
+}
+
+// packedRecords are records of one name: their number, their size (2 octets), and the records as in a message, with the name of the question.
+type packedRecords []byte
+
+const recordsStart = 3
+
+var noRecords = make(packedRecords, recordsStart)
+
+func appendRecords(b []byte, rrs []dns.RR) []byte {
+	start := len(b)
+	b = append(b, byte(len(rrs)), 0, 0)
+	for _, rr := range rrs {
+		b = appendRecord(b, rr.Header().Rrtype, rr.Header().Ttl, recordData(rr))
+	}
+	binary.LittleEndian.PutUint16(b[start+1:], uint16(len(b)-start-recordsStart))
+	return b
+}
+
+func (r packedRecords) count() int     { return int(r[0]) }
+func (r packedRecords) size() int      { return recordsStart + int(binary.LittleEndian.Uint16(r[1:])) }
+func (r packedRecords) octets() []byte { return r[recordsStart:r.size()] }
+
+// packedSubsets has the signatures for a packedSet: the number of subsets (2 octets), and for each its offset (8 octets) and packedRecords. All have the same size.
+type packedSubsets []byte
+
+func (s packedSubsets) count() int             { return int(binary.LittleEndian.Uint16(s)) }
+func (s packedSubsets) entry(i int) int        { return 2 + i*(8+packedRecords(s[2+8:]).size()) }
+func (s packedSubsets) at(i int) packedRecords { return packedRecords(s[s.entry(i)+8:]) }
+func (s packedSubsets) size() int              { return s.entry(s.count()) }
+
+// signatures returns those of the subset that a picker.offset selects.
+func (s packedSubsets) signatures(offset uint64) packedRecords {
+	i := sort.Search(s.count()-1, func(i int) bool { return binary.LittleEndian.Uint64(s[s.entry(i+1):]) > offset })
+	return s.at(i)
 }

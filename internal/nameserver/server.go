@@ -4,24 +4,19 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"net/netip"
-	"runtime/debug"
-	"slices"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/miekg/dns"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
 	"github.com/rota-dns/rota/internal/nameserver/traffic"
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
-	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/sockets"
 )
 
@@ -156,228 +151,6 @@ func New(o Options) (*Server, error) {
 	return s, nil
 }
 
-// source is all that queries are answered from. What they read of it never changes, so each answer is from one version of the data.
-type source struct {
-	index    *zoneIndex
-	state    *state.State
-	prepared *preparedTable
-
-	// Only for who holds Server.rebuild.
-	users    *users
-	variants map[variantsKey]packedVariants // of the present change, without signatures
-	maySign  int                            // RRsets that the present change may still wait for
-	unsigned bool                           // it has left some for signInBackground
-}
-
-// SetZones replaces the zones of the file. They count only while the State has none for this node; then a zone with other static records gets a higher serial.
-func (s *Server) SetZones(zones []Zone) {
-	s.rebuild.Lock()
-	defer s.rebuild.Unlock()
-	s.file = zones
-	s.refreshZones(s.state())
-}
-
-// refreshZones answers from a State whose zones may be others. The caller holds rebuild.
-func (s *Server) refreshZones(st *state.State) {
-	zones, ofState := s.zonesIn(st)
-	if index := s.source.Load().index; !index.zones.same(zones) || ofState && index.hasOwnSerials() {
-		s.build(st, zones, ofState, index.clients)
-	} else {
-		s.refreshNames(st)
-	}
-}
-
-// build makes a new source with all its answers. The caller holds rebuild.
-func (s *Server) build(st *state.State, zones []Zone, ofState bool, clients clientFinder) {
-	before, next := s.source.Load(), &source{index: newZoneIndex(indexZones(zones)), state: st}
-	next.index.clients = clients
-	for n, v := range next.index.views {
-		var old *view
-		if before != nil {
-			old = before.index.views[n]
-		}
-		if old == nil {
-			v.counts = s.opts.Interim.counts(n)
-			continue
-		}
-		if v.counts = old.counts; !ofState {
-			v.minSerial = nextMinSerial(old, v, st.ZoneSerial(n))
-		}
-	}
-	next.index.addAll(next.state)
-	s.signZones(next.index, next.index.names(st), st.Revision().Signed())
-	s.Traffic.Follow(st)
-	next.prepareAll()
-	var names []rota.Name
-	for service := range next.state.ServiceList().All() {
-		names = append(names, service.Name)
-	}
-	for n := range immutable.All(next.index.hidden) {
-		names = append(names, n)
-	}
-	for n := range immutable.All(next.index.derived) {
-		names = append(names, n)
-	}
-	next.index.warn(s.log, next.state, before, names)
-	s.source.Store(next)
-	s.Transfers.changed.signal()
-	s.signLater()
-}
-
-// Refresh answers from the present State from now on. Call it after each change of the State. Queries do not wait for it, and may be answered from the State before
-// until it returns.
-func (s *Server) Refresh() {
-	s.rebuild.Lock()
-	defer s.rebuild.Unlock()
-	if st := s.state(); sameZones(st, s.source.Load().state) {
-		s.refreshNames(st)
-	} else {
-		s.refreshZones(st)
-	}
-}
-
-// RefreshForStart is Refresh, but with manyNewNames it returns before their answers are prepared.
-func (s *Server) RefreshForStart() {
-	wanted, done := s.state().Index(), make(chan struct{})
-	go func() {
-		defer close(done)
-		s.Refresh()
-	}()
-	for {
-		select {
-		case <-done:
-			return
-		case <-s.unprepared:
-			if s.source.Load().state.Index() >= wanted {
-				return
-			}
-		}
-	}
-}
-
-func sameZones(a, b *state.State) bool { return sameList(a.Revision().Zones(), b.Revision().Zones()) }
-
-// If a change has manyNewNames more than are prepared, as at a first start, lookup answers until they are. That takes seconds for 100,000.
-const manyNewNames = 10_000
-
-// refreshNames answers from a State with the same static records. The caller holds rebuild.
-func (s *Server) refreshNames(st *state.State) {
-	before := s.source.Load()
-	signed, renewed, ok := s.renewSigners(before.index, st.Revision().Signed())
-	if !ok {
-		zones, ofState := s.zonesIn(st)
-		s.build(st, zones, ofState, before.index.clients)
-		return
-	}
-	if st == before.state && renewed == nil {
-		return
-	}
-	next := *before
-	next.state = st
-	var changed, selected []rota.Name
-	next.index, changed, selected = before.index.update(before.state, st)
-	next.index.signed = signed
-	neighbors := next.index.followNames(before.index, st, slices.Concat(changed, selected))
-	if len(changed) > manyNewNames+before.prepared.names {
-		s.source.Store(&source{index: next.index, state: st, prepared: newPreparedTable(nil)})
-		s.unprepared.signal()
-	}
-	s.Traffic.Follow(st)
-	changed = slices.Concat(changed, selected, neighbors, renewed, next.users.take(changed))
-	slices.Sort(changed)
-	changed = slices.Compact(changed)
-	next.prepareAgain(changed)
-	// Serials may change without any name.
-	state.ChangedSerials(before.state, st, func(zone rota.Name) {
-		if v := next.index.views[zone]; v != nil {
-			next.prepareSerial(v)
-		}
-	})
-	if st.ZoneSerial("") != before.state.ZoneSerial("") {
-		for _, v := range next.index.views {
-			next.prepareSerial(v)
-		}
-	}
-	next.index.warn(s.log, st, before, changed)
-	s.source.Store(&next)
-	s.Transfers.changed.signal()
-	s.signLater()
-}
-
-// nextMinSerial makes sure that the serial never decreases, and that it grows if the static records have changed.
-func nextMinSerial(old, v *view, state uint32) uint32 {
-	served, next := serial(old.minSerial, state), serial(v.minSerial, state)
-	if old.source.equal(v.source) {
-		return old.minSerial
-	}
-	if int32(next-served) > 0 {
-		return v.minSerial
-	}
-	return max(served+1, 1)
-}
-
-// serve answers one packet. If the code panics, the answer is SERVFAIL, and other queries are not affected.
-func (s *Server) serve(packet []byte, from netip.AddrPort, via transport) (reply []byte, what outcome) {
-	start := time.Now()
-	defer func() {
-		if r := recover(); r != nil {
-			s.reportPanic(r)
-			reply, what = servfail(packet)
-		}
-		if r := what.slow; r != nil {
-			r.from, r.via, r.took = from.Addr(), via, time.Since(start)
-		} else {
-			s.report(what, from.Addr(), via, time.Since(start))
-		}
-	}()
-	if from.Port() == 0 {
-		s.counters.portZero.Add(1)
-		what.drop = dropAlreadyCounted
-		return nil, what
-	}
-	now := s.source.Load()
-	return respond(now.index, now.state, packet, sender{addr: from.Addr(), via: via, cookie: s.cookieMaker(from.Addr(), start), keys: s.tsigKeys.Load(), transfers: s.Transfers, updates: s.Updates}, s.opts.Draw)
-}
-
-// report counts and logs an answer.
-func (s *Server) report(what outcome, from netip.Addr, via transport, took time.Duration) {
-	s.counters.count(what, via, took)
-	if what.logText != "" && s.logLimit.Allow() {
-		s.log.Info("refused", "what", what.logText, "client", network(from))
-	}
-}
-
-func (s *Server) reportPanic(r any) {
-	s.counters.panics.Add(1)
-	if s.logLimit.Allow() {
-		s.log.Error("bug: a query was answered SERVFAIL", "panic", fmt.Sprint(r), "stack", string(debug.Stack()))
-	}
-}
-
-// servfail returns an answer SERVFAIL with only a header.
-func servfail(packet []byte) ([]byte, outcome) {
-	h, err := readHeader(packet)
-	if err != nil {
-		return nil, outcome{drop: dropMalformed}
-	}
-	m := &dns.Msg{}
-	m.Id, m.Response, m.Opcode, m.RecursionDesired, m.Rcode = h.id, true, h.opcode, h.rd, dns.RcodeServerFailure
-	return packWithoutData(m)
-}
-
-// network returns the network of a client for the log, without its exact address.
-func network(a netip.Addr) string {
-	bits := 56
-	if a = a.Unmap(); a.Is4() {
-		bits = 24
-	}
-	p, err := a.WithZone("").Prefix(bits)
-	if err != nil {
-		return "unknown"
-	}
-	return p.String()
-}
-
 // Run serves until ctx ends, and then returns nil. If Listen was not called, Run calls it.
 func (s *Server) Run(ctx context.Context) error {
 	if len(s.tcp) == 0 {
@@ -449,4 +222,39 @@ func (s *Server) close() {
 	for _, l := range s.streamListeners() {
 		l.Close()
 	}
+}
+
+// processors is how many the process may use.
+var processors = runtime.GOMAXPROCS(0)
+
+// busyThreads is how many threads may compute beside those that answer queries.
+const busyThreads = 2
+
+// AnswerWhileBusy lets Go use more threads than there are processors. Otherwise, while the program computes on all of them, as for a reload with many services, a query
+// waits until Go interrupts a goroutine, which takes 10 to 30 ms. With more threads the kernel decides, and it prefers those that have waited. GOMAXPROCS in the
+// environment overrides this. If a container may use only a part of the processors' time, nothing changes: the kernel would stop the whole process each time it used more.
+func AnswerWhileBusy(getenv func(string) string) {
+	if getenv("GOMAXPROCS") == "" && processors == runtime.NumCPU() {
+		runtime.GOMAXPROCS(processors + busyThreads)
+	}
+}
+
+// wakeup has room for one signal, so that none is lost and no sender waits.
+type wakeup chan struct{}
+
+func (w wakeup) signal() {
+	select {
+	case w <- struct{}{}:
+	default:
+	}
+}
+
+// sleep waits for d or a signal. It returns false if ctx has ended. wake may be nil.
+func sleep(ctx context.Context, d time.Duration, wake wakeup) bool {
+	select {
+	case <-ctx.Done():
+	case <-wake:
+	case <-time.After(d):
+	}
+	return ctx.Err() == nil
 }

@@ -117,16 +117,6 @@ func findTSIG(p []byte) (t *tsig, start int, ok bool) {
 	return nil, 0, off == len(p)
 }
 
-// nameAt returns a name of a message, or no name if it is malformed.
-func nameAt(p []byte, off int) rota.Name {
-	text, _, err := dns.UnpackDomainName(p, off)
-	if err != nil {
-		return ""
-	}
-	n, _ := rota.ParseName(text)
-	return n
-}
-
 // readTSIG returns nil if the record is malformed (RFC 8945 §4.2).
 func readTSIG(owner rota.Name, r rawRecord) *tsig {
 	const beforeMAC, beforeOther = 10, 6

@@ -1,6 +1,12 @@
 package nameserver
 
 import (
+	"cmp"
+	"encoding/binary"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"io"
 	"maps"
 	"reflect"
 	"slices"
@@ -184,10 +190,83 @@ func (s *rrset) add(rr dns.RR) {
 	}
 }
 
-// later returns the later of two serials (RFC 1982 §3.2).
-func later(a, b uint32) uint32 {
-	if int32(b-a) > 0 {
-		return b
+// zone returns the zone of records that begin with its SOA.
+func (w wireRecords) zone() (Zone, error) {
+	if len(w) > 0 {
+		if soa, ok := w[0].(*dns.SOA); ok {
+			return Zone{Name: rota.Name(soa.Hdr.Name), SOA: *soa, Records: w[1:]}, nil
+		}
 	}
-	return a
+	return Zone{}, errors.New("a zone has no SOA record")
+}
+
+// wireRecords are stored as in a message, which is read much faster than the text of a zone file.
+type wireRecords []dns.RR
+
+func (w wireRecords) MarshalJSON() ([]byte, error) {
+	message, err := (&dns.Msg{Answer: w}).Pack() // dns.PackRR would write to records that queries read
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(message[headerSize:])
+}
+
+func (w *wireRecords) UnmarshalJSON(text []byte) error {
+	var wire []byte
+	if err := json.Unmarshal(text, &wire); err != nil {
+		return err
+	}
+	return w.unpack(wire)
+}
+
+// unpack adds records without compression. It keeps the data of most types as octets: the library does not pack all that it has unpacked in the same way,
+// such as a backslash in CAA.
+func (w *wireRecords) unpack(wire []byte) error {
+	for len(wire) > 0 {
+		name, at, err := dns.UnpackDomainName(wire, 0)
+		if err != nil || len(wire) < at+recordFields {
+			return cmp.Or(err, io.ErrUnexpectedEOF)
+		}
+		be := binary.BigEndian
+		h := dns.RR_Header{Name: name, Rrtype: be.Uint16(wire[at:]), Class: be.Uint16(wire[at+2:]), Ttl: be.Uint32(wire[at+4:]), Rdlength: be.Uint16(wire[at+8:])}
+		end := at + recordFields + int(h.Rdlength)
+		if len(wire) < end {
+			return io.ErrUnexpectedEOF
+		}
+		var rr dns.RR
+		switch h.Rrtype {
+		case dns.TypeA, dns.TypeAAAA, dns.TypeCNAME, dns.TypeDNAME, dns.TypeMX, dns.TypeNS, dns.TypePTR, dns.TypeSOA, dns.TypeSRV:
+			if rr, _, err = dns.UnpackRRWithHeader(h, wire[:end], at+recordFields); err != nil {
+				return err
+			}
+		default:
+			rr = &dns.RFC3597{Hdr: h, Rdata: hex.EncodeToString(wire[at+recordFields : end])}
+		}
+		*w, wire = append(*w, withCanonicalNames(rr)), wire[end:]
+	}
+	return nil
+}
+
+// withCanonicalNames rewrites the names by which lookup searches: the library escapes some octets in another way than rota.Name.
+func withCanonicalNames(rr dns.RR) dns.RR {
+	names := []*string{&rr.Header().Name}
+	switch d := rr.(type) {
+	case *dns.CNAME:
+		names = append(names, &d.Target)
+	case *dns.DNAME:
+		names = append(names, &d.Target)
+	case *dns.PTR:
+		names = append(names, &d.Ptr)
+	case *dns.NS:
+		names = append(names, &d.Ns)
+	case *dns.MX:
+		names = append(names, &d.Mx)
+	case *dns.SRV:
+		names = append(names, &d.Target)
+	}
+	for _, name := range names {
+		n, _ := rota.ParseName(*name) // the library has checked it
+		*name = string(cmp.Or(n, "."))
+	}
+	return rr
 }
