@@ -80,9 +80,9 @@ var foreignSentences = []exception{
 	{
 		"They remove the name of a library, or its positions, from its error.",
 		[]string{
-			"config/check.go:pair", "config/kubernetes.go:selectorFault", "config/pem.go:checkKeyPair",
-			"config/scalar.go:parseName", "config/scalar.go:parseRegexp", "config/syntax/json.go:json",
-			"config/zonereader.go:record", "migrate/tree.go:yamlError", "probe/tls_certificates.go:explainRefusal",
+			"config/check_send_expect.go:pair", "config/discover_kubernetes.go:selectorFault", "config/certificate.go:checkKeyPair",
+			"config/grammar_values.go:parseName", "config/grammar_values.go:parseRegexp", "config/syntax/json.go:json",
+			"config/zone_file.go:record", "migrate/tree.go:yamlError", "probe/tls_certificates.go:explainRefusal",
 			"probe/result.go:alertBy", "probe/result.go:classify", "probe/result.go:classifyTLS",
 			"probe/check_http2.go:classifyReadError", "probe/tls_certificates.go:parse",
 		},

@@ -2,36 +2,18 @@ package config
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"fmt"
+	"maps"
 	"net/netip"
-	"net/url"
-	"path"
-	"path/filepath"
-	"regexp"
+	"reflect"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/util/files"
-	"github.com/rota-dns/rota/internal/util/resolve"
-	"github.com/rota-dns/rota/internal/util/text"
+	"github.com/rota-dns/rota/internal/rota/settings"
 )
-
-var prefix = scalar{want: "a prefix such as 10.0.0.0/8", json: "string", parse: func(s string) error {
-	if _, err := netip.ParseAddr(s); err == nil {
-		return nil
-	}
-	p, err := netip.ParsePrefix(s)
-	switch {
-	case err != nil:
-		return fmt.Errorf("%q is no prefix: want one such as 10.0.0.0/8", s)
-	case p != p.Masked():
-		return fmt.Errorf("%s has host bits set: write %s", s, p.Masked())
-	}
-	return nil
-}}
 
 // builder makes a Config of the tree that its parser makes of the files.
 type builder struct {
@@ -154,6 +136,285 @@ func (b *builder) buildConfig(root *syntax.Node) *Config {
 	return c
 }
 
+// crossChecker finds the problems that show only when all services are known.
+type crossChecker struct {
+	*syntax.Report
+	c       *Config
+	zones   ownZones
+	kinds   []settings.PublisherKind
+	placeOf func(service rota.Name) (syntax.Place, bool)
+}
+
+// input gives the builders their options, files, secrets and variables, and remembers which ones they took.
+type input struct {
+	*syntax.Input
+	o         Options
+	variables []string        // that were asked for, with their values
+	used      map[string]bool // see uses
+	part      *part           // whose services are being built; it keeps their warnings for the next reading
+}
+
+func newInput(o Options) *input {
+	in := &input{o: o.withDefaults(), used: map[string]bool{}}
+	in.Input = syntax.NewInput(in.o.filesystem)
+	in.WithoutLines = o.Runs
+	env := in.o.Env
+	in.o.Env = func(name string) (string, bool) {
+		in.variables = append(in.variables, variableText(name, env))
+		return env(name)
+	}
+	return in
+}
+
+// variableText describes a variable of the environment with a hash of its value, which may be a secret.
+func variableText(name string, env func(string) (string, bool)) string {
+	value, ok := env(name)
+	return fmt.Sprintf("%s=%x", name, sha256.Sum256(fmt.Append(nil, value, ok)))
+}
+
+// newParser returns a parser that reads by in.
+func (in *input) newParser(o syntax.Options) *syntax.Parser {
+	o.CheckURL = checkURLOf
+	o.LongEntry = longEndpoint
+	return syntax.NewParser(in.Input, o)
+}
+
+// uses notes that a service uses something that is defined outside of it. The first use may do what later ones do not, such as reading a file. So a part that
+// was the first to use something is built again in the next reading, as is one that uses what no other part has used before it.
+func (in *input) uses(kind, what string) (first bool) {
+	what = kind + " " + what
+	known := in.used[what]
+	in.used[what] = true
+	if in.part == nil {
+		return !known
+	}
+	o := in.part.outcome
+	o.rebuild = o.rebuild || !known
+	if !slices.Contains(o.uses, what) {
+		o.uses = append(o.uses, what)
+	}
+	return !known
+}
+
+// usesAt is uses for what has a place and no name.
+func (in *input) usesAt(kind string, at syntax.Place) {
+	if at.File != nil {
+		in.uses(kind, at.StableName())
+	}
+}
+
+// binding says to which field of a struct a key belongs. The zero value is of a key that is read and written by hand.
+type binding struct {
+	read func(s *scope, n *syntax.Node, into any)
+	// write returns the value as Effective writes it, and false when into is of another type.
+	write func(from any) (any, bool)
+}
+
+// scope is what the keys of a map are read in. Most of it is for the checks of one service, or of the uplink.
+type scope struct {
+	*input
+	b        *checkBuilder        // nil in a map that has no checks
+	what     string               // in messages
+	service  string               // what a web server is asked for unless a check says otherwise; empty: the endpoint's own address
+	wildcard bool                 // the service is one, so it has no name to ask for
+	layers   []*syntax.Node       // service, defaults: where timing comes from when a check does not say
+	refused  bool                 // a check was refused, so its lack is no oversight
+	loopback []*syntax.Node       // endpoints that have such an address
+	own      []rota.Use           // the service's, which endpoints share that have none of their own
+	ports    map[rota.Kind]uint16 // of rota.FileSource; nil: each check has its port
+
+	configured bool      // the service is no template
+	monitor    rota.Name // of the endpoint whose checks are read
+}
+
+// to binds a key to a field of a T, whose type says how it is read and written. of returns a pointer to the field.
+func to[T any](of func(*T) any) binding {
+	return by(func(_ *scope, n *syntax.Node, v *T) { setField(of(v), n) }, func(v *T) any { return reflect.ValueOf(of(v)).Elem().Interface() })
+}
+
+// by is for a key whose value is not simply that of one field: read reads it into a T, and write returns it from there. read gets only values that were found
+// right.
+func by[T any](read func(s *scope, n *syntax.Node, v *T), write func(v *T) any) binding {
+	return binding{
+		read: func(s *scope, n *syntax.Node, into any) {
+			if v, ok := into.(*T); ok {
+				read(s, n, v)
+			}
+		},
+		write: func(from any) (any, bool) {
+			v, ok := from.(*T)
+			if !ok {
+				return nil, false
+			}
+			return write(v), true
+		},
+	}
+}
+
+// toSecretPath binds a key to the path at which this process reads a file with a secret.
+func toSecretPath[T any](of func(*T) *string) binding {
+	return by(func(s *scope, n *syntax.Node, v *T) { *of(v) = s.o.secretFile(n.At.Path(n.Text)) }, func(v *T) any { return *of(v) })
+}
+
+// toPath binds a key to the path of a file or directory.
+func toPath[T any](of func(*T) *string) binding {
+	return by(func(_ *scope, n *syntax.Node, v *T) { *of(v) = n.At.Path(n.Text) }, func(v *T) any { return *of(v) })
+}
+
+// toParsed binds a key to a text that parse writes in one form.
+func toParsed[T any](parse func(string) (string, error), of func(*T) *string) binding {
+	return by(func(_ *scope, n *syntax.Node, v *T) { *of(v), _ = parse(n.Text) }, func(v *T) any { return *of(v) })
+}
+
+// toTexts binds a key to a list of texts.
+func toTexts[T any](of func(*T) *[]string) binding {
+	return by(func(_ *scope, n *syntax.Node, v *T) { *of(v) = textsOf(n) }, func(v *T) any { return *of(v) })
+}
+
+// toSecret binds a key to a secret, which stays empty when it cannot be read.
+func toSecret[T any](of func(*T) *Secret) binding {
+	return by(func(s *scope, n *syntax.Node, v *T) {
+		if secret, ok := s.secret(n); ok {
+			*of(v) = secret
+		}
+	}, func(v *T) any { return *of(v) })
+}
+
+// inside binds a key whose value is a map to a struct in a T. keys are bound to fields of that struct, and of returns a pointer to it.
+func inside[T any](keys []field, of func(*T) any) binding {
+	return by(func(s *scope, n *syntax.Node, v *T) { s.read(keys, []*syntax.Node{n}, of(v)) }, func(v *T) any { return mapOf().write(keys, of(v)) })
+}
+
+// byHand is for a key that is read by hand; write returns its value.
+func byHand[T any](write func(v *T) any) binding {
+	b := by(nil, write)
+	b.read = nil
+	return b
+}
+
+// toCertificate binds a key to the files of a listener's certificate. keys are those of certificateKeys.
+func toCertificate[T any](keys []field, use certificateUse) binding {
+	return by(func(s *scope, n *syntax.Node, v *T) {
+		if checkCertificate(s.input, n, keys, use) {
+			s.read(keys, []*syntax.Node{n}, v)
+		}
+	}, func(v *T) any { return mapOf().write(keys, v) })
+}
+
+// writeOnly binds a key whose value is a map to a struct in a T that is read by hand. keys are bound to fields of that struct, and of returns a pointer to it.
+func writeOnly[T any](keys []field, of func(*T) any) binding {
+	return byHand(func(v *T) any { return mapOf().write(keys, of(v)) })
+}
+
+// unlessTrue has Effective write a boolean only when it is false.
+func unlessTrue(v bool) any {
+	if v {
+		return nil
+	}
+	return false
+}
+
+// setField reads a value into the field that p points to.
+func setField(p any, n *syntax.Node) {
+	switch p := p.(type) {
+	case *string:
+		*p = textOr(n, *p)
+	case *bool:
+		*p = boolOr(n, *p)
+	case *int:
+		*p = intOr(n, *p)
+	case *uint16:
+		*p = uint16(intOr(n, int(*p)))
+	case *uint32: // in seconds where it is a time
+		*p = ttlOr(n, *p)
+	case *float64: // a share
+		*p = percentOr(n, *p)
+	case *time.Duration:
+		*p = durationOr(n, *p)
+	case *rota.Name:
+		*p = nameOr(n, *p)
+	case *map[string]string:
+		*p = pairs(n)
+	default:
+		v := reflect.ValueOf(p).Elem()
+		if v.Kind() != reflect.String {
+			panic(fmt.Sprintf("config: no value is read into a %s: bind the key with by", v.Type()))
+		}
+		v.SetString(textOr(n, v.String()))
+	}
+}
+
+// readMap reads a map that has no checks into v, which holds the defaults.
+func (in *input) readMap(fields []field, n *syntax.Node, v any) {
+	(&scope{input: in}).read(fields, []*syntax.Node{n}, v)
+}
+
+// first returns the value of a key in the first map that has it.
+func first(from []*syntax.Node, key string) *syntax.Node {
+	for _, n := range from {
+		if n == nil || n.Kind != syntax.Map {
+			continue
+		}
+		for i := range n.Entries {
+			if e := &n.Entries[i]; e.Key == key {
+				if e.Value.Bad {
+					return nil
+				}
+				return e.Value
+			}
+		}
+	}
+	return nil
+}
+
+// read reads the keys of a map into v, a pointer to a struct, as far as they are bound to its fields. When several maps are given, the first that has a
+// key counts.
+func (s *scope) read(fields []field, from []*syntax.Node, v any) {
+	for i := range fields {
+		f := &fields[i]
+		if f.bind.read == nil {
+			continue
+		}
+		if n := first(from, f.key); n != nil {
+			f.bind.read(s, n, v)
+		}
+	}
+}
+
+// write adds the keys that are bound to fields of v, a pointer to a struct or nil. What is nil is left out, and what is empty or zero unless that says
+// something.
+func (m *mapping) write(fields []field, v any) *mapping {
+	if reflect.ValueOf(v).IsNil() {
+		return m
+	}
+	for _, f := range fields {
+		if f.bind.write == nil {
+			continue
+		}
+		if value, ok := f.bind.write(v); ok && value != nil && (f.zero || !isEmpty(value)) {
+			m.set(f.key, value)
+		}
+	}
+	return m
+}
+
+// mapsOf writes each of vs as a map.
+func mapsOf[T any](fields []field, vs []T) []*mapping {
+	var out []*mapping
+	for i := range vs {
+		out = append(out, mapOf().write(fields, &vs[i]))
+	}
+	return out
+}
+
+func isEmpty(value any) bool {
+	if m, ok := value.(*mapping); ok {
+		return m == nil || len(m.Content) == 0
+	}
+	v := reflect.ValueOf(value)
+	return !v.IsValid() || v.IsZero() || (v.Kind() == reflect.Slice || v.Kind() == reflect.Map) && v.Len() == 0
+}
+
 // textOr returns the text of a scalar, or def when there is none.
 func textOr(n *syntax.Node, def string) string {
 	if n == nil || n.Bad || n.Kind != syntax.Scalar {
@@ -225,6 +486,15 @@ func networksOf(n *syntax.Node) (out []netip.Prefix) {
 	return out
 }
 
+// networkOf returns a prefix or the address that the grammar has found it to be.
+func networkOf(s string) netip.Prefix {
+	if a, err := netip.ParseAddr(s); err == nil {
+		return netip.PrefixFrom(a, a.BitLen())
+	}
+	p, _ := netip.ParsePrefix(s)
+	return p
+}
+
 // withFaults returns what elements does, and those maps that lack something: what they hold can be judged all the same.
 func withFaults(n *syntax.Node) []*syntax.Node {
 	if n == nil || n.Kind != syntax.List {
@@ -247,181 +517,15 @@ func pairs(n *syntax.Node) map[string]string {
 	return m
 }
 
-func readNode(in *input, root *syntax.Node) Node {
-	n := root.Get("node")
-	out := Node{Name: in.o.HostName, DataDir: DefaultDataDir(in.o.Env), Sandbox: SandboxAuto}
-	in.readMap(nodeKeys, n, &out)
-	out.DataDir = files.DataDir(out.DataDir)
-	if out.Name == "" {
-		in.Fail(root.At, "write node: {name: NAME}", "this machine has no host name, so the node has no name")
+// says reports whether there is a value and it holds something: an empty list or map asks for nothing.
+func says(n *syntax.Node) bool { return n != nil && (n.Text != "" || len(n.Items)+len(n.Entries) > 0) }
+
+// written counts what stands in a list, right or wrong; a lone value is one.
+func written(n *syntax.Node) int {
+	if n != nil && n.Kind == syntax.List {
+		return len(n.Items)
 	}
-	out.Site = cmp.Or(out.Site, out.Name)
-	if u := n.Get("program_user"); u != nil && in.o.User != nil {
-		if err := in.o.User(u.Text); err != nil {
-			in.Warn(u.At, "", "node.program_user: %v", err)
-		}
-	}
-	return out
+	return len(withFaults(n))
 }
 
-// DefaultDataDir returns the data directory of a configuration that names none.
-func DefaultDataDir(env func(string) (string, bool)) string {
-	if state, ok := env("STATE_DIRECTORY"); ok && state != "" {
-		dir, _, _ := strings.Cut(state, ":")
-		return dir
-	}
-	const dir = "rota-data"
-	if abs, err := filepath.Abs(dir); err == nil {
-		return abs
-	}
-	return dir
-}
-
-// maxOwner is what the fence record has room for, in bytes.
-const maxOwner = 128
-
-// defaultPrefix stands before the names of the registry's TXT records.
-const defaultPrefix = "_rota."
-
-var (
-	ownerForm  = regexp.MustCompile(`^[A-Za-z0-9._-]+$`)
-	prefixForm = regexp.MustCompile(`^([a-z0-9_][a-z0-9_-]*\.)*([a-z0-9_][a-z0-9_-]*[.-])$`)
-)
-
-// parsePrefix reads what stands before the names of the registry's TXT records.
-func parsePrefix(s string) error {
-	if len(s) > 60 || !prefixForm.MatchString(s) {
-		return fmt.Errorf("%q is no prefix: want labels in lower case that end with a dot, such as _rota., or a part of one that ends with a hyphen, such as rota-", short(s))
-	}
-	return nil
-}
-
-func readOwnership(in *input, root *syntax.Node, c *Config) Ownership {
-	o := root.Get("ownership")
-	owner, name := o.Get("owner"), root.Get("node").Get("name")
-	out := Ownership{Registry: RegistryNone, Prefix: defaultPrefix}
-	in.readMap(ownershipKeys, o, &out)
-	if out.Owner == "" && c.Cluster.Election == Singleton {
-		out.Owner = c.Node.Name
-	}
-	n := len(url.QueryEscape(out.Owner))
-	switch {
-	case out.Registry == RegistryTXT && !ownerForm.MatchString(cmp.Or(out.Owner, "x")):
-		in.Fail(cmp.Or(owner, name).PlaceOr(root.At), "write ownership: {owner: NAME}",
-			"ownership: %q cannot be the owner in a registry's TXT record: want letters, digits, and . _ -", short(out.Owner))
-	case n <= maxOwner:
-	case owner != nil:
-		in.Fail(owner.At, "", "ownership: owner takes %d bytes in the fence record, URL-encoded: want at most %d", n, maxOwner)
-	case len(c.Publishers) > 0:
-		in.Fail(name.PlaceOr(root.At), "write ownership: {owner: NAME}", "node: name is the owner, too, and takes %d bytes in the fence record, URL-encoded: want at most %d", n, maxOwner)
-	}
-	return out
-}
-
-func readLog(in *input, n *syntax.Node) Log {
-	log := Log{Format: LogAuto}
-	in.readMap(logKeys, n, &log)
-	if log.File != "" && log.Format == LogJournald {
-		in.Fail(n.Get("file").At, "", "log: file and format journald exclude each other")
-	}
-	return log
-}
-
-func readMetrics(in *input, n *syntax.Node) Metrics {
-	m := Metrics{Path: "/metrics"}
-	in.readMap(metricsKeys, n, &m)
-	if d := &m.StatsD; d.Address != "" {
-		d.Dialect, d.Prefix = cmp.Or(d.Dialect, "plain"), cmp.Or(d.Prefix, d.Compat, "rota")
-	}
-	p := n.Get("prometheus").Get("path")
-	if text := m.Path; strings.ContainsAny(text, "{} ?#%") || path.Clean(text) != strings.TrimSuffix(text, "/") {
-		in.Fail(p.At, "", "metrics: path %q: want a plain path such as /metrics", text)
-	}
-	for _, taken := range []string{"/", "/api", "/livez", "/readyz", "/health", "/healthz", "/dash", "/openapi.json"} {
-		if m.Path == taken || strings.HasPrefix(m.Path, "/api/") {
-			in.Fail(p.At, "", "metrics: path %s is taken by the API", m.Path)
-			break
-		}
-	}
-	return m
-}
-
-// defaultListen is where the API listens when the configuration does not say.
-const defaultListen = "127.0.0.1:8080"
-
-func readAPI(in *input, n, cluster *syntax.Node) API {
-	a := API{Listen: defaultListen}
-	if tls := n.Get("tls"); tls != nil {
-		readAPITLS(in, tls, cluster, &a)
-	}
-	in.readMap(apiKeys, n, &a)
-	a.Proxy = readAPIProxy(in, n.Get("proxy"), a.Tokens)
-	if n.Get("dashboard").Get("anonymous") == nil {
-		a.AnonymousLocal = isLoopback(a.Listen)
-	} else if a.AnonymousRead && isLoopback(a.Listen) {
-		in.Warn(n.Get("dashboard").Get("anonymous").At, "write anonymous: local, unless you want that", "api: with anonymous: read, everybody who reaches a proxy on this machine may read, although rota listens on loopback")
-	}
-	if a.TokensInClear() && n.Get("tls") == nil {
-		hint := "add tls: auto, and rota makes a certificate"
-		if cluster.Has("tls") {
-			hint = "add tls: {cert: FILE, key: FILE}"
-		}
-		what := "tokens"
-		if a.Proxy != nil {
-			what = "the proxy's secret and any tokens"
-		}
-		in.Warn(n.At, hint, "api: %s cross the network in the clear", what)
-	}
-	return a
-}
-
-func readAPITLS(in *input, n, cluster *syntax.Node, a *API) {
-	a.AutoTLS = n.Kind == syntax.Scalar
-	switch {
-	case n.Has("acme") && textOr(cluster.Get("election"), "") == Kubernetes:
-		in.Fail(n.At, "write tls: {cert: FILE, key: FILE}", "api: tls: acme needs a disk, and replicas under a Lease have none")
-	case n.Has("acme"):
-		a.ACME = readACME(in, n)
-	case !a.AutoTLS && checkCertificate(in, n, apiTLSKeys, certificateUse{what: "api"}):
-		in.readMap(apiTLSKeys, n, a)
-	case a.AutoTLS && textOr(cluster.Get("election"), "") == Kubernetes:
-		in.Fail(n.At, "write tls: {cert: FILE, key: FILE}", "api: tls: auto needs a disk, and replicas under a Lease have none")
-	case a.AutoTLS && cluster.Has("tls"):
-		in.Fail(n.At, "write tls: {cert: FILE, key: FILE}", "api: tls: auto is a certificate of the CA that rota makes for its cluster, and this cluster has another (cluster.tls)")
-	}
-}
-
-func readTokens(in *input, n *syntax.Node) []Token {
-	var out []Token
-	seen := map[string]syntax.Place{}
-	for _, t := range withFaults(n) {
-		var token Token
-		in.readMap(tokenKeys, t, &token)
-		if name := t.Get("name"); name != nil {
-			if at, twice := seen[name.Text]; twice {
-				in.Fail(name.At, "", "token %q appears twice: first at %s", name.Text, at.SeenFrom(name.At))
-			}
-			seen[name.Text] = name.At
-		}
-		if token.Names != nil && (token.Role == "admin" || token.Role == "agent") {
-			in.Fail(t.Get("names").At, "use the role operator or viewer", "api: token %q: the role %s cannot be limited to names", token.Name, token.Role)
-		}
-		if token.Token == (Secret{}) {
-			continue
-		}
-		if problem, hint := headerTokenProblem(token.Token); problem != "" {
-			in.Fail(t.Get("token").At, hint, "api: token %q: %s", token.Name, problem)
-			continue
-		}
-		if bytes := len(token.Token.Reveal()); bytes < text.MinToken && !in.o.NoSecrets {
-			in.Fail(t.Get("token").At, "make one with `openssl rand -base64 24`", "api: token %q has %d bytes, want at least %d", token.Name, bytes, text.MinToken)
-		}
-		out = append(out, token)
-	}
-	return out
-}
-
-func isLoopback(hostport string) bool {
-	host, _, err := splitHostPort(hostport)
-	return err == nil && resolve.IsLoopback(host)
-}
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

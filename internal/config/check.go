@@ -2,13 +2,9 @@ package config
 
 import (
 	"cmp"
-	"crypto/tls"
-	"crypto/x509"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"net/netip"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -16,7 +12,184 @@ import (
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/rule"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
+
+// checkBuilder reads checks, and collects what they let this machine read and run.
+type checkBuilder struct {
+	*input
+	format   *checkFormat
+	defined  map[string]syntax.Entry // under checks
+	defaults *syntax.Node
+	read     map[*syntax.Node]checkSource
+	shared   rota.CheckSet
+	offered  []string // as in Offer
+
+	// For the fields of Config with these names.
+	places   []rota.SecretSource
+	commands [][]string
+	varied   []Secret
+}
+
+// scope returns the scope of the service or template n, whose checks ask for the name service.
+func (b *checkBuilder) scope(n *syntax.Node, what, service string) *scope {
+	return &scope{input: b.input, b: b, what: what, service: service, layers: []*syntax.Node{n, b.defaults}}
+}
+
+// checks reads the checks of a service or an endpoint.
+func (s *scope) checks(n *syntax.Node) []rota.Use {
+	var uses []rota.Use
+	for _, key := range []string{"check", "checks"} {
+		c := n.Get(key)
+		if c == nil {
+			c = n.Child(key)
+		}
+		for _, c := range withFaults(c) {
+			if u, ok := s.use(c); ok {
+				uses = append(uses, u)
+			}
+		}
+	}
+	return slices.Clip(uses) // endpoints share it
+}
+
+func (s *scope) urlCheck(n *syntax.Node, template string) (rota.Use, bool) {
+	c, err := s.b.format.parseURL(template)
+	if err != nil {
+		s.refused = true
+		s.Fail(n.At, "", "%s: check: %v", s.what, err)
+		return rota.Use{}, false
+	}
+	c.Name = template
+	return s.finish(n, c, nil)
+}
+
+// use reads a check as a service or endpoint names it.
+func (s *scope) use(n *syntax.Node) (rota.Use, bool) {
+	if n.Bad {
+		s.refused = true
+		return rota.Use{}, false
+	}
+	if n.Kind == syntax.Scalar {
+		if strings.Contains(n.Text, "://") {
+			return s.urlCheck(n, n.Text)
+		}
+		return s.justNamed(n)
+	}
+	if u := n.Get("use"); u != nil {
+		return s.named(n, u, n)
+	}
+	return s.defined(n, "", n, nil)
+}
+
+// namedCheck is a check under checks as one service has it.
+type namedCheck struct{ check, service string }
+
+// justNamed reads a check of which only the name is said. It is read once for all services of a part that do not change its timing: for them it differs
+// only in the name that it asks for.
+func (s *scope) justNamed(n *syntax.Node) (rota.Use, bool) {
+	hasMonitor := s.monitor != "" || s.b.defined[n.Text].Value.Has("monitor")
+	if s.part == nil || s.wildcard || hasMonitor || expectsUp(s.layers[0]) || slices.ContainsFunc(timingKeys, func(f field) bool { return s.layers[0].Has(f.key) }) {
+		return s.named(n, n, nil)
+	}
+	own, general := namedCheck{n.Text, s.service}, namedCheck{n.Text, rota.NameOfService}
+	if u, known := s.part.named[own]; known {
+		return u, true
+	}
+	u, reusable := s.part.named[general]
+	if !reusable {
+		warned, varied, ok := s.WarningCount(), len(s.b.varied), false
+		if u, ok = s.b.scope(s.layers[0], s.what, general.service).named(n, n, nil); !ok {
+			s.refused = true
+			return u, false
+		}
+		// A warning may point to the line of the service, so each service has to get its own.
+		if reusable = s.WarningCount() == warned && len(s.b.varied) == varied; reusable {
+			s.part.named[general] = u
+		}
+	}
+	u.Check = u.Check.WithHost(general.service, s.service)
+	if reusable {
+		s.part.named[own] = u
+	}
+	return u, true
+}
+
+// named reads a check defined under checks, with what is said on top of it.
+func (s *scope) named(at, name, over *syntax.Node) (rota.Use, bool) {
+	e, ok := s.b.defined[name.Text]
+	if !ok {
+		if s.refused = true; s.OnlyCounted() {
+			return rota.Use{}, false
+		}
+		known := sortedKeys(s.b.defined)
+		hint := didYouMean(name.Text, known)
+		switch {
+		case hint == "" && len(known) > 0:
+			hint = "defined are: " + humanize.Names(known, maxSuggested)
+		case hint == "":
+			hint = "write a URL such as https://{}/health, or define it under checks"
+		}
+		s.Fail(name.At, hint, "unknown check %q", short(name.Text))
+		return rota.Use{}, false
+	}
+	s.uses("check", e.Key)
+	if e.Value.Bad && e.Value.Kind != syntax.Map {
+		s.refused = true
+		return rota.Use{}, false
+	}
+	if e.Value.Kind == syntax.Scalar {
+		c, err := s.b.format.parseURL(e.Value.Text)
+		if err != nil {
+			s.refused = true
+			return rota.Use{}, false
+		}
+		c.Name = e.Key
+		ok := true
+		if over != nil {
+			ok = s.overrides(over, string(c.Kind))
+			c = s.fill(c, []*syntax.Node{over})
+		}
+		u, fine := s.finish(at, c, nonNil(over))
+		return u, ok && fine
+	}
+	return s.defined(e.Value, e.Key, at, over)
+}
+
+func nonNil(ns ...*syntax.Node) []*syntax.Node {
+	return slices.DeleteFunc(ns, func(n *syntax.Node) bool { return n == nil })
+}
+
+// overrides checks that the kind has the keys that {use: …} brings.
+func (s *scope) overrides(over *syntax.Node, kind string) bool {
+	fields, ok := s.b.format.keys(rota.Kind(kind))
+	for _, e := range over.Entries {
+		if e.Key == "use" || ignored(e.Key) {
+			continue
+		}
+		if !slices.ContainsFunc(fields, func(f field) bool { return f.key == e.Key }) {
+			s.Fail(e.At, "", "a check of type %s has no %s", kind, e.Key)
+			ok = false
+		}
+	}
+	return ok
+}
+
+// defined reads a check that is a map with a type.
+func (s *scope) defined(def *syntax.Node, name string, at, over *syntax.Node) (rota.Use, bool) {
+	from := nonNil(over, def)
+	kind := def.Get("type")
+	if kind == nil || def.Bad {
+		s.refused = true
+		s.timing(at, cmp.Or(name, "without type"), from)
+		return rota.Use{}, false
+	}
+	ok := over == nil || s.overrides(over, kind.Text)
+	c := rota.Check{Name: name, Kind: rota.Kind(kind.Text)}
+	c = s.fill(c, from)
+	u, fine := s.finish(at, c, from)
+	return u, ok && fine
+}
 
 // fill sets what the maps say, the first that says it winning.
 func (s *scope) fill(c rota.Check, from []*syntax.Node) rota.Check {
@@ -26,312 +199,6 @@ func (s *scope) fill(c rota.Check, from []*syntax.Node) rota.Check {
 	}
 	s.read(fields, from, &c)
 	return c
-}
-
-// bodyIgnored as the body of a check says that the head of an answer is enough.
-const bodyIgnored = "ignore"
-
-// joined writes the words of a list in order, each once.
-func joined(ns []*syntax.Node) string {
-	var ws []string
-	for _, n := range ns {
-		ws = append(ws, n.Text)
-	}
-	slices.Sort(ws)
-	return strings.Join(slices.Compact(ws), ",")
-}
-
-// jsonRules reads what the values of a JSON answer have to be. What stands in quotes is a text, unless it is a comparison.
-func jsonRules(r *syntax.Report, n *syntax.Node) []rule.JSONRule {
-	var rs []rule.JSONRule
-	for _, e := range anyKey.entries(n) {
-		if e.Value.Bad {
-			continue
-		}
-		if i := slices.IndexFunc(e.Value.Items, func(n *syntax.Node) bool { return comparison.MatchString(n.Text) }); i >= 0 {
-			r.Fail(e.Value.Items[i].At, "write one comparison without brackets", "a list of values cannot have a comparison")
-			continue
-		}
-		ru := rule.JSONRule{Pointer: e.Key, Want: jsonWant(e.Value)}
-		if _, err := rule.ParseJSON(ru); err != nil {
-			r.Fail(e.At, "", "%v", err)
-			continue
-		}
-		rs = append(rs, ru)
-	}
-	if len(rs) > rule.MaxJSONRules {
-		r.Fail(n.At, "", "%d values: want at most %d", len(rs), rule.MaxJSONRules)
-	}
-	slices.SortFunc(rs, func(a, b rule.JSONRule) int { return cmp.Compare(a.Pointer, b.Pointer) })
-	return rs
-}
-
-// comparison is how a number in a JSON answer is held against another.
-var comparison = regexp.MustCompile(`^\s*(<=|>=|==|!=|<|>)\s*(.*)$`)
-
-func jsonWant(n *syntax.Node) string {
-	if n.Kind == syntax.Null {
-		return "null"
-	}
-	if n.Kind == syntax.List {
-		var values []string
-		for _, item := range n.Items {
-			values = append(values, jsonWant(item))
-		}
-		slices.Sort(values)
-		return rule.WantOneOf(slices.Compact(values))
-	}
-	if m := comparison.FindStringSubmatch(n.Text); m != nil {
-		return m[1] + " " + strings.TrimSpace(m[2])
-	}
-	if !n.Quoted && json.Valid([]byte(n.Text)) { // a number, true or false
-		return n.Text
-	}
-	text, err := json.Marshal(n.Text)
-	if err != nil {
-		panic(fmt.Sprintf("config: text of a JSON rule: %v", err)) // a string is always encoded
-	}
-	return string(text)
-}
-
-// auth reads who asks.
-func (b *checkBuilder) auth(n *syntax.Node) rota.Auth {
-	if n == nil {
-		return rota.Auth{}
-	}
-	basic, bearer := n.Has("user") || n.Has("password"), n.Has("bearer")
-	switch {
-	case basic == bearer:
-		b.Fail(n.At, "", "auth needs {user: NAME, password: {file: PATH}} or {bearer: {file: PATH}}")
-		return rota.Auth{}
-	case bearer:
-		return rota.Auth{Secret: b.authSecret(n.Get("bearer"))}
-	case !n.Has("user") || !n.Has("password"):
-		b.Fail(n.At, "", "auth needs both user and password")
-		return rota.Auth{}
-	}
-	return rota.Auth{User: textOr(n.Get("user"), ""), Secret: b.authSecret(n.Get("password"))}
-}
-
-// authSecret returns the source of a password or token. It says once what is wrong with the text there, or what does not count of it.
-func (b *checkBuilder) authSecret(n *syntax.Node) rota.SecretSource {
-	_, known := b.read[n]
-	f := b.source(n, "secret", maxSecret)
-	if !known && len(f.text) > 0 {
-		b.secretValue(n.At, string(f.from), string(f.text))
-	}
-	return f.from
-}
-
-// maxPEM bounds a file of certificates, in bytes.
-const maxPEM = 1 << 20
-
-// checkSource is a secret or certificate that a check names.
-type checkSource struct {
-	from rota.SecretSource
-	text []byte // empty when it was left unread
-}
-
-// source reads what a check names: a path, or an object with file, env or credential. From then on, this configuration allows this
-// machine to read it. The zero value is for what is not there, which is said once.
-func (b *checkBuilder) source(n *syntax.Node, what string, limit int) checkSource {
-	if n == nil {
-		return checkSource{}
-	}
-	b.usesAt("place", n.At)
-	if f, known := b.read[n]; known {
-		return f
-	}
-	form, v := "file", n
-	if n.Kind == syntax.Map {
-		form, v = b.secretForm(n)
-	}
-	var f checkSource
-	if v != nil {
-		if c, ok := b.readSource(v.At, what, form, v.Text, limit); ok {
-			f = checkSource{rota.SecretSource(c.from), c.text}
-			if form == "file" && what != "certificate" && what != "certificate of the CA" && c.others&forAll != 0 {
-				b.warnWorldReadable(v.At, c.path)
-			}
-			if path, err := filepath.Abs(c.path); err == nil && form == "file" {
-				f.from = rota.SecretSource("file:" + path)
-			}
-			b.places = append(b.places, f.from)
-		}
-	}
-	b.read[n] = f
-	return f
-}
-
-// command reads what a check runs. From then on, this configuration allows this machine to run it.
-func (b *checkBuilder) command(n *syntax.Node) []string {
-	var words []string
-	for i, w := range elements(n) {
-		if i == 0 {
-			if err := program(w.Text); err != nil {
-				b.Fail(w.At, "", "command: %v", err)
-				return nil
-			}
-		}
-		words = append(words, w.Text)
-	}
-	b.usesAt("command", n.At)
-	if words != nil && !slices.ContainsFunc(b.commands, func(c []string) bool { return slices.Equal(c, words) }) {
-		b.commands = append(b.commands, words)
-		if b.o.Program != nil {
-			if err := b.o.Program(words[0]); err != nil {
-				b.Warn(n.At, "", "command: %v; while the program cannot run, the results of its checks are unknown", err)
-			}
-		}
-	}
-	return words
-}
-
-// metricRules reads what a machine's numbers have to keep: names with comparisons, or names that have theirs by default.
-func metricRules(r *syntax.Report, n *syntax.Node) []rule.Rule {
-	var rs []rule.Rule
-	for _, e := range anyKey.entries(n) {
-		if e.Value.Bad {
-			continue
-		}
-		p, err := rule.Parse(rule.Rule{Name: e.Key, Want: e.Value.Text})
-		if err != nil {
-			r.Fail(e.At, "", "%v", err)
-			continue
-		}
-		rs = append(rs, p.Rule())
-	}
-	for _, name := range elements(n) {
-		if name.Kind != syntax.Scalar {
-			continue
-		}
-		some, err := rule.Defaults(name.Text)
-		if err != nil {
-			r.Fail(name.At, "", "%v", err)
-		}
-		rs = append(rs, some...)
-	}
-	if rs = sortRules(rs); len(rs) > rule.MaxRules {
-		r.Fail(n.At, "", "%d rules: want at most %d", len(rs), rule.MaxRules)
-	}
-	return rs
-}
-
-// sortRules sorts rules and drops repetitions, so that the same rules are the same question.
-func sortRules(rs []rule.Rule) []rule.Rule {
-	slices.SortFunc(rs, func(a, b rule.Rule) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Want, b.Want)) })
-	return slices.Compact(rs)
-}
-
-// machineRules are the rules of a node_exporter check that says nothing.
-func machineRules() []rule.Rule {
-	rs, err := rule.Defaults("all")
-	if err != nil {
-		panic(fmt.Sprintf("config: the rules of every machine: %v", err)) // they are part of this version
-	}
-	return sortRules(rs)
-}
-
-// judge refuses what a check says against itself, and warns of what is probably not meant. at names it in messages.
-func (s *scope) judge(at *syntax.Node, c rota.Check, from []*syntax.Node) {
-	b := s.b
-	where := func(key string) syntax.Place { return first(from, key).PlaceOr(at.At) }
-	if c.Method == "HEAD" && (c.Body != "" || c.BodyNot != "" || len(c.JSON) > 0) {
-		key := "json"
-		if c.Body != "" {
-			key = "body"
-		} else if c.BodyNot != "" {
-			key = "body_not"
-		}
-		b.Fail(where(key), "", "check %q: an answer to HEAD has no body to match", c.Name)
-	}
-	if c.MaxBody == rota.NoBody {
-		says := 1 + slices.IndexFunc(from, func(n *syntax.Node) bool { return n.Has("body") })
-		for _, key := range []string{"body_not", "json", "max_body", "reuse", "watch"} {
-			among := from
-			if key == "max_body" { // of a check that is taken with another body, it is of no use any more, and does no harm
-				among = from[:says]
-			}
-			if n := first(among, key); n != nil && n.Text != "false" {
-				b.Fail(n.At, "leave out one of them", "check %q: %s needs the body of an answer, and body: ignore closes the connection before it", c.Name, key)
-			}
-		}
-	}
-	if (c.Data != "" || c.DataFrom != "") && !slices.Contains([]string{"POST", "PUT", "PATCH"}, c.Method) {
-		b.Fail(where("data"), "write method: POST", "check %q: data is sent with method POST, PUT or PATCH", c.Name)
-	}
-	b.pair(c, from)
-	secure := b.format.usesTLS(c)
-	if kind, _ := b.format.kind(c.Kind); kind.TLS == rota.MaybeTLS && !secure {
-		for _, f := range tlsKeys {
-			if n := first(from, f.key); n != nil {
-				b.Fail(n.At, "write tls: true", "check %q: %s belongs to TLS", c.Name, f.key)
-			}
-		}
-	}
-	if c.Verify == rota.VerifyNone && c.CA != "" {
-		b.Fail(where("ca"), "", "check %q: ca is of no use with verify: none", c.Name)
-	}
-	if c.HTTP2 && (c.Reuse || c.Watch) {
-		b.Fail(where("http2"), "", "check %q: reuse and watch are for HTTP/1.1: leave out http2 or them", c.Name)
-	}
-	if c.Auth.Secret != "" && slices.ContainsFunc(c.Header, func(h rota.Header) bool { return strings.EqualFold(h.Name, "Authorization") }) {
-		b.Fail(where("auth"), "leave out one of them", "check %q: auth and header Authorization are both set", c.Name)
-	}
-	switch {
-	case c.Auth.Secret == "":
-	case c.Kind == rota.KindGRPC && !secure:
-		b.Fail(where("auth"), "write tls: true", "check %q: credentials are sent to a gRPC server only over TLS", c.Name)
-	case !secure:
-		b.Warn(where("auth"), map[rota.Kind]string{rota.KindNodeExporter: "write tls: true", rota.KindHTTP: "use https"}[c.Kind], "check %q: its %s crosses the network in the clear", c.Name, credential(c.Auth))
-	case c.Verify == rota.VerifyNone:
-		b.Warn(where("verify"), "write ca: FILE", "check %q: its %s goes to whoever answers: verify is none", c.Name, credential(c.Auth))
-	}
-	b.judgeDialog(at, &c, from)
-	b.judgeUpgrade(&c, first(from, "header"))
-	s.plain(at, c, from)
-}
-
-func credential(a rota.Auth) string {
-	if a.User == "" {
-		return "token"
-	}
-	return "password"
-}
-
-// pair makes sure that a client's certificate and key are both there and fit, and that a CA is one.
-func (b *checkBuilder) pair(c rota.Check, from []*syntax.Node) {
-	cert, key, ca := first(from, "client_cert"), first(from, "client_key"), first(from, "ca")
-	if x := b.source(ca, "certificate of the CA", maxPEM); len(x.text) > 0 && !x509.NewCertPool().AppendCertsFromPEM(x.text) {
-		b.Fail(ca.At, "", "check %q: %s holds no certificate in PEM", c.Name, x.from)
-	}
-	if cert == nil && key == nil {
-		return
-	}
-	if cert == nil || key == nil {
-		if !anyBad(from, "client_cert") && !anyBad(from, "client_key") {
-			b.Fail(cmp.Or(cert, key).At, "", "check %q needs both client_cert and client_key", c.Name)
-		}
-		return
-	}
-	chain, private := b.source(cert, "certificate", maxPEM), b.source(key, "private key", maxPEM)
-	if len(chain.text) == 0 || len(private.text) == 0 {
-		return
-	}
-	if _, err := tls.X509KeyPair(chain.text, private.text); err != nil {
-		b.Fail(cert.At, "", "check %q: certificate %s and key %s cannot be used: %s", c.Name, chain.from, private.from, strings.TrimPrefix(err.Error(), "tls: "))
-	}
-}
-
-func headers(n *syntax.Node) []rota.Header {
-	var hs []rota.Header
-	for _, e := range anyKey.entries(n) {
-		if !e.Value.Bad {
-			hs = append(hs, rota.Header{Name: e.Key, Value: e.Value.Text})
-		}
-	}
-	slices.SortFunc(hs, func(a, b rota.Header) int { return cmp.Compare(strings.ToLower(a.Name), strings.ToLower(b.Name)) })
-	return hs
 }
 
 // itself stands for the endpoint's own address.
@@ -497,4 +364,150 @@ func (s *scope) timing(at *syntax.Node, name string, from []*syntax.Node) rota.T
 		s.Warn(iv.At, "10s is usual", "check %q: with an interval of %s a failure is seen late", name, formatDuration(t.Interval))
 	}
 	return t
+}
+
+// idle returns the checks that no service names or that are offered, and judges them.
+func (b *checkBuilder) idle() (checks []rota.Use) {
+	for _, name := range sortedKeys(b.defined) {
+		def := b.defined[name].Value
+		offered := slices.Contains(b.offered, name)
+		if c, err := b.format.parseURL(def.Text); offered && err == nil {
+			c.Name = name
+			checks = append(checks, rota.Use{Check: &c})
+		}
+		if b.used["check "+name] && !offered || def.Kind != syntax.Map {
+			continue
+		}
+		// What it does not say may come from where it is used.
+		interval := def.Get("interval")
+		for _, key := range []string{"timeout", "fast_interval"} {
+			if v := def.Get(key); v != nil && interval != nil {
+				b.notBelow(v, name, key, durationOr(v, 0), durationOr(interval, 0))
+			}
+		}
+		if slow := def.Get("slow_interval"); slow != nil && interval != nil {
+			b.notAbove(slow, name, durationOr(slow, 0), durationOr(interval, 0))
+		}
+		idle := &scope{input: b.input, b: b, what: fmt.Sprintf("check %q", name)}
+		c := idle.fill(rota.Check{Name: name, Kind: rota.Kind(textOr(def.Get("type"), ""))}, []*syntax.Node{def})
+		idle.judge(def, c, []*syntax.Node{def})
+		u := rota.Use{Check: &c}
+		idle.read([]field{checkMonitorKey}, []*syntax.Node{def}, &u)
+		checks = append(checks, u)
+	}
+	return checks
+}
+
+// notAbove refuses a slow interval that is shorter than the interval.
+func (b *checkBuilder) notAbove(at *syntax.Node, check string, slow, interval time.Duration) {
+	if slow < interval {
+		b.Fail(at.At, "", "check %q: slow_interval %s is below interval %s", check, formatDuration(slow), formatDuration(interval))
+	}
+}
+
+// notBelow refuses a time that is longer than the interval.
+func (b *checkBuilder) notBelow(at *syntax.Node, check, key string, v, interval time.Duration) {
+	if v > interval {
+		b.Fail(at.At, "", "check %q: %s %s is above interval %s", check, key, formatDuration(v), formatDuration(interval))
+	}
+}
+
+// parseURL reads a check written as a URL with {} for the address.
+func (f *checkFormat) parseURL(t string) (rota.Check, error) {
+	scheme, rest, ok := strings.Cut(t, "://")
+	if !ok {
+		return rota.Check{}, fmt.Errorf("%q is no URL: want one such as https://{}/health", short(t))
+	}
+	c := rota.Check{Kind: rota.Kind(scheme)}
+	kind, known := f.schemes[scheme]
+	if !known {
+		if _, other := f.kind(c.Kind); other {
+			return c, fmt.Errorf("a check of type %s is written as a map: {type: %s, …}", scheme, scheme)
+		}
+		schemes := sortedKeys(f.schemes)
+		if w := closest(scheme, schemes); w != "" {
+			return c, fmt.Errorf("unknown scheme %q: did you mean %q?", short(scheme), w)
+		}
+		return c, fmt.Errorf("unknown scheme %q: want %s", short(scheme), humanize.OneOf(schemes))
+	}
+	c.Kind, c.TLS = kind.Kind, scheme != string(kind.Kind)
+	port, path, err := portAndPath(scheme, rest)
+	if err != nil {
+		return c, err
+	}
+	c.Port = port
+	after, hasPath := urlPaths[kind.Path]
+	switch {
+	case !hasPath && strings.Trim(path, "/") != "":
+		return c, fmt.Errorf("a check of type %s has no path", scheme)
+	case kind.NoPort && port != 0:
+		return c, fmt.Errorf("a check of type %s has no port", scheme)
+	case !kind.NoPort && kind.Port == 0 && port == 0:
+		return c, fmt.Errorf("a check of type %s needs a port: %s://{}:PORT%s", scheme, scheme, after.example)
+	case !hasPath:
+		return c, nil
+	}
+	return c, after.read(&c, path)
+}
+
+// portAndPath splits what follows the scheme in the URL of a check. The port is 0 when there is none.
+func portAndPath(scheme, rest string) (port uint16, path string, err error) {
+	hostport := rest
+	if i := strings.IndexAny(rest, "/?#"); i >= 0 {
+		hostport, path = rest[:i], rest[i:]
+	}
+	if strings.Contains(hostport, "@") {
+		return 0, "", errors.New("a check takes no user and password in its URL: write a map with auth")
+	}
+	host, digits, hasPort := strings.Cut(strings.Replace(strings.Replace(hostport, "[{}]", "{}", 1), "{}", "\x00", 1), ":")
+	if host != "\x00" {
+		return 0, "", fmt.Errorf("%q would check the same address for every endpoint: write %s, where {} stands for the endpoint's address, and put the name into host, or into monitor to check that host", short(scheme+"://"+rest), scheme+"://{}")
+	}
+	if hasPort {
+		p, err := parseInteger(digits, 1, 65535)
+		if err != nil {
+			return 0, "", fmt.Errorf("port %w", err)
+		}
+		port = uint16(p)
+	}
+	return port, path, nil
+}
+
+// urlPaths say how the paths of URLs are read into a check, and how they are written in messages.
+var urlPaths = map[rota.URLPath]struct {
+	read    func(*rota.Check, string) error
+	example string
+}{
+	rota.RequestPath: {webPath, "/PATH"},
+	rota.QueryPath:   {queryPath, "/NAME"},
+	rota.ServicePath: {servicePath, "/SERVICE"},
+}
+
+func webPath(c *rota.Check, path string) error {
+	if path == "" {
+		return nil
+	}
+	if path[0] == '?' {
+		path = "/" + path
+	}
+	c.Path = path
+	return parsePath(path)
+}
+
+func queryPath(c *rota.Check, path string) error {
+	name := strings.TrimPrefix(path, "/")
+	if name == "" {
+		return fmt.Errorf("a check of type %s needs a name to ask for: %[1]s://{}/NAME", c.Kind)
+	}
+	n, err := parseName(name)
+	if strings.ContainsAny(name, "/?#") {
+		err = fmt.Errorf("%q is no name: want %s://{}/NAME, or a map: {type: %[2]s, query: NAME, query_type: TYPE}", short(name), c.Kind)
+	}
+	c.Query = n.String()
+	return err
+}
+
+func servicePath(c *rota.Check, path string) error {
+	c.Service = strings.TrimPrefix(path, "/")
+	return parseGRPCService(c.Service)
 }

@@ -7,10 +7,43 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
+
+// Cluster says how nodes agree. Lease is for Election "kubernetes", and all that follows it for "raft". Everything else is empty.
+type Cluster struct {
+	Election string // "singleton" (default), "raft" or "kubernetes"
+	Lease    Lease
+
+	Listen    string   // host:port; default ":3648"
+	Advertise string   // host:port that others reach this node at; empty: to be found from Listen, or the machine's only global address
+	Join      []string // host:port of other nodes, in the order they were written, each once and none of them Advertise
+
+	// PEM files, all or none. Empty: rota's own credentials in the data directory.
+	CertFile, KeyFile, CAFile string
+	Nodes                     []string // names of nodes in certificates of CAFile, sorted; empty without those files
+
+	ID string // tells clusters of one CAFile apart; empty without those files
+
+	RaftAdmin string // host:port on a loopback address, for raftadmin; empty: off
+}
+
+// The ways to elect.
+const (
+	Singleton  = "singleton" // this node alone
+	Raft       = "raft"
+	Kubernetes = "kubernetes" // a Lease; its holder leads as if it were alone
+)
+
+// Lease names the Lease by which replicas in Kubernetes elect their leader.
+type Lease struct {
+	Namespace string // empty: that of the pod
+	Name      string // default "rota"
+	rota.LeaseTiming
+}
 
 // DefaultClusterListen is where nodes listen for each other when the configuration does not say.
 const DefaultClusterListen = ":3648"
@@ -18,31 +51,79 @@ const DefaultClusterListen = ":3648"
 // defaultClusterID is the id of a cluster whose certificates are made elsewhere and carry none.
 const defaultClusterID = "rota"
 
-// says reports whether there is a value and it holds something: an empty list or map asks for nothing.
-func says(n *syntax.Node) bool { return n != nil && (n.Text != "" || len(n.Items)+len(n.Entries) > 0) }
-
-// written counts what stands in a list, right or wrong; a lone value is one.
-func written(n *syntax.Node) int {
-	if n != nil && n.Kind == syntax.List {
-		return len(n.Items)
-	}
-	return len(withFaults(n))
+// clusterKeys say how nodes agree. All but election and lease are for raft.
+var clusterKeys = []field{
+	{
+		key: "election", doc: "singleton (default): this node alone; raft: several nodes, of which one leads; kubernetes: replicas without a disk, of which one leads.",
+		shape: word(Singleton, Raft, Kubernetes), bind: to(func(c *Cluster) any { return &c.Election }),
+	},
+	{
+		key: "listen", doc: "Where raft, reports and agents come in, with TLS on both sides. Default: \":3648\".", shape: listen,
+		bind: toParsed(parseListen, func(c *Cluster) *string { return &c.Listen }),
+	},
+	{
+		key: "advertise", doc: "Where other nodes reach this one. Default: the address of listen, or the machine's only global one.", shape: peer,
+		bind: toParsed(parsePeer, func(c *Cluster) *string { return &c.Advertise }),
+	},
+	{
+		key: "join", doc: "Addresses of other nodes.", shape: list{of: peer, single: true, most: maxNodes},
+		bind: by(func(s *scope, n *syntax.Node, c *Cluster) { c.Join = readJoin(s.Report, n, c) }, func(c *Cluster) any { return c.Join }),
+	},
+	{
+		key: "tls", doc: "Certificates of your own CA. Default: rota's own, in data_dir.", shape: object{fields: clusterTLSKeys},
+		bind: toCertificate[Cluster](clusterTLSKeys, certificateUse{what: "cluster", private: true}),
+	},
+	{
+		key: "nodes", doc: "Names of nodes in certificates of tls.", shape: list{of: vantageName, single: true, most: maxNodes},
+		bind: by(func(s *scope, n *syntax.Node, c *Cluster) { c.Nodes = readNodeNames(s.Report, n) }, func(c *Cluster) any { return c.Nodes }),
+	},
+	{
+		key: "id", doc: "Distinguishes clusters of one CA, with tls. Default: rota.", shape: clusterID,
+		bind: by(func(_ *scope, n *syntax.Node, c *Cluster) { c.ID = n.Text }, func(c *Cluster) any {
+			if c.ID == defaultClusterID {
+				return nil
+			}
+			return c.ID
+		}),
+	},
+	{
+		key: "raftadmin", doc: "Loopback address for raftadmin. Default: none.", shape: optional(raftadmin),
+		bind: toParsed(parseRaftAdmin, func(c *Cluster) *string { return &c.RaftAdmin }),
+	},
+	{
+		key: "lease", doc: "The Lease of the leader, with election: kubernetes.", shape: object{fields: leaseKeys},
+		bind: inside(leaseKeys, func(c *Cluster) any { return &c.Lease }),
+	},
 }
 
-// maxLeaseName is the longest name of a Lease: the name of the object with the state is longer.
-const maxLeaseName = 253 - len("-state")
-
-// kubernetesName is the form of names in Kubernetes (RFC 1123).
-var kubernetesName = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$`)
-
-func parseKubernetesName(most int) func(string) error {
-	return func(s string) error {
-		if !kubernetesName.MatchString(s) || len(s) > most {
-			return fmt.Errorf("has to be lower-case letters, digits, - and ., at most %d", most)
-		}
-		return nil
-	}
+var leaseKeys = []field{
+	{
+		key: "namespace", doc: "Default: the pod's.", shape: scalar{want: "the name of a namespace", json: "string", parse: parseKubernetesName(63)},
+		bind: to(func(l *Lease) any { return &l.Namespace }),
+	},
+	{
+		key: "name", doc: "Default: rota. The ConfigMap NAME-state beside it has the state.",
+		shape: scalar{want: "the name of a Lease", json: "string", parse: parseKubernetesName(maxLeaseName)},
+		bind:  to(func(l *Lease) any { return &l.Name }),
+	},
+	{
+		key: "duration", doc: "Another replica takes the Lease if it was not renewed for this long. Default: 13s.", shape: duration(2*time.Second, time.Hour),
+		bind: to(func(l *Lease) any { return &l.Duration }),
+	},
+	{
+		key: "renew_deadline", doc: "The leader stops if it could not renew the Lease for this long. One request may take half of it. Default: 12s.",
+		shape: duration(time.Second, time.Hour), bind: to(func(l *Lease) any { return &l.RenewDeadline }),
+	},
+	{
+		key: "retry_period", doc: "Time between two requests. Default: 1s.", shape: duration(100*time.Millisecond, time.Hour),
+		bind: to(func(l *Lease) any { return &l.RetryPeriod }),
+	},
 }
+
+var clusterTLSKeys = certificateKeys(func(c *Cluster) *string { return &c.CertFile }, func(c *Cluster) *string { return &c.KeyFile }, field{
+	key: "ca", doc: "PEM file of the CA that signed the certificates of all nodes and agents.", shape: pathname,
+	bind: toPath(func(c *Cluster) *string { return &c.CAFile }),
+})
 
 // readCluster reads how nodes agree. What only one kind of election has is judged in any case, and kept with that one only.
 func readCluster(in *input, root *syntax.Node, name string) Cluster {
@@ -135,153 +216,37 @@ func readNodeNames(r *syntax.Report, n *syntax.Node) []string {
 	return out
 }
 
-// vantageBuilder reads the agents and the quorum into a Config that has its node and its cluster.
-type vantageBuilder struct {
-	*input
-	c     *Config
-	alone bool // it is sure that no other node has a vote
-}
+// maxLeaseName is the longest name of a Lease: the name of the object with the state is longer.
+const maxLeaseName = 253 - len("-state")
 
-// readVantage reads whose word counts, and how much of it is needed.
-func readVantage(in *input, v, cluster *syntax.Node, c *Config) {
-	b := &vantageBuilder{input: in, c: c, alone: c.Cluster.Election != Raft && (cluster.Get("election") != nil || !cluster.Has("election"))}
-	q := rota.Quorum{Need: "majority", Of: "nodes", MaxAge: rota.DefaultMaxAge, Dynamic: true}
-	b.readMap(vantageKeys, v, &q)
-	whole := b.agents(v)
-	c.NodesVote = true
-	var vantages []rota.Vantage
-	if n := v.Get("nodes"); n != nil && n.Text == "false" {
-		if c.NodesVote = whole && len(c.Agents) == 0; c.NodesVote {
-			b.Fail(n.At, "write agents: {accept: [NAME]}, or remove it", "vantage: nodes: false leaves nobody who votes: no agents are accepted")
-		}
-	}
-	if c.NodesVote {
-		vantages = []rota.Vantage{{Name: c.Node.Name, Site: c.Node.Site}}
-	}
-	for _, a := range c.Agents {
-		vantages = append(vantages, rota.Vantage{Name: a.Name, Site: a.Site, Agent: true})
-	}
-	slices.SortFunc(vantages, func(a, b rota.Vantage) int { return cmp.Compare(a.Name, b.Name) })
-	c.Spec.Quorum, c.Spec.Vantages = q, vantages
-	// How many nodes a cluster has is in no file.
-	if n := v.Get("quorum"); n != nil && whole && b.alone {
-		if _, err := q.Needed(q.VotesOf(vantages)); err != nil {
-			b.Fail(n.At, "", "%v", err)
-		}
-	}
-}
+// kubernetesName is the form of names in Kubernetes (RFC 1123).
+var kubernetesName = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$`)
 
-// agents reads the vantages that are no nodes, and reports whether all that were written could be read.
-func (b *vantageBuilder) agents(v *syntax.Node) (whole bool) {
-	n := v.Get("agents")
-	accept := n.Get("accept")
-	list := withFaults(accept)
-	whole = (n != nil || !v.Has("agents")) && (accept != nil || !n.Has("accept")) && len(list) == written(accept)
-	seen := map[string]syntax.Place{}
-	for _, a := range list {
-		name := a
-		if a.Kind == syntax.Map {
-			name = a.Get("name")
+func parseKubernetesName(most int) func(string) error {
+	return func(s string) error {
+		if !kubernetesName.MatchString(s) || len(s) > most {
+			return fmt.Errorf("has to be lower-case letters, digits, - and ., at most %d", most)
 		}
-		if name == nil {
-			whole = false
-			continue
-		}
-		at, twice := seen[name.Text]
-		switch {
-		case twice:
-			b.Fail(name.At, "", "agent %q appears twice: first at %s", name.Text, at.SeenFrom(name.At))
-			whole = false
-			continue
-		case name.Text == b.c.Node.Name:
-			b.Fail(name.At, "give one of them another name", "agent %q has the name of this node, and a name is one vantage", name.Text)
-		case slices.Contains(b.c.Cluster.Nodes, name.Text):
-			b.Fail(name.At, "keep one", "agent %q is a node, too, in cluster.nodes", name.Text)
-		}
-		seen[name.Text] = name.At
-		agent := Agent{Name: name.Text}
-		b.readMap(agentKeys, a, &agent)
-		b.c.Agents = append(b.c.Agents, agent)
-	}
-	slices.SortFunc(b.c.Agents, func(a, b Agent) int { return cmp.Compare(a.Name, b.Name) })
-	b.healthagent(n.Child("healthagent"), n)
-	if len(b.c.Agents) > 0 && !n.Has("healthagent") && b.alone {
-		b.Warn(accept.At, "add healthagent, or cluster: {election: raft}",
-			"vantage: agents have nowhere to report: rota's own come in at cluster.listen, which needs election: raft, healthagents at healthagent.listen")
-	}
-	return whole
-}
-
-// inHealthagent is what the keys of healthagent stand in, for messages.
-const inHealthagent = "vantage: agents: healthagent"
-
-// healthagent reads the listener for healthagents. agents is what it stands in.
-func (b *vantageBuilder) healthagent(n, agents *syntax.Node) {
-	if n == nil {
-		return
-	}
-	h := &Healthagent{}
-	b.readMap(healthagentKeys, n, h)
-	if tls := n.Get("tls"); tls != nil && !says(tls) {
-		b.Fail(tls.At, "", "%s: tls needs cert, key and client_ca", inHealthagent)
-	}
-	if accept := agents.Get("accept"); !agents.Has("accept") || accept != nil && !says(accept) {
-		b.Fail(n.At, "write accept: [NAME] with the names in the agents' certificates", "%s would accept no connection: accept names no agent", inHealthagent)
-	}
-	b.c.Healthagent = h
-}
-
-// uplink reads how this node finds out that it is cut off.
-func (b *checkBuilder) uplink(n *syntax.Node) *Uplink {
-	if n == nil {
 		return nil
 	}
-	s := &scope{input: b.input, b: b, what: "vantage: uplink"}
-	u := &Uplink{Need: 1}
-	s.read(uplinkKeys, []*syntax.Node{n}, u)
-	s.warnLoopback("it answers when this node is cut off, too")
-	checks := n.Get("checks")
-	if need := n.Get("need"); need != nil && checks != nil && u.Need > written(checks) {
-		b.Fail(need.At, "", "%s: need %d is above the %d in checks: this node would always abstain", s.what, u.Need, written(checks))
-	}
-	return u
 }
 
-// uplinkChecks reads what the uplink is asked by.
-func (s *scope) uplinkChecks(n *syntax.Node) []rota.Target {
-	var out []rota.Target
-	seen := map[rota.TargetID]syntax.Place{}
-	for _, c := range elements(n) {
-		addr, ok := s.address(s.hostOfURL(c))
-		use, fine := s.urlCheck(c, endpointTemplate(c.Text))
-		if !ok || !fine {
-			continue
-		}
-		asked := *use.Check
-		asked.Name, asked.Timing = asked.Describe(), rota.UplinkTiming()
-		t := rota.NewTarget(addr, asked)
-		if at, twice := seen[t.ID]; twice {
-			s.Fail(c.At, "", "%s: %s appears twice: first at %s", s.what, uplinkURL(t), at.SeenFrom(c.At))
-			continue
-		}
-		seen[t.ID] = c.At
-		out = append(out, t)
+// parseRaftAdmin reads host:port to listen on that nobody reaches from another machine.
+func parseRaftAdmin(s string) (string, error) {
+	out, err := parseListen(s)
+	if err == nil && !isLoopback(out) {
+		err = fmt.Errorf("%s can be reached from other machines, and anyone who reaches it could take the cluster over: "+
+			"want 127.0.0.1:PORT, [::1]:PORT or localhost:PORT", s)
 	}
-	return out
+	return out, err
 }
 
-// uplinkURL writes an uplink's target as it is configured.
-func uplinkURL(t rota.Target) string {
-	host := t.Address.String()
-	if t.Address.Is6() {
-		host = "[" + host + "]"
+// clusterIDForm is what certificates and the cluster's port take as the id of a cluster.
+var clusterIDForm = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,63}$`)
+
+func parseClusterID(s string) error {
+	if !clusterIDForm.MatchString(s) {
+		return fmt.Errorf("%q cannot be the id of a cluster: want 1 to 64 lower-case letters, digits and hyphens, beginning with no hyphen", short(s))
 	}
-	if t.Check.Port != 0 {
-		host += fmt.Sprintf(":%d", t.Check.Port)
-	}
-	path := t.Check.Path
-	if t.Check.Query != "" {
-		path = "/" + t.Check.Query
-	}
-	return string(t.Check.Kind) + "://" + host + path
+	return nil
 }

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"net/netip"
+	"iter"
 	"slices"
 	"strings"
 
@@ -14,6 +14,107 @@ import (
 
 // maxDiscover bounds the places that services come from.
 const maxDiscover = 100
+
+// discoverTypes are the places that services come from, beside the configuration.
+func discoverTypes() []variant {
+	return []variant{
+		{word: "register", fields: slices.Concat(registerKeys, serviceKeys, timingKeys)},
+		{word: "kubernetes", fields: slices.Concat(kubernetesKeys, serviceKeys, timingKeys)},
+		{word: "dns", fields: slices.Concat(lookupKeys, serviceKeys, timingKeys)},
+		{word: "file", fields: slices.Concat(fileKeys, serviceKeys, timingKeys)},
+		{word: "srv", fields: slices.Concat(srvSourceKeys, serviceKeys, timingKeys)},
+		{word: "api", fields: offerKeys},
+	}
+}
+
+// discover reads the sources of services into c, which has its agents and tokens.
+func (b *serviceBuilder) discover(list *syntax.Node, c *Config) {
+	seen := map[string]syntax.Place{}
+	count := map[string]int{}
+	for _, n := range withFaults(list) {
+		typ := textOr(n.Get("type"), "")
+		key := map[string]string{"register": "name", "kubernetes": "cluster", "file": "name", "srv": "service"}[typ] // that names the block
+		if key == "" {
+			continue
+		}
+		name := typ
+		if count[typ]++; count[typ] > 1 {
+			name = fmt.Sprintf("%s-%d", typ, count[typ])
+		}
+		at, hint := n.At, "write "+key+": NAME"
+		if v := n.Get(key); v != nil {
+			name, at = v.Text, v.At
+			if typ == "srv" {
+				name, hint = "srv:"+nameOr(v, "").Short(), "write one block with a list under name"
+			}
+		}
+		if before, twice := seen[name]; twice {
+			b.Fail(at, hint, "discover: %q appears twice: first at %s", name, before.SeenFrom(at))
+		}
+		seen[name] = at
+		if typ == "kubernetes" {
+			c.Kubernetes = append(c.Kubernetes, b.kubernetes(n, name, c.Kubernetes))
+			continue
+		}
+		if typ == "file" || typ == "srv" {
+			c.TargetFiles = append(c.TargetFiles, b.targetFiles(n, name))
+			continue
+		}
+		c.Spec.Registers = append(c.Spec.Registers, b.register(n, name, c))
+	}
+}
+
+// templates returns the settings of the names that hosts, files and Kubernetes clusters may add, by discover block. Without a Zone they may be in any.
+func (c *Config) templates() iter.Seq2[string, *rota.Service] {
+	return func(yield func(string, *rota.Service) bool) {
+		more := true
+		for _, t := range c.Spec.Registers {
+			v := t.Service
+			v.Zone, v.Publish = cmp.Or(t.HostZone, v.Zone), slices.Concat(t.HostPublish, v.Publish)
+			more = more && yield(t.Name, &v)
+		}
+		for _, f := range c.TargetFiles {
+			more = more && yield(f.Name, &f.Service)
+		}
+		for _, k := range c.Kubernetes {
+			more = more && yield(k.Name, &k.Service)
+		}
+	}
+}
+
+// lookupKeys are the keys of a service that has the addresses of one host name, beside those of every service.
+var lookupKeys = []field{
+	{
+		key: "name", doc: "Host name whose addresses are the endpoints.", must: true,
+		shape: scalar{want: "a host name", json: "string", parse: func(s string) error {
+			_, err := parseEndpointHost(s)
+			if errors.Is(err, errNoHost) {
+				err = fmt.Errorf("%q is no host name", short(s))
+			}
+			return err
+		}},
+	},
+	{key: "service", doc: "Domain name that gets them.", shape: host, must: true},
+}
+
+// lookups returns the services of the discover blocks of type dns, as if they stood under services with the host name as their endpoint.
+func lookups(discover *syntax.Node) []syntax.Entry {
+	var out []syntax.Entry
+	for _, n := range withFaults(discover) {
+		name, service := n.Get("name"), n.Get("service")
+		if textOr(n.Get("type"), "") != "dns" || name == nil || service == nil {
+			continue
+		}
+		v := &syntax.Node{At: n.At, Kind: syntax.Map, Entries: []syntax.Entry{{Key: "endpoints", At: name.At, Value: &syntax.Node{At: name.At, Kind: syntax.List, Items: []*syntax.Node{name}}}}}
+		for _, e := range n.Entries {
+			if !slices.ContainsFunc(lookupKeys, func(f field) bool { return f.key == e.Key }) && e.Key != "type" {
+				v.Entries = append(v.Entries, e)
+			}
+		}
+		out = append(out, syntax.Entry{Key: service.Text, At: service.At, Value: v})
+	}
+	return out
+}
 
 // registerKeys are the keys of a template for hosts that register themselves, beside those of its service.
 var registerKeys = []field{
@@ -118,52 +219,6 @@ var reverseKeys = []field{
 
 var reverseZone = scalar{want: "auto or a domain name", json: "string", parse: parseReverse}
 
-// discoverTypes are the places that services come from, beside the configuration.
-func discoverTypes() []variant {
-	return []variant{
-		{word: "register", fields: slices.Concat(registerKeys, serviceKeys, timingKeys)},
-		{word: "kubernetes", fields: slices.Concat(kubernetesKeys, serviceKeys, timingKeys)},
-		{word: "dns", fields: slices.Concat(lookupKeys, serviceKeys, timingKeys)},
-		{word: "file", fields: slices.Concat(fileKeys, serviceKeys, timingKeys)},
-		{word: "srv", fields: slices.Concat(srvSourceKeys, serviceKeys, timingKeys)},
-		{word: "api", fields: offerKeys},
-	}
-}
-
-// lookupKeys are the keys of a service that has the addresses of one host name, beside those of every service.
-var lookupKeys = []field{
-	{
-		key: "name", doc: "Host name whose addresses are the endpoints.", must: true,
-		shape: scalar{want: "a host name", json: "string", parse: func(s string) error {
-			_, err := parseEndpointHost(s)
-			if errors.Is(err, errNoHost) {
-				err = fmt.Errorf("%q is no host name", short(s))
-			}
-			return err
-		}},
-	},
-	{key: "service", doc: "Domain name that gets them.", shape: host, must: true},
-}
-
-// lookups returns the services of the discover blocks of type dns, as if they stood under services with the host name as their endpoint.
-func lookups(discover *syntax.Node) []syntax.Entry {
-	var out []syntax.Entry
-	for _, n := range withFaults(discover) {
-		name, service := n.Get("name"), n.Get("service")
-		if textOr(n.Get("type"), "") != "dns" || name == nil || service == nil {
-			continue
-		}
-		v := &syntax.Node{At: n.At, Kind: syntax.Map, Entries: []syntax.Entry{{Key: "endpoints", At: name.At, Value: &syntax.Node{At: name.At, Kind: syntax.List, Items: []*syntax.Node{name}}}}}
-		for _, e := range n.Entries {
-			if !slices.ContainsFunc(lookupKeys, func(f field) bool { return f.key == e.Key }) && e.Key != "type" {
-				v.Entries = append(v.Entries, e)
-			}
-		}
-		out = append(out, syntax.Entry{Key: service.Text, At: service.At, Value: v})
-	}
-	return out
-}
-
 // parseReverse reads a zone of pointers.
 func parseReverse(s string) error {
 	n, err := parseName(s)
@@ -198,43 +253,6 @@ func parseExpiry(s string) error {
 		err = fmt.Errorf("%s is out of range: want never, or %s to %s", s, formatDuration(rota.MinLease), formatDuration(rota.MaxLease))
 	}
 	return err
-}
-
-// discover reads the sources of services into c, which has its agents and tokens.
-func (b *serviceBuilder) discover(list *syntax.Node, c *Config) {
-	seen := map[string]syntax.Place{}
-	count := map[string]int{}
-	for _, n := range withFaults(list) {
-		typ := textOr(n.Get("type"), "")
-		key := map[string]string{"register": "name", "kubernetes": "cluster", "file": "name", "srv": "service"}[typ] // that names the block
-		if key == "" {
-			continue
-		}
-		name := typ
-		if count[typ]++; count[typ] > 1 {
-			name = fmt.Sprintf("%s-%d", typ, count[typ])
-		}
-		at, hint := n.At, "write "+key+": NAME"
-		if v := n.Get(key); v != nil {
-			name, at = v.Text, v.At
-			if typ == "srv" {
-				name, hint = "srv:"+nameOr(v, "").Short(), "write one block with a list under name"
-			}
-		}
-		if before, twice := seen[name]; twice {
-			b.Fail(at, hint, "discover: %q appears twice: first at %s", name, before.SeenFrom(at))
-		}
-		seen[name] = at
-		if typ == "kubernetes" {
-			c.Kubernetes = append(c.Kubernetes, b.kubernetes(n, name, c.Kubernetes))
-			continue
-		}
-		if typ == "file" || typ == "srv" {
-			c.TargetFiles = append(c.TargetFiles, b.targetFiles(n, name))
-			continue
-		}
-		c.Spec.Registers = append(c.Spec.Registers, b.register(n, name, c))
-	}
 }
 
 // register reads what hosts that announce themselves may claim.
@@ -446,13 +464,4 @@ func (r *registerReader) reaches(publisher string, suffix rota.Name) bool {
 		}
 		return suffix.In(z) || z.In(suffix)
 	})
-}
-
-// networkOf returns a prefix or the address that the grammar has found it to be.
-func networkOf(s string) netip.Prefix {
-	if a, err := netip.ParseAddr(s); err == nil {
-		return netip.PrefixFrom(a, a.BitLen())
-	}
-	p, _ := netip.ParsePrefix(s)
-	return p
 }

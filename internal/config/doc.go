@@ -2,15 +2,19 @@
 //
 // # Files
 //
-//   - The results, and how to get them: config.go, draft.go, nodeblock.go, positions.go, test*.go
-//   - What all builders share, and reloading in parts: input.go, limits.go, reader.go
-//   - Grammar and hints: grammar.go, shape.go, scalar.go, bind.go, habits.go, keyhint.go
-//   - The order of building, and the node's own sections: build.go, nodekeys.go, apiproxy.go, cluster*.go, receiver*.go, maintenance.go, timezone.go
-//   - Services, sites, checks and discovery: service*.go, acceptrisks.go, site*.go, alias.go, monitor.go, records*.go, policy.go, check*.go, sent.go, discover.go, kubernetes.go, targets*.go
-//   - Zones, publishers, and the keys that their types declare: zone*.go, dnssec*.go, publisher*.go, backend.go, declaredkeys.go, settingsreader.go
-//   - Rules across services, and services from the API: crosscheck.go, answers.go, budget.go, offer.go, unsupported.go, request*.go
-//   - Secrets, keys and certificates: secret.go, credential.go, tsig.go, keyfile.go, pem.go, encrypted.go
-//   - Output: effective.go, changedkeys.go, outline.go, schema.go, nodefile.go
+//   - The result, and how a file is loaded and loaded again: config.go, reload.go, limits.go
+//   - The format, single values, and the hints in errors: grammar*.go
+//   - The order of building, and how keys are bound to fields: build.go
+//   - This node, its log, metrics and API: process.go, api.go, nodefile.go
+//   - Nodes, agents and the quorum: cluster.go, vantage.go
+//   - Services, their sites and their checks: service*.go, sites*.go, check*.go
+//   - Services from hosts that register, Kubernetes, files and the API: discover*.go
+//   - Publishers, the ownership of records, and the keys that types of publishers and receivers declare: publisher*.go
+//   - rota's own name server and its zones: dns.go, zone*.go
+//   - Planned maintenance and notifications: maintenance.go, notify.go
+//   - Secrets, TSIG keys and certificates: secret.go, tsig.go, certificate.go
+//   - Writing a configuration, comparing two, and the JSON Schema: effective.go, schema.go
+//   - Files for `rota test`: testfile.go
 //
 // # How a file is read
 //

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/maphash"
 	"maps"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/rule"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -25,6 +27,49 @@ func (c *Config) Effective() []byte {
 	shown := *c
 	shown.Spec = c.shown()
 	return mapOf().write(grammar(newCheckFormat(nil), nil, nil).fields, &shown).last("services").text()
+}
+
+// shown returns the spec with the services, as Effective writes it.
+func (c *Config) shown() rota.Spec {
+	checks := map[*rota.Check]*rota.Check{}
+	hide := func(e *rota.Endpoint) {
+		e.Checks = slices.Clone(e.Checks)
+		for i := range e.Checks {
+			u := &e.Checks[i]
+			if checks[u.Check] == nil {
+				out := c.shownCheck(u.Check)
+				checks[u.Check] = &out
+			}
+			u.Check = checks[u.Check]
+		}
+	}
+	s := c.Spec
+	s.Services, s.Registers = c.Services.Services(), slices.Clone(s.Registers)
+	for i := range s.Services {
+		v := &s.Services[i]
+		v.Endpoints, v.ByName = slices.Clone(v.Endpoints), slices.Clone(v.ByName)
+		for _, endpoints := range [][]rota.Endpoint{v.Endpoints, v.ByName} {
+			for j := range endpoints {
+				hide(&endpoints[j])
+			}
+		}
+	}
+	for i := range s.Registers {
+		hide(&s.Registers[i].Endpoint)
+	}
+	return s
+}
+
+// shownCheck returns a check as Effective writes it. What is sent stays where neither its look nor a variable says that it may be secret, so that the
+// file can be read back.
+func (c *Config) shownCheck(check *rota.Check) rota.Check {
+	out := check.Shown()
+	for _, x := range []struct{ is, into *string }{{&check.Data, &out.Data}, {&check.Send, &out.Send}, {&check.SendHex, &out.SendHex}} {
+		if !tells(*x.is) && !slices.Contains(c.varied, text.NewSecret(*x.is, "")) {
+			*x.into = *x.is
+		}
+	}
+	return out
 }
 
 // text returns the map as a document.
@@ -329,4 +374,183 @@ func wantNode(want string) *yaml.Node {
 		n.Style = 0
 	}
 	return n
+}
+
+// Outline is the part of a configuration that decides about answers.
+type Outline struct {
+	Node       string
+	Raft       bool
+	NodesVote  bool
+	Agents     []Agent
+	Zones      []rota.Name // of rota's own name server
+	Publishers []Publisher // only what all types have
+	Spec       rota.Spec   // services, sites and the quorum; each check has a name of its own
+}
+
+// placeholderServer can never exist (RFC 6761 §6.4).
+const placeholderServer = "ns.invalid"
+
+// YAML returns a configuration that needs no other file, and can write to no DNS.
+func (o *Outline) YAML() []byte {
+	doc := mapOf("node", mapOf("name", o.Node).inLine())
+	if o.Raft {
+		doc.set("cluster", mapOf("election", Raft).inLine())
+	}
+	doc.set("vantage", mapOf().write(vantageKeys, &o.Spec.Quorum).write(vantageKeys, &Config{NodesVote: o.NodesVote, Agents: o.Agents}).inLine())
+	zones, publishers, sites, checks, services := mapOf(), mapOf(), mapOf(), mapOf(), mapOf()
+	for _, z := range o.Zones {
+		zones.set(z.Short(), mapOf("ns", []string{placeholderServer}).inLine())
+	}
+	if len(o.Zones) > 0 {
+		doc.set("dns", mapOf("zones", zones))
+	}
+	for _, p := range o.Publishers {
+		m := mapOf("type", "rfc2136", "servers", []string{placeholderServer})
+		if len(p.Zones) > 0 {
+			m.set("zones", p.Zones)
+		}
+		p.Proof = Proof{Off: true}
+		publishers.set(p.Name, m.write(commonPublisherKeys, &publisher{Publisher: p}).inLine())
+	}
+	for _, s := range o.Spec.Sites {
+		sites.set(s.Name, mapOf().write(siteKeys, &s).inLine())
+	}
+	written := map[string]bool{}
+	for _, v := range o.Spec.Services {
+		services.set(v.Name.Short(), outlineService(v, func(c *rota.Check) {
+			if !written[c.Name] {
+				written[c.Name] = true
+				checks.set(c.Name, idleCheckNode(rota.Use{Check: c}).inLine())
+			}
+		}))
+	}
+	return doc.withAny("publish", publishers).withAny("sites", sites).withAny("checks", checks).withAny("services", services).text()
+}
+
+// outlineService writes a service that uses its checks by name, and calls define for each of them.
+func outlineService(v rota.Service, define func(*rota.Check)) *mapping {
+	var endpoints []*mapping
+	for _, e := range slices.Concat(v.Endpoints, v.ByName) {
+		var names []string
+		for _, u := range e.Checks {
+			define(u.Check)
+			names = append(names, u.Check.Name)
+		}
+		m := mapOf().write(endpointKeys, &e)
+		if names != nil {
+			m.set("checks", names)
+		}
+		endpoints = append(endpoints, m.inLine())
+	}
+	return mapOf("endpoints", endpoints).write(configuredKeys, &v).write(serviceKeys, &v)
+}
+
+func (m *mapping) inLine() *mapping {
+	m.Style, m.HeadComment = yaml.FlowStyle, "" // a line has no room for what is unwritten
+	return m
+}
+
+// withAny sets a key, unless its map is empty.
+func (m *mapping) withAny(key string, value *mapping) *mapping {
+	if len(value.Content) > 0 {
+		m.set(key, value)
+	}
+	return m
+}
+
+// keyTree is a map of the configuration, for comparing. Endpoints are in a map, too, by their addresses.
+type keyTree = map[string]any
+
+// ChangedKeys returns the keys of Effective that differ, as paths with dots, and with + or - if only one configuration has them. It stops comparing
+// services when it has more than limit keys of them.
+func (c *Config) ChangedKeys(next *Config, limit int) []string {
+	if c == next {
+		return nil
+	}
+	return append(changedKeys("", c.withoutServices(), next.withoutServices()), ChangedServiceKeys(c.Services, next.Services, limit)...)
+}
+
+func (c *Config) withoutServices() any {
+	return keyTreeOf((*yaml.Node)(mapOf().write(grammar(newCheckFormat(nil), nil, nil).fields, c))) // Spec.Services is empty
+}
+
+// ChangedServiceKeys is ChangedKeys for services alone.
+func ChangedServiceKeys(old, next state.ServiceList, limit int) (keys []string) {
+	for was, now := range old.Changes(next) {
+		if keys = append(keys, changedKeys("services", serviceTree(was), serviceTree(now))...); len(keys) > limit {
+			break
+		}
+	}
+	return keys
+}
+
+// serviceTree returns a map with one service, or for nil with none.
+func serviceTree(v *rota.Service) keyTree {
+	if v == nil {
+		return nil
+	}
+	written := asConfigured(v)
+	keys, endpoints := keyTreeOf((*yaml.Node)(serviceNode(written))).(keyTree), keyTree{}
+	for _, e := range slices.Concat(written.Endpoints, written.ByName) {
+		endpoints[e.Key()] = keyTreeOf((*yaml.Node)(endpointNode(e)))
+	}
+	keys["endpoints"] = endpoints
+	return keyTree{v.Name.Short(): keys}
+}
+
+// ChangedDefinitionKeys is ChangedKeys for what requests have written. Both may be nil.
+func ChangedDefinitionKeys(was, next *state.Added) []string {
+	return changedKeys("", definitionTree(was), definitionTree(next))
+}
+
+func definitionTree(a *state.Added) keyTree {
+	endpoints := keyTree{}
+	keys := keyTree{"endpoints": endpoints}
+	if a == nil {
+		return keys
+	}
+	_ = json.Unmarshal([]byte(a.Settings), &keys) // it may be empty
+	for _, e := range a.Endpoints {
+		var x any
+		_ = json.Unmarshal([]byte(e.Text), &x)
+		if address, short := x.(string); short {
+			x = keyTree{"address": address}
+		}
+		endpoints[e.Key] = x
+	}
+	return keys
+}
+
+// keyTreeOf returns a keyTree for a map, and otherwise something that is equal only for equal values.
+func keyTreeOf(n *yaml.Node) any {
+	if n == nil || n.Kind != yaml.MappingNode || n.Column != 0 { // see secretNode
+		return n
+	}
+	out := keyTree{}
+	for pair := range slices.Chunk(n.Content, 2) {
+		out[pair[0].Value] = keyTreeOf(pair[1])
+	}
+	return out
+}
+
+func changedKeys(path string, was, now any) (keys []string) {
+	a, wasMap := was.(keyTree)
+	b, isMap := now.(keyTree)
+	switch {
+	case reflect.DeepEqual(was, now):
+		return nil
+	case was == nil:
+		return []string{"+" + path}
+	case now == nil:
+		return []string{"-" + path}
+	case !wasMap || !isMap:
+		return []string{path}
+	}
+	both := keyTree{}
+	maps.Copy(both, a)
+	maps.Copy(both, b)
+	for _, key := range slices.Sorted(maps.Keys(both)) {
+		keys = append(keys, changedKeys(strings.TrimPrefix(path+"."+key, "."), a[key], b[key])...)
+	}
+	return keys
 }

@@ -3,17 +3,132 @@ package config
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"strings"
 	"time"
 
 	"github.com/rota-dns/rota/internal/config/syntax"
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // top is what the outermost map is called in messages.
 const top = "the configuration"
+
+// grammar is the format with these checks and types of publishers and receivers.
+func grammar(checks *checkFormat, publishers []settings.PublisherKind, receivers []settings.ReceiverKind) object {
+	return object{fields: []field{
+		{key: "$schema", doc: "For editors.", shape: plainText},
+		{key: "version", doc: "Of the format: 1.", shape: integer(1, 1), bind: byHand(func(*Config) any { return 1 })},
+		{
+			key: "include", doc: "Patterns of files to merge in, relative to this file: maps merge, lists append, a scalar set twice is an error.",
+			shape: list{of: required, single: true},
+		},
+		{key: "node", doc: "This process.", shape: object{fields: nodeKeys}, bind: writeOnly(nodeKeys, func(c *Config) any { return &c.Node })},
+		{key: "log", doc: "What is logged, how and where.", shape: object{fields: logKeys}, bind: writeOnly(logKeys, func(c *Config) any { return &c.Log })},
+		{key: "metrics", doc: "Metrics.", shape: object{fields: metricsKeys}, bind: writeOnly(metricsKeys, func(c *Config) any { return &c.Metrics })},
+		{key: "api", doc: "The HTTP API, the page and the metrics.", shape: object{fields: apiKeys}, bind: writeOnly(apiKeys, func(c *Config) any { return &c.API })},
+		{key: "cluster", doc: "How nodes agree.", shape: object{fields: clusterKeys}, bind: writeOnly(clusterKeys, func(c *Config) any { return &c.Cluster })},
+		{
+			key: "vantage", doc: "Which vantages vote, and the quorum.", shape: object{fields: vantageKeys},
+			bind: byHand(func(c *Config) any { return mapOf().write(vantageKeys, &c.Spec.Quorum).write(vantageKeys, c) }),
+		},
+		{
+			key: "dns", doc: "rota's own authoritative name server; leave out to have none.", shape: object{fields: dnsKeys},
+			bind: writeOnly(dnsKeys, func(c *Config) any { return c.DNS }),
+		},
+		{
+			key: "keys", doc: "TSIG keys.", shape: dict{what: "key", of: object{name: "key", fields: tsigKeys}},
+			bind: byHand(func(c *Config) any { keys, _ := c.publishNodes(); return keys }),
+		},
+		{
+			key: "publish", doc: "Publishers: the name servers and providers that rota updates.",
+			shape: dict{what: "publisher", key: publisherName, of: publisherShape(publishers)},
+			bind:  byHand(func(c *Config) any { _, publishers := c.publishNodes(); return publishers }),
+		},
+		{
+			key: "ownership", doc: "Which records are rota's.", shape: object{fields: ownershipKeys},
+			bind: writeOnly(ownershipKeys, func(c *Config) any { return &c.Ownership }),
+		},
+		{
+			key: "safety", doc: "Limits on what health checks may remove; services may have their own.",
+			shape: object{name: "safety", fields: safetyKeys},
+		},
+		{
+			key: "checks", doc: "Named checks.", shape: dict{what: "check", key: checkName, of: either{
+				checks.typed,
+				scalar{want: "a URL with {}", json: "string", parseCheck: func(f *checkFormat, s string) error { _, err := f.parseURL(s); return err }},
+			}},
+			// Those of services stand there. The others let this machine read what they name, so they count as well.
+			bind: byHand(func(c *Config) any {
+				idle := mapOf()
+				for _, u := range c.IdleChecks {
+					u.Check = new(c.shownCheck(u.Check))
+					idle.set(u.Check.Name, idleCheckNode(u))
+				}
+				return idle
+			}),
+		},
+		{
+			key: "sites", doc: "Which site serves which clients, in services with policy.place.",
+			shape: dict{what: "site", key: siteName, of: object{name: "site", fields: siteKeys}},
+			bind: byHand(func(c *Config) any {
+				sites := mapOf()
+				for _, s := range c.Spec.Sites {
+					sites.set(s.Name, mapOf().write(siteKeys, &s))
+				}
+				return sites
+			}),
+		},
+		{key: "defaults", doc: "Defaults of services and checks.", shape: object{fields: defaultsKeys}},
+		{
+			key: "services", doc: "Domain names and the endpoints that can answer for them.",
+			shape: servicesShape(), zero: true,
+			bind: byHand(func(c *Config) any {
+				services := mapOf()
+				for _, v := range c.Spec.Services { // of Config.shown
+					services.set(v.Name.Short(), serviceNode(v))
+				}
+				return services
+			}),
+		},
+		{
+			key: "discover", doc: "Services and endpoints from elsewhere.",
+			shape: list{of: variants{name: "discover", tag: "type", kind: "source", of: discoverTypes()}, most: maxDiscover},
+			bind: byHand(func(c *Config) any {
+				var templates []*mapping
+				for _, t := range c.Spec.Registers {
+					templates = append(templates, registerNode(t))
+				}
+				for _, k := range c.Kubernetes {
+					templates = append(templates, kubernetesNode(k))
+				}
+				for _, f := range c.TargetFiles {
+					templates = append(templates, filesNode(f))
+				}
+				if c.Offer != nil {
+					templates = append(templates, mapOf("type", "api").write(offerKeys, c.Offer))
+				}
+				return templates
+			}),
+		},
+		{
+			key: "maintenance", doc: "Maintenance windows.", shape: list{of: object{name: "maintenance", fields: maintenanceKeys}},
+			bind: byHand(func(c *Config) any { return mapsOf(maintenanceKeys, c.Spec.Maintenance) }),
+		},
+		{
+			key: "notify", doc: "Receivers of notifications.",
+			shape: list{of: receiverShape(receivers), most: MaxReceivers},
+			bind: byHand(func(c *Config) any {
+				var all []*mapping
+				for i := range c.Receivers {
+					all = append(all, receiverNode(&c.Receivers[i]))
+				}
+				return all
+			}),
+		},
+	}}
+}
 
 func word(ws ...string) scalar { return scalar{want: humanize.OneOf(ws), json: "string", words: ws} }
 
@@ -201,179 +316,8 @@ func placed(s scalar) shape { return either{secretObject(), s} }
 // material is a certificate or key in PEM: a path, or one of the forms of a secret.
 func material() shape { return either{secretObject(), pathname} }
 
-// autoTLS has rota make a listener's certificate.
-const autoTLS = "auto"
-
-// certificateKeys are the files of a listener's certificate. authority is that of the other side, if it has one.
-func certificateKeys[T any](cert, key func(*T) *string, authority ...field) []field {
-	return append([]field{
-		{key: "cert", doc: "PEM file of the certificate chain.", shape: pathname, bind: toPath(cert)},
-		{key: "key", doc: "PEM file of the private key.", shape: pathname, bind: toSecretPath(key)},
-	}, authority...)
-}
-
-// inlineCheck takes a check as services write it: a name, a URL, {use: NAME, …} or {type: KIND, …}.
-type inlineCheck struct{}
-
-// checkWord is an inlineCheck that is one word.
-var checkWord = scalar{want: "the name of a check or a URL with {}", json: "string", parse: filledLine}
-
-func (s inlineCheck) check(x *examiner, n *syntax.Node, what string) {
-	switch {
-	case n.Kind == syntax.Scalar:
-		checkWord.check(x, n, what)
-	case n.Kind == syntax.Map && n.Has("use") && n.Has("type"):
-		x.refuse(n, "", "%s has both use and type", what)
-	case n.Kind == syntax.Map && n.Has("use"):
-		x.checks.use.check(x, n, what)
-	case n.Kind == syntax.Map && !n.Has("type"):
-		x.refuse(n, `write a URL such as "https://{}/health", or {type: tcp, port: N}`, "%s has neither use nor type", what)
-	case n.Kind == syntax.Map:
-		x.checks.typed.check(x, n, what)
-	default:
-		x.wrongKind(s, n, what)
-	}
-}
-
 // publishUse takes what a service is published by: a name, a URL, or a list of them.
 var publishUse = list{of: scalar{want: "the name of a publisher or a URL", json: "string", parse: filledLine}, single: true, least: 1}
-
-var ownershipKeys = []field{
-	{
-		key: "registry", doc: "none (default): fence and compare; txt: external-dns' TXT records beside each RRset, too.",
-		shape: word(string(RegistryNone), string(RegistryTXT)), bind: to(func(o *Ownership) any { return &o.Registry }),
-	},
-	{key: "owner", doc: "In the fence record and the registry. Default: the node's name; with raft the cluster's id.", shape: required, bind: to(func(o *Ownership) any { return &o.Owner })},
-	{
-		key: "prefix", doc: "Before the names of the registry's records. Default: _rota.",
-		shape: scalar{want: "a prefix such as _rota.", json: "string", parse: parsePrefix}, bind: to(func(o *Ownership) any { return &o.Prefix }),
-	},
-}
-
-// grammar is the format with these checks and types of publishers and receivers.
-func grammar(checks *checkFormat, publishers []settings.PublisherKind, receivers []settings.ReceiverKind) object {
-	return object{fields: []field{
-		{key: "$schema", doc: "For editors.", shape: plainText},
-		{key: "version", doc: "Of the format: 1.", shape: integer(1, 1), bind: byHand(func(*Config) any { return 1 })},
-		{
-			key: "include", doc: "Patterns of files to merge in, relative to this file: maps merge, lists append, a scalar set twice is an error.",
-			shape: list{of: required, single: true},
-		},
-		{key: "node", doc: "This process.", shape: object{fields: nodeKeys}, bind: writeOnly(nodeKeys, func(c *Config) any { return &c.Node })},
-		{key: "log", doc: "What is logged, how and where.", shape: object{fields: logKeys}, bind: writeOnly(logKeys, func(c *Config) any { return &c.Log })},
-		{key: "metrics", doc: "Metrics.", shape: object{fields: metricsKeys}, bind: writeOnly(metricsKeys, func(c *Config) any { return &c.Metrics })},
-		{key: "api", doc: "The HTTP API, the page and the metrics.", shape: object{fields: apiKeys}, bind: writeOnly(apiKeys, func(c *Config) any { return &c.API })},
-		{key: "cluster", doc: "How nodes agree.", shape: object{fields: clusterKeys}, bind: writeOnly(clusterKeys, func(c *Config) any { return &c.Cluster })},
-		{
-			key: "vantage", doc: "Which vantages vote, and the quorum.", shape: object{fields: vantageKeys},
-			bind: byHand(func(c *Config) any { return mapOf().write(vantageKeys, &c.Spec.Quorum).write(vantageKeys, c) }),
-		},
-		{
-			key: "dns", doc: "rota's own authoritative name server; leave out to have none.", shape: object{fields: dnsKeys},
-			bind: writeOnly(dnsKeys, func(c *Config) any { return c.DNS }),
-		},
-		{
-			key: "keys", doc: "TSIG keys.", shape: dict{what: "key", of: object{name: "key", fields: tsigKeys}},
-			bind: byHand(func(c *Config) any { keys, _ := c.publishNodes(); return keys }),
-		},
-		{
-			key: "publish", doc: "Publishers: the name servers and providers that rota updates.",
-			shape: dict{what: "publisher", key: publisherName, of: publisherShape(publishers)},
-			bind:  byHand(func(c *Config) any { _, publishers := c.publishNodes(); return publishers }),
-		},
-		{
-			key: "ownership", doc: "Which records are rota's.", shape: object{fields: ownershipKeys},
-			bind: writeOnly(ownershipKeys, func(c *Config) any { return &c.Ownership }),
-		},
-		{
-			key: "safety", doc: "Limits on what health checks may remove; services may have their own.",
-			shape: object{name: "safety", fields: safetyKeys},
-		},
-		{
-			key: "checks", doc: "Named checks.", shape: dict{what: "check", key: checkName, of: either{
-				checks.typed,
-				scalar{want: "a URL with {}", json: "string", parseCheck: func(f *checkFormat, s string) error { _, err := f.parseURL(s); return err }},
-			}},
-			// Those of services stand there. The others let this machine read what they name, so they count as well.
-			bind: byHand(func(c *Config) any {
-				idle := mapOf()
-				for _, u := range c.IdleChecks {
-					u.Check = new(c.shownCheck(u.Check))
-					idle.set(u.Check.Name, idleCheckNode(u))
-				}
-				return idle
-			}),
-		},
-		{
-			key: "sites", doc: "Which site serves which clients, in services with policy.place.",
-			shape: dict{what: "site", key: siteName, of: object{name: "site", fields: siteKeys}},
-			bind: byHand(func(c *Config) any {
-				sites := mapOf()
-				for _, s := range c.Spec.Sites {
-					sites.set(s.Name, mapOf().write(siteKeys, &s))
-				}
-				return sites
-			}),
-		},
-		{key: "defaults", doc: "Defaults of services and checks.", shape: object{fields: defaultsKeys}},
-		{
-			key: "services", doc: "Domain names and the endpoints that can answer for them.",
-			shape: servicesShape(), zero: true,
-			bind: byHand(func(c *Config) any {
-				services := mapOf()
-				for _, v := range c.Spec.Services { // of Config.shown
-					services.set(v.Name.Short(), serviceNode(v))
-				}
-				return services
-			}),
-		},
-		{
-			key: "discover", doc: "Services and endpoints from elsewhere.",
-			shape: list{of: variants{name: "discover", tag: "type", kind: "source", of: discoverTypes()}, most: maxDiscover},
-			bind: byHand(func(c *Config) any {
-				var templates []*mapping
-				for _, t := range c.Spec.Registers {
-					templates = append(templates, registerNode(t))
-				}
-				for _, k := range c.Kubernetes {
-					templates = append(templates, kubernetesNode(k))
-				}
-				for _, f := range c.TargetFiles {
-					templates = append(templates, filesNode(f))
-				}
-				if c.Offer != nil {
-					templates = append(templates, mapOf("type", "api").write(offerKeys, c.Offer))
-				}
-				return templates
-			}),
-		},
-		{
-			key: "maintenance", doc: "Maintenance windows.", shape: list{of: object{name: "maintenance", fields: maintenanceKeys}},
-			bind: byHand(func(c *Config) any { return mapsOf(maintenanceKeys, c.Spec.Maintenance) }),
-		},
-		{
-			key: "notify", doc: "Receivers of notifications.",
-			shape: list{of: receiverShape(receivers), most: MaxReceivers},
-			bind: byHand(func(c *Config) any {
-				var all []*mapping
-				for i := range c.Receivers {
-					all = append(all, receiverNode(&c.Receivers[i]))
-				}
-				return all
-			}),
-		},
-	}}
-}
-
-func publisherName(s string) error {
-	if s == rota.Embedded {
-		return fmt.Errorf("publisher %q is rota's own name server and cannot be defined", s)
-	}
-	if s == "" || len(s) > 300 || strings.ContainsAny(s, " \t\n,{}\"'") || strings.Contains(s, "://") {
-		return fmt.Errorf("%q is no name: want a word without spaces, quotes, commas and braces", short(s))
-	}
-	return nil
-}
 
 // checkName refuses names that read like URLs or would not fit into one word of a command.
 func checkName(s string) error {
@@ -383,9 +327,16 @@ func checkName(s string) error {
 	return nil
 }
 
-func parseQuorum(s string) error {
-	if s == "" {
-		return errors.New("is empty")
+var prefix = scalar{want: "a prefix such as 10.0.0.0/8", json: "string", parse: func(s string) error {
+	if _, err := netip.ParseAddr(s); err == nil {
+		return nil
 	}
-	return rota.Quorum{Need: s}.CheckNeed()
-}
+	p, err := netip.ParsePrefix(s)
+	switch {
+	case err != nil:
+		return fmt.Errorf("%q is no prefix: want one such as 10.0.0.0/8", s)
+	case p != p.Masked():
+		return fmt.Errorf("%s has host bits set: write %s", s, p.Masked())
+	}
+	return nil
+}}

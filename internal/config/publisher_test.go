@@ -405,3 +405,27 @@ func TestOwnership(t *testing.T) {
 		}
 	}
 }
+
+func TestOwnerFitsIntoTheFence(t *testing.T) {
+	fits, long := strings.Repeat("ä", 21)+"xx", strings.Repeat("ä", 21)+"xxx" // six bytes each, URL-encoded
+	published := "\nservices: {a.example.org: {endpoints: [192.0.2.1], publish: \"rfc2136://a\"}}"
+	parse(t, "ownership: {owner: "+fits+"}"+published)
+	if ps := problems(t, "ownership: {owner: "+long+"}"); len(ps) != 1 || !strings.Contains(said(ps), "1:20: ownership: owner takes 129 bytes") {
+		t.Error(said(ps))
+	}
+	if ps := problems(t, "node: {name: "+long+"}"+published); len(ps) != 1 || !strings.Contains(said(ps), "1:14: node: name is the owner, too, and takes 129 bytes") {
+		t.Error(said(ps))
+	}
+	parse(t, "node: {name: "+long+"}") // nobody is told who owns what
+	parse(t, "node: {name: "+long+"}\nownership: {owner: a}"+published)
+}
+
+// The name of a node would be another one after a change of leader.
+func TestOwnerOfMany(t *testing.T) {
+	const alone, many = "node: {name: a}\n", "node: {name: a}\ncluster: {election: raft}\n"
+	for in, want := range map[string]string{alone: "a", many: "", many + "ownership: {owner: web}": "web", alone + "ownership: {owner: web}": "web"} {
+		if got := parse(t, in).Ownership.Owner; got != want {
+			t.Errorf("%s: owner %q, want %q", in, got, want)
+		}
+	}
+}

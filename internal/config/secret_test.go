@@ -5,14 +5,19 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"go.yaml.in/yaml/v4"
 
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/notify"
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -239,5 +244,116 @@ func TestSecretOfCheck(t *testing.T) {
 		if err == nil && (strings.Count(said(got.Warnings), "is read without") != min(1, len(c.warning)) || !strings.Contains(said(got.Warnings), c.warning)) {
 			t.Errorf("%q: warnings %s, want %q", c.text, said(got.Warnings), c.warning)
 		}
+	}
+}
+
+func TestReadPlace(t *testing.T) {
+	dir := t.TempDir()
+	write := func(name string, text []byte) string {
+		path := filepath.Join(dir, name)
+		if err := os.WriteFile(path, text, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	secret := write("secret", []byte(" s3cret\r\n"))
+	blank, big := write("blank", []byte(" \n")), write("big", bytes.Repeat([]byte("s3cret"), 1<<18))
+	pipe := filepath.Join(dir, "pipe")
+	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	o := Options{Env: environment("TOKEN", "t0ken\n", "BLANK", " ", "CREDENTIALS_DIRECTORY", dir)}
+	for p, want := range map[rota.SecretSource]string{"file:" + rota.SecretSource(secret): " s3cret\r\n", "env:TOKEN": "t0ken\n", "credential:secret": " s3cret\r\n"} {
+		if got, err := ReadPlace(p, o); err != nil || string(got) != want {
+			t.Errorf("%s is %q, %v; want %q", p, got, err, want)
+		}
+	}
+	for p, want := range map[rota.SecretSource]string{
+		"":                                 `"" is no reference to a secret: want file:PATH, env:NAME or credential:NAME`,
+		"file:":                            `"file:" is no reference to a secret: want file:PATH, env:NAME or credential:NAME`,
+		"https://x/":                       `"https://x/" is no reference to a secret: want file:PATH, env:NAME or credential:NAME`,
+		"file:secret":                      "file:secret is no absolute path",
+		"file:/none/such":                  "file /none/such: no such file",
+		"file:" + rota.SecretSource(dir):   "file " + dir + ": is a directory; name a file, which may hold include: [DIRECTORY/*.yaml]",
+		"file:" + rota.SecretSource(pipe):  "file " + pipe + ": is no regular file (p---------)",
+		"file:" + rota.SecretSource(blank): "file " + blank + " is empty",
+		"file:" + rota.SecretSource(big):   "file " + big + ": is larger than 1 MiB, the limit",
+		"env:NONE":                         "environment variable NONE is not set",
+		"env:BLANK":                        "environment variable BLANK is empty",
+		"credential:none":                  "credential " + dir + "/none: no such file",
+		"credential:../" + "etc/passwd":    "credential:../etc/passwd is no name of a credential",
+		"credential:..":                    "credential " + filepath.Dir(dir) + ": is a directory; name a file, which may hold include: [DIRECTORY/*.yaml]",
+	} {
+		got, err := ReadPlace(p, o)
+		if err == nil || err.Error() != want || got != nil || strings.Contains(err.Error(), "s3cret") {
+			t.Errorf("%s: %q, %v; want %s", p, got, err, want)
+		}
+	}
+	if _, err := ReadPlace("credential:x", Options{Env: environment()}); err == nil || err.Error() != `credential "x": systemd passed no credentials to this process` {
+		t.Error(err)
+	}
+}
+
+// rootsFiles is a tree whose files below /etc, except certificates, only root may read.
+type rootsFiles struct{ tree }
+
+func (r rootsFiles) Read(name string, limit int) (string, fs.FileMode, error) {
+	if _, exists := r.tree[name]; exists && strings.HasPrefix(name, "/etc/") && !strings.HasSuffix(name, ".crt") {
+		return "", 0, fmt.Errorf("may not be read by this user: %w", fs.ErrPermission)
+	}
+	return r.tree.Read(name, limit)
+}
+
+// A file in /etc/rota and the credential of its name are the same secret, for root and for the user of the unit.
+func TestFileAndCredential(t *testing.T) {
+	const file, passed = "ZmlsZSBvZiByb290", "cGFzc2VkIGJ5IHN5c3RlbWQ="
+	files := tree{
+		"/etc/rota/tsig.key": file, "/etc/bind/tsig.key": file, "/run/credentials/tsig.key": passed,
+		"/etc/rota/new.key": file, "/run/credentials/new.key": "\n", "/etc/rota/own.key": file,
+	}
+	for _, c := range []struct {
+		secret          string
+		unit, permitted bool
+		want            string // the secret, or a part of the error
+	}{
+		{"{file: tsig.key}", true, false, passed},
+		{"{file: tsig.key}", true, true, file}, // a reload gets the newer one
+		{"{credential: tsig.key}", true, true, passed},
+		{"{credential: tsig.key}", false, true, file},
+		{"{credential: none}", false, true, "systemd passed no credentials"},
+		{"{file: /etc/bind/tsig.key}", true, false, "LoadCredential=tsig.key:/etc/bind/tsig.key with `systemctl edit rota`, write {credential: tsig.key}"},
+		{"{file: own.key}", true, false, "run `rota secret add own.key` if you have not yet; in any case, restart rota"},
+		{"{file: new.key}", true, false, "restart rota"},
+	} {
+		o := options(files)
+		if o.Env = environment(); c.unit {
+			o.Env = environment("CREDENTIALS_DIRECTORY", "/run/credentials")
+		}
+		if !c.permitted {
+			o.filesystem = rootsFiles{files}
+		}
+		var got string
+		if cfg, err := Parse("/etc/rota/rota.yaml", []byte("keys: {k: {secret: "+c.secret+"}}"), o); err != nil {
+			got = err.Error()
+		} else {
+			got = cfg.Keys["k"].Secret.Reveal()
+		}
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%+v: got %s", c, got)
+		}
+	}
+}
+
+// Listeners read their private keys later, by the path.
+func TestPrivateKeyAsCredential(t *testing.T) {
+	o := options(nil)
+	o.filesystem = rootsFiles{tree{"/etc/rota/api.crt": certPEM, "/etc/rota/api.key": keyPEM, "/run/credentials/api.key": keyPEM}}
+	o.Env = environment("CREDENTIALS_DIRECTORY", "/run/credentials")
+	c, err := Parse("/etc/rota/rota.yaml", []byte("api: {tls: {cert: api.crt, key: api.key}}"), o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := string(c.Effective()); !strings.Contains(got, "/run/credentials/api.key") {
+		t.Errorf("the key is not the credential:\n%s", got)
 	}
 }

@@ -1,10 +1,7 @@
 package config
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -121,28 +118,6 @@ func (b *serviceBuilder) service(name rota.Name, e syntax.Entry, named bool) rot
 	return v
 }
 
-// warnIfAllAreOut warns if the key `state` takes out all endpoints of an address family.
-func warnIfAllAreOut(r *syntax.Report, v *rota.Service, at syntax.Place, what string) {
-	inUse := func(e rota.Endpoint) bool { return e.State == "" }
-	if v.Shared || slices.ContainsFunc(v.ByName, inUse) {
-		return
-	}
-	for _, family := range []rota.Type{rota.TypeA, rota.TypeAAAA} {
-		var all, out int
-		for i := range v.Endpoints {
-			if e := &v.Endpoints[i]; rota.AddressType(e.Address) == family {
-				all++
-				out += rota.OneIf(e.State != "")
-			}
-		}
-		if out > 0 && out == all {
-			accepted := v.AcceptsRisk(rota.RiskInValidate(rota.WarnAllOut).Condition)
-			warnOfRisk(r, accepted, at, "remove `state` from an endpoint, or remove these endpoints",
-				"%s: all endpoints for its %v records have `state`, so their clients have no endpoint to move to", what, family)
-		}
-	}
-}
-
 // answerable checks the policy and the records of a service or template against those who answer for it.
 func (b *serviceBuilder) answerable(v *rota.Service, n *syntax.Node, what string) {
 	b.byClient(v, n, what)
@@ -233,153 +208,107 @@ func zoneList(zones []rota.Name) string {
 	return strings.Join(short, ", ")
 }
 
-func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
-
-// endpoint reads one endpoint. Without a right address the rest of it is judged all the same.
-func (s *scope) endpoint(n *syntax.Node) (ep rota.Endpoint, ok bool) {
-	ep = rota.Endpoint{Weight: 1, Priority: 1, Checks: s.own}
-	var inURL *syntax.Node
-	switch n.Kind {
-	case syntax.Scalar:
-		if strings.Contains(n.Text, "://") {
-			inURL = n
-			if at := s.hostOfURL(n); at != nil {
-				ok = s.addressOrHost(at, &ep)
-			}
-			break
-		}
-		ok = s.addressOrHost(n, &ep)
-	case syntax.Map:
-		ep = s.endpointMap(n, ep)
-		ok = ep.Address.IsValid() || ep.Name != ""
-		s.addressOrAlias(n)
-		ep.Checks = s.checksOf(n, &ep)
-		if n.Has("check") && n.Has("checks") {
-			s.Fail(n.At, "", "endpoint %s has both check and checks", textOr(n.Get("address"), ""))
-		}
-	}
-	if inURL != nil {
-		if u, ok := s.urlCheck(inURL, endpointTemplate(inURL.Text)); ok {
-			ep.Checks = []rota.Use{u}
-		}
-		return ep, ok
-	}
-	said := slices.ContainsFunc(ep.Checks, func(u rota.Use) bool { return u.Check.Kind == rota.KindAgent })
-	switch {
-	case said && ep.Agent == "":
-		s.Warn(n.At, "write agent: NAME, the name of a token of role agent", "%s: only operators can report the state of endpoint %s: it has a check of type agent and names no agent", s.what, ep.Address)
-	case !said && ep.Agent != "" && !s.refused:
-		s.Warn(n.Get("agent").At, "add {type: agent} to its checks", "%s: agent has no effect: endpoint %s has no check of type agent", s.what, ep.Address)
-	}
-	return ep, ok
+func servicesShape() shape {
+	return dict{what: "service", keys: domainNames, key: parsed(parseHost), of: service()}
 }
 
-// endpointMap reads the keys of an endpoint on top of its defaults.
-func (s *scope) endpointMap(n *syntax.Node, ep rota.Endpoint) rota.Endpoint {
-	s.read(endpointKeys, []*syntax.Node{n}, &ep)
-	return ep
+func service() object {
+	return object{name: "service", fields: slices.Concat(configuredKeys, serviceKeys, timingKeys)}
 }
 
-// warnLoopback says once what is odd about the loopback addresses that were read.
-func (s *scope) warnLoopback(why string) {
-	if len(s.loopback) == 0 {
+// configuredKeys are what a service has that is configured and not made of a template.
+var configuredKeys = []field{
+	{
+		key: "endpoints", request: allowed, doc: "Addresses that can answer, or host names that have them.",
+		shape: list{of: endpoint(), least: 1, most: rota.MaxEndpoints}, must: true,
+	},
+	{
+		key: "disabled", request: allowed,
+		doc: "true: its records stay as they are, whatever its checks say, and these come at slow_interval.", shape: boolean,
+		bind: to(func(v *rota.Service) any { return &v.Disabled }),
+	},
+	{
+		key: "shared", doc: "true: Kubernetes clusters that share this name add their endpoints.", shape: boolean,
+		bind: to(func(v *rota.Service) any { return &v.Shared }),
+	},
+}
+
+// serviceKeys are what a service has beside its endpoints and timing, whether it is configured or made of a template. Checks and publishers are read by
+// hand, and safety on top of what stands for all services.
+var serviceKeys = []field{
+	{
+		key: "ttl", request: allowed, doc: "Of the records, in seconds or as a duration. Default: 30s.", shape: ttl, zero: true,
+		bind: to(func(v *rota.Service) any { return &v.TTL }),
+	},
+	{
+		key: "zone", request: allowed, doc: "Zone that holds the name. Default: found.", shape: domain,
+		bind: to(func(v *rota.Service) any { return &v.Zone }),
+	},
+	{key: "check", request: allowed, doc: "One check: a name, or a URL with {} for the address.", shape: inlineCheck{}},
+	{key: "checks", request: allowed, doc: "Checks, in order.", shape: list{of: inlineCheck{}, most: maxChecks}},
+	{
+		key: "policy", request: allowed, doc: "How an answer is picked.", shape: object{name: "policy", fields: policyKeys},
+		bind: inside(policyKeys, func(v *rota.Service) any { return &v.Policy }),
+	},
+	{
+		key: "records", request: allowed,
+		doc: "HTTPS and SRV records that change together with the addresses.", shape: object{name: "records", fields: recordsKeys},
+		bind: by(readRecords, func(v *rota.Service) any { return mapOf().write(recordsKeys, v.Records) }),
+	},
+	{
+		key: "safety", request: allowed,
+		doc: "Limits on what health checks may remove.", shape: object{name: "safety", fields: safetyKeys},
+		bind: byHand(func(v *rota.Service) any { return mapOf().write(safetyKeys, &v.Safety) }),
+	},
+	{
+		key: "publish", request: allowed,
+		doc: "Publishers by name, or a URL such as rfc2136://SERVER/ZONE?key=NAME.", shape: publishUse,
+		bind: byHand(func(v *rota.Service) any { return v.Publish }),
+	},
+	{key: "labels", request: allowed, doc: "For matching.", shape: labels, bind: to(func(v *rota.Service) any { return &v.Labels })},
+	acceptRisksKey("Conditions of a failover whose risks you have chosen, so that rota does not count them. Replaces the list in defaults."),
+}
+
+// defaultsKeys are what services and checks have that say nothing. Timing is read with each check.
+var defaultsKeys = slices.Concat([]field{
+	{key: "ttl", doc: "Default: 30s.", shape: ttl, bind: to(func(v *rota.Service) any { return &v.TTL })},
+	acceptRisksKey("Conditions of a failover whose risks you have chosen, for all services without a list of their own."),
+}, timingKeys)
+
+// acceptRisksKey returns the key accept_risks. The list of a service replaces that of defaults, so an empty list
+// accepts nothing.
+func acceptRisksKey(doc string) field {
+	return field{
+		key: "accept_risks", request: allowed, doc: doc,
+		shape: list{of: word(conditionWords(rota.FailoverConditions())...), single: true},
+		bind:  by(readAcceptedRisks, func(v *rota.Service) any { return conditionWords(v.AcceptRisks) }),
+	}
+}
+
+// readAcceptedRisks stores the conditions in a fixed order and once each, so that a reordered list changes no service.
+func readAcceptedRisks(_ *scope, n *syntax.Node, v *rota.Service) {
+	written := textsOf(n)
+	v.AcceptRisks = nil
+	for _, c := range rota.FailoverConditions() {
+		if slices.Contains(written, string(c)) {
+			v.AcceptRisks = append(v.AcceptRisks, c)
+		}
+	}
+}
+
+// warnOfRisk warns of a row of rota.Risks. If the risk is accepted, it gives a note, which `rota validate --strict` does
+// not count.
+func warnOfRisk(r *syntax.Report, accepted bool, at syntax.Place, hint, format string, args ...any) {
+	if accepted {
+		r.Note(at, rota.RiskIsAccepted, fmt.Sprintf(format, args...))
 		return
 	}
-	which := s.loopback[0].Text + " is a loopback address"
-	if n := len(s.loopback); n > 1 {
-		which = fmt.Sprintf("%s and %d more are loopback addresses", s.loopback[0].Text, n-1)
-	}
-	s.Warn(s.loopback[0].At, "", "%s: %s: %s", s.what, which, why)
+	r.Warn(at, hint, format, args...)
 }
 
-// addressOrHost reads the address or the host name of an endpoint.
-func (s *scope) addressOrHost(n *syntax.Node, ep *rota.Endpoint) (ok bool) {
-	host, err := parseEndpointHost(n.Text)
-	switch {
-	case errors.Is(err, errNoHost):
-		ep.Address, ok = s.address(n)
-		return ok
-	case err != nil:
-		s.Fail(n.At, "", "%s: %v", s.what, err)
-		return false
+func conditionWords(conditions []rota.FailoverCondition) (words []string) {
+	for _, c := range conditions {
+		words = append(words, string(c))
 	}
-	ep.Name = host
-	return true
-}
-
-func (s *scope) address(n *syntax.Node) (netip.Addr, bool) {
-	if n == nil {
-		return netip.Addr{}, false
-	}
-	a, doubt, err := parseAddress(n.Text)
-	if err != nil {
-		s.Fail(n.At, "", "%s: %v", s.what, err)
-		return a, false
-	}
-	switch {
-	case doubt != "" && a.IsLoopback():
-		s.loopback = append(s.loopback, n)
-	case doubt != "":
-		s.Warn(n.At, "", "%s: %s", s.what, doubt)
-	}
-	return a, true
-}
-
-// endpointTemplate puts {} where the address of an endpoint's URL is.
-func endpointTemplate(s string) string {
-	scheme, rest, _ := strings.Cut(s, "://")
-	hostport, path := rest, ""
-	if i := strings.IndexAny(rest, "/?"); i >= 0 {
-		hostport, path = rest[:i], rest[i:]
-	}
-	_, port, _ := splitHostPort(hostport)
-	if port != "" {
-		port = ":" + port
-	}
-	return scheme + "://{}" + port + path
-}
-
-// hostOfURL returns what stands for the host in the URL of an endpoint, or nil when that is refused.
-func (s *scope) hostOfURL(n *syntax.Node) *syntax.Node {
-	_, rest, _ := strings.Cut(n.Text, "://")
-	hostport := rest
-	if i := strings.IndexAny(rest, "/?"); i >= 0 {
-		hostport = rest[:i]
-	}
-	if hostport == "{}" || strings.HasPrefix(hostport, "{}:") {
-		s.Fail(n.At, "{} belongs to check:, where it stands for each endpoint's address", "%s: an endpoint needs an address", s.what)
-		return nil
-	}
-	// In a URL the % before a zone is written %25 (RFC 6874); many write it as it is.
-	h, _, err := splitHostPort(strings.Replace(hostport, "%25", "%", 1))
-	if err != nil {
-		s.Fail(n.At, "", "%s: %q: %v", s.what, short(n.Text), err)
-		return nil
-	}
-	at := *n
-	at.Text = h
-	return &at
-}
-
-// readSafety reads a safety map on top of another.
-func readSafety(in *input, n *syntax.Node, base rota.Safety) rota.Safety {
-	if n == nil {
-		return base
-	}
-	s := base
-	in.readMap(safetyKeys, n, &s)
-	cname := n.Get("fallback").Get("cname")
-	if cname != nil && s.Fallback != "" {
-		warnOfTarget(in.Report, cname.At, "the fallback", s.Fallback, "")
-	}
-	switch {
-	case s.OnAllDown == rota.OnAllDownFallback && s.Fallback == "" && !n.Has("fallback"):
-		in.Fail(cmp.Or(n.Get("on_all_down"), n).At, "", "on_all_down: fallback needs fallback: {cname: NAME}")
-	case s.OnAllDown != rota.OnAllDownFallback && cname != nil:
-		in.Warn(cname.At, "write on_all_down: fallback", "fallback is never answered: on_all_down is %s", s.OnAllDown)
-		s.Fallback = ""
-	case s.OnAllDown != rota.OnAllDownFallback:
-		s.Fallback = ""
-	}
-	return s
+	return words
 }

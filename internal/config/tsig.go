@@ -3,15 +3,31 @@ package config
 import (
 	"cmp"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/config/tsigkey"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/files"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
+
+// Key is a TSIG key.
+type Key struct {
+	Name      rota.Name
+	Algorithm string // in canonical form, such as "hmac-sha256."
+	Secret    Secret // base64
+	Guessed   Guessed
+}
+
+// Guessed says what of a key may be otherwise in the secret's text, which was left unread. It is zero when the text was read.
+type Guessed struct {
+	Name, Algorithm bool
+	AllowWeak       bool // a weak algorithm may stand there
+}
 
 // tsigKeys are the keys of a TSIG key. What they say is put together with the text of its secret, so that they are read together; what is guessed is not
 // shown.
@@ -220,13 +236,33 @@ func (k Key) algorithm() string {
 	return strings.TrimSuffix(k.Algorithm, ".")
 }
 
-// parseMailbox reads the mailbox of an SOA record: a name, or an address with @.
-func parseMailbox(s string) (rota.Name, error) {
-	if local, rest, ok := strings.Cut(s, "@"); ok {
-		if strings.Contains(rest, "@") || local == "" {
-			return "", fmt.Errorf("%q is no mailbox", s)
+// ReadKey reads a TSIG key from where ref says: file:PATH, or env:NAME with o.Env. What stands there is a key as BIND, Knot or NSD write it. No
+// error repeats any of it. Keys of weak algorithms (RFC 8945 §6) are refused: they are for configurations that allow them.
+func ReadKey(ref string, o Options) (Key, error) {
+	var s string
+	switch kind, at, _ := strings.Cut(ref, ":"); {
+	case kind == "file" && at != "":
+		b, err := files.Read(at, maxSecret)
+		if err != nil {
+			return Key{}, fmt.Errorf("key: %w", err)
 		}
-		s = strings.ReplaceAll(strings.ReplaceAll(local, `\`, `\\`), ".", `\.`) + "." + rest
+		s = string(b)
+	case kind == "env" && at != "":
+		var ok bool
+		if s, ok = o.withDefaults().Env(at); !ok {
+			return Key{}, fmt.Errorf("key: the environment has no %s", at)
+		}
+	default:
+		return Key{}, errors.New("key: want file:PATH or env:NAME; a secret in an argument can be seen by everyone on the machine")
 	}
-	return parseName(s)
+	clean, err := SecretIn([]byte(s))
+	if err != nil {
+		return Key{}, fmt.Errorf("key: %s %w", ref, err)
+	}
+	in := newInput(o)
+	k, ok := buildKey(in, syntax.Place{}, text.NewSecret(clean, ref), tsigkey.Key{}, keyRules{whole: true})
+	if !ok {
+		return Key{}, fmt.Errorf("key: %s", in.Errors()[0].Message)
+	}
+	return k, nil
 }

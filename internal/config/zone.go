@@ -6,14 +6,44 @@ import (
 	"encoding/hex"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/miekg/dns"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
 )
+
+// Zone is a zone rota answers for. Its services are those of the Spec that name rota.Embedded and this zone.
+type Zone struct {
+	Name    rota.Name
+	NS      []rota.Name // at least one
+	MName   rota.Name   // default: the first of NS
+	RName   rota.Name   // default: hostmaster under the zone
+	Refresh uint32      // seconds, as all of these; default 7200
+	Retry   uint32      // default 1800
+	Expire  uint32      // default 1209600
+	Minimum uint32      // how long "no such name" is kept (RFC 2308 §4); default 5 or the smallest service TTL, whichever is less
+	TTL     uint32      // of SOA, NS and static records that say nothing; default 3600
+
+	Serial uint32 // of an SOA among the records: rota uses higher ones; 0: none
+
+	ApexTTLs  map[rota.Type]uint32 // of SOA and NS, if they are written with another TTL than that
+	SOATTLKey bool                 // the TTL of the SOA record is that of the key soa.ttl
+
+	Records []rota.RRset // static records without the apex' SOA and NS, sorted by name and type, data in canonical form
+	Parsed  []dns.RR     // the same records, ready to be answered
+
+	Undelegated   bool     // nobody is to be sent here by the zone above
+	ParentServers []string // host:port, asked for DS records; empty: those that resolvers find
+
+	Update   []rota.UpdateRule
+	DNSSEC   *DNSSEC   // nil: not signed
+	Transfer *Transfer // nil: no secondaries
+}
 
 // Defaults of a zone, in seconds (RIPE-203 for those of the SOA).
 const (
@@ -39,6 +69,101 @@ const (
 	leastRefresh = 3600
 	leastRetry   = 600
 )
+
+var zoneKeys = []field{
+	{
+		key: "ns", doc: "Names of the zone's name servers.", shape: list{of: host, single: true, least: 1},
+		bind: by(func(s *scope, n *syntax.Node, z *zone) { nameServers(s.Report, n, z) }, func(z *zone) any {
+			if z.standsInRecords(dns.TypeNS) {
+				return nil // they stand in the records
+			}
+			return z.NS
+		}),
+	},
+	{
+		key: "soa", doc: "Fields of the zone's SOA record.", shape: object{fields: soaKeys}, // read after the records, which may have one
+		bind: byHand(func(z *zone) any {
+			if z.standsInRecords(dns.TypeSOA) {
+				return nil // it stands in the records
+			}
+			return mapOf().write(soaKeys, &z.Zone)
+		}),
+	},
+	{
+		key: "ttl", doc: "Of the records that ns and soa make, and of static records without a TTL. Default: 1h.", shape: ttl, zero: true,
+		bind: to(func(z *zone) any { return &z.TTL }),
+	},
+	{
+		key: "delegated", doc: "false: the zone above need not delegate it, as for a zone that is only asked for here. Default: true, and rota says when it does not.",
+		shape: boolean, zero: true,
+		bind: by(func(_ *scope, n *syntax.Node, z *zone) { z.Undelegated = !boolOr(n, true) }, func(z *zone) any { return unlessTrue(!z.Undelegated) }),
+	},
+	{
+		key: "parent_servers", doc: "Name servers of the parent zone, which are asked for DS records. Default: all that the machine's resolvers find.",
+		shape: list{of: server, single: true, least: 1, most: maxParentServers},
+		bind: by(func(s *scope, n *syntax.Node, z *zone) {
+			z.ParentServers = serverAddresses(s.Report, elements(n), "zone "+z.Name.Short()+": parent server")
+		}, func(z *zone) any { return z.ParentServers }),
+	},
+	{
+		key: "records", doc: "Static records in zone file form, or {file: PATH}.",
+		shape: either{scalar{want: long.want, json: "string", parse: notAFileName}, object{fields: []field{{key: "file", doc: "Zone file.", shape: pathname, must: true}}}},
+		bind: byHand(func(z *zone) any {
+			text := z.apexText() + z.recordText(shownType)
+			if text == "" {
+				return nil
+			}
+			n := scalarNode(strings.ReplaceAll(text, "${", "$${"))
+			n.Style = yaml.LiteralStyle
+			return n
+		}),
+	},
+	{
+		key: "dnssec", doc: "true or a map: rota signs the zone.", shape: either{boolean, object{fields: dnssecKeys}},
+		bind: writeOnly(dnssecKeys, func(z *zone) any { return z.DNSSEC }),
+	},
+	{key: "transfer", doc: "Secondaries, which get the zone by AXFR and IXFR.", shape: object{fields: transferKeys, like: transferExample}, bind: byHand(transferNode)},
+	{key: "update", doc: "Who may change records by UPDATE messages (RFC 2136).", shape: object{fields: updateKeys, like: "{key: NAME}"}, bind: byHand(updateNode)},
+}
+
+var soaKeys = []field{
+	{key: "mname", doc: "Primary name server. Default: the first of ns.", shape: host, bind: to(func(z *Zone) any { return &z.MName })},
+	{
+		key: "rname", doc: "Mailbox of who is responsible, as a name. Default: hostmaster under the zone.",
+		shape: scalar{want: "a mailbox", json: "string", parse: parsed(parseMailbox), doubt: relativeName},
+		bind:  by(func(_ *scope, n *syntax.Node, z *Zone) { z.RName, _ = parseMailbox(n.Text) }, func(z *Zone) any { return z.RName }),
+	},
+	{key: "refresh", doc: "Default: 2h; with transfer 1m.", shape: ttl, zero: true, bind: to(func(z *Zone) any { return &z.Refresh })},
+	{key: "retry", doc: "Default: 30m; with transfer 10s.", shape: ttl, zero: true, bind: to(func(z *Zone) any { return &z.Retry })},
+	{key: "expire", doc: "Default: 14d; with dnssec 7d.", shape: ttl, zero: true, bind: to(func(z *Zone) any { return &z.Expire })},
+	{
+		key: "minimum", doc: "How long \"no such name\" is kept. Default: 5s, or the smallest TTL of a service in the zone.", shape: ttl, zero: true,
+		bind: to(func(z *Zone) any { return &z.Minimum }),
+	},
+	{
+		key: "ttl", doc: "Of the SOA record alone. Default: the zone's.", shape: ttl, zero: true,
+		bind: by(func(_ *scope, n *syntax.Node, z *Zone) {
+			z.ApexTTLs[rota.TypeSOA] = ttlOr(n, z.TTL)
+			z.SOATTLKey = z.ApexTTLs[rota.TypeSOA] != z.TTL || z.TTL == 0
+		}, func(z *Zone) any {
+			if z.SOATTLKey {
+				return z.SOA().Hdr.Ttl
+			}
+			return nil // Effective writes it as the zone's
+		}),
+	},
+}
+
+// parseMailbox reads the mailbox of an SOA record: a name, or an address with @.
+func parseMailbox(s string) (rota.Name, error) {
+	if local, rest, ok := strings.Cut(s, "@"); ok {
+		if strings.Contains(rest, "@") || local == "" {
+			return "", fmt.Errorf("%q is no mailbox", s)
+		}
+		s = strings.ReplaceAll(strings.ReplaceAll(local, `\`, `\\`), ".", `\.`) + "." + rest
+	}
+	return parseName(s)
+}
 
 // record is a static record with its place.
 type record struct {
@@ -83,60 +208,6 @@ type zoneBuilder struct {
 	repeats   zoneRepeats
 	keys      keyring
 	dns       *DNS // gets the keys that zones name
-}
-
-// readDNS reads the name server and its zones, which crossZones adds to it.
-func readDNS(in *input, n *syntax.Node, keys keyring) (*DNS, []*zone) {
-	if n == nil {
-		return nil, nil
-	}
-	d := &DNS{Listen: []string{":53"}, RateLimit: RateLimit{PerSecond: 1000, Slip: 2}}
-	b := &zoneBuilder{input: in, zoneFiles: map[string]*zoneText{}, keys: keys, dns: d}
-	b.readMap(dnsKeys, n, d)
-	var zones []*zone
-	first := map[rota.Name]syntax.Place{}
-	for _, e := range domainNames.entries(n.Get("zones")) {
-		if e.Value.Kind != syntax.Map {
-			continue
-		}
-		name, err := parseName(e.Key)
-		if err != nil {
-			continue
-		}
-		if at, twice := first[name]; twice {
-			b.Fail(e.At, "", "zone %s appears twice: first at %s", name.Short(), at.SeenFrom(e.At))
-			continue
-		}
-		first[name] = e.At
-		zones = append(zones, b.zone(name, e))
-	}
-	slices.SortFunc(zones, func(a, z *zone) int { return cmp.Compare(a.Name, z.Name) })
-	slices.SortFunc(d.Keys, func(a, z Key) int { return cmp.Compare(a.Name, z.Name) })
-	return d, zones
-}
-
-// dnsListen reads where the name server listens.
-func dnsListen(r *syntax.Report, n *syntax.Node) []string {
-	var out []string
-	seen := map[string]bool{}
-	for _, e := range elements(n) {
-		at, _ := parseListen(e.Text)
-		if port, local := strings.CutPrefix(at, "localhost:"); local {
-			at = "127.0.0.1:" + port
-		}
-		if seen[at] && !strings.HasSuffix(at, ":0") {
-			r.Fail(e.At, "", "dns: listen %s appears twice", at)
-		}
-		seen[at] = true
-		out = append(out, at)
-	}
-	for _, e := range elements(n) {
-		at, _ := parseListen(e.Text)
-		if host, port, _ := splitHostPort(at); port != "0" && seen[":"+port] && host != "" {
-			r.Fail(e.At, "", "dns: listen %s is among the addresses of :%s, which are all: leave one of them out", at, port)
-		}
-	}
-	return out
 }
 
 func (b *zoneBuilder) zone(name rota.Name, e syntax.Entry) *zone {
@@ -188,6 +259,75 @@ func nameServers(r *syntax.Report, n *syntax.Node, z *zone) {
 		z.NS, z.nsAt = append(z.NS, ns), append(z.nsAt, s.At)
 		warnOfTarget(r, s.At, "zone "+z.Name.Short()+": ns", ns, "")
 	}
+}
+
+// apex takes SOA and NS of the apex out of the static records, where a whole zone file has them.
+func (b *zoneBuilder) apex(z *zone, n *syntax.Node) {
+	haveSOA, haveNS := false, len(z.NS) > 0
+	z.ApexTTLs = map[rota.Type]uint32{}
+	z.records = slices.DeleteFunc(z.records, func(r record) bool {
+		if rota.Name(r.rr.Header().Name) != z.Name {
+			return false
+		}
+		switch rr := r.rr.(type) {
+		case *dns.SOA:
+			switch {
+			case n.Has("soa"):
+				b.Fail(r.at, "", "zone %s: SOA is both in the records and under soa", z.Name.Short())
+			case haveSOA:
+				b.Fail(r.at, "", "zone %s: SOA appears twice", z.Name.Short())
+			default:
+				haveSOA = true
+				z.MName, _ = parseName(rr.Ns)
+				z.RName, _ = parseName(rr.Mbox)
+				z.Serial, z.Refresh, z.Retry, z.Expire = rr.Serial, rr.Refresh, rr.Retry, rr.Expire
+				z.Minimum, z.ApexTTLs[rota.TypeSOA] = rr.Minttl, rr.Hdr.Ttl
+				if !n.Has("ttl") {
+					z.TTL = rr.Hdr.Ttl
+				}
+			}
+			return true
+		case *dns.NS:
+			if haveNS {
+				b.Fail(r.at, "", "zone %s: NS of the zone itself is both in the records and under ns", z.Name.Short())
+				return true
+			}
+			if ns, err := parseName(rr.Ns); err == nil && !slices.Contains(z.NS, ns) {
+				z.NS, z.nsAt = append(z.NS, ns), append(z.nsAt, r.at)
+			}
+			ttl := rr.Hdr.Ttl
+			if before, ok := z.ApexTTLs[rota.TypeNS]; ok {
+				ttl = commonTTL(b.Report, z, rota.Key{Name: z.Name, Type: rota.TypeNS}, before, r)
+			}
+			z.ApexTTLs[rota.TypeNS] = ttl
+			return true
+		}
+		return false
+	})
+	if len(z.NS) == 0 && !n.Has("ns") && !z.unread {
+		b.Fail(z.at, "write ns: [NAME]", "zone %s has no name servers", z.Name.Short())
+	}
+}
+
+// AddressesOf returns the addresses that the static records give a name.
+func (z *Zone) AddressesOf(n rota.Name) (out []netip.Addr) {
+	first, _ := slices.BinarySearchFunc(z.Records, n, func(s rota.RRset, n rota.Name) int { return cmp.Compare(s.Name, n) })
+	for _, s := range z.Records[first:] {
+		if s.Name != n {
+			break
+		}
+		for _, data := range s.Data {
+			if a, err := netip.ParseAddr(data); err == nil && (s.Type == rota.TypeA || s.Type == rota.TypeAAAA) {
+				out = append(out, a)
+			}
+		}
+	}
+	return out
+}
+
+// IsSecondary reports whether an address is one that the zone notifies.
+func (z *Zone) IsSecondary(a netip.Addr) bool {
+	return z.Transfer != nil && slices.ContainsFunc(z.Transfer.Notify, func(s netip.AddrPort) bool { return s.Addr() == a })
 }
 
 // SOA returns the zone's own record. Its serial is the name server's.
@@ -301,116 +441,33 @@ func (z Zone) recordText(typeName func(rota.Type) string) string {
 // shownType names a type for people. The stored form, rota.Type.String, has a number for types such as CAA.
 func shownType(t rota.Type) string { return dns.Type(t).String() }
 
-// Fingerprint tells the zones of one configuration from those of another. It is a part of their serials and is stored, so the names that it is made of,
-// and its empty fields, stay as they are. So it lacks ApexTTLs: with them, an upgraded node would take its file for another one than that in force.
-func (d *DNS) Fingerprint() string {
-	sum := sha256.New()
-	for _, z := range d.Zones {
-		z = z.asEarlier()
-		fmt.Fprintf(sum, "{Name:%s NS:%v MName:%s RName:%s Refresh:%d Retry:%d Expire:%d Minimum:%d TTL:%d Serial:0 Records:%s File:zone %s Line:0}\n",
-			z.Name, z.NS, z.MName, z.RName, z.Refresh, z.Retry, z.Expire, z.Minimum, z.TTL, z.recordText(rota.Type.String), z.Name.Short())
+// packZones returns the zones for the state. Signed and transferred ones get their room first, because all nodes must have the same records.
+func (x *crossChecker) packZones(zones []*zone, room int) []rota.StaticZone {
+	out := make([]rota.StaticZone, len(zones))
+	for i, z := range zones {
+		if out[i] = z.pack(); !out[i].HasOneView() {
+			continue
+		}
+		if out[i].Records == nil {
+			x.unpackable(z)
+		} else if out[i].Within(&room).Records == nil {
+			x.Fail(z.at, "move records to a zone without dnssec and transfer",
+				"zone %s: the static records of all signed and transferred zones take more than %d MiB", z.Name.Short(), maxPackedZones>>20)
+		}
 	}
-	return hex.EncodeToString(sum.Sum(nil)[:16])
+	for i, z := range out {
+		if !z.HasOneView() {
+			out[i] = z.Within(&room)
+		}
+	}
+	return out
 }
 
-// apex takes SOA and NS of the apex out of the static records, where a whole zone file has them.
-func (b *zoneBuilder) apex(z *zone, n *syntax.Node) {
-	haveSOA, haveNS := false, len(z.NS) > 0
-	z.ApexTTLs = map[rota.Type]uint32{}
-	z.records = slices.DeleteFunc(z.records, func(r record) bool {
-		if rota.Name(r.rr.Header().Name) != z.Name {
-			return false
+// unpackable refuses the records that the parser accepts and no message can hold, such as a key that is not base64.
+func (x *crossChecker) unpackable(z *zone) {
+	for _, r := range z.records {
+		if _, err := (&dns.Msg{Answer: []dns.RR{r.rr}}).Pack(); err != nil {
+			x.Fail(r.at, "", "zone %s: %s: %v", z.Name.Short(), dns.Type(r.rr.Header().Rrtype), err)
 		}
-		switch rr := r.rr.(type) {
-		case *dns.SOA:
-			switch {
-			case n.Has("soa"):
-				b.Fail(r.at, "", "zone %s: SOA is both in the records and under soa", z.Name.Short())
-			case haveSOA:
-				b.Fail(r.at, "", "zone %s: SOA appears twice", z.Name.Short())
-			default:
-				haveSOA = true
-				z.MName, _ = parseName(rr.Ns)
-				z.RName, _ = parseName(rr.Mbox)
-				z.Serial, z.Refresh, z.Retry, z.Expire = rr.Serial, rr.Refresh, rr.Retry, rr.Expire
-				z.Minimum, z.ApexTTLs[rota.TypeSOA] = rr.Minttl, rr.Hdr.Ttl
-				if !n.Has("ttl") {
-					z.TTL = rr.Hdr.Ttl
-				}
-			}
-			return true
-		case *dns.NS:
-			if haveNS {
-				b.Fail(r.at, "", "zone %s: NS of the zone itself is both in the records and under ns", z.Name.Short())
-				return true
-			}
-			if ns, err := parseName(rr.Ns); err == nil && !slices.Contains(z.NS, ns) {
-				z.NS, z.nsAt = append(z.NS, ns), append(z.nsAt, r.at)
-			}
-			ttl := rr.Hdr.Ttl
-			if before, ok := z.ApexTTLs[rota.TypeNS]; ok {
-				ttl = commonTTL(b.Report, z, rota.Key{Name: z.Name, Type: rota.TypeNS}, before, r)
-			}
-			z.ApexTTLs[rota.TypeNS] = ttl
-			return true
-		}
-		return false
-	})
-	if len(z.NS) == 0 && !n.Has("ns") && !z.unread {
-		b.Fail(z.at, "write ns: [NAME]", "zone %s has no name servers", z.Name.Short())
 	}
-}
-
-// staticRecords reads the records of a zone: text in the configuration, or a zone file.
-func (b *zoneBuilder) staticRecords(z *zone, n *syntax.Node) {
-	if n.Kind == syntax.Scalar {
-		// The text of a block starts on the line below its key; how far it is indented, the first line with text tells.
-		at := func(int) syntax.Place { return n.At }
-		if n.Block {
-			at = func(line int) syntax.Place {
-				p := syntax.Place{File: n.At.File, Line: n.At.Line + line}
-				s := p.File.Line(p.Line)
-				t := strings.TrimLeft(s, " \t")
-				p.Column, p.Width = len(s)-len(t)+1, max(1, len([]rune(strings.TrimRight(t, " \t"))))
-				return p
-			}
-		}
-		b.readZone(z, newZoneText(n.Text, at), n.At)
-		return
-	}
-	f := n.Get("file")
-	if f == nil {
-		return
-	}
-	path := f.At.Path(f.Text)
-	text, err := b.zoneFile(path)
-	if err != nil {
-		b.Fail(f.At, "", "zone file %s: %v", path, err)
-		return
-	}
-	switch {
-	case text == nil:
-	case strings.TrimSpace(text.at(1).File.Text) == "": // as a failed export leaves it
-		b.Fail(f.At, "put its records back, or remove records from the zone", "zone file %s is empty", path)
-	default:
-		b.readZone(z, text, f.At)
-	}
-}
-
-// zoneFile reads a zone file, each only once. It returns nil if the file is no text, which it has reported.
-func (b *zoneBuilder) zoneFile(path string) (*zoneText, error) {
-	if text, read := b.zoneFiles[path]; read {
-		return text, nil
-	}
-	raw, _, err := b.Open(path, maxZone)
-	if err != nil {
-		return nil, err
-	}
-	src, ok := b.Decode(path, zoneBytes(raw), maxZone)
-	var text *zoneText
-	if ok {
-		text = newZoneText(src.Text, src.LineAt)
-	}
-	b.zoneFiles[path] = text
-	return text, nil
 }
