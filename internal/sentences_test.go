@@ -94,7 +94,7 @@ var foreignSentences = []exception{
 	{
 		"These servers and libraries say only in words why they refuse a request.",
 		[]string{
-			"kube/requesterror.go:requestError", "provider/libdns/libdns.go:reason",
+			"kube/apiserver.go:requestError", "provider/libdns/libdns.go:reason",
 			"provider/powerdns/powerdns.go:explainPowerDNS", "provider/rest/accesstoken.go:explainOAuth",
 		},
 	},

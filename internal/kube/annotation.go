@@ -1,15 +1,10 @@
 package kube
 
 import (
-	"cmp"
-	"fmt"
-	"maps"
-	"slices"
 	"strings"
+	"unicode"
 
 	corev1 "k8s.io/api/core/v1"
-	networkingv1 "k8s.io/api/networking/v1"
-	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/rota-dns/rota/internal/rota"
 )
@@ -66,79 +61,13 @@ func externalAnnotation(source *rota.KubernetesSource, o object, name string) (k
 	return "", ""
 }
 
-// noticeIgnored tells of each annotation of external-dns that rota does not obey.
-func (r *objectReader) noticeIgnored(o object) {
-	for _, key := range slices.Sorted(maps.Keys(o.GetAnnotations())) {
-		for _, prefix := range externalPrefixes(r.source) {
-			name, isExternal := strings.CutPrefix(key, prefix)
-			isObeyed := slices.Contains(externalAnnotations, name) || slices.Contains(r.source.ForeignAnnotations, name)
-			switch {
-			case !isExternal || prefix == ownPrefix || isObeyed:
-			case slices.Contains(rota.ForeignAnnotations, name):
-				r.notices.warn(o, "AnnotationIgnored", "annotation %s has no effect: add %s to `foreign_annotations:` of discover %q",
-					key, name, r.source.Name)
-			default:
-				r.notices.warn(o, "AnnotationIgnored", "annotation %s has no effect: of those of external-dns, rota knows %s", key, strings.Join(externalAnnotations, ", "))
-			}
-		}
-	}
-}
-
-// CheckSelector returns an error if a text is no label selector.
-func CheckSelector(text string) error {
-	_, err := labels.Parse(text)
-	return err
-}
-
-// selectors are those of a configuration.
-type selectors struct{ labels, annotations, nodes, gateways labels.Selector }
-
-// selectorsOf returns the selectors of a configuration. One that CheckSelector refuses selects nothing.
-func selectorsOf(s *rota.KubernetesSource) selectors {
-	parse := func(text string) labels.Selector {
-		if x, err := labels.Parse(text); err == nil {
-			return x
-		}
-		return labels.Nothing()
-	}
-	return selectors{parse(s.Selector), parse(s.AnnotationSelector), parse(s.NodeSelector), parse(s.GatewaySelector)}
-}
-
-// keysOf returns the keys that a selector looks at.
-func keysOf(s labels.Selector) (keys []string) {
-	all, _ := s.Requirements()
-	for _, r := range all {
-		keys = append(keys, r.Key())
-	}
-	return keys
-}
-
-// filteredOut says why an object must not ask for names, or returns "".
-func (r *objectReader) filteredOut(o object) string {
-	key, controller := externalAnnotation(r.source, o, "controller")
-	switch {
-	case !kindOf(keyOf(o).kind).mayAsk(r.source):
-		return "its kind is not in `sources:`"
-	case !r.selectors.labels.Matches(labels.Set(o.GetLabels())):
-		return "its labels do not match `selector:`"
-	case !r.selectors.annotations.Matches(labels.Set(o.GetAnnotations())):
-		return "its annotations do not match `annotation_selector:`"
-	case key != "" && controller != "dns-controller" && o.GetAnnotations()[AnnotationHostname] == "":
-		return fmt.Sprintf("annotation %s gives it to another controller", key)
-	}
-	if i, ok := o.(*networkingv1.Ingress); ok && !r.selectsClassOf(i) {
-		return "its class is not in `ingress_classes:`"
-	}
-	return ""
-}
-
-func (r *objectReader) selectsClassOf(i *networkingv1.Ingress) bool {
-	class := cmp.Or(i.Spec.IngressClassName, new(i.Annotations[ingressClassAnnotation]))
-	return len(r.source.IngressClasses) == 0 || slices.Contains(r.source.IngressClasses, *class)
-}
-
 // namedForExternalDNS reports whether a Service has its names from an annotation of external-dns.
 func namedForExternalDNS(source *rota.KubernetesSource, s *corev1.Service) bool {
 	key, value := annotation(source, s, AnnotationHostname)
 	return key != AnnotationHostname && value != ""
+}
+
+// words splits the value of an annotation.
+func words(s string) []string {
+	return strings.FieldsFunc(s, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
 }

@@ -2,6 +2,8 @@ package kube
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -11,6 +13,45 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/tools/record"
 )
+
+// notice is something that people should know about an object. It becomes an Event.
+type notice struct {
+	object object
+	reason string // in one word, such as BadAddress
+	text   string
+	normal bool // nothing is wrong
+}
+
+// noticeList collects the notices of one translation.
+type noticeList []notice
+
+// warn adds a warning, unless the object is nil.
+func (l *noticeList) warn(o object, reason, format string, args ...any) {
+	if o != nil {
+		*l = append(*l, notice{object: o, reason: reason, text: fmt.Sprintf(format, args...)})
+	}
+}
+
+// inform adds a notice of something that may be intended.
+func (l *noticeList) inform(o object, reason, format string, args ...any) {
+	*l = append(*l, notice{o, reason, fmt.Sprintf(format, args...), true})
+}
+
+// short returns text of others for a message.
+func short(s string) string {
+	if len(s) > 80 {
+		s = strings.ToValidUTF8(s[:80], "") + "…"
+	}
+	return s
+}
+
+// kept chooses the end of a message.
+func kept(old bool, yes, no string) string {
+	if old {
+		return yes
+	}
+	return no
+}
 
 // repeatEvent is how often an Event is repeated while its reason lasts. The API server forgets Events after an hour.
 const repeatEvent = 30 * time.Minute

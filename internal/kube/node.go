@@ -8,8 +8,6 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
-	"strings"
-	"unicode"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -78,19 +76,6 @@ func parseAddress(s string) (netip.Addr, error) {
 		return a, fmt.Errorf("%s is not the address of a machine", a)
 	}
 	return a, nil
-}
-
-// words splits the value of an annotation.
-func words(s string) []string {
-	return strings.FieldsFunc(s, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
-}
-
-// short returns text of others for a message.
-func short(s string) string {
-	if len(s) > 80 {
-		s = strings.ToValidUTF8(s[:80], "") + "…"
-	}
-	return s
 }
 
 // nodeSet knows the nodes of the cluster, and finds those that serve a Service.
@@ -163,14 +148,6 @@ func (ns *nodeSet) read() {
 			}
 		}
 	}
-}
-
-// kept chooses the end of a message.
-func kept(old bool, yes, no string) string {
-	if old {
-		return yes
-	}
-	return no
 }
 
 // annotatedAddresses reads the first annotation with addresses that the node has.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"reflect"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -177,4 +178,22 @@ func reuse[T any](old, now []T) []T {
 		return old
 	}
 	return now
+}
+
+// zone returns the domain of the services that stand for Services of the cluster, such as kubernetes.
+func zone(s *rota.KubernetesSource) rota.Name { return rota.Name(s.Name + ".") }
+
+// serviceName returns the name that a Service has in rota, such as web.default.kubernetes.
+func serviceName(s *rota.KubernetesSource, namespace, name string) rota.Name {
+	return rota.Name(name+"."+namespace+".") + zone(s)
+}
+
+// objectName is the reverse of serviceName. It returns false for other names.
+func objectName(s *rota.KubernetesSource, n rota.Name) (namespace, name string, ok bool) {
+	rest, ok := strings.CutSuffix(string(n), "."+string(zone(s)))
+	if !ok {
+		return "", "", false
+	}
+	name, namespace, ok = strings.Cut(rest, ".")
+	return namespace, name, ok && name != "" && namespace != "" && !strings.Contains(namespace, ".")
 }

@@ -2,7 +2,6 @@ package kube
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -83,17 +82,6 @@ type object interface {
 	metav1.Object
 	runtime.Object
 }
-
-// notice is something that people should know about an object. It becomes an Event.
-type notice struct {
-	object object
-	reason string // in one word, such as BadAddress
-	text   string
-	normal bool // nothing is wrong
-}
-
-// noticeList collects the notices of one translation.
-type noticeList []notice
 
 // input is what all parts of a translation read. It does not change once they have begun.
 type input struct {
@@ -250,16 +238,4 @@ func (t *translation) labels(k objectKey) map[string]string {
 	maps.Copy(out, t.source.Service.Labels)
 	out[namespaceLabel], out[k.kind] = k.namespace, k.name
 	return out
-}
-
-// warn adds a warning, unless the object is nil.
-func (l *noticeList) warn(o object, reason, format string, args ...any) {
-	if o != nil {
-		*l = append(*l, notice{object: o, reason: reason, text: fmt.Sprintf(format, args...)})
-	}
-}
-
-// inform adds a notice of something that may be intended.
-func (l *noticeList) inform(o object, reason, format string, args ...any) {
-	*l = append(*l, notice{o, reason, fmt.Sprintf(format, args...), true})
 }

@@ -359,6 +359,3 @@ func (s *Statuses) SetFence(ctx context.Context, old, next string) error {
 	s.lease = l
 	return nil
 }
-
-// ErrChanged means that an object has changed since it was read, so nothing was written.
-var ErrChanged = errors.New("the object has changed since it was read")

@@ -8,7 +8,7 @@ import (
 )
 
 // A shared name may have the endpoints of other clusters, too. So a living node is not enough for it: the port that clients use has to answer, and the
-// application has to work (verdict.go).
+// application has to work (backend.go).
 
 // shareAll makes the services of some claims this cluster's parts of a shared name.
 func (t *translation) shareAll(n rota.Name, parts []claim, verdicts []verdict) {

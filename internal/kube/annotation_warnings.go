@@ -200,3 +200,21 @@ func (t *translation) whyIgnored(o object, key string, told []notice) string {
 	}
 	return why
 }
+
+// noticeIgnored tells of each annotation of external-dns that rota does not obey.
+func (r *objectReader) noticeIgnored(o object) {
+	for _, key := range slices.Sorted(maps.Keys(o.GetAnnotations())) {
+		for _, prefix := range externalPrefixes(r.source) {
+			name, isExternal := strings.CutPrefix(key, prefix)
+			isObeyed := slices.Contains(externalAnnotations, name) || slices.Contains(r.source.ForeignAnnotations, name)
+			switch {
+			case !isExternal || prefix == ownPrefix || isObeyed:
+			case slices.Contains(rota.ForeignAnnotations, name):
+				r.notices.warn(o, "AnnotationIgnored", "annotation %s has no effect: add %s to `foreign_annotations:` of discover %q",
+					key, name, r.source.Name)
+			default:
+				r.notices.warn(o, "AnnotationIgnored", "annotation %s has no effect: of those of external-dns, rota knows %s", key, strings.Join(externalAnnotations, ", "))
+			}
+		}
+	}
+}
