@@ -34,13 +34,13 @@ var ownSentences = []exception{
 	{
 		"A publisher's error begins with its zone, which these texts already name. If the search fails, they repeat it.",
 		[]string{
-			"client/view/plan.go:WritePlans", "status/clients.go:cannotWrite", "status/leadertroubles.go:writeTroubles",
+			"client/view/plan.go:WritePlans", "status/clients_records.go:cannotWrite", "status/troubles.go:writeTroubles",
 			"status/problems_dns.go:failingProblem",
 		},
 	},
 	{
 		"They quote the first clause of the reason for a held change. If the search fails, they quote all of it.",
-		[]string{"status/deadanswer.go:keeperInDNS", "status/problems_dns.go:heldProblem"},
+		[]string{"status/clients_deadaddress.go:keeperInDNS", "status/problems_dns.go:heldProblem"},
 	},
 	{
 		"They fit the first words of a sentence into another sentence. Only the grammar depends on it.",

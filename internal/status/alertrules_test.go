@@ -2,9 +2,11 @@ package status
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -54,5 +56,20 @@ tests:
 	}
 	if out, err := exec.Command(promtool, "test", "rules", file).CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+// The alert for defects leaves out the same causes as the list of problems.
+func TestAlertLeavesOutWhatIsShownElsewhere(t *testing.T) {
+	rules, err := os.ReadFile("../../config/alerts.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var causes []string
+	for _, c := range slices.Sorted(maps.Keys(shownElsewhere)) {
+		causes = append(causes, string(c))
+	}
+	if want := `cause!~"` + strings.Join(causes, "|") + `"`; !strings.Contains(string(rules), want) {
+		t.Errorf("RotaFailoverNotReady in config/alerts.yaml should have %s", want)
 	}
 }

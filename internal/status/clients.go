@@ -1,206 +1,341 @@
 package status
 
 import (
-	"fmt"
+	"cmp"
 	"slices"
-	"strings"
+	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
-	"github.com/rota-dns/rota/internal/rota/state"
-	"github.com/rota-dns/rota/internal/util/humanize"
-	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// blockedOrder has the values of ServiceView.Blocked, the most important first.
-var blockedOrder = []string{"failing", "held", "frozen", "released", "dry-run", "unread", "pending", "standby"}
+// This file judges what the clients of a name get. It uses two facts: which addresses the DNS gives now, and whether
+// each of these addresses works. Problems, levels, messages, incidents and pages read the result, and do not derive it
+// again. Answers in the caches of resolvers are no part of it.
 
-// setClients sets what clients of a service get, and what prevents that they get the answer. With several publishers it names the worst obstacle.
-func (v *View) setClients(svc *rota.Service, out *ServiceView) {
-	var seen []string // at name servers that may differ from what rota has read or answers itself
+// Gets says what the clients of a name get.
+type Gets string
+
+// The values of Gets, the best first.
+const (
+	GetsPlanned  Gets = "planned"   // every address works, and only people or the configuration have left any out
+	GetsUnknown  Gets = "unknown"   // there is no verdict
+	GetsFewer    Gets = "fewer"     // a failure has removed some of the preferred endpoints
+	GetsStandby  Gets = "standby"   // a failure, or the hold after it, has moved clients to other endpoints
+	GetsSomeDead Gets = "some_dead" // dead addresses beside working addresses
+	GetsNothing  Gets = "nothing"   // no address that works; a fallback is no working endpoint
+)
+
+var getsOrder = []Gets{GetsPlanned, GetsUnknown, GetsFewer, GetsStandby, GetsSomeDead, GetsNothing}
+
+// Compare orders values, the worst first.
+func (g Gets) Compare(other Gets) int {
+	return cmp.Compare(slices.Index(getsOrder, other), slices.Index(getsOrder, g))
+}
+
+// IsOutage reports whether requests of clients fail.
+func (g Gets) IsOutage() bool { return g == GetsSomeDead || g == GetsNothing }
+
+// Served is what the clients of a name get: the worst result of its address families and places.
+type Served struct {
+	Gets    Gets      `json:"gets" enum:"planned,unknown,fewer,standby,some_dead,nothing" doc:"planned: every address works, and only people or the configuration have left any out; unknown: there is no verdict; fewer: a failure has removed some of the preferred endpoints; standby: a failure, or the hold after it, has moved clients to other endpoints; some_dead: dead addresses beside working ones; nothing: no address works, the answer is empty or the fallback, or the zone does not resolve."`
+	Family  string    `json:"family,omitempty" enum:"IPv4,IPv6" doc:"The address family, if the other family is better off."`
+	Place   string    `json:"place,omitempty" doc:"The clients, in words for people, if the clients of other places are better off."`
+	Read    bool      `json:"read" doc:"This node answers the name itself, or has read every DNS. Otherwise the value judges the answer that rota wants."`
+	Since   time.Time `json:"since,omitzero"`
+	Cause   []string  `json:"cause,omitempty" doc:"The endpoints whose failure is the cause, at most 100."`
+	Drained []string  `json:"drained,omitempty" doc:"Endpoints that are drained, but work and serve because no other endpoint is left. Do not stop them. At most 100."`
+	TTL     uint32    `json:"ttl" doc:"Of the answer, in seconds. Another program may have written a longer TTL than the service has."`
+}
+
+// IsLastResort reports whether clients are served, but only because rota uses endpoints that are drained.
+func (s *Served) IsLastResort() bool { return len(s.Drained) > 0 && !s.Gets.IsOutage() }
+
+// IsOnStandby reports whether the clients of all places have failed over to a standby that is meant to serve.
+func (s *Served) IsOnStandby() bool {
+	return s.Gets == GetsStandby && s.Place == "" && !s.IsLastResort()
+}
+
+// Served returns what the clients of a service get from its own records. ServiceView.Served also considers whether the
+// zone resolves.
+func (v *View) Served(svc *rota.Service) Served {
+	t := v.examine(&serviceClass{Service: svc})
+	return v.withReading(&t, v.isWritten(svc))
+}
+
+// withReading completes the value with the fields that differ within a serviceClass. written is as isWritten returns it.
+func (v *View) withReading(t *serviceTrouble, written bool) Served {
+	s := t.served
+	s.Read = written || t.isFromReading()
+	s.TTL = v.answerTTL(t.Service)
+	return s
+}
+
+// isFromReading reports whether the value rests on records that this node has read, and that differ from rota's answer.
+func (t *serviceTrouble) isFromReading() bool { return t.allStalled || t.dead != nil && t.dead.seen }
+
+// answerTTL returns the longest TTL that a DNS gives the records of a service.
+func (v *View) answerTTL(svc *rota.Service) uint32 {
+	ttl := svc.TTL
 	for _, publisher := range svc.Publish {
-		z := v.Publishers.zoneOf(publisher, svc)
-		if v.readsDNS(publisher) && z != nil && z.isUnreadable() {
-			seen = append(seen, dataOf(v.lastSeen(publisher, svc.Name))...)
-		} else {
-			seen = append(seen, dataOf(v.stuckServers(publisher, svc.Name))...)
+		for _, set := range v.Publishers.zoneOf(publisher, svc).recordsOf(svc.Name) {
+			if isAnswerType(set.Type) {
+				ttl = max(ttl, set.TTL)
+			}
 		}
-		if publisher == rota.Embedded {
-			own := out.Answer
-			if v.nodeFreeze != nil {
-				own = answerOf(v.answered.Records(svc.Name))
-			}
-			if !slices.Equal(own, out.Answer) {
-				out.Blocked, out.Obstacle = "frozen", "this node is frozen, so its name server keeps its answers"
-			}
-			out.Clients = append(out.Clients, own...)
+	}
+	return ttl
+}
+
+func isAnswerType(t rota.Type) bool {
+	return t == rota.TypeA || t == rota.TypeAAAA || t == rota.TypeCNAME
+}
+
+// givenAnswer has the endpoints that clients get, by whether they work.
+type givenAnswer struct {
+	working, dead, unjudged []*rota.Endpoint
+
+	drained []*rota.Endpoint // of working: the last resort
+	lost    []*rota.Endpoint // not given, because of a failure or the hold after it
+}
+
+// judgeServed sets what the clients of an examined service get, without the fields of withReading.
+func (v *View) judgeServed(t *serviceTrouble) {
+	if t.sel == nil {
+		t.served = Served{Gets: GetsUnknown}
+		return
+	}
+	if t.isWhollyUp() {
+		t.served = Served{Gets: GetsPlanned, Since: t.sel.At}
+		return
+	}
+	a := v.givenAnswer(t)
+	s := Served{Since: t.sel.At, Drained: firstAddresses(a.drained)}
+	s.Gets, s.Family, s.Place = v.classify(t, &a)
+	switch {
+	case t.dead != nil:
+		s.Cause, s.Since = firstAddresses(a.dead), t.dead.since
+	case s.Gets.IsOutage():
+		s.Cause, s.Since = firstAddresses(t.failing), cmp.Or(t.since, t.sel.At)
+	case s.Gets == GetsStandby || s.Gets == GetsFewer:
+		s.Cause = firstAddresses(a.lost)
+	}
+	t.served = s
+}
+
+// isWhollyUp is the quick path: all endpoints are up, and no earlier failure keeps any of them out.
+func (t *serviceTrouble) isWhollyUp() bool {
+	if t.up == 0 || t.up < len(t.Endpoints) || t.dead != nil || t.sel.FailedOverTo() != 0 || t.sel.Panic() != nil {
+		return false
+	}
+	isKeptOut := func(m selection.Candidate) bool { return m.Cause.Origin() == selection.ByHealth }
+	return !slices.ContainsFunc(t.sel.V4.Candidates, isKeptOut) && !slices.ContainsFunc(t.sel.V6.Candidates, isKeptOut)
+}
+
+// givenAnswer sorts the endpoints of a service by whether clients get them, and whether they work.
+func (v *View) givenAnswer(t *serviceTrouble) (a givenAnswer) {
+	stalled, allStalled := v.stalledOutlets(t)
+	t.allStalled = allStalled
+	isDead := map[*rota.Endpoint]bool{}
+	for _, f := range cmp.Or(t.dead, &deadAnswer{}).failures {
+		isDead[f.Endpoint] = true
+	}
+	isFailing := map[*rota.Endpoint]bool{}
+	for _, e := range t.failing {
+		isFailing[e] = true
+	}
+	inPanic := t.sel.Panic() != nil
+	for i := range t.Endpoints {
+		e := &t.Endpoints[i]
+		m := t.sel.Candidate(e.Address)
+		if m == nil {
 			continue
 		}
-		have := z.recordsOf(svc.Name)
-		state, why := v.obstacle(publisher, z, svc, have)
-		if state != "" && (out.Blocked == "" || slices.Index(blockedOrder, state) < slices.Index(blockedOrder, out.Blocked)) {
-			if out.Blocked, out.Obstacle = state, why; state != "standby" {
-				out.Wanted = wantedPart(v.State, svc, publisher, have)
+		isKept := slices.ContainsFunc(stalled, func(o outlet) bool { return o.hasRecordOf(m) })
+		isGiven := isKept || m.Serves() && !allStalled
+		isOut := v.isTakenOut(t.Name, e)
+		switch {
+		case isDead[e]:
+			a.dead = append(a.dead, e)
+		case !m.Serves() && aliasServes(t.sel, m.Alias): // clients get the alias, which another address keeps alive
+		case !isGiven:
+			isAfterFailure := isFailing[e] || !isOut && (isHeldAfterFailure(m) || m.Cause == selection.CauseDisputed || isUnrouted(e, m))
+			awaitsPerson := !isPlaced(t.Service) && e.Priority < t.sel.Family(rota.AddressType(e.Address)).FailedOverTo
+			if isAfterFailure || awaitsPerson {
+				a.lost = append(a.lost, e)
+			}
+		case m.Health == rota.Down && m.Serves() && inPanic && !v.isBehindBrokenLine(t.Service, e):
+			a.dead = append(a.dead, e) // although no DNS has it yet, or no vote confirms the verdict
+		case m.Health == rota.Down, m.Health == rota.Unknown:
+			a.unjudged = append(a.unjudged, e)
+		default:
+			a.working = append(a.working, e)
+			if inPanic && m.Serves() && (isOut || m.Health == rota.Draining) {
+				a.drained = append(a.drained, e)
 			}
 		}
-		for _, s := range have {
-			for _, d := range s.Data {
-				out.Clients = append(out.Clients, strings.TrimSuffix(d, "."))
-			}
+	}
+	return a
+}
+
+// stalledOutlets returns the outlets that will not follow rota's answer within seconds, so that their last reading says
+// what clients get. All other outlets count as having the answer. So does a reading without any endpoint, because rota
+// cannot judge its records.
+func (v *View) stalledOutlets(t *serviceTrouble) (stalled []outlet, all bool) {
+	outlets := v.outlets(t.Service)
+	for _, o := range outlets {
+		if !o.known || o.lags != "" {
+			continue
+		}
+		_, passing := v.keeperInDNS(t.Service, &o)
+		if !passing && slices.ContainsFunc(t.sel.Candidates(), func(m selection.Candidate) bool { return o.hasRecordOf(&m) }) {
+			stalled = append(stalled, o)
 		}
 	}
-	for _, d := range seen {
-		out.Clients = append(out.Clients, strings.TrimSuffix(d, "."))
-	}
-	if len(svc.Publish) > 1 || len(seen) > 0 {
-		out.Clients = humanize.Distinct(out.Clients)
-	}
+	return stalled, len(stalled) > 0 && len(stalled) == len(outlets)
 }
 
-// answerOf returns the addresses of a name, and its aliases or its fallback. Only different places get both.
-func answerOf(records selection.Records) []string {
-	out := stringsOf(records.Addresses())
-	for _, rr := range records.Of(rota.TypeCNAME).RRs {
-		out = append(out, rr.Target.Short())
-	}
-	return out
+// isTakenOut reports whether a person or the configuration keeps an endpoint from serving.
+func (v *evidence) isTakenOut(n rota.Name, e *rota.Endpoint) bool {
+	o := v.State.Override(rota.EndpointID{Service: n, Address: e.Address})
+	return v.State.IsActive(o, v.Now) && o.Action != rota.ActionForceUp
 }
 
-// givenRecords returns the records of a service that some client gets. A DNS that cannot choose has those of one place, and one alias.
-func (v *View) givenRecords(svc *rota.Service) selection.Records {
-	all := v.State.Records(svc.Name)
-	if !isPlaced(svc) && !svc.HasAliases() || v.chooses(svc) {
-		return all
+// isHeldAfterFailure reports whether min_hold keeps out an endpoint that has failed, rather than announced a drain.
+func isHeldAfterFailure(m *selection.Candidate) bool {
+	return m.Cause == selection.CauseDelayed && m.Left.Sub(m.Fell) < FailoverAfter
+}
+
+// classify returns the worst that any clients get. It names their address family or place if other clients are better off.
+func (v *View) classify(t *serviceTrouble, a *givenAnswer) (gets Gets, family, place string) {
+	usable := slices.Concat(a.working, a.unjudged)
+	isUndecided := t.sel.WarmingUp() || len(t.sel.Replaced()) > 0 || !t.sel.DisabledSince.IsZero()
+	switch lostFamily := cmp.Or(t.sel.LostFamily(), familyWithout(usable, a.dead)); {
+	case len(usable)+len(a.dead) == 0 && isUndecided && len(t.Endpoints) > 0:
+		return GetsUnknown, "", ""
+	case len(usable) == 0:
+		return GetsNothing, "", ""
+	case lostFamily != "":
+		return GetsNothing, lostFamily, ""
+	case t.panicked.who != "" && !anyServes(t.panicked.sel, usable):
+		return GetsNothing, "", t.panicked.who
+	case len(a.dead) > 0:
+		return GetsSomeDead, "", t.panicked.who
+	case len(a.lost) > 0 && len(a.drained) > 0, servesInPlaceOf(t.sel, usable, a.lost):
+		return GetsStandby, "", ""
 	}
-	given := map[string]bool{}
-	for _, name := range svc.Publish {
-		for _, data := range wantedPart(v.State, svc, name, nil) {
-			given[data] = true
+	if sites := v.leftSites(t, usable, a.lost); sites != "" {
+		return GetsStandby, "", sites
+	}
+	switch {
+	case includesPreferred(a.lost, usable):
+		return GetsFewer, "", ""
+	case len(a.unjudged) > 0:
+		return GetsUnknown, "", ""
+	}
+	return GetsPlanned, "", ""
+}
+
+// familyWithout returns the address family that has dead addresses and no usable address, or "".
+func familyWithout(usable, dead []*rota.Endpoint) string {
+	for _, t := range rota.AddressTypes {
+		isOfFamily := func(e *rota.Endpoint) bool { return !e.Alias && rota.AddressType(e.Address) == t }
+		if slices.ContainsFunc(dead, isOfFamily) && !slices.ContainsFunc(usable, isOfFamily) {
+			return rota.FamilyName(t)
 		}
 	}
-	if len(given) == 0 {
-		return all
-	}
-	out := slices.Clone(all)
-	for i := range out {
-		out[i].RRs = where(out[i].RRs, func(rr selection.RR) bool { return given[rr.Address.String()] || given[shortName(rr.Target)] })
-	}
-	return out
+	return ""
 }
 
-// dependsOnSite reports whether clients of a service may get the answers of different places.
-func (v *View) dependsOnSite(svc *rota.Service) bool {
-	sites := v.State.Catalog().SiteMap()
-	return isPlaced(svc) && (v.chooses(svc) || slices.ContainsFunc(svc.Publish, func(p string) bool { return sites.OfPublisher(p) != sites.OfPublisher(svc.Publish[0]) }))
-}
-
-// chooses reports whether a DNS of the service chooses among its records for each client. One without a DNS is described in the same way.
-func (v *View) chooses(svc *rota.Service) bool {
-	return len(svc.Publish) == 0 || slices.Contains(svc.Publish, rota.Embedded) || slices.ContainsFunc(svc.Publish, v.Publishers.routes)
-}
-
-// answersByClient reports whether a DNS with these records of a name chooses among them by place or weight.
-func answersByClient(have []rota.RRset) bool {
-	return slices.ContainsFunc(have, func(s rota.RRset) bool { return len(s.Variants) > 0 })
-}
-
-// wantsOf returns the addresses and aliases that a publisher should have for the clients of its place.
-func wantsOf(st *state.State, svc *rota.Service, publisher string) []selection.Want {
-	return slices.DeleteFunc(st.WantsOf(svc, st.Catalog().SiteMap().OfPublisher(publisher)), func(w selection.Want) bool { return w.Derived })
-}
-
-// hasWanted reports whether have, the records of a service at a publisher, are the wanted ones.
-func hasWanted(st *state.State, svc *rota.Service, publisher string, have []rota.RRset) bool {
-	if answersByClient(have) {
-		return !hasUnwanted(st, svc, publisher, have)
-	}
-	return !slices.ContainsFunc(wantsOf(st, svc, publisher), func(w selection.Want) bool { return differs(w, have) })
-}
-
-// hasUnwanted reports whether have has a record that the clients of the publisher should not get.
-func hasUnwanted(st *state.State, svc *rota.Service, publisher string, have []rota.RRset) bool {
-	records := st.RecordsFor(svc.Name, st.Catalog().SiteMap().OfPublisher(publisher))
-	if answersByClient(have) {
-		records = st.Records(svc.Name)
-	}
-	return slices.ContainsFunc(have, func(s rota.RRset) bool {
-		wanted := records.Of(s.Type).Data()
-		return slices.ContainsFunc(s.Data, func(d string) bool { return !slices.Contains(wanted, d) })
+func anyServes(sel *selection.Selection, endpoints []*rota.Endpoint) bool {
+	return slices.ContainsFunc(endpoints, func(e *rota.Endpoint) bool {
+		m := sel.Candidate(e.Address)
+		return m != nil && m.Serves()
 	})
 }
 
-// wantedPart returns what a publisher should have, or nil if that is the whole answer.
-func wantedPart(st *state.State, svc *rota.Service, publisher string, have []rota.RRset) (out []string) {
-	if !isPlaced(svc) && !svc.HasAliases() || answersByClient(have) {
+// preference orders endpoints as the selection does, the preferred first: by priority, and then spares of weight 0 last.
+func preference(a, b *rota.Endpoint) int {
+	return cmp.Or(cmp.Compare(a.Priority, b.Priority), cmp.Compare(rota.OneIf(a.Weight == 0), rota.OneIf(b.Weight == 0)))
+}
+
+// servesInPlaceOf reports whether clients get an endpoint that is less preferred than a lost endpoint of its family.
+// The target of a shift does not count, because a person has sent the clients there.
+func servesInPlaceOf(sel *selection.Selection, given, lost []*rota.Endpoint) bool {
+	for _, t := range rota.AddressTypes {
+		isOfFamily := func(e *rota.Endpoint) bool { return e.Alias || rota.AddressType(e.Address) == t }
+		lostHere := where(lost, isOfFamily)
+		if len(lostHere) == 0 {
+			continue
+		}
+		best := slices.MinFunc(lostHere, preference)
+		isStandby := func(e *rota.Endpoint) bool {
+			return isOfFamily(e) && preference(e, best) > 0 && sel.Candidate(e.Address).Shift == 0
+		}
+		if slices.ContainsFunc(given, isStandby) {
+			return true
+		}
+	}
+	return false
+}
+
+// includesPreferred reports whether one of the lost endpoints would serve beside the given endpoints. A standby would not.
+func includesPreferred(lost, given []*rota.Endpoint) bool {
+	return len(lost) > 0 && preference(slices.MinFunc(lost, preference), slices.MaxFunc(given, preference)) <= 0
+}
+
+// leftSites names the clients that a failure has moved to another site, or returns "".
+func (v *View) leftSites(t *serviceTrouble, given, lost []*rota.Endpoint) string {
+	if !isPlaced(t.Service) {
+		return ""
+	}
+	serving := map[string]bool{}
+	for _, e := range given {
+		serving[e.Site] = true
+	}
+	var left []string
+	for _, e := range lost {
+		if !serving[e.Site] && !t.sel.Candidate(e.Address).Left.IsZero() {
+			left = append(left, e.Site)
+		}
+	}
+	switch {
+	case len(left) > 0:
+		return "the clients of " + sitesText(siteNames(left))
+	case t.sel.FailedOverTo() != 0:
+		return "the clients that wait for a failback"
+	}
+	return ""
+}
+
+func firstAddresses(endpoints []*rota.Endpoint) []string {
+	if len(endpoints) == 0 {
 		return nil
 	}
-	for _, w := range wantsOf(st, svc, publisher) {
-		for _, d := range w.Set.Data {
-			out = append(out, strings.TrimSuffix(d, "."))
+	return addressesOf(endpoints[:min(len(endpoints), rota.MaxAnswer)])
+}
+
+// replicas returns the endpoints that are down as expect_up expects, such as the replicas of a database. They stay
+// replicas when the primary dies: if one endpoint is missing, only the endpoint that went down last has failed. If no
+// endpoint has ever passed, rota cannot tell them apart, and all count as failed.
+func replicas(svc *rota.Service, sel *selection.Selection) func(*selection.Candidate) bool {
+	expected := selection.ExpectationOf(svc, sel)
+	missing := expected.Missing()
+	if missing == 0 {
+		return expected.Down
+	}
+	var fell []time.Time
+	for _, m := range sel.Candidates() {
+		if m.Health == rota.Down && !m.New && !expected.Down(&m) {
+			fell = append(fell, m.Fell)
 		}
 	}
-	return out
-}
-
-// obstacle returns why the DNS of a publisher has other records of a service than wanted: a state of the publisher's zone, and a text. Both are empty if
-// it has the wanted ones. z is the zone of the service, or nil, and have is what it has of the service's name.
-func (v *View) obstacle(publisher string, z *PublishedZone, svc *rota.Service, have []rota.RRset) (state, why string) {
-	switch {
-	case !v.readsDNS(publisher) && v.leader != "":
-		return "standby", fmt.Sprintf("only the leader %s knows what %s has", v.leader, publisher)
-	case !v.readsDNS(publisher):
-		return "standby", "no node leads, so none writes to " + publisher
-	case z == nil:
-		return v.Publishers.withoutZone(publisher)
-	case z.isUnreadable():
-		return z.State, cannotWrite(publisher, z)
-	case z.State == "unread":
-		return z.State, publisher + " has not been read yet"
-	case hasWanted(v.State, svc, publisher, have), z.isFull(svc.Name) && !hasUnwanted(v.State, svc, publisher, have):
-		return "", ""
-	case z.State != "failing" && z.isSettling(svc.Name, v.Now):
-		return "pending", publisher + " gets the change as soon as new probes have confirmed the verdicts"
-	case len(z.HeldOf(svc.Name)) > 0:
-		return "held", fmt.Sprintf("a safety limit of %s delays the change", publisher)
-	case z.State == "failing" && (len(z.Names) == 0 || slices.Contains(z.Names, svc.Name)):
-		return z.State, cannotWrite(publisher, z)
-	case z.State == "frozen":
-		return z.State, fmt.Sprintf("rota is frozen, so it does not write to %s", publisher)
-	case z.State == "dry-run":
-		return z.State, fmt.Sprintf("%s has dry_run, so rota does not write there", publisher)
-	case z.State == "released":
-		return z.State, fmt.Sprintf("somebody released %s in %s, so rota does not write there", shortName(z.Zone), publisher)
+	if len(fell) < missing {
+		return expected.Down
 	}
-	if why := z.Waits[svc.Name]; why != "" {
-		return "held", publisher + " waits: " + why
+	slices.SortFunc(fell, time.Time.Compare)
+	troubleBegan := fell[len(fell)-missing]
+	return func(m *selection.Candidate) bool {
+		return expected.Down(m) || m != nil && m.Health == rota.Down && (m.New || m.Fell.Before(troubleBegan))
 	}
-	if v.writesAlone(publisher) && z.State == "in-step" { // it also follows endpoints that have recovered, which the copy does not
-		return "", ""
-	}
-	return "pending", fmt.Sprintf("%s does not have the change yet", publisher)
-}
-
-// cannotWrite says in a few words why a publisher fails. The list of problems has the whole text.
-func cannotWrite(publisher string, z *PublishedZone) string {
-	why, _, _ := strings.Cut(strings.TrimPrefix(z.Error, shortName(z.Zone)+": "), "; ")
-	return text.Clean(fmt.Sprintf("rota cannot write to %s: %s", publisher, why))
-}
-
-// differs reports whether the DNS has other records than wanted. sets has all of the name.
-func differs(w selection.Want, sets []rota.RRset) bool {
-	var have []string
-	for _, s := range sets {
-		if s.Type == w.Set.Type {
-			have = s.Data
-		}
-	}
-	switch {
-	case w.Drop != nil:
-		return slices.ContainsFunc(w.Drop, func(d string) bool { return slices.Contains(have, d) })
-	case w.Unproven:
-		return false // it replaces nothing
-	case len(have) != len(w.Set.Data):
-		return true
-	}
-	return slices.ContainsFunc(w.Set.Data, func(d string) bool { return !slices.Contains(have, d) })
 }

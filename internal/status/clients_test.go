@@ -1,56 +1,126 @@
 package status_test
 
 import (
+	"fmt"
 	"slices"
-	"strings"
 	"testing"
+	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
-// Clients get what the DNS has. If that is something else than rota wants, the service says what is in the way.
-func TestClientsAndObstacle(t *testing.T) {
-	x := statustest.NewCluster(t)
-	x.Remembers() // every service has the publisher bind
-	www := rota.MustParseName("www.example.org")
-	wanted := []string{"198.51.100.10", "198.51.100.11", "198.51.100.12", "198.51.100.13", "198.51.100.14"}
-	old := append([]string{"198.51.100.9"}, wanted...)
-	held := []rota.HeldChange{{Change: rota.Change{Old: rota.RRset{Name: www, Type: rota.TypeA, Data: old}, New: rota.RRset{Name: www, Type: rota.TypeA, Data: wanted}}}}
+// The value, the problem's level, the failover for receivers and the harm in incidents must agree.
+func TestWhatClientsGet(t *testing.T) {
+	type step = func(*statustest.Cluster)
+	fail := func(minute time.Duration, addresses ...string) step {
+		return func(x *statustest.Cluster) { x.FailAll(minute*time.Minute, addresses...) }
+	}
+	recovers := func(x *statustest.Cluster) { x.Recover(9*time.Minute, first) }
+	drain := func(x *statustest.Cluster) {
+		x.Override(time.Minute, "mira", "deploy", rota.ActionDrain, statustest.API, first)
+	}
 	for _, c := range []struct {
-		name          string
-		zone          *status.PublishedZone
-		have          []string
-		blocked, text string
+		name   string
+		layout func(*rota.Service)
+		steps  []step
+		gets   status.Gets
+		cause  []string
+		kind   string // of the worst finding about the service
 	}{
-		{"as wanted", &status.PublishedZone{State: "in-step"}, wanted, "", ""},
-		{"as wanted, though the last read failed", &status.PublishedZone{State: "failing", Error: "example.org: no answer"}, wanted, "", ""},
-		{"failing", &status.PublishedZone{State: "failing", Error: "example.org: REFUSED: not allowed; check the key"}, old, "failing", "rota cannot write to bind: REFUSED: not allowed"},
-		{"another name fails", &status.PublishedZone{State: "failing", Names: []rota.Name{"api.example.org."}}, old, "pending", "bind does not have the change yet"},
-		{"never read", &status.PublishedZone{State: "failing", Error: "no answer"}, nil, "failing", "rota cannot write to bind: no answer"},
-		{"held", &status.PublishedZone{State: "held", Held: held}, old, "held", "a safety limit of bind delays the change"},
-		{"frozen", &status.PublishedZone{State: "frozen"}, old, "frozen", "rota is frozen"},
-		{"dry run", &status.PublishedZone{State: "dry-run"}, nil, "dry-run", "bind has dry_run"},
-		{"released", &status.PublishedZone{State: "released"}, old, "released", "somebody released example.org in bind"},
-		{"not written yet", &status.PublishedZone{State: "pending"}, old, "pending", "bind does not have the change yet"},
-		{"no zone is known", nil, nil, "unread", "bind has not been read yet"},
+		{"all is well", withBackup, nil, status.GetsPlanned, nil, ""},
+		{"a drain", withBackup, []step{drain}, status.GetsPlanned, nil, ""},
+		{"a drained server stops", withBackup, []step{drain, fail(2, first)}, status.GetsPlanned, nil, ""},
+		{"the standby dies", withBackup, []step{fail(2, second)}, status.GetsPlanned, nil, "degraded"},
+		{"the spare dies", withSpare, []step{fail(2, second)}, status.GetsPlanned, nil, "degraded"},
+		{"one of two dies", twoActive, []step{fail(2, first)}, status.GetsFewer, []string{first}, "degraded"},
+		{"the main server dies", withBackup, []step{fail(2, first)}, status.GetsStandby, []string{first}, "degraded"},
+		{"the spare takes over", withSpare, []step{fail(2, first)}, status.GetsStandby, []string{first}, "degraded"},
+		{"the hold keeps the spare", withSpare, []step{fail(8, first), recovers}, status.GetsStandby, []string{first}, "degraded"},
+		{"the last resort works", withBackup, []step{drain, fail(2, second)}, status.GetsStandby, []string{second}, "degraded"},
+		{"the last resort is dead", withBackup, []step{drain, fail(2, first), fail(3, second)}, status.GetsNothing, []string{second}, "down"},
+		{"the fallback", withSorry, []step{fail(2, first, second)}, status.GetsNothing, []string{first, second}, "down"},
+		{"a replica", withReplica, []step{fail(0, second)}, status.GetsPlanned, nil, ""},
+		{"the primary dies", withReplica, []step{fail(0, second), fail(5, first)}, status.GetsNothing, []string{first}, "down"},
+		{"the DNS keeps the dead main server", withBackup, []step{stall, fail(2, first)}, status.GetsNothing, []string{first}, "dead"},
+		{"the DNS keeps one of two", twoActive, []step{stall, fail(2, first)}, status.GetsSomeDead, []string{first}, "dead"},
+		{"the failover was never written", withBackup, []step{stall, fail(8, first), recovers}, status.GetsPlanned, nil, ""},
+		{"nor the move to a standby that dies", withStrict, []step{stall, fail(2, first), recovers, fail(9, second)}, status.GetsPlanned, nil, "degraded"},
 	} {
-		x.Sources.Publishers = func() []status.PublisherStatus {
-			p := status.PublisherStatus{Publisher: "bind"}
-			if c.zone != nil {
-				z := *c.zone
-				if z.Zone = "example.org."; len(c.have) > 0 {
-					z.Records = []rota.RRset{{Name: www, Type: rota.TypeA, Data: c.have}}
-				}
-				p.Zones = []status.PublishedZone{z}
+		t.Run(c.name, func(t *testing.T) {
+			x := withLayout(t, c.layout)
+			for _, do := range c.steps {
+				do(x)
 			}
-			return []status.PublisherStatus{p}
-		}
-		v := x.Sources.View()
-		s := v.Service(v.State.Service(www))
-		if s.Blocked != c.blocked || !strings.HasPrefix(s.Obstacle, c.text) || (s.Obstacle == "") != (c.text == "") || !slices.Equal(s.Clients, c.have) || !slices.Equal(s.Answer, wanted) {
-			t.Errorf("%s: clients get %v, blocked %q: %q; want %v, %q: %q", c.name, s.Clients, s.Blocked, s.Obstacle, c.have, c.blocked, c.text)
-		}
+			if s := viewOfAPI(x).Served; s.Gets != c.gets || !slices.Equal(s.Cause, c.cause) || !s.Read {
+				t.Errorf("got %+v, want %s because of %v", s, c.gets, c.cause)
+			}
+			v := x.Sources.View()
+			var worst status.Finding
+			if i := slices.IndexFunc(v.Findings(), func(f status.Finding) bool { return f.Gets != "" }); i >= 0 {
+				worst = v.Findings()[i]
+			}
+			isOutage, isFailover := worst.Level == status.LevelOutage, worst.FailedOver
+			if worst.Kind != c.kind || isOutage != c.gets.IsOutage() || isFailover != (c.gets == status.GetsStandby) {
+				t.Errorf("kind %q, outage %v, failover %v:\n%s", worst.Kind, isOutage, isFailover, x.List())
+			}
+			harms := slices.ContainsFunc(slices.Concat(v.FaultsByCause(nil)...), func(f *status.Fault) bool { return f.Harm() != "" })
+			if harms != c.gets.IsOutage() {
+				t.Errorf("an incident finds harm: %v", harms)
+			}
+		})
+	}
+}
+
+func TestLastResortSaysDoNotStopIt(t *testing.T) {
+	x := withLayout(t, withBackup)
+	x.Override(time.Minute, "mira", "deploy", rota.ActionDrain, statustest.API, first)
+	x.FailAll(2*time.Minute, second)
+	v := x.Sources.View()
+	statustest.Mentions(t, v.Findings()[0].Title(), "Do not stop 192.0.2.20: api.example.org is served only by a drained server")
+	for _, said := range []any{x.List(), viewOfAPI(x).Notes, v.Summary(nil).Incidents} {
+		statustest.Mentions(t, said, "clients get 192.0.2.20, which is drained but works: do not stop it", "!No endpoint is up")
+	}
+}
+
+func TestReplicaHasNotFailed(t *testing.T) {
+	x := withLayout(t, withReplica)
+	x.FailAll(0, second)
+	x.FailAll(5*time.Minute, first)
+	var got []string
+	for _, f := range slices.Concat(x.Sources.View().FaultsByCause(nil)...) {
+		got = append(got, fmt.Sprint(f.Endpoint.Address, " ", f.Since.Sub(statustest.Start)))
+	}
+	if want := []string{first + " 5m0s"}; !slices.Equal(got, want) {
+		t.Errorf("got the faults %v, want %v", got, want)
+	}
+}
+
+func TestEachFamilyIsJudged(t *testing.T) {
+	const v6 = "2001:db8::1"
+	x := withLayout(t, func(s *rota.Service) { s.Endpoints = statustest.Service(statustest.API, first, v6).Endpoints })
+	x.Must(t, state.Event{At: statustest.Start, Kind: state.EventVerdicts, Verdicts: []rota.Verdict{statustest.Verdict(v6, rota.Up, "")}})
+	x.FailAll(time.Minute, v6)
+	if s := viewOfAPI(x).Served; s.Gets != status.GetsNothing || s.Family != "IPv6" {
+		t.Errorf("got %+v", s)
+	}
+}
+
+func TestEachPlaceIsJudged(t *testing.T) {
+	x := statustest.WithSites(t, nil)
+	x.FailAll(time.Minute, statustest.AtLon)
+	if s := viewOfAPI(x).Served; s.Gets != status.GetsStandby || s.Place != "the clients of site lon" {
+		t.Errorf("got %+v", s)
+	}
+}
+
+func TestUnreadAnswerIsMarked(t *testing.T) {
+	x := withLayout(t, withBackup)
+	x.Sources.Publishers = nil
+	x.FailAll(time.Minute, first)
+	if s := viewOfAPI(x).Served; s.Gets != status.GetsStandby || s.Read {
+		t.Errorf("got %+v", s)
 	}
 }

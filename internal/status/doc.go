@@ -4,15 +4,15 @@
 //
 // # Files
 //
-//   - The view of one moment: view.go, types.go, local.go
-//   - Services: services.go, unusual.go, brief.go, endpoints.go, checks.go, reasons.go, aliases.go, places.go, standby.go, repeated.go, failback.go
-//   - What clients get: served.go, clients.go, written.go, untouched.go, cuts.go, balancing.go, outlets.go, unmanaged.go, deadanswer.go, explain*.go
-//   - The rest of the cluster: vantages.go, zones.go, missingpublishers.go, leadertroubles.go, older.go, maintenance.go, removed.go
-//   - Problems: problems*.go; their kinds and how bad they are: kinds.go, troubles.go, levels.go, harm.go; when they are due and over: durations.go, patience.go, commands.go
-//   - What a message says besides its problems: briefing.go
-//   - What the page and `rota status` begin with: headline.go, digest.go; their words for the states: words.go
-//   - Shifts, and endpoints with the key `state`: shift.go, switchedoff.go
-//   - Whether the next failover would work: readiness.go, failovertext.go, problems_failover.go
-//   - What incidents are made from: faults.go, clientsgot.go, sample.go
-//   - Past events: eventtext.go, changes.go, latestchanges.go
+//   - The view of one moment: view.go; on a node that decides alone: withoutleader.go
+//   - The parts of an installation: services*.go, endpoints.go, checks.go, vantages.go, publishers.go
+//   - What clients get: clients*.go, maxrecords.go, balancing.go, places.go, explain.go
+//   - Failovers: failover.go, failback.go, crashloop.go; whether the next one would work: readiness.go
+//   - Planned work: maintenance.go, shift.go, removedservices.go
+//   - Problems, with their kinds, causes and timing: problems*.go; how bad they are: levels.go
+//   - The faults that nodes report: troubles.go; in the texts of older leaders: older.go
+//   - What the page and `rota status` begin with: summary.go, headline.go
+//   - What notifications and incidents are made from: notifications.go, incidents.go
+//   - Past events and changes of answers: events.go
+//   - The words for the states, and phrases that many texts share: wording.go
 package status

@@ -14,6 +14,55 @@ import (
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
+// EndpointView is the current state of an endpoint.
+type EndpointView struct {
+	Service   string            `json:"service"`
+	Endpoint  netip.Addr        `json:"endpoint"`
+	Verdict   rota.Status       `json:"verdict" enum:"up,down,draining,unknown" doc:"What the quorum holds: the worst of the required checks."`
+	Trial     bool              `json:"on_trial,omitempty" doc:"No endpoint has passed the check that is down yet, so that this does not count."`
+	Expected  bool              `json:"expected_down,omitempty" doc:"It is down as expected: as many others are up as expect_up says."`
+	Unstable  bool              `json:"unstable,omitempty" doc:"It stays up although many probes of this node fail."`
+	Votes     VotesView         `json:"votes"`
+	Since     time.Time         `json:"since,omitzero" doc:"Since when the verdict holds."`
+	Failures  int               `json:"failures,omitempty" doc:"Failures this node counts and has not forgiven."`
+	Successes int               `json:"successes,omitempty" doc:"Successes in a row this node counts."`
+	Last      rota.Status       `json:"last_status,omitempty" enum:"up,down,draining,unknown" doc:"Outcome of this node's last probe."`
+	Class     rota.Class        `json:"last_class,omitempty"`
+	Took      time.Duration     `json:"last_took_ns,omitempty" doc:"Duration of this node's last probe."`
+	Passed    time.Time         `json:"last_passed,omitzero" doc:"When this node's last probes of it began, if all were up; of several checks the one asked longest ago."`
+	InAnswer  bool              `json:"in_answer" doc:"Whether it may be answered now."`
+	Omitted   bool              `json:"omitted,omitempty" doc:"It is in the answer, but no DNS gets it, because of the max_records of the publishers."`
+	Published []PublishedIn     `json:"published" nullable:"false"`
+	Untouched bool              `json:"untouched,omitempty" doc:"The publishers neither write nor read the records of its address family, so their DNS may have it although published does not say so."`
+	State     string            `json:"state" enum:"ready,drain,maintenance,force-up,force-down" doc:"What a person said of it."`
+	Step      selection.Step    `json:"step" doc:"Step of the selection that dropped it, or kept."`
+	Cause     selection.Cause   `json:"cause,omitempty"`
+	Why       string            `json:"why"`
+	Unprobed  string            `json:"unprobed,omitempty" doc:"Why a vantage cannot probe it, or learns nothing of it: the endpoint is not what fails."`
+	Override  *rota.Override    `json:"override,omitempty"`
+	Weight    uint32            `json:"weight" doc:"As configured."`
+	Share     uint8             `json:"share,omitempty" doc:"Percent of the weight that counts now, by what the endpoint asks for and by slow start; absent: all of it."`
+	Priority  uint16            `json:"priority"`
+	Site      string            `json:"site,omitempty"`
+	Name      string            `json:"name,omitempty" doc:"Host name that has the address; absent: the address is configured."`
+	Alias     bool              `json:"alias,omitempty" doc:"Clients get a CNAME to that name. The address is only probed."`
+	Labels    map[string]string `json:"labels,omitempty"`
+}
+
+// VotesView is the votes on an endpoint.
+type VotesView struct {
+	For     int      `json:"for" doc:"Votes for the verdict."`
+	Need    int      `json:"need" doc:"Votes that a change of verdict needs."`
+	Of      int      `json:"of" doc:"The votes of which the quorum is taken. Unless vantage.quorum is written, vantages that cannot vote are left out."`
+	Against []string `json:"against,omitempty" doc:"Vantages that hold something else, and what."`
+}
+
+// PublishedIn says whether a publisher's DNS has an endpoint.
+type PublishedIn struct {
+	Publisher string `json:"publisher"`
+	State     string `json:"state" enum:"in,pending,held,leaving,unread" doc:"in: there, as wanted; pending: wanted and not there; held: wanted and held by a limit; leaving: there and not wanted; unread: wanted, and the DNS was not read yet."`
+}
+
 // Endpoints returns the wanted endpoints of a service.
 func (v *View) Endpoints(svc *rota.Service, wanted func(*rota.Endpoint) bool) []EndpointView {
 	out := []EndpointView{}
@@ -190,4 +239,46 @@ func withCause(why, unprobed string) string {
 		why += "; " + unprobed
 	}
 	return why
+}
+
+// answeredAs returns an endpoint as answerOf has it.
+func answeredAs(e *rota.Endpoint) string {
+	if e.Alias {
+		return e.Name.Short()
+	}
+	return e.Address.String()
+}
+
+// AnsweredAs returns what clients get of the endpoint, and what overrides name: its address, or the name of its alias.
+func (e *EndpointView) AnsweredAs() string {
+	if e.Alias {
+		return e.Name
+	}
+	return e.Endpoint.String()
+}
+
+// AddressText is rota.AddressText for the endpoint.
+func (e *EndpointView) AddressText() string {
+	return rota.AddressText(e.Endpoint, rota.Name(e.Name+"."))
+}
+
+// RecordData returns the endpoint as rota.RRset has it.
+func (e *EndpointView) RecordData() string {
+	if e.Alias {
+		return e.Name + "."
+	}
+	return e.Endpoint.String()
+}
+
+// recordOf returns the type and the data of the record for a candidate.
+func recordOf(m *selection.Candidate) (rota.Type, string) {
+	if m.Alias != "" {
+		return rota.TypeCNAME, m.Alias.String()
+	}
+	return familyOf(m.Address), m.Address.String()
+}
+
+// aliasServes reports whether clients get an alias. They may do so while some of its addresses are down.
+func aliasServes(sel *selection.Selection, alias rota.Name) bool {
+	return alias != "" && slices.ContainsFunc(sel.Candidates(), func(m selection.Candidate) bool { return m.Alias == alias && m.Serves() })
 }

@@ -1,15 +1,16 @@
 package status
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -128,22 +129,6 @@ const FailbackCondition = "only if the former main server has the current data"
 // strictMoveAdvice accompanies each command that would move the clients of a service with a strict failback.
 const strictMoveAdvice = "The command is safe only if the server that gets the clients has the current data."
 
-// RebootAuthor is the author of the drains for a reboot, whoever orders them. A token's name would not do: a deploy
-// script may use the same token, and each would then replace and end the drain of the other.
-const RebootAuthor = "rota reboot"
-
-// EndCommand returns the command that ends an override.
-func EndCommand(o *rota.Override) string {
-	if o.Author == rota.FailoverAuthor {
-		return "rota failover " + text.ShellWord(cmp.Or(o.Match, o.Endpoint.Service.Short())) + " --back"
-	}
-	ready := "rota ready " + text.ShellWord(cmp.Or(o.Match, o.Endpoint.String()))
-	if o.Author == RebootAuthor { // --everyone would also end the overrides of people, and would not wait for the server
-		return ready + " --reboot"
-	}
-	return ready
-}
-
 // failoverDrain returns an override with which a failover keeps clients from an endpoint of a service, or nil.
 func failoverDrain(st *state.State, n rota.Name) *rota.Override {
 	for _, e := range st.Service(n).Endpoints {
@@ -154,4 +139,63 @@ func failoverDrain(st *state.State, n rota.Name) *rota.Override {
 		}
 	}
 	return nil
+}
+
+// returnedProblem says that clients have left a failed standby for an endpoint that was waiting for a failback.
+func returnedProblem(v *View, svc *rota.Service, at time.Time) Finding {
+	name := svc.Name.Short()
+	p := Problem{Kind: problemReturned, Subject: name, Service: name, Since: at, Next: "rota explain " + text.ShellWord(name)}
+	p.addCause("The standby failed, so the manual failback has ended without a person.")
+	p.addEffect("Clients were sent to a server that may lack the data that they had written to the standby.")
+	p.addAdvice("Check the data. To keep clients at a failed standby in the future, use `failback: strict`.")
+	if v.State.Selection(svc.Name).FailedOverTo() == 0 { // otherwise the command would also move clients
+		p.addAdvice("`rota failback " + text.ShellWord(name) + "` ends this warning.")
+	}
+	return Finding{Problem: p}
+}
+
+// waitsSince returns since when a service waits for a failback. A site that waits for its own clients may serve others meanwhile, so it asks each place.
+func waitsSince(st *state.State, svc *rota.Service) (since time.Time) {
+	for p := range st.Catalog().SiteMap().Places() {
+		if p == rota.DefaultPlace || isPlaced(svc) {
+			since = laterOf(since, upSince(st, svc, st.SelectionFor(svc.Name, p), selection.CauseAwaitsFailback))
+		}
+	}
+	sel := st.Selection(svc.Name)
+	if isPlaced(svc) && slices.ContainsFunc(sel.Candidates(), func(m selection.Candidate) bool { return m.Fell.After(since) }) {
+		return since // the failover of another site does not begin this wait again
+	}
+	f, _ := st.FailoverOf(svc.Name)         // no verdict shows one that a node has made alone
+	if f.Began.IsZero() && !isPlaced(svc) { // after a drain, the main server may have been up for weeks
+		return laterOf(since, sel.At)
+	}
+	return laterOf(since, f.Began)
+}
+
+// failbackProblem returns one problem for all services that wait for a failback, since the return of one site lets many wait.
+func failbackProblem(v *View, waiting []rota.Name, since time.Time) Finding {
+	st, names := v.State, ShortNames(waiting)
+	words := make([]string, min(len(names), maxNamed))
+	for i := range words {
+		words[i] = text.ShellWord(names[i])
+	}
+	p := Problem{Kind: problemFailback, Since: since, Next: "rota failback " + strings.Join(words, " "), Ends: true}
+	failover := failoverOf(st, st.Service(waiting[0]), st.Selection(waiting[0]))
+	_, standby := failover.Words()
+	cause := failover.upAgainText() + ", but rota waits for a manual failback"
+	isStrict := func(n rota.Name) bool { return st.Service(n).Policy.Failback.IsStrict() }
+	cause += explain.FailbackRisk(slices.ContainsFunc(waiting, isStrict))
+	p.addCause(sentence(cause))
+	if len(names) == 1 {
+		p.Subject, p.Service = names[0], names[0]
+		p.addEffect("Until you fail back, " + standby + " stays in use. " + sentence(clientsGetText(v, waiting[0])))
+		return Finding{Problem: p}
+	}
+	p.Subject, p.Services = humanize.Count(len(names), "service"), names
+	p.addEffect("Until you fail back, rota keeps the standby in the answers.")
+	p.addServices()
+	if len(names) > maxNamed {
+		p.Next, p.Ends = "rota failback '*' --dry-run", false
+	}
+	return Finding{Problem: p, About: names}
 }

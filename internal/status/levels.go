@@ -162,3 +162,23 @@ func (in *situation) serviceViews() func(*rota.Service) ServiceView {
 		return s
 	}
 }
+
+// spareSubzones takes the zones out of a problem's scope that lie below its zones, and that the publisher writes
+// separately. That does not apply to problems of name servers, because resolvers find a subzone through its parent.
+func (p *Problem) spareSubzones(all publishers) {
+	if p.Scope != ScopePublisher || len(p.Zones) == 0 {
+		return
+	}
+	inScope := setOf(p.Zones)
+	for _, z := range all.zonesOf(p.Publisher) {
+		if z.Zone == "" || inScope[z.Zone.Short()] {
+			continue
+		}
+		for above := z.Zone.Parent(); above != "."; above = above.Parent() {
+			if inScope[above.Short()] {
+				p.ExceptZones = append(p.ExceptZones, z.Zone.Short())
+				break
+			}
+		}
+	}
+}

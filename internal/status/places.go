@@ -225,3 +225,19 @@ func (p *placePanic) forWhom() string {
 	}
 	return " for " + p.who
 }
+
+// sitesText returns such as "site ams" or "sites ams and fra".
+func sitesText(sites []string) string {
+	if len(sites) == 1 {
+		return "site " + sites[0]
+	}
+	return "sites " + humanize.Names(sites, maxNamed)
+}
+
+// ByPlace returns the words that follow the answer of a service if no client gets all of it.
+func ByPlace(p rota.Placement, answer []string) string {
+	if p == "" || len(answer) < 2 {
+		return ""
+	}
+	return ", depending on their site"
+}

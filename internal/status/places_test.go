@@ -52,13 +52,3 @@ func TestRoutesInRandomStates(t *testing.T) {
 		}
 	})
 }
-
-func TestStoredVotesAreNotCurrent(t *testing.T) {
-	x := statustest.NewCluster(t)
-	x.Fail(time.Minute, statustest.AtLon, "connect: refused", "ams", "fra")
-	statustest.Mentions(t, x.List(), "nyc still reaches it")
-	code := x.Sources.Cluster()
-	code.Leader, code.Leading = "fra", false
-	x.Sources.Cluster = func() status.ClusterStatus { return code }
-	statustest.Mentions(t, x.List(), "cannot connect", "!still reach")
-}

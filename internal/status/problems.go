@@ -145,8 +145,6 @@ func (p *Problem) addAdvice(s string) {
 	p.Advice = joinSentences(p.Advice, s)
 }
 
-func joinSentences(a, b string) string { return strings.TrimSpace(a + " " + strings.TrimSpace(b)) }
-
 // maxProblems limits how many problems are returned. The last one says how many more there are.
 const maxProblems = 200
 

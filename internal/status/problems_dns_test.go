@@ -1,27 +1,29 @@
-package status
+package status_test
 
 import (
-	"strings"
+	"slices"
 	"testing"
-	"time"
 
-	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/statustest"
 )
 
-func TestSignaturesThatAreNotRenewedAreAProblem(t *testing.T) {
-	renewed := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
-	zones := dnssec.SignedZones{
-		{Name: "example.org.", Day: dnssec.DayOf(renewed), Keys: []dnssec.ZoneKey{{Step: dnssec.KeyActive}}},
-		{Name: "unsigned.test.", Keys: []dnssec.ZoneKey{{Step: dnssec.KeyNew}}},
+func TestSingleForeignChangeIsToldToNobody(t *testing.T) {
+	after := func(times int, broughtBack ...string) *status.Finding {
+		x := statustest.Newest(t)
+		set := statustest.Addresses(statustest.API, "203.0.113.9")
+		change := rota.ForeignChange{Key: set.Key(), Data: set.Data, BroughtBack: broughtBack, Times: times, First: ago(0), Last: ago(0)}
+		x.InBind(status.PublishedZone{State: "in-step", Foreign: []rota.ForeignChange{change}})
+		return findingOf(x, "overwritten")
 	}
-	if got := signatureProblems(zones, renewed.Add(4*24*time.Hour)); len(got) > 0 {
-		t.Errorf("after 4 days: %+v", got)
+	note := after(1)
+	if note.Level != status.LevelNote || !note.OnlyContinues {
+		t.Errorf("a single change: level %s, muted %v", note.Level, note.OnlyContinues)
 	}
-	got := signatureProblems(zones, renewed.Add(6*24*time.Hour))
-	if len(got) != 1 {
-		t.Fatalf("after 6 days: %+v", got)
-	}
-	if text := got[0].Text; !strings.Contains(text, "of example.org are not renewed") || !strings.Contains(text, "until 2030-01-16") {
-		t.Error(text)
+	for _, warning := range []*status.Finding{after(2), after(1, "203.0.113.9")} {
+		if warning.OnlyContinues || slices.Equal(warning.About, note.About) {
+			t.Errorf("%s: muted %v, about %v", warning.Text, warning.OnlyContinues, warning.About)
+		}
 	}
 }

@@ -223,28 +223,6 @@ func (t *serviceTrouble) levelOf(kind string) Level {
 	return LevelWarning
 }
 
-func laterOf(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
-}
-
-// maxNamed is the number of endpoints, vantages or names that a text lists.
-const maxNamed = 3
-
-// ShortNames returns names without their trailing dots.
-func ShortNames(names []rota.Name) []string {
-	var out []string
-	for _, n := range names {
-		out = append(out, n.Short())
-	}
-	return out
-}
-
-// maxReasons is the number of reasons for which endpoints of one service are down that a text tells.
-const maxReasons = 2
-
 // writeService puts the trouble of a service into words: who sees what, and what clients get.
 func (in *situation) writeService(p *Problem, t *serviceTrouble) {
 	switch {
@@ -320,30 +298,6 @@ func (t *serviceTrouble) advise(p *Problem) {
 	p.addAdvice(sentence(key))
 }
 
-// addSights adds who sees what as the cause.
-func (p *Problem) addSights(seen []sight) {
-	for _, s := range sightSentences(seen) {
-		p.addCause(s)
-	}
-}
-
-// sightSentences says who sees what.
-func sightSentences(seen []sight) []string {
-	var out []string
-	more := 0
-	for i := range seen {
-		if i < maxReasons {
-			out = append(out, seen[i].sentence()+".")
-		} else {
-			more += len(seen[i].endpoints)
-		}
-	}
-	if more > 0 {
-		out = append(out, humanize.Clause(humanize.Count(more, "more endpoint"), "is down for other reasons."))
-	}
-	return out
-}
-
 // deadAddresses returns what clients get although it fails its checks.
 func (t *serviceTrouble) deadAddresses() []string {
 	if t.dead == nil {
@@ -360,14 +314,6 @@ func lostFamilyText(sel *selection.Selection) string {
 	return "no " + sel.LostFamily() + " endpoint is up, so the answer has only addresses of the other family"
 }
 
-// sitesText returns such as "site ams" or "sites ams and fra".
-func sitesText(sites []string) string {
-	if len(sites) == 1 {
-		return "site " + sites[0]
-	}
-	return "sites " + humanize.Names(sites, maxNamed)
-}
-
 // expiredText says that an override of an endpoint that is down has expired.
 func (in *situation) expiredText(t *serviceTrouble) string {
 	for _, e := range t.failing { // an override that was over when the endpoint failed explains nothing
@@ -377,15 +323,6 @@ func (in *situation) expiredText(t *serviceTrouble) string {
 		}
 	}
 	return ""
-}
-
-// sentence ends a text with a full stop, and begins it with a capital letter, unless the first word is a name or a command.
-func sentence(text string) string {
-	word, _, _ := strings.Cut(text, " ")
-	if word == "rota" || strings.ContainsFunc(strings.TrimRight(word, ",:"), func(r rune) bool { return r < 'A' || 'Z' < r && r < 'a' || 'z' < r }) {
-		return text + "."
-	}
-	return strings.ToUpper(text[:min(1, len(text))]) + text[min(1, len(text)):] + "."
 }
 
 // outcome says what follows for the answer.
@@ -572,4 +509,85 @@ func lastOverrides(history []explain.Record) map[rota.EndpointID]*rota.Override 
 		}
 	}
 	return out
+}
+
+// After an edit has replaced all addresses of a service, the old addresses stay in the answer until a new endpoint is up.
+
+// lastFailure returns when the last of the failing endpoints of a service has failed, or zero if none fails.
+// Checks on trial count too.
+func (v *View) lastFailure(svc *rota.Service) (last time.Time) {
+	for i := range svc.Endpoints {
+		if d, _, ok := v.State.DecidingVerdict(svc.Name, &svc.Endpoints[i]); ok && d.Status == rota.Down {
+			last = laterOf(last, d.Since)
+		}
+	}
+	return last
+}
+
+// newEndpointsAreOverdue reports whether the endpoints of a service have failed for longer than a boot usually takes.
+// Before that, advice to publish them anyway would turn a correct replacement into an outage.
+func (v *View) newEndpointsAreOverdue(n rota.Name) bool {
+	svc, sel := v.State.Service(n), v.State.Selection(n)
+	if svc == nil || sel == nil {
+		return false
+	}
+	failed := v.lastFailure(svc)
+	return !failed.IsZero() && waitLevel(laterOf(failed, sel.At), v.Now, restartTime) != LevelNote
+}
+
+// withoutReplacements returns a zone without the held changes that a problem of their service already reports.
+func (in *situation) withoutReplacements(z *PublishedZone) *PublishedZone {
+	if len(z.Unproven) == 0 {
+		return z
+	}
+	rest := *z
+	rest.Held = where(z.Held, func(h rota.HeldChange) bool {
+		key := h.Change.Key()
+		return !z.Unproven[key] || !in.hasFailingReplacements(key.Name)
+	})
+	return &rest
+}
+
+func (in *situation) hasFailingReplacements(n rota.Name) bool {
+	svc := in.state.Service(n)
+	if svc == nil {
+		return false
+	}
+	t := in.view.examine(&serviceClass{Service: svc})
+	kind, _ := t.judge()
+	return kind == problemHeld
+}
+
+// writeReplaced describes services whose addresses were all replaced by the same failing addresses.
+func (in *situation) writeReplaced(p *Problem, services ...serviceTrouble) {
+	var seen []sight
+	for _, e := range slices.Concat(services[0].failing, services[0].waiting) {
+		if f := in.view.failure(e); f != nil {
+			seen = append(seen, in.view.sight(e, f.verdict, f.votes))
+		}
+	}
+	var old []string
+	for i := range services {
+		old = append(old, stringsOf(services[i].sel.Replaced())...)
+	}
+	p.addCause(sentence(replacedText(humanize.Distinct(old))))
+	p.addSights(groupSights(seen))
+	if p.Level == LevelNote {
+		p.addEffect("rota changes the answer as soon as a new endpoint is up.")
+		return
+	}
+	p.addAdvice(sentence(useAnywayText(forceUpCommand(cmp.Or(p.Service, "NAME")))))
+}
+
+func replacedText(addresses []string) string {
+	return "clients still get " + humanize.Names(addresses, maxNamed) + " (no longer configured or checked), because none of the new endpoints is up"
+}
+
+func forceUpCommand(service string) string {
+	return "rota force up " + text.ShellWord(service) + " --reason anyway"
+}
+
+func useAnywayText(command string) string {
+	return "if the new servers are still starting, wait; if an address or a check is wrong, correct it and reload; " +
+		"to use the new endpoints anyway: `" + command + "`"
 }

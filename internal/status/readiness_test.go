@@ -158,3 +158,59 @@ func TestWarningContinuesAfterTheCertificateHasExpired(t *testing.T) {
 		t.Errorf("%+v does not continue %+v", after, before)
 	}
 }
+
+func TestNotReadyDoesNotRepeatAFailover(t *testing.T) {
+	lacksServer := readiness.Finding{
+		Condition: rota.ConditionStandby, Result: readiness.Fails, Severity: readiness.Defect, Cause: readiness.StandbyDown, Evidence: "too few are up",
+	}
+	for _, c := range []struct {
+		name, down string
+		findings   []readiness.Finding
+		lines      int
+	}{
+		{"after a failover", "192.0.2.20", []readiness.Finding{lacksServer}, 0},
+		{"with another defect", "192.0.2.20", []readiness.Finding{lacksServer, statustest.CertificateEnds}, 1},
+		{"the standby is down", "192.0.2.21", []readiness.Finding{lacksServer}, 1},
+	} {
+		x := withStandby(t)
+		x.FailAll(time.Minute, c.down)
+		x.Judged(c.findings...)
+		one, all := failoverOf(x, statustest.API), x.Sources.View().Failover()
+		if one.State != readiness.NotReady || all.NotReady != 1 {
+			t.Errorf("%s: the API has lost the fact: %+v, %+v", c.name, one, all)
+		}
+		if shown := c.lines > 0; len(one.Lines()) != c.lines || one.Heading() != "" != shown || all.Heading() != "" != shown {
+			t.Errorf("%s: %q, %q, %v", c.name, all.Heading(), one.Heading(), one.Lines())
+		}
+	}
+}
+
+func TestFailoverHidesNoStandbyOfAnotherName(t *testing.T) {
+	lacks := func(address string, name rota.Name) readiness.Entry {
+		f := readiness.Finding{
+			Condition: rota.ConditionStandby, Result: readiness.Fails, Severity: readiness.Defect, Cause: readiness.StandbyDown, Subject: address,
+		}
+		return readiness.Entry{Finding: f, Count: 1, Names: []rota.Name{name}}
+	}
+	x := withStandby(t)
+	x.FailAll(time.Minute, "192.0.2.20")
+	x.Judged()
+	report := x.Sources.Failover()
+	report.NotReady = 2
+	report.Entries = []readiness.Entry{lacks("192.0.2.20", statustest.API+"."), lacks("192.0.2.99", "www.example.org.")}
+	got := x.Sources.View().Failover()
+	statustest.Mentions(t, got.Heading(), "not ready", "www.example.org")
+}
+
+func TestDeadServerThatLeavesNoStandbyIsALostProtection(t *testing.T) {
+	x := withLayout(t, withBackup)
+	x.FailAll(time.Minute, second)
+	if f := findingOf(x, "degraded").AsLostProtection(nil); f == nil || f.Patience() != 3*time.Minute {
+		t.Errorf("without a standby, got %+v", f)
+	}
+	x = statustest.Newest(t)
+	x.FailAll(time.Minute, second)
+	if f := findingOf(x, "degraded").AsLostProtection(nil); f != nil {
+		t.Errorf("with three servers left, got %+v", f)
+	}
+}

@@ -2,6 +2,7 @@ package status
 
 import (
 	"slices"
+	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
@@ -9,6 +10,93 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
+
+// ServiceView is the current state of a service.
+type ServiceView struct {
+	Service   string            `json:"service" doc:"Domain name, without the trailing dot."`
+	Status    string            `json:"status" enum:"up,degraded,down,panic,warmup,empty,disabled" doc:"up: all of it; degraded: some of it; panic: too few are up, and health is not believed; down: nobody is up; disabled: neither verdicts nor time change its answer. What is answered in panic, also of a service that is down, say mode_a and mode_aaaa: rota status writes it as PANIC (keep) and DOWN, PANIC (keep)."`
+	Level     Level             `json:"level,omitempty" enum:"outage,warning,unknown,note,ok" doc:"The worst level of the problems that affect it. With a check on trial, or without a publisher, it is at least warning."`
+	Endpoints int               `json:"endpoints"`
+	Up        int               `json:"up"`
+	Down      int               `json:"down"`
+	Draining  int               `json:"draining" doc:"Endpoints that say themselves that they drain."`
+	Unknown   int               `json:"unknown"`
+	Servers   int               `json:"servers,omitempty" doc:"Name servers that were asked for it; absent: none yet, or this node does not ask them."`
+	Agreeing  int               `json:"agreeing,omitempty" doc:"Of these, those whose last answer was the wanted one."`
+	Held      int               `json:"overridden" doc:"Endpoints under an override."`
+	Answer    []string          `json:"answer" nullable:"false" doc:"Addresses, and names of aliases or the fallback, that may be answered now; with place, to any client."`
+	Clients   []string          `json:"clients" nullable:"false" doc:"Addresses or names that clients get: the answer of rota's own name server, and what the DNS of each publisher had when rota read it last, and what name servers that lag were last seen to answer. Empty: nothing, or blocked says that it is not known."`
+	Untouched []string          `json:"untouched,omitempty" doc:"Record types that the publishers neither write nor read, because the endpoints lack verdicts. Clients also get any existing records of these types."`
+	Blocked   string            `json:"blocked,omitempty" enum:"pending,held,failing,unread,standby,frozen,dry-run,released" doc:"Why clients may get something else than the answer: the state of the publisher. Absent: they get the answer."`
+	Obstacle  string            `json:"obstacle,omitempty" doc:"The same in words for people."`
+	Dead      []string          `json:"dead,omitempty" doc:"Addresses or aliases that clients get although they fail their checks. The first of the notes says why."`
+	Replaced  []string          `json:"replaced,omitempty" doc:"Addresses that were removed from the configuration, and serve until a configured endpoint is up."`
+	Lost      string            `json:"lost_family,omitempty" enum:"IPv4,IPv6" doc:"The address family that has left the answer because all its endpoints are down, while the other one has some that are up."`
+	Notes     []string          `json:"notes,omitempty" doc:"What is unusual about the answer, and what ends it, in words for people."`
+	TTL       uint32            `json:"ttl" doc:"Seconds."`
+	ModeA     selection.Mode    `json:"mode_a"`
+	ModeAAAA  selection.Mode    `json:"mode_aaaa"`
+	OnAllDown rota.OnAllDown    `json:"on_all_down"`
+	Zone      string            `json:"zone,omitempty"`
+	Publish   []string          `json:"publish" nullable:"false" doc:"Publishers by name; dns is rota's own name server."`
+	Labels    map[string]string `json:"labels,omitempty"`
+	Failing   []string          `json:"failing,omitempty" doc:"Endpoints that are down, drain by their own word, or are up again and held by min_hold, and why; not those of which a person has spoken."`
+	Unprobed  []string          `json:"unprobed,omitempty" doc:"Endpoints that a vantage cannot probe, or learns nothing of, and why: they are not what fails."`
+	Unsaid    []string          `json:"unsaid,omitempty" doc:"Endpoints with a check of type agent of which nobody says how they are; only who leads knows."`
+	Undecided []string          `json:"undecided,omitempty" doc:"Endpoints that some vantages find down, while neither down nor up has enough votes for a verdict, so that the last one stands; and why."`
+	Observed  []string          `json:"observed,omitempty" doc:"Endpoints that a check with role observe finds down, and why: it decides nothing."`
+	Unstable  []string          `json:"unstable,omitempty" doc:"Endpoints that stay up although many probes of this node fail."`
+	Trials    []string          `json:"on_trial,omitempty" doc:"Checks that no endpoint has passed since they are new or ask something else: that they say down does not count."`
+	Disabled  time.Time         `json:"disabled,omitzero" doc:"While it is disabled: since when."`
+	Changed   time.Time         `json:"changed,omitzero" doc:"When the answer last changed."`
+	Event     uint64            `json:"event,omitempty" doc:"Index of the event that last changed the answer."`
+	Similar   int               `json:"similar,omitempty" doc:"With brief, and in the overview: so many more services are not listed. They are wholly up, with as many endpoints and the same publishers; in the overview they may also have the same problem and the same counts."`
+
+	Served Served `json:"served,omitzero" doc:"What its clients get. Older nodes leave it out."`
+
+	Shift *ShiftView `json:"shift,omitempty" doc:"The running shift, or else the last one."`
+
+	Rewritten time.Time `json:"rewritten,omitzero" doc:"When rota last changed the addresses in a DNS, if that was after changed, as far as history reaches back. For example, a node has failed over without a leader, and the leader has written the old answer again."`
+
+	FailedOver   bool `json:"failed_over,omitempty" doc:"The standby serves in place of the preferred endpoints, and the DNS is known to have it. Absent while awaits_failback is set. Older nodes leave it out."`
+	FailsOnTrial bool `json:"fails_on_trial,omitempty" doc:"The status is up only because a check that fails is on trial. Older nodes leave it out."`
+
+	Unconfirmed bool `json:"unconfirmed,omitempty" doc:"The DNS had the answer when rota last read it, but rota receives no records from that DNS now. Older nodes leave it out."`
+
+	FailedOverTo   uint16   `json:"failed_over_to,omitempty" doc:"With manual failback: the priority at which it stays until a failback."`
+	AwaitsFailback bool     `json:"awaits_failback,omitempty" doc:"A better priority is up again, and would serve at once after a failback."`
+	ExpectUp       int      `json:"expect_up,omitempty" doc:"As configured: so many endpoints of each address family are up when all is well."`
+	ExpectedDown   int      `json:"expected_down,omitempty" doc:"Of those that are down, the ones that expect_up expects to be, such as replicas."`
+	Unexpected     []string `json:"unexpected,omitempty" doc:"Addresses that are up beyond expect_up, and so are not answered."`
+
+	Place           rota.Placement `json:"place,omitempty" enum:"nearest" doc:"Each client gets only the part of the answer that its site has."`
+	Sticky          bool           `json:"sticky,omitempty" doc:"Each network of clients gets one endpoint of the answer, and always the same."`
+	Wanted          []string       `json:"wanted,omitempty" doc:"With blocked: what that publisher should have, if it is only a part of the answer."`
+	PanicFor        string         `json:"panic_for,omitempty" doc:"If only some places are in panic: their clients, in words for people."`
+	Unreachable     []string       `json:"unreachable,omitempty" doc:"Sites that are up, but that the vantages of a site cannot reach, in words for people."`
+	FailedOverSites []string       `json:"failed_over_sites,omitempty" doc:"With manual failback: the sites at which clients of other sites stay until a failback."`
+
+	AnswerCuts
+}
+
+// Severity orders services by their status: the worst has the lowest number.
+func (s *ServiceView) Severity() int {
+	return slices.Index([]string{"down", "panic", "empty", "degraded", "warmup", "disabled", "up"}, s.Status)
+}
+
+// ServiceDetail is a service with its endpoints.
+type ServiceDetail struct {
+	Index   uint64         `json:"index"`
+	At      time.Time      `json:"at"`
+	Service ServiceView    `json:"service"`
+	Members []EndpointView `json:"endpoints" nullable:"false"`
+	Routes  []RouteView    `json:"routes,omitempty" doc:"With policy.place: which site serves whom."`
+	Derived []rota.RRset   `json:"derived,omitempty" doc:"Its HTTPS and SRV records, and the targets of SRV; with policy.place, those of the first route."`
+
+	Balancing *Balancing `json:"balancing,omitempty" doc:"Which endpoint has how many of the answers, and why. Older nodes leave it out."`
+
+	Failover *ServiceFailover `json:"failover,omitempty" doc:"Whether the next failover would work. Older nodes leave it out."`
+}
 
 // Detail returns a service with its endpoints.
 func (v *View) Detail(svc *rota.Service) *ServiceDetail {
@@ -180,4 +268,60 @@ func checksOnTrial(st *state.State, svc *rota.Service) []string {
 		}
 	}
 	return out
+}
+
+// setPolicy sets what manual failback and expect_up mean for a service now.
+func (v *View) setPolicy(svc *rota.Service, sel *selection.Selection, health rota.StatusCounts, out *ServiceView) {
+	if f := failoverOf(v.State, svc, sel); f.Priority != 0 {
+		out.FailedOverTo, out.FailedOverSites, out.AwaitsFailback = f.Priority, f.Sites, sel.AwaitsFailback()
+	}
+	out.ExpectUp, out.ExpectedDown, out.Unexpected = svc.Policy.ExpectUp, health.ExpectedDown, stringsOf(sel.Unexpected())
+	for _, note := range []string{failbackNote(out, svc.Policy.Failback.IsStrict()), unexpectedNote(svc, sel)} {
+		if note != "" {
+			out.Notes = append(out.Notes, note)
+		}
+	}
+}
+
+// OfService returns ServiceView.Status, and the results of State.CountEndpoints. sel is the service's selection.
+//
+// An endpoint that its definition switches off does not degrade the service unless clients get it. Unlike an override,
+// the key `state` is meant to stay, and a service that is always degraded would hide its real failures.
+func OfService(
+	st *state.State, svc *rota.Service, sel *selection.Selection, now time.Time,
+) (word string, health rota.StatusCounts, overridden int) {
+	health, overridden = st.CountEndpoints(svc, now)
+	word = selection.ServiceStatus(sel, health, overridden)
+	if word != "degraded" || !slices.ContainsFunc(svc.Endpoints, rota.HasState) {
+		return word, health, overridden
+	}
+	healthInUse, overriddenInUse := st.CountEndpoints(withoutSwitchedOff(svc, sel), now)
+	if selection.ServiceStatus(sel, healthInUse, overriddenInUse) == "up" {
+		word = "up"
+	}
+	return word, health, overridden
+}
+
+// withoutSwitchedOff returns a copy of a service without the endpoints that the key `state` keeps out of the answer.
+func withoutSwitchedOff(svc *rota.Service, sel *selection.Selection) *rota.Service {
+	inUse := *svc
+	inUse.Endpoints = where(svc.Endpoints, func(e rota.Endpoint) bool {
+		if !rota.HasState(e) {
+			return true
+		}
+		m := sel.Candidate(e.Address)
+		return m != nil && m.Serves()
+	})
+	return &inUse
+}
+
+// switchedOffNotes names the endpoints that have the key `state`, because the list of overrides does not.
+func switchedOffNotes(svc *rota.Service) []string {
+	var notes endpointNotes
+	for i := range svc.Endpoints {
+		if e := &svc.Endpoints[i]; rota.HasState(*e) {
+			notes.add(e, "switched off by `state: "+string(e.State)+"` in the definition")
+		}
+	}
+	return notes.list()
 }

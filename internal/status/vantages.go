@@ -3,6 +3,7 @@ package status
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/rota"
@@ -10,6 +11,49 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/text"
 )
+
+// VantageView is the current state of a vantage.
+type VantageView struct {
+	Vantage string    `json:"vantage"`
+	Site    string    `json:"site"`
+	Kind    string    `json:"kind" enum:"node,agent"`
+	State   string    `json:"state" enum:"voting,abstaining,stale,silent,unknown" doc:"unknown: its reports go to the leader, and this node is not it."`
+	Reason  string    `json:"reason,omitempty"`
+	Report  time.Time `json:"last_report,omitzero" doc:"When its last report was taken in; absent: none was, or it is not known here."`
+	Seq     uint64    `json:"seq,omitempty"`
+	Checks  int       `json:"checks" doc:"Targets that it speaks of. Where its report is not known: those it had a vote on when their verdicts were taken, and so for up, down and unknown."`
+	Up      int       `json:"up"`
+	Down    int       `json:"down"`
+	Unknown int       `json:"unknown"`
+
+	Draining int  `json:"draining"`
+	Failing  int  `json:"failing" doc:"Of those up, the targets that failed and are not forgiven yet; 0 where its report is not known."`
+	Noisy    bool `json:"noisy" doc:"So many are failing, at least 3 and a fifth of those up, that the way from this vantage is more likely bad than they are."`
+
+	Compared int  `json:"compared" doc:"Targets that it and another vantage claim something of."`
+	Against  int  `json:"against" doc:"Of these, those of which more than half of the others claim the opposite."`
+	Outlier  bool `json:"outlier" doc:"It contradicts the others so often that it is more likely wrong than they are."`
+
+	From        string            `json:"from,omitempty" doc:"Where its last report came from."`
+	Offset      time.Duration     `json:"clock_offset_ns,omitempty" doc:"How far its clock is behind this node's, with the way here."`
+	Bytes       int               `json:"last_bytes,omitempty" doc:"Of its last report."`
+	Taken       uint64            `json:"taken,omitempty" doc:"Reports that were taken since this node started."`
+	Refused     map[string]uint64 `json:"refused,omitempty" doc:"Reports that were refused, by kind."`
+	LastRefusal string            `json:"last_refusal,omitempty" doc:"Why its newest report was refused; absent: it was taken."`
+	Twice       time.Time         `json:"twice,omitzero" doc:"When two processes were last heard to report under its name."`
+}
+
+// VantageList is the vantages, and how many votes a verdict needs.
+type VantageList struct {
+	Index  uint64        `json:"index"`
+	At     time.Time     `json:"at"`
+	Of     string        `json:"of" enum:"nodes,sites" doc:"What has a vote."`
+	Voting int           `json:"voting" doc:"Votes that count now; -1: unknown here."`
+	Need   int           `json:"need" doc:"Votes that a change of verdict needs."`
+	Voices int           `json:"voices" doc:"All votes."`
+	Ask    string        `json:"ask,omitempty" doc:"While unknown here: the leader, which hears the reports; absent: there is none."`
+	Items  []VantageView `json:"items" nullable:"false"`
+}
 
 // Vantages returns all vantages, and which of them can vote now. It does not read their opinions.
 func (v *evidence) Vantages(stats []cluster.VantageStats) VantageList {

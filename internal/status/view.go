@@ -1,12 +1,12 @@
 package status
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/leader"
@@ -255,19 +255,64 @@ func (v *evidence) votes(id rota.TargetID) []rota.Vote {
 	return out
 }
 
-func stringsOf[T fmt.Stringer](in []T) []string {
-	out := make([]string, len(in))
-	for i, x := range in {
-		out[i] = x.String()
-	}
-	return out
+// ClusterStatus is the state of this node and of the cluster.
+type ClusterStatus struct {
+	rota.NodeStatus
+	ClusterHealth // embedded too, since OpenAPI lists embedded fields after the others
 }
 
-func shortName(n rota.Name) string {
-	if n == "" {
-		return ""
+// ClusterHealth says what is wrong with this node and the others, and who they are.
+type ClusterHealth struct {
+	Healthy     bool     `json:"healthy" doc:"The state is current, there is a leader and no trouble."`
+	Trouble     []string `json:"trouble,omitempty" doc:"What is wrong although the node serves."`
+	Others      []string `json:"others,omitempty" doc:"What is wrong with other nodes, as they say or as their silence does."`
+	TwoClusters bool     `json:"two_clusters,omitempty" doc:"There is another cluster with the id of this one; trouble says whom the DNS belongs to."`
+	YieldsTo    []string `json:"yields_to,omitempty" doc:"Nodes of the other cluster with the id of this one, when that one has the DNS: this one writes to none and refuses changes."`
+	Advice      []string `json:"advice,omitempty" doc:"What could be better about this node, and is no trouble."`
+	Decides     bool     `json:"decides" doc:"What is to be decided can be, as far as this node knows."`
+
+	AloneSince time.Time `json:"alone_since,omitzero" doc:"Since when this node decides alone; absent: it does not."`
+	AloneFor   []string  `json:"alone_for,omitempty" doc:"With alone_since, if it also writes to publishers without a leader: these, and dns for its own name server."`
+
+	Members []cluster.Member `json:"members" nullable:"false" doc:"The nodes of the cluster as this node knows them, sorted by name."`
+
+	Troubles     []rota.Trouble `json:"-"` // Trouble and Others as values; only inside the node
+	StalledUntil time.Time      `json:"-"` // when this node was last unable to commit; likewise
+}
+
+// SetTroubles sets what is wrong with this node and with the others.
+func (h *ClusterHealth) SetTroubles(own, others []rota.Trouble) {
+	h.Trouble, h.Others, h.Troubles = stringsOf(own), stringsOf(others), slices.Concat(own, others)
+}
+
+// NameServer is rota's own name server.
+type NameServer struct {
+	Addresses []string    `json:"addresses" nullable:"false" doc:"host:port it listens on."`
+	Zones     []rota.Name `json:"zones" nullable:"false" doc:"Zones it is authoritative for."`
+	ECS       bool        `json:"ecs,omitempty" doc:"It answers by the client subnet of a query (dns.ecs)."`
+}
+
+// Proof is what this node sees when it queries the DNS servers of published zones.
+type Proof struct {
+	Index         uint64                 `json:"index"`
+	At            time.Time              `json:"at"`
+	Zones         []witness.ProofZone    `json:"zones" nullable:"false"`
+	Disagreements []witness.Disagreement `json:"disagreements" nullable:"false" doc:"Publishers of one service whose DNS do not hold the same; only who leads knows."`
+}
+
+// FreezeView says what is frozen.
+type FreezeView struct {
+	Node    *rota.Freeze `json:"node,omitempty" doc:"This node by itself: it publishes nothing, and its name server's answers stand."`
+	Cluster *rota.Freeze `json:"cluster,omitempty" doc:"The whole cluster: neither verdicts nor time change an answer; what a person says of endpoints and services still does."`
+	Event   uint64       `json:"event,omitempty" doc:"Index of the event that this request became."`
+	Trouble string       `json:"trouble,omitempty" doc:"Why the cluster was not frozen."`
+}
+
+func laterOf(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
 	}
-	return n.Short()
+	return b
 }
 
 // where returns a copy of a list with the items that are wanted.

@@ -1,0 +1,132 @@
+package status
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
+)
+
+func TestActorText(t *testing.T) {
+	for actor, want := range map[string]string{"": "–", "unix:0": "root", "unix:1000": "user 1000", "ams": "ams"} {
+		if got := ActorText(actor); got != want {
+			t.Errorf("%q is shown as %q, want %q", actor, got, want)
+		}
+	}
+}
+
+// An event of this kind has no content, and its name alone says nothing.
+func TestPersonText(t *testing.T) {
+	for actor, want := range map[string]string{"proxy:u": "u", "proxy:unix:0": "unix:0", "unix:0": "root"} {
+		if got := PersonText(actor); got != want {
+			t.Errorf("%s: got %q, want %q", actor, got, want)
+		}
+	}
+}
+
+func TestTickHasAText(t *testing.T) {
+	if got := EventText(explain.Record{Event: state.Event{Kind: state.EventTick}}); got != "a time limit ended" {
+		t.Errorf("%q", got)
+	}
+}
+
+// The verdicts on former checks are not selected. What is left of their event still has a text.
+func TestEventWithOnlyAnotherMode(t *testing.T) {
+	same := []string{"192.0.2.1"}
+	r := explain.Record{Event: state.Event{Kind: state.EventVerdicts}, Transitions: []explain.Transition{
+		{Service: "www.example.org.", Type: rota.TypeA, Before: same, After: same, Was: selection.ModeWarmup, Mode: selection.ModeNormal},
+	}}
+	if text := EventText(r); text != "www.example.org A warmup → normal" {
+		t.Errorf("the text is %q", text)
+	}
+}
+
+func TestLateOrderSaysWhenItWasGiven(t *testing.T) {
+	given := time.Date(2026, 12, 1, 8, 0, 0, 0, time.UTC)
+	for delay, want := range map[time.Duration]string{time.Second: "thawed", time.Minute: "thawed; given at 2026-12-01 08:00:00Z"} {
+		if got := EventText(explain.Record{Event: state.Event{Kind: state.EventThaw, Given: given, At: given.Add(delay)}}); got != want {
+			t.Errorf("%q, want %q", got, want)
+		}
+	}
+}
+
+// The last change of an answer is the last one in the list of all.
+func TestLastAnswerChange(t *testing.T) {
+	var records []explain.Record
+	for i, name := range []rota.Name{"a.example.org.", "b.example.org.", "a.example.org."} {
+		records = append(records, explain.Record{
+			Event:       state.Event{Index: uint64(i + 1)},
+			Transitions: []explain.Transition{{Service: name, Type: rota.TypeA}, {Service: name, Type: rota.TypeAAAA}},
+		})
+	}
+	last := map[rota.Key]ChangeView{}
+	for _, c := range Changes(records) {
+		if c.What == "answer" {
+			last[rota.Key{Name: rota.MustParseName(c.Service), Type: c.Type}] = c
+		}
+	}
+	if len(last) == 0 {
+		t.Fatal("no answer was changed")
+	}
+	for k, want := range last {
+		if got := lastAnswerChange(records, k.Name, k.Type, want.Event); got == nil || !reflect.DeepEqual(*got, want) {
+			t.Errorf("%v: got %+v, want %+v", k, got, want)
+		}
+		shortened := explain.Record{Event: state.Event{Index: 1 << 20}, Omitted: explain.Omitted{Transitions: 1}}
+		if got := lastAnswerChange(append(slices.Clip(records), shortened), k.Name, k.Type, shortened.Event.Index); got != nil {
+			t.Errorf("%v: its last change is no longer known, and an earlier one is shown: %+v", k, got)
+		}
+	}
+	if got := lastAnswerChange(records, "none.example.org.", rota.TypeA, 0); got != nil {
+		t.Errorf("a change of another service: %+v", got)
+	}
+}
+
+// The same change of several services is one row, but an address that left twice is not.
+func TestLatestChanges(t *testing.T) {
+	at := time.Date(2026, 11, 21, 2, 14, 0, 0, time.UTC)
+	var records []explain.Record
+	for _, c := range [][3]string{{"a.", "x y", "y"}, {"a.", "y", "x y"}, {"b.", "x z", "z"}, {"a.", "x y", "y"}} {
+		records = append(records, explain.Record{
+			Event:       state.Event{At: at},
+			Transitions: []explain.Transition{{Service: rota.Name(c[0]), Before: strings.Fields(c[1]), After: strings.Fields(c[2])}},
+		})
+	}
+	want := []LatestChange{{at, "x removed", []string{"a", "b"}}, {at, "x added", []string{"a"}}, {at, "x removed", []string{"a"}}}
+	for most := 1; most <= len(want); most++ {
+		if diff := cmp.Diff(want[:most], latestChanges(&state.State{}, records, "", most)); diff != "" {
+			t.Error(diff)
+		}
+	}
+}
+
+func TestFirstStartRemovesNoStandby(t *testing.T) {
+	change := explain.Transition{
+		Was: selection.ModeWarmup, Mode: selection.ModeNormal, Before: []string{"main", "standby"}, After: []string{"main"},
+	}
+	if got, _ := transitionText(&change, "checks pass"); got != "first checked answer: main" {
+		t.Error(got)
+	}
+}
+
+// The first order alone does not explain the change: here a lift seems to remove an address.
+func TestChangeBySeveralOrdersSaysSo(t *testing.T) {
+	r := explain.Record{
+		Event: state.Event{Kind: state.EventLift}, Following: 2,
+		Transitions: []explain.Transition{{Service: "a.", Before: []string{"x", "y"}, After: []string{"y"}}},
+	}
+	if got := latestChanges(&state.State{}, []explain.Record{r}, "", 1); !strings.Contains(got[0].Text, "several changes that waited for a leader") {
+		t.Errorf("the change: %v", got)
+	}
+	if got := EventText(r); !strings.Contains(got, "applied together with 2 later events") {
+		t.Errorf("the event: %s", got)
+	}
+}

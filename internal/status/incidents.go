@@ -1,0 +1,642 @@
+package status
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
+	"github.com/rota-dns/rota/internal/witness"
+)
+
+// Fault is an endpoint that fails in a service, or a problem without such endpoints. internal/incident follows faults over time.
+type Fault struct {
+	Key      string          // the same as long as it lasts, and in all services with the same check of the host
+	Endpoint rota.EndpointID // zero: it is another problem
+	Since    time.Time       // zero: not known
+	Level    Level
+	Patience time.Duration // if it is shorter, it is normal
+	Out      bool          // the endpoint is not in the answer that rota wants
+	Services int           // for how many services it stands
+	Undone   *UndoneOutage // nil: it is no outage that is already over
+
+	in       *situation
+	finding  *Finding
+	trouble  *serviceTrouble
+	endpoint *rota.Endpoint
+	verdict  rota.Verdict
+}
+
+// Faults are some faults of one moment.
+type Faults []*Fault
+
+// FaultsByCause groups all faults as Finding.Incident does. Of very many services it examines a sample, which has the watched ones.
+func (v *View) FaultsByCause(watched map[rota.Name]bool) (out []Faults) {
+	in := v.situation()
+	in.sample = &sample{watched: watched, siteMayWork: map[string]bool{}}
+	for _, symptoms := range in.byCause(where(in.problems(in.sampledClasses()), in.isFault)) {
+		var all Faults
+		for _, s := range symptoms {
+			all = append(all, in.faultsOf(s)...)
+		}
+		out = append(out, all)
+	}
+	return out
+}
+
+func (in *situation) isFault(f Finding) bool {
+	if len(f.crashing) > 0 { // the crashes themselves are the faults
+		return false
+	}
+	return f.Kind != problemWarmup && f.Level != LevelNote && !in.isOnlyReminder(&f) || len(f.undone) > 0
+}
+
+func (in *situation) faultsOf(s symptom) (out Faults) {
+	if len(s.seen) == 0 {
+		about := s.About
+		if about == nil {
+			about = []string{s.Subject}
+		}
+		for _, subject := range about {
+			key := strings.Join([]string{s.Kind, subject, string(s.TroubleKind), s.TroubleSubject}, " ")
+			out = append(out, &Fault{Key: key, Since: s.Since, Level: s.Level, Patience: s.incidentPatience(), in: in, finding: s.Finding})
+		}
+		for _, x := range s.undone {
+			out = append(out, &Fault{Key: s.Kind + " " + x.Service, Since: x.From, Level: LevelOutage, Undone: &x, in: in, finding: s.Finding})
+		}
+		return out
+	}
+	for i := range s.group.services {
+		t := &s.group.services[i]
+		add := func(e *rota.Endpoint, d rota.Verdict, since time.Time) {
+			out = append(out, &Fault{
+				Key: cmp.Or(string(d.Target), e.Address.String()), Endpoint: rota.EndpointID{Service: t.Name, Address: e.Address}, Since: since, Level: s.Level,
+				Out: !t.serves(e), Services: 1 + len(t.others) + t.unlisted, in: in, finding: s.Finding, trouble: t, endpoint: e, verdict: d,
+			})
+		}
+		for _, e := range t.failing {
+			d, _, _ := in.state.DecidingVerdict(t.Name, e)
+			add(e, d, d.Since)
+		}
+		for _, x := range cmp.Or(t.dead, &deadAnswer{}).failures {
+			if !slices.Contains(t.failing, x.Endpoint) {
+				add(x.Endpoint, x.verdict, in.view.harmfulSince(t, x))
+			}
+		}
+	}
+	return out
+}
+
+// harmfulSince returns since when clients get a dead endpoint that is drained or a replica, and may therefore have been
+// down for weeks. The time is zero for a replica that rota has not chosen, because another writer has published it.
+func (v *View) harmfulSince(t *serviceTrouble, x *failure) time.Time {
+	if !t.serves(x.Endpoint) && !v.isTakenOut(t.Name, x.Endpoint) {
+		return time.Time{}
+	}
+	return laterOf(x.since, t.sel.At)
+}
+
+// IsEndpoint reports whether the fault is an endpoint that fails.
+func (f *Fault) IsEndpoint() bool { return f.endpoint != nil }
+
+// IsSeenAlone reports whether this node decides alone, so that the cluster may have no verdict on the fault.
+func (f *Fault) IsSeenAlone() bool { return f.in.view.alone }
+
+// CutOffSince returns since when this node reaches neither its endpoints nor a receiver, or zero. The failure of an
+// endpoint then says nothing about clients.
+func (f *Fault) CutOffSince() time.Time {
+	if since := f.in.view.sources.CutOff; since != nil && f.IsEndpoint() {
+		return since()
+	}
+	return time.Time{}
+}
+
+// IsSilentNode reports whether the fault says only that other nodes do not answer.
+func (f *Fault) IsSilentNode() bool { return !f.IsEndpoint() && len(f.in.missingNodes(f.finding)) > 0 }
+
+// Endpoints returns the faults of endpoints.
+func (all Faults) Endpoints() Faults { return where(all, (*Fault).IsEndpoint) }
+
+// LostSites returns the sites with which endpoints are down, sorted.
+func (all Faults) LostSites() (out []string) {
+	for _, f := range all.Endpoints() {
+		if m := f.trouble.sel.Candidate(f.endpoint.Address); m != nil && m.SiteLost {
+			out = append(out, f.endpoint.Site)
+		}
+	}
+	slices.Sort(out)
+	return slices.Compact(out)
+}
+
+// Describe says what has failed, and who saw what. There must be a fault.
+func (all Faults) Describe() (title, cause string) {
+	var seen []sight
+	var addresses []string
+	in, known := all[0].in, map[netip.Addr]bool{}
+	for _, f := range all.Endpoints() {
+		if a := f.endpoint.Address; !known[a] {
+			known[a], addresses = true, append(addresses, a.String())
+			seen = append(seen, in.view.sight(f.endpoint, f.verdict, in.view.votes(f.verdict.Target)))
+			seen[len(seen)-1].against = nil // at first, the last vantages have not noticed it yet
+		}
+	}
+	if seen == nil {
+		p := all[0].finding.Complete()
+		was := cmp.Or(KindOf(p.Kind).Was, p.Kind)
+		if p.Alone {
+			was = "decided alone"
+		}
+		return humanize.Clause(p.Subject, was), cmp.Or(joinSentences(p.Cause, p.Effect), p.Text)
+	}
+	title = humanize.Names(addresses, maxNamed)
+	if monitors := failedMonitors(seen); monitors != nil {
+		title = "T" + monitorsText(monitors)[1:] + " of " + title
+	}
+	if (in.sample.folded || in.sample.skipped) && len(seen) > maxNamed { // their number is not known
+		title, seen, cause = strings.Join(addresses[:maxNamed], ", ")+" and more", seen[:maxNamed], "For example, "
+	}
+	if sites := all.LostSites(); sites != nil && !slices.ContainsFunc(sites, in.siteMayWork) {
+		title = "S" + sitesText(sites)[1:]
+	}
+	if cause += strings.Join(sightSentences(groupSights(seen)), " "); in.view.alone {
+		cause += " Only " + in.view.node + " has seen this failure, so the cause may be its network path to the endpoint."
+	}
+	return text.Clean(title + " failed"), text.Clean(humanize.CheckText(cause))
+}
+
+// Account is Describe as one text. It leaves out a title that the cause only repeats.
+func (f *Fault) Account() string {
+	title, cause := Faults{f}.Describe()
+	if f.finding.Alone {
+		return cause
+	}
+	return title + ". " + cause
+}
+
+// failedMonitors returns the monitors of some sights, or nil if an endpoint itself fails in one of them.
+func failedMonitors(seen []sight) []string {
+	var all []string
+	for i := range seen {
+		monitors := seen[i].monitors()
+		if len(monitors) == 0 {
+			return nil
+		}
+		all = append(all, monitors...)
+	}
+	return humanize.Distinct(all)
+}
+
+// siteMayWork reports whether any service has an endpoint in a site that is not known to be down. One service can lose a
+// site in which the hosts of other services work. The search is long if the site has failed, so its result is kept.
+func (in *situation) siteMayWork(site string) bool {
+	mayWork, known := in.sample.siteMayWork[site]
+	if !known {
+		mayWork = !in.isAllDown(site)
+		in.sample.siteMayWork[site] = mayWork
+	}
+	return mayWork
+}
+
+func (in *situation) isAllDown(site string) bool {
+	usesSite := func(svc *rota.Service) bool {
+		return slices.ContainsFunc(svc.Endpoints, func(e rota.Endpoint) bool { return e.Site == site })
+	}
+	for svc := range in.state.ServiceList().Like(usesSite) {
+		for i := range svc.Endpoints {
+			e := &svc.Endpoints[i]
+			if e.Site != site {
+				continue
+			}
+			if verdict, _, _ := in.state.DecidingVerdict(svc.Name, e); verdict.Status != rota.Down {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// Services returns some names of the services, sorted, and how many there are. atLeast means that not all could be examined.
+func (all Faults) Services() (names []string, count int, atLeast bool) {
+	classes, findings := map[*serviceTrouble]bool{}, map[*Finding]bool{}
+	var inZones []zoneServices
+	for _, f := range all {
+		atLeast = f.in.sample.skipped
+		switch t := f.trouble; {
+		case f.Undone != nil:
+			names = append(names, f.Undone.Service)
+		case t == nil && f.finding.ZonesFail():
+			inZones = append(inZones, f.in.servicesInFailingZones(f.finding))
+		case t == nil && !findings[f.finding]:
+			findings[f.finding], names = true, append(names, f.finding.Named()...)
+		case t != nil && !classes[t]:
+			classes[t], names, count = true, append(names, t.Name.Short()), count+t.unlisted
+			for _, m := range t.others {
+				names = append(names, m.name.Short())
+			}
+		}
+	}
+	unlisted := 0
+	for _, z := range inZones { // each name server of a zone has a fault, with the same services
+		names, unlisted = append(names, z.first...), max(unlisted, z.unlisted)
+	}
+	slices.Sort(names)
+	names = slices.Compact(names)
+	return names, count + unlisted + len(names), atLeast
+}
+
+// zoneServices are the services that do not resolve because of one problem.
+type zoneServices struct {
+	first    []string
+	unlisted int
+}
+
+func (in *situation) servicesInFailingZones(f *Finding) zoneServices {
+	if f.inZones == nil {
+		f.inZones = new(zoneServices)
+		for n := range in.servicesAffectedBy(&f.Problem) {
+			if len(f.inZones.first) < 2*sampledNames { // as many as an incident follows separately
+				f.inZones.first = append(f.inZones.first, n.Short())
+			} else {
+				f.inZones.unlisted++
+			}
+		}
+	}
+	return *f.inZones
+}
+
+// Harm says why clients fail because of this fault, or is empty.
+func (f *Fault) Harm() string {
+	switch t := f.trouble; {
+	case f.Level != LevelOutage, f.Undone != nil:
+		return ""
+	case t == nil:
+		p := f.finding.Complete()
+		return cmp.Or(p.Effect, p.Cause)
+	case t.dead == nil:
+		return t.Name.Short() + ": " + f.withSites(f.in.answer(t), t.Name) + "."
+	case slices.ContainsFunc(t.dead.failures, func(x *failure) bool { return x.Endpoint == f.endpoint }):
+		return text.Clean(t.Name.Short() + ": clients " + t.dead.text() + ".")
+	}
+	return ""
+}
+
+// Answer says which answer rota has chosen for the service of an endpoint. Visible says when a DNS had it.
+func (f *Fault) Answer() string {
+	return f.trouble.Name.Short() + ": " + f.answerWithSites(f.trouble.Name) + "."
+}
+
+// answerWithSites names the answer that rota has chosen for a service.
+func (f *Fault) answerWithSites(n rota.Name) string {
+	return f.withSites(newAnswerText(f.in.state, f.in.state.Service(n)), n)
+}
+
+func newAnswerText(st *state.State, svc *rota.Service) string {
+	answer := answerOf(st.Records(svc.Name))
+	addresses := cmp.Or(humanize.Names(answer, maxNamed), "empty")
+	if ByPlace(svc.Policy.Place, answer) != "" {
+		addresses += ", depending on the client's site"
+	}
+	return "the new answer is " + addresses
+}
+
+// withSites adds to a text about an answer which sites serve, if the site of the failed endpoint does not.
+func (f *Fault) withSites(answer string, n rota.Name) string {
+	sel := f.in.state.Selection(n)
+	var sites []string
+	for _, e := range f.in.state.Service(n).Endpoints {
+		if m := sel.Candidate(e.Address); m != nil && m.Serves() {
+			if e.Site == "" || e.Site == f.endpoint.Site {
+				return answer
+			}
+			sites = append(sites, e.Site)
+		}
+	}
+	if slices.Sort(sites); sites == nil {
+		return answer
+	}
+	return answer + humanize.InBrackets(sitesText(slices.Compact(sites)))
+}
+
+// Answers says what some services answer now, if a failed endpoint is out of their answers.
+func (all Faults) Answers(services []string) map[string]string {
+	out := map[string]string{}
+	for _, f := range all.Endpoints() {
+		for _, m := range append([]member{{name: f.trouble.Name}}, f.trouble.others...) {
+			if f.Out && slices.Contains(services, m.name.Short()) && out[m.name.Short()] == "" {
+				out[m.name.Short()] = f.answerWithSites(m.name)
+			}
+		}
+	}
+	return out
+}
+
+// TTL returns for how long resolvers may keep an answer with the endpoint.
+func (f *Fault) TTL() time.Duration { return f.in.view.cachedFor(f.trouble.Service, f.trouble.others) }
+
+// FirstFailedProbe returns when this node first saw the endpoint fail after it was up, or zero.
+func (f *Fault) FirstFailedProbe() time.Time {
+	if f.verdict.Status == rota.Down && f.Since.After(f.verdict.Since) { // no client got it at that time
+		return time.Time{}
+	}
+	return f.in.view.firstFailure(f.verdict.Target, f.Since)
+}
+
+// FirstFailedProbe is Fault.FirstFailedProbe for an endpoint that was down at a time.
+func (v *View) FirstFailedProbe(id rota.EndpointID, down time.Time) time.Time {
+	for _, e := range cmp.Or(v.State.Service(id.Service), &rota.Service{}).Endpoints {
+		if e.Address == id.Address {
+			d, _, _ := v.State.DecidingVerdict(id.Service, &e)
+			return v.firstFailure(d.Target, down)
+		}
+	}
+	return time.Time{}
+}
+
+func (v *View) firstFailure(id rota.TargetID, down time.Time) time.Time {
+	if p, _ := v.probes(id); !p.FirstFailure.After(down) {
+		return p.FirstFailure
+	}
+	return time.Time{}
+}
+
+// IsUnused reports whether the fault is an endpoint that is known to have been in no answer when it failed.
+func (f *Fault) IsUnused() bool {
+	if !f.IsEndpoint() || !f.Out {
+		return false
+	}
+	sel := f.trouble.sel
+	return sel.At.Before(f.Since) && !(f.endpoint.Alias && aliasServes(sel, f.endpoint.Name))
+}
+
+// Removed returns when the endpoint left the answer; zero: it has not, or that is not known. unused means that it was not in the answer when it failed.
+func (f *Fault) Removed() (at time.Time, unused bool) {
+	sel, data := f.trouble.sel, answeredAs(f.endpoint)
+	if !f.Out || f.endpoint.Alias && aliasServes(sel, f.endpoint.Name) {
+		return time.Time{}, false
+	}
+	if f.IsUnused() {
+		return time.Time{}, true
+	}
+	records := f.in.history()
+	for i := len(records) - 1; i >= 0 && !records[i].Event.At.Before(f.Since); i-- {
+		all := records[i].Transitions
+		j, _ := slices.BinarySearchFunc(all, f.trouble.Name, func(t explain.Transition, n rota.Name) int { return cmp.Compare(t.Service, n) })
+		for ; j < len(all) && all[j].Service == f.trouble.Name; j++ {
+			if slices.Contains(all[j].Before, data) && !slices.Contains(all[j].After, data) {
+				return records[i].Event.At, false
+			}
+		}
+	}
+	if m := sel.Candidate(f.endpoint.Address); m != nil && !m.Left.Before(f.Since) { // a large event has lost most of its transitions
+		return m.Left, false
+	}
+	return time.Time{}, false
+}
+
+// Visible returns when the name servers of all publishers answered without the endpoints that have left; zero: not yet, or that is not known.
+// The last removal in a domain stands for the earlier ones.
+func (all Faults) Visible() (out witness.Removal) {
+	type domain struct {
+		publisher string
+		name      rota.Name
+	}
+	last, removed := map[domain]*Fault{}, map[*Fault]time.Time{}
+	for _, f := range all.Endpoints() {
+		removed[f], _ = f.Removed()
+		for _, p := range f.trouble.Publish {
+			if d := (domain{p, f.trouble.Name.Parent()}); removed[f].After(removed[last[d]]) {
+				last[d] = f
+			}
+		}
+	}
+	for d, f := range last {
+		var r witness.Removal
+		if seen := f.in.view.sources.Removal; seen != nil {
+			t, data := recordOf(f.trouble.sel.Candidate(f.endpoint.Address))
+			r = seen(d.publisher, rota.Key{Name: f.trouble.Name, Type: t}, data)
+		}
+		if r.Visible.Before(removed[f]) {
+			return witness.Removal{}
+		}
+		out.Visible, out.Unseen = laterOf(out.Visible, r.Visible), append(out.Unseen, r.Unseen...)
+	}
+	slices.Sort(out.Unseen)
+	out.Unseen = slices.Compact(out.Unseen)
+	return out
+}
+
+// Recovery says what became of an endpoint that is no longer a fault.
+type Recovery struct {
+	At       time.Time // zero: not known
+	Text     string    // empty: there is no verdict, so it may still fail
+	Answered time.Time // since when every DNS of the service has the endpoint; zero: one lacks it, or this node does not know
+}
+
+// RecoveryOf returns what became of an endpoint.
+func (v *View) RecoveryOf(id rota.EndpointID) (out Recovery) {
+	svc := cmp.Or(v.State.Service(id.Service), &rota.Service{})
+	i := slices.IndexFunc(svc.Endpoints, func(e rota.Endpoint) bool { return e.Address == id.Address })
+	if i < 0 {
+		return Recovery{Text: id.Address.String() + " is no longer an endpoint."}
+	}
+	d, _, checked := v.State.DecidingVerdict(svc.Name, &svc.Endpoints[i])
+	switch o := v.State.Override(id); {
+	case d.Status == rota.Up:
+		out.At, out.Text = d.Since, "The checks pass again."
+	case v.State.IsActive(o, v.Now):
+		out.At, out.Text = o.Set, text.Clean(id.Address.String()+" is not up again, but has an override: "+string(o.Action)+" by "+o.Author+inQuotes(o.Reason)+".")
+	case d.Status != rota.Unknown || !checked:
+		out.Text = id.Address.String() + " is not up again, but no longer counts as failed."
+	}
+	out.Answered = v.inDNSSince(svc, id.Address)
+	return out
+}
+
+// An incident tells what clients got. That can differ from what rota has chosen, and from the verdicts on the endpoints.
+
+// inDNSSince returns since when every DNS of a service has an endpoint that serves. It is zero if a DNS lacks the
+// endpoint, if this node has not read a DNS, or if the service is published nowhere.
+func (v *View) inDNSSince(svc *rota.Service, address netip.Addr) (since time.Time) {
+	sel := v.State.Selection(svc.Name)
+	if sel == nil {
+		return time.Time{}
+	}
+	m := sel.Candidate(address)
+	if m == nil || !m.Serves() {
+		return time.Time{}
+	}
+	_, data := recordOf(m)
+	for _, o := range v.outlets(svc) {
+		if !o.isSeen() || o.known && !o.has[data] {
+			return time.Time{}
+		}
+		if o.publisher == rota.Embedded {
+			since = laterOf(since, sel.At)
+		} else {
+			since = laterOf(since, v.writtenAt(o.publisher, svc.Name, data, m.Fell))
+		}
+	}
+	return since
+}
+
+// writtenAt returns when a publisher last added some data to a name after a time. If no event says so, it returns the
+// present: a node that decides alone writes without events, and a large write loses most of its changes.
+func (v *View) writtenAt(publisher string, n rota.Name, data string, after time.Time) time.Time {
+	adds := func(c rota.Change) bool { return c.New.Name == n && slices.Contains(c.Added(), data) }
+	records := v.history()
+	for i := len(records) - 1; i >= 0 && records[i].Event.At.After(after); i-- {
+		if p := records[i].Event.Published; p != nil && p.Publisher == publisher && slices.ContainsFunc(p.Changes, adds) {
+			return records[i].Event.At
+		}
+	}
+	return v.Now
+}
+
+// FailedShift is a shift that rota has ended because its target failed a check. Clients got that target until then,
+// even if the check only observes and the endpoint is therefore no fault.
+type FailedShift struct {
+	Share      int       // of the answers, in percent
+	FirstProbe time.Time // zero: not known
+	Ended      time.Time
+	Answer     string // as Fault.Answer
+	TTL        time.Duration
+	Removal    witness.Removal // as Faults.Visible
+}
+
+// IsFailedShift reports whether the fault is a shift whose target has failed.
+func (f *Fault) IsFailedShift() bool {
+	return !f.IsEndpoint() && f.finding.shift != nil && f.finding.shift.State == rota.ShiftFailed
+}
+
+// FailedShift returns the shift that has failed last, or nil.
+func (all Faults) FailedShift() *FailedShift {
+	failed := where(all, (*Fault).IsFailedShift)
+	if len(failed) == 0 {
+		return nil
+	}
+	last := slices.MaxFunc(failed, func(a, b *Fault) int { return a.finding.shift.Ended.Compare(b.finding.shift.Ended) })
+	v, x := last.in.view, last.finding.shift
+	svc := v.State.Service(x.Service)
+	out := &FailedShift{
+		Share: x.Share, Ended: x.Ended, TTL: v.cachedFor(svc, nil),
+		Answer: x.Service.Short() + ": " + newAnswerText(v.State, svc) + ".",
+	}
+	if e := svc.Endpoint(x.Failed); e != nil {
+		out.FirstProbe = v.firstFailureOfAnyCheck(e, x.Ended)
+		out.Removal = v.removalFromAll(svc, e.Address, x.Ended)
+	}
+	return out
+}
+
+// firstFailureOfAnyCheck is View.FirstFailedProbe for all checks of an endpoint that are down, also those that only observe.
+func (v *View) firstFailureOfAnyCheck(e *rota.Endpoint, down time.Time) (first time.Time) {
+	for _, u := range v.State.Health().BestChecks(e) {
+		id := e.Target(u).ID
+		at := v.firstFailure(id, down)
+		if v.State.Verdict(id).Status == rota.Down && !at.IsZero() && (first.IsZero() || at.Before(first)) {
+			first = at
+		}
+	}
+	return first
+}
+
+// removalFromAll returns when the name servers of all publishers answered without an endpoint that left at a time.
+func (v *View) removalFromAll(svc *rota.Service, address netip.Addr, left time.Time) (out witness.Removal) {
+	m := v.State.Selection(svc.Name).Candidate(address)
+	if m == nil || v.sources.Removal == nil {
+		return out
+	}
+	t, data := recordOf(m)
+	for _, publisher := range svc.Publish {
+		r := v.sources.Removal(publisher, rota.Key{Name: svc.Name, Type: t}, data)
+		if r.Visible.Before(left) {
+			return witness.Removal{}
+		}
+		out.Visible, out.Unseen = laterOf(out.Visible, r.Visible), append(out.Unseen, r.Unseen...)
+	}
+	return out
+}
+
+// A node looks for faults all the time, also if nobody asks. To examine 100,000 services with different addresses would take more memory than the state.
+const (
+	sampledClasses = 200 // after so many, services count as similar although their addresses differ
+	maxSampled     = 500 // services that are like no other
+	sampledNames   = 20  // of each class
+)
+
+// sample limits the services that are examined. Its methods accept nil, which is no limit.
+type sample struct {
+	watched map[rota.Name]bool // each is examined
+	singles int
+	newest  map[*serviceClass]rota.Name // of the others of a class, the one that failed last
+	folded  bool                        // a class has services with different addresses
+	skipped bool                        // services are in no class
+
+	siteMayWork map[string]bool // results of situation.siteMayWork
+}
+
+func (s *sample) watches(n rota.Name) bool { return s != nil && s.watched[n] }
+
+// takesSingle reports whether a service that is like no other is examined. Many harmless ones, such as those of a drained host, take no room.
+func (s *sample) takesSingle(in *situation, n rota.Name) bool {
+	switch {
+	case s == nil || s.watched[n]:
+		return true
+	case s.singles >= maxSampled:
+		s.skipped = true
+		return false
+	case s.singles >= sampledClasses:
+		if !in.state.WarmedUp(n) || !slices.ContainsFunc(in.ownProblems(classOf(in.state.Service(n))), in.isFault) {
+			return false
+		}
+	}
+	s.singles++
+	return true
+}
+
+// fold returns a time that takes the place of the addresses in the key of a class, or false if there is room for more classes. Classes that follow each
+// other are within sameMoment.
+func (s *sample) fold(classes int, since time.Time) (moment int64, ok bool) {
+	if s == nil || classes < sampledClasses {
+		return 0, false
+	}
+	s.folded = true
+	return since.Truncate(sameMoment / 2).Unix(), true
+}
+
+// add adds a further service to a class.
+func (s *sample) add(c *serviceClass, u *state.UnusualService) {
+	if s != nil && u.Since.After(c.othersSince) {
+		s.newest[c] = u.Name
+	}
+	if c.othersSince = laterOf(c.othersSince, u.Since); s != nil && len(c.others) >= sampledNames {
+		c.unlisted++
+	} else {
+		c.others = append(c.others, member{u.Name, u.Position})
+	}
+}
+
+// sampledClasses is classes with a sample. The last failure in a class is examined too, because it says when the failover was complete.
+func (in *situation) sampledClasses() []*serviceClass {
+	in.sample.newest = map[*serviceClass]rota.Name{}
+	out := in.classes()
+	for _, c := range out {
+		n, ok := in.sample.newest[c]
+		if !ok {
+			continue
+		}
+		if i := slices.IndexFunc(c.others, func(m member) bool { return m.name == n }); i >= 0 {
+			c.others = slices.Delete(c.others, i, i+1)
+		} else {
+			c.unlisted--
+		}
+		out = append(out, &serviceClass{Service: in.state.Service(n)})
+	}
+	return out
+}

@@ -1,0 +1,497 @@
+package status
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/readiness"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
+)
+
+// Briefing has what a person on call must know besides the problems of a message. It describes the present, so it is
+// the same whichever problem has caused the message, and whether or not this node leads.
+type Briefing struct {
+	Clients  string `json:"clients,omitempty"`       // what they get
+	AlsoDown string `json:"also_down,omitempty"`     // servers that fail their checks, and that no problem of the message names
+	Failover string `json:"next_failover,omitempty"` // whether it would work
+}
+
+// Briefing describes some services, or all if only is nil. told has the problems that the message lists.
+func (v *View) Briefing(only map[string]bool, told []*Finding) Briefing {
+	in := v.situation()
+	classes, total := in.classes(), v.State.ServiceList().Len()
+	if only != nil {
+		classes, total = restrictedTo(in, classes, only), len(only)
+	}
+	if total == 0 {
+		return Briefing{}
+	}
+	examined := make([]serviceTrouble, len(classes))
+	for i, c := range classes {
+		examined[i] = v.examine(c)
+	}
+	slices.SortStableFunc(examined, func(a, b serviceTrouble) int { return a.served.Gets.Compare(b.served.Gets) })
+	return Briefing{
+		Clients:  text.Clean(in.clientsBriefing(examined, only, total)),
+		AlsoDown: text.Clean(v.downBriefing(examined, told)),
+		Failover: text.Clean(in.failoverBriefing(examined, only)),
+	}
+}
+
+// restrictedTo returns the classes with only the wanted members.
+func restrictedTo(in *situation, classes []*serviceClass, only map[string]bool) (out []*serviceClass) {
+	for _, c := range classes {
+		members := where(c.appendMembers(nil, in.state), func(m member) bool { return only[m.name.Short()] })
+		if len(members) > 0 {
+			out = append(out, &serviceClass{Service: in.state.Service(members[0].name), others: members[1:]})
+		}
+	}
+	return out
+}
+
+// getsTexts complete the sentence "Clients of www.example.org get …".
+var getsTexts = map[Gets]string{
+	GetsNothing:  "no working server",
+	GetsSomeDead: "working and dead addresses",
+	GetsStandby:  "the standby",
+	GetsFewer:    "the remaining servers",
+	GetsUnknown:  "addresses without a verdict",
+}
+
+// getsText says what clients get. It is empty if that is what was planned.
+func (s *Served) getsText() string {
+	switch {
+	case s.IsLastResort():
+		return "a drained server that works (do not stop " + humanize.Names(s.Drained, maxNamed) + ")"
+	case s.Family != "":
+		return getsTexts[s.Gets] + " over " + s.Family
+	case s.Gets == GetsStandby && s.Place != "":
+		return "another site in place of the site that has failed"
+	case s.Place != "":
+		return getsTexts[s.Gets] + " in some places"
+	}
+	return getsTexts[s.Gets]
+}
+
+// clientsBriefing has a sentence for each kind of answer, the worst first.
+func (in *situation) clientsBriefing(examined []serviceTrouble, only map[string]bool, total int) string {
+	sentences, unresolvable := in.unresolvableBriefing(only)
+	unknown := in.unknownAnswers()
+	var order []string
+	groups := map[string]*troubleGroup{}
+	var unknownAtStandby troubleGroup
+	for _, t := range examined {
+		gets := t.served.getsText()
+		if gets == "" || unresolvable[t.Name] {
+			continue
+		}
+		if unknown[t.Name] && !t.served.Gets.IsOutage() && !t.served.IsLastResort() { // bad news is not held back
+			if t.standbyServes() {
+				unknownAtStandby.services = append(unknownAtStandby.services, t)
+			}
+			continue
+		}
+		if groups[gets] == nil {
+			order, groups[gets] = append(order, gets), &troubleGroup{}
+		}
+		groups[gets].services = append(groups[gets].services, t)
+	}
+	rest := total - len(unresolvable)
+	for _, gets := range order {
+		g := groups[gets]
+		verb := " get "
+		if !in.view.areRead(g) {
+			verb = " probably get "
+		}
+		names := g.names(in.state)
+		claim := "Clients of " + humanize.Names(names, maxNamed) + verb + gets + "."
+		sentences = append(sentences, claim+in.oldAnswerSentence(g.services...))
+		rest -= g.size()
+		for _, name := range names {
+			delete(unknown, rota.Name(name+"."))
+		}
+	}
+	maps.DeleteFunc(unknown, func(n rota.Name, _ bool) bool { return unresolvable[n] || only != nil && !only[n.Short()] })
+	if len(unknown) > 0 {
+		names := ShortNames(slices.Sorted(maps.Keys(unknown)))
+		sentences = append(sentences, unknownAnswerText("clients of "+humanize.Names(names, maxNamed)))
+		rest -= len(unknown)
+	}
+	if g := &unknownAtStandby; g.size() > 0 { // a message leaves the outcome of a failover to the briefing
+		sentences = append(sentences, standbyText(humanize.Names(g.names(in.state), maxNamed), in.view.areWritten(g))+".")
+	}
+	whose := "All clients"
+	if len(sentences) > 0 {
+		whose = "All other clients"
+	}
+	switch v := in.view; {
+	case rest <= 0:
+	case v.undecided != "" && !v.alone:
+		sentences = append(sentences, whose+" got working servers at the last verdict.")
+	case !v.HasAllReports || v.mayDifferInDNS():
+		sentences = append(sentences, whose+" get working servers, as far as this node knows.")
+	default:
+		sentences = append(sentences, whose+" get working servers.")
+	}
+	return strings.Join(sentences, " ")
+}
+
+// unresolvableBriefing names the services whose zones fail. Their records do not matter then.
+func (in *situation) unresolvableBriefing(only map[string]bool) (sentences []string, services map[rota.Name]bool) {
+	services = map[rota.Name]bool{}
+	for _, p := range where(problemsIn(in.shared().found), func(p Problem) bool { return p.ZonesFail() }) {
+		var names []string
+		for n := range in.servicesAffectedBy(&p) {
+			if (only == nil || only[n.Short()]) && !services[n] {
+				names, services[n] = append(names, n.Short()), true
+			}
+		}
+		if len(names) > 0 {
+			sentences = append(sentences, "Clients cannot resolve "+humanize.Names(names, maxNamed)+".")
+		}
+	}
+	return sentences, services
+}
+
+// areRead is Served.Read for all services of a group.
+func (v *View) areRead(g *troubleGroup) bool {
+	unsure := troubleGroup{services: where(g.services, func(t serviceTrouble) bool { return !t.isFromReading() })}
+	return v.areWritten(&unsure)
+}
+
+// downBriefing names the servers that fail their checks, unless a told problem does. A drain excuses a dead server, and
+// many receivers do not ask for a failed standby. But whoever is woken for another reason must know of both.
+func (v *View) downBriefing(examined []serviceTrouble, told []*Finding) string {
+	named := map[string]bool{}
+	for _, f := range told {
+		for _, address := range cmp.Or(f.group, &troubleGroup{}).distinct((*serviceTrouble).failingAddresses) {
+			named[address] = true
+		}
+	}
+	var down []string
+	var drainedAndUp []*rota.Endpoint
+	add := func(e *rota.Endpoint, remark string) {
+		if address := e.Address.String(); !named[address] {
+			named[address], down = true, append(down, address+humanize.InBrackets(remark))
+		}
+	}
+	for i := range examined {
+		t := &examined[i]
+		for _, e := range t.failing {
+			add(e, "")
+		}
+		for _, o := range t.taken {
+			e := t.Endpoint(o.Endpoint.Address)
+			switch {
+			case e == nil || o.IsConfigured():
+			case v.failure(e) != nil:
+				add(e, string(o.Action)+" by "+o.Author)
+			default:
+				drainedAndUp = append(drainedAndUp, e)
+			}
+		}
+	}
+	crashLoops := v.repeatedText(drainedAndUp) // a drain ends their alerts, but repairs nothing
+	if len(down) == 0 {
+		return crashLoops
+	}
+	return joinSentences("Also down: "+humanize.Names(down, maxNamed)+".", crashLoops)
+}
+
+// maxJudgedNow limits the services whose next failover a briefing judges itself. The leader's report has the others, but
+// it can be some seconds old, and a node without a leader has none.
+const maxJudgedNow = 20
+
+// failoverBriefing says whether the next failover would work. It names the first obstacles.
+func (in *situation) failoverBriefing(examined []serviceTrouble, only map[string]bool) string {
+	v := in.view
+	if v.undecided != "" && !v.alone {
+		return "No failover is possible now, because " + v.undecided + "."
+	}
+	if _, unresolvable := in.unresolvableBriefing(only); len(unresolvable) > 0 {
+		return "A failover cannot help the names that do not resolve."
+	}
+	var obstacles []string
+	names := map[string][]string{}
+	add := func(why string, services []string) {
+		services = where(services, func(name string) bool { return only == nil || only[name] })
+		if why == "" || len(services) == 0 {
+			return
+		}
+		if names[why] == nil {
+			obstacles = append(obstacles, why)
+		}
+		names[why] = append(names[why], services...)
+	}
+	lastServers := map[string][]string{} // by service
+	addFinding := func(f readiness.Finding, services []string) {
+		if f.Counts() && f.Cause == readiness.StandbyDown {
+			services = where(services, func(name string) bool {
+				last := v.lastWorking(name)
+				if len(last) > 0 && (only == nil || only[name]) {
+					lastServers[name] = last
+				}
+				return len(last) == 0
+			})
+		}
+		add(obstacleText(f), services)
+	}
+	judgedNow := map[string]bool{}
+	for i := range min(len(examined), maxJudgedNow) {
+		class := troubleGroup{services: examined[i : i+1]}
+		services := class.names(v.State)
+		add(in.unreliableStandbyText(&examined[i]), services)
+		if v.sources.Judge == nil {
+			continue
+		}
+		judgedNow[examined[i].Name.Short()] = true // similar services may have defects of their own
+		for _, f := range v.sources.Judge(v.State, examined[i].Service).Findings {
+			addFinding(f, services)
+		}
+	}
+	report := cmp.Or(v.failover, &FailoverReport{})
+	for _, e := range report.Entries {
+		services := ShortNames(e.Names)
+		// Every node knows the verdicts, but only the leader knows some other defects, such as silent vantages.
+		mayBeUnknownHere := v.hasCopyOfFailover() && e.Cause != readiness.StandbyDown
+		if !mayBeUnknownHere {
+			services = where(services, func(name string) bool { return !judgedNow[name] })
+		}
+		addFinding(e.Finding, services)
+	}
+	sentences := obstacleSentences(obstacles[:min(len(obstacles), maxReasons)], names)
+	if len(lastServers) > 0 {
+		sentences = slices.Insert(sentences, 0, lastServersSentence(lastServers))
+	}
+	switch {
+	case v.alone && (!in.canMoveEveryName() || in.anyNameWaitsForLeader()):
+		sentences = append(sentences, "Some names do not fail over while "+v.node+" decides alone.")
+	case len(sentences) > 0:
+	case v.failover == nil && !v.alone, report.Unknown > 0:
+		return "It is not known yet whether the next failover would work."
+	default:
+		return "rota knows of no defect that would stop the next failover."
+	}
+	return strings.Join(sentences, " ")
+}
+
+// lastWorking returns the addresses that failures have left to a service, if that is at most one for each address family.
+func (v *View) lastWorking(service string) []string {
+	svc := v.State.Service(rota.Name(service + "."))
+	if svc == nil || svc.HasAliases() {
+		return nil
+	}
+	var working []string
+	families := map[rota.Type]bool{}
+	for i := range svc.Endpoints {
+		e := &svc.Endpoints[i]
+		verdict, _, _ := v.State.DecidingVerdict(svc.Name, e)
+		if verdict.Status == rota.Down {
+			continue
+		}
+		family := rota.AddressType(e.Address)
+		if verdict.Status == rota.Unknown || families[family] {
+			return nil
+		}
+		families[family] = true
+		working = append(working, e.Address.String())
+	}
+	if len(working) == len(svc.Endpoints) {
+		return nil
+	}
+	return working
+}
+
+// lastServersSentence names the last working servers of some services.
+func lastServersSentence(byService map[string][]string) string {
+	services := slices.Sorted(maps.Keys(byService))
+	var servers []string
+	for _, name := range services {
+		servers = append(servers, byService[name]...)
+	}
+	servers = humanize.Distinct(servers)
+	whose := humanize.Names(services, maxNamed)
+	if len(servers) == 1 {
+		return "The last working server of " + whose + " is " + servers[0] + "."
+	}
+	return "The last working servers of " + whose + " are " + humanize.Names(servers, maxNamed) + "."
+}
+
+// obstacleText returns the evidence of a finding that may stop the next failover, or "".
+func obstacleText(f readiness.Finding) string {
+	if f.Counts() && (f.Severity == readiness.Defect || f.Cause == readiness.StandbyDown) {
+		return f.Evidence
+	}
+	return ""
+}
+
+// obstacleSentences has a sentence for each obstacle. names has the services of each obstacle, which are not repeated if
+// the obstacle before has the same services.
+func obstacleSentences(obstacles []string, names map[string][]string) (sentences []string) {
+	var before []string
+	for _, why := range obstacles {
+		services := slices.Compact(slices.Sorted(slices.Values(names[why])))
+		opening := "The next failover of " + humanize.Names(services, maxNamed) + " may not work: "
+		if slices.Equal(services, before) {
+			opening = "In addition, "
+		}
+		sentences, before = append(sentences, opening+strings.TrimSuffix(why, ".")+"."), services
+	}
+	return sentences
+}
+
+// Failure describes an ordinary failover without its outcome, which a Briefing has. It is zero for other problems.
+type Failure struct {
+	Services string // the name of the service, or the number of services
+	Text     string // what is broken, and what helps
+}
+
+// failureOf returns the Failure of a finding whose standbys are known to be in the DNS.
+func (in *situation) failureOf(f *Finding) Failure {
+	g := f.group
+	isFailover := g != nil && f.Kind == problemDegraded && f.Gets == GetsStandby && f.OnStandby
+	needsMoreWords := func(t *serviceTrouble) bool { return t.allStalled || len(t.failing) == 0 || isPlaced(t.Service) }
+	if !isFailover || f.LostSite || f.LastResort || f.StandbyUnread || g.count(needsMoreWords) > 0 {
+		return Failure{}
+	}
+	first := &g.services[0]
+	var p Problem
+	p.addSights(in.view.sights(first.Name, first.failing))
+	in.addRepeated(&p, first.failing)
+	p.addText(in.expiredText(first))
+	p.addText(in.unmanagedText(&f.Problem))
+	first.advise(&p)
+	return Failure{Services: g.subject(), Text: text.Clean(humanize.CheckText(p.Text))}
+}
+
+// OnFailover is the word of notify.on for problems with Finding.FailedOver, whatever their kind is.
+const OnFailover = "failover"
+
+// IsAmong reports whether a receiver wants to know the problem. selected is as KindsOn returns it.
+func (f *Finding) IsAmong(selected []string) bool {
+	has := func(kind string) bool { return slices.Contains(selected, kind) }
+	// The last resort is only a warning, but no regular endpoint is left, and somebody may be about to stop that server.
+	failedToLastResort := f.LastResort && f.FailedOver
+	return has(f.Kind) ||
+		has(OnFailover) && f.FailedOver ||
+		has(problemDown) && (f.LostSite || f.Escalated() || failedToLastResort) ||
+		has(problemPanic) && failedToLastResort
+}
+
+// KindsOn returns the names of the kinds that some words of notify.on select, and OnFailover if it is among the words.
+func KindsOn(words []string) []string {
+	out := where(words, func(w string) bool { return w == OnFailover })
+	for _, k := range kinds {
+		if slices.ContainsFunc(k.On, func(w string) bool { return slices.Contains(words, w) }) {
+			out = append(out, k.Name)
+		}
+	}
+	return out
+}
+
+// outageTitle returns the title of a message about an outage whose kind names only the cause, or "". The title says
+// what clients get, and then the cause.
+func (f *Finding) outageTitle() string {
+	const isDown = "is DOWN"
+	if f.ZonesFail() && len(f.Zones) > 1 {
+		return f.Subject + " are DOWN (name server problem)"
+	}
+	if f.ZonesFail() {
+		return f.Subject + " " + isDown + " (name server problem)"
+	}
+	cause := map[string]string{problemPanic: "in PANIC", problemDead: "dead address in the answer"}[f.Kind]
+	if cause == "" || f.group == nil || !f.Gets.IsOutage() {
+		return ""
+	}
+	state := "has an outage"
+	if f.Gets == GetsNothing {
+		state = isDown
+	}
+	return humanize.Clause(f.group.subject(), state) + humanize.InBrackets(cause)
+}
+
+// PastTitle describes the problem of one element of About after its end. It returns "" if that element and Kind.Was
+// are a good description.
+func (f *Finding) PastTitle(about int) string {
+	if f.Alone && f.StopsVerdicts() {
+		return f.Subject + " decided alone"
+	}
+	if f.Kind != problemDiffers || about >= len(f.Zones) {
+		return ""
+	}
+	subject := cmp.Or(f.Service, f.Zones[about])
+	what := "a name server problem"
+	if f.server != "" {
+		what += " at " + f.server
+	}
+	if f.ZonesFail() {
+		return subject + " was down because of " + what
+	}
+	return subject + " had " + what
+}
+
+// Commands says when people last gave the commands that can end a problem, as far as history reaches back.
+type Commands struct {
+	byService         map[string]time.Time // such as a drain or a failback
+	thaw, instruction time.Time
+}
+
+// Commands reads the commands from history. waiting has those with --here, which history lacks until a leader takes them.
+func (v *View) Commands(waiting []state.Event) Commands {
+	out := Commands{byService: map[string]time.Time{}}
+	history := v.history()
+	for i := range history {
+		if history[i].Refused == "" {
+			out.add(&history[i].Event)
+		}
+	}
+	for i := range waiting {
+		out.add(&waiting[i])
+	}
+	return out
+}
+
+func (c *Commands) add(e *state.Event) {
+	if e.Planned {
+		return
+	}
+	switch e.Kind {
+	case state.EventThaw:
+		c.thaw = e.At
+	case state.EventInstruct:
+		c.instruction = e.At
+	case state.EventOverride, state.EventLift, state.EventFailback:
+		for _, name := range servicesOfCommand(e) {
+			c.byService[name] = laterOf(c.byService[name], e.At)
+		}
+	}
+}
+
+func servicesOfCommand(e *state.Event) (names []string) {
+	for _, o := range e.Overrides {
+		names = append(names, o.Endpoint.Service.Short())
+	}
+	for _, id := range e.Lift {
+		names = append(names, id.Service.Short())
+	}
+	return append(names, ShortNames(e.Failback)...)
+}
+
+// Last returns the time of the last command that can end a problem, or zero. about is one of Finding.About.
+func (c Commands) Last(kind, about string) time.Time {
+	switch kind {
+	case problemFrozen:
+		return c.thaw
+	case problemOverwritten:
+		return c.instruction
+	case problemHeld, problemDead:
+		return laterOf(c.instruction, c.byService[about])
+	}
+	return c.byService[about]
+}

@@ -1,0 +1,346 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
+)
+
+// troubleGroup is the services that have the same trouble for the same cause.
+type troubleGroup struct {
+	kind     string
+	lostSite bool // the cause is that sites are lost
+	since    time.Time
+	services []serviceTrouble // at least one
+}
+
+// count returns how many of the services have a trouble that is wanted.
+func (g *troubleGroup) count(wanted func(*serviceTrouble) bool) (n int) {
+	for i := range g.services {
+		if t := &g.services[i]; wanted(t) {
+			n += 1 + len(t.others)
+		}
+	}
+	return n
+}
+
+func (g *troubleGroup) size() int { return g.count(func(*serviceTrouble) bool { return true }) }
+
+// names returns those of all services, sorted.
+func (g *troubleGroup) names(st *state.State) []string {
+	all := make([]member, 0, g.size())
+	for i := range g.services {
+		all = g.services[i].appendMembers(all, st)
+	}
+	slices.SortFunc(all, func(a, b member) int { return a.position - b.position })
+	out := make([]string, len(all))
+	for i, m := range all {
+		out[i] = m.name.Short()
+	}
+	return out
+}
+
+// cause returns a text that services have in common if one cause explains their trouble, or "" if the trouble is the service's own.
+func (t *serviceTrouble) cause(kind string) string {
+	switch {
+	case t.sel == nil || len(t.Endpoints) == 0:
+		return ""
+	case kind == problemHeld:
+		slices.Sort(t.seen)
+		return fmt.Sprint(kind, addressesOf(t.failing), addressesOf(t.waiting), t.seen)
+	case kind == problemWarmup:
+		return kind
+	case kind == problemDead:
+		return fmt.Sprint(kind, t.dead.keeper)
+	case kind == problemDegraded && t.onlySitesLost() && !t.served.IsLastResort():
+		return "sites " + strings.Join(selection.LostSitesOf(t.Service, t.sel), " ")
+	case len(t.failing) > 0:
+		slices.Sort(t.seen)
+		cause := kind + t.panicked.who + " " + selection.PanicKey(t.Service, t.panicked.sel) + strings.Join(t.seen, ", ")
+		cause += strings.Join(t.served.Drained, " ")
+		if t.sel.LostFamily() != "" {
+			cause += lostFamilyText(t.sel)
+		}
+		if t.dead != nil {
+			cause += fmt.Sprint(t.dead.keeper)
+		}
+		return cause
+	case len(t.taken) > 0:
+		last := lastTaken(t.taken)
+		return kind + t.panicked.who + " by " + last.Author + " " + last.Set.String()
+	}
+	return ""
+}
+
+// onlySitesLost reports whether all failing endpoints are down with their sites.
+func (t *serviceTrouble) onlySitesLost() bool {
+	return !slices.ContainsFunc(t.failing, func(e *rota.Endpoint) bool {
+		m := t.sel.Candidate(e.Address)
+		return m == nil || !m.SiteLost
+	})
+}
+
+// title returns the title of a notification about several services with the same failing endpoints, or "". The subject
+// of that problem begins with the addresses, but the state in a title is that of the services.
+func (g *troubleGroup) title() string {
+	if g == nil || g.lostSite {
+		return ""
+	}
+	return g.titleWith(g.services[0].failingAddresses())
+}
+
+func (g *troubleGroup) titleWith(addresses []string) string {
+	if g.size() < 2 || g.kind == problemDead || g.kind == problemWarmup || len(addresses) == 0 {
+		return ""
+	}
+	verb := " fails"
+	if len(addresses) > 1 {
+		verb = " fail"
+	}
+	state := humanize.Clause(humanize.Count(g.size(), "service"), KindOf(g.kind).Is)
+	return state + humanize.InBrackets(humanize.Names(addresses, maxNamed)+verb)
+}
+
+// deadAddresses returns the first addresses that clients of the services get although they fail their checks.
+func (g *troubleGroup) deadAddresses() []string {
+	all := g.distinct((*serviceTrouble).deadAddresses)
+	return all[:min(len(all), rota.MaxAnswer)]
+}
+
+// deadText is deadAnswer.given for all services. It follows the word "clients".
+func (g *troubleGroup) deadText() string {
+	get := getOrMayGet(!slices.ContainsFunc(g.services, func(t serviceTrouble) bool { return t.dead != nil && !t.dead.seen }))
+	if g.size() == 1 {
+		return get + g.services[0].dead.given()
+	}
+	text := failingText(g.distinct((*serviceTrouble).deadAddresses))
+	if slices.ContainsFunc(g.services, func(t serviceTrouble) bool { return t.dead == nil || len(t.dead.healthy) == 0 }) {
+		return get + text
+	}
+	return get + "healthy addresses, but also " + text
+}
+
+// distinct returns each text of the services once.
+func (g *troubleGroup) distinct(texts func(*serviceTrouble) []string) []string {
+	var all []string
+	for i := range g.services {
+		all = append(all, texts(&g.services[i])...)
+	}
+	return humanize.Distinct(all)
+}
+
+func (t *serviceTrouble) failingAddresses() []string { return addressesOf(t.failing) }
+
+func addressesOf(endpoints []*rota.Endpoint) []string {
+	out := make([]string, len(endpoints))
+	for i, e := range endpoints {
+		out[i] = e.Address.String()
+	}
+	return out
+}
+
+// wayOfFailing returns a text that is equal for verdicts with one cause. A dead host refuses one check, lets a second
+// check time out, and loses the packets of a third.
+func wayOfFailing(d rota.Verdict) string {
+	if d.Unreachable {
+		return "unreachable"
+	}
+	return downReason(d.Votes)
+}
+
+// downReason returns the reason that most votes against an endpoint have.
+func downReason(votes []rota.Vote) string {
+	most, count := "", map[string]int{}
+	for i := range votes {
+		if v := &votes[i]; v.Status == rota.Down || v.Status == rota.Draining {
+			reason := explain.FailureOf(*v)
+			count[reason]++
+			if most == "" || count[reason] > count[most] {
+				most = reason
+			}
+		}
+	}
+	return most
+}
+
+// groupProblem returns one problem for services that have the same trouble.
+func (in *situation) groupProblem(g *troubleGroup) Finding {
+	p := Problem{Kind: g.kind, Level: g.services[0].level, Since: g.since, Services: g.names(in.state)}
+	first := &g.services[0]
+	many := humanize.Count(g.size(), "service")
+	switch {
+	case g.kind == problemWarmup:
+		p.Subject, p.Next = many, "rota get endpoints"
+	case g.kind == problemDead:
+		p.Subject, p.Next = many, "rota status "+first.dead.addresses()[0]
+	case g.kind == problemHeld:
+		p.Subject, p.Next = many, "rota explain "+text.ShellWord(first.Name.Short())
+	case g.lostSite:
+		sites := selection.LostSitesOf(first.Service, first.sel)
+		p.Subject, p.Next = sitesText(sites), "rota status "+text.ShellWord("site:"+sites[0])
+	case len(first.failing) > 0:
+		addresses := first.failingAddresses()
+		p.Subject, p.Next = humanize.Names(addresses, maxNamed)+" in "+many, "rota status "+addresses[0]
+	default:
+		p.Subject, p.Next = many, "rota get overrides"
+	}
+	if p.Dead = g.deadAddresses(); first.dead != nil && (first.dead.ends || first.dead.next != "") {
+		p.Next, p.Ends = first.dead.command("*"), first.dead.ends
+	}
+	f := Finding{
+		Problem: p, group: g, About: p.Services, LostSite: g.lostSite,
+		inDNS: first.dead != nil && first.dead.inDNS, write: func(p *Problem) { in.writeGroup(p, g) },
+	}
+	f.setServed(in.view, g)
+	if g.kind == problemHeld {
+		f.markAsWait(first.level)
+	}
+	return f
+}
+
+// writeGroup puts the trouble of several services into words. It takes the details from the first one.
+func (in *situation) writeGroup(p *Problem, g *troubleGroup) {
+	first := &g.services[0]
+	if first.dead != nil {
+		p.addEffect("Their clients " + g.deadText() + ", because " + first.dead.why + ".")
+	}
+	switch {
+	case p.Kind == problemWarmup:
+		p.addCause("These services are waiting for their first check results.")
+		p.addCause(first.Name.Short() + ": " + in.waitingText(first))
+	case p.Kind == problemHeld:
+		in.writeReplaced(p, g.services...)
+	case p.Kind == problemDead:
+		p.addSights(in.view.deadSights(first.dead))
+	case g.lostSite && in.view.isOnlyUnreachable(first):
+		p.addCause(fmt.Sprintf("This node cannot reach %s, but the other node can.", p.Subject))
+		p.addSights(in.view.sights(first.Name, first.failing))
+	case g.lostSite:
+		form := "In %s, %s down for some services, and %s."
+		mayWork := func(site string) bool { return !in.isAllDown(site) }
+		if !slices.ContainsFunc(selection.LostSitesOf(first.Service, first.sel), mayWork) {
+			form = "Outage of %s: %s down, and %s."
+		}
+		p.addCause(fmt.Sprintf(form, p.Subject,
+			areCount(len(g.distinct((*serviceTrouble).failingAddresses))), cmp.Or(in.moves(g.services...), in.othersText(g))))
+		p.addText(in.oldAnswerSentence(g.services...))
+		p.addSights(in.view.sights(first.Name, first.failing))
+		in.addRepeated(p, first.failing)
+	case len(first.failing) == 0:
+		last := lastTaken(first.taken)
+		p.By, p.Since = last.Author, last.Set
+		p.addCause(last.Author + " took out the last endpoint of each service" + first.panicked.forWhom() + inQuotes(last.Reason) + ".")
+		p.addEffect(in.answers(g))
+		if drained := g.distinct((*serviceTrouble).lastResorts); len(drained) > 0 {
+			p.addAdvice("Do not stop " + humanize.Names(drained, maxNamed) + ".")
+		}
+		if len(first.alsoDown) > 0 {
+			p.addCause("The checks fail, too: " + in.view.sights(first.Name, first.alsoDown)[0].sentence() + ".")
+		}
+	default:
+		p.addSights(in.view.sights(first.Name, first.failing))
+		in.addRepeated(p, first.failing)
+		p.addEffect(in.groupOutcome(g) + in.oldAnswerSentence(g.services...) + in.movedText(g.services...))
+		p.addText(in.expiredText(first))
+	}
+	p.addText(in.unmanagedText(p))
+	first.advise(p)
+	p.addServices()
+}
+
+// addServices names the first services in the text.
+func (p *Problem) addServices() { p.addText("Services: " + humanize.Names(p.Services, maxNamed) + ".") }
+
+// groupOutcome says what follows for the answers of the services.
+func (in *situation) groupOutcome(g *troubleGroup) string {
+	they, theyAre, them := "It", "It is", "it"
+	if len(g.services[0].failing) > 1 {
+		they, theyAre, them = "They", "They are", "them"
+	}
+	switch first := &g.services[0]; {
+	case first.served.IsLastResort():
+		return sentence(lastResortText(first.served.Drained, in.view.areWritten(g)))
+	case g.kind == problemDown && first.sel.LostFamily() != "":
+		return "No " + strings.TrimPrefix(lostFamilyText(first.sel), "no ") + "."
+	case g.kind == problemDown && first.dead != nil: // the first sentence says why
+		return in.answers(g)
+	case g.kind == problemDown:
+		return "No endpoint of these services is up. " + in.answers(g)
+	case first.panicked.who != "":
+		return "No site is left" + first.panicked.forWhom() + ". Other clients " + getOrShouldGet(in.view.areWritten(g)) + " healthy endpoints."
+	case g.kind == problemDegraded && first.onlyPartsOfAliases():
+		return first.aliasStaysText()
+	case g.kind == problemPanic:
+		return "Too few of their endpoints are up, so rota ignores the checks. " + in.answers(g)
+	}
+	var old []string
+	for i := range g.services {
+		t := &g.services[i]
+		if in.state.Frozen() != nil && slices.ContainsFunc(t.failing, t.serves) {
+			return "A freeze keeps " + them + " in the answers."
+		}
+		for _, publisher := range t.Publish {
+			if !slices.Contains(old, publisher) && in.keepsOld(publisher, t) {
+				old = append(old, publisher)
+			}
+		}
+	}
+	if len(old) > 0 {
+		return they + " should leave the answers, but " + humanize.Names(old, maxNamed) + " still has old records."
+	}
+	if g.onStandby() {
+		return sentence(in.othersText(g))
+	}
+	if g.count((*serviceTrouble).failingHaveLeft) < g.size() {
+		return theyAre + " not in the answers, and " + in.othersText(g) + "."
+	}
+	return they + " left the answers, and " + in.othersText(g) + "."
+}
+
+// othersText says who has taken over from the failing endpoints.
+func (in *situation) othersText(g *troubleGroup) string {
+	written := in.view.areWritten(g)
+	switch n := g.count((*serviceTrouble).standbyServes); n {
+	case 0:
+		return getOrWant(written, "the other endpoints")
+	case g.size():
+		if n == 1 {
+			return standbyText("the service", written)
+		}
+		return standbyText("the services", written)
+	default:
+		return standbyText(fmt.Sprintf("%d of the services", n), written)
+	}
+}
+
+// answers says what clients of services without a good endpoint get.
+func (in *situation) answers(g *troubleGroup) string {
+	written := in.view.areWritten(g)
+	empty := g.count(func(t *serviceTrouble) bool {
+		records := in.state.Records(t.Name)
+		return records.Alias() == "" && len(records.Addresses()) == 0
+	})
+	if !slices.ContainsFunc(g.services, func(t serviceTrouble) bool { return !t.sel.Fallback() }) {
+		return sentence(getOrWant(written, "the fallback"))
+	}
+	switch empty {
+	case 0:
+		return "The setting on_all_down determines the answers. By default, rota keeps the last good addresses."
+	case g.size():
+		return sentence(getOrWant(written, "no address"))
+	}
+	return fmt.Sprintf("Clients of %d of them %s no address.", empty, getOrShouldGet(written))
+}
+
+func lastTaken(taken []*rota.Override) *rota.Override {
+	return slices.MaxFunc(taken, func(a, b *rota.Override) int { return a.Set.Compare(b.Set) })
+}

@@ -1,0 +1,70 @@
+package status_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/status/statustest"
+)
+
+func TestDeadHostIsOneProblem(t *testing.T) {
+	const host = "192.0.2.20"
+	for _, unreachable := range []bool{true, false} {
+		x := statustest.Newest(t)
+		x.Edit(0, func(_ *rota.Service, all *rota.Spec) {
+			other := statustest.Service("www.example.org", host, "192.0.2.21", "192.0.2.22")
+			check := *other.Endpoints[0].Checks[0].Check
+			check.Port = 80
+			other.Endpoints[0].Checks = []rota.Use{{Check: &check}}
+			all.Services[2] = other
+		})
+		decide := func(s rota.Status, reasons ...string) {
+			e := state.Event{At: ago(time.Minute), Kind: state.EventVerdicts}
+			for i, name := range []rota.Name{statustest.API + ".", "www.example.org."} {
+				endpoint := &x.State().Service(name).Endpoints[0]
+				e.Verdicts = append(e.Verdicts, rota.Verdict{
+					Target: endpoint.Target(endpoint.Checks[0]).ID, Status: s, Unreachable: unreachable && s == rota.Down,
+					Votes: []rota.Vote{{Vantage: "ams", Status: s, Reason: reasons[i]}},
+				})
+			}
+			x.Must(t, e)
+		}
+		x.Sources.Reports = nil
+		decide(rota.Up, "", "")
+		decide(rota.Down, "connect: refused", "connect: timed out")
+		degraded := slices.DeleteFunc(x.Sources.View().Problems(), func(p status.Problem) bool { return p.Kind != "degraded" })
+		if want := map[bool]int{true: 1, false: 2}[unreachable]; len(degraded) != want {
+			t.Errorf("unreachable %v: want %d problems:\n%s", unreachable, want, x.List())
+		}
+	}
+}
+
+func TestSharedFailureIsTheSameCause(t *testing.T) {
+	problems := func(secondReason string) string {
+		x := statustest.NewCluster(t)
+		x.Fail(time.Minute, "198.51.100.10", statustest.Refused, "ams", "fra", "nyc")
+		x.Fail(time.Minute, "198.51.100.11", secondReason, "ams", "fra", "nyc")
+		return x.List()
+	}
+	got, want := problems(explain.SharedReason(statustest.Refused)), problems(statustest.Refused)
+	if got != want || want == "" {
+		t.Errorf("the problems are\n%swant\n%s", got, want)
+	}
+}
+
+func TestTitleGivesTheStateToServices(t *testing.T) {
+	x := statustest.Newest(t)
+	x.Edit(0, func(_ *rota.Service, all *rota.Spec) {
+		all.Services = []rota.Service{
+			statustest.Service("api.example.org", "192.0.2.20", "192.0.2.21"),
+			statustest.Service("www.example.org", "192.0.2.20", "192.0.2.21"),
+		}
+	})
+	x.FailAll(time.Minute, "192.0.2.20", "192.0.2.21")
+	statustest.Mentions(t, x.Sources.View().Findings()[0].Title(), "2 services are DOWN (192.0.2.20 and 192.0.2.21 fail)")
+}
