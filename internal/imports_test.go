@@ -405,7 +405,7 @@ var allowedLookups = map[string]string{
 	"internal/provider/libdns/libdns.go http.DefaultClient":    "it only closes connections",
 	"internal/util/dnsclient/dnsclient.go net.Dialer":          "its callers give it an address",
 	"internal/util/sockets/sockets.go net.Dialer":              "its callers give it an address",
-	"internal/api/listen.go net.Dialer":                        "a socket of this machine",
+	"internal/api/listen_socket.go net.Dialer":                 "a socket of this machine",
 	"internal/client/client.go net.Dialer":                     "a socket of this machine",
 	"internal/discover/lookup.go net.Dialer":                   "the addresses of name servers in /etc/resolv.conf",
 	"internal/discover/lookup.go net.Resolver":                 "it also needs the TTL, and finds endpoints, not machines to connect to",

@@ -29,7 +29,6 @@ import (
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clientlimit"
 	"github.com/rota-dns/rota/internal/util/sockets"
-	"github.com/rota-dns/rota/internal/util/text"
 	"github.com/rota-dns/rota/internal/witness"
 )
 
@@ -274,22 +273,9 @@ func newServer(o Options) (*Server, error) {
 	return s, nil
 }
 
-// OpenAPI returns the OpenAPI 3.1 document of the API as JSON, for a version of rota. schemas is Options.DefinitionSchemas.
-func OpenAPI(version string, schemas func(prefix string) map[string]any) ([]byte, error) {
-	s, err := newServer(Options{Version: version, DefinitionSchemas: schemas})
-	if err != nil {
-		return nil, err
-	}
-	return s.openapi()
-}
-
 // Panics returns how many requests panicked since the start.
 func (s *Server) Panics() uint64 { return s.panics.Load() }
 
 // maxStreams limits the event streams that are open at once over TCP. With HTTP/2, a single connection may carry any
 // number of them.
 var maxStreams = clientlimit.Limits{All: 256, PerClient: 64}
-
-func problem(status int, format string, args ...any) error {
-	return huma.NewError(status, text.CleanReason(format, args...))
-}

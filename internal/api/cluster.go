@@ -2,16 +2,12 @@ package api
 
 import (
 	"context"
-	"errors"
-	"io"
 	"log/slog"
-	"maps"
 	"net/http"
 	"strings"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
-	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/cluster"
@@ -41,23 +37,6 @@ type Operator interface {
 	// Verify asks all members for their state and compares the answers.
 	Verify(ctx context.Context) (ClusterVerification, error)
 }
-
-// Backups saves and restores the state, also on a node that runs alone. Its errors are like those of an Operator.
-type Backups interface {
-	// Save writes a snapshot of the confirmed state. It must check all that can fail at once before its first write.
-	Save(ctx context.Context, w io.Writer) error
-	// Restore replaces the state by a snapshot and returns the index of the event.
-	// It refuses the snapshot of another cluster with ErrConflict, unless foreign is set. It reads r only once; r may
-	// fail at any point.
-	Restore(ctx context.Context, r io.Reader, foreign bool, author string) (index uint64, err error)
-}
-
-// Errors that an Operator wraps, besides ErrNoLeader.
-var (
-	ErrNoSuch   = errors.New("no such thing")
-	ErrConflict = errors.New("refused")
-	ErrBusy     = errors.New("busy")
-)
 
 // ClusterOp is a change of the cluster.
 type ClusterOp string
@@ -161,11 +140,6 @@ type MemberVerification struct {
 	Version  string        `json:"version,omitempty"`
 }
 
-// RestoreReply means that a snapshot was restored.
-type RestoreReply struct {
-	Event uint64 `json:"event" doc:"Index of the event that brought it."`
-}
-
 type (
 	nodeInput struct {
 		Node   string `path:"node" maxLength:"64" doc:"Name or id."`
@@ -189,12 +163,6 @@ type (
 		writer  http.ResponseWriter
 	}
 )
-
-// Resolve keeps the request, because its body is read as a stream.
-func (in *restoreInput) Resolve(c huma.Context) []error {
-	in.request, in.writer = humago.Unwrap(c)
-	return nil
-}
 
 const (
 	maxSnapshot      = 1 << 30          // bytes of a snapshot to restore
@@ -400,152 +368,61 @@ func (s *clusterAdmin) verify(ctx context.Context, _ *noInput) (*ClusterVerifica
 	return &out, nil
 }
 
-func (s *clusterAdmin) saveSnapshot(context.Context, *noInput) (*huma.StreamResponse, error) {
-	if s.backups == nil {
-		return nil, problem(http.StatusNotImplemented, "this server has no backups")
-	}
-	return &huma.StreamResponse{Body: func(c huma.Context) {
-		r, w := humago.Unwrap(c)
-		done, err := s.startCostly()
-		if err != nil {
-			fail(w, r, err)
-			return
-		}
-		defer done()
-		ctx, end := s.auth.WhileAdmitted(r)
-		defer end()
-		out := &snapshotWriter{ctx: ctx, w: w, rc: http.NewResponseController(w)}
-		err = s.backups.Save(ctx, out)
-		s.audit(r.Context(), "save snapshot", auth.CallerOf(r.Context()).Actor, err, "bytes", out.n)
-		switch {
-		case err == nil:
-		case out.n > 0:
-			panic(http.ErrAbortHandler) // the client must not take the part that it received for the whole snapshot
-		default:
-			fail(w, r, operatorProblem(err))
-		}
-	}}, nil
+// AuthorityStep is the current step of a change of the cluster's certificate authority.
+type AuthorityStep string
+
+// The steps.
+const (
+	AuthorityNever  AuthorityStep = "never"  // there was no change yet
+	AuthorityTrust  AuthorityStep = "trust"  // all members begin to trust the new authority, and still trust the old one
+	AuthorityIssue  AuthorityStep = "issue"  // all members get a certificate from the new authority
+	AuthorityRetire AuthorityStep = "retire" // all members stop trusting the old authority
+	AuthorityDone   AuthorityStep = "done"
+)
+
+// AuthorityRequest asks for a change of the authority.
+type AuthorityRequest struct {
+	WithoutAgents bool   `json:"without_agents,omitempty" doc:"Agents that are away, or of a version that cannot follow, are left behind: they have to join anew."`
+	Author        string `json:"author,omitempty" maxLength:"64" doc:"Who says so; believed on the unix socket only."`
 }
 
-// fail answers with an error where huma does not do it.
-func fail(w http.ResponseWriter, r *http.Request, err error) {
-	status := http.StatusInternalServerError
-	if s, ok := errors.AsType[huma.StatusError](err); ok {
-		status = s.GetStatus()
-	}
-	if more, ok := errors.AsType[huma.HeadersError](err); ok {
-		maps.Copy(w.Header(), more.GetHeaders())
-	}
-	refuse(w, r, &auth.Refusal{Status: status, Detail: err.Error()})
+// AuthorityView says which authorities are trusted, and how far a change is.
+type AuthorityView struct {
+	Step          AuthorityStep   `json:"step" enum:"never,trust,issue,retire,done" doc:"While it is trust, issue or retire, whoever has the old key can make certificates."`
+	Begun         time.Time       `json:"begun,omitzero" doc:"When the last change began."`
+	Author        string          `json:"author,omitempty" doc:"Who asked for it."`
+	WithoutAgents bool            `json:"without_agents,omitempty"`
+	Signs         string          `json:"signs,omitempty" doc:"SHA-256 of the certificate of the CA that signs."`
+	Roots         []string        `json:"roots" nullable:"false" doc:"SHA-256 of the certificates of all that are trusted; none while it was never changed."`
+	Waits         []AuthorityWait `json:"waits" nullable:"false" doc:"Who has not followed."`
 }
 
-// snapshotWriter sends a snapshot. It closes the connection of a client that is too slow.
-type snapshotWriter struct {
-	ctx context.Context // ends when the client loses the right to read it
-	w   http.ResponseWriter
-	rc  *http.ResponseController
-	n   int64
+// AuthorityWait is a node or an agent that has not completed the current step.
+type AuthorityWait struct {
+	Name  string `json:"name"`
+	Agent bool   `json:"agent,omitempty"`
+	Why   string `json:"why"`
+	Do    string `json:"do,omitempty" doc:"What to do about it, for people; absent: it passes by itself."`
 }
 
-func (s *snapshotWriter) Write(b []byte) (int, error) {
-	if len(b) == 0 {
-		return 0, nil // a write would send the header
-	}
-	if s.ctx.Err() != nil {
-		return 0, context.Cause(s.ctx)
-	}
-	if s.n == 0 {
-		s.w.Header().Set("Content-Type", octetStream)
-		s.w.Header().Set("Content-Disposition", `attachment; filename="rota.snapshot"`)
-	}
-	_ = s.rc.SetWriteDeadline(time.Now().Add(pieceTimeout))
-	n, err := s.w.Write(b)
-	s.n += int64(n)
-	return n, err
+func (s *clusterAdmin) rotateCA(ctx context.Context, in *struct{ Body AuthorityRequest }) (*AuthorityView, error) {
+	r := in.Body
+	r.Author = auth.CallerOf(ctx).Author(r.Author)
+	out, err := s.operator.RotateCA(ctx, r)
+	s.audit(ctx, "rotate-ca", r.Author, err, "without_agents", r.WithoutAgents)
+	return authorityView(out, err)
 }
 
-func (s *clusterAdmin) restoreSnapshot(ctx context.Context, in *restoreInput) (*RestoreReply, error) {
-	if s.backups == nil {
-		return nil, problem(http.StatusNotImplemented, "this server has no backups")
-	}
-	if in.request.ContentLength > maxSnapshot {
-		return nil, tooLarge()
-	}
-	done, err := s.startCostly()
-	if err != nil {
-		return nil, err
-	}
-	defer done()
-	author := auth.CallerOf(ctx).Author(in.Author)
-	ctx, end := s.auth.WhileAdmitted(in.request.WithContext(ctx))
-	defer end()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	from := &snapshotReader{ctx: ctx, r: in.request.Body, rc: http.NewResponseController(in.writer), onEnd: func() { time.AfterFunc(operationTimeout, cancel) }}
-	index, err := s.backups.Restore(ctx, from, in.Foreign, author)
-	s.audit(ctx, "restore snapshot", author, err, "foreign", in.Foreign, "event", index, "bytes", from.n)
+func (s *clusterAdmin) authority(ctx context.Context, _ *noInput) (*AuthorityView, error) {
+	return authorityView(s.operator.Authority(ctx))
+}
+
+func authorityView(v AuthorityView, err error) (*AuthorityView, error) {
 	if err != nil {
 		return nil, operatorProblem(err)
 	}
-	return &RestoreReply{index}, nil
-}
-
-// snapshotReader receives a snapshot. It closes the connection of a client that is too slow.
-type snapshotReader struct {
-	ctx   context.Context // ends when the client loses the right to send it
-	r     io.Reader
-	rc    *http.ResponseController
-	onEnd func() // called at the end of the snapshot
-	n     int64
-}
-
-func (s *snapshotReader) Read(b []byte) (int, error) {
-	if s.ctx.Err() != nil {
-		return 0, context.Cause(s.ctx)
+	for i := range v.Waits {
+		v.Waits[i].Why = text.CleanReason("%s", v.Waits[i].Why)
 	}
-	now := time.Now()
-	_ = s.rc.SetReadDeadline(now.Add(pieceTimeout))
-	_ = s.rc.SetWriteDeadline(now.Add(pieceTimeout + writeTimeout))
-	n, err := s.r.Read(b)
-	s.n += int64(n)
-	if err == io.EOF {
-		s.onEnd()
-	}
-	return n, err
-}
-
-func tooLarge() error {
-	return problem(http.StatusRequestEntityTooLarge, "a snapshot has at most %d bytes", maxSnapshot)
-}
-
-// retryLater marks an error after which the client should try again.
-func retryLater(err error) error {
-	return huma.ErrorWithHeaders(err, http.Header{"Retry-After": {"2"}})
-}
-
-// maxDetail limits the text of an Operator's error, in bytes.
-const maxDetail = 2000
-
-// operatorProblem returns the API's error for an error of an Operator.
-func operatorProblem(err error) error {
-	text := text.ReplaceUnsafe(err.Error(), "\n")
-	if len(text) > maxDetail {
-		text = strings.ToValidUTF8(text[:maxDetail], "") + "…"
-	}
-	var large *http.MaxBytesError
-	switch {
-	case errors.Is(err, ErrNoLeader):
-		return retryLater(huma.NewError(http.StatusServiceUnavailable, text+"; nothing was changed, try again"))
-	case errors.Is(err, ErrBusy):
-		return retryLater(huma.NewError(http.StatusServiceUnavailable, text))
-	case errors.Is(err, ErrNoSuch):
-		return huma.NewError(http.StatusNotFound, text)
-	case errors.Is(err, ErrConflict):
-		return huma.NewError(http.StatusConflict, text)
-	case errors.As(err, &large):
-		return tooLarge()
-	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		return retryLater(huma.NewError(http.StatusServiceUnavailable, "not confirmed in time ("+text+"); it may still be done: look with `rota cluster status` before trying again"))
-	}
-	return huma.NewError(http.StatusUnprocessableEntity, text)
+	return &v, nil
 }

@@ -12,14 +12,16 @@
 //
 // # Files
 //
-//   - Server, which listens and routes: api.go, listen.go, spare.go, peer_*.go, serve.go, routes.go, declare.go, operations.go, pages.go
-//   - Callers: logins.go, names.go
-//   - JSON: types.go, json.go, output.go, errors.go, faults.go
-//   - Reader: reader.go, lists.go, match.go, history.go, incidents.go, readiness.go, witness.go
-//   - Writer, Hosts and changes of the cluster: writer.go, overrides.go, failover.go, local.go, failback.go, shift.go, consequences.go, register.go, say.go, cluster.go, authority.go,
-//     reboot.go, definitions.go, etag.go, downgrade.go, changelog.go, reload.go
-//   - Diagnostics, Forecaster, and signed zones: diagnostics.go, answers.go, plan.go, whatif.go, forecast.go, dnssec.go
-//   - How far a change has come: progress*.go
-//   - Streams and past events: event*.go, replay.go
-//   - Metrics: metric*.go
+//   - Server, which listens and routes: api.go, listen*.go, serve.go, routes.go, openapi.go, pages.go
+//   - Callers: logins.go, limitedtokens.go
+//   - What all operations share: input.go, match.go, output.go, errors.go
+//   - Reader, which answers from memory: reader*.go, history.go, incidents.go
+//   - Writer, which appends events: writer.go; orders with --here: withoutleader.go
+//   - Orders: overrides.go, reboot.go, failover.go, failback.go, shift.go, freeze.go, instructions.go
+//   - Changes of the configuration: reload.go, definitions.go; how far a change has come: progress.go
+//   - Hosts, which register and report their health: hosts_*.go
+//   - Members, tokens, the CA, backups and downgrades: cluster*.go
+//   - Diagnostics, which asks other machines: diagnostics.go, answercounts.go, plan.go, propagation.go, dnssec.go
+//   - Forecaster, which runs simulations: whatif.go
+//   - Streams of events, and monitoring: events.go, metrics.go, health.go
 package api

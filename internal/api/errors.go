@@ -1,11 +1,19 @@
 package api
 
 import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
 	"net/http"
+	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // errorAnswer is huma's error in the format of RFC 9457, with what programs and the pages need besides its text.
@@ -47,3 +55,131 @@ func codedError(status int, code, detail string) *errorAnswer {
 
 // refusedOrder returns the error for a refusal. It is not shortened, because the remedy stands at its end.
 func refusedOrder(r *rota.Refusal) error { return newError(http.StatusConflict, r.Error(), r) }
+
+func problem(status int, format string, args ...any) error {
+	return huma.NewError(status, text.CleanReason(format, args...))
+}
+
+// retryLater marks an error after which the client should try again.
+func retryLater(err error) error {
+	return huma.ErrorWithHeaders(err, http.Header{"Retry-After": {"2"}})
+}
+
+// Errors that an Operator wraps, besides ErrNoLeader.
+var (
+	ErrNoSuch   = errors.New("no such thing")
+	ErrConflict = errors.New("refused")
+	ErrBusy     = errors.New("busy")
+)
+
+// appendProblem returns the API's error for an event that was not appended.
+func appendProblem(err error) error {
+	if advised, ok := errors.AsType[advisedError](err); ok {
+		return advised.problem()
+	}
+	switch {
+	case errors.Is(err, ErrNoLeader):
+		return retryLater(problem(http.StatusServiceUnavailable, "%v; nothing was changed, try again", err))
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
+		return problem(http.StatusServiceUnavailable, "no leader confirmed this in time; it may still be done: look with `rota events` before trying again")
+	}
+	return newError(http.StatusUnprocessableEntity, text.CleanReason("%v", err), err)
+}
+
+// maxDetail limits the text of an Operator's error, in bytes.
+const maxDetail = 2000
+
+// operatorProblem returns the API's error for an error of an Operator.
+func operatorProblem(err error) error {
+	text := text.ReplaceUnsafe(err.Error(), "\n")
+	if len(text) > maxDetail {
+		text = strings.ToValidUTF8(text[:maxDetail], "") + "…"
+	}
+	var large *http.MaxBytesError
+	switch {
+	case errors.Is(err, ErrNoLeader):
+		return retryLater(huma.NewError(http.StatusServiceUnavailable, text+"; nothing was changed, try again"))
+	case errors.Is(err, ErrBusy):
+		return retryLater(huma.NewError(http.StatusServiceUnavailable, text))
+	case errors.Is(err, ErrNoSuch):
+		return huma.NewError(http.StatusNotFound, text)
+	case errors.Is(err, ErrConflict):
+		return huma.NewError(http.StatusConflict, text)
+	case errors.As(err, &large):
+		return tooLarge()
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
+		return retryLater(huma.NewError(http.StatusServiceUnavailable, "not confirmed in time ("+text+"); it may still be done: look with `rota cluster status` before trying again"))
+	}
+	return huma.NewError(http.StatusUnprocessableEntity, text)
+}
+
+// fail answers with an error where huma does not do it.
+func fail(w http.ResponseWriter, r *http.Request, err error) {
+	status := http.StatusInternalServerError
+	if s, ok := errors.AsType[huma.StatusError](err); ok {
+		status = s.GetStatus()
+	}
+	if more, ok := errors.AsType[huma.HeadersError](err); ok {
+		maps.Copy(w.Header(), more.GetHeaders())
+	}
+	refuse(w, r, &auth.Refusal{Status: status, Detail: err.Error()})
+}
+
+// refuse answers with an error in the format of RFC 9457.
+func refuse(w http.ResponseWriter, r *http.Request, bad *auth.Refusal) {
+	writeError(w, r, newError(bad.Status, bad.Detail, nil))
+}
+
+func writeError(w http.ResponseWriter, r *http.Request, bad *errorAnswer) {
+	w.Header().Set("Content-Type", "application/problem+json")
+	w.WriteHeader(bad.Status)
+	if r.Method == http.MethodHead {
+		return
+	}
+	_ = json.NewEncoder(w).Encode(bad)
+}
+
+// Refuse answers a request of Options.ToLeader with an error.
+func Refuse(w http.ResponseWriter, r *http.Request, status int, detail string) {
+	refuse(w, r, &auth.Refusal{Status: status, Detail: detail})
+}
+
+// maxFaults limits the entries in the list `errors` of a refusal.
+const maxFaults = 20
+
+// shortenFaults is a huma.Transformer that keeps every refusal short, however large the request is. huma lists each
+// fault together with the value in which it has found the fault. For an unknown key that is the whole object, so the
+// list would grow with the square of the body.
+func shortenFaults(_ huma.Context, _ string, response any) (any, error) {
+	refusal, ok := response.(*huma.ErrorModel)
+	if !ok || len(refusal.Errors) == 0 {
+		return response, nil
+	}
+	short := *refusal
+	short.Errors = nil
+	for _, fault := range refusal.Errors[:min(len(refusal.Errors), maxFaults)] {
+		short.Errors = append(short.Errors, shortFault(fault))
+	}
+	if len(refusal.Errors) > maxFaults {
+		short.Detail += fmt.Sprintf(" (%d of %d errors are listed)", maxFaults, len(refusal.Errors))
+	}
+	return &short, nil
+}
+
+// shortFault cuts the texts of a fault, because they may quote the request. It keeps the value only if that is a
+// number, a boolean or a short text, and not the whole body.
+func shortFault(fault *huma.ErrorDetail) *huma.ErrorDetail {
+	short := &huma.ErrorDetail{Message: text.CleanReason("%s", fault.Message), Location: text.CleanReason("%s", fault.Location)}
+	if fault.Location == "body" {
+		return short
+	}
+	switch value := fault.Value.(type) {
+	case bool, float64, int, int64, uint64:
+		short.Value = value
+	case string:
+		if len(value) <= text.MaxReason {
+			short.Value = value
+		}
+	}
+	return short
+}

@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -79,19 +78,4 @@ func (s *Writer) requestedFailback(c auth.Caller, v *status.View, in FailbackReq
 	}
 	reason := cmp.Or(text.CleanReason("%s", strings.TrimSpace(in.Reason)), "ordered by "+c.Author(in.Author))
 	return state.Event{At: v.Now.UTC().Round(0), Kind: state.EventFailback, Actor: c.Actor, Reason: reason, Failback: manual}, manual, nil
-}
-
-// servicesMatching returns the services that patterns name, sorted. Each pattern must name one at least.
-func servicesMatching(st *state.State, patterns []string) ([]rota.Name, error) {
-	var out []rota.Name
-	for _, p := range slices.Compact(slices.Sorted(slices.Values(patterns))) {
-		names := st.Matcher().MatchServices(p)
-		if len(names) == 0 {
-			return nil, noMatch(st, p, fmt.Errorf("no service matches %q; `rota get services` lists them", p))
-		}
-		out = append(out, names...)
-		slices.Sort(out)
-		out = slices.Compact(out) // each time, because many patterns may name all services
-	}
-	return out, nil
 }

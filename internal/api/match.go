@@ -195,3 +195,23 @@ func withWholeAliases(st *state.State, ids []rota.EndpointID) ([]rota.EndpointID
 	}
 	return slices.DeleteFunc(ids, func(id rota.EndpointID) bool { return !named[id] }), nil
 }
+
+// servicesMatching returns the services that patterns name, sorted. Each pattern must name one at least.
+func servicesMatching(st *state.State, patterns []string) ([]rota.Name, error) {
+	var out []rota.Name
+	for _, p := range slices.Compact(slices.Sorted(slices.Values(patterns))) {
+		names := st.Matcher().MatchServices(p)
+		if len(names) == 0 {
+			return nil, noMatch(st, p, fmt.Errorf("no service matches %q; `rota get services` lists them", p))
+		}
+		out = append(out, names...)
+		slices.Sort(out)
+		out = slices.Compact(out) // each time, because many patterns may name all services
+	}
+	return out, nil
+}
+
+// keep returns the elements for which ok returns true, and does not change the list.
+func keep[T any](list []T, ok func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(list), func(x T) bool { return !ok(x) })
+}

@@ -6,6 +6,7 @@ import (
 	"encoding"
 	"encoding/json"
 	"io"
+	"net/http"
 	"reflect"
 	"strings"
 	"sync"
@@ -180,4 +181,10 @@ func (l *List[T]) writeItems(w io.Writer) error {
 	_, _ = out.Write(around[begin:])
 	_ = out.WriteByte('\n')
 	return out.Flush() // also returns the errors of earlier writes
+}
+
+func say(w http.ResponseWriter, status int, text string) {
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	w.WriteHeader(status)
+	_, _ = io.WriteString(w, text+"\n")
 }

@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -21,25 +21,39 @@ import (
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// day is the longest unit of a duration in a request.
-const day = 24 * time.Hour
+// OverrideRequest sets an override.
+type OverrideRequest struct {
+	Match  string `json:"match" minLength:"1" maxLength:"300" doc:"SERVICE, SERVICE/ADDRESS, ADDRESS, HOST, site:NAME or label:KEY=VALUE. With dead: before it, only those of these endpoints that fail their checks, in services whose clients get such an address and that have another one." example:"www.example.org/192.0.2.10"`
+	Action string `json:"action" enum:"drain,maintenance,force-up,force-down"`
+	For    string `json:"for,omitempty" maxLength:"20" doc:"How long, such as 90s, 2h or 3d; default 24h, at most 366d."`
+	Reason string `json:"reason,omitempty" maxLength:"200" doc:"Why; required, but not in a dry run."`
+	Author string `json:"author,omitempty" maxLength:"64" doc:"Who says so; believed on the unix socket only."`
+	DryRun bool   `json:"dry_run,omitempty" doc:"Change nothing, and answer what would be."`
+	Force  bool   `json:"force,omitempty" doc:"Even if a service then has no address of a family left, or none that is up. The last answer is kept until another endpoint serves, unless on_all_down is none."`
+	Here   bool   `json:"here,omitempty" doc:"If nothing can be committed: act on the name server of this node, and give the order to the next leader."`
+	Reboot bool   `json:"reboot,omitempty" doc:"For the drain of a server that shuts down: leave out the endpoints that should not move, instead of refusing. The author is rota reboot. Older nodes refuse this field."`
+}
 
-// parseLife parses the duration of an override.
-func parseLife(s string) (time.Duration, error) {
-	if s == "" {
-		return rota.DefaultOverride, nil
-	}
-	d, err := time.ParseDuration(s)
-	if days, ok := strings.CutSuffix(s, "d"); ok {
-		var n uint64
-		if n, err = strconv.ParseUint(days, 10, 16); err == nil {
-			d = time.Duration(n) * day
-		}
-	}
-	if err != nil || d <= 0 || d > rota.MaxOverride {
-		return 0, problem(http.StatusUnprocessableEntity, "for %q: want a duration such as 90s, 2h or 3d, above 0 and at most 366d", s)
-	}
-	return d, nil
+// OverrideReply is the result of setting or lifting overrides.
+type OverrideReply struct {
+	Event   uint64               `json:"event" doc:"Index of the event; 0 in a dry run."`
+	Set     []rota.Override      `json:"set,omitempty"`
+	Lifted  []rota.EndpointID    `json:"lifted,omitempty"`
+	Answers []status.ServiceView `json:"services" nullable:"false" doc:"The services it touches, afterwards."`
+
+	Replaced []rota.Override `json:"replaced,omitempty" doc:"What the same author said before of these endpoints, if it was something else, and is over now."`
+	Ended    []rota.Override `json:"ended,omitempty" doc:"The overrides that were lifted."`
+	Standing []rota.Override `json:"standing,omitempty" doc:"Other overrides of these endpoints, which still hold: the strictest counts."`
+
+	Skipped       []string          `json:"skipped,omitempty" doc:"Services that a partial failover has not moved."`
+	StillAnswered []rota.EndpointID `json:"still_answered,omitempty" doc:"Endpoints that were taken out and are answered all the same, as nobody else can serve and on_all_down is not none."`
+
+	LeftOut []LeftOut `json:"left_out,omitempty" doc:"With reboot: the endpoints that were not drained. If no endpoint was drained, there is no event."`
+	Limited bool      `json:"limited,omitempty" doc:"With reboot: the token is limited to some names, so the endpoints of other names are neither drained nor listed."`
+
+	Consequences []explain.Consequence `json:"consequences,omitempty" doc:"What stays after the override has ended."`
+
+	Local *LocalOrder `json:"local,omitempty" doc:"Present if the order counts only on this node. Then there is no event."`
 }
 
 // parse returns the override that a request asks for, without endpoint and author.
@@ -472,4 +486,42 @@ func servicesOf(v *status.View, ids []rota.EndpointID) []status.ServiceView {
 		}
 	}
 	return v.Services(services...)
+}
+
+// consequencesOf returns the lasting effects of an override or a lift. It applies the event to the state that the order
+// was made from, so that a dry run says the same as the order, and no other event is blamed on the order.
+func consequencesOf(v *status.View, e state.Event) []explain.Consequence {
+	subjects := e.Subjects()
+	canLast := func(id rota.EndpointID) bool {
+		svc := v.State.Service(id.Service)
+		return v.State.Shift(id.Service).Runs() || svc != nil && svc.Policy.Failback.TakesPerson()
+	}
+	sameService := func(a, b rota.EndpointID) bool { return a.Service == b.Service }
+	if !slices.ContainsFunc(slices.CompactFunc(slices.Clone(subjects), sameService), canLast) {
+		return nil
+	}
+	after, err := stateAfter(v.State, e)
+	if err != nil { // the order reports its own refusal
+		return nil
+	}
+	out := explain.Consequences(v.State, after)
+	for _, id := range e.Lift {
+		if !staysHeld(after, id) {
+			continue
+		}
+		if waits := explain.WaitForFailback(after.Service(id.Service)); !slices.Contains(out, waits) {
+			out = append(out, waits)
+		}
+	}
+	return out
+}
+
+// staysHeld reports whether an endpoint gets no clients before a failback, whatever its overrides are.
+func staysHeld(st *state.State, id rota.EndpointID) bool {
+	sel := st.Selection(id.Service)
+	if sel == nil || sel.FailedOverTo() == 0 {
+		return false
+	}
+	m := sel.Candidate(id.Address)
+	return m != nil && sel.KeptOutByHold()(m)
 }

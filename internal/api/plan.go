@@ -8,12 +8,45 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api/auth"
+	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/text"
 )
+
+// Plan is the changes that a publisher would make in a zone now.
+type Plan struct {
+	Publisher string            `json:"publisher"`
+	Zone      rota.Name         `json:"zone"`
+	Changes   []rota.Change     `json:"changes" nullable:"false"`
+	Unchanged []rota.RRset      `json:"unchanged" nullable:"false"`
+	Unmanaged []rota.RRset      `json:"unmanaged,omitempty" doc:"Records at managed names that lead clients to an address, but that rota does not change."`
+	Held      []rota.HeldChange `json:"held" nullable:"false" doc:"What safety limits hold; a change may be held in part."`
+	Forced    []Forced          `json:"forced" nullable:"false" doc:"Names whose held changes may be written, because a person said so."`
+	Reasons   []PlanReason      `json:"reasons" nullable:"false" doc:"Why not everything is as it should be, or will not be written."`
+	Owner     string            `json:"owner,omitempty" doc:"Who owns the zone, by its fence record; absent: nobody, or it could not be read."`
+	Offer     string            `json:"offer,omitempty" doc:"To whom the owner offers it."`
+	Error     string            `json:"error,omitempty" doc:"Why there is no plan for this zone."`
+
+	Replacements []Replacement `json:"replacements,omitempty" doc:"Routing records of the provider that keep rota from writing their names."`
+}
+
+// Replacement says what an import would do with routing records.
+type Replacement struct {
+	Old   provider.RoutedRRset `json:"old"`
+	New   []rota.RRset         `json:"new,omitempty" doc:"What rota would write in their place now."`
+	Stays string               `json:"stays,omitempty" doc:"Why rota would not replace them now."`
+}
+
+// PlanReason says why a zone, or a name in it, is not correct or will not become correct.
+type PlanReason struct {
+	Code      string    `json:"code" doc:"For machines, stable: held, frozen, dry-run, released, conflict, unreachable and so on."`
+	Name      rota.Name `json:"name,omitempty" doc:"When it concerns one name only."`
+	Text      string    `json:"text"`
+	Transient bool      `json:"transient" doc:"It may pass by itself."`
+}
 
 type planInput struct {
 	Publisher string `query:"publisher" maxLength:"128" doc:"Only this one; the DNS of others is not asked."`

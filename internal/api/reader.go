@@ -38,11 +38,6 @@ func newReader(o Options) *Reader {
 // View returns what this node knows now.
 func (s *Reader) View() *status.View { return s.sources.View() }
 
-// Services returns services and what they answer.
-func (s *Reader) Services(ctx context.Context, in *FilterInput) (*List[status.ServiceView], error) {
-	return s.listServices(ctx, &servicesInput{PageInput: PageInput{FilterInput: *in}})
-}
-
 // Service returns one service with its endpoints.
 func (s *Reader) Service(ctx context.Context, in *NameInput) (*status.ServiceDetail, error) {
 	v := s.View()
@@ -54,45 +49,6 @@ func (s *Reader) Service(ctx context.Context, in *NameInput) (*status.ServiceDet
 		return nil, err
 	}
 	return v.Detail(svc), nil
-}
-
-// Checks returns targets, and what each vantage found.
-func (s *Reader) Checks(_ context.Context, in *FilterInput) (*List[status.CheckView], error) {
-	return s.checks(&PageInput{FilterInput: *in}, false)
-}
-
-// maxTraced limits the checks in an answer with traces: each may have a dozen of some kilobytes.
-const maxTraced = 100
-
-func (s *Reader) listTraces(_ context.Context, in *FilterInput) (*List[status.CheckView], error) {
-	return s.checks(&PageInput{FilterInput: *in}, true)
-}
-
-// checks returns the targets that match a request, with or without traces of their probes.
-func (s *Reader) checks(in *PageInput, traces bool) (*List[status.CheckView], error) {
-	v := s.View()
-	wanted, err := wantedTargets(v.State, &in.FilterInput)
-	if err != nil {
-		return nil, err
-	}
-	if traces && len(wanted) > maxTraced {
-		return nil, problem(http.StatusUnprocessableEntity, "traces of %d checks are too many for one answer: match at most %d", len(wanted), maxTraced)
-	}
-	from, found := slices.BinarySearch(wanted, rota.TargetID(in.After))
-	if found {
-		from++
-	}
-	out, next := []status.CheckView{}, ""
-	for _, id := range wanted[from:] {
-		if in.full(len(out)) {
-			next = string(out[len(out)-1].Target)
-			break
-		}
-		if t, ok := v.State.Target(id); ok {
-			out = append(out, v.Check(t, traces))
-		}
-	}
-	return page(v.State, out, next), nil
 }
 
 // Voters is Vantages without the counts, which take a look at every target.
@@ -289,4 +245,26 @@ func (s *Reader) Maintenance(context.Context, *noInput) (*List[status.Maintenanc
 func (s *Reader) removedServices(context.Context, *noInput) (*List[status.RemovedService], error) {
 	v := s.View()
 	return list(v.State, v.RemovedServices()), nil
+}
+
+// Readiness returns whether the next failover of each service would work. A token that is limited to some names may not
+// ask for it, because its counts and findings are about all services. Such a token gets the judgment with each service.
+func (s *Reader) Readiness(context.Context, *noInput) (*status.FailoverReport, error) {
+	return new(s.View().Failover()), nil
+}
+
+// Overview is what `rota status` begins with. It is short also if an outage hits very many services.
+type Overview struct {
+	Services List[status.ServiceView] `json:"services" doc:"Of similar services only the first 20; similar counts the others."`
+	Problems List[status.Problem]     `json:"problems"`
+}
+
+func (s *Reader) overview(context.Context, *noInput) (*Overview, error) {
+	v := s.View()
+	services, problems := v.Overview()
+	return &Overview{*list(v.State, services), *list(v.State, problems)}, nil
+}
+
+func (s *Reader) digest(context.Context, *noInput) (*status.Digest, error) {
+	return s.View().Digest(), nil
 }

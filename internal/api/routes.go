@@ -2,67 +2,13 @@ package api
 
 import (
 	"context"
-	"io"
 	"net/http"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/rota-dns/rota/internal/api/auth"
-	"github.com/rota-dns/rota/internal/util/text"
 )
-
-// body is a response with only the usual headers.
-type body[T any] struct{ Body T }
-
-// withBody makes the result of a handler the body of the response.
-func withBody[I, O any](h func(context.Context, *I) (*O, error)) func(context.Context, *I) (*body[*O], error) {
-	return func(ctx context.Context, in *I) (*body[*O], error) {
-		out, err := h(ctx, in)
-		return &body[*O]{out}, err
-	}
-}
-
-// plain adds a route that is not a huma operation.
-func (s *Server) plain(pattern string, access auth.Access, h http.HandlerFunc) {
-	s.access[pattern] = access
-	s.mux.HandleFunc(pattern, h)
-}
-
-type (
-	noInput struct{}
-
-	// NameInput names a service.
-	NameInput struct {
-		Name string `path:"name" maxLength:"300" doc:"Domain name."`
-	}
-
-	// FilterInput selects endpoints.
-	FilterInput struct {
-		Match string   `query:"match" maxLength:"300" doc:"SERVICE, SERVICE/ADDRESS, ADDRESS, HOST, site:NAME or label:KEY=VALUE."`
-		Label []string `query:"label,explode" maxItems:"20" doc:"KEY=VALUE; all must hold."`
-	}
-
-	// LimitInput selects events by their index.
-	LimitInput struct {
-		After uint64 `query:"after" doc:"Only what happened after the event with this index."`
-		Limit int    `query:"limit" minimum:"1" maximum:"10000" default:"200" doc:"At most this many, the newest."`
-	}
-
-	// ExplainInput selects the answer to explain.
-	ExplainInput struct {
-		Name   string `query:"name" required:"true" minLength:"1" maxLength:"300" doc:"Domain name of a service."`
-		Type   string `query:"type" default:"A" enum:"A,AAAA,a,aaaa"`
-		Client string `query:"client" maxLength:"60" doc:"Address or prefix of a client: explain what this one gets."`
-	}
-)
-
-// routesFor returns a function that makes routes with one method.
-func routesFor(method string) func(path, id string, access auth.Access, summary string, errors ...int) route {
-	return func(path, id string, access auth.Access, summary string, errors ...int) route {
-		return route{method, "/api/v1/" + path, id, access, summary, errors}
-	}
-}
 
 func (s *Server) routes() {
 	get, post, remove := routesFor(http.MethodGet), routesFor(http.MethodPost), routesFor(http.MethodDelete)
@@ -143,56 +89,36 @@ func (s *Server) routes() {
 	}
 }
 
-func (s *Server) serveDocument(w http.ResponseWriter, _ *http.Request) {
-	document, err := s.openapi()
-	if err != nil {
-		say(w, http.StatusInternalServerError, "rota cannot write its OpenAPI document: "+err.Error())
-		return
-	}
-	w.Header().Set("Content-Type", "application/openapi+json")
-	_, _ = w.Write(document)
-}
-
-// livez answers that the process is alive. It checks nothing, so that a problem elsewhere does not restart the node.
-func livez(w http.ResponseWriter, _ *http.Request) { say(w, http.StatusOK, "ok") }
-
-func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
-	err := s.ready()
-	switch {
-	case err == nil && s.o.Cluster != nil && s.o.Cluster().TwoClusters:
-		say(w, http.StatusOK, "ok, but there are two clusters with the id of this one: `rota status` says which yields")
-	case err == nil && s.o.Cluster != nil && !s.o.Cluster().Decides: // all nodes still answer DNS queries, so none should be taken out of use
-		say(w, http.StatusOK, "ok, but nothing new can be decided: `rota status` says why")
-	case err == nil:
-		say(w, http.StatusOK, "ok")
-	case auth.AccessRead.Allows(auth.CallerOf(r.Context()).Role):
-		say(w, http.StatusServiceUnavailable, "not ready: "+text.CleanReason("%s", err.Error()))
-	default:
-		say(w, http.StatusServiceUnavailable, "not ready")
+// routesFor returns a function that makes routes with one method.
+func routesFor(method string) func(path, id string, access auth.Access, summary string, errors ...int) route {
+	return func(path, id string, access auth.Access, summary string, errors ...int) route {
+		return route{method, "/api/v1/" + path, id, access, summary, errors}
 	}
 }
 
-// startupz is readyz until the node was ready once. Then it is always ok.
-func (s *Server) startupz(w http.ResponseWriter, r *http.Request) {
-	if s.started.Load() {
-		say(w, http.StatusOK, "ok")
-		return
-	}
-	s.readyz(w, r)
+// plain adds a route that is not a huma operation.
+func (s *Server) plain(pattern string, access auth.Access, h http.HandlerFunc) {
+	s.access[pattern] = access
+	s.mux.HandleFunc(pattern, h)
 }
 
-func (s *Server) ready() error {
-	if s.o.Ready != nil {
-		if err := s.o.Ready(); err != nil {
-			return err
-		}
+// body is a response with only the usual headers.
+type body[T any] struct{ Body T }
+
+// withBody makes the result of a handler the body of the response.
+func withBody[I, O any](h func(context.Context, *I) (*O, error)) func(context.Context, *I) (*body[*O], error) {
+	return func(ctx context.Context, in *I) (*body[*O], error) {
+		out, err := h(ctx, in)
+		return &body[*O]{out}, err
 	}
-	s.started.Store(true)
-	return nil
 }
 
-func say(w http.ResponseWriter, status int, text string) {
-	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	w.WriteHeader(status)
-	_, _ = io.WriteString(w, text+"\n")
+// fromBody makes a handler of a method that pages call, too. Its input is the body of the request.
+func fromBody[I, O any](do func(context.Context, I) (*O, error)) func(context.Context, *struct{ Body I }) (*O, error) {
+	return func(ctx context.Context, in *struct{ Body I }) (*O, error) { return do(ctx, in.Body) }
+}
+
+// fromQuery is fromBody for a method whose input is the query of the request.
+func fromQuery[I, O any](do func(context.Context, I) (*O, error)) func(context.Context, *I) (*O, error) {
+	return func(ctx context.Context, in *I) (*O, error) { return do(ctx, *in) }
 }

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"encoding/json"
 	"errors"
 	"net/http"
 	"runtime/debug"
@@ -170,23 +169,4 @@ func (s *Server) recover(w http.ResponseWriter, r *http.Request) {
 	s.panics.Add(1)
 	s.log.Error("request panicked", "method", r.Method, "path", r.URL.Path, "panic", p, "stack", string(debug.Stack()))
 	refuse(w, r, &auth.Refusal{Status: http.StatusInternalServerError, Detail: "rota failed at this request; its log says where"})
-}
-
-// refuse answers with an error in the format of RFC 9457.
-func refuse(w http.ResponseWriter, r *http.Request, bad *auth.Refusal) {
-	writeError(w, r, newError(bad.Status, bad.Detail, nil))
-}
-
-func writeError(w http.ResponseWriter, r *http.Request, bad *errorAnswer) {
-	w.Header().Set("Content-Type", "application/problem+json")
-	w.WriteHeader(bad.Status)
-	if r.Method == http.MethodHead {
-		return
-	}
-	_ = json.NewEncoder(w).Encode(bad)
-}
-
-// Refuse answers a request of Options.ToLeader with an error.
-func Refuse(w http.ResponseWriter, r *http.Request, status int, detail string) {
-	refuse(w, r, &auth.Refusal{Status: status, Detail: detail})
 }

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
@@ -97,17 +96,6 @@ func (in ShiftRequest) order() (o rota.ShiftOrder, err error) {
 	return o, nil
 }
 
-func optionalDuration(key, value string) (time.Duration, error) {
-	if value == "" {
-		return 0, nil
-	}
-	d, err := parseLife(value)
-	if err != nil {
-		return 0, problem(http.StatusUnprocessableEntity, "%s %q: want a duration such as 30m or 2h, above 0 and at most 366d", key, value)
-	}
-	return d, nil
-}
-
 // orderShift tries an order on the committed state, and then appends it. Of the request it uses the fields that
 // EndShiftRequest has, too.
 func (s *Writer) orderShift(ctx context.Context, order rota.ShiftOrder, in ShiftRequest) (*ShiftReply, error) {
@@ -160,19 +148,8 @@ func shiftNotAppended(err error, order rota.ShiftOrder) error {
 	return appendProblem(err)
 }
 
-// shiftMetrics sends the series of the services whose shift runs or has just ended.
-func shiftMetrics(v *status.View, w MetricWriter) {
-	for x := range v.State.Shifts() {
-		if !x.IsRecent(v.Now) {
-			continue
-		}
-		share := 0.0
-		if x.Runs() {
-			share = float64(x.Share) / 100
-		}
-		w.Gauge("rota_service_shift_share", "Share that the shift of the service has reached, 0 to 1; 0 for an hour after its end.",
-			share, "service", x.Service.Short())
-		w.Bool("rota_service_shift_aborted", "1 while rota warns that it has ended the shift early.",
-			v.WarnsOfShift(x), "service", x.Service.Short())
-	}
+// consequencesOfShiftOrder leaves out the end of the shift, which the reply already has.
+func consequencesOfShiftOrder(before, after *state.State) []explain.Consequence {
+	isEnd := func(c explain.Consequence) bool { return c.Code == explain.ShiftEnds }
+	return slices.DeleteFunc(explain.Consequences(before, after), isEnd)
 }

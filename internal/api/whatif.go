@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"math"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -13,8 +15,10 @@ import (
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/clients"
+	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // WhatIfRequest asks what clients would get. All of it happens at the same moment: the reload, the order, then the steps.
@@ -192,4 +196,186 @@ func checkTarget(c auth.Caller, st *state.State, shown []rota.Name, target strin
 		return nil
 	}
 	return c.CheckMatch(st, target)
+}
+
+// MaxForecastAnswers limits the answers of a Forecast.
+const MaxForecastAnswers = 200
+
+// OpenConnectionsNote follows each text that says when an address leaves the answers. rota knows that of resolvers, but not of clients.
+const OpenConnectionsNote = "Open connections may stay at an old address, and some clients cache it beyond the TTL: see docs/guides/clients.md"
+
+// Forecast is what clients would get.
+type Forecast struct {
+	Index   uint64           `json:"index" doc:"Of the state with which the simulation began."`
+	For     time.Duration    `json:"for_ns" doc:"The time that was simulated."`
+	Answers []ForecastAnswer `json:"answers" nullable:"false" doc:"The worst first; at most 200."`
+	More    int              `json:"more,omitempty" doc:"Answers that were left out."`
+	Notes   []string         `json:"notes,omitempty" doc:"What was assumed, and what else would happen."`
+}
+
+// ForecastAnswer is what some clients of one name would get.
+type ForecastAnswer struct {
+	Service   string           `json:"service"`
+	Publisher string           `json:"publisher"`
+	Node      string           `json:"node,omitempty" doc:"Only the name server of this node, which would not reach the leader."`
+	Place     string           `json:"place,omitempty" doc:"Of the clients, if the publisher answers by place."`
+	Before    []ForecastRecord `json:"before" nullable:"false"`
+	After     []ForecastRecord `json:"after" nullable:"false"`
+	TTL       uint32           `json:"ttl" doc:"Before: caches keep that answer for so many seconds."`
+	TTLAfter  uint32           `json:"ttl_after"`
+	Changed   time.Duration    `json:"changed_ns" doc:"Until the last change of the records, if the next probes come as late as possible."`
+	Failing   float64          `json:"failing" doc:"The largest share of clients that get nothing that works, 0 to 1."`
+	Remaining float64          `json:"failing_after" doc:"That share at the end."`
+	Recovered time.Duration    `json:"recovered_ns" doc:"Until that share is 0, without the TTL. It means nothing unless failing_after is 0."`
+	Why       []string         `json:"why,omitempty" doc:"What keeps rota from changing the answer, or why it keeps one that fails."`
+
+	OldTTLLeft time.Duration `json:"old_ttl_left_ns,omitempty" doc:"For how long resolvers may still hold the name with a former, longer TTL."`
+}
+
+// ForecastRecord is an address or an alias in an answer.
+type ForecastRecord struct {
+	Type  string  `json:"type"`
+	Data  string  `json:"data"`
+	Site  string  `json:"site,omitempty"`
+	Share float64 `json:"share" doc:"Of the clients that ask for its type, 0 to 1."`
+	Dead  bool    `json:"dead,omitempty" doc:"It does not work."`
+}
+
+// Summary is the first sentence of a forecast, for commands and pages.
+func (f *Forecast) Summary() string {
+	text := "No answer would change"
+	switch {
+	case slices.ContainsFunc(f.Answers, func(a ForecastAnswer) bool { return a.Remaining > 0 }):
+		return "Clients would still FAIL after " + wholeSeconds(f.For)
+	case slices.ContainsFunc(f.Answers, ForecastAnswer.KeepsDead):
+		return "Clients would still get DEAD addresses after " + wholeSeconds(f.For)
+	case slices.ContainsFunc(f.Answers, func(a ForecastAnswer) bool { return a.Failing > 0 }):
+		var longest time.Duration
+		for _, a := range f.Answers {
+			longest = max(longest, a.FailsFor())
+		}
+		return "Resolvers would give failing answers for up to " + wholeSeconds(longest)
+	case slices.ContainsFunc(f.Answers, ForecastAnswer.Changes):
+		text = "Answers would change, and none would fail"
+	}
+	return text + " in the next " + wholeSeconds(f.For)
+}
+
+// AllNotes returns the notes for commands and pages.
+func (f *Forecast) AllNotes() []string {
+	if slices.ContainsFunc(f.Answers, ForecastAnswer.losesRecord) {
+		return append(slices.Clone(f.Notes), OpenConnectionsNote)
+	}
+	return f.Notes
+}
+
+// losesRecord reports whether clients have to leave an address or an alias, for a time or to the end.
+func (a ForecastAnswer) losesRecord() bool {
+	return a.Failing > a.Remaining || slices.ContainsFunc(a.Before, func(old ForecastRecord) bool {
+		return !slices.ContainsFunc(a.After, func(r ForecastRecord) bool { return r.Data == old.Data })
+	})
+}
+
+// Changes reports whether the answer differs at the end.
+func (a ForecastAnswer) Changes() bool {
+	same := func(x, y ForecastRecord) bool { return x.Data == y.Data && x.Share == y.Share }
+	return !slices.EqualFunc(a.Before, a.After, same) || a.TTL != a.TTLAfter
+}
+
+// KeepsDead reports whether the answer has a dead record at the end, even if it never comes first.
+func (a ForecastAnswer) KeepsDead() bool {
+	return slices.ContainsFunc(a.After, func(r ForecastRecord) bool { return r.Dead })
+}
+
+// FailsFor returns the time until no resolver has an answer that fails.
+func (a ForecastAnswer) FailsFor() time.Duration {
+	if a.Failing == 0 {
+		return 0
+	}
+	return a.cachedFor(a.Recovered)
+}
+
+// cachedFor returns the time until no resolver has the old answer, if the DNS replaces that answer after a time.
+func (a ForecastAnswer) cachedFor(replaced time.Duration) time.Duration {
+	return readiness.Delay{Write: replaced, TTL: a.TTL, OldTTLLeft: a.OldTTLLeft}.Total()
+}
+
+// Title says whose answer it is.
+func (a ForecastAnswer) Title() string {
+	text := a.Service + " at publisher " + a.Publisher
+	if a.Publisher == rota.Embedded {
+		text = a.Service + " at rota's name server"
+	}
+	if a.Node != "" {
+		text += " on node " + a.Node
+	}
+	if a.Place != "" {
+		text += ", for clients of " + a.Place
+	}
+	return text
+}
+
+// Lines returns the answer in words, for commands and pages: each line has a label and a text.
+func (a ForecastAnswer) Lines() (out [][2]string) {
+	line := func(label, format string, args ...any) {
+		out = append(out, [2]string{label, fmt.Sprintf(format, args...)})
+	}
+	if a.Changes() {
+		when := "at once"
+		if a.Changed > 0 {
+			when = "after " + wholeSeconds(a.Changed)
+		}
+		if a.TTL != a.TTLAfter && len(a.After) > 0 {
+			when += fmt.Sprintf(", with ttl %d", a.TTLAfter)
+		}
+		line("now", "%s", forecastRecords(a.Before))
+		line("then", "%s, %s", forecastRecords(a.After), when)
+	} else {
+		line("stays", "%s", forecastRecords(a.After))
+	}
+	switch {
+	case a.Remaining > 0:
+		line("answers", "%s FAIL", ShareText(a.Remaining))
+	case a.KeepsDead():
+		line("answers", "some may FAIL: the dead addresses come last, but resolvers change the order")
+	case a.Failing > 0:
+		line("answers", "%s fail for %s, or for up to %s if a resolver has cached them", ShareText(a.Failing), wholeSeconds(a.Recovered), wholeSeconds(a.FailsFor()))
+	case a.Changes() && len(a.Before) > 0:
+		line("answers", "all keep working; resolvers may cache the old answer for up to %.0fs", a.cachedFor(0).Seconds())
+	}
+	if a.OldTTLLeft > time.Duration(a.TTL)*time.Second {
+		line("caches", "may hold the name with its former TTL for another %s", wholeSeconds(a.OldTTLLeft))
+	}
+	for _, why := range a.Why {
+		line("why", "%s", humanize.CheckText(why))
+	}
+	return out
+}
+
+// forecastRecords has shares only where they say more than the list does.
+func forecastRecords(records []ForecastRecord) string {
+	texts := make([]string, len(records))
+	for i, r := range records {
+		about := r.Site
+		if slices.ContainsFunc(records, func(o ForecastRecord) bool { return o.Type == r.Type && o.Share != r.Share }) {
+			about = strings.TrimPrefix(about+", "+ShareText(r.Share), ", ")
+		}
+		if texts[i] = r.Data + humanize.InBrackets(about); r.Dead {
+			texts[i] += " DEAD"
+		}
+	}
+	return cmp.Or(humanize.Few(texts, ", "), "nothing")
+}
+
+// ShareText writes a share from 0 to 1 in percent.
+func ShareText(share float64) string {
+	if share > 0 && share < 0.01 {
+		return "under 1 %"
+	}
+	return fmt.Sprintf("%.0f %%", math.Round(100*share))
+}
+
+// wholeSeconds rounds up, so that no time looks shorter than it is.
+func wholeSeconds(d time.Duration) string {
+	return humanize.Span((d + time.Second - 1).Truncate(time.Second))
 }
