@@ -10,8 +10,10 @@ import (
 )
 
 // This file judges what the clients of a name get. It uses two facts: which addresses the DNS gives now, and whether
-// each of these addresses works. Problems, levels, messages, incidents and pages read the result, and do not derive it
-// again. Answers in the caches of resolvers are no part of it.
+// each of these addresses works. The word for the name, and the levels and messages of its endpoints' problems, follow
+// from the result. The availability and the page's bars are recorded without it. An incident takes its level from the
+// problems, but derives its impact from the times of the failover. Answers in the caches of resolvers are no part of
+// the result.
 
 // Gets says what the clients of a name get.
 type Gets string
