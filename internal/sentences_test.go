@@ -20,7 +20,7 @@ var ownSentences = []exception{
 	{
 		"A refusal between nodes travels as text. A value would need a new protocol.",
 		[]string{
-			"cluster/prevote.go:sendPreVote", "link/refusal.go:ByPeer", "node/membership/network.go:isRemoval",
+			"cluster/leader_election.go:sendPreVote", "link/refusal.go:ByPeer", "node/membership/network.go:isRemoval",
 			"node/membership/tokens.go:IsReplaced",
 		},
 	},
@@ -48,7 +48,7 @@ var ownSentences = []exception{
 	},
 	{
 		"It drops the first words of an error, which the surrounding text already has.",
-		[]string{"cluster/duplicatenode.go:checkDuplicate"},
+		[]string{"cluster/raft_messages.go:checkDuplicate"},
 	},
 	{
 		"It replaces the placeholders of the configuration that it has generated, which the user has never seen.",

@@ -69,6 +69,23 @@ func (d *dataDir) close() (err error) {
 	return errors.Join(err, d.fsm.appliedFile.f.Close(), d.unlock()) // a file that was not opened returns os.ErrInvalid
 }
 
+// lock opens the data directory, read-only if it cannot be written.
+func (d *dataDir) lock() error {
+	unlock, err := openDir(d.path)
+	if files.IsReadOnly(err) {
+		d.readOnly = fmt.Errorf("%w; make it writable (mount -o remount,rw, chown) and restart rota", err)
+		unlock, err = lockReadOnly(d.path, err)
+	}
+	if err != nil {
+		return err
+	}
+	d.unlock = unlock
+	if d.readOnly != nil {
+		d.trouble.set(d.log, troubleReadOnly, d.readOnly)
+	}
+	return nil
+}
+
 // openDir creates the data directory if it is missing, and locks it.
 func openDir(dir string) (unlock func() error, err error) {
 	if err := files.MakeDataDir(dir); err != nil {
@@ -76,6 +93,9 @@ func openDir(dir string) (unlock func() error, err error) {
 	}
 	return lock(filepath.Join(dir, lockFile))
 }
+
+// ErrRunning means that another process uses the data directory.
+var ErrRunning = errors.New("rota is already running")
 
 // lock locks a file until the process ends, however it ends.
 func lock(path string) (unlock func() error, err error) {
@@ -102,23 +122,26 @@ func lock(path string) (unlock func() error, err error) {
 	return func() error { return files.UnlockAndClose(f) }, nil
 }
 
-// Join prepares an empty data directory for a node that waits until the leader of a cluster adds it. It refuses a
-// directory that contains a node.
-func Join(dir string, id Identity) error {
-	if id.Cluster == "" || id.Node == "" || id.Name == "" {
-		return errors.New("join: the id of the cluster, the id of the node or its name is missing")
+// troubleReadOnly means that a node answers from its disk, but cannot change anything.
+var troubleReadOnly = troubleKind{"read_only", "the data directory cannot be written, so this node answers from its last state"}
+
+// lockReadOnly locks a data directory on a read-only disk, if it contains a raft log. A disk becomes read-only after
+// errors or by mistake; its content is still the best answer. why is the error of the normal lock.
+func lockReadOnly(dir string, why error) (unlock func() error, err error) {
+	if _, err := os.Stat(filepath.Join(dir, logFile)); err != nil {
+		return nil, why
 	}
-	unlock, err := openDir(dir)
+	f, err := os.Open(filepath.Join(dir, lockFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return func() error { return nil }, nil // no other process can create the lock file
+	}
 	if err != nil {
-		return err
+		return nil, why
 	}
-	defer unlock()
-	for _, f := range []string{identityFile, stateFile, previousFile, raftDir} {
-		if has, err := exists(filepath.Join(dir, f)); err != nil || has {
-			return errors.Join(err, fmt.Errorf("join: %s already belongs to a node: give the new node an empty data directory", dir))
-		}
+	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+		return nil, errors.Join(fmt.Errorf("%w, with the data directory %s: %w", ErrRunning, dir, err), f.Close())
 	}
-	return writeIdentity(dir, identity{Format: identityFormat, Cluster: id.Cluster, Node: id.Node, Name: id.Name, Initialized: true, Joining: true})
+	return func() error { return files.UnlockAndClose(f) }, nil
 }
 
 func damagedError(path string, err error) error { return fmt.Errorf("%s is damaged: %w", path, err) }

@@ -9,14 +9,15 @@
 //
 // # Files
 //
-//   - The node, which connects the parts: node.go, network.go, status.go, trouble.go, latest.go, runningcalls.go
-//   - The state machine: fsm.go, fetched*.go, history.go, digest.go
-//   - The data directory: datadir.go, identity.go, readonly.go, disk.go, appliedfile.go, snapshots.go, compaction.go, shrink.go, savestate.go
-//   - Start and recovery: start.go, replay.go, catchup.go, recover.go, backup.go, inherit.go
-//   - Stored formats: eventcodec.go, statefile.go, json*.go
-//   - Raft and its messages: consensus.go, readindex.go, raft*.go, prevote.go, commitnotice.go, peertransport.go, duplicatenode.go
-//   - Appending events, and their formats: append.go, ownevent.go, eventformat.go, older*.go
-//   - Members: member*.go, joiningvoter.go, addresschange.go
-//   - Leadership, and reasons to transfer it: leader*.go, betterleader.go, stall*.go, standstill.go, clocks.go, transferlimit.go
-//   - Reports and verdicts: outbox.go, inbox.go, selfreports.go, reports*.go, contact.go, missingvotes.go, verdicts.go
+//   - The node, which connects the parts: node.go, network.go, status.go, concurrency.go
+//   - Events: append.go, history.go, and how events and states are encoded: encoding_*.go
+//   - The state, its file, and its copies from a leader or under a Lease: state_*.go
+//   - The data directory, with the log and its snapshots: datadir.go, identity.go, eventlog_*.go
+//   - Start and recovery: start*.go, recover.go, backup.go
+//   - Raft, its messages and its connections: raft*.go
+//   - Members, how they join, and their addresses: members*.go
+//   - Nodes of older versions, and the common format of events: versions*.go
+//   - Leadership, elections and transfers: leader*.go
+//   - Hanging disks, stalled leaders and wrong clocks: stalls.go, clocks.go
+//   - Reports of vantages and of endpoints, and the verdicts from them: reports*.go, verdicts.go
 package cluster

@@ -17,6 +17,11 @@ import (
 // Record is an event and its effect.
 type Record = explain.Record
 
+// Records returns the newest events after an index with their effects, oldest first; at most limit of them if limit is
+// above 0. Options.History and maxHistory limit how many are kept, also over a restart. The caller must not change
+// them.
+func (n *Node) Records(after uint64, limit int) []Record { return n.fsm.history.after(after, limit) }
+
 // note is the part of a record that is not in the log.
 type note struct {
 	Index       uint64               `json:"index"`

@@ -18,6 +18,70 @@ import (
 	"github.com/rota-dns/rota/internal/util/files"
 )
 
+// identity is the content of the identity file. The ids never change; the name may.
+type identity struct {
+	Format      int       `json:"format"` // identityFormat, or the event format that the state needs
+	Cluster     string    `json:"cluster"`
+	Node        string    `json:"node"`              // id of this node in raft
+	Name        string    `json:"name"`              // as configured
+	FormerNames []string  `json:"names,omitempty"`   // oldest first
+	Initialized bool      `json:"begun"`             // the raft log was created: if it is empty, it was lost
+	Joining     bool      `json:"waiting,omitempty"` // the node waits until a leader adds it
+	CreatedAt   time.Time `json:"made,omitzero"`     // zero: created by an old release
+
+	fileErr error // why the identity was read from the state file; nil: it was not
+}
+
+// Identity identifies a node. The ids never change; the name may.
+type Identity struct {
+	Cluster string // id of the cluster
+	Node    string // id of the node
+	Name    string
+}
+
+// NewID returns a random id for a node or a cluster.
+func NewID() string { return strings.ToLower(rand.Text()) }
+
+// ReadIdentity returns the identity of a data directory. The error is fs.ErrNotExist, wrapped or not, if it contains no
+// node.
+func ReadIdentity(dir string) (Identity, error) {
+	id, err := readIdentity(dir)
+	return Identity{id.Cluster, id.Node, id.Name}, err
+}
+
+// HasJoined reports whether a data directory contains a node that is a member of its cluster.
+func HasJoined(dir string) (bool, error) {
+	id, err := readIdentity(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	return id.Initialized && !id.Joining, err
+}
+
+const identityFormat = 1
+
+// maxNames limits the former names: a container may have a new name at each start.
+const maxNames = 32
+
+// rename changes the name and keeps the former one.
+func (id *identity) rename(name string) {
+	id.FormerNames = slices.DeleteFunc(append(slices.Clone(id.FormerNames), id.Name), func(x string) bool { return x == name })
+	id.FormerNames = id.FormerNames[max(0, len(id.FormerNames)-maxNames):]
+	id.Name = name
+}
+
+// Cluster returns the id of the cluster. A single node has one, too.
+func (n *Node) Cluster() string { return n.id.Cluster }
+
+// ID returns the id of this node.
+func (n *Node) ID() string { return n.id.Node }
+
+// CreatedAt returns when the node was created; zero: by an old release that did not store it.
+func (n *Node) CreatedAt() time.Time { return n.id.CreatedAt }
+
+// FormerNames returns the former names of the node, oldest first.
+func (n *Node) FormerNames() []string { return n.id.FormerNames }
+
 // readIdentity reads the identity of a data directory. If its file is missing or damaged, the identity is read from the
 // state file, but only if there is a raft log: that belongs to the same node. The error is fs.ErrNotExist when the
 // directory contains no node.
@@ -105,73 +169,6 @@ func missingIdentityError(dir string, err error) error {
 	}
 	return fmt.Errorf("%w, and no state file contains the identity of this node: restore the data directory %s from a backup, or give this node an empty one", err, dir)
 }
-
-// ErrRunning means that another process uses the data directory.
-var ErrRunning = errors.New("rota is already running")
-
-// identity is the content of the identity file. The ids never change; the name may.
-type identity struct {
-	Format      int       `json:"format"` // identityFormat, or the event format that the state needs
-	Cluster     string    `json:"cluster"`
-	Node        string    `json:"node"`              // id of this node in raft
-	Name        string    `json:"name"`              // as configured
-	FormerNames []string  `json:"names,omitempty"`   // oldest first
-	Initialized bool      `json:"begun"`             // the raft log was created: if it is empty, it was lost
-	Joining     bool      `json:"waiting,omitempty"` // the node waits until a leader adds it
-	CreatedAt   time.Time `json:"made,omitzero"`     // zero: created by an old release
-
-	fileErr error // why the identity was read from the state file; nil: it was not
-}
-
-// Identity identifies a node. The ids never change; the name may.
-type Identity struct {
-	Cluster string // id of the cluster
-	Node    string // id of the node
-	Name    string
-}
-
-// NewID returns a random id for a node or a cluster.
-func NewID() string { return strings.ToLower(rand.Text()) }
-
-// ReadIdentity returns the identity of a data directory. The error is fs.ErrNotExist, wrapped or not, if it contains no
-// node.
-func ReadIdentity(dir string) (Identity, error) {
-	id, err := readIdentity(dir)
-	return Identity{id.Cluster, id.Node, id.Name}, err
-}
-
-// HasJoined reports whether a data directory contains a node that is a member of its cluster.
-func HasJoined(dir string) (bool, error) {
-	id, err := readIdentity(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
-	return id.Initialized && !id.Joining, err
-}
-
-const identityFormat = 1
-
-// maxNames limits the former names: a container may have a new name at each start.
-const maxNames = 32
-
-// rename changes the name and keeps the former one.
-func (id *identity) rename(name string) {
-	id.FormerNames = slices.DeleteFunc(append(slices.Clone(id.FormerNames), id.Name), func(x string) bool { return x == name })
-	id.FormerNames = id.FormerNames[max(0, len(id.FormerNames)-maxNames):]
-	id.Name = name
-}
-
-// Cluster returns the id of the cluster. A single node has one, too.
-func (n *Node) Cluster() string { return n.id.Cluster }
-
-// ID returns the id of this node.
-func (n *Node) ID() string { return n.id.Node }
-
-// CreatedAt returns when the node was created; zero: by an old release that did not store it.
-func (n *Node) CreatedAt() time.Time { return n.id.CreatedAt }
-
-// FormerNames returns the former names of the node, oldest first.
-func (n *Node) FormerNames() []string { return n.id.FormerNames }
 
 func readIdentityFile(dir string) (id identity, err error) {
 	path := filepath.Join(dir, identityFile)

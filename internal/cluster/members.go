@@ -1,15 +1,68 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/rota-dns/rota/internal/rota/state"
 )
+
+// Member is a node of the cluster.
+type Member = ClusterMember
+
+// ClusterMember is the name of Member in openapi.json.
+type ClusterMember struct {
+	ID      string `json:"id" doc:"Made once."`
+	Name    string `json:"name" doc:"Empty until the node, or whoever added it, said it."`
+	Site    string `json:"site,omitempty"`
+	Address string `json:"address"`
+	Voter   bool   `json:"voter"`
+	Self    bool   `json:"self" doc:"It is the node that answers."`
+	Leader  bool   `json:"leader"`
+
+	LastContact time.Duration `json:"last_contact_ns" doc:"Since it answered the leader; -1: not known here, or never. Only the leader knows it of others."`
+	SilentSince time.Time     `json:"silent_since,omitzero" doc:"While it does not answer the node that is asked: since when."`
+	Trailing    uint64        `json:"trailing" doc:"Entries of the log that it does not hold yet. Means nothing while last_contact_ns is -1."`
+}
+
+// Label returns the name, or the id if the name is unknown.
+func (m ClusterMember) Label() string { return cmp.Or(m.Name, m.ID) }
+
+// Members returns the members of the cluster as far as this node knows, sorted by name.
+func (n *Node) Members() []Member { return n.consensus.members() }
+
+func (c *consensus) members() []Member {
+	r := c.raft.Load()
+	_, leader := c.leaderWithID()
+	leads := c.leading()
+	last := r.LastIndex()
+	var out []Member
+	for _, s := range c.servers() {
+		m := c.fsm.member(s)
+		m.Leader = s.ID == leader
+		m.LastContact = -1
+		switch {
+		case m.Self:
+			m.LastContact = 0
+		case leads:
+			if contact := c.transport.contact(s.ID); !contact.at.IsZero() {
+				m.LastContact = time.Since(contact.at)
+				m.Trailing = last - min(last, contact.lastIndex)
+			} else {
+				m.Trailing = last
+			}
+		}
+		out = append(out, m)
+	}
+	slices.SortFunc(out, func(a, b Member) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID)) })
+	return out
+}
 
 // Membership changes the members of the cluster, and keeps their names and addresses up to date. All methods may be called at any time from any goroutine.
 type Membership struct {
@@ -30,109 +83,8 @@ var (
 	ErrNoMajority  = errors.New("fewer than a majority of the voters would answer")
 )
 
-// checkMajority returns ErrNoMajority if fewer than a majority of voters answer: then nothing could be committed any
-// more.
-func (m *Membership) checkMajority(voters []raft.ServerID) error {
-	up := 0
-	for _, id := range voters {
-		if m.consensus.alive(id) {
-			up++
-		}
-	}
-	if up < len(voters)/2+1 {
-		return fmt.Errorf("%w: %d of %d", ErrNoMajority, up, len(voters))
-	}
-	return nil
-}
-
-// checkRemovable returns an error if too few voters would be left without a node.
-func (m *Membership) checkRemovable(servers []raft.Server, s raft.Server) error {
-	if s.Suffrage != raft.Voter {
-		return nil
-	}
-	left := voters(servers, "", string(s.ID))
-	if len(left) == 0 {
-		return fmt.Errorf("%w: %s is the only voter", ErrNoMajority, m.fsm.member(s).Label())
-	}
-	return m.checkMajority(left)
-}
-
-// CheckRemovable returns nil if the cluster can continue without a node, ErrNoMember, or ErrNoMajority if too few
-// voters would be left. The node must be the leader.
-func (m *Membership) CheckRemovable(id string) error {
-	servers := m.consensus.servers()
-	s, err := findServer(servers, id)
-	if err != nil {
-		return err
-	}
-	return m.checkRemovable(servers, s)
-}
-
-// changeMembers makes one change of the raft configuration, on the leader. Only one runs at a time, so the servers that
-// f gets are current.
-func (m *Membership) changeMembers(ctx context.Context, f func(r *raft.Raft, servers []raft.Server) (raft.IndexFuture, error)) error {
-	if m.alone {
-		return ErrAlone
-	}
-	if !m.consensus.calls.enter() {
-		return ErrClosed
-	}
-	select {
-	case m.changeLock <- struct{}{}:
-	case <-ctx.Done():
-		m.consensus.calls.leave()
-		return ctx.Err()
-	}
-	over := func() {
-		<-m.changeLock
-		m.consensus.calls.leave()
-	}
-	r := m.consensus.raft.Load()
-	if !m.consensus.leading() {
-		over()
-		return ErrNotLeader
-	}
-	future, err := f(r, m.consensus.servers())
-	if future == nil || err != nil {
-		over()
-		return err
-	}
-	done := make(chan error, 1)
-	go func() { // ends when raft answers; Close waits for it
-		defer over()
-		done <- future.Error()
-	}()
-	select {
-	case err := <-done:
-		return raftError(err)
-	case <-ctx.Done():
-		return fmt.Errorf("not confirmed yet: %w", ctx.Err())
-	}
-}
-
 // ErrAlone means that a node without a Network was asked to do something with other nodes.
 var ErrAlone = errors.New("this node runs alone, without a cluster port: write cluster: {election: raft} in the configuration")
-
-func findServer(servers []raft.Server, id string) (raft.Server, error) {
-	for _, s := range servers {
-		if string(s.ID) == id {
-			return s, nil
-		}
-	}
-	return raft.Server{}, fmt.Errorf("%w: %s", ErrNoMember, id)
-}
-
-func voters(servers []raft.Server, with, without string) (out []raft.ServerID) {
-	for _, s := range servers {
-		if s.Suffrage == raft.Voter && string(s.ID) != without && string(s.ID) != with {
-			out = append(out, s.ID)
-		}
-	}
-	if with != "" {
-		out = append(out, raft.ServerID(with))
-	}
-	return out
-}
 
 // AddNonvoter adds a node without a vote: it gets all events, answers queries, probes and reports. It needs an ID and an
 // Address. If the node is a member already, its address is changed. A removed node is refused with state.ErrRemoved. All
@@ -324,4 +276,122 @@ func (m *Membership) removeServer(ctx context.Context, id string) error {
 		return fmt.Errorf("remove %s: %w", who.Label(), err)
 	}
 	return nil
+}
+
+// checkMajority returns ErrNoMajority if fewer than a majority of voters answer: then nothing could be committed any
+// more.
+func (m *Membership) checkMajority(voters []raft.ServerID) error {
+	up := 0
+	for _, id := range voters {
+		if m.consensus.alive(id) {
+			up++
+		}
+	}
+	if up < len(voters)/2+1 {
+		return fmt.Errorf("%w: %d of %d", ErrNoMajority, up, len(voters))
+	}
+	return nil
+}
+
+// checkRemovable returns an error if too few voters would be left without a node.
+func (m *Membership) checkRemovable(servers []raft.Server, s raft.Server) error {
+	if s.Suffrage != raft.Voter {
+		return nil
+	}
+	left := voters(servers, "", string(s.ID))
+	if len(left) == 0 {
+		return fmt.Errorf("%w: %s is the only voter", ErrNoMajority, m.fsm.member(s).Label())
+	}
+	return m.checkMajority(left)
+}
+
+// CheckRemovable returns nil if the cluster can continue without a node, ErrNoMember, or ErrNoMajority if too few
+// voters would be left. The node must be the leader.
+func (m *Membership) CheckRemovable(id string) error {
+	servers := m.consensus.servers()
+	s, err := findServer(servers, id)
+	if err != nil {
+		return err
+	}
+	return m.checkRemovable(servers, s)
+}
+
+// changeMembers makes one change of the raft configuration, on the leader. Only one runs at a time, so the servers that
+// f gets are current.
+func (m *Membership) changeMembers(ctx context.Context, f func(r *raft.Raft, servers []raft.Server) (raft.IndexFuture, error)) error {
+	if m.alone {
+		return ErrAlone
+	}
+	if !m.consensus.calls.enter() {
+		return ErrClosed
+	}
+	select {
+	case m.changeLock <- struct{}{}:
+	case <-ctx.Done():
+		m.consensus.calls.leave()
+		return ctx.Err()
+	}
+	over := func() {
+		<-m.changeLock
+		m.consensus.calls.leave()
+	}
+	r := m.consensus.raft.Load()
+	if !m.consensus.leading() {
+		over()
+		return ErrNotLeader
+	}
+	future, err := f(r, m.consensus.servers())
+	if future == nil || err != nil {
+		over()
+		return err
+	}
+	done := make(chan error, 1)
+	go func() { // ends when raft answers; Close waits for it
+		defer over()
+		done <- future.Error()
+	}()
+	select {
+	case err := <-done:
+		return raftError(err)
+	case <-ctx.Done():
+		return fmt.Errorf("not confirmed yet: %w", ctx.Err())
+	}
+}
+
+func findServer(servers []raft.Server, id string) (raft.Server, error) {
+	for _, s := range servers {
+		if string(s.ID) == id {
+			return s, nil
+		}
+	}
+	return raft.Server{}, fmt.Errorf("%w: %s", ErrNoMember, id)
+}
+
+func voters(servers []raft.Server, with, without string) (out []raft.ServerID) {
+	for _, s := range servers {
+		if s.Suffrage == raft.Voter && string(s.ID) != without && string(s.ID) != with {
+			out = append(out, s.ID)
+		}
+	}
+	if with != "" {
+		out = append(out, raft.ServerID(with))
+	}
+	return out
+}
+
+// MembersIndex returns the index of the last log entry that changed the members; 0: unknown.
+func (n *Node) MembersIndex() uint64 { return n.fsm.membersIndex.Load() }
+
+type membersIndexKey struct{}
+
+// WithMembersIndex returns a context with which a change of members is refused if the members have changed since the
+// log entry at index. So two people cannot overwrite each other's changes.
+func WithMembersIndex(ctx context.Context, index uint64) context.Context {
+	return context.WithValue(ctx, membersIndexKey{}, index)
+}
+
+// expectedIndex returns the index of WithMembersIndex; 0: there is none.
+func expectedIndex(ctx context.Context) uint64 {
+	index, _ := ctx.Value(membersIndexKey{}).(uint64)
+	return index
 }

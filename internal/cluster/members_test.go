@@ -4,10 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"io/fs"
 	"log/slog"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -17,7 +14,6 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/sim"
-	"github.com/rota-dns/rota/internal/util/files"
 )
 
 func TestChangesOfMembers(t *testing.T) {
@@ -117,153 +113,6 @@ func TestChangesOfMembers(t *testing.T) {
 	}, "a", "b", "c")
 }
 
-// refusingTransport connects to nodes that refuse this one.
-type refusingTransport struct{ *sim.Transport }
-
-func (refusingTransport) RequestPreVote(raft.ServerID, raft.ServerAddress, *raft.RequestPreVoteRequest, *raft.RequestPreVoteResponse) error {
-	return errShut
-}
-
-// A node that was removed while it was stopped learns it from the nodes that refuse it.
-func TestRemovedWhileStopped(t *testing.T) {
-	runCluster(t, func(m *testCluster) {
-		t := m.T
-		m.stop("c")
-		m.net.Partition([]string{"c"}, []string{"a", "b"})
-		c := m.start("c", func(o *Options) {
-			o.Network.Transport = func(Identity) (raft.Transport, error) { return refusingTransport{m.net.Transport("c")}, nil }
-			o.Network.IsRefusal = func(err error) bool { return errors.Is(err, errShut) }
-		})
-		time.Sleep(time.Minute)
-		if s := c.Status(); len(s.Trouble) != 1 || !strings.Contains(s.Trouble[0], errShut.Error()) {
-			t.Errorf("it says %q", s.Trouble)
-		}
-		m.net.RepairAll()
-		time.Sleep(time.Minute)
-		if s := c.Status(); len(s.Trouble) > 0 {
-			t.Errorf("let in, it says %q", s.Trouble)
-		}
-	}, "a", "b", "c")
-}
-
-// L10: a node with a copied disk is refused and named, at its own address or another one.
-func TestDuplicateID(t *testing.T) {
-	runCluster(t, func(m *testCluster) {
-		t := m.T
-		mustAppend(t, m.leader(), state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
-		m.settle()
-		f := m.follower()
-		m.stop(f.name)
-		if err := os.CopyFS(m.dirs["spare"], os.DirFS(m.dirs[f.name])); err != nil {
-			t.Fatal(err)
-		}
-		m.start(f.name)
-		l := m.leader()
-		m.settle()
-		twin, err := m.open("spare", func(o *Options) { o.Node = f.name })
-		if err != nil {
-			t.Fatal(err)
-		}
-		// Without a leader, the copy might get votes for an id that already has one.
-		m.stop(l.name)
-		next := m.leader()
-		time.Sleep(time.Minute)
-		if twin.consensus.raft.Load().State() == raft.Leader || m.leader() != next {
-			t.Error("the copy took part")
-		}
-		named := false
-		for _, n := range m.nodes {
-			for _, x := range n.Status().Trouble {
-				named = named || strings.Contains(x, "copied") && strings.Contains(x, f.id.Node)
-			}
-		}
-		if !named {
-			t.Error("nobody says that there is a copy")
-		}
-		mustClose(t, twin)
-		time.Sleep(2 * time.Minute)
-		for _, n := range m.nodes {
-			if ts := n.Status().Trouble; len(ts) != 0 {
-				t.Errorf("the copy is gone, and %s still says %v", n.name, ts)
-			}
-		}
-	}, "a", "b", "c")
-}
-
-// L11 and L10: bootstrap does nothing on a node that belongs to a cluster, and a node of another cluster is refused.
-func TestBootstrap(t *testing.T) {
-	runCluster(t, func(m *testCluster) {
-		t := m.T
-		on := func(o *Options) { o.Network.Bootstrap = true }
-		mustAppend(t, m.leader(), state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
-		want := m.settle()
-		for _, x := range []string{"a", "b", "c"} { // the flag is left on for ever, on every node
-			m.stop(x)
-			m.start(x, on)
-		}
-		if s := m.settle(); s.Index() < want.Index() || len(s.ServiceList().Services()) != 3 || len(m.leader().Members()) != 3 {
-			t.Error("bootstrap with a state began something new")
-		}
-		// A node with its own new cluster cannot join this one.
-		other, err := m.open("other", on, func(o *Options) { o.Network.Cluster = "" })
-		if err != nil {
-			t.Fatal(err)
-		}
-		waitForLeader(t, other)
-		if other.id.Cluster == m.cluster {
-			t.Fatal("two clusters with one id")
-		}
-		mustClose(t, other)
-		if _, err := m.open("other"); !errors.Is(err, ErrOtherCluster) {
-			t.Errorf("a directory of another cluster: %v", err)
-		}
-		if _, err := m.open("spare", func(o *Options) { o.Network.Cluster = "" }); err == nil || !strings.Contains(err.Error(), "rota cluster join") {
-			t.Errorf("an empty directory of nobody: %v", err)
-		}
-		// A snapshot of another cluster is refused.
-		f := m.follower()
-		stray := f.fsm.storedState(view{f.State(), 1})
-		stray.header.Cluster = "stray"
-		path := filepath.Join(m.dirs["spare"], "stray")
-		if err := errors.Join(os.MkdirAll(m.dirs["spare"], 0o700), files.WriteFunc(path, 0o600, stray.write)); err != nil {
-			t.Fatal(err)
-		}
-		r, err := os.Open(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := f.fsm.Restore(r); !errors.Is(err, ErrOtherCluster) {
-			t.Errorf("a snapshot of another cluster: %v", err)
-		}
-		_ = r.Close()
-		// A member of a cluster does not start without a Network.
-		m.stop(f.name)
-		if _, err := Open(Options{Dir: m.dirs[f.name], Node: f.name}); err == nil || !strings.Contains(err.Error(), "election: raft") {
-			t.Errorf("one of many, alone: %v", err)
-		}
-	}, "a", "b", "c")
-}
-
-func TestJoin(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "x")
-	if _, err := ReadIdentity(dir); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("nobody's directory: %v", err)
-	}
-	if err := Join(dir, Identity{Cluster: "c"}); err == nil {
-		t.Error("joined as nobody")
-	}
-	want := Identity{"c", NewID(), "x"}
-	if err := Join(dir, want); err != nil {
-		t.Fatal(err)
-	}
-	if got, err := ReadIdentity(dir); err != nil || got != want {
-		t.Errorf("%+v, %v", got, err)
-	}
-	if err := Join(dir, want); err == nil || !strings.Contains(err.Error(), "empty") {
-		t.Errorf("joined twice: %v", err)
-	}
-}
-
 // A single node becomes a member of a cluster of three, and a single node again.
 func TestSingleNodeBecomesCluster(t *testing.T) {
 	dir := t.TempDir()
@@ -347,4 +196,37 @@ func TestMembersIndex(t *testing.T) {
 			m.Errorf("after a restart: %d, want %d", got, at)
 		}
 	}, "a", "b", "c")
+}
+
+// AddVoter returns an error when no majority stores the change.
+func TestAddVoterEndsWithoutMajority(t *testing.T) {
+	runCluster(t, func(m *testCluster) {
+		t := m.T
+		disks := startOnSlowDisks(m, "a", "b", "c", "d")
+		a, d := m.nodes["a"], m.nodes["d"].id.Node
+		if err := a.Membership.Demote(t.Context(), d); err != nil {
+			t.Fatal(err)
+		}
+		m.settle()
+		for _, x := range []string{"b", "c"} {
+			disks[x].takes.Store(-1)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		done := make(chan error, 1)
+		go func() { done <- a.Membership.AddVoter(ctx, Member{ID: d, Address: "d"}) }()
+		select {
+		case err := <-done:
+			if err == nil {
+				t.Error("it has a vote, and nobody knows")
+			}
+		case <-time.After(decisionTime):
+			t.Error("no answer")
+		}
+		for _, x := range []string{"b", "c"} {
+			disks[x].takes.Store(0)
+			close(disks[x].free)
+		}
+		m.settle()
+	}, "a", "b", "c", "d")
 }

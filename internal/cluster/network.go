@@ -106,8 +106,6 @@ func (t Timing) orDefault() Timing {
 // nextLook returns how long the loops wait that look for missing heartbeats.
 func (t Timing) nextLook() time.Duration { return clock.Aligned(t.Heartbeat / 3) }
 
-var _ raft.WithPreVote = (*raftTransport)(nil)
-
 func (l *local) address() raft.ServerAddress {
 	return raft.ServerAddress(cmp.Or(l.net.Address, l.id.Node))
 }

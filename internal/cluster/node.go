@@ -275,3 +275,23 @@ func (n *Node) closeAll() error {
 	n.consensus.transport.notices.Wait()
 	return errors.Join(err, n.consensus.transport.Close(), n.data.saveIfChanged(), n.data.close())
 }
+
+// BootstrapCluster makes an empty data directory the first node of a new cluster, as Network.Bootstrap does at the
+// first start. It does nothing if the directory contains a node.
+func BootstrapCluster(o Options) error {
+	if o.Network == nil {
+		return errors.New("a cluster needs a Network")
+	}
+	net := *o.Network
+	net.Bootstrap = true
+	net.Transport = func(Identity) (Transport, error) {
+		_, t := raft.NewInmemTransport(raft.ServerAddress(net.Address))
+		return t, nil
+	}
+	o.Network = &net
+	n, err := Open(o)
+	if err != nil {
+		return err
+	}
+	return n.Close()
+}

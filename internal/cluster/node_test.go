@@ -1,140 +1,20 @@
 package cluster
 
 import (
-	"context"
 	"errors"
-	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
-	"reflect"
-	"runtime/debug"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/google/go-cmp/cmp/cmpopts"
-	"go.uber.org/goleak"
 
-	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
-	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/util/files"
 )
-
-// spec returns a configuration with n services, each with some endpoints, TCP checks and three vantages.
-func spec(n, endpoints int) *rota.Spec {
-	s := &rota.Spec{Vantages: []rota.Vantage{{Name: "a", Site: "x"}, {Name: "b", Site: "y"}, {Name: "c", Site: "z"}}}
-	check := rota.Check{Name: "tcp", Kind: rota.KindTCP, Port: 443, Timing: rota.DefaultTiming()}
-	for i := range n {
-		v := rota.Service{
-			Name: rota.MustParseName(fmt.Sprintf("s%06d.example.org", i)), TTL: 30, Publish: []string{rota.Embedded},
-			Safety: rota.DefaultSafety(),
-		}
-		for j := range endpoints {
-			k := i*endpoints + j
-			v.Endpoints = append(v.Endpoints, rota.Endpoint{
-				Address: netip.AddrFrom4([4]byte{10, byte(k >> 16), byte(k >> 8), byte(k)}), Weight: 1,
-				Checks: []rota.Use{{Check: &check}},
-			})
-		}
-		s.Services = append(s.Services, v)
-	}
-	return s
-}
-
-func mustOpen(t testing.TB, dir string) *Node {
-	t.Helper()
-	n, err := Open(Options{Dir: dir, Node: "a"})
-	if err != nil {
-		t.Fatalf("Open: %v", err)
-	}
-	return n
-}
-
-func mustClose(t testing.TB, n *Node) {
-	t.Helper()
-	if err := n.Close(); err != nil {
-		t.Fatalf("Close: %v", err)
-	}
-}
-
-func waitForLeader(t testing.TB, n *Node) {
-	t.Helper()
-	for {
-		r, changed := n.role.leadership.load()
-		if r != nil {
-			return
-		}
-		select {
-		case <-changed:
-		case <-time.After(20 * time.Second):
-			t.Fatal("no leader")
-		}
-	}
-}
-
-func mustAppend(t testing.TB, n *Node, e state.Event) state.Event {
-	t.Helper()
-	got, err := n.Append(context.Background(), e)
-	if err != nil {
-		t.Fatalf("Append: %v", err)
-	}
-	return got
-}
-
-// drainEvent returns an event that changes the state permanently.
-func drainEvent(i int, s *state.State) state.Event {
-	at := s.At().Add(time.Duration(i))
-	v := s.ServiceList().Services()[i%len(s.ServiceList().Services())]
-	return state.Event{Kind: state.EventOverride, At: at, Overrides: []rota.Override{{
-		Endpoint: rota.EndpointID{Service: v.Name, Address: v.Endpoints[0].Address},
-		Action:   rota.ActionDrain, Author: "me", Reason: fmt.Sprint("number ", i), Set: at, Expires: at.Add(24 * time.Hour),
-	}}}
-}
-
-// wantEqual compares two states by their stored form.
-func wantEqual(t testing.TB, want, got *state.State) {
-	t.Helper()
-	if reflect.DeepEqual(want.Snapshot(), got.Snapshot()) { // stricter than cmp.Diff, and much faster
-		return
-	}
-	if d := cmp.Diff(want.Snapshot(), got.Snapshot(), cmp.AllowUnexported(selection.Selection{}),
-		cmpopts.EquateComparable(netip.Addr{}, (*selection.Selection)(nil))); d != "" {
-		t.Fatalf("the state differs (-want +got):\n%s", d)
-	}
-}
-
-// wantReopened checks that a node which was just opened has the state from before. A single node elects itself while Open returns, so the states are
-// compared after that election.
-func wantReopened(t testing.TB, before *state.State, n *Node) {
-	t.Helper()
-	if got := n.State().Index(); got < before.Index() {
-		t.Fatalf("opened at index %d, want at least %d", got, before.Index())
-	}
-	waitForLeader(t, n)
-	records := n.Records(before.Index(), 0)
-	if len(records) != 1 || records[0].Event.Kind != state.EventLead {
-		t.Fatalf("events since the node was closed: %+v, want only its election", records)
-	}
-	want, err := before.Apply(records[0].Event)
-	if err != nil {
-		t.Fatal(err)
-	}
-	wantEqual(t, want, n.State())
-}
-
-func TestMain(m *testing.M) {
-	if dir := os.Getenv(childEnv); dir != "" {
-		child(dir)
-		return
-	}
-	peers.InMemory()
-	debug.SetGCPercent(400) // the heap is small, and the messages of virtual hours would cause thousands of collections
-	goleak.VerifyTestMain(m)
-}
 
 func TestRestart(t *testing.T) {
 	dir := t.TempDir()
@@ -243,4 +123,58 @@ func TestLeaderSoon(t *testing.T) {
 			t.Error("a closed node does not answer")
 		}
 	})
+}
+
+// L11 and L10: bootstrap does nothing on a node that belongs to a cluster, and a node of another cluster is refused.
+func TestBootstrap(t *testing.T) {
+	runCluster(t, func(m *testCluster) {
+		t := m.T
+		on := func(o *Options) { o.Network.Bootstrap = true }
+		mustAppend(t, m.leader(), state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
+		want := m.settle()
+		for _, x := range []string{"a", "b", "c"} { // the flag is left on for ever, on every node
+			m.stop(x)
+			m.start(x, on)
+		}
+		if s := m.settle(); s.Index() < want.Index() || len(s.ServiceList().Services()) != 3 || len(m.leader().Members()) != 3 {
+			t.Error("bootstrap with a state began something new")
+		}
+		// A node with its own new cluster cannot join this one.
+		other, err := m.open("other", on, func(o *Options) { o.Network.Cluster = "" })
+		if err != nil {
+			t.Fatal(err)
+		}
+		waitForLeader(t, other)
+		if other.id.Cluster == m.cluster {
+			t.Fatal("two clusters with one id")
+		}
+		mustClose(t, other)
+		if _, err := m.open("other"); !errors.Is(err, ErrOtherCluster) {
+			t.Errorf("a directory of another cluster: %v", err)
+		}
+		if _, err := m.open("spare", func(o *Options) { o.Network.Cluster = "" }); err == nil || !strings.Contains(err.Error(), "rota cluster join") {
+			t.Errorf("an empty directory of nobody: %v", err)
+		}
+		// A snapshot of another cluster is refused.
+		f := m.follower()
+		stray := f.fsm.storedState(view{f.State(), 1})
+		stray.header.Cluster = "stray"
+		path := filepath.Join(m.dirs["spare"], "stray")
+		if err := errors.Join(os.MkdirAll(m.dirs["spare"], 0o700), files.WriteFunc(path, 0o600, stray.write)); err != nil {
+			t.Fatal(err)
+		}
+		r, err := os.Open(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := f.fsm.Restore(r); !errors.Is(err, ErrOtherCluster) {
+			t.Errorf("a snapshot of another cluster: %v", err)
+		}
+		_ = r.Close()
+		// A member of a cluster does not start without a Network.
+		m.stop(f.name)
+		if _, err := Open(Options{Dir: m.dirs[f.name], Node: f.name}); err == nil || !strings.Contains(err.Error(), "election: raft") {
+			t.Errorf("one of many, alone: %v", err)
+		}
+	}, "a", "b", "c")
 }

@@ -17,39 +17,6 @@ import (
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
-func TestFittest(t *testing.T) {
-	well := func(reaches ...string) Ability { return Ability{Writes: true, Reaches: reaches} }
-	bad := func(reaches ...string) Ability { return Ability{Reaches: reaches} }
-	for name, x := range map[string]struct {
-		voters string
-		said   map[string]Ability
-		not    string // may not lead
-		want   string
-	}{
-		"all is well":                         {"abc", map[string]Ability{"a": well("b", "c"), "b": well("a", "c"), "c": well("a", "b")}, "", ""},
-		"the leader's disk":                   {"abc", map[string]Ability{"a": bad("b", "c"), "b": well("a", "c"), "c": well("a", "b")}, "", "b"},
-		"the first had better not":            {"abc", map[string]Ability{"a": bad("b", "c"), "b": well("a", "c"), "c": well("a", "b")}, "b", "c"},
-		"two disks, one the leader's":         {"abc", map[string]Ability{"a": bad("b", "c"), "b": bad("a", "c"), "c": well("a", "b")}, "", ""},
-		"two disks, not the leader's":         {"abc", map[string]Ability{"a": well("b", "c"), "b": bad("a", "c"), "c": bad("a", "b")}, "", ""},
-		"two of five disks":                   {"abcde", map[string]Ability{"a": bad("b", "c", "d", "e"), "b": bad("a", "c", "d", "e"), "c": well("a", "b", "d", "e"), "d": well("a", "b", "c", "e"), "e": well("a", "b", "c", "d")}, "", "c"},
-		"the leader does not reach c":         {"abc", map[string]Ability{"a": well("b"), "b": well("a", "c")}, "", "b"},
-		"nobody reaches the leader":           {"abc", map[string]Ability{"a": well("b", "c"), "b": well("c"), "c": well("b")}, "", "b"},
-		"nobody reaches anybody else":         {"abc", map[string]Ability{"a": well("b", "c"), "b": well(), "c": well()}, "", ""},
-		"nor does b":                          {"abc", map[string]Ability{"a": well("b"), "b": well("a")}, "", ""},
-		"b misses another one":                {"abcd", map[string]Ability{"a": well("b", "d"), "b": well("a", "c"), "d": well("a", "c")}, "", ""},
-		"a member without a vote":             {"abc", map[string]Ability{"a": well("b", "c"), "b": well("a", "c", "n"), "c": well("a", "b")}, "", "b"},
-		"its disk hangs, and c is beyond b":   {"abc", map[string]Ability{"a": bad("b"), "b": well("a", "c")}, "", "b"},
-		"its disk hangs, and c is dead":       {"abc", map[string]Ability{"a": bad("b"), "b": well("a")}, "", ""},
-		"one of two":                          {"ab", map[string]Ability{"a": bad("b"), "b": well("a")}, "", ""},
-		"nobody says anything":                {"abc", map[string]Ability{"a": bad()}, "", ""},
-		"more reached, but by a disk that is": {"abc", map[string]Ability{"a": well("b"), "b": bad("a", "c")}, "", ""},
-	} {
-		if got := fittest("a", strings.Split(x.voters, ""), x.said, func(id string) bool { return id != x.not }); got != x.want {
-			t.Errorf("%s: %q, want %q", name, got, x.want)
-		}
-	}
-}
-
 // slowStore is a store whose writes are slow, or wait until free is closed.
 type slowStore struct {
 	store
@@ -250,35 +217,6 @@ func TestSlowDisks(t *testing.T) {
 	}
 }
 
-// The node that reaches all others becomes the leader and stays it.
-func TestLeaderIsTheBestConnected(t *testing.T) {
-	runCluster(t, func(m *testCluster) {
-		t := m.T
-		mustAppend(t, m.leader(), state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
-		startOnSlowDisks(m, "a", "b", "c")
-		m.net.Partition([]string{"a"}, []string{"c"})
-		begun := time.Now()
-		for !m.nodes["b"].Status().Leading && time.Since(begun) < time.Minute {
-			time.Sleep(100 * time.Millisecond)
-		}
-		if took := time.Since(begun); took > decisionTime {
-			t.Errorf("b, whom all reach, leads after %v", took)
-		}
-		e := mustAppend(t, m.nodes["a"], drainEvent(1, m.nodes["b"].State()))
-		time.Sleep(2 * time.Second)
-		if got := m.nodes["c"].State().Index(); got < e.Index {
-			t.Errorf("c holds event %d, want %d", got, e.Index)
-		}
-		term := m.leader().Status().Term
-		time.Sleep(5 * time.Minute)
-		m.net.RepairAll()
-		time.Sleep(5 * time.Minute)
-		if s := m.leader().Status(); s.Term != term || s.Node != "b" {
-			t.Errorf("leadership moved again: %s in term %d, it was term %d", s.Node, s.Term, term)
-		}
-	}, "a", "b", "c")
-}
-
 // A node whose disk hangs can be closed.
 func TestCloseWhileTheDiskHangs(t *testing.T) {
 	dir := t.TempDir()
@@ -301,26 +239,6 @@ func TestCloseWhileTheDiskHangs(t *testing.T) {
 		}
 		close(d.free)
 	})
-}
-
-// A member that answers small requests but no leader changes the leadership at most twice, and then not for an hour.
-func TestUnreachableMemberMovesLeadershipOnce(t *testing.T) {
-	runCluster(t, func(m *testCluster) {
-		t := m.T
-		mustAppend(t, m.leader(), state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
-		startOnSlowDisks(m, "a", "b", "c")["c"].small.Store(true)
-		c := m.nodes["c"]
-		delete(m.nodes, "c")
-		m.net.Partition([]string{"c"}, []string{"a", "b"})
-		term := m.leader().Status().Term
-		time.Sleep(20 * time.Minute)
-		if s := m.leader().Status(); s.Term > term+2 {
-			t.Errorf("%d terms in 20 minutes", s.Term-term)
-		}
-		m.net.RepairAll()
-		m.nodes["c"] = c
-		m.settle()
-	}, "a", "b", "c")
 }
 
 // The leader detects that its disk hangs while it waits for the answer of another node.
@@ -361,4 +279,27 @@ func TestStallsAreDetectedWhileOthersAreAsked(t *testing.T) {
 		}
 		m.settle()
 	}, "a", "b", "c")
+}
+
+// An idle leader confirms its commit seldom. If that pause counted as part of the stall, the follower would decide alone
+// too early.
+func TestStallBeginsWhenAnIdleLeaderIsLost(t *testing.T) {
+	const tolerance = DefaultHeartbeat / 4 // the last heartbeat came that much before the loss at most
+	for phase := range 8 {
+		runCluster(t, func(m *testCluster) {
+			time.Sleep(5*time.Second + time.Duration(phase)*DefaultHeartbeat/12)
+			follower := m.follower()
+			m.net.Partition([]string{follower.name}, []string{"a", "b"})
+			lost := time.Now()
+			var watch StallWatch
+			var since time.Time
+			for since.IsZero() && time.Since(lost) < 10*DefaultHeartbeat {
+				time.Sleep(10 * time.Millisecond)
+				since = watch.Check(follower, false)
+			}
+			if since.Sub(lost).Abs() > tolerance {
+				m.Errorf("the stall begins %s after the loss of the leader", since.Sub(lost))
+			}
+		}, "a", "b")
+	}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"os"
 	"path/filepath"
 	"runtime/debug"
@@ -267,34 +266,6 @@ func (d *dataDir) logError(base *storedState, err error) error {
 // hasOtherNodes reports whether a state contains other nodes than id.
 func hasOtherNodes(s *state.State, id string) bool {
 	return slices.ContainsFunc(s.Members().Nodes(), func(x state.Node) bool { return x.ID != id })
-}
-
-// Timing of a single node. Its first election does not wait for a timeout (see startRaft). These values are for new
-// elections after an error of the disk, and soloElection is how long an election may take: on a slow disk, storing
-// the vote takes seconds, and a new election would begin with that again.
-const (
-	soloHeartbeat  = time.Second
-	soloElection   = 30 * time.Second
-	soloLease      = time.Second
-	enqueueTimeout = 5 * time.Second // to hand an entry to raft
-)
-
-func (d *dataDir) raftConfig() *raft.Config {
-	c := raft.DefaultConfig()
-	c.LocalID = raft.ServerID(d.id.Node)
-	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = d.timing.Heartbeat, d.timing.Election, d.timing.Lease
-	if d.onlyVoter {
-		c.HeartbeatTimeout, c.ElectionTimeout = 2*d.timing.Heartbeat, 2*d.timing.Election // startRaft makes them shorter
-	}
-	c.CommitTimeout = d.timing.Commit
-	c.ShutdownOnRemove = false // a removed node still answers queries
-	c.MaxAppendEntries = 256
-	c.SnapshotThreshold, c.SnapshotInterval = math.MaxUint64, 24*time.Hour // saveLoop takes snapshots
-	c.TrailingLogs = uint64(d.fsm.history.limit)
-	c.NoSnapshotRestoreOnStart = true // replay has done it
-	c.NoLegacyTelemetry = true
-	c.Logger = newRaftLogger(d.log)
-	return c
 }
 
 // removeIncomplete removes what a process was writing when it was killed. It may be large.

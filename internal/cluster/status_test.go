@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"testing"
 	"time"
+
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Nodes send each other their status and members, and refuse keys that they do not know: none may come, go or change its place.
@@ -32,4 +34,125 @@ func TestStatusKeepsItsJSON(t *testing.T) {
 			t.Errorf("%v\n%s\nwant\n%s", err, got, c.want)
 		}
 	}
+}
+
+// After its disk hung or it was disconnected, a node gets heartbeats some seconds before it gets the missing entries.
+// Until then it is not healthy.
+func TestFollowerIsOutdatedUntilItHasTheLog(t *testing.T) {
+	for name, away := range map[string]func(m *testCluster, d *slowStore, f *Node) (back func()){
+		"its disk hung": func(_ *testCluster, d *slowStore, _ *Node) func() {
+			d.takes.Store(-1)
+			return func() {
+				d.takes.Store(0)
+				close(d.free)
+			}
+		},
+		"it was cut off": func(m *testCluster, _ *slowStore, f *Node) func() {
+			m.net.Partition([]string{f.name}, []string{"a", "b", "c"})
+			return m.net.RepairAll
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runCluster(t, func(m *testCluster) {
+				t := m.T
+				mustAppend(t, m.leader(), state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
+				disks := startOnSlowDisks(m, "a", "b", "c")
+				a, c := m.nodes["a"], m.nodes["c"]
+				back := away(m, disks["c"], c)
+				for i := range 20 {
+					mustAppend(t, a, drainEvent(i, a.State()))
+					time.Sleep(time.Second)
+				}
+				back()
+				for last := a.State().Index(); c.State().Index() < last; time.Sleep(time.Millisecond) {
+					if s := c.Status(); s.Healthy {
+						t.Fatalf("it lacks events up to %d and says %+v", last, s)
+					}
+				}
+				time.Sleep(time.Second)
+				if s := c.Status(); !s.Healthy {
+					t.Errorf("it lacks nothing and says %+v", s)
+				}
+			}, "a", "b", "c")
+		})
+	}
+}
+
+// A new leader does not know what is committed until an entry of its term is. Until then its followers are not healthy,
+// and a joining node has not caught up.
+func TestFollowerOfNewLeaderIsOutdated(t *testing.T) {
+	runCluster(t, func(m *testCluster) {
+		t := m.T
+		mustAppend(t, m.leader(), state.Event{Kind: state.EventSpec, Spec: spec(3, 2)})
+		disks := map[string]*failingStore{"d": {}, "e": {}}
+		for x, d := range disks {
+			m.stop(x)
+			m.through[x] = func(s store) store { d.store = s; return d }
+			m.start(x)
+		}
+		m.settle()
+		a, n := m.nodes["a"], m.start("spare")
+		m.net.Partition([]string{"spare"}, []string{"a"})
+		if err := a.Membership.AddNonvoter(t.Context(), Member{ID: n.id.Node, Name: "spare", Address: "spare"}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		for _, d := range disks {
+			d.full.Store(true)
+		}
+		last := mustAppend(t, a, drainEvent(1, a.State())).Index
+		m.kill("a")
+		time.Sleep(decisionTime)
+		for _, x := range []string{"b", "c"} {
+			if s := m.nodes[x].Status(); s.Applied >= last || s.Healthy || s.StaleSince.IsZero() {
+				t.Errorf("%s may lack event %d and says %+v", x, last, s)
+			}
+		}
+		select {
+		case <-n.CaughtUp():
+			t.Errorf("a new node has arrived at event %d of %d", n.State().Index(), last)
+		default:
+		}
+		for _, d := range disks {
+			d.full.Store(false)
+		}
+		<-n.CaughtUp()
+		if got := n.State().Index(); got < last {
+			t.Errorf("a new node has arrived at event %d of %d", got, last)
+		}
+		time.Sleep(decisionTime)
+		for _, x := range m.nodes {
+			if s := x.Status(); !s.Healthy {
+				t.Errorf("%s lacks nothing and says %+v", x.name, s)
+			}
+		}
+	}, "a", "b", "c", "d", "e")
+}
+
+// A new leader is not healthy until an event was committed.
+func TestNewLeaderIsNotHealthy(t *testing.T) {
+	runCluster(t, func(m *testCluster) {
+		t := m.T
+		disks := startOnSlowDisks(m, "a", "b", "c")
+		m.stop("a")
+		for _, x := range []string{"b", "c"} { // slow enough to be seen
+			disks[x].takes.Store(int64(300 * time.Millisecond))
+		}
+		seen := 0
+		for led := false; !led; time.Sleep(10 * time.Millisecond) {
+			for _, x := range m.nodes {
+				s := x.Status()
+				led = led || s.Leading
+				if s.Leader == x.name && !s.Leading {
+					seen++
+					if s.Healthy || s.StaleSince.IsZero() {
+						t.Fatalf("%s leads nobody yet and says %+v", x.name, s)
+					}
+				}
+			}
+		}
+		if seen == 0 {
+			t.Error("nothing was seen of the election")
+		}
+	}, "a", "b", "c")
 }
