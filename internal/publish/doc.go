@@ -7,18 +7,16 @@
 //
 // # Files
 //
-//   - The publisher: publisher.go, loopsteps.go, instructions.go, whichzone.go, leftovers.go
-//   - What to write: wanted.go, plan.go, planner.go, rrsetindex.go, unconfirmedhealth.go, foreignpointer.go, derived.go, variants.go, shift.go,
-//     fixedlimits.go
-//   - Safety limits: limit.go, budget.go, removals.go, removalcause.go, explainedremovals.go, returninoutage.go, replacedaddresses.go, writestop.go
-//   - The loop of one zone: zone.go, zoneloop.go, zoneround.go, zoneneedsround.go, zonepause.go, zonestatus.go
-//   - Reading a zone: zoneread.go, lastread.go, unreadnames.go, unmanaged.go
-//   - Planning a round: zoneplan.go, aliasnotes.go
-//   - Writing: zonewrite.go, refresh.go, failoverfirst.go, writeorder.go, writequeue.go, transaction.go, derivedwrite.go
-//   - Failed writes: namesearch.go, refusednames.go, refusalretry.go, ignoredwrites.go
-//   - Reading back: zonereadback.go, zoneverify.go, changedttls.go, zonerepair.go, zonereport.go, interruptedwrites.go
-//   - Other writers of the same records: guardreads.go, foreignchanges.go
-//   - Two voters without a leader: alone.go, alonewrite.go, aloneend.go
-//   - Whether this node could write: access.go, trial.go, trialrights.go, rights.go, trialschedule.go
-//   - Who may write: zonefence.go, installation.go, txtregistry.go, replace.go
+//   - The publisher, its status, and the instructions of operators: publisher.go, status.go, instructions.go
+//   - Which records are wanted, and the rules for each kind: records*.go
+//   - What a DNS cannot take, and its own routing records: providerlimits.go, import_routing.go
+//   - Planning the changes, also without a DNS: plan*.go, simulation.go
+//   - Safety limits, and stops of all writes: safety*.go, freeze_dryrun.go
+//   - One zone, how it is found, its rounds and the pauses between them: zone*.go
+//   - Reading a zone, and noticing changes by other programs: read.go, foreignchanges.go
+//   - Writing, and refused writes: write*.go
+//   - Reading back, repairing, and recording what was written: readback*.go
+//   - Who may write a zone: fence*.go
+//   - Two voters without a leader: withoutleader*.go
+//   - Whether this node could write: access*.go
 package publish

@@ -1,18 +1,16 @@
 package publish
 
 import (
+	"context"
 	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/selection"
-	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Plan is what a publisher would write now.
@@ -46,45 +44,6 @@ type ZonePlan struct {
 	strangers []foreignPointer                    // sorted by name
 }
 
-// desire has the wanted records of one zone.
-type desire struct {
-	state        *state.State
-	place        rota.Place       // whose answers the publisher gets, unless caps.Routes
-	wants        []selection.Want // sorted by service; TTLs fit caps
-	wantedCuts   []Cut            // what max_records has removed from wants
-	caps         provider.Capabilities
-	instructions instructions
-	registry     registry
-
-	unconfirmed map[rota.Name][]netip.Addr // endpoints without a new verdict since this node became the leader
-	lastDone    []selection.Want           // what was wanted when the DNS last had all wanted records; nil: unknown
-
-	alone     *aloneDesire // nil: this node leads
-	unsettled bool         // as in Pair
-}
-
-// decideUnblocked returns the changes that may be written now at the names that are not blocked.
-func (d desire) decideUnblocked(zone rota.Name, have provider.Reading, left removals, now time.Time) ZonePlan {
-	have = d.registry.blockUnknownOwners(have)
-	changeable := d.toChange()
-	p := changeable.plan(zone, have)
-	p = d.limit(p, indexOf(have.Sets), left, now) // The limits count the records of the whole zone.
-	p = d.fitChanges(p)
-	p = changeable.route(p)
-	p = changeable.derive(p, have)
-	p = changeable.register(p, have)
-	p.Foreseen = d.foreseenRefusals(have)
-	return p
-}
-
-// selection returns the decisions behind the wanted records of a service.
-func (d desire) selection(n rota.Name) *selection.Selection {
-	if d.caps.Routes {
-		return d.state.Selection(n)
-	}
-	return d.state.SelectionFor(n, d.place)
-}
-
 // drift counts the RRsets that are not as they should be.
 func (p ZonePlan) drift() int {
 	keys := make(map[rota.Key]bool, len(p.Changes)+len(p.Held))
@@ -105,71 +64,103 @@ func (p ZonePlan) same(o ZonePlan) bool {
 		slices.EqualFunc(p.Reasons, o.Reasons, func(a, b *provider.Reason) bool { return a.Code == b.Code && a.Name == b.Name })
 }
 
-// keysToRead returns the keys that a plan needs, without the fence.
-func (d desire) keysToRead() []rota.Key {
-	out := d.keys()
-	if d.registry.on {
-		for _, k := range out[:len(out):len(out)] {
-			if key, err := d.registry.key(k); err == nil {
-				out = append(out, key)
+// Plan reads the DNS and returns the changes that Run would write now. It writes nothing and works on each node. It
+// returns an error only if ctx has ended; other faults are Reasons in the plan of their zone.
+func (p *Publisher) Plan(ctx context.Context) (Plan, error) {
+	st := p.o.Source.State()
+	out := Plan{Publisher: p.o.Name, Zones: []ZonePlan{}}
+	desires, lost := p.desires(st)
+	homeless := ZonePlan{Changes: []rota.Change{}, Held: []HeldChange{}, Unchanged: []rota.RRset{}}
+	for _, n := range lost {
+		z, err := p.askForZone(ctx, n)
+		if err != nil {
+			r := *provider.ReasonOf(err)
+			r.Name = n
+			homeless.Reasons = append(homeless.Reasons, &r)
+			if r.Transient {
+				break
 			}
-		}
-	}
-	// If rota wants no record for a name, keepLastRecords has to know whether it has addresses that rota leaves as they are.
-	for wants := range byService(d.wants) {
-		wants, _ := splitDerived(wants)
-		if !slices.ContainsFunc(wants, isReplaced) || slices.ContainsFunc(wants, func(w selection.Want) bool { return len(w.Set.Data) > 0 }) {
 			continue
 		}
-		for _, t := range []rota.Type{rota.TypeA, rota.TypeAAAA} {
-			k := rota.Key{Name: wants[0].Service, Type: t}
-			if _, wanted := d.want(k); !wanted && d.caps.Takes(t) {
-				out = append(out, k)
-			}
-		}
+		p.mu.Lock()
+		p.zoneOf[n] = z
+		p.byZone = nil
+		p.mu.Unlock()
 	}
-	return out
+	if len(lost) > len(homeless.Reasons) {
+		desires, _ = p.desires(st)
+	}
+	for _, name := range slices.Sorted(maps.Keys(desires)) {
+		out.Zones = append(out.Zones, p.planZone(ctx, name, desires[name]))
+	}
+	if len(homeless.Reasons) > 0 {
+		out.Zones = append(out.Zones, homeless)
+	}
+	return out, ctx.Err()
 }
 
-// keys returns the keys of the wanted records.
-func (d desire) keys() []rota.Key {
-	out := make([]rota.Key, 0, len(d.wants))
-	for _, w := range d.wants {
-		if d.caps.Takes(w.Set.Type) {
-			out = append(out, w.Set.Key())
-		}
+func (p *Publisher) planZone(ctx context.Context, name rota.Name, d desire) ZonePlan {
+	nothing := func(r *provider.Reason) ZonePlan {
+		return ZonePlan{Zone: name, Changes: []rota.Change{}, Held: []HeldChange{}, Unchanged: []rota.RRset{}, Reasons: []*provider.Reason{r}}
 	}
-	return out
+	have, err := p.o.Backend.Read(ctx, name, append(d.keysToRead(), provider.FenceKey(name)))
+	switch {
+	case err != nil && d.instructions.release != nil:
+		return nothing(releasedBy(name, d.instructions.release))
+	case err != nil:
+		return nothing(provider.ReasonOf(err))
+	}
+	if own := p.aloneDesireOf(name); own != nil {
+		d = *own
+	}
+	plan := d.decide(name, have, p.removals(name), p.o.Now())
+	plan.Replacements = d.replacements(name, have, p.removals(name), p.o.Now())
+	plan.Unmanaged = p.planUnmanaged(ctx, name, d, have)
+	if d.alone != nil {
+		plan.Unchanged = d.untouched(plan, have.Sets)
+	}
+	f, r := d.fenceOwner(name, &p.o, have.Sets, 0)
+	plan.Owner, plan.Offer = f.Owner, f.Offer
+	switch {
+	case d.instructions.release != nil:
+		r = releasedBy(name, d.instructions.release)
+		for _, c := range plan.Changes {
+			plan.Held = append(plan.Held, HeldChange{Change: c, Why: r.Text})
+		}
+		plan.Changes = []rota.Change{}
+		fallthrough
+	case r != nil:
+		plan.Reasons = append(plan.Reasons, r)
+	}
+	if stopped := p.o.writeStop(name); stopped != nil && len(plan.Changes) > 0 {
+		plan.Reasons = append(plan.Reasons, stopped)
+	}
+	return plan
 }
 
-// sameWants reports whether both want the same records.
-func (d desire) sameWants(o desire) bool {
-	return (sameSlice(d.wants, o.wants) || slices.EqualFunc(d.wants, o.wants, sameWant)) && maps.EqualFunc(d.unconfirmed, o.unconfirmed, slices.Equal)
-}
-
-func sameWant(a, b selection.Want) bool {
-	return a.Set.Equal(b.Set) && slices.Equal(a.Drop, b.Drop) && a.Unproven == b.Unproven && a.Empty == b.Empty
-}
-
-// want returns what is wanted for a key.
-func (d desire) want(k rota.Key) (selection.Want, bool) {
-	for service := k.Name; ; service = service.Parent() { // derived records may be below their service
-		i, _ := slices.BinarySearchFunc(d.wants, service, compareService)
-		for ; i < len(d.wants) && d.wants[i].Service == service; i++ {
-			if d.wants[i].Set.Key() == k {
-				return d.wants[i], true
-			}
-		}
-		if len(service) <= 1 {
-			break
+// decide returns the changes that may be written now.
+func (d desire) decide(zone rota.Name, have provider.Reading, left removals, now time.Time) ZonePlan {
+	stays := map[rota.Name]string{}
+	for _, old := range have.Routed {
+		if d.alone != nil || !d.instructions.replaces(old.ID) {
+			stays[old.Name] = "it is not imported"
 		}
 	}
-	if k.Type == rota.TypeSRV { // these may be anywhere in the zone
-		if i := slices.IndexFunc(d.wants, func(w selection.Want) bool { return w.Set.Key() == k }); i >= 0 {
-			return d.wants[i], true
-		}
-	}
-	return selection.Want{}, false
+	return d.decideReplacing(zone, have, stays, left, now)
+}
+
+// decideUnblocked returns the changes that may be written now at the names that are not blocked.
+func (d desire) decideUnblocked(zone rota.Name, have provider.Reading, left removals, now time.Time) ZonePlan {
+	have = d.registry.blockUnknownOwners(have)
+	changeable := d.toChange()
+	p := changeable.plan(zone, have)
+	p = d.limit(p, indexOf(have.Sets), left, now) // The limits count the records of the whole zone.
+	p = d.fitChanges(p)
+	p = changeable.route(p)
+	p = changeable.derive(p, have)
+	p = changeable.register(p, have)
+	p.Foreseen = d.foreseenRefusals(have)
+	return p
 }
 
 // plan compares the records in the DNS with the wanted ones, except for derived records.
@@ -287,22 +278,6 @@ func typeNotTaken(w selection.Want) *provider.Reason {
 	}
 }
 
-// byService yields the wants of each service together.
-func byService(wants []selection.Want) func(func([]selection.Want) bool) {
-	return func(yield func([]selection.Want) bool) {
-		for len(wants) > 0 {
-			n := 1
-			for n < len(wants) && wants[n].Service == wants[0].Service {
-				n++
-			}
-			if !yield(wants[:n:n]) {
-				return
-			}
-			wants = wants[n:]
-		}
-	}
-}
-
 // dropped returns s without the records in w.Drop.
 func dropped(s rota.RRset, w selection.Want) rota.RRset {
 	drop := affectedData(w, s)
@@ -333,181 +308,6 @@ func hasAddresses(sets []rota.RRset) bool {
 	return slices.ContainsFunc(sets, func(s rota.RRset) bool { return s.Type != rota.TypeCNAME && len(s.Data) > 0 })
 }
 
-// permission lists what guard allows for one name: the data that may be added, and the types that may lose all
-// records.
-type permission struct {
-	data  map[string]bool
-	empty map[rota.Type]bool
-}
-
-// permit fills p. The data is taken from the configuration, not from the decisions: the configured addresses and aliases, the fallback, and the records of
-// registered hosts.
-func (d desire) permit(p permission, name rota.Name, wants []selection.Want) {
-	clear(p.data)
-	clear(p.empty)
-	if v := d.state.Service(name); v != nil {
-		for _, e := range v.Endpoints {
-			if e.Address.Zone() == "" && !e.Alias {
-				p.data[e.Address.String()] = true
-			}
-		}
-		for _, target := range CNAMETargets(v) {
-			p.data[target] = true
-		}
-		d.permitReplaced(p, v)
-	}
-	for _, w := range wants {
-		if c := d.state.Hosts().Claim(w.Set.Key()); c != nil {
-			for _, data := range c.Set.Data {
-				p.data[data] = true
-			}
-		}
-		p.empty[w.Set.Type] = w.Empty != selection.EmptyNever
-	}
-}
-
-// permitReplaced adds what a place keeps after an edit until a configured endpoint is up: an alias, and with areas also addresses.
-func (d desire) permitReplaced(p permission, v *rota.Service) {
-	for place := range d.state.Catalog().SiteMap().Places() {
-		if place != d.place && !d.caps.Routes {
-			continue
-		}
-		for _, set := range d.state.RecordsFor(v.Name, place) {
-			if set.Basis != selection.BasisProven && (d.caps.Routes || set.Type == rota.TypeCNAME) {
-				for _, data := range set.Data() {
-					p.data[data] = true
-				}
-			}
-		}
-	}
-}
-
-// CNAMETargets returns the aliases and the fallback of a service, as data of records.
-func CNAMETargets(v *rota.Service) []string {
-	var out []string
-	for _, e := range v.ByName {
-		if e.Alias {
-			out = append(out, e.Name.String())
-		}
-	}
-	if v.Safety.Fallback != "" {
-		out = append(out, v.Safety.Fallback.String())
-	}
-	return out
-}
-
-// guard checks the changes of one name again before they are written, in case of a bug in the decisions. Each type
-// keeps a record, unless permission allows otherwise. Only permitted data is added. A CNAME does not get other records
-// beside it.
-func guard(changes []rota.Change, p permission) *provider.Reason {
-	refuse := func(c rota.Change, format string, args ...any) *provider.Reason {
-		return &provider.Reason{
-			Code: provider.CodeGuard, Name: c.Key().Name, Text: fmt.Sprintf(format, args...) + ", so nothing is written",
-			Advice: "this is a bug in rota: please report it with the output of rota explain",
-		}
-	}
-	takeover := slices.ContainsFunc(changes, func(c rota.Change) bool {
-		return c.Key().Type == rota.TypeCNAME && len(c.New.Data) > 0
-	})
-	for _, c := range changes {
-		k := c.Key()
-		if len(c.New.Data) == 0 && len(c.Old.Data) > 0 && !p.empty[k.Type] {
-			return refuse(c, "the plan would leave %s without records", k)
-		}
-		if takeover && k.Type != rota.TypeCNAME && len(c.New.Data) > 0 {
-			return refuse(c, "the plan would put a CNAME beside %s", k)
-		}
-		for _, d := range c.Added() {
-			if !p.data[d] {
-				return refuse(c, "the plan would add %s to %s, which is not configured", d, k)
-			}
-			a, err := netip.ParseAddr(d)
-			if k.Type == rota.TypeA && (err != nil || !a.Is4()) || k.Type == rota.TypeAAAA && (err != nil || !a.Is6() || a.Zone() != "") {
-				return refuse(c, "the plan would add %s to %s, which it does not fit", d, k)
-			}
-		}
-	}
-	return nil
-}
-
-// whyLimit limits how many records of a change are explained one by one.
-const whyLimit = 3
-
-// why explains a change in one line, with the values that led to the decision.
-func (d desire) why(c rota.Change) string {
-	if d.alone != nil {
-		return d.whyAlone(c)
-	}
-	st, name, t := d.state, c.Key().Name, c.Key().Type
-	if t == rota.TypeCNAME {
-		t = rota.TypeA
-	}
-	summary, ok := explain.Summary(st, name, t)
-	switch {
-	case st.Hosts().Claim(c.Key()) != nil:
-		return summary
-	case !ok:
-		for _, l := range st.Publishing().Leftovers() {
-			if l.Key == c.Key() && l.Host == "" {
-				return "of a service that does not exist any more"
-			} else if l.Key == c.Key() {
-				return "of host " + l.Host + ", which left or has other addresses now"
-			}
-		}
-		return ""
-	}
-	mode := selection.ModeNormal
-	if sel := d.selection(name); sel != nil {
-		mode = sel.Family(t).Mode
-		if mode == selection.ModeAbsent && c.Key().Type == rota.TypeCNAME {
-			mode = sel.Family(rota.TypeAAAA).Mode
-			t = rota.TypeAAAA
-			summary, _ = explain.Summary(st, name, t)
-		}
-	}
-	var ofPlace []explain.EndpointExplanation
-	if v := st.Service(name); v != nil && (v.Policy.Place != "" || v.HasAliases()) {
-		x, _ := explain.AnswerFor(st, name, t, d.place)
-		if d.caps.Routes {
-			x, _ = explain.Answer(st, name, t)
-		}
-		summary, ofPlace = x.Summary, x.Endpoints
-	}
-	moved := slices.Concat(c.Removed(), c.Added())
-	var parts []string
-	for _, d := range moved[:min(len(moved), whyLimit)] {
-		if text := whyRecord(st, ofPlace, c.Key(), d); text != "" {
-			parts = append(parts, d+" "+text)
-		}
-	}
-	if len(moved) == 0 && c.Old.TTL == c.New.TTL {
-		parts = append(parts, "areas or weights are not as decided")
-	} else if len(moved) == 0 {
-		parts = append(parts, fmt.Sprintf("ttl is configured as %d", c.New.TTL))
-	}
-	if len(moved) > whyLimit || len(parts) == 0 || mode.Panic() {
-		parts = append(parts, summary)
-	}
-	return strings.Join(parts, "; ")
-}
-
-func whyRecord(st *state.State, ofPlace []explain.EndpointExplanation, k rota.Key, data string) string {
-	for _, e := range ofPlace {
-		if e.Address.String() == data || string(e.Name) == data {
-			return e.Why
-		}
-	}
-	if a, err := netip.ParseAddr(data); err == nil {
-		if text := explain.Why(st, rota.EndpointID{Service: k.Name, Address: a}); text != "" {
-			return text
-		}
-	}
-	if k.Type == rota.TypeCNAME {
-		return ""
-	}
-	return "is not an endpoint of the service"
-}
-
 // withKeysOf adds the keys of held changes to a set, which may be nil.
 func withKeysOf(set map[rota.Key]bool, held ...HeldChange) map[rota.Key]bool {
 	for _, h := range held {
@@ -517,4 +317,48 @@ func withKeysOf(set map[rota.Key]bool, held ...HeldChange) map[rota.Key]bool {
 		set[h.Change.Key()] = true
 	}
 	return set
+}
+
+// index has RRsets by key.
+type index map[rota.Key]rota.RRset
+
+func indexOf(sets []rota.RRset) index {
+	out := make(index, len(sets))
+	for _, s := range sets {
+		out[s.Key()] = s
+	}
+	return out
+}
+
+// answers reports whether a name has an address or a CNAME.
+func (x index) answers(n rota.Name) bool { return x.answersWith(n, nil) }
+
+// answersWith is answers for the time after some RRsets of the name have been written.
+func (x index) answersWith(n rota.Name, written []rota.RRset) bool {
+	return slices.ContainsFunc([]rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME}, func(t rota.Type) bool {
+		if i := slices.IndexFunc(written, func(s rota.RRset) bool { return s.Type == t }); i >= 0 {
+			return len(written[i].Data) > 0
+		}
+		return len(x[rota.Key{Name: n, Type: t}].Data) > 0
+	})
+}
+
+func (x index) holds(r record) bool { return slices.Contains(x[r.key].Data, r.data) }
+
+// get returns an RRset, which has its key even without records.
+func (x index) get(k rota.Key) rota.RRset {
+	s := x[k]
+	s.Name, s.Type = k.Name, k.Type
+	return s
+}
+
+// answerOf returns the addresses and the CNAME of a name.
+func (x index) answerOf(n rota.Name) (out []record) {
+	for _, t := range []rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME} {
+		k := rota.Key{Name: n, Type: t}
+		for _, data := range x[k].Data {
+			out = append(out, record{k, data})
+		}
+	}
+	return out
 }

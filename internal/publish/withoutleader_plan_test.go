@@ -1,0 +1,124 @@
+package publish
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rota-dns/rota/internal/publish/publishtest"
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+const serverA, serverB = "192.0.2.1", "192.0.2.2"
+
+// twoNodes plans for two nodes without a leader, which share one DNS.
+type twoNodes struct {
+	*publishtest.Source
+	dns   Planner
+	nodes [2]AlonePlanner
+	now   time.Time
+}
+
+func newTwoNodes(t *testing.T, change func(*rota.Service), addresses ...string) *twoNodes {
+	v := publishtest.Service("www.example.test", addresses...)
+	if v.Safety.MinHold = time.Minute; change != nil {
+		change(&v)
+	}
+	x := &twoNodes{Source: publishtest.NewestState(t, v).Up(addresses...), dns: Planner{Publisher: publishtest.Publisher}, now: time.Now()}
+	x.dns.Load(publishtest.Wanted(x.Source), nil)
+	return x
+}
+
+func (x *twoNodes) finds(down ...string) (f Findings) {
+	f.State, f.Report = x.SeenAlone(down...)
+	return f
+}
+
+// round lets a node read and write, and returns the last characters of the records.
+func (x *twoNodes) round(node int, f Findings) (out string) {
+	x.now = x.now.Add(time.Second)
+	x.dns.WriteAlone(&x.nodes[node], f, 2*time.Second, x.now)
+	for _, r := range x.dns.records.answerOf("www.example.test.") {
+		out += r.data[len(r.data)-1:]
+	}
+	return out
+}
+
+func secondStandsBy(v *rota.Service) { v.Endpoints[0].Priority, v.Endpoints[1].Priority = 1, 2 }
+
+func TestWaitForTheOtherNodeGrows(t *testing.T) {
+	x := newTwoNodes(t, secondStandsBy, serverA, serverB)
+	a, b, last := x.finds(serverB), x.finds(serverA), x.now
+	var minutes []int
+	for range 1500 {
+		if got := x.round(0, a); got != "1" {
+			t.Fatalf("the first node leaves %s", got)
+		}
+		if x.round(1, b) != "1" {
+			minutes, last = append(minutes, int(x.now.Sub(last).Minutes())), x.now
+		}
+	}
+	if !slices.Equal(minutes, []int{0, 2, 4, 8, 16, 16}) {
+		t.Errorf("the second node tries after %v minutes", minutes)
+	}
+}
+
+func TestWhatNodesWriteAlone(t *testing.T) {
+	manual := func(v *rota.Service) { secondStandsBy(v); v.Policy.Failback = rota.FailbackManual }
+	addresses := map[rune]string{'1': serverA, '2': serverB, '3': "192.0.2.3", '6': "2001:db8::6", '7': "2001:db8::7"}
+	of := func(digits string) (out []string) {
+		for _, d := range digits {
+			out = append(out, addresses[d])
+		}
+		return out
+	}
+	for name, tt := range map[string]struct {
+		change    func(*rota.Service)
+		endpoints string
+		rounds    string // "a2=1": the first node finds the second endpoint down, and then the DNS has the first
+	}{
+		"the line fails":                {nil, "12", "b=12 a2=1 b1=12 a2=12 b1=12"},
+		"a write before the first read": {nil, "12", "a2=1 b1=12 a2=12"},
+		"a later failure counts":        {nil, "123", "b=123 a3=12 b3=12 b13=2"},
+		"nothing is up":                 {func(v *rota.Service) { v.Safety.OnAllDown = rota.OnAllDownNone }, "12", "a12=12 a1=2 a12=2"},
+		"no fallback":                   {func(v *rota.Service) { *v = publishtest.WithFallback(*v) }, "12", "a12=12 a1=2 a12=2"},
+		"one family is lost":            {nil, "1267", "a167=267 a16=27"},
+		"a hold":                        {nil, "12", "a1=2 a=2"},
+		"the main server is closed":     {secondStandsBy, "12", "b1=2 a=2 b1=2"},
+		"no hold against the other":     {secondStandsBy, "12", "b1=2 a2=1 b=1"},
+		"a limit":                       {func(v *rota.Service) { v.Safety.MinPublished = 2 }, "12", "a1=12"},
+		"manual failback waits":         {manual, "12", "b1=1"},
+		"the hold of the other":         {func(v *rota.Service) { manual(v); v.Policy.WithoutLeader = rota.WithoutLeaderFailover }, "12", "a=1 b1=2 a=2 a2=1"},
+		"a new primary":                 {func(v *rota.Service) { v.Policy.ExpectUp = 1 }, "12", "a2=1 b1=2 a=2"},
+	} {
+		x := newTwoNodes(t, tt.change, of(tt.endpoints)...)
+		for i, round := range strings.Fields(tt.rounds) {
+			down, want, _ := strings.Cut(round[1:], "=")
+			if got := x.round(int(round[0]-'a'), x.finds(of(down)...)); got != want {
+				t.Errorf("%s: round %d (%s) leaves %s", name, i+1, round, got)
+			}
+		}
+	}
+}
+
+func TestNodeWritesOnlyWhatItHasProbed(t *testing.T) {
+	for name, change := range map[string]func(*rota.Report){
+		"it abstains":               func(r *rota.Report) { r.Abstain = "no uplink" },
+		"the standby is not probed": func(r *rota.Report) { r.Opinions[1].Status = rota.Unknown },
+	} {
+		x := newTwoNodes(t, secondStandsBy, serverA, serverB)
+		f := x.finds(serverA)
+		if change(f.Report); x.round(0, f) != "1" {
+			t.Errorf("%s, and it writes", name)
+		}
+	}
+}
+
+func TestChangeByHandStaysWithoutALeader(t *testing.T) {
+	x := newTwoNodes(t, nil, serverA, serverB)
+	x.dns.Load([]rota.RRset{{Name: "www.example.test.", Type: rota.TypeA, TTL: 30, Data: []string{"192.0.2.9"}}}, nil)
+	if got := x.round(0, x.finds(serverA)); got != "9" {
+		t.Errorf("the DNS has %s", got)
+	}
+}
