@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -45,7 +46,8 @@ func checkSystemdFlags(c *cobra.Command, g *globals, systemd bool, flags ...stri
 		}
 		return nil
 	}
-	if path := cmp.Or(g.Config, g.Getenv("ROTA_CONFIG"), firststeps.UnitConfig); absolutePath(path) != firststeps.UnitConfig || cmp.Or(g.Addr, g.Getenv("ROTA_ADDR")) != "" {
+	path, _ := filepath.Abs(cmp.Or(g.Config, g.Getenv("ROTA_CONFIG"), firststeps.UnitConfig))
+	if path != firststeps.UnitConfig || cmp.Or(g.Addr, g.Getenv("ROTA_ADDR")) != "" {
 		return exitcode.Usagef("--systemd is for the service of this machine, which reads %s: leave out --config and --addr, and unset ROTA_CONFIG and ROTA_ADDR", firststeps.UnitConfig)
 	}
 	return refuseDataDirFlag(c)

@@ -213,10 +213,18 @@ func TestCheckForOriginCA(t *testing.T) {
 	} {
 		shop := frontPage(200, "shop")
 		once := probesOf(t, publicCA, webServer{shop, c.main}, webServer{shop, c.standby})
-		o := initOptions{ui: &console{err: io.Discard}, once: once, check: c.given}
-		found := &direct.NameInDNS{Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")}}
-		s := firststeps.Service{Name: "www.example.org."}
-		err := o.chooseEndpoints(t.Context(), &s, wantedName{name: s.Name, asked: s.Name, found: found, proxied: !c.unproxied})
+		addresses := []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")}
+		s := firststeps.Service{Name: "www.example.org.", Addresses: addresses}
+		try := func(check string) (firststeps.Trial, error) {
+			return direct.TryCheck(t.Context(), s, check, t.TempDir(), once)
+		}
+		site := firststeps.Site{Name: s.Name, Host: s.Name, Try: try, Proxied: !c.unproxied}
+		var err error
+		if c.given != "" {
+			s.Choice, err = firststeps.GivenCheck(site, c.given)
+		} else {
+			s.Choice, err = firststeps.ChooseCheck(site)
+		}
 		namesCA := strings.Contains(strings.Join(s.Notes, " "), "Origin CA")
 		if err != nil || s.Check != c.want || namesCA != (name != "a public CA") {
 			t.Errorf("%s: %+v, %v; want %s", name, s.Choice, err, c.want)

@@ -4,7 +4,7 @@
 // # Files
 //
 //   - What all commands share: main.go, input.go, output.go, help.go, habits.go, man*.go, libdns*.go
-//   - First steps: demo.go, init*.go, doctor.go, migrate.go
+//   - First steps: demo.go, init.go, doctor.go, migrate.go
 //   - Running: run.go, agent.go
 //   - Status: status.go, explain.go, whatif.go, check.go, top.go, get.go, events.go, incidents.go, replay.go, propagation.go, dig.go, login.go
 //   - Overrides and freezes: override.go, drain.go, reboot.go, failover.go, shift.go, freeze.go

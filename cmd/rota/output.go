@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -191,6 +192,16 @@ func exitIf(needed bool, code int) error {
 		return nil
 	}
 	return &exitcode.Error{Code: code}
+}
+
+// askLine asks a question on the terminal, and returns the line that the user types.
+func (ui *console) askLine(question string) string {
+	_, _ = fmt.Fprint(ui.err, question)
+	line, err := bufio.NewReader(io.LimitReader(ui.in, 4096)).ReadString('\n')
+	if err != nil { // nobody answers: /dev/null looks like a terminal
+		_, _ = fmt.Fprintln(ui.err)
+	}
+	return line
 }
 
 // confirm asks the user to type a word. It returns an error if the answer is another word, or if there is no terminal.

@@ -1,11 +1,9 @@
-package main
+package initconfig
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"net/netip"
 	"path/filepath"
@@ -23,58 +21,58 @@ import (
 )
 
 // choosePublisher decides how a service gets into the DNS, and corrects the TTL in found. It returns false if the name server has to allow updates first.
-func (o *initOptions) choosePublisher(ctx context.Context, s *firststeps.Service, found *direct.NameInDNS) (bool, error) {
+func (r *run) choosePublisher(ctx context.Context, s *firststeps.Service, found *direct.NameInDNS) (bool, error) {
 	switch name := s.Name.Short(); {
-	case o.provider != "":
-		o.setProvider(s)
+	case r.Provider != "":
+		r.setProvider(s)
 		return true, nil
-	case o.delegates(s.Name) && o.existing.Serves(s.Name):
+	case r.delegates(s.Name) && r.existing.Serves(s.Name):
 		return true, nil
-	case o.delegate && s.Name == s.Zone:
+	case r.Delegate && s.Name == s.Zone:
 		return false, fmt.Errorf("%s is the zone's own name, which cannot be delegated alone: choose a name below it, such as www.%[1]s", name)
-	case o.delegate:
+	case r.Delegate:
 		return true, nil
 	case s.Zone == "":
 		return false, noZoneError(s.Name)
-	case len(found.Addresses) == 0 && o.server == "" && (s.Zone == "." || s.Zone.Parent() == "."): // no update is sent to a registry
+	case len(found.Addresses) == 0 && r.Server == "" && (s.Zone == "." || s.Zone.Parent() == "."): // no update is sent to a registry
 		return false, fmt.Errorf("the domain of %s does not exist: correct the name, or name the server of a private zone with --resolver and --server", name)
 	}
-	s.Changes = publish.UpdateOf(new(s.Outline()), s.Zone, o.existing.registry).Keys
-	s.Registry = o.existing.registry.Names(s.Zone, s.Name)
-	right, err := o.chooseServer(ctx, s, found.Servers)
+	s.Changes = publish.UpdateOf(new(s.Outline()), s.Zone, r.existing.registry).Keys
+	s.Registry = r.existing.registry.Names(s.Zone, s.Name)
+	right, err := r.chooseServer(ctx, s, found.Servers)
 	if right == direct.UpdatesAllowed {
-		err = o.readAtServer(ctx, s, found)
+		err = r.readAtServer(ctx, s, found)
 	} else if right == direct.UpdatesUnsupported && err == nil {
-		o.warn(s.Name, "  If the zone is at a hosted DNS, such as Cloudflare, use --provider instead: then you do not have to delegate the name")
+		r.warn(s.Name, "  If the zone is at a hosted DNS, such as Cloudflare, use --provider instead: then you do not have to delegate the name")
 	}
 	return right == direct.UpdatesAllowed || right == direct.UpdatesUnsupported, err
 }
 
 // readAtServer reads a name at the server that accepts its updates, because a node cannot work with updates alone.
 // It corrects the TTL in found: a resolver only knows the time that is left in its cache.
-func (o *initOptions) readAtServer(ctx context.Context, s *firststeps.Service, found *direct.NameInDNS) error {
-	key, err := o.readKey()
+func (r *run) readAtServer(ctx context.Context, s *firststeps.Service, found *direct.NameInDNS) error {
+	key, err := r.readKey()
 	if err != nil {
 		return err
 	}
 	read, err := direct.ReadAsNode(ctx, s.Server, key, *s)
 	if err != nil {
 		// The node may run on another machine, from which the server allows queries.
-		o.warn(s.Name, "  %s accepts updates of %s, but rota cannot read the zone there from this machine: %v. "+
+		r.warn(s.Name, "  %s accepts updates of %s, but rota cannot read the zone there from this machine: %v. "+
 			"Run `rota doctor` on the machine of the node", s.Server, s.Zone.Short(), err)
 		found.UnknownTTL = true
 		return nil
 	}
 	s.PlainReads = read.PlainReads
 	if s.PlainReads {
-		o.warn(s.Name, "  %s forwards updates and does not know the key itself, so the publisher needs plain_reads, "+
+		r.warn(s.Name, "  %s forwards updates and does not know the key itself, so the publisher needs plain_reads, "+
 			"which leaves queries unsigned. If this machine can reach the primary, prefer to name it with --server", s.Server)
 	}
 	isKnown := func(a netip.Addr) bool {
 		return slices.Contains(slices.Concat(found.Addresses, s.Addresses, s.Standbys), a)
 	}
 	if others := slices.DeleteFunc(slices.Clone(read.Addresses), isKnown); len(others) > 0 {
-		o.warn(s.Name, "  The zone that rota will update has %s for this name, unlike the resolver's answer. "+
+		r.warn(s.Name, "  The zone that rota will update has %s for this name, unlike the resolver's answer. "+
 			"If %s has views, list the servers for the key's view with --endpoint",
 			humanize.Names(humanize.Addresses(others), 8), s.Server)
 	}
@@ -94,27 +92,27 @@ func noZoneError(name rota.Name) error {
 
 // delegates reports whether rota's own name server is meant to answer for a name: because of --delegate, or because
 // the existing file has a zone for the name, and no flag names another DNS.
-func (o *initOptions) delegates(name rota.Name) bool {
-	return o.delegate || o.existing.Serves(name) && o.key+o.server+o.provider == ""
+func (r *run) delegates(name rota.Name) bool {
+	return r.Delegate || r.existing.Serves(name) && r.Key+r.Server+r.Provider == ""
 }
 
 // setProvider publishes a service through the API that the flags name.
-func (o *initOptions) setProvider(s *firststeps.Service) {
-	s.Provider, s.ProviderURL, s.Insecure, s.Key = o.provider, o.server, o.insecure, o.keyReference()
+func (r *run) setProvider(s *firststeps.Service) {
+	s.Provider, s.ProviderURL, s.Insecure, s.Key = r.Provider, r.Server, r.Insecure, r.keyReference()
 }
 
 // chooseServer gives a service the first name server that accepts updates of its name, or else the first that refuses them, and returns that server's answer.
 // If no server knows updates, the service gets none, which is an error if there is a key.
-func (o *initOptions) chooseServer(ctx context.Context, s *firststeps.Service, servers []string) (direct.UpdateRight, error) {
+func (r *run) chooseServer(ctx context.Context, s *firststeps.Service, servers []string) (direct.UpdateRight, error) {
 	zone, result := s.Zone.Short(), direct.UpdatesUnsupported
-	if o.server != "" {
-		servers = []string{o.server}
+	if r.Server != "" {
+		servers = []string{r.Server}
 	}
-	key, err := o.readKey()
+	key, err := r.readKey()
 	if err != nil {
 		return result, err
 	}
-	if key == nil && o.key != "" {
+	if key == nil && r.Key != "" {
 		s.Server = servers[0]
 		return direct.UpdatesNeedKey, nil
 	}
@@ -123,28 +121,28 @@ func (o *initOptions) chooseServer(ctx context.Context, s *firststeps.Service, s
 		right, err := direct.CheckUpdateRight(ctx, server, key, *s)
 		switch {
 		case right == direct.UpdatesAllowed && key == nil:
-			o.warn(s.Name, "  %s accepts updates of %s without a key, so anyone who can reach this server can change the zone", server, zone)
+			r.warn(s.Name, "  %s accepts updates of %s without a key, so anyone who can reach this server can change the zone", server, zone)
 			s.Server = server
 			return right, nil
 		case right == direct.UpdatesAllowed:
-			o.tell(s.Name, "  %s accepts updates of %s with the key %s", server, zone, key.Name.Short())
-			s.Server, s.Key = server, o.keyReference()
+			r.tell(s.Name, "  %s accepts updates of %s with the key %s", server, zone, key.Name.Short())
+			s.Server, s.Key = server, r.keyReference()
 			return right, nil
 		case right == direct.UpdatesBadTime:
 			return right, err
 		case right == direct.UpdatesNeedKey:
-			o.warn(s.Name, "  %s accepts no updates of %s without a key", server, zone)
+			r.warn(s.Name, "  %s accepts no updates of %s without a key", server, zone)
 		default:
-			o.warn(s.Name, "  %s does not accept updates of %s: %v", server, zone, err)
+			r.warn(s.Name, "  %s does not accept updates of %s: %v", server, zone, err)
 		}
 		if result == direct.UpdatesUnsupported && right != result {
 			s.Server, result = server, right
 		}
 	}
 	switch {
-	case result == direct.UpdatesNeedKey && o.askForKey():
+	case result == direct.UpdatesNeedKey && r.askForKey():
 		s.Server = ""
-		return o.chooseServer(ctx, s, servers)
+		return r.chooseServer(ctx, s, servers)
 	case result == direct.UpdatesUnsupported && key != nil: // a key shows that rota's own name server is not wanted
 		return result, noUpdateServerError(ctx, s, servers)
 	case result == direct.UpdatesUnsupported && s.Name == s.Zone:
@@ -171,25 +169,21 @@ func noUpdateServerError(ctx context.Context, s *firststeps.Service, servers []s
 }
 
 // askForKey asks once for the file with the key, and reports whether the user has named one.
-func (o *initOptions) askForKey() bool {
-	if o.ui.in == nil || o.asked {
+func (r *run) askForKey() bool {
+	if r.Ask == nil || r.asked {
 		return false
 	}
-	_, _ = fmt.Fprint(o.ui.err, "File with the key (Enter: show how to make one): ")
-	line, err := bufio.NewReader(io.LimitReader(o.ui.in, 4096)).ReadString('\n')
-	if err != nil { // nobody answers: /dev/null looks like a terminal
-		_, _ = fmt.Fprintln(o.ui.err)
-	}
-	o.key, o.asked = strings.TrimPrefix(strings.TrimSpace(line), "file:"), true
-	return o.key != ""
+	line := r.Ask("File with the key (Enter: show how to make one): ")
+	r.Key, r.asked = strings.TrimPrefix(strings.TrimSpace(line), "file:"), true
+	return r.Key != ""
 }
 
 // readKey returns the key, or nil if there is no file with one.
-func (o *initOptions) readKey() (*config.Key, error) {
-	if o.key == "" {
+func (r *run) readKey() (*config.Key, error) {
+	if r.Key == "" {
 		return nil, nil
 	}
-	key, err := config.ReadKey("file:"+o.key, config.Options{})
+	key, err := config.ReadKey("file:"+r.Key, config.Options{})
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -197,40 +191,40 @@ func (o *initOptions) readKey() (*config.Key, error) {
 }
 
 // keyReference returns how the configuration names the key: relative paths in it start at its own directory.
-func (o *initOptions) keyReference() string {
-	if o.systemd {
-		return "credential:" + filepath.Base(o.key)
+func (r *run) keyReference() string {
+	if r.Systemd {
+		return "credential:" + filepath.Base(r.Key)
 	}
-	path := absolutePath(o.key)
-	if near, err := filepath.Rel(absolutePath(filepath.Dir(o.output)), path); o.output != "-" && err == nil && filepath.IsLocal(near) {
+	path := absolutePath(r.Key)
+	if near, err := filepath.Rel(absolutePath(filepath.Dir(r.Output)), path); r.Output != "-" && err == nil && filepath.IsLocal(near) {
 		path = near
 	}
 	return "file:" + path
 }
 
 // explainRefusal says how to make the name servers accept updates of some services, and returns the error with which the command ends.
-func (o *initOptions) explainRefusal(ctx context.Context, refused []firststeps.Service) error {
+func (r *run) explainRefusal(ctx context.Context, refused []firststeps.Service) error {
 	const otherwise = "For a hosted DNS provider, use --provider. If you cannot change the name server, use --delegate: then rota's own name server answers for the name"
-	named := o.key != ""
+	named := r.Key != ""
 	if !named {
-		if o.key = filepath.Base(firststeps.UnitKey); o.systemd || o.proposeUnit {
-			o.key = firststeps.UnitKey
+		if r.Key = filepath.Base(firststeps.UnitKey); r.Systemd || r.proposeUnit {
+			r.Key = firststeps.UnitKey
 		}
 	}
-	existing, err := o.readKey()
+	existing, err := r.readKey()
 	if err != nil {
 		return exitcode.Usagef("updates need a key: use --key FILE. The default key file cannot be used: %w", err)
 	}
-	key := firststeps.NewKey(absolutePath(o.key))
+	key := firststeps.NewKey(absolutePath(r.Key))
 	if existing != nil {
 		key = direct.DescribeKey(*existing)
 	}
-	o.ui.say("%s\n# Then run on this machine:\n%s\n", direct.ServerSteps(ctx, refused, key), o.commandLine())
+	r.say("%s\n# Then run on this machine:\n%s\n", direct.ServerSteps(ctx, refused, key), r.commandLine())
 	switch {
 	case !named:
 		return exitcode.Usagef("no file was written: updates need a key (--key FILE). %s", otherwise)
 	case key.New:
-		return fmt.Errorf("no file was written: the key %s does not exist yet", o.key)
+		return fmt.Errorf("no file was written: the key %s does not exist yet", r.Key)
 	}
 	return fmt.Errorf("no file was written: correct the key or the server's update policy. %s", otherwise)
 }

@@ -1,4 +1,4 @@
-package main
+package initconfig
 
 import (
 	"context"
@@ -12,18 +12,18 @@ import (
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
-func (o *initOptions) machineAddresses() []netip.Addr {
-	if o.machine == nil {
-		o.machine = evidence.MachineAddresses(new(config.Config))
+func (r *run) machineAddresses() []netip.Addr {
+	if r.Machine == nil {
+		r.Machine = evidence.MachineAddresses(new(config.Config))
 	}
-	return o.machine
+	return r.Machine
 }
 
 // prepareSecondNode lets new publishers write without a leader, if this machine is one of the servers. With --add, the
 // publishers of the file show whether the owner wants that, and the second node may exist already.
-func (o *initOptions) prepareSecondNode(ctx context.Context, services []firststeps.Service) {
-	pair := firststeps.FindPair(services, o.machineAddresses())
-	isUnwanted := len(o.existing.publishers) > 0 && !slices.ContainsFunc(o.existing.publishers, config.Publisher.WritesAlone)
+func (r *run) prepareSecondNode(ctx context.Context, services []firststeps.Service) {
+	pair := firststeps.FindPair(services, r.machineAddresses())
+	isUnwanted := len(r.existing.publishers) > 0 && !slices.ContainsFunc(r.existing.publishers, config.Publisher.WritesAlone)
 	if !pair.Exists() || isUnwanted {
 		return
 	}
@@ -35,19 +35,19 @@ func (o *initOptions) prepareSecondNode(ctx context.Context, services []firstste
 		}
 		server := s.Server + s.ProviderURL // at most one of them is set
 		if _, known := isHere[server]; !known {
-			isHere[server] = direct.IsOnMachine(ctx, server, o.machineAddresses())
+			isHere[server] = direct.IsOnMachine(ctx, server, r.machineAddresses())
 		}
 		if isHere[server] || !direct.CanWriteAlone(s) {
 			lines = append(lines, pair.Obstacle(isHere[server]).String())
 			continue
 		}
 		services[i].WritesAlone = true
-		if !o.add {
-			o.pair = pair
+		if !r.Add {
+			r.pair = pair
 			lines = append(lines, pair.Explanation())
 		}
 	}
 	for _, line := range humanize.Distinct(lines) {
-		o.ui.say("%s", line)
+		r.say("%s", line)
 	}
 }

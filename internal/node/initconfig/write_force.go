@@ -1,4 +1,4 @@
-package main
+package initconfig
 
 import (
 	"context"
@@ -20,29 +20,29 @@ import (
 var emptyConfig = regexp.MustCompile(`^(\s|#.*|services: \{\})*$`)
 
 // replaceConfig replaces the existing file. If that has settings, it keeps a copy, and names the services that are no longer configured.
-func (o *initOptions) replaceConfig(ctx context.Context, next string, services []firststeps.Service) error {
-	if _, err := files.Target(o.output); err != nil { // a pipe must not be read
+func (r *run) replaceConfig(ctx context.Context, next string, services []firststeps.Service) error {
+	if _, err := files.Target(r.Output); err != nil { // a pipe must not be read
 		return err
 	}
-	old, err := files.Read(o.output, source.MaxSize)
+	old, err := files.Read(r.Output, source.MaxSize)
 	if err != nil {
 		return err
 	}
-	o.moment = o.momentOf(ctx, next, services)
-	o.warnOfLiveChange(services)
+	r.moment = r.momentOf(ctx, next, services)
+	r.warnOfLiveChange(services)
 	if string(old) != next && !emptyConfig.Match(old) {
-		kept, err := keepCopy(o.output, old)
+		kept, err := keepCopy(r.Output, old)
 		if err != nil {
 			return fmt.Errorf("the old configuration could not be backed up, so it was not replaced: %w", err)
 		}
-		o.ui.say("The old configuration is now %s.", text.ShellWord(kept))
-		if gone := droppedServices(o.output, old, services); len(gone) > 0 {
+		r.say("The old configuration is now %s.", text.ShellWord(kept))
+		if gone := droppedServices(r.Output, old, services); len(gone) > 0 {
 			const lacks = "warning: the new file lacks %s. Such a name loses its failover as soon as a node loads the file. " +
 				"To keep a service, copy its definition from the old file to the new file."
-			o.ui.say(lacks, humanize.Names(gone, 8))
+			r.say(lacks, humanize.Names(gone, 8))
 		}
 	}
-	return files.Replace(o.output, []byte(next))
+	return files.Replace(r.Output, []byte(next))
 }
 
 // keepCopy writes PATH.old, or PATH.old2 and so on, and returns that name. Only the owner can read it, because it may have secrets.

@@ -1,4 +1,4 @@
-package main
+package initconfig
 
 import (
 	"cmp"
@@ -30,10 +30,6 @@ type existingConfig struct {
 	publishers []config.Publisher
 	registry   *publish.Registry // nil: none
 	tree       *syntax.Node      // with the included files; variables are not replaced, because they may be secrets
-}
-
-func parseWithoutSecrets(path, text string) (*config.Config, error) {
-	return config.Parse(path, []byte(text), build.WithKinds(config.Options{NoSecrets: true}))
 }
 
 func readExistingConfig(path string) (existingConfig, error) {
@@ -165,24 +161,24 @@ func (e *existingConfig) checkUnchanged() error {
 }
 
 // addToConfig adds the services to the existing file in one step, and says what to do next.
-func (o *initOptions) addToConfig(ctx context.Context, services []firststeps.Service) error {
-	next, err := o.existing.withServices(services)
+func (r *run) addToConfig(ctx context.Context, services []firststeps.Service) error {
+	next, err := r.existing.withServices(services)
 	if err != nil {
 		return err
 	}
-	o.moment = o.momentOf(ctx, next, services)
-	if err := o.existing.checkUnchanged(); err != nil {
+	r.moment = r.momentOf(ctx, next, services)
+	if err := r.existing.checkUnchanged(); err != nil {
 		return err
 	}
-	o.warnOfLiveChange(services)
-	if err := files.Replace(o.output, []byte(next)); err != nil {
+	r.warnOfLiveChange(services)
+	if err := files.Replace(r.Output, []byte(next)); err != nil {
 		return err
 	}
-	o.sayDelegations(services)
+	r.sayDelegations(services)
 	reusing := slices.DeleteFunc(slices.Clone(services), func(s firststeps.Service) bool { return s.Publisher == "" })
 	if len(reusing) > 0 {
-		o.ui.say("The file's existing publisher will also write %s, with the key that is configured there.", serviceNames(reusing))
+		r.say("The file's existing publisher will also write %s, with the key that is configured there.", serviceNames(reusing))
 	}
-	o.ui.say("%s now also has %s. %s", text.ShellWord(o.output), serviceNames(services), o.moment.effect())
-	return o.sayNextSteps(services)
+	r.say("%s now also has %s. %s", text.ShellWord(r.Output), serviceNames(services), r.moment.effect())
+	return r.sayNextSteps(services)
 }

@@ -1,4 +1,4 @@
-package main
+package initconfig
 
 import (
 	"context"
@@ -37,33 +37,33 @@ const (
 )
 
 // momentOf finds out when next would take effect as the new content of the output file.
-func (o *initOptions) momentOf(ctx context.Context, next string, services []firststeps.Service) moment {
-	if strings.HasSuffix(o.output, config.DraftSuffix) {
+func (r *run) momentOf(ctx context.Context, next string, services []firststeps.Service) moment {
+	if strings.HasSuffix(r.Output, config.DraftSuffix) {
 		return whenRenamed
 	}
-	content, err := os.ReadFile(o.output)
+	content, err := os.ReadFile(r.Output)
 	if err != nil {
 		// A node keeps running after its file was removed, and loads the next file at that path.
-		if errors.Is(err, fs.ErrNotExist) && o.isNodeStopped(nil) {
+		if errors.Is(err, fs.ErrNotExist) && r.isNodeStopped(nil) {
 			return atFirstStart
 		}
 		return whenLoaded
 	}
-	old, err := parseWithoutSecrets(o.output, string(content))
+	old, err := parseWithoutSecrets(r.Output, string(content))
 	if err != nil { // the node runs with an earlier content, which is unknown
 		old = nil
 	}
-	if !o.isUsedByNode(ctx, old) {
-		isPackagedFile := o.writesUnitConfig() && emptyConfig.Match(content)
-		if isPackagedFile && o.isNodeStopped(old) {
+	if !r.isUsedByNode(ctx, old) {
+		isPackagedFile := r.writesUnitConfig() && emptyConfig.Match(content)
+		if isPackagedFile && r.isNodeStopped(old) {
 			return atFirstStart
 		}
 		return whenLoaded
 	}
-	if o.lacksCredential(services) {
+	if r.lacksCredential(services) {
 		return atRestart
 	}
-	if edited, err := parseWithoutSecrets(o.output, next); err == nil && old != nil {
+	if edited, err := parseWithoutSecrets(r.Output, next); err == nil && old != nil {
 		if _, isHeld, _ := configfile.UntilRestart(old, edited); isHeld {
 			return atRestart
 		}
@@ -72,30 +72,30 @@ func (o *initOptions) momentOf(ctx context.Context, next string, services []firs
 }
 
 // nodeOfOutput returns the options that find the node of the output file.
-func (o *initOptions) nodeOfOutput() client.Options {
-	find := o.node
-	find.Config, find.Warn = o.output, func(string) {}
+func (r *run) nodeOfOutput() client.Options {
+	find := r.Node
+	find.Config, find.Warn = r.Output, func(string) {}
 	return find
 }
 
 // isNodeStopped reports whether no node listens in the data directory of the output file. A node may still run behind
 // a socket that is silent or forbidden.
-func (o *initOptions) isNodeStopped(old *config.Config) bool {
-	dir, err := o.nodeOfOutput().DataDirectory()
+func (r *run) isNodeStopped(old *config.Config) bool {
+	dir, err := r.nodeOfOutput().DataDirectory()
 	if err != nil {
 		return false
 	}
-	return o.isForOtherFile(dir, old) || dir.IsStopped()
+	return r.isForOtherFile(dir, old) || dir.IsStopped()
 }
 
 // isUsedByNode reports whether a node answers in the data directory of the output file, and seems to run with that file.
 // A node does not tell the path of its file, so it must at least have one of the services that the file has now.
-func (o *initOptions) isUsedByNode(ctx context.Context, old *config.Config) bool {
+func (r *run) isUsedByNode(ctx context.Context, old *config.Config) bool {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
-	find := o.nodeOfOutput()
+	find := r.nodeOfOutput()
 	dir, err := find.DataDirectory()
-	if err != nil || o.isForOtherFile(dir, old) {
+	if err != nil || r.isForOtherFile(dir, old) {
 		return false
 	}
 	find.Addr, find.DataDir = "", dir.Path
@@ -114,38 +114,38 @@ func (o *initOptions) isUsedByNode(ctx context.Context, old *config.Config) bool
 }
 
 // isForOtherFile reports whether the directory is that of the systemd service only because no other node was found.
-func (o *initOptions) isForOtherFile(dir client.Directory, old *config.Config) bool {
+func (r *run) isForOtherFile(dir client.Directory, old *config.Config) bool {
 	isOfService := filepath.Base(dir.Path) == "rota" && strings.HasPrefix(dir.Path, "/var/lib/")
-	isConfigured := old != nil && old.Node.DataDir == dir.Path || o.node.DataDir != ""
-	return isOfService && !isConfigured && !o.writesUnitConfig()
+	isConfigured := old != nil && old.Node.DataDir == dir.Path || r.Node.DataDir != ""
+	return isOfService && !isConfigured && !r.writesUnitConfig()
 }
 
-func (o *initOptions) writesUnitConfig() bool { return absolutePath(o.output) == firststeps.UnitConfig }
+func (r *run) writesUnitConfig() bool { return absolutePath(r.Output) == firststeps.UnitConfig }
 
 // lacksCredential reports whether a new publisher needs a secret that systemd has not passed to the running node.
-func (o *initOptions) lacksCredential(services []firststeps.Service) bool {
+func (r *run) lacksCredential(services []firststeps.Service) bool {
 	hasNewKey := slices.ContainsFunc(services, func(s firststeps.Service) bool { return s.Key != "" && s.Publisher == "" })
-	return hasNewKey && o.writesUnitConfig() && direct.UnitLacksCredential(o.key)
+	return hasNewKey && r.writesUnitConfig() && direct.UnitLacksCredential(r.Key)
 }
 
 // warnOfLiveChange says what a running node will do with the file that is about to be written. A node that was not
 // found may still run, for example in another directory.
-func (o *initOptions) warnOfLiveChange(services []firststeps.Service) {
-	path := text.ShellWord(o.output)
+func (r *run) warnOfLiveChange(services []firststeps.Service) {
+	path := text.ShellWord(r.Output)
 	var nodeMoves string
-	switch o.moment {
+	switch r.moment {
 	case atOnce:
-		o.ui.say("warning: a running node uses %s, and applies the new content without a reload.", path)
+		r.say("warning: a running node uses %s, and applies the new content without a reload.", path)
 		nodeMoves = "the node will move"
 	case whenLoaded:
-		o.ui.say("warning: if a running node uses %s, it applies the new content without a reload.", path)
+		r.say("warning: if a running node uses %s, it applies the new content without a reload.", path)
 		nodeMoves = "such a node would move"
 	default:
 		return
 	}
 	var moves []string
 	for _, s := range services {
-		now, next := o.addressesInDNS[s.Name], s.Addresses
+		now, next := r.addressesInDNS[s.Name], s.Addresses
 		isSame := len(now) == len(next) && !slices.ContainsFunc(now, func(a netip.Addr) bool { return !slices.Contains(next, a) })
 		isWritten := !s.DryRun && !s.Delegated()
 		if isWritten && len(now) > 0 && !isSame {
@@ -154,7 +154,7 @@ func (o *initOptions) warnOfLiveChange(services []firststeps.Service) {
 		}
 	}
 	if len(moves) > 0 {
-		o.ui.say("warning: %s the clients of %s.", nodeMoves, humanize.Names(moves, 8))
+		r.say("warning: %s the clients of %s.", nodeMoves, humanize.Names(moves, 8))
 	}
 }
 
@@ -167,35 +167,4 @@ func (m moment) effect() string {
 		return "rota cannot tell whether a node uses this file. If one does, the change is live within 10 seconds."
 	}
 	return "Nothing was changed in the DNS."
-}
-
-// stepsAfterEdit says what to do after a file has changed that a node uses, or a draft of such a file. It returns "" if
-// a node has to be started first.
-func (o *initOptions) stepsAfterEdit(services []firststeps.Service) string {
-	path := text.ShellWord(o.output)
-	doctor := firststeps.DoctorCommand(services)
-	switch {
-	case o.moment == whenRenamed:
-		target := text.ShellWord(strings.TrimSuffix(o.output, config.DraftSuffix))
-		return fmt.Sprintf("# Next. The last command applies the draft:\n%s --config %s\nrota reload --dry-run --config %s\nmv %[2]s %[3]s\n",
-			doctor, path, target) + firststeps.DryRunSteps(services, target)
-	case o.moment == atOnce && o.writesUnitConfig():
-		return "# Next, as root:\n" + doctor + "\nrota status\n" + o.pair.SystemdSteps(services) + firststeps.DryRunSteps(services, path)
-	case o.moment == atOnce:
-		return fmt.Sprintf("# Next:\n%s --config %s\nrota status --config %[2]s\n", doctor, path) +
-			o.pair.ManualSteps(path) + firststeps.DryRunSteps(services, path)
-	}
-	return ""
-}
-
-// sayNextSteps ends the output for a file that was written.
-func (o *initOptions) sayNextSteps(services []firststeps.Service) error {
-	if o.moment == atRestart {
-		o.ui.say("The running node needs a restart to apply the file.")
-	}
-	steps := o.stepsAfterEdit(services)
-	if steps == "" {
-		steps = o.nextSteps(services)
-	}
-	return o.ui.note("\n" + steps)
 }
