@@ -7,8 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -105,40 +103,6 @@ func (c *crew) status() status.ClusterStatus {
 	return status.ClusterStatus{NodeStatus: rota.NodeStatus{Cluster: "c1", Node: "ams1", Leader: "ams1", Leading: true, Raft: "leader", Term: 4, Applied: 3}, ClusterHealth: status.ClusterHealth{Healthy: true, Members: c.members()}}
 }
 
-// answering starts an API with the state of night and the options o on a socket, and returns a function that runs commands with it.
-func answering(t *testing.T, o api.Options) func(in io.Reader, args ...string) (code int, out, err string) {
-	t.Helper()
-	f, _ := night()
-	dir := t.TempDir()
-	if o.Source == nil {
-		o.Source = f
-	}
-	o.Append, o.Records, o.Socket = f.Append, f.Records, filepath.Join(dir, api.SocketName)
-	if o.Now == nil {
-		o.Now = func() time.Time { return t0.Add(time.Minute) }
-	}
-	s, err := api.New(o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Listen(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- s.Run(ctx) }()
-	t.Cleanup(func() {
-		cancel()
-		<-done
-	})
-	return func(in io.Reader, args ...string) (int, string, string) {
-		var out, errs bytes.Buffer
-		a := &app{out: &out, err: &errs, getenv: func(string) string { return "" }, version: "v1", now: o.Now, in: in}
-		code := a.main(t.Context(), append(args, "--data-dir="+dir))
-		return code, out.String(), errs.String()
-	}
-}
-
 // Without a leader, `rota cluster status` shows since when the state may be outdated, and the exit code is 5.
 func TestClusterWithoutALeader(t *testing.T) {
 	c := &crew{}
@@ -224,66 +188,6 @@ PROBLEM: nyc1 holds another state
 	}
 	if code, out, _ := rota(nil, "cluster", "verify", "-o", "yaml"); code != exitcode.Failed || !strings.Contains(out, "ok: false") {
 		t.Errorf("exit code %d\n%s", code, out)
-	}
-}
-
-// An incomplete snapshot does not change the file. A restore needs a confirmation.
-func TestSnapshotFiles(t *testing.T) {
-	c := &crew{}
-	rota := answering(t, api.Options{Backups: c})
-	dir := t.TempDir()
-	file := filepath.Join(dir, "state")
-	if code, out, errs := rota(nil, "cluster", "snapshot", "save", file); code != 0 || !strings.Contains(out, "7 bytes") {
-		t.Fatalf("exit code %d: %s%s", code, out, errs)
-	}
-	if info, err := os.Stat(file); err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("%v %v", info, err)
-	}
-	if code, out, _ := rota(nil, "cluster", "snapshot", "save", "-"); code != 0 || out != "a state" {
-		t.Errorf("exit code %d: %q", code, out)
-	}
-	if err := os.WriteFile(file, []byte("older"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	c.breaks = true
-	for _, to := range []string{file, "-"} {
-		if code, _, errs := rota(nil, "cluster", "snapshot", "save", to); code != exitcode.Failed || errs == "" {
-			t.Errorf("%s: exit code %d: %s", to, code, errs)
-		}
-	}
-	b, err := os.ReadFile(file)
-	names, _ := os.ReadDir(dir)
-	if err != nil || string(b) != "older" || len(names) != 1 {
-		t.Errorf("after a save that broke off: %q, %v, %v", b, names, err)
-	}
-	restore := []string{"cluster", "snapshot", "restore", file}
-	for _, x := range []struct {
-		in   io.Reader
-		more []string
-		code int
-	}{
-		{nil, nil, exitcode.Usage},
-		{strings.NewReader("yes\n"), nil, exitcode.Failed},
-		{strings.NewReader(""), nil, exitcode.Failed},
-		{strings.NewReader(strings.Repeat("restore ", 1000)), nil, exitcode.Failed},
-		{strings.NewReader("restore\n"), nil, exitcode.OK},
-		{strings.NewReader(" restore"), []string{"--foreign"}, exitcode.OK},
-		{nil, []string{"--yes"}, exitcode.OK},
-	} {
-		c.saved = ""
-		code, _, errs := rota(x.in, slices.Concat(restore, x.more)...)
-		want := ""
-		if x.code == exitcode.OK {
-			want = fmt.Sprintf("older, foreign %v", slices.Contains(x.more, "--foreign"))
-		}
-		if code != x.code || c.saved != want {
-			t.Errorf("%v: exit code %d, restored %q: %s", x, code, c.saved, errs)
-		}
-	}
-	for _, bad := range []string{dir, filepath.Join(dir, "none")} {
-		if code, _, _ := rota(nil, "cluster", "snapshot", "restore", bad, "--yes"); code != exitcode.Failed {
-			t.Errorf("%s: exit code %d", bad, code)
-		}
 	}
 }
 

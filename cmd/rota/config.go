@@ -2,10 +2,7 @@ package main
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
@@ -98,44 +95,6 @@ func effectiveText(path string, o config.Options) ([]byte, error) {
 	return nil, err
 }
 
-// loadOnce reads a configuration for a command that needs it only once, so path may be a pipe.
-func loadOnce(path string, o config.Options) (*config.Config, error) {
-	o = build.WithKinds(o)
-	if isPipe(path) {
-		text, err := readPipe(path, source.MaxSize)
-		if err != nil {
-			return nil, err
-		}
-		return config.Parse("input", text, o)
-	}
-	cfg, err := config.Load(path, o)
-	if err != nil {
-		return nil, explainMissingConfig(path, explainOldConfig(path, err))
-	}
-	return cfg, nil
-}
-
-// readOnce returns the text of a configuration. Like loadOnce, it also reads pipes.
-func readOnce(path string) ([]byte, error) {
-	b, err := readInput(path, source.MaxSize)
-	if err != nil && !isPipe(path) {
-		return nil, explainMissingConfig(path, err)
-	}
-	return b, err
-}
-
-// explainMissingConfig returns err, or an error with advice if there is no configuration at path.
-func explainMissingConfig(path string, err error) error {
-	if isPipe(path) {
-		return errors.New("rota rereads its configuration while it runs, so standard input and pipes cannot be used: save the configuration in a file")
-	}
-	if _, missing := os.Stat(path); errors.Is(missing, fs.ErrNotExist) {
-		return fmt.Errorf("%s: there is no such file: create it (the README has an example), or name another file with --config. "+
-			"`rota demo` needs no configuration", path)
-	}
-	return err
-}
-
 func newFmtCommand(ui *console, g *globals) *cobra.Command {
 	var diff, write bool
 	c := &cobra.Command{
@@ -177,5 +136,23 @@ func newFmtCommand(ui *console, g *globals) *cobra.Command {
 		_, err = ui.out.Write(text)
 		return err
 	}
+	return c
+}
+
+func newSchemaCommand(ui *console) *cobra.Command {
+	var tests bool
+	c := &cobra.Command{
+		Use: "schema", Short: "Print the JSON Schema of the configuration", Args: cobra.NoArgs,
+		Long: "Print the JSON Schema of the configuration, for editors: # yaml-language-server: $schema=rota.schema.json",
+		RunE: func(*cobra.Command, []string) error {
+			schema := config.Schema(build.WithKinds(config.Options{}))
+			if tests {
+				schema = config.TestsSchema()
+			}
+			_, err := ui.out.Write(schema)
+			return err
+		},
+	}
+	c.Flags().BoolVar(&tests, "tests", false, "print the schema of the test files that rota test reads")
 	return c
 }

@@ -3,14 +3,16 @@
 //
 // # Files
 //
-//   - What all commands share: main.go, input.go, output.go, help.go, habits.go, man*.go, libdns*.go
-//   - First steps: demo.go, init.go, doctor.go, migrate.go
-//   - Running: run.go, agent.go
-//   - Status: status.go, explain.go, whatif.go, check.go, top.go, get.go, events.go, incidents.go, replay.go, propagation.go, dig.go, login.go
-//   - Overrides and freezes: override.go, drain.go, reboot.go, failover.go, shift.go, freeze.go
-//   - Configuration and descriptions: config.go, service.go, validate.go, reload.go, notify.go, secret.go, schema.go, version.go
-//   - Simulated failures: test*.go
-//   - Records in the DNS: apply.go, records.go, ownership.go, remove.go, provider*.go, dnssec*.go
-//   - The cluster: cluster.go, clustersystemd.go, membership.go, token.go, rotateca.go, downgrade.go, snapshot.go
-//   - Commands for the hosts of endpoints: register.go, report.go
+//   - The list of commands, their global flags, `rota version` and `rota openapi`: main.go
+//   - What commands read and print: input.go, output.go
+//   - Help, aliases, completion and manual pages: help.go, man*.go
+//   - Start: demo.go, init.go, doctor.go, run.go, migrate.go
+//   - What is wrong, and why: status.go, explain.go, check.go, top.go, get.go, events.go, replay.go, propagation.go,
+//     dig.go, login.go
+//   - Overrides and freezes: override.go (maint, force), drain.go (also ready), failover.go, shift.go, freeze.go
+//   - Configuration: validate.go, test.go, reload.go, config.go (also fmt, schema), service.go, notify.go, secret.go
+//   - Records in the DNS: records.go (also drift, remove), records_apply.go (also plan, refresh), records_import.go
+//     (also release), dnssec.go, provider.go, libdns*.go
+//   - The cluster: cluster.go, cluster_join.go (also bootstrap, token), cluster_snapshot.go (also downgrade)
+//   - Commands for other machines: agent.go, register.go, report.go
 package main

@@ -10,13 +10,18 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/miekg/dns"
+
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/firststeps"
+	"github.com/rota-dns/rota/internal/node/direct"
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/readiness"
@@ -158,31 +163,6 @@ func TestDoctorHelpPromisesNoFailover(t *testing.T) {
 // ownDataDir keeps `rota doctor` from asking a node that runs on this machine.
 func ownDataDir(t *testing.T) string { return "node: {name: ams, data_dir: '" + t.TempDir() + "'}\n" }
 
-// doctorsMachine replaces the addresses of this machine, which may be among those of the tests' endpoints.
-var doctorsMachine = []netip.Addr{netip.MustParseAddr("203.0.113.5")}
-
-// networkWith returns a network in which all delegations lead to the port of a server.
-func networkWith(s *peers.NameServer) doctorNetwork {
-	return doctorNetwork{Port: netip.MustParseAddrPort(s.Addr()).Port(), Addresses: doctorsMachine}
-}
-
-// probeByAddress replaces the network: the tens in the last byte of an address choose its result.
-func probeByAddress(_ context.Context, _ *config.Config, t rota.Target) status.Probe {
-	selfSigned := readiness.Probe{Certificate: readiness.Certificate{Fault: readiness.CertificateSelfSigned}}
-	expiring := readiness.Probe{Certificate: readiness.Certificate{NotBefore: time.Now().AddDate(0, 0, -88), NotAfter: time.Now().AddDate(0, 0, 2)}}
-	return []status.Probe{
-		{Observation: rota.Observation{Status: rota.Up}},
-		{Observation: rota.Observation{Status: rota.Down, Class: rota.ClassRefused, Reason: "refused"}},
-		{Observation: rota.Observation{Status: rota.Down, Class: rota.ClassCertificate, Reason: "self-signed"}, Evidence: selfSigned},
-		{Observation: rota.Observation{Class: rota.ClassUnroutable, Reason: "no route"}},
-		{Observation: rota.Observation{Status: rota.Up}, Evidence: readiness.Probe{Redirect: "https://a.test/"}},
-		{Observation: rota.Observation{Status: rota.Down, Class: rota.ClassStatus, Reason: "status 502"}, Evidence: readiness.Probe{HTTPStatus: 502}},
-		{Observation: rota.Observation{Status: rota.Down, Class: rota.ClassStatus, Reason: "status 404"}, Evidence: readiness.Probe{HTTPStatus: 404}},
-		{Observation: rota.Observation{Status: rota.Up}, Evidence: expiring},
-		{Observation: rota.Observation{Class: rota.ClassPermission, Reason: "this user may not run the check"}},
-	}[t.Address.As16()[15]/10]
-}
-
 // `rota doctor` finds no problem only if its calculation ends in a failover, and fails only if there could never be one.
 func TestDoctorTriesAFailover(t *testing.T) {
 	testhelp.Long(t)
@@ -229,6 +209,421 @@ func TestDoctorTriesAFailover(t *testing.T) {
 		code := a.main(t.Context(), []string{"doctor", "--config=" + path, "--resolver=127.0.0.1:1"}) // it is not asked
 		if (code == exitcode.Found) != (c.ends == fault) || !strings.Contains(out.String(), c.ends) || !strings.Contains(out.String(), c.says) {
 			t.Errorf("%+v: exit %d\n%s", c, code, out.String())
+		}
+	}
+}
+
+// doctorWith runs `rota doctor` for the text of a configuration.
+func doctorWith(t *testing.T, b *peers.NameServer, once onceFunc, text string, flags ...string) (string, int) {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "rota.yaml")
+	if err := os.WriteFile(path, []byte("api: {listen: ''}\n"+ownDataDir(t)+text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return runWith(t, b, once, append([]string{"doctor", "--config=" + path}, flags...)...)
+}
+
+// A real BIND grants a part of what a failover changes. Each gap is named, and a grant that is just enough passes.
+func TestDoctorTriesTheWholeUpdate(t *testing.T) {
+	t.Parallel()
+	const (
+		ipv4     = "endpoints: [192.0.2.1, 192.0.2.2]"
+		ipv6     = "endpoints: ['2001:db8::1', '2001:db8::2']"
+		both     = "endpoints: [192.0.2.1, 192.0.2.2, '2001:db8::1', '2001:db8::2']"
+		fallback = ipv4 + ", safety: {on_all_down: fallback, fallback: {cname: sorry.example.net}}"
+		registry = "ownership: {registry: txt}\n"
+		onlyA    = "name www.ZONE. A"
+	)
+	cases := []struct {
+		service, more, publisher string
+		names                    int // further services before www
+		grants                   []string
+		refused                  string
+	}{
+		{service: ipv4, grants: []string{onlyA}},
+		{service: ipv6, grants: []string{"name www.ZONE. AAAA"}},
+		{service: both, grants: []string{onlyA}, refused: "grant KEY name www.ZONE. AAAA;"},
+		{service: fallback, grants: []string{onlyA}, refused: "may not change www.ZONE CNAME"},
+		{service: fallback, grants: []string{onlyA + " CNAME"}},
+		{service: ipv4 + ", records: {https: {alpn: [h2]}}", grants: []string{onlyA}, refused: "may not change www.ZONE HTTPS"},
+		{service: ipv4, more: registry, grants: []string{onlyA, "name _rota.a-www.ZONE. TXT"}},
+		{service: both, more: registry, grants: []string{onlyA + " AAAA", "name _rota.a-www.ZONE. TXT"}, refused: "_rota.aaaa-www.ZONE TXT"},
+		{service: ipv4, names: 250, grants: []string{"subdomain many.ZONE. A"}, refused: "may not change www.ZONE A"},
+		{service: ipv4, names: 250, grants: []string{"subdomain many.ZONE. A", onlyA}},
+		// nsupdate cannot ask for a right, so --write has to find these gaps.
+		{service: both, publisher: "nsupdate", grants: []string{onlyA}, refused: "www.ZONE AAAA"},
+		{service: both, publisher: "nsupdate", grants: []string{onlyA + " AAAA"}},
+		{service: both, publisher: "nsupdate", grants: []string{"zonesub A TXT"}, refused: `step "add IPv6"`},
+		{service: both, publisher: "nsupdate", grants: []string{"zonesub A AAAA TXT"}},
+	}
+	zoneOf := func(i int) string { return fmt.Sprintf("z%d.test", i) }
+	var zones []peers.Zone
+	for i, c := range cases {
+		z := peers.Zone{Name: zoneOf(i) + "."}
+		if c.publisher != "" {
+			z.Text = "www 30 A 192.0.2.1\nwww 30 AAAA 2001:db8::1\n"
+		}
+		for _, grant := range append(c.grants, "name _rota.ZONE. TXT") {
+			z.Grants = append(z.Grants, strings.ReplaceAll(grant, "ZONE", zoneOf(i)))
+		}
+		zones = append(zones, z)
+	}
+	b := peers.Start(t, peers.BIND, peers.Config{Zones: zones})
+	key := peers.KeyFile(t)
+	for i, c := range cases {
+		publisher := "type: rfc2136"
+		if c.publisher != "" {
+			program, err := exec.LookPath(c.publisher)
+			if err != nil {
+				t.Fatal(err)
+			}
+			publisher = "type: nsupdate, command: " + program
+		}
+		text := fmt.Sprintf("keys: {rota: {file: '%s'}}\npublish: {bind: {%s, servers: ['%s'], key: rota, proof: off}}\n", key, publisher, b.Addr())
+		const common = "check: 'tcp://{}:1', publish: bind, "
+		text += c.more + "services:\n  www.ZONE: {" + common + c.service + "}\n"
+		for n := range c.names {
+			text += fmt.Sprintf("  n%d.many.ZONE: {%s}\n", n, common+ipv4)
+		}
+		inZone := strings.NewReplacer("ZONE", zoneOf(i)).Replace
+		records := func() []string {
+			return slices.DeleteFunc(b.Dump(zones[i].Name), func(line string) bool { return strings.Contains(line, "SOA") })
+		}
+		before := records()
+		out, code := doctorWith(t, b, alwaysUp, inZone(text), "--write")
+		if (code == exitcode.Found) != (c.refused != "") || code == exitcode.Failed || !strings.Contains(out, inZone(c.refused)) {
+			t.Errorf("%+v: exit %d with\n%s", c, code, out)
+		}
+		if after := records(); !slices.Equal(after, before) {
+			t.Errorf("%+v: the zone had %q, and has %q", c, before, after)
+		}
+	}
+
+	for endpoints, want := range map[string]int{"192.0.2.1,192.0.2.2": 0, "192.0.2.1,2001:db8::1": exitcode.Failed} {
+		out, code := runWith(t, b, alwaysUp, "init", "www.z0.test", "--endpoint="+endpoints, "--key="+key, "--server="+b.Addr(), "--output=-")
+		if code != want || strings.Contains(out, "may not change www.z0.test AAAA") != (want != 0) {
+			t.Errorf("rota init with %s: exit %d with\n%s", endpoints, code, out)
+		}
+	}
+}
+
+// `rota doctor` names a record that points to an endpoint and has no failover. That is no problem of the services.
+func TestDoctorNamesOtherRecords(t *testing.T) {
+	t.Parallel()
+	b := peers.Start(t, peers.BIND, peers.Config{Zones: []peers.Zone{
+		{Name: "example.org.", Text: "www A 192.0.2.1\nshop A 192.0.2.1\nblog CNAME www\n"},
+	}})
+	const service = "api: {listen: \"\"}\nservices:\n  www.example.org:\n    endpoints: [192.0.2.1, 192.0.2.2]\n" +
+		"    check: http://{}/\n    publish: rfc2136://%s/example.org?key=file:%s\n"
+	path := filepath.Join(t.TempDir(), "rota.yaml")
+	if err := os.WriteFile(path, fmt.Appendf(nil, service, b.Addr(), peers.KeyFile(t)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var out bytes.Buffer
+	a := &app{out: &out, err: &out, getenv: func(string) string { return "" }, now: time.Now, once: probeByAddress}
+	code := a.main(t.Context(), []string{"doctor", "--config=" + path, "--resolver=" + b.Addr()})
+	const want = "note: zone example.org: other records also point to 192.0.2.1, and have no failover: shop.example.org;"
+	if code != 0 || !strings.Contains(out.String(), want) {
+		t.Errorf("exit %d, want 0 and %q in\n%s", code, want, &out)
+	}
+}
+
+// The status of a real probe reaches `rota doctor` and `rota init`. A 404 means that the check is wrong, whereas a 502
+// may end when the application is started.
+func TestHTTPStatusReachesTheCommands(t *testing.T) {
+	t.Parallel()
+	for httpStatus, want := range map[int]int{http.StatusNotFound: exitcode.Found, http.StatusBadGateway: exitcode.OK} {
+		web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(httpStatus) }))
+		t.Cleanup(web.Close)
+		at := netip.MustParseAddrPort(web.Listener.Addr().String())
+		check := fmt.Sprintf("http://{}:%d/", at.Port())
+		once := func(ctx context.Context, cfg *config.Config, target rota.Target) status.Probe {
+			if target.Check.Port != at.Port() { // the comparison also asks ports 80 and 443, which are not this test's
+				return status.Probe{Observation: rota.Observation{Status: rota.Down, Class: rota.ClassRefused, Reason: "connect: refused"}}
+			}
+			target.Address = at.Addr() // one server stands for all endpoints
+			return direct.ProbeOnce(ctx, cfg, target)
+		}
+
+		j := judges{t: t, path: filepath.Join(t.TempDir(), "rota.yaml")}
+		j.write("api: {listen: ''}\n" + ownDataDir(t) +
+			"dns: {listen: '127.0.0.1:0', zones: {test: {ns: [ns.example], delegated: false}}}\n" +
+			"services: {a.test: {endpoints: [192.0.2.1, 192.0.2.2], check: '" + check + "'}}\n")
+		var out bytes.Buffer
+		a := &app{out: &out, err: &out, getenv: func(string) string { return "" }, now: time.Now, once: once}
+		a.network = doctorNetwork{Addresses: doctorsMachine}
+		args := []string{"doctor", "--config=" + j.path, "--resolver=" + at.String()} // the resolver is not asked
+		if code := a.main(t.Context(), args); code != want {
+			t.Errorf("status %d: exit %d, want %d\n%s", httpStatus, code, want, &out)
+		}
+
+		service := firststeps.Service{Name: "a.test.", Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}
+		trial, err := direct.TryCheck(t.Context(), service, check, t.TempDir(), once)
+		if err != nil || trial.Answers[0].HTTPStatus != httpStatus {
+			t.Errorf("status %d: the trial of rota init is %+v, %v", httpStatus, trial, err)
+		}
+	}
+}
+
+// redirectingWWW replaces servers that redirect www.example.org to a host name, or to none if that is empty.
+func redirectingWWW(to string) onceFunc {
+	return func(_ context.Context, _ *config.Config, t rota.Target) status.Probe {
+		p := status.Probe{Observation: rota.Observation{Status: rota.Up}}
+		if t.Check.Host == "www.example.org" && to != "" {
+			p.Received = "HTTP/1.1 301 Moved Permanently\r\nLocation: https://" + to + "/\r\n"
+		}
+		return p
+	}
+}
+
+func TestDoctorDoubtsARedirectToANameWithoutFailover(t *testing.T) {
+	t.Parallel()
+	const records = "@ A 192.0.2.1\nwww 30 A 192.0.2.1\napi 30 A 192.0.2.1\nshop A 192.0.2.1\nalias CNAME www\n" +
+		"step CNAME shop\nfar A 192.0.2.9\n"
+	zones := []peers.Zone{{Name: "example.org.", Text: records}, {Name: "other.org.", Text: "@ A 192.0.2.1\n"}}
+	b := peers.Start(t, peers.BIND, peers.Config{Zones: zones})
+	for _, c := range []struct {
+		host, redirect, keys  string
+		isDoubt, advisesCNAME bool
+	}{
+		{host: "example.org", redirect: "example.org", isDoubt: true},
+		{host: "other.org", redirect: "other.org"}, // it may be an ALIAS record
+		{host: "shop.example.org", redirect: "shop.example.org", isDoubt: true, advisesCNAME: true},
+		{host: "step.example.org", redirect: "step.example.org", isDoubt: true, advisesCNAME: true},
+		{host: "example.org", redirect: "example.org", keys: "accept_risks: [write]"},
+		{host: "example.org"},
+		{host: "example.org", redirect: "login.example.org"},
+		{host: "far.example.org", redirect: "far.example.org", advisesCNAME: true},
+		{host: "alias.example.org", redirect: "alias.example.org"},
+		{host: "api.example.org", redirect: "api.example.org"},
+	} {
+		text := twoNames(t, b, "example.org", "192.0.2.1", "192.0.2.2", c.keys)
+		text = strings.ReplaceAll(text, "'https://{}/'", "{type: https, host: "+c.host+"}")
+		out, code := doctorWith(t, b, redirectingWWW(c.redirect), text, "--strict")
+		isDoubt := code == exitcode.Found && strings.Contains(out, "`rota init "+c.host+" --add` and the same servers")
+		if isDoubt != c.isDoubt || (code != 0) != c.isDoubt || strings.Contains(out, c.host+". CNAME") != c.advisesCNAME {
+			t.Errorf("%+v: exit %d\n%s", c, code, out)
+		}
+	}
+}
+
+// A provider may answer for an apex with the addresses of a service, although the zone has no address there.
+func TestDoctorTrustsThePublisherAboutARedirectTarget(t *testing.T) {
+	t.Parallel()
+	const records = "www 30 A 192.0.2.1\napi 30 A 192.0.2.1\n"
+	primary := peers.Start(t, peers.BIND, peers.Config{Zones: []peers.Zone{{Name: "example.org.", Text: records}}})
+	public := peers.Start(t, peers.BIND, peers.Config{Zones: []peers.Zone{{Name: "example.org.", Text: records + "@ A 192.0.2.1\n"}}})
+	text := twoNames(t, primary, "example.org", "192.0.2.1", "192.0.2.2", "")
+	text = strings.ReplaceAll(text, "'https://{}/'", "{type: https, host: example.org}")
+	if out, code := doctorWith(t, public, redirectingWWW("example.org"), text, "--strict"); code != 0 {
+		t.Errorf("exit %d\n%s", code, out)
+	}
+}
+
+func TestDoctorSparesRedirectsThatHarmNoFailover(t *testing.T) {
+	t.Parallel()
+	const records = "www 30 A 192.0.2.1\n* 30 A 192.0.2.1\n"
+	b := peers.Start(t, peers.BIND, peers.Config{Zones: []peers.Zone{{Name: "example.org.", Text: records}}})
+	for name, text := range map[string]string{
+		"a wildcard service": strings.Replace(twoNames(t, b, "example.org", "192.0.2.1", "192.0.2.2", ""), "api.example.org", "'*.example.org'", 1),
+		"a single server":    strings.ReplaceAll(twoNames(t, b, "example.org", "192.0.2.1", "'2001:db8::1'", ""), ", priority: 2", ""),
+	} {
+		text = strings.ReplaceAll(text, "'https://{}/'", "{type: https, host: shop.example.org}")
+		if out, code := doctorWith(t, b, redirectingWWW("shop.example.org"), text, "--strict"); code != 0 {
+			t.Errorf("%s: exit %d\n%s", name, code, out)
+		}
+	}
+}
+
+// doctorAt runs `rota doctor --strict`. public is both the resolver and the server to which the delegations lead.
+func doctorAt(t *testing.T, public *peers.NameServer, text string, flags ...string) (findings []firststeps.Finding, code int) {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "rota.yaml")
+	if err := os.WriteFile(path, []byte("api: {listen: ''}\n"+ownDataDir(t)+text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var out, errs bytes.Buffer
+	a := &app{out: &out, err: &errs, getenv: func(string) string { return "" }, now: time.Now, network: networkWith(public)}
+	a.once = func(ctx context.Context, cfg *config.Config, target rota.Target) status.Probe {
+		if strings.HasPrefix(target.Address.String(), "192.0.2.") {
+			return probeByAddress(ctx, cfg, target)
+		}
+		return status.Probe{Observation: rota.Observation{Status: rota.Up}}
+	}
+	args := []string{"doctor", "--strict", "-o", "json", "--config=" + path, "--resolver=" + public.Addr()}
+	code = a.main(t.Context(), append(args, flags...))
+	if err := json.Unmarshal(out.Bytes(), &findings); err != nil {
+		t.Fatalf("%v in\n%s%s", err, &out, &errs)
+	}
+	return findings, code
+}
+
+// failingCauses lists the causes of the faults and doubts. A fault has an exclamation mark. A doubt about a condition
+// that was not tried has a question mark, and no test expects such a doubt.
+func failingCauses(findings []firststeps.Finding) string {
+	var out []string
+	for _, f := range findings {
+		if f.Fault {
+			out = append(out, string(f.Cause)+"!")
+		} else if f.Doubt && f.NotTried {
+			out = append(out, "?"+string(f.Condition))
+		} else if f.Doubt {
+			out = append(out, string(f.Cause))
+		}
+	}
+	slices.Sort(out)
+	return strings.Join(out, " ")
+}
+
+// twoNames returns a configuration with two names, which share the findings about their zone.
+func twoNames(t *testing.T, primary *peers.NameServer, zone, main, standby, keys string) string {
+	service := fmt.Sprintf("{endpoints: [%s, {address: %s, priority: 2}], check: 'https://{}/', publish: bind, %s}", main, standby, keys)
+	return fmt.Sprintf("keys: {rota: {file: '%s'}}\n", peers.KeyFile(t)) +
+		fmt.Sprintf("publish: {bind: {type: rfc2136, servers: ['%s'], key: rota, proof: {within: 1s}}}\n", primary.Addr()) +
+		fmt.Sprintf("services: {www.%s: %s, api.%[1]s: %[2]s}\n", zone, service)
+}
+
+func fenceLine(seq uint64) string {
+	return "_rota 60 TXT " + provider.Fence{Owner: "ams", Epoch: 1, Seq: seq, By: "1"}.RRset("").Data[0] + "\n"
+}
+
+// Each link of a failover is broken once, with real name servers. Its cause is the only finding.
+func TestDoctorNamesTheBrokenLink(t *testing.T) {
+	t.Parallel()
+	const records = "www 30 A 192.0.2.1\napi 30 A 192.0.2.1\n"
+	primary := peers.Start(t, peers.BIND, peers.Config{Zones: []peers.Zone{
+		{Name: "moved.org.", Text: records + fenceLine(2)},
+		{Name: "stuck.org.", Text: records},
+		{Name: "untried.org.", Text: records},
+		{Name: "local.test.", Text: records},
+		{Name: "copied.org.", Text: records + fenceLine(1)},
+	}})
+	public := peers.Start(t, peers.BIND, peers.Config{Zones: []peers.Zone{
+		{Name: "example.org.", Text: records},
+		{Name: "closed.org.", Text: records, Closed: true},
+		{Name: "moved.org.", Text: records + fenceLine(1)}, // all else was copied, even the SOA record
+		{Name: "stuck.org.", Text: records},
+		{Name: "untried.org.", Text: records},
+		{Name: "copied.org.", Primary: primary.Addr()},
+	}})
+	for deadline := time.Now().Add(time.Minute); len(public.Lookup("www.copied.org.", dns.TypeA)) == 0; time.Sleep(50 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the secondary has not transferred the zone")
+		}
+	}
+	const main, standby = "192.0.2.1", "192.0.2.2"
+	usual := func(main, standby, keys string) string {
+		return twoNames(t, public, "example.org", main, standby, keys)
+	}
+	withoutProof := strings.Replace(twoNames(t, primary, "untried.org", main, standby, ""), "{within: 1s}", "off", 1)
+	type testCase struct{ config, flags, want string }
+	cases := map[string]testCase{
+		"nothing":                         {usual(main, standby, ""), "--write", ""},
+		"a secondary in step":             {twoNames(t, primary, "copied.org", main, standby, "") + "ownership: {owner: ams}\n", "", ""},
+		"a server not tried":              {twoNames(t, primary, "untried.org", main, standby, ""), "", ""},
+		"a slow check":                    {usual(main, standby, "interval: 10m"), "", "slow_check"},
+		"a resolver that does not answer": {withoutProof, "--resolver=127.0.0.1:1", ""},
+		"a resolver without the zone":     {strings.ReplaceAll(withoutProof, "untried.org", "local.test"), "", ""},
+		"only a redirect":                 {usual("192.0.2.40", "192.0.2.41", ""), "", "only_redirect"},
+		"the certificate":                 {usual(main, "192.0.2.70", ""), "", "certificate_ends"},
+		"the uplink":                      {usual(main, standby, "") + "vantage: {uplink: {checks: ['tcp://192.0.2.10:443']}}\n", "", "uplink_never_up"},
+		"a refused key":                   {twoNames(t, public, "closed.org", main, standby, ""), "", "cannot_write!"},
+		"a moved domain":                  {twoNames(t, primary, "moved.org", main, standby, "") + "ownership: {owner: ams}\n", "", "not_delegated!"},
+		"a stuck secondary":               {twoNames(t, primary, "stuck.org", main, standby, ""), "--write", "secondary_behind"},
+		"a long TTL":                      {usual(main, standby, "ttl: 1d"), "", "long_ttl"},
+		"a TTL that is chosen":            {usual(main, standby, "ttl: 1d, accept_risks: [ttl]"), "", ""},
+		"all on the standby":              {usual(main, doctorsMachine[0].String(), ""), "", ""},
+		// The name server listens on loopback, so it fails together with the only node.
+		"all on the main server": {usual(doctorsMachine[0].String(), standby, ""), "", "node_on_endpoint primary_on_endpoint servers_on_endpoint"},
+	}
+	for name, c := range cases {
+		findings, code := doctorAt(t, public, c.config, strings.Fields(c.flags)...)
+		if got := failingCauses(findings); got != c.want || (code == exitcode.Found) != (c.want != "") {
+			t.Errorf("%s: exit %d with the causes %q, want %q:\n%v", name, code, got, c.want, findings)
+		}
+	}
+}
+
+// With a key for only rota's names, --write makes a real change, and leaves the zone as it was.
+func TestDoctorWritesWithANarrowKey(t *testing.T) {
+	t.Parallel()
+	texts := map[string]string{"owned.org.": "www 30 A 192.0.2.1\n" + fenceLine(1), "new.org.": "www 3600 A 192.0.2.1\n", "empty.org.": ""}
+	var zones []peers.Zone
+	for zone, text := range texts {
+		zones = append(zones, peers.Zone{Name: zone, Text: text, Only: []string{"www." + zone, "api." + zone, "_rota." + zone}})
+	}
+	b := peers.Start(t, peers.BIND, peers.Config{Zones: zones})
+	withoutSOA := func(zone string) []string {
+		return slices.DeleteFunc(b.Dump(zone), func(record string) bool { return strings.Contains(record, "SOA") })
+	}
+	for zone := range texts {
+		before, serial := withoutSOA(zone), b.Serial(zone)
+		text := twoNames(t, b, strings.TrimSuffix(zone, "."), "192.0.2.1", "192.0.2.2", "") + "ownership: {owner: ams}\n"
+		findings, code := doctorAt(t, b, text, "--write")
+		isAboutWriting := func(f firststeps.Finding) bool { return f.Condition == rota.ConditionWrite }
+		if code != 0 || slices.ContainsFunc(findings, isAboutWriting) {
+			t.Errorf("%s: exit %d, %v", zone, code, findings)
+		}
+		if after := withoutSOA(zone); !slices.Equal(before, after) || b.Serial(zone) != serial+2 {
+			t.Errorf("%s: the serial went from %d to %d, and the records from %q to %q", zone, serial, b.Serial(zone), before, after)
+		}
+	}
+}
+
+// A name with one endpoint has no failover to judge, but a key that may not write it remains a problem.
+func TestDoctorReportsTheKeyOfASingleEndpoint(t *testing.T) {
+	t.Parallel()
+	b := peers.Start(t, peers.BIND, peers.Config{Zones: []peers.Zone{{Name: "example.org.", Closed: true}}})
+	text := fmt.Sprintf("services: {www.example.org: {endpoints: [192.0.2.1], publish: 'rfc2136://%s/example.org?key=file:%s'}}\n", b.Addr(), peers.KeyFile(t))
+	if findings, _ := doctorAt(t, b, text); failingCauses(findings) != string(readiness.CannotWrite)+"!" {
+		t.Errorf("%v", findings)
+	}
+}
+
+// The zone's list gives the other names of a service, and shows that the DNS would refuse a fallback.
+func TestDoctorUsesTheRecordsOfTheZone(t *testing.T) {
+	t.Parallel()
+	const records = "www 30 A 192.0.2.1\nwww TXT beside\nshop CNAME www\n"
+	b := peers.Start(t, peers.BIND, peers.Config{Zones: []peers.Zone{{Name: "example.org.", Text: records}}})
+	lacksShop := func(_ context.Context, _ *config.Config, target rota.Target) status.Probe {
+		p := status.Probe{Observation: rota.Observation{Status: rota.Up}, Received: "HTTP/1.1 200 OK"}
+		if target.Address.String() == "192.0.2.2" && target.Check.Host == "shop.example.org" {
+			p.Received = "HTTP/1.1 404 Not Found"
+		}
+		return p
+	}
+	text := twoNames(t, b, "example.org", "192.0.2.1", "192.0.2.2", "safety: {on_all_down: fallback, fallback: {cname: b.example}}")
+	var out string
+	var code int
+	testhelp.Until(t, "the refusal of the fallback is found", func() bool { // that search gives up after a second
+		out, code = doctorWith(t, b, lacksShop, strings.ReplaceAll(text, "https:", "http:"), "--strict")
+		return strings.Contains(out, "would be refused: www.example.org")
+	})
+	const want = "shop.example.org: for / on port 80, 192.0.2.2 answers with status 404"
+	if code != exitcode.Found || !strings.Contains(out, want) || strings.Contains(out, "refused: api") {
+		t.Errorf("want %q, got exit %d with\n%s", want, code, out)
+	}
+}
+
+// What this machine cannot see of the clients' way to a service is listed, and is no doubt.
+func TestDoctorListsGapsInTheWayOfClients(t *testing.T) {
+	t.Parallel()
+	const records = "www 30 A 192.0.2.1\napi 30 A 192.0.2.1\nshop CNAME step\nstep CNAME www\nforgotten A 192.0.2.1\n"
+	b := peers.Start(t, peers.BIND, peers.Config{Zones: []peers.Zone{{Name: "example.org.", Text: records}}})
+	for host, lacksAlias := range map[string]bool{"api": false, "shop": false, "forgotten": true, "absent": true} {
+		text := twoNames(t, b, "example.org", "192.0.2.1", "192.0.2.2", "")
+		text = strings.ReplaceAll(text, "'https://{}/'", "{type: https, host: "+host+".example.org}")
+		findings, code := doctorAt(t, b, text, "--write")
+		lists := func(words string) bool {
+			return slices.ContainsFunc(findings, func(f firststeps.Finding) bool { return f.NotTried && strings.Contains(f.Text, words) })
+		}
+		if code != 0 || lists("no CNAME record") != lacksAlias || !lists("only the view that this machine gets") {
+			t.Errorf("%s: exit %d, %v", host, code, findings)
+		}
+		cure := "if clients use that name, they need `" + host + ".example.org. CNAME api.example.org.` to follow a failover; " +
+			"do not add that record if the name must always lead to one particular server"
+		if slices.ContainsFunc(findings, func(f firststeps.Finding) bool { return f.Cure == cure }) != lacksAlias {
+			t.Errorf("%s: %v, want the cure %q only without an alias", host, findings, cure)
 		}
 	}
 }

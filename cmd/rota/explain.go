@@ -2,8 +2,10 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
+	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
@@ -140,6 +142,93 @@ func newExplainCommand(ui *console, g *globals) *cobra.Command {
 		return ui.printf("%sAdd -v for votes and probes.\n", humanize.CheckText(text.String()))
 	})
 	return c
+}
+
+func showWhatIf(ctx context.Context, ui *console, g *globals, f format, in api.WhatIfRequest) error {
+	out, err := askWhatIf(ctx, g, in)
+	if err != nil {
+		return err
+	}
+	return ui.show(f, out, func(b *strings.Builder) { view.WriteForecast(b, out) })
+}
+
+// askWhatIf has a path of its own, so that an older node cannot take the question for a command.
+func askWhatIf(ctx context.Context, g *globals, in api.WhatIfRequest) (*api.Forecast, error) {
+	var out api.Forecast
+	if err := g.ask(ctx, http.MethodPost, "/api/v1/what-if", nil, in, &out); err != nil {
+		return nil, explainOldNode(err, "simulate")
+	}
+	return &out, nil
+}
+
+// briefExplanationText writes the answer with its reason, one line for each endpoint, and one for each publisher.
+func briefExplanationText(x status.Explained, only netip.Addr, now time.Time) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "%s%s\n  because %s\n\n", answerLine(x), since(x.Changed, now), x.Summary)
+	if len(x.Endpoints) > 0 {
+		briefEndpoints(x.Endpoints, x.AnswerCuts, only).Write(&b, true, true)
+		b.WriteByte('\n')
+	}
+	writeUnexamined(&b, x.Now, only)
+	writePublished(&b, x, true, now)
+	return b.String()
+}
+
+// writeUnexamined writes what the checks did not examine. Endpoints with the same gap share one line.
+func writeUnexamined(b *strings.Builder, checks []status.CheckView, only netip.Addr) {
+	type gap struct{ check, text string }
+	var gaps []gap
+	addresses := map[gap][]string{}
+	for _, c := range checks {
+		if c.Probes == nil || c.Probes.Unexamined == "" || only.IsValid() && c.Address != only {
+			continue
+		}
+		g := gap{c.Check, c.Probes.Unexamined}
+		if addresses[g] == nil {
+			gaps = append(gaps, g)
+		}
+		addresses[g] = append(addresses[g], c.Address.String())
+	}
+	for _, g := range gaps {
+		fmt.Fprintf(b, "check %s of %s: %s\n", g.check, humanize.Few(addresses[g], ", "), g.text)
+	}
+}
+
+// briefEndpoints returns a table of endpoints. It has a setting only if the endpoints differ in it: otherwise the setting explains nothing.
+func briefEndpoints(all []explain.EndpointExplanation, cuts status.AnswerCuts, only netip.Addr) *view.Table {
+	type endpoint = explain.EndpointExplanation
+	type column struct {
+		head string
+		cell func(endpoint) string
+	}
+	settings := slices.DeleteFunc([]column{
+		{"HOST", func(e endpoint) string { return e.Name.Short() }},
+		{"NODE", func(e endpoint) string { return e.Node }},
+		{"SITE", func(e endpoint) string { return e.Site }},
+		{"PRIORITY", func(e endpoint) string { return fmt.Sprint(e.Priority) }},
+		{"WEIGHT", func(e endpoint) string { return fmt.Sprint(e.Weight) }},
+	}, func(c column) bool {
+		return !slices.ContainsFunc(all, func(e endpoint) bool { return c.cell(e) != c.cell(all[0]) })
+	})
+	columns := slices.Concat([]column{{"ENDPOINT", func(e endpoint) string { return rota.AddressText(e.Address, e.Name) }}}, settings, []column{
+		{"SELECTED", func(e endpoint) string { return view.AnsweredText(e.InAnswer && !cuts.Omits(e.Address.String())) }},
+		{"WHY", func(e endpoint) string { return cmp.Or(e.Brief, e.Why) }}, // older nodes have only Why
+	})
+	t := &view.Table{}
+	for _, c := range columns {
+		t.Head = append(t.Head, c.head)
+	}
+	for _, e := range all {
+		if only.IsValid() && e.Address != only {
+			continue
+		}
+		var row []string
+		for _, c := range columns {
+			row = append(row, c.cell(e))
+		}
+		t.Add(row...)
+	}
+	return t
 }
 
 // explanationText writes an explanation: the answer with its reason, then each endpoint, then the records in the DNS of each publisher.
@@ -396,74 +485,4 @@ func changeReasons(c *status.ChangeView, only netip.Addr) string {
 		return ""
 	}
 	return ": " + humanize.Few(why, "; ")
-}
-
-// briefExplanationText writes the answer with its reason, one line for each endpoint, and one for each publisher.
-func briefExplanationText(x status.Explained, only netip.Addr, now time.Time) string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "%s%s\n  because %s\n\n", answerLine(x), since(x.Changed, now), x.Summary)
-	if len(x.Endpoints) > 0 {
-		briefEndpoints(x.Endpoints, x.AnswerCuts, only).Write(&b, true, true)
-		b.WriteByte('\n')
-	}
-	writeUnexamined(&b, x.Now, only)
-	writePublished(&b, x, true, now)
-	return b.String()
-}
-
-// writeUnexamined writes what the checks did not examine. Endpoints with the same gap share one line.
-func writeUnexamined(b *strings.Builder, checks []status.CheckView, only netip.Addr) {
-	type gap struct{ check, text string }
-	var gaps []gap
-	addresses := map[gap][]string{}
-	for _, c := range checks {
-		if c.Probes == nil || c.Probes.Unexamined == "" || only.IsValid() && c.Address != only {
-			continue
-		}
-		g := gap{c.Check, c.Probes.Unexamined}
-		if addresses[g] == nil {
-			gaps = append(gaps, g)
-		}
-		addresses[g] = append(addresses[g], c.Address.String())
-	}
-	for _, g := range gaps {
-		fmt.Fprintf(b, "check %s of %s: %s\n", g.check, humanize.Few(addresses[g], ", "), g.text)
-	}
-}
-
-// briefEndpoints returns a table of endpoints. It has a setting only if the endpoints differ in it: otherwise the setting explains nothing.
-func briefEndpoints(all []explain.EndpointExplanation, cuts status.AnswerCuts, only netip.Addr) *view.Table {
-	type endpoint = explain.EndpointExplanation
-	type column struct {
-		head string
-		cell func(endpoint) string
-	}
-	settings := slices.DeleteFunc([]column{
-		{"HOST", func(e endpoint) string { return e.Name.Short() }},
-		{"NODE", func(e endpoint) string { return e.Node }},
-		{"SITE", func(e endpoint) string { return e.Site }},
-		{"PRIORITY", func(e endpoint) string { return fmt.Sprint(e.Priority) }},
-		{"WEIGHT", func(e endpoint) string { return fmt.Sprint(e.Weight) }},
-	}, func(c column) bool {
-		return !slices.ContainsFunc(all, func(e endpoint) bool { return c.cell(e) != c.cell(all[0]) })
-	})
-	columns := slices.Concat([]column{{"ENDPOINT", func(e endpoint) string { return rota.AddressText(e.Address, e.Name) }}}, settings, []column{
-		{"SELECTED", func(e endpoint) string { return view.AnsweredText(e.InAnswer && !cuts.Omits(e.Address.String())) }},
-		{"WHY", func(e endpoint) string { return cmp.Or(e.Brief, e.Why) }}, // older nodes have only Why
-	})
-	t := &view.Table{}
-	for _, c := range columns {
-		t.Head = append(t.Head, c.head)
-	}
-	for _, e := range all {
-		if only.IsValid() && e.Address != only {
-			continue
-		}
-		var row []string
-		for _, c := range columns {
-			row = append(row, c.cell(e))
-		}
-		t.Add(row...)
-	}
-	return t
 }

@@ -1,18 +1,29 @@
 package main
 
 import (
+	"bytes"
+	"context"
 	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
-	"github.com/miekg/dns"
-
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/auth"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
+	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
 // When a site dies, only its clients move, and `rota explain --client` says what `rota dig --subnet` gets.
@@ -104,29 +115,187 @@ services:
 	}
 }
 
-func TestScopeLine(t *testing.T) {
+// `rota explain` accepts NAME/ADDRESS like other commands. A name may contain a slash, too.
+func TestExplainOne(t *testing.T) {
+	o, _ := nightOptions()
+	h, a := apiFor(t, o, auth.RoleViewer)
+	srv := httptest.NewServer(h)
+	defer srv.Close()
+	var out bytes.Buffer
+	a.out, a.err = &out, &out
+	explain := func(want int, args ...string) string {
+		t.Helper()
+		out.Reset()
+		if code := a.main(t.Context(), append([]string{"explain", "--addr=" + srv.URL}, args...)); code != want {
+			t.Errorf("%q: exit code %d, want %d\n%s", args, code, want, &out)
+		}
+		return out.String()
+	}
+	one := explain(exitcode.OK, "www.example.org", "192.0.2.11")
+	if got := explain(exitcode.OK, "www.example.org/192.0.2.11"); got != one || !strings.Contains(got, "\n192.0.2.11 ") || strings.Contains(got, "\n192.0.2.10 ") {
+		t.Errorf("%s\nwant\n%s", got, one)
+	}
+	if got := explain(exitcode.Failed, "0/25.2.0.192.in-addr.arpa"); !strings.Contains(got, "0/25.2.0.192.in-addr.arpa") {
+		t.Errorf("%s", got)
+	}
+}
+
+// With an address, `rota explain` shows only that endpoint. Long lists are shortened.
+func TestExplanationIsShort(t *testing.T) {
+	x := status.Explained{Explanation: explain.Explanation{Service: "www.example.org.", Type: rota.TypeA, Index: 7}, Transition: &status.ChangeView{Event: 7}}
+	for i := range 100 {
+		a := netip.AddrFrom4([4]byte{127, 0, 1, byte(i + 1)})
+		x.Answer = append(x.Answer, a.String())
+		x.Transition.Why = append(x.Transition.Why, a.String()+" down")
+	}
+	if text := explanationText(x, netip.Addr{}, t0); !strings.Contains(text, "answers 127.0.1.1 127.0.1.2 … (100)") || !strings.Contains(text, "127.0.1.2 down; … (100)") {
+		t.Errorf("of all:\n%s", text)
+	}
+	text := explanationText(x, netip.MustParseAddr("127.0.1.9"), t0)
+	if !strings.Contains(text, "event 7: 127.0.1.9 down\n") || strings.Contains(text, "127.0.1.10 down") {
+		t.Errorf("of one:\n%s", text)
+	}
+}
+
+// A panic that did not change the answer is shown with its own event, not as the reason of the last change.
+func TestExplanationOfPanic(t *testing.T) {
+	x := status.Explained{
+		Explanation: explain.Explanation{Service: "www.example.org.", Type: rota.TypeA, Index: 7, Changed: t0.Add(-time.Hour)},
+		Transition:  &status.ChangeView{Event: 9, At: t0.Add(-8 * time.Second), Mode: selection.ModeKeep, Was: selection.ModeNormal, Why: []string{"PANIC: 0 of 2 up"}},
+	}
+	want := "  changed 1h ago, event 7\n  mode panic-keep for 8s, event 9: PANIC: 0 of 2 up\n"
+	if text := explanationText(x, netip.Addr{}, t0); !strings.Contains(text, want) {
+		t.Errorf("no %q in\n%s", want, text)
+	}
+}
+
+// A vantage with too few successes has no reason against the endpoint.
+func TestVotes(t *testing.T) {
+	var got []string
+	writeVotes(func(format string, args ...any) { got = append(got, fmt.Sprintf(format, args...)) }, status.CheckView{Votes: []status.VoteView{
+		{Vote: rota.Vote{Vantage: "ams", Status: rota.Unknown, Class: rota.ClassOK, Reason: "status 200"}},
+		{Vote: rota.Vote{Vantage: "fra", Status: rota.Unknown, Class: rota.ClassPermission, Reason: "not permitted here"}},
+	}}, t0)
+	want := []string{"  vote      ams unknown: status 200, too few successes so far", "  vote      fra unknown: not permitted here"}
+	if !slices.Equal(got, want) {
+		t.Errorf("%q", got)
+	}
+}
+
+// If the last probe failed, it is shown only once, even if it ended before its first phase.
+func TestLastProbeIsShownOnce(t *testing.T) {
+	last := rota.Observation{At: t0, Status: rota.Unknown, Class: rota.ClassPermission, Reason: "not permitted here"}
+	before := last
+	before.At = t0.Add(-time.Second)
 	for _, c := range []struct {
-		subnet string
-		scope  int // -1: the reply has no option
-		want   string
+		recent []status.Probe
+		want   int
 	}{
-		{"1.2.3.0/24", -1, "dns.ecs: true"},
-		{"1.2.3.0/24", 0, "to all clients\n"},
-		{"10.1.1.0/24", 8, "rota ignored the subnet"},
-		{"1.2.0.0/16", 23, "the answer for 1.2.0.0/23; other parts"},
-		{"2001:db8:1::1", 32, "all clients in 2001:db8::/32"},
+		{[]status.Probe{{Observation: before}, {Observation: last}}, 1},
+		{[]status.Probe{{Observation: before}}, 2}, // the details of the last one were dropped
 	} {
-		q, _, err := digQuestion([]string{"example.org"}, c.subnet)
-		if err != nil {
-			t.Fatal(err)
+		text := ""
+		writeVotes(func(format string, args ...any) { text += fmt.Sprintf(format, args...) }, status.CheckView{Probes: &status.TargetProbes{
+			Streak: rota.Streak{Last: last}, Recent: c.recent,
+		}}, t0)
+		if got := strings.Count(text, "not permitted here"); got != c.want {
+			t.Errorf("told %d times, want %d: %s", got, c.want, text)
 		}
-		r := new(dns.Msg)
-		if c.scope >= 0 {
-			r = q.Copy()
-			subnetOption(r).SourceScope = uint8(c.scope)
-		}
-		if got := scopeLine(q, r); !strings.Contains(got, c.want) {
-			t.Errorf("%+v: got %q", c, got)
+		if got := strings.Count(text, "took"); got != 1 {
+			t.Errorf("one probe has details, and %d have a duration: %s", got, text)
 		}
 	}
+}
+
+func TestExplainSaysWhatWasNotExamined(t *testing.T) {
+	first, second := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")
+	partly := &status.TargetProbes{Unexamined: "body_not searched only a part"}
+	var x status.Explained
+	x.Now = []status.CheckView{
+		{Check: "web", Address: first, Probes: partly},
+		{Check: "web", Address: second, Probes: partly},
+		{Check: "complete", Address: first, Probes: &status.TargetProbes{}},
+		{Check: "unprobed", Address: first},
+	}
+	for only, want := range map[netip.Addr]string{
+		{}:     "check web of 192.0.2.1, 192.0.2.2: body_not searched only a part\n",
+		second: "check web of 192.0.2.2: body_not searched only a part\n",
+	} {
+		if got := briefExplanationText(x, only, time.Now()); !strings.Contains(got, want) || strings.Count(got, "check ") != 1 {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+// No question changes anything, not even on a node that is too old for it.
+func TestWhatIfCommands(t *testing.T) {
+	o, f := nightOptions()
+	o.Admission = auth.Admission{LocalRole: auth.RoleAdmin}
+	o.Reload = func(context.Context) error { t.Error("a reload"); return nil }
+	o.WhatIf = func(_ context.Context, q api.Question) (*api.Forecast, error) {
+		return &api.Forecast{Notes: []string{fmt.Sprint(q.Names, q.Steps, q.Client, " event:", q.Event != nil, " reload:", q.Reload)}}, nil
+	}
+	s, err := api.New(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	before := f.State()
+	for _, old := range []bool{false, true} {
+		web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if old && r.URL.Path == "/api/v1/what-if" {
+				r.URL.Path = "/api/v1/unknown"
+			}
+			s.Handler().ServeHTTP(w, r)
+		}))
+		defer web.Close()
+		for command, want := range map[string]string{
+			"explain www.example.org --if down=site:ams --if drain=label:a=b --client 203.0.113.7": "[down site:ams drain label:a=b] 203.0.113.7",
+			"reload --dry-run":                                   "reload:true",
+			"drain www.example.org/192.0.2.10 --dry-run":         "event:true",
+			"drain www.example.org/192.0.2.10 --dry-run -o json": `"forecast": {`,
+		} {
+			var out bytes.Buffer
+			a := &app{out: &out, err: &out, getenv: func(string) string { return "" }, version: "v1", now: func() time.Time { return t0 }}
+			code := a.main(t.Context(), strings.Fields(command+" --addr "+web.URL))
+			if old {
+				want = "too old"
+			}
+			if fails := old && !strings.HasPrefix(command, "drain"); (code != 0) != fails || !strings.Contains(out.String(), want) || f.State() != before {
+				t.Errorf("%s, older node: %v: exit code %d\n%s", command, old, code, &out)
+			}
+		}
+	}
+}
+
+// A dry run shows its reply before it waits for a forecast. A replay names an old node as the cause.
+func TestNodeWithoutSimulations(t *testing.T) {
+	out, err := os.Create(filepath.Join(t.TempDir(), "out"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer out.Close()
+	want := func(text string) {
+		if got, _ := os.ReadFile(out.Name()); !strings.Contains(string(got), text) {
+			t.Errorf("want %q in %q", text, got)
+		}
+	}
+	o, _ := nightOptions()
+	o.Admission = auth.Admission{LocalRole: auth.RoleAdmin}
+	s, err := api.New(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/api/v1/what-if" || r.URL.Path == "/api/v1/replay" {
+			want("is DRAIN")
+			r.URL.Path = "/api/v1/unknown"
+		}
+		s.Handler().ServeHTTP(w, r)
+	}))
+	defer web.Close()
+	for _, command := range []string{"drain www.example.org/192.0.2.10 --dry-run", "replay"} {
+		a := &app{out: out, err: out, getenv: func(string) string { return "" }, version: "v1", now: func() time.Time { return t0 }}
+		a.main(t.Context(), strings.Fields(command+" --addr "+web.URL))
+	}
+	want("too old to write a replay")
 }

@@ -85,3 +85,50 @@ func newFailoverCommand(ui *console, g *globals) *cobra.Command {
 	})
 	return c
 }
+
+func newFailbackCommand(ui *console, g *globals) *cobra.Command {
+	var req api.FailbackRequest
+	c := &cobra.Command{
+		Use: "failback SERVICE...", Short: "Move clients back from the standby, for services with manual failback", Args: cobra.MinimumNArgs(1),
+		Long: "Move clients back from the standby. This command is for services with `failback: manual` or `strict`. The clients\nmove as soon as a preferred endpoint (one with a lower priority number) is up.\n\n" +
+			"After the next failover, you have to run the command again. The exit code is 0 even if no service was waiting for a\n" +
+			"failback. In place of a SERVICE, you can give any MATCH." + matchHelp,
+		Example: "  rota failback www.example.org\n  rota failback site:ams --dry-run",
+	}
+	c.Flags().StringVar(&req.Reason, "reason", "", "why")
+	c.Flags().BoolVar(&req.Here, "here", false, hereHelp)
+	c.Flags().BoolVar(&req.DryRun, "dry-run", false, "show what would happen, and change nothing")
+	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
+		req.Services, req.Author, req.Reason = args, client.Author(), cleanReason(req.Reason)
+		var reply api.FailbackReply
+		if err := g.ask(cmd.Context(), http.MethodPost, "/api/v1/failback", nil, req, &reply); err != nil {
+			return err
+		}
+		return ui.show(f, reply, func(b *strings.Builder) {
+			if req.DryRun {
+				b.WriteString("Nothing was changed. Without --dry-run this would be the result:\n")
+			}
+			writeFailbacks(b, reply.Services)
+			writeLocalOrder(b, reply.Local)
+		})
+	})
+	return c
+}
+
+// writeFailbacks lists the services by their result, and of many with the same result the first ones.
+func writeFailbacks(b *strings.Builder, services []status.FailedBack) {
+	for _, x := range []struct{ result, more string }{{"now", "fail back now"}, {"later", "fail back later"}, {"nothing", "were not waiting"}} {
+		n := 0
+		for _, s := range services {
+			if s.Result != x.result {
+				continue
+			}
+			if n++; n <= maxAnswers {
+				fmt.Fprintf(b, "%s: %s\n", s.Service, s.Text)
+			}
+		}
+		if n > maxAnswers {
+			fmt.Fprintf(b, "in all, %d services %s; `-o json` lists them\n", n, x.more)
+		}
+	}
+}

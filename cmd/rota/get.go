@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/view"
+	"github.com/rota-dns/rota/internal/incident"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -23,6 +25,173 @@ import (
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
 )
+
+func newGetCommand(ui *console, g *globals) *cobra.Command {
+	all := resources()
+	names := make([]string, len(all))
+	for i, r := range all {
+		names[i] = r.name
+	}
+	get := &cobra.Command{
+		Use:   "get " + strings.Join(names, "|"),
+		Short: "Show services, endpoints, checks, vantages, overrides and more",
+		Args:  cobra.NoArgs,
+		RunE:  usageError("the kind of object is missing: want %s", strings.Join(names, ", ")),
+	}
+	short := map[string]string{"services": "svc", "endpoints": "ep"} // as kubectl has them; hidden, so that the help stays as it was
+	for _, r := range all {
+		get.AddCommand(newResourceCommand(ui, g, r))
+		if name := short[r.name]; name != "" {
+			c := newResourceCommand(ui, g, r)
+			c.Use, c.Aliases, c.Hidden = strings.Replace(c.Use, r.name, name, 1), nil, true
+			get.AddCommand(c)
+		}
+	}
+	return get
+}
+
+func newResourceCommand(ui *console, g *globals, r resource) *cobra.Command {
+	var noHeaders, watch, held bool
+	var selector []string
+	var limit int
+	c := &cobra.Command{
+		Use: r.name, Aliases: []string{strings.TrimSuffix(r.name, "s")}, Short: "Show " + resourceHelp[r.name], Args: cobra.NoArgs,
+		Example: "  rota get " + r.name + "\n  rota get " + r.name + " -o json",
+	}
+	if r.match {
+		c.Use += " [MATCH]"
+		c.Args = cobra.MaximumNArgs(1)
+		c.Long = c.Short + "." + matchHelp
+		c.Flags().StringArrayVarP(&selector, "selector", "l", nil, "show only objects with the label KEY=VALUE; may be repeated")
+	}
+	if r.detail != nil {
+		c.Use, c.Args, c.Long = c.Use+" ["+r.detail.argument+"]", cobra.MaximumNArgs(1), c.Short+". "+r.detail.help
+	}
+	if r.limit {
+		c.Flags().IntVar(&limit, "limit", 50, "show only the newest entries, up to this number")
+	}
+	if r.name == "changes" {
+		c.Flags().BoolVar(&held, "held", false, "show the changes that a safety limit holds back now; this reads the DNS of the publishers")
+	}
+	c.Flags().BoolVar(&noHeaders, "no-headers", false, "do not print the header line")
+	c.Flags().BoolVarP(&watch, "watch", "w", false, "print the list again after each event")
+	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
+		q := url.Values{}
+		what := r
+		switch {
+		case len(args) == 0:
+			what.detail = nil
+		case r.detail != nil:
+			r.detail.query(q, args[0])
+		default:
+			q.Set("match", args[0])
+		}
+		for _, s := range selector {
+			if k, _, ok := strings.Cut(s, "="); !ok || k == "" {
+				return exitcode.Usagef("-l %q: want KEY=VALUE", s)
+			}
+			q.Add("label", s)
+		}
+		switch {
+		case held:
+			what = heldChanges()
+			q.Set("state", "held")
+		case r.limit:
+			q.Set("limit", fmt.Sprint(limit))
+		}
+		cl, err := g.client()
+		if err != nil {
+			return err
+		}
+		show := func() error {
+			b, err := cl.Raw(cmd.Context(), what.path, q)
+			if err != nil {
+				return err
+			}
+			return writeResource(ui, what, b, f, !noHeaders)
+		}
+		if err := show(); err != nil || !watch {
+			return err
+		}
+		return afterEvents(cmd.Context(), ui, cl, show)
+	}, formatTable, formatWide, formatJSON, formatYAML, formatName)
+	return c
+}
+
+// writeResource writes an answer of the API in the wanted format.
+func writeResource(ui *console, r resource, answer []byte, f format, headers bool) error {
+	switch f {
+	case formatJSON, formatYAML:
+		return ui.show(f, json.RawMessage(answer), nil)
+	case formatName:
+		names, err := r.names(answer)
+		if err != nil {
+			return err
+		}
+		return ui.print(func(b *strings.Builder) {
+			for _, n := range names {
+				b.WriteString(n + "\n")
+			}
+		})
+	}
+	if r.detail != nil {
+		text, err := r.detail.text(answer)
+		if err != nil {
+			return err
+		}
+		return ui.print(func(b *strings.Builder) { b.WriteString(text) })
+	}
+	t, err := r.table(answer, ui.now())
+	if err != nil {
+		return err
+	}
+	err = ui.print(func(b *strings.Builder) { t.Write(b, f == formatWide, headers) })
+	if err != nil || r.warnings == nil {
+		return err
+	}
+	warnings, err := r.warnings(answer)
+	if err != nil || warnings == "" {
+		return err
+	}
+	return ui.note(warnings)
+}
+
+// afterEvents calls show after every event until ctx ends.
+func afterEvents(ctx context.Context, ui *console, cl *client.Client, show func() error) error {
+	first := true
+	err := cl.Follow(ctx, url.Values{"limit": {"1"}}, "", func(string, []byte) error {
+		if first { // the list that was just shown includes this event
+			first = false
+			return nil
+		}
+		if _, err := fmt.Fprintln(ui.out); err != nil {
+			return err
+		}
+		return show()
+	})
+	if ctx.Err() != nil {
+		return nil
+	}
+	return err
+}
+
+// newMaintenanceCommand shows what `rota get maintenance` shows.
+func newMaintenanceCommand(ui *console, g *globals) *cobra.Command {
+	all := resources()
+	c := newResourceCommand(ui, g, all[slices.IndexFunc(all, func(r resource) bool { return r.name == "maintenance" })])
+	c.Use, c.Aliases, c.Short = "maintenance [list]", nil, "Show current and upcoming planned maintenance"
+	c.Long = c.Short + ". Maintenance windows are defined under `maintenance` in the configuration.\n\nTo bring endpoints back before their window ends, run `rota ready MATCH`."
+	c.Example = "  rota maintenance\n  rota maintenance -o json"
+	c.Args = cobra.ArbitraryArgs
+	show := c.RunE
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) > 0 && !slices.Equal(args, []string{"list"}) {
+			return exitcode.Usagef("maintenance only shows what is planned; `rota maint %s --reason repair` takes endpoints out at once", text.ShellWord(args[0]))
+		}
+		return show(cmd, nil)
+	}
+	return c
+}
 
 // resource is a kind of object that `rota get` lists.
 type resource struct {
@@ -346,169 +515,40 @@ func changeText(c status.ChangeView) string {
 	return d
 }
 
-func newGetCommand(ui *console, g *globals) *cobra.Command {
-	all := resources()
-	names := make([]string, len(all))
-	for i, r := range all {
-		names[i] = r.name
-	}
-	get := &cobra.Command{
-		Use:   "get " + strings.Join(names, "|"),
-		Short: "Show services, endpoints, checks, vantages, overrides and more",
-		Args:  cobra.NoArgs,
-		RunE:  usageError("the kind of object is missing: want %s", strings.Join(names, ", ")),
-	}
-	short := map[string]string{"services": "svc", "endpoints": "ep"} // as kubectl has them; hidden, so that the help stays as it was
-	for _, r := range all {
-		get.AddCommand(newResourceCommand(ui, g, r))
-		if name := short[r.name]; name != "" {
-			c := newResourceCommand(ui, g, r)
-			c.Use, c.Aliases, c.Hidden = strings.Replace(c.Use, r.name, name, 1), nil, true
-			get.AddCommand(c)
-		}
-	}
-	return get
-}
-
-func newResourceCommand(ui *console, g *globals, r resource) *cobra.Command {
-	var noHeaders, watch, held bool
-	var selector []string
-	var limit int
-	c := &cobra.Command{
-		Use: r.name, Aliases: []string{strings.TrimSuffix(r.name, "s")}, Short: "Show " + resourceHelp[r.name], Args: cobra.NoArgs,
-		Example: "  rota get " + r.name + "\n  rota get " + r.name + " -o json",
-	}
-	if r.match {
-		c.Use += " [MATCH]"
-		c.Args = cobra.MaximumNArgs(1)
-		c.Long = c.Short + "." + matchHelp
-		c.Flags().StringArrayVarP(&selector, "selector", "l", nil, "show only objects with the label KEY=VALUE; may be repeated")
-	}
-	if r.detail != nil {
-		c.Use, c.Args, c.Long = c.Use+" ["+r.detail.argument+"]", cobra.MaximumNArgs(1), c.Short+". "+r.detail.help
-	}
-	if r.limit {
-		c.Flags().IntVar(&limit, "limit", 50, "show only the newest entries, up to this number")
-	}
-	if r.name == "changes" {
-		c.Flags().BoolVar(&held, "held", false, "show the changes that a safety limit holds back now; this reads the DNS of the publishers")
-	}
-	c.Flags().BoolVar(&noHeaders, "no-headers", false, "do not print the header line")
-	c.Flags().BoolVarP(&watch, "watch", "w", false, "print the list again after each event")
-	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
-		q := url.Values{}
-		what := r
-		switch {
-		case len(args) == 0:
-			what.detail = nil
-		case r.detail != nil:
-			r.detail.query(q, args[0])
-		default:
-			q.Set("match", args[0])
-		}
-		for _, s := range selector {
-			if k, _, ok := strings.Cut(s, "="); !ok || k == "" {
-				return exitcode.Usagef("-l %q: want KEY=VALUE", s)
+// incidents is what `rota get incidents` shows.
+func incidents() resource {
+	r := listOf("incidents", "/api/v1/incidents", 6,
+		[]string{"ID", "BEGAN", "DURATION", "IMPACT", "WHAT", "SERVICES", "CAUSE"},
+		func(x incident.Incident, _ time.Time) []string {
+			what := x.Title
+			if x.Failures > 1 {
+				what += fmt.Sprintf(" (%d times)", x.Failures)
 			}
-			q.Add("label", s)
-		}
-		switch {
-		case held:
-			what = heldChanges()
-			q.Set("state", "held")
-		case r.limit:
-			q.Set("limit", fmt.Sprint(limit))
-		}
-		cl, err := g.client()
-		if err != nil {
-			return err
-		}
-		show := func() error {
-			b, err := cl.Raw(cmd.Context(), what.path, q)
-			if err != nil {
-				return err
-			}
-			return writeResource(ui, what, b, f, !noHeaders)
-		}
-		if err := show(); err != nil || !watch {
-			return err
-		}
-		return afterEvents(cmd.Context(), ui, cl, show)
-	}, formatTable, formatWide, formatJSON, formatYAML, formatName)
-	return c
+			return []string{x.ID, x.Began.UTC().Format(time.DateTime + "Z"), x.Length(), string(x.Shown().Impact), what, x.ServicesText(1), x.Cause}
+		}, func(x incident.Incident) string { return x.ID }).limited()
+	r.detail = &detail{
+		argument: "ID|SERVICE", help: "If you give an incident's id or a service's name, the command prints each matching incident with its timeline.\nYou can paste the text into a report.",
+		query: selectIncidents, text: incidentReports,
+	}
+	return r
 }
 
-// writeResource writes an answer of the API in the wanted format.
-func writeResource(ui *console, r resource, answer []byte, f format, headers bool) error {
-	switch f {
-	case formatJSON, formatYAML:
-		return ui.show(f, json.RawMessage(answer), nil)
-	case formatName:
-		names, err := r.names(answer)
-		if err != nil {
-			return err
-		}
-		return ui.print(func(b *strings.Builder) {
-			for _, n := range names {
-				b.WriteString(n + "\n")
-			}
-		})
+func selectIncidents(q url.Values, argument string) {
+	if incident.IsID(argument) {
+		q.Set("id", argument)
+	} else {
+		q.Set("service", argument)
 	}
-	if r.detail != nil {
-		text, err := r.detail.text(answer)
-		if err != nil {
-			return err
-		}
-		return ui.print(func(b *strings.Builder) { b.WriteString(text) })
-	}
-	t, err := r.table(answer, ui.now())
-	if err != nil {
-		return err
-	}
-	err = ui.print(func(b *strings.Builder) { t.Write(b, f == formatWide, headers) })
-	if err != nil || r.warnings == nil {
-		return err
-	}
-	warnings, err := r.warnings(answer)
-	if err != nil || warnings == "" {
-		return err
-	}
-	return ui.note(warnings)
 }
 
-// afterEvents calls show after every event until ctx ends.
-func afterEvents(ctx context.Context, ui *console, cl *client.Client, show func() error) error {
-	first := true
-	err := cl.Follow(ctx, url.Values{"limit": {"1"}}, "", func(string, []byte) error {
-		if first { // the list that was just shown includes this event
-			first = false
-			return nil
-		}
-		if _, err := fmt.Fprintln(ui.out); err != nil {
-			return err
-		}
-		return show()
-	})
-	if ctx.Err() != nil {
-		return nil
+func incidentReports(answer []byte) (string, error) {
+	var l api.List[incident.Incident]
+	if err := json.Unmarshal(answer, &l); err != nil {
+		return "", err
 	}
-	return err
-}
-
-// newMaintenanceCommand shows what `rota get maintenance` shows.
-func newMaintenanceCommand(ui *console, g *globals) *cobra.Command {
-	all := resources()
-	c := newResourceCommand(ui, g, all[slices.IndexFunc(all, func(r resource) bool { return r.name == "maintenance" })])
-	c.Use, c.Aliases, c.Short = "maintenance [list]", nil, "Show current and upcoming planned maintenance"
-	c.Long = c.Short + ". Maintenance windows are defined under `maintenance` in the configuration.\n\nTo bring endpoints back before their window ends, run `rota ready MATCH`."
-	c.Example = "  rota maintenance\n  rota maintenance -o json"
-	c.Args = cobra.ArbitraryArgs
-	show := c.RunE
-	c.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(args) > 0 && !slices.Equal(args, []string{"list"}) {
-			return exitcode.Usagef("maintenance only shows what is planned; `rota maint %s --reason repair` takes endpoints out at once", text.ShellWord(args[0]))
-		}
-		return show(cmd, nil)
+	var texts []string
+	for _, x := range l.Items {
+		texts = append(texts, view.Printable(x.Text()))
 	}
-	return c
+	return cmp.Or(strings.Join(texts, "\n"), "rota has no recorded incidents for this service.\n"), nil
 }

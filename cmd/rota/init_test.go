@@ -2,20 +2,30 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"net"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/firststeps"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/testutil/peers"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
 	"github.com/rota-dns/rota/internal/util/exitcode"
+	"github.com/rota-dns/rota/internal/witness"
 )
 
 // `rota init` chooses the first check that works, says what each address answers, and writes a valid file for a name server that accepts updates and for one
@@ -233,6 +243,282 @@ func TestInitWithPowerDNS(t *testing.T) {
 	for want, times := range map[string]int{"type: powerdns": 1, "publish: powerdns\n": 2, "ttl: 5s": 2, "\n  example.org:": 1} {
 		if strings.Count(string(text), want) != times {
 			t.Errorf("want %q %d times in\n%s", want, times, text)
+		}
+	}
+}
+
+// The summary stays short whatever the servers are, and hides no warning.
+func TestInitSummarizesManyNames(t *testing.T) {
+	t.Parallel()
+	var names []string
+	zone := "*.same A 192.0.2.1\n*.same A 192.0.2.2\n*.alias CNAME a.same\nlonely A 192.0.2.1\nhalf A 192.0.2.1\nhalf A 192.0.2.11\ndead A 192.0.2.11\n"
+	for i := range 200 {
+		names = append(names, fmt.Sprintf("n%d.KIND.example.org", i))
+		zone += fmt.Sprintf("n%d.own A 10.0.%[1]d.1\nn%[1]d.own A 10.0.%[1]d.2\n", i)
+	}
+	b := peers.Start(t, peers.BIND, peers.Config{Zones: []peers.Zone{{Name: "example.org.", Text: zone}}})
+	signed := []string{"--key=" + peers.KeyFile(t), "--server=" + b.Addr()}
+	for i, c := range []struct {
+		kind, last string
+		flags      []string
+		says       string
+	}{
+		{"same", "", signed, "and 197 more:\n  NAME has 192.0.2.1 and 192.0.2.2\n"},
+		{"same", "", []string{"--delegate"}, "how to delegate the names"},
+		{"alias", "", signed, "NAME is an alias (CNAME) of a.same.example.org"},
+		{"own", "half.example.org", signed, "\n  https://{}/ fails at 192.0.2.11"},
+		{"own", "lonely.example.org", signed, "lonely.example.org:\n  With one IPv4 address"},
+		{"own", "dead.example.org", signed, "dead.example.org has 192.0.2.11\n"},
+	} {
+		some := names[:20] // enough to exceed the limit without a summary
+		if i == 0 {
+			some = names
+		}
+		list := strings.Fields(strings.ReplaceAll(strings.Join(some, " "), "KIND", c.kind) + " " + c.last)
+		output := "--output=" + filepath.Join(t.TempDir(), "rota.yaml")
+		out, code := runWith(t, b, probeByAddress, slices.Concat([]string{"init", output}, list, c.flags)...)
+		if (code != 0) != (c.last == "dead.example.org") || !strings.Contains(out, c.says) || strings.Count(out, "\n") > 40 {
+			t.Errorf("%s: exit %d, want %q in at most 40 lines:\n%s", cmp.Or(c.last, c.kind), code, c.says, out)
+		}
+	}
+}
+
+func TestInitSaysWhenTheFileApplies(t *testing.T) {
+	t.Parallel()
+	b := peers.Start(t, peers.BIND, peers.Config{Zones: []peers.Zone{{Name: "example.org.", Text: "shop A 192.0.2.9\n"}}})
+	key, dataPath := peers.KeyFile(t), t.TempDir()
+	dataDir := "node: {name: ams, data_dir: '" + dataPath + "'}\n"
+	configuration := func(name string) string {
+		const service = "services:\n  %s: {endpoints: [127.0.0.2], publish: 'rfc2136://%s/example.org?key=file:%s'}\n"
+		return "api: {listen: ''}\n" + dataDir + fmt.Sprintf(service, name, b.Addr(), key)
+	}
+	running := configuration("www.example.org")
+	runNodeOf(t, "%s", running)
+	dir := t.TempDir()
+	save := func(name, text string) string {
+		path := filepath.Join(dir, name)
+		if text == "" {
+			return path
+		}
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	testhelp.Until(t, "the node has the service", func() bool {
+		var out strings.Builder
+		a := &app{out: &out, err: &out, getenv: func(string) string { return "" }, now: time.Now}
+		return a.main(t.Context(), []string{"get", "services", "--config=" + save("rota.yaml", running)}) == 0 &&
+			strings.Contains(out.String(), "www.example.org")
+	})
+	signed := " --key=" + key + " --server=" + b.Addr()
+	const warning, move = "warning: a running node uses", "shop.example.org from 192.0.2.9 to 192.0.2.1"
+	unknown := []string{"warning: if a running node uses", move, "cannot tell whether a node", "# Only if no node uses"}
+	silentPath := t.TempDir()
+	silent, err := net.Listen("unix", filepath.Join(silentPath, api.SocketName))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	elsewhere := strings.Replace(running, dataDir, "", 1)
+	for name, c := range map[string]struct {
+		file, text, flags string
+		says              []string // in this order
+		lacks             string
+	}{
+		"--add":         {"rota.yaml", running, "--add" + signed, []string{warning, move, "The change is live", "rota status"}, "rota reload"},
+		"--force":       {"rota.yaml", running, "--force" + signed, []string{"lacks www.example.org", "needs a restart"}, "is live"},
+		"a name server": {"rota.yaml", running, "--add --delegate", []string{"Nothing was changed", "needs a restart"}, warning},
+		"another file":  {"other.yaml", configuration("a.example.org"), "--add" + signed, unknown, "Nothing was changed"},
+		"a missed node": {"rota.yaml", elsewhere, "--add" + signed, unknown, "Nothing was changed"},
+		"a lost file":   {"lost.yaml", "", "--data-dir=" + dataPath + signed, unknown, "Nothing was changed"},
+		"a silent node": {"silent.yaml", "", "--data-dir=" + silentPath + signed, unknown, "Nothing was changed"},
+		"a first file":  {"first.yaml", "", signed, []string{"Nothing was changed"}, "running node"},
+		"a draft":       {"rota.yaml.draft.tmp", running, "--add" + signed, []string{"Nothing was changed", "--dry-run", "\nmv "}, warning},
+	} {
+		args := []string{"init", "shop.example.org", "--endpoint=192.0.2.1", "--check=http://{}/", "--output=" + save(c.file, c.text)}
+		out, code := runWith(t, b, probeByAddress, append(args, strings.Fields(c.flags)...)...)
+		rest, isRight := out, code == 0 && !strings.Contains(out, c.lacks)
+		for _, text := range c.says {
+			var found bool
+			_, rest, found = strings.Cut(rest, text)
+			isRight = isRight && found
+		}
+		if !isRight {
+			t.Errorf("%s: want %q and not %q, got exit %d with\n%s", name, c.says, c.lacks, code, out)
+		}
+	}
+}
+
+// initAt runs `rota init` with a name server that is also the resolver, and returns the file, the messages and the exit code.
+func initAt(t *testing.T, server string, args ...string) (file, said string, code int) {
+	t.Helper()
+	var out, errs bytes.Buffer
+	a := &app{out: &out, err: &errs, getenv: func(string) string { return "" }, now: time.Now, once: probeByAddress}
+	a.network.Addresses = doctorsMachine
+	flags := []string{"init", "--resolver=" + server, "--server=" + server, "--check=tcp://{}:443", "--output=-"}
+	code = a.main(t.Context(), append(flags, args...))
+	return out.String(), errs.String(), code
+}
+
+const twoAddresses = "www 5 A 192.0.2.1\nwww 5 A 192.0.2.2\n"
+
+func TestSecondaryThatForwardsUpdatesAndLacksTheKey(t *testing.T) {
+	t.Parallel()
+	port := peers.FreePort(t)
+	primary := peers.Start(t, peers.BIND, peers.Config{Zones: []peers.Zone{
+		{Name: "example.org.", Text: twoAddresses, Notify: []string{net.JoinHostPort("127.0.0.1", strconv.Itoa(port))}},
+	}})
+	otherKey := peers.DefaultKey()
+	otherKey.Name = "other"
+	secondary := peers.Start(t, peers.BIND, peers.Config{
+		Port: port, Keys: []peers.Key{otherKey}, Zones: []peers.Zone{{Name: "example.org.", Primary: primary.Addr(), Forwards: true}},
+	})
+	args := []string{"www.example.org", "--key=" + peers.KeyFile(t)}
+
+	file, said, code := initAt(t, secondary.Addr(), args...)
+	if code != 0 || !strings.Contains(file, "&plain_reads=true") || !strings.Contains(said, "needs plain_reads") {
+		t.Fatalf("exit %d:\n%s%s", code, said, file)
+	}
+	for _, flags := range [][]string{nil, {"--write"}} {
+		if findings, code := doctorAt(t, secondary, file, flags...); code != 0 {
+			t.Errorf("doctor %v: exit %d, %v", flags, code, findings)
+		}
+	}
+
+	namesCure := func(f firststeps.Finding) bool { return f.Fault && strings.Contains(f.Text, "plain_reads") }
+	signed := strings.Replace(file, "&plain_reads=true", "", 1)
+	if findings, _ := doctorAt(t, secondary, signed); !slices.ContainsFunc(findings, namesCure) {
+		t.Errorf("with signed queries: %v", findings)
+	}
+
+	if file, said, code := initAt(t, primary.Addr(), args...); code != 0 || strings.Contains(said+file, "plain_reads") {
+		t.Errorf("at the primary: exit %d:\n%s%s", code, said, file)
+	}
+
+	// Unsigned queries must not hide a key that the primary does not know either.
+	primary.SetKeys(otherKey)
+	if findings, _ := doctorAt(t, secondary, file); !firststeps.Faulty(findings) {
+		t.Errorf("doctor with a wrong key: %v", findings)
+	}
+	if file, said, code := initAt(t, secondary.Addr(), args...); code == 0 || file != "" {
+		t.Errorf("init with a wrong key: exit %d:\n%s%s", code, said, file)
+	}
+}
+
+func TestInitWarnsIfItCannotReadTheZone(t *testing.T) {
+	t.Parallel()
+	b := peers.Start(t, peers.BIND, peers.Config{Zones: []peers.Zone{{Name: "example.org.", Text: twoAddresses}}})
+	onlyUpdates := peers.NewProxy(t, b.Addr())
+	onlyUpdates.Set(func(p peers.Packet) [][]byte {
+		if !p.Update() {
+			return nil
+		}
+		return [][]byte{p.Wire}
+	})
+	file, said, code := initAt(t, b.Addr(), "www.example.org", "--key="+peers.KeyFile(t), "--server="+onlyUpdates.Addr())
+	if code != 0 || file == "" || !strings.Contains(said, "cannot read the zone") {
+		t.Errorf("exit %d:\n%s%s", code, said, file)
+	}
+}
+
+func TestViewsChosenByKey(t *testing.T) {
+	t.Parallel()
+	b := peers.Start(t, peers.BIND, peers.Config{
+		Zones:     []peers.Zone{{Name: "example.org.", Text: "www 3600 A 192.0.2.1\nwww 3600 A 192.0.2.2\n"}},
+		OtherView: []peers.Zone{{Name: "example.org.", Text: "www 60 A 192.0.2.7\n"}},
+	})
+	args := []string{"www.example.org", "--key=" + peers.KeyFile(t)}
+	if _, said, code := initAt(t, b.Addr(), args...); code != 0 || !strings.Contains(said, "has 192.0.2.1 and 192.0.2.2 for this name") {
+		t.Errorf("with the addresses of the other view: exit %d:\n%s", code, said)
+	}
+	file, said, code := initAt(t, b.Addr(), append(args, "--endpoint=192.0.2.1,192.0.2.2")...)
+	if code != 0 || strings.Contains(said, "views") || !strings.Contains(said, "the TTL from 1h") || strings.Contains(file, "plain_reads") {
+		t.Errorf("with the addresses of the key's view: exit %d:\n%s%s", code, said, file)
+	}
+	namesCure := func(f firststeps.Finding) bool { return strings.Contains(f.Cure, witness.ViewCure) }
+	if findings, _ := doctorAt(t, b, file, "--write"); !slices.ContainsFunc(findings, namesCure) {
+		t.Errorf("doctor: %v", findings)
+	}
+}
+
+// For Knot, the guide leaves the key to the steps that its first command prints.
+func TestGuideFindsTheKeyThatInitMakesForKnot(t *testing.T) {
+	t.Parallel()
+	guide, err := os.ReadFile("../../docs/start/your-name-server.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	first := regexp.MustCompile(`(?m)^rota init (.*)$`).FindSubmatch(guide)
+	later := regexp.MustCompile(`(?m)^\$ rota init .*--key (\S+)`).FindSubmatch(guide)
+	if first == nil || later == nil {
+		t.Fatal("the guide lacks one of the two commands")
+	}
+	key := filepath.Join(t.TempDir(), "tsig.key") // this machine may have the real file
+	args := strings.Fields(strings.ReplaceAll(string(first[1]), string(later[1]), key))
+	knot := peers.Start(t, peers.Knot, peers.Config{Zones: []peers.Zone{{Name: "example.org.", Text: twoAddresses}}})
+	if _, said, _ := initAt(t, knot.Addr(), args...); !strings.Contains(said, "/etc/knot/rota.key "+key+"\n") {
+		t.Errorf("the steps do not create %s:\n%s", later[1], said)
+	}
+}
+
+func TestInitAdvisesNoCNAMEAtAnApex(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ records, redirect, ends string }{
+		{"@ A 192.0.2.1\n", "example.org", "`rota init NAME --add`\n"},
+		{"", "sub.example.org", "`rota init NAME --add`\n"},
+		{"shop A 192.0.2.1\n", "", "--add`, or make it a CNAME of a service\n"},
+		{"@ A 192.0.2.1\nshop A 192.0.2.1\n", "", "--add`; except for example.org, it can be a CNAME"},
+	} {
+		b := peers.Start(t, peers.BIND, peers.Config{Zones: []peers.Zone{
+			{Name: "example.org.", Text: "www A 192.0.2.1\n" + c.records}, {Name: "sub.example.org.", Text: "@ A 192.0.2.1\n"},
+		}})
+		out, code := runWith(t, b, redirectingWWW(c.redirect),
+			"init", "www.example.org", "--standby=192.0.2.2", "--key="+peers.KeyFile(t), "--server="+b.Addr(), "--output=-")
+		if code != 0 || !strings.Contains(out, c.ends) {
+			t.Errorf("%+v: exit %d\n%s", c, code, out)
+		}
+	}
+}
+
+func TestInitWithAKeyWritesNoFileForAnotherSetup(t *testing.T) {
+	t.Parallel()
+	b := peers.Start(t, peers.BIND, peers.Config{Zones: []peers.Zone{{Name: "example.org.", Text: "www 0 A 192.0.2.1\n"}}})
+	silent, err := net.ListenPacket("udp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	_, port, _ := net.SplitHostPort(silent.LocalAddr().String())
+	path := filepath.Join(t.TempDir(), "rota.yaml")
+	out, code := runWith(t, b, redirectingWWW(""),
+		"init", "www.example.org", "--key="+peers.KeyFile(t), "--server=localhost:"+port, "--output="+path)
+	_, message, _ := strings.Cut(out, "no file was written")
+	if _, err := os.Stat(path); code != exitcode.Failed || err == nil {
+		t.Errorf("exit %d, want a failure and no file:\n%s", code, out)
+	}
+	for _, want := range []string{"127.0.0.1", "--server", "--resolver", "--delegate"} {
+		if !strings.Contains(message, want) {
+			t.Errorf("want %q in the error:\n%s", want, out)
+		}
+	}
+}
+
+func TestInitDoesNotAdviseTheTTLOfALocalEntry(t *testing.T) {
+	t.Parallel()
+	resolver := peers.Start(t, peers.BIND, peers.Config{Zones: []peers.Zone{
+		{Name: "example.org.", Text: "www 0 A 192.0.2.1\nnew 2 A 192.0.2.1\n"},
+	}})
+	primary := peers.Start(t, peers.BIND, peers.Config{Zones: []peers.Zone{{Name: "example.org.", Text: "www 30 A 192.0.2.1\n"}}})
+	signed := " --key=" + peers.KeyFile(t) + " --server=" + primary.Addr()
+	for args, want := range map[string]string{
+		"www.example.org --delegate": "rota will set the TTL to 5s\n",
+		"new.example.org" + signed:   "rota will set the TTL to 5s\n",
+		"www.example.org" + signed:   "set ttl: 30\n",
+	} {
+		out, code := runWith(t, resolver, redirectingWWW(""), strings.Fields("init --output=- "+args)...)
+		if code != 0 || !strings.Contains(out, want) {
+			t.Errorf("%s: exit %d, want %q in\n%s", args, code, want, out)
 		}
 	}
 }

@@ -1,12 +1,23 @@
 package main
 
 import (
+	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"os/signal"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
+	"unicode/utf8"
 
+	"github.com/spf13/cobra"
+
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/config/source"
+	"github.com/rota-dns/rota/internal/migrate"
+	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/files"
 )
@@ -49,4 +60,101 @@ func readPipe(path string, limit int) ([]byte, error) {
 		return files.ReadAll(os.Stdin, standardInput, limit)
 	}
 	return files.Read(path, limit)
+}
+
+// loadOnce reads a configuration for a command that needs it only once, so path may be a pipe.
+func loadOnce(path string, o config.Options) (*config.Config, error) {
+	o = build.WithKinds(o)
+	if isPipe(path) {
+		text, err := readPipe(path, source.MaxSize)
+		if err != nil {
+			return nil, err
+		}
+		return config.Parse("input", text, o)
+	}
+	cfg, err := config.Load(path, o)
+	if err != nil {
+		return nil, explainMissingConfig(path, explainOldConfig(path, err))
+	}
+	return cfg, nil
+}
+
+// readOnce returns the text of a configuration. Like loadOnce, it also reads pipes.
+func readOnce(path string) ([]byte, error) {
+	b, err := readInput(path, source.MaxSize)
+	if err != nil && !isPipe(path) {
+		return nil, explainMissingConfig(path, err)
+	}
+	return b, err
+}
+
+// explainMissingConfig returns err, or an error with advice if there is no configuration at path.
+func explainMissingConfig(path string, err error) error {
+	if isPipe(path) {
+		return errors.New("rota rereads its configuration while it runs, so standard input and pipes cannot be used: save the configuration in a file")
+	}
+	if _, missing := os.Stat(path); errors.Is(missing, fs.ErrNotExist) {
+		return fmt.Errorf("%s: there is no such file: create it (the README has an example), or name another file with --config. "+
+			"`rota demo` needs no configuration", path)
+	}
+	return err
+}
+
+// explainOldConfig returns err, or an error with advice if the file at path belongs to a program that `rota migrate` knows.
+func explainOldConfig(path string, err error) error {
+	const largest = 1 << 20 // to recognize a larger file would delay its errors by seconds
+	if info, statErr := os.Stat(path); statErr != nil || !info.Mode().IsRegular() || info.Size() > largest {
+		return err
+	}
+	text, readErr := readMigrated(path)
+	if readErr != nil {
+		return err
+	}
+	program, ok := migrate.Recognize(text)
+	if !ok {
+		return err
+	}
+	target := "rota.yaml"
+	if filepath.Clean(path) == target { // the shell would empty it before it is read
+		target = "new.yaml"
+	}
+	return fmt.Errorf("%s is not a configuration of rota, but a file of %s. To convert it: rota migrate %s %s >%s", path, program.Title, program.Name, path, target)
+}
+
+// takesNames recognizes commands with domain names as arguments.
+var takesNames = regexp.MustCompile(`\b(NAME|MATCH|SERVICE|ZONE)\b`)
+
+// acceptLetters lets people type names as they write them, such as bücher.example.org. The DNS and the API have xn--bcher-kva.example.org.
+func acceptLetters(c *cobra.Command) {
+	if run := c.RunE; run != nil && takesNames.MatchString(c.Use) && !strings.Contains(c.Use, "FILE") {
+		c.RunE = func(c *cobra.Command, args []string) error {
+			for i, a := range args {
+				args[i] = encodedName(a)
+			}
+			return run(c, args)
+		}
+	}
+	for _, sub := range c.Commands() {
+		acceptLetters(sub)
+	}
+}
+
+// encodedName encodes the labels of a name that have other letters than ASCII. An address or a host name may follow after a slash.
+func encodedName(s string) string {
+	name, address, endpoint := strings.Cut(s, "/")
+	if strings.Contains(name, ":") { // a URL, site:NAME or label:KEY=VALUE
+		return s
+	}
+	labels := strings.Split(name, ".")
+	for i, l := range labels {
+		if strings.ContainsFunc(l, func(r rune) bool { return r >= utf8.RuneSelf }) {
+			if n, err := config.ParseService(l); err == nil {
+				labels[i] = n.Short()
+			}
+		}
+	}
+	if name = strings.Join(labels, "."); endpoint {
+		name += "/" + encodedName(address)
+	}
+	return name
 }

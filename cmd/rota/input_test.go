@@ -3,12 +3,16 @@ package main
 import (
 	"bytes"
 	"errors"
+	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"runtime"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/rota-dns/rota/internal/node/direct"
 )
 
 // The test is not parallel, because it counts what the whole process allocates.
@@ -65,5 +69,80 @@ func TestErrorDoesNotRepeatAHugeValue(t *testing.T) {
 	a.main(t.Context(), []string{"validate", path})
 	if said := out.String(); len(said) > 2000 || !strings.Contains(said, "ttl: ") || !strings.Contains(said, "duration") {
 		t.Errorf("%d bytes: %.2000s", len(said), said)
+	}
+}
+
+// All commands have the same error if there is no configuration.
+func TestNoConfigurationYet(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, args := range [][]string{{"run"}, {"validate"}, {"fmt"}, {"config", "show"}, {"config", "show", "--effective"}, {"check", "www.example.org"}} {
+		var errs bytes.Buffer
+		a := &app{out: io.Discard, err: &errs, now: time.Now, once: direct.ProbeOnce, getenv: func(string) string { return "" }}
+		if code := a.main(t.Context(), append(args, "--config", "none.yaml")); code != 1 || !strings.HasPrefix(errs.String(), "rota: none.yaml: there is no such file: create it") {
+			t.Errorf("%s: code %d, %s", args, code, &errs)
+		}
+	}
+}
+
+// Commands that read the configuration only once accept a pipe. Relative paths in it start at the current directory.
+func TestConfigurationFromAPipe(t *testing.T) {
+	dir := t.TempDir()
+	t.Chdir(dir)
+	if err := os.WriteFile("more.yaml", []byte("services: {www.example.org: {endpoints: [192.0.2.1], check: 'tcp://{}:1'}}\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, args := range [][]string{{"validate"}, {"config", "show", "--effective"}, {"fmt"}} {
+		r, w, err := os.Pipe()
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = io.WriteString(w, "dns: {zones: {example.org: {ns: [ns1.example.net]}}}\ninclude: [more.yaml]\n")
+		if err := errors.Join(err, w.Close()); err != nil {
+			t.Fatal(err)
+		}
+		var out, errs bytes.Buffer
+		a := &app{out: &out, err: &errs, now: time.Now, once: direct.ProbeOnce, getenv: func(string) string { return "" }}
+		if code := a.main(t.Context(), append(args, fmt.Sprintf("/dev/fd/%d", r.Fd()))); code != 0 || out.Len() == 0 {
+			t.Errorf("%s: code %d, %s", args, code, &errs)
+		}
+		_ = r.Close() // it was read to its end
+	}
+}
+
+// Standard input is read as it is: /dev/stdin cannot be opened again if it is a socket, or a file that only another user may read.
+func TestConfigurationFromStandardInput(t *testing.T) {
+	before := os.Stdin
+	defer func() { os.Stdin = before }()
+	for _, path := range []string{"-", "/dev/stdin"} {
+		r, w, err := os.Pipe()
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = io.WriteString(w, "services: {}\n")
+		if err := errors.Join(err, w.Close()); err != nil {
+			t.Fatal(err)
+		}
+		os.Stdin = r
+		if b, err := readPipe(path, 1<<10); err != nil || string(b) != "services: {}\n" {
+			t.Errorf("%s: %q, %v", path, b, err)
+		}
+		_ = r.Close()
+	}
+}
+
+func TestEncodedName(t *testing.T) {
+	for in, want := range map[string]string{
+		"www.example.org":                  "www.example.org",
+		"bücher.example.org":               "xn--bcher-kva.example.org",
+		"Bücher.Example.org./192.0.2.10":   "xn--bcher-kva.Example.org./192.0.2.10",
+		"*.bücher.example.org/2001:db8::1": "*.xn--bcher-kva.example.org/2001:db8::1",
+		"site:köln":                        "site:köln",
+		"label:team=büro":                  "label:team=büro",
+		"2001:db8::1":                      "2001:db8::1",
+		"a–b.example.org":                  "a–b.example.org", // refused by name of the dash later
+	} {
+		if got := encodedName(in); got != want {
+			t.Errorf("%s becomes %s, want %s", in, got, want)
+		}
 	}
 }

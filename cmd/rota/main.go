@@ -11,6 +11,8 @@ import (
 	"net/url"
 	"os"
 	"os/signal"
+	"runtime"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -18,6 +20,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/view"
 	"github.com/rota-dns/rota/internal/config"
@@ -235,4 +238,55 @@ func (g *globals) fileOrConfig(args []string) string {
 		return args[0]
 	}
 	return g.ConfigPath()
+}
+
+// duringOutage adds to the error that no rota runs here what clients get meanwhile.
+func duringOutage(err error) error {
+	if !client.NotRunning(err) {
+		return err
+	}
+	return fmt.Errorf("%w\nother name servers keep answering with the records that they have; rota's name server on this machine does not answer", err)
+}
+
+// explainOldNode replaces the error of a node that does not know an operation.
+func explainOldNode(err error, operation string) error {
+	if client.NoSuchPath(err) {
+		return fmt.Errorf("this node is too old to %s: upgrade it, or ask another node", operation)
+	}
+	return err
+}
+
+func newVersionCommand(ui *console, version string) *cobra.Command {
+	c := &cobra.Command{Use: "version", Short: "Show the version of this command", Args: cobra.NoArgs}
+	c.RunE = withFormat(c, func(_ *cobra.Command, _ []string, f format) error {
+		v := struct {
+			Version string `json:"version"`
+			Commit  string `json:"commit,omitempty"`
+			Go      string `json:"go"`
+			OS      string `json:"os"`
+			Arch    string `json:"arch"`
+		}{version, build.Commit(), runtime.Version(), runtime.GOOS, runtime.GOARCH}
+		return ui.show(f, v, func(b *strings.Builder) {
+			commit := ""
+			if v.Commit != "" {
+				commit = "commit " + v.Commit[:min(12, len(v.Commit))] + ", "
+			}
+			fmt.Fprintf(b, "rota %s (%s%s, %s/%s)\n", v.Version, commit, v.Go, v.OS, v.Arch)
+		})
+	})
+	return c
+}
+
+func newOpenapiCommand(ui *console, version string) *cobra.Command {
+	return &cobra.Command{
+		Use: "openapi", Short: "Print the API's OpenAPI 3.1 document", Args: cobra.NoArgs,
+		RunE: func(*cobra.Command, []string) error {
+			b, err := api.OpenAPI(version, build.DefinitionSchemas)
+			if err != nil {
+				return err
+			}
+			_, err = fmt.Fprintf(ui.out, "%s\n", b)
+			return err
+		},
+	}
 }

@@ -3,9 +3,13 @@ package main
 import (
 	"bytes"
 	"context"
-	"net/netip"
+	"flag"
+	"maps"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,204 +18,33 @@ import (
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
+	"github.com/spf13/cobra"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/explain"
-	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
-	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
-var t0 = time.Date(2026, 11, 21, 2, 14, 0, 0, time.UTC)
-
-// fold is a node without raft that keeps its state in memory.
-type fold struct {
-	mu      sync.Mutex
-	state   *state.State
-	changed chan struct{}
-	records []explain.Record
+func TestMain(m *testing.M) {
+	peers.InMemory()
+	cobra.EnableCommandSorting = false // as in main
+	// The slow tests wait for TTLs and timeouts, so more of them can run than there are processors. -parallel replaces this.
+	if err := flag.Set("test.parallel", "6"); err != nil {
+		panic(err)
+	}
+	os.Exit(m.Run())
 }
 
-func (f *fold) State() *state.State {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.state
-}
-
-func (f *fold) Changed() <-chan struct{} {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.changed
-}
-
-func (f *fold) Append(_ context.Context, e state.Event) (state.Event, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	e.Index = f.state.Index() + 1
-	next, err := f.state.Apply(e)
-	f.records = append(f.records, explain.Record{Event: e, Transitions: explain.Transitions(f.state, next)})
-	f.state = next
-	close(f.changed)
-	f.changed = make(chan struct{})
-	return e, err
-}
-
-func (f *fold) Records(after uint64, limit int) []explain.Record {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	out := slices.DeleteFunc(slices.Clone(f.records), func(r explain.Record) bool { return r.Event.Index <= after })
-	if limit > 0 {
-		out = out[max(0, len(out)-limit):]
-	}
-	return out
-}
-
-var vantages = []rota.Vantage{{Name: "ams", Site: "ams"}, {Name: "fra", Site: "fra"}, {Name: "nyc", Site: "nyc"}}
-
-// night returns a state in which one endpoint of www.example.org is down, by two of three votes.
-func night() (*fold, []*rota.Report) {
-	check := rota.Check{Name: "web", Kind: rota.KindTCP, Port: 443, Timing: rota.DefaultTiming()}
-	svc := func(name string, addrs ...string) rota.Service {
-		v := rota.Service{
-			Name: rota.MustParseName(name), TTL: 30, Safety: rota.DefaultSafety(), Publish: []string{"cf"},
-			Labels: map[string]string{"team": strings.Split(name, ".")[0]},
-		}
-		for _, a := range addrs {
-			v.Endpoints = append(v.Endpoints, rota.Endpoint{Address: netip.MustParseAddr(a), Weight: 1, Checks: []rota.Use{{Check: &check}}})
-		}
-		return v
-	}
-	f := &fold{state: &state.State{}, changed: make(chan struct{})}
-	must := func(e state.Event) {
-		if _, err := f.Append(context.Background(), e); err != nil {
-			panic(err)
-		}
-	}
-	spec := rota.Spec{Vantages: vantages, Services: []rota.Service{
-		svc("www.example.org", "192.0.2.10", "192.0.2.11", "192.0.2.12"), svc("one.example.org", "198.51.100.1"),
-	}, Registers: []rota.RegisterTemplate{{
-		Name: "vms", HostName: "{id}-{service}-{env}", ServiceName: "{service}.sky.example.org", HostRecord: "{host}.sky.example.org", ExpireAfter: time.Hour,
-		Service:     rota.Service{TTL: 7200, Safety: rota.DefaultSafety(), Publish: []string{"cf"}, Zone: "sky.example.org."},
-		HostPublish: []string{"cf"}, Reverse: []rota.Reverse{{Publish: []string{"cf"}}}, Endpoint: rota.Endpoint{Weight: 1},
-	}}}
-	must(state.Event{At: t0, Kind: state.EventSpec, Actor: "ams1", Spec: &spec})
-	var up []rota.Verdict
-	reports := make([]*rota.Report, len(vantages))
-	for i, v := range vantages {
-		reports[i] = &rota.Report{Vantage: v.Name, Seq: 3, At: t0.Add(time.Minute)}
-	}
-	var down rota.Verdict
-	for _, t := range f.State().Targets() {
-		v := rota.Verdict{Target: t.ID, Status: rota.Up, Since: t0.Add(time.Second), Need: 2}
-		bad := t.Address == netip.MustParseAddr("192.0.2.11")
-		for i, w := range vantages {
-			v.Votes = append(v.Votes, rota.Vote{Vantage: w.Name, Site: w.Site, Status: rota.Up})
-			o := &rota.Opinion{Target: t.ID, Status: rota.Up, Since: t0.Add(time.Second)}
-			if bad && w.Name != "fra" {
-				o.Status, o.Since, o.Class, o.Reason = rota.Down, t0.Add(19*time.Second), rota.ClassTimeout, "connect timeout\x1b[2J"
-			}
-			reports[i].Opinions = append(reports[i].Opinions, o)
-		}
-		up = append(up, v)
-		if bad {
-			down = v
-			down.Status, down.Since, down.Votes = rota.Down, t0.Add(19*time.Second), slices.Clone(v.Votes)
-			for _, i := range []int{0, 2} {
-				down.Votes[i].Status, down.Votes[i].Reason = rota.Down, "connect timeout"
-			}
-		}
-	}
-	must(state.Event{At: t0.Add(time.Second), Kind: state.EventVerdicts, Actor: "ams1", Verdicts: up})
-	must(state.Event{At: t0.Add(19 * time.Second), Kind: state.EventVerdicts, Actor: "ams1", Verdicts: []rota.Verdict{down}})
-	return f, reports
-}
-
-// nightOptions returns the options of an API with the state of night.
-func nightOptions() (api.Options, *fold) {
-	f, reports := night()
-	www := rota.MustParseName("www.example.org")
-	old := rota.RRset{Name: www, Type: rota.TypeA, TTL: 30, Data: []string{"192.0.2.10", "192.0.2.11", "192.0.2.12"}}
-	want := old
-	want.Data = []string{"192.0.2.10", "192.0.2.12"}
-	return api.Options{
-		Source: f, Append: f.Append, Records: f.Records, Reports: func() []*rota.Report { return reports },
-		Publishers: func() []status.PublisherStatus {
-			return []status.PublisherStatus{{Publisher: "cf", Type: "rfc2136", Zones: []status.PublishedZone{{
-				Zone: "example.org.", State: "pending", Read: t0.Add(50 * time.Second), Records: []rota.RRset{old},
-			}}}}
-		},
-		Plan: func(context.Context, string) ([]api.Plan, error) {
-			return []api.Plan{{
-				Publisher: "cf", Zone: "example.org.", Changes: []rota.Change{{Old: old, New: want, Why: "down by 2 of 3 (web: connect timeout)"}},
-			}}, nil
-		},
-		Cluster: func() status.ClusterStatus {
-			s := new(crew).status()
-			s.Applied = f.State().Index()
-			return s
-		},
-		Operator: new(crew),
-		Backups:  new(crew),
-		Config:   func() []byte { return []byte("version: 1\n") }, Reload: func(context.Context) error { return nil },
-		WhatIf: func(context.Context, api.Question) (*api.Forecast, error) { return &api.Forecast{}, nil },
-		Now:    func() time.Time { return t0.Add(time.Minute) },
-	}, f
-}
-
-// remembered returns the last probes of 192.0.2.10 and 192.0.2.11; other targets have none.
-func remembered(id rota.TargetID) (status.TargetProbes, bool) {
-	up := status.Probe{
-		Observation: rota.Observation{Status: rota.Up, At: t0.Add(55 * time.Second), Took: 12 * time.Millisecond}, Started: t0.Add(55 * time.Second),
-		Steps: []rota.ProbeStep{{Name: "connect", Took: 3 * time.Millisecond, Note: "192.0.2.1:5 to 192.0.2.10:443"}, {Name: "first byte", At: 3 * time.Millisecond, Took: 9 * time.Millisecond}},
-		Sent:  "GET / HTTP/1.1\nAuthorization: ***\n", Received: "HTTP/1.1 200 OK\n", ReceivedSize: 7,
-		TLS: &rota.ProbeTLS{Version: "TLS 1.3", Cipher: "TLS_AES_128_GCM_SHA256", ServerName: "www.example.org", Chain: []rota.ProbeCertificate{
-			{Subject: "CN=www.example.org", Issuer: "CN=ca", Names: []string{"www.example.org", "example.org"}, NotBefore: t0, NotAfter: t0.AddDate(0, 3, 0)},
-		}},
-	}
-	lost := status.Probe{
-		Observation: rota.Observation{Status: rota.Down, Class: rota.ClassTimeout, Reason: "connect: timeout", At: t0.Add(50 * time.Second), Took: 3 * time.Second},
-		Steps:       []rota.ProbeStep{{Name: "connect", Took: 3 * time.Second, Note: "failed"}},
-	}
-	switch {
-	case strings.Contains(string(id), "192.0.2.10"):
-		return status.TargetProbes{Streak: rota.Streak{Successes: 2, Last: up.Observation}, Recent: []status.Probe{lost, up}}, true
-	case strings.Contains(string(id), "192.0.2.11"):
-		return status.TargetProbes{Streak: rota.Streak{Failures: 4, Last: lost.Observation}, Recent: []status.Probe{lost}}, true
-	}
-	return status.TargetProbes{}, false
-}
-
-// serve runs an API with the state of night on a socket until the script ends.
-func serve(env *testscript.Env, socket string) error {
-	o, f := nightOptions()
-	o.Socket = socket
-	if filepath.Base(env.WorkDir) == "script-ask" {
-		withPublishers(&o, f, filepath.Dir(socket))
-	}
-	if filepath.Base(env.WorkDir) == "script-check" {
-		o.Probes = remembered
-	}
-	if filepath.Base(env.WorkDir) == "script-login" {
-		o.Listen = "127.0.0.1:0"
-	}
-	s, err := api.New(o)
-	if err != nil {
-		return err
-	}
-	if err := s.Listen(context.Background()); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- s.Run(ctx) }()
-	env.Defer(func() {
-		cancel()
-		<-done
-	})
-	return nil
-}
+// A node reaps the children of the main thread as orphans, so no test may start a program there. A lock during initialization keeps that thread
+// for TestMain.
+var _ = func() bool {
+	runtime.LockOSThread()
+	return true
+}()
 
 func TestScripts(t *testing.T) {
 	t.Parallel()
@@ -256,12 +89,96 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-func TestSpan(t *testing.T) {
-	for d, want := range map[time.Duration]string{
-		-time.Second: "0s", 41 * time.Second: "41s", 5 * time.Minute: "5m", 3*time.Hour + 4*time.Minute: "3h4m", 98 * time.Hour: "4d2h",
-	} {
-		if got := humanize.Span(d); got != want {
-			t.Errorf("%v gives %s, want %s", d, got, want)
+// serve runs an API with the state of night on a socket until the script ends.
+func serve(env *testscript.Env, socket string) error {
+	o, f := nightOptions()
+	o.Socket = socket
+	if filepath.Base(env.WorkDir) == "script-ask" {
+		withPublishers(&o, f, filepath.Dir(socket))
+	}
+	if filepath.Base(env.WorkDir) == "script-check" {
+		o.Probes = remembered
+	}
+	if filepath.Base(env.WorkDir) == "script-login" {
+		o.Listen = "127.0.0.1:0"
+	}
+	s, err := api.New(o)
+	if err != nil {
+		return err
+	}
+	if err := s.Listen(context.Background()); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan error, 1)
+	go func() { done <- s.Run(ctx) }()
+	env.Defer(func() {
+		cancel()
+		<-done
+	})
+	return nil
+}
+
+// Commands that only show something, and all commands with --dry-run, change nothing. Only those for overrides let the node do the dry run.
+func TestNoWriteInADryRun(t *testing.T) {
+	o, f := nightOptions()
+	dir := t.TempDir()
+	withPublishers(&o, f, dir)
+	h, a := apiFor(t, o, auth.RoleAdmin)
+	var mu sync.Mutex
+	var sent []string
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		mu.Lock()
+		sent = append(sent, r.Method+" "+r.URL.Path)
+		mu.Unlock()
+		h.ServeHTTP(w, r)
+	}))
+	defer srv.Close()
+	before := f.State().Index()
+	var out bytes.Buffer
+	a.out, a.err = &out, &out
+	lines := map[string]int{
+		"plan": 1, "plan bind": 4, "plan bind/example.org -o json": 4, "drift": 1, "drift --publisher bind --detailed-exitcode": 3,
+		"records": 1, "records example.org": 0, "get changes --held": 0, "get instructions": 0,
+		"apply --dry-run": 0, "apply bind --force --reason x --dry-run": 0, "apply bind --force --reason x --yes --dry-run": 0,
+		"import example.net --from them --dry-run": 0, "import example.net --from them --reason x --yes --dry-run": 0,
+		"release example.org --dry-run": 0, "release example.org --reason x --yes --to them --dry-run": 0,
+		"refresh www.example.org --dry-run": 0, "freeze --dry-run": 0, "freeze --reason x --dry-run": 0, "thaw --dry-run": 0,
+		"drain www.example.org/192.0.2.10 --dry-run": 0, "maint www.example.org/192.0.2.10 --reason x --dry-run": 0, "ready www.example.org --dry-run": 0,
+		"force up www.example.org --dry-run": 0, "remove www.example.org --dry-run": 1, "get removed-services": 0, "failback www.example.org --dry-run": 0,
+		"failover www.example.org --dry-run": 4, "reload --dry-run": 0,
+		"shift www.example.org --to 198.51.100.10 100% --dry-run": 4,
+	}
+	for _, c := range a.root(a.parts()).Commands() {
+		here := func(line string) bool {
+			return strings.HasPrefix(line, c.Name()+" ") && strings.Contains(line, "--dry-run")
 		}
+		elsewhere := slices.Contains([]string{"register", "deregister", "init"}, c.Name()) // TestRegisterDirect, TestInitChoices: they speak to the DNS themselves
+		if c.Flags().Lookup("dry-run") != nil && !elsewhere && !slices.ContainsFunc(slices.Collect(maps.Keys(lines)), here) {
+			t.Errorf("rota %s --dry-run is not tried here", c.Name())
+		}
+	}
+	for line, want := range lines {
+		out.Reset()
+		mu.Lock()
+		sent = nil
+		mu.Unlock()
+		if code := a.main(t.Context(), append(strings.Fields(line), "--addr="+srv.URL)); code != want {
+			t.Errorf("%s: exit code %d, want %d\n%s", line, code, want, &out)
+		}
+		for _, x := range sent {
+			asks := strings.HasPrefix(x, "GET ") || x == "POST /api/v1/what-if"
+			_, route, _ := strings.Cut(x, " /api/v1/")
+			hasDryRun := slices.Contains([]string{"overrides", "failback", "failover", "shift"}, route)
+			if !asks && !hasDryRun {
+				t.Errorf("%s sends %s", line, x)
+			}
+		}
+		if len(sent) == 0 && !strings.HasPrefix(line, "freeze") {
+			t.Errorf("%s asks nothing:\n%s", line, &out)
+		}
+	}
+	if f.State().Index() != before || node.ReadFreeze(dir) != nil {
+		t.Error("something happened")
 	}
 }

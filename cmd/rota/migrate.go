@@ -259,24 +259,3 @@ type missingFile struct{ path string }
 func (e *missingFile) Error() string { return e.path + ": there is no such file" }
 
 func (e *missingFile) Is(target error) bool { return target == fs.ErrNotExist }
-
-// explainOldConfig returns err, or an error with advice if the file at path belongs to a program that `rota migrate` knows.
-func explainOldConfig(path string, err error) error {
-	const largest = 1 << 20 // to recognize a larger file would delay its errors by seconds
-	if info, statErr := os.Stat(path); statErr != nil || !info.Mode().IsRegular() || info.Size() > largest {
-		return err
-	}
-	text, readErr := readMigrated(path)
-	if readErr != nil {
-		return err
-	}
-	program, ok := migrate.Recognize(text)
-	if !ok {
-		return err
-	}
-	target := "rota.yaml"
-	if filepath.Clean(path) == target { // the shell would empty it before it is read
-		target = "new.yaml"
-	}
-	return fmt.Errorf("%s is not a configuration of rota, but a file of %s. To convert it: rota migrate %s %s >%s", path, program.Title, program.Name, path, target)
-}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -22,10 +21,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/explain"
-	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
-	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -74,69 +70,12 @@ func TestAsked(t *testing.T) {
 	}
 }
 
-// With an address, `rota explain` shows only that endpoint. Long lists are shortened.
-func TestExplanationIsShort(t *testing.T) {
-	x := status.Explained{Explanation: explain.Explanation{Service: "www.example.org.", Type: rota.TypeA, Index: 7}, Transition: &status.ChangeView{Event: 7}}
-	for i := range 100 {
-		a := netip.AddrFrom4([4]byte{127, 0, 1, byte(i + 1)})
-		x.Answer = append(x.Answer, a.String())
-		x.Transition.Why = append(x.Transition.Why, a.String()+" down")
-	}
-	if text := explanationText(x, netip.Addr{}, t0); !strings.Contains(text, "answers 127.0.1.1 127.0.1.2 … (100)") || !strings.Contains(text, "127.0.1.2 down; … (100)") {
-		t.Errorf("of all:\n%s", text)
-	}
-	text := explanationText(x, netip.MustParseAddr("127.0.1.9"), t0)
-	if !strings.Contains(text, "event 7: 127.0.1.9 down\n") || strings.Contains(text, "127.0.1.10 down") {
-		t.Errorf("of one:\n%s", text)
-	}
-}
-
-// A panic that did not change the answer is shown with its own event, not as the reason of the last change.
-func TestExplanationOfPanic(t *testing.T) {
-	x := status.Explained{
-		Explanation: explain.Explanation{Service: "www.example.org.", Type: rota.TypeA, Index: 7, Changed: t0.Add(-time.Hour)},
-		Transition:  &status.ChangeView{Event: 9, At: t0.Add(-8 * time.Second), Mode: selection.ModeKeep, Was: selection.ModeNormal, Why: []string{"PANIC: 0 of 2 up"}},
-	}
-	want := "  changed 1h ago, event 7\n  mode panic-keep for 8s, event 9: PANIC: 0 of 2 up\n"
-	if text := explanationText(x, netip.Addr{}, t0); !strings.Contains(text, want) {
-		t.Errorf("no %q in\n%s", want, text)
-	}
-}
-
-// A vantage with too few successes has no reason against the endpoint.
-func TestVotes(t *testing.T) {
-	var got []string
-	writeVotes(func(format string, args ...any) { got = append(got, fmt.Sprintf(format, args...)) }, status.CheckView{Votes: []status.VoteView{
-		{Vote: rota.Vote{Vantage: "ams", Status: rota.Unknown, Class: rota.ClassOK, Reason: "status 200"}},
-		{Vote: rota.Vote{Vantage: "fra", Status: rota.Unknown, Class: rota.ClassPermission, Reason: "not permitted here"}},
-	}}, t0)
-	want := []string{"  vote      ams unknown: status 200, too few successes so far", "  vote      fra unknown: not permitted here"}
-	if !slices.Equal(got, want) {
-		t.Errorf("%q", got)
-	}
-}
-
-// If the last probe failed, it is shown only once, even if it ended before its first phase.
-func TestLastProbeIsShownOnce(t *testing.T) {
-	last := rota.Observation{At: t0, Status: rota.Unknown, Class: rota.ClassPermission, Reason: "not permitted here"}
-	before := last
-	before.At = t0.Add(-time.Second)
-	for _, c := range []struct {
-		recent []status.Probe
-		want   int
-	}{
-		{[]status.Probe{{Observation: before}, {Observation: last}}, 1},
-		{[]status.Probe{{Observation: before}}, 2}, // the details of the last one were dropped
+func TestSpan(t *testing.T) {
+	for d, want := range map[time.Duration]string{
+		-time.Second: "0s", 41 * time.Second: "41s", 5 * time.Minute: "5m", 3*time.Hour + 4*time.Minute: "3h4m", 98 * time.Hour: "4d2h",
 	} {
-		text := ""
-		writeVotes(func(format string, args ...any) { text += fmt.Sprintf(format, args...) }, status.CheckView{Probes: &status.TargetProbes{
-			Streak: rota.Streak{Last: last}, Recent: c.recent,
-		}}, t0)
-		if got := strings.Count(text, "not permitted here"); got != c.want {
-			t.Errorf("told %d times, want %d: %s", got, c.want, text)
-		}
-		if got := strings.Count(text, "took"); got != 1 {
-			t.Errorf("one probe has details, and %d have a duration: %s", got, text)
+		if got := humanize.Span(d); got != want {
+			t.Errorf("%v gives %s, want %s", d, got, want)
 		}
 	}
 }

@@ -2,9 +2,12 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -38,6 +41,11 @@ const hereHelp = "if the cluster has no leader, apply the change on this node no
 
 // cleanReason returns a reason in the form in which rota stores it.
 func cleanReason(reason string) string { return text.CleanReason("%s", reason) }
+
+// orderQuery returns the parameters that say who orders a change, and why.
+func orderQuery(reason string, dryRun bool) url.Values {
+	return client.Query(map[string]string{"author": client.Author(), "reason": cleanReason(reason), "dry_run": strconv.FormatBool(dryRun)})
+}
 
 // newOverrideCommand returns a command that sets overrides.
 func newOverrideCommand(ui *console, g *globals, verb, short string, action rota.Action) *cobra.Command {
@@ -86,6 +94,30 @@ func newForceCommand(ui *console, g *globals) *cobra.Command {
 		newOverrideCommand(ui, g, "down", "Treat endpoints as down, regardless of their check results", rota.ActionForceDown),
 	)
 	return c
+}
+
+// showOverrideForecast shows the reply to a dry run, and what clients would get. The reply is useful without that, too.
+func showOverrideForecast(ctx context.Context, ui *console, g *globals, f format, req api.OverrideRequest, reply api.OverrideReply) error {
+	if f == formatTable { // the simulation may take many seconds
+		if err := ui.show(f, reply, func(b *strings.Builder) { writeOverrides(b, reply, nil, true) }); err != nil {
+			return err
+		}
+	}
+	forecast, missing := askWhatIf(ctx, g, api.WhatIfRequest{Override: &req})
+	both := struct {
+		api.OverrideReply
+		Forecast *api.Forecast `json:"forecast,omitempty"`
+	}{reply, forecast}
+	err := ui.show(f, both, func(b *strings.Builder) {
+		if forecast != nil {
+			b.WriteByte('\n')
+			view.WriteForecast(b, forecast)
+		}
+	})
+	if err == nil && missing != nil {
+		err = ui.note(fmt.Sprintf("note: the effect on clients was not simulated: %v\n", missing))
+	}
+	return err
 }
 
 // maxAnswers is the number of services whose answers are listed after a change of overrides.
@@ -189,52 +221,5 @@ func writeLocalOrder(b *strings.Builder, o *api.LocalOrder) {
 	}
 	if o.Frozen {
 		b.WriteString("FROZEN: the answers of this node change after `rota thaw --here`\n")
-	}
-}
-
-func newFailbackCommand(ui *console, g *globals) *cobra.Command {
-	var req api.FailbackRequest
-	c := &cobra.Command{
-		Use: "failback SERVICE...", Short: "Move clients back from the standby, for services with manual failback", Args: cobra.MinimumNArgs(1),
-		Long: "Move clients back from the standby. This command is for services with `failback: manual` or `strict`. The clients\nmove as soon as a preferred endpoint (one with a lower priority number) is up.\n\n" +
-			"After the next failover, you have to run the command again. The exit code is 0 even if no service was waiting for a\n" +
-			"failback. In place of a SERVICE, you can give any MATCH." + matchHelp,
-		Example: "  rota failback www.example.org\n  rota failback site:ams --dry-run",
-	}
-	c.Flags().StringVar(&req.Reason, "reason", "", "why")
-	c.Flags().BoolVar(&req.Here, "here", false, hereHelp)
-	c.Flags().BoolVar(&req.DryRun, "dry-run", false, "show what would happen, and change nothing")
-	c.RunE = withFormat(c, func(cmd *cobra.Command, args []string, f format) error {
-		req.Services, req.Author, req.Reason = args, client.Author(), cleanReason(req.Reason)
-		var reply api.FailbackReply
-		if err := g.ask(cmd.Context(), http.MethodPost, "/api/v1/failback", nil, req, &reply); err != nil {
-			return err
-		}
-		return ui.show(f, reply, func(b *strings.Builder) {
-			if req.DryRun {
-				b.WriteString("Nothing was changed. Without --dry-run this would be the result:\n")
-			}
-			writeFailbacks(b, reply.Services)
-			writeLocalOrder(b, reply.Local)
-		})
-	})
-	return c
-}
-
-// writeFailbacks lists the services by their result, and of many with the same result the first ones.
-func writeFailbacks(b *strings.Builder, services []status.FailedBack) {
-	for _, x := range []struct{ result, more string }{{"now", "fail back now"}, {"later", "fail back later"}, {"nothing", "were not waiting"}} {
-		n := 0
-		for _, s := range services {
-			if s.Result != x.result {
-				continue
-			}
-			if n++; n <= maxAnswers {
-				fmt.Fprintf(b, "%s: %s\n", s.Service, s.Text)
-			}
-		}
-		if n > maxAnswers {
-			fmt.Fprintf(b, "in all, %d services %s; `-o json` lists them\n", n, x.more)
-		}
 	}
 }

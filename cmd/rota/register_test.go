@@ -14,7 +14,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/miekg/dns"
 
-	"github.com/rota-dns/rota/internal/node"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 	"github.com/rota-dns/rota/internal/testutil/timeouts"
@@ -261,61 +260,6 @@ func TestRegisterRefused(t *testing.T) {
 			x.does("register", "--name", cyberdyne, "--address", "13.37.0.1", "--beside")
 			x.adds(a(cyberdyne, "13.37.0.1"), a("web", "13.37.0.1"), ptr("1.0.37.13.in-addr.arpa.", cyberdyne))
 		})
-	}
-}
-
-// home is a node at which hosts register, with a function that runs commands for it.
-type home struct {
-	t   *testing.T
-	n   *node.Node
-	dir string
-}
-
-func newHome(t *testing.T, format string, args ...any) *home {
-	h := &home{t: t, dir: t.TempDir()}
-	h.n = runNodeOf(t, "node: {name: a, data_dir: %q}\napi: {listen: \"\"}\n"+format, append([]any{h.dir}, args...)...)
-	testhelp.Until(t, "the node leads", func() bool { return h.n.Leads() && len(h.n.State().Spec().Registers) > 0 })
-	return h
-}
-
-func (h *home) rota(args ...string) (code int, out, errs string) {
-	var o, e bytes.Buffer
-	a := &app{out: &o, err: &e, getenv: func(string) string { return "" }, version: "v1.2.3", now: time.Now}
-	code = a.main(h.t.Context(), append(args, "--data-dir", h.dir))
-	return code, o.String(), e.String()
-}
-
-func (h *home) does(args ...string) string {
-	h.t.Helper()
-	code, out, errs := h.rota(args...)
-	if code != exitcode.OK {
-		h.t.Fatalf("rota %q: exit code %d\n%s%s", args, code, out, errs)
-	}
-	return out
-}
-
-// answers returns the sorted answers of rota's own name server.
-func (h *home) answers(name string, t uint16) []string {
-	h.t.Helper()
-	in, _, err := (&dns.Client{Timeout: timeouts.Patient}).Exchange(new(dns.Msg).SetQuestion(name, t), h.n.NameServer().Addrs()[0].String())
-	if err != nil {
-		h.t.Fatal(err)
-	}
-	if len(in.Answer) == 0 {
-		return []string{dns.RcodeToString[in.Rcode]}
-	}
-	var out []string
-	for _, rr := range in.Answer {
-		out = append(out, strings.TrimPrefix(rr.String(), rr.Header().String()))
-	}
-	slices.Sort(out)
-	return out
-}
-
-func (h *home) says(name string, t uint16, want ...string) {
-	h.t.Helper()
-	if got := h.answers(name, t); !slices.Equal(got, want) {
-		h.t.Errorf("%s %s: %q, want %q", name, dns.TypeToString[t], got, want)
 	}
 }
 

@@ -6,13 +6,11 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/rota-dns/rota/internal/api"
-	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
@@ -89,9 +87,4 @@ func newDefinitionCommand(ui *console, g *globals, method, short string) *cobra.
 		})
 	})
 	return c
-}
-
-// orderQuery returns the parameters that say who orders a change, and why.
-func orderQuery(reason string, dryRun bool) url.Values {
-	return client.Query(map[string]string{"author": client.Author(), "reason": cleanReason(reason), "dry_run": strconv.FormatBool(dryRun)})
 }

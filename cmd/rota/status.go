@@ -184,11 +184,3 @@ func pluginStatus(ctx context.Context, ui *console, g *globals, name string) err
 	code, text, good := nagios.All(services, problems)
 	return &exitcode.Error{Code: plugin(ui, code, text, fmt.Sprintf("ok=%d;;;0;%d", good, status.CountServices(services)))}
 }
-
-// duringOutage adds to the error that no rota runs here what clients get meanwhile.
-func duringOutage(err error) error {
-	if !client.NotRunning(err) {
-		return err
-	}
-	return fmt.Errorf("%w\nother name servers keep answering with the records that they have; rota's name server on this machine does not answer", err)
-}
