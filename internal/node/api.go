@@ -113,14 +113,14 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 		Backups: backups{n.mode, n.dir},
 		WhatIf:  n.whatIf,
 		ChangeService: withOwnLog(n.mode, func(ctx context.Context, own *ownLog, q state.ServiceRequest) (state.ServiceResult, error) {
-			return own.requests.change(ctx, q)
+			return own.requests.Change(ctx, q)
 		}),
 		AwaitConfirmed: func(ctx context.Context) error {
 			own, err := n.mode.needOwnLog()
 			if err != nil {
 				return err
 			}
-			return own.requests.beforeRead(ctx)
+			return own.requests.BeforeRead(ctx)
 		},
 		Definition: config.DefinitionOf, DefinitionSchemas: build.DefinitionSchemas,
 		Ready:    n.ready,

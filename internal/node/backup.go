@@ -9,6 +9,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/node/apiservices"
 )
 
 // restoreFiles matches uploaded backups in the data directory, while they are restored.
@@ -29,8 +30,8 @@ func (b backups) Save(ctx context.Context, w io.Writer) error {
 	raft := own.raft
 	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
 	defer cancel()
-	err = own.requests.awaitConfirmed(ctx)
-	if s := raft.Status(); beforeRequests(raft.State()) && s.StaleSince.IsZero() && s.Behind == 0 {
+	err = own.requests.AwaitConfirmed(ctx)
+	if s := raft.Status(); apiservices.BeforeRequests(raft.State()) && s.StaleSince.IsZero() && s.Behind == 0 {
 		err = nil // such an old leader cannot be asked, but its heartbeats tell the same
 	}
 	switch {

@@ -72,6 +72,17 @@ func (c *currentConfig) whileInForce(ctx context.Context, start func(context.Con
 	}
 }
 
+// whileInForceAs returns whileInForce for a part in another package, which gets its own view of the configuration.
+func whileInForceAs[View any](
+	c *currentConfig, view func(*activeConfig) View,
+) func(context.Context, func(context.Context, *errgroup.Group, View)) error {
+	return func(ctx context.Context, start func(context.Context, *errgroup.Group, View)) error {
+		return c.whileInForce(ctx, func(ctx context.Context, g *errgroup.Group, now *activeConfig) {
+			start(ctx, g, view(now))
+		})
+	}
+}
+
 // use makes the publishers and receivers of a configuration, and gives it to all parts.
 func (n *Node) use(file configfile.Current, b *build.Built) {
 	next := activeConfig{

@@ -125,9 +125,6 @@ func (ds *discovery) orderAddresses(ctx context.Context, found []rota.ResolvedNa
 	return err
 }
 
-// maxTroubles is how many host names or files a message lists.
-const maxTroubles = 3
-
 // hostNameTroubles says which host names of endpoints the leader cannot look up.
 func (ds *discovery) hostNameTroubles() []rota.Trouble {
 	var down, failed, refused []discover.Trouble
@@ -159,18 +156,9 @@ func troubleOfHostNames(kind rota.TroubleKind, what string, found []discover.Tro
 		texts = append(texts, t.Name.Short()+": "+t.Text)
 		concerns.HostNames = append(concerns.HostNames, t.Name)
 	}
-	trouble := rota.Troublef(kind, "%s %s: %s", humanize.Count(len(found), "host name"), what, listed(texts))
+	trouble := rota.Troublef(kind, "%s %s: %s", humanize.Count(len(found), "host name"), what, humanize.Listed(texts))
 	trouble.Concerns = concerns
 	return []rota.Trouble{trouble}
-}
-
-// listed joins the first texts and the number of the others.
-func listed(texts []string) string {
-	out := strings.Join(texts[:min(len(texts), maxTroubles)], "; ")
-	if more := len(texts) - maxTroubles; more > 0 {
-		out += fmt.Sprintf("; and %d more", more)
-	}
-	return out
 }
 
 func (ds *discovery) metrics(m api.MetricWriter) {
@@ -276,7 +264,7 @@ func (ds *discovery) readTargetFiles(ctx context.Context, from rota.FileSource, 
 		if err != nil && !errors.Is(err, state.ErrFrozen) {
 			troubles = append(troubles, "not applied yet: "+err.Error())
 		}
-		if text := listed(troubles); ds.fileTroubles.set(from.Name, text) && ctx.Err() == nil {
+		if text := humanize.Listed(troubles); ds.fileTroubles.set(from.Name, text) && ctx.Err() == nil {
 			if text == "" {
 				ds.log.Info("all discovered targets can be used", "source", from.Name)
 			} else {
@@ -308,7 +296,7 @@ func (ds *discovery) targetTroubles() []rota.Trouble {
 	}
 	out := ds.fileTroubles.all()
 	if unused := build.UnusedTargets(ds.raft.State(), ds.current.config().TargetFiles); len(unused) > 0 {
-		out = append(out, rota.Troublef(rota.TroubleUnusedTargets, "discovered endpoints are not used: %s", listed(unused)))
+		out = append(out, rota.Troublef(rota.TroubleUnusedTargets, "discovered endpoints are not used: %s", humanize.Listed(unused)))
 	}
 	return out
 }
@@ -353,7 +341,7 @@ func kubernetesTroubles(k *build.Kubernetes, state *state.State) []rota.Trouble 
 	}
 	if slices.Sort(taken); len(taken) > 0 {
 		out = append(out, rota.Trouble{
-			Kind: rota.TroubleKubernetesNamesTaken, Cause: "Kubernetes objects do not get their names: " + listed(taken) + ";",
+			Kind: rota.TroubleKubernetesNamesTaken, Cause: "Kubernetes objects do not get their names: " + humanize.Listed(taken) + ";",
 			Advice: "rename them, or use shared: true and namespaces of the same name",
 		})
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 // The rule of package configfile also holds for discover blocks and files with targets: the last edit counts, and the files of a node that joins are no edit.
@@ -246,7 +247,7 @@ func (ds *discovery) sourceDifferences() []rota.Trouble {
 		if len(texts) > 0 {
 			out = append(out, rota.Trouble{
 				Kind: rota.TroubleSourceDiffers, Subject: block.Source, Concerns: &rota.Concerned{Source: block.Source},
-				Cause: fmt.Sprintf("discover %q: %s", block.Source, listed(texts)),
+				Cause: fmt.Sprintf("discover %q: %s", block.Source, humanize.Listed(texts)),
 			})
 		}
 	}

@@ -59,7 +59,7 @@ func (own *ownLog) lead(ctx context.Context) error {
 			}
 		}
 		g.Go(func() error { return own.publishing.run(ctx, term) })
-		g.Go(func() error { return own.requests.follow(ctx) })
+		g.Go(func() error { return own.requests.Follow(ctx) })
 		g.Go(func() error { return own.leadKeys(ctx) })
 		g.Go(func() error { return own.runMaintenance(ctx) })
 		g.Go(func() error { return own.handover.watchDNSReach(ctx) })

@@ -62,5 +62,5 @@ func (s *localSync) troubles() []rota.Trouble {
 	if texts == nil {
 		return nil
 	}
-	return []rota.Trouble{{Kind: rota.TroubleOrderDropped, Cause: "of the orders with --here, " + listed(texts) + ";", Advice: "give it again if it is still wanted"}}
+	return []rota.Trouble{{Kind: rota.TroubleOrderDropped, Cause: "of the orders with --here, " + humanize.Listed(texts) + ";", Advice: "give it again if it is still wanted"}}
 }

@@ -90,7 +90,7 @@ func (s *localSync) propose(ctx context.Context) bool {
 	}
 	log := s.log.With("kind", e.Kind, "by", e.Actor, "reason", e.Reason)
 	// The error of an append does not tell a refusal from a failed disk. But all nodes refuse the same events.
-	_, refusal := stateAfter(st, e)
+	_, refusal := st.Try(e)
 	if e.Format() > st.Format() {
 		refusal = fmt.Errorf("a node is too old for events of format %d", e.Format())
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/discover"
 	"github.com/rota-dns/rota/internal/incident"
+	"github.com/rota-dns/rota/internal/node/apiservices"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
@@ -37,7 +38,7 @@ type ownLog struct {
 
 	// Set by attach.
 	*updates
-	requests     *requests
+	requests     *apiservices.Requests
 	discovery    *discovery
 	vantages     *vantageList
 	reporting    *reporting
@@ -160,7 +161,11 @@ func (own *ownLog) makeParts() {
 		log: log, raft: raft, current: current, members: own.members, clustered: clustered, storage: own.storage, freeze: n.freeze, clock: n.clock,
 		selfCheck: n.selfCheck, leads: n.Leads, decisionsChanged: changed, previousNames: previousNodeNames(raft), pairing: own.pairing,
 	}
-	own.requests = &requests{raft: raft, net: own.net, storage: own.storage, current: current, freeze: n.freeze, order: own.order, turn: make(chan struct{}, 1)}
+	own.requests = apiservices.New(apiservices.Options{
+		Raft: raft, Network: own.net, Timeout: orderTimeout, Frozen: n.freeze.current, Order: own.order,
+		Config: current.config, WhileInForce: whileInForceAs(current, func(now *activeConfig) *config.Config { return now.cfg }),
+		AwaitStored: own.storage.awaitStored, CheckRoom: own.storage.checkRoom, Held: own.storage.Held,
+	})
 	own.updates = &updates{raft: raft, net: own.net, storage: own.storage, dns: n.dns, order: own.order}
 	own.trials = &trials{
 		log: log, name: n.name, raft: raft, members: own.members, current: current, clustered: clustered, leads: n.Leads,
@@ -227,7 +232,7 @@ func (own *ownLog) serve() error {
 	mux.HandleFunc("POST "+membership.RegisterPath, own.serveRegister)
 	mux.HandleFunc("POST "+membership.SelfReportPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.reporting.takeSelfReport)))
 	mux.HandleFunc("POST "+membership.AnswersPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.updates.serveAnswers)))
-	mux.HandleFunc("POST "+membership.IndexPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.requests.serveIndex)))
+	mux.HandleFunc("POST "+membership.IndexPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.requests.ServeIndex)))
 	mux.HandleFunc("POST "+membership.ConfirmPath, own.members.MembersOnly(membership.NodeHandler(maxConfirmRequest, own.serveConfirm)))
 	mux.HandleFunc("POST "+membership.StallPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.serveStall)))
 	mux.HandleFunc("GET "+membership.StatePath, own.members.MembersOnly(own.serveState))

@@ -93,7 +93,7 @@ func (own *ownLog) parts() (parts lifecycle.Parts) {
 	parts.Add("leader", own.lead) // runs the tasks of the next three
 	parts.Add("publishers", nil).Metrics(own.publishing.metrics)
 	parts.Add("discovery", nil).Troubles(own.discovery.troubles).Metrics(own.discovery.metrics)
-	parts.Add("requests", nil).Troubles(own.requests.troubles)
+	parts.Add("requests", nil).Troubles(own.requests.Troubles)
 	if own.admin != nil {
 		parts.Add("raftadmin", own.admin.Run)
 	}

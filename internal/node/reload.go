@@ -14,6 +14,7 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/config/source"
+	"github.com/rota-dns/rota/internal/node/apiservices"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/configfile"
 	"github.com/rota-dns/rota/internal/node/damaged"
@@ -127,7 +128,7 @@ func (n fileUser) Contradiction(st *state.State, inUse, next *config.Config, app
 	if err != nil || !applies {
 		return err
 	}
-	return checkAdded(st, inUse, next)
+	return apiservices.CheckAdded(st, inUse, next)
 }
 
 // checkAgentNames returns an error if an agent has the name of a node: each vantage needs its own name.

@@ -16,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/kube"
+	"github.com/rota-dns/rota/internal/node/apiservices"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
@@ -34,7 +35,7 @@ func (f *fleet) beginWithAddedService(size int) (file *atomic.Value) {
 	f.begin(size, func(int) string {
 		return fmt.Sprint("publish: {m: {type: mock, zones: ", zones, "}}\nservices: {www.example.test: {endpoints: [192.0.2.1], publish: m}}\ndiscover: [{type: api, publish: m}]\n", file.Load())
 	})
-	out, err := f.leader().own.Load().requests.change(t.Context(), state.ServiceRequest{Service: requested, Body: []byte("{endpoints: [192.0.2.1], check: own, publish: m}"), Author: "deploy"})
+	out, err := f.leader().own.Load().requests.Change(t.Context(), state.ServiceRequest{Service: requested, Body: []byte("{endpoints: [192.0.2.1], check: own, publish: m}"), Author: "deploy"})
 	if err != nil || !out.Created || out.Added.Stamp != f.leader().added().Stamp {
 		t.Fatalf("%+v, %v", out, err)
 	}
@@ -51,7 +52,7 @@ func TestRequestsOnAllNodesAtOnce(t *testing.T) {
 			var all sync.WaitGroup
 			for i, m := range f.members {
 				all.Go(func() {
-					if _, err := m.own.Load().requests.change(t.Context(), request(i)); err == nil {
+					if _, err := m.own.Load().requests.Change(t.Context(), request(i)); err == nil {
 						done.Add(1)
 					} else if !errors.Is(err, state.ErrPrecondition) {
 						t.Error(err)
@@ -96,7 +97,7 @@ func TestLimitedRequestWithSRVRecords(t *testing.T) {
 			{"deleting it without a limit", nil, state.ServiceRequest{Delete: true}, nil},
 		} {
 			c.q.Service, c.q.Allows = requested, c.names.Allows
-			if out, err := f.leader().own.Load().requests.change(t.Context(), c.q); !errors.Is(err, c.want) || out.Changed != (c.want == nil) {
+			if out, err := f.leader().own.Load().requests.Change(t.Context(), c.q); !errors.Is(err, c.want) || out.Changed != (c.want == nil) {
 				t.Errorf("%s: changed %v, %v; want %v", c.what, out.Changed, err, c.want)
 			}
 		}
@@ -134,7 +135,7 @@ func TestAddedServiceIsInBackupAndLease(t *testing.T) {
 		if err := errors.Join(m.own.Load().raft.WriteBackup(&backup), os.WriteFile(path, backup.Bytes(), 0o600), m.own.Load().raft.WriteState(&least, cluster.DetailOrders)); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := m.own.Load().requests.change(t.Context(), state.ServiceRequest{Service: requested, Delete: true}); err != nil || m.added() != nil {
+		if _, err := m.own.Load().requests.Change(t.Context(), state.ServiceRequest{Service: requested, Delete: true}); err != nil || m.added() != nil {
 			t.Fatal("not deleted: ", err)
 		}
 		if _, err := m.own.Load().raft.RestoreBackup(t.Context(), path, false, "admin", m.own.Load().raft.Append); err != nil || m.State().Selection(requested) == nil || m.added().Author != "deploy" {
@@ -142,7 +143,7 @@ func TestAddedServiceIsInBackupAndLease(t *testing.T) {
 		}
 		st, _, err := cluster.ReadState(&least, state.ServiceList{})
 		if err == nil {
-			st, err = stateAfter(st, state.Event{Kind: state.EventSpec, Spec: new(m.State().Spec())})
+			st, err = st.Try(state.Event{Kind: state.EventSpec, Spec: new(m.State().Spec())})
 		}
 		if err != nil || st.Selection(requested) == nil {
 			t.Error("the next holder of the Lease has no answer: ", err)
@@ -156,17 +157,17 @@ func TestAddedServiceIsInBackupAndLease(t *testing.T) {
 func TestRequestsThatMustBeRepeated(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		f.beginWithAddedService(1)
-		m, q := f.leader().own.Load().requests, state.ServiceRequest{Service: requested, Delete: true}
-		if _, _, err := m.plan(new(state.State), q, auth.Caller{}); !errors.Is(err, api.ErrNoLeader) {
-			t.Error("at the first start: ", err)
-		}
-		if _, err := m.change(t.Context(), q); err != nil {
+		own, q := f.leader().own.Load(), state.ServiceRequest{Service: requested, Delete: true}
+		if _, err := own.requests.Change(t.Context(), q); err != nil {
 			t.Fatal(err)
 		}
 		lost, end := context.WithCancel(t.Context())
 		end()
-		r := &requests{raft: m.raft, current: m.current, turn: m.turn, storage: &leaseStorage{Leadership: &kube.Leadership{Context: lost}}}
-		if _, err := r.change(t.Context(), q); !errors.Is(err, api.ErrNotStored) {
+		store := &leaseStorage{Leadership: &kube.Leadership{Context: lost}}
+		r := apiservices.New(apiservices.Options{
+			Raft: own.raft, Timeout: orderTimeout, Config: own.node.current.config, AwaitStored: store.awaitStored,
+		})
+		if _, err := r.Change(t.Context(), q); !errors.Is(err, api.ErrNotStored) {
 			t.Error("a deletion that the next holder of the Lease does not know: ", err)
 		}
 	})

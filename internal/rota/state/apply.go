@@ -21,6 +21,13 @@ var ErrDuplicate = errors.New("event was applied before")
 // index, so that all nodes continue alike.
 func (s *State) Apply(e Event) (*State, error) { return s.ApplySharing(e, ServiceList{}) }
 
+// Try tries an event. Its error does not name the index.
+func (s *State) Try(e Event) (*State, error) {
+	e.Index, e.At = s.Index()+1, s.At()
+	next, err := s.Apply(e)
+	return next, errors.Unwrap(err)
+}
+
 // ApplySharing has the same result as Apply. Services of e.Spec that known has, too, take no new memory.
 func (s *State) ApplySharing(e Event, known ServiceList) (*State, error) {
 	if e.Index <= s.index && s.index != 0 {

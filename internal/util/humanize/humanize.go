@@ -41,6 +41,18 @@ func Few(list []string, sep string) string {
 	return strings.Join(list[:shown], sep) + sep + fmt.Sprintf("… (%d)", len(list))
 }
 
+// maxListed is how many host names or files a message lists.
+const maxListed = 3
+
+// Listed joins the first texts and the number of the others.
+func Listed(texts []string) string {
+	out := strings.Join(texts[:min(len(texts), maxListed)], "; ")
+	if more := len(texts) - maxListed; more > 0 {
+		out += fmt.Sprintf("; and %d more", more)
+	}
+	return out
+}
+
 // Span returns a duration in at most two units.
 func Span(d time.Duration) string {
 	d = max(d, 0)
