@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/configfile"
+	"github.com/rota-dns/rota/internal/node/foundservices"
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
@@ -25,6 +26,11 @@ type activeConfig struct {
 	receivers  []notify.Receiver // who is told what is wrong
 	since      time.Time         // when the node began to use cfg
 	replaced   chan struct{}     // closed when the tasks of this configuration have to end
+}
+
+// forSources returns what package foundservices needs of the configuration.
+func (c *activeConfig) forSources() foundservices.Current {
+	return foundservices.Current{Config: c.cfg, File: c.file, Kubernetes: c.kubernetes, Publishers: c.publishers}
 }
 
 // currentConfig has the configuration in use. Any goroutine may read it. While the node runs, only the goroutine of
@@ -44,9 +50,6 @@ func (c *currentConfig) replace(next activeConfig) {
 // troubles says why the newest file is not in force.
 func (c *currentConfig) troubles() []rota.Trouble { return c.Load().file.Troubles() }
 
-// errReplaced stops the publishers of a configuration that is no longer in force.
-var errReplaced = errors.New("another configuration is in force")
-
 // whileInForce calls start with the configuration in force, and after each reload with the new one, when everything that it started before
 // has ended.
 func (c *currentConfig) whileInForce(ctx context.Context, start func(context.Context, *errgroup.Group, *activeConfig)) error {
@@ -58,7 +61,7 @@ func (c *currentConfig) whileInForce(ctx context.Context, start func(context.Con
 			case <-gctx.Done():
 				return nil
 			case <-now.replaced:
-				return errReplaced
+				return configfile.ErrReplaced
 			}
 		})
 		start(gctx, g, now)
@@ -66,7 +69,7 @@ func (c *currentConfig) whileInForce(ctx context.Context, start func(context.Con
 		if ctx.Err() != nil {
 			return nil
 		}
-		if !errors.Is(err, errReplaced) {
+		if !errors.Is(err, configfile.ErrReplaced) {
 			return err
 		}
 	}

@@ -2,6 +2,7 @@ package node
 
 import (
 	"github.com/rota-dns/rota/internal/node/damaged"
+	"github.com/rota-dns/rota/internal/node/foundservices"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/node/zonekeys"
 )
@@ -20,7 +21,7 @@ var commandFiles = []damaged.Loss{
 		Advice: "If you had edited the file, change a setting in it again and run `rota reload`",
 	},
 	{
-		File:   sourceEditsFile,
+		File:   foundservices.EditsFile,
 		Effect: "this node's latest edits of discover blocks and of files with targets may not be applied",
 		Advice: "If `rota status` reports that they differ from those in force, edit them again",
 	},

@@ -8,7 +8,6 @@
 //   - What waits while thousands of answers change: surge.go
 //   - Restarts and backups: restart.go, storedzones.go, backup.go, damagedfiles.go
 //   - The configuration in use, which package configfile keeps: currentconfig.go, reload.go
-//   - Services from files, Kubernetes and host names: discovery.go, sourceplan.go, editedsources.go
 //   - Keys of signed zones: dnssec.go
 //   - Votes: probing.go, reports.go, contact.go, vantages.go, startgrace.go
 //   - Answers: publishers.go, pair.go, betterleader.go, nameserver.go, updates.go, transfers.go, serials.go, freeze.go, local*.go

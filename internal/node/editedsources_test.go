@@ -58,7 +58,7 @@ func TestNewLeaderBringsBackNothingOlder(t *testing.T) {
 			for range 2 { // as other nodes ask again and again
 				time.Sleep(15 * time.Second)
 				for _, m := range cluster.nodes {
-					m.running.Load().own.Load().discovery.sourceDifferences()
+					m.running.Load().own.Load().discovery.Troubles()
 				}
 			}
 			var got []string

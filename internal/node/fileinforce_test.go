@@ -12,8 +12,6 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/node/configfile"
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -216,19 +214,6 @@ func TestLeaderOfDiscoveredServicesStartsAtOnce(t *testing.T) {
 		began := time.Now()
 		if next.file.BeginTerm(term); time.Since(began) > time.Second {
 			t.Errorf("the term has waited %v for the file", time.Since(began))
-		}
-	})
-}
-
-// A file that waits for its event may yet bring a Kubernetes cluster, whose names must not be denied meanwhile.
-func TestWaitingFileLeavesKubernetesUnread(t *testing.T) {
-	inModes(t, "lease", faultsText, func(t *testing.T, c *quickCluster, _ *quickNode) {
-		ds := c.leader().running.Load().own.Load().discovery
-		cfg := &config.Config{Kubernetes: []rota.KubernetesSource{{Name: "k"}}}
-		for standing, want := range map[configfile.Standing]bool{configfile.Waiting: true, configfile.InForce: true, configfile.Refused: false} {
-			if got := ds.mayFollow(&activeConfig{cfg: cfg, file: configfile.Current{Standing: standing}}, "k"); got != want {
-				t.Errorf("with the standing %d, the cluster is awaited: %v", standing, got)
-			}
 		}
 	})
 }

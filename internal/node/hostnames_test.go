@@ -38,8 +38,8 @@ func TestHostNamesInACluster(t *testing.T) {
 				if got := strings.Join(x.Answer, " "); got != want {
 					t.Errorf("%s: node %s answers %q, want %q", when, m.name, got, want)
 				}
-				if troubled := strings.Contains(fmt.Sprint(n.own.Load().discovery.hostNameTroubles()), "web.example.net: server misbehaving"); troubled != (m == c.leader() && c.hosts["web.example.net."] == "") {
-					t.Errorf("%s: node %s reports %q", when, m.name, n.own.Load().discovery.hostNameTroubles())
+				if troubled := strings.Contains(fmt.Sprint(n.own.Load().discovery.Troubles()), "web.example.net: server misbehaving"); troubled != (m == c.leader() && c.hosts["web.example.net."] == "") {
+					t.Errorf("%s: node %s reports %q", when, m.name, n.own.Load().discovery.Troubles())
 				}
 				if m != c.leader() && c.asked[m.name] > 0 {
 					t.Errorf("%s: node %s does not lead and has looked up names", when, m.name)

@@ -39,7 +39,7 @@ func (own *ownLog) lead(ctx context.Context) error {
 				return nil
 			}
 			close(fileJudged)
-			return own.discovery.run(ctx)
+			return own.discovery.Run(ctx)
 		})
 		// A node that was edited while it was stopped must not write the services of its old file to another DNS.
 		if configfile.TermNeedsFile(own.raft.State(), own.members.IsAlone()) {
@@ -50,7 +50,7 @@ func (own *ownLog) lead(ctx context.Context) error {
 			}
 		}
 		begun := own.raft.State().Index()
-		g.Go(func() error { own.discovery.hostNames.Run(ctx); return nil })
+		g.Go(func() error { own.discovery.RunHostNames(ctx); return nil })
 		g.Go(func() error { return own.vantages.keep(ctx) })
 		// The tasks above start at once, because failovers need them. Before a publisher writes, the next leader must know this term, to use a higher one.
 		for own.storage.awaitStored(ctx, begun) != nil { // the storage reports its errors

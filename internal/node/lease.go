@@ -227,7 +227,7 @@ func (m *leaseMode) openTerm(l *kube.Leadership, data map[string][]byte) (*lease
 		return nil, errors.Join(err, t.own.close())
 	}
 	first.Add("state of the log", func(ctx context.Context) error { return m.followOwnLog(ctx, t) })
-	first.Add("storing", func(ctx context.Context) error { return t.store.keepStored(ctx, t.own.raft, t.own.discovery.wasRead) }).Troubles(t.store.troubles)
+	first.Add("storing", func(ctx context.Context) error { return t.store.keepStored(ctx, t.own.raft, t.own.discovery.WasRead) }).Troubles(t.store.troubles)
 	first.Add("unstored failovers", func(ctx context.Context) error { return m.watchUnstored(ctx, t) })
 	t.parts = append(first, last...)
 	return t, nil
@@ -300,11 +300,11 @@ func (m *leaseMode) followOwnLog(ctx context.Context, t *leaseTerm) error {
 func (m *leaseMode) hasServices(own *ownLog) bool {
 	now, st := m.node.current.Load(), own.raft.State()
 	if st.ServiceList().Len() > 0 {
-		return own.discovery.wasRead()
+		return own.discovery.WasRead()
 	}
 	hadNone := m.State().ServiceList().Len() == 0
 	allRead := !slices.ContainsFunc(now.kubernetes.All(), func(s *kube.Source) bool { return !s.Status().Connected })
-	return !st.IsEmpty() && own.discovery.wasRead() && now.cfg.Services.Len() == 0 && (hadNone || allRead && len(now.cfg.TargetFiles) == 0)
+	return !st.IsEmpty() && own.discovery.WasRead() && now.cfg.Services.Len() == 0 && (hadNone || allRead && len(now.cfg.TargetFiles) == 0)
 }
 
 // indexForStandbys is kube.ElectionOptions.Index.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/kube"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/probe"
@@ -223,6 +224,21 @@ func nameserverMetrics(m api.MetricWriter, s nameserver.Stats) {
 	m.Out <- prometheus.MustNewConstHistogram(
 		prometheus.NewDesc("rota_dns_response_duration_seconds", "From packet read to packet written.", nil, nil),
 		count, s.Took.Seconds(), buckets)
+}
+
+func (own *ownLog) discoveryMetrics(m api.MetricWriter) {
+	for _, s := range own.node.current.Load().kubernetes.All() {
+		kubernetesMetrics(m, s.Status())
+	}
+	m.Gauge("rota_host_names_failing", "Host names of endpoints that the leader cannot look up, so that their known addresses stay.",
+		float64(own.discovery.FailingHostNames()))
+}
+
+func kubernetesMetrics(m api.MetricWriter, st kube.Status) {
+	m.Bool("rota_kubernetes_connected", "1 while everything in the Kubernetes cluster is watched; only the leader does.", st.Connected, "source", st.Source)
+	m.Counter("rota_kubernetes_errors_total", "Failed requests to the API server.", st.Errors, "source", st.Source)
+	m.Gauge("rota_kubernetes_services", "Services that have addresses or names from rota.", float64(st.Services), "source", st.Source)
+	m.Gauge("rota_kubernetes_notices", "What rota cannot do as the cluster asks; each has an Event.", float64(st.Notices), "source", st.Source)
 }
 
 func (rp *reporting) metrics(m api.MetricWriter) {

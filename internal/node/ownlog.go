@@ -14,10 +14,10 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/discover"
 	"github.com/rota-dns/rota/internal/incident"
 	"github.com/rota-dns/rota/internal/node/apiservices"
 	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/node/foundservices"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/node/zonekeys"
@@ -39,7 +39,7 @@ type ownLog struct {
 	// Set by attach.
 	*updates
 	requests     *apiservices.Requests
-	discovery    *discovery
+	discovery    *foundservices.Sources
 	vantages     *vantageList
 	reporting    *reporting
 	publishing   *publishing
@@ -135,14 +135,14 @@ func (own *ownLog) detach() {
 func (own *ownLog) makeParts() {
 	n := own.node
 	log, raft, current, changed, clustered := n.log, own.raft, &n.current, &n.decisionsChanged, own.net != nil
-	own.discovery = &discovery{
-		log: log, name: n.name, dir: n.damaged, raft: raft, current: current, clustered: clustered, leads: n.Leads, decisionsChanged: changed,
-		isFirstStart: raft.State().Index() == 0 || own.storage.inherited().incomplete,
-	}
-	own.discovery.hostNames = &discover.Names{
-		State: raft.State, Changed: raft.Changed, Lookup: n.environment.lookup, Apply: own.discovery.orderAddresses, Log: log.With("component", "discover"),
-		Abstains: func() bool { return n.selfCheck.Abstention().Cause != "" },
-	}
+	own.discovery = foundservices.New(foundservices.Options{
+		Log: log, Name: n.name, Dir: n.damaged, Raft: raft, Clustered: clustered, Leads: n.Leads, DecisionsChanged: changed,
+		IsFirstStart: raft.State().Index() == 0 || own.storage.inherited().incomplete,
+		Current:      func() foundservices.Current { return current.Load().forSources() },
+		WhileInForce: whileInForceAs(current, (*activeConfig).forSources),
+		Lookup:       n.environment.lookup,
+		Abstains:     func() bool { return n.selfCheck.Abstention().Cause != "" },
+	})
 	own.vantages = &vantageList{name: n.name, raft: raft, members: own.members, current: current, decisionsChanged: changed}
 	own.reporting = &reporting{
 		log: log, name: n.name, raft: raft, net: own.net, members: own.members, probing: n.probing,

@@ -79,7 +79,7 @@ func (own *ownLog) parts() (parts lifecycle.Parts) {
 		parts.Add("stalls of the leader", own.exchangeStalls)
 		parts.Add("publishers without a leader", own.pairing.runAlone)
 		parts.Add("configuration", nil).Troubles(n.fileDifferences)
-		parts.Add("edits of sources", own.discovery.watchSourceEdits)
+		parts.Add("edits of sources", own.discovery.WatchEdits)
 	}
 	if n.current.config().Cluster.Election != config.Singleton {
 		parts.Add("trouble of the leader", n.watchLeaderTrouble)
@@ -92,7 +92,7 @@ func (own *ownLog) parts() (parts lifecycle.Parts) {
 	parts.Add("trials of publishers", own.trials.run).Troubles(own.trials.troubles)
 	parts.Add("leader", own.lead) // runs the tasks of the next three
 	parts.Add("publishers", nil).Metrics(own.publishing.metrics)
-	parts.Add("discovery", nil).Troubles(own.discovery.troubles).Metrics(own.discovery.metrics)
+	parts.Add("discovery", nil).Troubles(own.discovery.Troubles).Metrics(own.discoveryMetrics)
 	parts.Add("requests", nil).Troubles(own.requests.Troubles)
 	if own.admin != nil {
 		parts.Add("raftadmin", own.admin.Run)

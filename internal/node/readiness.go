@@ -42,10 +42,10 @@ func (n *Node) ready() error {
 	return cmp.Or(lacks, own.members.WhyBehind())
 }
 
-// unreadCluster is discovery.unread. A standby reads no cluster.
+// unreadCluster is foundservices.Sources.Unread. A standby reads no cluster.
 func (n *Node) unreadCluster(st *state.State) string {
 	if own := n.own.Load(); own != nil {
-		return own.discovery.unread(n.current.Load().kubernetes, st)
+		return own.discovery.Unread(n.current.Load().kubernetes, st)
 	}
 	return ""
 }

@@ -3,6 +3,7 @@ package node
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -13,6 +14,13 @@ import (
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
+
+// targetTroubles returns what a node reports about files with targets and SRV records.
+func targetTroubles(n *Node) []rota.Trouble {
+	return slices.DeleteFunc(n.own.Load().discovery.Troubles(), func(t rota.Trouble) bool {
+		return t.Kind != rota.TroubleTargetFiles && t.Kind != rota.TroubleUnusedTargets
+	})
+}
 
 // The leader reads files with targets, and every node has their endpoints. What a broken or missing file named stays, also after a restart and with another
 // leader. A freeze changes nothing, and a changed or removed block takes effect at once.
@@ -49,7 +57,7 @@ func TestTargetFilesInACluster(t *testing.T) {
 						t.Errorf("%s: endpoint %s is from %q", when, e.Address, e.File)
 					}
 				}
-				text := strings.Join(rota.TroubleTexts(n.own.Load().discovery.targetTroubles()), "\n")
+				text := strings.Join(rota.TroubleTexts(targetTroubles(n)), "\n")
 				if m != c.leader() && text != "" || m == c.leader() && (!strings.Contains(text, trouble) || trouble == "" && text != "") {
 					t.Errorf("%s: node %s reports %q, want %q of the leader", when, m.name, text, trouble)
 				}
@@ -104,7 +112,7 @@ func TestSRVInACluster(t *testing.T) {
 			synctest.Wait()
 			n := c.leader().running.Load()
 			x, _ := explain.Answer(n.State(), "www.example.test.", rota.TypeA)
-			if got, text := strings.Join(x.Answer, " "), strings.Join(rota.TroubleTexts(n.own.Load().discovery.targetTroubles()), ""); got != want || text != trouble {
+			if got, text := strings.Join(x.Answer, " "), strings.Join(rota.TroubleTexts(targetTroubles(n)), ""); got != want || text != trouble {
 				t.Errorf("targets %q: answers %q and reports %q, want %q and %q", targets, got, text, want, trouble)
 			}
 			return n.State().Index()

@@ -32,6 +32,9 @@ type Current struct {
 	sources  *source.Files // of the newest reading; nil: they are unknown
 }
 
+// ErrReplaced stops the tasks of a configuration that is no longer in force.
+var ErrReplaced = errors.New("another configuration is in force")
+
 // Flaw says why the newest version of the file is not in use, or only in part. Err is nil if there is no flaw.
 type Flaw struct {
 	Kind FlawKind

@@ -1,4 +1,4 @@
-package node
+package foundservices
 
 import (
 	"context"
@@ -28,19 +28,19 @@ func (p sourcePlan) equal(other sourcePlan) bool {
 }
 
 // planSources returns what this node does with the sources while it leads.
-func (ds *discovery) planSources(now *activeConfig) (plan sourcePlan) {
-	own := blocksOf(now.cfg)
+func (ds *Sources) planSources(now Current) (plan sourcePlan) {
+	own := blocksOf(now.Config)
 	for _, name := range own {
 		if ds.follows(now, name) {
 			plan.follow = append(plan.follow, name)
 		}
 	}
-	if now.file.Standing != configfile.InForce || now.file.Unproven {
+	if now.File.Standing != configfile.InForce || now.File.Unproven {
 		return plan
 	}
-	for _, name := range sourcesIn(ds.raft.State()) {
+	for _, name := range sourcesIn(ds.o.Raft.State()) {
 		// An older node has turned the services from the API into a source. They keep answering.
-		isFromAPI := name == state.AddedSource && now.cfg.Offer != nil
+		isFromAPI := name == state.AddedSource && now.Config.Offer != nil
 		if !isFromAPI && !slices.Contains(own, name) && !ds.hasOlderBlock(name) {
 			plan.end = append(plan.end, name)
 		}
@@ -49,19 +49,19 @@ func (ds *discovery) planSources(now *activeConfig) (plan sourcePlan) {
 }
 
 // follows reports whether this node, as the leader, reads a source with the block in its own file.
-func (ds *discovery) follows(now *activeConfig, source string) bool {
+func (ds *Sources) follows(now Current, source string) bool {
 	if ds.hasOlderBlock(source) {
 		return false
 	}
-	if now.file.Standing == configfile.InForce {
+	if now.File.Standing == configfile.InForce {
 		return true
 	}
-	st := ds.raft.State()
+	st := ds.o.Raft.State()
 	exists := slices.Contains(sourcesIn(st), source)
-	if slices.ContainsFunc(now.cfg.Kubernetes, func(k rota.KubernetesSource) bool { return k.Name == source }) {
+	if slices.ContainsFunc(now.Config.Kubernetes, func(k rota.KubernetesSource) bool { return k.Name == source }) {
 		return exists // see kubernetesBlock
 	}
-	if !ds.clustered { // the state has no hashes of blocks, so the block may be another than the one in force
+	if !ds.o.Clustered { // the state has no hashes of blocks, so the block may be another than the one in force
 		return false
 	}
 	own := ds.editedSources.block(source)
@@ -73,8 +73,8 @@ func (ds *discovery) follows(now *activeConfig, source string) bool {
 }
 
 // mayFollow is follows for a file that may still come into force.
-func (ds *discovery) mayFollow(now *activeConfig, source string) bool {
-	if now.file.Standing == configfile.Waiting {
+func (ds *Sources) mayFollow(now Current, source string) bool {
+	if now.File.Standing == configfile.Waiting {
 		return !ds.hasOlderBlock(source)
 	}
 	return ds.follows(now, source)
@@ -82,10 +82,10 @@ func (ds *discovery) mayFollow(now *activeConfig, source string) bool {
 
 // unfollowedBlocks says which blocks the leader leaves alone because its file is not in force. sourceDifferences
 // reports the blocks that another node has changed.
-func (ds *discovery) unfollowedBlocks() (out []rota.Trouble) {
-	now := ds.current.Load()
-	for _, name := range blocksOf(now.cfg) {
-		if ds.leads() && !ds.hasOlderBlock(name) && !ds.mayFollow(now, name) {
+func (ds *Sources) unfollowedBlocks() (out []rota.Trouble) {
+	now := ds.o.Current()
+	for _, name := range blocksOf(now.Config) {
+		if ds.o.Leads() && !ds.hasOlderBlock(name) && !ds.mayFollow(now, name) {
 			out = append(out, rota.Trouble{
 				Kind: rota.TroubleSourceDiffers, Subject: name, Concerns: &rota.Concerned{Source: name},
 				Cause: fmt.Sprintf("discover %q: the leader does not use this block, because its configuration file "+
@@ -97,15 +97,15 @@ func (ds *discovery) unfollowedBlocks() (out []rota.Trouble) {
 	return out
 }
 
-// untilPlanChanges returns errReplaced when the file has got another standing, and the sources need another plan.
-func (ds *discovery) untilPlanChanges(ctx context.Context, planned *activeConfig, plan sourcePlan) error {
-	standing := planned.file.Standing
+// untilPlanChanges returns configfile.ErrReplaced when the file has got another standing, and the sources need another plan.
+func (ds *Sources) untilPlanChanges(ctx context.Context, planned Current, plan sourcePlan) error {
+	standing := planned.File.Standing
 	for {
-		changed := ds.decisionsChanged.Wait()
-		if now := ds.current.Load(); now.file.Standing != standing {
-			standing = now.file.Standing
+		changed := ds.o.DecisionsChanged.Wait()
+		if now := ds.o.Current(); now.File.Standing != standing {
+			standing = now.File.Standing
 			if !ds.planSources(now).equal(plan) {
-				return errReplaced
+				return configfile.ErrReplaced
 			}
 		}
 		if clock.Pause(ctx, time.Hour, changed) != nil {

@@ -1,4 +1,4 @@
-package node
+package foundservices
 
 import (
 	"context"
@@ -25,8 +25,8 @@ import (
 // The rule of package configfile also holds for discover blocks and files with targets: the last edit counts, and the files of a node that joins are no edit.
 // Only the leader applies them. So each node notes when its own were edited, and as leader leaves out those that are older than what is in force.
 
-// sourceEditsFile has editedSources.stored.
-const sourceEditsFile = "sources.json"
+// EditsFile has editedSources.stored.
+const EditsFile = "sources.json"
 
 // lastEdit is the version of a file that a node has had since the event with this index.
 type lastEdit struct {
@@ -34,7 +34,7 @@ type lastEdit struct {
 	Index uint64 `json:"index"`
 }
 
-// sourceEdits is the content of sourceEditsFile.
+// sourceEdits is the content of EditsFile.
 type sourceEdits struct {
 	Config lastEdit                       `json:"config"`
 	Files  map[string]map[string]lastEdit `json:"files"` // by source and file
@@ -55,14 +55,14 @@ type editedSources struct {
 const kubernetesBlock = "kubernetes"
 
 // noteBlocks notes the discover blocks of the configuration, and whether it was edited.
-func (ds *discovery) noteBlocks() (err error) {
-	if !ds.clustered {
+func (ds *Sources) noteBlocks() (err error) {
+	if !ds.o.Clustered {
 		return nil
 	}
 	s := &ds.editedSources
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	file := ds.current.Load().file
+	file := ds.o.Current().File
 	cfg := file.Config
 	blocks := map[string]string{}
 	for _, k := range cfg.Kubernetes {
@@ -73,7 +73,7 @@ func (ds *discovery) noteBlocks() (err error) {
 			return err
 		}
 	}
-	now := lastEdit{fmt.Sprint(file.Mark.Meaning, " ", blocks), ds.raft.State().Index()}
+	now := lastEdit{fmt.Sprint(file.Mark.Meaning, " ", blocks), ds.o.Raft.State().Index()}
 	if s.blocks == nil {
 		s.files, s.unedited = map[string][]rota.SourceInput{}, map[string]bool{}
 		if !ds.readSourceEdits() {
@@ -99,8 +99,8 @@ func (ds *discovery) noteBlocks() (err error) {
 
 // noteFiles notes which files of a source were edited, and returns their versions. One that cannot be used keeps its last version, so it is no edit if
 // it comes back the same.
-func (ds *discovery) noteFiles(from *rota.FileSource, read []rota.TargetFile) []rota.SourceInput {
-	if !ds.clustered {
+func (ds *Sources) noteFiles(from *rota.FileSource, read []rota.TargetFile) []rota.SourceInput {
+	if !ds.o.Clustered {
 		return nil
 	}
 	own := discover.Inputs(from, read)
@@ -110,7 +110,7 @@ func (ds *discovery) noteFiles(from *rota.FileSource, read []rota.TargetFile) []
 	if s.stored.Files[from.Name] == nil {
 		s.stored.Files[from.Name] = map[string]lastEdit{}
 	}
-	had, index, edited := s.stored.Files[from.Name], ds.raft.State().Index(), false
+	had, index, edited := s.stored.Files[from.Name], ds.o.Raft.State().Index(), false
 	if s.unedited[from.Name] {
 		index = 0
 	}
@@ -129,8 +129,8 @@ func (ds *discovery) noteFiles(from *rota.FileSource, read []rota.TargetFile) []
 
 // readSourceEdits reports whether earlier edits are known. If the file is damaged, nothing counts as edited. The caller
 // holds the lock.
-func (ds *discovery) readSourceEdits() bool {
-	stored, err := damaged.Read[sourceEdits](ds.dir, sourceEditsFile, nil)
+func (ds *Sources) readSourceEdits() bool {
+	stored, err := damaged.Read[sourceEdits](ds.o.Dir, EditsFile, nil)
 	known := err == nil && stored.Files != nil
 	if !known {
 		stored = sourceEdits{Files: map[string]map[string]lastEdit{}}
@@ -140,14 +140,14 @@ func (ds *discovery) readSourceEdits() bool {
 }
 
 // writeSourceEdits stores the edits. The caller holds the lock.
-func (ds *discovery) writeSourceEdits() {
-	path := ds.dir.Path(sourceEditsFile)
-	err := ds.dir.MayWrite(sourceEditsFile)
+func (ds *Sources) writeSourceEdits() {
+	path := ds.o.Dir.Path(EditsFile)
+	err := ds.o.Dir.MayWrite(EditsFile)
 	if err == nil {
 		err = lifecycle.WriteJSON(path, ds.editedSources.stored)
 	}
 	if err != nil {
-		ds.log.Error("the hashes of discover blocks and files with targets could not be stored; at the next start this node may treat them as edited", "file", path, "err", err)
+		ds.o.Log.Error("the hashes of discover blocks and files with targets could not be stored; at the next start this node may treat them as edited", "file", path, "err", err)
 	}
 }
 
@@ -159,8 +159,8 @@ func (s *editedSources) block(source string) rota.SourceInput {
 }
 
 // hasOlderBlock reports whether a source was added, changed or removed on another node after the configuration of this one was edited.
-func (ds *discovery) hasOlderBlock(source string) bool {
-	return ds.clustered && ds.raft.State().SourceInputs().HasNewer(ds.editedSources.block(source))
+func (ds *Sources) hasOlderBlock(source string) bool {
+	return ds.o.Clustered && ds.o.Raft.State().SourceInputs().HasNewer(ds.editedSources.block(source))
 }
 
 // newInputs returns those of a node's versions that it has to put in force as leader.
@@ -178,26 +178,26 @@ func newInputs(st *state.State, own ...rota.SourceInput) []rota.SourceInput {
 	return out
 }
 
-// watchSourceEdits notes edits until ctx ends, also while the node does not lead. It begins when the node has the cluster's events: what was edited while it
+// WatchEdits notes edits until ctx ends, also while the node does not lead. It begins when the node has the cluster's events: what was edited while it
 // was stopped counts as edited at its start.
-func (ds *discovery) watchSourceEdits(ctx context.Context) error {
-	for s := ds.raft.Status(); !s.StaleSince.IsZero() || s.Behind > 0; s = ds.raft.Status() {
-		if clock.Pause(ctx, readFilesEvery, ds.raft.Changed()) != nil {
+func (ds *Sources) WatchEdits(ctx context.Context) error {
+	for s := ds.o.Raft.Status(); !s.StaleSince.IsZero() || s.Behind > 0; s = ds.o.Raft.Status() {
+		if clock.Pause(ctx, readFilesEvery, ds.o.Raft.Changed()) != nil {
 			return nil
 		}
 	}
 	// Without the hashes of the file, which take a second with 100,000 services, every start would look like an edit.
-	for ds.current.Load().file.Mark == (configfile.Mark{}) {
+	for ds.o.Current().File.Mark == (configfile.Mark{}) {
 		if clock.Pause(ctx, 100*time.Millisecond, nil) != nil {
 			return nil
 		}
 	}
-	return ds.current.whileInForce(ctx, func(ctx context.Context, g *errgroup.Group, now *activeConfig) {
+	return ds.o.WhileInForce(ctx, func(ctx context.Context, g *errgroup.Group, now Current) {
 		if err := ds.noteBlocks(); err != nil {
 			g.Go(func() error { return err })
 			return
 		}
-		for _, from := range now.cfg.TargetFiles {
+		for _, from := range now.Config.TargetFiles {
 			if from.SRV { // no node has a version of its own
 				continue
 			}
@@ -217,8 +217,8 @@ func (ds *discovery) watchSourceEdits(ctx context.Context) error {
 const differsAfter = 5 * readFilesEvery
 
 // sourceDifferences says which blocks and files of this node are not those in force.
-func (ds *discovery) sourceDifferences() []rota.Trouble {
-	st, s := ds.raft.State(), &ds.editedSources
+func (ds *Sources) sourceDifferences() []rota.Trouble {
+	st, s := ds.o.Raft.State(), &ds.editedSources
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var out []rota.Trouble
@@ -231,13 +231,13 @@ func (ds *discovery) sourceDifferences() []rota.Trouble {
 		own := rota.SourceInput{Source: block.Source, Hash: s.blocks[block.Source], Index: s.stored.Config.Index}
 		for _, x := range slices.Concat([]rota.SourceInput{own}, s.files[block.Source]) {
 			older := st.SourceInputs().HasNewer(x)
-			if st.SourceInputs().InForce(x).Hash == x.Hash || !older && (ds.leads() || st.Frozen() != nil) {
+			if st.SourceInputs().InForce(x).Hash == x.Hash || !older && (ds.o.Leads() || st.Frozen() != nil) {
 				continue
 			}
 			if differs[x] = s.differs[x]; differs[x].IsZero() {
 				differs[x] = time.Now()
 			}
-			if ds.leads() || time.Since(differs[x]) >= differsAfter {
+			if ds.o.Leads() || time.Since(differs[x]) >= differsAfter {
 				texts = append(texts, describeDifference(x, older))
 			}
 			if x.File == "" { // its files may be quite others
