@@ -15,6 +15,6 @@
 //   - Whether the next failover would work: failoverfacts.go, failoverinputs.go, failoverreport.go, machines.go,
 //     oldttls.go, uplinkanswers.go
 //   - What name servers really answer: dnswatch*.go, ownzones.go, parentds.go, traffic.go
-//   - What people see: api.go, whatif.go, acme.go, status.go, readiness.go, metrics.go, history*.go, incidents.go, replay.go, notify*.go
+//   - What people see: api.go, whatif.go, acme.go, status.go, readiness.go, metrics.go, answerlog.go, incidents.go, replay.go, notify*.go
 //   - Election by a Lease: lease*.go, standbyrequests.go
 package node

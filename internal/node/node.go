@@ -13,13 +13,13 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/geo"
-	"github.com/rota-dns/rota/internal/history"
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/configfile"
 	"github.com/rota-dns/rota/internal/node/damaged"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/node/recorder"
 	"github.com/rota-dns/rota/internal/node/selfcheck"
 	"github.com/rota-dns/rota/internal/node/zonekeys"
 	"github.com/rota-dns/rota/internal/notify"
@@ -59,7 +59,7 @@ type Node struct {
 	dnsWatch        *dnsWatch
 	api             *api.Server
 	Pages           *page.Site // web pages of the API's server
-	history         *historyKeeper
+	history         *recorder.Keeper
 	incidents       *incidentKeeper
 	failover        *failoverKeeper
 	oldTTLs         *oldTTLs
@@ -247,11 +247,11 @@ func (n *Node) makeParts(keys *zonekeys.Store, isReplica bool) {
 	}
 	n.nameServersFile = openNameServersFile(log, n.dir, n.dnsWatch.Witness)
 	n.oldTTLs = &oldTTLs{events: events}
-	n.history = &historyKeeper{
-		Store: history.New(events.Now), log: log, name: n.name, dir: n.dir, states: &n.states,
-		leads: n.Leads, decisionsChanged: changed, reports: n.knownReports, surge: busy, publishers: n.publisherStatus,
-		routeLimits: n.routeLimits, oldTTLs: n.oldTTLs.current,
-	}
+	n.history = recorder.New(recorder.Options{
+		Log: log, Name: n.name, Dir: n.dir, Events: events, Leads: n.Leads, DecisionsChanged: changed, GiveWay: busy.giveWay,
+		Committed: n.states.committed, Decided: n.states.decided, Frozen: n.states.answeredIfFrozen, AloneSince: n.local.aloneSince,
+		Reports: n.knownReports, Publishers: n.publisherStatus, RouteLimits: n.routeLimits, OldTTLs: n.oldTTLs.current,
+	})
 	n.incidents = &incidentKeeper{
 		log: log, path: filepath.Join(n.dir, incidentsFile), states: &n.states, leads: n.Leads, leader: n.mode.leader,
 		surge: busy, view: func() *status.View { return n.api.Reader.View() },

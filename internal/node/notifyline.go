@@ -137,3 +137,10 @@ func (n *Node) lastQuorum() time.Time {
 	}
 	return own.raft.Contact().Last
 }
+
+func latestTime(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}

@@ -56,6 +56,8 @@ func (o *oldTTLs) find(publisher string, name rota.Name) readiness.OldTTL {
 	return o.byName[publishedName{publisher, name}]
 }
 
+var answerTypes = []rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME}
+
 // noteWrite notes the records with a longer TTL that a publisher has replaced.
 func (o *oldTTLs) noteWrite(st *state.State, e state.Event) {
 	for _, c := range e.Published.Changes {

@@ -37,6 +37,14 @@ func (s *states) answered() *state.State {
 	return s.decided()
 }
 
+// answeredIfFrozen is answered while this node is frozen, and otherwise nil.
+func (s *states) answeredIfFrozen() *state.State {
+	if s.freeze.frozen.Load() == nil {
+		return nil
+	}
+	return s.answered()
+}
+
 // decidedSource is an api.Source of the decided state. Its users wait only for events.
 type decidedSource struct{ *states }
 

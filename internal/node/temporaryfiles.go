@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/rota-dns/rota/internal/node/recorder"
 	"github.com/rota-dns/rota/internal/node/zonekeys"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/util/files"
@@ -16,7 +17,7 @@ import (
 func temporaryPatterns() []string {
 	patterns := []string{restoreFiles, FreezeFile + "-*.tmp", "." + probe.SeenFile + "*"}
 	stored := []string{
-		historyFile, incidentsFile, toldFileName, localFileName, localCopyName, answersFile, locationsFile,
+		recorder.File, incidentsFile, toldFileName, localFileName, localCopyName, answersFile, locationsFile,
 		nameServersFileName, startGraceFile, zonekeys.KeysFile, zonekeys.RetiredFile,
 	}
 	for _, name := range stored {

@@ -1,88 +1,17 @@
-package node
+package recorder
 
 import (
 	"cmp"
-	"context"
-	"fmt"
-	"log/slog"
 	"maps"
-	"path/filepath"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/rota-dns/rota/internal/history"
-	"github.com/rota-dns/rota/internal/node/lifecycle"
-	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/explain"
-	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
-	"github.com/rota-dns/rota/internal/util/clock"
 )
-
-// historyFile has the past states of services. It is only for people: without it rota works as before.
-const historyFile = "history"
-
-const (
-	historySaveEvery = time.Minute      // if a state has changed
-	historyAtLeast   = 10 * time.Minute // otherwise: after a crash, so much time may be missing
-	historySaveShare = 200              // with many services the file takes long to write, and at most this part of the time
-	historyLookEvery = 5 * time.Second  // for vantages that have become silent
-	historyLookShare = 20               // while very many states change, recording them takes at most this part of the time, and later changes are recorded together
-	historyPatience  = 5 * time.Minute  // a new service is recorded when all its endpoints have a verdict or one fails, but at the latest after this time
-	historyOutdated  = 15 * time.Second // when this node has had no contact with the cluster for so long, it no longer knows the states
-)
-
-// historyKeeper fills the history of a node, and keeps it in its file.
-type historyKeeper struct {
-	*history.Store
-	log  *slog.Logger
-	name string // of the node
-	dir  string // the data directory
-	*states
-	surge            *surge
-	leads            func() bool
-	decisionsChanged *lifecycle.Signal
-	reports          func() []*rota.Report
-	publishers       func() []status.PublisherStatus
-	routeLimits      func() map[string]*provider.RouteLimits
-	oldTTLs          func() readiness.OldTTLs
-}
-
-// run reads the file, records, and writes the file when something has changed, and when ctx ends.
-func (k *historyKeeper) run(ctx context.Context) error {
-	path := filepath.Join(k.dir, historyFile)
-	if err := k.Load(path); err != nil {
-		k.log.Warn("the history of services begins anew", "err", err)
-	}
-	var recorder sync.WaitGroup
-	recorder.Go(func() { k.record(ctx) })
-	saved, at, took, failed := k.Edition(), time.Now(), time.Duration(0), false
-	for ended := false; !ended; {
-		if ended = clock.Pause(ctx, historySaveEvery, nil) != nil; ended {
-			recorder.Wait()
-		}
-		k.Trim()
-		edition, wait := k.Edition(), historyAtLeast
-		if edition != saved {
-			wait = min(wait, historySaveShare*took)
-		}
-		if time.Since(at) < wait && !ended {
-			continue
-		}
-		saved, at = edition, time.Now()
-		err := k.Save(path)
-		took = time.Since(at)
-		if err != nil && !failed {
-			k.log.Warn("the history of services cannot be written, so a restart will lose it", "err", err)
-		}
-		failed = err != nil
-	}
-	return nil
-}
 
 // historyRecorder observes the state and the reports, and records what has changed.
 type historyRecorder struct {
@@ -96,60 +25,6 @@ type historyRecorder struct {
 
 	incomplete map[rota.Name]bool // new services that are not recorded yet, because an endpoint has no verdict
 	since      time.Time          // when the first of them was found
-}
-
-// record records until ctx ends.
-func (k *historyKeeper) record(ctx context.Context) {
-	r := &historyRecorder{node: k.name, store: k.Store, state: &state.State{}, reports: map[string]*rota.Report{}}
-	defer k.Pause()
-	select {
-	case <-ctx.Done():
-		return
-	case <-k.events.CaughtUp():
-	}
-	for _, name := range k.Services() { // those that were removed while rota did not run
-		if !k.committed().ServiceList().Has(name) {
-			r.removed(name)
-		}
-	}
-	var looked time.Time
-	for {
-		k.surge.giveWay(ctx)
-		if ctx.Err() != nil {
-			return
-		}
-		changed, began := k.decisionsChanged.Wait(), time.Now()
-		r.record(k.decided(), k.served(), k.reports(), k.leads(), k.events.Now())
-		if time.Since(looked) >= historyLookEvery {
-			looked = time.Now()
-			k.pauseIfOutdated()
-		}
-		busy := min(historyLookShare*time.Since(began), historyLookEvery)
-		if clock.Pause(ctx, busy, nil) != nil || clock.Pause(ctx, clock.Aligned(historyLookEvery), changed) != nil {
-			return
-		}
-	}
-}
-
-// served returns what this node knows of the records that clients get.
-func (k *historyKeeper) served() servedAnswers {
-	var frozen *state.State
-	if k.freeze.frozen.Load() != nil {
-		frozen = k.answered()
-	}
-	out := newServedAnswers(frozen, k.publishers(), k.leads())
-	out.routes = k.routeLimits()
-	out.oldTTLs = k.oldTTLs()
-	return out
-}
-
-// pauseIfOutdated stops recording while this node's state may be outdated.
-func (k *historyKeeper) pauseIfOutdated() {
-	if since := k.events.Status().StaleSince; !since.IsZero() && time.Since(since) > historyOutdated && k.local.aloneSince().IsZero() {
-		k.Pause()
-	} else {
-		k.Resume()
-	}
 }
 
 // record records what differs from the last call. leading says whether reports has those of all vantages; otherwise it has only this node's own.
@@ -354,84 +229,4 @@ func pastServiceState(st *state.State, svc *rota.Service, sel *selection.Selecti
 		state = history.Unknown
 	}
 	return state, health.Up > 0
-}
-
-// maxLoggedAnswers is how many changed answers of one event have a line each. More have one cause, such as the first start, an edit or a failed network, and
-// with 100,000 services their lines would take seconds and push everything else out of the log.
-const maxLoggedAnswers = 100
-
-// logAnswers logs the changes of answers, with the reasons.
-func (own *ownLog) logAnswers(ctx context.Context) error {
-	seen := own.raft.State().Index()
-	lifecycle.FollowState(ctx, own.raft, func() {
-		for _, r := range own.raft.Records(seen, 0) {
-			seen = r.Event.Index
-			logAnswersOf(ctx, own.node.log, r, own.raft.State(), own.node.current.cuts)
-		}
-	})
-	return nil
-}
-
-// cutFinder is status.Sources.Cuts. If it is nil, there are no cuts.
-type cutFinder func(st *state.State, name rota.Name, publisher string) []status.Cut
-
-// notesOn describes the cuts of the answer that an event has chosen. If st already has a newer answer, it returns nothing,
-// and the entry for the newer answer has the notes.
-func (find cutFinder) notesOn(st *state.State, t explain.Transition, event uint64) (notes []string) {
-	if find == nil {
-		return nil
-	}
-	svc, sel := st.Service(t.Service), st.Selection(t.Service)
-	if svc == nil || sel == nil || sel.Index > event {
-		return nil
-	}
-	for _, publisher := range svc.Publish {
-		for _, cut := range find(st, t.Service, publisher) {
-			if cut.Type == t.Type {
-				notes = append(notes, cut.String())
-			}
-		}
-	}
-	return notes
-}
-
-// logAnswersOf logs the answers that an event has changed. st is the state after that event, or a newer state.
-func logAnswersOf(ctx context.Context, log *slog.Logger, r explain.Record, st *state.State, cuts cutFinder) {
-	listed := r.Transitions[:min(len(r.Transitions), maxLoggedAnswers)]
-	for _, t := range listed {
-		fields := []any{
-			"service", t.Service.Short(), "type", t.Type.String(), "before", shortList(t.Before),
-			"after", shortList(t.After), "mode", t.Mode.String(), "why", shortList(t.Why), "event", r.Event.Index,
-		}
-		if notes := cuts.notesOn(st, t, r.Event.Index); len(notes) > 0 {
-			fields = append(fields, "cuts", notes)
-		}
-		log.Log(ctx, answerLevel(t), "answer", fields...)
-	}
-	more := r.Transitions[len(listed):]
-	if len(more) == 0 {
-		return
-	}
-	panics, level := 0, slog.LevelInfo
-	for _, t := range more {
-		if t.Mode.Panic() {
-			panics, level = panics+1, slog.LevelWarn
-		}
-	}
-	log.Log(ctx, level, "the same event changed more answers; `rota events NAME` shows those of a service", "answers", len(more), "in_panic", panics, "event", r.Event.Index)
-}
-
-// shortList cuts a list with more entries than an answer can have addresses, since it would make a line of megabytes. `rota events` has all of it.
-func shortList(list []string) []string {
-	if len(list) <= rota.MaxAnswer {
-		return list
-	}
-	return append(slices.Clone(list[:rota.MaxAnswer]), fmt.Sprintf("and %d more", len(list)-rota.MaxAnswer))
-}
-
-func answerLevel(t explain.Transition) slog.Level {
-	if t.Mode.Panic() {
-		return slog.LevelWarn
-	}
-	return slog.LevelInfo
 }
