@@ -67,6 +67,24 @@ type Config struct {
 	Positions *Positions // nil without Options.Positions
 }
 
+// PublisherNamed returns the settings of a publisher, which are zero if there is none.
+func (c *Config) PublisherNamed(name string) Publisher {
+	i := slices.IndexFunc(c.Publishers, func(p Publisher) bool { return p.Name == name })
+	if i < 0 {
+		return Publisher{}
+	}
+	return c.Publishers[i]
+}
+
+// ZoneNames returns the names of the zones.
+func (d *DNS) ZoneNames() []rota.Name {
+	var zones []rota.Name
+	for _, z := range d.Zones {
+		zones = append(zones, z.Name)
+	}
+	return zones
+}
+
 // IsIn reports whether a state has all services.
 func (c *Config) IsIn(st *state.State) bool {
 	if c.Services.Same(st.Catalog().ConfiguredServices()) {

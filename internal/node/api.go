@@ -25,7 +25,7 @@ import (
 func (n *Node) openAPI(cfg *config.Config) error {
 	n.collector = api.NewCollector(api.CollectorOptions{
 		Source: decidedSource{&n.states}, Records: n.mode.Records, Reports: n.knownReports, Cluster: n.clusterStatus, VantageStats: n.vantageStats,
-		Publishers: n.publisherStatus, Proof: n.dnsWatch.proof, LastSeen: n.dnsWatch.LastSeen, Frozen: n.freeze.current, Answered: n.states.answered,
+		Publishers: n.publisherStatus, Proof: n.dnsWatch.Proof, LastSeen: n.dnsWatch.LastSeen, Frozen: n.freeze.current, Answered: n.states.answered,
 		Failover: n.failover.report, Probe: n.prober.Evidence,
 		Node: n.name, Version: build.Version(), Now: n.mode.Now,
 	})
@@ -81,7 +81,7 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 		Plan: withOwnLog(n.mode, func(ctx context.Context, own *ownLog, publisher string) ([]api.Plan, error) {
 			return own.publishing.plan(ctx, publisher)
 		}),
-		Proof:       n.dnsWatch.proof,
+		Proof:       n.dnsWatch.Proof,
 		Agreement:   n.dnsWatch.Agreement,
 		LastSeen:    n.dnsWatch.LastSeen,
 		Removal:     n.dnsWatch.Removal,
@@ -93,8 +93,8 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 		Failover:    n.failover.report,
 		Judge:       n.failover.judgeService,
 		OldTTLs:     n.oldTTLs.current,
-		Propagation: n.dnsWatch.propagation,
-		ParentDS:    n.dnsWatch.parentDSForPerson,
+		Propagation: n.dnsWatch.Propagation,
+		ParentDS:    n.dnsWatch.ParentDSForPerson,
 		Cluster:     n.clusterStatus,
 		Traffic:     n.trafficOfNodes,
 		Locations:   n.geoIP.Locations,
@@ -146,7 +146,7 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 	if own := n.own.Load(); own != nil && own.net != nil {
 		o.Operator = own.members
 	}
-	o.ProofIsOff = func(publisher string) bool { return publisherNamed(n.current.config(), publisher).Proof.Off }
+	o.ProofIsOff = func(publisher string) bool { return n.current.config().PublisherNamed(publisher).Proof.Off }
 	o.WantsOf = n.current.wantsOf
 	o.Cuts = n.current.cuts
 	o.SiteCountries = func() map[string]rota.Area { return n.current.config().SiteCountries }
@@ -158,7 +158,7 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 	if n.dns != nil {
 		o.NameServer = func() status.NameServer {
 			d := n.current.config().DNS
-			ns := status.NameServer{Zones: zoneNames(d), ECS: d.ECS}
+			ns := status.NameServer{Zones: d.ZoneNames(), ECS: d.ECS}
 			for _, at := range n.dns.Addrs() {
 				ns.Addresses = append(ns.Addresses, at.String())
 			}

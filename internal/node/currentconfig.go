@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/configfile"
+	"github.com/rota-dns/rota/internal/node/dnswatch"
 	"github.com/rota-dns/rota/internal/node/foundservices"
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/publish"
@@ -31,6 +32,11 @@ type activeConfig struct {
 // forSources returns what package foundservices needs of the configuration.
 func (c *activeConfig) forSources() foundservices.Current {
 	return foundservices.Current{Config: c.cfg, File: c.file, Kubernetes: c.kubernetes, Publishers: c.publishers}
+}
+
+// forDNSWatch returns what package dnswatch needs of the configuration.
+func (c *activeConfig) forDNSWatch() dnswatch.Current {
+	return dnswatch.Current{Config: c.cfg, Publishers: c.publishers, Replaced: c.replaced}
 }
 
 // currentConfig has the configuration in use. Any goroutine may read it. While the node runs, only the goroutine of

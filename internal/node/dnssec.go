@@ -3,8 +3,6 @@ package node
 import (
 	"context"
 	"net/http"
-	"net/netip"
-	"slices"
 
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/nameserver"
@@ -65,30 +63,8 @@ func (own *ownLog) leadKeys(ctx context.Context) error {
 	n := own.node
 	l := zonekeys.Leader{
 		Keeper: n.keys, Name: n.name, Log: n.log.With("component", "dnssec"), Append: own.raft.Append,
-		Parent: own.parentForLeader, Lagging: n.dnsWatch.lagging,
+		Parent: own.parentForLeader, Lagging: n.dnsWatch.Lagging,
 		Frozen: func() bool { return n.freeze.current() != nil },
 	}
 	return l.Run(ctx)
-}
-
-// lagging returns the secondaries that were not seen with a serial or a later one.
-func (w *dnsWatch) lagging(zone rota.Name, serial uint32) []string {
-	if w.dns == nil {
-		return nil
-	}
-	seen := slices.DeleteFunc(w.dns.Transfers.Secondaries(), func(s nameserver.SecondaryStatus) bool { return s.Zone != zone })
-	return withoutSerial(transferRules(w.current.config().DNS)[zone].Notify, seen, serial, w.committed().ZoneSerial(zone))
-}
-
-// withoutSerial returns the secondaries that were not seen with a serial from first to last. A higher one is from an earlier primary. One that never shows its
-// serial counts when it has accepted the NOTIFY.
-func withoutSerial(all []netip.AddrPort, seen []nameserver.SecondaryStatus, first, last uint32) (out []string) {
-	for _, addr := range all {
-		if !slices.ContainsFunc(seen, func(s nameserver.SecondaryStatus) bool {
-			return s.Addr == addr && (s.Serial != 0 && s.Serial-first <= last-first || s.Serial == 0 && !s.Asked.IsZero() && s.Since.IsZero())
-		}) {
-			out = append(out, addr.String())
-		}
-	}
-	return out
 }

@@ -40,7 +40,7 @@ func (n *Node) failoverFacts(st *state.State) *readiness.Facts {
 			nodeIsAtFault := self.Writes[s.Publisher].Result == readiness.Fails
 			addWrittenZones(now.cfg, &facts.Publishers[i], s, nodeIsAtFault)
 			awaitWitness(now.cfg, &facts.Publishers[i], s, seen)
-			n.failover.deadlines.Apply(&facts.Publishers[i], publisherNamed(now.cfg, s.Publisher).Proof, s.Term, facts.Now)
+			n.failover.deadlines.Apply(&facts.Publishers[i], now.cfg.PublisherNamed(s.Publisher).Proof, s.Term, facts.Now)
 		}
 		addRefusedByTrials(&facts.Publishers[i], running.AccessReport())
 	}
@@ -52,7 +52,7 @@ func (n *Node) failoverFacts(st *state.State) *readiness.Facts {
 
 // awaitWitness applies evidence.AwaitWitness to the zones of a running publisher.
 func awaitWitness(cfg *config.Config, p *readiness.Publisher, s publish.Status, seen []witness.ZoneStatus) {
-	if publisherNamed(cfg, p.Name).Proof.Off {
+	if cfg.PublisherNamed(p.Name).Proof.Off {
 		return
 	}
 	reaches := map[rota.Name]witness.Reach{}

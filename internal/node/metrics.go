@@ -17,6 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/dnssec"
+	"github.com/rota-dns/rota/internal/witness"
 )
 
 // registry returns all metrics of this node. They are read when somebody asks for them.
@@ -117,7 +118,7 @@ func probeMetrics(m api.MetricWriter, s probe.Stats) {
 func (pb *publishing) metrics(m api.MetricWriter) {
 	now := pb.current.Load()
 	for _, p := range now.publishers {
-		publisherMetrics(m, p.Status(), publisherNamed(now.cfg, p.Name()).ReadEvery)
+		publisherMetrics(m, p.Status(), now.cfg.PublisherNamed(p.Name()).ReadEvery)
 	}
 }
 
@@ -224,6 +225,43 @@ func nameserverMetrics(m api.MetricWriter, s nameserver.Stats) {
 	m.Out <- prometheus.MustNewConstHistogram(
 		prometheus.NewDesc("rota_dns_response_duration_seconds", "From packet read to packet written.", nil, nil),
 		count, s.Took.Seconds(), buckets)
+}
+
+func (n *Node) proofMetrics(m api.MetricWriter) {
+	dnsWatchMetrics(m, n.dnsWatch.Status(), n.dnsWatch.Disagreements())
+}
+
+func dnsWatchMetrics(m api.MetricWriter, zones []witness.ZoneStatus, differ []witness.Disagreement) {
+	for _, z := range zones {
+		labels := []string{"publisher", z.Publisher, "zone", z.Zone}
+		m.Histogram("rota_visible_seconds", "From the decision until every server showed the change.", z.Visible, labels...)
+		m.Gauge("rota_proof_pending_changes", "Changes that not every server shows yet.", float64(z.Pending), labels...)
+		oldest := 0.0
+		if !z.Oldest.IsZero() {
+			oldest = time.Since(z.Oldest).Seconds()
+		}
+		m.Gauge("rota_proof_oldest_pending_seconds", "For how long the oldest of them is waited for.", oldest, labels...)
+		m.Gauge("rota_proof_blind", "1 while something of the zone cannot be seen from here.", min(1, float64(len(z.Blind))), labels...)
+		if z.Trust != "" {
+			m.Bool("rota_dnssec_secure", "1 while the parent's servers have the DS of a key that signs.", z.Trust == dnssec.TrustSecure, "zone", z.Zone)
+		}
+		states, codes := map[string]int{}, map[string]int{}
+		for _, s := range z.Servers {
+			states[s.State]++
+		}
+		for _, f := range z.Findings {
+			codes[f.Code]++
+		}
+		for _, s := range witness.States() {
+			m.Gauge("rota_proof_servers", "Authoritative addresses by how they answer.", float64(states[s]), append(labels, "state", s)...)
+		}
+		for _, c := range witness.Codes() {
+			m.Gauge("rota_proof_findings", "What is wrong, as seen from outside.", float64(codes[c]), append(labels, "code", c)...)
+		}
+	}
+	for _, d := range differ {
+		m.Gauge("rota_publishers_disagree", "1 for a service whose publishers do not hold the same.", 1, "service", d.Service)
+	}
 }
 
 func (own *ownLog) discoveryMetrics(m api.MetricWriter) {

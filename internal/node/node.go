@@ -17,6 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/configfile"
 	"github.com/rota-dns/rota/internal/node/damaged"
+	"github.com/rota-dns/rota/internal/node/dnswatch"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/node/recorder"
@@ -55,8 +56,8 @@ type Node struct {
 	probing         *probing
 	dns             *nameserver.Server // nil: answers no queries
 	geoIP           *geo.File          // with dns
-	nameServersFile *nameServersFile
-	dnsWatch        *dnsWatch
+	nameServersFile *dnswatch.NameServersFile
+	dnsWatch        *dnswatch.Watch
 	api             *api.Server
 	Pages           *page.Site // web pages of the API's server
 	history         *recorder.Keeper
@@ -238,14 +239,15 @@ func (n *Node) makeParts(keys *zonekeys.Store, isReplica bool) {
 	n.localSync = &localSync{log: log, states: &n.states, leader: n.mode.leader}
 	n.localSync.editWaitsSince = func() time.Time { return current.Load().file.EditWaitsSince }
 	n.keys = &zonekeys.Keeper{Store: keys, Source: events, Peers: n.keyPeers, Answers: refreshed(n.dns, n.states.answered)}
-	n.dnsWatch = &dnsWatch{
-		Witness: witness.New(witness.Options{
-			Exchange: n.environment.exchange, Log: log.With("component", "witness"), OtherAnswer: passOtherAnswer(current),
-			Jitter: n.environment.jitter,
-		}),
-		log: log, states: &n.states, dns: n.dns, current: current, leads: n.Leads, surge: busy,
-	}
-	n.nameServersFile = openNameServersFile(log, n.dir, n.dnsWatch.Witness)
+	n.dnsWatch = dnswatch.New(dnswatch.Options{
+		Log: log, DNS: n.dns, Leads: n.Leads, InSurge: busy.isActive,
+		Events: events, Committed: n.states.committed, Decided: n.states.decided, LocalChanged: n.local.changed.Wait,
+		Current: func() dnswatch.Current { return current.Load().forDNSWatch() },
+		Witness: witness.Options{
+			Exchange: n.environment.exchange, Log: log.With("component", "witness"), Jitter: n.environment.jitter,
+		},
+	})
+	n.nameServersFile = dnswatch.OpenNameServersFile(log, n.dir, n.dnsWatch.Witness)
 	n.oldTTLs = &oldTTLs{events: events}
 	n.history = recorder.New(recorder.Options{
 		Log: log, Name: n.name, Dir: n.dir, Events: events, Leads: n.Leads, DecisionsChanged: changed, GiveWay: busy.giveWay,

@@ -41,7 +41,7 @@ func (n *Node) processParts(first, last lifecycle.Parts) (parts lifecycle.Parts)
 		})
 		parts.Add("end of local decisions", n.localSync.run).Troubles(n.localSync.troubles)
 	}
-	parts.Add("file of name servers", n.nameServersFile.run)
+	parts.Add("file of name servers", n.nameServersFile.Run)
 	parts.Add("witness", n.dnsWatch.Run)
 	parts.Add("addresses of machines", n.machines.run)
 	parts.Add("next failover", n.failover.run)
@@ -66,7 +66,7 @@ func (own *ownLog) parts() (parts lifecycle.Parts) {
 	parts.Add("reports", own.reporting.sendReports).Troubles(own.reporting.selfReports.Troubles).Metrics(own.reporting.metrics)
 	parts.Add("start of the server", func(ctx context.Context) error { return own.reporting.grace.run(ctx, n.probing) })
 	parts.Add("targets of agents", own.reporting.followState)
-	parts.Add("dns watch", n.dnsWatch.expect).Metrics(n.dnsWatch.metrics)
+	parts.Add("dns watch", n.dnsWatch.Expect).Metrics(n.proofMetrics)
 	parts.Add("restored keys", func(ctx context.Context) error { return n.keys.UseRestored(ctx, own.parentForLeader, own.raft.Append) })
 	if n.dns != nil {
 		parts.Add("serials", func(ctx context.Context) error {

@@ -168,7 +168,7 @@ func (c *currentConfig) publisherStatus() []status.PublisherStatus {
 	var out []status.PublisherStatus
 	for _, p := range now.publishers {
 		s := p.Status()
-		configured := publisherNamed(now.cfg, s.Publisher)
+		configured := now.cfg.PublisherNamed(s.Publisher)
 		routing, canRoute := configured.Settings.(settings.Routing)
 		view := status.PublisherStatus{Publisher: s.Publisher, Type: configured.Type, Alone: s.Alone, Routes: canRoute && routing.Routes(), Zones: []status.PublishedZone{}}
 		for _, z := range s.Zones {
@@ -191,15 +191,6 @@ func (n *Node) routeLimits() map[string]*provider.RouteLimits {
 		}
 	}
 	return out
-}
-
-// publisherNamed returns the settings of a publisher, which are zero if there is none.
-func publisherNamed(cfg *config.Config, name string) config.Publisher {
-	i := slices.IndexFunc(cfg.Publishers, func(p config.Publisher) bool { return p.Name == name })
-	if i < 0 {
-		return config.Publisher{}
-	}
-	return cfg.Publishers[i]
 }
 
 // failingNames returns the names that cannot be written, or nil if the whole zone cannot.

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/rota-dns/rota/internal/node/dnswatch"
 	"github.com/rota-dns/rota/internal/node/recorder"
 	"github.com/rota-dns/rota/internal/node/zonekeys"
 	"github.com/rota-dns/rota/internal/probe"
@@ -18,7 +19,7 @@ func temporaryPatterns() []string {
 	patterns := []string{restoreFiles, FreezeFile + "-*.tmp", "." + probe.SeenFile + "*"}
 	stored := []string{
 		recorder.File, incidentsFile, toldFileName, localFileName, localCopyName, answersFile, locationsFile,
-		nameServersFileName, startGraceFile, zonekeys.KeysFile, zonekeys.RetiredFile,
+		dnswatch.NameServersFileName, startGraceFile, zonekeys.KeysFile, zonekeys.RetiredFile,
 	}
 	for _, name := range stored {
 		patterns = append(patterns, files.TemporaryPattern(name))

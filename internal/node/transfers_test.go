@@ -3,16 +3,13 @@ package node
 import (
 	"fmt"
 	"net"
-	"net/netip"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/miekg/dns"
 
-	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
@@ -135,33 +132,17 @@ func TestLostNotifyIsReportedAndRepeated(t *testing.T) {
 	}
 	testhelp.Until(t, "the status names the secondary", named)
 	serial := m.State().ZoneSerial(transferredZone)
-	if got := m.dnsWatch.lagging(transferredZone, serial); !slices.Equal(got, []string{network.Addr()}) {
+	if got := m.dnsWatch.Lagging(transferredZone, serial); !slices.Equal(got, []string{network.Addr()}) {
 		t.Errorf("a new key would wait for %q", got)
 	}
 	if a := m.dnsWatch.Agreement("www.example.test."); a.Agreeing == a.Servers {
 		t.Errorf("all are in sync: %+v", a)
 	}
-	if p, err := m.dnsWatch.propagation(t.Context(), "www.example.test.", ""); err != nil || !strings.Contains(fmt.Sprint(p[0].Findings), "stuck-secondary") {
+	if p, err := m.dnsWatch.Propagation(t.Context(), "www.example.test.", ""); err != nil || !strings.Contains(fmt.Sprint(p[0].Findings), "stuck-secondary") {
 		t.Errorf("the propagation: %+v, %v", p, err)
 	}
 	network.Set(peers.Pass)
 	testhelp.Until(t, "it has the edit", func() bool {
-		return !named() && m.dnsWatch.lagging(transferredZone, serial) == nil && slices.Contains(secondary.Lookup(transferredZone, dns.TypeTXT), `"new"`)
+		return !named() && m.dnsWatch.Lagging(transferredZone, serial) == nil && slices.Contains(secondary.Lookup(transferredZone, dns.TypeTXT), `"new"`)
 	})
-}
-
-func TestSecondariesThatHoldAKey(t *testing.T) {
-	all, now := []netip.AddrPort{netip.MustParseAddrPort("192.0.2.53:53")}, time.Now()
-	for s, lags := range map[nameserver.SecondaryStatus]bool{
-		{Serial: 9}: true, {Serial: 10}: false, {Serial: 12}: false, {Serial: 2026010100}: true,
-		{}: true, {Asked: now}: false, {Asked: now, Since: now}: true,
-	} {
-		s.Addr = all[0]
-		if got := withoutSerial(all, []nameserver.SecondaryStatus{s}, 10, 12); (got != nil) != lags {
-			t.Errorf("%+v: %q", s, got)
-		}
-	}
-	if withoutSerial(all, nil, 10, 12) == nil {
-		t.Error("a secondary counts before the name server has started")
-	}
 }

@@ -125,7 +125,7 @@ func (t *trials) optionsFor(p *publish.Publisher) publish.TrialOptions {
 		voters += rota.OneIf(m.Voter)
 	}
 	cfg := t.current.config()
-	kind := publisherNamed(cfg, p.Name()).Type
+	kind := cfg.PublisherNamed(p.Name()).Type
 	sameKind := 0
 	for _, other := range cfg.Publishers {
 		sameKind += rota.OneIf(other.Type == kind)

@@ -1,4 +1,4 @@
-package node
+package dnswatch
 
 import (
 	"context"
@@ -15,22 +15,25 @@ import (
 	"github.com/rota-dns/rota/internal/witness"
 )
 
+// NameServersFileName is the name of a NameServersFile in the data directory.
+const NameServersFileName = "name-servers.json"
+
 const (
-	nameServersFileName = "name-servers.json"
-	maxNameServersFile  = 16 << 20 // bytes
+	maxNameServersFile = 16 << 20 // bytes
+	writeAgainAfter    = 10 * time.Second
 )
 
-// nameServersFile keeps the name servers that have ever answered this node. Without it, servers that have died before a
+// NameServersFile keeps the name servers that have ever answered this node. Without it, servers that have died before a
 // restart would look like servers behind a firewall, and their outage would seem to be over.
-type nameServersFile struct {
+type NameServersFile struct {
 	log     *slog.Logger
 	path    string
 	witness *witness.Witness
 }
 
-// openNameServersFile gives the witness what earlier processes have stored.
-func openNameServersFile(log *slog.Logger, dir string, w *witness.Witness) *nameServersFile {
-	f := &nameServersFile{log: log, path: filepath.Join(dir, nameServersFileName), witness: w}
+// OpenNameServersFile gives the witness what earlier processes have stored.
+func OpenNameServersFile(log *slog.Logger, dir string, w *witness.Witness) *NameServersFile {
+	f := &NameServersFile{log: log, path: filepath.Join(dir, NameServersFileName), witness: w}
 	var servers []netip.AddrPort
 	text, err := files.ReadRegular(f.path, maxNameServersFile)
 	if err == nil {
@@ -44,8 +47,8 @@ func openNameServersFile(log *slog.Logger, dir string, w *witness.Witness) *name
 	return f
 }
 
-// run writes the file whenever a further server has answered, until ctx ends.
-func (f *nameServersFile) run(ctx context.Context) error {
+// Run writes the file whenever a further server has answered, until ctx ends.
+func (f *NameServersFile) Run(ctx context.Context) error {
 	return lifecycle.RunDetached(ctx, func() {
 		var retry <-chan time.Time
 		for {
@@ -59,7 +62,7 @@ func (f *nameServersFile) run(ctx context.Context) error {
 			text, _ := json.Marshal(f.witness.Answered()) // this type causes no error
 			if err := files.WriteBytes(f.path, 0o600, text); err != nil {
 				f.log.Debug("cannot store which name servers have answered", "file", f.path, "err", err)
-				retry = time.After(toldAgainAfter)
+				retry = time.After(writeAgainAfter)
 			}
 		}
 	})

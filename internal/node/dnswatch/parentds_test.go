@@ -1,4 +1,4 @@
-package node
+package dnswatch
 
 import (
 	"net/netip"

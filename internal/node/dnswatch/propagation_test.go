@@ -1,30 +1,11 @@
-package node
+package dnswatch
 
 import (
 	"testing"
 
-	"github.com/rota-dns/rota/internal/config"
-	"github.com/rota-dns/rota/internal/node/evidence"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/witness"
 )
-
-// A parent zone need not delegate the root, a zone below another own zone, or one with `delegated: false`.
-func TestToBeDelegated(t *testing.T) {
-	cfg := &config.Config{DNS: &config.DNS{}}
-	cfg.DNS.Zones = []config.Zone{{Name: "example.org."}, {Name: "lb.example.org."}, {Name: "example.net.", Undelegated: true}, {Name: "myexample.org."}}
-	for zone, want := range map[rota.Name]bool{"example.org.": true, "lb.example.org.": false, "example.net.": false, "myexample.org.": true} {
-		if got := evidence.ToBeDelegated(cfg, zone); got != want {
-			t.Errorf("%s: %v", zone, got)
-		}
-	}
-	cfg.DNS.Zones = append(cfg.DNS.Zones, config.Zone{Name: "."})
-	for _, zone := range []rota.Name{".", "example.org."} {
-		if evidence.ToBeDelegated(cfg, zone) {
-			t.Errorf("%s in a private tree whose root is rota's", zone)
-		}
-	}
-}
 
 // A service that can lose all its records is reported if resolvers keep for long that its name does not exist.
 func TestNegativeTTLWarning(t *testing.T) {
@@ -51,15 +32,5 @@ func TestNegativeTTLWarning(t *testing.T) {
 		if got := negativeTTLWarning(emptied, z); got != nil {
 			t.Errorf("%d seconds: %q", short, got)
 		}
-	}
-}
-
-// A name whose alias is replaced by addresses existed before.
-func TestHadAlias(t *testing.T) {
-	alias := rota.RRset{Name: "a.example.org.", Type: rota.TypeCNAME, Data: []string{"b.example.org."}}
-	none := rota.RRset{Name: alias.Name, Type: alias.Type}
-	leaves, comes := []rota.Change{{Old: alias, New: none}}, []rota.Change{{Old: none, New: alias}}
-	if !hadAlias(leaves, "a.example.org.") || hadAlias(comes, "a.example.org.") || hadAlias(leaves, "b.example.org.") {
-		t.Error("an alias that leaves is not told from others")
 	}
 }

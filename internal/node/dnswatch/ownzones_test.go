@@ -1,4 +1,4 @@
-package node
+package dnswatch
 
 import (
 	"cmp"
@@ -10,9 +10,28 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node/evidence"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
+
+// A parent zone need not delegate the root, a zone below another own zone, or one with `delegated: false`.
+func TestToBeDelegated(t *testing.T) {
+	cfg := &config.Config{DNS: &config.DNS{}}
+	cfg.DNS.Zones = []config.Zone{{Name: "example.org."}, {Name: "lb.example.org."}, {Name: "example.net.", Undelegated: true}, {Name: "myexample.org."}}
+	for zone, want := range map[rota.Name]bool{"example.org.": true, "lb.example.org.": false, "example.net.": false, "myexample.org.": true} {
+		if got := evidence.ToBeDelegated(cfg, zone); got != want {
+			t.Errorf("%s: %v", zone, got)
+		}
+	}
+	cfg.DNS.Zones = append(cfg.DNS.Zones, config.Zone{Name: "."})
+	for _, zone := range []rota.Name{".", "example.org."} {
+		if evidence.ToBeDelegated(cfg, zone) {
+			t.Errorf("%s in a private tree whose root is rota's", zone)
+		}
+	}
+}
 
 // After any changes, the keys are the same as if all services were looked at.
 func TestOwnKeysFollowChanges(t *testing.T) {

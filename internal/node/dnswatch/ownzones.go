@@ -1,4 +1,4 @@
-package node
+package dnswatch
 
 import (
 	"cmp"
@@ -16,24 +16,24 @@ import (
 
 // embedded returns the zones of this node's own name server, with the answers that it gives now.
 func (f *dnsExpectations) embedded(st *state.State, cfg *config.Config) []witness.Subject {
-	if f.watch.dns == nil {
+	if f.watch.o.DNS == nil {
 		return nil
 	}
 	var servers []string
-	for _, a := range f.watch.dns.Local() {
+	for _, a := range f.watch.o.DNS.Local() {
 		servers = append(servers, a.String())
 	}
-	zones := zoneNames(cfg.DNS)
+	zones := cfg.DNS.ZoneNames()
 	hosts := map[rota.Name][]witness.Expect{}
 	for _, c := range st.Hosts().Claims() {
 		zone, ok := rota.LongestZone(c.Set.Name, zones)
-		if ok && slices.Contains(c.Publish, rota.Embedded) && !f.watch.dns.StaticPointerStays(c.Set.Name) { // these are answered without changes
+		if ok && slices.Contains(c.Publish, rota.Embedded) && !f.watch.o.DNS.StaticPointerStays(c.Set.Name) { // these are answered without changes
 			hosts[zone] = append(hosts[zone], witness.Expect{Key: c.Set.Key(), TTL: c.Set.TTL, Data: c.Set.Data})
 		}
 	}
 	services := f.own.update(st, zones)
 	expect := func(k rota.Key) witness.Expect { return ownAnswer(st, k) }
-	listens := f.watch.dns.Addrs()
+	listens := f.watch.o.DNS.Addrs()
 	reachable := f.watch.reachable()
 	// A delegation always leads to port 53. Another program may forward queries to this port, which cannot be seen from
 	// here.
@@ -149,14 +149,6 @@ func steeredChanges(st *state.State, v *rota.Service, x witness.Change) []witnes
 // answersWithFallback reports whether clients get the fallback. It is not checked, because the apex of a zone has addresses instead.
 func answersWithFallback(v *rota.Service, records selection.Records) bool {
 	return records.Alias() != "" && !v.HasAliases()
-}
-
-func zoneNames(d *config.DNS) []rota.Name {
-	var zones []rota.Name
-	for _, z := range d.Zones {
-		zones = append(zones, z.Name)
-	}
-	return zones
 }
 
 // ownKeys are the RRsets of services that this node's own name server answers. For the next state it looks only at the services that have changed.
