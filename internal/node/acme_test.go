@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -29,8 +30,8 @@ api: {listen: "127.0.0.1:0", tls: {acme: {directory: %q, ca: %q, email: ops@exam
 }
 
 // apiShows returns the certificate of the API, or nil if the client refuses it.
-func apiShows(m *member, client *tls.Config) *x509.Certificate {
-	c, err := tls.Dial("tcp", m.PageAddress(), client)
+func apiShows(m *nodetest.Node, client *tls.Config) *x509.Certificate {
+	c, err := tls.Dial("tcp", inside(m).PageAddress(), client)
 	if err != nil {
 		return nil
 	}
@@ -54,25 +55,27 @@ func TestACMEAlone(t *testing.T) {
 	var text atomic.Value
 	good := withACME(t, p, at, "api.other.test") + "cluster: {}"
 	text.Store(strings.Replace(good, p.Directory, p.Directory+"-wrong", 1))
-	m := (&fleet{t: t, more: func(int) string { return text.Load().(string) }}).add()
-	m.start()
-	reported := func() bool { return strings.Contains(fmt.Sprint(m.clusterStatus().Trouble), "api.tls.acme") }
+	c := nodetest.NewInRealTime(t)
+	c.TextOf = func(int) string { return text.Load().(string) }
+	m := c.Add()
+	m.Start()
+	reported := func() bool { return strings.Contains(fmt.Sprint(inside(m).clusterStatus().Trouble), "api.tls.acme") }
 	testhelp.Until(t, "the status has the failure", reported)
-	if err := m.ready(); err != nil || apiShows(m, &tls.Config{InsecureSkipVerify: true}) == nil {
+	if err := inside(m).ready(); err != nil || apiShows(m, &tls.Config{InsecureSkipVerify: true}) == nil {
 		t.Errorf("the node waits for the authority: %v", err)
 	}
 
 	text.Store(good)
-	if err := m.reload(t.Context(), "a test"); err != nil {
+	if err := inside(m).reload(t.Context(), "a test"); err != nil {
 		t.Fatal(err)
 	}
 	runACMEClients(t, p, at)
 	client := &tls.Config{RootCAs: p.Roots, ServerName: "n0.api.other.test"}
 	testhelp.Until(t, "the API has its certificate", func() bool { return !reported() && apiShows(m, client) != nil })
 	first := apiShows(m, client)
-	m.end()
+	m.End()
 	text.Store(strings.Replace(good, at.String(), "127.0.0.1:0", 1)) // so the authority cannot give another one
-	m.start()
+	m.Start()
 	if !first.Equal(apiShows(m, client)) {
 		t.Error("after a restart the API has another certificate")
 	}
@@ -89,24 +92,24 @@ func TestACMEInCluster(t *testing.T) {
 		texts = append(texts, withACME(t, p, listen, "api.example.test"))
 	}
 	var complete atomic.Bool
-	f := newFleet(t, 3, func(i int) string {
+	c := nodetest.StartInRealTime(t, 3, func(i int) string {
 		if before, _, _ := strings.Cut(texts[i], ", tls:"); !complete.Load() {
 			return before + "}"
 		}
 		return texts[i]
 	})
 	complete.Store(true)
-	for _, m := range f.members {
-		if err := m.reload(t.Context(), "a test"); err != nil {
+	for _, m := range c.Nodes {
+		if err := inside(m).reload(t.Context(), "a test"); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for _, m := range f.members {
-		testhelp.Until(t, m.name+" has its certificate", func() bool {
-			if err := m.acme.Failure(); err != nil {
+	for _, m := range c.Nodes {
+		testhelp.Until(t, m.Name+" has its certificate", func() bool {
+			if err := inside(m).acme.Failure(); err != nil {
 				t.Fatal(err)
 			}
-			return m.acme.Certificate() != nil && apiShows(m, &tls.Config{RootCAs: p.Roots, ServerName: "api.example.test"}) != nil
+			return inside(m).acme.Certificate() != nil && apiShows(m, &tls.Config{RootCAs: p.Roots, ServerName: "api.example.test"}) != nil
 		})
 	}
 	runACMEClients(t, p, at[2])

@@ -10,12 +10,13 @@ import (
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 )
 
 // agentJoins joins an agent with a new token of a node, and returns its files.
-func agentJoins(t *testing.T, by *member, name string) link.Files {
+func agentJoins(t *testing.T, by *nodetest.Node, name string) link.Files {
 	t.Helper()
-	made, err := by.own.Load().members.Token(t.Context(), api.TokenRequest{Role: "agent", Name: name})
+	made, err := inside(by).own.Load().members.Token(t.Context(), api.TokenRequest{Role: "agent", Name: name})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -23,7 +24,7 @@ func agentJoins(t *testing.T, by *member, name string) link.Files {
 	if err != nil {
 		t.Fatal(err)
 	}
-	joined, err := link.Join(t.Context(), link.JoinOptions{Token: token, Name: name, Network: by.fleet.network})
+	joined, err := link.Join(t.Context(), link.JoinOptions{Token: token, Name: name, Network: by.Cluster.Network()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,12 +36,12 @@ func agentJoins(t *testing.T, by *member, name string) link.Files {
 }
 
 // renews renews a certificate at a node.
-func renews(t *testing.T, files link.Files, by *member) error {
+func renews(t *testing.T, files link.Files, by *nodetest.Node) error {
 	t.Helper()
-	d := by.fleet.dialerAs(t, link.CredentialOptions{Files: files})
+	d := dialerAs(by.Cluster, t, link.CredentialOptions{Files: files})
 	defer func() { _ = d.Run(lifecycle.Ended) }()
 	keeps, err := link.LoadCredentials(link.CredentialOptions{Files: files, Renew: func(ctx context.Context, csr []byte) (link.Grant, error) {
-		return link.RequestRenewal(ctx, d.Client(), "https://"+by.own.Load().net.Address+membership.RenewPath, csr)
+		return link.RequestRenewal(ctx, d.Client(), "https://"+inside(by).own.Load().net.Address+membership.RenewPath, csr)
 	}})
 	if err != nil {
 		t.Fatal(err)
@@ -51,19 +52,19 @@ func renews(t *testing.T, files link.Files, by *member) error {
 // After an agent has joined again under its name, its old certificate is refused by every node, for all requests, with
 // every leader and after a restart.
 func TestStolenCertificateOfAgent(t *testing.T) {
-	inVirtualAndRealTime(t, func(t *testing.T, f *fleet) {
-		f.begin(2, func(int) string { return "vantage: {agents: {accept: [far, near]}}\n" + oneService })
-		f.await("every voter has the key", func() bool { _, err := link.LoadCA(f.members[1].own.Load().net.Files); return err == nil })
-		before := issueCertificate(t, f.members[0], link.Agent, "near", "near") // by a version that does not record joins
-		stolen := agentJoins(t, f.members[0], "far")
+	nodetest.OnLoopbackAndInRealTime(t, func(t *testing.T, cl *nodetest.Cluster) {
+		cl.Begin(2, func(int) string { return "vantage: {agents: {accept: [far, near]}}\n" + oneService })
+		cl.Await("every voter has the key", func() bool { _, err := link.LoadCA(inside(cl.Nodes[1]).own.Load().net.Files); return err == nil })
+		before := issueCertificate(t, cl.Nodes[0], link.Agent, "near", "near") // by a version that does not record joins
+		stolen := agentJoins(t, cl.Nodes[0], "far")
 		works := func(files link.Files, who string) {
 			t.Helper()
-			for _, m := range f.members {
+			for _, m := range cl.Nodes {
 				if err := renews(t, files, m); err != nil {
-					t.Errorf("%s cannot renew at %s: %v", who, m.name, err)
+					t.Errorf("%s cannot renew at %s: %v", who, m.Name, err)
 				}
 				if err := dialPort(t, link.CredentialOptions{Files: files}, link.ProtocolPeer, m); err != nil {
-					t.Errorf("%s is refused by %s: %v", who, m.name, err)
+					t.Errorf("%s is refused by %s: %v", who, m.Name, err)
 				}
 			}
 		}
@@ -71,10 +72,10 @@ func TestStolenCertificateOfAgent(t *testing.T) {
 		works(stolen, "the agent")
 
 		var open []*link.Conn
-		for _, m := range f.members {
-			d := f.dialerAs(t, link.CredentialOptions{Files: stolen})
+		for _, m := range cl.Nodes {
+			d := dialerAs(cl, t, link.CredentialOptions{Files: stolen})
 			defer func() { _ = d.Run(lifecycle.Ended) }()
-			c, err := d.Dial(t.Context(), link.ProtocolPeer, m.own.Load().net.Address)
+			c, err := d.Dial(t.Context(), link.ProtocolPeer, inside(m).own.Load().net.Address)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -84,45 +85,45 @@ func TestStolenCertificateOfAgent(t *testing.T) {
 			}
 			open = append(open, c)
 		}
-		anew := agentJoins(t, f.members[1], "far")
+		anew := agentJoins(t, cl.Nodes[1], "far")
 		for i, c := range open {
 			if n, err := c.Read(make([]byte, 1)); err == nil {
-				t.Errorf("%s sends %d bytes to who was replaced", f.members[i].name, n)
+				t.Errorf("%s sends %d bytes to who was replaced", cl.Nodes[i].Name, n)
 			}
 		}
 		refused := func() {
 			t.Helper()
-			for _, m := range f.members {
-				f.await(m.name+" refuses the stolen certificate", func() bool {
+			for _, m := range cl.Nodes {
+				cl.Await(m.Name+" refuses the stolen certificate", func() bool {
 					err := dialPort(t, link.CredentialOptions{Files: stolen}, link.ProtocolPeer, m)
 					no, ok := errors.AsType[*link.Refusal](err)
 					return ok && no.Reason == link.NotAllowed && membership.IsReplaced(no) && strings.Contains(err.Error(), "agent far joined anew on")
 				})
 				if err := renews(t, stolen, m); err == nil {
-					t.Errorf("%s renews the stolen certificate", m.name)
+					t.Errorf("%s renews the stolen certificate", m.Name)
 				}
 			}
 			works(anew, "the agent that was installed anew")
 			works(before, "another agent")
 		}
 		refused()
-		next := f.follower()
-		if err := f.leader().own.Load().raft.Transfer(t.Context(), next.mode.Status().NodeID); err != nil {
+		next := cl.AwaitFollower()
+		if err := inside(cl.AwaitLeader()).own.Load().raft.Transfer(t.Context(), inside(next).mode.Status().NodeID); err != nil {
 			t.Fatal(err)
 		}
-		f.await("another leads", func() bool { return f.leader() == next })
+		cl.Await("another leads", func() bool { return cl.AwaitLeader() == next })
 		refused()
-		for _, m := range f.members {
-			m.end()
+		for _, m := range cl.Nodes {
+			m.End()
 		}
-		for _, m := range f.members {
-			m.start()
+		for _, m := range cl.Nodes {
+			m.Start()
 		}
-		f.leader()
+		cl.AwaitLeader()
 		refused()
-		agentJoins(t, f.members[0], "near")
-		f.await("a new join ends a certificate that says none", func() bool {
-			return dialPort(t, link.CredentialOptions{Files: before}, link.ProtocolPeer, f.members[0]) != nil
+		agentJoins(t, cl.Nodes[0], "near")
+		cl.Await("a new join ends a certificate that says none", func() bool {
+			return dialPort(t, link.CredentialOptions{Files: before}, link.ProtocolPeer, cl.Nodes[0]) != nil
 		})
 	})
 }

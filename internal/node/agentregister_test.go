@@ -15,22 +15,23 @@ import (
 	nodeagent "github.com/rota-dns/rota/internal/node/agent"
 	"github.com/rota-dns/rota/internal/node/direct"
 	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 	"github.com/rota-dns/rota/internal/util/logging"
 )
 
 // An agent can register only the host that its certificate names.
 func TestAgentRegisters(t *testing.T) {
-	f := newFleet(t, 1, func(int) string {
+	c := nodetest.StartInRealTime(t, 1, func(int) string {
 		return `vantage: {agents: {accept: [cyberdyne-web-sfo, tyrell-web-sfo, plain]}}
 services: {www.example.test: {endpoints: [192.0.2.1]}}
 discover:
   - {type: register, host_name: "{id}-{service}-{env}", service_name: "{service}.example.test", also: {host_record: "{host}.example.test"}, expire_after: 1h}
 `
 	})
-	m := f.members[0]
+	m := c.Nodes[0]
 	token := func(name string) string {
-		x, err := m.own.Load().members.Token(t.Context(), api.TokenRequest{Role: "agent", Name: name, Author: "test"})
+		x, err := inside(m).own.Load().members.Token(t.Context(), api.TokenRequest{Role: "agent", Name: name, Author: "test"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -39,7 +40,7 @@ discover:
 	log, _, stop := startAgent(t, nodeagent.Options{
 		Join: token("cyberdyne-web-sfo"), Name: "cyberdyne-web-sfo", DataDir: t.TempDir(), Register: true, Host: direct.RegisterOptions{Addresses: []string{"13.37.0.1"}},
 	})
-	f.await("the agent's host is registered: "+log.String(), func() bool {
+	c.Await("the agent's host is registered: "+log.String(), func() bool {
 		r, ok := m.State().Hosts().Registration("register", "cyberdyne-web-sfo")
 		return ok && r.Actor == "agent:cyberdyne-web-sfo" && r.Service == "web.example.test." && !r.Expires.IsZero()
 	})

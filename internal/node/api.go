@@ -136,7 +136,7 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 		MetricsPath:   cfg.Metrics.Path,
 		Socket:        n.Socket(),
 		Listen:        cfg.API.Listen,
-		Network:       n.environment.network,
+		Network:       n.environment.Network,
 		Node:          cfg.Node.Name,
 		Version:       build.Version(),
 		Log:           n.log.With("component", "api"),

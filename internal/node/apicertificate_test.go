@@ -25,6 +25,7 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -102,14 +103,14 @@ func request(t *testing.T) []byte {
 // A node without the CA's key gets the certificate of its API from a voter, for its own address only. Others get none.
 func TestAPICertificateIsSignedElsewhere(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, 2, func(int) string { return oneService })
-	a, b := f.members[0], f.members[1]
-	f.await("the newcomer asks for a vote no more", func() bool { return !b.awaitsVote() })
-	if _, err := a.own.Load().members.Change(t.Context(), api.ClusterChange{Op: api.OpDemote, Node: b.name}); err != nil {
+	c := nodetest.StartInRealTime(t, 2, func(int) string { return oneService })
+	a, b := c.Nodes[0], c.Nodes[1]
+	c.Await("the newcomer asks for a vote no more", func() bool { return !awaitsVote(b) })
+	if _, err := inside(a).own.Load().members.Change(t.Context(), api.ClusterChange{Op: api.OpDemote, Node: b.Name}); err != nil {
 		t.Fatal(err)
 	}
-	f.await("without a vote it has no key", func() bool { _, err := os.Stat(b.own.Load().net.Files.CAKey); return err != nil })
-	cert, err := b.apiCertificate.Sign(t.Context(), request(t), []string{"www.example.org"})
+	c.Await("without a vote it has no key", func() bool { _, err := os.Stat(inside(b).own.Load().net.Files.CAKey); return err != nil })
+	cert, err := inside(b).apiCertificate.Sign(t.Context(), request(t), []string{"www.example.org"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -204,17 +205,17 @@ func TestAPICertificateIsWaitedFor(t *testing.T) {
 // A client with a copy of the new CA can use the API as soon as the old CA is no longer trusted.
 func TestAPICertificateFollowsTheAuthority(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, 1, func(int) string { return "api: {listen: \"127.0.0.1:0\", tls: auto}\n" + oneService })
-	m := f.members[0]
-	f.rotated(m, api.AuthorityRequest{})
+	c := nodetest.StartInRealTime(t, 1, func(int) string { return "api: {listen: \"127.0.0.1:0\", tls: auto}\n" + oneService })
+	m := c.Nodes[0]
+	isRotated(c, m, api.AuthorityRequest{})
 	done := time.Now()
-	f.await("the API has a certificate of the new authority", func() bool {
-		cert, err := m.apiCertificate.Get()
+	c.Await("the API has a certificate of the new authority", func() bool {
+		cert, err := inside(m).apiCertificate.Get()
 		if err != nil {
 			return false
 		}
 		roots := x509.NewCertPool()
-		for _, r := range m.own.Load().net.Credentials.Roots() {
+		for _, r := range inside(m).own.Load().net.Credentials.Roots() {
 			root, err := x509.ParseCertificate(r)
 			if err != nil {
 				t.Fatal(err)

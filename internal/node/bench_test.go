@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
@@ -24,7 +25,7 @@ func (m measured) report(b *testing.B) {
 }
 
 // probed begins a cluster whose nodes probe one target, which the caller can switch off and on.
-func probed(b *testing.B, size int) (f *fleet, set func(up bool), is func(m *member, s rota.Status) bool) {
+func probed(b *testing.B, size int) (c *nodetest.Cluster, set func(up bool), is func(m *nodetest.Node, s rota.Status) bool) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		b.Fatal(err)
@@ -40,11 +41,11 @@ func probed(b *testing.B, size int) (f *fleet, set func(up bool), is func(m *mem
 			b.Fatal(err)
 		}
 	}
-	f = newFleet(b, size, func(int) string {
+	c = nodetest.StartInRealTime(b, size, func(int) string {
 		return fmt.Sprintf("defaults: {interval: 1s, timeout: 500ms, fall: 2, rise: 2}\nservices: {www.example.test: {endpoints: [127.0.0.1, 192.0.2.9], check: \"tcp://{}:%d\"}}\n",
 			l.Addr().(*net.TCPAddr).Port)
 	})
-	is = func(m *member, s rota.Status) bool {
+	is = func(m *nodetest.Node, s rota.Status) bool {
 		for _, t := range m.State().Targets() {
 			if t.Address.IsLoopback() {
 				return m.State().Verdict(t.ID).Status == s
@@ -52,8 +53,8 @@ func probed(b *testing.B, size int) (f *fleet, set func(up bool), is func(m *mem
 		}
 		return false
 	}
-	f.await("the target is up", func() bool { return is(f.members[0], rota.Up) })
-	return f, set, is
+	c.Await("the target is up", func() bool { return is(c.Nodes[0], rota.Up) })
+	return c, set, is
 }
 
 // extent returns the cluster sizes, how often to measure each, and how long to leave one idle. With -short the
@@ -71,20 +72,20 @@ func BenchmarkEndpointDeath(b *testing.B) {
 	sizes, times, rest := extent(1, 3, 5)
 	for _, size := range sizes {
 		b.Run(fmt.Sprintf("nodes=%d", size), func(b *testing.B) {
-			f, set, is := probed(b, size)
+			c, set, is := probed(b, size)
 			var took measured
 			for range times {
 				time.Sleep(2 * time.Second) // until the fast interval after the last change is over
 				begun := time.Now()
 				set(false)
-				f.await("it is down", func() bool { return is(f.leader(), rota.Down) })
+				c.Await("it is down", func() bool { return is(c.AwaitLeader(), rota.Down) })
 				took = append(took, time.Since(begun))
 				set(true)
-				f.await("it is up", func() bool { return is(f.leader(), rota.Up) })
+				c.Await("it is up", func() bool { return is(c.AwaitLeader(), rota.Up) })
 			}
-			before := f.leader().mode.Status()
+			before := inside(c.AwaitLeader()).mode.Status()
 			time.Sleep(rest)
-			after := f.leader().mode.Status()
+			after := inside(c.AwaitLeader()).mode.Status()
 			b.ReportMetric(float64(after.Applied-before.Applied), fmt.Sprintf("events/%v-at-rest", rest))
 			b.ReportMetric(float64(after.Last-before.Last), fmt.Sprintf("entries/%v-at-rest", rest))
 			took.report(b)
@@ -93,29 +94,26 @@ func BenchmarkEndpointDeath(b *testing.B) {
 }
 
 // startLoose starts the node with a port that cut closes at once, so that the others lose it without a message.
-func (m *member) startLoose(b *testing.B) {
-	n, err := New(m.config(), quiet)
-	if err != nil {
-		b.Fatal(err)
-	}
-	m.Node = n
-	ctx, cancel := context.WithCancel(context.Background())
+func startLoose(m *nodetest.Node) (cut func()) {
 	port, cut := context.WithCancel(context.Background())
-	m.cut = cut
-	var before, after sync.WaitGroup
-	after.Go(func() { _ = n.own.Load().net.Run(port) })
-	for _, run := range []func(context.Context) error{
-		n.answerer.run, n.api.Run, n.file.Run, n.prober.Run, n.probing.followState, n.own.Load().reporting.followState, n.probing.runSelfCheck, n.own.Load().reporting.sendReports, n.own.Load().lead,
-	} {
-		before.Go(func() { _ = run(ctx) })
-	}
-	m.stop = func() {
-		cancel()
+	m.StartWith(func(ctx context.Context, program nodetest.Program) error {
+		n := program.(*Node)
+		own := n.own.Load()
+		var before, after sync.WaitGroup
+		after.Go(func() { _ = own.net.Run(port) })
+		for _, run := range []func(context.Context) error{
+			n.answerer.run, n.api.Run, n.file.Run, n.prober.Run, n.probing.followState, own.reporting.followState,
+			n.probing.runSelfCheck, own.reporting.sendReports, own.lead,
+		} {
+			before.Go(func() { _ = run(ctx) })
+		}
 		before.Wait()
-		_ = n.own.Load().raft.Close()
+		_ = own.raft.Close()
 		cut()
 		after.Wait()
-	}
+		return nil
+	})
+	return cut
 }
 
 // BenchmarkLeaderLoss measures how long it takes after the loss of a leader until a new event is ordered.
@@ -123,29 +121,30 @@ func BenchmarkLeaderLoss(b *testing.B) {
 	sizes, times, _ := extent(3, 5)
 	for _, size := range sizes {
 		b.Run(fmt.Sprintf("nodes=%d", size), func(b *testing.B) {
-			f, _, _ := probed(b, size)
+			c, _, _ := probed(b, size)
 			var took measured
-			for _, m := range f.members {
-				m.end()
-				m.startLoose(b)
+			cut := map[*nodetest.Node]func(){}
+			for _, m := range c.Nodes {
+				m.End()
+				cut[m] = startLoose(m)
 			}
 			for i := range times {
-				leader, other := f.leader(), f.follower()
+				leader, other := c.AwaitLeader(), c.AwaitFollower()
 				e := drainOf(9)
 				if i%2 == 1 {
 					e = state.Event{Kind: state.EventLift, At: time.Now(), Lift: []rota.EndpointID{e.Overrides[0].Endpoint}}
 				}
 				begun := time.Now()
-				leader.cut()
+				cut[leader]()
 				for {
-					if _, err := other.own.Load().raft.Append(b.Context(), e); err == nil {
+					if _, err := inside(other).own.Load().raft.Append(b.Context(), e); err == nil {
 						break
 					}
 				}
 				took = append(took, time.Since(begun))
-				leader.end()
-				leader.startLoose(b)
-				f.leader()
+				leader.End()
+				cut[leader] = startLoose(leader)
+				c.AwaitLeader()
 			}
 			took.report(b)
 		})

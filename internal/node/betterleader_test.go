@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node/environment"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/provider/mock"
 	"github.com/rota-dns/rota/internal/rota"
@@ -29,7 +31,7 @@ func (b cutOffBackend) Read(ctx context.Context, zone rota.Name, keys []rota.Key
 
 // A leader hands over to a node that reaches more DNS servers. It stays if no other node reaches more.
 func TestBetterLeaderTakesOver(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
 		zones := filepath.Join(t.TempDir(), "zones")
 		if err := os.WriteFile(zones, []byte("- Name: example.test\n"), 0o600); err != nil {
 			t.Fatal(err)
@@ -39,28 +41,28 @@ func TestBetterLeaderTakesOver(t *testing.T) {
 			t.Fatal(err)
 		}
 		var cutOff [3]atomic.Bool
-		f.simulate = func(m *member, e *environment) {
-			e.backend = func(p config.Publisher, _ provider.ServiceStatuses) (provider.Backend, error) {
-				return cutOffBackend{server, func() bool { return p.Name == "dead" || cutOff[m.index].Load() }}, nil
+		c.Surround = func(m *nodetest.Node, e *environment.Environment) {
+			e.Backend = func(p config.Publisher, _ provider.ServiceStatuses) (provider.Backend, error) {
+				return cutOffBackend{server, func() bool { return p.Name == "dead" || cutOff[m.Index].Load() }}, nil
 			}
 		}
-		f.begin(3, func(int) string {
+		c.Begin(3, func(int) string {
 			return `publish: {one: {type: rfc2136, servers: 192.0.2.53, zone: example.test}, dead: {type: rfc2136, servers: 192.0.2.54, zone: example.test}}
 services: {www.example.test: {endpoints: [192.0.2.1], publish: one}, w2.example.test: {endpoints: [192.0.2.1], publish: dead}}
 `
 		})
-		first, term := f.leader(), f.leader().State().Lead().Term
+		first, term := c.AwaitLeader(), c.AwaitLeader().State().Lead().Term
 		time.Sleep(dnsLostAfter + 3*askBetterEvery)
-		if f.leader().State().Lead().Term != term {
+		if c.AwaitLeader().State().Lead().Term != term {
 			t.Fatal("the leader has changed because of a DNS that no node reaches")
 		}
-		cutOff[first.index].Store(true)
-		cutOff[f.follower().index].Store(true)
-		f.await("another leads", func() bool { return f.leader() != first })
-		if cutOff[f.leader().index].Load() {
+		cutOff[first.Index].Store(true)
+		cutOff[c.AwaitFollower().Index].Store(true)
+		c.Await("another leads", func() bool { return c.AwaitLeader() != first })
+		if cutOff[c.AwaitLeader().Index].Load() {
 			t.Error("the next leader does not reach the DNS either")
 		}
-		if first.own.Load().raft.MayTransfer() {
+		if inside(first).own.Load().raft.MayTransfer() {
 			t.Error("the node may hand over again at once")
 		}
 	})

@@ -97,7 +97,7 @@ func (n *Node) use(file configfile.Current, b *build.Built) {
 	next := activeConfig{
 		cfg:       b.Config,
 		file:      file,
-		receivers: build.ReceiversOf(b.Config, n.environment.sender),
+		receivers: build.ReceiversOf(b.Config, n.environment.Sender),
 		since:     time.Now(),
 	}
 	if own := n.own.Load(); own != nil {

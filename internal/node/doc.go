@@ -3,7 +3,7 @@
 //
 // # Files
 //
-//   - Start, stop, and the tasks of the leader: node.go, environment.go, parts.go, leader.go, temporaryfiles.go
+//   - Start, stop, and the tasks of the leader: node.go, parts.go, leader.go, temporaryfiles.go
 //   - Where events come from, and which state counts: mode.go, ownlog.go, stalls.go, states.go
 //   - What waits while thousands of answers change: surge.go
 //   - Restarts and backups: restart.go, storedzones.go, backup.go, damagedfiles.go

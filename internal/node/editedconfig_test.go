@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota"
 )
 
@@ -22,95 +23,95 @@ func withEndpoints(count int) string {
 	return twoAgents + fmt.Sprintf("services: {www.example.test: {endpoints: [%s]}}\n", strings.Join(list, ", "))
 }
 
-func (m *member) writeAndReload(text string) {
-	m.fleet.t.Helper()
-	m.write(text)
-	if err := m.reload(m.fleet.t.Context(), "a test"); err != nil {
-		m.fleet.t.Fatal(err)
+func writeAndReload(m *nodetest.Node, text string) {
+	m.Cluster.T.Helper()
+	m.SetText(text)
+	if err := inside(m).reload(m.Cluster.T.Context(), "a test"); err != nil {
+		m.Cluster.T.Fatal(err)
 	}
 }
 
 // expectEndpoints checks what is in force on all nodes, after each had the time to put its own file in force.
-func (f *fleet) expectEndpoints(want int) {
-	f.t.Helper()
+func expectEndpoints(c *nodetest.Cluster, want int) {
+	c.T.Helper()
 	time.Sleep(settleTime)
-	for _, m := range f.members {
-		if got := endpointsOf(m.Node); got != want {
-			f.t.Fatalf("%s has %d endpoints, want %d", m.name, got, want)
+	for _, m := range c.Nodes {
+		if got := endpointsOf(inside(m)); got != want {
+			c.T.Fatalf("%s has %d endpoints, want %d", m.Name, got, want)
 		}
 	}
 }
 
-func (m *member) saysFileDiffers() bool {
-	return slices.ContainsFunc(m.Troubles(), func(t rota.Trouble) bool { return t.Kind == "config_differs" })
+func saysFileDiffers(m *nodetest.Node) bool {
+	return slices.ContainsFunc(inside(m).Troubles(), func(t rota.Trouble) bool { return t.Kind == "config_differs" })
 }
 
 // Neither a reload, nor a restart, nor an election brings an older file back.
 func TestOnlyEditedFileIsApplied(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		f.beginThree()
-		edited, other := f.members[1], f.members[2]
-		edited.writeAndReload(withEndpoints(3))
-		f.expectEndpoints(3)
-		for _, m := range f.members {
-			if err := m.reload(t.Context(), "a test"); err != nil {
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		beginThree(c)
+		edited, other := c.Nodes[1], c.Nodes[2]
+		writeAndReload(edited, withEndpoints(3))
+		expectEndpoints(c, 3)
+		for _, m := range c.Nodes {
+			if err := inside(m).reload(t.Context(), "a test"); err != nil {
 				t.Fatal(err)
 			}
-			if got := m.saysFileDiffers(); got != (m != edited) {
-				t.Errorf("%s says that its file differs: %v", m.name, got)
+			if got := saysFileDiffers(m); got != (m != edited) {
+				t.Errorf("%s says that its file differs: %v", m.Name, got)
 			}
 		}
-		f.expectEndpoints(3)
-		other.end()
-		other.start()
-		f.expectEndpoints(3)
-		f.transferTo(other)
-		f.expectEndpoints(3)
+		expectEndpoints(c, 3)
+		other.End()
+		other.Start()
+		expectEndpoints(c, 3)
+		transferTo(c, other)
+		expectEndpoints(c, 3)
 	})
 }
 
 func TestFileEditedWhileNodeWasStopped(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		f.beginThree()
-		f.expectEndpoints(2)
-		m := f.follower()
-		m.end()
-		m.write(withEndpoints(4))
-		m.start()
-		f.expectEndpoints(4)
-		f.leader().writeAndReload(withEndpoints(3))
-		m.end()
-		m.start() // its edit counts only once
-		f.expectEndpoints(3)
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		beginThree(c)
+		expectEndpoints(c, 2)
+		m := c.AwaitFollower()
+		m.End()
+		m.SetText(withEndpoints(4))
+		m.Start()
+		expectEndpoints(c, 4)
+		writeAndReload(c.AwaitLeader(), withEndpoints(3))
+		m.End()
+		m.Start() // its edit counts only once
+		expectEndpoints(c, 3)
 	})
 }
 
 func TestDamagedMarkOfFileIsNoEdit(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		f.beginThree()
-		m := f.follower()
-		m.end()
-		m.write(withEndpoints(1))
-		if err := os.WriteFile(filepath.Join(m.dir, membership.ConfigMarkFile), nil, 0o600); err != nil {
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		beginThree(c)
+		m := c.AwaitFollower()
+		m.End()
+		m.SetText(withEndpoints(1))
+		if err := os.WriteFile(filepath.Join(m.Dir, membership.ConfigMarkFile), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		m.start()
-		f.expectEndpoints(2)
-		m.end()
-		m.write(withEndpoints(3))
-		m.start() // the mark was repaired
-		f.expectEndpoints(3)
+		m.Start()
+		expectEndpoints(c, 2)
+		m.End()
+		m.SetText(withEndpoints(3))
+		m.Start() // the mark was repaired
+		expectEndpoints(c, 3)
 	})
 }
 
 func TestFileOfNewNodeIsNotApplied(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		f.beginThree()
-		m := f.add()
-		m.write(withEndpoints(1))
-		f.admit(m)
-		f.expectEndpoints(2)
-		if !m.saysFileDiffers() {
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		beginThree(c)
+		m := c.Add()
+		m.SetText(withEndpoints(1))
+		c.Admit(m)
+		expectEndpoints(c, 2)
+		if !saysFileDiffers(m) {
 			t.Error("it does not say that its file is another one")
 		}
 	})

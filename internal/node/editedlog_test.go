@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -14,7 +15,7 @@ var changeLine = regexp.MustCompile(`msg="?change\b.*`)
 
 func TestEachChangeIsOneLine(t *testing.T) {
 	testhelp.Long(t)
-	underRaftAndLease(t, func(t *testing.T, c *quickCluster, logs *testhelp.Buffer) {
+	nodetest.UnderRaftAndLease(t, func(t *testing.T, c *nodetest.Cluster, logs *testhelp.Buffer) {
 		want := func(what, pattern string) {
 			t.Helper()
 			all := logs.Take()
@@ -25,7 +26,7 @@ func TestEachChangeIsOneLine(t *testing.T) {
 		}
 		send := func(operation, body, pattern string) {
 			t.Helper()
-			c.order(1, operation, json.RawMessage(body))
+			c.Order(1, operation, json.RawMessage(body))
 			want(operation, pattern)
 		}
 		if strings.Contains(logs.Take(), "what=reload") {
@@ -52,24 +53,24 @@ func TestEachChangeIsOneLine(t *testing.T) {
 		send("POST instructions", `{"verb": "apply", "author": "ann", "reason": "odd"}`, `what=instruct author=ann`)
 		send("POST reload", "{}", "")
 
-		if c.mode == modeRaft {
+		if c.Mode == nodetest.Raft {
 			send("POST cluster/tokens", `{"role": "node", "author": "ann"}`, `what=token author=ann`)
-			c.nodes[2].end()
-			c.nodes[2].editFile("192.0.2.3", "192.0.2.4")
-			c.nodes[2].start()
+			c.Nodes[2].End()
+			c.Nodes[2].EditFile("192.0.2.3", "192.0.2.4")
+			c.Nodes[2].Start()
 			time.Sleep(15 * time.Second)
 			want("an edit of a stopped node", `what=reload author=file .*\+services.www.example.test.endpoints.192.0.2.4`)
 		}
-		c.nodes[0].editFile(`"check"`, `"ttl": 7, "check"`)
-		c.must(c.nodes[0].reload())
+		c.Nodes[0].EditFile(`"check"`, `"ttl": 7, "check"`)
+		c.Must(c.Nodes[0].Reload())
 		want("a reload", `what=reload .*actor=unix.* keys=services.www.example.test.ttl$`)
 
-		c.nodes[1].loseUplink("192.0.2.1", "192.0.2.2", "192.0.2.3")
+		c.Nodes[1].LoseUplink("192.0.2.1", "192.0.2.2", "192.0.2.3")
 		time.Sleep(time.Minute)
-		c.nodes[1].wantRefusal("POST overrides", drain+"}", "503")
+		c.Nodes[1].WantRefusal("POST overrides", drain+"}", "503")
 		want("an order without a leader", `change not confirmed.*author=bob`)
 		send("POST overrides", drain+`, "here": true}`, `what=override author=bob .*here=true`)
-		c.nodes[1].reconnect()
+		c.Nodes[1].Reconnect()
 		time.Sleep(time.Minute)
 		want("the return of the node", "")
 	})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -34,21 +35,19 @@ func TestNewLeaderBringsBackNothingOlder(t *testing.T) {
 	write("a b c", "mail", "11")
 	synctest.Test(t, func(t *testing.T) {
 		block := `discover: [{type: file, path: "` + dir + `/of-{node}/*.json", service: "{job}.example.test", publish: bind}]`
-		cluster := newQuickCluster(t, dir, block, nil)
-		a, b, c := cluster.nodes[0], cluster.nodes[1], cluster.nodes[2]
-		lead := func(m *quickNode) {
+		cluster := nodetest.Start(t, dir, block)
+		a, b, c := cluster.Nodes[0], cluster.Nodes[1], cluster.Nodes[2]
+		lead := func(m *nodetest.Node) {
 			t.Helper()
 			time.Sleep(20 * time.Second)
-			if now := cluster.leader(); now != m {
-				cluster.transfer(m.name)
+			if now := cluster.Leader(); now != m {
+				cluster.Transfer(m.Name)
 			}
 		}
-		configure := func(m *quickNode, text string) {
+		configure := func(m *nodetest.Node, text string) {
 			t.Helper()
-			cluster.mu.Lock()
-			m.text = text
-			cluster.mu.Unlock()
-			if err := m.reload(); err != nil {
+			m.SetText(text)
+			if err := m.Reload(); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -57,21 +56,21 @@ func TestNewLeaderBringsBackNothingOlder(t *testing.T) {
 			t.Helper()
 			for range 2 { // as other nodes ask again and again
 				time.Sleep(15 * time.Second)
-				for _, m := range cluster.nodes {
-					m.running.Load().own.Load().discovery.Troubles()
+				for _, m := range cluster.Nodes {
+					inside(m).own.Load().discovery.Troubles()
 				}
 			}
 			var got []string
-			for _, v := range build.ServicesOf(a.running.Load().State(), "file") {
+			for _, v := range build.ServicesOf(a.State(), "file") {
 				got = append(got, strings.TrimSuffix(v.Name.Short(), ".example.test"), strings.TrimPrefix(v.Endpoints[0].Address.String(), "192.0.2."))
 			}
 			if strings.Join(got, " ") != want {
 				t.Fatalf("%s: the endpoints are %v, want %s", when, got, want)
 			}
-			for i, m := range cluster.nodes {
-				n := m.running.Load()
+			for i, m := range cluster.Nodes {
+				n := inside(m)
 				if text := strings.Join(rota.TroubleTexts(n.Troubles()), "\n"); !strings.Contains(text, says[i]) || says[i] == "" && strings.Contains(text, "discover") {
-					t.Errorf("%s: node %s says %q, want %q", when, m.name, text, says[i])
+					t.Errorf("%s: node %s says %q, want %q", when, m.Name, text, says[i])
 				}
 			}
 		}
@@ -79,8 +78,8 @@ func TestNewLeaderBringsBackNothingOlder(t *testing.T) {
 		lead(a)
 		write("a", "www", "2")
 		expect("a new file on the leader", "mail 11 www 2", "", older, older)
-		b.end()
-		b.start()
+		b.End()
+		b.Start()
 		lead(b)
 		expect("another leader", "mail 11 www 2", "", older, older)
 		write("b", "www", "1")
@@ -92,9 +91,9 @@ func TestNewLeaderBringsBackNothingOlder(t *testing.T) {
 		expect("that follower leads", "mail 12 www 3", older, older, "")
 		write("c", "www", "1")
 		expect("an edit back to the first version", "mail 12 www 1", older, "", "")
-		a.end()
+		a.End()
 		write("a", "www", "4")
-		a.start()
+		a.Start()
 		lead(a)
 		expect("an edit while a node was stopped", "mail 12 www 4", "", older, older)
 		write("b c", "www", "4")
@@ -118,9 +117,9 @@ func TestFormerLeaderForgetsTheZone(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		c := newQuickCluster(t, dir, "services: {www.example.test: {endpoints: [192.0.2.1], publish: bind}}", nil)
-		c.advance(time.Minute)
-		n := c.leader().running.Load()
+		c := nodetest.Start(t, dir, "services: {www.example.test: {endpoints: [192.0.2.1], publish: bind}}")
+		c.Advance(time.Minute)
+		n := inside(c.Leader())
 		records := func() (out []rota.RRset) {
 			for _, p := range n.current.publisherStatus() {
 				for _, z := range p.Zones {
@@ -132,8 +131,8 @@ func TestFormerLeaderForgetsTheZone(t *testing.T) {
 		if len(records()) == 0 {
 			t.Fatal("the leader has read nothing")
 		}
-		c.transfer("")
-		c.advance(time.Minute)
+		c.Transfer("")
+		c.Advance(time.Minute)
 		if got := records(); n.Leads() || len(got) > 0 {
 			t.Errorf("leads: %v; the DNS has %v", n.Leads(), got)
 		}

@@ -10,14 +10,15 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // servedField returns a field of a record at the apex of example.test, or "" without an answer.
-func servedField(m *member, qtype uint16, field int) string {
-	in, err := m.query(new(dns.Msg).SetQuestion("example.test.", qtype))
+func servedField(m *nodetest.Node, qtype uint16, field int) string {
+	in, err := m.Query(new(dns.Msg).SetQuestion("example.test.", qtype))
 	if err != nil || len(in.Answer) == 0 {
 		return ""
 	}
@@ -26,36 +27,36 @@ func servedField(m *member, qtype uint16, field int) string {
 
 // A record that is edited on one node is answered by all under one serial, which neither a restart nor a copy of the file changes.
 func TestOneSerialOneZone(t *testing.T) {
-	inVirtualAndRealTime(t, func(t *testing.T, f *fleet) {
+	nodetest.OnLoopbackAndInRealTime(t, func(t *testing.T, c *nodetest.Cluster) {
 		var notes sync.Map // by node
-		f.begin(2, func(i int) string {
+		c.Begin(2, func(i int) string {
 			note, _ := notes.LoadOrStore(i, "old")
 			return oneService + fmt.Sprintf("publish: {}\ndns: {listen: '127.0.0.1:0', zones: {example.test: {ns: ns.example.net, records: '@ TXT %s'}}}", note)
 		})
-		first, second := f.members[0], f.members[1]
+		first, second := c.Nodes[0], c.Nodes[1]
 		inState := func() string { return fmt.Sprint(first.State().ZoneSerial("example.test.")) }
 		agree := func(note string) string {
 			t.Helper()
 			testhelp.Until(t, "all answer "+note+" with the serial of the state", func() bool {
-				return !slices.ContainsFunc(f.members, func(m *member) bool {
-					return first.State().Revision().Zones().Of(m.own.Load().raft.ID()) == nil ||
+				return !slices.ContainsFunc(c.Nodes, func(m *nodetest.Node) bool {
+					return first.State().Revision().Zones().Of(inside(m).own.Load().raft.ID()) == nil ||
 						servedField(m, dns.TypeTXT, 1) != note || servedField(m, dns.TypeSOA, 3) != inState()
 				})
 			})
 			return inState()
 		}
-		edit := func(m *member) {
+		edit := func(m *nodetest.Node) {
 			t.Helper()
-			notes.Store(m.index, "new")
-			if err := m.reload(t.Context(), "a test"); err != nil {
+			notes.Store(m.Index, "new")
+			if err := inside(m).reload(t.Context(), "a test"); err != nil {
 				t.Fatal(err)
 			}
 		}
 		before := agree("old")
 		edit(first)
 		edited := agree("new")
-		second.end()
-		second.start()
+		second.End()
+		second.Start()
 		restarted := agree("new")
 		edit(second)
 		if copied := agree("new"); edited <= before || restarted != edited || copied != edited {

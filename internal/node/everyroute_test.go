@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -48,14 +49,14 @@ type apiRoute struct {
 	keys         []string // of its body
 }
 
-func (m *quickNode) routes() (out []apiRoute) {
-	text, err := m.send(http.MethodGet, "/openapi.json", "application/json", nil)
-	m.c.must(err)
+func routesOf(m *nodetest.Node) (out []apiRoute) {
+	text, err := m.Send(http.MethodGet, "/openapi.json", "application/json", nil)
+	m.Cluster.Must(err)
 	var document struct {
 		Paths      map[string]map[string]apiRoute
 		Components struct{ Schemas map[string]apiSchema }
 	}
-	m.c.must(json.Unmarshal(text, &document))
+	m.Cluster.Must(json.Unmarshal(text, &document))
 	for _, path := range slices.Sorted(maps.Keys(document.Paths)) {
 		for _, method := range slices.Sorted(maps.Keys(document.Paths[path])) {
 			r := document.Paths[path][method]
@@ -68,7 +69,7 @@ func (m *quickNode) routes() (out []apiRoute) {
 		}
 	}
 	if len(out) < 50 {
-		m.c.t.Fatalf("the document has only %d routes", len(out))
+		m.Cluster.T.Fatalf("the document has only %d routes", len(out))
 	}
 	return out
 }
@@ -113,25 +114,25 @@ func existing(parameter string) string {
 }
 
 // inRoutesCluster runs a test with a leader and a follower on which nothing happens by itself.
-func inRoutesCluster(t *testing.T, test func(t *testing.T, c *quickCluster)) {
+func inRoutesCluster(t *testing.T, test func(t *testing.T, c *nodetest.Cluster)) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		c := newQuickCluster(t, dir, routesConfig, nil, inMode(modeRaft, 2))
+		c := nodetest.Start(t, dir, routesConfig, nodetest.InMode(nodetest.Raft, 2))
 		time.Sleep(15 * time.Second)
-		c.must(c.leader().request("PUT config/services/"+routesService, map[string]any{"endpoints": []string{"192.0.2.1", "192.0.2.2"}}, nil))
+		c.Must(c.Leader().Request("PUT config/services/"+routesService, map[string]any{"endpoints": []string{"192.0.2.1", "192.0.2.2"}}, nil))
 		time.Sleep(time.Minute)
 		test(t, c)
 	})
 }
 
 // logEnd returns the index of the last entry in the leader's log, which need not be an event.
-func (c *quickCluster) logEnd() uint64 { return c.leader().running.Load().mode.Status().Last }
+func logEnd(c *nodetest.Cluster) uint64 { return c.Leader().Status().Last }
 
 func TestNoReadWritesToTheLog(t *testing.T) {
 	testhelp.Long(t)
 	t.Parallel()
-	inRoutesCluster(t, func(t *testing.T, c *quickCluster) {
-		for _, r := range c.leader().routes() {
+	inRoutesCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		for _, r := range routesOf(c.Leader()) {
 			if !r.isRead() {
 				continue
 			}
@@ -139,14 +140,14 @@ func TestNoReadWritesToTheLog(t *testing.T) {
 			if r.RequestBody != nil {
 				body = `{"if": ["down 192.0.2.1"]}`
 			}
-			for _, m := range c.nodes {
-				before := c.logEnd()
-				status, answer := m.reply(r.method, r.target(existing), r.contentType(), body)
-				if grown := c.logEnd() - before; grown > 0 {
-					t.Errorf("%s at %s has added %d entries to the log", r, m.name, grown)
+			for _, m := range c.Nodes {
+				before := logEnd(c)
+				status, answer := m.Reply(r.method, r.target(existing), r.contentType(), body)
+				if grown := logEnd(c) - before; grown > 0 {
+					t.Errorf("%s at %s has added %d entries to the log", r, m.Name, grown)
 				}
 				if status != http.StatusOK { // the test would not have reached the work of the handler
-					t.Errorf("%s at %s: %d %s; give the test a request that succeeds", r, m.name, status, answer)
+					t.Errorf("%s at %s: %d %s; give the test a request that succeeds", r, m.Name, status, answer)
 				}
 			}
 		}
@@ -213,14 +214,14 @@ func TestEveryRefusalIsCheap(t *testing.T) {
 	testhelp.Long(t)
 	testhelp.NoRace(t)
 	const maxAnswer = 8 << 10
-	inRoutesCluster(t, func(t *testing.T, c *quickCluster) {
-		m := c.leader()
-		for _, r := range m.routes() {
+	inRoutesCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		m := c.Leader()
+		for _, r := range routesOf(m) {
 			for _, wrong := range r.wrongRequests() {
 				var before, after runtime.MemStats
-				end := c.logEnd()
+				end := logEnd(c)
 				runtime.ReadMemStats(&before)
-				status, answer := m.reply(r.method, wrong.target, r.contentType(), wrong.body)
+				status, answer := m.Reply(r.method, wrong.target, r.contentType(), wrong.body)
 				runtime.ReadMemStats(&after)
 				if status/100 != 4 {
 					t.Errorf("%s with %s is not refused: %d %.200s", r, wrong.what, status, answer)
@@ -231,7 +232,7 @@ func TestEveryRefusalIsCheap(t *testing.T) {
 				if allocated := after.TotalAlloc - before.TotalAlloc; allocated > r.maxAllocated(wrong.body) {
 					t.Errorf("%s with %s allocates %d MiB", r, wrong.what, allocated>>20)
 				}
-				if grown := c.logEnd() - end; grown > 0 {
+				if grown := logEnd(c) - end; grown > 0 {
 					t.Errorf("%s with %s has added %d entries to the log", r, wrong.what, grown)
 				}
 			}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -77,36 +78,36 @@ func TestExternalCertificates(t *testing.T) {
 	testhelp.Long(t)
 	t.Parallel()
 	dir := externalCertificates(t, "n0", "n1")
-	var f *fleet
-	f = &fleet{t: t, more: func(i int) string {
+	cl := nodetest.NewInRealTime(t)
+	cl.TextOf = func(i int) string {
 		tls := fmt.Sprintf("{cert: %q, key: %q, ca: %q}", filepath.Join(dir, fmt.Sprintf("n%d.crt", i)), filepath.Join(dir, fmt.Sprintf("n%d.key", i)), filepath.Join(dir, "ca.crt"))
 		return oneService + fmt.Sprintf("cluster: {election: raft, listen: \"127.0.0.1:%d\", nodes: [n0, n1], tls: %s, join: [\"127.0.0.1:%d\", \"127.0.0.1:%d\"]}\n",
-			f.members[i].port, tls, f.members[0].port, f.members[1].port)
-	}}
-	a, b := f.add(), f.add()
-	b.start() // it waits to become a member
-	if begun, err := membership.Bootstrap(t.Context(), a.config(), quiet); err != nil || !begun {
+			cl.Nodes[i].Port, tls, cl.Nodes[0].Port, cl.Nodes[1].Port)
+	}
+	a, b := cl.Add(), cl.Add()
+	b.Start() // it waits to become a member
+	if begun, err := membership.Bootstrap(t.Context(), a.Config(), quiet); err != nil || !begun {
 		t.Fatalf("a node that waits is taken for a cluster: %v, %v", begun, err)
 	}
-	a.start()
-	f.await("both vote", func() bool { return b.mode.Status().Voter && vantagesIn(a.Node) == "n0@s0 n1@s1" })
-	for _, m := range f.members {
-		if begun, err := membership.Bootstrap(t.Context(), m.config(), quiet); err != nil || begun {
+	a.Start()
+	cl.Await("both vote", func() bool { return inside(b).mode.Status().Voter && vantagesIn(inside(a)) == "n0@s0 n1@s1" })
+	for _, m := range cl.Nodes {
+		if begun, err := membership.Bootstrap(t.Context(), m.Config(), quiet); err != nil || begun {
 			t.Errorf("it is one of a cluster: %v, %v", begun, err)
 		}
 	}
-	b.end()
-	if err := os.RemoveAll(b.dir); err != nil { // and an operator starts it without data
+	b.End()
+	if err := os.RemoveAll(b.Dir); err != nil { // and an operator starts it without data
 		t.Fatal(err)
 	}
-	if begun, err := membership.Bootstrap(t.Context(), b.config(), quiet); err == nil || begun || !strings.Contains(err.Error(), "is already a member of cluster") {
+	if begun, err := membership.Bootstrap(t.Context(), b.Config(), quiet); err == nil || begun || !strings.Contains(err.Error(), "is already a member of cluster") {
 		t.Errorf("a second cluster began: %v, %v", begun, err)
 	}
 	// No node can join in place of another.
 	waits := link.Identity{Role: link.Node, Name: "n1"}
-	me := a.mode.Status().NodeID
+	me := inside(a).mode.Status().NodeID
 	for _, c := range [][2]string{{me, "n0"}, {me, "n1"}, {"new", "n0"}} {
-		if err := a.postAs(waits, joinPath, map[string]string{"id": c[0], "name": c[1], "address": "127.0.0.1:1"}); err == nil || !strings.Contains(err.Error(), "may not add another") {
+		if err := postAs(a, waits, joinPath, map[string]string{"id": c[0], "name": c[1], "address": "127.0.0.1:1"}); err == nil || !strings.Contains(err.Error(), "may not add another") {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}

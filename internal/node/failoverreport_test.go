@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"encoding/json"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math/big"
@@ -25,7 +26,9 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node/environment"
 	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/provider/mock"
 	"github.com/rota-dns/rota/internal/publish"
@@ -40,22 +43,22 @@ services:
   www.example.test: {endpoints: [192.0.2.10, {address: 192.0.2.11, priority: 2}], check: {type: tcp, port: 80}, publish: [bind]}
 `
 
-func withReadiness(t *testing.T, mode quickMode, nodes int, text string, test func(*quickCluster)) {
+func withReadiness(t *testing.T, mode nodetest.Mode, nodes int, text string, test func(*nodetest.Cluster)) {
 	testhelp.Long(t)
 	t.Parallel()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		c := newQuickCluster(t, dir, text, nil, inMode(mode, nodes))
+		c := nodetest.Start(t, dir, text, nodetest.InMode(mode, nodes))
 		time.Sleep(45 * time.Second)
 		test(c)
 	})
 }
 
-// failover returns the state of www.example.test with the causes and subjects of its failing conditions.
-func (m *quickNode) failover() string {
-	m.c.t.Helper()
+// failoverOf returns the state of www.example.test with the causes and subjects of its failing conditions.
+func failoverOf(m *nodetest.Node) string {
+	m.Cluster.T.Helper()
 	var detail status.ServiceDetail
-	m.c.must(m.request("GET services/www.example.test", nil, &detail))
+	m.Cluster.Must(m.Request("GET services/www.example.test", nil, &detail))
 	out := string(detail.Failover.State)
 	for _, f := range detail.Failover.Findings {
 		if f.Counts() {
@@ -66,50 +69,47 @@ func (m *quickNode) failover() string {
 }
 
 // allJudge checks what each running node says about the only service: on its own, in the report, and in the metrics.
-func (c *quickCluster) allJudge(want string) {
-	c.t.Helper()
+func allJudge(c *nodetest.Cluster, want string) {
+	c.T.Helper()
 	state, _, _ := strings.Cut(want, ",")
-	for _, m := range c.nodes {
-		if m.running.Load() == nil {
+	for _, m := range c.Nodes {
+		if !m.IsRunning() {
 			continue
 		}
 		var report status.FailoverReport
-		c.must(m.request("GET readiness", nil, &report))
-		if got := m.failover(); got != want || report.Ready != rota.OneIf(state == "ready") {
-			c.t.Errorf("%s says %q, want %q; its report is %+v", m.name, got, want, report)
+		c.Must(m.Request("GET readiness", nil, &report))
+		if got := failoverOf(m); got != want || report.Ready != rota.OneIf(state == "ready") {
+			c.T.Errorf("%s says %q, want %q; its report is %+v", m.Name, got, want, report)
 		}
-		m.hasMetric(fmt.Sprintf(`rota_failover_services{state=%q} 1`, state))
+		hasMetric(m, fmt.Sprintf(`rota_failover_services{state=%q} 1`, state))
 	}
 }
 
-func (m *quickNode) hasMetric(line string) {
-	m.c.t.Helper()
-	all, err := m.send(http.MethodGet, "/metrics", "text/plain", nil)
-	if m.c.must(err); !strings.Contains(string(all), line) {
-		m.c.t.Errorf("the metrics of %s lack %s", m.name, line)
+func hasMetric(m *nodetest.Node, line string) {
+	m.Cluster.T.Helper()
+	all, err := m.Send(http.MethodGet, "/metrics", "text/plain", nil)
+	if m.Cluster.Must(err); !strings.Contains(string(all), line) {
+		m.Cluster.T.Errorf("the metrics of %s lack %s", m.Name, line)
 	}
 }
 
 // allHaveProblems checks the kinds of each node's problems.
-func (c *quickCluster) allHaveProblems(kinds ...string) {
-	c.t.Helper()
-	for _, m := range c.nodes {
-		problems := m.problems()
+func allHaveProblems(c *nodetest.Cluster, kinds ...string) {
+	c.T.Helper()
+	for _, m := range c.Nodes {
+		problems := m.Problems()
 		if !slices.EqualFunc(problems, kinds, func(p status.Problem, kind string) bool { return p.Kind == kind }) {
-			c.t.Errorf("%s has the problems %+v, want %v", m.name, problems, kinds)
+			c.T.Errorf("%s has the problems %+v, want %v", m.Name, problems, kinds)
 		}
 	}
 }
 
 // wasTold checks the titles of the notifications since the last call.
-func (c *quickCluster) wasTold(want ...string) {
-	c.t.Helper()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !slices.EqualFunc(c.told, want, strings.Contains) {
-		c.t.Errorf("the receiver was told %q, want %q", c.told, want)
+func wasTold(c *nodetest.Cluster, want ...string) {
+	c.T.Helper()
+	if told := c.TakeTold(); !slices.EqualFunc(told, want, strings.Contains) {
+		c.T.Errorf("the receiver was told %q, want %q", told, want)
 	}
-	c.told = nil
 }
 
 // testAuthority issues the certificates of endpoints.
@@ -154,37 +154,37 @@ func (a *testAuthority) issue(end time.Time) *tls.Certificate {
 }
 
 // serveTLS runs an endpoint on port 8443. Its certificate can be replaced.
-func (c *quickCluster) serveTLS(address string, first *tls.Certificate) *atomic.Pointer[tls.Certificate] {
+func serveTLS(c *nodetest.Cluster, address string, first *tls.Certificate) *atomic.Pointer[tls.Certificate] {
 	current := new(atomic.Pointer[tls.Certificate])
 	current.Store(first)
-	listener, err := c.net.Process(address).Listen(c.t.Context(), "tcp", address+":8443")
-	c.must(err)
+	listener, err := c.Net.Process(address).Listen(c.T.Context(), "tcp", address+":8443")
+	c.Must(err)
 	server := &http.Server{
 		Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), ErrorLog: slog.NewLogLogger(slog.DiscardHandler, 0),
 		TLSConfig: &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return current.Load(), nil }},
 	}
 	go func() { _ = server.ServeTLS(listener, "", "") }() // returns when the server is closed
-	c.t.Cleanup(func() { _ = server.Close() })
+	c.T.Cleanup(func() { _ = server.Close() })
 	return current
 }
 
 // Neither certificate changes a verdict, so only the evidence of the probes tells the judge.
 func TestNextProbeRenewsTheReport(t *testing.T) {
 	ca := newTestAuthority(t)
-	withReadiness(t, modeAlone, 1, readinessText, func(c *quickCluster) {
+	withReadiness(t, nodetest.Alone, 1, readinessText, func(c *nodetest.Cluster) {
 		lasting, ending := ca.issue(time.Now().Add(time.Hour)), ca.issue(time.Now().Add(9*time.Minute))
-		c.serveTLS("192.0.2.10", lasting)
-		standby := c.serveTLS("192.0.2.11", lasting)
-		c.edit("type: tcp, port: 80", fmt.Sprintf("type: https, port: 8443, ca: %q", ca.file))
+		serveTLS(c, "192.0.2.10", lasting)
+		standby := serveTLS(c, "192.0.2.11", lasting)
+		c.Edit("type: tcp, port: 80", fmt.Sprintf("type: https, port: 8443, ca: %q", ca.file))
 		time.Sleep(time.Minute)
 		for range 3 {
 			for notReady, certificate := range []*tls.Certificate{lasting, ending} {
 				standby.Store(certificate)
 				time.Sleep(rota.DefaultTiming().Interval + judgeEvery + time.Second)
 				var report status.FailoverReport
-				c.must(c.leader().request("GET readiness", nil, &report))
+				c.Must(c.Leader().Request("GET readiness", nil, &report))
 				if report.NotReady != notReady {
-					c.t.Fatalf("%d names are not ready, want %d: %+v", report.NotReady, notReady, report.Entries)
+					c.T.Fatalf("%d names are not ready, want %d: %+v", report.NotReady, notReady, report.Entries)
 				}
 			}
 		}
@@ -194,63 +194,63 @@ func TestNextProbeRenewsTheReport(t *testing.T) {
 // Under a Lease only the holder probes, so the standbys know of the certificate only from its report.
 func TestCertificateOfTheStandbyRunsOut(t *testing.T) {
 	testhelp.NoRace(t)
-	for mode, nodes := range map[quickMode]int{modeAlone: 1, modeRaft: 3, modeLease: 2} {
+	for mode, nodes := range map[nodetest.Mode]int{nodetest.Alone: 1, nodetest.Raft: 3, nodetest.Lease: 2} {
 		t.Run(string(mode), func(t *testing.T) {
 			ca := newTestAuthority(t)
-			withReadiness(t, mode, nodes, readinessText, func(c *quickCluster) {
+			withReadiness(t, mode, nodes, readinessText, func(c *nodetest.Cluster) {
 				end := time.Now().Add(12 * time.Minute).Truncate(time.Second)
-				c.serveTLS("192.0.2.10", ca.issue(end.Add(time.Hour)))
-				standby := c.serveTLS("192.0.2.11", ca.issue(end))
-				c.edit("type: tcp, port: 80", fmt.Sprintf("type: https, port: 8443, ca: %q", ca.file))
+				serveTLS(c, "192.0.2.10", ca.issue(end.Add(time.Hour)))
+				standby := serveTLS(c, "192.0.2.11", ca.issue(end))
+				c.Edit("type: tcp, port: 80", fmt.Sprintf("type: https, port: 8443, ca: %q", ca.file))
 				time.Sleep(time.Until(end) - 10*time.Minute - 10*time.Second)
-				c.allJudge("ready")
-				c.leader().hasMetric(fmt.Sprintf(`rota_endpoint_certificate_expiry_timestamp_seconds{endpoint="192.0.2.11",service="www.example.test"} %g`, float64(end.Unix())))
+				allJudge(c, "ready")
+				hasMetric(c.Leader(), fmt.Sprintf(`rota_endpoint_certificate_expiry_timestamp_seconds{endpoint="192.0.2.11",service="www.example.test"} %g`, float64(end.Unix())))
 
 				time.Sleep(20*time.Second + rejudgeAfter)
-				c.allJudge("not_ready, certificate_ends 192.0.2.11")
-				c.allHaveProblems("unready")
-				c.nodes[nodes-1].hasMetric(`rota_failover_not_ready_services{cause="certificate_ends",condition="standby",severity="defect"} 1`)
+				allJudge(c, "not_ready, certificate_ends 192.0.2.11")
+				allHaveProblems(c, "unready")
+				hasMetric(c.Nodes[nodes-1], `rota_failover_not_ready_services{cause="certificate_ends",condition="standby",severity="defect"} 1`)
 
 				time.Sleep(time.Until(end) + 5*time.Minute)
-				c.allHaveProblems("degraded")
-				if got := c.leader().failover(); got != "not_ready, certificate_refused 192.0.2.11" {
-					c.t.Errorf("after the expiry, the leader says %q", got)
+				allHaveProblems(c, "degraded")
+				if got := failoverOf(c.Leader()); got != "not_ready, certificate_refused 192.0.2.11" {
+					c.T.Errorf("after the expiry, the leader says %q", got)
 				}
-				c.wasTold("www.example.test is not ready for a failover") // and not that this is over
+				wasTold(c, "www.example.test is not ready for a failover") // and not that this is over
 
 				standby.Store(ca.issue(end.Add(time.Hour)))
 				time.Sleep(7 * time.Minute)
-				c.allJudge("ready")
-				c.wasTold("Over: 192.0.2.11 (certificate_ends)")
+				allJudge(c, "ready")
+				wasTold(c, "Over: 192.0.2.11 (certificate_ends)")
 			})
 		})
 	}
 }
 
 func TestRefusedKeyOfAFollowerIsReportedOnce(t *testing.T) {
-	withReadiness(t, modeRaft, 3, readinessText, func(c *quickCluster) {
-		c.allJudge("ready")
-		bind := c.servers["bind"]
-		bind.set(func() { bind.refuses["c"] = errMadeUp })
+	withReadiness(t, nodetest.Raft, 3, readinessText, func(c *nodetest.Cluster) {
+		allJudge(c, "ready")
+		bind := c.Servers["bind"]
+		bind.Set(func() { bind.Refuses["c"] = errors.New("a made-up fault") })
 		time.Sleep(6 * time.Minute)
-		c.allJudge("not_ready, cannot_write c")
-		c.allHaveProblems("node")
-		c.wasTold("c has a problem")
-		bind.clearFaults()
+		allJudge(c, "not_ready, cannot_write c")
+		allHaveProblems(c, "node")
+		wasTold(c, "c has a problem")
+		bind.ClearFaults()
 		time.Sleep(2 * time.Minute)
-		c.allJudge("ready")
+		allJudge(c, "ready")
 	})
 }
 
 // Only the leader runs the publishers, so only the leader knows that a zone was released.
 func TestOtherNodesShowWhatOnlyTheLeaderKnows(t *testing.T) {
-	for _, mode := range []quickMode{modeRaft, modeLease} {
+	for _, mode := range []nodetest.Mode{nodetest.Raft, nodetest.Lease} {
 		t.Run(string(mode), func(t *testing.T) {
-			withReadiness(t, mode, 3, readinessText, func(c *quickCluster) {
-				c.allJudge("ready")
-				c.order(0, "POST instructions", api.InstructionRequest{Verb: "release", Publisher: "bind", Zone: quickZone, Reason: "a move"})
+			withReadiness(t, mode, 3, readinessText, func(c *nodetest.Cluster) {
+				allJudge(c, "ready")
+				c.Order(0, "POST instructions", api.InstructionRequest{Verb: "release", Publisher: "bind", Zone: nodetest.Zone, Reason: "a move"})
 				time.Sleep(15 * time.Second)
-				c.allJudge("not_ready, cannot_write example.test")
+				allJudge(c, "not_ready, cannot_write example.test")
 			})
 		})
 	}
@@ -258,73 +258,73 @@ func TestOtherNodesShowWhatOnlyTheLeaderKnows(t *testing.T) {
 
 func TestRiskPagesNobody(t *testing.T) {
 	text := strings.Replace(readinessText, "192.0.2.10,", "192.0.2.101,", 1) // the machine of the node a
-	withReadiness(t, modeAlone, 1, text, func(c *quickCluster) {
+	withReadiness(t, nodetest.Alone, 1, text, func(c *nodetest.Cluster) {
 		time.Sleep(10 * time.Minute)
-		c.allJudge("not_ready, node_on_endpoint 192.0.2.101")
-		c.allHaveProblems()
-		c.wasTold()
+		allJudge(c, "not_ready, node_on_endpoint 192.0.2.101")
+		allHaveProblems(c)
+		wasTold(c)
 		var incidents struct{ Items []any }
-		if c.must(c.nodes[0].request("GET incidents", nil, &incidents)); len(incidents.Items) > 0 {
-			c.t.Errorf("there are incidents: %v", incidents.Items)
+		if c.Must(c.Nodes[0].Request("GET incidents", nil, &incidents)); len(incidents.Items) > 0 {
+			c.T.Errorf("there are incidents: %v", incidents.Items)
 		}
-		c.edit("publish: [bind]", "publish: [bind], accept_risks: [node]")
+		c.Edit("publish: [bind]", "publish: [bind], accept_risks: [node]")
 		time.Sleep(5 * time.Second)
-		c.allJudge("ready")
+		allJudge(c, "ready")
 	})
 }
 
 // The cluster address of the second node is not that of the endpoint, so only that node knows where it runs.
 func TestNodesTellEachOtherTheirAddresses(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
 		zones := filepath.Join(t.TempDir(), "zones")
 		if err := os.WriteFile(zones, []byte("- Name: example.test\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		f.simulate = func(m *member, e *environment) {
-			e.addresses = func(*config.Config) []netip.Addr {
-				return []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 2, byte(m.index)})}
+		c.Surround = func(m *nodetest.Node, e *environment.Environment) {
+			e.Addresses = func(*config.Config) []netip.Addr {
+				return []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 2, byte(m.Index)})}
 			}
-			e.backend = func(config.Publisher, provider.ServiceStatuses) (provider.Backend, error) {
+			e.Backend = func(config.Publisher, provider.ServiceStatuses) (provider.Backend, error) {
 				return mock.New(mock.Options{Zones: zones})
 			}
 		}
-		f.begin(2, func(int) string { return hostedConfig("hosted", "token", "") })
+		c.Begin(2, func(int) string { return hostedConfig("hosted", "token", "") })
 		time.Sleep(20 * time.Second)
-		for _, m := range f.members {
+		for _, m := range c.Nodes {
 			isOnEndpoint := func(e readiness.Finding) bool { return e.Cause == readiness.NodeOnEndpoint && e.Subject == "192.0.2.1" }
-			if got := m.failover.judgeService(m.State(), m.State().Service("www.example.test.")); !slices.ContainsFunc(got.Findings, isOnEndpoint) {
-				t.Errorf("%s finds %+v", m.name, got)
+			if got := inside(m).failover.judgeService(m.State(), m.State().Service("www.example.test.")); !slices.ContainsFunc(got.Findings, isOnEndpoint) {
+				t.Errorf("%s finds %+v", m.Name, got)
 			}
 		}
 	})
 }
 
 func TestUplinkThatHasNeverAnswered(t *testing.T) {
-	withReadiness(t, modeRaft, 3, readinessText, func(c *quickCluster) {
-		c.setDialError(syscall.ENETUNREACH, "c 198.51.100.1")
-		c.edit("services:", "vantage: {uplink: {checks: [\"tcp://198.51.100.1:80\"]}}\nservices:")
+	withReadiness(t, nodetest.Raft, 3, readinessText, func(c *nodetest.Cluster) {
+		c.SetDialError(syscall.ENETUNREACH, "c 198.51.100.1")
+		c.Edit("services:", "vantage: {uplink: {checks: [\"tcp://198.51.100.1:80\"]}}\nservices:")
 		time.Sleep(10 * time.Second)
-		c.allJudge("ready")
+		allJudge(c, "ready")
 		time.Sleep(20 * time.Second)
-		c.allJudge("not_ready, uplink_never_up c")
-		c.setDialError(nil, "c 198.51.100.1")
+		allJudge(c, "not_ready, uplink_never_up c")
+		c.SetDialError(nil, "c 198.51.100.1")
 		time.Sleep(20 * time.Second)
-		c.setDialError(syscall.ECONNREFUSED, "c 198.51.100.1") // it has answered before, so the node only abstains
+		c.SetDialError(syscall.ECONNREFUSED, "c 198.51.100.1") // it has answered before, so the node only abstains
 		time.Sleep(20 * time.Second)
-		c.allJudge("ready")
+		allJudge(c, "ready")
 	})
 }
 
 func TestNodeWithoutALeaderCallsNothingReady(t *testing.T) {
-	withReadiness(t, modeRaft, 3, readinessText, func(c *quickCluster) {
-		c.nodes[0].end()
-		c.nodes[1].end()
+	withReadiness(t, nodetest.Raft, 3, readinessText, func(c *nodetest.Cluster) {
+		c.Nodes[0].End()
+		c.Nodes[1].End()
 		time.Sleep(time.Minute)
-		last := c.nodes[2]
-		if got := last.failover(); !strings.HasPrefix(got, "not_ready, nodes_down") {
-			c.t.Errorf("the last node says %q", got)
+		last := c.Nodes[2]
+		if got := failoverOf(last); !strings.HasPrefix(got, "not_ready, nodes_down") {
+			c.T.Errorf("the last node says %q", got)
 		}
-		last.hasMetric(`rota_failover_services{state="unknown"} 1`)
+		hasMetric(last, `rota_failover_services{state="unknown"} 1`)
 	})
 }
 

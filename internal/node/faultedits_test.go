@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/rota-dns/rota/internal/node/nodetest"
 )
 
 // fileKinds are the steps of faultPlan.fileRound. All of them may cause a handover of the lead.
 func fileKinds() []faultKind {
 	edit := func(name string, change func(r *faultRun, f *faultFile, n int)) faultKind {
-		return faultKind{name, "", true, func(r *faultRun, m *quickNode, n int) {
+		return faultKind{name, "", true, func(r *faultRun, m *nodetest.Node, n int) {
 			r.editServices(m, func(f *faultFile) { change(r, f, n) })
 		}}
 	}
@@ -36,18 +38,18 @@ func fileKinds() []faultKind {
 			r.changeBlockAndPublisher(f, n)
 		}),
 
-		{"reading hangs", "", true, func(r *faultRun, m *quickNode, _ int) {
-			m.readingHangs.Store(true)
+		{"reading hangs", "", true, func(r *faultRun, m *nodetest.Node, _ int) {
+			m.ReadingHangs.Store(true)
 			r.judge.files.doubtEdits(r.sharingFileWith(m))
 		}},
-		{"replace the key", "", true, func(r *faultRun, m *quickNode, n int) {
+		{"replace the key", "", true, func(r *faultRun, m *nodetest.Node, n int) {
 			r.replaceKeyInDNS(m, n)
 			f := r.judge.files.of[m].onDisk
 			f.key = r.judge.files.acceptedKey
 			r.writeFile(m, f)
 		}},
 		{"replace the key only in the DNS", "", true, (*faultRun).replaceKeyInDNS},
-		{"copy the file", "", true, func(r *faultRun, m *quickNode, _ int) { r.copyFileInForce(r.sharingFileWith(m)...) }},
+		{"copy the file", "", true, func(r *faultRun, m *nodetest.Node, _ int) { r.copyFileInForce(r.sharingFileWith(m)...) }},
 	}
 }
 
@@ -71,12 +73,12 @@ func (r *faultRun) changeBlockAndPublisher(f *faultFile, n int) {
 }
 
 // replaceKeyInDNS lets the other DNS accept writes only with a key that no node has yet.
-func (r *faultRun) replaceKeyInDNS(_ *quickNode, n int) {
+func (r *faultRun) replaceKeyInDNS(_ *nodetest.Node, n int) {
 	r.edits++
-	key, server := fmt.Sprint("key-", r.edits), r.servers["bind"]
-	server.set(func() {
-		server.onlyKey = key
-		server.knowsOther = n%2 == 0
+	key, server := fmt.Sprint("key-", r.edits), r.Servers["bind"]
+	server.Set(func() {
+		server.OnlyKey = key
+		server.KnowsOther = n%2 == 0
 	})
 	r.note("the other DNS accepts only %s; other keys may read: %v", key, n%2 == 0)
 	r.judge.files.acceptedKey = key
@@ -84,22 +86,22 @@ func (r *faultRun) replaceKeyInDNS(_ *quickNode, n int) {
 
 // sharingFileWith returns a node, followed by those that get its edits of services. Replicas under a Lease have one
 // ConfigMap, so a replica gets an edit late only if its reading hangs.
-func (r *faultRun) sharingFileWith(m *quickNode) []*quickNode {
-	if r.mode == modeLease {
-		return append([]*quickNode{m}, m.others()...)
+func (r *faultRun) sharingFileWith(m *nodetest.Node) []*nodetest.Node {
+	if r.Mode == nodetest.Lease {
+		return append([]*nodetest.Node{m}, m.Others()...)
 	}
-	return []*quickNode{m}
+	return []*nodetest.Node{m}
 }
 
 // editAt gives the service edited a new address in the file of a node that runs.
-func (r *faultRun) editAt(m *quickNode, _ int) {
-	if m.running.Load() != nil {
+func (r *faultRun) editAt(m *nodetest.Node, _ int) {
+	if m.IsRunning() {
 		r.editServices(m, func(*faultFile) {})
 	}
 }
 
 // editServices changes the file of a node, which may be stopped, and gives the service edited a new address.
-func (r *faultRun) editServices(m *quickNode, change func(*faultFile)) {
+func (r *faultRun) editServices(m *nodetest.Node, change func(*faultFile)) {
 	r.edits++
 	nodes := r.sharingFileWith(m)
 	for _, to := range nodes {
@@ -109,24 +111,21 @@ func (r *faultRun) editServices(m *quickNode, change func(*faultFile)) {
 		r.writeFile(to, f)
 	}
 	// A reading that hangs may have begun before an edit on another node, and then this edit may count as the earlier one.
-	timeIsKnown := r.mode != modeRaft || !m.readingHangs.Load()
+	timeIsKnown := r.Mode != nodetest.Raft || !m.ReadingHangs.Load()
 	r.judge.files.noteEdit(nodes, timeIsKnown)
 }
 
 // writeFile replaces the file of a node, and sends SIGHUP.
-func (r *faultRun) writeFile(m *quickNode, f faultFile) {
-	r.note("the file of %s has %+v", m.name, f)
-	text, publishers := f.render(r.quickCluster)
-	r.mu.Lock()
-	m.text, m.publishers = text, publishers
-	r.mu.Unlock()
+func (r *faultRun) writeFile(m *nodetest.Node, f faultFile) {
+	r.note("the file of %s has %+v", m.Name, f)
+	m.SetTextAndPublishers(f.render(r.Cluster))
 	r.judge.files.noteWrite(m, f)
-	m.process.hangUp()
+	m.Process().HangUp()
 }
 
 // repairFile lets a reading end, corrects a syntax error, and undoes a change that needs a restart.
-func (r *faultRun) repairFile(m *quickNode) {
-	m.readingHangs.Store(false)
+func (r *faultRun) repairFile(m *nodetest.Node) {
+	m.ReadingHangs.Store(false)
 	if !r.judge.files.isRefusedByNode(m) {
 		return
 	}
@@ -138,19 +137,19 @@ func (r *faultRun) repairFile(m *quickNode) {
 }
 
 // copyFileInForce does what a node advises whose file differs. The copy has the key that the other DNS accepts.
-func (r *faultRun) copyFileInForce(to ...*quickNode) {
-	files, leader := r.judge.files, r.leader()
+func (r *faultRun) copyFileInForce(to ...*nodetest.Node) {
+	files, leader := r.judge.files, r.Leader()
 	if leader == nil {
 		return
 	}
-	got, _ := leader.resolve("edited.lb.test")
+	got, _ := leader.Resolve("edited.lb.test")
 	if len(got) != 1 { // watch reports that
 		return
 	}
 	f := files.versions[got[0]]
 	f.key = files.acceptedKey
 	f.syntaxError = false
-	var edited []*quickNode
+	var edited []*nodetest.Node
 	for _, m := range to {
 		old := files.of[m].onDisk
 		f.secondPort = files.of[m].atStart.secondPort
@@ -172,15 +171,15 @@ func (r *faultRun) beginFileRound() {
 		return
 	}
 	r.note("the round with files begins")
-	r.setDialError(nil, mainSite, standbySite)
-	r.editServices(r.nodes[0], func(f *faultFile) {
+	r.SetDialError(nil, nodetest.MainSite, nodetest.StandbySite)
+	r.editServices(r.Nodes[0], func(f *faultFile) {
 		f.discovers = true
 		r.changeBlock(f, 0)
 	})
 	r.watch(5 * time.Second)
-	r.copyFileInForce(r.nodes...)
+	r.copyFileInForce(r.Nodes...)
 	r.watch(5 * time.Second)
-	r.orderInCalm(r.nodes[0], "PUT config/services/added.lb.test", json.RawMessage(withSRVName))
+	r.orderInCalm(r.Nodes[0], "PUT config/services/added.lb.test", json.RawMessage(withSRVName))
 	r.judge.files.added = isAdded
 	r.awaitAgreement()
 	_, read := r.history.since(0)
@@ -191,15 +190,15 @@ func (r *faultRun) beginFileRound() {
 // not all nodes may. Then the refused files must come in force without a reload.
 func (r *faultRun) endContradiction() {
 	files := r.judge.files
-	contradicts := func(m *quickNode) bool { return files.of[m].onDisk.contradicts }
-	if r.violation != "" || !slices.ContainsFunc(r.nodes, contradicts) {
+	contradicts := func(m *nodetest.Node) bool { return files.of[m].onDisk.contradicts }
+	if r.violation != "" || !slices.ContainsFunc(r.Nodes, contradicts) {
 		return
 	}
 	files.added = mayBeDeleted
 	var refusals error
-	for _, m := range r.nodes {
-		r.note("the added service is deleted (node %s)", m.name)
-		err := m.request("DELETE config/services/added.lb.test", nil, nil)
+	for _, m := range r.Nodes {
+		r.note("the added service is deleted (node %s)", m.Name)
+		err := m.Request("DELETE config/services/added.lb.test", nil, nil)
 		if err == nil {
 			files.added = notAdded
 			r.watch(45 * time.Second)

@@ -8,9 +8,11 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/rota-dns/rota/internal/node/nodetest"
 )
 
-// faultFile is what the configuration file of a node has, beyond faultsText. Each edit of services gives the service
+// faultFile is what the configuration file of a node has, beyond nodetest.FaultsText. Each edit of services gives the service
 // edited a new address, so the answer for that name tells which file is in force.
 type faultFile struct {
 	address    string   // of the service edited
@@ -26,16 +28,16 @@ type faultFile struct {
 
 func (f faultFile) publisher() string { return f.publishers[len(f.publishers)-1] }
 
-// render returns the values for quickNode.text and quickNode.publishers, and writes the files that they name.
-func (f faultFile) render(c *quickCluster) (text, publishers string) {
+// render returns the values for Node.SetTextAndPublishers, and writes the files that they name.
+func (f faultFile) render(c *nodetest.Cluster) (text, publishers string) {
 	write := func(name, content string) string {
-		path := filepath.Join(c.dir, name)
+		path := filepath.Join(c.Dir, name)
 		if _, err := os.Stat(path); err != nil { // a node may be reading it
-			c.must(os.WriteFile(path, []byte(content), 0o600))
+			c.Must(os.WriteFile(path, []byte(content), 0o600))
 		}
 		return path
 	}
-	text = strings.Replace(c.text, firstEdited, f.address, 1)
+	text = strings.Replace(c.Text(), nodetest.FirstEdited, f.address, 1)
 	text = strings.Replace(text, "publish: bind", "publish: "+f.publisher(), 1)
 
 	signed := ""
@@ -46,7 +48,7 @@ func (f faultFile) render(c *quickCluster) (text, publishers string) {
 		signed = ", key: " + f.key
 	}
 	for _, name := range f.publishers {
-		publishers += quickPublisher(name, quickBIND+signed)
+		publishers += nodetest.Publisher(name, nodetest.DefaultBIND+signed)
 	}
 
 	blocks := "{type: api, publish: dns}"
@@ -74,7 +76,7 @@ func (f faultFile) render(c *quickCluster) (text, publishers string) {
 // faultFiles works out from the steps alone which files nodes may use, and which edits may count.
 type faultFiles struct {
 	*faultWorld
-	of       map[*quickNode]*nodeFiles
+	of       map[*nodetest.Node]*nodeFiles
 	versions map[string]faultFile // by address
 	edits    *orderSubject
 	open     []openEdit
@@ -103,32 +105,32 @@ type nodeFiles struct {
 type openEdit struct {
 	order     *givenOrder // it gets its value when it may count
 	address   string
-	nodes     []*quickNode
+	nodes     []*nodetest.Node
 	mustCount bool // as soon as nothing is in its way
 }
 
 func newFaultFiles(w *faultWorld) *faultFiles {
-	first := faultFile{address: firstEdited, publishers: []string{"bind"}}
+	first := faultFile{address: nodetest.FirstEdited, publishers: []string{"bind"}}
 	fs := &faultFiles{
 		faultWorld: w,
-		of:         map[*quickNode]*nodeFiles{},
+		of:         map[*nodetest.Node]*nodeFiles{},
 		versions:   map[string]faultFile{first.address: first},
 		edits:      newOrderSubject(first.address),
 	}
-	for _, m := range w.c.nodes {
+	for _, m := range w.c.Nodes {
 		fs.of[m] = &nodeFiles{onDisk: first}
 		fs.noteStart(m)
 	}
 	return fs
 }
 
-func (fs *faultFiles) noteStart(m *quickNode) {
+func (fs *faultFiles) noteStart(m *nodetest.Node) {
 	own := fs.of[m]
 	own.atStart = own.onDisk
 	own.mayUse = []faultFile{own.onDisk}
 }
 
-func (fs *faultFiles) noteWrite(m *quickNode, f faultFile) {
+func (fs *faultFiles) noteWrite(m *nodetest.Node, f faultFile) {
 	own := fs.of[m]
 	own.onDisk = f
 	own.hindered = time.Now()
@@ -139,7 +141,7 @@ func (fs *faultFiles) noteWrite(m *quickNode, f faultFile) {
 }
 
 // noteEdit notes that some nodes have got the same new services. The first of them is where the person works.
-func (fs *faultFiles) noteEdit(nodes []*quickNode, mustCount bool) {
+func (fs *faultFiles) noteEdit(nodes []*nodetest.Node, mustCount bool) {
 	edit := openEdit{
 		order:     &givenOrder{node: nodes[0], sent: time.Now(), queued: true},
 		address:   fs.of[nodes[0]].onDisk.address,
@@ -156,7 +158,7 @@ func (fs *faultFiles) noteEdit(nodes []*quickNode, mustCount bool) {
 
 // doubtEdits no longer demands that the earlier edits at some nodes count. They may still wait for a leader, and a node
 // need not apply a file that it cannot read again.
-func (fs *faultFiles) doubtEdits(nodes []*quickNode) {
+func (fs *faultFiles) doubtEdits(nodes []*nodetest.Node) {
 	for _, o := range fs.edits.orders {
 		if slices.Contains(nodes, o.node) {
 			o.accepted = false
@@ -165,27 +167,27 @@ func (fs *faultFiles) doubtEdits(nodes []*quickNode) {
 }
 
 // isRefusedByNode reports whether a node cannot use its file, whatever the state has.
-func (fs *faultFiles) isRefusedByNode(m *quickNode) bool {
+func (fs *faultFiles) isRefusedByNode(m *nodetest.Node) bool {
 	own := fs.of[m]
-	needsRestart := m.running.Load() != nil && own.onDisk.secondPort != own.atStart.secondPort
+	needsRestart := m.IsRunning() && own.onDisk.secondPort != own.atStart.secondPort
 	return own.onDisk.syntaxError || needsRestart
 }
 
 // mayApply reports whether the file of a node may come in force.
-func (fs *faultFiles) mayApply(m *quickNode) bool {
+func (fs *faultFiles) mayApply(m *nodetest.Node) bool {
 	contradicts := fs.of[m].onDisk.contradicts && fs.added == isAdded
 	return !fs.isRefusedByNode(m) && !contradicts
 }
 
 // canApply reports whether some of the nodes run, and nothing keeps any of these from applying its file.
-func (fs *faultFiles) canApply(nodes []*quickNode) bool {
+func (fs *faultFiles) canApply(nodes []*nodetest.Node) bool {
 	running := 0
 	for _, m := range nodes {
-		if m.running.Load() == nil {
+		if !m.IsRunning() {
 			continue
 		}
 		mayContradict := fs.of[m].onDisk.contradicts && fs.added != notAdded
-		if fs.isRefusedByNode(m) || mayContradict || m.readingHangs.Load() {
+		if fs.isRefusedByNode(m) || mayContradict || m.ReadingHangs.Load() {
 			return false
 		}
 		running++
@@ -197,11 +199,11 @@ func (fs *faultFiles) canApply(nodes []*quickNode) bool {
 func (fs *faultFiles) update() {
 	fs.updateEdits()
 	for m, own := range fs.of {
-		if !fs.canApply([]*quickNode{m}) {
+		if !fs.canApply([]*nodetest.Node{m}) {
 			own.hindered = time.Now()
 		}
 		facts := fs.machines[m]
-		if !within(maxContact+maxOutage, latest(own.hindered, facts.unled, facts.hindered)) {
+		if !within(maxContact+nodetest.MaxOutage, latest(own.hindered, facts.unled, facts.hindered)) {
 			own.mayUse = []faultFile{own.onDisk}
 		}
 	}
@@ -209,8 +211,8 @@ func (fs *faultFiles) update() {
 
 func (fs *faultFiles) updateEdits() {
 	fs.open = slices.DeleteFunc(fs.open, func(e openEdit) bool {
-		has := func(m *quickNode) bool { return fs.of[m].onDisk.address == e.address }
-		if slices.ContainsFunc(e.nodes, func(m *quickNode) bool { return has(m) && fs.mayApply(m) }) {
+		has := func(m *nodetest.Node) bool { return fs.of[m].onDisk.address == e.address }
+		if slices.ContainsFunc(e.nodes, func(m *nodetest.Node) bool { return has(m) && fs.mayApply(m) }) {
 			e.order.value = e.address
 		}
 		if !fs.canApply(e.nodes) {
@@ -223,7 +225,7 @@ func (fs *faultFiles) updateEdits() {
 }
 
 // canWrite reports whether a node is sure to have a publisher, with a key that the other DNS accepts.
-func (fs *faultFiles) canWrite(m *quickNode, publisher string) bool {
+func (fs *faultFiles) canWrite(m *nodetest.Node, publisher string) bool {
 	for _, f := range fs.of[m].mayUse {
 		isRefused := fs.acceptedKey != "" && f.key != fs.acceptedKey
 		if isRefused || !slices.Contains(f.publishers, publisher) {

@@ -6,9 +6,11 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/rota-dns/rota/internal/node/nodetest"
 )
 
-// faultJudge compares the answers of nodes with faultsText with what has really happened. DESIGN.md lists what it demands.
+// faultJudge compares the answers of nodes with nodetest.FaultsText with what has really happened. DESIGN.md lists what it demands.
 type faultJudge struct {
 	*faultWorld
 	files   *faultFiles
@@ -23,7 +25,7 @@ type faultJudge struct {
 // watchedAnswer is one service at one name server.
 type watchedAnswer struct {
 	faultService
-	node *quickNode // nil: the other DNS
+	node *nodetest.Node // nil: the other DNS
 
 	got         []string
 	asked       time.Time            // of got
@@ -42,7 +44,7 @@ func (a *watchedAnswer) String() string {
 	if a.node == nil {
 		return a.name + " at the other DNS"
 	}
-	return a.name + " at " + a.node.name
+	return a.name + " at " + a.node.Name
 }
 
 func newFaultJudge(w *faultWorld) *faultJudge {
@@ -51,10 +53,10 @@ func newFaultJudge(w *faultWorld) *faultJudge {
 	for _, e := range drainedEndpoints {
 		j.subjects[e] = newOrderSubject("ready")
 	}
-	watch := func(s faultService, m *quickNode) {
+	watch := func(s faultService, m *nodetest.Node) {
 		j.answers = append(j.answers, &watchedAnswer{faultService: s, node: m, excused: map[string]time.Time{}, outdated: map[string]bool{}, returned: map[string]time.Time{}})
 	}
-	for _, m := range w.c.nodes {
+	for _, m := range w.c.Nodes {
 		for _, s := range faultServices {
 			watch(s, m)
 		}
@@ -66,7 +68,7 @@ func newFaultJudge(w *faultWorld) *faultJudge {
 }
 
 // answerOf returns a service at the name server of a node, or with nil at the other DNS.
-func (j *faultJudge) answerOf(m *quickNode, name string) *watchedAnswer {
+func (j *faultJudge) answerOf(m *nodetest.Node, name string) *watchedAnswer {
 	return j.answers[slices.IndexFunc(j.answers, func(a *watchedAnswer) bool { return a.node == m && a.name == name })]
 }
 
@@ -85,7 +87,7 @@ func (j *faultJudge) isUnled(a *watchedAnswer, d time.Duration) bool {
 	if a.node != nil {
 		return within(d, j.machines[a.node].unled)
 	}
-	return within(d+maxWritePause, j.dnsUnwritable) || !slices.ContainsFunc(j.c.nodes, func(m *quickNode) bool { return !within(d, j.machines[m].unled) })
+	return within(d+maxWritePause, j.dnsUnwritable) || !slices.ContainsFunc(j.c.Nodes, func(m *nodetest.Node) bool { return !within(d, j.machines[m].unled) })
 }
 
 // mayCountAsDown reports whether a name server may have that verdict on an endpoint.
@@ -96,7 +98,7 @@ func (j *faultJudge) mayCountAsDown(a *watchedAnswer, endpoint string) bool {
 
 // canReplace reports whether a name server has the means to leave out a dead endpoint. If more endpoints of a pool fail, that is a panic.
 func (j *faultJudge) canReplace(a *watchedAnswer, dead string) bool {
-	if j.frozen || a.needsLeader && j.isUnled(a, 0) || a.node != nil && (a.node.running.Load() == nil || j.abstains(a.node)) {
+	if j.frozen || a.needsLeader && j.isUnled(a, 0) || a.node != nil && (!a.node.IsRunning() || j.abstains(a.node)) {
 		return false
 	}
 	up := slices.DeleteFunc(slices.Clone(a.endpoints), func(e string) bool { return e == dead || j.mayCountAsDown(a, e) })
@@ -171,7 +173,7 @@ func (j *faultJudge) hasWorkedSinceReturn(a *watchedAnswer, endpoint string) boo
 		return false
 	}
 	inFault := !j.isCalm(time.Now().Add(-maxContact)) // then a vantage may decide that has not noticed the return yet
-	return !slices.ContainsFunc(j.c.nodes, func(m *quickNode) bool {
+	return !slices.ContainsFunc(j.c.Nodes, func(m *nodetest.Node) bool {
 		failed := j.machines[m].failed[endpoint]
 		return failed.After(since) || inFault && within(maxOldVote, failed)
 	})
@@ -187,20 +189,20 @@ func (j *faultJudge) lastFailure(a *watchedAnswer, endpoint string) failure {
 
 // whyWrongHold judges a service with manual failback.
 func (j *faultJudge) whyWrongHold(a *watchedAnswer, got []string) string {
-	atMain, held, failed := slices.Contains(got, mainDB), !a.heldFor.IsZero(), j.lastFailure(a, mainDB)
-	a.standbyHeld = held && a.standbyHeld || slices.Contains(got, thirdDB) && j.lastFailure(a, standbyDB).last.After(j.agreed)
+	atMain, held, failed := slices.Contains(got, nodetest.MainDB), !a.heldFor.IsZero(), j.lastFailure(a, nodetest.MainDB)
+	a.standbyHeld = held && a.standbyHeld || slices.Contains(got, nodetest.ThirdDB) && j.lastFailure(a, nodetest.StandbyDB).last.After(j.agreed)
 	noStandby := func(isDown func(endpoint string) bool) bool {
-		return !a.strict && isDown(thirdDB) && (a.standbyHeld || isDown(standbyDB))
+		return !a.strict && isDown(nodetest.ThirdDB) && (a.standbyHeld || isDown(nodetest.StandbyDB))
 	}
 	leaderHasNoOther := noStandby(func(e string) bool { return j.leaderDown[e].last.After(a.heldFor.Add(-maxOldVote)) })
-	a.wasHeld, a.forgot = a.wasHeld || held, a.forgot || j.c.mode == modeLease && j.isUnled(a, 0) && a.node == j.c.leader()
+	a.wasHeld, a.forgot = a.wasHeld || held, a.forgot || j.c.Mode == nodetest.Lease && j.isUnled(a, 0) && a.node == j.c.Leader()
 	// A node that does not know of a failback makes a new hold when the standby fails.
-	heldAgain := a.wasHeld && j.lastFailure(a, standbyDB).last.After(j.agreed)
+	heldAgain := a.wasHeld && j.lastFailure(a, nodetest.StandbyDB).last.After(j.agreed)
 	switch {
 	case !atMain && !held && a.wasHeld && a.forgot:
 		a.heldFor = slices.MinFunc([]time.Time{failed.begun, j.agreed}, time.Time.Compare)
 	case !atMain && !held && !heldAgain && failed.last.Before(j.agreed):
-		return "clients are moved, but nothing is wrong with " + mainDB
+		return "clients are moved, but nothing is wrong with " + nodetest.MainDB
 	case !atMain && !held:
 		a.heldFor = failed.begun
 	case !atMain, !held:
@@ -232,7 +234,7 @@ func (j *faultJudge) whyNoAgreement() string {
 func (j *faultJudge) rightAnswer(a *watchedAnswer) []string {
 	alive := slices.DeleteFunc(slices.Clone(a.endpoints), j.isDead)
 	failedBack := slices.ContainsFunc(j.failbacks, func(o *givenOrder) bool {
-		return o.accepted && o.value == a.name && o.sent.After(j.lastFailure(a, mainDB).last)
+		return o.accepted && o.value == a.name && o.sent.After(j.lastFailure(a, nodetest.MainDB).last)
 	})
 	switch {
 	case len(alive) == 0, a.name == "orders", a.manual && !failedBack:
@@ -249,15 +251,15 @@ func (j *faultJudge) noteAgreement() {
 	for _, a := range j.answers {
 		a.wasHeld, a.forgot = false, false
 	}
-	failed := j.anyDown[mainDB]
+	failed := j.anyDown[nodetest.MainDB]
 	whileDown := func(o *givenOrder) bool {
 		return o.sent.After(failed.begun) && o.sent.Before(failed.last.Add(maxOldVote))
 	}
-	if j.isDead(mainDB) || failed.keepsOut() && slices.ContainsFunc(j.failbacks, whileDown) { // a failback may wait for it, and then for its min_hold
+	if j.isDead(nodetest.MainDB) || failed.keepsOut() && slices.ContainsFunc(j.failbacks, whileDown) { // a failback may wait for it, and then for its min_hold
 		return
 	}
 	for _, a := range j.answers {
-		if slices.Contains(a.got, mainDB) && j.hasFailback(a) {
+		if slices.Contains(a.got, nodetest.MainDB) && j.hasFailback(a) {
 			a.heldFor = time.Time{}
 		} else if !a.heldFor.IsZero() {
 			a.heldFor = j.agreed

@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/rota-dns/rota/internal/node/nodetest"
 )
 
 // givenOrder is an order or an edit, as the person who gave it knows it. One that has failed may count, too.
 type givenOrder struct {
 	value          string // what it asks for
-	node           *quickNode
+	node           *nodetest.Node
 	sent, answered time.Time // answered is zero while the person waits
 
 	accepted bool // it must count
@@ -22,18 +24,18 @@ func (o *givenOrder) mayFollow(t time.Time) bool { return o.answered.IsZero() ||
 
 // orderSubject has the orders that replace each other, such as the drains of one endpoint and their ends.
 type orderSubject struct {
-	orders []*givenOrder      // oldest first; the first one stands for the time before the faults
-	shown  map[*quickNode]int // the answers of a node have followed this one, or a later one
+	orders []*givenOrder          // oldest first; the first one stands for the time before the faults
+	shown  map[*nodetest.Node]int // the answers of a node have followed this one, or a later one
 }
 
 func newOrderSubject(value string) *orderSubject {
-	return &orderSubject{[]*givenOrder{{value: value, answered: time.Now().Add(-time.Second)}}, map[*quickNode]int{}}
+	return &orderSubject{[]*givenOrder{{value: value, answered: time.Now().Add(-time.Second)}}, map[*nodetest.Node]int{}}
 }
 
 func (s *orderSubject) last() *givenOrder { return s.orders[len(s.orders)-1] }
 
 // whyWrong judges the value that a node's answer shows: it is not from before an order that the node must know, or has followed.
-func (s *orderSubject) whyWrong(w *faultWorld, m *quickNode, value string) string {
+func (s *orderSubject) whyWrong(w *faultWorld, m *nodetest.Node, value string) string {
 	known := s.shown[m]
 	for i, o := range s.orders {
 		if i > known && w.mustKnow(m, o) {
@@ -46,14 +48,14 @@ func (s *orderSubject) whyWrong(w *faultWorld, m *quickNode, value string) strin
 		return fmt.Sprintf("the order or edit of %s does not count: %s", o.sent.UTC().Format(time.TimeOnly), o.value)
 	}
 	// The holder of a Lease answers from its own log. What it cannot store was never committed.
-	if w.c.mode != modeLease || w.mustHaveLeader(m) {
+	if w.c.Mode != nodetest.Lease || w.mustHaveLeader(m) {
 		s.shown[m] = max(i, s.shown[m])
 	}
 	return ""
 }
 
 // mustKnow reports whether an order has had the time and a way to reach a node.
-func (w *faultWorld) mustKnow(m *quickNode, o *givenOrder) bool {
+func (w *faultWorld) mustKnow(m *nodetest.Node, o *givenOrder) bool {
 	switch {
 	case !o.accepted || w.frozen:
 		return false

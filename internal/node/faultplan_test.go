@@ -3,32 +3,11 @@ package node
 import (
 	"math/rand/v2"
 	"slices"
+
+	"github.com/rota-dns/rota/internal/node/nodetest"
 )
 
-// faultsText has the default timing of checks.
-const faultsText = `dns: {listen: "127.0.0.1:53", zones: {lb.test: {ns: [ns.example.net], delegated: false}}}
-notify: [{type: webhook, url: "https://hooks.example.test", on: [all]}]
-services:
-  www.lb.test: {endpoints: [192.0.2.1, {address: 192.0.2.2, priority: 2}], check: "tcp://{}:80", publish: dns, policy: {without_leader: failover}}
-  www.example.test: {endpoints: [192.0.2.1, {address: 192.0.2.2, priority: 2}], check: "tcp://{}:80", publish: bind}
-  pool.lb.test: {endpoints: [192.0.2.11, 192.0.2.12, 192.0.2.13], check: "tcp://{}:80", publish: dns, policy: {without_leader: failover}}
-  db.lb.test: {` + databases + `, policy: {failback: manual}}
-  ledger.lb.test: {` + databases + `, policy: {failback: manual, without_leader: failover}}
-  vault.lb.test: {` + databases + `, policy: {failback: strict}}
-  orders.lb.test: {endpoints: [192.0.2.31, 192.0.2.32, 192.0.2.33], publish: dns}
-  edited.lb.test: {endpoints: [` + firstEdited + `], publish: dns}
-`
-
-const (
-	databases = `endpoints: [192.0.2.21, {address: 192.0.2.22, priority: 2}, {address: 192.0.2.23, priority: 3}], check: "tcp://{}:80", publish: dns`
-
-	mainDB, standbyDB, thirdDB = "192.0.2.21", "192.0.2.22", "192.0.2.23"
-	poolHost                   = "192.0.2.11"
-	uplinkHost                 = "192.0.2.254"
-	firstEdited                = "198.51.100.1"
-)
-
-// faultService is a service of faultsText.
+// faultService is a service of nodetest.FaultsText.
 type faultService struct {
 	name        string
 	endpoints   []string
@@ -40,28 +19,28 @@ type faultService struct {
 
 var (
 	faultServices = []faultService{
-		{name: "www", endpoints: []string{mainSite, standbySite}, priorities: true},
-		{name: "pool", endpoints: []string{poolHost, "192.0.2.12", "192.0.2.13"}},
-		{name: "db", endpoints: []string{mainDB, standbyDB, thirdDB}, priorities: true, manual: true, needsLeader: true},
-		{name: "ledger", endpoints: []string{mainDB, standbyDB, thirdDB}, priorities: true, manual: true},
-		{name: "vault", endpoints: []string{mainDB, standbyDB, thirdDB}, priorities: true, manual: true, strict: true, needsLeader: true},
+		{name: "www", endpoints: []string{nodetest.MainSite, nodetest.StandbySite}, priorities: true},
+		{name: "pool", endpoints: []string{nodetest.PoolHost, "192.0.2.12", "192.0.2.13"}},
+		{name: "db", endpoints: []string{nodetest.MainDB, nodetest.StandbyDB, nodetest.ThirdDB}, priorities: true, manual: true, needsLeader: true},
+		{name: "ledger", endpoints: []string{nodetest.MainDB, nodetest.StandbyDB, nodetest.ThirdDB}, priorities: true, manual: true},
+		{name: "vault", endpoints: []string{nodetest.MainDB, nodetest.StandbyDB, nodetest.ThirdDB}, priorities: true, manual: true, strict: true, needsLeader: true},
 		{name: "orders", endpoints: []string{"192.0.2.31", "192.0.2.32", "192.0.2.33"}},
 		{name: "edited"},
 	}
 	// faultSites has the endpoints that the first nodes reach without their uplinks.
-	faultSites       = [][]string{{mainSite, mainDB, poolHost}, {standbySite, standbyDB, "192.0.2.12", "192.0.2.13"}, {thirdDB}}
+	faultSites       = [][]string{{nodetest.MainSite, nodetest.MainDB, nodetest.PoolHost}, {nodetest.StandbySite, nodetest.StandbyDB, "192.0.2.12", "192.0.2.13"}, {nodetest.ThirdDB}}
 	checkedEndpoints = slices.Concat(faultSites...)
-	drainedEndpoints = []string{"192.0.2.31", "192.0.2.32", standbyDB}
+	drainedEndpoints = []string{"192.0.2.31", "192.0.2.32", nodetest.StandbyDB}
 )
 
 // faultSetup is a kind of installation.
 type faultSetup struct {
 	name  string
-	mode  quickMode
+	mode  nodetest.Mode
 	nodes int
 }
 
-var faultSetups = []faultSetup{{"one", modeAlone, 1}, {"two", modeRaft, 2}, {"three", modeRaft, 3}, {"five", modeRaft, 5}, {"lease", modeLease, 2}}
+var faultSetups = []faultSetup{{"one", nodetest.Alone, 1}, {"two", nodetest.Raft, 2}, {"three", nodetest.Raft, 3}, {"five", nodetest.Raft, 5}, {"lease", nodetest.Lease, 2}}
 
 func faultSetupNamed(name string) faultSetup {
 	return faultSetups[slices.IndexFunc(faultSetups, func(s faultSetup) bool { return s.name == name })]
@@ -88,27 +67,27 @@ type faultStep struct {
 // faultOpenings are sequences that random steps seldom add up to. The last digit of a seed chooses the one that its first round begins with.
 var faultOpenings = [10][]faultStep{
 	0: { // a node forgets that an endpoint flaps, so its min_hold ends before the leader's
-		{kind: "cut off", node: 1, endpoint: mainSite, seconds: 20},
-		{kind: "wait", endpoint: mainSite, seconds: 30},
-		{kind: "wait", endpoint: mainSite, seconds: 20},
-		{kind: "wait", endpoint: mainSite, seconds: 55},
-		{kind: "crash and start", node: 1, endpoint: mainSite, seconds: 20},
-		{kind: "wait", endpoint: mainSite, seconds: 20},
+		{kind: "cut off", node: 1, endpoint: nodetest.MainSite, seconds: 20},
+		{kind: "wait", endpoint: nodetest.MainSite, seconds: 30},
+		{kind: "wait", endpoint: nodetest.MainSite, seconds: 20},
+		{kind: "wait", endpoint: nodetest.MainSite, seconds: 55},
+		{kind: "crash and start", node: 1, endpoint: nodetest.MainSite, seconds: 20},
+		{kind: "wait", endpoint: nodetest.MainSite, seconds: 20},
 	},
-	1: {{kind: "nothing can be committed", endpoint: mainSite, seconds: 30}},
+	1: {{kind: "nothing can be committed", endpoint: nodetest.MainSite, seconds: 30}},
 	2: slices.Repeat([]faultStep{{kind: "all lose their uplinks", seconds: 27}, {kind: "all faults end", seconds: 20}}, 4),
-	3: {{kind: "no connections in", seconds: 45}, {kind: "wait", endpoint: mainDB, seconds: 30}},
-	4: {{kind: "full disk", node: 1, endpoint: mainDB, seconds: 30}},
-	5: {{kind: "wait", endpoint: mainDB, seconds: 20}, {kind: "wait", endpoint: mainDB, seconds: 45}, {kind: "drain or ready of the standby", seconds: 5}},
-	6: {{kind: "nothing can be committed", endpoint: mainDB, seconds: 30}, {kind: "wait", endpoint: mainDB, seconds: 15}},
+	3: {{kind: "no connections in", seconds: 45}, {kind: "wait", endpoint: nodetest.MainDB, seconds: 30}},
+	4: {{kind: "full disk", node: 1, endpoint: nodetest.MainDB, seconds: 30}},
+	5: {{kind: "wait", endpoint: nodetest.MainDB, seconds: 20}, {kind: "wait", endpoint: nodetest.MainDB, seconds: 45}, {kind: "drain or ready of the standby", seconds: 5}},
+	6: {{kind: "nothing can be committed", endpoint: nodetest.MainDB, seconds: 30}, {kind: "wait", endpoint: nodetest.MainDB, seconds: 15}},
 	7: { // a failback arrives after the next failover
-		{kind: "wait", endpoint: mainDB, seconds: 20},
-		{kind: "wait", endpoint: mainDB, seconds: 30},
+		{kind: "wait", endpoint: nodetest.MainDB, seconds: 20},
+		{kind: "wait", endpoint: nodetest.MainDB, seconds: 30},
 		{kind: "cut off", node: 1, seconds: 10},
 		{kind: "failback --here", node: 1, seconds: 1},
 		{kind: "failback", seconds: 10},
-		{kind: "wait", endpoint: mainDB, seconds: 20},
-		{kind: "wait", endpoint: mainDB, seconds: 15},
+		{kind: "wait", endpoint: nodetest.MainDB, seconds: 20},
+		{kind: "wait", endpoint: nodetest.MainDB, seconds: 15},
 	},
 	8: { // an edit and a drain arrive after later ones
 		{kind: "cut off", node: 1, seconds: 10},
@@ -118,7 +97,7 @@ var faultOpenings = [10][]faultStep{
 		{kind: "drain", seconds: 2},
 		{kind: "drain or ready", seconds: 2},
 	},
-	9: {{kind: "lines flap", seconds: 10}, {kind: "wait", endpoint: mainSite, seconds: 30}},
+	9: {{kind: "lines flap", seconds: 10}, {kind: "wait", endpoint: nodetest.MainSite, seconds: 30}},
 }
 
 // untilHandoverIsDue is a wait, in seconds, after which the judge knows which file each node uses, and has stopped
@@ -129,19 +108,19 @@ const untilHandoverIsDue = 165
 var fileOpenings = [10][]faultStep{
 	0: { // the leader lacks the publisher that a follower's file names
 		{kind: "rename the publisher", node: 1, seconds: 10},
-		{kind: "wait", endpoint: mainSite, seconds: untilHandoverIsDue},
+		{kind: "wait", endpoint: nodetest.MainSite, seconds: untilHandoverIsDue},
 	},
 	1: { // only a follower has the new key
 		{kind: "replace the key", node: 1, seconds: 100},
-		{kind: "wait", endpoint: mainSite, seconds: 60},
+		{kind: "wait", endpoint: nodetest.MainSite, seconds: 60},
 	},
-	2: {{kind: "replace the key only in the DNS", endpoint: mainSite, seconds: 70}},
+	2: {{kind: "replace the key only in the DNS", endpoint: nodetest.MainSite, seconds: 70}},
 	3: { // the next leader has not read the file in force
 		{kind: "reading hangs", node: 1, seconds: 1},
 		{kind: "change the discover block", seconds: 10},
 		{kind: "rename the publisher", seconds: 10},
 		{kind: "crash", seconds: 30},
-		{kind: "crash and start", endpoint: mainSite, seconds: untilHandoverIsDue},
+		{kind: "crash and start", endpoint: nodetest.MainSite, seconds: untilHandoverIsDue},
 	},
 	4: { // a node starts with a file that the state refuses
 		{kind: "contradict the API", seconds: 10},
@@ -152,15 +131,15 @@ var fileOpenings = [10][]faultStep{
 		{kind: "edit that needs a restart", seconds: 10},
 		{kind: "restart", seconds: 30},
 		{kind: "crash", seconds: 30},
-		{kind: "crash and start", endpoint: mainSite, seconds: untilHandoverIsDue},
+		{kind: "crash and start", endpoint: nodetest.MainSite, seconds: untilHandoverIsDue},
 	},
 	6: { // the leader has a broken file, and a follower has the next edit
 		{kind: "syntax error", seconds: 10},
-		{kind: "add a publisher", node: 1, endpoint: mainSite, seconds: untilHandoverIsDue},
+		{kind: "add a publisher", node: 1, endpoint: nodetest.MainSite, seconds: untilHandoverIsDue},
 	},
 	7: { // a follower has the newer publisher, and the older key
 		{kind: "add a publisher", node: 1, seconds: 1},
-		{kind: "replace the key", endpoint: mainSite, seconds: 70},
+		{kind: "replace the key", endpoint: nodetest.MainSite, seconds: 70},
 	},
 	8: { // a node with an older file gets the lead
 		{kind: "change the discover block", node: 1, seconds: 10},
@@ -170,7 +149,7 @@ var fileOpenings = [10][]faultStep{
 	9: { // a file is edited while its node is stopped
 		{kind: "crash", node: 1, seconds: 5},
 		{kind: "rename the publisher", node: 1, seconds: 5},
-		{kind: "crash and start", node: 1, endpoint: mainSite, seconds: untilHandoverIsDue},
+		{kind: "crash and start", node: 1, endpoint: nodetest.MainSite, seconds: untilHandoverIsDue},
 	},
 }
 
@@ -178,7 +157,7 @@ var fileOpenings = [10][]faultStep{
 func planFaults(setup faultSetup, seed uint64) faultPlan {
 	r := rand.New(rand.NewPCG(seed, uint64(setup.nodes)))
 	p := faultPlan{faultSetup: setup, seed: seed, checksUplink: r.IntN(3) == 0}
-	if p.mode == modeLease && r.IntN(3) == 0 {
+	if p.mode == nodetest.Lease && r.IntN(3) == 0 {
 		p.nodes++
 	}
 	opening, n := slices.Clone(faultOpenings[seed%10]), r.IntN(1000)
@@ -210,7 +189,7 @@ func (p faultPlan) drawFileRound() []faultStep {
 			steps[i].kind = kinds[r.IntN(len(kinds))].name
 		}
 	}
-	steps[last] = faultStep{kind: "wait", endpoint: mainSite, seconds: untilHandoverIsDue}
+	steps[last] = faultStep{kind: "wait", endpoint: nodetest.MainSite, seconds: untilHandoverIsDue}
 	if r.IntN(2) == 0 {
 		return steps
 	}
@@ -220,7 +199,7 @@ func (p faultPlan) drawFileRound() []faultStep {
 // drawSteps draws as many orders as faults. Half of the rounds end before the nodes have had the time to react to the last step.
 func (p faultPlan) drawSteps(r *rand.Rand, count int) (steps []faultStep) {
 	faults := slices.DeleteFunc(slices.Concat(machineFaults(), lineFaults()), func(k faultKind) bool { return k.only != "" && k.only != p.mode })
-	endpoints := [14]string{mainSite, mainSite, poolHost, poolHost, mainDB, mainDB, mainDB, standbySite, standbyDB}
+	endpoints := [14]string{nodetest.MainSite, nodetest.MainSite, nodetest.PoolHost, nodetest.PoolHost, nodetest.MainDB, nodetest.MainDB, nodetest.MainDB, nodetest.StandbySite, nodetest.StandbyDB}
 	for range count {
 		kinds := [][]faultKind{faults, orderKinds()}[r.IntN(2)]
 		steps = append(steps, faultStep{

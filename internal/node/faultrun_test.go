@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/testutil/sim"
@@ -23,14 +24,14 @@ const (
 
 // faultRun is a cluster that goes through a faultPlan. After the first violation it lets no more time pass.
 type faultRun struct {
-	*quickCluster
+	*nodetest.Cluster
 	judge     *faultJudge
 	writers   *faultWriters
 	sources   *faultSources // nil: the files have no discover blocks yet
 	history   *faultHistory
 	violation string
 	requests  sync.WaitGroup // that steps do not wait for
-	led       *quickNode     // the leader of the last second
+	led       *nodetest.Node // the leader of the last second
 	edits     int
 
 	// Of the present round.
@@ -74,13 +75,13 @@ func (h *faultHistory) take() string {
 
 func newFaultRun(t *testing.T, dir string, plan faultPlan, text string) *faultRun {
 	if plan.checksUplink {
-		text += `vantage: {uplink: {checks: ["tcp://` + uplinkHost + `:80"]}}` + "\n"
+		text += `vantage: {uplink: {checks: ["tcp://` + nodetest.UplinkHost + `:80"]}}` + "\n"
 	}
 	r := &faultRun{history: new(faultHistory)}
-	r.quickCluster = newQuickCluster(t, dir, text, nil, inMode(plan.mode, plan.nodes), func(c *quickCluster) { c.net, c.logs = sim.NewNetwork(plan.seed), r.history })
+	r.Cluster = nodetest.Start(t, dir, text, nodetest.InMode(plan.mode, plan.nodes), func(c *nodetest.Cluster) { c.Net, c.Logs = sim.NewNetwork(plan.seed), r.history })
 	t.Cleanup(r.repairMachines)
 	time.Sleep(15 * time.Second) // for the first verdicts
-	r.judge = newFaultJudge(newFaultWorld(r.quickCluster, plan.checksUplink))
+	r.judge = newFaultJudge(newFaultWorld(r.Cluster, plan.checksUplink))
 	r.writers = newFaultWriters(r.judge)
 	r.watch(time.Second)
 	r.history.take()
@@ -103,18 +104,18 @@ func (r *faultRun) watch(d time.Duration) {
 		for _, flap := range r.flaps {
 			flap()
 		}
-		if m := r.leader(); m != r.led {
+		if m := r.Leader(); m != r.led {
 			r.writers.noteEndOfTerm(r.led)
 			r.led = m
 			r.judge.noteLeaderLoss()
-			r.note("  %s leads", cmp.Or(m, &quickNode{name: "nobody"}).name)
+			r.note("  %s leads", cmp.Or(m, &nodetest.Node{Name: "nobody"}).Name)
 		}
 		r.judge.update()
 		r.judge.files.update()
 		r.writers.update(r.led)
 		for _, a := range r.judge.answers {
 			r.judge.noteExcuses(a)
-			if a.node == nil || a.node.running.Load() != nil {
+			if a.node == nil || a.node.IsRunning() {
 				r.check(a)
 			}
 		}
@@ -139,13 +140,13 @@ func (r *faultRun) check(a *watchedAnswer) {
 
 func (r *faultRun) ask(a *watchedAnswer) ([]string, error) {
 	if a.node != nil {
-		return a.node.resolve(a.name + ".lb.test")
+		return a.node.Resolve(a.name + ".lb.test")
 	}
-	return otherDNSHas(r.quickCluster)
+	return otherDNSHas(r.Cluster)
 }
 
-func otherDNSHas(c *quickCluster) ([]string, error) {
-	have, err := c.servers["bind"].Read(c.t.Context(), quickZone+".", []rota.Key{{Name: "www.example.test.", Type: rota.TypeA}})
+func otherDNSHas(c *nodetest.Cluster) ([]string, error) {
+	have, err := c.Servers["bind"].Read(c.T.Context(), nodetest.Zone+".", []rota.Key{{Name: "www.example.test.", Type: rota.TypeA}})
 	if len(have.Sets) == 0 {
 		return nil, err
 	}
@@ -165,17 +166,17 @@ func (r *faultRun) watchUntil(limit time.Duration, lacks func() string) {
 
 // suffer runs the steps of a round. Their faults add up.
 func (r *faultRun) suffer(round []faultStep) {
-	first := max(0, slices.Index(r.nodes, r.leader()))
+	first := max(0, slices.Index(r.Nodes, r.Leader()))
 	for _, s := range round {
 		if r.violation != "" {
 			return
 		}
-		m, kind := r.nodes[(first+s.node)%len(r.nodes)], faultKindNamed(s.kind)
+		m, kind := r.Nodes[(first+s.node)%len(r.Nodes)], faultKindNamed(s.kind)
 		if s.atLeader {
-			m = cmp.Or(r.leader(), m)
+			m = cmp.Or(r.Leader(), m)
 		}
 		r.judge.update() // a fault may have ended by itself within the last second, and the step may remove the signs of that
-		r.note("%s (node %s, n: %d)", s.kind, m.name, s.n)
+		r.note("%s (node %s, n: %d)", s.kind, m.Name, s.n)
 		if kind.disturbs {
 			r.judge.elections = append(r.judge.elections, time.Now())
 			r.writers.waitsSince = time.Now()
@@ -194,12 +195,12 @@ func (r *faultRun) suffer(round []faultStep) {
 // repairMachines ends the faults of lines, disks, files and the API server.
 func (r *faultRun) repairMachines() {
 	r.flaps, r.stalled = nil, false
-	r.net.RepairAll()
-	for _, m := range r.nodes {
-		r.setDialError(nil, m.name+" "+mainSite)
-		m.room.Store(0)
-		m.reconnect()
-		m.process.forbidStoring(false)
+	r.Net.RepairAll()
+	for _, m := range r.Nodes {
+		r.SetDialError(nil, m.Name+" "+nodetest.MainSite)
+		m.Room.Store(0)
+		m.Reconnect()
+		m.Process().ForbidStoring(false)
 		r.repairFile(m)
 	}
 }
@@ -209,7 +210,7 @@ func (r *faultRun) calmDown() {
 	r.suffer([]faultStep{{kind: "all faults end", seconds: 45}}) // by then all orders are due
 	r.requests.Wait()
 	if r.judge.frozen {
-		for _, m := range r.nodes {
+		for _, m := range r.Nodes {
 			r.orderInCalm(m, "DELETE freeze", nil)
 		}
 		r.judge.frozen = false
@@ -217,20 +218,20 @@ func (r *faultRun) calmDown() {
 	}
 	if r.sources != nil {
 		r.endContradiction()
-		r.copyFileInForce(r.nodes...) // until then, no node may be able to write to the other DNS
-		r.watch(maxOutage)
+		r.copyFileInForce(r.Nodes...) // until then, no node may be able to write to the other DNS
+		r.watch(nodetest.MaxOutage)
 	}
 	r.watchUntil(maxAgreement, r.judge.whyNoAgreement)
-	r.copyFileInForce(r.nodes...)
+	r.copyFileInForce(r.Nodes...)
 	r.watch(time.Second)
 	r.awaitAgreement()
 }
 
 func (r *faultRun) awaitAgreement() {
 	r.watchUntil(maxAgreement, func() string {
-		for _, m := range r.nodes {
-			if s := m.status(); !s.Healthy || !s.AloneSince.IsZero() {
-				return fmt.Sprintf("%s is not healthy: %q; leader: %q; alone since %v", m.name, s.Trouble, s.Leader, s.AloneSince)
+		for _, m := range r.Nodes {
+			if s := m.Status(); !s.Healthy || !s.AloneSince.IsZero() {
+				return fmt.Sprintf("%s is not healthy: %q; leader: %q; alone since %v", m.Name, s.Trouble, s.Leader, s.AloneSince)
 			}
 		}
 		return r.judge.whyNoAgreement()
@@ -243,10 +244,10 @@ func (r *faultRun) awaitAgreement() {
 func (r *faultRun) endOutages() {
 	if dead := slices.DeleteFunc(slices.Clone(checkedEndpoints), func(e string) bool { return !r.judge.isDead(e) }); len(dead) > 0 {
 		r.note("all endpoints work")
-		r.setDialError(nil, dead...)
+		r.SetDialError(nil, dead...)
 		r.watch(maxOldVote)
 	}
-	last := r.nodes[len(r.nodes)-1] // it seldom leads
+	last := r.Nodes[len(r.Nodes)-1] // it seldom leads
 	for _, e := range drainedEndpoints {
 		if len(r.judge.subjects[e].orders) > 1 && r.violation == "" {
 			r.setDrain(last, e, "ready", false)
@@ -256,24 +257,22 @@ func (r *faultRun) endOutages() {
 	for _, name := range []string{"db", "ledger", "vault"} {
 		r.judge.failbacks = append(r.judge.failbacks, &givenOrder{value: name, sent: time.Now(), accepted: true})
 	}
-	r.orderInCalm(last, "POST failback", api.FailbackRequest{Services: []string{mainDB}})
+	r.orderInCalm(last, "POST failback", api.FailbackRequest{Services: []string{nodetest.MainDB}})
 	r.awaitAgreement()
 	r.watchUntil(maxAllClear, r.whyNotAllClear)
 }
 
-func (r *faultRun) orderInCalm(m *quickNode, operation string, body any) {
-	r.note("%s (node %s)", operation, m.name)
-	if err := m.request(operation, body, nil); err != nil {
+func (r *faultRun) orderInCalm(m *nodetest.Node, operation string, body any) {
+	r.note("%s (node %s)", operation, m.Name)
+	if err := m.Request(operation, body, nil); err != nil {
 		r.violated("without a fault: %v", err)
 	}
 }
 
 // openAlerts returns the kinds of the problems that receivers know, by their ids.
 func (r *faultRun) openAlerts() map[string]string {
-	r.mu.Lock()
-	defer r.mu.Unlock()
 	open := map[string]string{}
-	for _, x := range r.messages {
+	for _, x := range r.Messages() {
 		for _, p := range x.Over {
 			delete(open, p.ID)
 		}
@@ -290,7 +289,7 @@ func (r *faultRun) whyStallUnknown() string {
 			return ""
 		}
 	}
-	if len(r.judge.running()) == 0 || slices.ContainsFunc(r.nodes, r.judge.mustHaveLeader) || len(r.flaps) > 0 {
+	if len(r.judge.running()) == 0 || slices.ContainsFunc(r.Nodes, r.judge.mustHaveLeader) || len(r.flaps) > 0 {
 		return ""
 	}
 	return fmt.Sprint("receivers do not know that nothing can be committed, only ", r.openAlerts())
@@ -300,9 +299,9 @@ func (r *faultRun) whyNotAllClear() string {
 	if open := r.openAlerts(); len(open) > 0 {
 		return fmt.Sprint("these alerts are not resolved: ", open)
 	}
-	for _, m := range r.nodes {
-		if all := m.problems(); len(all) > 0 {
-			return m.name + " still says: " + all[0].Text
+	for _, m := range r.Nodes {
+		if all := m.Problems(); len(all) > 0 {
+			return m.Name + " still says: " + all[0].Text
 		}
 	}
 	return ""

@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/rota-dns/rota/internal/node/nodetest"
 )
 
 // faultSources demands that only a file in force ends or replaces a source. It asks the leader, because another node may
@@ -24,23 +26,23 @@ var editedAnswer = regexp.MustCompile(`answer on=(\w+) service=edited\.lb\.test 
 
 // noteFilesInLog adds the files that the leader has applied since the last call. For example, an edit that waited in
 // the log of a cluster without a majority is in force for a moment when the majority returns.
-func (s *faultSources) noteFilesInLog(leader *quickNode) {
+func (s *faultSources) noteFilesInLog(leader *nodetest.Node) {
 	var lines []string
 	lines, s.read = s.history.since(s.read)
 	for _, line := range lines {
-		if m := editedAnswer.FindStringSubmatch(line); m != nil && m[1] == leader.name {
+		if m := editedAnswer.FindStringSubmatch(line); m != nil && m[1] == leader.Name {
 			s.inForce = append(s.inForce, s.judge.files.versions[m[2]].target)
 		}
 	}
 }
 
 // whyWrong is called each second. s and leader may be nil.
-func (s *faultSources) whyWrong(leader *quickNode) string {
-	if s == nil || leader == nil || leader.running.Load() == nil {
+func (s *faultSources) whyWrong(leader *nodetest.Node) string {
+	if s == nil || leader == nil || !leader.IsRunning() {
 		return ""
 	}
 	ask := func(name string) string {
-		got, _ := leader.resolve(name + ".lb.test") // faultRun.check reports a name server that does not answer
+		got, _ := leader.Resolve(name + ".lb.test") // faultRun.check reports a name server that does not answer
 		return strings.Join(got, " ")
 	}
 	found := ask("found") // first, because a source follows its file
@@ -57,10 +59,10 @@ func (s *faultSources) whyWrong(leader *quickNode) string {
 	}
 	if s.known && found != s.found && !slices.Contains(s.inForce, found) {
 		return fmt.Sprintf("a file that is not in force has ended or replaced a source: found at %s was %q and is %q; the file in force has %q",
-			leader.name, s.found, found, file.target)
+			leader.Name, s.found, found, file.target)
 	}
 	if s.judge.files.added == isAdded && ask("added") == "" {
-		return "the service from the API has ended at " + leader.name
+		return "the service from the API has ended at " + leader.Name
 	}
 	s.known = true
 	s.found = found

@@ -17,7 +17,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/incident"
-	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -32,11 +32,11 @@ func TestWeekOfFaults(t *testing.T) {
 	testhelp.NoRace(t)
 	for _, setup := range []string{"one", "three", "lease"} {
 		t.Run(setup, func(t *testing.T) {
-			dir, plan := t.TempDir(), faultPlan{faultSetup: faultSetupNamed(setup), seed: *firstFaultSeed}
+			dir, plan := t.TempDir(), faultPlan{faultSetup: faultSetupNamed(setup), seed: *nodetest.FirstSeed}
 			synctest.Test(t, func(t *testing.T) {
-				r, random := newFaultRun(t, dir, plan, faultsText), rand.New(rand.NewPCG(plan.seed, 0))
-				for _, m := range r.nodes {
-					m.prepareAllRoutes()
+				r, random := newFaultRun(t, dir, plan, nodetest.FaultsText), rand.New(rand.NewPCG(plan.seed, 0))
+				for _, m := range r.Nodes {
+					prepareAllRoutes(m)
 				}
 				var heap, goroutines, disk []int
 				for range 7 * *faultWeeks {
@@ -55,12 +55,12 @@ func TestWeekOfFaults(t *testing.T) {
 
 // prepareAllRoutes sends each operation a request that it refuses. The API prepares an operation at its first request,
 // and that memory would otherwise look like a leak on the day of a rare command.
-func (m *quickNode) prepareAllRoutes() {
+func prepareAllRoutes(m *nodetest.Node) {
 	withoutBraces := strings.NewReplacer("{", "", "}", "")
-	for _, r := range m.routes() {
+	for _, r := range routesOf(m) {
 		path := withoutBraces.Replace(r.path) + "?unknown_parameter=1"
-		if _, err := m.send(r.method, path, r.contentType(), nil); err == nil {
-			m.c.t.Fatalf("%s has accepted %s %s", m.name, r.method, path)
+		if _, err := m.Send(r.method, path, r.contentType(), nil); err == nil {
+			m.Cluster.T.Fatalf("%s has accepted %s %s", m.Name, r.method, path)
 		}
 	}
 }
@@ -69,36 +69,37 @@ func (s faultStep) endsProcess() bool {
 	return strings.Contains(s.kind, "crash") || strings.Contains(s.kind, "restart")
 }
 
-// passDay has so many orders that the event log is shortened every second day.
+// ordersPerDay is so large that the event log is shortened every second day.
+const ordersPerDay = 4100
+
 func (r *faultRun) passDay(faults []faultStep) {
 	end := time.Now().Add(*faultDay)
-	var drain api.OverrideReply
-	r.must(r.leader().request("POST overrides", api.OverrideRequest{Match: "192.0.2.33", Action: "drain", Reason: "a job renews it"}, &drain))
+	drain := api.OverrideRequest{Match: "192.0.2.33", Action: "drain", Reason: "a job renews it"}
+	leader := r.Leader()
+	before := leader.Status().Last
 	var jobs errgroup.Group
-	jobs.SetLimit(50) // raft stores them together, which is much faster than the API
-	for range 4100 {
-		jobs.Go(func() error {
-			_, err := r.leader().running.Load().order(r.t.Context(), state.Event{Kind: state.EventOverride, Overrides: slices.Clone(drain.Set)})
-			return err
-		})
+	jobs.SetLimit(50) // raft stores them together
+	for range ordersPerDay {
+		jobs.Go(func() error { return leader.Request("POST overrides", drain, nil) })
 	}
-	r.must(jobs.Wait())
+	r.Must(jobs.Wait())
+	if grown := leader.Status().Last - before; grown < ordersPerDay {
+		r.T.Fatalf("%d orders have made only %d entries in the log", ordersPerDay, grown)
+	}
 	time.Sleep(time.Second)
-	r.order(0, "DELETE overrides?match=192.0.2.33", nil)
+	r.Order(0, "DELETE overrides?match=192.0.2.33", nil)
 	time.Sleep(maxContact)
 	r.watch(time.Second)
 	r.suffer(faults)
 	r.calmDown()
 	if r.endOutages(); r.violation != "" {
-		r.t.Fatal(r.violation)
+		r.T.Fatal(r.violation)
 	}
 	time.Sleep(max(time.Until(end), 2*time.Minute)) // idle connections end
 	// What the test itself has collected must not count.
-	r.kubernetes.Compact()
+	r.Kubernetes.Compact()
 	r.history.take()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.messages, r.told = nil, nil
+	r.TakeTold()
 }
 
 // wantLevel compares the last two sevenths of the days with the first three. Single days vary with idle connections and the length of the log.
@@ -129,8 +130,8 @@ func raftBuffers() int {
 
 // fileLimits has the files that grow for more than a week before they reach their limits.
 var fileLimits = map[string]int64{
-	answersFile:   1<<20 + 64<<10, // nameserver.Journal begins a new file 1 MiB above twice the size of the zones
-	incidentsFile: incident.MaxBytes,
+	"answers":       1<<20 + 64<<10, // nameserver.Journal begins a new file 1 MiB above twice the size of the zones
+	fileOfIncidents: incident.MaxBytes,
 }
 
 // weeksForAllFiles is long enough for the fileLimits: the answers of one node reach theirs after 16 weeks.

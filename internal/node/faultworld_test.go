@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/kube/kubetest"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/testutil/sim"
 )
 
 const (
-	maxOutage     = 25 * time.Second // see contributing/promises.md; it includes one election
 	perElection   = 6 * time.Second
 	maxOldVote    = 35 * time.Second // until a vantage finds that an endpoint works again: slow_interval, and the probes for rise
 	maxContact    = 10 * time.Second // until nodes use a line that works again
@@ -23,7 +23,7 @@ const (
 
 // faultWorld works out what nodes can know and do. It reads only the simulated faults, never the opinion of a node.
 type faultWorld struct {
-	c            *quickCluster
+	c            *nodetest.Cluster
 	checksUplink bool // vantage.uplink is set
 
 	frozen        bool                 // a person has asked for it
@@ -32,7 +32,7 @@ type faultWorld struct {
 	dnsUnwritable time.Time            // when a node that may lead last did not reach the other DNS; see also faultWriters
 	dead          map[string]bool      // at the last update
 	worked        map[string]time.Time // when an endpoint last did
-	machines      map[*quickNode]*machineFacts
+	machines      map[*nodetest.Node]*machineFacts
 	leaderDown    failures // a leader may rightly have the verdict down
 	anyDown       failures // a leader or any node may
 }
@@ -81,51 +81,51 @@ func (all failures) noteDeath(endpoint string) {
 // keepsOut reports whether the endpoint may still be left out.
 func (f failure) keepsOut() bool { return within(maxOldVote+f.hold, f.last) }
 
-func newFaultWorld(c *quickCluster, checksUplink bool) *faultWorld {
-	w := &faultWorld{c: c, checksUplink: checksUplink, dead: map[string]bool{}, machines: map[*quickNode]*machineFacts{}, leaderDown: failures{}, anyDown: failures{}}
+func newFaultWorld(c *nodetest.Cluster, checksUplink bool) *faultWorld {
+	w := &faultWorld{c: c, checksUplink: checksUplink, dead: map[string]bool{}, machines: map[*nodetest.Node]*machineFacts{}, leaderDown: failures{}, anyDown: failures{}}
 	w.worked = map[string]time.Time{}
-	for _, m := range c.nodes {
+	for _, m := range c.Nodes {
 		w.machines[m] = &machineFacts{failed: map[string]time.Time{}, reported: map[string]time.Time{}, aloneDown: failures{}}
 	}
 	return w
 }
 
-func (w *faultWorld) running() []*quickNode {
-	return slices.DeleteFunc(slices.Clone(w.c.nodes), func(m *quickNode) bool { return m.running.Load() == nil })
+func (w *faultWorld) running() []*nodetest.Node {
+	return slices.DeleteFunc(slices.Clone(w.c.Nodes), func(m *nodetest.Node) bool { return !m.IsRunning() })
 }
 
 // isDead takes an endpoint as setDialError does.
 func (w *faultWorld) isDead(endpoint string) bool {
-	w.c.mu.Lock()
-	defer w.c.mu.Unlock()
-	return w.c.ill[endpoint] != nil
+	return w.c.DialError(endpoint) != nil
 }
 
-func (w *faultWorld) reaches(m *quickNode, host string) bool {
-	return w.c.net.Link(m.host, host) != sim.Broken
+func (w *faultWorld) reaches(m *nodetest.Node, host string) bool {
+	return w.c.Net.Link(m.Host, host) != sim.Broken
 }
 
-func (w *faultWorld) abstains(m *quickNode) bool { return w.checksUplink && !w.reaches(m, uplinkHost) }
+func (w *faultWorld) abstains(m *nodetest.Node) bool {
+	return w.checksUplink && !w.reaches(m, nodetest.UplinkHost)
+}
 
 // mayHaveLeader reports whether the lines of a node allow its votes to reach a leader.
-func (w *faultWorld) mayHaveLeader(m *quickNode) bool {
-	if w.c.mode == modeLease {
+func (w *faultWorld) mayHaveLeader(m *nodetest.Node) bool {
+	if w.c.Mode == nodetest.Lease {
 		return within(maxRenewal, w.machines[m].renewed)
 	}
-	peers := func(a *quickNode) []*quickNode {
-		return slices.DeleteFunc(w.running(), func(b *quickNode) bool { return a != b && !w.reaches(a, b.host) && !w.reaches(b, a.host) })
+	peers := func(a *nodetest.Node) []*nodetest.Node {
+		return slices.DeleteFunc(w.running(), func(b *nodetest.Node) bool { return a != b && !w.reaches(a, b.Host) && !w.reaches(b, a.Host) })
 	}
-	return slices.ContainsFunc(peers(m), func(leader *quickNode) bool { return len(peers(leader)) > len(w.c.nodes)/2 })
+	return slices.ContainsFunc(peers(m), func(leader *nodetest.Node) bool { return len(peers(leader)) > len(w.c.Nodes)/2 })
 }
 
 // mustHaveLeader reports whether some nodes have all that they need to commit, and this node hears them, whichever of them leads.
-func (w *faultWorld) mustHaveLeader(m *quickNode) bool {
-	if m.running.Load() == nil {
+func (w *faultWorld) mustHaveLeader(m *nodetest.Node) bool {
+	if !m.IsRunning() {
 		return false
 	}
-	if w.c.mode == modeLease {
-		return m.apiServer == kubetest.Connected && !slices.ContainsFunc(w.running(), func(holder *quickNode) bool {
-			return w.mayHaveLeader(holder) && (holder.room.Load() != 0 || holder.process.cannotStore)
+	if w.c.Mode == nodetest.Lease {
+		return m.APIServer() == kubetest.Connected && !slices.ContainsFunc(w.running(), func(holder *nodetest.Node) bool {
+			return w.mayHaveLeader(holder) && (holder.Room.Load() != 0 || holder.Process().CannotStore())
 		})
 	}
 	leaders := w.workingMajorities()
@@ -133,23 +133,23 @@ func (w *faultWorld) mustHaveLeader(m *quickNode) bool {
 }
 
 // workingMajorities returns the nodes of all majorities without a fault among them.
-func (w *faultWorld) workingMajorities() (out []*quickNode) {
+func (w *faultWorld) workingMajorities() (out []*nodetest.Node) {
 	running := w.running()
 	for set := range uint(1) << len(running) {
-		if bits.OnesCount(set) != len(w.c.nodes)/2+1 {
+		if bits.OnesCount(set) != len(w.c.Nodes)/2+1 {
 			continue
 		}
-		group := slices.DeleteFunc(slices.Clone(running), func(m *quickNode) bool { return set>>slices.Index(running, m)&1 == 0 })
-		if !slices.ContainsFunc(group, func(m *quickNode) bool { return m.room.Load() != 0 || !w.hasGoodLines(m, group) }) {
+		group := slices.DeleteFunc(slices.Clone(running), func(m *nodetest.Node) bool { return set>>slices.Index(running, m)&1 == 0 })
+		if !slices.ContainsFunc(group, func(m *nodetest.Node) bool { return m.Room.Load() != 0 || !w.hasGoodLines(m, group) }) {
 			out = append(out, group...)
 		}
 	}
 	return out
 }
 
-func (w *faultWorld) hasGoodLines(m *quickNode, to []*quickNode) bool {
-	return !slices.ContainsFunc(to, func(other *quickNode) bool {
-		return other != m && (w.c.net.Link(m.host, other.host) != sim.Good || w.c.net.Link(other.host, m.host) != sim.Good)
+func (w *faultWorld) hasGoodLines(m *nodetest.Node, to []*nodetest.Node) bool {
+	return !slices.ContainsFunc(to, func(other *nodetest.Node) bool {
+		return other != m && (w.c.Net.Link(m.Host, other.Host) != sim.Good || w.c.Net.Link(other.Host, m.Host) != sim.Good)
 	})
 }
 
@@ -166,7 +166,7 @@ func (w *faultWorld) update() {
 		}
 	}
 	for m, facts := range w.machines {
-		if m.apiServer == kubetest.Connected || m.apiServer == kubetest.SilentWatches {
+		if m.APIServer() == kubetest.Connected || m.APIServer() == kubetest.SilentWatches {
 			facts.renewed = time.Now()
 		}
 		if !w.mustHaveLeader(m) || w.frozen {
@@ -175,17 +175,17 @@ func (w *faultWorld) update() {
 			}
 			facts.unled = time.Now()
 		}
-		if !w.reaches(m, dnsHost) && w.mayHaveLeader(m) {
+		if !w.reaches(m, nodetest.DNSHost) && w.mayHaveLeader(m) {
 			w.dnsUnwritable = time.Now()
 		}
-		if m.room.Load() != 0 || !w.hasGoodLines(m, w.c.nodes) {
+		if m.Room.Load() != 0 || !w.hasGoodLines(m, w.c.Nodes) {
 			facts.hindered = time.Now()
 		}
 		if w.abstains(m) {
 			facts.abstained = time.Now()
 		}
 		for e, f := range facts.aloneDown {
-			if m.running.Load() == nil && within(2*time.Second, f.last) { // the next process has these verdicts until its first probes
+			if !m.IsRunning() && within(2*time.Second, f.last) { // the next process has these verdicts until its first probes
 				facts.aloneDown.note(e)
 			}
 		}
@@ -193,7 +193,7 @@ func (w *faultWorld) update() {
 	for _, m := range w.running() {
 		w.updateVotes(m)
 	}
-	anyLeader := slices.ContainsFunc(w.running(), func(m *quickNode) bool { return !within(0, w.machines[m].unled) })
+	anyLeader := slices.ContainsFunc(w.running(), func(m *nodetest.Node) bool { return !within(0, w.machines[m].unled) })
 	for _, e := range checkedEndpoints {
 		now, recent, opposed := 0, 0, false
 		for _, facts := range w.machines {
@@ -207,7 +207,7 @@ func (w *faultWorld) update() {
 			}
 		}
 		// One vantage of several can only cause a tie, unless all others abstain. Under a Lease only the holder votes.
-		falls := now > 0 && (recent > 1 || !opposed || w.c.mode != modeRaft || w.isDead(e))
+		falls := now > 0 && (recent > 1 || !opposed || w.c.Mode != nodetest.Raft || w.isDead(e))
 		stays := w.leaderDown[e].keepsOut() && (now > 0 || !anyLeader)
 		if falls || stays {
 			w.leaderDown.note(e)
@@ -220,24 +220,24 @@ func (w *faultWorld) update() {
 
 // mayBeTied reports whether one vote may be half of those that count: with two nodes, or while others are left out.
 func (w *faultWorld) mayBeTied() bool {
-	abstained := func(m *quickNode) bool { return within(maxOldVote, w.machines[m].abstained) }
-	leftOut := !w.isCalm(time.Now().Add(-maxOldVote)) || slices.ContainsFunc(w.c.nodes, abstained)
-	return len(w.c.nodes) == 2 || leftOut
+	abstained := func(m *nodetest.Node) bool { return within(maxOldVote, w.machines[m].abstained) }
+	leftOut := !w.isCalm(time.Now().Add(-maxOldVote)) || slices.ContainsFunc(w.c.Nodes, abstained)
+	return len(w.c.Nodes) == 2 || leftOut
 }
 
 // noteDispute lets clients leave an endpoint. Of the services at the databases, only ledger does not wait for a person.
 func (w *faultWorld) noteDispute(endpoint string) {
 	w.anyDown.note(endpoint)
-	if !slices.Contains([]string{mainDB, standbyDB, thirdDB}, endpoint) {
+	if !slices.Contains([]string{nodetest.MainDB, nodetest.StandbyDB, nodetest.ThirdDB}, endpoint) {
 		w.leaderDown.note(endpoint)
 	}
 }
 
-func (w *faultWorld) updateVotes(m *quickNode) {
+func (w *faultWorld) updateVotes(m *nodetest.Node) {
 	facts, heard := w.machines[m], w.mayHaveLeader(m)
-	electing := len(w.elections) > 0 && within(maxOutage, w.elections[len(w.elections)-1])
+	electing := len(w.elections) > 0 && within(nodetest.MaxOutage, w.elections[len(w.elections)-1])
 	for _, e := range checkedEndpoints {
-		fails := w.isDead(e) || w.isDead(m.name+" "+e) || !w.reaches(m, e) && !w.abstains(m)
+		fails := w.isDead(e) || w.isDead(m.Name+" "+e) || !w.reaches(m, e) && !w.abstains(m)
 		if fails {
 			facts.failed[e] = time.Now()
 		}
@@ -262,14 +262,14 @@ func (w *faultWorld) noteLeaderLoss() {
 
 // isCalm reports whether rota has had no fault of its own since a time.
 func (w *faultWorld) isCalm(since time.Time) bool {
-	return !slices.ContainsFunc(w.elections, since.Before) && !slices.ContainsFunc(w.c.nodes, func(m *quickNode) bool {
+	return !slices.ContainsFunc(w.elections, since.Before) && !slices.ContainsFunc(w.c.Nodes, func(m *nodetest.Node) bool {
 		return latest(w.machines[m].unled, w.machines[m].hindered).After(since)
 	})
 }
 
 // isOverdue reports whether rota has had the time for something that it could begin at a given moment.
 func (w *faultWorld) isOverdue(since time.Time) bool {
-	end, first := since.Add(maxOutage), true
+	end, first := since.Add(nodetest.MaxOutage), true
 	if w.isCalm(since.Add(-maxContact)) {
 		end = end.Add(-perElection)
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/status"
 )
 
@@ -24,8 +25,8 @@ const (
 type faultWriters struct {
 	judge      *faultJudge
 	waitsSince time.Time // since when nothing has kept a leader that cannot write from handing over
-	pauses     map[*quickNode]handoverPause
-	lags       map[*quickNode]dnsLag
+	pauses     map[*nodetest.Node]handoverPause
+	lags       map[*nodetest.Node]dnsLag
 }
 
 type handoverPause struct {
@@ -41,11 +42,11 @@ type dnsLag struct {
 }
 
 func newFaultWriters(j *faultJudge) *faultWriters {
-	return &faultWriters{judge: j, pauses: map[*quickNode]handoverPause{}, lags: map[*quickNode]dnsLag{}}
+	return &faultWriters{judge: j, pauses: map[*nodetest.Node]handoverPause{}, lags: map[*nodetest.Node]dnsLag{}}
 }
 
 // publisherAt returns the publisher that the services name, as far as a node knows.
-func (w *faultWriters) publisherAt(m *quickNode) string {
+func (w *faultWriters) publisherAt(m *nodetest.Node) string {
 	address := strings.Join(w.judge.answerOf(m, "edited").got, " ")
 	if f, ok := w.judge.files.versions[address]; ok {
 		return f.publisher()
@@ -54,8 +55,8 @@ func (w *faultWriters) publisherAt(m *quickNode) string {
 }
 
 // noteEndOfTerm notes that a node, which may be nil, no longer leads. If it still runs, it may have handed over.
-func (w *faultWriters) noteEndOfTerm(m *quickNode) {
-	if m == nil || m.running.Load() == nil {
+func (w *faultWriters) noteEndOfTerm(m *nodetest.Node) {
+	if m == nil || !m.IsRunning() {
 		return
 	}
 	length := firstHandoverPause
@@ -69,7 +70,7 @@ func (w *faultWriters) noteEndOfTerm(m *quickNode) {
 }
 
 // update excuses the other DNS while the leader may be unable to write, until it has had the time to hand over.
-func (w *faultWriters) update(leader *quickNode) {
+func (w *faultWriters) update(leader *nodetest.Node) {
 	if leader == nil {
 		return
 	}
@@ -87,13 +88,13 @@ func (w *faultWriters) update(leader *quickNode) {
 }
 
 // canHandOver reports whether a leader can give the lead to a node that can write. The holder of a Lease never does.
-func (w *faultWriters) canHandOver(leader *quickNode, publisher string) bool {
+func (w *faultWriters) canHandOver(leader *nodetest.Node, publisher string) bool {
 	j, pause := w.judge, w.pauses[leader]
-	works := func(m *quickNode) bool { return !within(0, latest(j.machines[m].unled, j.machines[m].hindered)) }
-	if j.c.mode != modeRaft || !works(leader) || within(pause.length, pause.begun) {
+	works := func(m *nodetest.Node) bool { return !within(0, latest(j.machines[m].unled, j.machines[m].hindered)) }
+	if j.c.Mode != nodetest.Raft || !works(leader) || within(pause.length, pause.begun) {
 		return false
 	}
-	return slices.ContainsFunc(leader.others(), func(m *quickNode) bool { return works(m) && j.files.canWrite(m, publisher) })
+	return slices.ContainsFunc(leader.Others(), func(m *nodetest.Node) bool { return works(m) && j.files.canWrite(m, publisher) })
 }
 
 // whyWrongStatus is called each second. It asks the nodes that have known for some time that clients of www need other
@@ -101,9 +102,9 @@ func (w *faultWriters) canHandOver(leader *quickNode, publisher string) bool {
 func (w *faultWriters) whyWrongStatus() string {
 	j := w.judge
 	inDNS := j.answerOf(nil, "www").got
-	for _, m := range j.c.nodes {
+	for _, m := range j.c.Nodes {
 		wanted, lag := j.answerOf(m, "www").got, w.lags[m]
-		facts := fmt.Sprintf("%v %v %p", inDNS, wanted, j.c.leader())
+		facts := fmt.Sprintf("%v %v %p", inDNS, wanted, j.c.Leader())
 		if facts != lag.facts || slices.Equal(inDNS, wanted) || within(0, latest(j.machines[m].unled, j.machines[m].hindered)) {
 			w.lags[m] = dnsLag{facts: facts, since: time.Now()}
 			continue
@@ -113,7 +114,7 @@ func (w *faultWriters) whyWrongStatus() string {
 		}
 		why := w.whyWrongStatusAt(m, inDNS, wanted)
 		if why != "" && lag.wasWrong {
-			return fmt.Sprintf("the other DNS has had %v in place of %v for %v, but %s %s", inDNS, wanted, time.Since(lag.since), m.name, why)
+			return fmt.Sprintf("the other DNS has had %v in place of %v for %v, but %s %s", inDNS, wanted, time.Since(lag.since), m.Name, why)
 		}
 		lag.asked = time.Now()
 		lag.wasWrong = why != ""
@@ -122,13 +123,13 @@ func (w *faultWriters) whyWrongStatus() string {
 	return ""
 }
 
-func (w *faultWriters) whyWrongStatusAt(m *quickNode, inDNS, wanted []string) string {
+func (w *faultWriters) whyWrongStatusAt(m *nodetest.Node, inDNS, wanted []string) string {
 	const service = "www.example.test"
 	var detail struct{ Service status.ServiceView }
-	if err := m.request("GET services/"+service, nil, &detail); err != nil {
+	if err := m.Request("GET services/"+service, nil, &detail); err != nil {
 		return "has no status: " + err.Error()
 	}
-	problems := m.problems()
+	problems := m.Problems()
 	if now, _ := otherDNSHas(w.judge.c); !slices.Equal(now, inDNS) { // it was written within this second
 		return ""
 	}

@@ -10,8 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -23,12 +24,12 @@ services: {www.example.test: {endpoints: [192.0.2.1], check: "tcp://{}:80", publ
 const roomForElections = 150
 
 type diskCase struct {
-	mode  quickMode
+	mode  nodetest.Mode
 	nodes int
 	room  int64
 }
 
-func forDiskCases(t *testing.T, cases []diskCase, test func(c *quickCluster, room int64)) {
+func forDiskCases(t *testing.T, cases []diskCase, test func(c *nodetest.Cluster, room int64)) {
 	testhelp.NoRace(t)
 	testhelp.Long(t)
 	t.Parallel()
@@ -36,8 +37,8 @@ func forDiskCases(t *testing.T, cases []diskCase, test func(c *quickCluster, roo
 		t.Run(fmt.Sprint(x.mode, ",room=", x.room), func(t *testing.T) {
 			dir := t.TempDir()
 			synctest.Test(t, func(t *testing.T) {
-				c := newQuickCluster(t, dir, fullDiskText, nil, inMode(x.mode, x.nodes))
-				defer setRoom(0, c.nodes...)
+				c := nodetest.Start(t, dir, fullDiskText, nodetest.InMode(x.mode, x.nodes))
+				defer setRoom(0, c.Nodes...)
 				time.Sleep(15 * time.Second)
 				test(c, x.room)
 			})
@@ -45,18 +46,16 @@ func forDiskCases(t *testing.T, cases []diskCase, test func(c *quickCluster, roo
 	}
 }
 
-func setRoom(room int64, nodes ...*quickNode) {
+func setRoom(room int64, nodes ...*nodetest.Node) {
 	for _, m := range nodes {
-		m.room.Store(room)
+		m.Room.Store(room)
 	}
 }
 
 // unresolved returns the ids of the problems that receivers know.
-func (c *quickCluster) unresolved() string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func unresolved(c *nodetest.Cluster) string {
 	open := map[string]bool{}
-	for _, x := range c.messages {
+	for _, x := range c.Messages() {
 		for _, p := range x.Over {
 			delete(open, p.ID)
 		}
@@ -69,36 +68,41 @@ func (c *quickCluster) unresolved() string {
 
 // The leader has further events on their way when the follower refuses one.
 func TestDistantFollowerGetsEventsAfterFullDisk(t *testing.T) {
-	forDiskCases(t, []diskCase{{modeRaft, 3, 1}}, func(c *quickCluster, room int64) {
-		leader := c.leader()
-		m := leader.others()[0]
-		c.net.SetQuality(100*time.Millisecond, 0)
+	forDiskCases(t, []diskCase{{nodetest.Raft, 3, 1}}, func(c *nodetest.Cluster, room int64) {
+		leader := c.Leader()
+		m := leader.Others()[0]
+		drain := api.OverrideRequest{Match: nodetest.StandbySite, Action: "drain", Reason: "any event will do"}
+		c.Net.SetQuality(100*time.Millisecond, 0)
+		before := leader.Status().Last
 		for range 10 {
 			setRoom(room, m)
 			for range 20 {
-				go func() { _, _ = leader.running.Load().order(c.t.Context(), state.Event{Kind: state.EventTick}) }()
+				go func() { _ = leader.Request("POST overrides", drain, nil) }()
 				time.Sleep(20 * time.Millisecond)
 			}
 			setRoom(0, m)
 			time.Sleep(10 * time.Second)
 		}
-		c.await("the follower is healthy", func() bool { return m.status().Healthy })
+		if events := leader.Status().Last - before; events < 200 {
+			c.T.Fatalf("the leader has ordered only %d events", events)
+		}
+		c.Await("the follower is healthy", func() bool { return m.Status().Healthy })
 	})
 }
 
 func TestStopAfterBlockedReload(t *testing.T) {
-	cases := []diskCase{{modeAlone, 1, diskFull}, {modeAlone, 1, diskHangs}, {modeRaft, 3, diskFull}, {modeLease, 1, diskHangs}}
-	forDiskCases(t, cases, func(c *quickCluster, room int64) {
-		m := c.leader()
-		if setRoom(room, m.others()...); len(c.nodes) == 1 {
+	cases := []diskCase{{nodetest.Alone, 1, nodetest.DiskFull}, {nodetest.Alone, 1, nodetest.DiskHangs}, {nodetest.Raft, 3, nodetest.DiskFull}, {nodetest.Lease, 1, nodetest.DiskHangs}}
+	forDiskCases(t, cases, func(c *nodetest.Cluster, room int64) {
+		m := c.Leader()
+		if setRoom(room, m.Others()...); len(c.Nodes) == 1 {
 			setRoom(room, m)
 		}
-		m.editFile("192.0.2.1", "192.0.2.2")
-		m.process.hangUp()
+		m.EditFile("192.0.2.1", "192.0.2.2")
+		m.Process().HangUp()
 		time.Sleep(time.Second)
-		for _, m := range append([]*quickNode{m}, m.others()...) {
-			if err := m.terminate(); errors.Is(err, errDoesNotStop) {
-				c.t.Errorf("%s: %v", m.name, err)
+		for _, m := range append([]*nodetest.Node{m}, m.Others()...) {
+			if err := m.Terminate(); errors.Is(err, nodetest.ErrDoesNotStop) {
+				c.T.Errorf("%s: %v", m.Name, err)
 			}
 		}
 	})
@@ -106,54 +110,54 @@ func TestStopAfterBlockedReload(t *testing.T) {
 
 func TestFullDisksAreToldAndResolved(t *testing.T) {
 	cases := []diskCase{
-		{modeAlone, 1, diskFull},
-		{modeAlone, 1, diskHangs},
-		{modeAlone, 1, roomForElections},
-		{modeRaft, 3, 1},
-		{modeRaft, 3, roomForElections},
-		{modeLease, 2, roomForElections},
+		{nodetest.Alone, 1, nodetest.DiskFull},
+		{nodetest.Alone, 1, nodetest.DiskHangs},
+		{nodetest.Alone, 1, roomForElections},
+		{nodetest.Raft, 3, 1},
+		{nodetest.Raft, 3, roomForElections},
+		{nodetest.Lease, 2, roomForElections},
 	}
-	forDiskCases(t, cases, func(c *quickCluster, room int64) {
-		setRoom(room, c.nodes...)
-		c.setStatus(rota.Down, "192.0.2.1")
-		c.await("a message", func() bool { return c.unresolved() != "" })
-		for _, m := range c.nodes {
-			m.kill()
+	forDiskCases(t, cases, func(c *nodetest.Cluster, room int64) {
+		setRoom(room, c.Nodes...)
+		c.SetStatus(rota.Down, "192.0.2.1")
+		c.Await("a message", func() bool { return unresolved(c) != "" })
+		for _, m := range c.Nodes {
+			m.Kill()
 		}
-		setRoom(0, c.nodes...)
-		c.setStatus(rota.Up, "192.0.2.1")
-		for _, m := range c.nodes {
-			m.start()
+		setRoom(0, c.Nodes...)
+		c.SetStatus(rota.Up, "192.0.2.1")
+		for _, m := range c.Nodes {
+			m.Start()
 		}
 		time.Sleep(2 * time.Minute)
-		c.await("the end of "+c.unresolved(), func() bool { return c.unresolved() == "" })
+		c.Await("the end of "+unresolved(c), func() bool { return unresolved(c) == "" })
 	})
 }
 
 // The leader cannot store an alert. Another node leads when it returns.
 func TestAnotherLeaderResolvesUnstoredAlert(t *testing.T) {
-	forDiskCases(t, []diskCase{{modeRaft, 3, diskHangs}, {modeLease, 2, diskHangs}}, func(c *quickCluster, room int64) {
-		m, full := c.leader(), c.leader().others()
-		if c.mode == modeLease {
-			full = []*quickNode{m}
+	forDiskCases(t, []diskCase{{nodetest.Raft, 3, nodetest.DiskHangs}, {nodetest.Lease, 2, nodetest.DiskHangs}}, func(c *nodetest.Cluster, room int64) {
+		m, full := c.Leader(), c.Leader().Others()
+		if c.Mode == nodetest.Lease {
+			full = []*nodetest.Node{m}
 		}
-		c.setStatus(rota.Down, "192.0.2.1")
-		c.await("the verdict", func() bool { return len(m.problems()) > 0 })
+		c.SetStatus(rota.Down, "192.0.2.1")
+		c.Await("the verdict", func() bool { return len(m.Problems()) > 0 })
 		time.Sleep(5 * time.Second)
 		setRoom(room, full...)
-		c.await("the alert", func() bool { return strings.Contains(c.unresolved(), "service www") })
-		c.setStatus(rota.Up, "192.0.2.1")
-		for _, x := range c.nodes {
-			x.kill()
+		c.Await("the alert", func() bool { return strings.Contains(unresolved(c), "service www") })
+		c.SetStatus(rota.Up, "192.0.2.1")
+		for _, x := range c.Nodes {
+			x.Kill()
 		}
 		setRoom(0, full...)
-		c.text = strings.Replace(c.text, "service_down, ", "", 1) // so that the next leader does not send the same alert
-		for _, x := range m.others() {
-			x.start()
+		c.SetText(strings.Replace(c.Text(), "service_down, ", "", 1)) // so that the next leader does not send the same alert
+		for _, x := range m.Others() {
+			x.Start()
 		}
-		c.await("another leader", func() bool { return c.leader() != nil })
-		m.start()
+		c.Await("another leader", func() bool { return c.Leader() != nil })
+		m.Start()
 		time.Sleep(2 * time.Minute)
-		c.await("the end of "+c.unresolved(), func() bool { return c.unresolved() == "" })
+		c.Await("the end of "+unresolved(c), func() bool { return unresolved(c) == "" })
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/node/direct"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/testutil/mmdb"
 )
 
@@ -34,10 +35,10 @@ func writeGeoIP(t *testing.T, path, british string) {
 }
 
 // answerForSubnet returns ADDRESS/SCOPE for 81.2.69.0/24.
-func answerForSubnet(n *member) string {
+func answerForSubnet(n *nodetest.Node) string {
 	q := new(dns.Msg).SetQuestion("www.example.test.", dns.TypeA).SetEdns0(1232, false)
 	q.IsEdns0().Option = []dns.EDNS0{&dns.EDNS0_SUBNET{Code: dns.EDNS0SUBNET, Family: 1, SourceNetmask: 24, Address: []byte{81, 2, 69, 0}}}
-	m, err := n.query(q)
+	m, err := n.Query(q)
 	if err != nil || len(m.Answer) != 1 {
 		return fmt.Sprint(m, err)
 	}
@@ -51,13 +52,13 @@ func answerForSubnet(n *member) string {
 }
 
 func TestAnswersOutlastGeoIPFile(t *testing.T) {
-	inVirtualAndRealTime(t, func(t *testing.T, f *fleet) {
+	nodetest.OnLoopbackAndInRealTime(t, func(t *testing.T, c *nodetest.Cluster) {
 		path, text := filepath.Join(t.TempDir(), "country.mmdb"), placedService("ecs: false", "10.0.0.0/8")
-		f.begin(1, func(int) string { return text })
-		m := f.leader()
-		f.await("both sites are up", func() bool { return m.Settled("www.example.test.") && answerForSubnet(m) == "127.0.0.2" })
+		c.Begin(1, func(int) string { return text })
+		m := c.AwaitLeader()
+		c.Await("both sites are up", func() bool { return inside(m).Settled("www.example.test.") && answerForSubnet(m) == "127.0.0.2" })
 		reload := func() {
-			if err := m.reload(t.Context(), "a test"); err != nil {
+			if err := inside(m).reload(t.Context(), "a test"); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -65,8 +66,8 @@ func TestAnswersOutlastGeoIPFile(t *testing.T) {
 		writeGeoIP(t, path, "81.2.0.0/16")
 		text = placedService(fmt.Sprintf("ecs: true, geoip: %q", path), "GB, US-CA")
 		reload()
-		f.await("the database is in use", func() bool { return answerForSubnet(m) == want })
-		if warning, err := direct.CheckGeoIP(m.config()); err != nil || !strings.Contains(warning, "sites serve US-CA, but") {
+		c.Await("the database is in use", func() bool { return answerForSubnet(m) == want })
+		if warning, err := direct.CheckGeoIP(m.Config()); err != nil || !strings.Contains(warning, "sites serve US-CA, but") {
 			t.Errorf("validate says %q, %v", warning, err)
 		}
 
@@ -86,7 +87,7 @@ func TestAnswersOutlastGeoIPFile(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			f.await("the status says: "+problem, func() bool { return strings.Contains(m.clusterStatus().GeoIP.Error, problem) })
+			c.Await("the status says: "+problem, func() bool { return strings.Contains(inside(m).clusterStatus().GeoIP.Error, problem) })
 		}
 		writeGeoIP(t, path, "81.2.0.0/16")
 		reload()
@@ -95,8 +96,8 @@ func TestAnswersOutlastGeoIPFile(t *testing.T) {
 		end()
 		asking.Wait()
 
-		m.end()
-		m.start()
+		m.End()
+		m.Start()
 		if got := answerForSubnet(m); got != want {
 			t.Errorf("the first answer after a start without the file is %s", got)
 		}
@@ -104,21 +105,21 @@ func TestAnswersOutlastGeoIPFile(t *testing.T) {
 }
 
 func TestVerifyComparesGeoIP(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
 		paths := []string{filepath.Join(t.TempDir(), "a.mmdb"), filepath.Join(t.TempDir(), "b.mmdb")}
 		writeGeoIP(t, paths[0], "81.2.0.0/16")
-		f.begin(2, func(i int) string { return placedService(fmt.Sprintf("geoip: %q", paths[i]), "GB") })
+		c.Begin(2, func(i int) string { return placedService(fmt.Sprintf("geoip: %q", paths[i]), "GB") })
 		verifySays := func(text string) func() bool {
-			f.members[1].geoIP.Use(paths[1])
+			inside(c.Nodes[1]).geoIP.Use(paths[1])
 			return func() bool {
-				v, _ := f.members[0].own.Load().members.Verify(t.Context())
+				v, _ := inside(c.Nodes[0]).own.Load().members.Verify(t.Context())
 				return v.OK == (text == "") && strings.Contains(strings.Join(v.Problems, "\n"), text)
 			}
 		}
-		f.await("the missing file is reported", verifySays("n1: dns.geoip: open "+paths[1]))
+		c.Await("the missing file is reported", verifySays("n1: dns.geoip: open "+paths[1]))
 		writeGeoIP(t, paths[1], "81.0.0.0/8")
-		f.await("the difference is reported", verifySays("different GeoIP databases"))
+		c.Await("the difference is reported", verifySays("different GeoIP databases"))
 		paths[1] = paths[0]
-		f.await("all is well", verifySays(""))
+		c.Await("all is well", verifySays(""))
 	})
 }

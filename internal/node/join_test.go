@@ -13,61 +13,62 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 )
 
 // A bootstrap or a join that was interrupted anywhere can be repeated.
 func TestInterruptedJoin(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, 1, func(int) string { return oneService })
-	first := f.members[0]
+	c := nodetest.StartInRealTime(t, 1, func(int) string { return oneService })
+	first := c.Nodes[0]
 	issue := func() string {
-		token, err := first.own.Load().members.Token(t.Context(), api.TokenRequest{Role: "node"})
+		token, err := inside(first).own.Load().members.Token(t.Context(), api.TokenRequest{Role: "node"})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return token.Token
 	}
 	t.Run("join", func(t *testing.T) {
-		m := f.add()
-		if _, _, err := membership.Join(t.Context(), m.config(), issue(), false); err != nil {
+		m := c.Add()
+		if _, _, err := membership.Join(t.Context(), m.Config(), issue(), false); err != nil {
 			t.Fatal(err)
 		}
-		before, err := cluster.ReadIdentity(m.dir)
+		before, err := cluster.ReadIdentity(m.Dir)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := os.Remove(filepath.Join(m.dir, "identity.json")); err != nil {
+		if err := os.Remove(filepath.Join(m.Dir, "identity.json")); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := New(m.config(), quiet); err == nil || !strings.Contains(err.Error(), "rota cluster join") {
+		if _, err := New(m.Config(), quiet); err == nil || !strings.Contains(err.Error(), "rota cluster join") {
 			t.Errorf("credentials without identity: %v", err)
 		}
-		id, joined, err := membership.Join(t.Context(), m.config(), "the token was used", false)
+		id, joined, err := membership.Join(t.Context(), m.Config(), "the token was used", false)
 		if err != nil || !joined || id != before {
 			t.Errorf("%+v, %v, %v, want %+v", id, joined, err, before)
 		}
 	})
 	t.Run("bootstrap", func(t *testing.T) {
-		m := f.add()
-		if _, err := New(m.config(), quiet); err == nil || !strings.Contains(err.Error(), "rota cluster bootstrap") {
+		m := c.Add()
+		if _, err := New(m.Config(), quiet); err == nil || !strings.Contains(err.Error(), "rota cluster bootstrap") {
 			t.Errorf("nothing at all: %v", err)
 		}
-		if begun, err := membership.Bootstrap(t.Context(), m.config(), quiet); err != nil || !begun {
+		if begun, err := membership.Bootstrap(t.Context(), m.Config(), quiet); err != nil || !begun {
 			t.Fatal(begun, err)
 		}
-		before, _ := cluster.ReadIdentity(m.dir)
-		files := membership.CertificateFiles(m.dir)
+		before, _ := cluster.ReadIdentity(m.Dir)
+		files := membership.CertificateFiles(m.Dir)
 		for _, gone := range [][]string{nil, {files.Cert}, {files.Cert, files.Key, files.CA, files.CAKey}} {
 			for _, path := range gone {
 				if err := os.Remove(path); err != nil {
 					t.Fatal(err)
 				}
 			}
-			begun, err := membership.Bootstrap(t.Context(), m.config(), quiet)
+			begun, err := membership.Bootstrap(t.Context(), m.Config(), quiet)
 			if err != nil || begun != (gone != nil) {
 				t.Fatalf("without %v: %v, %v", gone, begun, err)
 			}
-			w, err := membership.NewNetwork(m.config(), nil, quiet)
+			w, err := membership.NewNetwork(m.Config(), nil, quiet)
 			if err != nil {
 				t.Fatalf("without %v: %v", gone, err)
 			}
@@ -78,33 +79,33 @@ func TestInterruptedJoin(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		if _, _, err := membership.Join(t.Context(), m.config(), issue(), false); err != nil {
+		if _, _, err := membership.Join(t.Context(), m.Config(), issue(), false); err != nil {
 			t.Errorf("a node of a cluster is left as it is: %v", err)
 		}
 		if err := os.Remove(files.Cert); err != nil {
 			t.Fatal(err)
 		}
-		if _, _, err := membership.Join(t.Context(), m.config(), issue(), false); err == nil || !strings.Contains(err.Error(), "empty data directory") {
+		if _, _, err := membership.Join(t.Context(), m.Config(), issue(), false); err == nil || !strings.Contains(err.Error(), "empty data directory") {
 			t.Errorf("what it decided would be lost: %v", err)
 		}
 	})
 	t.Run("a second cluster", func(t *testing.T) {
-		f.more = func(i int) string {
+		c.TextOf = func(i int) string {
 			if i == 0 {
 				return oneService
 			}
-			return oneService + fmt.Sprintf("cluster: {election: raft, listen: \"127.0.0.1:%d\", join: [\"127.0.0.1:1\", %q]}\n", f.members[i].port, first.own.Load().net.Address)
+			return oneService + fmt.Sprintf("cluster: {election: raft, listen: \"127.0.0.1:%d\", join: [\"127.0.0.1:1\", %q]}\n", c.Nodes[i].Port, inside(first).own.Load().net.Address)
 		}
-		m := f.add()
-		_, err := membership.Bootstrap(t.Context(), m.config(), quiet)
-		if err == nil || !strings.Contains(err.Error(), first.own.Load().net.Credentials.Identity().Cluster) {
+		m := c.Add()
+		_, err := membership.Bootstrap(t.Context(), m.Config(), quiet)
+		if err == nil || !strings.Contains(err.Error(), inside(first).own.Load().net.Credentials.Identity().Cluster) {
 			t.Errorf("a second cluster began: %v", err)
 		}
-		if _, err := cluster.ReadIdentity(m.dir); err == nil {
+		if _, err := cluster.ReadIdentity(m.Dir); err == nil {
 			t.Error("something was left behind")
 		}
-		first.end()
-		if begun, err := membership.Bootstrap(t.Context(), m.config(), quiet); err != nil || !begun {
+		first.End()
+		if begun, err := membership.Bootstrap(t.Context(), m.Config(), quiet); err != nil || !begun {
 			t.Errorf("nobody is there: %v, %v", begun, err)
 		}
 	})

@@ -71,14 +71,14 @@ func newLeaseMode(n *Node, cfg *config.Config) (_ mode, err error) {
 	m.trafficQueries = rate.NewLimiter(trafficQueriesPerSecond, trafficQueriesPerSecond)
 	lease := cfg.Cluster.Lease
 	if m.election, err = kube.NewElection(kube.ElectionOptions{
-		Client: n.environment.kubernetes, Namespace: lease.Namespace, Name: lease.Name, Timing: lease.LeaseTiming, Node: n.name,
+		Client: n.environment.Kubernetes, Namespace: lease.Namespace, Name: lease.Name, Timing: lease.LeaseTiming, Node: n.name,
 		Index: m.indexForStandbys, Unstored: m.unstoredVotes, Troubles: m.troublesForStandbys,
 		CanLead: func() bool { return m.whyCannotLead() == nil }, Log: m.log,
 	}); err != nil {
 		return nil, err
 	}
 	m.object = m.election.StateObject()
-	if m.link, err = standby.New(m.object, n.environment.network); err != nil {
+	if m.link, err = standby.New(m.object, n.environment.Network); err != nil {
 		return nil, err
 	}
 	m.follower = newFollower(m.log, lease.LeaseTiming, m.election.LastRenewal, func(s zonekeys.Sources) { n.keys.AddSources(s) })
@@ -219,7 +219,7 @@ func (m *leaseMode) openTerm(l *kube.Leadership, data map[string][]byte) (*lease
 	var first, last lifecycle.Parts
 	n.file.Between(func() {
 		var built *build.Built
-		if built, err = build.After(m.State(), n.current.config(), n.environment.backend); err == nil {
+		if built, err = build.After(m.State(), n.current.config(), n.environment.Backend); err == nil {
 			first, last, err = t.own.attach(built)
 		}
 	})

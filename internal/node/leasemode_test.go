@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -22,95 +21,16 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/kube/kubetest"
-	"github.com/rota-dns/rota/internal/nagios"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
-	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
-// oneStandby has the default timing of checks.
-const oneStandby = `dns: {listen: "127.0.0.1:53", zones: {lb.test: {ns: [ns.example.net], delegated: false}}}
-notify: [{type: webhook, url: "https://hooks.example.test"}]
-services:
-  www.lb.test: {endpoints: [192.0.2.1, {address: 192.0.2.2, priority: 2}], check: "tcp://{}:80", publish: dns}
-  db.lb.test: {endpoints: [192.0.2.1, {address: 192.0.2.2, priority: 2}], check: "tcp://{}:81", publish: dns, policy: {failback: manual}}
-`
-
-// failoverWithoutLeader is the time that docs/reference/decisions.md promises.
-const failoverWithoutLeader = 25 * time.Second
-
-// withReplicas runs a test with three replicas, of which the first one leads.
-func withReplicas(t *testing.T, text string, test func(t *testing.T, c *quickCluster)) {
-	t.Parallel()
-	dir := t.TempDir()
-	synctest.Test(t, func(t *testing.T) {
-		c := newQuickCluster(t, dir, text, nil, inMode(modeLease, 3))
-		time.Sleep(15 * time.Second)
-		test(t, c)
-	})
-}
-
-func (c *quickCluster) connectAPIServer(to kubetest.Connection) {
-	for _, m := range c.nodes {
-		m.setAPIServer(to)
-	}
-}
-
-// allAnswer checks the answers of all nodes that run, now and for some time.
-func (c *quickCluster) allAnswer(service, want string, lasting time.Duration) {
-	c.t.Helper()
-	for end := time.Now().Add(lasting); !time.Now().After(end); time.Sleep(250 * time.Millisecond) {
-		for _, m := range c.nodes {
-			if m.running.Load() != nil {
-				m.answers(service, want, 0)
-			}
-		}
-	}
-}
-
-// metric returns the sum of the series with a name.
-func (m *quickNode) metric(name string) float64 {
-	m.c.t.Helper()
-	all, err := m.Gather()
-	m.c.must(err)
-	sum, found := 0.0, false
-	for _, f := range all {
-		for _, x := range f.GetMetric() {
-			if f.GetName() == name {
-				sum, found = sum+x.GetGauge().GetValue()+x.GetCounter().GetValue(), true
-			}
-		}
-	}
-	if !found {
-		m.c.t.Errorf("%s has no %s", m.name, name)
-	}
-	return sum
-}
-
-func (m *quickNode) wantMetric(name string, want float64) {
-	m.c.t.Helper()
-	if got := m.metric(name); got != want {
-		m.c.t.Errorf("%s of %s is %v, want %v", name, m.name, got, want)
-	}
-}
-
-// wantNagios checks that the line of `rota status --nagios` matches a pattern.
-func (m *quickNode) wantNagios(pattern string) {
-	m.c.t.Helper()
-	var services struct{ Items []status.ServiceView }
-	m.c.must(m.request("GET services", nil, &services))
-	if _, line, _ := nagios.All(services.Items, m.problems()); !regexp.MustCompile(pattern).MatchString(line) {
-		m.c.t.Errorf("%s tells Nagios %q, want %s", m.name, line, pattern)
-	}
-}
-
 // notifiers returns the nodes that have sent a message.
-func (c *quickCluster) notifiers() string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func notifiers(c *nodetest.Cluster) string {
 	nodes := map[string]bool{}
-	for _, x := range c.messages {
+	for _, x := range c.Messages() {
 		nodes[x.Node] = true
 	}
 	return strings.Join(slices.Sorted(maps.Keys(nodes)), " ")
@@ -130,38 +50,38 @@ func TestReplicasDecideWithoutAPIServer(t *testing.T) {
 		"together with the holder": {kubetest.Silent, 0, true, "b c"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
-				c.setDialError(syscall.ETIMEDOUT, mainSite+":80")
+			nodetest.WithReplicas(t, nodetest.OneStandby, func(t *testing.T, c *nodetest.Cluster) {
+				c.SetDialError(syscall.ETIMEDOUT, nodetest.MainSite+":80")
 				time.Sleep(tt.diesBefore)
-				c.connectAPIServer(tt.apiServer)
-				running := c.nodes
+				c.ConnectAPIServer(tt.apiServer)
+				running := c.Nodes
 				if tt.holderDies {
-					c.nodes[0].kill()
+					c.Nodes[0].Kill()
 					running = running[1:]
 				}
-				time.Sleep(failoverWithoutLeader - tt.diesBefore)
-				c.allAnswer("www", standbySite, time.Minute)
+				time.Sleep(nodetest.FailoverWithoutLeader - tt.diesBefore)
+				c.WantAnswerOfAll("www", nodetest.StandbySite, time.Minute)
 				for _, m := range running {
-					m.wantNagios("WARNING for www.lb.test: 1 of 2 endpoints up; alone: .*API server.*the Lease rota/rota cannot be read")
-					m.wantMetric("rota_raft_has_leader", 0)
-					m.wantMetric("rota_raft_is_leader", 0)
-					m.wantMetric("rota_deciding_alone", 1)
-					_, err := m.send(http.MethodGet, "/readyz", "*/*", nil)
-					c.must(err)
+					m.WantNagios("WARNING for www.lb.test: 1 of 2 endpoints up; alone: .*API server.*the Lease rota/rota cannot be read")
+					m.WantMetric("rota_raft_has_leader", 0)
+					m.WantMetric("rota_raft_is_leader", 0)
+					m.WantMetric("rota_deciding_alone", 1)
+					_, err := m.Send(http.MethodGet, "/readyz", "*/*", nil)
+					c.Must(err)
 				}
-				if got := c.notifiers(); got != tt.notifiers {
+				if got := notifiers(c); got != tt.notifiers {
 					t.Errorf("messages come from %q, want %q", got, tt.notifiers)
 				}
 
-				c.connectAPIServer(kubetest.Connected)
-				c.allAnswer("www", standbySite, untilAgreed) // although the stored state has the dead address
-				c.nodes[0].start()
-				c.setStatus(rota.Up, mainSite+":80")
+				c.ConnectAPIServer(kubetest.Connected)
+				c.WantAnswerOfAll("www", nodetest.StandbySite, nodetest.UntilAgreed) // although the stored state has the dead address
+				c.Nodes[0].Start()
+				c.SetStatus(rota.Up, nodetest.MainSite+":80")
 				time.Sleep(2 * time.Minute)
-				c.agree("www", mainSite)
-				for _, m := range c.nodes {
-					if m.wantNagios("^2 of 2 services OK"); m != c.leader() {
-						m.wantMetric("rota_probe_targets", 0)
+				c.WantAgreement("www", nodetest.MainSite)
+				for _, m := range c.Nodes {
+					if m.WantNagios("^2 of 2 services OK"); m != c.Leader() {
+						m.WantMetric("rota_probe_targets", 0)
 					}
 				}
 			})
@@ -173,25 +93,25 @@ func TestReplicasDecideWithoutAPIServer(t *testing.T) {
 func TestStandbyNoticesThatItGetsNoDecisions(t *testing.T) {
 	testhelp.Long(t)
 	for name, tt := range map[string]struct {
-		fault func(holder, standby *quickNode)
+		fault func(holder, standby *nodetest.Node)
 		alone float64
 	}{
-		"its watch is dead":         {func(_, m *quickNode) { m.setAPIServer(kubetest.SilentWatches) }, 0},
-		"the holder may not store":  {func(m, _ *quickNode) { m.process.kubernetes.Intercept(kubetest.ForbidWrites("configmaps")) }, 1},
-		"the holder's disk is full": {func(m, _ *quickNode) { m.room.Store(1) }, 1},
+		"its watch is dead":         {func(_, m *nodetest.Node) { m.SetAPIServer(kubetest.SilentWatches) }, 0},
+		"the holder may not store":  {func(m, _ *nodetest.Node) { m.Process().Kubernetes.Intercept(kubetest.ForbidWrites("configmaps")) }, 1},
+		"the holder's disk is full": {func(m, _ *nodetest.Node) { m.Room.Store(1) }, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
-				tt.fault(c.nodes[0], c.nodes[1])
-				c.setStatus(rota.Down, mainSite)
-				time.Sleep(failoverWithoutLeader)
-				c.allAnswer("www", standbySite, time.Minute)
-				c.nodes[1].wantMetric("rota_deciding_alone", tt.alone)
-				if got := c.notifiers(); got != "a" {
+			nodetest.WithReplicas(t, nodetest.OneStandby, func(t *testing.T, c *nodetest.Cluster) {
+				tt.fault(c.Nodes[0], c.Nodes[1])
+				c.SetStatus(rota.Down, nodetest.MainSite)
+				time.Sleep(nodetest.FailoverWithoutLeader)
+				c.WantAnswerOfAll("www", nodetest.StandbySite, time.Minute)
+				c.Nodes[1].WantMetric("rota_deciding_alone", tt.alone)
+				if got := notifiers(c); got != "a" {
 					t.Errorf("messages come from %q", got)
 				}
-				c.order(1, "POST reload", nil)
-				c.nodes[0].kill() // a stop would report the fault
+				c.Order(1, "POST reload", nil)
+				c.Nodes[0].Kill() // a stop would report the fault
 			})
 		})
 	}
@@ -199,59 +119,59 @@ func TestStandbyNoticesThatItGetsNoDecisions(t *testing.T) {
 
 func TestHolderDecidesBeforeItsTermIsStored(t *testing.T) {
 	testhelp.Long(t)
-	withReplicas(t, faultsText, func(t *testing.T, c *quickCluster) {
-		m := c.nodes[0]
+	nodetest.WithReplicas(t, nodetest.FaultsText, func(t *testing.T, c *nodetest.Cluster) {
+		m := c.Nodes[0]
 		published := func() string {
-			got, _ := (&faultRun{quickCluster: c}).ask(&watchedAnswer{})
+			got, _ := (&faultRun{Cluster: c}).ask(&watchedAnswer{})
 			return strings.Join(got, " ")
 		}
-		c.await("the other DNS has the main site", func() bool { return published() == mainSite })
-		m.process.forbidStoring(true)
-		m.room.Store(diskFull) // the next event ends the term
-		c.setStatus(rota.Down, poolHost)
-		time.Sleep(failoverWithoutLeader)
-		c.setStatus(rota.Up, poolHost)
-		m.room.Store(0)
+		c.Await("the other DNS has the main site", func() bool { return published() == nodetest.MainSite })
+		m.Process().ForbidStoring(true)
+		m.Room.Store(nodetest.DiskFull) // the next event ends the term
+		c.SetStatus(rota.Down, nodetest.PoolHost)
+		time.Sleep(nodetest.FailoverWithoutLeader)
+		c.SetStatus(rota.Up, nodetest.PoolHost)
+		m.Room.Store(0)
 		time.Sleep(3 * time.Minute)
-		c.setStatus(rota.Down, mainSite)
-		time.Sleep(failoverWithoutLeader)
-		if c.allAnswer("www", standbySite, time.Minute); published() != mainSite {
+		c.SetStatus(rota.Down, nodetest.MainSite)
+		time.Sleep(nodetest.FailoverWithoutLeader)
+		if c.WantAnswerOfAll("www", nodetest.StandbySite, time.Minute); published() != nodetest.MainSite {
 			t.Error("it has published in a term that the next leader would use again")
 		}
-		m.process.forbidStoring(false)
-		c.await("the other DNS has the standby", func() bool { return published() == standbySite })
+		m.Process().ForbidStoring(false)
+		c.Await("the other DNS has the standby", func() bool { return published() == nodetest.StandbySite })
 	})
 }
 
 func TestFullDiskOfAReplicaIsReportedWhileItLasts(t *testing.T) {
-	withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
-		m := c.nodes[1]
-		m.room.Store(diskFull)
-		c.nodes[2].end()
-		c.nodes[0].end()
+	nodetest.WithReplicas(t, nodetest.OneStandby, func(t *testing.T, c *nodetest.Cluster) {
+		m := c.Nodes[1]
+		m.Room.Store(nodetest.DiskFull)
+		c.Nodes[2].End()
+		c.Nodes[0].End()
 		time.Sleep(5 * time.Second)
-		c.nodes[0].start()
+		c.Nodes[0].Start()
 		time.Sleep(time.Minute)
-		if got := fmt.Sprint(m.status().Trouble); !strings.Contains(got, "cannot be written to the data directory") || strings.Contains(got, "delete") {
+		if got := fmt.Sprint(m.Status().Trouble); !strings.Contains(got, "cannot be written to the data directory") || strings.Contains(got, "delete") {
 			t.Errorf("it says %s", got)
 		}
-		m.room.Store(0)
-		c.await("it is healthy", func() bool { return m.status().Healthy })
+		m.Room.Store(0)
+		c.Await("it is healthy", func() bool { return m.Status().Healthy })
 	})
 }
 
 func TestHangingDiskOfAReplicaIsReportedWhileItLasts(t *testing.T) {
-	withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
-		m := c.nodes[0]
-		m.room.Store(diskHangs)
-		_, _ = m.drain("db", false)
-		c.connectAPIServer(kubetest.Refused)
+	nodetest.WithReplicas(t, nodetest.OneStandby, func(t *testing.T, c *nodetest.Cluster) {
+		m := c.Nodes[0]
+		m.Room.Store(nodetest.DiskHangs)
+		_, _ = m.DrainMainSite("db", false)
+		c.ConnectAPIServer(kubetest.Refused)
 		time.Sleep(time.Minute)
-		m.setAPIServer(kubetest.Connected)
-		c.await("it names the disk", func() bool { return strings.Contains(fmt.Sprint(m.status().Trouble), errDiskHangs.Error()) })
-		c.connectAPIServer(kubetest.Connected)
-		m.room.Store(0)
-		c.await("it is healthy", func() bool { return m.status().Healthy })
+		m.SetAPIServer(kubetest.Connected)
+		c.Await("it names the disk", func() bool { return strings.Contains(fmt.Sprint(m.Status().Trouble), errDiskHangs.Error()) })
+		c.ConnectAPIServer(kubetest.Connected)
+		m.Room.Store(0)
+		c.Await("it is healthy", func() bool { return m.Status().Healthy })
 	})
 }
 
@@ -270,18 +190,18 @@ func TestFlappingHolderStepsDown(t *testing.T) {
 		"the API server is restarted": {fault: kubetest.Refused, pause: 5 * time.Second, all: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
-				holder := c.leader()
+			nodetest.WithReplicas(t, nodetest.OneStandby, func(t *testing.T, c *nodetest.Cluster) {
+				holder := c.Leader()
 				for range 4 {
-					if holder.setAPIServer(x.fault); x.all {
-						c.connectAPIServer(x.fault)
+					if holder.SetAPIServer(x.fault); x.all {
+						c.ConnectAPIServer(x.fault)
 					}
 					time.Sleep(6 * time.Second)
-					c.connectAPIServer(kubetest.Connected)
+					c.ConnectAPIServer(kubetest.Connected)
 					time.Sleep(x.pause)
 				}
-				c.await("a replica leads", func() bool { return c.leader() != nil })
-				if got := c.leader() != holder; got != x.stepsDown {
+				c.Await("a replica leads", func() bool { return c.Leader() != nil })
+				if got := c.Leader() != holder; got != x.stepsDown {
 					t.Errorf("another replica leads: %v", got)
 				}
 			})
@@ -291,13 +211,13 @@ func TestFlappingHolderStepsDown(t *testing.T) {
 
 func TestHolderStaysIfAllLinksFlap(t *testing.T) {
 	testhelp.Long(t)
-	withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
-		holder := c.leader()
-		for _, m := range slices.Repeat(c.nodes, 4) {
-			m.setAPIServer(kubetest.Refused)
+	nodetest.WithReplicas(t, nodetest.OneStandby, func(t *testing.T, c *nodetest.Cluster) {
+		holder := c.Leader()
+		for _, m := range slices.Repeat(c.Nodes, 4) {
+			m.SetAPIServer(kubetest.Refused)
 			time.Sleep(6 * time.Second)
-			m.setAPIServer(kubetest.Connected)
-			if time.Sleep(6 * time.Second); c.leader() != holder {
+			m.SetAPIServer(kubetest.Connected)
+			if time.Sleep(6 * time.Second); c.Leader() != holder {
 				t.Fatal("the holder has stepped down")
 			}
 		}
@@ -306,32 +226,32 @@ func TestHolderStaysIfAllLinksFlap(t *testing.T) {
 
 func TestNewHolderWithHangingDisk(t *testing.T) {
 	testhelp.Long(t)
-	for name, then := range map[string]func(c *quickCluster, m *quickNode){
-		"stops": func(_ *quickCluster, m *quickNode) { m.end() },
-		"stops during a reload": func(_ *quickCluster, m *quickNode) {
-			m.process.hangUp()
+	for name, then := range map[string]func(c *nodetest.Cluster, m *nodetest.Node){
+		"stops": func(_ *nodetest.Cluster, m *nodetest.Node) { m.End() },
+		"stops during a reload": func(_ *nodetest.Cluster, m *nodetest.Node) {
+			m.Process().HangUp()
 			time.Sleep(time.Second)
-			m.end()
+			m.End()
 		},
-		"leaves the Lease to another": func(c *quickCluster, _ *quickNode) {
-			c.nodes[0].start()
-			c.await("the other leads", func() bool { return c.leader() == c.nodes[0] })
+		"leaves the Lease to another": func(c *nodetest.Cluster, _ *nodetest.Node) {
+			c.Nodes[0].Start()
+			c.Await("the other leads", func() bool { return c.Leader() == c.Nodes[0] })
 		},
-		"leads when its disk works": func(c *quickCluster, m *quickNode) {
+		"leads when its disk works": func(c *nodetest.Cluster, m *nodetest.Node) {
 			time.Sleep(2 * maxOpenTime)
-			m.room.Store(0)
-			c.await("it leads", func() bool { return c.leader() == m && m.status().Healthy })
+			m.Room.Store(0)
+			c.Await("it leads", func() bool { return c.Leader() == m && m.Status().Healthy })
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withReplicas(t, oneStandby, func(_ *testing.T, c *quickCluster) {
-				m := c.nodes[1]
-				m.room.Store(diskHangs)
-				c.nodes[2].end()
-				c.nodes[0].end()
+			nodetest.WithReplicas(t, nodetest.OneStandby, func(_ *testing.T, c *nodetest.Cluster) {
+				m := c.Nodes[1]
+				m.Room.Store(nodetest.DiskHangs)
+				c.Nodes[2].End()
+				c.Nodes[0].End()
 				time.Sleep(5 * time.Second)
 				then(c, m)
-				m.room.Store(0)
+				m.Room.Store(0)
 				time.Sleep(time.Minute)
 			})
 		})
@@ -340,26 +260,26 @@ func TestNewHolderWithHangingDisk(t *testing.T) {
 
 // Only the holder has probed, so the standbys begin anew. The worst moment is just before its verdict.
 func TestHolderIsLostWhileItsProbesFail(t *testing.T) {
-	for name, fault := range map[string]func(c *quickCluster){
-		"holder crashes":       func(c *quickCluster) { c.leader().kill() },
-		"API server is silent": func(c *quickCluster) { c.connectAPIServer(kubetest.Silent) },
-		"all crash and start": func(c *quickCluster) {
-			for _, m := range c.nodes {
-				m.kill()
-				m.start()
+	for name, fault := range map[string]func(c *nodetest.Cluster){
+		"holder crashes":       func(c *nodetest.Cluster) { c.Leader().Kill() },
+		"API server is silent": func(c *nodetest.Cluster) { c.ConnectAPIServer(kubetest.Silent) },
+		"all crash and start": func(c *nodetest.Cluster) {
+			for _, m := range c.Nodes {
+				m.Kill()
+				m.Start()
 			}
 		},
 	} {
 		for phase := range 5 { // of the interval of the check
 			t.Run(fmt.Sprint(name, "/", phase), func(t *testing.T) {
-				withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
+				nodetest.WithReplicas(t, nodetest.OneStandby, func(t *testing.T, c *nodetest.Cluster) {
 					const faultAfter = 12 * time.Second
 					time.Sleep(time.Duration(2*phase) * time.Second)
-					c.setDialError(syscall.ETIMEDOUT, mainSite+":80")
+					c.SetDialError(syscall.ETIMEDOUT, nodetest.MainSite+":80")
 					time.Sleep(faultAfter)
 					fault(c)
-					time.Sleep(failoverWithoutLeader - faultAfter)
-					c.allAnswer("www", standbySite, 0)
+					time.Sleep(nodetest.FailoverWithoutLeader - faultAfter)
+					c.WantAnswerOfAll("www", nodetest.StandbySite, 0)
 				})
 			})
 		}
@@ -368,20 +288,20 @@ func TestHolderIsLostWhileItsProbesFail(t *testing.T) {
 
 func TestStandbyProbesOnlyWhileRenewalsAreLate(t *testing.T) {
 	testhelp.Long(t)
-	withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
-		m := c.nodes[2]
+	nodetest.WithReplicas(t, nodetest.OneStandby, func(t *testing.T, c *nodetest.Cluster) {
+		m := c.Nodes[2]
 		probes := func(targets float64, seconds int) {
 			t.Helper()
 			for range seconds {
-				m.wantMetric("rota_probe_targets", targets)
+				m.WantMetric("rota_probe_targets", targets)
 				time.Sleep(time.Second)
 			}
 		}
 		probes(0, 20)
 		for range 5 {
-			m.setAPIServer(kubetest.Refused)
+			m.SetAPIServer(kubetest.Refused)
 			time.Sleep(3500 * time.Millisecond)
-			m.setAPIServer(kubetest.Connected)
+			m.SetAPIServer(kubetest.Connected)
 			probes(4, 5)
 		}
 		time.Sleep(keepProbingFor)
@@ -391,86 +311,86 @@ func TestStandbyProbesOnlyWhileRenewalsAreLate(t *testing.T) {
 
 func TestOrderHereAtAStandby(t *testing.T) {
 	testhelp.Long(t)
-	withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
-		m := c.nodes[2]
-		c.connectAPIServer(kubetest.Refused)
-		c.await("nobody leads", func() bool { return c.leader() == nil })
-		c.setStatus(rota.Down, mainSite)
-		time.Sleep(failoverWithoutLeader)
-		c.allAnswer("db", mainSite, 0) // it waits for a person
-		if _, err := m.drain("db", false); !strings.Contains(fmt.Sprint(err), "--here") {
+	nodetest.WithReplicas(t, nodetest.OneStandby, func(t *testing.T, c *nodetest.Cluster) {
+		m := c.Nodes[2]
+		c.ConnectAPIServer(kubetest.Refused)
+		c.Await("nobody leads", func() bool { return c.Leader() == nil })
+		c.SetStatus(rota.Down, nodetest.MainSite)
+		time.Sleep(nodetest.FailoverWithoutLeader)
+		c.WantAnswerOfAll("db", nodetest.MainSite, 0) // it waits for a person
+		if _, err := m.DrainMainSite("db", false); !strings.Contains(fmt.Sprint(err), "--here") {
 			t.Errorf("without --here: %v", err)
 		}
-		if err := m.running.Load().mode.leader().Append(t.Context(), new(state.Update)); !strings.Contains(fmt.Sprint(err), "no replica holds the Lease") {
+		if err := inside(m).mode.leader().Append(t.Context(), new(state.Update)); !strings.Contains(fmt.Sprint(err), "no replica holds the Lease") {
 			t.Errorf("a dynamic update: %v", err)
 		}
-		if r, err := m.drain("db", true); err != nil || r.Local == nil || r.Local.NotStored != "" {
+		if r, err := m.DrainMainSite("db", true); err != nil || r.Local == nil || r.Local.NotStored != "" {
 			t.Fatalf("with --here: %+v, %v", r.Local, err)
 		}
-		m.answers("db", standbySite, 0)
+		m.WantAnswer("db", nodetest.StandbySite, 0)
 
-		m.kill()
-		m.start()
+		m.Kill()
+		m.Start()
 		time.Sleep(storedCopyDelay)
-		m.answers("www", standbySite, 0)
-		c.setStatus(rota.Up, mainSite)
-		m.answers("db", standbySite, 30*time.Second)
+		m.WantAnswer("www", nodetest.StandbySite, 0)
+		c.SetStatus(rota.Up, nodetest.MainSite)
+		m.WantAnswer("db", nodetest.StandbySite, 30*time.Second)
 
-		c.nodes[0].setAPIServer(kubetest.Connected)
-		c.await("a replica leads", func() bool { return c.leader() != nil })
-		c.connectAPIServer(kubetest.Connected)
-		m.answers("db", standbySite, untilAgreed)
-		c.agree("db", standbySite)
+		c.Nodes[0].SetAPIServer(kubetest.Connected)
+		c.Await("a replica leads", func() bool { return c.Leader() != nil })
+		c.ConnectAPIServer(kubetest.Connected)
+		m.WantAnswer("db", nodetest.StandbySite, nodetest.UntilAgreed)
+		c.WantAgreement("db", nodetest.StandbySite)
 	})
 }
 
 // A holder does not notice that its watch is silent, because it needs no events from it.
 func TestCopyOfTheStoredStateNeedsNoWatch(t *testing.T) {
-	withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
-		m := c.leader()
-		m.setAPIServer(kubetest.SilentWatches)
-		_, err := m.drain("www", false)
-		c.must(err)
+	nodetest.WithReplicas(t, nodetest.OneStandby, func(t *testing.T, c *nodetest.Cluster) {
+		m := c.Leader()
+		m.SetAPIServer(kubetest.SilentWatches)
+		_, err := m.DrainMainSite("www", false)
+		c.Must(err)
 		time.Sleep(2 * storedCopyDelay)
 
-		m.setAPIServer(kubetest.Refused)
-		m.kill()
-		m.start()
+		m.SetAPIServer(kubetest.Refused)
+		m.Kill()
+		m.Start()
 		time.Sleep(storedCopyDelay)
-		m.answers("www", standbySite, 0)
+		m.WantAnswer("www", nodetest.StandbySite, 0)
 	})
 }
 
 // The standby has not noticed the fault yet, and reaches the holder.
 func TestOrderHereCountsAtTheStandbyThatGotIt(t *testing.T) {
-	for name, fault := range map[string]func(holder *quickNode){
-		"no fault":               func(*quickNode) {},
-		"API server refuses":     func(m *quickNode) { m.setAPIServer(kubetest.Refused) },
-		"API server is silent":   func(m *quickNode) { m.setAPIServer(kubetest.Silent) },
-		"state cannot be stored": func(m *quickNode) { m.process.forbidStoring(true) },
+	for name, fault := range map[string]func(holder *nodetest.Node){
+		"no fault":               func(*nodetest.Node) {},
+		"API server refuses":     func(m *nodetest.Node) { m.SetAPIServer(kubetest.Refused) },
+		"API server is silent":   func(m *nodetest.Node) { m.SetAPIServer(kubetest.Silent) },
+		"state cannot be stored": func(m *nodetest.Node) { m.Process().ForbidStoring(true) },
 	} {
-		for verb, want := range map[string]string{"drain": standbySite, "ready": mainSite} {
+		for verb, want := range map[string]string{"drain": nodetest.StandbySite, "ready": nodetest.MainSite} {
 			t.Run(name+"/"+verb, func(t *testing.T) {
-				withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
-					m := c.nodes[2]
+				nodetest.WithReplicas(t, nodetest.OneStandby, func(t *testing.T, c *nodetest.Cluster) {
+					m := c.Nodes[2]
 					if verb == "drain" {
-						fault(c.leader())
+						fault(c.Leader())
 					}
-					reply, err := m.drain("www", true)
-					if c.must(err); verb == "ready" {
-						fault(c.leader())
-						c.must(m.request("DELETE overrides?match=www.lb.test&here=true", nil, &reply))
+					reply, err := m.DrainMainSite("www", true)
+					if c.Must(err); verb == "ready" {
+						fault(c.Leader())
+						c.Must(m.Request("DELETE overrides?match=www.lb.test&here=true", nil, &reply))
 					}
-					if l := reply.Local; (l == nil) != (name == "no fault") || l != nil && l.Node != m.name {
+					if l := reply.Local; (l == nil) != (name == "no fault") || l != nil && l.Node != m.Name {
 						t.Errorf("it counts only at %+v", l)
 					}
-					m.answers("www", want, untilAgreed)
-					for _, x := range c.nodes {
-						x.reconnect()
-						x.process.forbidStoring(false)
+					m.WantAnswer("www", want, nodetest.UntilAgreed)
+					for _, x := range c.Nodes {
+						x.Reconnect()
+						x.Process().ForbidStoring(false)
 					}
-					m.answers("www", want, untilAgreed)
-					c.agree("www", want)
+					m.WantAnswer("www", want, nodetest.UntilAgreed)
+					c.WantAgreement("www", want)
 				})
 			})
 		}
@@ -480,108 +400,106 @@ func TestOrderHereCountsAtTheStandbyThatGotIt(t *testing.T) {
 // The holder's log takes the order, and loses it with the Lease.
 func TestOrderHereOutlivesTheLease(t *testing.T) {
 	testhelp.Long(t)
-	withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
-		c.connectAPIServer(kubetest.Refused)
-		if r, err := c.nodes[0].drain("db", true); err != nil || r.Local == nil {
+	nodetest.WithReplicas(t, nodetest.OneStandby, func(t *testing.T, c *nodetest.Cluster) {
+		c.ConnectAPIServer(kubetest.Refused)
+		if r, err := c.Nodes[0].DrainMainSite("db", true); err != nil || r.Local == nil {
 			t.Fatalf("%+v, %v", r.Local, err)
 		}
-		c.nodes[0].answers("db", standbySite, time.Minute)
-		if got := c.notifiers(); got != "a b c" {
+		c.Nodes[0].WantAnswer("db", nodetest.StandbySite, time.Minute)
+		if got := notifiers(c); got != "a b c" {
 			t.Errorf("messages come from %q, although the answers of the replicas differ", got)
 		}
-		c.nodes[1].setAPIServer(kubetest.Connected)
-		c.await("another replica leads", func() bool { return c.leader() != nil })
-		c.connectAPIServer(kubetest.Connected)
-		c.nodes[0].answers("db", standbySite, untilAgreed)
-		c.agree("db", standbySite)
+		c.Nodes[1].SetAPIServer(kubetest.Connected)
+		c.Await("another replica leads", func() bool { return c.Leader() != nil })
+		c.ConnectAPIServer(kubetest.Connected)
+		c.Nodes[0].WantAnswer("db", nodetest.StandbySite, nodetest.UntilAgreed)
+		c.WantAgreement("db", nodetest.StandbySite)
 	})
 }
 
 func TestFrozenReplicaKeepsItsAnswersAfterARestart(t *testing.T) {
-	withReplicas(t, oneStandby, func(_ *testing.T, c *quickCluster) {
-		m := c.nodes[1]
-		c.order(1, "POST freeze", map[string]any{"here": true, "reason": "a test"})
-		m.kill()
-		m.start()
+	nodetest.WithReplicas(t, nodetest.OneStandby, func(_ *testing.T, c *nodetest.Cluster) {
+		m := c.Nodes[1]
+		c.Order(1, "POST freeze", map[string]any{"here": true, "reason": "a test"})
+		m.Kill()
+		m.Start()
 		time.Sleep(time.Second)
-		c.setStatus(rota.Down, mainSite)
-		m.answers("www", mainSite, time.Minute)
-		c.nodes[2].answers("www", standbySite, 0)
+		c.SetStatus(rota.Down, nodetest.MainSite)
+		m.WantAnswer("www", nodetest.MainSite, time.Minute)
+		c.Nodes[2].WantAnswer("www", nodetest.StandbySite, 0)
 	})
 }
 
 // Its alerts would lack the id of the cluster, so nobody could resolve them.
 func TestReplicaWithoutAStateTellsNobody(t *testing.T) {
 	testhelp.Long(t)
-	withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
-		m := c.add()
-		m.setAPIServer(kubetest.Refused)
-		m.start()
+	nodetest.WithReplicas(t, nodetest.OneStandby, func(t *testing.T, c *nodetest.Cluster) {
+		m := c.Add()
+		m.SetAPIServer(kubetest.Refused)
+		m.Start()
 		time.Sleep(2 * time.Minute)
-		if got, err := m.resolve("www.lb.test"); err == nil || c.notifiers() != "" {
-			t.Errorf("it answers %v, and messages come from %q", got, c.notifiers())
+		if got, err := m.Resolve("www.lb.test"); err == nil || notifiers(c) != "" {
+			t.Errorf("it answers %v, and messages come from %q", got, notifiers(c))
 		}
 	})
 }
 
 // What a standby alone has found counts only until the leader confirms the opposite.
 func TestStandbyReturnsToTheLeadersVerdict(t *testing.T) {
-	withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
-		m := c.nodes[1]
-		m.setAPIServer(kubetest.Silent)
-		c.setStatus(rota.Down, "b "+mainSite)
-		c.nodes[2].answers("www", mainSite, time.Minute)
-		m.answers("www", standbySite, 0)
-		if got := c.notifiers(); got != "b" {
+	nodetest.WithReplicas(t, nodetest.OneStandby, func(t *testing.T, c *nodetest.Cluster) {
+		m := c.Nodes[1]
+		m.SetAPIServer(kubetest.Silent)
+		c.SetStatus(rota.Down, "b "+nodetest.MainSite)
+		c.Nodes[2].WantAnswer("www", nodetest.MainSite, time.Minute)
+		m.WantAnswer("www", nodetest.StandbySite, 0)
+		if got := notifiers(c); got != "b" {
 			t.Errorf("messages come from %q", got)
 		}
-		m.setAPIServer(kubetest.Connected)
-		time.Sleep(untilAgreed)
-		c.agree("www", mainSite)
+		m.SetAPIServer(kubetest.Connected)
+		time.Sleep(nodetest.UntilAgreed)
+		c.WantAgreement("www", nodetest.MainSite)
 	})
 }
 
 func TestChangeOfHolderTellsNobody(t *testing.T) {
 	testhelp.Long(t)
-	withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
-		for _, end := range []func(*quickNode){(*quickNode).end, (*quickNode).kill, (*quickNode).end} {
-			m := c.leader()
+	nodetest.WithReplicas(t, nodetest.OneStandby, func(t *testing.T, c *nodetest.Cluster) {
+		for _, end := range []func(*nodetest.Node){(*nodetest.Node).End, (*nodetest.Node).Kill, (*nodetest.Node).End} {
+			m := c.Leader()
 			end(m)
-			c.allAnswer("www", mainSite, time.Minute)
-			m.start()
+			c.WantAnswerOfAll("www", nodetest.MainSite, time.Minute)
+			m.Start()
 		}
-		if got := c.notifiers(); got != "" {
+		if got := notifiers(c); got != "" {
 			t.Errorf("messages come from %q", got)
 		}
 	})
 }
 
 func TestEveryNodeHasTheSameParts(t *testing.T) {
-	for mode, size := range map[quickMode]int{modeAlone: 1, modeRaft: 2, modeLease: 2} {
+	for mode, size := range map[nodetest.Mode]int{nodetest.Alone: 1, nodetest.Raft: 2, nodetest.Lease: 2} {
 		t.Run(string(mode), func(t *testing.T) {
 			dir := t.TempDir()
 			synctest.Test(t, func(t *testing.T) {
-				c := newQuickCluster(t, dir, oneStandby, nil, inMode(mode, size))
+				c := nodetest.Start(t, dir, nodetest.OneStandby, nodetest.InMode(mode, size))
 				time.Sleep(15 * time.Second)
-				c.mu.Lock()
-				c.text += "mistake: 1\n"
-				c.mu.Unlock()
-				for _, m := range slices.Backward(c.nodes) {
-					m.answers("www", mainSite, 0)
+				c.SetText(c.Text() + "mistake: 1\n")
+				for _, m := range slices.Backward(c.Nodes) {
+					m.WantAnswer("www", nodetest.MainSite, 0)
 					synctest.Wait()
-					before := m.metric("rota_dns_responses_total")
-					m.answers("www", mainSite, 0)
-					if synctest.Wait(); m.metric("rota_dns_responses_total") <= before {
-						t.Errorf("%s does not count its answers", m.name)
+					before := m.Metric("rota_dns_responses_total")
+					m.WantAnswer("www", nodetest.MainSite, 0)
+					if synctest.Wait(); m.Metric("rota_dns_responses_total") <= before {
+						t.Errorf("%s does not count its answers", m.Name)
 					}
-					if m.running.Load().reload(t.Context(), "the file changed") == nil {
+					if inside(m).reload(t.Context(), "the file changed") == nil {
 						t.Error("a wrong file is in force")
 					}
-					m.wantMetric("rota_config_last_reload_successful", 0)
-					m.wantNagios("WARNING.*configuration file is not in force")
+					m.WantMetric("rota_config_last_reload_successful", 0)
+					m.WantNagios("WARNING.*configuration file is not in force")
 					for _, path := range []string{"/", "/cluster", "/events", "/services/www.lb.test"} {
-						if page, err := m.send(http.MethodGet, path, "text/html", nil); !bytes.Contains(page, []byte("shown by "+m.name)) {
-							t.Errorf("%s at %s: %v", path, m.name, err)
+						if page, err := m.Send(http.MethodGet, path, "text/html", nil); !bytes.Contains(page, []byte("shown by "+m.Name)) {
+							t.Errorf("%s at %s: %v", path, m.Name, err)
 						}
 					}
 				}
@@ -591,17 +509,17 @@ func TestEveryNodeHasTheSameParts(t *testing.T) {
 }
 
 func TestReplicasWithoutServices(t *testing.T) {
-	zone, services, _ := strings.Cut(oneStandby, "services:")
-	withReplicas(t, zone+"services: {}", func(t *testing.T, c *quickCluster) {
+	zone, services, _ := strings.Cut(nodetest.OneStandby, "services:")
+	nodetest.WithReplicas(t, zone+"services: {}", func(t *testing.T, c *nodetest.Cluster) {
 		for _, edit := range []struct {
 			old, text string
 			want      int
 		}{{"", "", dns.RcodeNameError}, {"services: {}", "services:" + services, dns.RcodeSuccess}, {services, " {}", dns.RcodeNameError}} {
-			c.edit(edit.old, edit.text)
+			c.Edit(edit.old, edit.text)
 			time.Sleep(5 * time.Second)
-			for _, m := range c.nodes {
-				if a, err := m.query(new(dns.Msg).SetQuestion("www.lb.test.", dns.TypeA)); err != nil || a.Rcode != edit.want {
-					t.Errorf("%s with %q: %v, %v", m.name, edit.text, a, err)
+			for _, m := range c.Nodes {
+				if a, err := m.Query(new(dns.Msg).SetQuestion("www.lb.test.", dns.TypeA)); err != nil || a.Rcode != edit.want {
+					t.Errorf("%s with %q: %v, %v", m.Name, edit.text, a, err)
 				}
 			}
 		}
@@ -632,12 +550,12 @@ func TestNextPodHasTheKeysThatSign(t *testing.T) {
 				}
 			}
 			with := func(dnssec string) string {
-				return strings.Replace(oneStandby, "delegated: false", "delegated: false"+strings.ReplaceAll(dnssec, "DIR", dir), 1)
+				return strings.Replace(nodetest.OneStandby, "delegated: false", "delegated: false"+strings.ReplaceAll(dnssec, "DIR", dir), 1)
 			}
-			withReplicas(t, with(old), func(t *testing.T, c *quickCluster) {
-				signers := func(m *quickNode) (tags []uint16) {
-					a, err := m.query(new(dns.Msg).SetQuestion("www.lb.test.", dns.TypeA).SetEdns0(1232, true))
-					c.must(err)
+			nodetest.WithReplicas(t, with(old), func(t *testing.T, c *nodetest.Cluster) {
+				signers := func(m *nodetest.Node) (tags []uint16) {
+					a, err := m.Query(new(dns.Msg).SetQuestion("www.lb.test.", dns.TypeA).SetEdns0(1232, true))
+					c.Must(err)
 					for _, rr := range a.Answer {
 						if sig, ok := rr.(*dns.RRSIG); ok {
 							tags = append(tags, sig.KeyTag)
@@ -645,34 +563,34 @@ func TestNextPodHasTheKeysThatSign(t *testing.T) {
 					}
 					return tags
 				}
-				first := signers(c.nodes[0])[0]
+				first := signers(c.Nodes[0])[0]
 				if tt.change != nil {
-					c.must(errors.Join(os.Link(dir+"/old", dir+"/copy"), tt.change(dir)))
+					c.Must(errors.Join(os.Link(dir+"/old", dir+"/copy"), tt.change(dir)))
 				}
-				c.edit(with(old), with(tt.dnssec))
-				err := c.leader().reload()
+				c.Edit(with(old), with(tt.dnssec))
+				err := c.Leader().Reload()
 				if refused := strings.Contains(fmt.Sprint(err), "a new pod would not find"); refused != tt.refused {
 					t.Fatalf("the reload says: %v", err)
 				} else if refused {
-					standby := c.nodes[1]
-					_ = standby.running.Load().reload(t.Context(), "the file changed")
-					standby.wantMetric("rota_config_last_reload_successful", 0)
-					c.must(os.Rename(dir+"/copy", dir+"/old"))
-					c.edit("www.lb.test", "web.lb.test") // reaches only the leader
+					standby := c.Nodes[1]
+					_ = inside(standby).reload(t.Context(), "the file changed")
+					standby.WantMetric("rota_config_last_reload_successful", 0)
+					c.Must(os.Rename(dir+"/copy", dir+"/old"))
+					c.Edit("www.lb.test", "web.lb.test") // reaches only the leader
 					time.Sleep(5 * time.Second)
-					standby.wantMetric("rota_config_last_reload_successful", 1)
+					standby.WantMetric("rota_config_last_reload_successful", 1)
 					return
 				}
 				for range 2 { // the second pods learn it from pods that have only learnt it
-					c.end()
-					for _, m := range c.nodes {
-						c.must(os.RemoveAll(m.dir))
-						m.start()
+					c.End()
+					for _, m := range c.Nodes {
+						c.Must(os.RemoveAll(m.Dir))
+						m.Start()
 					}
 					time.Sleep(15 * time.Second)
-					for _, m := range c.nodes {
+					for _, m := range c.Nodes {
 						if got := signers(m); !slices.Contains(got, first) {
-							t.Fatalf("%s signs with %v, want %d", m.name, got, first)
+							t.Fatalf("%s signs with %v, want %d", m.Name, got, first)
 						}
 					}
 				}

@@ -8,12 +8,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
-	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/leader"
@@ -23,116 +22,58 @@ import (
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
-const (
-	mainSite, standbySite = "192.0.2.1", "192.0.2.2"
-	twoSites              = `dns: {listen: "127.0.0.1:53", zones: {lb.test: {ns: [ns.example.net], delegated: false}}}
-notify: [{type: webhook, url: "https://hooks.example.test"}]
-defaults: {interval: 1s, timeout: 1s, fall: 1, rise: 1}
-services:
-  www.lb.test: {endpoints: [192.0.2.1, {address: 192.0.2.2, priority: 2}], check: "tcp://{}:80", publish: dns}
-  db.lb.test: {endpoints: [192.0.2.1, {address: 192.0.2.2, priority: 2}], check: "tcp://{}:81", publish: dns, policy: {failback: manual}}
-  other.example.test: {endpoints: [192.0.2.1, {address: 192.0.2.2, priority: 2}], check: "tcp://{}:82", publish: bind}
-`
-	untilAlone  = leader.LocalAfter + 2*time.Second
-	untilAgreed = 75 * time.Second // an election, and the time that leader.Local gives the other vantages for new probes
-)
-
-// inTwoSites runs a test with so many nodes. last is the one at the standby site.
-func inTwoSites(t *testing.T, nodes int, test func(t *testing.T, c *quickCluster, last *quickNode)) {
-	t.Parallel()
-	dir := t.TempDir()
-	synctest.Test(t, func(t *testing.T) {
-		c := newQuickCluster(t, dir, twoSites, nil, inMode(modeRaft, nodes))
-		time.Sleep(15 * time.Second)
-		c.agree("www", mainSite)
-		test(t, c, c.nodes[nodes-1])
-	})
-}
-
-// answers checks the answer of a node now, and for some time.
-func (m *quickNode) answers(service, want string, lasting time.Duration) {
-	m.c.t.Helper()
-	for begun := time.Now(); ; time.Sleep(100 * time.Millisecond) {
-		if got, err := m.resolve(service + ".lb.test"); fmt.Sprint(got) != "["+want+"]" {
-			m.c.t.Fatalf("after %v, %s answers %v for %s, want %s; error: %v", time.Since(begun), m.name, got, service, want, err)
-		}
-		if time.Since(begun) >= lasting {
-			return
-		}
-	}
-}
-
-// agree checks that all nodes have an answer in the committed state, and nothing of their own.
-func (c *quickCluster) agree(service, want string) {
-	c.t.Helper()
-	for _, m := range c.nodes {
-		m.answers(service, want, 0)
-		var d storedDecisions
-		if err := lifecycle.ReadJSON(filepath.Join(m.dir, localFileName), &d); err != nil || len(d.Verdicts)+len(d.Orders) > 0 || !m.status().AloneSince.IsZero() {
-			c.t.Fatalf("%s still decides alone; its file: %+v, %v", m.name, d, err)
-		}
-	}
-}
-
-func (m *quickNode) drain(service string, here bool) (r api.OverrideReply, err error) {
-	err = m.request("POST overrides", api.OverrideRequest{Match: service + ".lb.test/" + mainSite, Action: "drain", Reason: "a test", Here: here}, &r)
-	return r, err
-}
-
 func TestLastNodeDecidesAlone(t *testing.T) {
-	inTwoSites(t, 3, func(t *testing.T, c *quickCluster, last *quickNode) {
-		c.nodes[0].cutOff()
-		c.nodes[1].cutOff()
-		c.setStatus(rota.Down, "c "+mainSite)
-		last.answers("www", mainSite, leader.LocalAfter-time.Second)
-		c.nodes[0].end()
-		c.nodes[1].end()
+	nodetest.InTwoSites(t, 3, func(t *testing.T, c *nodetest.Cluster, last *nodetest.Node) {
+		c.Nodes[0].CutOff()
+		c.Nodes[1].CutOff()
+		c.SetStatus(rota.Down, "c "+nodetest.MainSite)
+		last.WantAnswer("www", nodetest.MainSite, leader.LocalAfter-time.Second)
+		c.Nodes[0].End()
+		c.Nodes[1].End()
 		time.Sleep(2 * time.Second)
-		last.answers("www", standbySite, time.Minute)
-		last.answers("db", mainSite, 0)
+		last.WantAnswer("www", nodetest.StandbySite, time.Minute)
+		last.WantAnswer("db", nodetest.MainSite, 0)
 
-		n := last.running.Load()
+		n := inside(last)
 		problems, _ := n.api.Reader.Problems(t.Context(), nil)
 		changes, _ := n.api.Reader.Changes(t.Context(), &api.LimitInput{Limit: 1})
-		replayed, err := n.replay(api.ReplayQuery{Since: c.begun, Until: time.Now()})
-		c.mu.Lock()
-		said := fmt.Sprint(problems.Items, changes.Items, replayed.Notes, err, c.told)
-		c.mu.Unlock()
+		replayed, err := n.replay(api.ReplayQuery{Since: c.Begun, Until: time.Now()})
+		said := fmt.Sprint(problems.Items, changes.Items, replayed.Notes, err, c.Told())
 		for _, want := range []string{"c decides alone for", "rota failover db.lb.test --here", "only a leader writes to bind", "decided by c alone", "changed answers alone", "[c: "} {
 			if !strings.Contains(said, want) {
 				t.Errorf("%q is missing in %s", want, said)
 			}
 		}
 
-		c.setStatus(rota.Unknown, "c "+mainSite, "c "+standbySite) // no probe has ended yet
-		last.end()
-		last.start()
-		last.answers("www", standbySite, 10*time.Second)
+		c.SetStatus(rota.Unknown, "c "+nodetest.MainSite, "c "+nodetest.StandbySite) // no probe has ended yet
+		last.End()
+		last.Start()
+		last.WantAnswer("www", nodetest.StandbySite, 10*time.Second)
 
-		c.setStatus(rota.Unknown, mainSite)
-		c.net.RepairAll()
-		c.nodes[0].start()
-		c.nodes[1].start()
-		last.answers("www", standbySite, untilAgreed) // the leader has only its old verdict
-		c.setStatus(rota.Down, mainSite)
-		last.answers("www", standbySite, 5*time.Second)
-		c.agree("www", standbySite)
+		c.SetStatus(rota.Unknown, nodetest.MainSite)
+		c.Net.RepairAll()
+		c.Nodes[0].Start()
+		c.Nodes[1].Start()
+		last.WantAnswer("www", nodetest.StandbySite, nodetest.UntilAgreed) // the leader has only its old verdict
+		c.SetStatus(rota.Down, nodetest.MainSite)
+		last.WantAnswer("www", nodetest.StandbySite, 5*time.Second)
+		c.WantAgreement("www", nodetest.StandbySite)
 	})
 }
 
 func TestLeaderOverrulesNodeThatWasCutOff(t *testing.T) {
 	testhelp.Long(t)
-	inTwoSites(t, 3, func(t *testing.T, c *quickCluster, last *quickNode) {
-		c.setStatus(rota.Down, "c "+mainSite)
-		c.nodes[0].end()
-		c.nodes[0].start()
-		last.answers("www", mainSite, 20*time.Second) // another leader is no reason to decide alone
-		last.cutOff()
-		c.nodes[0].answers("www", mainSite, untilAlone)
-		last.answers("www", standbySite, 0)
-		c.net.RepairAll()
-		c.nodes[0].answers("www", mainSite, untilAgreed)
-		c.agree("www", mainSite)
+	nodetest.InTwoSites(t, 3, func(t *testing.T, c *nodetest.Cluster, last *nodetest.Node) {
+		c.SetStatus(rota.Down, "c "+nodetest.MainSite)
+		c.Nodes[0].End()
+		c.Nodes[0].Start()
+		last.WantAnswer("www", nodetest.MainSite, 20*time.Second) // another leader is no reason to decide alone
+		last.CutOff()
+		c.Nodes[0].WantAnswer("www", nodetest.MainSite, nodetest.UntilAlone)
+		last.WantAnswer("www", nodetest.StandbySite, 0)
+		c.Net.RepairAll()
+		c.Nodes[0].WantAnswer("www", nodetest.MainSite, nodetest.UntilAgreed)
+		c.WantAgreement("www", nodetest.MainSite)
 	})
 }
 
@@ -141,106 +82,106 @@ func TestFullDiskDoesNotStopFailover(t *testing.T) {
 	const onlyElections = 250 // bytes
 	for name, room := range map[string][]int64{
 		"only node": {1}, "only node, elected again and again": {onlyElections}, "follower": {0, 0, 1}, "the other of two": {0, 1}, "leader of two": {1, 0}, "majority": {1, 1, 0},
-		"only node hangs": {diskHangs}, "the other of two hangs": {0, diskHangs},
+		"only node hangs": {nodetest.DiskHangs}, "the other of two hangs": {0, nodetest.DiskHangs},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inTwoSites(t, len(room), func(t *testing.T, c *quickCluster, last *quickNode) {
-				for i, m := range c.nodes {
-					m.room.Store(room[i])
-					defer m.room.Store(0)
+			nodetest.InTwoSites(t, len(room), func(t *testing.T, c *nodetest.Cluster, last *nodetest.Node) {
+				for i, m := range c.Nodes {
+					m.Room.Store(room[i])
+					defer m.Room.Store(0)
 				}
-				c.setStatus(rota.Down, mainSite)
-				time.Sleep(untilAlone + 2*cluster.DefaultHeartbeat) // a follower may write nothing before the next election
-				for _, m := range c.nodes {
-					m.answers("www", standbySite, 0)
+				c.SetStatus(rota.Down, nodetest.MainSite)
+				time.Sleep(nodetest.UntilAlone + 2*cluster.DefaultHeartbeat) // a follower may write nothing before the next election
+				for _, m := range c.Nodes {
+					m.WantAnswer("www", nodetest.StandbySite, 0)
 				}
-				last.answers("www", standbySite, 30*time.Second)
-				for _, m := range c.nodes {
-					m.room.Store(0)
+				last.WantAnswer("www", nodetest.StandbySite, 30*time.Second)
+				for _, m := range c.Nodes {
+					m.Room.Store(0)
 				}
-				last.answers("www", standbySite, untilAgreed)
-				c.agree("www", standbySite)
+				last.WantAnswer("www", nodetest.StandbySite, nodetest.UntilAgreed)
+				c.WantAgreement("www", nodetest.StandbySite)
 			})
 		})
 	}
 }
 
 func TestStartWithoutLeader(t *testing.T) {
-	inTwoSites(t, 2, func(t *testing.T, c *quickCluster, last *quickNode) {
-		c.end()
-		c.setStatus(rota.Down, mainSite)
-		last.start()
-		time.Sleep(untilAlone)
-		last.answers("www", standbySite, 0)
+	nodetest.InTwoSites(t, 2, func(t *testing.T, c *nodetest.Cluster, last *nodetest.Node) {
+		c.End()
+		c.SetStatus(rota.Down, nodetest.MainSite)
+		last.Start()
+		time.Sleep(nodetest.UntilAlone)
+		last.WantAnswer("www", nodetest.StandbySite, 0)
 
-		if err := last.request("POST freeze", api.FreezeRequest{Reason: "a test", Here: true}, nil); err != nil {
+		if err := last.Request("POST freeze", api.FreezeRequest{Reason: "a test", Here: true}, nil); err != nil {
 			t.Fatal(err)
 		}
-		c.setStatus(rota.Up, mainSite)
-		c.setStatus(rota.Down, standbySite)
-		last.answers("www", standbySite, 10*time.Second)
+		c.SetStatus(rota.Up, nodetest.MainSite)
+		c.SetStatus(rota.Down, nodetest.StandbySite)
+		last.WantAnswer("www", nodetest.StandbySite, 10*time.Second)
 	})
 }
 
 func TestOrdersHere(t *testing.T) {
-	inTwoSites(t, 3, func(t *testing.T, c *quickCluster, last *quickNode) {
-		if r, err := last.drain("www", true); err != nil || r.Event == 0 || r.Local != nil {
+	nodetest.InTwoSites(t, 3, func(t *testing.T, c *nodetest.Cluster, last *nodetest.Node) {
+		if r, err := last.DrainMainSite("www", true); err != nil || r.Event == 0 || r.Local != nil {
 			t.Fatalf("with a leader: %+v, %v", r, err)
 		}
-		last.cutOff() // and it does not know that yet
-		if r, err := last.drain("db", true); err != nil || r.Local == nil || r.Local.NotStored != "" || r.Answers[0].Answer[0] != standbySite {
+		last.CutOff() // and it does not know that yet
+		if r, err := last.DrainMainSite("db", true); err != nil || r.Local == nil || r.Local.NotStored != "" || r.Answers[0].Answer[0] != nodetest.StandbySite {
 			t.Fatalf("without a leader: %+v, %v", r, err)
 		}
-		if _, err := last.drain("db", false); err == nil || !strings.Contains(err.Error(), "--here") {
+		if _, err := last.DrainMainSite("db", false); err == nil || !strings.Contains(err.Error(), "--here") {
 			t.Errorf("without here: %v", err)
 		}
-		last.end()
-		last.start()
-		last.answers("db", standbySite, time.Second)
-		c.nodes[0].answers("db", mainSite, 0)
+		last.End()
+		last.Start()
+		last.WantAnswer("db", nodetest.StandbySite, time.Second)
+		c.Nodes[0].WantAnswer("db", nodetest.MainSite, 0)
 
-		file := filepath.Join(last.dir, localFileName)
+		file := filepath.Join(last.Dir, nodetest.DecisionsFile)
 		if os.Remove(file) != nil || os.Mkdir(file, 0o700) != nil {
 			t.Fatal("the file can still be written")
 		}
 		var r api.OverrideReply
-		if err := last.request("DELETE overrides?match=www.lb.test&here=true", nil, &r); err != nil || r.Local.NotStored == "" {
+		if err := last.Request("DELETE overrides?match=www.lb.test&here=true", nil, &r); err != nil || r.Local.NotStored == "" {
 			t.Fatalf("without a disk: %+v, %v", r, err)
 		}
-		last.answers("www", mainSite, 0)
+		last.WantAnswer("www", nodetest.MainSite, 0)
 
-		c.must(os.Remove(file))
-		c.net.RepairAll()
-		last.answers("db", standbySite, untilAgreed)
-		c.agree("db", standbySite)
-		c.agree("www", mainSite)
+		c.Must(os.Remove(file))
+		c.Net.RepairAll()
+		last.WantAnswer("db", nodetest.StandbySite, nodetest.UntilAgreed)
+		c.WantAgreement("db", nodetest.StandbySite)
+		c.WantAgreement("www", nodetest.MainSite)
 	})
 }
 
 // An order that can no longer count must not keep the node from following the leader.
 func TestOrderHereThatHasExpired(t *testing.T) {
 	testhelp.Long(t)
-	inTwoSites(t, 2, func(t *testing.T, c *quickCluster, last *quickNode) {
-		last.cutOff()
-		time.Sleep(untilAlone)
-		if err := last.request("POST overrides", api.OverrideRequest{Match: mainSite, Action: "drain", Reason: "a test", For: "5s", Here: true}, nil); err != nil {
+	nodetest.InTwoSites(t, 2, func(t *testing.T, c *nodetest.Cluster, last *nodetest.Node) {
+		last.CutOff()
+		time.Sleep(nodetest.UntilAlone)
+		if err := last.Request("POST overrides", api.OverrideRequest{Match: nodetest.MainSite, Action: "drain", Reason: "a test", For: "5s", Here: true}, nil); err != nil {
 			t.Fatal(err)
 		}
-		last.answers("www", standbySite, 10*time.Second)
-		c.net.RepairAll()
-		time.Sleep(untilAgreed)
-		c.agree("www", mainSite)
+		last.WantAnswer("www", nodetest.StandbySite, 10*time.Second)
+		c.Net.RepairAll()
+		time.Sleep(nodetest.UntilAgreed)
+		c.WantAgreement("www", nodetest.MainSite)
 	})
 }
 
 func TestRefusedOrderHereEnds(t *testing.T) {
-	inTwoSites(t, 1, func(t *testing.T, c *quickCluster, last *quickNode) {
-		l := last.running.Load().local
+	nodetest.InTwoSites(t, 1, func(t *testing.T, c *nodetest.Cluster, last *nodetest.Node) {
+		l := inside(last).local
 		l.decide(func() {
 			l.local = leader.ResumeLocal(leader.LocalDecisions{Orders: []state.Event{{ID: "1", Kind: "of a later version"}}})
 		})
 		time.Sleep(5 * time.Second)
-		c.agree("www", mainSite)
+		c.WantAgreement("www", nodetest.MainSite)
 	})
 }
 
@@ -256,50 +197,50 @@ func TestSecondariesOfNodeThatDecidesAlone(t *testing.T) {
 		}
 		defer endpoint.Close()
 	}
-	f := newFleet(t, 2, func(int) string {
+	cl := nodetest.StartInRealTime(t, 2, func(int) string {
 		return transferConfig(0, key, "note", secondary) + fmt.Sprintf(`defaults: {interval: 1s, timeout: 1s}
 services: {www.example.test: {check: "tcp://{}:%d", endpoints: [127.0.0.1, 127.0.0.2]}}`, port)
 	})
-	f.signedPrimaries()
-	last := f.follower()
-	f.await("the leader confirms its verdicts", func() bool {
+	signedPrimaries(cl)
+	last := cl.AwaitFollower()
+	cl.Await("the leader confirms its verdicts", func() bool {
 		targets := last.State().Targets()
-		c, err := last.mode.leader().confirm(t.Context(), []rota.TargetID{targets[0].ID, targets[1].ID})
+		c, err := inside(last).mode.leader().confirm(t.Context(), []rota.TargetID{targets[0].ID, targets[1].ID})
 		return err == nil && c.covers(nil, last.State())
 	})
-	f.members[1-last.index].end()
+	cl.Nodes[1-last.Index].End()
 	endpoint.Close()
-	f.await("the status names the secondaries", func() bool {
-		return slices.ContainsFunc(last.api.Reader.View().Findings(), func(f status.Finding) bool {
+	cl.Await("the status names the secondaries", func() bool {
+		return slices.ContainsFunc(inside(last).api.Reader.View().Findings(), func(f status.Finding) bool {
 			return strings.Contains(f.Complete().Text, "because secondary name servers only receive")
 		})
 	})
-	last.dns.Refresh()
-	if zone := fmt.Sprint(peers.Transfer(t, last.dns.Addrs()[0].String(), transferredZone)); !strings.Contains(zone, "127.0.0.2") {
+	inside(last).dns.Refresh()
+	if zone := fmt.Sprint(peers.Transfer(t, inside(last).dns.Addrs()[0].String(), transferredZone)); !strings.Contains(zone, "127.0.0.2") {
 		t.Errorf("the copy was transferred: %s", zone)
 	}
 }
 
 func TestOrdersHereTakeEffectTogether(t *testing.T) {
 	testhelp.Long(t)
-	inTwoSites(t, 3, func(t *testing.T, c *quickCluster, last *quickNode) {
-		_, err := last.drain("www", false)
-		c.must(err)
-		last.cutOff()
-		time.Sleep(untilAlone)
-		c.order(2, "DELETE overrides?here=true&match=www.lb.test", nil)
-		_, err = last.drain("www", true)
-		c.must(err)
-		other := c.nodes[0].running.Load()
+	nodetest.InTwoSites(t, 3, func(t *testing.T, c *nodetest.Cluster, last *nodetest.Node) {
+		_, err := last.DrainMainSite("www", false)
+		c.Must(err)
+		last.CutOff()
+		time.Sleep(nodetest.UntilAlone)
+		c.Order(2, "DELETE overrides?here=true&match=www.lb.test", nil)
+		_, err = last.DrainMainSite("www", true)
+		c.Must(err)
+		other := inside(c.Nodes[0])
 		before := other.State().Index()
-		c.net.RepairAll()
-		time.Sleep(untilAgreed)
-		c.agree("www", standbySite)
+		c.Net.RepairAll()
+		time.Sleep(nodetest.UntilAgreed)
+		c.WantAgreement("www", nodetest.StandbySite)
 		var orders []string
 		for _, r := range other.mode.Records(before, 1000) {
 			if e := r.Event; e.Kind.CanWait() {
 				orders = append(orders, fmt.Sprint(e.Kind, " ", r.Following, r.Refused, e.Following))
-				if slices.ContainsFunc(r.Transitions, func(x explain.Transition) bool { return slices.Contains(x.After, mainSite) }) {
+				if slices.ContainsFunc(r.Transitions, func(x explain.Transition) bool { return slices.Contains(x.After, nodetest.MainSite) }) {
 					t.Errorf("the drained address is back: %s", status.EventText(r))
 				}
 			}

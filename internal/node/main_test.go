@@ -1,25 +1,24 @@
 package node
 
 import (
-	"os"
-	"runtime"
 	"testing"
 
-	"github.com/rota-dns/rota/internal/testutil/peers"
-	"github.com/rota-dns/rota/internal/util/files"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 )
 
-//rota:split these tests take longest, and most of them run in virtual time
+//rota:split these tests take long, and most of them run in virtual time
 
-func TestMain(m *testing.M) {
-	peers.InMemory()
-	files.CreateTemp = createUnlessFull
-	os.Exit(m.Run())
+func TestMain(m *testing.M) { nodetest.Main(m, openForTest) }
+
+func openForTest(s nodetest.Setup) (nodetest.Program, error) {
+	n, err := NewIn(s.Environment, s.Config, s.Log)
+	if err != nil {
+		return nil, err
+	}
+	n.Load, n.Hangups = s.Load, s.Hangups
+	return n, nil
 }
 
-// A node reaps the children of the main thread as orphans, so no test may start a program there. A lock during initialization keeps that thread
-// for TestMain.
-var _ = func() bool {
-	runtime.LockOSThread()
-	return true
-}()
+// inside returns the Node in the process that runs, or else in the last one. A test that needs no private names
+// belongs in test/nodes.
+func inside(m *nodetest.Node) *Node { return m.Process().Program.(*Node) }

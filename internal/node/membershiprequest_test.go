@@ -13,45 +13,46 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // A node with a certificate asks until it is a member, even if the others start later. Then it stops asking.
 func TestRequestMembership(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		f.begin(1, func(int) string { return oneService })
-		first := f.members[0]
-		token, err := first.own.Load().members.Token(t.Context(), api.TokenRequest{Role: "node"})
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		c.Begin(1, func(int) string { return oneService })
+		first := c.Nodes[0]
+		token, err := inside(first).own.Load().members.Token(t.Context(), api.TokenRequest{Role: "node"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		m := f.add()
-		if _, joined, err := m.join(token.Token, true); err != nil || !joined {
+		m := c.Add()
+		if _, joined, err := m.JoinWith(token.Token, true); err != nil || !joined {
 			t.Fatal(joined, err)
 		}
-		first.end()
-		m.start()
-		b := backups{m.mode, m.dir}
+		first.End()
+		m.Start()
+		b := backups{inside(m).mode, m.Dir}
 		if saved := new(strings.Builder); b.Save(t.Context(), saved) == nil || saved.Len() > 0 {
 			t.Error("a node without a state has made a backup")
 		}
 		if _, err := b.Restore(t.Context(), strings.NewReader("nonsense"), false, "me"); err == nil {
 			t.Error("nonsense was restored")
 		}
-		first.start()
-		f.await("it is taken in", func() bool { return len(m.own.Load().raft.Members()) == 2 })
-		for _, x := range m.own.Load().raft.Members() {
+		first.Start()
+		c.Await("it is taken in", func() bool { return len(inside(m).own.Load().raft.Members()) == 2 })
+		for _, x := range inside(m).own.Load().raft.Members() {
 			if x.Name == "n1" && x.Voter {
 				t.Error("it should not have got a vote")
 			}
 		}
-		f.await("it probes", func() bool {
-			return strings.Contains(vantagesIn(first.Node), "n1@s1") && m.own.Load().reporting.isVantage(m.State())
+		c.Await("it probes", func() bool {
+			return strings.Contains(vantagesIn(inside(first)), "n1@s1") && inside(m).own.Load().reporting.isVantage(m.State())
 		})
-		if _, joined, err := m.join(token.Token, true); err != nil || joined {
+		if _, joined, err := m.JoinWith(token.Token, true); err != nil || joined {
 			t.Errorf("joined again: %v, %v", joined, err)
 		}
-		if begun, err := membership.Bootstrap(t.Context(), m.config(), quiet); err != nil || begun {
+		if begun, err := membership.Bootstrap(t.Context(), m.Config(), quiet); err != nil || begun {
 			t.Errorf("it began a cluster: %v, %v", begun, err)
 		}
 	})
@@ -60,12 +61,12 @@ func TestRequestMembership(t *testing.T) {
 // A node that was stopped before it had all events of its cluster gives no answers until it has the rest: the first
 // ones are outdated.
 func TestQueriesWaitAfterJoin(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		f.begin(2, func(int) string { return oneService })
-		first, m := f.members[0], f.members[1]
-		m.end()
-		first.end()
-		path := filepath.Join(m.dir, "identity.json")
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		c.Begin(2, func(int) string { return oneService })
+		first, m := c.Nodes[0], c.Nodes[1]
+		m.End()
+		first.End()
+		path := filepath.Join(m.Dir, "identity.json")
 		var id map[string]any
 		b, err := os.ReadFile(path)
 		if err == nil {
@@ -81,23 +82,23 @@ func TestQueriesWaitAfterJoin(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		m.start()
+		m.Start()
 		asks := func() error {
 			q := new(dns.Msg).SetQuestion("www.example.test.", dns.TypeA)
-			in, err := m.query(q)
+			in, err := m.Query(q)
 			if err == nil && len(in.Answer) == 0 {
 				t.Errorf("answered %v", in)
 			}
 			return err
 		}
-		if len(m.State().ServiceList().Services()) == 0 || m.ready() == nil {
-			t.Errorf("%d services, ready: %v", len(m.State().ServiceList().Services()), m.ready())
+		if len(m.State().ServiceList().Services()) == 0 || inside(m).ready() == nil {
+			t.Errorf("%d services, ready: %v", len(m.State().ServiceList().Services()), inside(m).ready())
 		}
 		if asks() == nil {
 			t.Error("it answers from a state that was true once")
 		}
-		first.start()
-		f.await("it is ready", func() bool { return m.ready() == nil })
+		first.Start()
+		c.Await("it is ready", func() bool { return inside(m).ready() == nil })
 		if err := asks(); err != nil {
 			t.Error(err)
 		}
@@ -106,16 +107,16 @@ func TestQueriesWaitAfterJoin(t *testing.T) {
 
 // A node that was first refused, and then added without a vote, keeps asking for one.
 func TestVoteAfterRefusals(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		a, b := f.startFirstNode(), f.add()
-		token, err := a.own.Load().members.Token(t.Context(), api.TokenRequest{Role: "node"})
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		a, b := startFirstNode(c), c.Add()
+		token, err := inside(a).own.Load().members.Token(t.Context(), api.TokenRequest{Role: "node"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, joined, err := b.join(token.Token, false); err != nil || !joined {
+		if _, joined, err := b.JoinWith(token.Token, false); err != nil || !joined {
 			t.Fatal(joined, err)
 		}
-		path := filepath.Join(b.dir, linkDir, joinFile)
+		path := filepath.Join(b.Dir, linkDir, joinFile)
 		right, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
@@ -123,19 +124,19 @@ func TestVoteAfterRefusals(t *testing.T) {
 		if err := lifecycle.WriteJSON(path, map[string][]string{"addresses": {"127.0.0.1:1"}}); err != nil {
 			t.Fatal(err)
 		}
-		b.start()
-		f.await("it is refused", func() bool { return strings.Contains(b.allTrouble(), "this node could not join the cluster yet") })
-		me := b.mode.Status()
-		if err := a.own.Load().raft.Membership.AddNonvoter(t.Context(), cluster.Member{ID: me.NodeID, Name: me.Node, Address: b.own.Load().net.Address}); err != nil {
+		b.Start()
+		c.Await("it is refused", func() bool { return strings.Contains(allTrouble(b), "this node could not join the cluster yet") })
+		me := inside(b).mode.Status()
+		if err := inside(a).own.Load().raft.Membership.AddNonvoter(t.Context(), cluster.Member{ID: me.NodeID, Name: me.Node, Address: inside(b).own.Load().net.Address}); err != nil {
 			t.Fatal(err)
 		}
-		testhelp.Until(t, "it is in", func() bool { return len(b.own.Load().raft.Members()) == 2 })
-		if b.mode.Status().Voter {
+		testhelp.Until(t, "it is in", func() bool { return len(inside(b).own.Load().raft.Members()) == 2 })
+		if inside(b).mode.Status().Voter {
 			t.Fatal("it has its vote already")
 		}
 		if err := os.WriteFile(path, right, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		testhelp.Until(t, "it has its vote", func() bool { return b.mode.Status().Voter })
+		testhelp.Until(t, "it has its vote", func() bool { return inside(b).mode.Status().Voter })
 	})
 }

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"go.yaml.in/yaml/v4"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
@@ -18,6 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/nameserver/traffic"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/provider"
@@ -136,7 +136,7 @@ func TestMetricsAreOnThePage(t *testing.T) {
 			t.Errorf("docs/reference/metrics.md says nothing of %s", name)
 		}
 	}
-	for _, a := range alerts(t) {
+	for _, a := range nodetest.AlertRules(t) {
 		for _, name := range regexp.MustCompile(`rota_\w+`).FindAllString(a.Expr, -1) {
 			if _, ok := there[name]; !ok {
 				t.Errorf("%s is about %s, which /metrics has not", a.Alert, name)
@@ -145,38 +145,10 @@ func TestMetricsAreOnThePage(t *testing.T) {
 	}
 }
 
-type alert struct {
-	Alert, Expr, For string
-	Labels           map[string]string
-	Annotations      map[string]string
-}
-
-func alerts(t *testing.T) []alert {
-	t.Helper()
-	b, err := os.ReadFile("../../config/alerts.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var rules struct {
-		Groups []struct{ Rules []alert }
-	}
-	if err := yaml.Unmarshal(b, &rules); err != nil {
-		t.Fatal(err)
-	}
-	var out []alert
-	for _, g := range rules.Groups {
-		out = append(out, g.Rules...)
-	}
-	if len(out) == 0 {
-		t.Fatal("config/alerts.yaml has no rule")
-	}
-	return out
-}
-
 // Every alert has a summary and a severity.
 func TestAlertsAreComplete(t *testing.T) {
 	var names []string
-	for _, a := range alerts(t) {
+	for _, a := range nodetest.AlertRules(t) {
 		if a.For != "" {
 			if _, err := time.ParseDuration(a.For); err != nil {
 				t.Errorf("%s: for: %v", a.Alert, err)

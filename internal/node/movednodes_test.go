@@ -10,6 +10,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -35,76 +36,77 @@ func testAllNodesMove(t *testing.T, host string) {
 		return fmt.Sprintf("%scluster: {election: raft, listen: \"127.0.0.1:%d\", join: [%s]}\n", oneService, port, strings.Join(join, ", "))
 	}
 	at := []int{0, 1, 2}
-	f := newFleet(t, 3, func(i int) string { return config(ports[at[i]]) })
-	f.leader()
-	id := f.members[2].mode.Status().NodeID
-	for _, m := range f.members {
-		m.end()
+	c := nodetest.StartInRealTime(t, 3, func(i int) string { return config(ports[at[i]]) })
+	c.AwaitLeader()
+	id := inside(c.Nodes[2]).mode.Status().NodeID
+	for _, m := range c.Nodes {
+		m.End()
 	}
 	at = []int{1, 2, 0}
-	for _, m := range f.members {
-		m.start()
+	for _, m := range c.Nodes {
+		m.Start()
 	}
-	f.leader()
-	f.await("all know where the others are", func() bool {
-		return !slices.ContainsFunc(f.members, func(m *member) bool {
-			return slices.ContainsFunc(m.own.Load().raft.Members(), func(x cluster.Member) bool {
-				i := slices.IndexFunc(f.members, func(m *member) bool { return m.name == x.Name })
+	c.AwaitLeader()
+	c.Await("all know where the others are", func() bool {
+		return !slices.ContainsFunc(c.Nodes, func(m *nodetest.Node) bool {
+			return slices.ContainsFunc(inside(m).own.Load().raft.Members(), func(x cluster.Member) bool {
+				i := slices.IndexFunc(c.Nodes, func(m *nodetest.Node) bool { return m.Name == x.Name })
 				return i < 0 || x.Address != fmt.Sprint("127.0.0.1:", ports[at[i]])
-			}) || len(m.mode.Status().Trouble) > 0
+			}) || len(inside(m).mode.Status().Trouble) > 0
 		})
 	})
 
 	// The copy uses the fourth port.
-	f.members[2].end()
-	twin := f.add()
-	if err := os.CopyFS(twin.dir, os.DirFS(f.members[2].dir)); err != nil {
+	c.Nodes[2].End()
+	twin := c.Add()
+	if err := os.CopyFS(twin.Dir, os.DirFS(c.Nodes[2].Dir)); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Chmod(filepath.Join(twin.dir, linkDir, "node.key"), 0o600); err != nil {
+	if err := os.Chmod(filepath.Join(twin.Dir, linkDir, "node.key"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	f.members[2].start()
-	f.leader()
-	twin.index, twin.fleet = 2, &fleet{t: t, more: func(int) string { return config(ports[3]) }}
-	twin.start()
-	f.members = f.members[:3]
-	f.await("somebody names the copy", func() bool {
-		return slices.ContainsFunc(f.members, func(m *member) bool {
-			return strings.Contains(strings.Join(m.mode.Status().Trouble, " "), "copied")
+	c.Nodes[2].Start()
+	c.AwaitLeader()
+	twin.Index, twin.Name = 2, c.Nodes[2].Name
+	twin.SetText(config(ports[3]))
+	twin.Start()
+	c.Nodes = c.Nodes[:3]
+	c.Await("somebody names the copy", func() bool {
+		return slices.ContainsFunc(c.Nodes, func(m *nodetest.Node) bool {
+			return strings.Contains(strings.Join(inside(m).mode.Status().Trouble, " "), "copied")
 		})
 	})
-	for _, m := range f.members {
-		for _, x := range m.own.Load().raft.Members() {
+	for _, m := range c.Nodes {
+		for _, x := range inside(m).own.Load().raft.Members() {
 			if x.ID == id && x.Address != fmt.Sprint("127.0.0.1:", ports[0]) {
-				t.Errorf("%s takes the copy at %s for the node", m.name, x.Address)
+				t.Errorf("%s takes the copy at %s for the node", m.Name, x.Address)
 			}
 		}
 	}
-	twin.end()
+	twin.End()
 }
 
 // Without cluster.join an operator tells one node where another is, although there is no leader to order the change.
 func TestReportMove(t *testing.T) {
 	testhelp.NoRace(t) // see TestAllNodesMove
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		f.begin(3, func(int) string { return oneService })
-		f.leader()
-		for _, m := range f.members {
-			m.end()
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		c.Begin(3, func(int) string { return oneService })
+		c.AwaitLeader()
+		for _, m := range c.Nodes {
+			m.End()
 		}
-		for _, m := range f.members {
-			m.port = f.freePort()
+		for _, m := range c.Nodes {
+			m.Port = c.FreePort()
 		}
-		first, second := f.members[0], f.members[1]
-		first.start()
-		second.start()
-		f.await("it says what to type", func() bool {
-			return strings.Contains(strings.Join(first.mode.Status().Trouble, " "), fmt.Sprintf("`rota cluster add n0 127.0.0.1:%d`", first.port))
+		first, second := c.Nodes[0], c.Nodes[1]
+		first.Start()
+		second.Start()
+		c.Await("it says what to type", func() bool {
+			return strings.Contains(strings.Join(inside(first).mode.Status().Trouble, " "), fmt.Sprintf("`rota cluster add n0 127.0.0.1:%d`", first.Port))
 		})
-		if _, err := second.own.Load().members.Change(t.Context(), api.ClusterChange{Op: api.OpAdd, Node: "n0", Address: fmt.Sprint("127.0.0.1:", first.port), Voter: true}); err != nil {
+		if _, err := inside(second).own.Load().members.Change(t.Context(), api.ClusterChange{Op: api.OpAdd, Node: "n0", Address: fmt.Sprint("127.0.0.1:", first.Port), Voter: true}); err != nil {
 			t.Fatal(err)
 		}
-		f.leader()
+		c.AwaitLeader()
 	})
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/configfile"
 	"github.com/rota-dns/rota/internal/node/damaged"
 	"github.com/rota-dns/rota/internal/node/dnswatch"
+	"github.com/rota-dns/rota/internal/node/environment"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/node/recorder"
@@ -44,7 +45,8 @@ type Node struct {
 	log             *slog.Logger
 	name            string // of the node
 	dir             string // its data directory
-	environment     environment
+	environment     environment.Environment
+	restart         *Restart // nil: the node takes over nothing, and cannot be replaced
 	mode            mode
 	states          states
 	parts           lifecycle.Parts
@@ -113,24 +115,27 @@ func New(cfg *config.Config, log *slog.Logger) (*Node, error) {
 
 // NewAfter is New for a node that takes over from the last process, and can be replaced by the next. r may be nil.
 func NewAfter(r *Restart, cfg *config.Config, log *slog.Logger) (*Node, error) {
-	around := realEnvironment
-	around.restart = r
-	return newNodeIn(around, cfg, log)
+	return newNode(environment.Real(), r, cfg, log)
 }
 
-func newNodeIn(around environment, cfg *config.Config, log *slog.Logger) (*Node, error) {
-	built, err := build.After(new(state.State), cfg, around.backend)
+// NewIn is New for a node in another environment, such as a simulated network.
+func NewIn(around environment.Environment, cfg *config.Config, log *slog.Logger) (*Node, error) {
+	return newNode(around, nil, cfg, log)
+}
+
+func newNode(around environment.Environment, r *Restart, cfg *config.Config, log *slog.Logger) (*Node, error) {
+	built, err := build.After(new(state.State), cfg, around.Backend)
 	if err != nil {
 		return nil, err
 	}
 	configfile.LogWarnings(log, cfg)
-	n := &Node{log: log, name: cfg.Node.Name, dir: cfg.Node.DataDir, clock: clock.New(), environment: around}
+	n := &Node{log: log, name: cfg.Node.Name, dir: cfg.Node.DataDir, clock: clock.New(), environment: around, restart: r}
 	n.stopping, n.quit = context.WithCancel(context.Background())
 	n.use(configfile.Current{Config: cfg}, built)
 	newMode, replica := newRaftMode, (*state.Node)(nil)
 	if cfg.Cluster.Election == config.Kubernetes {
 		newMode, replica = newLeaseMode, &state.Node{Name: n.name, Site: cfg.Node.Site}
-		n.environment.restart = nil // other replicas answer during a restart
+		n.restart = nil // other replicas answer during a restart
 	}
 	if n.mode, err = newMode(n, cfg); err != nil {
 		return nil, err
@@ -165,11 +170,11 @@ func (n *Node) open(built *build.Built, replica *state.Node) error {
 	n.openFile(cfg, keys)
 	n.openStates(cfg, replica)
 	if cfg.DNS != nil {
-		r := n.environment.restart
+		r := n.restart
 		if r != nil && !lifecycle.CaughtUp(n.mode) { // this node has just joined a cluster: its last answers are those of another one
 			r.interim.Stop()
 		}
-		if n.dns, err = openNameServer(cfg.DNS, n.zones.NodeID, n.states.answered, keys, r, n.environment.network, n.log); err != nil {
+		if n.dns, err = openNameServer(cfg.DNS, n.zones.NodeID, n.states.answered, keys, r, n.environment.Network, n.log); err != nil {
 			return err
 		}
 		n.dns.Updates.Use(updater{n.mode, n.freeze})
@@ -217,7 +222,7 @@ func (n *Node) openStates(cfg *config.Config, replica *state.Node) {
 func (n *Node) makeParts(keys *zonekeys.Store, isReplica bool) {
 	log, events, current, changed := n.log, n.mode, &n.current, &n.decisionsChanged
 	n.prober = build.NewProber(probe.Options{
-		Vantage: n.name, Network: n.environment.network, Jitter: n.environment.jitter,
+		Vantage: n.name, Network: n.environment.Network, Jitter: n.environment.Jitter,
 		Log: log.With("component", "probe"), SeenFile: filepath.Join(n.dir, probe.SeenFile),
 		Alternatives: func(id rota.TargetID) []rota.TargetID { return events.State().Catalog().Alternatives(id) },
 	}, n.current.config)
@@ -225,7 +230,7 @@ func (n *Node) makeParts(keys *zonekeys.Store, isReplica bool) {
 		Clocks: n.clock.FollowWallClock, Log: log.With("component", "vantage"), Targets: func() []rota.Target { return n.State().Targets() }, Prober: n.prober,
 	}
 	n.probing = &probing{
-		log: log, name: n.name, events: events, current: current, network: n.environment.network, prober: n.prober, selfCheck: n.selfCheck, local: n.local, decisionsChanged: changed,
+		log: log, name: n.name, events: events, current: current, network: n.environment.Network, prober: n.prober, selfCheck: n.selfCheck, local: n.local, decisionsChanged: changed,
 		contact: n.mode.contact, votesUsed: func() bool { return n.own.Load() != nil || n.local.current.Load().decidesAlone() },
 	}
 	busy := &surge{state: events.State, records: events.Records}
@@ -244,7 +249,7 @@ func (n *Node) makeParts(keys *zonekeys.Store, isReplica bool) {
 		Events: events, Committed: n.states.committed, Decided: n.states.decided, LocalChanged: n.local.changed.Wait,
 		Current: func() dnswatch.Current { return current.Load().forDNSWatch() },
 		Witness: witness.Options{
-			Exchange: n.environment.exchange, Log: log.With("component", "witness"), Jitter: n.environment.jitter,
+			Exchange: n.environment.Exchange, Log: log.With("component", "witness"), Jitter: n.environment.Jitter,
 		},
 	})
 	n.nameServersFile = dnswatch.OpenNameServersFile(log, n.dir, n.dnsWatch.Witness)
@@ -258,7 +263,7 @@ func (n *Node) makeParts(keys *zonekeys.Store, isReplica bool) {
 		log: log, path: filepath.Join(n.dir, incidentsFile), states: &n.states, leads: n.Leads, leader: n.mode.leader,
 		surge: busy, view: func() *status.View { return n.api.Reader.View() },
 	}
-	n.machines = &machines{current: current, list: n.environment.addresses, lookup: n.environment.lookup}
+	n.machines = &machines{current: current, list: n.environment.Addresses, lookup: n.environment.Lookup}
 	n.failover = &failoverKeeper{
 		name: n.name, states: &n.states, facts: n.failoverFacts, leads: n.Leads, leader: n.mode.leader, surge: busy,
 		started: n.clock.Now(), evidenceChanges: n.prober.EvidenceChanges,
@@ -278,7 +283,7 @@ func (n *Node) Run(ctx context.Context) error {
 	defer context.AfterFunc(ctx, n.quit)()
 	defer n.quit()
 	cfg, parts := n.current.config(), slices.Clone(n.parts)
-	if r := n.environment.restart; r != nil {
+	if r := n.restart; r != nil {
 		parts.Add("replacement", r.offer(cfg, n.log, n.quit))
 	}
 	n.log.Info("rota starts", "version", build.Version(), "node", cfg.Node.Name, "data_dir", cfg.Node.DataDir,

@@ -10,19 +10,22 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 )
 
 // allTrouble returns the trouble in the node's status.
-func (m *member) allTrouble() string { return strings.Join(m.clusterStatus().Trouble, "\n") }
+func allTrouble(m *nodetest.Node) string {
+	return strings.Join(inside(m).clusterStatus().Trouble, "\n")
+}
 
 // A node that lost any of its certificate files starts with its last state. It reports what is missing and which
 // command repairs it, and that command works. Some files come back without a command.
 func TestLostCredentials(t *testing.T) {
-	inVirtualAndRealTime(t, func(t *testing.T, f *fleet) {
-		f.begin(2, func(int) string { return oneService })
-		a, b := f.members[0], f.members[1]
-		files := func(m *member) link.Files { return membership.CertificateFiles(m.dir) }
-		f.await("both have the authority's key", func() bool { return checkOwnFiles(files(a)) == nil && checkOwnFiles(files(b)) == nil })
+	nodetest.OnLoopbackAndInRealTime(t, func(t *testing.T, cl *nodetest.Cluster) {
+		cl.Begin(2, func(int) string { return oneService })
+		a, b := cl.Nodes[0], cl.Nodes[1]
+		files := func(m *nodetest.Node) link.Files { return membership.CertificateFiles(m.Dir) }
+		cl.Await("both have the authority's key", func() bool { return checkOwnFiles(files(a)) == nil && checkOwnFiles(files(b)) == nil })
 		for name, c := range map[string]struct {
 			lost    func(f link.Files) []string
 			command bool // whether a command is needed
@@ -34,34 +37,34 @@ func TestLostCredentials(t *testing.T) {
 			"certificate and key of the CA": {func(f link.Files) []string { return []string{f.Cert, f.CAKey} }, true},
 			"all":                           {func(f link.Files) []string { return []string{filepath.Dir(f.Cert)} }, true},
 		} {
-			b.end()
+			b.End()
 			for _, path := range c.lost(files(b)) {
 				if err := os.RemoveAll(path); err != nil {
 					t.Fatal(err)
 				}
 			}
-			id := b.mode.Status().NodeID
-			b.start()
-			f.await(name+": it answers", func() bool { return len(b.State().ServiceList().Services()) == 1 && b.ready() == nil })
-			if text := fmt.Sprint(b.own.Load().net.Troubles()); strings.Contains(text, "\n") {
+			id := inside(b).mode.Status().NodeID
+			b.Start()
+			cl.Await(name+": it answers", func() bool { return len(b.State().ServiceList().Services()) == 1 && inside(b).ready() == nil })
+			if text := fmt.Sprint(inside(b).own.Load().net.Troubles()); strings.Contains(text, "\n") {
 				t.Errorf("%s: several lines: %q", name, text)
 			}
 			if c.command {
-				f.await(name+": the command is named", func() bool {
-					return strings.Contains(b.allTrouble(), "`rota cluster token` on another node, then `rota cluster join TOKEN` here")
+				cl.Await(name+": the command is named", func() bool {
+					return strings.Contains(allTrouble(b), "`rota cluster token` on another node, then `rota cluster join TOKEN` here")
 				})
-				token, err := a.own.Load().members.Token(t.Context(), api.TokenRequest{Role: "node", Author: "test"})
+				token, err := inside(a).own.Load().members.Token(t.Context(), api.TokenRequest{Role: "node", Author: "test"})
 				if err != nil {
 					t.Fatal(err)
 				}
-				if got, joined, err := b.join(token.Token, false); err != nil || !joined || got.Node != id {
+				if got, joined, err := b.JoinWith(token.Token, false); err != nil || !joined || got.Node != id {
 					t.Fatalf("%s: %+v, %v, %v; it was %s", name, got, joined, err, id)
 				}
 			}
-			f.await(name+": it is whole", func() bool {
-				return checkOwnFiles(files(b)) == nil && b.own.Load().net.Troubles() == nil && b.mode.Status().Voter && b.mode.Status().Leader != ""
+			cl.Await(name+": it is whole", func() bool {
+				return checkOwnFiles(files(b)) == nil && inside(b).own.Load().net.Troubles() == nil && inside(b).mode.Status().Voter && inside(b).mode.Status().Leader != ""
 			})
-			if _, joined, err := b.join("no token at all", false); err != nil || joined {
+			if _, joined, err := b.JoinWith("no token at all", false); err != nil || joined {
 				t.Errorf("%s: a node that lacks nothing asks for more: %v, %v", name, joined, err)
 			}
 		}
@@ -70,61 +73,61 @@ func TestLostCredentials(t *testing.T) {
 
 // The only node of a cluster gets a new CA with the command that its status names.
 func TestLostCredentialsOfTheOnlyNode(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		f.begin(1, func(int) string { return oneService })
-		m := f.members[0]
-		f.rotated(m, api.AuthorityRequest{}) // an earlier CA does not matter
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		c.Begin(1, func(int) string { return oneService })
+		m := c.Nodes[0]
+		isRotated(c, m, api.AuthorityRequest{}) // an earlier CA does not matter
 		for _, lost := range []string{"link/ca.key", "link/ca.crt", "link/node.crt", "link"} {
-			m.end()
-			if err := os.RemoveAll(filepath.Join(m.dir, lost)); err != nil {
+			m.End()
+			if err := os.RemoveAll(filepath.Join(m.Dir, lost)); err != nil {
 				t.Fatal(err)
 			}
-			m.start()
+			m.Start()
 			if lost != "link/node.crt" {
-				f.await(lost+": the command is named", func() bool { return strings.Contains(m.allTrouble(), "`rota cluster bootstrap` here") })
-				if begun, err := membership.Bootstrap(t.Context(), m.config(), quiet); err != nil || !begun {
+				c.Await(lost+": the command is named", func() bool { return strings.Contains(allTrouble(m), "`rota cluster bootstrap` here") })
+				if begun, err := membership.Bootstrap(t.Context(), m.Config(), quiet); err != nil || !begun {
 					t.Fatalf("%s: %v, %v", lost, begun, err)
 				}
 			}
-			f.await(lost+": it is whole", func() bool { return m.own.Load().net.Troubles() == nil && m.leadingTerm.Load() != 0 })
+			c.Await(lost+": it is whole", func() bool { return inside(m).own.Load().net.Troubles() == nil && inside(m).leadingTerm.Load() != 0 })
 		}
-		f.grow() // other nodes can join
+		c.Grow() // other nodes can join
 	})
 }
 
 // A node that lost its raft log does not start, since it no longer knows its votes. With the steps in the error it
 // joins as a new node.
 func TestLostLog(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		f.begin(3, func(int) string { return oneService })
-		m := f.members[2]
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		c.Begin(3, func(int) string { return oneService })
+		m := c.Nodes[2]
 		for _, lost := range [][]string{{"raft"}, {"raft", "identity.json"}} {
-			id := m.mode.Status().NodeID
-			m.end()
+			id := inside(m).mode.Status().NodeID
+			m.End()
 			for _, name := range lost {
-				if err := os.RemoveAll(filepath.Join(m.dir, name)); err != nil {
+				if err := os.RemoveAll(filepath.Join(m.Dir, name)); err != nil {
 					t.Fatal(err)
 				}
 			}
-			_, err := m.open()
+			_, err := m.Open()
 			if err == nil || !strings.Contains(err.Error(), "rota cluster remove "+id) {
 				t.Fatalf("without %v: %v", lost, err)
 			}
-			if _, err := f.leader().own.Load().members.Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: id, Author: "test"}); err != nil {
+			if _, err := inside(c.AwaitLeader()).own.Load().members.Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: id, Author: "test"}); err != nil {
 				t.Fatal(err)
 			}
-			if err := os.RemoveAll(m.dir); err != nil {
+			if err := os.RemoveAll(m.Dir); err != nil {
 				t.Fatal(err)
 			}
-			token, err := f.members[0].own.Load().members.Token(t.Context(), api.TokenRequest{Role: "node", Author: "test"})
+			token, err := inside(c.Nodes[0]).own.Load().members.Token(t.Context(), api.TokenRequest{Role: "node", Author: "test"})
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, joined, err := m.join(token.Token, false); err != nil || !joined {
+			if _, joined, err := m.JoinWith(token.Token, false); err != nil || !joined {
 				t.Fatal(joined, err)
 			}
-			m.start()
-			f.await("it has a vote again", func() bool { return m.mode.Status().Voter && m.mode.Status().NodeID != id })
+			m.Start()
+			c.Await("it has a vote again", func() bool { return inside(m).mode.Status().Voter && inside(m).mode.Status().NodeID != id })
 		}
 	})
 }
@@ -132,15 +135,15 @@ func TestLostLog(t *testing.T) {
 // If identity.json and the state are lost, the certificate identifies the node. If only the certificate is left, the
 // node does not start, since it no longer knows its votes.
 func TestLostIdentityAndState(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		f.begin(2, func(int) string { return oneService })
-		m := f.members[1]
-		id := m.mode.Status().NodeID
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		c.Begin(2, func(int) string { return oneService })
+		m := c.Nodes[1]
+		id := inside(m).mode.Status().NodeID
 		lose := func(names ...string) {
 			t.Helper()
-			m.end()
+			m.End()
 			for _, name := range names {
-				if err := os.RemoveAll(filepath.Join(m.dir, name)); err != nil {
+				if err := os.RemoveAll(filepath.Join(m.Dir, name)); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -148,16 +151,16 @@ func TestLostIdentityAndState(t *testing.T) {
 		for _, first := range []string{"rota run", "rota cluster join"} {
 			lose("identity.json", "state.json", "state.json.prev")
 			if first == "rota cluster join" {
-				if got, joined, err := m.join("no token at all", false); err != nil || joined || got.Node != id {
+				if got, joined, err := m.JoinWith("no token at all", false); err != nil || joined || got.Node != id {
 					t.Fatalf("%+v, %v, %v", got, joined, err)
 				}
 			}
-			m.start()
-			f.await(first+": it is who it was", func() bool { s := m.mode.Status(); return s.Voter && s.NodeID == id && s.Leader != "" })
+			m.Start()
+			c.Await(first+": it is who it was", func() bool { s := inside(m).mode.Status(); return s.Voter && s.NodeID == id && s.Leader != "" })
 		}
 		lose("identity.json", "state.json", "state.json.prev", "raft")
-		_, run := m.open()
-		_, _, again := m.join("no token at all", false)
+		_, run := m.Open()
+		_, _, again := m.JoinWith("no token at all", false)
 		for what, err := range map[string]error{"rota run": run, "rota cluster join": again} {
 			if err == nil || !strings.Contains(err.Error(), "`rota cluster remove "+id+"`") {
 				t.Errorf("%s: %v", what, err)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
@@ -21,56 +22,53 @@ func TestClusterTells(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		c := newQuickCluster(t, dir, weekText+"notify: [{type: webhook, url: \"https://hooks.example.test\"}]\n", nil)
+		c := nodetest.Start(t, dir, nodetest.WeekText+"notify: [{type: webhook, url: \"https://hooks.example.test\"}]\n")
 		expect := func(what string, want ...string) {
 			t.Helper()
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			if !slices.Equal(c.told, want) {
-				t.Errorf("%s: told\n%s\nwant\n%s", what, strings.Join(c.told, "\n"), strings.Join(want, "\n"))
+			if told := c.TakeTold(); !slices.Equal(told, want) {
+				t.Errorf("%s: told\n%s\nwant\n%s", what, strings.Join(told, "\n"), strings.Join(want, "\n"))
 			}
-			c.told = nil
 		}
-		c.advance(10 * time.Minute)
+		c.Advance(10 * time.Minute)
 		expect("the start")
 
-		c.setStatus(rota.Down, "192.0.2.20", "192.0.2.21", "192.0.2.30")
-		c.advance(2 * time.Minute)
-		first := c.leader()
-		expect("two services fail", first.name+": api.example.test is DOWN, and 1 other new problem")
+		c.SetStatus(rota.Down, "192.0.2.20", "192.0.2.21", "192.0.2.30")
+		c.Advance(2 * time.Minute)
+		first := c.Leader()
+		expect("two services fail", first.Name+": api.example.test is DOWN, and 1 other new problem")
 
-		first.end()
-		c.advance(2 * time.Minute)
-		second := c.leader()
-		c.setStatus(rota.Up, "192.0.2.20", "192.0.2.21", "192.0.2.30")
-		c.advance(10 * time.Minute)
-		first.start()
-		c.advance(10 * time.Minute)
+		first.End()
+		c.Advance(2 * time.Minute)
+		second := c.Leader()
+		c.SetStatus(rota.Up, "192.0.2.20", "192.0.2.21", "192.0.2.30")
+		c.Advance(10 * time.Minute)
+		first.Start()
+		c.Advance(10 * time.Minute)
 		expect("the leader stops",
-			second.name+": "+first.name+" is silent", second.name+": Over: "+first.name+" was silent (all clear)")
+			second.Name+": "+first.Name+" is silent", second.Name+": Over: "+first.Name+" was silent (all clear)")
 
-		c.setStatus(rota.Down, "192.0.2.20", "192.0.2.21")
-		c.advance(2 * time.Minute)
-		expect("a service fails for long", c.leader().name+": api.example.test is DOWN")
+		c.SetStatus(rota.Down, "192.0.2.20", "192.0.2.21")
+		c.Advance(2 * time.Minute)
+		expect("a service fails for long", c.Leader().Name+": api.example.test is DOWN")
 
-		last := c.leader()
-		var stopped []*quickNode
-		for _, m := range c.nodes {
+		last := c.Leader()
+		var stopped []*nodetest.Node
+		for _, m := range c.Nodes {
 			if m != last {
 				stopped = append(stopped, m)
-				m.end()
+				m.End()
 			}
 		}
-		c.advance(5 * time.Minute)
-		expect("most nodes stop", last.name+": "+last.name+" may be outdated")
-		last.end() // what it told is in its file
-		last.start()
-		c.advance(time.Minute)
+		c.Advance(5 * time.Minute)
+		expect("most nodes stop", last.Name+": "+last.Name+" may be outdated")
+		last.End() // what it told is in its file
+		last.Start()
+		c.Advance(time.Minute)
 		for _, m := range stopped {
-			m.start()
+			m.Start()
 		}
-		c.advance(10 * time.Minute)
-		expect("they are back", last.name+": Over: "+last.name+" may have been outdated")
+		c.Advance(10 * time.Minute)
+		expect("they are back", last.Name+": Over: "+last.Name+" may have been outdated")
 	})
 }
 

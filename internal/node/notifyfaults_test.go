@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -26,14 +27,14 @@ func inChatWorld(t *testing.T, layout routineLayout, test func(*testing.T, *chat
 		r := &routineRun{layout: layout, meter: newClientMeter(), main: routineMain, standby: routineStandby}
 		w := &chatWorld{routineRun: r}
 		text := "notify: [{type: webhook, url: \"https://hooks.example.test/\"}]\nservices:\n" + webServices[0].definition()
-		withChat := func(c *quickCluster) { c.receiver = w.receive }
-		newQuickCluster(t, dir, text, nil, inMode(layout.mode, len(layout.machines)), w.prepare, withChat)
+		withChat := func(c *nodetest.Cluster) { c.Receiver = w.receive }
+		nodetest.Start(t, dir, text, nodetest.InMode(layout.mode, len(layout.machines)), w.prepare, withChat)
 		time.Sleep(storyWarmUp)
 		test(t, w)
 	})
 }
 
-func (w *chatWorld) receive(context.Context, *quickNode, notify.Message) error {
+func (w *chatWorld) receive(context.Context, *nodetest.Node, notify.Message) error {
 	w.attempts.Add(1)
 	if w.chatIsAway.Load() {
 		return errNoConnection
@@ -75,9 +76,9 @@ func TestChatHearsSoonAfterAPowerCut(t *testing.T) {
 func TestDeadSiteOrLostLine(t *testing.T) {
 	const fourth, local = "192.0.2.4", "type: rfc2136, servers: " + routineStandby
 	const failover, cutOff = "fail", "was cut off"
-	one := routineLayout{"one", modeAlone, []string{routineStandby}, quickBIND}
-	localDNS := routineLayout{"local", modeAlone, []string{routineStandby}, local}
-	three := routineLayout{"three", modeRaft, []string{routineStandby, routineSpare, fourth}, local}
+	one := routineLayout{"one", nodetest.Alone, []string{routineStandby}, nodetest.DefaultBIND}
+	localDNS := routineLayout{"local", nodetest.Alone, []string{routineStandby}, local}
+	three := routineLayout{"three", nodetest.Raft, []string{routineStandby, routineSpare, fourth}, local}
 	for name, c := range map[string]struct {
 		layout         routineLayout
 		isolated       string
@@ -91,9 +92,9 @@ func TestDeadSiteOrLostLine(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inChatWorld(t, c.layout, func(t *testing.T, w *chatWorld) {
 				w.chatIsAway.Store(true)
-				w.net.Isolate(c.isolated)
+				w.Net.Isolate(c.isolated)
 				time.Sleep(2 * time.Minute)
-				w.net.EndIsolation(c.isolated)
+				w.Net.EndIsolation(c.isolated)
 				w.chatIsAway.Store(false)
 				time.Sleep(5 * time.Minute)
 				if got := w.titles(); !strings.Contains(got, c.want) || strings.Contains(got, c.unwanted) {

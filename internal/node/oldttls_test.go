@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/readiness"
@@ -16,10 +17,10 @@ import (
 )
 
 // listsOldTTL reports whether a node lists a former TTL of one hour for a service.
-func (m *quickNode) listsOldTTL(service string) bool {
-	m.c.t.Helper()
+func listsOldTTL(m *nodetest.Node, service string) bool {
+	m.Cluster.T.Helper()
 	var detail status.ServiceDetail
-	m.c.must(m.request("GET services/"+service, nil, &detail))
+	m.Cluster.Must(m.Request("GET services/"+service, nil, &detail))
 	return slices.ContainsFunc(detail.Failover.Findings, func(f readiness.Finding) bool {
 		return f.Condition == rota.ConditionTTL && !f.Counts() && strings.Contains(f.Evidence, "3600 seconds until")
 	})
@@ -34,32 +35,32 @@ services:
 	atBIND := strings.NewReplacer("www.lb.test", "www.example.test", "[dns]", "[bind]").Replace(text)
 	for service, text := range map[string]string{"www.lb.test": text, "www.example.test": atBIND} {
 		t.Run(service, func(t *testing.T) {
-			withReadiness(t, modeAlone, 1, text, func(c *quickCluster) {
-				m := c.nodes[0]
-				c.edit("ttl: 1h", "ttl: 5s")
+			withReadiness(t, nodetest.Alone, 1, text, func(c *nodetest.Cluster) {
+				m := c.Nodes[0]
+				c.Edit("ttl: 1h", "ttl: 5s")
 				time.Sleep(10 * time.Minute)
-				if !m.listsOldTTL(service) {
-					c.t.Error("readiness does not list the old TTL")
+				if !listsOldTTL(m, service) {
+					c.T.Error("readiness does not list the old TTL")
 				}
-				forecast, err := m.running.Load().whatIf(c.t.Context(), api.Question{
-					State: m.running.Load().State(), Steps: []string{"error 192.0.2.10"}, CheckTarget: func(string) error { return nil },
+				forecast, err := inside(m).whatIf(c.T.Context(), api.Question{
+					State: m.State(), Steps: []string{"error 192.0.2.10"}, CheckTarget: func(string) error { return nil },
 				})
-				c.must(err)
+				c.Must(err)
 				if got := forecast.Answers[0].FailsFor(); (got - 50*time.Minute).Abs() > 15*time.Second {
-					c.t.Errorf("the forecast has %v, want 50 minutes", got)
+					c.T.Errorf("the forecast has %v, want 50 minutes", got)
 				}
 
-				c.setStatus(rota.Down, "192.0.2.10")
+				c.SetStatus(rota.Down, "192.0.2.10")
 				time.Sleep(50 * time.Minute)
-				if got := m.incidents(""); !strings.Contains(got, "cached that answer for 49m") {
-					c.t.Errorf("the incident lacks the old TTL:\n%s", got)
+				if got := m.Incidents(""); !strings.Contains(got, "cached that answer for 49m") {
+					c.T.Errorf("the incident lacks the old TTL:\n%s", got)
 				}
-				past := m.running.Load().history.Availability(rota.MustParseName(service), false, 2*time.Hour)[0].Periods[0]
+				past := inside(m).history.Availability(rota.MustParseName(service), false, 2*time.Hour)[0].Periods[0]
 				if (past.Unavailable - 25*time.Minute).Abs() > time.Minute {
-					c.t.Errorf("the name was unavailable for %v, want half of the 50 minutes", past.Unavailable)
+					c.T.Errorf("the name was unavailable for %v, want half of the 50 minutes", past.Unavailable)
 				}
-				if m.listsOldTTL(service) {
-					c.t.Error("readiness still lists the old TTL after its end")
+				if listsOldTTL(m, service) {
+					c.T.Error("readiness still lists the old TTL after its end")
 				}
 			})
 		})
@@ -69,16 +70,16 @@ services:
 // A follower has no reading of the DNS, and a new process has no memory. Both learn the old TTL from the events.
 func TestEveryNodeKnowsTheOldTTL(t *testing.T) {
 	text := strings.Replace(readinessText, "{endpoints", "{ttl: 1h, endpoints", 1)
-	withReadiness(t, modeRaft, 3, text, func(c *quickCluster) {
-		c.edit("ttl: 1h", "ttl: 5s")
+	withReadiness(t, nodetest.Raft, 3, text, func(c *nodetest.Cluster) {
+		c.Edit("ttl: 1h", "ttl: 5s")
 		time.Sleep(time.Minute)
-		c.nodes[2].end()
-		c.nodes[2].start()
+		c.Nodes[2].End()
+		c.Nodes[2].Start()
 		time.Sleep(time.Minute)
-		c.allJudge("ready")
-		for _, m := range c.nodes {
-			if !m.listsOldTTL("www.example.test") {
-				c.t.Errorf("%s does not list the old TTL", m.name)
+		allJudge(c, "ready")
+		for _, m := range c.Nodes {
+			if !listsOldTTL(m, "www.example.test") {
+				c.T.Errorf("%s does not list the old TTL", m.Name)
 			}
 		}
 	})
@@ -87,28 +88,28 @@ func TestEveryNodeKnowsTheOldTTL(t *testing.T) {
 // A reload replaces the publishers. Here it comes while the DNS has lowered the TTL, but has not answered yet.
 func TestOldTTLSurvivesAReloadDuringTheWrite(t *testing.T) {
 	text := strings.Replace(readinessText, "{endpoints", "{ttl: 1h, endpoints", 1)
-	withReadiness(t, modeAlone, 1, text, func(c *quickCluster) {
-		bind := c.servers["bind"]
+	withReadiness(t, nodetest.Alone, 1, text, func(c *nodetest.Cluster) {
+		bind := c.Servers["bind"]
 		lowered := make(chan struct{}, 1)
 		synctest.Wait()
-		bind.write = func(ctx context.Context, _ *quickNode, b provider.Batch) (int, error) {
+		bind.OnWrite = func(ctx context.Context, _ *nodetest.Node, b provider.Batch) (int, error) {
 			n, err := bind.Backend.Write(ctx, b)
 			if err != nil || len(b.Changes) == 0 {
 				return n, err
 			}
-			bind.set(func() { bind.unread[""] = context.Canceled }) // the mock would also answer a publisher that has stopped
+			bind.Set(func() { bind.Unread[""] = context.Canceled }) // the mock would also answer a publisher that has stopped
 			lowered <- struct{}{}
 			<-ctx.Done()
 			return n, &provider.Reason{Code: provider.CodeServfail, Transient: true, InDoubt: true, Text: "no answer"}
 		}
-		c.edit("ttl: 1h", "ttl: 5s")
+		c.Edit("ttl: 1h", "ttl: 5s")
 		<-lowered
-		c.must(c.nodes[0].reload())
+		c.Must(c.Nodes[0].Reload())
 		synctest.Wait()
-		bind.clearFaults()
+		bind.ClearFaults()
 		time.Sleep(time.Minute)
-		if !c.nodes[0].listsOldTTL("www.example.test") {
-			c.t.Error("readiness does not list the old TTL")
+		if !listsOldTTL(c.Nodes[0], "www.example.test") {
+			c.T.Error("readiness does not list the old TTL")
 		}
 	})
 }

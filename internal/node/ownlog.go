@@ -58,12 +58,12 @@ type ownLog struct {
 // openOwnLog opens the data directory and the cluster port.
 func openOwnLog(n *Node, cfg *config.Config, s storage) (_ *ownLog, err error) {
 	own := &ownLog{node: n, storage: s}
-	o := cluster.Options{Dir: n.dir, Node: n.name, Log: n.log.With("component", "cluster"), Clock: n.clock.Now, Services: cfg.Services, Disk: n.environment.disk}
+	o := cluster.Options{Dir: n.dir, Node: n.name, Log: n.log.With("component", "cluster"), Clock: n.clock.Now, Services: cfg.Services, Disk: n.environment.Disk}
 	if cfg.Cluster.Election == config.Raft {
-		if own.net, err = membership.NewNetwork(cfg, n.environment.network, n.log); err != nil {
+		if own.net, err = membership.NewNetwork(cfg, n.environment.Network, n.log); err != nil {
 			return nil, err
 		}
-		o.Network = n.environment.nodes(own.net)
+		o.Network = n.environment.Nodes(own.net)
 		o.Network.BeforePromotion = func(ctx context.Context) error { return own.pairing.withdrawPermit(ctx) }
 		o.Network.CheckFitness = func(ctx context.Context, m cluster.Member) error { return own.handover.checkBetterLeader(ctx, m) }
 	}
@@ -140,7 +140,7 @@ func (own *ownLog) makeParts() {
 		IsFirstStart: raft.State().Index() == 0 || own.storage.inherited().incomplete,
 		Current:      func() foundservices.Current { return current.Load().forSources() },
 		WhileInForce: whileInForceAs(current, (*activeConfig).forSources),
-		Lookup:       n.environment.lookup,
+		Lookup:       n.environment.Lookup,
 		Abstains:     func() bool { return n.selfCheck.Abstention().Cause != "" },
 	})
 	own.vantages = &vantageList{name: n.name, raft: raft, members: own.members, current: current, decisionsChanged: changed}

@@ -22,7 +22,7 @@ func (n *Node) processParts(first, last lifecycle.Parts) (parts lifecycle.Parts)
 	parts = append(parts, first...) // closing raft with a large state takes seconds, and the name server answers until then
 	parts.Add("election", nil).Metrics(n.electionMetrics)
 	parts.Add("history", n.history.Run) // writing its file may take seconds, so most other parts stop before
-	parts.Add("ended processes", n.environment.reap)
+	parts.Add("ended processes", n.environment.Reap)
 	parts.Add("log file", nil).Troubles(n.logTroubles)
 	parts.Add("damaged files", n.damaged.Run).Troubles(n.damaged.Troubles)
 	parts.Add("zone keys", n.keepKeys).Troubles(n.keyTroubles).Metrics(n.keyMetrics)

@@ -11,18 +11,19 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 func TestWhoMayUsePathsOfNodes(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		f.beginThree()
+	nodetest.OnLoopback(t, func(t *testing.T, cl *nodetest.Cluster) {
+		beginThree(cl)
 		time.Sleep(settleTime)
-		leader := f.leader()
+		leader := cl.AwaitLeader()
 		agent, stranger := issueCertificate(t, leader, link.Agent, "berlin", "berlin"), issueCertificate(t, leader, link.Node, "stranger", "stranger")
 		unknown := issueCertificate(t, leader, link.Agent, "paris", "paris")
-		before := leader.mode.Status()
+		before := inside(leader).mode.Status()
 		for _, c := range []struct {
 			files        link.Files
 			method, path string
@@ -62,38 +63,38 @@ func TestWhoMayUsePathsOfNodes(t *testing.T) {
 		if code != 403 || !strings.Contains(text, "not a member of the cluster") {
 			t.Error(code, text)
 		}
-		if after := leader.mode.Status(); after.Applied != before.Applied {
+		if after := inside(leader).mode.Status(); after.Applied != before.Applied {
 			t.Errorf("index %d after %d", after.Applied, before.Applied)
 		}
 	})
 }
 
 func TestForwardedEvents(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		f.beginThree()
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		beginThree(c)
 		time.Sleep(settleTime)
-		m, leader := f.follower(), f.leader()
-		e, err := m.own.Load().raft.Append(t.Context(), drainOf(1))
+		m, leader := c.AwaitFollower(), c.AwaitLeader()
+		e, err := inside(m).own.Load().raft.Append(t.Context(), drainOf(1))
 		if err != nil || e.Index == 0 {
 			t.Fatal(e.Index, err)
 		}
-		f.await("the override is there", func() bool { return m.State().Override(e.Overrides[0].Endpoint) != nil })
+		c.Await("the override is there", func() bool { return m.State().Override(e.Overrides[0].Endpoint) != nil })
 		// If an answer was lost, the same event comes again, here also after another event.
-		to, _ := m.own.Load().raft.Leader()
+		to, _ := inside(m).own.Load().raft.Leader()
 		twice := drainOf(2)
 		twice.ID = "once"
-		first, err := m.own.Load().net.Options().Forward(t.Context(), to, twice)
+		first, err := inside(m).own.Load().net.Options().Forward(t.Context(), to, twice)
 		if err != nil {
 			t.Fatal(err)
 		}
 		last := leader.State().Index()
 		still := func() bool { return leader.State().Index() == last }
-		again, err := m.own.Load().net.Options().Forward(t.Context(), to, twice)
+		again, err := inside(m).own.Load().net.Options().Forward(t.Context(), to, twice)
 		if err != nil || again.Index != first.Index || !still() {
 			t.Errorf("counted twice: %d, then %d, %v", first.Index, again.Index, err)
 		}
 		for _, k := range []state.EventKind{state.EventVerdicts, state.EventTick, state.EventLead, state.EventPublished, state.EventVantages, "nonsense"} {
-			if _, err := m.own.Load().net.Options().Forward(t.Context(), to, state.Event{Kind: k, At: time.Now()}); err == nil || errors.Is(err, cluster.ErrNoAnswer) {
+			if _, err := inside(m).own.Load().net.Options().Forward(t.Context(), to, state.Event{Kind: k, At: time.Now()}); err == nil || errors.Is(err, cluster.ErrNoAnswer) {
 				t.Errorf("%s: %v", k, err)
 			}
 		}
@@ -101,23 +102,23 @@ func TestForwardedEvents(t *testing.T) {
 			t.Errorf("what was refused is event %d", leader.State().Index())
 		}
 		// A request with unknown keys is refused before anything is ordered.
-		err = m.own.Load().net.Call(t.Context(), to.ID, http.MethodPost, appendPath, map[string]any{"kind": "lift", "at": time.Now(), "unless": "monday"}, nil)
+		err = inside(m).own.Load().net.Call(t.Context(), to.ID, http.MethodPost, appendPath, map[string]any{"kind": "lift", "at": time.Now(), "unless": "monday"}, nil)
 		if err == nil || !strings.Contains(err.Error(), "upgrade this node") {
 			t.Error(err)
 		}
-		if _, err := leader.own.Load().net.Options().Forward(t.Context(), cluster.Member{ID: m.mode.Status().NodeID}, drainOf(1)); !errors.Is(err, cluster.ErrNotLeader) {
+		if _, err := inside(leader).own.Load().net.Options().Forward(t.Context(), cluster.Member{ID: inside(m).mode.Status().NodeID}, drainOf(1)); !errors.Is(err, cluster.ErrNotLeader) {
 			t.Errorf("a follower orders: %v", err)
 		}
-		if _, err := m.own.Load().net.Options().Forward(t.Context(), cluster.Member{ID: "127.0.0.1:1"}, drainOf(1)); !errors.Is(err, cluster.ErrNoAnswer) {
+		if _, err := inside(m).own.Load().net.Options().Forward(t.Context(), cluster.Member{ID: "127.0.0.1:1"}, drainOf(1)); !errors.Is(err, cluster.ErrNoAnswer) {
 			t.Errorf("nobody answers: %v", err)
 		}
 	})
 }
 
 func TestLargeEventIsForwarded(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		f.beginThree()
-		m := f.follower()
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		beginThree(c)
+		m := c.AwaitFollower()
 		var spec rota.Spec
 		base := m.State().Spec()
 		spec.Quorum, spec.Vantages = base.Quorum, base.Vantages
@@ -127,9 +128,9 @@ func TestLargeEventIsForwarded(t *testing.T) {
 			v.Labels = map[string]string{"note": strings.Repeat("y", 1<<20)}
 			spec.Services = append(spec.Services, v)
 		}
-		if _, err := m.own.Load().raft.Append(t.Context(), state.Event{Kind: state.EventSpec, Spec: &spec}); err != nil {
+		if _, err := inside(m).own.Load().raft.Append(t.Context(), state.Event{Kind: state.EventSpec, Spec: &spec}); err != nil {
 			t.Fatal(err)
 		}
-		f.awaitAll("all have the services", func(m *member) bool { return len(m.State().ServiceList().Services()) == 3 })
+		c.AwaitAll("all have the services", func(m *nodetest.Node) bool { return len(m.State().ServiceList().Services()) == 3 })
 	})
 }

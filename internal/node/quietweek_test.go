@@ -13,18 +13,10 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/nameserver"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
-
-const weekText = `checks:
-  alive: {type: tcp, port: 80}
-  ping: {type: tcp, port: 81, role: observe}
-services:
-  www.example.test: {endpoints: [192.0.2.10, 192.0.2.11, 192.0.2.12], checks: [alive], publish: [bind, slow, trial]}
-  api.example.test: {endpoints: [192.0.2.20, 192.0.2.21], checks: [alive, ping], publish: [bind]}
-  old.example.test: {endpoints: [192.0.2.30], checks: [alive], publish: [bind], disabled: false}
-`
 
 // queryCounters returns the counters of a name server after queries of many kinds, several times. It runs in real time,
 // since it has real clients.
@@ -116,92 +108,94 @@ func TestNoAlertInQuietWeek(t *testing.T) {
 	t.Parallel()
 	strangers := queryCounters(t)
 	dir := t.TempDir()
-	var read *scrapes
+	var read *nodetest.Scrapes
 	synctest.Test(t, func(t *testing.T) {
-		c := newQuickCluster(t, dir, weekText, func() prometheus.Collector { return &queriedServer{stats: strangers} })
+		queries := prometheus.NewRegistry()
+		queries.MustRegister(&queriedServer{stats: strangers})
+		c := nodetest.Start(t, dir, nodetest.WeekText, func(c *nodetest.Cluster) { c.MoreMetrics = queries })
 		day := func(what string, f func()) {
 			t.Helper()
 			begun := time.Now()
-			c.log("%s", what)
+			c.Log("%s", what)
 			f()
-			c.advance(30*time.Minute - time.Since(begun))
+			c.Advance(30*time.Minute - time.Since(begun))
 		}
 		day("a deploy, one host after the other", func() {
 			for _, a := range []string{"192.0.2.10", "192.0.2.11", "192.0.2.12"} {
-				c.setOverride(1, rota.ActionDrain, "www.example.test", 4*time.Minute, a)
-				c.advance(2 * time.Minute)
-				c.setStatus(rota.Down, a)
-				c.advance(time.Minute)
-				c.setStatus(rota.Up, a)
-				c.advance(4 * time.Minute)
+				c.SetOverride(1, rota.ActionDrain, "www.example.test", 4*time.Minute, a)
+				c.Advance(2 * time.Minute)
+				c.SetStatus(rota.Down, a)
+				c.Advance(time.Minute)
+				c.SetStatus(rota.Up, a)
+				c.Advance(4 * time.Minute)
 			}
 		})
 		day("five deploys within half an hour", func() {
 			for range 5 {
-				c.setOverride(0, rota.ActionDrain, "www.example.test", time.Hour, "192.0.2.10")
-				c.advance(2 * time.Minute)
-				c.order(0, "DELETE overrides?match=www.example.test/192.0.2.10", nil)
-				c.advance(4 * time.Minute)
+				c.SetOverride(0, rota.ActionDrain, "www.example.test", time.Hour, "192.0.2.10")
+				c.Advance(2 * time.Minute)
+				c.Order(0, "DELETE overrides?match=www.example.test/192.0.2.10", nil)
+				c.Advance(4 * time.Minute)
 			}
 		})
 		day("new versions of rota, one node after the other, the leader among them", func() {
-			for _, m := range c.nodes {
-				m.end()
-				c.advance(2 * time.Minute)
-				m.start()
-				c.advance(5 * time.Minute)
+			for _, m := range c.Nodes {
+				m.End()
+				c.Advance(2 * time.Minute)
+				m.Start()
+				c.Advance(5 * time.Minute)
 			}
 		})
 		day("edits, one of them in two steps", func() {
-			c.edit("services:\n", "services:\n  new.example.test: {endpoints: [192.0.2.40, 192.0.2.41], checks: [alive], publish: [bind]}\n")
-			c.advance(15 * time.Minute)
-			c.edit("services:\n", "services:\n  half")
-			c.advance(time.Minute)
-			c.edit("services:\n  half", "services:\n")
-			c.advance(5 * time.Minute)
-			c.edit("  new.example.test: {endpoints: [192.0.2.40, 192.0.2.41], checks: [alive], publish: [bind]}\n", "")
+			c.Edit("services:\n", "services:\n  new.example.test: {endpoints: [192.0.2.40, 192.0.2.41], checks: [alive], publish: [bind]}\n")
+			c.Advance(15 * time.Minute)
+			c.Edit("services:\n", "services:\n  half")
+			c.Advance(time.Minute)
+			c.Edit("services:\n  half", "services:\n")
+			c.Advance(5 * time.Minute)
+			c.Edit("  new.example.test: {endpoints: [192.0.2.40, 192.0.2.41], checks: [alive], publish: [bind]}\n", "")
 		})
 		day("maintenance of hosts that are off meanwhile", func() {
-			c.setOverride(2, rota.ActionMaintenance, "www.example.test", 30*time.Minute, "192.0.2.10")
-			c.setOverride(0, rota.ActionMaintenance, "api.example.test", 30*time.Minute, "192.0.2.20")
-			c.setStatus(rota.Down, "192.0.2.10", "192.0.2.20", "192.0.2.20:81")
-			c.advance(28 * time.Minute)
-			c.setStatus(rota.Up, "192.0.2.10", "192.0.2.20", "192.0.2.20:81")
+			c.SetOverride(2, rota.ActionMaintenance, "www.example.test", 30*time.Minute, "192.0.2.10")
+			c.SetOverride(0, rota.ActionMaintenance, "api.example.test", 30*time.Minute, "192.0.2.20")
+			c.SetStatus(rota.Down, "192.0.2.10", "192.0.2.20", "192.0.2.20:81")
+			c.Advance(28 * time.Minute)
+			c.SetStatus(rota.Up, "192.0.2.10", "192.0.2.20", "192.0.2.20:81")
 		})
 		day("another leader, and a service that is switched off before its hosts are", func() {
-			was := c.leader()
-			c.transfer("")
-			c.advance(10 * time.Minute)
-			if c.leader() == was {
+			was := c.Leader()
+			c.Transfer("")
+			c.Advance(10 * time.Minute)
+			if c.Leader() == was {
 				t.Error("the same node leads")
 			}
-			c.edit("disabled: false", "disabled: true")
-			c.advance(time.Minute)
-			c.setStatus(rota.Down, "192.0.2.30")
-			c.advance(17 * time.Minute)
-			c.setStatus(rota.Up, "192.0.2.30")
+			c.Edit("disabled: false", "disabled: true")
+			c.Advance(time.Minute)
+			c.SetStatus(rota.Down, "192.0.2.30")
+			c.Advance(17 * time.Minute)
+			c.SetStatus(rota.Up, "192.0.2.30")
 		})
 		day("a host restarts, and somebody edits a record by hand", func() {
-			c.setStatus(rota.Down, "192.0.2.11")
-			c.advance(3 * time.Minute)
-			c.setStatus(rota.Up, "192.0.2.11")
-			c.changeRecord("slow", rota.Key{Name: "www.example.test.", Type: rota.TypeA}, "192.0.2.99")
+			c.SetStatus(rota.Down, "192.0.2.11")
+			c.Advance(3 * time.Minute)
+			c.SetStatus(rota.Up, "192.0.2.11")
+			c.ChangeRecord("slow", rota.Key{Name: "www.example.test.", Type: rota.TypeA}, "192.0.2.99")
 		})
 		day("a freeze, in which a host restarts", func() {
-			c.order(0, "POST freeze", api.FreezeRequest{Reason: "a test"})
-			c.advance(5 * time.Minute)
-			c.setStatus(rota.Down, "192.0.2.12")
-			c.advance(3 * time.Minute)
-			c.setStatus(rota.Up, "192.0.2.12")
-			c.advance(15 * time.Minute)
-			c.order(0, "DELETE freeze", nil)
+			c.Order(0, "POST freeze", api.FreezeRequest{Reason: "a test"})
+			c.Advance(5 * time.Minute)
+			c.SetStatus(rota.Down, "192.0.2.12")
+			c.Advance(3 * time.Minute)
+			c.SetStatus(rota.Up, "192.0.2.12")
+			c.Advance(15 * time.Minute)
+			c.Order(0, "DELETE freeze", nil)
 		})
-		read = c.read
+		read = c.Scrapes
 	})
-	allAlerts := question{
-		expr: `max by (alertname, kind) (max_over_time(ALERTS{alertstate="firing"}[7d]))`,
-		at:   read.end(),
-		want: []string{
+	allAlerts := nodetest.Question{
+		Expr: `max by (alertname, kind) (max_over_time(ALERTS{alertstate="firing"}[7d]))`,
+		At:   read.End(),
+		Want: []string{
 			`{alertname="RotaNote",kind="overwritten"}`,
 			`{alertname="RotaNote",kind="removed"}`,
 			`{alertname="RotaOutage",kind="dead"}`,
@@ -211,6 +205,6 @@ func TestNoAlertInQuietWeek(t *testing.T) {
 		outage    = `ALERTS{alertstate="firing",alertname="RotaOutage"}`
 		hostIsOff = `rota_service_dead_addresses{service="old.example.test"} > 0`
 	)
-	otherOutages := question{expr: "max_over_time((" + outage + " unless on () " + hostIsOff + ")[4h:1m])", at: read.end()}
-	read.ask(t, asTheyAre, allAlerts, otherOutages)
+	otherOutages := nodetest.Question{Expr: "max_over_time((" + outage + " unless on () " + hostIsOff + ")[4h:1m])", At: read.End()}
+	read.Ask(t, nodetest.AsTheyAre, allAlerts, otherOutages)
 }

@@ -18,31 +18,33 @@ import (
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
-// externalFleet is a cluster of n0, n1 and n2 whose certificates were not made by rota and have only names.
-func externalFleet(t *testing.T) (f *fleet, certificates string) {
+// externalCluster is a cluster of n0, n1 and n2 whose certificates were not made by rota and have only names.
+func externalCluster(t *testing.T) (c *nodetest.Cluster, certificates string) {
 	testhelp.Long(t)
 	dir := externalCertificates(t, "n0", "n1", "n2")
-	f = &fleet{t: t, more: func(i int) string {
+	c = nodetest.NewInRealTime(t)
+	c.TextOf = func(i int) string {
 		tls := fmt.Sprintf("{cert: %q, key: %q, ca: %q}", filepath.Join(dir, fmt.Sprintf("n%d.crt", i)), filepath.Join(dir, fmt.Sprintf("n%d.key", i)), filepath.Join(dir, "ca.crt"))
-		return oneService + fmt.Sprintf("cluster: {election: raft, listen: \"127.0.0.1:%d\", tls: %s, join: [\"127.0.0.1:%d\"]}\n", f.members[i].port, tls, f.members[0].port)
-	}}
+		return oneService + fmt.Sprintf("cluster: {election: raft, listen: \"127.0.0.1:%d\", tls: %s, join: [\"127.0.0.1:%d\"]}\n", c.Nodes[i].Port, tls, c.Nodes[0].Port)
+	}
 	for i := range 3 {
-		m := f.add()
+		m := c.Add()
 		if i == 0 {
-			if begun, err := membership.Bootstrap(t.Context(), m.config(), quiet); err != nil || !begun {
+			if begun, err := membership.Bootstrap(t.Context(), m.Config(), quiet); err != nil || !begun {
 				t.Fatal(begun, err)
 			}
 		}
-		m.start()
-		f.await(m.name+" has a vote", func() bool { return m.mode.Status().Voter && len(m.State().ServiceList().Services()) > 0 })
+		m.Start()
+		c.Await(m.Name+" has a vote", func() bool { return inside(m).mode.Status().Voter && len(m.State().ServiceList().Services()) > 0 })
 	}
-	return f, dir
+	return c, dir
 }
 
-// replaceCertificate gives a node of externalFleet a new key and certificate, and returns the old ones.
+// replaceCertificate gives a node of externalCluster a new key and certificate, and returns the old ones.
 func replaceCertificate(t *testing.T, dir, name string) link.CredentialOptions {
 	t.Helper()
 	old := link.Files{CA: filepath.Join(dir, "ca.crt"), Cert: filepath.Join(dir, "old.crt"), Key: filepath.Join(dir, "old.key")}
@@ -60,11 +62,11 @@ func replaceCertificate(t *testing.T, dir, name string) link.CredentialOptions {
 }
 
 // dialPort connects to a node with these credentials.
-func dialPort(t *testing.T, o link.CredentialOptions, protocol string, to *member) error {
+func dialPort(t *testing.T, o link.CredentialOptions, protocol string, to *nodetest.Node) error {
 	t.Helper()
-	d := to.fleet.dialerAs(t, o)
+	d := dialerAs(to.Cluster, t, o)
 	defer func() { _ = d.Run(lifecycle.Ended) }()
-	c, err := d.Dial(t.Context(), protocol, to.own.Load().net.Address)
+	c, err := d.Dial(t.Context(), protocol, inside(to).own.Load().net.Address)
 	if err == nil {
 		_ = c.Close()
 	}
@@ -76,113 +78,113 @@ func dialPort(t *testing.T, o link.CredentialOptions, protocol string, to *membe
 func TestRemovedNodeCannotSendRaft(t *testing.T) {
 	t.Parallel()
 	t.Run("certificates of rota", func(t *testing.T) {
-		inVirtualTime(t, func(t *testing.T, f *fleet) {
-			f.beginThree()
-			testRemovedNodeCannotSendRaft(t, f, "")
+		nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+			beginThree(c)
+			testRemovedNodeCannotSendRaft(t, c, "")
 		})
 	})
 	t.Run("certificates made elsewhere", func(t *testing.T) {
 		testhelp.Full(t)
 		t.Parallel()
-		f, certificates := externalFleet(t)
-		testRemovedNodeCannotSendRaft(t, f, certificates)
+		c, certificates := externalCluster(t)
+		testRemovedNodeCannotSendRaft(t, c, certificates)
 	})
 }
 
-func testRemovedNodeCannotSendRaft(t *testing.T, f *fleet, certificates string) {
-	gone := f.follower()
-	rest := slices.DeleteFunc(slices.Clone(f.members), func(m *member) bool { return m == gone })
-	who, id := gone.own.Load().net.Credentials.Identity(), gone.mode.Status().NodeID
-	credentials := link.CredentialOptions{Files: gone.own.Load().net.Files}
+func testRemovedNodeCannotSendRaft(t *testing.T, cl *nodetest.Cluster, certificates string) {
+	gone := cl.AwaitFollower()
+	rest := slices.DeleteFunc(slices.Clone(cl.Nodes), func(m *nodetest.Node) bool { return m == gone })
+	who, id := inside(gone).own.Load().net.Credentials.Identity(), inside(gone).mode.Status().NodeID
+	credentials := link.CredentialOptions{Files: inside(gone).own.Load().net.Files}
 	if certificates != "" {
 		credentials.External = &link.Mapping{Cluster: who.Cluster}
-		f.await("everybody knows its key", func() bool {
-			return !slices.ContainsFunc(f.members, func(m *member) bool { return len(m.State().Snapshot().Keys) < 3 })
+		cl.Await("everybody knows its key", func() bool {
+			return !slices.ContainsFunc(cl.Nodes, func(m *nodetest.Node) bool { return len(m.State().Snapshot().Keys) < 3 })
 		})
 	}
-	caller := f.dialerAs(t, credentials)
+	caller := dialerAs(cl, t, credentials)
 	defer func() { _ = caller.Run(lifecycle.Ended) }()
 	var connections []net.Conn
 	for _, m := range rest {
-		c, err := caller.Dial(t.Context(), link.ProtocolRaft, m.own.Load().net.Address)
+		c, err := caller.Dial(t.Context(), link.ProtocolRaft, inside(m).own.Load().net.Address)
 		if err != nil {
 			t.Fatalf("a member is not let in: %v", err)
 		}
 		connections = append(connections, c)
 	}
-	if _, err := rest[0].own.Load().members.Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: gone.name}); err != nil {
+	if _, err := inside(rest[0]).own.Load().members.Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: gone.Name}); err != nil {
 		t.Fatal(err)
 	}
 	for i, m := range rest {
-		f.await("it is known to be removed", func() bool { return m.State().Members().WasRemoved(id) })
+		cl.Await("it is known to be removed", func() bool { return m.State().Members().WasRemoved(id) })
 		_ = connections[i].SetReadDeadline(time.Now().Add(time.Minute))
 		if _, err := io.Copy(io.Discard, connections[i]); errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Errorf("%s keeps its connection", m.name)
+			t.Errorf("%s keeps its connection", m.Name)
 		}
 	}
-	gone.end()
-	leader := f.leader()
-	before := leader.mode.Status()
-	at := leader.own.Load().raft.MembersIndex()
-	gone.start() // with its old files
+	gone.End()
+	leader := cl.AwaitLeader()
+	before := inside(leader).mode.Status()
+	at := inside(leader).own.Load().raft.MembersIndex()
+	gone.Start() // with its old files
 	for _, m := range rest {
 		if err := dialPort(t, credentials, link.ProtocolRaft, m); err == nil || !strings.Contains(err.Error(), "was removed from the cluster") {
-			t.Errorf("%s takes its calls: %v", m.name, err)
+			t.Errorf("%s takes its calls: %v", m.Name, err)
 		}
 	}
-	f.await("it has asked for votes", func() bool { return strings.Contains(fmt.Sprint(gone.mode.Status().Trouble), "was removed") })
-	if after := leader.mode.Status(); after.Term != before.Term || !after.Leading || leader.own.Load().raft.MembersIndex() != at {
+	cl.Await("it has asked for votes", func() bool { return strings.Contains(fmt.Sprint(inside(gone).mode.Status().Trouble), "was removed") })
+	if after := inside(leader).mode.Status(); after.Term != before.Term || !after.Leading || inside(leader).own.Load().raft.MembersIndex() != at {
 		t.Errorf("%+v, before %+v", after, before)
 	}
 	if certificates == "" {
 		return
 	}
 	// With only its key it is refused too. With a new key it is a new node.
-	gone.end()
-	if err := os.RemoveAll(gone.dir); err != nil {
+	gone.End()
+	if err := os.RemoveAll(gone.Dir); err != nil {
 		t.Fatal(err)
 	}
-	gone.start()
-	f.await("it says which files to replace", func() bool {
-		return strings.Contains(fmt.Sprint(gone.own.Load().members.Troubles()), who.Name+".crt")
+	gone.Start()
+	cl.Await("it says which files to replace", func() bool {
+		return strings.Contains(fmt.Sprint(inside(gone).own.Load().members.Troubles()), who.Name+".crt")
 	})
-	gone.end()
+	gone.End()
 	anew := replaceCertificate(t, certificates, who.Name)
 	anew.External = credentials.External
-	if err := os.RemoveAll(gone.dir); err != nil {
+	if err := os.RemoveAll(gone.Dir); err != nil {
 		t.Fatal(err)
 	}
-	gone.start()
-	f.await("it has a vote", func() bool { return gone.mode.Status().Voter })
-	if err := dialPort(t, anew, link.ProtocolRaft, f.leader()); err == nil {
+	gone.Start()
+	cl.Await("it has a vote", func() bool { return inside(gone).mode.Status().Voter })
+	if err := dialPort(t, anew, link.ProtocolRaft, cl.AwaitLeader()); err == nil {
 		t.Error("who has the old key is taken for the new node")
 	}
 }
 
 // A node that was offline until all others were replaced trusts a node at an address in cluster.join.
 func TestAllOthersWereReplaced(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		f.more = func(i int) string {
-			if i != 1 || len(f.members) < 3 {
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		c.TextOf = func(i int) string {
+			if i != 1 || len(c.Nodes) < 3 {
 				return oneService
 			}
-			return oneService + fmt.Sprintf("cluster: {election: raft, listen: \"127.0.0.1:%d\", join: [\"127.0.0.1:%d\"]}\n", f.members[1].port, f.members[2].port)
+			return oneService + fmt.Sprintf("cluster: {election: raft, listen: \"127.0.0.1:%d\", join: [\"127.0.0.1:%d\"]}\n", c.Nodes[1].Port, c.Nodes[2].Port)
 		}
-		first, away := f.grow(), f.grow()
-		change := func(on *member, op api.ClusterOp, name string) {
+		first, away := c.Grow(), c.Grow()
+		change := func(on *nodetest.Node, op api.ClusterOp, name string) {
 			t.Helper()
-			f.await(fmt.Sprint(op, " ", name), func() bool { // a new leader does not have answers of all nodes yet
-				_, err := on.own.Load().members.Change(t.Context(), api.ClusterChange{Op: op, Node: name})
+			c.Await(fmt.Sprint(op, " ", name), func() bool { // a new leader does not have answers of all nodes yet
+				_, err := inside(on).own.Load().members.Change(t.Context(), api.ClusterChange{Op: op, Node: name})
 				return err == nil
 			})
 		}
-		change(first, api.OpDemote, away.name) // so that there is a majority without it
-		away.end()
-		named, next := f.grow(), f.grow()
-		change(named, api.OpTransfer, next.name)
-		change(next, api.OpRemove, first.name)
-		first.end()
-		away.start()
-		f.await("it follows who leads", func() bool { return f.leader() == next && len(away.own.Load().raft.Members()) == 3 })
+		change(first, api.OpDemote, away.Name) // so that there is a majority without it
+		away.End()
+		named, next := c.Grow(), c.Grow()
+		change(named, api.OpTransfer, next.Name)
+		change(next, api.OpRemove, first.Name)
+		first.End()
+		away.Start()
+		c.Await("it follows who leads", func() bool { return c.AwaitLeader() == next && len(inside(away).own.Load().raft.Members()) == 3 })
 	})
 }

@@ -16,14 +16,13 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 var (
-	faultSeeds     = flag.Int("seeds", 0, "how many seeds TestRandomFaults tries in each setup; 0: as the run says")
-	firstFaultSeed = flag.Uint64("seed", 1, "the first of them")
-	faultSearch    = flag.Duration("search", 0, "how long it tries seeds, in place of -seeds")
-	onlyFileRound  = flag.Bool("only-files", false, "TestRandomFaults runs only the round with mistakes in files and keys")
+	faultSearch   = flag.Duration("search", 0, "how long TestRandomFaults tries seeds, in place of -seeds")
+	onlyFileRound = flag.Bool("only-files", false, "TestRandomFaults runs only the round with mistakes in files and keys")
 )
 
 // keptSeeds fail if a rule is broken. They do so in their openings, which a new kind of fault does not change.
@@ -65,14 +64,14 @@ func TestRandomFaults(t *testing.T) {
 	}
 	for _, setup := range faultSetups {
 		seeds := slices.Clone(keptSeeds[setup.name])
-		for i := range uint64(cmp.Or(*faultSeeds, testhelp.Size(1, 10))) {
-			seeds = append(seeds, *firstFaultSeed+i)
+		for i := range uint64(cmp.Or(*nodetest.Seeds, testhelp.Size(1, 10))) {
+			seeds = append(seeds, *nodetest.FirstSeed+i)
 		}
 		slices.Sort(seeds)
 		for _, seed := range slices.Compact(seeds) {
 			t.Run(fmt.Sprint(setup.name, "/", seed), func(t *testing.T) {
 				t.Parallel()
-				runFaults(t, planFaults(setup, seed), faultsText, func(violation string) {
+				runFaults(t, planFaults(setup, seed), nodetest.FaultsText, func(violation string) {
 					t.Errorf("%s\nagain: go test ./internal/node -run '%s$' -seed %d -count 10", violation, t.Name(), seed)
 				})
 			})
@@ -91,7 +90,7 @@ func runFaults(t *testing.T, plan faultPlan, text string, report func(violation 
 			}
 			if r.violation != "" {
 				report(r.violation)
-			} else if *logNodes {
+			} else if *nodetest.LogNodes {
 				t.Log(r.history.take())
 			}
 		}()
@@ -116,7 +115,7 @@ func searchForFaults(t *testing.T) {
 	var running errgroup.Group
 	var failed atomic.Int64
 	running.SetLimit(runtime.GOMAXPROCS(0))
-	seed, runs := *firstFaultSeed, map[string]int{}
+	seed, runs := *nodetest.FirstSeed, map[string]int{}
 	for begun := time.Now(); time.Since(begun) < *faultSearch; seed++ {
 		for _, setup := range faultSetups {
 			if setup.nodes > 3 && seed%7 != 0 { // it takes as long as all others together
@@ -137,7 +136,7 @@ func searchForFaults(t *testing.T) {
 		}
 	}
 	_ = running.Wait()
-	t.Logf("seeds %d to %d; runs: %v; failed: %d", *firstFaultSeed, seed-1, runs, failed.Load())
+	t.Logf("seeds %d to %d; runs: %v; failed: %d", *nodetest.FirstSeed, seed-1, runs, failed.Load())
 }
 
 // The judge notices nodes that are configured against a promise.
@@ -170,7 +169,7 @@ func TestRandomFaultsFindBrokenRules(t *testing.T) {
 				}
 				plan := planFaults(faultSetupNamed(x.setup), seed)
 				plan.fileRound = nil
-				runFaults(t, plan, strings.ReplaceAll(faultsText, x.old, x.text), func(violation string) {
+				runFaults(t, plan, strings.ReplaceAll(nodetest.FaultsText, x.old, x.text), func(violation string) {
 					found, _, _ = strings.Cut(violation, "\n")
 					t.Logf("seed %d: %s", seed, found)
 				})

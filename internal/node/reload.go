@@ -90,7 +90,7 @@ func (n fileUser) Read() configfile.Reading {
 	if err != nil {
 		return configfile.Reading{Err: err}
 	}
-	built, err := build.After(n.State(), next, n.environment.backend)
+	built, err := build.After(n.State(), next, n.environment.Backend)
 	return configfile.Reading{Config: next, Built: built, Err: err, LacksRight: build.NeedsRestart(n.Limits, next)}
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/kube"
 	"github.com/rota-dns/rota/internal/node/apiservices"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
@@ -24,35 +25,35 @@ import (
 const requested rota.Name = "new.example.test."
 
 // beginWithAddedService begins a cluster that has an added service with the named check own, which sends no probes. file sets the rest of the configuration.
-func (f *fleet) beginWithAddedService(size int) (file *atomic.Value) {
-	t := f.t
+func beginWithAddedService(c *nodetest.Cluster, size int) (file *atomic.Value) {
+	t := c.T
 	file = new(atomic.Value)
 	file.Store("checks: {own: {type: agent}}")
 	zones := filepath.Join(t.TempDir(), "zones")
 	if err := os.WriteFile(zones, []byte("- Name: example.test\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	f.begin(size, func(int) string {
+	c.Begin(size, func(int) string {
 		return fmt.Sprint("publish: {m: {type: mock, zones: ", zones, "}}\nservices: {www.example.test: {endpoints: [192.0.2.1], publish: m}}\ndiscover: [{type: api, publish: m}]\n", file.Load())
 	})
-	out, err := f.leader().own.Load().requests.Change(t.Context(), state.ServiceRequest{Service: requested, Body: []byte("{endpoints: [192.0.2.1], check: own, publish: m}"), Author: "deploy"})
-	if err != nil || !out.Created || out.Added.Stamp != f.leader().added().Stamp {
+	out, err := inside(c.AwaitLeader()).own.Load().requests.Change(t.Context(), state.ServiceRequest{Service: requested, Body: []byte("{endpoints: [192.0.2.1], check: own, publish: m}"), Author: "deploy"})
+	if err != nil || !out.Created || out.Added.Stamp != addedService(c.AwaitLeader()).Stamp {
 		t.Fatalf("%+v, %v", out, err)
 	}
 	return file
 }
 
-func (m *member) added() *state.Added { return m.State().Catalog().Added().Named(requested) }
+func addedService(m *nodetest.Node) *state.Added { return m.State().Catalog().Added().Named(requested) }
 
 func TestRequestsOnAllNodesAtOnce(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		f.beginWithAddedService(3)
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		beginWithAddedService(c, 3)
 		var done atomic.Int32
 		onAll := func(request func(i int) state.ServiceRequest) {
 			var all sync.WaitGroup
-			for i, m := range f.members {
+			for i, m := range c.Nodes {
 				all.Go(func() {
-					if _, err := m.own.Load().requests.Change(t.Context(), request(i)); err == nil {
+					if _, err := inside(m).own.Load().requests.Change(t.Context(), request(i)); err == nil {
 						done.Add(1)
 					} else if !errors.Is(err, state.ErrPrecondition) {
 						t.Error(err)
@@ -61,7 +62,7 @@ func TestRequestsOnAllNodesAtOnce(t *testing.T) {
 			}
 			all.Wait()
 		}
-		first := f.leader().added().Version
+		first := addedService(c.AwaitLeader()).Version
 		onAll(func(i int) state.ServiceRequest {
 			return state.ServiceRequest{Service: requested, Body: fmt.Append(nil, "publish: m\nttl: ", 10+i), If: func(v uint64) bool { return v == first }}
 		})
@@ -71,15 +72,15 @@ func TestRequestsOnAllNodesAtOnce(t *testing.T) {
 		onAll(func(i int) state.ServiceRequest {
 			return state.ServiceRequest{Service: requested, Endpoint: fmt.Sprint("192.0.2.", 10+i)}
 		})
-		f.leader().end()
-		f.await("the next leader has all endpoints", func() bool { return len(f.leader().added().Endpoints) == 4 })
+		c.AwaitLeader().End()
+		c.Await("the next leader has all endpoints", func() bool { return len(addedService(c.AwaitLeader()).Endpoints) == 4 })
 	})
 }
 
 // SRV records have their own names, where records of somebody else may be.
 func TestLimitedRequestWithSRVRecords(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		f.beginWithAddedService(1)
+	nodetest.OnLoopback(t, func(t *testing.T, cl *nodetest.Cluster) {
+		beginWithAddedService(cl, 1)
 		const plain, withSRV = "{publish: m}", "{publish: m, records: {srv: {name: _sip._tcp, port: 5060}}}"
 		own, alsoBelow := auth.NameLimit{requested, "_sip._tcp." + requested}, auth.NameLimit{requested, "*." + requested}
 		for _, c := range []struct {
@@ -97,7 +98,7 @@ func TestLimitedRequestWithSRVRecords(t *testing.T) {
 			{"deleting it without a limit", nil, state.ServiceRequest{Delete: true}, nil},
 		} {
 			c.q.Service, c.q.Allows = requested, c.names.Allows
-			if out, err := f.leader().own.Load().requests.Change(t.Context(), c.q); !errors.Is(err, c.want) || out.Changed != (c.want == nil) {
+			if out, err := inside(cl.AwaitLeader()).own.Load().requests.Change(t.Context(), c.q); !errors.Is(err, c.want) || out.Changed != (c.want == nil) {
 				t.Errorf("%s: changed %v, %v; want %v", c.what, out.Changed, err, c.want)
 			}
 		}
@@ -105,40 +106,40 @@ func TestLimitedRequestWithSRVRecords(t *testing.T) {
 }
 
 func TestAddedServiceFollowsTheFile(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		file := f.beginWithAddedService(1)
-		m := f.leader()
-		stamp := m.added().Stamp
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		file := beginWithAddedService(c, 1)
+		m := c.AwaitLeader()
+		stamp := addedService(m).Stamp
 		file.Store("checks: {own: {type: agent}}\ndefaults: {ttl: 7}")
-		if err := m.reload(t.Context(), "test"); err != nil {
+		if err := inside(m).reload(t.Context(), "test"); err != nil {
 			t.Fatal(err)
 		}
-		f.await("the new default counts", func() bool { return m.State().Service(requested).TTL == 7 })
+		c.Await("the new default counts", func() bool { return m.State().Service(requested).TTL == 7 })
 		file.Store("")
-		if err := m.reload(t.Context(), "test"); err == nil || !strings.Contains(err.Error(), `unknown check "own"`) {
+		if err := inside(m).reload(t.Context(), "test"); err == nil || !strings.Contains(err.Error(), `unknown check "own"`) {
 			t.Errorf("a reload without the check: %v", err)
 		}
-		m.end()
-		m.start()
-		f.await("the status names it", func() bool { return strings.Contains(m.allTrouble(), "new.example.test stays as it was") })
-		if m.added().Stamp != stamp || m.State().Service(requested).TTL != 7 {
-			t.Errorf("%+v", m.added())
+		m.End()
+		m.Start()
+		c.Await("the status names it", func() bool { return strings.Contains(allTrouble(m), "new.example.test stays as it was") })
+		if addedService(m).Stamp != stamp || m.State().Service(requested).TTL != 7 {
+			t.Errorf("%+v", addedService(m))
 		}
 	})
 }
 
 func TestAddedServiceIsInBackupAndLease(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		f.beginWithAddedService(1)
-		m, path := f.leader(), filepath.Join(t.TempDir(), "backup")
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		beginWithAddedService(c, 1)
+		m, path := c.AwaitLeader(), filepath.Join(t.TempDir(), "backup")
 		var backup, least bytes.Buffer
-		if err := errors.Join(m.own.Load().raft.WriteBackup(&backup), os.WriteFile(path, backup.Bytes(), 0o600), m.own.Load().raft.WriteState(&least, cluster.DetailOrders)); err != nil {
+		if err := errors.Join(inside(m).own.Load().raft.WriteBackup(&backup), os.WriteFile(path, backup.Bytes(), 0o600), inside(m).own.Load().raft.WriteState(&least, cluster.DetailOrders)); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := m.own.Load().requests.Change(t.Context(), state.ServiceRequest{Service: requested, Delete: true}); err != nil || m.added() != nil {
+		if _, err := inside(m).own.Load().requests.Change(t.Context(), state.ServiceRequest{Service: requested, Delete: true}); err != nil || addedService(m) != nil {
 			t.Fatal("not deleted: ", err)
 		}
-		if _, err := m.own.Load().raft.RestoreBackup(t.Context(), path, false, "admin", m.own.Load().raft.Append); err != nil || m.State().Selection(requested) == nil || m.added().Author != "deploy" {
+		if _, err := inside(m).own.Load().raft.RestoreBackup(t.Context(), path, false, "admin", inside(m).own.Load().raft.Append); err != nil || m.State().Selection(requested) == nil || addedService(m).Author != "deploy" {
 			t.Error("not restored: ", err)
 		}
 		st, _, err := cluster.ReadState(&least, state.ServiceList{})
@@ -155,9 +156,9 @@ func TestAddedServiceIsInBackupAndLease(t *testing.T) {
 }
 
 func TestRequestsThatMustBeRepeated(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		f.beginWithAddedService(1)
-		own, q := f.leader().own.Load(), state.ServiceRequest{Service: requested, Delete: true}
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		beginWithAddedService(c, 1)
+		own, q := inside(c.AwaitLeader()).own.Load(), state.ServiceRequest{Service: requested, Delete: true}
 		if _, err := own.requests.Change(t.Context(), q); err != nil {
 			t.Fatal(err)
 		}
@@ -175,14 +176,14 @@ func TestRequestsThatMustBeRepeated(t *testing.T) {
 
 // A node that is cut off may lack confirmed changes.
 func TestBackupNeedsALeader(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		f.begin(2, func(int) string { return oneService })
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		c.Begin(2, func(int) string { return oneService })
 		saves := func(i int) bool {
-			m, saved := f.members[i], new(bytes.Buffer)
-			return backups{m.mode, m.dir}.Save(t.Context(), saved) == nil || saved.Len() > 0
+			m, saved := c.Nodes[i], new(bytes.Buffer)
+			return backups{inside(m).mode, m.Dir}.Save(t.Context(), saved) == nil || saved.Len() > 0
 		}
-		f.await("both nodes save", func() bool { return saves(0) && saves(1) })
-		f.members[0].end()
+		c.Await("both nodes save", func() bool { return saves(0) && saves(1) })
+		c.Nodes[0].End()
 		if saves(1) {
 			t.Error("a node without a majority has made a backup")
 		}

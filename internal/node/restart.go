@@ -15,6 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/node/environment"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
@@ -40,7 +41,7 @@ func (r *Restart) Replace(ctx context.Context, cfg *config.Config, log *slog.Log
 	if cfg.Cluster.Election == config.Kubernetes {
 		return errors.New("--replace does not work with `cluster: {election: kubernetes}`: restart one replica after the other")
 	}
-	if _, err := build.After(new(state.State), cfg, realEnvironment.backend); err != nil {
+	if _, err := build.After(new(state.State), cfg, environment.Real().Backend); err != nil {
 		return err
 	}
 	fds, err := lifecycle.Replace(ctx, cfg.Node.DataDir, func(o lifecycle.Offer) error {

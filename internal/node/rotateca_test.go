@@ -17,32 +17,33 @@ import (
 	"github.com/rota-dns/rota/internal/link"
 	nodeagent "github.com/rota-dns/rota/internal/node/agent"
 	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
-// rotated changes the CA through a node, and waits until the change is complete.
-func (f *fleet) rotated(m *member, r api.AuthorityRequest) {
-	f.t.Helper()
+// isRotated changes the CA through a node, and waits until the change is complete.
+func isRotated(c *nodetest.Cluster, m *nodetest.Node, r api.AuthorityRequest) {
+	c.T.Helper()
 	r.Author = "test"
 	before := m.State().Members().Authority()
-	if v, err := m.own.Load().members.RotateCA(f.t.Context(), r); err != nil || before != nil && !before.Changing() && v.Begun.Equal(before.Begun) {
-		f.t.Fatalf("%+v, %v", v, err)
+	if v, err := inside(m).own.Load().members.RotateCA(c.T.Context(), r); err != nil || before != nil && !before.Changing() && v.Begun.Equal(before.Begun) {
+		c.T.Fatalf("%+v, %v", v, err)
 	}
-	f.awaitStep(m, api.AuthorityDone)
+	awaitStep(c, m, api.AuthorityDone)
 }
 
-func (f *fleet) awaitStep(m *member, step api.AuthorityStep) {
-	f.t.Helper()
+func awaitStep(c *nodetest.Cluster, m *nodetest.Node, step api.AuthorityStep) {
+	c.T.Helper()
 	last := api.AuthorityView{}
 	defer func() {
-		if f.t.Failed() {
-			f.t.Logf("%+v", last)
+		if c.T.Failed() {
+			c.T.Logf("%+v", last)
 		}
 	}()
-	f.await("the change of the authority is at "+string(step), func() bool {
-		v, err := m.own.Load().members.Authority(f.t.Context())
+	c.Await("the change of the authority is at "+string(step), func() bool {
+		v, err := inside(m).own.Load().members.Authority(c.T.Context())
 		last = v
 		return err == nil && v.Step == step
 	})
@@ -53,31 +54,31 @@ func (f *fleet) awaitStep(m *member, step api.AuthorityStep) {
 func TestRotateCA(t *testing.T) {
 	testhelp.Full(t)
 	t.Parallel()
-	f := newFleet(t, 4, func(int) string { return "vantage: {agents: {accept: [berlin]}}\n" + oneService })
-	token, err := f.members[0].own.Load().members.Token(t.Context(), api.TokenRequest{Role: "agent", Name: "berlin"})
+	c := nodetest.StartInRealTime(t, 4, func(int) string { return "vantage: {agents: {accept: [berlin]}}\n" + oneService })
+	token, err := inside(c.Nodes[0]).own.Load().members.Token(t.Context(), api.TokenRequest{Role: "agent", Name: "berlin"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	agentDir := t.TempDir()
 	agentLog, _, _ := startAgent(t, nodeagent.Options{Join: token.Token, DataDir: agentDir, Name: "berlin"})
 	reports := func() uint64 { // of the agent, accepted by all leaders
-		for _, s := range f.leader().vantageStats() {
+		for _, s := range inside(c.AwaitLeader()).vantageStats() {
 			if s.Vantage == "berlin" {
 				return s.Accepted
 			}
 		}
 		return 0
 	}
-	f.await("the agent reports", func() bool { return reports() > 0 })
-	old, err := f.members[0].own.Load().members.Token(t.Context(), api.TokenRequest{Role: "node"})
+	c.Await("the agent reports", func() bool { return reports() > 0 })
+	old, err := inside(c.Nodes[0]).own.Load().members.Token(t.Context(), api.TokenRequest{Role: "node"})
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	stolen := filepath.Join(t.TempDir(), "link")
-	gone := f.members[3]
-	f.await("every voter has the key", func() bool { _, err := link.LoadCA(gone.own.Load().net.Files); return err == nil })
-	if err := os.CopyFS(stolen, os.DirFS(filepath.Join(gone.dir, linkDir))); err != nil {
+	gone := c.Nodes[3]
+	c.Await("every voter has the key", func() bool { _, err := link.LoadCA(inside(gone).own.Load().net.Files); return err == nil })
+	if err := os.CopyFS(stolen, os.DirFS(filepath.Join(gone.Dir, linkDir))); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Chmod(link.FilesIn(stolen).CAKey, 0o600); err != nil {
@@ -95,23 +96,23 @@ func TestRotateCA(t *testing.T) {
 		return files
 	}
 	asNew, asAgent := forged(link.Node, "new"), forged(link.Agent, "berlin")
-	if _, err := f.members[0].own.Load().members.Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: gone.name}); err != nil {
+	if _, err := inside(c.Nodes[0]).own.Load().members.Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: gone.Name}); err != nil {
 		t.Fatal(err)
 	}
-	gone.end()
-	f.members = f.members[:3]
+	gone.End()
+	c.Nodes = c.Nodes[:3]
 
-	away, leader := f.follower(), f.leader()
-	away.end()
-	third := f.members[slices.IndexFunc(f.members, func(m *member) bool { return m != away && m != leader })]
-	answers, stopAsking := third.answersAlways()
-	if _, err := leader.own.Load().members.RotateCA(t.Context(), api.AuthorityRequest{}); err != nil {
+	away, leader := c.AwaitFollower(), c.AwaitLeader()
+	away.End()
+	third := c.Nodes[slices.IndexFunc(c.Nodes, func(m *nodetest.Node) bool { return m != away && m != leader })]
+	answers, stopAsking := answersAlways(third)
+	if _, err := inside(leader).own.Load().members.RotateCA(t.Context(), api.AuthorityRequest{}); err != nil {
 		t.Fatal(err)
 	}
-	f.await("who is away is named, with what to do", func() bool {
-		v, err := leader.own.Load().members.Authority(t.Context())
-		return err == nil && v.Step == api.AuthorityTrust && len(v.Waits) == 1 && v.Waits[0].Name == away.name &&
-			strings.Contains(v.Waits[0].Do, "`rota cluster remove "+away.name+"`") && strings.Contains(leader.allTrouble(), "anyone with the old CA's key can still make valid certificates")
+	c.Await("who is away is named, with what to do", func() bool {
+		v, err := inside(leader).own.Load().members.Authority(t.Context())
+		return err == nil && v.Step == api.AuthorityTrust && len(v.Waits) == 1 && v.Waits[0].Name == away.Name &&
+			strings.Contains(v.Waits[0].Do, "`rota cluster remove "+away.Name+"`") && strings.Contains(allTrouble(leader), "anyone with the old CA's key can still make valid certificates")
 	})
 	// While both CAs are trusted, the old key can still make a certificate for any voter. It gets neither the new key
 	// nor a certificate of the new CA.
@@ -124,7 +125,7 @@ func TestRotateCA(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	asVoter := forged(link.Node, third.mode.Status().NodeID)
+	asVoter := forged(link.Node, inside(third).mode.Status().NodeID)
 	for path, body := range map[string][]byte{caKeyPath: wanted, membership.RenewPath: []byte("a request"), tokenPath: []byte(`{"role":"agent","name":"berlin"}`)} {
 		if code, text := rawCall(t, asVoter, leader, http.MethodPost, path, nil, body); code < 400 || !strings.Contains(text, "has not sent this request") {
 			t.Errorf("%s for somebody who made himself a certificate of a voter: %d %s", path, code, text)
@@ -132,7 +133,7 @@ func TestRotateCA(t *testing.T) {
 	}
 	for path, body := range map[string]string{
 		joinPath:    `{"id":"new","name":"new","address":"127.0.0.1:1","voter":true}`,
-		commandPath: `{"op":"add","id":"` + third.mode.Status().NodeID + `","address":"127.0.0.1:1"}`,
+		commandPath: `{"op":"add","id":"` + inside(third).mode.Status().NodeID + `","address":"127.0.0.1:1"}`,
 
 		apiCertificatePath: `{"csr":""}`,
 	} {
@@ -147,46 +148,46 @@ func TestRotateCA(t *testing.T) {
 	if _, text := rawCall(t, asVoter, leader, http.MethodPost, appendPath, nil, []byte(`{"index":0,"at":"2026-01-01T00:00:00Z","kind":"authority"}`)); !strings.Contains(text, "only the leader makes such events") {
 		t.Error(text)
 	}
-	away.start()
-	if leader == f.leader() {
-		leader.end()
-		f.leader()
-		leader.start()
+	away.Start()
+	if leader == c.AwaitLeader() {
+		leader.End()
+		c.AwaitLeader()
+		leader.Start()
 	}
-	f.awaitStep(away, api.AuthorityDone)
+	awaitStep(c, away, api.AuthorityDone)
 	if n := stopAsking(); n == 0 || answers() != "" {
 		t.Errorf("%d answers, and: %s", n, answers())
 	}
 	had := reports()
-	f.await("the agent reports with its new certificate", func() bool { return reports() != had })
+	c.Await("the agent reports with its new certificate", func() bool { return reports() != had })
 
 	for who, files := range map[string]link.Files{"a voter": asVoter, "a new node": asNew, "the agent": asAgent} {
-		for _, m := range f.members {
+		for _, m := range c.Nodes {
 			if code, text := rawCall(t, files, m, http.MethodGet, nodePath, nil, nil); code != 0 {
 				t.Errorf("%s of the old authority is let in: %d %s", who, code, text)
 			}
-			f.refusesRaft(files, m)
+			refusesRaft(c, files, m)
 		}
 	}
-	if _, _, err := f.add().join(old.Token, false); err == nil || !strings.Contains(err.Error(), "create another one with `rota cluster token`") {
+	if _, _, err := c.Add().JoinWith(old.Token, false); err == nil || !strings.Contains(err.Error(), "create another one with `rota cluster token`") {
 		t.Errorf("a token of before: %v", err)
 	}
-	f.members = f.members[:3]
+	c.Nodes = c.Nodes[:3]
 	if text := agentLog.String(); !strings.Contains(text, "trusts the cluster's new CA") {
 		t.Error(text)
 	}
-	f.grow() // other nodes can still join
-	f.rotated(f.members[3], api.AuthorityRequest{})
+	c.Grow() // other nodes can still join
+	isRotated(c, c.Nodes[3], api.AuthorityRequest{})
 }
 
 // answersAlways sends queries for a name to a node all the time. wrong returns the first error; stop ends the queries
 // and returns the number of right answers.
-func (m *member) answersAlways() (wrong func() string, stop func() int) {
-	ctx, end := context.WithCancel(m.fleet.t.Context())
+func answersAlways(m *nodetest.Node) (wrong func() string, stop func() int) {
+	ctx, end := context.WithCancel(m.Cluster.T.Context())
 	done := make(chan struct{})
 	var bad string
 	n := 0
-	at := m.dns.Addrs()[0].String()
+	at := inside(m).dns.Addrs()[0].String()
 	go func() {
 		defer close(done)
 		for ctx.Err() == nil {
@@ -207,92 +208,95 @@ func (m *member) answersAlways() (wrong func() string, stop func() int) {
 }
 
 // refusesRaft checks that these credentials cannot open a raft connection.
-func (f *fleet) refusesRaft(files link.Files, m *member) {
-	f.t.Helper()
+func refusesRaft(cl *nodetest.Cluster, files link.Files, m *nodetest.Node) {
+	cl.T.Helper()
 	creds, err := link.LoadCredentials(link.CredentialOptions{Files: files})
 	if err != nil {
-		f.t.Fatal(err)
+		cl.T.Fatal(err)
 	}
 	d, err := link.NewDialer(link.DialerOptions{Credentials: creds})
 	if err != nil {
-		f.t.Fatal(err)
+		cl.T.Fatal(err)
 	}
 	ended, end := context.WithCancel(context.Background())
 	end()
 	defer func() { _ = d.Run(ended) }()
-	if c, err := d.Dial(f.t.Context(), link.ProtocolRaft, m.own.Load().net.Address); err == nil {
+	if c, err := d.Dial(cl.T.Context(), link.ProtocolRaft, inside(m).own.Load().net.Address); err == nil {
 		_ = c.Close()
-		f.t.Errorf("raft of %s takes a certificate of the old authority", m.name)
+		cl.T.Errorf("raft of %s takes a certificate of the old authority", m.Name)
 	}
 }
 
 // Only voters have the CA's key. A node without a vote lets new nodes join through a voter, and follows a change of the
 // CA.
 func TestOnlyVotersHaveCAKey(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		f.begin(2, func(int) string { return "vantage: {agents: {accept: [rome]}}\n" + oneService })
-		a, b := f.members[0], f.members[1]
-		hasKey := func(m *member) bool { _, err := os.Stat(m.own.Load().net.Files.CAKey); return err == nil }
-		change := func(op api.ClusterOp, who *member) {
+	nodetest.OnLoopback(t, func(t *testing.T, cl *nodetest.Cluster) {
+		cl.Begin(2, func(int) string { return "vantage: {agents: {accept: [rome]}}\n" + oneService })
+		a, b := cl.Nodes[0], cl.Nodes[1]
+		hasKey := func(m *nodetest.Node) bool {
+			_, err := os.Stat(inside(m).own.Load().net.Files.CAKey)
+			return err == nil
+		}
+		change := func(op api.ClusterOp, who *nodetest.Node) {
 			t.Helper()
-			if _, err := a.own.Load().members.Change(t.Context(), api.ClusterChange{Op: op, Node: who.name}); err != nil {
+			if _, err := inside(a).own.Load().members.Change(t.Context(), api.ClusterChange{Op: op, Node: who.Name}); err != nil {
 				t.Fatal(err)
 			}
 		}
-		f.await("both voters have it", func() bool { return hasKey(a) && hasKey(b) })
-		f.await("the newcomer asks for a vote no more", func() bool { return !b.awaitsVote() })
+		cl.Await("both voters have it", func() bool { return hasKey(a) && hasKey(b) })
+		cl.Await("the newcomer asks for a vote no more", func() bool { return !awaitsVote(b) })
 		change(api.OpDemote, b)
-		f.await("who lost the vote has it no more", func() bool { return !hasKey(b) })
+		cl.Await("who lost the vote has it no more", func() bool { return !hasKey(b) })
 
-		token, err := b.own.Load().members.Token(t.Context(), api.TokenRequest{Role: "node"})
+		token, err := inside(b).own.Load().members.Token(t.Context(), api.TokenRequest{Role: "node"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		c := f.add()
-		if _, joined, err := c.join(token.Token, true); err != nil || !joined {
+		c := cl.Add()
+		if _, joined, err := c.JoinWith(token.Token, true); err != nil || !joined {
 			t.Fatal(joined, err)
 		}
-		c.start()
-		f.await("it is in, without a vote", func() bool {
-			return len(c.State().ServiceList().Services()) > 0 && len(a.own.Load().raft.Members()) == 3
+		c.Start()
+		cl.Await("it is in, without a vote", func() bool {
+			return len(c.State().ServiceList().Services()) > 0 && len(inside(a).own.Load().raft.Members()) == 3
 		})
-		if err := c.own.Load().net.Credentials.Renew(t.Context()); err != nil {
+		if err := inside(c).own.Load().net.Credentials.Renew(t.Context()); err != nil {
 			t.Error("a voter renews it: ", err)
 		}
 		said := func(step api.AuthorityStep, command string) func() bool { // the agent never ran
 			return func() bool {
-				v, err := c.own.Load().members.Authority(t.Context())
+				v, err := inside(c).own.Load().members.Authority(t.Context())
 				return err == nil && v.Step == step && len(v.Waits) == 1 && v.Waits[0].Name == "rome" && v.Waits[0].Agent && strings.Contains(v.Waits[0].Do, command)
 			}
 		}
-		if _, err := c.own.Load().members.RotateCA(t.Context(), api.AuthorityRequest{}); err != nil {
+		if _, err := inside(c).own.Load().members.RotateCA(t.Context(), api.AuthorityRequest{}); err != nil {
 			t.Fatal(err)
 		}
-		f.await("an agent that is away is waited for", said(api.AuthorityTrust, "`rota cluster rotate-ca --without-agents`"))
-		f.rotated(c, api.AuthorityRequest{WithoutAgents: true})
-		f.await("who is left behind is named", said(api.AuthorityDone, "`rota cluster token --agent rome`"))
-		if err := c.own.Load().net.Credentials.Renew(t.Context()); err != nil || c.own.Load().net.Credentials.Pin() != a.own.Load().net.Credentials.Pin() {
+		cl.Await("an agent that is away is waited for", said(api.AuthorityTrust, "`rota cluster rotate-ca --without-agents`"))
+		isRotated(cl, c, api.AuthorityRequest{WithoutAgents: true})
+		cl.Await("who is left behind is named", said(api.AuthorityDone, "`rota cluster token --agent rome`"))
+		if err := inside(c).own.Load().net.Credentials.Renew(t.Context()); err != nil || inside(c).own.Load().net.Credentials.Pin() != inside(a).own.Load().net.Credentials.Pin() {
 			t.Error("and by the new authority: ", err)
 		}
-		if hasKey(b) || hasKey(c) || b.allTrouble() != "" {
-			t.Errorf("nodes without a vote have a key (%v, %v), or miss it: %q", hasKey(b), hasKey(c), b.allTrouble())
+		if hasKey(b) || hasKey(c) || allTrouble(b) != "" {
+			t.Errorf("nodes without a vote have a key (%v, %v), or miss it: %q", hasKey(b), hasKey(c), allTrouble(b))
 		}
 		change(api.OpPromote, c)
-		f.await("who gets a vote gets it", func() bool { _, err := link.LoadCA(c.own.Load().net.Files); return err == nil })
+		cl.Await("who gets a vote gets it", func() bool { _, err := link.LoadCA(inside(c).own.Load().net.Files); return err == nil })
 	})
 }
 
 // If the key of the next CA is lost with the node that made it, another CA is made. A node that missed a complete
 // change, because its files come from a backup, shows the steps to repair it, and they work.
 func TestRotateCAAfterLosses(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		f.begin(2, func(int) string { return oneService })
-		a, b := f.members[0], f.members[1]
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		c.Begin(2, func(int) string { return oneService })
+		a, b := c.Nodes[0], c.Nodes[1]
 		backup := t.TempDir()
-		f.await("both have the key", func() bool {
-			return checkOwnFiles(a.own.Load().net.Files) == nil && checkOwnFiles(b.own.Load().net.Files) == nil
+		c.Await("both have the key", func() bool {
+			return checkOwnFiles(inside(a).own.Load().net.Files) == nil && checkOwnFiles(inside(b).own.Load().net.Files) == nil
 		})
-		for _, path := range []string{b.own.Load().net.Files.CA, b.own.Load().net.Files.CAKey, b.own.Load().net.Files.Cert, b.own.Load().net.Files.Key} {
+		for _, path := range []string{inside(b).own.Load().net.Files.CA, inside(b).own.Load().net.Files.CAKey, inside(b).own.Load().net.Files.Cert, inside(b).own.Load().net.Files.Key} {
 			content, err := os.ReadFile(path)
 			if err != nil {
 				t.Fatal(err)
@@ -301,50 +305,50 @@ func TestRotateCAAfterLosses(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		lost, err := link.NewCA(a.mode.Cluster())
+		lost, err := link.NewCA(inside(a).mode.Cluster())
 		if err != nil {
 			t.Fatal(err)
 		}
 		rootOf := func(cert []byte) state.Root { return state.Root{ID: link.PinOf(cert).String(), Cert: cert} }
 		var was []state.Root
-		for _, r := range a.own.Load().net.Credentials.Roots() {
+		for _, r := range inside(a).own.Load().net.Credentials.Roots() {
 			was = append(was, rootOf(r))
 		}
-		x := (*state.Authority)(nil).Begin(was, a.own.Load().net.Credentials.Pin().String(), rootOf(lost.Certificate()))
-		f.await("the event is ordered", func() bool {
-			_, err := f.leader().own.Load().raft.AppendLocal(t.Context(), state.Event{Kind: state.EventAuthority, Actor: "test", Authority: &x})
+		x := (*state.Authority)(nil).Begin(was, inside(a).own.Load().net.Credentials.Pin().String(), rootOf(lost.Certificate()))
+		c.Await("the event is ordered", func() bool {
+			_, err := inside(c.AwaitLeader()).own.Load().raft.AppendLocal(t.Context(), state.Event{Kind: state.EventAuthority, Actor: "test", Authority: &x})
 			return err == nil
 		})
-		f.awaitStep(a, api.AuthorityDone)
-		if a.own.Load().net.Credentials.Pin() == lost.Pin() || a.own.Load().net.Credentials.Pin().String() == x.Signs {
+		awaitStep(c, a, api.AuthorityDone)
+		if inside(a).own.Load().net.Credentials.Pin() == lost.Pin() || inside(a).own.Load().net.Credentials.Pin().String() == x.Signs {
 			t.Error("it is none that was made anew")
 		}
 
-		b.end()
-		if err := os.RemoveAll(filepath.Join(b.dir, linkDir)); err != nil {
+		b.End()
+		if err := os.RemoveAll(filepath.Join(b.Dir, linkDir)); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.CopyFS(filepath.Join(b.dir, linkDir), os.DirFS(backup)); err != nil {
+		if err := os.CopyFS(filepath.Join(b.Dir, linkDir), os.DirFS(backup)); err != nil {
 			t.Fatal(err)
 		}
 		for _, name := range []string{"ca.key", "node.key"} {
-			if err := os.Chmod(filepath.Join(b.dir, linkDir, name), 0o600); err != nil {
+			if err := os.Chmod(filepath.Join(b.Dir, linkDir, name), 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}
-		b.start()
-		f.await("it answers, and names the command", func() bool {
-			return len(b.State().ServiceList().Services()) == 1 && strings.Contains(b.allTrouble(), "was replaced while this node was stopped. To restore the files, run `rota cluster token` on another node, then `rota cluster join TOKEN` here")
+		b.Start()
+		c.Await("it answers, and names the command", func() bool {
+			return len(b.State().ServiceList().Services()) == 1 && strings.Contains(allTrouble(b), "was replaced while this node was stopped. To restore the files, run `rota cluster token` on another node, then `rota cluster join TOKEN` here")
 		})
-		token, err := a.own.Load().members.Token(t.Context(), api.TokenRequest{Role: "node"})
+		token, err := inside(a).own.Load().members.Token(t.Context(), api.TokenRequest{Role: "node"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, joined, err := b.join(token.Token, false); err != nil || !joined {
+		if _, joined, err := b.JoinWith(token.Token, false); err != nil || !joined {
 			t.Fatal(joined, err)
 		}
-		f.await("it is whole again", func() bool {
-			return b.allTrouble() == "" && b.mode.Status().Leader != "" && checkOwnFiles(b.own.Load().net.Files) == nil
+		c.Await("it is whole again", func() bool {
+			return allTrouble(b) == "" && inside(b).mode.Status().Leader != "" && checkOwnFiles(inside(b).own.Load().net.Files) == nil
 		})
 	})
 }

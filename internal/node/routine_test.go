@@ -77,10 +77,10 @@ func (c routineCase) test(t *testing.T, layout routineLayout) {
 		}
 		r.measureClients()
 		r.measureMessages()
-		r.printMessages(r.begun)
+		r.printMessages(r.Begun)
 
 		died := time.Now()
-		fmt.Fprintf(t.Output(), "%4.0f s  both servers die\n", died.Sub(r.begun).Seconds())
+		fmt.Fprintf(t.Output(), "%4.0f s  both servers die\n", died.Sub(r.Begun).Seconds())
 		r.killBothServers()
 		r.printMessages(died)
 
@@ -100,9 +100,9 @@ func (c routineCase) test(t *testing.T, layout routineLayout) {
 // printMessages prints the time, the sender and the title of each message, and with -v its text.
 func (r *routineRun) printMessages(since time.Time) {
 	for _, m := range r.messagesSince(since) {
-		fmt.Fprintf(r.t.Output(), "%4.0f s  %s from %s: %s\n", m.At.Sub(r.begun).Seconds(), m.Event, m.Node, m.Title)
+		fmt.Fprintf(r.T.Output(), "%4.0f s  %s from %s: %s\n", m.At.Sub(r.Begun).Seconds(), m.Event, m.Node, m.Title)
 		if testhelp.Verbose() {
-			fmt.Fprint(r.t.Output(), quotedText(m))
+			fmt.Fprint(r.T.Output(), quotedText(m))
 		}
 	}
 }

@@ -82,7 +82,7 @@ func (r *routineRun) measureClients() {
 }
 
 func (r *routineRun) measureMessages() {
-	told := r.messagesSince(r.begun)
+	told := r.messagesSince(r.Begun)
 	r.measured[messagesSent] = float64(len(told))
 	r.measured[failoverUntold] = float64(rota.OneIf(len(told) == 0 || !namesFailover(told[0].Title)))
 }

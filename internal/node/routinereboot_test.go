@@ -26,18 +26,18 @@ const (
 // drainUnit returns what the unit runs on a server. It uses the server's own node, or else the node on the spare machine.
 func (r *routineRun) drainUnit(machine string) reboot.Server {
 	m := append(r.nodesOn(machine), r.nodesOn(routineSpare)...)[0]
-	socket := filepath.Join(m.dir, api.SocketName)
+	socket := filepath.Join(m.Dir, api.SocketName)
 	cl, err := client.New(client.Options{
 		Addr: "unix://" + socket, Getenv: func(string) string { return "" },
 		DialSocket: func(ctx context.Context, path string) (net.Conn, error) {
-			return r.net.Process(m.host).DialContext(ctx, "unix", path)
+			return r.Net.Process(m.Host).DialContext(ctx, "unix", path)
 		},
 	})
-	r.must(err)
+	r.Must(err)
 	tell := func(line string) {
 		isOneOfMany := strings.HasPrefix(line, "w") && strings.ContainsAny(line[1:2], "0123456789")
 		if testhelp.Verbose() && !isOneOfMany {
-			fmt.Fprintf(r.t.Output(), "%4.0f s  unit on %s: %s\n", time.Since(r.begun).Seconds(), machine, line)
+			fmt.Fprintf(r.T.Output(), "%4.0f s  unit on %s: %s\n", time.Since(r.Begun).Seconds(), machine, line)
 		}
 	}
 	return reboot.Server{Client: cl, Match: machine, Tell: tell}
@@ -46,19 +46,19 @@ func (r *routineRun) drainUnit(machine string) reboot.Server {
 // shutDownWithUnit is shutDown after the unit has stopped.
 func (r *routineRun) shutDownWithUnit(machine string) {
 	began := time.Now()
-	r.must(r.drainUnit(machine).Leave(r.t.Context()))
+	r.Must(r.drainUnit(machine).Leave(r.T.Context()))
 	r.measured[shutdownDelay] = time.Since(began).Seconds()
 	r.shutDown(machine)
 }
 
 // bootWithUnit is boot, with a web server that needs some time to start. It returns when the unit has done its work.
 func (r *routineRun) bootWithUnit(machine string, startsIn time.Duration) {
-	r.net.EndIsolation(machine)
+	r.Net.EndIsolation(machine)
 	time.AfterFunc(startsIn, func() { r.setWebServers(true, machine) })
 	for _, m := range r.nodesOn(machine) {
-		m.start()
+		m.Start()
 	}
-	r.must(r.drainUnit(machine).Return(r.t.Context()))
+	r.Must(r.drainUnit(machine).Return(r.T.Context()))
 }
 
 // rebootMainWithUnit lets the main server be away for some time, after which its web server needs more time to start.
@@ -77,11 +77,11 @@ func rebootInTurn(first, second string) func(*routineRun) {
 		time.Sleep(time.Minute)
 		r.boot(first)
 		unit, returned := r.drainUnit(first), make(chan error)
-		go func() { returned <- unit.Return(r.t.Context()) }()
+		go func() { returned <- unit.Return(r.T.Context()) }()
 		r.shutDownWithUnit(second)
 		time.Sleep(time.Minute)
 		r.bootWithUnit(second, 0)
-		r.must(<-returned)
+		r.Must(<-returned)
 	}
 }
 
@@ -103,10 +103,10 @@ func loseStandbyDuringReboot(r *routineRun) {
 	time.Sleep(30 * time.Second)
 	r.boot(r.main)
 	unit, returned := r.drainUnit(r.main), make(chan error)
-	go func() { returned <- unit.Return(r.t.Context()) }()
+	go func() { returned <- unit.Return(r.T.Context()) }()
 	time.Sleep(2 * time.Minute)
 	r.boot(r.standby)
-	r.must(<-returned)
+	r.Must(<-returned)
 }
 
 // stopBothUnits lets the units of both servers stop at the same moment, and counts the drained servers.
@@ -115,21 +115,21 @@ func stopBothUnits(r *routineRun) {
 	var stopping sync.WaitGroup
 	for _, unit := range units {
 		stopping.Go(func() {
-			if err := unit.Leave(r.t.Context()); err != nil {
-				r.t.Error(err)
+			if err := unit.Leave(r.T.Context()); err != nil {
+				r.T.Error(err)
 			}
 		})
 	}
 	stopping.Wait()
 
 	var overrides api.List[rota.Override]
-	r.must(r.leader().request("GET overrides", nil, &overrides))
+	r.Must(r.Leader().Request("GET overrides", nil, &overrides))
 	drained := map[string]bool{}
 	for _, o := range overrides.Items {
 		drained[o.Endpoint.Address.String()] = true
 	}
 	r.measured[serversDrained] = float64(len(drained))
 	for _, unit := range units {
-		r.must(unit.Return(r.t.Context()))
+		r.Must(unit.Return(r.T.Context()))
 	}
 }

@@ -165,20 +165,20 @@ func restarts(times int, takes time.Duration) func(*routineRun) {
 
 // restartNodes restarts one node after the other, as an upgrade does.
 func restartNodes(r *routineRun) {
-	for _, m := range r.nodes {
-		m.end()
+	for _, m := range r.Nodes {
+		m.End()
 		time.Sleep(2 * time.Second)
-		m.start()
+		m.Start()
 		time.Sleep(15 * time.Second)
 	}
 }
 
 func restartAllNodes(r *routineRun) {
-	for _, m := range r.nodes {
-		m.end()
+	for _, m := range r.Nodes {
+		m.End()
 	}
-	for _, m := range r.nodes {
-		m.start()
+	for _, m := range r.Nodes {
+		m.Start()
 	}
 }
 
@@ -200,9 +200,9 @@ func rebootMain(stop func(r *routineRun, machine string)) func(*routineRun) {
 // affects the probes from other machines and the connections between the nodes, but not the requests to the DNS.
 func losePackets(share float64) func(*routineRun) {
 	return func(r *routineRun) {
-		r.net.SetLossAt(r.main, share)
+		r.Net.SetLossAt(r.main, share)
 		time.Sleep(lossDuration * time.Second)
-		r.net.SetLossAt(r.main, 0)
+		r.Net.SetLossAt(r.main, 0)
 	}
 }
 
@@ -213,8 +213,8 @@ func replaceMachines(announce func(r *routineRun, oldServices string)) func(*rou
 		booted := time.Now().Add(45 * time.Second)
 		old, oldServices := []string{r.main, r.standby}, servicesBlock(r.main, r.standby)
 		r.main, r.standby = routineNewMain, routineNewStandby
-		r.net.Isolate(r.main)
-		r.net.Isolate(r.standby)
+		r.Net.Isolate(r.main)
+		r.Net.Isolate(r.standby)
 		r.meterEndpoints()
 		announce(r, oldServices)
 		time.Sleep(time.Until(booted))
@@ -233,7 +233,7 @@ func replaceMachines(announce func(r *routineRun, oldServices string)) func(*rou
 }
 
 func editServices(r *routineRun, oldServices string) {
-	r.edit(oldServices, servicesBlock(r.main, r.standby))
+	r.Edit(oldServices, servicesBlock(r.main, r.standby))
 }
 
 func putServices(r *routineRun, _ string) { r.putServices() }
@@ -241,23 +241,21 @@ func putServices(r *routineRun, _ string) { r.putServices() }
 // replaceKey replaces the TSIG key in the DNS, and 30 s later on the nodes.
 func replaceKey(r *routineRun) {
 	oldLine, newLine := r.writeKey("first-key"), r.writeKey("second-key")
-	bind := r.servers["bind"]
-	bind.set(func() { bind.onlyKey = "second-key" })
+	bind := r.Servers["bind"]
+	bind.Set(func() { bind.OnlyKey = "second-key" })
 	time.Sleep(30 * time.Second)
-	r.mu.Lock()
-	r.bind = r.layout.bind + ", key: second-key"
-	r.mu.Unlock()
-	r.edit(oldLine, newLine)
+	r.SetBIND(r.layout.bind + ", key: second-key")
+	r.Edit(oldLine, newLine)
 }
 
 // refuseRequests lets the DNS refuse all requests for 30 s, and counts the names that are not ready a minute later.
 func refuseRequests(meanwhile func(*routineRun)) func(*routineRun) {
 	return func(r *routineRun) {
-		bind := r.servers["bind"]
-		bind.set(func() { bind.refusesAll = true })
+		bind := r.Servers["bind"]
+		bind.Set(func() { bind.RefusesAll = true })
 		meanwhile(r)
 		time.Sleep(30 * time.Second)
-		bind.set(func() { bind.refusesAll = false })
+		bind.Set(func() { bind.RefusesAll = false })
 		time.Sleep(time.Minute)
 		r.measured[namesUnready] = float64(r.namesNotReady())
 	}

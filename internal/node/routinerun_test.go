@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
@@ -30,15 +32,15 @@ const (
 // routineLayout says where the nodes run. The first node leads, so the main server takes the leader with it.
 type routineLayout struct {
 	name     string
-	mode     quickMode
+	mode     nodetest.Mode
 	machines []string
 	bind     string // the keys of the publisher
 }
 
 var routineLayouts = []routineLayout{
-	{"one", modeAlone, []string{routineSpare}, quickBIND},
-	{"two", modeRaft, []string{routineMain, routineStandby}, pairAtBIND},
-	{"three", modeRaft, []string{routineMain, routineStandby, routineSpare}, quickBIND},
+	{"one", nodetest.Alone, []string{routineSpare}, nodetest.DefaultBIND},
+	{"two", nodetest.Raft, []string{routineMain, routineStandby}, nodetest.BINDWithoutLeader},
+	{"three", nodetest.Raft, []string{routineMain, routineStandby, routineSpare}, nodetest.DefaultBIND},
 }
 
 // routineService is a name on the two servers.
@@ -51,11 +53,11 @@ type routineService struct {
 // routineServices returns a name with the timing that `rota init` writes, 60 names with the default timing, and a name
 // for which both servers are active.
 func routineServices() []routineService {
-	all := []routineService{{name: "www." + quickZone, timing: `, "interval": "2s", "ttl": 5`}}
+	all := []routineService{{name: "www." + nodetest.Zone, timing: `, "interval": "2s", "ttl": 5`}}
 	for i := range 60 {
-		all = append(all, routineService{name: fmt.Sprintf("w%02d.%s", i+1, quickZone)})
+		all = append(all, routineService{name: fmt.Sprintf("w%02d.%s", i+1, nodetest.Zone)})
 	}
-	return append(all, routineService{name: "both." + quickZone, bothActive: true})
+	return append(all, routineService{name: "both." + nodetest.Zone, bothActive: true})
 }
 
 // definition returns the keys of the service in JSON, which suits both the file and the API.
@@ -86,7 +88,7 @@ func servicesBlock(main, standby string) string {
 
 // routineRun is one case of TestRoutine in one layout. Its methods do what happens on an ordinary day.
 type routineRun struct {
-	*quickCluster
+	*nodetest.Cluster
 	layout routineLayout
 	web    *webServers
 	meter  *clientMeter
@@ -109,17 +111,17 @@ func newRoutineRun(t *testing.T, dir string, layout routineLayout, byAPI bool) *
 		text += servicesBlock(r.main, r.standby)
 	}
 	r.meterEndpoints()
-	newQuickCluster(t, dir, text, nil, inMode(layout.mode, len(layout.machines)), r.prepare)
+	nodetest.Start(t, dir, text, nodetest.InMode(layout.mode, len(layout.machines)), r.prepare)
 	if byAPI {
 		r.putServices()
 	}
-	r.await("all names are published and ready", func() bool { return r.namesAway() == 0 && r.namesNotReady() == 0 })
+	r.Await("all names are published and ready", func() bool { return r.namesAway() == 0 && r.namesNotReady() == 0 })
 	time.Sleep(routineWarmUp)
-	r.await("the nodes are calm after their start", r.isCalm)
+	r.Await("the nodes are calm after their start", r.isCalm)
 	if told := r.messagesSince(time.Time{}); len(told) > 0 {
 		t.Fatalf("the installation has caused a message: %s", told[0].Text)
 	}
-	r.begun = time.Now()
+	r.Begun = time.Now()
 	r.meter.reset()
 	return r
 }
@@ -127,16 +129,16 @@ func newRoutineRun(t *testing.T, dir string, layout routineLayout, byAPI bool) *
 // routineWarmUp is the time in which the probes spread over their interval, and the start stops to matter.
 const routineWarmUp = 30 * time.Second
 
-// prepare is the option that connects a quickCluster with the servers and the meter.
-func (r *routineRun) prepare(c *quickCluster) {
-	r.quickCluster = c
-	r.web = &webServers{net: c.net, running: map[string]bool{}}
-	c.machines, c.onlyBIND, c.endpoints = r.layout.machines, true, r.web.dial
-	c.text += r.writeKey("first-key")
-	c.bind = r.layout.bind + ", key: first-key"
-	bind := c.servers["bind"]
-	bind.onlyKey = "first-key"
-	bind.write = func(ctx context.Context, _ *quickNode, b provider.Batch) (int, error) {
+// prepare is the option that connects a cluster with the servers and the meter.
+func (r *routineRun) prepare(c *nodetest.Cluster) {
+	r.Cluster = c
+	r.web = &webServers{net: c.Net, running: map[string]bool{}}
+	c.Hosts, c.OnlyBIND, c.Endpoints = r.layout.machines, true, r.web.dial
+	c.SetText(c.Text() + r.writeKey("first-key"))
+	c.BIND = r.layout.bind + ", key: first-key"
+	bind := c.Servers["bind"]
+	bind.OnlyKey = "first-key"
+	bind.OnWrite = func(ctx context.Context, _ *nodetest.Node, b provider.Batch) (int, error) {
 		n, err := bind.Backend.Write(ctx, b)
 		r.meter.noteWrite(b.Changes[:n])
 		return n, err
@@ -146,9 +148,9 @@ func (r *routineRun) prepare(c *quickCluster) {
 
 // writeKey writes the file of a TSIG key, and returns the line of the configuration that names the file.
 func (r *routineRun) writeKey(name string) string {
-	path := filepath.Join(r.dir, name)
+	path := filepath.Join(r.Dir, name)
 	secret := base64.StdEncoding.EncodeToString(fmt.Appendf(nil, "%32s", name))
-	r.must(os.WriteFile(path, fmt.Appendf(nil, "key %q { algorithm hmac-sha256; secret %q; };\n", name, secret), 0o600))
+	r.Must(os.WriteFile(path, fmt.Appendf(nil, "key %q { algorithm hmac-sha256; secret %q; };\n", name, secret), 0o600))
 	return fmt.Sprintf("keys: {%s: {file: %q}}\n", name, path)
 }
 
@@ -161,7 +163,7 @@ func (r *routineRun) meterEndpoints() {
 // putServices stores one service after the other through the API, as Terraform does.
 func (r *routineRun) putServices() {
 	for _, s := range routineServices() {
-		r.order(0, "PUT config/services/"+s.name, json.RawMessage(s.definition(r.main, r.standby)))
+		r.Order(0, "PUT config/services/"+s.name, json.RawMessage(s.definition(r.main, r.standby)))
 		time.Sleep(100 * time.Millisecond)
 	}
 }
@@ -183,15 +185,14 @@ func (r *routineRun) restartWebServer(takes time.Duration) {
 }
 
 // noteOwnFalls notes the names whose own probes have failed fall times since a restart began, on any node. It asks the
-// probers for their traces, because a refused connection does not tell the server which name it was for.
+// nodes for their probes, because a refused connection does not tell the server which name it was for.
 func (r *routineRun) noteOwnFalls(began time.Time) {
-	for _, m := range r.nodes {
-		n := m.running.Load()
-		for _, target := range n.State().Targets() {
-			last, _ := n.prober.LastProbes(target.ID)
+	for _, m := range r.Nodes {
+		probes := lastProbes(m)
+		for _, target := range m.State().Targets() {
 			failures := 0
-			for _, trace := range last.Traces {
-				failures += rota.OneIf(trace.Observation.Status == rota.Down && !trace.Started.Before(began))
+			for _, probe := range probes[target.ID] {
+				failures += rota.OneIf(probe.Status == rota.Down && !probe.Started.Before(began))
 			}
 			if failures >= int(target.Check.Fall) {
 				r.ownFalls[target.Check.Host] = append(r.ownFalls[target.Check.Host], began)
@@ -200,36 +201,49 @@ func (r *routineRun) noteOwnFalls(began time.Time) {
 	}
 }
 
+// lastProbes returns the probes that a node remembers of each target.
+func lastProbes(m *nodetest.Node) map[rota.TargetID][]status.Probe {
+	var checks api.List[status.CheckView]
+	m.Cluster.Must(m.Request("GET checks", nil, &checks))
+	probes := map[rota.TargetID][]status.Probe{}
+	for _, check := range checks.Items {
+		if check.Probes != nil {
+			probes[check.Target] = check.Probes.Recent
+		}
+	}
+	return probes
+}
+
 // nodesOn returns the node of a machine, if the machine has a node.
-func (r *routineRun) nodesOn(machine string) []*quickNode {
-	return slices.DeleteFunc(slices.Clone(r.nodes), func(m *quickNode) bool { return m.host != machine })
+func (r *routineRun) nodesOn(machine string) []*nodetest.Node {
+	return slices.DeleteFunc(slices.Clone(r.Nodes), func(m *nodetest.Node) bool { return m.Host != machine })
 }
 
 // shutDown stops the services of a machine in order, without a drain. Then the machine is silent.
 func (r *routineRun) shutDown(machine string) {
 	r.setWebServers(false, machine)
 	for _, m := range r.nodesOn(machine) {
-		m.end()
+		m.End()
 	}
 	time.Sleep(time.Second) // the other machines see its connections close
-	r.net.Isolate(machine)
+	r.Net.Isolate(machine)
 }
 
 // crash makes a machine silent at once.
 func (r *routineRun) crash(machine string) {
-	r.net.Isolate(machine)
+	r.Net.Isolate(machine)
 	r.setWebServers(false, machine)
 	for _, m := range r.nodesOn(machine) {
-		m.kill()
+		m.Kill()
 	}
 }
 
 // boot starts a machine with its node and its web server.
 func (r *routineRun) boot(machine string) {
-	r.net.EndIsolation(machine)
+	r.Net.EndIsolation(machine)
 	r.setWebServers(true, machine)
 	for _, m := range r.nodesOn(machine) {
-		m.start()
+		m.Start()
 	}
 }
 
@@ -238,12 +252,12 @@ func (r *routineRun) namesAway() int { return r.meter.countNames((*meteredName).
 // namesNotReady returns how many names the leader does not call ready for a failover.
 func (r *routineRun) namesNotReady() int {
 	var report status.FailoverReport
-	if m := r.leader(); m != nil {
-		r.must(m.request("GET readiness", nil, &report))
+	if m := r.Leader(); m != nil {
+		r.Must(m.Request("GET readiness", nil, &report))
 	}
 	if report.Ready < len(routineServices()) {
 		for _, e := range report.Entries {
-			r.t.Logf("%d names: %s", e.Count, e.Evidence)
+			r.T.Logf("%d names: %s", e.Count, e.Evidence)
 		}
 	}
 	return len(routineServices()) - report.Ready
@@ -251,9 +265,7 @@ func (r *routineRun) namesNotReady() int {
 
 // messagesSince returns what the receiver has got since a time, from all nodes.
 func (r *routineRun) messagesSince(since time.Time) []notify.Message {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(r.messages), func(m notify.Message) bool { return m.At.Before(since) })
+	return slices.DeleteFunc(slices.Clone(r.Messages()), func(m notify.Message) bool { return m.At.Before(since) })
 }
 
 // openProblems returns how many problems the receiver was told of, but not of their end.
@@ -277,7 +289,7 @@ func (r *routineRun) isCalm() bool {
 		return false
 	}
 	matters := func(p status.Problem) bool { return p.Level != status.LevelNote }
-	return !slices.ContainsFunc(r.nodes, func(m *quickNode) bool { return slices.ContainsFunc(m.problems(), matters) })
+	return !slices.ContainsFunc(r.Nodes, func(m *nodetest.Node) bool { return slices.ContainsFunc(m.Problems(), matters) })
 }
 
 // waitFor lets time pass until a condition holds, at most up to a limit, and returns how long it has waited.

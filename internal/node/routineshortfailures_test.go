@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
@@ -36,7 +37,7 @@ const (
 	namesStay       routineMeasure = "names hit by a later crash" // the most in any crash after the fifth
 	messagesInLoop  routineMeasure = "messages during the loop"
 	loopToldAfter   routineMeasure = "seconds until the loop is told" // routinePatience if it is never told
-	quickNameOfLoop                = "www." + quickZone
+	quickNameOfLoop                = "www." + nodetest.Zone
 )
 
 // loopLoss has the four forgiven failures and the fifth, each of 4 s, and a margin for one that rota does not notice.
@@ -134,12 +135,12 @@ func failRepeatedly(fault serverFault, times int, period time.Duration) func(*ro
 
 func (r *routineRun) measureLoop(server string) {
 	r.measured[quickNameLost] = r.meter.read()[quickNameOfLoop].lost.Seconds()
-	told := r.messagesSince(r.begun)
+	told := r.messagesSince(r.Begun)
 	r.measured[messagesInLoop] = float64(len(told))
 	r.measured[loopToldAfter] = routinePatience.Seconds()
 	tellsLoop := func(m notify.Message) bool { return strings.Contains(m.Text, server+" fails again and again") }
 	if i := slices.IndexFunc(told, tellsLoop); i >= 0 {
-		r.measured[loopToldAfter] = told[i].At.Sub(r.begun).Seconds()
+		r.measured[loopToldAfter] = told[i].At.Sub(r.Begun).Seconds()
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
@@ -20,17 +21,17 @@ func TestSecondWriter(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		r := newRoutineRun(t, dir, routineLayouts[0], false)
-		key := rota.Key{Name: rota.MustParseName("www." + quickZone), Type: rota.TypeA}
+		key := rota.Key{Name: rota.MustParseName("www." + nodetest.Zone), Type: rota.TypeA}
 		hasStandby := func() bool {
-			read, err := r.servers["bind"].Backend.Read(provider.WithRoutine(t.Context()), rota.MustParseName(quickZone), []rota.Key{key})
-			r.must(err)
+			read, err := r.Servers["bind"].Backend.Read(provider.WithRoutine(t.Context()), rota.MustParseName(nodetest.Zone), []rota.Key{key})
+			r.Must(err)
 			return len(read.Sets) == 1 && slices.Equal(read.Sets[0].Data, []string{routineStandby})
 		}
 		r.setWebServers(false, r.main)
 		time.Sleep(3 * time.Minute)
 		began := time.Now()
 		for range 3 {
-			r.changeRecord("bind", key, routineMain)
+			r.ChangeRecord("bind", key, routineMain)
 			took := waitFor(hasStandby, time.Second, 5*time.Minute)
 			if took > 40*time.Second {
 				t.Errorf("clients got the dead address for %s", took)
@@ -42,7 +43,7 @@ func TestSecondWriter(t *testing.T) {
 			t.Fatalf("want one message, got %+v", told)
 		}
 		t.Log(told[0].Text)
-		for _, want := range []string{"another program overwrites www." + quickZone, routineMain, "ddclient", "To end it: rota apply bind/" + quickZone} {
+		for _, want := range []string{"another program overwrites www." + nodetest.Zone, routineMain, "ddclient", "To end it: rota apply bind/" + nodetest.Zone} {
 			if !strings.Contains(told[0].Text, want) {
 				t.Errorf("the message lacks %q", want)
 			}

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -27,9 +28,9 @@ func TestWeightsOfTargetsAreWarnedOf(t *testing.T) {
 	defer logs.Close()
 	synctest.Test(t, func(t *testing.T) {
 		const block = `discover: [{type: file, path: "PATH", service: www.example.test, publish: bind}]` + "\n"
-		c := newQuickCluster(t, dir, strings.Replace(block, "PATH", path, 1), nil, func(c *quickCluster) { c.logs = logs })
+		c := nodetest.Start(t, dir, strings.Replace(block, "PATH", path, 1), func(c *nodetest.Cluster) { c.Logs = logs })
 		count := func() int {
-			c.advance(time.Minute)
+			c.Advance(time.Minute)
 			text, _ := os.ReadFile(logs.Name())
 			return strings.Count(string(text), "its endpoints have different weights")
 		}

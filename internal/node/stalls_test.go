@@ -11,66 +11,65 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/kube/kubetest"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
-func (c *quickCluster) nobodyIsAlone() {
-	c.t.Helper()
-	for _, m := range c.nodes {
-		if !m.status().AloneSince.IsZero() {
-			c.t.Fatalf("%s decides alone", m.name)
+func nobodyIsAlone(c *nodetest.Cluster) {
+	c.T.Helper()
+	for _, m := range c.Nodes {
+		if !m.Status().AloneSince.IsZero() {
+			c.T.Fatalf("%s decides alone", m.Name)
 		}
 	}
 }
 
 func TestLeaderWithoutVotes(t *testing.T) {
-	withDefaultTiming(t, "hands over", modeRaft, 3, func(c *quickCluster) {
-		c.nodes[0].blockIncoming()
-		c.setDialError(syscall.ETIMEDOUT, mainSite)
-		time.Sleep(maxOutage)
-		c.allOfKind("www", standbySite, 15*time.Second)
-		c.allOfKind("db", standbySite, 0) // the former leader fetches it
+	nodetest.WithDefaultTiming(t, "hands over", nodetest.Raft, 3, func(c *nodetest.Cluster) {
+		c.Nodes[0].BlockIncoming()
+		c.SetDialError(syscall.ETIMEDOUT, nodetest.MainSite)
+		time.Sleep(nodetest.MaxOutage)
+		c.WantAnswersOfKind("www", nodetest.StandbySite, 15*time.Second)
+		c.WantAnswersOfKind("db", nodetest.StandbySite, 0) // the former leader fetches it
 	})
-	withDefaultTiming(t, "nobody hears more", modeRaft, 2, func(c *quickCluster) {
-		c.nodes[0].blockIncoming()
-		c.setDialError(syscall.ETIMEDOUT, mainSite)
-		time.Sleep(maxOutage)
-		c.allOfKind("www", standbySite, 0)
-		if said := fmt.Sprint(c.nodes[1].problems()); !strings.Contains(said, "too few votes reach the leader") {
-			c.t.Errorf("the problems do not name the cause: %s", said)
+	nodetest.WithDefaultTiming(t, "nobody hears more", nodetest.Raft, 2, func(c *nodetest.Cluster) {
+		c.Nodes[0].BlockIncoming()
+		c.SetDialError(syscall.ETIMEDOUT, nodetest.MainSite)
+		time.Sleep(nodetest.MaxOutage)
+		c.WantAnswersOfKind("www", nodetest.StandbySite, 0)
+		if said := fmt.Sprint(c.Nodes[1].Problems()); !strings.Contains(said, "too few votes reach the leader") {
+			c.T.Errorf("the problems do not name the cause: %s", said)
 		}
-		c.nodes[0].reconnect()
-		time.Sleep(untilAgreed)
-		c.agree("db0", standbySite)
+		c.Nodes[0].Reconnect()
+		time.Sleep(nodetest.UntilAgreed)
+		c.WantAgreement("db0", nodetest.StandbySite)
 	})
-	withDefaultTiming(t, "the follower tells its failover", modeRaft, 2, func(c *quickCluster) {
-		c.edit("services:\n", "notify: [{type: webhook, url: \"https://hooks.example.test\"}]\nservices:\n")
-		c.nodes[0].blockIncoming()
-		c.setDialError(syscall.ETIMEDOUT, "b "+mainSite)
-		time.Sleep(maxOutage + time.Minute)
-		c.mu.Lock()
-		defer c.mu.Unlock()
+	nodetest.WithDefaultTiming(t, "the follower tells its failover", nodetest.Raft, 2, func(c *nodetest.Cluster) {
+		c.Edit("services:\n", "notify: [{type: webhook, url: \"https://hooks.example.test\"}]\nservices:\n")
+		c.Nodes[0].BlockIncoming()
+		c.SetDialError(syscall.ETIMEDOUT, "b "+nodetest.MainSite)
+		time.Sleep(nodetest.MaxOutage + time.Minute)
 		isFailover := func(m notify.Message) bool { return m.Node == "b" && strings.Contains(m.Text, "get the standby") }
-		if !slices.ContainsFunc(c.messages, isFailover) {
-			c.t.Errorf("b has failed over, but the receiver was told %q", c.told)
+		if !slices.ContainsFunc(c.Messages(), isFailover) {
+			c.T.Errorf("b has failed over, but the receiver was told %q", c.Told())
 		}
 	})
-	withDefaultTiming(t, "old votes of unheard nodes", modeRaft, 3, func(c *quickCluster) {
-		for _, m := range c.nodes[1:] {
-			m.blockOutgoing()
-			c.net.Cut(m.host, mainSite)
+	nodetest.WithDefaultTiming(t, "old votes of unheard nodes", nodetest.Raft, 3, func(c *nodetest.Cluster) {
+		for _, m := range c.Nodes[1:] {
+			m.BlockOutgoing()
+			c.Net.Cut(m.Host, nodetest.MainSite)
 		}
 		time.Sleep(30 * time.Second)
-		c.net.RepairAll()
-		c.allOfKind("db", mainSite, 20*time.Second)
+		c.Net.RepairAll()
+		c.WantAnswersOfKind("db", nodetest.MainSite, 20*time.Second)
 	})
-	withDefaultTiming(t, "enough votes, and a tie", modeRaft, 3, func(c *quickCluster) {
-		c.nodes[2].blockOutgoing()
-		c.setStatus(rota.Down, "a "+mainSite)
+	nodetest.WithDefaultTiming(t, "enough votes, and a tie", nodetest.Raft, 3, func(c *nodetest.Cluster) {
+		c.Nodes[2].BlockOutgoing()
+		c.SetStatus(rota.Down, "a "+nodetest.MainSite)
 		time.Sleep(time.Minute)
-		c.nobodyIsAlone()
+		nobodyIsAlone(c)
 	})
 }
 
@@ -80,34 +79,34 @@ func TestNodeThatTheLeaderCannotReachFollowsSoon(t *testing.T) {
 		node     int
 		restarts bool
 	}{"former leader": {0, false}, "follower": {2, false}, "restarted follower": {2, true}} {
-		withDefaultTiming(t, name, modeRaft, 3, func(c *quickCluster) {
-			blocked, other := c.nodes[tc.node], c.nodes[1]
-			c.setStatus(rota.Down, mainSite)
-			blocked.blockIncoming()
+		nodetest.WithDefaultTiming(t, name, nodetest.Raft, 3, func(c *nodetest.Cluster) {
+			blocked, other := c.Nodes[tc.node], c.Nodes[1]
+			c.SetStatus(rota.Down, nodetest.MainSite)
+			blocked.BlockIncoming()
 			if tc.restarts {
-				blocked.kill()
+				blocked.Kill()
 			}
-			c.await("the failover", func() bool {
-				got, _ := other.resolve("db0.lb.test")
-				return fmt.Sprint(got) == "["+standbySite+"]"
+			c.Await("the failover", func() bool {
+				got, _ := other.Resolve("db0.lb.test")
+				return fmt.Sprint(got) == "["+nodetest.StandbySite+"]"
 			})
 			if tc.restarts {
-				blocked.start()
+				blocked.Start()
 			}
 			time.Sleep(5 * time.Second) // nodes ask for each other's health every 4 s
-			blocked.answers("db0", standbySite, 0)
+			blocked.WantAnswer("db0", nodetest.StandbySite, 0)
 
 			time.Sleep(30 * time.Second)
-			c.order(1, "POST freeze", api.FreezeRequest{Reason: "a fetched event is no heartbeat"})
+			c.Order(1, "POST freeze", api.FreezeRequest{Reason: "a fetched event is no heartbeat"})
 			time.Sleep(time.Second)
-			own := blocked.running.Load().own.Load()
+			own := inside(blocked).own.Load()
 			if said := own.members.WhyUndecided(own.raft.Status()); !strings.Contains(said, "this node's cluster port") {
-				c.t.Errorf("while another node leads: %s", said)
+				c.T.Errorf("while another node leads: %s", said)
 			}
-			blocked.cutOff()
+			blocked.CutOff()
 			time.Sleep(10 * time.Second)
 			if said := own.members.WhyUndecided(own.raft.Status()); !strings.Contains(said, "there is no leader") {
-				c.t.Errorf("while no node answers: %s", said)
+				c.T.Errorf("while no node answers: %s", said)
 			}
 		})
 	}
@@ -115,116 +114,116 @@ func TestNodeThatTheLeaderCannotReachFollowsSoon(t *testing.T) {
 
 // A firewall closes just before a vote is sent. The leader does not wait until it misses a regular report.
 func TestLeaderLearnsOfAnUndeliveredVote(t *testing.T) {
-	withDefaultTiming(t, "two nodes", modeRaft, 2, func(c *quickCluster) {
-		follower := c.nodes[1].running.Load()
-		c.setDialError(syscall.ETIMEDOUT, mainSite)
+	nodetest.WithDefaultTiming(t, "two nodes", nodetest.Raft, 2, func(c *nodetest.Cluster) {
+		follower := inside(c.Nodes[1])
+		c.SetDialError(syscall.ETIMEDOUT, nodetest.MainSite)
 		for !slices.ContainsFunc(follower.probing.ownReport().Opinions, func(o *rota.Opinion) bool { return o.Status == rota.Down }) {
 			time.Sleep(time.Millisecond)
 		}
-		c.nodes[0].blockIncoming()
+		c.Nodes[0].BlockIncoming()
 		time.Sleep(8 * time.Second)
-		for _, m := range c.nodes {
-			if m.status().AloneSince.IsZero() {
-				c.t.Errorf("%s does not decide alone", m.name)
+		for _, m := range c.Nodes {
+			if m.Status().AloneSince.IsZero() {
+				c.T.Errorf("%s does not decide alone", m.Name)
 			}
 		}
 	})
 }
 
 func TestFollowerThatCannotAskAStuckLeader(t *testing.T) {
-	withDefaultTiming(t, "two nodes", modeRaft, 2, func(c *quickCluster) {
-		c.nodes[0].room.Store(diskHangs)
-		defer c.nodes[0].room.Store(0)
-		c.setStatus(rota.Down, standbySite) // the leader's tasks fail at this verdict, again and again
-		time.Sleep(maxOutage)
-		c.setStatus(rota.Up, standbySite)
-		c.nodes[1].blockOutgoing()
+	nodetest.WithDefaultTiming(t, "two nodes", nodetest.Raft, 2, func(c *nodetest.Cluster) {
+		c.Nodes[0].Room.Store(nodetest.DiskHangs)
+		defer c.Nodes[0].Room.Store(0)
+		c.SetStatus(rota.Down, nodetest.StandbySite) // the leader's tasks fail at this verdict, again and again
+		time.Sleep(nodetest.MaxOutage)
+		c.SetStatus(rota.Up, nodetest.StandbySite)
+		c.Nodes[1].BlockOutgoing()
 		for range 90 {
-			if time.Sleep(time.Second); c.nodes[1].running.Load().stalledSince().IsZero() {
-				c.t.Fatal("the follower relies on the leader")
+			if time.Sleep(time.Second); inside(c.Nodes[1]).stalledSince().IsZero() {
+				c.T.Fatal("the follower relies on the leader")
 			}
 		}
 	})
 }
 
 func TestFollowerWithoutDisk(t *testing.T) {
-	for name, room := range map[string]int64{"full": diskFull, "hangs": diskHangs} {
-		withDefaultTiming(t, name, modeRaft, 3, func(c *quickCluster) {
-			last := c.nodes[2]
-			stored := last.status().Last
-			last.room.Store(room)
-			defer last.room.Store(0)
-			c.setStatus(rota.Down, mainSite)
-			time.Sleep(maxOutage)
-			c.allOfKind("db", standbySite, 0)
-			c.setStatus(rota.Up, mainSite)
+	for name, room := range map[string]int64{"full": nodetest.DiskFull, "hangs": nodetest.DiskHangs} {
+		nodetest.WithDefaultTiming(t, name, nodetest.Raft, 3, func(c *nodetest.Cluster) {
+			last := c.Nodes[2]
+			stored := last.Status().Last
+			last.Room.Store(room)
+			defer last.Room.Store(0)
+			c.SetStatus(rota.Down, nodetest.MainSite)
+			time.Sleep(nodetest.MaxOutage)
+			c.WantAnswersOfKind("db", nodetest.StandbySite, 0)
+			c.SetStatus(rota.Up, nodetest.MainSite)
 			time.Sleep(time.Minute)
-			c.allOfKind("db", standbySite, 0)
-			c.nobodyIsAlone()
-			if now := last.status().Last; now != stored {
-				c.t.Errorf("its log ends at %d, but it has stored only %d", now, stored)
+			c.WantAnswersOfKind("db", nodetest.StandbySite, 0)
+			nobodyIsAlone(c)
+			if now := last.Status().Last; now != stored {
+				c.T.Errorf("its log ends at %d, but it has stored only %d", now, stored)
 			}
-			if room == diskFull {
-				last.kill()
-				last.start()
-				c.allOfKind("db", standbySite, 0)
+			if room == nodetest.DiskFull {
+				last.Kill()
+				last.Start()
+				c.WantAnswersOfKind("db", nodetest.StandbySite, 0)
 			}
 
-			c.nodes[0].kill() // it decides alone from what it has fetched
-			c.setStatus(rota.Down, mainSite)
-			time.Sleep(maxOutage)
-			c.allOfKind("www", standbySite, 0)
-			c.allOfKind("db", standbySite, 0)
+			c.Nodes[0].Kill() // it decides alone from what it has fetched
+			c.SetStatus(rota.Down, nodetest.MainSite)
+			time.Sleep(nodetest.MaxOutage)
+			c.WantAnswersOfKind("www", nodetest.StandbySite, 0)
+			c.WantAnswersOfKind("db", nodetest.StandbySite, 0)
 
-			last.kill()
-			last.room.Store(0)
-			last.start()
-			c.nodes[0].start()
-			time.Sleep(untilAgreed)
-			c.agree("db0", standbySite)
+			last.Kill()
+			last.Room.Store(0)
+			last.Start()
+			c.Nodes[0].Start()
+			time.Sleep(nodetest.UntilAgreed)
+			c.WantAgreement("db0", nodetest.StandbySite)
 		})
 	}
 }
 
 func TestFetchedStateOutlastsARestart(t *testing.T) {
-	for name, fault := range map[string]func(*quickNode){
-		"firewall":  (*quickNode).blockIncoming,
-		"full disk": func(m *quickNode) { m.room.Store(diskFull) },
+	for name, fault := range map[string]func(*nodetest.Node){
+		"firewall":  (*nodetest.Node).BlockIncoming,
+		"full disk": func(m *nodetest.Node) { m.Room.Store(nodetest.DiskFull) },
 	} {
-		withDefaultTiming(t, name, modeRaft, 3, func(c *quickCluster) {
-			last := c.nodes[2]
-			defer last.room.Store(0)
+		nodetest.WithDefaultTiming(t, name, nodetest.Raft, 3, func(c *nodetest.Cluster) {
+			last := c.Nodes[2]
+			defer last.Room.Store(0)
 			fault(last)
-			c.setStatus(rota.Down, mainSite)
-			time.Sleep(maxOutage)
-			c.setStatus(rota.Up, mainSite)
-			last.kill()
-			last.cutOff()
-			last.start()
-			last.answers("db0", standbySite, 10*time.Second)
+			c.SetStatus(rota.Down, nodetest.MainSite)
+			time.Sleep(nodetest.MaxOutage)
+			c.SetStatus(rota.Up, nodetest.MainSite)
+			last.Kill()
+			last.CutOff()
+			last.Start()
+			last.WantAnswer("db0", nodetest.StandbySite, 10*time.Second)
 		})
 	}
 }
 
 // The main site dies while it is drained. That changes no answer, so the next process does not know it.
 func TestReadyAfterARestartWaitsForTheFirstProbe(t *testing.T) {
-	for _, mode := range []quickMode{modeRaft, modeLease} {
+	for _, mode := range []nodetest.Mode{nodetest.Raft, nodetest.Lease} {
 		for i, name := range []string{"former leader", "other node"} {
-			withDefaultTiming(t, name, mode, 2, func(c *quickCluster) {
-				m := c.nodes[i]
-				_, err := m.drain("www0", false)
-				c.must(err)
+			nodetest.WithDefaultTiming(t, name, mode, 2, func(c *nodetest.Cluster) {
+				m := c.Nodes[i]
+				_, err := m.DrainMainSite("www0", false)
+				c.Must(err)
 				time.Sleep(20 * time.Second)
-				m.cutOff()
-				m.setAPIServer(kubetest.Silent)
-				defer m.reconnect()
-				c.setDialError(syscall.ETIMEDOUT, mainSite)
+				m.CutOff()
+				m.SetAPIServer(kubetest.Silent)
+				defer m.Reconnect()
+				c.SetDialError(syscall.ETIMEDOUT, nodetest.MainSite)
 				time.Sleep(time.Minute)
-				m.kill()
-				m.start()
+				m.Kill()
+				m.Start()
 				time.Sleep(5 * time.Second)
-				c.must(m.request("DELETE overrides?match=www0.lb.test&here=true", nil, nil))
-				m.answers("www0", standbySite, 20*time.Second)
+				c.Must(m.Request("DELETE overrides?match=www0.lb.test&here=true", nil, nil))
+				m.WantAnswer("www0", nodetest.StandbySite, 20*time.Second)
 			})
 		}
 	}
@@ -232,17 +231,17 @@ func TestReadyAfterARestartWaitsForTheFirstProbe(t *testing.T) {
 
 // Each new watch is silent, too, as behind a proxy that buffers.
 func TestStandbyWithSilentWatchesFollowsWhatItConfirms(t *testing.T) {
-	withDefaultTiming(t, "orders in a row", modeLease, 3, func(c *quickCluster) {
-		m := c.nodes[2]
-		m.setAPIServer(kubetest.SilentWatches)
+	nodetest.WithDefaultTiming(t, "orders in a row", nodetest.Lease, 3, func(c *nodetest.Cluster) {
+		m := c.Nodes[2]
+		m.SetAPIServer(kubetest.SilentWatches)
 		for range 3 {
-			_, err := m.drain("www0", false)
-			c.must(err)
-			m.answers("www0", standbySite, 0)
-			c.must(m.request("DELETE overrides?match=www0.lb.test", nil, nil))
-			m.answers("www0", mainSite, 0)
+			_, err := m.DrainMainSite("www0", false)
+			c.Must(err)
+			m.WantAnswer("www0", nodetest.StandbySite, 0)
+			c.Must(m.Request("DELETE overrides?match=www0.lb.test", nil, nil))
+			m.WantAnswer("www0", nodetest.MainSite, 0)
 		}
-		c.nobodyIsAlone()
+		nobodyIsAlone(c)
 	})
 }
 
@@ -251,16 +250,16 @@ func TestOrderDoesNotMakeASlowNodeDecideAlone(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		c := newQuickCluster(t, dir, fourOfEachKind(), nil)
+		c := nodetest.Start(t, dir, nodetest.FourOfEachKind())
 		time.Sleep(20 * time.Second)
-		m := c.nodes[2]
-		slow, leader := m.running.Load(), c.leader().running.Load()
-		_, err := m.drain("www1", false)
-		c.must(err)
-		m.blockIncoming()
-		defer m.reconnect()
-		time.AfterFunc(100*time.Millisecond, m.cutOff)
-		err = m.request("DELETE overrides?match=www0.lb.test", nil, nil)
+		m := c.Nodes[2]
+		slow, leader := inside(m), inside(c.Leader())
+		_, err := m.DrainMainSite("www1", false)
+		c.Must(err)
+		m.BlockIncoming()
+		defer m.Reconnect()
+		time.AfterFunc(100*time.Millisecond, m.CutOff)
+		err = m.Request("DELETE overrides?match=www0.lb.test", nil, nil)
 		if slow.State().Index() >= leader.State().Index() {
 			t.Fatalf("the node lacks no event; the reply: %v", err)
 		}
@@ -273,31 +272,31 @@ func TestOrderDoesNotMakeASlowNodeDecideAlone(t *testing.T) {
 // The leader commits the order, but the node that got it does not receive the event.
 func TestOrderCountsAtANodeThatGetsNoEvents(t *testing.T) {
 	for name, tt := range map[string]struct {
-		mode  quickMode
-		fault func(*quickNode)
+		mode  nodetest.Mode
+		fault func(*nodetest.Node)
 	}{
-		"firewall":     {modeRaft, (*quickNode).blockIncoming},
-		"full disk":    {modeRaft, func(m *quickNode) { m.room.Store(diskFull) }},
-		"disk hangs":   {modeRaft, func(m *quickNode) { m.room.Store(diskHangs) }},
-		"silent watch": {modeLease, func(m *quickNode) { m.setAPIServer(kubetest.SilentWatches) }},
+		"firewall":     {nodetest.Raft, (*nodetest.Node).BlockIncoming},
+		"full disk":    {nodetest.Raft, func(m *nodetest.Node) { m.Room.Store(nodetest.DiskFull) }},
+		"disk hangs":   {nodetest.Raft, func(m *nodetest.Node) { m.Room.Store(nodetest.DiskHangs) }},
+		"silent watch": {nodetest.Lease, func(m *nodetest.Node) { m.SetAPIServer(kubetest.SilentWatches) }},
 	} {
 		for _, here := range []bool{true, false} {
-			withDefaultTiming(t, fmt.Sprint(name, "/here=", here), tt.mode, 3, func(c *quickCluster) {
-				m := c.nodes[2]
-				defer m.room.Store(0)
+			nodetest.WithDefaultTiming(t, fmt.Sprint(name, "/here=", here), tt.mode, 3, func(c *nodetest.Cluster) {
+				m := c.Nodes[2]
+				defer m.Room.Store(0)
 				tt.fault(m)
-				time.AfterFunc(100*time.Millisecond, m.cutOff) // after the reply of the leader, so that the node cannot fetch the state
-				reply, err := m.drain("www0", here)
+				time.AfterFunc(100*time.Millisecond, m.CutOff) // after the reply of the leader, so that the node cannot fetch the state
+				reply, err := m.DrainMainSite("www0", here)
 				if err != nil || reply.Event == 0 || reply.Local != nil || len(reply.Answers) != 1 {
-					c.t.Fatalf("reply: %+v, error: %v", reply, err)
+					c.T.Fatalf("reply: %+v, error: %v", reply, err)
 				}
-				m.answers("www0", standbySite, time.Second)
+				m.WantAnswer("www0", nodetest.StandbySite, time.Second)
 
-				c.must(c.leader().request("DELETE overrides?match=www0.lb.test", nil, nil))
-				m.room.Store(0)
-				m.reconnect()
-				c.leader().answers("www0", mainSite, untilAgreed) // the drain counts only once
-				c.agree("www0", mainSite)
+				c.Must(c.Leader().Request("DELETE overrides?match=www0.lb.test", nil, nil))
+				m.Room.Store(0)
+				m.Reconnect()
+				c.Leader().WantAnswer("www0", nodetest.MainSite, nodetest.UntilAgreed) // the drain counts only once
+				c.WantAgreement("www0", nodetest.MainSite)
 			})
 		}
 	}
@@ -306,101 +305,101 @@ func TestOrderCountsAtANodeThatGetsNoEvents(t *testing.T) {
 // The leader does not know the drain when the person ends it there.
 func TestReadyEndsADrainThatWaitsOnAnotherNode(t *testing.T) {
 	for name, tt := range map[string]struct {
-		mode        quickMode
+		mode        nodetest.Mode
 		query       string
 		drainsOther bool
 	}{
-		"raft":              {modeRaft, "www0.lb.test", false},
-		"Lease":             {modeLease, "www0.lb.test", false},
-		"everyone":          {modeRaft, "www0.lb.test&everyone=true&author=bob", false},
-		"one of two drains": {modeRaft, mainSite, true},
+		"raft":              {nodetest.Raft, "www0.lb.test", false},
+		"Lease":             {nodetest.Lease, "www0.lb.test", false},
+		"everyone":          {nodetest.Raft, "www0.lb.test&everyone=true&author=bob", false},
+		"one of two drains": {nodetest.Raft, nodetest.MainSite, true},
 	} {
-		withDefaultTiming(t, name, tt.mode, 3, func(c *quickCluster) {
-			m := c.nodes[2]
-			m.cutOff()
+		nodetest.WithDefaultTiming(t, name, tt.mode, 3, func(c *nodetest.Cluster) {
+			m := c.Nodes[2]
+			m.CutOff()
 			time.Sleep(time.Minute)
-			_, err := m.drain("www0", true)
-			c.must(err)
+			_, err := m.DrainMainSite("www0", true)
+			c.Must(err)
 			if time.Sleep(time.Second); tt.drainsOther {
-				_, err = c.leader().drain("www1", false)
-				c.must(err)
+				_, err = c.Leader().DrainMainSite("www1", false)
+				c.Must(err)
 			}
 			var reply api.OverrideReply
-			err = c.leader().request("DELETE overrides?match="+tt.query, nil, &reply)
+			err = c.Leader().Request("DELETE overrides?match="+tt.query, nil, &reply)
 			if (err == nil) != tt.drainsOther || len(reply.Lifted) != rota.OneIf(tt.drainsOther) {
-				c.t.Errorf("lifted: %v, error: %v", reply.Lifted, err)
+				c.T.Errorf("lifted: %v, error: %v", reply.Lifted, err)
 			}
-			m.reconnect()
-			c.leader().answers("www0", mainSite, untilAgreed)
-			c.agree("www0", mainSite)
+			m.Reconnect()
+			c.Leader().WantAnswer("www0", nodetest.MainSite, nodetest.UntilAgreed)
+			c.WantAgreement("www0", nodetest.MainSite)
 		})
 	}
 }
 
 func TestHolderOfLeaseCannotStore(t *testing.T) {
-	for name, fault := range map[string]func(*quickNode){
-		"ConfigMap":  func(m *quickNode) { m.process.kubernetes.Intercept(kubetest.ForbidWrites("configmaps")) },
-		"full disk":  func(m *quickNode) { m.room.Store(diskFull) },
-		"disk hangs": func(m *quickNode) { m.room.Store(diskHangs) },
+	for name, fault := range map[string]func(*nodetest.Node){
+		"ConfigMap":  func(m *nodetest.Node) { m.Process().Kubernetes.Intercept(kubetest.ForbidWrites("configmaps")) },
+		"full disk":  func(m *nodetest.Node) { m.Room.Store(nodetest.DiskFull) },
+		"disk hangs": func(m *nodetest.Node) { m.Room.Store(nodetest.DiskHangs) },
 	} {
-		withDefaultTiming(t, name, modeLease, 2, func(c *quickCluster) {
-			holder := c.nodes[0]
-			defer holder.kill()
+		nodetest.WithDefaultTiming(t, name, nodetest.Lease, 2, func(c *nodetest.Cluster) {
+			holder := c.Nodes[0]
+			defer holder.Kill()
 			fault(holder)
-			c.setDialError(syscall.ETIMEDOUT, mainSite+":80")
-			c.await("the holder votes for down", func() bool { return holder.running.Load().probing.ownReport().Opinions[0].Status == rota.Down })
+			c.SetDialError(syscall.ETIMEDOUT, nodetest.MainSite+":80")
+			c.Await("the holder votes for down", func() bool { return inside(holder).probing.ownReport().Opinions[0].Status == rota.Down })
 			time.Sleep(8 * time.Second) // that vote takes up to 16.5 of the 25 seconds
-			c.nodes[1].answers("www0", standbySite, 15*time.Second)
-			c.nodes[1].answers("www1", mainSite, 0)
+			c.Nodes[1].WantAnswer("www0", nodetest.StandbySite, 15*time.Second)
+			c.Nodes[1].WantAnswer("www1", nodetest.MainSite, 0)
 		})
 	}
 }
 
 func TestSlowWriteOfTheStateDelaysNoLaterOne(t *testing.T) {
-	withDefaultTiming(t, "two seconds", modeLease, 2, func(c *quickCluster) {
-		holder := c.nodes[0]
+	nodetest.WithDefaultTiming(t, "two seconds", nodetest.Lease, 2, func(c *nodetest.Cluster) {
+		holder := c.Nodes[0]
 		awaitVote := func(i int) {
-			for holder.running.Load().probing.ownReport().Opinions[i].Status != rota.Down {
+			for inside(holder).probing.ownReport().Opinions[i].Status != rota.Down {
 				time.Sleep(10 * time.Millisecond)
 			}
 		}
-		c.setStatus(rota.Down, mainSite+":80")
+		c.SetStatus(rota.Down, nodetest.MainSite+":80")
 		awaitVote(0)
-		holder.setAPIServer(kubetest.Silent)
+		holder.SetAPIServer(kubetest.Silent)
 		time.Sleep(2500 * time.Millisecond)
-		holder.setAPIServer(kubetest.Connected)
-		c.setStatus(rota.Down, mainSite)
+		holder.SetAPIServer(kubetest.Connected)
+		c.SetStatus(rota.Down, nodetest.MainSite)
 		awaitVote(1)
 		time.Sleep(2 * time.Second)
-		c.nodes[1].answers("www1", standbySite, 0)
+		c.Nodes[1].WantAnswer("www1", nodetest.StandbySite, 0)
 	})
 }
 
 func TestUnstoredFailureOutlastsARestartOfTheHolder(t *testing.T) {
-	withDefaultTiming(t, "crash", modeLease, 2, func(c *quickCluster) {
-		holder := c.nodes[0]
-		holder.process.forbidStoring(true)
-		c.setDialError(syscall.ETIMEDOUT, mainSite)
-		time.Sleep(maxOutage)
-		holder.kill()
-		holder.start()
-		holder.answers("www0", standbySite, maxOutage)
+	nodetest.WithDefaultTiming(t, "crash", nodetest.Lease, 2, func(c *nodetest.Cluster) {
+		holder := c.Nodes[0]
+		holder.Process().ForbidStoring(true)
+		c.SetDialError(syscall.ETIMEDOUT, nodetest.MainSite)
+		time.Sleep(nodetest.MaxOutage)
+		holder.Kill()
+		holder.Start()
+		holder.WantAnswer("www0", nodetest.StandbySite, nodetest.MaxOutage)
 	})
 }
 
 func TestStandbyFinishesItsProbesAfterAShortStall(t *testing.T) {
-	withDefaultTiming(t, "lease", modeLease, 2, func(c *quickCluster) {
-		m := c.nodes[1]
-		c.setDialError(syscall.ETIMEDOUT, m.name+" "+mainSite)
-		m.setAPIServer(kubetest.Refused)
-		c.await("it decides alone", func() bool { return !m.status().AloneSince.IsZero() })
-		m.setAPIServer(kubetest.Connected)
+	nodetest.WithDefaultTiming(t, "lease", nodetest.Lease, 2, func(c *nodetest.Cluster) {
+		m := c.Nodes[1]
+		c.SetDialError(syscall.ETIMEDOUT, m.Name+" "+nodetest.MainSite)
+		m.SetAPIServer(kubetest.Refused)
+		c.Await("it decides alone", func() bool { return !m.Status().AloneSince.IsZero() })
+		m.SetAPIServer(kubetest.Connected)
 		time.Sleep(4 * time.Second)
-		if m.status().AloneSince.IsZero() {
-			c.t.Error("it has stopped before its first vote on " + mainSite)
+		if m.Status().AloneSince.IsZero() {
+			c.T.Error("it has stopped before its first vote on " + nodetest.MainSite)
 		}
-		time.Sleep(untilAgreed)
-		c.agree("www0", mainSite)
+		time.Sleep(nodetest.UntilAgreed)
+		c.WantAgreement("www0", nodetest.MainSite)
 	})
 }
 
@@ -408,30 +407,30 @@ func TestStandbyDecidesWhileTheHolderAbstains(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		c := newFaultRun(t, dir, faultPlan{faultSetup: faultSetupNamed("lease"), checksUplink: true}, faultsText)
-		holder := c.leader()
-		c.net.Cut(holder.host, uplinkHost)
-		c.setDialError(syscall.ETIMEDOUT, mainSite)
-		time.Sleep(maxOutage)
-		holder.others()[0].answers("www", standbySite, 10*time.Second)
+		c := newFaultRun(t, dir, faultPlan{faultSetup: faultSetupNamed("lease"), checksUplink: true}, nodetest.FaultsText)
+		holder := c.Leader()
+		c.Net.Cut(holder.Host, nodetest.UplinkHost)
+		c.SetDialError(syscall.ETIMEDOUT, nodetest.MainSite)
+		time.Sleep(nodetest.MaxOutage)
+		holder.Others()[0].WantAnswer("www", nodetest.StandbySite, 10*time.Second)
 	})
 }
 
 // replaceLeaders ends several leaders, each after it has led for some time, and returns whether a node has decided alone before it was ended itself.
-func (c *quickCluster) replaceLeaders(times int, after time.Duration, end func(*quickNode)) (alone bool) {
+func replaceLeaders(c *nodetest.Cluster, times int, after time.Duration, end func(*nodetest.Node)) (alone bool) {
 	const step = 50 * time.Millisecond
-	var ended []*quickNode
-	var last *quickNode
+	var ended []*nodetest.Node
+	var last *nodetest.Node
 	for led, begun := time.Duration(0), time.Now(); len(ended) <= times; time.Sleep(step) {
 		if time.Since(begun) > 5*time.Minute {
-			c.t.Fatal("no leader is elected")
+			c.T.Fatal("no leader is elected")
 		}
-		var leading *quickNode
-		for _, m := range c.nodes {
+		var leading *nodetest.Node
+		for _, m := range c.Nodes {
 			if m == last {
 				continue
 			}
-			s := m.status()
+			s := m.Status()
 			if !s.AloneSince.IsZero() && !slices.Contains(ended, m) {
 				return true
 			}
@@ -440,8 +439,8 @@ func (c *quickCluster) replaceLeaders(times int, after time.Duration, end func(*
 			}
 		}
 		if leading != nil && led > after {
-			if c.net.RepairAll(); last != nil {
-				last.start()
+			if c.Net.RepairAll(); last != nil {
+				last.Start()
 			}
 			last, ended, led = leading, append(ended, leading), 0
 			end(last)
@@ -454,12 +453,12 @@ func (c *quickCluster) replaceLeaders(times int, after time.Duration, end func(*
 func TestLeadersThatDoNotLastAreOneStall(t *testing.T) {
 	testhelp.Long(t)
 	for name, x := range map[string]struct {
-		end   func(*quickNode)
+		end   func(*nodetest.Node)
 		alone bool
-	}{"cut off": {(*quickNode).cutOff, true}, "killed": {(*quickNode).kill, true}, "restarted": {(*quickNode).end, false}} {
+	}{"cut off": {(*nodetest.Node).CutOff, true}, "killed": {(*nodetest.Node).Kill, true}, "restarted": {(*nodetest.Node).End, false}} {
 		t.Run(name, func(t *testing.T) {
-			inTwoSites(t, 5, func(t *testing.T, c *quickCluster, _ *quickNode) {
-				if alone := c.replaceLeaders(6, 2*time.Second, x.end); alone != x.alone {
+			nodetest.InTwoSites(t, 5, func(t *testing.T, c *nodetest.Cluster, _ *nodetest.Node) {
+				if alone := replaceLeaders(c, 6, 2*time.Second, x.end); alone != x.alone {
 					t.Errorf("a follower has decided alone: %v", alone)
 				}
 			})
@@ -469,43 +468,43 @@ func TestLeadersThatDoNotLastAreOneStall(t *testing.T) {
 
 // raft tries only once to send a node the event of its removal.
 func TestNodeThatMissesItsRemovalReportsIt(t *testing.T) {
-	withDefaultTiming(t, "cut off", modeRaft, 3, func(c *quickCluster) {
-		m := c.nodes[2]
-		c.must(m.request("POST freeze", api.FreezeRequest{Reason: "a test"}, nil))
-		m.cutOff()
+	nodetest.WithDefaultTiming(t, "cut off", nodetest.Raft, 3, func(c *nodetest.Cluster) {
+		m := c.Nodes[2]
+		c.Must(m.Request("POST freeze", api.FreezeRequest{Reason: "a test"}, nil))
+		m.CutOff()
 		time.Sleep(20 * time.Second)
-		c.must(c.leader().request("DELETE cluster/members/"+m.name, nil, nil))
+		c.Must(c.Leader().Request("DELETE cluster/members/"+m.Name, nil, nil))
 		time.Sleep(time.Minute)
-		if m.status().Removed {
-			c.t.Fatal("it takes silence for a removal")
+		if m.Status().Removed {
+			c.T.Fatal("it takes silence for a removal")
 		}
-		m.wantMetric("rota_frozen", 1)
-		m.reconnect()
+		m.WantMetric("rota_frozen", 1)
+		m.Reconnect()
 		time.Sleep(30 * time.Second)
-		if s := m.status(); !s.Removed {
-			c.t.Errorf("status: %+v", s)
+		if s := m.Status(); !s.Removed {
+			c.T.Errorf("status: %+v", s)
 		}
-		m.wantMetric("rota_frozen", 0) // it would never learn that the freeze has ended
-		if err := m.request("POST cluster/tokens", api.TokenRequest{Role: "node"}, nil); err == nil || !strings.Contains(err.Error(), "this node was removed") {
-			c.t.Errorf("a join token: %v", err)
+		m.WantMetric("rota_frozen", 0) // it would never learn that the freeze has ended
+		if err := m.Request("POST cluster/tokens", api.TokenRequest{Role: "node"}, nil); err == nil || !strings.Contains(err.Error(), "this node was removed") {
+			c.T.Errorf("a join token: %v", err)
 		}
 	})
 }
 
 // A request to the removed node is still under way, and the caller itself refuses the connection.
 func TestRemainingNodesAreNotRemoved(t *testing.T) {
-	withDefaultTiming(t, "later without a leader", modeRaft, 3, func(c *quickCluster) {
-		removed := c.nodes[2]
-		removed.cutOff()
+	nodetest.WithDefaultTiming(t, "later without a leader", nodetest.Raft, 3, func(c *nodetest.Cluster) {
+		removed := c.Nodes[2]
+		removed.CutOff()
 		time.Sleep(20 * time.Second)
-		c.must(c.leader().request("DELETE cluster/members/"+removed.name, nil, nil))
-		removed.reconnect()
+		c.Must(c.Leader().Request("DELETE cluster/members/"+removed.Name, nil, nil))
+		removed.Reconnect()
 		time.Sleep(10 * time.Second)
-		c.nodes[0].cutOff()
+		c.Nodes[0].CutOff()
 		time.Sleep(20 * time.Second)
-		for _, m := range c.nodes[:2] {
-			if m.status().Removed {
-				c.t.Errorf("%s says that it was removed: %+v", m.name, m.problems())
+		for _, m := range c.Nodes[:2] {
+			if m.Status().Removed {
+				c.T.Errorf("%s says that it was removed: %+v", m.Name, m.Problems())
 			}
 		}
 	})

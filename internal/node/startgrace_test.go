@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status/statustest"
@@ -21,17 +22,17 @@ import (
 // withNodesOnServers runs a test on twoServers with a strict database, whose target also decides the automatic names. The
 // nodes a and b have the addresses of the servers, and a third node has a spare machine. The grace of their first start
 // is over.
-func withNodesOnServers(t *testing.T, nodes int, test func(*quickPair)) {
+func withNodesOnServers(t *testing.T, nodes int, test func(*serverPair)) {
 	testhelp.Long(t)
 	t.Parallel()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		p := &quickPair{}
+		p := &serverPair{}
 		text := strings.Replace(twoServers, "failback: manual", "failback: strict", 1)
-		newQuickCluster(t, dir, text, nil, inMode(modeRaft, nodes), func(c *quickCluster) {
-			p.quickCluster, c.bind, c.onlyBIND, c.machines = c, pairAtBIND, true, []string{mainSite, standbySite}
+		nodetest.Start(t, dir, text, nodetest.InMode(nodetest.Raft, nodes), func(c *nodetest.Cluster) {
+			p.Cluster, c.BIND, c.OnlyBIND, c.Hosts = c, nodetest.BINDWithoutLeader, true, []string{nodetest.MainSite, nodetest.StandbySite}
 		})
-		p.a, p.b = p.nodes[0], p.nodes[1]
+		p.a, p.b = p.Nodes[0], p.Nodes[1]
 		time.Sleep(rota.StartGrace)
 		p.keeps(pairIsWell, 0)
 		test(p)
@@ -42,88 +43,88 @@ func withNodesOnServers(t *testing.T, nodes int, test func(*quickPair)) {
 const onlyDatabaseWaits = "both=2 main=2 db=1"
 
 // rebootMainServer turns the main server off, and later starts its node without its application.
-func (p *quickPair) rebootMainServer() {
-	p.t.Helper()
+func (p *serverPair) rebootMainServer() {
+	p.T.Helper()
 	p.powerOff(p.a)
 	p.gets(onlyDatabaseWaits, pairFailover)
 	p.keeps(onlyDatabaseWaits, 20*time.Second)
-	p.setStatus(rota.Down, mainSite)
-	p.a.start()
+	p.SetStatus(rota.Down, nodetest.MainSite)
+	p.a.Start()
 }
 
 // setDatabaseByHand changes the record of the database as a person does with nsupdate.
-func (p *quickPair) setDatabaseByHand(address string) {
+func (p *serverPair) setDatabaseByHand(address string) {
 	old := p.read(rota.Key{Name: "db.example.test.", Type: rota.TypeA})
 	next := old
 	next.Data = []string{netip.MustParseAddr(address).String()}
-	fence := p.read(provider.FenceKey(quickZone + "."))
+	fence := p.read(provider.FenceKey(nodetest.Zone + "."))
 	batch := provider.Batch{
-		Zone: quickZone + ".", Changes: []rota.Change{{Old: old, New: next}}, Fence: rota.Change{Old: fence, New: fence},
+		Zone: nodetest.Zone + ".", Changes: []rota.Change{{Old: old, New: next}}, Fence: rota.Change{Old: fence, New: fence},
 	}
-	_, err := p.servers["bind"].Backend.Write(context.Background(), batch)
-	p.must(err)
+	_, err := p.Servers["bind"].Backend.Write(context.Background(), batch)
+	p.Must(err)
 }
 
 func TestEndOfARebootMovesNoDatabase(t *testing.T) {
-	startsAfter := func(d time.Duration) func(*quickPair) {
-		return func(p *quickPair) {
+	startsAfter := func(d time.Duration) func(*serverPair) {
+		return func(p *serverPair) {
 			p.rebootMainServer()
 			p.keeps(onlyDatabaseWaits, d)
-			p.setStatus(rota.Up, mainSite)
+			p.SetStatus(rota.Up, nodetest.MainSite)
 			p.gets(pairIsWell, time.Minute)
 			p.keeps(pairIsWell, rota.StartGrace)
 		}
 	}
-	for name, test := range map[string]func(*quickPair){
+	for name, test := range map[string]func(*serverPair){
 		"the application starts after 6 s":   startsAfter(6 * time.Second),
 		"the application starts after 115 s": startsAfter(115 * time.Second),
-		"the application never starts": func(p *quickPair) {
+		"the application never starts": func(p *serverPair) {
 			p.rebootMainServer()
 			p.keeps(onlyDatabaseWaits, rota.StartGrace-2*time.Second)
-			for _, m := range p.nodes {
+			for _, m := range p.Nodes {
 				p.says(m, "its server has just started", "has the current data")
 			}
 			p.gets("both=2 main=2 db=2", 5*time.Second)
 		},
-		"the server reboots twice": func(p *quickPair) {
+		"the server reboots twice": func(p *serverPair) {
 			p.rebootMainServer()
 			p.keeps(onlyDatabaseWaits, 50*time.Second)
 			startsAfter(time.Minute)(p) // the time in which the server is off does not count
 		},
-		"the server reboots again after its application has worked": func(p *quickPair) {
+		"the server reboots again after its application has worked": func(p *serverPair) {
 			startsAfter(100 * time.Second)(p)
 			startsAfter(100 * time.Second)(p)
 		},
-		"both servers reboot, and the standby is quicker": func(p *quickPair) {
+		"both servers reboot, and the standby is quicker": func(p *serverPair) {
 			p.powerOff(p.a)
 			p.powerOff(p.b)
 			time.Sleep(time.Minute)
-			p.setStatus(rota.Up, standbySite)
-			p.b.start()
+			p.SetStatus(rota.Up, nodetest.StandbySite)
+			p.b.Start()
 			time.Sleep(20 * time.Second)
-			p.setStatus(rota.Down, mainSite)
-			p.a.start()
+			p.SetStatus(rota.Down, nodetest.MainSite)
+			p.a.Start()
 			p.gets(onlyDatabaseWaits, pairFailover)
 			p.keeps(onlyDatabaseWaits, time.Minute)
-			p.setStatus(rota.Up, mainSite)
+			p.SetStatus(rota.Up, nodetest.MainSite)
 			p.gets(pairIsWell, time.Minute)
 		},
-		"the other node restarts meanwhile": func(p *quickPair) {
+		"the other node restarts meanwhile": func(p *serverPair) {
 			p.rebootMainServer()
 			p.keeps(onlyDatabaseWaits, 20*time.Second)
-			p.b.end()
-			p.b.start()
+			p.b.End()
+			p.b.Start()
 			p.keeps(onlyDatabaseWaits, time.Minute)
 		},
-		"a person has changed the DNS by hand": func(p *quickPair) {
+		"a person has changed the DNS by hand": func(p *serverPair) {
 			p.powerOff(p.a)
 			p.gets(onlyDatabaseWaits, pairFailover)
 			p.powerOff(p.b)
-			p.setDatabaseByHand(standbySite)
-			p.setStatus(rota.Up, standbySite)
-			p.setStatus(rota.Down, mainSite)
-			p.a.start()
-			p.b.start()
+			p.setDatabaseByHand(nodetest.StandbySite)
+			p.SetStatus(rota.Up, nodetest.StandbySite)
+			p.SetStatus(rota.Down, nodetest.MainSite)
+			p.a.Start()
+			p.b.Start()
 			p.keeps("both=2 main=2 db=2", rota.StartGrace+time.Minute)
 		},
 	} {
@@ -133,42 +134,42 @@ func TestEndOfARebootMovesNoDatabase(t *testing.T) {
 
 func TestDatabaseFailsOverInSpiteOfAStart(t *testing.T) {
 	const allMoved = "both=2 main=2 db=2"
-	for name, test := range map[string]func(*quickPair){
-		"a person orders it": func(p *quickPair) {
+	for name, test := range map[string]func(*serverPair){
+		"a person orders it": func(p *serverPair) {
 			p.rebootMainServer()
 			p.keeps(onlyDatabaseWaits, 20*time.Second)
-			p.must(p.b.request("POST failover", api.FailoverRequest{Match: "db.example.test", Reason: "a test"}, nil))
+			p.Must(p.b.Request("POST failover", api.FailoverRequest{Match: "db.example.test", Reason: "a test"}, nil))
 			p.gets(allMoved, 3*time.Second)
 		},
-		"the other node returns": func(p *quickPair) {
-			p.b.kill()
-			p.setStatus(rota.Down, mainSite)
+		"the other node returns": func(p *serverPair) {
+			p.b.Kill()
+			p.SetStatus(rota.Down, nodetest.MainSite)
 			p.gets(onlyDatabaseWaits, pairFailover)
-			p.b.start()
+			p.b.Start()
 			p.gets(allMoved, pairFailover)
 		},
-		"the connection returns": func(p *quickPair) {
+		"the connection returns": func(p *serverPair) {
 			p.cutLine()
-			p.setStatus(rota.Down, mainSite)
+			p.SetStatus(rota.Down, nodetest.MainSite)
 			time.Sleep(30 * time.Second)
-			p.net.RepairAll()
+			p.Net.RepairAll()
 			p.gets(allMoved, pairFailover)
 		},
-		"the node restarts every 40 s": func(p *quickPair) {
+		"the node restarts every 40 s": func(p *serverPair) {
 			p.rebootMainServer()
 			for range 2 {
 				p.keeps(onlyDatabaseWaits, 40*time.Second)
-				p.a.kill()
-				p.a.start()
+				p.a.Kill()
+				p.a.Start()
 			}
 			p.keeps(onlyDatabaseWaits, 38*time.Second)
 			p.gets(allMoved, 7*time.Second)
 		},
-		"the application fails after it has passed": func(p *quickPair) {
-			p.a.end()
-			p.a.start()
+		"the application fails after it has passed": func(p *serverPair) {
+			p.a.End()
+			p.a.Start()
 			time.Sleep(20 * time.Second)
-			p.setStatus(rota.Down, mainSite)
+			p.SetStatus(rota.Down, nodetest.MainSite)
 			p.gets(allMoved, pairFailover)
 		},
 	} {
@@ -178,16 +179,16 @@ func TestDatabaseFailsOverInSpiteOfAStart(t *testing.T) {
 
 // With three nodes, a name waits only if two nodes are away. The two other nodes then outvote the starting node.
 func TestStartingServerIsNotOutvoted(t *testing.T) {
-	withNodesOnServers(t, 3, func(p *quickPair) {
-		p.nodes[2].kill()
+	withNodesOnServers(t, 3, func(p *serverPair) {
+		p.Nodes[2].Kill()
 		p.powerOff(p.a)
 		p.keeps(pairIsWell, 30*time.Second)
-		p.setStatus(rota.Down, mainSite)
-		p.a.start()
+		p.SetStatus(rota.Down, nodetest.MainSite)
+		p.a.Start()
 		p.gets(onlyDatabaseWaits, pairFailover)
-		p.nodes[2].start()
+		p.Nodes[2].Start()
 		p.keeps(onlyDatabaseWaits, 30*time.Second)
-		p.a.kill() // the start has failed
+		p.a.Kill() // the start has failed
 		p.gets("both=2 main=2 db=2", pairFailover)
 	})
 }

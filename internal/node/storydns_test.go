@@ -12,6 +12,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
@@ -33,13 +34,13 @@ var (
 	errNoConnection    = &notify.UnreachableError{Err: &net.OpError{Op: "dial", Net: "tcp", Err: os.ErrDeadlineExceeded}}
 )
 
-func (w *storyWorld) connectDNS(c *quickCluster) {
-	c.publishers = fmt.Sprintf("  bind: {%s, zones: [%s], proof: {servers: [%s, %s], resolvers: %s}}\n",
-		c.bind, quickZone, storyPublic1, storyPublic2, storyResolver)
-	c.exchange = w.answerQuery
-	primary := c.servers["bind"]
-	write := primary.write
-	primary.write = func(ctx context.Context, from *quickNode, b provider.Batch) (int, error) {
+func (w *storyWorld) connectDNS(c *nodetest.Cluster) {
+	c.Publishers = fmt.Sprintf("  bind: {%s, zones: [%s], proof: {servers: [%s, %s], resolvers: %s}}\n",
+		c.BIND, nodetest.Zone, storyPublic1, storyPublic2, storyResolver)
+	c.Exchange = w.answerQuery
+	primary := c.Servers["bind"]
+	write := primary.OnWrite
+	primary.OnWrite = func(ctx context.Context, from *nodetest.Node, b provider.Batch) (int, error) {
 		n, err := write(ctx, from, b)
 		for _, change := range b.Changes[:n] {
 			if change.Key().Type == rota.TypeA {
@@ -60,17 +61,17 @@ func (w *storyWorld) recordAnswer(name string, set rota.RRset, foreign bool) {
 }
 
 func (w *storyWorld) writeAsOtherProgram(name, address string, ttl uint32) {
-	w.editRecord("bind", rota.Key{Name: rota.MustParseName(name), Type: rota.TypeA}, func(set *rota.RRset) {
+	w.EditRecord("bind", rota.Key{Name: rota.MustParseName(name), Type: rota.TypeA}, func(set *rota.RRset) {
 		set.Data, set.TTL = []string{address}, ttl
 		w.recordAnswer(name, *set, true)
 	})
 }
 
 // answerQuery is a quickExchange.
-func (w *storyWorld) answerQuery(ctx context.Context, from *quickNode, server netip.Addr, q *dns.Msg) (*dns.Msg, error) {
+func (w *storyWorld) answerQuery(ctx context.Context, from *nodetest.Node, server netip.Addr, q *dns.Msg) (*dns.Msg, error) {
 	isPublic := server.String() == storyPublic1 || server.String() == storyPublic2
 	isDead := isPublic && w.is("", promises.NameServersDead) || !isPublic && w.is(storyPrimary, promises.MachineDown)
-	isLost := w.net.LosesPacket(from.host, dnsHost) || isDead
+	isLost := w.Net.LosesPacket(from.Host, nodetest.DNSHost) || isDead
 	if isLost {
 		<-ctx.Done()
 		return nil, os.ErrDeadlineExceeded
@@ -78,7 +79,7 @@ func (w *storyWorld) answerQuery(ctx context.Context, from *quickNode, server ne
 	if !isPublic && w.is("", promises.DNSFails) {
 		return new(dns.Msg).SetRcode(q, dns.RcodeServerFailure), nil
 	}
-	answer, err := w.servers["bind"].answer(ctx, q)
+	answer, err := w.Servers["bind"].Answer(ctx, q)
 	if err == nil && q.RecursionDesired {
 		answer.Authoritative, answer.RecursionAvailable = false, true
 	}

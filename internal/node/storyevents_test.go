@@ -114,12 +114,12 @@ func drainMain(w *storyWorld, lasts time.Duration) {
 }
 
 func stopNode(w *storyWorld, lasts time.Duration) {
-	first := w.nodes[0]
-	w.set(first.name, promises.NodeStopped, true)
-	first.end()
+	first := w.Nodes[0]
+	w.set(first.Name, promises.NodeStopped, true)
+	first.End()
 	time.Sleep(lasts)
-	first.start()
-	w.set(first.name, promises.NodeStopped, false)
+	first.Start()
+	w.set(first.Name, promises.NodeStopped, false)
 }
 
 func restartNodeAgainAndAgain(w *storyWorld, lasts time.Duration) {
@@ -127,17 +127,17 @@ func restartNodeAgainAndAgain(w *storyWorld, lasts time.Duration) {
 }
 
 func loseLine(w *storyWorld, lasts time.Duration) {
-	machine := w.nodes[0].host
-	w.net.Isolate(machine)
+	machine := w.Nodes[0].Host
+	w.Net.Isolate(machine)
 	w.during(machine, promises.LineDown, lasts)
-	w.net.EndIsolation(machine)
+	w.Net.EndIsolation(machine)
 }
 
 func failPrimary(w *storyWorld, lasts time.Duration) {
-	primary := w.servers["bind"]
-	primary.set(func() { primary.unread[""], primary.refuses[""] = errServerFails, errServerFails })
+	primary := w.Servers["bind"]
+	primary.Set(func() { primary.Unread[""], primary.Refuses[""] = errServerFails, errServerFails })
 	w.during("", promises.DNSFails, lasts)
-	primary.clearFaults()
+	primary.ClearFaults()
 }
 
 // only is an event that consists of a state, for the parts of the world that look their state up in the record.

@@ -6,16 +6,17 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/testutil/promises"
 )
 
 // The names of a story.
 const (
-	storyWWW      = "www." + quickZone
-	storySpare    = "spare." + quickZone
-	storyBoth     = "both." + quickZone
-	storyStrict   = "strict." + quickZone
-	storyDatabase = "db." + quickZone
+	storyWWW      = "www." + nodetest.Zone
+	storySpare    = "spare." + nodetest.Zone
+	storyBoth     = "both." + nodetest.Zone
+	storyStrict   = "strict." + nodetest.Zone
+	storyDatabase = "db." + nodetest.Zone
 )
 
 // storyService is a name on the two servers, with the default timing.
@@ -55,7 +56,7 @@ func (s storyService) definition() string {
 
 func manyServices() (all []storyService) {
 	for i := range 60 {
-		all = append(all, storyService{fmt.Sprintf("w%02d.%s", i+1, quickZone), promises.MainFirst, "priority: 2", storyCheck})
+		all = append(all, storyService{fmt.Sprintf("w%02d.%s", i+1, nodetest.Zone), promises.MainFirst, "priority: 2", storyCheck})
 	}
 	return all
 }

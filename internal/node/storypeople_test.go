@@ -7,6 +7,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client/reboot"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/promises"
 	"github.com/rota-dns/rota/internal/util/clock"
@@ -15,20 +16,20 @@ import (
 // This file has the orders of a story: those of a person, and those of the unit rota-drain@.
 
 // canLogIn reports whether a person can give a command to a node.
-func (w *storyWorld) canLogIn(m *quickNode) bool {
-	return m.running.Load() != nil && !w.is(m.host, promises.LineDown)
+func (w *storyWorld) canLogIn(m *nodetest.Node) bool {
+	return m.IsRunning() && !w.is(m.Host, promises.LineDown)
 }
 
 // drain does `rota drain --here` for the main server on the last node that runs, and returns that node. If rota
 // refuses, the person leaves the server alone, and the result is nil.
-func (w *storyWorld) drain() *quickNode {
-	for _, m := range slices.Backward(w.nodes) {
+func (w *storyWorld) drain() *nodetest.Node {
+	for _, m := range slices.Backward(w.Nodes) {
 		if !w.canLogIn(m) {
 			continue
 		}
 		w.set(w.main, promises.Drained, true)
 		request := api.OverrideRequest{Match: mainWebServer, Action: string(rota.ActionDrain), Reason: "a deploy", Here: true}
-		err := m.request("POST overrides", request, nil)
+		err := m.Request("POST overrides", request, nil)
 		if err == nil {
 			return m
 		}
@@ -40,8 +41,8 @@ func (w *storyWorld) drain() *quickNode {
 }
 
 // endDrain repeats `rota ready --here` until the node accepts it.
-func (w *storyWorld) endDrain(m *quickNode) {
-	for !w.canLogIn(m) || m.request("DELETE overrides?here=true&match="+mainWebServer, nil, nil) != nil {
+func (w *storyWorld) endDrain(m *nodetest.Node) {
+	for !w.canLogIn(m) || m.Request("DELETE overrides?here=true&match="+mainWebServer, nil, nil) != nil {
 		if clock.Pause(w.ctx, 10*time.Second, nil) != nil {
 			return
 		}

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/testutil/promises"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
@@ -75,9 +76,9 @@ func inWorld(t *testing.T, layout string, test func(*testing.T, *storyWorld)) {
 }
 
 // headlineOf returns the first line of `rota status` on a terminal.
-func (w *storyWorld) headlineOf(m *quickNode) string {
+func (w *storyWorld) headlineOf(m *nodetest.Node) string {
 	var d status.Digest
-	w.must(m.request("GET digest", nil, &d))
+	w.Must(m.Request("GET digest", nil, &d))
 	return d.Headline.Title + ". " + d.Headline.Text
 }
 
@@ -100,7 +101,7 @@ func TestWordsWhileTheDNSIsDead(t *testing.T) {
 				}
 				w.background.Go(func() { failPrimary(w, 10*time.Minute) })
 				time.Sleep(9 * time.Minute)
-				headline := w.headlineOf(w.nodes[0])
+				headline := w.headlineOf(w.Nodes[0])
 				if strings.Contains(headline, "No outage is known") == c.allSilent {
 					t.Errorf("the headline is %q", headline)
 				}
@@ -118,9 +119,9 @@ func TestHeadlineOfAFollower(t *testing.T) {
 	testhelp.NoRace(t)
 	t.Parallel()
 	inWorld(t, "two", func(t *testing.T, w *storyWorld) {
-		follower := w.nodes[0]
-		if follower == w.leader() {
-			follower = w.nodes[1]
+		follower := w.Nodes[0]
+		if follower == w.Leader() {
+			follower = w.Nodes[1]
 		}
 		expect := func(want string) {
 			t.Helper()

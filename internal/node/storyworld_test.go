@@ -11,6 +11,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/incident"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/testutil/promises"
 	"github.com/rota-dns/rota/internal/util/clock"
@@ -53,12 +54,12 @@ func newStoryWorld(t *testing.T, dir string, layout routineLayout, services []st
 		text += s.definition()
 		w.record.Names = append(w.record.Names, promises.Name{Name: s.name, Plan: s.plan})
 	}
-	newQuickCluster(t, dir, text, nil, inMode(layout.mode, len(layout.machines)), w.prepare, w.connect)
-	for _, m := range w.nodes {
-		w.record.Nodes = append(w.record.Nodes, promises.Node{Name: m.name, Machine: m.host})
+	nodetest.Start(t, dir, text, nodetest.InMode(layout.mode, len(layout.machines)), w.prepare, w.connect)
+	for _, m := range w.Nodes {
+		w.record.Nodes = append(w.record.Nodes, promises.Node{Name: m.Name, Machine: m.Host})
 	}
 	time.Sleep(storyWarmUp)
-	w.await("the nodes are calm after their start", w.isCalm)
+	w.Await("the nodes are calm after their start", w.isCalm)
 	if told := w.messagesSince(time.Time{}); len(told) > 0 {
 		t.Fatalf("the installation has caused a message: %s", told[0].Text)
 	}
@@ -72,26 +73,26 @@ func newStoryWorld(t *testing.T, dir string, layout routineLayout, services []st
 }
 
 // connect is the option that adds the parts which TestRoutine lacks.
-func (w *storyWorld) connect(c *quickCluster) {
-	c.names = []string{"n1", "n2", "n3"} // the judge looks for these words in messages
-	c.receiver = w.receive
+func (w *storyWorld) connect(c *nodetest.Cluster) {
+	c.Names = []string{"n1", "n2", "n3"} // the judge looks for these words in messages
+	c.Receiver = w.receive
 	w.web.refuses = w.isReplicaAskedForPrimary
 	w.connectDNS(c)
 }
 
 // startRecord makes the present the time 0. Of the installation, only the last answer for each name stays in the record.
 func (w *storyWorld) startRecord() {
-	w.begun = time.Now()
+	w.Begun = time.Now()
 	w.write(func(r *promises.Record, now time.Duration) {
 		last := map[string]promises.Answer{}
 		for _, a := range r.Answers {
 			a.At = -storyWarmUp
 			last[a.Name] = a
 		}
-		r.Began, r.Answers = w.begun, nil
+		r.Began, r.Answers = w.Begun, nil
 		for _, n := range r.Names {
 			if len(last[n.Name].Addresses) == 0 {
-				w.t.Errorf("%s is not published", n.Name)
+				w.T.Errorf("%s is not published", n.Name)
 			}
 			r.Answers = append(r.Answers, last[n.Name])
 		}
@@ -154,10 +155,10 @@ func (w *storyWorld) finishRecord() (record promises.Record) {
 		r.Length = now
 		record = *r
 	})
-	reader := w.nodes[len(w.nodes)-1]
+	reader := w.Nodes[len(w.Nodes)-1]
 	for _, n := range record.Names {
 		var incidents api.List[incident.Incident]
-		w.must(reader.request("GET incidents?service="+n.Name, nil, &incidents))
+		w.Must(reader.Request("GET incidents?service="+n.Name, nil, &incidents))
 		for _, i := range slices.Backward(incidents.Items) {
 			effect := promises.Effect{Name: n.Name, Incident: i.Title, Began: i.Began.Sub(record.Began)}
 			if i.ServiceImpact != nil {
@@ -170,8 +171,8 @@ func (w *storyWorld) finishRecord() (record promises.Record) {
 }
 
 // receive is the webhook. The judge gets the message as JSON, like a real receiver.
-func (w *storyWorld) receive(ctx context.Context, from *quickNode, m notify.Message) error {
-	for w.is(from.host, promises.LineDown) || w.is(from.host, promises.MachineDown) {
+func (w *storyWorld) receive(ctx context.Context, from *nodetest.Node, m notify.Message) error {
+	for w.is(from.Host, promises.LineDown) || w.is(from.Host, promises.MachineDown) {
 		if clock.Pause(ctx, handshakeRetry, nil) != nil {
 			return errNoConnection
 		}
@@ -185,7 +186,7 @@ func (w *storyWorld) receive(ctx context.Context, from *quickNode, m notify.Mess
 	}
 	var got promises.Message
 	if err := json.Unmarshal(body, &got); err != nil {
-		w.t.Errorf("the judge cannot read a message: %v", err)
+		w.T.Errorf("the judge cannot read a message: %v", err)
 	}
 	w.write(func(r *promises.Record, now time.Duration) {
 		got.Received = now

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
@@ -37,20 +38,20 @@ func TestTargetFilesInACluster(t *testing.T) {
 	}
 	write(`[{"targets": ["192.0.2.10:80", "192.0.2.11:80"], "labels": {"job": "www"}}, {"targets": ["192.0.2.12:80"], "labels": {"job": "mail"}}]`)
 	synctest.Test(t, func(t *testing.T) {
-		c := newQuickCluster(t, dir, `discover: [{type: file, path: "`+path+`", service: "{job}.example.test", publish: bind}]
-`, nil)
+		c := nodetest.Start(t, dir, `discover: [{type: file, path: "`+path+`", service: "{job}.example.test", publish: bind}]
+`)
 		expect := func(when, service, want, trouble string) {
 			t.Helper()
-			c.advance(time.Minute)
+			c.Advance(time.Minute)
 			synctest.Wait()
-			for _, m := range c.nodes {
-				n := m.running.Load()
-				if n == nil {
+			for _, m := range c.Nodes {
+				if !m.IsRunning() {
 					continue
 				}
+				n := inside(m)
 				x, _ := explain.Answer(n.State(), rota.MustParseName(service+".example.test"), rota.TypeA)
 				if got := strings.Join(x.Answer, " "); got != want {
-					t.Errorf("%s: node %s answers %q for %s, want %q", when, m.name, got, service, want)
+					t.Errorf("%s: node %s answers %q for %s, want %q", when, m.Name, got, service, want)
 				}
 				for _, e := range x.Endpoints {
 					if e.File != path {
@@ -58,8 +59,8 @@ func TestTargetFilesInACluster(t *testing.T) {
 					}
 				}
 				text := strings.Join(rota.TroubleTexts(targetTroubles(n)), "\n")
-				if m != c.leader() && text != "" || m == c.leader() && (!strings.Contains(text, trouble) || trouble == "" && text != "") {
-					t.Errorf("%s: node %s reports %q, want %q of the leader", when, m.name, text, trouble)
+				if m != c.Leader() && text != "" || m == c.Leader() && (!strings.Contains(text, trouble) || trouble == "" && text != "") {
+					t.Errorf("%s: node %s reports %q, want %q of the leader", when, m.Name, text, trouble)
 				}
 			}
 		}
@@ -69,27 +70,27 @@ func TestTargetFilesInACluster(t *testing.T) {
 		if err := os.Remove(path); err != nil {
 			t.Fatal(err)
 		}
-		first := c.leader()
-		first.end()
+		first := c.Leader()
+		first.End()
 		expect("no file and another leader", "www", "192.0.2.10 192.0.2.11", "there is no such file any more")
-		first.start()
+		first.Start()
 
-		c.order(0, "POST freeze", api.FreezeRequest{Reason: "a test"})
+		c.Order(0, "POST freeze", api.FreezeRequest{Reason: "a test"})
 		write(`[{"targets": ["192.0.2.11:80"], "labels": {"job": "www"}}]`)
 		expect("a freeze", "www", "192.0.2.10 192.0.2.11", "no file names an endpoint of mail.example.test any more")
-		c.order(0, "DELETE freeze", nil)
+		c.Order(0, "DELETE freeze", nil)
 		expect("the end of the freeze", "www", "192.0.2.11", "no file names an endpoint of mail.example.test any more")
 		expect("the last endpoint of a service", "mail", "192.0.2.12", "no file names")
 
-		c.edit("type: file", "type: file, name: other")
+		c.Edit("type: file", "type: file, name: other")
 		expect("another name of the block", "mail", "", "")
 		expect("another name of the block", "www", "192.0.2.11", "")
-		c.edit("publish: bind}]", "publish: bind}]\nservices: {www.example.test: {endpoints: [192.0.2.13], publish: bind}}")
+		c.Edit("publish: bind}]", "publish: bind}]\nservices: {www.example.test: {endpoints: [192.0.2.13], publish: bind}}")
 		expect("a service that is configured, too", "mail", "", "www.example.test is also configured under services")
-		c.edit("discover: ", "x-discover: ")
-		c.edit("\nservices: {www", "\nservices: {api")
+		c.Edit("discover: ", "x-discover: ")
+		c.Edit("\nservices: {www", "\nservices: {api")
 		expect("a removed block", "www", "", "")
-		have, err := c.servers["bind"].Read(t.Context(), quickZone+".", []rota.Key{{Name: "www.example.test.", Type: rota.TypeA}})
+		have, err := c.Servers["bind"].Read(t.Context(), nodetest.Zone+".", []rota.Key{{Name: "www.example.test.", Type: rota.TypeA}})
 		if err != nil || len(have.Sets) != 1 || len(have.Sets[0].Data) == 0 {
 			t.Errorf("the name server has %v, %v: without the block, it keeps the records", have.Sets, err)
 		}
@@ -102,15 +103,15 @@ func TestSRVInACluster(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		c := newQuickCluster(t, dir, "discover: [{type: srv, name: _web._tcp.example.net, service: www.example.test, publish: bind}]\n", nil)
+		c := nodetest.Start(t, dir, "discover: [{type: srv, name: _web._tcp.example.net, service: www.example.test, publish: bind}]\n")
 		expect := func(targets, want, trouble string) uint64 {
 			t.Helper()
-			c.mu.Lock()
-			c.hosts["_web._tcp.example.net."], c.hosts["a.test."], c.hosts["b.test."] = targets, "192.0.2.10", "192.0.2.11"
-			c.mu.Unlock()
-			c.advance(time.Minute)
+			c.SetHostName("_web._tcp.example.net.", targets)
+			c.SetHostName("a.test.", "192.0.2.10")
+			c.SetHostName("b.test.", "192.0.2.11")
+			c.Advance(time.Minute)
 			synctest.Wait()
-			n := c.leader().running.Load()
+			n := inside(c.Leader())
 			x, _ := explain.Answer(n.State(), "www.example.test.", rota.TypeA)
 			if got, text := strings.Join(x.Answer, " "), strings.Join(rota.TroubleTexts(targetTroubles(n)), ""); got != want || text != trouble {
 				t.Errorf("targets %q: answers %q and reports %q, want %q and %q", targets, got, text, want, trouble)
@@ -121,7 +122,7 @@ func TestSRVInACluster(t *testing.T) {
 		if first, again := expect("a.test. b.test.", both, ""), expect("b.test. a.test.", both, ""); again != first {
 			t.Errorf("%d events for the same records", again-first)
 		}
-		c.leader().end()
+		c.Leader().End()
 		expect("", both, `discover "srv:www.example.test": _web._tcp.example.net: server misbehaving; 2 endpoints from it stay`)
 		expect("b.test.", "192.0.2.11", "")
 		expect("unknown.test.", "192.0.2.11", "") // clients keep an address until the new host has one

@@ -8,17 +8,18 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
 // wantCounted checks the answers for www in the last two minutes, and whose they are.
-func (m *quickNode) wantCounted(t *testing.T, want string) {
+func wantCounted(m *nodetest.Node, t *testing.T, want string) {
 	t.Helper()
 	time.Sleep(2 * time.Second)
 	var counts api.AnswerCounts
 	began := time.Now()
-	if err := m.request("GET answers?name=www.lb.test&for=2m", nil, &counts); err != nil || time.Since(began) > time.Second {
+	if err := m.Request("GET answers?name=www.lb.test&for=2m", nil, &counts); err != nil || time.Since(began) > time.Second {
 		t.Fatalf("after %v: %v", time.Since(began), err)
 	}
 	var got []string
@@ -36,16 +37,16 @@ func (m *quickNode) wantCounted(t *testing.T, want string) {
 		got = append(got, "unasked")
 	}
 	if strings.Join(got, " ") != want {
-		t.Errorf("%s says %s, want %s", m.name, got, want)
+		t.Errorf("%s says %s, want %s", m.Name, got, want)
 	}
 }
 
 // askEach sends one query to the first node, two to the second, and four to the third.
-func (c *quickCluster) askEach() {
-	for i, m := range c.nodes {
+func askEach(c *nodetest.Cluster) {
+	for i, m := range c.Nodes {
 		for range 1 << i {
-			_, err := m.resolve("www.lb.test")
-			c.must(err)
+			_, err := m.Resolve("www.lb.test")
+			c.Must(err)
 		}
 	}
 }
@@ -54,28 +55,28 @@ func TestCountedAnswersOfACluster(t *testing.T) {
 	testhelp.Long(t)
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		c := newQuickCluster(t, dir, oneStandby, nil, inMode(modeRaft, 3))
+		c := nodetest.Start(t, dir, nodetest.OneStandby, nodetest.InMode(nodetest.Raft, 3))
 		time.Sleep(15 * time.Second)
-		c.askEach()
-		c.setStatus(rota.Down, mainSite)
+		askEach(c)
+		c.SetStatus(rota.Down, nodetest.MainSite)
 		time.Sleep(150 * time.Second) // the queries with which the nodes check the change leave the chart, too
-		before := c.nodes[2].metric("rota_endpoint_answers_total")
-		c.askEach()
-		c.nodes[1].wantCounted(t, "192.0.2.1=0 192.0.2.2=7 a b c")
-		c.nodes[2].wantMetric("rota_endpoint_answers_total", before+4)
-		c.nodes[0].cutOff()
-		c.nodes[1].wantCounted(t, "192.0.2.1=0 192.0.2.2=6 -a b c")
-		c.nodes[0].wantCounted(t, "192.0.2.1=0 192.0.2.2=1 a -b -c")
+		before := c.Nodes[2].Metric("rota_endpoint_answers_total")
+		askEach(c)
+		wantCounted(c.Nodes[1], t, "192.0.2.1=0 192.0.2.2=7 a b c")
+		c.Nodes[2].WantMetric("rota_endpoint_answers_total", before+4)
+		c.Nodes[0].CutOff()
+		wantCounted(c.Nodes[1], t, "192.0.2.1=0 192.0.2.2=6 -a b c")
+		wantCounted(c.Nodes[0], t, "192.0.2.1=0 192.0.2.2=1 a -b -c")
 	})
 }
 
 func TestCountedAnswersUnderALease(t *testing.T) {
-	withReplicas(t, oneStandby, func(t *testing.T, c *quickCluster) {
+	nodetest.WithReplicas(t, nodetest.OneStandby, func(t *testing.T, c *nodetest.Cluster) {
 		time.Sleep(2 * time.Minute) // the queries of the setup leave the chart
-		c.askEach()
-		c.nodes[0].wantCounted(t, "192.0.2.1=1 a unasked")
-		c.nodes[2].wantCounted(t, "192.0.2.1=5 a c unasked")
-		c.nodes[0].cutOff()
-		c.nodes[2].wantCounted(t, "192.0.2.1=4 -a c unasked")
+		askEach(c)
+		wantCounted(c.Nodes[0], t, "192.0.2.1=1 a unasked")
+		wantCounted(c.Nodes[2], t, "192.0.2.1=5 a c unasked")
+		c.Nodes[0].CutOff()
+		wantCounted(c.Nodes[2], t, "192.0.2.1=4 -a c unasked")
 	})
 }

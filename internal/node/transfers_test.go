@@ -10,6 +10,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
@@ -29,11 +30,11 @@ dns:
 }
 
 // signedPrimaries waits until all nodes sign the zone.
-func (f *fleet) signedPrimaries() peers.Stub {
+func signedPrimaries(c *nodetest.Cluster) peers.Stub {
 	out := peers.Stub{Zone: transferredZone}
-	for _, m := range f.members {
-		f.await("the zone is signed", func() bool { return servedField(m, dns.TypeDNSKEY, 1) != "" })
-		out.Servers = append(out.Servers, m.dns.Addrs()[0].String())
+	for _, m := range c.Nodes {
+		c.Await("the zone is signed", func() bool { return servedField(m, dns.TypeDNSKEY, 1) != "" })
+		out.Servers = append(out.Servers, inside(m).dns.Addrs()[0].String())
 	}
 	return out
 }
@@ -56,7 +57,7 @@ func TestSecondariesOfCluster(t *testing.T) {
 		notify = append(notify, fmt.Sprint("127.0.0.1:", ports[i]))
 	}
 	var notes sync.Map // by node
-	f := newFleet(t, 3, func(i int) string {
+	c := nodetest.StartInRealTime(t, 3, func(i int) string {
 		note, _ := notes.LoadOrStore(i, "old")
 		return transferConfig(nodePorts[i], key, note.(string), notify...) + fmt.Sprintf(`defaults: {interval: 1s, timeout: 1s, fall: 2, rise: 1}
 safety: {fail_open_below: 0%%}
@@ -64,18 +65,18 @@ services: {www.example.test: {check: "tcp://{}:%d", endpoints: [127.0.0.1, 127.0
 	})
 	var secondaries []*peers.NameServer
 	for i, kind := range peers.Secondaries() {
-		secondaries = append(secondaries, peers.StartSecondary(t, kind, peers.Secondary{Stub: f.signedPrimaries(), Port: ports[i]}))
+		secondaries = append(secondaries, peers.StartSecondary(t, kind, peers.Secondary{Stub: signedPrimaries(c), Port: ports[i]}))
 	}
-	serials, bySerial := map[*member]uint32{}, map[uint32][]string{}
-	dump := func(m *member) (zone []string) {
-		records := peers.Transfer(t, m.dns.Addrs()[0].String(), transferredZone)
+	serials, bySerial := map[*nodetest.Node]uint32{}, map[uint32][]string{}
+	dump := func(m *nodetest.Node) (zone []string) {
+		records := peers.Transfer(t, inside(m).dns.Addrs()[0].String(), transferredZone)
 		for _, rr := range records {
 			zone = append(zone, strings.ReplaceAll(rr.String(), "\t", " "))
 		}
 		slices.Sort(zone)
 		serial := records[0].(*dns.SOA).Serial
 		if other := bySerial[serial]; serial < serials[m] || other != nil && !slices.Equal(zone, other) {
-			t.Fatalf("%s has serial %d after %d:\n%q\nknown for this serial:\n%q", m.name, serial, serials[m], zone, other)
+			t.Fatalf("%s has serial %d after %d:\n%q\nknown for this serial:\n%q", m.Name, serial, serials[m], zone, other)
 		}
 		serials[m], bySerial[serial] = serial, zone
 		return zone
@@ -85,8 +86,8 @@ services: {www.example.test: {check: "tcp://{}:%d", endpoints: [127.0.0.1, 127.0
 		var zones [][]string
 		testhelp.Until(t, fmt.Sprintf("all have the same zone, with %d times %q", times, text), func() bool {
 			zones = nil
-			for _, m := range f.members {
-				if m.stop != nil {
+			for _, m := range c.Nodes {
+				if m.IsRunning() {
 					zones = append(zones, dump(m))
 				}
 			}
@@ -95,15 +96,15 @@ services: {www.example.test: {check: "tcp://{}:%d", endpoints: [127.0.0.1, 127.0
 		})
 		peers.VerifyZone(t, transferredZone, zones[0])
 	}
-	edited := f.follower()
-	notes.Store(edited.index, "new")
-	if err := edited.reload(t.Context(), "a test"); err != nil {
+	edited := c.AwaitFollower()
+	notes.Store(edited.Index, "new")
+	if err := inside(edited).reload(t.Context(), "a test"); err != nil {
 		t.Fatal(err)
 	}
 	agree(`"new"`, 1)
 	endpoints[0].Close()
 	agree("IN A ", 2)
-	f.leader().end()
+	c.AwaitLeader().End()
 	endpoints[1].Close()
 	agree("IN A ", 1)
 }
@@ -119,30 +120,30 @@ func TestLostNotifyIsReportedAndRepeated(t *testing.T) {
 		}
 		return peers.Pass(p)
 	})
-	f := newFleet(t, 1, func(int) string { return oneService + transferConfig(0, key, note, network.Addr()) })
-	m, secondary := f.members[0], peers.StartSecondary(t, peers.Knot, peers.Secondary{Stub: f.signedPrimaries(), Port: port})
+	c := nodetest.StartInRealTime(t, 1, func(int) string { return oneService + transferConfig(0, key, note, network.Addr()) })
+	m, secondary := c.Nodes[0], peers.StartSecondary(t, peers.Knot, peers.Secondary{Stub: signedPrimaries(c), Port: port})
 	note = "new"
-	if err := m.reload(t.Context(), "a test"); err != nil {
+	if err := inside(m).reload(t.Context(), "a test"); err != nil {
 		t.Fatal(err)
 	}
 	named := func() bool {
-		return slices.ContainsFunc(m.api.Reader.View().Findings(), func(f status.Finding) bool {
+		return slices.ContainsFunc(inside(m).api.Reader.View().Findings(), func(f status.Finding) bool {
 			return strings.Contains(f.Complete().Text, network.Addr()+" stays at serial") && f.Complete().Next == "rota propagation www.example.test"
 		})
 	}
 	testhelp.Until(t, "the status names the secondary", named)
 	serial := m.State().ZoneSerial(transferredZone)
-	if got := m.dnsWatch.Lagging(transferredZone, serial); !slices.Equal(got, []string{network.Addr()}) {
+	if got := inside(m).dnsWatch.Lagging(transferredZone, serial); !slices.Equal(got, []string{network.Addr()}) {
 		t.Errorf("a new key would wait for %q", got)
 	}
-	if a := m.dnsWatch.Agreement("www.example.test."); a.Agreeing == a.Servers {
+	if a := inside(m).dnsWatch.Agreement("www.example.test."); a.Agreeing == a.Servers {
 		t.Errorf("all are in sync: %+v", a)
 	}
-	if p, err := m.dnsWatch.Propagation(t.Context(), "www.example.test.", ""); err != nil || !strings.Contains(fmt.Sprint(p[0].Findings), "stuck-secondary") {
+	if p, err := inside(m).dnsWatch.Propagation(t.Context(), "www.example.test.", ""); err != nil || !strings.Contains(fmt.Sprint(p[0].Findings), "stuck-secondary") {
 		t.Errorf("the propagation: %+v, %v", p, err)
 	}
 	network.Set(peers.Pass)
 	testhelp.Until(t, "it has the edit", func() bool {
-		return !named() && m.dnsWatch.Lagging(transferredZone, serial) == nil && slices.Contains(secondary.Lookup(transferredZone, dns.TypeTXT), `"new"`)
+		return !named() && inside(m).dnsWatch.Lagging(transferredZone, serial) == nil && slices.Contains(secondary.Lookup(transferredZone, dns.TypeTXT), `"new"`)
 	})
 }

@@ -16,14 +16,16 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node/environment"
 	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/provider/mock"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
-// hostedDNS is a provider that all nodes of a fleet share. It knows them by their tokens.
+// hostedDNS is a provider that all nodes of a cluster share. It knows them by their tokens.
 type hostedDNS struct {
 	provider.Backend
 	revoked, readOnly atomic.Pointer[[]string] // tokens
@@ -65,46 +67,46 @@ services: {www.example.test: {endpoints: [192.0.2.1, 192.0.2.2], publish: %[1]s}
 }
 
 // beginHosted begins a cluster in which each node has its own name as token, and waits until all have tried it.
-func (f *fleet) beginHosted(size int) *hostedDNS {
-	zones := filepath.Join(f.t.TempDir(), "zones")
+func beginHosted(c *nodetest.Cluster, size int) *hostedDNS {
+	zones := filepath.Join(c.T.TempDir(), "zones")
 	if err := os.WriteFile(zones, []byte("- Name: example.test\n"), 0o600); err != nil {
-		f.t.Fatal(err)
+		c.T.Fatal(err)
 	}
 	server, err := mock.New(mock.Options{Zones: zones})
 	if err != nil {
-		f.t.Fatal(err)
+		c.T.Fatal(err)
 	}
 	hosted := &hostedDNS{Backend: server}
-	f.simulate = func(m *member, e *environment) {
-		e.backend = func(p config.Publisher, _ provider.ServiceStatuses) (provider.Backend, error) {
+	c.Surround = func(m *nodetest.Node, e *environment.Environment) {
+		e.Backend = func(p config.Publisher, _ provider.ServiceStatuses) (provider.Backend, error) {
 			token, _, _ := strings.Cut(p.Settings.(interface{ Primaries() []string }).Primaries()[0], ".")
-			return hostedAccount{hosted, m.index, token}, nil
+			return hostedAccount{hosted, m.Index, token}, nil
 		}
 	}
-	f.begin(size, func(i int) string { return hostedConfig("hosted", fmt.Sprint("n", i), "") })
+	c.Begin(size, func(i int) string { return hostedConfig("hosted", fmt.Sprint("n", i), "") })
 	time.Sleep(10 * time.Second)
 	return hosted
 }
 
 // reloadWith edits the file of one node and reloads it.
-func (m *member) reloadWith(text string) {
-	m.fleet.t.Helper()
-	m.write(text)
-	if err := m.reload(m.fleet.t.Context(), "a test"); err != nil {
-		m.fleet.t.Fatal(err)
+func reloadWith(m *nodetest.Node, text string) {
+	m.Cluster.T.Helper()
+	m.SetText(text)
+	if err := inside(m).reload(m.Cluster.T.Context(), "a test"); err != nil {
+		m.Cluster.T.Fatal(err)
 	}
 }
 
-// warnsOf returns the nodes of which this node shows a trouble of a kind that has these words, sorted.
-func (m *member) warnsOf(kind rota.TroubleKind, words string) string {
+// warnsOfPublisher returns the nodes of which this node shows a trouble of a kind that has these words, sorted.
+func warnsOfPublisher(m *nodetest.Node, kind rota.TroubleKind, words string) string {
 	var nodes []string
-	for _, t := range m.clusterStatus().Troubles {
+	for _, t := range inside(m).clusterStatus().Troubles {
 		isOfLeader := kind == rota.TroubleCannotWrite && t.Kind == "leader_cannot_write" // it has a failing zone
 		if (t.Kind != kind && !isOfLeader) || !strings.Contains(t.Text(), words) {
 			continue
 		}
 		if t.Node == "" {
-			t.Node = m.name
+			t.Node = m.Name
 		}
 		nodes = append(nodes, t.Node)
 	}
@@ -113,49 +115,49 @@ func (m *member) warnsOf(kind rota.TroubleKind, words string) string {
 }
 
 // awaitWarning waits until all nodes show a trouble for exactly these nodes, and fails if that takes too long.
-func (f *fleet) awaitWarning(within time.Duration, kind rota.TroubleKind, words string, of ...*member) {
-	f.t.Helper()
+func awaitWarning(c *nodetest.Cluster, within time.Duration, kind rota.TroubleKind, words string, of ...*nodetest.Node) {
+	c.T.Helper()
 	var names []string
 	for _, m := range of {
-		names = append(names, m.name)
+		names = append(names, m.Name)
 	}
 	slices.Sort(names)
 	want := strings.Join(names, " ")
 	end := time.Now().Add(within)
-	for _, m := range f.members {
-		for m.warnsOf(kind, words) != want {
+	for _, m := range c.Nodes {
+		for warnsOfPublisher(m, kind, words) != want {
 			if time.Now().After(end) {
-				f.t.Fatalf("after %v, %s should show %s for %q, but has %v", within, m.name, kind, want, m.clusterStatus().Troubles)
+				c.T.Fatalf("after %v, %s should show %s for %q, but has %v", within, m.Name, kind, want, inside(m).clusterStatus().Troubles)
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
 	}
 }
 
-func (f *fleet) others(m *member) []*member {
-	return slices.DeleteFunc(slices.Clone(f.members), func(x *member) bool { return x == m })
+func nodesOtherThan(c *nodetest.Cluster, m *nodetest.Node) []*nodetest.Node {
+	return slices.DeleteFunc(slices.Clone(c.Nodes), func(x *nodetest.Node) bool { return x == m })
 }
 
 func TestEveryNodeWarnsOfRevokedToken(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		hosted := f.beginHosted(3)
-		first, follower := f.leader(), f.follower()
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		hosted := beginHosted(c, 3)
+		first, follower := c.AwaitLeader(), c.AwaitFollower()
 		for i := range hosted.reads {
 			hosted.reads[i].Store(0)
 		}
 		time.Sleep(5 * time.Minute)
 		for i := range hosted.reads {
 			if n := hosted.reads[i].Load(); n < 4 || n > 6 {
-				t.Errorf("n%d has read %d times in five minutes, want once a minute; %s leads", i, n, first.name)
+				t.Errorf("n%d has read %d times in five minutes, want once a minute; %s leads", i, n, first.Name)
 			}
 		}
-		hosted.revoked.Store(&[]string{follower.name})
-		f.awaitWarning(70*time.Second, rota.TroubleCannotWrite, "Invalid access token", follower)
-		follower.reloadWith(hostedConfig("hosted", "renewed", ""))
-		f.awaitWarning(6*time.Second, rota.TroubleCannotWrite, "")
-		follower.reloadWith(hostedConfig("hosted", follower.name, ""))
-		f.awaitWarning(10*time.Second, rota.TroubleCannotWrite, "Invalid access token", follower)
-		if f.leader() != first {
+		hosted.revoked.Store(&[]string{follower.Name})
+		awaitWarning(c, 70*time.Second, rota.TroubleCannotWrite, "Invalid access token", follower)
+		reloadWith(follower, hostedConfig("hosted", "renewed", ""))
+		awaitWarning(c, 6*time.Second, rota.TroubleCannotWrite, "")
+		reloadWith(follower, hostedConfig("hosted", follower.Name, ""))
+		awaitWarning(c, 10*time.Second, rota.TroubleCannotWrite, "Invalid access token", follower)
+		if c.AwaitLeader() != first {
 			t.Error("a leader that can write has handed over")
 		}
 	})
@@ -163,99 +165,99 @@ func TestEveryNodeWarnsOfRevokedToken(t *testing.T) {
 
 // The last trials of the followers have succeeded, but their tokens were revoked together with that of the leader.
 func TestLeaderAsksAgainBeforeHandover(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		hosted := f.beginHosted(3)
-		first, term := f.leader(), f.leader().State().Lead().Term
-		followers := f.others(first)
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		hosted := beginHosted(c, 3)
+		first, term := c.AwaitLeader(), c.AwaitLeader().State().Lead().Term
+		followers := nodesOtherThan(c, first)
 		for _, m := range followers {
-			m.reloadWith(hostedConfig("hosted", m.name, ", read_every: 1h"))
+			reloadWith(m, hostedConfig("hosted", m.Name, ", read_every: 1h"))
 		}
 		time.Sleep(5 * time.Second)
 		hosted.revoked.Store(&[]string{"n0", "n1", "n2"})
 		time.Sleep(2 * time.Minute)
-		if f.leader().State().Lead().Term != term {
+		if c.AwaitLeader().State().Lead().Term != term {
 			t.Fatal("the lead has moved although no node is better")
 		}
-		if got := followers[0].warnsOf(rota.TroubleCannotWrite, "Invalid access token"); got != "n0 n1 n2" {
+		if got := warnsOfPublisher(followers[0], rota.TroubleCannotWrite, "Invalid access token"); got != "n0 n1 n2" {
 			t.Errorf("a follower warns of %q", got)
 		}
-		hosted.revoked.Store(&[]string{first.name, followers[0].name})
-		f.await("the node with a valid token leads", func() bool { return f.leader() == followers[1] })
+		hosted.revoked.Store(&[]string{first.Name, followers[0].Name})
+		c.Await("the node with a valid token leads", func() bool { return c.AwaitLeader() == followers[1] })
 	})
 }
 
 // A token that may only read passes every trial, so each node has to write once. After that the lead stays.
 func TestRefusedWriteDoesNotSendTheLeadRound(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		hosted := f.beginHosted(3)
-		term := f.leader().State().Lead().Term
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		hosted := beginHosted(c, 3)
+		term := c.AwaitLeader().State().Lead().Term
 		hosted.readOnly.Store(&[]string{"n0", "n1", "n2"})
-		if _, err := f.leader().own.Load().raft.Append(t.Context(), drainOf(1)); err != nil {
+		if _, err := inside(c.AwaitLeader()).own.Load().raft.Append(t.Context(), drainOf(1)); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
-		former := f.follower()
-		former.reloadWith(hostedConfig("hosted", former.name, ", min_gap: 2s")) // the credentials stay
+		former := c.AwaitFollower()
+		reloadWith(former, hostedConfig("hosted", former.Name, ", min_gap: 2s")) // the credentials stay
 		time.Sleep(4 * time.Minute)
-		if moves := f.leader().State().Lead().Term - term; moves != 2 {
+		if moves := c.AwaitLeader().State().Lead().Term - term; moves != 2 {
 			t.Fatalf("the lead has moved %d times, want twice", moves)
 		}
-		if got := former.warnsOf(rota.TroubleCannotWrite, "This token may not write"); got != "n0 n1 n2" {
+		if got := warnsOfPublisher(former, rota.TroubleCannotWrite, "This token may not write"); got != "n0 n1 n2" {
 			t.Errorf("a follower warns of %q", got)
 		}
-		former.reloadWith(hostedConfig("hosted", "renewed", ""))
-		f.await("the node with new credentials leads", func() bool { return f.leader() == former })
-		f.awaitWarning(10*time.Second, rota.TroubleCannotWrite, "", f.others(former)...)
+		reloadWith(former, hostedConfig("hosted", "renewed", ""))
+		c.Await("the node with new credentials leads", func() bool { return c.AwaitLeader() == former })
+		awaitWarning(c, 10*time.Second, rota.TroubleCannotWrite, "", nodesOtherThan(c, former)...)
 
 		hosted.readOnly.Store(nil)
-		next := f.follower()
-		if err := former.own.Load().raft.Transfer(t.Context(), next.own.Load().raft.Status().NodeID); err != nil {
+		next := c.AwaitFollower()
+		if err := inside(former).own.Load().raft.Transfer(t.Context(), inside(next).own.Load().raft.Status().NodeID); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
-		if f.leader() != next || strings.Contains(next.warnsOf(rota.TroubleCannotWrite, ""), next.name) {
-			t.Errorf("a write has not ended the refusal: %s leads, and %s has %v", f.leader().name, next.name, next.Troubles())
+		if c.AwaitLeader() != next || strings.Contains(warnsOfPublisher(next, rota.TroubleCannotWrite, ""), next.Name) {
+			t.Errorf("a write has not ended the refusal: %s leads, and %s has %v", c.AwaitLeader().Name, next.Name, inside(next).Troubles())
 		}
 	})
 }
 
 func TestLeadGoesToNodeWithEditedPublisher(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		f.beginHosted(3)
-		edited := f.follower()
-		edited.reloadWith(hostedConfig("renamed", edited.name, ""))
-		f.awaitWarning(dnsLostAfter+10*time.Second, rota.TroublePublisherMissing, "renamed", f.others(edited)...)
-		if f.leader() != edited {
-			t.Errorf("%s leads, although only %s has the publisher", f.leader().name, edited.name)
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		beginHosted(c, 3)
+		edited := c.AwaitFollower()
+		reloadWith(edited, hostedConfig("renamed", edited.Name, ""))
+		awaitWarning(c, dnsLostAfter+10*time.Second, rota.TroublePublisherMissing, "renamed", nodesOtherThan(c, edited)...)
+		if c.AwaitLeader() != edited {
+			t.Errorf("%s leads, although only %s has the publisher", c.AwaitLeader().Name, edited.Name)
 		}
 
 		// An older leader reads only the list of what is unreachable.
 		var reply json.RawMessage
-		lacking := f.follower().own.Load().raft.Status().NodeID
-		if err := edited.own.Load().net.Call(t.Context(), lacking, http.MethodGet, membership.DNSReachPath, nil, &reply); err != nil {
+		lacking := inside(c.AwaitFollower()).own.Load().raft.Status().NodeID
+		if err := inside(edited).own.Load().net.Call(t.Context(), lacking, http.MethodGet, membership.DNSReachPath, nil, &reply); err != nil {
 			t.Fatal(err)
 		}
 		if !strings.Contains(string(reply), `"unreachable":["renamed"]`) {
 			t.Errorf("the reply is %s", reply)
 		}
 
-		for _, m := range f.others(edited) {
-			m.reloadWith(hostedConfig("renamed", m.name, ""))
+		for _, m := range nodesOtherThan(c, edited) {
+			reloadWith(m, hostedConfig("renamed", m.Name, ""))
 		}
-		f.awaitWarning(6*time.Second, rota.TroublePublisherMissing, "")
+		awaitWarning(c, 6*time.Second, rota.TroublePublisherMissing, "")
 	})
 }
 
 func TestEveryNodeWarnsOfDifferentPublishers(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		f.beginHosted(2)
-		odd := f.follower()
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		beginHosted(c, 2)
+		odd := c.AwaitFollower()
 		for _, key := range []string{"dry_run: true", "without_leader: failover"} {
-			odd.reloadWith(hostedConfig("hosted", odd.name, ", "+key))
-			f.awaitWarning(10*time.Second, rota.TroublePublisherDiffers, fmt.Sprintf("`%s` on %s, but not on %s", key, odd.name, f.leader().name), odd)
+			reloadWith(odd, hostedConfig("hosted", odd.Name, ", "+key))
+			awaitWarning(c, 10*time.Second, rota.TroublePublisherDiffers, fmt.Sprintf("`%s` on %s, but not on %s", key, odd.Name, c.AwaitLeader().Name), odd)
 		}
-		f.leader().reloadWith(hostedConfig("hosted", f.leader().name, ", without_leader: failover"))
-		f.awaitWarning(10*time.Second, rota.TroublePublisherDiffers, "")
+		reloadWith(c.AwaitLeader(), hostedConfig("hosted", c.AwaitLeader().Name, ", without_leader: failover"))
+		awaitWarning(c, 10*time.Second, rota.TroublePublisherDiffers, "")
 	})
 }
 
@@ -264,10 +266,10 @@ func TestKeyReplacedOnOneNode(t *testing.T) {
 	t.Parallel()
 	const readEvery, failoverWithin = 5 * time.Second, 19 * time.Second
 	bind := peers.Start(t, peers.BIND, peers.Config{Zones: []peers.Zone{{Name: "example.test."}}})
-	f := &fleet{t: t}
-	port := f.freePort()
-	dying := f.listen(fmt.Sprint("127.0.0.1:", port))
-	f.listen(fmt.Sprint("127.0.0.2:", port))
+	c := nodetest.NewInRealTime(t)
+	port := c.FreePort()
+	dying := c.Listen(fmt.Sprint("127.0.0.1:", port))
+	c.Listen(fmt.Sprint("127.0.0.2:", port))
 	withKey := func(k peers.Key) string {
 		return fmt.Sprintf(`keys: {%s: {algorithm: %s, secret: %q}}
 publish: {bind: {type: rfc2136, servers: %q, key: %[1]s, proof: off, read_every: %[5]v}}
@@ -276,29 +278,29 @@ services: {www.example.test: {endpoints: [127.0.0.1, 127.0.0.2], check: {type: t
 	}
 	key := peers.DefaultKey()
 	oldKey := withKey(key)
-	f.begin(3, func(int) string { return oldKey })
-	f.await("both addresses are written", func() bool { return len(bind.Lookup("www.example.test.", dns.TypeA)) == 2 })
-	f.awaitWarning(0, rota.TroubleCannotWrite, "")
+	c.Begin(3, func(int) string { return oldKey })
+	c.Await("both addresses are written", func() bool { return len(bind.Lookup("www.example.test.", dns.TypeA)) == 2 })
+	awaitWarning(c, 0, rota.TroubleCannotWrite, "")
 
-	renewed := f.follower()
+	renewed := c.AwaitFollower()
 	key.Secret = "c2Vjb25kIHNlY3JldCBvZiB0aGlzIHRlc3QsIDMyIGI="
 	bind.SetKeys(key)
-	renewed.reloadWith(withKey(key))
-	f.awaitWarning(readEvery+dnsLostAfter+10*time.Second, rota.TroubleCannotWrite, "BADSIG", f.others(renewed)...)
+	reloadWith(renewed, withKey(key))
+	awaitWarning(c, readEvery+dnsLostAfter+10*time.Second, rota.TroubleCannotWrite, "BADSIG", nodesOtherThan(c, renewed)...)
 
 	died := time.Now()
 	if err := dying.Close(); err != nil {
 		t.Fatal(err)
 	}
-	f.await("the failover is written", func() bool { return len(bind.Lookup("www.example.test.", dns.TypeA)) == 1 })
-	if took := time.Since(died); took > failoverWithin || f.leader() != renewed {
-		t.Errorf("the failover took %v, and %s leads", took, f.leader().name)
+	c.Await("the failover is written", func() bool { return len(bind.Lookup("www.example.test.", dns.TypeA)) == 1 })
+	if took := time.Since(died); took > failoverWithin || c.AwaitLeader() != renewed {
+		t.Errorf("the failover took %v, and %s leads", took, c.AwaitLeader().Name)
 	}
 }
 
 func TestZonesOfAClusterWithoutItsOwnNameServer(t *testing.T) {
 	const text = "services: {www.example.test: {endpoints: [192.0.2.1], publish: bind}}\n"
-	inModes(t, "two", text, func(_ *testing.T, c *quickCluster, last *quickNode) {
-		c.must(last.request("GET zones", nil, nil))
+	nodetest.InModes(t, "two", text, func(_ *testing.T, c *nodetest.Cluster, last *nodetest.Node) {
+		c.Must(last.Request("GET zones", nil, nil))
 	})
 }

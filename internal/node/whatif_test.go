@@ -16,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/provider/mock"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
@@ -47,15 +48,15 @@ func TestForecastComesTrue(t *testing.T) {
 		servers[address] = l
 		endpoints += fmt.Sprintf("{address: %s, check: {type: tcp, port: %d, interval: 2s, fall: 2}},", address, l.Addr().(*net.TCPAddr).Port)
 	}
-	f := newFleet(t, 1, func(int) string {
+	nodes := nodetest.StartInRealTime(t, 1, func(int) string {
 		return "services: {www.example.test: {policy: {pick: sticky}, endpoints: [" + endpoints + "]}}"
 	})
-	m := f.leader()
-	f.await("all are up", func() bool {
+	m := nodes.AwaitLeader()
+	nodes.Await("all are up", func() bool {
 		st := m.State()
 		return !slices.ContainsFunc(st.Targets(), func(x rota.Target) bool { return st.Verdict(x.ID).Status != rota.Up })
 	})
-	cl, err := client.New(client.Options{DataDir: m.dir, Getenv: func(string) string { return "" }})
+	cl, err := client.New(client.Options{DataDir: m.Dir, Getenv: func(string) string { return "" }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,8 +69,8 @@ func TestForecastComesTrue(t *testing.T) {
 		return dataOf(out.Answers[0].Before), dataOf(out.Answers[0].After)
 	}
 	awaitAnswer := func(want string) {
-		f.await("the answer is "+want, func() bool {
-			r, err := dns.Exchange(new(dns.Msg).SetQuestion("www.example.test.", dns.TypeA), m.dns.Addrs()[0].String())
+		nodes.Await("the answer is "+want, func() bool {
+			r, err := dns.Exchange(new(dns.Msg).SetQuestion("www.example.test.", dns.TypeA), inside(m).dns.Addrs()[0].String())
 			return err == nil && len(r.Answer) == 1 && r.Answer[0].(*dns.A).A.String() == want
 		})
 	}
@@ -94,12 +95,12 @@ func TestForecastInACluster(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		const name = "www.example.test."
-		c := newQuickCluster(t, dir, `services:
+		c := nodetest.Start(t, dir, `services:
   www.example.test: {endpoints: [{address: 192.0.2.1, site: ams}, {address: 192.0.2.2, site: fra, priority: 2}], check: "tcp://{}:80", publish: bind}
-`, nil)
+`)
 		time.Sleep(time.Minute)
-		leader, bind := c.leader(), c.servers["bind"]
-		others := slices.DeleteFunc(slices.Clone(c.nodes), func(m *quickNode) bool { return m == leader })
+		leader, bind := c.Leader(), c.Servers["bind"]
+		others := slices.DeleteFunc(slices.Clone(c.Nodes), func(m *nodetest.Node) bool { return m == leader })
 		question := func(n *Node, step string) api.Question {
 			q := api.Question{State: n.State(), Names: []rota.Name{name}, Reload: step == "reload", CheckTarget: func(string) error { return nil }}
 			if !q.Reload {
@@ -107,9 +108,9 @@ func TestForecastInACluster(t *testing.T) {
 			}
 			return q
 		}
-		foretell := func(m *quickNode, step, want, why string) {
+		foretell := func(m *nodetest.Node, step, want, why string) {
 			t.Helper()
-			n := m.running.Load()
+			n := inside(m)
 			q, active, writes := question(n, step), n.current.Load(), bind.Backend.(*mock.Backend).Counter()
 			out, err := n.whatIf(t.Context(), q)
 			if err != nil || dataOf(out.Answers[0].After) != want || !strings.Contains(fmt.Sprint(out.Answers[0].Why), why) {
@@ -122,34 +123,34 @@ func TestForecastInACluster(t *testing.T) {
 		happens := func(want string) {
 			t.Helper()
 			time.Sleep(2 * time.Minute)
-			if have, err := bind.Read(t.Context(), quickZone+".", []rota.Key{{Name: name, Type: rota.TypeA}}); err != nil || strings.Join(have.Sets[0].Data, " ") != want {
+			if have, err := bind.Read(t.Context(), nodetest.Zone+".", []rota.Key{{Name: name, Type: rota.TypeA}}); err != nil || strings.Join(have.Sets[0].Data, " ") != want {
 				t.Fatalf("the DNS has %v, %v; want %s", have.Sets, err, want)
 			}
 		}
 		foretell(others[0], "down site:ams", "192.0.2.2", "")
-		c.setStatus(rota.Down, "192.0.2.1")
+		c.SetStatus(rota.Down, "192.0.2.1")
 		happens("192.0.2.2")
 
-		n := others[0].running.Load()
-		draft := &quickNode{c: c, name: n.name, host: others[0].host, dir: others[0].dir, text: strings.Replace(c.text, "192.0.2.2", "192.0.2.3", 1)}
+		n := inside(others[0])
+		draft := strings.Replace(c.Text(), "192.0.2.2", "192.0.2.3", 1)
 		n.LoadDraft = func() (*config.Config, []string, error) {
-			cfg, err := draft.config()
+			cfg, err := others[0].Parse(draft)
 			return cfg, nil, err
 		}
 		foretell(others[0], "reload", "192.0.2.3", "")
-		c.edit("192.0.2.2", "192.0.2.3")
+		c.Edit("192.0.2.2", "192.0.2.3")
 		happens("192.0.2.3")
 
-		bind.set(func() { bind.refuses[""] = errors.New("refused") })
-		c.setStatus(rota.Up, "192.0.2.1")
+		bind.Set(func() { bind.Refuses[""] = errors.New("refused") })
+		c.SetStatus(rota.Up, "192.0.2.1")
 		happens("192.0.2.3")
 		foretell(leader, "down site:fra", "192.0.2.3", "refuses writes")
 		foretell(leader, "up publisher:bind", "192.0.2.1", "")
-		bind.clearFaults()
-		others[0].end()
+		bind.ClearFaults()
+		others[0].End()
 		happens("192.0.2.1")
 
-		n = leader.running.Load()
+		n = inside(leader)
 		ended, end := context.WithCancel(t.Context())
 		end()
 		if _, err := n.whatIf(ended, question(n, "down *")); !errors.Is(err, context.Canceled) {
@@ -161,9 +162,9 @@ func TestForecastInACluster(t *testing.T) {
 			t.Errorf("an error for a token that is limited to names: %v", err)
 		}
 
-		foretell(leader, "down site:ams node:"+others[1].name, "192.0.2.1", "no node leads")
-		others[1].end()
-		c.setStatus(rota.Down, "192.0.2.1")
+		foretell(leader, "down site:ams node:"+others[1].Name, "192.0.2.1", "no node leads")
+		others[1].End()
+		c.SetStatus(rota.Down, "192.0.2.1")
 		happens("192.0.2.1")
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/patience"
 )
@@ -21,13 +22,13 @@ func TestForecastCountsRecentFailures(t *testing.T) {
 	slow := fmt.Sprintf(service, 2, 600) // Its own probes miss the failures, so only the count of the port moves it.
 	for name, text := range map[string]string{"target": start + quick, "port": start + quick + slow} {
 		t.Run(name, func(t *testing.T) {
-			withReadiness(t, modeAlone, 1, text, func(c *quickCluster) {
-				n := c.nodes[0].running.Load()
+			withReadiness(t, nodetest.Alone, 1, text, func(c *nodetest.Cluster) {
+				n := inside(c.Nodes[0])
 				longestLoss := func() (loss time.Duration) {
-					forecast, err := n.whatIf(c.t.Context(), api.Question{
+					forecast, err := n.whatIf(c.T.Context(), api.Question{
 						State: n.State(), Steps: []string{"refuse 192.0.2.10"}, CheckTarget: func(string) error { return nil },
 					})
-					c.must(err)
+					c.Must(err)
 					for _, answer := range forecast.Answers {
 						loss = max(loss, answer.FailsFor())
 					}
@@ -35,21 +36,21 @@ func TestForecastCountsRecentFailures(t *testing.T) {
 				}
 				usual := longestLoss()
 				for failures := 1; failures <= patience.Forgiven; failures++ {
-					c.setStatus(rota.Down, "192.0.2.10")
+					c.SetStatus(rota.Down, "192.0.2.10")
 					time.Sleep(4 * time.Second)
-					c.setStatus(rota.Up, "192.0.2.10")
+					c.SetStatus(rota.Up, "192.0.2.10")
 					time.Sleep(time.Minute)
 					want := usual
 					if failures == patience.Forgiven {
 						want -= 3 * time.Second
 					}
 					if got := longestLoss(); got != want {
-						c.t.Errorf("after %d failures, the forecast has %v, want %v", failures, got, want)
+						c.T.Errorf("after %d failures, the forecast has %v, want %v", failures, got, want)
 					}
 				}
 				time.Sleep(patience.Window)
 				if got := longestLoss(); got != usual {
-					c.t.Errorf("after the failures have expired, the forecast has %v, want %v", got, usual)
+					c.T.Errorf("after the failures have expired, the forecast has %v, want %v", got, usual)
 				}
 			})
 		})

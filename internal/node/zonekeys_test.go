@@ -22,6 +22,7 @@ import (
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/node/zonekeys"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/dnssec"
@@ -33,13 +34,13 @@ func withDNSSEC(value string) string {
 		"dns: {listen: '127.0.0.1:0', zones: {example.test: {ns: ns.example.net, delegated: false, dnssec: " + value + "}}}"
 }
 
-func (m *member) signingKeys() []dnssec.PublicKey {
+func signingKeys(m *nodetest.Node) []dnssec.PublicKey {
 	return m.State().Revision().Signed().Zone("example.test.").Signing()
 }
 
 // signedAnswer asks for a service with the DO bit. It returns an empty message if there is no answer.
-func (f *fleet) signedAnswer(s *nameserver.Server) *dns.Msg {
-	in, err := f.query(s.Addrs()[0], new(dns.Msg).SetQuestion("www.example.test.", dns.TypeA).SetEdns0(1232, true))
+func signedAnswer(c *nodetest.Cluster, s *nameserver.Server) *dns.Msg {
+	in, err := c.Nodes[0].QueryAt(s.Addrs()[0], new(dns.Msg).SetQuestion("www.example.test.", dns.TypeA).SetEdns0(1232, true))
 	if err != nil {
 		return new(dns.Msg)
 	}
@@ -47,8 +48,8 @@ func (f *fleet) signedAnswer(s *nameserver.Server) *dns.Msg {
 }
 
 // signsWith reports whether the node is ready, and its answer has a valid signature of a key.
-func (m *member) signsWith(k dnssec.PublicKey) bool {
-	return m.ready() == nil && hasSignature(m.fleet.signedAnswer(m.dns), k)
+func signsWith(m *nodetest.Node, k dnssec.PublicKey) bool {
+	return inside(m).ready() == nil && hasSignature(signedAnswer(m.Cluster, inside(m).dns), k)
 }
 
 func hasSignature(in *dns.Msg, k dnssec.PublicKey) bool {
@@ -62,23 +63,23 @@ func hasSignature(in *dns.Msg, k dnssec.PublicKey) bool {
 }
 
 // firstKey waits for the zone's key, and returns it with the text of its private file.
-func (m *member) firstKey() (dnssec.PublicKey, string) {
-	m.fleet.await("a key signs", func() bool { return m.signingKeys() != nil })
-	exported, err := zonekeys.Export(m.dir, "example.test.")
+func firstKey(m *nodetest.Node) (dnssec.PublicKey, string) {
+	m.Cluster.Await("a key signs", func() bool { return signingKeys(m) != nil })
+	exported, err := zonekeys.Export(m.Dir, "example.test.")
 	if err != nil {
-		m.fleet.t.Fatal(err)
+		m.Cluster.T.Fatal(err)
 	}
-	return m.signingKeys()[0], exported[1].Text
+	return signingKeys(m)[0], exported[1].Text
 }
 
 // A node that joins later gets the key, and nobody else does.
 func TestPrivateKeyStaysWithNodes(t *testing.T) {
-	inVirtualAndRealTime(t, func(t *testing.T, f *fleet) {
-		f.begin(1, func(int) string { return withDNSSEC("true") })
-		first := f.members[0]
-		key, private := first.firstKey()
-		second := f.grow()
-		f.await("both sign", func() bool { return first.signsWith(key) && second.signsWith(key) })
+	nodetest.OnLoopbackAndInRealTime(t, func(t *testing.T, c *nodetest.Cluster) {
+		c.Begin(1, func(int) string { return withDNSSEC("true") })
+		first := c.Nodes[0]
+		key, private := firstKey(first)
+		second := c.Grow()
+		c.Await("both sign", func() bool { return signsWith(first, key) && signsWith(second, key) })
 
 		for _, who := range []link.Files{agentJoins(t, first, "berlin"), issueCertificate(t, first, link.Node, cluster.NewID(), "not-joined")} {
 			if status, _ := rawCall(t, who, first, http.MethodPost, zonekeys.Path, nil, []byte(`{"zones":["example.test."],"private":true}`)); status != http.StatusForbidden {
@@ -90,7 +91,7 @@ func TestPrivateKeyStaysWithNodes(t *testing.T) {
 		_, encoded, _ := strings.Cut(strings.TrimSpace(private), "PrivateKey: ")
 		raw, err := base64.StdEncoding.DecodeString(encoded)
 		var backup bytes.Buffer
-		if err := errors.Join(err, lifecycle.ReadJSON(filepath.Join(first.dir, zonekeys.KeysFile), &stored), first.own.Load().raft.WriteBackup(&backup)); err != nil {
+		if err := errors.Join(err, lifecycle.ReadJSON(filepath.Join(first.Dir, zonekeys.KeysFile), &stored), inside(first).own.Load().raft.WriteBackup(&backup)); err != nil {
 			t.Fatal(err)
 		}
 		hasKey := func(text []byte) bool {
@@ -102,13 +103,13 @@ func TestPrivateKeyStaysWithNodes(t *testing.T) {
 			t.Error("want only the public key in a backup")
 		}
 		for _, path := range []string{"/api/v1/config", "/api/v1/events", "/api/v1/dnssec", "/metrics"} {
-			if code, text := first.ask(http.MethodGet, path, nil); code != http.StatusOK || hasKey([]byte(text)) {
+			if code, text := askOwnAgent(first, http.MethodGet, path, nil); code != http.StatusOK || hasKey([]byte(text)) {
 				t.Errorf("%s: status %d, has the key: %t", path, code, hasKey([]byte(text)))
 			}
 		}
-		for _, m := range f.members {
-			m.end()
-			if err := filepath.Walk(m.dir, func(path string, info fs.FileInfo, err error) error {
+		for _, m := range c.Nodes {
+			m.End()
+			if err := filepath.Walk(m.Dir, func(path string, info fs.FileInfo, err error) error {
 				if err != nil || !info.Mode().IsRegular() {
 					return err
 				}
@@ -125,66 +126,68 @@ func TestPrivateKeyStaysWithNodes(t *testing.T) {
 }
 
 func TestLostKeyComesBackFromExport(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
 		var value atomic.Value
 		value.Store("true")
-		f.begin(1, func(int) string { return withDNSSEC(value.Load().(string)) })
-		m, path := f.members[0], filepath.Join(t.TempDir(), "key")
-		key, private := m.firstKey()
-		f.await("the key may be a trust anchor", func() bool {
+		c.Begin(1, func(int) string { return withDNSSEC(value.Load().(string)) })
+		m, path := c.Nodes[0], filepath.Join(t.TempDir(), "key")
+		key, private := firstKey(m)
+		c.Await("the key may be a trust anchor", func() bool {
 			z := m.State().Revision().Signed()[0]
 			z.Keys, z.Wait = []dnssec.ZoneKey{{PublicKey: key, Step: dnssec.KeyActive}}, 0
-			_, err := m.own.Load().raft.Append(t.Context(), state.Event{Kind: state.EventDNSSEC, Signed: dnssec.SignedZones{z}})
+			_, err := inside(m).own.Load().raft.Append(t.Context(), state.Event{Kind: state.EventDNSSEC, Signed: dnssec.SignedZones{z}})
 			return err == nil
 		})
-		m.end()
-		if err := errors.Join(os.Truncate(filepath.Join(m.dir, zonekeys.KeysFile), 40), os.WriteFile(path, []byte(private), 0o600)); err != nil {
+		m.End()
+		if err := errors.Join(os.Truncate(filepath.Join(m.Dir, zonekeys.KeysFile), 40), os.WriteFile(path, []byte(private), 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		m.start()
-		if kept, _ := filepath.Glob(filepath.Join(m.dir, zonekeys.KeysFile+".damaged-*")); len(kept) != 1 {
+		m.Start()
+		if kept, _ := filepath.Glob(filepath.Join(m.Dir, zonekeys.KeysFile+".damaged-*")); len(kept) != 1 {
 			t.Errorf("the damaged file is kept as %q", kept)
 		}
-		f.await("SERVFAIL", func() bool { return m.Leads() && f.signedAnswer(m.dns).Rcode == dns.RcodeServerFailure })
-		if err := m.ready(); err == nil || !slices.Contains(rota.TroubleTexts(m.Troubles()), err.Error()) {
+		c.Await("SERVFAIL", func() bool {
+			return inside(m).Leads() && signedAnswer(c, inside(m).dns).Rcode == dns.RcodeServerFailure
+		})
+		if err := inside(m).ready(); err == nil || !slices.Contains(rota.TroubleTexts(inside(m).Troubles()), err.Error()) {
 			t.Errorf("readiness: %v", err)
 		}
 		value.Store("{key: {file: " + path + "}}")
-		if err := m.reload(t.Context(), "a test"); err != nil {
+		if err := inside(m).reload(t.Context(), "a test"); err != nil {
 			t.Fatal(err)
 		}
-		f.await("the key signs again", func() bool { return m.signsWith(key) })
+		c.Await("the key signs again", func() bool { return signsWith(m, key) })
 	})
 }
 
 // Only the file of the other node says whom to ask for the DS record.
 func TestLeaderWithoutTheZoneMakesItsKey(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		f.begin(2, func(i int) string {
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		c.Begin(2, func(i int) string {
 			return strings.Replace(withDNSSEC("false"), "zones: {", "zones: {"+strings.Repeat("other.test: {ns: ns.example.net, delegated: false, dnssec: true}, ", i), 1)
 		})
-		f.await("a key signs", func() bool { return f.members[1].State().Revision().Signed().Zone("other.test.").Signing() != nil })
+		c.Await("a key signs", func() bool { return c.Nodes[1].State().Revision().Signed().Zone("other.test.").Signing() != nil })
 	})
 }
 
 // Beside an older node, the state has neither zones nor keys.
 func TestNodeSignsFromItsFile(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		f.begin(1, func(int) string { return withDNSSEC("true") })
-		m := f.members[0]
-		key, _ := m.firstKey()
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		c.Begin(1, func(int) string { return withDNSSEC("true") })
+		m := c.Nodes[0]
+		key, _ := firstKey(m)
 		st := m.State()
 		older, err := st.Apply(state.Event{Index: st.Index() + 1, At: st.At(), Kind: state.EventLead, Lead: &state.Lead{Node: "old", Term: st.Lead().Term + 1, Format: 6}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		s, err := openNameServer(m.current.config().DNS, m.own.Load().raft.ID(), func() *state.State { return older }, m.keys.Store, nil, f.network, quiet)
+		s, err := openNameServer(inside(m).current.config().DNS, inside(m).own.Load().raft.ID(), func() *state.State { return older }, inside(m).keys.Store, nil, c.Network(), quiet)
 		if err != nil {
 			t.Fatal(err)
 		}
 		var running sync.WaitGroup
 		t.Cleanup(running.Wait)
 		running.Go(func() { _ = s.Run(t.Context()) })
-		f.await("the key signs", func() bool { return hasSignature(f.signedAnswer(s), key) })
+		c.Await("the key signs", func() bool { return hasSignature(signedAnswer(c, s), key) })
 	})
 }

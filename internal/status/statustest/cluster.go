@@ -297,7 +297,7 @@ func Addresses(name string, data ...string) rota.RRset {
 }
 
 // Mentions checks that a value, when printed, has each text, and none of those that begin with "!".
-func Mentions(t *testing.T, value any, texts ...string) {
+func Mentions(t testing.TB, value any, texts ...string) {
 	t.Helper()
 	for _, text := range texts {
 		if rest, not := strings.CutPrefix(text, "!"); strings.Contains(fmt.Sprint(value), rest) == not {

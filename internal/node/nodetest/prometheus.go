@@ -1,4 +1,4 @@
-package node
+package nodetest
 
 import (
 	"bytes"
@@ -15,12 +15,34 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
-// scrapes has the metrics that a Prometheus has read, in the format of promtool.
-type scrapes struct {
+// Advance lets time pass. Meanwhile the metrics of all nodes are read every minute, as by Prometheus.
+func (w *Machines) Advance(d time.Duration) {
+	w.c.T.Helper()
+	for ; d > 0; d -= w.Scrapes.every {
+		time.Sleep(w.Scrapes.every)
+		var names []string
+		read := map[string]prometheus.Gatherer{}
+		for _, m := range w.c.Nodes {
+			names = append(names, m.Name)
+			switch {
+			case !m.IsRunning():
+			case m.Index == 0 && w.MoreMetrics != nil:
+				read[m.Name] = prometheus.Gatherers{m, w.MoreMetrics}
+			default:
+				read[m.Name] = m
+			}
+		}
+		w.Scrapes.next(w.c.T, names, read)
+	}
+}
+
+// Scrapes has the metrics that a Prometheus has read, in the format of promtool.
+type Scrapes struct {
 	begun  time.Time // time of the first scrape
 	every  time.Duration
 	times  int
@@ -34,12 +56,12 @@ type readings struct {
 	count int     // how often last was read in a row
 }
 
-func newScrapes(every time.Duration) *scrapes {
-	return &scrapes{every: every, series: map[string]*readings{}}
+func newScrapes(every time.Duration) *Scrapes {
+	return &Scrapes{every: every, series: map[string]*readings{}}
 }
 
-// end returns the time from the first scrape to the last.
-func (s *scrapes) end() time.Duration { return time.Duration(s.times-1) * s.every }
+// End returns the time from the first scrape to the last.
+func (s *Scrapes) End() time.Duration { return time.Duration(s.times-1) * s.every }
 
 // write writes the values that are not written yet.
 func (r *readings) write() {
@@ -68,7 +90,7 @@ func (r *readings) add(v float64) {
 }
 
 // next adds the metrics of all instances at one time. An instance that is missing could not be read.
-func (s *scrapes) next(t *testing.T, instances []string, read map[string]prometheus.Gatherer) {
+func (s *Scrapes) next(t testing.TB, instances []string, read map[string]prometheus.Gatherer) {
 	t.Helper()
 	if s.times == 0 {
 		s.begun = time.Now()
@@ -105,7 +127,7 @@ func (s *scrapes) next(t *testing.T, instances []string, read map[string]prometh
 }
 
 // take adds a family of metrics. Histograms are left out, since no alert uses them.
-func (s *scrapes) take(into map[string]float64, instance string, f *dto.MetricFamily) {
+func (s *Scrapes) take(into map[string]float64, instance string, f *dto.MetricFamily) {
 	if !strings.HasPrefix(f.GetName(), "rota_") || f.GetType() == dto.MetricType_HISTOGRAM {
 		return
 	}
@@ -122,20 +144,21 @@ func (s *scrapes) take(into map[string]float64, instance string, f *dto.MetricFa
 	}
 }
 
-// question is an expression with its expected result, at a time after the first scrape.
-type question struct {
-	expr string
-	at   time.Duration
-	want []string // samples, each of value 1
+// Question is an expression with its expected result, at a time after the first scrape.
+type Question struct {
+	Expr string
+	At   time.Duration
+	Want []string // samples, each of value 1
 }
 
-// labelling changes the labels of a series, as the configuration of a Prometheus does.
-type labelling func(string) string
+// Labelling changes the labels of a series, as the configuration of a Prometheus does.
+type Labelling func(string) string
 
-func asTheyAre(series string) string { return series }
+// AsTheyAre changes no label.
+func AsTheyAre(series string) string { return series }
 
-// byServiceMonitor adds the labels of a ServiceMonitor with honorLabels: rota's own labels win.
-func byServiceMonitor(series string) string {
+// ByServiceMonitor adds the labels of a ServiceMonitor with honorLabels: rota's own labels win.
+func ByServiceMonitor(series string) string {
 	for _, l := range []string{`,service="rota"`, `,endpoint="api"`} {
 		if name, _, _ := strings.Cut(l, `"`); !strings.Contains(series, name) {
 			series = strings.TrimSuffix(series, "}") + l + "}"
@@ -144,13 +167,13 @@ func byServiceMonitor(series string) string {
 	return series
 }
 
-// byPlainServiceMonitor is byServiceMonitor without honorLabels.
-func byPlainServiceMonitor(series string) string {
-	return byServiceMonitor(strings.NewReplacer(",service=", ",exported_service=", ",endpoint=", ",exported_endpoint=").Replace(series))
+// ByPlainServiceMonitor is ByServiceMonitor without honorLabels.
+func ByPlainServiceMonitor(series string) string {
+	return ByServiceMonitor(strings.NewReplacer(",service=", ",exported_service=", ",endpoint=", ",exported_endpoint=").Replace(series))
 }
 
-// ask runs promtool with the rules in config/alerts.yaml and the metrics so far.
-func (s *scrapes) ask(t *testing.T, labelled labelling, questions ...question) {
+// Ask runs promtool with the rules in config/alerts.yaml and the metrics so far.
+func (s *Scrapes) Ask(t *testing.T, labelled Labelling, questions ...Question) {
 	t.Helper()
 	promtool := peers.Program(t, "promtool", "prometheus")
 	rules, err := filepath.Abs("../../config/alerts.yaml")
@@ -166,8 +189,8 @@ func (s *scrapes) ask(t *testing.T, labelled labelling, questions ...question) {
 	}
 	b.WriteString("  promql_expr_test:\n")
 	for _, q := range questions {
-		fmt.Fprintf(&b, "  - expr: '%s'\n    eval_time: %v\n    exp_samples: [", q.expr, q.at)
-		for i, w := range q.want {
+		fmt.Fprintf(&b, "  - expr: '%s'\n    eval_time: %v\n    exp_samples: [", q.Expr, q.At)
+		for i, w := range q.Want {
 			if i > 0 {
 				b.WriteString(", ")
 			}
@@ -182,4 +205,34 @@ func (s *scrapes) ask(t *testing.T, labelled labelling, questions ...question) {
 	if out, err := exec.Command(promtool, "test", "rules", file).CombinedOutput(); err != nil {
 		t.Errorf("promtool: %v\n%s", err, out)
 	}
+}
+
+// AlertRule is a rule of Prometheus.
+type AlertRule struct {
+	Alert, Expr, For string
+	Labels           map[string]string
+	Annotations      map[string]string
+}
+
+// AlertRules returns the rules in config/alerts.yaml.
+func AlertRules(t *testing.T) []AlertRule {
+	t.Helper()
+	b, err := os.ReadFile("../../config/alerts.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var rules struct {
+		Groups []struct{ Rules []AlertRule }
+	}
+	if err := yaml.Unmarshal(b, &rules); err != nil {
+		t.Fatal(err)
+	}
+	var out []AlertRule
+	for _, g := range rules.Groups {
+		out = append(out, g.Rules...)
+	}
+	if len(out) == 0 {
+		t.Fatal("config/alerts.yaml has no rule")
+	}
+	return out
 }
