@@ -107,14 +107,14 @@ forecasts: ## 50 random configurations and outages: real processes must answer a
 	$(TEST) ./test/e2e -run=TestForecastTimes -forecasts=50 -v
 
 stories: ## pairs of ordinary events, and a table of the broken promises (15 minutes); STORIES=two/drain+api-fails prints one time line
-	cd internal/node && $(TEST) -run='TestStories$$' -stories='$(STORIES)'
+	cd test/nodes && $(TEST) -run='TestStories$$' -stories='$(STORIES)'
 
 fuzz: ## every fuzz target for SECONDS=10
 	./scripts/fuzz $(SECONDS)
 
 sim: ## simulated nights of a cluster with all kinds of faults, NIGHTS=400 of them (`make test-full` has 30)
 	$(TEST) ./internal/testutil/sim -run=. -seeds $(NIGHTS)
-	$(TEST) ./internal/node -run='TestRandomFaults$$' -seeds $$(($(NIGHTS) / 4))
+	$(TEST) ./test/nodes -run='TestRandomFaults$$' -seeds $$(($(NIGHTS) / 4))
 
 screenshots: ## take the pictures of the documentation (as root, with chromium and `npm ci` in test/browser)
 	$(TEST) ./test/e2e -run=TestScreenshots -screenshots=$(CURDIR)/docs/images -count=1

@@ -9,7 +9,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// crowdedServer has 60 names with the default timing, and one with that of `rota init`, like node.TestShortFailures.
+// crowdedServer has 60 names with the default timing, and one with that of `rota init`, like nodes.TestShortFailures.
 func crowdedServer() string {
 	const keys = `endpoints: [192.0.2.1, {address: 192.0.2.2, priority: 2}], check: {type: http}`
 	text := "dns: {zones: {example.org: {ns: [ns.example.net]}}}\nservices:\n  www.example.org: {interval: 2s, " + keys + "}\n"

@@ -108,7 +108,7 @@ func TestChartWithoutAPIServer(t *testing.T) {
 
 	m.api.Kill()
 	o.dead.kill()
-	o.awaitAnswers("without the dead endpoint", o.steady, o.drained) // node.TestReplicasDecideWithoutAPIServer limits the time
+	o.awaitAnswers("without the dead endpoint", o.steady, o.drained) // nodes.TestReplicasDecideWithoutAPIServer limits the time
 	o.awaitMetric(`rota_raft_has_leader 0`)
 	o.awaitNagios(outageService, "WARNING", "2 of 3 endpoints up") // no outage: clients get only working addresses
 	m.until("the pager knows of the service", func() bool { return strings.Contains(fmt.Sprint(o.pager.incidents()), outageService) })

@@ -22,7 +22,10 @@ func main() {
 	patterns := flag.Args()
 	if len(patterns) == 0 {
 		// Those that wait longest begin first, so that none is left alone at the end.
-		patterns = []string{"./test/e2e", "./test/docs", "./internal/node", "./internal/probe", "./internal/cluster", "./cmd/rota", "./..."}
+		patterns = []string{
+			"./test/e2e", "./test/docs", "./test/nodes", "./internal/node", "./internal/probe", "./internal/cluster",
+			"./cmd/rota", "./...",
+		}
 	}
 	var err error
 	if *times != "" {

@@ -1,5 +1,5 @@
 // Package promises judges a recorded story by nine promises to clients and to the people on call. The stories are in
-// internal/node, and contributing/stories.md describes them.
+// test/nodes, and contributing/stories.md describes them.
 //
 // A Record has only what an observer outside rota knows: what the machines did, what the DNS answered, what the receiver
 // got, and what the incidents say in the end. The package imports nothing of rota, so it cannot share rota's mistakes.

@@ -1,0 +1,155 @@
+package nodes
+
+import (
+	"flag"
+	"io/fs"
+	"math/rand/v2"
+	"path/filepath"
+	"runtime"
+	"runtime/pprof"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/incident"
+	"github.com/rota-dns/rota/internal/node/nodetest"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
+)
+
+var (
+	faultDay   = flag.Duration("day", 0, "the length of a day in TestWeekOfFaults; 0: without its quiet hours")
+	faultWeeks = flag.Int("weeks", 1, "how many weeks it runs")
+)
+
+// Memory, goroutines and disk level off in nodes that are never restarted. It measures the process, so no other test may run beside it.
+func TestWeekOfFaults(t *testing.T) {
+	testhelp.Full(t)
+	testhelp.NoRace(t)
+	for _, setup := range []string{"one", "three", "lease"} {
+		t.Run(setup, func(t *testing.T) {
+			dir, plan := t.TempDir(), faultPlan{faultSetup: faultSetupNamed(setup), seed: *nodetest.FirstSeed}
+			synctest.Test(t, func(t *testing.T) {
+				r, random := newFaultRun(t, dir, plan, nodetest.FaultsText), rand.New(rand.NewPCG(plan.seed, 0))
+				for _, m := range r.Nodes {
+					prepareAllRoutes(m)
+				}
+				var heap, goroutines, disk []int
+				for range 7 * *faultWeeks {
+					r.passDay(slices.DeleteFunc(plan.drawSteps(random, 20), faultStep.endsProcess))
+					heap = append(heap, (liveHeap()-raftBuffers())>>10)
+					goroutines = append(goroutines, runtime.NumGoroutine())
+					disk = append(disk, sizeOfFiles(t, dir)>>10)
+				}
+				wantLevel(t, "KiB of memory", heap, 256*plan.nodes)
+				wantLevel(t, "goroutines", goroutines, 2*plan.nodes)
+				wantLevel(t, "KiB on disk", disk, 128*plan.nodes)
+			})
+		})
+	}
+}
+
+// prepareAllRoutes sends each operation a request that it refuses. The API prepares an operation at its first request,
+// and that memory would otherwise look like a leak on the day of a rare command.
+func prepareAllRoutes(m *nodetest.Node) {
+	withoutBraces := strings.NewReplacer("{", "", "}", "")
+	for _, r := range routesOf(m) {
+		path := withoutBraces.Replace(r.path) + "?unknown_parameter=1"
+		if _, err := m.Send(r.method, path, r.contentType(), nil); err == nil {
+			m.Cluster.T.Fatalf("%s has accepted %s %s", m.Name, r.method, path)
+		}
+	}
+}
+
+func (s faultStep) endsProcess() bool {
+	return strings.Contains(s.kind, "crash") || strings.Contains(s.kind, "restart")
+}
+
+// ordersPerDay is so large that the event log is shortened every second day.
+const ordersPerDay = 4100
+
+func (r *faultRun) passDay(faults []faultStep) {
+	end := time.Now().Add(*faultDay)
+	drain := api.OverrideRequest{Match: "192.0.2.33", Action: "drain", Reason: "a job renews it"}
+	leader := r.Leader()
+	before := leader.Status().Last
+	var jobs errgroup.Group
+	jobs.SetLimit(50) // raft stores them together
+	for range ordersPerDay {
+		jobs.Go(func() error { return leader.Request("POST overrides", drain, nil) })
+	}
+	r.Must(jobs.Wait())
+	if grown := leader.Status().Last - before; grown < ordersPerDay {
+		r.T.Fatalf("%d orders have made only %d entries in the log", ordersPerDay, grown)
+	}
+	time.Sleep(time.Second)
+	r.Order(0, "DELETE overrides?match=192.0.2.33", nil)
+	time.Sleep(maxContact)
+	r.watch(time.Second)
+	r.suffer(faults)
+	r.calmDown()
+	if r.endOutages(); r.violation != "" {
+		r.T.Fatal(r.violation)
+	}
+	time.Sleep(max(time.Until(end), 2*time.Minute)) // idle connections end
+	// What the test itself has collected must not count.
+	r.Kubernetes.Compact()
+	r.history.take()
+	r.TakeTold()
+}
+
+// wantLevel compares the last two sevenths of the days with the first three. Single days vary with idle connections and the length of the log.
+func wantLevel(t *testing.T, what string, days []int, tolerance int) {
+	t.Helper()
+	t.Logf("%s: %v", what, days)
+	if more := slices.Min(days[len(days)*5/7:]) - slices.Max(days[:len(days)*3/7]); more > tolerance {
+		t.Errorf("%d more %s at the end of the week", more, what)
+	}
+}
+
+func liveHeap() int {
+	runtime.GC()
+	runtime.GC() // frees what the first one has taken from sync.Pools
+	var s runtime.MemStats
+	runtime.ReadMemStats(&s)
+	return int(s.HeapAlloc)
+}
+
+// raftBuffers returns the memory of raft's open connections. Their number varies with the elections of a day, and two
+// connections would already exceed the tolerance. A leak of connections still shows in the number of goroutines.
+func raftBuffers() int {
+	const perConnection = 2 * 256 << 10 // one buffer at each end
+	var stacks strings.Builder
+	_ = pprof.Lookup("goroutine").WriteTo(&stacks, 2) // a Builder returns no error
+	return perConnection * strings.Count(stacks.String(), "raft.(*NetworkTransport).handleConn(")
+}
+
+// fileLimits has the files that grow for more than a week before they reach their limits.
+var fileLimits = map[string]int64{
+	"answers":       1<<20 + 64<<10, // nameserver.Journal begins a new file 1 MiB above twice the size of the zones
+	fileOfIncidents: incident.MaxBytes,
+}
+
+// weeksForAllFiles is long enough for the fileLimits: the answers of one node reach theirs after 16 weeks.
+const weeksForAllFiles = 24
+
+// sizeOfFiles checks the fileLimits, and returns the size of all files that have the time to level off.
+func sizeOfFiles(t *testing.T, dir string) (size int) {
+	t.Helper()
+	synctest.Wait()
+	_ = filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
+		switch limit, limited := fileLimits[filepath.Base(path)]; {
+		case err != nil:
+		case limited && info.Size() > limit:
+			t.Errorf("%s has %d bytes, more than its limit of %d", path, info.Size(), limit)
+		case !limited, *faultWeeks >= weeksForAllFiles:
+			size += int(info.Size())
+		}
+		return nil
+	})
+	return size
+}
