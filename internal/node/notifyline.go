@@ -54,10 +54,10 @@ func (l ownLine) Silence() notify.Silence {
 		isSilent := class.OwnFailure() || class.Unreachable() && class != rota.ClassRefused
 		switch {
 		case !isSilent:
-			lastAnswer = latestTime(lastAnswer, streak.Last.At)
+			lastAnswer = rota.Later(lastAnswer, streak.Last.At)
 		case streak.Status != rota.Up:
 			falls = append(falls, streak.Since)
-			lastProbe = latestTime(lastProbe, probeBegan(target, streak))
+			lastProbe = rota.Later(lastProbe, probeBegan(target, streak))
 		}
 	}
 	falls = slices.DeleteFunc(falls, func(fall time.Time) bool { return !fall.After(lastAnswer) })
@@ -94,7 +94,7 @@ func (l ownLine) LastContact() time.Time {
 	for _, p := range l.publishers() {
 		var written time.Time
 		for _, zone := range p.Zones {
-			written = latestTime(written, zone.Written)
+			written = rota.Later(written, zone.Written)
 		}
 		if written.After(last) && l.writesToOtherMachine(p, locations()) {
 			last = written
@@ -136,11 +136,4 @@ func (n *Node) lastQuorum() time.Time {
 		return time.Time{}
 	}
 	return own.raft.Contact().Last
-}
-
-func latestTime(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
 }

@@ -26,4 +26,5 @@
 //   - What nodes say about themselves: nodestatus.go, trouble.go, histogram.go
 //   - The newest format of events, and facts that older nodes send only as text: format.go, older.go
 //   - Counting and sorting by conditions: oneif.go
+//   - The earlier and the later of two times: times.go
 package rota

@@ -132,7 +132,7 @@ func (v *View) deadAnswerExcept(svc *rota.Service, sel *selection.Selection, may
 				k.advice = "rota could not read that DNS, so it assumes that the old records are still there. " + k.advice
 			}
 		}
-		if passing && v.Now.Sub(laterOf(f.since, sel.At)) < passingFor {
+		if passing && v.Now.Sub(rota.Later(sel.At, f.since)) < passingFor {
 			continue
 		}
 		if z := outlets[at].zone; m.Serves() || z != nil && z.Waits[svc.Name] != "" {
@@ -141,7 +141,7 @@ func (v *View) deadAnswerExcept(svc *rota.Service, sel *selection.Selection, may
 		if d == nil {
 			d = &deadAnswer{keeper: k, seen: seen, inDNS: !m.Serves() && outlets[at].zone != nil}
 		}
-		d.failures, d.since = append(d.failures, f), laterOf(d.since, f.since)
+		d.failures, d.since = append(d.failures, f), rota.Later(f.since, d.since)
 	}
 	if d == nil {
 		return nil

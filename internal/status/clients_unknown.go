@@ -64,7 +64,7 @@ func (in *situation) unreadZones() zoneSet {
 		for i := range p.Zones {
 			z := &p.Zones[i]
 			zone := shortName(z.Zone)
-			lastSeen := laterOf(z.Read, answered[zoneID{p.Publisher, zone}])
+			lastSeen := rota.Later(answered[zoneID{p.Publisher, zone}], z.Read)
 			failsWholly := z.State == "failing" && len(z.Names) == 0
 			if failsWholly && (lastSeen.IsZero() || lastSeen.Before(z.Since)) {
 				unread[zoneID{p.Publisher, zone}] = true
@@ -88,7 +88,7 @@ func lastAnswerOf(z *witness.ProofZone) (last time.Time, allFail bool) {
 			someFail = true
 		case s.State != "blind":
 			someMayWork = true
-			last = laterOf(last, s.Asked)
+			last = rota.Later(s.Asked, last)
 		}
 	}
 	return last, someFail && !someMayWork

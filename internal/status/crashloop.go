@@ -72,7 +72,7 @@ func endsOfPlannedWork(history []explain.Record, now time.Time) map[rota.Endpoin
 		isEnded := func(o rota.Override) bool { return e.Author == "" || e.Author == o.Author }
 		for _, o := range where(open[id], isEnded) {
 			ended := slices.MinFunc([]time.Time{e.At, o.Expires}, time.Time.Compare)
-			ends[id] = laterOf(ends[id], ended)
+			ends[id] = rota.Later(ended, ends[id])
 		}
 		open[id] = slices.DeleteFunc(open[id], isEnded)
 	}
@@ -95,7 +95,7 @@ func endsOfPlannedWork(history []explain.Record, now time.Time) map[rota.Endpoin
 	for id, overrides := range open {
 		for _, o := range overrides {
 			if !o.ActiveAt(now) {
-				ends[id] = laterOf(ends[id], o.Expires)
+				ends[id] = rota.Later(o.Expires, ends[id])
 			}
 		}
 	}
@@ -110,7 +110,7 @@ func (v *View) workEnded(service rota.Name, m *selection.Candidate) time.Time {
 // keepsCrashing reports whether an endpoint has failed more often than five deploys would explain. This node counts only
 // refusals and bad answers, so a server that hangs is recognized by the time for which its failures have kept it out.
 func (v *View) keepsCrashing(service rota.Name, m *selection.Candidate) bool {
-	isOutForLong := failedDuringHold(m) && m.Fell.Sub(laterOf(m.Left, v.workEnded(service, m))) >= patience.Window
+	isOutForLong := failedDuringHold(m) && m.Fell.Sub(rota.Later(v.workEnded(service, m), m.Left)) >= patience.Window
 	return isOutForLong || v.hasCrashingCheck(service, m)
 }
 

@@ -443,7 +443,7 @@ func lastRewrites(records []explain.Record) map[rota.Name]time.Time {
 }
 
 // LastChange returns when the answer of the service or its records in a DNS last changed.
-func (s *ServiceView) LastChange() time.Time { return laterOf(s.Changed, s.Rewritten) }
+func (s *ServiceView) LastChange() time.Time { return rota.Later(s.Rewritten, s.Changed) }
 
 // LatestChange is what happened to the answers of some services at one moment, in words for people.
 type LatestChange struct {

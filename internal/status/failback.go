@@ -158,7 +158,7 @@ func returnedProblem(v *View, svc *rota.Service, at time.Time) Finding {
 func waitsSince(st *state.State, svc *rota.Service) (since time.Time) {
 	for p := range st.Catalog().SiteMap().Places() {
 		if p == rota.DefaultPlace || isPlaced(svc) {
-			since = laterOf(since, upSince(st, svc, st.SelectionFor(svc.Name, p), selection.CauseAwaitsFailback))
+			since = rota.Later(upSince(st, svc, st.SelectionFor(svc.Name, p), selection.CauseAwaitsFailback), since)
 		}
 	}
 	sel := st.Selection(svc.Name)
@@ -167,9 +167,9 @@ func waitsSince(st *state.State, svc *rota.Service) (since time.Time) {
 	}
 	f, _ := st.FailoverOf(svc.Name)         // no verdict shows one that a node has made alone
 	if f.Began.IsZero() && !isPlaced(svc) { // after a drain, the main server may have been up for weeks
-		return laterOf(since, sel.At)
+		return rota.Later(sel.At, since)
 	}
-	return laterOf(since, f.Began)
+	return rota.Later(f.Began, since)
 }
 
 // failbackProblem returns one problem for all services that wait for a failback, since the return of one site lets many wait.

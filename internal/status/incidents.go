@@ -99,7 +99,7 @@ func (v *View) harmfulSince(t *serviceTrouble, x *failure) time.Time {
 	if !t.serves(x.Endpoint) && !v.isTakenOut(t.Name, x.Endpoint) {
 		return time.Time{}
 	}
-	return laterOf(x.since, t.sel.At)
+	return rota.Later(t.sel.At, x.since)
 }
 
 // IsEndpoint reports whether the fault is an endpoint that fails.
@@ -424,7 +424,7 @@ func (all Faults) Visible() (out witness.Removal) {
 		if r.Visible.Before(removed[f]) {
 			return witness.Removal{}
 		}
-		out.Visible, out.Unseen = laterOf(out.Visible, r.Visible), append(out.Unseen, r.Unseen...)
+		out.Visible, out.Unseen = rota.Later(r.Visible, out.Visible), append(out.Unseen, r.Unseen...)
 	}
 	slices.Sort(out.Unseen)
 	out.Unseen = slices.Compact(out.Unseen)
@@ -477,9 +477,9 @@ func (v *View) inDNSSince(svc *rota.Service, address netip.Addr) (since time.Tim
 			return time.Time{}
 		}
 		if o.publisher == rota.Embedded {
-			since = laterOf(since, sel.At)
+			since = rota.Later(sel.At, since)
 		} else {
-			since = laterOf(since, v.writtenAt(o.publisher, svc.Name, data, m.Fell))
+			since = rota.Later(v.writtenAt(o.publisher, svc.Name, data, m.Fell), since)
 		}
 	}
 	return since
@@ -558,7 +558,7 @@ func (v *View) removalFromAll(svc *rota.Service, address netip.Addr, left time.T
 		if r.Visible.Before(left) {
 			return witness.Removal{}
 		}
-		out.Visible, out.Unseen = laterOf(out.Visible, r.Visible), append(out.Unseen, r.Unseen...)
+		out.Visible, out.Unseen = rota.Later(r.Visible, out.Visible), append(out.Unseen, r.Unseen...)
 	}
 	return out
 }
@@ -615,7 +615,7 @@ func (s *sample) add(c *serviceClass, u *state.UnusualService) {
 	if s != nil && u.Since.After(c.othersSince) {
 		s.newest[c] = u.Name
 	}
-	if c.othersSince = laterOf(c.othersSince, u.Since); s != nil && len(c.others) >= sampledNames {
+	if c.othersSince = rota.Later(u.Since, c.othersSince); s != nil && len(c.others) >= sampledNames {
 		c.unlisted++
 	} else {
 		c.others = append(c.others, member{u.Name, u.Position})

@@ -468,7 +468,7 @@ func (c *Commands) add(e *state.Event) {
 		c.instruction = e.At
 	case state.EventOverride, state.EventLift, state.EventFailback:
 		for _, name := range servicesOfCommand(e) {
-			c.byService[name] = laterOf(c.byService[name], e.At)
+			c.byService[name] = rota.Later(e.At, c.byService[name])
 		}
 	}
 }
@@ -491,7 +491,7 @@ func (c Commands) Last(kind, about string) time.Time {
 	case problemOverwritten:
 		return c.instruction
 	case problemHeld, problemDead:
-		return laterOf(c.instruction, c.byService[about])
+		return rota.Later(c.byService[about], c.instruction)
 	}
 	return c.byService[about]
 }

@@ -253,7 +253,7 @@ func (in *situation) incident(symptoms []symptom) Incident {
 				g = &troubleGroup{kind: s.Kind}
 				byOutcome[key], groups = g, append(groups, g)
 			}
-			g.since, g.services = laterOf(g.since, s.Since), append(g.services, t)
+			g.since, g.services = rota.Later(s.Since, g.since), append(g.services, t)
 		}
 	}
 	out := Incident{Hosts: hostsOf(seen)}

@@ -224,7 +224,7 @@ func (in *situation) vantageProblems() []Problem {
 	}
 	p := Problem{Kind: problemUndecided, Subject: "the vantages", Since: out[0].Since, Next: "rota get vantages"}
 	for _, x := range out {
-		p.Since = laterOf(p.Since, x.Since)
+		p.Since = rota.Later(x.Since, p.Since)
 	}
 	p.addCause(sentence("failover has stopped: " + votesText(vs, "but")))
 	p.addCause("No vote comes from " + humanize.Names(names, maxNamed) + ".")

@@ -73,7 +73,7 @@ func (in *situation) failingProblem(publisher string, zones []*PublishedZone) Fi
 		if z.Zone != "" {
 			names = append(names, z.Zone.Short())
 		}
-		p.Since = laterOf(p.Since, z.Since)
+		p.Since = rota.Later(z.Since, p.Since)
 	}
 	p.Subject = strings.TrimSuffix(publisher+" "+humanize.Names(names, maxNamed), " ")
 	if len(names) == 1 {
@@ -153,7 +153,7 @@ func (in *situation) heldProblem(publisher string, z *PublishedZone) Finding {
 	var names []string
 	for _, h := range z.Held {
 		names = append(names, h.Change.Key().Name.Short())
-		p.Since = laterOf(p.Since, h.Since)
+		p.Since = rota.Later(h.Since, p.Since)
 	}
 	if names = humanize.Distinct(names); len(names) == 1 {
 		p.Subject, p.Service = names[0], names[0]
@@ -252,7 +252,7 @@ func (in *situation) nameServerProblems() []Finding {
 			}
 			isHiddenPrimary := func(x witness.ProofServer) bool { return x.Origin && x.Server == f.Server }
 			s.isPublic = s.isPublic || !slices.ContainsFunc(z.Servers, isHiddenPrimary)
-			s.Since = laterOf(f.Since, s.Since)
+			s.Since = rota.Later(s.Since, f.Since)
 			s.inSeveralDNS = s.inSeveralDNS || z.Publisher != s.publisher
 			if f.Name != "" && in.state.ServiceList().Has(rota.Name(f.Name+".")) {
 				s.services = append(s.services, f.Name)

@@ -48,7 +48,7 @@ func (in *situation) routeProblems(services iter.Seq[*rota.Service]) []Finding {
 		}
 		g.services = append(g.services, t)
 		for _, e := range unrouted {
-			g.since = laterOf(g.since, t.sel.Candidate(e.Address).Left)
+			g.since = rota.Later(t.sel.Candidate(e.Address).Left, g.since)
 		}
 	}
 	var out []Finding

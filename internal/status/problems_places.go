@@ -155,7 +155,7 @@ func (in *situation) pathProblems(services iter.Seq[*rota.Service]) []Finding {
 		}
 		for _, vote := range b.verdict.Votes {
 			if vote.Status == rota.Down && slices.Contains(b.from.Vantages, vote.Vantage) {
-				p.Since = laterOf(p.Since, vote.Since)
+				p.Since = rota.Later(vote.Since, p.Since)
 			}
 		}
 		out = append(out, Finding{Problem: p, write: func(p *Problem) {

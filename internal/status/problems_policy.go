@@ -26,7 +26,7 @@ func (in *situation) policyProblems(services iter.Seq[*rota.Service]) []Finding 
 			continue
 		}
 		if sel.AwaitsFailback() {
-			waiting, since = append(waiting, svc.Name), laterOf(since, waitsSince(in.state, svc))
+			waiting, since = append(waiting, svc.Name), rota.Later(waitsSince(in.state, svc), since)
 		}
 		if at := in.state.YieldedAt(svc.Name); !at.IsZero() && in.now.Sub(at) < PastShownFor {
 			out = append(out, returnedProblem(in.view, svc, at))
@@ -59,7 +59,7 @@ func upSince(st *state.State, svc *rota.Service, sel *selection.Selection, cause
 	for i := range svc.Endpoints {
 		if m := sel.Candidate(svc.Endpoints[i].Address); m != nil && m.Cause == cause {
 			d, _, _ := st.DecidingVerdict(svc.Name, &svc.Endpoints[i])
-			since = laterOf(since, d.Since)
+			since = rota.Later(d.Since, since)
 		}
 	}
 	return since

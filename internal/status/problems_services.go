@@ -55,7 +55,7 @@ func (in *situation) serviceProblems(classes []*serviceClass) []Finding {
 		}
 		t.level = t.levelOf(kind)
 		if kind == problemHeld {
-			since = laterOf(since, in.view.lastFailure(c.Service))
+			since = rota.Later(in.view.lastFailure(c.Service), since)
 			t.level = waitLevel(since, in.now, restartTime)
 		}
 		cause := t.cause(kind)
@@ -73,7 +73,7 @@ func (in *situation) serviceProblems(classes []*serviceClass) []Finding {
 		if cause != "" {
 			byCause[cause] = g
 		}
-		g.since = laterOf(g.since, since)
+		g.since = rota.Later(since, g.since)
 		g.services = append(g.services, t)
 	}
 	for _, g := range groups {
@@ -153,7 +153,7 @@ func (v *evidence) countEndpoints(t *serviceTrouble) {
 				continue
 			}
 			if health == rota.Down {
-				t.since = laterOf(t.since, d.Since)
+				t.since = rota.Later(d.Since, t.since)
 				t.seen = append(t.seen, askedAt(e, d.Target)+" "+wayOfFailing(d))
 				refusesCertificate := func(x rota.Vote) bool { return x.Class == rota.ClassCertificate }
 				t.refusedCertificates += rota.OneIf(slices.ContainsFunc(d.Votes, refusesCertificate))
@@ -183,7 +183,7 @@ func (t *serviceTrouble) judge() (kind string, since time.Time) {
 	case len(t.Endpoints) == 0:
 		return problemDown, sel.At
 	case len(sel.Replaced()) > 0 && t.dead == nil && (len(t.failing) > 0 || t.failsOnTrial):
-		return problemHeld, laterOf(t.since, sel.At)
+		return problemHeld, rota.Later(sel.At, t.since)
 	case t.hasNoneToChoose() && t.served.Gets == GetsNothing:
 		return problemDown, t.since
 	case t.hasNoneToChoose() && !t.served.Gets.IsOutage(): // for example, a drained server has the clients
@@ -518,7 +518,7 @@ func lastOverrides(history []explain.Record) map[rota.EndpointID]*rota.Override 
 func (v *View) lastFailure(svc *rota.Service) (last time.Time) {
 	for i := range svc.Endpoints {
 		if d, _, ok := v.State.DecidingVerdict(svc.Name, &svc.Endpoints[i]); ok && d.Status == rota.Down {
-			last = laterOf(last, d.Since)
+			last = rota.Later(d.Since, last)
 		}
 	}
 	return last
@@ -532,7 +532,7 @@ func (v *View) newEndpointsAreOverdue(n rota.Name) bool {
 		return false
 	}
 	failed := v.lastFailure(svc)
-	return !failed.IsZero() && waitLevel(laterOf(failed, sel.At), v.Now, restartTime) != LevelNote
+	return !failed.IsZero() && waitLevel(rota.Later(sel.At, failed), v.Now, restartTime) != LevelNote
 }
 
 // withoutReplacements returns a zone without the held changes that a problem of their service already reports.

@@ -308,13 +308,6 @@ type FreezeView struct {
 	Trouble string       `json:"trouble,omitempty" doc:"Why the cluster was not frozen."`
 }
 
-func laterOf(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
-}
-
 // where returns a copy of a list with the items that are wanted.
 func where[T any](list []T, wanted func(T) bool) []T {
 	return slices.DeleteFunc(slices.Clone(list), func(x T) bool { return !wanted(x) })

@@ -26,7 +26,7 @@ func aloneProblem(c *ClusterStatus, silent []cluster.Member, now time.Time) *Fin
 	switch {
 	case c.Decides && c.StaleSince.IsZero():
 		p.Kind, p.Scope, p.TroubleKind = problemNode, ScopeAll, rota.TroubleStillAlone
-		p.markAsWait(waitLevel(laterOf(c.AloneSince, c.StalledUntil), now, doubtPatience))
+		p.markAsWait(waitLevel(rota.Later(c.StalledUntil, c.AloneSince), now, doubtPatience))
 		if c.Leader == c.Node {
 			p.addCause(c.Node + " is the leader again, but still decides alone for " + describeAloneFor(c.AloneFor) + ", until new probes confirm the verdicts.")
 		} else {

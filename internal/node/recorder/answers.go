@@ -218,7 +218,7 @@ func (s servedAnswers) answer(st *state.State, svc *rota.Service, looked time.Ti
 	if sel == nil {
 		return history.Answer{}
 	}
-	out := history.Answer{At: latestTime(looked, sel.At), TTL: svc.TTL}
+	out := history.Answer{At: rota.Later(looked, sel.At), TTL: svc.TTL}
 	shares := recordShares{}
 	for _, publisher := range svc.Publish {
 		z, isRead := s.reading(publisher, svc.Name)
@@ -230,7 +230,7 @@ func (s servedAnswers) answer(st *state.State, svc *rota.Service, looked time.Ti
 			shares.addOwn(svc, cmp.Or(s.frozen, st).Records(svc.Name))
 		case isRead:
 			shares.addPublished(z.records)
-			out.At = latestTime(out.At, z.written)
+			out.At = rota.Later(out.At, z.written)
 			for _, set := range z.records {
 				out.TTL = max(out.TTL, set.TTL)
 			}
@@ -245,7 +245,7 @@ func (s servedAnswers) answer(st *state.State, svc *rota.Service, looked time.Ti
 	for i := range svc.Endpoints {
 		e, since := pastHealth(st, sel, &svc.Endpoints[i])
 		out.Endpoints = append(out.Endpoints, e)
-		out.At = latestTime(out.At, since)
+		out.At = rota.Later(out.At, since)
 	}
 	old := s.oldTTLs.Longest(svc.Name, svc.Publish, out.At)
 	out.TTL = uint32(readiness.Delay{TTL: out.TTL, OldTTLLeft: old.Left(out.At)}.Total() / time.Second)
@@ -337,12 +337,5 @@ func firstFailedProbe(st *state.State, verdict rota.Verdict, decided time.Time) 
 	if last.Class == rota.ClassTimeout {
 		probing = time.Duration(target.Check.Fall-1)*target.Check.FastInterval + target.Check.Timeout
 	}
-	return latestTime(last.Since, decided.Add(-longestDetection)).Add(-probing)
-}
-
-func latestTime(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
+	return rota.Later(last.Since, decided.Add(-longestDetection)).Add(-probing)
 }

@@ -126,15 +126,8 @@ func wakeTime(now time.Time, deadlines ...time.Time) time.Time {
 	wake := now.Add(maxLeaderSleep)
 	for _, deadline := range deadlines {
 		if !deadline.IsZero() {
-			wake = earlier(wake, deadline)
+			wake = rota.Earlier(wake, deadline)
 		}
 	}
 	return wake
-}
-
-func earlier(a, b time.Time) time.Time {
-	if b.Before(a) {
-		return b
-	}
-	return a
 }

@@ -104,7 +104,7 @@ func (l *Local) Next(in LocalInput) (wake time.Time) {
 			return wake
 		}
 		if begin := in.StalledSince.Add(LocalAfter); in.Now.Before(begin) {
-			return earlier(cmp.Or(wake, begin), begin)
+			return rota.Earlier(cmp.Or(wake, begin), begin)
 		}
 		l.answered = cmp.Or(l.earlyReturns, in.Committed)
 	}
@@ -119,18 +119,18 @@ func (l *Local) Next(in LocalInput) (wake time.Time) {
 	}
 	mayKeep := l.keepAnswers()
 	if end := l.begun.Add(maxFirstProbes); l.kept != nil && in.Now.Before(end) {
-		wake = earlier(wake, end)
+		wake = rota.Earlier(wake, end)
 	}
 	if stalled {
 		return wake
 	}
 	switch probedBy := l.differencesProbedBy(); {
 	case mayKeep && in.Now.Before(l.stallEnded.Add(maxFirstProbes)):
-		return earlier(wake, l.stallEnded.Add(maxFirstProbes))
+		return rota.Earlier(wake, l.stallEnded.Add(maxFirstProbes))
 	case in.Now.Before(probedBy):
-		return earlier(wake, probedBy)
+		return rota.Earlier(wake, probedBy)
 	case (mayKeep || in.awaitsFirstOpinions()) && in.Now.Before(l.probedBy.Add(maxFirstProbes)):
-		return earlier(wake, l.probedBy.Add(maxFirstProbes))
+		return rota.Earlier(wake, l.probedBy.Add(maxFirstProbes))
 	case len(l.orders) > 0, l.state.AwaitsRecovery(), l.state.AwaitsThaw(), !in.Confirmed && len(l.Differing()) > 0:
 		return wake
 	}
@@ -144,7 +144,7 @@ func (l *Local) differencesProbedBy() time.Time {
 	last := l.stallEnded
 	for _, id := range l.Differing() {
 		if o := l.input.Report.Opinion(id); o != nil && o.Since.After(last) {
-			last = earlier(o.Since, l.probedBy)
+			last = rota.Earlier(o.Since, l.probedBy)
 		}
 	}
 	return last.Add(l.probedBy.Sub(l.stallEnded))

@@ -53,7 +53,7 @@ func (f *family) standbyFailure() (last time.Time, failed bool) {
 		}
 		if m.EffectiveHealth() == rota.Down && !m.New {
 			failed = true
-			last = latest(last, m.Fell)
+			last = rota.Later(last, m.Fell)
 		}
 	}
 	return last, failed
@@ -72,7 +72,7 @@ func (f *family) yieldAfterProbes(serving uint16, standbyFell time.Time) {
 	// Otherwise it happened when the standby failed or when the mode became normal, whichever was later.
 	takeoverTime := f.Now
 	if f.prev.Mode == ModeNormal {
-		takeoverTime = latest(standbyFell, f.prev.Since)
+		takeoverTime = rota.Later(standbyFell, f.prev.Since)
 	}
 	f.hold.yielded = !f.stillAwaitsProbes(takeoverTime)
 	if f.hold.yielded {

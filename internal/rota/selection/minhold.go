@@ -17,7 +17,7 @@ const (
 // Delay returns the start and the length of the delay that min_hold puts on a failed endpoint. Another failure during
 // the delay restarts the delay.
 func (m *Candidate) Delay(minHold time.Duration) (from time.Time, length time.Duration) {
-	from = latest(m.Left, m.Fell)
+	from = rota.Later(m.Left, m.Fell)
 	if minHold >= maxGrownDelay {
 		return from, minHold
 	}

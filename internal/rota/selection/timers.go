@@ -23,13 +23,6 @@ func earliest(a, b time.Time) time.Time {
 	return a
 }
 
-func latest(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
-}
-
 // stillAwaitsProbes reports whether the checks need more time. If an endpoint began to work at start, the checks may
 // take timeToPass to notice. Until then, stillAwaitsProbes also schedules a decision for the end of that time.
 func (f *family) stillAwaitsProbes(start time.Time) bool {

@@ -108,7 +108,7 @@ func answersAfter(base answer, changes []change) []answer {
 	}
 	out := []answer{base}
 	for _, c := range changes {
-		next := answer{later(c.at, base.at), maps.Clone(out[len(out)-1].byType)}
+		next := answer{rota.Later(base.at, c.at), maps.Clone(out[len(out)-1].byType)}
 		next.byType[c.of] = c.new
 		out = append(out, next)
 	}
@@ -165,13 +165,13 @@ func (r *replay) expect(v *service, publisher string, all []answer, exact bool) 
 		return a.isDecided() == b.isDecided() && a.hasUnused(v) == b.hasUnused(v) && slices.Equal(a.items(v), b.items(v))
 	})
 	for i, a := range all {
-		from := later(a.at.Add(margin), r.Since)
-		to := later(r.Until, from)
+		from := rota.Later(r.Since, a.at.Add(margin))
+		to := rota.Later(from, r.Until)
 		if i+1 < len(all) {
-			to = earlier(to, all[i+1].at.Add(-v.early-margin))
+			to = rota.Earlier(all[i+1].at.Add(-v.early-margin), to)
 		}
 		if !v.edited.IsZero() {
-			to = earlier(to, v.edited)
+			to = rota.Earlier(v.edited, to)
 		}
 		if a.at.After(r.Until) || to.Before(from) || !a.isDecided() {
 			continue

@@ -95,7 +95,7 @@ func (r *replay) causes(checks []*rota.Check, all []verdict) (out []cause) {
 		at := r.datedBack(x.at, verdictDelay(checks[x.check], current[x.check], x))
 		current[x.check] = x.Verdict
 		if n := len(out) - 1; n >= 0 && out[n].verdict.check != x.check && out[n].verdict.Status == x.Status && at.Before(out[n].verdict.at) {
-			at, out = earlier(at, out[n].at), out[:n]
+			at, out = rota.Earlier(out[n].at, at), out[:n]
 		}
 		out = append(out, cause{r.stepFor(checks, current), at, x})
 	}
@@ -119,9 +119,9 @@ func (r *replay) addCauses(id rota.EndpointID, all []cause) {
 		if r.isRecent(c.verdict.at) {
 			v.early = max(v.early, delay)
 		}
-		l.at = later(l.at, c.at)
+		l.at = rota.Later(c.at, l.at)
 		if last.Verb == scenario.Up || c.verdict.Status == rota.Up {
-			l.at = later(l.at, noticed)
+			l.at = rota.Later(noticed, l.at)
 			noticed = l.at.Add(delay)
 		}
 		if len(c.step.From) > 0 && last.Verb != scenario.Up { // all other vantages reach it
@@ -138,7 +138,7 @@ func (r *replay) datedBack(verdict time.Time, delay time.Duration) time.Time {
 	at := verdict.Add(-delay)
 	for _, freeze := range r.freezes {
 		if freeze.Before(verdict) {
-			at = later(at, freeze.Add(time.Nanosecond))
+			at = rota.Later(freeze.Add(time.Nanosecond), at)
 		}
 	}
 	return at

@@ -52,7 +52,7 @@ func (r *replay) addOrders() error {
 func (r *replay) ordersBefore() (out []state.Event) {
 	oldest, known := r.Records[0].Event.At, map[rota.EndpointID]bool{}
 	add := func(o rota.Override) {
-		o.Set = later(r.longAgo(), o.Set)
+		o.Set = rota.Later(o.Set, r.longAgo())
 		out = append(out, state.Event{Kind: state.EventOverride, At: o.Set, Author: o.Author, Overrides: []rota.Override{o}})
 	}
 	for _, o := range r.State.Overrides() {

@@ -22,7 +22,7 @@ func (r *replay) addShifts() {
 			r.addShiftBeginning(x)
 		}
 		if !x.Runs() && (isNew || was.Runs()) && !x.Ended.After(r.Until) {
-			r.addShiftStep(line{at: later(x.Ended, r.longAgo())}, rota.ShiftOrder{Service: x.Service, Back: true})
+			r.addShiftStep(line{at: rota.Later(r.longAgo(), x.Ended)}, rota.ShiftOrder{Service: x.Service, Back: true})
 		}
 	}
 	for _, record := range r.Records {
@@ -38,9 +38,9 @@ func (r *replay) addShifts() {
 func (r *replay) addShiftBeginning(x *rota.ClientShift) {
 	v := r.byName[x.Service]
 	order := rota.ShiftOrder{Service: x.Service, To: r.shiftTarget(v, x.To), Percent: x.Percent}
-	at := later(x.Began, r.longAgo())
+	at := rota.Later(r.longAgo(), x.Began)
 	if last := x.Began.Add(x.Over); last.After(r.Since) { // the test shortens the time before Since
-		order.Over = last.Sub(later(at, r.Since.Add(-settled)))
+		order.Over = last.Sub(rota.Later(r.Since.Add(-settled), at))
 	}
 	noWeights := func(string) bool { return false }
 	switch {

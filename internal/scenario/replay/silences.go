@@ -82,7 +82,7 @@ func (r *replay) causeOf(verdict time.Time) time.Time {
 	at := verdict.Add(-early)
 	for _, c := range r.Contacts {
 		if !c.At.After(verdict) {
-			at = later(at, c.At)
+			at = rota.Later(c.At, at)
 		}
 	}
 	return at
