@@ -21,6 +21,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clientlimit"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // Streams sends events to clients that stay connected.
@@ -348,27 +349,27 @@ func concerns(r *explain.Record) bool {
 // part returns the part of a record that is about the selected endpoints.
 func (f *eventFilter) part(r explain.Record) explain.Record {
 	e := &r.Event
-	e.Verdicts = keep(e.Verdicts, func(v rota.Verdict) bool { return f.targets[v.Target] })
-	e.Overrides = keep(e.Overrides, func(o rota.Override) bool { return f.selects(o.Endpoint) })
-	e.Lift = keep(e.Lift, f.selects)
+	e.Verdicts = immutable.Filter(e.Verdicts, func(v rota.Verdict) bool { return f.targets[v.Target] })
+	e.Overrides = immutable.Filter(e.Overrides, func(o rota.Override) bool { return f.selects(o.Endpoint) })
+	e.Lift = immutable.Filter(e.Lift, f.selects)
 	selected := func(n rota.Name) bool { _, has := f.services[n]; return has }
-	e.Failback = keep(e.Failback, selected)
-	e.Failovers = keep(e.Failovers, func(x state.Failover) bool { return selected(x.Service) })
-	e.Added = keep(e.Added, func(x state.AddedChange) bool { return selected(x.Service.Name) })
-	e.Balances = keep(e.Balances, func(b rota.Balance) bool { return selected(b.Service) })
-	r.Transitions = keep(r.Transitions, func(t explain.Transition) bool { return f.moved(t.Service, t.Before, t.After) })
+	e.Failback = immutable.Filter(e.Failback, selected)
+	e.Failovers = immutable.Filter(e.Failovers, func(x state.Failover) bool { return selected(x.Service) })
+	e.Added = immutable.Filter(e.Added, func(x state.AddedChange) bool { return selected(x.Service.Name) })
+	e.Balances = immutable.Filter(e.Balances, func(b rota.Balance) bool { return selected(b.Service) })
+	r.Transitions = immutable.Filter(r.Transitions, func(t explain.Transition) bool { return f.moved(t.Service, t.Before, t.After) })
 	if e.Shift != nil && !selected(e.Shift.Service) {
 		e.Shift = nil
 	}
 	if e.Edit != nil {
 		x := *e.Edit
-		x.Services = keep(x.Services, func(v rota.Service) bool { return selected(v.Name) })
-		x.Gone = keep(x.Gone, selected)
+		x.Services = immutable.Filter(x.Services, func(v rota.Service) bool { return selected(v.Name) })
+		x.Gone = immutable.Filter(x.Gone, selected)
 		e.Edit = &x
 	}
 	if e.Published != nil {
 		p := *e.Published
-		p.Changes = keep(p.Changes, func(c rota.Change) bool { return f.moved(c.Key().Name, c.Old.Data, c.New.Data) })
+		p.Changes = immutable.Filter(p.Changes, func(c rota.Change) bool { return f.moved(c.Key().Name, c.Old.Data, c.New.Data) })
 		e.Published = &p
 	}
 	return r

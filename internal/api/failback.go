@@ -10,6 +10,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -72,7 +73,7 @@ func (s *Writer) requestedFailback(c auth.Caller, v *status.View, in FailbackReq
 		return e, nil, err
 	}
 	// The event is also for services that do not wait here: the state of this node may be old, and then the order must count or be refused.
-	manual := keep(names, func(n rota.Name) bool { return v.State.Service(n).Policy.Failback.TakesPerson() })
+	manual := immutable.Filter(names, func(n rota.Name) bool { return v.State.Service(n).Policy.Failback.TakesPerson() })
 	if len(manual) == 0 {
 		return e, names, nil
 	}

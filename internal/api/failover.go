@@ -15,6 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -96,7 +97,7 @@ func (s *Writer) requestedFailover(c auth.Caller, v *status.View, in FailoverReq
 	rules := v.State.OverrideRules()
 	lacking = slices.Concat(rules.AllTakenOut(e.Overrides, e.Author, e.At), rules.OnlyDownLeft(e.Overrides, e.Author, e.At), withoutStandby(after.State, ids))
 	lacking = slices.Compact(slices.Sorted(slices.Values(lacking)))
-	e.Guarded, e.Overrides = true, keep(e.Overrides, func(o rota.Override) bool {
+	e.Guarded, e.Overrides = true, immutable.Filter(e.Overrides, func(o rota.Override) bool {
 		_, lacks := slices.BinarySearch(lacking, o.Endpoint.Service)
 		return !lacks
 	})
@@ -131,7 +132,7 @@ func bestPriority(st *state.State, ids []rota.EndpointID) (out []rota.EndpointID
 				best = min(best, e.Priority)
 			}
 		}
-		for _, e := range keep(svc.Endpoints, func(e rota.Endpoint) bool { return e.Priority <= best }) {
+		for _, e := range immutable.Filter(svc.Endpoints, func(e rota.Endpoint) bool { return e.Priority <= best }) {
 			out = append(out, rota.EndpointID{Service: svc.Name, Address: e.Address})
 		}
 		ids = ids[n:]

@@ -18,6 +18,7 @@ import (
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -238,7 +239,7 @@ func (s *Hosts) deregister(ctx context.Context, in *deregisterInput) (*Deregiste
 	if err != nil {
 		return nil, err
 	}
-	left := keep(st.Publishing().Leftovers(), func(l state.Leftover) bool { return l.Host == r.Host })
+	left := immutable.Filter(st.Publishing().Leftovers(), func(l state.Leftover) bool { return l.Host == r.Host })
 	return &DeregisterReply{Registered: was, Event: index, Leftovers: left}, nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/rota-dns/rota/internal/incident"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // IncidentsInput selects incidents.
@@ -32,7 +33,7 @@ func (s *Reader) Incidents(ctx context.Context, in *IncidentsInput) (_ *List[inc
 	}
 	out := s.incidentsWithin(caller.Names, st, svc)
 	if in.ID != "" {
-		if out = keep(out, func(x incident.Incident) bool { return x.ID == in.ID }); len(out) == 0 {
+		if out = immutable.Filter(out, func(x incident.Incident) bool { return x.ID == in.ID }); len(out) == 0 {
 			return nil, problem(http.StatusNotFound, "no incident has the id %q: it may be forgotten, or be a part of another one now; `rota get incidents` lists them", in.ID)
 		}
 	}

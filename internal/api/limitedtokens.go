@@ -7,6 +7,7 @@ import (
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // limitedOperations are those whose handlers keep to a NameLimit. A token that has one is refused at all others, so also at each new one.
@@ -18,7 +19,7 @@ var limitedOperations = strings.Fields(`whoami get-service list-services list-en
 func allowedOfExplained(l auth.NameLimit, x *status.Explained) *status.Explained {
 	own := func(short string) bool { return l.Allows(rota.Name(short + ".")) }
 	for i := range x.Now {
-		x.Now[i].Services, x.Now[i].Trials = keep(x.Now[i].Services, own), keep(x.Now[i].Trials, own)
+		x.Now[i].Services, x.Now[i].Trials = immutable.Filter(x.Now[i].Services, own), immutable.Filter(x.Now[i].Trials, own)
 	}
 	return x
 }
@@ -34,11 +35,11 @@ func allowedOfPlans(l auth.NameLimit, plans []Plan) (out []Plan) {
 		}
 		part := Plan{
 			Publisher: p.Publisher, Zone: p.Zone,
-			Changes:   keep(p.Changes, func(c rota.Change) bool { return l.Allows(c.Key().Name) }),
-			Unmanaged: keep(p.Unmanaged, func(s rota.RRset) bool { return l.Allows(s.Name) }),
-			Unchanged: keep(p.Unchanged, func(s rota.RRset) bool { return l.Allows(s.Name) }),
-			Held:      keep(p.Held, func(h rota.HeldChange) bool { return l.Allows(h.Change.Key().Name) }),
-			Reasons:   keep(p.Reasons, func(r PlanReason) bool { return r.Name == "" || l.Allows(r.Name) }),
+			Changes:   immutable.Filter(p.Changes, func(c rota.Change) bool { return l.Allows(c.Key().Name) }),
+			Unmanaged: immutable.Filter(p.Unmanaged, func(s rota.RRset) bool { return l.Allows(s.Name) }),
+			Unchanged: immutable.Filter(p.Unchanged, func(s rota.RRset) bool { return l.Allows(s.Name) }),
+			Held:      immutable.Filter(p.Held, func(h rota.HeldChange) bool { return l.Allows(h.Change.Key().Name) }),
+			Reasons:   immutable.Filter(p.Reasons, func(r PlanReason) bool { return r.Name == "" || l.Allows(r.Name) }),
 		}
 		for i, r := range part.Reasons {
 			if r.Name == "" { // texts about the zone may have any name

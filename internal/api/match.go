@@ -210,8 +210,3 @@ func servicesMatching(st *state.State, patterns []string) ([]rota.Name, error) {
 	}
 	return out, nil
 }
-
-// keep returns the elements for which ok returns true, and does not change the list.
-func keep[T any](list []T, ok func(T) bool) []T {
-	return slices.DeleteFunc(slices.Clone(list), func(x T) bool { return !ok(x) })
-}

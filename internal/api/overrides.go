@@ -18,6 +18,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -249,7 +250,7 @@ func leftEmpty(st *state.State, overrides []rota.Override, author string, now ti
 
 // overridesOfFamily returns the overrides of one address family, and those of aliases, which serve both.
 func overridesOfFamily(st *state.State, overrides []rota.Override, is4 bool) []rota.Override {
-	return keep(overrides, func(o rota.Override) bool {
+	return immutable.Filter(overrides, func(o rota.Override) bool {
 		id := o.Endpoint
 		if id.Address.Is4() == is4 {
 			return true
@@ -346,7 +347,7 @@ func (s *Writer) LiftOverride(ctx context.Context, in LiftRequest) (*OverrideRep
 			return nil, noMatch(v.State, in.Match, err)
 		}
 	}
-	overridden := keep(matched, func(id rota.EndpointID) bool {
+	overridden := immutable.Filter(matched, func(id rota.EndpointID) bool {
 		return slices.ContainsFunc(v.State.OverridesOf(id), func(o rota.Override) bool { return v.State.IsActive(&o, v.Now) })
 	})
 	author := c.Author(in.Author)

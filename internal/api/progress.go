@@ -16,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // ProgressPath is where commands and the Terraform provider ask how far a change has come.
@@ -124,7 +125,7 @@ func (r *progressReader) answered(
 ) (_ progress.Step, cachedFor time.Duration) {
 	keys := progress.ChangedEndpoints(v.State, svc.Name, in.After)
 	if in.Endpoint != "" {
-		keys = keep(keys, func(key string) bool { return key == in.Endpoint })
+		keys = immutable.Filter(keys, func(key string) bool { return key == in.Endpoint })
 	}
 	if step := progress.Decided(v, svc, keys); !step.Done {
 		return step, 0
@@ -228,7 +229,7 @@ func (r *progressReader) ofEndpoint(ctx context.Context, name rota.Name, in *pro
 	}
 	var withoutProof []string
 	if in.ReadBack && r.proofIsOff != nil {
-		withoutProof = keep(svc.Publish, r.proofIsOff)
+		withoutProof = immutable.Filter(svc.Publish, r.proofIsOff)
 	}
 	for _, e := range v.Endpoints(svc, isMeant) {
 		if out.Step = r.drained(ctx, v, svc, e, withoutProof); !out.Done {
@@ -253,7 +254,7 @@ func (r *progressReader) drained(
 			return step
 		}
 	}
-	withProof := keep(svc.Publish, func(publisher string) bool { return !slices.Contains(withoutProof, publisher) })
+	withProof := immutable.Filter(svc.Publish, func(publisher string) bool { return !slices.Contains(withoutProof, publisher) })
 	facts := progress.DrainFacts{Publish: withProof, ReadBack: hidden, Publishers: v.Publishers}
 	var err error
 	if facts.Seen, err = r.askServers(ctx, svc.Name, e.RecordData()); err != nil {

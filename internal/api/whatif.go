@@ -19,6 +19,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // WhatIfRequest asks what clients would get. All of it happens at the same moment: the reload, the order, then the steps.
@@ -36,7 +37,7 @@ type WhatIfRequest struct {
 
 // orders counts the commands that the request asks about.
 func (in WhatIfRequest) orders() int {
-	return len(keep([]bool{in.Override != nil, in.Failover != nil, in.EndFailover != "", in.Failback != nil}, func(asked bool) bool { return asked }))
+	return len(immutable.Filter([]bool{in.Override != nil, in.Failover != nil, in.EndFailover != "", in.Failback != nil}, func(asked bool) bool { return asked }))
 }
 
 // Limits of a forecast.

@@ -15,6 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // LocalOrder says that an order could not be committed, and counts only for the name server of one node.
@@ -86,7 +87,7 @@ func (s *Reader) withLocalRecords(after uint64) []explain.Record {
 
 // localAfter returns the local records for a client that has read up to an index. It may have those of the index itself, and would get them at each call.
 func localAfter(own []explain.Record, index uint64) []explain.Record {
-	return keep(own, func(r explain.Record) bool { return r.Event.Index > index })
+	return immutable.Filter(own, func(r explain.Record) bool { return r.Event.Index > index })
 }
 
 // localSince returns the local records that are not in an earlier result of Options.LocalRecords.

@@ -10,6 +10,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // An address serves a host if an ordinary request for the host reaches a working application there. This file decides
@@ -126,7 +127,7 @@ func decidingRules(c *claim, neighbors []*claim, parts []claim) []forwarding {
 		return nil
 	}
 	for i := range parts {
-		roots = append(roots, keepOnly(parts[i].rules, func(f forwarding) bool { return f.root })...)
+		roots = append(roots, immutable.Filter(parts[i].rules, func(f forwarding) bool { return f.root })...)
 	}
 	return roots
 }
@@ -135,7 +136,7 @@ func decidingRules(c *claim, neighbors []*claim, parts []claim) []forwarding {
 // would notice. If objects cannot be read, the claim is as it was.
 func (t *translation) judgeBackends(n rota.Name, c *claim, rules []forwarding) (noPods, broken bool) {
 	if len(rules) == 0 { // the application's route may belong to a parent that rota may not read
-		unread := keepOnly(t.claims[n], func(x claim) bool { return x.obstacle.hidesParent() })
+		unread := immutable.Filter(t.claims[n], func(x claim) bool { return x.obstacle.hidesParent() })
 		rules = applicationOfRoutes(n, unread, c.key.namespace).rules
 	}
 	isUnread := func(b backend) bool { return t.cluster.isUnread(serviceLabel, b.service.namespace) }
@@ -147,7 +148,7 @@ func (t *translation) judgeBackends(n rota.Name, c *claim, rules []forwarding) (
 	for _, f := range rules {
 		t.warnOfBackends(n.Short(), f)
 	}
-	withPods := keepOnly(rules, func(f forwarding) bool { return !t.lacksPods(f) })
+	withPods := immutable.Filter(rules, func(f forwarding) bool { return !t.lacksPods(f) })
 	if len(withPods) == 0 {
 		return len(rules) > 0, false
 	}
@@ -261,7 +262,7 @@ func (f forwarding) weightOf(selects func(backend) bool) (selected, all int64) {
 // causes no Event.
 func (t *translation) warnOfBackends(host string, f forwarding) {
 	const reason = "BackendBroken"
-	used := keepOnly(f.backends, func(b backend) bool { return b.weight > 0 })
+	used := immutable.Filter(f.backends, func(b backend) bool { return b.weight > 0 })
 	if len(used) == 0 {
 		t.notices.warn(f.from, reason, "requests for %s fail, because all backends have the weight 0; raise a weight", host)
 	}
@@ -311,7 +312,7 @@ func (t *translation) faultOfBackend(b backend) string {
 	if b.mayNameTargetPort && s.Spec.Ports[i].TargetPort.StrVal == "" {
 		return "" // ingress-nginx uses the number if a hand-written EndpointSlice has another name for the port
 	}
-	withPort := keepOnly(t.slices[k], func(x *discoveryv1.EndpointSlice) bool { return hasPort(x, s.Spec.Ports[i].Name) })
+	withPort := immutable.Filter(t.slices[k], func(x *discoveryv1.EndpointSlice) bool { return hasPort(x, s.Spec.Ports[i].Name) })
 	if !t.hasReadyPod(withPort) {
 		return "has no ready pod with the targetPort of its port " + b.portText()
 	}
@@ -411,5 +412,5 @@ func (in *input) lastEndpoints(n rota.Name, c *claim) []rota.Endpoint {
 		current[targetKey{e.Address, e.Name}] = true
 	}
 	isCurrent := func(e rota.Endpoint) bool { return current[targetKey{e.Address, e.Name}] }
-	return keepOnly(slices.Concat(old.Endpoints, old.ByName), isCurrent)
+	return immutable.Filter(slices.Concat(old.Endpoints, old.ByName), isCurrent)
 }

@@ -7,6 +7,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // coverage says which requests for a host reach an application at an address, if its backends work.
@@ -61,7 +62,7 @@ func (t *translation) hasCatchAll(n rota.Name, c *claim) bool {
 	}
 	var wide []attachment
 	for _, pattern := range patternsFor(n.Short())[1:] {
-		wide = append(wide, keepOnly(t.attached[pattern], func(a attachment) bool { return isHere(a.parent.proxy.targets) })...)
+		wide = append(wide, immutable.Filter(t.attached[pattern], func(a attachment) bool { return isHere(a.parent.proxy.targets) })...)
 	}
 	return slices.ContainsFunc(hostRules(wide, n.Short()), func(r hostRule) bool {
 		responds := r.servesApplication() || r.answers && !r.changesListener()

@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -163,7 +164,7 @@ func (t *translation) refusedReferences(r *gatewayRoute, status conditions) []re
 		return nil
 	}
 	candidates := r.references()
-	named := keepOnly(candidates, func(x reference) bool { return x.isNamedIn(c.Message) })
+	named := immutable.Filter(candidates, func(x reference) bool { return x.isNamedIn(c.Message) })
 	isOutdated := c.ObservedGeneration != 0 && c.ObservedGeneration < r.Generation
 	switch {
 	case len(named) > 0:
@@ -171,7 +172,7 @@ func (t *translation) refusedReferences(r *gatewayRoute, status conditions) []re
 	case isOutdated: // the refused reference may have been removed
 		return nil
 	}
-	likely := keepOnly(candidates, func(x reference) bool { return t.mayExplain(x, r, c.Reason) })
+	likely := immutable.Filter(candidates, func(x reference) bool { return t.mayExplain(x, r, c.Reason) })
 	if len(likely) > 0 {
 		candidates = likely
 	}
@@ -202,10 +203,6 @@ func (x reference) isNamedIn(message string) bool {
 	return slices.ContainsFunc(strings.FieldsFunc(message, isSeparator), func(word string) bool {
 		return strings.HasSuffix("/"+strings.TrimRight(word, "."), "/"+x.Namespace+"/"+x.Name)
 	})
-}
-
-func keepOnly[T any](all []T, keep func(T) bool) []T {
-	return slices.DeleteFunc(slices.Clone(all), func(x T) bool { return !keep(x) })
 }
 
 // warnOfStatus passes on the faults that controllers report for a route with published names. Not every fault moves

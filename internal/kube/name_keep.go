@@ -7,6 +7,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // warnOfKeptName says why the owner of a name has no addresses for it, unless another notice does.
@@ -33,7 +34,7 @@ func (t *translation) keptClaim(n rota.Name, c claim, old *rota.Service) (claim,
 	c.service, c.web = *old, nil
 	// The drain lasts until an object has addresses again, because the next translation no longer knows a deleted owner.
 	drained := wasDrained(old, old)
-	formerOwners := keepOnly(t.claims[n], func(x claim) bool { return slices.Contains(t.oldNames[x.key], n) })
+	formerOwners := immutable.Filter(t.claims[n], func(x claim) bool { return slices.Contains(t.oldNames[x.key], n) })
 	mayHaveLostStatus := func(x claim) bool { return !x.isRefused() }
 	c.drains = drained || len(formerOwners) == 0
 	c.unrouted = !slices.ContainsFunc(formerOwners, mayHaveLostStatus)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -299,7 +300,7 @@ func (p *plan) build(ctx context.Context) error {
 		case !p.registering:
 			removed[k] = union(formerAddresses[k], mine)
 		case len(mine) > 0 || p.Whole:
-			removed[k] = minus(formerAddresses[k], mine)
+			removed[k] = immutable.Except(formerAddresses[k], mine)
 		}
 	}
 	if p.result.Service != "" {
@@ -313,7 +314,7 @@ func (p *plan) build(ctx context.Context) error {
 			if len(have.Data) == 0 {
 				ttl = t.Service.TTL
 			}
-			want := minus(addresses(have), removed[k])
+			want := immutable.Except(addresses(have), removed[k])
 			if p.registering {
 				want = union(want, ofFamily(own, k))
 			}
@@ -432,7 +433,7 @@ func (p *plan) pointer(ctx context.Context, a netip.Addr, wanted bool) error {
 			u.setData(have, next, p.Template.Service.TTL)
 			return nil
 		}
-		if left := minus(have.Data, []string{p.result.Record.String()}); len(left) < len(have.Data) {
+		if left := immutable.Except(have.Data, []string{p.result.Record.String()}); len(left) < len(have.Data) {
 			u.removesPointers = true
 			u.setData(have, left, have.TTL)
 		}
@@ -473,8 +474,4 @@ func texts(all []netip.Addr) []string {
 	return out
 }
 
-func minus[T comparable](a, b []T) []T {
-	return slices.DeleteFunc(slices.Clone(a), func(x T) bool { return slices.Contains(b, x) })
-}
-
-func union[T comparable](a, b []T) []T { return append(minus(a, b), b...) }
+func union[T comparable](a, b []T) []T { return append(immutable.Except(a, b), b...) }

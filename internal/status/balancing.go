@@ -12,6 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -165,7 +166,7 @@ func (v *View) addPublishedShares(b *Balancing, svc *rota.Service, publisher str
 	}
 	var sets []rota.RRset
 	for _, w := range wantsOf(v.State.Committed(), svc, publisher) {
-		w.Set.Data = where(w.Set.Data, func(address string) bool { return !cuts.omitsAt(publisher, address) })
+		w.Set.Data = immutable.Filter(w.Set.Data, func(address string) bool { return !cuts.omitsAt(publisher, address) })
 		sets = append(sets, w.Set)
 	}
 	b.Answers = append(b.Answers, publishedShares(publisher, sets)...)

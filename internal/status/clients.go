@@ -7,6 +7,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // This file judges what the clients of a name get. It uses two facts: which addresses the DNS gives now, and whether
@@ -266,7 +267,7 @@ func preference(a, b *rota.Endpoint) int {
 func servesInPlaceOf(sel *selection.Selection, given, lost []*rota.Endpoint) bool {
 	for _, t := range rota.AddressTypes {
 		isOfFamily := func(e *rota.Endpoint) bool { return e.Alias || rota.AddressType(e.Address) == t }
-		lostHere := where(lost, isOfFamily)
+		lostHere := immutable.Filter(lost, isOfFamily)
 		if len(lostHere) == 0 {
 			continue
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
 	"github.com/rota-dns/rota/internal/witness"
 )
@@ -86,7 +87,7 @@ func (v *View) givenRecords(svc *rota.Service) selection.Records {
 	}
 	out := slices.Clone(all)
 	for i := range out {
-		out[i].RRs = where(out[i].RRs, func(rr selection.RR) bool { return given[rr.Address.String()] || given[shortName(rr.Target)] })
+		out[i].RRs = immutable.Filter(out[i].RRs, func(rr selection.RR) bool { return given[rr.Address.String()] || given[shortName(rr.Target)] })
 	}
 	return out
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/witness"
 )
 
@@ -77,7 +78,7 @@ func (in *situation) unreadZones() zoneSet {
 // lastAnswerOf returns when a server that clients reach has last answered for a zone. allFail means that these servers
 // were asked in vain. A server that this node can never ask counts neither way.
 func lastAnswerOf(z *witness.ProofZone) (last time.Time, allFail bool) {
-	public := where(z.Servers, func(s witness.ProofServer) bool { return !s.Origin })
+	public := immutable.Filter(z.Servers, func(s witness.ProofServer) bool { return !s.Origin })
 	if len(public) == 0 {
 		public = z.Servers
 	}

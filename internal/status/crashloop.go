@@ -13,6 +13,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // A server in a crash loop is up most of the time. Whoever reads of its failover and finds it working needs to be told
@@ -24,7 +25,7 @@ func (v *View) repeats(e *rota.Endpoint) bool {
 
 // repeatingServers returns the addresses of those of the endpoints that fail again and again.
 func (v *View) repeatingServers(endpoints []*rota.Endpoint) []string {
-	return humanize.Distinct(addressesOf(where(endpoints, v.repeats)))
+	return humanize.Distinct(addressesOf(immutable.Filter(endpoints, v.repeats)))
 }
 
 // repeatedText names those of the endpoints that fail again and again. It returns "" if none does.
@@ -70,7 +71,7 @@ func endsOfPlannedWork(history []explain.Record, now time.Time) map[rota.Endpoin
 	ends, open := map[rota.EndpointID]time.Time{}, map[rota.EndpointID][]rota.Override{}
 	end := func(id rota.EndpointID, e *state.Event) {
 		isEnded := func(o rota.Override) bool { return e.Author == "" || e.Author == o.Author }
-		for _, o := range where(open[id], isEnded) {
+		for _, o := range immutable.Filter(open[id], isEnded) {
 			ended := slices.MinFunc([]time.Time{e.At, o.Expires}, time.Time.Compare)
 			ends[id] = rota.Later(ended, ends[id])
 		}
@@ -173,7 +174,7 @@ func (in *situation) crashingServices(classes []*serviceClass) *troubleGroup {
 }
 
 func (g *troubleGroup) addIfCrashing(v *View, n rota.Name, sel *selection.Selection) {
-	crashing := where(sel.Candidates(), func(m selection.Candidate) bool { return v.countsAsDown(n, &m) })
+	crashing := immutable.Filter(sel.Candidates(), func(m selection.Candidate) bool { return v.countsAsDown(n, &m) })
 	if len(crashing) == 0 || !sel.DisabledSince.IsZero() {
 		return
 	}
@@ -194,9 +195,9 @@ func (g *troubleGroup) addIfCrashing(v *View, n rota.Name, sel *selection.Select
 // Such services get a finding of their own, so that a crash loop elsewhere does not report them.
 func (in *situation) crashLoopProblems(classes []*serviceClass) (out []Finding) {
 	all := in.crashingServices(classes).services
-	atStandby := where(all, func(t serviceTrouble) bool { return t.standbyServes() })
+	atStandby := immutable.Filter(all, func(t serviceTrouble) bool { return t.standbyServes() })
 	for _, startsMessage := range []bool{true, false} {
-		services := where(all, func(t serviceTrouble) bool { return in.view.hasCrashLoop(&t) == startsMessage })
+		services := immutable.Filter(all, func(t serviceTrouble) bool { return in.view.hasCrashLoop(&t) == startsMessage })
 		if len(services) > 0 {
 			f := in.crashLoopProblem(&troubleGroup{kind: problemDegraded, services: services})
 			f.OnlyContinues, f.movedByCrashes = !startsMessage, atStandby
@@ -256,7 +257,7 @@ type CrashLoop struct {
 // crashLoop returns nil if no such server exists.
 func (in *situation) crashLoop(classes []*serviceClass, found []Finding) *CrashLoop {
 	var servers, services []string
-	for _, f := range where(found, func(f Finding) bool { return len(f.crashing) > 0 }) {
+	for _, f := range immutable.Filter(found, func(f Finding) bool { return len(f.crashing) > 0 }) {
 		servers, services = append(servers, f.crashing...), append(services, f.Named()...)
 	}
 	if len(servers) > 0 {
@@ -267,7 +268,7 @@ func (in *situation) crashLoop(classes []*serviceClass, found []Finding) *CrashL
 		return nil
 	}
 	g := in.heldServices(classes)
-	g.services = where(g.services, func(t serviceTrouble) bool { return v.crashLoopNote(&t) != "" })
+	g.services = immutable.Filter(g.services, func(t serviceTrouble) bool { return v.crashLoopNote(&t) != "" })
 	if len(g.services) == 0 {
 		return nil
 	}
@@ -295,7 +296,7 @@ func (v *View) crashLoopNote(t *serviceTrouble) string {
 // passes its checks most of the time, so it counts as ready.
 func (in *situation) unreliableStandbyText(t *serviceTrouble) string {
 	class := troubleGroup{services: []serviceTrouble{*t}}
-	unreliable := where(class.heldEndpoints(), in.view.repeats)
+	unreliable := immutable.Filter(class.heldEndpoints(), in.view.repeats)
 	if len(unreliable) == 0 || t.up-len(unreliable) > 1 {
 		return ""
 	}

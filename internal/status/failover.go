@@ -7,6 +7,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -164,7 +165,7 @@ func (in *situation) failoverTitle(g *troubleGroup) string {
 		drained := humanize.Names(first.served.Drained, maxNamed)
 		return "Do not stop " + drained + ": " + humanize.Clause(g.subject(), "is served only by a drained server")
 	}
-	moved := &troubleGroup{services: where(g.services, func(t serviceTrouble) bool { return t.standbyServes() })}
+	moved := &troubleGroup{services: immutable.Filter(g.services, func(t serviceTrouble) bool { return t.standbyServes() })}
 	switch {
 	case moved.size() == 0:
 		return ""

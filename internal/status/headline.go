@@ -8,6 +8,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // Headline says in a few words whether clients are served. The web page and `rota status` begin with it.
@@ -187,7 +188,7 @@ func (s *Summary) workingHeadline() Headline {
 
 // workingClaim says that names work, but claims no more than this node knows.
 func (s *Summary) workingClaim() Headline {
-	unchecked := len(where(s.Services, func(x ServiceView) bool { return s.Impacts[x.Service] == ImpactUnchecked }))
+	unchecked := len(immutable.Filter(s.Services, func(x ServiceView) bool { return s.Impacts[x.Service] == ImpactUnchecked }))
 	first, names := &s.Services[0], CountServices(s.Services)
 	switch {
 	case names == 1 && first.Status == "disabled":
@@ -249,7 +250,7 @@ func (s *Summary) brokenText() string {
 	if loop := s.CrashLoop; loop != nil {
 		return humanize.Names(loop.Servers, maxNamed) + " " + verb("fail", len(loop.Servers) > 1) + " again and again"
 	}
-	unpublished := CountServices(where(s.Services, func(x ServiceView) bool { return len(x.Publish) == 0 }))
+	unpublished := CountServices(immutable.Filter(s.Services, func(x ServiceView) bool { return len(x.Publish) == 0 }))
 	if unpublished > 0 {
 		return humanize.Counted(unpublished, "name", "is", "are") + " published nowhere"
 	}
@@ -349,7 +350,7 @@ func (p *Problem) AsCause() Cause {
 
 // condensed returns the incident with the word and the next command of its worst effect.
 func (x *Incident) condensed() Cause {
-	withServices := len(where(x.Effects, func(e Problem) bool { return len(e.Named()) > 0 }))
+	withServices := len(immutable.Filter(x.Effects, func(e Problem) bool { return len(e.Named()) > 0 }))
 	describe := func(e *Problem) string {
 		text := joinSentences(e.Text, e.Advice)
 		if withServices > 1 && len(e.Named()) > 0 { // the texts of effects do not name their services

@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
 	"github.com/rota-dns/rota/internal/witness"
 )
@@ -40,7 +41,7 @@ type Faults []*Fault
 func (v *View) FaultsByCause(watched map[rota.Name]bool) (out []Faults) {
 	in := v.situation()
 	in.sample = &sample{watched: watched, siteMayWork: map[string]bool{}}
-	for _, symptoms := range in.byCause(where(in.problems(in.sampledClasses()), in.isFault)) {
+	for _, symptoms := range in.byCause(immutable.Filter(in.problems(in.sampledClasses()), in.isFault)) {
 		var all Faults
 		for _, s := range symptoms {
 			all = append(all, in.faultsOf(s)...)
@@ -121,7 +122,7 @@ func (f *Fault) CutOffSince() time.Time {
 func (f *Fault) IsSilentNode() bool { return !f.IsEndpoint() && len(f.in.missingNodes(f.finding)) > 0 }
 
 // Endpoints returns the faults of endpoints.
-func (all Faults) Endpoints() Faults { return where(all, (*Fault).IsEndpoint) }
+func (all Faults) Endpoints() Faults { return immutable.Filter(all, (*Fault).IsEndpoint) }
 
 // LostSites returns the sites with which endpoints are down, sorted.
 func (all Faults) LostSites() (out []string) {
@@ -516,7 +517,7 @@ func (f *Fault) IsFailedShift() bool {
 
 // FailedShift returns the shift that has failed last, or nil.
 func (all Faults) FailedShift() *FailedShift {
-	failed := where(all, (*Fault).IsFailedShift)
+	failed := immutable.Filter(all, (*Fault).IsFailedShift)
 	if len(failed) == 0 {
 		return nil
 	}

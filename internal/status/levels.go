@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // Level says how bad a problem is, or the worst problem of a service. Only this package chooses levels. The commands,
@@ -147,7 +148,7 @@ func CompareServices(a, b ServiceView) int {
 // serviceViews returns a function that describes a service, with its level.
 func (in *situation) serviceViews() func(*rota.Service) ServiceView {
 	shared := ServiceLevels(problemsIn(in.shared().found))
-	failingZones := where(problemsIn(in.shared().found), func(p Problem) bool { return p.ZonesFail() })
+	failingZones := immutable.Filter(problemsIn(in.shared().found), func(p Problem) bool { return p.ZonesFail() })
 	unknown := in.unknownAnswers()
 	return func(svc *rota.Service) ServiceView {
 		s := in.view.describe(svc)

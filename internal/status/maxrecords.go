@@ -7,6 +7,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // A publisher cuts an answer to its max_records after the selection, so the state still counts the omitted addresses as
@@ -36,7 +37,7 @@ func (a AnswerCuts) WithoutOmitted(addresses []string) []string {
 	if len(a.Omitted) == 0 {
 		return addresses
 	}
-	return where(addresses, func(address string) bool { return !a.Omits(address) })
+	return immutable.Filter(addresses, func(address string) bool { return !a.Omits(address) })
 }
 
 // Answered returns the answer of a service, without the addresses that no DNS gets.
@@ -92,7 +93,7 @@ func (v *View) afterCuts(svc *rota.Service, records selection.Records) selection
 	}
 	out := slices.Clone(records)
 	for i := range out {
-		out[i].RRs = where(out[i].RRs, func(rr selection.RR) bool { return !cuts.Omits(rr.Address.String()) })
+		out[i].RRs = immutable.Filter(out[i].RRs, func(rr selection.RR) bool { return !cuts.Omits(rr.Address.String()) })
 	}
 	return out
 }
@@ -109,9 +110,9 @@ func (v *View) isMeantFor(svc *rota.Service, publisher, address string) bool {
 
 // ofType returns the part that concerns one type of record.
 func (a AnswerCuts) ofType(t rota.Type) AnswerCuts {
-	cuts := where(a.Cuts, func(c Cut) bool { return c.Type == t })
+	cuts := immutable.Filter(a.Cuts, func(c Cut) bool { return c.Type == t })
 	isOfType := func(address string) bool {
 		return slices.ContainsFunc(cuts, func(c Cut) bool { return slices.Contains(c.Omitted, address) })
 	}
-	return AnswerCuts{Cuts: cuts, Omitted: where(a.Omitted, isOfType)}
+	return AnswerCuts{Cuts: cuts, Omitted: immutable.Filter(a.Omitted, isOfType)}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -47,7 +48,7 @@ func (v *View) Briefing(only map[string]bool, told []*Finding) Briefing {
 // restrictedTo returns the classes with only the wanted members.
 func restrictedTo(in *situation, classes []*serviceClass, only map[string]bool) (out []*serviceClass) {
 	for _, c := range classes {
-		members := where(c.appendMembers(nil, in.state), func(m member) bool { return only[m.name.Short()] })
+		members := immutable.Filter(c.appendMembers(nil, in.state), func(m member) bool { return only[m.name.Short()] })
 		if len(members) > 0 {
 			out = append(out, &serviceClass{Service: in.state.Service(members[0].name), others: members[1:]})
 		}
@@ -145,7 +146,7 @@ func (in *situation) clientsBriefing(examined []serviceTrouble, only map[string]
 // unresolvableBriefing names the services whose zones fail. Their records do not matter then.
 func (in *situation) unresolvableBriefing(only map[string]bool) (sentences []string, services map[rota.Name]bool) {
 	services = map[rota.Name]bool{}
-	for _, p := range where(problemsIn(in.shared().found), func(p Problem) bool { return p.ZonesFail() }) {
+	for _, p := range immutable.Filter(problemsIn(in.shared().found), func(p Problem) bool { return p.ZonesFail() }) {
 		var names []string
 		for n := range in.servicesAffectedBy(&p) {
 			if (only == nil || only[n.Short()]) && !services[n] {
@@ -161,7 +162,7 @@ func (in *situation) unresolvableBriefing(only map[string]bool) (sentences []str
 
 // areRead is Served.Read for all services of a group.
 func (v *View) areRead(g *troubleGroup) bool {
-	unsure := troubleGroup{services: where(g.services, func(t serviceTrouble) bool { return !t.isFromReading() })}
+	unsure := troubleGroup{services: immutable.Filter(g.services, func(t serviceTrouble) bool { return !t.isFromReading() })}
 	return v.areWritten(&unsure)
 }
 
@@ -220,7 +221,7 @@ func (in *situation) failoverBriefing(examined []serviceTrouble, only map[string
 	var obstacles []string
 	names := map[string][]string{}
 	add := func(why string, services []string) {
-		services = where(services, func(name string) bool { return only == nil || only[name] })
+		services = immutable.Filter(services, func(name string) bool { return only == nil || only[name] })
 		if why == "" || len(services) == 0 {
 			return
 		}
@@ -232,7 +233,7 @@ func (in *situation) failoverBriefing(examined []serviceTrouble, only map[string
 	lastServers := map[string][]string{} // by service
 	addFinding := func(f readiness.Finding, services []string) {
 		if f.Counts() && f.Cause == readiness.StandbyDown {
-			services = where(services, func(name string) bool {
+			services = immutable.Filter(services, func(name string) bool {
 				last := v.lastWorking(name)
 				if len(last) > 0 && (only == nil || only[name]) {
 					lastServers[name] = last
@@ -261,7 +262,7 @@ func (in *situation) failoverBriefing(examined []serviceTrouble, only map[string
 		// Every node knows the verdicts, but only the leader knows some other defects, such as silent vantages.
 		mayBeUnknownHere := v.hasCopyOfFailover() && e.Cause != readiness.StandbyDown
 		if !mayBeUnknownHere {
-			services = where(services, func(name string) bool { return !judgedNow[name] })
+			services = immutable.Filter(services, func(name string) bool { return !judgedNow[name] })
 		}
 		addFinding(e.Finding, services)
 	}
@@ -386,7 +387,7 @@ func (f *Finding) IsAmong(selected []string) bool {
 
 // KindsOn returns the names of the kinds that some words of notify.on select, and OnFailover if it is among the words.
 func KindsOn(words []string) []string {
-	out := where(words, func(w string) bool { return w == OnFailover })
+	out := immutable.Filter(words, func(w string) bool { return w == OnFailover })
 	for _, k := range kinds {
 		if slices.ContainsFunc(k.On, func(w string) bool { return slices.Contains(words, w) }) {
 			out = append(out, k.Name)

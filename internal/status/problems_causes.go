@@ -12,6 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -114,7 +115,7 @@ func (in *situation) missingNodes(f *Finding) []cluster.Member {
 	if in.cluster == nil || !f.Alone && !isSilence {
 		return nil
 	}
-	return where(silentNodes(in.cluster), func(m cluster.Member) bool { return f.Alone || m.Label() == f.Node })
+	return immutable.Filter(silentNodes(in.cluster), func(m cluster.Member) bool { return f.Alone || m.Label() == f.Node })
 }
 
 // fellWith reports whether a silent node seems to run on a host that cannot be reached. Nodes often talk over another

@@ -12,6 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
 	"github.com/rota-dns/rota/internal/witness"
 )
@@ -396,7 +397,7 @@ func (in *situation) foreignProblem(publisher string, z *PublishedZone) Finding 
 		Kind: problemOverwritten, Subject: publisher + " " + zone, Publisher: publisher, Zone: zone, Zones: []string{zone},
 		Next: applyCommand(publisher, zone), Ends: true,
 	}
-	changes := where(z.Foreign, isHarmful)
+	changes := immutable.Filter(z.Foreign, isHarmful)
 	if len(changes) == 0 {
 		changes = z.Foreign
 		p.Level = LevelNote

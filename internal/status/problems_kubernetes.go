@@ -9,6 +9,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -112,7 +113,7 @@ func (in *situation) missingRootProblems() []Finding {
 				doubted = append(doubted, &svc.Endpoints[i])
 			}
 		}
-		served := where(doubted, func(e *rota.Endpoint) bool { return in.servesAnyPlace(svc, e) })
+		served := immutable.Filter(doubted, func(e *rota.Endpoint) bool { return in.servesAnyPlace(svc, e) })
 		if len(served) > 0 {
 			doubted = served
 		}

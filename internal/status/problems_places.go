@@ -9,6 +9,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -58,7 +59,7 @@ func (in *situation) geoIPProblems() []Finding {
 func (in *situation) siteVantageProblems() []Finding {
 	var out []Finding
 	for _, site := range in.state.Catalog().SiteMap().Sites() {
-		unknown := where(site.Vantages, func(name string) bool {
+		unknown := immutable.Filter(site.Vantages, func(name string) bool {
 			return !slices.ContainsFunc(in.vantages.Items, func(v VantageView) bool { return v.Vantage == name })
 		})
 		if voters := len(site.Vantages) - len(unknown); len(unknown) > 0 && voters < rota.MinRegionVantages {
@@ -106,7 +107,7 @@ func (v *evidence) brokenPaths(svc *rota.Service) []brokenPath {
 				continue
 			}
 			for p := range sites.Places() {
-				for _, from := range where(sites.SitesOf(p), func(site string) bool { return slices.Contains(verdict.UnreachableFrom, site) }) {
+				for _, from := range immutable.Filter(sites.SitesOf(p), func(site string) bool { return slices.Contains(verdict.UnreachableFrom, site) }) {
 					if m := v.State.SelectionFor(svc.Name, p).Candidate(e.Address); m != nil {
 						out = append(out, brokenPath{sites.Site(from), p, e, verdict, m.Serves()})
 					}
@@ -184,7 +185,7 @@ func (v *evidence) writePath(p *Problem, b *brokenPath) {
 		return
 	}
 	by := map[rota.Status][]string{}
-	votes = where(votes, func(x rota.Vote) bool { return slices.Contains(b.from.Vantages, x.Vantage) })
+	votes = immutable.Filter(votes, func(x rota.Vote) bool { return slices.Contains(b.from.Vantages, x.Vantage) })
 	for _, x := range votes {
 		by[x.Status] = append(by[x.Status], x.Vantage)
 	}

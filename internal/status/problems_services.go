@@ -12,6 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -541,7 +542,7 @@ func (in *situation) withoutReplacements(z *PublishedZone) *PublishedZone {
 		return z
 	}
 	rest := *z
-	rest.Held = where(z.Held, func(h rota.HeldChange) bool {
+	rest.Held = immutable.Filter(z.Held, func(h rota.HeldChange) bool {
 		key := h.Change.Key()
 		return !z.Unproven[key] || !in.hasFailingReplacements(key.Name)
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
 	"github.com/rota-dns/rota/internal/witness"
 )
@@ -74,7 +75,7 @@ func (v *View) hasFailedOver(n rota.Name) bool {
 // followsFromFailovers reports whether a failover explains each lack of an endpoint, or has happened while this node
 // decides alone. Repeats are left out by their cause, so one failover would otherwise hide the dead standby of another name.
 func (v *View) followsFromFailovers(entries []readiness.Entry) bool {
-	lacks := where(entries, func(e readiness.Entry) bool { return e.Cause == readiness.StandbyDown && e.Counts() })
+	lacks := immutable.Filter(entries, func(e readiness.Entry) bool { return e.Cause == readiness.StandbyDown && e.Counts() })
 	if len(lacks) == 0 {
 		return v.alone && slices.ContainsFunc(v.State.LocalServices(), v.hasFailedOver)
 	}
@@ -340,7 +341,7 @@ func (r *FailoverReport) awaitedRepair(s *Summary) string {
 // lists only some of its names, the number of the others that are not ready is unknown, so NotReady stays as it is.
 func (r *FailoverReport) WithoutRepeats() *FailoverReport {
 	out := *r
-	out.Entries = where(r.Entries, func(e readiness.Entry) bool { return !isRepeat(e.Finding, r.Repeats) })
+	out.Entries = immutable.Filter(r.Entries, func(e readiness.Entry) bool { return !isRepeat(e.Finding, r.Repeats) })
 	isShortened := func(e readiness.Entry) bool { return e.Counts() && e.Count > len(e.Names) }
 	if len(out.Entries) < len(r.Entries) && !slices.ContainsFunc(out.Entries, isShortened) {
 		out.NotReady = len(out.NotReadyNames())
@@ -441,7 +442,7 @@ func (f *Finding) AsLostProtection(hearsFailoverOf func(service string) bool) *F
 		return nil
 	}
 	known := map[netip.Addr]bool{}
-	for _, t := range where(f.movedByCrashes, func(t serviceTrouble) bool { return hearsFailoverOf(t.Name.Short()) }) {
+	for _, t := range immutable.Filter(f.movedByCrashes, func(t serviceTrouble) bool { return hearsFailoverOf(t.Name.Short()) }) {
 		for _, e := range t.crashing {
 			known[e.Address] = true
 		}
@@ -460,10 +461,10 @@ func (f *Finding) AsLostProtection(hearsFailoverOf func(service string) bool) *F
 // leavesNoStandby reports whether a failure has left an address family with at most one endpoint that is up.
 func (t *serviceTrouble) leavesNoStandby() bool {
 	if len(t.crashing) > 0 {
-		keptOut := where(t.crashing, func(e *rota.Endpoint) bool { return !t.serves(e) })
+		keptOut := immutable.Filter(t.crashing, func(e *rota.Endpoint) bool { return !t.serves(e) })
 		return slices.ContainsFunc(keptOut, func(e *rota.Endpoint) bool {
 			family := rota.AddressType(e.Address)
-			ofFamily := where(keptOut, func(o *rota.Endpoint) bool { return rota.AddressType(o.Address) == family })
+			ofFamily := immutable.Filter(keptOut, func(o *rota.Endpoint) bool { return rota.AddressType(o.Address) == family })
 			return t.sel.Family(family).Count().Up-len(ofFamily) <= 1
 		})
 	}

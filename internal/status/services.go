@@ -9,6 +9,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // ServiceView is the current state of a service.
@@ -305,7 +306,7 @@ func OfService(
 // withoutSwitchedOff returns a copy of a service without the endpoints that the key `state` keeps out of the answer.
 func withoutSwitchedOff(svc *rota.Service, sel *selection.Selection) *rota.Service {
 	inUse := *svc
-	inUse.Endpoints = where(svc.Endpoints, func(e rota.Endpoint) bool {
+	inUse.Endpoints = immutable.Filter(svc.Endpoints, func(e rota.Endpoint) bool {
 		if !rota.HasState(e) {
 			return true
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -242,7 +243,7 @@ func (v *View) LeaderTroubles() []rota.Trouble {
 // deadTroubles returns one trouble if other DNS keep dead addresses. Its text describes the first problem, and its
 // subject names the first services of all.
 func (in *situation) deadTroubles() []rota.Trouble {
-	found := where(in.serviceProblems(in.classes()), func(f Finding) bool { return f.inDNS })
+	found := immutable.Filter(in.serviceProblems(in.classes()), func(f Finding) bool { return f.inDNS })
 	if len(found) == 0 {
 		return nil
 	}
@@ -273,7 +274,7 @@ func (in *situation) deadTroubles() []rota.Trouble {
 func (v *View) writeTroubles() []rota.Trouble {
 	var out []rota.Trouble
 	for _, p := range v.Publishers {
-		failing := where(p.Zones, func(z PublishedZone) bool { return z.State == "failing" && len(z.Names) == 0 })
+		failing := immutable.Filter(p.Zones, func(z PublishedZone) bool { return z.State == "failing" && len(z.Names) == 0 })
 		if len(failing) == 0 || len(out) == maxWriteTroubles {
 			continue
 		}

@@ -307,8 +307,3 @@ type FreezeView struct {
 	Event   uint64       `json:"event,omitempty" doc:"Index of the event that this request became."`
 	Trouble string       `json:"trouble,omitempty" doc:"Why the cluster was not frozen."`
 }
-
-// where returns a copy of a list with the items that are wanted.
-func where[T any](list []T, wanted func(T) bool) []T {
-	return slices.DeleteFunc(slices.Clone(list), func(x T) bool { return !wanted(x) })
-}

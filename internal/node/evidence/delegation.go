@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/readiness"
+	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/witness"
 )
 
@@ -42,7 +43,7 @@ func (s sighting) publishedZone(p *config.Publisher) readiness.Zone {
 		s.Reach.Fence = ""
 	}
 	z := publishedZone{sighting: s, p: p, host: hosts[p.Type]}
-	z.public = only(s.Reach.Servers, func(x witness.SeenServer) bool { return !x.Origin })
+	z.public = immutable.Filter(s.Reach.Servers, func(x witness.SeenServer) bool { return !x.Origin })
 	z.primary = s.Reach.Primary()
 	out := readiness.Zone{Name: s.Name, NameServers: nameServers(z.public), Delegation: z.delegation()}
 	if out.Delegation.Result == readiness.Fails || len(z.public) == 0 || z.Hidden { // one cause is one finding
@@ -65,7 +66,7 @@ func (z publishedZone) awaited() []witness.SeenServer {
 		return nil
 	}
 	wasWritten := z.Reach.Fence != "" || z.Reach.Keyed.AreNew
-	return only(z.related(unproven), func(s witness.SeenServer) bool {
+	return immutable.Filter(z.related(unproven), func(s witness.SeenServer) bool {
 		if s.Primary && !wasWritten { // every new installation looks like this, so it is only "not tried"
 			return false
 		}
@@ -140,10 +141,10 @@ func (z publishedZone) delegation() readiness.Evidence {
 		out.MayBeIntended = z.maySplitViews(others[0])
 		out.Passing = out.MayBeIntended || z.mayOnlyBeSlow(others[0])
 		return out
-	case len(only(z.public, refuses)) == len(z.public):
+	case len(immutable.Filter(z.public, refuses)) == len(z.public):
 		return fails("create the zone on these servers, or correct the delegation",
 			"the delegation of %s leads to servers that do not have the zone: %s", z.Zone, listed(z.public))
-	case len(only(z.public, isSilent)) == len(z.public):
+	case len(immutable.Filter(z.public, isSilent)) == len(z.public):
 		return notTried("no name server of %s has answered", z.Zone)
 	case len(z.host.marks) > 0 && !z.shared && !slices.ContainsFunc(z.public, z.isAtHost):
 		return z.suspicion()
@@ -212,7 +213,7 @@ func (z publishedZone) secondaries() readiness.Evidence {
 	if late := z.related(behind); len(late) > 0 {
 		return fails(lagCure, "the name server %s of %s does not show rota's last write", listed(late), z.Zone)
 	}
-	if lame := only(z.public, refuses); len(lame) > 0 {
+	if lame := immutable.Filter(z.public, refuses); len(lame) > 0 {
 		return fails(lagCure, "the name server %s does not have the zone %s: %s", listed(lame), z.Zone, lame[0].Refusal)
 	}
 	if lags {
@@ -247,7 +248,7 @@ func (z publishedZone) mayCatchUp() bool {
 
 // related returns the public servers that answer for the zone and have a relation.
 func (z publishedZone) related(r relation) []witness.SeenServer {
-	return only(z.public, func(s witness.SeenServer) bool { return s.SOA != nil && z.relationOf(s) == r })
+	return immutable.Filter(z.public, func(s witness.SeenServer) bool { return s.SOA != nil && z.relationOf(s) == r })
 }
 
 // relationOf applies the rules of DESIGN.md to a server that answers for the zone.

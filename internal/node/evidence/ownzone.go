@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/readiness"
+	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/witness"
 )
 
@@ -108,11 +109,11 @@ func (s sighting) ownDelegation(z *config.Zone) readiness.Evidence {
 	case slices.ContainsFunc(servers, hasOtherZone):
 		return fails(otherCopyCure(z, servers)+orUndelegated,
 			"the delegation of %s leads to %s, which is not rota's name server and has another copy of the zone",
-			s.Zone, listed(only(servers, hasOtherZone)))
+			s.Zone, listed(immutable.Filter(servers, hasOtherZone)))
 	case len(servers) > 0 && z.Transfer == nil && s.listensElsewhere():
 		return fails(listenCure, "the delegation of %s leads to %s, but rota listens only on %s",
 			s.Zone, listed(servers), strings.Join(s.cfg.DNS.Listen, " and "))
-	case len(servers) > 0 && len(only(servers, refuses)) == len(servers) && !mayBeEmpty:
+	case len(servers) > 0 && len(immutable.Filter(servers, refuses)) == len(servers) && !mayBeEmpty:
 		return fails("correct the delegation and its addresses in the parent zone, or start rota on these servers",
 			"the delegation of %s leads to servers that do not have the zone: %s", s.Zone, listed(servers))
 	case len(servers) > 0: // many routers do not let a machine reach its own public address
@@ -184,7 +185,7 @@ func (s sighting) ownSecondaries(z *config.Zone) readiness.Evidence {
 	if stuck, ok := s.stuck(isSecondary); ok {
 		return stuck
 	}
-	strangers := only(s.Reach.Servers, func(x witness.SeenServer) bool { return hasOtherZone(x) && !s.shared || refuses(x) })
+	strangers := immutable.Filter(s.Reach.Servers, func(x witness.SeenServer) bool { return hasOtherZone(x) && !s.shared || refuses(x) })
 	if len(strangers) > 0 && slices.ContainsFunc(s.Reach.Servers, isOwn) {
 		return fails("let that server transfer the zone from rota, or remove it from the delegation",
 			"the delegation of %s also leads to %s, which does not have rota's zone", s.Zone, listed(strangers))

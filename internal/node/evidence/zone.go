@@ -12,6 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
 	"github.com/rota-dns/rota/internal/witness"
 )
@@ -118,11 +119,6 @@ func listed(servers []witness.SeenServer) string {
 	return humanize.Names(names, 3)
 }
 
-// only returns the servers that fit.
-func only(servers []witness.SeenServer, fits func(witness.SeenServer) bool) []witness.SeenServer {
-	return slices.DeleteFunc(slices.Clone(servers), func(s witness.SeenServer) bool { return !fits(s) })
-}
-
 func refuses(s witness.SeenServer) bool { return s.Refusal != "" }
 
 func isSilent(s witness.SeenServer) bool { return s.SOA == nil && s.Refusal == "" }
@@ -143,7 +139,7 @@ func nameServers(servers []witness.SeenServer) (out []readiness.Server) {
 // unanswered returns the servers that have answered at none of their addresses. One address is enough, because this
 // machine may lack IPv6.
 func unanswered(servers []witness.SeenServer) []witness.SeenServer {
-	return only(servers, func(s witness.SeenServer) bool {
+	return immutable.Filter(servers, func(s witness.SeenServer) bool {
 		sameServerAnswers := func(o witness.SeenServer) bool { return o.Name != "" && o.Name == s.Name && !isSilent(o) }
 		return isSilent(s) && !slices.ContainsFunc(servers, sameServerAnswers)
 	})

@@ -20,6 +20,7 @@ import (
 	"github.com/rota-dns/rota/internal/publish/publishtest"
 	"github.com/rota-dns/rota/internal/publish/writetrial"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // The errors of Namecheap's module after a refusal in XML, and after a refusal with a web page.
@@ -120,7 +121,7 @@ func (l *limitedDNS) open(t *testing.T, o Options) provider.Backend {
 func (l *limitedDNS) lead(t *testing.T, o Options, term uint64, up string) *providertest.Running {
 	w := publishtest.NewSource(t, publishtest.Service("www.example.test", providertest.Addr1, providertest.Addr2))
 	w.Up(providertest.Addr1, providertest.Addr2)
-	w.Down(without([]string{providertest.Addr1, providertest.Addr2}, []string{up})[0])
+	w.Down(immutable.Except([]string{providertest.Addr1, providertest.Addr2}, []string{up})[0])
 	options := providertest.DefaultOptions(w, l.open(t, o))
 	options.ReadEvery = provider.APIReadEvery
 	return providertest.Run(t, options, term)

@@ -15,6 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/provider/rest"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -219,7 +220,7 @@ func (t *trial) remove(ctx context.Context, e rest.Record) error {
 	if err := t.watched.Remove(ctx, t.zone, e); err != nil {
 		return err
 	}
-	return t.expect(ctx, "asked to remove "+e.Data+", DeleteRecords", without(t.has, []string{e.Data}), nil)
+	return t.expect(ctx, "asked to remove "+e.Data+", DeleteRecords", immutable.Except(t.has, []string{e.Data}), nil)
 }
 
 // retime raises the TTL, because providers have a lower limit. SetRecords often deletes the RRset first, which only a
@@ -255,7 +256,7 @@ func (t *trial) expect(ctx context.Context, call string, want []string, late fun
 	fault := func(format string, args ...any) error {
 		return moduleFault(call + " " + text.CleanReason(format, args...))
 	}
-	lost, extra := without(want, now), without(now, want)
+	lost, extra := immutable.Except(want, now), immutable.Except(now, want)
 	switch {
 	case !shown:
 		return fault("reported success and changed nothing within %v", t.Settle)
@@ -266,9 +267,9 @@ func (t *trial) expect(ctx context.Context, call string, want []string, late fun
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	stay := without(want, without(want, t.has))
+	stay := immutable.Except(want, immutable.Except(want, t.has))
 	for _, seen := range t.between {
-		if away := without(stay, seen); len(away) > 0 {
+		if away := immutable.Except(stay, seen); len(away) > 0 {
 			return fault("removed %s before it added them again", strings.Join(away, ", "))
 		}
 	}
@@ -361,9 +362,4 @@ func (b *testedLibDNS) isRemovable(zone, n rota.Name) bool {
 	}
 	began, err := strconv.ParseInt(parts[1], 10, 64)
 	return parts[2] == b.id || err == nil && time.Since(time.Unix(began, 0)) > trialAbandoned
-}
-
-// without returns the texts of a that are not in b.
-func without(a, b []string) []string {
-	return slices.DeleteFunc(slices.Clone(a), func(s string) bool { return slices.Contains(b, s) })
 }

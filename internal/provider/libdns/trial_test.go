@@ -16,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/provider/providertest"
 	"github.com/rota-dns/rota/internal/publish/publishtest"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // faultyDNS is a memDNS with a fault in one method. The faults are those of published modules.
@@ -63,7 +64,7 @@ func startModule(t *testing.T, f faultyDNS, dryRun bool) (*memDNS, *providertest
 	f.memDNS = newMemDNS(t, "www.example.test. 3600 IN A "+providertest.Addr1, "www.example.test. 3600 IN A "+providertest.Addr2, "www.example.test. 3600 IN A "+providertest.Addr3)
 	f.Foreign = nil
 	f.Watch(func() {
-		if has := providertest.AddressesIn(providertest.LinesOf(f.Records(""), "www.example.test.")); len(without([]string{providertest.Addr1, providertest.Addr3}, has)) > 0 {
+		if has := providertest.AddressesIn(providertest.LinesOf(f.Records(""), "www.example.test.")); len(immutable.Except([]string{providertest.Addr1, providertest.Addr3}, has)) > 0 {
 			t.Errorf("a request has left the name with %q", has)
 		}
 	})

@@ -20,6 +20,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 type acceptanceCase struct {
@@ -247,7 +248,7 @@ func (x *acceptance) look() {
 		x.t.Error("a request has left the zone without a fence")
 	}
 	x.fenced = fenced
-	if has := AddressesIn(name); x.stay != nil && (len(has) == 0 || len(except(x.stay, has)) > 0) {
+	if has := AddressesIn(name); x.stay != nil && (len(has) == 0 || len(immutable.Except(x.stay, has)) > 0) {
 		x.t.Errorf("a request has left the name with %q; %q had to stay", has, x.stay)
 	}
 	if x.fault != nil {
@@ -278,7 +279,7 @@ func (x *acceptance) breakDNS(fault func(now []string)) {
 
 // replace changes the records now into want.
 func (x *acceptance) replace(now, want []string) {
-	if add, remove := except(want, now), except(now, want); len(add)+len(remove) > 0 {
+	if add, remove := immutable.Except(want, now), immutable.Except(now, want); len(add)+len(remove) > 0 {
 		x.Edit(add, remove)
 	}
 }
@@ -316,7 +317,7 @@ func acceptRemoval(x *acceptance) {
 	all := []string{Addr1, Addr2, Addr3}
 	x.start(x.ttl, all...)
 	for _, a := range all {
-		rest := except(all, []string{a})
+		rest := immutable.Except(all, []string{a})
 		x.keep(rest...)
 		x.w.Down(a)
 		x.becomes(rest...)
@@ -369,7 +370,7 @@ func acceptTTL(x *acceptance, raises bool) {
 		ttl *= 2
 		x.fault = func(now []string) {
 			name, _, _ := x.split(now)
-			if short := except(name, except(name, x.lines(x.ttl, all...))); len(short) > 0 {
+			if short := immutable.Except(name, immutable.Except(name, x.lines(x.ttl, all...))); len(short) > 0 {
 				x.Edit(x.lines(ttl, AddressesIn(short)...), short)
 			}
 		}
@@ -459,7 +460,7 @@ func acceptOneAddress(x *acceptance) {
 	last := Addr1
 	x.breakDNS(func(now []string) {
 		if name, _, _ := x.split(now); len(name) > 1 {
-			last = except(AddressesIn(name), []string{last})[0]
+			last = immutable.Except(AddressesIn(name), []string{last})[0]
 			x.Edit(nil, slices.DeleteFunc(name, func(line string) bool { return strings.HasSuffix(line, " "+last) }))
 		}
 	})
@@ -529,9 +530,4 @@ func acceptLargeZone(x *acceptance) {
 	x.keep(Addr1, Addr3)
 	x.w.Down(Addr2)
 	x.becomes(Addr1, Addr3)
-}
-
-// except returns the texts of a that are not in b.
-func except(a, b []string) []string {
-	return slices.DeleteFunc(slices.Clone(a), func(s string) bool { return slices.Contains(b, s) })
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/publish/publishtest"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // acceptFailoverInRound lets a host fail after the first of several writes of a round. The next write has the failover.
@@ -88,7 +89,7 @@ func (x Account) failoverAmongTTLs(t *testing.T) {
 		t.Logf("a failover among new TTLs: %v", time.Since(start))
 	}
 	time.Sleep(5 * time.Minute)
-	if _, _, refused := strict.seen(0); refused > 0 || len(except(lines, api.Records("example.test."))) < len(lines) {
+	if _, _, refused := strict.seen(0); refused > 0 || len(immutable.Except(lines, api.Records("example.test."))) < len(lines) {
 		t.Errorf("%d requests were refused, or names still have their old TTL: %v", refused, p.Status().Zones[0].Reasons)
 	}
 }

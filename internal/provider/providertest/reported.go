@@ -10,6 +10,7 @@ import (
 	"github.com/rota-dns/rota/internal/publish/publishtest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // The cases of Acceptance about what a backend reports: the TTL that resolvers get, and fallbacks that could not be written.
@@ -122,7 +123,7 @@ func acceptFallbackBeside(x *acceptance) {
 	x.fallbackIsKnown(false)
 	x.set(func() {
 		x.Edit(nil, beside)
-		x.others = except(x.others, beside)
+		x.others = immutable.Except(x.others, beside)
 	})
 	x.outageIsAsNoted(takes(rota.TypeCNAME))
 }

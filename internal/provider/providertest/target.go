@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // Target is a backend under test with its DNS.
@@ -209,7 +210,7 @@ func (target Target) writeSRVAndHTTPS(t *testing.T) {
 				lines = append(lines, fmt.Sprintf("%s %d IN %s %s", s.Name, s.TTL, s.Type, data))
 			}
 		}
-		if len(except(stored, lines))+len(except(lines, stored)) > 0 {
+		if len(immutable.Except(stored, lines))+len(immutable.Except(lines, stored)) > 0 {
 			t.Fatalf("%s: the zone has %q, want %q", step.what, stored, lines)
 		}
 	}

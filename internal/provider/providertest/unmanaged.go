@@ -7,6 +7,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 // acceptUnmanaged has an AAAA and an HTTPS record at a service with IPv4 endpoints. They stay, and are reported until a person removes them.
@@ -17,7 +18,7 @@ func acceptUnmanaged(x *acceptance) {
 	if x.options.Backend.Capabilities().Takes(rota.TypeHTTPS) {
 		x.Edit([]string{x.name + " 3600 IN HTTPS 1 . ipv4hint=" + Addr1}, nil)
 	}
-	beside := except(x.Records(), before)
+	beside := immutable.Except(x.Records(), before)
 	reported := func(n int) {
 		x.t.Helper()
 		testhelp.Until(x.t, "the notes say whether there is an AAAA record", func() bool {
@@ -35,7 +36,7 @@ func acceptUnmanaged(x *acceptance) {
 	reported(len(beside))
 	x.set(func() {
 		x.Edit(nil, beside)
-		x.others = except(x.others, beside)
+		x.others = immutable.Except(x.others, beside)
 	})
 	x.w.Order(state.Instruction{Verb: state.VerbApply})
 	reported(0)

@@ -17,6 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/publish/writetrial"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
 const trialName = "trial" + removed + manySuffix
@@ -26,7 +27,7 @@ func (d *DNS) tryWrites(ctx context.Context, t *testing.T, b provider.Backend, w
 	t.Helper()
 	before := d.Records()
 	steps := writetrial.Trial{Backend: b, Zone: "example.test.", Name: trialName, IPv6: true, Await: func(_ context.Context, s rota.RRset) (string, error) {
-		if now := d.Records(); len(namesWith(now, "A "+s.Data[0])) != 1 || len(except(before, now)) > 0 {
+		if now := d.Records(); len(namesWith(now, "A "+s.Data[0])) != 1 || len(immutable.Except(before, now)) > 0 {
 			return "", fmt.Errorf("the zone has %q", now)
 		}
 		return "", nil

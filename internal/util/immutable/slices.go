@@ -40,3 +40,13 @@ func WithoutFunc[T any](list []T, drop func(T) bool) []T {
 	}
 	return slices.DeleteFunc(slices.Clone(list), drop)
 }
+
+// Filter returns the items for which keep is true. The result is always a copy, and nil only if list is nil.
+func Filter[T any](list []T, keep func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(list), func(x T) bool { return !keep(x) })
+}
+
+// Except returns the items of list that are not in others. The result is always a copy, and nil only if list is nil.
+func Except[T comparable](list, others []T) []T {
+	return slices.DeleteFunc(slices.Clone(list), func(x T) bool { return slices.Contains(others, x) })
+}
