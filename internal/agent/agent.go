@@ -16,6 +16,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/reportwire"
+	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -117,7 +118,7 @@ func (w *runner) followTargets(ctx context.Context) {
 			known.Leader = "" // then it answers at once, and a report follows
 			continue
 		case err != nil:
-			sleep(ctx, upstreams.failed(err))
+			_ = clock.Pause(ctx, upstreams.failed(err), nil)
 			continue
 		}
 		upstreams.succeeded()
@@ -208,12 +209,12 @@ func (w *runner) sendReports(ctx context.Context) {
 			case w.refetch <- upstreams.current:
 			default: // it will be asked already
 			}
-			w.pause(ctx, sendTimeout)
+			_ = clock.Pause(ctx, sendTimeout, w.reportNow)
 		case refused != nil && refused.Status == http.StatusTooManyRequests:
-			w.pause(ctx, askGap)
+			_ = clock.Pause(ctx, askGap, w.reportNow)
 		default:
 			stale = 0
-			w.pause(ctx, upstreams.failed(err)) // ends at once if there is another leader
+			_ = clock.Pause(ctx, upstreams.failed(err), w.reportNow) // ends at once if there is another leader
 		}
 	}
 }
@@ -228,18 +229,7 @@ func (w *runner) waitForNext(ctx context.Context, began time.Time, changed <-cha
 	case <-w.reportNow:
 	case <-tick.C:
 	case <-changed:
-		w.pause(ctx, max(reportGather, reportGap-time.Since(began)))
-	}
-}
-
-// pause waits, but not longer than until a report must be sent at once.
-func (w *runner) pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-	case <-w.reportNow:
-	case <-t.C:
+		_ = clock.Pause(ctx, max(reportGather, reportGap-time.Since(began)), w.reportNow)
 	}
 }
 
@@ -258,19 +248,6 @@ func (w *runner) sendReport(ctx context.Context, u Upstream, r *rota.Report) err
 		cancel()
 		<-done
 		return errNewerReport
-	}
-}
-
-// sleep waits for d or until ctx ends.
-func sleep(ctx context.Context, d time.Duration) {
-	if d <= 0 {
-		return
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-	case <-t.C:
 	}
 }
 

@@ -23,6 +23,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 	"github.com/rota-dns/rota/internal/testutil/timeouts"
+	"github.com/rota-dns/rota/internal/util/clock"
 )
 
 // healthagent behaves like NectGmbH's, with ticks for seconds. It gets the monitors from the first upstream that works.
@@ -135,7 +136,7 @@ func (a *healthagent) run(ctx context.Context) error {
 		a.mu.Unlock()
 		for i, m := range monitors {
 			checks.Go(func() {
-				sleep(cctx, a.upTo(a.tick))
+				_ = clock.Pause(cctx, a.upTo(a.tick), nil)
 				for cctx.Err() == nil {
 					s := a.check(m)
 					a.mu.Lock()
@@ -148,7 +149,7 @@ func (a *healthagent) run(ctx context.Context) error {
 						default:
 						}
 					}
-					sleep(cctx, a.tick+a.upTo(a.tick/2))
+					_ = clock.Pause(cctx, a.tick+a.upTo(a.tick/2), nil)
 				}
 			})
 		}

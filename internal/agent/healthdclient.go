@@ -17,6 +17,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/reportwire"
+	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -63,7 +64,7 @@ func (c *HealthdClient) Targets(ctx context.Context, known TargetList) (TargetLi
 		due = time.Time{}
 	}
 	c.mu.Unlock()
-	sleep(ctx, time.Until(due))
+	_ = clock.Pause(ctx, time.Until(due), nil)
 	body, err := c.do(ctx, http.MethodGet, nil)
 	if err != nil {
 		return TargetList{}, err

@@ -15,6 +15,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -102,7 +103,7 @@ func (n *Names) Run(ctx context.Context) {
 			}
 		}
 		if retry == nil && st.Frozen() == nil && len(n.difference(st)) > 0 {
-			if !sleep(ctx, collectTime) {
+			if clock.Pause(ctx, collectTime, nil) != nil {
 				return
 			}
 			next := n.difference(n.State())
@@ -231,7 +232,7 @@ func (n *Names) follow(ctx context.Context, name rota.Name, w work) {
 		case w.news <- struct{}{}:
 		default:
 		}
-		if !sleep(ctx, testWait) {
+		if clock.Pause(ctx, testWait, nil) != nil {
 			return
 		}
 		select {
@@ -240,17 +241,6 @@ func (n *Names) follow(ctx context.Context, name rota.Name, w work) {
 		case <-test:
 		case <-time.After(wait - testWait):
 		}
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-t.C:
-		return true
 	}
 }
 

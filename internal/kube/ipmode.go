@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/clock"
 )
 
 // IPMode returns the ipMode for addresses in the status of Services: VIP or Proxy.
@@ -57,7 +58,7 @@ func (s *Source) readProxyMode(ctx context.Context, r *run) bool {
 			return true
 		}
 		s.report(proxyKind, err)
-		if !sleep(ctx, wait) {
+		if clock.Pause(ctx, wait, nil) != nil {
 			return false
 		}
 	}

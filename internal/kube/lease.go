@@ -21,6 +21,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/util/clock"
 )
 
 // ErrNotLeader means that this process does not hold the Lease any more.
@@ -142,7 +143,7 @@ func (e *Election) Wait(ctx context.Context) (*Leadership, error) {
 	l.Context, l.end = context.WithCancel(context.WithoutCancel(ctx))
 	l.lock = &leaseLock{election: e, renewed: l.extend}
 	for !l.lock.take(ctx) {
-		if !sleep(ctx, e.timing.RetryPeriod*4/5+rand.N(e.timing.RetryPeriod/5)) {
+		if clock.Pause(ctx, e.timing.RetryPeriod*4/5+rand.N(e.timing.RetryPeriod/5), nil) != nil {
 			break
 		}
 	}
@@ -399,7 +400,7 @@ func (e *Election) Contact() rota.Contact {
 
 // Observe reads the Lease until ctx ends, and does not try to take it.
 func (e *Election) Observe(ctx context.Context) {
-	for l := (&leaseLock{election: e}); sleep(ctx, e.timing.RetryPeriod); {
+	for l := (&leaseLock{election: e}); clock.Pause(ctx, e.timing.RetryPeriod, nil) == nil; {
 		_ = l.read(ctx) // Err reports it
 	}
 }

@@ -21,6 +21,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/clock"
 )
 
 // Options of a Source.
@@ -200,7 +201,7 @@ func (s *Source) follow(ctx context.Context, r *run) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-r.changed:
-			if !sleep(ctx, max(collectTime, (maxShare-1)*took)) {
+			if clock.Pause(ctx, max(collectTime, (maxShare-1)*took), nil) != nil {
 				return ctx.Err()
 			}
 			if again != nil && !sleepUntil(ctx, again) { // changes do not make failures more frequent
@@ -220,8 +221,6 @@ func (s *Source) follow(ctx context.Context, r *run) error {
 		}
 	}
 }
-
-func sleep(ctx context.Context, d time.Duration) bool { return sleepUntil(ctx, time.After(d)) }
 
 func sleepUntil(ctx context.Context, t <-chan time.Time) bool {
 	select {

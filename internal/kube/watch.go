@@ -20,6 +20,8 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/tools/cache"
+
+	"github.com/rota-dns/rota/internal/util/clock"
 )
 
 // informer watches one kind of object in one namespace, or in all.
@@ -214,7 +216,7 @@ func (w *watcher) look(ctx context.Context) error {
 	}
 	found, err := w.exists(ctx)
 	w.seemsMissing.Store(err == nil && !found)
-	if err == nil && !found && sleep(ctx, discoveryTime) {
+	if err == nil && !found && clock.Pause(ctx, discoveryTime, nil) == nil {
 		found, err = w.exists(ctx)
 	}
 	w.missing = err == nil && !found
@@ -230,7 +232,7 @@ func untilAnswered[T any](ctx context.Context, w *watcher, request func() (T, er
 			return out, err
 		}
 		w.report(w.kind, err)
-		if !sleep(ctx, wait) {
+		if clock.Pause(ctx, wait, nil) != nil {
 			return out, err
 		}
 	}
@@ -255,7 +257,7 @@ func (w *watcher) believe(length int) error {
 
 func (w *watcher) watchOn(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
 	if w.missing {
-		sleep(ctx, cmp.Or(w.resync, missingTime))
+		_ = clock.Pause(ctx, cmp.Or(w.resync, missingTime), nil)
 	}
 	if w.missing || w.resync > 0 && time.Since(w.listed) >= w.resync {
 		return nil, apierrors.NewResourceExpired("it is time to list everything again")

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -61,13 +62,7 @@ func (s *signal) set() { s.once.Do(func() { close(s.c) }) }
 
 // wait returns when the signal was set, after signalTimeout, or when ctx ends.
 func (s *signal) wait(ctx context.Context) {
-	t := time.NewTimer(signalTimeout)
-	defer t.Stop()
-	select {
-	case <-s.c:
-	case <-t.C:
-	case <-ctx.Done():
-	}
+	_ = clock.Pause(ctx, signalTimeout, s.c)
 }
 
 // operations has all operations with a token.

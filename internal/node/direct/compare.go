@@ -17,6 +17,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
@@ -135,19 +136,9 @@ func furtherRequests(ctx context.Context, cfg *config.Config, once Once, limit i
 			return firststeps.PageResponse{}
 		}
 		if r.MayPass() && !r.Slow {
-			pause(ctx)
+			_ = clock.Pause(ctx, pauseBeforeRepeat, nil)
 		}
 		return r
-	}
-}
-
-// pause waits before a request is repeated. It reports false if ctx ends first.
-func pause(ctx context.Context) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(pauseBeforeRepeat):
-		return true
 	}
 }
 
@@ -156,7 +147,7 @@ func pause(ctx context.Context) bool {
 // links used up a rate limit.
 func tryLinks(ctx context.Context, all []*firststeps.Compared, ask firststeps.Ask) []firststeps.Finding {
 	askSlowly := func(t rota.Target) firststeps.PageResponse {
-		pause(ctx) // If ctx ends, ask sends nothing.
+		_ = clock.Pause(ctx, pauseBeforeRepeat, nil) // If ctx ends, ask sends nothing.
 		return ask(t)
 	}
 	var incomplete atomic.Int64
@@ -228,7 +219,7 @@ func (r *pageRequests) repeat(ctx context.Context, cfg *config.Config, targets [
 			continue
 		}
 		delete(r.responses, t.ID) // if the time ends now, the first failure alone proves nothing
-		if !pause(ctx) {
+		if clock.Pause(ctx, pauseBeforeRepeat, nil) != nil {
 			continue
 		}
 		patient := *t.Check
