@@ -76,15 +76,6 @@ func (c *Config) PublisherNamed(name string) Publisher {
 	return c.Publishers[i]
 }
 
-// ZoneNames returns the names of the zones.
-func (d *DNS) ZoneNames() []rota.Name {
-	var zones []rota.Name
-	for _, z := range d.Zones {
-		zones = append(zones, z.Name)
-	}
-	return zones
-}
-
 // IsIn reports whether a state has all services.
 func (c *Config) IsIn(st *state.State) bool {
 	if c.Services.Same(st.Catalog().ConfiguredServices()) {

@@ -162,6 +162,15 @@ func dnsListen(r *syntax.Report, n *syntax.Node) []string {
 	return out
 }
 
+// ZoneNames returns the names of the zones.
+func (d *DNS) ZoneNames() []rota.Name {
+	var zones []rota.Name
+	for _, z := range d.Zones {
+		zones = append(zones, z.Name)
+	}
+	return zones
+}
+
 // Fingerprint tells the zones of one configuration from those of another. It is a part of their serials and is stored, so the names that it is made of,
 // and its empty fields, stay as they are. So it lacks ApexTTLs: with them, an upgraded node would take its file for another one than that in force.
 func (d *DNS) Fingerprint() string {
