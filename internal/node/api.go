@@ -18,7 +18,6 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
-	"github.com/rota-dns/rota/internal/util/clock"
 )
 
 // openAPI makes the API and the web pages, and binds their sockets.
@@ -195,51 +194,6 @@ const applyTimeout = 5 * time.Second
 // orderTimeout is how long a request to the API waits until an event is stored. After that the answer says that
 // it is not confirmed yet. Commands wait for half a minute, and a new leader is usually elected earlier.
 const orderTimeout = 20 * time.Second
-
-// How often the certificate of the API is checked, when it is tried again after an error, and how long other nodes may
-// take to sign.
-const (
-	apiCertificateEvery   = time.Minute
-	apiCertificateAgain   = 5 * time.Second
-	apiCertificateTimeout = 5 * time.Second
-)
-
-// keepAPICertificate renews the certificate of the API until ctx ends. It reloads the configuration if that waits for
-// the first certificate.
-func (own *ownLog) keepAPICertificate(ctx context.Context) error {
-	n := own.node
-	said := ""
-	for {
-		var trusts <-chan struct{} // closed when the trusted CAs may have changed
-		if own.net != nil {
-			trusts = own.net.Credentials.Changed()
-		}
-		wait := apiCertificateAgain
-		if due := n.current.Load().file.AwaitsCertificate; due || n.current.config().API.AutoTLS {
-			within, cancel := context.WithTimeout(ctx, apiCertificateTimeout)
-			err := n.apiCertificate.RenewIfDue(within)
-			cancel()
-			text := ""
-			if err != nil && ctx.Err() == nil {
-				text = err.Error()
-			}
-			if text != "" && text != said {
-				n.log.Warn("the API could not get a new certificate; the node tries again", "err", err)
-			}
-			said = text
-			switch _, none := n.apiCertificate.Get(); {
-			case none != nil:
-			case due:
-				n.file.Ask(ctx, "the API has got its certificate")
-			default:
-				wait = apiCertificateEvery
-			}
-		}
-		if clock.Pause(ctx, wait, trusts) != nil {
-			return nil
-		}
-	}
-}
 
 // serveRegister registers the host of an agent, under the agent's name.
 func (own *ownLog) serveRegister(rw http.ResponseWriter, r *http.Request) {

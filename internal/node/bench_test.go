@@ -3,12 +3,18 @@ package node
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net"
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -148,5 +154,28 @@ func BenchmarkLeaderLoss(b *testing.B) {
 			}
 			took.report(b)
 		})
+	}
+}
+
+// BenchmarkBigZone reads a zone file of 100,000 records and prepares the name server to answer from it.
+func BenchmarkBigZone(b *testing.B) {
+	var text strings.Builder
+	text.WriteString("$TTL 300\n@ SOA ns1 hostmaster 1 2 3 4 5\n@ NS ns1\nns1 A 192.0.2.1\n")
+	for i := range 50_000 {
+		fmt.Fprintf(&text, "h%d A 10.0.%d.%d\nh%d MX 10 h%d\n", i, i/256%256, i%256, i, i/2)
+	}
+	dir := b.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "zone"), []byte(text.String()), 0o600); err != nil {
+		b.Fatal(err)
+	}
+	b.ReportAllocs()
+	for b.Loop() {
+		cfg, err := config.Parse(filepath.Join(dir, "rota.yaml"), []byte("dns: {zones: {example.org: {records: {file: zone}}}}\nservices: {}\n"), config.Options{})
+		if err != nil {
+			b.Fatal(err)
+		}
+		if _, err := nameserver.New(nameserver.Options{Zones: nameserverZones(cfg.DNS), State: func() *state.State { return nil }, Log: slog.New(slog.DiscardHandler)}); err != nil {
+			b.Fatal(err)
+		}
 	}
 }

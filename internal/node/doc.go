@@ -3,18 +3,20 @@
 //
 // # Files
 //
-//   - Start, stop, and the tasks of the leader: node.go, parts.go, leader.go, temporaryfiles.go
-//   - Where events come from, and which state counts: mode.go, ownlog.go, stalls.go, states.go
+//   - Start and stop, which state counts, and the lists of a node's parts: node.go, parts.go
+//   - Where events come from: mode.go, raftlog.go
+//   - What the leader runs, and when it hands over to a node that can write more: leader*.go
+//   - Election by a Lease in Kubernetes: lease*.go
+//   - Deciding alone, commands with --here, and two nodes that update another DNS: withoutleader*.go
+//   - The configuration in use, which package configfile keeps: config_reload.go
+//   - Restarts, backups, and damaged or temporary files: restart.go, backup.go, datadirectory.go
+//   - This node's probes and its uplink; who votes, and how votes reach the leader: probing.go, votes_*.go
+//   - The publishers, and the trials of whether this node could write a failover: publishers*.go
+//   - rota's own name server, and the keys of signed zones: nameserver*.go, dnssec.go
+//   - The freeze of a single node: freeze.go
+//   - Whether the next failover would work: nextfailover*.go
+//   - Whether this process should get queries, for /readyz and systemd: readyz.go
+//   - The API, its certificate, and simulations on a running node: api*.go, whatif_replay.go
+//   - What people see: status.go, metrics.go, answerlog.go, incidents.go, notify.go
 //   - What waits while thousands of answers change: surge.go
-//   - Restarts and backups: restart.go, storedzones.go, backup.go, damagedfiles.go
-//   - The configuration in use, which package configfile keeps: currentconfig.go, reload.go
-//   - Keys of signed zones: dnssec.go, parentds.go
-//   - Votes: probing.go, reports.go, contact.go, vantages.go, startgrace.go
-//   - Answers: publishers.go, pair.go, betterleader.go, nameserver.go, updates.go, transfers.go, serials.go, freeze.go, local*.go
-//   - Whether this node could write a failover: trials.go, trialtroubles.go
-//   - Whether the next failover would work: failoverfacts.go, failoverinputs.go, failoverreport.go, machines.go,
-//     oldttls.go, uplinkanswers.go
-//   - What name servers really answer: traffic.go
-//   - What people see: api.go, whatif.go, acme.go, status.go, readiness.go, metrics.go, answerlog.go, incidents.go, replay.go, notify*.go
-//   - Election by a Lease: lease*.go, standbyrequests.go
 package node

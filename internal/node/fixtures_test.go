@@ -14,16 +14,21 @@ import (
 	"net/netip"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/link"
+	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/node/configfile"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
@@ -190,4 +195,132 @@ func checkOwnFiles(files link.Files) error {
 	_, err := link.LoadCredentials(link.CredentialOptions{Files: files})
 	_, caErr := link.LoadCA(files)
 	return errors.Join(err, caErr)
+}
+
+func parsed(t *testing.T, format string, args ...any) *config.Config {
+	t.Helper()
+	c, err := config.Parse("rota.yaml", fmt.Appendf(nil, format, args...), build.WithKinds(config.Options{}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// newServingNode makes a node with a name server and a service of this many endpoints. It does not run yet.
+func newServingNode(t *testing.T, count int) *Node {
+	t.Helper()
+	n, err := New(serviceOf(t, t.TempDir(), count), slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { n.own.Load().raft.Close() })
+	return n
+}
+
+func serviceOf(t *testing.T, dir string, count int) *config.Config {
+	t.Helper()
+	text := fmt.Sprintf(`node: {name: a, data_dir: %q}
+api: {listen: ""}
+dns: {listen: "127.0.0.1:0", zones: {example.test: {ns: [ns.example.net]}}}
+services: {www.example.test: {endpoints: [`, dir)
+	for i := range count {
+		text += fmt.Sprintf("192.0.2.%d,", i+1)
+	}
+	c, err := config.Parse("rota.yaml", []byte(text+"]}}\n"), build.WithKinds(config.Options{}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// endpointsOf counts the endpoints in the state.
+func endpointsOf(n *Node) int {
+	count := 0
+	for _, s := range n.State().ServiceList().Services() {
+		count += len(s.Endpoints)
+	}
+	return count
+}
+
+// keepFile runs the keeper of the file until the test ends, for a node whose other parts do not run.
+func keepFile(t *testing.T, n *Node) {
+	var keeper sync.WaitGroup
+	keeper.Go(func() {
+		if err := n.file.Run(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+	t.Cleanup(keeper.Wait)
+}
+
+// awaitLeadership waits until the node leads and its configuration is in force.
+func awaitLeadership(t *testing.T, n *Node) {
+	t.Helper()
+	keepFile(t, n)
+	ctx, cancel := context.WithCancel(t.Context())
+	done := make(chan error, 1)
+	go func() { done <- n.own.Load().lead(ctx) }()
+	testhelp.Until(t, "the configuration is in force", func() bool { return n.current.Load().file.Standing == configfile.InForce })
+	cancel()
+	if err := <-done; err != nil {
+		t.Fatal(err)
+	}
+}
+
+// twoAgents is the part of a configuration that accepts the agents berlin and rome.
+const twoAgents = "vantage: {agents: {accept: [berlin, {name: rome, site: south}]}}\n"
+
+// settleTime is long enough for all events that follow from a start or an edit. Only tests in virtual time wait for it.
+const settleTime = 20 * time.Second
+
+// beginThree begins a cluster of three nodes with twoAgents and oneService.
+func beginThree(c *nodetest.Cluster) {
+	c.T.Helper()
+	c.Begin(3, func(int) string { return twoAgents + oneService })
+}
+
+// transferTo makes a follower the leader.
+func transferTo(c *nodetest.Cluster, m *nodetest.Node) {
+	c.T.Helper()
+	if _, err := inside(c.AwaitLeader()).own.Load().members.Change(c.T.Context(), api.ClusterChange{Op: api.OpTransfer, Node: m.Name}); err != nil {
+		c.T.Fatal(err)
+	}
+	c.Await(m.Name+" leads", func() bool { return c.AwaitLeader() == m })
+}
+
+// withEndpoints is the configuration of beginThree with another number of endpoints.
+func withEndpoints(count int) string {
+	var list []string
+	for i := range count {
+		list = append(list, fmt.Sprintf("192.0.2.%d", i+1))
+	}
+	return twoAgents + fmt.Sprintf("services: {www.example.test: {endpoints: [%s]}}\n", strings.Join(list, ", "))
+}
+
+func writeAndReload(m *nodetest.Node, text string) {
+	m.Cluster.T.Helper()
+	m.SetText(text)
+	if err := inside(m).reload(m.Cluster.T.Context(), "a test"); err != nil {
+		m.Cluster.T.Fatal(err)
+	}
+}
+
+// expectEndpoints checks what is in force on all nodes, after each had the time to put its own file in force.
+func expectEndpoints(c *nodetest.Cluster, want int) {
+	c.T.Helper()
+	time.Sleep(settleTime)
+	for _, m := range c.Nodes {
+		if got := endpointsOf(inside(m)); got != want {
+			c.T.Fatalf("%s has %d endpoints, want %d", m.Name, got, want)
+		}
+	}
+}
+
+// allTrouble returns the trouble in the node's status.
+func allTrouble(m *nodetest.Node) string {
+	return strings.Join(inside(m).clusterStatus().Trouble, "\n")
+}
+
+func freeAddress(t *testing.T) netip.AddrPort {
+	return netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), uint16(peers.FreePort(t)))
 }

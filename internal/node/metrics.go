@@ -227,6 +227,13 @@ func nameserverMetrics(m api.MetricWriter, s nameserver.Stats) {
 		count, s.Took.Seconds(), buckets)
 }
 
+func transferMetrics(m api.MetricWriter, t *nameserver.Transfers) {
+	whole, incremental := t.Sent()
+	for kind, n := range map[string]uint64{"whole": whole, "incremental": incremental} {
+		m.Counter("rota_dns_transfers_total", "Zone transfers to secondaries.", n, "type", kind)
+	}
+}
+
 func (n *Node) proofMetrics(m api.MetricWriter) {
 	dnsWatchMetrics(m, n.dnsWatch.Status(), n.dnsWatch.Disagreements())
 }

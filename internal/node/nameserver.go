@@ -16,8 +16,10 @@ import (
 	"github.com/rota-dns/rota/internal/node/configfile"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/zonekeys"
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/clients"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/sockets"
 )
 
@@ -194,4 +196,45 @@ func (a *answerer) refreshAnswers(ctx context.Context) error {
 // hasAllServices reports whether the state has all configured services, and those of the Kubernetes clusters.
 func (a *answerer) hasAllServices(st *state.State) bool {
 	return a.current.config().IsIn(st) && a.unread(st) == ""
+}
+
+func transferRules(d *config.DNS) map[rota.Name]nameserver.TransferRule {
+	out := map[rota.Name]nameserver.TransferRule{}
+	for _, z := range d.Zones {
+		if t := z.Transfer; t != nil {
+			out[z.Name] = nameserver.TransferRule{Key: t.Key, Clients: t.Clients(), Notify: t.Notify}
+		}
+	}
+	return out
+}
+
+const (
+	compareSerialsEvery = 2 * time.Second
+	raiseSerialEvery    = time.Hour // at most: a secondary that signs the zone itself, or has a second primary, is ahead again and again
+)
+
+// raiseSerials gives a zone a serial above that of a secondary which stays ahead, as after a return to an older state. It runs until ctx ends.
+func raiseSerials(ctx context.Context, committed func() *state.State, secondaries func() []nameserver.SecondaryStatus,
+	order func(context.Context, state.Event) (state.Event, error),
+) error {
+	type secondary struct {
+		zone    rota.Name
+		address string
+	}
+	raised := map[secondary]time.Time{}
+	for clock.Pause(ctx, clock.Aligned(compareSerialsEvery), nil) == nil {
+		for _, s := range secondaries() {
+			seen := state.ZoneSerial{Zone: s.Zone, Serial: s.Serial}
+			if !s.Ahead || !committed().CanPassSerial(seen) {
+				continue
+			}
+			if id := (secondary{s.Zone, s.Addr.String()}); time.Since(raised[id]) > raiseSerialEvery {
+				if _, err := order(ctx, state.Event{Kind: state.EventSerial, Reason: "secondary " + id.address + " has it", Serial: &seen}); err != nil {
+					break // the secondary is reported as stuck until a later try succeeds
+				}
+				raised[id] = time.Now()
+			}
+		}
+	}
+	return nil
 }

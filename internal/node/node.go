@@ -24,16 +24,13 @@ import (
 	"github.com/rota-dns/rota/internal/node/recorder"
 	"github.com/rota-dns/rota/internal/node/selfcheck"
 	"github.com/rota-dns/rota/internal/node/zonekeys"
-	"github.com/rota-dns/rota/internal/notify"
 	"github.com/rota-dns/rota/internal/page"
 	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/clients"
 	"github.com/rota-dns/rota/internal/rota/state"
-	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/sandbox"
-	"github.com/rota-dns/rota/internal/witness"
 )
 
 // ReloadEvery is how often the files of the configuration are checked for changes.
@@ -218,65 +215,6 @@ func (n *Node) openStates(cfg *config.Config, replica *state.Node) {
 	n.freeze.readFile()
 }
 
-// makeParts gives each part what it needs.
-func (n *Node) makeParts(keys *zonekeys.Store, isReplica bool) {
-	log, events, current, changed := n.log, n.mode, &n.current, &n.decisionsChanged
-	n.prober = build.NewProber(probe.Options{
-		Vantage: n.name, Network: n.environment.Network, Jitter: n.environment.Jitter,
-		Log: log.With("component", "probe"), SeenFile: filepath.Join(n.dir, probe.SeenFile),
-		Alternatives: func(id rota.TargetID) []rota.TargetID { return events.State().Catalog().Alternatives(id) },
-	}, n.current.config)
-	n.selfCheck = &selfcheck.Check{
-		Clocks: n.clock.FollowWallClock, Log: log.With("component", "vantage"), Targets: func() []rota.Target { return n.State().Targets() }, Prober: n.prober,
-	}
-	n.probing = &probing{
-		log: log, name: n.name, events: events, current: current, network: n.environment.Network, prober: n.prober, selfCheck: n.selfCheck, local: n.local, decisionsChanged: changed,
-		contact: n.mode.contact, votesUsed: func() bool { return n.own.Load() != nil || n.local.current.Load().decidesAlone() },
-	}
-	busy := &surge{state: events.State, records: events.Records}
-	n.answerer = &answerer{
-		log: log, events: events, dns: n.dns, current: current, zones: n.zones,
-		decisionsChanged: changed, local: n.local, unread: n.unreadCluster, surge: busy,
-	}
-	if !isReplica { // a replica has a copy of the stored state, and its file counts only when it leads
-		n.answerer.journal, n.answerer.waitForFile = filepath.Join(n.dir, answersFile), newServiceWait
-	}
-	n.localSync = &localSync{log: log, states: &n.states, leader: n.mode.leader}
-	n.localSync.editWaitsSince = func() time.Time { return current.Load().file.EditWaitsSince }
-	n.keys = &zonekeys.Keeper{Store: keys, Source: events, Peers: n.keyPeers, Answers: refreshed(n.dns, n.states.answered)}
-	n.dnsWatch = dnswatch.New(dnswatch.Options{
-		Log: log, DNS: n.dns, Leads: n.Leads, InSurge: busy.isActive,
-		Events: events, Committed: n.states.committed, Decided: n.states.decided, LocalChanged: n.local.changed.Wait,
-		Current: func() dnswatch.Current { return current.Load().forDNSWatch() },
-		Witness: witness.Options{
-			Exchange: n.environment.Exchange, Log: log.With("component", "witness"), Jitter: n.environment.Jitter,
-		},
-	})
-	n.nameServersFile = dnswatch.OpenNameServersFile(log, n.dir, n.dnsWatch.Witness)
-	n.oldTTLs = &oldTTLs{events: events}
-	n.history = recorder.New(recorder.Options{
-		Log: log, Name: n.name, Dir: n.dir, Events: events, Leads: n.Leads, DecisionsChanged: changed, GiveWay: busy.giveWay,
-		Committed: n.states.committed, Decided: n.states.decided, Frozen: n.states.answeredIfFrozen, AloneSince: n.local.aloneSince,
-		Reports: n.knownReports, Publishers: n.publisherStatus, RouteLimits: n.routeLimits, OldTTLs: n.oldTTLs.current,
-	})
-	n.incidents = &incidentKeeper{
-		log: log, path: filepath.Join(n.dir, incidentsFile), states: &n.states, leads: n.Leads, leader: n.mode.leader,
-		surge: busy, view: func() *status.View { return n.api.Reader.View() },
-	}
-	n.machines = &machines{current: current, list: n.environment.Addresses, lookup: n.environment.Lookup}
-	n.failover = &failoverKeeper{
-		name: n.name, states: &n.states, facts: n.failoverFacts, leads: n.Leads, leader: n.mode.leader, surge: busy,
-		started: n.clock.Now(), evidenceChanges: n.prober.EvidenceChanges,
-	}
-	n.notifier = &notifications{
-		log: log, name: n.name, file: openToldFile(log, n.dir, current), mode: n.mode, states: &n.states, current: current, leadingTerm: &n.leadingTerm, shared: isReplica,
-		status: func() *status.View { return n.api.Reader.View() }, cluster: n.clusterStatus, local: n.local,
-		line: n.newOwnLine(events.Now),
-	}
-	n.notifier.Notifier = notify.New(n.notifier.view, log.With("component", "notify"))
-	n.acme = newACMECertificate(n)
-}
-
 // Run runs the node until ctx ends. The parts stop in reverse order: first the publishers, then the probes, and last
 // the name server.
 func (n *Node) Run(ctx context.Context) error {
@@ -314,3 +252,50 @@ func (n *Node) Settled(name rota.Name) bool { return n.State().WarmedUp(name) }
 func (n *Node) Socket() string {
 	return filepath.Join(n.current.config().Node.DataDir, api.SocketName)
 }
+
+// states says which state counts for what. All three are the same, unless the node decides alone or is frozen by its file.
+type states struct {
+	events eventLog
+	local  *localDecider
+	freeze *freezer
+}
+
+// committed is what a leader has decided. Only this is published, transferred or stored, so that a serial names one zone. On a replica that
+// loses the Lease, it returns to the last state that it could store.
+func (s *states) committed() *state.State { return s.events.State() }
+
+// decided adds what this node has decided alone. People see this state. It has all events that committed had before the call.
+func (s *states) decided() *state.State {
+	committed, c := s.committed(), s.local.current.Load()
+	if c != nil && c.state.Committed() != committed || s.local.resuming.Load() {
+		s.local.decide(nil)
+		committed, c = s.committed(), s.local.current.Load()
+	}
+	if c == nil {
+		return committed
+	}
+	return c.state
+}
+
+// answered is what the name server answers from: decided, as it was when the node was frozen. A freeze from before there were services does not count,
+// because resolvers would learn that names do not exist.
+func (s *states) answered() *state.State {
+	if f := s.freeze.frozen.Load(); f != nil && f.answers.ServiceList().Len() > 0 {
+		return f.answers
+	}
+	return s.decided()
+}
+
+// answeredIfFrozen is answered while this node is frozen, and otherwise nil.
+func (s *states) answeredIfFrozen() *state.State {
+	if s.freeze.frozen.Load() == nil {
+		return nil
+	}
+	return s.answered()
+}
+
+// decidedSource is an api.Source of the decided state. Its users wait only for events.
+type decidedSource struct{ *states }
+
+func (s decidedSource) State() *state.State      { return s.decided() }
+func (s decidedSource) Changed() <-chan struct{} { return s.events.Changed() }

@@ -2,11 +2,26 @@ package node
 
 import (
 	"context"
+	"net/netip"
+	"path/filepath"
+	"time"
 
+	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node/apiservices"
+	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/node/dnswatch"
+	"github.com/rota-dns/rota/internal/node/foundservices"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/node/recorder"
+	"github.com/rota-dns/rota/internal/node/selfcheck"
+	"github.com/rota-dns/rota/internal/node/zonekeys"
+	"github.com/rota-dns/rota/internal/notify"
+	"github.com/rota-dns/rota/internal/probe"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/statsd"
+	"github.com/rota-dns/rota/internal/witness"
 )
 
 // A part is added in one of these two lists, with its task, its troubles and its metrics. Parts start in this order, and stop in reverse.
@@ -105,4 +120,106 @@ func (own *ownLog) parts() (parts lifecycle.Parts) {
 		})
 	}
 	return parts
+}
+
+// makeParts gives each part what it needs.
+func (n *Node) makeParts(keys *zonekeys.Store, isReplica bool) {
+	log, events, current, changed := n.log, n.mode, &n.current, &n.decisionsChanged
+	n.prober = build.NewProber(probe.Options{
+		Vantage: n.name, Network: n.environment.Network, Jitter: n.environment.Jitter,
+		Log: log.With("component", "probe"), SeenFile: filepath.Join(n.dir, probe.SeenFile),
+		Alternatives: func(id rota.TargetID) []rota.TargetID { return events.State().Catalog().Alternatives(id) },
+	}, n.current.config)
+	n.selfCheck = &selfcheck.Check{
+		Clocks: n.clock.FollowWallClock, Log: log.With("component", "vantage"), Targets: func() []rota.Target { return n.State().Targets() }, Prober: n.prober,
+	}
+	n.probing = &probing{
+		log: log, name: n.name, events: events, current: current, network: n.environment.Network, prober: n.prober, selfCheck: n.selfCheck, local: n.local, decisionsChanged: changed,
+		contact: n.mode.contact, votesUsed: func() bool { return n.own.Load() != nil || n.local.current.Load().decidesAlone() },
+	}
+	busy := &surge{state: events.State, records: events.Records}
+	n.answerer = &answerer{
+		log: log, events: events, dns: n.dns, current: current, zones: n.zones,
+		decisionsChanged: changed, local: n.local, unread: n.unreadCluster, surge: busy,
+	}
+	if !isReplica { // a replica has a copy of the stored state, and its file counts only when it leads
+		n.answerer.journal, n.answerer.waitForFile = filepath.Join(n.dir, answersFile), newServiceWait
+	}
+	n.localSync = &localSync{log: log, states: &n.states, leader: n.mode.leader}
+	n.localSync.editWaitsSince = func() time.Time { return current.Load().file.EditWaitsSince }
+	n.keys = &zonekeys.Keeper{Store: keys, Source: events, Peers: n.keyPeers, Answers: refreshed(n.dns, n.states.answered)}
+	n.dnsWatch = dnswatch.New(dnswatch.Options{
+		Log: log, DNS: n.dns, Leads: n.Leads, InSurge: busy.isActive,
+		Events: events, Committed: n.states.committed, Decided: n.states.decided, LocalChanged: n.local.changed.Wait,
+		Current: func() dnswatch.Current { return current.Load().forDNSWatch() },
+		Witness: witness.Options{
+			Exchange: n.environment.Exchange, Log: log.With("component", "witness"), Jitter: n.environment.Jitter,
+		},
+	})
+	n.nameServersFile = dnswatch.OpenNameServersFile(log, n.dir, n.dnsWatch.Witness)
+	n.oldTTLs = &oldTTLs{events: events}
+	n.history = recorder.New(recorder.Options{
+		Log: log, Name: n.name, Dir: n.dir, Events: events, Leads: n.Leads, DecisionsChanged: changed, GiveWay: busy.giveWay,
+		Committed: n.states.committed, Decided: n.states.decided, Frozen: n.states.answeredIfFrozen, AloneSince: n.local.aloneSince,
+		Reports: n.knownReports, Publishers: n.publisherStatus, RouteLimits: n.routeLimits, OldTTLs: n.oldTTLs.current,
+	})
+	n.incidents = &incidentKeeper{
+		log: log, path: filepath.Join(n.dir, incidentsFile), states: &n.states, leads: n.Leads, leader: n.mode.leader,
+		surge: busy, view: func() *status.View { return n.api.Reader.View() },
+	}
+	n.machines = &machines{current: current, list: n.environment.Addresses, lookup: n.environment.Lookup}
+	n.failover = &failoverKeeper{
+		name: n.name, states: &n.states, facts: n.failoverFacts, leads: n.Leads, leader: n.mode.leader, surge: busy,
+		started: n.clock.Now(), evidenceChanges: n.prober.EvidenceChanges,
+	}
+	n.notifier = &notifications{
+		log: log, name: n.name, file: openToldFile(log, n.dir, current), mode: n.mode, states: &n.states, current: current, leadingTerm: &n.leadingTerm, shared: isReplica,
+		status: func() *status.View { return n.api.Reader.View() }, cluster: n.clusterStatus, local: n.local,
+		line: n.newOwnLine(events.Now),
+	}
+	n.notifier.Notifier = notify.New(n.notifier.view, log.With("component", "notify"))
+	n.acme = newACMECertificate(n)
+}
+
+// makeParts gives each part what it needs.
+func (own *ownLog) makeParts() {
+	n := own.node
+	log, raft, current, changed, clustered := n.log, own.raft, &n.current, &n.decisionsChanged, own.net != nil
+	own.discovery = foundservices.New(foundservices.Options{
+		Log: log, Name: n.name, Dir: n.damaged, Raft: raft, Clustered: clustered, Leads: n.Leads, DecisionsChanged: changed,
+		IsFirstStart: raft.State().Index() == 0 || own.storage.inherited().incomplete,
+		Current:      func() foundservices.Current { return current.Load().forSources() },
+		WhileInForce: whileInForceAs(current, (*activeConfig).forSources),
+		Lookup:       n.environment.Lookup,
+		Abstains:     func() bool { return n.selfCheck.Abstention().Cause != "" },
+	})
+	own.vantages = &vantageList{name: n.name, raft: raft, members: own.members, current: current, decisionsChanged: changed}
+	own.reporting = &reporting{
+		log: log, name: n.name, raft: raft, net: own.net, members: own.members, probing: n.probing,
+		leadingTerm: &n.leadingTerm, decisionsChanged: changed, sites: &own.vantages.sites, inbox: cluster.NewInbox(raft, nil), selfReports: cluster.NewSelfReports(raft),
+	}
+	own.reporting.grace = &startGrace{
+		log: log, path: filepath.Join(n.dir, startGraceFile), votes: n.prober.Report, state: raft.State,
+		age:       func() time.Duration { return n.clock.Now().Sub(n.local.started) },
+		addresses: func() []netip.Addr { return n.machines.ownAddresses() }, // n.machines may not exist yet
+	}
+	own.reporting.grace.read()
+	own.pairing = &pairing{raft: raft, net: own.net, current: current, local: n.local, report: n.probing.ownReport, decisionsChanged: changed}
+	own.pairing.started = time.Now()
+	own.pairing.contact = func() rota.Contact { return n.mode.contact() }
+	own.publishing = &publishing{
+		log: log, raft: raft, current: current, members: own.members, clustered: clustered, storage: own.storage, freeze: n.freeze, clock: n.clock,
+		selfCheck: n.selfCheck, leads: n.Leads, decisionsChanged: changed, previousNames: previousNodeNames(raft), pairing: own.pairing,
+	}
+	own.requests = apiservices.New(apiservices.Options{
+		Raft: raft, Network: own.net, Timeout: orderTimeout, Frozen: n.freeze.current, Order: own.order,
+		Config: current.config, WhileInForce: whileInForceAs(current, func(now *activeConfig) *config.Config { return now.cfg }),
+		AwaitStored: own.storage.awaitStored, CheckRoom: own.storage.checkRoom, Held: own.storage.Held,
+	})
+	own.updates = &updates{raft: raft, net: own.net, storage: own.storage, dns: n.dns, order: own.order}
+	own.trials = &trials{
+		log: log, name: n.name, raft: raft, members: own.members, current: current, clustered: clustered, leads: n.Leads,
+		named: own.publishing.namedBy,
+	}
+	own.handover = &handover{raft: raft, net: own.net, current: current, trials: own.trials, frozen: own.publishing.whyFrozen}
 }

@@ -1,0 +1,337 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/rota-dns/rota/internal/api/auth"
+	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/config/source"
+	"github.com/rota-dns/rota/internal/node/apiservices"
+	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/node/configfile"
+	"github.com/rota-dns/rota/internal/node/damaged"
+	"github.com/rota-dns/rota/internal/node/dnswatch"
+	"github.com/rota-dns/rota/internal/node/foundservices"
+	"github.com/rota-dns/rota/internal/node/zonekeys"
+	"github.com/rota-dns/rota/internal/notify"
+	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+)
+
+// activeConfig is the configuration in use, with what the node has made from it.
+type activeConfig struct {
+	cfg        *config.Config
+	file       configfile.Current // where cfg and the newest file stand
+	publishers []*publish.Publisher
+	kubernetes *build.Kubernetes // nil: none
+	receivers  []notify.Receiver // who is told what is wrong
+	since      time.Time         // when the node began to use cfg
+	replaced   chan struct{}     // closed when the tasks of this configuration have to end
+}
+
+// forSources returns what package foundservices needs of the configuration.
+func (c *activeConfig) forSources() foundservices.Current {
+	return foundservices.Current{Config: c.cfg, File: c.file, Kubernetes: c.kubernetes, Publishers: c.publishers}
+}
+
+// forDNSWatch returns what package dnswatch needs of the configuration.
+func (c *activeConfig) forDNSWatch() dnswatch.Current {
+	return dnswatch.Current{Config: c.cfg, Publishers: c.publishers, Replaced: c.replaced}
+}
+
+// currentConfig has the configuration in use. Any goroutine may read it. While the node runs, only the goroutine of
+// configfile.Keeper replaces it.
+type currentConfig struct{ atomic.Pointer[activeConfig] }
+
+func (c *currentConfig) config() *config.Config { return c.Load().cfg }
+
+// replace puts another configuration in force, and ends the tasks of the last one.
+func (c *currentConfig) replace(next activeConfig) {
+	next.replaced = make(chan struct{})
+	if old := c.Swap(&next); old != nil {
+		close(old.replaced)
+	}
+}
+
+// troubles says why the newest file is not in force.
+func (c *currentConfig) troubles() []rota.Trouble { return c.Load().file.Troubles() }
+
+// whileInForce calls start with the configuration in force, and after each reload with the new one, when everything that it started before
+// has ended.
+func (c *currentConfig) whileInForce(ctx context.Context, start func(context.Context, *errgroup.Group, *activeConfig)) error {
+	for {
+		now := c.Load()
+		g, gctx := errgroup.WithContext(ctx)
+		g.Go(func() error {
+			select {
+			case <-gctx.Done():
+				return nil
+			case <-now.replaced:
+				return configfile.ErrReplaced
+			}
+		})
+		start(gctx, g, now)
+		err := g.Wait()
+		if ctx.Err() != nil {
+			return nil
+		}
+		if !errors.Is(err, configfile.ErrReplaced) {
+			return err
+		}
+	}
+}
+
+// whileInForceAs returns whileInForce for a part in another package, which gets its own view of the configuration.
+func whileInForceAs[View any](
+	c *currentConfig, view func(*activeConfig) View,
+) func(context.Context, func(context.Context, *errgroup.Group, View)) error {
+	return func(ctx context.Context, start func(context.Context, *errgroup.Group, View)) error {
+		return c.whileInForce(ctx, func(ctx context.Context, g *errgroup.Group, now *activeConfig) {
+			start(ctx, g, view(now))
+		})
+	}
+}
+
+// use makes the publishers and receivers of a configuration, and gives it to all parts.
+func (n *Node) use(file configfile.Current, b *build.Built) {
+	next := activeConfig{
+		cfg:       b.Config,
+		file:      file,
+		receivers: build.ReceiversOf(b.Config, n.environment.Sender),
+		since:     time.Now(),
+	}
+	if own := n.own.Load(); own != nil {
+		next = own.withPublishers(next, b)
+	}
+	n.current.replace(next)
+}
+
+// openFile makes the keeper of the file with which the node has started.
+func (n *Node) openFile(cfg *config.Config, keys *zonekeys.Store) {
+	n.zones = configfile.Zones{Clustered: cfg.Cluster.Election == config.Raft, WithKeys: keys.Zones}
+	var marksIn *damaged.Files
+	if n.zones.Clustered {
+		n.zones.NodeID = n.mode.Status().NodeID
+		marksIn = n.damaged
+	}
+	n.file = configfile.New(configfile.Options{
+		Node: fileUser{n}, Config: cfg, Zones: n.zones, MarksIn: marksIn, Now: n.mode.Now, Log: n.log,
+	})
+}
+
+// reload reads the configuration file again. The error says why the file is not in force, or which part of it needs a
+// restart.
+func (n *Node) reload(ctx context.Context, why string) error { return n.file.Reload(ctx, why) }
+
+// watchConfig asks for a reading on SIGHUP, and when the content of the configuration changes.
+func (n *Node) watchConfig(ctx context.Context) error {
+	g, ctx := errgroup.WithContext(ctx)
+	if n.Load != nil {
+		sources := func() (source.Files, bool) { return n.current.Load().file.Sources() }
+		g.Go(func() error {
+			return source.Watch(ctx, ReloadEvery, source.Disk{}, sources, func() { n.file.Ask(ctx, "the file changed") })
+		})
+	}
+	g.Go(func() error {
+		for {
+			select {
+			case <-ctx.Done():
+				return nil
+			case <-n.Hangups:
+				n.reopenLog()
+				n.file.Ask(ctx, "SIGHUP")
+			}
+		}
+	})
+	return g.Wait()
+}
+
+func (n *Node) reopenLog() {
+	if n.ReopenLog == nil {
+		return
+	}
+	if err := n.ReopenLog(); err != nil {
+		n.log.Error("the log file cannot be reopened; the old one stays in use", "err", err)
+	}
+}
+
+// fileDifferences says how the file of this node differs from the configuration in force in its cluster.
+func (n *Node) fileDifferences() []rota.Trouble {
+	return n.current.Load().file.Differences(n.State(), n.zones)
+}
+
+// fileUser is a node as configfile.Keeper sees it. configfile.Node describes the methods.
+type fileUser struct{ *Node }
+
+var errNoFile = errors.New("this configuration has no file to read again")
+
+func (n fileUser) Read() configfile.Reading {
+	if n.Load == nil {
+		return configfile.Reading{Err: errNoFile}
+	}
+	next, err := n.Load()
+	if err != nil {
+		return configfile.Reading{Err: err}
+	}
+	built, err := build.After(n.State(), next, n.environment.Backend)
+	return configfile.Reading{Config: next, Built: built, Err: err, LacksRight: build.NeedsRestart(n.Limits, next)}
+}
+
+func (n fileUser) Facts(cfg *config.Config) configfile.Facts {
+	own := n.own.Load()
+	if own == nil {
+		return configfile.Facts{State: n.State(), Standby: true}
+	}
+	st := own.raft.State()
+	return configfile.Facts{
+		State:     st,
+		Alone:     own.members.IsAlone(),
+		Vantages:  own.vantages.of(st, cfg),
+		NextOrder: n.localSync.nextOrder,
+	}
+}
+
+func (n fileUser) Changes() (state, leader <-chan struct{}) {
+	return n.mode.Changed(), n.mode.LeaderChanged()
+}
+
+func (n fileUser) Append(ctx context.Context, e state.Event) error {
+	own := n.own.Load()
+	if own == nil {
+		return cluster.ErrNotLeader
+	}
+	ctx, end := own.storage.whileHeld(ctx)
+	defer end()
+	_, err := own.raft.Append(ctx, e)
+	return err
+}
+
+func (n fileUser) Contradiction(st *state.State, inUse, next *config.Config, applies bool) error {
+	err := errors.Join(checkAgentNames(st, next), n.mode.checkEdit(next))
+	if err != nil || !applies {
+		return err
+	}
+	return apiservices.CheckAdded(st, inUse, next)
+}
+
+// checkAgentNames returns an error if an agent has the name of a node: each vantage needs its own name.
+func checkAgentNames(st *state.State, next *config.Config) error {
+	var errs []error
+	for _, x := range st.Members().Nodes() {
+		if slices.ContainsFunc(next.Agents, func(a config.Agent) bool { return a.Name == x.Name }) {
+			errs = append(errs, fmt.Errorf("vantage.agents.accept: agent %q has the same name as a node of the cluster: rename one of them", x.Name))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (n fileUser) Stage(inUse, next *config.Config) {
+	n.keys.Configure(next.DNS) // before the event that names them
+	if n.dns == nil {
+		return
+	}
+	// A name server that answers from its file needs the records of both configurations, so that a name that moves
+	// between static records and services always exists.
+	zones := nameserverZones(next.DNS)
+	if len(n.State().Revision().Zones().Of(n.zones.NodeID)) == 0 {
+		zones = mergeZones(nameserverZones(inUse.DNS), zones)
+	}
+	n.dns.SetZones(zones)
+	n.geoIP.Use(cmp.Or(next.DNS.GeoIP, inUse.DNS.GeoIP)) // the sites of both configurations may need it
+}
+
+func (n fileUser) Unstage(inUse *config.Config) {
+	if n.dns != nil {
+		reconfigureNameServer(n.dns, n.geoIP, inUse.DNS)
+	}
+}
+
+func (n fileUser) Share(services state.ServiceList) {
+	if n.Process.Share != nil {
+		n.Process.Share(services)
+	}
+}
+
+func (n fileUser) Show(file configfile.Current, built *build.Built) {
+	was := n.current.Load()
+	now := *was
+	now.cfg = file.Config
+	now.file = file
+	switch {
+	case built != nil:
+		n.keys.Configure(file.Config.DNS)
+		if n.dns != nil {
+			reconfigureNameServer(n.dns, n.geoIP, file.Config.DNS)
+		}
+		build.WarnOfLimitedPrograms(n.Limits, file.Config, n.log)
+		n.use(file, built)
+	case file.Outdated != was.file.Outdated: // its discover blocks were noted as edited
+		n.current.replace(now)
+	default:
+		n.current.Store(&now)
+	}
+	if file.Standing != was.file.Standing {
+		n.decisionsChanged.Fire()
+	}
+}
+
+// Admit also replaces the certificates of both listeners. If a certificate cannot be used, the old one stays in use.
+func (n fileUser) Admit(inUse, next *config.Config) (configfile.Access, error) {
+	setUpdateAccess(n.dns, next.DNS)
+	access := configfile.Access{API: next.API, Healthagent: next.Healthagent}
+	var unusable error
+	if !reflect.DeepEqual(inUse.API, next.API) {
+		unusable = n.admitToAPI(inUse.API, next.API)
+		if unusable != nil && !errors.Is(unusable, auth.ErrNoCertificate) {
+			return configfile.Access{}, unusable
+		}
+		if unusable != nil {
+			access.API = configfile.WithTLSOf(next.API, inUse.API)
+			access.AwaitsCertificate = next.API.AutoTLS
+		}
+	}
+	own := n.own.Load()
+	hasHealthagents := own != nil && own.healthd != nil
+	if hasHealthagents && !reflect.DeepEqual(inUse.Healthagent, next.Healthagent) {
+		if err := own.healthd.UseCertificates(healthagentFiles(next.Healthagent)); err != nil {
+			unusable = errors.Join(unusable, err)
+			access.Healthagent = inUse.Healthagent
+		}
+	}
+	if unusable != nil {
+		access.Unusable = fmt.Errorf("%w; the old certificate stays in use", unusable)
+	}
+	return access, nil
+}
+
+// admitToAPI puts in force who may use the API, and its certificate.
+func (n *Node) admitToAPI(inUse, next config.API) error {
+	admit := func(c config.API) error {
+		a, err := n.admissionOf(c)
+		if err != nil {
+			return err
+		}
+		return n.api.Admit(a)
+	}
+	if next.AutoTLS && !inUse.AutoTLS {
+		// A revoked token must be refused even while no node can sign.
+		if err := admit(configfile.WithTLSOf(next, inUse)); err != nil {
+			return err
+		}
+		within, cancel := context.WithTimeout(context.Background(), apiCertificateTimeout)
+		defer cancel()
+		_ = n.apiCertificate.RenewIfDue(within) // without a certificate, admit returns the reason
+	}
+	return admit(next)
+}

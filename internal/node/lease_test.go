@@ -1,0 +1,100 @@
+package node
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rota-dns/rota/internal/kube/kubetest"
+	"github.com/rota-dns/rota/internal/node/nodetest"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
+)
+
+func TestHangingDiskOfAReplicaIsReportedWhileItLasts(t *testing.T) {
+	nodetest.WithReplicas(t, nodetest.OneStandby, func(t *testing.T, c *nodetest.Cluster) {
+		m := c.Nodes[0]
+		m.Room.Store(nodetest.DiskHangs)
+		_, _ = m.DrainMainSite("db", false)
+		c.ConnectAPIServer(kubetest.Refused)
+		time.Sleep(time.Minute)
+		m.SetAPIServer(kubetest.Connected)
+		c.Await("it names the disk", func() bool { return strings.Contains(fmt.Sprint(m.Status().Trouble), errDiskHangs.Error()) })
+		c.ConnectAPIServer(kubetest.Connected)
+		m.Room.Store(0)
+		c.Await("it is healthy", func() bool { return m.Status().Healthy })
+	})
+}
+
+func TestNewHolderWithHangingDisk(t *testing.T) {
+	testhelp.Long(t)
+	for name, then := range map[string]func(c *nodetest.Cluster, m *nodetest.Node){
+		"stops": func(_ *nodetest.Cluster, m *nodetest.Node) { m.End() },
+		"stops during a reload": func(_ *nodetest.Cluster, m *nodetest.Node) {
+			m.Process().HangUp()
+			time.Sleep(time.Second)
+			m.End()
+		},
+		"leaves the Lease to another": func(c *nodetest.Cluster, _ *nodetest.Node) {
+			c.Nodes[0].Start()
+			c.Await("the other leads", func() bool { return c.Leader() == c.Nodes[0] })
+		},
+		"leads when its disk works": func(c *nodetest.Cluster, m *nodetest.Node) {
+			time.Sleep(2 * maxOpenTime)
+			m.Room.Store(0)
+			c.Await("it leads", func() bool { return c.Leader() == m && m.Status().Healthy })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			nodetest.WithReplicas(t, nodetest.OneStandby, func(_ *testing.T, c *nodetest.Cluster) {
+				m := c.Nodes[1]
+				m.Room.Store(nodetest.DiskHangs)
+				c.Nodes[2].End()
+				c.Nodes[0].End()
+				time.Sleep(5 * time.Second)
+				then(c, m)
+				m.Room.Store(0)
+				time.Sleep(time.Minute)
+			})
+		})
+	}
+}
+
+func TestStandbyProbesOnlyWhileRenewalsAreLate(t *testing.T) {
+	testhelp.Long(t)
+	nodetest.WithReplicas(t, nodetest.OneStandby, func(t *testing.T, c *nodetest.Cluster) {
+		m := c.Nodes[2]
+		probes := func(targets float64, seconds int) {
+			t.Helper()
+			for range seconds {
+				m.WantMetric("rota_probe_targets", targets)
+				time.Sleep(time.Second)
+			}
+		}
+		probes(0, 20)
+		for range 5 {
+			m.SetAPIServer(kubetest.Refused)
+			time.Sleep(3500 * time.Millisecond)
+			m.SetAPIServer(kubetest.Connected)
+			probes(4, 5)
+		}
+		time.Sleep(keepProbingFor)
+		probes(0, 20)
+	})
+}
+
+func TestLeaseCarriesTheFactsOfTroubles(t *testing.T) {
+	older := rota.Trouble{Kind: "leader_cannot_write", Node: "ams", Subject: "bind", Cause: "it cannot write"}
+	newer := older
+	newer.Facts = rota.TroubleFacts{Publisher: "bind", Reason: "denied", Command: "rota thaw", Ends: true}
+	for annotation, want := range map[string]rota.Trouble{
+		troublesToAnnounce([]rota.Trouble{newer}):                                    newer,
+		`[{"kind":"leader_cannot_write","subject":"bind","text":"it cannot write"}]`: older,
+	} {
+		if got := announcedTroubles("ams", annotation); !slices.Equal(got, []rota.Trouble{want}) {
+			t.Errorf("%s\ngives %#v", annotation, got)
+		}
+	}
+}

@@ -1,0 +1,272 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/rota-dns/rota/internal/agent"
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/link"
+	nodeagent "github.com/rota-dns/rota/internal/node/agent"
+	"github.com/rota-dns/rota/internal/node/direct"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/node/nodetest"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/util/logging"
+)
+
+// agentJoins joins an agent with a new token of a node, and returns its files.
+func agentJoins(t *testing.T, by *nodetest.Node, name string) link.Files {
+	t.Helper()
+	made, err := inside(by).own.Load().members.Token(t.Context(), api.TokenRequest{Role: "agent", Name: name})
+	if err != nil {
+		t.Fatal(err)
+	}
+	token, err := link.ParseToken(made.Token)
+	if err != nil {
+		t.Fatal(err)
+	}
+	joined, err := link.Join(t.Context(), link.JoinOptions{Token: token, Name: name, Network: by.Cluster.Network()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	files := link.FilesIn(t.TempDir())
+	if err := joined.Save(files); err != nil {
+		t.Fatal(err)
+	}
+	return files
+}
+
+// renews renews a certificate at a node.
+func renews(t *testing.T, files link.Files, by *nodetest.Node) error {
+	t.Helper()
+	d := dialerAs(by.Cluster, t, link.CredentialOptions{Files: files})
+	defer func() { _ = d.Run(lifecycle.Ended) }()
+	keeps, err := link.LoadCredentials(link.CredentialOptions{Files: files, Renew: func(ctx context.Context, csr []byte) (link.Grant, error) {
+		return link.RequestRenewal(ctx, d.Client(), "https://"+inside(by).own.Load().net.Address+membership.RenewPath, csr)
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return keeps.Renew(t.Context())
+}
+
+// After an agent has joined again under its name, its old certificate is refused by every node, for all requests, with
+// every leader and after a restart.
+func TestStolenCertificateOfAgent(t *testing.T) {
+	nodetest.OnLoopbackAndInRealTime(t, func(t *testing.T, cl *nodetest.Cluster) {
+		cl.Begin(2, func(int) string { return "vantage: {agents: {accept: [far, near]}}\n" + oneService })
+		cl.Await("every voter has the key", func() bool { _, err := link.LoadCA(inside(cl.Nodes[1]).own.Load().net.Files); return err == nil })
+		before := issueCertificate(t, cl.Nodes[0], link.Agent, "near", "near") // by a version that does not record joins
+		stolen := agentJoins(t, cl.Nodes[0], "far")
+		works := func(files link.Files, who string) {
+			t.Helper()
+			for _, m := range cl.Nodes {
+				if err := renews(t, files, m); err != nil {
+					t.Errorf("%s cannot renew at %s: %v", who, m.Name, err)
+				}
+				if err := dialPort(t, link.CredentialOptions{Files: files}, link.ProtocolPeer, m); err != nil {
+					t.Errorf("%s is refused by %s: %v", who, m.Name, err)
+				}
+			}
+		}
+		works(before, "who joined before")
+		works(stolen, "the agent")
+
+		var open []*link.Conn
+		for _, m := range cl.Nodes {
+			d := dialerAs(cl, t, link.CredentialOptions{Files: stolen})
+			defer func() { _ = d.Run(lifecycle.Ended) }()
+			c, err := d.Dial(t.Context(), link.ProtocolPeer, inside(m).own.Load().net.Address)
+			if err != nil {
+				t.Fatal(err)
+			}
+			// The body never comes, and the node waits a minute for it.
+			if _, err := c.Write([]byte("POST " + membership.RenewPath + " HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n")); err != nil {
+				t.Fatal(err)
+			}
+			open = append(open, c)
+		}
+		anew := agentJoins(t, cl.Nodes[1], "far")
+		for i, c := range open {
+			if n, err := c.Read(make([]byte, 1)); err == nil {
+				t.Errorf("%s sends %d bytes to who was replaced", cl.Nodes[i].Name, n)
+			}
+		}
+		refused := func() {
+			t.Helper()
+			for _, m := range cl.Nodes {
+				cl.Await(m.Name+" refuses the stolen certificate", func() bool {
+					err := dialPort(t, link.CredentialOptions{Files: stolen}, link.ProtocolPeer, m)
+					no, ok := errors.AsType[*link.Refusal](err)
+					return ok && no.Reason == link.NotAllowed && membership.IsReplaced(no) && strings.Contains(err.Error(), "agent far joined anew on")
+				})
+				if err := renews(t, stolen, m); err == nil {
+					t.Errorf("%s renews the stolen certificate", m.Name)
+				}
+			}
+			works(anew, "the agent that was installed anew")
+			works(before, "another agent")
+		}
+		refused()
+		next := cl.AwaitFollower()
+		if err := inside(cl.AwaitLeader()).own.Load().raft.Transfer(t.Context(), inside(next).mode.Status().NodeID); err != nil {
+			t.Fatal(err)
+		}
+		cl.Await("another leads", func() bool { return cl.AwaitLeader() == next })
+		refused()
+		for _, m := range cl.Nodes {
+			m.End()
+		}
+		for _, m := range cl.Nodes {
+			m.Start()
+		}
+		cl.AwaitLeader()
+		refused()
+		agentJoins(t, cl.Nodes[0], "near")
+		cl.Await("a new join ends a certificate that says none", func() bool {
+			return dialPort(t, link.CredentialOptions{Files: before}, link.ProtocolPeer, cl.Nodes[0]) != nil
+		})
+	})
+}
+
+// A join token for an agent works only for the agent that it names, and the list of tokens shows the name.
+func TestTokenIsForOneAgent(t *testing.T) {
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		a := startFirstNode(c)
+		o := inside(a).own.Load().members
+		if _, err := o.Token(t.Context(), api.TokenRequest{Role: "agent", Name: "stranger"}); !errors.Is(err, api.ErrConflict) {
+			t.Errorf("a token for nobody: %v", err)
+		}
+		made, err := o.Token(t.Context(), api.TokenRequest{Role: "agent", Name: "far", Author: "me"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		list, err := o.Tokens(t.Context())
+		if err != nil || len(list) != 1 || fmt.Sprint(list[0].ID, list[0].Name, list[0].Note) != fmt.Sprint(made.ID, "far", "me") {
+			t.Errorf("%+v, %v", list, err)
+		}
+		token, err := link.ParseToken(made.Token)
+		if err != nil {
+			t.Fatal(err)
+		}
+		refused := &link.JoinError{}
+		if _, err := link.Join(t.Context(), link.JoinOptions{Network: c.Network(), Token: token, Name: "near"}); !errors.As(err, &refused) || refused.Reason != link.JoinNotAdmitted {
+			t.Errorf("another agent: %v", err)
+		}
+		if _, err := link.Join(t.Context(), link.JoinOptions{Network: c.Network(), Token: token, Name: "far"}); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// A node that does not count in the cluster, or not yet, sends agents to another one.
+func TestWhoRefusesAgents(t *testing.T) {
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		c.Begin(2, func(int) string { return "vantage: {agents: {accept: [far]}}\n" + oneService })
+		files := issueCertificate(t, c.Nodes[0], link.Agent, "far", "far")
+		gone, stays := c.AwaitFollower(), c.AwaitLeader()
+		asks := func(m *nodetest.Node) (int, string) {
+			return rawCall(t, files, m, http.MethodGet, agent.TargetsPath, nil, nil)
+		}
+		for _, m := range c.Nodes {
+			if code, text := asks(m); code != http.StatusOK {
+				t.Errorf("%s answers an agent with %d %s", m.Name, code, text)
+			}
+		}
+		if _, err := inside(stays).own.Load().members.Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: gone.Name}); err != nil {
+			t.Fatal(err)
+		}
+		c.Await("the removed node refuses agents", func() bool {
+			code, text := asks(gone)
+			return code == http.StatusForbidden && strings.Contains(text, "removed from the cluster: use another node")
+		})
+		c.Await("a node that leaves the DNS to another cluster refuses agents", func() bool {
+			inside(stays).own.Load().members.Others.NoteOwner(inside(stays).mode.Cluster() + ".r1")
+			code, text := asks(stays)
+			return code == http.StatusForbidden && strings.Contains(text, "there are two clusters")
+		})
+	})
+}
+
+// An agent can register only the host that its certificate names.
+func TestAgentRegisters(t *testing.T) {
+	c := nodetest.StartInRealTime(t, 1, func(int) string {
+		return `vantage: {agents: {accept: [cyberdyne-web-sfo, tyrell-web-sfo, plain]}}
+services: {www.example.test: {endpoints: [192.0.2.1]}}
+discover:
+  - {type: register, host_name: "{id}-{service}-{env}", service_name: "{service}.example.test", also: {host_record: "{host}.example.test"}, expire_after: 1h}
+`
+	})
+	m := c.Nodes[0]
+	token := func(name string) string {
+		x, err := inside(m).own.Load().members.Token(t.Context(), api.TokenRequest{Role: "agent", Name: name, Author: "test"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return x.Token
+	}
+	log, _, stop := startAgent(t, nodeagent.Options{
+		Join: token("cyberdyne-web-sfo"), Name: "cyberdyne-web-sfo", DataDir: t.TempDir(), Register: true, Host: direct.RegisterOptions{Addresses: []string{"13.37.0.1"}},
+	})
+	c.Await("the agent's host is registered: "+log.String(), func() bool {
+		r, ok := m.State().Hosts().Registration("register", "cyberdyne-web-sfo")
+		return ok && r.Actor == "agent:cyberdyne-web-sfo" && r.Service == "web.example.test." && !r.Expires.IsZero()
+	})
+	if got := m.State().Service("web.example.test."); got == nil || got.Endpoints[0].Address != netip.MustParseAddr("13.37.0.1") {
+		t.Errorf("its service: %+v", got)
+	}
+	_ = stop()
+	if _, ok := m.State().Hosts().Registration("register", "cyberdyne-web-sfo"); !ok {
+		t.Error("an agent that stops takes its host out")
+	}
+	// Another agent cannot register that host.
+	files := issueCertificate(t, m, link.Agent, "plain", "plain")
+	code, text := rawCall(t, files, m, http.MethodPost, membership.RegisterPath, http.Header{"Content-Type": {"application/json"}},
+		[]byte(`{"host": "cyberdyne-web-sfo", "addresses": ["192.0.2.66"]}`))
+	if code == http.StatusOK || !bytes.Contains([]byte(text), []byte("may speak of host plain only")) {
+		t.Errorf("another agent: %d %s", code, text)
+	}
+	// No other host can take its address.
+	tyrell := issueCertificate(t, m, link.Agent, "tyrell-web-sfo", "tyrell-web-sfo")
+	for address, want := range map[string]int{"13.37.0.1": http.StatusUnprocessableEntity, "13.37.0.2": http.StatusOK} {
+		code, text := rawCall(t, tyrell, m, http.MethodPost, membership.RegisterPath, http.Header{"Content-Type": {"application/json"}},
+			fmt.Appendf(nil, `{"host": "tyrell-web-sfo", "addresses": [%q]}`, address))
+		if code != want || code != http.StatusOK && !strings.Contains(text, "13.37.0.1 is an address of host cyberdyne-web-sfo") {
+			t.Errorf("another agent with %s: %d %s", address, code, text)
+		}
+	}
+	node := issueCertificate(t, m, link.Node, "other", "other")
+	if code, text := rawCall(t, node, m, http.MethodPost, membership.RegisterPath, nil, []byte(`{"host": "a-b-c", "addresses": ["192.0.2.66"]}`)); code == http.StatusOK {
+		t.Errorf("a node registers a host: %d %s", code, text)
+	}
+}
+
+// startAgent runs an agent until stop is called, which returns its error. The error is in the log, too.
+func startAgent(t *testing.T, o nodeagent.Options) (log *testhelp.Buffer, ended <-chan struct{}, stop func() error) {
+	t.Helper()
+	log = &testhelp.Buffer{}
+	logger, output, err := logging.New(slog.LevelInfo, "json", "", log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		if err = nodeagent.Run(ctx, o, logger, output); err != nil {
+			fmt.Fprintln(log, err)
+		}
+	}()
+	stop = func() error { cancel(); <-done; return err }
+	t.Cleanup(func() { _ = stop() })
+	return log, done, stop
+}

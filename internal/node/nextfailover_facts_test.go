@@ -1,0 +1,136 @@
+package node
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node/nodetest"
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/readiness"
+	"github.com/rota-dns/rota/internal/status"
+)
+
+func TestForeseenRefusalCountsAgainstItsName(t *testing.T) {
+	const apex = "example.org."
+	foreseen := map[rota.Name]*provider.Reason{apex: {Text: "the apex takes no CNAME"}}
+	written := publish.Status{Zones: []publish.ZoneStatus{{Zone: apex, Foreseen: foreseen}}}
+	facts := readiness.Publisher{Zones: []readiness.Zone{{Name: apex}}}
+	addWrittenZones(&config.Config{}, &facts, written, false)
+	if facts.Refused[apex].Result != readiness.Fails || facts.Zones[0].Write.Result == readiness.Fails {
+		t.Errorf("only the name should fail, but the facts are %+v", facts)
+	}
+}
+
+func TestEvidenceOfAWriteKeepsItsAdvice(t *testing.T) {
+	reason := &provider.Reason{Code: provider.CodeDenied, Text: strings.Repeat("refused ", 25), Advice: "add a grant"}
+	report := publish.AccessReport{Faults: []publish.Fault{{Reason: reason, Confirmed: true}}}
+	if got := writeEvidence(report, false); !strings.HasSuffix(got.Text, reason.Advice) {
+		t.Errorf("got %q", got.Text)
+	}
+}
+
+// listsOldTTL reports whether a node lists a former TTL of one hour for a service.
+func listsOldTTL(m *nodetest.Node, service string) bool {
+	m.Cluster.T.Helper()
+	var detail status.ServiceDetail
+	m.Cluster.Must(m.Request("GET services/"+service, nil, &detail))
+	return slices.ContainsFunc(detail.Failover.Findings, func(f readiness.Finding) bool {
+		return f.Condition == rota.ConditionTTL && !f.Counts() && strings.Contains(f.Evidence, "3600 seconds until")
+	})
+}
+
+// The TTL is lowered from one hour, and the main server fails ten minutes later.
+func TestOldTTLCountsEverywhere(t *testing.T) {
+	const text = `dns: {listen: "127.0.0.1:53", zones: {lb.test: {ns: [ns.example.net], delegated: false}}}
+services:
+  www.lb.test: {ttl: 1h, endpoints: [192.0.2.10, {address: 192.0.2.11, priority: 2}], check: {type: tcp, port: 80}, publish: [dns]}
+`
+	atBIND := strings.NewReplacer("www.lb.test", "www.example.test", "[dns]", "[bind]").Replace(text)
+	for service, text := range map[string]string{"www.lb.test": text, "www.example.test": atBIND} {
+		t.Run(service, func(t *testing.T) {
+			withReadiness(t, nodetest.Alone, 1, text, func(c *nodetest.Cluster) {
+				m := c.Nodes[0]
+				c.Edit("ttl: 1h", "ttl: 5s")
+				time.Sleep(10 * time.Minute)
+				if !listsOldTTL(m, service) {
+					c.T.Error("readiness does not list the old TTL")
+				}
+				forecast, err := inside(m).whatIf(c.T.Context(), api.Question{
+					State: m.State(), Steps: []string{"error 192.0.2.10"}, CheckTarget: func(string) error { return nil },
+				})
+				c.Must(err)
+				if got := forecast.Answers[0].FailsFor(); (got - 50*time.Minute).Abs() > 15*time.Second {
+					c.T.Errorf("the forecast has %v, want 50 minutes", got)
+				}
+
+				c.SetStatus(rota.Down, "192.0.2.10")
+				time.Sleep(50 * time.Minute)
+				if got := m.Incidents(""); !strings.Contains(got, "cached that answer for 49m") {
+					c.T.Errorf("the incident lacks the old TTL:\n%s", got)
+				}
+				past := inside(m).history.Availability(rota.MustParseName(service), false, 2*time.Hour)[0].Periods[0]
+				if (past.Unavailable - 25*time.Minute).Abs() > time.Minute {
+					c.T.Errorf("the name was unavailable for %v, want half of the 50 minutes", past.Unavailable)
+				}
+				if listsOldTTL(m, service) {
+					c.T.Error("readiness still lists the old TTL after its end")
+				}
+			})
+		})
+	}
+}
+
+// A follower has no reading of the DNS, and a new process has no memory. Both learn the old TTL from the events.
+func TestEveryNodeKnowsTheOldTTL(t *testing.T) {
+	text := strings.Replace(readinessText, "{endpoints", "{ttl: 1h, endpoints", 1)
+	withReadiness(t, nodetest.Raft, 3, text, func(c *nodetest.Cluster) {
+		c.Edit("ttl: 1h", "ttl: 5s")
+		time.Sleep(time.Minute)
+		c.Nodes[2].End()
+		c.Nodes[2].Start()
+		time.Sleep(time.Minute)
+		allJudge(c, "ready")
+		for _, m := range c.Nodes {
+			if !listsOldTTL(m, "www.example.test") {
+				c.T.Errorf("%s does not list the old TTL", m.Name)
+			}
+		}
+	})
+}
+
+// A reload replaces the publishers. Here it comes while the DNS has lowered the TTL, but has not answered yet.
+func TestOldTTLSurvivesAReloadDuringTheWrite(t *testing.T) {
+	text := strings.Replace(readinessText, "{endpoints", "{ttl: 1h, endpoints", 1)
+	withReadiness(t, nodetest.Alone, 1, text, func(c *nodetest.Cluster) {
+		bind := c.Servers["bind"]
+		lowered := make(chan struct{}, 1)
+		synctest.Wait()
+		bind.OnWrite = func(ctx context.Context, _ *nodetest.Node, b provider.Batch) (int, error) {
+			n, err := bind.Backend.Write(ctx, b)
+			if err != nil || len(b.Changes) == 0 {
+				return n, err
+			}
+			bind.Set(func() { bind.Unread[""] = context.Canceled }) // the mock would also answer a publisher that has stopped
+			lowered <- struct{}{}
+			<-ctx.Done()
+			return n, &provider.Reason{Code: provider.CodeServfail, Transient: true, InDoubt: true, Text: "no answer"}
+		}
+		c.Edit("ttl: 1h", "ttl: 5s")
+		<-lowered
+		c.Must(c.Nodes[0].Reload())
+		synctest.Wait()
+		bind.ClearFaults()
+		time.Sleep(time.Minute)
+		if !listsOldTTL(c.Nodes[0], "www.example.test") {
+			c.T.Error("readiness does not list the old TTL")
+		}
+	})
+}

@@ -1,0 +1,390 @@
+package node
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/big"
+	"net/http"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node/environment"
+	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/node/nodetest"
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/provider/mock"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/readiness"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/testutil/testhelp"
+)
+
+const readinessText = `notify: [{type: command, command: [cat]}]
+services:
+  www.example.test: {endpoints: [192.0.2.10, {address: 192.0.2.11, priority: 2}], check: {type: tcp, port: 80}, publish: [bind]}
+`
+
+func withReadiness(t *testing.T, mode nodetest.Mode, nodes int, text string, test func(*nodetest.Cluster)) {
+	testhelp.Long(t)
+	t.Parallel()
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, dir, text, nodetest.InMode(mode, nodes))
+		time.Sleep(45 * time.Second)
+		test(c)
+	})
+}
+
+// failoverOf returns the state of www.example.test with the causes and subjects of its failing conditions.
+func failoverOf(m *nodetest.Node) string {
+	m.Cluster.T.Helper()
+	var detail status.ServiceDetail
+	m.Cluster.Must(m.Request("GET services/www.example.test", nil, &detail))
+	out := string(detail.Failover.State)
+	for _, f := range detail.Failover.Findings {
+		if f.Counts() {
+			out += strings.TrimRight(fmt.Sprintf(", %s %s", f.Cause, f.Subject), " ")
+		}
+	}
+	return out
+}
+
+// allJudge checks what each running node says about the only service: on its own, in the report, and in the metrics.
+func allJudge(c *nodetest.Cluster, want string) {
+	c.T.Helper()
+	state, _, _ := strings.Cut(want, ",")
+	for _, m := range c.Nodes {
+		if !m.IsRunning() {
+			continue
+		}
+		var report status.FailoverReport
+		c.Must(m.Request("GET readiness", nil, &report))
+		if got := failoverOf(m); got != want || report.Ready != rota.OneIf(state == "ready") {
+			c.T.Errorf("%s says %q, want %q; its report is %+v", m.Name, got, want, report)
+		}
+		hasMetric(m, fmt.Sprintf(`rota_failover_services{state=%q} 1`, state))
+	}
+}
+
+func hasMetric(m *nodetest.Node, line string) {
+	m.Cluster.T.Helper()
+	all, err := m.Send(http.MethodGet, "/metrics", "text/plain", nil)
+	if m.Cluster.Must(err); !strings.Contains(string(all), line) {
+		m.Cluster.T.Errorf("the metrics of %s lack %s", m.Name, line)
+	}
+}
+
+// allHaveProblems checks the kinds of each node's problems.
+func allHaveProblems(c *nodetest.Cluster, kinds ...string) {
+	c.T.Helper()
+	for _, m := range c.Nodes {
+		problems := m.Problems()
+		if !slices.EqualFunc(problems, kinds, func(p status.Problem, kind string) bool { return p.Kind == kind }) {
+			c.T.Errorf("%s has the problems %+v, want %v", m.Name, problems, kinds)
+		}
+	}
+}
+
+// wasTold checks the titles of the notifications since the last call.
+func wasTold(c *nodetest.Cluster, want ...string) {
+	c.T.Helper()
+	if told := c.TakeTold(); !slices.EqualFunc(told, want, strings.Contains) {
+		c.T.Errorf("the receiver was told %q, want %q", told, want)
+	}
+}
+
+// testAuthority issues the certificates of endpoints.
+type testAuthority struct {
+	t    *testing.T
+	key  *ecdsa.PrivateKey
+	root *x509.Certificate
+	file string
+}
+
+// newTestAuthority returns an authority that is valid in virtual time, which begins in the year 2000.
+func newTestAuthority(t *testing.T) *testAuthority {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	a := &testAuthority{t: t, key: key, file: filepath.Join(t.TempDir(), "ca.pem"), root: &x509.Certificate{
+		SerialNumber: big.NewInt(1), NotBefore: time.Unix(0, 0), NotAfter: time.Now().Add(time.Hour),
+		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
+	}}
+	a.root.Subject.CommonName = "root"
+	if err := os.WriteFile(a.file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.sign(a.root)}), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return a
+}
+
+func (a *testAuthority) sign(c *x509.Certificate) []byte {
+	der, err := x509.CreateCertificate(rand.Reader, c, a.root, a.key.Public(), a.key)
+	if err != nil {
+		a.t.Fatal(err)
+	}
+	return der
+}
+
+// issue returns a certificate with a lifetime of 100 minutes.
+func (a *testAuthority) issue(end time.Time) *tls.Certificate {
+	leaf := &x509.Certificate{
+		SerialNumber: big.NewInt(end.Unix()), NotBefore: end.Add(-100 * time.Minute), NotAfter: end, DNSNames: []string{"www.example.test"},
+	}
+	return &tls.Certificate{Certificate: [][]byte{a.sign(leaf)}, PrivateKey: a.key}
+}
+
+// serveTLS runs an endpoint on port 8443. Its certificate can be replaced.
+func serveTLS(c *nodetest.Cluster, address string, first *tls.Certificate) *atomic.Pointer[tls.Certificate] {
+	current := new(atomic.Pointer[tls.Certificate])
+	current.Store(first)
+	listener, err := c.Net.Process(address).Listen(c.T.Context(), "tcp", address+":8443")
+	c.Must(err)
+	server := &http.Server{
+		Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), ErrorLog: slog.NewLogLogger(slog.DiscardHandler, 0),
+		TLSConfig: &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return current.Load(), nil }},
+	}
+	go func() { _ = server.ServeTLS(listener, "", "") }() // returns when the server is closed
+	c.T.Cleanup(func() { _ = server.Close() })
+	return current
+}
+
+// Neither certificate changes a verdict, so only the evidence of the probes tells the judge.
+func TestNextProbeRenewsTheReport(t *testing.T) {
+	ca := newTestAuthority(t)
+	withReadiness(t, nodetest.Alone, 1, readinessText, func(c *nodetest.Cluster) {
+		lasting, ending := ca.issue(time.Now().Add(time.Hour)), ca.issue(time.Now().Add(9*time.Minute))
+		serveTLS(c, "192.0.2.10", lasting)
+		standby := serveTLS(c, "192.0.2.11", lasting)
+		c.Edit("type: tcp, port: 80", fmt.Sprintf("type: https, port: 8443, ca: %q", ca.file))
+		time.Sleep(time.Minute)
+		for range 3 {
+			for notReady, certificate := range []*tls.Certificate{lasting, ending} {
+				standby.Store(certificate)
+				time.Sleep(rota.DefaultTiming().Interval + judgeEvery + time.Second)
+				var report status.FailoverReport
+				c.Must(c.Leader().Request("GET readiness", nil, &report))
+				if report.NotReady != notReady {
+					c.T.Fatalf("%d names are not ready, want %d: %+v", report.NotReady, notReady, report.Entries)
+				}
+			}
+		}
+	})
+}
+
+// Under a Lease only the holder probes, so the standbys know of the certificate only from its report.
+func TestCertificateOfTheStandbyRunsOut(t *testing.T) {
+	testhelp.NoRace(t)
+	for mode, nodes := range map[nodetest.Mode]int{nodetest.Alone: 1, nodetest.Raft: 3, nodetest.Lease: 2} {
+		t.Run(string(mode), func(t *testing.T) {
+			ca := newTestAuthority(t)
+			withReadiness(t, mode, nodes, readinessText, func(c *nodetest.Cluster) {
+				end := time.Now().Add(12 * time.Minute).Truncate(time.Second)
+				serveTLS(c, "192.0.2.10", ca.issue(end.Add(time.Hour)))
+				standby := serveTLS(c, "192.0.2.11", ca.issue(end))
+				c.Edit("type: tcp, port: 80", fmt.Sprintf("type: https, port: 8443, ca: %q", ca.file))
+				time.Sleep(time.Until(end) - 10*time.Minute - 10*time.Second)
+				allJudge(c, "ready")
+				hasMetric(c.Leader(), fmt.Sprintf(`rota_endpoint_certificate_expiry_timestamp_seconds{endpoint="192.0.2.11",service="www.example.test"} %g`, float64(end.Unix())))
+
+				time.Sleep(20*time.Second + rejudgeAfter)
+				allJudge(c, "not_ready, certificate_ends 192.0.2.11")
+				allHaveProblems(c, "unready")
+				hasMetric(c.Nodes[nodes-1], `rota_failover_not_ready_services{cause="certificate_ends",condition="standby",severity="defect"} 1`)
+
+				time.Sleep(time.Until(end) + 5*time.Minute)
+				allHaveProblems(c, "degraded")
+				if got := failoverOf(c.Leader()); got != "not_ready, certificate_refused 192.0.2.11" {
+					c.T.Errorf("after the expiry, the leader says %q", got)
+				}
+				wasTold(c, "www.example.test is not ready for a failover") // and not that this is over
+
+				standby.Store(ca.issue(end.Add(time.Hour)))
+				time.Sleep(7 * time.Minute)
+				allJudge(c, "ready")
+				wasTold(c, "Over: 192.0.2.11 (certificate_ends)")
+			})
+		})
+	}
+}
+
+func TestRefusedKeyOfAFollowerIsReportedOnce(t *testing.T) {
+	withReadiness(t, nodetest.Raft, 3, readinessText, func(c *nodetest.Cluster) {
+		allJudge(c, "ready")
+		bind := c.Servers["bind"]
+		bind.Set(func() { bind.Refuses["c"] = errors.New("a made-up fault") })
+		time.Sleep(6 * time.Minute)
+		allJudge(c, "not_ready, cannot_write c")
+		allHaveProblems(c, "node")
+		wasTold(c, "c has a problem")
+		bind.ClearFaults()
+		time.Sleep(2 * time.Minute)
+		allJudge(c, "ready")
+	})
+}
+
+// Only the leader runs the publishers, so only the leader knows that a zone was released.
+func TestOtherNodesShowWhatOnlyTheLeaderKnows(t *testing.T) {
+	for _, mode := range []nodetest.Mode{nodetest.Raft, nodetest.Lease} {
+		t.Run(string(mode), func(t *testing.T) {
+			withReadiness(t, mode, 3, readinessText, func(c *nodetest.Cluster) {
+				allJudge(c, "ready")
+				c.Order(0, "POST instructions", api.InstructionRequest{Verb: "release", Publisher: "bind", Zone: nodetest.Zone, Reason: "a move"})
+				time.Sleep(15 * time.Second)
+				allJudge(c, "not_ready, cannot_write example.test")
+			})
+		})
+	}
+}
+
+func TestRiskPagesNobody(t *testing.T) {
+	text := strings.Replace(readinessText, "192.0.2.10,", "192.0.2.101,", 1) // the machine of the node a
+	withReadiness(t, nodetest.Alone, 1, text, func(c *nodetest.Cluster) {
+		time.Sleep(10 * time.Minute)
+		allJudge(c, "not_ready, node_on_endpoint 192.0.2.101")
+		allHaveProblems(c)
+		wasTold(c)
+		var incidents struct{ Items []any }
+		if c.Must(c.Nodes[0].Request("GET incidents", nil, &incidents)); len(incidents.Items) > 0 {
+			c.T.Errorf("there are incidents: %v", incidents.Items)
+		}
+		c.Edit("publish: [bind]", "publish: [bind], accept_risks: [node]")
+		time.Sleep(5 * time.Second)
+		allJudge(c, "ready")
+	})
+}
+
+// The cluster address of the second node is not that of the endpoint, so only that node knows where it runs.
+func TestNodesTellEachOtherTheirAddresses(t *testing.T) {
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		zones := filepath.Join(t.TempDir(), "zones")
+		if err := os.WriteFile(zones, []byte("- Name: example.test\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		c.Surround = func(m *nodetest.Node, e *environment.Environment) {
+			e.Addresses = func(*config.Config) []netip.Addr {
+				return []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 2, byte(m.Index)})}
+			}
+			e.Backend = func(config.Publisher, provider.ServiceStatuses) (provider.Backend, error) {
+				return mock.New(mock.Options{Zones: zones})
+			}
+		}
+		c.Begin(2, func(int) string { return hostedConfig("hosted", "token", "") })
+		time.Sleep(20 * time.Second)
+		for _, m := range c.Nodes {
+			isOnEndpoint := func(e readiness.Finding) bool { return e.Cause == readiness.NodeOnEndpoint && e.Subject == "192.0.2.1" }
+			if got := inside(m).failover.judgeService(m.State(), m.State().Service("www.example.test.")); !slices.ContainsFunc(got.Findings, isOnEndpoint) {
+				t.Errorf("%s finds %+v", m.Name, got)
+			}
+		}
+	})
+}
+
+func TestUplinkThatHasNeverAnswered(t *testing.T) {
+	withReadiness(t, nodetest.Raft, 3, readinessText, func(c *nodetest.Cluster) {
+		c.SetDialError(syscall.ENETUNREACH, "c 198.51.100.1")
+		c.Edit("services:", "vantage: {uplink: {checks: [\"tcp://198.51.100.1:80\"]}}\nservices:")
+		time.Sleep(10 * time.Second)
+		allJudge(c, "ready")
+		time.Sleep(20 * time.Second)
+		allJudge(c, "not_ready, uplink_never_up c")
+		c.SetDialError(nil, "c 198.51.100.1")
+		time.Sleep(20 * time.Second)
+		c.SetDialError(syscall.ECONNREFUSED, "c 198.51.100.1") // it has answered before, so the node only abstains
+		time.Sleep(20 * time.Second)
+		allJudge(c, "ready")
+	})
+}
+
+func TestNodeWithoutALeaderCallsNothingReady(t *testing.T) {
+	withReadiness(t, nodetest.Raft, 3, readinessText, func(c *nodetest.Cluster) {
+		c.Nodes[0].End()
+		c.Nodes[1].End()
+		time.Sleep(time.Minute)
+		last := c.Nodes[2]
+		if got := failoverOf(last); !strings.HasPrefix(got, "not_ready, nodes_down") {
+			c.T.Errorf("the last node says %q", got)
+		}
+		hasMetric(last, `rota_failover_services{state="unknown"} 1`)
+	})
+}
+
+func TestLargeReportFitsIntoAReply(t *testing.T) {
+	testhelp.Long(t)
+	for _, entries := range []int{100, 2000} {
+		r := status.FailoverReport{Report: readiness.Report{NotReady: 100_000}}
+		names := slices.Repeat([]rota.Name{rota.Name(strings.Repeat("x", 250))}, readiness.MaxNames)
+		r.Entries = slices.Repeat([]readiness.Entry{{Count: 1000, Names: names}}, entries)
+		reply := replyWith(r)
+		b, _ := json.Marshal(reply)
+		if got := reply.Report; len(b) > membership.MaxPeerAnswer || len(got.Entries) == 0 || len(got.Entries)+got.LeftOut != entries {
+			t.Errorf("of %d entries, the reply has %d in %d bytes", entries, len(got.Entries), len(b))
+		}
+		if len(r.Entries[0].Names) != readiness.MaxNames {
+			t.Error("the leader's own report was changed")
+		}
+	}
+}
+
+func TestJudgmentIsRepeatedWhenAFactChanges(t *testing.T) {
+	st := new(state.State)
+	gather := func() *readiness.Facts {
+		return &readiness.Facts{
+			Now: time.Now(), State: st,
+			Probe:      func(rota.TargetID) readiness.Probe { return readiness.Probe{} },
+			OldTTLs:    func(string, rota.Name) readiness.OldTTL { return readiness.OldTTL{} },
+			Nodes:      []readiness.Node{{Name: "n1", Writes: map[string]readiness.Evidence{"dns": {Result: readiness.Holds}}}},
+			Publishers: []readiness.Publisher{{Name: "dns", ProxiesNew: func(bool) bool { return true }}},
+		}
+	}
+	for name, c := range map[string]struct {
+		wait            time.Duration
+		evidenceChanges uint64
+		edit            func(*readiness.Facts)
+		holds           bool
+	}{
+		"nothing changes":   {wait: rejudgeAfter - time.Second, holds: true},
+		"time passes":       {wait: rejudgeAfter},
+		"new evidence":      {evidenceChanges: 1},
+		"a new state":       {edit: func(f *readiness.Facts) { f.State = new(state.State) }},
+		"a freeze":          {edit: func(f *readiness.Facts) { f.Frozen = true }},
+		"a refused key":     {edit: func(f *readiness.Facts) { f.Nodes[0].Writes["dns"] = readiness.Evidence{Result: readiness.Fails} }},
+		"no proxy any more": {edit: func(f *readiness.Facts) { f.Publishers[0].ProxiesNew = func(bool) bool { return false } }},
+		"a new zone":        {edit: func(f *readiness.Facts) { f.Publishers[0].Zones = []readiness.Zone{{Name: "example.org."}} }},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			first := gather()
+			judged := inputsOf(first, 0)
+			if first.Publishers[0].ProxiesNew == nil || first.Probe == nil {
+				t.Error("inputsOf has changed the facts")
+			}
+			time.Sleep(c.wait)
+			later := gather()
+			if c.edit != nil {
+				c.edit(later)
+			}
+			if got := judged.stillHoldFor(inputsOf(later, c.evidenceChanges)); got != c.holds {
+				t.Errorf("%s: the judgment still holds: %t", name, got)
+			}
+		})
+	}
+}

@@ -1,0 +1,94 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/node/build"
+	"github.com/rota-dns/rota/internal/node/configfile"
+	"github.com/rota-dns/rota/internal/node/forecast"
+	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/scenario"
+	"github.com/rota-dns/rota/internal/scenario/replay"
+	"github.com/rota-dns/rota/internal/util/humanize"
+)
+
+// whatIf simulates a question on what this node knows. It asks no other machine.
+func (n *Node) whatIf(ctx context.Context, q api.Question) (*api.Forecast, error) {
+	own := n.own.Load()
+	if own == nil {
+		return nil, fmt.Errorf("%w here: only the holder of the Lease simulates. Open its page, or run `rota explain --if` in any replica", api.ErrNoLeader)
+	}
+	p := forecast.Present{
+		Now: n.mode.Now(), Config: n.current.config(), Leads: n.Leads(), Frozen: n.freeze.current() != nil && q.State.Frozen() == nil,
+		Members: own.members.List(), Reports: n.knownReports(), Publishers: n.current.publisherStatus(),
+		OldTTLs: n.oldTTLs.current(), Failures: n.prober.RecentFailures(),
+	}
+	for _, e := range pastWrites(own.storage, own.raft) {
+		p.Writes = append(p.Writes, publish.PastWrite{At: e.At, Published: *e.Published})
+	}
+	if q.Reload {
+		p.ReadEdit = func() (forecast.Edit, error) { return own.readDraft(ctx, q.State, p.Config) }
+	}
+	return forecast.Make(ctx, q, p)
+}
+
+// readDraft returns what a reload would put in force if the drafts had replaced their files.
+func (own *ownLog) readDraft(ctx context.Context, st *state.State, old *config.Config) (edit forecast.Edit, err error) {
+	n := own.node
+	if n.LoadDraft == nil {
+		return edit, errNoFile
+	}
+	next, drafts, err := n.LoadDraft()
+	read := "No draft was found, so the node read its own files; --config only selects the node. To try an edit of FILE, save it as FILE.draft.tmp."
+	if len(drafts) > 0 {
+		read = "Read in place of the file: " + humanize.Names(drafts, 5)
+	}
+	applies := false
+	if err == nil {
+		applies, err = n.file.Judge(ctx, next)
+		err = errors.Join(old.Sources.Lost(next.Sources), st.Catalog().Validate(next.Spec, next.Services), err)
+	}
+	if err != nil {
+		return edit, fmt.Errorf("%w\n%s", err, read)
+	}
+	next, held, later := configfile.UntilRestart(old, next)
+	if held {
+		return edit, fmt.Errorf("the reload would say: %w", later)
+	}
+	edit.Notes = []string{read}
+	if later = errors.Join(later, build.NeedsRestart(n.Limits, next)); later != nil {
+		edit.Notes = append(edit.Notes, "The reload would say: "+configfile.FirstError(later))
+	}
+	if applies {
+		edit.Config = next
+		edit.Spec, _ = configfile.SpecOf(next)
+		edit.Spec.Vantages = own.vantages.of(st, next)
+	}
+	return edit, nil
+}
+
+// replay writes a part of what this node remembers as a test.
+func (n *Node) replay(q api.ReplayQuery) (api.Replay, error) {
+	own, err := n.mode.needOwnLog()
+	if err != nil {
+		return api.Replay{}, err
+	}
+	cfg := n.current.config()
+	p := replay.Past{Config: cfg, State: own.raft.State(), Records: own.raft.Records(0, 0), Local: n.local.Records(), WasDown: n.history.WasDown}
+	for _, m := range own.members.List() {
+		p.Nodes = append(p.Nodes, scenario.Node{Name: m.Label(), Site: m.Site, Nonvoter: !m.Voter})
+	}
+	if cfg.Cluster.Election != config.Raft || len(p.Nodes) == 0 {
+		p.Nodes = []scenario.Node{{Name: cfg.Node.Name, Site: cfg.Node.Site}}
+	}
+	for _, c := range n.history.Contacts() {
+		p.Contacts = append(p.Contacts, replay.Contact(c))
+	}
+	files, err := replay.Write(p, replay.Options(q))
+	return api.Replay(files), err
+}

@@ -1,0 +1,222 @@
+package node
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/rota-dns/rota/internal/cluster"
+	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/link"
+	"github.com/rota-dns/rota/internal/node/lifecycle"
+	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/publish"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
+	"github.com/rota-dns/rota/internal/rota/leader"
+	"github.com/rota-dns/rota/internal/util/clock"
+)
+
+const (
+	withdrawWithin = 8 * time.Second // how long a promotion waits for the fences
+	withdrawnFor   = time.Minute     // after this time a promotion has succeeded or failed
+
+	// firstReadWithin is how soon a node with a working line has read the DNS after it has lost the other node.
+	firstReadWithin = 2 * electedWithin
+)
+
+// pairing is for publishers with without_leader: failover. It says when one of two voters writes alone, and when a leader does again.
+type pairing struct {
+	raft             *cluster.Node
+	net              *membership.Network // nil: there are no other members
+	current          *currentConfig
+	local            *localDecider
+	report           func() *rota.Report
+	decisionsChanged *lifecycle.Signal
+	contact          func() rota.Contact
+	started          time.Time
+
+	settled        atomic.Bool               // this node leads, and neither of the two decides alone
+	withdrawnUntil atomic.Pointer[time.Time] // the leader gives no permit, because a third node is about to vote
+}
+
+// optionsOf returns publish.Options.Pair.
+func (p *pairing) optionsOf(c config.Publisher) *publish.Pair {
+	if !c.WritesAlone() || p.net == nil {
+		return nil
+	}
+	return &publish.Pair{
+		Node: shortHash(p.raft.Status().NodeID), ReadGap: c.AloneReadGap, Permit: p.permit, Withdraws: p.withdraws, Findings: p.findings,
+		Unsettled: func() bool { return !p.settled.Load() && p.applies() },
+	}
+}
+
+// shortHash keeps fences short.
+func shortHash(ids ...string) string {
+	sum := sha256.Sum256([]byte(strings.Join(ids, " ")))
+	return hex.EncodeToString(sum[:5])
+}
+
+// voters returns the ids of this node and of the other voter, and false unless it is one of exactly two.
+func (p *pairing) voters() (self, other string, ok bool) {
+	all := slices.DeleteFunc(p.raft.Members(), func(m cluster.Member) bool { return !m.Voter })
+	i := slices.IndexFunc(all, func(m cluster.Member) bool { return m.Self })
+	if len(all) != 2 || i < 0 {
+		return "", "", false
+	}
+	return all[i].ID, all[1-i].ID, true
+}
+
+// applies reports whether this node would write to some DNS without a leader.
+func (p *pairing) applies() bool {
+	if !slices.ContainsFunc(p.current.Load().publishers, (*publish.Publisher).WritesAlone) {
+		return false
+	}
+	_, _, ok := p.voters()
+	return ok
+}
+
+func (p *pairing) withdraws() bool {
+	until := p.withdrawnUntil.Load()
+	return until != nil && time.Now().Before(*until)
+}
+
+func (p *pairing) permit() provider.Permit {
+	self, other, ok := p.voters()
+	if !ok || p.withdraws() {
+		return provider.Permit{}
+	}
+	return provider.Permit{Voters: shortHash(min(self, other), max(self, other)), Config: p.raft.State().Revision().Index()}
+}
+
+func (p *pairing) findings() (publish.Findings, bool) {
+	c := p.local.current.Load()
+	if !c.decidesAlone() || !p.applies() {
+		return publish.Findings{}, false
+	}
+	since := p.local.stalledSince() // a copy also outlasts the stall, and a restart
+	f := publish.Findings{State: c.state, Report: p.report(), LongApart: p.isLongApart()}
+	return f, !since.IsZero() && time.Since(since) >= leader.LocalAfter
+}
+
+// isLongApart returns publish.Findings.LongApart. A contact that ended right after this node's start does not count,
+// because no leader had the time to take the zones back.
+func (p *pairing) isLongApart() bool {
+	contact := p.contact()
+	endedLongAgo := time.Since(contact.Last) > firstReadWithin
+	endedAtStart := contact.Last.Sub(p.started) < leader.LocalAfter
+	return contact.Lost && (endedLongAgo || endedAtStart)
+}
+
+func (p *pairing) isAlone() bool {
+	_, alone := p.findings()
+	return alone
+}
+
+// runAlone runs the publishers whenever this node writes alone.
+func (p *pairing) runAlone(ctx context.Context) error {
+	return p.whenever(ctx, p.isAlone, func(ctx context.Context) error {
+		var period publish.AlonePeriod
+		return p.current.whileInForce(ctx, func(ctx context.Context, g *errgroup.Group, now *activeConfig) {
+			for _, publisher := range now.publishers {
+				if !publisher.WritesAlone() {
+					continue
+				}
+				g.Go(func() error {
+					if err := publisher.RunAlone(ctx, &period); err != nil { // it is in the configuration, and must not stop the node
+						p.local.log.Error("a publisher cannot write without a leader", "publisher", publisher.Name(), "err", err)
+					}
+					return nil
+				})
+			}
+		})
+	})
+}
+
+// runAsLeader is Publisher.Run, but gives way to runAlone: a leader that commits nothing keeps its term.
+func (p *pairing) runAsLeader(ctx context.Context, publisher *publish.Publisher, term uint64) error {
+	if !publisher.WritesAlone() {
+		return publisher.Run(ctx, term)
+	}
+	return p.whenever(ctx, func() bool { return !p.isAlone() }, func(ctx context.Context) error { return publisher.Run(ctx, term) })
+}
+
+// whenever runs a task each time that a condition holds, for as long as it does. It returns when ctx ends or the task fails.
+func (p *pairing) whenever(ctx context.Context, holds func() bool, task func(context.Context) error) error {
+	await := func(ctx context.Context, want bool) {
+		for changed := p.local.changed.Wait(); holds() != want && clock.Pause(ctx, localEvery, changed) == nil; {
+			changed = p.local.changed.Wait()
+		}
+	}
+	for await(ctx, true); ctx.Err() == nil; await(ctx, true) {
+		g, ctx := errgroup.WithContext(ctx)
+		g.Go(func() error { return task(ctx) })
+		g.Go(func() error { await(ctx, false); return context.Canceled })
+		if err := g.Wait(); !errors.Is(err, context.Canceled) {
+			return err
+		}
+	}
+	return nil
+}
+
+// watchCopies keeps settled up to date while this node leads.
+func (p *pairing) watchCopies(ctx context.Context) error {
+	defer p.settled.Store(false)
+	for {
+		settled := p.applies() && !p.local.current.Load().decidesAlone() && !p.otherMayHaveCopy(ctx)
+		if p.settled.Swap(settled) != settled {
+			p.decisionsChanged.Fire()
+		}
+		if clock.Pause(ctx, clock.Aligned(localEvery), nil) != nil {
+			return nil
+		}
+	}
+}
+
+func (p *pairing) otherMayHaveCopy(ctx context.Context) (has bool) {
+	if !feature.TellsOfCopy.In(p.raft.State().Format()) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	_, other, _ := p.voters()
+	err := p.net.Call(ctx, other, http.MethodGet, membership.AlonePath, nil, &has)
+	return err != nil || has
+}
+
+func (p *pairing) serveHasCopy(context.Context, link.Identity, struct{}) (bool, error) {
+	return p.local.resuming.Load() || p.local.current.Load().decidesAlone(), nil
+}
+
+// withdrawPermit takes the permit out of all fences before a third node gets a vote. The second voter may never hear of the third, and would then
+// write beside a working leader.
+func (p *pairing) withdrawPermit(ctx context.Context) error {
+	if !p.applies() {
+		return nil
+	}
+	p.withdrawnUntil.Store(new(time.Now().Add(withdrawnFor)))
+	p.decisionsChanged.Fire()
+	ctx, cancel := context.WithTimeout(ctx, withdrawWithin)
+	defer cancel()
+	for {
+		all := p.current.Load().publishers
+		i := slices.IndexFunc(all, (*publish.Publisher).MayHavePermit)
+		if i < 0 {
+			return nil
+		}
+		if clock.Pause(ctx, 100*time.Millisecond, nil) != nil {
+			return fmt.Errorf("%w: publisher %s has without_leader: failover, so it must write to its zones before a third node votes; "+
+				"if it fails, see `rota status`", cluster.ErrBehind, all[i].Name())
+		}
+	}
+}
