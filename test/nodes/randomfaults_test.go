@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"flag"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"runtime"
@@ -176,4 +177,207 @@ func TestRandomFaultsFindBrokenRules(t *testing.T) {
 			}
 		})
 	}
+}
+
+// faultService is a service of nodetest.FaultsText.
+type faultService struct {
+	name        string
+	endpoints   []string
+	priorities  bool // each endpoint has its own, the best one first
+	manual      bool // its failback
+	strict      bool // with manual: no failure ends the hold
+	needsLeader bool // for a failover
+}
+
+var (
+	faultServices = []faultService{
+		{name: "www", endpoints: []string{nodetest.MainSite, nodetest.StandbySite}, priorities: true},
+		{name: "pool", endpoints: []string{nodetest.PoolHost, "192.0.2.12", "192.0.2.13"}},
+		{name: "db", endpoints: []string{nodetest.MainDB, nodetest.StandbyDB, nodetest.ThirdDB}, priorities: true, manual: true, needsLeader: true},
+		{name: "ledger", endpoints: []string{nodetest.MainDB, nodetest.StandbyDB, nodetest.ThirdDB}, priorities: true, manual: true},
+		{name: "vault", endpoints: []string{nodetest.MainDB, nodetest.StandbyDB, nodetest.ThirdDB}, priorities: true, manual: true, strict: true, needsLeader: true},
+		{name: "orders", endpoints: []string{"192.0.2.31", "192.0.2.32", "192.0.2.33"}},
+		{name: "edited"},
+	}
+	// faultSites has the endpoints that the first nodes reach without their uplinks.
+	faultSites       = [][]string{{nodetest.MainSite, nodetest.MainDB, nodetest.PoolHost}, {nodetest.StandbySite, nodetest.StandbyDB, "192.0.2.12", "192.0.2.13"}, {nodetest.ThirdDB}}
+	checkedEndpoints = slices.Concat(faultSites...)
+	drainedEndpoints = []string{"192.0.2.31", "192.0.2.32", nodetest.StandbyDB}
+)
+
+// faultSetup is a kind of installation.
+type faultSetup struct {
+	name  string
+	mode  nodetest.Mode
+	nodes int
+}
+
+var faultSetups = []faultSetup{{"one", nodetest.Alone, 1}, {"two", nodetest.Raft, 2}, {"three", nodetest.Raft, 3}, {"five", nodetest.Raft, 5}, {"lease", nodetest.Lease, 2}}
+
+func faultSetupNamed(name string) faultSetup {
+	return faultSetups[slices.IndexFunc(faultSetups, func(s faultSetup) bool { return s.name == name })]
+}
+
+// faultPlan is what a seed decides. It does not decide raft's timeouts, the times of probes, or the order of goroutines.
+type faultPlan struct {
+	faultSetup
+	seed         uint64
+	checksUplink bool
+	rounds       [][]faultStep // all faults end after each
+	fileRound    []faultStep   // the last round, in which people also make mistakes with files and keys
+}
+
+type faultStep struct {
+	kind     string
+	node     int    // counted from the one that led when the round began
+	atLeader bool   // in place of node, if one leads
+	n        int    // for the choices of the kind
+	endpoint string // fails or recovers with the step; empty: none
+	seconds  int    // before the next step
+}
+
+// faultOpenings are sequences that random steps seldom add up to. The last digit of a seed chooses the one that its first round begins with.
+var faultOpenings = [10][]faultStep{
+	0: { // a node forgets that an endpoint flaps, so its min_hold ends before the leader's
+		{kind: "cut off", node: 1, endpoint: nodetest.MainSite, seconds: 20},
+		{kind: "wait", endpoint: nodetest.MainSite, seconds: 30},
+		{kind: "wait", endpoint: nodetest.MainSite, seconds: 20},
+		{kind: "wait", endpoint: nodetest.MainSite, seconds: 55},
+		{kind: "crash and start", node: 1, endpoint: nodetest.MainSite, seconds: 20},
+		{kind: "wait", endpoint: nodetest.MainSite, seconds: 20},
+	},
+	1: {{kind: "nothing can be committed", endpoint: nodetest.MainSite, seconds: 30}},
+	2: slices.Repeat([]faultStep{{kind: "all lose their uplinks", seconds: 27}, {kind: "all faults end", seconds: 20}}, 4),
+	3: {{kind: "no connections in", seconds: 45}, {kind: "wait", endpoint: nodetest.MainDB, seconds: 30}},
+	4: {{kind: "full disk", node: 1, endpoint: nodetest.MainDB, seconds: 30}},
+	5: {{kind: "wait", endpoint: nodetest.MainDB, seconds: 20}, {kind: "wait", endpoint: nodetest.MainDB, seconds: 45}, {kind: "drain or ready of the standby", seconds: 5}},
+	6: {{kind: "nothing can be committed", endpoint: nodetest.MainDB, seconds: 30}, {kind: "wait", endpoint: nodetest.MainDB, seconds: 15}},
+	7: { // a failback arrives after the next failover
+		{kind: "wait", endpoint: nodetest.MainDB, seconds: 20},
+		{kind: "wait", endpoint: nodetest.MainDB, seconds: 30},
+		{kind: "cut off", node: 1, seconds: 10},
+		{kind: "failback --here", node: 1, seconds: 1},
+		{kind: "failback", seconds: 10},
+		{kind: "wait", endpoint: nodetest.MainDB, seconds: 20},
+		{kind: "wait", endpoint: nodetest.MainDB, seconds: 15},
+	},
+	8: { // an edit and a drain arrive after later ones
+		{kind: "cut off", node: 1, seconds: 10},
+		{kind: "edit", node: 1, seconds: 1},
+		{kind: "drain or ready --here", node: 1, seconds: 8},
+		{kind: "edit", seconds: 1},
+		{kind: "drain", seconds: 2},
+		{kind: "drain or ready", seconds: 2},
+	},
+	9: {{kind: "lines flap", seconds: 10}, {kind: "wait", endpoint: nodetest.MainSite, seconds: 30}},
+}
+
+// untilHandoverIsDue is a wait, in seconds, after which the judge knows which file each node uses, and has stopped
+// excusing a leader that cannot write.
+const untilHandoverIsDue = 165
+
+// fileOpenings are the same for faultPlan.fileRound.
+var fileOpenings = [10][]faultStep{
+	0: { // the leader lacks the publisher that a follower's file names
+		{kind: "rename the publisher", node: 1, seconds: 10},
+		{kind: "wait", endpoint: nodetest.MainSite, seconds: untilHandoverIsDue},
+	},
+	1: { // only a follower has the new key
+		{kind: "replace the key", node: 1, seconds: 100},
+		{kind: "wait", endpoint: nodetest.MainSite, seconds: 60},
+	},
+	2: {{kind: "replace the key only in the DNS", endpoint: nodetest.MainSite, seconds: 70}},
+	3: { // the next leader has not read the file in force
+		{kind: "reading hangs", node: 1, seconds: 1},
+		{kind: "change the discover block", seconds: 10},
+		{kind: "rename the publisher", seconds: 10},
+		{kind: "crash", seconds: 30},
+		{kind: "crash and start", endpoint: nodetest.MainSite, seconds: untilHandoverIsDue},
+	},
+	4: { // a node starts with a file that the state refuses
+		{kind: "contradict the API", seconds: 10},
+		{kind: "all crash and start", seconds: 30},
+		{kind: "transfer", atLeader: true, seconds: 30},
+	},
+	5: { // only one node restarts for an edit
+		{kind: "edit that needs a restart", seconds: 10},
+		{kind: "restart", seconds: 30},
+		{kind: "crash", seconds: 30},
+		{kind: "crash and start", endpoint: nodetest.MainSite, seconds: untilHandoverIsDue},
+	},
+	6: { // the leader has a broken file, and a follower has the next edit
+		{kind: "syntax error", seconds: 10},
+		{kind: "add a publisher", node: 1, endpoint: nodetest.MainSite, seconds: untilHandoverIsDue},
+	},
+	7: { // a follower has the newer publisher, and the older key
+		{kind: "add a publisher", node: 1, seconds: 1},
+		{kind: "replace the key", endpoint: nodetest.MainSite, seconds: 70},
+	},
+	8: { // a node with an older file gets the lead
+		{kind: "change the discover block", node: 1, seconds: 10},
+		{kind: "edit", seconds: 10},
+		{kind: "transfer", seconds: 30},
+	},
+	9: { // a file is edited while its node is stopped
+		{kind: "crash", node: 1, seconds: 5},
+		{kind: "rename the publisher", node: 1, seconds: 5},
+		{kind: "crash and start", node: 1, endpoint: nodetest.MainSite, seconds: untilHandoverIsDue},
+	},
+}
+
+// planFaults draws three rounds. For the seeds below 10, the first and the last one have only their openings.
+func planFaults(setup faultSetup, seed uint64) faultPlan {
+	r := rand.New(rand.NewPCG(seed, uint64(setup.nodes)))
+	p := faultPlan{faultSetup: setup, seed: seed, checksUplink: r.IntN(3) == 0}
+	if p.mode == nodetest.Lease && r.IntN(3) == 0 {
+		p.nodes++
+	}
+	opening, n := slices.Clone(faultOpenings[seed%10]), r.IntN(1000)
+	for i := range opening {
+		opening[i].n = n
+	}
+	p.rounds = [][]faultStep{append(opening, p.drawSteps(r, int(seed/10%6))...), p.drawSteps(r, 4+r.IntN(9))}
+	p.fileRound = p.drawFileRound()
+	return p
+}
+
+// drawFileRound has a random source of its own, so that a new kind of edit leaves the earlier rounds of a seed as they are.
+func (p faultPlan) drawFileRound() []faultStep {
+	r := rand.New(rand.NewPCG(^p.seed, uint64(p.nodes)))
+	opening := slices.DeleteFunc(slices.Clone(fileOpenings[p.seed%10]), func(s faultStep) bool {
+		only := faultKindNamed(s.kind).only
+		return only != "" && only != p.mode
+	})
+	for i := range opening {
+		opening[i].n = r.IntN(1000)
+	}
+	if p.seed < 10 {
+		return opening
+	}
+	steps, kinds := p.drawSteps(r, 3+r.IntN(8)), fileKinds()
+	last := len(steps) - 1
+	for i := range steps[:last] {
+		if r.IntN(3) > 0 {
+			steps[i].kind = kinds[r.IntN(len(kinds))].name
+		}
+	}
+	steps[last] = faultStep{kind: "wait", endpoint: nodetest.MainSite, seconds: untilHandoverIsDue}
+	if r.IntN(2) == 0 {
+		return steps
+	}
+	return append(opening, steps...)
+}
+
+// drawSteps draws as many orders as faults. Half of the rounds end before the nodes have had the time to react to the last step.
+func (p faultPlan) drawSteps(r *rand.Rand, count int) (steps []faultStep) {
+	faults := slices.DeleteFunc(slices.Concat(machineFaults(), lineFaults()), func(k faultKind) bool { return k.only != "" && k.only != p.mode })
+	endpoints := [14]string{nodetest.MainSite, nodetest.MainSite, nodetest.PoolHost, nodetest.PoolHost, nodetest.MainDB, nodetest.MainDB, nodetest.MainDB, nodetest.StandbySite, nodetest.StandbyDB}
+	for range count {
+		kinds := [][]faultKind{faults, orderKinds()}[r.IntN(2)]
+		steps = append(steps, faultStep{
+			kind: kinds[r.IntN(len(kinds))].name, node: r.IntN(p.nodes), atLeader: r.IntN(4) == 0, n: r.IntN(1000),
+			endpoint: endpoints[r.IntN(len(endpoints))], seconds: 1 << r.IntN(6),
+		})
+	}
+	return append(steps, faultStep{kind: "wait", seconds: 35 * r.IntN(2)})
 }

@@ -3,16 +3,25 @@ package nodes
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"net"
+	"net/netip"
+	"os"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/miekg/dns"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/incident"
 	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/notify"
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/promises"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
@@ -193,4 +202,155 @@ func (w *storyWorld) receive(ctx context.Context, from *nodetest.Node, m notify.
 		r.Messages = append(r.Messages, got)
 	})
 	return nil
+}
+
+// The names of a story.
+const (
+	storyWWW      = "www." + nodetest.Zone
+	storySpare    = "spare." + nodetest.Zone
+	storyBoth     = "both." + nodetest.Zone
+	storyStrict   = "strict." + nodetest.Zone
+	storyDatabase = "db." + nodetest.Zone
+)
+
+// storyService is a name on the two servers, with the default timing.
+type storyService struct {
+	name    string
+	plan    promises.Plan
+	standby string // more keys of the second endpoint
+	keys    string // more keys of the service
+}
+
+const storyCheck = "check: {type: http}"
+
+var (
+	webServices = []storyService{
+		{storyWWW, promises.MainFirst, "priority: 2", storyCheck},
+		{storySpare, promises.MainFirst, "weight: 0", storyCheck},
+		{storyBoth, promises.BothActive, "priority: 1", storyCheck},
+	}
+	databaseServices = []storyService{
+		{storyStrict, promises.Strict, "priority: 2", storyCheck + ", policy: {failback: strict}"},
+		{storyDatabase, promises.Database, "priority: 1", "check: {type: http, path: " + primaryPath + "}, policy: {expect_up: 1}"},
+	}
+)
+
+// mainWebServer selects what a person drains. rota would refuse to drain the primary of the database.
+const mainWebServer = "label:web=main"
+
+// definition returns the service's line in the block services.
+func (s storyService) definition() string {
+	main := fmt.Sprintf("{address: %s, labels: {web: main}}", routineMain)
+	if s.plan == promises.Database {
+		main = routineMain
+	}
+	standby := fmt.Sprintf("{address: %s, %s}", routineStandby, s.standby)
+	return fmt.Sprintf("  %s: {endpoints: [%s, %s], %s, publish: bind}\n", s.name, main, standby, s.keys)
+}
+
+func manyServices() (all []storyService) {
+	for i := range 60 {
+		all = append(all, storyService{fmt.Sprintf("w%02d.%s", i+1, nodetest.Zone), promises.MainFirst, "priority: 2", storyCheck})
+	}
+	return all
+}
+
+const (
+	primaryPath    = "/primary"
+	promotionAfter = 10 * time.Second
+)
+
+func (w *storyWorld) isReplicaAskedForPrimary(server string, request []byte) bool {
+	return strings.HasPrefix(string(request), "GET "+primaryPath) && w.is(server, promises.Replica)
+}
+
+// followDatabase promotes a working replica when the primary has been dead for some time, as Patroni would. The former
+// primary returns as the replica. The caller holds recordMu.
+func (w *storyWorld) followDatabase() {
+	primary, replica := w.main, w.standby
+	if w.states[partState{primary, promises.Replica}] {
+		primary, replica = replica, primary
+	}
+	isDead := func(server string) bool {
+		return slices.ContainsFunc([]promises.State{promises.ApplicationDown, promises.MachineDown, promises.LineDown},
+			func(s promises.State) bool { return w.states[partState{server, s}] })
+	}
+	isNeeded := isDead(primary) && !isDead(replica)
+	switch {
+	case isNeeded && w.promote == nil:
+		w.promote = time.AfterFunc(promotionAfter, func() {
+			w.set(primary, promises.Replica, true)
+			w.set(replica, promises.Replica, false)
+		})
+	case !isNeeded && w.promote != nil:
+		w.promote.Stop()
+		w.promote = nil
+	}
+}
+
+// The name servers of a story. rota writes to a hidden primary, which two public servers follow without a delay. The
+// resolver of the nodes gets the zone from the primary, as is usual within a company.
+const (
+	storyPrimary  = "192.0.2.53"
+	storyResolver = "192.0.2.54"
+	storyPublic1  = "198.51.100.53"
+	storyPublic2  = "203.0.113.53"
+)
+
+var (
+	errServerFails     = errors.New("the server answers SERVFAIL")
+	errReceiverRefuses = errors.New("hooks.example.test: HTTP 503 Service Unavailable")
+	errNoConnection    = &notify.UnreachableError{Err: &net.OpError{Op: "dial", Net: "tcp", Err: os.ErrDeadlineExceeded}}
+)
+
+func (w *storyWorld) connectDNS(c *nodetest.Cluster) {
+	c.Publishers = fmt.Sprintf("  bind: {%s, zones: [%s], proof: {servers: [%s, %s], resolvers: %s}}\n",
+		c.BIND, nodetest.Zone, storyPublic1, storyPublic2, storyResolver)
+	c.Exchange = w.answerQuery
+	primary := c.Servers["bind"]
+	write := primary.OnWrite
+	primary.OnWrite = func(ctx context.Context, from *nodetest.Node, b provider.Batch) (int, error) {
+		n, err := write(ctx, from, b)
+		for _, change := range b.Changes[:n] {
+			if change.Key().Type == rota.TypeA {
+				w.recordAnswer(change.Key().Name.Short(), change.New, false)
+			}
+		}
+		return n, err
+	}
+}
+
+func (w *storyWorld) recordAnswer(name string, set rota.RRset, foreign bool) {
+	w.write(func(r *promises.Record, now time.Duration) {
+		r.Answers = append(r.Answers, promises.Answer{
+			At: now, Name: name, Addresses: slices.Sorted(slices.Values(set.Data)),
+			TTL: time.Duration(set.TTL) * time.Second, Foreign: foreign,
+		})
+	})
+}
+
+func (w *storyWorld) writeAsOtherProgram(name, address string, ttl uint32) {
+	w.EditRecord("bind", rota.Key{Name: rota.MustParseName(name), Type: rota.TypeA}, func(set *rota.RRset) {
+		set.Data, set.TTL = []string{address}, ttl
+		w.recordAnswer(name, *set, true)
+	})
+}
+
+// answerQuery is a quickExchange.
+func (w *storyWorld) answerQuery(ctx context.Context, from *nodetest.Node, server netip.Addr, q *dns.Msg) (*dns.Msg, error) {
+	isPublic := server.String() == storyPublic1 || server.String() == storyPublic2
+	isDead := isPublic && w.is("", promises.NameServersDead) || !isPublic && w.is(storyPrimary, promises.MachineDown)
+	isLost := w.Net.LosesPacket(from.Host, nodetest.DNSHost) || isDead
+	if isLost {
+		<-ctx.Done()
+		return nil, os.ErrDeadlineExceeded
+	}
+	if !isPublic && w.is("", promises.DNSFails) {
+		return new(dns.Msg).SetRcode(q, dns.RcodeServerFailure), nil
+	}
+	answer, err := w.Servers["bind"].Answer(ctx, q)
+	if err == nil && q.RecursionDesired {
+		answer.Authoritative, answer.RecursionAvailable = false, true
+	}
+	return answer, err
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
@@ -159,5 +160,90 @@ func TestAnotherLeaderResolvesUnstoredAlert(t *testing.T) {
 		m.Start()
 		time.Sleep(2 * time.Minute)
 		c.Await("the end of "+unresolved(c), func() bool { return unresolved(c) == "" })
+	})
+}
+
+func TestFullDiskDoesNotStopFailover(t *testing.T) {
+	testhelp.Long(t)
+	const onlyElections = 250 // bytes
+	for name, room := range map[string][]int64{
+		"only node": {1}, "only node, elected again and again": {onlyElections}, "follower": {0, 0, 1}, "the other of two": {0, 1}, "leader of two": {1, 0}, "majority": {1, 1, 0},
+		"only node hangs": {nodetest.DiskHangs}, "the other of two hangs": {0, nodetest.DiskHangs},
+	} {
+		t.Run(name, func(t *testing.T) {
+			nodetest.InTwoSites(t, len(room), func(t *testing.T, c *nodetest.Cluster, last *nodetest.Node) {
+				for i, m := range c.Nodes {
+					m.Room.Store(room[i])
+					defer m.Room.Store(0)
+				}
+				c.SetStatus(rota.Down, nodetest.MainSite)
+				time.Sleep(nodetest.UntilAlone + 2*cluster.DefaultHeartbeat) // a follower may write nothing before the next election
+				for _, m := range c.Nodes {
+					m.WantAnswer("www", nodetest.StandbySite, 0)
+				}
+				last.WantAnswer("www", nodetest.StandbySite, 30*time.Second)
+				for _, m := range c.Nodes {
+					m.Room.Store(0)
+				}
+				last.WantAnswer("www", nodetest.StandbySite, nodetest.UntilAgreed)
+				c.WantAgreement("www", nodetest.StandbySite)
+			})
+		})
+	}
+}
+
+func TestFollowerWithoutDisk(t *testing.T) {
+	for name, room := range map[string]int64{"full": nodetest.DiskFull, "hangs": nodetest.DiskHangs} {
+		nodetest.WithDefaultTiming(t, name, nodetest.Raft, 3, func(c *nodetest.Cluster) {
+			last := c.Nodes[2]
+			stored := last.Status().Last
+			last.Room.Store(room)
+			defer last.Room.Store(0)
+			c.SetStatus(rota.Down, nodetest.MainSite)
+			time.Sleep(nodetest.MaxOutage)
+			c.WantAnswersOfKind("db", nodetest.StandbySite, 0)
+			c.SetStatus(rota.Up, nodetest.MainSite)
+			time.Sleep(time.Minute)
+			c.WantAnswersOfKind("db", nodetest.StandbySite, 0)
+			nobodyIsAlone(c)
+			if now := last.Status().Last; now != stored {
+				c.T.Errorf("its log ends at %d, but it has stored only %d", now, stored)
+			}
+			if room == nodetest.DiskFull {
+				last.Kill()
+				last.Start()
+				c.WantAnswersOfKind("db", nodetest.StandbySite, 0)
+			}
+
+			c.Nodes[0].Kill() // it decides alone from what it has fetched
+			c.SetStatus(rota.Down, nodetest.MainSite)
+			time.Sleep(nodetest.MaxOutage)
+			c.WantAnswersOfKind("www", nodetest.StandbySite, 0)
+			c.WantAnswersOfKind("db", nodetest.StandbySite, 0)
+
+			last.Kill()
+			last.Room.Store(0)
+			last.Start()
+			c.Nodes[0].Start()
+			time.Sleep(nodetest.UntilAgreed)
+			c.WantAgreement("db0", nodetest.StandbySite)
+		})
+	}
+}
+
+func TestFullDiskOfAReplicaIsReportedWhileItLasts(t *testing.T) {
+	nodetest.WithReplicas(t, nodetest.OneStandby, func(t *testing.T, c *nodetest.Cluster) {
+		m := c.Nodes[1]
+		m.Room.Store(nodetest.DiskFull)
+		c.Nodes[2].End()
+		c.Nodes[0].End()
+		time.Sleep(5 * time.Second)
+		c.Nodes[0].Start()
+		time.Sleep(time.Minute)
+		if got := fmt.Sprint(m.Status().Trouble); !strings.Contains(got, "cannot be written to the data directory") || strings.Contains(got, "delete") {
+			t.Errorf("it says %s", got)
+		}
+		m.Room.Store(0)
+		c.Await("it is healthy", func() bool { return m.Status().Healthy })
 	})
 }

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/node/nodetest"
-	"github.com/rota-dns/rota/internal/rota"
 )
 
 func TestRepairedNetworkMovesNobody(t *testing.T) {
@@ -29,15 +28,5 @@ func TestRepairedNetworkMovesNobody(t *testing.T) {
 		c.SetDialError(nil, "c "+nodetest.StandbySite)
 		c.Nodes[2].Reconnect()
 		c.WantAnswersOfKind("www", nodetest.MainSite, 20*time.Second)
-	})
-}
-
-func TestStartWithoutPeersProbesAtOnce(t *testing.T) {
-	nodetest.WithDefaultTiming(t, "power cut", nodetest.Raft, 3, func(c *nodetest.Cluster) {
-		c.End()
-		c.SetStatus(rota.Down, nodetest.MainSite)
-		c.Nodes[2].Start()
-		time.Sleep(3500 * time.Millisecond)
-		c.WantAnswersOfKind("www", nodetest.StandbySite, 0)
 	})
 }

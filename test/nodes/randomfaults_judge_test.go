@@ -2,12 +2,14 @@ package nodes
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/rota-dns/rota/internal/node/nodetest"
+	"github.com/rota-dns/rota/internal/status"
 )
 
 // faultJudge compares the answers of nodes with nodetest.FaultsText with what has really happened. DESIGN.md lists what it demands.
@@ -266,4 +268,268 @@ func (j *faultJudge) noteAgreement() {
 		}
 	}
 	j.failbacks = nil
+}
+
+// givenOrder is an order or an edit, as the person who gave it knows it. One that has failed may count, too.
+type givenOrder struct {
+	value          string // what it asks for
+	node           *nodetest.Node
+	sent, answered time.Time // answered is zero while the person waits
+
+	accepted bool // it must count
+	atOnce   bool // on its node, from the answer on
+	queued   bool // only its node has it at first
+}
+
+// mayFollow reports whether the order was not finished before a time.
+func (o *givenOrder) mayFollow(t time.Time) bool { return o.answered.IsZero() || !o.answered.Before(t) }
+
+// orderSubject has the orders that replace each other, such as the drains of one endpoint and their ends.
+type orderSubject struct {
+	orders []*givenOrder          // oldest first; the first one stands for the time before the faults
+	shown  map[*nodetest.Node]int // the answers of a node have followed this one, or a later one
+}
+
+func newOrderSubject(value string) *orderSubject {
+	return &orderSubject{[]*givenOrder{{value: value, answered: time.Now().Add(-time.Second)}}, map[*nodetest.Node]int{}}
+}
+
+func (s *orderSubject) last() *givenOrder { return s.orders[len(s.orders)-1] }
+
+// whyWrong judges the value that a node's answer shows: it is not from before an order that the node must know, or has followed.
+func (s *orderSubject) whyWrong(w *faultWorld, m *nodetest.Node, value string) string {
+	known := s.shown[m]
+	for i, o := range s.orders {
+		if i > known && w.mustKnow(m, o) {
+			known = i
+		}
+	}
+	o := s.orders[known]
+	i := slices.IndexFunc(s.orders, func(x *givenOrder) bool { return x.value == value && x.mayFollow(o.sent) })
+	if i < 0 {
+		return fmt.Sprintf("the order or edit of %s does not count: %s", o.sent.UTC().Format(time.TimeOnly), o.value)
+	}
+	// The holder of a Lease answers from its own log. What it cannot store was never committed.
+	if w.c.Mode != nodetest.Lease || w.mustHaveLeader(m) {
+		s.shown[m] = max(i, s.shown[m])
+	}
+	return ""
+}
+
+// mustKnow reports whether an order has had the time and a way to reach a node.
+func (w *faultWorld) mustKnow(m *nodetest.Node, o *givenOrder) bool {
+	switch {
+	case !o.accepted || w.frozen:
+		return false
+	case o.node == m && o.atOnce:
+		return !within(time.Second, o.answered)
+	case o.queued:
+		return w.isOverdue(latest(o.answered, w.machines[m].unled, w.machines[o.node].unled, w.machines[o.node].hindered).Add(maxContact))
+	}
+	return w.isOverdue(latest(o.answered, w.machines[m].unled))
+}
+
+// faultSources demands that only a file in force ends or replaces a source. It asks the leader, because another node may
+// get the events of several files at once.
+type faultSources struct {
+	judge   *faultJudge
+	history *faultHistory
+	read    int // lines of the history
+
+	known   bool     // found is set
+	found   string   // the answer for that service when it was last judged
+	inForce []string // the targets of the files that were in force since then
+}
+
+// editedAnswer matches the log line in which a node reports another file in force.
+var editedAnswer = regexp.MustCompile(`answer on=(\w+) service=edited\.lb\.test type=A before=\S+ after=\[([0-9.]+)\]`)
+
+// noteFilesInLog adds the files that the leader has applied since the last call. For example, an edit that waited in
+// the log of a cluster without a majority is in force for a moment when the majority returns.
+func (s *faultSources) noteFilesInLog(leader *nodetest.Node) {
+	var lines []string
+	lines, s.read = s.history.since(s.read)
+	for _, line := range lines {
+		if m := editedAnswer.FindStringSubmatch(line); m != nil && m[1] == leader.Name {
+			s.inForce = append(s.inForce, s.judge.files.versions[m[2]].target)
+		}
+	}
+}
+
+// whyWrong is called each second. s and leader may be nil.
+func (s *faultSources) whyWrong(leader *nodetest.Node) string {
+	if s == nil || leader == nil || !leader.IsRunning() {
+		return ""
+	}
+	ask := func(name string) string {
+		got, _ := leader.Resolve(name + ".lb.test") // faultRun.check reports a name server that does not answer
+		return strings.Join(got, " ")
+	}
+	found := ask("found") // first, because a source follows its file
+	file := s.judge.files.versions[ask("edited")]
+	s.inForce = append(s.inForce, file.target)
+	s.noteFilesInLog(leader)
+	for _, o := range s.judge.files.edits.orders {
+		if o.value != "" && within(maxContact, o.answered) { // it may have been in force for less than a second
+			s.inForce = append(s.inForce, s.judge.files.versions[o.value].target)
+		}
+	}
+	if !s.judge.mustHaveLeader(leader) { // another node may lead already
+		return ""
+	}
+	if s.known && found != s.found && !slices.Contains(s.inForce, found) {
+		return fmt.Sprintf("a file that is not in force has ended or replaced a source: found at %s was %q and is %q; the file in force has %q",
+			leader.Name, s.found, found, file.target)
+	}
+	if s.judge.files.added == isAdded && ask("added") == "" {
+		return "the service from the API has ended at " + leader.Name
+	}
+	s.known = true
+	s.found = found
+	s.inForce = []string{file.target}
+	return ""
+}
+
+const (
+	// maxHandover is the time for asking the other nodes and for the transfer. maxWritePause follows it, and covers the
+	// time until the leader's next trial finds that it cannot write.
+	maxHandover = 30 * time.Second
+
+	firstHandoverPause = time.Minute // of a node that has handed the lead over; it doubles each time
+	maxStatusDelay     = 30 * time.Second
+	askStatusEvery     = 5 * time.Second
+)
+
+// faultWriters works out whether the other DNS must be written although some nodes lack the publisher or its key, and
+// judges what nodes say about that DNS.
+type faultWriters struct {
+	judge      *faultJudge
+	waitsSince time.Time // since when nothing has kept a leader that cannot write from handing over
+	pauses     map[*nodetest.Node]handoverPause
+	lags       map[*nodetest.Node]dnsLag
+}
+
+type handoverPause struct {
+	begun  time.Time
+	length time.Duration
+}
+
+// dnsLag is a time in which the other DNS has had another answer than the name server of a node.
+type dnsLag struct {
+	facts        string // the two answers and the leader
+	since, asked time.Time
+	wasWrong     bool // the last reply. A single one is excused: a reload may just have made publishers that have not tried yet
+}
+
+func newFaultWriters(j *faultJudge) *faultWriters {
+	return &faultWriters{judge: j, pauses: map[*nodetest.Node]handoverPause{}, lags: map[*nodetest.Node]dnsLag{}}
+}
+
+// publisherAt returns the publisher that the services name, as far as a node knows.
+func (w *faultWriters) publisherAt(m *nodetest.Node) string {
+	address := strings.Join(w.judge.answerOf(m, "edited").got, " ")
+	if f, ok := w.judge.files.versions[address]; ok {
+		return f.publisher()
+	}
+	return "bind" // the node was not asked yet
+}
+
+// noteEndOfTerm notes that a node, which may be nil, no longer leads. If it still runs, it may have handed over.
+func (w *faultWriters) noteEndOfTerm(m *nodetest.Node) {
+	if m == nil || !m.IsRunning() {
+		return
+	}
+	length := firstHandoverPause
+	if last := w.pauses[m]; within(2*last.length, last.begun) {
+		length = 2 * last.length
+	}
+	w.pauses[m] = handoverPause{time.Now(), length}
+	if !w.judge.files.canWrite(m, w.publisherAt(m)) {
+		w.judge.elections = append(w.judge.elections, time.Now())
+	}
+}
+
+// update excuses the other DNS while the leader may be unable to write, until it has had the time to hand over.
+func (w *faultWriters) update(leader *nodetest.Node) {
+	if leader == nil {
+		return
+	}
+	publisher := w.publisherAt(leader)
+	if w.judge.files.canWrite(leader, publisher) {
+		w.waitsSince = time.Now()
+		return
+	}
+	if !w.canHandOver(leader, publisher) {
+		w.waitsSince = time.Now()
+	}
+	if within(maxHandover, w.waitsSince) {
+		w.judge.dnsUnwritable = time.Now()
+	}
+}
+
+// canHandOver reports whether a leader can give the lead to a node that can write. The holder of a Lease never does.
+func (w *faultWriters) canHandOver(leader *nodetest.Node, publisher string) bool {
+	j, pause := w.judge, w.pauses[leader]
+	works := func(m *nodetest.Node) bool { return !within(0, latest(j.machines[m].unled, j.machines[m].hindered)) }
+	if j.c.Mode != nodetest.Raft || !works(leader) || within(pause.length, pause.begun) {
+		return false
+	}
+	return slices.ContainsFunc(leader.Others(), func(m *nodetest.Node) bool { return works(m) && j.files.canWrite(m, publisher) })
+}
+
+// whyWrongStatus is called each second. It asks the nodes that have known for some time that clients of www need other
+// addresses than the other DNS has. Both services www have the same verdicts.
+func (w *faultWriters) whyWrongStatus() string {
+	j := w.judge
+	inDNS := j.answerOf(nil, "www").got
+	for _, m := range j.c.Nodes {
+		wanted, lag := j.answerOf(m, "www").got, w.lags[m]
+		facts := fmt.Sprintf("%v %v %p", inDNS, wanted, j.c.Leader())
+		if facts != lag.facts || slices.Equal(inDNS, wanted) || within(0, latest(j.machines[m].unled, j.machines[m].hindered)) {
+			w.lags[m] = dnsLag{facts: facts, since: time.Now()}
+			continue
+		}
+		if within(maxStatusDelay, lag.since) || within(askStatusEvery, lag.asked) {
+			continue
+		}
+		why := w.whyWrongStatusAt(m, inDNS, wanted)
+		if why != "" && lag.wasWrong {
+			return fmt.Sprintf("the other DNS has had %v in place of %v for %v, but %s %s", inDNS, wanted, time.Since(lag.since), m.Name, why)
+		}
+		lag.asked = time.Now()
+		lag.wasWrong = why != ""
+		w.lags[m] = lag
+	}
+	return ""
+}
+
+func (w *faultWriters) whyWrongStatusAt(m *nodetest.Node, inDNS, wanted []string) string {
+	const service = "www.example.test"
+	var detail struct{ Service status.ServiceView }
+	if err := m.Request("GET services/"+service, nil, &detail); err != nil {
+		return "has no status: " + err.Error()
+	}
+	problems := m.Problems()
+	if now, _ := otherDNSHas(w.judge.c); !slices.Equal(now, inDNS) { // it was written within this second
+		return ""
+	}
+	for _, address := range detail.Service.Clients {
+		if !slices.Contains(inDNS, address) {
+			return "says that clients get " + address
+		}
+	}
+	isKnownDead := func(address string) bool {
+		facts := w.judge.machines[m]
+		diedInTime := !within(maxStatusDelay, w.judge.worked[address])
+		return diedInTime && !slices.Contains(wanted, address) && !within(maxStatusDelay, facts.abstained)
+	}
+	isOutage := func(p status.Problem) bool { return p.Level == status.LevelOutage && p.Affects()(&detail.Service) }
+	if slices.ContainsFunc(inDNS, isKnownDead) && !slices.ContainsFunc(problems, isOutage) {
+		var said []string
+		for _, p := range problems {
+			said = append(said, fmt.Sprint(p.Level, ": ", p.Text))
+		}
+		return fmt.Sprintf("reports no outage, only %q", said)
+	}
+	return ""
 }

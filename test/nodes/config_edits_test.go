@@ -2,7 +2,9 @@ package nodes
 
 import (
 	"encoding/json"
+	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -74,4 +76,73 @@ func TestEachChangeIsOneLine(t *testing.T) {
 		time.Sleep(time.Minute)
 		want("the return of the node", "")
 	})
+}
+
+func TestLastEditCounts(t *testing.T) {
+	testhelp.Long(t)
+	for _, tt := range []struct {
+		cutOffIsLater, restarts bool
+		room                    int64
+	}{{false, false, 0}, {false, true, nodetest.DiskFull}, {true, true, 0}} {
+		t.Run(fmt.Sprintf("%+v", tt), func(t *testing.T) {
+			nodetest.InModes(t, "two three", nodetest.TwoSites, func(t *testing.T, c *nodetest.Cluster, last *nodetest.Node) {
+				end, editors := last.Stall(), []*nodetest.Node{last, c.Nodes[0]}
+				if last.Room.Store(tt.room); tt.cutOffIsLater {
+					slices.Reverse(editors)
+				}
+				for i, m := range editors {
+					m.EditFile("www.lb.test: {endpoints: [192.0.2.1,", fmt.Sprintf("www.lb.test: {endpoints: [192.0.2.1%d,", i))
+					m.Process().HangUp()
+					time.Sleep(10 * time.Second)
+				}
+				if tt.restarts {
+					last.Kill()
+					last.Start()
+				}
+				end()
+				time.Sleep(nodetest.UntilAgreed)
+				c.WantAgreement("www", "192.0.2.11")
+				if !hasProblem(editors[0], "differs from the configuration in force") {
+					t.Errorf("the status has %+v", editors[0].Problems())
+				}
+			})
+		})
+	}
+}
+
+// The second edit is read only when the first one has waited in vain for a leader, and that is after the third.
+func TestEditBehindABlockedReloadKeepsItsTime(t *testing.T) {
+	testhelp.Long(t)
+	nodetest.InModes(t, "two three", nodetest.TwoSites, func(_ *testing.T, c *nodetest.Cluster, last *nodetest.Node) {
+		end := last.Stall()
+		editMainSite(last, nodetest.MainSite, "192.0.2.10")
+		editMainSite(last, "192.0.2.10", "192.0.2.11")
+		editMainSite(c.Nodes[0], nodetest.MainSite, "192.0.2.12")
+		time.Sleep(time.Minute)
+		end()
+		time.Sleep(nodetest.UntilAgreed)
+		c.WantAgreement("www", "192.0.2.12")
+	})
+}
+
+func TestLastEditBehindABlockedReloadCounts(t *testing.T) {
+	testhelp.Long(t)
+	nodetest.InModes(t, "two three", nodetest.TwoSites, func(_ *testing.T, c *nodetest.Cluster, last *nodetest.Node) {
+		end := last.Stall()
+		editMainSite(last, nodetest.MainSite, "192.0.2.10")
+		editMainSite(last, "192.0.2.10", "192.0.2.11")
+		editMainSite(c.Nodes[0], nodetest.MainSite, "192.0.2.12")
+		last.EditFile("[192.0.2.11,", "[192.0.2.13,")
+		_ = last.Request("POST reload", nil, nil) // it has no leader, and tries again
+		time.Sleep(time.Minute)
+		end()
+		time.Sleep(nodetest.UntilAgreed)
+		c.WantAgreement("www", "192.0.2.13")
+	})
+}
+
+func editMainSite(m *nodetest.Node, old, address string) {
+	m.EditFile("www.lb.test: {endpoints: ["+old+",", "www.lb.test: {endpoints: ["+address+",")
+	m.Process().HangUp()
+	time.Sleep(time.Second)
 }

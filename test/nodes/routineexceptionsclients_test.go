@@ -1,4 +1,0 @@
-package nodes
-
-// clientExceptions are the goals for clients that rota misses. See routineException.
-var clientExceptions = []routineException{}
