@@ -105,17 +105,36 @@ func dayCaption(u api.Uptime) string {
 	return "this name, past 24 h"
 }
 
-// lengthText writes a sum of times in one unit. Unlike span, it rounds, and keeps small units for longer.
-func lengthText(d time.Duration) string {
-	switch {
-	case d == 0:
-		return "0 s"
-	case d < 2*time.Minute:
-		return fmt.Sprintf("%.0f s", max(d.Seconds(), 1))
-	case d < 3*time.Hour:
-		return fmt.Sprintf("%.0f min", d.Minutes())
-	case d < 3*day:
-		return fmt.Sprintf("%.0f h", d.Hours())
+// days shows on which days a service had no endpoint that was up. It begins with the first recorded day.
+type days struct {
+	States  []string
+	Picture bars
+	Text    string
+}
+
+func newDays(list []api.Day) days {
+	var d days
+	var down, known time.Duration
+	for _, x := range list {
+		state := "up"
+		switch missing := x.Known - x.Up; {
+		case x.Known == 0:
+			state = ""
+		case x.Up == 0:
+			state = "down"
+		case missing > 0:
+			state = "degraded"
+		}
+		d.States = append(d.States, state)
+		down, known = down+x.Known-x.Up, known+x.Known
 	}
-	return fmt.Sprintf("%.0f d", d.Hours()/24)
+	if known == 0 {
+		return days{}
+	}
+	d.States = d.States[slices.IndexFunc(d.States, func(state string) bool { return state != "" }):]
+	d.Picture = joinedBars(d.States, 1, day, func(int, int) string { return "" })
+	if d.Text = "At least one endpoint was up for the whole recorded time."; down > 0 {
+		d.Text = fmt.Sprintf("All endpoints were down for %s.", lengthText(down))
+	}
+	return d
 }

@@ -8,9 +8,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
@@ -182,5 +184,31 @@ func shareNotes(d *status.ServiceDetail) (out []string) {
 	add(byOrder, "Each answer contains several addresses. An address's share shows how often it comes first. Some resolvers change the order, so traffic is spread more evenly than shown. `answers: 1` prevents that, but leaves clients without a second address to try.")
 	weighted := slices.ContainsFunc(d.Members, func(e status.EndpointView) bool { return e.Weight != d.Members[0].Weight || e.Share != 0 })
 	add(equal && weighted, "If a DNS server does not support weights, all addresses in its answer get the same share.")
+	return out
+}
+
+// checkLine says what a check of an endpoint requests, and when the certificate that it got expires.
+type checkLine struct {
+	URL         string
+	Certificate string // empty: this node has seen none
+	Urgent      bool
+}
+
+func newCheckLine(t rota.Target, c readiness.Certificate, now time.Time) checkLine {
+	host := t.Address.String()
+	if t.Address.Is6() && len(t.Check.Command) == 0 {
+		host = "[" + host + "]"
+	}
+	out := checkLine{URL: strings.ReplaceAll(t.Check.Shown().Describe(), "{}", host)}
+	date := c.NotAfter.In(now.Location()).Format(time.DateOnly)
+	switch {
+	case c.NotAfter.IsZero():
+	case c.NotAfter.Before(now):
+		out.Certificate = "certificate expired on " + date
+		out.Urgent = true
+	default:
+		out.Certificate = "certificate expires on " + date + ", in " + span(c.NotAfter.Sub(now))
+		out.Urgent = c.AboutToExpire(now)
+	}
 	return out
 }

@@ -6,8 +6,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/status"
 )
 
@@ -66,6 +68,21 @@ func TestBalancingTable(t *testing.T) {
 		}
 		if !slices.Equal(got, c.want) || (c.note == "") != (len(table.Notes) == 0) || !strings.Contains(fmt.Sprint(table.Notes), c.note) {
 			t.Errorf("%s: %q with the notes %q, want %q and %q", c.what, got, table.Notes, c.want, c.note)
+		}
+	}
+}
+
+func TestCheckLine(t *testing.T) {
+	target := rota.NewTarget(netip.MustParseAddr("2001:db8::1"), rota.Check{Kind: rota.KindHTTPS, Port: 443, Path: "/health"})
+	const checked = "https://[2001:db8::1]:443/health"
+	for left, want := range map[time.Duration]checkLine{
+		40 * day: {checked, "certificate expires on 2026-12-31, in 40 d", false},
+		3 * day:  {checked, "certificate expires on 2026-11-24, in 3 d", true},
+		-day:     {checked, "certificate expired on 2026-11-20", true},
+	} {
+		c := readiness.Certificate{NotBefore: start.Add(left - 90*day), NotAfter: start.Add(left)}
+		if got := newCheckLine(target, c, start); got != want {
+			t.Errorf("got %+v, want %+v", got, want)
 		}
 	}
 }

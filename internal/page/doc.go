@@ -3,11 +3,12 @@
 //
 // # Files
 //
-//   - Routes, and what all pages have: site.go, frame.go, links.go, live.go
-//   - Pages: overview.go, filter.go, service.go, hosts.go, group.go, whatif.go, cluster.go, events.go, incidents.go, badge.go
-//   - Parts of the page of a service: readiness.go, balancing.go, checked.go, availability.go, routes.go
-//   - Forms: actions.go, failover.go, shift.go, formerrors.go, login.go, timezone.go, demo.go
-//   - Words: headline.go, insync.go, problems.go, states.go, text.go, times.go
-//   - Charts with a common time axis: period.go, past.go, moments.go, answers.go, chart.go, responsetimes.go
-//   - Small pictures: icons.go, bars.go, days.go, strip.go
+//   - Routes, static files and error pages: site.go; what all pages have, and their links: layout.go; updates: live.go
+//   - The first page and its filter: overview.go; the list of hosts and sites, and the page of each: hosts.go
+//   - Other pages: service.go, whatif.go, cluster.go, events.go, incidents.go, badge.go
+//   - Parts of the page of a service: readiness.go, balancing.go (endpoints), availability.go, routes.go (places)
+//   - Charts of a service, with response times and marks: past.go; counted answers: answers.go; time axis: period.go
+//   - Forms: actions.go (overrides, previews and refusals), failover.go, shift.go, login.go, demo.go
+//   - Words: headline.go, problems.go, text.go; durations, times and the time zone: times.go
+//   - The word, icon and color of a state: states.go; past states as small bars: bars.go
 package page

@@ -1,12 +1,9 @@
 package page
 
 import (
-	"context"
 	"fmt"
-	"html"
 	"net/http"
 	"net/url"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -16,64 +13,6 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
-
-const (
-	standbyPath     = "/services/s00001.example.org"
-	active, standby = "192.0.2.3", "192.0.2.4"
-)
-
-// siteWithStandby returns pages on which both services have an endpoint at the site words and a standby, with manual failback. That of the first
-// service is down. The active endpoint of the second has had these verdicts.
-func siteWithStandby(t *testing.T, verdicts []rota.Status, change ...func(*api.Options)) (*source, http.Handler) {
-	t.Helper()
-	src, h := siteWith(t, 2, append(change, func(o *api.Options) {
-		o.WhatIf = func(_ context.Context, q api.Question) (*api.Forecast, error) {
-			if q.Event == nil {
-				return &api.Forecast{}, nil
-			}
-			return &api.Forecast{Notes: []string{fmt.Sprint("simulated: ", q.Event.Kind)}}, nil
-		}
-	})...)
-	spec := src.State().Spec()
-	for i := range spec.Services {
-		v := &spec.Services[i]
-		v.Policy.Failback, v.Safety.MinHold = rota.FailbackManual, 0
-		v.Endpoints[0].Priority, v.Endpoints[1].Priority, v.Endpoints[1].Site = 1, 2, "fra"
-	}
-	events := []state.Event{{Kind: state.EventLead, Lead: &state.Lead{Node: "ams", Term: 1, Format: rota.NewestFormat}}, {Kind: state.EventSpec, Spec: &spec}}
-	for _, status := range verdicts {
-		target := rota.NewTarget(spec.Services[1].Endpoints[0].Address, check()).ID
-		events = append(events, state.Event{Kind: state.EventVerdicts, Verdicts: []rota.Verdict{{Target: target, Status: status, Since: start, Need: 1}}})
-	}
-	for _, e := range events {
-		e.At = start
-		if _, err := src.Append(t.Context(), e); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return src, h
-}
-
-var (
-	markup      = regexp.MustCompile(`<[^>]*>`)
-	hiddenField = regexp.MustCompile(`<input type="hidden" name="([^"]+)" value="([^"]*)"`)
-)
-
-func textOf(page string) string { return html.UnescapeString(markup.ReplaceAllString(page, "")) }
-
-// formWith returns the hidden fields of the form that has a button.
-func formWith(t *testing.T, page, button string) url.Values {
-	t.Helper()
-	before, _, found := strings.Cut(page, ">"+button+"</button>")
-	if !found || strings.Contains(page, "<img") {
-		t.Fatalf("want the button %q, and no markup of the user:\n%s", button, page)
-	}
-	form := url.Values{}
-	for _, m := range hiddenField.FindAllStringSubmatch(before[strings.LastIndex(before, "<form"):], -1) {
-		form.Set(m[1], html.UnescapeString(m[2]))
-	}
-	return form
-}
 
 // A failback, a failover and its end: each has a preview that changes nothing, needs the token of the form, and ends only what it names.
 func TestFailbackByButton(t *testing.T) {

@@ -8,6 +8,18 @@ import (
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
+// heading is the headline of a page.
+type heading struct {
+	Look        look
+	Tone        tone
+	Title, Text string
+	Named       bool // the title names a service
+	Sums        []sum
+}
+
+// sum is a number that is seen from far away.
+type sum struct{ What, Value string }
+
 // tone is the color of a headline, as a class of the style sheet.
 type tone string
 

@@ -2,6 +2,7 @@ package page
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"net/http"
 	"net/netip"
@@ -11,10 +12,15 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 // manyServices is the number of services above which the pages of hosts and sites do not update by themselves. The
@@ -31,6 +37,54 @@ func hostOf(e *rota.Endpoint) string {
 		return e.Name.Short()
 	}
 	return e.Address.String()
+}
+
+// hostList is the page with all sites and hosts.
+type hostList struct {
+	Query        string
+	Sites, Hosts []*groupRow
+	More         pageLink
+}
+
+func (s *Site) hosts(w http.ResponseWriter, r *http.Request) {
+	f, st := s.frame(r, "/hosts"), s.api.Reader.View().State
+	p := &hostList{Query: r.FormValue("q")}
+	wanted := strings.ToLower(strings.TrimSpace(p.Query))
+	hosts, sites := groupRows{}, groupRows{}
+	for svc := range st.ServiceList().All() {
+		sel := st.Selection(svc.Name)
+		for i := range svc.Endpoints {
+			e := &svc.Endpoints[i]
+			var t tally
+			t.add(st, svc, sel, e, f.Now)
+			siteMatches := strings.Contains(strings.ToLower(e.Site), wanted)
+			if host := hostOf(e); siteMatches || strings.Contains(host, wanted) {
+				hosts.add(host, svc, e, t)
+			}
+			if siteMatches && e.Site != "" {
+				sites.add(e.Site, svc, e, t)
+			}
+		}
+	}
+	p.Sites = sites.sorted()
+	p.Hosts, p.More = onePage(r, hosts.sorted(), "more host")
+	f.Title, f.Static = "Hosts and sites", st.ServiceList().Len() > manyServices
+	s.render(w, r, f, hostsPage(f, p))
+}
+
+// onePage returns the rows that a request asks for, and the link to the following rows if there are any.
+func onePage[T any](r *http.Request, all []T, what string) (rows []T, next pageLink) {
+	after, _ := strconv.Atoi(r.FormValue("after"))
+	if after < 0 || after >= len(all) {
+		after = 0
+	}
+	end := min(after+rowsOnPage, len(all))
+	if end < len(all) {
+		query := r.URL.Query()
+		query.Set("after", strconv.Itoa(end))
+		next = pageLink{Path: r.URL.EscapedPath() + "?" + query.Encode(), Text: humanize.Count(len(all)-end, what)}
+	}
+	return all[after:end], next
 }
 
 // tally counts the states of some endpoints. Each endpoint is in at most one of the counts after all.
@@ -130,50 +184,349 @@ func (t tally) compare(o tally) int {
 	return cmp.Or(min(o.down, 1)-min(t.down, 1), min(o.out, 1)-min(t.out, 1))
 }
 
-// hostList is the page with all sites and hosts.
-type hostList struct {
-	Query        string
-	Sites, Hosts []*groupRow
-	More         pageLink
+// group is the page of a host or of a site: of endpoints that fail together, in whatever services they are.
+type group struct {
+	subject
+	Kind    string // host or site
+	Path    string
+	Notice  *notice
+	Preview *outcome
+
+	tally
+	Period    period
+	Names     int
+	Unspared  int // names that have no other endpoint that is up and in service
+	spareOut  int // those of them that have another endpoint that is taken out
+	lost      int // those of them whose endpoints here are all down
+	answering int // endpoints that are in an answer
+	Rows      []dependent
+	Failed    []failedCheck // the first ones, of the rows that are shown
+	More      pageLink
+	Related   []*groupRow     // the hosts of a site, or the sites of a host
+	Overrides []rota.Override // one of each order
+	Forecast  *api.Forecast   // of its failure; nil: it was not simulated
 }
 
-func (s *Site) hosts(w http.ResponseWriter, r *http.Request) {
-	f, st := s.frame(r, "/hosts"), s.api.Reader.View().State
-	p := &hostList{Query: r.FormValue("q")}
-	wanted := strings.ToLower(strings.TrimSpace(p.Query))
-	hosts, sites := groupRows{}, groupRows{}
-	for svc := range st.ServiceList().All() {
-		sel := st.Selection(svc.Name)
-		for i := range svc.Endpoints {
-			e := &svc.Endpoints[i]
+// dependent is a name that has endpoints in a group.
+type dependent struct {
+	name         rota.Name
+	addresses    []netip.Addr // in the group
+	Here, Others tally
+
+	// The rest is only set for the rows that are shown.
+	Answered string
+	Past     bars
+	Uptime   api.Uptime
+}
+
+// failedCheck says why and since when an address is down.
+type failedCheck struct {
+	Text  string
+	Since time.Time
+}
+
+const failuresListed = 5
+
+// overridesListed limits the orders that the page of a group describes.
+const overridesListed = 5
+
+// groupOf returns the host or the site in the path of a request.
+func groupOf(r *http.Request) *group {
+	if site := r.PathValue("site"); site != "" {
+		return &group{subject: subject{"site:" + site, "site " + site}, Kind: "site", Path: sitePath(site)}
+	}
+	host := r.PathValue("host")
+	match := host
+	if _, err := netip.ParseAddr(host); err != nil {
+		match = "*/" + host // a service may have the same name
+	}
+	return &group{subject: subject{match, host}, Kind: "host", Path: hostPath(host)}
+}
+
+func (s *Site) group(w http.ResponseWriter, r *http.Request) {
+	s.showGroup(w, r, groupOf(r), http.StatusOK)
+}
+
+func (s *Site) showGroup(w http.ResponseWriter, r *http.Request, p *group, code int) {
+	f, v := s.frame(r, "/hosts"), s.api.Reader.View()
+	ids, err := v.State.Matcher().Match(p.Match)
+	if err != nil {
+		s.failWith(w, r, fmt.Errorf("no service has an endpoint at %.300s", p.Name), http.StatusNotFound)
+		return
+	}
+	p.Period = s.nodePeriod(r, f.Now)
+	p.Rows, p.More = onePage(r, p.count(v.State, ids, f.Now), "more name")
+	for i := range p.Rows {
+		s.describeDependent(v, &p.Rows[i], p.Period)
+		p.noteFailures(v.State, &p.Rows[i])
+	}
+	f.Static = v.State.ServiceList().Len() > manyServices
+	// A node runs one simulation at a time, so a page that updates itself must not delay the preview of an order.
+	openedByReader := r.Method == http.MethodGet && r.Header.Get("Rota-Update") == ""
+	maySimulate := !f.Static && auth.AccessKnown.Allows(f.Caller.Role)
+	if openedByReader && maySimulate && !p.isDown() {
+		p.Forecast = s.simulate(r, api.WhatIfRequest{If: []string{p.failure()}})
+	}
+	h := p.heading()
+	f.Title, f.Icon = h.Title, h.Look.Icon
+	s.renderStatus(w, r, f, groupPage(f, h, p), code)
+}
+
+// count adds up the endpoints of the group, which are sorted. It returns their names, those that need attention first.
+func (p *group) count(st *state.State, ids []rota.EndpointID, now time.Time) (names []dependent) {
+	for i, id := range ids {
+		if i == 0 || ids[i-1].Service != id.Service {
+			names = append(names, dependent{name: id.Service})
+		}
+		last := &names[len(names)-1]
+		last.addresses = append(last.addresses, id.Address)
+		p.noteOverrides(st, id, now)
+	}
+	related := groupRows{}
+	for i := range names {
+		d := &names[i]
+		svc, sel := st.Service(d.name), st.Selection(d.name)
+		servesIPv4 := slices.ContainsFunc(d.addresses, netip.Addr.Is4)
+		for j := range svc.Endpoints {
+			e := &svc.Endpoints[j]
 			var t tally
-			t.add(st, svc, sel, e, f.Now)
-			siteMatches := strings.Contains(strings.ToLower(e.Site), wanted)
-			if host := hostOf(e); siteMatches || strings.Contains(host, wanted) {
-				hosts.add(host, svc, e, t)
+			t.add(st, svc, sel, e, now)
+			if !d.has(e.Address) {
+				if e.Address.Is4() || !servesIPv4 { // many clients cannot use an IPv6 address instead
+					d.Others.include(t)
+				}
+				continue
 			}
-			if siteMatches && e.Site != "" {
-				sites.add(e.Site, svc, e, t)
+			d.Here.include(t)
+			p.answering += rota.OneIf(isAnswered(sel, e.Address))
+			if p.Kind == "site" {
+				related.add(hostOf(e), svc, e, t)
+			} else if e.Site != "" {
+				related.add(e.Site, svc, e, t)
+			}
+		}
+		p.include(d.Here)
+		p.Unspared += rota.OneIf(d.Others.up == 0)
+		p.spareOut += rota.OneIf(d.Others.up == 0 && d.Others.out > 0)
+		p.lost += rota.OneIf(d.Others.up == 0 && d.Here.down == d.Here.all)
+	}
+	p.Names, p.Related = len(names), related.sorted()
+	slices.SortFunc(names, func(a, b dependent) int {
+		return cmp.Or(a.Here.compare(b.Here), min(a.Others.up, 1)-min(b.Others.up, 1), cmp.Compare(a.name, b.name))
+	})
+	return names
+}
+
+func isAnswered(sel *selection.Selection, a netip.Addr) bool {
+	if sel == nil {
+		return false
+	}
+	candidate := sel.Candidate(a)
+	return candidate != nil && candidate.Serves()
+}
+
+func (d *dependent) has(a netip.Addr) bool {
+	_, found := slices.BinarySearchFunc(d.addresses, a, netip.Addr.Compare)
+	return found
+}
+
+func (p *group) noteOverrides(st *state.State, id rota.EndpointID, now time.Time) {
+	for _, o := range st.OverridesOf(id) {
+		listed := slices.ContainsFunc(p.Overrides, func(x rota.Override) bool { return orderText(x) == orderText(o) })
+		if !listed && len(p.Overrides) < overridesListed && st.IsActive(&o, now) {
+			p.Overrides = append(p.Overrides, o)
+		}
+	}
+}
+
+func (p *group) isDown() bool { return p.down == p.all }
+
+// noteFailures adds the failed checks of a name. A failure that several names share is listed once.
+func (p *group) noteFailures(st *state.State, d *dependent) {
+	svc := st.Service(d.name)
+	for i := range svc.Endpoints {
+		e := &svc.Endpoints[i]
+		if !d.has(e.Address) || len(p.Failed) == failuresListed {
+			continue
+		}
+		verdict, _, checked := st.DecidingVerdict(d.name, e)
+		if !checked || verdict.Status != rota.Down {
+			continue
+		}
+		words := e.Address.String() + " fails its check" + failureReason(verdict.Votes) + "."
+		if !slices.ContainsFunc(p.Failed, func(x failedCheck) bool { return x.Text == words }) {
+			p.Failed = append(p.Failed, failedCheck{words, verdict.Since})
+		}
+	}
+}
+
+// failureReason says who has found a failure, and what they saw, as the end of a sentence.
+func failureReason(votes []rota.Vote) string {
+	var vantages []string
+	reason := ""
+	for _, v := range votes {
+		if v.Status == rota.Down {
+			vantages = append(vantages, v.Vantage)
+			reason = cmp.Or(reason, explain.FailureOf(v))
+		}
+	}
+	if vantages == nil {
+		return ""
+	}
+	return " from " + humanize.Names(vantages, namesInRow) + humanize.InBrackets(text.Clean(reason))
+}
+
+// othersText describes the endpoints of a name outside the group. An endpoint that is taken out may well be up.
+func (d *dependent) othersText() string {
+	switch o := d.Others; {
+	case o.all == 0:
+		return "none"
+	case o.out == 0:
+		return of(o.up, o.all) + " up"
+	case o.out == o.all:
+		return fmt.Sprintf("%d taken out", o.out)
+	default:
+		return fmt.Sprintf("%s up, %d more taken out", of(o.up, o.all-o.out), o.out)
+	}
+}
+
+// orderText describes the order that an override belongs to.
+func orderText(o rota.Override) string {
+	what := cmp.Or(strings.TrimPrefix(o.Match, "*/"), o.Endpoint.String())
+	return string(o.Action) + " of " + what + " by " + o.Author + humanize.InBrackets(o.Reason)
+}
+
+func (s *Site) describeDependent(v *status.View, d *dependent, in period) {
+	endpoints := v.Endpoints(v.State.Service(d.name), func(e *rota.Endpoint) bool { return d.has(e.Address) })
+	d.Answered = answeredText(endpoints)
+	d.Uptime = s.history.Availability(d.name, false, in.length)[0].Periods[0]
+	worst := make([]string, in.steps())
+	for _, x := range s.strips(d.name.Short(), true, in) {
+		if x.Vantage != "" || !d.has(x.Endpoint) {
+			continue
+		}
+		for i, state := range x.States {
+			if state == "down" || worst[i] == "" {
+				worst[i] = state
 			}
 		}
 	}
-	p.Sites = sites.sorted()
-	p.Hosts, p.More = onePage(r, hosts.sorted(), "more host")
-	f.Title, f.Static = "Hosts and sites", st.ServiceList().Len() > manyServices
-	s.render(w, r, f, hostsPage(f, p))
+	d.Past = newBars(worst, in)
 }
 
-// onePage returns the rows that a request asks for, and the link to the following rows if there are any.
-func onePage[T any](r *http.Request, all []T, what string) (rows []T, next pageLink) {
-	after, _ := strconv.Atoi(r.FormValue("after"))
-	if after < 0 || after >= len(all) {
-		after = 0
+const mayBeInDNS = "may be in the DNS"
+
+// answeredText says whether clients get one of these endpoints. It goes by the DNS, which may lag behind rota's choice.
+func answeredText(endpoints []status.EndpointView) string {
+	out := "not in the answer"
+	for _, e := range endpoints {
+		if e.MayBeInDNS() {
+			out = mayBeInDNS
+		}
+		for _, at := range e.Published {
+			switch {
+			case at.State == "in":
+				return "in the answer"
+			case !e.InAnswer:
+				return "still in the DNS"
+			}
+			out = "chosen for the answer"
+		}
 	}
-	end := min(after+rowsOnPage, len(all))
-	if end < len(all) {
-		query := r.URL.Query()
-		query.Set("after", strconv.Itoa(end))
-		next = pageLink{Path: r.URL.EscapedPath() + "?" + query.Encode(), Text: humanize.Count(len(all)-end, what)}
+	return out
+}
+
+// failure returns the step of a simulation in which the group fails.
+func (p *group) failure() string { return "down " + stepTarget(p.Match) }
+
+func (p *group) heading() heading {
+	h := heading{Look: p.look(), Title: p.Name + " is " + p.look().Word}
+	if p.out == p.all && p.answering > 0 { // "taken out" alone would invite a reboot
+		h.Title = p.Name + " still gets clients, although it is taken out"
+		h.Tone = toneWarn
 	}
-	return all[after:end], next
+	if p.Kind == "site" {
+		h.Title = capitalized(h.Title)
+	}
+	if p.lost > 0 {
+		h.Tone = toneAlarm
+	} else if p.down > 0 {
+		h.Tone = toneWarn
+	}
+	h.Sums = []sum{{"names", strconv.Itoa(p.Names)}, {"endpoints up", of(p.up, p.all)}}
+	h.Text = p.sparesText()
+	return h
+}
+
+// sparesText says whether the names could do without the group.
+func (p *group) sparesText() string {
+	if p.Unspared == 0 {
+		return "Every name that uses this " + p.Kind + " has a working endpoint elsewhere."
+	}
+	var sentences []string
+	if n := p.Unspared - p.spareOut; n > 0 {
+		sentences = append(sentences, humanize.Counted(n, "name", "has", "have")+" no working endpoint elsewhere.")
+	}
+	if p.spareOut > 0 {
+		sentences = append(sentences, humanize.Count(p.spareOut, "name")+" would depend on an endpoint that is taken out.")
+	}
+	return strings.Join(sentences, " ")
+}
+
+// changeGroup does what a form on the page of a host or a site asks for.
+func (s *Site) changeGroup(w http.ResponseWriter, r *http.Request) {
+	p := groupOf(r)
+	err := s.api.Auth.CheckForm(r)
+	switch do := stepOf(r); {
+	case err != nil:
+	case do == "preview":
+		p.Preview, err = s.preview(r, p.subject, orderOf(r))
+	case do == "order":
+		err = s.giveOrder(r, p.subject)
+	case do == "preview-ready":
+		p.Preview, err = s.previewReady(r, p.subject)
+	case do == "ready":
+		request := api.LiftRequest{Match: p.Match, Everyone: r.PostFormValue("everyone") == "1"}
+		_, err = s.api.Writer.LiftOverride(r.Context(), request)
+	default:
+		p.Notice = unknownAction
+	}
+	switch {
+	case err != nil:
+		p.Preview = s.refusedOrder(r, p.subject)
+		p.Notice = orderError(err, p.Preview)
+		s.showGroup(w, r, p, statusOf(err))
+	case p.Preview != nil || p.Notice != nil:
+		s.showGroup(w, r, p, http.StatusOK)
+	default:
+		placeOf(r).redirect(w, api.PagePath(r))
+	}
+}
+
+// previewReady offers to end the reader's own overrides. A colleague may still be working on a host of the same site, so
+// the overrides of others are only offered when the reader has none, and need consent.
+func (s *Site) previewReady(r *http.Request, of subject) (*outcome, error) {
+	out := &outcome{
+		Title:   "Bring " + of.Name + " back",
+		Button:  "Bring it back",
+		Command: "rota ready " + text.ShellWord(of.Match),
+		Fields:  []field{{"do", "ready"}},
+	}
+	request := api.LiftRequest{Match: of.Match, DryRun: true}
+	reply, err := s.api.Writer.LiftOverride(r.Context(), request)
+	if statusOf(err) == http.StatusConflict {
+		request.Everyone = true
+		out.Command += " --everyone"
+		out.Consent = field{"everyone", "End the overrides of other people"}
+		reply, err = s.api.Writer.LiftOverride(r.Context(), request)
+	}
+	if err != nil {
+		return nil, err
+	}
+	var ended []string
+	for _, o := range reply.Ended {
+		ended = append(ended, "the "+orderText(o))
+	}
+	out.Text = "This ends " + humanize.Names(humanize.Distinct(ended), overridesListed) + ". " + answersText(reply.Answers)
+	return out, nil
 }

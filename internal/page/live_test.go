@@ -2,10 +2,36 @@ package page
 
 import (
 	"net/http"
+	"regexp"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/status"
+	"github.com/rota-dns/rota/internal/witness"
 )
+
+// An open page loads again when a name server begins or ceases to answer what is wanted.
+func TestLiveFollowsNameServers(t *testing.T) {
+	seen := regexp.MustCompile(`data-seen="([^"]+)"`)
+	pages := map[string]string{}
+	for _, state := range []string{"in-step", "behind"} {
+		_, h := siteWith(t, 1, func(o *api.Options) {
+			o.Proof = func() status.Proof {
+				return status.Proof{Zones: []witness.ProofZone{{Publisher: "bind", Zone: "example.org", Servers: []witness.ProofServer{{Server: "ns1", State: state}}}}}
+			}
+		})
+		m := seen.FindStringSubmatch(ask(h, http.MethodGet, "/", nil).Body.String())
+		if m == nil {
+			t.Fatal("the page does not say what it has seen")
+		}
+		if other := pages[m[1]]; other != "" {
+			t.Errorf("pages with a name server that is %s and %s count as the same", other, state)
+		}
+		pages[m[1]] = state
+	}
+}
 
 // All open pages share one fingerprint, and get a new one soon.
 func TestWatcher(t *testing.T) {

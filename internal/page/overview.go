@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
@@ -127,6 +128,103 @@ func (s *Site) addServices(ctx context.Context, p *overview, summary *status.Sum
 	}
 }
 
+func newServiceRow(x *status.ServiceView, impact status.Impact) serviceRow {
+	r := serviceRow{Look: rowLook(x), Name: x.Service, Up: of(x.Up, x.Endpoints), Changed: x.Changed}
+	switch {
+	case impact == status.ImpactUnknown && x.Status != "warmup":
+		r.Note = lookUnknown.as("not confirmed")
+	case impact == status.ImpactNotInSync:
+		r.Note = lookHeld.as("not in sync")
+	case impact == status.ImpactMaybeDead:
+		r.Note = lookDown.as("not in sync")
+	case x.Held > 0:
+		r.Note = lookDraining.as("override")
+	case x.Draining > 0:
+		r.Note = lookDraining
+	}
+	if x.Level != status.LevelOutage {
+		r.Note = r.Note.harmless()
+	}
+	clients := x.Clients
+	if len(clients) == 0 && (x.Blocked == "" || x.Blocked == "standby") {
+		clients = x.Answered()
+	}
+	if len(clients) > 0 {
+		r.First = clients[0]
+	}
+	if n := len(clients) - 1; n > 0 {
+		r.More = fmt.Sprintf("+%d", n)
+	}
+	if len(clients) > 0 && x.ClientsUnknown() {
+		r.More += " (wanted)"
+	}
+	return r
+}
+
+func servicePath(name string) string { return "/services/" + url.PathEscape(name) }
+
+// inSync is a cell of the column "DNS in sync".
+type inSync struct {
+	Word string
+	Why  string // the tooltip
+}
+
+// newInSync says whether the DNS has the answer of a service. rota asks the name servers only for some names of a zone.
+// For the other names, the read-back counts as long as no name server of the zone has a problem.
+func newInSync(x *status.ServiceView, hasServerProblem bool) inSync {
+	agreeing := of(x.Agreeing, x.Servers) + " name servers give this answer."
+	switch {
+	case len(x.Publish) == 0:
+		return inSync{"no DNS", "No publisher writes this name."}
+	case x.Agreeing < x.Servers:
+		return inSync{of(x.Agreeing, x.Servers), agreeing}
+	case x.Blocked == "standby", x.Blocked == "unread":
+		return inSync{"unknown", x.Obstacle}
+	case x.Blocked != "":
+		return inSync{"no", x.Obstacle}
+	case x.Servers > 0:
+		return inSync{"yes", agreeing}
+	case hasServerProblem:
+		return inSync{"unknown", "A name server of the zone has a problem, and rota has not asked it for this name."}
+	}
+	return inSync{"yes", "The DNS that rota updates has this answer. rota has not asked each name server for this name."}
+}
+
+// nameServerProblems returns a function that reports whether a fault of a name server affects a service.
+func nameServerProblems(all []status.Problem) func(*status.ServiceView) bool {
+	var affects []func(*status.ServiceView) bool
+	for i := range all {
+		if all[i].Kind == "differs" {
+			affects = append(affects, all[i].Affects())
+		}
+	}
+	return func(x *status.ServiceView) bool {
+		return slices.ContainsFunc(affects, func(f func(*status.ServiceView) bool) bool { return f(x) })
+	}
+}
+
+// maxFilter limits the text of a filter, in bytes.
+const maxFilter = 300
+
+// filter selects services, such as `health:down site:ams shop`. All terms have to match.
+type filter struct {
+	text   string
+	states []string // of services, as in the API; empty: all
+	site   string
+	labels []string              // KEY=VALUE
+	words  []string              // lower case, each is part of the name, an address, the zone or a publisher
+	owners map[ownedAddress]bool // of the words that are addresses
+}
+
+// ownedAddress is an address, as it was typed, and the name of a service that has an endpoint with it.
+type ownedAddress struct{ Address, Service string }
+
+// healthWords are the words for the states of a service that a filter may have after `health:`.
+var healthWords = map[string][]string{
+	"up": {"up"}, "partly": {"degraded"}, "degraded": {"degraded"}, "down": {"down", "empty"}, "panic": {"panic"},
+	"warmup": {"warmup"}, "starting": {"warmup"}, "disabled": {"disabled"}, "bad": {"panic", "down", "empty", "degraded", "warmup"},
+}
+
 // filtered returns the services that a filter selects: the worst first, then by name.
 func (s *Site) filtered(ctx context.Context, query string, summary *status.Summary) ([]rota.Name, error) {
 	f, err := parseFilter(query)
@@ -183,37 +281,57 @@ func (s *Site) findAddresses(ctx context.Context, f *filter) {
 	}
 }
 
-func newServiceRow(x *status.ServiceView, impact status.Impact) serviceRow {
-	r := serviceRow{Look: rowLook(x), Name: x.Service, Up: of(x.Up, x.Endpoints), Changed: x.Changed}
-	switch {
-	case impact == status.ImpactUnknown && x.Status != "warmup":
-		r.Note = lookUnknown.as("not confirmed")
-	case impact == status.ImpactNotInSync:
-		r.Note = lookHeld.as("not in sync")
-	case impact == status.ImpactMaybeDead:
-		r.Note = lookDown.as("not in sync")
-	case x.Held > 0:
-		r.Note = lookDraining.as("override")
-	case x.Draining > 0:
-		r.Note = lookDraining
+func parseFilter(text string) (filter, error) {
+	f := filter{text: strings.Join(strings.Fields(text), " ")}
+	if len(text) > maxFilter {
+		return filter{}, fmt.Errorf("the filter is too long: use at most %d bytes", maxFilter)
 	}
-	if x.Level != status.LevelOutage {
-		r.Note = r.Note.harmless()
+	for _, term := range strings.Fields(text) {
+		key, value, ok := strings.Cut(term, ":")
+		switch key = strings.ToLower(key); {
+		case ok && key == "health":
+			states, known := healthWords[strings.ToLower(value)]
+			if !known {
+				return f, fmt.Errorf("health:%s is unknown: use up, degraded, down, panic, warmup, disabled or bad", value)
+			}
+			f.states = append(f.states, states...)
+		case ok && key == "site":
+			if f.site != "" {
+				return f, fmt.Errorf("the filter can name only one site")
+			}
+			f.site = value
+		case ok && key == "label":
+			if !strings.Contains(value, "=") {
+				return f, fmt.Errorf("label:%s is incomplete: use label:KEY=VALUE", value)
+			}
+			f.labels = append(f.labels, value)
+		default: // also IPv6 addresses
+			f.words = append(f.words, strings.ToLower(term))
+		}
 	}
-	clients := x.Clients
-	if len(clients) == 0 && (x.Blocked == "" || x.Blocked == "standby") {
-		clients = x.Answered()
-	}
-	if len(clients) > 0 {
-		r.First = clients[0]
-	}
-	if n := len(clients) - 1; n > 0 {
-		r.More = fmt.Sprintf("+%d", n)
-	}
-	if len(clients) > 0 && x.ClientsUnknown() {
-		r.More += " (wanted)"
-	}
-	return r
+	return f, nil
 }
 
-func servicePath(name string) string { return "/services/" + url.PathEscape(name) }
+// input returns the part of the filter that the API applies.
+func (f filter) input() *api.FilterInput {
+	in := &api.FilterInput{Label: f.labels}
+	if f.site != "" {
+		in.Match = "site:" + f.site
+	}
+	return in
+}
+
+// matches applies the rest of the filter.
+func (f filter) matches(s *status.ServiceView) bool {
+	if len(f.states) > 0 && !slices.Contains(f.states, s.Status) {
+		return false
+	}
+	for _, w := range f.words {
+		has := func(text string) bool { return strings.Contains(strings.ToLower(text), w) }
+		if !has(s.Service) && !slices.ContainsFunc(s.Answer, has) && !has(s.Zone) && !slices.ContainsFunc(s.Publish, has) && !has(s.Status) && !has(s.Label()) &&
+			!f.owners[ownedAddress{w, s.Service}] {
+			return false
+		}
+	}
+	return true
+}

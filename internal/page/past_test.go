@@ -1,18 +1,15 @@
 package page
 
 import (
-	"fmt"
 	"net/http"
 	"net/netip"
 	"net/url"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/history"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/readiness"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
@@ -39,8 +36,6 @@ func lastNight(o *api.Options) {
 	o.History = api.StoredHistory{Store: store}
 }
 
-func load(h http.Handler, path string) string { return ask(h, http.MethodGet, path, nil).Body.String() }
-
 func TestLastNight(t *testing.T) {
 	_, h := siteWithStandby(t, nil, lastNight)
 	const badge = "/badge/s00001.example.org.svg?availability="
@@ -64,66 +59,6 @@ func TestLastNight(t *testing.T) {
 	}
 }
 
-func TestPercentIsNeverRoundedUp(t *testing.T) {
-	for percent, want := range map[float64]string{100: "100 %", 99.9999999: "99.999 %", 99.996: "99.99 %", 99.1: "99.10 %", 0: "0 %"} {
-		if got := percentText(percent); got != want {
-			t.Errorf("%v: got %s, want %s", percent, got, want)
-		}
-	}
-}
-
-func TestTimeAxis(t *testing.T) {
-	now := time.Date(2026, 10, 25, 12, 59, 0, 0, time.UTC) // summer time has ended in the night
-	for zone, want := range map[string]string{
-		"UTC":           "[{20.8% 18:00} {45.8% 00:00} {70.8% 06:00}]",
-		"Europe/Berlin": "[{12.5% 18:00} {37.5% 00:00} {66.7% 06:00} {91.7% 12:00}]",
-	} {
-		in, err := parseZone(zone)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := fmt.Sprint(periodUntil(now.In(in), "24h").axis()); got != want {
-			t.Errorf("%s: got %s, want %s", zone, got, want)
-		}
-	}
-}
-
-func TestTimeZone(t *testing.T) {
-	_, h := siteWith(t, 2)
-	form := formWith(t, load(h, standbyPath+"?span=7d"), "Set")
-	for _, zone := range []string{"Mars/Olympus", "../UTC", "Local", words, strings.Repeat("x", 100)} {
-		form.Set("zone", zone)
-		if w := ask(h, http.MethodPost, "/time-zone", form); w.Code != http.StatusUnprocessableEntity {
-			t.Errorf("%s: %d", zone, w.Code)
-		}
-	}
-	form.Set("zone", "Asia/Kolkata")
-	reply := ask(h, http.MethodPost, "/time-zone", form).Header()
-	if to := reply.Get("Location"); to != "."+standbyPath+"?span=7d" {
-		t.Errorf("the form leads to %s", to)
-	}
-	browser := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		r.Header.Set("Cookie", reply.Get("Set-Cookie"))
-		h.ServeHTTP(w, r)
-	})
-	statustest.Mentions(t, load(browser, standbyPath), "07:45:00 IST", ">07:30<", "!UTC")
-}
-
-func TestCheckLine(t *testing.T) {
-	target := rota.NewTarget(netip.MustParseAddr("2001:db8::1"), rota.Check{Kind: rota.KindHTTPS, Port: 443, Path: "/health"})
-	const checked = "https://[2001:db8::1]:443/health"
-	for left, want := range map[time.Duration]checkLine{
-		40 * day: {checked, "certificate expires on 2026-12-31, in 40 d", false},
-		3 * day:  {checked, "certificate expires on 2026-11-24, in 3 d", true},
-		-day:     {checked, "certificate expired on 2026-11-20", true},
-	} {
-		c := readiness.Certificate{NotBefore: start.Add(left - 90*day), NotAfter: start.Add(left)}
-		if got := newCheckLine(target, c, start); got != want {
-			t.Errorf("got %+v, want %+v", got, want)
-		}
-	}
-}
-
 func TestActionsAreMarked(t *testing.T) {
 	_, h := siteWithStandby(t, nil)
 	token := formToken.FindStringSubmatch(load(h, standbyPath))[1:]
@@ -138,17 +73,6 @@ func TestMarksNameThePerson(t *testing.T) {
 	for actor, want := range map[string]string{"proxy:u@example.org": "u@example.org", "token:ops": "ops", "unix:0": "root"} {
 		if got := personOf(&state.Event{Kind: state.EventLift, Actor: actor}); got != want {
 			t.Errorf("%s: got %s, want %s", actor, got, want)
-		}
-	}
-}
-
-func TestCaptionClaimsOnlyObservedTime(t *testing.T) {
-	for observed, want := range map[time.Duration]string{
-		5 * time.Minute:   "this name, 5 min observed",
-		day - time.Minute: "this name, past 24 h",
-	} {
-		if got := dayCaption(api.Uptime{Observed: observed}); got != want {
-			t.Errorf("%v: got %q, want %q", observed, got, want)
 		}
 	}
 }

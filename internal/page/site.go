@@ -92,20 +92,6 @@ const (
 	policyInFrame = policy + "*"
 )
 
-func (s *Site) frame(r *http.Request, section string) *frame {
-	f := &frame{
-		place: placeOf(r), Section: section, Path: api.PagePath(r), Version: s.version, Now: s.now().In(zoneOf(r)), Caller: api.CallerOf(r.Context()),
-		Embed: r.FormValue("embed") == "1", Icon: "up",
-	}
-	if auth.AccessRead.Allows(f.Caller.Role) {
-		f.Name, f.Node, f.Seen = s.node, s.node, s.changed.get(r)
-	}
-	if !f.Embed {
-		f.Operates, f.Form = auth.AccessOperator.Allows(f.Caller.Role), s.api.Auth.FormToken(r.Context())
-	}
-	return f
-}
-
 func (s *Site) render(w http.ResponseWriter, r *http.Request, f *frame, c templ.Component) {
 	s.renderStatus(w, r, f, c, http.StatusOK)
 }

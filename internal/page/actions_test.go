@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"html"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"regexp"
 	"strings"
@@ -15,6 +16,55 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status/statustest"
 )
+
+// An endpoint is taken out in two steps, and nothing happens after the first, nor without the token of the form.
+func TestDrainByForm(t *testing.T) {
+	src, h := siteWith(t, 2)
+	const path = "/services/s00001.example.org"
+	page := ask(h, http.MethodGet, path, nil).Body.String()
+	token := formToken.FindStringSubmatch(page)
+	if token == nil {
+		t.Fatalf("the page has no form:\n%s", page)
+	}
+	form := url.Values{"form": token[1:], "do": {"preview"}, "endpoint": {"192.0.2.3"}, "action": {"drain"}, "for": {"2h"}, "reason": {words}}
+	before := src.State().Index()
+	w := ask(h, http.MethodPost, path, form)
+	if body := w.Body.String(); w.Code != http.StatusOK || !strings.Contains(body, "Nothing has changed yet") || !strings.Contains(body, "192.0.2.4") || strings.Contains(body, "<script>alert") {
+		t.Errorf("preview: %d\n%s", w.Code, body)
+	}
+	form.Set("do", "order")
+	foreign := url.Values{}
+	for k, v := range form {
+		foreign[k] = v
+	}
+	foreign.Set("form", "x")
+	if w := ask(h, http.MethodPost, path, foreign); w.Code != http.StatusForbidden {
+		t.Errorf("a form without its token: %d", w.Code)
+	}
+	if src.State().Index() != before {
+		t.Fatal("something changed before the order")
+	}
+	if w := ask(h, http.MethodPost, path, form); w.Code != http.StatusSeeOther {
+		t.Fatalf("order: %d\n%s", w.Code, w.Body)
+	}
+	id := rota.EndpointID{Service: "s00001.example.org.", Address: netip.MustParseAddr("192.0.2.3")}
+	if o := src.State().Override(id); o == nil || o.Action != rota.ActionDrain || o.Reason == "" {
+		t.Errorf("the endpoint has the override %+v", o)
+	}
+	// The last endpoint needs one more click.
+	form.Set("endpoint", "192.0.2.4")
+	form.Set("do", "preview")
+	if body := ask(h, http.MethodPost, path, form).Body.String(); !strings.Contains(body, "Proceed anyway") {
+		t.Errorf("taking out the last endpoint needs no confirmation:\n%s", body)
+	}
+}
+
+// `rota maintenance` only lists windows.
+func TestCommandOfMaintenance(t *testing.T) {
+	if got := (order{"192.0.2.1", "maintenance", "2h", "disk"}).command("www/192.0.2.1"); got != "rota maint www/192.0.2.1" {
+		t.Error(got)
+	}
+}
 
 // wantReasonKept checks that exactly one text field has the value words.
 func wantReasonKept(t *testing.T, page string) {

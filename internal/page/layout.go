@@ -1,9 +1,12 @@
 package page
 
 import (
+	"net/http"
 	"net/url"
-	"strconv"
+	"strings"
 	"time"
+
+	"github.com/a-h/templ"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/api/auth"
@@ -27,6 +30,20 @@ type frame struct {
 	Static   bool   // it is costly to make, so no script loads it again
 	IsLogin  bool   // it has the form for signing in, and so needs no link to it
 	Embed    bool   // shown inside another page: without navigation and forms
+}
+
+func (s *Site) frame(r *http.Request, section string) *frame {
+	f := &frame{
+		place: placeOf(r), Section: section, Path: api.PagePath(r), Version: s.version, Now: s.now().In(zoneOf(r)), Caller: api.CallerOf(r.Context()),
+		Embed: r.FormValue("embed") == "1", Icon: "up",
+	}
+	if auth.AccessRead.Allows(f.Caller.Role) {
+		f.Name, f.Node, f.Seen = s.node, s.node, s.changed.get(r)
+	}
+	if !f.Embed {
+		f.Operates, f.Form = auth.AccessOperator.Allows(f.Caller.Role), s.api.Auth.FormToken(r.Context())
+	}
+	return f
 }
 
 type pageLink struct {
@@ -63,22 +80,37 @@ func (f *frame) signedIn() bool { return f.Caller.Session != auth.RoleNone || f.
 // onlyReads reports whether the session could change something if the address of the page had its secret.
 func (f *frame) onlyReads() bool { return auth.AccessOperator.Allows(f.Caller.Session) && f.Tab == "" }
 
-// heading is the headline of a page.
-type heading struct {
-	Look        look
-	Tone        tone
-	Title, Text string
-	Named       bool // the title names a service
-	Sums        []sum
-}
-
-// sum is a number that is seen from far away.
-type sum struct{ What, Value string }
-
 // notice is the result of an action.
 type notice struct {
 	Bad  bool
 	Text string
 }
 
-func (s strip) viewBox() string { return "0 0 " + strconv.Itoa(s.Steps) + " 12" }
+// place is where a page is, which decides how it names other pages.
+type place struct {
+	Root string // see api.Root
+	Tab  string // see api.Caller
+}
+
+func placeOf(r *http.Request) place { return place{api.Root(r), api.CallerOf(r.Context()).Tab} }
+
+// file returns the address of something that is the same for all callers. path begins with a slash, and may have a query and a fragment.
+func (p place) file(path string) string { return p.Root + strings.TrimPrefix(path, "/") }
+
+// link returns the address of a page, as file does, with the secret that gives the session its role there.
+func (p place) link(path string) templ.SafeURL {
+	u, err := url.Parse(path)
+	if err != nil || p.Tab == "" {
+		return templ.SafeURL(p.file(path))
+	}
+	query := u.Query()
+	query.Set(auth.TabParameter, p.Tab)
+	u.RawQuery = query.Encode()
+	return templ.SafeURL(p.file(u.String()))
+}
+
+// redirect sends the browser to a page. http.Redirect would make the address absolute.
+func (p place) redirect(w http.ResponseWriter, path string) {
+	w.Header().Set("Location", string(p.link(path)))
+	w.WriteHeader(http.StatusSeeOther)
+}

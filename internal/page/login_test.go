@@ -1,0 +1,40 @@
+package page
+
+import (
+	"net/http"
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/api/auth"
+)
+
+// Who may not read sees the page for signing in, which does not tell about the node.
+func TestLoginPageTellsNothing(t *testing.T) {
+	_, h := siteWith(t, 1, func(o *api.Options) { o.Admission = auth.Admission{} })
+	if w := ask(h, http.MethodGet, "/login", nil); w.Code != http.StatusOK || strings.Contains(w.Body.String(), "ams") || strings.Contains(w.Body.String(), `data-seen="1`) {
+		t.Errorf("%d\n%s", w.Code, w.Body)
+	}
+	if w := ask(h, http.MethodGet, "/", nil); w.Code != http.StatusUnauthorized {
+		t.Errorf("the overview: %d", w.Code)
+	}
+}
+
+func TestLoginPageOffersToSignInOnce(t *testing.T) {
+	_, h := siteWith(t, 1, func(o *api.Options) { o.Admission = auth.Admission{} })
+	for _, path := range []string{"/login", "/login?code=ABCDEF"} {
+		if n := strings.Count(load(h, path), ">Sign in<"); n != 1 {
+			t.Errorf("%s says Sign in %d times", path, n)
+		}
+	}
+}
+
+// Somebody whose form is refused, for example because they have signed in in another tab, can send the new one with the same code.
+func TestRefusedLoginKeepsItsCode(t *testing.T) {
+	_, h := siteWith(t, 1)
+	w := ask(h, http.MethodPost, "/login", url.Values{"form": {"x"}, "code": {"ABCDEF"}})
+	if w.Code != http.StatusForbidden || !strings.Contains(w.Body.String(), `name="code" value="ABCDEF"`) {
+		t.Errorf("%d\n%s", w.Code, w.Body)
+	}
+}

@@ -1,0 +1,113 @@
+package page
+
+import (
+	"fmt"
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/rota-dns/rota/internal/status"
+)
+
+func TestRowHasTheColorOfItsLevel(t *testing.T) {
+	for _, c := range []struct {
+		status string
+		gets   status.Gets
+		level  status.Level
+		want   look
+	}{
+		{"up", status.GetsNothing, status.LevelOutage, lookDown},                // as with a wrong DS record
+		{"up", status.GetsPlanned, status.LevelWarning, lookPart.as("up")},      // a publisher fails
+		{"degraded", status.GetsPlanned, status.LevelOK, lookDraining.as("up")}, // a person has drained an endpoint
+		{"degraded", status.GetsStandby, status.LevelWarning, lookPart.as("failed over")},
+		{"panic", status.GetsSomeDead, status.LevelOutage, lookDown.as("outage")},
+	} {
+		x := &status.ServiceView{Status: c.status, Served: status.Served{Gets: c.gets, Read: true}, Level: c.level, Held: 1}
+		row := newServiceRow(x, status.ImpactDown)
+		if row.Look != c.want {
+			t.Errorf("%s with the level %s looks like %v, want %v", c.status, c.level, row.Look, c.want)
+		}
+	}
+}
+
+func TestInSyncIsNeverBlank(t *testing.T) {
+	stuck := status.Problem{Kind: "differs", Scope: status.ScopeZones, Zones: []string{"example.net"}}
+	hasServerProblem := nameServerProblems([]status.Problem{stuck})
+	for _, c := range []struct {
+		x    status.ServiceView
+		want string
+	}{
+		{status.ServiceView{Service: "unasked.example.org"}, "yes"},
+		{status.ServiceView{Service: "unasked.example.net"}, "unknown"},
+		{status.ServiceView{Service: "asked.example.net", Servers: 2, Agreeing: 2}, "yes"},
+		{status.ServiceView{Service: "lagging.example.net", Servers: 2, Agreeing: 1}, "1 of 2"},
+		{status.ServiceView{Service: "follower.example.org", Blocked: "standby"}, "unknown"},
+		{status.ServiceView{Service: "held.example.org", Blocked: "held", Servers: 2, Agreeing: 2}, "no"},
+	} {
+		c.x.Publish = []string{"bind"}
+		if got := newInSync(&c.x, hasServerProblem(&c.x)); got.Word != c.want {
+			t.Errorf("%s: got %+v, want %s", c.x.Service, got, c.want)
+		}
+	}
+}
+
+func TestFilter(t *testing.T) {
+	www := status.ServiceView{Service: "www.example.org", Status: "down", Answer: []string{"2001:db8::10"}, Publish: []string{"bind"}}
+	for text, want := range map[string]bool{
+		"": true, "WWW": true, "example bind": true, "2001:db8": true, "health:down": true, "health:bad www": true, "health:up": false, "shop": false, "www shop": false,
+	} {
+		f, err := parseFilter(text)
+		if err != nil || f.matches(&www) != want {
+			t.Errorf("%q matches: %v, want %v (%v)", text, !want, want, err)
+		}
+	}
+	for _, text := range []string{"health:fine", "site:a site:b", "label:tier", string(make([]byte, maxFilter+1))} {
+		if _, err := parseFilter(text); err == nil {
+			t.Errorf("%.20q is accepted", text)
+		}
+	}
+}
+
+// People search for the address that is down, and it is in no answer.
+func TestFindFailedAddress(t *testing.T) {
+	_, h := siteWith(t, 2)
+	for query, want := range map[string]bool{"192.0.2.2": true, "192.0.2.3": false, "192.0.2.99": false} {
+		if got := strings.Contains(ask(h, http.MethodGet, "/?q="+query, nil).Body.String(), `<a class="m" href="./services/s00000.example.org"`); got != want {
+			t.Errorf("%s finds the service: %v, want %v", query, got, want)
+		}
+	}
+}
+
+// With many services the healthy ones are behind a link, those in trouble are first, and the page stays small.
+func TestManyServices(t *testing.T) {
+	_, h := siteWith(t, 1000)
+	page := ask(h, http.MethodGet, "/", nil).Body.String()
+	if len(page) > 300_000 {
+		t.Errorf("the overview has %d bytes", len(page))
+	}
+	rows := regexp.MustCompile(`<a class="m" href="./services/([^"]+)"`).FindAllStringSubmatch(page, -1)
+	if len(rows) != rowsOnPage || rows[0][1] != "s00000.example.org" {
+		t.Errorf("%d rows, the first is %v", len(rows), rows[:1])
+	}
+	more := regexp.MustCompile(`href="\.(/\?after=[^"#]*)`).FindStringSubmatch(page)
+	if more == nil || !strings.Contains(ask(h, http.MethodGet, more[1], nil).Body.String(), "s00100.example.org") {
+		t.Errorf("the next page is %v", more)
+	}
+	if !strings.Contains(ask(h, http.MethodGet, "/?after=1000", nil).Body.String(), "s00000.example.org") {
+		t.Error("a page after the last one is empty")
+	}
+}
+
+func BenchmarkOverview(b *testing.B) {
+	for _, n := range []int{100, 1000, 10000} {
+		b.Run(fmt.Sprint(n), func(b *testing.B) {
+			_, h := siteWith(b, n)
+			for b.Loop() {
+				if w := ask(h, http.MethodGet, "/", nil); w.Code != http.StatusOK {
+					b.Fatal(w.Code)
+				}
+			}
+		})
+	}
+}
