@@ -396,7 +396,6 @@ var lookupFunctions = map[string]bool{
 var allowedLookups = map[string]string{
 	"internal/node/agent/agent.go http.Client":                 "it is replaced by a copy of the client for nodes",
 	"internal/provider/route53/credentials.go http.Transport":  "it is told how to connect",
-	"internal/probe/connection_source.go net.Dialer":           "a check asks an address",
 	"internal/probe/result.go net.Dialer":                      "a check asks an address",
 	"internal/probe/connection.go net.Dialer":                  "a check asks an address",
 	"internal/provider/rfc2136/exchange.go net.Dialer":         "the addresses are those that internal/util/resolve found",

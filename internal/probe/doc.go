@@ -13,7 +13,7 @@
 //
 // # Files
 //
-//   - The Prober, and the state of its targets: prober.go, targets*.go
+//   - The Prober, and the state of its targets: prober.go, targets.go
 //   - When probes start: scheduler*.go
 //   - From results to votes and reports: vote*.go; loads and response times: measurements.go
 //   - Faults of this machine: localfaults.go; missing routes: routes*.go
@@ -21,6 +21,6 @@
 //   - One probe: run.go; its result, and the classes of errors: result.go
 //   - Compiling a check: check.go; the list of kinds: kinds.go; each kind: check_*.go
 //   - Connections: connection*.go, tls_*.go; reading and hiding credentials: secrets.go
-//   - What probes have seen: trace*.go, evidence.go, stats.go
+//   - What probes have seen: trace.go, evidence.go, stats.go
 //   - The event loop, and goroutines without it: engine.go, eventloop*.go, syscall_linux.go, descriptorlimit*.go
 package probe
