@@ -8,10 +8,10 @@
 //
 // # Files
 //
-//   - The server: server.go; following the State: refresh.go; counters: stats*.go
+//   - The server: server.go; following the State: refresh.go; counters: stats.go
 //   - Sockets and transports: listen*.go, udp*.go, tcp*.go, dot.go, doh.go
-//   - From a packet to its reply: query*.go; reading and packing messages: message*.go
-//   - Finding an answer: lookup*.go; choosing its addresses: pick*.go, shift.go
+//   - From a packet to its reply: query*.go; reading and packing messages: message.go
+//   - Finding an answer: lookup*.go; choosing its addresses: pick.go, shift.go
 //   - Zones, and the names that services and registered hosts add to them: zone*.go
 //   - Answers that are packed when the State changes: prepared*.go
 //   - DNSSEC: dnssec*.go
