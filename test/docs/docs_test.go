@@ -379,7 +379,11 @@ func TestPromisesHaveTests(t *testing.T) {
 func allTests(t *testing.T) map[string]bool {
 	t.Helper()
 	found := map[string]bool{}
-	for room, dir := range map[string]string{"": "internal", "cmd": "cmd/rota", "deploy": "test/deploy", "docs": "test/docs", "e2e": "test/e2e", "levels": "test/levels", "probing": "test/bench/probing", "answers": "test/bench/answers", "clients": "test/bench/clients"} {
+	for room, dir := range map[string]string{
+		"": "internal", "cmd": "cmd/rota", "deploy": "test/deploy", "docs": "test/docs", "e2e": "test/e2e",
+		"levels": "test/levels", "nodes": "test/nodes",
+		"probing": "test/bench/probing", "answers": "test/bench/answers", "clients": "test/bench/clients",
+	} {
 		collect(t, found, room, dir)
 	}
 	for _, dir := range files(t, "internal/*", "internal/*/*") {
