@@ -72,7 +72,7 @@ func TestDistantFollowerGetsEventsAfterFullDisk(t *testing.T) {
 	forDiskCases(t, []diskCase{{nodetest.Raft, 3, 1}}, func(c *nodetest.Cluster, room int64) {
 		leader := c.Leader()
 		m := leader.Others()[0]
-		drain := api.OverrideRequest{Match: nodetest.StandbySite, Action: "drain", Reason: "any event will do"}
+		drain := api.OverrideRequest{Match: nodetest.MainSite, Action: "drain", Force: true, Reason: "any event will do"}
 		c.Net.SetQuality(100*time.Millisecond, 0)
 		before := leader.Status().Last
 		for range 10 {
