@@ -211,7 +211,7 @@ func TestAPICertificateFollowsTheAuthority(t *testing.T) {
 	t.Parallel()
 	c := nodetest.StartInRealTime(t, 1, func(int) string { return "api: {listen: \"127.0.0.1:0\", tls: auto}\n" + oneService })
 	m := c.Nodes[0]
-	isRotated(c, m, api.AuthorityRequest{})
+	rotateCA(c, m, api.AuthorityRequest{})
 	done := time.Now()
 	c.Await("the API has a certificate of the new authority", func() bool {
 		cert, err := inside(m).apiCertificate.Get()

@@ -82,12 +82,13 @@ func BenchmarkEndpointDeath(b *testing.B) {
 			var took measured
 			for range times {
 				time.Sleep(2 * time.Second) // until the fast interval after the last change is over
+				leader := c.AwaitLeader()
 				begun := time.Now()
 				set(false)
-				c.Await("it is down", func() bool { return is(c.AwaitLeader(), rota.Down) })
+				c.Await("it is down", func() bool { return is(leader, rota.Down) })
 				took = append(took, time.Since(begun))
 				set(true)
-				c.Await("it is up", func() bool { return is(c.AwaitLeader(), rota.Up) })
+				c.Await("it is up", func() bool { return is(leader, rota.Up) })
 			}
 			before := inside(c.AwaitLeader()).mode.Status()
 			time.Sleep(rest)

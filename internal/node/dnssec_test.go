@@ -108,7 +108,7 @@ func TestPrivateKeyStaysWithNodes(t *testing.T) {
 			t.Error("want only the public key in a backup")
 		}
 		for _, path := range []string{"/api/v1/config", "/api/v1/events", "/api/v1/dnssec", "/metrics"} {
-			if code, text := askOwnAgent(first, http.MethodGet, path, nil); code != http.StatusOK || hasKey([]byte(text)) {
+			if code, text := askAPI(first, http.MethodGet, path, nil); code != http.StatusOK || hasKey([]byte(text)) {
 				t.Errorf("%s: status %d, has the key: %t", path, code, hasKey([]byte(text)))
 			}
 		}

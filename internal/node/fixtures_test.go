@@ -285,7 +285,7 @@ func transferTo(c *nodetest.Cluster, m *nodetest.Node) {
 	if _, err := inside(c.AwaitLeader()).own.Load().members.Change(c.T.Context(), api.ClusterChange{Op: api.OpTransfer, Node: m.Name}); err != nil {
 		c.T.Fatal(err)
 	}
-	c.Await(m.Name+" leads", func() bool { return c.AwaitLeader() == m })
+	c.AwaitLeaderThat(m.Name+" leads", func(leader *nodetest.Node) bool { return leader == m })
 }
 
 // withEndpoints is the configuration of beginThree with another number of endpoints.
@@ -297,6 +297,7 @@ func withEndpoints(count int) string {
 	return twoAgents + fmt.Sprintf("services: {www.example.test: {endpoints: [%s]}}\n", strings.Join(list, ", "))
 }
 
+// writeAndReload edits the file of one node and reloads it.
 func writeAndReload(m *nodetest.Node, text string) {
 	m.Cluster.T.Helper()
 	m.SetText(text)

@@ -62,7 +62,7 @@ services: {www.example.test: {endpoints: [192.0.2.1], publish: one}, w2.example.
 		}
 		cutOff[first.Index].Store(true)
 		cutOff[c.AwaitFollower().Index].Store(true)
-		c.Await("another leads", func() bool { return c.AwaitLeader() != first })
+		c.AwaitLeaderThat("another leads", func(leader *nodetest.Node) bool { return leader != first })
 		if cutOff[c.AwaitLeader().Index].Load() {
 			t.Error("the next leader does not reach the DNS either")
 		}
@@ -77,9 +77,9 @@ func TestLeaderAsksAgainBeforeHandover(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
 		hosted := beginHosted(c, 3)
 		first, term := c.AwaitLeader(), c.AwaitLeader().State().Lead().Term
-		followers := nodesOtherThan(c, first)
+		followers := first.Others()
 		for _, m := range followers {
-			reloadWith(m, hostedConfig("hosted", m.Name, ", read_every: 1h"))
+			writeAndReload(m, hostedConfig("hosted", m.Name, ", read_every: 1h"))
 		}
 		time.Sleep(5 * time.Second)
 		hosted.revoked.Store(&[]string{"n0", "n1", "n2"})
@@ -91,7 +91,7 @@ func TestLeaderAsksAgainBeforeHandover(t *testing.T) {
 			t.Errorf("a follower warns of %q", got)
 		}
 		hosted.revoked.Store(&[]string{first.Name, followers[0].Name})
-		c.Await("the node with a valid token leads", func() bool { return c.AwaitLeader() == followers[1] })
+		c.AwaitLeaderThat("the node with a valid token leads", func(leader *nodetest.Node) bool { return leader == followers[1] })
 	})
 }
 
@@ -106,7 +106,7 @@ func TestRefusedWriteDoesNotSendTheLeadRound(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		former := c.AwaitFollower()
-		reloadWith(former, hostedConfig("hosted", former.Name, ", min_gap: 2s")) // the credentials stay
+		writeAndReload(former, hostedConfig("hosted", former.Name, ", min_gap: 2s")) // the credentials stay
 		time.Sleep(4 * time.Minute)
 		if moves := c.AwaitLeader().State().Lead().Term - term; moves != 2 {
 			t.Fatalf("the lead has moved %d times, want twice", moves)
@@ -114,9 +114,9 @@ func TestRefusedWriteDoesNotSendTheLeadRound(t *testing.T) {
 		if got := warnsOfPublisher(former, rota.TroubleCannotWrite, "This token may not write"); got != "n0 n1 n2" {
 			t.Errorf("a follower warns of %q", got)
 		}
-		reloadWith(former, hostedConfig("hosted", "renewed", ""))
-		c.Await("the node with new credentials leads", func() bool { return c.AwaitLeader() == former })
-		awaitWarning(c, 10*time.Second, rota.TroubleCannotWrite, "", nodesOtherThan(c, former)...)
+		writeAndReload(former, hostedConfig("hosted", "renewed", ""))
+		c.AwaitLeaderThat("the node with new credentials leads", func(leader *nodetest.Node) bool { return leader == former })
+		awaitWarning(c, 10*time.Second, rota.TroubleCannotWrite, "", former.Others()...)
 
 		hosted.readOnly.Store(nil)
 		next := c.AwaitFollower()
@@ -134,8 +134,8 @@ func TestLeadGoesToNodeWithEditedPublisher(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
 		beginHosted(c, 3)
 		edited := c.AwaitFollower()
-		reloadWith(edited, hostedConfig("renamed", edited.Name, ""))
-		awaitWarning(c, dnsLostAfter+10*time.Second, rota.TroublePublisherMissing, "renamed", nodesOtherThan(c, edited)...)
+		writeAndReload(edited, hostedConfig("renamed", edited.Name, ""))
+		awaitWarning(c, dnsLostAfter+10*time.Second, rota.TroublePublisherMissing, "renamed", edited.Others()...)
 		if c.AwaitLeader() != edited {
 			t.Errorf("%s leads, although only %s has the publisher", c.AwaitLeader().Name, edited.Name)
 		}
@@ -150,8 +150,8 @@ func TestLeadGoesToNodeWithEditedPublisher(t *testing.T) {
 			t.Errorf("the reply is %s", reply)
 		}
 
-		for _, m := range nodesOtherThan(c, edited) {
-			reloadWith(m, hostedConfig("renamed", m.Name, ""))
+		for _, m := range edited.Others() {
+			writeAndReload(m, hostedConfig("renamed", m.Name, ""))
 		}
 		awaitWarning(c, 6*time.Second, rota.TroublePublisherMissing, "")
 	})

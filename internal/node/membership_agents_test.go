@@ -121,7 +121,7 @@ func TestStolenCertificateOfAgent(t *testing.T) {
 		if err := inside(cl.AwaitLeader()).own.Load().raft.Transfer(t.Context(), inside(next).mode.Status().NodeID); err != nil {
 			t.Fatal(err)
 		}
-		cl.Await("another leads", func() bool { return cl.AwaitLeader() == next })
+		cl.AwaitLeaderThat("another leads", func(leader *nodetest.Node) bool { return leader == next })
 		refused()
 		for _, m := range cl.Nodes {
 			m.End()

@@ -23,8 +23,8 @@ import (
 	"github.com/rota-dns/rota/internal/util/clock"
 )
 
-// isRotated changes the CA through a node, and waits until the change is complete.
-func isRotated(c *nodetest.Cluster, m *nodetest.Node, r api.AuthorityRequest) {
+// rotateCA changes the CA through a node, and waits until the change is complete.
+func rotateCA(c *nodetest.Cluster, m *nodetest.Node, r api.AuthorityRequest) {
 	c.T.Helper()
 	r.Author = "test"
 	before := m.State().Members().Authority()
@@ -177,7 +177,7 @@ func TestRotateCA(t *testing.T) {
 		t.Error(text)
 	}
 	c.Grow() // other nodes can still join
-	isRotated(c, c.Nodes[3], api.AuthorityRequest{})
+	rotateCA(c, c.Nodes[3], api.AuthorityRequest{})
 }
 
 // answersAlways sends queries for a name to a node all the time. wrong returns the first error; stop ends the queries
@@ -273,7 +273,7 @@ func TestOnlyVotersHaveCAKey(t *testing.T) {
 			t.Fatal(err)
 		}
 		cl.Await("an agent that is away is waited for", said(api.AuthorityTrust, "`rota cluster rotate-ca --without-agents`"))
-		isRotated(cl, c, api.AuthorityRequest{WithoutAgents: true})
+		rotateCA(cl, c, api.AuthorityRequest{WithoutAgents: true})
 		cl.Await("who is left behind is named", said(api.AuthorityDone, "`rota cluster token --agent rome`"))
 		if err := inside(c).own.Load().net.Credentials.Renew(t.Context()); err != nil || inside(c).own.Load().net.Credentials.Pin() != inside(a).own.Load().net.Credentials.Pin() {
 			t.Error("and by the new authority: ", err)

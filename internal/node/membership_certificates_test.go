@@ -80,7 +80,7 @@ func TestLostCredentialsOfTheOnlyNode(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
 		c.Begin(1, func(int) string { return oneService })
 		m := c.Nodes[0]
-		isRotated(c, m, api.AuthorityRequest{}) // an earlier CA does not matter
+		rotateCA(c, m, api.AuthorityRequest{}) // an earlier CA does not matter
 		for _, lost := range []string{"link/ca.key", "link/ca.crt", "link/node.crt", "link"} {
 			m.End()
 			if err := os.RemoveAll(filepath.Join(m.Dir, lost)); err != nil {

@@ -33,10 +33,6 @@ func recoverAlone(m *nodetest.Node) error {
 	return err
 }
 
-func troubleText(m *nodetest.Node) string {
-	return strings.Join(inside(m).clusterStatus().Trouble, "\n")
-}
-
 // A node that was given up by a recovery, and runs again, does not write to the DNS, not even after a restart while the
 // recovered cluster is silent. Both clusters report each other. The node can join with the steps that it shows, or
 // continue alone if the other cluster was ended.
@@ -53,9 +49,9 @@ func TestOldNodesAfterRecovery(t *testing.T) {
 	kept.Start()
 	old.Start()
 	c.Await("the one that was given up leaves the DNS to the other", func() bool {
-		return strings.Contains(troubleText(old), "`rota cluster recover`") && inside(old).ready() != nil && inside(old).own.Load().publishing.whyFrozen() != ""
+		return strings.Contains(allTrouble(old), "`rota cluster recover`") && inside(old).ready() != nil && inside(old).own.Load().publishing.whyFrozen() != ""
 	})
-	c.Await("the one that went on says that the other runs", func() bool { return strings.Contains(troubleText(kept), "there are two clusters") })
+	c.Await("the one that went on says that the other runs", func() bool { return strings.Contains(allTrouble(kept), "there are two clusters") })
 	if inside(kept).own.Load().publishing.whyFrozen() != "" || inside(kept).ready() != nil {
 		t.Errorf("the one that went on: %q, %v", inside(kept).own.Load().publishing.whyFrozen(), inside(kept).ready())
 	}
@@ -93,9 +89,9 @@ func TestOldNodesAfterRecovery(t *testing.T) {
 		return inside(kept).own.Load().members.Others.WhyYields() != "" && inside(old).own.Load().members.Others.WhyYields() == "" && inside(old).leadingTerm.Load() != 0
 	})
 
-	said := regexp.MustCompile("`mv (\\S+) (\\S+)`").FindStringSubmatch(troubleText(kept))
+	said := regexp.MustCompile("`mv (\\S+) (\\S+)`").FindStringSubmatch(allTrouble(kept))
 	if said == nil {
-		t.Fatalf("it names no command: %s", troubleText(kept))
+		t.Fatalf("it names no command: %s", allTrouble(kept))
 	}
 	token, err := inside(old).own.Load().members.Token(t.Context(), api.TokenRequest{Role: "node", Author: "test"})
 	if err != nil {

@@ -405,7 +405,7 @@ func TestFormerLeaderForgetsTheZone(t *testing.T) {
 	})
 }
 
-// Of an event that changes the answers of very many services, only some are followed. The witness knows the expected answers of the others, too.
+// The witness knows the expected answers also of the changes that it does not follow.
 func TestChangesOfManyAnswers(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
 		const services = 1100 // more than package dnswatch follows

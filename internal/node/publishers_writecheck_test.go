@@ -87,15 +87,6 @@ func beginHosted(c *nodetest.Cluster, size int) *hostedDNS {
 	return hosted
 }
 
-// reloadWith edits the file of one node and reloads it.
-func reloadWith(m *nodetest.Node, text string) {
-	m.Cluster.T.Helper()
-	m.SetText(text)
-	if err := inside(m).reload(m.Cluster.T.Context(), "a test"); err != nil {
-		m.Cluster.T.Fatal(err)
-	}
-}
-
 // warnsOfPublisher returns the nodes of which this node shows a trouble of a kind that has these words, sorted.
 func warnsOfPublisher(m *nodetest.Node, kind rota.TroubleKind, words string) string {
 	var nodes []string
@@ -133,10 +124,6 @@ func awaitWarning(c *nodetest.Cluster, within time.Duration, kind rota.TroubleKi
 	}
 }
 
-func nodesOtherThan(c *nodetest.Cluster, m *nodetest.Node) []*nodetest.Node {
-	return slices.DeleteFunc(slices.Clone(c.Nodes), func(x *nodetest.Node) bool { return x == m })
-}
-
 func TestEveryNodeWarnsOfRevokedToken(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
 		hosted := beginHosted(c, 3)
@@ -152,9 +139,9 @@ func TestEveryNodeWarnsOfRevokedToken(t *testing.T) {
 		}
 		hosted.revoked.Store(&[]string{follower.Name})
 		awaitWarning(c, 70*time.Second, rota.TroubleCannotWrite, "Invalid access token", follower)
-		reloadWith(follower, hostedConfig("hosted", "renewed", ""))
+		writeAndReload(follower, hostedConfig("hosted", "renewed", ""))
 		awaitWarning(c, 6*time.Second, rota.TroubleCannotWrite, "")
-		reloadWith(follower, hostedConfig("hosted", follower.Name, ""))
+		writeAndReload(follower, hostedConfig("hosted", follower.Name, ""))
 		awaitWarning(c, 10*time.Second, rota.TroubleCannotWrite, "Invalid access token", follower)
 		if c.AwaitLeader() != first {
 			t.Error("a leader that can write has handed over")
@@ -167,10 +154,10 @@ func TestEveryNodeWarnsOfDifferentPublishers(t *testing.T) {
 		beginHosted(c, 2)
 		odd := c.AwaitFollower()
 		for _, key := range []string{"dry_run: true", "without_leader: failover"} {
-			reloadWith(odd, hostedConfig("hosted", odd.Name, ", "+key))
+			writeAndReload(odd, hostedConfig("hosted", odd.Name, ", "+key))
 			awaitWarning(c, 10*time.Second, rota.TroublePublisherDiffers, fmt.Sprintf("`%s` on %s, but not on %s", key, odd.Name, c.AwaitLeader().Name), odd)
 		}
-		reloadWith(c.AwaitLeader(), hostedConfig("hosted", c.AwaitLeader().Name, ", without_leader: failover"))
+		writeAndReload(c.AwaitLeader(), hostedConfig("hosted", c.AwaitLeader().Name, ", without_leader: failover"))
 		awaitWarning(c, 10*time.Second, rota.TroublePublisherDiffers, "")
 	})
 }
@@ -199,8 +186,8 @@ services: {www.example.test: {endpoints: [127.0.0.1, 127.0.0.2], check: {type: t
 	renewed := c.AwaitFollower()
 	key.Secret = "c2Vjb25kIHNlY3JldCBvZiB0aGlzIHRlc3QsIDMyIGI="
 	bind.SetKeys(key)
-	reloadWith(renewed, withKey(key))
-	awaitWarning(c, readEvery+dnsLostAfter+10*time.Second, rota.TroubleCannotWrite, "BADSIG", nodesOtherThan(c, renewed)...)
+	writeAndReload(renewed, withKey(key))
+	awaitWarning(c, readEvery+dnsLostAfter+10*time.Second, rota.TroubleCannotWrite, "BADSIG", renewed.Others()...)
 
 	died := time.Now()
 	if err := dying.Close(); err != nil {

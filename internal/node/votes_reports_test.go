@@ -130,8 +130,8 @@ const ownAgents = "vantage: {agents: {accept: [web1]}}\nservices:\n" +
 	"  www.example.test: {check: {type: agent, max_age: 1h}, endpoints: [{address: 192.0.2.1, agent: web1}, {address: 192.0.2.2, agent: web2}, {address: 192.0.2.3, agent: web2}]}\n" +
 	"  api.example.test: {check: {type: agent, max_age: 1h}, endpoints: [{address: 192.0.2.3, agent: web2}]}\n"
 
-// askOwnAgent sends a request to the API of a member over its socket.
-func askOwnAgent(m *nodetest.Node, method, path string, body any) (int, string) {
+// askAPI sends a request to the API of a node over its socket.
+func askAPI(m *nodetest.Node, method, path string, body any) (int, string) {
 	m.Cluster.T.Helper()
 	b, err := json.Marshal(body)
 	if err != nil {
@@ -162,7 +162,7 @@ func TestSelfReports(t *testing.T) {
 		c.Begin(3, func(int) string { return ownAgents })
 		say := func(m *nodetest.Node, x api.SayRequest) api.SayReply {
 			t.Helper()
-			code, text := askOwnAgent(m, http.MethodPost, "/api/v1/opinions", x)
+			code, text := askAPI(m, http.MethodPost, "/api/v1/opinions", x)
 			var out api.SayReply
 			if err := json.Unmarshal([]byte(text), &out); code != http.StatusOK || err != nil || len(out.Said) != 1 {
 				t.Fatalf("%+v: %d %s", x, code, text)
@@ -191,7 +191,7 @@ func TestSelfReports(t *testing.T) {
 		c.Await("all are up", func() bool { return verdicts() == "up up up" })
 		say(c.AwaitFollower(), api.SayRequest{Service: "www.example.test", Address: address(2), Status: "drain", Reason: "an update"})
 		c.Await("one drains", func() bool { return verdicts() == "up draining up" })
-		if _, out := askOwnAgent(c.AwaitLeader(), http.MethodGet, "/api/v1/explain?name=www.example.test", nil); !strings.Contains(out, "an update") || !strings.Contains(out, rota.OwnAgent) {
+		if _, out := askAPI(c.AwaitLeader(), http.MethodGet, "/api/v1/explain?name=www.example.test", nil); !strings.Contains(out, "an update") || !strings.Contains(out, rota.OwnAgent) {
 			t.Errorf("explain does not say who said it:\n%s", out)
 		}
 		// Nodes forward self-reports, and agents cannot send them.
@@ -204,7 +204,7 @@ func TestSelfReports(t *testing.T) {
 		if err := inside(l).own.Load().raft.Transfer(t.Context(), ""); err != nil {
 			t.Fatal(err)
 		}
-		c.Await("another leads", func() bool { return c.AwaitLeader() != l })
+		c.AwaitLeaderThat("another leads", func(leader *nodetest.Node) bool { return leader != l })
 		next := c.AwaitLeader()
 		c.Await("it has not heard anything", func() bool {
 			for _, v := range leader.NewBallot(next.State(), inside(next).own.Load().raft.Reports(), inside(next).mode.Now()).Votes(next.State().Targets()[0].ID) {

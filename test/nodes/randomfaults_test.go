@@ -73,7 +73,7 @@ func TestRandomFaults(t *testing.T) {
 			t.Run(fmt.Sprint(setup.name, "/", seed), func(t *testing.T) {
 				t.Parallel()
 				runFaults(t, planFaults(setup, seed), nodetest.FaultsText, func(violation string) {
-					t.Errorf("%s\nagain: go test ./internal/node -run '%s$' -seed %d -count 10", violation, t.Name(), seed)
+					t.Errorf("%s\nagain: go test ./test/nodes -run '%s$' -seed %d -count 10", violation, t.Name(), seed)
 				})
 			})
 		}

@@ -17,7 +17,7 @@ import (
 // routineTable in each of routineLayouts, with whole nodes and the default settings. The subtests are named
 // ROW/LAYOUT/VARIANT, and -v prints their measures and the text of each message:
 //
-//	go test ./internal/node -run 'TestRoutine/^6$/two' -v
+//	go test ./test/nodes -run 'TestRoutine/^6$/two' -v
 func TestRoutine(t *testing.T) {
 	testhelp.Long(t)
 	testhelp.NoRace(t)

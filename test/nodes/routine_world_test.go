@@ -271,7 +271,7 @@ func (r *routineRun) namesNotReady() int {
 
 // messagesSince returns what the receiver has got since a time, from all nodes.
 func (r *routineRun) messagesSince(since time.Time) []notify.Message {
-	return slices.DeleteFunc(slices.Clone(r.Messages()), func(m notify.Message) bool { return m.At.Before(since) })
+	return slices.DeleteFunc(r.Messages(), func(m notify.Message) bool { return m.At.Before(since) })
 }
 
 // openProblems returns how many problems the receiver was told of, but not of their end.

@@ -163,14 +163,14 @@ func (m *Node) Query(q *dns.Msg) (*dns.Msg, error) {
 // QueryAt asks any name server from the node's machine.
 func (m *Node) QueryAt(server netip.AddrPort, q *dns.Msg) (*dns.Msg, error) {
 	if m.Cluster.Net == nil {
-		in, _, err := (&dns.Client{Timeout: QueryTimeout}).Exchange(q, server.String())
+		in, _, err := (&dns.Client{Timeout: queryTimeout}).Exchange(q, server.String())
 		return in, err
 	}
 	return exchangeOver(context.Background(), m.Network(), server, q)
 }
 
-// QueryTimeout is longer than a name server lets a query wait for a new service.
-const QueryTimeout = 11 * time.Second
+// queryTimeout is longer than a name server lets a query wait for a new service; see newServiceWait in node.
+const queryTimeout = 11 * time.Second
 
 // exchangeOver sends a query by TCP, because a simulated network has no UDP.
 func exchangeOver(ctx context.Context, network sockets.Network, server netip.AddrPort, q *dns.Msg) (*dns.Msg, error) {
@@ -179,6 +179,6 @@ func exchangeOver(ctx context.Context, network sockets.Network, server netip.Add
 		return nil, err
 	}
 	defer c.Close()
-	in, _, err := (&dns.Client{Timeout: QueryTimeout}).ExchangeWithConnContext(ctx, q, &dns.Conn{Conn: c})
+	in, _, err := (&dns.Client{Timeout: queryTimeout}).ExchangeWithConnContext(ctx, q, &dns.Conn{Conn: c})
 	return in, err
 }

@@ -138,11 +138,21 @@ func (c *Cluster) Leader() *Node {
 }
 
 // AwaitLeader waits until all nodes that run follow the same leader, and returns it.
-func (c *Cluster) AwaitLeader() (leader *Node) {
+func (c *Cluster) AwaitLeader() *Node {
 	c.T.Helper()
-	c.Await("all follow one leader", func() bool {
+	return c.AwaitLeaderThat("all follow one leader", func(*Node) bool { return true })
+}
+
+// AwaitLeaderThat is AwaitLeader for a leader that meets a condition. It asks the API of the nodes only when the
+// condition holds, so a long wait is cheap.
+func (c *Cluster) AwaitLeaderThat(what string, holds func(leader *Node) bool) (leader *Node) {
+	c.T.Helper()
+	c.Await(what, func() bool {
 		leader = c.Leader()
-		return leader != nil && c.holdsForAll(func(m *Node) bool { return m.Status().Leader == leader.Name })
+		if leader == nil || !holds(leader) {
+			return false
+		}
+		return c.holdsForAll(func(m *Node) bool { return m.Status().Leader == leader.Name })
 	})
 	return leader
 }

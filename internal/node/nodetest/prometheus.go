@@ -20,6 +20,9 @@ import (
 	"github.com/rota-dns/rota/internal/testutil/peers"
 )
 
+// alertsFile is relative to the folder of the test, which must be two levels below the root of the repository.
+const alertsFile = "../../config/alerts.yaml"
+
 // Advance lets time pass. Meanwhile the metrics of all nodes are read every minute, as by Prometheus.
 func (w *Machines) Advance(d time.Duration) {
 	w.c.T.Helper()
@@ -176,7 +179,7 @@ func ByPlainServiceMonitor(series string) string {
 func (s *Scrapes) Ask(t *testing.T, labelled Labelling, questions ...Question) {
 	t.Helper()
 	promtool := peers.Program(t, "promtool", "prometheus")
-	rules, err := filepath.Abs("../../config/alerts.yaml")
+	rules, err := filepath.Abs(alertsFile)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -217,7 +220,7 @@ type AlertRule struct {
 // AlertRules returns the rules in config/alerts.yaml.
 func AlertRules(t *testing.T) []AlertRule {
 	t.Helper()
-	b, err := os.ReadFile("../../config/alerts.yaml")
+	b, err := os.ReadFile(alertsFile)
 	if err != nil {
 		t.Fatal(err)
 	}

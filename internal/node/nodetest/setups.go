@@ -134,11 +134,11 @@ func InModes(t *testing.T, modes, text string, test func(t *testing.T, c *Cluste
 	}
 }
 
-// WithOffer lets the API define services. Its only service can move between the file and the API.
+// withOffer lets the API define services. Its only service can move between the file and the API.
 const (
 	MovingKeys   = `{"endpoints": ["192.0.2.1", "192.0.2.2", "192.0.2.3"], "check": "tcp://{}:80", "publish": ["dns", "bind"]}`
 	MovingInFile = "services: {www.example.test: " + MovingKeys + "}"
-	WithOffer    = `dns: {listen: "127.0.0.1:53", zones: {example.test: {ns: [ns.example.net], delegated: false}}}
+	withOffer    = `dns: {listen: "127.0.0.1:53", zones: {example.test: {ns: [ns.example.net], delegated: false}}}
 discover: [{type: api, publish: bind}]
 ` + MovingInFile
 )
@@ -150,7 +150,7 @@ func UnderRaftAndLease(t *testing.T, test func(t *testing.T, c *Cluster, logs *t
 			t.Parallel()
 			dir, logs := t.TempDir(), new(testhelp.Buffer)
 			synctest.Test(t, func(t *testing.T) {
-				c := Start(t, dir, WithOffer, InMode(mode, 3), func(c *Cluster) { c.Logs = logs })
+				c := Start(t, dir, withOffer, InMode(mode, 3), func(c *Cluster) { c.Logs = logs })
 				time.Sleep(15 * time.Second)
 				test(t, c, logs)
 			})
