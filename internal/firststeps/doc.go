@@ -1,5 +1,6 @@
-// Package firststeps decides what `rota init` writes into a new configuration, and how `rota doctor` judges a machine. It only computes: internal/node asks
-// the network and the machine, and cmd/rota prints the results.
+// Package firststeps decides what `rota init` writes into a new configuration, and how `rota doctor` judges a machine. It only computes:
+// internal/node/direct asks the network and the machine, internal/node/initconfig runs the steps of init, and cmd/rota
+// runs those of doctor.
 //
 // # Files
 //

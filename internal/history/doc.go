@@ -1,5 +1,5 @@
 // Package history remembers for some days which state services, endpoints and the votes of vantages had, how long probes took, and for how long
-// services were up. It stores what it is told and answers questions about it; internal/node observes the states.
+// services were up. It stores what it is told and answers questions about it; internal/node/recorder observes the states.
 //
 // It also calculates availability. An endpoint is unavailable while it is down. A name is unavailable for the share of its
 // clients that have such an endpoint, or no endpoint, from the name servers or from a cache. Only the last change of an

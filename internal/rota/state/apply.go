@@ -21,7 +21,7 @@ var ErrDuplicate = errors.New("event was applied before")
 // index, so that all nodes continue alike.
 func (s *State) Apply(e Event) (*State, error) { return s.ApplySharing(e, ServiceList{}) }
 
-// Try tries an event. Its error does not name the index.
+// Try returns the state after e as the next event, at the state's time. Its error does not name the index.
 func (s *State) Try(e Event) (*State, error) {
 	e.Index, e.At = s.Index()+1, s.At()
 	next, err := s.Apply(e)

@@ -41,7 +41,7 @@ func Few(list []string, sep string) string {
 	return strings.Join(list[:shown], sep) + sep + fmt.Sprintf("… (%d)", len(list))
 }
 
-// maxListed is how many host names or files a message lists.
+// maxListed is how many texts Listed shows.
 const maxListed = 3
 
 // Listed joins the first texts and the number of the others.
