@@ -55,8 +55,9 @@ func withOwnLog[In, Out any](m mode, do func(context.Context, *ownLog, In) (Out,
 	}
 }
 
-// order is leaderAccess.order. The event says when it was given, because it may be sent again, or arrive after its client has given up.
-func (n *Node) order(ctx context.Context, e state.Event) (state.Event, error) {
+// Order commits an event as the API does; see leaderAccess.order. The event says when it was given, because it may be
+// sent again, or arrive after its client has given up.
+func (n *Node) Order(ctx context.Context, e state.Event) (state.Event, error) {
 	if membership.IsPersonsOrder(e.Kind) {
 		e.Given = cmp.Or(e.Given, n.mode.Now().UTC().Round(0))
 	}
@@ -67,7 +68,7 @@ func (n *Node) order(ctx context.Context, e state.Event) (state.Event, error) {
 func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 	o := api.Options{
 		Source: n.mode,
-		Append: n.order,
+		Append: n.Order,
 		ToLeader: func(w http.ResponseWriter, r *http.Request, takesHere bool) bool {
 			return !(takesHere && n.dns != nil && n.local.takesOrders()) && n.mode.leader().passOn(w, r)
 		},

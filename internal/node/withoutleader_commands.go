@@ -22,7 +22,7 @@ func (n *Node) orderHere(ctx context.Context, e state.Event) (state.Event, *api.
 	if !n.local.takesOrders() {
 		within, cancel := context.WithTimeout(ctx, leader.LocalAfter)
 		defer cancel()
-		done, err := n.order(within, e)
+		done, err := n.Order(within, e)
 		if err == nil {
 			e.Index = done.Index
 			n.applyUntilReceived(e)
@@ -47,10 +47,10 @@ func (n *Node) orderHere(ctx context.Context, e state.Event) (state.Event, *api.
 // orderAndApply is api.Options.Append on a node that can decide alone. An order that it confirms counts for its own answers too.
 func (n *Node) orderAndApply(ctx context.Context, e state.Event) (state.Event, error) {
 	if !e.Kind.CanWait() || !lifecycle.CaughtUp(n.mode) {
-		return n.order(ctx, e)
+		return n.Order(ctx, e)
 	}
 	e = n.asGivenNow(e)
-	done, err := n.order(ctx, e)
+	done, err := n.Order(ctx, e)
 	if err == nil && n.local.takesOrders() { // a node that is only slow must not begin to decide alone
 		e.Index = done.Index
 		n.applyUntilReceived(e)
