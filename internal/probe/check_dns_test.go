@@ -332,7 +332,7 @@ func TestDNSPeers(t *testing.T) {
 			if len(tr.Steps) < 3 || tr.Steps[2].Name != "truncated" {
 				t.Errorf("a large answer came without TCP: %+v", tr.Steps)
 			}
-			s.Signal(syscall.SIGSTOP) // which takes a moment to stop all threads
+			s.Signal(syscall.SIGSTOP)
 			stopped := dns("www.example.org.", func(c *rota.Check) { c.Timeout = hasty })
 			for deadline := time.Now().Add(patient); verdict(ask(t, Options{}, at, stopped)) != "down timeout: answer: not done within 100ms"; {
 				if time.Now().After(deadline) {

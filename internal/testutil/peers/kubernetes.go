@@ -135,9 +135,7 @@ func (k *KubernetesAPI) Kill() { k.run.kill() }
 // Signal sends a signal to the API server: SIGTERM for a normal end, SIGSTOP for one that hangs.
 func (k *KubernetesAPI) Signal(sig syscall.Signal) {
 	k.t.Helper()
-	if err := k.run.cmd.Process.Signal(sig); err != nil {
-		k.t.Fatalf("kube-apiserver: %v", err)
-	}
+	k.run.signal(sig)
 }
 
 // Compact removes the history from etcd. A watch from an old version of the data fails after that, if the API server

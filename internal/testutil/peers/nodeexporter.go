@@ -64,7 +64,5 @@ func (n *NodeExporter) Kill() { n.run.kill() }
 // Signal sends a signal to node_exporter, such as SIGSTOP.
 func (n *NodeExporter) Signal(sig syscall.Signal) {
 	n.t.Helper()
-	if err := n.run.cmd.Process.Signal(sig); err != nil {
-		n.t.Fatal(err)
-	}
+	n.run.signal(sig)
 }

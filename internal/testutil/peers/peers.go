@@ -152,9 +152,7 @@ func (s *NameServer) Kill() {
 // Signal sends a signal to the server, such as SIGSTOP.
 func (s *NameServer) Signal(sig syscall.Signal) {
 	s.t.Helper()
-	if err := s.run.cmd.Process.Signal(sig); err != nil {
-		s.t.Fatalf("%s: %v", s.Kind, err)
-	}
+	s.run.signal(sig)
 }
 
 // Restart starts the server again with the same port and data, and waits until it answers.

@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"sync"
 	"syscall"
@@ -97,6 +99,33 @@ func (p *process) kill() {
 	<-p.done
 }
 
+// signal sends a signal. After SIGSTOP it waits until all threads have stopped: on a busy machine, the kernel can leave
+// them enough time to answer another request.
+func (p *process) signal(sig syscall.Signal) {
+	p.t.Helper()
+	if err := p.cmd.Process.Signal(sig); err != nil {
+		p.t.Fatalf("%s: %v", p.name, err)
+	}
+	if sig == syscall.SIGSTOP {
+		testhelp.Until(p.t, p.name+" has stopped", func() bool { return !p.hasRunningThread() })
+	}
+}
+
+// hasRunningThread reports whether a thread is neither stopped nor dead. Only Linux shows that in /proc.
+func (p *process) hasRunningThread() bool {
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", p.cmd.Process.Pid)) // the pattern is valid
+	for _, thread := range threads {
+		status, err := os.ReadFile(thread)
+		if err == nil && runningState.Match(status) {
+			return true
+		}
+	}
+	return false
+}
+
+// runningState matches the states running, sleeping and waiting for a disk; see proc_pid_status(5).
+var runningState = regexp.MustCompile(`(?m)^State:\s+[RSD]`)
+
 // startLimit is how long a server may need to start on a busy machine.
 const startLimit = 5 * time.Minute
 
@@ -185,9 +214,7 @@ func (n *Nginx) Kill() { n.run.kill() }
 // Signal sends a signal to nginx, such as SIGSTOP.
 func (n *Nginx) Signal(sig syscall.Signal) {
 	n.t.Helper()
-	if err := n.run.cmd.Process.Signal(sig); err != nil {
-		n.t.Fatal(err)
-	}
+	n.run.signal(sig)
 }
 
 // Get requests a path and returns the status code.
