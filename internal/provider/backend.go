@@ -130,7 +130,7 @@ type Reading struct {
 	Routed []RoutedRRset // of the Blocked names that could be written without them
 
 	Beside    []rota.RRset // TypesWithAddresses that the names have, and that were not asked for
-	OnlyAsked bool         // Beside is unknown, because each type needs a query
+	OnlyAsked bool         // each RRset needs a query, so Beside is unknown, and the zone may change between two queries
 }
 
 // TypesWithAddresses are the types that can stand beside each other and lead clients to an address.

@@ -30,8 +30,20 @@ func (z *zone) keysToReadBack() []rota.Key {
 }
 
 // readBack reads the keys until they show the last write, or the time for that write is up.
+//
+// A reading that consists of several queries can mix two versions of the zone. For example, BIND answers the queries
+// for a name, then finishes signing, and then answers the query for the fence. The write would look ignored or damaged.
+// Such a reading therefore counts against a write only if it began after the new fence was seen.
 func (z *zone) readBack(ctx context.Context, keys []rota.Key) (provider.Reading, error) {
-	return z.readUntil(ctx, keys, z.allowedDelay)
+	have, err := z.readUntil(ctx, keys, z.allowedDelay)
+	if err != nil {
+		return have, err
+	}
+	mayMixVersions := have.OnlyAsked
+	if mayMixVersions && z.lacksConfirmedChange(have) {
+		return z.readUntil(ctx, keys, z.allowedDelay)
+	}
+	return have, nil
 }
 
 // allowedDelay returns how long the DNS may take to show the parts of the last write that the reading lacks.
@@ -50,18 +62,23 @@ func (z *zone) allowedDelay(have provider.Reading) time.Duration {
 		return fenceWithin
 	}
 
-	records := indexOf(have.Sets)
-	for _, effect := range z.effects(records) {
+	for _, effect := range z.effects(indexOf(have.Sets)) {
 		if effect >= provider.EffectDamaged {
 			return 0 // A slow server would show the old records, not damaged records.
 		}
 	}
-	for _, sent := range z.unverified {
-		if !sent.doubt && !z.isVisible(have, sent.change.New, records[sent.change.Key()]) {
-			return recordWithin
-		}
+	if z.lacksConfirmedChange(have) {
+		return recordWithin
 	}
 	return 0
+}
+
+// lacksConfirmedChange reports whether the server has confirmed a change that the reading does not show.
+func (z *zone) lacksConfirmedChange(have provider.Reading) bool {
+	records := indexOf(have.Sets)
+	return slices.ContainsFunc(z.unverified, func(sent unverifiedChange) bool {
+		return !sent.doubt && !z.isVisible(have, sent.change.New, records[sent.change.Key()])
+	})
 }
 
 // isVisible reports whether the DNS shows an RRset as it was written.

@@ -95,6 +95,78 @@ func TestLaggingDNS(t *testing.T) {
 	}
 }
 
+// mixingVersions is a name server that begins to show a failover in the middle of a read. That read has the new fence,
+// but the other queries were answered before.
+type mixingVersions struct {
+	*fake
+	lag      time.Duration // the duration of that read
+	shown    []string      // the addresses in that read
+	loses    bool          // the failover really leaves the name with these addresses
+	hasMixed bool
+}
+
+func (m *mixingVersions) Write(ctx context.Context, b provider.Batch) (int, error) {
+	if m.loses && m.written() == 1 {
+		c := b.Changes[0]
+		c.New.Data = m.shown
+		b.Changes = []rota.Change{c}
+	}
+	return m.fake.Write(ctx, b)
+}
+
+func (m *mixingVersions) Read(ctx context.Context, zone rota.Name, keys []rota.Key) (provider.Reading, error) {
+	have, err := m.fake.Read(ctx, zone, keys)
+	have.OnlyAsked = true
+	if m.written() != 2 || m.hasMixed {
+		return have, err
+	}
+	m.hasMixed = true
+	time.Sleep(m.lag)
+	have.Sets = slices.DeleteFunc(have.Sets, func(s rota.RRset) bool { return s.Type == rota.TypeA })
+	if len(m.shown) > 0 {
+		have.Sets = append(have.Sets, rota.RRset{Name: "www.example.test.", Type: rota.TypeA, TTL: 30, Data: m.shown})
+	}
+	return have, err
+}
+
+// A reading that mixes two versions of the zone proves no fault, but real damage is still repaired without a pause.
+func TestWriteAppearsDuringARead(t *testing.T) {
+	both := []string{publishtest.IP1, publishtest.IP2}
+	for what, c := range map[string]struct {
+		server     mixingVersions
+		wantWrites int
+	}{
+		"the name looks empty":           {server: mixingVersions{}, wantWrites: 2},
+		"the old records look final":     {server: mixingVersions{lag: 2 * recordWithin, shown: both}, wantWrites: 2},
+		"the write has emptied the name": {server: mixingVersions{loses: true}, wantWrites: 3},
+	} {
+		t.Run(what, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				server := &c.server
+				server.fake = newFake(t)
+				w := publishtest.NewSource(t, publishtest.Service("www.example.test", both...)).Up(both...)
+				p := run(t, defaultOptions(w, server), 1)
+				time.Sleep(time.Minute)
+				w.Down(publishtest.IP1)
+				time.Sleep(server.lag)
+				synctest.Wait()
+
+				if got := server.data("www.example.test.", rota.TypeA); !slices.Equal(got, []string{publishtest.IP2}) {
+					t.Errorf("the name has the addresses %v", got)
+				}
+				if got := server.written(); got != c.wantWrites {
+					t.Errorf("%d writes, want %d", got, c.wantWrites)
+				}
+				zone := p.Status().Zones[0]
+				reportsDamage := zone.Damage != nil
+				if len(zone.Reasons) > 0 || reportsDamage != server.loses {
+					t.Errorf("the zone has the troubles %v and the damage %v", zone.Reasons, zone.Damage)
+				}
+			})
+		})
+	}
+}
+
 // A TTL that the DNS chooses is not written again and again.
 func TestAnyTTL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
