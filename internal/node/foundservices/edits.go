@@ -231,7 +231,9 @@ func (ds *Sources) sourceDifferences() []rota.Trouble {
 		own := rota.SourceInput{Source: block.Source, Hash: s.blocks[block.Source], Index: s.stored.Config.Index}
 		for _, x := range slices.Concat([]rota.SourceInput{own}, s.files[block.Source]) {
 			older := st.SourceInputs().HasNewer(x)
-			if st.SourceInputs().InForce(x).Hash == x.Hash || !older && (ds.o.Leads() || st.Frozen() != nil) {
+			isInForce := st.SourceInputs().InForce(x).Hash == x.Hash
+			isPending := !older && (ds.o.Leads() || st.Frozen() != nil)
+			if isInForce || isPending {
 				continue
 			}
 			if differs[x] = s.differs[x]; differs[x].IsZero() {

@@ -17,14 +17,22 @@ import (
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
-// Unread returns the first cluster that this node is still reading for the first time, and of which the state has no services; or "". After an error it
-// waits on only at a first start without other services. Of several nodes only the leader reads clusters.
+// Unread returns the first cluster that this node is still reading for the first time, and of which the state has no
+// services; or "". After an error it waits on only at a first start without other services. Of several nodes only the
+// leader reads clusters.
 func (ds *Sources) Unread(k *build.Kubernetes, st *state.State) string {
 	if ds.o.Clustered && !ds.o.Leads() {
 		return ""
 	}
+	waitsDespiteErrors := ds.o.IsFirstStart && st.ServiceList().Len() == 0
 	for _, s := range k.All() {
-		if now := s.Status(); !now.Connected && (now.Error == "" || ds.o.IsFirstStart && st.ServiceList().Len() == 0) && !slices.Contains(st.Catalog().Sources(), now.Source) && ds.mayFollow(ds.o.Current(), now.Source) {
+		now := s.Status()
+		isStillReading := !now.Connected && (now.Error == "" || waitsDespiteErrors)
+		if !isStillReading {
+			continue
+		}
+		hasServices := slices.Contains(st.Catalog().Sources(), now.Source)
+		if !hasServices && ds.mayFollow(ds.o.Current(), now.Source) {
 			return now.Source
 		}
 	}
