@@ -10,7 +10,7 @@ import (
 // look is how a state is shown: by a word, a shape and a color, so that none of the three is needed to understand it.
 type look struct {
 	Word  string
-	Icon  string // id of a symbol in icons.templ
+	Icon  string // id of a symbol in layout.templ
 	Class string // of the style sheet, which gives the color
 }
 
