@@ -337,12 +337,10 @@ func (o *oldTTLs) find(publisher string, name rota.Name) readiness.OldTTL {
 	return o.byName[publishedName{publisher, name}]
 }
 
-var answerTypes = []rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME}
-
 // noteWrite notes the records with a longer TTL that a publisher has replaced.
 func (o *oldTTLs) noteWrite(st *state.State, e state.Event) {
 	for _, c := range e.Published.Changes {
-		if len(c.Old.Data) == 0 || !slices.Contains(answerTypes, c.Old.Type) {
+		if len(c.Old.Data) == 0 || !slices.Contains(rota.AnswerTypes, c.Old.Type) {
 			continue
 		}
 		if svc := st.Service(c.Old.Name); svc != nil && c.Old.TTL > svc.TTL {

@@ -335,7 +335,7 @@ func (x index) answers(n rota.Name) bool { return x.answersWith(n, nil) }
 
 // answersWith is answers for the time after some RRsets of the name have been written.
 func (x index) answersWith(n rota.Name, written []rota.RRset) bool {
-	return slices.ContainsFunc([]rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME}, func(t rota.Type) bool {
+	return slices.ContainsFunc(rota.AnswerTypes, func(t rota.Type) bool {
 		if i := slices.IndexFunc(written, func(s rota.RRset) bool { return s.Type == t }); i >= 0 {
 			return len(written[i].Data) > 0
 		}
@@ -354,7 +354,7 @@ func (x index) get(k rota.Key) rota.RRset {
 
 // answerOf returns the addresses and the CNAME of a name.
 func (x index) answerOf(n rota.Name) (out []record) {
-	for _, t := range []rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME} {
+	for _, t := range rota.AnswerTypes {
 		k := rota.Key{Name: n, Type: t}
 		for _, data := range x[k].Data {
 			out = append(out, record{k, data})

@@ -31,7 +31,7 @@ func (r *Registry) Names(zone, name rota.Name, more ...rota.Type) []rota.Name {
 	}
 	g := registry{prefix: cmp.Or(r.Prefix, DefaultPrefix), zone: zone}
 	var out []rota.Name
-	for _, t := range append([]rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME}, more...) {
+	for _, t := range slices.Concat(rota.AnswerTypes, more) {
 		if k, err := g.key(rota.Key{Name: name, Type: t}); err == nil {
 			out = append(out, k.Name)
 		}

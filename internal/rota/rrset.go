@@ -26,6 +26,9 @@ const (
 	TypeHTTPS Type = 65
 )
 
+// AnswerTypes are the types of the records that lead clients to an endpoint, in the order in which rota shows them.
+var AnswerTypes = []Type{TypeA, TypeAAAA, TypeCNAME}
+
 var typeNames = map[Type]string{
 	TypeA: "A", TypeNS: "NS", TypeCNAME: "CNAME", TypeSOA: "SOA", TypePTR: "PTR", TypeMX: "MX", TypeTXT: "TXT", TypeAAAA: "AAAA",
 	TypeSRV: "SRV", TypeHTTPS: "HTTPS",

@@ -13,8 +13,6 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
-var answerTypes = [...]rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME}
-
 // Client stands for all who get the same answers.
 type Client struct {
 	Publisher string // whose DNS it asks, or rota.Embedded
@@ -59,7 +57,7 @@ func (a Answer) Lost() (worst float64) {
 	if len(a.Records) == 0 || a.NoIPv4 {
 		return 1
 	}
-	for _, t := range answerTypes {
+	for _, t := range rota.AnswerTypes {
 		worst = max(worst, a.deadShare(t, func(r Record) float64 { return r.Share }), a.deadShare(t, func(r Record) float64 { return r.Shuffled }))
 	}
 	return worst
@@ -195,7 +193,7 @@ func (o *Outage) answerOf(n rota.Name, c Client) (a Answer) {
 	if o.publisher(c.Publisher) == nil || o.env.publisherFaults[c.Publisher] == Down {
 		return Answer{NoServer: true}
 	}
-	for _, t := range answerTypes {
+	for _, t := range rota.AnswerTypes {
 		set := o.Published(c.Publisher, rota.Key{Name: n, Type: t})
 		set.Name, set.Type = n, t
 		o.addPublished(&a, c, set)
@@ -226,7 +224,7 @@ func (o *Outage) ownAnswer(n rota.Name, c Client) (a Answer) {
 	if f := o.Focus; f.Client.IsValid() {
 		records = nameserver.RecordsOfClient(st, v, f.ClientMap(st.Catalog().SiteMap()), f.Client)
 	}
-	for _, t := range answerTypes {
+	for _, t := range rota.AnswerTypes {
 		first := len(a.Records)
 		for _, s := range nameserver.Shares(v, records, t) {
 			a.Records = append(a.Records, o.withTruth(n, c.Place, Record{Type: t, Data: s.String(), Share: s.First, Shuffled: s.Shuffled}))
@@ -275,7 +273,7 @@ func (o *Outage) Why(n rota.Name, c Client) []string {
 	if st.Service(n) == nil {
 		return append(out, n.Short()+" is not in the configuration")
 	}
-	for _, t := range answerTypes[:2] {
+	for _, t := range []rota.Type{rota.TypeA, rota.TypeAAAA} {
 		x, _ := explain.AnswerFor(st, n, t, c.Place)
 		if len(x.Endpoints) == 0 {
 			continue

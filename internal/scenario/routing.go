@@ -58,7 +58,7 @@ func (o *Outage) routableAreas(publisher string) []rota.Area {
 func (o *Outage) clientsByArea(n rota.Name, publisher string) (out []Client) {
 	areas := o.routableAreas(publisher)
 	var sets []rota.RRset
-	for _, t := range answerTypes {
+	for _, t := range rota.AnswerTypes {
 		set := o.Published(publisher, rota.Key{Name: n, Type: t})
 		sets = append(sets, set)
 		for _, v := range set.Variants { // the DNS may still have areas that an edit has removed

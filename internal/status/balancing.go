@@ -61,9 +61,6 @@ func (a *AnswerShares) Where() string {
 	return "publisher " + a.Publisher
 }
 
-// recordTypes are those of which an answer has shares.
-var recordTypes = []rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME}
-
 // balancing selects once more for each spill, so it is not for lists.
 func (v *View) balancing(svc *rota.Service) *Balancing {
 	b := &Balancing{By: svc.Policy.Balance, Answers: []AnswerShares{}, Endpoints: make([]BalancedEndpoint, len(svc.Endpoints))}
@@ -144,7 +141,7 @@ func placeShares(st *state.State, svc *rota.Service, p rota.Place) []RecordShare
 // sharesOf returns the shares that rota's own name server gives to these records.
 func sharesOf(svc *rota.Service, records selection.Records) []RecordShare {
 	out := []RecordShare{}
-	for _, t := range recordTypes {
+	for _, t := range rota.AnswerTypes {
 		for _, s := range nameserver.Shares(svc, records, t) {
 			out = append(out, RecordShare{Type: t, Data: strings.TrimSuffix(s.String(), "."), Share: s.First, Shuffled: s.Shuffled})
 		}
@@ -178,7 +175,7 @@ func publishedShares(publisher string, sets []rota.RRset) (out []AnswerShares) {
 	forAll, ofArea := []RecordShare{}, map[rota.Area][]RecordShare{}
 	var areas []rota.Area
 	for _, s := range sets {
-		if !slices.Contains(recordTypes, s.Type) {
+		if !slices.Contains(rota.AnswerTypes, s.Type) {
 			continue
 		}
 		if len(s.Variants) == 0 {

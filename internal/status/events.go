@@ -433,7 +433,7 @@ func lastRewrites(records []explain.Record) map[rota.Name]time.Time {
 		}
 		for j := 0; e.Published != nil && j < len(e.Published.Changes); j++ {
 			c := &e.Published.Changes[j]
-			isAnswer := slices.Contains([]rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME}, c.Key().Type)
+			isAnswer := slices.Contains(rota.AnswerTypes, c.Key().Type)
 			if isAnswer && !slices.Equal(c.Old.Data, c.New.Data) {
 				out[c.Key().Name] = e.At
 			}

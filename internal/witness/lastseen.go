@@ -38,7 +38,7 @@ func (w *Witness) LastSeen(publisher string, name rota.Name) []LastAnswer {
 	var out []LastAnswer
 	for _, s := range servers {
 		a := LastAnswer{Server: s.String(), Unknown: true}
-		for _, t := range []rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME} {
+		for _, t := range rota.AnswerTypes {
 			if last := s.lastAnswer(rota.Key{Name: name, Type: t}); last != nil {
 				a.Data, a.Unknown = append(a.Data, last.Data...), false
 			}

@@ -78,9 +78,6 @@ func inRole(e status.EndpointView) Step {
 	return Serving(e)
 }
 
-// answerTypes are the types of the records that lead clients to an endpoint.
-var answerTypes = []rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME}
-
 // Answer returns the addresses and aliases that any client of a service may get, sorted, as the data of records.
 func Answer(st *state.State, svc *rota.Service) (data []string) {
 	all := []selection.Records{st.Records(svc.Name)}
@@ -92,7 +89,7 @@ func Answer(st *state.State, svc *rota.Service) (data []string) {
 		}
 	}
 	for _, records := range all {
-		for _, t := range answerTypes {
+		for _, t := range rota.AnswerTypes {
 			data = append(data, records.Of(t).Data()...)
 		}
 	}

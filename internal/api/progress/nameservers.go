@@ -66,7 +66,7 @@ func reliesOnReadBack(p *witness.Propagation) string {
 func expectsState(st *state.State, svc *rota.Service, wants []selection.Want, p *witness.Propagation) bool {
 	var expected []string
 	for _, w := range p.Want {
-		if slices.Contains(answerTypes, w.Type) {
+		if slices.Contains(rota.AnswerTypes, w.Type) {
 			expected = append(expected, w.Data...)
 		}
 	}
@@ -97,7 +97,7 @@ func CachedAfterWrites(history []explain.Record, name rota.Name, now time.Time) 
 			continue
 		}
 		for _, c := range r.Event.Published.Changes {
-			if c.Key().Name == name && slices.Contains(answerTypes, c.Key().Type) && len(c.Removed()) > 0 {
+			if c.Key().Name == name && slices.Contains(rota.AnswerTypes, c.Key().Type) && len(c.Removed()) > 0 {
 				expires := r.Event.At.Add(time.Duration(c.Old.TTL) * time.Second)
 				longest = max(longest, expires.Sub(now))
 			}

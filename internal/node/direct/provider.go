@@ -123,7 +123,7 @@ func (p *Provider) Read(ctx context.Context, z *ProviderZone) {
 	fence := provider.FenceKey(z.Zone)
 	keys := []rota.Key{fence}
 	for _, n := range z.Names {
-		for _, t := range []rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME} {
+		for _, t := range rota.AnswerTypes {
 			keys = append(keys, rota.Key{Name: n, Type: t})
 		}
 	}

@@ -93,7 +93,7 @@ func (s servedAnswers) undoneSince(before servedAnswers) map[rota.Name]undoneCha
 			known = old[0].Last
 		}
 		for _, c := range z.foreign {
-			if c.Last.After(known) && slices.Contains(answerTypes, c.Key.Type) {
+			if c.Last.After(known) && slices.Contains(rota.AnswerTypes, c.Key.Type) {
 				out[c.Key.Name] = undoneChange{c, key}
 			}
 		}
@@ -159,11 +159,9 @@ type recordShares map[string]float64
 // noRecord is the key for the clients of a DNS that has no address and no alias for the name.
 const noRecord = ""
 
-var answerTypes = []rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME}
-
 func (r recordShares) addOwn(svc *rota.Service, records selection.Records) {
 	empty := true
-	for _, t := range answerTypes {
+	for _, t := range rota.AnswerTypes {
 		if set := records.Of(t); len(set.RRs)+len(set.Replaced) == 0 {
 			continue
 		}
@@ -180,7 +178,7 @@ func (r recordShares) addOwn(svc *rota.Service, records selection.Records) {
 func (r recordShares) addPublished(sets []rota.RRset) {
 	empty := true
 	for _, set := range sets {
-		if slices.Contains(answerTypes, set.Type) && len(set.Data) > 0 {
+		if slices.Contains(rota.AnswerTypes, set.Type) && len(set.Data) > 0 {
 			r.addSet(set)
 			empty = false
 		}

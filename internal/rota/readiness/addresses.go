@@ -154,7 +154,7 @@ func (s *service) judgeAddresses() {
 
 // isProxiedAt reports whether a new address of the service would be behind the proxy of an outlet.
 func (s *service) isProxiedAt(o *outlet) bool {
-	isProxiedNow := slices.ContainsFunc(answerTypes, func(t rota.Type) bool {
+	isProxiedNow := slices.ContainsFunc(rota.AnswerTypes, func(t rota.Type) bool {
 		return o.zone.FixedTTLs[rota.Key{Name: s.Name, Type: t}]
 	})
 	return o.ProxiesNew != nil && o.ProxiesNew(isProxiedNow)

@@ -76,13 +76,11 @@ func (s *service) judgeDelay() {
 // ttlAt returns the TTL with which the DNS of an outlet answers for the service.
 func (s *service) ttlAt(o *outlet) uint32 {
 	ttl := max(s.TTL, o.MinTTL)
-	for _, t := range answerTypes {
+	for _, t := range rota.AnswerTypes {
 		ttl = max(ttl, o.zone.ChangedTTLs[rota.Key{Name: s.Name, Type: t}])
 	}
 	return ttl
 }
-
-var answerTypes = []rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME}
 
 // slowestTiming returns the timing of the check that rota would wait for longest, among the endpoints that clients get.
 func (s *service) slowestTiming() (slowest rota.Timing) {

@@ -495,7 +495,7 @@ func (s *Selection) UnitedRecords(v *rota.Service, format int) Records {
 			}
 		}
 	}
-	order := []rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME}
+	order := rota.AnswerTypes
 	slices.SortFunc(out, func(a, b RecordSet) int { return slices.Index(order, a.Type) - slices.Index(order, b.Type) })
 	return out
 }

@@ -75,7 +75,7 @@ func (n *night) load(text string) scenario.Installation {
 func (n *night) recordWrites() {
 	for _, p := range n.Config.Publishers {
 		for name := range n.State.ServiceList().Names() {
-			for _, t := range []rota.Type{rota.TypeA, rota.TypeAAAA, rota.TypeCNAME} {
+			for _, t := range rota.AnswerTypes {
 				key, set := fmt.Sprint(p.Name, name, t), n.outage.Published(p.Name, rota.Key{Name: name, Type: t})
 				set.Name, set.Type = name, t
 				if old, known := n.published[key]; known && !slices.Equal(old.Data, set.Data) {
