@@ -138,21 +138,3 @@ func newFmtCommand(ui *console, g *globals) *cobra.Command {
 	}
 	return c
 }
-
-func newSchemaCommand(ui *console) *cobra.Command {
-	var tests bool
-	c := &cobra.Command{
-		Use: "schema", Short: "Print the JSON Schema of the configuration", Args: cobra.NoArgs,
-		Long: "Print the JSON Schema of the configuration, for editors: # yaml-language-server: $schema=rota.schema.json",
-		RunE: func(*cobra.Command, []string) error {
-			schema := config.Schema(build.WithKinds(config.Options{}))
-			if tests {
-				schema = config.TestsSchema()
-			}
-			_, err := ui.out.Write(schema)
-			return err
-		},
-	}
-	c.Flags().BoolVar(&tests, "tests", false, "print the schema of the test files that rota test reads")
-	return c
-}

@@ -8,22 +8,18 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"os"
 	"os/signal"
 	"runtime"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/client"
 	"github.com/rota-dns/rota/internal/client/view"
-	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/nagios"
 	"github.com/rota-dns/rota/internal/node/build"
@@ -176,86 +172,6 @@ func (a *app) commands(ui *console, g *globals) []commandGroup {
 	}
 }
 
-// globals are the flags of all commands. They name a configuration and a running rota.
-type globals struct {
-	client.Options
-	staleWarning sync.Once // a command may use several clients
-}
-
-func (g *globals) client() (*client.Client, error) {
-	cl, err := client.New(g.Options)
-	if err != nil {
-		return nil, err
-	}
-	cl.Stale = func(since time.Time) {
-		g.staleWarning.Do(func() { g.Warn("STALE: " + client.StaleText(since, g.Now())) })
-	}
-	return cl, nil
-}
-
-// deferStaleWarning delays the warning that the node's state may be old, if a person reads the output. The result prints
-// that warning, unless the node decides alone and protects every name: its own verdicts are current then.
-func deferStaleWarning(ui *console, cl *client.Client) (warnUnless func(protectsAll bool)) {
-	if !ui.terminal {
-		return func(bool) {}
-	}
-	warn := cl.Stale
-	var staleSince time.Time
-	cl.Stale = func(since time.Time) { staleSince = since }
-	return func(protectsAll bool) {
-		if !protectsAll && !staleSince.IsZero() {
-			warn(staleSince)
-		}
-	}
-}
-
-// ask sends a request to the API, and decodes the answer into out.
-func (g *globals) ask(ctx context.Context, method, path string, q url.Values, in, out any) error {
-	cl, err := g.client()
-	if err != nil {
-		return err
-	}
-	return cl.Call(ctx, method, path, q, in, out)
-}
-
-// raw returns the answer of a path of the API.
-func (g *globals) raw(ctx context.Context, path string, q url.Values) ([]byte, error) {
-	cl, err := g.client()
-	if err != nil {
-		return nil, err
-	}
-	return cl.Raw(ctx, path, q)
-}
-
-// load reads the configuration that the command line names.
-func (g *globals) load(o config.Options) (*config.Config, error) {
-	return loadOnce(g.ConfigPath(), o)
-}
-
-// fileOrConfig returns the optional argument FILE, or else the path of the configuration.
-func (g *globals) fileOrConfig(args []string) string {
-	if len(args) == 1 {
-		return args[0]
-	}
-	return g.ConfigPath()
-}
-
-// duringOutage adds to the error that no rota runs here what clients get meanwhile.
-func duringOutage(err error) error {
-	if !client.NotRunning(err) {
-		return err
-	}
-	return fmt.Errorf("%w\nother name servers keep answering with the records that they have; rota's name server on this machine does not answer", err)
-}
-
-// explainOldNode replaces the error of a node that does not know an operation.
-func explainOldNode(err error, operation string) error {
-	if client.NoSuchPath(err) {
-		return fmt.Errorf("this node is too old to %s: upgrade it, or ask another node", operation)
-	}
-	return err
-}
-
 func newVersionCommand(ui *console, version string) *cobra.Command {
 	c := &cobra.Command{Use: "version", Short: "Show the version of this command", Args: cobra.NoArgs}
 	c.RunE = withFormat(c, func(_ *cobra.Command, _ []string, f format) error {
@@ -275,18 +191,4 @@ func newVersionCommand(ui *console, version string) *cobra.Command {
 		})
 	})
 	return c
-}
-
-func newOpenapiCommand(ui *console, version string) *cobra.Command {
-	return &cobra.Command{
-		Use: "openapi", Short: "Print the API's OpenAPI 3.1 document", Args: cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error {
-			b, err := api.OpenAPI(version, build.DefinitionSchemas)
-			if err != nil {
-				return err
-			}
-			_, err = fmt.Fprintf(ui.out, "%s\n", b)
-			return err
-		},
-	}
 }

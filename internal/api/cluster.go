@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -75,46 +74,6 @@ type MemberRequest struct {
 	Address  string `json:"address" minLength:"1" maxLength:"300" doc:"host:port where the others reach it." example:"fra1.example.org:3648"`
 	Nonvoter bool   `json:"nonvoter,omitempty" doc:"It is sent everything and has no vote."`
 	Author   string `json:"author,omitempty" maxLength:"64" doc:"Who says so; believed on the unix socket only."`
-}
-
-// TokenRequest asks for a join token.
-type TokenRequest struct {
-	Role   string `json:"role" enum:"node,agent"`
-	Name   string `json:"name,omitempty" maxLength:"63" doc:"Name of the agent; required for one."`
-	For    string `json:"for,omitempty" maxLength:"20" doc:"How long it lets somebody in, such as 30m or 2d; default 1h, at most 30d."`
-	Uses   int    `json:"uses,omitempty" minimum:"0" maximum:"1000" doc:"How many may come with it; 0: one."`
-	Author string `json:"author,omitempty" maxLength:"64" doc:"Who says so; believed on the unix socket only."`
-
-	Life time.Duration `json:"-"` // For as a duration; 0: not set
-}
-
-// TokenReply has a new token. It cannot be shown again.
-type TokenReply struct {
-	Token   string    `json:"token"`
-	ID      string    `json:"id"`
-	Expires time.Time `json:"expires"`
-	Notes   []string  `json:"notes,omitempty" doc:"What to do with it, for people."`
-}
-
-// TokenView is a stored token, without its secret.
-type TokenView struct {
-	ID      string     `json:"id"`
-	Role    string     `json:"role" enum:"node,agent"`
-	Name    string     `json:"name,omitempty" doc:"Of the agent it is for."`
-	State   string     `json:"state" enum:"open,used,expired,revoked" doc:"open: it lets somebody in."`
-	Created time.Time  `json:"created"`
-	Expires time.Time  `json:"expires"`
-	Uses    int        `json:"uses" doc:"How many may come with it."`
-	Used    []TokenUse `json:"used" nullable:"false"`
-	Revoked bool       `json:"revoked"`
-	Note    string     `json:"note,omitempty" doc:"Who asked for it."`
-	Node    string     `json:"node,omitempty" doc:"Node that keeps it, which alone takes it."`
-}
-
-// TokenUse says which node or agent joined with a token.
-type TokenUse struct {
-	By string    `json:"by"`
-	At time.Time `json:"at"`
 }
 
 // ClusterVerification is the result of asking all members for their state.
@@ -281,64 +240,6 @@ func (s *clusterAdmin) change(ctx context.Context, c ClusterChange) (*ClusterCha
 	return &out, nil
 }
 
-func (s *clusterAdmin) makeToken(ctx context.Context, in *struct{ Body TokenRequest }) (*TokenReply, error) {
-	r := in.Body
-	if r.For != "" {
-		var err error
-		if r.Life, err = parseLife(r.For); err != nil {
-			return nil, err
-		}
-	}
-	if r.Role == "agent" && strings.TrimSpace(r.Name) == "" {
-		return nil, problem(http.StatusUnprocessableEntity, "name the agent that the token is for")
-	}
-	r.Author = auth.CallerOf(ctx).Author(r.Author)
-	out, err := s.operator.Token(ctx, r)
-	s.audit(ctx, "token", r.Author, err, "role", r.Role, "name", r.Name, "id", out.ID, "expires", out.Expires)
-	if err != nil {
-		return nil, operatorProblem(err)
-	}
-	return &out, nil
-}
-
-func (s *clusterAdmin) listTokens(ctx context.Context, _ *noInput) (*List[TokenView], error) {
-	st, now := s.source.State(), s.now()
-	out, err := s.operator.Tokens(ctx)
-	if err != nil {
-		return nil, operatorProblem(err)
-	}
-	for i := range out {
-		t := &out[i]
-		t.Note = text.CleanReason("%s", t.Note)
-		switch {
-		case t.Revoked:
-			t.State = "revoked"
-		case len(t.Used) >= t.Uses:
-			t.State = "used"
-		case !now.Before(t.Expires):
-			t.State = "expired"
-		default:
-			t.State = "open"
-		}
-	}
-	return list(st, out), nil
-}
-
-// RevokeReply names the token that was revoked.
-type RevokeReply struct {
-	ID string `json:"id"`
-}
-
-func (s *clusterAdmin) revokeToken(ctx context.Context, in *tokenInput) (*RevokeReply, error) {
-	author := auth.CallerOf(ctx).Author(in.Author)
-	err := s.operator.Revoke(ctx, in.ID, author)
-	s.audit(ctx, "revoke token", author, err, "id", in.ID)
-	if err != nil {
-		return nil, operatorProblem(err)
-	}
-	return &RevokeReply{in.ID}, nil
-}
-
 // startCostly allows only one costly operation at a time. The others get an error.
 func (s *clusterAdmin) startCostly() (done func(), err error) {
 	select {
@@ -366,63 +267,4 @@ func (s *clusterAdmin) verify(ctx context.Context, _ *noInput) (*ClusterVerifica
 		out.Members[i].Error = text.CleanReason("%s", out.Members[i].Error)
 	}
 	return &out, nil
-}
-
-// AuthorityStep is the current step of a change of the cluster's certificate authority.
-type AuthorityStep string
-
-// The steps.
-const (
-	AuthorityNever  AuthorityStep = "never"  // there was no change yet
-	AuthorityTrust  AuthorityStep = "trust"  // all members begin to trust the new authority, and still trust the old one
-	AuthorityIssue  AuthorityStep = "issue"  // all members get a certificate from the new authority
-	AuthorityRetire AuthorityStep = "retire" // all members stop trusting the old authority
-	AuthorityDone   AuthorityStep = "done"
-)
-
-// AuthorityRequest asks for a change of the authority.
-type AuthorityRequest struct {
-	WithoutAgents bool   `json:"without_agents,omitempty" doc:"Agents that are away, or of a version that cannot follow, are left behind: they have to join anew."`
-	Author        string `json:"author,omitempty" maxLength:"64" doc:"Who says so; believed on the unix socket only."`
-}
-
-// AuthorityView says which authorities are trusted, and how far a change is.
-type AuthorityView struct {
-	Step          AuthorityStep   `json:"step" enum:"never,trust,issue,retire,done" doc:"While it is trust, issue or retire, whoever has the old key can make certificates."`
-	Begun         time.Time       `json:"begun,omitzero" doc:"When the last change began."`
-	Author        string          `json:"author,omitempty" doc:"Who asked for it."`
-	WithoutAgents bool            `json:"without_agents,omitempty"`
-	Signs         string          `json:"signs,omitempty" doc:"SHA-256 of the certificate of the CA that signs."`
-	Roots         []string        `json:"roots" nullable:"false" doc:"SHA-256 of the certificates of all that are trusted; none while it was never changed."`
-	Waits         []AuthorityWait `json:"waits" nullable:"false" doc:"Who has not followed."`
-}
-
-// AuthorityWait is a node or an agent that has not completed the current step.
-type AuthorityWait struct {
-	Name  string `json:"name"`
-	Agent bool   `json:"agent,omitempty"`
-	Why   string `json:"why"`
-	Do    string `json:"do,omitempty" doc:"What to do about it, for people; absent: it passes by itself."`
-}
-
-func (s *clusterAdmin) rotateCA(ctx context.Context, in *struct{ Body AuthorityRequest }) (*AuthorityView, error) {
-	r := in.Body
-	r.Author = auth.CallerOf(ctx).Author(r.Author)
-	out, err := s.operator.RotateCA(ctx, r)
-	s.audit(ctx, "rotate-ca", r.Author, err, "without_agents", r.WithoutAgents)
-	return authorityView(out, err)
-}
-
-func (s *clusterAdmin) authority(ctx context.Context, _ *noInput) (*AuthorityView, error) {
-	return authorityView(s.operator.Authority(ctx))
-}
-
-func authorityView(v AuthorityView, err error) (*AuthorityView, error) {
-	if err != nil {
-		return nil, operatorProblem(err)
-	}
-	for i := range v.Waits {
-		v.Waits[i].Why = text.CleanReason("%s", v.Waits[i].Why)
-	}
-	return &v, nil
 }

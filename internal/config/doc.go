@@ -9,11 +9,12 @@
 //   - Nodes, agents and the quorum: cluster.go, vantage.go
 //   - Services, their sites and their checks: service*.go, sites*.go, check*.go
 //   - Services from hosts that register, Kubernetes, files and the API: discover*.go
-//   - Publishers, the ownership of records, and the keys that types of publishers and receivers declare: publisher*.go
+//   - Publishers, and the keys that types of publishers and receivers declare: publisher*.go
+//   - Which records belong to rota: ownership.go
 //   - rota's own name server and its zones: dns.go, zone*.go
 //   - Planned maintenance and notifications: maintenance.go, notify.go
 //   - Secrets, TSIG keys and certificates: secret.go, tsig.go, certificate.go
-//   - Writing a configuration, comparing two, and the JSON Schema: effective.go, schema.go
+//   - Writing a configuration, comparing two, and the JSON Schema: effective.go, changedkeys.go, schema.go
 //   - Files for `rota test`: testfile.go
 //
 // # How a file is read

@@ -16,7 +16,8 @@
 //   - The freeze of a single node: freeze.go
 //   - Whether the next failover would work: nextfailover*.go
 //   - Whether this process should get queries, for /readyz and systemd: readyz.go
-//   - The API, its certificate, and simulations on a running node: api*.go, whatif_replay.go
+//   - The API and its certificate: api*.go
+//   - Simulations on a running node: whatif.go; the past as a test file: replay.go
 //   - What people see: status.go, metrics.go, answerlog.go, incidents.go, notify.go
 //   - What waits while thousands of answers change: surge.go
 package node

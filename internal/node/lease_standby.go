@@ -334,3 +334,20 @@ func (f *follower) takeCopy(path string) error {
 	f.replace(followed{state: st, cluster: id, err: why, errSince: time.Now()}, why)
 	return nil
 }
+
+// keepProbingFor is how long a standby goes on after a late renewal. With a slow API server it would otherwise start again and again, each time with all targets.
+const keepProbingFor = 10 * time.Second
+
+// probeWhileRenewalIsLate lets a standby probe while it waits to decide alone. It does not know the failed probes of a lost holder, and must repeat them.
+func (m *leaseMode) probeWhileRenewalIsLate(ctx context.Context) error {
+	for lastLate := (time.Time{}); ; {
+		wait := time.Until(m.follower.lastUpToDate().Add(m.follower.renewalLate))
+		if wait <= 0 {
+			lastLate, wait = time.Now(), localEvery
+		}
+		m.node.probing.setInAdvance(time.Since(lastLate) < keepProbingFor)
+		if clock.Pause(ctx, wait, nil) != nil {
+			return nil
+		}
+	}
+}

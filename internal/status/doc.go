@@ -13,6 +13,6 @@
 //   - The faults that nodes report: troubles.go; in the texts of older leaders: older.go
 //   - What the page and `rota status` begin with: summary.go, headline.go
 //   - What notifications and incidents are made from: notifications.go, incidents.go
-//   - Past events and changes of answers: events.go
+//   - Past events and changes of answers: events*.go
 //   - The words for the states, and phrases that many texts share: wording.go
 package status
