@@ -24,7 +24,7 @@ import (
 )
 
 func saysFileDiffers(m *nodetest.Node) bool {
-	return slices.ContainsFunc(inside(m).Troubles(), func(t rota.Trouble) bool { return t.Kind == "config_differs" })
+	return slices.ContainsFunc(m.Troubles(), func(t rota.Trouble) bool { return t.Kind == "config_differs" })
 }
 
 // Neither a reload, nor a restart, nor an election brings an older file back.
@@ -35,7 +35,7 @@ func TestOnlyEditedFileIsApplied(t *testing.T) {
 		writeAndReload(edited, withEndpoints(3))
 		expectEndpoints(c, 3)
 		for _, m := range c.Nodes {
-			if err := inside(m).reload(t.Context(), "a test"); err != nil {
+			if err := m.Reload(); err != nil {
 				t.Fatal(err)
 			}
 			if got := saysFileDiffers(m); got != (m != edited) {
@@ -121,7 +121,7 @@ func TestOneSerialOneZone(t *testing.T) {
 			t.Helper()
 			testhelp.Until(t, "all answer "+note+" with the serial of the state", func() bool {
 				return !slices.ContainsFunc(c.Nodes, func(m *nodetest.Node) bool {
-					return first.State().Revision().Zones().Of(inside(m).own.Load().raft.ID()) == nil ||
+					return first.State().Revision().Zones().Of(m.Status().NodeID) == nil ||
 						servedField(m, dns.TypeTXT, 1) != note || servedField(m, dns.TypeSOA, 3) != inState()
 				})
 			})
@@ -130,7 +130,7 @@ func TestOneSerialOneZone(t *testing.T) {
 		edit := func(m *nodetest.Node) {
 			t.Helper()
 			notes.Store(m.Index, "new")
-			if err := inside(m).reload(t.Context(), "a test"); err != nil {
+			if err := m.Reload(); err != nil {
 				t.Fatal(err)
 			}
 		}

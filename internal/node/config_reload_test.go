@@ -44,7 +44,7 @@ func TestReloadWithoutItsClient(t *testing.T) {
 	}
 	_ = n.reload(client, "a test") // it may have ended before its client has noticed the disconnection
 	testhelp.Until(t, "the configuration in use and the state have the new endpoints", func() bool {
-		return len(n.current.config().Services.Services()[0].Endpoints) == 3 && endpointsOf(n) == 3
+		return len(n.current.config().Services.Services()[0].Endpoints) == 3 && endpointsOf(n.State()) == 3
 	})
 }
 
@@ -93,7 +93,7 @@ func TestTermBeginsDuringReload(t *testing.T) {
 		err := n.reload(t.Context(), "a test")
 		begun.Wait()
 		end()
-		if got := endpointsOf(n); err != nil || got != count {
+		if got := endpointsOf(n.State()); err != nil || got != count {
 			t.Fatalf("%d endpoints after the reload (%v), want %d", got, err, count)
 		}
 	}
@@ -161,7 +161,7 @@ func TestReloadRefused(t *testing.T) {
 				t.Errorf("got %v, want %q in it", err, c.want)
 			}
 			now := n.current.Load()
-			if now.cfg != before.cfg || endpointsOf(n) != 2 {
+			if now.cfg != before.cfg || endpointsOf(n.State()) != 2 {
 				t.Error("the configuration was replaced")
 			}
 			if now.file.Successful() {
@@ -181,8 +181,8 @@ func TestReloadRefused(t *testing.T) {
 	if err := n.reload(t.Context(), "a test"); err != nil {
 		t.Fatal(err)
 	}
-	if now := n.current.Load(); !now.file.Successful() || endpointsOf(n) != 3 {
-		t.Errorf("after a good reload: %v, %d endpoints", now.file.Flaw, endpointsOf(n))
+	if now := n.current.Load(); !now.file.Successful() || endpointsOf(n.State()) != 3 {
+		t.Errorf("after a good reload: %v, %d endpoints", now.file.Flaw, endpointsOf(n.State()))
 	}
 	select {
 	case <-before.replaced:

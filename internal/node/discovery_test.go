@@ -19,10 +19,18 @@ import (
 )
 
 // targetTroubles returns what a node reports about files with targets and SRV records.
-func targetTroubles(n *Node) []rota.Trouble {
-	return slices.DeleteFunc(n.own.Load().discovery.Troubles(), func(t rota.Trouble) bool {
+func targetTroubles(m *nodetest.Node) []rota.Trouble {
+	return slices.DeleteFunc(m.Troubles(), func(t rota.Trouble) bool {
 		return t.Kind != rota.TroubleTargetFiles && t.Kind != rota.TroubleUnusedTargets
 	})
+}
+
+// fileDifferences returns what a node reports about differences between its file and the configuration in force.
+func fileDifferences(m *nodetest.Node) []rota.Trouble {
+	kinds := []rota.TroubleKind{
+		rota.TroubleConfigDiffers, rota.TroubleZonesRefused, rota.TroubleZoneAwaitsUpgrade, rota.TroubleZoneDiffers,
+	}
+	return slices.DeleteFunc(m.Troubles(), func(t rota.Trouble) bool { return !slices.Contains(kinds, t.Kind) })
 }
 
 // The leader reads files with targets, and every node has their endpoints. What a broken or missing file named stays, also after a restart and with another
@@ -50,8 +58,7 @@ func TestTargetFilesInACluster(t *testing.T) {
 				if !m.IsRunning() {
 					continue
 				}
-				n := inside(m)
-				x, _ := explain.Answer(n.State(), rota.MustParseName(service+".example.test"), rota.TypeA)
+				x, _ := explain.Answer(m.State(), rota.MustParseName(service+".example.test"), rota.TypeA)
 				if got := strings.Join(x.Answer, " "); got != want {
 					t.Errorf("%s: node %s answers %q for %s, want %q", when, m.Name, got, service, want)
 				}
@@ -60,7 +67,7 @@ func TestTargetFilesInACluster(t *testing.T) {
 						t.Errorf("%s: endpoint %s is from %q", when, e.Address, e.File)
 					}
 				}
-				text := strings.Join(rota.TroubleTexts(targetTroubles(n)), "\n")
+				text := strings.Join(rota.TroubleTexts(targetTroubles(m)), "\n")
 				if m != c.Leader() && text != "" || m == c.Leader() && (!strings.Contains(text, trouble) || trouble == "" && text != "") {
 					t.Errorf("%s: node %s reports %q, want %q of the leader", when, m.Name, text, trouble)
 				}
@@ -113,12 +120,12 @@ func TestSRVInACluster(t *testing.T) {
 			c.SetHostName("b.test.", "192.0.2.11")
 			c.Advance(time.Minute)
 			synctest.Wait()
-			n := inside(c.Leader())
-			x, _ := explain.Answer(n.State(), "www.example.test.", rota.TypeA)
-			if got, text := strings.Join(x.Answer, " "), strings.Join(rota.TroubleTexts(targetTroubles(n)), ""); got != want || text != trouble {
+			m := c.Leader()
+			x, _ := explain.Answer(m.State(), "www.example.test.", rota.TypeA)
+			if got, text := strings.Join(x.Answer, " "), strings.Join(rota.TroubleTexts(targetTroubles(m)), ""); got != want || text != trouble {
 				t.Errorf("targets %q: answers %q and reports %q, want %q and %q", targets, got, text, want, trouble)
 			}
-			return n.State().Index()
+			return m.State().Index()
 		}
 		const both = "192.0.2.10 192.0.2.11"
 		if first, again := expect("a.test. b.test.", both, ""), expect("b.test. a.test.", both, ""); again != first {
@@ -153,13 +160,12 @@ func TestHostNamesInACluster(t *testing.T) {
 				if !m.IsRunning() {
 					continue
 				}
-				n := inside(m)
-				x, _ := explain.Answer(n.State(), "www.example.test.", rota.TypeA)
+				x, _ := explain.Answer(m.State(), "www.example.test.", rota.TypeA)
 				if got := strings.Join(x.Answer, " "); got != want {
 					t.Errorf("%s: node %s answers %q, want %q", when, m.Name, got, want)
 				}
-				if troubled := strings.Contains(fmt.Sprint(n.own.Load().discovery.Troubles()), "web.example.net: server misbehaving"); troubled != (m == c.Leader() && !resolves) {
-					t.Errorf("%s: node %s reports %q", when, m.Name, n.own.Load().discovery.Troubles())
+				if troubled := strings.Contains(fmt.Sprint(m.Troubles()), "web.example.net: server misbehaving"); troubled != (m == c.Leader() && !resolves) {
+					t.Errorf("%s: node %s reports %q", when, m.Name, m.Troubles())
 				}
 				if m != c.Leader() && m.Lookups() > 0 {
 					t.Errorf("%s: node %s does not lead and has looked up names", when, m.Name)
@@ -182,8 +188,8 @@ func TestHostNamesInACluster(t *testing.T) {
 		c.Advance(2 * time.Minute)
 		expect("an edit", "192.0.2.11 192.0.2.12")
 		for _, m := range c.Nodes {
-			if n := inside(m); n.fileDifferences() != nil {
-				t.Errorf("node %s: %v", m.Name, n.fileDifferences())
+			if found := fileDifferences(m); len(found) > 0 {
+				t.Errorf("node %s: %v", m.Name, found)
 			}
 		}
 		set("192.0.2.13")
@@ -235,7 +241,7 @@ func TestNewLeaderBringsBackNothingOlder(t *testing.T) {
 			for range 2 { // as other nodes ask again and again
 				time.Sleep(15 * time.Second)
 				for _, m := range cluster.Nodes {
-					inside(m).own.Load().discovery.Troubles()
+					m.Troubles()
 				}
 			}
 			var got []string
@@ -246,8 +252,7 @@ func TestNewLeaderBringsBackNothingOlder(t *testing.T) {
 				t.Fatalf("%s: the endpoints are %v, want %s", when, got, want)
 			}
 			for i, m := range cluster.Nodes {
-				n := inside(m)
-				if text := strings.Join(rota.TroubleTexts(n.Troubles()), "\n"); !strings.Contains(text, says[i]) || says[i] == "" && strings.Contains(text, "discover") {
+				if text := strings.Join(rota.TroubleTexts(m.Troubles()), "\n"); !strings.Contains(text, says[i]) || says[i] == "" && strings.Contains(text, "discover") {
 					t.Errorf("%s: node %s says %q, want %q", when, m.Name, text, says[i])
 				}
 			}

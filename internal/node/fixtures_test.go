@@ -18,7 +18,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/build"
@@ -34,9 +33,9 @@ import (
 
 var quiet = slog.New(slog.DiscardHandler)
 
-func vantagesIn(n *Node) string {
+func vantagesIn(m *nodetest.Node) string {
 	var out []string
-	for _, v := range n.State().Spec().Vantages {
+	for _, v := range m.State().Spec().Vantages {
 		s := v.Name + "@" + v.Site
 		if v.Agent {
 			s += "!"
@@ -91,11 +90,11 @@ func issueCertificate(t *testing.T, m *nodetest.Node, role link.Role, id, name s
 	var ca *link.CA
 	testhelp.Until(t, "the node has the CA's key", func() bool {
 		var err error
-		ca, err = link.LoadCA(inside(m).own.Load().net.Files)
+		ca, err = link.LoadCA(membership.CertificateFiles(m.Dir))
 		return err == nil
 	})
 	files := link.FilesIn(t.TempDir())
-	if err := ca.Issue(files, link.Identity{Cluster: inside(m).own.Load().net.Credentials.Identity().Cluster, Role: role, ID: id, Name: name}); err != nil {
+	if err := ca.Issue(files, link.Identity{Cluster: ca.Cluster(), Role: role, ID: id, Name: name}); err != nil {
 		t.Fatal(err)
 	}
 	return files
@@ -234,9 +233,9 @@ services: {www.example.test: {endpoints: [`, dir)
 }
 
 // endpointsOf counts the endpoints in the state.
-func endpointsOf(n *Node) int {
+func endpointsOf(st *state.State) int {
 	count := 0
-	for _, s := range n.State().ServiceList().Services() {
+	for _, s := range st.ServiceList().Services() {
 		count += len(s.Endpoints)
 	}
 	return count
@@ -282,9 +281,8 @@ func beginThree(c *nodetest.Cluster) {
 // transferTo makes a follower the leader.
 func transferTo(c *nodetest.Cluster, m *nodetest.Node) {
 	c.T.Helper()
-	if _, err := inside(c.AwaitLeader()).own.Load().members.Change(c.T.Context(), api.ClusterChange{Op: api.OpTransfer, Node: m.Name}); err != nil {
-		c.T.Fatal(err)
-	}
+	c.AwaitLeader()
+	c.Transfer(m.Name)
 	c.AwaitLeaderThat(m.Name+" leads", func(leader *nodetest.Node) bool { return leader == m })
 }
 
@@ -301,9 +299,7 @@ func withEndpoints(count int) string {
 func writeAndReload(m *nodetest.Node, text string) {
 	m.Cluster.T.Helper()
 	m.SetText(text)
-	if err := inside(m).reload(m.Cluster.T.Context(), "a test"); err != nil {
-		m.Cluster.T.Fatal(err)
-	}
+	m.Cluster.Must(m.Reload())
 }
 
 // expectEndpoints checks what is in force on all nodes, after each had the time to put its own file in force.
@@ -311,7 +307,7 @@ func expectEndpoints(c *nodetest.Cluster, want int) {
 	c.T.Helper()
 	time.Sleep(settleTime)
 	for _, m := range c.Nodes {
-		if got := endpointsOf(inside(m)); got != want {
+		if got := endpointsOf(m.State()); got != want {
 			c.T.Fatalf("%s has %d endpoints, want %d", m.Name, got, want)
 		}
 	}

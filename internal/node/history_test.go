@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"net"
 	"testing"
-	"time"
 
+	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/history"
 	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota"
@@ -20,9 +20,13 @@ func TestHistoryOfFailedEndpoint(t *testing.T) {
 				"services: {www.example.test: {endpoints: [127.0.0.1], check: \"tcp://{}:%d\"}}\n", target.Addr().(*net.TCPAddr).Port)
 		})
 		m := c.Nodes[0]
+		read := func() (v api.HistoryView) {
+			c.Must(m.Request("GET history?name=www.example.test&for=1h&steps=1", nil, &v))
+			return v
+		}
 		past := func(state string) func() bool { // the service, its endpoint and the vote all had this state
 			return func() bool {
-				all := inside(m).history.Strips("www.example.test.", true, time.Now().Add(-59*time.Minute), time.Hour, 1)
+				all := read().Strips
 				return len(all) == 3 && all[0].States[0] == state && all[1].States[0] == state && all[2].Vantage == "n0" && all[2].States[0] == state
 			}
 		}
@@ -32,7 +36,7 @@ func TestHistoryOfFailedEndpoint(t *testing.T) {
 		m.End()
 		m.Start()
 		c.Await("the file was read", past("down"))
-		if d := inside(m).history.Days("www.example.test."); len(d) != history.KeptDays {
+		if d := read().Days; len(d) != history.KeptDays {
 			t.Errorf("%d days", len(d))
 		}
 	})

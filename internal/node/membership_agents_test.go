@@ -142,15 +142,11 @@ func TestStolenCertificateOfAgent(t *testing.T) {
 func TestTokenIsForOneAgent(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
 		a := startFirstNode(c)
-		o := inside(a).own.Load().members
-		if _, err := o.Token(t.Context(), api.TokenRequest{Role: "agent", Name: "stranger"}); !errors.Is(err, api.ErrConflict) {
-			t.Errorf("a token for nobody: %v", err)
-		}
-		made, err := o.Token(t.Context(), api.TokenRequest{Role: "agent", Name: "far", Author: "me"})
-		if err != nil {
-			t.Fatal(err)
-		}
-		list, err := o.Tokens(t.Context())
+		a.WantRefusal("POST cluster/tokens", `{"role": "agent", "name": "stranger"}`, "409 Conflict")
+		made := a.NewToken(api.TokenRequest{Role: "agent", Name: "far", Author: "me"})
+		var tokens api.List[api.TokenView]
+		err := a.Request("GET cluster/tokens", nil, &tokens)
+		list := tokens.Items
 		if err != nil || len(list) != 1 || fmt.Sprint(list[0].ID, list[0].Name, list[0].Note) != fmt.Sprint(made.ID, "far", "me") {
 			t.Errorf("%+v, %v", list, err)
 		}
@@ -208,11 +204,7 @@ discover:
 	})
 	m := c.Nodes[0]
 	token := func(name string) string {
-		x, err := inside(m).own.Load().members.Token(t.Context(), api.TokenRequest{Role: "agent", Name: name, Author: "test"})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return x.Token
+		return m.NewToken(api.TokenRequest{Role: "agent", Name: name, Author: "test"}).Token
 	}
 	log, _, stop := startAgent(t, nodeagent.Options{
 		Join: token("cyberdyne-web-sfo"), Name: "cyberdyne-web-sfo", DataDir: t.TempDir(), Register: true, Host: direct.RegisterOptions{Addresses: []string{"13.37.0.1"}},

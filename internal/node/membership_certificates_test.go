@@ -106,7 +106,7 @@ func TestLostLog(t *testing.T) {
 		c.Begin(3, func(int) string { return oneService })
 		m := c.Nodes[2]
 		for _, lost := range [][]string{{"raft"}, {"raft", "identity.json"}} {
-			id := inside(m).mode.Status().NodeID
+			id := m.Status().NodeID
 			m.End()
 			for _, name := range lost {
 				if err := os.RemoveAll(filepath.Join(m.Dir, name)); err != nil {
@@ -117,21 +117,16 @@ func TestLostLog(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), "rota cluster remove "+id) {
 				t.Fatalf("without %v: %v", lost, err)
 			}
-			if _, err := inside(c.AwaitLeader()).own.Load().members.Change(t.Context(), api.ClusterChange{Op: api.OpRemove, Node: id, Author: "test"}); err != nil {
-				t.Fatal(err)
-			}
+			c.Must(c.AwaitLeader().Request("DELETE cluster/members/"+id+"?author=test", nil, nil))
 			if err := os.RemoveAll(m.Dir); err != nil {
 				t.Fatal(err)
 			}
-			token, err := inside(c.Nodes[0]).own.Load().members.Token(t.Context(), api.TokenRequest{Role: "node", Author: "test"})
-			if err != nil {
-				t.Fatal(err)
-			}
+			token := c.Nodes[0].NewToken(api.TokenRequest{Role: "node", Author: "test"})
 			if _, joined, err := m.JoinWith(token.Token, false); err != nil || !joined {
 				t.Fatal(joined, err)
 			}
 			m.Start()
-			c.Await("it has a vote again", func() bool { return inside(m).mode.Status().Voter && inside(m).mode.Status().NodeID != id })
+			c.Await("it has a vote again", func() bool { return m.Status().Voter && m.Status().NodeID != id })
 		}
 	})
 }
@@ -142,7 +137,7 @@ func TestLostIdentityAndState(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
 		c.Begin(2, func(int) string { return oneService })
 		m := c.Nodes[1]
-		id := inside(m).mode.Status().NodeID
+		id := m.Status().NodeID
 		lose := func(names ...string) {
 			t.Helper()
 			m.End()
@@ -160,7 +155,7 @@ func TestLostIdentityAndState(t *testing.T) {
 				}
 			}
 			m.Start()
-			c.Await(first+": it is who it was", func() bool { s := inside(m).mode.Status(); return s.Voter && s.NodeID == id && s.Leader != "" })
+			c.Await(first+": it is who it was", func() bool { s := m.Status(); return s.Voter && s.NodeID == id && s.Leader != "" })
 		}
 		lose("identity.json", "state.json", "state.json.prev", "raft")
 		_, run := m.Open()
@@ -242,7 +237,7 @@ func TestExternalCertificates(t *testing.T) {
 		t.Fatalf("a node that waits is taken for a cluster: %v, %v", begun, err)
 	}
 	a.Start()
-	cl.Await("both vote", func() bool { return inside(b).mode.Status().Voter && vantagesIn(inside(a)) == "n0@s0 n1@s1" })
+	cl.Await("both vote", func() bool { return inside(b).mode.Status().Voter && vantagesIn(a) == "n0@s0 n1@s1" })
 	for _, m := range cl.Nodes {
 		if begun, err := membership.Bootstrap(t.Context(), m.Config(), quiet); err != nil || begun {
 			t.Errorf("it is one of a cluster: %v, %v", begun, err)

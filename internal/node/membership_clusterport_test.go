@@ -33,7 +33,7 @@ func TestWhoMayUsePathsOfNodes(t *testing.T) {
 		leader := cl.AwaitLeader()
 		agent, stranger := issueCertificate(t, leader, link.Agent, "berlin", "berlin"), issueCertificate(t, leader, link.Node, "stranger", "stranger")
 		unknown := issueCertificate(t, leader, link.Agent, "paris", "paris")
-		before := inside(leader).mode.Status()
+		before := leader.Status()
 		for _, c := range []struct {
 			files        link.Files
 			method, path string
@@ -73,7 +73,7 @@ func TestWhoMayUsePathsOfNodes(t *testing.T) {
 		if code != 403 || !strings.Contains(text, "not a member of the cluster") {
 			t.Error(code, text)
 		}
-		if after := inside(leader).mode.Status(); after.Applied != before.Applied {
+		if after := leader.Status(); after.Applied != before.Applied {
 			t.Errorf("index %d after %d", after.Applied, before.Applied)
 		}
 	})
@@ -294,20 +294,19 @@ func TestAllOthersWereReplaced(t *testing.T) {
 			return oneService + fmt.Sprintf("cluster: {election: raft, listen: \"127.0.0.1:%d\", join: [\"127.0.0.1:%d\"]}\n", c.Nodes[1].Port, c.Nodes[2].Port)
 		}
 		first, away := c.Grow(), c.Grow()
-		change := func(on *nodetest.Node, op api.ClusterOp, name string) {
+		change := func(on *nodetest.Node, request string) {
 			t.Helper()
-			c.Await(fmt.Sprint(op, " ", name), func() bool { // a new leader does not have answers of all nodes yet
-				_, err := inside(on).own.Load().members.Change(t.Context(), api.ClusterChange{Op: op, Node: name})
-				return err == nil
+			c.Await(request, func() bool { // a new leader does not have answers of all nodes yet
+				return on.Request(request, nil, nil) == nil
 			})
 		}
-		change(first, api.OpDemote, away.Name) // so that there is a majority without it
+		change(first, "POST cluster/members/"+away.Name+"/demote") // so that there is a majority without it
 		away.End()
 		named, next := c.Grow(), c.Grow()
-		change(named, api.OpTransfer, next.Name)
-		change(next, api.OpRemove, first.Name)
+		change(named, "POST cluster/transfer?to="+next.Name)
+		change(next, "DELETE cluster/members/"+first.Name)
 		first.End()
 		away.Start()
-		c.Await("it follows who leads", func() bool { return c.AwaitLeader() == next && len(inside(away).own.Load().raft.Members()) == 3 })
+		c.Await("it follows who leads", func() bool { return c.AwaitLeader() == next && len(away.Status().Members) == 3 })
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -26,13 +27,7 @@ func TestInterruptedJoin(t *testing.T) {
 	t.Parallel()
 	c := nodetest.StartInRealTime(t, 1, func(int) string { return oneService })
 	first := c.Nodes[0]
-	issue := func() string {
-		token, err := inside(first).own.Load().members.Token(t.Context(), api.TokenRequest{Role: "node"})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return token.Token
-	}
+	issue := func() string { return first.NewToken(api.TokenRequest{Role: "node"}).Token }
 	t.Run("join", func(t *testing.T) {
 		m := c.Add()
 		if _, _, err := membership.Join(t.Context(), m.Config(), issue(), false); err != nil {
@@ -95,15 +90,16 @@ func TestInterruptedJoin(t *testing.T) {
 		}
 	})
 	t.Run("a second cluster", func(t *testing.T) {
+		address := fmt.Sprint("127.0.0.1:", first.Port)
 		c.TextOf = func(i int) string {
 			if i == 0 {
 				return oneService
 			}
-			return oneService + fmt.Sprintf("cluster: {election: raft, listen: \"127.0.0.1:%d\", join: [\"127.0.0.1:1\", %q]}\n", c.Nodes[i].Port, inside(first).own.Load().net.Address)
+			return oneService + fmt.Sprintf("cluster: {election: raft, listen: \"127.0.0.1:%d\", join: [\"127.0.0.1:1\", %q]}\n", c.Nodes[i].Port, address)
 		}
 		m := c.Add()
 		_, err := membership.Bootstrap(t.Context(), m.Config(), quiet)
-		if err == nil || !strings.Contains(err.Error(), inside(first).own.Load().net.Credentials.Identity().Cluster) {
+		if err == nil || !strings.Contains(err.Error(), first.Status().Cluster) {
 			t.Errorf("a second cluster began: %v", err)
 		}
 		if _, err := cluster.ReadIdentity(m.Dir); err == nil {
@@ -193,7 +189,7 @@ func TestRequestMembership(t *testing.T) {
 			}
 		}
 		c.Await("it probes", func() bool {
-			return strings.Contains(vantagesIn(inside(first)), "n1@s1") && inside(m).own.Load().reporting.isVantage(m.State())
+			return strings.Contains(vantagesIn(first), "n1@s1") && inside(m).own.Load().reporting.isVantage(m.State())
 		})
 		if _, joined, err := m.JoinWith(token.Token, true); err != nil || joined {
 			t.Errorf("joined again: %v, %v", joined, err)
@@ -237,14 +233,18 @@ func TestQueriesWaitAfterJoin(t *testing.T) {
 			}
 			return err
 		}
-		if len(m.State().ServiceList().Services()) == 0 || inside(m).ready() == nil {
-			t.Errorf("%d services, ready: %v", len(m.State().ServiceList().Services()), inside(m).ready())
+		readyz := func() int {
+			code, _ := m.Reply(http.MethodGet, "/readyz", "", "")
+			return code
+		}
+		if len(m.State().ServiceList().Services()) == 0 || readyz() != http.StatusServiceUnavailable {
+			t.Errorf("%d services, /readyz: %d", len(m.State().ServiceList().Services()), readyz())
 		}
 		if asks() == nil {
 			t.Error("it answers from a state that was true once")
 		}
 		first.Start()
-		c.Await("it is ready", func() bool { return inside(m).ready() == nil })
+		c.Await("it is ready", func() bool { return readyz() == http.StatusOK })
 		if err := asks(); err != nil {
 			t.Error(err)
 		}

@@ -251,9 +251,7 @@ func TestCalledAsMember(t *testing.T) {
 	t.Parallel()
 	cl := nodetest.StartInRealTime(t, 2, func(int) string { return oneService })
 	lost := cl.Nodes[1]
-	if _, err := inside(cl.Nodes[0]).own.Load().members.Change(t.Context(), api.ClusterChange{Op: api.OpDemote, Node: "n1"}); err != nil {
-		t.Fatal(err)
-	}
+	cl.Order(0, "POST cluster/members/n1/demote", nil)
 	lost.End()
 	if err := os.RemoveAll(lost.Dir); err != nil {
 		t.Fatal(err)

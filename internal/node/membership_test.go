@@ -60,7 +60,7 @@ func TestVerifyHealthyCluster(t *testing.T) {
 		var v api.ClusterVerification
 		c.Await("all are well and the same", func() bool {
 			var err error
-			v, err = inside(c.AwaitFollower()).own.Load().members.Verify(t.Context())
+			v, err = c.AwaitFollower().Verify()
 			return err == nil && v.OK && !slices.ContainsFunc(v.Members, func(m api.MemberVerification) bool { return !m.Same })
 		})
 		for _, m := range v.Members {
@@ -102,7 +102,7 @@ func TestRemovedNodeStaysOut(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, cl *nodetest.Cluster) {
 		beginThree(cl)
 		gone, leader := cl.Grow(), cl.AwaitLeader()
-		cl.AwaitAll("it votes", func(m *nodetest.Node) bool { return strings.Contains(vantagesIn(inside(m)), "n3@s3") })
+		cl.AwaitAll("it votes", func(m *nodetest.Node) bool { return strings.Contains(vantagesIn(m), "n3@s3") })
 		who := inside(gone).own.Load().net.Credentials.Identity()
 		if err := inside(leader).own.Load().net.Allowed(who); err != nil {
 			t.Error(err)
@@ -112,7 +112,7 @@ func TestRemovedNodeStaysOut(t *testing.T) {
 		}
 		cl.Await("everybody knows, and its vote is gone", func() bool {
 			return !slices.ContainsFunc(cl.Nodes[:3], func(m *nodetest.Node) bool {
-				return inside(m).own.Load().net.Allowed(who) == nil || strings.Contains(vantagesIn(inside(m)), "n3")
+				return inside(m).own.Load().net.Allowed(who) == nil || strings.Contains(vantagesIn(m), "n3")
 			})
 		})
 		if code, text := rawCall(t, inside(gone).own.Load().net.Files, leader, "GET", nodePath, nil, nil); code != 0 || !strings.Contains(text, "was removed") {
@@ -159,7 +159,7 @@ func TestOneNode(t *testing.T) {
 		text = "services: {www.example.test: {endpoints: [192.0.2.1]}}\n"
 		m.End()
 		m.Start()
-		c.Await("its file is in force", func() bool { return endpointsOf(inside(m)) == 1 })
+		c.Await("its file is in force", func() bool { return endpointsOf(m.State()) == 1 })
 		// A file that cannot be written is no reason to stop.
 		testhelp.Until(t, "the note's place is taken", func() bool {
 			path := filepath.Join(m.Dir, membership.ConfigMarkFile)
@@ -167,8 +167,8 @@ func TestOneNode(t *testing.T) {
 			return os.Mkdir(path, 0o700) == nil
 		})
 		text = oneService
-		if err := inside(m).reload(t.Context(), "a test"); err != nil || endpointsOf(inside(m)) != 2 {
-			t.Errorf("%d endpoints, %v", endpointsOf(inside(m)), err)
+		if err := inside(m).reload(t.Context(), "a test"); err != nil || endpointsOf(m.State()) != 2 {
+			t.Errorf("%d endpoints, %v", endpointsOf(m.State()), err)
 		}
 		m.End()
 		m.Start()
@@ -202,18 +202,19 @@ func TestAnyNodeReportsAllTrouble(t *testing.T) {
 			t.Helper()
 			c.Await(what, func() bool {
 				for _, m := range c.Nodes[:2] {
-					if strings.Contains(strings.Join(inside(m).clusterStatus().Others, "\n"), text) != yes {
+					if strings.Contains(strings.Join(m.Status().Others, "\n"), text) != yes {
 						return false
 					}
 				}
 				return true
 			})
-			v, err := inside(c.Nodes[0]).own.Load().members.Verify(t.Context())
+			v, err := c.Nodes[0].Verify()
 			if err != nil || strings.Contains(strings.Join(v.Problems, "\n"), text) != yes {
 				t.Errorf("%s: verify says %q, %v", what, v.Problems, err)
 			}
 		}
-		good, err := os.ReadFile(inside(last).own.Load().net.Files.Cert)
+		certificate := membership.CertificateFiles(last.Dir).Cert
+		good, err := os.ReadFile(certificate)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -221,7 +222,7 @@ func TestAnyNodeReportsAllTrouble(t *testing.T) {
 			cert []byte
 			said bool
 		}{{[]byte("no certificate"), true}, {good, false}} {
-			if err := os.WriteFile(inside(last).own.Load().net.Files.Cert, x.cert, 0o600); err != nil {
+			if err := os.WriteFile(certificate, x.cert, 0o600); err != nil {
 				t.Fatal(err)
 			}
 			say(fmt.Sprintf("the others know that its certificate is bad: %v", x.said), "n2: the newest certificate files cannot be used", x.said)
@@ -318,11 +319,10 @@ func TestReportMove(t *testing.T) {
 		first.Start()
 		second.Start()
 		c.Await("it says what to type", func() bool {
-			return strings.Contains(strings.Join(inside(first).mode.Status().Trouble, " "), fmt.Sprintf("`rota cluster add n0 127.0.0.1:%d`", first.Port))
+			return strings.Contains(strings.Join(first.Status().Trouble, " "), fmt.Sprintf("`rota cluster add n0 127.0.0.1:%d`", first.Port))
 		})
-		if _, err := inside(second).own.Load().members.Change(t.Context(), api.ClusterChange{Op: api.OpAdd, Node: "n0", Address: fmt.Sprint("127.0.0.1:", first.Port), Voter: true}); err != nil {
-			t.Fatal(err)
-		}
+		moved := api.MemberRequest{Node: "n0", Address: fmt.Sprint("127.0.0.1:", first.Port)}
+		c.Must(second.Request("POST cluster/members", moved, nil))
 		c.AwaitLeader()
 	})
 }

@@ -217,9 +217,9 @@ func TestAnswersOutlastGeoIPFile(t *testing.T) {
 		path, text := filepath.Join(t.TempDir(), "country.mmdb"), placedService("ecs: false", "10.0.0.0/8")
 		c.Begin(1, func(int) string { return text })
 		m := c.AwaitLeader()
-		c.Await("both sites are up", func() bool { return inside(m).Settled("www.example.test.") && answerForSubnet(m) == "127.0.0.2" })
+		c.Await("both sites are up", func() bool { return m.State().WarmedUp("www.example.test.") && answerForSubnet(m) == "127.0.0.2" })
 		reload := func() {
-			if err := inside(m).reload(t.Context(), "a test"); err != nil {
+			if err := m.Reload(); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -248,7 +248,7 @@ func TestAnswersOutlastGeoIPFile(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			c.Await("the status says: "+problem, func() bool { return strings.Contains(inside(m).clusterStatus().GeoIP.Error, problem) })
+			c.Await("the status says: "+problem, func() bool { return strings.Contains(m.Status().GeoIP.Error, problem) })
 		}
 		writeGeoIP(t, path, "81.2.0.0/16")
 		reload()
@@ -303,7 +303,7 @@ func signedPrimaries(c *nodetest.Cluster) peers.Stub {
 	out := peers.Stub{Zone: transferredZone}
 	for _, m := range c.Nodes {
 		c.Await("the zone is signed", func() bool { return servedField(m, dns.TypeDNSKEY, 1) != "" })
-		out.Servers = append(out.Servers, inside(m).dns.Addrs()[0].String())
+		out.Servers = append(out.Servers, m.NameServerAddress())
 	}
 	return out
 }
@@ -338,7 +338,7 @@ services: {www.example.test: {check: "tcp://{}:%d", endpoints: [127.0.0.1, 127.0
 	}
 	serials, bySerial := map[*nodetest.Node]uint32{}, map[uint32][]string{}
 	dump := func(m *nodetest.Node) (zone []string) {
-		records := peers.Transfer(t, inside(m).dns.Addrs()[0].String(), transferredZone)
+		records := peers.Transfer(t, m.NameServerAddress(), transferredZone)
 		for _, rr := range records {
 			zone = append(zone, strings.ReplaceAll(rr.String(), "\t", " "))
 		}
@@ -367,7 +367,7 @@ services: {www.example.test: {check: "tcp://{}:%d", endpoints: [127.0.0.1, 127.0
 	}
 	edited := c.AwaitFollower()
 	notes.Store(edited.Index, "new")
-	if err := inside(edited).reload(t.Context(), "a test"); err != nil {
+	if err := edited.Reload(); err != nil {
 		t.Fatal(err)
 	}
 	agree(`"new"`, 1)

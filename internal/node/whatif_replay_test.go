@@ -71,7 +71,7 @@ func TestForecastComesTrue(t *testing.T) {
 	}
 	awaitAnswer := func(want string) {
 		nodes.Await("the answer is "+want, func() bool {
-			r, err := dns.Exchange(new(dns.Msg).SetQuestion("www.example.test.", dns.TypeA), inside(m).dns.Addrs()[0].String())
+			r, err := dns.Exchange(new(dns.Msg).SetQuestion("www.example.test.", dns.TypeA), m.NameServerAddress())
 			return err == nil && len(r.Answer) == 1 && r.Answer[0].(*dns.A).A.String() == want
 		})
 	}

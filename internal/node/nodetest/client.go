@@ -83,6 +83,19 @@ func (m *Node) Do(method, path string, header http.Header, body io.Reader) (*htt
 // Reload does `rota reload`.
 func (m *Node) Reload() error { return m.Request("POST reload", nil, nil) }
 
+// NewToken does `rota cluster token`.
+func (m *Node) NewToken(r api.TokenRequest) (made api.TokenReply) {
+	m.Cluster.T.Helper()
+	m.Cluster.Must(m.Request("POST cluster/tokens", r, &made))
+	return made
+}
+
+// Verify does `rota cluster verify`.
+func (m *Node) Verify() (v api.ClusterVerification, err error) {
+	err = m.Request("GET cluster/verify", nil, &v)
+	return v, err
+}
+
 // Status returns what the node says about the cluster.
 func (m *Node) Status() (s status.ClusterStatus) {
 	m.Cluster.T.Helper()

@@ -11,6 +11,7 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/nameserver"
 	"github.com/rota-dns/rota/internal/node/environment"
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/util/files"
@@ -22,6 +23,7 @@ type Program interface {
 	Leads() bool
 	State() *state.State
 	NameServer() *nameserver.Server
+	Troubles() []rota.Trouble
 }
 
 // Setup is what a process of a node starts with.

@@ -12,6 +12,7 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/kube/kubetest"
 	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/sockets"
@@ -51,6 +52,12 @@ func (m *Node) Process() *Process { return m.process.Load() }
 
 // State returns the newest committed state of Process.
 func (m *Node) State() *state.State { return m.Process().Program.State() }
+
+// Troubles returns the node's own trouble. Status has the same texts, but not their kinds.
+func (m *Node) Troubles() []rota.Trouble { return m.Process().Program.Troubles() }
+
+// NameServerAddress returns the address at which the node answers queries.
+func (m *Node) NameServerAddress() string { return m.Cluster.layout.nameServer(m).String() }
 
 func (m *Node) leads() bool { return m.IsRunning() && m.Process().Program.Leads() }
 
