@@ -107,7 +107,7 @@ func request(t *testing.T) []byte {
 // A node without the CA's key gets the certificate of its API from a voter, for its own address only. Others get none.
 func TestAPICertificateIsSignedElsewhere(t *testing.T) {
 	t.Parallel()
-	c := nodetest.StartInRealTime(t, 2, func(int) string { return oneService })
+	c := nodetest.StartInRealTime(t, 2, func(int) string { return nodetest.OneService })
 	a, b := c.Nodes[0], c.Nodes[1]
 	c.Await("the newcomer asks for a vote no more", func() bool { return !awaitsVote(b) })
 	if _, err := inside(a).own.Load().members.Change(t.Context(), api.ClusterChange{Op: api.OpDemote, Node: b.Name}); err != nil {
@@ -126,8 +126,8 @@ func TestAPICertificateIsSignedElsewhere(t *testing.T) {
 	if leaf.VerifyHostname("127.0.0.1") != nil || leaf.VerifyHostname("www.example.org") == nil {
 		t.Errorf("it is for %v %v", leaf.DNSNames, leaf.IPAddresses)
 	}
-	stranger := issueCertificate(t, a, link.Node, "stranger", "stranger")
-	if code, text := rawCall(t, stranger, a, http.MethodPost, apiCertificatePath, nil, []byte(`{"csr":""}`)); code != http.StatusForbidden {
+	stranger := nodetest.IssueCertificate(t, a, link.Node, "stranger", "stranger")
+	if code, text := nodetest.RawCall(t, stranger, a, http.MethodPost, nodetest.APICertificatePath, nil, []byte(`{"csr":""}`)); code != http.StatusForbidden {
 		t.Errorf("who is no member is answered %d %s", code, text)
 	}
 }
@@ -179,7 +179,7 @@ func TestAPICertificateIsWaitedFor(t *testing.T) {
 	defer n.own.Load().raft.Close()
 	signs := false
 	n.apiCertificate.ServerCertificate = link.NewServerCertificate(link.ServerCertificateOptions{
-		File: filepath.Join(n.dir, "api.pem"), Roots: filepath.Join(n.dir, linkDir, "ca.crt"), Hosts: func() []string { return []string{"127.0.0.1"} },
+		File: filepath.Join(n.dir, "api.pem"), Roots: filepath.Join(n.dir, nodetest.LinkDir, "ca.crt"), Hosts: func() []string { return []string{"127.0.0.1"} },
 		Sign: func(ctx context.Context, csr []byte, hosts []string) ([]byte, error) {
 			if !signs {
 				return nil, errors.New("nobody signs")
@@ -209,7 +209,7 @@ func TestAPICertificateIsWaitedFor(t *testing.T) {
 // A client with a copy of the new CA can use the API as soon as the old CA is no longer trusted.
 func TestAPICertificateFollowsTheAuthority(t *testing.T) {
 	t.Parallel()
-	c := nodetest.StartInRealTime(t, 1, func(int) string { return "api: {listen: \"127.0.0.1:0\", tls: auto}\n" + oneService })
+	c := nodetest.StartInRealTime(t, 1, func(int) string { return "api: {listen: \"127.0.0.1:0\", tls: auto}\n" + nodetest.OneService })
 	m := c.Nodes[0]
 	rotateCA(c, m, api.AuthorityRequest{})
 	done := time.Now()

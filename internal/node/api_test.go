@@ -181,7 +181,7 @@ func TestRequestsThatMustBeRepeated(t *testing.T) {
 // A node that is cut off may lack confirmed changes.
 func TestBackupNeedsALeader(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
-		c.Begin(2, func(int) string { return oneService })
+		c.Begin(2, func(int) string { return nodetest.OneService })
 		saves := func(i int) bool {
 			m, saved := c.Nodes[i], new(bytes.Buffer)
 			return backups{inside(m).mode, m.Dir}.Save(t.Context(), saved) == nil || saved.Len() > 0

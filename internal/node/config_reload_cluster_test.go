@@ -30,9 +30,9 @@ func saysFileDiffers(m *nodetest.Node) bool {
 // Neither a reload, nor a restart, nor an election brings an older file back.
 func TestOnlyEditedFileIsApplied(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
-		beginThree(c)
+		nodetest.BeginThree(c)
 		edited, other := c.Nodes[1], c.Nodes[2]
-		writeAndReload(edited, withEndpoints(3))
+		nodetest.WriteAndReload(edited, withEndpoints(3))
 		expectEndpoints(c, 3)
 		for _, m := range c.Nodes {
 			if err := m.Reload(); err != nil {
@@ -53,14 +53,14 @@ func TestOnlyEditedFileIsApplied(t *testing.T) {
 
 func TestFileEditedWhileNodeWasStopped(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
-		beginThree(c)
+		nodetest.BeginThree(c)
 		expectEndpoints(c, 2)
 		m := c.AwaitFollower()
 		m.End()
 		m.SetText(withEndpoints(4))
 		m.Start()
 		expectEndpoints(c, 4)
-		writeAndReload(c.AwaitLeader(), withEndpoints(3))
+		nodetest.WriteAndReload(c.AwaitLeader(), withEndpoints(3))
 		m.End()
 		m.Start() // its edit counts only once
 		expectEndpoints(c, 3)
@@ -69,7 +69,7 @@ func TestFileEditedWhileNodeWasStopped(t *testing.T) {
 
 func TestDamagedMarkOfFileIsNoEdit(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
-		beginThree(c)
+		nodetest.BeginThree(c)
 		m := c.AwaitFollower()
 		m.End()
 		m.SetText(withEndpoints(1))
@@ -87,7 +87,7 @@ func TestDamagedMarkOfFileIsNoEdit(t *testing.T) {
 
 func TestFileOfNewNodeIsNotApplied(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
-		beginThree(c)
+		nodetest.BeginThree(c)
 		m := c.Add()
 		m.SetText(withEndpoints(1))
 		c.Admit(m)
@@ -98,22 +98,13 @@ func TestFileOfNewNodeIsNotApplied(t *testing.T) {
 	})
 }
 
-// servedField returns a field of a record at the apex of example.test, or "" without an answer.
-func servedField(m *nodetest.Node, qtype uint16, field int) string {
-	in, err := m.Query(new(dns.Msg).SetQuestion("example.test.", qtype))
-	if err != nil || len(in.Answer) == 0 {
-		return ""
-	}
-	return dns.Field(in.Answer[0], field)
-}
-
 // A record that is edited on one node is answered by all under one serial, which neither a restart nor a copy of the file changes.
 func TestOneSerialOneZone(t *testing.T) {
 	nodetest.OnLoopbackAndInRealTime(t, func(t *testing.T, c *nodetest.Cluster) {
 		var notes sync.Map // by node
 		c.Begin(2, func(i int) string {
 			note, _ := notes.LoadOrStore(i, "old")
-			return oneService + fmt.Sprintf("publish: {}\ndns: {listen: '127.0.0.1:0', zones: {example.test: {ns: ns.example.net, records: '@ TXT %s'}}}", note)
+			return nodetest.OneService + fmt.Sprintf("publish: {}\ndns: {listen: '127.0.0.1:0', zones: {example.test: {ns: ns.example.net, records: '@ TXT %s'}}}", note)
 		})
 		first, second := c.Nodes[0], c.Nodes[1]
 		inState := func() string { return fmt.Sprint(first.State().ZoneSerial("example.test.")) }
@@ -122,7 +113,7 @@ func TestOneSerialOneZone(t *testing.T) {
 			testhelp.Until(t, "all answer "+note+" with the serial of the state", func() bool {
 				return !slices.ContainsFunc(c.Nodes, func(m *nodetest.Node) bool {
 					return first.State().Revision().Zones().Of(m.Status().NodeID) == nil ||
-						servedField(m, dns.TypeTXT, 1) != note || servedField(m, dns.TypeSOA, 3) != inState()
+						nodetest.ServedField(m, dns.TypeTXT, 1) != note || nodetest.ServedField(m, dns.TypeSOA, 3) != inState()
 				})
 			})
 			return inState()

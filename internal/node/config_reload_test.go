@@ -26,6 +26,7 @@ import (
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/configfile"
+	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
@@ -44,7 +45,7 @@ func TestReloadWithoutItsClient(t *testing.T) {
 	}
 	_ = n.reload(client, "a test") // it may have ended before its client has noticed the disconnection
 	testhelp.Until(t, "the configuration in use and the state have the new endpoints", func() bool {
-		return len(n.current.config().Services.Services()[0].Endpoints) == 3 && endpointsOf(n.State()) == 3
+		return len(n.current.config().Services.Services()[0].Endpoints) == 3 && nodetest.EndpointsOf(n.State()) == 3
 	})
 }
 
@@ -93,7 +94,7 @@ func TestTermBeginsDuringReload(t *testing.T) {
 		err := n.reload(t.Context(), "a test")
 		begun.Wait()
 		end()
-		if got := endpointsOf(n.State()); err != nil || got != count {
+		if got := nodetest.EndpointsOf(n.State()); err != nil || got != count {
 			t.Fatalf("%d endpoints after the reload (%v), want %d", got, err, count)
 		}
 	}
@@ -161,7 +162,7 @@ func TestReloadRefused(t *testing.T) {
 				t.Errorf("got %v, want %q in it", err, c.want)
 			}
 			now := n.current.Load()
-			if now.cfg != before.cfg || endpointsOf(n.State()) != 2 {
+			if now.cfg != before.cfg || nodetest.EndpointsOf(n.State()) != 2 {
 				t.Error("the configuration was replaced")
 			}
 			if now.file.Successful() {
@@ -181,8 +182,8 @@ func TestReloadRefused(t *testing.T) {
 	if err := n.reload(t.Context(), "a test"); err != nil {
 		t.Fatal(err)
 	}
-	if now := n.current.Load(); !now.file.Successful() || endpointsOf(n.State()) != 3 {
-		t.Errorf("after a good reload: %v, %d endpoints", now.file.Flaw, endpointsOf(n.State()))
+	if now := n.current.Load(); !now.file.Successful() || nodetest.EndpointsOf(n.State()) != 3 {
+		t.Errorf("after a good reload: %v, %d endpoints", now.file.Flaw, nodetest.EndpointsOf(n.State()))
 	}
 	select {
 	case <-before.replaced:
@@ -352,7 +353,7 @@ func TestReloadNoticesLostInclude(t *testing.T) {
 	dir := t.TempDir()
 	path, included := filepath.Join(dir, "rota.yaml"), filepath.Join(dir, "teams", "web", "services")
 	const text = "include: [teams/*/services/*.yaml]\ndns: {zones: {example.test: {ns: [ns.example.net]}}}\n"
-	if err := errors.Join(os.MkdirAll(included, 0o700), os.WriteFile(filepath.Join(included, "www.yaml"), []byte(oneService), 0o600), os.WriteFile(path, []byte(text), 0o600)); err != nil {
+	if err := errors.Join(os.MkdirAll(included, 0o700), os.WriteFile(filepath.Join(included, "www.yaml"), []byte(nodetest.OneService), 0o600), os.WriteFile(path, []byte(text), 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	load := func() (*config.Config, error) { return config.Load(path, build.WithKinds(config.Options{})) }

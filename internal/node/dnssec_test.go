@@ -34,11 +34,6 @@ import (
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
-func withDNSSEC(value string) string {
-	return oneService + "vantage: {agents: {accept: [berlin]}}\npublish: {}\n" +
-		"dns: {listen: '127.0.0.1:0', zones: {example.test: {ns: ns.example.net, delegated: false, dnssec: " + value + "}}}"
-}
-
 func signingKeys(m *nodetest.Node) []dnssec.PublicKey {
 	return m.State().Revision().Signed().Zone("example.test.").Signing()
 }
@@ -80,14 +75,14 @@ func firstKey(m *nodetest.Node) (dnssec.PublicKey, string) {
 // A node that joins later gets the key, and nobody else does.
 func TestPrivateKeyStaysWithNodes(t *testing.T) {
 	nodetest.OnLoopbackAndInRealTime(t, func(t *testing.T, c *nodetest.Cluster) {
-		c.Begin(1, func(int) string { return withDNSSEC("true") })
+		c.Begin(1, func(int) string { return nodetest.WithDNSSEC("true") })
 		first := c.Nodes[0]
 		key, private := firstKey(first)
 		second := c.Grow()
 		c.Await("both sign", func() bool { return signsWith(first, key) && signsWith(second, key) })
 
-		for _, who := range []link.Files{agentJoins(t, first, "berlin"), issueCertificate(t, first, link.Node, cluster.NewID(), "not-joined")} {
-			if status, _ := rawCall(t, who, first, http.MethodPost, zonekeys.Path, nil, []byte(`{"zones":["example.test."],"private":true}`)); status != http.StatusForbidden {
+		for _, who := range []link.Files{agentJoins(t, first, "berlin"), nodetest.IssueCertificate(t, first, link.Node, cluster.NewID(), "not-joined")} {
+			if status, _ := nodetest.RawCall(t, who, first, http.MethodPost, zonekeys.Path, nil, []byte(`{"zones":["example.test."],"private":true}`)); status != http.StatusForbidden {
 				t.Errorf("%s gets status %d", who.Cert, status)
 			}
 		}
@@ -134,7 +129,7 @@ func TestLostKeyComesBackFromExport(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
 		var value atomic.Value
 		value.Store("true")
-		c.Begin(1, func(int) string { return withDNSSEC(value.Load().(string)) })
+		c.Begin(1, func(int) string { return nodetest.WithDNSSEC(value.Load().(string)) })
 		m, path := c.Nodes[0], filepath.Join(t.TempDir(), "key")
 		key, private := firstKey(m)
 		c.Await("the key may be a trust anchor", func() bool {
@@ -169,7 +164,7 @@ func TestLostKeyComesBackFromExport(t *testing.T) {
 func TestLeaderWithoutTheZoneMakesItsKey(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
 		c.Begin(2, func(i int) string {
-			return strings.Replace(withDNSSEC("false"), "zones: {", "zones: {"+strings.Repeat("other.test: {ns: ns.example.net, delegated: false, dnssec: true}, ", i), 1)
+			return strings.Replace(nodetest.WithDNSSEC("false"), "zones: {", "zones: {"+strings.Repeat("other.test: {ns: ns.example.net, delegated: false, dnssec: true}, ", i), 1)
 		})
 		c.Await("a key signs", func() bool { return c.Nodes[1].State().Revision().Signed().Zone("other.test.").Signing() != nil })
 	})
@@ -178,7 +173,7 @@ func TestLeaderWithoutTheZoneMakesItsKey(t *testing.T) {
 // Beside an older node, the state has neither zones nor keys.
 func TestNodeSignsFromItsFile(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
-		c.Begin(1, func(int) string { return withDNSSEC("true") })
+		c.Begin(1, func(int) string { return nodetest.WithDNSSEC("true") })
 		m := c.Nodes[0]
 		key, _ := firstKey(m)
 		st := m.State()

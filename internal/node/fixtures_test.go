@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -33,74 +32,7 @@ import (
 
 var quiet = slog.New(slog.DiscardHandler)
 
-func vantagesIn(m *nodetest.Node) string {
-	var out []string
-	for _, v := range m.State().Spec().Vantages {
-		s := v.Name + "@" + v.Site
-		if v.Agent {
-			s += "!"
-		}
-		out = append(out, s)
-	}
-	return strings.Join(out, " ")
-}
-
-const oneService = "services: {www.example.test: {endpoints: [192.0.2.1, 192.0.2.2]}}\n"
-
-// dialerAs connects to nodes with these credentials.
-func dialerAs(c *nodetest.Cluster, t *testing.T, o link.CredentialOptions) *link.Dialer {
-	t.Helper()
-	creds, err := link.LoadCredentials(o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	d, err := link.NewDialer(link.DialerOptions{Credentials: creds, Network: c.Network()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return d
-}
-
-// rawCall sends a request to a node with these credentials.
-func rawCall(t *testing.T, files link.Files, m *nodetest.Node, method, path string, header http.Header, body []byte) (int, string) {
-	t.Helper()
-	d := dialerAs(m.Cluster, t, link.CredentialOptions{Files: files})
-	ended, end := context.WithCancel(context.Background())
-	end()
-	defer func() { _ = d.Run(ended) }()
-	req, err := http.NewRequestWithContext(t.Context(), method, fmt.Sprintf("https://127.0.0.1:%d%s", m.Port, path), bytes.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for k, v := range header {
-		req.Header[k] = v
-	}
-	resp, err := d.Client().Do(req)
-	if err != nil {
-		return 0, err.Error()
-	}
-	defer resp.Body.Close()
-	b, _ := io.ReadAll(resp.Body)
-	return resp.StatusCode, string(b)
-}
-
-// issueCertificate makes a certificate with the CA of a node.
-func issueCertificate(t *testing.T, m *nodetest.Node, role link.Role, id, name string) link.Files {
-	t.Helper()
-	var ca *link.CA
-	testhelp.Until(t, "the node has the CA's key", func() bool {
-		var err error
-		ca, err = link.LoadCA(membership.CertificateFiles(m.Dir))
-		return err == nil
-	})
-	files := link.FilesIn(t.TempDir())
-	if err := ca.Issue(files, link.Identity{Cluster: ca.Cluster(), Role: role, ID: id, Name: name}); err != nil {
-		t.Fatal(err)
-	}
-	return files
-}
-
-// drainOf is an override of an endpoint of oneService.
+// drainOf is an override of an endpoint of nodetest.OneService.
 func drainOf(i int) state.Event {
 	now := time.Now()
 	return state.Event{Kind: state.EventOverride, At: now, Actor: "me", Overrides: []rota.Override{{
@@ -124,15 +56,6 @@ vantage: {agents: {accept: [far, near]}}
 dns: {listen: "127.0.0.1:0", zones: {example.test: {ns: [ns.example.net]}}}
 services: {www.example.test: {endpoints: [192.0.2.1, 192.0.2.2]}}
 `, name, t.TempDir(), l.Addr())
-}
-
-// startFirstNode begins a cluster with one node, which accepts the agents far and near.
-func startFirstNode(c *nodetest.Cluster) *nodetest.Node {
-	c.T.Helper()
-	c.Begin(1, func(int) string { return "vantage: {agents: {accept: [far, near]}}\n" + oneService })
-	m := c.AwaitLeader()
-	c.Await("it knows itself and the agents", func() bool { return len(m.State().Members().Nodes()) == 1 && len(m.State().Spec().Vantages) == 3 })
-	return m
 }
 
 // startNode runs a node until the test ends.
@@ -173,21 +96,8 @@ func postAs(m *nodetest.Node, from link.Identity, path string, in any) error {
 // awaitsVote reports whether a node that has joined may still ask for a vote.
 func awaitsVote(m *nodetest.Node) bool {
 	var stored map[string]any
-	return lifecycle.ReadJSON(filepath.Join(m.Dir, linkDir, joinFile), &stored) != nil || stored["awaits_vote"] == true
+	return lifecycle.ReadJSON(filepath.Join(m.Dir, nodetest.LinkDir, nodetest.JoinFile), &stored) != nil || stored["awaits_vote"] == true
 }
-
-// Names that nodes of all versions use, on the cluster port and on disk.
-const (
-	appendPath         = "/v1/append"
-	commandPath        = "/v1/cluster"
-	joinPath           = "/v1/join"
-	nodePath           = "/v1/node"
-	apiCertificatePath = "/v1/api-certificate"
-	caKeyPath          = "/v1/authority/key"
-	tokenPath          = "/v1/token"
-	linkDir            = "link"
-	joinFile           = "join.json"
-)
 
 // checkOwnFiles returns an error if a node has no valid certificate, or no CA.
 func checkOwnFiles(files link.Files) error {
@@ -232,15 +142,6 @@ services: {www.example.test: {endpoints: [`, dir)
 	return c
 }
 
-// endpointsOf counts the endpoints in the state.
-func endpointsOf(st *state.State) int {
-	count := 0
-	for _, s := range st.ServiceList().Services() {
-		count += len(s.Endpoints)
-	}
-	return count
-}
-
 // keepFile runs the keeper of the file until the test ends, for a node whose other parts do not run.
 func keepFile(t *testing.T, n *Node) {
 	var keeper sync.WaitGroup
@@ -266,18 +167,6 @@ func awaitLeadership(t *testing.T, n *Node) {
 	}
 }
 
-// twoAgents is the part of a configuration that accepts the agents berlin and rome.
-const twoAgents = "vantage: {agents: {accept: [berlin, {name: rome, site: south}]}}\n"
-
-// settleTime is long enough for all events that follow from a start or an edit. Only tests in virtual time wait for it.
-const settleTime = 20 * time.Second
-
-// beginThree begins a cluster of three nodes with twoAgents and oneService.
-func beginThree(c *nodetest.Cluster) {
-	c.T.Helper()
-	c.Begin(3, func(int) string { return twoAgents + oneService })
-}
-
 // transferTo makes a follower the leader.
 func transferTo(c *nodetest.Cluster, m *nodetest.Node) {
 	c.T.Helper()
@@ -286,28 +175,21 @@ func transferTo(c *nodetest.Cluster, m *nodetest.Node) {
 	c.AwaitLeaderThat(m.Name+" leads", func(leader *nodetest.Node) bool { return leader == m })
 }
 
-// withEndpoints is the configuration of beginThree with another number of endpoints.
+// withEndpoints is the configuration of nodetest.BeginThree with another number of endpoints.
 func withEndpoints(count int) string {
 	var list []string
 	for i := range count {
 		list = append(list, fmt.Sprintf("192.0.2.%d", i+1))
 	}
-	return twoAgents + fmt.Sprintf("services: {www.example.test: {endpoints: [%s]}}\n", strings.Join(list, ", "))
-}
-
-// writeAndReload edits the file of one node and reloads it.
-func writeAndReload(m *nodetest.Node, text string) {
-	m.Cluster.T.Helper()
-	m.SetText(text)
-	m.Cluster.Must(m.Reload())
+	return nodetest.TwoAgents + fmt.Sprintf("services: {www.example.test: {endpoints: [%s]}}\n", strings.Join(list, ", "))
 }
 
 // expectEndpoints checks what is in force on all nodes, after each had the time to put its own file in force.
 func expectEndpoints(c *nodetest.Cluster, want int) {
 	c.T.Helper()
-	time.Sleep(settleTime)
+	time.Sleep(nodetest.SettleTime)
 	for _, m := range c.Nodes {
-		if got := endpointsOf(m.State()); got != want {
+		if got := nodetest.EndpointsOf(m.State()); got != want {
 			c.T.Fatalf("%s has %d endpoints, want %d", m.Name, got, want)
 		}
 	}

@@ -79,7 +79,7 @@ func TestLeaderAsksAgainBeforeHandover(t *testing.T) {
 		first, term := c.AwaitLeader(), c.AwaitLeader().State().Lead().Term
 		followers := first.Others()
 		for _, m := range followers {
-			writeAndReload(m, hostedConfig("hosted", m.Name, ", read_every: 1h"))
+			nodetest.WriteAndReload(m, hostedConfig("hosted", m.Name, ", read_every: 1h"))
 		}
 		time.Sleep(5 * time.Second)
 		hosted.revoked.Store(&[]string{"n0", "n1", "n2"})
@@ -106,7 +106,7 @@ func TestRefusedWriteDoesNotSendTheLeadRound(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		former := c.AwaitFollower()
-		writeAndReload(former, hostedConfig("hosted", former.Name, ", min_gap: 2s")) // the credentials stay
+		nodetest.WriteAndReload(former, hostedConfig("hosted", former.Name, ", min_gap: 2s")) // the credentials stay
 		time.Sleep(4 * time.Minute)
 		if moves := c.AwaitLeader().State().Lead().Term - term; moves != 2 {
 			t.Fatalf("the lead has moved %d times, want twice", moves)
@@ -114,7 +114,7 @@ func TestRefusedWriteDoesNotSendTheLeadRound(t *testing.T) {
 		if got := warnsOfPublisher(former, rota.TroubleCannotWrite, "This token may not write"); got != "n0 n1 n2" {
 			t.Errorf("a follower warns of %q", got)
 		}
-		writeAndReload(former, hostedConfig("hosted", "renewed", ""))
+		nodetest.WriteAndReload(former, hostedConfig("hosted", "renewed", ""))
 		c.AwaitLeaderThat("the node with new credentials leads", func(leader *nodetest.Node) bool { return leader == former })
 		awaitWarning(c, 10*time.Second, rota.TroubleCannotWrite, "", former.Others()...)
 
@@ -134,7 +134,7 @@ func TestLeadGoesToNodeWithEditedPublisher(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
 		beginHosted(c, 3)
 		edited := c.AwaitFollower()
-		writeAndReload(edited, hostedConfig("renamed", edited.Name, ""))
+		nodetest.WriteAndReload(edited, hostedConfig("renamed", edited.Name, ""))
 		awaitWarning(c, dnsLostAfter+10*time.Second, rota.TroublePublisherMissing, "renamed", edited.Others()...)
 		if c.AwaitLeader() != edited {
 			t.Errorf("%s leads, although only %s has the publisher", c.AwaitLeader().Name, edited.Name)
@@ -151,7 +151,7 @@ func TestLeadGoesToNodeWithEditedPublisher(t *testing.T) {
 		}
 
 		for _, m := range edited.Others() {
-			writeAndReload(m, hostedConfig("renamed", m.Name, ""))
+			nodetest.WriteAndReload(m, hostedConfig("renamed", m.Name, ""))
 		}
 		awaitWarning(c, 6*time.Second, rota.TroublePublisherMissing, "")
 	})

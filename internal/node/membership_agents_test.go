@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"net/netip"
 	"strings"
@@ -19,8 +18,6 @@ import (
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/node/nodetest"
-	"github.com/rota-dns/rota/internal/testutil/testhelp"
-	"github.com/rota-dns/rota/internal/util/logging"
 )
 
 // agentJoins joins an agent with a new token of a node, and returns its files.
@@ -48,7 +45,7 @@ func agentJoins(t *testing.T, by *nodetest.Node, name string) link.Files {
 // renews renews a certificate at a node.
 func renews(t *testing.T, files link.Files, by *nodetest.Node) error {
 	t.Helper()
-	d := dialerAs(by.Cluster, t, link.CredentialOptions{Files: files})
+	d := nodetest.DialerAs(by.Cluster, t, link.CredentialOptions{Files: files})
 	defer func() { _ = d.Run(lifecycle.Ended) }()
 	keeps, err := link.LoadCredentials(link.CredentialOptions{Files: files, Renew: func(ctx context.Context, csr []byte) (link.Grant, error) {
 		return link.RequestRenewal(ctx, d.Client(), "https://"+inside(by).own.Load().net.Address+membership.RenewPath, csr)
@@ -63,9 +60,9 @@ func renews(t *testing.T, files link.Files, by *nodetest.Node) error {
 // every leader and after a restart.
 func TestStolenCertificateOfAgent(t *testing.T) {
 	nodetest.OnLoopbackAndInRealTime(t, func(t *testing.T, cl *nodetest.Cluster) {
-		cl.Begin(2, func(int) string { return "vantage: {agents: {accept: [far, near]}}\n" + oneService })
+		cl.Begin(2, func(int) string { return "vantage: {agents: {accept: [far, near]}}\n" + nodetest.OneService })
 		cl.Await("every voter has the key", func() bool { _, err := link.LoadCA(inside(cl.Nodes[1]).own.Load().net.Files); return err == nil })
-		before := issueCertificate(t, cl.Nodes[0], link.Agent, "near", "near") // by a version that does not record joins
+		before := nodetest.IssueCertificate(t, cl.Nodes[0], link.Agent, "near", "near") // by a version that does not record joins
 		stolen := agentJoins(t, cl.Nodes[0], "far")
 		works := func(files link.Files, who string) {
 			t.Helper()
@@ -83,7 +80,7 @@ func TestStolenCertificateOfAgent(t *testing.T) {
 
 		var open []*link.Conn
 		for _, m := range cl.Nodes {
-			d := dialerAs(cl, t, link.CredentialOptions{Files: stolen})
+			d := nodetest.DialerAs(cl, t, link.CredentialOptions{Files: stolen})
 			defer func() { _ = d.Run(lifecycle.Ended) }()
 			c, err := d.Dial(t.Context(), link.ProtocolPeer, inside(m).own.Load().net.Address)
 			if err != nil {
@@ -141,7 +138,7 @@ func TestStolenCertificateOfAgent(t *testing.T) {
 // A join token for an agent works only for the agent that it names, and the list of tokens shows the name.
 func TestTokenIsForOneAgent(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
-		a := startFirstNode(c)
+		a := nodetest.StartFirstNode(c)
 		a.WantRefusal("POST cluster/tokens", `{"role": "agent", "name": "stranger"}`, "409 Conflict")
 		made := a.NewToken(api.TokenRequest{Role: "agent", Name: "far", Author: "me"})
 		var tokens api.List[api.TokenView]
@@ -167,11 +164,11 @@ func TestTokenIsForOneAgent(t *testing.T) {
 // A node that does not count in the cluster, or not yet, sends agents to another one.
 func TestWhoRefusesAgents(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
-		c.Begin(2, func(int) string { return "vantage: {agents: {accept: [far]}}\n" + oneService })
-		files := issueCertificate(t, c.Nodes[0], link.Agent, "far", "far")
+		c.Begin(2, func(int) string { return "vantage: {agents: {accept: [far]}}\n" + nodetest.OneService })
+		files := nodetest.IssueCertificate(t, c.Nodes[0], link.Agent, "far", "far")
 		gone, stays := c.AwaitFollower(), c.AwaitLeader()
 		asks := func(m *nodetest.Node) (int, string) {
-			return rawCall(t, files, m, http.MethodGet, agent.TargetsPath, nil, nil)
+			return nodetest.RawCall(t, files, m, http.MethodGet, agent.TargetsPath, nil, nil)
 		}
 		for _, m := range c.Nodes {
 			if code, text := asks(m); code != http.StatusOK {
@@ -206,7 +203,7 @@ discover:
 	token := func(name string) string {
 		return m.NewToken(api.TokenRequest{Role: "agent", Name: name, Author: "test"}).Token
 	}
-	log, _, stop := startAgent(t, nodeagent.Options{
+	log, _, stop := nodetest.StartAgent(t, nodeagent.Options{
 		Join: token("cyberdyne-web-sfo"), Name: "cyberdyne-web-sfo", DataDir: t.TempDir(), Register: true, Host: direct.RegisterOptions{Addresses: []string{"13.37.0.1"}},
 	})
 	c.Await("the agent's host is registered: "+log.String(), func() bool {
@@ -221,44 +218,23 @@ discover:
 		t.Error("an agent that stops takes its host out")
 	}
 	// Another agent cannot register that host.
-	files := issueCertificate(t, m, link.Agent, "plain", "plain")
-	code, text := rawCall(t, files, m, http.MethodPost, membership.RegisterPath, http.Header{"Content-Type": {"application/json"}},
+	files := nodetest.IssueCertificate(t, m, link.Agent, "plain", "plain")
+	code, text := nodetest.RawCall(t, files, m, http.MethodPost, membership.RegisterPath, http.Header{"Content-Type": {"application/json"}},
 		[]byte(`{"host": "cyberdyne-web-sfo", "addresses": ["192.0.2.66"]}`))
 	if code == http.StatusOK || !bytes.Contains([]byte(text), []byte("may speak of host plain only")) {
 		t.Errorf("another agent: %d %s", code, text)
 	}
 	// No other host can take its address.
-	tyrell := issueCertificate(t, m, link.Agent, "tyrell-web-sfo", "tyrell-web-sfo")
+	tyrell := nodetest.IssueCertificate(t, m, link.Agent, "tyrell-web-sfo", "tyrell-web-sfo")
 	for address, want := range map[string]int{"13.37.0.1": http.StatusUnprocessableEntity, "13.37.0.2": http.StatusOK} {
-		code, text := rawCall(t, tyrell, m, http.MethodPost, membership.RegisterPath, http.Header{"Content-Type": {"application/json"}},
+		code, text := nodetest.RawCall(t, tyrell, m, http.MethodPost, membership.RegisterPath, http.Header{"Content-Type": {"application/json"}},
 			fmt.Appendf(nil, `{"host": "tyrell-web-sfo", "addresses": [%q]}`, address))
 		if code != want || code != http.StatusOK && !strings.Contains(text, "13.37.0.1 is an address of host cyberdyne-web-sfo") {
 			t.Errorf("another agent with %s: %d %s", address, code, text)
 		}
 	}
-	node := issueCertificate(t, m, link.Node, "other", "other")
-	if code, text := rawCall(t, node, m, http.MethodPost, membership.RegisterPath, nil, []byte(`{"host": "a-b-c", "addresses": ["192.0.2.66"]}`)); code == http.StatusOK {
+	node := nodetest.IssueCertificate(t, m, link.Node, "other", "other")
+	if code, text := nodetest.RawCall(t, node, m, http.MethodPost, membership.RegisterPath, nil, []byte(`{"host": "a-b-c", "addresses": ["192.0.2.66"]}`)); code == http.StatusOK {
 		t.Errorf("a node registers a host: %d %s", code, text)
 	}
-}
-
-// startAgent runs an agent until stop is called, which returns its error. The error is in the log, too.
-func startAgent(t *testing.T, o nodeagent.Options) (log *testhelp.Buffer, ended <-chan struct{}, stop func() error) {
-	t.Helper()
-	log = &testhelp.Buffer{}
-	logger, output, err := logging.New(slog.LevelInfo, "json", "", log)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		if err = nodeagent.Run(ctx, o, logger, output); err != nil {
-			fmt.Fprintln(log, err)
-		}
-	}()
-	stop = func() error { cancel(); <-done; return err }
-	t.Cleanup(func() { _ = stop() })
-	return log, done, stop
 }

@@ -54,13 +54,13 @@ func awaitStep(c *nodetest.Cluster, m *nodetest.Node, step api.AuthorityStep) {
 func TestRotateCA(t *testing.T) {
 	testhelp.Full(t)
 	t.Parallel()
-	c := nodetest.StartInRealTime(t, 4, func(int) string { return "vantage: {agents: {accept: [berlin]}}\n" + oneService })
+	c := nodetest.StartInRealTime(t, 4, func(int) string { return "vantage: {agents: {accept: [berlin]}}\n" + nodetest.OneService })
 	token, err := inside(c.Nodes[0]).own.Load().members.Token(t.Context(), api.TokenRequest{Role: "agent", Name: "berlin"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	agentDir := t.TempDir()
-	agentLog, _, _ := startAgent(t, nodeagent.Options{Join: token.Token, DataDir: agentDir, Name: "berlin"})
+	agentLog, _, _ := nodetest.StartAgent(t, nodeagent.Options{Join: token.Token, DataDir: agentDir, Name: "berlin"})
 	reports := func() uint64 { // of the agent, accepted by all leaders
 		for _, s := range inside(c.AwaitLeader()).vantageStats() {
 			if s.Vantage == "berlin" {
@@ -78,7 +78,7 @@ func TestRotateCA(t *testing.T) {
 	stolen := filepath.Join(t.TempDir(), "link")
 	gone := c.Nodes[3]
 	c.Await("every voter has the key", func() bool { _, err := link.LoadCA(inside(gone).own.Load().net.Files); return err == nil })
-	if err := os.CopyFS(stolen, os.DirFS(filepath.Join(gone.Dir, linkDir))); err != nil {
+	if err := os.CopyFS(stolen, os.DirFS(filepath.Join(gone.Dir, nodetest.LinkDir))); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Chmod(link.FilesIn(stolen).CAKey, 0o600); err != nil {
@@ -126,26 +126,26 @@ func TestRotateCA(t *testing.T) {
 		t.Fatal(err)
 	}
 	asVoter := forged(link.Node, inside(third).mode.Status().NodeID)
-	for path, body := range map[string][]byte{caKeyPath: wanted, membership.RenewPath: []byte("a request"), tokenPath: []byte(`{"role":"agent","name":"berlin"}`)} {
-		if code, text := rawCall(t, asVoter, leader, http.MethodPost, path, nil, body); code < 400 || !strings.Contains(text, "has not sent this request") {
+	for path, body := range map[string][]byte{nodetest.CAKeyPath: wanted, membership.RenewPath: []byte("a request"), nodetest.TokenPath: []byte(`{"role":"agent","name":"berlin"}`)} {
+		if code, text := nodetest.RawCall(t, asVoter, leader, http.MethodPost, path, nil, body); code < 400 || !strings.Contains(text, "has not sent this request") {
 			t.Errorf("%s for somebody who made himself a certificate of a voter: %d %s", path, code, text)
 		}
 	}
 	for path, body := range map[string]string{
-		joinPath:    `{"id":"new","name":"new","address":"127.0.0.1:1","voter":true}`,
-		commandPath: `{"op":"add","id":"` + inside(third).mode.Status().NodeID + `","address":"127.0.0.1:1"}`,
+		nodetest.JoinPath:    `{"id":"new","name":"new","address":"127.0.0.1:1","voter":true}`,
+		nodetest.CommandPath: `{"op":"add","id":"` + inside(third).mode.Status().NodeID + `","address":"127.0.0.1:1"}`,
 
-		apiCertificatePath: `{"csr":""}`,
+		nodetest.APICertificatePath: `{"csr":""}`,
 	} {
 		files := asVoter
-		if path == joinPath {
+		if path == nodetest.JoinPath {
 			files = asNew
 		}
-		if _, text := rawCall(t, files, leader, http.MethodPost, path, nil, []byte(body)); !strings.Contains(text, "CA is being replaced") {
+		if _, text := nodetest.RawCall(t, files, leader, http.MethodPost, path, nil, []byte(body)); !strings.Contains(text, "CA is being replaced") {
 			t.Errorf("%s: a certificate that the old key made is enough: %s", path, text)
 		}
 	}
-	if _, text := rawCall(t, asVoter, leader, http.MethodPost, appendPath, nil, []byte(`{"index":0,"at":"2026-01-01T00:00:00Z","kind":"authority"}`)); !strings.Contains(text, "only the leader makes such events") {
+	if _, text := nodetest.RawCall(t, asVoter, leader, http.MethodPost, nodetest.AppendPath, nil, []byte(`{"index":0,"at":"2026-01-01T00:00:00Z","kind":"authority"}`)); !strings.Contains(text, "only the leader makes such events") {
 		t.Error(text)
 	}
 	away.Start()
@@ -163,7 +163,7 @@ func TestRotateCA(t *testing.T) {
 
 	for who, files := range map[string]link.Files{"a voter": asVoter, "a new node": asNew, "the agent": asAgent} {
 		for _, m := range c.Nodes {
-			if code, text := rawCall(t, files, m, http.MethodGet, nodePath, nil, nil); code != 0 {
+			if code, text := nodetest.RawCall(t, files, m, http.MethodGet, nodetest.NodePath, nil, nil); code != 0 {
 				t.Errorf("%s of the old authority is let in: %d %s", who, code, text)
 			}
 			refusesRaft(c, files, m)
@@ -231,7 +231,7 @@ func refusesRaft(cl *nodetest.Cluster, files link.Files, m *nodetest.Node) {
 // CA.
 func TestOnlyVotersHaveCAKey(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, cl *nodetest.Cluster) {
-		cl.Begin(2, func(int) string { return "vantage: {agents: {accept: [rome]}}\n" + oneService })
+		cl.Begin(2, func(int) string { return "vantage: {agents: {accept: [rome]}}\n" + nodetest.OneService })
 		a, b := cl.Nodes[0], cl.Nodes[1]
 		hasKey := func(m *nodetest.Node) bool {
 			_, err := os.Stat(inside(m).own.Load().net.Files.CAKey)
@@ -290,7 +290,7 @@ func TestOnlyVotersHaveCAKey(t *testing.T) {
 // change, because its files come from a backup, shows the steps to repair it, and they work.
 func TestRotateCAAfterLosses(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
-		c.Begin(2, func(int) string { return oneService })
+		c.Begin(2, func(int) string { return nodetest.OneService })
 		a, b := c.Nodes[0], c.Nodes[1]
 		backup := t.TempDir()
 		c.Await("both have the key", func() bool {
@@ -325,14 +325,14 @@ func TestRotateCAAfterLosses(t *testing.T) {
 		}
 
 		b.End()
-		if err := os.RemoveAll(filepath.Join(b.Dir, linkDir)); err != nil {
+		if err := os.RemoveAll(filepath.Join(b.Dir, nodetest.LinkDir)); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.CopyFS(filepath.Join(b.Dir, linkDir), os.DirFS(backup)); err != nil {
+		if err := os.CopyFS(filepath.Join(b.Dir, nodetest.LinkDir), os.DirFS(backup)); err != nil {
 			t.Fatal(err)
 		}
 		for _, name := range []string{"ca.key", "node.key"} {
-			if err := os.Chmod(filepath.Join(b.Dir, linkDir, name), 0o600); err != nil {
+			if err := os.Chmod(filepath.Join(b.Dir, nodetest.LinkDir, name), 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}

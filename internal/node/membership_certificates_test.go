@@ -26,7 +26,7 @@ import (
 // command repairs it, and that command works. Some files come back without a command.
 func TestLostCredentials(t *testing.T) {
 	nodetest.OnLoopbackAndInRealTime(t, func(t *testing.T, cl *nodetest.Cluster) {
-		cl.Begin(2, func(int) string { return oneService })
+		cl.Begin(2, func(int) string { return nodetest.OneService })
 		a, b := cl.Nodes[0], cl.Nodes[1]
 		files := func(m *nodetest.Node) link.Files { return membership.CertificateFiles(m.Dir) }
 		cl.Await("both have the authority's key", func() bool { return checkOwnFiles(files(a)) == nil && checkOwnFiles(files(b)) == nil })
@@ -78,7 +78,7 @@ func TestLostCredentials(t *testing.T) {
 // The only node of a cluster gets a new CA with the command that its status names.
 func TestLostCredentialsOfTheOnlyNode(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
-		c.Begin(1, func(int) string { return oneService })
+		c.Begin(1, func(int) string { return nodetest.OneService })
 		m := c.Nodes[0]
 		rotateCA(c, m, api.AuthorityRequest{}) // an earlier CA does not matter
 		for _, lost := range []string{"link/ca.key", "link/ca.crt", "link/node.crt", "link"} {
@@ -103,7 +103,7 @@ func TestLostCredentialsOfTheOnlyNode(t *testing.T) {
 // joins as a new node.
 func TestLostLog(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
-		c.Begin(3, func(int) string { return oneService })
+		c.Begin(3, func(int) string { return nodetest.OneService })
 		m := c.Nodes[2]
 		for _, lost := range [][]string{{"raft"}, {"raft", "identity.json"}} {
 			id := m.Status().NodeID
@@ -135,7 +135,7 @@ func TestLostLog(t *testing.T) {
 // node does not start, since it no longer knows its votes.
 func TestLostIdentityAndState(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
-		c.Begin(2, func(int) string { return oneService })
+		c.Begin(2, func(int) string { return nodetest.OneService })
 		m := c.Nodes[1]
 		id := m.Status().NodeID
 		lose := func(names ...string) {
@@ -228,7 +228,7 @@ func TestExternalCertificates(t *testing.T) {
 	cl := nodetest.NewInRealTime(t)
 	cl.TextOf = func(i int) string {
 		tls := fmt.Sprintf("{cert: %q, key: %q, ca: %q}", filepath.Join(dir, fmt.Sprintf("n%d.crt", i)), filepath.Join(dir, fmt.Sprintf("n%d.key", i)), filepath.Join(dir, "ca.crt"))
-		return oneService + fmt.Sprintf("cluster: {election: raft, listen: \"127.0.0.1:%d\", nodes: [n0, n1], tls: %s, join: [\"127.0.0.1:%d\", \"127.0.0.1:%d\"]}\n",
+		return nodetest.OneService + fmt.Sprintf("cluster: {election: raft, listen: \"127.0.0.1:%d\", nodes: [n0, n1], tls: %s, join: [\"127.0.0.1:%d\", \"127.0.0.1:%d\"]}\n",
 			cl.Nodes[i].Port, tls, cl.Nodes[0].Port, cl.Nodes[1].Port)
 	}
 	a, b := cl.Add(), cl.Add()
@@ -237,7 +237,7 @@ func TestExternalCertificates(t *testing.T) {
 		t.Fatalf("a node that waits is taken for a cluster: %v, %v", begun, err)
 	}
 	a.Start()
-	cl.Await("both vote", func() bool { return inside(b).mode.Status().Voter && vantagesIn(a) == "n0@s0 n1@s1" })
+	cl.Await("both vote", func() bool { return inside(b).mode.Status().Voter && nodetest.VantagesIn(a) == "n0@s0 n1@s1" })
 	for _, m := range cl.Nodes {
 		if begun, err := membership.Bootstrap(t.Context(), m.Config(), quiet); err != nil || begun {
 			t.Errorf("it is one of a cluster: %v, %v", begun, err)
@@ -254,7 +254,7 @@ func TestExternalCertificates(t *testing.T) {
 	waits := link.Identity{Role: link.Node, Name: "n1"}
 	me := inside(a).mode.Status().NodeID
 	for _, c := range [][2]string{{me, "n0"}, {me, "n1"}, {"new", "n0"}} {
-		if err := postAs(a, waits, joinPath, map[string]string{"id": c[0], "name": c[1], "address": "127.0.0.1:1"}); err == nil || !strings.Contains(err.Error(), "may not add another") {
+		if err := postAs(a, waits, nodetest.JoinPath, map[string]string{"id": c[0], "name": c[1], "address": "127.0.0.1:1"}); err == nil || !strings.Contains(err.Error(), "may not add another") {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}

@@ -28,11 +28,11 @@ import (
 
 func TestWhoMayUsePathsOfNodes(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, cl *nodetest.Cluster) {
-		beginThree(cl)
-		time.Sleep(settleTime)
+		nodetest.BeginThree(cl)
+		time.Sleep(nodetest.SettleTime)
 		leader := cl.AwaitLeader()
-		agent, stranger := issueCertificate(t, leader, link.Agent, "berlin", "berlin"), issueCertificate(t, leader, link.Node, "stranger", "stranger")
-		unknown := issueCertificate(t, leader, link.Agent, "paris", "paris")
+		agent, stranger := nodetest.IssueCertificate(t, leader, link.Agent, "berlin", "berlin"), nodetest.IssueCertificate(t, leader, link.Node, "stranger", "stranger")
+		unknown := nodetest.IssueCertificate(t, leader, link.Agent, "paris", "paris")
 		before := leader.Status()
 		for _, c := range []struct {
 			files        link.Files
@@ -41,35 +41,35 @@ func TestWhoMayUsePathsOfNodes(t *testing.T) {
 			want         int
 			text         string
 		}{
-			{agent, "POST", appendPath, "{}", 403, "only nodes"},
-			{agent, "POST", commandPath, `{"op":"remove","id":"n1"}`, 403, "only nodes"},
-			{agent, "POST", joinPath, `{"id":"berlin","name":"berlin","address":"127.0.0.1:1"}`, 403, "only nodes"},
+			{agent, "POST", nodetest.AppendPath, "{}", 403, "only nodes"},
+			{agent, "POST", nodetest.CommandPath, `{"op":"remove","id":"n1"}`, 403, "only nodes"},
+			{agent, "POST", nodetest.JoinPath, `{"id":"berlin","name":"berlin","address":"127.0.0.1:1"}`, 403, "only nodes"},
 			{agent, "GET", membership.StatePath + "?after=0", "", 403, "only nodes"},
 			{stranger, "GET", membership.StatePath + "?after=0", "", 403, "not a member of the cluster"},
 			{agent, "POST", membership.StallPath, `{"stuck": true}`, 403, "only nodes"},
-			{agent, "GET", nodePath, "", 403, "only nodes"},
+			{agent, "GET", nodetest.NodePath, "", 403, "only nodes"},
 			{agent, "GET", membership.DNSReachPath, "", 403, "only nodes"},
 			{agent, "POST", membership.DNSReachPath, "", 405, ""},
 			{agent, "GET", "/v1/targets", "", 200, "targets"},
-			{stranger, "POST", appendPath, `{"kind":"lift"}`, 403, "not a member of the cluster"},
-			{stranger, "POST", commandPath, `{"op":"remove","id":"n1"}`, 403, "not a member of the cluster"},
+			{stranger, "POST", nodetest.AppendPath, `{"kind":"lift"}`, 403, "not a member of the cluster"},
+			{stranger, "POST", nodetest.CommandPath, `{"op":"remove","id":"n1"}`, 403, "not a member of the cluster"},
 			{stranger, "GET", membership.DNSReachPath, "", 403, "not a member of the cluster"},
 			{stranger, "POST", "/v1/report", "x", 403, "not a member of the cluster"},
-			{stranger, "POST", joinPath, `{"id":"n9","name":"n9","address":"127.0.0.1:1"}`, 422, "may not add another"},
-			{stranger, "POST", joinPath, `{"id":"stranger"}`, 422, "has no id, name or address"},
-			{stranger, "POST", joinPath, strings.Repeat(" ", membership.MaxRequest) + "{}", 413, "more than"},
-			{stranger, "POST", joinPath, `{"id":"stranger","sudo":true}`, 400, "cannot read the request"},
-			{stranger, "POST", joinPath, `{} {}`, 400, "cannot read the request"},
-			{stranger, "GET", nodePath, "", 200, "digest"},
+			{stranger, "POST", nodetest.JoinPath, `{"id":"n9","name":"n9","address":"127.0.0.1:1"}`, 422, "may not add another"},
+			{stranger, "POST", nodetest.JoinPath, `{"id":"stranger"}`, 422, "has no id, name or address"},
+			{stranger, "POST", nodetest.JoinPath, strings.Repeat(" ", membership.MaxRequest) + "{}", 413, "more than"},
+			{stranger, "POST", nodetest.JoinPath, `{"id":"stranger","sudo":true}`, 400, "cannot read the request"},
+			{stranger, "POST", nodetest.JoinPath, `{} {}`, 400, "cannot read the request"},
+			{stranger, "GET", nodetest.NodePath, "", 200, "digest"},
 			{unknown, "GET", "/v1/targets", "", 0, "vantage.agents.accept"},
 		} {
-			code, text := rawCall(t, c.files, leader, c.method, c.path, nil, []byte(c.body))
+			code, text := nodetest.RawCall(t, c.files, leader, c.method, c.path, nil, []byte(c.body))
 			if code != c.want || !strings.Contains(text, c.text) {
 				t.Errorf("%s %s %.80s: %d %s, want %d %s", c.method, c.path, c.body, code, text, c.want, c.text)
 			}
 		}
 		// A node that is not yet a member cannot send reports of agents.
-		code, text := rawCall(t, stranger, leader, "POST", "/v1/report", http.Header{"Rota-Vantage": {"berlin"}}, []byte("x"))
+		code, text := nodetest.RawCall(t, stranger, leader, "POST", "/v1/report", http.Header{"Rota-Vantage": {"berlin"}}, []byte("x"))
 		if code != 403 || !strings.Contains(text, "not a member of the cluster") {
 			t.Error(code, text)
 		}
@@ -81,8 +81,8 @@ func TestWhoMayUsePathsOfNodes(t *testing.T) {
 
 func TestForwardedEvents(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
-		beginThree(c)
-		time.Sleep(settleTime)
+		nodetest.BeginThree(c)
+		time.Sleep(nodetest.SettleTime)
 		m, leader := c.AwaitFollower(), c.AwaitLeader()
 		e, err := inside(m).own.Load().raft.Append(t.Context(), drainOf(1))
 		if err != nil || e.Index == 0 {
@@ -112,7 +112,7 @@ func TestForwardedEvents(t *testing.T) {
 			t.Errorf("what was refused is event %d", leader.State().Index())
 		}
 		// A request with unknown keys is refused before anything is ordered.
-		err = inside(m).own.Load().net.Call(t.Context(), to.ID, http.MethodPost, appendPath, map[string]any{"kind": "lift", "at": time.Now(), "unless": "monday"}, nil)
+		err = inside(m).own.Load().net.Call(t.Context(), to.ID, http.MethodPost, nodetest.AppendPath, map[string]any{"kind": "lift", "at": time.Now(), "unless": "monday"}, nil)
 		if err == nil || !strings.Contains(err.Error(), "upgrade this node") {
 			t.Error(err)
 		}
@@ -127,7 +127,7 @@ func TestForwardedEvents(t *testing.T) {
 
 func TestLargeEventIsForwarded(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
-		beginThree(c)
+		nodetest.BeginThree(c)
 		m := c.AwaitFollower()
 		var spec rota.Spec
 		base := m.State().Spec()
@@ -152,7 +152,7 @@ func externalCluster(t *testing.T) (c *nodetest.Cluster, certificates string) {
 	c = nodetest.NewInRealTime(t)
 	c.TextOf = func(i int) string {
 		tls := fmt.Sprintf("{cert: %q, key: %q, ca: %q}", filepath.Join(dir, fmt.Sprintf("n%d.crt", i)), filepath.Join(dir, fmt.Sprintf("n%d.key", i)), filepath.Join(dir, "ca.crt"))
-		return oneService + fmt.Sprintf("cluster: {election: raft, listen: \"127.0.0.1:%d\", tls: %s, join: [\"127.0.0.1:%d\"]}\n", c.Nodes[i].Port, tls, c.Nodes[0].Port)
+		return nodetest.OneService + fmt.Sprintf("cluster: {election: raft, listen: \"127.0.0.1:%d\", tls: %s, join: [\"127.0.0.1:%d\"]}\n", c.Nodes[i].Port, tls, c.Nodes[0].Port)
 	}
 	for i := range 3 {
 		m := c.Add()
@@ -187,7 +187,7 @@ func replaceCertificate(t *testing.T, dir, name string) link.CredentialOptions {
 // dialPort connects to a node with these credentials.
 func dialPort(t *testing.T, o link.CredentialOptions, protocol string, to *nodetest.Node) error {
 	t.Helper()
-	d := dialerAs(to.Cluster, t, o)
+	d := nodetest.DialerAs(to.Cluster, t, o)
 	defer func() { _ = d.Run(lifecycle.Ended) }()
 	c, err := d.Dial(t.Context(), protocol, inside(to).own.Load().net.Address)
 	if err == nil {
@@ -202,7 +202,7 @@ func TestRemovedNodeCannotSendRaft(t *testing.T) {
 	t.Parallel()
 	t.Run("certificates of rota", func(t *testing.T) {
 		nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
-			beginThree(c)
+			nodetest.BeginThree(c)
 			testRemovedNodeCannotSendRaft(t, c, "")
 		})
 	})
@@ -225,7 +225,7 @@ func testRemovedNodeCannotSendRaft(t *testing.T, cl *nodetest.Cluster, certifica
 			return !slices.ContainsFunc(cl.Nodes, func(m *nodetest.Node) bool { return len(m.State().Snapshot().Keys) < 3 })
 		})
 	}
-	caller := dialerAs(cl, t, credentials)
+	caller := nodetest.DialerAs(cl, t, credentials)
 	defer func() { _ = caller.Run(lifecycle.Ended) }()
 	var connections []net.Conn
 	for _, m := range rest {
@@ -289,9 +289,9 @@ func TestAllOthersWereReplaced(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
 		c.TextOf = func(i int) string {
 			if i != 1 || len(c.Nodes) < 3 {
-				return oneService
+				return nodetest.OneService
 			}
-			return oneService + fmt.Sprintf("cluster: {election: raft, listen: \"127.0.0.1:%d\", join: [\"127.0.0.1:%d\"]}\n", c.Nodes[1].Port, c.Nodes[2].Port)
+			return nodetest.OneService + fmt.Sprintf("cluster: {election: raft, listen: \"127.0.0.1:%d\", join: [\"127.0.0.1:%d\"]}\n", c.Nodes[1].Port, c.Nodes[2].Port)
 		}
 		first, away := c.Grow(), c.Grow()
 		change := func(on *nodetest.Node, request string) {

@@ -25,7 +25,7 @@ import (
 // A bootstrap or a join that was interrupted anywhere can be repeated.
 func TestInterruptedJoin(t *testing.T) {
 	t.Parallel()
-	c := nodetest.StartInRealTime(t, 1, func(int) string { return oneService })
+	c := nodetest.StartInRealTime(t, 1, func(int) string { return nodetest.OneService })
 	first := c.Nodes[0]
 	issue := func() string { return first.NewToken(api.TokenRequest{Role: "node"}).Token }
 	t.Run("join", func(t *testing.T) {
@@ -93,9 +93,9 @@ func TestInterruptedJoin(t *testing.T) {
 		address := fmt.Sprint("127.0.0.1:", first.Port)
 		c.TextOf = func(i int) string {
 			if i == 0 {
-				return oneService
+				return nodetest.OneService
 			}
-			return oneService + fmt.Sprintf("cluster: {election: raft, listen: \"127.0.0.1:%d\", join: [\"127.0.0.1:1\", %q]}\n", c.Nodes[i].Port, address)
+			return nodetest.OneService + fmt.Sprintf("cluster: {election: raft, listen: \"127.0.0.1:%d\", join: [\"127.0.0.1:1\", %q]}\n", c.Nodes[i].Port, address)
 		}
 		m := c.Add()
 		_, err := membership.Bootstrap(t.Context(), m.Config(), quiet)
@@ -162,7 +162,7 @@ func TestBootstrapKeepsTheAuthority(t *testing.T) {
 // A node with a certificate asks until it is a member, even if the others start later. Then it stops asking.
 func TestRequestMembership(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
-		c.Begin(1, func(int) string { return oneService })
+		c.Begin(1, func(int) string { return nodetest.OneService })
 		first := c.Nodes[0]
 		token, err := inside(first).own.Load().members.Token(t.Context(), api.TokenRequest{Role: "node"})
 		if err != nil {
@@ -189,7 +189,7 @@ func TestRequestMembership(t *testing.T) {
 			}
 		}
 		c.Await("it probes", func() bool {
-			return strings.Contains(vantagesIn(first), "n1@s1") && inside(m).own.Load().reporting.isVantage(m.State())
+			return strings.Contains(nodetest.VantagesIn(first), "n1@s1") && inside(m).own.Load().reporting.isVantage(m.State())
 		})
 		if _, joined, err := m.JoinWith(token.Token, true); err != nil || joined {
 			t.Errorf("joined again: %v, %v", joined, err)
@@ -204,7 +204,7 @@ func TestRequestMembership(t *testing.T) {
 // ones are outdated.
 func TestQueriesWaitAfterJoin(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
-		c.Begin(2, func(int) string { return oneService })
+		c.Begin(2, func(int) string { return nodetest.OneService })
 		first, m := c.Nodes[0], c.Nodes[1]
 		m.End()
 		first.End()
@@ -254,7 +254,7 @@ func TestQueriesWaitAfterJoin(t *testing.T) {
 // A node that was first refused, and then added without a vote, keeps asking for one.
 func TestVoteAfterRefusals(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
-		a, b := startFirstNode(c), c.Add()
+		a, b := nodetest.StartFirstNode(c), c.Add()
 		token, err := inside(a).own.Load().members.Token(t.Context(), api.TokenRequest{Role: "node"})
 		if err != nil {
 			t.Fatal(err)
@@ -262,7 +262,7 @@ func TestVoteAfterRefusals(t *testing.T) {
 		if _, joined, err := b.JoinWith(token.Token, false); err != nil || !joined {
 			t.Fatal(joined, err)
 		}
-		path := filepath.Join(b.Dir, linkDir, joinFile)
+		path := filepath.Join(b.Dir, nodetest.LinkDir, nodetest.JoinFile)
 		right, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)

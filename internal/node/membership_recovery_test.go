@@ -39,7 +39,7 @@ func recoverAlone(m *nodetest.Node) error {
 func TestOldNodesAfterRecovery(t *testing.T) {
 	testhelp.Full(t)
 	t.Parallel()
-	c := nodetest.StartInRealTime(t, 2, func(int) string { return oneService })
+	c := nodetest.StartInRealTime(t, 2, func(int) string { return nodetest.OneService })
 	old, kept := c.Nodes[0], c.Nodes[1]
 	old.End()
 	kept.End()
@@ -141,7 +141,7 @@ services: {www.example.test: {endpoints: [192.0.2.1], publish: bind}}
 			err := inside(m).ready()
 			return err != nil && strings.Contains(err.Error(), successor) && len(inside(m).clusterStatus().YieldsTo) > 0
 		})
-		if err := postAs(m, inside(m).own.Load().net.Credentials.Identity(), appendPath, state.Event{Kind: state.EventThaw}); err == nil || !strings.Contains(err.Error(), successor) {
+		if err := postAs(m, inside(m).own.Load().net.Credentials.Identity(), nodetest.AppendPath, state.Event{Kind: state.EventThaw}); err == nil || !strings.Contains(err.Error(), successor) {
 			t.Errorf("an order that another node forwards to %s: %v", m.Name, err)
 		}
 	}
@@ -171,7 +171,7 @@ func TestTwoClustersWithOneID(t *testing.T) {
 	c := nodetest.NewInRealTime(t)
 	c.TextOf = func(i int) string {
 		tls := fmt.Sprintf("{cert: %q, key: %q, ca: %q}", filepath.Join(certs, fmt.Sprintf("n%d.crt", i)), filepath.Join(certs, fmt.Sprintf("n%d.key", i)), filepath.Join(certs, "ca.crt"))
-		return oneService + fmt.Sprintf("cluster: {election: raft, listen: \"127.0.0.1:%d\", nodes: [n0, n1], tls: %s, join: [%s\"127.0.0.1:%d\", \"127.0.0.1:%d\"]}\n",
+		return nodetest.OneService + fmt.Sprintf("cluster: {election: raft, listen: \"127.0.0.1:%d\", nodes: [n0, n1], tls: %s, join: [%s\"127.0.0.1:%d\", \"127.0.0.1:%d\"]}\n",
 			c.Nodes[i].Port, tls, first, c.Nodes[0].Port, c.Nodes[1].Port)
 	}
 	old, young := c.Add(), c.Add()
@@ -249,7 +249,7 @@ func TestTwoClustersWithOneID(t *testing.T) {
 func TestCalledAsMember(t *testing.T) {
 	testhelp.Full(t)
 	t.Parallel()
-	cl := nodetest.StartInRealTime(t, 2, func(int) string { return oneService })
+	cl := nodetest.StartInRealTime(t, 2, func(int) string { return nodetest.OneService })
 	lost := cl.Nodes[1]
 	cl.Order(0, "POST cluster/members/n1/demote", nil)
 	lost.End()

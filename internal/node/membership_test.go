@@ -22,7 +22,7 @@ import (
 
 func TestClusterCommandsFromAnyNode(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
-		beginThree(c)
+		nodetest.BeginThree(c)
 		leader := c.AwaitLeader()
 		for _, m := range c.Nodes {
 			o := inside(m).own.Load().members
@@ -56,7 +56,7 @@ func TestClusterCommandsFromAnyNode(t *testing.T) {
 
 func TestVerifyHealthyCluster(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
-		beginThree(c)
+		nodetest.BeginThree(c)
 		var v api.ClusterVerification
 		c.Await("all are well and the same", func() bool {
 			var err error
@@ -73,7 +73,7 @@ func TestVerifyHealthyCluster(t *testing.T) {
 
 func TestVerifyFindsSilentNode(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
-		beginThree(c)
+		nodetest.BeginThree(c)
 		leader := c.AwaitLeader()
 		c.AwaitFollower().End()
 		v, err := inside(leader).own.Load().members.Verify(t.Context())
@@ -88,7 +88,7 @@ func TestVerifyFindsSilentNode(t *testing.T) {
 
 func TestNodesCompareClocks(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
-		beginThree(c)
+		nodetest.BeginThree(c)
 		c.Await("every node knows that all clocks are alike", func() bool {
 			return !slices.ContainsFunc(c.Nodes, func(m *nodetest.Node) bool {
 				all := inside(m).own.Load().raft.Clocks()
@@ -100,9 +100,9 @@ func TestNodesCompareClocks(t *testing.T) {
 
 func TestRemovedNodeStaysOut(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, cl *nodetest.Cluster) {
-		beginThree(cl)
+		nodetest.BeginThree(cl)
 		gone, leader := cl.Grow(), cl.AwaitLeader()
-		cl.AwaitAll("it votes", func(m *nodetest.Node) bool { return strings.Contains(vantagesIn(m), "n3@s3") })
+		cl.AwaitAll("it votes", func(m *nodetest.Node) bool { return strings.Contains(nodetest.VantagesIn(m), "n3@s3") })
 		who := inside(gone).own.Load().net.Credentials.Identity()
 		if err := inside(leader).own.Load().net.Allowed(who); err != nil {
 			t.Error(err)
@@ -112,10 +112,10 @@ func TestRemovedNodeStaysOut(t *testing.T) {
 		}
 		cl.Await("everybody knows, and its vote is gone", func() bool {
 			return !slices.ContainsFunc(cl.Nodes[:3], func(m *nodetest.Node) bool {
-				return inside(m).own.Load().net.Allowed(who) == nil || strings.Contains(vantagesIn(m), "n3")
+				return inside(m).own.Load().net.Allowed(who) == nil || strings.Contains(nodetest.VantagesIn(m), "n3")
 			})
 		})
-		if code, text := rawCall(t, inside(gone).own.Load().net.Files, leader, "GET", nodePath, nil, nil); code != 0 || !strings.Contains(text, "was removed") {
+		if code, text := nodetest.RawCall(t, inside(gone).own.Load().net.Files, leader, "GET", nodetest.NodePath, nil, nil); code != 0 || !strings.Contains(text, "was removed") {
 			t.Error(code, text)
 		}
 		newcomer := func(role link.Role, id, name, at string) error {
@@ -150,7 +150,7 @@ func TestRemovedNodeStaysOut(t *testing.T) {
 // A cluster of one node.
 func TestOneNode(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
-		text := oneService
+		text := nodetest.OneService
 		c.Begin(1, func(int) string { return text })
 		m := c.Nodes[0]
 		if !inside(m).own.Load().members.IsAlone() {
@@ -159,16 +159,16 @@ func TestOneNode(t *testing.T) {
 		text = "services: {www.example.test: {endpoints: [192.0.2.1]}}\n"
 		m.End()
 		m.Start()
-		c.Await("its file is in force", func() bool { return endpointsOf(m.State()) == 1 })
+		c.Await("its file is in force", func() bool { return nodetest.EndpointsOf(m.State()) == 1 })
 		// A file that cannot be written is no reason to stop.
 		testhelp.Until(t, "the note's place is taken", func() bool {
 			path := filepath.Join(m.Dir, membership.ConfigMarkFile)
 			_ = os.Remove(path)
 			return os.Mkdir(path, 0o700) == nil
 		})
-		text = oneService
-		if err := inside(m).reload(t.Context(), "a test"); err != nil || endpointsOf(m.State()) != 2 {
-			t.Errorf("%d endpoints, %v", endpointsOf(m.State()), err)
+		text = nodetest.OneService
+		if err := inside(m).reload(t.Context(), "a test"); err != nil || nodetest.EndpointsOf(m.State()) != 2 {
+			t.Errorf("%d endpoints, %v", nodetest.EndpointsOf(m.State()), err)
 		}
 		m.End()
 		m.Start()
@@ -195,7 +195,7 @@ func TestOneNode(t *testing.T) {
 // does not answer.
 func TestAnyNodeReportsAllTrouble(t *testing.T) {
 	nodetest.OnLoopbackAndInRealTime(t, func(t *testing.T, c *nodetest.Cluster) {
-		c.Begin(3, func(int) string { return oneService })
+		c.Begin(3, func(int) string { return nodetest.OneService })
 		c.AwaitLeader()
 		last := c.Nodes[2]
 		say := func(what, text string, yes bool) {
@@ -250,7 +250,7 @@ func testAllNodesMove(t *testing.T, host string) {
 		for _, p := range ports {
 			join = append(join, fmt.Sprintf("%q", fmt.Sprint(host, ":", p)))
 		}
-		return fmt.Sprintf("%scluster: {election: raft, listen: \"127.0.0.1:%d\", join: [%s]}\n", oneService, port, strings.Join(join, ", "))
+		return fmt.Sprintf("%scluster: {election: raft, listen: \"127.0.0.1:%d\", join: [%s]}\n", nodetest.OneService, port, strings.Join(join, ", "))
 	}
 	at := []int{0, 1, 2}
 	c := nodetest.StartInRealTime(t, 3, func(i int) string { return config(ports[at[i]]) })
@@ -279,7 +279,7 @@ func testAllNodesMove(t *testing.T, host string) {
 	if err := os.CopyFS(twin.Dir, os.DirFS(c.Nodes[2].Dir)); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Chmod(filepath.Join(twin.Dir, linkDir, "node.key"), 0o600); err != nil {
+	if err := os.Chmod(filepath.Join(twin.Dir, nodetest.LinkDir, "node.key"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	c.Nodes[2].Start()
@@ -307,7 +307,7 @@ func testAllNodesMove(t *testing.T, host string) {
 func TestReportMove(t *testing.T) {
 	testhelp.NoRace(t) // see TestAllNodesMove
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
-		c.Begin(3, func(int) string { return oneService })
+		c.Begin(3, func(int) string { return nodetest.OneService })
 		c.AwaitLeader()
 		for _, m := range c.Nodes {
 			m.End()

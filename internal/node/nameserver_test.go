@@ -26,7 +26,6 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
-	"github.com/rota-dns/rota/internal/testutil/mmdb"
 	"github.com/rota-dns/rota/internal/testutil/peers"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
@@ -178,23 +177,6 @@ func TestQueriesWaitAtFirstStart(t *testing.T) {
 	}
 }
 
-// placedService has the site lon at 127.0.0.3. keys are more keys of the dns block.
-func placedService(keys, lonServes string) string {
-	return fmt.Sprintf(`
-publish: {}
-dns: {listen: "127.0.0.1:0", zones: {example.test: {ns: [ns.example.net]}}, %s}
-sites: {fra: {serves: [default]}, lon: {serves: [%s]}}
-checks: {c: {type: tcp, port: 9, accept_refused: true}}
-services: {www.example.test: {endpoints: [{address: 127.0.0.2, site: fra}, {address: 127.0.0.3, site: lon}], check: c, policy: {place: nearest}}}
-`, keys, lonServes)
-}
-
-func writeGeoIP(t *testing.T, path, british string) {
-	if err := os.WriteFile(path, mmdb.Of(t, map[string]mmdb.Record{british: mmdb.Nested("EU GB")}), 0o600); err != nil {
-		t.Fatal(err)
-	}
-}
-
 // answerForSubnet returns ADDRESS/SCOPE for 81.2.69.0/24.
 func answerForSubnet(n *nodetest.Node) string {
 	q := new(dns.Msg).SetQuestion("www.example.test.", dns.TypeA).SetEdns0(1232, false)
@@ -214,7 +196,7 @@ func answerForSubnet(n *nodetest.Node) string {
 
 func TestAnswersOutlastGeoIPFile(t *testing.T) {
 	nodetest.OnLoopbackAndInRealTime(t, func(t *testing.T, c *nodetest.Cluster) {
-		path, text := filepath.Join(t.TempDir(), "country.mmdb"), placedService("ecs: false", "10.0.0.0/8")
+		path, text := filepath.Join(t.TempDir(), "country.mmdb"), nodetest.PlacedService("ecs: false", "10.0.0.0/8")
 		c.Begin(1, func(int) string { return text })
 		m := c.AwaitLeader()
 		c.Await("both sites are up", func() bool { return m.State().WarmedUp("www.example.test.") && answerForSubnet(m) == "127.0.0.2" })
@@ -224,8 +206,8 @@ func TestAnswersOutlastGeoIPFile(t *testing.T) {
 			}
 		}
 		const want = "127.0.0.3/16"
-		writeGeoIP(t, path, "81.2.0.0/16")
-		text = placedService(fmt.Sprintf("ecs: true, geoip: %q", path), "GB, US-CA")
+		nodetest.WriteGeoIP(t, path, "81.2.0.0/16")
+		text = nodetest.PlacedService(fmt.Sprintf("ecs: true, geoip: %q", path), "GB, US-CA")
 		reload()
 		c.Await("the database is in use", func() bool { return answerForSubnet(m) == want })
 		if warning, err := direct.CheckGeoIP(m.Config()); err != nil || !strings.Contains(warning, "sites serve US-CA, but") {
@@ -250,7 +232,7 @@ func TestAnswersOutlastGeoIPFile(t *testing.T) {
 			}
 			c.Await("the status says: "+problem, func() bool { return strings.Contains(m.Status().GeoIP.Error, problem) })
 		}
-		writeGeoIP(t, path, "81.2.0.0/16")
+		nodetest.WriteGeoIP(t, path, "81.2.0.0/16")
 		reload()
 		reported(os.Truncate(path, 200), "incomplete")
 		reported(os.Remove(path), "no such file")
@@ -268,8 +250,8 @@ func TestAnswersOutlastGeoIPFile(t *testing.T) {
 func TestVerifyComparesGeoIP(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
 		paths := []string{filepath.Join(t.TempDir(), "a.mmdb"), filepath.Join(t.TempDir(), "b.mmdb")}
-		writeGeoIP(t, paths[0], "81.2.0.0/16")
-		c.Begin(2, func(i int) string { return placedService(fmt.Sprintf("geoip: %q", paths[i]), "GB") })
+		nodetest.WriteGeoIP(t, paths[0], "81.2.0.0/16")
+		c.Begin(2, func(i int) string { return nodetest.PlacedService(fmt.Sprintf("geoip: %q", paths[i]), "GB") })
 		verifySays := func(text string) func() bool {
 			inside(c.Nodes[1]).geoIP.Use(paths[1])
 			return func() bool {
@@ -278,34 +260,11 @@ func TestVerifyComparesGeoIP(t *testing.T) {
 			}
 		}
 		c.Await("the missing file is reported", verifySays("n1: dns.geoip: open "+paths[1]))
-		writeGeoIP(t, paths[1], "81.0.0.0/8")
+		nodetest.WriteGeoIP(t, paths[1], "81.0.0.0/8")
 		c.Await("the difference is reported", verifySays("different GeoIP databases"))
 		paths[1] = paths[0]
 		c.Await("all is well", verifySays(""))
 	})
-}
-
-const transferredZone = "example.test."
-
-// transferConfig has so long a refresh that only NOTIFY brings changes.
-func transferConfig(port int, key, note string, notify ...string) string {
-	return fmt.Sprintf(`publish: {}
-keys: {rota: {file: %q}}
-dns:
-  listen: 127.0.0.1:%d
-  zones:
-    example.test: {ns: ns.example.net, records: '@ TXT %s', soa: {refresh: 1h}, delegated: false, dnssec: true, transfer: {key: rota, notify: [%s]}}
-`, key, port, note, strings.Join(notify, ", "))
-}
-
-// signedPrimaries waits until all nodes sign the zone.
-func signedPrimaries(c *nodetest.Cluster) peers.Stub {
-	out := peers.Stub{Zone: transferredZone}
-	for _, m := range c.Nodes {
-		c.Await("the zone is signed", func() bool { return servedField(m, dns.TypeDNSKEY, 1) != "" })
-		out.Servers = append(out.Servers, m.NameServerAddress())
-	}
-	return out
 }
 
 // BIND, Knot and NSD have three nodes as primaries. After each change all have the same records and signatures.
@@ -328,17 +287,17 @@ func TestSecondariesOfCluster(t *testing.T) {
 	var notes sync.Map // by node
 	c := nodetest.StartInRealTime(t, 3, func(i int) string {
 		note, _ := notes.LoadOrStore(i, "old")
-		return transferConfig(nodePorts[i], key, note.(string), notify...) + fmt.Sprintf(`defaults: {interval: 1s, timeout: 1s, fall: 2, rise: 1}
+		return nodetest.TransferConfig(nodePorts[i], key, note.(string), notify...) + fmt.Sprintf(`defaults: {interval: 1s, timeout: 1s, fall: 2, rise: 1}
 safety: {fail_open_below: 0%%}
 services: {www.example.test: {check: "tcp://{}:%d", endpoints: [127.0.0.1, 127.0.0.2, 127.0.0.3]}}`, port)
 	})
 	var secondaries []*peers.NameServer
 	for i, kind := range peers.Secondaries() {
-		secondaries = append(secondaries, peers.StartSecondary(t, kind, peers.Secondary{Stub: signedPrimaries(c), Port: ports[i]}))
+		secondaries = append(secondaries, peers.StartSecondary(t, kind, peers.Secondary{Stub: nodetest.SignedPrimaries(c), Port: ports[i]}))
 	}
 	serials, bySerial := map[*nodetest.Node]uint32{}, map[uint32][]string{}
 	dump := func(m *nodetest.Node) (zone []string) {
-		records := peers.Transfer(t, m.NameServerAddress(), transferredZone)
+		records := peers.Transfer(t, m.NameServerAddress(), nodetest.TransferredZone)
 		for _, rr := range records {
 			zone = append(zone, strings.ReplaceAll(rr.String(), "\t", " "))
 		}
@@ -361,9 +320,9 @@ services: {www.example.test: {check: "tcp://{}:%d", endpoints: [127.0.0.1, 127.0
 				}
 			}
 			return strings.Count(fmt.Sprint(zones[0]), text) == times && len(slices.CompactFunc(zones, slices.Equal)) == 1 &&
-				!slices.ContainsFunc(secondaries, func(s *peers.NameServer) bool { return !s.Has(transferredZone, zones[0]) })
+				!slices.ContainsFunc(secondaries, func(s *peers.NameServer) bool { return !s.Has(nodetest.TransferredZone, zones[0]) })
 		})
-		peers.VerifyZone(t, transferredZone, zones[0])
+		peers.VerifyZone(t, nodetest.TransferredZone, zones[0])
 	}
 	edited := c.AwaitFollower()
 	notes.Store(edited.Index, "new")
@@ -389,8 +348,8 @@ func TestLostNotifyIsReportedAndRepeated(t *testing.T) {
 		}
 		return peers.Pass(p)
 	})
-	c := nodetest.StartInRealTime(t, 1, func(int) string { return oneService + transferConfig(0, key, note, network.Addr()) })
-	m, secondary := c.Nodes[0], peers.StartSecondary(t, peers.Knot, peers.Secondary{Stub: signedPrimaries(c), Port: port})
+	c := nodetest.StartInRealTime(t, 1, func(int) string { return nodetest.OneService + nodetest.TransferConfig(0, key, note, network.Addr()) })
+	m, secondary := c.Nodes[0], peers.StartSecondary(t, peers.Knot, peers.Secondary{Stub: nodetest.SignedPrimaries(c), Port: port})
 	note = "new"
 	if err := inside(m).reload(t.Context(), "a test"); err != nil {
 		t.Fatal(err)
@@ -401,8 +360,8 @@ func TestLostNotifyIsReportedAndRepeated(t *testing.T) {
 		})
 	}
 	testhelp.Until(t, "the status names the secondary", named)
-	serial := m.State().ZoneSerial(transferredZone)
-	if got := inside(m).dnsWatch.Lagging(transferredZone, serial); !slices.Equal(got, []string{network.Addr()}) {
+	serial := m.State().ZoneSerial(nodetest.TransferredZone)
+	if got := inside(m).dnsWatch.Lagging(nodetest.TransferredZone, serial); !slices.Equal(got, []string{network.Addr()}) {
 		t.Errorf("a new key would wait for %q", got)
 	}
 	if a := inside(m).dnsWatch.Agreement("www.example.test."); a.Agreeing == a.Servers {
@@ -413,7 +372,7 @@ func TestLostNotifyIsReportedAndRepeated(t *testing.T) {
 	}
 	network.Set(peers.Pass)
 	testhelp.Until(t, "it has the edit", func() bool {
-		return !named() && inside(m).dnsWatch.Lagging(transferredZone, serial) == nil && slices.Contains(secondary.Lookup(transferredZone, dns.TypeTXT), `"new"`)
+		return !named() && inside(m).dnsWatch.Lagging(nodetest.TransferredZone, serial) == nil && slices.Contains(secondary.Lookup(nodetest.TransferredZone, dns.TypeTXT), `"new"`)
 	})
 }
 

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -15,7 +14,6 @@ import (
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/readiness"
-	"github.com/rota-dns/rota/internal/status"
 )
 
 func TestForeseenRefusalCountsAgainstItsName(t *testing.T) {
@@ -37,16 +35,6 @@ func TestEvidenceOfAWriteKeepsItsAdvice(t *testing.T) {
 	}
 }
 
-// listsOldTTL reports whether a node lists a former TTL of one hour for a service.
-func listsOldTTL(m *nodetest.Node, service string) bool {
-	m.Cluster.T.Helper()
-	var detail status.ServiceDetail
-	m.Cluster.Must(m.Request("GET services/"+service, nil, &detail))
-	return slices.ContainsFunc(detail.Failover.Findings, func(f readiness.Finding) bool {
-		return f.Condition == rota.ConditionTTL && !f.Counts() && strings.Contains(f.Evidence, "3600 seconds until")
-	})
-}
-
 // The TTL is lowered from one hour, and the main server fails ten minutes later.
 func TestOldTTLCountsEverywhere(t *testing.T) {
 	const text = `dns: {listen: "127.0.0.1:53", zones: {lb.test: {ns: [ns.example.net], delegated: false}}}
@@ -56,11 +44,11 @@ services:
 	atBIND := strings.NewReplacer("www.lb.test", "www.example.test", "[dns]", "[bind]").Replace(text)
 	for service, text := range map[string]string{"www.lb.test": text, "www.example.test": atBIND} {
 		t.Run(service, func(t *testing.T) {
-			withReadiness(t, nodetest.Alone, 1, text, func(c *nodetest.Cluster) {
+			nodetest.WithReadiness(t, nodetest.Alone, 1, text, func(c *nodetest.Cluster) {
 				m := c.Nodes[0]
 				c.Edit("ttl: 1h", "ttl: 5s")
 				time.Sleep(10 * time.Minute)
-				if !listsOldTTL(m, service) {
+				if !nodetest.ListsOldTTL(m, service) {
 					c.T.Error("readiness does not list the old TTL")
 				}
 				forecast, err := inside(m).whatIf(c.T.Context(), api.Question{
@@ -80,7 +68,7 @@ services:
 				if (past.Unavailable - 25*time.Minute).Abs() > time.Minute {
 					c.T.Errorf("the name was unavailable for %v, want half of the 50 minutes", past.Unavailable)
 				}
-				if listsOldTTL(m, service) {
+				if nodetest.ListsOldTTL(m, service) {
 					c.T.Error("readiness still lists the old TTL after its end")
 				}
 			})
@@ -90,16 +78,16 @@ services:
 
 // A follower has no reading of the DNS, and a new process has no memory. Both learn the old TTL from the events.
 func TestEveryNodeKnowsTheOldTTL(t *testing.T) {
-	text := strings.Replace(readinessText, "{endpoints", "{ttl: 1h, endpoints", 1)
-	withReadiness(t, nodetest.Raft, 3, text, func(c *nodetest.Cluster) {
+	text := strings.Replace(nodetest.ReadinessText, "{endpoints", "{ttl: 1h, endpoints", 1)
+	nodetest.WithReadiness(t, nodetest.Raft, 3, text, func(c *nodetest.Cluster) {
 		c.Edit("ttl: 1h", "ttl: 5s")
 		time.Sleep(time.Minute)
 		c.Nodes[2].End()
 		c.Nodes[2].Start()
 		time.Sleep(time.Minute)
-		allJudge(c, "ready")
+		nodetest.AllJudge(c, "ready")
 		for _, m := range c.Nodes {
-			if !listsOldTTL(m, "www.example.test") {
+			if !nodetest.ListsOldTTL(m, "www.example.test") {
 				c.T.Errorf("%s does not list the old TTL", m.Name)
 			}
 		}
@@ -108,8 +96,8 @@ func TestEveryNodeKnowsTheOldTTL(t *testing.T) {
 
 // A reload replaces the publishers. Here it comes while the DNS has lowered the TTL, but has not answered yet.
 func TestOldTTLSurvivesAReloadDuringTheWrite(t *testing.T) {
-	text := strings.Replace(readinessText, "{endpoints", "{ttl: 1h, endpoints", 1)
-	withReadiness(t, nodetest.Alone, 1, text, func(c *nodetest.Cluster) {
+	text := strings.Replace(nodetest.ReadinessText, "{endpoints", "{ttl: 1h, endpoints", 1)
+	nodetest.WithReadiness(t, nodetest.Alone, 1, text, func(c *nodetest.Cluster) {
 		bind := c.Servers["bind"]
 		lowered := make(chan struct{}, 1)
 		synctest.Wait()
@@ -129,7 +117,7 @@ func TestOldTTLSurvivesAReloadDuringTheWrite(t *testing.T) {
 		synctest.Wait()
 		bind.ClearFaults()
 		time.Sleep(time.Minute)
-		if !listsOldTTL(c.Nodes[0], "www.example.test") {
+		if !nodetest.ListsOldTTL(c.Nodes[0], "www.example.test") {
 			c.T.Error("readiness does not list the old TTL")
 		}
 	})

@@ -38,80 +38,6 @@ import (
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
-const readinessText = `notify: [{type: command, command: [cat]}]
-services:
-  www.example.test: {endpoints: [192.0.2.10, {address: 192.0.2.11, priority: 2}], check: {type: tcp, port: 80}, publish: [bind]}
-`
-
-func withReadiness(t *testing.T, mode nodetest.Mode, nodes int, text string, test func(*nodetest.Cluster)) {
-	testhelp.Long(t)
-	t.Parallel()
-	dir := t.TempDir()
-	synctest.Test(t, func(t *testing.T) {
-		c := nodetest.Start(t, dir, text, nodetest.InMode(mode, nodes))
-		time.Sleep(45 * time.Second)
-		test(c)
-	})
-}
-
-// failoverOf returns the state of www.example.test with the causes and subjects of its failing conditions.
-func failoverOf(m *nodetest.Node) string {
-	m.Cluster.T.Helper()
-	var detail status.ServiceDetail
-	m.Cluster.Must(m.Request("GET services/www.example.test", nil, &detail))
-	out := string(detail.Failover.State)
-	for _, f := range detail.Failover.Findings {
-		if f.Counts() {
-			out += strings.TrimRight(fmt.Sprintf(", %s %s", f.Cause, f.Subject), " ")
-		}
-	}
-	return out
-}
-
-// allJudge checks what each running node says about the only service: on its own, in the report, and in the metrics.
-func allJudge(c *nodetest.Cluster, want string) {
-	c.T.Helper()
-	state, _, _ := strings.Cut(want, ",")
-	for _, m := range c.Nodes {
-		if !m.IsRunning() {
-			continue
-		}
-		var report status.FailoverReport
-		c.Must(m.Request("GET readiness", nil, &report))
-		if got := failoverOf(m); got != want || report.Ready != rota.OneIf(state == "ready") {
-			c.T.Errorf("%s says %q, want %q; its report is %+v", m.Name, got, want, report)
-		}
-		hasMetric(m, fmt.Sprintf(`rota_failover_services{state=%q} 1`, state))
-	}
-}
-
-func hasMetric(m *nodetest.Node, line string) {
-	m.Cluster.T.Helper()
-	all, err := m.Send(http.MethodGet, "/metrics", "text/plain", nil)
-	if m.Cluster.Must(err); !strings.Contains(string(all), line) {
-		m.Cluster.T.Errorf("the metrics of %s lack %s", m.Name, line)
-	}
-}
-
-// allHaveProblems checks the kinds of each node's problems.
-func allHaveProblems(c *nodetest.Cluster, kinds ...string) {
-	c.T.Helper()
-	for _, m := range c.Nodes {
-		problems := m.Problems()
-		if !slices.EqualFunc(problems, kinds, func(p status.Problem, kind string) bool { return p.Kind == kind }) {
-			c.T.Errorf("%s has the problems %+v, want %v", m.Name, problems, kinds)
-		}
-	}
-}
-
-// wasTold checks the titles of the notifications since the last call.
-func wasTold(c *nodetest.Cluster, want ...string) {
-	c.T.Helper()
-	if told := c.TakeTold(); !slices.EqualFunc(told, want, strings.Contains) {
-		c.T.Errorf("the receiver was told %q, want %q", told, want)
-	}
-}
-
 // testAuthority issues the certificates of endpoints.
 type testAuthority struct {
 	t    *testing.T
@@ -171,7 +97,7 @@ func serveTLS(c *nodetest.Cluster, address string, first *tls.Certificate) *atom
 // Neither certificate changes a verdict, so only the evidence of the probes tells the judge.
 func TestNextProbeRenewsTheReport(t *testing.T) {
 	ca := newTestAuthority(t)
-	withReadiness(t, nodetest.Alone, 1, readinessText, func(c *nodetest.Cluster) {
+	nodetest.WithReadiness(t, nodetest.Alone, 1, nodetest.ReadinessText, func(c *nodetest.Cluster) {
 		lasting, ending := ca.issue(time.Now().Add(time.Hour)), ca.issue(time.Now().Add(9*time.Minute))
 		serveTLS(c, "192.0.2.10", lasting)
 		standby := serveTLS(c, "192.0.2.11", lasting)
@@ -197,48 +123,48 @@ func TestCertificateOfTheStandbyRunsOut(t *testing.T) {
 	for mode, nodes := range map[nodetest.Mode]int{nodetest.Alone: 1, nodetest.Raft: 3, nodetest.Lease: 2} {
 		t.Run(string(mode), func(t *testing.T) {
 			ca := newTestAuthority(t)
-			withReadiness(t, mode, nodes, readinessText, func(c *nodetest.Cluster) {
+			nodetest.WithReadiness(t, mode, nodes, nodetest.ReadinessText, func(c *nodetest.Cluster) {
 				end := time.Now().Add(12 * time.Minute).Truncate(time.Second)
 				serveTLS(c, "192.0.2.10", ca.issue(end.Add(time.Hour)))
 				standby := serveTLS(c, "192.0.2.11", ca.issue(end))
 				c.Edit("type: tcp, port: 80", fmt.Sprintf("type: https, port: 8443, ca: %q", ca.file))
 				time.Sleep(time.Until(end) - 10*time.Minute - 10*time.Second)
-				allJudge(c, "ready")
-				hasMetric(c.Leader(), fmt.Sprintf(`rota_endpoint_certificate_expiry_timestamp_seconds{endpoint="192.0.2.11",service="www.example.test"} %g`, float64(end.Unix())))
+				nodetest.AllJudge(c, "ready")
+				nodetest.HasMetric(c.Leader(), fmt.Sprintf(`rota_endpoint_certificate_expiry_timestamp_seconds{endpoint="192.0.2.11",service="www.example.test"} %g`, float64(end.Unix())))
 
 				time.Sleep(20*time.Second + rejudgeAfter)
-				allJudge(c, "not_ready, certificate_ends 192.0.2.11")
-				allHaveProblems(c, "unready")
-				hasMetric(c.Nodes[nodes-1], `rota_failover_not_ready_services{cause="certificate_ends",condition="standby",severity="defect"} 1`)
+				nodetest.AllJudge(c, "not_ready, certificate_ends 192.0.2.11")
+				nodetest.AllHaveProblems(c, "unready")
+				nodetest.HasMetric(c.Nodes[nodes-1], `rota_failover_not_ready_services{cause="certificate_ends",condition="standby",severity="defect"} 1`)
 
 				time.Sleep(time.Until(end) + 5*time.Minute)
-				allHaveProblems(c, "degraded")
-				if got := failoverOf(c.Leader()); got != "not_ready, certificate_refused 192.0.2.11" {
+				nodetest.AllHaveProblems(c, "degraded")
+				if got := nodetest.FailoverOf(c.Leader()); got != "not_ready, certificate_refused 192.0.2.11" {
 					c.T.Errorf("after the expiry, the leader says %q", got)
 				}
-				wasTold(c, "www.example.test is not ready for a failover") // and not that this is over
+				nodetest.WasTold(c, "www.example.test is not ready for a failover") // and not that this is over
 
 				standby.Store(ca.issue(end.Add(time.Hour)))
 				time.Sleep(7 * time.Minute)
-				allJudge(c, "ready")
-				wasTold(c, "Over: 192.0.2.11 (certificate_ends)")
+				nodetest.AllJudge(c, "ready")
+				nodetest.WasTold(c, "Over: 192.0.2.11 (certificate_ends)")
 			})
 		})
 	}
 }
 
 func TestRefusedKeyOfAFollowerIsReportedOnce(t *testing.T) {
-	withReadiness(t, nodetest.Raft, 3, readinessText, func(c *nodetest.Cluster) {
-		allJudge(c, "ready")
+	nodetest.WithReadiness(t, nodetest.Raft, 3, nodetest.ReadinessText, func(c *nodetest.Cluster) {
+		nodetest.AllJudge(c, "ready")
 		bind := c.Servers["bind"]
 		bind.Set(func() { bind.Refuses["c"] = errors.New("a made-up fault") })
 		time.Sleep(6 * time.Minute)
-		allJudge(c, "not_ready, cannot_write c")
-		allHaveProblems(c, "node")
-		wasTold(c, "c has a problem")
+		nodetest.AllJudge(c, "not_ready, cannot_write c")
+		nodetest.AllHaveProblems(c, "node")
+		nodetest.WasTold(c, "c has a problem")
 		bind.ClearFaults()
 		time.Sleep(2 * time.Minute)
-		allJudge(c, "ready")
+		nodetest.AllJudge(c, "ready")
 	})
 }
 
@@ -246,30 +172,30 @@ func TestRefusedKeyOfAFollowerIsReportedOnce(t *testing.T) {
 func TestOtherNodesShowWhatOnlyTheLeaderKnows(t *testing.T) {
 	for _, mode := range []nodetest.Mode{nodetest.Raft, nodetest.Lease} {
 		t.Run(string(mode), func(t *testing.T) {
-			withReadiness(t, mode, 3, readinessText, func(c *nodetest.Cluster) {
-				allJudge(c, "ready")
+			nodetest.WithReadiness(t, mode, 3, nodetest.ReadinessText, func(c *nodetest.Cluster) {
+				nodetest.AllJudge(c, "ready")
 				c.Order(0, "POST instructions", api.InstructionRequest{Verb: "release", Publisher: "bind", Zone: nodetest.Zone, Reason: "a move"})
 				time.Sleep(15 * time.Second)
-				allJudge(c, "not_ready, cannot_write example.test")
+				nodetest.AllJudge(c, "not_ready, cannot_write example.test")
 			})
 		})
 	}
 }
 
 func TestRiskPagesNobody(t *testing.T) {
-	text := strings.Replace(readinessText, "192.0.2.10,", "192.0.2.101,", 1) // the machine of the node a
-	withReadiness(t, nodetest.Alone, 1, text, func(c *nodetest.Cluster) {
+	text := strings.Replace(nodetest.ReadinessText, "192.0.2.10,", "192.0.2.101,", 1) // the machine of the node a
+	nodetest.WithReadiness(t, nodetest.Alone, 1, text, func(c *nodetest.Cluster) {
 		time.Sleep(10 * time.Minute)
-		allJudge(c, "not_ready, node_on_endpoint 192.0.2.101")
-		allHaveProblems(c)
-		wasTold(c)
+		nodetest.AllJudge(c, "not_ready, node_on_endpoint 192.0.2.101")
+		nodetest.AllHaveProblems(c)
+		nodetest.WasTold(c)
 		var incidents struct{ Items []any }
 		if c.Must(c.Nodes[0].Request("GET incidents", nil, &incidents)); len(incidents.Items) > 0 {
 			c.T.Errorf("there are incidents: %v", incidents.Items)
 		}
 		c.Edit("publish: [bind]", "publish: [bind], accept_risks: [node]")
 		time.Sleep(5 * time.Second)
-		allJudge(c, "ready")
+		nodetest.AllJudge(c, "ready")
 	})
 }
 
@@ -300,31 +226,31 @@ func TestNodesTellEachOtherTheirAddresses(t *testing.T) {
 }
 
 func TestUplinkThatHasNeverAnswered(t *testing.T) {
-	withReadiness(t, nodetest.Raft, 3, readinessText, func(c *nodetest.Cluster) {
+	nodetest.WithReadiness(t, nodetest.Raft, 3, nodetest.ReadinessText, func(c *nodetest.Cluster) {
 		c.SetDialError(syscall.ENETUNREACH, "c 198.51.100.1")
 		c.Edit("services:", "vantage: {uplink: {checks: [\"tcp://198.51.100.1:80\"]}}\nservices:")
 		time.Sleep(10 * time.Second)
-		allJudge(c, "ready")
+		nodetest.AllJudge(c, "ready")
 		time.Sleep(20 * time.Second)
-		allJudge(c, "not_ready, uplink_never_up c")
+		nodetest.AllJudge(c, "not_ready, uplink_never_up c")
 		c.SetDialError(nil, "c 198.51.100.1")
 		time.Sleep(20 * time.Second)
 		c.SetDialError(syscall.ECONNREFUSED, "c 198.51.100.1") // it has answered before, so the node only abstains
 		time.Sleep(20 * time.Second)
-		allJudge(c, "ready")
+		nodetest.AllJudge(c, "ready")
 	})
 }
 
 func TestNodeWithoutALeaderCallsNothingReady(t *testing.T) {
-	withReadiness(t, nodetest.Raft, 3, readinessText, func(c *nodetest.Cluster) {
+	nodetest.WithReadiness(t, nodetest.Raft, 3, nodetest.ReadinessText, func(c *nodetest.Cluster) {
 		c.Nodes[0].End()
 		c.Nodes[1].End()
 		time.Sleep(time.Minute)
 		last := c.Nodes[2]
-		if got := failoverOf(last); !strings.HasPrefix(got, "not_ready, nodes_down") {
+		if got := nodetest.FailoverOf(last); !strings.HasPrefix(got, "not_ready, nodes_down") {
 			c.T.Errorf("the last node says %q", got)
 		}
-		hasMetric(last, `rota_failover_services{state="unknown"} 1`)
+		nodetest.HasMetric(last, `rota_failover_services{state="unknown"} 1`)
 	})
 }
 

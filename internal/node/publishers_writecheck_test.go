@@ -139,9 +139,9 @@ func TestEveryNodeWarnsOfRevokedToken(t *testing.T) {
 		}
 		hosted.revoked.Store(&[]string{follower.Name})
 		awaitWarning(c, 70*time.Second, rota.TroubleCannotWrite, "Invalid access token", follower)
-		writeAndReload(follower, hostedConfig("hosted", "renewed", ""))
+		nodetest.WriteAndReload(follower, hostedConfig("hosted", "renewed", ""))
 		awaitWarning(c, 6*time.Second, rota.TroubleCannotWrite, "")
-		writeAndReload(follower, hostedConfig("hosted", follower.Name, ""))
+		nodetest.WriteAndReload(follower, hostedConfig("hosted", follower.Name, ""))
 		awaitWarning(c, 10*time.Second, rota.TroubleCannotWrite, "Invalid access token", follower)
 		if c.AwaitLeader() != first {
 			t.Error("a leader that can write has handed over")
@@ -154,10 +154,10 @@ func TestEveryNodeWarnsOfDifferentPublishers(t *testing.T) {
 		beginHosted(c, 2)
 		odd := c.AwaitFollower()
 		for _, key := range []string{"dry_run: true", "without_leader: failover"} {
-			writeAndReload(odd, hostedConfig("hosted", odd.Name, ", "+key))
+			nodetest.WriteAndReload(odd, hostedConfig("hosted", odd.Name, ", "+key))
 			awaitWarning(c, 10*time.Second, rota.TroublePublisherDiffers, fmt.Sprintf("`%s` on %s, but not on %s", key, odd.Name, c.AwaitLeader().Name), odd)
 		}
-		writeAndReload(c.AwaitLeader(), hostedConfig("hosted", c.AwaitLeader().Name, ", without_leader: failover"))
+		nodetest.WriteAndReload(c.AwaitLeader(), hostedConfig("hosted", c.AwaitLeader().Name, ", without_leader: failover"))
 		awaitWarning(c, 10*time.Second, rota.TroublePublisherDiffers, "")
 	})
 }
@@ -186,7 +186,7 @@ services: {www.example.test: {endpoints: [127.0.0.1, 127.0.0.2], check: {type: t
 	renewed := c.AwaitFollower()
 	key.Secret = "c2Vjb25kIHNlY3JldCBvZiB0aGlzIHRlc3QsIDMyIGI="
 	bind.SetKeys(key)
-	writeAndReload(renewed, withKey(key))
+	nodetest.WriteAndReload(renewed, withKey(key))
 	awaitWarning(c, readEvery+dnsLostAfter+10*time.Second, rota.TroubleCannotWrite, "BADSIG", renewed.Others()...)
 
 	died := time.Now()

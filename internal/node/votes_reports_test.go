@@ -55,7 +55,7 @@ func TestRefusalOf(t *testing.T) {
 // An accepted agent can report only for agents. Under the name of a node its reports are refused.
 func TestAgentWithTheNameOfANode(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
-		a := startFirstNode(c)
+		a := nodetest.StartFirstNode(c)
 		packed := inside(a).own.Load().raft.Table().Pack(&rota.Report{Vantage: "n0", Incarnation: 1, Seq: 1}, reportwire.Compact)
 		for name, want := range map[string]bool{"n0": false, "nobody": false, "far": true} {
 			b := slices.Clone(packed)
@@ -84,7 +84,7 @@ func TestAgentWithTheNameOfANode(t *testing.T) {
 // Agents that wait for changes are woken by a change of the state, not by reports of others.
 func TestAgentsSleepWhileOthersReport(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
-		a := startFirstNode(c)
+		a := nodetest.StartFirstNode(c)
 		for seq := uint64(1); ; seq++ {
 			st, told := a.State(), inside(a).own.Load().reporting.agentsChanged.Wait()
 			heard := inside(a).own.Load().raft.ReportsChanged()
@@ -115,11 +115,11 @@ func TestAgentsSleepWhileOthersReport(t *testing.T) {
 
 func TestAgentLearnsFormatOfReports(t *testing.T) {
 	nodetest.OnLoopbackAndInRealTime(t, func(t *testing.T, c *nodetest.Cluster) {
-		beginThree(c)
-		creds := issueCertificate(t, c.AwaitLeader(), link.Agent, "berlin", "berlin")
+		nodetest.BeginThree(c)
+		creds := nodetest.IssueCertificate(t, c.AwaitLeader(), link.Agent, "berlin", "berlin")
 		for _, m := range c.Nodes {
 			c.Await("the node knows that all nodes read compact reports", func() bool { return reportwire.FormatFor(m.State()) == reportwire.Compact })
-			if code, text := rawCall(t, creds, m, http.MethodGet, "/v1/targets", nil, nil); !strings.Contains(text, `"report_format":2`) {
+			if code, text := nodetest.RawCall(t, creds, m, http.MethodGet, "/v1/targets", nil, nil); !strings.Contains(text, `"report_format":2`) {
 				t.Errorf("%s: %d %s", m.Name, code, text)
 			}
 		}
@@ -196,8 +196,8 @@ func TestSelfReports(t *testing.T) {
 		}
 		// Nodes forward self-reports, and agents cannot send them.
 		l := c.AwaitLeader()
-		agent := issueCertificate(t, l, link.Agent, "web1", "web1")
-		if code, text := rawCall(t, agent, l, http.MethodPost, membership.SelfReportPath, http.Header{"Content-Type": {"application/json"}}, []byte(`{}`)); code != http.StatusForbidden {
+		agent := nodetest.IssueCertificate(t, l, link.Agent, "web1", "web1")
+		if code, text := nodetest.RawCall(t, agent, l, http.MethodPost, membership.SelfReportPath, http.Header{"Content-Type": {"application/json"}}, []byte(`{}`)); code != http.StatusForbidden {
 			t.Errorf("an agent speaks as a node: %d %s", code, text)
 		}
 		index := l.State().Index()

@@ -15,9 +15,9 @@ import (
 
 func TestNodesAndAgentsAreVantages(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
-		beginThree(c)
+		nodetest.BeginThree(c)
 		c.AwaitAll("all know who votes", func(m *nodetest.Node) bool {
-			return vantagesIn(m) == "berlin@berlin! n0@s0 n1@s1 n2@s2 rome@south!"
+			return nodetest.VantagesIn(m) == "berlin@berlin! n0@s0 n1@s1 n2@s2 rome@south!"
 		})
 		for _, m := range c.Nodes {
 			if membership.IsAcceptedAgent(m.State(), "n1") || !membership.IsAcceptedAgent(m.State(), "berlin") {
@@ -30,27 +30,27 @@ func TestNodesAndAgentsAreVantages(t *testing.T) {
 
 func TestAgentReportsItsSite(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
-		beginThree(c)
+		nodetest.BeginThree(c)
 		leader := c.AwaitLeader()
-		creds := issueCertificate(t, leader, link.Agent, "berlin", "berlin")
+		creds := nodetest.IssueCertificate(t, leader, link.Agent, "berlin", "berlin")
 		r := rota.Report{Vantage: "berlin", Incarnation: 7}
 		for i, m := range c.Nodes { // where it reports to does not matter
 			r.Seq = uint64(i + 1)
-			code, text := rawCall(t, creds, m, http.MethodPost, "/v1/report", http.Header{
+			code, text := nodetest.RawCall(t, creds, m, http.MethodPost, "/v1/report", http.Header{
 				"Content-Type": {"application/octet-stream"}, "Rota-Site": {fmt.Sprint("site", i)},
 			}, reportwire.TableOfSet(m.State().TargetSet(), nil).Pack(&r, reportwire.Compact))
 			if code != http.StatusNoContent {
 				t.Fatal(code, text)
 			}
-			c.Await("its site counts", func() bool { return strings.HasPrefix(vantagesIn(m), fmt.Sprintf("berlin@site%d! ", i)) })
+			c.Await("its site counts", func() bool { return strings.HasPrefix(nodetest.VantagesIn(m), fmt.Sprintf("berlin@site%d! ", i)) })
 		}
 		if spec := leader.State().Spec(); spec.Vantages[4].Site != "south" || spec.Vantages[4].OwnSite || !spec.Vantages[0].OwnSite {
 			t.Errorf("%+v", spec.Vantages)
 		}
-		writeAndReload(c.AwaitFollower(), withEndpoints(3))
+		nodetest.WriteAndReload(c.AwaitFollower(), withEndpoints(3))
 		for _, after := range []string{"an edit", "a change of the leader"} {
 			expectEndpoints(c, 3)
-			if got := vantagesIn(c.AwaitLeader()); got != "berlin@site2! n0@s0 n1@s1 n2@s2 rome@south!" {
+			if got := nodetest.VantagesIn(c.AwaitLeader()); got != "berlin@site2! n0@s0 n1@s1 n2@s2 rome@south!" {
 				t.Errorf("after %s: %s", after, got)
 			}
 			transferTo(c, c.AwaitFollower())

@@ -23,14 +23,6 @@ import (
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
-func dataOf(records []api.ForecastRecord) string {
-	var out []string
-	for _, r := range records {
-		out = append(out, r.Data)
-	}
-	return strings.Join(out, " ")
-}
-
 // With real probes and queries, a sticky client gets the address that was foretold for it.
 func TestForecastComesTrue(t *testing.T) {
 	t.Parallel()
@@ -67,7 +59,7 @@ func TestForecastComesTrue(t *testing.T) {
 		if err := cl.Call(t.Context(), "POST", "/api/v1/what-if", nil, in, &out); err != nil || len(out.Answers) != 1 {
 			t.Fatalf("%+v, %v", out, err)
 		}
-		return dataOf(out.Answers[0].Before), dataOf(out.Answers[0].After)
+		return nodetest.ForecastData(out.Answers[0].Before), nodetest.ForecastData(out.Answers[0].After)
 	}
 	awaitAnswer := func(want string) {
 		nodes.Await("the answer is "+want, func() bool {
@@ -114,7 +106,7 @@ func TestForecastInACluster(t *testing.T) {
 			n := inside(m)
 			q, active, writes := question(n, step), n.current.Load(), bind.Backend.(*mock.Backend).Counter()
 			out, err := n.whatIf(t.Context(), q)
-			if err != nil || dataOf(out.Answers[0].After) != want || !strings.Contains(fmt.Sprint(out.Answers[0].Why), why) {
+			if err != nil || nodetest.ForecastData(out.Answers[0].After) != want || !strings.Contains(fmt.Sprint(out.Answers[0].Why), why) {
 				t.Fatalf("%s: %+v, %v; want %s", step, out, err, want)
 			}
 			if time.Sleep(10 * time.Second); n.State() != q.State || n.current.Load().replaced != active.replaced || bind.Backend.(*mock.Backend).Counter() != writes {
@@ -181,7 +173,7 @@ func TestForecastCountsRecentFailures(t *testing.T) {
 	slow := fmt.Sprintf(service, 2, 600) // Its own probes miss the failures, so only the count of the port moves it.
 	for name, text := range map[string]string{"target": start + quick, "port": start + quick + slow} {
 		t.Run(name, func(t *testing.T) {
-			withReadiness(t, nodetest.Alone, 1, text, func(c *nodetest.Cluster) {
+			nodetest.WithReadiness(t, nodetest.Alone, 1, text, func(c *nodetest.Cluster) {
 				n := inside(c.Nodes[0])
 				longestLoss := func() (loss time.Duration) {
 					forecast, err := n.whatIf(c.T.Context(), api.Question{

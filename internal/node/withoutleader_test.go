@@ -84,10 +84,10 @@ func TestSecondariesOfNodeThatDecidesAlone(t *testing.T) {
 		defer endpoint.Close()
 	}
 	cl := nodetest.StartInRealTime(t, 2, func(int) string {
-		return transferConfig(0, key, "note", secondary) + fmt.Sprintf(`defaults: {interval: 1s, timeout: 1s}
+		return nodetest.TransferConfig(0, key, "note", secondary) + fmt.Sprintf(`defaults: {interval: 1s, timeout: 1s}
 services: {www.example.test: {check: "tcp://{}:%d", endpoints: [127.0.0.1, 127.0.0.2]}}`, port)
 	})
-	signedPrimaries(cl)
+	nodetest.SignedPrimaries(cl)
 	last := cl.AwaitFollower()
 	cl.Await("the leader confirms its verdicts", func() bool {
 		targets := last.State().Targets()
@@ -102,7 +102,7 @@ services: {www.example.test: {check: "tcp://{}:%d", endpoints: [127.0.0.1, 127.0
 		})
 	})
 	inside(last).dns.Refresh()
-	if zone := fmt.Sprint(peers.Transfer(t, inside(last).dns.Addrs()[0].String(), transferredZone)); !strings.Contains(zone, "127.0.0.2") {
+	if zone := fmt.Sprint(peers.Transfer(t, inside(last).dns.Addrs()[0].String(), nodetest.TransferredZone)); !strings.Contains(zone, "127.0.0.2") {
 		t.Errorf("the copy was transferred: %s", zone)
 	}
 }

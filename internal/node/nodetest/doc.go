@@ -16,5 +16,6 @@
 //   - What all layouts share: main.go, cluster.go, node.go, process.go, client.go
 //   - The layouts: layout_machines.go, layout_loopback.go
 //   - The world around simulated machines: endpoints.go, dnsserver.go, receivers.go, faults.go, prometheus.go
-//   - Configurations and expectations that several tests share: setups.go, expect.go
+//   - Configurations and expectations that several tests share: setups.go, setups_loopback.go, expect.go
+//   - What the tests of one subject share: twoservers.go, nextfailover.go, nameserver.go, clusterport.go
 package nodetest
