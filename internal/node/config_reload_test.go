@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -21,6 +22,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/config/source"
 	"github.com/rota-dns/rota/internal/link"
@@ -571,4 +573,76 @@ func TestReloadThatCannotBeOrdered(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Error(err)
 	}
+}
+
+// Neither the ConfigMap of a Lease nor the list of events gets large by static records.
+func TestLargeZonesAreLeftOut(t *testing.T) {
+	raft, err := cluster.Open(cluster.Options{Dir: t.TempDir(), Node: "a"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer raft.Close()
+	testhelp.Until(t, "the node leads", func() bool { return raft.State().Revision().KnowsZones() })
+	zones := []rota.StaticZone{{Name: "large.test.", Hash: "1", Records: make([]byte, 200<<10)}, {Name: "small.test.", Hash: "2", Records: []byte{1}}}
+	e, err := raft.Append(t.Context(), state.Event{Kind: state.EventSpec, Zones: &state.NodeZones{Zones: zones}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if z := raft.Records(e.Index-1, 0)[0].Event.Zones.Zones[0]; z.Records != nil {
+		t.Error("the list of events has static records")
+	}
+	var b bytes.Buffer
+	if err := raft.WriteState(&b, cluster.DetailAll); err != nil {
+		t.Fatal(err)
+	}
+	st, _, err := cluster.ReadState(&b, state.ServiceList{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := st.Revision().Zones(); len(got) != 2 || got[0].Records != nil || got[1].Records == nil {
+		t.Error("want both zones, and the records of only the small one")
+	}
+}
+
+func TestAccessChangesWhileAnEditWaits(t *testing.T) {
+	nodetest.InModes(t, "two", nodetest.FaultsText, func(t *testing.T, c *nodetest.Cluster, last *nodetest.Node) {
+		n := inside(last)
+		c.Leader().Room.Store(nodetest.DiskHangs)
+		defer c.Leader().Room.Store(0)
+		last.EditFile(nodetest.FirstEdited, "192.0.2.77")
+		last.Process().HangUp()
+		time.Sleep(100 * time.Millisecond)
+		// Each node of these tests has the same api block, so the reading is changed.
+		n.file.Between(func() {
+			read := n.Load
+			n.Load = func() (*config.Config, error) {
+				cfg, err := read()
+				cfg.API.AnonymousRead = !cfg.API.AnonymousRead
+				return cfg, err
+			}
+		})
+		was := n.current.config().API.AnonymousRead
+		last.Process().HangUp()
+		time.Sleep(100 * time.Millisecond)
+		if now := n.current.Load(); now.cfg.API.AnonymousRead == was || now.file.EditWaitsSince.IsZero() {
+			t.Errorf("the access is unchanged, or no edit waits: %+v", now.file)
+		}
+	})
+}
+
+// A cluster whose services are all discovered has no services of a file, so each new leader applies its file.
+func TestLeaderOfDiscoveredServicesStartsAtOnce(t *testing.T) {
+	zone, _, _ := strings.Cut(nodetest.FaultsText, "services:")
+	nodetest.InModes(t, "three", "discover: ["+nodetest.TargetsBlock(t, "192.0.2.8")+"]\n"+zone, func(t *testing.T, c *nodetest.Cluster, _ *nodetest.Node) {
+		first := c.Leader()
+		first.EditFile("discover:", "vantage: {quorum: all}\ndiscover:")
+		c.Must(first.Reload())
+		next := inside(first.Others()[0])
+		term, end := context.WithCancel(t.Context())
+		defer end()
+		began := time.Now()
+		if next.file.BeginTerm(term); time.Since(began) > time.Second {
+			t.Errorf("the term has waited %v for the file", time.Since(began))
+		}
+	})
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
-	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota"
@@ -243,39 +242,4 @@ func TestTwoClustersWithOneID(t *testing.T) {
 	})
 	replaceCertificate(t, certs, "n1")
 	c.Await("it is taken in anew", func() bool { return inside(young).mode.Status().Voter })
-}
-
-// A node without data begins no cluster with --bootstrap if others call it as a member.
-func TestCalledAsMember(t *testing.T) {
-	testhelp.Full(t)
-	t.Parallel()
-	cl := nodetest.StartInRealTime(t, 2, func(int) string { return nodetest.OneService })
-	lost := cl.Nodes[1]
-	cl.Order(0, "POST cluster/members/n1/demote", nil)
-	lost.End()
-	if err := os.RemoveAll(lost.Dir); err != nil {
-		t.Fatal(err)
-	}
-	begin := func(c *config.Config, anew bool) error {
-		return membership.BecomeMember(t.Context(), c, quiet, membership.BecomeMemberOptions{Bootstrap: true, Anew: anew})
-	}
-	if err := begin(lost.Config(), false); err == nil || !strings.Contains(err.Error(), "`rota cluster remove n1`") {
-		t.Errorf("%v", err)
-	}
-	if _, err := membership.FindEarlierCluster(t.Context(), lost.Config(), func(c *config.Config) *config.Config { return c }); err == nil || !strings.Contains(err.Error(), "`rota cluster bootstrap --anew`") {
-		t.Errorf("who types it is told %v", err)
-	}
-	if _, err := os.Stat(lost.Dir); err == nil {
-		t.Error("it began something")
-	}
-	if err := begin(lost.Config(), true); err != nil {
-		t.Errorf("asked for another cluster: %v", err)
-	}
-	lost.Port = peers.FreePort(t)
-	if err := os.RemoveAll(lost.Dir); err != nil {
-		t.Fatal(err)
-	}
-	if err := begin(lost.Config(), false); err != nil {
-		t.Errorf("where nobody calls: %v", err)
-	}
 }

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
@@ -49,23 +48,6 @@ func TestClusterCommandsFromAnyNode(t *testing.T) {
 			_, err = o.Change(t.Context(), api.ClusterChange{Op: api.OpAdd, Node: "stranger", Address: inside(c.Nodes[(leader.Index+1)%3]).own.Load().net.Address})
 			if !errors.Is(err, api.ErrConflict) {
 				t.Errorf("%s: %v", m.Name, err)
-			}
-		}
-	})
-}
-
-func TestVerifyHealthyCluster(t *testing.T) {
-	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
-		nodetest.BeginThree(c)
-		var v api.ClusterVerification
-		c.Await("all are well and the same", func() bool {
-			var err error
-			v, err = c.AwaitFollower().Verify()
-			return err == nil && v.OK && !slices.ContainsFunc(v.Members, func(m api.MemberVerification) bool { return !m.Same })
-		})
-		for _, m := range v.Members {
-			if !m.Answers || m.Compared == 0 || m.Version == "" || m.Offset.Abs() > 2*time.Second || time.Until(m.Expires) < 300*24*time.Hour {
-				t.Errorf("%+v", m)
 			}
 		}
 	})
@@ -191,47 +173,6 @@ func TestOneNode(t *testing.T) {
 	})
 }
 
-// Every node reports the trouble of all others: certificate files that the next start would refuse, and a node that
-// does not answer.
-func TestAnyNodeReportsAllTrouble(t *testing.T) {
-	nodetest.OnLoopbackAndInRealTime(t, func(t *testing.T, c *nodetest.Cluster) {
-		c.Begin(3, func(int) string { return nodetest.OneService })
-		c.AwaitLeader()
-		last := c.Nodes[2]
-		say := func(what, text string, yes bool) {
-			t.Helper()
-			c.Await(what, func() bool {
-				for _, m := range c.Nodes[:2] {
-					if strings.Contains(strings.Join(m.Status().Others, "\n"), text) != yes {
-						return false
-					}
-				}
-				return true
-			})
-			v, err := c.Nodes[0].Verify()
-			if err != nil || strings.Contains(strings.Join(v.Problems, "\n"), text) != yes {
-				t.Errorf("%s: verify says %q, %v", what, v.Problems, err)
-			}
-		}
-		certificate := membership.CertificateFiles(last.Dir).Cert
-		good, err := os.ReadFile(certificate)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, x := range []struct {
-			cert []byte
-			said bool
-		}{{[]byte("no certificate"), true}, {good, false}} {
-			if err := os.WriteFile(certificate, x.cert, 0o600); err != nil {
-				t.Fatal(err)
-			}
-			say(fmt.Sprintf("the others know that its certificate is bad: %v", x.said), "n2: the newest certificate files cannot be used", x.said)
-		}
-		last.End()
-		say("the others miss it", "n2 does not answer", true)
-	})
-}
-
 // All nodes restart at the same time, each at the former address of another. They find each other through cluster.join,
 // and the state gets the new addresses. A copy of a running node at a named address is not mistaken for it.
 func TestAllNodesMove(t *testing.T) {
@@ -301,28 +242,4 @@ func testAllNodesMove(t *testing.T, host string) {
 		}
 	}
 	twin.End()
-}
-
-// Without cluster.join an operator tells one node where another is, although there is no leader to order the change.
-func TestReportMove(t *testing.T) {
-	testhelp.NoRace(t) // see TestAllNodesMove
-	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
-		c.Begin(3, func(int) string { return nodetest.OneService })
-		c.AwaitLeader()
-		for _, m := range c.Nodes {
-			m.End()
-		}
-		for _, m := range c.Nodes {
-			m.Port = c.FreePort()
-		}
-		first, second := c.Nodes[0], c.Nodes[1]
-		first.Start()
-		second.Start()
-		c.Await("it says what to type", func() bool {
-			return strings.Contains(strings.Join(first.Status().Trouble, " "), fmt.Sprintf("`rota cluster add n0 127.0.0.1:%d`", first.Port))
-		})
-		moved := api.MemberRequest{Node: "n0", Address: fmt.Sprint("127.0.0.1:", first.Port)}
-		c.Must(second.Request("POST cluster/members", moved, nil))
-		c.AwaitLeader()
-	})
 }

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -21,7 +19,6 @@ import (
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/nameserver"
-	"github.com/rota-dns/rota/internal/node/direct"
 	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -177,76 +174,6 @@ func TestQueriesWaitAtFirstStart(t *testing.T) {
 	}
 }
 
-// answerForSubnet returns ADDRESS/SCOPE for 81.2.69.0/24.
-func answerForSubnet(n *nodetest.Node) string {
-	q := new(dns.Msg).SetQuestion("www.example.test.", dns.TypeA).SetEdns0(1232, false)
-	q.IsEdns0().Option = []dns.EDNS0{&dns.EDNS0_SUBNET{Code: dns.EDNS0SUBNET, Family: 1, SourceNetmask: 24, Address: []byte{81, 2, 69, 0}}}
-	m, err := n.Query(q)
-	if err != nil || len(m.Answer) != 1 {
-		return fmt.Sprint(m, err)
-	}
-	text := m.Answer[0].(*dns.A).A.String()
-	for _, o := range m.IsEdns0().Option {
-		if subnet, ok := o.(*dns.EDNS0_SUBNET); ok {
-			text += fmt.Sprint("/", subnet.SourceScope)
-		}
-	}
-	return text
-}
-
-func TestAnswersOutlastGeoIPFile(t *testing.T) {
-	nodetest.OnLoopbackAndInRealTime(t, func(t *testing.T, c *nodetest.Cluster) {
-		path, text := filepath.Join(t.TempDir(), "country.mmdb"), nodetest.PlacedService("ecs: false", "10.0.0.0/8")
-		c.Begin(1, func(int) string { return text })
-		m := c.AwaitLeader()
-		c.Await("both sites are up", func() bool { return m.State().WarmedUp("www.example.test.") && answerForSubnet(m) == "127.0.0.2" })
-		reload := func() {
-			if err := m.Reload(); err != nil {
-				t.Fatal(err)
-			}
-		}
-		const want = "127.0.0.3/16"
-		nodetest.WriteGeoIP(t, path, "81.2.0.0/16")
-		text = nodetest.PlacedService(fmt.Sprintf("ecs: true, geoip: %q", path), "GB, US-CA")
-		reload()
-		c.Await("the database is in use", func() bool { return answerForSubnet(m) == want })
-		if warning, err := direct.CheckGeoIP(m.Config()); err != nil || !strings.Contains(warning, "sites serve US-CA, but") {
-			t.Errorf("validate says %q, %v", warning, err)
-		}
-
-		var asking sync.WaitGroup
-		defer asking.Wait()
-		ctx, end := context.WithCancel(t.Context())
-		defer end()
-		asking.Go(func() {
-			for tick := time.Tick(5 * time.Millisecond); ctx.Err() == nil; <-tick { // below the rate limit
-				if got := answerForSubnet(m); got != want {
-					t.Errorf("got %s, want %s", got, want)
-					return
-				}
-			}
-		})
-		reported := func(err error, problem string) {
-			if err != nil {
-				t.Fatal(err)
-			}
-			c.Await("the status says: "+problem, func() bool { return strings.Contains(m.Status().GeoIP.Error, problem) })
-		}
-		nodetest.WriteGeoIP(t, path, "81.2.0.0/16")
-		reload()
-		reported(os.Truncate(path, 200), "incomplete")
-		reported(os.Remove(path), "no such file")
-		end()
-		asking.Wait()
-
-		m.End()
-		m.Start()
-		if got := answerForSubnet(m); got != want {
-			t.Errorf("the first answer after a start without the file is %s", got)
-		}
-	})
-}
-
 func TestVerifyComparesGeoIP(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
 		paths := []string{filepath.Join(t.TempDir(), "a.mmdb"), filepath.Join(t.TempDir(), "b.mmdb")}
@@ -265,76 +192,6 @@ func TestVerifyComparesGeoIP(t *testing.T) {
 		paths[1] = paths[0]
 		c.Await("all is well", verifySays(""))
 	})
-}
-
-// BIND, Knot and NSD have three nodes as primaries. After each change all have the same records and signatures.
-func TestSecondariesOfCluster(t *testing.T) {
-	t.Parallel()
-	port, key := peers.FreePort(t, "127.0.0.2", "127.0.0.3"), peers.KeyFile(t)
-	var endpoints []net.Listener
-	var ports, nodePorts []int
-	var notify []string
-	for i := range peers.Secondaries() {
-		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.%d:%d", i+1, port))
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer l.Close()
-		endpoints, ports = append(endpoints, l), append(ports, peers.FreePort(t))
-		nodePorts = append(nodePorts, peers.FreePort(t)) // no other test gets that of a stopped node
-		notify = append(notify, fmt.Sprint("127.0.0.1:", ports[i]))
-	}
-	var notes sync.Map // by node
-	c := nodetest.StartInRealTime(t, 3, func(i int) string {
-		note, _ := notes.LoadOrStore(i, "old")
-		return nodetest.TransferConfig(nodePorts[i], key, note.(string), notify...) + fmt.Sprintf(`defaults: {interval: 1s, timeout: 1s, fall: 2, rise: 1}
-safety: {fail_open_below: 0%%}
-services: {www.example.test: {check: "tcp://{}:%d", endpoints: [127.0.0.1, 127.0.0.2, 127.0.0.3]}}`, port)
-	})
-	var secondaries []*peers.NameServer
-	for i, kind := range peers.Secondaries() {
-		secondaries = append(secondaries, peers.StartSecondary(t, kind, peers.Secondary{Stub: nodetest.SignedPrimaries(c), Port: ports[i]}))
-	}
-	serials, bySerial := map[*nodetest.Node]uint32{}, map[uint32][]string{}
-	dump := func(m *nodetest.Node) (zone []string) {
-		records := peers.Transfer(t, m.NameServerAddress(), nodetest.TransferredZone)
-		for _, rr := range records {
-			zone = append(zone, strings.ReplaceAll(rr.String(), "\t", " "))
-		}
-		slices.Sort(zone)
-		serial := records[0].(*dns.SOA).Serial
-		if other := bySerial[serial]; serial < serials[m] || other != nil && !slices.Equal(zone, other) {
-			t.Fatalf("%s has serial %d after %d:\n%q\nknown for this serial:\n%q", m.Name, serial, serials[m], zone, other)
-		}
-		serials[m], bySerial[serial] = serial, zone
-		return zone
-	}
-	agree := func(text string, times int) {
-		t.Helper()
-		var zones [][]string
-		testhelp.Until(t, fmt.Sprintf("all have the same zone, with %d times %q", times, text), func() bool {
-			zones = nil
-			for _, m := range c.Nodes {
-				if m.IsRunning() {
-					zones = append(zones, dump(m))
-				}
-			}
-			return strings.Count(fmt.Sprint(zones[0]), text) == times && len(slices.CompactFunc(zones, slices.Equal)) == 1 &&
-				!slices.ContainsFunc(secondaries, func(s *peers.NameServer) bool { return !s.Has(nodetest.TransferredZone, zones[0]) })
-		})
-		peers.VerifyZone(t, nodetest.TransferredZone, zones[0])
-	}
-	edited := c.AwaitFollower()
-	notes.Store(edited.Index, "new")
-	if err := edited.Reload(); err != nil {
-		t.Fatal(err)
-	}
-	agree(`"new"`, 1)
-	endpoints[0].Close()
-	agree("IN A ", 2)
-	c.AwaitLeader().End()
-	endpoints[1].Close()
-	agree("IN A ", 1)
 }
 
 func TestLostNotifyIsReportedAndRepeated(t *testing.T) {

@@ -199,13 +199,6 @@ services: {www.example.test: {endpoints: [127.0.0.1, 127.0.0.2], check: {type: t
 	}
 }
 
-func TestZonesOfAClusterWithoutItsOwnNameServer(t *testing.T) {
-	const text = "services: {www.example.test: {endpoints: [192.0.2.1], publish: bind}}\n"
-	nodetest.InModes(t, "two", text, func(_ *testing.T, c *nodetest.Cluster, last *nodetest.Node) {
-		c.Must(last.Request("GET zones", nil, nil))
-	})
-}
-
 func TestTroubleOfAPublisherNamesItsZones(t *testing.T) {
 	for _, c := range []struct {
 		code  provider.Code

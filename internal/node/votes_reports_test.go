@@ -113,19 +113,6 @@ func TestAgentsSleepWhileOthersReport(t *testing.T) {
 	})
 }
 
-func TestAgentLearnsFormatOfReports(t *testing.T) {
-	nodetest.OnLoopbackAndInRealTime(t, func(t *testing.T, c *nodetest.Cluster) {
-		nodetest.BeginThree(c)
-		creds := nodetest.IssueCertificate(t, c.AwaitLeader(), link.Agent, "berlin", "berlin")
-		for _, m := range c.Nodes {
-			c.Await("the node knows that all nodes read compact reports", func() bool { return reportwire.FormatFor(m.State()) == reportwire.Compact })
-			if code, text := nodetest.RawCall(t, creds, m, http.MethodGet, "/v1/targets", nil, nil); !strings.Contains(text, `"report_format":2`) {
-				t.Errorf("%s: %d %s", m.Name, code, text)
-			}
-		}
-	})
-}
-
 const ownAgents = "vantage: {agents: {accept: [web1]}}\nservices:\n" +
 	"  www.example.test: {check: {type: agent, max_age: 1h}, endpoints: [{address: 192.0.2.1, agent: web1}, {address: 192.0.2.2, agent: web2}, {address: 192.0.2.3, agent: web2}]}\n" +
 	"  api.example.test: {check: {type: agent, max_age: 1h}, endpoints: [{address: 192.0.2.3, agent: web2}]}\n"

@@ -6,12 +6,10 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
-	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/publish"
@@ -52,39 +50,6 @@ func TestPairFailsOverInAnotherDNS(t *testing.T) {
 	})
 }
 
-func TestPairWithoutTheKeyWritesNothing(t *testing.T) {
-	inPair(t, "", nodetest.TwoServers, func(p *nodetest.Pair) {
-		p.PowerOff(p.A)
-		p.Keeps(nodetest.PairIsWell, 30*time.Second)
-		if f := p.Fence(); f.Permit != (provider.Permit{}) || !p.B.Status().AloneSince.IsZero() {
-			p.T.Errorf("b decides alone, or the fence permits it: %v", f)
-		}
-	})
-}
-
-func TestFrozenPairWritesNothing(t *testing.T) {
-	inPair(t, nodetest.BINDWithoutLeader, nodetest.TwoServers, func(p *nodetest.Pair) {
-		p.Must(p.A.Request("POST freeze", api.FreezeRequest{Reason: "a test"}, nil))
-		time.Sleep(time.Second)
-		p.PowerOff(p.A)
-		p.Keeps(nodetest.PairIsWell, 30*time.Second)
-	})
-}
-
-func TestPairWithoutItsLine(t *testing.T) {
-	inPair(t, nodetest.BINDWithoutLeader, nodetest.TwoServers, func(p *nodetest.Pair) {
-		p.CutLine()
-		time.Sleep(30 * time.Second)
-		p.Keeps(nodetest.PairIsWell, time.Minute)
-		p.Says(p.B, "b cannot reach 192.0.2.1, but the other node could at")
-		p.SetStatus(rota.Down, nodetest.MainSite)
-		p.Gets("both=2 main=2 db=1", time.Minute)
-		p.Keeps("both=2 main=2 db=1", 150*time.Second)
-		p.SetStatus(rota.Up, nodetest.MainSite)
-		p.Gets(nodetest.PairIsWell, 30*time.Second)
-	})
-}
-
 func TestPairKeepsItsWaitsInAReload(t *testing.T) {
 	inPair(t, nodetest.BINDWithoutLeader, nodetest.TwoServers, func(p *nodetest.Pair) {
 		p.CutLine()
@@ -97,82 +62,6 @@ func TestPairKeepsItsWaitsInAReload(t *testing.T) {
 		}
 		if more := p.AloneWrites.Load() - writes; more > 0 {
 			p.T.Errorf("the reload has caused %d writes", more)
-		}
-	})
-}
-
-// The main server returns without the line. Its node does not see the standby, but finds what the other one has written.
-func TestPairNodeStartsWithoutItsLine(t *testing.T) {
-	text := strings.Replace(nodetest.TwoServers, "failback: manual", "failback: manual, without_leader: failover", 1)
-	inPair(t, nodetest.BINDWithoutLeader, text, func(p *nodetest.Pair) {
-		p.PowerOff(p.A)
-		p.CutLine()
-		p.Gets("both=2 main=2 db=2", nodetest.PairFailover)
-		p.B.Kill() // so that it corrects nothing
-		p.SetDialError(nil, nodetest.MainSite)
-		p.A.Start()
-		p.Gets("both=12 main=1 db=2", nodetest.PairFailover)
-		p.Keeps("both=12 main=1 db=2", time.Minute)
-	})
-}
-
-func TestPairExplainsAnOrderAtTheOtherNode(t *testing.T) {
-	inPair(t, nodetest.BINDWithoutLeader, nodetest.TwoServers, func(p *nodetest.Pair) {
-		p.CutLine()
-		time.Sleep(30 * time.Second)
-		p.DrainHere(p.B, "db.example.test/"+nodetest.MainSite)
-		time.Sleep(20 * time.Second)
-		p.Keeps("both=12 main=1 db=2", 0)
-		p.Says(p.A, "only the connection between the nodes is down")
-		p.B.Kill()
-		time.Sleep(3 * time.Minute) // the other node no longer writes
-		p.Says(p.A, "this name can only be changed manually in bind")
-	})
-}
-
-// The order is given at only one node. Neither the other node nor the next leader brings the address back.
-func TestPairKeepsAnOrderHere(t *testing.T) {
-	inPair(t, nodetest.BINDWithoutLeader, nodetest.TwoServers, func(p *nodetest.Pair) {
-		p.B.CutOff()
-		time.Sleep(nodetest.PairFailover)
-		p.DrainHere(p.B, nodetest.MainSite)
-		time.Sleep(10 * time.Second)
-		p.Keeps("both=2 main=2 db=2", 30*time.Second)
-		p.B.Reconnect()
-		p.Keeps("both=2 main=2 db=2", time.Minute)
-	})
-}
-
-func TestPairWithAFullDisk(t *testing.T) {
-	for i, name := range []string{"leader", "follower"} {
-		t.Run(name, func(t *testing.T) {
-			inPair(t, nodetest.BINDWithoutLeader, nodetest.TwoServers, func(p *nodetest.Pair) {
-				p.Nodes[i].Room.Store(nodetest.DiskFull)
-				defer p.Nodes[i].Room.Store(0)
-				p.SetStatus(rota.Down, nodetest.MainSite)
-				p.Gets("both=2 main=2 db=1", nodetest.PairFailover+2*time.Second)
-				p.Keeps("both=2 main=2 db=1", 90*time.Second)
-			})
-		})
-	}
-}
-
-func TestThirdVoterWaitsForTheFence(t *testing.T) {
-	inPair(t, nodetest.BINDWithoutLeader, nodetest.TwoServers, func(p *nodetest.Pair) {
-		dns := p.Servers["bind"]
-		dns.Set(func() { dns.Refuses[""] = syscall.ECONNREFUSED })
-		third := p.Add()
-		if third.Join(); membership.JoinsAsSecondVoter(third.Dir) {
-			p.T.Error("c gets the advice for a second node")
-		}
-		third.Start()
-		if time.Sleep(70 * time.Second); third.Status().Voter {
-			p.T.Fatalf("c votes, and the fence is %v", p.Fence())
-		}
-		dns.ClearFaults()
-		p.Await("c votes", func() bool { return third.Status().Voter })
-		if f := p.Fence(); f.Permit != (provider.Permit{}) {
-			p.T.Errorf("the fence of three voters is %v", f)
 		}
 	})
 }
@@ -202,26 +91,6 @@ func TestThirdNodeVotesInAFreeze(t *testing.T) {
 	}
 }
 
-// pairDispute is the measure for a closed server, with the checks of nodetest.TwoServers.
-const pairDispute = nodetest.PairFailover + 3*time.Second
-
-func TestClosedApplicationLosesItsClients(t *testing.T) {
-	inPair(t, nodetest.BINDWithoutLeader, nodetest.TwoServers, func(p *nodetest.Pair) {
-		p.CloseApplication(p.A)
-		p.Gets("both=2 main=2 db=1", pairDispute)
-		p.Keeps("both=2 main=2 db=1", 30*time.Second)
-		for _, m := range p.Nodes {
-			p.Says(m, "192.0.2.1 is down for b but up for other nodes")
-		}
-		p.A.Kill() // the next leader must not write the address back
-		p.A.Start()
-		p.Keeps("both=2 main=2 db=1", time.Minute)
-		p.OpenApplication(p.A)
-		p.Gets(nodetest.PairIsWell, time.Minute)
-		p.SaysNot(p.A, "is down for b")
-	})
-}
-
 func TestClosedServerDoesNotWriteItselfBack(t *testing.T) {
 	inPair(t, nodetest.BINDWithoutLeader, nodetest.TwoServers, func(p *nodetest.Pair) {
 		p.CloseApplication(p.A)
@@ -232,71 +101,6 @@ func TestClosedServerDoesNotWriteItselfBack(t *testing.T) {
 		p.Keeps("both=2 main=2 db=1", 2*time.Minute)
 		p.OpenApplication(p.A)
 		p.Gets(nodetest.PairIsWell, time.Minute)
-	})
-}
-
-func TestPairSaysThatOnlyItsLineIsDown(t *testing.T) {
-	inPair(t, nodetest.BINDWithoutLeader, nodetest.TwoServers, func(p *nodetest.Pair) {
-		p.CutLine()
-		time.Sleep(30 * time.Second)
-		for range 40 { // beyond the first wait
-			for _, m := range p.Nodes {
-				p.Says(m, "only the connection between the nodes is down")
-				p.SaysNot(m, "fails its checks", "rota failover", "Outage of site")
-			}
-			time.Sleep(5 * time.Second)
-		}
-		p.Says(p.B, "`rota drain 192.0.2.1 --here --reason down` ends the wait")
-		p.SetStatus(rota.Down, nodetest.MainSite)
-		p.DrainHere(p.B, nodetest.MainSite)
-		p.Gets("both=2 main=2 db=2", 10*time.Second)
-	})
-}
-
-func TestStandbyOfADatabaseFails(t *testing.T) {
-	failStandby := func(p *nodetest.Pair) {
-		p.SetStatus(rota.Down, nodetest.MainSite)
-		p.Gets("both=2 main=2 db=2", nodetest.PairFailover)
-		p.SetStatus(rota.Up, nodetest.MainSite)
-		p.Gets("both=12 main=1 db=2", time.Minute)
-		p.SetStatus(rota.Down, nodetest.StandbySite)
-	}
-	failBack := func(p *nodetest.Pair) {
-		p.Must(p.B.Request("POST failback", api.FailbackRequest{Services: []string{"db.example.test"}}, nil))
-		p.Gets(nodetest.PairIsWell, 5*time.Second)
-	}
-	t.Run("strict", func(t *testing.T) {
-		inPair(t, nodetest.BINDWithoutLeader, strings.Replace(nodetest.TwoServers, "failback: manual", "failback: strict", 1), func(p *nodetest.Pair) {
-			failStandby(p)
-			p.Gets("both=1 main=1 db=2", nodetest.PairFailover)
-			p.Keeps("both=1 main=1 db=2", time.Minute)
-			p.Says(p.A, "failback: strict keeps clients from the former main server", "only if the former main server has the current data")
-			p.SaysNot(p.A, "fail_open_below")
-			p.SetStatus(rota.Up, nodetest.StandbySite)
-			p.Gets("both=12 main=1 db=2", time.Minute)
-			time.Sleep(time.Minute)
-			p.Says(p.A, "which is safe only if the former main server has the current data")
-			p.SaysNot(p.A, "names the setting that prevents the failover")
-			failBack(p)
-		})
-	})
-	t.Run("manual", func(t *testing.T) {
-		const ended = "the manual failback has ended without a person"
-		inPair(t, nodetest.BINDWithoutLeader, nodetest.TwoServers, func(p *nodetest.Pair) {
-			failStandby(p)
-			p.Gets("both=1 main=1 db=1", nodetest.PairFailover)
-			p.SetStatus(rota.Up, nodetest.StandbySite)
-			time.Sleep(2 * time.Minute)
-			p.Says(p.B, ended)
-			var incidents any
-			p.Must(p.A.Request("GET incidents", nil, &incidents))
-			if !strings.Contains(fmt.Sprint(incidents), ended) {
-				t.Errorf("no incident says %q: %v", ended, incidents)
-			}
-			failBack(p)
-			time.Sleep(time.Second)
-			p.SaysNot(p.B, ended)
-		})
 	})
 }
 

@@ -7,7 +7,7 @@ import (
 	"github.com/rota-dns/rota/internal/node/nodetest"
 )
 
-//rota:split these tests take longest, and they run in virtual time
+//rota:split these tests take longest, and most of them run in virtual time
 
 func TestMain(m *testing.M) { nodetest.Main(m, open) }
 

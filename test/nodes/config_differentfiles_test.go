@@ -1,0 +1,87 @@
+package nodes
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/rota-dns/rota/internal/node/membership"
+	"github.com/rota-dns/rota/internal/node/nodetest"
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+func saysFileDiffers(m *nodetest.Node) bool {
+	return slices.ContainsFunc(m.Troubles(), func(t rota.Trouble) bool { return t.Kind == "config_differs" })
+}
+
+// Neither a reload, nor a restart, nor an election brings an older file back.
+func TestOnlyEditedFileIsApplied(t *testing.T) {
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		nodetest.BeginThree(c)
+		edited, other := c.Nodes[1], c.Nodes[2]
+		nodetest.WriteAndReload(edited, withEndpoints(3))
+		expectEndpoints(c, 3)
+		for _, m := range c.Nodes {
+			if err := m.Reload(); err != nil {
+				t.Fatal(err)
+			}
+			if got := saysFileDiffers(m); got != (m != edited) {
+				t.Errorf("%s says that its file differs: %v", m.Name, got)
+			}
+		}
+		expectEndpoints(c, 3)
+		other.End()
+		other.Start()
+		expectEndpoints(c, 3)
+		transferTo(c, other)
+		expectEndpoints(c, 3)
+	})
+}
+
+func TestFileEditedWhileNodeWasStopped(t *testing.T) {
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		nodetest.BeginThree(c)
+		expectEndpoints(c, 2)
+		m := c.AwaitFollower()
+		m.End()
+		m.SetText(withEndpoints(4))
+		m.Start()
+		expectEndpoints(c, 4)
+		nodetest.WriteAndReload(c.AwaitLeader(), withEndpoints(3))
+		m.End()
+		m.Start() // its edit counts only once
+		expectEndpoints(c, 3)
+	})
+}
+
+func TestDamagedMarkOfFileIsNoEdit(t *testing.T) {
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		nodetest.BeginThree(c)
+		m := c.AwaitFollower()
+		m.End()
+		m.SetText(withEndpoints(1))
+		if err := os.WriteFile(filepath.Join(m.Dir, membership.ConfigMarkFile), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		m.Start()
+		expectEndpoints(c, 2)
+		m.End()
+		m.SetText(withEndpoints(3))
+		m.Start() // the mark was repaired
+		expectEndpoints(c, 3)
+	})
+}
+
+func TestFileOfNewNodeIsNotApplied(t *testing.T) {
+	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
+		nodetest.BeginThree(c)
+		m := c.Add()
+		m.SetText(withEndpoints(1))
+		c.Admit(m)
+		expectEndpoints(c, 2)
+		if !saysFileDiffers(m) {
+			t.Error("it does not say that its file is another one")
+		}
+	})
+}
