@@ -111,8 +111,8 @@ const withVault = nodetest.TwoServers + `  vault.example.test: {endpoints: [192.
     policy: {failback: strict, without_leader: failover}}
 `
 
-// TestRandomFaultsOfAPair lets the servers, applications, nodes, disks and lines of nodetest.TwoServers fail. Odd seeds have a slow provider that loses answers, and
-// with each third one another node joins. nodetest.Pair judges each write.
+// TestRandomFaultsOfAPair lets the servers, applications, nodes, disks and lines of nodetest.TwoServers fail. Odd seeds
+// have a slow provider that loses answers, and with each third one another node joins. nodetest.Pair judges each write.
 func TestRandomFaultsOfAPair(t *testing.T) {
 	testhelp.NoRace(t)
 	testhelp.Long(t)

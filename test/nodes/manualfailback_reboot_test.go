@@ -15,9 +15,9 @@ import (
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 )
 
-// withNodesOnServers runs a test on nodetest.TwoServers with a strict database, whose target also decides the automatic names. The
-// nodes a and b have the addresses of the servers, and a third node has a spare machine. The grace of their first start
-// is over.
+// withNodesOnServers runs a test on nodetest.TwoServers with a strict database, whose target also decides the automatic
+// names. The nodes a and b have the addresses of the servers, and a third node has a spare machine. The grace of their
+// first start is over.
 func withNodesOnServers(t *testing.T, nodes int, test func(*nodetest.Pair)) {
 	testhelp.Long(t)
 	t.Parallel()
