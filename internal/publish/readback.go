@@ -33,7 +33,7 @@ func (z *zone) keysToReadBack() []rota.Key {
 //
 // A reading that consists of several queries can mix two versions of the zone. For example, BIND answers the queries
 // for a name, then finishes signing, and then answers the query for the fence. The write would look ignored or damaged.
-// Such a reading therefore counts against a write only if it began after the new fence was seen.
+// Before rota blames a write, it therefore reads once more.
 func (z *zone) readBack(ctx context.Context, keys []rota.Key) (provider.Reading, error) {
 	have, err := z.readUntil(ctx, keys, z.allowedDelay)
 	if err != nil {

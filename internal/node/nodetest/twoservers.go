@@ -26,11 +26,11 @@ services:
   db.example.test: {endpoints: [192.0.2.1, {address: 192.0.2.2, priority: 2}], check: "tcp://{}:80", publish: bind, policy: {failback: manual}}
 `
 
-// Expectations for TwoServers. PairIsWell is a result of Pair.DNS.
-const (
-	PairIsWell   = "both=12 main=1 db=1"
-	PairFailover = 13 * time.Second // the measure for the checks of TwoServers
-)
+// PairIsWell is the result of Pair.DNS while both servers work.
+const PairIsWell = "both=12 main=1 db=1"
+
+// PairFailover is the longest time that a failover may take with the checks of TwoServers.
+const PairFailover = 13 * time.Second
 
 // Pair is a cluster of TwoServers. It judges each write.
 type Pair struct {
