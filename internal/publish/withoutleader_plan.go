@@ -472,10 +472,18 @@ func (s *aloneService) hasForeignRecord() bool {
 	})
 }
 
-// mayBeHeld reports whether the other node may have begun a hold that this node does not know about. That is possible
-// if a failback needs a person, and neither the local nor the committed state has a hold.
+// mayBeHeld reports whether the other node may have begun a hold that this node's selection lacks.
+//
+// If only the committed state has a hold, this node has usually ended that hold, as after `rota failback --here`. But
+// the node may also keep an answer from before the hold, because its last probe of the standby has failed.
 func (s *aloneService) mayBeHeld(st *state.State) bool {
-	return s.Policy.Failback.TakesPerson() && st.Selection(s.Name).FailedOverTo() == 0 && st.Committed().Selection(s.Name).FailedOverTo() == 0
+	selectionHasHold := st.Selection(s.Name).FailedOverTo() != 0
+	if !s.Policy.Failback.TakesPerson() || selectionHasHold {
+		return false
+	}
+	holdIsCommitted := st.Committed().Selection(s.Name).FailedOverTo() != 0
+	hasEndedHold := holdIsCommitted && !st.KeepsEarlierAnswer(s.Name)
+	return !hasEndedHold
 }
 
 // toChange returns the desire for only the services that may change.

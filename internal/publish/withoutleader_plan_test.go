@@ -8,6 +8,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/publish/publishtest"
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 const serverA, serverB = "192.0.2.1", "192.0.2.2"
@@ -99,6 +100,59 @@ func TestWhatNodesWriteAlone(t *testing.T) {
 				t.Errorf("%s: round %d (%s) leaves %s", name, i+1, round, got)
 			}
 		}
+	}
+}
+
+// The nodes reach each other again, and the hold of the second node is committed while the first node still writes alone.
+func TestOnlyAPersonEndsACommittedStrictHold(t *testing.T) {
+	const name = "www.example.test."
+	strict := func(v *rota.Service) {
+		secondStandsBy(v)
+		v.Policy.Failback = rota.FailbackStrict
+		v.Policy.WithoutLeader = rota.WithoutLeaderFailover
+	}
+	keepAnswer := func(t *testing.T, before *state.State, f Findings) *state.State {
+		standby := f.Report.Opinions[1]
+		standby.Status = rota.Unknown
+		standby.Reason = rota.WithheldReason
+		kept := f.State.WithKeptAnswers(before, f.Report, state.KeepFor{})
+		if kept == nil {
+			t.Fatal("the node keeps no answer")
+		}
+		return kept
+	}
+	failBack := func(t *testing.T, _ *state.State, f Findings) *state.State {
+		next, err := f.State.ApplyLocally(state.Event{Kind: state.EventFailback, At: time.Now(), Failback: []rota.Name{name}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return next
+	}
+	for what, c := range map[string]struct {
+		localCopy func(t *testing.T, before *state.State, f Findings) *state.State
+		want      string
+	}{
+		"the node keeps its answer from before the hold": {keepAnswer, "2"},
+		"a person fails back on the node":                {failBack, "1"},
+	} {
+		t.Run(what, func(t *testing.T) {
+			x := newTwoNodes(t, strict, serverA, serverB)
+			before := x.finds()
+			x.round(0, before)
+			second := x.finds(serverA)
+			if got := x.round(1, second); got != "2" {
+				t.Fatalf("the second node leaves %s", got)
+			}
+			x.Apply(state.Event{Kind: state.EventHold, Failovers: second.State.OwnFailovers()})
+
+			first := x.finds(serverB)
+			first.State = c.localCopy(t, before.State, first)
+			x.round(0, first)
+			x.now = x.now.Add(shortestWait) // The standby no longer counts as up because the second node wrote it.
+			if got := x.round(0, first); got != c.want {
+				t.Errorf("the first node leaves %s, want %s", got, c.want)
+			}
+		})
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 // localCopy marks a state as the private copy of one node: see Local. It is zero in a committed state.
 type localCopy struct {
 	committed   *State
-	unprobed    immutable.Map[rota.Name, bool]             // see AwaitsFirstProbe
+	unprobed    immutable.Map[rota.Name, bool]             // has each service with a kept answer; true: see AwaitsFirstProbe
 	onlyReturns bool                                       // see WithEarlyReturns
 	services    immutable.Map[rota.Name, struct{}]         // whose selection is not the committed one
 	ordered     immutable.Map[rota.Name, int]              // Selection.CountHeld after the last EventHold or EventFailback that only the copy has
@@ -275,6 +275,13 @@ func (s *State) WithKeptAnswers(earlier *State, r *rota.Report, also KeepFor) (o
 		out.local.services = immutable.With(out.local.services, n, struct{}{})
 	}
 	return out
+}
+
+// KeepsEarlierAnswer reports whether WithKeptAnswers has put an earlier selection in place of the service's present
+// selection. The earlier selection lacks any hold that has begun since.
+func (s *State) KeepsEarlierAnswer(n rota.Name) bool {
+	_, isKept := immutable.Get(s.local.unprobed, n)
+	return isKept
 }
 
 // AwaitsFirstProbe reports whether a failover of the service waits for the node's first result on the standby.
