@@ -472,18 +472,16 @@ func (s *aloneService) hasForeignRecord() bool {
 	})
 }
 
-// mayBeHeld reports whether the other node may have begun a hold that this node's selection lacks.
-//
-// If only the committed state has a hold, this node has usually ended that hold, as after `rota failback --here`. But
-// the node may also keep an answer from before the hold, because its last probe of the standby has failed.
+// mayBeHeld reports whether the other node may have begun a hold that this node's selection lacks. If only the committed
+// state has a hold, this node has ended that hold, as after `rota failback --here`.
 func (s *aloneService) mayBeHeld(st *state.State) bool {
-	selectionHasHold := st.Selection(s.Name).FailedOverTo() != 0
-	if !s.Policy.Failback.TakesPerson() || selectionHasHold {
+	if !s.Policy.Failback.TakesPerson() {
 		return false
 	}
-	holdIsCommitted := st.Committed().Selection(s.Name).FailedOverTo() != 0
-	hasEndedHold := holdIsCommitted && !st.KeepsEarlierAnswer(s.Name)
-	return !hasEndedHold
+	if st.KeepsEarlierAnswer(s.Name) {
+		return true // That answer may be older than a committed hold.
+	}
+	return st.Selection(s.Name).FailedOverTo() == 0 && st.Committed().Selection(s.Name).FailedOverTo() == 0
 }
 
 // toChange returns the desire for only the services that may change.

@@ -105,14 +105,16 @@ func TestWhatNodesWriteAlone(t *testing.T) {
 
 // The nodes reach each other again, and the hold of the second node is committed while the first node still writes alone.
 func TestOnlyAPersonEndsACommittedStrictHold(t *testing.T) {
-	const name = "www.example.test."
+	const serverC = "192.0.2.3"
 	strict := func(v *rota.Service) {
-		secondStandsBy(v)
+		for i := range v.Endpoints {
+			v.Endpoints[i].Priority = uint16(i + 1)
+		}
 		v.Policy.Failback = rota.FailbackStrict
 		v.Policy.WithoutLeader = rota.WithoutLeaderFailover
 	}
 	keepAnswer := func(t *testing.T, before *state.State, f Findings) *state.State {
-		standby := f.Report.Opinions[1]
+		standby := f.Report.Opinions[len(f.Report.Opinions)-1]
 		standby.Status = rota.Unknown
 		standby.Reason = rota.WithheldReason
 		kept := f.State.WithKeptAnswers(before, f.Report, state.KeepFor{})
@@ -122,33 +124,41 @@ func TestOnlyAPersonEndsACommittedStrictHold(t *testing.T) {
 		return kept
 	}
 	failBack := func(t *testing.T, _ *state.State, f Findings) *state.State {
-		next, err := f.State.ApplyLocally(state.Event{Kind: state.EventFailback, At: time.Now(), Failback: []rota.Name{name}})
+		order := state.Event{Kind: state.EventFailback, At: time.Now(), Failback: []rota.Name{"www.example.test."}}
+		next, err := f.State.ApplyLocally(order)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return next
 	}
 	for what, c := range map[string]struct {
-		localCopy func(t *testing.T, before *state.State, f Findings) *state.State
-		want      string
+		held           []string // the servers that an earlier failover has left
+		inUse, standby string
+		localCopy      func(t *testing.T, before *state.State, f Findings) *state.State
+		want           string
 	}{
-		"the node keeps its answer from before the hold": {keepAnswer, "2"},
-		"a person fails back on the node":                {failBack, "1"},
+		"the node keeps its answer from before the hold": {nil, serverA, serverB, keepAnswer, "2"},
+		"that answer has a smaller hold":                 {[]string{serverA}, serverB, serverC, keepAnswer, "3"},
+		"a person fails back on the node":                {nil, serverA, serverB, failBack, "1"},
 	} {
 		t.Run(what, func(t *testing.T) {
-			x := newTwoNodes(t, strict, serverA, serverB)
-			before := x.finds()
+			x := newTwoNodes(t, strict, slices.Concat(c.held, []string{c.inUse, c.standby})...)
+			for _, server := range c.held {
+				x.Down(server)
+			}
+			x.dns.Load(publishtest.Wanted(x.Source), nil)
+			before := x.finds(c.held...)
 			x.round(0, before)
-			second := x.finds(serverA)
-			if got := x.round(1, second); got != "2" {
+			second := x.finds(append(c.held, c.inUse)...)
+			if got := x.round(1, second); !strings.HasSuffix(c.standby, "."+got) {
 				t.Fatalf("the second node leaves %s", got)
 			}
 			x.Apply(state.Event{Kind: state.EventHold, Failovers: second.State.OwnFailovers()})
 
-			first := x.finds(serverB)
+			first := x.finds(append(c.held, c.standby)...)
 			first.State = c.localCopy(t, before.State, first)
 			x.round(0, first)
-			x.now = x.now.Add(shortestWait) // The standby no longer counts as up because the second node wrote it.
+			x.now = x.now.Add(shortestWait) // The wait for the record of the second node ends.
 			if got := x.round(0, first); got != c.want {
 				t.Errorf("the first node leaves %s, want %s", got, c.want)
 			}
