@@ -58,13 +58,13 @@ func newOverrideCommand(ui *console, g *globals, verb, short string, action rota
 		Use: verb + " MATCH --reason TEXT", Short: short, Args: cobra.ExactArgs(1), SuggestFor: []string{string(action)},
 		Long: short + ".\n\nThe override survives restarts. It lasts until it expires or you cancel it with `rota ready`." + matchHelp,
 	}
-	force := "no effect: force up is never refused"
+	force, lasts := "no effect: force up is never refused", "24h"
 	if action != rota.ActionForceUp {
 		c.Long += takeOutHelp
-		force = "proceed even if a service would have no working address left"
+		force, lasts = "proceed even if a service would have no working address left", "365d"
 	}
 	c.Flags().StringVar(&by, "author", "", authorHelp)
-	c.Flags().StringVar(&req.For, "for", "", "duration of the override, such as 30m, 2h or 3d (default 24h)")
+	c.Flags().StringVar(&req.For, "for", "", "duration of the override, such as 30m, 2h or 3d (default "+lasts+")")
 	c.Flags().StringVar(&req.Reason, "reason", "", "why; required")
 	c.Flags().BoolVar(&req.Here, "here", false, hereHelp)
 	c.Flags().BoolVar(&req.Force, "force", false, force)

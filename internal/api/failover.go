@@ -84,7 +84,7 @@ func (s *Writer) requestedFailover(c auth.Caller, v *status.View, in FailoverReq
 	if err != nil {
 		return e, nil, err
 	}
-	o, err := OverrideRequest{Action: string(rota.ActionDrain), For: cmp.Or(in.For, "365d"), Reason: in.Reason, DryRun: in.DryRun}.parse(v.Now)
+	o, err := OverrideRequest{Action: string(rota.ActionDrain), For: in.For, Reason: in.Reason, DryRun: in.DryRun}.parse(v.Now)
 	if err != nil {
 		return e, nil, err
 	}
@@ -96,26 +96,35 @@ func (s *Writer) requestedFailover(c auth.Caller, v *status.View, in FailoverReq
 	}
 	rules := v.State.OverrideRules()
 	lacking = slices.Concat(rules.AllTakenOut(e.Overrides, e.Author, e.At), rules.OnlyDownLeft(e.Overrides, e.Author, e.At), withoutStandby(after.State, ids))
-	lacking = slices.Compact(slices.Sorted(slices.Values(lacking)))
+	lackingNow, err := withoutStandbyDuringFreeze(v.State, e, ids)
+	if err != nil {
+		return e, nil, appendProblem(err)
+	}
+	lacking = slices.Compact(slices.Sorted(slices.Values(append(lacking, lackingNow...))))
 	e.Guarded, e.Overrides = true, immutable.Filter(e.Overrides, func(o rota.Override) bool {
 		_, lacks := slices.BinarySearch(lacking, o.Endpoint.Service)
 		return !lacks
 	})
 	if others := len(e.Overrides) > 0; !others || len(lacking) > 0 && !in.Partial {
-		return e, nil, noStandby(lacking, others)
+		refusal := noStandby(lacking, others)
+		if len(lackingNow) > 0 {
+			refusal.Addition = ". The latest checks count here although rota is frozen. If they are wrong, " +
+				"take the main endpoints out with `rota drain --force`"
+		}
+		return e, nil, refusedOrder(refusal)
 	}
 	return e, lacking, nil
 }
 
 // noStandby refuses a failover because of these services. others says that it names more, which could move.
-func noStandby(lacking []rota.Name, others bool) error {
+func noStandby(lacking []rota.Name, others bool) *rota.Refusal {
 	cause := fmt.Sprintf("no standby is up for all clients of %s, so nothing was changed; a standby has a higher number "+
 		"as priority, or for site:NAME another site. `rota explain %s` shows the endpoints",
 		humanize.Names(status.ShortNames(lacking), 3), text.ShellWord(lacking[0].Short()))
 	if others {
-		return refusedOrder(&rota.Refusal{Held: true, Cause: cause, Remedy: rota.FailOverPartly})
+		return &rota.Refusal{Held: true, Cause: cause, Remedy: rota.FailOverPartly}
 	}
-	return refusedOrder(&rota.Refusal{Held: true, Cause: cause + ", and `rota drain` with --force needs no standby"})
+	return &rota.Refusal{Held: true, Cause: cause + ", and `rota drain` with --force needs no standby"}
 }
 
 // bestPriority returns the endpoints that a failover of whole services drains. It does not ask which ones serve, so a second failover changes nothing.
@@ -162,6 +171,18 @@ func withoutStandby(st *state.State, ids []rota.EndpointID) (out []rota.Name) {
 		}
 	}
 	return out
+}
+
+// withoutStandbyDuringFreeze returns the services whose failover the latest verdicts forbid, or nil if there is no freeze.
+func withoutStandbyDuringFreeze(st *state.State, e state.Event, ids []rota.EndpointID) ([]rota.Name, error) {
+	if st.Frozen() == nil {
+		return nil, nil
+	}
+	after, err := stateAfter(st.Thawed(e.At), e)
+	if err != nil {
+		return nil, err
+	}
+	return append(st.LostDuringFreeze(e), withoutStandby(after, ids)...), nil
 }
 
 // EndFailover ends only the drains. It appends its event even if it finds none, because the state of this node may be old.

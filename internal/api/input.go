@@ -154,10 +154,10 @@ func checkLengths(in any) error {
 // day is the longest unit of a duration in a request.
 const day = 24 * time.Hour
 
-// parseLife parses the duration of an override.
+// parseLife parses a duration in a request. An empty text means a day.
 func parseLife(s string) (time.Duration, error) {
 	if s == "" {
-		return rota.DefaultOverride, nil
+		return day, nil
 	}
 	d, err := time.ParseDuration(s)
 	if days, ok := strings.CutSuffix(s, "d"); ok {

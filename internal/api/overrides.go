@@ -26,7 +26,7 @@ import (
 type OverrideRequest struct {
 	Match  string `json:"match" minLength:"1" maxLength:"300" doc:"SERVICE, SERVICE/ADDRESS, ADDRESS, HOST, site:NAME or label:KEY=VALUE. With dead: before it, only those of these endpoints that fail their checks, in services whose clients get such an address and that have another one." example:"www.example.org/192.0.2.10"`
 	Action string `json:"action" enum:"drain,maintenance,force-up,force-down"`
-	For    string `json:"for,omitempty" maxLength:"20" doc:"How long, such as 90s, 2h or 3d; default 24h, at most 366d."`
+	For    string `json:"for,omitempty" maxLength:"20" doc:"How long, such as 90s, 2h or 3d; at most 366d. The default is 365d, but 24h for force-up and with reboot."`
 	Reason string `json:"reason,omitempty" maxLength:"200" doc:"Why; required, but not in a dry run."`
 	Author string `json:"author,omitempty" maxLength:"64" doc:"Who says so; believed on the unix socket only."`
 	DryRun bool   `json:"dry_run,omitempty" doc:"Change nothing, and answer what would be."`
@@ -65,6 +65,9 @@ func (req OverrideRequest) parse(now time.Time) (o rota.Override, err error) {
 	life, err := parseLife(req.For)
 	if err != nil {
 		return o, err
+	}
+	if req.For == "" && !req.Reboot { // people must hear of a server that does not return from its reboot
+		life = o.Action.DefaultDuration()
 	}
 	if o.Reason = text.CleanReason("%s", strings.TrimSpace(req.Reason)); o.Reason == "" && !req.DryRun {
 		return o, problem(http.StatusUnprocessableEntity, "say why: an override needs a reason")
@@ -109,6 +112,9 @@ func (s *Writer) requestedOverride(c auth.Caller, v *status.View, req OverrideRe
 	if o.Action != rota.ActionForceUp && !req.Force {
 		if held := refusalOf(v.State, e, e.At); held != nil {
 			return e, refusedOrder(held)
+		}
+		if lost := v.State.LostDuringFreeze(e); len(lost) > 0 {
+			return e, refusedOrder(refusalDuringFreeze(lost))
 		}
 		e.Guarded = keepsEachAuthor(v.State)
 	}
@@ -307,6 +313,17 @@ func leftAllDown(st *state.State, overrides []rota.Override, author string, now 
 	}
 	cause := "only addresses that are down would be left of " + strings.Join(names, ", ")
 	return &rota.Refusal{Held: true, Cause: cause, Remedy: rota.ForceLeavesAllDown}
+}
+
+// refusalDuringFreeze returns the refusal for the services of State.LostDuringFreeze.
+func refusalDuringFreeze(lost []rota.Name) *rota.Refusal {
+	return &rota.Refusal{
+		Held: true,
+		Cause: "rota is frozen, but by the latest checks only addresses that are down would be left of " +
+			humanize.Names(status.ShortNames(lost), 4),
+		Remedy:   rota.ForceTakesOut,
+		Addition: ", which is safe only if those checks are wrong",
+	}
 }
 
 // stillServing returns those of the endpoints that stay in the answer, with or without an override.

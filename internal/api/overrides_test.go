@@ -379,3 +379,25 @@ func TestOrdersAndDryRunsNameTheirConsequences(t *testing.T) {
 		}
 	}
 }
+
+func TestDefaultDurations(t *testing.T) {
+	const endpoint = `"match":"192.0.2.20",`
+	for _, c := range []struct {
+		path, fields string
+		want         time.Duration
+	}{
+		{"failover", `"match":"api.example.org"`, 365 * day},
+		{"overrides", endpoint + `"action":"drain"`, 365 * day},
+		{"overrides", endpoint + `"action":"maintenance"`, 365 * day},
+		{"overrides", endpoint + `"action":"force-down"`, 365 * day},
+		{"overrides", endpoint + `"action":"force-up"`, day},
+		{"overrides", endpoint + `"action":"drain","reboot":true`, day},
+		{"overrides", endpoint + `"action":"drain","for":"2h"`, 2 * time.Hour},
+	} {
+		s := serverOf(statustest.WithPolicy(t, rota.Policy{}))
+		set := decode[OverrideReply](t, post(s, "/api/v1/"+c.path, `{"reason":"x",`+c.fields+`}`)).Set[0]
+		if got := set.Expires.Sub(set.Set); got != c.want {
+			t.Errorf("%s %s: lasts %v, want %v", c.path, c.fields, got, c.want)
+		}
+	}
+}

@@ -141,12 +141,14 @@ func (s *Writer) drainForReboot(ctx context.Context, req OverrideRequest) (*Over
 
 // chooseForReboot divides endpoints, which are sorted by service, into those that get the override and the others.
 func chooseForReboot(v *status.View, c auth.Caller, o rota.Override, matched []rota.EndpointID) (ids []rota.EndpointID, leftOut []LeftOut) {
+	lost := v.State.LostDuringFreeze(overrideEvent(v.State, c, o, matched))
 	for svc, own := range byService(v.State, matched) {
 		isOwn := isAmong(svc, own)
 		leaving := v.Endpoints(svc, isOwn)
 		staying := v.Endpoints(svc, func(e *rota.Endpoint) bool { return !isOwn(e) })
 		// The guard also knows which sites the clients may use.
-		isRefused := refusalOf(v.State, overrideEvent(v.State, c, o, own), v.Now) != nil
+		_, isLost := slices.BinarySearch(lost, svc.Name)
+		isRefused := isLost || refusalOf(v.State, overrideEvent(v.State, c, o, own), v.Now) != nil
 
 		var cause LeftOutCause
 		var awaits netip.Addr

@@ -29,12 +29,18 @@ type order struct{ Endpoint, Action, For, Reason string }
 
 // orderOf reads the form of a request. A drain button sends no details, because its preview asks for them.
 func orderOf(r *http.Request) order {
-	return order{
+	shown := cmp.Or(r.PostFormValue("action"), string(rota.ActionDrain))
+	o := order{
 		Endpoint: r.PostFormValue("endpoint"),
-		Action:   cmp.Or(r.PostFormValue("instead"), r.PostFormValue("action"), string(rota.ActionDrain)),
-		For:      cmp.Or(r.PostFormValue("for"), "2h"),
+		Action:   cmp.Or(r.PostFormValue("instead"), shown),
+		For:      r.PostFormValue("for"),
 		Reason:   strings.TrimSpace(r.PostFormValue("reason")),
 	}
+	// Only a duration that the reader chose passes to another action. Otherwise "Treat as up" would get a drain's year.
+	if o.For == "" || o.For == preselectedLength(shown) {
+		o.For = preselectedLength(o.Action)
+	}
+	return o
 }
 
 // stepOf returns what a form asks for. The buttons that preview another action are in the form of the order, so that
@@ -63,7 +69,15 @@ var orders = []orderKind{
 
 var unknownAction = &notice{Bad: true, Text: "The form asked for an unknown action. Reload the page and try again."}
 
-var lengths = []string{"30m", "2h", "24h", "7d"}
+var lengths = []string{"30m", "2h", "24h", "7d", "365d"}
+
+// preselectedLength returns the element of lengths that the form of an action starts with.
+func preselectedLength(action string) string {
+	if action == string(rota.ActionForceUp) {
+		return "2h"
+	}
+	return "365d" // as rota.Action.DefaultDuration
+}
 
 // command returns the same order for a shell, without the duration and the reason, which the reader can still change.
 func (o order) command(match string) string {

@@ -59,6 +59,27 @@ func TestDrainByForm(t *testing.T) {
 	}
 }
 
+func TestPreselectedDuration(t *testing.T) {
+	_, h := siteWith(t, 2)
+	for query, want := range map[string]string{
+		"do=preview":                              "365d",
+		"do=preview&action=maintenance":           "365d",
+		"do=preview&action=force-down":            "365d",
+		"do=preview&action=force-up":              "2h",
+		"action=drain&for=365d&instead=force-up":  "2h",
+		"action=force-up&for=2h&instead=drain":    "365d",
+		"action=drain&for=2h&instead=maintenance": "2h",
+		"action=drain&for=7d&instead=force-up":    "7d",
+		"do=preview&action=force-up&for=365d":     "365d",
+	} {
+		form := filledForm(t, h, query+"&endpoint=192.0.2.3")
+		page := ask(h, http.MethodPost, "/services/s00001.example.org", form).Body.String()
+		if !strings.Contains(page, "<option selected>"+want+"<") {
+			t.Errorf("%s: %s is not selected", query, want)
+		}
+	}
+}
+
 // `rota maintenance` only lists windows.
 func TestCommandOfMaintenance(t *testing.T) {
 	if got := (order{"192.0.2.1", "maintenance", "2h", "disk"}).command("www/192.0.2.1"); got != "rota maint www/192.0.2.1" {

@@ -60,11 +60,18 @@ func ParseAction(s string) (Action, error) {
 	return "", fmt.Errorf("unknown action %q: want drain, maintenance, force-up or force-down", s)
 }
 
-// How long an override lasts.
-const (
-	DefaultOverride = 24 * time.Hour
-	MaxOverride     = 366 * 24 * time.Hour
-)
+// MaxOverride is the longest time that an override can last.
+const MaxOverride = 366 * 24 * time.Hour
+
+// DefaultDuration returns how long an override lasts if its author names no duration. A server that a person took out
+// may pass its checks while it is half restored, so it waits for a person. A forgotten force-up hides failures, so it
+// ends soon.
+func (a Action) DefaultDuration() time.Duration {
+	if a == ActionForceUp {
+		return 24 * time.Hour
+	}
+	return 365 * 24 * time.Hour
+}
 
 // FailoverAuthor is the author of the drains of a failover by hand. So any operator can end them, and no `rota ready` of a deploy script does.
 const FailoverAuthor = "rota failover"

@@ -2,6 +2,7 @@ package scenario
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -32,9 +33,25 @@ func (o *Outage) command(s Step) error {
 	}
 	for _, e := range o.eventsFor(s, ids) {
 		e.Actor, e.Reason = operator, simulated
+		if err := o.checkDuringFreeze(e); err != nil {
+			return &RefusedError{err}
+		}
 		if err := o.Order(e); err != nil {
 			return &RefusedError{err}
 		}
+	}
+	return nil
+}
+
+// checkDuringFreeze refuses what the API refuses before it appends an event.
+func (o *Outage) checkDuringFreeze(e state.Event) error {
+	if !e.Guarded {
+		return nil
+	}
+	e.At = o.Now()
+	if lost := o.state.LostDuringFreeze(e); len(lost) > 0 {
+		return fmt.Errorf("%w: %s would have no serving address left by the latest checks, which count here although "+
+			"rota is frozen; if they are wrong, add --force", state.ErrHeld, lost[0].Short())
 	}
 	return nil
 }
@@ -73,9 +90,11 @@ func (o *Outage) eventsFor(s Step, ids []rota.EndpointID) (out []state.Event) {
 		return out
 	}
 	e := state.Event{Kind: state.EventOverride, Author: operator, Guarded: s.Verb != ForceUp && !s.Force}
+	action := rota.Action(s.Verb)
+	expires := o.Now().Add(cmp.Or(s.For, action.DefaultDuration()))
 	for _, id := range ids {
 		e.Overrides = append(e.Overrides, rota.Override{
-			Endpoint: id, Action: rota.Action(s.Verb), Author: operator, Reason: simulated, Set: o.Now(), Expires: o.Now().Add(cmp.Or(s.For, rota.DefaultOverride)),
+			Endpoint: id, Action: action, Author: operator, Reason: simulated, Set: o.Now(), Expires: expires,
 		})
 	}
 	return []state.Event{e}

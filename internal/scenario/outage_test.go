@@ -219,6 +219,25 @@ func TestWrongSteps(t *testing.T) {
 	}
 }
 
+func TestDefaultDurationOfSteps(t *testing.T) {
+	const day = 24 * time.Hour
+	for story, want := range map[string]time.Duration{
+		"drain 192.0.2.1":        365 * day,
+		"maint 192.0.2.1":        365 * day,
+		"force-down 192.0.2.1":   365 * day,
+		"force-up 192.0.2.1":     day,
+		"drain 192.0.2.1 for 1h": time.Hour,
+	} {
+		o := begin(t, threeSites, Facts{}, Latest)
+		if err := play(o, story); err != nil {
+			t.Fatal(err)
+		}
+		if set := o.state.Overrides()[0]; set.Expires.Sub(set.Set) != want {
+			t.Errorf("%s: lasts %v, want %v", story, set.Expires.Sub(set.Set), want)
+		}
+	}
+}
+
 func FuzzParseStep(f *testing.F) {
 	for _, text := range []string{"down site:ams, 192.0.2.1 from node:a", "force down * for 1d --force", "reload my file.yaml", "apply --force", `down "site:a, b"`} {
 		f.Add(text)

@@ -104,7 +104,7 @@ type Step struct {
 	Verb    Verb
 	Targets []string      // patterns of state.Matcher, node:NAME, agent:NAME or publisher:NAME; with Reload a file
 	From    []string      // only these vantages see the fault; empty: all, and the clients
-	For     time.Duration // of an override; 0: rota.DefaultOverride
+	For     time.Duration // of an override; 0: see rota.Action.DefaultDuration
 	Force   bool          // an override may take out the last endpoint that serves
 
 	Shift rota.ShiftOrder // with the verb Shift; its services are Targets

@@ -301,7 +301,7 @@ func (v *View) chooseRemedy(d *deadAnswer, svc *rota.Service, sel *selection.Sel
 			return
 		}
 	}
-	d.ends, d.advice = true, strings.TrimSpace(d.advice+" You can drain the failed endpoints, which keeps them out of the answer for 24 hours or until you run `rota ready`.")
+	d.ends, d.advice = true, strings.TrimSpace(d.advice+" You can drain the failed endpoints, which keeps them out of the answer until you run `rota ready`.")
 	if svc.Policy.Failback.IsStrict() && len(wanted) > 0 {
 		d.advice += " " + strictMoveAdvice
 	}

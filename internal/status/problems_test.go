@@ -34,7 +34,7 @@ func TestProblems(t *testing.T) {
 					x.Fail(time.Duration(i+1)*time.Minute, a, "status 503, want 200", "ams", "fra", "nyc")
 				}
 			},
-			`panic api.example.org, for 7m0s: Clients get 192.0.2.20 (up), but also 192.0.2.23, which fails its checks, because too few endpoints are up (panic mode). ams, fra and nyc get status 503 from 192.0.2.21, 192.0.2.22 and 192.0.2.23. With 3 of 4 endpoints down, rota ignores the checks, and the last good answer stays: 192.0.2.20 and 192.0.2.23. You can drain the failed endpoints, which keeps them out of the answer for 24 hours or until you run ` + "`rota ready`" + `. To avoid a panic, lower safety.fail_open_below. [rota drain dead:api.example.org --reason down]
+			`panic api.example.org, for 7m0s: Clients get 192.0.2.20 (up), but also 192.0.2.23, which fails its checks, because too few endpoints are up (panic mode). ams, fra and nyc get status 503 from 192.0.2.21, 192.0.2.22 and 192.0.2.23. With 3 of 4 endpoints down, rota ignores the checks, and the last good answer stays: 192.0.2.20 and 192.0.2.23. You can drain the failed endpoints, which keeps them out of the answer until you run ` + "`rota ready`" + `. To avoid a panic, lower safety.fail_open_below. [rota drain dead:api.example.org --reason down]
 `,
 		},
 		"down": {
@@ -53,7 +53,7 @@ func TestProblems(t *testing.T) {
 				x.Fail(time.Minute, "203.0.113.24", "connect: refused", "ams", "fra", "nyc")
 			},
 			`down cdn.example.net, for 9m0s: Clients get 203.0.113.24, which fails its checks, because no endpoint is up. ams, fra and nyc cannot connect to 203.0.113.24 (refused). The last good answer stays: 203.0.113.24. No other endpoint can take over. Repair an endpoint, or correct the check if it is wrong. [rota explain cdn.example.net]
-panic api.example.org, for 8m0s: Clients get 192.0.2.20 (up), but also 192.0.2.23, which fails its checks, because too few endpoints are up (panic mode). ams, fra and nyc cannot connect to 192.0.2.21, 192.0.2.22 and 192.0.2.23 (refused). With 3 of 4 endpoints down, rota ignores the checks, and the last good answer stays: 192.0.2.20 and 192.0.2.23. You can drain the failed endpoints, which keeps them out of the answer for 24 hours or until you run ` + "`rota ready`" + `. To avoid a panic, lower safety.fail_open_below. [rota drain dead:api.example.org --reason down]
+panic api.example.org, for 8m0s: Clients get 192.0.2.20 (up), but also 192.0.2.23, which fails its checks, because too few endpoints are up (panic mode). ams, fra and nyc cannot connect to 192.0.2.21, 192.0.2.22 and 192.0.2.23 (refused). With 3 of 4 endpoints down, rota ignores the checks, and the last good answer stays: 192.0.2.20 and 192.0.2.23. You can drain the failed endpoints, which keeps them out of the answer until you run ` + "`rota ready`" + `. To avoid a panic, lower safety.fail_open_below. [rota drain dead:api.example.org --reason down]
 degraded www.example.org, for 9m0s: ams, fra and nyc cannot connect to 198.51.100.10 (refused). It left the answer. Clients get 198.51.100.11, 198.51.100.12, 198.51.100.13 and 1 more. [rota explain www.example.org]
 `,
 		},
@@ -222,7 +222,7 @@ failing cf example.org and example.net, for 5m0s: It cannot write: access denied
 				x.Must(x.T, state.Event{At: statustest.Start.Add(time.Minute), Kind: state.EventFreeze, Actor: "tom", Reason: "move\x1b[2J\nfake"})
 				x.Fail(6*time.Minute, "198.51.100.10", "connect: refused", "fra", "nyc")
 			},
-			`dead www.example.org, for 4m0s: Clients get 198.51.100.11, 198.51.100.12, 198.51.100.13 and 1 more (up), but also 198.51.100.10, which fails its checks, because tom froze all answers. fra and nyc cannot connect to 198.51.100.10 (refused), but ams still reaches it. ` + "`rota thaw`" + ` ends the freeze. You can drain the failed endpoints, which keeps them out of the answer for 24 hours or until you run ` + "`rota ready`" + `. [rota drain dead:www.example.org --reason down]
+			`dead www.example.org, for 4m0s: Clients get 198.51.100.11, 198.51.100.12, 198.51.100.13 and 1 more (up), but also 198.51.100.10, which fails its checks, because tom froze all answers. fra and nyc cannot connect to 198.51.100.10 (refused), but ams still reaches it. ` + "`rota thaw`" + ` ends the freeze. You can drain the failed endpoints, which keeps them out of the answer until you run ` + "`rota ready`" + `. [rota drain dead:www.example.org --reason down]
 frozen all services, for 9m0s, by tom: The DNS answers do not follow the health checks until somebody ends the freeze. Drains and other overrides still take effect. Reason: “move?[2J?fake”. [rota thaw]
 `,
 		},

@@ -70,7 +70,7 @@ const drained = await ask("name the second endpoint");
 await clickAndLoad(page.getByRole("button", {name: "Drain " + drained}));
 await accessible(page, "the preview of a drain");
 const command = page.locator(".preview pre");
-await command.filter({hasText: "--for 2h --reason TEXT"}).waitFor();
+await command.filter({hasText: "--for 365d --reason TEXT"}).waitFor();
 await page.locator("select[name=for]").selectOption("24h");
 await page.getByLabel("Reason, for the event log").fill("it's $HOME");
 const typed = String.raw`--for 24h --reason 'it'\''s $HOME'`;

@@ -102,7 +102,9 @@ func timeFor(q api.Question, steps []scenario.Step) time.Duration {
 		d = max(d, min(longestTime, usualTime+(c.Interval+time.Duration(c.Fall)*c.FastInterval).Truncate(time.Minute)))
 	}
 	for _, step := range steps {
-		d = min(d, cmp.Or(step.For, rota.DefaultOverride)-time.Second)
+		if step.For > 0 {
+			d = min(d, step.For-time.Second)
+		}
 	}
 	if e := q.Event; e != nil && len(e.Overrides) > 0 {
 		d = min(d, e.Overrides[0].Expires.Sub(e.At)-time.Second)

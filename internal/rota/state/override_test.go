@@ -272,7 +272,7 @@ func TestOverrideBounds(t *testing.T) {
 		set, expires time.Time
 		ok           bool
 	}{
-		{"a day", "192.0.2.1", rota.ActionDrain, statetest.Epoch, statetest.Epoch.Add(rota.DefaultOverride), true},
+		{"a day", "192.0.2.1", rota.ActionDrain, statetest.Epoch, statetest.Epoch.Add(24 * time.Hour), true},
 		{"the longest", "192.0.2.1", rota.ActionDrain, statetest.Epoch, statetest.Epoch.Add(rota.MaxOverride), true},
 		{"too long", "192.0.2.1", rota.ActionDrain, statetest.Epoch, statetest.Epoch.Add(rota.MaxOverride + 1), false},
 		{"short, but in far years", "192.0.2.1", rota.ActionDrain, statetest.Epoch.Add(2 * rota.MaxOverride), statetest.Epoch.Add(2*rota.MaxOverride + time.Hour), false},

@@ -163,7 +163,7 @@ func (o *orders) addOverride(at time.Time, id rota.EndpointID, was, is *rota.Ove
 		return
 	}
 	step := scenario.Step{Verb: scenario.Verb(is.Action), Targets: targets, Force: is.Action != rota.ActionForceUp}
-	if o.Until.Add(margin).Sub(at) >= rota.DefaultOverride {
+	if o.Until.Add(margin).Sub(at) >= is.Action.DefaultDuration() {
 		step.For = rota.MaxOverride // a step ends it
 	}
 	o.addStep(l, step)

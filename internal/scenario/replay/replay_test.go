@@ -161,7 +161,8 @@ func TestStories(t *testing.T) {
 		{name: "beginning", story: "down 192.0.2.2; 1m; up *; 1m; error 192.0.2.1; 2h", since: time.Hour, want: `steps:\n +- 0s: error [^\n]+\n +- 10m\w*: \{expect`},
 		{name: "failed over long before", keys: "policy: {failback: manual}", story: "error 192.0.2.1 192.0.2.2; 1m; up *; 2h", since: time.Hour, want: `answer: \[192.0.2.3\]`, other: "ttl: 30"},
 		{name: "new primary", keys: "policy: {expect_up: 1}", story: "error 192.0.2.1; up 192.0.2.2; 2h", since: time.Hour, want: `answer: \[192.0.2.2\]`},
-		{name: "long drain", story: "drain 192.0.2.1 for 2d; 25h", want: `drain \S+ for`},
+		{name: "long drain", story: "drain 192.0.2.1 for 2d; 25h", want: `drain \S+`},
+		{name: "long force-up", story: "force-up 192.0.2.1 for 2d; 25h", want: `force-up \S+ for`},
 		{
 			name: "one region", story: "1m; down 192.0.2.1 from node:n1 agent:a; 2m", want: `from agent:a node:n1`,
 			keys: "policy: {place: nearest}\nvantage: {agents: {accept: [a, b]}}\nsites: {ams: {serves: [default], vantages: [n1, a]}, fra: {serves: [10.0.0.0/8]}, sto: {}}",

@@ -110,6 +110,8 @@ func TestExpectations(t *testing.T) {
 		{"0s: partition node:n3; 0s: reload moved.yaml; 1m: {GEO, excludes: web.example.net}", "an answer without web.example.net"},
 		{"0s: {do: drain *, refused: no serving address}; 0s: {do: reload wrong.yaml, refused: tll}; 1m: {WWW, answer: site:ams}", passed},
 		{"0s: {do: drain site:ams, refused: true}", "got   accepted"},
+		{"0s: freeze; 0s: down site:fra; 1m: {do: drain 192.0.2.10, refused: add --force}; 1m: drain 192.0.2.10 --force", passed},
+		{"0s: freeze; 1m: drain 192.0.2.10; 2m: thaw; 3m: {WWW, answer: site:fra}", passed},
 		{"0s: {do: drain *, refused: no leader}", `refused with "no leader"`},
 		{"0s: drain *; 0s: {WWW, answer: site:ams}", "want  accepted"},
 		{"0s: {do: drain *, refused: true}; 0s: {WWW, answer: []}", "why   2 of 2 up"},
