@@ -47,7 +47,7 @@ func newClusterCommand(ui *console, g *globals) *cobra.Command {
 		newMemberCommand(ui, g, api.OpLeave, "leave", "Remove this node from the cluster permanently",
 			"Remove this machine's node from the cluster. With --addr, remove the node at that address instead.\n\n"+
 				"The node can join again only as a new node, with an empty data directory."),
-		newRotateCACommand(ui, g), newSnapshotCommand(ui, g), newRecoverCommand(ui, g), newDowngradeCommand(ui, g),
+		newRotateCACommand(ui, g), newSnapshotCommand(ui, g), newRecoverCommand(ui, g),
 	)
 	return c
 }

@@ -14,6 +14,6 @@
 //   - The formats of the configuration and the API: schema.go (also openapi)
 //   - Records in the DNS: records.go (also drift), records_apply.go (also plan, refresh), records_import.go
 //     (also release), records_remove.go, dnssec.go, provider.go, libdns*.go
-//   - The cluster: cluster.go, cluster_join.go (also bootstrap, token), cluster_snapshot.go (also downgrade)
+//   - The cluster: cluster.go, cluster_join.go (also bootstrap, token), cluster_snapshot.go
 //   - Commands for other machines: agent.go, register.go, report.go
 package main

@@ -76,7 +76,6 @@ type Options struct {
 	NameServer   func() status.NameServer                              // rota's own name server; nil: there is none
 	Cluster      func() status.ClusterStatus                           // nil: this node is not in a cluster
 	Backups      Backups                                               // nil: none
-	Downgrade    Downgrader                                            // nil: not offered
 	Operator     Operator                                              // changes the cluster; nil: this node runs alone
 	Probes       func(id rota.TargetID) (status.TargetProbes, bool)    // this node's last probes of a target
 	ProbeOnce    func(ctx context.Context, t rota.Target) status.Probe // probes once, independently of the schedule; nil: this node probes nothing
@@ -267,7 +266,7 @@ func newServer(o Options) (*Server, error) {
 		source: o.Source, records: o.Records, local: o.LocalRecords, localChanged: o.LocalChanged,
 		now: o.Now, log: o.Log, auth: s.Auth, open: clientlimit.NewCounter(maxStreams), closing: make(chan struct{}),
 	}
-	s.admin = &clusterAdmin{operator: o.Operator, downgrader: o.Downgrade, backups: o.Backups, source: o.Source, now: o.Now, log: o.Log, auth: s.Auth, costly: make(chan struct{}, 1)}
+	s.admin = &clusterAdmin{operator: o.Operator, backups: o.Backups, source: o.Source, now: o.Now, log: o.Log, auth: s.Auth, costly: make(chan struct{}, 1)}
 	s.openapi = sync.OnceValues(s.document)
 	s.routes()
 	return s, nil

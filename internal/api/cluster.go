@@ -139,8 +139,6 @@ type clusterAdmin struct {
 	log      *slog.Logger
 	auth     *auth.Gate
 	costly   chan struct{} // has a token while the cluster is verified, saved or restored
-
-	downgrader Downgrader
 }
 
 func (s *Server) clusterRoutes() {
@@ -178,7 +176,6 @@ func (s *Server) clusterRoutes() {
 		func(ctx context.Context, in *authorInput) (*ClusterChanged, error) {
 			return s.admin.change(ctx, ClusterChange{Op: OpLeave, Author: in.Author})
 		})
-	register(s, admin(http.MethodPost, "downgrade", "downgrade", "Remove from the state what an older version does not know"), s.admin.downgrade)
 	registerAdmin(s, admin(http.MethodPost, "tokens", "make-token", "Make a token that lets a newcomer in"), s.admin.makeToken)
 	registerAdmin(s, admin(http.MethodGet, "tokens", "list-tokens", "Tokens that are kept"), s.admin.listTokens)
 	registerAdmin(s, admin(http.MethodDelete, "tokens/{id}", "revoke-token", "End a token"), s.admin.revokeToken)

@@ -20,7 +20,7 @@
 //   - Orders: overrides.go, reboot.go, failover.go, failback.go, shift.go, freeze.go, instructions.go
 //   - Changes of the configuration: reload.go, definitions.go; how far a change has come: progress.go
 //   - Hosts, which register and report their health: hosts_*.go
-//   - Members, tokens, the CA, backups and downgrades: cluster*.go
+//   - Members, tokens, the CA and backups: cluster*.go
 //   - Diagnostics, which asks other machines: diagnostics.go, answercounts.go, plan.go, propagation.go, dnssec.go
 //   - Forecaster, which runs simulations: whatif.go; the past as a test file: replay.go
 //   - Streams of events, and monitoring: events.go, events_local.go, metrics.go, health.go

@@ -47,7 +47,7 @@ func TestAccess(t *testing.T) {
 		"POST /api/v1/overrides": auth.AccessOperator, "DELETE /api/v1/overrides": auth.AccessOperator, "POST /api/v1/reload": auth.AccessAdmin,
 		"POST /api/v1/cluster/members": auth.AccessAdmin, "DELETE /api/v1/cluster/members/{node}": auth.AccessAdmin,
 		"POST /api/v1/cluster/members/{node}/promote": auth.AccessAdmin, "POST /api/v1/cluster/members/{node}/demote": auth.AccessAdmin,
-		"POST /api/v1/cluster/transfer": auth.AccessAdmin, "POST /api/v1/cluster/leave": auth.AccessAdmin, "POST /api/v1/cluster/downgrade": auth.AccessAdmin,
+		"POST /api/v1/cluster/transfer": auth.AccessAdmin, "POST /api/v1/cluster/leave": auth.AccessAdmin,
 		"POST /api/v1/cluster/tokens": auth.AccessAdmin, "GET /api/v1/cluster/tokens": auth.AccessAdmin, "DELETE /api/v1/cluster/tokens/{id}": auth.AccessAdmin,
 		"POST /api/v1/cluster/authority": auth.AccessAdmin, "GET /api/v1/cluster/authority": auth.AccessAdmin,
 		"GET /api/v1/cluster/verify": auth.AccessAdmin, "GET /api/v1/cluster/snapshot": auth.AccessAdmin, "POST /api/v1/cluster/snapshot": auth.AccessAdmin,

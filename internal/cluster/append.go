@@ -19,7 +19,8 @@ type appender struct {
 	*local
 	fsm       *fsm
 	consensus *consensus
-	fall      formatFall
+
+	checkpointing latest[bool] // true while appendCheckpoint runs
 
 	mu    sync.Mutex    // guards the fields below
 	asked time.Time     // the clock at the last call of now
@@ -131,7 +132,7 @@ func (a *appender) now() time.Time {
 	return now
 }
 
-// withDefaults sets the time and the actor of an event if they are missing. It leaves out what older nodes neither know nor need.
+// withDefaults sets the time and the actor of an event if they are missing.
 func (a *appender) withDefaults(e state.Event) state.Event {
 	if e.At.IsZero() {
 		e.At = a.now()
@@ -140,7 +141,7 @@ func (a *appender) withDefaults(e state.Event) state.Event {
 	if e.Actor == "" {
 		e.Actor = a.name
 	}
-	return a.fsm.state().Revision().ForAllNodes(e)
+	return e
 }
 
 // AppendLocal is Append without forwarding: it returns ErrNotLeader when this node does not lead. It is for events that
@@ -151,6 +152,14 @@ func (n *Node) AppendLocal(ctx context.Context, e state.Event) (state.Event, err
 }
 
 func (a *appender) appendLocal(ctx context.Context, e state.Event) (state.Event, error) {
+	if err := a.awaitCheckpoint(ctx); err != nil {
+		return e, err
+	}
+	return a.commit(ctx, e)
+}
+
+// commit hands an event to raft, and waits until this node has applied it.
+func (a *appender) commit(ctx context.Context, e state.Event) (state.Event, error) {
 	e = a.withDefaults(e)
 	if now := a.now().UTC().Round(0); e.At.After(now) {
 		e.At = now // the clock of the sender is ahead
@@ -160,10 +169,7 @@ func (a *appender) appendLocal(ctx context.Context, e state.Event) (state.Event,
 	if !e.Kind.Known() {
 		return e, fmt.Errorf("event %q: unknown kind; upgrade this node first", e.Kind)
 	}
-	format := e.Format()
-	a.fall.appending[format].Add(1)
-	defer a.fall.appending[format].Add(-1)
-	if err := a.checkFormat(format); err != nil {
+	if err := a.checkFormat(e.Format()); err != nil {
 		return e, fmt.Errorf("event %q: %w", e.Kind, err)
 	}
 	if at, ok := a.fsm.state().AppliedAt(e.ID); ok && a.consensus.leading() {

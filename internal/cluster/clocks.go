@@ -123,8 +123,7 @@ func (n *Node) compareClocks(ctx context.Context) {
 		leading, _ := n.role.leadership.load()
 		n.clocks.report(leading != nil)
 		n.transfers.forClock(ctx)
-		n.role.announceFormat(ctx)
-		n.replaceOlderStates(ctx, members)
+		n.role.raiseFormat(ctx)
 		n.reportOlderNodes(members)
 		wait := clockInterval
 		if i < firstClockRounds {

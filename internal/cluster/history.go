@@ -68,6 +68,10 @@ func (h *history) add(r Record, size int) {
 	if x := r.Event.Told; x != nil { // its memory is large, and nobody needs an old one; otherwise it would take the place of other events
 		r.Event.Told, size = &state.Told{Receiver: x.Receiver}, len(r.Event.Reason)+256
 	}
+	if isCheckpoint(&r.Event) { // its state is no change that anybody has made
+		r.Event = state.Event{Index: r.Event.Index, At: r.Event.At, Kind: r.Event.Kind, Actor: r.Event.Actor, Serial: r.Event.Serial}
+		size = jsonSize(&r.Event)
+	}
 	size -= r.DropStaticRecords() * 4 / 3 // JSON has them in base64
 	for _, t := range r.Transitions {
 		size += 64
@@ -245,7 +249,7 @@ func (h *history) notes(upTo uint64) []note {
 			r = r.Shortened()
 		}
 		x := note{Index: r.Event.Index, Transitions: r.Transitions, Refused: r.Refused, Omitted: r.Omitted, Following: r.Following}
-		if x.Omitted != (explain.Omitted{}) {
+		if x.Omitted != (explain.Omitted{}) || isCheckpoint(&r.Event) {
 			x.Shortened = &r.Event
 		}
 		if x.Index <= h.gap && isRecentRemoval(&r, h.records[len(h.records)-1].Event.At) {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
@@ -30,7 +29,6 @@ type leaderRole struct {
 
 	leadership latest[*leadership] // written by watchLeadership; nil: this node does not lead
 	calls      runningCalls        // of functions of Lead
-	formatLock chan struct{}       // held by changeFormat
 }
 
 // Lead runs f while this node leads, once in each term. The context of f ends with the leadership, and Lead waits for
@@ -179,10 +177,12 @@ func (l *leaderRole) beginLeadership(ctx context.Context) (*leadership, context.
 		return nil, nil, err
 	}
 	lead := l.appender.nextLead(term)
-	lead.Format = min(max(lead.Format, l.fsm.state().Format()), rota.NewestFormat) // only changeFormat lowers it safely
 	e, err := l.appender.appendLocal(ctx, state.Event{Kind: state.EventLead, Lead: &lead})
 	if err != nil {
 		return nil, nil, err
+	}
+	if err := l.appender.appendCheckpoint(ctx); err != nil { // failovers matter more, so the node leads anyway
+		l.log.Warn("the state could not be passed to all nodes after the upgrade; the next leader will try again", "err", err)
 	}
 	l.log.Info("leading", "term", term, "index", e.Index)
 	ctx, cancel := context.WithCancel(ctx)

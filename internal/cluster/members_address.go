@@ -10,7 +10,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
@@ -83,7 +82,7 @@ func (m *Membership) rejoinError(removed error) error {
 
 // newKeys returns the keys of members that are not in the state yet.
 func (m *Membership) newKeys(st *state.State) (out []state.NodeKey) {
-	if m.net.MemberKeys == nil || !feature.MemberKeys.In(st.Format()) {
+	if m.net.MemberKeys == nil {
 		return nil
 	}
 	for _, k := range m.net.MemberKeys() {

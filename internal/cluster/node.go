@@ -166,8 +166,9 @@ func newNode(d *dataDir) *Node {
 	n.consensus = &consensus{local: l, fsm: f, stopped: make(chan struct{})}
 	n.clocks = &clocks{local: l}
 	n.appender = &appender{local: l, fsm: f, consensus: n.consensus}
+	n.appender.checkpointing.store(false)
 	n.transfers = &transfers{local: l, fsm: f, consensus: n.consensus, clocks: n.clocks, disk: d.disk, loops: &n.loops, failed: map[string]transferBackoff{}}
-	n.role = &leaderRole{local: l, fsm: f, consensus: n.consensus, appender: n.appender, transfers: n.transfers, formatLock: make(chan struct{}, 1)}
+	n.role = &leaderRole{local: l, fsm: f, consensus: n.consensus, appender: n.appender, transfers: n.transfers}
 	n.Membership = &Membership{local: l, fsm: f, consensus: n.consensus, appender: n.appender, role: n.role, changeLock: make(chan struct{}, 1)}
 	n.reports = &reportStore{log: l.log, fsm: f}
 	return n

@@ -157,7 +157,7 @@ func TestBootstrap(t *testing.T) {
 		}
 		// A snapshot of another cluster is refused.
 		f := m.follower()
-		stray := f.fsm.storedState(view{f.State(), 1})
+		stray := f.fsm.storedState(view{state: f.State(), term: 1})
 		stray.header.Cluster = "stray"
 		path := filepath.Join(m.dirs["spare"], "stray")
 		if err := errors.Join(os.MkdirAll(m.dirs["spare"], 0o700), files.WriteFunc(path, 0o600, stray.write)); err != nil {

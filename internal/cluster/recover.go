@@ -7,7 +7,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 // Recover makes the node of a data directory the only member of its cluster, with all its events, when a majority of
@@ -53,9 +52,9 @@ func Recover(o Options, other uint64, gone func(Member) error) (Backup, error) {
 	}
 	s := base.newest
 	if s == nil {
-		s = &storedState{state: &state.State{}}
+		s = emptyState()
 	}
-	v := view{s.state, s.header.Term}
+	v := s.view()
 	d.fsm.view.store(v)
 	var servers []raft.Server
 	err = d.recoverPanics(base.newest, func() (err error) {

@@ -222,6 +222,7 @@ func (d *dataDir) initializeFromState(snaps raft.SnapshotStore, base *storedStat
 	if err != nil {
 		return err
 	}
+	base.header.OldestRules = base.state.Format() // the new log has no earlier events
 	if err := base.write(sink); err != nil {
 		return errors.Join(err, sink.Cancel())
 	}

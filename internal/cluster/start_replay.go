@@ -26,7 +26,7 @@ func (d *dataDir) replay(snaps raft.SnapshotStore, base *storedState) error {
 		s, committed, d.keepPrevious = nil, s.state.Index(), false
 	}
 	if s == nil {
-		s = &storedState{state: &state.State{}}
+		s = emptyState()
 	}
 	if d.keepPrevious {
 		d.savedIndex, d.savedNodes = s.state.Index(), len(s.state.Members().Nodes()) // otherwise the file is missing or damaged, and will be written
@@ -43,7 +43,7 @@ func (d *dataDir) replay(snaps raft.SnapshotStore, base *storedState) error {
 	for _, x := range s.notes {
 		notes[x.Index] = x
 	}
-	v := view{s.state, s.header.Term}
+	v := s.view()
 	err = d.recoverPanics(base, func() error {
 		first, err := d.disk.FirstIndex()
 		if err != nil {
@@ -103,14 +103,13 @@ func (d *dataDir) replay(snaps raft.SnapshotStore, base *storedState) error {
 			if i <= s.state.Index() {
 				r.Transitions, r.Refused = notes[i].Transitions, notes[i].Refused
 			} else {
-				next, refused := applyEvent(v.state, e, d.fsm.known)
+				next, refused := v.apply(e, l.Term, d.fsm.known)
 				if refused != nil {
 					r.Refused = refused.Error()
 				} else {
-					r.Transitions = explain.Transitions(v.state, next)
+					r.Transitions = explain.Transitions(v.state, next.state)
 				}
-				d.fsm.noteFall(v.state, next)
-				v = view{next, l.Term}
+				v = next
 			}
 			r.Compact(v.state)
 			d.fsm.history.add(r, size)

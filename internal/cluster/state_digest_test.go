@@ -68,7 +68,7 @@ func TestDigest(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		n.fsm.view.store(view{s, v.term})
+		n.fsm.view.store(view{state: s, term: v.term})
 		mustAppend(t, l, drainEvent(8, l.State()))
 		time.Sleep(time.Second)
 		_, a, _ := l.Digest(t.Context(), 0)

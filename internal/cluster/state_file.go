@@ -31,6 +31,8 @@ type header struct {
 	Index   uint64 `json:"index"`           // of the last event
 	Term    uint64 `json:"term"`            // of the last event
 	Knows   int    `json:"knows,omitempty"` // rota.NewestFormat of the version that wrote it
+
+	OldestRules int `json:"oldest_rules,omitempty"` // as in view; earlier releases did not write it
 }
 
 type trailer struct {
@@ -44,6 +46,15 @@ type storedState struct {
 	state    *state.State
 	notes    []note
 	logIndex uint64 // the state contains the log up to this entry, if that is above its index
+}
+
+// emptyState returns what a node without a stored state begins with.
+func emptyState() *storedState {
+	return &storedState{header: header{OldestRules: rota.NewestFormat}, state: &state.State{}}
+}
+
+func (s *storedState) view() view {
+	return view{state: s.state, term: s.header.Term, oldestRules: s.header.OldestRules}
 }
 
 // checksumWriter calculates the checksum and the size of what is written.
@@ -270,7 +281,7 @@ func (d *dataDir) saveLoop(ctx context.Context, snapshotIfNeeded func()) {
 // canWait reports whether there is a good state file that takes long to write again, and the log has only a few newer events up to index. The file must know all nodes:
 // if the log is lost, it says whether this one may continue alone.
 func (d *dataDir) canWait(index uint64) bool {
-	if d.joining || d.fsm.lastFall.Load().inLog() || !d.keepPrevious || len(d.fsm.state().Members().Nodes()) != d.savedNodes || index-d.savedIndex >= saveEvents || d.fsm.bytesSinceSnapshot.Load() >= snapshotBytes {
+	if d.joining || !d.keepPrevious || len(d.fsm.state().Members().Nodes()) != d.savedNodes || index-d.savedIndex >= saveEvents || d.fsm.bytesSinceSnapshot.Load() >= snapshotBytes {
 		return false
 	}
 	info, err := os.Stat(filepath.Join(d.path, stateFile))

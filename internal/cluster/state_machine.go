@@ -20,10 +20,8 @@ type fsm struct {
 	*local
 	history     *history
 	appliedFile appliedFile
-	losses      lossCache
 	own         ownEvent
-	lastFall    atomic.Pointer[pastFall] // nil: none since the start
-	recovering  *recovery                // set while Recover runs
+	recovering  *recovery // set while Recover runs
 
 	// Written by raft's apply goroutine, and before raft runs by replay.
 	view                latest[view]
@@ -38,6 +36,23 @@ type fsm struct {
 type view struct {
 	state *state.State
 	term  uint64 // of the log entry at state.Index()
+
+	// oldestRules is the oldest format that was in force since the log began, or since its last checkpoint.
+	oldestRules int
+}
+
+// apply returns the view after an event. If the event is refused, only its index counts.
+func (v view) apply(e state.Event, term uint64, known state.ServiceList) (_ view, refused error) {
+	var unusable error
+	if isCheckpoint(&e) && e.Backup != nil {
+		v, unusable = v.continueFrom(e.Backup)
+	}
+	v.state, refused = applyEvent(v.state, e, known)
+	v.term = term
+	if e.Kind == state.EventLead {
+		v.oldestRules = min(v.oldestRules, v.state.Format())
+	}
+	return v, cmp.Or(refused, unusable)
 }
 
 // State returns the newest state; never nil. All its events are committed.
@@ -93,7 +108,8 @@ func (f *fsm) Apply(l *raft.Log) any {
 		e = state.Event{At: v.state.At(), Reason: err.Error()}
 	}
 	e.Index = l.Index
-	next, refused := applyEvent(v.state, e, f.known)
+	after, refused := v.apply(e, l.Term, f.known)
+	next := after.state
 	if next.Catalog().ConfiguredServices().Len() > 0 {
 		f.known = state.ServiceList{}
 	}
@@ -106,9 +122,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 	r.Compact(next)
 	f.history.add(r, size)
 	f.appliedFile.set(l.Index, l.Term)
-	f.noteFall(v.state, next)
-	f.losses.noteEvent(e.Kind, next.Index())
-	f.view.store(view{next, l.Term})
+	f.view.store(after)
 	f.eventsSinceSnapshot.Add(1)
 	f.bytesSinceSnapshot.Add(int64(len(l.Data)))
 	return applyResult{e, errors.Join(err, refused)}
@@ -151,9 +165,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	if s.header.Cluster != f.id.Cluster {
 		return fmt.Errorf("snapshot: %w: %s; this node is of %s", ErrOtherCluster, s.header.Cluster, f.id.Cluster)
 	}
-	f.noteFall(f.state(), s.state)
-	f.losses.lastEdit.Store(s.state.Index())
-	f.view.store(view{s.state, s.header.Term})
+	f.view.store(s.view())
 	return nil
 }
 
@@ -182,7 +194,7 @@ func (f *fsm) isVantage(name string) bool {
 
 func (f *fsm) storedState(v view) *storedState {
 	return &storedState{
-		header: header{Cluster: f.id.Cluster, Node: f.id.Node, Index: v.state.Index(), Term: v.term},
+		header: header{Cluster: f.id.Cluster, Node: f.id.Node, Index: v.state.Index(), Term: v.term, OldestRules: v.oldestRules},
 		state:  v.state, notes: f.history.notes(v.state.Index()),
 	}
 }

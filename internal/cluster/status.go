@@ -123,7 +123,6 @@ var (
 	troubleSnapshot    = troubleKind{rota.TroubleSnapshot, "no snapshot can be taken, so the event log grows"}
 	troubleClock       = troubleKind{rota.TroubleClock, rota.ClockPrefix}
 	troubleTooOld      = troubleKind{rota.TroubleOlderNode, "a node may not lead or change anything, and its answers may differ"}
-	troubleDowngrade   = troubleKind{rota.TroubleDowngrade, "a downgrade is prepared"}
 	troubleUnfit       = troubleKind{rota.TroubleUnfitLeader, "this node leads but is not fit to, and no other node is"}
 )
 
@@ -182,9 +181,6 @@ func (n *Node) Troubles() []rota.Trouble {
 		t := rota.Troublef(rota.TroubleMissingVotes, "the leader reaches %s, but gets no reports from there", strings.Join(missing, ", "))
 		t.Advice = "allow connections to the cluster port in both directions"
 		out = append(out, t)
-	}
-	if r, _ := n.role.leadership.load(); r != nil && n.State().Lead().Downgrade {
-		out = append(out, rota.Trouble{Kind: troubleDowngrade.name, Cause: troubleDowngrade.text + ", so newer features are off", Advice: downgradeAdvice})
 	}
 	return out
 }

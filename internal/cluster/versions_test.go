@@ -2,53 +2,60 @@ package cluster
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/state"
 )
 
-// An event that an older node does not know is refused with the name of that node, until it is upgraded.
-func TestNewEventsWaitForOldNodes(t *testing.T) {
+// A member of an older version is named until it is upgraded. It does not lead, and the format does not fall for it.
+func TestOlderMemberIsRefused(t *testing.T) {
 	runCluster(t, func(m *testCluster) {
 		t := m.T
-		var format atomic.Int64 // that c announces
-		format.Store(1)
-		old := m.nodes["c"].id.Node
-		for _, x := range []string{"a", "b", "c"} {
-			m.stop(x)
-			m.start(x, func(o *Options) {
-				o.Network.Clock = func(context.Context, Member) (time.Time, error) { return time.Now(), nil }
-				o.Network.Format = func(id string) int {
-					if id == old {
-						return int(format.Load())
-					}
-					return rota.NewestFormat
-				}
-			})
-			m.settle()
-		}
-		if l := m.leader(); l.name == "c" { // it would not know that it is old
-			if err := l.Transfer(t.Context(), m.nodes["a"].id.Node); err != nil {
-				t.Fatal(err)
+		var formatOfB atomic.Int64
+		formatOfB.Store(rota.NewestFormat)
+		m.stop("a")
+		a := m.start("a", func(o *Options) {
+			o.Network.Clock = func(context.Context, Member) (time.Time, error) { return time.Now(), nil }
+			o.Network.Format = func(string) int { return int(formatOfB.Load()) }
+		})
+		m.leadBy(a)
+		want := func(trouble string) {
+			t.Helper()
+			time.Sleep(3 * clockInterval)
+			if got := fmt.Sprint(a.Status().Trouble); !strings.Contains(got, trouble) {
+				t.Fatalf("the trouble is %s, want %s", got, trouble)
+			}
+			id, err := readIdentity(m.dirs["b"])
+			if err != nil || id.Format != rota.NewestFormat || a.State().Format() != rota.NewestFormat {
+				t.Fatalf("format %d, in the identity %d: %v", a.State().Format(), id.Format, err)
 			}
 		}
-		newer := state.Event{Kind: state.EventLift, Author: "ann"}
-		time.Sleep(15 * time.Second)
-		if _, err := m.leader().Append(t.Context(), newer); !errors.Is(err, ErrOlderNodes) || !strings.Contains(err.Error(), "upgrade c first") {
-			t.Fatalf("with an old node: %v", err)
+		want("[]")
+
+		formatOfB.Store(rota.OldestFormat - 1)
+		want("b runs a version of rota that is too old for this cluster: upgrade that node, or remove it")
+		if err := a.Transfer(t.Context(), m.nodes["b"].ID()); err == nil {
+			t.Fatal("the older node leads")
 		}
-		format.Store(rota.NewestFormat)
-		time.Sleep(15 * time.Second)
-		mustAppend(t, m.leader(), newer)
-		format.Store(1) // it was downgraded
-		time.Sleep(15 * time.Second)
-		if _, err := m.leader().Append(t.Context(), newer); !errors.Is(err, ErrOlderNodes) {
-			t.Fatalf("after a downgrade: %v", err)
+
+		formatOfB.Store(0) // a member that has announced nothing, such as a dead member, is not called old
+		want("[]")
+	}, "a", "b")
+}
+
+// leadBy makes a node the leader, if another node leads.
+func (m *testCluster) leadBy(n *Node) {
+	m.Helper()
+	m.settle()
+	if leader := m.leader(); leader != n {
+		if err := leader.Transfer(m.Context(), n.ID()); err != nil {
+			m.Fatal(err)
 		}
-	}, "a", "b", "c")
+	}
+	waitForLeader(m, n)
+	m.settle()
 }

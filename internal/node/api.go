@@ -123,13 +123,10 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 			return own.requests.BeforeRead(ctx)
 		},
 		Definition: config.DefinitionOf, DefinitionSchemas: build.DefinitionSchemas,
-		Ready:    n.ready,
-		Frozen:   n.freeze.current,
-		Answered: n.states.answered,
-		Freeze:   n.freeze.freeze,
-		Downgrade: withOwnLog(n.mode, func(ctx context.Context, own *ownLog, r api.DowngradeRequest) (api.DowngradeReply, error) {
-			return own.members.Downgrade(ctx, r)
-		}),
+		Ready:         n.ready,
+		Frozen:        n.freeze.current,
+		Answered:      n.states.answered,
+		Freeze:        n.freeze.freeze,
 		Thaw:          n.freeze.thaw,
 		Registry:      n.registry(),
 		TestReceivers: n.notifier.testReceivers,

@@ -138,7 +138,6 @@ const (
 	TroubleMemberData     TroubleKind = "member_data"
 	TroubleMissingEvents  TroubleKind = "missing_events"
 	TroubleOlderNode      TroubleKind = "older_node"
-	TroubleDowngrade      TroubleKind = "downgrade"
 )
 
 // Files that a node writes.

@@ -165,7 +165,9 @@ func EventText(r explain.Record) string {
 		}
 		out = []string{humanize.Few(out, "; ")}
 	case state.EventSerial:
-		if z := e.Serial; z != nil {
+		if z := e.Serial; z != nil && z.Zone == "" {
+			out = append(out, "all nodes continue from the leader's state after the upgrade")
+		} else if z != nil {
 			out = append(out, fmt.Sprintf("zone %s continues above serial %d", z.Zone.Short(), z.Serial))
 		}
 	case state.EventTick:

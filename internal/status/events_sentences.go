@@ -110,6 +110,8 @@ func routineClause(e *state.Event) string {
 		return "Agent " + e.Join.Agent + " joined the cluster"
 	case e.Discovered != nil:
 		return discoveryClause(e.Discovered)
+	case e.Serial != nil && e.Serial.Zone == "":
+		return "After the upgrade, all nodes continue from the leader's state, and all zones get a new serial"
 	case e.Serial != nil:
 		return fmt.Sprintf("Zone %s continues above serial %d, which a secondary has", e.Serial.Zone.Short(), e.Serial.Serial)
 	case e.Kind == state.EventVantages:

@@ -41,6 +41,9 @@ func TestEachKindOfEventHasASentence(t *testing.T) {
 		"Zone test continues above serial 7, which a secondary has.": {
 			Kind: state.EventSerial, Serial: &state.ZoneSerial{Zone: "test.", Serial: 7},
 		},
+		"After the upgrade, all nodes continue from the leader's state, and all zones get a new serial.": {
+			Kind: state.EventSerial, Serial: &state.ZoneSerial{Serial: 7},
+		},
 		"Node ams is the leader.": {Kind: state.EventLead, Lead: &state.Lead{Node: "ams"}},
 		"Publisher bind changed the records of www.test (removed x; added y).": {
 			Kind: state.EventPublished, Published: &state.Published{Publisher: "bind", Changes: []rota.Change{write}},

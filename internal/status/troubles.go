@@ -52,7 +52,6 @@ var troubleRows = map[rota.TroubleKind]troubleRow{
 	rota.TroubleMemberData:     {LevelWarning, harmsAll, doubtPatience},
 	rota.TroubleMissingEvents:  {LevelWarning, harmsAll, doubtPatience},
 	rota.TroubleOlderNode:      {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleDowngrade:      {LevelWarning, harmsAll, doubtPatience},
 
 	rota.TroubleEventLog:     {LevelWarning, harmsAll, doubtPatience},
 	rota.TroubleStateFile:    {LevelWarning, harmsNone, doubtPatience},

@@ -21,7 +21,7 @@ func TestChartOperations(t *testing.T) {
 	if !*chartOperations {
 		t.Skip("it needs -operations")
 	}
-	const released, name = "d2cfa608", "web.lb.example.org"
+	const released, name = lastRelease, "web.lb.example.org"
 	for _, c := range []struct {
 		name, values string
 		pods         int
@@ -72,7 +72,7 @@ func TestChartOperations(t *testing.T) {
 			if c.pods > 1 { // before the installation nobody can answer
 				load.through(peers.StartUnboundWithoutCache(t, m.machine("resolver").at(), "lb.example.org", addressesOfNodes(m.kubernetes)))
 			}
-			step("upgrade from "+released, false, helm("deploy/helm/rota", "new", "")) // the old pods do not wait before they stop
+			step("upgrade from "+released, false, helm("deploy/helm/rota", "new", ""))
 			step("change of values", true, helm("deploy/helm/rota", "new", ",config.log.level=warn"))
 			step("rollback", true, func() { m.run("helm rollback rota -n rota") })
 			step("deleted pod", false, func() { m.run("kubectl delete pod -n rota " + m.podsOf("rota", "rota")[0].Name) })
@@ -86,14 +86,6 @@ func TestChartOperations(t *testing.T) {
 				m.api.Restart()
 				time.Sleep(20 * time.Second) // until there is a leader
 			})
-			// That release replaces its pods in its own way, so only the answers are judged.
-			m.run("kubectl exec -n rota " + m.podsOf("rota", "rota")[0].Name + " -- rota cluster downgrade 7 --yes --backup - >before.snapshot")
-			m.run("helm rollback rota 1 -n rota")
-			settle()
-			r := load.take()
-			if t.Logf("RESULT %s: rollback to %s: %v", c.name, released, r); len(r.wrong) > 0 {
-				t.Errorf("rollback to %s: %v", released, r)
-			}
 		})
 	}
 }

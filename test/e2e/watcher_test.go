@@ -46,9 +46,6 @@ type watcher struct {
 	stop chan struct{}
 	done chan struct{}
 
-	// After a downgrade, the leader replaces the node's state by a snapshot, which may lack the newest events for a moment.
-	downgraded atomic.Bool
-
 	mu      sync.Mutex // guards what follows
 	asked   int        // number of answers
 	wrong   []string
@@ -130,8 +127,7 @@ func (w *watcher) checkSerial(c *dns.Conn) {
 	}
 	for _, rr := range slices.Concat(in.Answer, in.Ns) {
 		if soa, ok := rr.(*dns.SOA); ok {
-			wentBack := w.serial != 0 && int32(soa.Serial-w.serial) < 0
-			if wentBack && !w.downgraded.Load() {
+			if w.serial != 0 && int32(soa.Serial-w.serial) < 0 {
 				w.note(fmt.Sprintf("the serial went back from %d to %d", w.serial, soa.Serial))
 			}
 			w.serial = soa.Serial

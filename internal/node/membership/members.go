@@ -280,7 +280,7 @@ func (ms *Members) findMember(ctx context.Context, c command) (cluster.Member, e
 		return cluster.Member{}, fmt.Errorf("%w: the node at %s is %s (%s), not %s", api.ErrConflict, c.Address, d.Name, d.ID, text.CleanReason("%s", who))
 	}
 	m := cluster.Member{ID: d.ID, Name: d.Name, Site: d.Site, Address: c.Address}
-	if err := ms.raft.PrepareJoin(ctx, m, max(d.Format, 1)); err != nil {
+	if err := ms.raft.CheckVersion(m.Name, d.Format); err != nil {
 		return cluster.Member{}, fmt.Errorf("%w: %w", api.ErrConflict, err)
 	}
 	return m, nil

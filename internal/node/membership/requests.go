@@ -49,8 +49,6 @@ const (
 	FailoverPath  = "/v1/readiness" // POST to the leader, for its report on the next failovers
 	StallPath     = "/v1/stall"     // POST by the leader: a cluster.LeaderStall
 
-	downgradePath = "/v1/downgrade" // POST an api.DowngradeRequest to the leader
-
 	SelfReportPath = "/v1/say"      // POST a state.EndpointReport to the leader: the report of an endpoint about itself
 	RegisterPath   = "/v1/register" // POST an api.RegisterRequest: the host of an agent
 )
@@ -313,7 +311,6 @@ func (ms *Members) MembersOnly(h http.HandlerFunc) http.HandlerFunc {
 func (ms *Members) Serve(mux *http.ServeMux, certificate *APICertificate) {
 	mux.HandleFunc("POST "+appendPath, ms.MembersOnly(NodeHandler(maxForwarded, ms.serveAppend)))
 	mux.HandleFunc("POST "+commandPath, ms.MembersOnly(NodeHandler(MaxRequest, ms.runCommand)))
-	mux.HandleFunc("POST "+downgradePath, ms.MembersOnly(NodeHandler(MaxRequest, ms.serveDowngrade)))
 	mux.HandleFunc("POST "+joinPath, NodeHandler(MaxRequest, ms.serveJoin))
 	mux.HandleFunc("POST "+movedPath, ms.MembersOnly(NodeHandler(MaxRequest, ms.serveMoved)))
 	mux.HandleFunc("POST "+otherClusterPath, NodeHandler(MaxRequest, ms.Others.serveOtherCluster))
@@ -351,6 +348,10 @@ func (ms *Members) serveAppend(ctx context.Context, from link.Identity, e state.
 	switch e.Kind {
 	case state.EventVerdicts, state.EventTick, state.EventLead, state.EventPublished, state.EventVantages, state.EventAuthority, state.EventTold, state.EventLoad:
 		return appendResult{}, fmt.Errorf("%s may not forward %s: only the leader makes such events", from, e.Kind)
+	case state.EventSerial:
+		if e.Backup != nil {
+			return appendResult{}, fmt.Errorf("%s may not forward its state: only the leader makes checkpoints", from)
+		}
 	case state.EventNodes:
 		if slices.ContainsFunc(e.Nodes, func(x state.Node) bool {
 			return x.Gone || from.ID != "" && x.ID != from.ID || from.ID == "" && x.Name != from.Name
@@ -361,7 +362,7 @@ func (ms *Members) serveAppend(ctx context.Context, from link.Identity, e state.
 	if text := ms.Others.WhyYields(); text != "" && IsPersonsOrder(e.Kind) { // the other node may not know it yet
 		return appendResult{}, errors.New(text)
 	}
-	if err := ms.net.checkVersion(ctx, from, link.CallerFormat(ctx)); err != nil { // its configuration would replace what it does not know
+	if err := ms.net.checkVersion(from, link.CallerFormat(ctx)); err != nil { // its configuration would replace what it does not know
 		return appendResult{}, err
 	}
 	e, err := ms.raft.AppendLocal(ctx, e)

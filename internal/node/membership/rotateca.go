@@ -6,12 +6,10 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
-	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
@@ -202,9 +200,6 @@ func (ms *Members) RotateCA(ctx context.Context, r api.AuthorityRequest) (api.Au
 		return api.AuthorityView{}, fmt.Errorf("%w: rota does not issue the certificates of this cluster (cluster.tls). Do these steps one after the other, each on all nodes: add the new CA to the file "+
 			"cluster.tls.ca; replace cert and key by those of the new CA; remove the old CA from cluster.tls.ca. rota reads changed files automatically", api.ErrConflict)
 	}
-	if err := ms.CA.awaitFormat(ctx, 2); err != nil {
-		return api.AuthorityView{}, err
-	}
 	done, err := ms.command(ctx, command{Op: opRotateCA, WithoutAgents: r.WithoutAgents, Author: r.Author})
 	for changed := ms.raft.Changed(); err == nil && ms.raft.State().Index() < done.Index; changed = ms.raft.Changed() { // otherwise the answer would show the last change
 		err = clock.Pause(ctx, time.Second, changed)
@@ -213,29 +208,6 @@ func (ms *Members) RotateCA(ctx context.Context, r api.AuthorityRequest) (api.Au
 		return api.AuthorityView{}, APIError(err)
 	}
 	return ms.Authority(ctx)
-}
-
-// formatTimeout limits how long to wait until all nodes have said which events they support. Each is asked every few
-// seconds.
-const formatTimeout = 15 * time.Second
-
-// awaitFormat waits until events of a format can be ordered. If some nodes must be upgraded first, it returns at once.
-func (au *Authority) awaitFormat(ctx context.Context, format int) error {
-	for begun := time.Now(); au.raft.State().Format() < format; {
-		var older []string
-		for _, m := range au.raft.Members() {
-			if f := au.net.format(m.ID); !m.Self && f > 0 && f < format {
-				older = append(older, m.Label())
-			}
-		}
-		if len(older) > 0 {
-			return fmt.Errorf("%w: %w: upgrade %s first", api.ErrConflict, cluster.ErrOlderNodes, strings.Join(older, ", "))
-		}
-		if time.Since(begun) > formatTimeout || clock.Pause(ctx, 200*time.Millisecond, nil) != nil {
-			return fmt.Errorf("%w: %w: the versions of some nodes are still unknown: `rota cluster status` shows which nodes do not answer", api.ErrBusy, cluster.ErrOlderNodes)
-		}
-	}
-	return nil
 }
 
 // Authority returns the progress of a change of the CA.

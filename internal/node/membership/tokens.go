@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
-	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
@@ -142,14 +141,7 @@ func (w *Network) recordAgentJoin(ctx context.Context, who link.Newcomer) error 
 	}
 	n := w.node.Load()
 	e := state.Event{Kind: state.EventJoin, Join: &state.Join{Agent: who.Name, ID: who.Join}}
-	err := cluster.ErrOlderNodes
-	if e.Format() <= n.State().Format() { // a leader of an older version does not know this event
-		_, err = n.Append(ctx, e)
-	}
-	if errors.Is(err, cluster.ErrOlderNodes) {
-		w.log.Warn("an agent has joined, but its earlier certificates stay valid: let it join once more when all nodes have this version", "agent", who.Name, "err", err)
-		return nil
-	}
+	_, err := n.Append(ctx, e)
 	if err != nil {
 		return &link.JoinError{Reason: link.JoinFailed, Text: "the cluster could not store that the agent joins; try again: " + err.Error()}
 	}
