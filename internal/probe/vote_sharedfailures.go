@@ -333,11 +333,15 @@ func (s *scheduler) recruit(places []int, from int64) {
 // the middle of a crash loop. So a port that fails repeatedly gets all probes in the first half of the time for which it
 // is expected to stay open, and the targets that have been down the longest come first. The probes are no faster than
 // that, because a series of deploys looks the same, and the server may have a rate limit.
+//
+// If the next crash was expected while the port was still closed, the loop has ended. For example, somebody has stopped
+// the server and repaired it. Such a server gets its probes at the usual pace.
 func (s *scheduler) probeAgain(was *closedPort, places []int, now int64) {
 	slices.SortStableFunc(places, func(a, b int) int { return s.list.opinions[a].Since.Compare(s.list.opinions[b].Since) })
 	leastGap := returnGap
-	if was.Repeated() {
-		leastGap = min(returnGap, was.ExpectedOpen(time.Duration(now))/time.Duration(2*len(places)))
+	expectedOpen := was.ExpectedOpen(time.Duration(now))
+	if was.Repeated() && expectedOpen > 0 {
+		leastGap = min(returnGap, expectedOpen/time.Duration(2*len(places)))
 	}
 	at := now
 	for _, i := range places {

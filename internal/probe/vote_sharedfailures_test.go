@@ -342,6 +342,39 @@ func TestAllNamesAreFoundUpBetweenCrashes(t *testing.T) {
 	})
 }
 
+func TestRepairedServerGetsNoBurstOfProbes(t *testing.T) {
+	withCrowdedServer(t, namesOnServer(200), func(t *testing.T, s *crowdedServer) {
+		s.crashes(6, serverWorks)
+		s.runs(serverRefuses, 30*time.Second)
+		for range 15 {
+			before := s.dials.Load()
+			s.runs(serverWorks, time.Second)
+			if got := s.dials.Load() - before; got > 100 {
+				t.Errorf("the server got %d probes in a second", got)
+			}
+		}
+		if down, _ := s.countDown(); down > 0 {
+			t.Errorf("%d names are still down", down)
+		}
+	})
+}
+
+// If the repair has not helped, the probes must again reach all names between two crashes.
+func TestCrashLoopThatResumesAfterAPause(t *testing.T) {
+	withCrowdedServer(t, namesOnServer(200), func(t *testing.T, s *crowdedServer) {
+		s.crashes(6, serverWorks)
+		s.runs(serverRefuses, 30*time.Second)
+		s.crashes(2, serverWorks)
+		began := time.Now()
+		s.crashes(1, serverWorks)
+		for _, o := range s.prober.Report().Opinions {
+			if o.Since.Before(began) {
+				t.Fatalf("the third crash after the pause has not changed this vote: %+v", o)
+			}
+		}
+	})
+}
+
 func TestSeriesOfDeploysGetsNoBurstOfProbes(t *testing.T) {
 	withCrowdedServer(t, namesOnServer(100), func(t *testing.T, s *crowdedServer) {
 		for deploy := range 8 {
