@@ -33,9 +33,15 @@ func newSaveCommand(ui *console, g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use: "save FILE|-", Short: "Save the state to a file", Args: cobra.ExactArgs(1),
 		Long: "Save the state of a single node or a cluster to a file. Use - to write to standard output.\n\n" +
-			"If the node cannot confirm that its state is up to date, the command fails and leaves the file unchanged.",
+			"If the node cannot confirm that its state is up to date, the command fails and leaves the file unchanged. " +
+			"If the file contains a snapshot of another cluster, or of a lost data directory, the command keeps that " +
+			"snapshot beside the new one.",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if earlier, _ := readReplacedFile(cmd, args[0]); zonekeys.IsBackup(earlier) {
+			earlier, err := readReplacedFile(cmd, args[0])
+			if err != nil {
+				return fmt.Errorf("%s was not replaced, because it may contain the only backup of another cluster: %w", args[0], err)
+			}
+			if zonekeys.IsBackup(earlier) {
 				return fmt.Errorf("%s was not replaced, because it contains DNSSEC keys: name another file", args[0])
 			}
 			cl, err := g.client()
@@ -51,9 +57,65 @@ func newSaveCommand(ui *console, g *globals) *cobra.Command {
 			if cl.Call(cmd.Context(), http.MethodGet, dnssecPath, nil, nil, &signed) == nil && len(signed.Items) > 0 { // an older node lacks the path
 				ui.say("A snapshot has no private DNSSEC keys: save them with `rota dnssec save FILE`.")
 			}
-			return writeSavedFile(ui, args[0], resp.Body)
+			return saveSnapshot(ui, args[0], earlier, resp.Body)
 		},
 	}
+}
+
+// saveSnapshot writes a snapshot to a path, whose content so far is earlier. If that is a snapshot which the new one
+// does not continue, it is first copied to a file of its own. A node that has lost its data starts with an empty state,
+// and its nightly backup would otherwise replace the only copy of the lost state.
+func saveSnapshot(ui *console, path string, earlier []byte, snapshot io.Reader) error {
+	old := originOfSnapshot(earlier)
+	if old.Cluster == "" {
+		return writeSavedFile(ui, path, snapshot)
+	}
+	content, err := io.ReadAll(snapshot)
+	if err != nil {
+		return fmt.Errorf("%s was not written: %w", path, err)
+	}
+	if !originOfSnapshot(content).continues(old) {
+		kept, err := keepSnapshot(path, old, earlier)
+		if err != nil {
+			return fmt.Errorf("%s was not replaced, because its snapshot of another cluster cannot be kept: %w", path, err)
+		}
+		ui.say("The snapshot in %s was of another cluster, or of a lost data directory. It is kept as %s.", path, kept)
+	}
+	return writeSavedFile(ui, path, bytes.NewReader(content))
+}
+
+// snapshotOrigin identifies the state in a snapshot.
+type snapshotOrigin struct {
+	Cluster string `json:"cluster"` // empty if the file is not a snapshot
+	Index   uint64 `json:"index"`   // of the last event
+}
+
+// continues reports whether this state has grown from the old one. The id alone does not prove that: a cluster with
+// certificates from an external CA gets the same id again after it has lost all data, but counts its events from zero.
+func (o snapshotOrigin) continues(old snapshotOrigin) bool {
+	return o.Cluster == old.Cluster && o.Index >= old.Index
+}
+
+// originOfSnapshot reads only the first line, unlike [cluster.DescribeBackup]. So it also recognizes a snapshot that a
+// newer version has written, or that is damaged further down.
+func originOfSnapshot(content []byte) snapshotOrigin {
+	firstLine, _, _ := bytes.Cut(content, []byte("\n"))
+	var origin snapshotOrigin
+	if err := json.Unmarshal(firstLine, &origin); err != nil {
+		return snapshotOrigin{}
+	}
+	return origin
+}
+
+// keepSnapshot writes a snapshot beside the file to which path leads, and returns the new file's name. That name
+// contains the origin, so a second loss of data does not replace what was kept after the first.
+func keepSnapshot(path string, origin snapshotOrigin, content []byte) (string, error) {
+	target, err := files.Target(path)
+	if err != nil {
+		return "", err
+	}
+	kept := fmt.Sprintf("%s.%s-%d", target, url.PathEscape(origin.Cluster), origin.Index)
+	return kept, files.WriteBytes(kept, 0o600, content)
 }
 
 func newRestoreCommand(ui *console, g *globals) *cobra.Command {

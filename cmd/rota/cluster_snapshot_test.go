@@ -1,8 +1,10 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -72,6 +74,88 @@ func TestSnapshotFiles(t *testing.T) {
 		if code, _, _ := rota(nil, "cluster", "snapshot", "restore", bad, "--yes"); code != exitcode.Failed {
 			t.Errorf("%s: exit code %d", bad, code)
 		}
+	}
+}
+
+// snapshotOf returns a file that has only the header of a snapshot, as this version sees a snapshot of a newer version.
+func snapshotOf(cluster string, index int) string {
+	return fmt.Sprintf(`{"format":2,"cluster":%q,"index":%d}`+"\nthe state\n", cluster, index)
+}
+
+// contentsOf returns the content of each file in a directory.
+func contentsOf(t *testing.T, dir string) map[string]string {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	contents := map[string]string{}
+	for _, entry := range entries {
+		content, _ := os.ReadFile(filepath.Join(dir, entry.Name())) // a directory has none
+		contents[entry.Name()] = string(content)
+	}
+	return contents
+}
+
+func TestSaveKeepsSnapshotsOfOtherClusters(t *testing.T) {
+	a1, a2, a3 := snapshotOf("a", 1), snapshotOf("a", 2), snapshotOf("a", 3)
+	b1, b2, slashes := snapshotOf("b", 1), snapshotOf("b", 2), snapshotOf("/../c", 1)
+	for name, x := range map[string]struct {
+		nights []string
+		want   map[string]string
+	}{
+		"the same cluster":        {[]string{a1, a2, a3}, map[string]string{"f": a3}},
+		"a file of other text":    {[]string{"text", a1}, map[string]string{"f": a1}},
+		"a lost data directory":   {[]string{a1, a2, b1, b2}, map[string]string{"f": b2, "f.a-2": a2}},
+		"no event in a day":       {[]string{a1, a1}, map[string]string{"f": a1}},
+		"a loss with the same id": {[]string{a3, a1, a2}, map[string]string{"f": a2, "f.a-3": a3}},
+		"two clusters in turn":    {[]string{a2, b1, a1, b2}, map[string]string{"f": b2, "f.a-2": a2, "f.b-1": b1, "f.a-1": a1}},
+		"an id with slashes":      {[]string{slashes, a1}, map[string]string{"f": a1, "f.%2F..%2Fc-1": slashes}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := &crew{}
+			rota := answering(t, api.Options{Backups: c})
+			dir := t.TempDir()
+			said := ""
+			for _, c.state = range x.nights {
+				code, _, errs := rota(nil, "cluster", "snapshot", "save", filepath.Join(dir, "f"))
+				if code != exitcode.OK {
+					t.Fatalf("exit code %d: %s", code, errs)
+				}
+				said += errs
+			}
+			if got := contentsOf(t, dir); !maps.Equal(got, x.want) {
+				t.Errorf("the files are %q, want %q", got, x.want)
+			}
+			if strings.Count(said, "It is kept as "+dir) != len(x.want)-1 {
+				t.Errorf("the commands said %q", said)
+			}
+		})
+	}
+}
+
+// The link is on this machine, but the backup is on the disk to which the link leads.
+func TestSnapshotIsKeptBesideTheTargetOfALink(t *testing.T) {
+	old, current := snapshotOf("a", 7), snapshotOf("b", 1)
+	rota := answering(t, api.Options{Backups: &crew{state: current}})
+	disk, link := t.TempDir(), filepath.Join(t.TempDir(), "link")
+	file, kept := filepath.Join(disk, "f"), filepath.Join(disk, "f.a-7")
+	if err := errors.Join(os.WriteFile(file, []byte(old), 0o600), os.Symlink(file, link), os.Mkdir(kept, 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	code, _, errs := rota(nil, "cluster", "snapshot", "save", link)
+	if code != exitcode.Failed || contentsOf(t, disk)["f"] != old {
+		t.Fatalf("while the old snapshot cannot be kept: exit code %d, files %q: %s", code, contentsOf(t, disk), errs)
+	}
+
+	if err := os.Remove(kept); err != nil {
+		t.Fatal(err)
+	}
+	code, _, errs = rota(nil, "cluster", "snapshot", "save", link)
+	if got := contentsOf(t, disk); code != exitcode.OK || !maps.Equal(got, map[string]string{"f": current, "f.a-7": old}) {
+		t.Fatalf("exit code %d, files %q: %s", code, got, errs)
+	}
+	if info, err := os.Stat(kept); err != nil || info.Mode().Perm() != 0o600 {
+		t.Errorf("a snapshot may contain secrets, but is kept as %v: %v", info, err)
 	}
 }
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -27,8 +28,9 @@ type crew struct {
 	last    api.ClusterChange
 	token   api.TokenRequest
 	saved   string
-	breaks  bool // Save fails in the middle
-	problem bool // Verify finds one
+	state   string // what Save writes, if it is set
+	breaks  bool   // Save fails in the middle
+	problem bool   // Verify finds one
 
 	withoutAgents bool // RotateCA was told so
 }
@@ -85,7 +87,7 @@ func (c *crew) Save(_ context.Context, w io.Writer) error {
 	if c.err != nil {
 		return c.err
 	}
-	_, err := io.WriteString(w, "a state")
+	_, err := io.WriteString(w, cmp.Or(c.state, "a state"))
 	if c.breaks {
 		err = errors.New("disk")
 	}
