@@ -220,9 +220,13 @@ func TestReach(t *testing.T) {
 		{"127.0.0.1", "LOCALHOST.", "HTTP/1.0", nil, local},
 		{"::1", "[::1]:9000", "HTTP/1.1", []string{"Connection", "close"}, local},
 		{"192.0.2.1", "localhost:8080", "HTTP/1.1", nil, remote},
-		// As released: what a proxy adds changes nothing. The first is nginx with only proxy_pass.
+		// nginx with only proxy_pass cannot be told from a program on this machine.
 		{"127.0.0.1", "127.0.0.1:8080", "HTTP/1.0", []string{"Connection", "close"}, local},
-		{"127.0.0.1", "localhost", "HTTP/1.1", []string{"X-Forwarded-For", "192.0.2.1", "Via", "1.1 Caddy"}, local},
+		{"127.0.0.1", "192.0.2.80", "HTTP/1.0", []string{"X-Forwarded-For", "192.0.2.1"}, remote},
+		{"127.0.0.1", "127.0.0.1:8080", "HTTP/1.1", []string{"X-Forwarded-For", "127.0.0.1"}, remote},
+		{"127.0.0.1", "127.0.0.1:8080", "HTTP/1.1", []string{"X-Forwarded-For", ""}, remote},
+		{"127.0.0.1", "localhost", "HTTP/1.1", []string{"Via", "1.1 Caddy"}, remote},
+		{"::1", "[::1]:8080", "HTTP/1.1", []string{"Forwarded", "for=192.0.2.1"}, remote},
 		{"127.0.0.1", "127.0.0.1:8080", "HTTP/1.1", []string{"Authorization", "Basic YTpi"}, remote},
 		{"127.0.0.1", "rota.example.org", "HTTP/1.1", nil, remote},
 		{"127.0.0.1", "evil.example:8080", "HTTP/1.1", nil, rebound},

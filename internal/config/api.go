@@ -21,7 +21,7 @@ type API struct {
 	AutoTLS        bool  // instead of files: with a certificate that rota makes
 	ACME           *ACME // instead of both
 	AnonymousRead  bool  // whoever connects may look
-	AnonymousLocal bool  // requests on loopback whose Host header names this machine may look
+	AnonymousLocal bool  // requests on loopback that name this machine and are not forwarded may look
 	AnonymousActs  bool  // such requests may do what an operator may; no key sets it, only `rota demo`
 	Tokens         []Token
 	Proxy          *APIProxy // nil: no proxy signs people in
@@ -69,7 +69,7 @@ var apiTLSOrACMEKeys = append(slices.Clip(apiTLSKeys), field{
 
 var dashboardKeys = []field{
 	{
-		key: "anonymous", doc: "Who may read without a token. read: whoever connects; local: requests on loopback whose Host is an address, localhost or the machine's name; none. Default: local on a loopback address, none elsewhere.",
+		key: "anonymous", doc: "Who may read without a token. read: whoever connects; local: requests on loopback whose Host is an address, localhost or the machine's name, and that have no Forwarded, X-Forwarded-For or Via header; none. Default: local on a loopback address, none elsewhere.",
 		shape: word("none", "local", "read"),
 		bind: by(func(_ *scope, n *syntax.Node, a *API) {
 			a.AnonymousRead, a.AnonymousLocal = n.Text == "read", n.Text == "local"

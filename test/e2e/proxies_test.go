@@ -231,12 +231,19 @@ services: {www.lb.test: {endpoints: [%s, %s], check: "tcp://{}:80"}}
 				v.use(base)
 				return
 			}
-			// It sends rota's address in Host, so its clients read without a token, as released.
+			// It sends rota's address in Host and adds no header, so its clients read without a token.
 			v.load(http.MethodGet, base+"services/www.lb.test", nil, one.addr)
 			v.load(http.MethodGet, base+"api/v1/services", nil, "www.lb.test")
 			v.load(http.MethodGet, base+"metrics", nil, "# TYPE rota_")
 		})
 	}
+
+	t.Run("a visitor types the address", func(t *testing.T) {
+		for _, port := range []string{"8100", "8200", "8300"} { // the manual's examples
+			v := newVisitor(t, network.client, host, ca)
+			v.load(http.MethodGet, "http://"+host.addr+":"+port+"/rota/", nil, "You need a token to see these pages")
+		}
+	})
 
 	t.Run("wrong tokens", func(t *testing.T) {
 		v := newVisitor(t, one.machine, host, ca)
@@ -248,10 +255,6 @@ services: {www.lb.test: {endpoints: [%s, %s], check: "tcp://{}:80"}}
 	})
 
 	t.Run("Chromium", func(t *testing.T) {
-		// The browser has an address in Host, with which it would read by default.
-		n.stop()
-		n.write(strings.Replace(config, "api: {", "api: {dashboard: {anonymous: none}, ", 1))
-		n.start()
 		got := make(chan http.Header, 1)
 		neighbour := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/rota/" {

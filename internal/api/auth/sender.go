@@ -19,12 +19,21 @@ func peerAddress(r *http.Request) netip.Addr {
 // From returns the source address of a request. No other host can keep a TCP connection from this address. It is
 // invalid if the request came through a proxy.
 func From(r *http.Request) netip.Addr {
-	for _, h := range []string{"Forwarded", "X-Forwarded-For", "Via"} {
-		if r.Header.Get(h) != "" {
-			return netip.Addr{}
-		}
+	if isForwarded(r) {
+		return netip.Addr{}
 	}
 	return peerAddress(r)
+}
+
+// isForwarded reports whether a request has one of the headers that proxies add. An empty header counts too, because a
+// proxy may pass on the value that its client has chosen.
+func isForwarded(r *http.Request) bool {
+	for _, name := range []string{"Forwarded", "X-Forwarded-For", "Via"} {
+		if len(r.Header.Values(name)) > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // sender is who sent a request, as far as it can be told.
@@ -55,8 +64,8 @@ func (x sender) attrs() []any {
 type reach uint8
 
 const (
-	reachRemote  reach = iota // at another address than loopback, or under the name of a proxy
-	reachLocal                // on loopback, under an address or a name of this machine; also through a proxy that sends such a Host
+	reachRemote  reach = iota // at another address than loopback, or through a proxy
+	reachLocal                // on loopback, under an address or a name of this machine, and without a sign of a proxy
 	reachRebound              // on loopback, straight from a browser that takes rota for another site
 )
 
@@ -72,7 +81,9 @@ func (g guard) reachOf(r *http.Request) reach {
 		name = r.Host
 	}
 	if _, err := netip.ParseAddr(strings.Trim(name, "[]")); err == nil || slices.Contains(g.hosts, strings.ToLower(strings.TrimSuffix(name, "."))) {
-		if _, ok := r.Header["Authorization"]; ok { // as released, a proxy's password (Basic) does not let its clients read
+		// The client of a proxy chooses the Host header, for example by typing the machine's address.
+		_, hasProxyPassword := r.Header["Authorization"] // Basic, because a request with a token does not get here
+		if isForwarded(r) || hasProxyPassword {
 			return reachRemote
 		}
 		return reachLocal
