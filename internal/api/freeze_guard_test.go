@@ -93,12 +93,14 @@ func TestGuardDuringFreezeWithoutLeader(t *testing.T) {
 	const name, first, second = "api.example.org", "192.0.2.20", "192.0.2.21"
 	at := statustest.Start.Add(statustest.ProblemsAt)
 	for title, c := range map[string]struct {
-		keeps, downHere, downCommitted bool
-		want                           int
+		keeps, downHere bool
+		downCommitted   []string
+		want            int
 	}{
-		"all is up":                     {want: http.StatusOK},
-		"this node finds it down":       {downHere: true, want: http.StatusConflict},
-		"the last leader found it down": {keeps: true, downCommitted: true, want: http.StatusConflict},
+		"all is up":                      {want: http.StatusOK},
+		"this node finds it down":        {downHere: true, want: http.StatusConflict},
+		"the last leader found it down":  {keeps: true, downCommitted: []string{second}, want: http.StatusConflict},
+		"the last leader found all down": {keeps: true, downCommitted: []string{first, second}, want: http.StatusOK},
 	} {
 		t.Run(title, func(t *testing.T) {
 			x := twoServers(t, name)
@@ -109,9 +111,7 @@ func TestGuardDuringFreezeWithoutLeader(t *testing.T) {
 			spec := &rota.Spec{Vantages: statustest.Vantages, Services: []rota.Service{svc}}
 			x.Must(t, state.Event{At: statustest.Start, Kind: state.EventSpec, Spec: spec})
 			x.Must(t, state.Event{At: statustest.Start, Kind: state.EventFreeze, Actor: "tom"})
-			if c.downCommitted {
-				x.FailAll(time.Minute, second)
-			}
+			x.FailAll(time.Minute, c.downCommitted...)
 			var own []rota.Verdict
 			if c.downHere {
 				own = append(own, statustest.Verdict(second, rota.Down, statustest.Refused))
