@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -18,6 +19,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/files"
+	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
 func newImportCommand(ui *console, g *globals) *cobra.Command {
@@ -25,10 +27,13 @@ func newImportCommand(ui *console, g *globals) *cobra.Command {
 	var from string
 	var replaceRouting bool
 	c := &cobra.Command{
-		Use: "import ZONE --reason TEXT", Short: "Take over an existing zone, or existing records in it", Args: cobra.ExactArgs(1),
+		Use: "import ZONE [NAME...] --reason TEXT", Short: "Take over an existing zone, or existing records in it",
+		Args: cobra.MinimumNArgs(1),
 		Long: "Take over a zone that another installation owns, or a zone that was given up with `rota release`. " +
 			"The command also takes over records that have no owner in a TXT registry, and Route 53's routing " +
-			"records and aliases at the names of your services.\n\n" +
+			"records and aliases at the names of your services. It also takes over the names that Kubernetes objects or " +
+			"registering hosts did not get because other records exist. To choose among these names, list them after " +
+			"the zone. With --from, the command takes over only the names that you list.\n\n" +
 			"The command first shows the owner, the records and what would change. If it has to replace Route 53 " +
 			"routing records, it first saves a backup in the current directory. Examples of routing records are " +
 			"weighted and failover records. With --from, the command replaces routing records only if you add " +
@@ -43,12 +48,12 @@ func newImportCommand(ui *console, g *globals) *cobra.Command {
 	c.Flags().BoolVar(&q.dryRun, "dry-run", false, "show what would change, and change nothing")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		// --from moves a zone between installations. Scripts that do so must not delete records that neither of them wrote.
-		return q.importZone(cmd.Context(), args[0], from, from == "" || replaceRouting)
+		return q.importZone(cmd.Context(), args[0], args[1:], from, from == "" && len(args) == 1 || replaceRouting)
 	}
 	return c
 }
 
-func (q *instructionOptions) importZone(ctx context.Context, zone, from string, replaceRouting bool) error {
+func (q *instructionOptions) importZone(ctx context.Context, zone string, chosen []string, from string, replaceRouting bool) error {
 	cl, p, err := q.zonePlan(ctx, zone)
 	if err != nil {
 		return err
@@ -63,7 +68,12 @@ func (q *instructionOptions) importZone(ctx context.Context, zone, from string, 
 		return err
 	}
 	ids, originals := client.Replaceable(p)
-	switch nothing := !client.HasReason(p, "conflict", "not-owned", "released") && p.Offer == "" && len(ids) == 0; {
+	names, err := q.namesToImport(p, chosen, from)
+	if err != nil {
+		return err
+	}
+	changesZone := client.HasReason(p, "conflict", "not-owned", "released") || p.Offer != "" || len(ids) > 0
+	switch nothing := !changesZone && len(names) == 0; {
 	case nothing && len(p.Replacements) > 0:
 		return exitcode.With(exitcode.Held, errors.New("nothing was changed: rota cannot replace these records yet, for the reasons above"))
 	case nothing:
@@ -76,17 +86,53 @@ func (q *instructionOptions) importZone(ctx context.Context, zone, from string, 
 			return err
 		}
 	}
-	in := api.InstructionRequest{Verb: string(state.VerbImport), Publisher: p.Publisher, Zone: p.Zone.Short(), From: from, Replace: ids, Reason: q.reason}
+	in := api.InstructionRequest{
+		Verb: string(state.VerbImport), Publisher: p.Publisher, Zone: p.Zone.Short(),
+		From: from, Names: names, Replace: ids, Reason: q.reason,
+	}
 	question := fmt.Sprintf("rota takes over %s %s and writes the changes above.", p.Publisher, p.Zone.Short())
+	if len(names) > 0 {
+		question += " It will also replace the addresses of " + humanize.Listed(names) + "."
+	}
 	done, err := q.confirmAndInstruct(ctx, cl, in, question)
 	if done == nil || err != nil {
 		return err
+	}
+	if len(names) > 0 {
+		err := q.ui.printf("rota may now publish %s. Kubernetes objects get their names at once; hosts must register again within %s.\n",
+			humanize.Listed(names), humanize.Span(state.DefaultInstruction))
+		if err != nil || !changesZone { // There is nothing to wait for, because these names are no services yet.
+			return err
+		}
 	}
 	plans, err := cl.Settle(ctx, url.Values{"publisher": {p.Publisher}, "zone": {p.Zone.Short()}}, q.wait)
 	if err != nil {
 		return err
 	}
 	return q.reportPlans(plans)
+}
+
+// namesToImport returns the discovered and registered names whose foreign records the import hands over to rota.
+func (q *instructionOptions) namesToImport(p api.Plan, chosen []string, from string) (names []string, _ error) {
+	inUse := client.NamesInUse(p)
+	for _, word := range chosen {
+		name, err := rota.ParseName(word)
+		if err != nil {
+			return nil, exitcode.Usagef("%v", err)
+		}
+		if !slices.Contains(inUse, name.Short()) {
+			return nil, fmt.Errorf("nothing was changed, because %s does not wait for an import on this node; "+
+				"`rota plan` lists the names that do", name.Short())
+		}
+		names = append(names, name.Short())
+	}
+	switch {
+	case len(chosen) > 0:
+		return names, nil
+	case from != "" && len(inUse) > 0:
+		return nil, q.ui.println("The names that are in use keep their records. To take them over too, list them after the zone.")
+	}
+	return inUse, nil
 }
 
 // saveRoutingRecords writes records into the working directory. The name of the file has their hash, so that a later import overwrites no others.
@@ -113,7 +159,7 @@ func (q *instructionOptions) showZonePlan(p api.Plan) error {
 			fmt.Fprintf(b, "The zone is owned by %q.\n", p.Owner)
 		}
 		for _, r := range p.Reasons {
-			if r.Code != "released" { // view.WritePlans shows this reason
+			if r.Code != "released" && !r.IsAboutNewName() { // view.WritePlans shows these reasons
 				fmt.Fprintf(b, "%s: %s\n", r.Code, r.Text)
 			}
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/incident"
+	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/clients"
 	"github.com/rota-dns/rota/internal/rota/dnssec"
@@ -134,6 +135,9 @@ type Options struct {
 	// Say sends the reported health of an endpoint to the leader; nil: not supported. It wraps ErrNoLeader,
 	// ErrSaidBefore, ErrSaidOften, or the error of state.Catalog.ReportedTarget.
 	Say func(ctx context.Context, x state.EndpointReport) error
+
+	// JudgeHost returns the new names of a registering host that their publishers hold back; nil: they hold back none.
+	JudgeHost func(ctx context.Context, host string, byPublisher map[string][]publish.NewName) []publish.Wait
 
 	Frozen func() *rota.Freeze // the freeze of this node alone; nil: it is not frozen
 
@@ -254,7 +258,10 @@ func newServer(o Options) (*Server, error) {
 		appendHere: o.AppendHere, decidesHere: o.DecidesHere, freezeNode: o.Freeze, thawNode: o.Thaw, reloadFile: o.Reload,
 		readsFile: o.ReadsConfig,
 	}
-	s.Hosts = &Hosts{source: o.Source, append: o.Append, report: o.Say, now: o.Now, log: o.Log, changes: auth.RateLimit[string]{Burst: hostBurst, Every: hostEvery}}
+	s.Hosts = &Hosts{
+		source: o.Source, append: o.Append, report: o.Say, judge: o.JudgeHost, now: o.Now, log: o.Log,
+		changes: auth.RateLimit[string]{Burst: hostBurst, Every: hostEvery},
+	}
 	s.Diagnostics = &Diagnostics{
 		askNodes: o.Traffic, counting: make(chan struct{}, maxCounting),
 		writeReplay: o.Replay, replaying: make(chan struct{}, 1),

@@ -16,6 +16,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/rota-dns/rota/internal/api/auth"
+	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/immutable"
@@ -27,6 +28,7 @@ type Hosts struct {
 	source  Source
 	append  func(context.Context, state.Event) (state.Event, error)
 	report  func(context.Context, state.EndpointReport) error
+	judge   func(context.Context, string, map[string][]publish.NewName) []publish.Wait
 	now     func() time.Time
 	log     *slog.Logger
 	changes auth.RateLimit[string] // of registrations, by host
@@ -131,6 +133,9 @@ func (s *Hosts) Register(ctx context.Context, who Registrant, req RegisterReques
 			return nil, err
 		}
 		e := state.Event{At: now.UTC().Round(0), Kind: state.EventRegister, Actor: who.Actor, Reason: "register " + r.Host, Registrations: []rota.Registration{r}}
+		if err := s.checkNewNames(ctx, st, e); err != nil {
+			return nil, err
+		}
 		if st, out.Event, err = s.appendOrTry(ctx, e, req.DryRun); err != nil {
 			return nil, err
 		}

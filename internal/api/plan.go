@@ -9,6 +9,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -40,12 +41,24 @@ type Replacement struct {
 	Stays string               `json:"stays,omitempty" doc:"Why rota would not replace them now."`
 }
 
+// The codes of the reasons for names that are no services yet, because a publisher holds them back.
+const (
+	CodeNameInUse      = string(publish.WaitForeign) // an import can hand the name over
+	CodeNameUnreadable = string(publish.WaitUnreadable)
+	CodeNameUnproxied  = string(publish.WaitProxy)
+)
+
 // PlanReason says why a zone, or a name in it, is not correct or will not become correct.
 type PlanReason struct {
 	Code      string    `json:"code" doc:"For machines, stable: held, frozen, dry-run, released, conflict, unreachable and so on."`
 	Name      rota.Name `json:"name,omitempty" doc:"When it concerns one name only."`
 	Text      string    `json:"text"`
 	Transient bool      `json:"transient" doc:"It may pass by itself."`
+}
+
+// IsAboutNewName reports whether the reason is about a name that is no service yet.
+func (r PlanReason) IsAboutNewName() bool {
+	return r.Code == CodeNameInUse || r.Code == CodeNameUnreadable || r.Code == CodeNameUnproxied
 }
 
 type planInput struct {

@@ -102,6 +102,17 @@ func HasReason(p api.Plan, codes ...string) bool {
 	return slices.ContainsFunc(p.Reasons, func(r api.PlanReason) bool { return slices.Contains(codes, r.Code) })
 }
 
+// NamesInUse returns the discovered and registered names that wait for an import, because they have foreign records.
+func NamesInUse(p api.Plan) (names []string) {
+	for _, r := range p.Reasons {
+		if r.Code == api.CodeNameInUse {
+			names = append(names, r.Name.Short())
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
 // Replaceable returns the ids of the routing records that an import can replace now, and these records in the provider's format.
 func Replaceable(p api.Plan) (ids []string, originals []json.RawMessage) {
 	for _, r := range p.Replacements {

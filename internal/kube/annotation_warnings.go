@@ -113,6 +113,7 @@ var annotationRules = map[string]annotationRule{
 // reasonsWithoutName are those of the notices that say why an object does not get a name.
 var reasonsWithoutName = []string{
 	"BadHostname", "BadTarget", "HostNotAllowed", "NameKept", "NameTaken", "NoAddress", "NotAccepted", "NotPublished", "NotSelected",
+	ReasonNameInUse, ReasonDNSUnreadable, ReasonNotProxied,
 }
 
 // looksOwn reports whether the key of an annotation has rota's prefix, or a misspelling of it.
@@ -209,6 +210,9 @@ func (r *objectReader) noticeIgnored(o object) {
 			isObeyed := slices.Contains(externalAnnotations, name) || slices.Contains(r.source.ForeignAnnotations, name)
 			switch {
 			case !isExternal || prefix == ownPrefix || isObeyed:
+			case name == proxiedAnnotation:
+				r.notices.warn(o, "AnnotationIgnored", "annotation %s does not turn Cloudflare's proxy on or off: "+
+					"`proxied:` of the publisher decides that", key)
 			case slices.Contains(rota.ForeignAnnotations, name):
 				r.notices.warn(o, "AnnotationIgnored", "annotation %s has no effect: add %s to `foreign_annotations:` of discover %q",
 					key, name, r.source.Name)

@@ -3,6 +3,7 @@ package kube
 import (
 	"math"
 	"slices"
+	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -19,8 +20,28 @@ type dnsEndpoint struct {
 			RecordType string   `json:"recordType"`
 			RecordTTL  int64    `json:"recordTTL"`
 			Targets    []string `json:"targets"`
+
+			ProviderSpecific []struct {
+				Name  string `json:"name"`
+				Value string `json:"value"`
+			} `json:"providerSpecific"`
 		} `json:"endpoints"`
 	} `json:"spec"`
+}
+
+// asksForProxy reports whether a record of a name asks for Cloudflare's proxy.
+func (d *dnsEndpoint) asksForProxy(n rota.Name) bool {
+	for _, e := range d.Spec.Endpoints {
+		if name, err := rota.ParseName(e.DNSName); err != nil || name != n {
+			continue
+		}
+		for _, setting := range e.ProviderSpecific {
+			if strings.HasSuffix(setting.Name, "/"+proxiedAnnotation) && isTrue(setting.Value) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // dnsEndpoint adds the names of a DNSEndpoint. It names no port, so there is no default check.

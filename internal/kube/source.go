@@ -56,6 +56,7 @@ type Source struct {
 	synced  bool                           // everything was read
 	failing map[string]metav1.StatusReason // kinds of objects whose last request failed, and how
 	status  Status
+	judge   NameJudge
 }
 
 // New returns a source. It opens no connection.
@@ -101,6 +102,7 @@ type run struct {
 	faults      faultTimes
 	recheck     <-chan time.Time // when to translate again without a change; nil: never
 	taken       map[rota.Name]state.NameOwner
+	awaitsDNS   bool // the last translation was not applied; see cluster.awaitsDNS
 
 	// Source.mu guards these two.
 	refusedTargets  []RefusedTarget
@@ -193,7 +195,9 @@ func (s *Source) follow(ctx context.Context, r *run) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		s.setSynced() // only now: a name server that waits for it must know the names
+		if !r.awaitsDNS {
+			s.setSynced() // only now: a name server that waits for it must know the names
+		}
 		var again <-chan time.Time
 		if err == nil {
 			before, wait = now, firstRetry
@@ -240,12 +244,15 @@ func sleepUntil(ctx context.Context, t <-chan time.Time) bool {
 func (s *Source) apply(ctx context.Context, r *run, before []rota.Service) ([]rota.Service, error) {
 	awaited := s.awaited(r) // first, or a part that arrives in between would look as if its request had failed
 	c := r.objects()
-	c.awaited = awaited
+	c.awaited, c.judge = awaited, s.nameJudge()
 	c.inside, c.ipvs, c.taken, c.state = s.inside, r.ipvs, r.taken, s.options.State()
 	c.now, c.warningsOf, c.faults = time.Now(), s.options.Warnings, r.faults
 	c.recent = r.statusTimes.update(c.services, c.now)
 	now, notices := r.orphans.translate(&s.options.Source, s.options.ParseCheck, c, before)
 	r.faults = c.faults
+	if r.awaitsDNS = c.awaitsDNS; r.awaitsDNS {
+		return before, nil
+	}
 	if r.recheck == nil && (len(c.recent) > 0 || c.waits) {
 		r.recheck = time.After(proxySyncTime)
 	}

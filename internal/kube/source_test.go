@@ -31,7 +31,8 @@ type hub struct {
 	applied  int
 	refuse   error
 
-	namespaces []string // that the source watches; none: all
+	namespaces []string  // that the source watches; none: all
+	judge      NameJudge // not nil: the Service asks for the name shop
 }
 
 func (h *hub) before() []rota.Service {
@@ -90,16 +91,21 @@ func (h *hub) want(t *testing.T, when, addresses string, applied int) {
 func follow(t *testing.T, h *hub, prepare func(*kubetest.Client), test func(*kubetest.Client, *Source)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		client := kubetest.NewServer(service("web", 8000), n1, n2, n3, pods("web", "n1", "n2")).Client()
+		source, object := testSource(), service("web", 8000)
+		if h.judge != nil {
+			source.Hostnames = []rota.NameGrant{{Domains: []rota.Name{"lb.test."}}}
+			named(object)
+		}
+		client := kubetest.NewServer(object, n1, n2, n3, pods("web", "n1", "n2")).Client()
 		if prepare != nil {
 			prepare(client)
 		}
-		source := testSource()
 		source.Resync, source.Namespaces = 5*time.Minute, h.namespaces
 		s, err := New(Options{Source: source, Client: client, Before: h.before, Apply: h.apply, ParseCheck: parseCheck})
 		if err != nil {
 			t.Fatal(err)
 		}
+		s.SetNameJudge(h.judge)
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		go func() { done <- s.Run(ctx, slog.New(slog.DiscardHandler)) }()

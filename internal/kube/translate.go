@@ -37,6 +37,7 @@ type cluster struct {
 	ipvs    bool                          // kube-proxy runs in IPVS mode
 
 	warningsOf func(*rota.Service) []string // as Options.Warnings
+	judge      NameJudge                    // nil: no name waits
 
 	state  *state.State // of rota
 	now    time.Time
@@ -45,6 +46,7 @@ type cluster struct {
 
 	targets        hostTargets     // set by translate
 	refusedTargets []RefusedTarget // set by translate
+	awaitsDNS      bool            // set by translate: the result lacks names that must come together with the others
 }
 
 func (c *cluster) add(trimmed any) {
@@ -185,6 +187,7 @@ func translate(source *rota.KubernetesSource, parseCheck func(string) (*rota.Che
 		t.dnsEndpoint(d)
 	}
 	t.assignNames()
+	t.holdBackNewNames()
 	c.faults = t.faults
 	slices.SortFunc(t.out, func(a, b rota.Service) int { return cmp.Compare(a.Name, b.Name) })
 	t.pointToOwnNames()

@@ -246,7 +246,7 @@ func (e *externalFlags) publisher() (string, object, error) {
 		if e.on("cloudflare-proxied") {
 			p.add("proxied", scalar("on"), "")
 		} else {
-			d.change("rota ignores the annotation cloudflare-proxied. If objects have it, add `proxied: on` to the publisher, or their new names show the addresses that Cloudflare should hide.")
+			d.change("the annotation cloudflare-proxied does not turn the proxy on. If objects have it, add `proxied: on` to the publisher, or rota holds their new names back.")
 		}
 		if _, ok := e.command.env["CF_API_KEY"]; ok {
 			d.change("replace CF_API_KEY and CF_API_EMAIL: rota needs a token instead, in CF_API_TOKEN, with Zone: Read and DNS: Edit.")

@@ -76,6 +76,7 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 		Reports:      n.knownReports,
 		Now:          n.mode.Now,
 		Say:          n.sendSelfReport,
+		JudgeHost:    n.judgeHost,
 		VantageStats: n.vantageStats,
 		Publishers:   n.publisherStatus,
 		Plan: withOwnLog(n.mode, func(ctx context.Context, own *ownLog, publisher string) ([]api.Plan, error) {

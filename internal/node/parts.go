@@ -105,6 +105,7 @@ func (own *ownLog) parts() (parts lifecycle.Parts) {
 		parts.Add("healthagents", nil).Troubles(func() []rota.Trouble { return rota.TroublesOf(rota.TroubleHealthd, own.healthdError) })
 	}
 	parts.Add("trials of publishers", own.trials.run).Troubles(own.trials.troubles)
+	parts.Add("new names", own.publishing.readNewNames)
 	parts.Add("leader", own.lead) // runs the tasks of the next three
 	parts.Add("publishers", nil).Metrics(own.publishing.metrics)
 	parts.Add("discovery", nil).Troubles(own.discovery.Troubles).Metrics(own.discoveryMetrics)
@@ -210,7 +211,7 @@ func (own *ownLog) makeParts() {
 	own.publishing = &publishing{
 		log: log, raft: raft, current: current, members: own.members, clustered: clustered, storage: own.storage, freeze: n.freeze, clock: n.clock,
 		selfCheck: n.selfCheck, leads: n.Leads, decisionsChanged: changed, previousNames: previousNodeNames(raft), pairing: own.pairing,
-		jitter: n.environment.Jitter,
+		jitter: n.environment.Jitter, lookup: n.environment.Lookup,
 	}
 	own.requests = apiservices.New(apiservices.Options{
 		Raft: raft, Network: own.net, Timeout: orderTimeout, Frozen: n.freeze.current, Order: own.order,

@@ -18,6 +18,7 @@ import (
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
 	"github.com/rota-dns/rota/internal/config"
+	"github.com/rota-dns/rota/internal/discover"
 	"github.com/rota-dns/rota/internal/node/build"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
@@ -50,6 +51,7 @@ type publishing struct {
 	pairing          *pairing
 	leads            func() bool
 	decisionsChanged *lifecycle.Signal
+	lookup           discover.Lookup
 	previousNames    []string // under which the node published before
 
 	confirmations confirmations // verdicts that were confirmed in this term
@@ -69,7 +71,15 @@ type namedPublishers struct {
 func (pb *publishing) newPublishers(b *build.Built) []*publish.Publisher {
 	var out []*publish.Publisher
 	cfg := b.Config
+	nodeName := ""
+	if pb.clustered {
+		nodeName = cfg.Node.Name
+	}
 	for i, p := range cfg.Publishers {
+		var proxiesNew func(bool) bool
+		if proxy, ok := p.Settings.(settings.Proxying); ok {
+			proxiesNew = proxy.ProxiesNew
+		}
 		out = append(out, publish.New(publish.Options{
 			Name: p.Name, Backend: b.Backends[i], Source: pb, UnconfirmedEndpoints: pb.unconfirmed,
 			DryRun: p.DryRun, MinGap: p.MinGap, ReadEvery: p.ReadEvery, Registry: build.RegistryOf(cfg.Ownership),
@@ -80,6 +90,7 @@ func (pb *publishing) newPublishers(b *build.Built) []*publish.Publisher {
 			Successor:      pb.members.Others.NoteOwner,
 			OnlyWriter:     pb.members.WritesAlone, WrittenFences: &pb.writtenFences, Access: pb.access.of(cfg, p),
 			InterruptedWrites: &pb.interrupted,
+			ProxiesNew:        proxiesNew, LookUp: addressesBy(pb.lookup), NodeName: nodeName,
 			Record: func(ctx context.Context, done state.Published) error {
 				_, err := pb.raft.AppendLocal(ctx, state.Event{Kind: state.EventPublished, Actor: cfg.Node.Name, Published: &done})
 				return err
@@ -289,6 +300,9 @@ func (pb *publishing) plan(ctx context.Context, publisher string) ([]api.Plan, e
 			view.Error = strings.Join(failing, "; ")
 			out = append(out, view)
 		}
+	}
+	for _, p := range asked {
+		out = withWaitingNames(out, p)
 	}
 	slices.SortFunc(out, func(x, y api.Plan) int {
 		return cmp.Or(cmp.Compare(x.Publisher, y.Publisher), cmp.Compare(x.Zone, y.Zone))

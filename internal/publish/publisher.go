@@ -82,6 +82,12 @@ type Options struct {
 	Access *Access
 	// MaxRecords is how many addresses of one IP version the DNS takes at a name. 0: any number.
 	MaxRecords int
+	// ProxiesNew is as in settings.Proxying. Nil: the DNS has no proxy.
+	ProxiesNew func(nameIsProxied bool) bool
+	// LookUp returns the addresses of a host name among the endpoints of a NewName. Nil: it has none.
+	LookUp func(context.Context, rota.Name) []string
+	// NodeName is the name of this node, for advice. Empty: commands reach no other node.
+	NodeName string
 	// DryRun means that the publisher only reads, and shows what it would write.
 	DryRun bool
 	Log    *slog.Logger
@@ -104,6 +110,7 @@ type Publisher struct {
 	steps        loopSteps
 	guardedZones atomic.Int64            // see foreignchanges.go
 	loops        atomic.Pointer[[]*zone] // whose loops run; only Run writes it
+	newNames     newNames
 
 	mu       sync.Mutex // guards what follows
 	wanted   wantedInState
@@ -164,6 +171,7 @@ func New(o Options) *Publisher {
 	}
 	return &Publisher{
 		o: o, zoneOf: map[rota.Name]rota.Name{}, zones: map[rota.Name]*zone{}, zoneless: map[rota.Name]*provider.Reason{},
+		newNames: newNames{wake: make(chan struct{}, 1), sources: map[string]*askingSource{}, hosts: map[hostsName]*waitingName{}},
 	}
 }
 

@@ -114,6 +114,13 @@ func WritePlans(b *strings.Builder, plans []api.Plan, screen Screen) {
 		}
 	}
 	b.WriteString(text + "\n")
+	for _, p := range plans {
+		for _, r := range p.Reasons {
+			if r.IsAboutNewName() {
+				b.WriteString("Not published: " + r.Text + ".\n")
+			}
+		}
+	}
 }
 
 // withPlace writes a reason after the publisher and the zone of its plan. Some reasons begin with the zone, which is then not repeated.

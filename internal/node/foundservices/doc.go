@@ -10,5 +10,6 @@
 //   - Which sources a leader runs or ends: sources.go, plan.go
 //   - Which node's blocks and files count: edits.go
 //   - The kinds of sources: targetfiles.go (also SRV records), kubernetes.go, hostnames.go
+//   - Names of Kubernetes objects that wait for the judgment of the publishers: newnames.go
 //   - Warnings about the services that were found: warnings.go
 package foundservices

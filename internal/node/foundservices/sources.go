@@ -102,7 +102,8 @@ func (ds *Sources) Run(ctx context.Context) error {
 		}
 		for i, s := range now.Kubernetes.All() {
 			if name := now.Config.Kubernetes[i].Name; slices.Contains(plan.follow, name) {
-				g.Go(func() error { return s.Run(ctx, ds.o.Log.With("component", "kubernetes")) })
+				g.Go(func() error { return ds.runKubernetes(ctx, s, name, now.Publishers) })
+				g.Go(func() error { ds.reconsiderAfterImports(ctx, s); return nil })
 				g.Go(func() error { ds.writeKubernetesEvents(ctx, s, name); return nil })
 				g.Go(func() error { ds.reconsiderTargets(ctx, s); return nil })
 				if inputs := newInputs(ds.o.Raft.State(), ds.editedSources.block(name)); len(inputs) > 0 {
@@ -146,6 +147,7 @@ func (ds *Sources) orderSource(ctx context.Context, reason string, d rota.Discov
 func (ds *Sources) Troubles() (out []rota.Trouble) {
 	if ds.o.Leads() {
 		out = kubernetesTroubles(ds.o.Current().Kubernetes, ds.o.Raft.State())
+		out = append(out, waitingNameTroubles(ds.o.Current().Publishers)...)
 	}
 	return slices.Concat(out, ds.hostNameTroubles(), ds.targetTroubles(), ds.sourceDifferences(), ds.unfollowedBlocks())
 }

@@ -1,0 +1,107 @@
+package kube
+
+import (
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/rota-dns/rota/internal/kube/kubetest"
+	"github.com/rota-dns/rota/internal/rota"
+)
+
+// holdingAll returns a judge that holds back every name, and notes the names in asked.
+func holdingAll(reason string, asked *[]NewName) NameJudge {
+	return func(names []NewName) map[rota.Name]HeldName {
+		*asked = names
+		held := map[rota.Name]HeldName{}
+		for _, n := range names {
+			held[n.Service.Name] = HeldName{Reason: reason, Text: "why"}
+		}
+		return held
+	}
+}
+
+func TestOnlyNewNamesAreHeldBack(t *testing.T) {
+	web := service("web", 8000, named, annotated(AnnotationStatusBy, "rota"))
+	web.Status.LoadBalancer.Ingress = []corev1.LoadBalancerIngress{{IP: "10.0.0.1"}, {IP: "10.0.0.2"}}
+	w := newWorld(web, n1, n2, pods("web", "n1"))
+	w.source.Hostnames = []rota.NameGrant{{Domains: []rota.Name{"lb.test."}}}
+	const status = "web.default.kubernetes: 10.0.0.1" + tcp
+	const name = "shop.lb.test: 10.0.0.1 by " + rota.Embedded
+	var asked []NewName
+
+	w.cluster.judge = holdingAll("", &asked)
+	w.want(t, "not read yet", status)
+	if len(asked) != 1 || !slices.Contains(asked[0].Status, "10.0.0.2") {
+		t.Errorf("the judge gets %+v, want the DNS name with the addresses of the status", asked)
+	}
+	w.cluster.judge = holdingAll(ReasonNameInUse, &asked)
+	w.want(t, "in use", status, ReasonNameInUse)
+	w.cluster.judge = func([]NewName) map[rota.Name]HeldName { return nil }
+	w.want(t, "free", name, status)
+	w.cluster.judge = holdingAll(ReasonDNSUnreadable, &asked)
+	w.want(t, "a service", name, status)
+}
+
+func TestNewNameAsksForProxy(t *testing.T) {
+	const key = "external-dns.alpha.kubernetes.io/cloudflare-proxied"
+	ingress := func(value string) any {
+		i := ingressTo("app", "192.0.2.1")
+		i.Annotations[key] = value
+		return i
+	}
+	record := func(proxiedName string) any {
+		return gatewayAPIObject("DNSEndpoint", "shop", "x", `{"endpoints": [
+			{"dnsName": "shop.lb.test", "recordType": "A", "targets": ["192.0.2.1"]},
+			{"dnsName": "`+proxiedName+`", "recordType": "AAAA", "targets": ["2001:db8::1"],
+			 "providerSpecific": [{"name": "`+key+`", "value": "true"}]}]}`, "{}")
+	}
+	for name, c := range map[string]struct {
+		object any
+		want   bool
+	}{
+		"an Ingress":                    {ingress("true"), true},
+		"a Service":                     {service("web", 80, named, annotated(key, "True")), true},
+		"a DNSEndpoint":                 {record("shop.lb.test"), true},
+		"another name of a DNSEndpoint": {record("z.lb.test"), false},
+		"false":                         {ingress("false"), false},
+		"no annotation":                 {ingressTo("app", "192.0.2.1"), false},
+	} {
+		w := newWorld(c.object, n1)
+		w.source.Hostnames = []rota.NameGrant{{Domains: []rota.Name{"lb.test."}}}
+		var asked []NewName
+		w.cluster.judge = holdingAll("", &asked)
+		w.translate()
+		if len(asked) == 0 || asked[0].Proxied != c.want {
+			t.Errorf("%s: the judge gets %+v, want Proxied %v", name, asked, c.want)
+		}
+	}
+}
+
+// A name server that starts without a state must not deny a name whose records another DNS is just being asked for.
+func TestFirstServicesWaitForNamesOfOwnNameServer(t *testing.T) {
+	h := &hub{}
+	var wasRead atomic.Bool
+	h.judge = func(names []NewName) map[rota.Name]HeldName {
+		if wasRead.Load() {
+			return nil
+		}
+		return holdingAll("", &names)(names)
+	}
+	follow(t, h, nil, func(_ *kubetest.Client, s *Source) {
+		time.Sleep(5 * time.Second)
+		h.want(t, "during the read", "no service", 0)
+		if s.Status().Connected {
+			t.Error("the source counts as read")
+		}
+		wasRead.Store(true)
+		s.ReconsiderNewNames()
+		time.Sleep(time.Second)
+		if got, applied := h.addresses(shop); got == "no service" || applied != 1 || !s.Status().Connected {
+			t.Errorf("after the read: %q after %d changes, %+v", got, applied, s.Status())
+		}
+	})
+}

@@ -1,0 +1,307 @@
+package publish
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/state"
+	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
+)
+
+// A publisher replaces whatever addresses the name of a service has. For a name that nobody wrote into the
+// configuration, such as the host of an Ingress, no person has agreed to that. Such a name is therefore judged before it
+// becomes a service. It is never judged again, because a name that waited could not fail over.
+
+// NewName is a name that a Kubernetes object or a registering host asks for.
+type NewName struct {
+	Name    rota.Name
+	Zone    rota.Name   // empty: the publisher finds it
+	Data    []string    // the addresses and CNAME targets that belong to the name
+	Hosts   []rota.Name // the host names among its endpoints, whose addresses belong to it too
+	Proxied bool        // it asks for the proxy of its provider
+}
+
+// NewNameOf returns the NewName of a service that does not exist yet.
+func NewNameOf(v *rota.Service) NewName {
+	n := NewName{Name: v.Name, Zone: v.Zone, Data: CNAMETargets(v)}
+	for _, e := range v.Endpoints {
+		n.Data = append(n.Data, e.Address.String())
+	}
+	for _, e := range v.ByName {
+		n.Hosts = append(n.Hosts, e.Name)
+	}
+	return n
+}
+
+// WaitCause says why a new name may not become a service yet.
+type WaitCause string
+
+// The causes. The API shows them as codes of a plan's reasons.
+const (
+	WaitUnread     WaitCause = "name-unread"     // the first read has not ended
+	WaitUnreadable WaitCause = "name-unreadable" // the records of the name are unknown
+	WaitForeign    WaitCause = "name-in-use"     // the name has records that rota would destroy
+	WaitProxy      WaitCause = "name-unproxied"  // the name would be created without the proxy that it asks for
+)
+
+// Wait is a new name that a publisher holds back.
+type Wait struct {
+	Name  rota.Name
+	Zone  rota.Name // empty: unknown
+	Cause WaitCause
+	Text  string // the name, the cause and the cure
+}
+
+// refusalLife is how long the plan shows a refused registration, so that a person can import its name.
+const refusalLife = 24 * time.Hour
+
+// newNames has the names that wait for a publisher's judgment. They are only in memory, because a new leader asks again.
+type newNames struct {
+	wake chan struct{} // signals ReadNewNames that another name may be due
+
+	mu      sync.Mutex // guards the maps and their waitingNames
+	sources map[string]*askingSource
+	hosts   map[hostsName]*waitingName
+}
+
+type askingSource struct {
+	names   map[rota.Name]*waitingName
+	changed func()
+}
+
+type hostsName struct {
+	host string
+	name rota.Name
+}
+
+// waitingName is a NewName with what is known about its records.
+type waitingName struct {
+	NewName
+	since     time.Time
+	own       map[string]bool // all that Data and Hosts have had since then; the DNS may still show an earlier endpoint
+	isReading bool
+	finding   *finding      // nil: not read yet
+	wasRead   chan struct{} // closed with the first finding
+}
+
+func newWaitingName(n NewName) *waitingName {
+	w := &waitingName{NewName: n, since: time.Now(), own: map[string]bool{}, wasRead: make(chan struct{})}
+	for _, host := range n.Hosts {
+		w.own[host.String()] = true // external-dns writes a CNAME for a host name
+	}
+	w.addOwn(n.Data)
+	return w
+}
+
+func (w *waitingName) addOwn(data []string) {
+	for _, d := range data {
+		w.own[d] = true
+	}
+}
+
+// JudgeNewNames replaces the new names of a source, and returns those that have to wait. It sends no request.
+// ReadNewNames reads their records, and then calls changed, which must not block.
+func (p *Publisher) JudgeNewNames(source string, names []NewName, changed func()) (waits []Wait) {
+	q := &p.newNames
+	j := p.newJudge()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	var before map[rota.Name]*waitingName
+	if s := q.sources[source]; s != nil {
+		before = s.names
+	}
+	now := make(map[rota.Name]*waitingName, len(names))
+	q.sources[source] = &askingSource{names: now, changed: changed}
+	for _, n := range names {
+		if !j.needsRecords(n) {
+			continue
+		}
+		w := before[n.Name]
+		if w == nil || !slices.Equal(w.Hosts, n.Hosts) {
+			w = newWaitingName(n)
+			q.wakeLoop()
+		}
+		w.Proxied = n.Proxied
+		w.addOwn(n.Data)
+		now[n.Name] = w
+		if wait, isWaiting := j.judge(w, q.ofSources(n.Name)); isWaiting {
+			waits = append(waits, wait)
+		}
+	}
+	return waits
+}
+
+// JudgeHost reads the new names of a registering host, and returns those that forbid the registration. If ctx ends
+// first, the names count as unread.
+func (p *Publisher) JudgeHost(ctx context.Context, host string, names []NewName) (waits []Wait) {
+	q := &p.newNames
+	j := p.newJudge()
+	var asked []*waitingName
+	q.mu.Lock()
+	for _, n := range names {
+		if j.needsRecords(n) {
+			w := newWaitingName(n)
+			q.hosts[hostsName{host, n.Name}] = w
+			asked = append(asked, w)
+			q.wakeLoop()
+		}
+	}
+	q.mu.Unlock()
+	for _, w := range asked {
+		select {
+		case <-w.wasRead:
+		case <-ctx.Done():
+		}
+	}
+
+	j = p.newJudge() // Another host may have made the name a service in the meantime.
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, w := range asked {
+		wait, isWaiting := j.judge(w, nil)
+		if isWaiting {
+			waits = append(waits, wait)
+		}
+		if key := (hostsName{host, w.Name}); wait.Cause != WaitForeign && q.hosts[key] == w {
+			delete(q.hosts, key)
+		}
+	}
+	return waits
+}
+
+// WaitingNames returns the names of sources that wait, and the names for which this node has refused a host. Both are
+// sorted, and leave out the names whose first read has not ended.
+func (p *Publisher) WaitingNames() (ofSources, ofHosts []Wait) {
+	q := &p.newNames
+	j := p.newJudge()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, s := range q.sources {
+		for _, w := range s.names {
+			if wait, isWaiting := j.judge(w, q.ofSources(w.Name)); isWaiting {
+				ofSources = append(ofSources, wait)
+			}
+		}
+	}
+	for _, w := range q.hosts {
+		if wait, isWaiting := j.judge(w, nil); isWaiting && time.Since(w.since) < refusalLife {
+			ofHosts = append(ofHosts, wait)
+		}
+	}
+	return sortedWaits(ofSources), sortedWaits(ofHosts)
+}
+
+func sortedWaits(all []Wait) []Wait {
+	all = slices.DeleteFunc(all, func(w Wait) bool { return w.Cause == WaitUnread })
+	slices.SortFunc(all, func(a, b Wait) int { return strings.Compare(string(a.Name)+a.Text, string(b.Name)+b.Text) })
+	return slices.CompactFunc(all, func(a, b Wait) bool { return a.Name == b.Name })
+}
+
+// ofSources returns what all sources ask for under a name. The caller holds q.mu.
+func (q *newNames) ofSources(name rota.Name) (out []*waitingName) {
+	for _, s := range q.sources {
+		if w := s.names[name]; w != nil {
+			out = append(out, w)
+		}
+	}
+	return out
+}
+
+func (q *newNames) wakeLoop() {
+	select {
+	case q.wake <- struct{}{}:
+	default: // A signal is already waiting.
+	}
+}
+
+// nameJudge decides about new names in one state.
+type nameJudge struct {
+	o        *Options
+	state    *state.State
+	imported map[rota.Name]bool
+}
+
+func (p *Publisher) newJudge() nameJudge {
+	j := nameJudge{o: &p.o, state: p.o.Source.State(), imported: map[rota.Name]bool{}}
+	// An import without names does not count, because its author has not seen the records. Otherwise a zone that moves
+	// to another machine would be open to every Ingress for ten minutes.
+	for _, x := range j.state.Publishing().Instructed() {
+		if x.Verb == state.VerbImport && x.Publisher == p.o.Name && p.o.Now().Before(x.Until) {
+			for _, n := range x.Names {
+				j.imported[n] = true
+			}
+		}
+	}
+	return j
+}
+
+// lacksProxy reports whether the first record of a name would be created without the proxy that the name asks for.
+func (j nameJudge) lacksProxy(n NewName) bool {
+	return n.Proxied && j.o.ProxiesNew != nil && !j.o.ProxiesNew(false)
+}
+
+// mayDestroy reports whether a service would replace foreign records. With the TXT registry it would not.
+func (j nameJudge) mayDestroy(n NewName) bool {
+	return !j.o.registry(n.Zone).on && !j.imported[n.Name]
+}
+
+// needsRecords reports whether the judgment of a name depends on its records.
+func (j nameJudge) needsRecords(n NewName) bool {
+	return !j.state.ServiceList().Has(n.Name) && (j.mayDestroy(n) || j.lacksProxy(n))
+}
+
+// judge returns why a name has to wait. Clusters that share a name each know only their own addresses, so the endpoints
+// of all its parts count.
+func (j nameJudge) judge(w *waitingName, parts []*waitingName) (_ Wait, isWaiting bool) {
+	if !j.needsRecords(w.NewName) {
+		return Wait{}, false
+	}
+	f := w.finding
+	if f == nil {
+		why := fmt.Sprintf("%s waits until the publisher %s has read its records", w.Name.Short(), j.o.Name)
+		return Wait{Name: w.Name, Cause: WaitUnread, Text: why}, true
+	}
+	foreign := slices.DeleteFunc(slices.Clone(f.data), func(data string) bool {
+		return w.own[data] || slices.ContainsFunc(parts, func(part *waitingName) bool { return part.own[data] })
+	})
+	wait := Wait{Name: w.Name, Zone: f.zone}
+	switch {
+	case f.fault != nil:
+		wait.Cause, wait.Text = WaitUnreadable, j.describeUnreadable(w.Name, f.fault)
+	case len(foreign) > 0 && j.mayDestroy(w.NewName):
+		wait.Cause, wait.Text = WaitForeign, j.describeForeign(w.Name, f.zone, foreign)
+	case len(f.data) == 0 && j.lacksProxy(w.NewName):
+		wait.Cause, wait.Text = WaitProxy, j.describeProxy(w.Name)
+	default:
+		return Wait{}, false
+	}
+	return wait, true
+}
+
+func (j nameJudge) describeUnreadable(name rota.Name, fault *provider.Reason) string {
+	return text.Clean(fmt.Sprintf("%s may be in use, because the publisher %s cannot read its records: %v",
+		name.Short(), j.o.Name, fault))
+}
+
+func (j nameJudge) describeForeign(name, zone rota.Name, foreign []string) string {
+	place := ""
+	if j.o.NodeName != "" { // Only this node's plan has the name.
+		place = " on the node " + j.o.NodeName
+	}
+	return text.Clean(fmt.Sprintf("%s is in use: at the publisher %s, it has records that are not among its endpoints (%s). "+
+		"Delete these records, or hand the name over to rota with `rota import %s %s --publisher %s --reason TEXT`%s",
+		name.Short(), j.o.Name, humanize.Listed(foreign), zone.Short(), text.ShellWord(name.Short()), text.ShellWord(j.o.Name), place))
+}
+
+func (j nameJudge) describeProxy(name rota.Name) string {
+	return fmt.Sprintf("%s asks for Cloudflare's proxy, but the publisher %s would create it without the proxy, and so reveal "+
+		"its addresses. Set `proxied: on` in the publisher. If other names must not be proxied, use `proxied: keep`, and create "+
+		"a proxied record with one of this name's addresses", name.Short(), j.o.Name)
+}
