@@ -23,7 +23,7 @@ func WithoutRoutine(ctx context.Context) context.Context {
 type thoroughKey struct{}
 
 // WithThorough marks routine requests for which no failover waits, such as those of `rota doctor`. A backend then
-// examines all names, however long that takes.
+// examines all names, however long that takes, and also reports the questions that got no answer.
 func WithThorough(ctx context.Context) context.Context {
 	return context.WithValue(WithRoutine(ctx), thoroughKey{}, true)
 }

@@ -65,7 +65,8 @@ func (m *aliasMemory) note(name rota.Name, change func(*aliasFinding)) {
 	m.names[name] = finding
 }
 
-// refusedAliases returns Reading.NoAlias. Only a routine read asks the server; other reads repeat what is known.
+// refusedAliases returns Reading.NoAlias. Only a routine read asks the server; other reads repeat what is known. A
+// thorough read also reports a question that has failed, because the same failure would hold back the CNAME in an outage.
 func (b *Backend) refusedAliases(ctx context.Context, zone rota.Name, keys []rota.Key) map[rota.Name]*provider.Reason {
 	var names []rota.Name
 	for _, k := range keys {
@@ -73,10 +74,16 @@ func (b *Backend) refusedAliases(ctx context.Context, zone rota.Name, keys []rot
 			names = append(names, k.Name)
 		}
 	}
-	if len(names) > 0 && provider.IsRoutine(ctx) {
-		b.examineAliases(ctx, zone, b.dueAliases(names), setOf(keys))
-	}
 	out := map[rota.Name]*provider.Reason{}
+	if len(names) > 0 && provider.IsRoutine(ctx) {
+		unanswered := b.examineAliases(ctx, zone, b.dueAliases(names), setOf(keys))
+		// A server that has just stopped answers no question, and that says nothing about a name.
+		if len(unanswered) > 0 && provider.IsThorough(ctx) && b.askWhetherAlive(ctx, zone) == nil {
+			for _, reason := range unanswered {
+				out[reason.Name] = reason
+			}
+		}
+	}
 	for _, name := range names {
 		if finding, _ := b.aliases.of(name); finding.refusal != nil {
 			out[name] = finding.refusal
@@ -101,8 +108,12 @@ func (b *Backend) dueAliases(names []rota.Name) []rota.Name {
 
 // examineAliases remembers which of the names have records in the way of a CNAME. A question that fails changes no
 // finding. Its name still counts as examined, because it would otherwise come first in every read, and delay each.
-func (b *Backend) examineAliases(ctx context.Context, zone rota.Name, names []rota.Name, ours map[rota.Key]bool) {
+// The result has the reasons for such names.
+func (b *Backend) examineAliases(
+	ctx context.Context, zone rota.Name, names []rota.Name, ours map[rota.Key]bool,
+) []*provider.Reason {
 	began := time.Now()
+	unanswered := make([]*provider.Reason, len(names))
 	askAboutEach(names, func(i int) {
 		if time.Since(began) >= aliasesWithin && !provider.IsThorough(ctx) {
 			return
@@ -111,9 +122,12 @@ func (b *Backend) examineAliases(ctx context.Context, zone rota.Name, names []ro
 		b.aliases.note(names[i], func(f *aliasFinding) {
 			if refusal == nil || refusal.Code == provider.CodeOther {
 				f.refusal = refusal
+			} else {
+				unanswered[i] = refusal
 			}
 		})
 	})
+	return slices.DeleteFunc(unanswered, func(r *provider.Reason) bool { return r == nil })
 }
 
 // WithoutRefusedAliases removes the names that cannot get their new CNAME from a batch, so that they keep their

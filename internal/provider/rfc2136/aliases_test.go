@@ -441,8 +441,8 @@ func TestUnansweredQuestionKeepsOnlyItsName(t *testing.T) {
 	}
 }
 
-// A routine read, as that of `rota doctor`, names the records that are in the way before a failover. A question without
-// an answer neither adds a finding nor ends one.
+// A routine read names the records that are in the way before a failover. A question without an answer neither adds a
+// finding nor ends one. Only the thorough read of `rota doctor` reports such a question, unless the server has stopped.
 func TestRoutineReadForeseesRefusedAliases(t *testing.T) {
 	t.Parallel()
 	lab := newAliasLab(t, aliasSetup{kind: peers.Knot, wildcard: true}, lostAfter)
@@ -454,17 +454,19 @@ func TestRoutineReadForeseesRefusedAliases(t *testing.T) {
 	isAfterRead := func(q dns.Question) bool { return q.Qtype != dns.TypeCNAME }
 	for _, step := range []struct {
 		what    string
+		mark    func(context.Context) context.Context
 		dropped func(dns.Question) bool
 		want    []string
 	}{
-		{"the server stops after the first read", isAfterRead, nil},
-		{"one name gets no answer", isANYOfNew, []string{"mx", "sshfp"}},
-		{"all is answered", func(dns.Question) bool { return false }, []string{"mx", "sshfp"}},
-		{"the server stops after a later read", isAfterRead, []string{"mx", "sshfp"}},
+		{"the server stops after the first read", provider.WithThorough, isAfterRead, nil},
+		{"one name gets no answer in a thorough read", provider.WithThorough, isANYOfNew, []string{"mx", "new", "sshfp"}},
+		{"one name gets no answer in a routine read", provider.WithRoutine, isANYOfNew, []string{"mx", "sshfp"}},
+		{"all is answered", provider.WithThorough, func(dns.Question) bool { return false }, []string{"mx", "sshfp"}},
+		{"the server stops after a later read", provider.WithThorough, isAfterRead, []string{"mx", "sshfp"}},
 	} {
 		lab.proxy.Set(dropQueries(step.dropped))
 		testhelp.Until(t, fmt.Sprint("the names ", step.want, " when ", step.what), func() bool {
-			have, err := lab.backend.Read(provider.WithThorough(t.Context()), aliasZone, keys)
+			have, err := lab.backend.Read(step.mark(t.Context()), aliasZone, keys)
 			var got []string
 			for name := range have.NoAlias {
 				got = append(got, strings.TrimSuffix(name.String(), "."+aliasZone))
@@ -474,6 +476,48 @@ func TestRoutineReadForeseesRefusedAliases(t *testing.T) {
 		})
 		if _, examined := lab.backend.aliases.of(rota.Name(aliasName("new"))); !examined {
 			t.Errorf("when %s, a name without an answer stays first in every read", step.what)
+		}
+	}
+}
+
+// While its target is missing, a wildcard leads to itself, and BIND answers SERVFAIL for all missing names.
+func TestWildcardThatLeadsToItselfBlocksNoName(t *testing.T) {
+	t.Parallel()
+	for _, kind := range peers.Kinds() {
+		t.Run(fmt.Sprint(kind), func(t *testing.T) {
+			t.Parallel()
+			lab := newAliasLab(t, aliasSetup{kind: kind}, timeouts.Patient)
+			lab.server.SetZone(peers.Zone{Name: aliasZone, Text: "* 300 IN CNAME plain\n"})
+			lab.publish(withStandby("plain"), withAliases("new"))
+			lab.await("plain", "A "+mainIP)
+			lab.await("new", "CNAME x.test.")
+		})
+	}
+}
+
+// A SERVFAIL for a name that has records, but no CNAME, does not make the name look empty.
+func TestServfailWithoutALoopBlocksItsName(t *testing.T) {
+	t.Parallel()
+	lab := newAliasLab(t, aliasSetup{kind: peers.BIND}, timeouts.Patient)
+	failing := rota.Key{Name: rota.Name(aliasName("mx")), Type: rota.TypeA}
+	keys := []rota.Key{failing, {Name: rota.Name(aliasName("new")), Type: rota.TypeA}}
+	for _, conn := range lab.backend.reads {
+		conn.key = nil // The proxy cannot sign the answers that it changes.
+	}
+	for _, types := range [][]uint16{{dns.TypeA}, {dns.TypeA, dns.TypeCNAME}} {
+		lab.proxy.Set(func(p peers.Packet) [][]byte {
+			var m dns.Msg
+			isAboutName := !p.Query && m.Unpack(p.Wire) == nil && m.Question[0].Name == aliasName("mx")
+			if !isAboutName || !slices.Contains(types, m.Question[0].Qtype) {
+				return peers.Pass(p)
+			}
+			m.Rcode = dns.RcodeServerFailure
+			wire, _ := m.Pack()
+			return [][]byte{wire}
+		})
+		have, err := lab.backend.Read(t.Context(), aliasZone, keys)
+		if reason := have.Blocked[failing.Name]; err != nil || reason == nil || reason.Code != provider.CodeServfail {
+			t.Errorf("if the types %v fail, the read gives %+v, %v; want a SERVFAIL for only that name", types, have, err)
 		}
 	}
 }

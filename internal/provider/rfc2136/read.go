@@ -104,7 +104,7 @@ func (b *Backend) readEach(ctx context.Context, zone rota.Name, keys []rota.Key)
 				if i >= len(keys) {
 					return
 				}
-				answer, conn, err := b.ask(ctx, servers, query(keys[i].Name, keys[i].Type))
+				answer, conn, err := b.askForRRset(ctx, servers, zone, keys[i])
 				if err == nil {
 					found[i].sets, found[i].blocked, err = conn.read(answer, zone, keys[i])
 				}
@@ -153,6 +153,41 @@ func (b *Backend) readEach(ctx context.Context, zone rota.Name, keys []rota.Key)
 		}
 	}
 	return out, b.removeWildcardAnswers(ctx, zone, &out)
+}
+
+// askForRRset sends the query for a key. BIND and PowerDNS follow a CNAME inside the zone, and answer SERVFAIL if that is
+// a loop. For example, a wildcard that points to a missing name leads to itself, so every query for a missing name fails.
+// After a SERVFAIL, askForRRset therefore finds out in other ways whether the name has a CNAME, or no record at all.
+func (b *Backend) askForRRset(
+	ctx context.Context, servers []*serverConn, zone rota.Name, k rota.Key,
+) (*dns.Msg, *serverConn, error) {
+	answer, conn, err := b.ask(ctx, servers, query(k.Name, k.Type))
+	if err != nil || answer.Rcode != dns.RcodeServerFailure {
+		return answer, conn, err
+	}
+	alias, aliasConn, err := b.ask(ctx, servers, query(k.Name, rota.TypeCNAME))
+	isCNAMEOfName := func(rr dns.RR) bool {
+		owner, err := rota.ParseName(rr.Header().Name)
+		return err == nil && owner == k.Name && rr.Header().Rrtype == dns.TypeCNAME
+	}
+	switch {
+	case err != nil:
+	case slices.ContainsFunc(alias.Answer, isCNAMEOfName): // A CNAME excludes all other types.
+		return alias, aliasConn, nil
+	case alias.Rcode == dns.RcodeServerFailure && b.isUnused(ctx, zone, k.Name): // PowerDNS always follows a wildcard.
+		return &dns.Msg{MsgHdr: dns.MsgHdr{Authoritative: true, Rcode: dns.RcodeNameError}}, conn, nil
+	}
+	return answer, conn, nil // The SERVFAIL has another cause, so it is unknown what the name has.
+}
+
+// isUnused reports whether the server confirms that a name has no records. It sends an UPDATE with a prerequisite and
+// without changes (RFC 2136 §2.4.5).
+func (b *Backend) isUnused(ctx context.Context, zone, name rota.Name) bool {
+	m := new(dns.Msg)
+	m.SetUpdate(zone.String())
+	m.NameNotUsed([]dns.RR{&dns.ANY{Hdr: dns.RR_Header{Name: name.String()}}})
+	answer, _, err := b.ask(ctx, b.writes, m)
+	return err == nil && answer.Rcode == dns.RcodeSuccess
 }
 
 // askWhetherAlive asks for the SOA record. After a query without an answer, that tells a dead server from a server or
