@@ -70,7 +70,7 @@ func (b batch) check(t *testing.T, results io.Writer) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for format := 1; format <= rota.NewestFormat; format++ {
+	for format := rota.OldestFormat; format <= rota.NewestFormat; format++ {
 		t.Run(b.kind+"/"+strconv.Itoa(format), func(t *testing.T) {
 			digest := sha256.New()
 			for seed := b.firstSeed; seed <= b.lastSeed; seed++ {

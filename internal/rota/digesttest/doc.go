@@ -1,5 +1,5 @@
 // Package digesttest tests that rota still makes the decisions that it made before. It runs seeded random sequences of
-// events in each format, and compares a digest of all results with testdata/digests.txt.
+// events in each format from rota.OldestFormat on, and compares a digest of all results with testdata/digests.txt.
 //
 // A digest of the kind "selection" must never change for a released format, because all nodes and all releases must
 // compute the same answers. The other kinds cover the package leader, whose rules may change between releases. Replace
@@ -10,5 +10,5 @@
 //
 // To find the cause of a changed digest, write the results before and after your change to files, and compare the files:
 //
-//	go test ./internal/rota/digesttest -run TestDigests/short/selection/9 -results "$PWD/after.txt"
+//	go test ./internal/rota/digesttest -run TestDigests/short/selection/11 -results "$PWD/after.txt"
 package digesttest

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
@@ -83,7 +82,7 @@ func (q *sequence) applyFeatureEvent() {
 	case v.IsBalanced() && q.oneIn(2):
 		shares := []rota.LoadShare{{Address: pick(q, v.Endpoints...).Address, Permille: pick(q, 200, 500, 600)}}
 		q.apply(state.Event{Kind: state.EventLoad, Balances: []rota.Balance{{Service: service, By: "cpu", Shares: shares}}})
-	case v.Policy.Failback.TakesPerson() || !feature.Shifts.In(q.format):
+	case v.Policy.Failback.TakesPerson():
 		q.decideAlone()
 	default:
 		to := pick(q, v.Endpoints...)
@@ -111,9 +110,8 @@ func (q *sequence) applyRareEvent() {
 			q.apply(e)
 		}
 	case 5:
-		q.lead(1 + q.below(q.format))
-		q.recordSelection(q.state)
 		q.lead(q.format)
+		q.recordSelection(q.state)
 		q.configure()
 	case 6:
 		restarted, err := state.Restore(q.state.Snapshot())
@@ -174,9 +172,9 @@ func (q *sequence) drawVerdicts() (verdicts []rota.Verdict) {
 	if q.oneIn(8) {
 		v.Status = pick(q, rota.Draining, rota.Draining, rota.Unknown)
 	}
-	v.Unreachable = feature.LostSites.In(q.format) && v.Status == rota.Down && q.oneIn(2)
-	v.Disputed = feature.Disputes.In(q.format) && q.oneIn(5)
-	v.Withdrawn = feature.WithdrawnFailures.In(q.format) && q.oneIn(4)
+	v.Unreachable = v.Status == rota.Down && q.oneIn(2)
+	v.Disputed = q.oneIn(5)
+	v.Withdrawn = q.oneIn(4)
 	if len(q.spec.Sites) > 0 && v.Status == rota.Up && q.oneIn(4) {
 		v.UnreachableFrom = []string{"ams"}
 	}

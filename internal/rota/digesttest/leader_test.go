@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/rota/rule"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -52,7 +51,7 @@ func runVotes(q *sequence) {
 		case 4:
 			q.apply(q.drawOrder())
 		case 5, 6, 7:
-			q.lead(pick(q, q.format, q.format, q.format, max(q.format-1, 1)))
+			q.lead(q.format)
 		default:
 			q.changeOpinions(vantages)
 		}
@@ -85,11 +84,7 @@ func runLoad(q *sequence) {
 	q.configure()
 	var l leader.Leader
 	loads := map[netip.Addr]float32{}
-	rounds := 2
-	if feature.Load.In(q.format) {
-		rounds = 80
-	}
-	for round := range rounds {
+	for round := range 80 {
 		q.wait(5, 10, 30, 30)
 		switch n := q.below(60); {
 		case n < 12 || round < 4:

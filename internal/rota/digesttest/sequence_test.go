@@ -57,7 +57,7 @@ func (q *sequence) record(values ...any) {
 
 // apply applies an event. As in a cluster, it drops an event that needs a newer format.
 func (q *sequence) apply(e state.Event) {
-	if e.Format() > q.state.Format() {
+	if e.Format() > q.format {
 		return
 	}
 	e.Index, e.At = q.state.Index()+1, q.now
