@@ -169,10 +169,7 @@ type ConfirmRequest struct {
 }
 
 func (s *Writer) rollKey(ctx context.Context, in KeysRequest) (*SignedZoneView, error) {
-	return s.changeKeys(ctx, in, "rollover ordered", func(z dnssec.SignedZone) (dnssec.SignedZone, error) {
-		z, err := z.Rolled()
-		return z.InFormat(s.source.State().Format()), err
-	})
+	return s.changeKeys(ctx, in, "rollover ordered", dnssec.SignedZone.Rolled)
 }
 
 func (s *Writer) startSigning(ctx context.Context, in KeysRequest) (*SignedZoneView, error) {

@@ -44,9 +44,6 @@ func (s *Writer) failoverMatch(c auth.Caller, st *state.State, match string, mor
 	if err := cmp.Or(c.CheckMatch(st, match), s.takesOrders()); err != nil {
 		return nil, err
 	}
-	if !keepsEachAuthor(st) {
-		return nil, problem(http.StatusConflict, "a failover needs newer nodes: finish the upgrade, or use `rota drain`")
-	}
 	ids, err := st.Matcher().Match(match)
 	if ids = append(ids, more...); len(ids) == 0 {
 		return nil, noMatch(st, match, err)
@@ -89,7 +86,7 @@ func (s *Writer) requestedFailover(c auth.Caller, v *status.View, in FailoverReq
 		return e, nil, err
 	}
 	o.Author, o.Match, o.Reason = rota.FailoverAuthor, in.Match, text.CleanReason("%s: %s", c.Author(in.Author), o.Reason)
-	e = overrideEvent(v.State, c, o, ids)
+	e = overrideEvent(c, o, ids)
 	after, err := viewAfter(v, e)
 	if err != nil {
 		return e, nil, appendProblem(err)

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
@@ -89,17 +88,9 @@ func TestProxyIdentifiesPeople(t *testing.T) {
 	}
 }
 
-// The events say how the person has signed in, and the state has the name alone. An older node would store the whole
-// actor, so the events of older formats have the name alone too.
+// The events say how the person has signed in, and the state has the name alone.
 func TestOrdersThroughTheProxy(t *testing.T) {
-	for format, actor := range map[int]string{10: "u", rota.NewestFormat: "proxy:u"} {
-		t.Run(fmt.Sprint("format ", format), func(t *testing.T) { testOrdersThroughTheProxy(t, format, actor) })
-	}
-}
-
-func testOrdersThroughTheProxy(t *testing.T, format int, wantActor string) {
 	x := statustest.NewCluster(t)
-	x.Must(t, state.Event{At: statustest.Start, Kind: state.EventLead, Lead: &state.Lead{Node: "ams", Term: 1, Format: format}})
 	x.Edit(0, func(*rota.Service, *rota.Spec) {})
 	o := optionsOf(x)
 	o.Proxy = proxyOptions(t).Proxy
@@ -126,7 +117,7 @@ func testOrdersThroughTheProxy(t *testing.T, format int, wantActor string) {
 		if w.Code/100 != 2 {
 			t.Fatalf("%s: %d %s", c.path, w.Code, w.Body)
 		}
-		if author := c.author(o.Source.State()); actor != wantActor || author != "u" {
+		if author := c.author(o.Source.State()); actor != "proxy:u" || author != "u" {
 			t.Errorf("%s: the event has the actor %q, and the state has the author %q", c.path, actor, author)
 		}
 	}

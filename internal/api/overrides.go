@@ -13,7 +13,6 @@ import (
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
@@ -108,7 +107,7 @@ func (s *Writer) requestedOverride(c auth.Caller, v *status.View, req OverrideRe
 	if len(ids) > 1 && !strings.HasPrefix(req.Match, selection.DeadPrefix) { // which would name others later
 		o.Match = req.Match
 	}
-	e = overrideEvent(v.State, c, o, ids)
+	e = overrideEvent(c, o, ids)
 	if o.Action != rota.ActionForceUp && !req.Force {
 		if held := refusalOf(v.State, e, e.At); held != nil {
 			return e, refusedOrder(held)
@@ -116,20 +115,14 @@ func (s *Writer) requestedOverride(c auth.Caller, v *status.View, req OverrideRe
 		if lost := v.State.LostDuringFreeze(e); len(lost) > 0 {
 			return e, refusedOrder(refusalDuringFreeze(lost))
 		}
-		e.Guarded = keepsEachAuthor(v.State)
+		e.Guarded = true
 	}
 	return e, nil
 }
 
 // overrideEvent returns the event that gives endpoints an override.
-func overrideEvent(st *state.State, c auth.Caller, o rota.Override, ids []rota.EndpointID) state.Event {
-	e := state.Event{At: o.Set, Kind: state.EventOverride, Actor: c.Actor, Reason: o.Reason}
-	if keepsEachAuthor(st) {
-		e.Author = o.Author
-	}
-	if !feature.StackedOverrides.In(st.Format()) {
-		o.Match = ""
-	}
+func overrideEvent(c auth.Caller, o rota.Override, ids []rota.EndpointID) state.Event {
+	e := state.Event{At: o.Set, Kind: state.EventOverride, Actor: c.Actor, Author: o.Author, Reason: o.Reason}
 	for _, o.Endpoint = range ids {
 		e.Overrides = append(e.Overrides, o)
 	}
@@ -177,10 +170,6 @@ func (s *Writer) setOverrides(ctx context.Context, v *status.View, e state.Event
 	out.Local = local
 	return out, nil
 }
-
-// keepsEachAuthor reports whether an endpoint can have an override of each author, which needs the new format on all
-// nodes.
-func keepsEachAuthor(st *state.State) bool { return st.Format() > 1 }
 
 // standingOverrides returns the overrides of other authors that are in effect for these endpoints.
 func standingOverrides(st *state.State, now time.Time, ids []rota.EndpointID, author string) []rota.Override {
@@ -370,11 +359,11 @@ func (s *Writer) LiftOverride(ctx context.Context, in LiftRequest) (*OverrideRep
 	author := c.Author(in.Author)
 	reason := cmp.Or(text.CleanReason("%s", strings.TrimSpace(in.Reason)), "lifted by "+author)
 	e := state.Event{At: v.Now.UTC().Round(0), Kind: state.EventLift, Actor: c.Actor, Reason: reason}
-	if feature.LateOrders.In(v.State.Format()) && len(matched) <= maxLiftWithoutOverride {
+	if len(matched) <= maxLiftWithoutOverride {
 		e.Lift = matched // a node that is cut off may have an older override, which must not count when it arrives
 	}
 	ids := overridden
-	if keepsEachAuthor(v.State) && !in.Everyone {
+	if !in.Everyone {
 		e.Author, ids = author, overriddenBy(v.State, overridden, author)
 	}
 	if len(ids) == 0 {

@@ -52,7 +52,7 @@ func TestOverride(t *testing.T) {
 		t.Errorf("event %+v", e)
 	}
 	lift := func(match string) *httptest.ResponseRecorder {
-		return call(s, asUnix(httptest.NewRequest(http.MethodDelete, "/api/v1/overrides?match="+match, nil)))
+		return call(s, asUnix(httptest.NewRequest(http.MethodDelete, "/api/v1/overrides?author=alice&match="+match, nil)))
 	}
 	if r := decode[OverrideReply](t, lift("www.example.org")); len(r.Lifted) != 1 {
 		t.Errorf("lifted %v", r.Lifted)

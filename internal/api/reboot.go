@@ -110,9 +110,6 @@ func (s *Writer) drainForReboot(ctx context.Context, req OverrideRequest) (*Over
 	if o.Action != rota.ActionDrain || req.Force || req.Here {
 		return nil, problem(http.StatusUnprocessableEntity, "reboot needs the action drain, and cannot be used with force or here")
 	}
-	if !keepsEachAuthor(v.State) {
-		return nil, problem(http.StatusUnprocessableEntity, "the drain would replace the overrides of people: upgrade all nodes first")
-	}
 	matched, err := matchForReboot(v.State, c, req.Match)
 	if err != nil {
 		return nil, err
@@ -128,7 +125,7 @@ func (s *Writer) drainForReboot(ctx context.Context, req OverrideRequest) (*Over
 	if len(ids) > 1 {
 		o.Match = req.Match
 	}
-	e := overrideEvent(v.State, c, o, ids)
+	e := overrideEvent(c, o, ids)
 	e.Guarded = true
 	reply, err := s.setOverrides(ctx, v, e, req.DryRun, false)
 	if err != nil {
@@ -141,14 +138,14 @@ func (s *Writer) drainForReboot(ctx context.Context, req OverrideRequest) (*Over
 
 // chooseForReboot divides endpoints, which are sorted by service, into those that get the override and the others.
 func chooseForReboot(v *status.View, c auth.Caller, o rota.Override, matched []rota.EndpointID) (ids []rota.EndpointID, leftOut []LeftOut) {
-	lost := v.State.LostDuringFreeze(overrideEvent(v.State, c, o, matched))
+	lost := v.State.LostDuringFreeze(overrideEvent(c, o, matched))
 	for svc, own := range byService(v.State, matched) {
 		isOwn := isAmong(svc, own)
 		leaving := v.Endpoints(svc, isOwn)
 		staying := v.Endpoints(svc, func(e *rota.Endpoint) bool { return !isOwn(e) })
 		// The guard also knows which sites the clients may use.
 		_, isLost := slices.BinarySearch(lost, svc.Name)
-		isRefused := isLost || refusalOf(v.State, overrideEvent(v.State, c, o, own), v.Now) != nil
+		isRefused := isLost || refusalOf(v.State, overrideEvent(c, o, own), v.Now) != nil
 
 		var cause LeftOutCause
 		var awaits netip.Addr

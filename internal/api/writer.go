@@ -13,7 +13,6 @@ import (
 	"github.com/rota-dns/rota/internal/api/auth"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
 	"github.com/rota-dns/rota/internal/util/logging"
@@ -51,18 +50,17 @@ func (s *Writer) takesOrders() error {
 
 // append is Options.Append with a line in the log.
 func (s *Writer) append(ctx context.Context, e state.Event) (state.Event, error) {
-	e.Actor = s.actorOf(ctx, e)
+	e.Actor = actorOf(ctx, e)
 	done, err := s.appendEvent(ctx, e)
 	e.Index = done.Index
 	logOrder(ctx, s.log, e, false, err)
 	return done, err
 }
 
-// actorOf marks the orders of people who have signed in through the proxy. Under an older format, the mark would become
-// part of the author of a shift, a freeze or an instruction.
-func (s *Writer) actorOf(ctx context.Context, e state.Event) string {
+// actorOf marks the orders of people who have signed in through the proxy.
+func actorOf(ctx context.Context, e state.Event) string {
 	caller := auth.CallerOf(ctx)
-	if _, byProxy := caller.NameFromProxy(); byProxy && feature.ProxyActors.In(s.source.State().Format()) {
+	if _, byProxy := caller.NameFromProxy(); byProxy {
 		return caller.Actor
 	}
 	return e.Actor

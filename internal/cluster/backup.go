@@ -67,15 +67,10 @@ func (n *Node) RestoreBackup(ctx context.Context, path string, foreign bool, act
 	if !own && !foreign {
 		return last, fmt.Errorf("the snapshot is %w: %s; this is %s", ErrOtherCluster, s.header.Cluster, n.id.Cluster)
 	}
-	events, err := state.RestoreEvents(n.State(), s.state, own)
+	e, err := state.RestoreEvent(s.state, own)
 	if err != nil {
 		return last, fmt.Errorf("the snapshot cannot be used: %w", err)
 	}
-	for _, e := range events {
-		e.Actor, e.Reason = actor, fmt.Sprintf("restored from event %d of %s", s.header.Index, s.state.At().Format(time.RFC3339))
-		if last, err = order(ctx, e); err != nil {
-			break
-		}
-	}
-	return last, err
+	e.Actor, e.Reason = actor, fmt.Sprintf("restored from event %d of %s", s.header.Index, s.state.At().Format(time.RFC3339))
+	return order(ctx, e)
 }

@@ -32,7 +32,7 @@ func (m *testCluster) outbox(n *Node, v *testVantage, inboxes map[string]*Inbox)
 	return &Outbox{
 		Vantage: n.name, Report: v.Report, ReportChanged: v.Changed,
 		Table:  n.Table,
-		Format: func() reportwire.Format { return reportwire.FormatFor(n.State()) },
+		Format: func() reportwire.Format { return reportwire.Compact },
 		Leader: func() string { l, _ := n.Leader(); return l.Address }, LeaderChanged: n.LeaderChanged,
 		Send: func(ctx context.Context, b []byte) error {
 			l, _ := n.Leader()

@@ -3,7 +3,6 @@ package config
 import (
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,7 +12,6 @@ import (
 	"github.com/rota-dns/rota/internal/config/source"
 	"github.com/rota-dns/rota/internal/config/syntax"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/text"
@@ -220,59 +218,6 @@ func (c *Config) Rebuild(a *state.Added, configured *rota.Service) (next *state.
 		return a, err
 	}
 	return next, err
-}
-
-var errNeedsNewerNodes = errors.New("it has keys that an older node does not know: remove them, or upgrade all nodes")
-
-// RebuildForAllNodes is Rebuild without the keys that a downgrade has removed. They also leave the text, because the older version would refuse it.
-// A definition that still needs a newer format stays as it is, with an error. A check must not lose only its monitor: it would ask the endpoint.
-func (c *Config) RebuildForAllNodes(st *state.State, a *state.Added) (*state.Added, error) {
-	known := withoutKeys(a, st.Revision().UnknownServiceKeys())
-	if !feature.StrictFailback.In(st.Format()) {
-		known = withManualFailback(known)
-	}
-	next, err := c.Rebuild(known, st.Catalog().ConfiguredServices().Service(a.Service.Name))
-	if e := (state.Event{Added: []state.AddedChange{{Added: *next}}}); e.Format() > st.Format() {
-		return a, cmp.Or(err, errNeedsNewerNodes)
-	}
-	return next, err
-}
-
-// withoutKeys returns a itself if its settings have none of the keys.
-func withoutKeys(a *state.Added, paths []string) *state.Added {
-	for _, path := range paths {
-		if n := syntax.FromJSON(a.Settings); removeKey(n, path) {
-			a = new(*a)
-			a.Settings, a.Stamp = n.JSON(), state.Stamp{}
-		}
-	}
-	return a
-}
-
-// withManualFailback replaces failback: strict in the settings, as a downgrade has done in the service.
-func withManualFailback(a *state.Added) *state.Added {
-	n := syntax.FromJSON(a.Settings)
-	failback := n.Get("policy").Get("failback")
-	if failback == nil || failback.Text != string(rota.FailbackStrict) {
-		return a
-	}
-	failback.Text = string(rota.FailbackManual)
-	a = new(*a)
-	a.Settings, a.Stamp = n.JSON(), state.Stamp{}
-	return a
-}
-
-// removeKey reports whether the key was there. n may be nil.
-func removeKey(n *syntax.Node, path string) bool {
-	key, rest, deeper := strings.Cut(path, ".")
-	if deeper {
-		return removeKey(n.Get(key), rest)
-	}
-	had := n.Has(key)
-	if had {
-		n.Entries = slices.DeleteFunc(n.Entries, func(e syntax.Entry) bool { return e.Key == key })
-	}
-	return had
 }
 
 // asConfigured returns a service without the addresses of its host names.

@@ -260,21 +260,6 @@ func TestAddedServicesAndSources(t *testing.T) {
 	}
 }
 
-func TestAddedServiceAnswersBesideOlderNode(t *testing.T) {
-	r := newRequester(t)
-	r.do(newWith(""), "www/192.0.2.2")
-	r.load("www.", "web.")
-	for _, format := range []int{6, 7} {
-		r.check(r.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 2, Format: format}}))
-		r.has("new", "192.0.2.2")
-	}
-	if err := r.try("new -"); !strings.Contains(fmt.Sprint(err), "PUT the whole service again") {
-		t.Error(err)
-	}
-	r.do(newWith(""), "new -")
-	r.has("new", "")
-}
-
 func TestRequestBlocksNoAgentOfOthers(t *testing.T) {
 	const service = "%s {endpoints: [{address: 192.0.2.2, agent: %s}], check: {type: agent, max_age: %s}}"
 	r := newRequester(t)
@@ -372,24 +357,6 @@ func TestRequestAccessOfKeys(t *testing.T) {
 	}
 }
 
-func TestRebuildAfterDowngrade(t *testing.T) {
-	r := newRequester(t)
-	r.do("shop {endpoints: [192.0.2.1], policy: {without_leader: keep}}")
-	for _, format := range []int{8, 7} {
-		r.check(r.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: format}}))
-		next, err := r.c.RebuildForAllNodes(r.st, r.added("shop"))
-		r.check(err)
-		e := state.Event{Kind: state.EventService, Added: []state.AddedChange{r.st.Revision().ChangeTo(next)}}
-		if e.Format() != format || strings.Contains(next.Settings, "without_leader") != (format == 8) {
-			t.Errorf("format %d gets an event of format %d with %s", format, e.Format(), next.Settings)
-		}
-		r.check(r.apply(e))
-		if again, _ := r.c.RebuildForAllNodes(r.st, r.added("shop")); again != r.added("shop") {
-			t.Errorf("format %d: it changes again", format)
-		}
-	}
-}
-
 func (r *requester) takeOver(label rota.Name, body string) error {
 	a, _, err := r.c.Change(r.st.Catalog(), state.ServiceRequest{Service: label + ".example.org.", Body: []byte(body), TakeOver: true})
 	if err != nil {
@@ -425,10 +392,6 @@ func TestRefusedTakeOvers(t *testing.T) {
 	r.do("www/192.0.2.2")
 	if err := r.takeOver("www", "endpoints: [192.0.2.1]"); !errors.Is(err, state.ErrNameTaken) {
 		t.Error("with added endpoints: ", err)
-	}
-	r.check(r.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 2, Format: 8}}))
-	if err := r.takeOver("admin", "endpoints: [192.0.2.1]"); !errors.Is(err, state.ErrNameTaken) {
-		t.Error("with older nodes: ", err)
 	}
 }
 

@@ -43,9 +43,6 @@ func TestStateKeepsAnEndpointOut(t *testing.T) {
 			if err := override(first, rota.ActionDrain); !errors.Is(err, state.ErrHeld) {
 				t.Errorf("by a %s: a drain of the last endpoint: %v", how, err)
 			}
-			if lost := fmt.Sprint(r.st.FormatLosses(9)); !strings.Contains(lost, "get clients again") {
-				t.Errorf("by a %s: a downgrade loses %s", how, lost)
-			}
 			set("weight: 1")
 			answers("without the key", "[192.0.2.1 192.0.2.2]")
 		}
@@ -65,23 +62,6 @@ func TestOnErrorNeedsAMonitor(t *testing.T) {
 			t.Errorf("%s: %v, want %v", keys, err, want)
 		} else if err == nil && !r.st.Service("new.example.org.").Endpoints[0].Checks[0].Check.UnknownIfSilent {
 			t.Errorf("%s: on_error is lost", keys)
-		}
-	}
-}
-
-// Without these keys the text would send clients to other endpoints, so a downgrade keeps the text and reports it.
-func TestStateAndOnErrorAfterDowngrade(t *testing.T) {
-	for _, keys := range []string{"state: drain", "check: {type: https, on_error: unknown, monitor: 192.0.2.9}"} {
-		r := newRequester(t)
-		r.do("new {endpoints: [192.0.2.1, {address: 192.0.2.2, " + keys + "}]}")
-		for _, format := range []int{9, 10} {
-			r.check(r.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: format}}))
-			next, err := r.c.RebuildForAllNodes(r.st, r.added("new"))
-			needs := (&state.Event{Spec: &rota.Spec{Services: []rota.Service{next.Service}}}).Format()
-			isOld := format == 9
-			if errors.Is(err, errNeedsNewerNodes) != isOld || (needs < 10) != isOld {
-				t.Errorf("%s in format %d: the service needs format %d (%v)", keys, format, needs, err)
-			}
 		}
 	}
 }
@@ -142,31 +122,8 @@ func TestMonitorByHostName(t *testing.T) {
 	r.has("new", "192.0.2.2")
 	r.resolve("m.example.net.", "127.0.0.1 192.0.2.9")
 	r.probes("192.0.2.9 m.example.net, 192.0.2.9 new.example.org")
-	if again, err := r.c.RebuildForAllNodes(r.st, r.added("new")); again != r.added("new") || err != nil {
+	if again, err := r.c.Rebuild(r.added("new"), nil); again != r.added("new") || err != nil {
 		t.Errorf("the addresses of the monitor count as an edit: %v", err)
-	}
-}
-
-func TestMonitorsAfterDowngrade(t *testing.T) {
-	r := newRequester(t, withNetworks, "", "services:", "services:\n  example.org: {endpoints: [{alias: a.example.net}], records: {srv: {name: _a._tcp.x.example.org, port: 1}}}")
-	r.do("new {endpoints: [{alias: t.example.net, monitor: m.example.net}], check: 'http://{}/m'}")
-	r.resolve("m.example.net.", "192.0.2.7")
-	lost := fmt.Sprint(r.st.FormatLosses(8))
-	for _, want := range []string{"flattened (example.org)", "srv (example.org)", "monitor_name (new.example.org)"} {
-		if !strings.Contains(lost, want) {
-			t.Errorf("%s lacks %s", lost, want)
-		}
-	}
-	for _, format := range []int{8, 9} {
-		r.check(r.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: format}}))
-		r.probes("")
-		next, err := r.c.RebuildForAllNodes(r.st, r.added("new"))
-		if errors.Is(err, errNeedsNewerNodes) != (format == 8) {
-			t.Errorf("in format %d: %v", format, err)
-		}
-		if got := (&state.Event{Spec: &rota.Spec{Services: append(r.st.ServiceList().Services(), next.Service)}}).Format(); (got == 9) != (format == 9) {
-			t.Errorf("in format %d the services need format %d", format, got)
-		}
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/state"
 )
 
 const acceptingRisks = `
@@ -48,10 +47,5 @@ func TestAcceptRisksOfAddedServices(t *testing.T) {
 	r.do("shop {endpoints: [192.0.2.1], accept_risks: [dns]}")
 	if !r.st.Service("shop.example.org.").AcceptsRisk(rota.ConditionDNS) {
 		t.Error("the key of a request is lost")
-	}
-	r.check(r.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: 9}}))
-	next, err := r.c.RebuildForAllNodes(r.st, r.added("shop"))
-	if err != nil || strings.Contains(next.Settings, "accept_risks") {
-		t.Errorf("after a downgrade, the older version would read %s (%v)", next.Settings, err)
 	}
 }

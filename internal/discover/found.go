@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
@@ -39,7 +38,7 @@ func changedNames(st *state.State, all map[rota.Name]*found) []rota.ResolvedName
 			continue
 		}
 		next := was
-		next.Failing = f.failed && (f.aliasFails || was.Failing) && !noneResolves && feature.FailingNames.In(st.Format())
+		next.Failing = f.failed && (f.aliasFails || was.Failing) && !noneResolves
 		// A former address stays only as long as it works. Otherwise a host that has moved would count as one more that has died.
 		gone := func(a netip.Addr) bool {
 			return slices.Contains(f.former, a) && (!slices.Contains(was.Addresses, a) || failed()[a] || slices.Contains(outdated[name], a))

@@ -21,12 +21,12 @@ func (w *world) mustApply(e state.Event) {
 }
 
 // twoNames returns a world in which www.test has a.test and b.test, with a check.
-func twoNames(t *testing.T, format int, alias bool) *world {
+func twoNames(t *testing.T, alias bool) *world {
 	w, v := newWorld(t), rota.Service{Name: "www.test.", TTL: 30, Safety: rota.DefaultSafety()}
 	for _, n := range []rota.Name{"a.test.", "b.test."} {
 		v.ByName = append(v.ByName, rota.Endpoint{Name: n, Weight: 1, Alias: alias, Checks: []rota.Use{{Check: &connects}}})
 	}
-	w.mustApply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "n1", Term: 1, Format: format}})
+	w.mustApply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "n1", Term: 1, Format: rota.NewestFormat}})
 	w.mustApply(state.Event{Kind: state.EventSpec, Spec: &rota.Spec{Services: []rota.Service{v}}})
 	w.set("a.test.", "192.0.2.1")
 	w.set("b.test.", "192.0.2.9")
@@ -35,7 +35,7 @@ func twoNames(t *testing.T, format int, alias bool) *world {
 
 func TestFormerAddressThatFailsIsGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := twoNames(t, 7, false)
+		w := twoNames(t, false)
 		w.set("a.test.", "192.0.2.1 192.0.2.2 192.0.2.3")
 		w.run(func(*Names) {
 			time.Sleep(time.Second)
@@ -62,7 +62,7 @@ func TestFormerAddressThatFailsIsGone(t *testing.T) {
 func TestAliasThatDoesNotResolve(t *testing.T) {
 	for _, failure := range []string{"fails", "hangs", ""} {
 		synctest.Test(t, func(t *testing.T) {
-			w := twoNames(t, 8, true)
+			w := twoNames(t, true)
 			w.ttl = longestWait
 			after := func(wait time.Duration, when string, failing bool, wantEvents int) {
 				t.Helper()
@@ -99,7 +99,7 @@ func TestAliasThatDoesNotResolve(t *testing.T) {
 
 func TestNodeThatAbstainsTakesNoAliasDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := twoNames(t, 8, true)
+		w := twoNames(t, true)
 		w.ttl = time.Minute
 		w.run(func(*Names) { time.Sleep(time.Second) })
 		w.set("a.test.", "fails")
@@ -115,18 +115,16 @@ func TestNodeThatAbstainsTakesNoAliasDown(t *testing.T) {
 
 func TestFailedLookupThatChangesNothing(t *testing.T) {
 	for name, c := range map[string]struct {
-		format  int
 		alias   bool
 		ttl     time.Duration
 		leadsTo rota.Name
 	}{
-		"no alias":                   {8, false, time.Minute, ""},
-		"older nodes":                {7, true, time.Minute, ""},
-		"the other is in /etc/hosts": {8, true, 0, ""},
-		"it leads to a service":      {8, true, time.Minute, "www.test."},
+		"no alias":                   {false, time.Minute, ""},
+		"the other is in /etc/hosts": {true, 0, ""},
+		"it leads to a service":      {true, time.Minute, "www.test."},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			w := twoNames(t, c.format, c.alias)
+			w := twoNames(t, c.alias)
 			if w.ttl, w.aliases["a.test."] = c.ttl, c.leadsTo; c.leadsTo == "" {
 				w.set("a.test.", "fails")
 			}

@@ -91,7 +91,7 @@ func TestApexFollowsItsAlias(t *testing.T) {
 
 func TestApexWithVantagesThatLackIPv6(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, other := twoNames(t, rota.NewestFormat, false), flattened
+		w, other := twoNames(t, false), flattened
 		other.Name = "b.test."
 		w.mustApply(state.Event{Kind: state.EventSpec, Spec: &rota.Spec{Services: []rota.Service{{Name: "www.test.", Safety: rota.DefaultSafety(), ByName: []rota.Endpoint{flattened, other}}}}})
 		w.set("a.test.", "192.0.2.1 2001:db8::1")

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/text"
@@ -228,7 +227,7 @@ func (n *Names) follow(ctx context.Context, name rota.Name, family rota.AddressF
 			next.failed, test = true, nil
 			if st := n.State(); n.Abstains != nil && n.Abstains() {
 				next.aliasFails = last.aliasFails
-			} else if !errors.Is(err, errOwnService) && feature.FailingNames.In(st.Format()) && isAlias(st, name) {
+			} else if !errors.Is(err, errOwnService) && isAlias(st, name) {
 				if next.aliasFails = othersResolve; !othersResolve && !st.Resolved().Of(name).Failing {
 					n.testResolver()
 				}

@@ -40,7 +40,7 @@ func TestAnnotationsMoveTheClientsOfASharedName(t *testing.T) {
 	}
 	for name, layout := range layouts {
 		t.Run(name, func(t *testing.T) {
-			x := newInstallation(t, rota.NewestFormat)
+			x := newInstallation(t)
 			ams := x.cluster("ams", 1, layout()...)
 			x.cluster("fra", 1, behindIngress(machine("f", "10.0.0.9"))...)
 			x.pass(5)
@@ -70,7 +70,7 @@ func TestAnnotationsMoveTheClientsOfASharedName(t *testing.T) {
 }
 
 func TestEachObjectHasItsOwnWeight(t *testing.T) {
-	x := newInstallation(t, rota.NewestFormat)
+	x := newInstallation(t)
 	c := x.cluster("ams", 1, n1, n2, machine("g", "10.0.1.1"), pods("blue", "n1", "n2"), pods("green", "g"),
 		service("blue", 80, named, annotated(AnnotationWeight, "90")),
 		service("green", 81, named, annotated(AnnotationWeight, "10")))

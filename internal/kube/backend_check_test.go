@@ -69,7 +69,7 @@ func TestCheckOutranksAnInference(t *testing.T) {
 		"the placeholder has no pods": {gatewayCluster(atHTTP(toDead)), http("/"), isOverruled},
 	} {
 		t.Run(name, func(t *testing.T) {
-			x := newInstallation(t, rota.NewestFormat)
+			x := newInstallation(t)
 			x.addStandby()
 			ams := x.cluster("ams", 1, c.objects...)
 			c.check.Timing = rota.DefaultTiming()
@@ -89,7 +89,7 @@ func TestCheckOutranksAnInference(t *testing.T) {
 }
 
 func TestObservedCheckOutranksNothing(t *testing.T) {
-	x := newInstallation(t, rota.NewestFormat)
+	x := newInstallation(t)
 	x.addStandby()
 	ams := x.cluster("ams", 1, gatewayCluster(ingressTo("gone", "10.0.0.1"))...)
 	check := rota.Check{Kind: rota.KindHTTP, Port: 80, Host: rota.NameOfService, Timing: rota.DefaultTiming()}
@@ -122,7 +122,7 @@ func TestRejectedRouteAtANewAddress(t *testing.T) {
 		"the name had its check": {[]testRoute{api, root}, "10.0.0.3 https:443", "9"},
 		"it is a leftover":       {[]testRoute{api}, "10.0.0.3 tcp:80", "3"},
 	} {
-		x := newInstallation(t, rota.NewestFormat)
+		x := newInstallation(t)
 		x.addStandby()
 		x.failing = func(_ rota.Endpoint, check *rota.Check) bool { return check.Kind == rota.KindHTTPS }
 		ams := x.cluster("ams", 1, gatewayCluster(c.first...)...)
@@ -144,7 +144,7 @@ func TestLeftoverRouteChecksANewName(t *testing.T) {
 		if check != "" {
 			leftover.annotations = map[string]string{AnnotationCheck: check}
 		}
-		x := newInstallation(t, rota.NewestFormat)
+		x := newInstallation(t)
 		ams := x.cluster("ams", 1, gatewayCluster(api, leftover)...)
 		x.pass(7)
 		if got := describe(ams.before, shop); got != want {
@@ -161,7 +161,7 @@ func TestLeftoverRouteReplacesNoConfiguredCheck(t *testing.T) {
 		"another status": {Host: rota.NameOfService, Status: []rota.StatusRange{{From: 404, To: 404}}},
 	} {
 		check.Name, check.Kind, check.Port, check.Timing = "configured", rota.KindHTTPS, 443, rota.DefaultTiming()
-		x := newInstallation(t, rota.NewestFormat)
+		x := newInstallation(t)
 		ams := x.cluster("ams", 1, gatewayCluster(api)...)
 		ams.source.Endpoint.Checks = []rota.Use{{Check: &check}}
 		x.pass(7)
@@ -195,7 +195,7 @@ func TestRejectedRouteHidesNoCheckOfTheGateway(t *testing.T) {
 		"a redirect answers":          {"http://{}:80/health", []any{httpsRedirect}, false},
 		"the proxy takes connections": {"tcp://{}:443", nil, false},
 	} {
-		x := newInstallation(t, rota.NewestFormat)
+		x := newInstallation(t)
 		ams := x.cluster("ams", 1)
 		for _, accepted := range []string{"True", "False"} {
 			root := testRoute{rules: toLive, accepted: accepted, annotations: map[string]string{AnnotationCheck: c.check}}
@@ -253,7 +253,7 @@ func TestRejectedRouteKeepsItsCheck(t *testing.T) {
 		"it is a leftover": {[]objects{{api}, {api, rejected}}, byDefault},
 	} {
 		t.Run(name, func(t *testing.T) {
-			x := newInstallation(t, rota.NewestFormat)
+			x := newInstallation(t)
 			x.addStandby()
 			x.failing = func(_ rota.Endpoint, check *rota.Check) bool { return check.Kind == rota.KindHTTPS }
 			ams := x.cluster("ams", 1)

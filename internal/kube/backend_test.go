@@ -39,7 +39,7 @@ func routeWithStatus(rules string, refs []string, entries ...string) any {
 
 // beside describes the shared name of some objects while a server outside the cluster shares it.
 func beside(t *testing.T, objects []any) string {
-	x := newInstallation(t, rota.NewestFormat)
+	x := newInstallation(t)
 	x.addStandby()
 	c := x.cluster("ams", 1, objects...)
 	x.pass(5)
@@ -273,7 +273,7 @@ func TestSpecialPaths(t *testing.T) {
 		"a first certificate":       {objects{solver}, nil, "1"},
 		"first certificates":        {objects{solver}, objects{at(challenge, "2")}, "1"},
 	} {
-		x := newInstallation(t, rota.NewestFormat)
+		x := newInstallation(t)
 		ams, fra := x.cluster("ams", 1, gatewayCluster(c.ams...)...), x.cluster("fra", 2, gatewayCluster(c.fra...)...)
 		ams.source.Service.Safety.OnAllDown, fra.source.Service.Safety.OnAllDown = rota.OnAllDownNone, rota.OnAllDownNone
 		x.pass(5)
@@ -287,7 +287,7 @@ func TestSpecialPaths(t *testing.T) {
 }
 
 func TestRootIsLostBesideAServer(t *testing.T) {
-	x := newInstallation(t, rota.NewestFormat)
+	x := newInstallation(t)
 	x.addStandby()
 	api := testRoute{key: "default/api", rules: forward("live", apiPath)}
 	ams := x.cluster("ams", 1, gatewayCluster(api, testRoute{rules: toLive})...)
@@ -331,7 +331,7 @@ func TestDoubtAboutRoot(t *testing.T) {
 		"a check asks another host": {"/auth/", "/", []rota.Use{{Check: http("a.test")}}, "1"},
 		"a check is only observed":  {"/auth/", "/", []rota.Use{{Check: http(rota.NameOfService), Observe: true}}, "1"},
 	} {
-		x := newInstallation(t, rota.NewestFormat)
+		x := newInstallation(t)
 		x.cluster("ams", 1, at(c.ams, "1")...).source.Endpoint.Checks = c.checks
 		x.cluster("fra", 2, at(c.fra, "2")...)
 		if x.after(5, name, shop, "1"); x.doubted() != "" {
@@ -400,7 +400,7 @@ func TestCatchAllEndsTheDoubt(t *testing.T) {
 		"a route at another Gateway":     {elsewhere, "1"},
 	} {
 		for kind, api := range apis {
-			x := newInstallation(t, rota.NewestFormat)
+			x := newInstallation(t)
 			ams := x.cluster("ams", 1, gatewayCluster(api)...)
 			ams.source.IngressClasses = []string{""} // those without a class
 			x.cluster("fra", 2, gatewayCluster(ingressWithPath("shop", "/", "live", "10.0.0.2"))...)
@@ -442,7 +442,7 @@ func TestNamesThatAreInDoubt(t *testing.T) {
 		"another class has / without status":  {host, []any{api, withoutStatus("other")}, true},
 		"gRPC for any host beside its routes": {host, []any{apiRoute, wideGRPC}, true},
 	} {
-		x := newInstallation(t, rota.NewestFormat)
+		x := newInstallation(t)
 		x.cluster("ams", 1, gatewayCluster(c.objects...)...)
 		x.cluster("fra", 2, gatewayCluster(ingress(c.host, "/", "10.0.0.2"))...)
 		x.pass(9)
@@ -455,7 +455,7 @@ func TestNamesThatAreInDoubt(t *testing.T) {
 }
 
 func TestUsersLabelIsNoDoubt(t *testing.T) {
-	x := newInstallation(t, rota.NewestFormat)
+	x := newInstallation(t)
 	api := testRoute{key: "default/api", rules: forward("live", apiPath)}
 	ams := x.cluster("ams", 1, gatewayCluster(api, testRoute{rules: toLive})...)
 	ams.source.Endpoint.Labels = map[string]string{doubtLabel: "mine"}
@@ -473,7 +473,7 @@ func TestUsersLabelIsNoDoubt(t *testing.T) {
 }
 
 func TestDoubtFollowsTheRouteForRoot(t *testing.T) {
-	x := newInstallation(t, rota.NewestFormat)
+	x := newInstallation(t)
 	api, root := testRoute{key: "default/api", rules: forward("live", apiPath)}, testRoute{rules: toLive}
 	checkedRoot := testRoute{rules: toLive, annotations: map[string]string{AnnotationCheck: "https://{}:443"}}
 	ams := x.cluster("ams", 1)
@@ -499,7 +499,7 @@ func TestDoubtFollowsTheRouteForRoot(t *testing.T) {
 
 func TestNewHostWithoutACertificate(t *testing.T) {
 	for _, priority := range []uint16{0, 1} {
-		x := newInstallation(t, rota.NewestFormat)
+		x := newInstallation(t)
 		ams := x.cluster("ams", priority, withListenerStatus(gatewayCluster(testRoute{rules: toLive}), notForWeb, "https", noCertificate)...)
 		ams.source.Service.Safety.OnAllDown = rota.OnAllDownNone
 		x.after(5, "the challenge needs the name", shop, "1")
@@ -507,7 +507,7 @@ func TestNewHostWithoutACertificate(t *testing.T) {
 }
 
 func TestAddressesOfANameThatIsNotShared(t *testing.T) {
-	x := newInstallation(t, rota.NewestFormat)
+	x := newInstallation(t)
 	const private = "{namespace: infra, name: private}"
 	twice := gatewayYAML("HTTPRoute", "default/web",
 		"hostnames: [shop.lb.test], parentRefs: [{"+mainParent+"}, "+private+"], rules: ["+toLive+"]",
@@ -527,7 +527,7 @@ func TestAddressesOfANameThatIsNotShared(t *testing.T) {
 
 func TestWarningsOfASharedName(t *testing.T) {
 	w := newWorldWithNames()
-	x := newInstallation(t, rota.NewestFormat)
+	x := newInstallation(t)
 	ams := x.cluster("ams", 1, behindIngress(n1)...)
 	x.cluster("fra", 1, behindIngress(n2)...).source.Weight = 9
 	x.pass(5)
@@ -572,7 +572,7 @@ func TestFaultMustLast(t *testing.T) {
 	working := gatewayCluster(testRoute{rules: toLive})
 	for name, broken := range faultsOfTheConfiguration() {
 		t.Run(name, func(t *testing.T) {
-			x := newInstallation(t, rota.NewestFormat)
+			x := newInstallation(t)
 			x.addStandby()
 			ams := x.cluster("ams", 1, working...)
 			x.after(5, "at the start", shop, "1")
@@ -601,7 +601,7 @@ func TestFaultMustLast(t *testing.T) {
 
 func TestNewAddressGetsNoTimeForAFault(t *testing.T) {
 	for name, broken := range faultsOfTheConfiguration() {
-		x := newInstallation(t, rota.NewestFormat)
+		x := newInstallation(t)
 		x.addStandby()
 		x.pass(5)
 		x.cluster("ams", 1, broken...)
@@ -620,7 +620,7 @@ func TestPodsCountAtOnce(t *testing.T) {
 		"beside a new fault":        withListenerStatus(gatewayCluster(testRoute{rules: toDead}), notForWeb, "https", noCertificate),
 		"although a check passes":   gatewayCluster(testRoute{rules: toDead, annotations: checked}),
 	} {
-		x := newInstallation(t, rota.NewestFormat)
+		x := newInstallation(t)
 		x.addStandby()
 		ams := x.cluster("ams", 1, gatewayCluster(testRoute{rules: toLive, annotations: checked})...)
 		x.after(5, name, shop, "1")
@@ -631,7 +631,7 @@ func TestPodsCountAtOnce(t *testing.T) {
 
 // Older versions of NGINX Gateway Fabric write this status into all routes when a reload has failed.
 func TestFailedReloadMovesNobody(t *testing.T) {
-	x := newInstallation(t, rota.NewestFormat)
+	x := newInstallation(t)
 	x.addStandby()
 	ams := x.cluster("ams", 1, gatewayCluster(testRoute{rules: toLive})...)
 	x.pass(5)

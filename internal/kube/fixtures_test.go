@@ -225,9 +225,9 @@ const shop rota.Name = "shop.lb.test."
 
 var named = annotated(AnnotationHostname, shop.Short())
 
-func newInstallation(t rapid.TB, format int) *installation {
+func newInstallation(t rapid.TB) *installation {
 	x := &installation{t: t, state: &state.State{}, now: start, clusters: map[string]*testCluster{}, silent: map[string]bool{}, refusing: map[string]bool{}}
-	x.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: format}})
+	x.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}})
 	return x
 }
 
@@ -235,7 +235,7 @@ func (x *installation) apply(e state.Event) {
 	x.t.Helper()
 	e.Index, e.At = x.state.Index()+1, x.now
 	var err error
-	if x.state, err = x.state.Apply(x.state.Revision().ForAllNodes(e)); err != nil {
+	if x.state, err = x.state.Apply(e); err != nil {
 		x.t.Fatal(err)
 	}
 }

@@ -335,7 +335,7 @@ func TestUnreadListenerSets(t *testing.T) {
 }
 
 func TestFailoverBehindGateways(t *testing.T) {
-	x := newInstallation(t, rota.NewestFormat)
+	x := newInstallation(t)
 	works := testRoute{listener: "https", rules: toLive}
 	ams, fra := x.cluster("ams", 1, gatewayCluster(works)...), x.cluster("fra", 2, behindIngress(n2)...)
 	step := func(what, want string, objects ...any) {

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
@@ -114,8 +113,6 @@ func (t *translation) whyNoAlias(v *rota.Service, target rota.Name) string {
 		return "the zone has other records of that name, which a CNAME would hide; " + cure
 	case slices.ContainsFunc(endpoints, func(e rota.Endpoint) bool { return e.Name != target }):
 		return "it also has other targets, and a CNAME must stand alone; give all its objects the same single target"
-	case !feature.MonitoredAliases.In(t.cluster.state.Format()):
-		return "the cluster still uses the format of an older release of rota; upgrade all nodes"
 	}
 	return ""
 }
@@ -194,7 +191,7 @@ func (s *Source) ReconsiderTargets(now *state.State) {
 		return
 	}
 	was := s.run.targetsJudgedBy
-	hasChanged := was.Catalog() != now.Catalog() || was.Format() != now.Format()
+	hasChanged := was.Catalog() != now.Catalog()
 	if hasChanged && s.run.targets.dependOn(now) {
 		s.run.wake()
 	}

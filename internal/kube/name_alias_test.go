@@ -47,7 +47,6 @@ func TestTargetThatRotaPublishes(t *testing.T) {
 	for name, c := range map[string]struct {
 		objects        []any
 		edit           func(*source)
-		format         int
 		cname, refusal string
 	}{
 		"an annotation":   {objects: []any{app, proxy}, cname: proxyName},
@@ -61,7 +60,6 @@ func TestTargetThatRotaPublishes(t *testing.T) {
 		"a loop":          {objects: []any{app, pointing("proxy", "z.lb.test"), pointing("z", "shop.lb.test")}, refusal: "loop"},
 		"with an address": {objects: []any{pointing("shop", proxyName+",192.0.2.7"), proxy}, refusal: "other targets"},
 		"with a host":     {objects: []any{pointing("shop", proxyName+",cdn.test"), proxy}, refusal: "other targets"},
-		"an older format": {objects: []any{app, proxy}, format: 8, refusal: "upgrade all nodes"},
 		"an apex": {
 			objects: []any{app, proxy}, edit: func(s *source) { s.Apexes = []rota.Name{shop} }, refusal: "apex",
 		},
@@ -70,10 +68,7 @@ func TestTargetThatRotaPublishes(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if c.format == 0 {
-				c.format = rota.NewestFormat
-			}
-			x := newInstallation(t, c.format)
+			x := newInstallation(t)
 			ams := x.cluster("ams", 0, c.objects...)
 			if c.edit != nil {
 				c.edit(&ams.source)
@@ -102,7 +97,7 @@ func TestTargetThatRotaPublishes(t *testing.T) {
 }
 
 func TestOnlyTheTargetDecidesAboutAnAlias(t *testing.T) {
-	x, app := newInstallation(t, rota.NewestFormat), pointing("shop", proxyName)
+	x, app := newInstallation(t), pointing("shop", proxyName)
 	app.Annotations[AnnotationCheck] = "http://{}:80/"
 	ams := x.cluster("ams", 0, app)
 	x.pass(2)
@@ -137,7 +132,7 @@ func TestSharedNameWithATargetThatRotaPublishes(t *testing.T) {
 }
 
 func testSharedAlias(t *testing.T, secondPriority uint16) {
-	x := newInstallation(t, rota.NewestFormat)
+	x := newInstallation(t)
 	ams := x.cluster("ams", 1, pointing("shop", proxyName), pointing("proxy", "10.0.0.1"))
 	fra := x.cluster("fra", secondPriority, pointing("shop", proxyName), pointing("proxy", "10.0.0.2"))
 	x.pass(10)
@@ -164,7 +159,7 @@ func testSharedAlias(t *testing.T, secondPriority uint16) {
 }
 
 func TestFallbackOfTheTargetIsALoop(t *testing.T) {
-	x := newInstallation(t, rota.NewestFormat)
+	x := newInstallation(t)
 	ams, fra := x.cluster("ams", 0, pointing("shop", proxyName)), x.cluster("fra", 0, pointing("proxy", "10.0.0.1"))
 	fra.source.Service.Safety.OnAllDown, fra.source.Service.Safety.Fallback = rota.OnAllDownFallback, shop
 	x.pass(3)
@@ -176,7 +171,7 @@ func TestFallbackOfTheTargetIsALoop(t *testing.T) {
 
 func TestNewServiceWakesASourceWithHostTargets(t *testing.T) {
 	for target, want := range map[string]int{proxyName: 1, "192.0.2.1": 0, "lb.example.net": 0} {
-		x := newInstallation(t, rota.NewestFormat)
+		x := newInstallation(t)
 		ams := x.cluster("ams", 0, pointing("shop", target))
 		x.pass(3)
 		r := &run{changed: make(chan struct{}, 1)}

@@ -77,7 +77,7 @@ func TestSharedNameWithoutItsController(t *testing.T) {
 		t.Errorf("%s, want unready", got)
 	}
 
-	x := newInstallation(t, rota.NewestFormat)
+	x := newInstallation(t)
 	only := x.cluster("ams", 1, working...)
 	x.after(130, "the controller works", shop, "1")
 	only.objects = uninstalled
@@ -118,7 +118,7 @@ func TestNameOutlivesItsObject(t *testing.T) {
 		"a Service lacks pods": {behindIngress(n1), []any{n1, service("web", 80, named)}},
 	} {
 		for _, priority := range []uint16{0, 1} {
-			x := newInstallation(t, rota.NewestFormat)
+			x := newInstallation(t)
 			ams := x.cluster("ams", priority, c.before...)
 			ams.source.Service.Safety.OnAllDown = rota.OnAllDownNone
 			x.after(5, name, shop, "1")
@@ -145,7 +145,7 @@ func TestOrphanIsTakenOver(t *testing.T) {
 		"its grant is revoked": {func(_ *installation, c *testCluster) { c.source.Hostnames = nil }, ""},
 		"by a new leader":      {func(x *installation, _ *testCluster) { x.restart() }, "1"},
 	} {
-		x := newInstallation(t, rota.NewestFormat)
+		x := newInstallation(t)
 		ams := x.cluster("ams", 0, gatewayCluster(testRoute{rules: toLive})...)
 		x.pass(5)
 		ams.objects = gatewayCluster[any]()
@@ -156,7 +156,7 @@ func TestOrphanIsTakenOver(t *testing.T) {
 }
 
 func TestOrphanKeepsOnlyItsAnswer(t *testing.T) {
-	x := newInstallation(t, rota.NewestFormat)
+	x := newInstallation(t)
 	objects := behindIngress(n1)
 	objects[4] = pods("nginx", "n1", "n2", "n3")
 	objects = append(objects[:5:5], n2, n3, objects[5])
@@ -175,7 +175,7 @@ func TestOrphanKeepsOnlyItsAnswer(t *testing.T) {
 
 func TestOrphanOfASharedName(t *testing.T) {
 	for _, standbyWorks := range []bool{true, false} {
-		x := newInstallation(t, rota.NewestFormat)
+		x := newInstallation(t)
 		x.addStandby()
 		ams := x.cluster("ams", 1, behindIngress(n1)...)
 		x.silent["10.0.0.9"] = !standbyWorks
@@ -191,7 +191,7 @@ func TestOrphanOfASharedName(t *testing.T) {
 		x.after(2, "it is created again", shop, "1")
 	}
 
-	x := newInstallation(t, rota.NewestFormat)
+	x := newInstallation(t)
 	ams, fra := x.cluster("ams", 1, behindIngress(n1)...), x.cluster("fra", 1, behindIngress(n2)...)
 	x.after(5, "both are active", shop, "1 2")
 	ams.objects, fra.objects = ams.objects[:5], fra.objects[:5]

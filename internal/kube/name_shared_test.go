@@ -19,7 +19,7 @@ import (
 )
 
 func TestReturnOfLostNodesIsNoFailover(t *testing.T) {
-	x := newInstallation(t, rota.NewestFormat)
+	x := newInstallation(t)
 	s := service("web", 80, cluster1, named)
 	c := x.cluster("ams", 1, n1, n2, n3, pods("web", "n1", "n2", "n3"), s)
 	x.cluster("fra", 2, pods("web", "f"), machine("f", "10.0.0.9"), s)
@@ -52,7 +52,7 @@ func behindIngress(n *corev1.Node) []any {
 }
 
 func TestFailoverBetweenClusters(t *testing.T) {
-	x := newInstallation(t, rota.NewestFormat)
+	x := newInstallation(t)
 	ams, fra := x.cluster("ams", 1, behindIngress(n1)...), x.cluster("fra", 2, behindIngress(n2)...)
 	x.after(5, "both work", shop, "1")
 	x.after(0, "each status has its own nodes", "nginx.default.fra.", "2")
@@ -80,7 +80,7 @@ func TestFailoverBetweenClusters(t *testing.T) {
 // From outside, the port of a new node is refused until the status has it, and its check needs some more time. That is no reason for a failover.
 func TestRolloutStaysInItsCluster(t *testing.T) {
 	property.Check(t, func(t *rapid.T) {
-		x := newInstallation(t, rota.NewestFormat)
+		x := newInstallation(t)
 		s := service("web", 80, cluster1, named)
 		ams := x.cluster("ams", 1, pods("web", "n1"), n1, n2, n3, s)
 		ams.cluster.inside = false
@@ -105,7 +105,7 @@ func TestRolloutStaysInItsCluster(t *testing.T) {
 }
 
 func TestSharedWithConfiguredService(t *testing.T) {
-	x := newInstallation(t, rota.NewestFormat)
+	x := newInstallation(t)
 	vm := rota.Service{Name: shop, TTL: 60, Safety: rota.DefaultSafety(), Endpoints: []rota.Endpoint{{Address: netip.MustParseAddr("10.0.0.9"), Weight: 1, Priority: 9}}}
 	x.apply(state.Event{Kind: state.EventSpec, Spec: &rota.Spec{Services: []rota.Service{vm}}})
 	ams := x.cluster("ams", 1, behindIngress(n1)...)
@@ -127,7 +127,7 @@ func TestSharedWithConfiguredService(t *testing.T) {
 }
 
 func TestWeightOfCluster(t *testing.T) {
-	x := newInstallation(t, rota.NewestFormat)
+	x := newInstallation(t)
 	x.cluster("ams", 1, service("web", 80, named), n1, n2, pods("web", "n1", "n2")).source.Weight = 80
 	fra := x.cluster("fra", 1, service("web", 80, named))
 	fra.source.Weight = 20
@@ -149,7 +149,7 @@ func TestWeightOfCluster(t *testing.T) {
 
 func TestNameStaysWithItsCluster(t *testing.T) {
 	for _, priority := range []uint16{0, 1} { // without shared, and from another namespace
-		x := newInstallation(t, rota.NewestFormat)
+		x := newInstallation(t)
 		fra := x.cluster("fra", 2, service("web", 80, named), n2, pods("web", "n2"))
 		x.pass(5)
 		s, p := service("web", 80, named), pods("web", "n1")

@@ -11,7 +11,7 @@ import (
 )
 
 func TestLostNodesLeave(t *testing.T) {
-	x := newInstallation(t, rota.NewestFormat)
+	x := newInstallation(t)
 	c := x.cluster("kubernetes", 0, n1, n2, n3, pods("web", "n1", "n2", "n3"), service("web", 8000, cluster1, named))
 	x.pass(5)
 	c.objects[1], c.objects[2], c.objects[3] = machine("n2", "10.0.0.2", silent), machine("n3", "10.0.0.3", silent), pods("web", "n1", "n2 unready", "n3 unready")
@@ -24,7 +24,7 @@ func TestLostNodesLeave(t *testing.T) {
 
 // From inside, a check at the port of a Service passes for every address in the status, and for no other.
 func TestOwnCheckJudgesNodes(t *testing.T) {
-	x := newInstallation(t, rota.NewestFormat)
+	x := newInstallation(t)
 	s := service("web", 8000, cluster1, named, annotated(AnnotationCheck, "http://{}:8000"), func(s *corev1.Service) { s.Spec.Ports[0].NodePort = 0 })
 	c := x.cluster("kubernetes", 0, pods("web", "n1"), n1, n2, s)
 	dead := netip.Addr{}

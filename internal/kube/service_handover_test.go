@@ -19,7 +19,7 @@ import (
 // However pods move and nodes are drained, a client that keeps an answer for its TTL has only addresses that kube-proxy knows.
 func TestCachedAddressesStayInStatus(t *testing.T) {
 	property.Check(t, func(t *rapid.T) {
-		x := newInstallation(t, rota.NewestFormat)
+		x := newInstallation(t)
 		s := service("web", 8000, cluster1, named, annotated(AnnotationTTL, "10"))
 		c := x.cluster("kubernetes", 0, s, n1, n2, n3, pods("web", "n1"))
 		x.pass(5)
@@ -66,7 +66,7 @@ func TestDrainedNode(t *testing.T) {
 			}}})
 		},
 	} {
-		x := newInstallation(t, rota.NewestFormat)
+		x := newInstallation(t)
 		c := x.cluster("kubernetes", 1, cordoned, n1, service("web", 8000, named), pods("web", "n1", "n2"))
 		x.after(5, how, shop, "1 2")
 		drain(x, c)
@@ -77,7 +77,7 @@ func TestDrainedNode(t *testing.T) {
 }
 
 func TestStatusWaitsForTheLastAnswer(t *testing.T) {
-	x := newInstallation(t, rota.NewestFormat)
+	x := newInstallation(t)
 	c := x.cluster("kubernetes", 0, pods("web", "n1"), n1, n2, service("web", 8000, cluster1, named))
 	x.pass(5)
 	c.objects[0], c.objects[1] = pods("web", "n2"), machine("n1", "10.0.0.1", noted(AnnotationDrain, ""))
@@ -87,7 +87,7 @@ func TestStatusWaitsForTheLastAnswer(t *testing.T) {
 }
 
 func TestPodMovesToNodeThatFailsItsCheck(t *testing.T) {
-	x := newInstallation(t, rota.NewestFormat)
+	x := newInstallation(t)
 	c := x.cluster("kubernetes", 0, pods("web", "n1"), n1, n2, service("web", 8000, cluster1, named))
 	x.pass(5)
 	c.objects[0], x.silent["10.0.0.2"] = pods("web", "n2"), true
@@ -98,7 +98,7 @@ func TestPodMovesToNodeThatFailsItsCheck(t *testing.T) {
 // The node of a pod that has failed its check may lose the pod, and get a new one at once.
 func TestHoldOutlastsThePod(t *testing.T) {
 	for policy, edit := range map[string]func(*corev1.Service){"Cluster": cluster1, "Local": named} {
-		x := newInstallation(t, rota.NewestFormat)
+		x := newInstallation(t)
 		c := x.cluster("kubernetes", 0, pods("web", "n1", "n2"), n1, n2, service("web", 8000, edit, named))
 		x.after(5, policy, shop, "1 2")
 		x.silent["10.0.0.2"] = true
@@ -121,7 +121,7 @@ func TestHoldOutlastsThePod(t *testing.T) {
 }
 
 func TestNameServerReturnsToItsStatusAtOnce(t *testing.T) {
-	x := newInstallation(t, rota.NewestFormat)
+	x := newInstallation(t)
 	c := x.cluster("kubernetes", 0, pods("web", "n1", "n2"), n1, n2, service("web", 53, named))
 	c.source.NodePorts = []uint16{53}
 	x.pass(5)
@@ -135,7 +135,7 @@ func TestNameServerReturnsToItsStatusAtOnce(t *testing.T) {
 }
 
 func TestPolicyLocal(t *testing.T) {
-	x := newInstallation(t, rota.NewestFormat)
+	x := newInstallation(t)
 	c := x.cluster("kubernetes", 0, pods("web", "n1", "n2", "n3"), n1, n2, n3, service("web", 80, named))
 	x.pass(5)
 	c.objects[0] = pods("web", "n1", "n2 terminating", "n3 unready")
@@ -145,13 +145,4 @@ func TestPolicyLocal(t *testing.T) {
 	if m := x.state.Selection(shop).Candidate(netip.MustParseAddr("10.0.0.3")); m == nil || m.Cause != selection.CauseDown {
 		t.Errorf("the node with the unready pod: %+v", m)
 	}
-}
-
-// While a node has an older version, the events have nothing that it does not know, and pods are still followed.
-func TestBesideOlderNodes(t *testing.T) {
-	x := newInstallation(t, 6)
-	c := x.cluster("kubernetes", 1, pods("web", "n1"), n1, n2, service("web", 8000, cluster1, named))
-	x.after(5, "at the start", shop, "1")
-	c.objects[0] = pods("web", "n2")
-	x.after(5, "the pod has moved", shop, "2")
 }

@@ -61,9 +61,6 @@ func afterEvent(t rapid.TB, st *state.State, e state.Event) *state.State {
 // withSignedZones returns the state with these zones, signed by a key unless their name begins with "plain".
 func withSignedZones(t rapid.TB, st *state.State, key dnssec.PublicKey, compact bool, zones ...Zone) *state.State {
 	t.Helper()
-	if !st.Revision().KnowsZones() {
-		st = afterEvent(t, st, state.Event{Kind: state.EventLead, Lead: &state.Lead{Format: rota.NewestFormat}})
-	}
 	file := &state.NodeZones{Edited: true}
 	for _, z := range zones {
 		z.SOA.Serial = 0

@@ -392,7 +392,6 @@ func TestZonesOfState(t *testing.T) {
 		}
 		s.Refresh()
 	}
-	lead := func(format int) { apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Format: format}}) }
 	edit := func(target string, room int) {
 		z := rota.StaticZone{Name: "a.test.", Hash: target, Records: wireOf(version(target))}
 		apply(state.Event{Kind: state.EventSpec, Zones: &state.NodeZones{Edited: true, Zones: []rota.StaticZone{z.Within(&room)}}})
@@ -403,12 +402,11 @@ func TestZonesOfState(t *testing.T) {
 		want   string
 		serial uint32
 	}{
-		{"a reload beside older nodes", func() { s.SetZones([]Zone{version("second")}) }, "second.", 2},
-		{"the upgrade", func() { lead(7); edit("second", 1000) }, "second.", 1e9},
+		{"a reload before the state has zones", func() { s.SetZones([]Zone{version("second")}) }, "second.", 2},
+		{"the first event", func() { edit("second", 1000) }, "second.", 1e9},
 		{"a file that is not in force", func() { s.SetZones([]Zone{version("file")}) }, "second.", 1e9},
 		{"an edit that is too large", func() { edit("large", 0) }, "file.", 1e9 + 1},
 		{"an edit on another node", func() { edit("other", 1000) }, "other.", 1e9 + 2},
-		{"a downgrade", func() { lead(6) }, "file.", 1e9 + 3},
 	} {
 		tt.do()
 		now := s.source.Load()

@@ -61,7 +61,7 @@ func (n *Node) Order(ctx context.Context, e state.Event) (state.Event, error) {
 	if membership.IsPersonsOrder(e.Kind) {
 		e.Given = cmp.Or(e.Given, n.mode.Now().UTC().Round(0))
 	}
-	return n.mode.leader().order(ctx, n.State().Revision().ForAllNodes(e))
+	return n.mode.leader().order(ctx, e)
 }
 
 // apiOptions connects the API with the node.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/cluster"
-	"github.com/rota-dns/rota/internal/node/apiservices"
 )
 
 // restoreFiles matches uploaded backups in the data directory, while they are restored.
@@ -31,9 +30,6 @@ func (b backups) Save(ctx context.Context, w io.Writer) error {
 	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
 	defer cancel()
 	err = own.requests.AwaitConfirmed(ctx)
-	if s := raft.Status(); apiservices.BeforeRequests(raft.State()) && s.StaleSince.IsZero() && s.Behind == 0 {
-		err = nil // such an old leader cannot be asked, but its heartbeats tell the same
-	}
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: this node cannot tell whether its state is up to date, so it makes no backup: %v", api.ErrNoLeader, err)

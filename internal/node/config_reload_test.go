@@ -582,7 +582,7 @@ func TestLargeZonesAreLeftOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer raft.Close()
-	testhelp.Until(t, "the node leads", func() bool { return raft.State().Revision().KnowsZones() })
+	testhelp.Until(t, "the node leads", func() bool { return raft.State().Lead().Term > 0 })
 	zones := []rota.StaticZone{{Name: "large.test.", Hash: "1", Records: make([]byte, 200<<10)}, {Name: "small.test.", Hash: "2", Records: []byte{1}}}
 	e, err := raft.Append(t.Context(), state.Event{Kind: state.EventSpec, Zones: &state.NodeZones{Zones: zones}})
 	if err != nil {

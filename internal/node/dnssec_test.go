@@ -160,14 +160,15 @@ func TestLostKeyComesBackFromExport(t *testing.T) {
 	})
 }
 
-// Beside an older node, the state has neither zones nor keys.
+// The state of an early release has neither zones nor keys.
 func TestNodeSignsFromItsFile(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
 		c.Begin(1, func(int) string { return nodetest.WithDNSSEC("true") })
 		m := c.Nodes[0]
 		key, _ := firstKey(m)
-		st := m.State()
-		older, err := st.Apply(state.Event{Index: st.Index() + 1, At: st.At(), Kind: state.EventLead, Lead: &state.Lead{Node: "old", Term: st.Lead().Term + 1, Format: 6}})
+		stored := m.State().Snapshot()
+		stored.SharedZones, stored.Signed = nil, nil
+		older, err := state.Restore(stored)
 		if err != nil {
 			t.Fatal(err)
 		}

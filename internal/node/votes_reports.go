@@ -23,7 +23,6 @@ import (
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/reportwire"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
@@ -82,7 +81,7 @@ func (rp *reporting) sendReports(ctx context.Context) error {
 }
 
 // reportFormat returns the newest format of reports that all nodes read.
-func (rp *reporting) reportFormat() reportwire.Format { return reportwire.FormatFor(rp.raft.State()) }
+func (rp *reporting) reportFormat() reportwire.Format { return reportwire.Compact }
 
 // reportTarget returns the leadershipID, or "" while this node is no vantage: it has just joined, or was removed.
 func (rp *reporting) reportTarget() string {
@@ -312,9 +311,6 @@ func (n *Node) sendSelfReport(ctx context.Context, x state.EndpointReport) error
 func (rp *reporting) sendSelfReport(ctx context.Context, x state.EndpointReport) error {
 	ctx, cancel := context.WithTimeout(ctx, selfReportTimeout)
 	defer cancel()
-	if !feature.Load.In(rp.raft.State().Format()) { // an older leader would refuse the whole report
-		x.Load = nil
-	}
 	for unsure := false; ; {
 		changes := rp.decisionsChanged.Wait()
 		leader, ok := rp.raft.Leader()

@@ -16,7 +16,6 @@ import (
 	"github.com/rota-dns/rota/internal/link"
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/status"
@@ -94,7 +93,7 @@ func (s *localSync) propose(ctx context.Context) bool {
 	log := s.log.With("kind", e.Kind, "by", e.Actor, "reason", e.Reason)
 	// The error of an append does not tell a refusal from a failed disk. But all nodes refuse the same events.
 	_, refusal := st.Try(e)
-	if e.Format() > st.Format() {
+	if e.Format() > max(st.Format(), rota.OldestFormat) {
 		refusal = fmt.Errorf("a node is too old for events of format %d", e.Format())
 	}
 	if _, applied := st.AppliedAt(e.ID); refusal != nil && !applied {
@@ -169,7 +168,7 @@ func (s *localSync) confirm(ctx context.Context) {
 	s.asked = true
 	c, err := s.leader().confirm(ctx, targets)
 	if err != nil {
-		c = confirmation{Confirmed: !feature.LeaderConfirms.In(s.committed().Format())} // an older leader does not know the request, and the copy must end
+		c = confirmation{}
 	}
 	c.targets = targets
 	l.decide(func() { l.confirmation = c })

@@ -22,7 +22,6 @@ import (
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/util/clock"
 )
@@ -185,9 +184,6 @@ func (p *pairing) watchCopies(ctx context.Context) error {
 }
 
 func (p *pairing) otherMayHaveCopy(ctx context.Context) (has bool) {
-	if !feature.TellsOfCopy.In(p.raft.State().Format()) {
-		return false
-	}
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	_, other, _ := p.voters()

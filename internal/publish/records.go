@@ -8,7 +8,6 @@ import (
 
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
@@ -175,7 +174,7 @@ func (w *wantedInState) update(st *state.State, publisher string) []selection.Wa
 
 // sameOutsideServices reports whether the wants of two states differ only for state.ChangedServices.
 func sameOutsideServices(a, b *state.State) bool {
-	return a.Format() == b.Format() && sameSlice(a.Hosts().Claims(), b.Hosts().Claims()) && sameSlice(a.Publishing().Leftovers(), b.Publishing().Leftovers())
+	return sameSlice(a.Hosts().Claims(), b.Hosts().Claims()) && sameSlice(a.Publishing().Leftovers(), b.Publishing().Leftovers())
 }
 
 // Wants returns State.Wants as the DNS of the publisher can have them.
@@ -201,7 +200,7 @@ func WantsOfService(st *state.State, v *rota.Service, publisher string, caps pro
 
 // adaptWants leaves out the derived records that a DNS cannot have, and adds the variants that it can. It may change wants.
 func adaptWants(c provider.Capabilities, st *state.State, wants []selection.Want) []selection.Want {
-	if c.Routes && feature.RecordVariants.In(st.Format()) { // older nodes cannot read events with variants
+	if c.Routes {
 		var routed []selection.Want
 		for some := range byService(wants) {
 			routed = append(routed, withVariants(st, some, c.RouteLimits)...)

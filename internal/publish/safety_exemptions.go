@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
 )
 
@@ -66,7 +65,7 @@ func (l *limiter) explainRemovals(planned []rota.Change) {
 // mayBeExplained reports whether a record is an address of a name that has the default limit and an endpoint that is up.
 func (l *limiter) mayBeExplained(r record) bool {
 	isAddress := r.key.Type == rota.TypeA || r.key.Type == rota.TypeAAAA
-	return feature.LostSites.In(l.state.Format()) && isAddress && l.safety(r.key.Name).CountsCauses() && l.name(r.key.Name).served
+	return isAddress && l.safety(r.key.Name).CountsCauses() && l.name(r.key.Name).served
 }
 
 // byConfiguration reports whether an address is no longer an endpoint of its name.

@@ -25,7 +25,7 @@ import (
 func TestBudgetInDoubt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		addrs := []string{"192.0.2.1", "192.0.2.2", "192.0.2.3"}
-		w := publishtest.NewSource(t, fleet(10, nil, addrs...)...).Up(addrs...)
+		w := publishtest.NewSource(t, fleet(10, writtenLimit, addrs...)...).Up(addrs...)
 		f := newFake(t)
 		run(t, defaultOptions(w, f), 1)
 		time.Sleep(time.Minute)
@@ -47,7 +47,7 @@ func TestBudgetInDoubt(t *testing.T) {
 func TestBudgetSurvivesLeaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		addrs := []string{"192.0.2.1", "192.0.2.2", "192.0.2.3"}
-		w := publishtest.NewSource(t, fleet(10, nil, addrs...)...).Up(addrs...)
+		w := publishtest.NewSource(t, fleet(10, writtenLimit, addrs...)...).Up(addrs...)
 		f := newFake(t)
 		o := defaultOptions(w, f)
 		var past []PastWrite
@@ -231,7 +231,7 @@ func TestHeldGoesInTime(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newCounted(t)
-				w := publishtest.NewSource(t, fleet(10, nil, addrs...)...).Up(addrs...)
+				w := publishtest.NewSource(t, fleet(10, writtenLimit, addrs...)...).Up(addrs...)
 				o := defaultOptions(w, c)
 				o.ReadEvery = time.Hour
 				o.FixedReadEvery = true // otherwise the nine removed records cause reads
@@ -270,7 +270,7 @@ func TestBudgetAfterRestart(t *testing.T) {
 						for j := range 3 {
 							addrs = append(addrs, fmt.Sprintf("192.0.2.%d", 10*i+j+10))
 						}
-						v := fleet(i+1, nil, addrs...)[i]
+						v := fleet(i+1, writtenLimit, addrs...)[i]
 						v.Zone = zone
 						services, all = append(services, v), append(all, addrs...)
 					}

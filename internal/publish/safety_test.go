@@ -35,6 +35,9 @@ func fleet(n int, safety func(*rota.Safety), addrs ...string) []rota.Service {
 	return out
 }
 
+// writtenLimit makes max_change count every removal, as it does if a person has written the key.
+func writtenLimit(s *rota.Safety) { s.MaxChangeSet = true }
+
 // planned returns the plan for a zone with these records.
 func planned(w *publishtest.Source, have []rota.RRset, left removals) ZonePlan {
 	d := desire{state: w.State(), instructions: instructionsOf(w.State().Publishing().Instructions(publishtest.Publisher, "example.test."), time.Now())}
@@ -126,6 +129,9 @@ func TestLimit(t *testing.T) {
 	}
 	for _, x := range cases {
 		t.Run(x.name, func(t *testing.T) {
+			for i := range x.services {
+				writtenLimit(&x.services[i].Safety)
+			}
 			w := publishtest.NewSource(t, x.services...).Up(all...)
 			have := publishtest.Wanted(w)
 			left := removals{}
@@ -218,6 +224,7 @@ func TestHeldTakesRoom(t *testing.T) {
 	}
 	v := publishtest.Service("www.example.test", addrs...)
 	v.Safety.MaxChange = third
+	writtenLimit(&v.Safety)
 	w := publishtest.NewSource(t, v).Up(addrs...)
 	have := publishtest.Wanted(w)
 	w.Down(have[0].Data[:50]...)

@@ -183,21 +183,6 @@ func (c Conditions) Overrule(checked Status) (health Status, reason string) {
 // HasConditions reports whether anything but its checks is known of an endpoint.
 func HasConditions(e Endpoint) bool { return e.Conditions != Conditions{} }
 
-// WithoutConditions returns endpoints for nodes before format 7. Those that should get no clients are left out, unless they are the last ones.
-func WithoutConditions(endpoints []Endpoint) []Endpoint {
-	if !slices.ContainsFunc(endpoints, HasConditions) {
-		return endpoints
-	}
-	out := slices.DeleteFunc(slices.Clone(endpoints), func(e Endpoint) bool { return e.Conditions.Unready || e.Conditions.Draining })
-	if len(out) == 0 {
-		out = slices.Clone(endpoints)
-	}
-	for i := range out {
-		out[i].Conditions = Conditions{}
-	}
-	return out
-}
-
 // Several sources may ask for one name. The configuration comes first, then the API, then the source that has asked for the longest time. The others get nothing, unless
 // they share the name with that owner: then it is one service with the endpoints of all.
 

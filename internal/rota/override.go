@@ -76,7 +76,7 @@ func (a Action) DefaultDuration() time.Duration {
 // FailoverAuthor is the author of the drains of a failover by hand. So any operator can end them, and no `rota ready` of a deploy script does.
 const FailoverAuthor = "rota failover"
 
-// IsFailover reports whether there is an override and a failover has set it. Before format 7 none has a Match, so all nodes treat it as any drain.
+// IsFailover reports whether there is an override and a failover has set it. Overrides from before format 7 have no Match, and count as drains.
 func (o *Override) IsFailover() bool { return o != nil && o.Author == FailoverAuthor && o.Match != "" }
 
 // Covers reports whether a new endpoint is among those that the failover has left. standby are the endpoints that no failover drains: if one of them

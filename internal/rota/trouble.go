@@ -177,16 +177,14 @@ const (
 
 // rota's own name server.
 const (
-	TroubleDNSAddressAbsent    TroubleKind = "dns_address_absent"
-	TroubleZonesRefused        TroubleKind = "zones_refused"
-	TroubleZoneAwaitsUpgrade   TroubleKind = "zone_awaits_upgrade"
-	TroubleZoneDiffers         TroubleKind = "zone_differs"
-	TroubleTransfersHeld       TroubleKind = "transfers_held"
-	TroubleDNSSECKeyFile       TroubleKind = "dnssec_key_file"
-	TroubleDNSSECKeyMissing    TroubleKind = "dnssec_key_missing"
-	TroubleOlderNodeCannotSign TroubleKind = "older_node_cannot_sign"
-	TroubleSignatures          TroubleKind = "signatures"
-	TroubleGeoIP               TroubleKind = "geoip"
+	TroubleDNSAddressAbsent TroubleKind = "dns_address_absent"
+	TroubleZonesRefused     TroubleKind = "zones_refused"
+	TroubleZoneDiffers      TroubleKind = "zone_differs"
+	TroubleTransfersHeld    TroubleKind = "transfers_held"
+	TroubleDNSSECKeyFile    TroubleKind = "dnssec_key_file"
+	TroubleDNSSECKeyMissing TroubleKind = "dnssec_key_missing"
+	TroubleSignatures       TroubleKind = "signatures"
+	TroubleGeoIP            TroubleKind = "geoip"
 )
 
 // A node would be unable to write a failover. The subject begins with the name of the publisher.

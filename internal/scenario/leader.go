@@ -219,7 +219,7 @@ func (r *Run) beginTerm(node *vantage) {
 	for _, p := range r.publishers {
 		p.endBackoff()
 	}
-	lead := state.Lead{Node: r.Leader(), Term: r.state.Lead().Term + 1, Format: r.o.Format}
+	lead := state.Lead{Node: r.Leader(), Term: r.state.Lead().Term + 1, Format: rota.NewestFormat}
 	_ = r.Order(state.Event{Kind: state.EventLead, Lead: &lead}) // a higher term is never refused
 	r.watchContact()
 	r.askForReports()

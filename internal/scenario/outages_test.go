@@ -586,33 +586,3 @@ func TestOutages(t *testing.T) {
 		})
 	}
 }
-
-// A cluster with an older node decides as that node does. So the measure can be seen to fail.
-func TestOutagesWithOlderRules(t *testing.T) {
-	for name, format := range map[string]int{
-		"the larger of two active sites fails":                          6,
-		"one of two sites that carry 20 names fails":                    6,
-		"the check of all hosts fails":                                  6,
-		"an edit replaces all addresses by dead ones":                   6,
-		"the main site returns cold":                                    6,
-		"the main site flaps":                                           6,
-		"the primary of three dies, and for some seconds there is none": 6,
-
-		"the database of the larger of two active sites fails":             7,
-		"half of a pool dies while the other half is drained":              7,
-		"two hosts of four die while one is drained":                       7,
-		"the standby is overloaded":                                        7,
-		"the main site dies with most nodes":                               7,
-		"the main site loses its uplink, and keeps its private line":       7,
-		"all disks are full, and the main site dies":                       7,
-		"the last node has no IPv6, and the main site dies with the first": 7,
-	} {
-		all := allOutages()
-		w := newWorld(setting{nodes: 3, size: 20, format: format})
-		all[slices.IndexFunc(all, func(o outage) bool { return o.name == name })].play(w)
-		if w.finish(); w.failure == "" {
-			t.Errorf("%s: within the measure", name)
-		}
-		t.Log(name, w.failure)
-	}
-}

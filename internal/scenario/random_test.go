@@ -29,10 +29,10 @@ type randomOutage struct {
 
 func oneOf[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
 
-func newRandomOutage(seed uint64, format int) *randomOutage {
+func newRandomOutage(seed uint64) *randomOutage {
 	r := rand.New(rand.NewPCG(seed, 1))
 	o := &randomOutage{random: r}
-	o.world = newWorld(setting{nodes: oneOf(r, 1, 2, 3, 3, 5), agents: oneOf(r, 0, 0, 2), silent: r.IntN(2) == 0, seed: seed, format: format})
+	o.world = newWorld(setting{nodes: oneOf(r, 1, 2, 3, 3, 5), agents: oneOf(r, 0, 0, 2), silent: r.IntN(2) == 0, seed: seed})
 	two, three := []string{"ams", "fra"}, []string{"ams", "fra", "nyc"}
 	siteNames := oneOf(r, []string{""}, []string{"ams"}, two, two, two, three, three, three)
 	pools := make([][]*host, oneOf(r, 1, 1, 1, 2, 5))
@@ -185,7 +185,7 @@ func TestRandomOutages(t *testing.T) {
 			var watched, excused time.Duration
 			failed := 0
 			for seed := first + part; seed < first+count && failed < 3; seed += parts {
-				o := newRandomOutage(seed, 0)
+				o := newRandomOutage(seed)
 				if o.play(); o.failure != "" {
 					t.Error(o.report())
 					failed++
@@ -200,22 +200,8 @@ func TestRandomOutages(t *testing.T) {
 	}
 }
 
-func TestRandomOutagesWithTheRulesOfFormat6(t *testing.T) {
-	testhelp.Long(t)
-	failed := 0
-	for seed := range uint64(60) {
-		o := newRandomOutage(seed+1, 6)
-		if o.play(); o.failure != "" {
-			failed++
-		}
-	}
-	if t.Logf("%d of 60 are not within the measure", failed); failed < 5 {
-		t.Error("the measure finds too little")
-	}
-}
-
 func TestSeedDecidesScenario(t *testing.T) {
-	a, b := newRandomOutage(3, 0), newRandomOutage(3, 0)
+	a, b := newRandomOutage(3), newRandomOutage(3)
 	a.play()
 	b.play()
 	if x, y := fmt.Sprint(a.run.State().Snapshot().Selections, a.run.State().Index()), fmt.Sprint(b.run.State().Snapshot().Selections, b.run.State().Index()); x != y {

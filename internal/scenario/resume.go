@@ -26,7 +26,7 @@ type Live struct {
 
 // resume returns a run in which all vantages have their opinions, and the leader has their reports. It has planned nothing yet.
 func resume(o Options, l Live) *Run {
-	o.Spec, o.Format, o.Start = l.State.SpecWithoutServices(), l.State.Format(), l.Now
+	o.Spec, o.Start = l.State.SpecWithoutServices(), l.Now
 	if l.Now.Before(l.State.At()) {
 		o.Start = l.State.At()
 	}

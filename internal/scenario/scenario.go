@@ -37,7 +37,6 @@ type Options struct {
 	Spec       rota.Spec // with its vantages
 	Nodes      []Node    // the first voter leads at first; nil: those among the vantages
 	Publishers []Publisher
-	Format     int // of events; 0: the newest
 
 	Start       time.Time // zero: Start
 	Maintenance bool      // planned maintenance takes place
@@ -100,7 +99,7 @@ func New(o Options) (*Run, error) {
 
 // newRun returns a run whose vantages are not started yet.
 func newRun(o Options, st *state.State) *Run {
-	o.Format, o.Start = cmp.Or(o.Format, rota.NewestFormat), cmp.Or(o.Start, Start)
+	o.Start = cmp.Or(o.Start, Start)
 	r := &Run{o: o, state: st}
 	for _, n := range o.Nodes {
 		r.addVantage(rota.Vantage{Name: n.Name, Site: n.Site}).voter = !n.Nonvoter

@@ -50,7 +50,6 @@ type setting struct {
 	nodes, agents int
 	size          int // addresses
 	silent        bool
-	format        int
 	seed          uint64
 	placed        bool // see addPlaces
 }
@@ -91,7 +90,7 @@ var testCheck = rota.Check{Name: "web", Kind: rota.KindHTTP, Port: 80, Timing: r
 func newWorld(s setting) *world {
 	w := &world{setting: s, byAddress: map[netip.Addr]*host{}, blind: map[string]bool{}, truths: 1}
 	w.rotaFaults = rotaFaults{stopped: map[string]bool{}, diskFull: map[string]bool{}, apart: map[string]bool{}}
-	w.quorum.Dynamic = s.format == 0
+	w.quorum.Dynamic = true
 	for i := range s.nodes + s.agents {
 		w.vantages = append(w.vantages, rota.Vantage{Name: fmt.Sprint("v", i+1), Agent: i >= s.nodes})
 	}
@@ -168,7 +167,7 @@ func (w *world) boot() {
 		slices.Sort(set.Data)
 		records = append(records, set)
 	}
-	o := scenario.Options{Spec: w.spec(), Format: w.format, Seed: w.seed, Probe: w.probe, Publishers: []scenario.Publisher{
+	o := scenario.Options{Spec: w.spec(), Seed: w.seed, Probe: w.probe, Publishers: []scenario.Publisher{
 		{Name: "rfc2136", Records: records, WriteTime: 20 * time.Millisecond},
 		{Name: "provider", Records: records, WriteTime: time.Second}, // it has to read and compare first
 	}}

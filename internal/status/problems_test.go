@@ -105,9 +105,12 @@ degraded www.example.org, for 8m0s: ams, fra and nyc cannot connect to 198.51.10
 		"a person edited the configuration, and the removals are held": {
 			func(x *statustest.Cluster) {
 				spec := x.Spec()
+				spec.Services[1].Endpoints = statustest.Service("cdn.example.net", "203.0.113.24", "203.0.113.25").Endpoints
+				x.Must(x.T, state.Event{At: statustest.Start.Add(time.Minute), Kind: state.EventSpec, Spec: spec})
+				x.Must(x.T, state.Event{At: statustest.Start.Add(time.Minute), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{statustest.Verdict("203.0.113.25", rota.Up, "")}})
+				spec = x.Spec()
 				spec.Services[1].Endpoints = statustest.Service("cdn.example.net", "203.0.113.25").Endpoints
 				x.Must(x.T, state.Event{At: statustest.Start.Add(5 * time.Minute), Kind: state.EventSpec, Actor: "tom", Spec: spec})
-				x.Must(x.T, state.Event{At: statustest.Start.Add(5 * time.Minute), Kind: state.EventVerdicts, Verdicts: []rota.Verdict{statustest.Verdict("203.0.113.25", rota.Up, "")}})
 				x.Publisher("bind", status.PublishedZone{Zone: "example.net.", State: "held", Held: []rota.HeldChange{{
 					Since: statustest.Start.Add(5 * time.Minute), Why: "4 of 16 records already left in the last 10m, allowed 30 %: 4; rota apply --force releases it", Forceable: true,
 					Change: rota.Change{Old: statustest.Addresses("cdn.example.net", "203.0.113.24", "203.0.113.25"), New: statustest.Addresses("cdn.example.net", "203.0.113.25")},

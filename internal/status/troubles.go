@@ -79,16 +79,14 @@ var troubleRows = map[rota.TroubleKind]troubleRow{
 	rota.TroubleAPIListen:           {LevelWarning, harmsNone, doubtPatience},
 	rota.TroubleReceiver:            {LevelWarning, harmsNone, doubtPatience},
 
-	rota.TroubleDNSAddressAbsent:    {LevelWarning, harmsOwnNameServer, doubtPatience},
-	rota.TroubleZonesRefused:        {LevelWarning, harmsAll, doubtPatience},
-	rota.TroubleZoneAwaitsUpgrade:   {LevelWarning, harmsOwnNameServer, doubtPatience}, // a node reports only the first such zone
-	rota.TroubleZoneDiffers:         {LevelWarning, harmsOwnNameServer, doubtPatience}, // likewise
-	rota.TroubleTransfersHeld:       {LevelWarning, harmsConcerned, doubtPatience},
-	rota.TroubleDNSSECKeyFile:       {LevelWarning, harmsSignedZones, doubtPatience},
-	rota.TroubleDNSSECKeyMissing:    {LevelWarning, harmsSignedZones, doubtPatience},
-	rota.TroubleOlderNodeCannotSign: {LevelWarning, harmsOwnNameServer, doubtPatience}, // the state does not know the zones yet
-	rota.TroubleSignatures:          {LevelWarning, harmsSignedZones, doubtPatience},
-	rota.TroubleGeoIP:               {LevelNote, harmsNone, doubtPatience},
+	rota.TroubleDNSAddressAbsent: {LevelWarning, harmsOwnNameServer, doubtPatience},
+	rota.TroubleZonesRefused:     {LevelWarning, harmsAll, doubtPatience},
+	rota.TroubleZoneDiffers:      {LevelWarning, harmsOwnNameServer, doubtPatience}, // likewise
+	rota.TroubleTransfersHeld:    {LevelWarning, harmsConcerned, doubtPatience},
+	rota.TroubleDNSSECKeyFile:    {LevelWarning, harmsSignedZones, doubtPatience},
+	rota.TroubleDNSSECKeyMissing: {LevelWarning, harmsSignedZones, doubtPatience},
+	rota.TroubleSignatures:       {LevelWarning, harmsSignedZones, doubtPatience},
+	rota.TroubleGeoIP:            {LevelNote, harmsNone, doubtPatience},
 
 	rota.TroubleCannotWrite:      {LevelWarning, harmsConcerned, doubtPatience},
 	rota.TroublePublisherMissing: {LevelWarning, harmsConcerned, doubtPatience},

@@ -129,7 +129,6 @@ func TestAgentLearnsFormatOfReports(t *testing.T) {
 		nodetest.BeginThree(c)
 		creds := nodetest.IssueCertificate(t, c.AwaitLeader(), link.Agent, "berlin", "berlin")
 		for _, m := range c.Nodes {
-			c.Await("the node knows that all nodes read compact reports", func() bool { return reportwire.FormatFor(m.State()) == reportwire.Compact })
 			if code, text := nodetest.RawCall(t, creds, m, http.MethodGet, "/v1/targets", nil, nil); !strings.Contains(text, `"report_format":2`) {
 				t.Errorf("%s: %d %s", m.Name, code, text)
 			}

@@ -28,7 +28,7 @@ func targetTroubles(m *nodetest.Node) []rota.Trouble {
 // fileDifferences returns what a node reports about differences between its file and the configuration in force.
 func fileDifferences(m *nodetest.Node) []rota.Trouble {
 	kinds := []rota.TroubleKind{
-		rota.TroubleConfigDiffers, rota.TroubleZonesRefused, rota.TroubleZoneAwaitsUpgrade, rota.TroubleZoneDiffers,
+		rota.TroubleConfigDiffers, rota.TroubleZonesRefused, rota.TroubleZoneDiffers,
 	}
 	return slices.DeleteFunc(m.Troubles(), func(t rota.Trouble) bool { return !slices.Contains(kinds, t.Kind) })
 }

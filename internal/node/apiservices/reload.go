@@ -17,18 +17,18 @@ import (
 	"github.com/rota-dns/rota/internal/util/humanize"
 )
 
-// Follow builds everything again after each change of the configuration or the format, while this node leads and its file is in force.
+// Follow builds everything again after each change of the configuration, while this node leads and its file is in force.
 func (r *Requests) Follow(ctx context.Context) error {
 	defer r.misfits.Store(nil)
 	return r.o.WhileInForce(ctx, func(ctx context.Context, g *errgroup.Group, cfg *config.Config) {
 		g.Go(func() error {
-			done, format := uint64(0), 0
+			var done uint64
 			due := func(st *state.State) bool {
-				return (st.Revision().Index() != done || st.Format() != format) && st.Frozen() == nil && hasOfferInForce(cfg, st)
+				return st.Revision().Index() != done && st.Frozen() == nil && hasOfferInForce(cfg, st)
 			}
 			for ctx.Err() == nil && lifecycle.AwaitState(ctx, r.o.Raft, due) {
 				if st := r.o.Raft.State(); due(st) && r.rebuildAll(ctx, cfg, st) == nil {
-					done, format = st.Revision().Index(), st.Format()
+					done = st.Revision().Index()
 				} else {
 					_ = clock.Pause(ctx, rebuildAgainAfter, nil) // the loop sees the end of ctx
 				}
@@ -68,9 +68,9 @@ func (r *Requests) rebuildAll(ctx context.Context, cfg *config.Config, st *state
 	return failed
 }
 
-// rebuild is config.Config.RebuildForAllNodes with the rules across services.
+// rebuild is config.Config.Rebuild with the rules across services.
 func rebuild(cfg *config.Config, st *state.State, a *state.Added) (*state.Added, error) {
-	next, err := cfg.RebuildForAllNodes(st, a)
+	next, err := cfg.Rebuild(a, st.Catalog().ConfiguredServices().Service(a.Service.Name))
 	if err == nil && st.Catalog().WhyUnused(a) == "" {
 		err = st.Catalog().CheckAdded(a)
 	}

@@ -30,7 +30,6 @@ import (
 	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/explain"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -113,10 +112,6 @@ func (r *Requests) plan(st *state.State, q state.ServiceRequest, by auth.Caller)
 	switch {
 	case len(st.SpecWithoutServices().Vantages) == 0:
 		return out, e, fmt.Errorf("%w: no configuration is in force yet", api.ErrNoLeader)
-	case BeforeRequests(st):
-		return out, e, fmt.Errorf("%w: the API changes services only when all nodes have this version of rota: finish the upgrade", api.ErrConflict)
-	case q.TakeOver && was == nil && st.Catalog().ConfiguredServices().Has(q.Service) && !feature.TakeOver.In(st.Format()):
-		return out, e, fmt.Errorf("%w: the API takes over a service of the file only when all nodes have this version of rota: finish the upgrade", api.ErrConflict)
 	case !deletesService && !hasOfferInForce(cfg, st): // as while a new file reaches one node after the other, so clients should try again
 		return out, e, fmt.Errorf("%w: the configuration file of this node is not the one in force: ask another node, or edit and reload this file", api.ErrBusy)
 	}
@@ -167,7 +162,7 @@ func hasOfferInForce(cfg *config.Config, st *state.State) bool {
 
 // catchUp is AwaitConfirmed for a request. Otherwise the node could say that there is nothing to do, or no such service.
 func (r *Requests) catchUp(ctx context.Context) error {
-	if err := r.AwaitConfirmed(ctx); err != nil && !BeforeRequests(r.o.Raft.State()) {
+	if err := r.AwaitConfirmed(ctx); err != nil {
 		return fmt.Errorf("%w: this node cannot tell whether its services are up to date: %v", api.ErrNoLeader, err)
 	}
 	return ctx.Err()
@@ -198,9 +193,6 @@ func (r *Requests) AwaitConfirmed(ctx context.Context) error {
 	}
 	return err
 }
-
-// BeforeRequests reports whether some node is too old for requests.
-func BeforeRequests(st *state.State) bool { return !feature.AddedServices.In(st.Format()) }
 
 // ServeIndex returns the index of the newest event, if this node leads.
 func (r *Requests) ServeIndex(ctx context.Context, _ link.Identity, _ struct{}) (uint64, error) {

@@ -82,8 +82,7 @@ func (k *Kubernetes) before(from *rota.KubernetesSource) []rota.Service {
 	if raft == nil {
 		return nil
 	}
-	st := raft.State()
-	return st.Revision().AssumeMarks(ServicesOf(st, from.Name), from.Service.Safety)
+	return ServicesOf(raft.State(), from.Name)
 }
 
 // apply orders the changes of a source.
@@ -199,7 +198,7 @@ func reasonOfRequest(source rota.Name, err error) error {
 // ChangesOf returns what has to be applied so that the state has what the files of a source name, and what is wrong. own are the versions of the files, if
 // other nodes may have had newer ones.
 func ChangesOf(st *state.State, from *rota.FileSource, files []rota.TargetFile, own []rota.SourceInput) ([]rota.Discovered, discover.Faults) {
-	before := st.Revision().AssumeMarks(ServicesOf(st, from.Name), from.Service.Safety)
+	before := ServicesOf(st, from.Name)
 	now, troubles := discover.Services(from, discover.WithoutOlder(st, files, own, before), discover.Parse{Target: config.ParseTarget, Service: config.ParseService}, before)
 	changes := state.Differences(from.Name, before, now)
 	for i := range changes {

@@ -14,7 +14,7 @@ import (
 )
 
 // Mark has the hashes by which a node recognizes a version of its file. Earlier releases compare the same hashes, so
-// they must not change: neither an upgrade nor a downgrade may look like an edit.
+// they must not change: an upgrade must not look like an edit.
 type Mark struct {
 	state.ConfigHashes
 	Records string `json:"records,omitempty"` // see zonesHashes; empty: from a release without it, or no zones

@@ -47,9 +47,9 @@ func applied(t testing.TB, st *state.State, e state.Event) *state.State {
 	return next
 }
 
-// emptyState returns a state without a configuration, whose nodes all know a format.
-func emptyState(t testing.TB, format int) *state.State {
-	return applied(t, new(state.State), state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: format}})
+// emptyState returns a state without a configuration.
+func emptyState(t testing.TB) *state.State {
+	return applied(t, new(state.State), state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}})
 }
 
 // inputFor returns the input of a follower that runs with a file, has stored its marks, and has an empty state.
@@ -60,7 +60,7 @@ func inputFor(t testing.TB, f File) Input {
 	return Input{
 		File:          f,
 		Marks:         Marks{Mark: f.Mark},
-		State:         emptyState(t, 9),
+		State:         emptyState(t),
 		Now:           noon,
 		Zones:         Zones{NodeID: "a", Clustered: true, WithKeys: withKeys},
 		Vantages:      []rota.Vantage{{Name: "a", Site: "a"}},
@@ -70,9 +70,8 @@ func inputFor(t testing.TB, f File) Input {
 }
 
 // stateOf returns a state in which a file is in force.
-func stateOf(t testing.TB, f File, format int, withZones bool) *state.State {
+func stateOf(t testing.TB, f File, withZones bool) *state.State {
 	in := inputFor(t, f)
-	in.State = emptyState(t, format)
 	e, err := in.specEvent(true)
 	if err != nil {
 		t.Fatal(err)
@@ -80,7 +79,7 @@ func stateOf(t testing.TB, f File, format int, withZones bool) *state.State {
 	if !withZones {
 		e.Zones = nil
 	}
-	return applied(t, in.State, in.State.Revision().ForAllNodes(*e))
+	return applied(t, in.State, *e)
 }
 
 // describe puts a step into words.
@@ -122,9 +121,9 @@ func TestNext(t *testing.T) {
 		reloaded   change = func(in *Input) { in.File.InUse, in.File.accepted = false, false }
 		edited     change = func(in *Input) { in.Marks.Mark = other.Mark }
 		joined     change = func(in *Input) { in.Marks, in.File.accepted = Marks{}, false }
-		hasOwn     change = func(in *Input) { in.State = stateOf(t, own, 9, true) }
-		hasOther   change = func(in *Input) { in.State = stateOf(t, other, 9, true) }
-		lacksZones change = func(in *Input) { in.State = stateOf(t, other, 9, false) }
+		hasOwn     change = func(in *Input) { in.State = stateOf(t, own, true) }
+		hasOther   change = func(in *Input) { in.State = stateOf(t, other, true) }
+		lacksZones change = func(in *Input) { in.State = stateOf(t, other, false) }
 		paused     change = func(in *Input) { in.File.notBefore = noon.Add(time.Second) }
 		unsendable change = func(in *Input) { in.File.unsendable = new(revisionOf(in.State)) }
 		contradict change = func(in *Input) { in.Contradiction = func(bool) error { return errors.New("no") } }
@@ -201,7 +200,9 @@ func TestNext(t *testing.T) {
 func TestMarksAfterAnUpgrade(t *testing.T) {
 	f := File{Config: parsed(t, ownZone+"services: {www.example.test: {endpoints: [192.0.2.1], safety: {fail_open_below: 50%}}}\n")}
 	in := inputFor(t, f)
-	in.State = applied(t, stateOf(t, f, 6, false), state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 2, Format: 9}})
+	stored := state.UnmarkedSpec(stateOf(t, f, false).Spec())
+	in.State = applied(t, new(state.State), state.Event{Kind: state.EventSpec, Spec: &stored})
+	in.State = applied(t, in.State, state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 2, Format: rota.NewestFormat}})
 	in.State = applied(t, in.State, *Next(in).Event) // the zones
 	in.LacksMarksSince = noon
 	if s := Next(in); s.Event != nil || !s.Wake.Equal(noon.Add(followersMarkAfter)) {
@@ -232,7 +233,7 @@ func BenchmarkNextWithoutAChange(b *testing.B) {
 				fmt.Fprintf(&text, "  s%d.example.test: {endpoints: [192.0.2.1]}\n", i)
 			}
 			in := inputFor(b, File{Config: parsed(b, text.String())})
-			in.State = stateOf(b, in.File, 9, true)
+			in.State = stateOf(b, in.File, true)
 			in.File = Next(in).File
 			for b.Loop() {
 				in.File = Next(in).File

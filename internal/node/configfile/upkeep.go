@@ -3,7 +3,6 @@ package configfile
 import (
 	"time"
 
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
@@ -34,10 +33,10 @@ func (s *Step) upkeepEvent(in Input) *state.Event {
 }
 
 // onErrorEvent keeps the meaning of a written on_error, if this release finds another meaning in the same files than
-// the release that ran before. Older nodes can store that mark, so the event does not wait for them. The file is
+// the release that ran before. The file is
 // examined only once: afterwards, a missing mark means that somebody has removed the key on another node.
 func (s *Step) onErrorEvent(in Input) *state.Event {
-	if !s.File.readAnew || !feature.SpecEdits.In(in.State.Format()) {
+	if !s.File.readAnew {
 		return nil
 	}
 	rest, services := SpecOf(s.File.Config)
@@ -51,7 +50,7 @@ func (s *Step) onErrorEvent(in Input) *state.Event {
 	return e
 }
 
-// marksEvent tells the cluster which keys a person has written in the file, as soon as all nodes know such marks. There
+// marksEvent tells the cluster which keys a person has written in the file, if an earlier release has stored it without marks. There
 // is no event after a later edit on another node, because that edit may have removed a key.
 func (s *Step) marksEvent(in Input) *state.Event {
 	revision := in.State.Revision()

@@ -29,7 +29,7 @@ func (z Zones) of(st *state.State, cfg *config.Config, edited bool) state.NodeZo
 		return out
 	}
 	if z.Clustered {
-		out.Zones = zonesForCluster(cfg.DNS, st.Revision().Zones(), st.Format(), edited)
+		out.Zones = zonesForCluster(cfg.DNS, st.Revision().Zones(), edited)
 	}
 	for _, zone := range cfg.DNS.Zones {
 		if zone.Serial != 0 {
@@ -40,10 +40,9 @@ func (z Zones) of(st *state.State, cfg *config.Config, edited bool) state.NodeZo
 	return out
 }
 
-// AreIn reports whether a state has the zones of a file, or cannot have them because other nodes are older.
+// AreIn reports whether a state has the zones of a file.
 func (z Zones) AreIn(st *state.State, cfg *config.Config) bool {
-	canCompare := z.Clustered || st.Revision().KnowsZones()
-	return canCompare && zonesChange(st, z.of(st, cfg, true)) == nil
+	return zonesChange(st, z.of(st, cfg, true)) == nil
 }
 
 // check returns why the state would refuse the zones of a file.
@@ -52,13 +51,13 @@ func (z Zones) check(st *state.State, cfg *config.Config, edited bool) error {
 }
 
 // missing returns the zones that a node adds to the state without an edit, or nil. A state lacks them after the node
-// has joined, and when the last older node was upgraded. The leader also puts upgradedZones in force; another node may
+// has joined, and after an upgrade from a release without zones in the state. The leader also puts upgradedZones in force; another node may
 // lack the last edits.
 func (z Zones) missing(st *state.State, cfg *config.Config, leads bool) *state.NodeZones {
 	file := z.of(st, cfg, false)
 	change := zonesChange(st, file)
 	if change == nil && leads {
-		if upgraded := upgradedZones(cfg.DNS, st.Revision().Zones(), st.Format(), file.Node); upgraded != nil {
+		if upgraded := upgradedZones(cfg.DNS, st.Revision().Zones(), file.Node); upgraded != nil {
 			file.Zones = upgraded
 			file.Edited = true
 			change = zonesChange(st, file)
@@ -71,7 +70,7 @@ func (z Zones) missing(st *state.State, cfg *config.Config, leads bool) *state.N
 }
 
 // zonesHashes returns state.ConfigHashes.Zones and Mark.Records. The first is that of the zones as earlier releases read them, because those
-// compare it, too: neither an upgrade nor a downgrade is an edit.
+// compare it, too: an upgrade is not an edit.
 func zonesHashes(d *config.DNS) (earlier, present string) {
 	if d == nil {
 		return "", ""
@@ -84,9 +83,6 @@ func zonesHashes(d *config.DNS) (earlier, present string) {
 	return hex.EncodeToString(was.Sum(nil)[:16]), hex.EncodeToString(is.Sum(nil)[:16])
 }
 
-// presentZonesSince is the first format whose nodes all read soa.ttl as the TTL of the SOA record alone.
-const presentZonesSince = 8
-
 // awaitsUpgrade reports whether the state has a zone as earlier releases read it, and never had it as this one does.
 func awaitsUpgrade(all state.SharedZones, earlier, present rota.StaticZone) bool {
 	return slices.ContainsFunc(all, func(z state.SharedZone) bool {
@@ -95,10 +91,10 @@ func awaitsUpgrade(all state.SharedZones, earlier, present rota.StaticZone) bool
 }
 
 // zonesForCluster returns the zones of a file, each as the cluster reads it at present. So the same file never gives a zone a second view.
-func zonesForCluster(d *config.DNS, all state.SharedZones, format int, edited bool) []rota.StaticZone {
+func zonesForCluster(d *config.DNS, all state.SharedZones, edited bool) []rota.StaticZone {
 	out := slices.Clone(d.Packed)
 	for i, z := range out {
-		if earlier, differs := d.Earlier[z.Name]; differs && (format < presentZonesSince || !edited && awaitsUpgrade(all, earlier, z)) {
+		if earlier, differs := d.Earlier[z.Name]; differs && !edited && awaitsUpgrade(all, earlier, z) {
 			out[i] = earlier
 		}
 	}
@@ -107,8 +103,8 @@ func zonesForCluster(d *config.DNS, all state.SharedZones, format int, edited bo
 
 // upgradedZones returns the zones that a node has in the state, after those that earlier releases read from the same file were read again. It returns nil if
 // there are none. All other zones stay as they are in force, because the file may be outdated.
-func upgradedZones(d *config.DNS, all state.SharedZones, format int, node string) []rota.StaticZone {
-	if d == nil || len(d.Earlier) == 0 || format < presentZonesSince {
+func upgradedZones(d *config.DNS, all state.SharedZones, node string) []rota.StaticZone {
+	if d == nil || len(d.Earlier) == 0 {
 		return nil
 	}
 	own, found := all.Of(node), false
@@ -129,9 +125,6 @@ func upgradedZones(d *config.DNS, all state.SharedZones, format int, node string
 
 // zonesChange returns what an event needs of a file's zones, or nil.
 func zonesChange(st *state.State, file state.NodeZones) *state.NodeZones {
-	if !st.Revision().KnowsZones() {
-		return nil
-	}
 	return st.Revision().Zones().Change(file)
 }
 
@@ -141,13 +134,8 @@ func zoneTroubles(st *state.State, file state.NodeZones) []rota.Trouble {
 		return rota.TroublesOf(rota.TroubleZonesRefused, err)
 	}
 	for _, z := range file.Zones {
-		switch in, known := st.Revision().Zones().Zone(z.Name); {
-		case z.HasOneView() && st.Lead().Term > 0 && !st.Revision().KnowsZones():
-			return []rota.Trouble{{
-				Kind: rota.TroubleZoneAwaitsUpgrade, Subject: z.Name.Short(),
-				Cause: fmt.Sprintf("zone %s: transfers and changes of DNSSEC keys begin when all nodes are upgraded", z.Name.Short()),
-			}}
-		case known && in.Hash != z.Hash && (z.HasOneView() || in.HasOneView()):
+		in, known := st.Revision().Zones().Zone(z.Name)
+		if known && in.Hash != z.Hash && (z.HasOneView() || in.HasOneView()) {
 			return []rota.Trouble{{
 				Kind: rota.TroubleZoneDiffers, Subject: z.Name.Short(),
 				Cause:  fmt.Sprintf("zone %s in the file of this node differs from the one in force", z.Name.Short()),

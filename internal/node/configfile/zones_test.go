@@ -9,9 +9,9 @@ import (
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
-func stateWithZones(t *testing.T, format int, zones ...rota.StaticZone) *state.State {
+func stateWithZones(t *testing.T, zones ...rota.StaticZone) *state.State {
 	t.Helper()
-	st, err := new(state.State).Apply(state.Event{Index: 1, Kind: state.EventLead, Lead: &state.Lead{Node: "x", Term: 1, Format: format}})
+	st, err := new(state.State).Apply(state.Event{Index: 1, Kind: state.EventLead, Lead: &state.Lead{Node: "x", Term: 1, Format: rota.NewestFormat}})
 	if err == nil && zones != nil {
 		st, err = st.Apply(state.Event{Index: 2, Kind: state.EventSpec, Zones: &state.NodeZones{Node: "x", Zones: zones}})
 	}
@@ -27,10 +27,9 @@ func TestZonesThatAreNotInForceAreReported(t *testing.T) {
 		st         *state.State
 		node, want string
 	}{
-		{stateWithZones(t, 6), "x", "when all nodes are upgraded"},
-		{stateWithZones(t, 7, plain), "x", "differs from the one in force"},
-		{stateWithZones(t, 7, plain), "y", "all must have the same"},
-		{stateWithZones(t, 7, transferred), "y", ""},
+		{stateWithZones(t, plain), "x", "differs from the one in force"},
+		{stateWithZones(t, plain), "y", "all must have the same"},
+		{stateWithZones(t, transferred), "y", ""},
 		{new(state.State), "x", ""},
 	} {
 		got := strings.Join(rota.TroubleTexts(zoneTroubles(tt.st, state.NodeZones{Node: tt.node, Edited: true, Zones: []rota.StaticZone{transferred}})), "")
@@ -46,18 +45,15 @@ func TestSOATTLAfterAnUpgrade(t *testing.T) {
 	cfg := parsed(t, fmt.Sprintf(text, ""))
 	d := cfg.DNS
 	earlier, present, editedElsewhere := d.Earlier["a.test."], d.Packed[0], rota.StaticZone{Name: "b.test.", Hash: "edited"}
-	all := stateWithZones(t, 7, earlier, editedElsewhere).Revision().Zones()
+	all := stateWithZones(t, earlier, editedElsewhere).Revision().Zones()
 
-	if zonesForCluster(d, nil, 7, true)[0].Hash != earlier.Hash || upgradedZones(d, all, 7, "x") != nil {
-		t.Error("the zone changes while a node is older")
-	}
-	if zonesForCluster(d, all, 8, false)[0].Hash != earlier.Hash || zonesForCluster(d, all, 8, true)[0].Hash != present.Hash {
+	if zonesForCluster(d, all, false)[0].Hash != earlier.Hash || zonesForCluster(d, all, true)[0].Hash != present.Hash {
 		t.Error("want the zone in force for a node that joins, and the new one for an edit")
 	}
-	if got := upgradedZones(d, all, 8, "x"); len(got) != 2 || got[0].Hash != present.Hash || got[1].Hash != editedElsewhere.Hash {
+	if got := upgradedZones(d, all, "x"); len(got) != 2 || got[0].Hash != present.Hash || got[1].Hash != editedElsewhere.Hash {
 		t.Errorf("after the last upgrade: %v", got)
 	}
-	if all[0].Former = []string{present.Hash}; upgradedZones(d, all, 8, "x") != nil {
+	if all[0].Former = []string{present.Hash}; upgradedZones(d, all, "x") != nil {
 		t.Error("an edit that has brought back the earlier TTL is undone")
 	}
 

@@ -16,7 +16,6 @@ import (
 	"github.com/rota-dns/rota/internal/node/damaged"
 	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -165,9 +164,6 @@ func (ds *Sources) hasOlderBlock(source string) bool {
 
 // newInputs returns those of a node's versions that it has to put in force as leader.
 func newInputs(st *state.State, own ...rota.SourceInput) []rota.SourceInput {
-	if !feature.SourceInputs.In(st.Format()) {
-		return nil
-	}
 	var out []rota.SourceInput
 	for _, x := range own {
 		if in := st.SourceInputs().InForce(x); x.Hash != "" && (in.Hash != x.Hash || in.Path != x.Path) && !st.SourceInputs().HasNewer(x) {

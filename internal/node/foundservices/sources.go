@@ -117,14 +117,13 @@ func (ds *Sources) Run(ctx context.Context) error {
 	})
 }
 
-// untilOutdated returns configfile.ErrReplaced when sources have to send their services again: a backup was restored, or it has changed whether all nodes know
-// the marks of written keys.
+// untilOutdated returns configfile.ErrReplaced when sources have to send their services again, because a backup was restored.
 func (ds *Sources) untilOutdated(ctx context.Context, seen *state.State) error {
 	isRestore := func(r explain.Record) bool { return r.Event.Kind == state.EventRestore }
 	outdated := func(st *state.State) bool {
 		was, is, since := seen.Revision(), st.Revision(), seen.Index()
 		seen = st
-		return is.KnowsMarks() != was.KnowsMarks() || is.Index() != was.Index() && slices.ContainsFunc(ds.o.Raft.Records(since, 0), isRestore)
+		return is.Index() != was.Index() && slices.ContainsFunc(ds.o.Raft.Records(since, 0), isRestore)
 	}
 	if lifecycle.AwaitState(ctx, ds.o.Raft, outdated) {
 		return configfile.ErrReplaced

@@ -14,9 +14,7 @@ import (
 	"github.com/rota-dns/rota/internal/config/source"
 	"github.com/rota-dns/rota/internal/discover"
 	"github.com/rota-dns/rota/internal/node/build"
-	"github.com/rota-dns/rota/internal/node/lifecycle"
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/humanize"
@@ -29,11 +27,6 @@ const readFilesEvery = 2 * time.Second
 func (ds *Sources) readTargetFiles(ctx context.Context, from rota.FileSource, applied func()) {
 	defer applied()
 	defer ds.fileTroubles.set(from.Name, "")
-	if upgraded := func(st *state.State) bool { return feature.SourceInputs.In(st.Format()) }; from.SRV && !upgraded(ds.o.Raft.State()) { // an older leader would end the service
-		ds.fileTroubles.set(from.Name, "SRV records are not looked up until all nodes are upgraded")
-		applied()
-		lifecycle.AwaitState(ctx, ds.o.Raft, upgraded)
-	}
 	block, read := ds.editedSources.block(from.Name), ds.targetReader(ctx, &from)
 	for ctx.Err() == nil {
 		now := read()

@@ -87,7 +87,7 @@ func (l *Leader) step(ctx context.Context, st *state.State) (wait time.Duration,
 	maps.DeleteFunc(l.made, func(n rota.Name, k dnssec.PublicKey) bool {
 		return zones.Zone(n) == nil || slices.Contains(zones.Zone(n).PublicKeys(), k)
 	})
-	changed, err := l.addKeys(zones, st.Format()) // other steps go on without them
+	changed, err := l.addKeys(zones) // other steps go on without them
 	nodes := l.askNodes(ctx, zones)
 	added, wait := changed, lookEvery
 	for _, z := range zones {
@@ -104,7 +104,6 @@ func (l *Leader) step(ctx context.Context, st *state.State) (wait time.Duration,
 		}
 		f := dnssec.KeyFacts{
 			Elapsed: time.Since(w.since), Now: time.Now(), Frozen: st.Frozen() != nil || l.Frozen(), TTL: ttls[z.Name], Parent: l.parentView(ctx, &z, w),
-			Format: st.Format(),
 		}
 		if z.Hold != "" { // never later: a forged answer could bring back a key that was stolen
 			f.Found = l.namedBy(z.Name, f.Parent)
@@ -142,7 +141,7 @@ func (l *Leader) order(ctx context.Context, zones, changed dnssec.SignedZones) e
 }
 
 // addKeys returns the zones that need a key, with it. A key that is made here is on the disk before any event names it.
-func (l *Leader) addKeys(zones dnssec.SignedZones, format int) (out dnssec.SignedZones, err error) {
+func (l *Leader) addKeys(zones dnssec.SignedZones) (out dnssec.SignedZones, err error) {
 	for _, z := range zones {
 		if !z.NeedsKey() {
 			continue
@@ -165,7 +164,7 @@ func (l *Leader) addKeys(zones dnssec.SignedZones, format int) (out dnssec.Signe
 			l.learn(k)
 			z, l.made[z.Name] = z.WithKey(k.public), k.public
 		}
-		out = append(out, z.InFormat(format))
+		out = append(out, z)
 	}
 	if len(out) > 0 {
 		if err := l.save(nil, out, nil); err != nil {

@@ -296,13 +296,6 @@ func (s *Store) Troubles(st *state.State) []rota.Trouble {
 			})
 		}
 	}
-	if st.Index() > 0 && !st.Revision().KnowsZones() && len(s.onDisk()) > 0 {
-		cause, advice := "a node has an older version and cannot sign, so resolvers that know a DS record refuse its answers", "upgrade or remove it"
-		if st.Lead().Downgrade {
-			cause, advice = "the older version cannot sign, so resolvers that know a DS record will refuse its answers", "cancel the downgrade, and stop signing first"
-		}
-		out = append(out, rota.Trouble{Kind: rota.TroubleOlderNodeCannotSign, Cause: cause, Advice: advice})
-	}
 	if err := s.failed.Load(); err != nil {
 		out = append(out, rota.TroublesOf(rota.TroubleDNSSECKeyFile, *err)...)
 	}

@@ -189,7 +189,7 @@ func (w *walk) install(keys []byte) {
 	if w.say("new disks; with keys:", keys != nil); keys != nil {
 		must(0, os.WriteFile(filepath.Join(w.dirs[0], KeysFile), keys, 0o600))
 	}
-	w.setFormat(rota.NewestFormat)
+	w.begin()
 	w.restart()
 	w.load()
 }

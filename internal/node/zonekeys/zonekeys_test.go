@@ -81,7 +81,7 @@ func clusterOf(t *testing.T, stores ...*Store) *testCluster {
 	for _, n := range c.nodes {
 		go func() { _ = n.Run(t.Context()) }()
 	}
-	c.setFormat(rota.NewestFormat)
+	c.begin()
 	c.configure(p256)
 	return c
 }
@@ -107,8 +107,8 @@ func (c *testCluster) append(_ context.Context, e state.Event) (_ state.Event, e
 	return e, err
 }
 
-func (c *testCluster) setFormat(format int) {
-	must(c.append(c.t.Context(), state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "n", Term: 1, Format: format}}))
+func (c *testCluster) begin() {
+	must(c.append(c.t.Context(), state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "n", Term: 1, Format: rota.NewestFormat}}))
 }
 
 func (c *testCluster) configure(p *rota.DNSSECPolicy) {
@@ -203,25 +203,6 @@ func TestLeaderDiesWithTheOnlyCopy(t *testing.T) {
 	})
 }
 
-func TestSameKeyAfterDowngrade(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 2)
-		c.lead(0, time.Minute, dnssec.KeyPublished)
-		keys := c.zone().Signing()
-		c.setFormat(6)
-		c.lead(0, time.Minute)
-		if c.nodes[0].Troubles(c.State()) == nil {
-			t.Error("nobody is told that a node cannot sign")
-		}
-		c.setFormat(rota.NewestFormat)
-		c.configure(p256)
-		c.lead(1, time.Second, dnssec.KeyPublished)
-		if !slices.Equal(c.zone().Signing(), keys) {
-			t.Errorf("another key: %v", c.zone())
-		}
-	})
-}
-
 func TestKeyThatIsNotStoredIsNotUsed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2)
@@ -267,7 +248,7 @@ func TestExportedKeys(t *testing.T) {
 func TestHoldWithoutAnAnswerIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, s := &testCluster{t: t, state: new(state.State)}, must(Open(t.TempDir()))
-		c.setFormat(rota.NewestFormat)
+		c.begin()
 		zones := []rota.StaticZone{{Name: zone, Hash: "1", DNSSEC: p256, Transferred: true}}
 		must(c.append(t.Context(), state.Event{Kind: state.EventSpec, Zones: &state.NodeZones{Edited: true, Zones: zones}}))
 		for want := range 2 {

@@ -144,7 +144,7 @@ func (w *Source) Recorded() []state.Published {
 	return slices.Clone(w.events)
 }
 
-// NewestState is NewSource for a cluster whose nodes all have this version.
+// NewestState is NewSource for a state that has a leader.
 func NewestState(t testing.TB, services ...rota.Service) *Source {
 	w := NewSource(t)
 	w.Apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}})

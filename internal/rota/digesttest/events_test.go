@@ -105,8 +105,7 @@ func (q *sequence) applyRareEvent() {
 		q.edit(pick(q, q.changeFailback, q.changePlaces, q.changeHostNames))
 		q.configure()
 	case 4:
-		events, _ := state.RestoreEvents(q.state, q.earlier, true)
-		for _, e := range events {
+		if e, err := state.RestoreEvent(q.earlier, true); err == nil {
 			q.apply(e)
 		}
 	case 5:

@@ -28,17 +28,6 @@ func (z SignedZone) Started() SignedZone {
 	return z
 }
 
-// CheckDowngrade returns an error if an older format would end a hold. A backup cannot undo that: secondaries would have lost their valid copy.
-func (all SignedZones) CheckDowngrade(format int) error {
-	for _, z := range all {
-		if z.InFormat(format).Hold != z.Hold {
-			return fmt.Errorf("resolvers may expect a DNSSEC key of zone %s that rota lacks, and format %d would go on without it: see `rota dnssec status`, or accept that with `rota dnssec start %s`",
-				z.Name.Short(), format, text.ShellWord(z.Name.Short()))
-		}
-	}
-	return nil
-}
-
 // ExpectsOtherKey reports whether resolvers may refuse what rota answers. If no DS record was ever seen, the key with which a server signs the zone may be
 // a trust anchor, or have a DS record in caches.
 func (z *SignedZone) ExpectsOtherKey(p ParentView) bool {

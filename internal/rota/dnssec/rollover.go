@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // NodeKeys is what a node said about its keys of one zone.
@@ -24,7 +22,6 @@ type KeyFacts struct {
 	Elapsed time.Duration // since then
 	Now     time.Time     // by the wall clock
 	Frozen  bool
-	Format  int           // of the state
 	TTL     time.Duration // see LargestTTLs
 	Nodes   []NodeKeys    // all nodes; none if they were not asked
 	Lagging []string      // secondaries that were not seen with the keys that sign
@@ -219,12 +216,7 @@ func (z *SignedZone) Next(f KeyFacts) (SignedZone, bool) {
 		next.activate(f, waited)
 	default:
 		next.publish(f.Nodes)
-		if !feature.SigningHolds.In(f.Format) && next.newest().Step == KeyPublished { // GiveUp cannot be stored, so each new key replaces the lost ones
-			next.GiveUp = true
-			next.dropLost(f.Nodes)
-		}
 	}
-	next = next.InFormat(f.Format)
 	return next, !reflect.DeepEqual(next, aged) || aged.Wait != z.Wait && f.Elapsed >= storeWaitEvery
 }
 

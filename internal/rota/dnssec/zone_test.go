@@ -2,7 +2,6 @@ package dnssec
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
@@ -45,7 +44,7 @@ func TestStepsOfKeys(t *testing.T) {
 		"frozen":                         {rolling, 1, KeyFacts{Elapsed: 1, Frozen: true}, 2, "the end of the freeze"},
 		"a second provider's DS":         {rolling, 1, KeyFacts{Elapsed: 1, Parent: parent(b.DS(keyedName), DS{Tag: 1})}, 1, ""},
 	} {
-		c.facts.Now, c.facts.Format = Day(20000).Time(), rota.NewestFormat
+		c.facts.Now = Day(20000).Time()
 		z, _ := (&SignedZone{Name: keyedName, Policy: rota.DNSSECPolicy{Algorithm: 13}, Keys: c.keys, Wait: c.wait, Day: 30000}).Next(c.facts)
 		if got := z.WaitsFor(c.facts.Parent, c.facts.Frozen); got != c.waits || len(z.Keys) != c.count || z.Day != 20000 {
 			t.Errorf("%s: %v waits for %q", name, z, got)
@@ -58,21 +57,11 @@ func TestLostKeyIsGivenUpByAPerson(t *testing.T) {
 	rolled, _ := z.Rolled()
 	for i, z := range []SignedZone{z, rolled, z.Started()} {
 		for _, answered := range []bool{false, true} {
-			z, _ = z.Next(KeyFacts{Format: rota.NewestFormat, Nodes: []NodeKeys{{Answered: answered}}})
+			z, _ = z.Next(KeyFacts{Nodes: []NodeKeys{{Answered: answered}}})
 			if len(z.Keys) == 0 != (i > 0 && answered) {
 				t.Errorf("%d, the node answers: %t: %v", i, answered, z)
 			}
 		}
-	}
-}
-
-func TestRollReplacesALostKeyInFormat7(t *testing.T) {
-	key := numberedKey(13, 2)
-	z, _ := SignedZone{Policy: rota.DNSSECPolicy{Algorithm: 13}, Keys: []ZoneKey{{numberedKey(13, 1), KeyActive, false}}}.Rolled()
-	z = z.WithKey(key).InFormat(7)
-	z, _ = z.Next(KeyFacts{Format: 7, Nodes: []NodeKeys{{Answered: true, Has: []PublicKey{key}}}})
-	if !slices.Equal(z.Signing(), []PublicKey{key}) {
-		t.Error(z)
 	}
 }
 
@@ -85,7 +74,7 @@ func TestDSWaitsForFormerServers(t *testing.T) {
 		if z.Wait != 0 {
 			t.Fatalf("the wait has begun before %v", serving)
 		}
-		z, _ = z.Next(KeyFacts{Format: rota.NewestFormat, Parent: ParentView{Complete: true, Servers: []ParentServer{{}}, Serving: serving, NSTTL: 3600}})
+		z, _ = z.Next(KeyFacts{Parent: ParentView{Complete: true, Servers: []ParentServer{{}}, Serving: serving, NSTTL: 3600}})
 	}
 	if z.Wait != time.Hour+time.Minute+keyMargin {
 		t.Errorf("it waits for %v", z.Wait)

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -339,7 +338,7 @@ func (v *explainedService) summary(p *selection.FamilyPick) string {
 	if p.ServesReplaced() {
 		return count + "; the addresses that were removed from the configuration stay in the answer until an endpoint is up or you run `rota force up`"
 	}
-	if up+down > 0 && v.selection.Basis(v.Service, p, v.state.Format()) == selection.BasisNeverUp {
+	if up+down > 0 && v.selection.Basis(v.Service, p) == selection.BasisNeverUp {
 		return fmt.Sprintf("PANIC: %s, and none was ever up: is the check correct? Other name servers keep their records", count)
 	}
 	if lost := v.lostFamily(p); lost != "" && p.Mode == selection.ModeFallback {
@@ -367,7 +366,7 @@ func (v *explainedService) summary(p *selection.FamilyPick) string {
 		if up >= v.Safety.MinPublished && float64(up) >= v.Safety.FailOpenBelow*float64(up+down) && up > 0 {
 			return fmt.Sprintf("PANIC: %s; the last good answer is kept until the other endpoints have been probed again", count)
 		}
-		if up == 0 && feature.AnswerBeforeFailures.In(v.state.Format()) {
+		if up == 0 {
 			return fmt.Sprintf("PANIC: %s; health is ignored and the last good answer, from before the failures began, is kept", count)
 		}
 		return fmt.Sprintf("PANIC: %s, %s; health is ignored and the last good answer is kept", count, floor(v.Safety)) + panicAdvice(v.IndexedService.Service, p)
@@ -395,7 +394,7 @@ func (v *explainedService) summary(p *selection.FamilyPick) string {
 	}
 	if v.HasFlattened() {
 		count += "; the addresses of an alias share its weight, and count as one endpoint"
-	} else if len(v.ByName) > 0 && !v.HasAliases() && down > up && v.Safety.ExceptsLostSites() && feature.NamesFailAsOne.In(v.state.Format()) {
+	} else if len(v.ByName) > 0 && !v.HasAliases() && down > up && v.Safety.ExceptsLostSites() {
 		count += "; a host name fails as one endpoint"
 	}
 	if p.FailedOverTo != 0 {

@@ -15,7 +15,7 @@ import (
 //rota:norace the package has no goroutines
 
 func explainedAlone(v *rota.Service) *explainedService {
-	return &explainedService{IndexedService: v.Indexed(), state: &state.State{}}
+	return &explainedService{IndexedService: v.Indexed(), state: &state.State{}, selection: &selection.Selection{}}
 }
 
 // Every cause and every mode has a sentence.
@@ -73,8 +73,8 @@ func TestPanicSaysWhoFell(t *testing.T) {
 	say(0, rota.Down)
 	say(1, rota.Down)
 	moves := Transitions(prev, s)
-	if len(moves) != 1 || len(moves[0].Why) != 2 || !strings.HasPrefix(moves[0].Why[0], "PANIC: 0 of 2 up") ||
-		moves[0].Why[1] != "192.0.2.2 down by 1 of 1 (web: connect: refused), but health is ignored" {
+	if len(moves) != 1 || len(moves[0].Why) != 3 || !strings.HasPrefix(moves[0].Why[0], "PANIC: 0 of 2 up") ||
+		moves[0].Why[2] != "192.0.2.2 down by 1 of 1 (web: connect: refused), but health is ignored" {
 		t.Errorf("%+v", moves)
 	}
 }

@@ -38,7 +38,7 @@ func (v *explainedService) placeNote(*selection.FamilyPick) string {
 		return "each client gets only the endpoints of its nearest site that is up"
 	}
 	sites := v.state.Catalog().SiteMap()
-	place := selection.OrderingPlace(sites, v.Service, *v.place, v.state.Format())
+	place := sites.PlaceIn(v.Service, *v.place)
 	parts := SiteOrder(v.state, v.Service, *v.place)
 	if len(parts) == 0 {
 		return "no site of these clients has an endpoint, so they use the other sites"
@@ -53,7 +53,7 @@ func (v *explainedService) placeNote(*selection.FamilyPick) string {
 func SiteOrder(s *state.State, v *rota.Service, p rota.Place) []string {
 	var orders [][]string
 	sites := s.Catalog().SiteMap()
-	place := selection.OrderingPlace(sites, v, p, s.Format())
+	place := sites.PlaceIn(v, p)
 	for i := range v.Endpoints {
 		site := v.Endpoints[i].Site
 		if order, allowed := sites.Order(place, site, v.Policy.Stay); allowed {

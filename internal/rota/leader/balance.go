@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
@@ -45,7 +44,7 @@ type measuredLoad struct{ load, latest float64 }
 
 // next returns the events for shares that have moved, and when to call it again; zero: when the state changes.
 func (b *balancer) next(s *state.State, reports []*rota.Report, now time.Time) (events []state.Event, wake time.Time) {
-	if !s.MeasuresLoad() || !feature.Load.In(s.Format()) {
+	if !s.MeasuresLoad() {
 		*b = balancer{}
 		return nil, time.Time{}
 	}

@@ -64,7 +64,7 @@ func (b *Ballot) Judge(targets []rota.TargetID) []rota.Verdict {
 // vantages, while count has only those that count for the quorum.
 func (b *Ballot) verdictOn(id rota.TargetID, votes []rota.Vote, count *Count) (next rota.Verdict, differs bool) {
 	last := b.state.Verdict(id)
-	next, differs = decide(count.Quorum, last, count.Votes, count.Voices, b.state.Format(), b.now)
+	next, differs = decide(count.Quorum, last, count.Votes, count.Voices, b.now)
 	next.Withdrawn = b.isWithdrawn(last, next)
 	next.Starting = b.isStarting(last, next, *count)
 	next.UnreachableFrom = b.unreachableFrom(&next, votes)

@@ -72,7 +72,7 @@ func TestQuorumDecides(t *testing.T) {
 		}
 		var last rota.Verdict
 		last.Status, last.Weight = sayingOf(tt.last)
-		got, changed := decide(tt.q, last, vs, tt.q.VotesOf(vantages), rota.NewestFormat, statetest.Epoch)
+		got, changed := decide(tt.q, last, vs, tt.q.VotesOf(vantages), statetest.Epoch)
 		text := got.Status.String()
 		if got.Weight != 0 {
 			text += fmt.Sprint("/", got.Weight)
@@ -90,7 +90,7 @@ func TestQuorumDecides(t *testing.T) {
 func TestQuorumOfBoth(t *testing.T) {
 	votes := []rota.Vote{{Vantage: "a", Status: rota.Up}, {Vantage: "b", Status: rota.Down}}
 	for _, last := range []rota.Status{rota.Unknown, rota.Up, rota.Down} {
-		if v, changed := decide((rota.Quorum{Need: "any"}), rota.Verdict{Status: last}, votes, 2, rota.NewestFormat, statetest.Epoch); changed {
+		if v, changed := decide((rota.Quorum{Need: "any"}), rota.Verdict{Status: last}, votes, 2, statetest.Epoch); changed {
 			t.Errorf("%v became %v", last, v.Status)
 		}
 	}

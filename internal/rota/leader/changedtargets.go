@@ -23,9 +23,6 @@ func (l *Leader) changedTargets(s *state.State, reports seenReports) []rota.Targ
 
 // sameVotingRules reports whether two states count votes in the same way.
 func sameVotingRules(a, b *state.State) bool {
-	if a.Format() != b.Format() {
-		return false
-	}
 	if a.Catalog() == b.Catalog() {
 		return true
 	}

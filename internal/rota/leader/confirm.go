@@ -20,7 +20,7 @@ func (b *Ballot) Confirmed() func(rota.TargetID) bool {
 		if err != nil || c.CountVotes(c.Votes, rota.Up)+c.Agreeing(c.Votes, rota.Down) < need {
 			return false
 		}
-		v, behind := decide(c.Quorum, b.state.Verdict(id), c.Votes, c.Voices, b.state.Format(), b.now)
+		v, behind := decide(c.Quorum, b.state.Verdict(id), c.Votes, c.Voices, b.now)
 		awaitsMark := v.Status == rota.Up && !v.Disputed && b.changesMark(v, c)
 		return !behind && !awaitsMark
 	}

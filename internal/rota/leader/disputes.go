@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // Vantages notice a failure or a recovery one after the other, so a short tie means nothing. Verdict.Disputed therefore
@@ -34,7 +33,7 @@ func (c Count) IsTied() bool {
 // changesMark reports whether the votes contradict Verdict.Disputed. A node that decides alone has only one of the votes,
 // so it keeps the marks of the last leader.
 func (b *Ballot) changesMark(v rota.Verdict, c Count) bool {
-	if !feature.Disputes.In(b.state.Format()) || b.state.IsLocal() {
+	if b.state.IsLocal() {
 		return false
 	}
 	if !v.Disputed {

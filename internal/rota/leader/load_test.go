@@ -321,20 +321,16 @@ func TestSpillAfterASiteDies(t *testing.T) {
 }
 
 func TestSpillPassesAFullSite(t *testing.T) {
-	for format, want := range map[int]int{7: 1, 8: 2} {
-		r := newLoadRun(t, rota.Policy{Place: rota.PlaceNearest, SpillAbove: 80}, "a b c")
-		r.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "n1", Term: 2, Format: format}})
-		r.hold(time.Minute, 90, 20, 10)
-		first, _ := r.spill()
-		r.hold(time.Minute, 90, 79, 10)
-		if all := r.state.SpillsFor(balanced, rota.DefaultPlace); len(all) != want || all[0].Percent != first {
-			t.Errorf("format %d: %+v", format, all)
-		}
-		if r.report(90, isDown, 10); want == 2 {
-			if _, to := r.spill(); !slices.Equal(to.Of(rota.TypeA).Data(), []string{"192.0.2.2"}) {
-				t.Errorf("after b has failed, its clients get %v", to.Addresses())
-			}
-		}
+	r := newLoadRun(t, rota.Policy{Place: rota.PlaceNearest, SpillAbove: 80}, "a b c")
+	r.hold(time.Minute, 90, 20, 10)
+	first, _ := r.spill()
+	r.hold(time.Minute, 90, 79, 10)
+	if all := r.state.SpillsFor(balanced, rota.DefaultPlace); len(all) != 2 || all[0].Percent != first {
+		t.Errorf("%+v", all)
+	}
+	r.report(90, isDown, 10)
+	if _, to := r.spill(); !slices.Equal(to.Of(rota.TypeA).Data(), []string{"192.0.2.2"}) {
+		t.Errorf("after b has failed, its clients get %v", to.Addresses())
 	}
 }
 
@@ -450,7 +446,9 @@ func TestSharesWithinASite(t *testing.T) {
 		t.Error(got)
 	}
 	before := r.state.TargetSet()
-	r.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "old", Term: 2, Format: 6}})
+	spec := r.state.Spec()
+	spec.Services[0].Policy.Balance = ""
+	r.apply(state.Event{Kind: state.EventSpec, Spec: &spec})
 	r.wantWeights(100, 100, 100, 100)
 	if x := r.state.TargetSet().Since(before); len(x.Gone) > 0 || len(x.Set) != 4 || x.Set[0].Measures != 0 || r.state.Snapshot().Balances != nil {
 		t.Errorf("without balance: %+v, %v", x, r.state.Snapshot().Balances)

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
@@ -72,9 +71,6 @@ func asSeenIn(s *state.State, e state.Event) state.Event {
 			}
 		}
 	}
-	if len(e.Ends) == 0 && !feature.LateOrders.In(s.Format()) { // it would also end later overrides
-		e.Lift = nil
-	}
 	named := e.Failback
 	e.Failback = nil
 	for _, service := range named {
@@ -123,7 +119,7 @@ func (l *Local) enqueue(e state.Event) {
 			replaced := set[o.Endpoint] == o.Action || set[o.Endpoint] == rota.ActionForceUp
 			return old.Author == e.Author && replaced || lifted[o.Endpoint] && (e.Author == "" || e.Author == o.Author) && !hasOverride(l.state, o)
 		})
-		if len(lifted) > 0 && old.Author == e.Author && feature.LateOrders.In(l.state.Format()) { // before, a lift ends one override at most
+		if len(lifted) > 0 && old.Author == e.Author {
 			old.Lift = without(old.Lift, func(id rota.EndpointID) bool { return lifted[id] })
 		}
 		ends := func(n rota.Name) bool { return services[n] }

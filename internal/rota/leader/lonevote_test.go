@@ -11,13 +11,13 @@ import (
 )
 
 // reportsOf makes the reports of the vantages a, b and c on 20 targets, from one letter for each target: u is up, t a timeout, e an error, and - unknown.
-func reportsOf(t *testing.T, need string, format int, opinions ...string) (*state.State, []*rota.Report) {
+func reportsOf(t *testing.T, need string, opinions ...string) (*state.State, []*rota.Report) {
 	v := rota.Service{Name: "www.", Safety: rota.DefaultSafety()}
 	for i := range 20 {
 		v.Endpoints = append(v.Endpoints, rota.Endpoint{Address: netip.AddrFrom4([4]byte{192, 0, 2, byte(10 + i)}), Checks: []rota.Use{{Check: &statetest.Check}}})
 	}
 	spec := rota.Spec{Services: []rota.Service{v}, Quorum: rota.Quorum{Need: need}, Vantages: []rota.Vantage{{Name: "a"}, {Name: "b"}, {Name: "c"}}}
-	s, _ := new(state.State).Apply(state.Event{Index: 1, At: statetest.Epoch, Kind: state.EventLead, Lead: &state.Lead{Format: format}})
+	s, _ := new(state.State).Apply(state.Event{Index: 1, At: statetest.Epoch, Kind: state.EventLead, Lead: &state.Lead{Format: rota.NewestFormat}})
 	s, err := s.Apply(state.Event{Index: 2, At: statetest.Epoch, Kind: state.EventSpec, Spec: &spec})
 	if err != nil {
 		t.Fatal(err)
@@ -38,19 +38,17 @@ func reportsOf(t *testing.T, need string, format int, opinions ...string) (*stat
 func TestVerdictsOfALeader(t *testing.T) {
 	for _, c := range []struct {
 		name, need string
-		format     int
 		opinions   []string // the last letter is repeated
 		want       string   // for the first targets: u up, t unreachable, e down otherwise, - none
 	}{
-		{"what a quorum sees is true, however much it is", "", 7, []string{"t", "t", "u"}, "tttt"},
-		{"one of three changes nothing", "", 7, []string{"t", "u", "u"}, "uuuu"},
-		{"who alone sees most fail has no vote on those", "any", 7, []string{"t", "u", "u"}, "uuuu"},
-		{"it keeps its vote on the rest", "any", 7, []string{"tut", "t-u", "--u"}, "tuuu"},
-		{"who alone sees few fail has a vote", "any", 7, []string{"tttu", "u", "u"}, "---u"},
-		{"unreachable needs a quorum of its own", "", 7, []string{"tte", "tee", "uuu"}, "teee"},
-		{"older nodes do not know unreachable", "", 6, []string{"t", "t", "t"}, "eeee"},
+		{"what a quorum sees is true, however much it is", "", []string{"t", "t", "u"}, "tttt"},
+		{"one of three changes nothing", "", []string{"t", "u", "u"}, "uuuu"},
+		{"who alone sees most fail has no vote on those", "any", []string{"t", "u", "u"}, "uuuu"},
+		{"it keeps its vote on the rest", "any", []string{"tut", "t-u", "--u"}, "tuuu"},
+		{"who alone sees few fail has a vote", "any", []string{"tttu", "u", "u"}, "---u"},
+		{"unreachable needs a quorum of its own", "", []string{"tte", "tee", "uuu"}, "teee"},
 	} {
-		s, reports := reportsOf(t, c.need, c.format, c.opinions...)
+		s, reports := reportsOf(t, c.need, c.opinions...)
 		events, _ := new(leader.Leader).Next(s, reports, statetest.Epoch, statetest.Epoch)
 		for _, e := range events {
 			e.Index, e.At = s.Index()+1, statetest.Epoch
@@ -69,9 +67,9 @@ func TestVerdictsOfALeader(t *testing.T) {
 
 // A site may answer with errors before it goes dark. Its verdicts are down already, and have to say that, too.
 func TestVerdictFollowsTheKindOfFailure(t *testing.T) {
-	s, errors := reportsOf(t, "", 7, "e", "e", "e")
-	_, mixed := reportsOf(t, "", 7, "t", "e", "-")
-	_, timeouts := reportsOf(t, "", 7, "t", "t", "e")
+	s, errors := reportsOf(t, "", "e", "e", "e")
+	_, mixed := reportsOf(t, "", "t", "e", "-")
+	_, timeouts := reportsOf(t, "", "t", "t", "e")
 	var leader leader.Leader
 	for i, c := range []struct {
 		reports     []*rota.Report

@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/leader"
 	"github.com/rota-dns/rota/internal/testutil/statetest"
 )
@@ -20,7 +19,7 @@ func TestLacksVotes(t *testing.T) {
 		{"silent vantages are no stall", "", "u", "", false},
 		{"the unheard node would not complete the quorum", "all", "u u", "b", false},
 	} {
-		s, reports := reportsOf(t, c.need, rota.NewestFormat, strings.Fields(c.opinions)...)
+		s, reports := reportsOf(t, c.need, strings.Fields(c.opinions)...)
 		if got := leader.LacksVotes(s, reports, strings.Fields(c.unheard), statetest.Epoch); got != c.want {
 			t.Errorf("%s: %v", c.name, got)
 		}

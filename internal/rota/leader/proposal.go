@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
 
@@ -24,7 +23,7 @@ func (l *Local) Proposal(committed *state.State, now time.Time) (state.Event, bo
 		return state.Event{}, false
 	}
 	e := asProposed(committed, ready[0], now)
-	if !feature.LateOrders.In(committed.Format()) || committed.AppliedAsFollowing(e.ID) {
+	if committed.AppliedAsFollowing(e.ID) {
 		return e, true
 	}
 	s, last, subjects := committed, e, 0
@@ -42,10 +41,7 @@ func (l *Local) Proposal(committed *state.State, now time.Time) (state.Event, bo
 func asProposed(s *state.State, e state.Event, now time.Time) state.Event {
 	e.Index = 0
 	e.Overrides = without(e.Overrides, func(o rota.Override) bool { return !o.ActiveAt(now) })
-	if e = adaptOrder(s, e, now); !feature.OverrideEnds.In(s.Format()) {
-		e.Ends = nil
-	}
-	return s.Revision().ForAllNodes(e)
+	return adaptOrder(s, e, now)
 }
 
 // relatedOrders returns the first order and those that share a service with it, also by way of other orders. It keeps their sequence.

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/rota/state"
 )
@@ -26,7 +25,6 @@ const (
 // spillStep is one step of the spills of a service. In it, Spill.Percent has only the networks of that spill, without those of the ones before.
 type spillStep struct {
 	limit    float64
-	several  bool // a place may have more than one spill
 	loads    siteLoads
 	spilling map[string]bool // sites
 	resting  map[string]bool // sites that have endpoints, of which none serves
@@ -42,7 +40,7 @@ type fullPlace struct {
 func (v *serviceLoad) nextSpills(s *state.State, endpoints []*loadedEndpoint) (next []rota.Spill, moved bool) {
 	n, sites := v.service.Name(), s.Catalog().SiteMap()
 	routing, last := s.Routing(n), s.Balance(n)
-	step := spillStep{limit: v.service.Settings().Policy.SpillAbove, several: feature.SeveralSpills.In(s.Format()), spilling: map[string]bool{}, resting: restingSites(endpoints)}
+	step := spillStep{limit: v.service.Settings().Policy.SpillAbove, spilling: map[string]bool{}, resting: restingSites(endpoints)}
 	places, current := make([]selection.SpillingPlace, sites.Places()), make([][]rota.Spill, sites.Places())
 	for p := range sites.Places() {
 		places[p] = routing.Spilling(p)
@@ -65,13 +63,11 @@ func (v *serviceLoad) nextSpills(s *state.State, endpoints []*loadedEndpoint) (n
 	for p, place := range places {
 		name := sites.Name(rota.Place(p))
 		next = append(next, accumulated(step.move(name, place, separated(current[p])))...)
-		if step.several {
-			failed := rota.Spill{Place: name, To: place.From}
-			if was := v.full[name]; step.resting[was.site] {
-				failed.From = was.from
-			}
-			next = append(next, step.kept(last.SpillsOf(name), failed)...)
+		failed := rota.Spill{Place: name, To: place.From}
+		if was := v.full[name]; step.resting[was.site] {
+			failed.From = was.from
 		}
+		next = append(next, step.kept(last.SpillsOf(name), failed)...)
 	}
 	if v.full = full; last == nil {
 		return next, len(next) > 0
@@ -163,7 +159,7 @@ func (s *spillStep) move(name string, place selection.SpillingPlace, spills []ro
 	for i, rest := 0, leave; 2*rest > leave; i++ {
 		if i == len(spills) {
 			to := s.nextWithRoom(place, used)
-			if to == nil || i > 0 && !s.several {
+			if to == nil {
 				break
 			}
 			for _, site := range to {

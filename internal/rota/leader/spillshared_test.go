@@ -100,15 +100,6 @@ func TestSharingSiteThatFailsByLoadReturnsWithLess(t *testing.T) {
 	}
 }
 
-func TestOlderNodesSpillOnlyToFartherSites(t *testing.T) {
-	r := newSharedRun(t, 2)
-	r.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "n1", Term: 2, Format: 8}})
-	r.hold(time.Minute, 130, 30, 30, 85)
-	if _, to := r.spill(); !slices.Equal(to.Of(rota.TypeA).Data(), []string{"192.0.2.2"}) {
-		t.Errorf("spilled clients get %v", to.Addresses())
-	}
-}
-
 // Caches of different sizes, chosen by distance and capacity without a map. The clients without a country use all sites, and must not keep others from spilling.
 func TestSpillByDistance(t *testing.T) {
 	cfg, err := config.Parse("rota.yaml", []byte(`

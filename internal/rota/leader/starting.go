@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // startingAddresses returns the addresses of the servers whose nodes say that they have just started.
@@ -28,7 +27,7 @@ func startingAddresses(s rota.Spec, reports []*rota.Report, now time.Time) (out 
 // Only a target that was up gets the mark, so a failover that has already happened stays. The mark ends only while a
 // quorum says down: an application that has started in time may not have been probed by every vantage yet.
 func (b *Ballot) isStarting(last, next rota.Verdict, c Count) bool {
-	if next.Status != rota.Down || !feature.StartingServers.In(b.state.Format()) {
+	if next.Status != rota.Down {
 		return false
 	}
 	if !last.Starting {

@@ -5,16 +5,13 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // decide returns the verdict that follows from the votes, and whether it differs from the last verdict.
 //
 // The status changes only if a quorum agrees. Votes for "draining" also count as votes for "down". For example, with a
 // quorum of two, one vote for "draining" and one for "down" make the target down. Two votes for "draining" drain it.
-func decide(
-	q rota.Quorum, last rota.Verdict, votes []rota.Vote, voices, format int, now time.Time,
-) (rota.Verdict, bool) {
+func decide(q rota.Quorum, last rota.Verdict, votes []rota.Vote, voices int, now time.Time) (rota.Verdict, bool) {
 	need, err := q.Needed(voices)
 	if err != nil {
 		return last, false // Without a valid quorum, the verdict stays.
@@ -34,7 +31,7 @@ func decide(
 		next.Status = rota.Down
 	}
 	next.Unreachable = false
-	if next.Status == rota.Down && feature.LostSites.In(format) {
+	if next.Status == rota.Down {
 		next.Unreachable = agreedUnreachable(q, last.Unreachable, votes, need)
 	}
 

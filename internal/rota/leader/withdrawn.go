@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // isWithdrawn returns Verdict.Withdrawn for the verdict next, which follows last.
@@ -16,7 +15,7 @@ func (b *Ballot) isWithdrawn(last, next rota.Verdict) bool {
 		return last.Withdrawn
 	}
 	wasShared := last.Status == rota.Down && slices.ContainsFunc(last.Votes, rota.Vote.IsShared)
-	if !wasShared || !feature.WithdrawnFailures.In(b.state.Format()) {
+	if !wasShared {
 		return false
 	}
 	ownVotes := slices.Clone(last.Votes)

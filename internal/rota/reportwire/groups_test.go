@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/testutil/statetest"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
 	"github.com/rota-dns/rota/internal/util/text"
@@ -258,15 +257,6 @@ func TestInvalidGroups(t *testing.T) {
 	} {
 		if _, err := new(Unpacker).Unpack(table, assembleCompact(table, fields...), statetest.Epoch); !errors.Is(err, ErrReport) {
 			t.Errorf("%s: %v", name, err)
-		}
-	}
-}
-
-func TestReportFormatOfCluster(t *testing.T) {
-	for format, want := range map[int]Format{0: Plain, 5: Plain, 6: Compact} {
-		s, err := new(state.State).Apply(state.Event{Index: 1, At: statetest.Epoch, Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: format}})
-		if err != nil || FormatFor(s) != want {
-			t.Errorf("events of format %d: reports of format %d, %v", format, FormatFor(s), err)
 		}
 	}
 }

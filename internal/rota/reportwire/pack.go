@@ -6,8 +6,6 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
-	"github.com/rota-dns/rota/internal/rota/state"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -19,14 +17,6 @@ const (
 	Plain   Format = 1 // all versions read it
 	Compact Format = 2 // for large tables; its size has a low limit, also if all targets fail
 )
-
-// FormatFor returns the newest format of reports that all nodes read.
-func FormatFor(s *state.State) Format {
-	if !feature.CompactReports.In(s.Format()) {
-		return Plain
-	}
-	return Compact
-}
 
 // A packed report is the text "rota", its format and fields. A field has a tag, a length and that many bytes. Tags ascend and are unique.
 // Unknown tags are skipped, so later versions can add some. Fields with tags below fieldTable may differ in every report;

@@ -248,10 +248,10 @@ func (m Candidate) atAddress(own Candidate) Candidate {
 }
 
 // aliasRecords returns the records of a place while aliases answer.
-func (s *Selection) aliasRecords(v *rota.Service, format int) Records {
+func (s *Selection) aliasRecords(v *rota.Service) Records {
 	addresses, aliases := s.splitAliases()
 	serving := s.servingAliases()
-	cname := RecordSet{Key: rota.Key{Name: s.Service, Type: rota.TypeCNAME}, TTL: v.TTL, Basis: s.Basis(v, &aliases, format)}
+	cname := RecordSet{Key: rota.Key{Name: s.Service, Type: rota.TypeCNAME}, TTL: v.TTL, Basis: s.Basis(v, &aliases)}
 	for _, m := range serving {
 		if m.Cause == CauseReplaced {
 			// Basis looks for replaced endpoints at the end of a family. Here the aliases of the other family may follow.
@@ -263,7 +263,7 @@ func (s *Selection) aliasRecords(v *rota.Service, format int) Records {
 	for _, t := range rota.AddressTypes {
 		set := RecordSet{Key: rota.Key{Name: s.Service, Type: t}, TTL: v.TTL, Empty: EmptyReplaced, Basis: cname.Basis}
 		if p := addresses.Family(t); p.Mode != ModeWithdrawn {
-			set.Replaced = s.addressSet(set.Key, v, &FamilyPick{Mode: ModeFallback, Candidates: p.Candidates}, format).Replaced
+			set.Replaced = s.addressSet(set.Key, v, &FamilyPick{Mode: ModeFallback, Candidates: p.Candidates}).Replaced
 		}
 		out = append(out, set)
 	}

@@ -75,9 +75,7 @@ func (f *family) add(s *EndpointState) {
 	}
 	s.fillHealth(&m, old)
 	f.inheritDelay(&m, old)
-	if f.rules.growingDelay {
-		f.noteFailure(&m, old, s)
-	}
+	f.noteFailure(&m, old, s)
 	f.noteConditions(&m, old, s)
 	f.noteDispute(&m, old, s)
 	f.hold.noteHeldElsewhere(s)

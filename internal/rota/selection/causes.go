@@ -9,7 +9,7 @@ import (
 // Cause says why a step dropped an endpoint, or why an endpoint was kept although it is not simply up.
 type Cause uint8
 
-// The causes. A new one needs a constant here, a row in causes, a case in beforeFormat7, and a sentence
+// The causes. A new one needs a constant here, a row in causes, a case in storedAs, and a sentence
 // in package explain.
 const (
 	CauseNone           Cause = iota
@@ -129,8 +129,8 @@ func (c *Cause) UnmarshalText(b []byte) error {
 	return err
 }
 
-// beforeFormat7 returns the nearest cause that older versions know.
-func (c Cause) beforeFormat7() Cause {
+// storedAs returns the cause that a snapshot has under the key "cause". See Selection.ToStore.
+func (c Cause) storedAs() Cause {
 	switch c {
 	case CauseReplaced, CauseHandingBack, CauseShiftedTo:
 		return CauseNone

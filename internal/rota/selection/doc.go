@@ -1,11 +1,11 @@
 // Package selection chooses the answer of a service from its endpoints and their health, and turns it into records.
-// Start reading at Input.Select and chooseOnce. The package state calls this package, so all nodes and all later
-// releases must get the same result. DESIGN.md beside this file explains the rules.
+// Start reading at Input.Select and chooseOnce. The package state calls this package, so all nodes must
+// get the same result. DESIGN.md beside this file explains the rules.
 //
 // # Files
 //
 //   - Input and result: input.go, selection.go, candidates.go, causes.go, status.go
-//   - The phases, for both address families: phases.go, formatrules.go
+//   - The phases, for both address families: phases.go
 //   - One address family: family.go, mode.go, timers.go
 //   - Which priorities can serve: priorities.go, lostsites.go, hostnames.go, kubernetes.go, disputes.go, expectup.go
 //   - The steps: steps.go, weights.go, slowstart.go, limit.go

@@ -12,7 +12,6 @@ import (
 // better priority. If the hold is at priority 2, for example, the endpoints of priority 1 are "held".
 type failbackHold struct {
 	failback rota.Failback
-	lasting  bool // The hold survives while its standby does not serve. This is false in older formats.
 
 	standby uint16 // The clients stay at this priority. It is 0 if there is no hold.
 	existed bool   // The family had a hold before this decision.
@@ -24,11 +23,11 @@ type failbackHold struct {
 }
 
 // covers reports whether a priority is held.
-func (h *failbackHold) covers(priority uint16) bool { return h.lasting && priority < h.standby }
+func (h *failbackHold) covers(priority uint16) bool { return priority < h.standby }
 
 // avoids reports whether a priority is held, either for these clients or for the clients of another place.
 func (h *failbackHold) avoids(priority uint16) bool {
-	isHeldElsewhere := h.lasting && h.heldElsewhere != 0 && priority >= h.heldElsewhere
+	isHeldElsewhere := h.heldElsewhere != 0 && priority >= h.heldElsewhere
 	return h.covers(priority) || isHeldElsewhere
 }
 

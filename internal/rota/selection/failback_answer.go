@@ -17,7 +17,7 @@ func (f *family) chooseAlone() (priorityChoice, bool) {
 // chooseWithHold is like choosePriority, but it chooses a held priority only if no standby can serve.
 func (f *family) chooseWithHold(standby uint16, own []priorityState, others ...[]priorityState) (priorityChoice, bool) {
 	choice, found := choosePriority(standby, own, others...)
-	if choice.priority >= standby || !f.rules.lastingHolds {
+	if choice.priority >= standby {
 		return choice, found
 	}
 	// The priority of the hold cannot serve, so choosePriority has chosen a held priority, or none. But
@@ -110,7 +110,7 @@ func (f *family) dropHeldInPanic() {
 // was deleted and created again would otherwise answer with its best priority.
 func (f *family) dropHeldInWarmUp() {
 	isUsableStandby := func(m *Candidate) bool { return m.EffectiveHealth() != rota.Down && !f.hold.covers(m.Priority) }
-	if !f.rules.keptHolds || !f.anyKept(isUsableStandby) {
+	if !f.anyKept(isUsableStandby) {
 		return
 	}
 	for m := range f.kept {
@@ -140,14 +140,7 @@ func (m *Candidate) dropAsHeld() {
 
 // sharesHolds reports whether the hold of one family also applies to the other family.
 func (c *chooser) sharesHolds() bool {
-	if c.service.Policy.Failback.IsStrict() {
-		return false // applyStrictHold has already given both families the same hold.
-	}
-	if c.rules.lastingHolds {
-		return true
-	}
-	// Older formats share no holds, or only those of services without places and aliases.
-	return c.rules.holdForBothFamilies && !c.service.IsPlaced() && !c.service.HasAliases()
+	return !c.service.Policy.Failback.IsStrict() // applyStrictHold has already given both families the same hold.
 }
 
 func (c *chooser) anyHoldYielded() bool { return c.v4.hold.yielded || c.v6.hold.yielded }
@@ -172,12 +165,6 @@ func (c *chooser) holdForbids(common uint16) bool {
 // staysAtStandby reports whether the family refuses a common priority because that priority is held. The family gives
 // in if its own standby cannot serve, or if the standby of the other family has failed.
 func (f *family) staysAtStandby(common uint16, other *family) bool {
-	if !f.hold.lasting {
-		// In older formats, the family stays only if the other family has no standby at all.
-		standby := f.hold.standby
-		standbyWorks := findPriority(f.priorities, standby).enough
-		return common < standby && standbyWorks && !hasStandby(other.candidates, standby)
-	}
 	_, ownWorks := f.hold.findStandby(f.priorities)
 	otherExists, otherWorks := f.hold.findStandby(other.priorities)
 	otherFailed := otherExists && !otherWorks
@@ -234,10 +221,8 @@ func (f *family) adoptHold(own, other *FamilyPick) {
 	if leavesAnswer {
 		f.withhold(own)
 	}
-	// A lasting hold is recorded even while the family stays in the answer, so that the next decision inherits it.
-	if leavesAnswer || f.hold.lasting {
-		own.FailedOverTo = other.FailedOverTo
-	}
+	// The hold is recorded even while the family stays in the answer, so that the next decision inherits it.
+	own.FailedOverTo = other.FailedOverTo
 }
 
 // canAdoptHold reports whether the other family has a hold for which this family lacks a standby. A family that is
@@ -252,11 +237,6 @@ func (f *family) canAdoptHold(own *FamilyPick, standby uint16) bool {
 
 // standbyServesIn reports whether the answer of the other family sends clients to a working standby.
 func (f *family) standbyServesIn(other *FamilyPick) bool {
-	if !f.hold.lasting {
-		// In older formats, only the exact priority of the hold counts as the standby.
-		isServingStandby := func(m Candidate) bool { return m.Priority == other.FailedOverTo && m.Serves() }
-		return other.Mode == ModeNormal && slices.ContainsFunc(other.Candidates, isServingStandby)
-	}
 	var anyStandbyServes, anyStandbyIsUp bool
 	for _, m := range other.Candidates {
 		if m.Priority >= other.FailedOverTo {

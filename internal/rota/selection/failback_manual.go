@@ -14,9 +14,6 @@ func (f *family) noteFailover(serving uint16) {
 	if !f.hold.canYield() || serving == f.hold.standby {
 		return
 	}
-	if !f.hold.lasting {
-		f.hold.standby = 0 // In older formats, a hold ends as soon as another priority serves.
-	}
 	if f.hold.standby != 0 {
 		f.moveHoldFromLostStandby(serving)
 	}
@@ -130,7 +127,7 @@ func (p *FamilyPick) worstServingPriority() (worst uint16) {
 // noteFailoverInPanic begins a hold if a panic has moved all clients to a working standby. That happens, for example,
 // if the main server fails while the standby is drained.
 func (f *family) noteFailoverInPanic() {
-	if f.plan.priorityKnown || !f.hold.canYield() || !f.hold.lasting {
+	if f.plan.priorityKnown || !f.hold.canYield() {
 		return
 	}
 	serving, _ := bestPriorityWhere(f.candidates, (*Candidate).isKept)

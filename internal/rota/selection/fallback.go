@@ -17,7 +17,7 @@ func (c *chooser) prepareFallback() {
 		return
 	}
 	allowed := !c.v4.preventsFallback() && !c.v6.preventsFallback()
-	if c.rules.fallbackForBothFamilies && c.hasLostOneFamily() {
+	if c.hasLostOneFamily() {
 		if c.service.Policy.Families == rota.FamiliesTogether {
 			allowed = true // This service needs both families.
 		} else {
@@ -45,7 +45,7 @@ func (c *chooser) hasLostOneFamily() bool {
 // emptyDeadFamily takes the dead family out of the answer, so that clients use the other family. It waits for the end of
 // a warm-up, during which the other family may also answer with dead addresses.
 func (c *chooser) emptyDeadFamily() {
-	if c.rules.shortWarmUp && (c.v4.awaitFirstVerdicts() || c.v6.awaitFirstVerdicts()) {
+	if c.v4.awaitFirstVerdicts() || c.v6.awaitFirstVerdicts() {
 		return
 	}
 	c.v4.joint.emptied = c.v4.isDead()

@@ -13,7 +13,6 @@ import (
 type family struct {
 	// prepare sets these inputs. safety and policy are the settings of the service, adjusted for this decision.
 	*Decision
-	rules   rules
 	service *rota.Service
 	safety  rota.Safety
 	policy  rota.Policy
@@ -62,22 +61,18 @@ type jointDecisions struct {
 
 // prepare sets the inputs of the family.
 func (f *family) prepare(c *chooser, prev *FamilyPick) {
-	f.Decision, f.rules, f.service = &c.Decision, c.rules, c.service
+	f.Decision, f.service = &c.Decision, c.service
 	f.prev = previousPick{FamilyPick: prev, byAddress: prev.Index()}
 	f.prev.noneWasUp = prev.Mode.Panic() && !slices.ContainsFunc(prev.Candidates, Candidate.passesChecks)
 	f.candidates = make([]Candidate, 0, len(prev.Candidates))
 	f.endpoints = make([]*EndpointState, 0, len(prev.Candidates))
 	f.adjustSettings()
-	f.hold = failbackHold{failback: f.policy.Failback, lasting: f.rules.lastingHolds}
+	f.hold = failbackHold{failback: f.policy.Failback}
 }
 
 // adjustSettings copies the settings of the service, and overrules those that do not apply to this decision.
 func (f *family) adjustSettings() {
 	f.safety, f.policy = f.service.Safety, f.service.Policy
-	if !f.rules.manualFailback {
-		f.policy.Failback = rota.FailbackAutomatic
-		f.policy.ExpectUp = 0
-	}
 	// A node without a leader may have lost its own network, so it must not remove all addresses from the answer.
 	if f.Local && f.safety.OnAllDown != rota.OnAllDownAll && !f.prev.Mode.givesNoAddresses() {
 		f.safety.OnAllDown = rota.OnAllDownKeep

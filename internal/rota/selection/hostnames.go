@@ -40,7 +40,7 @@ func (s *EndpointState) isWrittenWith(other *EndpointState) bool {
 
 // uncounted returns the positions of the candidates that fail_open_below ignores, so that a failed name counts only once.
 func (f *family) uncounted(health healthView, lost map[siteKey]bool) positionSet {
-	if !f.hasHostNames() || !f.rules.namesFailAsOne {
+	if !f.hasHostNames() {
 		return nil
 	}
 	all := f.writtenEndpoints(health, lost)
@@ -130,7 +130,7 @@ func (f *family) failedByMoving(i int) bool {
 
 // hostsWithinLimit returns the host names that still have an address in the answer after the step "limit".
 func (f *family) hostsWithinLimit() map[rota.Name]bool {
-	if !f.hasHostNames() || f.policy.Answers == 0 || !f.rules.sameHostsInFamilies {
+	if !f.hasHostNames() || f.policy.Answers == 0 {
 		return nil
 	}
 	out := map[rota.Name]bool{}

@@ -52,7 +52,7 @@ func (f *family) keepAtMost(candidates []*Candidate, n int) {
 // limitsByLoad reports whether the load chooses the addresses within the limit. A DNS without weights has no other way
 // to follow the load.
 func (f *family) limitsByLoad() bool {
-	return f.rules.leastLoaded && f.plan.priorityKnown && f.service.IsBalanced() && f.service.PublishesElsewhere()
+	return f.plan.priorityKnown && f.service.IsBalanced() && f.service.PublishesElsewhere()
 }
 
 // An endpoint replaces a busier endpoint in the answer only if its load share is swapFactor times as large. Such a swap
@@ -85,7 +85,7 @@ func (f *family) dropByLoad(candidates []*Candidate, n int) {
 }
 
 // LimitedPick returns the pick for other name servers: if more than MaxAnswer addresses serve, those that dropByHash keeps. They stay the same
-// until an endpoint comes or goes. This is not a step of choose, because older nodes do not have this limit and must get the same state.
+// until an endpoint comes or goes. The limit applies when a selection is read, so it is not part of the state.
 func LimitedPick(service rota.Name, p *FamilyPick) *FamilyPick {
 	kept := 0
 	for i := range p.Candidates {

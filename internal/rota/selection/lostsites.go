@@ -31,11 +31,7 @@ type siteState struct {
 
 // isLost reports whether the loss of its site explains a failure of candidate i.
 func (f *family) isLost(i int, lost map[siteKey]bool) bool {
-	if len(lost) == 0 || !lost[f.siteKey(i)] {
-		return false
-	}
-	// In older formats, a lost site explains only unreachable endpoints, and not those that answer with errors.
-	return f.candidates[i].Unreachable || f.rules.sitesLostByErrors
+	return len(lost) > 0 && lost[f.siteKey(i)]
 }
 
 // lostSites returns the sites that are lost. If they are more than max_sites allows, no site counts as lost.
@@ -64,11 +60,11 @@ func (f *family) lostSites(health healthView) map[siteKey]bool {
 
 // mayHaveLostSites is a quick test that saves counting the sites of a healthy service.
 func (f *family) mayHaveLostSites() bool {
-	if !f.rules.lostSites || !f.safety.ExceptsLostSites() {
+	if !f.safety.ExceptsLostSites() {
 		return false
 	}
 	return slices.ContainsFunc(f.candidates, func(m Candidate) bool {
-		return m.Unreachable || (f.rules.sitesLostByErrors && m.isDownOrReturning())
+		return m.Unreachable || m.isDownOrReturning()
 	})
 }
 
@@ -129,7 +125,7 @@ func (f *family) countSites(health healthView) map[siteKey]siteState {
 		status := f.statusAtSite(i, health)
 		site.add(status, m.Unreachable)
 		hasErrors := status == rota.Down && !m.Unreachable
-		if hasErrors && f.rules.sitesLostByErrors {
+		if hasErrors {
 			if passing == nil {
 				passing = f.passingChecks(health)
 			}

@@ -77,7 +77,7 @@ func (f *family) startDelay(m, old *Candidate) {
 	case isUnhealthy && old.Serves() && f.prev.Mode != ModeWarmup:
 		m.Left = f.Now
 		f.shortenDelayAfterPanic(m)
-	case m.Cause == CauseDown && old.Cause == CausePriorityLost && f.rules.growingDelay:
+	case m.Cause == CauseDown && old.Cause == CausePriorityLost:
 		// The endpoint left the answer with the rest of its priority, just before its own failure was noticed.
 		m.Left = m.Fell
 	}
@@ -104,7 +104,7 @@ func (f *family) shortenDelayAfterPanic(m *Candidate) {
 // isLostWithGroup reports whether a candidate is unreachable, and the clients have left its whole site or priority.
 func (f *family) isLostWithGroup(m *Candidate) bool {
 	otherPriorityServes := f.plan.priorityKnown && m.Priority != f.plan.choice.priority
-	return f.rules.earlierLossesStay && m.Unreachable && (m.SiteLost || otherPriorityServes)
+	return m.Unreachable && (m.SiteLost || otherPriorityServes)
 }
 
 // noteFailure keeps the facts about a candidate's last failure up to date. old is the candidate in the previous

@@ -159,7 +159,7 @@ type trouble struct {
 // answerBeforeTrouble returns a function that reports whether a candidate served before the trouble. It returns nil if
 // an endpoint still works, or if there was no good answer before the trouble.
 func (f *family) answerBeforeTrouble() func(*Candidate) bool {
-	if !f.rules.answerBeforeFailures || f.anyWorks() || f.policy.ExpectUp > 0 {
+	if f.anyWorks() || f.policy.ExpectUp > 0 {
 		return nil
 	}
 	t := f.findTrouble()
@@ -242,8 +242,7 @@ func (f *family) findDeadIn(t *trouble) map[netip.Addr]bool {
 	// The endpoints that show such a sign are treated as up, and the usual rules then find the dead sites and priorities.
 	// The times of the failures are used only if the responses alone reveal no lost site.
 	responsesShowLoss := len(f.lostSites(upIf(responds))) > 0
-	canCompareTimes := f.rules.earlierLossesStay && !t.fromStart
-	if responsesShowLoss || !canCompareTimes {
+	if responsesShowLoss || t.fromStart {
 		return f.deadGroups(upIf(responds))
 	}
 	return f.deadGroups(upIf(func(m *Candidate) bool { return responds(m) || failedLast(m) }))
@@ -254,7 +253,7 @@ func (f *family) deadGroups(health healthView) map[netip.Addr]bool {
 	lost := f.lostSites(health)
 	priorities := f.countPriorities(nil, health, lost)
 	_, anyCanServe := choosePriority(0, priorities)
-	judgesPriorities := anyCanServe && f.rules.earlierLossesStay && f.safety.ExceptsLostSites()
+	judgesPriorities := anyCanServe && f.safety.ExceptsLostSites()
 	dead := map[netip.Addr]bool{}
 	for i := range f.candidates {
 		m := &f.candidates[i]
@@ -272,7 +271,7 @@ func (f *family) deadGroups(health healthView) map[netip.Addr]bool {
 // awaitRecovery reports whether a panic continues although enough endpoints are up again.
 func (f *family) awaitRecovery() bool {
 	// With expect_up, the other endpoints are meant to stay down. During a freeze, the wait would never end.
-	mayWait := f.rules.answerBeforeFailures && f.policy.ExpectUp <= 0 && !f.Frozen
+	mayWait := f.policy.ExpectUp <= 0 && !f.Frozen
 	if !mayWait || f.prev.Mode != ModeKeep {
 		return false
 	}

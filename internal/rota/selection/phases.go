@@ -43,14 +43,13 @@ func chooseOnce(v *rota.Service, endpoints []EndpointState, prev *Selection, d D
 // the two families.
 type chooser struct {
 	Decision
-	rules      rules
 	service    *rota.Service
 	v4, v6     family
 	prev, next *Selection
 }
 
 func newChooser(v *rota.Service, prev *Selection, d Decision) *chooser {
-	c := &chooser{Decision: d, rules: rulesOf(d.Format), service: v, prev: prev}
+	c := &chooser{Decision: d, service: v, prev: prev}
 	c.next = &Selection{Service: v.Name, At: d.Now, Index: d.Index}
 	if v.Disabled {
 		c.stopTime()

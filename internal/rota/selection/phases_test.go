@@ -20,25 +20,23 @@ import (
 func TestFallbackWithTwoFamilies(t *testing.T) {
 	const sorry = "sorry.example.net."
 	for _, x := range []struct {
-		v4, v6              string // a letter for each endpoint: u up, d down, r draining, ? unknown
-		separate, together  string
-		beforeAllUnderstand string // on a cluster with a node of an earlier version
+		v4, v6             string // a letter for each endpoint: u up, d down, r draining, ? unknown
+		separate, together string
 	}{
-		{"uu", "uu", "4.1 4.2 6.1 6.2", "4.1 4.2 6.1 6.2", "4.1 4.2 6.1 6.2"},
-		{"dd", "uu", "6.1 6.2", sorry, "4.1 4.2 6.1 6.2"},
-		{"uu", "dd", "4.1 4.2", sorry, "4.1 4.2 6.1 6.2"},
-		{"ud", "dd", "4.1", sorry, "4.1 6.1 6.2"},
-		{"dd", "dd", sorry, sorry, sorry},
-		{"dr", "uu", "4.1 4.2 6.1 6.2", "4.1 4.2 6.1 6.2", "4.1 4.2 6.1 6.2"}, // one that drains still works, so the last good answer stays
-		{"dd", "", sorry, sorry, sorry},
-		{"uu", "", "4.1 4.2", "4.1 4.2", "4.1 4.2"},
-		{"dd", "??", "4.1 4.2 6.1 6.2", "4.1 4.2 6.1 6.2", "4.1 4.2 6.1 6.2"}, // nobody knows yet that the other one serves
+		{"uu", "uu", "4.1 4.2 6.1 6.2", "4.1 4.2 6.1 6.2"},
+		{"dd", "uu", "6.1 6.2", sorry},
+		{"uu", "dd", "4.1 4.2", sorry},
+		{"ud", "dd", "4.1", sorry},
+		{"dd", "dd", sorry, sorry},
+		{"dr", "uu", "4.1 4.2 6.1 6.2", "4.1 4.2 6.1 6.2"}, // one that drains still works, so the last good answer stays
+		{"dd", "", sorry, sorry},
+		{"uu", "", "4.1 4.2", "4.1 4.2"},
+		{"dd", "??", "4.1 4.2 6.1 6.2", "4.1 4.2 6.1 6.2"}, // nobody knows yet that the other one serves
 	} {
 		for _, c := range []struct {
 			families rota.Families
-			format   int
 			want     string
-		}{{rota.FamiliesSeparate, rota.NewestFormat, x.separate}, {rota.FamiliesTogether, rota.NewestFormat, x.together}, {rota.FamiliesSeparate, 3, x.beforeAllUnderstand}} {
+		}{{rota.FamiliesSeparate, x.separate}, {rota.FamiliesTogether, x.together}} {
 			v := &rota.Service{Name: "www.example.org.", Safety: rota.DefaultSafety(), Policy: rota.Policy{Families: c.families}}
 			v.Safety.OnAllDown, v.Safety.Fallback, v.Safety.MinHold = rota.OnAllDownFallback, sorry, 0
 			var good, now []EndpointState
@@ -52,13 +50,13 @@ func TestFallbackWithTwoFamilies(t *testing.T) {
 					}
 				}
 			}
-			sel := choose(v, now, choose(v, good, nil, Decision{Now: epoch, Index: 1, Format: c.format}), Decision{Now: epoch, Index: 2, Format: c.format})
+			sel := choose(v, now, choose(v, good, nil, Decision{Now: epoch, Index: 1}), Decision{Now: epoch, Index: 2})
 			got := strings.Join(append(text.Strings(sel.V4.Serving()), text.Strings(sel.V6.Serving())...), " ")
 			if sel.Fallback() {
 				got += string(v.Safety.Fallback)
 			}
 			if got = strings.NewReplacer("192.0.2.", "4.", "2001:db8::", "6.").Replace(got); got != c.want {
-				t.Errorf("IPv4 %q, IPv6 %q, families %s, format %d: the answer is %s, want %s", x.v4, x.v6, c.families, c.format, got, c.want)
+				t.Errorf("IPv4 %q, IPv6 %q, families %s: the answer is %s, want %s", x.v4, x.v6, c.families, got, c.want)
 			}
 		}
 	}
@@ -77,7 +75,7 @@ func TestPrioritiesInAnyOrder(t *testing.T) {
 		{Priority: 5, Health: rota.Unknown},
 	}
 	want := []priorityState{{priority: 2, up: 1, down: 2}, {priority: 5}, {priority: 7, up: 2, down: 1, enough: true}}
-	f := family{rules: rulesOf(rota.NewestFormat), safety: rota.Safety{FailOpenBelow: 0.5, MinHold: time.Minute}, Decision: &Decision{Now: epoch}}
+	f := family{safety: rota.Safety{FailOpenBelow: 0.5, MinHold: time.Minute}, Decision: &Decision{Now: epoch}}
 	f.service = new(rota.Service)
 	f.endpoints = slices.Repeat([]*EndpointState{{Endpoint: &rota.Endpoint{}}}, len(candidates))
 	property.Check(t, func(t *rapid.T) {
@@ -99,7 +97,7 @@ func TestLimitSpreadsByWeight(t *testing.T) {
 			e := &rota.Endpoint{Address: netip.AddrFrom4([4]byte{192, 0, 2, byte(j)}), Weight: w}
 			stand = append(stand, EndpointState{Family: rota.TypeA, Endpoint: e, Address: e.Address, Health: rota.Up})
 		}
-		count[choose(v, stand, nil, Decision{Now: epoch, Index: 1, Format: rota.NewestFormat}).V4.Published()[0].String()]++
+		count[choose(v, stand, nil, Decision{Now: epoch, Index: 1}).V4.Published()[0].String()]++
 	}
 	for a, want := range map[string]int{"192.0.2.0": 1000, "192.0.2.1": 2000, "192.0.2.2": 3000} {
 		if got := count[a]; got < want*9/10 || got > want*11/10 {
@@ -135,8 +133,8 @@ func TestHoldOfAFamilyWithoutStandby(t *testing.T) {
 					health := map[byte]rota.Status{'u': rota.Up, 'd': rota.Down}[s.health[j]]
 					all = append(all, EndpointState{Family: rota.AddressType(e.Address), Endpoint: e, Address: e.Address, Priority: e.Priority, Health: health})
 				}
-				sel = choose(v, all, sel, Decision{Now: epoch.Add(time.Duration(i) * time.Hour), Format: rota.NewestFormat, Failback: s.failback})
-				records := sel.RecordsOf(v, rota.NewestFormat, false)
+				sel = choose(v, all, sel, Decision{Now: epoch.Add(time.Duration(i) * time.Hour), Failback: s.failback})
+				records := sel.RecordsOf(v, false)
 				got := strings.NewReplacer("192.0.2.", "4.", "2001:db8::", "6.").Replace(strings.Join(text.Strings(records.Addresses()), " "))
 				s.want = strings.Replace(s.want, "BOTH", map[rota.Families]string{rota.FamiliesSeparate: "6.2", rota.FamiliesTogether: "6.1"}[families], 1)
 				if v6 := records.Of(rota.TypeAAAA); got != s.want || (len(v6.RRs) == 0) != (v6.Empty == EmptyReplaced) {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // A service with PlaceNearest has a selection for each place. These selections use the usual steps, but the priority of
@@ -66,7 +65,7 @@ func (c *placeChooser) chooseAll(prev *Selection, before *rota.SiteMap) []*Selec
 
 func (c *placeChooser) chooseEach(previous func(rota.Place) *Selection) []*Selection {
 	out := make([]*Selection, c.sites.Places())
-	if feature.LastingHolds.In(c.Format) && !c.Failback && !c.OnlyHeld { // otherwise a place could fail over to what waits, and hold all other sites
+	if !c.Failback && !c.OnlyHeld { // otherwise a place could fail over to what waits, and hold all other sites
 		c.findAwaitingFailback(func(p rota.Place) *Selection { return cmp.Or(previous(p), new(Selection)) })
 	}
 	waited := c.awaitFailback
@@ -85,7 +84,7 @@ func (c *placeChooser) chooseEach(previous func(rota.Place) *Selection) []*Selec
 // all clients must get the same types of records. It returns false if some clients would lose their last address, or
 // their last working endpoint that is not held.
 func (c *placeChooser) withholdEverywhere(places []*Selection, previous func(rota.Place) *Selection) bool {
-	if !feature.LastingHolds.In(c.Format) || !c.service.Policy.Failback.TakesPerson() {
+	if !c.service.Policy.Failback.TakesPerson() {
 		return true
 	}
 	for i, t := range rota.AddressTypes {
@@ -183,14 +182,6 @@ func (c *placeChooser) choose(v *rota.Service, p rota.Place, prev *Selection) *S
 	return next
 }
 
-// OrderingPlace returns the place whose order of sites the clients of p have in a service.
-func OrderingPlace(sites *rota.SiteMap, v *rota.Service, p rota.Place, format int) rota.Place {
-	if !feature.WiderPlaces.In(format) {
-		return p
-	}
-	return sites.PlaceIn(v, p)
-}
-
 // usable returns the endpoints that the clients of a place may use. The setting `stay` limits clients to their own site
 // and its next sites, and a private site is closed to the clients of sites that do not list it as next.
 //
@@ -199,7 +190,7 @@ func OrderingPlace(sites *rota.SiteMap, v *rota.Service, p rota.Place, format in
 // source of endpoints can still produce such a service.
 func (c *placeChooser) usable(p rota.Place) []EndpointState {
 	out := slices.Clone(c.endpoints)
-	p = OrderingPlace(c.sites, c.service, p, c.Format)
+	p = c.sites.PlaceIn(c.service, p)
 	farthest, nearestAlias := 0, math.MaxInt
 	nearest := map[rota.Type]int{rota.TypeA: math.MaxInt, rota.TypeAAAA: math.MaxInt}
 	for i := range out {
@@ -471,14 +462,14 @@ func (p *FamilyPick) isPlain() bool {
 }
 
 // UnitedRecords returns the records that the clients of any place get.
-func (s *Selection) UnitedRecords(v *rota.Service, format int) Records {
+func (s *Selection) UnitedRecords(v *rota.Service) Records {
 	if !v.HasAliases() && s.V4.isPlain() && s.V6.isPlain() { // the usual case needs no look at each place
-		return s.RecordsOf(v, format, false)
+		return s.RecordsOf(v, false)
 	}
 	var out Records
 	known := map[RR]bool{}
 	for p := range s.CountPlaces() {
-		for _, set := range s.OfPlace(p).RecordsOf(v, format, false) {
+		for _, set := range s.OfPlace(p).RecordsOf(v, false) {
 			set.RRs = slices.DeleteFunc(set.RRs, func(rr RR) bool {
 				data := RR{Address: rr.Address, Target: rr.Target}
 				was := known[data]

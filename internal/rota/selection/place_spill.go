@@ -6,14 +6,13 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // SpillingPlace finds other sites for the clients of a place.
 type SpillingPlace struct {
 	*placeChooser
 	place    rota.Place
-	ordering rota.Place // see OrderingPlace
+	ordering rota.Place // see rota.SiteMap.PlaceIn
 	own      *Selection
 	From     []string // the nearest sites that serve it; farther ones only add an address family, or hand back
 	order    int      // of these
@@ -22,7 +21,7 @@ type SpillingPlace struct {
 // Spilling returns where the clients of a place could go.
 func (r *Routing) Spilling(p rota.Place) SpillingPlace {
 	c := r.chooser
-	x := SpillingPlace{placeChooser: c, place: p, ordering: OrderingPlace(c.sites, c.service, p, c.Format), own: r.current.Usual().OfPlace(p), order: math.MaxInt}
+	x := SpillingPlace{placeChooser: c, place: p, ordering: c.sites.PlaceIn(c.service, p), own: r.current.Usual().OfPlace(p), order: math.MaxInt}
 	for _, site := range c.servingSites(x.own) {
 		switch order, _ := c.sites.Order(x.ordering, site, c.service.Policy.Stay); {
 		case order < x.order:
@@ -58,7 +57,7 @@ func (x SpillingPlace) Among(such func(site string) bool) (to []string, sel *Sel
 // mayTake reports whether clients may spill to a site: a farther one, or one that shares them with others.
 func (x SpillingPlace) mayTake(site string) bool {
 	if slices.Contains(x.From, site) {
-		return len(x.From) > 1 && feature.SpillAmongEquals.In(x.Format)
+		return len(x.From) > 1
 	}
 	order, allowed := x.sites.Order(x.ordering, site, x.service.Policy.Stay)
 	return allowed && order > x.order
@@ -73,11 +72,7 @@ type SpillInForce struct {
 // InForce returns the spills of the place. Health counts at once: a spill ends with the failure of its sites, without the leader's next step. Its clients then
 // belong to the next spill, or stay.
 func (x SpillingPlace) InForce(b *rota.Balance) (out []SpillInForce) {
-	all := b.SpillsOf(x.sites.Name(x.place))
-	if !feature.SeveralSpills.In(x.Format) {
-		all = all[:min(len(all), 1)]
-	}
-	for _, stored := range all {
+	for _, stored := range b.SpillsOf(x.sites.Name(x.place)) {
 		if !slices.Equal(stored.From, x.From) {
 			continue
 		}

@@ -42,9 +42,7 @@ func (f *family) markStablePriorities() {
 	}
 	for i, rest := range withoutDelayed { // Both lists have the same priorities in the same order.
 		// A Kubernetes cluster that has served while some nodes were down can also serve while these nodes are delayed.
-		// In older formats, one endpoint is enough for every service.
-		oneIsEnough := !f.rules.growingDelay || f.isServingCluster(rest.priority)
-		if oneIsEnough {
+		if f.isServingCluster(rest.priority) {
 			f.priorities[i].stable = rest.up > 0
 		} else {
 			f.priorities[i].stable = rest.enough
@@ -71,7 +69,7 @@ func (f *family) isServingCluster(priority uint16) bool {
 // endpoints that are up, because they show that the check works.
 func (f *family) countDrained() {
 	anyCanServe := slices.ContainsFunc(f.priorities, func(state priorityState) bool { return state.enough })
-	if anyCanServe || !f.rules.drainedAgainstPanic || !f.safety.ExceptsLostSites() {
+	if anyCanServe || !f.safety.ExceptsLostSites() {
 		return
 	}
 	drained := map[uint16]int{}

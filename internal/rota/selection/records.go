@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
@@ -111,9 +110,9 @@ func (s RecordSet) Data() []string {
 
 // RecordsOf returns the records of one place. With limited, at most MaxAnswer records of a set are within the limit; only publishers need that choice,
 // which takes time.
-func (s *Selection) RecordsOf(v *rota.Service, format int, limited bool) Records {
+func (s *Selection) RecordsOf(v *rota.Service, limited bool) Records {
 	if len(s.servingAliases()) > 0 {
-		return s.aliasRecords(v, format)
+		return s.aliasRecords(v)
 	}
 	n := s.Service
 	sel, _ := s.splitAliases()
@@ -123,21 +122,21 @@ func (s *Selection) RecordsOf(v *rota.Service, format int, limited bool) Records
 		if len(s.Family(t).Candidates) == 0 || len(pick.Candidates) == 0 && pick.Mode == ModeWithdrawn {
 			continue
 		}
-		basis := s.Basis(v, s.Answered(t), format)
+		basis := s.Basis(v, s.Answered(t))
 		if limited && pick.ServesReplaced() {
 			pick = pick.withoutReplaced(n, v.Policy)
 		} else if limited {
 			pick = LimitedPick(n, pick)
 		}
-		set := sel.addressSet(rota.Key{Name: n, Type: t}, v, pick, format)
-		if set.Basis = basis; v.Policy.Pick == rota.PickSticky && feature.StickySites.In(format) {
+		set := sel.addressSet(rota.Key{Name: n, Type: t}, v, pick)
+		if set.Basis = basis; v.Policy.Pick == rota.PickSticky {
 			numberSites(v, set.RRs)
 		}
 		out = append(out, set)
 	}
 	alias := RecordSet{Key: rota.Key{Name: n, Type: rota.TypeCNAME}, TTL: v.TTL}
 	if sel.Fallback() {
-		alias.RRs, alias.Basis = []RR{{Target: sel.LastFallback}}, s.Basis(v, &FamilyPick{Mode: ModeFallback}, format)
+		alias.RRs, alias.Basis = []RR{{Target: sel.LastFallback}}, s.Basis(v, &FamilyPick{Mode: ModeFallback})
 		return append(out, alias)
 	}
 	targets := []rota.Name{v.Safety.Fallback, sel.LastFallback}
@@ -160,7 +159,7 @@ func (s *Selection) RecordsOf(v *rota.Service, format int, limited bool) Records
 }
 
 // addressSet returns the RRset of one address family of the service v.
-func (s *Selection) addressSet(k rota.Key, v *rota.Service, p *FamilyPick, format int) RecordSet {
+func (s *Selection) addressSet(k rota.Key, v *rota.Service, p *FamilyPick) RecordSet {
 	set := RecordSet{Key: k, TTL: v.TTL}
 	// Who writes fail_open_below or on_all_down: all wants the clients spread over more endpoints than pass.
 	livingFirst := p.Mode == ModeKeep && v.Safety.ExceptsLostSites()
@@ -182,7 +181,7 @@ func (s *Selection) addressSet(k rota.Key, v *rota.Service, p *FamilyPick, forma
 		}
 	}
 	slices.Sort(set.Former)
-	withheld := p.FailedOverTo != 0 || v.Policy.Failback.IsStrict() || feature.LastingHolds.In(format) && p.has(CauseAwaitsFailback)
+	withheld := p.FailedOverTo != 0 || v.Policy.Failback.IsStrict() || p.has(CauseAwaitsFailback)
 	if p.Mode == ModeWithdrawn || p.Mode == ModeFallback || p.Mode == ModeNone || len(set.RRs) == 0 && withheld {
 		set.Empty = s.whyEmpty(v)
 	}
@@ -200,7 +199,7 @@ func (s *Selection) whyEmpty(v *rota.Service) Empty {
 }
 
 // Basis returns what is known about the endpoints that decide the RRset of the family p in the selection of the service v.
-func (s *Selection) Basis(v *rota.Service, p *FamilyPick, format int) Basis {
+func (s *Selection) Basis(v *rota.Service, p *FamilyPick) Basis {
 	deciding, onlyServing := [][]Candidate{p.Candidates}, true
 	switch {
 	case p.Mode == ModeWarmup:
@@ -211,10 +210,10 @@ func (s *Selection) Basis(v *rota.Service, p *FamilyPick, format int) Basis {
 		return BasisProven
 	case !p.Mode.Panic():
 		return BasisProven
-	case p.Mode == ModeFallback && feature.ProvenFallback.In(format):
+	case p.Mode == ModeFallback:
 		deciding, onlyServing = [][]Candidate{s.V4.Candidates, s.V6.Candidates}, false
 	case p.Mode == ModeNone:
-		onlyServing = v.Safety.OnAllDown == rota.OnAllDownNone && !feature.ProvenFallback.In(format)
+		onlyServing = false
 	}
 	anyNew := false
 	for _, all := range deciding {

@@ -10,7 +10,7 @@ func (f *family) replacedEndpoints() (replaced []Candidate) {
 	if f.joint.standbyIsGone {
 		return f.removedStandbys()
 	}
-	mayKeepOld := f.rules.replacedEndpointsServe && !f.Released && !f.prev.hasNoAnswerYet()
+	mayKeepOld := !f.Released && !f.prev.hasNoAnswerYet()
 	if !mayKeepOld || f.anyWorks() || !f.awaitsNewEndpoint() {
 		return nil
 	}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
@@ -174,7 +173,7 @@ func (x shifter) appliesTo(usual, target *FamilyPick) bool {
 		}
 	}
 	if x.Shift.Percent == 100 { // people switch off the servers that clients have left, and no panic may bring those back
-		hidesPanic := usual.Mode == ModeKeep && feature.PanicKnowsShifts.In(x.Format)
+		hidesPanic := usual.Mode == ModeKeep
 		return hidesPanic || othersServe && usual.Mode != ModeWarmup
 	}
 	return othersServe && usual.Mode == ModeNormal && !mixesTypes && !handsBack

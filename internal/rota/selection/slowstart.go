@@ -29,10 +29,8 @@ func (f *family) wasOutByFailure(m, old *Candidate) bool {
 	switch old.Cause {
 	case CauseDown, CauseAnnounced, CauseNotLastGood, CausePending, CauseDisputed:
 		return !m.Left.IsZero() // Left is zero if no delay has begun, or if a failback has ended the delay.
-	case CauseDelayed, CauseAwaitsFailback:
+	case CauseDelayed, CauseAwaitsFailback, CausePriorityLost:
 		return true
-	case CausePriorityLost:
-		return f.rules.slowStartAfterFailover
 	}
 	return false
 }
@@ -81,7 +79,7 @@ func (f *family) handBack() {
 // mayHandBack reports whether two priorities may serve together during a slow start. A strict failback forbids that,
 // because both servers would get writes.
 func (f *family) mayHandBack() bool {
-	hasSlowStart := f.rules.slowStartAfterFailover && f.policy.SlowStart != 0
+	hasSlowStart := f.policy.SlowStart != 0
 	usesWeights := f.policy.Pick != rota.PickRotate
 	return hasSlowStart && usesWeights && f.plan.priorityKnown && !f.policy.Failback.IsStrict()
 }

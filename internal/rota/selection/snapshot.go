@@ -8,8 +8,8 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 )
 
-// ToStore returns the selection for a snapshot. An older version ignores keys that it does not know, but not causes, and it has to open the state of a node
-// that is downgraded.
+// ToStore returns the selection for a snapshot. Newer causes and shifts are stored under keys of their own, which earlier
+// releases ignored. That layout is part of format 11.
 func (s *Selection) ToStore() *Selection {
 	if s.IsShifted() {
 		stored := *s.Usual().ToStore()
@@ -28,7 +28,7 @@ func (s *Selection) ToStore() *Selection {
 	}
 	return s.withCandidates(func(m Candidate) Candidate {
 		m = storeDispute(m)
-		if older := m.Cause.beforeFormat7(); older != m.Cause {
+		if older := m.Cause.storedAs(); older != m.Cause {
 			m.Cause, m.StoredCause = older, m.Cause
 		}
 		return m
@@ -62,7 +62,7 @@ func (s *Selection) FromStored() *Selection {
 // Unpacked returns a selection of a State in the form that Packer.Pack takes.
 func (s *Selection) Unpacked() *Selection { return s.ToStore().FromStored() }
 
-// storeDispute replaces CauseDisputed. It cannot be the StoredCause, because the versions of formats 7 to 9 read that key.
+// storeDispute replaces CauseDisputed. A snapshot has that cause as StoredDispute, not as StoredCause.
 func storeDispute(m Candidate) Candidate {
 	if m.Cause == CauseDisputed {
 		m.Cause, m.StoredDispute = CauseDelayed, true
@@ -92,24 +92,6 @@ func (s *Selection) withCandidates(change func(Candidate) Candidate) *Selection 
 		}
 	}
 	return &out
-}
-
-// WithoutFormat7 returns the selection of a service without what nodes before that format do not know.
-func (b *Packer) WithoutFormat7(of rota.Name, p Packed) Packed {
-	sel := p.unpack(of)
-	sel.V4.forgetFormat7()
-	sel.V6.forgetFormat7()
-	return b.Pack(sel, p.addresses)
-}
-
-// forgetFormat7 keeps the answer, which a freeze may need for longer.
-func (p *FamilyPick) forgetFormat7() {
-	p.FailedOverTo = 0
-	for i := range p.Candidates {
-		m := &p.Candidates[i]
-		m.Takes, m.Fell, m.Flaps, m.Unreachable, m.SiteLost = 0, time.Time{}, 0, false, false
-		m.Cause, m.Until, m.Alias = m.Cause.beforeFormat7(), time.Time{}, ""
-	}
 }
 
 // Restored returns the selection after the event that restores a backup. present is the one before it, or nil.

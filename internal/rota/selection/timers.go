@@ -39,10 +39,8 @@ func (f *family) stillAwaitsProbes(start time.Time) bool {
 func (f *family) timeToPass() (longest time.Duration) {
 	for check := range f.requiredChecks {
 		retryTime := time.Duration(max(check.Fall, check.Rise)) * (check.Timeout + check.FastInterval)
-		if f.rules.shortWarmUp {
-			const probes = 3 // One success is enough, and two probes may be lost.
-			retryTime = min(retryTime, probes*(check.Timeout+rota.DefaultTiming().FastInterval))
-		}
+		const probes = 3 // One success is enough, and two probes may be lost.
+		retryTime = min(retryTime, probes*(check.Timeout+rota.DefaultTiming().FastInterval))
 		longest = max(longest, check.Interval+retryTime)
 	}
 	return longest

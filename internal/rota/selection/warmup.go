@@ -42,8 +42,8 @@ func (f *family) warmUp() Mode {
 	return ModeWarmup
 }
 
-// Answered returns the pick for rota's own name server. During warm-up this is the best priority. This is not a step of choose, because older
-// nodes do not have it and must get the same state.
+// Answered returns the pick for rota's own name server. During warm-up this is the best priority. This rule applies when a
+// selection is read, so it is not part of the state.
 func (s *Selection) Answered(t rota.Type) *FamilyPick {
 	if p := s.Family(t); p.Mode != ModeWarmup {
 		return p

@@ -74,10 +74,8 @@ func (f *family) weightGroup(i int) string {
 	switch {
 	case e.Flattened:
 		return string(e.Name)
-	case f.service.Shared && f.rules.objectWeights:
-		return e.Labels[rota.ClusterLabel] + e.Labels[rota.WeightOfLabel]
 	case f.service.Shared:
-		return e.Labels[rota.ClusterLabel]
+		return e.Labels[rota.ClusterLabel] + e.Labels[rota.WeightOfLabel]
 	}
 	return ""
 }

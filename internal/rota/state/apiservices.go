@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
 )
@@ -24,7 +23,7 @@ const (
 	MaxAddedTotal     = 64 << 20  // Definition.Size of all names
 )
 
-// AddedSource is the source of added services in snapshots. So an older version can read them. No discover block can have this name.
+// AddedSource is the source of added services in snapshots. No discover block can have this name.
 const AddedSource = "the API"
 
 // Reasons for which a ServiceRequest is refused, beside ErrFrozen.
@@ -322,7 +321,7 @@ func (t *transaction) changeAdded(e Event) error {
 			return errors.New("its names are not sorted")
 		case x.Of != was.VersionOf("") || x.OfSpec != t.state.specIndex:
 			return fmt.Errorf("%s: %w", n.Short(), ErrAddedChanged)
-		case feature.TakeOver.In(t.state.Format()) && t.before.ConfiguredServices().Has(n): // the file keeps the name, and hides a whole service
+		case t.before.ConfiguredServices().Has(n): // the file keeps the name, and hides a whole service
 		case !x.OnlyEndpoints() && !t.before.added.hasService(n):
 			if owner := t.ownerOf(n); owner != "" {
 				return fmt.Errorf("%s belongs to %s: %w", n.Short(), owner, ErrNameTaken)
@@ -362,7 +361,7 @@ func (t *transaction) useAdded(list AddedList, changes []*Added) error {
 	for _, a := range changes {
 		changed[a.Service.Name] = true
 	}
-	replaced := func(x DiscoveredService) bool { return x.Source == AddedSource && changed[x.Service.Name] } // see forgetFormat7
+	replaced := func(x DiscoveredService) bool { return x.Source == AddedSource && changed[x.Service.Name] } // only in old data: a downgrade made them those of a source
 	return t.useServices(s, immutable.WithoutFunc(t.state.Catalog().found, replaced), changed)
 }
 

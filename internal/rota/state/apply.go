@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
@@ -146,9 +145,7 @@ func (t *transaction) apply(e Event) error {
 	if err := e.checkFollowing(); err != nil || inEffect {
 		return err
 	}
-	if feature.LateOrders.In(t.state.Format()) {
-		t.given = e.Given
-	}
+	t.given = e.Given
 	switch e.Kind {
 	case EventSpec:
 		before := *t.state

@@ -7,31 +7,25 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
-// RestoreEvents returns the events that put a backup in force in the cluster of s. own says that this cluster has made the backup.
-func RestoreEvents(s, backup *State, own bool) ([]Event, error) {
+// RestoreEvent returns the event that puts a backup in force. own says that this cluster has made the backup.
+func RestoreEvent(backup *State, own bool) (Event, error) {
 	switch {
 	case backup.IsEmpty():
-		return nil, errors.New("it has no configuration, because its node had no state yet: use an earlier one")
+		return Event{}, errors.New("it has no configuration, because its node had no state yet: use an earlier one")
 	case backup.Format() > rota.NewestFormat:
-		return nil, errors.New("it is from a newer version of rota, and a part of it would be lost: upgrade first")
+		return Event{}, errors.New("it is from a newer version of rota, and a part of it would be lost: upgrade first")
 	}
 	snap := backup.Snapshot()
 	snap.LastOrders = nil
-	if !feature.Shifts.In(s.Format()) {
-		snap.EndedShifts = nil
-	}
-	if snap.LacksMarks = !feature.WrittenKeys.In(backup.Revision().MarksFormat()); !own {
+	snap.LacksMarks = backup.Revision().MarksFormat() < serviceMarksSince
+	if !own {
 		snap.Removed = nil
 	}
-	if !feature.WholeBackups.In(s.Format()) {
-		return eventsForParts(s, backup, &snap), nil
-	}
-	return []Event{{Kind: EventRestore, Backup: &snap}}, nil
+	return Event{Kind: EventRestore, Backup: &snap}, nil
 }
 
 // IsEmpty reports whether no configuration was put in force yet.
@@ -39,7 +33,7 @@ func (s *State) IsEmpty() bool { return len(s.Catalog().spec.Vantages)+s.Service
 
 // restore makes the state that of a backup. It names only the exceptions, so a new part of the state is restored without a line here.
 func (t *transaction) restore(e Event) error {
-	if e.Backup == nil || !feature.WholeBackups.In(t.state.Format()) {
+	if e.Backup == nil {
 		return t.restoreParts(e)
 	}
 	present, snap := t.state, *e.Backup
@@ -218,62 +212,4 @@ func joinRecordsLeft(s *State, t *transaction) {
 	difference.rememberRemoved(t.state)
 	p.dropClaimedLeftovers(s.Catalog(), &s.hosts)
 	p.dropManaged(s.ServiceList(), &s.hosts)
-}
-
-// Before format 8, an EventRestore lists some parts of a backup. Old logs have such events, and so do clusters with an older node.
-
-// eventsForParts returns the events that restore as much of a backup as older nodes can.
-func eventsForParts(s, backup *State, snap *Snapshot) []Event {
-	e := Event{
-		Kind: EventRestore, Spec: &snap.Spec, LacksMarks: snap.LacksMarks, Removed: snap.Removed, SharedZones: snap.SharedZones,
-		Updated: snap.Updates.Records, Frozen: snap.Frozen, Instructed: snap.Instructed, Registrations: snap.Registrations,
-	}
-	for a := range backup.Catalog().Added().All() {
-		e.Added = append(e.Added, AddedChange{Added: *a})
-	}
-	tried := e
-	tried.Index, tried.At = s.index+1, s.at
-	after, _ := s.Apply(tried) // the log refuses it with the same error
-	for _, o := range backup.Overrides() {
-		counts := *immutable.Value(backup.overrides.strictest, o.Endpoint) == o
-		if o.ActiveAt(s.at) && after.Catalog().HasEndpoint(o.Endpoint) && (counts || s.Format() > 1) {
-			e.Overrides = append(e.Overrides, o)
-		}
-	}
-	if len(e.Overrides) > 0 { // restoreParts decides only the services again that had overrides before it
-		return []Event{e, e}
-	}
-	return []Event{e}
-}
-
-// restoreParts uses the configuration and the overrides of a backup. The verdicts, the serial and the terms of today stay.
-func (t *transaction) restoreParts(e Event) error {
-	overrides := &t.state.overrides
-	if e.Spec == nil {
-		return errors.New("holds no spec")
-	}
-	if err := t.restoreInstructions(e); err != nil {
-		return err
-	}
-	if err := t.applySpec(*e.Spec); err != nil {
-		return err
-	}
-	if err := t.restoreAdded(e); err != nil {
-		return err
-	}
-	t.restoreZones(e.SharedZones)
-	t.state.lacksMarks = e.LacksMarks && t.state.Revision().KnowsMarks()
-	overrides.strictest, overrides.weaker = immutable.Map[rota.EndpointID, *rota.Override]{}, immutable.Map[rota.EndpointID, []*rota.Override]{}
-	if err := t.restoreHosts(e.Registrations); err != nil {
-		return err
-	}
-	for _, o := range e.Overrides {
-		if err := t.state.OverrideRules().check(o); err != nil {
-			return err
-		}
-		overrides.set(o.Endpoint, append(overrides.of(o.Endpoint), &o))
-	}
-	t.state.updates.setRecords(t, e.Updated)
-	t.state.members.restoreRemoved(e.Removed)
-	return nil
 }

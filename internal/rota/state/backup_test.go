@@ -60,17 +60,17 @@ func withEvents(t failer, s *state.State, events ...state.Event) *state.State {
 	return s
 }
 
-func emptyMachine(t failer, at time.Time, format int) *state.State {
-	return withEvents(t, new(state.State), state.Event{Kind: state.EventLead, At: at, Lead: &state.Lead{Node: "new", Term: 1, Format: format}})
+func emptyMachine(t failer, at time.Time) *state.State {
+	return withEvents(t, new(state.State), state.Event{Kind: state.EventLead, At: at, Lead: &state.Lead{Node: "new", Term: 1, Format: rota.NewestFormat}})
 }
 
 func withBackup(t failer, s, backup *state.State) *state.State {
 	t.Helper()
-	events, err := state.RestoreEvents(s, backup, false)
+	e, err := state.RestoreEvent(backup, false)
 	if err != nil {
 		t.Fatalf("%v", err)
 	}
-	return withEvents(t, s, events...)
+	return withEvents(t, s, e)
 }
 
 // restoredParts returns the answers and all fields of the state, without the exceptions and the indexes of events.
@@ -122,7 +122,7 @@ func TestRestoreOnAnEmptyMachine(t *testing.T) {
 	property.Check(t, func(t *rapid.T) {
 		_, old := someStates(t)
 		old = withEvents(t, old, state.Event{Kind: state.EventTick})
-		s := emptyMachine(t, old.At(), rota.NewestFormat)
+		s := emptyMachine(t, old.At())
 		for _, z := range old.Revision().Zones() { // a node answers for the zones that its file names
 			s = withEvents(t, s, state.Event{Kind: state.EventSpec, Zones: &state.NodeZones{Zones: []rota.StaticZone{{Name: z.Name, Hash: "new"}}}})
 		}
@@ -202,38 +202,36 @@ func TestAnswersAfterARestore(t *testing.T) {
 	failback := state.Event{Kind: state.EventFailback, At: now.Add(time.Minute), Failback: []rota.Name{name}}
 	for what, x := range map[string]struct {
 		backup, present events
-		since           int // format
 		want            string
 	}{
-		"a drain":                 {backup: events{drain}, present: nil, since: 7, want: "[192.0.2.2] absent"},
-		"an expired drain":        {backup: events{drain}, present: events{{Kind: state.EventTick, At: now.Add(time.Hour)}}, since: 7, want: "[192.0.2.1] absent"},
-		"a drained host has left": {backup: events{source(main, standby), file(nil), drain}, present: events{source(standby), file(nil)}, since: 7, want: "[192.0.2.2] absent"},
-		"a host has left":         {backup: events{source(main, standby), file(nil)}, present: events{source(standby), file(nil)}, since: 7, want: "[192.0.2.2] absent"},
-		"a saved failover":        {backup: failover, present: nil, since: 8, want: "[192.0.2.2] absent"},
-		"a later failover":        {backup: nil, present: failover, since: 7, want: "[192.0.2.2] absent"},
-		"a later failback":        {backup: failover, present: append(failover, failback), since: 9, want: "[192.0.2.1] absent"},
-		"an earlier failback":     {backup: append(events{failback}, failover...), present: events{failback}, since: 8, want: "[192.0.2.2] absent"},
-		"a later family":          {backup: nil, present: events{file(services(main, standby, v6)), is(v6, rota.Up)}, since: 7, want: "[192.0.2.1] withdrawn"},
-		"a later service":         {backup: events{file(nil)}, present: nil, since: 7, want: "1 left"},
+		"a drain":                 {backup: events{drain}, present: nil, want: "[192.0.2.2] absent"},
+		"an expired drain":        {backup: events{drain}, present: events{{Kind: state.EventTick, At: now.Add(time.Hour)}}, want: "[192.0.2.1] absent"},
+		"a drained host has left": {backup: events{source(main, standby), file(nil), drain}, present: events{source(standby), file(nil)}, want: "[192.0.2.2] absent"},
+		"a host has left":         {backup: events{source(main, standby), file(nil)}, present: events{source(standby), file(nil)}, want: "[192.0.2.2] absent"},
+		"a saved failover":        {backup: failover, present: nil, want: "[192.0.2.2] absent"},
+		"a later failover":        {backup: nil, present: failover, want: "[192.0.2.2] absent"},
+		"a later failback":        {backup: failover, present: append(failover, failback), want: "[192.0.2.1] absent"},
+		"an earlier failback":     {backup: append(events{failback}, failover...), present: events{failback}, want: "[192.0.2.2] absent"},
+		"a later family":          {backup: nil, present: events{file(services(main, standby, v6)), is(v6, rota.Up)}, want: "[192.0.2.1] withdrawn"},
+		"a later service":         {backup: events{file(nil)}, present: nil, want: "1 left"},
 	} {
-		for format := x.since; format <= rota.NewestFormat; format++ {
-			s := withEvents(t, emptyMachine(t, now, format), file(services(main, standby)), is(main, rota.Up), is(standby, rota.Up))
-			s = withBackup(t, withEvents(t, s, x.present...), withEvents(t, s, x.backup...))
-			got := fmt.Sprint(len(s.Publishing().Unmanaged()), " left")
-			if sel := s.Selection(name); sel != nil {
-				got = fmt.Sprint(sel.V4.Serving(), sel.V6.Mode)
-			}
-			if f, waits := s.FailoverOf(name); waits && format >= 9 { // as with --here
-				withEvents(t, s, state.Event{Kind: state.EventFailback, Failback: failback.Failback, Failovers: []state.Failover{f}})
-			}
-			if got != x.want {
-				t.Errorf("%s, format %d: %s, want %s", what, format, got, x.want)
-			}
+		s := withEvents(t, emptyMachine(t, now), file(services(main, standby)), is(main, rota.Up), is(standby, rota.Up))
+		s = withBackup(t, withEvents(t, s, x.present...), withEvents(t, s, x.backup...))
+		got := fmt.Sprint(len(s.Publishing().Unmanaged()), " left")
+		if sel := s.Selection(name); sel != nil {
+			got = fmt.Sprint(sel.V4.Serving(), sel.V6.Mode)
+		}
+		if f, waits := s.FailoverOf(name); waits { // as with --here
+			withEvents(t, s, state.Event{Kind: state.EventFailback, Failback: failback.Failback, Failovers: []state.Failover{f}})
+		}
+		if got != x.want {
+			t.Errorf("%s: %s, want %s", what, got, x.want)
 		}
 	}
-	empty := emptyMachine(t, now, rota.NewestFormat)
-	for _, backup := range []*state.State{empty, withEvents(t, emptyMachine(t, now, rota.NewestFormat+1), file(nil))} {
-		if _, err := state.RestoreEvents(empty, backup, true); err == nil {
+	empty := emptyMachine(t, now)
+	newer := state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "new", Term: 1, Format: rota.NewestFormat + 1}}
+	for _, backup := range []*state.State{empty, withEvents(t, empty, newer, file(nil))} {
+		if _, err := state.RestoreEvent(backup, true); err == nil {
 			t.Errorf("an empty or newer backup of format %d is accepted", backup.Format())
 		}
 	}
@@ -245,12 +243,12 @@ func TestSerialIsAboveThatOfTheZoneFile(t *testing.T) {
 	for _, written := range []uint32{7, uint32(now.Unix()), uint32(now.Unix()) + 5, 2026122801, 3940000000, 4200000000} {
 		file := state.NodeZones{Zones: []rota.StaticZone{{Name: zone, Hash: "a"}}, Serials: []state.ZoneSerial{{Zone: zone, Serial: written}}}
 		start := state.Event{Kind: state.EventSpec, Spec: &rota.Spec{Vantages: []rota.Vantage{{Name: "new"}}}, Zones: &file}
-		first := withEvents(t, emptyMachine(t, now, rota.NewestFormat), start)
+		first := withEvents(t, emptyMachine(t, now), start)
 		if int32(first.ZoneSerial(zone)-written) <= 0 || len(first.SerialsAhead(file.Serials)) > 0 {
 			t.Errorf("serial %d with %d in the file", first.ZoneSerial(zone), written)
 		}
 		const changes = 100 // that only secondaries have, when the disk is lost
-		later := emptyMachine(t, now.Add(time.Hour), rota.NewestFormat)
+		later := emptyMachine(t, now.Add(time.Hour))
 		for _, s := range []*state.State{withEvents(t, later, start), withBackup(t, later, first)} {
 			if int32(s.ZoneSerial(zone)-first.ZoneSerial(zone)) <= changes {
 				t.Errorf("serial %d on a new disk, after %d", s.ZoneSerial(zone), first.ZoneSerial(zone))

@@ -76,11 +76,11 @@ func compareIndexes(t *rapid.T, got, want *state.State) {
 	}
 }
 
-// A new configuration decides only the services again that it changes. The answers are those of deciding all, as older formats do.
+// A new configuration decides only the services again that it changes. The answers are those of deciding all.
 func TestUnchangedServicesNeedNoDecision(t *testing.T) {
 	property.Check(t, func(t *rapid.T) {
 		s, now := &state.State{}, statetest.Epoch
-		lead := &state.Lead{Node: "a", Term: 1, Format: 5}
+		lead := &state.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}
 		s, _ = s.Apply(state.Event{Index: 1, At: now, Kind: state.EventLead, Lead: lead})
 		for range rapid.IntRange(1, 40).Draw(t, "events") {
 			now = now.Add(rapid.SampledFrom([]time.Duration{0, time.Second, 20 * time.Second, 5 * time.Minute}).Draw(t, "later"))
@@ -89,9 +89,8 @@ func TestUnchangedServicesNeedNoDecision(t *testing.T) {
 			for i := range e.Overrides {
 				e.Overrides[i].Set, e.Overrides[i].Expires = now, now.Add(time.Minute)
 			}
-			older := s.InFormat(min(s.Format(), 4))
 			next, _ := s.Apply(e)
-			want, _ := older.Apply(e)
+			want := s.ApplyDecidingAll(e)
 			for _, n := range names(next, want) {
 				if a, b := recordedAnswer(next, n), recordedAnswer(want, n); a != b {
 					t.Fatalf("after %s, %s answers %s, want %s", e.Kind, n, a, b)
@@ -143,5 +142,21 @@ func TestLargeServiceCostsLinearly(t *testing.T) {
 	}
 	if few, many := allocations(100), allocations(1000); many > 2*few {
 		t.Errorf("%.0f allocations for each of 1,000 endpoints, %.0f for each of 100", many, few)
+	}
+}
+
+// Services that are otherwise alike share their settings in memory, and an edit has only the services that differ.
+func TestAcceptedRisksTellServicesApart(t *testing.T) {
+	spec := state.SpecWith(writtenFile(t, true, 30))
+	s := afterEvents(t, new(state.State), state.Event{Kind: state.EventSpec, Spec: new(*spec)})
+	other := spec.Services[0]
+	other.Name, other.AcceptRisks = "other.example.org.", []rota.FailoverCondition{rota.ConditionTTL}
+	spec.Services = []rota.Service{spec.Services[0], other}
+	spec.Services[0].AcceptRisks = []rota.FailoverCondition{rota.ConditionNode}
+	s = afterEvents(t, s, state.Event{Kind: state.EventSpec, Spec: spec})
+	for _, v := range spec.Services {
+		if got := s.Service(v.Name).AcceptRisks; !slices.Equal(got, v.AcceptRisks) {
+			t.Errorf("%s accepts %v, want %v", v.Name, got, v.AcceptRisks)
+		}
 	}
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/dnssec"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
@@ -29,7 +28,7 @@ func (t *transaction) configure(e Event) error {
 	case e.Spec != nil:
 		t.state.lacksMarks = false
 		return t.applySpec(*e.Spec)
-	case e.Zones == nil || !t.state.Revision().KnowsZones(): // older nodes refuse it, too
+	case e.Zones == nil:
 		return errors.New("holds no spec")
 	}
 	return nil
@@ -66,11 +65,9 @@ func (t *transaction) useConfiguration(s configuration) error {
 	t.startTrials(e.next)
 	t.useSpec(e)
 	t.rememberRemoved(&before)
-	if !feature.SpecEdits.In(t.state.Format()) { // older nodes decide all, and all nodes must have the same state
-		t.decideAll()
-		return nil
+	if t.state.hasSpecIndex() {
+		t.state.specIndex = t.state.index
 	}
-	t.state.specIndex = t.state.index
 	if before.selections.Len() == 0 && s.added.Len() > 0 { // the state was stored without answers
 		t.decideAll()
 	}
@@ -181,11 +178,11 @@ func (r Revision) Index() uint64 { return r.index }
 // EventFor returns an event that puts a configuration with these services in force, or nil if it is in force already. rest has no services. If another
 // configuration is put in force before the event is applied, the event may be refused with ErrSpecChanged.
 func (r Revision) EventFor(rest rota.Spec, services ServiceList) (*Event, error) {
-	x, err := r.editTo(rest, services, r.format)
+	x, err := r.editTo(rest, services, rota.NewestFormat)
 	switch {
 	case err != nil || x.isEmpty():
 		return nil, err
-	case !feature.SpecEdits.In(r.format) || x.changes >= services.Len():
+	case x.changes >= services.Len():
 		return &Event{Kind: EventSpec, Spec: SpecWith(x.rest, x.services)}, nil
 	}
 	return &Event{Kind: EventSpec, Edit: x.edit(r.index)}, nil
@@ -199,24 +196,26 @@ type specDifference struct {
 	changes, set  int // services; of these, those that are not removed
 }
 
-// editTo compares a configuration, without the marks of later formats, with the one in force.
-func (r Revision) editTo(rest rota.Spec, services ServiceList, format int) (*specDifference, error) {
+// editTo compares a configuration with the one in force. It ignores the marks that came after marksFormat.
+func (r Revision) editTo(rest rota.Spec, services ServiceList, marksFormat int) (*specDifference, error) {
 	old, err := r.catalog.withoutResolved()
 	if err != nil {
 		return nil, err
 	}
-	if rest = withMarksOf(rest, format); !feature.WrittenKeys.In(format) {
-		if services, err = services.unmarked(); err != nil {
-			return nil, err
-		}
+	if old, err = old.withMarksOf(marksFormat); err != nil {
+		return nil, err
 	}
-	d := &specDifference{old: ServiceList{old.configured}, services: services, rest: rest}
-	eachChange(old.configured, services.list, func(_, now *packedService) { d.changes, d.set = d.changes+1, d.set+rota.OneIf(now != nil) })
+	next, err := configuration{spec: rest, configured: services.list}.withMarksOf(marksFormat)
+	if err != nil {
+		return nil, err
+	}
+	d := &specDifference{old: ServiceList{old.configured}, services: ServiceList{next.configured}, rest: next.spec}
+	eachChange(old.configured, next.configured, func(_, now *packedService) { d.changes, d.set = d.changes+1, d.set+rota.OneIf(now != nil) })
 	a, err := json.Marshal(old.spec)
 	if err != nil {
 		return nil, err
 	}
-	b, err := json.Marshal(rest)
+	b, err := json.Marshal(next.spec)
 	d.restDiffers = string(a) != string(b)
 	return d, err
 }
@@ -247,10 +246,7 @@ func SpecWith(s rota.Spec, services ServiceList) *rota.Spec {
 
 // edited returns the configuration in force with an edit.
 func (r Revision) edited(x *SpecEdit) (configuration, error) {
-	switch {
-	case !feature.SpecEdits.In(r.format): // older nodes refuse it, too
-		return configuration{}, errors.New("not every node knows edits of a configuration")
-	case x.Of != r.index:
+	if x.Of != r.index {
 		return configuration{}, fmt.Errorf("%w: it is of event %d, and the edit changes that of event %d", ErrSpecChanged, r.index, x.Of)
 	}
 	out, err := r.catalog.withoutResolved()

@@ -217,16 +217,6 @@ func TestEditOfAnotherConfiguration(t *testing.T) {
 			t.Errorf("after %d events: TTL %d, %v", len(between), s.Service("www.example.org.").TTL, err)
 		}
 	}
-	edit, err := eventFor(s, spec(90))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := apply(lead(4)); err != nil {
-		t.Fatal(err)
-	}
-	if err := apply(*edit); err == nil {
-		t.Error("an edit was applied although older nodes would refuse it")
-	}
 }
 
 // A configuration without checks has a list of targets, which is empty: vantages wait until there is one.

@@ -131,7 +131,7 @@ func (t *transaction) keepsRecords(was, v *rota.Service) bool {
 func (t *transaction) input(v *rota.Service, endpoints []selection.EndpointState) selection.Input {
 	s := t.state
 	d := selection.Decision{
-		Now: t.now, Index: s.index, Format: s.Format(), Local: s.DecidesAlone(),
+		Now: t.now, Index: s.index, Local: s.DecidesAlone(),
 		Failback: t.failingBack[v.Name], Released: t.releasing[v.Name], Edited: t.respecified[v.Name],
 		KeptHolds: immutable.Value(s.keptHolds, v.Name), FullShift: s.fullShift(v, endpoints),
 	}
@@ -172,7 +172,7 @@ func (t *transaction) endpointStates(p *packedService, health *Health) []selecti
 		o := withState(immutable.Value(t.state.overrides.strictest, id), id, v.Endpoints[i].State)
 		if t.state.IsActive(o, t.state.at) {
 			out[i].Override = o
-			out[i].ServesAsLast = o.Action == rota.ActionDrain && t.state.Format() > 1
+			out[i].ServesAsLast = o.Action == rota.ActionDrain
 		}
 	}
 	if v.Disabled { // the last known health stays

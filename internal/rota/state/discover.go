@@ -10,7 +10,6 @@ import (
 	"slices"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // MaxDiscovered is how many services sources may find, all together.
@@ -80,9 +79,7 @@ func (t *transaction) discover(d *rota.Discovered) error {
 	if err := t.useServices(t.state.Catalog().configuration, next, changed); err != nil {
 		return err
 	}
-	if feature.SourceInputs.In(t.state.Format()) {
-		t.state.inputs.note(d, t.state.index)
-	}
+	t.state.inputs.note(d, t.state.index)
 	if d.Ended || d.Leave {
 		t.rememberRemoved(&before)
 		return nil

@@ -162,18 +162,6 @@ func TestDiscoveredRefused(t *testing.T) {
 	f.wants("k8s", "web.default.kubernetes A 10.0.0.1 10.0.0.2")
 }
 
-// Nodes of an older version know no sources, so the state of a cluster with such a node has no services of them.
-func TestDiscoveredNeedsFormat3(t *testing.T) {
-	f := newSource(t)
-	if e := discovered([]rota.Name{web}); e.Format() != 3 {
-		t.Errorf("format %d", e.Format())
-	}
-	f.must(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "b", Term: 2, Format: 2}})
-	if len(f.Catalog().Discovered())+len(f.Publishing().Leftovers()) > 0 || f.Service(web) != nil {
-		t.Errorf("left: %v %v", f.Catalog().Discovered(), f.Publishing().Leftovers())
-	}
-}
-
 // People name a Service as Kubernetes does, without the source.
 func TestNamesWithoutTheSource(t *testing.T) {
 	f := newSource(t)
@@ -219,12 +207,4 @@ func TestNewerInputs(t *testing.T) {
 	expect("a block that was removed", true, "", "block", second)
 	expect("a block that is added again", false, "", "block", f.Index())
 	expect("a file of that block", false, "a", "1", 0)
-
-	if got := (&state.Event{Kind: state.EventDiscover, Discovered: &rota.Discovered{Inputs: []rota.SourceInput{{}}}}).Format(); got != 7 {
-		t.Errorf("versions are in events of format %d", got)
-	}
-	f.must(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 2, Format: 6}})
-	if got := f.SourceInputs(); got != nil {
-		t.Errorf("older nodes do not have %v", got)
-	}
 }

@@ -1,7 +1,7 @@
 // Package state has the events and the state that they make. State.Apply takes an Event and returns the next State.
 //
-// What this package computes, with all that it imports, must be the same on every node and in every later release:
-// nodes apply the same events, and old logs are applied again. A changed rule needs a new format (rota.NewestFormat).
+// What this package computes, with all that it imports, must be the same on every node, also while two releases run side by
+// side, because all nodes apply the same events. A changed rule needs a new format (rota.NewestFormat).
 //
 // A State never changes, so any number of goroutines may read it. DESIGN.md beside this file gives the reasons.
 //
@@ -15,6 +15,7 @@
 //   - rota's own name server: zones*.go, dynamicupdates.go
 //   - What publishers and receivers need: publishers*.go, notifications.go
 //   - The cluster: nodes*.go
-//   - Storing the state, upgrades and downgrades: snapshot.go, backup.go, format*.go
+//   - Storing the state, and its format: snapshot.go, backup.go, format.go
+//   - What only opens the data of earlier releases: olddata*.go
 //   - Questions about services: changedservices.go, unusualservices.go, whatif.go
 package state

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // UpdatableTypes are the types of records that updates may have: those whose data the name server checks. The numbers are SSHFP, DHCID, TLSA and CAA.
@@ -150,8 +149,8 @@ const (
 
 // apply applies an EventUpdate. An update that fails is no error: its result is kept, or a copy of the message could succeed later.
 func (u *Updates) apply(t *transaction, x *Update) error {
-	if x == nil || !feature.DynamicUpdates.In(t.state.Format()) {
-		return errors.New("holds no update that all nodes know")
+	if x == nil {
+		return errors.New("holds no update")
 	}
 	if _, known := u.Result(x.UpdateID); known {
 		return ErrDuplicate

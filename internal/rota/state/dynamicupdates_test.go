@@ -105,7 +105,4 @@ func TestUpdateIsAppliedOnce(t *testing.T) {
 	if _ = s.order(Event{Kind: EventRestore, Spec: new(rota.Spec), Updated: snap.Updates.Records}); len(s.updates.Records) != 1 {
 		t.Error("the record of a backup is missing")
 	}
-	if _ = s.order(Event{Kind: EventLead, Lead: &Lead{Node: "a", Term: 2, Format: 6}}); s.updates.Records != nil || s.updates.Results != nil {
-		t.Error("the state differs from that of older nodes")
-	}
 }

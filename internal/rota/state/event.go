@@ -6,7 +6,6 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/dnssec"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -113,7 +112,7 @@ type Event struct {
 	Frozen      *rota.Freeze        `json:"frozen,omitempty"`      // of restore: the freeze in the backup
 	Instructed  []Instructed        `json:"instructed,omitempty"`  // of restore: the releases in the backup
 	Serial      *ZoneSerial         `json:"serial,omitempty"`      // of a secondary
-	LacksMarks  bool                `json:"lacks_marks,omitempty"` // of restore: the backup lacks the marks of format 7
+	LacksMarks  bool                `json:"lacks_marks,omitempty"` // of an old restore: the backup lacks the marks of services
 }
 
 // Lead is the leader and its term. Terms only grow.
@@ -122,7 +121,7 @@ type Lead struct {
 	Term   uint64 `json:"term"`
 	Format int    `json:"format,omitempty"` // newest format that events may have from now on, see NewestFormat; 0 means 1
 
-	// Downgrade means that a person has lowered the format. Leaders do not raise it before an older version has run. Apply does not use it.
+	// Downgrade is only in old data: a person had lowered the format. Apply does not use it.
 	Downgrade bool `json:"downgrade,omitempty"`
 }
 
@@ -141,9 +140,5 @@ const ProxyActor = "proxy:"
 // orderedBy returns the name that a shift, a freeze or an instruction keeps. Like the author of an override, that name
 // does not say how the person has signed in.
 func (t *transaction) orderedBy(e Event) string {
-	name := e.Actor
-	if feature.ProxyActors.In(t.state.Format()) {
-		name = strings.TrimPrefix(name, ProxyActor)
-	}
-	return text.CleanReason("%s", name)
+	return text.CleanReason("%s", strings.TrimPrefix(e.Actor, ProxyActor))
 }

@@ -33,9 +33,17 @@ func (s *State) WithoutSelection(n rota.Name) *State {
 	return &out
 }
 
-// InFormat returns the same state with the rules of another format.
-func (s *State) InFormat(format int) *State {
-	out := *s
-	out.lead.Format = format
-	return &out
+// ApplyDecidingAll is Apply, but a whole configuration decides every service again.
+func (s *State) ApplyDecidingAll(e Event) *State {
+	all := *s
+	for n := range immutable.All(s.selections) {
+		if e.Spec != nil {
+			all.waiting = immutable.With(all.waiting, n, s.at)
+		}
+	}
+	next, err := all.Apply(e)
+	if err != nil {
+		return s
+	}
+	return next
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
@@ -96,9 +95,6 @@ func (t *transaction) failedAgain(n rota.Name) bool {
 
 // hold applies an EventHold.
 func (t *transaction) hold(failovers []Failover) error {
-	if !feature.LastingHolds.In(t.state.Format()) { // older nodes refuse it, too
-		return errors.New("not every node knows this kind of event")
-	}
 	if t.state.Frozen() != nil && !t.state.IsLocal() {
 		return ErrFrozen
 	}
@@ -147,7 +143,7 @@ func (t *transaction) noteHolds(n rota.Name, c holdChange) {
 	}
 	edited := t.respecified[n] || t.before.SiteMap() != s.Catalog().SiteMap()
 	byHealth := !ordered && !edited && !s.IsLocal()
-	if now < c.before && byHealth && feature.StrictFailback.In(s.Format()) {
+	if now < c.before && byHealth {
 		t.noteOrder(Subject{Kind: subjectYielded, Service: n}, t.now)
 	}
 }
@@ -202,7 +198,7 @@ func (s *State) sortedKeptHolds() (out []KeptHolds) {
 func (t *transaction) holdsAtRisk(n rota.Name, prev *selection.Selection) []selection.KeptHold {
 	kept := immutable.Value(t.state.keptHolds, n)
 	edited := t.respecified[n] || t.restores
-	if !edited || prev == nil || prev.FailedOverTo() == 0 || !feature.KeptHolds.In(t.state.Format()) {
+	if !edited || prev == nil || prev.FailedOverTo() == 0 {
 		return kept
 	}
 	was := serviceNamed(t.before.services, n)

@@ -30,7 +30,8 @@ func TestOnlyAPersonEndsAFailover(t *testing.T) {
 				}
 			}
 		}
-		do(fmt.Sprint("format ", rota.NewestFormat), "site fra default next=lon", "site lon GB next=nyc", "site nyc US next=lon",
+		w.begin()
+		do("site fra default next=lon", "site lon GB next=nyc", "site nyc US next=lon",
 			"service www.example.org 192.0.2.1,site=fra,priority=1 2001:db8::1,site=fra,priority=1 192.0.2.2,site=lon,priority=2 192.0.2.3,site=nyc,priority=3"+
 				one("", " 2001:db8::3,site=nyc,priority=3")+" manual"+one("", " nearest")+one("", " together")+one("", " hold 30s"),
 			"load", "verdict all up", "verdict 192.0.2.1 down", "verdict 2001:db8::1 down")
@@ -53,8 +54,9 @@ func TestOnlyAPersonEndsAFailover(t *testing.T) {
 // failedOver returns a state in which the clients of fra stay at lon, although all sites are up.
 func failedOver(t *testing.T, more string) *scenario {
 	w := &scenario{t: t, now: statetest.Epoch, state: &state.State{}}
+	w.begin()
 	for _, line := range []string{
-		fmt.Sprint("format ", rota.NewestFormat), "site fra default next=lon", "site lon GB", "site nyc US",
+		"site fra default next=lon", "site lon GB", "site nyc US",
 		"service www.example.org 192.0.2.1,site=fra 192.0.2.2,site=lon" + more + " nearest manual",
 		"load", "verdict all up", "verdict 192.0.2.1 down", "at 1h verdict all up",
 	} {
@@ -157,7 +159,6 @@ func TestHoldBelongsToTheName(t *testing.T) {
 		"the standby is missing too long": {"has" + keptMain + "; at 65m tick; " + again, main, standby},
 		"the service is missing too long": {"gone; at 169h tick; " + again, main, main},
 		"a failback meanwhile":            {withoutMain + "failback www.example.org; " + again, main, standby},
-		"format 10 keeps its rule":        {"format 10; gone; " + again, main, main},
 		"the roles are swapped meanwhile": {
 			"gone; has 192.0.2.1,priority=2 192.0.2.2,priority=1; verdict all up; verdict 192.0.2.2 down", main, main,
 		},
@@ -195,7 +196,7 @@ func TestHoldOutlastsTheLossOfOneFamily(t *testing.T) {
 		v4+"; "+both+"; verdict all up; expect AAAA 2001:db8::2; expect A 192.0.2.1")
 }
 
-func TestKeptHoldInBackupAndDowngrade(t *testing.T) {
+func TestKeptHoldInBackup(t *testing.T) {
 	const both = "service www.example.org" + keptMain + keptStandby + " manual"
 	w := afterStory(t, both+"; load; verdict all up")
 	beforeFailure := w.state
@@ -207,15 +208,10 @@ func TestKeptHoldInBackupAndDowngrade(t *testing.T) {
 			t.Errorf("a backup from %s the failover gives the answer %s", name, got)
 		}
 	}
-	if !withBackup(t, emptyMachine(t, w.now, rota.NewestFormat), kept).KeepsHold(localName) {
+	if !withBackup(t, emptyMachine(t, w.now), kept).KeepsHold(localName) {
 		t.Error("a new machine does not get the hold")
 	}
-	if got := fmt.Sprint(kept.FormatLosses(10)); !strings.Contains(got, "failback") || !strings.Contains(got, "www.example.org") {
-		t.Errorf("a downgrade loses %s", got)
-	}
-	if got := w.play(both, "load").FormatLosses(10); got != nil {
-		t.Errorf("a hold with all its endpoints prevents a downgrade: %v", got)
-	}
+	w.play(both, "load")
 	if withBackup(t, w.play("at 2h failback www.example.org"), kept).KeepsHold(localName) {
 		t.Error("a restore undoes a failback")
 	}
@@ -244,7 +240,8 @@ func TestStrictHoldNeverYields(t *testing.T) {
 			service += fmt.Sprintf(" %s,priority=%d", a, priorityOf(netip.MustParseAddr(a)))
 		}
 		service += " strict" + one("", " together") + one("", " hold 30s") + one("", " on_all_down all", " on_all_down none")
-		do(fmt.Sprint("format ", rota.NewestFormat), service, "load", "verdict all up")
+		w.begin()
+		do(service, "load", "verdict all up")
 		used := byte(1)
 		for range 25 {
 			w.now = w.now.Add(time.Duration(rapid.IntRange(0, 60).Draw(r, "seconds")) * time.Second)
@@ -305,8 +302,7 @@ func TestStrictHoldAndEdits(t *testing.T) {
 			pair + " 2001:db8::1,priority=1 2001:db8::2,priority=2 strict; load; verdict all up; verdict 2001:db8::1 down; failback www.example.org",
 			"[192.0.2.2 2001:db8::2]",
 		},
-		"a slow start":               {pair + " strict slow_start 10m; load; verdict all up; verdict 192.0.2.1 down; at 1h verdict all up; failback www.example.org", "[192.0.2.1]"},
-		"a downgrade keeps the hold": {failed + "format 9; at 2h verdict all up", "[192.0.2.2]"},
+		"a slow start": {pair + " strict slow_start 10m; load; verdict all up; verdict 192.0.2.1 down; at 1h verdict all up; failback www.example.org", "[192.0.2.1]"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := afterStory(t, x.story)
@@ -330,20 +326,13 @@ func TestStrictHoldReplacesRecordsOfBothFamilies(t *testing.T) {
 func afterStory(t *testing.T, story string) *scenario {
 	t.Helper()
 	w := &scenario{t: t, now: statetest.Epoch, state: &state.State{}}
-	for line := range strings.SplitSeq(fmt.Sprint("format ", rota.NewestFormat, "; ", story), "; ") {
+	w.begin()
+	for line := range strings.SplitSeq(story, "; ") {
 		if err := w.do(line); err != nil {
 			t.Fatalf("%s: %v", line, err)
 		}
 	}
 	return w
-}
-
-func TestDowngradeListsStrictFailback(t *testing.T) {
-	w := afterStory(t, "service www.example.org 192.0.2.1,priority=1 192.0.2.2,priority=2 strict; load")
-	const want = "[policy.failback: strict, which becomes manual (www.example.org)]"
-	if got := fmt.Sprint(w.state.FormatLosses(9)); got != want {
-		t.Errorf("the losses are %s, want %s", got, want)
-	}
 }
 
 func TestStateKnowsWhenAHoldHasYielded(t *testing.T) {
@@ -355,7 +344,6 @@ func TestStateKnowsWhenAHoldHasYielded(t *testing.T) {
 		held + "; failback www.example.org": false,
 		yielded:                             true,
 		yielded + "; restart":               true,
-		yielded + "; format 9":              false,
 		yielded + "; at 3h failback www.example.org": false,
 	} {
 		if at := afterStory(t, story).state.YieldedAt(localName); at.IsZero() == want {
@@ -364,8 +352,8 @@ func TestStateKnowsWhenAHoldHasYielded(t *testing.T) {
 	}
 }
 
-// The release of 1 January 2027 refuses a stored state with a cause that it does not know.
-func TestDisputeIsStoredForOlderVersions(t *testing.T) {
+// In format 11, a dispute is stored under a key of its own.
+func TestDisputeIsStored(t *testing.T) {
 	for _, more := range []string{"", " nearest"} {
 		w := afterStory(t, "site fra default; site lon GB; service www.example.org 192.0.2.1,site=fra 192.0.2.2,site=lon"+more+"; load; verdict all up")
 		v := w.state.Verdict(w.state.Catalog().RequiredOf(localName)[0][0])
@@ -376,14 +364,9 @@ func TestDisputeIsStoredForOlderVersions(t *testing.T) {
 		if stored := string(asJSON(t, w.state.Snapshot())); strings.Contains(stored, `cause":"disputed"`) || strings.Contains(stored, `cause": "disputed"`) {
 			t.Errorf("the stored state has the new cause: %s", stored)
 		}
-		for _, step := range []struct{ line, want string }{{"restart", "disputed"}, {"at 1h format 9", ""}} {
-			if err := w.do(step.line); err != nil {
-				t.Fatal(err)
-			}
-			m := w.state.SelectionFor(localName, rota.DefaultPlace).Candidate(netip.MustParseAddr("192.0.2.1"))
-			if m.Cause.String() != step.want {
-				t.Errorf("after %q the cause is %q, want %q", step.line, m.Cause, step.want)
-			}
+		m := w.play("restart").SelectionFor(localName, rota.DefaultPlace).Candidate(netip.MustParseAddr("192.0.2.1"))
+		if m.Cause.String() != "disputed" {
+			t.Errorf("after a restart the cause is %q", m.Cause)
 		}
 	}
 }

@@ -226,7 +226,7 @@ func counting(t *testing.T, q rota.Quorum, words string) (*state.State, []*rota.
 		}
 		reports = append(reports, r)
 	}
-	return afterEvents(t, new(state.State), state.Event{Kind: state.EventLead, Lead: &state.Lead{Format: 8}}, state.Event{Kind: state.EventSpec, Spec: &spec}), reports
+	return afterEvents(t, new(state.State), state.Event{Kind: state.EventLead, Lead: &state.Lead{Format: rota.NewestFormat}}, state.Event{Kind: state.EventSpec, Spec: &spec}), reports
 }
 
 func afterEvents(t *testing.T, s *state.State, events ...state.Event) *state.State {

@@ -47,8 +47,6 @@ func hostFamilies(services immutable.List[packedService]) rota.HostFamilies {
 	return out
 }
 
-func isFailing(r rota.ResolvedName) bool { return r.Failing }
-
 // resolve uses new addresses of host names. The services without these names stay as they are.
 func (t *transaction) resolve(found []rota.ResolvedName) error {
 	if t.state.health.freeze != nil {
@@ -56,20 +54,6 @@ func (t *transaction) resolve(found []rota.ResolvedName) error {
 	}
 	if len(found) == 0 {
 		return errors.New("names no host")
-	}
-	return t.useResolved(found)
-}
-
-// forgetFailingNames lets the checks alone decide about aliases, as nodes before format 8 do.
-func (t *transaction) forgetFailingNames() error {
-	var found []rota.ResolvedName
-	for _, r := range t.state.resolved {
-		if r.Failing {
-			found = append(found, rota.ResolvedName{Name: r.Name, Addresses: r.Addresses})
-		}
-	}
-	if len(found) == 0 {
-		return nil
 	}
 	return t.useResolved(found)
 }

@@ -102,11 +102,6 @@ func TestHostNames(t *testing.T) {
 			[]state.Event{{Kind: state.EventDiscover, Discovered: &rota.Discovered{Source: "file", Services: []rota.Service{byName("www.test", "a.test")}}}, resolved("a.test", "192.0.2.2")},
 			"192.0.2.2=a.test",
 		},
-		{
-			"nodes without host names",
-			[]state.Event{configured(byName("www.test", "192.0.2.1", "a.test")), resolved("a.test", "192.0.2.2"), {Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 2, Format: 3}}},
-			"192.0.2.1 192.0.2.2",
-		},
 	} {
 		f := newFleet(t, rota.Spec{})
 		for _, e := range c.events {
@@ -172,14 +167,5 @@ func TestRefusedAddresses(t *testing.T) {
 	}
 	if got := endpointsOf(f.State, "www.test."); got != "192.0.2.1=a.test" {
 		t.Errorf("the endpoints are %q", got)
-	}
-}
-
-func TestHostNamesNeedFormat4(t *testing.T) {
-	v := byName("www.test", "a.test")
-	for _, e := range []state.Event{configured(v), resolved("a.test", "192.0.2.1"), {Kind: state.EventDiscover, Discovered: &rota.Discovered{Services: []rota.Service{v}}}} {
-		if e.Format() != 4 {
-			t.Errorf("%s has format %d", e.Kind, e.Format())
-		}
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
@@ -77,7 +76,7 @@ func (t *transaction) noteOrder(on Subject, given time.Time) {
 	if given.IsZero() || given.After(t.now) {
 		given = t.now
 	}
-	if s := t.state; feature.LateOrders.In(s.Format()) && given.After(immutable.Value(s.lastOrders, on)) {
+	if s := t.state; given.After(immutable.Value(s.lastOrders, on)) {
 		s.lastOrders = immutable.With(s.lastOrders, on, given.Round(0).UTC())
 	}
 }
@@ -193,7 +192,7 @@ func (k EventKind) CanWait() bool {
 // AppliedAsFollowing reports whether the order with this id has taken effect with an earlier event.
 func (s *State) AppliedAsFollowing(id string) bool {
 	_, applied := s.AppliedAt(followingID(id))
-	return applied && feature.LateOrders.In(s.Format()) // older nodes would apply it
+	return applied
 }
 
 func followingID(id string) string { return "+" + id }

@@ -607,20 +607,6 @@ func TestFollowingOrderIsNotAppliedAgain(t *testing.T) {
 	}
 }
 
-func TestFollowingOrderIsAppliedAgainAsOlderNodesDo(t *testing.T) {
-	n := newLocalNode(t, "", nil)
-	n.play("here force-up bob, here drain")
-	first, _ := n.local.Proposal(n.state, n.now)
-	if err := n.apply(first); err != nil {
-		t.Fatal(err)
-	}
-	n.play("there lift everyone")
-	n.commit("format 8")
-	if err := n.apply(n.state.Revision().ForAllNodes(first.Following[0])); err != nil || len(n.state.Overrides()) != 1 {
-		t.Errorf("%v, %v", err, n.state.Overrides())
-	}
-}
-
 func TestReadyAndDrainStartNoSlowReturn(t *testing.T) {
 	n := newLocalNode(t, "", func(s *rota.Spec) { s.Services[0].Policy.SlowStart = time.Minute })
 	n.play("there drain")

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
@@ -99,7 +98,7 @@ func (s *State) PlannedMaintenance(now time.Time) PlannedChange {
 			}
 		}
 	}
-	if s.health.freeze != nil || !feature.PlannedMaintenance.In(s.Format()) { // an older node cannot end the overrides: they expire when the maintenance was planned to end
+	if s.health.freeze != nil {
 		return PlannedChange{Next: out.Next}
 	}
 	for _, o := range s.Overrides() {

@@ -126,13 +126,6 @@ func TestPlannedMaintenance(t *testing.T) {
 			}, "", ""},
 			{time.Hour, func(h *overrideTest) error { return h.apply(state.Event{Kind: state.EventThaw, Actor: "ann"}) }, "drain 192.0.2.1 for 1h0m0s", "planned-maintenance drain"},
 		},
-		"a node of an older version joins": { // it does not know planned maintenance
-			{0, func(h *overrideTest) error { return h.plan(window("192.0.2.1", 2*time.Hour)) }, "drain 192.0.2.1 for 2h0m0s", "planned-maintenance drain"},
-			{time.Hour, func(h *overrideTest) error {
-				return h.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 2, Format: 3}})
-			}, "", "planned-maintenance drain"},
-			{2 * time.Hour, nil, "", ""},
-		},
 		"two windows of one endpoint": {
 			{0, func(h *overrideTest) error {
 				long := window("www.example.org/192.0.2.1", 3*time.Hour)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/rota-dns/rota/internal/rota"
 )
 
 // certified is a state that gets an event each hour.
@@ -30,11 +32,11 @@ func (c *certified) apply(e Event) {
 
 func newCertified(t *testing.T) *certified {
 	c := &certified{T: t, State: &State{}, now: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)}
-	c.apply(Event{Kind: EventLead, Lead: &Lead{Node: "one", Term: 1, Format: 2}})
+	c.apply(Event{Kind: EventLead, Lead: &Lead{Node: "one", Term: 1, Format: rota.NewestFormat}})
 	return c
 }
 
-// A removed node is recognized by each of its latest keys, also after an older node joins the cluster.
+// A removed node is recognized by each of its latest keys.
 func TestKeysOfRemovedNodes(t *testing.T) {
 	c := newCertified(t)
 	c.apply(Event{
@@ -48,14 +50,10 @@ func TestKeysOfRemovedNodes(t *testing.T) {
 		t.Errorf("keys %v", c.members.keys)
 	}
 	c.apply(Event{Kind: EventNodes, Nodes: []Node{{ID: "b", Gone: true}, {ID: "c", Gone: true, Unmet: true}}})
-	c.apply(Event{Kind: EventLead, Lead: &Lead{Node: "one", Term: 2, Format: 1}})
 	for id, want := range map[string]bool{"b": true, "kb1": true, "kb8": true, "kb0": false, "a": false, "ka": false, "c": false, "kc": false} {
 		if c.Members().WasRemoved(id) != want {
 			t.Errorf("%s: removed %v", id, !want)
 		}
-	}
-	if len(c.members.keys) != 0 {
-		t.Errorf("nodes of an older version do not know %v", c.members.keys)
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/rota-dns/rota/internal/testutil/statetest"
 )
 
-// The state keeps what the latest receivers know, also in a snapshot, and forgets it when a node of an older version is in the cluster.
+// The state keeps what the latest receivers know, also in a snapshot.
 func TestTold(t *testing.T) {
 	s := &state.State{}
 	apply := func(e state.Event) error {
@@ -19,12 +19,6 @@ func TestTold(t *testing.T) {
 		s = next
 		return err
 	}
-	lead := func(term uint64, format int) {
-		if err := apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: term, Format: format}}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	lead(1, 4)
 	for i := range state.MaxReceivers + 1 {
 		for _, memory := range []string{"old", fmt.Sprint(i)} {
 			if err := apply(state.Event{Kind: state.EventTold, Told: &state.Told{Receiver: fmt.Sprint("r", i), Memory: memory}}); err != nil {
@@ -45,9 +39,5 @@ func TestTold(t *testing.T) {
 		if x.Told("r0") != "" || x.Told("r1") != "1" || x.Told("r100") != "100" || x.Told("other") != "" {
 			t.Errorf("the state has %q, %q, %q", x.Told("r0"), x.Told("r1"), x.Told("r100"))
 		}
-	}
-	lead(2, 3)
-	if s.Told("r1") != "" {
-		t.Error("an older node would have another state")
 	}
 }

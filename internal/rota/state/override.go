@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
@@ -99,19 +98,19 @@ type OverrideRules struct {
 	overrides  *overrideSet
 	catalog    *Catalog
 	selections immutable.Map[rota.Name, selection.Packed]
-	lasting    bool // see State.overridesLast
-	format     int
+	lasting    bool      // see State.overridesLast
+	replaces   bool      // see State.replacesAllOverrides
 	at         time.Time // of the state
 }
 
 // OverrideRules returns the rules for this state.
 func (s *State) OverrideRules() OverrideRules {
-	return OverrideRules{&s.overrides, s.Catalog(), s.selections, s.overridesLast(), s.Format(), s.at}
+	return OverrideRules{&s.overrides, s.Catalog(), s.selections, s.overridesLast(), s.replacesAllOverrides(), s.at}
 }
 
 // stacksOverrides reports whether an author can have several overrides of one endpoint. Planned maintenance has only what the configuration says.
 func (r OverrideRules) stacksOverrides(author string) bool {
-	return feature.StackedOverrides.In(r.format) && author != "" && author != rota.PlannedAuthor
+	return !r.replaces && author != "" && author != rota.PlannedAuthor
 }
 
 // Replaces reports whether an override that author (as in Event.Author) sets ends an older one. Taking an endpoint out ends nothing stricter: a
@@ -165,7 +164,7 @@ func (t *transaction) lift(e Event) error {
 			ended := t.endedByLift(&e, id, meant)
 			counts = counts || len(ended) > 0
 			t.state.overrides.set(id, slices.DeleteFunc(t.state.overrides.of(id), func(o *rota.Override) bool { return slices.Contains(ended, o) }))
-			if len(ended) > 0 || !feature.LateOrders.In(t.state.Format()) { // in a local copy, the service then follows the checks of this node
+			if len(ended) > 0 { // in a local copy, the service then follows the checks of this node
 				t.mustDecide(n)
 			}
 		}
@@ -228,7 +227,7 @@ func (r OverrideRules) AllTakenOut(overrides []rota.Override, author string, now
 // OnlyDownLeft lists the services that would have a family in which all endpoints are down that no person has taken out, if the overrides were
 // set at now instead of those of author (as in Event.Author). One that waits for a failback counts as down, unless a person says that its standby has failed.
 func (r OverrideRules) OnlyDownLeft(overrides []rota.Override, author string, now time.Time) []rota.Name {
-	keepsHolds := feature.LastingHolds.In(r.format) && slices.ContainsFunc(overrides, func(o rota.Override) bool { return o.Action != rota.ActionForceDown })
+	keepsHolds := slices.ContainsFunc(overrides, func(o rota.Override) bool { return o.Action != rota.ActionForceDown })
 	return r.servicesLosing(overrides, author, now, func(n rota.Name, group []netip.Addr, in func(netip.Addr) bool) bool {
 		sel := immutable.Value(r.selections, n).Read(n)
 		if sel == nil {
@@ -322,7 +321,7 @@ func (c *Catalog) substitutes(v *rota.Service) (groups [][]netip.Addr) {
 
 // followPlaceholders keeps the overrides of an alias that gets or loses a monitor. Its placeholder then replaces its addresses, or these replace it.
 func (t *transaction) followPlaceholders() {
-	if !feature.MonitoredAliases.In(t.state.Format()) || len(t.respecified) == 0 {
+	if len(t.respecified) == 0 {
 		return
 	}
 	overridden := map[rota.Name]bool{}

@@ -55,7 +55,7 @@ func (h *overrideTest) verdict(s rota.Status, of ...netip.Addr) error {
 	return h.apply(e)
 }
 
-// override sets an override as the API does if all nodes support format 2.
+// override sets an override as the API does.
 func (h *overrideTest) override(author string, a rota.Action, host int, life time.Duration) error {
 	return h.apply(state.Event{Kind: state.EventOverride, Author: author, Guarded: a != rota.ActionForceUp, Overrides: []rota.Override{{
 		Endpoint: rota.EndpointID{Service: h.name, Address: h.addr[host]}, Action: a, Author: author, Reason: "a test", Set: h.now, Expires: h.now.Add(life),
@@ -99,26 +99,9 @@ func TestOverridesOfSeveralPeople(t *testing.T) {
 	step("which expires", h.verdict(rota.Up, h.addr[1]), "bob force-up", true)
 	step("forced down", h.override("eve", rota.ActionForceDown, 0, time.Hour), "eve force-down, bob force-up", false)
 	step("everybody's end", h.ready("", 0), "", true)
-	step("a node of format 1 speaks", errors.Join(h.override("ann", rota.ActionMaintenance, 0, time.Hour), h.apply(state.Event{Kind: state.EventOverride, Overrides: []rota.Override{{
+	step("an event without an author", errors.Join(h.override("ann", rota.ActionMaintenance, 0, time.Hour), h.apply(state.Event{Kind: state.EventOverride, Overrides: []rota.Override{{
 		Endpoint: rota.EndpointID{Service: h.name, Address: h.addr[0]}, Action: rota.ActionDrain, Author: "old", Reason: "x", Set: h.now, Expires: h.now.Add(time.Hour),
 	}}})), "old drain", false)
-}
-
-// If an older node joins the cluster, only the strictest override of each endpoint stays, because that node stores no others.
-func TestOverridesOfOlderNodes(t *testing.T) {
-	h := newRollout(t, 2)
-	lead := func(format int) error {
-		return h.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: format}})
-	}
-	if err := errors.Join(lead(2), h.override("ann", rota.ActionMaintenance, 0, time.Minute), h.override("deploy", rota.ActionDrain, 0, time.Hour), lead(2)); err != nil {
-		t.Fatal(err)
-	}
-	if got := h.overridesOn(0); got != "ann maintenance, deploy drain" {
-		t.Errorf("with format 2: %q", got)
-	}
-	if err := lead(1); err != nil || h.overridesOn(0) != "ann maintenance" {
-		t.Errorf("with format 1: %q %v", h.overridesOn(0), err)
-	}
 }
 
 // The weaker override counts as soon as the strictest expires.
@@ -235,14 +218,14 @@ func TestOverridesOfOneAuthor(t *testing.T) {
 		format         int
 		commands, want string
 	}{
-		{7, "maintenance ready", ""},
-		{7, "maintenance drain", "root maintenance, root drain"},
-		{7, "maintenance drain drain ready", "root maintenance"},
-		{7, "maintenance drain ready ready", ""},
-		{7, "force-down maintenance ready", "root force-down"},
-		{7, "drain maintenance ready", ""},
-		{7, "maintenance drain force-up", "root force-up"},
-		{6, "maintenance drain", "root drain"},
+		{rota.NewestFormat, "maintenance ready", ""},
+		{rota.NewestFormat, "maintenance drain", "root maintenance, root drain"},
+		{rota.NewestFormat, "maintenance drain drain ready", "root maintenance"},
+		{rota.NewestFormat, "maintenance drain ready ready", ""},
+		{rota.NewestFormat, "force-down maintenance ready", "root force-down"},
+		{rota.NewestFormat, "drain maintenance ready", ""},
+		{rota.NewestFormat, "maintenance drain force-up", "root force-up"},
+		{6, "maintenance drain", "root drain"}, // in an old log
 	} {
 		h := newRollout(t, 2)
 		err := h.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: c.format}})

@@ -177,10 +177,3 @@ func parseHost(text string) (rota.Name, bool) {
 	n, err := rota.ParseName(text)
 	return n, err == nil && !strings.ContainsAny(text, `:/*?[\`) && strings.Trim(text, "0123456789.") != ""
 }
-
-// isServiceAndHost reports whether a pattern is SERVICE/HOST.
-func isServiceAndHost(pattern string) bool {
-	service, endpoint, _ := strings.Cut(pattern, "/")
-	_, host := parseHost(endpoint)
-	return host && !strings.HasPrefix(service, "site:") && !strings.HasPrefix(service, "label:")
-}

@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
@@ -37,23 +36,6 @@ func TestMatchHost(t *testing.T) {
 		if got := fmt.Sprint(h.state.Matcher().Match(pattern)); !strings.Contains(got, want) {
 			t.Errorf("%s: %s, want %s", pattern, got, want)
 		}
-	}
-}
-
-// When an older node joins, the state keeps nothing of windows and overrides that this node would refuse or ignore.
-func TestPatternsAndOlderNodes(t *testing.T) {
-	h := newRollout(t, 2)
-	lead := func(format int) error {
-		return h.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: format}})
-	}
-	host := rota.Window{Match: []string{"*/web1"}, From: statetest.Epoch, For: time.Hour, Action: rota.ActionDrain}
-	zoned := rota.Window{Match: []string{"label:a=b/c"}, From: statetest.Epoch, For: time.Hour, Action: rota.ActionDrain, TimeZone: "UTC", Shifts: []rota.Shift{{Run: 1, Seconds: 1}}}
-	o := rota.Override{Endpoint: rota.EndpointID{Service: h.name, Address: h.addr[0]}, Action: rota.ActionDrain, Set: statetest.Epoch, Expires: statetest.Epoch.Add(time.Hour), Match: "site:ams"}
-	if err := errors.Join(lead(7), h.plan(host, zoned), h.apply(state.Event{Kind: state.EventOverride, Overrides: []rota.Override{o}}), lead(6)); err != nil {
-		t.Fatal(err)
-	}
-	if spec := h.state.Spec(); len(spec.Maintenance) != 1 || (&state.Event{Kind: state.EventSpec, Spec: &spec}).Format() >= 7 || h.state.Override(o.Endpoint).Match != "" {
-		t.Errorf("%+v, %+v", spec.Maintenance, h.state.Overrides())
 	}
 }
 

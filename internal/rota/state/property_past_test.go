@@ -35,7 +35,7 @@ type pastCheck struct {
 func TestPastDoesNotCount(t *testing.T) {
 	property.Check(t, func(t *rapid.T) {
 		l := &pastCheck{t: t, s: &state.State{}, now: statetest.Epoch, withoutResult: map[rota.TargetID]bool{}}
-		l.s, _ = l.s.Apply(state.Event{Index: 1, At: statetest.Epoch, Kind: state.EventLead, Lead: &state.Lead{Format: rapid.SampledFrom([]int{1, rota.NewestFormat}).Draw(t, "format")}})
+		l.s, _ = l.s.Apply(state.Event{Index: 1, At: statetest.Epoch, Kind: state.EventLead, Lead: &state.Lead{Format: rota.NewestFormat}})
 		for i := range 2 {
 			v := rota.Service{Name: rota.MustParseName(fmt.Sprintf("s%d.example.org", i)), TTL: 30, Publish: []string{"bind"}, Safety: rota.DefaultSafety()}
 			for _, a := range pool[:rapid.IntRange(1, 5).Draw(t, "endpoints")] {

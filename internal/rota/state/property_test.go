@@ -149,7 +149,7 @@ func TestInvariants(t *testing.T) {
 		s, now := &state.State{}, statetest.Epoch
 		var log [][]byte
 		answered := map[rota.Key]bool{} // families that were published before
-		lead := state.Event{Index: 1, At: now, Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: rapid.SampledFrom([]int{1, rota.NewestFormat}).Draw(t, "format")}}
+		lead := state.Event{Index: 1, At: now, Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}}
 		if raw, err := json.Marshal(lead); err == nil {
 			log = append(log, raw)
 		}
@@ -320,7 +320,7 @@ func checkAnswer(t *rapid.T, s *state.State, v *rota.Service, answered map[rota.
 			}
 			continue
 		}
-		neverUp := sel.Basis(v, p, s.Format()) == selection.BasisNeverUp
+		neverUp := sel.Basis(v, p) == selection.BasisNeverUp
 		if mentioned && w.Unproven != neverUp {
 			t.Fatalf("never up: %v, and other name servers are told %+v", neverUp, w)
 		}

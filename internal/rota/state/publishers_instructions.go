@@ -144,14 +144,6 @@ func (p *Publishing) addInstruction(x Instructed, now time.Time) error {
 // size is what counts against MaxInstructedNames.
 func (x Instruction) size() int { return len(x.Names) + len(x.Replace) }
 
-// forgetReplace removes what nodes before format 9 do not know.
-func (p *Publishing) forgetReplace() {
-	p.instructed = slices.Clone(p.instructed)
-	for i := range p.instructed {
-		p.instructed[i].Replace = nil
-	}
-}
-
 // supersedes reports whether x, which is newer, replaces o.
 func (x Instructed) supersedes(o Instructed) bool {
 	same := x.Publisher == o.Publisher && x.Zone == o.Zone

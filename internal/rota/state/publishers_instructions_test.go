@@ -245,28 +245,3 @@ func TestFreezeSurvives(t *testing.T) {
 	}
 	w.replay()
 }
-
-// Older nodes do not store the ids, and all nodes must have the same state.
-func TestReplacingNeedsFormat9(t *testing.T) {
-	s := new(state.State)
-	apply := func(e state.Event) error {
-		e.Index, e.At = s.Index()+1, time.Unix(1e9, 0)
-		next, err := s.Apply(e)
-		if err == nil {
-			s = next
-		}
-		return err
-	}
-	lead := func(format int) state.Event {
-		return state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: format}}
-	}
-	order := state.Event{Kind: state.EventInstruct, Instruction: &state.Instruction{Verb: state.VerbImport, Publisher: "p", Zone: "example.org.", Replace: []string{"id"}}}
-	for _, e := range []state.Event{lead(9), order, lead(8)} {
-		if err := apply(e); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if ids := s.Publishing().Instructed()[0].Replace; ids != nil || order.Format() != 9 {
-		t.Errorf("format 8 has the ids %v of an event of format %d", ids, order.Format())
-	}
-}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
@@ -34,9 +33,6 @@ func (p *Publishing) Unmanaged() []Leftover { return p.unmanaged }
 
 // rememberRemoved remembers the records of services that are in before and do not exist now, so that people can find and remove them.
 func (t *transaction) rememberRemoved(before *State) {
-	if !feature.UnmanagedRecords.In(t.state.Format()) { // older nodes do not remember them, and all nodes must have the same state
-		return
-	}
 	var left []Leftover
 	for _, n := range slices.Sorted(maps.Keys(t.respecified)) {
 		v, source := before.Service(n), before.Catalog().SourceOf(n)
@@ -246,10 +242,6 @@ func (l Leftover) derivedWant() selection.Want {
 // leaveDerived makes leftovers of the DerivedRecords that services lose by an edit: nothing would keep them up to date. It is called before the edit is
 // in force. A service that returns to the configuration loses those that it had then.
 func (t *transaction) leaveDerived(e *edit) {
-	if p := &t.state.publishing; !feature.DerivedRecords.In(t.state.Format()) { // older nodes do not know them, and all nodes must have the same state
-		p.leftovers, p.unmanaged = immutable.WithoutFunc(p.leftovers, Leftover.isDerived), immutable.WithoutFunc(p.unmanaged, Leftover.isDerived)
-		return
-	}
 	var had []Leftover
 	for _, n := range e.changed {
 		if p := serviceNamed(t.state.Catalog().services, n); p != nil && p.kind.like.Records != nil {

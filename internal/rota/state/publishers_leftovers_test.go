@@ -160,20 +160,3 @@ func TestRemovedServiceWithItsFallback(t *testing.T) {
 	f.configure()
 	f.stays("bind old.test CNAME sorry.test.")
 }
-
-// Nodes of an older version do not remember removed services, so no node of a cluster with such a node does.
-func TestRemovedServicesNeedFormat4(t *testing.T) {
-	old := found("old.test", "bind", "", "192.0.2.1")
-	f := newRemoved(t, old)
-	f.configure()
-	f.must(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "b", Term: 2, Format: 3}})
-	f.stays()
-	f.configure(old)
-	f.configure()
-	f.stays()
-	for _, v := range []state.Verb{state.VerbRemove, state.VerbKeep} {
-		if e := (state.Event{Kind: state.EventInstruct, Instruction: &state.Instruction{Verb: v}}); e.Format() != 4 {
-			t.Errorf("%s is an event of format %d", v, e.Format())
-		}
-	}
-}

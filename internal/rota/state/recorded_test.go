@@ -33,9 +33,9 @@ type recorded struct {
 	State string      `json:"state"` // see digest
 }
 
-// TestRecordedEvents applies events of all released formats, and expects after each one the same bytes of the Snapshot as the release had. If it fails,
-// nodes of both versions in one cluster would differ: let the new rule or field begin with a higher NewestFormat. Never record a file again. A release with
-// a new format adds one, with -record.
+// TestRecordedEvents applies the recorded events of the supported formats, and expects after each event the same bytes of
+// the Snapshot as the release had. If it fails, nodes of both versions in one cluster would differ: let the new rule or
+// field begin with a higher NewestFormat. Never record a file again. A release with a new format adds one, with -record.
 func TestRecordedEvents(t *testing.T) {
 	testhelp.Long(t)
 	if *recordTo != "" {
@@ -45,25 +45,30 @@ func TestRecordedEvents(t *testing.T) {
 	if len(files) == 0 {
 		t.Fatal("no recorded events")
 	}
+	var lines []recorded
 	for _, file := range files {
-		lines := readRecording(t, file)
-		// A node that has restarted, or got a snapshot from the leader, has to continue like the others.
-		for _, restarts := range []bool{false, true} {
-			t.Run(fmt.Sprintf("%s,restarts=%v", filepath.Base(file), restarts), func(t *testing.T) { replay(t, lines, restarts) })
-		}
+		lines = append(lines, readRecording(t, file)...)
+	}
+	// A node that has restarted, or got a snapshot from the leader, has to continue like the others.
+	for _, restarts := range []bool{false, true} {
+		t.Run(fmt.Sprint("restarts=", restarts), func(t *testing.T) { replay(t, lines, restarts) })
 	}
 }
 
 func replay(t *testing.T, lines []recorded, restarts bool) {
 	var s *state.State
-	differ := 0
+	compared, differ := 0, 0
 	for n, line := range lines {
 		if line.Event.Index == 1 {
 			s = new(state.State)
 		}
-		if s == nil {
-			continue // the rest of a sequence that differs
+		if lead := line.Event.Lead; lead != nil && lead.Format < rota.OldestFormat {
+			s = nil
 		}
+		if s == nil {
+			continue // the rest of a sequence that differs, or that followed old rules
+		}
+		compared++
 		before := s
 		s, _ = s.Apply(line.Event) // some are refused
 		if digest(t, s) != line.State {
@@ -86,6 +91,9 @@ func replay(t *testing.T, lines []recorded, restarts bool) {
 				t.Fatalf("line %d: %v", n+1, err)
 			}
 		}
+	}
+	if compared < 1000 {
+		t.Errorf("only %d events were compared", compared)
 	}
 }
 
@@ -128,14 +136,13 @@ func readRecording(t *testing.T, file string) (lines []recorded) {
 	return lines
 }
 
-// writeRecording draws sequences of events: two for each older format, and more for the newest.
+// writeRecording draws sequences of events of the newest format.
 func writeRecording(t *testing.T, file string) {
 	var out bytes.Buffer
 	z, _ := gzip.NewWriterLevel(&out, gzip.BestCompression)
-	for seed := range 2*rota.NewestFormat + 24 {
-		format := min(seed/2+1, rota.NewestFormat)
+	for seed := range 26 {
 		s := new(state.State)
-		for _, e := range rapid.Custom(func(t *rapid.T) []state.Event { return drawSequence(t, format) }).Example(seed) {
+		for _, e := range rapid.Custom(drawSequence).Example(seed) {
 			var line recorded
 			if err := json.Unmarshal(asJSON(t, e), &line.Event); err != nil { // as it is read from the log
 				t.Fatal(err)
@@ -165,19 +172,16 @@ func oneOf[T any](t *rapid.T, values ...T) T {
 	return values[n%len(values)]
 }
 
-// drawSequence returns events that a leader may order in a format.
-func drawSequence(t *rapid.T, format int) (events []state.Event) {
+// drawSequence returns events that a leader may order.
+func drawSequence(t *rapid.T) (events []state.Event) {
 	now, s := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), new(state.State)
-	steered := format >= 7 && oneOf(t, true, false, false)
+	steered := oneOf(t, true, false, false)
 	order := func(e state.Event) {
 		if steered && e.Kind != state.EventRestore { // that one shares its spec with the state
 			randomstate.Steer(t, &e)
 		}
-		if format >= 8 && e.Kind == state.EventSpec && e.Spec != nil {
+		if e.Kind == state.EventSpec && e.Spec != nil {
 			addKeysOfFormat8(t, e.Spec)
-		}
-		if e.Format() > s.Format() {
-			return
 		}
 		now = now.Add(oneOf(t, time.Second, time.Second, 5*time.Second, 20*time.Second, 20*time.Second, 90*time.Second))
 		e.Index, e.At = s.Index()+1, now
@@ -187,18 +191,18 @@ func drawSequence(t *rapid.T, format int) (events []state.Event) {
 		s, _ = s.Apply(e)
 		events = append(events, e)
 	}
-	order(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: format}})
+	order(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}})
 	backup := s
 	for len(events) < 120 {
 		if len(s.Spec().Services) == 0 {
-			order(state.Event{Kind: state.EventSpec, Spec: drawSites(t, format)})
+			order(state.Event{Kind: state.EventSpec, Spec: drawSites(t)})
 			order(drawVerdicts(t, s, rota.Up, func(*rota.Endpoint) bool { return oneOf(t, true, true, true, true, true, false) }))
 			continue
 		}
 		if s.Snapshot().Frozen != nil && oneOf(t, true, false, false, false) {
 			order(state.Event{Kind: state.EventThaw})
 		}
-		if format >= 8 && oneOf(t, true, false, false, false, false) {
+		if oneOf(t, true, false, false, false, false) {
 			order(drawFormat8(t, s, backup))
 			backup = s
 			continue
@@ -219,20 +223,20 @@ func drawSequence(t *rapid.T, format int) (events []state.Event) {
 		case "person":
 			order(drawOverrides(t, s, one.Site))
 		case "edit":
-			order(drawEdit(t, s, format))
+			order(drawEdit(t, s))
 		case "other":
 			if e := randomstate.Event(t, s, false); e.Kind != state.EventSpec {
 				order(e)
 			}
 		case "rare":
-			order(drawRare(t, s, format))
+			order(drawRare(t, s))
 		}
 	}
 	return events
 }
 
 // drawSites returns a spec of randomstate with sites, a standby, and the keys that it leaves out.
-func drawSites(t *rapid.T, format int) *rota.Spec {
+func drawSites(t *rapid.T) *rota.Spec {
 	spec := randomstate.Spec(t, false)
 	spec.Services = spec.Services[:min(2, len(spec.Services))]
 	spec.Vantages = []rota.Vantage{{Name: "a"}, {Name: "b"}, {Name: "c"}}
@@ -247,14 +251,7 @@ func drawSites(t *rapid.T, format int) *rota.Spec {
 		v.Safety.MinHold = oneOf(t, 0, 30*time.Second, 30*time.Second)
 		v.Safety.MaxSites = oneOf(t, 0, 0, 0, 1)
 		v.Policy.SlowStart = oneOf(t, 0, time.Minute, 10*time.Minute)
-		if format < 7 {
-			v.Policy.Failback, v.Policy.ExpectUp = rota.FailbackAutomatic, 0
-		}
-		if format >= 4 {
-			v.Policy.Families = oneOf(t, "", "", rota.FamiliesTogether)
-		} else {
-			v.ByName = nil
-		}
+		v.Policy.Families = oneOf(t, "", "", rota.FamiliesTogether)
 		check := rota.Check{Name: "web", Kind: rota.KindHTTP, Port: 80, Timing: rota.DefaultTiming()}
 		for _, a := range []string{"192.0.2.5", "192.0.2.6", "2001:db8::3"} {
 			v.Endpoints = append(v.Endpoints, rota.Endpoint{Address: netip.MustParseAddr(a), Weight: 1, Checks: []rota.Use{{Check: &check}}})
@@ -277,7 +274,7 @@ func drawVerdicts(t *rapid.T, s *state.State, status rota.Status, of func(*rota.
 	unreachable := false
 	if status == rota.Down {
 		class := oneOf(t, rota.ClassTimeout, rota.ClassRefused, rota.ClassStatus)
-		unreachable = s.Format() >= 7 && class.Unreachable()
+		unreachable = class.Unreachable()
 		votes = []rota.Vote{{Vantage: "a", Status: status, Class: class}, {Vantage: "b", Status: status, Class: class}}
 	}
 	e := state.Event{Kind: state.EventVerdicts}
@@ -299,10 +296,7 @@ func drawVerdicts(t *rapid.T, s *state.State, status rota.Status, of func(*rota.
 func drawOverrides(t *rapid.T, s *state.State, site string) state.Event {
 	v, all := oneOf(t, s.Spec().Services...), oneOf(t, true, false)
 	o := rota.Override{Action: oneOf(t, rota.ActionDrain, rota.ActionDrain, rota.ActionMaintenance, rota.ActionForceUp), Author: oneOf(t, "alice", "bob"), Reason: "work"}
-	e := state.Event{Kind: state.EventOverride}
-	if s.Format() >= 2 {
-		e.Author = o.Author
-	}
+	e := state.Event{Kind: state.EventOverride, Author: o.Author}
 	for _, endpoint := range v.Endpoints {
 		if o.Endpoint = (rota.EndpointID{Service: v.Name, Address: endpoint.Address}); all || endpoint.Site == site {
 			e.Overrides = append(e.Overrides, o)
@@ -312,14 +306,14 @@ func drawOverrides(t *rapid.T, s *state.State, site string) state.Event {
 }
 
 // drawEdit returns a configuration in which one service is new, has other settings, has other addresses, or is gone.
-func drawEdit(t *rapid.T, s *state.State, format int) state.Event {
+func drawEdit(t *rapid.T, s *state.State) state.Event {
 	spec := s.Spec()
 	v := oneOf(t, spec.Services...)
 	v.Endpoints = slices.DeleteFunc(slices.Clone(v.Endpoints), func(e rota.Endpoint) bool { return e.Name != "" })
 	edit := state.SpecEdit{Of: s.Snapshot().SpecIndex}
 	switch oneOf(t, "new", "new", "addresses", "disabled", "gone") {
 	case "new":
-		if others := drawSites(t, format).Services; len(others) > 0 {
+		if others := drawSites(t).Services; len(others) > 0 {
 			v = oneOf(t, others...)
 		}
 	case "addresses":
@@ -336,22 +330,17 @@ func drawEdit(t *rapid.T, s *state.State, format int) state.Event {
 	if edit.Gone == nil {
 		edit.Services = []rota.Service{v}
 	}
-	if s.Format() >= 5 {
-		return state.Event{Kind: state.EventSpec, Edit: &edit}
-	}
-	spec.Services = append(slices.DeleteFunc(slices.Clone(spec.Services), func(o rota.Service) bool { return o.Name == v.Name }), edit.Services...)
-	return state.Event{Kind: state.EventSpec, Spec: &spec}
+	return state.Event{Kind: state.EventSpec, Edit: &edit}
 }
 
 // drawRare returns an event of a kind that randomstate does not draw.
-func drawRare(t *rapid.T, s *state.State, format int) state.Event {
+func drawRare(t *rapid.T, s *state.State) state.Event {
 	spec := s.Spec()
 	found := oneOf(t, spec.Services...)
 	found.Name, found.ByName = "found.example.org.", nil
 	term := s.Snapshot().Lead.Term + 1
 	return oneOf(t,
-		state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "b", Term: term, Format: format}},
-		state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "c", Term: term, Format: oneOf(t, format, max(format-1, 1), max(format-3, 1))}},
+		state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "b", Term: term, Format: rota.NewestFormat}},
 		state.Event{Kind: state.EventDiscover, Discovered: &rota.Discovered{Source: "files", Services: []rota.Service{found}}},
 		state.Event{Kind: state.EventDiscover, Discovered: &rota.Discovered{Source: "files", Gone: []rota.Name{found.Name}, Leave: oneOf(t, true, false)}},
 		state.Event{Kind: state.EventRestore, Spec: &spec},

@@ -20,9 +20,9 @@ func (s *State) Records(n rota.Name) selection.Records {
 	case v == nil:
 		return nil
 	case sel.CountPlaces() > 1:
-		return sel.UnitedRecords(v, s.Format())
+		return sel.UnitedRecords(v)
 	}
-	return sel.OfPlace(rota.DefaultPlace).RecordsOf(v, s.Format(), false)
+	return sel.OfPlace(rota.DefaultPlace).RecordsOf(v, false)
 }
 
 // RecordsFor is Records for the clients of one place.
@@ -31,7 +31,7 @@ func (s *State) RecordsFor(n rota.Name, p rota.Place) selection.Records {
 	if v == nil {
 		return nil
 	}
-	return sel.OfPlace(p).RecordsOf(v, s.Format(), false)
+	return sel.OfPlace(p).RecordsOf(v, false)
 }
 
 // Steering is equal for services that differ only in their names, and whose places have the same selections. So they have the same RecordsFor, except for the name.
@@ -115,7 +115,7 @@ func (s *State) WantsOf(v *rota.Service, p rota.Place) []selection.Want {
 		return nil
 	}
 	var out []selection.Want
-	records := sel.OfPlace(p).RecordsOf(like, s.Format(), true)
+	records := sel.OfPlace(p).RecordsOf(like, true)
 	for _, set := range records {
 		if set.Basis == selection.BasisWarmup || set.Type == rota.TypeCNAME && len(out) == 0 { // a former fallback stays until there is something to replace it
 			continue
@@ -158,7 +158,7 @@ func (s *State) Routes(n rota.Name) []selection.Route {
 // SpillsFor returns which client networks of a place get other records than those of RecordsFor, and these. They have the same types.
 func (s *State) SpillsFor(n rota.Name, p rota.Place) (out []selection.Spilled) {
 	for _, x := range s.SpillsInForce(n, p) {
-		records := x.Selection.RecordsOf(s.Service(n), s.Format(), false)
+		records := x.Selection.RecordsOf(s.Service(n), false)
 		if s.IsShifted(n) {
 			records = records.WithTargetOf(s.RecordsFor(n, p))
 		}
@@ -199,7 +199,7 @@ func (s *State) FixedRecords(n rota.Name, apex bool) (out selection.Records) {
 		return nil
 	}
 	sel = sel.OfPlace(rota.DefaultPlace)
-	for _, set := range sel.RecordsOf(v, s.Format(), len(sel.Replaced()) == 0) {
+	for _, set := range sel.RecordsOf(v, len(sel.Replaced()) == 0) {
 		if apex && (len(set.Replaced) > 0 || set.Type == rota.TypeCNAME) {
 			set.RRs = set.Replaced
 		}

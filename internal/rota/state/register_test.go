@@ -425,9 +425,6 @@ func BenchmarkRegister(b *testing.B) {
 }
 
 func TestMayRegister(t *testing.T) {
-	if e := (state.Event{Kind: state.EventSpec, Spec: &rota.Spec{Registers: []rota.RegisterTemplate{{Agents: []string{}}}}}); e.Format() != 2 {
-		t.Error("nodes that do not know whom a template admits are told of it")
-	}
 	for host, want := range map[string][3]bool{"a-web": {true, true, false}, "b-web": {true, false, false}, "b-db": {true, true, false}} {
 		for i, agents := range [][]string{nil, {"a-web", "{id}-db"}, {}} {
 			if got := (&rota.RegisterTemplate{Agents: agents}).MayRegister(host); got != want[i] {

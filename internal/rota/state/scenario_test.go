@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/netip"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -34,8 +33,6 @@ import (
 //	site NAME AREA|NETWORK… [next=A,B] [vantages=A,B] [publishers=A,B]
 //	resolve NAME ADDRESS…
 //	expect clients PLACE get DATA… | standby SITE… | why "part" | SRV|HTTPS|A DATA…      the last: derived records
-//	format N                              of events from now on; a scenario that does not begin with it runs with the first format and with the newest
-//	old LINE, new LINE                    only with the first format, or only with the newest
 //	release SERVICE                       as rota apply --force
 //	failback SERVICE                      for a service with the attribute manual; others: written (fail_open_below), expect_up N, max_sites N, together
 //	shift TARGET… P% [over=D] [for=D] ["part of the refusal"], shift back, expect shift "part"
@@ -61,7 +58,7 @@ import (
 //	expect split SERVICE N/M              N of M targets are up for one vantage and down for another
 //	expect outliers NAME… | none          vantages that contradict the others
 //	expect alltakenout|onlydownleft|kept SERVICE/ADDRESS…  the effect of draining these
-//	expect nothing of format 7            in the snapshot; likewise: expect causes that older versions know
+//	expect causes that older versions know  in the snapshot, under the key "cause"
 //	refuse LINE                           the line must give an error
 func TestScenarios(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txtar")
@@ -75,34 +72,33 @@ func TestScenarios(t *testing.T) {
 		}
 		for _, story := range archive.Files {
 			t.Run(strings.TrimSuffix(filepath.Base(f), ".txtar")+"/"+story.Name, func(t *testing.T) {
-				text := string(story.Data)
-				if !strings.HasPrefix(text, "format ") {
-					playScenario(t, filepath.Base(f)+":"+story.Name, text, 1)
-				}
-				playScenario(t, filepath.Base(f)+":"+story.Name, text, rota.NewestFormat)
+				playScenario(t, filepath.Base(f)+":"+story.Name, string(story.Data))
 			})
 		}
 	}
 }
 
-func playScenario(t *testing.T, name, text string, format int) {
+func playScenario(t *testing.T, name, text string) {
 	w := &scenario{t: t, now: statetest.Epoch, state: &state.State{}}
-	if format > 1 {
-		if err := w.do(fmt.Sprint("format ", format)); err != nil {
-			t.Fatal(err)
-		}
-	}
+	w.begin()
 	for i, line := range strings.Split(text, "\n") {
 		line, _, _ = strings.Cut(line, "#")
 		if line = strings.TrimSpace(line); line == "" {
 			continue
 		}
-		w.line = fmt.Sprintf("%s:%d: format %d: %s", name, i+1, w.state.Format(), line)
+		w.line = fmt.Sprintf("%s:%d: %s", name, i+1, line)
 		if err := w.do(line); err != nil {
 			t.Fatalf("%s\n\t%v", w.line, err)
 		}
 	}
 	w.replay()
+}
+
+// begin applies the first event of a leader.
+func (w *scenario) begin() {
+	if err := w.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Format: rota.NewestFormat}}); err != nil {
+		w.t.Fatal(err)
+	}
 }
 
 // scenario is a running scenario.
@@ -178,17 +174,6 @@ func (w *scenario) do(line string) error {
 			return err
 		}
 		return w.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: args[0], Term: term, Format: w.state.Lead().Format}})
-	case "format":
-		lead := w.state.Lead()
-		if _, err := fmt.Sscan(rest, &lead.Format); err != nil {
-			return err
-		}
-		return w.apply(state.Event{Kind: state.EventLead, Lead: &lead})
-	case "old", "new":
-		if (word == "new") != (w.state.Format() == rota.NewestFormat) {
-			return nil
-		}
-		return w.do(rest)
 	case "release":
 		return w.apply(state.Event{Kind: state.EventInstruct, Instruction: &state.Instruction{Verb: state.VerbApply, Publisher: "bind", Names: []rota.Name{rota.MustParseName(rest)}}})
 	case "failback":
@@ -587,11 +572,6 @@ func (w *scenario) expect(args []string, rest string) error {
 			if i := slices.IndexFunc(sel.V4.Candidates, func(m selection.Candidate) bool { return m.Cause > selection.CauseTrial }); i >= 0 {
 				return fmt.Errorf("the snapshot has %v", sel.V4.Candidates[i].Cause)
 			}
-		}
-		return nil
-	case "nothing": // of format 7
-		if key := regexp.MustCompile(`"(unreachable|fell|flaps|site_lost|takes|failback|failed_over_to|sites|places?|unreachable_from)":`).Find(snapshotBytes(w.t, w.state)); key != nil {
-			return fmt.Errorf("the state has %s", key)
 		}
 		return nil
 	case "A", "AAAA", "CNAME":

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/immutable"
 	"github.com/rota-dns/rota/internal/util/text"
@@ -38,8 +37,6 @@ func (s *State) putShift(x rota.ClientShift) { s.shifts = immutable.With(s.shift
 // applyShift applies an EventShift.
 func (t *transaction) applyShift(e Event) error {
 	switch {
-	case !feature.Shifts.In(t.state.Format()):
-		return errors.New("a shift needs a newer version of rota on all nodes: finish the upgrade, or use `rota failover`")
 	case e.Shift == nil:
 		return errors.New("names no shift")
 	case !t.state.ServiceList().Has(e.Shift.Service):
@@ -252,18 +249,6 @@ func (t *transaction) keepPresentShifts(present *State) {
 	}
 }
 
-// forgetShifts removes all shifts for older nodes. It replaces the selections itself, because a freeze would keep them.
-func (t *transaction) forgetShifts() {
-	s := t.state
-	for n := range immutable.All(s.shifts) {
-		s.shifts = immutable.Without(s.shifts, n)
-		if s.IsShifted(n) {
-			s.selections = immutable.With(s.selections, n, t.selectionPacker.Pack(s.Selection(n).Usual().Unpacked(), ""))
-			t.advanceOf(s.Service(n))
-		}
-	}
-}
-
 // fullShift returns what a panic needs to know of the running or last shift of a service, or nil.
 func (s *State) fullShift(v *rota.Service, endpoints []selection.EndpointState) *selection.FullShift {
 	if !s.hadFullShift(v.Name) {
@@ -275,15 +260,12 @@ func (s *State) fullShift(v *rota.Service, endpoints []selection.EndpointState) 
 
 func (s *State) hadFullShift(n rota.Name) bool {
 	x := s.Shift(n)
-	return x != nil && x.Share == 100 && feature.PanicKnowsShifts.In(s.Format())
+	return x != nil && x.Share == 100
 }
 
 // shiftEndsSince returns the shifts that rota has ended early, and that still run in an earlier state. The leader may never
 // see the failure, and would send the clients to the target again.
 func (s *State) shiftEndsSince(earlier *State) (out []Failover) {
-	if !feature.SharedShiftEnds.In(s.Format()) {
-		return nil
-	}
 	for x := range s.Shifts() {
 		if x.Aborted() && earlier.Shift(x.Service).Runs() {
 			out = append(out, Failover{Service: x.Service, Began: x.Ended, EndedShift: x})
@@ -303,7 +285,7 @@ func (s *State) ownShiftEnds() []Failover {
 // learnShiftEnd ends the shift that a node has ended alone. A shift that a person has ordered after that end continues.
 func (t *transaction) learnShiftEnd(n rota.Name, ended *rota.ClientShift) {
 	s := t.state
-	if !feature.SharedShiftEnds.In(s.Format()) || !ended.Aborted() {
+	if !ended.Aborted() {
 		return
 	}
 	if s.IsLocal() {

@@ -80,7 +80,8 @@ func (w *scenario) play(lines ...string) *state.State {
 
 func withShift(t *testing.T, order string) *scenario {
 	w := &scenario{t: t, now: statetest.Epoch, state: &state.State{}}
-	w.play("format 10", "service www.test 192.0.2.1 192.0.2.2,priority=2,observe", "load", "verdict all up", "shift 192.0.2.2 "+order)
+	w.begin()
+	w.play("service www.test 192.0.2.1 192.0.2.2,priority=2,observe", "load", "verdict all up", "shift 192.0.2.2 "+order)
 	return w
 }
 
@@ -91,27 +92,16 @@ func wantSides(t *testing.T, when string, records selection.Records, want string
 	}
 }
 
-func TestShiftInBackupAndDowngrade(t *testing.T) {
+func TestShiftInBackup(t *testing.T) {
 	const www = "www.test."
 	w := withShift(t, "30%")
 	running := w.state
 	failed := w.play("verdict 192.0.2.2 down", "verdict all up")
-	empty := emptyMachine(t, w.now, rota.NewestFormat)
+	empty := emptyMachine(t, w.now)
 	wantSides(t, "on an empty machine", withBackup(t, empty, running).Records(www), "192.0.2.1 192.0.2.2=30")
 	wantSides(t, "after its failure", withBackup(t, failed, running).Records(www), "192.0.2.1")
 	wantSides(t, "with an older backup", withBackup(t, w.play("shift 192.0.2.2 100%"), failed).Records(www), "192.0.2.2")
 
-	if got := fmt.Sprint(running.FormatLosses(9)); !strings.Contains(got, "running shifts") || !strings.Contains(got, "www.test") {
-		t.Errorf("a downgrade loses %s", got)
-	}
-	if got := failed.FormatLosses(9); got != nil {
-		t.Errorf("an ended shift prevents a downgrade: %v", got)
-	}
-	fallen := w.play("freeze now", "format 9")
-	wantSides(t, "after a downgrade", fallen.Records(www), "192.0.2.1")
-	if stored := string(snapshotBytes(t, fallen)); strings.Contains(stored, "shift") {
-		t.Errorf("format 9 still has %s", stored)
-	}
 }
 
 func TestRemovedServiceRemembersTheTargetOfItsShift(t *testing.T) {
@@ -149,7 +139,8 @@ func TestShiftWithoutLeader(t *testing.T) {
 func TestShiftAlsoMovesSpilledClients(t *testing.T) {
 	const www = "www.test."
 	w := &scenario{t: t, now: statetest.Epoch, state: &state.State{}}
-	w.play("format 10", "site ams default next=fra,sto", "site fra DE", "site sto SE",
+	w.begin()
+	w.play("site ams default next=fra,sto", "site fra DE", "site sto SE",
 		"service www.test 192.0.2.1,site=ams 192.0.2.2,site=fra 192.0.2.3,site=sto nearest")
 	w.spec.Services[0].Policy.Balance, w.spec.Services[0].Policy.SpillAbove = "cpu", 80
 	w.play("load", "verdict all up", "shift site:sto 5%")
@@ -235,10 +226,6 @@ func TestShiftThatANodeHasEndedAloneStaysEnded(t *testing.T) {
 			failure(n)
 			n.commit("shift 192.0.2.2 100%")
 		}, rota.ShiftRunning},
-		"a node is older": {func(n *localNode) {
-			n.commit("format 10")
-			failure(n)
-		}, rota.ShiftRunning},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newLocalNode(t, "", nil)
@@ -255,7 +242,7 @@ func TestShiftThatANodeHasEndedAloneStaysEnded(t *testing.T) {
 // The holder of a Lease loses the events that it could not store.
 func TestUnstoredEndOfAShiftReachesTheNextLeader(t *testing.T) {
 	w := withShift(t, "30%")
-	stored := w.play("format 11")
+	stored := w.state
 	unstored := w.play("verdict 192.0.2.2 down", "verdict all up").FailoversSince(stored)
 	next := withEvents(t, stored, state.Event{Kind: state.EventHold, Failovers: unstored})
 	wantSides(t, "in the next term", next.Records("www.test."), "192.0.2.1")

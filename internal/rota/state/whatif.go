@@ -59,7 +59,7 @@ func (x Supposed) After(change func(position int, e *selection.EndpointState)) S
 func (x Supposed) Answers() iter.Seq[selection.Records] {
 	return func(yield func(selection.Records) bool) {
 		for p := range max(x.selection.CountPlaces(), 1) {
-			if !yield(x.selection.OfPlace(p).RecordsOf(x.input.Service, x.input.Format, false)) {
+			if !yield(x.selection.OfPlace(p).RecordsOf(x.input.Service, false)) {
 				return
 			}
 		}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
@@ -100,7 +99,7 @@ func (t *transaction) continueSelections(old *State) {
 			!slices.ContainsFunc(was.V4.Candidates, isUp) && !slices.ContainsFunc(was.V6.Candidates, isUp) {
 			continue
 		}
-		if v.Policy.Failback.TakesPerson() && feature.LastingHolds.In(s.Format()) {
+		if v.Policy.Failback.TakesPerson() {
 			t.holding[n] = s.held(n)
 		}
 		chosen := cmp.Or(immutable.Value(old.local.chosen, n), immutable.Value(old.selections, n))
@@ -182,9 +181,6 @@ func (t *transaction) hideOwnFailures(n rota.Name) {
 // OwnFailovers returns the failovers and the ends of shifts that a local copy has decided, and that are neither committed nor
 // in an EventHold that it has applied.
 func (s *State) OwnFailovers() (out []Failover) {
-	if !feature.LastingHolds.In(s.Format()) {
-		return nil
-	}
 	out = s.ownShiftEnds()
 	for p := range servicesLike(s.Catalog().services, func(v *rota.Service) bool { return v.Policy.Failback.TakesPerson() }) {
 		if !s.DecidedLocally(p.name) {
@@ -217,9 +213,6 @@ func (s *State) FailedBackAloneBefore(n rota.Name, t time.Time) bool {
 
 // RenewedFailovers returns the holds of services as failovers that begin at a time, so that no earlier failback ends them.
 func (s *State) RenewedFailovers(services []rota.Name, at time.Time) (out []Failover) {
-	if !feature.LastingHolds.In(s.Format()) {
-		return nil
-	}
 	for _, n := range services {
 		out = append(out, Failover{Service: n, Began: at.Round(0).UTC(), Held: s.held(n)})
 	}

@@ -37,7 +37,8 @@ const (
 // newLocalNode returns a node that has just lost its leader. attributes are those of the command `service`.
 func newLocalNode(t *testing.T, attributes string, change func(*rota.Spec)) *localNode {
 	n := &localNode{scenario: &scenario{t: t, now: statetest.Epoch, state: &state.State{}}, found: map[string]rota.Status{}}
-	n.commit(fmt.Sprint("format ", rota.NewestFormat), "vantages a b c", "service www.example.org 192.0.2.1,priority=1 192.0.2.2,priority=2 "+attributes)
+	n.begin()
+	n.commit("vantages a b c", "service www.example.org 192.0.2.1,priority=1 192.0.2.2,priority=2 "+attributes)
 	if n.spec.Quorum.Dynamic = true; change != nil {
 		change(&n.spec)
 	}

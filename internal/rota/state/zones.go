@@ -8,7 +8,6 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/dnssec"
-	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // SharedZone is a zone with the nodes that answer from it. An edit on one of them counts for all.
@@ -34,9 +33,6 @@ type NodeZones struct {
 
 	Serials []ZoneSerial `json:"serials,omitempty"` // see SerialsAhead
 }
-
-// KnowsZones reports whether the state can have zones.
-func (r Revision) KnowsZones() bool { return feature.StaticZones.In(r.format) }
 
 // Zones returns the zones of all nodes. It is the same slice until an event has zones.
 func (r Revision) Zones() SharedZones { return r.zones }
@@ -116,7 +112,7 @@ func (z *SharedZone) replace(next rota.StaticZone) {
 
 // applyZones gives a node the zones of its file.
 func (t *transaction) applyZones(file *NodeZones) error {
-	if file == nil || !t.state.Revision().KnowsZones() {
+	if file == nil {
 		return nil
 	}
 	before := t.state.zones

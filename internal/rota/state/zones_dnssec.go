@@ -9,7 +9,6 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/dnssec"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
@@ -43,7 +42,7 @@ func (t *transaction) followPolicies(before SharedZones, file *NodeZones) {
 	var next dnssec.SignedZones
 	for _, view := range t.state.zones {
 		was, policy := t.state.signed.Zone(view.Name), view.DNSSEC
-		arrives := feature.SigningHolds.In(t.state.Format()) && len(before.named(view.Name)) == 0
+		arrives := len(before.named(view.Name)) == 0
 		wasSigned := was != nil || arrives && file != nil && len(file.Keys[view.Name]) > 0
 		if !wasSigned && policy == nil || next.Zone(view.Name) != nil {
 			continue
@@ -51,7 +50,7 @@ func (t *transaction) followPolicies(before SharedZones, file *NodeZones) {
 		z := *cmp.Or(was, &dnssec.SignedZone{Name: view.Name, Day: dnssec.DayOf(t.now)})
 		if arrives {
 			z.Hold = dnssec.HoldTransfers
-		} else if was == nil && feature.SigningHolds.In(t.state.Format()) {
+		} else if was == nil {
 			z.Hold = dnssec.HoldKey
 		}
 		z.Policy, z.Removing = *cmp.Or(policy, &z.Policy), policy == nil
@@ -81,7 +80,7 @@ func withKeysOf(z dnssec.SignedZone, file *NodeZones) dnssec.SignedZone {
 	return z.WithFormerKeys(keys)
 }
 
-// SignedByFile returns the state for the name server of a node. While that answers from its file, as beside an older node, it signs with the keys that it has.
+// SignedByFile returns the state for the name server of a node. While that answers from its file, as after a join, it signs with the keys that it has.
 // The result is only for answers: other nodes do not have it.
 func (s *State) SignedByFile(file NodeZones, now time.Time) *State {
 	if s.zones.find(func(z SharedZone) bool { return z.has(file.Node) }) != nil {

@@ -132,7 +132,7 @@ func TestRolloversKeepCachesValid(t *testing.T) {
 				}
 			}
 			z := k.zone()
-			f := dnssec.KeyFacts{Format: rota.NewestFormat, Now: dnssec.Day(20000 + now/200%2*900).Time(), TTL: time.Duration(ttl) * time.Minute, Parent: dnssec.ParentView{Complete: true}}
+			f := dnssec.KeyFacts{Now: dnssec.Day(20000 + now/200%2*900).Time(), TTL: time.Duration(ttl) * time.Minute, Parent: dnssec.ParentView{Complete: true}}
 			for i := range nodes {
 				n := dnssec.NodeKeys{Name: fmt.Sprint(i), Answered: now >= nodeBack[i]}
 				if n.Answered {
@@ -203,7 +203,7 @@ func TestHoldEndsOnlyWithAnAnswer(t *testing.T) {
 		{parent(dnssec.ParentServer{}), nil, false},
 		{dnssec.ParentView{Unknown: "loopback", Trial: true}, nil, false},
 	} {
-		z, _ := newKeyedZone(t, &rota.DNSSECPolicy{Algorithm: 13}).zone().Next(dnssec.KeyFacts{Format: rota.NewestFormat, Parent: c.parent, Found: c.found})
+		z, _ := newKeyedZone(t, &rota.DNSSECPolicy{Algorithm: 13}).zone().Next(dnssec.KeyFacts{Parent: c.parent, Found: c.found})
 		if z.HoldsTransfers() != c.holds || c.holds && z.Advice(c.parent) == "" {
 			t.Errorf("%d: %v", i, z)
 		}
@@ -235,7 +235,7 @@ func TestKeysOutlastEditsAndRestores(t *testing.T) {
 }
 
 // In the middle of a rollover, the parent may have the DS of either key.
-func TestKeysOutlastOlderNode(t *testing.T) {
+func TestKeysOfAFile(t *testing.T) {
 	keys := []dnssec.PublicKey{{Algorithm: 13, Key: "AAAA"}, {Algorithm: 13, Key: "BBBB"}}
 	for _, policy := range []*rota.DNSSECPolicy{{Algorithm: 13}, {Algorithm: 13, PublicKey: "BBBB"}} {
 		file := state.NodeZones{Zones: []rota.StaticZone{{Name: keyedName, Hash: "a", DNSSEC: policy}}, Keys: map[rota.Name][]dnssec.PublicKey{keyedName: keys}}
@@ -243,9 +243,8 @@ func TestKeysOutlastOlderNode(t *testing.T) {
 		if k.State.SignedByFile(file, time.Time{}) != k.State {
 			t.Error("a file counts although the state has the zone")
 		}
-		for i, e := range []state.Event{
-			{Kind: state.EventLead, Lead: &state.Lead{Node: "b", Term: 2, Format: 6}}, {Kind: state.EventLead, Lead: &state.Lead{Node: "a", Term: 3, Format: 7}}, {Kind: state.EventSpec, Zones: &file},
-		} {
+		k.State = new(state.State)
+		for i, e := range []state.Event{{Kind: state.EventTick}, {Kind: state.EventSpec, Zones: &file}} {
 			k.apply(e)
 			if z := k.State.SignedByFile(file, time.Time{}).Revision().Signed().Zone(keyedName); !slices.Equal(z.Signing(), keys) {
 				t.Errorf("%v, after event %d: %v", policy, i, z)

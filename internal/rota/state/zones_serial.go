@@ -9,7 +9,6 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/dnssec"
-	"github.com/rota-dns/rota/internal/rota/feature"
 	"github.com/rota-dns/rota/internal/rota/selection"
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
@@ -74,7 +73,7 @@ func (t *transaction) advanceSerial(zone rota.Name) {
 	serials := &t.state.serials
 	t.nextSerial()
 	switch {
-	case zone == "", !feature.SerialPerZone.In(t.state.Format()): // older nodes have one serial for all, and all nodes must have the same state
+	case zone == "":
 		serials.unify()
 	case serials.others != serials.latest: // otherwise the event has changed all, and the order in which it changes them must not matter
 		serials.zones = immutable.With(serials.zones, zone, serials.latest)
@@ -83,7 +82,7 @@ func (t *transaction) advanceSerial(zone rota.Name) {
 
 // advanceOf gives a new serial to the zone of a service whose records have changed. If only other name servers have them, no zone of this one changes.
 func (t *transaction) advanceOf(v *rota.Service) {
-	if t.nextSerial(); !feature.SerialPerZone.In(t.state.Format()) || slices.Contains(v.Publish, rota.Embedded) {
+	if t.nextSerial(); slices.Contains(v.Publish, rota.Embedded) {
 		t.advanceSerial(v.Zone)
 	}
 }
@@ -95,9 +94,6 @@ func (s *serials) unify() {
 
 // advanceClaimed gives new serials to the zones in which the records of registered hosts differ.
 func (t *transaction) advanceClaimed(before, next []Claim) {
-	if !feature.SerialPerZone.In(t.state.Format()) { // older nodes do this even if only the time of a registration differs
-		t.advanceSerial("")
-	}
 	missing := func(of, in []Claim) {
 		for i := range of {
 			c := &of[i]
@@ -146,7 +142,7 @@ func (t *transaction) advanceUnreplicated() {
 // that is far ahead, such as a date, each second since the last event counts as a change.
 func (t *transaction) skipLostSerials() {
 	latest, clock := int64(t.state.serials.latest), t.now.Unix()
-	if feature.SerialsAfterRollback.In(t.state.Format()) && latest > t.lastEvent.Unix()+dnssec.SecondsPerDay && t.lastEvent.Unix() > 0 {
+	if latest > t.lastEvent.Unix()+dnssec.SecondsPerDay && t.lastEvent.Unix() > 0 {
 		t.state.serials.raise(uint32(min(latest+max(0, clock-t.lastEvent.Unix()), highestSerial(t.now))))
 	}
 }
@@ -154,7 +150,7 @@ func (t *transaction) skipLostSerials() {
 // CanPassSerial reports whether an EventSerial would give a zone a serial above that of a secondary. It may be ahead of the clock and of other
 // zones by half of what RFC 1982 allows, because these continue from there, and their secondaries must follow.
 func (s *State) CanPassSerial(z ZoneSerial) bool {
-	return feature.SerialsAfterRollback.In(s.Format()) && int32(z.Serial-s.ZoneSerial(z.Zone)) > 0 &&
+	return int32(z.Serial-s.ZoneSerial(z.Zone)) > 0 &&
 		int64(z.Serial) < min(max(s.at.Unix(), int64(s.serials.others))+math.MaxInt32/2, highestSerial(s.at))
 }
 
@@ -188,7 +184,7 @@ func (s serials) afterRestore(backup *Snapshot, now time.Time) serials {
 // SerialsAhead returns those serials of zone files that their zones have not passed yet. Secondaries may have them from an earlier primary.
 func (s *State) SerialsAhead(files []ZoneSerial) []ZoneSerial {
 	return immutable.WithoutFunc(files, func(z ZoneSerial) bool {
-		return !feature.ZoneFileSerials.In(s.Format()) || z.Serial < s.ZoneSerial(z.Zone) || int64(z.Serial) >= highestSerial(s.at)
+		return z.Serial < s.ZoneSerial(z.Zone) || int64(z.Serial) >= highestSerial(s.at)
 	})
 }
 
@@ -213,7 +209,7 @@ func (t *transaction) advanceAbove(files []ZoneSerial) {
 	}
 }
 
-// advanceTransferred raises the serials that only secondaries need: the other rules compare selections, and older nodes must come to the same result there.
+// advanceTransferred raises the serials that only secondaries need. The other rules compare only selections.
 func (t *transaction) advanceTransferred(before *State) {
 	next := t.state
 	if !slices.ContainsFunc(next.zones, func(z SharedZone) bool { return z.Transferred }) {

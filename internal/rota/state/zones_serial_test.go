@@ -13,66 +13,61 @@ import (
 	"github.com/rota-dns/rota/internal/testutil/statetest"
 )
 
-// A change gives a new serial to the zone of the service alone; one of the static records gives it to all. Older formats have one serial.
+// A change gives a new serial to the zone of the service alone; one of the static records gives it to all.
 func TestZoneSerials(t *testing.T) {
-	for _, format := range []int{4, 3} {
-		st := &state.State{}
-		step := func(e state.Event) {
-			t.Helper()
-			e.Index, e.At = st.Index()+1, statetest.Epoch.Add(time.Duration(st.Index())*time.Minute)
-			next, err := st.Apply(e)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if st, err = state.Restore(next.Snapshot()); err != nil {
-				t.Fatal(err)
+	st := &state.State{}
+	step := func(e state.Event) {
+		t.Helper()
+		e.Index, e.At = st.Index()+1, statetest.Epoch.Add(time.Duration(st.Index())*time.Minute)
+		next, err := st.Apply(e)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if st, err = state.Restore(next.Snapshot()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	grown := func(was *state.State) (out string) {
+		for _, zone := range []rota.Name{"a.test.", "b.test.", "c.test."} {
+			switch now := st.ZoneSerial(zone); {
+			case now == was.ZoneSerial(zone):
+			case int32(now-was.ZoneSerial(zone)) > 0 && now == st.Serial():
+				out += string(zone[:1])
+			default:
+				t.Errorf("serial %d after %d", now, was.ZoneSerial(zone))
 			}
 		}
-		grown := func(was *state.State) (out string) {
-			for _, zone := range []rota.Name{"a.test.", "b.test.", "c.test."} {
-				switch now := st.ZoneSerial(zone); {
-				case now == was.ZoneSerial(zone):
-				case int32(now-was.ZoneSerial(zone)) > 0 && now == st.Serial():
-					out += string(zone[:1])
-				default:
-					t.Errorf("format %d: serial %d after %d", format, now, was.ZoneSerial(zone))
-				}
-			}
-			return out
+		return out
+	}
+	spec := func(static string, services ...string) state.Event {
+		s := &rota.Spec{Static: static}
+		for _, n := range services {
+			name := rota.MustParseName(n)
+			s.Services = append(s.Services, rota.Service{Name: name, Zone: name.Parent(), TTL: 30, Publish: []string{rota.Embedded}, Safety: rota.DefaultSafety(), Endpoints: []rota.Endpoint{{Address: netip.MustParseAddr("192.0.2.1"), Weight: 1}, {Address: netip.MustParseAddr("192.0.2.2"), Weight: 1}}})
 		}
-		spec := func(static string, services ...string) state.Event {
-			s := &rota.Spec{Static: static}
-			for _, n := range services {
-				name := rota.MustParseName(n)
-				s.Services = append(s.Services, rota.Service{Name: name, Zone: name.Parent(), TTL: 30, Publish: []string{rota.Embedded}, Safety: rota.DefaultSafety(), Endpoints: []rota.Endpoint{{Address: netip.MustParseAddr("192.0.2.1"), Weight: 1}, {Address: netip.MustParseAddr("192.0.2.2"), Weight: 1}}})
-			}
-			return state.Event{Kind: state.EventSpec, Spec: s}
-		}
-		drain := func(n rota.Name) state.Event {
-			return state.Event{Kind: state.EventOverride, Overrides: []rota.Override{{Endpoint: rota.EndpointID{Service: n, Address: netip.MustParseAddr("192.0.2.1")}, Action: rota.ActionForceDown, Set: statetest.Epoch, Expires: statetest.Epoch.Add(24 * time.Hour)}}}
-		}
-		step(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "x", Term: 1, Format: format}})
-		step(spec("1", "www.a.test", "www.b.test"))
-		for _, tt := range []struct {
-			name string
-			e    state.Event
-			want string
-		}{
-			{"an endpoint leaves", drain("www.a.test."), "a"},
-			{"nothing changes", state.Event{Kind: state.EventTick}, ""},
-			{"a service is added", spec("1", "www.a.test", "www.b.test", "mail.b.test"), "b"},
-			{"a service is removed", spec("1", "www.a.test", "www.b.test"), "b"},
-			{"static records", spec("2", "www.a.test", "www.b.test"), "abc"},
-			{"again one alone", drain("www.b.test."), "b"},
-		} {
-			was := st
-			step(tt.e)
-			if format < 4 && tt.want != "" {
-				tt.want = "abc"
-			}
-			if got := grown(was); got != tt.want {
-				t.Errorf("format %d, %s: new serials for %q, want %q", format, tt.name, got, tt.want)
-			}
+		return state.Event{Kind: state.EventSpec, Spec: s}
+	}
+	drain := func(n rota.Name) state.Event {
+		return state.Event{Kind: state.EventOverride, Overrides: []rota.Override{{Endpoint: rota.EndpointID{Service: n, Address: netip.MustParseAddr("192.0.2.1")}, Action: rota.ActionForceDown, Set: statetest.Epoch, Expires: statetest.Epoch.Add(24 * time.Hour)}}}
+	}
+	step(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "x", Term: 1, Format: rota.NewestFormat}})
+	step(spec("1", "www.a.test", "www.b.test"))
+	for _, tt := range []struct {
+		name string
+		e    state.Event
+		want string
+	}{
+		{"an endpoint leaves", drain("www.a.test."), "a"},
+		{"nothing changes", state.Event{Kind: state.EventTick}, ""},
+		{"a service is added", spec("1", "www.a.test", "www.b.test", "mail.b.test"), "b"},
+		{"a service is removed", spec("1", "www.a.test", "www.b.test"), "b"},
+		{"static records", spec("2", "www.a.test", "www.b.test"), "abc"},
+		{"again one alone", drain("www.b.test."), "b"},
+	} {
+		was := st
+		step(tt.e)
+		if got := grown(was); got != tt.want {
+			t.Errorf("%s: new serials for %q, want %q", tt.name, got, tt.want)
 		}
 	}
 }
@@ -138,33 +133,31 @@ func TestZoneSerialsOfAllNodes(t *testing.T) {
 
 func TestSerialsAfterRollback(t *testing.T) {
 	const zone, date = "example.org.", 2026123001
-	for _, format := range []int{8, 9} {
-		s := new(state.State)
-		apply := func(after time.Duration, e state.Event) uint32 {
-			var err error
-			e.Index, e.At = s.Index()+1, statetest.Epoch.Add(after)
-			if s, err = s.Apply(e); err != nil {
-				t.Fatal(err)
-			}
-			return s.ZoneSerial(zone)
+	s := new(state.State)
+	apply := func(after time.Duration, e state.Event) uint32 {
+		var err error
+		e.Index, e.At = s.Index()+1, statetest.Epoch.Add(after)
+		if s, err = s.Apply(e); err != nil {
+			t.Fatal(err)
 		}
-		lead := state.Event{Kind: state.EventLead, Lead: &state.Lead{Format: format}}
-		apply(0, lead)
-		copied := apply(0, state.Event{Kind: state.EventSpec, Zones: &state.NodeZones{
-			Zones: []rota.StaticZone{{Name: zone, Hash: "h", Records: make([]byte, 11), Transferred: true}}, Serials: []state.ZoneSerial{{Zone: zone, Serial: date}},
-		}})
-		if got := apply(time.Hour, lead) - copied; got != map[int]uint32{8: 1, 9: 3601}[format] {
-			t.Errorf("format %d: a copy that is an hour old adds %d", format, got)
+		return s.ZoneSerial(zone)
+	}
+	lead := state.Event{Kind: state.EventLead, Lead: &state.Lead{Format: rota.NewestFormat}}
+	apply(0, lead)
+	copied := apply(0, state.Event{Kind: state.EventSpec, Zones: &state.NodeZones{
+		Zones: []rota.StaticZone{{Name: zone, Hash: "h", Records: make([]byte, 11), Transferred: true}}, Serials: []state.ZoneSerial{{Zone: zone, Serial: date}},
+	}})
+	if got := apply(time.Hour, lead) - copied; got != 3601 {
+		t.Errorf("a copy that is an hour old adds %d", got)
+	}
+	for ahead, passed := range map[int32]bool{-1: false, 0: false, 1: true, 1e6: true, 15e8: false} {
+		want := s.ZoneSerial(zone)
+		seen := state.ZoneSerial{Zone: zone, Serial: want + uint32(ahead)}
+		if passed {
+			want = seen.Serial + 1
 		}
-		for ahead, passed := range map[int32]bool{-1: false, 0: false, 1: true, 1e6: true, 15e8: false} {
-			want := s.ZoneSerial(zone)
-			seen := state.ZoneSerial{Zone: zone, Serial: want + uint32(ahead)}
-			if passed && format == 9 {
-				want = seen.Serial + 1
-			}
-			if got := apply(time.Hour, state.Event{Kind: state.EventSerial, Serial: &seen}); got != want {
-				t.Errorf("format %d, a secondary is ahead by %d: serial %d, want %d", format, ahead, got, want)
-			}
+		if got := apply(time.Hour, state.Event{Kind: state.EventSerial, Serial: &seen}); got != want {
+			t.Errorf("a secondary is ahead by %d: serial %d, want %d", ahead, got, want)
 		}
 	}
 }
@@ -220,7 +213,7 @@ func appliedAndStored(t *testing.T, st *state.State, e state.Event) *state.State
 
 func withZones(t *testing.T, files ...state.NodeZones) *state.State {
 	t.Helper()
-	st := appliedAndStored(t, &state.State{}, state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "x", Term: 1, Format: 7}})
+	st := appliedAndStored(t, &state.State{}, state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "x", Term: 1, Format: rota.NewestFormat}})
 	for _, file := range files {
 		st = appliedAndStored(t, st, state.Event{Kind: state.EventSpec, Zones: &file})
 	}
@@ -229,7 +222,7 @@ func withZones(t *testing.T, files ...state.NodeZones) *state.State {
 
 func TestNewLeaderUnderALeaseRaisesTransferredSerials(t *testing.T) {
 	st := withZones(t, zoneFile("", true, "a=1! b=1"))
-	next := appliedAndStored(t, st, state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "y", Term: 2, Format: 7}})
+	next := appliedAndStored(t, st, state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: "y", Term: 2, Format: rota.NewestFormat}})
 	if next.ZoneSerial("a.test.") <= st.ZoneSerial("a.test.") || next.ZoneSerial("b.test.") != st.ZoneSerial("b.test.") {
 		t.Error("want a new serial only for the transferred zone")
 	}

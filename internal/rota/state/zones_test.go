@@ -45,7 +45,7 @@ func appliedAndStored(t *testing.T, st *State, e Event) *State {
 }
 
 func TestSharedZones(t *testing.T) {
-	st := appliedAndStored(t, &State{}, Event{Kind: EventLead, Lead: &Lead{Node: "x", Term: 1, Format: 7}})
+	st := appliedAndStored(t, &State{}, Event{Kind: EventLead, Lead: &Lead{Node: "x", Term: 1, Format: rota.NewestFormat}})
 	for _, tt := range []struct {
 		name    string
 		file    NodeZones
@@ -93,7 +93,7 @@ func TestZonesWithOtherEvents(t *testing.T) {
 	edit := func(st *State, node, text string) *State {
 		return appliedAndStored(t, st, Event{Kind: EventSpec, Zones: st.zones.Change(zoneFile(node, true, text))})
 	}
-	empty := appliedAndStored(t, &State{}, Event{Kind: EventLead, Lead: &Lead{Node: "x", Term: 1, Format: 7}})
+	empty := appliedAndStored(t, &State{}, Event{Kind: EventLead, Lead: &Lead{Node: "x", Term: 1, Format: rota.NewestFormat}})
 	old := edit(edit(empty, "x", "a=1 b=1"), "y", "a=7")
 	st := edit(old, "x", "a=2 b=2")
 	restore := func(backup *State) Event {
@@ -107,7 +107,6 @@ func TestZonesWithOtherEvents(t *testing.T) {
 		{"a backup", "a=1 b=1|a=7", restore(old), true},
 		{"a backup of a release", "a=2 b=2|a=7", restore(empty), false},
 		{"a backup of another cluster", "a=2 b=5|a=7", restore(edit(empty, "other", "a=5 b=5")), true},
-		{"an older node", "|", Event{Kind: EventLead, Lead: &Lead{Node: "x", Term: 2, Format: 6}}, false},
 	} {
 		next := appliedAndStored(t, st, tt.e)
 		got, grows := recordsText(next.zones.Of("x"))+"|"+recordsText(next.zones.Of("y")), next.ZoneSerial("b.test.") > st.ZoneSerial("b.test.")
@@ -128,7 +127,7 @@ func TestZonesWithOtherEvents(t *testing.T) {
 
 func withZones(t *testing.T, files ...NodeZones) *State {
 	t.Helper()
-	st := appliedAndStored(t, &State{}, Event{Kind: EventLead, Lead: &Lead{Node: "x", Term: 1, Format: 7}})
+	st := appliedAndStored(t, &State{}, Event{Kind: EventLead, Lead: &Lead{Node: "x", Term: 1, Format: rota.NewestFormat}})
 	for _, file := range files {
 		st = appliedAndStored(t, st, Event{Kind: EventSpec, Zones: &file})
 	}

@@ -28,7 +28,7 @@ func (r *replay) addOrders() error {
 		})
 	}
 	events := append([]state.Event{
-		{Kind: state.EventLead, At: r.longAgo(), Lead: &state.Lead{Node: "node", Term: 1, Format: r.State.Format()}},
+		{Kind: state.EventLead, At: r.longAgo(), Lead: &state.Lead{Node: "node", Term: 1, Format: rota.NewestFormat}},
 		{Kind: state.EventSpec, At: r.longAgo(), Spec: &spec},
 	}, r.ordersBefore()...)
 	for _, e := range events {

@@ -12,7 +12,7 @@ import (
 // WalkAll is Walk or WalkSteered with services of a source, static records, planned maintenance and shares by load.
 func WalkAll(t *rapid.T, visit func(*state.State)) {
 	steered, s := rapid.Bool().Draw(t, "steered"), new(state.State)
-	walk(t, rota.NewestFormat, func(next *state.State) { s = next; visit(s) }, func(e *state.Event) {
+	walk(t, func(next *state.State) { s = next; visit(s) }, func(e *state.Event) {
 		if steered {
 			Steer(t, e)
 		}

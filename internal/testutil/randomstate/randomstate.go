@@ -25,14 +25,14 @@ const Publisher = "bind"
 
 // Walk applies random events and calls visit with each state.
 func Walk(t *rapid.T, visit func(*state.State)) {
-	walk(t, rapid.SampledFrom([]int{rota.NewestFormat, 1}).Draw(t, "format"), visit, func(*state.Event) {})
+	walk(t, visit, func(*state.Event) {})
 }
 
-func walk(t *rapid.T, format int, visit func(*state.State), change func(*state.Event)) {
+func walk(t *rapid.T, visit func(*state.State), change func(*state.Event)) {
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	lead := state.Lead{Node: "a", Term: 1, Format: format}
+	lead := state.Lead{Node: "a", Term: 1, Format: rota.NewestFormat}
 	s, _ := new(state.State).Apply(state.Event{Index: 1, At: now, Kind: state.EventLead, Lead: &lead})
-	withShifts := format == rota.NewestFormat && rapid.Bool().Draw(t, "with shifts")
+	withShifts := rapid.Bool().Draw(t, "with shifts")
 	for range rapid.IntRange(20, 80).Draw(t, "events") {
 		now = now.Add(rapid.SampledFrom([]time.Duration{time.Second, 20 * time.Second, 5 * time.Minute}).Draw(t, "later"))
 		e := Event(t, s, false)
@@ -178,17 +178,17 @@ func Event(t *rapid.T, s *state.State, plain bool) state.Event {
 	case 13:
 		return state.Event{Kind: state.EventThaw}
 	case 14:
-		if s.Format() >= 7 && rapid.Bool().Draw(t, "update") {
+		if rapid.Bool().Draw(t, "update") {
 			return drawUpdate(t, s)
 		}
 		return drawInstruction(t)
 	case 19, 20:
 		return state.Event{Kind: state.EventResolve, Resolved: []rota.ResolvedName{{
 			Name: rapid.SampledFrom(hostNames).Draw(t, "of"), Addresses: rapid.SampledFrom([][]netip.Addr{pool[:1], pool[1:3], pool[3:5], pool[5:6]}).Draw(t, "has"),
-			Failing: s.Format() >= 8 && rapid.Bool().Draw(t, "failing"),
+			Failing: rapid.Bool().Draw(t, "failing"),
 		}}}
 	case 15, 16, 17, 18:
-		if s.Format() >= 7 && rapid.Bool().Draw(t, "request") {
+		if rapid.Bool().Draw(t, "request") {
 			return drawRequest(t, s)
 		}
 		return drawRegistration(t)
@@ -226,7 +226,7 @@ func drawOutage(t *rapid.T, s *state.State) state.Event {
 	one := rapid.SampledFrom(pool).Draw(t, "address")
 	family := rapid.Bool().Draw(t, "its whole family")
 	status := rapid.SampledFrom([]rota.Status{rota.Up, rota.Down}).Draw(t, "status")
-	unreachable := status == rota.Down && s.Format() >= 7 && rapid.Bool().Draw(t, "unreachable")
+	unreachable := status == rota.Down && rapid.Bool().Draw(t, "unreachable")
 	e := state.Event{Kind: state.EventVerdicts}
 	for _, target := range s.Targets() {
 		if target.Address == one || family && target.Address.Is4() == one.Is4() {

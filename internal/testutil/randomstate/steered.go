@@ -12,7 +12,7 @@ import (
 // WalkSteered is Walk with sites, verdicts by region, aliases, sticky answers, and SRV and HTTPS records. The sites name the networks 203.0.113.0/24 and
 // 10.0.0.0/8. Some configurations are such that only a source of services could make them.
 func WalkSteered(t *rapid.T, visit func(*state.State)) {
-	walk(t, rota.NewestFormat, visit, func(e *state.Event) { Steer(t, e) })
+	walk(t, visit, func(e *state.Event) { Steer(t, e) })
 }
 
 // Steer makes an Event one of WalkSteered.

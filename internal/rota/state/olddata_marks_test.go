@@ -7,7 +7,6 @@ import (
 
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/state"
-	"github.com/rota-dns/rota/internal/testutil/statetest"
 )
 
 // writtenFile returns a configuration with a service and a template, in which fail_open_below and max_change are written or not.
@@ -15,6 +14,7 @@ func writtenFile(t *testing.T, written bool, ttl uint32) (rota.Spec, state.Servi
 	v := rota.Service{TTL: ttl, Safety: rota.DefaultSafety(), Publish: []string{"bind"}}
 	v.Safety.FailOpenBelowSet, v.Safety.MaxChangeSet = written, written
 	rest := rota.Spec{Registers: []rota.RegisterTemplate{{Name: "vms", HostName: "{id}-{service}", ServiceName: "{service}.sky.example.org", Service: v, Endpoint: rota.Endpoint{Weight: 1}}}}
+	rest.Quorum.Dynamic = true
 	v.Name, v.Endpoints = "www.example.org.", []rota.Endpoint{{Address: netip.MustParseAddr("192.0.2.1"), Weight: 1}}
 	list, err := state.ListOf([]rota.Service{v})
 	if err != nil {
@@ -23,14 +23,11 @@ func writtenFile(t *testing.T, written bool, ttl uint32) (rota.Spec, state.Servi
 	return rest, list
 }
 
-// Written keys stop no upgrade, and count as soon as all nodes know them.
+// A configuration that was stored without marks gets them from a file that is otherwise in force.
 func TestMarksOfWrittenKeys(t *testing.T) {
 	st := new(state.State)
 	apply := func(e state.Event) {
 		t.Helper()
-		if e = st.Revision().ForAllNodes(e); e.Format() > st.Format() {
-			t.Fatalf("an event %s of format %d in format %d", e.Kind, e.Format(), st.Format())
-		}
 		e.Index, e.At = st.Index()+1, time.Unix(1e9, 0)
 		next, err := st.Apply(e)
 		if err == nil {
@@ -55,25 +52,17 @@ func TestMarksOfWrittenKeys(t *testing.T) {
 	}
 	rest, list := writtenFile(t, true, 30)
 	whole := state.SpecWith(rest, list)
-	found := &rota.Discovered{Source: "files", Services: list.Services()}
-	found.Services[0].Name = "found.example.org."
 
 	lead(6)
-	apply(state.Event{Kind: state.EventSpec, Spec: whole})
-	apply(state.Event{Kind: state.EventSpec, Edit: &state.SpecEdit{Of: st.Revision().Index(), Services: whole.Services, Rest: &rest}})
-	apply(state.Event{Kind: state.EventDiscover, Discovered: found})
-	apply(state.Event{Kind: state.EventRestore, Spec: whole, LacksMarks: true})
+	apply(state.Event{Kind: state.EventSpec, Spec: new(state.UnmarkedSpec(*whole))})
 	if !state.HasMarks(&whole.Services[0]) || !state.HasMarks(&rest.Registers[0].Service) {
 		t.Error("the node's own configuration has lost its marks")
 	}
-	if event(st.Revision().EventFor(rest, list)) != nil || event(st.Revision().EventForMarks(rest, list)) != nil {
-		t.Error("the file differs from the configuration in force while older nodes run")
-	}
-	if d := state.Differences("files", st.Revision().AssumeMarks([]rota.Service{st.Catalog().Discovered()[0].Service}, found.Services[0].Safety), found.Services); d != nil {
-		t.Errorf("a source sees changes: %+v", d)
+	if same, _ := st.Revision().HasInForce(rest, list); !same {
+		t.Error("the file differs from the configuration that an earlier release has stored")
 	}
 
-	lead(7)
+	lead(rota.NewestFormat)
 	if event(st.Revision().EventForMarks(writtenFile(t, true, 60))) != nil {
 		t.Error("an older file is put in force")
 	}
@@ -111,48 +100,15 @@ func TestHashOfWrittenKeys(t *testing.T) {
 	}
 }
 
-// The keys of format 7 leave the state while an older node is a member. Nobody edits the file afterwards, so they have to return by themselves.
-func TestKeysReturnAfterAnOlderNode(t *testing.T) {
-	rest, list := writtenFile(t, true, 30)
-	services := list.Services()
-	for i := range services {
-		services[i].Policy.ExpectUp = 1
-	}
-	list, err := state.ListOf(services)
-	if err != nil {
-		t.Fatal(err)
-	}
-	st := new(state.State)
-	apply := func(e state.Event) {
-		e.Index, e.At = st.Index()+1, statetest.Epoch
-		if st, err = st.Apply(e); err != nil {
-			t.Fatal(err)
-		}
-	}
-	apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Format: 7}})
-	apply(state.Event{Kind: state.EventSpec, Spec: state.SpecWith(rest, list)})
-	apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Format: 6}})
-	apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Format: 7}})
-	e, err := st.Revision().EventForMarks(rest, list)
-	if e == nil {
-		t.Fatalf("no event: %v", err)
-	}
-	if apply(*e); st.Service("www.example.org.").Policy.ExpectUp != 1 {
-		t.Error("expect_up is not in force")
-	}
-}
-
 func TestQuorumIsMarkedAfterAnUpgrade(t *testing.T) {
-	upgrade := state.Event{Kind: state.EventLead, Lead: &state.Lead{Format: 8}}
+	upgrade := state.Event{Kind: state.EventLead, Lead: &state.Lead{Format: rota.NewestFormat}}
 	for _, from := range []int{6, 7} {
 		for _, q := range []rota.Quorum{{Dynamic: true}, {Written: true}} {
 			rest, list := writtenFile(t, from == 7, 30)
 			rest.Quorum = q
 			old := afterEvents(t, new(state.State), state.Event{Kind: state.EventLead, Lead: &state.Lead{Format: from}})
-			file := old.Revision().ForAllNodes(state.Event{Kind: state.EventSpec, Spec: state.SpecWith(rest, list)})
-			if e, _ := afterEvents(t, old, file).Revision().EventFor(rest, list); e != nil || file.Format() > from {
-				t.Fatalf("format %d gets the mark of %+v", from, q)
-			}
+			file := state.Event{Kind: state.EventSpec, Spec: state.SpecWith(rest, list)}
+			file.Spec.Quorum = rota.Quorum{}
 			for name, events := range map[string][]state.Event{
 				"upgrade": {file, upgrade}, "edit during the upgrade": {upgrade, file}, "old backup": {upgrade, {Kind: state.EventRestore, Spec: file.Spec}},
 			} {
@@ -178,20 +134,19 @@ func TestWritingTheQuorumIsAnEdit(t *testing.T) {
 	}
 }
 
-// Since format 2 a drained endpoint serves if no other is up, so a new decision would change this answer.
+// The first release let no drained endpoint serve if all others were down, so a new decision would change its answer.
 func TestMarkOfTheQuorumChangesNoAnswer(t *testing.T) {
-	s, _ := counting(t, rota.Quorum{}, "up")
-	spec := s.Spec()
-	v, drained := &spec.Services[0], netip.MustParseAddr("192.0.2.2")
-	spec.Sites, v.Endpoints = nil, append(v.Endpoints, rota.Endpoint{Address: drained, Weight: 1})
-	verdict := func(status rota.Status) state.Event {
-		return state.Event{Kind: state.EventVerdicts, Verdicts: []rota.Verdict{{Target: s.Targets()[0].ID, Status: status}}}
+	w := afterStory(t, "service www.example.org 192.0.2.1 192.0.2.2; load; verdict all up; drain www.example.org/192.0.2.2 1h work")
+	before := w.state.Snapshot().Selections
+	stored := w.play("verdict 192.0.2.1 down").Snapshot()
+	stored.Selections, stored.Spec.Quorum = before, rota.Quorum{}
+	s, err := state.Restore(stored)
+	if err != nil {
+		t.Fatal(err)
 	}
-	drain := rota.Override{Endpoint: rota.EndpointID{Service: v.Name, Address: drained}, Action: rota.ActionDrain, Author: "tom", Reason: "work", Set: statetest.Epoch, Expires: statetest.Epoch.Add(time.Hour)}
-	s = afterEvents(t, new(state.State), state.Event{Kind: state.EventSpec, Spec: &spec}, verdict(rota.Up), state.Event{Kind: state.EventOverride, Overrides: []rota.Override{drain}}, verdict(rota.Down),
-		state.Event{Kind: state.EventLead, Lead: &state.Lead{Format: 8}})
+	spec := s.Spec()
 	spec.Quorum.Dynamic = true
-	if got := afterEvents(t, s, state.Event{Kind: state.EventSpec, Spec: &spec}).Selection(v.Name); !got.Equal(s.Selection(v.Name)) {
+	if got := afterEvents(t, s, state.Event{Kind: state.EventSpec, Spec: &spec}).Selection(localName); !got.Equal(s.Selection(localName)) {
 		t.Errorf("the answer is now %v", got.V4.Published())
 	}
 }
