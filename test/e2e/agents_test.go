@@ -38,12 +38,14 @@ type runningAgent struct {
 	t    *testing.T
 	data string
 	args []string // the same at every start
+
+	command string // as in node
 }
 
-// newAgent makes a token on a node and starts an agent with it.
+// newAgent makes a token on a node and starts an agent of the same release with it.
 func newAgent(t *testing.T, by *instance, name, site string) *runningAgent {
 	t.Helper()
-	s := &runningAgent{t: t, data: t.TempDir()}
+	s := &runningAgent{t: t, data: t.TempDir(), command: by.command}
 	token, err := by.try("cluster", "token", "--agent", name)
 	if err != nil {
 		t.Fatal(token)
@@ -62,7 +64,9 @@ func newAgent(t *testing.T, by *instance, name, site string) *runningAgent {
 	return s
 }
 
-func (s *runningAgent) start(log *testhelp.Buffer) { s.job = begin(s.t, log, nil, s.args...) }
+func (s *runningAgent) start(log *testhelp.Buffer) {
+	s.job = beginProgram(s.t, s.command, log, nil, s.args...)
+}
 
 // says waits until the agent has logged this text.
 func (s *runningAgent) says(text string) {

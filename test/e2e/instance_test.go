@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -64,7 +65,13 @@ type job struct {
 // begin starts the program and stops it at the end of the test.
 func begin(t *testing.T, log *testhelp.Buffer, env []string, args ...string) *job {
 	t.Helper()
-	j := &job{cmd: exec.Command(binary, args...), log: log, done: make(chan struct{})}
+	return beginProgram(t, "", log, env, args...)
+}
+
+// beginProgram is begin for another release. An empty path means the program under test.
+func beginProgram(t *testing.T, path string, log *testhelp.Buffer, env []string, args ...string) *job {
+	t.Helper()
+	j := &job{cmd: exec.Command(cmp.Or(path, binary), args...), log: log, done: make(chan struct{})}
 	j.cmd.Env = append(append(os.Environ(), "GORACE=atexit_sleep_ms=0"), env...) // otherwise each would need a second to end
 	j.cmd.Stdout, j.cmd.Stderr = log, log
 	j.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -140,7 +147,7 @@ func instances(t *testing.T, config string, names ...string) []*instance {
 // begin starts the instance with its command line and does not wait.
 func (i *instance) begin() {
 	i.t.Helper()
-	i.job = begin(i.t, i.node.log, i.env, append([]string{"run", "--config", i.config}, i.flags...)...)
+	i.job = beginProgram(i.t, i.command, i.node.log, i.env, append([]string{"run", "--config", i.config}, i.flags...)...)
 }
 
 // up starts the instance and waits until it is ready.
