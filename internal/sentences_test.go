@@ -5,7 +5,6 @@ import (
 	"go/parser"
 	"go/token"
 	"maps"
-	"path"
 	"regexp"
 	"slices"
 	"strconv"
@@ -127,7 +126,7 @@ func TestSentencesAreNotSearched(t *testing.T) {
 	}
 	files, fset := source(t)
 	for _, f := range files {
-		if f.test || isForTests(f.dir) || path.Base(f.name) == "older.go" {
+		if f.test || isForTests(f.dir) {
 			continue
 		}
 		for _, s := range searchesIn(f) {
@@ -136,8 +135,7 @@ func TestSentencesAreNotSearched(t *testing.T) {
 				needed[function] = true
 				continue
 			}
-			t.Errorf("%v: %s searches a sentence: pass the fact on as a value; a search in the texts of older nodes belongs in older.go",
-				fset.Position(s.at), s.function)
+			t.Errorf("%v: %s searches a sentence: pass the fact on as a value", fset.Position(s.at), s.function)
 		}
 	}
 	for _, function := range slices.Sorted(maps.Keys(needed)) {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -68,14 +67,13 @@ func hasStatus(err error, status int) bool {
 // The codes of rota's errors and warnings that the provider knows.
 const (
 	codeNotAdded         = "not_added"
-	codeNoSuchPath       = "no_such_path"
 	codeEndpointsRemoved = "endpoints_removed"
 )
 
 // isNotFound reports whether an error is a 404 with this code. A proxy or a wrong address also answers with 404.
 func isNotFound(err error, code string) bool {
 	r, ok := errors.AsType[*refusal](err)
-	return ok && r.status == http.StatusNotFound && cmp.Or(r.Code, olderCode(r.Detail)) == code
+	return ok && r.status == http.StatusNotFound && r.Code == code
 }
 
 var position = regexp.MustCompile(`\brequest(:\d+)*: `)

@@ -44,7 +44,7 @@ func clientFor(t *testing.T, address, caFile string) *client {
 }
 
 func TestAnswers(t *testing.T) {
-	const gone, unchanged = `404 {"detail": "www: it was not added by the API"}`, `200 {"result": "unchanged", "etag": "8"}`
+	const gone, unchanged = `404 {"code": "not_added"}`, `200 {"result": "unchanged", "etag": "8"}`
 	for _, x := range []struct {
 		what    string
 		answers script

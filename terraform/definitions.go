@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -44,21 +43,15 @@ type definition struct {
 type reply struct {
 	Result   string // created, changed, deleted or unchanged
 	ETag     string
-	Warnings []string
-
-	WarningDetails []warning `json:"warning_details"` // the same warnings; an older node leaves it out
+	Warnings []warning `json:"warning_details"`
 }
 
 type warning struct{ Code, Text string }
 
 // warningsToShow returns the warnings of a reply, except that endpoints are removed: the plan shows that.
 func (r reply) warningsToShow() (texts []string) {
-	all := r.WarningDetails
-	if all == nil {
-		all = olderWarnings(r.Warnings)
-	}
-	for _, w := range all {
-		if cmp.Or(w.Code, olderCode(w.Text)) != codeEndpointsRemoved {
+	for _, w := range r.Warnings {
+		if w.Code != codeEndpointsRemoved {
 			texts = append(texts, withoutPositions(w.Text))
 		}
 	}

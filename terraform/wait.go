@@ -67,9 +67,6 @@ func (c *client) progress(ctx context.Context, s subject, goal string, after uin
 		query.Set("endpoint", s.endpoint)
 	}
 	_, err = c.send(ctx, &request{method: http.MethodGet, path: "progress", query: query}, &out)
-	if isNotFound(err, codeNoSuchPath) {
-		err = errors.New("this node of rota is too old for the attribute wait: upgrade all nodes, or remove the attribute")
-	}
 	return out, err
 }
 

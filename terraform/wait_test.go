@@ -29,7 +29,6 @@ func TestWait(t *testing.T) {
 		{"it never comes up", waitMoved, script{booting}, 10 * time.Minute, "b is not up yet"},
 		{"a mistyped domain", waitAnswered, script{`200 {"failed": true, "text": "no zone"}`}, 0, "no zone"},
 		{"deleted meanwhile", waitAnswered, script{`200 {"done": true}`}, 0, "somebody has deleted"},
-		{"a released node", waitAnswered, script{`404 {"detail": "no such path"}`}, 0, "too old"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			client := clientFor(t, "http://rota.invalid", "")

@@ -54,7 +54,7 @@ func newSaveCommand(ui *console, g *globals) *cobra.Command {
 			}
 			defer func() { _ = resp.Body.Close() }()
 			var signed api.List[api.SignedZoneView]
-			if cl.Call(cmd.Context(), http.MethodGet, dnssecPath, nil, nil, &signed) == nil && len(signed.Items) > 0 { // an older node lacks the path
+			if cl.Call(cmd.Context(), http.MethodGet, dnssecPath, nil, nil, &signed) == nil && len(signed.Items) > 0 {
 				ui.say("A snapshot has no private DNSSEC keys: save them with `rota dnssec save FILE`.")
 			}
 			return saveSnapshot(ui, args[0], earlier, resp.Body)

@@ -96,7 +96,7 @@ func (g *globals) runningNode(ctx context.Context, cfg *config.Config) (out dire
 		return out
 	}
 	var report readiness.Report
-	_ = cl.Get(ctx, "/api/v1/readiness", nil, &report) // an older version has no report
+	_ = cl.Get(ctx, "/api/v1/readiness", nil, &report) // the command does not need the report
 	return direct.RunningNode{Members: cluster.Members, Findings: report.Entries}
 }
 

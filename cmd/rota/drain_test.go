@@ -442,21 +442,6 @@ services: {www.example.test: {endpoints: [127.0.0.1, 127.0.0.2], ttl: 5, publish
 	}
 }
 
-// A released node refuses the field, and the command must not fall back to a drain that also moves databases.
-func TestRebootAtOlderNode(t *testing.T) {
-	t.Parallel()
-	older := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.WriteHeader(http.StatusUnprocessableEntity)
-		fmt.Fprint(w, `{"detail": "validation failed", "errors": [{"message": "unexpected property", "location": "body.reboot"}]}`)
-	}))
-	defer older.Close()
-	var out testhelp.Buffer
-	code := commanded(t.Context(), t.TempDir(), &out, "drain", "127.0.0.1", "--reboot", "--addr", older.URL)
-	if code == 0 || !strings.Contains(out.String(), "too old for --reboot") {
-		t.Errorf("exit code %d:\n%s", code, out.String())
-	}
-}
-
 func TestUnescapeInstance(t *testing.T) {
 	for instance, want := range map[string]string{
 		"web-1.example.org":             "web-1.example.org",

@@ -3,9 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"net/http"
 	"net/url"
 	"time"
 
@@ -47,20 +45,13 @@ func newEventsCommand(ui *console, g *globals) *cobra.Command {
 			q.Set("match", args[0])
 		}
 		show := func(b []byte) error { return writeEvent(ui, b, f, verbose()) }
-		read := func() error { return listEvents(cmd.Context(), cl, q, show) }
+		if f != formatJSON { // scripts may rely on each index being unique
+			q.Set("local", "true")
+		}
 		if follow {
-			read = func() error { return cl.FollowEvents(cmd.Context(), q, show) }
+			return cl.FollowEvents(cmd.Context(), q, show)
 		}
-		if f == formatJSON { // scripts may rely on each index being unique
-			return read()
-		}
-		q.Set("local", "true")
-		err = read()
-		if p, ok := errors.AsType[*client.Problem](err); ok && p.Status == http.StatusUnprocessableEntity { // earlier versions refuse the parameter
-			q.Del("local")
-			return read()
-		}
-		return err
+		return listEvents(cmd.Context(), cl, q, show)
 	}, formatTable, formatJSON)
 	c.Flags().Lookup("output").Usage += " (one event per line)"
 	return c

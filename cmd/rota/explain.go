@@ -154,11 +154,11 @@ func showWhatIf(ctx context.Context, ui *console, g *globals, f format, in api.W
 	return ui.show(f, out, func(b *strings.Builder) { view.WriteForecast(b, out) })
 }
 
-// askWhatIf has a path of its own, so that an older node cannot take the question for a command.
+// askWhatIf has a path of its own, so that a node cannot take the question for a command.
 func askWhatIf(ctx context.Context, g *globals, in api.WhatIfRequest) (*api.Forecast, error) {
 	var out api.Forecast
 	if err := g.ask(ctx, http.MethodPost, "/api/v1/what-if", nil, in, &out); err != nil {
-		return nil, explainOldNode(err, "simulate")
+		return nil, err
 	}
 	return &out, nil
 }
@@ -214,7 +214,7 @@ func briefEndpoints(all []explain.EndpointExplanation, cuts status.AnswerCuts, o
 	})
 	columns := slices.Concat([]column{{"ENDPOINT", func(e endpoint) string { return rota.AddressText(e.Address, e.Name) }}}, settings, []column{
 		{"SELECTED", func(e endpoint) string { return view.AnsweredText(e.InAnswer && !cuts.Omits(e.Address.String())) }},
-		{"WHY", func(e endpoint) string { return humanize.CheckText(cmp.Or(e.Brief, e.Why)) }}, // older nodes have only Why
+		{"WHY", func(e endpoint) string { return humanize.CheckText(cmp.Or(e.Brief, e.Why)) }},
 	})
 	t := &view.Table{Screen: screen, Long: "WHY"}
 	for _, c := range columns {
@@ -289,7 +289,7 @@ func explanationText(x status.Explained, only netip.Addr, now time.Time) string 
 				title = k.Asks + role
 			}
 			line("  check     %s", title)
-			need, voices := x.Need, x.Voices // older nodes have no numbers for each target
+			need, voices := x.Need, x.Voices
 			if n := current[k.Target]; n != nil {
 				writeVotes(line, *n, now)
 				need, voices = cmp.Or(n.Need, need), cmp.Or(n.Voices, voices)

@@ -228,7 +228,7 @@ func TestExplainSaysWhatWasNotExamined(t *testing.T) {
 	}
 }
 
-// No question changes anything, not even on a node that is too old for it.
+// No question changes anything.
 func TestWhatIfCommands(t *testing.T) {
 	o, f := nightOptions()
 	o.Admission = auth.Admission{LocalRole: auth.RoleAdmin}
@@ -241,34 +241,24 @@ func TestWhatIfCommands(t *testing.T) {
 		t.Fatal(err)
 	}
 	before := f.State()
-	for _, old := range []bool{false, true} {
-		web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if old && r.URL.Path == "/api/v1/what-if" {
-				r.URL.Path = "/api/v1/unknown"
-			}
-			s.Handler().ServeHTTP(w, r)
-		}))
-		defer web.Close()
-		for command, want := range map[string]string{
-			"explain www.example.org --if down=site:ams --if drain=label:a=b --client 203.0.113.7": "[down site:ams drain label:a=b] 203.0.113.7",
-			"reload --dry-run":                                   "reload:true",
-			"drain www.example.org/192.0.2.10 --dry-run":         "event:true",
-			"drain www.example.org/192.0.2.10 --dry-run -o json": `"forecast": {`,
-		} {
-			var out bytes.Buffer
-			a := &app{out: &out, err: &out, getenv: func(string) string { return "" }, version: "v1", now: func() time.Time { return t0 }}
-			code := a.main(t.Context(), strings.Fields(command+" --addr "+web.URL))
-			if old {
-				want = "too old"
-			}
-			if fails := old && !strings.HasPrefix(command, "drain"); (code != 0) != fails || !strings.Contains(out.String(), want) || f.State() != before {
-				t.Errorf("%s, older node: %v: exit code %d\n%s", command, old, code, &out)
-			}
+	web := httptest.NewServer(s.Handler())
+	defer web.Close()
+	for command, want := range map[string]string{
+		"explain www.example.org --if down=site:ams --if drain=label:a=b --client 203.0.113.7": "[down site:ams drain label:a=b] 203.0.113.7",
+		"reload --dry-run":                                   "reload:true",
+		"drain www.example.org/192.0.2.10 --dry-run":         "event:true",
+		"drain www.example.org/192.0.2.10 --dry-run -o json": `"forecast": {`,
+	} {
+		var out bytes.Buffer
+		a := &app{out: &out, err: &out, getenv: func(string) string { return "" }, version: "v1", now: func() time.Time { return t0 }}
+		code := a.main(t.Context(), strings.Fields(command+" --addr "+web.URL))
+		if code != 0 || !strings.Contains(out.String(), want) || f.State() != before {
+			t.Errorf("%s: exit code %d\n%s", command, code, &out)
 		}
 	}
 }
 
-// A dry run shows its reply before it waits for a forecast. A replay names an old node as the cause.
+// A dry run shows its reply before it waits for a forecast.
 func TestNodeWithoutSimulations(t *testing.T) {
 	out, err := os.Create(filepath.Join(t.TempDir(), "out"))
 	if err != nil {
@@ -287,16 +277,14 @@ func TestNodeWithoutSimulations(t *testing.T) {
 		t.Fatal(err)
 	}
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/api/v1/what-if" || r.URL.Path == "/api/v1/replay" {
+		if r.URL.Path == "/api/v1/what-if" {
 			want("is DRAIN")
 			r.URL.Path = "/api/v1/unknown"
 		}
 		s.Handler().ServeHTTP(w, r)
 	}))
 	defer web.Close()
-	for _, command := range []string{"drain www.example.org/192.0.2.10 --dry-run", "replay"} {
-		a := &app{out: out, err: out, getenv: func(string) string { return "" }, version: "v1", now: func() time.Time { return t0 }}
-		a.main(t.Context(), strings.Fields(command+" --addr "+web.URL))
-	}
-	want("too old to write a replay")
+	a := &app{out: out, err: out, getenv: func(string) string { return "" }, version: "v1", now: func() time.Time { return t0 }}
+	a.main(t.Context(), strings.Fields("drain www.example.org/192.0.2.10 --dry-run --addr "+web.URL))
+	want("is DRAIN")
 }

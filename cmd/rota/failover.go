@@ -57,7 +57,7 @@ func newFailoverCommand(ui *console, g *globals) *cobra.Command {
 			if *back && len(reply.Lifted) == 0 {
 				fmt.Fprintf(b, "%s has no failover to end\n", args[0])
 			}
-			// The lines below name the failback, also for an older node, and with the flags that it needs.
+			// The lines below name the failback, with the flags that it needs.
 			shown := reply
 			shown.Consequences = slices.DeleteFunc(slices.Clone(reply.Consequences), func(c explain.Consequence) bool {
 				return c.Code == explain.NeedsFailback

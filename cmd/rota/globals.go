@@ -82,11 +82,3 @@ func duringOutage(err error) error {
 	}
 	return fmt.Errorf("%w\nother name servers keep answering with the records that they have; rota's name server on this machine does not answer", err)
 }
-
-// explainOldNode replaces the error of a node that does not know an operation.
-func explainOldNode(err error, operation string) error {
-	if client.NoSuchPath(err) {
-		return fmt.Errorf("this node is too old to %s: upgrade it, or ask another node", operation)
-	}
-	return err
-}

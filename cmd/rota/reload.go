@@ -42,7 +42,7 @@ func newReloadCommand(ui *console, g *globals) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		// An older node has no such list, and without it the reload is as good.
+		// The reload does not depend on this list.
 		var before, after api.List[status.RemovedService]
 		known := cl.Get(cmd.Context(), "/api/v1/removed-services", nil, &before) == nil
 		done, err := cl.Reload(cmd.Context(), reloadProgress(ui))
@@ -86,8 +86,8 @@ func reloadProgress(ui *console) func(step string) {
 // replacedWarning says which services still answer with addresses that are no longer configured. It asks only for the first ones that wait for verdicts or
 // are held, and says nothing if it gets no answer: the reload is as good.
 func replacedWarning(ctx context.Context, cl *client.Client, hints view.Hints) string {
-	problems, err := cl.Problems(ctx, "", nil)
-	if err != nil || problems == nil {
+	problems, err := cl.Problems(ctx, "")
+	if err != nil {
 		return ""
 	}
 	var waiting, names []string

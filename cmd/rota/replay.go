@@ -42,7 +42,7 @@ func newReplayCommand(ui *console, g *globals) *cobra.Command {
 		q["match"] = args
 		var got api.Replay
 		if err := cl.Get(cmd.Context(), "/api/v1/replay", q, &got); err != nil {
-			return explainOldNode(err, "write a replay")
+			return err
 		}
 		return saveReplay(cmd.Context(), ui, dir, replay.Files(got))
 	}

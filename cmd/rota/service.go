@@ -62,7 +62,7 @@ func newDefinitionCommand(ui *console, g *globals, method, short string) *cobra.
 			return err
 		}
 		query := orderQuery(*reason, *dryRun)
-		if takeOver { // older nodes refuse the parameter
+		if takeOver {
 			query.Set("take_over", "true")
 		}
 		resp, err := cl.Send(cmd.Context(), method, path, query, bytes.NewReader(body), int64(len(body)), "Content-Type", "application/yaml")

@@ -64,7 +64,7 @@ func newShiftCommand(ui *console, g *globals) *cobra.Command {
 			reply, err = beginShift(cmd.Context(), g, req, args[1])
 		}
 		if err != nil {
-			return explainOldNode(err, "shift clients")
+			return err
 		}
 		return ui.show(f, reply, func(b *strings.Builder) { writeShiftReply(b, reply, req.DryRun, ui.hints()) })
 	})

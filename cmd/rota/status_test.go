@@ -201,31 +201,6 @@ func TestFirstTwoLines(t *testing.T) {
 	})
 }
 
-// A node of an earlier version has no list of problems. The rest of the status is shown all the same.
-func TestStatusOfOlderNode(t *testing.T) {
-	f, _ := night()
-	s, err := api.New(api.Options{Source: f, Append: f.Append, Records: f.Records, Admission: auth.Admission{AnonymousRead: true}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	old := false
-	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if old && (r.URL.Path == "/api/v1/problems" || r.URL.Path == "/api/v1/overview") {
-			r.URL.Path = "/api/v1/unknown"
-		}
-		s.Handler().ServeHTTP(w, r)
-	}))
-	defer web.Close()
-	for _, old = range []bool{false, true} {
-		var out, errs bytes.Buffer
-		a := &app{out: &out, err: &errs, getenv: func(string) string { return "" }, version: "v1", now: func() time.Time { return t0 }}
-		code := a.main(t.Context(), []string{"status", "--addr", web.URL})
-		if listed := strings.Contains(out.String(), "next: rota"); code != 0 || listed == old || !strings.Contains(out.String(), "SERVICE") {
-			t.Errorf("older node: %v: exit code %d, %s\n%s", old, code, &errs, &out)
-		}
-	}
-}
-
 // startingSource has no state for the first calls of State.
 type startingSource struct {
 	api.Source
@@ -286,7 +261,7 @@ func TestStatusWithoutState(t *testing.T) {
 	}
 }
 
-// The status from a brief list is the same as that of an older node, which sends all services. JSON always has all.
+// The status from a brief list is the same as that from all services. JSON always has all.
 func TestStatusOfManyServices(t *testing.T) {
 	for _, st := range []string{"in-step", "pending", "failing"} {
 		o, f := nightOptions()
@@ -307,11 +282,20 @@ func TestStatusOfManyServices(t *testing.T) {
 			return []status.PublisherStatus{{Publisher: "cf", Zones: []status.PublishedZone{zone}}}
 		}
 		h, a := apiFor(t, o, auth.RoleAdmin)
-		var older, askedForAll atomic.Bool
+		get := func(like *http.Request, path string) string {
+			w, r := httptest.NewRecorder(), like.Clone(like.Context())
+			r.URL.Path = "/api/v1/" + path
+			h.ServeHTTP(w, r)
+			return w.Body.String()
+		}
+		var sendsAll, askedForAll atomic.Bool
 		web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if older.Load() {
-				r.URL.RawQuery = strings.ReplaceAll(r.URL.RawQuery, "brief", "unknown")
-				r.URL.Path = strings.ReplaceAll(r.URL.Path, "overview", "unknown")
+			if sendsAll.Load() && r.URL.Path == "/api/v1/overview" {
+				_, _ = fmt.Fprintf(w, `{"services": %s, "problems": %s}`, get(r, "services"), get(r, "problems"))
+				return
+			}
+			if sendsAll.Load() {
+				r.URL.RawQuery = strings.ReplaceAll(r.URL.RawQuery, "brief=true", "")
 			}
 			if r.RequestURI == "/api/v1/services" {
 				askedForAll.Store(true)
@@ -321,12 +305,12 @@ func TestStatusOfManyServices(t *testing.T) {
 		defer web.Close()
 		for command, needsAll := range map[string]bool{"status": false, "plan": false, "status -o json": true} {
 			var out [2]strings.Builder
-			for i, old := range []bool{false, true} {
-				older.Store(old)
+			for i := range out {
+				sendsAll.Store(i == 1)
 				a.out, a.err = &out[i], &out[i]
 				code := a.main(t.Context(), append(strings.Fields(command), "--addr", web.URL))
-				if all := askedForAll.Swap(false); code != 0 || all != (old || needsAll) {
-					t.Errorf("%s, %s, older node: %v: exit code %d, asked for all services: %v", st, command, old, code, all)
+				if all := askedForAll.Swap(false); code != 0 || all != needsAll {
+					t.Errorf("%s, %s: exit code %d, asked for all services: %v", st, command, code, all)
 				}
 			}
 			if out[0].String() != out[1].String() {

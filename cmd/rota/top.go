@@ -104,7 +104,7 @@ func runTop(ctx context.Context, ui *console, cl *client.Client, match string, s
 	defer signal.Stop(resized)
 	go readKeys(ctx, os.Stdin, keys) // its last read ends with the process
 	go func() {
-		for ctx.Err() == nil { // an older node, or none: then the state is read again after topRefresh
+		for ctx.Err() == nil { // without a node, the state is read again after topRefresh
 			_ = cl.FollowEvents(ctx, url.Values{"limit": {"1"}}, func([]byte) error {
 				select {
 				case events <- struct{}{}:

@@ -169,7 +169,6 @@ func (s *Server) targets(w http.ResponseWriter, r *http.Request, name string) *R
 	agentTrust := q.Get("trust")
 	s.o.OnTrustVersion(name, agentTrust[:min(len(agentTrust), maxTrustVersion)])
 	known, knownLead := q.Get("known"), q.Get("lead")
-	sendsLazy := q.Has("pace") // older agents do not send it
 	wait := time.Duration(0)
 	if v := q.Get("wait"); v != "" {
 		n, err := strconv.Atoi(v)
@@ -188,7 +187,7 @@ func (s *Server) targets(w http.ResponseWriter, r *http.Request, name string) *R
 		if t == nil {
 			return refuse(http.StatusServiceUnavailable, "the targets are not known here yet; ask another node, or again")
 		}
-		targetsChanged := t.fingerprint != known || sendsLazy && t.lazyFingerprint != q.Get("pace")
+		targetsChanged := t.fingerprint != known || t.lazyFingerprint != q.Get("pace")
 		nodeTrust := s.o.TrustVersion()
 		if !targetsChanged && lead == knownLead && (nodeTrust == "" || nodeTrust == agentTrust || agentTrust == "") && wait > 0 {
 			select {

@@ -144,19 +144,6 @@ func TestAgentUsesReportFormatOfNode(t *testing.T) {
 			}
 		})
 	}
-	// An older node leads, and the agent has not asked for the targets since then.
-	up.reportFormat.Store(int64(reportwire.Compact))
-	h.change(func() { h.fail = &Refusal{Status: http.StatusBadRequest, Text: "invalid report"} })
-	if err := up.Report(t.Context(), table, allDown); err == nil {
-		t.Fatal("the report was accepted")
-	}
-	h.change(func() { h.fail, h.lastSize = nil, 0 })
-	err := up.Report(t.Context(), table, allDown)
-	h.change(func() {
-		if err != nil || h.lastSize <= 64<<10 {
-			t.Errorf("after a refusal: %d bytes, %v", h.lastSize, err)
-		}
-	})
 }
 
 func TestServerAndUpstream(t *testing.T) {

@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -31,7 +30,7 @@ type targetsResponse struct {
 	LazyFingerprint string            `json:"pace,omitempty"` // of the lazy targets
 	Leader          string            `json:"lead"`
 	TrustVersion    string            `json:"trust,omitempty"`         // an id of the certificates that the node trusts
-	ReportFormat    reportwire.Format `json:"report_format,omitempty"` // the newest that all nodes read; older nodes do not say it
+	ReportFormat    reportwire.Format `json:"report_format,omitempty"` // the newest that all nodes read
 	Nodes           []string          `json:"nodes,omitempty"`
 	Targets         []rota.Target     `json:"targets,omitempty"`
 }
@@ -125,9 +124,5 @@ func (u *HTTPUpstream) Report(ctx context.Context, t *reportwire.Table, r *rota.
 	if u.Site != "" {
 		h.Set(SiteHeader, u.Site)
 	}
-	err := PostReport(ctx, u.Client, u.Base, h, t.Pack(r, reportwire.Format(u.reportFormat.Load())))
-	if refusal, ok := errors.AsType[*Refusal](err); ok && refusal.Status == http.StatusBadRequest {
-		u.reportFormat.Store(int64(reportwire.Plain)) // an older node may lead now, and the agent may get its targets from another node
-	}
-	return err
+	return PostReport(ctx, u.Client, u.Base, h, t.Pack(r, reportwire.Format(u.reportFormat.Load())))
 }

@@ -47,7 +47,7 @@ type DefinitionReply struct {
 	ETag     string   `json:"etag,omitempty" doc:"For the next If-Match; absent in a dry run. It is no header, since the body is stored in another form (RFC 9110, 9.3.4)."`
 	Warnings []string `json:"warnings,omitempty"`
 
-	WarningDetails []state.Warning `json:"warning_details,omitempty" doc:"The same warnings with their codes. Older nodes leave it out."`
+	WarningDetails []state.Warning `json:"warning_details,omitempty" doc:"The same warnings with their codes."`
 }
 
 // addedView returns nil if nothing was added to the name.

@@ -26,7 +26,7 @@ type errorAnswer struct {
 
 // The values of errorAnswer.Code. Programs depend on them, so a released code keeps its name and its meaning.
 const (
-	CodeNoSuchPath = "no_such_path" // the address is wrong, or the node is too old for the operation
+	CodeNoSuchPath = "no_such_path" // the address is wrong, or the node lacks the operation
 	CodeNotAdded   = "not_added"    // no request has defined the service or the endpoint
 )
 
@@ -37,7 +37,7 @@ func describeErrorCode(document *huma.OpenAPI) {
 	document.Components.Schemas.Map()["ErrorModel"].Properties["code"] = &huma.Schema{
 		Type: huma.TypeString,
 		Description: "Tells apart errors with the same status, for programs: no_such_path or not_added. " +
-			"Most errors have no code, and older nodes send none.",
+			"Most errors have no code.",
 	}
 }
 

@@ -49,14 +49,6 @@ func TestErrorCodes(t *testing.T) {
 	}
 }
 
-// Released commands and Terraform providers know no codes, and search for these words.
-func TestWordsForOlderClients(t *testing.T) {
-	if got := errorOf(t, "GET", "/api/v1/nothing").Detail; got != "no such path; /openapi.json lists them" {
-		t.Error(got)
-	}
-	statustest.Mentions(t, errorOf(t, "GET", DefinitionsPath+"/new.example.org").Detail, "not added by the API")
-}
-
 // The schema forbids unknown keys, so a client that checks answers against it would refuse a code that it lacks.
 func TestSchemaOfErrorsHasTheCode(t *testing.T) {
 	type schema struct{ Properties map[string]any }

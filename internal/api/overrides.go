@@ -31,7 +31,7 @@ type OverrideRequest struct {
 	DryRun bool   `json:"dry_run,omitempty" doc:"Change nothing, and answer what would be."`
 	Force  bool   `json:"force,omitempty" doc:"Even if a service then has no address of a family left, or none that is up. The last answer is kept until another endpoint serves, unless on_all_down is none."`
 	Here   bool   `json:"here,omitempty" doc:"If nothing can be committed: act on the name server of this node, and give the order to the next leader."`
-	Reboot bool   `json:"reboot,omitempty" doc:"For the drain of a server that shuts down: leave out the endpoints that should not move, instead of refusing. The author is rota reboot. Older nodes refuse this field."`
+	Reboot bool   `json:"reboot,omitempty" doc:"For the drain of a server that shuts down: leave out the endpoints that should not move, instead of refusing. The author is rota reboot."`
 }
 
 // OverrideReply is the result of setting or lifting overrides.

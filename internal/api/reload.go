@@ -17,7 +17,7 @@ import (
 )
 
 // ProgressType is the media type with which a client asks for the progress of a reload. Each line of the response is
-// then a ReloadProgress. Older nodes ignore this wish, and send a ReloadReply.
+// then a ReloadProgress. Other clients get a ReloadReply.
 const ProgressType = "application/x-ndjson"
 
 const (

@@ -26,7 +26,7 @@ func TestLongReload(t *testing.T) {
 		"a wrong file":          {ProgressType, time.Minute, errors.New("line 3"), `"status":422,"detail":"line 3"`},
 		"no leader":             {ProgressType, time.Minute, ErrNoLeader, `"status":503`},
 		"a hanging file system": {ProgressType, time.Hour, nil, "still running after 10m0s"},
-		"an older client":       {"", time.Minute, nil, "still running after 25s (step 2 of 2"},
+		"no progress":           {"", time.Minute, nil, "still running after 25s (step 2 of 2"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()

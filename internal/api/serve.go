@@ -139,11 +139,8 @@ func (s *Server) unrouted(w http.ResponseWriter, r *http.Request) *errorAnswer {
 		w.Header().Set("Allow", rec.header.Get("Allow"))
 		return newError(rec.status, "this path knows the methods "+rec.header.Get("Allow"), nil)
 	}
-	return codedError(http.StatusNotFound, CodeNoSuchPath, noSuchPath)
+	return codedError(http.StatusNotFound, CodeNoSuchPath, "no such path; /openapi.json lists them")
 }
-
-// noSuchPath is the detail of the error for an unknown path. Older commands compare it instead of the code.
-const noSuchPath = "no such path; /openapi.json lists them"
 
 // statusOnly is a response without its body.
 type statusOnly struct {

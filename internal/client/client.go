@@ -205,12 +205,6 @@ func NotFound(err error) bool {
 	return ok && p.Status == http.StatusNotFound
 }
 
-// NoSuchPath reports whether an error is the API's answer that it lacks an operation. Then the node is too old for it.
-func NoSuchPath(err error) bool {
-	p, ok := errors.AsType[*Problem](err)
-	return ok && cmp.Or(p.Code, olderCode(p)) == api.CodeNoSuchPath
-}
-
 func (p *Problem) code() int {
 	switch p.Status {
 	case http.StatusUnauthorized, http.StatusForbidden:
@@ -392,15 +386,6 @@ func (c *Client) Raw(ctx context.Context, path string, query url.Values) ([]byte
 // Get reads the answer of a path into out.
 func (c *Client) Get(ctx context.Context, path string, query url.Values, out any) error {
 	return c.Call(ctx, http.MethodGet, path, query, nil, out)
-}
-
-// GetShort is Get with parameters that only shorten the answer. Earlier versions refuse them, and are asked again without them.
-func (c *Client) GetShort(ctx context.Context, path string, query url.Values, out any) error {
-	err := c.Get(ctx, path, query, out)
-	if p, ok := errors.AsType[*Problem](err); ok && p.Status == http.StatusUnprocessableEntity && query != nil {
-		return c.Get(ctx, path, nil, out)
-	}
-	return err
 }
 
 // Call sends a request, with in as its body in JSON unless that is nil, and reads the answer into out, unless that is nil.

@@ -8,5 +8,4 @@
 //   - Services and their problems: status.go
 //   - Plans and instructions: publishers.go
 //   - Reloads: reload.go
-//   - Facts that older nodes send only as text: older.go
 package client

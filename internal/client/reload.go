@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"mime"
 	"net/http"
 	"time"
 
@@ -27,10 +26,6 @@ func (c *Client) Reload(ctx context.Context, progress func(step string)) (done a
 		return done, err
 	}
 	defer func() { _ = resp.Body.Close() }()
-	mediaType, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type")) // a proxy may add a charset
-	if mediaType != api.ProgressType {                                      // an older node answers when it is done
-		return done, nil
-	}
 	silence := time.AfterFunc(maxProgressGap, cancel)
 	defer silence.Stop()
 	lines := json.NewDecoder(io.LimitReader(resp.Body, maxReply))

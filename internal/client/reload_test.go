@@ -9,23 +9,19 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rota-dns/rota/internal/api"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 )
 
 func TestReloadWaitsForTheResult(t *testing.T) {
 	for name, c := range map[string]struct {
-		mediaType string
-		steps     int
-		last      string
-		code      int
+		steps int
+		last  string
+		code  int
 	}{
-		"a success":         {api.ProgressType, 100, `{"done":{"index":7}}`, 0},
-		"a wrong file":      {api.ProgressType, 100, `{"error":{"status":422,"detail":"line 3"}}`, exitcode.Failed},
-		"no leader":         {api.ProgressType, 0, `{"error":{"status":503}}`, exitcode.NoLeader},
-		"a node that hangs": {api.ProgressType, 3, "", exitcode.NoLeader},
-		"behind a proxy":    {api.ProgressType + "; charset=utf-8", 0, `{"error":{"status":422}}`, exitcode.Failed},
-		"an older node":     {"application/json", 0, `{"index":7}`, 0},
+		"a success":         {100, `{"done":{"index":7}}`, 0},
+		"a wrong file":      {100, `{"error":{"status":422,"detail":"line 3"}}`, exitcode.Failed},
+		"no leader":         {0, `{"error":{"status":503}}`, exitcode.NoLeader},
+		"a node that hangs": {3, "", exitcode.NoLeader},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			node := answers(func(r *http.Request) (*http.Response, error) {
@@ -38,7 +34,7 @@ func TestReloadWaitsForTheResult(t *testing.T) {
 					}
 					fmt.Fprintln(w, c.last)
 				}()
-				return &http.Response{StatusCode: http.StatusOK, Header: http.Header{"Content-Type": {c.mediaType}}, Body: body}, nil
+				return &http.Response{StatusCode: http.StatusOK, Body: body}, nil
 			})
 			cl := &Client{http: &http.Client{Transport: node}, base: socketBase}
 			steps := 0

@@ -117,7 +117,6 @@ func removalWarnings(was, next *state.Added) []state.Warning {
 	if len(removed) == 0 {
 		return nil
 	}
-	// Older Terraform providers search for the first three words.
 	text := "this request removes " + humanize.Few(removed, ", ") + " (a request without the key endpoints removes none)"
 	return []state.Warning{{Code: state.WarningEndpointsRemoved, Text: text}}
 }

@@ -310,7 +310,7 @@ func TestAddedServicesAreShown(t *testing.T) {
 	}
 }
 
-// Terraform hides this warning by its code. Older providers know no codes, and search for its words.
+// Terraform hides this warning by its code.
 func TestRemovalOfEndpointsHasACode(t *testing.T) {
 	r := newRequester(t)
 	r.do("new {endpoints: [192.0.2.1, 192.0.2.2], check: web}")

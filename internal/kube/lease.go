@@ -359,7 +359,7 @@ func (l *leaseLock) write(ctx context.Context, next coordinationv1.LeaseSpec) er
 	return nil
 }
 
-// annotationIndex of the Lease is IDENTITY INDEX: see Renewal.Index. A holder of an older version leaves that of its predecessor.
+// annotationIndex of the Lease is IDENTITY INDEX: see Renewal.Index. It counts only if IDENTITY holds the Lease.
 const annotationIndex = "rota-dns.org/state-index"
 
 // annotationUnstored is Renewal.Unstored. It counts only beside the index of the same holder.
@@ -376,7 +376,6 @@ type Renewal struct {
 	Seen   time.Time // when this process has learnt of it
 
 	Index    uint64 // of the state that standbys should have; 0: the holder makes no decisions
-	HasIndex bool   // false: the holder has an older version
 	Unstored string // what the holder has found and cannot store; empty: nothing
 	Troubles string // what is wrong that only the holder knows; empty: nothing
 }
@@ -436,8 +435,8 @@ func (e *Election) noteRenewal(l *coordinationv1.Lease) {
 		return
 	}
 	if text, ok := strings.CutPrefix(l.Annotations[annotationIndex], identity+" "); ok {
-		index, err := strconv.ParseUint(text, 10, 64)
-		r.Index, r.HasIndex, r.Unstored = index, err == nil, l.Annotations[annotationUnstored]
+		r.Index, _ = strconv.ParseUint(text, 10, 64) // 0 if the text is no number
+		r.Unstored = l.Annotations[annotationUnstored]
 		r.Troubles = l.Annotations[annotationTroubles]
 	}
 	e.renewal, e.renewTime = r, l.Spec.RenewTime
@@ -454,7 +453,7 @@ func holderOf(l *coordinationv1.Lease) string {
 // A holder whose link flaps can renew the Lease just in time for ever, and hardly store or publish anything. It cannot tell that from a slow API server,
 // which another holder would not mend. A standby can: it gets answers while the renewals are missing.
 
-// annotationStepDown of the Lease is the identity of a holder that a standby asks to release it. A holder of an older version stays.
+// annotationStepDown of the Lease is the identity of a holder that a standby asks to release it.
 const annotationStepDown = "rota-dns.org/step-down"
 
 // flapWindow is the time within which a second gap between renewals counts as flapping.

@@ -185,7 +185,7 @@ func (o *StateObject) Follow(ctx context.Context, changed func(Stored), failed f
 // Replicas find and trust each other by annotations of the StateObject: who may write it has all rights, and can also replace the state. Many may read a
 // ConfigMap, so it has only fingerprints of certificates, and no secret.
 const (
-	annotationContact  = "rota-dns.org/leader-contact" // IDENTITY ADDRESS:PORT FINGERPRINT. A leader of an older version leaves that of its predecessor
+	annotationContact  = "rota-dns.org/leader-contact" // IDENTITY ADDRESS:PORT FINGERPRINT
 	annotationStandbys = "rota-dns.org/standbys"       // fingerprints, the newest last
 )
 
@@ -236,7 +236,7 @@ func (o *StateObject) AddStandby(ctx context.Context, fingerprint string) (leade
 			return leader, "", o.wrap("read", err)
 		}
 		if leader, ofLeader = contactOf(is); !leader.IsValid() {
-			return leader, "", errors.New("it has not written its address into the ConfigMap " + o.Name() + ": it has just begun to lead, or has an older version")
+			return leader, "", errors.New("it has not written its address into the ConfigMap " + o.Name() + ": it has just begun to lead")
 		}
 		all := strings.Fields(is.Annotations[annotationStandbys])
 		if !slices.Contains(all, fingerprint) {

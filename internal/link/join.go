@@ -95,15 +95,13 @@ type joinRequest struct {
 	Name    string `json:"name"`
 	Address string `json:"address,omitempty"`
 	CSR     []byte `json:"csr"`
-	SealKey []byte `json:"seal,omitempty"`    // public key to encrypt the CA's key
-	Keyless bool   `json:"keyless,omitempty"` // the node does not need the CA's key now; it gets the key when it becomes a voter
+	Keyless bool   `json:"keyless,omitempty"` // the node expects no key of the CA in the answer; only the first release does
 }
 
 type joinAnswer struct {
 	Cert    []byte   `json:"cert"`
 	Bundle  []byte   `json:"bundle"`
 	Members []Member `json:"members"`
-	CAKey   []byte   `json:"ca_key,omitempty"`
 }
 
 // Newcomer is a node or an agent that joins with a valid token.
@@ -214,6 +212,9 @@ func (s *JoinServer) admit(r *http.Request, from netip.Prefix) (*joinAnswer, New
 		return fail(JoinBadRequest, "%v", err)
 	}
 	if request.Role == Node {
+		if !request.Keyless {
+			return fail(JoinBadRequest, "%s runs a version of rota that is too old for this cluster: upgrade it", who.Name)
+		}
 		if err := checkAddress(request.Address); err != nil {
 			return fail(JoinBadRequest, "%v: set cluster.advertise", err)
 		}
@@ -242,12 +243,6 @@ func (s *JoinServer) admit(r *http.Request, from netip.Prefix) (*joinAnswer, New
 			return nil, who, &JoinError{Reason: JoinNotAdmitted, Text: err.Error()}
 		}
 	}
-	a := &joinAnswer{}
-	if request.Role == Node && !request.Keyless { // released versions need the CA's key in the answer
-		if a.CAKey, err = sealCA(ca, request.SealKey); err != nil {
-			return fail(JoinBadRequest, "%v", err)
-		}
-	}
 	g, err := ca.Sign(request.CSR, who.Identity)
 	if err != nil {
 		return nil, who, err
@@ -265,7 +260,7 @@ func (s *JoinServer) admit(r *http.Request, from netip.Prefix) (*joinAnswer, New
 			return nil, who, err
 		}
 	}
-	a.Cert, a.Bundle = g.Cert, g.Bundle
+	a := &joinAnswer{Cert: g.Cert, Bundle: g.Bundle}
 	if s.Members != nil {
 		a.Members = s.Members()
 	}
@@ -318,19 +313,10 @@ type Joined struct {
 
 	key   *ecdsa.PrivateKey
 	grant Grant
-	caKey []byte
 }
 
-// Save writes the certificate and its key, and the CA's key if a node of a released version has sent it.
+// Save writes the certificate and its key.
 func (j *Joined) Save(f Files) error {
-	if j.caKey != nil && f.CAKey != "" {
-		if err := writeFile(f.CA, j.grant.Bundle, 0o644); err != nil {
-			return err
-		}
-		if err := writeFile(f.CAKey, j.caKey, 0o600); err != nil {
-			return err
-		}
-	}
 	return saveGrant(f, j.key, j.grant)
 }
 
@@ -351,14 +337,8 @@ func Join(ctx context.Context, o JoinOptions) (*Joined, error) {
 	if err != nil {
 		return nil, err
 	}
-	seal, err := hpke.DHKEM(ecdh.X25519()).GenerateKey()
-	if err != nil {
-		return nil, err
-	}
 	request := joinRequest{Cluster: who.Cluster, Token: o.Token.ID, Secret: o.Token.secret[:], Role: who.Role, ID: who.ID, Name: who.Name, Address: o.Address, CSR: csr}
-	if who.Role == Node {
-		request.SealKey, request.Keyless = seal.PublicKey().Bytes(), true
-	}
+	request.Keyless = who.Role == Node
 	body, err := json.Marshal(request)
 	if err != nil {
 		return nil, err
@@ -368,7 +348,7 @@ func Join(ctx context.Context, o JoinOptions) (*Joined, error) {
 	for i := 0; i < len(addresses) && i < len(o.Token.Addresses)+maxExtraAddresses; i++ {
 		a, err := joinAt(ctx, o.Network, addresses[i], o.Token, body)
 		if err == nil {
-			j, err := checkAnswer(a, who, key, seal)
+			j, err := checkAnswer(a, who, key)
 			if err != nil {
 				return nil, fmt.Errorf("join: what %s answered: %w", addresses[i], err)
 			}
@@ -509,7 +489,7 @@ func (k Token) checkChain(address string, certs []*x509.Certificate) error {
 }
 
 // checkAnswer checks a join answer before it is used.
-func checkAnswer(a *joinAnswer, who Identity, key *ecdsa.PrivateKey, seal hpke.PrivateKey) (*Joined, error) {
+func checkAnswer(a *joinAnswer, who Identity, key *ecdsa.PrivateKey) (*Joined, error) {
 	k, err := marshalKey(key)
 	if err != nil {
 		return nil, err
@@ -527,14 +507,6 @@ func checkAnswer(a *joinAnswer, who Identity, key *ecdsa.PrivateKey, seal hpke.P
 			return nil, errors.New("a member without an id or an address")
 		}
 		j.Members = append(j.Members, n)
-	}
-	if who.Role == Node && len(a.CAKey) > 0 { // from a released version, which does not send the key later
-		if j.caKey, err = openCA(seal, who.Cluster, a.CAKey); err != nil {
-			return nil, errors.New("the CA's key is not encrypted for this node")
-		}
-		if _, err := parseCA(j.caKey, a.Bundle); err != nil {
-			return nil, err
-		}
 	}
 	return j, nil
 }

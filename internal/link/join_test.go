@@ -118,27 +118,15 @@ func TestJoin(t *testing.T) {
 	}
 }
 
-// Released versions expect the CA's key in the answer, and send it in theirs.
-func TestJoinBesideReleasedVersions(t *testing.T) {
+// The first release expects the CA's key in the answer, which only voters may get.
+func TestJoinOfTheFirstRelease(t *testing.T) {
 	w := newTestCluster(t, "ourcluster")
 	a := w.startJoinNode("a")
 	k := a.token(TokenRequest{})
-	key, csr, err := newRequest()
-	if err != nil {
-		t.Fatal(err)
-	}
-	o := must(NewCAKeyReceiver())(t)
-	body := must(json.Marshal(map[string]any{
-		"cluster": k.Cluster, "token": k.ID, "secret": k.secret[:], "role": Node, "id": "id-b", "name": "b", "address": "192.0.2.7:3648", "csr": csr, "seal": o.Public(),
-	}))(t)
-	said := must(joinAt(t.Context(), nil, a.addr, k, body))(t)
-	j := must(checkAnswer(said, Identity{Cluster: k.Cluster, Role: Node, ID: "id-b", Name: "b"}, key, o.key))(t)
-	files := FilesIn(t.TempDir())
-	if err := j.Save(files); err != nil {
-		t.Fatal(err)
-	}
-	if ca := must(LoadCA(files))(t); ca.Pin() != w.ca.Pin() {
-		t.Error("another CA")
+	request := joinRequest{Cluster: k.Cluster, Token: k.ID, Secret: k.secret[:], Role: Node, ID: "id-b", Name: "b"}
+	_, err := joinAt(t.Context(), nil, a.addr, k, must(json.Marshal(request))(t))
+	if err == nil || !strings.Contains(err.Error(), "b runs a version of rota that is too old") {
+		t.Error(err)
 	}
 }
 
@@ -531,7 +519,7 @@ func FuzzJoin(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	good := joinRequest{Cluster: "ourcluster", Token: "abc", Secret: make([]byte, secretSize), Role: Node, ID: "x", Name: "x", Address: "192.0.2.1:1", CSR: csr, SealKey: make([]byte, 32)}
+	good := joinRequest{Cluster: "ourcluster", Token: "abc", Secret: make([]byte, secretSize), Role: Node, ID: "x", Name: "x", Address: "192.0.2.1:1", CSR: csr, Keyless: true}
 	f.Add(must(json.Marshal(good))(f))
 	good.Role, good.Address = Agent, ""
 	f.Add(must(json.Marshal(good))(f))

@@ -130,7 +130,7 @@ func (k *incidentKeeper) look(ctx context.Context, observed bool) (_ bool, took 
 		defer cancel()
 		return k.leader().incidents(ctx, q)
 	}
-	if follows && k.Follow(ask, k.events.Now()) == nil { // an older leader does not know the request
+	if follows && k.Follow(ask, k.events.Now()) == nil {
 		k.AddFirstProbes(k.view, k.events.Now())
 		return false, took
 	}

@@ -41,12 +41,6 @@ type handover struct {
 	successor atomic.Pointer[successor]
 }
 
-// dnsReach is a node's answer to membership.DNSReachPath.
-type dnsReach struct {
-	leader.Reach
-	Unreachable []string `json:"unreachable"` // for older leaders, which read nothing else: publishers that are not in Reach
-}
-
 // reach returns to which DNS a node with these results can write.
 func (r trialResults) reach() leader.Reach {
 	out := leader.Reach{Publishers: []string{}, Except: map[string][]rota.Name{}}
@@ -145,8 +139,8 @@ func (h *handover) findSuccessor(ctx context.Context, lost []leader.Loss) (clust
 			continue
 		}
 		requests.Go(func() {
-			var there dnsReach
-			if h.net.Call(ctx, m.ID, http.MethodGet, path, nil, &there) == nil && h.isBetter(there.Reach, lost) {
+			var there leader.Reach
+			if h.net.Call(ctx, m.ID, http.MethodGet, path, nil, &there) == nil && h.isBetter(there, lost) {
 				first.CompareAndSwap(nil, &m)
 				cancel()
 			}
@@ -187,7 +181,7 @@ func (h *handover) checkBetterLeader(_ context.Context, m cluster.Member) error 
 
 // serveReach answers membership.DNSReachPath. The query has, by publisher, the zones that the leader has lost.
 func (h *handover) serveReach(w http.ResponseWriter, r *http.Request) {
-	membership.NodeHandler(membership.MaxRequest, func(ctx context.Context, _ link.Identity, _ struct{}) (dnsReach, error) {
+	membership.NodeHandler(membership.MaxRequest, func(ctx context.Context, _ link.Identity, _ struct{}) (leader.Reach, error) {
 		return h.tryDNS(ctx, r.URL.Query()), nil
 	})(w, r)
 }
@@ -196,12 +190,12 @@ func (h *handover) serveReach(w http.ResponseWriter, r *http.Request) {
 //
 // A leader may ask every ten seconds for weeks, for example about a mistyped name that no node can write. So this node
 // first tries what the leader has lost, and tries its other publishers only if it can do better there.
-func (h *handover) tryDNS(ctx context.Context, lost url.Values) dnsReach {
+func (h *handover) tryDNS(ctx context.Context, lost url.Values) leader.Reach {
 	ctx, cancel := context.WithTimeout(ctx, tryDNSTimeout)
 	defer cancel()
 	var asked, others []*publish.Publisher
 	for _, p := range h.current.Load().publishers {
-		if lost.Has(p.Name()) || len(lost) == 0 { // an older leader does not say what it has lost
+		if lost.Has(p.Name()) {
 			asked = append(asked, p)
 		} else {
 			others = append(others, p)
@@ -215,13 +209,7 @@ func (h *handover) tryDNS(ctx context.Context, lost url.Values) dnsReach {
 	if slices.ContainsFunc(results.Publishers, mayHelp) {
 		results.Publishers = append(results.Publishers, h.tryPublishers(ctx, others, lost)...)
 	}
-	out := dnsReach{Reach: results.reach(), Unreachable: []string{}}
-	for _, name := range h.trials.namedByServices() {
-		if !slices.Contains(out.Publishers, name) {
-			out.Unreachable = append(out.Unreachable, name)
-		}
-	}
-	return out
+	return results.reach()
 }
 
 // tryPublishers tries publishers at the same time, and returns the reports of those whose trials have ended.
@@ -251,8 +239,7 @@ func (h *handover) tryPublisher(ctx context.Context, p *publish.Publisher, lost 
 	if p.Try(ctx, options) != nil {
 		return false
 	}
-	mayBeLost := lost.Has(p.Name()) || len(lost) == 0
-	return !mayBeLost || p.ScriptAnswers(ctx, options.Zones)
+	return !lost.Has(p.Name()) || p.ScriptAnswers(ctx, options.Zones)
 }
 
 // zonesOf returns the zones of a publisher that a leader has asked about.

@@ -2,8 +2,6 @@ package node
 
 import (
 	"context"
-	"encoding/json"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,7 +11,6 @@ import (
 
 	"github.com/rota-dns/rota/internal/config"
 	"github.com/rota-dns/rota/internal/node/environment"
-	"github.com/rota-dns/rota/internal/node/membership"
 	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/provider/mock"
@@ -138,16 +135,6 @@ func TestLeadGoesToNodeWithEditedPublisher(t *testing.T) {
 		awaitWarning(c, dnsLostAfter+10*time.Second, rota.TroublePublisherMissing, "renamed", edited.Others()...)
 		if c.AwaitLeader() != edited {
 			t.Errorf("%s leads, although only %s has the publisher", c.AwaitLeader().Name, edited.Name)
-		}
-
-		// An older leader reads only the list of what is unreachable.
-		var reply json.RawMessage
-		lacking := inside(c.AwaitFollower()).own.Load().raft.Status().NodeID
-		if err := inside(edited).own.Load().net.Call(t.Context(), lacking, http.MethodGet, membership.DNSReachPath, nil, &reply); err != nil {
-			t.Fatal(err)
-		}
-		if !strings.Contains(string(reply), `"unreachable":["renamed"]`) {
-			t.Errorf("the reply is %s", reply)
 		}
 
 		for _, m := range edited.Others() {

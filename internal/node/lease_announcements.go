@@ -21,7 +21,7 @@ type announcedTrouble struct {
 	Subject string           `json:"subject,omitempty"`
 	Text    string           `json:"text"`
 
-	rota.TroubleFacts // older replicas write none of these, and ignore them
+	rota.TroubleFacts
 }
 
 // maxAnnouncedTroubles keeps the Lease small.

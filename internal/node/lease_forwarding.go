@@ -223,9 +223,6 @@ func (c leaderClient) Spread(ctx context.Context) error {
 }
 
 func (c leaderClient) confirm(ctx context.Context, targets []rota.TargetID) (out confirmation, err error) {
-	if r := c.election.LastRenewal(); r.Holder != "" && !r.HasIndex { // an older leader does not know the request, and the copy must end
-		return confirmation{Confirmed: true}, nil
-	}
 	err = c.call(ctx, standbyConfirmPath, targets, &out)
 	return out, err
 }

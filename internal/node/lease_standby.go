@@ -108,7 +108,7 @@ func (f *follower) awaitRelist(ctx context.Context, wait time.Duration) time.Dur
 		case <-time.After(localEvery / 2):
 		}
 		r := f.lastRenewal()
-		holderStores := r.Holder != "" && !r.Own && (r.Index > 0 || !r.HasIndex) && time.Since(r.Seen) < f.renewalTimeout
+		holderStores := r.Holder != "" && !r.Own && r.Index > 0 && time.Since(r.Seen) < f.renewalTimeout
 		if behind := f.lastUpToDate().Before(r.Seen); !behind || !holderStores {
 			since, wait = time.Now(), minRelist
 		}
@@ -119,15 +119,11 @@ func (f *follower) awaitRelist(ctx context.Context, wait time.Duration) time.Dur
 // lastUpToDate returns when a renewal of the Lease has last shown that this replica has all that a leader has decided. Before the first it is the start.
 func (f *follower) lastUpToDate() time.Time {
 	r, has := f.lastRenewal(), f.current.Load()
-	var upToDate bool
-	switch {
-	case r.Own:
-		upToDate = f.paused.Load() && r.Index > 0
-	case r.HasIndex:
-		upToDate = r.Index > 0 && has.index >= r.Index && has.leader == r.Holder
-	default:
-		upToDate = r.Holder != "" && has.leader == r.Holder
+	hasAll := has.index >= r.Index && has.leader == r.Holder
+	if r.Own {
+		hasAll = f.paused.Load()
 	}
+	upToDate := r.Index > 0 && hasAll
 	if was := f.upToDate.Load(); upToDate && r.Seen.After(*was) {
 		f.upToDate.CompareAndSwap(was, &r.Seen)
 	}
@@ -166,7 +162,7 @@ func (f *follower) take(s kube.Stored) {
 func (f *follower) decode(data map[string][]byte) {
 	f.copyLater(data)
 	var sources zonekeys.Sources
-	if json.Unmarshal(data[storedKeySources], &sources) == nil { // an older leader stores none
+	if json.Unmarshal(data[storedKeySources], &sources) == nil {
 		f.keySources(sources)
 	}
 	next, packed := *f.current.Load(), data[storedState]

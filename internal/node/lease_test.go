@@ -86,15 +86,10 @@ func TestStandbyProbesOnlyWhileRenewalsAreLate(t *testing.T) {
 }
 
 func TestLeaseCarriesTheFactsOfTroubles(t *testing.T) {
-	older := rota.Trouble{Kind: "leader_cannot_write", Node: "ams", Subject: "bind", Cause: "it cannot write"}
-	newer := older
-	newer.Facts = rota.TroubleFacts{Publisher: "bind", Reason: "denied", Command: "rota thaw", Ends: true}
-	for annotation, want := range map[string]rota.Trouble{
-		troublesToAnnounce([]rota.Trouble{newer}):                                    newer,
-		`[{"kind":"leader_cannot_write","subject":"bind","text":"it cannot write"}]`: older,
-	} {
-		if got := announcedTroubles("ams", annotation); !slices.Equal(got, []rota.Trouble{want}) {
-			t.Errorf("%s\ngives %#v", annotation, got)
-		}
+	want := rota.Trouble{Kind: "leader_cannot_write", Node: "ams", Subject: "bind", Cause: "it cannot write"}
+	want.Facts = rota.TroubleFacts{Publisher: "bind", Reason: "denied", Command: "rota thaw", Ends: true}
+	annotation := troublesToAnnounce([]rota.Trouble{want})
+	if got := announcedTroubles("ams", annotation); !slices.Equal(got, []rota.Trouble{want}) {
+		t.Errorf("%s\ngives %#v", annotation, got)
 	}
 }

@@ -149,7 +149,6 @@ func (k *failoverKeeper) keep(r *status.FailoverReport) {
 	k.kept.Store(&keptFailover{r, sync.OnceValue(func() failoverReply { return replyWith(*r) })})
 }
 
-// copyFromLeader fails also if the leader has an older version, which does not know the request.
 func (k *failoverKeeper) copyFromLeader(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, copyFailoverTimeout)
 	defer cancel()

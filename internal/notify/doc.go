@@ -3,7 +3,7 @@
 //
 // # Files
 //
-//   - What is sent, and when: notifier.go, memory.go, look.go, harm.go, rules.go, durations.go, news.go, alerts.go, ids.go, older.go, renewal.go
+//   - What is sent, and when: notifier.go, memory.go, look.go, harm.go, rules.go, durations.go, news.go, alerts.go, ids.go, renewal.go
 //   - When something fails: retry.go, restart.go, cutoff.go, line.go, unstored.go
 //   - The texts: message.go, past.go, chat.go, cut.go
 //   - Sending: sender.go, http.go

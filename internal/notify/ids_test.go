@@ -57,7 +57,7 @@ func TestTroubleIsKnownByKindNodeAndSubject(t *testing.T) {
 		w.sender = p
 		fan := rota.Trouble{Kind: "fan", Node: "fra", Subject: "left", Cause: "a fan has stopped"}
 		w.run(t, func(*Notifier) {
-			for _, fan.Cause = range []string{"a fan has stopped", rota.DeadPrefix, rota.UndecidedPrefix} {
+			for _, fan.Cause = range []string{"a fan has stopped", "clients get a dead address", rota.UndecidedPrefix} {
 				found := troubleNotices(t, fan)
 				if len(found) != 1 || found[0].Level != status.LevelWarning || found[0].IDs()[0] != "node fra fan left" {
 					t.Errorf("%q is not one warning with the same id", fan)

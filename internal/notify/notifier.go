@@ -541,9 +541,6 @@ func (n *Notifier) Troubles() []rota.Trouble {
 
 // isAboutReceiver reports whether the problem is that a receiver cannot be told. When it can, that is over, so it is told nothing about it.
 func (p *Notice) isAboutReceiver(name string) bool {
-	if p.Kind == "node" && p.TroubleKind == "" { // from an older node
-		return p.olderIsAboutReceiver(name)
-	}
 	return p.TroubleKind == rota.TroubleReceiver && p.TroubleSubject == name
 }
 

@@ -12,8 +12,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/rota-dns/rota/internal/rota"
 )
 
 // world is a node with one receiver, in virtual time.
@@ -196,8 +194,7 @@ func TestFailingReceiver(t *testing.T) {
 				if len(trouble) != 1 || !strings.Contains(trouble[0].Cause, `receiver "ops" of notifications has not been notified since`) {
 					t.Errorf("trouble: %q", trouble)
 				}
-				older := rota.Trouble{Node: "fra", Cause: trouble[0].Cause}
-				w.problems, w.notices = []string{"down b"}, troubleNotices(t, trouble[0], older)
+				w.problems, w.notices = []string{"down b"}, troubleNotices(t, trouble[0])
 			})
 			time.Sleep(time.Minute)
 			w.set(func() { w.fail = nil })

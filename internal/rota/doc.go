@@ -24,7 +24,7 @@
 //   - What people decide: override.go, shift.go, freeze.go, refusal.go
 //   - What a failover depends on, and how the commands count its risks: risks.go
 //   - What nodes say about themselves: nodestatus.go, trouble.go, histogram.go
-//   - The newest format of events, and facts that older nodes send only as text: format.go, older.go
+//   - The newest format of events: format.go
 //   - Counting and sorting by conditions: oneif.go
 //   - The earlier and the later of two times: times.go
 package rota

@@ -103,7 +103,7 @@ type HeldChange struct {
 	Change Change    `json:"change"`
 	Since  time.Time `json:"since,omitzero"` // since when something of the RRset is held; zero: not known
 
-	Forceable bool `json:"forceable" required:"false" doc:"Whether rota apply --force lets it be written. Older nodes leave it out."`
+	Forceable bool `json:"forceable" doc:"Whether rota apply --force lets it be written."`
 }
 
 // ForeignChange is a change that somebody else has made to an RRset of rota, and that rota has undone.

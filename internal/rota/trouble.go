@@ -8,13 +8,13 @@ import (
 // Trouble is something that is wrong with a node although it works. Kind, Node and Subject identify it, also in alerts.
 // It has no level: internal/status decides that.
 type Trouble struct {
-	Kind    TroubleKind // empty only if an older node has sent it
-	Node    string      // empty: this node, or the whole cluster
-	Subject string      // such as a zone, if a node can have several troubles of this kind
-	Cause   string      // what is wrong and what follows from it, without the node
-	Advice  string      // what helps, unless Cause has it: that may quote an error, or be the whole text of another node
+	Kind    TroubleKind
+	Node    string // empty: this node, or the whole cluster
+	Subject string // such as a zone, if a node can have several troubles of this kind
+	Cause   string // what is wrong and what follows from it, without the node
+	Advice  string // what helps, unless Cause has it: that may quote an error, or be the whole text of another node
 
-	Facts TroubleFacts // zero unless a leader of this release has reported a trouble with a DNS
+	Facts TroubleFacts // zero unless a leader has reported a trouble with a DNS
 
 	Concerns *Concerned // nil: the trouble is not limited to a part of the configuration, or another node has sent it
 }
@@ -38,14 +38,9 @@ type TroubleFacts struct {
 	NamesAll  bool   `json:"names_all,omitempty"` // the subject has every service with a dead address
 }
 
-// Older nodes send and read no kinds. They know these by the first words of the text.
-const (
-	UndecidedPrefix   = "nothing new can be decided"
-	NoQuorumPrefix    = UndecidedPrefix + ": too few vantages vote"
-	DeadPrefix        = "clients get a dead address"
-	TwoClustersPrefix = "there are two clusters with the same id"
-	ClockPrefix       = "the clocks of nodes differ"
-)
+// UndecidedPrefix begins the text of each trouble that is Undecided. Commands recognize these troubles by it, because
+// the API has only the texts of troubles.
+const UndecidedPrefix = "nothing new can be decided"
 
 // Troublef returns a trouble with a formatted cause.
 func Troublef(kind TroubleKind, format string, args ...any) Trouble {

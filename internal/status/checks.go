@@ -144,7 +144,7 @@ func (v *evidence) downReason(n rota.Name, e *rota.Endpoint) (reason string, onT
 	}
 	text := worst.Status.String()
 	if trial {
-		text += " (on trial)" // older commands search for these words
+		text += " (on trial)"
 	}
 	if at := worst.Since.UTC(); !worst.Since.IsZero() { // to the minute, so that endpoints that failed together get the same text
 		layout := "15:04Z"

@@ -10,7 +10,7 @@
 //   - Failovers: failover.go, failback.go, crashloop.go; whether the next one would work: readiness.go
 //   - Planned work: maintenance.go, shift.go, removedservices.go
 //   - Problems, with their kinds, causes and timing: problems*.go; how bad they are: levels.go
-//   - The faults that nodes report: troubles.go; in the texts of older leaders: older.go
+//   - The faults that nodes report: troubles.go
 //   - What the page and `rota status` begin with: summary.go, headline.go
 //   - What notifications and incidents are made from: notifications.go, incidents.go
 //   - Past events and changes of answers: events*.go

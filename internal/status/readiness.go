@@ -155,7 +155,7 @@ func (v *View) whyNotCalledReady(s *ServiceFailover) string {
 	case v.failover == nil && v.HasAllReports:
 		return "this node has not judged the services yet"
 	case v.failover == nil && v.leader != "":
-		return "the leader " + v.leader + " has not sent its judgment; it may run an older version of rota"
+		return "the leader " + v.leader + " has not sent its judgment yet"
 	case v.failover == nil, !v.HasAllReports && v.leader == "":
 		return "there is no leader"
 	case v.hasCopyOfFailover() && len(v.failover.NotReadyNames()) < v.failover.NotReady:

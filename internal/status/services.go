@@ -60,7 +60,7 @@ type ServiceView struct {
 	Rewritten time.Time `json:"rewritten,omitzero" doc:"When rota last changed the addresses in a DNS, if that was after changed, as far as history reaches back. For example, a node has failed over without a leader, and the leader has written the old answer again."`
 
 	FailedOver   bool `json:"failed_over,omitempty" doc:"The standby serves in place of the preferred endpoints, and the DNS is known to have it. Absent while awaits_failback is set. Older nodes leave it out."`
-	FailsOnTrial bool `json:"fails_on_trial,omitempty" doc:"The status is up only because a check that fails is on trial. Older nodes leave it out."`
+	FailsOnTrial bool `json:"fails_on_trial,omitempty" doc:"The status is up only because a check that fails is on trial."`
 
 	Unconfirmed bool `json:"unconfirmed,omitempty" doc:"The DNS had the answer when rota last read it, but rota receives no records from that DNS now. Older nodes leave it out."`
 

@@ -64,13 +64,6 @@ func TestFailsOnTrial(t *testing.T) {
 	}
 }
 
-// Released commands do not know fails_on_trial, and search for these words.
-func TestWordsForOlderCommands(t *testing.T) {
-	x, fail := withFailingTrial(t)
-	fail()
-	statustest.Mentions(t, viewOfAPI(x).Failing, "(on trial)")
-}
-
 func TestSwitchedOffEndpointDegradesNoService(t *testing.T) {
 	const off, second, third = "192.0.2.20", "192.0.2.21", "192.0.2.22"
 	for what, c := range map[string]struct {

@@ -202,8 +202,6 @@ func concernedServices(st *state.State, c *rota.Concerned) (names []rota.Name) {
 	return names
 }
 
-// Older followers take the texts of these troubles apart, as older.go does, so the texts stay as they were released.
-
 // The troubles are part of a node's health, which must also pass a network that loses large packets.
 const (
 	maxWriteTroubles = 3
@@ -220,7 +218,8 @@ func (v *View) LeaderTroubles() []rota.Trouble {
 	var out []rota.Trouble
 	in := v.situation()
 	if found := in.vantageProblems(); len(found) > 0 && found[0].Kind == problemUndecided {
-		out = append(out, rota.Troublef(rota.TroubleNoQuorum, "%s; %s", rota.NoQuorumPrefix, votesText(&in.vantages, "but")))
+		votes := votesText(&in.vantages, "but")
+		out = append(out, rota.Troublef(rota.TroubleNoQuorum, "%s: too few vantages vote; %s", rota.UndecidedPrefix, votes))
 	}
 	if v.anyVoteAgainstUp() {
 		if ties := in.tieProblems(ServicesAmong(v.State, v.disputedServices())); len(ties) > 0 {
@@ -260,7 +259,7 @@ func (in *situation) deadTroubles() []rota.Trouble {
 	return []rota.Trouble{{
 		Kind:    rota.TroubleDead,
 		Subject: strings.TrimSpace(services),
-		Cause:   rota.DeadPrefix + ": " + reason + ";",
+		Cause:   "clients get a dead address: " + reason + ";",
 		Advice:  "on this node, " + NextText(p.Next, p.Ends),
 		Facts:   rota.TroubleFacts{Reason: reason, Command: p.Next, Ends: p.Ends, NamesAll: namesAll},
 	}}
@@ -304,28 +303,18 @@ func zonesForSubject(zones []PublishedZone) (names string) {
 // deadAtLeader returns the problem for a trouble of deadTroubles, in words for another node.
 func deadAtLeader(leader string, t rota.Trouble) Problem {
 	p := Problem{Kind: problemDead, Scope: ScopePublisher, Subject: "the leader " + leader, Node: leader}
-	if t.Subject != "" { // an older leader names no services
-		p.Services = strings.Fields(t.Subject)
-	}
+	p.Services = strings.Fields(t.Subject)
 	if t.Facts.NamesAll {
 		p.Scope = ScopeServices
 	}
-	if f := t.Facts; f.Reason != "" {
-		p.addEffect(f.Reason + "; on " + leader + ", " + NextText(f.Command, f.Ends) + ".")
-	} else {
-		p.addEffect(olderDeadEffect(leader, t))
-	}
+	p.addEffect(t.Facts.Reason + "; on " + leader + ", " + NextText(t.Facts.Command, t.Facts.Ends) + ".")
 	return p
 }
 
 // failingAtLeader returns the problem for a trouble of writeTroubles. It has the same kind, subject and level as on the
 // leader.
 func (v *View) failingAtLeader(leader string, t rota.Trouble) Problem {
-	facts := t.Facts
-	if facts.Publisher == "" {
-		facts = olderWriteFacts(t)
-	}
-	publisher := facts.Publisher
+	publisher := t.Facts.Publisher
 	zones := strings.TrimSpace(strings.TrimPrefix(t.Subject, publisher))
 	p := Problem{Kind: problemFailing, Subject: t.Subject, Publisher: publisher, Node: leader, Next: "rota cluster status"}
 	affected := "this DNS"
@@ -336,7 +325,7 @@ func (v *View) failingAtLeader(leader string, t rota.Trouble) Problem {
 	if len(p.Zones) == 1 {
 		p.Zone = zones
 	}
-	p.addCause("It cannot write: " + strings.TrimSuffix(facts.Reason, ".") + ".")
+	p.addCause("It cannot write: " + strings.TrimSuffix(t.Facts.Reason, ".") + ".")
 	p.addEffect("No failover reaches " + affected + " while the leader " + leader + " cannot write.")
 	if t.Kind == rota.TroubleLeaderLacksPublisher && v.Publishers.Has(publisher) {
 		p.addAdvice("The file of " + v.node + " has the publisher.")

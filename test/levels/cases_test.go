@@ -37,7 +37,6 @@ type testCase struct {
 	service status.Level // empty: the same
 	says    string       // a part of the line for Nagios
 	alerts  string       // those of config/alerts.yaml that stand for it
-	newer   bool         // an older node does not say enough for this level
 
 	start func(*testing.T) *cluster // nil: statustest.Newest
 	do    func(*cluster)
@@ -76,21 +75,15 @@ var cases = []testCase{
 	}), verdicts(rota.Up, "2001:db8::1"), fail("2001:db8::1"))},
 	{name: "no endpoint", kind: "down", level: outage, says: "has no endpoint", do: endpoints()},
 	{name: "a panic", kind: "panic", level: outage, says: "too few endpoints are up", alerts: "RotaServicePanic", do: fail(a, b, c)},
-	{name: "all drain", kind: "panic", level: warning, says: "draining", newer: true, do: verdicts(rota.Draining, a, b, c, d)},
+	{name: "all drain", kind: "panic", level: warning, says: "draining", do: verdicts(rota.Draining, a, b, c, d)},
 	{name: "all are taken out", kind: "panic", level: warning, says: "took out the last", do: override(rota.ActionMaintenance, a, b, c, d)},
 	{name: "disabled, and down", kind: "dead", level: outage, says: "the service is disabled", do: all(edit(func(s *rota.Service) { s.Disabled = true }), fail(a))},
 	{name: "a publisher keeps a dead address", kind: "dead", level: outage, says: "REFUSED", alerts: "RotaDeadAddress", do: all(inBind(refused), fail(a))},
-	{name: "the leader knows of a dead address", kind: "dead", level: outage, says: "REFUSED", newer: true, do: func(x *cluster) {
+	{name: "the leader knows of a dead address", kind: "dead", level: outage, says: "REFUSED", do: func(x *cluster) {
 		all(inBind(refused), fail(a))(x)
 		said := x.Sources.View().LeaderTroubles()
 		x.Sources.Publishers = nil
 		follow(ofLeader(said[0]))(x)
-	}},
-	{name: "an older leader names no service", kind: "dead", level: outage, service: warning, says: "REFUSED", do: func(x *cluster) {
-		all(inBind(refused), fail(a))(x)
-		said := x.Sources.View().LeaderTroubles()
-		x.Sources.Publishers = nil
-		follow(ofLeader(rota.ParseTrouble(said[0].Text())))(x)
 	}},
 	{name: "the leader lacks the publisher of a dead address", kind: "dead", level: outage, says: "lacks this publisher", do: all(lacksBind, fail(a))},
 	{
@@ -109,12 +102,12 @@ var cases = []testCase{
 		x.Sources.Publishers = nil
 		follow(ofLeader(said[0]))(x)
 	}},
-	{name: "another writer, once", kind: "overwritten", level: note, alerts: "RotaNote", newer: true, do: overwritten(1)},
+	{name: "another writer, once", kind: "overwritten", level: note, alerts: "RotaNote", do: overwritten(1)},
 	{name: "another writer, again", kind: "overwritten", level: warning, says: "203.0.113.9", alerts: "RotaWarning", do: overwritten(2)},
 	{name: "another writer brings an address back", kind: "overwritten", level: warning, says: a, do: overwritten(1, a)},
 	{name: "a wrong DS record", kind: "differs", level: outage, says: "wrong-ds", alerts: "RotaZoneBroken", do: found("wrong-ds", "in-step")},
-	{name: "no server has the zone", kind: "differs", level: outage, says: "missing-zone", alerts: "RotaZoneBroken", newer: true, do: found("missing-zone", "lame")},
-	{name: "all name servers are lame", kind: "differs", level: outage, says: "lame", alerts: "RotaOutage", newer: true, do: found("lame", "lame", "silent")},
+	{name: "no server has the zone", kind: "differs", level: outage, says: "missing-zone", alerts: "RotaZoneBroken", do: found("missing-zone", "lame")},
+	{name: "all name servers are lame", kind: "differs", level: outage, says: "lame", alerts: "RotaOutage", do: found("lame", "lame", "silent")},
 	{
 		name: "one name server is lame", kind: "differs", level: warning, says: "lame", do: found("lame", "in-step", "silent"),
 		alerts: "RotaNameServerFinding RotaNotVisible RotaPublishersDisagree",
@@ -139,7 +132,7 @@ var cases = []testCase{
 		x.Sources.Proof().Zones[0].Findings[0].Name = "www.example.org"
 		x.Sources.Agreement = func(rota.Name) witness.Agreement { return witness.Agreement{Servers: 2, Agreeing: 1} }
 	}},
-	{name: "another publisher lacks the zone", kind: "differs", level: outage, service: ok, says: "missing-zone", newer: true, do: func(x *cluster) {
+	{name: "another publisher lacks the zone", kind: "differs", level: outage, service: ok, says: "missing-zone", do: func(x *cluster) {
 		found("missing-zone", "lame")(x)
 		proof := x.Sources.Proof()
 		proof.Zones[0].Publisher = "lab"
@@ -150,12 +143,12 @@ var cases = []testCase{
 		start: withSites, do: cutFromLondon(statustest.AtLon),
 	},
 	{
-		name: "a region reaches no site", kind: "unreachable", level: outage, says: "cannot reach site lon", newer: true,
+		name: "a region reaches no site", kind: "unreachable", level: outage, says: "cannot reach site lon",
 		start: withSites, do: cutFromLondon(statustest.AtLon, statustest.AtFra, statustest.AtNYC),
 	},
 
 	{name: "the votes are tied", kind: "unreachable", level: warning, says: "neither side has enough votes", do: tie},
-	{name: "the leader knows of a tie", kind: "node", level: warning, service: ok, says: "neither side has enough votes", newer: true, do: func(x *cluster) {
+	{name: "the leader knows of a tie", kind: "node", level: warning, service: ok, says: "neither side has enough votes", do: func(x *cluster) {
 		tie(x)
 		follow(ofLeader(x.Sources.View().LeaderTroubles()[0]))(x)
 	}},
@@ -164,17 +157,17 @@ var cases = []testCase{
 	{name: "one is down", kind: "degraded", level: warning, says: "refused", alerts: "RotaEndpointDown RotaServiceDegraded", do: fail(a)},
 	{
 		name: "a drained server is the last resort", kind: "degraded", level: warning, says: "refused", alerts: "RotaLastResort",
-		newer: true, do: all(endpoints(a, b), override(rota.ActionDrain, a), fail(b)),
+		do: all(endpoints(a, b), override(rota.ActionDrain, a), fail(b)),
 	},
 	{name: "one is down, one forced up", kind: "degraded", level: warning, says: "refused", do: all(override(rota.ActionForceUp, b), fail(a))},
 	{name: "a route is rejected", kind: "degraded", level: warning, says: "route serves", do: edit(func(s *rota.Service) {
 		s.Endpoints[0].Conditions.Draining, s.Endpoints[0].Labels = true, map[string]string{"paths": "none"}
 	})},
-	{name: "the route for / is missing", kind: "unrouted", level: warning, says: "No route serves /", newer: true, do: edit(func(s *rota.Service) {
+	{name: "the route for / is missing", kind: "unrouted", level: warning, says: "No route serves /", do: edit(func(s *rota.Service) {
 		s.Endpoints[0].Labels = map[string]string{"paths": "some", "doubt": "root"}
 	})},
 	{name: "a change is held", kind: "held", level: warning, says: "too many", alerts: "RotaChangeHeld", do: held(name)},
-	{name: "changes of other names are held", kind: "held", level: warning, service: ok, says: "too many", newer: true, do: held("a.example.org", "b.example.org")},
+	{name: "changes of other names are held", kind: "held", level: warning, service: ok, says: "too many", do: held("a.example.org", "b.example.org")},
 	{name: "a change of another name is held", kind: "held", level: warning, service: ok, says: "too many", do: held("a.example.org")},
 	{name: "replaced addresses serve", kind: "held", level: warning, says: "no longer configured", do: all(endpoints("192.0.2.99"), fail("192.0.2.99"))},
 	{
@@ -216,7 +209,7 @@ var cases = []testCase{
 		name: "this node has trouble", kind: "node", level: warning, says: "disk is full", do: trouble(""),
 		alerts: "RotaConfigReloadFailed RotaClockLeapt RotaClocksDiffer RotaCertificateEnds RotaSigningFails",
 	},
-	{name: "another node has trouble", kind: "node", level: warning, service: ok, says: "disk is full", alerts: "RotaRaftLostRedundancy", newer: true, do: trouble("nyc")},
+	{name: "another node has trouble", kind: "node", level: warning, service: ok, says: "disk is full", alerts: "RotaRaftLostRedundancy", do: trouble("nyc")},
 	{name: "no GeoIP database", kind: "node", level: note, service: ok, alerts: "RotaGeoIPUnusable", start: withSites, do: func(x *cluster) {
 		x.Sources.NameServer = func() status.NameServer { return status.NameServer{} }
 	}},

@@ -61,9 +61,6 @@ func TestEveryOutputHasTheSameLevel(t *testing.T) {
 			}
 			node := serve(t, x)
 			c.checkCommands(t, node)
-			if !c.newer {
-				t.Run("older node", func(t *testing.T) { c.checkCommands(t, withoutLevels(t, node)) })
-			}
 			c.checkPages(t, node)
 			c.checkTerminal(t, node)
 			if len(status.KindOf(c.kind).On) > 0 {
@@ -218,29 +215,6 @@ func fetch(t *testing.T, url string) (int, []byte) {
 	defer func() { _ = resp.Body.Close() }()
 	body, _ := io.ReadAll(resp.Body)
 	return resp.StatusCode, body
-}
-
-// withoutLevels returns the URL of a node that answers like one of the releases without levels.
-func withoutLevels(t *testing.T, node string) string {
-	return listen(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		code, body := fetch(t, node+strings.Replace(r.URL.RequestURI(), "/overview", "/unknown", 1))
-		var answer map[string]any
-		if json.Unmarshal(body, &answer) == nil {
-			items, _ := answer["items"].([]any)
-			for _, item := range append(items, answer["service"]) {
-				fields, _ := item.(map[string]any)
-				delete(fields, "level")
-				if r.URL.Path == "/api/v1/problems" {
-					for _, key := range []string{"scope", "zones", "cause", "effect", "advice"} {
-						delete(fields, key)
-					}
-				}
-			}
-			body, _ = json.Marshal(answer)
-		}
-		w.WriteHeader(code)
-		_, _ = w.Write(body)
-	}))
 }
 
 // lastMessage is a Sender that keeps its message.

@@ -1,7 +1,7 @@
 // Package progress decides how far a change has come on its way to the clients, and says what is still missing.
 //
 // It only computes. The API gathers the facts for GET /api/v1/progress, which `rota drain --wait` and the Terraform
-// provider ask repeatedly. For a node that is older than this path, the command gathers the same facts itself.
+// provider ask repeatedly.
 //
 // # Files
 //

@@ -29,7 +29,7 @@ var ErrNoState = errors.New("this node does not know its services yet")
 func FirstState(ctx context.Context, c *client.Client, now func() time.Time) error {
 	for begun := now(); ; {
 		var services api.List[status.ServiceView]
-		err := c.GetShort(ctx, "/api/v1/services", url.Values{"limit": {"1"}}, &services)
+		err := c.Get(ctx, "/api/v1/services", url.Values{"limit": {"1"}}, &services)
 		if err != nil || len(services.Items) > 0 {
 			return err
 		}

@@ -11,13 +11,11 @@ import (
 	"github.com/rota-dns/rota/internal/client"
 )
 
-// The first release refuses the parameter limit. The command waits for it, too, until it is ready, even without services.
-func TestAwaitFirstStateOfFirstRelease(t *testing.T) {
+// The command waits until the node is ready, even without services.
+func TestAwaitFirstState(t *testing.T) {
 	var asked atomic.Int64
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
-		case r.URL.Query().Has("limit"):
-			w.WriteHeader(http.StatusUnprocessableEntity)
 		case r.URL.Path == "/readyz" && asked.Add(1) < 3:
 			w.WriteHeader(http.StatusServiceUnavailable)
 		default:

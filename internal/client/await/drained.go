@@ -2,7 +2,6 @@ package await
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"net/url"
@@ -16,7 +15,6 @@ import (
 	"github.com/rota-dns/rota/internal/util/clock"
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/humanize"
-	"github.com/rota-dns/rota/internal/witness"
 )
 
 // Drain follows the drain of the endpoints that match a pattern.
@@ -52,8 +50,6 @@ func (d *Drain) Until(ctx context.Context, condition string) error {
 	for _, e := range endpoints {
 		step, err := d.askCondition(ctx, e)
 		switch {
-		case client.NoSuchPath(err):
-			return errors.New("this node is too old for --until: upgrade it, or leave out the flag")
 		case err != nil:
 			return err
 		case step.Failed:
@@ -151,9 +147,6 @@ func (d *Drain) step(ctx context.Context, e status.EndpointView) (progress.Step,
 		query.Set("read_back", "true")
 	}
 	drained, err := d.ask(ctx, e, query)
-	if client.NoSuchPath(err) {
-		drained, err = d.askOlderNode(ctx, e)
-	}
 	hasCondition := d.until != "" && !d.unmeasured[nameOf(e)]
 	if err != nil || !drained.Done || !hasCondition {
 		return drained, err
@@ -181,22 +174,4 @@ func (d *Drain) ask(ctx context.Context, e status.EndpointView, query url.Values
 	var out api.Progress
 	err := d.Client.GetThroughRestart(ctx, api.ProgressPath, query, &out)
 	return out.Step, err
-}
-
-// askOlderNode gathers the facts from a node that lacks api.ProgressPath, and applies the same rule to them.
-func (d *Drain) askOlderNode(ctx context.Context, e status.EndpointView) (progress.Step, error) {
-	var svc status.ServiceDetail
-	if err := d.Client.Get(ctx, "/api/v1/services/"+url.PathEscape(e.Service), nil, &svc); err != nil {
-		return progress.Step{}, err
-	}
-	var seen api.List[witness.Propagation]
-	err := d.Client.Get(ctx, "/api/v1/propagation", url.Values{"name": {e.Service}, "gone": {e.RecordData()}}, &seen)
-	facts := progress.DrainFacts{Publish: svc.Service.Publish, Seen: seen.Items}
-	if client.NotFound(err) {
-		facts.Unwatched = err.Error()
-		var publishers api.List[status.PublisherStatus]
-		err = d.Client.Get(ctx, "/api/v1/publishers", nil, &publishers)
-		facts.Publishers = publishers.Items
-	}
-	return facts.Drained(e), err
 }

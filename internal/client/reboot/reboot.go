@@ -64,7 +64,7 @@ func (s Server) drain(ctx context.Context, dryRun bool) (reply api.OverrideReply
 		Reboot: true, DryRun: dryRun,
 	}
 	err = s.Client.Call(ctx, http.MethodPost, "/api/v1/overrides", nil, req, &reply)
-	return reply, s.explainOlderNode(err)
+	return reply, err
 }
 
 // getter is client.Client.Get, or a method like it.
@@ -80,25 +80,16 @@ func (s Server) endpoints(ctx context.Context, get getter) ([]status.EndpointVie
 	return list.Items, err
 }
 
-// refusesReboot reports whether an error says that the node does not know the field or parameter reboot.
+// refusesReboot reports whether an error says that the node does not know the parameter reboot, as release 92ff4be3.
 func refusesReboot(err error) bool {
 	if p, ok := errors.AsType[*client.Problem](err); ok {
 		for _, e := range p.Errors {
-			if e.Location == "body.reboot" || e.Location == "query.reboot" {
+			if e.Location == "query.reboot" {
 				return true
 			}
 		}
 	}
 	return false
-}
-
-// explainOlderNode replaces the error of a node that does not know a request. An ordinary drain is no substitute,
-// because it would also move databases.
-func (s Server) explainOlderNode(err error) error {
-	if client.NoSuchPath(err) || refusesReboot(err) {
-		return exitcode.With(exitcode.Usage, fmt.Errorf("the node at %s is too old for --reboot: upgrade it", s.Client.Where))
-	}
-	return err
 }
 
 // leftOutReasons continue a sentence that names some services.

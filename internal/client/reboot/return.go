@@ -41,7 +41,7 @@ func (s Server) endAllDrains(ctx context.Context) error {
 	r := &returning{Server: s, seen: map[rota.EndpointID]firstSight{}}
 	for {
 		if err := s.retry(ctx, drainLasts, r.step); err != nil {
-			return s.explainOlderNode(err)
+			return err
 		}
 		if r.isOver {
 			return nil

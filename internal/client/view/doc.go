@@ -15,5 +15,4 @@
 //   - Text and tables that fit a terminal: screen.go, table.go
 //   - Findings, and steps that people paste: findings.go
 //   - Times and names: format.go
-//   - Facts that older nodes send only as text: older.go
 package view

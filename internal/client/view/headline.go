@@ -45,7 +45,7 @@ func ReadHeadline(ctx context.Context, cl *client.Client, name, shown string) He
 	h := Headline{shown: shown}
 	var overrides api.List[rota.Override]
 	services, problems, err := cl.Status(ctx, name)
-	if err != nil || problems == nil || cl.Get(ctx, "/api/v1/overrides", nil, &overrides) != nil {
+	if err != nil || cl.Get(ctx, "/api/v1/overrides", nil, &overrides) != nil {
 		return h
 	}
 	h.services, h.overrides, h.problems = services, overrides.Items, problems

@@ -33,6 +33,7 @@ func TestTrialAmongManyServices(t *testing.T) {
 		s := status.ServiceView{Service: fmt.Sprintf("s%02d.example.org", i), Status: "up", Answer: []string{"192.0.2.10"}}
 		if i >= 2*MaxListed-2 {
 			s.Trials, s.Failing = []string{"web"}, []string{"192.0.2.10: down (on trial), status 404"}
+			s.FailsOnTrial = true
 		}
 		if i == 0 { // its check on trial has no result yet
 			s.Trials, s.Failing = []string{"web"}, []string{"192.0.2.11: up again, and held for 30s"}
@@ -53,6 +54,7 @@ func TestStatusOfServiceOnTrial(t *testing.T) {
 	s := Selection{
 		Services: []status.ServiceView{{
 			Service: "a.example.org", Status: "up", Up: 1, Endpoints: 1, Trials: []string{"web"}, Failing: []string{"192.0.2.10: down (on trial), status 404"},
+			FailsOnTrial: true,
 		}},
 		Endpoints: []status.EndpointView{{Service: "a.example.org", Verdict: rota.Down, Trial: true, InAnswer: true}},
 	}
@@ -93,7 +95,7 @@ func TestPlanSuggestsRelease(t *testing.T) {
 
 // While no verdict can change, the numbers of endpoints that are up are not given as those of today.
 func TestRememberedCounts(t *testing.T) {
-	o := Overview{Problems: &api.List[status.Problem]{Items: []status.Problem{{Kind: "undecided", Text: "No node leads."}}}}
+	o := Overview{Problems: api.List[status.Problem]{Items: []status.Problem{{Kind: "undecided", Text: "No node leads."}}}}
 	o.Services.Items = []status.ServiceView{{Service: "a.example.org", Status: "up", Up: 2, Endpoints: 2}}
 	var all, one strings.Builder
 	o.Write(&all, Hints{}, t0)

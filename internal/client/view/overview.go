@@ -19,7 +19,7 @@ import (
 
 // Overview is what `rota status` shows.
 type Overview struct {
-	Problems   *api.List[status.Problem]        `json:"problems,omitempty"`
+	Problems   api.List[status.Problem]         `json:"problems"`
 	Cluster    *status.ClusterStatus            `json:"cluster,omitempty"`
 	Services   api.List[status.ServiceView]     `json:"services"`
 	Vantages   status.VantageList               `json:"vantages"`
@@ -28,8 +28,8 @@ type Overview struct {
 	Proof      *status.Proof                    `json:"proof,omitempty"`
 	Freeze     status.FreezeView                `json:"freeze"`
 
-	Maintenance *api.List[status.MaintenanceView] `json:"maintenance,omitempty"` // nil: a node of an earlier version
-	Failover    *status.FailoverReport            `json:"failover,omitempty"`    // likewise
+	Maintenance api.List[status.MaintenanceView] `json:"maintenance"`
+	Failover    *status.FailoverReport           `json:"failover,omitempty"`
 
 	Terminal bool   `json:"-"` // a person reads the text
 	Screen   Screen `json:"-"`
@@ -37,11 +37,11 @@ type Overview struct {
 
 // ReadOverview reads the status of a node and of all services. brief leaves out what Write and Bad do not need.
 func ReadOverview(ctx context.Context, c *client.Client, brief bool) (*Overview, error) {
-	var o Overview
-	var err error
-	if o.Services, o.Problems, err = c.Services(ctx, brief); err != nil {
+	all, err := c.Services(ctx, brief)
+	if err != nil {
 		return nil, err
 	}
+	o := Overview{Services: all.Services, Problems: all.Problems}
 	return &o, o.readNode(ctx, c, brief)
 }
 
@@ -55,8 +55,14 @@ func (o *Overview) readNode(ctx context.Context, c *client.Client, brief bool) (
 		path  string
 		query url.Values
 		into  any
-	}{{"vantages", nil, &o.Vantages}, {"publishers", short, &o.Publishers}, {"overrides", nil, &o.Overrides}, {"freeze", nil, &o.Freeze}} {
-		if err := c.GetShort(ctx, "/api/v1/"+x.path, x.query, x.into); err != nil {
+	}{
+		{"vantages", nil, &o.Vantages},
+		{"publishers", short, &o.Publishers},
+		{"overrides", nil, &o.Overrides},
+		{"freeze", nil, &o.Freeze},
+		{"maintenance", nil, &o.Maintenance},
+	} {
+		if err := c.Get(ctx, "/api/v1/"+x.path, x.query, x.into); err != nil {
 			return err
 		}
 	}
@@ -66,10 +72,7 @@ func (o *Overview) readNode(ctx context.Context, c *client.Client, brief bool) (
 	if o.Proof, err = c.Proof(ctx); err != nil {
 		return err
 	}
-	if o.Failover, err = client.Optional[status.FailoverReport](ctx, c, "/api/v1/readiness", nil); err != nil {
-		return err
-	}
-	o.Maintenance, err = client.Optional[api.List[status.MaintenanceView]](ctx, c, "/api/v1/maintenance", nil)
+	o.Failover, err = client.Optional[status.FailoverReport](ctx, c, "/api/v1/readiness", nil)
 	return err
 }
 
@@ -78,14 +81,12 @@ const MaxListed = status.BriefListed
 
 // Write writes the overview in the form that scripts know. People get a Glance, unless the node is too old for that.
 func (o *Overview) Write(b *strings.Builder, hints Hints, now time.Time) {
-	first := Headline{services: o.Services.Items, overrides: o.Overrides.Items, problems: o.problems(), shown: "rota status"}
+	first := Headline{services: o.Services.Items, overrides: o.Overrides.Items, problems: o.Problems.Items, shown: "rota status"}
 	first.Write(b, hints)
 	WriteFreeze(b, &o.Freeze) // first, because it explains why all else stays as it is
 	b.WriteString(RememberedText(first.problems) + TotalsText(o.Services.Items) + "\n\n")
-	if o.Problems != nil {
-		isFreeze := func(p status.Problem) bool { return p.Kind == "frozen" }
-		writeProblems(b, slices.DeleteFunc(slices.Clone(o.Problems.Items), isFreeze), o.Screen, hints, now)
-	}
+	isFreeze := func(p status.Problem) bool { return p.Kind == "frozen" }
+	writeProblems(b, slices.DeleteFunc(slices.Clone(o.Problems.Items), isFreeze), o.Screen, hints, now)
 	writeFailoverReport(b, o.Failover, o.Screen, hints, now)
 	o.writeNode(b, hints, now)
 	b.WriteByte('\n')
@@ -103,7 +104,7 @@ func (o *Overview) writeNode(b *strings.Builder, hints Hints, now time.Time) {
 	if c := o.Cluster; c != nil {
 		leader := cmp.Or(c.Leader, "NONE")
 		fmt.Fprintf(b, "node %s, leader %s, term %d, event %d\n", c.Node, leader, c.Term, c.Applied)
-		WriteWarnings(b, withoutLackOfLeader(*c, o.problems()))
+		WriteWarnings(b, withoutLackOfLeader(*c, o.Problems.Items))
 	}
 	votes, inSync := "voices heard", "in-step" // scripts look for these words
 	if o.Terminal {
@@ -140,7 +141,7 @@ func (o *Overview) writeNode(b *strings.Builder, hints Hints, now time.Time) {
 			if z.State == "in-step" {
 				z.State = inSync
 			}
-			if z.State == "held" && onlyWaits(p.Publisher, z.Zone, o.problems()) {
+			if z.State == "held" && onlyWaits(p.Publisher, z.Zone, o.Problems.Items) {
 				fmt.Fprintf(b, "publisher %s: %s waiting\n", p.Publisher, z.Zone.Short())
 				continue
 			}
@@ -165,23 +166,14 @@ func (o *Overview) writeNode(b *strings.Builder, hints Hints, now time.Time) {
 	o.writeMaintenance(b, now)
 }
 
-func (o *Overview) problems() []status.Problem {
-	if o.Problems == nil {
-		return nil
-	}
-	return o.Problems.Items
-}
-
 // writeMaintenance writes the planned maintenance that runs, or begins within a day.
 func (o *Overview) writeMaintenance(b *strings.Builder, now time.Time) {
-	if o.Maintenance != nil {
-		for _, m := range o.Maintenance.Items {
-			switch {
-			case m.State == "running":
-				fmt.Fprintf(b, "planned maintenance of %s runs until %s\n", m.Match, m.Until.UTC().Format("2006-01-02 15:04Z"))
-			case m.State == "planned" && m.From.Sub(now) < 24*time.Hour:
-				fmt.Fprintf(b, "planned maintenance of %s begins in %s\n", m.Match, humanize.Span(m.From.Sub(now)))
-			}
+	for _, m := range o.Maintenance.Items {
+		switch {
+		case m.State == "running":
+			fmt.Fprintf(b, "planned maintenance of %s runs until %s\n", m.Match, m.Until.UTC().Format("2006-01-02 15:04Z"))
+		case m.State == "planned" && m.From.Sub(now) < 24*time.Hour:
+			fmt.Fprintf(b, "planned maintenance of %s begins in %s\n", m.Match, humanize.Span(m.From.Sub(now)))
 		}
 	}
 }
@@ -190,7 +182,8 @@ func (o *Overview) writeMaintenance(b *strings.Builder, now time.Time) {
 // every name. They would say that nothing can be decided. `rota cluster status` has all troubles.
 func withoutLackOfLeader(c status.ClusterStatus, problems []status.Problem) *status.ClusterStatus {
 	if status.ProtectsAll(problems) {
-		c.Trouble = slices.DeleteFunc(slices.Clone(c.Trouble), func(t string) bool { return rota.ParseTrouble(t).Undecided() })
+		isUndecided := func(text string) bool { return strings.HasPrefix(text, rota.UndecidedPrefix) }
+		c.Trouble = slices.DeleteFunc(slices.Clone(c.Trouble), isUndecided)
 		c.Others = nil // the problems name the silent nodes, and the troubles of the others
 	}
 	return &c
@@ -206,18 +199,16 @@ func onlyWaits(publisher string, zone rota.Name, problems []status.Problem) bool
 // listed returns the services for the table, the worst first. Of equally bad ones, those come first that no problem of several services explains.
 func (o *Overview) listed() []status.ServiceView {
 	explained := map[string]int{}
-	if o.Problems != nil {
-		for _, p := range o.Problems.Items {
-			for _, name := range p.Services {
-				explained[name] = 1
-			}
+	for _, p := range o.Problems.Items {
+		for _, name := range p.Services {
+			explained[name] = 1
 		}
 	}
 	rank := func(s status.ServiceView) int {
 		switch {
 		case s.Status == "degraded" && s.Held > 0 && len(s.Failing) == 0 && !getOther(&s): // as somebody wants it
 			return 1
-		case IsBad(s), failsOnTrial(s):
+		case IsBad(s), s.FailsOnTrial:
 			return 0
 		case s.Shift != nil && s.Shift.Runs():
 			return 1
@@ -269,7 +260,7 @@ func (o *Overview) writeServices(b *strings.Builder, items []status.ServiceView,
 	t, told := newServiceTable(o.Screen), map[toldNote]bool{}
 	for _, s := range items {
 		addServiceRow(t, &s, ServiceStatusText(s), now)
-		shared := slices.IndexFunc(o.problems(), func(p status.Problem) bool { return slices.Contains(p.Services, s.Service) })
+		shared := slices.IndexFunc(o.Problems.Items, func(p status.Problem) bool { return slices.Contains(p.Services, s.Service) })
 		notes := slices.DeleteFunc(failureNotes(&s, hints), func(text string) bool {
 			repeats := shared >= 0 && told[toldNote{shared, text}]
 			told[toldNote{shared, text}] = true

@@ -116,5 +116,5 @@ func RememberedText(problems []status.Problem) string {
 
 // failsOnTrial reports whether a service is up only because a check that fails is on trial.
 func failsOnTrial(s status.ServiceView) bool {
-	return s.FailsOnTrial || olderFailsOnTrial(s)
+	return s.FailsOnTrial
 }

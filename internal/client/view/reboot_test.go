@@ -28,7 +28,7 @@ func TestOverviewDuringAReboot(t *testing.T) {
 		"the wait is overdue":     {held, "", []string{"example.org HELD", "!(wanted)"}},
 		"a follower reads no DNS": {held, "standby", []string{"192.0.2.1 (wanted)"}},
 	} {
-		o := Overview{Problems: &api.List[status.Problem]{Items: []status.Problem{c.problem}}, Cluster: &status.ClusterStatus{}}
+		o := Overview{Problems: api.List[status.Problem]{Items: []status.Problem{c.problem}}, Cluster: &status.ClusterStatus{}}
 		o.Cluster.Trouble = []string{rota.UndecidedPrefix + ": there is no leader", "the clock is wrong"}
 		o.Cluster.Others = []string{"web1 does not answer"}
 		o.Services.Items = []status.ServiceView{{Service: "www.example.org", Status: "up", Answer: []string{"192.0.2.1"}, Blocked: c.blocked}}

@@ -23,7 +23,7 @@ type Selection struct {
 	Endpoints []status.EndpointView `json:"endpoints"`
 	Problems  []status.Problem      `json:"problems"`
 
-	Failover *status.ServiceFailover `json:"failover,omitempty"` // nil: several services match, or the node is of an earlier version
+	Failover *status.ServiceFailover `json:"failover,omitempty"` // nil: several services match
 
 	Screen *Screen `json:"-"` // of the person who reads the text; nil: a script may read it
 }
@@ -62,8 +62,8 @@ func ReadSelection(ctx context.Context, cl *client.Client, match string) (*Selec
 			return nil, err
 		}
 	}
-	problems, err := cl.Problems(ctx, name, s.Services)
-	if err != nil || problems == nil {
+	problems, err := cl.Problems(ctx, name)
+	if err != nil {
 		return s, err
 	}
 	for _, p := range problems.Items {
@@ -155,7 +155,7 @@ func writeNotes(b *strings.Builder, x *status.ServiceView, hints Hints) {
 	for _, note := range append(notes, otherNotes(x)...) {
 		b.WriteString(note + "\n")
 	}
-	if failsOnTrial(*x) {
+	if x.FailsOnTrial {
 		fmt.Fprintf(b, "%s; next: `%s`\n", trialText(x), hints.Command("rota check "+text.ShellWord(x.Service)))
 		for _, reason := range x.Failing[:min(len(x.Failing), maxFailing)] {
 			b.WriteString("  " + reason + "\n")

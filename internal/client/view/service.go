@@ -36,7 +36,7 @@ func wantedOf(s *status.ServiceView) []string {
 // notKnown stands for the addresses in a DNS that was never read.
 const notKnown = "the records in the DNS (not known)"
 
-// ClientsOf returns what clients of a service get. Nodes of earlier versions do not say it, and those that do not lead do not know it: then it is the answer.
+// ClientsOf returns what clients of a service get. Nodes that do not lead do not know it: then it is the answer.
 func ClientsOf(s *status.ServiceView) []string {
 	switch {
 	case s.Clients == nil, s.Blocked == "standby" && len(s.Clients) == 0:

@@ -102,7 +102,7 @@ func TestScriptsGetTheSentencesOfAProblemOnce(t *testing.T) {
 		shared.Services = append(shared.Services, entry.Service.Service)
 	}
 	shared.Services = shared.Services[1:] // the first service has a problem of its own
-	o.Problems = &api.List[status.Problem]{Items: []status.Problem{shared}}
+	o.Problems = api.List[status.Problem]{Items: []status.Problem{shared}}
 	var b strings.Builder
 	o.Write(&b, Hints{}, t0)
 	statustest.Mentions(t, b.String(), "5 services: 5 degraded", "\nfailover ", "w4.example.org  degraded  1/2", "!failed over")

@@ -22,7 +22,7 @@ import (
 // RunningNode is what the node that runs with this configuration has told. It is zero if none runs.
 type RunningNode struct {
 	Members  []cluster.Member
-	Findings []readiness.Entry // empty with an older version
+	Findings []readiness.Entry
 }
 
 // nodeFacts returns the facts about this node and its cluster. The caller adds the state and the publishers.
@@ -163,8 +163,7 @@ func (r RunningNode) onlyKnownToNode(own *readiness.Report, gathered []firststep
 // one of them may blame the node, and the other a zone.
 func isRepeated(e readiness.Entry, own *readiness.Report, gathered []firststeps.Finding) bool {
 	isSame := func(cause readiness.Cause, publisher string) bool {
-		mayBeSamePublisher := e.Publisher == publisher || e.Publisher == "" // an older node names none
-		return e.Cause == cause && mayBeSamePublisher
+		return e.Cause == cause && e.Publisher == publisher
 	}
 	if slices.ContainsFunc(own.Entries, func(o readiness.Entry) bool { return isSame(o.Cause, o.Publisher) }) {
 		return true

@@ -102,7 +102,7 @@ func (ms *Members) requestMembershipOnce(ctx context.Context, me cluster.Status,
 const confirmEvery = 200 * time.Millisecond
 
 // awaitConfirmation lets this node answer raft as soon as another node lists its id among the members. Until then a
-// message of the leader may be for an older node with the same certificate. To answer in its place could mean that one
+// message of the leader may be for a former node with the same certificate. To answer in its place could mean that one
 // member votes twice.
 func (ms *Members) awaitConfirmation(ctx context.Context, id string, addresses []string) {
 	for ; ctx.Err() == nil; _ = clock.Pause(ctx, confirmEvery, nil) {
@@ -111,8 +111,7 @@ func (ms *Members) awaitConfirmation(ctx context.Context, id string, addresses [
 			if err := ms.net.Call(ctx, at, http.MethodGet, nodePath, nil, &d); err != nil {
 				continue
 			}
-			old := d.Standing == nil && d.Status.Voters > 0 // an older version does not send Standing
-			if old || d.Standing != nil && slices.Contains(d.Standing.Members, id) {
+			if d.Standing != nil && slices.Contains(d.Standing.Members, id) {
 				ms.net.membershipConfirmed.Store(true)
 				return
 			}

@@ -142,20 +142,15 @@ func (w *Network) newFilesAdvice(nodes int) string {
 	return "To restore the files, run `rota cluster token` on another node, then `rota cluster join TOKEN` here; no restart is needed. If this node was removed meanwhile, join shows the next step"
 }
 
-// certificateEnds returns a text if a node's certificate has ended or ends soon, or "". If the node does not say when
-// it was issued, it counts as valid for a year, as rota makes them.
+// certificateEnds returns a text if a node's certificate has ended or ends soon, or "".
 func (d description) certificateEnds(now time.Time) string {
-	from := d.Valid
-	if from.IsZero() {
-		from = d.Expires.AddDate(-1, 0, 0)
-	}
 	left := d.Expires.Sub(now)
 	switch {
 	case d.Expires.IsZero():
 		return fmt.Sprintf("%s has no valid certificate", d.Name)
 	case left <= 0:
 		return fmt.Sprintf("the certificate of %s expired on %s", d.Name, d.Expires.UTC().Format(time.DateTime))
-	case link.ExpiresSoon(from, d.Expires, now):
+	case link.ExpiresSoon(d.Valid, d.Expires, now):
 		return fmt.Sprintf("the certificate of %s expires in %v and was not renewed", d.Name, left.Round(time.Minute))
 	}
 	return ""

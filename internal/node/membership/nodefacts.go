@@ -100,7 +100,7 @@ func (ms *Members) Nodes(own readiness.Node) []readiness.Node {
 	return out
 }
 
-// otherNodeFacts returns what a member has said last. sent is nil if it has not answered yet, or has an older version.
+// otherNodeFacts returns what a member has said last. sent is nil if it has not answered yet.
 func otherNodeFacts(m cluster.Member, sent *nodeFacts) readiness.Node {
 	out := readiness.Node{Name: m.Label(), Down: !m.SilentSince.IsZero(), Writes: map[string]readiness.Evidence{}}
 	if sent == nil {
@@ -127,7 +127,7 @@ func otherNodeFacts(m cluster.Member, sent *nodeFacts) readiness.Node {
 	return out
 }
 
-// withClusterAddress adds the address at which the other nodes reach a member. It is all that is known of an older
+// withClusterAddress adds the address at which the other nodes reach a member. It is all that is known of a silent
 // node, and behind NAT it is on none of the machine's interfaces.
 func withClusterAddress(known []netip.Addr, hostPort string) []netip.Addr {
 	at, err := netip.ParseAddrPort(hostPort)

@@ -40,11 +40,11 @@ func TestLongFactEndsWithAWholeWord(t *testing.T) {
 	}
 }
 
-func TestOnlyTheClusterAddressOfAnOlderNodeIsKnown(t *testing.T) {
-	older := otherNodeFacts(cluster.Member{Name: "fra"}, nil)
+func TestOnlyTheClusterAddressOfASilentNodeIsKnown(t *testing.T) {
+	silent := otherNodeFacts(cluster.Member{Name: "fra"}, nil)
 	for address, want := range map[string]string{"192.0.2.2:3648": "[192.0.2.2]", "127.0.0.1:3648": "[]", "fra.example.org:3648": "[]"} {
-		if got := fmt.Sprint(withClusterAddress(older.Addresses, address)); got != want || len(older.Writes) > 0 {
-			t.Errorf("at %s, it has the addresses %s and the writes %v", address, got, older.Writes)
+		if got := fmt.Sprint(withClusterAddress(silent.Addresses, address)); got != want || len(silent.Writes) > 0 {
+			t.Errorf("at %s, it has the addresses %s and the writes %v", address, got, silent.Writes)
 		}
 	}
 }

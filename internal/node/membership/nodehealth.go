@@ -33,8 +33,8 @@ type health struct {
 	Kinds     []troubleKind  `json:"trouble_kinds,omitempty"` // of each of these
 	LeftTo    []otherCluster `json:"left_to,omitempty"`       // nodes of another cluster that may write to the DNS instead of this one
 
-	Publishers leader.PublisherModes `json:"publishers,omitempty"` // older versions send none
-	Facts      *nodeFacts            `json:"facts,omitempty"`      // likewise
+	Publishers leader.PublisherModes `json:"publishers,omitempty"`
+	Facts      *nodeFacts            `json:"facts,omitempty"` // likewise
 }
 
 // health returns the health of this node.
@@ -91,7 +91,6 @@ type troubleKind struct {
 	Kind    rota.TroubleKind `json:"kind"`
 	Subject string           `json:"subject,omitempty"`
 
-	// Older nodes send none of these, and ignore them.
 	rota.TroubleFacts
 	ReasonAt [2]int `json:"reason_at,omitzero"` // in place of Reason: the bytes at which it begins and ends in the text
 }
@@ -124,15 +123,15 @@ func troublesToSend(all []rota.Trouble) (texts []string, kinds []troubleKind) {
 	return texts, kinds
 }
 
-// receivedTroubles returns the troubles in a reply of a node. An older node sends no kinds.
+// receivedTroubles returns the troubles in a reply of a node. A text without a kind is kept.
 func receivedTroubles(node string, texts []string, kinds []troubleKind) []rota.Trouble {
 	out := make([]rota.Trouble, len(texts))
 	for i, text := range texts {
+		var kind troubleKind
 		if len(kinds) == len(texts) {
-			out[i] = kinds[i].trouble(text)
-		} else {
-			out[i] = rota.ParseTrouble(text)
+			kind = kinds[i]
 		}
+		out[i] = kind.trouble(text)
 		out[i].Node = node
 	}
 	return out

@@ -45,17 +45,16 @@ func TestKindsOfTroublesReachOtherNodes(t *testing.T) {
 	f := &fleet{t: t, more: func(int) string { return oneService }, troubles: []rota.Trouble{
 		{Kind: rota.TroubleAbstains, Cause: "it has no route"},
 		{Kind: rota.TroubleUndecided, Cause: "in other words"},
-		{Kind: "fan", Subject: "left", Cause: rota.DeadPrefix, Advice: "replace it"},
+		{Kind: "fan", Subject: "left", Cause: "it has stopped", Advice: "replace it"},
 	}}
 	reply, err := json.Marshal(f.grow().health())
 	if err != nil {
 		t.Fatal(err)
 	}
-	const fan = rota.DeadPrefix + ": replace it"
+	const fan = "it has stopped: replace it"
 	for reply, want := range map[string][]rota.Trouble{
-		string(reply): {{Kind: rota.TroubleUndecided, Node: "ams", Cause: "in other words"}, {Kind: "fan", Node: "ams", Subject: "left", Cause: fan}},
-		// from an older node
-		`{"trouble":["in other words","` + fan + `"]}`: {{Node: "ams", Cause: "in other words"}, {Kind: rota.TroubleDead, Node: "ams", Cause: fan}},
+		string(reply):                    {{Kind: rota.TroubleUndecided, Node: "ams", Cause: "in other words"}, {Kind: "fan", Node: "ams", Subject: "left", Cause: fan}},
+		`{"trouble":["without a kind"]}`: {{Node: "ams", Cause: "without a kind"}},
 	} {
 		var said health
 		if err := json.Unmarshal([]byte(reply), &said); err != nil {

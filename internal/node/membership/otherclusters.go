@@ -64,6 +64,7 @@ type ClusterWatch struct {
 
 // troubleWith says which clusters there are, which one writes to the DNS, and how to make them one.
 func (w *ClusterWatch) troubleWith(r otherCluster) rota.Trouble {
+	const twoClusters = "there are two clusters with the same id"
 	if r.Of != "" {
 		t := rota.Troublef(rota.TroubleForeignCluster, "cluster.join has the address %s, but the node there is in another cluster, %s.", r.At, r.Of)
 		t.Advice = "To join that cluster: " + w.joinText()
@@ -80,7 +81,7 @@ func (w *ClusterWatch) troubleWith(r otherCluster) rota.Trouble {
 		}
 		return rota.Trouble{
 			Kind:   rota.TroubleTwoClusters,
-			Cause:  fmt.Sprintf(rota.TwoClustersPrefix+": %v is in the other one. Only this cluster writes to the DNS.", r),
+			Cause:  fmt.Sprintf(twoClusters+": %v is in the other one. Only this cluster writes to the DNS.", r),
 			Advice: "To merge them: " + theirs,
 		}
 	}
@@ -90,7 +91,7 @@ func (w *ClusterWatch) troubleWith(r otherCluster) rota.Trouble {
 	}
 	return rota.Trouble{
 		Kind:   rota.TroubleTwoClusters,
-		Cause:  fmt.Sprintf(rota.TwoClustersPrefix+": %v is in the other one, which %s. Only the other cluster writes to the DNS.", r, why),
+		Cause:  fmt.Sprintf(twoClusters+": %v is in the other one, which %s. Only the other cluster writes to the DNS.", r, why),
 		Advice: "To join it: " + w.joinText() + ". If the other cluster was stopped permanently: stop this node, `rota cluster recover`, and start it",
 	}
 }
@@ -174,7 +175,7 @@ func (w *ClusterWatch) Find(ctx context.Context) bool {
 	}
 	w.setOtherCluster(mostImportant(found, next))
 	for _, r := range found {
-		if r.Of == "" { // that node may not know this one; an older version answers with an error, which does not matter
+		if r.Of == "" { // that node may not know this one
 			_ = w.net.Call(ctx, r.At, http.MethodPost, otherClusterPath, otherClusterNotice{w.net.Address}, nil)
 		}
 	}

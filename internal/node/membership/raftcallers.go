@@ -214,15 +214,7 @@ func (w *Network) askOthers(ctx context.Context, who link.Identity) (member, sai
 // membersAt returns the members that another node knows, and the identity of that node. at is its address or its id.
 func (w *Network) membersAt(ctx context.Context, at string) (by link.Identity, members []link.Member) {
 	traced, answered := answeredBy(ctx)
-	if w.Call(traced, at, http.MethodGet, membersPath, nil, &members) != nil {
-		var d description // an older version does not have this request, but names itself and its leader
-		if w.Call(traced, at, http.MethodGet, nodePath, nil, &d) == nil && d.Status.Voters > 0 {
-			members = []link.Member{{ID: d.ID, Name: d.Name}}
-			if d.Status.Leader != "" {
-				members = append(members, link.Member{Name: d.Status.Leader})
-			}
-		}
-	}
+	_ = w.Call(traced, at, http.MethodGet, membersPath, nil, &members) // after an error, no members are known
 	return answered(), members
 }
 

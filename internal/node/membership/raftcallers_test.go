@@ -3,7 +3,6 @@ package membership
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -84,8 +83,7 @@ func TestCallerAs(t *testing.T) {
 	}
 }
 
-// A node that was offline when another joined learns from the others that the new one leads, even if they have the
-// released version.
+// A node that was offline when another joined learns from the others that the new one leads.
 func TestUnknownLeader(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, 3, func(int) string { return oneService })
@@ -111,17 +109,6 @@ func TestUnknownLeader(t *testing.T) {
 		_ = l.raft.Transfer(t.Context(), next.raft.Status().NodeID)
 		return false
 	})
-	for _, m := range f.members[:2] {
-		h := *m.net.handler.Load()
-		var released http.Handler = http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
-			if r.URL.Path == membersPath {
-				http.NotFound(rw, r)
-				return
-			}
-			h.ServeHTTP(rw, r)
-		})
-		m.net.handler.Store(&released)
-	}
 	away.start()
 	f.await("it follows", func() bool { return f.leader() == next && len(away.raft.Members()) == 4 })
 	// A node with a valid certificate that is no member may only ask to join.

@@ -30,7 +30,7 @@ const (
 	commandPath      = "/v1/cluster" // POST a command: the leader runs it
 	joinPath         = "/v1/join"    // POST a command: any member adds the node that sends it
 	nodePath         = "/v1/node"    // GET a description of the node
-	DNSReachPath     = "/v1/fit"     // GET a dnsReach; the query has the zones that the leader has lost, by publisher
+	DNSReachPath     = "/v1/fit"     // GET a leader.Reach; the query has the zones that the leader has lost, by publisher
 	AnswersPath      = "/v1/answers" // POST the index of an event: waits until the name server answers with it
 	IndexPath        = "/v1/index"
 	TrafficPath      = "/v1/traffic" // POST a traffic.Query
@@ -385,9 +385,9 @@ func (w *Network) ability(ctx context.Context, m cluster.Member) (a cluster.Abil
 // clockReading is the time of a node, with its health.
 type clockReading struct {
 	Now    time.Time `json:"now"`
-	Format int       `json:"format"`           // rota.NewestFormat; missing in the first version, which has 1
-	Health *health   `json:"health,omitempty"` // nil: an older version
-	Node   string    `json:"node,omitempty"`   // id of the node: its certificate may not have it, and another machine may have the same name
+	Format int       `json:"format"` // rota.NewestFormat; missing in the first version, which has 1
+	Health *health   `json:"health,omitempty"`
+	Node   string    `json:"node,omitempty"` // id of the node: its certificate may not have it, and another machine may have the same name
 }
 
 func (ms *Members) serveClock(context.Context, link.Identity, struct{}) (clockReading, error) {
@@ -425,7 +425,7 @@ type description struct {
 	Format   int            `json:"format"` // as in clockReading
 	Now      time.Time      `json:"now"`
 	Expires  time.Time      `json:"expires"`        // end of its certificate
-	Valid    time.Time      `json:"valid,omitzero"` // begin of its certificate; older versions do not send it
+	Valid    time.Time      `json:"valid,omitzero"` // begin of its certificate
 	Index    uint64         `json:"index"`          // of the state with this Digest
 	Digest   string         `json:"digest"`
 	Status   cluster.Status `json:"status"`

@@ -7,7 +7,7 @@ import (
 )
 
 // Reach says to which DNS a node can write, as far as it knows. It names what works, so that a node without a
-// publisher does not look like a node without a fault. The zero value is that of an older node, which does not say.
+// publisher does not look like a node without a fault.
 type Reach struct {
 	Publishers []string               `json:"reaches"`           // that the node has, and that do not fail in every zone
 	Except     map[string][]rota.Name `json:"except,omitempty"`  // by publisher: the zones in which it fails

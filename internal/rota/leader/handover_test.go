@@ -35,7 +35,7 @@ func TestReachesMore(t *testing.T) {
 		{"it has one of two", "a", "", "a b", true},
 		{"nothing is lost", "a b", "a", "", false},
 		{"it has lost the same", "b", "b", "a", false},
-		{"an older node does not say", "", "", "a", false},
+		{"it reaches nothing", "", "", "a", false},
 		{"it lacks what works here", "a", "b", "a", false},
 		{"it has only a publisher that nobody needs", "c", "", "a", false},
 		{"it would only read", "a?", "", "a", false},

@@ -67,7 +67,7 @@ type Finding struct {
 	Accepted  bool                   `json:"accepted,omitempty" doc:"The service accepts this risk with accept_risks."`
 	Pending   bool                   `json:"pending,omitempty" doc:"The result is still open, and the condition may turn out to fail. Until then, the service is not called ready."`
 
-	Publisher string `json:"publisher,omitempty" doc:"With the cause cannot_write: the publisher that cannot write. Older nodes leave it out."`
+	Publisher string `json:"publisher,omitempty" doc:"With the cause cannot_write: the publisher that cannot write."`
 
 	// From is the evidence about a write or a delegation that the finding repeats, so that whoever has gathered that
 	// evidence can recognize it. It is zero for other findings, and is not sent to other processes.

@@ -32,7 +32,7 @@ var (
 	ErrOtherNames   = errors.New("the token is limited to other names")
 	ErrBadService   = errors.New("the definition is not valid")
 	ErrNameTaken    = errors.New("the API cannot change it")
-	ErrNotAdded     = errors.New("it was not added by the API") // older Terraform providers search for these words
+	ErrNotAdded     = errors.New("it was not added by the API")
 	ErrPrecondition = errors.New("it does not have the expected version")
 	ErrAddedLimit   = errors.New("a limit is reached")
 )
