@@ -62,7 +62,7 @@ func TestExternalDNS(t *testing.T) {
 		{"not proxied", `{"provider": "cloudflare", "cloudflare": {"proxied": false}}`, "Bitnami", " proxied: on"},
 		{"false in quotes", "{provider: cloudflare, cloudflare: {proxied: 'false'}}", " proxied: on", ""},
 		{"false as JSON text", `{"provider": "cloudflare", "cloudflare": {"proxied": "false"}}`, " proxied: on", ""},
-		{"not proxied by default", "provider: {name: cloudflare}", "CHANGE: rota ignores the annotation", " proxied: on"},
+		{"not proxied by default", "provider: {name: cloudflare}", "CHANGE: the annotation cloudflare-proxied", " proxied: on"},
 		{"either chart", "provider: cloudflare", "CHANGE: the values fit both charts", ""},
 		{"unknown keys", "{aws: {only: SECRETAA}, newFilter: [SECRETAA], unset: []}", "in this chart: aws.only, newFilter.", ""},
 		{"key of the other chart", "{provider: {name: aws}, zoneIdFilters: [a]}", "in this chart: zoneIdFilters.", ""},
