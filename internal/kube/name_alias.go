@@ -21,8 +21,9 @@ type RefusedTarget struct {
 
 // hostTargets are the host names among the targets of a translation, whose result depends on the names that rota publishes.
 type hostTargets struct {
-	hasOwn  bool        // rota publishes some of them
-	foreign []rota.Name // others, such as the names of a cloud's load balancers
+	hasOwn  bool          // rota publishes some of them
+	foreign []rota.Name   // others, such as the names of a cloud's load balancers
+	health  healthAnswers // only where the health of a name has mattered
 }
 
 // dependOn reports whether the services of a state can matter for these targets.
@@ -51,8 +52,44 @@ func (t *translation) pointToOwnNames() {
 			t.refuseTarget(v.Name, target, why)
 			continue
 		}
-		t.noticeUnusedChecks(v.Name, target)
-		makeAlias(v)
+		if t.awaitsTarget(v.Name, target) {
+			t.refuseTarget(v.Name, target, "that name has no working address yet; the CNAME follows as soon as it has")
+			t.keepAlias(v)
+			continue
+		}
+		t.noticeUnusedChecks(v, target)
+		t.makeAlias(v, target)
+	}
+}
+
+// awaitsTarget reports whether it is too early for a new CNAME. A name that has endpoints from this cluster keeps them
+// until the target is up, as after any other edit. Any other name waits only until the target has endpoints, so that
+// both names answer at once after a first start.
+func (t *translation) awaitsTarget(n, target rota.Name) bool {
+	if t.lastAlias(n) == target {
+		return false
+	}
+	v := cmp.Or(t.cluster.state.Service(n), &rota.Service{})
+	isOwn := func(e rota.Endpoint) bool { return !v.Shared || e.Labels[rota.ClusterLabel] == t.source.Name }
+	if slices.ContainsFunc(v.Endpoints, isOwn) {
+		return t.health(healthQuestion{name: target}) != rota.Up
+	}
+	return !slices.ContainsFunc(t.servicesNamed(target), hasEndpoints)
+}
+
+// lastAlias returns the target of the CNAME that the last translation has given a name, or "".
+func (t *translation) lastAlias(n rota.Name) rota.Name {
+	if old := t.before[n]; old != nil && old.HasAliases() {
+		return old.ByName[0].Name
+	}
+	return ""
+}
+
+// keepAlias lets a name that waits for a new target point to its last target. Addresses need no such step, because the
+// state keeps them for a host name that was never resolved.
+func (t *translation) keepAlias(v *rota.Service) {
+	if last := t.lastAlias(v.Name); last != "" && t.publishes(last) && !t.leadsTo(last, v.Name, map[rota.Name]bool{}) {
+		t.makeAlias(v, last)
 	}
 }
 
@@ -68,11 +105,18 @@ func withoutAliases(all []rota.Endpoint) []rota.Endpoint {
 	return out
 }
 
-// makeAlias turns a service with one target into a CNAME that is always in the answer. An alias with a monitor is not
-// looked up, and without checks the monitor is not probed. Earlier releases treat such an endpoint in the same way.
-func makeAlias(v *rota.Service) {
-	e := v.ByName[0]
-	e.Alias, e.Monitor, e.Checks, e.Conditions = true, rota.Placeholder(e.Name), nil, rota.Conditions{}
+// makeAlias turns a service with one target into a CNAME. An alias with a monitor is not looked up, and without checks
+// the monitor is not probed. Earlier releases treat such an endpoint in the same way.
+func (t *translation) makeAlias(v *rota.Service, target rota.Name) {
+	// Several objects may give the same target, and one that serves the name is enough.
+	rank := func(e rota.Endpoint) int {
+		return 2*rota.OneIf(e.Conditions.Unready) + rota.OneIf(e.Conditions.Draining)
+	}
+	e := slices.MinFunc(v.ByName, func(a, b rota.Endpoint) int { return rank(a) - rank(b) })
+	e.Name, e.Alias, e.Monitor, e.Checks = target, true, rota.Placeholder(target), nil
+	if !t.competes(v, target) {
+		e.Conditions = rota.Conditions{} // clients have nowhere else to go
+	}
 	v.ByName = []rota.Endpoint{e}
 	v.Records, v.Policy.ExpectUp, v.Policy.Balance = nil, 0, "" // these settings need addresses
 }
@@ -101,9 +145,6 @@ func (t *translation) publishes(n rota.Name) bool {
 func (t *translation) whyNoAlias(v *rota.Service, target rota.Name) string {
 	const cure = "remove the target, or write addresses instead"
 	endpoints := slices.Concat(v.Endpoints, v.ByName)
-	if v.Shared {
-		endpoints = append(endpoints, t.endpointsOfOthers(v.Name)...)
-	}
 	switch {
 	case t.leadsTo(target, v.Name, map[rota.Name]bool{}):
 		return "that would be a loop; " + cure
@@ -112,7 +153,7 @@ func (t *translation) whyNoAlias(v *rota.Service, target rota.Name) string {
 	case slices.Contains(t.source.NamesWithRecords, v.Name):
 		return "the zone has other records of that name, which a CNAME would hide; " + cure
 	case slices.ContainsFunc(endpoints, func(e rota.Endpoint) bool { return e.Name != target }):
-		return "it also has other targets, and a CNAME must stand alone; give all its objects the same single target"
+		return "it also has other targets, and a CNAME must stand alone; give all its objects in this cluster the same single target"
 	}
 	return ""
 }
@@ -136,7 +177,7 @@ func (t *translation) leadsTo(from, to rota.Name, seen map[rota.Name]bool) bool 
 }
 
 // refuseTarget tells the objects of a name, and the status, why the name does not follow its target. The target stays
-// a host name, whose lookup is refused, so it gives the name no address.
+// a host name, whose lookup is refused, so it gives the name no new address.
 func (t *translation) refuseTarget(n, target rota.Name, why string) {
 	text := fmt.Sprintf("%s cannot point to %s, because %s", n.Short(), target.Short(), why)
 	t.cluster.refusedTargets = append(t.cluster.refusedTargets, RefusedTarget{target, text})
@@ -146,12 +187,16 @@ func (t *translation) refuseTarget(n, target rota.Name, why string) {
 }
 
 // noticeUnusedChecks warns the objects of an alias that have chosen a check or a drain for it.
-func (t *translation) noticeUnusedChecks(n, target rota.Name) {
-	for _, c := range t.claimsWithTarget(n, target) {
-		for _, key := range []string{AnnotationCheck, AnnotationDrain} {
+func (t *translation) noticeUnusedChecks(v *rota.Service, target rota.Name) {
+	unused := []string{AnnotationCheck}
+	if !t.competes(v, target) {
+		unused = append(unused, AnnotationDrain)
+	}
+	for _, c := range t.claimsWithTarget(v.Name, target) {
+		for _, key := range unused {
 			if value := c.object.GetAnnotations()[key]; value != "" && value != "none" && value != "false" {
 				t.notices.warn(c.object, "AnnotationIgnored", "annotation %s has no effect on %s, which is a CNAME to %s; "+
-					"only the checks and drains of that name count", key, n.Short(), target.Short())
+					"only the checks and drains of that name count", key, v.Name.Short(), target.Short())
 			}
 		}
 	}
@@ -182,17 +227,20 @@ func (s *Source) noteTargets(r *run, c *cluster) {
 	s.ReconsiderTargets(s.options.State())
 }
 
-// ReconsiderTargets makes the source translate its objects again if a target may have become a name of rota, or has
-// ceased to be one. Call it after each change of the state.
+// ReconsiderTargets makes the source translate its objects again if a target may have become a name of rota, has
+// ceased to be one, or has changed its health. Call it after each change of the state.
 func (s *Source) ReconsiderTargets(now *state.State) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.run == nil || s.run.targetsJudgedBy == nil {
-		return
-	}
-	was := s.run.targetsJudgedBy
-	hasChanged := was.Catalog() != now.Catalog()
-	if hasChanged && s.run.targets.dependOn(now) {
+	if s.run != nil && s.run.targetsJudgedBy != nil && s.run.targetsChangeIn(now) {
 		s.run.wake()
 	}
+}
+
+// targetsChangeIn reports whether a state may lead to another result than the state by which the targets were judged.
+// The caller holds Source.mu.
+func (r *run) targetsChangeIn(now *state.State) bool {
+	was := r.targetsJudgedBy
+	hasChanged := was.Catalog() != now.Catalog()
+	return hasChanged && r.targets.dependOn(now) || r.targets.health.differIn(now)
 }

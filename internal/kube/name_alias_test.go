@@ -125,7 +125,7 @@ func TestOnlyTheTargetDecidesAboutAnAlias(t *testing.T) {
 	}
 }
 
-// rota cannot choose between two of its names, because the alias has no health of its own.
+// If all clusters have the same target, only that target fails over between them.
 func TestSharedNameWithATargetThatRotaPublishes(t *testing.T) {
 	t.Run("equal clusters", func(t *testing.T) { testSharedAlias(t, 1) })
 	t.Run("a standby", func(t *testing.T) { testSharedAlias(t, 2) })
@@ -134,28 +134,61 @@ func TestSharedNameWithATargetThatRotaPublishes(t *testing.T) {
 func testSharedAlias(t *testing.T, secondPriority uint16) {
 	x := newInstallation(t)
 	ams := x.cluster("ams", 1, pointing("shop", proxyName), pointing("proxy", "10.0.0.1"))
-	fra := x.cluster("fra", secondPriority, pointing("shop", proxyName), pointing("proxy", "10.0.0.2"))
+	x.cluster("fra", secondPriority, pointing("shop", proxyName), pointing("proxy", "10.0.0.2"))
 	x.pass(10)
 	x.wantCNAME("both have the same target", proxyName)
 	x.restart()
 	x.pass(1)
 	x.wantCNAME("after a restart", proxyName)
 
-	fra.objects[0] = pointing("shop", "10.0.0.2")
-	x.after(10, "one has an address", shop, "2")
-	x.wantCNAME("one has an address")
-	if len(ams.cluster.refusedTargets) != 1 {
-		t.Errorf("refused: %v", ams.cluster.refusedTargets)
-	}
-
-	fra.objects[0] = pointing("shop", proxyName)
-	x.pass(10)
-	x.wantCNAME("the same target again", proxyName)
 	ams.objects = nil
 	for range 40 {
 		x.pass(1)
 		x.wantCNAME("one cluster leaves", proxyName)
 	}
+}
+
+func TestWorkingNameWaitsForItsTarget(t *testing.T) {
+	for what, c := range map[string]struct{ before, answer string }{
+		"an address":      {"10.0.0.1", "10.0.0.1"},
+		"an older target": {"old.lb.test", "old.lb.test"},
+	} {
+		for _, priority := range []uint16{0, 1} { // with a priority, the name is shared
+			t.Run(fmt.Sprint(what, priority), func(t *testing.T) {
+				x := newInstallation(t)
+				ams := x.cluster("ams", priority, pointing("shop", c.before), pointing("old", "10.0.0.1"))
+				ams.objects = append(ams.objects, behindIngress(n1)[:5]...)
+				x.answersAfter(5, "at first", c.answer)
+
+				ams.objects[0] = pointing("shop", proxyName)
+				pending := service("proxy", 80, annotated(AnnotationHostname, proxyName))
+				ams.objects = append(ams.objects, pending)
+				x.answersFor(40, "the target has no address", c.answer)
+				if refused := fmt.Sprint(ams.cluster.refusedTargets); !strings.Contains(refused, "no working address") {
+					t.Errorf("the cause is %s", refused)
+				}
+				x.restart()
+				x.answersFor(3, "after a restart", c.answer)
+
+				ams.objects[len(ams.objects)-1], x.silent["10.0.0.2"] = pointing("proxy", "10.0.0.2"), true
+				x.answersFor(40, "the address of the target is down", c.answer)
+				clear(x.silent)
+				x.answersAfter(2, "the target works", proxyName)
+				x.silent["10.0.0.2"] = true
+				x.answersFor(40, "the target fails later", proxyName)
+			})
+		}
+	}
+}
+
+// A new name has nothing to lose, so it waits only as long as its target has no endpoint.
+func TestNewNameDoesNotWaitForTheChecksOfItsTarget(t *testing.T) {
+	x := newInstallation(t)
+	ams := x.cluster("ams", 0, pointing("shop", proxyName), service("proxy", 80, annotated(AnnotationHostname, proxyName)))
+	x.answersFor(3, "the target has no endpoint", "")
+	ams.objects[1] = pointing("proxy", "10.0.0.2")
+	x.follow(ams)
+	x.wantCNAME("the target has no verdict", proxyName)
 }
 
 func TestFallbackOfTheTargetIsALoop(t *testing.T) {

@@ -140,11 +140,12 @@ type orphan struct {
 // orphans are only in memory, so a new leader begins their time again.
 type orphans map[rota.Name]orphan
 
-// translate is the function translate, except that it also returns the orphans that keep their records.
+// translate is the function translate, except that it also returns the orphans that keep their records, and
+// judges the aliases of both.
 func (all *orphans) translate(
 	source *rota.KubernetesSource, parseCheck func(string) (*rota.Check, error), c *cluster, before []rota.Service,
 ) ([]rota.Service, []notice) {
-	before = all.restored(before)
+	before = all.restored(withUnjudgedAliases(before))
 	now, notices := translate(source, parseCheck, c, before)
 	keeper := &orphanKeeper{input: &input{source: source, cluster: c}}
 	last, found := *all, len(now)
@@ -170,6 +171,7 @@ func (all *orphans) translate(
 		}
 	}
 	slices.SortFunc(now, func(a, b rota.Service) int { return compareName(a, b.Name) })
+	keeper.judgeAliases(now)
 	return now, notices
 }
 

@@ -172,7 +172,11 @@ func (s *Source) Run(ctx context.Context, log *slog.Logger) error {
 			}
 		})
 	}
-	if !cache.WaitForCacheSync(ctx.Done(), func() bool { return s.hasReadEnough(r) }) || !s.readProxyMode(ctx, r) {
+	isRead := func() bool {
+		s.judgeStoredAliases(ctx, r)
+		return s.hasReadEnough(r)
+	}
+	if !cache.WaitForCacheSync(ctx.Done(), isRead) || !s.readProxyMode(ctx, r) {
 		return ctx.Err()
 	}
 	return s.follow(ctx, r)

@@ -289,7 +289,8 @@ func (in *situation) writeEmpty(p *Problem, t *serviceTrouble) {
 // advise adds what helps against a broken route, a family that a host does not serve, dead addresses in the answer, and a panic.
 func (t *serviceTrouble) advise(p *Problem) {
 	p.addAdvice(t.familyAdvice())
-	if slices.ContainsFunc(t.failing, func(e *rota.Endpoint) bool { return e.Conditions.Unready }) {
+	lacksPods := func(e *rota.Endpoint) bool { return e.Conditions.Unready && !e.HasConditionsOfTarget() }
+	if slices.ContainsFunc(t.failing, lacksPods) {
 		p.addAdvice("If the pods are ready, " + warningEventsCommand + " shows what is wrong with the route.")
 	}
 	if t.dead != nil {

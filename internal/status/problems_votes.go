@@ -133,6 +133,9 @@ func (s *sight) sentence() string {
 		}
 	}
 	them, many := humanize.Names(names, maxNamed), len(s.by) > 1
+	if s.endpoints[0].FollowsTarget() { // nobody probes it
+		return them + " is down" + humanize.InBrackets(s.reason)
+	}
 	if monitors := s.monitors(); len(monitors) > 0 {
 		them, names = monitorsText(monitors)+" of "+them, monitors
 	}

@@ -493,7 +493,7 @@ func (v *explainedService) briefReason(m selection.Candidate, reason string) str
 // overruled returns the condition that has decided the health of an endpoint, or "".
 func overruled(v *rota.IndexedService, m selection.Candidate) string {
 	if e := v.ByAddress.Find(m.Address); e != nil {
-		if health, reason := e.Conditions.Overrule(m.Health); health == m.Health {
+		if health, reason := e.Overrule(m.Health); health == m.Health {
 			return reason
 		}
 	}

@@ -19,7 +19,11 @@ func (s *service) judgeChecks() {
 			s.add(notTried(c, "", "clients get none of the endpoints now"))
 		}
 	}
-	unwatched := s.labelsWhere(func(e *endpoint) bool { return e.answered && !e.noticesDeath() })
+	follows := func(e *endpoint) bool { return followsItsTarget(s.Service, e.Endpoint) }
+	if targets := s.labelsWhere(follows); len(targets) > 0 {
+		s.add(notTried(rota.ConditionCheck, "", "the CNAME depends on the checks of "+listed(targets)+", which is judged separately"))
+	}
+	unwatched := s.labelsWhere(func(e *endpoint) bool { return e.answered && !e.noticesDeath() && !follows(e) })
 	if len(unwatched) > 0 {
 		subject := listed(unwatched)
 		s.add(risk(NoCheck, subject, "no required check would fail if "+subject+" stopped answering", NoCheck.row().Cure))

@@ -42,7 +42,7 @@ type check struct {
 
 // newService returns false if rota has not decided the service yet.
 func (j *Judge) newService(v *rota.Service) (*service, bool) {
-	now, ok := j.facts.State.Suppose(v)
+	now, ok := j.facts.State.Suppose(withFallibleAliases(v))
 	if !ok {
 		return nil, false
 	}
@@ -60,6 +60,26 @@ func (j *Judge) newService(v *rota.Service) (*service, bool) {
 	s.published = s.findOutlets()
 	s.inUse = s.familiesInUse()
 	return s, true
+}
+
+// followsItsTarget reports whether an endpoint of a service goes down together with another name of rota. Package kube
+// does that only for an alias that competes with other endpoints.
+func followsItsTarget(v *rota.Service, e *rota.Endpoint) bool {
+	return e.FollowsTarget() && len(v.Endpoints) > 1
+}
+
+// withFallibleAliases returns a service in which the selection lets such aliases fail. They have no check while they are up,
+// and the selection takes an alias without a check for up, whatever health is supposed.
+func withFallibleAliases(v *rota.Service) *rota.Service {
+	out := v
+	for i := range v.ByName {
+		if followsItsTarget(v, &v.ByName[i]) {
+			out = new(*out)
+			out.ByName = slices.Clone(out.ByName)
+			out.ByName[i].Checks = []rota.Use{{Check: &rota.Check{Name: rota.CheckOfTarget, Kind: rota.KindAgent}}}
+		}
+	}
+	return out
 }
 
 // checksOf pairs the required checks of an endpoint with their targets, which are in the same order.

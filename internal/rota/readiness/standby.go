@@ -40,7 +40,7 @@ func (s *service) judgeStandbys() {
 	if len(stuck) > 0 {
 		s.add(s.noStandby(stuck, len(stuck) == len(tried)))
 	}
-	unchecked := func(e endpoint) bool { return !e.answered && len(e.checks) == 0 }
+	unchecked := func(e endpoint) bool { return !e.answered && len(e.checks) == 0 && !e.FollowsTarget() }
 	if slices.ContainsFunc(s.endpoints, unchecked) {
 		s.add(notTried(rota.ConditionStandby, "", "a standby has no required check, so rota does not know whether it works"))
 	}

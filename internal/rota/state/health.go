@@ -159,7 +159,7 @@ func (h *Health) worstOf(c *Catalog, n rota.Name, e *rota.Endpoint) decidingVerd
 // false if the endpoint has no required check. Conditions that overrule the checks are returned as a verdict.
 func (s *State) DecidingVerdict(n rota.Name, e *rota.Endpoint) (v rota.Verdict, onTrial, ok bool) {
 	worst := s.health.worstOf(s.Catalog(), n, e)
-	if health, reason := e.Conditions.Overrule(worst.status); reason != "" {
+	if health, reason := e.Overrule(worst.status); reason != "" {
 		v = rota.Verdict{Target: worst.target, Status: health, Votes: []rota.Vote{{Vantage: rota.OwnAgent, Status: health, Reason: reason}}}
 		if sel := s.Selection(n); sel != nil && health == rota.Down {
 			v.Since = cmp.Or(sel.Candidate(e.Address), &selection.Candidate{}).Fell
