@@ -99,7 +99,8 @@ func TestFirstTwoLines(t *testing.T) {
 			func(o *api.Options, f *fold) {
 				verdicts(f, rota.Down)
 				zone(o, written)
-			}, two, "down: ams, fra and nyc cannot connect to 192.0.2.10 and 192.0.2.12 (refused)", "rota explain www.example.org",
+			}, two + "; rota wants 192.0.2.10, 192.0.2.11 and 192.0.2.12", // the answer from before the first failure
+			"down: ams, fra and nyc cannot connect to 192.0.2.10 and 192.0.2.12 (refused)", "rota explain www.example.org",
 		},
 		"BIND does not answer": {
 			failing("unreachable", "connection refused (server 192.0.2.53:53); check that the server runs"),

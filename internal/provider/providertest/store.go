@@ -143,15 +143,14 @@ func localLife(t *testing.T, s *Store) {
 	w.ChangeSpec(func(s *rota.Spec) { s.Services[0].TTL = 60 })
 	const la, laaaa = "www.example.test. 60 IN A ", "www.example.test. 60 IN AAAA "
 	testhelp.Until(t, "TTL", s.has(la+"192.0.2.1", la+"192.0.2.2", laaaa+"2001:db8::1"))
-	w.Down("192.0.2.1", "192.0.2.2", "2001:db8::1")
+	www := []string{la + "192.0.2.1", la + "192.0.2.2", laaaa + "2001:db8::1", laaaa + "2001:db8::2"}
+	w.Up("2001:db8::2")
+	testhelp.Until(t, "return of IPv6", s.has(www...))
+	w.Down("192.0.2.1", "192.0.2.2", "2001:db8::1", "2001:db8::2") // the name must keep its records
 	app := publishtest.Service("app.example.test", "192.0.2.3", "2001:db8::3")
 	app.Safety.OnAllDown, app.Safety.Fallback = rota.OnAllDownFallback, "sorry.example.test."
 	w.ChangeSpec(func(s *rota.Spec) { s.Services = append(s.Services[:1:1], app) })
 	w.Up("192.0.2.3", "2001:db8::3")
-	www := slices.DeleteFunc(s.Records(), func(r string) bool { return !strings.HasPrefix(r, la) && !strings.HasPrefix(r, laaaa) })
-	if len(www) == 0 {
-		t.Error("the name was emptied")
-	}
 	testhelp.Until(t, "app", s.has(slices.Concat(www, []string{"app.example.test. 30 IN A 192.0.2.3", "app.example.test. 30 IN AAAA 2001:db8::3"})...))
 	w.Down("192.0.2.3", "2001:db8::3")
 	testhelp.Until(t, "fallback", s.has(slices.Concat(www, []string{"app.example.test. 30 IN CNAME sorry.example.test."})...))
