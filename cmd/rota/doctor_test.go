@@ -170,6 +170,7 @@ func TestDoctorTriesAFailover(t *testing.T) {
 	const fine, doubt, fault = "no problems found", "a failover may not work", "PROBLEM: a.test"
 	for _, c := range []struct{ endpoints, keys, ends, says string }{
 		{"@1, @2", "", fine, ""},
+		{"{address: @1, site: ams}, {address: @2, site: fra}", "", fine, "not tried: sites"},
 		{"@1, {address: @2, priority: 2}", "policy: {failback: manual}", fine, ""},
 		{"@1, @2", "policy: {answers: 1, slow_start: 5m}", fine, ""},
 		{"@1, {address: @10, priority: 3, checks: []}", "", fine, ""},
@@ -209,6 +210,34 @@ func TestDoctorTriesAFailover(t *testing.T) {
 		code := a.main(t.Context(), []string{"doctor", "--config=" + path, "--resolver=127.0.0.1:1"}) // it is not asked
 		if (code == exitcode.Found) != (c.ends == fault) || !strings.Contains(out.String(), c.ends) || !strings.Contains(out.String(), c.says) {
 			t.Errorf("%+v: exit %d\n%s", c, code, out.String())
+		}
+	}
+}
+
+// doctor lets only single machines fail. If there are sites, it says so once.
+func TestDoctorHasNotTriedTheLossOfASite(t *testing.T) {
+	t.Parallel()
+	for endpoints, want := range map[string]int{
+		"[192.0.2.1, 192.0.2.2]": 0,
+		"[{address: 192.0.2.1, site: ams}, {address: 192.0.2.2, site: fra}]": 1,
+	} {
+		path := filepath.Join(t.TempDir(), "rota.yaml")
+		service := "{check: 'http://{}/', endpoints: " + endpoints + "}"
+		text := "api: {listen: ''}\ndns: {listen: '127.0.0.1:0', zones: {test: {ns: [ns.example], delegated: false}}}\n" +
+			"services: {a.test: " + service + ", b.test: " + service + "}\n" + ownDataDir(t)
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		var out bytes.Buffer
+		a := &app{
+			out: &out, err: &out, getenv: func(string) string { return "" }, now: time.Now,
+			once: probeByAddress, network: doctorNetwork{Addresses: doctorsMachine},
+		}
+		a.main(t.Context(), []string{"doctor", "--config=" + path, "--resolver=127.0.0.1:1"}) // it is not asked
+		said := strings.Count(out.String(), "not tried: sites: ")
+		namesCommand := strings.Count(out.String(), " test --nodes ")
+		if said != want || namesCommand != want {
+			t.Errorf("%s: want %d findings about sites in\n%s", endpoints, want, &out)
 		}
 	}
 }

@@ -96,6 +96,22 @@ func Conclusion(findings []Finding) string {
 	return test + "rota can run, but a failover may not work: see the notes on " + humanize.Names(slices.Compact(doubted), 3) + "\n"
 }
 
+// SiteLoss says that the loss of a site was not tried, if an endpoint has a site. The judge lets only single machines
+// fail, so it passes a primary name server that would be lost with the main site.
+func SiteLoss(services []rota.Service) []Finding {
+	hasSite := func(e rota.Endpoint) bool { return e.Site != "" }
+	for _, v := range services {
+		if slices.ContainsFunc(v.Endpoints, hasSite) {
+			return []Finding{{
+				NotTried: true, Condition: rota.ConditionDNS, About: "sites",
+				Text: "this command does not simulate the loss of a whole site, with its name servers and rota's nodes",
+				Cure: "run `rota test --nodes SITE,SITE` with the site of each node",
+			}}
+		}
+	}
+	return nil
+}
+
 // Process is a running program.
 type Process struct {
 	Name string // empty: unknown

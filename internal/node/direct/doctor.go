@@ -91,6 +91,7 @@ func Doctor(ctx context.Context, cfg *config.Config, o DoctorOptions) ([]firstst
 	if cfg.DNS != nil {
 		out = append(out, ownZoneFindings(ctx, cfg, o.Resolver)...)
 	}
+	out = append(out, firststeps.SiteLoss(round.State.ServiceList().Services())...)
 
 	report := readiness.NewJudge(facts).All(nil)
 	report.Entries = append(o.Running.onlyKnownToNode(report, out), report.Entries...)
