@@ -128,6 +128,8 @@ func newReadyCommand(ui *console, g *globals) *cobra.Command {
 			"to end the maintenance.\n\n" +
 			"Overrides that other people have set stay in effect. If scripts run rota commands, give each script its " +
 			"own --author. Then no script can cancel the overrides that you set by hand.\n\n" +
+			"A replica in a service with expect_up never passes the check for the primary. For such an endpoint, " +
+			"--wait waits for the checks with `role: observe` instead.\n\n" +
 			"If an endpoint is still left out of the DNS answers, the output begins with STILL OUT. The exit code is " +
 			"still 0." + matchHelp,
 	}
@@ -220,7 +222,8 @@ func endOverrides(ctx context.Context, ui *console, g *globals, f format, q url.
 	})
 }
 
-// writeStillOut names, in one line, the endpoints that stay out of the answers although an override of them has ended. A standby is not among them.
+// writeStillOut names, in one line, the endpoints that stay out of the answers although an override of them has ended.
+// A standby or a replica is not among them.
 func writeStillOut(b *strings.Builder, reply api.OverrideReply, after map[rota.EndpointID]status.EndpointView, dryRun bool) {
 	var addresses, causes []string
 	for _, id := range reply.Lifted {
@@ -233,7 +236,7 @@ func writeStillOut(b *strings.Builder, reply api.OverrideReply, after map[rota.E
 			continue
 		case standing(func(a rota.Action) bool { return a != rota.ActionForceUp }):
 			cause = "another override remains"
-		case standing(func(a rota.Action) bool { return a == rota.ActionForceUp }):
+		case standing(func(a rota.Action) bool { return a == rota.ActionForceUp }), e.Expected:
 			continue
 		case e.Verdict == rota.Down:
 			cause = "a check fails"

@@ -306,6 +306,44 @@ services: {www.example.test: {endpoints: [192.0.2.1, 192.0.2.2], publish: tried}
 	}
 }
 
+// `rota ready --wait` ends for a replica that works, and goes on waiting for a replica that does not.
+func TestReadyWaitsForAReplica(t *testing.T) {
+	testhelp.Long(t)
+	t.Parallel()
+	dir, servers := t.TempDir(), t.TempDir()
+	create := func(name string) { // a check passes while its file exists
+		if err := os.WriteFile(filepath.Join(servers, name), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	create("primary-192.0.2.1")
+	create("runs-192.0.2.1")
+	n := runNodeOf(t, `node: {name: a, data_dir: %q}
+api: {listen: ""}
+dns: {listen: "127.0.0.1:0", zones: {example.test: {ns: [ns.example], delegated: false}}}
+checks:
+  primary: {type: exec, command: [ls, "%s/primary-{}"], interval: 1s}
+  runs: {type: exec, command: [ls, "%[2]s/runs-{}"], interval: 1s, role: observe}
+services:
+  db.example.test: {endpoints: [192.0.2.1, 192.0.2.2], checks: [primary, runs], policy: {expect_up: 1}}
+`, dir, servers)
+	testhelp.Until(t, "the service is decided", func() bool { return n.State().Selection("db.example.test.") != nil })
+
+	var out testhelp.Buffer
+	ended := make(chan int, 1)
+	go func() { ended <- commanded(t.Context(), dir, &out, "ready", "192.0.2.2", "--wait", "--timeout", "1m") }()
+	testhelp.Until(t, "the command waits for the dead replica", func() bool {
+		return len(ended) > 0 || strings.Contains(out.String(), "it does not pass runs")
+	})
+	if len(ended) > 0 {
+		t.Fatalf("the command has not waited for the dead replica:\n%s", out.String())
+	}
+	create("runs-192.0.2.2")
+	if code := <-ended; code != 0 || !strings.Contains(out.String(), "READY: down as expected") {
+		t.Errorf("exit %d and\n%s", code, out.String())
+	}
+}
+
 func TestReadyOfNodeThatKubernetesDrains(t *testing.T) {
 	var b strings.Builder
 	writeNothingToEnd(&b, "worker1", []status.EndpointView{{Cause: selection.CauseAnnounced, Why: "draining: its node is drained by an annotation"}})
@@ -323,6 +361,7 @@ func TestReadySaysWhatStaysOut(t *testing.T) {
 	}{
 		"back":            {after: status.EndpointView{Verdict: rota.Up, InAnswer: true}},
 		"standby":         {after: status.EndpointView{Verdict: rota.Up}},
+		"replica":         {after: status.EndpointView{Verdict: rota.Down, Expected: true}},
 		"down, fail open": {after: status.EndpointView{Verdict: rota.Down, InAnswer: true}},
 		"forced up":       {after: status.EndpointView{Verdict: rota.Down}, standing: rota.ActionForceUp},
 		"down":            {after: status.EndpointView{Verdict: rota.Down}, want: "STILL OUT: 192.0.2.1 (a check fails)\n"},

@@ -47,6 +47,17 @@ type EndpointView struct {
 	Name      string            `json:"name,omitempty" doc:"Host name that has the address; absent: the address is configured."`
 	Alias     bool              `json:"alias,omitempty" doc:"Clients get a CNAME to that name. The address is only probed."`
 	Labels    map[string]string `json:"labels,omitempty"`
+
+	Observed ObservedView `json:"observed,omitzero" doc:"What its checks with role observe say. Absent: it has no such check."`
+}
+
+// ObservedView is the result of an endpoint's checks with role observe. They show whether a replica works, which
+// always fails its required checks.
+type ObservedView struct {
+	Checks  int       `json:"checks" doc:"How many there are."`
+	Failing []string  `json:"failing,omitempty" doc:"The names of those whose verdict is not up."`
+	Probed  bool      `json:"probed,omitempty" doc:"This node has a result of its own for some of them."`
+	Passed  time.Time `json:"last_passed,omitzero" doc:"As last_passed of the endpoint, for these checks."`
 }
 
 // VotesView is the votes on an endpoint.
@@ -95,6 +106,7 @@ func (v *View) endpoint(svc *rota.Service, e *rota.Endpoint, cuts AnswerCuts) En
 		out.Override, out.State = o, string(o.Action)
 	}
 	v.health(svc.Name, e, &out)
+	out.Observed = v.observed(e)
 	out.Unprobed = v.notProbedReason(v.votesByCheck(e))
 	sel := v.State.Selection(svc.Name)
 	if sel == nil {
@@ -134,15 +146,41 @@ func (v *View) health(n rota.Name, e *rota.Endpoint, out *EndpointView) {
 		out.Failures, out.Successes = p.Streak.Failures, p.Streak.Successes
 		out.Last, out.Class, out.Took = p.Streak.Last.Status, p.Streak.Last.Class, p.Streak.Last.Took
 	}
-	out.Passed, out.Unstable = v.passed(e), out.Verdict == rota.Up && v.failedProbes(e) > 0
+	out.Passed, out.Unstable = v.passed(e, isRequired), out.Verdict == rota.Up && v.failedProbes(e) > 0
 }
 
-// passed returns when this node's last probes of an endpoint began if all were up, else the zero time.
-func (v *View) passed(e *rota.Endpoint) time.Time {
+func isRequired(u rota.Use) bool { return !u.Observe }
+
+func isObserved(u rota.Use) bool { return u.Observe }
+
+// observed returns the result of an endpoint's checks with role observe.
+func (v *View) observed(e *rota.Endpoint) ObservedView {
+	out := ObservedView{Passed: v.passed(e, isObserved)}
+	for _, u := range v.State.Health().BestChecks(e) {
+		if !u.Observe {
+			continue
+		}
+		out.Checks++
+		target := e.Target(u).ID
+		if v.State.Verdict(target).Status != rota.Up {
+			out.Failing = append(out.Failing, u.Check.Name)
+		}
+		if p, ok := v.probes(target); ok && p.Streak.Last.Status != rota.Unknown {
+			out.Probed = true
+		}
+	}
+	return out
+}
+
+// passed returns when this node's last probes of the wanted checks began if all were up, else the zero time.
+func (v *View) passed(e *rota.Endpoint, wanted func(rota.Use) bool) time.Time {
 	var first time.Time
 	for _, u := range v.State.Health().BestChecks(e) {
+		if !wanted(u) {
+			continue
+		}
 		p, ok := v.probes(e.Target(u).ID)
-		if u.Observe || !ok {
+		if !ok {
 			continue
 		}
 		last := p.Streak.Last

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
@@ -21,7 +22,7 @@ import (
 
 // Ready waits until endpoints serve, and reports each step. timeout is that of ctx, for the error.
 func Ready(ctx context.Context, cl *client.Client, match string, timeout time.Duration, tell func(string)) (err error) {
-	last, known := map[string]string{}, map[string]time.Time{}
+	last, first := map[string]string{}, map[string]status.EndpointView{}
 	plans := planCache{client: cl, next: time.Now().Add(Interval)}
 	late := "" // a service whose endpoints are not ready
 	for {
@@ -40,10 +41,10 @@ func Ready(ctx context.Context, cl *client.Client, match string, timeout time.Du
 			if o := e.Override; progress.IsTakenOut(e) {
 				return exitcode.With(exitcode.Held, fmt.Errorf("%s still has the override %s by %s until %s: %s", who, o.Action, o.Author, view.ExpiryText(*o), o.Reason))
 			}
-			if _, ok := known[who]; !ok {
-				known[who] = e.Passed
+			if _, ok := first[who]; !ok {
+				first[who] = e
 			}
-			step, done := readyStep(e, known[who], plans.of)
+			step, done := readyStep(e, first[who], plans.of)
 			if step != last[who] {
 				tell(who + ": " + step)
 				last[who] = step
@@ -78,16 +79,20 @@ func withoutSwitchedOff(all []status.EndpointView) []status.EndpointView {
 	return inUse
 }
 
-// readyStep returns what an endpoint is waiting for, and whether it is ready. A verdict may be older than the last restart of the host, so the endpoint
-// must pass a probe later than known, the last successful probe when the command began. planOf returns the plan of a publisher for a service, or nil.
-func readyStep(e status.EndpointView, known time.Time, planOf func(publisher, service string) *api.Plan) (step string, done bool) {
+// readyStep returns what an endpoint is waiting for, and whether it is ready. A verdict may be older than the last
+// restart of the host, so the endpoint must pass a later probe than in first, its view when the command began. planOf
+// returns the plan of a publisher for a service, or nil.
+func readyStep(e, first status.EndpointView, planOf func(publisher, service string) *api.Plan) (step string, done bool) {
+	if e.Expected {
+		return replicaStep(e.Observed, first.Observed)
+	}
 	probed := !e.Passed.IsZero() || e.Last != rota.Unknown
 	needsProbe := probed && e.Override == nil && e.Verdict == rota.Up
 	serving := progress.Serving(e)
 	switch {
 	case needsProbe && e.Passed.IsZero():
 		return "not up yet: the last probe failed", false
-	case needsProbe && !e.Passed.After(known):
+	case needsProbe && !e.Passed.After(first.Passed):
 		return "waiting for the next probe", false
 	case !serving.Done || !e.InAnswer:
 		return serving.Text, serving.Done
@@ -115,6 +120,22 @@ func readyStep(e status.EndpointView, known time.Time, planOf func(publisher, se
 		return text, false
 	}
 	return serving.Text + idle, true
+}
+
+// replicaStep is readyStep for an endpoint that is down as expect_up intends. Such an endpoint never passes its
+// required checks, so its checks with role observe take their place.
+func replicaStep(now, first status.ObservedView) (step string, done bool) {
+	switch {
+	case now.Checks == 0:
+		return "down as expected; rota cannot tell whether it works, because it has no check with `role: observe`", true
+	case len(now.Failing) > 0:
+		return "not up yet: it does not pass " + strings.Join(now.Failing, " and "), false
+	case now.Probed && now.Passed.IsZero():
+		return "not up yet: the last probe failed", false
+	case now.Probed && !now.Passed.After(first.Passed):
+		return "waiting for the next probe", false
+	}
+	return "READY: down as expected, and it passes its checks with `role: observe`", true
 }
 
 // planHas reports whether the DNS had an endpoint when the plan was made.
