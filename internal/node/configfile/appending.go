@@ -54,7 +54,6 @@ func (k *Keeper) takeResult(v *version, a attempt, err error) {
 	}
 	st := k.node.Facts(v.Config).State
 	stillWanted := v == k.edit || v == k.inUse
-	needsWhole := errors.Is(err, state.ErrSpecChanged) || errors.Is(err, cluster.ErrOlderNodes)
 	switch {
 	case !a.applies:
 		k.endUpkeep(v, st, err)
@@ -64,8 +63,8 @@ func (k *Keeper) takeResult(v *version, a attempt, err error) {
 	case errors.Is(err, state.ErrOutdated):
 		k.log.Warn("the services and zones of the edited file are not applied, because a later edit on another node has come first")
 		k.endEdit(v, st, true)
-	case a.differences && needsWhole && stillWanted:
-		// Another node was faster, or has joined with an older release.
+	case a.differences && stillWanted && errors.Is(err, state.ErrSpecChanged):
+		// Another node was faster.
 		v.sendWhole = true
 		return
 	default:
@@ -96,9 +95,7 @@ func (k *Keeper) endEdit(v *version, st *state.State, outdated bool) {
 
 // failEdit refuses a version if the state would never take its event. Otherwise the event is tried again.
 func (k *Keeper) failEdit(v *version, st *state.State, err error) {
-	// After `rota cluster downgrade`, the file may still have keys that the older release lacks.
-	isTooNew := errors.Is(err, cluster.ErrOlderNodes) && st.Lead().Downgrade
-	if isTooNew || errors.Is(err, cluster.ErrTooLarge) {
+	if errors.Is(err, cluster.ErrTooLarge) {
 		v.refusal = err
 		v.unsendable = new(revisionOf(st))
 	} else {
