@@ -15,7 +15,7 @@ import (
 )
 
 // EventSentence tells people what happened in an event, who ordered it, and how the answers changed. Scripts get
-// EventText. The sentence needs only the record, so a command can also write it for the events of a node.
+// EventText. The sentence needs only the record, so a command can write it without the state.
 func EventSentence(r explain.Record) string {
 	e := &r.Event
 	what := whatHappened(&r)

@@ -33,8 +33,8 @@ func (s *Step) upkeepEvent(in Input) *state.Event {
 }
 
 // onErrorEvent keeps the meaning of a written on_error, if this release finds another meaning in the same files than
-// the release that ran before. The file is
-// examined only once: afterwards, a missing mark means that somebody has removed the key on another node.
+// the release that ran before. The file is examined only once: afterwards, a missing mark means that somebody has
+// removed the key on another node.
 func (s *Step) onErrorEvent(in Input) *state.Event {
 	if !s.File.readAnew {
 		return nil

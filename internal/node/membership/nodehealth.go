@@ -34,7 +34,7 @@ type health struct {
 	LeftTo    []otherCluster `json:"left_to,omitempty"`       // nodes of another cluster that may write to the DNS instead of this one
 
 	Publishers leader.PublisherModes `json:"publishers,omitempty"`
-	Facts      *nodeFacts            `json:"facts,omitempty"` // likewise
+	Facts      *nodeFacts            `json:"facts,omitempty"`
 }
 
 // health returns the health of this node.

@@ -213,7 +213,7 @@ func (s *Store) save(before, zones dnssec.SignedZones, served state.SharedZones)
 		z := zones.Zone(was.Name)
 		removed := z == nil && was.Removing && slices.ContainsFunc(served, func(v state.SharedZone) bool { return v.Name == was.Name })
 		if len(z.Signing()) == 0 && !removed {
-			continue // the state has lost the whole zone, by a wrong file or a downgrade, and the parent may still have its DS
+			continue // the state has lost the whole zone, for example by a wrong file, and the parent may still have its DS
 		}
 		for _, k := range next[was.Name] {
 			if slices.Contains(was.PublicKeys(), k.public) && !slices.Contains(z.PublicKeys(), k.public) {
