@@ -146,15 +146,15 @@ func TestUpgradeOfAnEarlyRelease(t *testing.T) {
 	c.verify()
 }
 
-// An earlier release refuses the upgraded data directory. The way back is a backup from before the upgrade.
+// The last release refuses the upgraded data directory. The way back is a backup from before the upgrade.
 func TestGoingBackWithABackup(t *testing.T) {
 	testhelp.Full(t)
 	t.Parallel()
-	old := buildReleased(t, earlyRelease)
+	old := buildReleased(t, lastRelease)
 	n := newNode(t, `
 node: {data_dir: "DATA"}
 api: {listen: ""}
-dns: {listen: "DNS", zones: {lb.test: {ns: [ns1.example.org]}}}
+dns: {listen: "DNS", zones: {lb.test: {ns: [ns1.example.org], delegated: false}}}
 services: {www.lb.test: {endpoints: [192.0.2.1, 192.0.2.2]}}
 `)
 	isDrained := answers(n.dns, "www.lb.test.", dns.TypeA, "192.0.2.2")
