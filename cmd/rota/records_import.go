@@ -33,7 +33,7 @@ func newImportCommand(ui *console, g *globals) *cobra.Command {
 			"The command also takes over records that have no owner in a TXT registry, and Route 53's routing " +
 			"records and aliases at the names of your services. It also takes over the names that Kubernetes objects or " +
 			"registering hosts did not get because other records exist. To choose among these names, list them after " +
-			"the zone. With --from, the command takes over only the names that you list.\n\n" +
+			"the zone. If the command also takes over the zone or routing records, it takes only the names that you list.\n\n" +
 			"The command first shows the owner, the records and what would change. If it has to replace Route 53 " +
 			"routing records, it first saves a backup in the current directory. Examples of routing records are " +
 			"weighted and failover records. With --from, the command replaces routing records only if you add " +
@@ -68,11 +68,12 @@ func (q *instructionOptions) importZone(ctx context.Context, zone string, chosen
 		return err
 	}
 	ids, originals := client.Replaceable(p)
-	names, err := q.namesToImport(p, chosen, from)
+	changesZone := client.HasReason(p, "conflict", "not-owned", "released") || p.Offer != "" || len(ids) > 0
+	hasOtherPurpose := changesZone || from != "" || len(p.Replacements) > 0
+	names, err := q.namesToImport(p, chosen, hasOtherPurpose)
 	if err != nil {
 		return err
 	}
-	changesZone := client.HasReason(p, "conflict", "not-owned", "released") || p.Offer != "" || len(ids) > 0
 	switch nothing := !changesZone && len(names) == 0; {
 	case nothing && len(p.Replacements) > 0:
 		return exitcode.With(exitcode.Held, errors.New("nothing was changed: rota cannot replace these records yet, for the reasons above"))
@@ -113,7 +114,9 @@ func (q *instructionOptions) importZone(ctx context.Context, zone string, chosen
 }
 
 // namesToImport returns the discovered and registered names whose foreign records the import hands over to rota.
-func (q *instructionOptions) namesToImport(p api.Plan, chosen []string, from string) (names []string, _ error) {
+// An import with another purpose takes only the chosen names. For example, somebody who takes a released zone back
+// during an outage has not agreed that an Ingress replaces the address of the mail server.
+func (q *instructionOptions) namesToImport(p api.Plan, chosen []string, hasOtherPurpose bool) (names []string, _ error) {
 	inUse := client.NamesInUse(p)
 	for _, word := range chosen {
 		name, err := rota.ParseName(word)
@@ -129,7 +132,7 @@ func (q *instructionOptions) namesToImport(p api.Plan, chosen []string, from str
 	switch {
 	case len(chosen) > 0:
 		return names, nil
-	case from != "" && len(inUse) > 0:
+	case hasOtherPurpose && len(inUse) > 0:
 		return nil, q.ui.println("The names that are in use keep their records. To take them over too, list them after the zone.")
 	}
 	return inUse, nil

@@ -63,3 +63,39 @@ func TestImportSavesBeforeItReplaces(t *testing.T) {
 	os.RemoveAll(dir)
 	run("--yes", exitcode.Failed, 2, "could not be saved")
 }
+
+func TestImportOfAZoneKeepsNamesInUse(t *testing.T) {
+	const inUse = `{"code": "name-in-use", "name": "mail.example.org."}`
+	const waits, released = `"reasons": [` + inUse + `]`, `"reasons": [{"code": "released"}, ` + inUse + `]`
+	const routed = `"replacements": [{"old": {"name": "www.example.org.", "type": "A", "id": "id1"}}], `
+	t.Chdir(t.TempDir())
+	for what, c := range map[string]struct{ plan, args, want string }{
+		"only a name waits":        {waits, "", "mail.example.org"},
+		"a released zone":          {released, "", ""},
+		"an offered zone":          {`"offer": "me", ` + waits, "", ""},
+		"routing records":          {routed + waits, "", ""},
+		"another owner":            {`"reasons": [{"code": "conflict"}, ` + inUse + `]`, "--from old", ""},
+		"a released zone and name": {released, "mail.example.org", "mail.example.org"},
+	} {
+		var imported atomic.Pointer[api.InstructionRequest]
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			var in api.InstructionRequest
+			if json.NewDecoder(r.Body).Decode(&in) == nil {
+				imported.Store(&in)
+			}
+			plan := c.plan
+			if imported.Load() != nil {
+				plan = waits
+			}
+			w.Header().Set("Content-Type", "application/json")
+			w.Write([]byte(`{"items": [{"publisher": "dns", "zone": "example.org.", ` + plan + `}]}`))
+		}))
+		var out strings.Builder
+		a := &app{out: &out, err: &out, getenv: func(string) string { return "" }, now: time.Now}
+		code := a.main(t.Context(), strings.Fields("import example.org --reason move --yes --addr "+node.URL+" "+c.args))
+		node.Close()
+		if in := imported.Load(); code != exitcode.OK || in == nil || strings.Join(in.Names, " ") != c.want {
+			t.Errorf("%s: exit code %d after the import %+v, want the names %q\n%s", what, code, in, c.want, &out)
+		}
+	}
+}
