@@ -191,7 +191,8 @@ func (p *Publisher) WaitingNames() (ofSources, ofHosts []Wait) {
 		}
 	}
 	for _, w := range q.hosts {
-		if wait, isWaiting := j.judge(w, nil); isWaiting && time.Since(w.since) < refusalLife {
+		isCurrent := time.Since(w.since) < refusalLife && !j.isHostRecord(w.Name)
+		if wait, isWaiting := j.judge(w, nil); isWaiting && isCurrent {
 			ofHosts = append(ofHosts, wait)
 		}
 	}
@@ -250,6 +251,14 @@ func (j nameJudge) lacksProxy(n NewName) bool {
 // mayDestroy reports whether a service would replace foreign records. With the TXT registry it would not.
 func (j nameJudge) mayDestroy(n NewName) bool {
 	return !j.o.registry(n.Zone).on && !j.imported[n.Name]
+}
+
+// isHostRecord reports whether a registered host has a name as its own record. Such a name is rota's although it is no
+// service, so an earlier refusal no longer applies, even if another node has accepted the host.
+func (j nameJudge) isHostRecord(name rota.Name) bool {
+	return slices.ContainsFunc(rota.AddressTypes[:], func(t rota.Type) bool {
+		return j.state.Hosts().Claim(rota.Key{Name: name, Type: t}) != nil
+	})
 }
 
 // needsRecords reports whether the judgment of a name depends on its records.

@@ -3,6 +3,7 @@ package publish
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -193,6 +194,32 @@ func TestNewNameOfSeveralClusters(t *testing.T) {
 		p := readingNewNames(t, defaultOptions(publishtest.NewSource(t), f))
 		wantCauses(t, "one cluster", causesAfter(p, time.Second, "ams", NewName{Name: shop, Data: []string{"192.0.2.1"}}), WaitForeign)
 		wantCauses(t, "both clusters", causesAfter(p, time.Second, "fra", NewName{Name: shop, Data: []string{"192.0.2.2"}}))
+	})
+}
+
+// After an import, the node that has refused a host may never see that host again.
+func TestRefusalEndsWhenItsHostIsRegistered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, w := newFake(t), publishtest.NewSource(t)
+		w.ChangeSpec(func(s *rota.Spec) {
+			publishers := []string{publishtest.Publisher}
+			s.Registers = []rota.RegisterTemplate{{
+				Name: "vm", HostName: "{id}-{service}", ServiceName: "{service}.example.test",
+				HostRecord: "{host}.example.test", HostZone: "example.test.", HostPublish: publishers,
+				Service: rota.Service{TTL: 60, Publish: publishers, Safety: rota.DefaultSafety()},
+			}}
+		})
+		p := readingNewNames(t, defaultOptions(w, f))
+		for _, host := range []string{"a-web", "b-web"} {
+			name := host + ".example.test."
+			f.put(name, rota.TypeA, "192.0.2.50")
+			p.JudgeHost(t.Context(), host, []NewName{{Name: rota.Name(name)}})
+		}
+		host := rota.Registration{Template: "vm", Host: "a-web", Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}
+		w.Apply(state.Event{Kind: state.EventRegister, Registrations: []rota.Registration{host}})
+		if _, waits := p.WaitingNames(); len(waits) != 1 || waits[0].Name != "b-web.example.test." {
+			t.Errorf("these names wait: %v; want only that of b-web", waits)
+		}
 	})
 }
 
