@@ -114,8 +114,11 @@ func readyStep(e, first status.EndpointView, planOf func(publisher, service stri
 			"pending": "not yet in the DNS", "held": "held back by a safety limit, not in the DNS", "unread": "rota has not yet read the DNS",
 			"leaving": "about to be removed from the DNS",
 		}[p.State] + " of publisher " + p.Publisher
-		if plan != nil && len(plan.Reasons) > 0 {
-			text += ": " + plan.Reasons[0].Text
+		if plan != nil {
+			// A name that is no service yet delays no endpoint.
+			if reasons := slices.DeleteFunc(slices.Clone(plan.Reasons), api.PlanReason.IsAboutNewName); len(reasons) > 0 {
+				text += ": " + reasons[0].Text
+			}
 		}
 		return text, false
 	}

@@ -28,10 +28,11 @@ func TestReadyStep(t *testing.T) {
 		{&api.Plan{Changes: []rota.Change{{Old: has, New: lacks}}}, true, "READY"},
 		{&api.Plan{Changes: []rota.Change{{Old: lacks, New: has}}}, false, "of publisher bind"},
 		{&api.Plan{Reasons: []api.PlanReason{{Code: "unreachable", Text: "no answer"}}}, false, "of publisher bind: no answer"},
+		{&api.Plan{Reasons: []api.PlanReason{{Code: api.CodeNameInUse, Text: "mail is in use"}}}, false, "of publisher bind"},
 		{&api.Plan{Changes: []rota.Change{{New: has}}, Reasons: []api.PlanReason{{Code: "released"}}}, true, "writes nothing to this zone"},
 	} {
 		step, done := readyStep(e, status.EndpointView{}, func(string, string) *api.Plan { return c.plan })
-		if done != c.done || !strings.Contains(step, c.want) {
+		if done != c.done || !strings.Contains(step, c.want) || strings.Contains(step, "mail") {
 			t.Errorf("with the plan %+v: %q %v, want %q %v", c.plan, step, done, c.want, c.done)
 		}
 	}
