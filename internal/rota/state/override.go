@@ -101,11 +101,13 @@ type OverrideRules struct {
 	lasting    bool      // see State.overridesLast
 	replaces   bool      // see State.replacesAllOverrides
 	at         time.Time // of the state
+
+	upOnThisNode func(rota.Name) map[netip.Addr]bool // see State.upOnThisNode
 }
 
 // OverrideRules returns the rules for this state.
 func (s *State) OverrideRules() OverrideRules {
-	return OverrideRules{&s.overrides, s.Catalog(), s.selections, s.overridesLast(), s.replacesAllOverrides(), s.at}
+	return OverrideRules{&s.overrides, s.Catalog(), s.selections, s.overridesLast(), s.replacesAllOverrides(), s.at, s.upOnThisNode}
 }
 
 // stacksOverrides reports whether an author can have several overrides of one endpoint. Planned maintenance has only what the configuration says.
@@ -234,6 +236,7 @@ func (r OverrideRules) OnlyDownLeft(overrides []rota.Override, author string, no
 			return false
 		}
 		lost, dead, isHeld := false, false, sel.KeptOutByHold()
+		upOnThisNode := r.upOnThisNode(n)
 		for _, a := range group {
 			m, o := sel.Candidate(a), r.overrideOf(rota.EndpointID{Service: n, Address: a})
 			switch {
@@ -242,7 +245,7 @@ func (r OverrideRules) OnlyDownLeft(overrides []rota.Override, author string, no
 				dead = dead || in(m.Address)
 			case !in(m.Address):
 				lost = lost || m.EffectiveHealth() == rota.Up && !(o.Counts(r.lasting, now) && o.TakesOut())
-			case m.EffectiveHealth() != rota.Down:
+			case m.EffectiveHealth() != rota.Down, upOnThisNode[a]:
 				return false
 			default:
 				dead = true

@@ -139,6 +139,9 @@ func (t *transaction) decidesLocally(v *rota.Service, p *packedService, prev *se
 	if !t.byPerson && !s.DecidedLocally(v.Name) && !failsOver {
 		return nil, false
 	}
+	if !automatic && s.DecidesAlone() {
+		t.admitOwnStandbys(p, endpoints, prev)
+	}
 	s.local.services = immutable.With(s.local.services, v.Name, struct{}{})
 	return endpoints, true
 }
