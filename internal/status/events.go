@@ -280,6 +280,9 @@ func heldText(f state.Failover) string {
 	if f.EndedShift != nil {
 		return "the shift of " + f.Service.Short() + " has ended at " + began
 	}
+	if len(f.Primaries) > 0 {
+		return f.Service.Short() + " has moved to " + strings.Join(humanize.Addresses(f.Primaries), " ") + " at " + began
+	}
 	return f.Service.Short() + " has failed over at " + began
 }
 

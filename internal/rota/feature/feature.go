@@ -12,5 +12,11 @@ package feature
 // Feature is a rule that nodes follow only if all of them know it. Its value is the first format that has it.
 type Feature int
 
+// ReportedPrimaries lets a node tell the next leader to which endpoints it has moved a service with expect_up.
+const ReportedPrimaries Feature = 12
+
+// OwnStandbys lets a person's order at a node without a leader use a standby that only this node finds up.
+const OwnStandbys Feature = 12
+
 // In reports whether a format has the feature.
 func (f Feature) In(format int) bool { return format >= int(f) }

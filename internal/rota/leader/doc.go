@@ -10,5 +10,5 @@
 //   - Details of a verdict: disputes.go, regions.go, starting.go, withdrawn.go
 //   - Other questions about votes: confirm.go, missingvotes.go, vantagecomparison.go
 //   - Load: loadreports.go, balance.go, spill.go
-//   - A node that cannot commit: local.go, localorders.go, proposal.go, withheld.go
+//   - A node that cannot commit: local.go, localorders.go, promotions.go, proposal.go, withheld.go
 package leader

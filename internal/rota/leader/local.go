@@ -21,13 +21,14 @@ type Local struct {
 	answered       *state.State // State after the last Next
 	outdated       bool         // the copy has an order that was refused, or a vote that is withheld
 	leader         Leader
-	input          LocalInput     // the last one
-	orders         []state.Event  // of people, and EventHold; in the sequence in which they apply
-	searched       *state.State   // the last copy in which keepOwnFailovers has looked
-	resumed        []rota.Verdict // for the first copy
-	begun          time.Time      // of the first copy
-	stallEnded     time.Time      // valid while probedBy is
-	probedBy       time.Time      // the earliest end of the copy; zero: the node does not commit yet
+	input          LocalInput       // the last one
+	orders         []state.Event    // of people, and EventHold; in the sequence in which they apply
+	promotions     []state.Failover // that are not among the orders yet; see State.PromotionsSince
+	searched       *state.State     // the last copy in which keepOwnFailovers has looked
+	resumed        []rota.Verdict   // for the first copy
+	begun          time.Time        // of the first copy
+	stallEnded     time.Time        // valid while probedBy is
+	probedBy       time.Time        // the earliest end of the copy; zero: the node does not commit yet
 }
 
 // LocalInput is what a node knows at one moment.
@@ -52,10 +53,14 @@ type LocalInput struct {
 type LocalDecisions struct {
 	Verdicts []rota.Verdict `json:"verdicts,omitempty"` // on Local.Differing
 	Orders   []state.Event  `json:"orders,omitempty"`
+
+	Promotions []state.Failover `json:"promotions,omitempty"`
 }
 
 // ResumeLocal returns a Local that goes on from stored decisions at its first call of Next.
-func ResumeLocal(d LocalDecisions) Local { return Local{resumed: d.Verdicts, orders: d.Orders} }
+func ResumeLocal(d LocalDecisions) Local {
+	return Local{resumed: d.Verdicts, orders: d.Orders, promotions: d.Promotions}
+}
 
 // Clone returns a Local that continues independently.
 func (l *Local) Clone() Local {
@@ -69,7 +74,7 @@ func (l *Local) State() *state.State { return cmp.Or(l.kept, l.state, l.earlyRet
 
 // Decisions returns what to store.
 func (l *Local) Decisions() LocalDecisions {
-	d := LocalDecisions{Verdicts: l.resumed, Orders: slices.Clone(l.orders)}
+	d := LocalDecisions{Verdicts: l.resumed, Orders: slices.Clone(l.orders), Promotions: l.promotions}
 	for _, id := range l.Differing() {
 		d.Verdicts = append(d.Verdicts, l.state.Verdict(id))
 	}
@@ -117,7 +122,9 @@ func (l *Local) Next(in LocalInput) (wake time.Time) {
 	} else if l.probedBy.IsZero() { // the votes of the other vantages may be from the time of the fault, so they first get the time for new probes
 		l.stallEnded, l.probedBy = in.Now, in.Now.Add(l.state.TimeToProbeAgain())
 	}
+	answered := cmp.Or(l.answered, in.Committed)
 	mayKeep := l.keepAnswers()
+	l.followPromotions(answered)
 	if end := l.begun.Add(maxFirstProbes); l.kept != nil && in.Now.Before(end) {
 		wake = rota.Earlier(wake, end)
 	}
@@ -187,6 +194,7 @@ func (l *Local) follow(in LocalInput) {
 		_, applied := in.Committed.AppliedAt(e.ID)
 		return applied && in.Replica == nil || isReceived(in.Committed, e)
 	})
+	l.applyPromotions()
 	for _, e := range l.orders {
 		l.state, _ = l.state.ApplyLocally(adaptOrder(l.state, e, in.EventTime)) // the leader will refuse it too, and that is reported
 	}

@@ -172,12 +172,28 @@ func (l *Local) Hold(node string, failovers []state.Failover) { l.hold(node, fai
 // hold is Hold with the time of the decision, or zero. It is a part of the id, because the hold of one failover can shrink and grow again.
 func (l *Local) hold(node string, failovers []state.Failover, at time.Time) {
 	for some := range slices.Chunk(failovers, maxFailoversInEvent) {
-		id := sha256.Sum256(fmt.Append(nil, node, some, at))
-		e := state.Event{Kind: state.EventHold, ID: fmt.Sprintf("%x", id[:16]), At: cmp.Or(at, some[0].Began), Actor: node, Reason: "decided by " + node + " alone", Failovers: some}
+		e := holdEvent(node, some, at)
 		if l.enqueue(e); l.state != nil {
 			e.At = rota.Later(e.At, l.state.At()) // the copy would date a newer failover back to its own time
 			l.state, _ = l.state.ApplyLocally(e)  // the leader will refuse it too
 		}
+	}
+}
+
+// holdEvent returns the EventHold for what a node has decided alone. Equal arguments give the same id. at may be zero.
+func holdEvent(node string, failovers []state.Failover, at time.Time) state.Event {
+	var parts []string
+	for _, f := range failovers {
+		part := fmt.Sprintf("{%v %v %v %v}", f.Service, f.Began, f.Held, f.EndedShift)
+		if len(f.Primaries) > 0 {
+			part += fmt.Sprint(f.Primaries)
+		}
+		parts = append(parts, part)
+	}
+	id := sha256.Sum256(fmt.Append(nil, node, parts, at))
+	return state.Event{
+		Kind: state.EventHold, ID: fmt.Sprintf("%x", id[:16]), At: cmp.Or(at, failovers[0].Began),
+		Actor: node, Reason: "decided by " + node + " alone", Failovers: failovers,
 	}
 }
 

@@ -30,12 +30,14 @@ func (f *family) dropUnexpected() {
 
 // expectedRank orders the candidates for dropUnexpected. The candidates with the lowest rank stay in the answer.
 func (f *family) expectedRank(m *Candidate) int {
-	const forcedUp, serving, other, held = 0, 1, 2, 3
+	const forcedUp, reported, serving, other, held = 0, 1, 2, 3, 4
 	switch {
 	case m.Cause == CauseForcedUp:
 		return forcedUp
 	case f.hold.covers(m.Priority):
 		return held
+	case slices.Contains(f.Primaries, m.Address):
+		return reported
 	case f.servedBefore(m):
 		return serving
 	}

@@ -62,6 +62,8 @@ type Decision struct {
 	Held     []Held // These holds come from another state, such as that of a node without a leader.
 	OnlyHeld bool   // The field Held replaces the holds of the previous selection, instead of adding to them.
 
+	Primaries []netip.Addr // With expect_up, a node without a leader has moved the clients to these endpoints.
+
 	KeptHolds []KeptHold // The state has kept these holds while their endpoints or their service were missing.
 	FullShift *FullShift // It is nil unless the last shift of the service has reached 100 %.
 

@@ -3,6 +3,7 @@ package state
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -111,6 +112,8 @@ type transaction struct {
 	outdated []string                       // see State.Outdated
 	holding  map[rota.Name][]selection.Held // as in selection.Decision
 	onlyHeld bool
+
+	primaries map[rota.Name][]netip.Addr // as in selection.Decision
 
 	verdictPacker   verdictPacker
 	selectionPacker selection.Packer

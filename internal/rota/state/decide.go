@@ -85,7 +85,7 @@ func (t *transaction) decideOnce(decided map[decisionKey]decision, v *rota.Servi
 		was = serviceNamed(t.before.services, v.Name)
 	}
 	steering, shares := t.state.steeringOf(service)
-	hasOwnPast := t.state.KeepsHold(v.Name) || t.state.hadFullShift(v.Name)
+	hasOwnPast := t.state.KeepsHold(v.Name) || t.state.hadFullShift(v.Name) || len(t.primaries[v.Name]) > 0
 	if _, learns := t.holding[v.Name]; !shares || learns || hasOwnPast || v.Policy.Answers > 0 { // with Answers, a hash of the name chooses
 		return t.decide(v, service, was, prev, endpoints)
 	}
@@ -134,6 +134,7 @@ func (t *transaction) input(v *rota.Service, endpoints []selection.EndpointState
 		Now: t.now, Index: s.index, Local: s.DecidesAlone(),
 		Failback: t.failingBack[v.Name], Released: t.releasing[v.Name], Edited: t.respecified[v.Name],
 		KeptHolds: immutable.Value(s.keptHolds, v.Name), FullShift: s.fullShift(v, endpoints),
+		Primaries: t.primaries[v.Name],
 	}
 	if held, ok := t.holding[v.Name]; ok {
 		d.Held, d.OnlyHeld = held, t.onlyHeld

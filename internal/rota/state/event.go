@@ -42,7 +42,7 @@ const (
 	EventTold     EventKind = "told"     // a receiver of notifications was told what is wrong
 	EventResolve  EventKind = "resolve"  // host names of endpoints have other addresses
 	EventFailback EventKind = "failback" // a person let services return to their best priority
-	EventHold     EventKind = "hold"     // a node has failed over services with manual failback or ended shifts, and could not commit that
+	EventHold     EventKind = "hold"     // a node has failed over services with manual failback, ended shifts or followed promotions, and could not commit that
 	EventShift    EventKind = "shift"    // a person began, changed or ended a shift
 	EventLoad     EventKind = "load"     // shares or spills that follow the load have moved
 )

@@ -3,6 +3,7 @@ package state
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -11,13 +12,18 @@ import (
 	"github.com/rota-dns/rota/internal/util/immutable"
 )
 
-// Failover is one failover of a service with manual failback, or the end of a shift that a node has decided alone.
+// Failover is one failover of a service with manual failback, or the end of a shift or a promotion that a node has
+// followed alone.
 type Failover struct {
 	Service rota.Name        `json:"service"`
 	Began   time.Time        `json:"began,omitzero"` // zero: before format 9
 	Held    []selection.Held `json:"held,omitempty"` // only in an EventHold
 
 	EndedShift *rota.ClientShift `json:"ended_shift,omitempty"` // only in an EventHold, in place of Held
+
+	// Primaries are the endpoints to which a node has moved a service with expect_up. Only an EventHold has them, in
+	// place of Held. They begin no hold.
+	Primaries []netip.Addr `json:"primaries,omitempty"`
 }
 
 // FailoverOf returns the failover that a service waits in, without Held, and false if there is none.
@@ -105,6 +111,8 @@ func (t *transaction) hold(failovers []Failover) error {
 		case f.EndedShift != nil:
 			endsShift = true
 			t.learnShiftEnd(f.Service, f.EndedShift)
+		case len(f.Primaries) > 0:
+			t.learnPromotion(f)
 		case v == nil || !v.Policy.Failback.TakesPerson():
 		case t.state.isOver(f):
 			t.outdated = append(t.outdated, f.Service.Short())
@@ -114,7 +122,7 @@ func (t *transaction) hold(failovers []Failover) error {
 			t.mustDecide(f.Service)
 		}
 	}
-	return t.refuseIfOutdated(len(t.holding) > 0 || endsShift)
+	return t.refuseIfOutdated(len(t.holding) > 0 || len(t.primaries) > 0 || endsShift)
 }
 
 // holdChange is what an event has done to a service with manual failback.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // Format returns the format that the latest leader has announced. In stored data it may be below rota.OldestFormat, but
@@ -14,7 +15,12 @@ import (
 func (s *State) Format() int { return max(s.lead.Format, 1) }
 
 // Format returns the oldest supported format that has everything in the event. See the package feature.
-func (e *Event) Format() int { return rota.OldestFormat }
+func (e *Event) Format() int {
+	if e.reportsPromotion() {
+		return int(feature.ReportedPrimaries)
+	}
+	return rota.OldestFormat
+}
 
 // applyLead notes a new leader with its format.
 func (t *transaction) applyLead(next *Lead) error {

@@ -56,7 +56,7 @@ var fieldFormats = map[string]map[int]string{
 	"Endpoint":          {11: "address monitor weight priority site labels agent checks name family conditions alias flattened monitor_name state"},
 	"EndpointID":        {11: "service address"},
 	"Event":             {11: "index id at kind actor reason spec verdicts overrides lift lead published vantages nodes removed registrations instruction frozen instructed author guarded keys join authority discovered resolved planned told edit added update updated lacks_marks failback signed balances zones shared_zones backup ends given failovers following serial shift"},
-	"Failover":          {11: "service began held ended_shift"},
+	"Failover":          {11: "service began held ended_shift", 12: "primaries"},
 	"KeptHold":          {11: "place ipv6 priority standbys held until"},
 	"KeptHolds":         {11: "service holds"},
 	"FamilyPick":        {11: "mode since members failed_over_to"},

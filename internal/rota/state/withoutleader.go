@@ -139,7 +139,7 @@ func (t *transaction) decidesLocally(v *rota.Service, p *packedService, prev *se
 	if !t.byPerson && !s.DecidedLocally(v.Name) && !failsOver {
 		return nil, false
 	}
-	if !automatic && s.DecidesAlone() {
+	if !automatic && s.countsOwnStandbys() {
 		t.admitOwnStandbys(p, endpoints, prev)
 	}
 	s.local.services = immutable.With(s.local.services, v.Name, struct{}{})
