@@ -106,6 +106,13 @@ func (w *waitingName) addOwn(data []string) {
 	}
 }
 
+// lacksZone reports whether the DNS has answered that it has no zone for the name, and so no record of it either. That
+// forbids no registration, because `rota register` does not ask again. The publisher reports the missing zone itself.
+func (w *waitingName) lacksZone() bool {
+	f := w.finding
+	return f != nil && f.fault != nil && f.fault.Code == provider.CodeNoZone && !f.fault.Transient
+}
+
 // JudgeNewNames replaces the new names of a source, and returns those that have to wait. It sends no request.
 // ReadNewNames reads their records, and then calls changed, which must not block.
 func (p *Publisher) JudgeNewNames(source string, names []NewName, changed func()) (waits []Wait) {
@@ -166,7 +173,7 @@ func (p *Publisher) JudgeHost(ctx context.Context, host string, names []NewName)
 	defer q.mu.Unlock()
 	for _, w := range asked {
 		wait, isWaiting := j.judge(w, nil)
-		if isWaiting {
+		if isWaiting && !w.lacksZone() {
 			waits = append(waits, wait)
 		}
 		if key := (hostsName{host, w.Name}); wait.Cause != WaitForeign && q.hosts[key] == w {

@@ -244,6 +244,9 @@ func TestSlowZoneDelaysNoOtherNewName(t *testing.T) {
 		if waits := p.JudgeHost(ctx, "host", names[:1]); len(waits) != 1 {
 			t.Errorf("a host gets a name that was not read: %v", waits)
 		}
+		if waits := p.JudgeHost(t.Context(), "host", names[1:2]); len(waits) != 0 {
+			t.Errorf("a host is refused although the DNS has no zone for its name: %v", waits)
+		}
 	})
 }
 
