@@ -122,7 +122,7 @@ var (
 	troubleIdentity    = troubleKind{rota.TroubleIdentityFile, "the identity file cannot be written, so after a restart this node would not answer from its state"}
 	troubleSnapshot    = troubleKind{rota.TroubleSnapshot, "no snapshot can be taken, so the event log grows"}
 	troubleClock       = troubleKind{rota.TroubleClock, "the clocks of nodes differ"}
-	troubleTooOld      = troubleKind{rota.TroubleOlderNode, "a node may not lead or change anything, and its answers may differ"}
+	troubleTooOld      = troubleKind{rota.TroubleOlderNode, "another node may not lead or change anything, and its answers may differ"}
 	troubleUnfit       = troubleKind{rota.TroubleUnfitLeader, "this node leads but is not fit to, and no other node is"}
 )
 
