@@ -17,5 +17,5 @@
 //   - DNSSEC: dnssec*.go
 //   - Dynamic updates: update*.go; zone transfers and NOTIFY: transfer*.go; their signatures: tsig.go
 //   - Forged queries: cookies.go, ratelimit.go, exemptclients.go
-//   - Answers during a restart: restart_*.go
+//   - Answers during a restart: restart_*.go; strict names that are withheld after a start: doubts.go
 package nameserver

@@ -224,6 +224,10 @@ func (l *search) answerExisting(m match) (next rota.Name) {
 	if len(l.out.answer) > 0 && l.leavesOut(source) || l.answerNSEC(m) {
 		return ""
 	}
+	if l.withholds(v, source, l.asked.qtype) {
+		l.out.rcode, l.out.aa = dns.RcodeServerFailure, false
+		return ""
+	}
 	if set := l.alias(v, source); set != nil {
 		l.add(m, set.rrs)
 		if l.asked.qtype == dns.TypeCNAME || l.asked.qtype == dns.TypeANY {
@@ -524,7 +528,7 @@ func (l *search) addresses(v *view, host rota.Name, glue bool) {
 		}
 		z = nil
 	}
-	if l.leavesOut(host) || l.alias(hv, host) != nil || hv.moved(host) != "" {
+	if l.leavesOut(host) || l.alias(hv, host) != nil || hv.moved(host) != "" || l.withholds(hv, host, dns.TypeA) {
 		return
 	}
 	for _, t := range []uint16{dns.TypeA, dns.TypeAAAA} {

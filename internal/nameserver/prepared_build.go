@@ -204,7 +204,7 @@ func (s *source) prepare(v *view, n rota.Name, service *rota.Service, g *signing
 
 // prepareService adds the answers of a service to its name. It returns false if lookup has to answer.
 func (s *source) prepareService(p *preparedName, v *view, service *rota.Service, g *signing) bool {
-	if service.Unresolved() {
+	if service.Unresolved() || s.index.doubts.Concern(service) {
 		return false
 	}
 	p.ttl = service.TTL

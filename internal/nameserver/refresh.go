@@ -74,7 +74,7 @@ func (s *Server) refreshZones(st *state.State) {
 // build makes a new source with all its answers. The caller holds rebuild.
 func (s *Server) build(st *state.State, zones []Zone, ofState bool, clients clientFinder) {
 	before, next := s.source.Load(), &source{index: newZoneIndex(indexZones(zones)), state: st}
-	next.index.clients = clients
+	next.index.clients, next.index.doubts = clients, s.doubts
 	for n, v := range next.index.views {
 		var old *view
 		if before != nil {

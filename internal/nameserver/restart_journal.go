@@ -51,6 +51,8 @@ type journalHead struct {
 	Signed dnssec.SignedZones `json:"signed,omitempty"`
 
 	Encrypted []Encrypted `json:"encrypted,omitempty"`
+
+	HasPeers bool `json:"has_peers,omitempty"` // other nodes may decide while this node is down, so the next process has Doubts
 }
 
 type storedGuards struct {
@@ -79,7 +81,7 @@ func (j *Journal) Write(index uint64) (err error) {
 	was, now, guards := j.names, j.Server.gather(), j.Server.guards.Load().Guards
 	switch {
 	case was.state == nil || was.zones != now.zones || was.clients != now.clients || !reflect.DeepEqual(j.guards, guards) || j.size > j.limit,
-		!signAlike(was.state, now.state):
+		!signAlike(was.state, now.state), hasPeers(was.state) != hasPeers(now.state):
 		err = j.writeAll(now, guards, index)
 	case was.state != now.state || j.index != index:
 		err = j.appendChanges(now, index)
@@ -91,6 +93,8 @@ func (j *Journal) Write(index uint64) (err error) {
 	}
 	return err
 }
+
+func hasPeers(st *state.State) bool { return len(st.Members().Nodes()) > 1 }
 
 func signAlike(a, b *state.State) bool {
 	return slices.EqualFunc(a.Revision().Signed(), b.Revision().Signed(), func(a, b dnssec.SignedZone) bool { return a.Name == b.Name && a.SignsLike(&b) })
@@ -108,7 +112,7 @@ func (s *Server) gather() liveNames {
 
 func (j *Journal) writeAll(now liveNames, guards Guards, index uint64) (err error) {
 	head := journalHead{Format: journalFormat, Listen: j.Server.opts.Listen, Encrypted: j.Server.opts.Encrypted, Guards: storedGuards(guards), ECS: now.clients.ecs}
-	head.Signed = now.state.Revision().Signed()
+	head.Signed, head.HasPeers = now.state.Revision().Signed(), hasPeers(now.state)
 	if head.Places, err = now.clients.places.MarshalBinary(); err != nil {
 		return err
 	}
@@ -227,6 +231,9 @@ func (h *journalHead) zoneIndex() (*zoneIndex, error) {
 	c := newZoneIndex(indexZones(zones))
 	for _, v := range c.views {
 		v.counts = new(zoneCounts)
+	}
+	if h.HasPeers {
+		c.doubts = new(Doubts)
 	}
 	c.clients = clientFinder{h.ECS, new(clients.Map)}
 	return c, c.clients.places.UnmarshalBinary(h.Places)

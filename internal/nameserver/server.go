@@ -36,6 +36,7 @@ type Options struct {
 	ECS         bool                // the client is the subnet that a resolver names in its query (RFC 7871)
 	PrivateKeys PrivateKeys         // of signed zones; nil: there are none
 	Guards      Guards
+	Doubts      *Doubts             // see SetDoubts
 	Interim     *Interim            // answers until Run; nil: nobody does
 	Sockets     *Sockets            // nil: the sockets end with the server
 	Network     sockets.Network     // for Listen, which then has only TCP; nil: that of the operating system
@@ -72,7 +73,8 @@ type Server struct {
 	rebuild sync.Mutex
 	source  atomic.Pointer[source]
 
-	file []Zone // guarded by rebuild
+	file   []Zone  // guarded by rebuild
+	doubts *Doubts // guarded by rebuild
 
 	// From signLater to signInBackground.
 	signWanted   wakeup
@@ -141,6 +143,7 @@ func New(o Options) (*Server, error) {
 	state := func() *state.State { return cmp.Or(o.State(), nothing) }
 	s := newServer(o)
 	s.state, s.file, s.opts.Zones = state, o.Zones, nil
+	s.doubts = o.Doubts
 	s.SetTSIGKeys(nil)
 	if o.Interim != nil {
 		s.cookies, s.counters = o.Interim.server.cookies, o.Interim.server.counters

@@ -381,7 +381,7 @@ func (l liveNames) whyTaken(zone rota.Name, k rota.Key) string {
 
 // dataOf returns the data of an RRset as in state.UpdatedRecord, or for state.TypeANY of some records of the name. Wildcards do not match (RFC 2136 §1.1.3).
 func (l liveNames) dataOf(zone rota.Name, k rota.Key) (data [][]byte) {
-	a := lookup(l.zoneIndex, l.state, question{asked: k.Name.String(), name: k.Name, qtype: uint16(k.Type)}, func(uint64) uint64 { return 0 })
+	a := lookup(l.withDoubts(nil), l.state, question{asked: k.Name.String(), name: k.Name, qtype: uint16(k.Type)}, func(uint64) uint64 { return 0 })
 	if a.source != k.Name || a.zone.name != zone {
 		return nil
 	}

@@ -19,6 +19,7 @@ type zoneIndex struct {
 	zones   *Zones
 	views   map[rota.Name]*view
 	clients clientFinder
+	doubts  *Doubts // only lookup obeys them, so transfers have all records
 
 	above  immutable.Map[rota.Name, int]          // names above those of services, of registered hosts and derived ones, in the same zone, with how many are below
 	claims immutable.Map[rota.Name, *node]        // records of registered hosts and of updates

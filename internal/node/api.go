@@ -150,7 +150,7 @@ func (n *Node) apiOptions(cfg *config.Config) (api.Options, error) {
 	o.SiteCountries = func() map[string]rota.Area { return n.current.config().SiteCountries }
 	if hasLocalDecider(n.current.config()) {
 		o.DecidesHere, o.Append = n.mayDecideAlone, n.orderAndApply
-		o.LocalState, o.LocalRecords, o.AppendHere = n.states.decided, n.local.Records, n.orderHere
+		o.LocalState, o.LocalRecords, o.AppendHere = n.states.decided, n.local.Records, n.orderHereAndVouch
 		o.LocalChanged = n.local.changed.Wait
 	}
 	if n.dns != nil {

@@ -172,7 +172,7 @@ func TestNodeSignsFromItsFile(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s, err := openNameServer(inside(m).current.config().DNS, inside(m).own.Load().raft.ID(), func() *state.State { return older }, inside(m).keys.Store, nil, c.Network(), quiet)
+		s, err := openNameServer(inside(m).current.config().DNS, inside(m).own.Load().raft.ID(), func() *state.State { return older }, nil, inside(m).keys.Store, nil, c.Network(), quiet)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -23,11 +23,12 @@ import (
 	"github.com/rota-dns/rota/internal/util/sockets"
 )
 
-// openNameServer binds the sockets of rota's own name server. node is as in state.NodeZones. after and network may be nil.
-func openNameServer(d *config.DNS, node string, st func() *state.State, keys *zonekeys.Store, after *Restart, network sockets.Network, log *slog.Logger) (*nameserver.Server, error) {
+// openNameServer binds the sockets of rota's own name server. node is as in state.NodeZones. doubts, after and network may be nil.
+func openNameServer(d *config.DNS, node string, st func() *state.State, doubts *nameserver.Doubts, keys *zonekeys.Store, after *Restart, network sockets.Network, log *slog.Logger) (*nameserver.Server, error) {
 	after = cmp.Or(after, new(Restart))
 	s, err := nameserver.New(nameserver.Options{
 		Node: node, Listen: d.Listen, Zones: nameserverZones(d), Guards: nameserverGuards(d), ECS: d.ECS, State: func() *state.State { return keys.Answered(node, st()) },
+		Doubts:      doubts,
 		PrivateKeys: keys.Signer, Encrypted: encryptedListeners(d), Interim: after.interim, Sockets: after.sockets, Network: network, Log: log.With("component", "nameserver"),
 	})
 	if err == nil {

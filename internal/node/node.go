@@ -55,6 +55,7 @@ type Node struct {
 	probing         *probing
 	dns             *nameserver.Server // nil: answers no queries
 	geoIP           *geo.File          // with dns
+	strict          *strictNames       // with dns
 	nameServersFile *dnswatch.NameServersFile
 	dnsWatch        *dnswatch.Watch
 	api             *api.Server
@@ -171,9 +172,12 @@ func (n *Node) open(built *build.Built, replica *state.Node) error {
 		if r != nil && !lifecycle.CaughtUp(n.mode) { // this node has just joined a cluster: its last answers are those of another one
 			r.interim.Stop()
 		}
-		if n.dns, err = openNameServer(cfg.DNS, n.zones.NodeID, n.states.answered, keys, r, n.environment.Network, n.log); err != nil {
+		n.strict = newStrictNames(n.log, &n.states, replica != nil)
+		n.dns, err = openNameServer(cfg.DNS, n.zones.NodeID, n.states.answered, n.strict.doubts.Load(), keys, r, n.environment.Network, n.log)
+		if err != nil {
 			return err
 		}
+		n.strict.dns = n.dns
 		n.dns.Updates.Use(updater{n.mode, n.freeze})
 		n.geoIP = openGeoIP(cfg, n.log, func(l *clients.Locations) {
 			n.dns.SetLocations(l)

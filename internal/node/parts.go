@@ -87,6 +87,9 @@ func (own *ownLog) parts() (parts lifecycle.Parts) {
 		parts.Add("serials", func(ctx context.Context) error {
 			return raiseSerials(ctx, own.raft.State, n.dns.Transfers.Secondaries, own.raft.Append)
 		})
+		parts.Add("strict names", func(ctx context.Context) error {
+			return n.strict.run(ctx, own.catchUpWithOrders)
+		}).Troubles(n.strict.troubles)
 	}
 	parts.Add("members", nil).Metrics(own.memberMetrics)
 	if own.net != nil {

@@ -193,7 +193,7 @@ func (own *ownLog) serve() error {
 	mux.HandleFunc("POST "+membership.ConfirmPath, own.members.MembersOnly(membership.NodeHandler(maxConfirmRequest, own.serveConfirm)))
 	mux.HandleFunc("POST "+membership.StallPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.serveStall)))
 	mux.HandleFunc("GET "+membership.StatePath, own.members.MembersOnly(own.serveState))
-	mux.HandleFunc("GET "+membership.AlonePath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, own.pairing.serveHasCopy)))
+	mux.HandleFunc("GET "+membership.AlonePath, own.members.MembersOnly(own.serveAlone))
 	mux.HandleFunc("GET "+membership.DNSReachPath, own.members.MembersOnly(own.handover.serveReach))
 	mux.HandleFunc("POST "+membership.AlertsPath, own.members.MembersOnly(membership.NodeHandler(2*state.MaxToldMemory, n.notifier.serveAlerts)))
 	mux.HandleFunc("POST "+membership.TrafficPath, own.members.MembersOnly(membership.NodeHandler(membership.MaxRequest, n.serveTraffic)))

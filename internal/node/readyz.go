@@ -157,13 +157,14 @@ func (n *Node) loops() (out []publish.Loop) {
 }
 
 // awaitReady waits until every service has an answer, for 20 seconds at most. Then the node answers with what it has.
+// It also waits for strict names, so that a rolling restart does not stop the only node that answers for them.
 func (n *Node) awaitReady(ctx context.Context) {
 	enough := time.NewTimer(20 * time.Second)
 	defer enough.Stop()
 	arrived := n.mode.CaughtUp()
 	for {
 		changed := n.mode.Changed()
-		if n.ready() == nil {
+		if n.ready() == nil && !n.awaitsStrictNames() {
 			return
 		}
 		select {

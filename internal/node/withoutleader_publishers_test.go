@@ -2,10 +2,13 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -15,6 +18,7 @@ import (
 	"github.com/rota-dns/rota/internal/publish"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/testutil/testhelp"
+	"github.com/rota-dns/rota/internal/util/clock"
 )
 
 // inPair is nodetest.InPair with a judge that asks the leader whether it is stalled.
@@ -106,13 +110,57 @@ func TestClosedServerDoesNotWriteItselfBack(t *testing.T) {
 
 const pairAtProvider = "type: cloudflare, token: abcdefghijklmnopqrstuvwxyz0123456789abcd, without_leader: failover"
 
-// withVault adds a service whose strict hold a node may begin alone.
+// withVault adds two services whose strict hold a node may begin alone: one in the other DNS, and one in rota's own.
 const withVault = nodetest.TwoServers + `  vault.example.test: {endpoints: [192.0.2.1, {address: 192.0.2.2, priority: 2}], check: "tcp://{}:80", publish: bind,
     policy: {failback: strict, without_leader: failover}}
+  vault.lb.test: {endpoints: [192.0.2.1, {address: 192.0.2.2, priority: 2}], check: "tcp://{}:80", publish: dns,
+    policy: {failback: strict, without_leader: failover}}
+dns: {listen: "127.0.0.1:53", zones: {lb.test: {ns: [ns.example.net], delegated: false}}}
 `
 
+// ownVault returns the address that the name server of a node has for the vault, or "".
+func ownVault(m *nodetest.Node) string {
+	got, _ := m.Resolve("vault.lb.test") // a node may be down
+	return strings.Join(got, " ")
+}
+
+// judgeOwnVault demands until stop is called that no process answers with the main server after a failover that it must
+// know: one that it has answered itself, or that any node had answered before the process began to answer. A node that
+// keeps running while it is cut off cannot know of a failover. Neither can two of three nodes.
+func judgeOwnVault(p *nodetest.Pair, hasThirdNode *atomic.Bool) (stop func()) {
+	ctx, cancel := context.WithCancel(p.T.Context())
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		failedOver := false
+		mustKnow := map[*nodetest.Process]bool{} // has the processes that have answered
+		for clock.Pause(ctx, 250*time.Millisecond, nil) == nil {
+			for _, m := range []*nodetest.Node{p.A, p.B} {
+				process := m.Process()
+				got := ownVault(m)
+				if _, hasAnswered := mustKnow[process]; !hasAnswered && got != "" {
+					mustKnow[process] = failedOver && !hasThirdNode.Load()
+				}
+				switch {
+				case p.FailsBack.Load():
+					failedOver, mustKnow[process] = false, false
+				case got == nodetest.StandbySite:
+					failedOver, mustKnow[process] = true, true
+				case got == nodetest.MainSite && mustKnow[process]:
+					p.T.Errorf("%s: the name server of %s ends a strict hold", time.Now().Format(time.TimeOnly), m.Name)
+					return
+				}
+			}
+		}
+	})
+	return func() {
+		cancel()
+		watching.Wait()
+	}
+}
+
 // TestRandomFaultsOfAPair lets the servers, applications, nodes, disks and lines of nodetest.TwoServers fail. Odd seeds
-// have a slow provider that loses answers, and with each third one another node joins. nodetest.Pair judges each write.
+// have a slow provider that loses answers, and with each third one another node joins. nodetest.Pair judges each write,
+// and judgeOwnVault the answers of rota's own name server.
 func TestRandomFaultsOfAPair(t *testing.T) {
 	testhelp.NoRace(t)
 	testhelp.Long(t)
@@ -122,10 +170,13 @@ func TestRandomFaultsOfAPair(t *testing.T) {
 			inPair(t, []string{nodetest.BINDWithoutLeader, pairAtProvider}[seed%2], withVault, func(p *nodetest.Pair) {
 				r := rand.New(rand.NewPCG(seed, 0))
 				p.Unreliable.Store(seed%2 == 1)
+				var hasThirdNode atomic.Bool
+				defer judgeOwnVault(p, &hasThirdNode)()
 				closedRound(p, rand.New(rand.NewPCG(seed, 1)))
 				for round := range 3 {
 					failBackVault(p)
 					if round == 2 && seed%3 == 0 {
+						hasThirdNode.Store(true)
 						third := p.Add()
 						third.Join()
 						third.Start()
@@ -180,6 +231,7 @@ func faultRound(p *nodetest.Pair, r *rand.Rand) {
 	p.Await("a leader has the fence, and all nodes vote", func() bool {
 		return p.Fence().Alone == "" && p.Leader() != nil && p.Leader().Status().Voters == len(p.Nodes)
 	})
+	p.AwaitAll("the own name servers answer for the vault", func(m *nodetest.Node) bool { return ownVault(m) != "" })
 }
 
 // closedRound closes one application from outside, while rota has faults that let each node still probe the other server.
@@ -219,8 +271,10 @@ func failBackVault(p *nodetest.Pair) {
 	p.Await("no node decides alone", func() bool { return p.A.Status().AloneSince.IsZero() && p.B.Status().AloneSince.IsZero() })
 	p.FailsBack.Store(true)
 	p.VaultHeld.Store(false)
-	p.Must(p.A.Request("POST failback", api.FailbackRequest{Services: []string{"vault.example.test"}}, nil))
+	p.Must(p.A.Request("POST failback", api.FailbackRequest{Services: []string{"vault.*"}}, nil))
 	p.Await("the vault is at the main server", func() bool { return p.ServersOf("vault") == "1" })
+	p.AwaitAll("the own name servers have the main server", func(m *nodetest.Node) bool { return ownVault(m) == nodetest.MainSite })
+	p.WantAnswerOfAll("vault", nodetest.MainSite, time.Second)
 	p.FailsBack.Store(false)
 }
 

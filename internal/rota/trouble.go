@@ -173,6 +173,8 @@ const (
 // rota's own name server.
 const (
 	TroubleDNSAddressAbsent TroubleKind = "dns_address_absent"
+	TroubleStrictCatchingUp TroubleKind = "strict_catching_up"
+	TroubleStrictUnknown    TroubleKind = "strict_unknown"
 	TroubleZonesRefused     TroubleKind = "zones_refused"
 	TroubleZoneDiffers      TroubleKind = "zone_differs"
 	TroubleTransfersHeld    TroubleKind = "transfers_held"

@@ -80,6 +80,8 @@ var troubleRows = map[rota.TroubleKind]troubleRow{
 	rota.TroubleReceiver:            {LevelWarning, harmsNone, doubtPatience},
 
 	rota.TroubleDNSAddressAbsent: {LevelWarning, harmsOwnNameServer, doubtPatience},
+	rota.TroubleStrictCatchingUp: {LevelNote, harmsNone, doubtPatience},
+	rota.TroubleStrictUnknown:    {LevelOutage, harmsConcerned, 0}, // the node reports it only after an ordinary start would be over
 	rota.TroubleZonesRefused:     {LevelWarning, harmsAll, doubtPatience},
 	rota.TroubleZoneDiffers:      {LevelWarning, harmsOwnNameServer, doubtPatience}, // likewise
 	rota.TroubleTransfersHeld:    {LevelWarning, harmsConcerned, doubtPatience},

@@ -110,11 +110,23 @@ func (j *faultJudge) canReplace(a *watchedAnswer, dead string) bool {
 	return len(up) == len(a.endpoints)-1 || a.priorities && len(up) > 0
 }
 
+// mayWithhold reports whether a member of a cluster has not answered for a strict name since its start, and has not had
+// the time to catch up with all nodes.
+func (j *faultJudge) mayWithhold(a *watchedAnswer) bool {
+	if !a.strict || j.c.Mode != nodetest.Raft {
+		return false
+	}
+	hasAnswered := len(a.got) > 0 && a.asked.After(j.machines[a.node].crashed)
+	return !hasAnswered && (j.frozen || !j.isCalm(time.Now().Add(-maxContact)))
+}
+
 // whyWrong judges the next answer.
 func (j *faultJudge) whyWrong(a *watchedAnswer, got []string) string {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	switch {
+	case len(got) == 0 && j.mayWithhold(a):
+		return ""
 	case len(got) == 0:
 		return "no address"
 	case a.name == "edited":
