@@ -32,7 +32,7 @@ import (
 	"github.com/rota-dns/rota/internal/util/files"
 )
 
-// The leader tells receivers what is wrong, and what they know is part of the state. A node that has no contact with a leader tells only that, what it has decided alone, its damaged files, and the dead addresses that stay in its answers. What receivers
+// The leader tells receivers what is wrong, and what they know is part of the state. A node that has no contact with a leader tells only that, what it has decided alone, its damaged files, the strict names that it withholds, and the dead addresses that stay in its answers. What receivers
 // know from it is in a file, because it can order no event.
 
 // notifications gives a Notifier what is wrong, and stores what receivers know.
@@ -113,13 +113,14 @@ func ownProblems(all []notify.Notice, st *state.State, node string) (out []notif
 	alone := func(service string) bool { return st.DecidesAlone() && st.DecidedLocally(rota.Name(service+".")) }
 	for _, p := range all {
 		ownFileIsDamaged := p.TroubleKind == rota.TroubleDamagedFile && p.Node == node // it may have lost commands with --here
+		withholdsNames := p.TroubleKind == rota.TroubleStrictUnknown && p.Node == node
 		isOfServices := p.Named() != nil
 		isOfDNS := p.ZonesFail() || p.Kind == "failing"
-		isOfNode := p.StopsVerdicts() || ownFileIsDamaged
+		isOfNode := p.StopsVerdicts() || ownFileIsDamaged || withholdsNames
 		if !isOfServices && !isOfDNS && !isOfNode {
 			continue
 		}
-		isAboutOwnAnswers := p.Kind == "dead" || slices.ContainsFunc(p.Named(), alone)
+		isAboutOwnAnswers := p.Kind == "dead" || withholdsNames || slices.ContainsFunc(p.Named(), alone)
 		isDNSForLeader := isOfDNS && !st.DecidesAlone()
 		isForLeader := p.IsUnready() || isDNSForLeader || isOfServices && !isAboutOwnAnswers
 		p.Muted = p.Muted || isForLeader

@@ -83,6 +83,12 @@ func (s *Served) getsText() string {
 // clientsBriefing has a sentence for each kind of answer, the worst first.
 func (in *situation) clientsBriefing(examined []serviceTrouble, only map[string]bool, total int) string {
 	sentences, unresolvable := in.unresolvableBriefing(only)
+	if withheld := in.withheldNames(only); len(withheld) > 0 {
+		sentences = append(sentences, "Clients cannot resolve "+humanize.Names(ShortNames(withheld), maxNamed)+" at "+in.view.node+".")
+		for _, n := range withheld {
+			unresolvable[n] = true
+		}
+	}
 	unknown := in.unknownAnswers()
 	var order []string
 	groups := map[string]*troubleGroup{}
@@ -158,6 +164,22 @@ func (in *situation) unresolvableBriefing(only map[string]bool) (sentences []str
 		}
 	}
 	return sentences, services
+}
+
+// withheldNames returns the strict services for which this node reports that it answers SERVFAIL, sorted.
+func (in *situation) withheldNames(only map[string]bool) (names []rota.Name) {
+	for _, f := range in.shared().found {
+		if f.TroubleKind != rota.TroubleStrictUnknown || f.Node != in.view.node {
+			continue
+		}
+		for svc := range in.state.ServiceList().Like(func(svc *rota.Service) bool { return svc.Policy.Failback.IsStrict() }) {
+			isNamed := f.Scope == ScopeAll || slices.Contains(f.Services, svc.Name.Short())
+			if isNamed && (only == nil || only[svc.Name.Short()]) {
+				names = append(names, svc.Name)
+			}
+		}
+	}
+	return names
 }
 
 // areRead is Served.Read for all services of a group.

@@ -124,10 +124,16 @@ func TestNodeThatReturnsAloneWaitsForAPerson(t *testing.T) {
 		if !isTold("SERVFAIL for ledger.lb.test") {
 			t.Errorf("the problems are %+v", last.Problems())
 		}
-		if sent := fmt.Sprintf("%+v", c.Messages()); !strings.Contains(sent, "rota failover NAME --here") {
-			t.Errorf("no message has the command: %s", sent)
+		var sent string
+		for _, message := range c.Messages() {
+			sent += message.Title + "\n" + message.Text
 		}
-		t.Log(c.Told())
+		t.Log(sent)
+		for _, want := range []string{"rota failover NAME --here", "Clients cannot resolve ledger.lb.test"} {
+			if !strings.Contains(sent, want) {
+				t.Errorf("no message has %q", want)
+			}
+		}
 
 		failBackHere(last, "ledger") // it changes nothing else
 		last.WantAnswer("ledger", nodetest.MainSite, 0)
