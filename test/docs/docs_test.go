@@ -8,7 +8,8 @@
 //	yaml      a whole configuration, checked by `rota validate`. With a file name (```yaml rota.yaml) it is also written in
 //	          the session, like every other block with a file name; in TestStart, >>FILE adds it to the file. With a name like
 //	          rota_test.yaml it has tests, which must pass with the block rota.yaml of its page
-//	text      pictures and excerpts. TestWalkthroughs, TestSeveralMachines and TestTwoServers run those of their pages that begin with a prompt
+//	text      pictures and excerpts. TestWalkthroughs, TestSeveralMachines, TestTwoServers and TestPostgreSQLAtTwoSites run those
+//	          of their pages that begin with a prompt
 package docs_test
 
 import (

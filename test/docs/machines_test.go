@@ -78,17 +78,20 @@ func bootMachinesWith(t *testing.T, dir, firstSteps string, others ...string) ma
 
 var (
 	machinePrompt = regexp.MustCompile(`^(ams|fra|sto|web1|web2)# (.*)`)
-	fileOnMachine = regexp.MustCompile(`^# (/\S+) on (ams|fra|sto)\n`)
+	fileOnMachine = regexp.MustCompile(`^# (added to )?(/\S+) on (ams|fra|sto)\n`)
 	copyCommand   = regexp.MustCompile(`^scp (\S+) ([0-9.]+)\.10?:(\S*)$`)
 )
 
-// follow runs the blocks of a page whose prompts name a machine, and writes those whose first line names a file on one.
+// follow runs the blocks of a page or section whose prompts name a machine, and writes those whose first line names a file on one.
 func (m machines) follow(t *testing.T, page string) {
 	t.Helper()
-	for _, b := range blocks(t, page) {
+	for _, b := range blocksOf(t, page) {
 		machine, file := "ams", b.file
 		if on := fileOnMachine.FindStringSubmatch(b.text); on != nil {
-			file, machine = on[1], on[2]
+			file, machine = on[2], on[3]
+			if on[1] != "" {
+				file = ">>" + file
+			}
 		}
 		switch {
 		case file != "":

@@ -9,6 +9,9 @@ rota() (
 	NO_COLOR=1 script -qec "rota ${*@Q}" /dev/null | tr -d '\r'
 )
 
+# save FILE writes the standard input to a file. save '>>FILE' adds it.
+save() { if [[ $1 == '>>'* ]]; then cat >>"${1#>>}"; else cat >"$1"; fi; }
+
 cd ~ || exit
 (
 	set -e
