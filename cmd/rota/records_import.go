@@ -20,6 +20,7 @@ import (
 	"github.com/rota-dns/rota/internal/util/exitcode"
 	"github.com/rota-dns/rota/internal/util/files"
 	"github.com/rota-dns/rota/internal/util/humanize"
+	"github.com/rota-dns/rota/internal/util/text"
 )
 
 func newImportCommand(ui *console, g *globals) *cobra.Command {
@@ -133,9 +134,19 @@ func (q *instructionOptions) namesToImport(p api.Plan, chosen []string, hasOther
 	case len(chosen) > 0:
 		return names, nil
 	case hasOtherPurpose && len(inUse) > 0:
-		return nil, q.ui.println("The names that are in use keep their records. To take them over too, list them after the zone.")
+		return nil, q.ui.printf("The names that are in use keep their records, and do not fail over. To take them over too, run this next:\n"+
+			"  %s\n", q.ui.hints().Command(importCommand(p, inUse)))
 	}
 	return inUse, nil
+}
+
+// importCommand returns the command that hands names over to rota.
+func importCommand(p api.Plan, names []string) string {
+	words := []string{"rota import", p.Zone.Short()}
+	for _, name := range names {
+		words = append(words, text.ShellWord(name))
+	}
+	return strings.Join(words, " ") + " --publisher " + text.ShellWord(p.Publisher) + " --reason TEXT"
 }
 
 // saveRoutingRecords writes records into the working directory. The name of the file has their hash, so that a later import overwrites no others.

@@ -30,6 +30,20 @@ func TestRegistrationKeepsForeignRecords(t *testing.T) {
 	if out := h.does("plan"); !strings.Contains(out, "Not published: web.skynet.test is in use") {
 		t.Errorf("the plan does not have the name:\n%s", out)
 	}
+	if code, out, _ := h.rota("status", "--nagios"); code == exitcode.OK {
+		t.Errorf("the monitoring is not told of the refusals:\n%s", out)
+	}
+	status := func() string {
+		_, out, _ := h.rota("status")
+		return strings.Join(strings.Fields(out), " ")
+	}
+	if out := status(); !strings.Contains(out, "import skynet.test old-db-sfo-prod.skynet.test --publisher bind") {
+		t.Errorf("the status does not have the command:\n%s", out)
+	}
+	if out := h.does("import", "skynet.test", "--from", "old", "--reason", "lost", "--yes"); !strings.Contains(out,
+		"import skynet.test old-db-sfo-prod.skynet.test web.skynet.test --publisher bind") {
+		t.Errorf("the import of the zone does not name the further command:\n%s", out)
+	}
 	if code, _, _ := h.rota("import", "skynet.test", "mail.skynet.test", "--reason", "typo", "--yes"); code == exitcode.OK {
 		t.Error("a name that nobody has asked for is imported")
 	}
@@ -44,4 +58,7 @@ func TestRegistrationKeepsForeignRecords(t *testing.T) {
 
 	h.does("import", "skynet.test", "--reason", "all the others", "--yes")
 	h.does("register", "--name", "old-db-sfo-prod", "--address", "13.37.0.3")
+	if out := status(); strings.Contains(out, "were refused") {
+		t.Errorf("the status still has the refusals:\n%s", out)
+	}
 }

@@ -14,6 +14,7 @@ import (
 type NewName struct {
 	Service *rota.Service // what it would be; valid only during the call
 	Status  []string      // the addresses in the status of its Service, which rota may have published before it lost its state
+	Targets []string      // the addresses of its targets that rota publishes, and the target of the CNAME that it would get
 	Proxied bool          // an object asks for Cloudflare's proxy
 }
 
@@ -59,6 +60,7 @@ func (s *Source) ReconsiderNewNames() {
 }
 
 // holdBackNewNames removes the new names that have to wait from t.out, and tells their objects why.
+// t.out must be sorted.
 func (t *translation) holdBackNewNames() {
 	if t.cluster.judge == nil {
 		return
@@ -88,7 +90,32 @@ func (t *translation) newName(v *rota.Service) NewName {
 			n.Status = append(n.Status, a.String())
 		}
 	}
+	for _, e := range v.ByName {
+		t.cluster.targets.foreign = append(t.cluster.targets.foreign, e.Name) // The judgment changes if rota gets that name.
+		n.Targets = append(n.Targets, t.addressesBehind(e.Name, map[rota.Name]bool{v.Name: true})...)
+		isService := t.cluster.state.ServiceList().Has(e.Name) // A new target may be held back itself.
+		if isService && t.publishes(e.Name) && t.whyNoAlias(v, e.Name) == "" {
+			n.Targets = append(n.Targets, e.Name.String())
+		}
+	}
 	return n
+}
+
+// addressesBehind returns the addresses of the endpoints that a name of rota has, or that its targets have.
+func (t *translation) addressesBehind(n rota.Name, seen map[rota.Name]bool) (out []string) {
+	if seen[n] {
+		return nil
+	}
+	seen[n] = true
+	for _, v := range t.servicesNamed(n) {
+		for _, e := range v.Endpoints {
+			out = append(out, e.Address.String())
+		}
+		for _, e := range v.ByName {
+			out = append(out, t.addressesBehind(e.Name, seen)...)
+		}
+	}
+	return out
 }
 
 // asksForProxy reports whether the object of a claim asks for Cloudflare's proxy, or an object whose settings it inherits.
@@ -114,9 +141,7 @@ func isTrue(value string) bool {
 
 func (t *translation) noticeHeld(v *rota.Service, why HeldName) {
 	if why.Reason == "" {
-		// After a start without a state, rota's own name server would deny the name if the other services came first.
-		isFirst := len(t.before) == 0
-		t.cluster.awaitsDNS = t.cluster.awaitsDNS || isFirst && slices.Contains(v.Publish, rota.Embedded)
+		t.cluster.awaitsDNS = t.cluster.awaitsDNS || slices.Contains(v.Publish, rota.Embedded)
 		return
 	}
 	for _, c := range t.claims[v.Name] {

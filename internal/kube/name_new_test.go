@@ -82,7 +82,8 @@ func TestNewNameAsksForProxy(t *testing.T) {
 }
 
 // A name server that starts without a state must not deny a name whose records another DNS is just being asked for.
-func TestFirstServicesWaitForNamesOfOwnNameServer(t *testing.T) {
+// The other services do not wait for that DNS.
+func TestOnlyOwnNameServerWaitsForFirstRead(t *testing.T) {
 	h := &hub{}
 	var wasRead atomic.Bool
 	h.judge = func(names []NewName) map[rota.Name]HeldName {
@@ -93,15 +94,60 @@ func TestFirstServicesWaitForNamesOfOwnNameServer(t *testing.T) {
 	}
 	follow(t, h, nil, func(_ *kubetest.Client, s *Source) {
 		time.Sleep(5 * time.Second)
-		h.want(t, "during the read", "no service", 0)
-		if s.Status().Connected {
+		h.want(t, "during the read", "10.0.0.1 10.0.0.2", 1)
+		s.ReconsiderNewNames()
+		time.Sleep(time.Second)
+		if s.Status().Connected || !s.Status().IsPartial {
 			t.Error("the source counts as read")
 		}
 		wasRead.Store(true)
 		s.ReconsiderNewNames()
 		time.Sleep(time.Second)
-		if got, applied := h.addresses(shop); got == "no service" || applied != 1 || !s.Status().Connected {
+		if got, applied := h.addresses(shop); got == "no service" || applied != 2 || !s.Status().Connected || s.Status().IsPartial {
 			t.Errorf("after the read: %q after %d changes, %+v", got, applied, s.Status())
 		}
 	})
+}
+
+func TestNewNameOwnsTheAddressesOfItsTarget(t *testing.T) {
+	app, other := pointing("shop", proxyName), pointing("other", "192.0.2.7")
+	for name, c := range map[string]struct {
+		objects []any
+		want    []string
+	}{
+		"a name of rota": {[]any{app, other, pointing("proxy", "192.0.2.1")}, []string{"192.0.2.1"}},
+		"a chain":        {[]any{app, other, pointing("proxy", "other.lb.test")}, []string{"192.0.2.7"}},
+		"a loop":         {[]any{app, other, pointing("proxy", "shop.lb.test")}, nil},
+		"a foreign name": {[]any{app, other}, nil},
+	} {
+		w := newWorld(c.objects...)
+		w.source.Hostnames = []rota.NameGrant{{Domains: []rota.Name{"lb.test."}}}
+		got := []string{"not asked"}
+		w.cluster.judge = func(names []NewName) map[rota.Name]HeldName {
+			for _, n := range names {
+				if n.Service.Name == shop {
+					got = n.Targets
+				}
+			}
+			return nil
+		}
+		w.translate()
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: the judge gets %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+// Once the target is a service, a CNAME to it is a record that rota would write itself.
+func TestNewNameOwnsTheCNAMEToAService(t *testing.T) {
+	x := newInstallation(t)
+	ams := x.cluster("ams", 0, pointing("proxy", "192.0.2.1"))
+	x.pass(3)
+	var asked []NewName
+	ams.set(append(ams.objects, pointing("shop", proxyName))...)
+	ams.cluster.state, ams.cluster.judge = x.state, holdingAll("", &asked)
+	ams.translate()
+	if len(asked) != 1 || !slices.Contains(asked[0].Targets, proxyName+".") {
+		t.Errorf("the judge gets %+v", asked)
+	}
 }

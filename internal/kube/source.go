@@ -102,7 +102,7 @@ type run struct {
 	faults      faultTimes
 	recheck     <-chan time.Time // when to translate again without a change; nil: never
 	taken       map[rota.Name]state.NameOwner
-	awaitsDNS   bool // the last translation was not applied; see cluster.awaitsDNS
+	awaitsDNS   bool // the first services are incomplete; see cluster.awaitsDNS
 
 	// Source.mu guards these two.
 	refusedTargets  []RefusedTarget
@@ -254,8 +254,9 @@ func (s *Source) apply(ctx context.Context, r *run, before []rota.Service) ([]ro
 	c.recent = r.statusTimes.update(c.services, c.now)
 	now, notices := r.orphans.translate(&s.options.Source, s.options.ParseCheck, c, before)
 	r.faults = c.faults
-	if r.awaitsDNS = c.awaitsDNS; r.awaitsDNS {
-		return before, nil
+	isFirst := len(before) == 0 || r.awaitsDNS
+	if r.awaitsDNS = isFirst && c.awaitsDNS; r.awaitsDNS {
+		s.setPartial()
 	}
 	if r.recheck == nil && (len(c.recent) > 0 || c.waits) {
 		r.recheck = time.After(proxySyncTime)
@@ -321,6 +322,9 @@ type Status struct {
 	Services  int       `json:"services"` // services that rota has for this cluster, with one for each DNS name
 	Nodes     int       `json:"nodes"`    // of the cluster
 	Notices   int       `json:"notices"`  // what people should know about objects of the cluster, such as refused annotations; each has an Event
+
+	// IsPartial says that the first services still lack a name of rota's own name server, which would deny that name.
+	IsPartial bool `json:"-"`
 }
 
 // Requests that no informer makes.
@@ -368,7 +372,7 @@ func (s *Source) fails(kind string) bool {
 func (s *Source) setRun(r *run) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.run, s.synced = r, false
+	s.run, s.synced, s.status.IsPartial = r, false, false
 	clear(s.failing)
 	s.connect()
 }
@@ -376,8 +380,14 @@ func (s *Source) setRun(r *run) {
 func (s *Source) setSynced() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.synced = true
+	s.synced, s.status.IsPartial = true, false
 	s.connect()
+}
+
+func (s *Source) setPartial() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.status.IsPartial = true
 }
 
 func (s *Source) count(services, nodes, notices int) {

@@ -46,7 +46,7 @@ type cluster struct {
 
 	targets        hostTargets     // set by translate
 	refusedTargets []RefusedTarget // set by translate
-	awaitsDNS      bool            // set by translate: the result lacks names that must come together with the others
+	awaitsDNS      bool            // set by translate: a name of rota's own name server waits for its first read
 }
 
 func (c *cluster) add(trimmed any) {
@@ -187,9 +187,9 @@ func translate(source *rota.KubernetesSource, parseCheck func(string) (*rota.Che
 		t.dnsEndpoint(d)
 	}
 	t.assignNames()
-	t.holdBackNewNames()
 	c.faults = t.faults
 	slices.SortFunc(t.out, func(a, b rota.Service) int { return cmp.Compare(a.Name, b.Name) })
+	t.holdBackNewNames()
 	t.pointToOwnNames()
 	t.warnOfIgnoredAnnotations()
 	return t.out, slices.DeleteFunc(*notices, func(n notice) bool { return t.undecided[n.object] })

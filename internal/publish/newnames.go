@@ -135,7 +135,7 @@ func (p *Publisher) JudgeNewNames(source string, names []NewName, changed func()
 			w = newWaitingName(n)
 			q.wakeLoop()
 		}
-		w.Proxied = n.Proxied
+		w.Proxied, w.Data = n.Proxied, n.Data
 		w.addOwn(n.Data)
 		now[n.Name] = w
 		if wait, isWaiting := j.judge(w, q.ofSources(n.Name)); isWaiting {
@@ -287,19 +287,27 @@ func (j nameJudge) judge(w *waitingName, parts []*waitingName) (_ Wait, isWaitin
 	foreign := slices.DeleteFunc(slices.Clone(f.data), func(data string) bool {
 		return w.own[data] || slices.ContainsFunc(parts, func(part *waitingName) bool { return part.own[data] })
 	})
+	// A new record inherits the proxy only from a record that stays until rota writes. A person may delete a foreign
+	// record at any time, and has to delete a CNAME that rota would not write itself.
+	stays := func(data string) bool {
+		return !slices.Contains(foreign, data) && (!isCNAMEData(data) || slices.Contains(w.Data, data))
+	}
 	wait := Wait{Name: w.Name, Zone: f.zone}
 	switch {
 	case f.fault != nil:
 		wait.Cause, wait.Text = WaitUnreadable, j.describeUnreadable(w.Name, f.fault)
+	case j.lacksProxy(w.NewName) && !slices.ContainsFunc(f.data, stays): // first, or the advice would be to delete records
+		wait.Cause, wait.Text = WaitProxy, j.describeProxy(w.Name)
 	case len(foreign) > 0 && j.mayDestroy(w.NewName):
 		wait.Cause, wait.Text = WaitForeign, j.describeForeign(w.Name, f.zone, foreign)
-	case len(f.data) == 0 && j.lacksProxy(w.NewName):
-		wait.Cause, wait.Text = WaitProxy, j.describeProxy(w.Name)
 	default:
 		return Wait{}, false
 	}
 	return wait, true
 }
+
+// isCNAMEData tells the target of a CNAME from an address.
+func isCNAMEData(data string) bool { return strings.HasSuffix(data, ".") }
 
 func (j nameJudge) describeUnreadable(name rota.Name, fault *provider.Reason) string {
 	return text.Clean(fmt.Sprintf("%s may be in use, because the publisher %s cannot read its records: %v",
@@ -307,6 +315,11 @@ func (j nameJudge) describeUnreadable(name rota.Name, fault *provider.Reason) st
 }
 
 func (j nameJudge) describeForeign(name, zone rota.Name, foreign []string) string {
+	if isCNAMEData(foreign[0]) {
+		return text.Clean(fmt.Sprintf("%s is in use: at the publisher %s, it is a CNAME to %s, which rota does not remove. "+
+			"Replace the CNAME with a record for one of the name's endpoints, or delete the CNAME",
+			name.Short(), j.o.Name, rota.Name(foreign[0]).Short()))
+	}
 	place := ""
 	if j.o.NodeName != "" { // Only this node's plan has the name.
 		place = " on the node " + j.o.NodeName
@@ -318,6 +331,6 @@ func (j nameJudge) describeForeign(name, zone rota.Name, foreign []string) strin
 
 func (j nameJudge) describeProxy(name rota.Name) string {
 	return fmt.Sprintf("%s asks for Cloudflare's proxy, but the publisher %s would create it without the proxy, and so reveal "+
-		"its addresses. Set `proxied: on` in the publisher. If other names must not be proxied, use `proxied: keep`, and create "+
-		"a proxied record with one of this name's addresses", name.Short(), j.o.Name)
+		"its addresses. Set `proxied: on` in the publisher. If other names must not be proxied, use `proxied: keep`, and give "+
+		"this name a proxied record with one of its endpoints' addresses, in place of any other address or CNAME", name.Short(), j.o.Name)
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -110,6 +111,10 @@ func TestNewNameDestroysNoRecord(t *testing.T) {
 		"the proxy is missing":         {proxied: true, options: proxy(false), want: WaitProxy},
 		"an import adds no proxy":      {proxied: true, options: proxy(false), before: imports(shop), want: WaitProxy},
 		"the registry adds no proxy":   {proxied: true, options: func(o *Options) { proxy(false)(o); registry(o) }, want: WaitProxy},
+		"a CNAME that has to go":       {proxied: true, options: proxy(false), records: records{rota.TypeCNAME: {"lb.test."}}, want: WaitProxy},
+		"a CNAME that rota writes":     {proxied: true, options: proxy(false), records: records{rota.TypeCNAME: {"sorry.test."}}},
+		"an address that may go":       {proxied: true, options: proxy(false), records: foreign, want: WaitProxy},
+		"an imported address may go":   {proxied: true, options: proxy(false), records: foreign, before: imports(shop), want: WaitProxy},
 		"the proxy is on":              {proxied: true, options: proxy(true)},
 		"the name has a record":        {proxied: true, options: proxy(false), records: own},
 		"the proxied name exists":      {proxied: true, options: proxy(false), before: exists},
@@ -278,4 +283,31 @@ func TestNewNamesShareTheirReads(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 		wantReads("while they wait for 10 minutes", 10)
 	})
+}
+
+// An import does not remove a CNAME, so the advice for a CNAME is another.
+func TestAdviceForForeignRecordsWorks(t *testing.T) {
+	for _, c := range []struct {
+		typ               rota.Type
+		data, want, wrong string
+	}{
+		{rota.TypeA, "192.0.2.50", "rota import", "CNAME"},
+		{rota.TypeCNAME, "pages.test.", "Replace the CNAME", "import"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFake(t)
+			f.put(shop, c.typ, c.data)
+			p := readingNewNames(t, defaultOptions(publishtest.NewSource(t), scriptedReads{fake: f}))
+			names := []NewName{{Name: shop, Data: []string{"192.0.2.1"}}}
+			waits := p.JudgeHost(t.Context(), "host", names)
+			if len(waits) != 1 || !strings.Contains(waits[0].Text, c.want) || strings.Contains(waits[0].Text, c.wrong) {
+				t.Errorf("%s: %v, want the advice %q", c.data, waits, c.want)
+			}
+			f.set(func() { clear(f.zone) })
+			f.put(shop, rota.TypeA, "192.0.2.1")
+			if waits := p.JudgeHost(t.Context(), "host", names); len(waits) > 0 {
+				t.Errorf("%s was replaced: %v", c.data, waits)
+			}
+		})
+	}
 }

@@ -19,8 +19,8 @@ import (
 )
 
 // Unread returns the first cluster that this node is still reading for the first time, and of which the state has no
-// services; or "". After an error it waits on only at a first start without other services. Of several nodes only the
-// leader reads clusters.
+// services or only a part; or "". After an error it waits on only at a first start without other services. Of several
+// nodes only the leader reads clusters.
 func (ds *Sources) Unread(k *build.Kubernetes, st *state.State) string {
 	if ds.o.Clustered && !ds.o.Leads() {
 		return ""
@@ -28,6 +28,9 @@ func (ds *Sources) Unread(k *build.Kubernetes, st *state.State) string {
 	waitsDespiteErrors := ds.o.IsFirstStart && st.ServiceList().Len() == 0
 	for _, s := range k.All() {
 		now := s.Status()
+		if now.IsPartial {
+			return now.Source
+		}
 		isStillReading := !now.Connected && (now.Error == "" || waitsDespiteErrors)
 		if !isStillReading {
 			continue

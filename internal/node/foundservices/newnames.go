@@ -42,7 +42,7 @@ func namesFor(publisher string, names []kube.NewName) (out []publish.NewName) {
 	for _, n := range names {
 		if slices.Contains(n.Service.Publish, publisher) {
 			name := publish.NewNameOf(n.Service)
-			name.Data = append(name.Data, n.Status...)
+			name.Data = slices.Concat(name.Data, n.Status, n.Targets)
 			name.Proxied = n.Proxied
 			out = append(out, name)
 		}
@@ -71,15 +71,39 @@ func waitingNameTroubles(publishers []*publish.Publisher) (out []rota.Trouble) {
 		if len(waits) == 0 {
 			continue
 		}
-		var names []string
-		for _, wait := range waits {
-			names = append(names, wait.Name.Short())
-		}
 		out = append(out, rota.Trouble{
 			Kind: rota.TroubleKubernetesNamesTaken, Subject: p.Name(),
-			Cause:  "the publisher " + p.Name() + " holds back names of Kubernetes objects, so these do not fail over: " + humanize.Listed(names) + ";",
+			Cause:  "the publisher " + p.Name() + " holds back names of Kubernetes objects, so these do not fail over: " + namesOf(waits) + ";",
 			Advice: "`rota plan` on the leader shows the reasons, and so do the Events of the objects",
 		})
 	}
 	return out
+}
+
+// refusedHostTroubles says for which names this node has refused registrations. Any node may have done so.
+func refusedHostTroubles(publishers []*publish.Publisher) (out []rota.Trouble) {
+	for _, p := range publishers {
+		_, waits := p.WaitingNames()
+		if len(waits) == 0 {
+			continue
+		}
+		advice := waits[0].Text + ". Then register the hosts again"
+		if len(waits) > 1 {
+			advice += ". `rota plan` on that node shows what the other names need"
+		}
+		out = append(out, rota.Trouble{
+			Kind: rota.TroubleKubernetesNamesTaken, Subject: "hosts of " + p.Name(),
+			Cause:  "registrations were refused, so these names do not fail over: " + namesOf(waits) + ".",
+			Advice: advice,
+		})
+	}
+	return out
+}
+
+func namesOf(waits []publish.Wait) string {
+	var names []string
+	for _, wait := range waits {
+		names = append(names, wait.Name.Short())
+	}
+	return humanize.Listed(names)
 }

@@ -148,5 +148,6 @@ func (ds *Sources) Troubles() (out []rota.Trouble) {
 		out = kubernetesTroubles(ds.o.Current().Kubernetes, ds.o.Raft.State())
 		out = append(out, waitingNameTroubles(ds.o.Current().Publishers)...)
 	}
+	out = append(out, refusedHostTroubles(ds.o.Current().Publishers)...)
 	return slices.Concat(out, ds.hostNameTroubles(), ds.targetTroubles(), ds.sourceDifferences(), ds.unfollowedBlocks())
 }
