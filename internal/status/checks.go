@@ -122,6 +122,9 @@ type checkVotes struct {
 }
 
 func (v *evidence) votesByCheck(e *rota.Endpoint) []checkVotes {
+	if e.FollowsTarget() { // Nobody probes or reports its check, which only carries conditions.
+		return nil
+	}
 	var out []checkVotes
 	for _, u := range v.State.Health().BestChecks(e) {
 		if !u.Observe {

@@ -200,7 +200,7 @@ func (v *View) downBriefing(examined []serviceTrouble, told []*Finding) string {
 	var down []string
 	var drainedAndUp []*rota.Endpoint
 	add := func(e *rota.Endpoint, remark string) {
-		if address := e.Address.String(); !named[address] {
+		if address := rota.AddressText(e.Address, e.Name); !named[address] {
 			named[address], down = true, append(down, address+humanize.InBrackets(remark))
 		}
 	}

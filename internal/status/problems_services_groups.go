@@ -143,7 +143,7 @@ func (t *serviceTrouble) failingAddresses() []string { return addressesOf(t.fail
 func addressesOf(endpoints []*rota.Endpoint) []string {
 	out := make([]string, len(endpoints))
 	for i, e := range endpoints {
-		out[i] = e.Address.String()
+		out[i] = rota.AddressText(e.Address, e.Name)
 	}
 	return out
 }

@@ -2,6 +2,7 @@ package status_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -67,4 +68,34 @@ func TestTitleGivesTheStateToServices(t *testing.T) {
 	})
 	x.FailAll(time.Minute, "192.0.2.20", "192.0.2.21")
 	statustest.Mentions(t, x.Sources.View().Findings()[0].Title(), "2 services are DOWN (192.0.2.20 and 192.0.2.21 fail)")
+}
+
+// An alias to a name of rota has a placeholder for an address, and a check that only carries the health of that name.
+func TestFailedTargetIsShownByItsName(t *testing.T) {
+	const target rota.Name = "proxy.example.org."
+	x := statustest.Newest(t)
+	edit := func(after time.Duration, isDown bool) {
+		x.Edit(after, func(_ *rota.Service, all *rota.Spec) {
+			for i, name := range []string{statustest.API, "cdn.example.net"} {
+				v := statustest.Service(name, "192.0.2.21")
+				v.Endpoints[0].Priority = 2
+				alias := rota.Endpoint{Name: target, Alias: true, Monitor: rota.Placeholder(target), Weight: 1, Priority: 1}
+				if isDown {
+					check := &rota.Check{Name: rota.CheckOfTarget, Kind: rota.KindAgent, Timing: rota.DefaultTiming()}
+					alias.Checks, alias.Conditions.Unready = []rota.Use{{Check: check}}, true
+				}
+				v.ByName = []rota.Endpoint{alias}
+				all.Services[i] = v
+			}
+		})
+	}
+	edit(0, false)
+	edit(time.Minute, true)
+	x.Sources.Reports = func() []*rota.Report { return nil }
+	if list := x.List(); !strings.Contains(list, "proxy.example.org in 2 services") || strings.Contains(list, rota.Placeholder(target).String()) {
+		t.Errorf("the problems do not name the target:\n%s", list)
+	}
+	if v := viewOfAPI(x); len(v.Unsaid) > 0 {
+		t.Errorf("false notes: %q", v.Unsaid)
+	}
 }
