@@ -183,7 +183,7 @@ func TestDoctorTriesAFailover(t *testing.T) {
 		{"@1, @2, '2001:db8::1'", "", doubt, "would not leave 2001:db8::1"},
 		{"@1, {address: @2, checks: []}", "", doubt, "no required check would fail if 192.0.2.2"},
 		{"{address: @1, checks: []}, {address: @2, checks: []}", "", doubt, "no required check"},
-		{"@1, {address: @2, check: {type: agent}}", "", doubt, "reports by itself"},
+		{"@1, {address: @2, check: {type: agent}}", "", fine, "reports by itself"},
 		{"@30, @31", "", doubt, "has no route to 192.0.2.30 and 192.0.2.31"},
 		{"@30", "", doubt, "could not be tried: no route"},
 		{"@1, {address: @30, priority: 2}", "", doubt, "has no route to 192.0.2.30"},

@@ -21,8 +21,8 @@ import (
 
 const reportHelp = "Report the status of an endpoint whose service has a check of type agent.\n\n" +
 	"rota does not probe such endpoints: they report their own status, or a monitoring system reports it for " +
-	"them. A report takes effect at once, and is valid for the check's max_age. After that time the status " +
-	"is unknown, and the endpoint keeps its last verdict.\n\n" +
+	"them. A report takes effect at once, and is valid for the check's max_age. After that time the endpoint " +
+	"is down. If it also has a check that probes it, or if failback is manual or strict, it keeps its last verdict.\n\n" +
 	"On the endpoint's host, use an API token of role agent (ROTA_TOKEN_FILE). The name of the token must be " +
 	"the endpoint's `agent:` in the configuration. Then SERVICE without an address means all of the " +
 	"service's endpoints that name this agent. Operators can report for every endpoint.\n\n" +
@@ -144,7 +144,7 @@ func tooSeldom(r api.SayReply, every time.Duration) []string {
 	var out []string
 	for _, s := range r.Said {
 		if every >= s.Within {
-			out = append(out, fmt.Sprintf("--every %v is too long an interval: the status of %s/%v becomes unknown %v after each report", every, s.Service, s.Address, s.Within))
+			out = append(out, fmt.Sprintf("--every %v is too long an interval: %s/%v counts as silent %v after each report", every, s.Service, s.Address, s.Within))
 		}
 	}
 	return out

@@ -48,7 +48,7 @@ type Said struct {
 	Status  rota.Status   `json:"status" enum:"up,down,draining"`
 	Target  rota.TargetID `json:"target"`
 	Before  rota.Status   `json:"verdict_before" enum:"up,down,draining,unknown" doc:"The verdict, as this node knew it before."`
-	Within  time.Duration `json:"within_ns" doc:"Say it again within this time, or it is not known any more."`
+	Within  time.Duration `json:"within_ns" doc:"Report again within this time, or the endpoint counts as silent."`
 	Also    []string      `json:"also,omitempty" doc:"Other endpoints that it counts for too, as SERVICE/ADDRESS: they have the same check at the same address."`
 }
 

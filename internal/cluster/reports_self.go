@@ -23,6 +23,7 @@ const (
 	maxReporters            = 8   // whose numbers are remembered
 	maxReporterIncarnations = 32  // former incarnations of one reporter
 	expireInterval          = time.Second
+	maxExpireGap            = 5 * time.Second // after a longer gap, this process was stopped and could not receive reports
 	publishLoadsInterval    = 5 * time.Second // a new load alone is not urgent
 )
 
@@ -36,6 +37,11 @@ type SelfReports struct {
 	targets map[rota.TargetID]*targetState
 	seq     uint64
 
+	catalog        *state.Catalog         // for which downIfSilent was found
+	downIfSilent   map[rota.TargetID]bool // see state.Catalog.DownIfSilent
+	listeningSince time.Time              // since when reports can reach this leader without a known break
+	expiredAt      time.Time              // the last call of expire; zero: none in this term
+
 	newLoads    bool // since the last report
 	publishedAt time.Time
 
@@ -48,7 +54,7 @@ type SelfReports struct {
 type targetState struct {
 	opinion    *rota.Opinion
 	load       *float64  // nil: the last report had none, or is too old
-	receivedAt time.Time // by this node's clock
+	receivedAt time.Time // by this node's clock; before the first report, when this leader began to wait for it
 	tokens     float64
 	filled     time.Time
 	reporters  map[string]*reporter
@@ -92,11 +98,7 @@ func (k *SelfReports) Receive(x state.EndpointReport) (rota.Target, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := k.node.clock()
-	s := k.targets[t.ID]
-	if s == nil {
-		s = &targetState{tokens: selfReportBurst, filled: now, reporters: map[string]*reporter{}}
-		k.targets[t.ID] = s
-	}
+	s := k.stateOf(t.ID, now)
 	s.tokens = min(selfReportBurst, s.tokens+selfReportRate*now.Sub(s.filled).Seconds())
 	s.filled = now
 	if s.tokens < 1 {
@@ -130,6 +132,14 @@ func (k *SelfReports) Receive(x state.EndpointReport) (rota.Target, error) {
 	}
 	k.setOpinion(s, next)
 	return t, nil
+}
+
+// stateOf returns the state of a target, and adds it if there is none.
+func (k *SelfReports) stateOf(id rota.TargetID, now time.Time) *targetState {
+	if k.targets[id] == nil {
+		k.targets[id] = &targetState{receivedAt: now, tokens: selfReportBurst, filled: now, reporters: map[string]*reporter{}}
+	}
+	return k.targets[id]
 }
 
 // duplicateShownFor is how long Troubles reports a duplicate name.
@@ -232,6 +242,7 @@ func (k *SelfReports) Run(ctx context.Context) {
 		case <-ctx.Done():
 			k.mu.Lock()
 			clear(k.targets)
+			k.catalog, k.expiredAt = nil, time.Time{}
 			k.publish()
 			k.mu.Unlock()
 			return
@@ -254,14 +265,21 @@ func (k *SelfReports) Run(ctx context.Context) {
 	}
 }
 
-// expire sets targets without a recent report to unknown, and removes those that are no longer configured.
+// expire votes on targets without a recent report, and removes those that are no longer configured.
 func (k *SelfReports) expire() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if len(k.targets) == 0 {
-		return
-	}
 	now, st, gone := k.node.clock(), k.node.State(), false
+	if now.Sub(k.expiredAt) > maxExpireGap || k.leaderAbstains() {
+		k.listeningSince = now
+	}
+	k.expiredAt = now
+	if catalog := st.Catalog(); catalog != k.catalog {
+		k.catalog, k.downIfSilent = catalog, catalog.DownIfSilent()
+		for id := range k.downIfSilent {
+			k.stateOf(id, now) // its host may have died before this node became the leader
+		}
+	}
 	for id, s := range k.targets {
 		t, ok := st.Target(id)
 		if !ok {
@@ -269,16 +287,41 @@ func (k *SelfReports) expire() {
 			gone = true
 			continue
 		}
-		age := cmp.Or(t.Check.MaxAge, rota.DefaultMaxAge)
-		if last := s.opinion; last != nil && last.Status != rota.Unknown && now.Sub(s.receivedAt) > age {
-			s.load = nil
-			k.setOpinion(s, rota.Opinion{
-				Target: id, Class: rota.ClassStale, Since: now.UTC().Round(0),
-				Reason: text.CleanReason("no report for %v; the last one was %v, %s", age, last.Status, last.Reason),
-			})
-		}
+		k.judgeSilence(t, s, now)
 	}
 	if gone || k.newLoads && now.Sub(k.publishedAt) >= publishLoadsInterval {
 		k.publish()
 	}
+}
+
+// leaderAbstains reports whether this node distrusts its own view, for example because it has lost its uplink.
+func (k *SelfReports) leaderAbstains() bool {
+	reports := k.node.Reports()
+	i, found := findReport(reports, k.node.name)
+	return found && reports[i].Abstain != ""
+}
+
+// judgeSilence replaces an opinion that is older than max_age. Silence means down only if the leader could have received
+// a report during that whole time. Otherwise the opinion becomes unknown, which keeps the verdict.
+func (k *SelfReports) judgeSilence(t rota.Target, s *targetState, now time.Time) {
+	age := cmp.Or(t.Check.MaxAge, rota.DefaultMaxAge)
+	if now.Sub(s.receivedAt) <= age {
+		return
+	}
+	next := rota.Opinion{Target: t.ID, Class: rota.ClassStale, Since: now.UTC().Round(0)}
+	if k.downIfSilent[t.ID] && now.Sub(k.listeningSince) > age {
+		next.Status = rota.Down
+	}
+	switch last := s.opinion; {
+	case last == nil && next.Status == rota.Unknown:
+		return
+	case last == nil:
+		next.Reason = text.CleanReason("no report for %v", age)
+	case last.Class != rota.ClassStale:
+		next.Reason = text.CleanReason("no report for %v; the last one was %v, %s", age, last.Status, last.Reason)
+	default:
+		next.Reason = last.Reason
+	}
+	s.load = nil
+	k.setOpinion(s, next)
 }

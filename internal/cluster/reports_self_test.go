@@ -19,6 +19,11 @@ import (
 
 // runSelfReports runs f with a leader that receives self-reports and judges them.
 func runSelfReports(t *testing.T, f func(t *testing.T, n *Node, k *SelfReports)) {
+	runSelfReportsWith(t, func(*rota.Spec) {}, f)
+}
+
+// runSelfReportsWith first edits the configuration, in which each endpoint has only a check of type agent.
+func runSelfReportsWith(t *testing.T, edit func(*rota.Spec), f func(t *testing.T, n *Node, k *SelfReports)) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		n, err := Open(Options{Dir: dir, Node: "a"})
@@ -35,6 +40,7 @@ func runSelfReports(t *testing.T, f func(t *testing.T, n *Node, k *SelfReports))
 				e.Checks = []rota.Use{{Check: &rota.Check{Name: "own", Kind: rota.KindAgent, MaxAge: 30 * time.Second, Timing: rota.DefaultTiming()}}}
 			}
 		}
+		edit(sp)
 		mustAppend(t, n, state.Event{Kind: state.EventSpec, Spec: sp})
 		k := NewSelfReports(n)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -63,11 +69,120 @@ func sayingOf(n *Node, endpoint int, s rota.Status) state.EndpointReport {
 	return state.EndpointReport{Service: v.Name, Address: v.Endpoints[endpoint].Address, Status: s, Agent: name, By: "token:" + name}
 }
 
+func withManualFailback(sp *rota.Spec) {
+	for i := range sp.Services {
+		sp.Services[i].Policy.Failback = rota.FailbackManual
+	}
+}
+
+// verdictsOfSelfReports returns the verdicts on the endpoints of the first service.
+func verdictsOfSelfReports(n *Node) string {
+	var words []string
+	for _, e := range n.State().ServiceList().Services()[0].Endpoints {
+		words = append(words, n.State().Verdict(e.Target(e.Checks[0]).ID).Status.String())
+	}
+	return strings.Join(words, " ")
+}
+
+// The first host reports all the time, the second only once, and the third never.
+func TestSilenceMeansDown(t *testing.T) {
+	withCheck := func(u rota.Use) func(*rota.Spec) {
+		return func(sp *rota.Spec) {
+			for i := range sp.Services[0].Endpoints {
+				e := &sp.Services[0].Endpoints[i]
+				e.Checks = append(e.Checks, u)
+			}
+		}
+	}
+	ping := &rota.Check{Name: "ping", Kind: rota.KindICMP, Timing: rota.DefaultTiming()}
+	asPlaceholder := func(sp *rota.Spec) {
+		for _, e := range sp.Services[0].Endpoints {
+			e.Checks[0].Check.MaxAge = 0
+		}
+	}
+	sharedWithDatabase := func(sp *rota.Spec) {
+		sp.Services[1].Endpoints = sp.Services[0].Endpoints
+		sp.Services[1].Policy.Failback = rota.FailbackStrict
+	}
+	const removed, kept = "up down down", "up up unknown"
+	for name, c := range map[string]struct {
+		edit func(*rota.Spec)
+		want string
+	}{
+		"only reports":                 {func(*rota.Spec) {}, removed},
+		"beside a check that observes": {withCheck(rota.Use{Check: ping, Observe: true}), removed},
+		"beside a probe":               {withCheck(rota.Use{Check: ping}), kept},
+		"manual failback":              {withManualFailback, kept},
+		"shared with strict failback":  {sharedWithDatabase, kept},
+		"a placeholder":                {asPlaceholder, kept},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runSelfReportsWith(t, c.edit, func(t *testing.T, n *Node, k *SelfReports) {
+				reportFor(t, n, k, 1, 2*time.Second)
+				reportFor(t, n, k, 0, 26*time.Second)
+				if got := verdictsOfSelfReports(n); got != kept {
+					t.Errorf("before max_age: %s", got)
+				}
+				reportFor(t, n, k, 0, 30*time.Second)
+				if got := verdictsOfSelfReports(n); got != c.want {
+					t.Errorf("after max_age: %s, want %s", got, c.want)
+				}
+				reportFor(t, n, k, 1, 2*time.Second)
+				if got := verdictsOfSelfReports(n); !strings.HasPrefix(got, "up up") {
+					t.Errorf("after the next report: %s", got)
+				}
+			})
+		})
+	}
+}
+
+// reportFor lets an endpoint report up every two seconds.
+func reportFor(t *testing.T, n *Node, k *SelfReports, endpoint int, d time.Duration) {
+	for range d / (2 * time.Second) {
+		if _, err := k.Receive(sayingOf(n, endpoint, rota.Up)); err != nil {
+			t.Error(err)
+		}
+		time.Sleep(2 * time.Second)
+	}
+}
+
+// A leader that could not receive reports waits a whole max_age afterwards.
+func TestSilenceOfADeafLeader(t *testing.T) {
+	for name, deafen := range map[string]func(*Node, *SelfReports){
+		"it abstains": func(n *Node, _ *SelfReports) {
+			n.reports.add(&rota.Report{Vantage: "a", At: n.clock(), Seq: 1, Abstain: "no uplink"})
+			time.Sleep(40 * time.Second)
+			n.reports.add(&rota.Report{Vantage: "a", At: n.clock(), Seq: 2})
+		},
+		"it was stopped": func(_ *Node, k *SelfReports) {
+			time.Sleep(20 * time.Second)
+			k.mu.Lock()
+			defer k.mu.Unlock()
+			k.expiredAt = k.expiredAt.Add(-time.Minute)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runSelfReports(t, func(t *testing.T, n *Node, k *SelfReports) {
+				reportFor(t, n, k, 0, 2*time.Second)
+				deafen(n, k)
+				time.Sleep(28 * time.Second)
+				if got := verdictsOfSelfReports(n); got != "up unknown unknown" {
+					t.Errorf("before max_age: %s", got)
+				}
+				time.Sleep(6 * time.Second)
+				if got := verdictsOfSelfReports(n); got != "down down down" {
+					t.Errorf("after max_age: %s", got)
+				}
+			})
+		})
+	}
+}
+
 // P15. A self-report changes the verdict at once. Without new ones the status becomes unknown after max_age, by the
-// leader's clock, and the verdict stays.
+// leader's clock, and with manual failback the verdict stays.
 func TestP15_SilenceChangesNothing(t *testing.T) {
 	testhelp.Long(t)
-	runSelfReports(t, func(t *testing.T, n *Node, k *SelfReports) {
+	runSelfReportsWith(t, withManualFailback, func(t *testing.T, n *Node, k *SelfReports) {
 		is := func(endpoint int, verdict, vote rota.Status, reason string) {
 			t.Helper()
 			time.Sleep(2 * time.Second)

@@ -39,6 +39,7 @@ func (b *checkBuilder) scope(n *syntax.Node, what, service string) *scope {
 // checks reads the checks of a service or an endpoint.
 func (s *scope) checks(n *syntax.Node) []rota.Use {
 	var uses []rota.Use
+	var written []*syntax.Node
 	for _, key := range []string{"check", "checks"} {
 		c := n.Get(key)
 		if c == nil {
@@ -46,11 +47,39 @@ func (s *scope) checks(n *syntax.Node) []rota.Use {
 		}
 		for _, c := range withFaults(c) {
 			if u, ok := s.use(c); ok {
-				uses = append(uses, u)
+				uses, written = append(uses, u), append(written, c)
 			}
 		}
 	}
+	s.failSilentAgents(uses, written)
 	return slices.Clip(uses) // endpoints share it
+}
+
+// failSilentAgents makes down the default of on_error for the checks of type agent-check of an endpoint, if
+// rota.SilenceMeansDown says so. written has the node of each check.
+func (s *scope) failSilentAgents(uses []rota.Use, written []*syntax.Node) {
+	if !rota.SilenceMeansDown(uses, s.failback()) {
+		return
+	}
+	for i, u := range uses {
+		if u.Check.Kind != rota.KindAgentCheck || u.Observe {
+			continue
+		}
+		definition := s.b.defined[textOr(written[i].Get("use"), written[i].Text)].Value
+		if !written[i].Has("on_error") && !definition.Has("on_error") {
+			check := *u.Check
+			check.OnError = rota.Down
+			uses[i].Check = s.b.shared.Share(check)
+		}
+	}
+}
+
+// failback returns policy.failback of the service or template. Its checks are read before its policy.
+func (s *scope) failback() rota.Failback {
+	if len(s.layers) == 0 {
+		return rota.FailbackAutomatic
+	}
+	return failbackOf(textOr(s.layers[0].Get("policy").Get("failback"), ""))
 }
 
 func (s *scope) urlCheck(n *syntax.Node, template string) (rota.Use, bool) {
@@ -245,6 +274,8 @@ func (s *scope) finish(at *syntax.Node, c rota.Check, from []*syntax.Node) (rota
 		}
 		slices.SortFunc(c.Status, func(a, b rota.StatusRange) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To)) })
 		c.Status = slices.Compact(c.Status)
+	case c.Kind == rota.KindExec && first(from, "on_error") == nil:
+		c.OnError = rota.Down
 	case c.Kind == rota.KindNodeExporter:
 		if len(c.Rules) == 0 && !anyBad(from, "rules") {
 			c.Rules = machineRules()
@@ -390,6 +421,9 @@ func (b *checkBuilder) idle() (checks []rota.Use) {
 		}
 		idle := &scope{input: b.input, b: b, what: fmt.Sprintf("check %q", name)}
 		c := idle.fill(rota.Check{Name: name, Kind: rota.Kind(textOr(def.Get("type"), ""))}, []*syntax.Node{def})
+		if c.Kind == rota.KindExec && !def.Has("on_error") {
+			c.OnError = rota.Down
+		}
 		idle.judge(def, c, []*syntax.Node{def})
 		u := rota.Use{Check: &c}
 		idle.read([]field{checkMonitorKey}, []*syntax.Node{def}, &u)

@@ -345,7 +345,9 @@ var checkKeys = slices.Concat([]field{
 		bind: by(func(s *scope, n *syntax.Node, c *rota.Check) { c.Command = s.b.command(n) }, func(c *rota.Check) any { return c.Command }),
 	},
 	{
-		key: "on_error", request: allowed, doc: "State of the endpoint when its exporter, command or agent fails. Default: unknown.",
+		key: "on_error", request: allowed,
+		doc: "State of the endpoint when its exporter, command or agent fails. Default: down for exec, and for agent-check " +
+			"if the endpoint has only checks of agents and failback is automatic; otherwise unknown.",
 		shape: word("unknown", "down"), only: []rota.Kind{rota.KindNodeExporter, rota.KindExec, rota.KindAgentCheck},
 		bind: by(func(_ *scope, n *syntax.Node, c *rota.Check) {
 			if n.Text == rota.Down.String() {
@@ -414,7 +416,8 @@ var checkKeys = slices.Concat([]field{
 	},
 	{
 		key: "max_age", request: allowed,
-		doc: "An older report counts as unknown. Default: 45s.", shape: duration(time.Second, 7*day), only: []rota.Kind{rota.KindAgent},
+		doc:   "How long a report counts. Then the endpoint is down if it has only checks of agents and failback is automatic. Default: 45s.",
+		shape: duration(time.Second, 7*day), only: []rota.Kind{rota.KindAgent},
 		bind: to(func(c *rota.Check) any { return &c.MaxAge }),
 	},
 })

@@ -119,9 +119,9 @@ func TestKindsOfChecks(t *testing.T) {
 			Kind: rota.KindGRPC, Port: 1, TLS: true, ServerName: "a.b", Verify: rota.VerifyStrict, CertDays: 3, Auth: rota.Auth{Secret: "credential:pw"},
 		},
 
-		"{type: exec, command: [/usr/bin/check, -H, '{}', 'a b$c']}": {Kind: rota.KindExec, Command: []string{"/usr/bin/check", "-H", "{}", "a b$c"}},
-		"agent-check://{}:8404":                         {Kind: rota.KindAgentCheck, Port: 8404},
-		`{type: agent-check, port: 8404, send: "hi\n"}`: {Kind: rota.KindAgentCheck, Port: 8404, Send: "hi\n"},
+		"{type: exec, command: [/usr/bin/check, -H, '{}', 'a b$c']}": {Kind: rota.KindExec, Command: []string{"/usr/bin/check", "-H", "{}", "a b$c"}, OnError: rota.Down},
+		"agent-check://{}:8404":                         {Kind: rota.KindAgentCheck, Port: 8404, OnError: rota.Down},
+		`{type: agent-check, port: 8404, send: "hi\n"}`: {Kind: rota.KindAgentCheck, Port: 8404, Send: "hi\n", OnError: rota.Down},
 		"{type: agent-check, port: 1, on_error: down}":  {Kind: rota.KindAgentCheck, Port: 1, OnError: rota.Down},
 		"{type: exec, command: [a], on_error: down}":    {Kind: rota.KindExec, Command: []string{"a"}, OnError: rota.Down},
 		"{type: agent}":              {Kind: rota.KindAgent, MaxAge: rota.DefaultMaxAge},
@@ -453,5 +453,37 @@ func TestBodyIgnoredOfATakenCheck(t *testing.T) {
 	}
 	if got := uses[1].Check; got.MaxBody != rota.DefaultMaxBody || got.Body != "fine" {
 		t.Errorf("stream with a body: %+v", got)
+	}
+}
+
+func TestDefaultOfOnError(t *testing.T) {
+	const defined = `checks:
+  agent: agent-check://{}:1
+  lenient: {type: agent-check, port: 1, on_error: unknown}
+  script: {type: exec, command: [a]}
+  plugin: {type: exec, command: [a], on_error: unknown}
+`
+	const one = "endpoints: [192.0.2.1]\n"
+	for keys, want := range map[string]rota.Status{
+		one + "check: script":                             rota.Down,
+		one + "check: script\npolicy: {failback: manual}": rota.Down,
+		one + "check: plugin":                             rota.Unknown,
+		one + "check: {use: script, on_error: unknown}":   rota.Unknown,
+
+		one + "check: agent":                                 rota.Down,
+		"endpoints: ['agent-check://192.0.2.1:1']":           rota.Down,
+		one + "checks: [agent, {type: agent}]":               rota.Down,
+		one + "checks: [agent, {type: icmp, role: observe}]": rota.Down,
+		one + "checks: [agent, {type: icmp}]":                rota.Unknown,
+		one + "check: agent\npolicy: {failback: manual}":     rota.Unknown,
+		one + "check: agent\npolicy: {failback: strict}":     rota.Unknown,
+		one + "check: lenient":                               rota.Unknown,
+		one + "check: {use: lenient, fall: 2}":               rota.Unknown,
+		one + "check: {use: agent, on_error: unknown}":       rota.Unknown,
+	} {
+		c := parse(t, defined+with(keys))
+		if got := only(c).OnError; got != want {
+			t.Errorf("%q: on_error is %v, want %v", keys, got, want)
+		}
 	}
 }

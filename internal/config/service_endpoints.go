@@ -116,6 +116,7 @@ func (s *scope) endpoint(n *syntax.Node) (ep rota.Endpoint, ok bool) {
 	if inURL != nil {
 		if u, ok := s.urlCheck(inURL, endpointTemplate(inURL.Text)); ok {
 			ep.Checks = []rota.Use{u}
+			s.failSilentAgents(ep.Checks, []*syntax.Node{inURL})
 		}
 		return ep, ok
 	}

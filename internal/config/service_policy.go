@@ -32,9 +32,7 @@ var policyKeys = []field{
 			"manual: after a failover, not before rota failback, unless no standby is up. strict: never before rota failback.",
 		shape: word("automatic", "auto", "manual", "strict"),
 		bind: by(func(_ *scope, n *syntax.Node, p *rota.Policy) {
-			if f := rota.Failback(n.Text); f == rota.FailbackManual || f == rota.FailbackStrict {
-				p.Failback = f
-			}
+			p.Failback = failbackOf(n.Text)
 		}, func(p *rota.Policy) any { return string(p.Failback) }),
 	},
 	{
@@ -64,6 +62,14 @@ var policyKeys = []field{
 		bind:  by(func(_ *scope, n *syntax.Node, p *rota.Policy) { p.SpillAbove, _ = parseLoad(n.Text) }, func(p *rota.Policy) any { return formatLoad(p.SpillAbove) }),
 	},
 	{key: "best_of", hint: "write balance: cpu, or the name of another measured load"},
+}
+
+// failbackOf reads the value of policy.failback.
+func failbackOf(text string) rota.Failback {
+	if f := rota.Failback(text); f == rota.FailbackManual || f == rota.FailbackStrict {
+		return f
+	}
+	return rota.FailbackAutomatic
 }
 
 // expectsUp reports whether a service or template has policy.expect_up.

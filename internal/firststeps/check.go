@@ -18,6 +18,7 @@ type Answer struct {
 	Class    rota.Class
 	Reason   string // if it is not up
 	Redirect string // where a page redirects to
+	SawHTTPS bool   // the check has also got the https page to which it was redirected, and that page is no redirect
 	Took     time.Duration
 
 	HTTPStatus  int                        // that the check does not accept, with rota.ClassStatus
@@ -80,7 +81,7 @@ func (t Trial) Lines() []string {
 			said = answer{"fails", ": " + ReasonSelfSigned}
 		case !a.Up:
 			said = answer{"fails", ": " + a.Reason}
-		case a.Redirect != "":
+		case a.Redirect != "" && !a.SawHTTPS:
 			said = answer{"is only a redirect", ", to " + a.Redirect}
 		}
 		if from[said] == nil {

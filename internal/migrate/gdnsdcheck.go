@@ -121,7 +121,7 @@ func (g *gdnsdFile) check(p pair, number map[string]int) (object, error) {
 		if cmd == nil || len(cmd.list()) == 0 {
 			return nil, g.source.errorf(p.line, "the service type %s has no cmd", p.key)
 		}
-		command := list{scalar("/bin/sh"), scalar("-c"), quote(`"$@" || exit 2`), scalar("sh")}
+		var command list
 		for _, word := range cmd.list() {
 			command = append(command, quote(strings.ReplaceAll(word.text, "%%ITEM%%", "{}")))
 		}
@@ -130,7 +130,7 @@ func (g *gdnsdFile) check(p pair, number map[string]int) (object, error) {
 		if strings.EqualFold(t.str("direct"), "true") {
 			number["up_thresh"], number["ok_thresh"], number["down_thresh"] = 1, 1, 1
 		}
-		g.doc.differ("For gdnsd every exit code but 0 was a failure. For rota 1 is a warning, so the shell in `command` makes 2 of them. At most 32 commands run at once.")
+		g.doc.differ("rota runs at most 32 commands at once.")
 	case "static", "null":
 		if plugin == "static" && strings.EqualFold(t.str("state"), "up") {
 			return nil, nil
@@ -173,12 +173,12 @@ func (g *gdnsdFile) extfile(p pair, number map[string]int, checks *object) error
 		}
 	}
 	if down {
-		g.doc.loseOne(p.key, "an endpoint without a report is unknown, not down as with def_down of these service types")
+		g.doc.loseOne(p.key, "an endpoint without a first report is unknown at the start, not down as with def_down of these service types")
 	}
 	g.types[p.key] = &serviceType{check: true, lasting: time.Duration(lasting) * time.Second}
 	maxAge := 24*time.Hour + time.Duration(len(*checks))*time.Second
 	checks.add(p.key, object{{"type", scalar("agent"), ""}, {"max_age", span(maxAge), ""}}, "extfile "+file)
-	g.doc.change("rota does not read the files of extfile. Let the program that writes them run `rota report SERVICE/ADDRESS up` or `down` instead: once for every endpoint, and then at each change.")
-	g.doc.differ("Each extfile has another max_age, because checks with equal settings share the reports for an address. After max_age the last state stays.")
+	g.doc.change("rota does not read the files of extfile. Let the program that writes them run `rota report SERVICE/ADDRESS up` or `down` instead: for every endpoint at each change, and at least twice a day.")
+	g.doc.differ("Each extfile has another max_age, because checks with equal settings share the reports for an address. An endpoint without a report for max_age is down, unless it also has a check that probes it.")
 	return nil
 }

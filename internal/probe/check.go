@@ -74,6 +74,8 @@ func (p *compiledCheck) planFor(c *rota.Check) *checkPlan {
 	return plan
 }
 
+var defaultStatus = []rota.StatusRange{{From: 200, To: 399}}
+
 func compileCheck(c rota.Check) *compiledCheck {
 	d := rota.DefaultTiming()
 	if c.Interval <= 0 {
@@ -95,7 +97,7 @@ func compileCheck(c rota.Check) *compiledCheck {
 	c.Count = min(max(c.Count, 1), rota.MaxCount)
 	plan := &compiledCheck{check: c, source: strings.Join(c.Source, " "), status: c.Status, maxBody: c.MaxBody}
 	if len(plan.status) == 0 {
-		plan.status = []rota.StatusRange{{From: 200, To: 399}}
+		plan.status = defaultStatus
 	}
 	if plan.maxBody <= 0 {
 		plan.maxBody = rota.DefaultMaxBody

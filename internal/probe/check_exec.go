@@ -44,16 +44,14 @@ func prepareExec(plan *compiledCheck) error {
 	return nil
 }
 
-// Exit codes of Nagios plugins.
+// Exit codes that mean the same with any on_error. They are OK and CRITICAL of Nagios plugins.
 const (
-	execOK = iota
-	execWarning
-	execCritical
-	execUnknown
+	execOK       = 0
+	execCritical = 2
 )
 
-// probeExec runs a command and reads its exit code as Nagios does. If the command itself fails, the result is unknown.
-// If it exceeds the timeout, the endpoint is down: the command was probably waiting for it.
+// probeExec runs a command. Only exit code 0 is up. With 2, or if the command exceeds the timeout, the endpoint is
+// down: the command was probably waiting for it. For any other end, on_error decides.
 func probeExec(_ context.Context, r *run) finding {
 	c := &r.plan.check
 	if r.p.exec == nil {
@@ -114,14 +112,12 @@ func probeExec(_ context.Context, r *run) finding {
 	}
 	text := fmt.Sprintf("exit %d%s", result.Code, firstLine(result))
 	switch result.Code {
-	case execOK, execWarning:
+	case execOK:
 		return up("%s", text)
 	case execCritical:
 		return down(rota.ClassExit, "%s", text)
-	case execUnknown:
-		return r.plan.applyOnError(down(rota.ClassExit, "%s", text))
 	}
-	return r.plan.applyOnError(down(rota.ClassExit, "%s; want 0, 1, 2 or 3", text))
+	return r.plan.applyOnError(down(rota.ClassExit, "%s", text))
 }
 
 // outOfProcesses reports whether a command did not start because this machine or a limit allows no more processes.
@@ -130,7 +126,7 @@ func outOfProcesses(err error) bool {
 }
 
 // forkErrors are messages of shells, languages and tools that cannot start a process or a thread, in the C locale. Some
-// of them then exit with 1 or 2, which would mean up or down for a plugin.
+// of them then exit with 1 or 2, which would mean that the endpoint is down.
 var forkErrors = []string{
 	"cannot fork", "can't fork", "could not fork", "unable to fork", "fork failed", "fork system call failed", // dash, busybox, perl, ksh, timeout
 	"fork: retry", "fork: resource temporarily", "fork: cannot allocate", "cannot make child for", // bash

@@ -111,6 +111,9 @@ func probeHTTP(ctx context.Context, r *run) finding {
 			if hops > 0 && f.status == rota.Up && isLoginPath(p.path) {
 				f.redirect = r.shownRedirect(p, p.path)
 			}
+			if f.httpsPath != "" {
+				return r.judgeHTTPSPage(ctx, p, f)
+			}
 			return f
 		}
 		if hops == maxRedirects {
@@ -285,6 +288,9 @@ func (r *run) judgeResponse(ctx context.Context, p httpRequest, a httpResponse) 
 	redirects := isRedirect(a.status) && a.value("Location") != ""
 	if redirects {
 		f.redirect = r.shownRedirect(p, a.value("Location"))
+	}
+	if redirects && r.plan.asksHTTPSPage() {
+		f.httpsPath = r.httpsPath(p, a.value("Location"))
 	}
 	// A pattern that must match fails if it is given too little text. Only body_not passes for lack of text.
 	switch {

@@ -44,7 +44,7 @@ func (s *scheduler) observeEvidence(e *entry, t *Trace, last rota.Status) {
 func (t *Trace) Evidence() readiness.Probe {
 	return readiness.Probe{
 		Last: t.Observation, HTTPStatus: t.httpStatus,
-		Redirect: t.redirect, Unexamined: t.unexamined, Certificate: t.certificate,
+		Redirect: t.redirect, SawHTTPS: t.sawHTTPS, Unexamined: t.unexamined, Certificate: t.certificate,
 	}
 }
 
@@ -58,6 +58,7 @@ type storedEvidence struct {
 // evidenceDetails is the part of the evidence that targets share.
 type evidenceDetails struct {
 	httpStatus  int
+	sawHTTPS    bool
 	redirect    redirectTemplate
 	unexamined  string
 	certificate readiness.Certificate // if it was refused, or if its times do not fit storedEvidence
@@ -89,7 +90,7 @@ func (t redirectTemplate) url(host string) string {
 func (s storedEvidence) unpack(host string) readiness.Probe {
 	var out readiness.Probe
 	if d := s.details; d != nil {
-		out.HTTPStatus = d.httpStatus
+		out.HTTPStatus, out.SawHTTPS = d.httpStatus, d.sawHTTPS
 		out.Redirect, out.Unexamined, out.Certificate = d.redirect.url(host), d.unexamined, d.certificate
 	}
 	if s.notAfter != 0 {
@@ -135,6 +136,7 @@ func (l *evidenceList) observe(e *entry, t *Trace, targets int) (changed bool) {
 	details.httpStatus = t.httpStatus
 	if t.Observation.Status == rota.Up {
 		details.redirect, details.unexamined = newRedirectTemplate(t.redirect, e.plan.host), t.unexamined
+		details.sawHTTPS = t.sawHTTPS
 	}
 	switch c := t.certificate; {
 	case c == readiness.Certificate{}:

@@ -30,6 +30,8 @@ type finding struct {
 
 	httpStatus int    // of down: readiness.Probe.HTTPStatus
 	redirect   string // of up: readiness.Probe.Redirect
+	httpsPath  string // of up: the page that judgeHTTPSPage still has to request
+	sawHTTPS   bool   // of up: readiness.Probe.SawHTTPS
 	unexamined string // of up: readiness.Probe.Unexamined; see withUnexamined
 }
 

@@ -22,6 +22,7 @@ type run struct {
 	ping            *pinger
 	loop            loopIO // nil: the probe runs on a goroutine
 	afterDisconnect bool   // the target has closed the watched connection; if this probe fails, the target is down at once
+	hurried         bool   // see entry.isHurried
 	trace           *Trace
 	measures        rota.RuleSet
 	state           *probeState   // nil: nothing is kept for the next probe
@@ -75,6 +76,7 @@ func (p *Prober) runJob(parent context.Context, j job, ping *pinger, loop loopIO
 	plan := j.plan
 	t := traces.Get().(*Trace)
 	*r = run{p: p, plan: plan, addr: dialable(j.addr), parent: parent, ping: ping, loop: loop, trace: t, state: j.state, measures: j.measures, secrets: plan.secrets}
+	r.hurried = j.hurried
 	*t = Trace{Target: j.id, Kind: plan.check.Kind, Address: j.addr, Port: plan.check.Port, Started: r.now(), Steps: t.Steps[:0]}
 	var f finding
 	switch err := neverProbed(r.addr); {
@@ -106,6 +108,7 @@ func (p *Prober) runJob(parent context.Context, j job, ping *pinger, loop loopIO
 	}
 	t.onlyThisCheck, t.limitStatus = f.onlyThisCheck, f.limitStatus
 	t.httpStatus, t.redirect, t.unexamined = f.httpStatus, f.redirect, f.unexamined
+	t.sawHTTPS = f.sawHTTPS
 	if f.noRoute {
 		t.noRouteFrom = new(r.from)
 	}

@@ -219,7 +219,7 @@ func (s *scheduler) start(ctx context.Context, e *entry) {
 			state.onDisconnect = func() { s.engine.post(func() { s.confirmDisconnect(e) }) }
 		}
 	}
-	s.launch(ctx, e, job{e.id(), s.list.addresses.at(int(e.place)), e.plan, e.state, s.measured[e.id()].rules})
+	s.launch(ctx, e, job{e.id(), s.list.addresses.at(int(e.place)), e.plan, e.state, s.measured[e.id()].rules, e.isHurried()})
 	if s.probesAtOnce(e) > 1 {
 		s.planOverlap(ctx, e)
 	}

@@ -46,6 +46,7 @@ type Trace struct {
 	// See Evidence.
 	httpStatus  int                   // of the finding
 	redirect    string                // of the finding
+	sawHTTPS    bool                  // of the finding
 	unexamined  string                // of the finding
 	certificate readiness.Certificate // zero: the probe has verified no certificate
 

@@ -71,7 +71,7 @@ type Check struct {
 	Command []string `json:"command,omitempty"` // without a shell; a machine runs it only if its own configuration has the same
 
 	// agent
-	MaxAge time.Duration `json:"max_age_ns,omitempty"` // older reports count as unknown; 0: DefaultMaxAge
+	MaxAge time.Duration `json:"max_age_ns,omitempty"` // how long a report counts; 0 only in a placeholder, see SilenceMeansDown
 
 	// tcp, tls, and without Greeting udp
 	Greeting string `json:"greeting,omitempty"` // regular expression (RE2) that the endpoint's first bytes must match before Send is written

@@ -81,6 +81,21 @@ func (u Use) SameSettings(o Use) bool {
 	return u == o
 }
 
+// SilenceMeansDown reports whether an endpoint with these checks is down when its agent is silent. That is so if all
+// required checks rely on an agent, because nothing else would notice the death of the host. It is not so if only a
+// person can undo a failover: a crashed agent must not move a database.
+//
+// A check of KindAgent without MaxAge is a placeholder for which nobody reports, such as CheckOfTarget.
+func SilenceMeansDown(checks []Use, failback Failback) bool {
+	for _, u := range checks {
+		reliesOnAgent := u.Check.Kind == KindAgentCheck || u.Check.Kind == KindAgent && u.Check.MaxAge > 0
+		if !u.Observe && !reliesOnAgent {
+			return false
+		}
+	}
+	return !failback.TakesPerson()
+}
+
 // Target returns the target for a check of the endpoint.
 func (e Endpoint) Target(u Use) Target { return NewTargetWithKey(e.Probed(u), u.Check, u.Check.Key()) }
 

@@ -40,7 +40,7 @@ const (
 	ClassExit        Class = "exit"     // the command's exit code
 	ClassSaid        Class = "said"     // reported by the endpoint or by somebody else for it
 	ClassExporter    Class = "exporter" // the metrics cannot be read or compared: Unknown, unless the check says that this means down
-	ClassStale       Class = "stale"    // the last report is too old: Unknown
+	ClassStale       Class = "stale"    // the last report is too old: Unknown, unless SilenceMeansDown
 	ClassPermission  Class = "permission"
 	ClassResource    Class = "resource" // no file descriptor, port or memory on this machine
 	ClassUnroutable  Class = "unroutable"

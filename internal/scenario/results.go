@@ -77,7 +77,7 @@ func resultOf(fault Verb, c *rota.Check) rota.Observation {
 		return failed(rota.ClassSaid, "it reports down")
 	case fault == Down:
 		o := failed(rota.ClassTimeout, "timeout")
-		if o.Took = c.Timeout; c.NoPing {
+		if o.Took = c.Timeout; c.NoPing || c.Kind == rota.KindAgentCheck && c.OnError != rota.Down {
 			o.Status, o.Class = c.OnError, rota.ClassExporter
 		}
 		return o

@@ -79,6 +79,9 @@ type Run struct {
 	term     *term // nil: there is no leader
 	electing bool
 
+	silenceCatalog *state.Catalog // for which downIfSilent was found
+	downIfSilent   map[rota.TargetID]bool
+
 	changedAtNodes map[rota.Name]bool // see noteAnswers
 }
 

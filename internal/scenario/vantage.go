@@ -60,6 +60,8 @@ type probed struct {
 	withheld bool    // until a probe begins that fails
 
 	sharedFailure bool // it is down because of the refused connections of its port
+
+	silentSince time.Time // of an endpoint that reports its own status; zero: it reports
 }
 
 func (v *vantage) reaches(o *vantage) bool {
@@ -157,7 +159,13 @@ func (v *vantage) endProbing(id rota.TargetID) {
 
 // wake probes a target again if its probes were skipped and now have another result.
 func (v *vantage) wake(t rota.Target) {
-	if v.process == nil || v.probing[t.ID] != nil {
+	if v.process == nil {
+		return
+	}
+	if p := v.probing[t.ID]; p != nil {
+		if !p.silentSince.IsZero() {
+			v.planProbe(p, 0) // a report would count at once
+		}
 		return
 	}
 	i, known := v.position(t.ID)
@@ -177,6 +185,9 @@ func (v *vantage) wake(t rota.Target) {
 // stillHolds reports whether a probe that began now would find what an opinion says.
 func (v *vantage) stillHolds(o *rota.Opinion, t rota.Target) bool {
 	found := v.run.o.Probe(v.Name, t)
+	if found.Class == rota.ClassStale && v.run.isDownIfSilent(t.ID) {
+		found.Status = rota.Down
+	}
 	return found.Status == o.Status && (o.Status != rota.Down || found.Class == o.Class)
 }
 
@@ -213,10 +224,8 @@ func (v *vantage) planProbe(p *probed, in time.Duration) {
 
 func (v *vantage) probe(p *probed) {
 	o := v.run.o.Probe(v.Name, p.Target)
-	if v.Name == rota.OwnAgent { // what an endpoint says counts at once
-		i, _ := v.position(p.ID)
-		v.setOpinion(i, &rota.Opinion{Target: p.ID, Since: v.run.Now(), Status: o.Status, Class: o.Class, Reason: o.Reason})
-		v.endProbing(p.ID)
+	if v.Name == rota.OwnAgent {
+		v.takeSelfReport(p, o)
 		return
 	}
 	if p.withheld && o.Status == rota.Down {
@@ -236,6 +245,29 @@ func (v *vantage) probe(p *probed) {
 			}
 		})
 	}
+}
+
+// takeSelfReport takes what an endpoint says, which counts at once. Its silence may count after max_age.
+func (v *vantage) takeSelfReport(p *probed, o rota.Observation) {
+	now := v.run.Now()
+	if o.Class == rota.ClassStale && v.run.isDownIfSilent(p.ID) {
+		p.silentSince = cmp.Or(p.silentSince, now)
+		if left := p.Check.MaxAge - now.Sub(p.silentSince); left > 0 {
+			v.planProbe(p, left)
+			return
+		}
+		o.Status = rota.Down
+	}
+	i, _ := v.position(p.ID)
+	v.setOpinion(i, &rota.Opinion{Target: p.ID, Since: now, Status: o.Status, Class: o.Class, Reason: o.Reason})
+	v.endProbing(p.ID)
+}
+
+func (r *Run) isDownIfSilent(id rota.TargetID) bool {
+	if catalog := r.state.Catalog(); catalog != r.silenceCatalog {
+		r.silenceCatalog, r.downIfSilent = catalog, catalog.DownIfSilent()
+	}
+	return r.downIfSilent[id]
 }
 
 // observe takes the result of a probe that ends now, and plans the next one.

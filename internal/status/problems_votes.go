@@ -141,7 +141,7 @@ func (s *sight) sentence() string {
 	}
 	who := humanize.Names(s.by, maxNamed)
 	switch {
-	case s.reason == rota.NameFailsReason:
+	case s.reason == rota.NameFailsReason, s.class == rota.ClassStale:
 		return them + ": " + s.reason
 	case slices.Equal(s.by, []string{rota.OwnAgent}):
 		return them + ": reported as down" + humanize.InBrackets(s.reason)

@@ -27,7 +27,7 @@ func (n *node) as(t *testing.T, port int, token string, args ...string) (string,
 	return caller.try(append(args, "--addr", fmt.Sprintf("http://127.0.0.1:%d", port))...)
 }
 
-// P15, P16: hosts report their own status, each with its own token. If one stops reporting, nothing changes, and none can report for another.
+// P15, P16: hosts report their own status, each with its own token. With manual failback, silence changes nothing. No host can report for another.
 func TestSelfReports(t *testing.T) {
 	testhelp.Full(t)
 	t.Parallel()
@@ -52,6 +52,7 @@ services:
     ttl: 1s
     check: {type: agent, max_age: 3s}
     endpoints: [{address: 127.0.0.2, agent: web1}, {address: 127.0.0.3, agent: web2}, {address: 127.0.0.4, agent: web2}]
+    policy: {failback: manual}
     safety: {min_hold: 0s}
 `, port, dir, dir))
 	n.start()

@@ -231,3 +231,33 @@ services: {www.example.test: {endpoints: [192.0.2.1], check: load, publish: bind
 		})
 	}
 }
+
+// Earlier releases had unknown as the default of on_error. After an upgrade, the new default is in force without an edit.
+func TestDefaultOfOnErrorAfterAnUpgrade(t *testing.T) {
+	testhelp.Long(t)
+	t.Parallel()
+	const text = `checks:
+  old: {type: agent-check, on_error: unknown, port: 1}
+  written: {type: agent-check, on_error: down, port: 2}
+services: {www.example.test: {endpoints: [192.0.2.1], checks: [old, written], publish: bind}}
+`
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, dir, text, nodetest.InMode(nodetest.Raft, 2))
+		m := c.Nodes[1]
+		path := filepath.Join(m.Dir, membership.ConfigMarkFile)
+		var had configfile.Marks
+		c.Must(lifecycle.ReadJSON(path, &had))
+		c.Must(m.Terminate())
+		m.EditFile("on_error: unknown, ", "")
+		had.Files = m.Config().Sources.Fingerprint() // as if the last version had read this file
+		c.Must(lifecycle.WriteJSON(path, had))
+		m.Start()
+		time.Sleep(20 * time.Second)
+		for _, target := range m.State().Targets() {
+			if target.Check.OnError != rota.Down {
+				t.Errorf("the target is %s", target.ID)
+			}
+		}
+	})
+}

@@ -90,6 +90,13 @@ func TestInstallations(t *testing.T) {
 			}
 		})
 	}
+	behindHTTPS := func(url string) []func(*readiness.Facts) {
+		return edits(func(f *readiness.Facts) {
+			f.Probe = func(rota.TargetID) readiness.Probe {
+				return readiness.Probe{Last: rota.Observation{Status: rota.Up}, Redirect: url, SawHTTPS: true}
+			}
+		})
+	}
 	// proxy gives the publisher a proxy with a value of its key `proxied`.
 	proxy := func(setting string, nameIsProxied bool) []func(*readiness.Facts) {
 		return edits(func(f *readiness.Facts) {
@@ -157,6 +164,13 @@ func TestInstallations(t *testing.T) {
 		{name: "a redirect to its own login", edits: redirectsTo("https://WWW.example.org:443/users/sign_in"), want: "ready ?check"},
 		{name: "a redirect that forgets https", edits: redirectsTo("http://www.example.org/app/"), want: "ready ?check"},
 		{name: "a redirect to https", check: "'http://{}/'", edits: redirectsTo("https://www.example.org/"), want: "not_ready only_redirect"},
+		{name: "the page behind a redirect to https", check: "'http://{}/'", edits: behindHTTPS(""), want: "ready ?check"},
+		{name: "a login behind a redirect to https", check: "'http://{}/'", edits: behindHTTPS("https://www.example.org/login"), want: "ready ?check"},
+		{name: "another host behind a redirect to https", check: "'http://{}/'", edits: behindHTTPS("https://example.org/"), want: "not_ready only_redirect"},
+		{name: "hosts that report", check: "{type: agent}", want: "ready"},
+		{name: "hosts that report seldom", check: "{type: agent, max_age: 1h}", want: "not_ready slow_check"},
+		{name: "an agent of HAProxy", check: "'agent-check://{}:1'", want: "ready"},
+		{name: "an agent that may be silent", check: "{type: agent-check, port: 1, on_error: unknown}", want: "not_ready no_check"},
 		{name: "a redirect to a longer name", edits: redirectsTo("https://www.example.org.test/"), want: "not_ready only_redirect"},
 		{name: "a login page at the address", check: follow, edits: redirectsTo("https://192.0.2.1/login"), want: "ready ?check"},
 		{name: "a redirect before the rules apply", want: "not_ready partly_examined ?check", edits: edits(func(f *readiness.Facts) {

@@ -1,10 +1,11 @@
 # From gdnsd. rota answers the queries itself.
 # LOST: where up_thresh differs within a resource, rota has one share for all: the first.
 # LOST: a report counts at once, without the thresholds of these service types: other.
-# LOST: an endpoint without a report is unknown, not down as with def_down of these service types: other.
+# LOST: an endpoint without a first report is unknown at the start, not down as with def_down of these service types:
+# other.
 # LOST: an endpoint that several datacenters of a resource share is only in the first: 192.0.2.1, 192.0.2.2.
 # CHANGE: rota does not read the files of extfile. Let the program that writes them run `rota report SERVICE/ADDRESS up`
-# or `down` instead: once for every endpoint, and then at each change.
+# or `down` instead: for every endpoint at each change, and at least twice a day.
 # CHANGE: dns.geoip is a relative path: correct it if you move this file.
 dns:
   listen: ["192.0.2.53:53", "[2001:db8::53]:5353"]
@@ -55,7 +56,7 @@ checks:  # service_types
     fall: 10
   ping:
     type: exec
-    command: [/bin/sh, -c, "\"$@\" || exit 2", sh, /usr/bin/ping, "-c1", "{}"]
+    command: [/usr/bin/ping, "-c1", "{}"]
     interval: 10s
     timeout: 5s
     fast_interval: 10s
@@ -112,10 +113,9 @@ services:
 # - The numbers of failures and successes, and the time between them, are those of gdnsd: by its defaults an address
 #   leaves after 100 seconds, and returns after 200. For rota's 10 to 15 seconds, remove rise, ok, fall, fast_interval
 #   and slow_interval.
-# - For gdnsd every exit code but 0 was a failure. For rota 1 is a warning, so the shell in `command` makes 2 of them.
-#   At most 32 commands run at once.
-# - Each extfile has another max_age, because checks with equal settings share the reports for an address. After max_age
-#   the last state stays.
+# - rota runs at most 32 commands at once.
+# - Each extfile has another max_age, because checks with equal settings share the reports for an address. An endpoint
+#   without a report for max_age is down, unless it also has a check that probes it.
 # - up_thresh of a weighted resource was a share of all weight: with a heavy address down, gdnsd answered with all
 #   again, also with that one. For rota it is a share of the addresses.
 # - rota ignores a private client subnet from a public resolver, and does not look for IPv4 in Teredo, SIIT and ::/96

@@ -116,7 +116,7 @@ func TestExecChecks(t *testing.T) {
 		want         string
 	}{
 		{"ok", `echo "PING OK - $2 is alive|rta=0.1ms"`, []string{"-H", "{}"}, patient, "up ok: exit 0: PING OK - 192.0.2.7 is alive"},
-		{"warning", "echo slow; exit 1", nil, patient, "up ok: exit 1: slow"},
+		{"warning", "echo slow; exit 1", nil, patient, "unknown exporter: exit 1: slow"},
 		{"critical", "echo gone; exit 2", nil, patient, "down exit: exit 2: gone"},
 		{"unknown", "echo what; exit 3", nil, patient, "unknown exporter: exit 3: what"},
 		{"no such command", "exec /no/such/thing", nil, patient, "unknown exporter: exit 127: "},

@@ -32,7 +32,7 @@ func (s *Step) upkeepEvent(in Input) *state.Event {
 	return s.marksEvent(in)
 }
 
-// onErrorEvent keeps the meaning of a written on_error, if this release finds another meaning in the same files than
+// onErrorEvent puts this release's meaning of on_error in force, if it finds another meaning in the same files than
 // the release that ran before. The file is examined only once: afterwards, a missing mark means that somebody has
 // removed the key on another node.
 func (s *Step) onErrorEvent(in Input) *state.Event {
@@ -41,12 +41,12 @@ func (s *Step) onErrorEvent(in Input) *state.Event {
 	}
 	rest, services := SpecOf(s.File.Config)
 	rest.Vantages = in.State.SpecWithoutServices().Vantages
-	e, _ := in.State.Revision().EventForWrittenOnError(rest, services) // without an event, the file shows as different
+	e, _ := in.State.Revision().EventForOnError(rest, services) // without an event, the file shows as different
 	if e == nil {
 		s.File.readAnew = false
 		return nil
 	}
-	e.Reason = "a node is upgraded, and on_error still counts as it is written"
+	e.Reason = "a node is upgraded, and reads on_error or its default in a new way"
 	return e
 }
 

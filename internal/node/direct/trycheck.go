@@ -61,7 +61,7 @@ func probedConfig(services []firststeps.Service, dir string) (*config.Config, er
 func answerOf(t rota.Target, p status.Probe) firststeps.Answer {
 	a := firststeps.Answer{
 		Address: t.Address, Up: p.Status == rota.Up, Class: p.Class, Reason: p.Reason, Redirect: redirectIn(p.Received), Took: p.Took,
-		HTTPStatus: p.Evidence.HTTPStatus,
+		HTTPStatus: p.Evidence.HTTPStatus, SawHTTPS: p.Evidence.SawHTTPS && p.Evidence.Redirect == "",
 	}
 	if request := strings.Fields(p.Sent); t.Check.Follow && len(request) > 1 { // the trace has the last request
 		a.FollowedTo = request[1]

@@ -119,11 +119,11 @@ func (e *endpoint) noticesDeath() bool {
 	return slices.ContainsFunc(e.checks, func(c check) bool { return !e.IsDependency(c.Use) && c.failsOnSilence() })
 }
 
-// failsOnSilence reports whether no answer means "down". Checks that ask an agent have no result in that case.
+// failsOnSilence reports whether no answer means "down". Checks that ask an agent may have no result in that case.
 func (c check) failsOnSilence() bool {
 	switch c.Check.Kind {
 	case rota.KindAgent:
-		return false
+		return c.downIfSilent
 	case rota.KindAgentCheck:
 		return c.Check.OnError == rota.Down
 	case rota.KindNodeExporter:
@@ -140,6 +140,7 @@ const (
 	reachesRedirect          // which a proxy may send while the application is dead
 	reachesPort              // which a proxy may hold open, but the application may also listen there itself
 	reachesOwnRedirect       // or a login page; applications send both, but so do some proxies
+	reachesHTTPSPage         // behind a redirect, where only 502 and 504 fail the check
 	reachUnknown             // no probe has succeeded
 	reachesApplication
 )
@@ -158,6 +159,8 @@ func (c check) reach() reach {
 		return reachesOwnRedirect
 	case c.probe.Redirect != "":
 		return reachesRedirect
+	case c.probe.SawHTTPS:
+		return reachesHTTPSPage
 	case c.probe.Last.Status != rota.Up:
 		return reachUnknown
 	}
@@ -178,7 +181,7 @@ func (c check) mayBeRedirectedByApplication() bool {
 	if c.Check.Follow { // it follows only redirects that stay at the endpoint
 		return true
 	}
-	toHTTPS := scheme == "https" && c.Check.Kind == rota.KindHTTP
+	toHTTPS := scheme == "https" && c.Check.Kind == rota.KindHTTP && !c.probe.SawHTTPS
 	return !toHTTPS && strings.EqualFold(withoutPort(authority), withoutPort(c.askedHost()))
 }
 
@@ -224,6 +227,9 @@ func (e *endpoint) blindness() Finding {
 	case reach == reachesOwnRedirect && best.Check.Follow:
 		return notTried(rota.ConditionCheck, "", "the check sees only a login page, and rota cannot tell whether "+
 			"the application or a proxy serves that page")
+	case reach == reachesHTTPSPage, reach == reachesOwnRedirect && best.probe.SawHTTPS:
+		return notTried(rota.ConditionCheck, "", "behind the redirect to https, only status 502 or 504 fails the check, "+
+			"and rota cannot tell whether the proxy sends one of these while the application is down")
 	case reach == reachesOwnRedirect:
 		return notTried(rota.ConditionCheck, "", "the check sees only a redirect to another path, and rota cannot tell "+
 			"whether the application or a proxy sends it; with `follow: same`, the check would ask for that page")
@@ -242,7 +248,7 @@ func NamesLogin(text string) bool { return loginWord.MatchString(text) }
 func redirectFinding(c check) Finding {
 	const effect = ", and would pass even if the application were down"
 	afterHost, toSameHost := strings.CutPrefix(c.probe.Redirect, "https://"+c.Check.Host)
-	if toSameHost && c.Check.Kind == rota.KindHTTP && !strings.HasPrefix(afterHost, ".") {
+	if toSameHost && c.Check.Kind == rota.KindHTTP && !c.probe.SawHTTPS && !strings.HasPrefix(afterHost, ".") {
 		return risk(OnlyRedirect, "", "the check sees only the redirect to https"+effect, "check https instead")
 	}
 	target := c.probe.Redirect

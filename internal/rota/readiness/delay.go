@@ -106,12 +106,20 @@ func (e *endpoint) noticingTiming() (fastest rota.Timing) {
 		counts = seesApplication
 	}
 	for _, c := range e.checks {
-		isFaster := fastest == rota.Timing{} || c.Check.DetectionTime() < fastest.DetectionTime()
+		isFaster := fastest == rota.Timing{} || c.timing().DetectionTime() < fastest.DetectionTime()
 		if counts(c) && isFaster {
-			fastest = c.Check.Timing
+			fastest = c.timing()
 		}
 	}
 	return fastest
+}
+
+// timing returns the timing of the check. Nobody probes for a check of type agent, so it has only max_age as its interval.
+func (c check) timing() rota.Timing {
+	if c.Check.Kind == rota.KindAgent {
+		return rota.Timing{Interval: c.Check.MaxAge}
+	}
+	return c.Check.Timing
 }
 
 // slowCheck names the key that adds most to the time to notice a failure.
@@ -123,6 +131,9 @@ func slowCheck(t rota.Timing, d Delay) Finding {
 		key = "`interval`"
 	case retries:
 		key = "`fall` or `fast_interval`"
+	}
+	if t.Fall == 0 { // see check.timing
+		key = "`max_age`"
 	}
 	evidence := fmt.Sprintf("rota would need up to %.0f seconds to notice a failure, and clients up to %.0f seconds to follow",
 		d.Notice.Seconds(), d.Total().Seconds())

@@ -82,6 +82,10 @@ type Probe struct {
 	// proxy may serve by itself.
 	Redirect string
 
+	// SawHTTPS says that a check of port 80 was redirected to https, and got a page or a further redirect there. Redirect
+	// then describes that second response.
+	SawHTTPS bool
+
 	// Unexamined says which part of the check the last successful probe could not apply, as a sentence without a final
 	// period. An example is body_not with a page that is longer than max_body.
 	Unexamined string

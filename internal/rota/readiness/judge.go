@@ -17,6 +17,8 @@ type Judge struct {
 	quorum   rota.Quorum
 	vantages []rota.Vantage
 
+	downIfSilent map[rota.TargetID]bool // see state.Catalog.DownIfSilent
+
 	nodesAt map[netip.Addr]nodeSet // the nodes whose machines have an address
 	zones   map[zoneKey]*Zone
 	outlets map[zoneKey]*outlet
@@ -27,7 +29,8 @@ func NewJudge(facts *Facts) *Judge {
 	spec := facts.State.SpecWithoutServices()
 	j := &Judge{
 		facts: facts, quorum: spec.Quorum, vantages: spec.Vantages,
-		nodesAt: map[netip.Addr]nodeSet{}, zones: map[zoneKey]*Zone{}, outlets: map[zoneKey]*outlet{},
+		downIfSilent: facts.State.Catalog().DownIfSilent(),
+		nodesAt:      map[netip.Addr]nodeSet{}, zones: map[zoneKey]*Zone{}, outlets: map[zoneKey]*outlet{},
 	}
 	for i := range facts.Nodes {
 		for _, a := range facts.Nodes[i].Addresses {

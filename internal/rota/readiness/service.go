@@ -38,6 +38,8 @@ type check struct {
 	target  rota.TargetID
 	address netip.Addr // that is probed
 	probe   Probe
+
+	downIfSilent bool // of a check of type agent
 }
 
 // newService returns false if rota has not decided the service yet.
@@ -90,6 +92,7 @@ func (j *Judge) checksOf(e *rota.Endpoint, targets []rota.TargetID) []check {
 			continue
 		}
 		c := check{Use: u, target: targets[len(out)], address: e.Probed(u)}
+		c.downIfSilent = j.downIfSilent[c.target]
 		if j.facts.Probe != nil {
 			c.probe = j.facts.Probe(c.target)
 		}

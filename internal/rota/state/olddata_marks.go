@@ -107,18 +107,19 @@ func (r Revision) editEvent(rest rota.Spec, services ServiceList) (*Event, error
 	return &Event{Kind: EventSpec, Edit: x.edit(r.index)}, nil // an edit, because it must not undo one of a person
 }
 
-// EventForWrittenOnError returns the event that puts a configuration in force if it is in force as earlier releases read it, without
-// rota.ExpectAllRules. Otherwise it is nil.
-func (r Revision) EventForWrittenOnError(rest rota.Spec, services ServiceList) (*Event, error) {
-	earlier, err := configuration{spec: rest, configured: services.list}.edit(anyExpectsAllRules, func(v *rota.Service) {
-		v.Endpoints, v.ByName = withoutExpectAllRules(v.Endpoints...), withoutExpectAllRules(v.ByName...)
+// EventForOnError returns the event that puts a configuration in force if it is in force as earlier releases read it:
+// without rota.ExpectAllRules, or with unknown as the default of on_error. Otherwise it is nil.
+func (r Revision) EventForOnError(rest rota.Spec, services ServiceList) (*Event, error) {
+	inForce := r.keysWithNewOnError()
+	earlier, err := configuration{spec: rest, configured: services.list}.edit(anyHasNewOnError, func(v *rota.Service) {
+		v.Endpoints, v.ByName = withOldOnError(inForce, v.Endpoints...), withOldOnError(inForce, v.ByName...)
 	})
 	if err != nil {
 		return nil, err
 	}
 	earlier.spec.Registers = slices.Clone(rest.Registers)
 	for i, t := range rest.Registers {
-		earlier.spec.Registers[i].Endpoint = withoutExpectAllRules(t.Endpoint)[0]
+		earlier.spec.Registers[i].Endpoint = withOldOnError(inForce, t.Endpoint)[0]
 	}
 	if same, err := r.HasInForce(rest, services); same || err != nil {
 		return nil, err
@@ -129,24 +130,59 @@ func (r Revision) EventForWrittenOnError(rest rota.Spec, services ServiceList) (
 	return r.editEvent(rest, services)
 }
 
-func anyExpectsAllRules(v *rota.Service) bool {
-	inEndpoint := func(e rota.Endpoint) bool {
-		return slices.ContainsFunc(e.Checks, func(u rota.Use) bool { return u.Check != nil && expectsAllRules(u.Check) })
+// keysWithNewOnError returns the keys of the checks in force that need no upgrade, for example because their file has
+// always said `on_error: down`.
+func (r Revision) keysWithNewOnError() map[string]bool {
+	keys := map[string]bool{}
+	add := func(endpoints ...rota.Endpoint) {
+		for _, e := range endpoints {
+			for _, u := range e.Checks {
+				if hasNewOnError(u) {
+					keys[u.Check.Key()] = true
+				}
+			}
+		}
 	}
+	for p := range servicesLike(r.catalog.configured, anyHasNewOnError) {
+		v := p.unpack()
+		add(v.Endpoints...)
+		add(v.ByName...)
+	}
+	for _, t := range r.catalog.spec.Registers {
+		add(t.Endpoint)
+	}
+	return keys
+}
+
+func anyHasNewOnError(v *rota.Service) bool {
+	inEndpoint := func(e rota.Endpoint) bool { return slices.ContainsFunc(e.Checks, hasNewOnError) }
 	return slices.ContainsFunc(v.Endpoints, inEndpoint) || slices.ContainsFunc(v.ByName, inEndpoint)
 }
 
-func expectsAllRules(c *rota.Check) bool {
-	return c.Kind == rota.KindNodeExporter && c.Expect == rota.ExpectAllRules
+// hasNewOnError reports whether an earlier release may have read the on_error of a check in another way.
+func hasNewOnError(u rota.Use) bool {
+	if u.Check == nil {
+		return false
+	}
+	switch u.Check.Kind {
+	case rota.KindNodeExporter:
+		return u.Check.Expect == rota.ExpectAllRules
+	case rota.KindExec, rota.KindAgentCheck:
+		return u.Check.OnError == rota.Down
+	}
+	return false
 }
 
-func withoutExpectAllRules(endpoints ...rota.Endpoint) []rota.Endpoint {
+// withOldOnError returns the endpoints as an earlier release has read them. Checks with a key in inForce stay as they are.
+func withOldOnError(inForce map[string]bool, endpoints ...rota.Endpoint) []rota.Endpoint {
 	out := slices.Clone(endpoints)
 	for i := range out {
 		out[i].Checks = slices.Clone(out[i].Checks)
 		for j, u := range out[i].Checks {
-			if c := *u.Check; expectsAllRules(&c) {
-				c.Expect, out[i].Checks[j].Check = "", &c
+			if hasNewOnError(u) && !inForce[u.Check.Key()] {
+				old := *u.Check
+				old.Expect, old.OnError = "", rota.Unknown
+				out[i].Checks[j].Check = &old
 			}
 		}
 	}

@@ -154,7 +154,7 @@ func slowestFailover(in scenario.Installation, st *state.State) time.Duration {
 	var check, write time.Duration
 	for _, t := range st.Targets() {
 		c := t.Check
-		check = max(check, c.SlowInterval+time.Duration(max(c.Fall, c.Rise))*(c.Interval+c.Timeout))
+		check = max(check, c.MaxAge, c.SlowInterval+time.Duration(max(c.Fall, c.Rise))*(c.Interval+c.Timeout))
 	}
 	for _, p := range in.Publishers {
 		write = max(write, p.MinGap)

@@ -129,7 +129,7 @@ func TestFindingsAndTheirCures(t *testing.T) {
 			cured: www(raft+"\nvantage: {agents: {accept: [{name: p, site: x}, {name: q, site: w}]}}", "..", ""), curedNodes: "xyz",
 		},
 		{want: "unnoticed 3 down 10.0.0.1", cure: "check", wrong: edit(www("", "..", ""), "check: web", ""), cured: www("", "..", "")},
-		{want: "unnoticed 3 down 10.0.0.1", cure: "connects", wrong: edit(www("", "..", ""), "check: web", "check: {type: agent}"), cured: edit(www("", "..", ""), "check: web", "checks: [{type: agent}, web]")},
+		{want: "unnoticed 3 down 10.0.0.1", cure: "connects", wrong: edit(www("", "..", ""), "check: web", "check: {type: agent-check, port: 1, on_error: unknown}"), cured: edit(www("", "..", ""), "check: web", "check: {type: agent}")},
 		{want: "panic 1 down site:a", cure: "remove `fail_open_below`", wrong: www("safety: {fail_open_below: 50%}", "aaabb", ""), cured: www("", "aaabb", "")},
 		{want: "panic 6 down 10.0.0.1", cure: "remove `min_published`", wrong: www("", "..", "safety: {min_published: 2}"), cured: www("", "..", "")},
 		{want: "panic 4 down site:a", cure: "its `site`", wrong: www("", "aaa..", ""), cured: www("", "aaabb", "")},

@@ -96,7 +96,7 @@ func (n *node) writeConfig() {
 api: {listen: %q}
 checks:
   web: {type: http, port: %d, path: /health, interval: %s}
-  never: {type: agent}
+  never: {type: agent, max_age: 24h}
 discover:
   - type: register
     host_name: "{id}-{service}"
