@@ -14,7 +14,6 @@ import (
 	"net/http"
 	"os"
 	"slices"
-	"strconv"
 	"time"
 
 	"golang.org/x/crypto/acme"
@@ -22,6 +21,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/util/files"
 	"github.com/rota-dns/rota/internal/util/resolve"
+	"github.com/rota-dns/rota/internal/util/retryafter"
 )
 
 const (
@@ -163,12 +163,8 @@ func retryAfter(err error) time.Duration {
 	if !ok {
 		return 0
 	}
-	text := refusal.Header.Get("Retry-After")
-	if at, err := http.ParseTime(text); err == nil {
-		return time.Until(at)
-	}
-	seconds, _ := strconv.ParseUint(text, 10, 32)
-	return time.Duration(seconds) * time.Second
+	pause, _ := retryafter.Pause(refusal.Header, time.Now())
+	return pause
 }
 
 // accountKey returns the stored key, or stores a new one.

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"github.com/rota-dns/rota/internal/rota/settings"
 	"github.com/rota-dns/rota/internal/util/humanize"
 	"github.com/rota-dns/rota/internal/util/resolve"
+	"github.com/rota-dns/rota/internal/util/retryafter"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -101,7 +101,7 @@ func (h *HTTP) post(ctx context.Context, r request) error {
 		return nil
 	}
 	said, _ := io.ReadAll(io.LimitReader(answer.Body, maxRead))
-	pause := retryAfter(answer.Header, time.Now())
+	pause, _ := retryafter.Pause(answer.Header, time.Now())
 	if r.judge != nil {
 		refused, least := r.judge(answer.StatusCode, said)
 		if class == 2 && !refused {
@@ -173,16 +173,4 @@ func (h *HTTP) withoutSecrets(str string, u *url.URL, other text.Secret) string 
 		}
 	}
 	return str
-}
-
-// retryAfter returns the time from a header Retry-After, or 0.
-func retryAfter(h http.Header, now time.Time) time.Duration {
-	text := strings.TrimSpace(h.Get("Retry-After"))
-	if seconds, err := strconv.ParseFloat(text, 64); err == nil && seconds > 0 { // Discord sends fractions
-		return time.Duration(min(seconds, maxRetryAfter.Seconds()) * float64(time.Second))
-	}
-	if at, err := http.ParseTime(text); err == nil {
-		return at.Sub(now)
-	}
-	return 0
 }

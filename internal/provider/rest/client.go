@@ -21,6 +21,7 @@ import (
 
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/util/resolve"
+	"github.com/rota-dns/rota/internal/util/retryafter"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -320,7 +321,7 @@ func (r *Client) refused(a *Answer, changes bool) *provider.Reason {
 			out = why
 		}
 	}
-	if after, ok := RetryAfter(a.Header, time.Now()); ok && out.Transient {
+	if after, ok := retryafter.Pause(a.Header, time.Now()); ok && out.Transient {
 		out.After = min(after, provider.MaxAfter)
 	}
 	out.Text = r.Clean(out.Text)

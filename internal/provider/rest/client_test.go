@@ -226,17 +226,35 @@ func TestRESTPace(t *testing.T) {
 	})
 }
 
-func TestRESTRetryAfter(t *testing.T) {
-	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	for text, want := range map[string]time.Duration{
-		"": -1, "soon": -1, "-5": -1, "1.5": -1, "0": 0, "7": 7 * time.Second, " 7 ": 7 * time.Second, "86400": longestPause,
-		"99999999999999999999999999": longestPause, "Thu, 01 Jan 2026 00:00:30 GMT": 30 * time.Second,
-		"Thu, 01 Jan 2099 00:00:00 GMT": longestPause, "Thu, 01 Jan 1970 00:00:00 GMT": 0,
+func TestRetryAfterWinsOverOtherHeaders(t *testing.T) {
+	for _, c := range []struct {
+		retryAfter, reset string
+		want              time.Duration
+	}{
+		{"5", "3000", 5 * time.Second},
+		{"90", "30", 90 * time.Second},
+		{"0", "3000", time.Second},
+		{"", "30", 30 * time.Second},
+		{"soon", "30", 30 * time.Second},
 	} {
-		got, ok := RetryAfter(http.Header{"Retry-After": {text}}, now)
-		if ok != (want >= 0) || ok && got != want {
-			t.Errorf("%q is %v, %v; want %v", text, got, ok, want)
-		}
+		synctest.Test(t, func(t *testing.T) {
+			r, f := restTo(t, func(w http.ResponseWriter, _ *http.Request) {
+				w.Header().Set("Retry-After", c.retryAfter)
+				w.Header().Set("RateLimit-Limit", "5000")
+				w.Header().Set("RateLimit-Remaining", "0")
+				w.Header().Set("RateLimit-Reset", c.reset)
+				w.WriteHeader(http.StatusTooManyRequests)
+			})
+			r.SetLimits("", LimitedTo(Limit{5000, time.Hour}))
+			if why := provider.ReasonOf(r.Get(t.Context(), "/x", nil, nil)); why.After != c.want {
+				t.Errorf("%+v: the pause is %v", c, why.After)
+			}
+			time.Sleep(c.want)
+			before := f.Requests()
+			if err := r.Get(t.Context(), "/x", nil, nil); f.Requests() == before {
+				t.Errorf("%+v: no request is sent after the pause: %v", c, err)
+			}
+		})
 	}
 }
 

@@ -2,7 +2,6 @@ package rest
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/provider"
+	"github.com/rota-dns/rota/internal/util/retryafter"
 )
 
 // Providers limit the requests of an account, of one kind, or for one domain. They refuse further requests for minutes or for the rest of the day.
@@ -333,32 +333,19 @@ func (s *SentRequest) Refused(after time.Duration) time.Duration {
 	return min(c.again.Sub(now), provider.MaxAfter)
 }
 
-// pauseFromHeader returns the pause that the header of a refusal asks for, or 0.
+// pauseFromHeader returns the pause that the header of a refusal asks for, or 0. Retry-After wins, because the other
+// headers may describe another limit: DigitalOcean refuses a burst for seconds, but names the end of its hourly limit.
 func pauseFromHeader(h http.Header, now time.Time) time.Duration {
-	after, _ := RetryAfter(h, now)
+	if after, ok := retryafter.Pause(h, now); ok {
+		return after
+	}
+	var after time.Duration
 	for _, l := range limitsFromHeader(h, now) {
 		if l.left == 0 {
 			after = max(after, l.until.Sub(now))
 		}
 	}
 	return after
-}
-
-// RetryAfter reads the header Retry-After (RFC 9110 §10.2.3). The result is at most longestPause.
-func RetryAfter(h http.Header, now time.Time) (time.Duration, bool) {
-	text := strings.TrimSpace(h.Get("Retry-After"))
-	if text == "" {
-		return 0, false
-	}
-	if n, err := strconv.ParseUint(text, 10, 64); err == nil {
-		return time.Duration(min(n, uint64(longestPause/time.Second))) * time.Second, true
-	} else if errors.Is(err, strconv.ErrRange) {
-		return longestPause, true
-	}
-	if at, err := http.ParseTime(text); err == nil {
-		return min(max(at.Sub(now), 0), longestPause), true
-	}
-	return 0, false
 }
 
 // limitsFromHeader reads the remaining requests from a header. Cloudflare uses RateLimit

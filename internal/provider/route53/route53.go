@@ -27,6 +27,7 @@ import (
 	"github.com/rota-dns/rota/internal/provider/rest"
 	"github.com/rota-dns/rota/internal/rota"
 	"github.com/rota-dns/rota/internal/rota/settings"
+	"github.com/rota-dns/rota/internal/util/retryafter"
 	"github.com/rota-dns/rota/internal/util/text"
 )
 
@@ -229,7 +230,7 @@ func route53Call[In, Out any](ctx context.Context, d *driver, changes bool, do f
 	if api, ok := errors.AsType[smithy.APIError](err); !ok || api.ErrorCode() != route53Busy {
 		var after time.Duration
 		if a, ok := errors.AsType[*smithyhttp.ResponseError](err); ok && a.Response != nil {
-			after, _ = rest.RetryAfter(a.Response.Header, time.Now())
+			after, _ = retryafter.Pause(a.Response.Header, time.Now())
 		}
 		why.After = turn.Refused(after)
 	}
