@@ -41,7 +41,7 @@ var safetyKeys = []field{
 		bind: inside(fallbackKeys, func(s *rota.Safety) any { return s }),
 	},
 	{
-		key: "max_change", doc: "Limit on removals from a zone; further ones are held. Without this key, one host or site may always leave.",
+		key: "max_change", doc: "Limit on removals from a zone; further ones are held. Without this key, failed endpoints always leave a name that has a working endpoint.",
 		shape: object{fields: maxChangeKeys},
 		bind: by(func(sc *scope, n *syntax.Node, s *rota.Safety) {
 			sc.read(maxChangeKeys, []*syntax.Node{n}, &s.MaxChange)
@@ -49,7 +49,7 @@ var safetyKeys = []field{
 			s.MaxChangeSet = written && s.MaxChange == rota.DefaultMaxChange()
 		}, func(s *rota.Safety) any {
 			if m := s.MaxChange; s.CountsCauses() {
-				return unwritten(fmt.Sprintf("{records: %s, per: %s, min_records: %d}, not counting one host or site", formatPercent(m.Share), formatDuration(m.Per), m.MinRecords))
+				return unwritten(fmt.Sprintf("{records: %s, per: %s, min_records: %d}, not counting failed endpoints", formatPercent(m.Share), formatDuration(m.Per), m.MinRecords))
 			}
 			return mapOf().write(maxChangeKeys, &s.MaxChange)
 		}),
@@ -230,7 +230,7 @@ func lossOf(services state.ServiceList, publisher string) (total int, worst loss
 				}
 			}
 			total += all
-			if v.Safety.CountsCauses() { // one address or site may always leave
+			if v.Safety.CountsCauses() { // failed endpoints may always leave
 				continue
 			}
 			leaves := func(n int) bool {

@@ -21,9 +21,9 @@ type HeldChange = rota.HeldChange
 // and perhaps some old ones.
 //
 // There are three limits: min_published for each address family, max_sites, and max_change. For max_change each
-// record uses the limit of its own service, and all removals in the zone count, unless they have few causes. The limits do not apply to endpoints
-// that an operator has taken out by an override, or to names that an operator has released by an apply. When a CNAME
-// replaces the addresses of a name, all of them are removed or none.
+// record uses the limit of its own service, and all removals in the zone count, except those of explainRemovals. The
+// limits do not apply to endpoints that an operator has taken out by an override, or to names that an operator has
+// released by an apply. When a CNAME replaces the addresses of a name, all of them are removed or none.
 func (d desire) limit(p ZonePlan, have index, left removals, now time.Time) ZonePlan {
 	waits := p.Held
 	p.Held = []HeldChange{}
@@ -84,7 +84,7 @@ type limiter struct {
 	removedOfDeleted int // those whose service is gone
 	budgets          map[rota.MaxChange]*budget
 	names            map[rota.Name]*nameInLimit // as far as needed
-	explained        map[record]bool            // removals with so few causes that max_change does not count them
+	explained        map[record]bool            // removals that the default max_change does not count
 	replaced         map[record]bool            // those of explained whose place another address has taken
 	sites            map[string]int             // rank by site; health may remove endpoints only at sites with a rank below max_sites; -1: some are removed already
 }

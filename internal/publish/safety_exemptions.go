@@ -2,7 +2,6 @@ package publish
 
 import (
 	"cmp"
-	"net/netip"
 	"slices"
 	"time"
 
@@ -10,16 +9,15 @@ import (
 	"github.com/rota-dns/rota/internal/rota/selection"
 )
 
-// max_change is there for a wrong file and a broken check. Both have many causes at once. One host, one site or one pool is one cause, however many
-// records it has in the zone.
+// The default max_change guards against a wrong file, and against a broken check that would leave a name without a
+// working address. It must not keep a dead address beside a working one, however many servers fail.
 
-// explainRemovals finds the removals, planned and recent, that have too few causes for max_change to count them. Those by health are explained if
-// fewer than min_records sites and pools cause them, or no more than the share of all pools. Those by the configuration are explained if they are all of
-// one address, or if another address or an alias that is up replaces them. No removal is explained that leaves its name without an endpoint that is up,
-// except by returnsInOutage.
+// explainRemovals finds the removals, planned and recent, that the default max_change neither holds back nor counts.
+// Those by health are always explained. Those by the configuration are explained if they are all of one address, or if
+// another address or an alias that is up replaces them. No removal is explained that leaves its name without an
+// endpoint that is up, except by returnsInOutage.
 func (l *limiter) explainRemovals(planned []rota.Change) {
-	limit := rota.DefaultMaxChange()
-	var byHealth, byEdit []record
+	var byEdit []record
 	l.explained, l.replaced = map[record]bool{}, l.findReplaced(planned)
 	removedAddresses := map[string]bool{}
 	add := func(r record) {
@@ -35,12 +33,12 @@ func (l *limiter) explainRemovals(planned []rota.Change) {
 			l.explained[r] = true
 		case byConfiguration(m):
 			byEdit, removedAddresses[r.data] = append(byEdit, r), true
-		case m.Cause.Origin() == selection.ByHealth, m.Cause.Origin() == selection.ByPreference:
-			byHealth = append(byHealth, r)
+		case m.Cause.Origin() == selection.ByHealth, givesWay(m):
+			l.explained[r] = true
 		}
 	}
 	for r := range l.recentRemovals {
-		if l.hasLeftWithin(r, limit.Per) {
+		if l.hasLeftWithin(r, rota.DefaultMaxChange().Per) {
 			add(r)
 		}
 	}
@@ -49,17 +47,17 @@ func (l *limiter) explainRemovals(planned []rota.Change) {
 			add(record{c.Key(), x})
 		}
 	}
-	explain := func(records []record) {
-		for _, r := range records {
+	if len(removedAddresses) == 1 {
+		for _, r := range byEdit {
 			l.explained[r] = true
 		}
 	}
-	if len(removedAddresses) == 1 {
-		explain(byEdit)
-	}
-	if l.haveFewCauses(byHealth, limit) {
-		explain(byHealth)
-	}
+}
+
+// givesWay reports whether an endpoint is left out because preferred endpoints work, as a standby is after a failback.
+// An endpoint with weight 0 is a standby, too.
+func givesWay(m *selection.Candidate) bool {
+	return m.Cause.Origin() == selection.ByPreference || m.Cause == selection.CauseNoWeight
 }
 
 // mayBeExplained reports whether a record is an address of a name that has the default limit and an endpoint that is up.
@@ -71,49 +69,6 @@ func (l *limiter) mayBeExplained(r record) bool {
 // byConfiguration reports whether an address is no longer an endpoint of its name.
 func byConfiguration(m *selection.Candidate) bool {
 	return m == nil || m.Cause == selection.CauseRemoved
-}
-
-// haveFewCauses reports whether removals by health have few enough causes.
-func (l *limiter) haveFewCauses(removed []record, limit rota.MaxChange) bool {
-	sites, hosts := map[string]bool{}, map[netip.Addr]bool{}
-	for _, r := range removed {
-		// A host that answers and fails its check says nothing about its site, unless all there do.
-		if m, site := l.member(r), l.site(r); site != "" && (m.Unreachable || m.SiteLost || m.Health != rota.Down) {
-			sites[site] = true
-		} else {
-			hosts[m.Address] = true
-		}
-	}
-	if len(sites)+len(hosts) < limit.MinRecords {
-		return true // no need to look at the whole zone
-	}
-	poolOf, pools := l.pools()
-	failed := map[rota.Name]bool{}
-	for a := range hosts {
-		failed[poolOf[a]] = true
-	}
-	causes := len(sites) + len(failed)
-	return causes < limit.MinRecords || float64(causes) <= limit.Share*float64(pools)
-}
-
-// pools returns the pool of each endpoint in the zone, and how many there are. A pool is named by the first service that has the address.
-func (l *limiter) pools() (poolOf map[netip.Addr]rota.Name, count int) {
-	poolOf = map[netip.Addr]rota.Name{}
-	for wants := range byService(l.wants) {
-		v, known := l.state.Service(wants[0].Service), len(poolOf)
-		if v == nil {
-			continue
-		}
-		for _, e := range v.Endpoints {
-			if poolOf[e.Address] == "" {
-				poolOf[e.Address] = v.Name
-			}
-		}
-		if len(poolOf) > known {
-			count++
-		}
-	}
-	return poolOf, count
 }
 
 // byPerson reports whether an operator has taken out the endpoint by an override or a shift, or whether rota.MaxAnswer leaves no
@@ -176,7 +131,6 @@ type pairedAddress struct {
 }
 
 // findReplaced returns the removals by the configuration, planned and recent, for which the name has gained an address.
-// It adds the standbys that have served in between.
 func (l *limiter) findReplaced(planned []rota.Change) map[record]bool {
 	var removed []pairedAddress
 	added := map[record]recordHistory{}
@@ -205,8 +159,6 @@ func (l *limiter) findReplaced(planned []rota.Change) map[record]bool {
 	for _, old := range removed {
 		if l.mayBeReplaced(old.record) {
 			leaving[old.key] = append(leaving[old.key], old)
-		} else if !old.added.IsZero() && l.hasStoodIn(old.record, added) {
-			replaced[old.record] = true
 		}
 	}
 	for key, old := range leaving {
@@ -215,21 +167,6 @@ func (l *limiter) findReplaced(planned []rota.Change) map[record]bool {
 		}
 	}
 	return replaced
-}
-
-// hasStoodIn reports whether a standby has served for a short time, and gives way to a new endpoint that has booted.
-func (l *limiter) hasStoodIn(r record, added map[record]recordHistory) bool {
-	standby := l.member(r)
-	if standby == nil || standby.Cause.Origin() != selection.ByPreference || !l.mayBeExplained(r) {
-		return false
-	}
-	return slices.ContainsFunc(l.name(r.key.Name).selection.Family(r.key.Type).Candidates, func(m selection.Candidate) bool {
-		if !m.Serves() || m.Health != rota.Up || !m.Fell.IsZero() {
-			return false
-		}
-		h := added[record{r.key, m.Address.String()}]
-		return h.isNew && h.added.After(added[r].added)
-	})
 }
 
 // mayBeReplaced reports whether the configuration has removed an address from a name that has the default limit.

@@ -15,7 +15,7 @@ import (
 )
 
 // Each zone has 50 names with two addresses, so max_change allows 30 removals.
-func TestLimitCountsCauses(t *testing.T) {
+func TestExemptionsOfTheDefaultLimit(t *testing.T) {
 	shared := func(int) []string { return []string{"192.0.2.1", "198.51.100.1"} }
 	own := func(i int) []string { return []string{fmt.Sprint("192.0.2.", i+1), fmt.Sprint("198.51.100.", i+1)} }
 	fail := func(unreachable bool, endpoints ...int) func(*publishtest.Source) {
@@ -51,7 +51,8 @@ func TestLimitCountsCauses(t *testing.T) {
 		{"one host, and max_change is written", shared, func(s *rota.Safety) { s.MaxChangeSet = true }, fail(true, 0), 30, 20},
 		{"one site", own, nil, fail(true, 0), 50, 0},
 		{"errors at one site", own, nil, fail(false, 0), 50, 0},
-		{"errors in all pools, and no site is lost", func(i int) []string { return append(own(i), fmt.Sprint("203.0.113.", i+1)) }, nil, fail(false, 0), 45, 5},
+		{"errors in all pools, and no site is lost", func(i int) []string { return append(own(i), fmt.Sprint("203.0.113.", i+1)) }, nil, fail(false, 0), 50, 0},
+		{"many hosts, and max_change is written", own, func(s *rota.Safety) { s.MaxChangeSet = true }, fail(true, 0), 30, 20},
 		{"all probes are blocked, and names would be empty", own, func(s *rota.Safety) { s.OnAllDown = rota.OnAllDownNone }, fail(true, 0, 1), 30, 70},
 		{"an edit removes one host", shared, nil, keep(1), 50, 0},
 		{"an edit removes many hosts", own, nil, keep(1), 30, 20},
@@ -250,6 +251,47 @@ func (z *replacementZone) write() bool {
 	written := state.Published{Publisher: publishtest.Publisher, Zone: z.last.Zone, Changes: z.last.Changes}
 	z.past = append(z.past, PastWrite{time.Now(), written})
 	return len(z.last.Changes) > 0
+}
+
+func TestHealthIsNeitherHeldNorCounted(t *testing.T) {
+	written := func(v *rota.Service) { v.Safety.MaxChangeSet = true }
+	mayBeEmpty := func(v *rota.Service) { v.Safety.OnAllDown = rota.OnAllDownNone }
+	withoutWeight := func(v *rota.Service) { v.Endpoints[1].Weight = 0 }
+	for _, c := range []struct {
+		what, first, steps string
+		tune               func(*rota.Service)
+		held               bool
+	}{
+		{what: "all main servers die", first: "aB", steps: "-a"},
+		{what: "a failback", first: "aB", steps: "-a 20m +a"},
+		{what: "a failback from a standby of weight 0", first: "ab", steps: "-a 20m +a", tune: withoutWeight},
+		{what: "a deploy and its rollback", first: "aB", steps: "-a +a -a +a"},
+		{what: "a rolling deploy", first: "abc", steps: "-a +a -b +b -c +c"},
+		{what: "all servers reboot", first: "aB", steps: "-a -B 1m +B +a"},
+		{what: "rota loses its line", first: "aB", steps: "-aB 5m +aB"},
+		{what: "an edit after failures", first: "abcd", steps: "-ab =abc"},
+		{what: "another leader finds the failures", first: "abcd", steps: "-ab leader =abc"},
+
+		{what: "a written limit", first: "aB", steps: "-a", tune: written, held: true},
+		{what: "no endpoint works", first: "aB", steps: "-aB", tune: mayBeEmpty, held: true},
+		{what: "a file loses endpoints after failures", first: "abcde", steps: "-a =ab", held: true},
+	} {
+		t.Run(c.what, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				z := &replacementZone{source: publishtest.NewestState(t), tune: c.tune}
+				z.planner = &Planner{Publisher: publishtest.Publisher}
+				z.planner.Load(nil, nil)
+				wasHeld := false
+				for _, step := range slices.Concat([]string{"=" + c.first, "+" + c.first, "1m"}, strings.Fields(c.steps)) {
+					z.do(t, step)
+					wasHeld = wasHeld || len(z.last.Held) > 0
+				}
+				if wasHeld != c.held {
+					t.Errorf("a change was held: %v, want %v; now held: %v", wasHeld, c.held, z.last.Held)
+				}
+			})
+		})
+	}
 }
 
 func TestReplacementIsNoRemoval(t *testing.T) {

@@ -247,7 +247,7 @@ var (
 	neverFailOpen = ofSafety("write `safety: {fail_open_below: 0%}` if the rest can take all clients", func(s *rota.Safety) {
 		s.FailOpenBelow, s.FailOpenBelowSet = 0, true
 	})
-	defaultMaxChange = ofSafety("remove `max_change`: by default one host or site may leave", func(s *rota.Safety) {
+	defaultMaxChange = ofSafety("remove `max_change`: by default, failed endpoints may leave", func(s *rota.Safety) {
 		s.MaxChange, s.MaxChangeSet = rota.DefaultMaxChange(), false
 	})
 	noMaxChange   = ofSafety("write `safety: {max_change: {records: 100%}}`", func(s *rota.Safety) { s.MaxChange.Share, s.MaxChangeSet = 1, true })
