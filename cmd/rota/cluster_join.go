@@ -317,7 +317,7 @@ func adviseTwoVoters(ui *console, cfg *config.Config) {
 	for _, p := range cfg.Publishers {
 		advice := "Add a third node."
 		if p.CanWriteAlone() {
-			advice = "Add a third node, or give the publisher `without_leader: failover` on both nodes (in a URL: `&without_leader=failover`)."
+			advice = "Add a third node, or remove the publisher's `without_leader: keep` on both nodes."
 		}
 		if !p.WritesAlone() && !p.DryRun {
 			ui.say("warning: with two voters, rota writes to %s only while both nodes are running. %s", p.Name, advice)

@@ -37,14 +37,16 @@ type Publisher struct {
 
 	ReadEveryWritten bool // then the zone is not read more often while an endpoint is kept out of it
 
-	WithoutLeader rota.WithoutLeader // empty: keep
+	WithoutLeader rota.WithoutLeader // as written; empty: failover if the type allows that
 	AloneReadGap  time.Duration      // as in settings.PublisherKind
 
 	Settings settings.Publisher // that only publishers of this type have; internal/provider/all makes a backend of them
 }
 
 // WritesAlone reports whether each of two voters writes to this DNS while they have no leader.
-func (p Publisher) WritesAlone() bool { return p.WithoutLeader == rota.WithoutLeaderFailover }
+func (p Publisher) WritesAlone() bool {
+	return p.CanWriteAlone() && p.WithoutLeader != rota.WithoutLeaderKeep
+}
 
 // CanWriteAlone reports whether the type of the publisher allows that.
 func (p Publisher) CanWriteAlone() bool { return p.AloneReadGap > 0 }
@@ -159,7 +161,7 @@ func (b *publisherBuilder) readPublisher(e syntax.Entry) *publisher {
 	if p.Site != "" && p.routing() != nil {
 		b.Fail(e.Value.Get("site").At, "remove one of them", "publisher %q has both site and routing, with which it gets the answers for all sites", p.Name)
 	}
-	if p.WritesAlone() && !p.CanWriteAlone() {
+	if p.WithoutLeader == rota.WithoutLeaderFailover && !p.CanWriteAlone() {
 		b.Fail(e.Value.Get("without_leader").At, "remove it, and run three nodes",
 			"publisher %q: without_leader: failover needs one DNS for both nodes that refuses outdated writes, which type %s does not offer", p.Name, p.Type)
 	}
@@ -512,7 +514,8 @@ func (b *publisherBuilder) publisherURL(n *syntax.Node) *publisher {
 					refuse("write dry_run=true", "dry_run: %v", err)
 				}
 			case "without_leader":
-				if p.WithoutLeader = rota.WithoutLeader(value); !p.WritesAlone() && p.WithoutLeader != rota.WithoutLeaderKeep {
+				p.WithoutLeader = rota.WithoutLeader(value)
+				if p.WithoutLeader != rota.WithoutLeaderFailover && p.WithoutLeader != rota.WithoutLeaderKeep {
 					refuse("", "without_leader %q: want failover or keep", short(value))
 				}
 			case "max_records":

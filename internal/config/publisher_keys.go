@@ -61,7 +61,7 @@ var commonPublisherKeys = []field{
 		bind: to(func(p *publisher) any { return &p.MaxRecords }),
 	},
 	{
-		key: "without_leader", doc: "failover: each of exactly two voters changes this DNS while they have no leader. keep: only a leader writes. Default: keep.",
+		key: "without_leader", doc: "failover: each of exactly two voters changes this DNS while they have no leader. keep: only a leader writes. Default: failover, if the type allows it.",
 		shape: word(string(rota.WithoutLeaderFailover), string(rota.WithoutLeaderKeep)), bind: to(func(p *publisher) any { return &p.WithoutLeader }),
 	},
 	{

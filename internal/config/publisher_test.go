@@ -36,6 +36,23 @@ func using(publisher string, more ...string) string {
 	return "publish: {p: {" + publisher + "}}\nservices: {www.example.org: {ttl: 1h, endpoints: [192.0.2.1], check: \"http://{}/\", publish: p}}\n" + strings.Join(more, "\n")
 }
 
+func TestPublisherWritesAloneIfItsTypeAllows(t *testing.T) {
+	const url = "services: {www.example.org: {endpoints: [192.0.2.1], publish: 'rfc2136://192.0.2.53/example.org%s'}}"
+	for text, want := range map[string]bool{
+		using("type: rfc2136, servers: a"):                           true,
+		using("type: rfc2136, servers: a, without_leader: failover"): true,
+		using("type: rfc2136, servers: a, without_leader: keep"):     false,
+		using("type: cloudflare, token: opensesame"):                 true,
+		using("type: digitalocean, token: opensesame"):               false,
+		fmt.Sprintf(url, ""):                                         true,
+		fmt.Sprintf(url, "?without_leader=keep"):                     false,
+	} {
+		if got := parse(t, text).Publishers[0].WritesAlone(); got != want {
+			t.Errorf("writes alone: %v, want %v, in\n%s", got, want, text)
+		}
+	}
+}
+
 var publisherFiles = tree{"/etc/rota/t": "opensesame", "/etc/rota/base": secret64, "/etc/rota/json": `{"token": "opensesame"}`, "/etc/rota/tsig.key": bindKey}
 
 const twoKeys = "keys: {old: {file: tsig.key}, new: {secret: {file: base}}}"

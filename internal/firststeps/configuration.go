@@ -35,9 +35,8 @@ type Service struct {
 	SRVNames []rota.Name   // of those SRV records that are not below it
 	DryRun   bool          // nothing is written to the DNS
 
-	Proxied     bool // clients reach it through the proxy of Cloudflare
-	WritesAlone bool // its publisher gets without_leader: failover
-	PlainReads  bool // its publisher gets plain_reads
+	Proxied    bool // clients reach it through the proxy of Cloudflare
+	PlainReads bool // its publisher gets plain_reads
 }
 
 // Delegated reports whether rota's own name server answers for the name.
@@ -118,9 +117,6 @@ func (s Service) providerSettings() string {
 		name = strconv.Quote(name)
 	}
 	text := "{type: " + s.Provider
-	if s.WritesAlone {
-		text += ", without_leader: failover"
-	}
 	if s.ProviderURL != "" {
 		text += ", url: " + strconv.Quote(s.ProviderURL)
 	}
@@ -198,9 +194,6 @@ func (s Service) publishURL() string {
 	}
 	if s.PlainReads {
 		query = append(query, "plain_reads=true")
-	}
-	if s.WritesAlone {
-		query = append(query, "without_leader=failover")
 	}
 	if s.DryRun {
 		query = append(query, dryRun)

@@ -34,14 +34,13 @@ func FindPair(services []Service, machine []netip.Addr) Pair {
 // Exists reports whether there is a setup with two servers.
 func (p Pair) Exists() bool { return p.Own.IsValid() }
 
-// Explanation says why the file has without_leader: failover.
+// Explanation says whether a second node is needed, and where.
 func (p Pair) Explanation() string {
-	const setting = "The publisher gets `without_leader: failover`, with which the surviving server updates the DNS alone."
 	if p.OnStandby {
 		return fmt.Sprintf("This machine is the standby %s, so a failover needs no second node. "+
-			"A second node on %s keeps rota running while the standby is down. "+setting, p.Own, p.Other)
+			"A second node on %s keeps rota running while the standby is down.", p.Own, p.Other)
 	}
-	return fmt.Sprintf("This machine is the server %s, so rota also has to run on %s. "+setting+" "+
+	return fmt.Sprintf("This machine is the server %s, so rota also has to run on %s. "+
 		"Until the second node has joined, `rota doctor` notes that a failover may not work.", p.Own, p.Other)
 }
 

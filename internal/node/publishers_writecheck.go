@@ -257,7 +257,7 @@ func cannotWrite(node, publisher string, faults []publish.Fault, leads bool) rot
 	return trouble
 }
 
-// differenceTroubles compares the publishers of the voters. Only the first node that has the unusual value reports a
+// differenceTroubles compares the publishers of the voters. Only the first node that has the value reports a
 // difference, so that every node shows it once.
 func differenceTroubles(self string, voters map[string]leader.PublisherModes) []rota.Trouble {
 	var out []rota.Trouble

@@ -153,11 +153,18 @@ func TestEveryNodeWarnsOfDifferentPublishers(t *testing.T) {
 	nodetest.OnLoopback(t, func(t *testing.T, c *nodetest.Cluster) {
 		beginHosted(c, 2)
 		odd := c.AwaitFollower()
-		for _, key := range []string{"dry_run: true", "without_leader: failover"} {
-			nodetest.WriteAndReload(odd, hostedConfig("hosted", odd.Name, ", "+key))
-			awaitWarning(c, 10*time.Second, rota.TroublePublisherDiffers, fmt.Sprintf("`%s` on %s, but not on %s", key, odd.Name, c.AwaitLeader().Name), odd)
+		leader := c.AwaitLeader()
+		for _, x := range []struct {
+			key, warning string
+			reporter     *nodetest.Node
+		}{
+			{"dry_run: true", fmt.Sprintf("`dry_run: true` on %s, but not on %s", odd.Name, leader.Name), odd},
+			{"without_leader: keep", fmt.Sprintf("`without_leader: failover` on %s, but not on %s", leader.Name, odd.Name), leader},
+		} {
+			nodetest.WriteAndReload(odd, hostedConfig("hosted", odd.Name, ", "+x.key))
+			awaitWarning(c, 10*time.Second, rota.TroublePublisherDiffers, x.warning, x.reporter)
 		}
-		nodetest.WriteAndReload(c.AwaitLeader(), hostedConfig("hosted", c.AwaitLeader().Name, ", without_leader: failover"))
+		nodetest.WriteAndReload(leader, hostedConfig("hosted", leader.Name, ", without_leader: keep"))
 		awaitWarning(c, 10*time.Second, rota.TroublePublisherDiffers, "")
 	})
 }

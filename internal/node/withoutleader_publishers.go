@@ -212,7 +212,7 @@ func (p *pairing) withdrawPermit(ctx context.Context) error {
 			return nil
 		}
 		if clock.Pause(ctx, 100*time.Millisecond, nil) != nil {
-			return fmt.Errorf("%w: publisher %s has without_leader: failover, so it must write to its zones before a third node votes; "+
+			return fmt.Errorf("%w: publisher %s must write to its zones before a third node votes, so that the first two no longer write alone; "+
 				"if it fails, see `rota status`", cluster.ErrBehind, all[i].Name())
 		}
 	}

@@ -150,7 +150,7 @@ func (z *zone) followFence(d desire, have provider.Reading) *provider.Reason {
 		return conflict
 	case f.Offer != "" || !f.Permit.Covers(z.o.Pair.Permit()):
 		return &provider.Reason{
-			Code: provider.CodeRefused, Zone: z.name, Text: "the last leader had other voters, a newer configuration or no without_leader, so this node does not write alone",
+			Code: provider.CodeRefused, Zone: z.name, Text: "the last leader had other voters, a newer configuration or without_leader: keep, so this node does not write alone",
 			Advice: "start the other nodes, or see rota cluster recover",
 		}
 	case z.fence.Newer(f) && z.staleReads < maxStaleReads:

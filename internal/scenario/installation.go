@@ -114,7 +114,9 @@ func (in *Installation) guessNodes(c *config.Config) {
 	names := c.Cluster.Nodes
 	if len(names) == 0 {
 		count := max(len(c.Cluster.Join)|1, 3) // the list may or may not have this node
-		if len(c.Cluster.Join) <= 2 && slices.ContainsFunc(c.Publishers, config.Publisher.WritesAlone) {
+		// The default says nothing about the number of nodes, but nobody writes this value for three.
+		isForTwo := func(p config.Publisher) bool { return p.WithoutLeader == rota.WithoutLeaderFailover }
+		if len(c.Cluster.Join) <= 2 && slices.ContainsFunc(c.Publishers, isForTwo) {
 			count = 2
 		}
 		for i := range count {

@@ -6,19 +6,20 @@ import (
 )
 
 func TestTwoVotersWriteAlone(t *testing.T) {
-	text := strings.NewReplacer("key: k}", "key: k, without_leader: failover}", "[dns, bind]", "bind").Replace(threeSites)
+	text := strings.ReplaceAll(threeSites, "[dns, bind]", "bind")
+	two := Facts{Nodes: []Node{{Name: "n1", Site: "ams"}, {Name: "n2", Site: "fra"}}}
 	three := Facts{Nodes: []Node{{Name: "n1", Site: "ams"}, {Name: "n2", Site: "ams"}, {Name: "n3", Site: "fra"}}}
 	for _, tt := range []struct {
 		facts       Facts
 		story, want string
 	}{
-		{story: "down site:ams; 25s", want: "2"},
-		{story: "down site:fra; 25s", want: "1"},
-		{story: "down site:ams; 25s; up site:ams; 20s", want: "2"},
-		{story: "down site:ams; 25s; up site:ams; 2m", want: "12"},
-		{story: "down node:n1 192.0.2.1; 25s; up 192.0.2.1; 2m", want: "12"},
-		{story: "refuse publisher:bind; down site:ams; 1m", want: "1!2"},
-		{story: "refuse publisher:bind; down site:ams; 1m; up publisher:bind; 1m", want: "2"},
+		{facts: two, story: "down site:ams; 25s", want: "2"},
+		{facts: two, story: "down site:fra; 25s", want: "1"},
+		{facts: two, story: "down site:ams; 25s; up site:ams; 20s", want: "2"},
+		{facts: two, story: "down site:ams; 25s; up site:ams; 2m", want: "12"},
+		{facts: two, story: "down node:n1 192.0.2.1; 25s; up 192.0.2.1; 2m", want: "12"},
+		{facts: two, story: "refuse publisher:bind; down site:ams; 1m", want: "1!2"},
+		{facts: two, story: "refuse publisher:bind; down site:ams; 1m; up publisher:bind; 1m", want: "2"},
 		{facts: three, story: "down site:ams; 1m", want: "1!2"},
 	} {
 		o := begin(t, text, tt.facts, Latest)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/api"
+	"github.com/rota-dns/rota/internal/kube/kubetest"
 	"github.com/rota-dns/rota/internal/node/nodetest"
 	"github.com/rota-dns/rota/internal/provider"
 	"github.com/rota-dns/rota/internal/rota"
@@ -13,8 +14,8 @@ import (
 // pairDispute is the measure for a closed server, with the checks of nodetest.TwoServers.
 const pairDispute = nodetest.PairFailover + 3*time.Second
 
-func TestPairWithoutTheKeyWritesNothing(t *testing.T) {
-	nodetest.InPair(t, "", nodetest.TwoServers, func(p *nodetest.Pair) {
+func TestPairWithKeepWritesNothing(t *testing.T) {
+	nodetest.InPair(t, nodetest.BINDOnlyByLeader, nodetest.TwoServers, func(p *nodetest.Pair) {
 		p.PowerOff(p.A)
 		p.Keeps(nodetest.PairIsWell, 30*time.Second)
 		if f := p.Fence(); f.Permit != (provider.Permit{}) || !p.B.Status().AloneSince.IsZero() {
@@ -60,5 +61,26 @@ func TestClosedApplicationLosesItsClients(t *testing.T) {
 		p.OpenApplication(p.A)
 		p.Gets(nodetest.PairIsWell, time.Minute)
 		p.SaysNot(p.A, "is down for b")
+	})
+}
+
+// A node that is cut off finds the main server down, and still reaches the DNS.
+func TestOnlyOneOfTwoVotersWritesAlone(t *testing.T) {
+	nodetest.InModes(t, "three lease", nodetest.FaultsText, func(t *testing.T, c *nodetest.Cluster, last *nodetest.Node) {
+		if c.Mode == nodetest.Lease {
+			c.ConnectAPIServer(kubetest.Refused)
+		} else {
+			last.CutOff()
+		}
+		c.SetStatus(rota.Down, last.Name+" "+nodetest.MainSite)
+		time.Sleep(nodetest.FailoverWithoutLeader)
+		last.WantAnswer("www", nodetest.StandbySite, 0) // in its own name server
+		dns := nodetest.Pair{Cluster: c}
+		for range 60 {
+			if servers, fence := dns.ServersOf("www"), dns.Fence(); servers != "1" || fence.Permit != (provider.Permit{}) {
+				t.Fatalf("the DNS has the servers %s, and the fence %v", servers, fence)
+			}
+			time.Sleep(time.Second)
+		}
 	})
 }

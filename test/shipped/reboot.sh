@@ -13,7 +13,7 @@ services:
     check: {type: http}
     interval: 2s
     ttl: 5
-    publish: rfc2136://192.0.2.53/example.org?key=file:tsig.key&without_leader=failover
+    publish: rfc2136://192.0.2.53/example.org?key=file:tsig.key
 END
 on web1 systemctl restart rota
 on web1 rota cluster bootstrap --systemd --advertise 192.0.2.10

@@ -19,8 +19,8 @@ func (r *run) machineAddresses() []netip.Addr {
 	return r.Machine
 }
 
-// prepareSecondNode lets new publishers write without a leader, if this machine is one of the servers. With --add, the
-// publishers of the file show whether the owner wants that, and the second node may exist already.
+// prepareSecondNode says whether a second node would help, if this machine is one of the servers. With --add, the
+// publishers of the file show whether two nodes can be enough, and the second node may exist already.
 func (r *run) prepareSecondNode(ctx context.Context, services []firststeps.Service) {
 	pair := firststeps.FindPair(services, r.machineAddresses())
 	isUnwanted := len(r.existing.publishers) > 0 && !slices.ContainsFunc(r.existing.publishers, config.Publisher.WritesAlone)
@@ -29,7 +29,7 @@ func (r *run) prepareSecondNode(ctx context.Context, services []firststeps.Servi
 	}
 	var texts []string
 	isHere := map[string]bool{} // by the server of the DNS
-	for i, s := range services {
+	for _, s := range services {
 		if s.Delegated() || s.Publisher != "" {
 			continue
 		}
@@ -41,7 +41,6 @@ func (r *run) prepareSecondNode(ctx context.Context, services []firststeps.Servi
 			texts = append(texts, r.Screen.Finding(pair.Obstacle(isHere[server])))
 			continue
 		}
-		services[i].WritesAlone = true
 		if !r.Add {
 			r.pair = pair
 			texts = append(texts, pair.Explanation()+"\n")

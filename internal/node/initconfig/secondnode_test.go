@@ -52,9 +52,11 @@ func TestInitOnOneOfTwoServers(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		alone := cfg.Publishers[0].WritesAlone()
-		if alone != c.alone || !strings.Contains(said, c.says) || strings.Contains(said, "bootstrap") != c.alone {
-			t.Errorf("%s: writes alone: %v, want %v and %q in\n%s", name, alone, c.alone, c.says, said)
+		if p := cfg.Publishers[0]; p.WithoutLeader != "" || c.alone && !p.WritesAlone() {
+			t.Errorf("%s: without_leader is %q, and the publisher writes alone: %v", name, p.WithoutLeader, p.WritesAlone())
+		}
+		if !strings.Contains(said, c.says) || strings.Contains(said, "bootstrap") != c.alone {
+			t.Errorf("%s: want steps for a second node: %v, and %q in\n%s", name, c.alone, c.says, said)
 		}
 	}
 }

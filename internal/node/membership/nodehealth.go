@@ -55,7 +55,7 @@ func (ms *Members) health() *health {
 	return &h
 }
 
-// PublisherModes returns the name of this node, and by name the modes of all voters that answer.
+// PublisherModes returns the name of this node, and the modes of all voters by name.
 func (ms *Members) PublisherModes() (self string, voters map[string]leader.PublisherModes) {
 	voters = map[string]leader.PublisherModes{}
 	for _, m := range ms.raft.Members() {
@@ -65,6 +65,7 @@ func (ms *Members) PublisherModes() (self string, voters map[string]leader.Publi
 			self = m.Label()
 			voters[self] = ms.publishers()
 		default:
+			voters[m.Label()] = nil // a silent voter counts, but its modes are unknown
 			if x := ms.net.otherNodes.get(m.ID); x.silentSince.IsZero() {
 				voters[m.Label()] = x.health.Publishers
 			}

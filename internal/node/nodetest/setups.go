@@ -178,7 +178,10 @@ func WriteTarget(t *testing.T, path, address string) {
 }
 
 // BINDWithoutLeader is a value for Machines.BIND with which a node without a leader writes a failover.
-const BINDWithoutLeader = "type: rfc2136, servers: 192.0.2.53, without_leader: failover"
+const BINDWithoutLeader = DefaultBIND
+
+// BINDOnlyByLeader is a value for Machines.BIND with which only a leader writes.
+const BINDOnlyByLeader = DefaultBIND + ", without_leader: keep"
 
 // WeekText has the services on which the alerts are tested.
 const WeekText = `checks:

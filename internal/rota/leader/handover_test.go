@@ -72,6 +72,7 @@ func TestModeDifferences(t *testing.T) {
 		{nodes{"a": dry, "older": nil, "other": {"q": {}}}, "[]"},
 		{nodes{"a": usual, "b": dry, "c": dry}, "[{p dry_run true [b c] [a]}]"},
 		{nodes{"a": alone, "b": dry}, "[{p dry_run true [b] [a]} {p without_leader failover [a] [b]}]"},
+		{nodes{"a": alone, "b": usual, "c": usual}, "[]"},
 	} {
 		if got := fmt.Sprint(leader.ModeDifferences(c.nodes)); got != c.want {
 			t.Errorf("%v: %s, want %s", c.nodes, got, c.want)

@@ -19,12 +19,12 @@ type PublisherModes map[string]PublisherMode
 type ModeDifference struct {
 	Publisher     string
 	Key           string   // "dry_run" or "without_leader"
-	Value         string   // that is not the default
-	With, Without []string // the nodes that have this value and those that have the default, sorted
+	Value         string   // "true" or "failover"
+	With, Without []string // the nodes that have this value and those that do not, sorted
 }
 
 // ModeDifferences compares the modes of nodes, which are given by name. A node that lacks a publisher is left out
-// of its comparison.
+// of its comparison. More than two nodes may differ in without_leader, because it has no effect in their cluster.
 func ModeDifferences(nodes map[string]PublisherModes) []ModeDifference {
 	var publishers []string
 	for _, modes := range nodes {
@@ -38,7 +38,7 @@ func ModeDifferences(nodes map[string]PublisherModes) []ModeDifference {
 		for _, node := range slices.Sorted(maps.Keys(nodes)) {
 			if mode, has := nodes[node][publisher]; has {
 				dryRun.add(node, mode.DryRun)
-				alone.add(node, mode.WritesAlone)
+				alone.add(node, mode.WritesAlone && len(nodes) == 2)
 			}
 		}
 		for _, d := range []ModeDifference{dryRun, alone} {

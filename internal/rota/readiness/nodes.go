@@ -165,10 +165,7 @@ func (s *service) obstacleWithoutLeader(voters, votersLeft int) obstacle {
 		case voters != 2 || votersLeft != 1:
 			return obstacle{noLeader + "only a leader writes to publisher " + o.Name, "run a majority of the voters on other machines"}
 		case !o.WritesAlone:
-			return obstacle{
-				noLeader + "only a leader writes to publisher " + o.Name,
-				addThirdNode + ", or set `without_leader: failover` in the publisher",
-			}
+			return obstacle{noLeader + "only a leader writes to publisher " + o.Name, addThirdNode}
 		}
 	}
 	return obstacle{}

@@ -94,7 +94,7 @@ var (
 	}}
 	checkUplink = &cure{"let each node check its connection with `vantage.uplink`", func(x *cureInput) { x.Uplink = true }}
 
-	writeAlone = &cure{"give the publisher `without_leader: failover`", func(x *cureInput) {
+	writeAlone = &cure{"remove the publisher's `without_leader: keep`", func(x *cureInput) {
 		for i := range x.Publishers {
 			x.Publishers[i].WritesAlone = x.Publishers[i].AloneReadGap > 0
 		}

@@ -24,6 +24,11 @@ checks: {web: {type: https}}
 dns: {geoip: missing.mmdb, zones: {test: {ns: [ns.example.org]}}}
 `
 
+// leaderOnly gives the publisher bind of a configuration without_leader: keep.
+func leaderOnly(text string) string {
+	return strings.Replace(text, "192.0.2.53", "192.0.2.53, without_leader: keep", 1)
+}
+
 func load(t testing.TB, text string) *config.Config {
 	t.Helper()
 	c, err := config.Parse("rota.yaml", []byte(text), build.WithKinds(config.Options{NoSecrets: true, Positions: true, HostName: "host"}))
@@ -111,14 +116,14 @@ func TestFindingsAndTheirCures(t *testing.T) {
 		{want: "no-spare 4 down 10.0.0.1", cure: "add an", wrong: edit(www(none, ".", ""), "[{", "[fd00::1, fd00::2, {"), cured: edit(www(none, "..", ""), "[{", "[fd00::1, fd00::2, {")},
 		{want: "note no-spare 4 down fd00::3", cure: "add an", wrong: edit(www("", "...", ""), "10.0.0.3", "fd00::3"), cured: edit(www("", "....", ""), "10.0.0.3", "fd00::3", "10.0.0.4", "fd00::4")},
 		{want: "note no-spare 4 down h1.example.net", cure: "add an", wrong: edit(www("", ".", ""), "10.0.0.1", "h1.example.net"), cured: edit(www("", "..", ""), "10.0.0.1", "h1.example.net")},
-		{want: "no-majority 1 down site:a", cure: "--nodes", wrong: www(raft, "ab", bind), cured: www(raft, "ab", bind), curedNodes: "abc"},
+		{want: "no-majority 1 down site:a", cure: "--nodes", wrong: leaderOnly(www(raft, "ab", bind)), cured: www(raft, "ab", bind), curedNodes: "abc"},
 		{want: "no-majority 1 down site:x", cure: "three sites", wrong: www(raft, "ab", bind), nodes: "xxb", cured: www(raft, "ab", bind), curedNodes: "xyb"},
-		{want: "no-majority 1 down node:n1", cure: "three nodes", wrong: www(raft, "..", bind), nodes: "ab", cured: www(raft, "..", bind), curedNodes: "abc"},
+		{want: "no-majority 1 down node:n1", cure: "three nodes", wrong: leaderOnly(www(raft, "..", bind)), nodes: "ab", cured: www(raft, "..", bind), curedNodes: "abc"},
 		{
-			want: "no-majority 1 down node:n1", cure: "the publisher `without_leader", wrong: www(raft, "..", bind), nodes: "ab",
-			cured: edit(www(raft, "..", bind), "192.0.2.53", "192.0.2.53, without_leader: failover"),
+			want: "no-majority 1 down node:n1", cure: "remove the publisher's `without_leader", wrong: leaderOnly(www(raft, "..", bind)), nodes: "ab",
+			cured: www(raft, "..", bind),
 		},
-		{want: "no-majority 1 down site:a", cure: "own name server", wrong: www(raft, "ab", bind), cured: www(uplink, "ab", "")},
+		{want: "no-majority 1 down site:a", cure: "own name server", wrong: leaderOnly(www(raft, "ab", bind)), cured: www(uplink, "ab", "")},
 		{want: "no-majority 1 down site:a", cure: "without_leader: failover", wrong: www(raft, "ab", "policy: {without_leader: keep}"), cured: www(uplink, "ab", "policy: {without_leader: failover}")},
 		{want: "no-majority 1 down site:a", cure: "remove `vantage.quorum`", wrong: www(raft+"\nvantage: {quorum: majority}", "ab", ""), cured: www(uplink, "ab", "")},
 		{want: "no-majority 1 down site:a", cure: "three nodes", wrong: www("node: {site: a}", "ab", bind), cured: www(raft, "ab", bind), curedNodes: "abc"},

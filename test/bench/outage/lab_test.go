@@ -169,7 +169,7 @@ func (l *lab) prepare() {
 		}
 	}
 	l.await(l.answersAreRight)
-	if l.pair {
+	if l.bind && len(l.nodes) == 2 {
 		l.await(l.fenceHasPermit)
 	}
 	for _, s := range slices.Concat(l.rota.resolvers, l.gdnsd.resolvers) {

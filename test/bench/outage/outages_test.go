@@ -31,7 +31,6 @@ type outage struct {
 	ipv6     bool     // hosts have both kinds of addresses, and clients use IPv6, which lon does not have
 	fullDisk bool     // of the first node
 	loss     loss
-	pair     bool // the publisher has without_leader: failover
 	line     lineFault
 	interval time.Duration // of the checks; 0: the default
 
@@ -177,7 +176,7 @@ func manyNames(name string, main fate) outage {
 const dispute = 13
 
 func pair(name string, o outage, inAms fate, standby bool) outage {
-	if o.name, o.bind, o.pair = "a pair: "+name, true, true; o.nodes == nil {
+	if o.name, o.bind = "a pair: "+name, true; o.nodes == nil {
 		o.nodes = []string{ams, fra}
 	}
 	o.services = []service{{1, []group{{hosts: 1, site: ams, fate: inAms}, {hosts: 1, site: fra, standby: standby}}}}

@@ -126,9 +126,6 @@ func (l *lab) startRota() {
 		server := peers.Start(l.b, peers.BIND, peers.Config{At: peers.Place{Address: s.address.String(), Within: l.places[s.site].Within}, Zones: []peers.Zone{{Name: zone}}})
 		l.rota.servers = append(l.rota.servers, s)
 		publish = fmt.Sprintf("    publish: rfc2136://%s/%s?key=file:%s\n", server.Addr(), strings.TrimSuffix(zone, "."), peers.KeyFile(l.b))
-		if l.pair {
-			publish = strings.Replace(publish, "?", "?without_leader=failover&", 1)
-		}
 	}
 	check := fmt.Sprintf("{type: %s, port: %d}", l.check, checkPort)
 	if l.check == "icmp" {
