@@ -361,7 +361,7 @@ func (c *Collector) service(v *status.View, svc *rota.Service, disputed bool, un
 		w.Bool("rota_service_unreachable_from_region", "1 while the vantages of a site cannot reach an endpoint that is up; only with place and such vantages.", unreachable, "service", name)
 	}
 	// The first five have the same labels, so that queries can divide one by another.
-	policy := string(svc.Safety.OnAllDown)
+	policy := string(svc.Safety.OnAllDown.Word())
 	w.Gauge("rota_service_endpoints", "Endpoints that are configured.", float64(all), "service", name, "policy", policy)
 	w.Gauge("rota_service_healthy_endpoints", "Endpoints whose verdict is up.", float64(healthy), "service", name, "policy", policy)
 	w.Gauge("rota_service_expected_endpoints", "Endpoints that no person has taken out, without those that expect_up expects to be down.", float64(expected), "service", name, "policy", policy)

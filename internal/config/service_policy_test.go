@@ -41,6 +41,25 @@ func TestWrittenDefaults(t *testing.T) {
 	}
 }
 
+func TestWrittenKeep(t *testing.T) {
+	for _, c := range []struct {
+		top, service string
+		want         rota.OnAllDown
+	}{
+		{"", "safety: {max_sites: 1}", rota.OnAllDownKeep},
+		{"", "safety: {on_all_down: keep}", rota.OnAllDownWrittenKeep},
+		{"safety: {on_all_down: keep}", "safety: {max_sites: 1}", rota.OnAllDownWrittenKeep},
+		{"safety: {on_all_down: keep}", "safety: {on_all_down: all}", rota.OnAllDownAll},
+	} {
+		file := parse(t, withPolicy(c.top, c.service))
+		for _, cfg := range []*Config{file, parse(t, string(file.Effective()))} {
+			if got := cfg.Services.Services()[1].Safety.OnAllDown; got != c.want {
+				t.Errorf("%q and %q give %q, want %q", c.top, c.service, got, c.want)
+			}
+		}
+	}
+}
+
 func TestFailbackKey(t *testing.T) {
 	for word, want := range map[string]rota.Failback{"auto": rota.FailbackAutomatic, "automatic": rota.FailbackAutomatic, "manual": rota.FailbackManual} {
 		if got := parse(t, withPolicy("", "policy: {failback: "+word+"}")).Services.Services()[1].Policy.Failback; got != want {

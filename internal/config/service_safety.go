@@ -33,8 +33,22 @@ var safetyKeys = []field{
 		}),
 	},
 	{
-		key: "on_all_down", request: allowed, doc: "The answer during panic: keep (default), all, fallback or none.",
-		shape: word("keep", "all", "fallback", "none"), bind: to(func(s *rota.Safety) any { return &s.OnAllDown }),
+		key: "on_all_down", request: allowed,
+		doc:   "The answer during panic: keep, all, fallback or none. Default: keep, but without dead IPv6 addresses while IPv4 works.",
+		shape: word("keep", "all", "fallback", "none"),
+		bind: by(func(_ *scope, n *syntax.Node, s *rota.Safety) {
+			written := s.OnAllDown
+			setField(&written, n)
+			if written == rota.OnAllDownKeep {
+				written = rota.OnAllDownWrittenKeep
+			}
+			s.OnAllDown = written
+		}, func(s *rota.Safety) any {
+			if s.OnAllDown == rota.OnAllDownKeep {
+				return unwritten("keep, but without dead IPv6 addresses while IPv4 works")
+			}
+			return s.OnAllDown.Word()
+		}),
 	},
 	{
 		key: "fallback", request: allowed, doc: "What on_all_down: fallback answers.", shape: object{fields: fallbackKeys},
@@ -96,7 +110,7 @@ func readSafety(in *input, n *syntax.Node, base rota.Safety) rota.Safety {
 	case s.OnAllDown == rota.OnAllDownFallback && s.Fallback == "" && !n.Has("fallback"):
 		in.Fail(cmp.Or(n.Get("on_all_down"), n).At, "", "on_all_down: fallback needs fallback: {cname: NAME}")
 	case s.OnAllDown != rota.OnAllDownFallback && cname != nil:
-		in.Warn(cname.At, "write on_all_down: fallback", "fallback is never answered: on_all_down is %s", s.OnAllDown)
+		in.Warn(cname.At, "write on_all_down: fallback", "fallback is never answered: on_all_down is %s", s.OnAllDown.Word())
 		s.Fallback = ""
 	case s.OnAllDown != rota.OnAllDownFallback:
 		s.Fallback = ""

@@ -68,7 +68,7 @@ func (s *Service) SetEndpoints(inDNS []netip.Addr, mainServers, standbyServers [
 	}
 	notes = append(s.familyNotes("IPv4", netip.Addr.Is6, inDNS), s.familyNotes("IPv6", netip.Addr.Is4, inDNS)...)
 	if s.mayPanic() {
-		notes = append(notes, "If most servers fail, rota keeps failed servers in the DNS. This protects the remaining servers from overload. See fail_open_below in the file.")
+		notes = append(notes, "If most servers respond with errors, rota keeps some of them in the DNS. This protects the remaining servers from overload. See fail_open_below in the file.")
 	}
 	return notes, nil
 }

@@ -33,7 +33,10 @@ func NewRound(st *state.State, results map[rota.TargetID]Result) (*Round, error)
 	var found []rota.Verdict
 	for _, id := range st.TargetIDs() {
 		if r := results[id]; r.Status != rota.Unknown {
-			found = append(found, rota.Verdict{Target: id, Status: r.Status, Unreachable: r.Class.Unreachable(), Since: st.At(), Need: 1})
+			found = append(found, rota.Verdict{
+				Target: id, Status: r.Status, Since: st.At(), Need: 1,
+				Unreachable: r.Class.Unreachable(), Closed: rota.IsClosed(r.Class, r.Reason),
+			})
 		}
 	}
 	if len(found) > 0 {

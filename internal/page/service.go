@@ -306,6 +306,8 @@ func (d *serviceData) chain(p *service) []link {
 	case x.PanicFor != "":
 		answer.Look, answer.Text = lookPanic.as("panic"), "Checks are ignored for "+x.PanicFor+"."
 		verdict.Cut = true
+	case (x.ModeA.Panic() || x.ModeAAAA.Panic()) && x.Served.Gets == status.GetsFewer:
+		answer.Look, answer.Text = lookPanic.as("panic"), "Too few endpoints are up. The answer contains "+humanize.Few(x.Answered(), ", ")+"."
 	case x.ModeA.Panic() || x.ModeAAAA.Panic():
 		answer.Look, answer.Text = lookPanic.as("panic"), "Checks are ignored. The answer contains "+humanize.Few(x.Answered(), ", ")+"."
 		verdict.Cut = true

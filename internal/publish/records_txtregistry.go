@@ -89,6 +89,11 @@ func (g registry) subject(k rota.Key) rota.Name {
 // isOwnershipRecord reports whether the key belongs to a TXT record of the registry.
 func (g registry) isOwnershipRecord(k rota.Key) bool { return g.subject(k) != k.Name }
 
+// isAboutIPv6 reports whether the key belongs to AAAA records, or to the TXT record that names their owner.
+func (g registry) isAboutIPv6(k rota.Key) bool {
+	return k.Type == rota.TypeAAAA || g.isOwnershipRecord(k) && strings.HasPrefix(string(k.Name), g.prefix+"aaaa-")
+}
+
 // bySubject yields the changes of each name together with those of its derived records and registry records.
 func (g registry) bySubject(changes []rota.Change) func(func([]rota.Change) bool) {
 	return provider.GroupNeighbors(changes, func(c rota.Change) rota.Name { return cmp.Or(c.DerivedFrom, g.subject(c.Key())) })

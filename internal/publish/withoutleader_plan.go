@@ -416,8 +416,8 @@ func (m *aloneMemory) putsBack(st *state.State, s *aloneService, added []record)
 // this node finds none of the wanted addresses or aliases up.
 //
 // The node adds an address or alias only if it finds that endpoint up. If no wanted address of a family is up, the
-// family keeps its present records, unless a working CNAME replaces them. For example, a node that has lost IPv6
-// changes the A records and leaves the AAAA records as they are.
+// family keeps its present records, unless a working CNAME replaces them, or the selection leaves out dead IPv6
+// addresses.
 func (s *aloneService) wants(d desire, have index) (out []selection.Want) {
 	all := slices.DeleteFunc(d.fitWants(adaptWants(d.caps, d.state, d.state.WantsOf(s.Service, d.place))), func(w selection.Want) bool {
 		_, read := d.want(w.Set.Key())
@@ -428,11 +428,13 @@ func (s *aloneService) wants(d desire, have index) (out []selection.Want) {
 		return nil
 	}
 	byAlias := slices.ContainsFunc(all, func(w selection.Want) bool { return w.Set.Type == rota.TypeCNAME && works(w) })
+	lostIPv6 := d.selection(s.Name).LeavesOutDeadIPv6(s.Service)
 	for _, w := range all {
 		w.Set.TTL = max(w.Set.TTL, d.caps.MinTTL)
 		switch k := w.Set.Key(); {
 		case works(w):
 			_, w.Set.Data = partition(w.Set.Data, func(data string) bool { return have.holds(record{k, data}) || s.findsUp(data) })
+		case k.Type == rota.TypeAAAA && lostIPv6:
 		case !w.Derived && !byAlias && k.Type != rota.TypeCNAME:
 			w.Set, w.Drop = have.get(k), nil
 		}

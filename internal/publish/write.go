@@ -69,6 +69,7 @@ func (z *zone) writeAndReadBack(
 func (z *zone) write(
 	ctx context.Context, d desire, changes []rota.Change, start time.Time,
 ) (whole *provider.Reason, names []*provider.Reason, err error) {
+	changes, deadIPv6 := partition(changes, d.removesDeadIPv6)
 	queue := z.newWriteQueue(d.registry, changes, start)
 	for len(queue.batches) > 0 {
 		if queue.mustGiveWay(d) {
@@ -81,12 +82,29 @@ func (z *zone) write(
 	}
 	z.failedSearches = 0
 
-	whole, names, err = z.writeDerived(ctx, d, queue.postponed, queue.failedNames, start)
+	whole, names, err = z.writeDerived(ctx, d, deadIPv6, queue.postponed, queue.failedNames, start)
 	if whole != nil || err != nil {
 		return whole, names, err
 	}
 	whole, err = z.endDoubt(ctx)
 	return whole, names, err
+}
+
+// removesDeadIPv6 reports whether a change removes AAAA records, or their registry record, because only IPv4 works.
+// Such a change is written after the A records. A key that may not change AAAA would otherwise prevent the failover.
+//
+// A strict failback needs both changes at once, and so does a CNAME, which cannot exist beside an address.
+func (d desire) removesDeadIPv6(c rota.Change) bool {
+	if len(c.New.Data) > 0 || !d.registry.isAboutIPv6(c.Key()) {
+		return false
+	}
+	name := d.registry.subject(c.Key())
+	v, sel := d.state.Service(name), d.selection(name)
+	if v == nil || sel == nil || v.Policy.Failback.IsStrict() {
+		return false
+	}
+	cname, _ := d.want(rota.Key{Name: name, Type: rota.TypeCNAME})
+	return sel.LeavesOutDeadIPv6(v) && len(cname.Set.Data) == 0
 }
 
 // writeQueue contains the batches of changes that zone.write still has to send, and the results so far.

@@ -325,15 +325,17 @@ func mayBeAboutType(r *provider.Reason) bool {
 // derivedSearchLimit is searchLimit for derived records. It is lower, because a DNS usually refuses a type for all names.
 const derivedSearchLimit = 8
 
-// writeDerived writes the derived records that write has left, each type apart. names has the services whose addresses were refused; their derived
-// records wait, too. A refusal is added to names and is never one of the whole zone, which would delay the next failover.
-func (z *zone) writeDerived(ctx context.Context, d desire, changes []rota.Change, names []*provider.Reason, start time.Time) (whole *provider.Reason, _ []*provider.Reason, _ error) {
+// writeDerived writes what write has left, each type apart: the removals of dead AAAA records, and the derived records.
+// names has the services whose addresses were refused; their other changes wait, too.
+// A refusal is added to names and is never one of the whole zone, which would delay the next failover.
+func (z *zone) writeDerived(ctx context.Context, d desire, deadIPv6, changes []rota.Change, names []*provider.Reason, start time.Time) (whole *provider.Reason, _ []*provider.Reason, _ error) {
 	g, limit := d.registry, d.caps.Batch
-	changes = slices.DeleteFunc(changes, func(c rota.Change) bool {
-		return slices.ContainsFunc(names, func(r *provider.Reason) bool { return r.Name == c.DerivedFrom })
-	})
+	waits := func(c rota.Change) bool {
+		return slices.ContainsFunc(names, func(r *provider.Reason) bool { return r.Name == g.unitOf(c).service })
+	}
+	deadIPv6, changes = slices.DeleteFunc(deadIPv6, waits), slices.DeleteFunc(changes, waits)
 	https, srv := partition(changes, func(c rota.Change) bool { return g.unitOf(c).derived == rota.TypeSRV })
-	todo := slices.Concat(g.portions(https, limit), g.portions(srv, limit))
+	todo := slices.Concat(g.portions(deadIPv6, limit), g.portions(https, limit), g.portions(srv, limit))
 	var partial *provider.Reason // the last refusal of a write that may be applied in part
 	for budget := derivedSearchLimit; len(todo) > 0; {
 		part := todo[0]
@@ -370,7 +372,10 @@ func (z *zone) writeDerived(ctx context.Context, d desire, changes []rota.Change
 		for u, some := range g.byUnit(part) {
 			one := derivedRefusal(u, *r)
 			names = append(names, one)
-			z.refuse(u, some, one, z.o.refusalPause())
+			isBriefFault := u.derived == 0 && r.Transient // Clients wait for this removal, so it gets no pause.
+			if !isBriefFault {
+				z.refuse(u, some, one, z.o.refusalPause())
+			}
 		}
 	}
 	return nil, names, nil
@@ -379,6 +384,13 @@ func (z *zone) writeDerived(ctx context.Context, d desire, changes []rota.Change
 // derivedRefusal returns the error of a write as the reason of one unit.
 func derivedRefusal(u unit, r provider.Reason) *provider.Reason {
 	r.Name, r.InDoubt = u.service, false
+	if u.derived == 0 {
+		r.Text = "its dead AAAA records could not be removed: " + r.Text
+		if !r.Transient {
+			r.Advice = "let rota change the AAAA records of this name"
+		}
+		return &r
+	}
 	r.Text = fmt.Sprintf("its %s records were refused: %s", u.derived, r.Text)
 	r.Advice = "let rota write this type, for SRV also the names below the service; or remove it from the key records"
 	return &r

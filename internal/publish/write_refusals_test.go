@@ -378,3 +378,52 @@ func TestRefusedTypeWithoutTransactions(t *testing.T) {
 		})
 	}
 }
+
+// A key may lack the right to change AAAA records, which nobody notices while these never change.
+func TestRefusedRemovalOfIPv6HoldsNoFailoverBack(t *testing.T) {
+	const main, standby, mainIPv6 = "192.0.2.1", "192.0.2.2", "2001:db8::1"
+	for _, code := range []provider.Code{provider.CodeRefused, provider.CodeDenied} {
+		synctest.Test(t, func(t *testing.T) {
+			v := publishtest.Service("www.example.test", main, standby, mainIPv6)
+			secondStandsBy(&v)
+			w, f := publishtest.NewestState(t, v).Up(main, standby, mainIPv6), newFake(t)
+			backend := &refusesIPv6{Backend: f, code: code}
+			p := run(t, defaultOptions(w, backend), 1)
+			expect := func(after time.Duration, want string) {
+				t.Helper()
+				time.Sleep(after)
+				got := slices.Concat(f.data("www.example.test.", rota.TypeA), f.data("www.example.test.", rota.TypeAAAA))
+				if strings.Join(got, " ") != want {
+					t.Fatalf("%s: the name has %v, want %s", code, got, want)
+				}
+			}
+			expect(time.Second, main+" "+mainIPv6)
+
+			backend.refuses.Store(true)
+			w.Down(main, mainIPv6)
+			expect(time.Second, standby+" "+mainIPv6)
+			if r := p.Status().Zones[0].Reasons; len(r) != 1 || !strings.Contains(r[0].Text, "AAAA") {
+				t.Errorf("%s: reasons %v", code, r)
+			}
+			w.Up(main)
+			expect(time.Second, main+" "+mainIPv6)
+
+			backend.refuses.Store(false)
+			expect(2*time.Minute, main)
+		})
+	}
+}
+
+// refusesIPv6 is a Backend that can refuse each write with AAAA records.
+type refusesIPv6 struct {
+	provider.Backend
+	code    provider.Code
+	refuses atomic.Bool
+}
+
+func (r *refusesIPv6) Write(ctx context.Context, b provider.Batch) (int, error) {
+	if r.refuses.Load() && slices.ContainsFunc(b.Changes, func(c rota.Change) bool { return c.Key().Type == rota.TypeAAAA }) {
+		return len(b.Changes), &provider.Reason{Code: r.code, Text: "not allowed"}
+	}
+	return r.Backend.Write(ctx, b)
+}

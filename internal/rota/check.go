@@ -369,3 +369,12 @@ func (s *CheckSet) Share(c Check) *Check {
 	}
 	return s.of[as]
 }
+
+// Connects reports whether the check opens a connection, so that it can find a dead machine closed: see IsClosed.
+func (c *Check) Connects() bool {
+	switch c.Kind {
+	case KindICMP, KindUDP, KindDNS, KindExec, KindAgent:
+		return false
+	}
+	return true
+}

@@ -2,6 +2,7 @@ package rota
 
 import (
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -62,6 +63,20 @@ func (c Class) Inconclusive() bool { return c.OwnFailure() || c == ClassExporter
 // Unreachable reports whether the probe failed because nothing answered at the address, or nothing listens there.
 func (c Class) Unreachable() bool {
 	return c == ClassTimeout || c == ClassRefused || c == ClassUnreachable || c == ClassLoss
+}
+
+// PhaseConnect is the phase of a probe that establishes the connection. The reason of a failure begins with its phase.
+const PhaseConnect = "connect"
+
+// IsClosed reports whether a probe failed because its connection was refused or never established.
+//
+// All timeouts have one class, so the phase in the reason tells them apart. A class of its own would be unknown to an
+// older leader, and older agents would not send it.
+func IsClosed(class Class, reason string) bool {
+	if class == ClassTimeout {
+		return strings.HasPrefix(reason, PhaseConnect+":")
+	}
+	return class == ClassRefused || class == ClassUnreachable
 }
 
 // ProbeStep is one phase of a probe.

@@ -113,7 +113,7 @@ var risks = []Risk{
 		Test: counted("no-spare"), Doctor: counted("no_standby"),
 	},
 	{
-		Cause: "No other endpoint can take over IPv6, but IPv4 still works.", Condition: ConditionStandby,
+		Cause: "No other endpoint can take over IPv6, and you have set on_all_down to keep.", Condition: ConditionStandby,
 		Test: noted("no-spare"), Doctor: counted("no_standby"),
 	},
 	{

@@ -153,7 +153,7 @@ func (v *Service) Contradictions() []error {
 		bad("expect_up %d is negative", v.Policy.ExpectUp)
 	}
 	switch v.Safety.OnAllDown {
-	case "", OnAllDownKeep, OnAllDownAll, OnAllDownNone:
+	case OnAllDownKeep, OnAllDownWrittenKeep, OnAllDownAll, OnAllDownNone:
 	case OnAllDownFallback:
 		// Without a name, the fallback would be an empty answer.
 		if fb := v.Safety.Fallback; fb == "" || fb == v.Name {

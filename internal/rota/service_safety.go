@@ -1,6 +1,9 @@
 package rota
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // Safety limits how health may change the answer of a service.
 type Safety struct {
@@ -34,19 +37,31 @@ func (s Safety) ExceptsLostSites() bool {
 	return !s.FailOpenBelowSet && s.FailOpenBelow == DefaultSafety().FailOpenBelow
 }
 
+// WantsManyAddresses reports whether a person has asked to spread the clients over more endpoints than are up.
+func (s Safety) WantsManyAddresses() bool {
+	return !s.ExceptsLostSites() || s.MinPublished > 1 || s.OnAllDown == OnAllDownAll
+}
+
 // CountsCauses reports whether MaxChange counts the causes of removals before it counts records.
 func (s Safety) CountsCauses() bool { return !s.MaxChangeSet && s.MaxChange == DefaultMaxChange() }
 
 // OnAllDown says what a service answers during a panic.
 type OnAllDown string
 
-// The answers during a panic.
+// The answers during a panic. OnAllDownKeep is the default.
 const (
 	OnAllDownKeep     OnAllDown = "keep"     // the last good answer
 	OnAllDownAll      OnAllDown = "all"      // every endpoint
 	OnAllDownFallback OnAllDown = "fallback" // a CNAME, if no endpoint is up
 	OnAllDownNone     OnAllDown = "none"     // nothing, if no endpoint is up
+
+	// OnAllDownWrittenKeep is `keep` in a configuration. Unlike the default, it also keeps dead IPv6 addresses while IPv4
+	// works. It is stored as the empty text, because earlier releases accept that and treat it as OnAllDownKeep.
+	OnAllDownWrittenKeep OnAllDown = ""
 )
+
+// Word returns the value as a configuration spells it.
+func (o OnAllDown) Word() OnAllDown { return cmp.Or(o, OnAllDownKeep) }
 
 // MaxChange limits how many records may be removed from a zone within a time. Publishers delay the others until a person confirms them.
 type MaxChange struct {

@@ -14,6 +14,10 @@ type Verdict struct {
 	// Unreachable means that the target is down, and a quorum gets no connection or no answer (Class.Unreachable).
 	Unreachable bool `json:"unreachable,omitempty"`
 
+	// Closed means that the target is down, and a quorum gets no connection at all (IsClosed). Unlike Unreachable, it
+	// excludes a late answer, which is what an overloaded server gives.
+	Closed bool `json:"closed,omitempty"`
+
 	// UnreachableFrom has the sites whose Site.Vantages agree that the target is down, although it is up.
 	UnreachableFrom []string `json:"unreachable_from,omitempty"`
 

@@ -217,19 +217,8 @@ var outages = []outage{
 		w.wait(time.Minute)
 		w.expectNoChange()
 	}},
-	{"a firewall shuts out the checks host by host", false, func(w *world) {
-		pool := onePool(w)
-		w.start()
-		w.always = func() {
-			if n := len(w.own()); 2*n < len(pool) {
-				w.failf("only %d of %d hosts are left", n, len(pool))
-			}
-		}
-		w.excuse = func() bool { return pool[len(pool)-1].fault == healthy } // a host that cannot be reached looks dead
-		w.oneByOne(filtered, time.Duration(min(len(pool), 20))*10*time.Second, pool)
-		w.wait(noticeTime)
-		w.expectOnly(pool)
-	}},
+	{"a firewall shuts out the checks host by host", false, func(w *world) { shutOutHostByHost(w, false) }},
+	{"a firewall shuts out the checks host by host, with fail_open_below", false, func(w *world) { shutOutHostByHost(w, true) }},
 	{"a file loses nine tenths of its endpoints", true, func(w *world) {
 		pool := w.hosts(40, "", 1)
 		w.names(2, pool)
@@ -329,6 +318,23 @@ var outages = []outage{
 		})
 	}},
 	{"with manual failback the main site waits for a person", false, manualFailback},
+}
+
+// shutOutHostByHost lets the hosts look dead one by one. By default the last host gets all clients for a moment, but a
+// written fail_open_below keeps half of the hosts.
+func shutOutHostByHost(w *world, isWritten bool) {
+	pool := onePool(w)
+	w.services[0].Safety.FailOpenBelowSet = isWritten
+	w.start()
+	w.always = func() {
+		if n := len(w.own()); n == 0 || isWritten && 2*n < len(pool) {
+			w.failf("only %d of %d hosts are left", n, len(pool))
+		}
+	}
+	w.excuse = func() bool { return pool[len(pool)-1].fault == healthy } // a host that cannot be reached looks dead
+	w.oneByOne(filtered, time.Duration(min(len(pool), 20))*10*time.Second, pool)
+	w.wait(noticeTime)
+	w.expectOnly(pool)
 }
 
 func mainSiteDiesWith(w *world, node string) {

@@ -76,7 +76,11 @@ func resultOf(fault Verb, c *rota.Check) rota.Observation {
 	case c.Kind == rota.KindAgent:
 		return failed(rota.ClassSaid, "it reports down")
 	case fault == Down:
-		o := failed(rota.ClassTimeout, "timeout")
+		reason := "timeout"
+		if c.Connects() {
+			reason = rota.PhaseConnect + ": timeout"
+		}
+		o := failed(rota.ClassTimeout, reason)
 		if o.Took = c.Timeout; c.NoPing || c.Kind == rota.KindAgentCheck && c.OnError != rota.Down {
 			o.Status, o.Class = c.OnError, rota.ClassExporter
 		}

@@ -395,6 +395,8 @@ func (in *situation) outcome(t *serviceTrouble, s *sight) string {
 		return "No endpoint is up, so " + in.answer(t) + "."
 	case p != nil && p.Up == 0:
 		return fmt.Sprintf("No %s is up, so %s.", strings.TrimSpace(p.Family+" endpoint"), in.answer(t))
+	case p != nil && p.OnlySurvivors:
+		return fmt.Sprintf("With %d of %d %s down, %s.", p.Down, p.Endpoints, strings.TrimSpace(p.Family+" endpoints"), in.answer(t))
 	case p != nil:
 		return fmt.Sprintf("With %d of %d %s down, rota ignores the checks, and %s.", p.Down, p.Endpoints, strings.TrimSpace(p.Family+" endpoints"), in.answer(t))
 	case t.sel.LostFamily() != "":
@@ -476,6 +478,7 @@ func (t *serviceTrouble) answerText(records selection.Records, written bool) str
 	case len(now) == 0:
 		return getOrWant(written, "no address")
 	case len(untouchedTypes(t.Service, records)) > 0: // the texts of a panic would count or name their addresses
+	case f != nil && f.OnlySurvivors:
 	case f != nil && len(now) == len(t.Endpoints) && len(now) > 1:
 		return getOrWant(written, fmt.Sprintf("all %d addresses", len(now)))
 	case f != nil && f.Mode == selection.ModeKeep && !written:

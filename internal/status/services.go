@@ -129,7 +129,7 @@ func (v *View) Service(svc *rota.Service) ServiceView {
 // describe is Service without the level.
 func (v *View) describe(svc *rota.Service) ServiceView {
 	out := ServiceView{
-		Service: svc.Name.Short(), Status: "empty", TTL: svc.TTL, OnAllDown: svc.Safety.OnAllDown, Zone: shortName(svc.Zone),
+		Service: svc.Name.Short(), Status: "empty", TTL: svc.TTL, OnAllDown: svc.Safety.OnAllDown.Word(), Zone: shortName(svc.Zone),
 		Publish: slices.Clone(svc.Publish), Labels: svc.Labels, Answer: []string{}, Clients: []string{},
 		Place: svc.Policy.Place, Sticky: svc.Policy.Pick == rota.PickSticky,
 	}

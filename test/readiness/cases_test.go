@@ -189,7 +189,8 @@ func TestInstallations(t *testing.T) {
 		{name: "the primary may have views", edits: nameServersAt("203.0.113.53"), want: "ready ?delegation"},
 		{name: "a secondary shows the public view", edits: nameServersAt("203.0.113.53", "203.0.113.54"), want: "ready"},
 
-		{name: "a standby without IPv6", endpoints: dualStack, want: "not_ready no_standby"},
+		{name: "a standby without IPv6", endpoints: dualStack, want: "ready"},
+		{name: "dead IPv6 would be kept", endpoints: dualStack, keys: "safety: {on_all_down: keep}", want: "not_ready no_standby"},
 		{name: "IPv6 would be emptied", endpoints: dualStack, keys: "safety: {on_all_down: none}", want: "not_ready no_standby"},
 		{name: "a standby that has only IPv6", endpoints: standbyAt("2001:db8::2"), want: "not_ready no_standby"},
 		{name: "a standby with both families", endpoints: dualStack + ", {address: '2001:db8::2', priority: 2}", want: "ready"},

@@ -127,7 +127,7 @@ func TestStandbyByHostName(t *testing.T) {
 		{"192.0.2.1, " + plain, "", "192.0.2.1 2001:db8::1", lacks, same},
 		{"a.example.net, " + plain, "192.0.2.1", "192.0.2.1", lacks, "which is already an endpoint"},
 		{"192.0.2.1, " + plain, "", "", lacks, "b.example.net has no address"},
-		{"a.example.net, " + plain, "192.0.2.1 2001:db8::1", "192.0.2.2", lacks, "no other machine has an IPv6 address"},
+		{"a.example.net, " + plain, "192.0.2.1 2001:db8::1", "192.0.2.2", "ready", ""},
 		{"{alias: a.example.net}, " + alias, "192.0.2.1 2001:db8::1", "192.0.2.2", lacks, "no other machine has an IPv6 address"},
 		{"{alias: a.example.net}, " + alias, "192.0.2.1 2001:db8::1", "192.0.2.2 2001:db8::2", "ready", ""},
 	} {

@@ -263,7 +263,7 @@ func (in installation) cured(f readiness.Finding) installation {
 	case readiness.StandbyDown:
 		in.StandbysDown = false
 	case readiness.NoStandby:
-		in.NeedsAllUp, in.MainIPv6 = false, false
+		in.NeedsAllUp = false
 	case readiness.StandbyRefused:
 		in.PrivateStandbys = false
 	case readiness.SlowCheck:

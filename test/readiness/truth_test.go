@@ -122,10 +122,6 @@ func (in installation) clientsMove(o *scenario.Outage, failed machine, verb scen
 		if answer.Lost() > 0 || failoverTime+time.Duration(answer.TTL)*time.Second > patience {
 			return false
 		}
-		hasIPv6 := slices.ContainsFunc(answer.Data(), func(a string) bool { return netip.MustParseAddr(a).Is6() })
-		if in.MainIPv6 && !hasIPv6 && !in.Proxied {
-			return false
-		}
 		for _, r := range answer.Records {
 			isRefused := in.Proxied && netip.MustParseAddr(r.Data).IsPrivate()
 			if isRefused || r.Dead {

@@ -83,6 +83,8 @@ func panicText(s *status.ServiceView) string {
 	keeps := "so clients still get the last good answer"
 	if len(s.Dead) > 0 {
 		keeps += ", including addresses that are down"
+	} else if s.Served.Gets == status.GetsFewer {
+		keeps = "so these get all clients"
 	}
 	for _, x := range []struct {
 		mode selection.Mode

@@ -44,7 +44,7 @@ type File struct {
 	accepted       bool      // see Step.Accept
 	wasStandby     bool      // see mayBeOutdated
 	behindOrder    bool      // see waitForOrder
-	readAnew       bool      // see onErrorEvent
+	readAnew       bool      // see newReadingEvent
 	sendWhole      bool      // the state has refused an event with only the differences
 	refusal        error     // why the state with the index refusedAt does not take the file
 	refusedAt      uint64    // see refusal

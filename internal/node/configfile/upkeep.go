@@ -26,27 +26,27 @@ func (s *Step) upkeepEvent(in Input) *state.Event {
 	if in.State.Frozen() != nil {
 		return nil
 	}
-	if e := s.onErrorEvent(in); e != nil {
+	if e := s.newReadingEvent(in); e != nil {
 		return e
 	}
 	return s.marksEvent(in)
 }
 
-// onErrorEvent puts this release's meaning of on_error in force, if it finds another meaning in the same files than
+// newReadingEvent puts this release's reading of a file in force, if it finds another meaning in the same files than
 // the release that ran before. The file is examined only once: afterwards, a missing mark means that somebody has
 // removed the key on another node.
-func (s *Step) onErrorEvent(in Input) *state.Event {
+func (s *Step) newReadingEvent(in Input) *state.Event {
 	if !s.File.readAnew {
 		return nil
 	}
 	rest, services := SpecOf(s.File.Config)
 	rest.Vantages = in.State.SpecWithoutServices().Vantages
-	e, _ := in.State.Revision().EventForOnError(rest, services) // without an event, the file shows as different
+	e, _ := in.State.Revision().EventForNewReading(rest, services) // without an event, the file shows as different
 	if e == nil {
 		s.File.readAnew = false
 		return nil
 	}
-	e.Reason = "a node is upgraded, and reads on_error or its default in a new way"
+	e.Reason = "a node is upgraded, and reads on_error or on_all_down in a new way"
 	return e
 }
 

@@ -363,6 +363,9 @@ func (v *explainedService) summary(p *selection.FamilyPick) string {
 		if up+down == 0 {
 			return "PANIC: " + out + "; the last good answer is kept"
 		}
+		if p.HasOnlySurvivors() {
+			return fmt.Sprintf("PANIC: %s; clients get only the endpoints that are up, because others accept no connection", count)
+		}
 		if up >= v.Safety.MinPublished && float64(up) >= v.Safety.FailOpenBelow*float64(up+down) && up > 0 {
 			return fmt.Sprintf("PANIC: %s; the last good answer is kept until the other endpoints have been probed again", count)
 		}

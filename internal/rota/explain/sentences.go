@@ -26,6 +26,8 @@ var sentences = [...]sentence{
 			return text
 		}
 		switch {
+		case m.IsDroppedAsClosed():
+			return v.evidence(m, "down") + "; even a panic keeps no address that accepts no connection"
 		case m.SiteLost && m.Unreachable:
 			return v.evidence(m, "down") + "; its site cannot be reached"
 		case m.SiteLost && !v.isUnready(m):

@@ -18,5 +18,11 @@ const ReportedPrimaries Feature = 12
 // OwnStandbys lets a person's order at a node without a leader use a standby that only this node finds up.
 const OwnStandbys Feature = 12
 
+// ClosedLeaveInPanic takes endpoints that accept no connection out of a panic's answer: see rota.Verdict.Closed.
+const ClosedLeaveInPanic Feature = 12
+
+// DeadIPv6Leaves removes the AAAA records of a name whose IPv6 endpoints are all down while IPv4 works.
+const DeadIPv6Leaves Feature = 12
+
 // In reports whether a format has the feature.
 func (f Feature) In(format int) bool { return format >= int(f) }

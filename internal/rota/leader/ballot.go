@@ -67,11 +67,13 @@ func (b *Ballot) verdictOn(id rota.TargetID, votes []rota.Vote, count *Count) (n
 	next, differs = decide(count.Quorum, last, count.Votes, count.Voices, b.now)
 	next.Withdrawn = b.isWithdrawn(last, next)
 	next.Starting = b.isStarting(last, next, *count)
+	next.Closed = b.isClosed(last, next, *count)
 	next.UnreachableFrom = b.unreachableFrom(&next, votes)
 	if b.state.IsLocal() && next.Status == rota.Up { // The vote of this node alone cannot end a dispute.
 		next.Disputed = b.state.Committed().Verdict(id).Disputed
 	}
-	detailsDiffer := next.Starting != last.Starting || !slices.Equal(next.UnreachableFrom, last.UnreachableFrom)
+	marksDiffer := next.Starting != last.Starting || next.Closed != last.Closed
+	detailsDiffer := marksDiffer || !slices.Equal(next.UnreachableFrom, last.UnreachableFrom)
 	return next, differs || detailsDiffer
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rota-dns/rota/internal/rota"
+	"github.com/rota-dns/rota/internal/rota/feature"
 )
 
 // decide returns the verdict that follows from the votes, and whether it differs from the last verdict.
@@ -32,7 +33,7 @@ func decide(q rota.Quorum, last rota.Verdict, votes []rota.Vote, voices int, now
 	}
 	next.Unreachable = false
 	if next.Status == rota.Down {
-		next.Unreachable = agreedUnreachable(q, last.Unreachable, votes, need)
+		next.Unreachable = agreedFailure(q, last.Unreachable, votes, need, findsUnreachable)
 	}
 
 	if next.Status == last.Status && next.Weight == last.Weight && next.Unreachable == last.Unreachable {
@@ -47,22 +48,40 @@ func decide(q rota.Quorum, last rota.Verdict, votes []rota.Vote, voices int, now
 	return next, true
 }
 
-// agreedUnreachable reports whether a failed target is unreachable, as opposed to responding with errors.
+// agreedFailure reports whether the failure of a target is of some kind, for example that the target is unreachable.
 // The result stays as it was unless only the opposite finding has a quorum.
-func agreedUnreachable(q rota.Quorum, wasUnreachable bool, votes []rota.Vote, need int) bool {
-	hasQuorum := func(unreachable bool) bool { return countFailures(q, votes, unreachable) >= need }
-	opposite := !wasUnreachable
-	if hasQuorum(opposite) && !hasQuorum(wasUnreachable) {
+func agreedFailure(q rota.Quorum, was bool, votes []rota.Vote, need int, isOfKind func(rota.Vote) bool) bool {
+	hasQuorum := func(ofKind bool) bool {
+		return countFailures(q, votes, func(v rota.Vote) bool { return isOfKind(v) == ofKind }) >= need
+	}
+	opposite := !was
+	if hasQuorum(opposite) && !hasQuorum(was) {
 		return opposite
 	}
-	return wasUnreachable
+	return was
 }
 
-// countFailures counts the votes for "down" with one kind of failure: an unreachable target, or any other failure.
-func countFailures(q rota.Quorum, votes []rota.Vote, unreachable bool) int {
+func findsUnreachable(v rota.Vote) bool { return v.Class.Unreachable() }
+
+func findsClosed(v rota.Vote) bool { return rota.IsClosed(v.Class, v.Reason) }
+
+// isClosed returns Verdict.Closed for the next verdict.
+func (b *Ballot) isClosed(last, next rota.Verdict, c Count) bool {
+	if next.Status != rota.Down || !feature.ClosedLeaveInPanic.In(b.state.Format()) {
+		return false
+	}
+	need, err := c.Needed(c.Voices)
+	if err != nil {
+		return last.Closed
+	}
+	return agreedFailure(c.Quorum, last.Closed, c.Votes, need, findsClosed)
+}
+
+// countFailures counts the votes for "down" that meet a condition.
+func countFailures(q rota.Quorum, votes []rota.Vote, counts func(rota.Vote) bool) int {
 	matching := slices.Clone(votes)
 	for i := range matching {
-		if matching[i].Class.Unreachable() != unreachable {
+		if !counts(matching[i]) {
 			matching[i].Status = rota.Unknown // The vote stays in the list, because it counts for the size of its site.
 		}
 	}

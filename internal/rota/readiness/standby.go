@@ -185,8 +185,9 @@ func (s *service) supposeUp(x state.Supposed, wanted func(*endpoint) bool) state
 func (s *service) moves(before state.Supposed, lost []bool) bool {
 	after := before.After(func(i int, e *selection.EndpointState) {
 		if lost[i] {
+			closes := slices.ContainsFunc(s.endpoints[i].checks, func(c check) bool { return c.Check.Connects() })
 			e.Health, e.Unreachable, e.Trial = rota.Down, true, false
-			e.Disputed = false
+			e.Closed, e.Disputed = closes, false
 		}
 	})
 	states := after.Endpoints()
@@ -199,6 +200,10 @@ func (s *service) moves(before state.Supposed, lost []bool) bool {
 		var needed families
 		if !onlyProxied {
 			needed = s.inUse[min(place, len(s.inUse)-1)]
+		}
+		// By default, a dead AAAA record leaves, and its clients follow the A record.
+		if needed&ipv4 != 0 && s.Safety.OnAllDown == rota.OnAllDownKeep && !s.HasAliases() {
+			needed = ipv4
 		}
 		if !serves(answer, working, needed) {
 			return false

@@ -53,6 +53,7 @@ func joinAddresses(e *rota.Endpoint, addresses []EndpointState) EndpointState {
 		}
 		if s.Health == out.Health && !s.Since.Before(out.Since) {
 			out.Since, out.Unreachable, out.Weight, out.Trial, out.Recovered = s.Since, s.Unreachable, s.Weight, s.Trial, s.Recovered
+			out.Closed = s.Closed
 		}
 		for _, site := range s.UnreachableFrom {
 			if !slices.Contains(out.UnreachableFrom, site) && aliasHealth(addresses, []string{site}) == rota.Down {

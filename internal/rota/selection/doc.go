@@ -10,7 +10,7 @@
 //   - Which priorities can serve: priorities.go, lostsites.go, hostnames.go, kubernetes.go, disputes.go, expectup.go
 //   - The steps: steps.go, weights.go, slowstart.go, limit.go
 //   - New endpoints: warmup.go, replacedendpoints.go
-//   - Too few endpoints are up: panic.go, fallback.go
+//   - Too few endpoints are up: panic.go, fallback.go, deadipv6.go
 //   - The delay after a failure: minhold.go
 //   - The hold until a failback: failback*.go
 //   - A node without a leader: withoutleader.go

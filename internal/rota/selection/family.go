@@ -54,6 +54,7 @@ type jointDecisions struct {
 	choice          *priorityChoice    // Both families use this priority. If it is nil, each family chooses alone.
 	fallbackAllowed bool               // The fallback may answer; prepareFallback has the conditions.
 	emptied         bool               // This family is dead, and leaves its clients to the other family.
+	yieldsToIPv4    bool               // IPv6 is dead, and the IPv4 answer works; leaveOutDeadIPv6 has the conditions.
 	standsBy        bool               // With a strict failback, the other family serves from a better priority.
 	standbyIsGone   bool               // An edit has removed the last standby of a strict hold.
 	preferredHosts  map[rota.Name]bool // The limit prefers these hosts, because the other family answers with them.

@@ -108,7 +108,7 @@ func FollowIPv4(endpoints []EndpointState) {
 		} else if s.Health == rota.Unknown {
 			alias := joinAddresses(s.Endpoint, ipv4[name])
 			s.Health, s.Since = alias.Health, alias.Since
-			s.Unreachable, s.Disputed = alias.Unreachable, alias.Disputed
+			s.Unreachable, s.Closed, s.Disputed = alias.Unreachable, alias.Closed, alias.Disputed
 		}
 	}
 }

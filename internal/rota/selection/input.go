@@ -53,6 +53,7 @@ func (in Input) selectForEachPlace(prev *Selection, prevSites *rota.SiteMap) *Se
 type Decision struct {
 	Now      time.Time // During a freeze, the time stays at the beginning of the freeze.
 	Index    uint64    // This is the index of the event that causes the decision.
+	Format   int       // This is the format of events, which says which rules apply: see the package feature.
 	Frozen   bool      // A freeze keeps the health of all endpoints as it is.
 	Local    bool      // This node decides without a leader.
 	Released bool      // A person has allowed publishers to write addresses that were never up.
@@ -72,6 +73,7 @@ type Decision struct {
 	// The remaining fields are set only for the selection of a place.
 	place         string    // The name is empty for the default place.
 	keepsFamilies bool      // No hold may take a whole address family out of the answer.
+	keepsIPv6     bool      // IPv6 works for another place, so this place must have AAAA records too.
 	withheld      rota.Type // The hold of another place takes this family out of the answer.
 }
 
@@ -86,6 +88,7 @@ type EndpointState struct {
 	Health       rota.Status
 	Since        time.Time      // The verdict that decides the health has existed since this time.
 	Unreachable  bool           // The endpoint is down because of a timeout or a failed connection.
+	Closed       bool           // The endpoint is down, and accepts no connection. See rota.Verdict.Closed.
 	Disputed     bool           // The vantages disagree about a check, and all undisputed checks are up.
 	Recovered    bool           // A check is up, and the health is unknown only because other checks have no result.
 	Weight       uint8          // The endpoint asks for this percentage of its weight. 0 means 100.
@@ -127,7 +130,7 @@ func (s *EndpointState) fillHealth(m, old *Candidate) {
 func (s EndpointState) SelectsLike(o EndpointState) bool {
 	sameEndpoint := s.Endpoint == o.Endpoint && s.Address == o.Address && s.Priority == o.Priority
 	sameHealth := s.Health == o.Health && s.Since.Equal(o.Since) && s.Recovered == o.Recovered
-	sameReach := s.Unreachable == o.Unreachable && slices.Equal(s.UnreachableFrom, o.UnreachableFrom)
+	sameReach := s.Unreachable == o.Unreachable && s.Closed == o.Closed && slices.Equal(s.UnreachableFrom, o.UnreachableFrom)
 	sameDoubts := s.Trial == o.Trial && s.Disputed == o.Disputed && s.Withdrawals.equal(o.Withdrawals)
 	sameWeight := s.Weight == o.Weight && s.LoadShare == o.LoadShare
 	sameOverride := s.ServesAsLast == o.ServesAsLast && haveSameEffect(s.Override, o.Override)

@@ -17,7 +17,7 @@ func (s *EndpointState) ApplyConditions() {
 		return // No condition overrules the checks.
 	}
 	s.Health, s.Since = health, time.Time{}
-	s.Unreachable, s.Trial, s.Disputed = false, false, false
+	s.Unreachable, s.Closed, s.Trial, s.Disputed = false, false, false, false
 }
 
 // explainedByConditions reports whether there is a known reason why candidate i is down.

@@ -18,7 +18,7 @@ const (
 	ModeKeep                  // panic: the last good answer and all endpoints that are up, or draining if none is up
 	ModeAll                   // panic: all endpoints
 	ModeFallback              // panic: the service's CNAME
-	ModeNone                  // panic: an empty answer, as configured
+	ModeNone                  // panic: an empty answer, as configured or because only the other family works
 	ModeWithdrawn             // the last endpoint of this family was removed from the configuration
 )
 
@@ -87,6 +87,9 @@ func (f *family) healthyPriority() (priorityChoice, bool) {
 
 // choosePanicMode applies on_all_down when too few endpoints are up.
 func (f *family) choosePanicMode() Mode {
+	if f.joint.yieldsToIPv4 {
+		return ModeNone
+	}
 	switch f.safety.OnAllDown {
 	case rota.OnAllDownNone:
 		if f.count.up > 0 {

@@ -69,6 +69,7 @@ func (f *family) dropInPanic() {
 			m.drop(StepPanic, CauseFallback)
 		}
 	case ModeKeep:
+		f.dropClosed()
 		f.dropNotLastGood()
 		f.dropHeldInPanic()
 	case ModeNormal:
@@ -77,6 +78,35 @@ func (f *family) dropInPanic() {
 	if !f.plan.mode.usesHealth() {
 		f.markUnproven()
 	}
+}
+
+// dropClosed drops the endpoints that accept no connection, as long as another endpoint is up. A broken check or an
+// overload can explain an error or a late answer, but clients get nothing from an address at which nobody listens.
+//
+// A service that waits for a person keeps these endpoints, because the survivor may be a standby that must not get all
+// clients by chance.
+func (f *family) dropClosed() {
+	if f.policy.Failback.TakesPerson() || f.safety.WantsManyAddresses() {
+		return
+	}
+	if !f.anyKept(func(m *Candidate) bool { return m.passesChecks() }) {
+		return
+	}
+	for i := range f.candidates {
+		m := &f.candidates[i]
+		if m.isKept() && m.EffectiveHealth() == rota.Down && f.endpoints[i].Closed {
+			m.drop(StepPanic, CauseDown)
+		}
+	}
+}
+
+// IsDroppedAsClosed reports whether a panic has dropped the endpoint because the endpoint accepts no connection.
+func (m Candidate) IsDroppedAsClosed() bool { return m.Step == StepPanic && m.Cause == CauseDown }
+
+// HasOnlySurvivors reports whether a panic has dropped closed endpoints, and no failed endpoint is left in the answer.
+func (p *FamilyPick) HasOnlySurvivors() bool {
+	servesFailed := func(m Candidate) bool { return m.Serves() && m.EffectiveHealth() == rota.Down }
+	return slices.ContainsFunc(p.Candidates, Candidate.IsDroppedAsClosed) && !slices.ContainsFunc(p.Candidates, servesFailed)
 }
 
 // dropNotLastGood keeps only the last good answer and the endpoints that work.

@@ -141,6 +141,7 @@ func (c *chooser) failsOverTogether() bool {
 func (c *chooser) selectFamilies() {
 	c.next.V4 = c.v4.selectEndpoints()
 	c.v6.joint.preferredHosts = c.v4.hostsWithinLimit()
+	c.leaveOutDeadIPv6()
 	c.next.V6 = c.v6.selectEndpoints()
 }
 

@@ -39,6 +39,7 @@ func needsPlaces(v *rota.Service, prev *Selection) bool {
 // of sites for which prev was made.
 func (c *placeChooser) chooseAll(prev *Selection, before *rota.SiteMap) []*Selection {
 	previous := func(p rota.Place) *Selection { return c.previous(p, prev, before) }
+	c.keepsIPv6 = slices.ContainsFunc(c.endpoints, EndpointState.isWorkingIPv6)
 	out := c.chooseEach(previous)
 	if !c.withholdEverywhere(out, previous) {
 		c.keepsFamilies, c.awaitFailback = true, nil
@@ -47,7 +48,7 @@ func (c *placeChooser) chooseAll(prev *Selection, before *rota.SiteMap) []*Selec
 	// Resolvers cache an empty answer for all clients (RFC 7871 §7.4), so no place gets an empty answer while another
 	// place has addresses.
 	keeping := *c.service
-	keeping.Safety.OnAllDown = rota.OnAllDownKeep
+	keeping.Safety.OnAllDown = rota.OnAllDownWrittenKeep
 	answered := map[rota.Type]bool{}
 	for _, t := range rota.AddressTypes {
 		answered[t] = slices.ContainsFunc(out, func(s *Selection) bool { return slices.ContainsFunc(s.Family(t).Candidates, Candidate.Serves) })

@@ -75,7 +75,8 @@ type Panic struct {
 	Since             time.Time
 	Family            string // IPv4 or IPv6; empty: the service has only one
 	Endpoints         int
-	Drained           int // by a person, and up
+	Drained           int  // by a person, and up
+	OnlySurvivors     bool // see FamilyPick.HasOnlySurvivors
 }
 
 // Panic returns the first family that is in panic, or nil. A lost family is not, and neither is one whose replaced addresses serve.
@@ -86,6 +87,7 @@ func (s *Selection) Panic() *Panic {
 			continue
 		}
 		out := &Panic{StatusCounts: p.Count(), Mode: p.Mode, Since: p.Since, Endpoints: len(p.Candidates)}
+		out.OnlySurvivors = p.HasOnlySurvivors()
 		for _, m := range p.Candidates {
 			out.Drained += rota.OneIf(m.Cause == CauseDrained && m.Health == rota.Up)
 		}
@@ -122,7 +124,7 @@ func PanicKey(v *rota.Service, s *Selection) string {
 
 // FamilyPanicKey is PanicKey for one address family.
 func FamilyPanicKey(v *rota.Service, p *FamilyPick) string {
-	if p.Mode != ModeKeep && p.Mode != ModeAll {
+	if p.Mode != ModeKeep && p.Mode != ModeAll || p.HasOnlySurvivors() {
 		return ""
 	}
 	c := p.Count()

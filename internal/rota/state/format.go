@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/rota-dns/rota/internal/rota"
@@ -19,7 +20,14 @@ func (e *Event) Format() int {
 	if e.reportsPromotion() {
 		return int(feature.ReportedPrimaries)
 	}
+	if anyIsClosed(e.Verdicts) || e.Backup != nil && (anyIsClosed(e.Backup.Verdicts) || anyIsClosed(e.Backup.FrozenVerdicts)) {
+		return int(feature.ClosedLeaveInPanic)
+	}
 	return rota.OldestFormat
+}
+
+func anyIsClosed(verdicts []rota.Verdict) bool {
+	return slices.ContainsFunc(verdicts, func(v rota.Verdict) bool { return v.Closed })
 }
 
 // applyLead notes a new leader with its format.
@@ -34,6 +42,9 @@ func (t *transaction) applyLead(next *Lead) error {
 	was := s.Format()
 	s.lead, s.hosts.leasesSince = *next, t.now
 	s.noteMissingMarks(was)
+	if feature.DeadIPv6Leaves.In(s.Format()) && !feature.DeadIPv6Leaves.In(was) {
+		t.decideAll() // An IPv6 address that is already dead gets no further verdict.
+	}
 	s.followSpecIndex()
 	t.skipLostSerials()
 	t.advanceUnreplicated()

@@ -122,7 +122,7 @@ var fieldFormats = map[string]map[int]string{
 	"Use":               {11: "check observe monitor monitor_name"},
 	"Vantage":           {11: "name site agent said"},
 	"Variant":           {11: "area weight ttl data"},
-	"Verdict":           {11: "target status since need votes weight awaited unreachable unreachable_from disputed withdrawn starting"},
+	"Verdict":           {11: "target status since need votes weight awaited unreachable unreachable_from disputed withdrawn starting", 12: "closed"},
 	"Vote":              {11: "vantage site status class reason since weight"},
 	"Window":            {11: "match from for_ns every_ns action reason time_zone shifts"},
 	"ZoneKey":           {11: "step no_ds"},

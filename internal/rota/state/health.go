@@ -110,6 +110,7 @@ type askedTarget struct {
 	awaited bool
 
 	unreachable     bool
+	closed          bool
 	disputed        bool
 	withdrawn       bool
 	starting        bool
@@ -123,7 +124,7 @@ func askedIn(verdicts immutable.Map[rota.TargetID, *rota.Verdict], id rota.Targe
 	return askedTarget{
 		id: id, status: v.Status, weight: v.Weight, awaited: v.Awaited,
 		unreachable: v.Unreachable, disputed: v.Disputed, since: v.Since, unreachableFrom: v.UnreachableFrom,
-		withdrawn: v.Withdrawn, starting: v.Starting,
+		withdrawn: v.Withdrawn, starting: v.Starting, closed: v.Closed,
 	}
 }
 
@@ -222,6 +223,7 @@ func setHealth(s *selection.EndpointState, c *Catalog, asked []askedTarget, tria
 	for _, a := range asked {
 		if s.Health == rota.Down && a.status == rota.Down {
 			s.Unreachable = s.Unreachable || a.unreachable
+			s.Closed = s.Closed || a.closed
 		}
 		s.UnreachableFrom = append(s.UnreachableFrom, a.unreachableFrom...)
 		if a.id == worst.target {

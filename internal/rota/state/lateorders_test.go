@@ -238,7 +238,7 @@ func TestHoldMadeAloneCountsForPlacesAndBothFamilies(t *testing.T) {
 	failOverAlone(&n.spec)
 	n.commit("load", "verdict all up")
 	n.found[localMain], n.found["2001:db8::1"] = rota.Down, rota.Down
-	n.answersAfter(time.Minute, localStandby+" 2001:db8::1")
+	n.answersAfter(time.Minute, localStandby)
 	clear(n.found)
 	n.answersAfter(time.Hour, localStandby)
 	n.proposeAll()

@@ -107,11 +107,16 @@ func (r Revision) editEvent(rest rota.Spec, services ServiceList) (*Event, error
 	return &Event{Kind: EventSpec, Edit: x.edit(r.index)}, nil // an edit, because it must not undo one of a person
 }
 
-// EventForOnError returns the event that puts a configuration in force if it is in force as earlier releases read it:
-// without rota.ExpectAllRules, or with unknown as the default of on_error. Otherwise it is nil.
-func (r Revision) EventForOnError(rest rota.Spec, services ServiceList) (*Event, error) {
+// EventForNewReading returns the event that puts a configuration in force if it is in force as earlier releases read it:
+// without rota.ExpectAllRules, with unknown as the default of on_error, or without rota.OnAllDownWrittenKeep.
+// Otherwise it is nil.
+func (r Revision) EventForNewReading(rest rota.Spec, services ServiceList) (*Event, error) {
 	inForce := r.keysWithNewOnError()
-	earlier, err := configuration{spec: rest, configured: services.list}.edit(anyHasNewOnError, func(v *rota.Service) {
+	isReadAnew := func(v *rota.Service) bool {
+		return anyHasNewOnError(v) || v.Safety.OnAllDown == rota.OnAllDownWrittenKeep
+	}
+	earlier, err := configuration{spec: rest, configured: services.list}.edit(isReadAnew, func(v *rota.Service) {
+		v.Safety.OnAllDown = v.Safety.OnAllDown.Word()
 		v.Endpoints, v.ByName = withOldOnError(inForce, v.Endpoints...), withOldOnError(inForce, v.ByName...)
 	})
 	if err != nil {
@@ -120,6 +125,7 @@ func (r Revision) EventForOnError(rest rota.Spec, services ServiceList) (*Event,
 	earlier.spec.Registers = slices.Clone(rest.Registers)
 	for i, t := range rest.Registers {
 		earlier.spec.Registers[i].Endpoint = withOldOnError(inForce, t.Endpoint)[0]
+		earlier.spec.Registers[i].Service.Safety.OnAllDown = t.Service.Safety.OnAllDown.Word()
 	}
 	if same, err := r.HasInForce(rest, services); same || err != nil {
 		return nil, err

@@ -150,3 +150,24 @@ func TestMarkOfTheQuorumChangesNoAnswer(t *testing.T) {
 		t.Errorf("the answer is now %v", got.V4.Published())
 	}
 }
+
+// Earlier releases have stored a written `on_all_down: keep` like the default.
+func TestWrittenKeepAfterAnUpgrade(t *testing.T) {
+	rest, list := writtenFile(t, false, 30)
+	st, err := new(state.State).Apply(state.Event{Index: 1, Kind: state.EventSpec, Spec: state.SpecWith(rest, list)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for ttl, wantsEvent := range map[uint32]bool{30: true, 60: false} {
+		rest, list := writtenFile(t, false, ttl)
+		services := list.Services()
+		services[0].Safety.OnAllDown = rota.OnAllDownWrittenKeep
+		rest.Registers[0].Service.Safety.OnAllDown = rota.OnAllDownWrittenKeep
+		if list, err = state.ListOf(services); err != nil {
+			t.Fatal(err)
+		}
+		if e, err := st.Revision().EventForNewReading(rest, list); err != nil || (e != nil) != wantsEvent {
+			t.Errorf("a file with the TTL %d gives the event %v, %v", ttl, e, err)
+		}
+	}
+}

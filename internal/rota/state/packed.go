@@ -367,7 +367,7 @@ func (b *verdictPacker) pack(v *rota.Verdict) *rota.Verdict {
 	}
 	out := immutable.FindAlike(&b.kinds, summary, func(o *rota.Verdict) bool {
 		return o.Status == v.Status && o.Since == v.Since && o.Need == v.Need && o.Weight == v.Weight && o.Awaited == v.Awaited && o.Unreachable == v.Unreachable &&
-			o.Withdrawn == v.Withdrawn && o.Starting == v.Starting &&
+			o.Withdrawn == v.Withdrawn && o.Starting == v.Starting && o.Closed == v.Closed &&
 			o.Disputed == v.Disputed && (o.Votes == nil) == (v.Votes == nil) && slices.Equal(o.Votes, v.Votes) && slices.Equal(o.UnreachableFrom, v.UnreachableFrom)
 	})
 	if out == nil {

@@ -40,10 +40,12 @@ import (
 //	observed ADDRESS up|down              the verdict of the check that only observes
 //	load                                  apply the services and vantages as an event
 //	at D LINE                             go to D after the start, then LINE
-//	verdict ADDRESS[/PATH] up|down|unreachable|draining|unknown[/N]  of all services that ask it
+//	verdict ADDRESS[/PATH] up|down|unreachable|closed|draining|unknown[/N]  of all services that ask it
 //	report VANTAGE ADDRESS=STATUS… | report VANTAGE abstain WHY ADDRESS=STATUS…      the report is packed and judged; new verdicts are an
 //	                                      event. ADDRESS may be all; STATUS may end in /N, a weight in percent
 //	                                      further STATUS: shared (down because of other targets), starting (down; the vantage has just started there)
+//	                                      refused, silent and late are down: the connection is refused or times out, or the answer does
+//	format N                              a new leader announces this format
 //	judge                                 count the votes again, for example after a report expired
 //	drain|maintenance|force-up|force-down SERVICE/ADDRESS D REASON
 //	lift SERVICE/ADDRESS, tick, restart   restart: restores the state from a snapshot
@@ -174,6 +176,12 @@ func (w *scenario) do(line string) error {
 			return err
 		}
 		return w.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Node: args[0], Term: term, Format: w.state.Lead().Format}})
+	case "format":
+		format, err := strconv.Atoi(rest)
+		if err != nil {
+			return err
+		}
+		return w.apply(state.Event{Kind: state.EventLead, Lead: &state.Lead{Term: w.state.Lead().Term + 1, Format: format}})
 	case "release":
 		return w.apply(state.Event{Kind: state.EventInstruct, Instruction: &state.Instruction{Verb: state.VerbApply, Publisher: "bind", Names: []rota.Name{rota.MustParseName(rest)}}})
 	case "failback":
@@ -291,7 +299,9 @@ func parseService(args []string) (rota.Service, error) {
 		case "answers":
 			v.Policy.Answers, err = strconv.Atoi(next())
 		case "on_all_down":
-			v.Safety.OnAllDown = rota.OnAllDown(next())
+			if v.Safety.OnAllDown = rota.OnAllDown(next()); v.Safety.OnAllDown == rota.OnAllDownKeep {
+				v.Safety.OnAllDown = rota.OnAllDownWrittenKeep
+			}
 		case "fallback":
 			v.Safety.Fallback, err = rota.ParseName(next())
 		case "ttl":
@@ -417,8 +427,9 @@ func (w *scenario) verdict(args []string) error {
 	}
 	e := state.Event{Kind: state.EventVerdicts}
 	for _, t := range targets {
-		s, weight := sayingOf(strings.Replace(args[1], "unreachable", "down", 1))
-		e.Verdicts = append(e.Verdicts, rota.Verdict{Target: t.ID, Status: s, Unreachable: args[1] == "unreachable", Weight: weight, Since: w.now, Need: 1, Votes: []rota.Vote{
+		s, weight := sayingOf(strings.NewReplacer("unreachable", "down", "closed", "down").Replace(args[1]))
+		closed := args[1] == "closed"
+		e.Verdicts = append(e.Verdicts, rota.Verdict{Target: t.ID, Status: s, Unreachable: closed || args[1] == "unreachable", Closed: closed, Weight: weight, Since: w.now, Need: 1, Votes: []rota.Vote{
 			{Vantage: "ams1", Site: "ams", Status: s, Weight: weight, Class: rota.ClassTimeout, Reason: "no answer in 3 s"},
 		}})
 	}
@@ -445,7 +456,13 @@ func (w *scenario) report(args []string) error {
 		for _, t := range targets {
 			s, weight := sayingOf(strings.NewReplacer("shared", "down", "starting", "down").Replace(word))
 			said[t.ID] = &rota.Opinion{Target: t.ID, Status: s, Weight: weight, Since: w.now, Reason: s.String() + " here"}
-			switch word {
+			switch o := said[t.ID]; word {
+			case "refused":
+				o.Status, o.Class, o.Reason = rota.Down, rota.ClassRefused, "connect: refused"
+			case "silent":
+				o.Status, o.Class, o.Reason = rota.Down, rota.ClassTimeout, "connect: not done within 3s"
+			case "late":
+				o.Status, o.Class, o.Reason = rota.Down, rota.ClassTimeout, "answer: not done within 3s"
 			case "shared":
 				said[t.ID].Reason = explain.SharedReason("refused")
 			case "starting":

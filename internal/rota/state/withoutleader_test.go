@@ -377,13 +377,25 @@ func (n *localNode) returnWithMainDown(want string) {
 	n.answersAfter(0, want)
 }
 
+func TestDeadIPv6LeavesWithoutALeader(t *testing.T) {
+	const v6 = "2001:db8::1"
+	n := newLocalNode(t, v6, nil)
+	n.commit("verdict all up")
+	n.found[v6] = rota.Down
+	n.answersAfter(time.Minute, localMain)
+	n.found[localMain], n.found[localStandby] = rota.Down, rota.Down // The node has lost its whole line.
+	n.answersAfter(time.Minute, localMain+" "+v6)
+	clear(n.found)
+	n.answersAfter(time.Minute, localMain+" "+v6)
+}
+
 func TestWhatEndsAKeptAnswer(t *testing.T) {
 	const third, v6 = "192.0.2.3", "2001:db8::1"
 	for name, x := range map[string]struct{ attributes, before, line, want string }{
 		"force up":                     {"", localStandby, "force-up www.example.org/192.0.2.1 1h work", localMain},
 		"a drain of the only good one": {"", localStandby, "drain www.example.org/192.0.2.2 1h work", localStandby},
 		"a drain beside a good one":    {"192.0.2.3,priority=1 192.0.2.4,priority=1", third + " 192.0.2.4", "drain www.example.org/192.0.2.4 1h work", localMain + " " + third},
-		"IPv6 fails everywhere":        {v6, localStandby + " " + v6, "verdict 2001:db8::1 down", localStandby + " " + v6},
+		"IPv6 fails everywhere":        {v6 + " on_all_down keep", localStandby + " " + v6, "verdict 2001:db8::1 down", localStandby + " " + v6},
 		"an edit":                      {"", localStandby, "load", localMain},
 	} {
 		t.Run(name, func(t *testing.T) {

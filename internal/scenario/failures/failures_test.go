@@ -93,6 +93,8 @@ func nodesAt(sites string) (out []scenario.Node) {
 
 // Each mistake gives one finding with its line, and none is left after the cure.
 func TestFindingsAndTheirCures(t *testing.T) {
+	const keep = "safety: {on_all_down: keep}"
+	const manual = "policy: {failback: manual}"
 	const (
 		raft     = "cluster: {election: raft}"
 		uplink   = raft + "\nvantage: {uplink: {checks: ['icmp://192.0.2.254']}}"
@@ -114,7 +116,7 @@ func TestFindingsAndTheirCures(t *testing.T) {
 		{want: "no-spare 4 down site:a", cure: "another place", wrong: www(raft, "aa", ""), cured: www(raft, "abc", "")},
 		{want: "no-spare 1 down 10.0.0.1", cure: "`next`", wrong: www(places, "ab", stay), cured: edit(www(places, "ab", stay), "[default]", "[default], next: [b]")},
 		{want: "no-spare 4 down 10.0.0.1", cure: "add an", wrong: edit(www(none, ".", ""), "[{", "[fd00::1, fd00::2, {"), cured: edit(www(none, "..", ""), "[{", "[fd00::1, fd00::2, {")},
-		{want: "note no-spare 4 down fd00::3", cure: "add an", wrong: edit(www("", "...", ""), "10.0.0.3", "fd00::3"), cured: edit(www("", "....", ""), "10.0.0.3", "fd00::3", "10.0.0.4", "fd00::4")},
+		{want: "note no-spare 4 down fd00::3", cure: "add an", wrong: edit(www("", "...", keep), "10.0.0.3", "fd00::3"), cured: edit(www("", "....", keep), "10.0.0.3", "fd00::3", "10.0.0.4", "fd00::4")},
 		{want: "note no-spare 4 down h1.example.net", cure: "add an", wrong: edit(www("", ".", ""), "10.0.0.1", "h1.example.net"), cured: edit(www("", "..", ""), "10.0.0.1", "h1.example.net")},
 		{want: "no-majority 1 down site:a", cure: "--nodes", wrong: leaderOnly(www(raft, "ab", bind)), cured: www(raft, "ab", bind), curedNodes: "abc"},
 		{want: "no-majority 1 down site:x", cure: "three sites", wrong: www(raft, "ab", bind), nodes: "xxb", cured: www(raft, "ab", bind), curedNodes: "xyb"},
@@ -137,9 +139,9 @@ func TestFindingsAndTheirCures(t *testing.T) {
 		{want: "unnoticed 3 down 10.0.0.1", cure: "connects", wrong: edit(www("", "..", ""), "check: web", "check: {type: agent-check, port: 1, on_error: unknown}"), cured: edit(www("", "..", ""), "check: web", "check: {type: agent}")},
 		{want: "panic 1 down site:a", cure: "remove `fail_open_below`", wrong: www("safety: {fail_open_below: 50%}", "aaabb", ""), cured: www("", "aaabb", "")},
 		{want: "panic 6 down 10.0.0.1", cure: "remove `min_published`", wrong: www("", "..", "safety: {min_published: 2}"), cured: www("", "..", "")},
-		{want: "panic 4 down site:a", cure: "its `site`", wrong: www("", "aaa..", ""), cured: www("", "aaabb", "")},
+		{want: "panic 4 error site:a", cure: "its `site`", wrong: www("", "aaa..", ""), cured: www("", "aaabb", "")},
 		{want: "panic 4 down 10.0.0.1", cure: "`monitor`", wrong: edit(www("", "..", ""), "{address", "{monitor: 10.1.1.1, address"), cured: www("", "..", "")},
-		{want: "note panic 3 down 10.0.0.1 10.0.0.2", cure: "fail_open_below: 0%", wrong: www("", "...", ""), cured: www("safety: {fail_open_below: 0%}", "...", ""), pairs: -1},
+		{want: "note panic 3 down 10.0.0.1 10.0.0.2", cure: "fail_open_below: 0%", wrong: www("", "...", manual), cured: www("safety: {fail_open_below: 0%}", "...", manual), pairs: -1},
 		{want: "held 1 down site:a", cure: "remove `max_change`", wrong: www("safety: {max_change: {records: 30%}}", "aaaaabbbbb", bind), cured: www("", "aaaaabbbbb", bind)},
 		{want: "held 1 down site:a", cure: "remove `max_change`", wrong: www("safety: {max_change: {per: 10s}}", "aaaaabbbbb", bind), cured: www("", "aaaaabbbbb", bind)},
 		{want: "held 3 down site:a", cure: "100%", wrong: www("safety: {"+fallback+"}", "aaaaaaaaaa", bind), cured: www("safety: {max_change: {records: 100%}, "+fallback+"}", "aaaaaaaaaa", bind)},
